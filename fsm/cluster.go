@@ -1,7 +1,18 @@
 package fsm
 
-// HighestLevel is the feature level up to which this version understands the log.
-const HighestLevel = 1
+// Feature levels. Any change to what Apply decides or stores needs a new level, so that old logs replay identically and
+// servers of different versions agree.
+const (
+	// Level1 is the level of an empty state.
+	Level1 = 1
+	// Level2 corrects rules of level 1; docs/architecture.md lists the differences.
+	Level2 = 2
+	// HighestLevel is the feature level up to which this version understands the log.
+	HighestLevel = Level2
+)
+
+// atLevel reports whether the rules of a feature level are in force.
+func (d *data) atLevel(level uint32) bool { return d.meta.Level >= level }
 
 func accepted(f Facts) Verdict { return Verdict{Reason: Accepted, Facts: f} }
 

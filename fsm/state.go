@@ -88,7 +88,7 @@ func compareRecords(x, y recordKey) int {
 // New is the state before the first entry.
 func New() *State {
 	s := &State{data: newData()}
-	s.meta = Meta{Level: 1, Policy: DefaultPolicy()}
+	s.meta = Meta{Level: Level1, Policy: DefaultPolicy()}
 	s.sealMeta()
 	return s
 }
