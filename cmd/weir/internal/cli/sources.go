@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
@@ -24,7 +25,8 @@ type sourceInstall struct {
 // Run carries the command out.
 func (c *sourceInstall) Run(x *call) error {
 	if c.Print {
-		return x.say("%s", postgres.InstallScript())
+		_, err := fmt.Fprintln(x.env.Stdout, postgres.InstallScript())
+		return err
 	}
 	if c.Source == "" {
 		return usage("want the database, or --print")

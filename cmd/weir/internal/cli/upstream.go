@@ -99,8 +99,11 @@ func (x *call) begin(ctx context.Context, p plane.Plane, c *changefeedCreate, so
 
 // refused says whether a command has changed nothing for certain.
 func refused(err error) bool {
-	e, ok := errors.AsType[*plane.Error](err)
-	return ok && (e.Class == plane.Rejected || e.Class == plane.Usage)
+	if err == nil {
+		return false
+	}
+	class := explain(err).Class
+	return class == plane.Rejected || class == plane.Usage
 }
 
 // addedAt is where tables begin that are added to a changefeed: a server's rows are copied, unless another start is
