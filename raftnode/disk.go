@@ -30,7 +30,7 @@ const (
 type disk struct {
 	dir   string
 	bolt  *raftboltdb.BoltStore
-	snaps *raft.FileSnapshotStore
+	snaps fileSnapshots
 }
 
 // openDisk checks the stores of the folder and opens them. This is the one place that chooses the log store.
@@ -47,7 +47,11 @@ func openDisk(cfg *Config) (_ *disk, err error) {
 	if err != nil {
 		return nil, boltError(path, cfg.DataDir, err)
 	}
-	d := &disk{dir: cfg.DataDir, bolt: bolt, snaps: snaps}
+	d := &disk{dir: cfg.DataDir, bolt: bolt, snaps: fileSnapshots{SnapshotStore: snaps, dir: filepath.Join(cfg.DataDir, snapshotsDir)}}
+	// The database lock is held, so no other process is writing a snapshot. The pid file may need the space.
+	if err := d.snaps.removeTemporary(""); err != nil {
+		cfg.Logger.Warn("cannot clean up the data directory", "error", err)
+	}
 	if err := os.WriteFile(filepath.Join(cfg.DataDir, pidFile), []byte(strconv.Itoa(os.Getpid())+"\n"), fileMode); err != nil {
 		return nil, errors.Join(fmt.Errorf("write the pid file: %w", err), d.close())
 	}
@@ -198,14 +202,10 @@ func damagedSnapshot(dir, id string, err error) error {
 	return fmt.Errorf("the snapshot %s is damaged (%w): %s", filepath.Join(dir, snapshotsDir, id), err, repairRejoin)
 }
 
-// checkLog reads every entry once: indexes without a gap from at most one after the snapshot, and bytes that decode.
+// checkLog verifies that the log has no gap above the snapshot and that every entry in [logRange] decodes.
 func checkLog(dir string, store *raftboltdb.BoltStore, covered uint64) (err error) {
 	path := filepath.Join(dir, databaseFile)
-	first, err := store.FirstIndex()
-	if err != nil {
-		return boltError(path, dir, err)
-	}
-	last, err := store.LastIndex()
+	first, last, err := logRange(store, covered)
 	if err != nil {
 		return boltError(path, dir, err)
 	}

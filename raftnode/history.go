@@ -120,13 +120,13 @@ func (a *archive) stateAt(ctx context.Context, index, newest uint64) (*fsm.State
 }
 
 func (a *archive) rebuild(ctx context.Context, index, newest uint64) (*fsm.State, error) {
-	state, covered, err := a.base(index)
+	first, _, err := a.logRange()
 	if err != nil {
 		return nil, err
 	}
-	first, err := a.logs.FirstIndex()
+	state, covered, err := a.base(index, first)
 	if err != nil {
-		return nil, fmt.Errorf("read the first log index: %w", err)
+		return nil, err
 	}
 	if state == nil || (covered < index && (first == 0 || first > covered+1)) {
 		oldest, err := a.oldest()
@@ -151,7 +151,7 @@ func (a *archive) rebuild(ctx context.Context, index, newest uint64) (*fsm.State
 
 // base is the newest snapshot at or below index and the index that it covers, or the empty state if the log begins at
 // its beginning; nil if there is neither.
-func (a *archive) base(index uint64) (state *fsm.State, covered uint64, err error) {
+func (a *archive) base(index, first uint64) (state *fsm.State, covered uint64, err error) {
 	metas, err := a.snaps.List()
 	if err != nil {
 		return nil, 0, fmt.Errorf("list the snapshots: %w", err)
@@ -167,10 +167,6 @@ func (a *archive) base(index uint64) (state *fsm.State, covered uint64, err erro
 		state, err := readSnapshot(r)
 		return state, m.Index, errors.Join(err, r.Close())
 	}
-	first, err := a.logs.FirstIndex()
-	if err != nil {
-		return nil, 0, fmt.Errorf("read the first log index: %w", err)
-	}
 	if first != 1 {
 		return nil, 0, nil
 	}
@@ -179,9 +175,9 @@ func (a *archive) base(index uint64) (state *fsm.State, covered uint64, err erro
 
 // oldest is the lowest index whose state can be rebuilt.
 func (a *archive) oldest() (uint64, error) {
-	first, err := a.logs.FirstIndex()
+	first, _, err := a.logRange()
 	if err != nil {
-		return 0, fmt.Errorf("read the first log index: %w", err)
+		return 0, err
 	}
 	if first == 1 {
 		return 1, nil

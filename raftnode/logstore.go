@@ -102,6 +102,9 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 
 // DeleteRange cuts the log at either end.
 func (s *logStore) DeleteRange(first, last uint64) error {
+	if first == 0 {
+		return nil // the log is empty
+	}
 	return s.guard.write("cutting the log", func() error { return s.LogStore.DeleteRange(first, last) })
 }
 
@@ -138,20 +141,4 @@ func (s *stableStore) write(key []byte, do func() error) error {
 		runtime.Goexit()
 	}
 	return err
-}
-
-// snapshotStore shows Raft only the newest snapshot while it starts: falling back to an older one would leave a hole
-// between it and the log.
-type snapshotStore struct {
-	raft.SnapshotStore
-	running atomic.Bool
-}
-
-// List returns the snapshots, newest first.
-func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
-	all, err := s.SnapshotStore.List()
-	if err != nil || s.running.Load() || len(all) <= 1 {
-		return all, err
-	}
-	return all[:1], nil
 }

@@ -142,7 +142,7 @@ func start(cfg Config, known *registry, parts Parts) (*Node, error) {
 	}
 	n.guard = guard
 	n.stable = &stableStore{StableStore: parts.Stable, guard: guard, faults: cfg.Faults}
-	n.snaps = &snapshotStore{SnapshotStore: parts.Snapshots}
+	n.snaps = &snapshotStore{SnapshotStore: parts.Snapshots, logs: logs}
 	n.transport = &transport{wire: parts.Wire, faults: cfg.Faults}
 	n.machine = newMachine(&n.cfg, known.self().Cluster, n.latch)
 	n.machine.learnt = func(cluster string) { n.learnt <- cluster } // has room: a folder learns its cluster once
@@ -150,6 +150,9 @@ func start(cfg Config, known *registry, parts Parts) (*Node, error) {
 
 	rc := cfg.raftConfig()
 	if err := n.bootstrap(rc, logs); err != nil {
+		return nil, err
+	}
+	if err := discardBelowGap(logs, parts.Snapshots); err != nil {
 		return nil, err
 	}
 	if err := n.learnLog(parts.Logs); err != nil {

@@ -178,13 +178,17 @@ func (o *Offline) Entries(ctx context.Context, from, to uint64) iter.Seq2[Record
 }
 
 func (o *Offline) checkRange(from, to uint64) error {
-	first, err := o.archive.logs.FirstIndex()
+	first, last, err := o.LogRange()
 	if err != nil {
-		return fmt.Errorf("read the first log index: %w", err)
+		return err
 	}
-	last, err := o.archive.logs.LastIndex()
-	if err != nil {
-		return fmt.Errorf("read the last log index: %w", err)
+	if last == 0 { // a snapshot covers everything
+		if last, err = o.newest(); err != nil {
+			return err
+		}
+		if to <= last {
+			return &IndexError{Code: IndexTooOld, Index: from, Oldest: last, Newest: last}
+		}
 	}
 	switch {
 	case to > last:
@@ -196,16 +200,9 @@ func (o *Offline) checkRange(from, to uint64) error {
 	}
 }
 
-// LogRange is the first and the last entry that the log holds; zero if it holds none.
-func (o *Offline) LogRange() (first, last uint64, err error) {
-	if first, err = o.archive.logs.FirstIndex(); err == nil {
-		last, err = o.archive.logs.LastIndex()
-	}
-	if err != nil {
-		return 0, 0, fmt.Errorf("read the log's bounds: %w", err)
-	}
-	return first, last, nil
-}
+// LogRange returns the first and last log index, or zeros if the log is empty. It excludes entries below the gap left by
+// an installed snapshot.
+func (o *Offline) LogRange() (first, last uint64, err error) { return o.archive.logRange() }
 
 func (o *Offline) record(index uint64) (Record, error) {
 	l, err := o.archive.entry(index)
