@@ -124,6 +124,9 @@ type Transaction struct {
 	// Copied: the changes are rows that were found in the table when reading began, a part of them. Position is where
 	// reading began, and stays so until all have been delivered: a reader that begins there again copies all of them again.
 	Copied bool
+	// FirstTS is the ts of the first part if the source transaction has several, else 0. A source that sets it must
+	// deliver the last part to the trigger, as progress if that part has no schema change.
+	FirstTS uint64
 }
 
 // missingAt says whether a sink that has everything up to a position needs the transaction.

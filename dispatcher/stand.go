@@ -13,6 +13,8 @@ import (
 type stop struct {
 	key   fsm.BarrierKey
 	event *Event // nil for a sync point
+	// midTransaction marks a sync point between two parts of one source transaction.
+	midTransaction bool
 }
 
 func (s *stop) spec() fsm.BarrierSpec {
@@ -35,7 +37,7 @@ func (w *worker) meet(tx *Transaction) bool {
 	work := &w.order.Work
 	if at, any := fsm.NextSyncPoint(work.SyncPointEvery, w.met.Max(work.SyncPointAfter)); any && at.Less(tx.Position) {
 		w.held = tx
-		w.halt(&stop{key: w.key(at)})
+		w.halt(&stop{key: w.key(at), midTransaction: tx.FirstTS != 0 && tx.FirstTS <= at.TS})
 		return true
 	}
 	if tx.Event == nil || !w.met.Less(tx.Position) {
@@ -108,6 +110,12 @@ func (w *worker) walked(to fsm.Position) {
 
 // writeEvent writes the event at which the dispatcher stands, and has it said how that went.
 func (w *worker) writeEvent(hard, soft context.Context, st *stand, p permission) *ending {
+	if w.event.midTransaction {
+		// The sink now holds a state that the source never exposed, so it must not be recorded as consistent.
+		w.log.Info("sync point falls inside a source transaction and is not recorded", "position", st.key.At.String())
+		w.life.wrote(st, fsm.SaidWritten)
+		return nil
+	}
 	said, end := w.tryEvent(hard, soft, p)
 	w.life.wrote(st, said)
 	return end
