@@ -94,8 +94,13 @@ func (c *Client) Policy(ctx context.Context, read *weirv1.ReadOptions) (*weirv1.
 	return resp.GetPolicy(), err
 }
 
-// SetPolicy replaces the replicated limits, all of them. The header may be left out.
+// SetPolicy changes the limits named in UpdateFields, or all of them. The header may be left out.
 func (c *Client) SetPolicy(ctx context.Context, req *weirv1.SetPolicyRequest) (*weirv1.ResponseHeader, error) {
 	resp, err := c.cluster.SetPolicy(ctx, req)
 	return resp.GetHeader(), err
+}
+
+// UpgradeCluster raises the cluster's feature level, which cannot be undone. The header may be left out.
+func (c *Client) UpgradeCluster(ctx context.Context, req *weirv1.UpgradeClusterRequest) (*weirv1.UpgradeClusterResponse, error) {
+	return c.cluster.UpgradeCluster(ctx, req)
 }

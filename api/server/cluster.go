@@ -27,6 +27,9 @@ func (s *Server) GetStatus(ctx context.Context, req *weirv1.GetStatusRequest) (*
 		Term: m.Term, Generation: uint64(m.Generation), Level: m.Level, Dispatchers: uint64(view.DispatcherCount()),
 		RunningOperators: uint32(view.OperatorCount()), Members: s.members(view),
 	}
+	if level, _ := s.supportedLevel(view); level > m.Level {
+		resp.AvailableLevel = level
+	}
 	for range view.Nodes() {
 		resp.Nodes++
 	}

@@ -56,7 +56,7 @@ type Config struct {
 type Limits struct {
 	// Command is the largest request that becomes one command, in bytes; default 256 KiB.
 	Command int
-	// Goodbye is the same for a node's goodbye, which lists all it held; default 4 MiB.
+	// Goodbye is the same for a node's goodbye, which lists all it held; default 8 MiB.
 	Goodbye int
 	// Batch is the largest number of operators in one AdmitBatch or AdmitMany; default 4,096.
 	Batch int
@@ -84,7 +84,7 @@ func (l Limits) withDefaults() Limits {
 		l.Command = 256 << 10
 	}
 	if l.Goodbye == 0 {
-		l.Goodbye = 4 << 20
+		l.Goodbye = maxReceive
 	}
 	if l.Batch == 0 {
 		l.Batch = 4096

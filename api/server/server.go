@@ -52,6 +52,8 @@ type Server struct {
 
 	forking sync.Mutex // one goroutine at a time may fork a view
 
+	settingPolicy sync.Mutex // serializes policy changes; see SetPolicy
+
 	mu       sync.Mutex // guards sessions
 	sessions map[*sessionEnd]struct{}
 }

@@ -281,9 +281,11 @@ type GetStatusResponse struct {
 	// The log index at which the members' hashes are compared; 0 if they were not asked.
 	CommonIndex uint64 `protobuf:"varint,12,opt,name=common_index,json=commonIndex,proto3" json:"common_index,omitempty"`
 	// All members that told a hash at the common index told the same one.
-	HashesEqual   bool `protobuf:"varint,13,opt,name=hashes_equal,json=hashesEqual,proto3" json:"hashes_equal,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	HashesEqual bool `protobuf:"varint,13,opt,name=hashes_equal,json=hashesEqual,proto3" json:"hashes_equal,omitempty"`
+	// The highest feature level that every voter has announced, if that is above level; otherwise 0.
+	AvailableLevel uint32 `protobuf:"varint,14,opt,name=available_level,json=availableLevel,proto3" json:"available_level,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -405,6 +407,13 @@ func (x *GetStatusResponse) GetHashesEqual() bool {
 		return x.HashesEqual
 	}
 	return false
+}
+
+func (x *GetStatusResponse) GetAvailableLevel() uint32 {
+	if x != nil {
+		return x.AvailableLevel
+	}
+	return 0
 }
 
 // GetServerStatusRequest asks a server about itself.
@@ -1035,11 +1044,14 @@ func (x *GetPolicyResponse) GetPolicy() *Policy {
 	return nil
 }
 
-// SetPolicyRequest gives the new limits, all of them.
+// SetPolicyRequest changes some or all limits.
 type SetPolicyRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Policy        *Policy                `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Policy *Policy                `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
+	// The names of the fields of policy to change, such as "max_nodes". The other limits keep their current values.
+	// Empty: replace all limits.
+	UpdateFields  []string `protobuf:"bytes,3,rep,name=update_fields,json=updateFields,proto3" json:"update_fields,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1084,6 +1096,13 @@ func (x *SetPolicyRequest) GetHeader() *RequestHeader {
 func (x *SetPolicyRequest) GetPolicy() *Policy {
 	if x != nil {
 		return x.Policy
+	}
+	return nil
+}
+
+func (x *SetPolicyRequest) GetUpdateFields() []string {
+	if x != nil {
+		return x.UpdateFields
 	}
 	return nil
 }
@@ -1133,6 +1152,113 @@ func (x *SetPolicyResponse) GetHeader() *ResponseHeader {
 	return nil
 }
 
+// UpgradeClusterRequest raises the feature level.
+type UpgradeClusterRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	// The new level; 0 means the highest level that the leader supports.
+	Level         uint32 `protobuf:"varint,2,opt,name=level,proto3" json:"level,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpgradeClusterRequest) Reset() {
+	*x = UpgradeClusterRequest{}
+	mi := &file_weir_v1_cluster_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpgradeClusterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpgradeClusterRequest) ProtoMessage() {}
+
+func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_cluster_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpgradeClusterRequest.ProtoReflect.Descriptor instead.
+func (*UpgradeClusterRequest) Descriptor() ([]byte, []int) {
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *UpgradeClusterRequest) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *UpgradeClusterRequest) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
+// UpgradeClusterResponse reports the feature level in force from this entry on.
+type UpgradeClusterResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Level         uint32                 `protobuf:"varint,2,opt,name=level,proto3" json:"level,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpgradeClusterResponse) Reset() {
+	*x = UpgradeClusterResponse{}
+	mi := &file_weir_v1_cluster_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpgradeClusterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpgradeClusterResponse) ProtoMessage() {}
+
+func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_cluster_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpgradeClusterResponse.ProtoReflect.Descriptor instead.
+func (*UpgradeClusterResponse) Descriptor() ([]byte, []int) {
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *UpgradeClusterResponse) GetHeader() *ResponseHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *UpgradeClusterResponse) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
 var File_weir_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_weir_v1_cluster_proto_rawDesc = "" +
@@ -1154,7 +1280,7 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\x05error\x18\v \x01(\tR\x05error\"a\n" +
 	"\x10GetStatusRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12#\n" +
-	"\rprobe_members\x18\x02 \x01(\bR\fprobeMembers\"\xbd\x03\n" +
+	"\rprobe_members\x18\x02 \x01(\bR\fprobeMembers\"\xe6\x03\n" +
 	"\x11GetStatusResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x16\n" +
@@ -1171,7 +1297,8 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	" \x01(\rR\x05nodes\x12)\n" +
 	"\amembers\x18\v \x03(\v2\x0f.weir.v1.MemberR\amembers\x12!\n" +
 	"\fcommon_index\x18\f \x01(\x04R\vcommonIndex\x12!\n" +
-	"\fhashes_equal\x18\r \x01(\bR\vhashesEqual\"\x18\n" +
+	"\fhashes_equal\x18\r \x01(\bR\vhashesEqual\x12'\n" +
+	"\x0favailable_level\x18\x0e \x01(\rR\x0eavailableLevel\"\x18\n" +
 	"\x16GetServerStatusRequest\"\xf1\x01\n" +
 	"\x17GetServerStatusResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
@@ -1220,23 +1347,31 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\"m\n" +
 	"\x11GetPolicyResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12'\n" +
-	"\x06policy\x18\x02 \x01(\v2\x0f.weir.v1.PolicyR\x06policy\"k\n" +
+	"\x06policy\x18\x02 \x01(\v2\x0f.weir.v1.PolicyR\x06policy\"\x90\x01\n" +
 	"\x10SetPolicyRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12'\n" +
-	"\x06policy\x18\x02 \x01(\v2\x0f.weir.v1.PolicyR\x06policy\"D\n" +
+	"\x06policy\x18\x02 \x01(\v2\x0f.weir.v1.PolicyR\x06policy\x12#\n" +
+	"\rupdate_fields\x18\x03 \x03(\tR\fupdateFields\"D\n" +
 	"\x11SetPolicyResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header*@\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"]\n" +
+	"\x15UpgradeClusterRequest\x12.\n" +
+	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x14\n" +
+	"\x05level\x18\x02 \x01(\rR\x05level\"_\n" +
+	"\x16UpgradeClusterResponse\x12/\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x14\n" +
+	"\x05level\x18\x02 \x01(\rR\x05level*@\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vROLE_LEADER\x10\x01\x12\x11\n" +
-	"\rROLE_FOLLOWER\x10\x022\xb9\x03\n" +
+	"\rROLE_FOLLOWER\x10\x022\x8c\x04\n" +
 	"\aCluster\x12B\n" +
 	"\tGetStatus\x12\x19.weir.v1.GetStatusRequest\x1a\x1a.weir.v1.GetStatusResponse\x12T\n" +
 	"\x0fGetServerStatus\x12\x1f.weir.v1.GetServerStatusRequest\x1a .weir.v1.GetServerStatusResponse\x129\n" +
 	"\x06HashAt\x12\x16.weir.v1.HashAtRequest\x1a\x17.weir.v1.HashAtResponse\x12B\n" +
 	"\tGetPolicy\x12\x19.weir.v1.GetPolicyRequest\x1a\x1a.weir.v1.GetPolicyResponse\x12B\n" +
 	"\tSetPolicy\x12\x19.weir.v1.SetPolicyRequest\x1a\x1a.weir.v1.SetPolicyResponse\x12Q\n" +
-	"\x0eAnnounceServer\x12\x1e.weir.v1.AnnounceServerRequest\x1a\x1f.weir.v1.AnnounceServerResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3"
+	"\x0eAnnounceServer\x12\x1e.weir.v1.AnnounceServerRequest\x1a\x1f.weir.v1.AnnounceServerResponse\x12Q\n" +
+	"\x0eUpgradeCluster\x12\x1e.weir.v1.UpgradeClusterRequest\x1a\x1f.weir.v1.UpgradeClusterResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3"
 
 var (
 	file_weir_v1_cluster_proto_rawDescOnce sync.Once
@@ -1251,7 +1386,7 @@ func file_weir_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_weir_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_weir_v1_cluster_proto_goTypes = []any{
 	(Role)(0),                       // 0: weir.v1.Role
 	(*Member)(nil),                  // 1: weir.v1.Member
@@ -1268,46 +1403,52 @@ var file_weir_v1_cluster_proto_goTypes = []any{
 	(*GetPolicyResponse)(nil),       // 12: weir.v1.GetPolicyResponse
 	(*SetPolicyRequest)(nil),        // 13: weir.v1.SetPolicyRequest
 	(*SetPolicyResponse)(nil),       // 14: weir.v1.SetPolicyResponse
-	(*Digest)(nil),                  // 15: weir.v1.Digest
-	(*ReadOptions)(nil),             // 16: weir.v1.ReadOptions
-	(*ResponseHeader)(nil),          // 17: weir.v1.ResponseHeader
-	(*RequestHeader)(nil),           // 18: weir.v1.RequestHeader
+	(*UpgradeClusterRequest)(nil),   // 15: weir.v1.UpgradeClusterRequest
+	(*UpgradeClusterResponse)(nil),  // 16: weir.v1.UpgradeClusterResponse
+	(*Digest)(nil),                  // 17: weir.v1.Digest
+	(*ReadOptions)(nil),             // 18: weir.v1.ReadOptions
+	(*ResponseHeader)(nil),          // 19: weir.v1.ResponseHeader
+	(*RequestHeader)(nil),           // 20: weir.v1.RequestHeader
 }
 var file_weir_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Member.role:type_name -> weir.v1.Role
-	15, // 1: weir.v1.Member.hash:type_name -> weir.v1.Digest
-	16, // 2: weir.v1.GetStatusRequest.read:type_name -> weir.v1.ReadOptions
-	17, // 3: weir.v1.GetStatusResponse.header:type_name -> weir.v1.ResponseHeader
+	17, // 1: weir.v1.Member.hash:type_name -> weir.v1.Digest
+	18, // 2: weir.v1.GetStatusRequest.read:type_name -> weir.v1.ReadOptions
+	19, // 3: weir.v1.GetStatusResponse.header:type_name -> weir.v1.ResponseHeader
 	1,  // 4: weir.v1.GetStatusResponse.members:type_name -> weir.v1.Member
-	17, // 5: weir.v1.GetServerStatusResponse.header:type_name -> weir.v1.ResponseHeader
+	19, // 5: weir.v1.GetServerStatusResponse.header:type_name -> weir.v1.ResponseHeader
 	0,  // 6: weir.v1.GetServerStatusResponse.role:type_name -> weir.v1.Role
-	17, // 7: weir.v1.HashAtResponse.header:type_name -> weir.v1.ResponseHeader
-	15, // 8: weir.v1.HashAtResponse.hash:type_name -> weir.v1.Digest
-	18, // 9: weir.v1.AnnounceServerRequest.header:type_name -> weir.v1.RequestHeader
-	17, // 10: weir.v1.AnnounceServerResponse.header:type_name -> weir.v1.ResponseHeader
-	16, // 11: weir.v1.GetPolicyRequest.read:type_name -> weir.v1.ReadOptions
-	17, // 12: weir.v1.GetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
+	19, // 7: weir.v1.HashAtResponse.header:type_name -> weir.v1.ResponseHeader
+	17, // 8: weir.v1.HashAtResponse.hash:type_name -> weir.v1.Digest
+	20, // 9: weir.v1.AnnounceServerRequest.header:type_name -> weir.v1.RequestHeader
+	19, // 10: weir.v1.AnnounceServerResponse.header:type_name -> weir.v1.ResponseHeader
+	18, // 11: weir.v1.GetPolicyRequest.read:type_name -> weir.v1.ReadOptions
+	19, // 12: weir.v1.GetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
 	10, // 13: weir.v1.GetPolicyResponse.policy:type_name -> weir.v1.Policy
-	18, // 14: weir.v1.SetPolicyRequest.header:type_name -> weir.v1.RequestHeader
+	20, // 14: weir.v1.SetPolicyRequest.header:type_name -> weir.v1.RequestHeader
 	10, // 15: weir.v1.SetPolicyRequest.policy:type_name -> weir.v1.Policy
-	17, // 16: weir.v1.SetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
-	2,  // 17: weir.v1.Cluster.GetStatus:input_type -> weir.v1.GetStatusRequest
-	4,  // 18: weir.v1.Cluster.GetServerStatus:input_type -> weir.v1.GetServerStatusRequest
-	6,  // 19: weir.v1.Cluster.HashAt:input_type -> weir.v1.HashAtRequest
-	11, // 20: weir.v1.Cluster.GetPolicy:input_type -> weir.v1.GetPolicyRequest
-	13, // 21: weir.v1.Cluster.SetPolicy:input_type -> weir.v1.SetPolicyRequest
-	8,  // 22: weir.v1.Cluster.AnnounceServer:input_type -> weir.v1.AnnounceServerRequest
-	3,  // 23: weir.v1.Cluster.GetStatus:output_type -> weir.v1.GetStatusResponse
-	5,  // 24: weir.v1.Cluster.GetServerStatus:output_type -> weir.v1.GetServerStatusResponse
-	7,  // 25: weir.v1.Cluster.HashAt:output_type -> weir.v1.HashAtResponse
-	12, // 26: weir.v1.Cluster.GetPolicy:output_type -> weir.v1.GetPolicyResponse
-	14, // 27: weir.v1.Cluster.SetPolicy:output_type -> weir.v1.SetPolicyResponse
-	9,  // 28: weir.v1.Cluster.AnnounceServer:output_type -> weir.v1.AnnounceServerResponse
-	23, // [23:29] is the sub-list for method output_type
-	17, // [17:23] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	19, // 16: weir.v1.SetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
+	20, // 17: weir.v1.UpgradeClusterRequest.header:type_name -> weir.v1.RequestHeader
+	19, // 18: weir.v1.UpgradeClusterResponse.header:type_name -> weir.v1.ResponseHeader
+	2,  // 19: weir.v1.Cluster.GetStatus:input_type -> weir.v1.GetStatusRequest
+	4,  // 20: weir.v1.Cluster.GetServerStatus:input_type -> weir.v1.GetServerStatusRequest
+	6,  // 21: weir.v1.Cluster.HashAt:input_type -> weir.v1.HashAtRequest
+	11, // 22: weir.v1.Cluster.GetPolicy:input_type -> weir.v1.GetPolicyRequest
+	13, // 23: weir.v1.Cluster.SetPolicy:input_type -> weir.v1.SetPolicyRequest
+	8,  // 24: weir.v1.Cluster.AnnounceServer:input_type -> weir.v1.AnnounceServerRequest
+	15, // 25: weir.v1.Cluster.UpgradeCluster:input_type -> weir.v1.UpgradeClusterRequest
+	3,  // 26: weir.v1.Cluster.GetStatus:output_type -> weir.v1.GetStatusResponse
+	5,  // 27: weir.v1.Cluster.GetServerStatus:output_type -> weir.v1.GetServerStatusResponse
+	7,  // 28: weir.v1.Cluster.HashAt:output_type -> weir.v1.HashAtResponse
+	12, // 29: weir.v1.Cluster.GetPolicy:output_type -> weir.v1.GetPolicyResponse
+	14, // 30: weir.v1.Cluster.SetPolicy:output_type -> weir.v1.SetPolicyResponse
+	9,  // 31: weir.v1.Cluster.AnnounceServer:output_type -> weir.v1.AnnounceServerResponse
+	16, // 32: weir.v1.Cluster.UpgradeCluster:output_type -> weir.v1.UpgradeClusterResponse
+	26, // [26:33] is the sub-list for method output_type
+	19, // [19:26] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_cluster_proto_init() }
@@ -1322,7 +1463,7 @@ func file_weir_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_cluster_proto_rawDesc), len(file_weir_v1_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   14,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

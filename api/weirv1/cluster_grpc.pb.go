@@ -25,6 +25,7 @@ const (
 	Cluster_GetPolicy_FullMethodName       = "/weir.v1.Cluster/GetPolicy"
 	Cluster_SetPolicy_FullMethodName       = "/weir.v1.Cluster/SetPolicy"
 	Cluster_AnnounceServer_FullMethodName  = "/weir.v1.Cluster/AnnounceServer"
+	Cluster_UpgradeCluster_FullMethodName  = "/weir.v1.Cluster/UpgradeCluster"
 )
 
 // ClusterClient is the client API for Cluster service.
@@ -41,10 +42,13 @@ type ClusterClient interface {
 	HashAt(ctx context.Context, in *HashAtRequest, opts ...grpc.CallOption) (*HashAtResponse, error)
 	// GetPolicy returns the replicated limits.
 	GetPolicy(ctx context.Context, in *GetPolicyRequest, opts ...grpc.CallOption) (*GetPolicyResponse, error)
-	// SetPolicy replaces the replicated limits, all of them.
+	// SetPolicy changes some or all of the replicated limits.
 	SetPolicy(ctx context.Context, in *SetPolicyRequest, opts ...grpc.CallOption) (*SetPolicyResponse, error)
 	// AnnounceServer tells where a server can be called and what it understands; servers call it.
 	AnnounceServer(ctx context.Context, in *AnnounceServerRequest, opts ...grpc.CallOption) (*AnnounceServerResponse, error)
+	// UpgradeCluster raises the feature level. It is rejected with FEATURE_LEVEL unless every voter has announced support
+	// for the level. It cannot be undone: versions without that level can no longer run in the cluster.
+	UpgradeCluster(ctx context.Context, in *UpgradeClusterRequest, opts ...grpc.CallOption) (*UpgradeClusterResponse, error)
 }
 
 type clusterClient struct {
@@ -115,6 +119,16 @@ func (c *clusterClient) AnnounceServer(ctx context.Context, in *AnnounceServerRe
 	return out, nil
 }
 
+func (c *clusterClient) UpgradeCluster(ctx context.Context, in *UpgradeClusterRequest, opts ...grpc.CallOption) (*UpgradeClusterResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UpgradeClusterResponse)
+	err := c.cc.Invoke(ctx, Cluster_UpgradeCluster_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ClusterServer is the server API for Cluster service.
 // All implementations must embed UnimplementedClusterServer
 // for forward compatibility.
@@ -129,10 +143,13 @@ type ClusterServer interface {
 	HashAt(context.Context, *HashAtRequest) (*HashAtResponse, error)
 	// GetPolicy returns the replicated limits.
 	GetPolicy(context.Context, *GetPolicyRequest) (*GetPolicyResponse, error)
-	// SetPolicy replaces the replicated limits, all of them.
+	// SetPolicy changes some or all of the replicated limits.
 	SetPolicy(context.Context, *SetPolicyRequest) (*SetPolicyResponse, error)
 	// AnnounceServer tells where a server can be called and what it understands; servers call it.
 	AnnounceServer(context.Context, *AnnounceServerRequest) (*AnnounceServerResponse, error)
+	// UpgradeCluster raises the feature level. It is rejected with FEATURE_LEVEL unless every voter has announced support
+	// for the level. It cannot be undone: versions without that level can no longer run in the cluster.
+	UpgradeCluster(context.Context, *UpgradeClusterRequest) (*UpgradeClusterResponse, error)
 	mustEmbedUnimplementedClusterServer()
 }
 
@@ -160,6 +177,9 @@ func (UnimplementedClusterServer) SetPolicy(context.Context, *SetPolicyRequest) 
 }
 func (UnimplementedClusterServer) AnnounceServer(context.Context, *AnnounceServerRequest) (*AnnounceServerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AnnounceServer not implemented")
+}
+func (UnimplementedClusterServer) UpgradeCluster(context.Context, *UpgradeClusterRequest) (*UpgradeClusterResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UpgradeCluster not implemented")
 }
 func (UnimplementedClusterServer) mustEmbedUnimplementedClusterServer() {}
 func (UnimplementedClusterServer) testEmbeddedByValue()                 {}
@@ -290,6 +310,24 @@ func _Cluster_AnnounceServer_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_UpgradeCluster_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UpgradeClusterRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).UpgradeCluster(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_UpgradeCluster_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).UpgradeCluster(ctx, req.(*UpgradeClusterRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Cluster_ServiceDesc is the grpc.ServiceDesc for Cluster service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -320,6 +358,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "AnnounceServer",
 			Handler:    _Cluster_AnnounceServer_Handler,
+		},
+		{
+			MethodName: "UpgradeCluster",
+			Handler:    _Cluster_UpgradeCluster_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

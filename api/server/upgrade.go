@@ -1,0 +1,40 @@
+package server
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/featurelevel"
+)
+
+// UpgradeCluster implements weir.v1.
+func (s *Server) UpgradeCluster(ctx context.Context, req *weirv1.UpgradeClusterRequest) (*weirv1.UpgradeClusterResponse, error) {
+	view, _, ok := s.config.Reader.Local()
+	if !ok {
+		return nil, &Error{Kind: NotReady}
+	}
+	level := cmp.Or(req.GetLevel(), fsm.HighestLevel)
+	// The state machine checks the servers that have announced a level.
+	if supported, voter := s.supportedLevel(view); supported == 0 {
+		return nil, s.rejection(fsm.Verdict{Reason: fsm.FeatureLevel, Facts: fsm.Facts{
+			Server: voter, Limit: "announced level", Want: uint64(level),
+		}})
+	}
+	v, err := s.propose(ctx, req.GetHeader(), &fsm.SetFeatureLevel{Level: level})
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.UpgradeClusterResponse{Header: s.decided(v), Level: level}, nil
+}
+
+func (s *Server) supportedLevel(view *fsm.View) (level uint32, limitedBy fsm.ServerID) {
+	var voters []fsm.ServerID
+	for _, m := range s.config.Replica.Members() {
+		if m.Voter {
+			voters = append(voters, m.ID)
+		}
+	}
+	return featurelevel.Supported(view, voters)
+}

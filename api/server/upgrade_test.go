@@ -1,0 +1,51 @@
+package server_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/internal/apitest"
+	"github.com/weir-project/weir/api/server"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+)
+
+// extraVoter adds a voter that has never run.
+type extraVoter struct{ server.Replica }
+
+func (r extraVoter) Members() []server.RaftMember {
+	return append(r.Replica.Members(), server.RaftMember{ID: "s3", Voter: true})
+}
+
+func TestUpgradeRequiresEveryVoter(t *testing.T) {
+	c := apitest.New(t, 2, func(cfg *server.Config) { cfg.Replica = extraVoter{cfg.Replica} })
+	cl, ctx := c.Client("s2"), within(t, 20*time.Second)
+	announce := func(id fsm.ServerID, level uint32) {
+		c.Log.MustApply(t, &fsm.AnnounceServer{Server: id, Address: apitest.Address(id), HighestLevel: level})
+	}
+	requireLevels := func(level, available uint32) {
+		status, err := cl.Status(ctx, false, nil)
+		require.NoError(t, err)
+		require.Equal(t, level, status.GetLevel())
+		require.Equal(t, available, status.GetAvailableLevel())
+	}
+	announce("s1", fsm.HighestLevel)
+	announce("s2", fsm.HighestLevel)
+	for _, next := range []uint32{fsm.Level1, fsm.HighestLevel} {
+		_, err := cl.UpgradeCluster(ctx, &weirv1.UpgradeClusterRequest{})
+		require.Equal(t, "FEATURE_LEVEL", client.Reason(err))
+		require.ErrorContains(t, err, "s3")
+		requireLevels(fsm.Level1, 0)
+		announce("s3", next)
+	}
+	requireLevels(fsm.Level1, fsm.HighestLevel)
+	for range 2 {
+		resp, err := cl.UpgradeCluster(ctx, &weirv1.UpgradeClusterRequest{})
+		require.NoError(t, err)
+		require.EqualValues(t, fsm.HighestLevel, resp.GetLevel())
+		requireLevels(fsm.HighestLevel, 0)
+	}
+}
