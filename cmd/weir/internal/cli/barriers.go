@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -195,12 +196,13 @@ func (c *barrierDecide) Run(x *call) error {
 		req := &weirv1.DecideBarrierRequest{
 			Header: header, Changefeed: c.Changefeed, Run: c.InRun, At: at, Permission: c.Permission, Decision: decision,
 		}
-		if req.GetPermission() == 0 {
+		// The read also precedes an explicit --permission: the server rejects an unknown changefeed without storing a verdict.
+		if !x.sent.repeated() && (c.Permission == 0 || !c.DryRun) {
 			b, err := p.Barrier(ctx, &weirv1.GetBarrierRequest{Read: x.read(), Changefeed: c.Changefeed, Run: c.InRun, At: at, Missing: 1})
 			if err != nil {
 				return err
 			}
-			req.Permission = b.GetPermission()
+			req.Permission = cmp.Or(c.Permission, b.GetPermission())
 		}
 		return x.changeWith(ctx, p, c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 			h, err := p.DecideBarrier(ctx, req)

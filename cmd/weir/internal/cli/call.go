@@ -2,13 +2,13 @@ package cli
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
@@ -58,26 +58,9 @@ func (c *Connection) AfterApply(x *call) error {
 
 // Mutation are the flags of every command that changes something.
 type Mutation struct {
-	RequestID string `placeholder:"ID" help:"Send again what an earlier command with this id may have done: it takes effect once. Default: a new id."`
+	RequestID string `placeholder:"ID" help:"Idempotency key: the same command with the same id is applied once and returns its first response. Default: a new id."`
 	DryRun    bool   `help:"Only say what would become of it; nothing is changed."`
 	At        uint64 `placeholder:"INDEX" help:"With --dry-run: on the state right after this log entry. Default: now."`
-}
-
-// request is the identity of what was sent.
-type request struct {
-	id   string
-	time uint64
-}
-
-// again is what --request-id takes to send the same request again; empty if nothing was sent.
-func (r request) again(e *plane.Error) string {
-	if r.id == "" {
-		return ""
-	}
-	if at := max(r.time, e.RequestTimeMS); at != 0 {
-		return r.id + "@" + strconv.FormatUint(at, 10)
-	}
-	return r.id
 }
 
 // call is one run of the program.
@@ -86,9 +69,12 @@ type call struct {
 
 	env   Env
 	args  []string // the command line
+	line  *kong.Context
 	flags *Connection
 	plane plane.Plane
 	sent  request
+	// deadline is when --timeout expires, counted from the first call to the cluster.
+	deadline time.Time
 }
 
 // asJSON says whether the answer is for scripts.
@@ -141,7 +127,10 @@ func (c *Connection) addresses() ([]string, error) {
 
 // limited is the context of a command that has to end by itself.
 func (x *call) limited() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(x.Context, x.flags.Timeout)
+	if x.deadline.IsZero() {
+		x.deadline = time.Now().Add(x.flags.Timeout)
+	}
+	return context.WithDeadline(x.Context, x.deadline)
 }
 
 // ask connects and calls do within the time limit.
@@ -152,39 +141,7 @@ func (x *call) ask(do func(ctx context.Context, p plane.Plane) error) error {
 	}
 	ctx, cancel := x.limited()
 	defer cancel()
-	return do(ctx, p)
-}
-
-// header names the request: by the flag, or by a new id.
-func (x *call) header(m Mutation) (*weirv1.RequestHeader, error) {
-	if m.At != 0 && !m.DryRun {
-		return nil, usage("--at %d: the past cannot be changed; want --dry-run too", m.At)
-	}
-	if m.DryRun && m.RequestID == "" {
-		return &weirv1.RequestHeader{By: x.env.User}, nil
-	}
-	id, at, timed := strings.Cut(m.RequestID, "@")
-	if m.RequestID == "" {
-		id = rand.Text()
-	}
-	var ms uint64
-	if timed {
-		var err error
-		if ms, err = strconv.ParseUint(at, 10, 64); err != nil {
-			return nil, usage("--request-id %q: want ID or ID@TIME as an earlier command printed it", m.RequestID)
-		}
-	}
-	if id == "" || len(id) > fsm.MaxRequestID {
-		return nil, usage("--request-id %q: want 1 to %d bytes", id, fsm.MaxRequestID)
-	}
-	x.sent = request{id: id, time: ms}
-	return &weirv1.RequestHeader{RequestId: id, RequestTimeMs: ms, By: x.env.User}, nil
-}
-
-// withoutTime is the id alone of what --request-id takes.
-func withoutTime(request string) string {
-	id, _, _ := strings.Cut(request, "@")
-	return id
+	return x.sent.buildFailed(ctx, p, do(ctx, p))
 }
 
 // json prints one document.
@@ -228,16 +185,18 @@ type Done struct {
 // done prints the answer: the document, or the sentence.
 func (x *call) done(h *weirv1.ResponseHeader, d Done, format string, args ...any) error {
 	d.RequestID, d.Index = x.sent.id, max(d.Index, h.GetIndex())
-	d.Replayed = d.Replayed || h.GetReplayed()
+	d.Replayed = d.Replayed || h.GetReplayed() || x.sent.decided()
 	if x.asJSON() {
 		return x.json(d)
 	}
-	text := fmt.Sprintf(format, args...)
 	if d.Replayed {
-		text += " (the request had been carried out before: this is its first answer)"
+		x.note(replayNote)
 	}
-	return x.say("%s", text)
+	return x.say(format, args...)
 }
+
+// replayNote goes to standard error, so that standard output is the same on every attempt.
+const replayNote = "weir: this request was already applied; showing its first response"
 
 // token reads an id that people give.
 func token(what, text string) (uint64, error) {

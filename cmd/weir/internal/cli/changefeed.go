@@ -53,31 +53,51 @@ func (c *changefeedCreate) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
-		tables, err := planTables(ctx, source, wishes, c.Unseen)
+	req := &weirv1.CreateChangefeedRequest{
+		Header: header, Name: c.Name, Source: source, Sink: sink, SinkFenced: promises.Fenced,
+		SinkMaxWriteMs: promises.MaxWriteMS, SyncPointEvery: c.Sync,
+	}
+	return x.ask(func(ctx context.Context, p plane.Plane) error { return c.create(ctx, x, p, req, wishes, start) })
+}
+
+// create completes the request from the source and sends it.
+func (c *changefeedCreate) create(
+	ctx context.Context, x *call, p plane.Plane, req *weirv1.CreateChangefeedRequest, wishes []tableWish, start fsm.Position,
+) (err error) {
+	if !x.sent.repeated() {
+		if req.Tables, err = planTables(ctx, req.GetSource(), wishes, c.Unseen); err != nil {
+			return err
+		}
+	}
+	dropSlot := func() {}
+	if !x.sent.decided() {
+		if start, dropSlot, err = x.begin(ctx, p, c, req.GetSource(), start); err != nil {
+			return err
+		}
+	}
+	req.Start = show.FromPosition(start)
+	err = x.changeWith(ctx, p, c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+		r, err := p.CreateChangefeed(ctx, req)
 		if err != nil {
 			return err
 		}
-		start, undo, err := x.begin(ctx, p, c, source, start)
-		if err != nil {
-			return err
-		}
-		req := &weirv1.CreateChangefeedRequest{
-			Header: header, Name: c.Name, Source: source, Sink: sink, SinkFenced: promises.Fenced,
-			SinkMaxWriteMs: promises.MaxWriteMS, Start: show.FromPosition(start), Tables: tables, SyncPointEvery: c.Sync,
-		}
-		return x.changeWith(ctx, p, c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
-			r, err := p.CreateChangefeed(ctx, req)
-			if refused(err) {
-				undo()
-			}
-			if err != nil {
-				return err
-			}
-			return x.done(r.GetHeader(), Done{Changefeed: c.Name, ChangefeedID: r.GetChangefeedId()},
-				"changefeed %s is created with %s; watch its dispatchers with: weir dispatcher list --changefeed %s", c.Name, count(len(tables), "table"), c.Name)
-		})
+		return x.done(r.GetHeader(), Done{Changefeed: c.Name, ChangefeedID: r.GetChangefeedId()},
+			"changefeed %s is created with %s; watch its dispatchers with: weir dispatcher list --changefeed %s", c.Name, count(len(wishes), "table"), c.Name)
 	})
+	if refused(err) && !slotInUse(ctx, p, c.Name) {
+		dropSlot()
+	}
+	return err
+}
+
+// slotInUse reports whether a changefeed may need the slot of that name: a concurrent create can win with the slot that
+// the loser made.
+func slotInUse(ctx context.Context, p plane.Plane, name string) bool {
+	feed, err := p.Changefeed(ctx, name, nil)
+	if err != nil {
+		return !refused(err)
+	}
+	return isServer(feed.GetSource()) && feed.GetStatus() != weirv1.ChangefeedStatus_CHANGEFEED_STATUS_REMOVING
 }
 
 func wishesOf(texts []string, startText string) ([]tableWish, fsm.Position, error) {
@@ -310,12 +330,13 @@ func (c *changefeedRemove) Run(x *call) error {
 	}
 	req := &weirv1.RemoveChangefeedRequest{Header: header, Name: c.Name}
 	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
-		feed, _ := p.Changefeed(ctx, c.Name, x.read()) // without it there is no slot to remove; the answer tells why
+		feed, _ := p.Changefeed(ctx, c.Name, nil) // without it there is no slot to remove; the answer tells why
 		h, err := p.Remove(ctx, header, c.Name)
 		if err != nil {
 			return err
 		}
-		if isServer(feed.GetSource()) {
+		// A changefeed created after the removal was applied only shares the name, and needs its slot.
+		if isServer(feed.GetSource()) && feed.GetCreatedAt() < h.GetIndex() {
 			x.dropAnchor(ctx, p, feed.GetSource(), c.Name)
 		}
 		return x.done(h, Done{Changefeed: c.Name},

@@ -99,6 +99,7 @@ func (x *call) run(args []string) (err error) {
 	if err != nil {
 		return badLine(err)
 	}
+	x.line = line
 	return line.Run(x)
 }
 

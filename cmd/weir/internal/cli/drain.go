@@ -29,6 +29,10 @@ func (c *nodeDrain) Run(x *call) error {
 		if err != nil && (!c.Wait || explain(err).Reason != "NODE_DRAINING") {
 			return err
 		}
+		if c.Wait && x.sent.decided() && drainCleared(ctx, p, c.Name) {
+			x.note("weir: the drain has been cleared since, so there is nothing to wait for")
+			c.Wait = false
+		}
 		if c.Wait {
 			return nil
 		}
@@ -39,6 +43,12 @@ func (c *nodeDrain) Run(x *call) error {
 		return err
 	}
 	return waitDrained(x, c.Name, c.For)
+}
+
+// drainCleared reports whether the node is known not to be draining.
+func drainCleared(ctx context.Context, p plane.Plane, name string) bool {
+	node, err := drainOnce(ctx, p, name)
+	return refused(err) || err == nil && node.Drain == nil
 }
 
 // drainPoll is how often a drain is looked at.

@@ -21,14 +21,14 @@ func (x *call) changeWith(
 	ctx context.Context, p plane.Plane, m Mutation, req proto.Message, do func(ctx context.Context, p plane.Plane) error,
 ) error {
 	if !m.DryRun {
-		return do(ctx, p)
+		return x.sent.send(ctx, p, do)
 	}
 	dry, err := dryRun(req)
 	if err != nil {
 		return err
 	}
 	dry.Read, dry.AtIndex = x.read(), m.At
-	r, err := p.DryRun(ctx, dry)
+	r, err := x.sent.via(p).DryRun(ctx, dry)
 	if err != nil {
 		return err
 	}

@@ -245,7 +245,14 @@ func (f *fakePlane) ExplainBarrier(_ context.Context, r *weirv1.ExplainBarrierRe
 	return f.explained, f.err
 }
 
-func (f *fakePlane) ExplainRequest(context.Context, string, *weirv1.ReadOptions) (*weirv1.ExplainRequestResponse, error) {
+func (f *fakePlane) PutRecord(context.Context, *weirv1.RequestHeader, plane.Record) error { return nil }
+
+func (f *fakePlane) Record(context.Context, string) (plane.Record, error) { return plane.Record{}, nil }
+
+func (f *fakePlane) ExplainRequest(_ context.Context, _ string, read *weirv1.ReadOptions) (*weirv1.ExplainRequestResponse, error) {
+	if read == nil { // the lookup before a mutation
+		return nil, rejection("UNKNOWN_REQUEST", "no response is stored", nil)
+	}
 	return &weirv1.ExplainRequestResponse{Header: answer(), Verdict: f.verdict, RequestTimeMs: 900, AnsweredMs: 1000}, f.err
 }
 

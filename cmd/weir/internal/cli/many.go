@@ -46,9 +46,12 @@ func (c *operatorAdmitMany) Run(x *call) error {
 		}
 		specs = append(specs, spec)
 	}
-	header, err := x.header(c.Mutation)
+	header, err := x.header(c.Mutation, asks)
 	if err != nil {
 		return err
+	}
+	if x.sent.decided() && !c.AllOrNothing { // chunks have ids of their own, so the verdict is another command's
+		return x.sent.reused()
 	}
 	req := &weirv1.AdmitManyRequest{Header: header, Operators: specs, AllOrNothing: c.AllOrNothing}
 	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {

@@ -39,44 +39,55 @@ type admission struct {
 	For         time.Duration `default:"5m" help:"With --wait: how long to wait."`
 }
 
-// admit asks for an operator.
+// admit requests an operator.
 func (a *admission) admit(x *call, spec *weirv1.OperatorSpec) error {
-	if a.ExpectEpoch != "" {
-		epoch, err := token("--expect-epoch", a.ExpectEpoch)
-		if err != nil {
-			return err
-		}
-		spec.ExpectEpoch = epoch
-	}
-	header, err := x.header(a.Mutation)
+	header, err := a.prepare(x, spec)
 	if err != nil {
 		return err
 	}
+	return a.send(x, header, spec)
+}
+
+// prepare applies the common flags to spec and identifies the request.
+func (a *admission) prepare(x *call, spec *weirv1.OperatorSpec) (*weirv1.RequestHeader, error) {
+	if a.ExpectEpoch != "" {
+		epoch, err := token("--expect-epoch", a.ExpectEpoch)
+		if err != nil {
+			return nil, err
+		}
+		spec.ExpectEpoch = epoch
+	}
+	return x.header(a.Mutation)
+}
+
+// send requests the operator and prints the admission or, with --wait, the result.
+func (a *admission) send(x *call, header *weirv1.RequestHeader, spec *weirv1.OperatorSpec) error {
 	var admitted *weirv1.Admission
 	req := &weirv1.AdmitOperatorRequest{Header: header, Operator: spec}
-	err = x.change(a.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+	err := x.change(a.Mutation, req, func(ctx context.Context, p plane.Plane) (err error) {
 		admitted, err = p.Admit(ctx, req)
-		if err != nil {
-			return err
-		}
-		if a.Wait && admitted.GetOpId() != 0 {
-			return nil
-		}
-		kind := show.Word(spec.GetKind().String(), "OPERATOR_KIND_")
-		d := Done{
-			Index: admitted.GetIndex(), Replayed: admitted.GetReplayed(), Dispatcher: max(spec.GetDispatcher(), admitted.GetDispatcher()),
-			Operator: show.Token(admitted.GetOpId()), Epoch: show.Token(admitted.GetEpoch()),
-		}
-		if admitted.GetOpId() == 0 {
-			return x.done(nil, d, "%s of dispatcher %d is done: there was nothing to wait for", kind, d.Dispatcher)
-		}
-		return x.done(nil, d, "%s %s of dispatcher %d is admitted; wait for it with: weir operator wait %s",
-			kind, d.Operator, d.Dispatcher, d.Operator)
+		return err
 	})
-	if err != nil || !a.Wait || admitted.GetOpId() == 0 {
+	if err != nil || a.DryRun {
 		return err
 	}
-	return waitFor(x, admitted.GetOpId(), a.For)
+	if a.Wait && admitted.GetOpId() != 0 {
+		err := waitFor(x, admitted.GetOpId(), a.For)
+		if !x.sent.decided() || client.Reason(err) != "NO_SUCH_OPERATOR" {
+			return err
+		}
+		x.note("weir: the operator has ended, and its result is no longer retained")
+	}
+	kind := show.Word(spec.GetKind().String(), "OPERATOR_KIND_")
+	d := Done{
+		Index: admitted.GetIndex(), Replayed: admitted.GetReplayed(), Dispatcher: max(spec.GetDispatcher(), admitted.GetDispatcher()),
+		Operator: show.Token(admitted.GetOpId()), Epoch: show.Token(admitted.GetEpoch()),
+	}
+	if admitted.GetOpId() == 0 {
+		return x.done(nil, d, "%s of dispatcher %d is done: there was nothing to wait for", kind, d.Dispatcher)
+	}
+	return x.done(nil, d, "%s %s of dispatcher %d is admitted; wait for it with: weir operator wait %s",
+		kind, d.Operator, d.Dispatcher, d.Operator)
 }
 
 type operatorAdd struct {

@@ -31,7 +31,11 @@ func (c *operatorSplit) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	if typed {
+	header, err := c.prepare(x, spec)
+	if err != nil {
+		return err
+	}
+	if typed && !x.sent.repeated() {
 		if err := x.ask(func(ctx context.Context, p plane.Plane) error {
 			keys, err = keysOfDispatcher(ctx, x, p, c.Dispatcher, c.Key)
 			return err
@@ -40,7 +44,7 @@ func (c *operatorSplit) Run(x *call) error {
 		}
 	}
 	spec.SplitKeys = keys
-	return c.admit(x, spec)
+	return c.send(x, header, spec)
 }
 
 func targets(names []string) []string {
@@ -106,7 +110,8 @@ func keysOfDispatcher(ctx context.Context, x *call, p plane.Plane, id uint64, te
 	return keys, nil
 }
 
-// tableOfDispatcher finds what a dispatcher replicates, or did before it was split: so the command can be sent again.
+// tableOfDispatcher finds what a dispatcher replicates, or did before it was split: a dry run on an earlier state
+// needs that.
 func tableOfDispatcher(ctx context.Context, x *call, p plane.Plane, id uint64) (changefeed, table string, err error) {
 	d, err := p.Dispatcher(ctx, id, x.read())
 	if err == nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/fsm"
 )
 
 type tableGroup struct {
@@ -38,18 +39,12 @@ func (c *tableAdd) Run(x *call) error {
 		return err
 	}
 	return x.ask(func(ctx context.Context, p plane.Plane) error {
-		feed, err := p.Changefeed(ctx, c.Changefeed, x.read())
-		if err != nil {
-			return err
+		req := &weirv1.AddTablesRequest{Header: header, Changefeed: c.Changefeed}
+		if !x.sent.repeated() {
+			if err := c.plan(ctx, x, p, req, wishes, start); err != nil {
+				return err
+			}
 		}
-		tables, err := planTables(ctx, feed.GetSource(), wishes, c.Unseen)
-		if err != nil {
-			return err
-		}
-		if start, err = addedAt(ctx, feed.GetSource(), start); err != nil {
-			return err
-		}
-		req := &weirv1.AddTablesRequest{Header: header, Changefeed: c.Changefeed, Start: show.FromPosition(start), Tables: tables}
 		return x.changeWith(ctx, p, c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 			r, err := p.AddTables(ctx, req)
 			if err != nil {
@@ -57,9 +52,23 @@ func (c *tableAdd) Run(x *call) error {
 			}
 			at := show.Position(r.GetStart())
 			return x.done(r.GetHeader(), Done{Changefeed: c.Changefeed, At: at},
-				"%s added to changefeed %s, from %s on", count(len(tables), "table"), c.Changefeed, at)
+				"%s added to changefeed %s, from %s on", count(len(wishes), "table"), c.Changefeed, at)
 		})
 	})
+}
+
+// plan completes the request from the changefeed's source.
+func (c *tableAdd) plan(ctx context.Context, x *call, p plane.Plane, req *weirv1.AddTablesRequest, wishes []tableWish, start fsm.Position) error {
+	feed, err := p.Changefeed(ctx, c.Changefeed, x.read())
+	if err != nil {
+		return err
+	}
+	if req.Tables, err = planTables(ctx, feed.GetSource(), wishes, c.Unseen); err != nil {
+		return err
+	}
+	start, err = addedAt(ctx, feed.GetSource(), start)
+	req.Start = show.FromPosition(start)
+	return err
 }
 
 type tableDrop struct {

@@ -93,6 +93,7 @@ type Plane interface {
 	Barriers
 	Explain
 	Named
+	Records
 	// Close gives the connections back.
 	Close()
 }
