@@ -171,6 +171,11 @@ func (f *fakePlane) Status(context.Context, bool, *weirv1.ReadOptions) (*weirv1.
 	return f.status, f.err
 }
 
+func (f *fakePlane) UpgradeCluster(_ context.Context, r *weirv1.UpgradeClusterRequest) (*weirv1.UpgradeClusterResponse, error) {
+	f.asked, f.header = r, r.GetHeader()
+	return &weirv1.UpgradeClusterResponse{Level: 2}, f.err
+}
+
 func (f *fakePlane) named(h *weirv1.RequestHeader) (*weirv1.ResponseHeader, error) {
 	f.header = h
 	return answer(), f.err

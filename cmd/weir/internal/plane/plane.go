@@ -53,6 +53,7 @@ type Cluster interface {
 	Node(ctx context.Context, name string, read *weirv1.ReadOptions) (*weirv1.Node, error)
 	Policy(ctx context.Context, read *weirv1.ReadOptions) (*weirv1.Policy, error)
 	SetPolicy(ctx context.Context, r *weirv1.SetPolicyRequest) (*weirv1.ResponseHeader, error)
+	UpgradeCluster(ctx context.Context, r *weirv1.UpgradeClusterRequest) (*weirv1.UpgradeClusterResponse, error)
 	Status(ctx context.Context, probe bool, read *weirv1.ReadOptions) (*weirv1.GetStatusResponse, error)
 }
 
