@@ -12,12 +12,12 @@ func (p *planner) balance() {
 		if spent == nil {
 			spent = make([]bool, len(p.nodes))
 		}
-		from, to := p.ends(spent)
-		if from == nil || to == nil || from.stays() <= to.stays()+p.slack() {
+		from := lightest(p.nodes, func(n *node) (uint64, bool) { return ^n.stays(), !spent[n.number] })
+		if from == nil || emptiest(p.nodes, from, p.slack()) == nil {
 			return
 		}
-		row, ok := p.pick(from, to, &looks)
-		if !ok {
+		row, to := p.pick(from, &looks)
+		if to == nil {
 			spent[from.number] = true
 			continue
 		}
@@ -26,15 +26,11 @@ func (p *planner) balance() {
 	}
 }
 
-// ends returns the fullest node that has something to give, and the emptiest that can take it.
-func (p *planner) ends(spent []bool) (from, to *node) {
-	if i := least(p.nodes, func(n *node) (uint64, bool) { return ^n.stays(), !spent[n.number] }); i >= 0 {
-		from = p.nodes[i]
-	}
-	if i := least(p.nodes, func(n *node) (uint64, bool) { return n.stays(), n.free() && n.joined }); i >= 0 {
-		to = p.nodes[i]
-	}
-	return from, to
+// emptiest returns the node with the fewest dispatchers, if it has more than slack fewer than from and can take one.
+func emptiest(nodes []*node, from *node, slack uint64) *node {
+	return lightest(nodes, func(n *node) (uint64, bool) {
+		return n.stays(), n.free() && n.joined && n.stays()+slack < from.stays()
+	})
 }
 
 // slack is how far counts may be apart.
@@ -47,9 +43,10 @@ func (p *planner) slack() uint64 {
 }
 
 // pick returns a dispatcher to move: one that leaves its kin more evenly spread if one is found, else the first that may
-// be moved.
-func (p *planner) pick(from, to *node, looks *int) (found fsm.Dispatcher, ok bool) {
-	for row := range p.in.View.DispatchersOn(from.incarnation) {
+// be moved. The destination is nil if there is none.
+func (p *planner) pick(from *node, looks *int) (found fsm.Dispatcher, destination *node) {
+	slack := p.slack()
+	for row := range p.candidates(from.incarnation, func(nodes []*node) bool { return emptiest(nodes, from, slack) != nil }) {
 		if *looks == 0 {
 			break
 		}
@@ -57,12 +54,13 @@ func (p *planner) pick(from, to *node, looks *int) (found fsm.Dispatcher, ok boo
 		if !p.movable(row) || !p.settled(row) {
 			continue
 		}
+		to := emptiest(p.feedOf(row).nodes, from, slack)
 		if same := p.spread.of(p.kinOf(row)); same[from.number] > same[to.number] {
-			return row, true
+			return row, to
 		}
-		if !ok {
-			found, ok = row, true
+		if destination == nil {
+			found, destination = row, to
 		}
 	}
-	return found, ok
+	return found, destination
 }

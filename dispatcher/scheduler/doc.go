@@ -19,7 +19,9 @@
 //
 //   - The same input gives the same plan, on every server and in every run: nothing depends on map order, clocks or
 //     chance.
-//   - A plan is bounded, in what it proposes and in what it looks at, however many dispatchers there are.
+//   - A plan is bounded, in what it proposes and in what it looks at, however many dispatchers there are. The one
+//     exception: to find a movable dispatcher on a node, it skips any number that no other node supports.
+//   - No proposal names a destination that lacks the source or the sink of the changefeed.
 //   - No proposal names a destination that cannot take work in the view. Where only draining nodes are left nothing has
 //     anywhere to go: what runs stays where it is, and what is absent stays absent until a node can take work.
 //   - Whatever moves carries the epoch that it was planned for. A plan proposes ordinary commands and Apply decides:

@@ -2,8 +2,8 @@ package scheduler
 
 import "github.com/weir-project/weir/fsm"
 
-// drain moves work off draining nodes, a bounded number at a time for each. When no node can take work nothing is moved:
-// what runs on the last nodes goes on running there.
+// drain moves work off draining nodes, a bounded number at a time for each. A dispatcher that no other node can take
+// keeps running where it is.
 func (p *planner) drain() {
 	for n := range p.in.View.Nodes() {
 		if !n.Draining || n.Status != fsm.NodeStatusLive {
@@ -11,7 +11,7 @@ func (p *planner) drain() {
 		}
 		together := int(p.meta.Policy.DrainAtOnce) - p.ops.off[n.Name]
 		looks := p.in.Limits.Scan
-		for row := range p.in.View.DispatchersOn(n.Incarnation) {
+		for row := range p.candidates(n.Incarnation, anyFree) {
 			if together <= 0 || looks == 0 || p.room() == 0 {
 				break
 			}
@@ -19,12 +19,10 @@ func (p *planner) drain() {
 			if !p.movable(row) {
 				continue
 			}
-			to := p.choose(p.kinOf(row))
-			if to == nil {
-				return
+			if to := p.choose(row); to != nil {
+				p.move(row, n.Name, to)
+				together--
 			}
-			p.move(row, n.Name, to)
-			together--
 		}
 	}
 }

@@ -13,6 +13,8 @@ type Input struct {
 	From Cursor
 	// Usable says whether a live node should get work; nil means each. It must be a function of the node.
 	Usable func(fsm.Node) bool
+	// Supports reports whether a node has the source and the sink of a changefeed; nil means that every node has.
+	Supports func(fsm.Incarnation, fsm.Changefeed) bool
 	// Skip leaves a dispatcher out, for instance because the same proposal has just been refused; nil leaves none out.
 	// SkipOperator does the same for an operator that needs repair.
 	Skip         func(fsm.Dispatcher) bool

@@ -1,6 +1,10 @@
 package scheduler
 
-import "github.com/weir-project/weir/fsm"
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
 
 // loadMoves bounds the moves of one plan for the sake of rates: these are known only roughly.
 const loadMoves = 4
@@ -14,12 +18,13 @@ func (p *planner) balanceLoad() {
 		return
 	}
 	for range min(loadMoves, l.BalanceMoves) {
-		from, to := p.rateEnds()
-		if p.room() == 0 || from == nil || to == nil || from == to || from.rate <= to.rate+p.rateSlack() {
+		slack := p.rateSlack()
+		from := lightest(p.nodes, func(n *node) (uint64, bool) { return ^n.rate, n.rated && !p.pinned(n, slack) })
+		if p.room() == 0 || from == nil {
 			return
 		}
-		row, rate, ok := p.pickBusy(from, to)
-		if !ok {
+		row, rate, to := p.pickBusy(from)
+		if to == nil {
 			return
 		}
 		p.move(row, from.name, to)
@@ -46,15 +51,15 @@ func (p *planner) restful() bool {
 	return true
 }
 
-// rateEnds returns the busiest node, and the idlest that can take work.
-func (p *planner) rateEnds() (from, to *node) {
-	if i := least(p.nodes, func(n *node) (uint64, bool) { return ^n.rate, n.rated }); i >= 0 {
-		from = p.nodes[i]
-	}
-	if i := least(p.nodes, func(n *node) (uint64, bool) { return n.rate, n.rated && n.free() && n.joined }); i >= 0 {
-		to = p.nodes[i]
-	}
-	return from, to
+// pinned reports whether no clearly idler node supports any of the busiest dispatchers of n. Such a node must not keep
+// the others from being balanced.
+func (p *planner) pinned(n *node, slack uint64) bool {
+	idler := func(to *node) bool { return to.rated && to.rate+slack < n.rate }
+	busiest := p.in.Loads.Busiest(n.incarnation)
+	return len(busiest) > 0 && !slices.ContainsFunc(busiest, func(b Busy) bool {
+		row, ok := p.in.View.Dispatcher(b.Dispatcher)
+		return !ok || slices.ContainsFunc(p.feedOf(row).nodes, idler)
+	})
 }
 
 func (p *planner) rateSlack() uint64 {
@@ -67,23 +72,25 @@ func (p *planner) rateSlack() uint64 {
 	return max(p.in.Limits.LoadSlack, total/max(known, 1)*p.in.Limits.LoadPercent/100)
 }
 
-// pickBusy returns the dispatcher that brings the two closest together; it must bring them closer by an eighth at least.
-func (p *planner) pickBusy(from, to *node) (found fsm.Dispatcher, rate uint64, ok bool) {
-	if to.stays()+2 > from.stays()+p.slack() {
-		return found, 0, false
-	}
-	gap := from.rate - to.rate
-	best := gap - gap/8
+// pickBusy returns the dispatcher whose move to the idlest node that supports it narrows the gap between the two nodes
+// most, and by more than an eighth. The destination is nil if there is none.
+func (p *planner) pickBusy(from *node) (found fsm.Dispatcher, rate uint64, destination *node) {
+	slack, rateSlack, best := p.slack(), p.rateSlack(), uint64(0)
 	for _, b := range p.in.Loads.Busiest(from.incarnation) {
 		row, there := p.in.View.Dispatcher(b.Dispatcher)
 		if !there || row.Epoch != b.Epoch || row.Incarnation != from.incarnation || !p.movable(row) || !p.settled(row) {
 			continue
 		}
-		if apart := distance(gap, 2*b.Rate); apart < best {
-			found, rate, best, ok = row, b.Rate, apart, true
+		to := lightest(p.feedOf(row).nodes, func(n *node) (uint64, bool) { return n.rate, n.rated && n.free() && n.joined })
+		if to == nil || from.rate <= to.rate+rateSlack || to.stays()+2 > from.stays()+slack {
+			continue
+		}
+		gap := from.rate - to.rate
+		if gain := gap - min(gap, distance(gap, 2*b.Rate)); gain > max(best, gap/8) {
+			found, rate, best, destination = row, b.Rate, gain, to
 		}
 	}
-	return found, rate, ok
+	return found, rate, destination
 }
 
 func distance(a, b uint64) uint64 { return max(a, b) - min(a, b) }

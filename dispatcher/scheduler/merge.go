@@ -97,6 +97,9 @@ func (m *merger) join() {
 	if len(group) < 2 || m.room() == 0 || m.ops.merges >= m.in.Limits.MergeAtOnce {
 		return
 	}
+	if len(m.feedOf(group[0]).nodes) == 0 { // the merged dispatcher could not be placed
+		return
+	}
 	ask := &fsm.AdmitOperator{Op: fsm.OpMerge, ExpectEpoch: group[0].Epoch}
 	for _, row := range group {
 		ask.Sources = append(ask.Sources, row.ID)

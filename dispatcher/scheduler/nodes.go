@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/weir-project/weir/fsm"
 )
@@ -75,23 +76,48 @@ func underWay(orders iter.Seq[fsm.Order], limit int) int {
 	return starts
 }
 
-// choose returns the best node for one more dispatcher of a kin: the least loaded one, where those of its own kin weigh
-// double, so that a table spreads; of equal nodes the first by name. Nil if no node has room.
-func (p *planner) choose(k kin) *node {
-	same := p.spread.of(k)
-	i := least(p.nodes, func(n *node) (uint64, bool) { return n.stays() + same[n.number], n.free() })
-	if i < 0 {
-		return nil
-	}
-	return p.nodes[i]
+// choose returns the best node that supports the dispatcher: the least loaded one, where those of its own kin weigh
+// double, so that a table spreads; of equal nodes the first by name. Nil if no such node has room.
+func (p *planner) choose(row fsm.Dispatcher) *node {
+	same := p.spread.of(p.kinOf(row))
+	return lightest(p.feedOf(row).nodes, func(n *node) (uint64, bool) { return n.stays() + same[n.number], n.free() })
 }
 
-// has says whether any node has room for one more start.
-func (p *planner) has() bool {
-	for _, n := range p.nodes {
-		if n.free() {
-			return true
+// lightest returns the eligible node with the lowest weight, the first of equals; nil for none.
+func lightest(nodes []*node, weigh func(*node) (weight uint64, eligible bool)) *node {
+	var best *node
+	var lowest uint64
+	for _, n := range nodes {
+		if w, eligible := weigh(n); eligible && (best == nil || w < lowest) {
+			best, lowest = n, w
 		}
 	}
-	return false
+	return best
+}
+
+// anyFree reports whether one of the nodes has room for another start.
+func anyFree(nodes []*node) bool { return slices.ContainsFunc(nodes, (*node).free) }
+
+// candidates yields the dispatchers on an incarnation whose changefeed has a destination among its nodes. Callers charge
+// only these to the scan limit, so dispatchers that no other node supports cannot hide the rest.
+func (p *planner) candidates(inc fsm.Incarnation, hasDestination func([]*node) bool) iter.Seq[fsm.Dispatcher] {
+	return func(yield func(fsm.Dispatcher) bool) {
+		if !hasDestination(p.nodes) {
+			return
+		}
+		wanted := make(map[fsm.ChangefeedID]bool)
+		for f := range p.in.View.Changefeeds() {
+			if running, _ := p.in.View.Crew(f.ID, inc); running > 0 && hasDestination(p.feedByID(f.ID).nodes) {
+				wanted[f.ID] = true
+			}
+		}
+		if len(wanted) == 0 {
+			return
+		}
+		for row := range p.in.View.DispatchersOn(inc) {
+			if wanted[p.feedOf(row).ID] && !yield(row) {
+				return
+			}
+		}
+	}
 }

@@ -5,7 +5,7 @@ import "github.com/weir-project/weir/fsm"
 // placeAbsent proposes an Add for absent dispatchers of running changefeeds that are in no operator (an absent source of
 // a Merge is), not held by a removal and not backing off after a failure.
 func (p *planner) placeAbsent() {
-	if p.room() == 0 || !p.has() {
+	if p.room() == 0 || !anyFree(p.nodes) {
 		return
 	}
 	from := p.in.From
@@ -21,19 +21,27 @@ func (p *planner) walk(wanted func(Cursor) bool) bool {
 		if f.Status != fsm.ChangefeedRunning || !reaches(f.ID, wanted) {
 			continue
 		}
-		for row := range p.in.View.AbsentDispatchers(f.ID) {
-			if !wanted(Cursor{Changefeed: f.ID, Dispatcher: row.ID}) {
-				continue
-			}
-			if p.room() == 0 || p.started == p.in.Limits.Scan {
-				return false
-			}
-			p.started++
-			if !p.place(row) {
-				return false
-			}
-			p.next.Changefeed, p.next.Dispatcher = f.ID, row.ID
+		if !p.walkFeed(f.ID, wanted) {
+			return false
 		}
+	}
+	return true
+}
+
+// walkFeed is walk for one changefeed. A changefeed without a free node is skipped, so that it cannot block the others.
+func (p *planner) walkFeed(id fsm.ChangefeedID, wanted func(Cursor) bool) bool {
+	for row := range p.in.View.AbsentDispatchers(id) {
+		if !wanted(Cursor{Changefeed: id, Dispatcher: row.ID}) {
+			continue
+		}
+		if p.room() == 0 || p.started == p.in.Limits.Scan {
+			return false
+		}
+		p.started++
+		if !p.place(row) {
+			return anyFree(p.nodes)
+		}
+		p.next.Changefeed, p.next.Dispatcher = id, row.ID
 	}
 	return true
 }
@@ -43,18 +51,17 @@ func reaches(f fsm.ChangefeedID, wanted func(Cursor) bool) bool {
 	return wanted(Cursor{Changefeed: f}) || wanted(Cursor{Changefeed: f, Dispatcher: ^fsm.DispatcherID(0)})
 }
 
-// place proposes to start the dispatcher, if it may be started; it is false if no node has room.
+// place proposes to start the dispatcher, if it may be started; it is false if no node that supports it has room.
 func (p *planner) place(row fsm.Dispatcher) bool {
 	if !p.placeable(row) {
 		return true
 	}
-	k := p.kinOf(row)
-	to := p.choose(k)
+	to := p.choose(row)
 	if to == nil {
 		return false
 	}
 	p.admit(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: to.name, ExpectEpoch: row.Epoch})
-	p.spread.add(k, to)
+	p.spread.add(p.kinOf(row), to)
 	to.take()
 	return true
 }

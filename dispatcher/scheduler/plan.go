@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
@@ -92,22 +91,33 @@ type feed struct {
 	fsm.Changefeed
 	// writers are the placements that hold a live write permission: nothing may move, split or merge them.
 	writers []fsm.Pair
+	// nodes are the usable nodes that support the changefeed. Every destination is chosen from them.
+	nodes []*node
 }
 
 func (p *planner) feedOf(row fsm.Dispatcher) *feed {
 	t, _ := p.in.View.Table(row.Table)
-	f := p.feeds[t.Changefeed]
+	return p.feedByID(t.Changefeed)
+}
+
+func (p *planner) feedByID(id fsm.ChangefeedID) *feed {
+	f := p.feeds[id]
 	if f != nil {
 		return f
 	}
 	f = &feed{}
-	f.Changefeed, _ = p.in.View.ChangefeedByID(t.Changefeed)
-	for b := range p.in.View.Barriers(t.Changefeed) {
+	f.Changefeed, _ = p.in.View.ChangefeedByID(id)
+	for _, n := range p.nodes {
+		if p.in.Supports == nil || p.in.Supports(n.incarnation, f.Changefeed) {
+			f.nodes = append(f.nodes, n)
+		}
+	}
+	for b := range p.in.View.Barriers(id) {
 		if b.Status == fsm.BarrierInWriting {
 			f.writers = append(f.writers, fsm.Pair{Dispatcher: b.Writer, Epoch: b.WriterEpoch})
 		}
 	}
-	p.feeds[t.Changefeed] = f
+	p.feeds[id] = f
 	return f
 }
 
@@ -180,16 +190,4 @@ func (c *census) add(op fsm.Operator) {
 	if op.StuckAt != 0 && len(c.stuck) < stuckAtOnce {
 		c.stuck = append(c.stuck, op)
 	}
-}
-
-// least returns the place of the item with the lowest weight, the first of equals; -1 for none.
-func least[T any, W cmp.Ordered](items []T, weigh func(T) (W, bool)) int {
-	best := -1
-	var lowest W
-	for i, x := range items {
-		if w, fits := weigh(x); fits && (best < 0 || w < lowest) {
-			best, lowest = i, w
-		}
-	}
-	return best
 }

@@ -24,7 +24,7 @@ func (p *planner) repair() {
 				p.propose(&fsm.CancelOperator{Op: op.ID})
 				cancels++
 			}
-		case !fenced && p.meta.Policy.FenceStuck && p.nowMS >= op.DeadlineMS+p.meta.Policy.FenceStuckMS:
+		case !fenced && p.meta.Policy.FenceStuck && p.nowMS >= op.DeadlineMS && p.nowMS-op.DeadlineMS >= p.meta.Policy.FenceStuckMS:
 			fenced = p.fence(op)
 		}
 	}

@@ -46,7 +46,7 @@ func (p *planner) splitUp(row fsm.Dispatcher) {
 func (p *planner) targets(row fsm.Dispatcher, children int) []fsm.NodeName {
 	targets := make([]fsm.NodeName, children)
 	for i := range targets {
-		to := p.choose(p.kinOf(row))
+		to := p.choose(row)
 		if to == nil {
 			break
 		}
