@@ -1,0 +1,52 @@
+package serve
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/dispatcher/control"
+	"github.com/weir-project/weir/fsm"
+)
+
+// directProposer applies proposals without a log.
+type directProposer struct {
+	control.Proposer
+	state *fsm.State
+}
+
+func (d directProposer) Propose(_ context.Context, p ...fsm.Proposal) ([]fsm.Verdict, error) {
+	return d.state.Apply(fsm.Entry{Index: d.state.Meta().Index + 1, Term: 1, Proposals: p}), nil
+}
+
+func TestAdmissionsAreLoggedWithTheirRequester(t *testing.T) {
+	var out strings.Builder
+	proposer := admissionLogger{directProposer{state: fsm.New()}, hclog.New(&hclog.LoggerOptions{Output: &out})}
+	logged := func(by string, c fsm.Command) string {
+		out.Reset()
+		_, err := proposer.Propose(t.Context(), fsm.Proposal{Term: 1, By: by, Command: c})
+		require.NoError(t, err)
+		return out.String()
+	}
+	add := func(id fsm.DispatcherID) fsm.AdmitOperator {
+		return fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: "n1"}
+	}
+	logged("s1", &fsm.BeginTerm{Server: "s1"})
+	logged("s1", &fsm.BeginGeneration{Generation: 7, Cluster: "test", Why: fsm.GenerationBootstrap})
+	require.Empty(t, logged("leader", &fsm.Tick{}))
+	logged("n1", &fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1})
+	require.Contains(t, logged("cli\n\x1b[2J", &fsm.CreateChangefeed{
+		Name: "f", Source: "a:", Sink: "b:", SinkFenced: true, Tables: []fsm.TableSpec{{Schema: "public", Name: "t"}},
+	}), `changefeed="f" by="cli\n\x1b[2J"`)
+
+	require.Regexp(t, `operator admitted: kind=add operator=7\.\d+ dispatcher=1 to="n1" by="scheduler"`, logged("scheduler", new(add(1))))
+	require.Empty(t, logged("cli", new(add(1))), "rejected")
+	items := []fsm.AdmitOperator{add(2), add(1)}
+	require.Empty(t, logged("cli", &fsm.AdmitMany{Items: items, AllOrNothing: true}), "rejected as a whole")
+	batch := logged("cli", &fsm.AdmitMany{Items: items})
+	require.Contains(t, batch, `dispatcher=2 to="n1" by="cli"`)
+	require.NotContains(t, batch, "dispatcher=1")
+}
