@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
 )
 
@@ -22,12 +23,21 @@ const (
 	ReasonForgotten    = "BARRIER_FORGOTTEN"     // the state machine knows nothing of the event at which it stands
 )
 
+// Reasons of a placement on a node that does not advertise the changefeed's schemes.
+const (
+	ReasonUnsupportedSource = "UNSUPPORTED_SOURCE"
+	ReasonUnsupportedSink   = "UNSUPPORTED_SINK"
+)
+
 var errStartTimeout = errors.New("the time for a start is over")
 
 // build brings the worker to where it can write: an open gate, the sink, the claim, and only then the source at the
 // resume point that the claim returned.
 func (w *worker) build(hard, soft context.Context) *ending {
 	cfg := &w.life.node.cfg
+	if end := w.checkSchemes(); end != nil {
+		return end
+	}
 	if _, err := w.life.gate.WaitOpen(soft); err != nil {
 		return stopped()
 	}
@@ -57,6 +67,21 @@ func (w *worker) build(hard, soft context.Context) *ending {
 			cfg.Limits.StartTimeout, end.detail))
 	default:
 		return end
+	}
+}
+
+// checkSchemes rejects a placement that the node cannot run, before it claims anything. A manual operator or an older
+// server can order one. The failure is not fatal, because another node may support the changefeed.
+func (w *worker) checkSchemes() *ending {
+	const format = "node %s does not support %s scheme %q, only %q; use a node that does"
+	cfg, work := &w.life.node.cfg, &w.order.Work
+	switch schemes := cfg.schemes(); {
+	case !schemes.SupportsSource(work.Source):
+		return failed(ReasonUnsupportedSource, fmt.Sprintf(format, cfg.Node, "source", session.SchemeOf(work.Source), cfg.SourceSchemes))
+	case !schemes.SupportsSink(work.Sink):
+		return failed(ReasonUnsupportedSink, fmt.Sprintf(format, cfg.Node, "sink", session.SchemeOf(work.Sink), cfg.SinkSchemes))
+	default:
+		return nil
 	}
 }
 
@@ -149,6 +174,10 @@ func (w *worker) openSource(timed, soft context.Context) *ending {
 	}
 	if reader == nil {
 		return failed(ReasonSource, "source "+work.Source+" opened without a reader and without an error; this is a fault of the source")
+	}
+	w.activity.opened(w.life.node.elapsed(), reader)
+	if c, ok := reader.(Copier); ok && c.Copying() {
+		w.startCopy()
 	}
 	w.feed = startFeed(soft, reader, w.released, w.log)
 	return nil

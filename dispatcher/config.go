@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
+	"unicode/utf8"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -50,6 +52,9 @@ type Config struct {
 	// concurrent use.
 	Sources func(uri string) (Source, error)
 	Sinks   func(uri string) (Sink, error)
+	// SourceSchemes and SinkSchemes are the URI schemes that Sources and Sinks support, such as "postgres". The scheduler
+	// assigns the node only changefeeds that match both. An empty list matches every scheme.
+	SourceSchemes, SinkSchemes []string
 	// Clock and Timers are the system's by default.
 	Clock  clock.Clock
 	Timers clock.Timers
@@ -160,6 +165,10 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
+func (c *Config) schemes() *session.Schemes {
+	return session.NewSchemes(c.SourceSchemes, c.SinkSchemes)
+}
+
 // reasonCode is the code that an error gives itself.
 func reasonCode(err error) string {
 	if e, ok := errors.AsType[interface {
@@ -184,6 +193,11 @@ func (c *Config) validate() error {
 	} {
 		if m.missing {
 			return fmt.Errorf("configure node: %s is not set; set it", m.what)
+		}
+	}
+	for _, scheme := range slices.Concat(c.SourceSchemes, c.SinkSchemes) {
+		if scheme == "" || scheme != session.SchemeOf(scheme) || !utf8.ValidString(scheme) {
+			return fmt.Errorf("configure node %s: %q is not a URI scheme; use the part of the URI before the colon", c.Node, scheme)
 		}
 	}
 	if err := c.Timing.Validate(); err != nil {

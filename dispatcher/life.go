@@ -330,13 +330,14 @@ func (l *life) progress() []session.Progress {
 		session.Progress
 		rank int64
 	}
-	all := make([]told, 0, len(l.moved))
-	for p, waited := range l.moved {
-		w := l.workers[p]
-		if w == nil {
+	all, now := make([]told, 0, len(l.moved)), l.node.elapsed()
+	for p, w := range l.workers {
+		s := l.progressOf(w, now)
+		waited, moved := l.moved[p]
+		if !moved && s.LagMS == w.sent.LagMS && s.Copying == w.sent.Copying && s.StallReason == w.sent.StallReason {
 			continue
 		}
-		s := w.progress()
+		l.moved[p] = waited
 		all = append(all, told{s, s.LagMS + int64(waited)*time.Second.Milliseconds()})
 	}
 	slices.SortFunc(all, func(x, y told) int {
@@ -346,12 +347,24 @@ func (l *life) progress() []session.Progress {
 	out := make([]session.Progress, len(all))
 	for i := range all {
 		out[i] = all[i].Progress
-		delete(l.moved, session.Pair{Dispatcher: out[i].Dispatcher, Epoch: out[i].Epoch})
+		p := session.Pair{Dispatcher: out[i].Dispatcher, Epoch: out[i].Epoch}
+		l.workers[p].sent = out[i]
+		delete(l.moved, p)
 	}
 	for p := range l.moved {
 		l.moved[p]++
 	}
 	return out
+}
+
+// progressOf needs l.mu.
+func (l *life) progressOf(w *worker, now time.Duration) session.Progress {
+	s, p := w.status(), w.activity.report(now)
+	p.Dispatcher, p.Epoch, p.Position, p.Rows, p.Idle = s.Dispatcher, s.Epoch, s.Position, s.Rows, s.Idle
+	if st := l.roll.stands[w.pair]; st != nil && st.trouble != 0 {
+		p.StallReason, p.StallDetail, p.StateAgeMS = st.trouble.String(), troubleText(st), w.activity.waitTime(now).Milliseconds()
+	}
+	return p
 }
 
 func holderName(p session.Pair) string {

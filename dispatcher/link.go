@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"sync"
 	"time"
 
@@ -54,7 +55,7 @@ func (l *life) keepSession(ctx context.Context) {
 func (l *life) oneSession(ctx context.Context) error {
 	call, cancel := context.WithTimeout(ctx, l.lease/4)
 	stream, err := l.node.cfg.Dialer.Open(call, session.Hello{
-		Cluster: l.cluster, Node: l.node.cfg.Node, Incarnation: l.inc, Protocol: session.Protocol,
+		Cluster: l.cluster, Node: l.node.cfg.Node, Incarnation: l.inc, Protocol: session.Protocol, Schemes: l.node.cfg.schemes(),
 	})
 	cancel()
 	if err != nil {
@@ -305,8 +306,10 @@ func startFailed(p session.Pair, reason, detail string) fsm.PlacementReport {
 // durationNS is a duration that came over the wire.
 func durationNS(ns uint64) time.Duration { return time.Duration(min(ns, math.MaxInt64)) }
 
-// shorten keeps a detail within maxDetail bytes, without cutting a character.
+// shorten keeps a detail within maxDetail bytes, without cutting a character. It also replaces invalid UTF-8, which
+// protobuf refuses to encode: one such error message would break every session.
 func shorten(s string) string {
+	s = strings.ToValidUTF8(s, "\uFFFD")
 	if len(s) <= maxDetail {
 		return s
 	}

@@ -32,14 +32,18 @@ func (w *worker) step(hard, soft context.Context) *ending {
 	from := w.feed
 	end, last := w.gather(soft)
 	if end == nil && len(w.pending) > 0 {
-		end = w.write(hard, soft)
+		end = w.flush(hard, soft)
 	}
 	if end != nil || w.feed != from { // else the source is being read again
 		return end
 	}
 	switch {
 	case w.event != nil:
-		return w.stand(hard, soft)
+		w.activity.wait(w.life.node.elapsed())
+		if end = w.stand(hard, soft); end == nil {
+			w.activity.done(w.life.node.elapsed())
+		}
+		return end
 	case last != nil:
 		return w.sourceEnded(soft, last)
 	default:
@@ -109,12 +113,30 @@ func (w *worker) take(tx Transaction) {
 		w.walked(tx.Position)
 		return
 	}
+	if tx.Copied {
+		w.startCopy()
+		w.copied += len(tx.Changes)
+	}
 	if n := len(w.pending); n > 0 && len(tx.Changes) == 0 && len(w.pending[n-1].Changes) == 0 {
 		w.pending[n-1] = tx // progress alone
 		return
 	}
 	w.pending = append(w.pending, tx)
 	w.rows += len(tx.Changes)
+}
+
+// flush writes the pending transactions and records the activity.
+func (w *worker) flush(hard, soft context.Context) *ending {
+	n, from, copying := w.life.node, w.feed, w.pending[len(w.pending)-1].Copied
+	w.activity.write(n.elapsed(), n.cfg.Wall(), w.pending)
+	if end := w.write(hard, soft); end != nil {
+		return end
+	}
+	w.activity.done(n.elapsed())
+	if !copying && w.feed == from { // a reopened source may have begun another copy
+		w.finishCopy()
+	}
+	return nil
 }
 
 // write puts what is pending downstream, however often the gate closes meanwhile. The claim is repeated whenever the gate
@@ -157,19 +179,10 @@ func (w *worker) batch() Batch {
 }
 
 func (w *worker) written(b Batch) {
-	var committed int64 // of the newest transaction whose source tells
-	for _, tx := range w.pending {
-		if tx.CommitTimeMS > 0 {
-			committed = tx.CommitTimeMS
-		}
-	}
 	w.pending, w.rows, w.failures, w.sunk = nil, 0, 0, b.Resume
 	w.note(func(s *WorkerStatus) {
 		s.Position, s.LastError, s.Idle = b.Resume, "", false
 		s.Rows += uint64(len(b.Changes))
-		if committed > 0 {
-			s.LagMS = max(0, w.life.node.cfg.Wall()-committed)
-		}
 	})
 }
 
@@ -211,11 +224,12 @@ func (w *worker) sourceEnded(soft context.Context, err error) *ending {
 	case soft.Err() != nil:
 		return stopped()
 	case errors.Is(err, io.EOF):
+		w.finishCopy()
 		w.note(func(s *WorkerStatus) { s.Idle = true })
 		<-soft.Done()
 		return stopped()
 	default:
-		return endingOf(fmt.Errorf("read source %s after %v: %w", w.order.Work.Source, w.status().Position, err), ReasonSource)
+		return endingOf(fmt.Errorf("read source %s after %v: %w", w.order.Work.Source, w.position(), err), ReasonSource)
 	}
 }
 
@@ -223,6 +237,7 @@ func (w *worker) sourceEnded(soft context.Context, err error) *ending {
 func (w *worker) failedOnce(soft context.Context, kind CallKind, err error) *ending {
 	limits := &w.life.node.cfg.Limits
 	w.failures++
+	w.activity.fail(w.life.node.elapsed(), shorten(err.Error()))
 	w.note(func(s *WorkerStatus) { s.LastError = shorten(err.Error()) })
 	if w.failures > limits.Retries {
 		return failed(ReasonSink, fmt.Sprintf("%v at sink %s failed %d times in a row: %v", kind, w.order.Work.Sink, w.failures, err))

@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"context"
+	"time"
 
 	"github.com/weir-project/weir/fsm"
 )
@@ -51,6 +52,21 @@ type Releaser interface {
 	// unless it is set back by force. Positions come in order, now and then, while Next may be running. An error is
 	// logged; the next call makes up for it.
 	Release(ctx context.Context, at fsm.Position) error
+}
+
+// Copier is a [Reader] that may begin with an initial copy. Without this interface a copy is noticed only at its first
+// rows, so the changefeed looks healthy while the copy waits for a snapshot or a lock.
+type Copier interface {
+	// Copying reports whether the reader begins with a copy. It is called once, before the first Next. The copy ends
+	// with the first transaction that is not marked Copied.
+	Copying() bool
+}
+
+// SilenceReporter is a [Reader] that can tell an unresponsive source from an idle one.
+type SilenceReporter interface {
+	// Silence is how long the source has not responded to keepalives. It must not block, and is called concurrently
+	// with the other methods, also after Close.
+	Silence() time.Duration
 }
 
 // StopError stops a dispatcher for a reason that repeating does not heal at once: a malformed line, a schema change that

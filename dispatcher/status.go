@@ -44,7 +44,8 @@ type WorkerStatus struct {
 	// has told.
 	Position   fsm.Position
 	Positioned bool
-	// LagMS is how far the newest written commit lay behind the wall clock when it was written; -1 if unknown.
+	// LagMS is how far the sink is behind the source: 0 while the source is idle, the time spent so far during the
+	// initial copy, -1 if unknown. It grows while the dispatcher is blocked.
 	LagMS int64
 	Rows  uint64
 	// Idle: the source's end has been reached and everything is written.
@@ -129,6 +130,7 @@ func (n *Node) Status() Status {
 // standingOf is a dispatcher's status with what it waits for. It needs l.mu.
 func (l *life) standingOf(w *worker) WorkerStatus {
 	s := w.status()
+	s.LagMS = w.activity.report(l.node.elapsed()).LagMS
 	st := l.roll.stands[w.pair]
 	if st == nil {
 		return s

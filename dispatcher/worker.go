@@ -53,6 +53,10 @@ type worker struct {
 	failures int            // in a row
 	unsure   *clock.Reading // when a call returned that may still take effect, on a sink that cannot check tokens
 	ran      bool           // "running" has been said
+	copied   int            // rows read by the initial copy
+
+	activity activity
+	sent     session.Progress // the newest progress that a heartbeat carried; guarded by life.mu
 
 	over atomic.Bool // no write may start any more
 
@@ -73,9 +77,9 @@ func newWorker(l *life, p session.Pair, o fsm.Order) *worker {
 		told: WorkerStatus{
 			Dispatcher: p.Dispatcher, Epoch: p.Epoch, Changefeed: o.Work.Changefeed,
 			Table: TableName{o.Work.Schema, o.Work.Table}, Span: o.Work.Span, Trigger: o.Work.Trigger,
-			Phase: PhaseStarting, Position: o.Work.Start, LagMS: -1,
+			Phase: PhaseStarting, Position: o.Work.Start,
 		},
-		met: o.Work.Start,
+		met: o.Work.Start, sent: session.Progress{LagMS: -1},
 	}
 	if !o.Work.SinkFenced {
 		w.margin = time.Duration(o.Work.SinkMaxWriteMS) * time.Millisecond
@@ -118,6 +122,7 @@ func (w *worker) run() {
 	close(w.gone)
 	parts.Wait()
 	w.settle(end)
+	w.logInterruptedCopy(end)
 	if end.reason != "" {
 		w.log.Warn("dispatcher ended", "reason", end.reason, "detail", end.detail)
 	} else {
@@ -276,13 +281,6 @@ func (w *worker) status() WorkerStatus {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.told
-}
-
-func (w *worker) progress() session.Progress {
-	s := w.status()
-	return session.Progress{
-		Dispatcher: s.Dispatcher, Epoch: s.Epoch, Position: s.Position, LagMS: s.LagMS, Rows: s.Rows, Idle: s.Idle,
-	}
 }
 
 // sessionName tells people at the sink who writes.

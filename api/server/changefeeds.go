@@ -130,7 +130,7 @@ func (s *Server) ListChangefeeds(
 			resp.NextPageToken = numberPage(filters, resp.GetChangefeeds()[size-1].GetId())
 			break
 		}
-		resp.Changefeeds = append(resp.Changefeeds, changefeedRow(feed))
+		resp.Changefeeds = append(resp.Changefeeds, s.changefeedRow(ctx, view, feed))
 	}
 	return resp, nil
 }
@@ -147,7 +147,7 @@ func (s *Server) GetChangefeed(
 	if err != nil {
 		return nil, err
 	}
-	row := changefeedRow(feed)
+	row := s.changefeedRow(ctx, view, feed)
 	for t := range view.Tables(feed.ID) {
 		if !t.Trigger {
 			row.Tables++

@@ -77,23 +77,26 @@ func (s *Server) ClearDrain(ctx context.Context, req *weirv1.ClearDrainRequest) 
 }
 
 // drainRow is how far a node's drain has come; nil without one.
-func drainRow(view *fsm.View, n fsm.Node) *weirv1.Drain {
+func (s *Server) drainRow(view *fsm.View, n fsm.Node) *weirv1.Drain {
 	if !n.Draining {
 		return nil
 	}
 	left := view.DrainLeft(n)
 	return &weirv1.Drain{
 		Since: n.DrainSince, By: n.DrainBy, From: n.DrainFrom, Left: left, ConfirmedAt: n.DrainedAt,
-		WaitsFor: drainWaitsFor(view, n, left),
+		WaitsFor: s.drainWaitsFor(view, n, left),
 	}
 }
 
 // drainWaitsFor says what must happen before a drain is over; empty when it is.
-func drainWaitsFor(view *fsm.View, n fsm.Node, left uint64) string {
+func (s *Server) drainWaitsFor(view *fsm.View, n fsm.Node, left uint64) string {
 	switch {
-	case left > 0 && !othersTakeWork(view):
+	case left > 0 && !anyAvailable(view, func(fsm.Node) bool { return true }):
 		return fmt.Sprintf("a node that can take its work: none is live without being fenced or drained, so %d dispatchers stay where they run; start another node, or end a drain with: weir node clear NAME", left)
 	case left > 0:
+		if feed, pinned := s.pinnedTo(view, n); pinned {
+			return fmt.Sprintf("another node that supports the source and the sink of changefeed %s; start one", feed.Name)
+		}
 		return fmt.Sprintf("%d dispatchers to leave it; see them with: weir dispatcher list --node %s", left, n.Name)
 	case n.DrainedAt == 0 && n.Status == fsm.NodeStatusLive:
 		return "its own word that it holds nothing"
@@ -102,9 +105,21 @@ func drainWaitsFor(view *fsm.View, n fsm.Node, left uint64) string {
 	}
 }
 
-func othersTakeWork(view *fsm.View) bool {
+// pinnedTo returns a changefeed that runs on a draining node and that no available node supports.
+func (s *Server) pinnedTo(view *fsm.View, n fsm.Node) (fsm.Changefeed, bool) {
+	for feed := range view.Changefeeds() {
+		supports := func(other fsm.Node) bool { return s.schemes(other.Incarnation).Supports(feed.Source, feed.Sink) }
+		if running, _ := view.Crew(feed.ID, n.Incarnation); running > 0 && !anyAvailable(view, supports) {
+			return feed, true
+		}
+	}
+	return fsm.Changefeed{}, false
+}
+
+// anyAvailable reports whether a live node that is not draining matches.
+func anyAvailable(view *fsm.View, matches func(fsm.Node) bool) bool {
 	for n := range view.Nodes() {
-		if n.Status == fsm.NodeStatusLive && !n.Draining {
+		if n.Status == fsm.NodeStatusLive && !n.Draining && matches(n) {
 			return true
 		}
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/weir-project/weir/api/internal/nodewire"
@@ -10,13 +11,13 @@ import (
 
 // The enums of weir.v1 have the numbers of the state machine's; a test compares them word by word.
 
-func changefeedRow(f fsm.Changefeed) *weirv1.Changefeed {
+func (s *Server) changefeedRow(ctx context.Context, view *fsm.View, f fsm.Changefeed) *weirv1.Changefeed {
 	return &weirv1.Changefeed{
 		Id: uint64(f.ID), Name: f.Name, Status: weirv1.ChangefeedStatus(f.Status), Source: f.Source, Sink: f.Sink,
 		SinkFenced: f.SinkFenced, SinkMaxWriteMs: f.SinkMaxWriteMS, Start: nodewire.FromPosition(f.Start), Run: f.Run,
 		CreatedAt: f.CreatedAt, SyncPointEvery: f.SyncPointEvery, Trigger: uint64(f.Trigger),
 		Watermark: nodewire.FromPosition(f.Watermark), WatermarkAt: f.WatermarkAt, StatusAt: f.StatusAt, StatusBy: f.StatusBy,
-		Reason: f.Reason, Detail: f.Detail, FailedBy: uint64(f.FailedBy),
+		Reason: f.Reason, Detail: f.Detail, FailedBy: uint64(f.FailedBy), Health: s.healthRow(ctx, view, f),
 	}
 }
 
@@ -143,7 +144,10 @@ func (s *Server) nodeRow(view *fsm.View, n fsm.Node) *weirv1.Node {
 		Name: string(n.Name), Incarnation: uint64(n.Incarnation), Status: weirv1.NodeStatus(n.Status), Address: n.Address,
 		LeaseMs: n.LeaseMS, ClockClass: uint32(n.ClockClass), Protocol: n.Protocol, BootId: n.BootID, LastTick: n.LastTick,
 		RegisteredAt: n.RegisteredAt, RegisteredMs: n.RegisteredMS, FenceWhy: n.FenceWhy,
-		Placements: view.Load(n.Incarnation).Placements, EndedAt: n.EndedAt, Drain: drainRow(view, n),
+		Placements: view.Load(n.Incarnation).Placements, EndedAt: n.EndedAt, Drain: s.drainRow(view, n),
+	}
+	if schemes := s.schemes(n.Incarnation); schemes != nil {
+		out.SourceSchemes, out.SinkSchemes = schemes.Sources, schemes.Sinks
 	}
 	if s.config.Soft == nil {
 		return out

@@ -82,6 +82,67 @@ func (ChangefeedStatus) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{0}
 }
 
+// HealthState says whether a changefeed is replicating.
+type HealthState int32
+
+const (
+	// Not set.
+	HealthState_HEALTH_STATE_UNSPECIFIED HealthState = 0
+	// Every dispatcher is streaming changes.
+	HealthState_HEALTH_STATE_OK HealthState = 1
+	// The initial copy of at least one table is in progress.
+	HealthState_HEALTH_STATE_COPYING HealthState = 2
+	// At least one dispatcher is stalled. It continues by itself once the cause is gone.
+	HealthState_HEALTH_STATE_RETRYING HealthState = 3
+	// Replication does not continue without a request, such as ResumeChangefeed.
+	HealthState_HEALTH_STATE_STOPPED HealthState = 4
+)
+
+// Enum value maps for HealthState.
+var (
+	HealthState_name = map[int32]string{
+		0: "HEALTH_STATE_UNSPECIFIED",
+		1: "HEALTH_STATE_OK",
+		2: "HEALTH_STATE_COPYING",
+		3: "HEALTH_STATE_RETRYING",
+		4: "HEALTH_STATE_STOPPED",
+	}
+	HealthState_value = map[string]int32{
+		"HEALTH_STATE_UNSPECIFIED": 0,
+		"HEALTH_STATE_OK":          1,
+		"HEALTH_STATE_COPYING":     2,
+		"HEALTH_STATE_RETRYING":    3,
+		"HEALTH_STATE_STOPPED":     4,
+	}
+)
+
+func (x HealthState) Enum() *HealthState {
+	p := new(HealthState)
+	*p = x
+	return p
+}
+
+func (x HealthState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (HealthState) Descriptor() protoreflect.EnumDescriptor {
+	return file_weir_v1_changefeeds_proto_enumTypes[1].Descriptor()
+}
+
+func (HealthState) Type() protoreflect.EnumType {
+	return &file_weir_v1_changefeeds_proto_enumTypes[1]
+}
+
+func (x HealthState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use HealthState.Descriptor instead.
+func (HealthState) EnumDescriptor() ([]byte, []int) {
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{1}
+}
+
 // WatermarkHold is what keeps a changefeed's watermark from going further, as far as the state knows. What runs is bound by
 // its node's reports, which are not in the state.
 type WatermarkHold struct {
@@ -181,6 +242,86 @@ func (x *WatermarkHold) GetText() string {
 	return ""
 }
 
+// ChangefeedHealth is what a changefeed is observed to do, whereas its status is what it is allowed to do.
+type ChangefeedHealth struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	State HealthState            `protobuf:"varint,1,opt,name=state,proto3,enum=weir.v1.HealthState" json:"state,omitempty"`
+	// Stable reason code and description; empty when the state is OK.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Detail string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	// When the state began, in Unix milliseconds.
+	SinceUnixMs int64 `protobuf:"varint,4,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"`
+	// How far the slowest dispatcher is behind the source; -1 if unknown. It grows while the state is not OK.
+	LagMs         int64 `protobuf:"varint,5,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangefeedHealth) Reset() {
+	*x = ChangefeedHealth{}
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangefeedHealth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangefeedHealth) ProtoMessage() {}
+
+func (x *ChangefeedHealth) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangefeedHealth.ProtoReflect.Descriptor instead.
+func (*ChangefeedHealth) Descriptor() ([]byte, []int) {
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ChangefeedHealth) GetState() HealthState {
+	if x != nil {
+		return x.State
+	}
+	return HealthState_HEALTH_STATE_UNSPECIFIED
+}
+
+func (x *ChangefeedHealth) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ChangefeedHealth) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *ChangefeedHealth) GetSinceUnixMs() int64 {
+	if x != nil {
+		return x.SinceUnixMs
+	}
+	return 0
+}
+
+func (x *ChangefeedHealth) GetLagMs() int64 {
+	if x != nil {
+		return x.LagMs
+	}
+	return 0
+}
+
 // Changefeed is a replication job.
 type Changefeed struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -223,14 +364,16 @@ type Changefeed struct {
 	// What holds the watermark; not set in lists, nor when nothing in the state does.
 	Hold *WatermarkHold `protobuf:"bytes,23,opt,name=hold,proto3" json:"hold,omitempty"`
 	// Its open barriers; not set in lists.
-	Barriers      uint32 `protobuf:"varint,24,opt,name=barriers,proto3" json:"barriers,omitempty"`
+	Barriers uint32 `protobuf:"varint,24,opt,name=barriers,proto3" json:"barriers,omitempty"`
+	// Not set for a running changefeed in a stale read from a follower.
+	Health        *ChangefeedHealth `protobuf:"bytes,25,opt,name=health,proto3" json:"health,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Changefeed) Reset() {
 	*x = Changefeed{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[1]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -242,7 +385,7 @@ func (x *Changefeed) String() string {
 func (*Changefeed) ProtoMessage() {}
 
 func (x *Changefeed) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[1]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -255,7 +398,7 @@ func (x *Changefeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changefeed.ProtoReflect.Descriptor instead.
 func (*Changefeed) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{1}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Changefeed) GetId() uint64 {
@@ -426,6 +569,13 @@ func (x *Changefeed) GetBarriers() uint32 {
 	return 0
 }
 
+func (x *Changefeed) GetHealth() *ChangefeedHealth {
+	if x != nil {
+		return x.Health
+	}
+	return nil
+}
+
 // CreateChangefeedRequest asks for a new changefeed.
 type CreateChangefeedRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -450,7 +600,7 @@ type CreateChangefeedRequest struct {
 
 func (x *CreateChangefeedRequest) Reset() {
 	*x = CreateChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[2]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -462,7 +612,7 @@ func (x *CreateChangefeedRequest) String() string {
 func (*CreateChangefeedRequest) ProtoMessage() {}
 
 func (x *CreateChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[2]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -475,7 +625,7 @@ func (x *CreateChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*CreateChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CreateChangefeedRequest) GetHeader() *RequestHeader {
@@ -552,7 +702,7 @@ type CreateChangefeedResponse struct {
 
 func (x *CreateChangefeedResponse) Reset() {
 	*x = CreateChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[3]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -564,7 +714,7 @@ func (x *CreateChangefeedResponse) String() string {
 func (*CreateChangefeedResponse) ProtoMessage() {}
 
 func (x *CreateChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[3]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -577,7 +727,7 @@ func (x *CreateChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*CreateChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CreateChangefeedResponse) GetHeader() *ResponseHeader {
@@ -608,7 +758,7 @@ type ListChangefeedsRequest struct {
 
 func (x *ListChangefeedsRequest) Reset() {
 	*x = ListChangefeedsRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[4]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -620,7 +770,7 @@ func (x *ListChangefeedsRequest) String() string {
 func (*ListChangefeedsRequest) ProtoMessage() {}
 
 func (x *ListChangefeedsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[4]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -633,7 +783,7 @@ func (x *ListChangefeedsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangefeedsRequest.ProtoReflect.Descriptor instead.
 func (*ListChangefeedsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListChangefeedsRequest) GetRead() *ReadOptions {
@@ -670,7 +820,7 @@ type ListChangefeedsResponse struct {
 
 func (x *ListChangefeedsResponse) Reset() {
 	*x = ListChangefeedsResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[5]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -682,7 +832,7 @@ func (x *ListChangefeedsResponse) String() string {
 func (*ListChangefeedsResponse) ProtoMessage() {}
 
 func (x *ListChangefeedsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[5]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -695,7 +845,7 @@ func (x *ListChangefeedsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangefeedsResponse.ProtoReflect.Descriptor instead.
 func (*ListChangefeedsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListChangefeedsResponse) GetHeader() *ResponseHeader {
@@ -730,7 +880,7 @@ type GetChangefeedRequest struct {
 
 func (x *GetChangefeedRequest) Reset() {
 	*x = GetChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[6]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -742,7 +892,7 @@ func (x *GetChangefeedRequest) String() string {
 func (*GetChangefeedRequest) ProtoMessage() {}
 
 func (x *GetChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[6]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -755,7 +905,7 @@ func (x *GetChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*GetChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetChangefeedRequest) GetRead() *ReadOptions {
@@ -783,7 +933,7 @@ type GetChangefeedResponse struct {
 
 func (x *GetChangefeedResponse) Reset() {
 	*x = GetChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[7]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -795,7 +945,7 @@ func (x *GetChangefeedResponse) String() string {
 func (*GetChangefeedResponse) ProtoMessage() {}
 
 func (x *GetChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[7]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -808,7 +958,7 @@ func (x *GetChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*GetChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetChangefeedResponse) GetHeader() *ResponseHeader {
@@ -836,7 +986,7 @@ type PauseChangefeedRequest struct {
 
 func (x *PauseChangefeedRequest) Reset() {
 	*x = PauseChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -848,7 +998,7 @@ func (x *PauseChangefeedRequest) String() string {
 func (*PauseChangefeedRequest) ProtoMessage() {}
 
 func (x *PauseChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -861,7 +1011,7 @@ func (x *PauseChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*PauseChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PauseChangefeedRequest) GetHeader() *RequestHeader {
@@ -890,7 +1040,7 @@ type PauseChangefeedResponse struct {
 
 func (x *PauseChangefeedResponse) Reset() {
 	*x = PauseChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -902,7 +1052,7 @@ func (x *PauseChangefeedResponse) String() string {
 func (*PauseChangefeedResponse) ProtoMessage() {}
 
 func (x *PauseChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -915,7 +1065,7 @@ func (x *PauseChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*PauseChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PauseChangefeedResponse) GetHeader() *ResponseHeader {
@@ -947,7 +1097,7 @@ type UpdateChangefeedRequest struct {
 
 func (x *UpdateChangefeedRequest) Reset() {
 	*x = UpdateChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -959,7 +1109,7 @@ func (x *UpdateChangefeedRequest) String() string {
 func (*UpdateChangefeedRequest) ProtoMessage() {}
 
 func (x *UpdateChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -972,7 +1122,7 @@ func (x *UpdateChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*UpdateChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UpdateChangefeedRequest) GetHeader() *RequestHeader {
@@ -1013,7 +1163,7 @@ type UpdateChangefeedResponse struct {
 
 func (x *UpdateChangefeedResponse) Reset() {
 	*x = UpdateChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1025,7 +1175,7 @@ func (x *UpdateChangefeedResponse) String() string {
 func (*UpdateChangefeedResponse) ProtoMessage() {}
 
 func (x *UpdateChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1038,7 +1188,7 @@ func (x *UpdateChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*UpdateChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UpdateChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1063,7 +1213,7 @@ type ResumeChangefeedRequest struct {
 
 func (x *ResumeChangefeedRequest) Reset() {
 	*x = ResumeChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1075,7 +1225,7 @@ func (x *ResumeChangefeedRequest) String() string {
 func (*ResumeChangefeedRequest) ProtoMessage() {}
 
 func (x *ResumeChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1088,7 +1238,7 @@ func (x *ResumeChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*ResumeChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ResumeChangefeedRequest) GetHeader() *RequestHeader {
@@ -1131,7 +1281,7 @@ type ResumeChangefeedResponse struct {
 
 func (x *ResumeChangefeedResponse) Reset() {
 	*x = ResumeChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1143,7 +1293,7 @@ func (x *ResumeChangefeedResponse) String() string {
 func (*ResumeChangefeedResponse) ProtoMessage() {}
 
 func (x *ResumeChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1156,7 +1306,7 @@ func (x *ResumeChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*ResumeChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ResumeChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1184,7 +1334,7 @@ type RemoveChangefeedRequest struct {
 
 func (x *RemoveChangefeedRequest) Reset() {
 	*x = RemoveChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1196,7 +1346,7 @@ func (x *RemoveChangefeedRequest) String() string {
 func (*RemoveChangefeedRequest) ProtoMessage() {}
 
 func (x *RemoveChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1209,7 +1359,7 @@ func (x *RemoveChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*RemoveChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RemoveChangefeedRequest) GetHeader() *RequestHeader {
@@ -1236,7 +1386,7 @@ type RemoveChangefeedResponse struct {
 
 func (x *RemoveChangefeedResponse) Reset() {
 	*x = RemoveChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1248,7 +1398,7 @@ func (x *RemoveChangefeedResponse) String() string {
 func (*RemoveChangefeedResponse) ProtoMessage() {}
 
 func (x *RemoveChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1261,7 +1411,7 @@ func (x *RemoveChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*RemoveChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RemoveChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1285,7 +1435,13 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\vincarnation\x18\x04 \x01(\x04R\vincarnation\x12\x1a\n" +
 	"\boperator\x18\x05 \x01(\x04R\boperator\x12+\n" +
 	"\abarrier\x18\x06 \x01(\v2\x11.weir.v1.PositionR\abarrier\x12\x12\n" +
-	"\x04text\x18\a \x01(\tR\x04text\"\xee\x05\n" +
+	"\x04text\x18\a \x01(\tR\x04text\"\xa9\x01\n" +
+	"\x10ChangefeedHealth\x12*\n" +
+	"\x05state\x18\x01 \x01(\x0e2\x14.weir.v1.HealthStateR\x05state\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\"\n" +
+	"\rsince_unix_ms\x18\x04 \x01(\x03R\vsinceUnixMs\x12\x15\n" +
+	"\x06lag_ms\x18\x05 \x01(\x03R\x05lagMs\"\xa1\x06\n" +
 	"\n" +
 	"Changefeed\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
@@ -1314,7 +1470,8 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\x06detail\x18\x15 \x01(\tR\x06detail\x12\x1b\n" +
 	"\tfailed_by\x18\x16 \x01(\x04R\bfailedBy\x12*\n" +
 	"\x04hold\x18\x17 \x01(\v2\x16.weir.v1.WatermarkHoldR\x04hold\x12\x1a\n" +
-	"\bbarriers\x18\x18 \x01(\rR\bbarriers\"\xd4\x02\n" +
+	"\bbarriers\x18\x18 \x01(\rR\bbarriers\x121\n" +
+	"\x06health\x18\x19 \x01(\v2\x19.weir.v1.ChangefeedHealthR\x06health\"\xd4\x02\n" +
 	"\x17CreateChangefeedRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -1378,7 +1535,13 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\x19CHANGEFEED_STATUS_RUNNING\x10\x01\x12\x1c\n" +
 	"\x18CHANGEFEED_STATUS_PAUSED\x10\x02\x12\x1e\n" +
 	"\x1aCHANGEFEED_STATUS_REMOVING\x10\x03\x12\x1c\n" +
-	"\x18CHANGEFEED_STATUS_FAILED\x10\x042\xed\x04\n" +
+	"\x18CHANGEFEED_STATUS_FAILED\x10\x04*\x8f\x01\n" +
+	"\vHealthState\x12\x1c\n" +
+	"\x18HEALTH_STATE_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fHEALTH_STATE_OK\x10\x01\x12\x18\n" +
+	"\x14HEALTH_STATE_COPYING\x10\x02\x12\x19\n" +
+	"\x15HEALTH_STATE_RETRYING\x10\x03\x12\x18\n" +
+	"\x14HEALTH_STATE_STOPPED\x10\x042\xed\x04\n" +
 	"\vChangefeeds\x12W\n" +
 	"\x10CreateChangefeed\x12 .weir.v1.CreateChangefeedRequest\x1a!.weir.v1.CreateChangefeedResponse\x12T\n" +
 	"\x0fListChangefeeds\x12\x1f.weir.v1.ListChangefeedsRequest\x1a .weir.v1.ListChangefeedsResponse\x12N\n" +
@@ -1400,77 +1563,81 @@ func file_weir_v1_changefeeds_proto_rawDescGZIP() []byte {
 	return file_weir_v1_changefeeds_proto_rawDescData
 }
 
-var file_weir_v1_changefeeds_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_changefeeds_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_weir_v1_changefeeds_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_weir_v1_changefeeds_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_weir_v1_changefeeds_proto_goTypes = []any{
 	(ChangefeedStatus)(0),            // 0: weir.v1.ChangefeedStatus
-	(*WatermarkHold)(nil),            // 1: weir.v1.WatermarkHold
-	(*Changefeed)(nil),               // 2: weir.v1.Changefeed
-	(*CreateChangefeedRequest)(nil),  // 3: weir.v1.CreateChangefeedRequest
-	(*CreateChangefeedResponse)(nil), // 4: weir.v1.CreateChangefeedResponse
-	(*ListChangefeedsRequest)(nil),   // 5: weir.v1.ListChangefeedsRequest
-	(*ListChangefeedsResponse)(nil),  // 6: weir.v1.ListChangefeedsResponse
-	(*GetChangefeedRequest)(nil),     // 7: weir.v1.GetChangefeedRequest
-	(*GetChangefeedResponse)(nil),    // 8: weir.v1.GetChangefeedResponse
-	(*PauseChangefeedRequest)(nil),   // 9: weir.v1.PauseChangefeedRequest
-	(*PauseChangefeedResponse)(nil),  // 10: weir.v1.PauseChangefeedResponse
-	(*UpdateChangefeedRequest)(nil),  // 11: weir.v1.UpdateChangefeedRequest
-	(*UpdateChangefeedResponse)(nil), // 12: weir.v1.UpdateChangefeedResponse
-	(*ResumeChangefeedRequest)(nil),  // 13: weir.v1.ResumeChangefeedRequest
-	(*ResumeChangefeedResponse)(nil), // 14: weir.v1.ResumeChangefeedResponse
-	(*RemoveChangefeedRequest)(nil),  // 15: weir.v1.RemoveChangefeedRequest
-	(*RemoveChangefeedResponse)(nil), // 16: weir.v1.RemoveChangefeedResponse
-	(*Position)(nil),                 // 17: weir.v1.Position
-	(*RequestHeader)(nil),            // 18: weir.v1.RequestHeader
-	(*TableSpec)(nil),                // 19: weir.v1.TableSpec
-	(*ResponseHeader)(nil),           // 20: weir.v1.ResponseHeader
-	(*ReadOptions)(nil),              // 21: weir.v1.ReadOptions
+	(HealthState)(0),                 // 1: weir.v1.HealthState
+	(*WatermarkHold)(nil),            // 2: weir.v1.WatermarkHold
+	(*ChangefeedHealth)(nil),         // 3: weir.v1.ChangefeedHealth
+	(*Changefeed)(nil),               // 4: weir.v1.Changefeed
+	(*CreateChangefeedRequest)(nil),  // 5: weir.v1.CreateChangefeedRequest
+	(*CreateChangefeedResponse)(nil), // 6: weir.v1.CreateChangefeedResponse
+	(*ListChangefeedsRequest)(nil),   // 7: weir.v1.ListChangefeedsRequest
+	(*ListChangefeedsResponse)(nil),  // 8: weir.v1.ListChangefeedsResponse
+	(*GetChangefeedRequest)(nil),     // 9: weir.v1.GetChangefeedRequest
+	(*GetChangefeedResponse)(nil),    // 10: weir.v1.GetChangefeedResponse
+	(*PauseChangefeedRequest)(nil),   // 11: weir.v1.PauseChangefeedRequest
+	(*PauseChangefeedResponse)(nil),  // 12: weir.v1.PauseChangefeedResponse
+	(*UpdateChangefeedRequest)(nil),  // 13: weir.v1.UpdateChangefeedRequest
+	(*UpdateChangefeedResponse)(nil), // 14: weir.v1.UpdateChangefeedResponse
+	(*ResumeChangefeedRequest)(nil),  // 15: weir.v1.ResumeChangefeedRequest
+	(*ResumeChangefeedResponse)(nil), // 16: weir.v1.ResumeChangefeedResponse
+	(*RemoveChangefeedRequest)(nil),  // 17: weir.v1.RemoveChangefeedRequest
+	(*RemoveChangefeedResponse)(nil), // 18: weir.v1.RemoveChangefeedResponse
+	(*Position)(nil),                 // 19: weir.v1.Position
+	(*RequestHeader)(nil),            // 20: weir.v1.RequestHeader
+	(*TableSpec)(nil),                // 21: weir.v1.TableSpec
+	(*ResponseHeader)(nil),           // 22: weir.v1.ResponseHeader
+	(*ReadOptions)(nil),              // 23: weir.v1.ReadOptions
 }
 var file_weir_v1_changefeeds_proto_depIdxs = []int32{
-	17, // 0: weir.v1.WatermarkHold.at:type_name -> weir.v1.Position
-	17, // 1: weir.v1.WatermarkHold.barrier:type_name -> weir.v1.Position
-	0,  // 2: weir.v1.Changefeed.status:type_name -> weir.v1.ChangefeedStatus
-	17, // 3: weir.v1.Changefeed.start:type_name -> weir.v1.Position
-	17, // 4: weir.v1.Changefeed.watermark:type_name -> weir.v1.Position
-	1,  // 5: weir.v1.Changefeed.hold:type_name -> weir.v1.WatermarkHold
-	18, // 6: weir.v1.CreateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	17, // 7: weir.v1.CreateChangefeedRequest.start:type_name -> weir.v1.Position
-	19, // 8: weir.v1.CreateChangefeedRequest.tables:type_name -> weir.v1.TableSpec
-	20, // 9: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	21, // 10: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
-	20, // 11: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
-	2,  // 12: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
-	21, // 13: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
-	20, // 14: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	2,  // 15: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
-	18, // 16: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	20, // 17: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	18, // 18: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	20, // 19: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	18, // 20: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	17, // 21: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
-	20, // 22: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	18, // 23: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	20, // 24: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	3,  // 25: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
-	5,  // 26: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
-	7,  // 27: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
-	9,  // 28: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
-	11, // 29: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
-	13, // 30: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
-	15, // 31: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
-	4,  // 32: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
-	6,  // 33: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
-	8,  // 34: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
-	10, // 35: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
-	12, // 36: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
-	14, // 37: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
-	16, // 38: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
-	32, // [32:39] is the sub-list for method output_type
-	25, // [25:32] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	19, // 0: weir.v1.WatermarkHold.at:type_name -> weir.v1.Position
+	19, // 1: weir.v1.WatermarkHold.barrier:type_name -> weir.v1.Position
+	1,  // 2: weir.v1.ChangefeedHealth.state:type_name -> weir.v1.HealthState
+	0,  // 3: weir.v1.Changefeed.status:type_name -> weir.v1.ChangefeedStatus
+	19, // 4: weir.v1.Changefeed.start:type_name -> weir.v1.Position
+	19, // 5: weir.v1.Changefeed.watermark:type_name -> weir.v1.Position
+	2,  // 6: weir.v1.Changefeed.hold:type_name -> weir.v1.WatermarkHold
+	3,  // 7: weir.v1.Changefeed.health:type_name -> weir.v1.ChangefeedHealth
+	20, // 8: weir.v1.CreateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	19, // 9: weir.v1.CreateChangefeedRequest.start:type_name -> weir.v1.Position
+	21, // 10: weir.v1.CreateChangefeedRequest.tables:type_name -> weir.v1.TableSpec
+	22, // 11: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	23, // 12: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
+	22, // 13: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
+	4,  // 14: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
+	23, // 15: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
+	22, // 16: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	4,  // 17: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
+	20, // 18: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	22, // 19: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	20, // 20: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	22, // 21: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	20, // 22: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	19, // 23: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
+	22, // 24: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	20, // 25: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	22, // 26: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	5,  // 27: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
+	7,  // 28: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
+	9,  // 29: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
+	11, // 30: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
+	13, // 31: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
+	15, // 32: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
+	17, // 33: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
+	6,  // 34: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
+	8,  // 35: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
+	10, // 36: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
+	12, // 37: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
+	14, // 38: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
+	16, // 39: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
+	18, // 40: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
+	34, // [34:41] is the sub-list for method output_type
+	27, // [27:34] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_changefeeds_proto_init() }
@@ -1480,14 +1647,14 @@ func file_weir_v1_changefeeds_proto_init() {
 	}
 	file_weir_v1_common_proto_init()
 	file_weir_v1_tables_proto_init()
-	file_weir_v1_changefeeds_proto_msgTypes[10].OneofWrappers = []any{}
+	file_weir_v1_changefeeds_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_changefeeds_proto_rawDesc), len(file_weir_v1_changefeeds_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   16,
+			NumEnums:      2,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -306,12 +306,19 @@ type Progress struct {
 	Dispatcher uint64                 `protobuf:"varint,1,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
 	Epoch      uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Position   *Position              `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
-	// How far the newest written commit lies behind the node's wall clock; -1 if unknown.
+	// How far the sink is behind the source: 0 while the source is idle, the time spent so far during a copy, -1 if unknown.
 	LagMs int64 `protobuf:"varint,4,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
 	// Rows written under the epoch.
 	Rows uint64 `protobuf:"varint,5,opt,name=rows,proto3" json:"rows,omitempty"`
 	// The end of the source has been reached.
-	Idle          bool `protobuf:"varint,6,opt,name=idle,proto3" json:"idle,omitempty"`
+	Idle bool `protobuf:"varint,6,opt,name=idle,proto3" json:"idle,omitempty"`
+	// The initial copy of the span is in progress.
+	Copying bool `protobuf:"varint,7,opt,name=copying,proto3" json:"copying,omitempty"`
+	// Reason code and description of what blocks the dispatcher; empty if nothing does.
+	StallReason string `protobuf:"bytes,8,opt,name=stall_reason,json=stallReason,proto3" json:"stall_reason,omitempty"`
+	StallDetail string `protobuf:"bytes,9,opt,name=stall_detail,json=stallDetail,proto3" json:"stall_detail,omitempty"`
+	// How long the dispatcher has been stalled, else copying, else streaming; 0 if not reported.
+	StateAgeMs    int64 `protobuf:"varint,10,opt,name=state_age_ms,json=stateAgeMs,proto3" json:"state_age_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -386,6 +393,34 @@ func (x *Progress) GetIdle() bool {
 		return x.Idle
 	}
 	return false
+}
+
+func (x *Progress) GetCopying() bool {
+	if x != nil {
+		return x.Copying
+	}
+	return false
+}
+
+func (x *Progress) GetStallReason() string {
+	if x != nil {
+		return x.StallReason
+	}
+	return ""
+}
+
+func (x *Progress) GetStallDetail() string {
+	if x != nil {
+		return x.StallDetail
+	}
+	return ""
+}
+
+func (x *Progress) GetStateAgeMs() int64 {
+	if x != nil {
+		return x.StateAgeMs
+	}
+	return 0
 }
 
 // PlacementRecord is a placement that has ended: a line of its dispatcher's ownership history.
@@ -951,7 +986,7 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\bprogress\x18\x12 \x01(\v2\x11.weir.v1.ProgressR\bprogress\x12\x18\n" +
 	"\atrigger\x18\x13 \x01(\bR\atrigger\x12\x14\n" +
 	"\x05waits\x18\x14 \x01(\bR\x05waits\x12\x18\n" +
-	"\aleaving\x18\x15 \x01(\bR\aleaving\"\xae\x01\n" +
+	"\aleaving\x18\x15 \x01(\bR\aleaving\"\xb0\x02\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x01 \x01(\x04R\n" +
@@ -960,7 +995,13 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\bposition\x18\x03 \x01(\v2\x11.weir.v1.PositionR\bposition\x12\x15\n" +
 	"\x06lag_ms\x18\x04 \x01(\x03R\x05lagMs\x12\x12\n" +
 	"\x04rows\x18\x05 \x01(\x04R\x04rows\x12\x12\n" +
-	"\x04idle\x18\x06 \x01(\bR\x04idle\"\xd3\x02\n" +
+	"\x04idle\x18\x06 \x01(\bR\x04idle\x12\x18\n" +
+	"\acopying\x18\a \x01(\bR\acopying\x12!\n" +
+	"\fstall_reason\x18\b \x01(\tR\vstallReason\x12!\n" +
+	"\fstall_detail\x18\t \x01(\tR\vstallDetail\x12 \n" +
+	"\fstate_age_ms\x18\n" +
+	" \x01(\x03R\n" +
+	"stateAgeMs\"\xd3\x02\n" +
 	"\x0fPlacementRecord\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +

@@ -114,7 +114,10 @@ type Node struct {
 	// Log index of its expiry or goodbye; 0 if it has not ended.
 	EndedAt uint64 `protobuf:"varint,16,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	// It is being drained.
-	Drain         *Drain `protobuf:"bytes,17,opt,name=drain,proto3" json:"drain,omitempty"`
+	Drain *Drain `protobuf:"bytes,17,opt,name=drain,proto3" json:"drain,omitempty"`
+	// URI schemes that the node advertised to the leader. Empty if it advertised none, or the server does not lead.
+	SourceSchemes []string `protobuf:"bytes,18,rep,name=source_schemes,json=sourceSchemes,proto3" json:"source_schemes,omitempty"`
+	SinkSchemes   []string `protobuf:"bytes,19,rep,name=sink_schemes,json=sinkSchemes,proto3" json:"sink_schemes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -264,6 +267,20 @@ func (x *Node) GetEndedAt() uint64 {
 func (x *Node) GetDrain() *Drain {
 	if x != nil {
 		return x.Drain
+	}
+	return nil
+}
+
+func (x *Node) GetSourceSchemes() []string {
+	if x != nil {
+		return x.SourceSchemes
+	}
+	return nil
+}
+
+func (x *Node) GetSinkSchemes() []string {
+	if x != nil {
+		return x.SinkSchemes
 	}
 	return nil
 }
@@ -1012,7 +1029,7 @@ var File_weir_v1_nodes_proto protoreflect.FileDescriptor
 
 const file_weir_v1_nodes_proto_rawDesc = "" +
 	"\n" +
-	"\x13weir/v1/nodes.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\x99\x04\n" +
+	"\x13weir/v1/nodes.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\xe3\x04\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12+\n" +
@@ -1034,7 +1051,9 @@ const file_weir_v1_nodes_proto_rawDesc = "" +
 	"\apending\x18\x0e \x01(\rR\apending\x12$\n" +
 	"\x05lease\x18\x0f \x01(\v2\x0e.weir.v1.LeaseR\x05lease\x12\x19\n" +
 	"\bended_at\x18\x10 \x01(\x04R\aendedAt\x12$\n" +
-	"\x05drain\x18\x11 \x01(\v2\x0e.weir.v1.DrainR\x05drain\"\x95\x01\n" +
+	"\x05drain\x18\x11 \x01(\v2\x0e.weir.v1.DrainR\x05drain\x12%\n" +
+	"\x0esource_schemes\x18\x12 \x03(\tR\rsourceSchemes\x12!\n" +
+	"\fsink_schemes\x18\x13 \x03(\tR\vsinkSchemes\"\x95\x01\n" +
 	"\x05Drain\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +

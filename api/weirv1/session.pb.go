@@ -862,11 +862,14 @@ func (x *ReportExitResponse) GetHeader() *ResponseHeader {
 
 // Hello opens a session; it is the first message of a node.
 type Hello struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	Incarnation   uint64                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Protocol      uint32                 `protobuf:"varint,4,opt,name=protocol,proto3" json:"protocol,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Cluster     string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Node        string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	Incarnation uint64                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Protocol    uint32                 `protobuf:"varint,4,opt,name=protocol,proto3" json:"protocol,omitempty"`
+	// URI schemes of the sources and sinks that the node supports, without the colon. An empty list means any scheme.
+	SourceSchemes []string `protobuf:"bytes,5,rep,name=source_schemes,json=sourceSchemes,proto3" json:"source_schemes,omitempty"`
+	SinkSchemes   []string `protobuf:"bytes,6,rep,name=sink_schemes,json=sinkSchemes,proto3" json:"sink_schemes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -927,6 +930,20 @@ func (x *Hello) GetProtocol() uint32 {
 		return x.Protocol
 	}
 	return 0
+}
+
+func (x *Hello) GetSourceSchemes() []string {
+	if x != nil {
+		return x.SourceSchemes
+	}
+	return nil
+}
+
+func (x *Hello) GetSinkSchemes() []string {
+	if x != nil {
+		return x.SinkSchemes
+	}
+	return nil
 }
 
 // Crew is the part of a node's set that belongs to one changefeed.
@@ -2819,12 +2836,14 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12\x17\n" +
 	"\aboot_id\x18\x04 \x01(\tR\x06bootId\"E\n" +
 	"\x12ReportExitResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"s\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xbd\x01\n" +
 	"\x05Hello\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12\x1a\n" +
-	"\bprotocol\x18\x04 \x01(\rR\bprotocol\"s\n" +
+	"\bprotocol\x18\x04 \x01(\rR\bprotocol\x12%\n" +
+	"\x0esource_schemes\x18\x05 \x03(\tR\rsourceSchemes\x12!\n" +
+	"\fsink_schemes\x18\x06 \x03(\tR\vsinkSchemes\"s\n" +
 	"\x04Crew\x12#\n" +
 	"\rchangefeed_id\x18\x01 \x01(\x04R\fchangefeedId\x12\x19\n" +
 	"\bset_hash\x18\x02 \x01(\x06R\asetHash\x12+\n" +

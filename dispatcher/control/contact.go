@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
@@ -16,7 +17,8 @@ func compare(a, b fsm.Incarnation) int { return cmp.Compare(a, b) }
 
 // contact is what a term knows of one incarnation beside the state: soft, and gone with the term.
 type contact struct {
-	inc fsm.Incarnation
+	inc     fsm.Incarnation
+	schemes atomic.Pointer[session.Schemes] // of the newest session
 
 	mu         sync.Mutex
 	link       *link // the newest session, nil between sessions
@@ -37,8 +39,11 @@ type contact struct {
 	sets *sets // has a lock of its own
 }
 
-// soft is a node's word about a dispatcher under one epoch.
-type soft = session.Progress
+// soft is a node's latest report about a placement, and when it arrived.
+type soft struct {
+	session.Progress
+	at clock.Reading
+}
 
 func newContact(inc fsm.Incarnation) *contact {
 	return &contact{inc: inc, progress: make(map[fsm.DispatcherID]soft), rates: newRates(), sets: newSets()}
@@ -54,6 +59,7 @@ type difference struct {
 func (c *contact) connect(k *link) (old *link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.schemes.Store(k.hello.Schemes)
 	old, c.link = c.link, k
 	c.differs = difference{}
 	return old
@@ -141,9 +147,13 @@ func (c *contact) differing(differs bool, at clock.Reading) time.Duration {
 
 // alive says whether the node has been heard within its lease by a session that still stands.
 func (c *contact) alive(now clock.Reading, lease time.Duration) bool {
+	return c.connected() != nil && c.heardWithin(now, lease)
+}
+
+func (c *contact) heardWithin(now clock.Reading, lease time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.link != nil && c.heard && clock.MaxElapsed(c.heardAt, now) < lease
+	return c.heard && clock.MaxElapsed(c.heardAt, now) < lease
 }
 
 // advance keeps progress of placements that the view says the incarnation has; what it has no more is swept out when it
@@ -154,7 +164,7 @@ func (c *contact) advance(view *fsm.View, news []session.Progress, at clock.Read
 	for i := range news {
 		p := &news[i]
 		if isCurrent(view, c.inc, session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}) {
-			c.progress[p.Dispatcher] = *p
+			c.progress[p.Dispatcher] = soft{*p, at}
 			c.rates.note(p, at)
 		}
 	}
@@ -169,11 +179,17 @@ func (c *contact) advance(view *fsm.View, news []session.Progress, at clock.Read
 	}
 }
 
-func (c *contact) progressOf(row fsm.Dispatcher) (session.Progress, bool) {
+func (c *contact) progressOf(row fsm.Dispatcher, now clock.Reading) (session.Progress, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p, ok := c.progress[row.ID]
-	return p, ok && p.Epoch == row.Epoch
+	if !ok || p.Epoch != row.Epoch {
+		return session.Progress{}, false
+	}
+	if p.StateAgeMS > 0 { // zero: the node did not report it
+		p.StateAgeMS += clock.MinElapsed(p.at, now).Milliseconds()
+	}
+	return p.Progress, true
 }
 
 // isCurrent says whether the pair is the dispatcher's placement and on the incarnation.

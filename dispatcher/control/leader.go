@@ -114,6 +114,14 @@ func (l *Leader) Progress(id fsm.DispatcherID) (session.Progress, bool) {
 	return r.progressOf(id)
 }
 
+// Schemes returns the URI schemes that an incarnation advertised; nil if it advertised none, or this server does not lead.
+func (l *Leader) Schemes(inc fsm.Incarnation) *session.Schemes {
+	if r := l.current(); r != nil {
+		return r.schemes(inc)
+	}
+	return nil
+}
+
 // Leases describes every live or fenced node as this leader sees it, by name; nil when this server does not lead.
 func (l *Leader) Leases() []LeaseInfo {
 	r := l.current()

@@ -124,6 +124,8 @@ func (r *reign) input(view *fsm.View) scheduler.Input {
 	nowMS := view.Meta().TimeMS
 	return scheduler.Input{
 		View: view, Limits: r.cfg.Limits, From: r.planning.next, Usable: r.usable(),
+		// A node is usable only after its Hello in this term, so a new leader never takes unknown schemes for none.
+		Supports: func(inc fsm.Incarnation, f fsm.Changefeed) bool { return r.schemes(inc).Supports(f.Source, f.Sink) },
 		Skip: func(row fsm.Dispatcher) bool {
 			return r.planning.skip(subject{dispatcher: row.ID}, fact{row: row}, nowMS)
 		},

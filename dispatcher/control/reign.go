@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
@@ -26,6 +27,8 @@ type reign struct {
 	kicked   chan struct{}  // asks the order loop to look now
 	served   sync.WaitGroup // sessions
 	view     atomic.Pointer[fsm.View]
+	began    clock.Reading
+	health   healthResults
 
 	mu        sync.Mutex
 	over      bool
@@ -44,11 +47,13 @@ func newReign(cfg *Config, n *counters, term uint64) (*reign, error) {
 	if err != nil {
 		return nil, err
 	}
+	now := cfg.Clock.Now()
 	return &reign{
 		cfg: cfg, counters: n, term: term, log: cfg.Logger.With("term", term), tracker: tracker, guard: guard,
 		planning: planning{refused: make(map[subject]refusal)}, kicked: make(chan struct{}, 1),
 		contacts: make(map[fsm.Incarnation]*contact), holders: make(map[fsm.ChangefeedID]holding),
-		exits: make(map[fsm.Incarnation]clock.Reading), committed: cfg.Clock.Now(),
+		exits: make(map[fsm.Incarnation]clock.Reading), committed: now, began: now,
+		health: healthResults{feeds: make(map[fsm.ChangefeedID]healthResult)},
 	}, nil
 }
 
@@ -72,7 +77,7 @@ func (r *reign) run(ctx context.Context) error {
 
 // loops are what the term does by itself, side by side.
 func (r *reign) loops() []func(context.Context) error {
-	return []func(context.Context) error{r.ticks, r.watch, r.looks, r.expiries, r.plans, r.checkpoints, r.asks, r.drains}
+	return []func(context.Context) error{r.ticks, r.watch, r.looks, r.expiries, r.plans, r.checkpoints, r.asks, r.drains, r.monitorHealth}
 }
 
 // close ends every session; from here on nothing of the term is sent or proposed.
@@ -131,6 +136,14 @@ func (r *reign) contact(inc fsm.Incarnation) *contact {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.contacts[inc]
+}
+
+// schemes returns what an incarnation advertised in this term; nil for nothing.
+func (r *reign) schemes(inc fsm.Incarnation) *session.Schemes {
+	if c := r.contact(inc); c != nil {
+		return c.schemes.Load()
+	}
+	return nil
 }
 
 // known returns all contacts, by incarnation.

@@ -113,8 +113,8 @@ func (r *reign) heartbeat(k *link, hb *session.Heartbeat) {
 	}
 	setEqual := hb.SetHash == view.Load(k.inc).SetHash
 	empty := node.Draining && hb.Dispatchers == 0 && view.DrainLeft(node) == 0 && r.carriedOut(k, hb)
+	k.contact.advance(view, hb.Progress, at) // first, so that health never sees a reachable node without its reports
 	k.contact.note(hb, at, setEqual, empty)
-	k.contact.advance(view, hb.Progress, at)
 	if node.Status == fsm.NodeStatusLive {
 		heard := r.tracker.Heard(fence.Heartbeat{
 			Incarnation: uint64(k.inc), Seq: hb.Seq, Open: hb.GateOpen, Done: hb.OrdersIndex, Due: k.due(), Lease: leaseOf(node),

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
@@ -55,16 +56,20 @@ func (r *reign) leases() []LeaseInfo {
 }
 
 // progressOf finds the owner's newest word about a dispatcher.
-func (r *reign) progressOf(id fsm.DispatcherID) (soft, bool) {
+func (r *reign) progressOf(id fsm.DispatcherID) (session.Progress, bool) {
 	row, ok := r.recentOrFresh().Dispatcher(id)
 	if !ok || row.Phase == fsm.Absent {
-		return soft{}, false
+		return session.Progress{}, false
 	}
+	return r.progressAt(row, r.cfg.Clock.Now())
+}
+
+func (r *reign) progressAt(row fsm.Dispatcher, now clock.Reading) (session.Progress, bool) {
 	c := r.contact(row.Incarnation)
 	if c == nil {
-		return soft{}, false
+		return session.Progress{}, false
 	}
-	return c.progressOf(row)
+	return c.progressOf(row, now)
 }
 
 func (r *reign) recentOrFresh() *fsm.View {

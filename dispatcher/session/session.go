@@ -18,6 +18,8 @@ type Hello struct {
 	Node        fsm.NodeName
 	Incarnation fsm.Incarnation
 	Protocol    uint32
+	// Schemes is nil if the node advertises none.
+	Schemes *Schemes
 }
 
 // Heartbeat says that a node is alive and in what state it is. One a node, never one a dispatcher.
@@ -58,11 +60,17 @@ type Progress struct {
 	Dispatcher fsm.DispatcherID
 	Epoch      fsm.Epoch
 	Position   fsm.Position
-	// LagMS is how far the newest written commit lies behind the node's wall clock; -1 if unknown.
+	// LagMS is how far the sink is behind the source; -1 if unknown.
 	LagMS int64
 	// Rows counts rows written under this epoch, Idle says that the source's end has been reached.
 	Rows uint64
 	Idle bool
+	// Copying is set during the initial copy of the span.
+	Copying bool
+	// StallReason and StallDetail say what blocks the dispatcher; empty if nothing does.
+	StallReason, StallDetail string
+	// StateAgeMS is how long the dispatcher has been stalled, else copying, else streaming.
+	StateAgeMS int64
 }
 
 // Report carries state changes of placements; repeated until acknowledged.

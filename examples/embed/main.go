@@ -65,6 +65,7 @@ func create(ctx context.Context, api *client.Client, name, uri string) error {
 func run(ctx context.Context, api *client.Client, name string) error {
 	node, err := dispatcher.New(dispatcher.Config{
 		Node: fsm.NodeName(name), Dialer: api.NodeDialer(), Sources: sourceOf, Sinks: sinkOf,
+		SourceSchemes: []string{"clock"}, SinkSchemes: []string{"cells", "lines"}, // it is assigned no other changefeeds
 		WaitForName: 5 * time.Second, // after a crash the old lease has to end first
 		Logger:      hclog.New(&hclog.LoggerOptions{Name: "embed", Level: hclog.Info}),
 		Abort: func(reason string) { // a sink hangs after the lease has ended: only the end of the process stops it

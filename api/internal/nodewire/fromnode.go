@@ -51,15 +51,19 @@ func ToNode(m *weirv1.SessionRequest) (session.FromNode, error) {
 }
 
 func fromHello(h *session.Hello) *weirv1.Hello {
-	return &weirv1.Hello{
+	out := &weirv1.Hello{
 		Cluster: h.Cluster, Node: string(h.Node), Incarnation: uint64(h.Incarnation), Protocol: h.Protocol,
 	}
+	if h.Schemes != nil {
+		out.SourceSchemes, out.SinkSchemes = h.Schemes.Sources, h.Schemes.Sinks
+	}
+	return out
 }
 
 func toHello(h *weirv1.Hello) *session.Hello {
 	return &session.Hello{
 		Cluster: h.GetCluster(), Node: fsm.NodeName(h.GetNode()), Incarnation: fsm.Incarnation(h.GetIncarnation()),
-		Protocol: h.GetProtocol(),
+		Protocol: h.GetProtocol(), Schemes: session.NewSchemes(h.GetSourceSchemes(), h.GetSinkSchemes()),
 	}
 }
 

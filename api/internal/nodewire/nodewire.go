@@ -65,7 +65,8 @@ func ToStopped(p *weirv1.PlacementPosition) (fsm.PlacementPosition, error) {
 func FromProgress(p session.Progress) *weirv1.Progress {
 	return &weirv1.Progress{
 		Dispatcher: uint64(p.Dispatcher), Epoch: uint64(p.Epoch), Position: FromPosition(p.Position), LagMs: p.LagMS,
-		Rows: p.Rows, Idle: p.Idle,
+		Rows: p.Rows, Idle: p.Idle, Copying: p.Copying, StallReason: p.StallReason, StallDetail: p.StallDetail,
+		StateAgeMs: p.StateAgeMS,
 	}
 }
 
@@ -73,7 +74,8 @@ func toProgress(p *weirv1.Progress) (session.Progress, error) {
 	at, err := ToPosition(p.GetPosition())
 	return session.Progress{
 		Dispatcher: fsm.DispatcherID(p.GetDispatcher()), Epoch: fsm.Epoch(p.GetEpoch()), Position: at, LagMS: p.GetLagMs(),
-		Rows: p.GetRows(), Idle: p.GetIdle(),
+		Rows: p.GetRows(), Idle: p.GetIdle(), Copying: p.GetCopying(), StallReason: p.GetStallReason(),
+		StallDetail: p.GetStallDetail(), StateAgeMS: p.GetStateAgeMs(),
 	}, err
 }
 

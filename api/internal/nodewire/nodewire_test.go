@@ -16,7 +16,11 @@ func position(ts uint64, stage fsm.Stage) fsm.Position { return fsm.Position{TS:
 
 func fromNodeMessages() map[string]session.FromNode {
 	return map[string]session.FromNode{
-		"hello": {Hello: &session.Hello{Cluster: "c", Node: "n", Incarnation: math.MaxInt64, Protocol: 3}},
+		"hello":              {Hello: &session.Hello{Cluster: "c", Node: "n", Incarnation: math.MaxInt64, Protocol: 3}},
+		"hello with schemes": {Hello: &session.Hello{Node: "n", Schemes: session.NewSchemes([]string{"a"}, []string{"b", "c"})}},
+		"heartbeat with a stall": {Heartbeat: &session.Heartbeat{Progress: []session.Progress{
+			{Dispatcher: 1, Copying: true, StallReason: "R", StallDetail: "d", StateAgeMS: 2},
+		}}},
 		"heartbeat": {Heartbeat: &session.Heartbeat{
 			Seq: 1, GateOpen: true, GateReason: "r", NewestAck: 2, OrdersTerm: 3, OrdersIndex: 4, SetHash: math.MaxUint64,
 			Dispatchers: 5, HighestGeneration: 6, Progress: []session.Progress{

@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/dispatcher"
+	upstream "github.com/weir-project/weir/dispatcher/source/postgres"
+	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 )
@@ -51,6 +55,7 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 	node, err := dispatcher.New(dispatcher.Config{
 		Node: fsm.NodeName(cfg.Node), Cluster: cfg.Cluster, Address: address(), Lock: lock, Dialer: cfg.dialer(api),
 		Sources: pipes.Source, Sinks: pipes.Sink, Clock: system, Timers: timers, Timing: timing,
+		SourceSchemes: []string{upstream.Scheme, wal2json.Scheme}, SinkSchemes: slices.Sorted(maps.Keys(pipes.sinks)),
 		Limits: dispatcher.Limits{StopDeadline: cfg.StopTimeout}, Logger: logger, Ledger: ledger, Wall: wallMS,
 		WaitForName: cfg.WaitForName,
 		Reason:      reasonOf,

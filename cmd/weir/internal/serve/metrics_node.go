@@ -98,7 +98,7 @@ func nodeWorkMetrics() []family[dispatcher.Status] {
 			}),
 		counter("weir_node_rows_written_total", "Row changes that sinks have accepted.", func(s status) uint64 { return s.Counters.Rows }),
 		several(prometheus.GaugeValue, "weir_node_changefeed_lag_seconds",
-			"How far the newest written commit of the slowest dispatcher lay behind the wall clock when it was written.",
+			"How far the slowest dispatcher on this node is behind the source; during a copy, the time spent on it.",
 			[]string{"changefeed"}, func(s status, emit func(float64, ...string)) {
 				lag := make(map[string]int64)
 				for i := range s.Dispatchers {

@@ -9,6 +9,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/health"
 )
 
 // serverStatus is one look at a server. What only a leader knows is empty on the others.
@@ -20,6 +21,7 @@ type serverStatus struct {
 	counters         control.Counters
 	leases           []control.LeaseInfo
 	watermarks       []control.WatermarkInfo
+	health           map[string]health.Health // by changefeed
 }
 
 // status looks at the parts of the server.
@@ -27,7 +29,7 @@ func (p *Plane) status() serverStatus {
 	l := p.Node.Leadership()
 	s := serverStatus{
 		leading: l.Leading, term: l.Term, applied: p.Node.AppliedIndex(), timing: p.timing, counters: p.Leader.Counters(),
-		leases: p.Leader.Leases(), watermarks: p.Leader.Watermarks(),
+		leases: p.Leader.Leases(), watermarks: p.Leader.Watermarks(), health: p.Leader.AllHealth(),
 	}
 	s.contact, s.contactAge = p.Node.Contact()
 	return s
@@ -35,7 +37,7 @@ func (p *Plane) status() serverStatus {
 
 // serverMetrics are the figures of a server's own status. Each is explained in docs/runbook.md.
 func serverMetrics() []family[serverStatus] {
-	return slices.Concat(replicaMetrics(), leaderLeaseMetrics(), leaderWorkMetrics(), leaderViewMetrics())
+	return slices.Concat(replicaMetrics(), leaderLeaseMetrics(), leaderWorkMetrics(), leaderViewMetrics(), healthMetrics())
 }
 
 func replicaMetrics() []family[serverStatus] {
@@ -149,6 +151,35 @@ func leaderViewMetrics() []family[serverStatus] {
 			[]string{"changefeed", "held_by"}, func(s serverStatus, emit func(float64, ...string)) {
 				for _, w := range s.watermarks {
 					emit(w.Still.Seconds(), w.Changefeed, w.Holder.Kind.String())
+				}
+			}),
+	}
+}
+
+func healthMetrics() []family[serverStatus] {
+	return []family[serverStatus]{
+		several(prometheus.GaugeValue, "weir_changefeed_health", "1 for the changefeed's current health state, 0 for the other three.",
+			[]string{"changefeed", "health"}, func(s serverStatus, emit func(float64, ...string)) {
+				for feed, h := range s.health {
+					for state := health.OK; state <= health.Stopped; state++ {
+						emit(truth(state == h.State), feed, state.String())
+					}
+				}
+			}),
+		several(prometheus.GaugeValue, "weir_changefeed_health_since_timestamp_seconds",
+			"Unix time at which the current health state began; the labels give the state and its reason code.",
+			[]string{"changefeed", "health", "reason"}, func(s serverStatus, emit func(float64, ...string)) {
+				for feed, h := range s.health {
+					emit(float64(h.SinceMS)/1000, feed, h.State.String(), h.Reason)
+				}
+			}),
+		several(prometheus.GaugeValue, "weir_changefeed_lag_seconds",
+			"How far the slowest dispatcher is behind the source. It is 0 while the source is idle and grows while health is not ok.",
+			[]string{"changefeed"}, func(s serverStatus, emit func(float64, ...string)) {
+				for feed, h := range s.health {
+					if h.LagMS >= 0 {
+						emit(float64(h.LagMS)/1000, feed)
+					}
 				}
 			}),
 	}

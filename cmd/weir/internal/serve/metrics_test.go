@@ -20,6 +20,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/health"
 )
 
 // fullStatus have something to say about every metric.
@@ -39,6 +40,7 @@ func fullStatus() (dispatcher.Status, serverStatus) {
 	server := serverStatus{
 		leading: true, term: 5, timing: fence.DefaultTiming(),
 		counters:   control.Counters{Terms: 2, Expiries: 1, SmallestExpiryMargin: 5 * time.Millisecond},
+		health:     map[string]health.Health{"f": {State: health.Retrying, Reason: "SINK_ERROR", SinceMS: 7000, LagMS: 1500}},
 		leases:     []control.LeaseInfo{{Node: "n1", Heard: true, HeardAge: 100 * time.Millisecond, GateOpen: true}},
 		watermarks: []control.WatermarkInfo{{Changefeed: "f", Watermark: fsm.At(1000), Still: time.Second, Holder: control.Holder{Kind: control.HolderNode}}},
 	}
@@ -100,6 +102,11 @@ func TestMetricsAreReadFromTheStatus(t *testing.T) {
 	require.Equal(t, []string{"0.005"}, all["weir_leader_expiry_margin_min_seconds"])
 	require.Equal(t, []string{"node=n1 0.1"}, all["weir_leader_node_heard_age_seconds"])
 	require.Equal(t, []string{"changefeed=f held_by=node 1"}, all["weir_changefeed_watermark_still_seconds"])
+	require.Equal(t, []string{
+		"changefeed=f health=copying 0", "changefeed=f health=ok 0", "changefeed=f health=retrying 1", "changefeed=f health=stopped 0",
+	}, all["weir_changefeed_health"])
+	require.Equal(t, []string{"changefeed=f health=retrying reason=SINK_ERROR 7"}, all["weir_changefeed_health_since_timestamp_seconds"])
+	require.Equal(t, []string{"changefeed=f 1.5"}, all["weir_changefeed_lag_seconds"])
 	overlap := all["weir_lease_overlap_bound_seconds"]
 	require.Equal(t, "clocks=as_stated 0", overlap[0])
 	require.NotEqual(t, "clocks=off_by_a_tenth 0", overlap[1])

@@ -33,6 +33,12 @@ type Changefeed struct {
 	Reason         string `json:"reason"`
 	Detail         string `json:"detail"`
 	FailedBy       uint64 `json:"failed_by"`
+	// The health fields are empty, and LagMS is -1, if the server does not report them.
+	Health       string `json:"health"`
+	HealthReason string `json:"health_reason"`
+	HealthDetail string `json:"health_detail"`
+	HealthSince  string `json:"health_since"`
+	LagMS        int64  `json:"lag_ms"`
 	// Barriers and Hold are told for one changefeed only.
 	Barriers *uint32 `json:"barriers,omitempty"`
 	Hold     *Hold   `json:"hold,omitempty"`
@@ -58,6 +64,7 @@ func ChangefeedRow(c *weirv1.Changefeed, counted bool) Changefeed {
 		WatermarkAt: c.GetWatermarkAt(), StatusAt: c.GetStatusAt(), StatusBy: c.GetStatusBy(), Reason: c.GetReason(),
 		Detail: c.GetDetail(), FailedBy: c.GetFailedBy(),
 	}
+	row.setHealth(c.GetHealth())
 	if counted {
 		tables, dispatchers, absent, barriers := c.GetTables(), c.GetDispatchers(), c.GetAbsent(), c.GetBarriers()
 		row.Tables, row.Dispatchers, row.Absent, row.Barriers = &tables, &dispatchers, &absent, &barriers
@@ -124,10 +131,13 @@ const TriggerTable = "(events)"
 
 // Progress is what the leader last heard of a running dispatcher.
 type Progress struct {
-	Position string `json:"position"`
-	LagMS    int64  `json:"lag_ms"`
-	Rows     uint64 `json:"rows"`
-	Idle     bool   `json:"idle"`
+	Position    string `json:"position"`
+	LagMS       int64  `json:"lag_ms"`
+	Rows        uint64 `json:"rows"`
+	Idle        bool   `json:"idle"`
+	Copying     bool   `json:"copying,omitempty"`
+	StallReason string `json:"stall_reason,omitempty"`
+	StallDetail string `json:"stall_detail,omitempty"`
 }
 
 // DispatcherRow reads a dispatcher of the API.
@@ -144,7 +154,10 @@ func DispatcherRow(d *weirv1.Dispatcher) Dispatcher {
 		row.Table = TriggerTable
 	}
 	if p := d.GetProgress(); p != nil {
-		row.Progress = &Progress{Position: Position(p.GetPosition()), LagMS: p.GetLagMs(), Rows: p.GetRows(), Idle: p.GetIdle()}
+		row.Progress = &Progress{
+			Position: Position(p.GetPosition()), LagMS: p.GetLagMs(), Rows: p.GetRows(), Idle: p.GetIdle(),
+			Copying: p.GetCopying(), StallReason: p.GetStallReason(), StallDetail: p.GetStallDetail(),
+		}
 	}
 	return row
 }
@@ -281,6 +294,9 @@ type Node struct {
 	EndedAt      uint64 `json:"ended_at"`
 	Lease        *Lease `json:"lease,omitempty"`
 	Drain        *Drain `json:"drain,omitempty"`
+	// SourceSchemes and SinkSchemes are empty if the node advertised none.
+	SourceSchemes []string `json:"source_schemes,omitempty"`
+	SinkSchemes   []string `json:"sink_schemes,omitempty"`
 }
 
 // Drain is how far a node's drain has come.
@@ -322,6 +338,7 @@ func NodeRow(n *weirv1.Node) Node {
 		Address: n.GetAddress(), LeaseMS: n.GetLeaseMs(), ClockClass: n.GetClockClass(), Protocol: n.GetProtocol(),
 		BootID: n.GetBootId(), LastTick: n.GetLastTick(), RegisteredAt: n.GetRegisteredAt(), RegisteredMS: n.GetRegisteredMs(),
 		FenceWhy: n.GetFenceWhy(), Placements: n.GetPlacements(), Pending: n.GetPending(), EndedAt: n.GetEndedAt(),
+		SourceSchemes: n.GetSourceSchemes(), SinkSchemes: n.GetSinkSchemes(),
 	}
 	if l := n.GetLease(); l != nil {
 		row.Lease = &Lease{

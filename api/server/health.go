@@ -1,0 +1,41 @@
+package server
+
+import (
+	"context"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/health"
+)
+
+// healthSource is an optional extension of SoftState.
+type healthSource interface {
+	Health(ctx context.Context, view *fsm.View, feed fsm.Changefeed) (health.Health, bool)
+	Schemes(inc fsm.Incarnation) *session.Schemes
+}
+
+// healthRow is nil for a running changefeed on a follower, which receives no heartbeats.
+func (s *Server) healthRow(ctx context.Context, view *fsm.View, feed fsm.Changefeed) *weirv1.ChangefeedHealth {
+	var h health.Health
+	known := false
+	if source, ok := s.config.Soft.(healthSource); ok {
+		h, known = source.Health(ctx, view, feed)
+	}
+	if !known {
+		if feed.Status == fsm.ChangefeedRunning {
+			return nil
+		}
+		h = health.Evaluate(health.Input{View: view, NowMS: s.config.Wall()}, feed)
+	}
+	return &weirv1.ChangefeedHealth{
+		State: weirv1.HealthState(h.State), Reason: h.Reason, Detail: h.Detail, SinceUnixMs: h.SinceMS, LagMs: h.LagMS,
+	}
+}
+
+func (s *Server) schemes(inc fsm.Incarnation) *session.Schemes {
+	if source, ok := s.config.Soft.(healthSource); ok {
+		return source.Schemes(inc)
+	}
+	return nil
+}

@@ -1,0 +1,196 @@
+package dispatcher
+
+import (
+	"sync"
+	"time"
+
+	"github.com/weir-project/weir/dispatcher/session"
+)
+
+// Reasons why a running dispatcher is stalled although no call has failed.
+const (
+	ReasonSinkStalled   = "SINK_STALLED"
+	ReasonSourceStalled = "SOURCE_STALLED"
+)
+
+const (
+	// stallAfter is how long a source or sink may be unresponsive before the dispatcher counts as stalled.
+	stallAfter = 5 * time.Second
+	// idleAfter is how long a source must deliver no new commit before the dispatcher counts as caught up.
+	idleAfter = 2 * time.Second
+)
+
+// stopwatch measures how long a condition has held. The zero value is stopped.
+type stopwatch struct {
+	running bool
+	since   time.Duration
+}
+
+// start has no effect on a running stopwatch.
+func (s *stopwatch) start(now time.Duration) {
+	if !s.running {
+		*s = stopwatch{true, now}
+	}
+}
+
+func (s *stopwatch) elapsed(now time.Duration) time.Duration {
+	if !s.running {
+		return 0
+	}
+	return max(0, now-s.since)
+}
+
+// activity records what a worker is doing. Lag and stalls are derived when it is read, because a blocked worker cannot
+// report anything itself. Times are readings of Node.elapsed.
+type activity struct {
+	mu     sync.Mutex
+	source SilenceReporter // nil if the reader is none
+
+	streaming stopwatch // since the last copy or stall
+	copying   stopwatch
+	writing   stopwatch // the current batch
+	waiting   stopwatch // at a barrier
+	failing   stopwatch
+	failure   string
+
+	quiet     stopwatch     // since the last new commit was written
+	commitMS  int64         // source time of the newest commit that was read
+	measured  bool          // lag is known
+	lag       time.Duration // of that commit
+	unwritten bool          // that commit is in the current batch
+}
+
+// opened records that the sink is claimed and the source is open.
+func (a *activity) opened(now time.Duration, r Reader) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.source, _ = r.(SilenceReporter)
+	a.failing, a.streaming, a.quiet = stopwatch{}, stopwatch{true, now}, stopwatch{true, now}
+}
+
+// write records the start of a batch. An idle source repeats its last commit time in its progress, which is not lag.
+func (a *activity) write(now time.Duration, wallMS int64, batch []Transaction) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.writing.start(now)
+	for i := range batch {
+		tx := &batch[i]
+		if len(tx.Changes) == 0 && (tx.CommitTimeMS <= 0 || tx.CommitTimeMS == a.commitMS) {
+			continue
+		}
+		a.unwritten, a.quiet = true, stopwatch{}
+		if a.lag, a.measured = 0, tx.CommitTimeMS > 0; a.measured {
+			a.commitMS = tx.CommitTimeMS
+			a.lag = time.Duration(max(0, wallMS-tx.CommitTimeMS)) * time.Millisecond
+		}
+	}
+}
+
+// wait records the arrival at a barrier. Time spent there does not show that the source is idle.
+func (a *activity) wait(now time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.quiet.elapsed(now) >= idleAfter {
+		a.lag = 0
+	}
+	a.waiting.start(now)
+	a.quiet = stopwatch{}
+}
+
+// waitTime is how long the worker has been at its barrier.
+func (a *activity) waitTime(now time.Duration) time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.waiting.elapsed(now)
+}
+
+// fail records a sink error that will be retried.
+func (a *activity) fail(now time.Duration, text string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.failing.start(now)
+	a.failure = text
+}
+
+// done records that the batch is written or the barrier is passed.
+func (a *activity) done(now time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.failing.running || a.writing.elapsed(now) >= stallAfter {
+		a.streaming = stopwatch{true, now}
+	}
+	if a.unwritten && a.measured {
+		a.lag += a.writing.elapsed(now)
+	}
+	a.writing, a.waiting, a.failing, a.unwritten = stopwatch{}, stopwatch{}, stopwatch{}, false
+	a.quiet.start(now)
+}
+
+// startCopy reports whether no copy was in progress.
+func (a *activity) startCopy(now time.Duration) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	started := !a.copying.running
+	a.copying.start(now)
+	return started
+}
+
+// copyTime is how long the copy has been in progress, if one is.
+func (a *activity) copyTime(now time.Duration) (time.Duration, bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.copying.elapsed(now), a.copying.running
+}
+
+// finishCopy records the end of the copy. The changes made during it are still to be read.
+func (a *activity) finishCopy(now time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.lag, a.measured = a.copying.elapsed(now), true
+	a.copying, a.streaming, a.quiet = stopwatch{}, stopwatch{true, now}, stopwatch{true, now}
+}
+
+// report returns the lag, copy and stall fields of a progress report.
+func (a *activity) report(now time.Duration) session.Progress {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	var silence time.Duration
+	if a.source != nil {
+		silence = a.source.Silence()
+	}
+	p := session.Progress{Copying: a.copying.running, LagMS: a.lagMS(now)}
+	var age time.Duration
+	switch {
+	case a.failing.running:
+		p.StallReason, p.StallDetail, age = ReasonSink, a.failure, a.failing.elapsed(now)
+	case a.writing.elapsed(now) >= stallAfter:
+		p.StallReason, age = ReasonSinkStalled, a.writing.elapsed(now)
+		p.StallDetail = "a write to the sink has not returned; check the sink's locks and its network connection"
+	case silence >= stallAfter:
+		p.StallReason, age = ReasonSourceStalled, silence
+		p.StallDetail = "the source does not respond; check its load and its network connection"
+	case a.copying.running:
+		age = a.copying.elapsed(now)
+	default:
+		age = a.streaming.elapsed(now)
+	}
+	if p.StateAgeMS = age.Milliseconds(); p.StallReason != "" {
+		p.LagMS = max(p.LagMS, p.StateAgeMS)
+	}
+	return p
+}
+
+// lagMS needs a.mu.
+func (a *activity) lagMS(now time.Duration) int64 {
+	blocked := a.writing.elapsed(now) + a.waiting.elapsed(now)
+	switch {
+	case a.copying.running:
+		return a.copying.elapsed(now).Milliseconds()
+	case a.quiet.elapsed(now) >= idleAfter:
+		return 0
+	case a.measured || blocked >= stallAfter:
+		return (a.lag + blocked).Milliseconds()
+	default:
+		return -1
+	}
+}

@@ -1,0 +1,138 @@
+package control
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/health"
+)
+
+const (
+	// healthEvery is how often health is evaluated when no client asks for it.
+	healthEvery = time.Second
+	// A result is reused for healthCostPerDispatcher times the number of dispatchers that were read for it. This bounds
+	// the share of a core that huge changefeeds take, and keeps small ones current.
+	healthCostPerDispatcher = 10 * time.Microsecond
+	// reconnectWithin is how long nodes get to find a new leader before they count as unreachable.
+	reconnectWithin = time.Second
+)
+
+// healthResults holds the latest result for each changefeed.
+type healthResults struct {
+	mu    sync.Mutex
+	feeds map[fsm.ChangefeedID]healthResult
+}
+
+type healthResult struct {
+	health.Health
+	index, statusAt uint64 // of the view, and of the changefeed in it
+	at              clock.Reading
+	reuseFor        time.Duration
+}
+
+// Health returns the health of a changefeed of the view; false if this server does not lead. Right after an election it
+// waits up to a second for the nodes' first heartbeats.
+func (l *Leader) Health(ctx context.Context, view *fsm.View, feed fsm.Changefeed) (health.Health, bool) {
+	r := l.current()
+	if r == nil {
+		return health.Health{}, false
+	}
+	for r.awaitsNodes(view) {
+		if clock.Sleep(ctx, r.cfg.Timers, lookEvery) != nil {
+			return health.Health{}, false
+		}
+	}
+	return r.healthOf(view, feed), true
+}
+
+// AllHealth returns the health of every changefeed by name. It is nil if this server does not lead, or still waits for
+// the nodes' first heartbeats.
+func (l *Leader) AllHealth() map[string]health.Health {
+	if r := l.current(); r != nil {
+		return r.allHealth()
+	}
+	return nil
+}
+
+// monitorHealth evaluates health periodically, so that changes are logged and dated even if no client asks.
+func (r *reign) monitorHealth(ctx context.Context) error {
+	return r.every(ctx, healthEvery, func(context.Context) error {
+		r.allHealth()
+		return nil
+	})
+}
+
+func (r *reign) allHealth() map[string]health.Health {
+	view := r.fresh()
+	if r.awaitsNodes(view) {
+		return nil
+	}
+	all := make(map[string]health.Health)
+	for feed := range view.Changefeeds() {
+		all[feed.Name] = r.healthOf(view, feed)
+	}
+	r.health.mu.Lock()
+	defer r.health.mu.Unlock()
+	maps.DeleteFunc(r.health.feeds, func(id fsm.ChangefeedID, _ healthResult) bool {
+		_, exists := view.ChangefeedByID(id)
+		return !exists
+	})
+	return all
+}
+
+// awaitsNodes reports whether the term is so young that a live node may not have found this leader yet.
+func (r *reign) awaitsNodes(view *fsm.View) bool {
+	now := r.cfg.Clock.Now()
+	if clock.MaxElapsed(r.began, now) >= reconnectWithin {
+		return false
+	}
+	nodes := r.nodeStates(view, now)
+	for n := range view.Nodes() {
+		if n.Status == fsm.NodeStatusLive && !nodes[n.Incarnation].Reachable {
+			return true
+		}
+	}
+	return false
+}
+
+func (r *reign) nodeStates(view *fsm.View, now clock.Reading) map[fsm.Incarnation]health.Node {
+	nodes := make(map[fsm.Incarnation]health.Node)
+	for _, c := range r.known() {
+		n, _ := view.NodeOf(c.inc)
+		nodes[c.inc] = health.Node{Schemes: c.schemes.Load(), Reachable: c.heardWithin(now, leaseOf(n))}
+	}
+	return nodes
+}
+
+func (r *reign) healthOf(view *fsm.View, feed fsm.Changefeed) health.Health {
+	next := healthResult{index: view.Meta().Index, statusAt: feed.StatusAt, at: r.cfg.Clock.Now()}
+	r.health.mu.Lock()
+	defer r.health.mu.Unlock()
+	last := r.health.feeds[feed.ID]
+	if last.statusAt == next.statusAt && (next.index < last.index || clock.MaxElapsed(last.at, next.at) < last.reuseFor) {
+		return last.Health
+	}
+	next.Health = health.Evaluate(health.Input{
+		View: view, NowMS: r.cfg.WallMS(), Nodes: r.nodeStates(view, next.at), Previous: last.Health,
+		Progress: func(row fsm.Dispatcher) (session.Progress, bool) {
+			next.reuseFor += healthCostPerDispatcher
+			return r.progressAt(row, next.at)
+		},
+	}, feed)
+	if next.index < last.index { // a slow reader must not replace a newer result
+		return next.Health
+	}
+	r.health.feeds[feed.ID] = next
+	if next.State != last.State {
+		r.log.Info("changefeed health changed", "changefeed", hclog.Quote(feed.Name), "health", next.State.String(),
+			"reason", hclog.Quote(next.Reason), "detail", hclog.Quote(next.Detail))
+	}
+	return next.Health
+}

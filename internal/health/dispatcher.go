@@ -1,0 +1,86 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fsm"
+)
+
+// handoverMS is how long each phase of a planned move, split or merge may take before it counts as a stall.
+const handoverMS = 5_000
+
+// checkNodes finds out why no node can take a dispatcher of the changefeed.
+func (e *evaluation) checkNodes() finding {
+	live := false
+	for n := range e.View.Nodes() {
+		if n.Status != fsm.NodeStatusLive || n.Draining {
+			continue
+		}
+		if live = true; e.Nodes[n.Incarnation].Schemes.Supports(e.feed.Source, e.feed.Sink) {
+			return finding{}
+		}
+	}
+	if !live {
+		return finding{severity: unschedulable, reason: ReasonNoLiveNode, detail: "no node can take work; start an agent or clear a drain"}
+	}
+	return finding{severity: unschedulable, reason: ReasonNoCapableNode, detail: fmt.Sprintf(
+		"no available node supports both source scheme %q and sink scheme %q; start one that does",
+		session.SchemeOf(e.feed.Source), session.SchemeOf(e.feed.Sink))}
+}
+
+func (e *evaluation) checkDispatcher(table fsm.Table, row fsm.Dispatcher) {
+	progress, reported := e.Progress(row)
+	if f, ok := e.unresolvedFailure(row, progress); ok {
+		e.add(f)
+	}
+	f := finding{sinceMS: e.wall(row.PhaseMS), dispatcher: row.ID}
+	if reported {
+		e.lagMS = max(e.lagMS, progress.LagMS)
+	}
+	reportedSinceMS := e.NowMS - progress.StateAgeMS
+	switch {
+	case row.Phase == fsm.Absent && e.noNode.severity != healthy:
+		f.severity, f.reason, f.detail, f.dispatcher = e.noNode.severity, e.noNode.reason, e.noNode.detail, 0
+	case row.Phase != fsm.Absent && !e.Nodes[row.Incarnation].Reachable:
+		n, _ := e.View.NodeOf(row.Incarnation)
+		f.severity, f.reason, f.sinceMS = notRunning, ReasonNodeUnreachable, e.NowMS
+		f.detail = "node " + string(n.Name) + " sends no heartbeats; its dispatchers are reassigned when it expires"
+	case progress.StallReason != "":
+		f.severity, f.reason, f.detail, f.sinceMS = failing, progress.StallReason, progress.StallDetail, reportedSinceMS
+	case row.Phase != fsm.Running && !e.inHandover(table, row):
+		f.severity, f.reason = notRunning, ReasonNotRunning
+	case progress.Copying:
+		f.severity, f.reason, f.detail, f.sinceMS = copying, ReasonInitialCopy, copyDetail, reportedSinceMS
+	case progress.StateAgeMS == 0 && !table.Trigger && awaitsCopy(row.Position.Max(e.feed.Watermark).Max(progress.Position)):
+		f.severity, f.reason, f.detail = copying, ReasonInitialCopy, copyDetail
+	case progress.StateAgeMS == 0:
+		e.handover = e.handover || e.meta.TimeMS-row.PhaseMS < handoverMS
+		e.okSinceMS = max(e.okSinceMS, f.sinceMS)
+		return
+	default:
+		e.handover = e.handover || row.Phase != fsm.Running
+		e.okSinceMS = max(e.okSinceMS, reportedSinceMS)
+		return
+	}
+	e.add(f)
+}
+
+const copyDetail = "the initial copy is in progress"
+
+// awaitsCopy recognizes the start position of a table that is to be copied. It stands in for the node's report until
+// one arrives, and for older nodes, which do not report copies.
+func awaitsCopy(at fsm.Position) bool { return at.Stage == fsm.StageNone && at.TS > 0 }
+
+// inHandover reports whether a dispatcher that is not running was stopped as planned a moment ago.
+func (e *evaluation) inHandover(table fsm.Table, row fsm.Dispatcher) bool {
+	if e.meta.TimeMS-row.PhaseMS >= handoverMS {
+		return false
+	}
+	// Without a history the dispatcher is new. If its table has replicated before, a split or merge created it.
+	planned := e.feed.WatermarkAt > max(table.CreatedAt, e.feed.StatusAt)
+	for r := range e.View.History(row.ID) {
+		planned = r.HasRun && r.EndedAt > e.feed.StatusAt && (r.Reason == fsm.EndedByOperator || r.Reason == fsm.EndedByGoodbye)
+	}
+	return planned || row.HasRun
+}

@@ -1,0 +1,73 @@
+// Package health computes whether a changefeed is replicating. The API and the metrics both report its result.
+//
+// Health is not stored. [Evaluate] derives it from the replicated state and from what the nodes report in their
+// heartbeats, so a new leader reaches the same result as soon as it has heard from them.
+package health
+
+import (
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fsm"
+)
+
+// State has the numbers of weir.v1.HealthState.
+type State uint8
+
+// The states, from best to worst.
+const (
+	OK State = iota + 1
+	Copying
+	Retrying
+	Stopped
+)
+
+// String is the name that metrics and logs use.
+func (s State) String() string {
+	return [...]string{"unknown", "ok", "copying", "retrying", "stopped"}[s]
+}
+
+// Reason codes. A failed or stalled dispatcher supplies its own.
+const (
+	ReasonInitialCopy      = "INITIAL_COPY"
+	ReasonNotRunning       = "DISPATCHER_NOT_RUNNING"
+	ReasonNoLiveNode       = "NO_LIVE_NODE"
+	ReasonNoCapableNode    = "NO_CAPABLE_NODE"
+	ReasonNodeUnreachable  = "NODE_UNREACHABLE"
+	ReasonBarrierStalled   = "BARRIER_STALLED"
+	ReasonBarrierUndecided = "BARRIER_UNDECIDED"
+	ReasonPaused           = "CHANGEFEED_PAUSED"
+	ReasonRemoving         = "CHANGEFEED_REMOVING"
+)
+
+// Health is the result for one changefeed.
+type Health struct {
+	State State
+	// Reason and Detail are empty when the state is OK.
+	Reason, Detail string
+	// SinceMS is when the state began, in Unix milliseconds.
+	SinceMS int64
+	// LagMS is how far the slowest dispatcher is behind the source; -1 if unknown.
+	LagMS int64
+
+	atMS int64 // time of the evaluation
+}
+
+// Node is what the leader knows about an incarnation from its session.
+type Node struct {
+	Schemes *session.Schemes
+	// Reachable is false if the node has sent no heartbeat within its lease.
+	Reachable bool
+}
+
+// Input is everything that health depends on.
+type Input struct {
+	View *fsm.View
+	// NowMS is the wall clock in Unix milliseconds.
+	NowMS int64
+	// Nodes holds the incarnations that have a session in this term.
+	Nodes map[fsm.Incarnation]Node
+	// Progress returns the newest report about a placement, with StateAgeMS brought up to date.
+	Progress func(fsm.Dispatcher) (session.Progress, bool)
+	// Previous is the last result for the changefeed, if any. It keeps the start time fixed when the cause changes or
+	// its first record has left the history.
+	Previous Health
+}
