@@ -1,0 +1,235 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/alecthomas/kong"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/plane"
+	"github.com/weir-project/weir/dispatcher/source/postgres"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/jepsen/database"
+)
+
+func createLine(t *testing.T, source string) string {
+	return "changefeed create shop --sync-point-every 100 --sink sqlite:" + filepath.Join(t.TempDir(), "sink.db") + " --source " + source
+}
+
+func requireReused(t *testing.T, got result) {
+	t.Helper()
+	require.Equal(t, ExitRejected, got.code, got.stderr)
+	require.Contains(t, got.stderr, "REQUEST_ID_REUSED")
+}
+
+func TestEveryMutationReturnsItsFirstResponse(t *testing.T) {
+	type attempt struct {
+		line, id string
+		first    result
+	}
+	r, log := newRig(t), logFile(t)
+	var history []attempt
+	do := func(code int, line string) {
+		t.Helper()
+		id := fmt.Sprintf(" --request-id r%d", len(history))
+		first := r.run(line + id)
+		require.Equal(t, code, first.code, "%s: %s", line, first.stderr)
+		history = append(history, attempt{line, id, first})
+	}
+	repeatAll := func() {
+		t.Helper()
+		before := r.contents()
+		for _, a := range history {
+			got := r.run(a.line + a.id)
+			got.stderr = strings.TrimPrefix(got.stderr, replayNote+"\n")
+			require.Equal(t, a.first, got, a.line)
+		}
+		require.Equal(t, before, r.contents())
+	}
+	register := func(name fsm.NodeName) {
+		r.apply(&fsm.RegisterNode{Node: name, LeaseMS: 2000, ClockClass: 1, Protocol: 1})
+	}
+	register("n1")
+	register("n2")
+
+	do(ExitRejected, "table add shop --unseen --table early")
+	do(ExitRejected, "operator split 1 --key 2")
+	do(ExitRejected, "barrier decide shop 100 --as skip --permission 1")
+	do(ExitOK, createLine(t, "wal2json:"+log)+" --table accounts,split=3")
+	do(ExitRejected, createLine(t, "wal2json:"+log)+" --table accounts,split=2")
+	do(ExitOK, "table add shop --table names --start 7/rows")
+	do(ExitOK, "operator add 1 --to n1")
+	do(ExitOK, "operator admit-many")
+	r.settle()
+	do(ExitOK, "operator move 1 --to n2")
+	r.settle()
+	d, _ := r.view().Dispatcher(1)
+	r.apply(&fsm.ReportBarrier{Node: "n2", Incarnation: d.Incarnation, Reports: []fsm.BarrierReport{{
+		Key: fsm.BarrierKey{Changefeed: 1, Run: 1, At: fsm.At(100)}, What: fsm.SaidWaiting,
+		Pairs: []fsm.Pair{{Dispatcher: 1, Epoch: d.Epoch}}, Spec: fsm.BarrierSpec{Influence: fsm.InfluenceAll},
+	}}})
+	do(ExitOK, "barrier decide shop 100 --as skip")
+	repeatAll()
+
+	do(ExitOK, "operator split 1 --key 1")
+	do(ExitOK, "operator merge 2 3")
+	d, _ = r.view().Dispatcher(2)
+	do(ExitOK, "operator cancel "+d.Slot.String())
+	r.settle()
+	do(ExitOK, "operator remove 3")
+	do(ExitOK, "table drop shop --table names")
+	do(ExitOK, "changefeed pause shop")
+	r.settle()
+	do(ExitOK, "changefeed update shop --source wal2json:relative.ndjson")
+	do(ExitOK, "changefeed resume shop")
+	do(ExitOK, "node drain n1")
+	do(ExitOK, "node clear n1")
+	do(ExitOK, "node fence n2")
+	do(ExitOK, "policy set fail_after=7")
+	do(ExitOK, "policy set fail_after=8 drain_at_once=3")
+	do(ExitOK, "changefeed remove shop")
+	r.settle()
+	require.NoError(t, os.Remove(log))
+	t.Chdir(t.TempDir())
+	repeatAll()
+
+	n2, _ := r.view().Node("n2")
+	r.apply(&fsm.Goodbye{Node: n2.Name, Incarnation: n2.Incarnation})
+	register("n2")
+	r.must(createLine(t, "wal2json:"+logFile(t)) + " --table accounts")
+	repeatAll()
+
+	before := r.contents()
+	for i, a := range history {
+		next := history[(i+1)%len(history)]
+		requireReused(t, r.run(a.line+next.id))
+		requireReused(t, r.run(next.line+a.id))
+	}
+	require.Equal(t, before, r.contents())
+	require.EqualValues(t, 1, r.view().Meta().Level)
+
+	parser, err := newParser(&commands{}, io.Discard, io.Discard, &call{})
+	require.NoError(t, err)
+	for _, command := range parser.Model.Leaves(false) {
+		if slices.ContainsFunc(command.Flags, func(f *kong.Flag) bool { return f.Name == "request-id" }) {
+			covered := slices.ContainsFunc(history, func(a attempt) bool { return strings.HasPrefix(a.line, command.Path()) })
+			require.True(t, covered, "add %q to this test", command.Path())
+		}
+	}
+}
+
+func TestGeneratedIDReplays(t *testing.T) {
+	r, log := newRig(t), logFile(t)
+	line := createLine(t, "wal2json:"+log) + " --table accounts,split=2"
+	var first, again Done
+	before := r.view().Meta().LastRequest
+	require.NoError(t, json.Unmarshal([]byte(r.must(line+" -o json").stdout), &first))
+	require.Equal(t, before+1, r.view().Meta().LastRequest, "a generated id needs no record")
+	require.NoError(t, os.Remove(log))
+
+	line += " --request-id " + first.RequestID
+	require.NoError(t, json.Unmarshal([]byte(r.must(line+" --stale --output=json").stdout), &again))
+	first.Replayed = true
+	require.Equal(t, first, again)
+	r.must(line + " --dry-run")
+	requireReused(t, r.run(line+" --unseen"))
+}
+
+func TestDryRunAndUsageErrorLeaveIDUnused(t *testing.T) {
+	r := newRig(t)
+	r.must("policy set fail_after=1 --request-id r --dry-run")
+	require.Equal(t, ExitUsage, r.run(createLine(t, "wal2json:missing")+" --request-id r").code)
+	r.must("policy set fail_after=2 --request-id r")
+}
+
+func TestRepeatedWaitAfterClearedDrain(t *testing.T) {
+	r := newRig(t)
+	r.apply(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
+	first := r.must("node drain n1 --request-id r")
+	r.must("node clear n1")
+	require.Equal(t, first.stdout, r.must("node drain n1 --request-id r --wait").stdout)
+}
+
+// overtaken lets something else reach the cluster just before a create.
+type overtaken struct {
+	plane.Plane
+
+	before func()
+}
+
+func (o overtaken) CreateChangefeed(ctx context.Context, req *weirv1.CreateChangefeedRequest) (*weirv1.CreateChangefeedResponse, error) {
+	o.before()
+	return o.Plane.CreateChangefeed(ctx, req)
+}
+
+func (r *rig) overtake(before func()) {
+	r.wrap = func(p plane.Plane) plane.Plane { return overtaken{p, before} }
+}
+
+func TestConcurrentAttemptsWithDifferentContent(t *testing.T) {
+	r := newRig(t)
+	t.Chdir(filepath.Dir(logFile(t)))
+	line := createLine(t, "wal2json:log.ndjson") + " --request-id r"
+	r.overtake(func() {
+		t.Chdir(filepath.Dir(logFile(t)))
+		r.must(line)
+	})
+	require.Contains(t, r.must(line).stderr, replayNote)
+}
+
+func TestAnotherClientsVerdictIsNotReplayed(t *testing.T) {
+	r := newRig(t)
+	r.overtake(func() {
+		_, err := r.Propose(t.Context(), fsm.Proposal{Request: "r", RequestTimeMS: r.view().RequestTimeMS(), Command: &fsm.Tick{}})
+		require.NoError(t, err)
+	})
+	requireReused(t, r.run(createLine(t, "wal2json:"+logFile(t))+" --request-id r"))
+}
+
+func TestRepeatsLeaveReplicationSlotsAlone(t *testing.T) {
+	source, r := database.New(t, database.Logical), newRig(t)
+	db, err := source.Open()
+	require.NoError(t, err)
+	defer func() { require.NoError(t, db.Close()) }()
+	exec := func(statement string) {
+		_, err := db.ExecContext(t.Context(), statement)
+		require.NoError(t, err)
+	}
+	requireSlots := func(n int) {
+		t.Helper()
+		slots, err := postgres.Slots(t.Context(), source.URL())
+		require.NoError(t, err)
+		require.Len(t, slots, n)
+	}
+	exec("CREATE TABLE a (id int PRIMARY KEY)")
+	r.must("source install " + source.URL())
+	create := createLine(t, source.URL())
+
+	created := r.must(create + " --request-id create")
+	added := r.must("table add shop --table a --request-id add")
+	exec("INSERT INTO a VALUES (1)")
+	require.Equal(t, added.stdout, r.must("table add shop --table a --request-id add").stdout)
+
+	r.must("changefeed remove shop --request-id remove")
+	require.Equal(t, created.stdout, r.must(create+" --request-id create").stdout)
+	requireReused(t, r.run(create+" --request-id add"))
+	require.Contains(t, r.run(create+" --request-id future@999999").stderr, "REQUEST_TOO_NEW")
+	requireSlots(0)
+
+	r.overtake(func() { r.must(create) })
+	require.Contains(t, r.run(create).stderr, "CHANGEFEED_EXISTS")
+	r.must("changefeed remove shop --request-id remove")
+	requireSlots(1)
+
+	r.must("changefeed remove shop")
+	requireSlots(0)
+}
