@@ -15,6 +15,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -145,22 +146,29 @@ func (x *call) ask(do func(ctx context.Context, p plane.Plane) error) error {
 }
 
 // json prints one document.
-func (x *call) json(v any) error {
-	e := json.NewEncoder(x.env.Stdout)
-	e.SetEscapeHTML(false)
-	e.SetIndent("", "  ")
-	return e.Encode(v)
-}
+func (x *call) json(v any) error { return printJSON(x.env.Stdout, v, "  ") }
 
-// say prints a line for people.
-func (x *call) say(format string, args ...any) error {
-	_, err := fmt.Fprintf(x.env.Stdout, format+"\n", args...)
+func printJSON(w io.Writer, v any, indent string) error {
+	var document strings.Builder
+	e := json.NewEncoder(&document)
+	e.SetEscapeHTML(false)
+	e.SetIndent("", indent)
+	if err := e.Encode(v); err != nil {
+		return err
+	}
+	_, err := io.WriteString(w, terminal.EscapeJSON(document.String()))
 	return err
 }
 
-// note prints a line beside the answer.
+// say prints a line on standard output, with its arguments escaped.
+func (x *call) say(format string, args ...any) error {
+	_, err := fmt.Fprintln(x.env.Stdout, terminal.Sprintf(format, args...))
+	return err
+}
+
+// note is say for standard error.
 func (x *call) note(format string, args ...any) {
-	_, _ = fmt.Fprintf(x.env.Stderr, format+"\n", args...)
+	_, _ = fmt.Fprintln(x.env.Stderr, terminal.Sprintf(format, args...))
 }
 
 // Done is the answer to a command that changed something.

@@ -16,13 +16,15 @@ import (
 
 // commands is the whole command line.
 type commands struct {
+	PrintVersion versionFlag `name:"version" help:"Print the version and exit."`
+
 	Server     serverCmd       `cmd:"" group:"run" help:"Run a control-plane server, with --agent also a node beside it."`
 	Agent      agentCmd        `cmd:"" group:"run" help:"Run a node: the process that hosts dispatchers."`
 	Dev        devCmd          `cmd:"" group:"run" help:"Run servers and agents on this machine, to try things out."`
 	Changefeed changefeedGroup `cmd:"" group:"use" help:"Replication jobs."`
 	Source     sourceGroup     `cmd:"" group:"use" help:"What PostgreSQL servers keep for changefeeds."`
 	Table      tableGroup      `cmd:"" group:"use" help:"Tables of changefeeds."`
-	Dispatcher dispatcherGroup `cmd:"" group:"use" help:"Who replicates which keys."`
+	Dispatcher dispatcherGroup `cmd:"" group:"use" help:"List and inspect dispatchers."`
 	Operator   operatorGroup   `cmd:"" group:"use" help:"Running changes to dispatchers."`
 	Node       nodeGroup       `cmd:"" group:"use" help:"The processes that host dispatchers."`
 	Barrier    barrierGroup    `cmd:"" group:"use" help:"Schema changes and sync points that dispatchers wait for."`
@@ -36,8 +38,7 @@ type commands struct {
 }
 
 const description = "Weir decides which worker owns which shard of replication work, and proves that no two ever write one shard.\n\n" +
-	"Exit codes: 0 done, 1 failed, 2 the command makes no sense as written, 3 refused by a rule, 4 nobody could be asked, " +
-	"5 it is not known whether it was carried out."
+	"Exit codes: 0 success, 1 failure, 2 usage error, 3 rejected, 4 cluster unavailable, 5 outcome unknown."
 
 // exited ends the parser when it has printed help.
 type exited struct{ code int }
@@ -76,7 +77,7 @@ func Run(ctx context.Context, env Env, args []string) int {
 		return done.code
 	}
 	if err != nil {
-		printError(env.Stderr, x.asJSON(), err, x.sent)
+		x.printError(err)
 	}
 	return Code(err)
 }
@@ -115,6 +116,17 @@ func badLine(err error) error {
 		}
 	}
 	return &plane.Error{Class: plane.Usage, Text: err.Error() + "; see: " + help} // not wrapped: it has an exit code of its own
+}
+
+type versionFlag bool
+
+// BeforeReset runs before kong requires a command, as its --help does.
+func (versionFlag) BeforeReset(x *call, parser *kong.Kong) error {
+	if err := (&versionCmd{}).Run(x); err != nil {
+		return err
+	}
+	parser.Exit(ExitOK)
+	return nil
 }
 
 type versionCmd struct{}

@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 )
 
 // completeWord is what the scripts call: weir __complete WORD... prints what the last word may become, one a line.
@@ -87,7 +88,8 @@ func complete(ctx context.Context, env Env, words []string) int {
 		at.take(w)
 	}
 	for _, candidate := range at.candidates(ctx, env, current) {
-		if strings.HasPrefix(candidate, current) {
+		// The shell lists candidates verbatim, and an escaped one would name something else.
+		if strings.HasPrefix(candidate, current) && terminal.Escape(candidate) == candidate {
 			_, _ = fmt.Fprintln(env.Stdout, candidate)
 		}
 	}

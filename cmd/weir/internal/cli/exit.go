@@ -2,15 +2,14 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 	"github.com/weir-project/weir/dispatcher"
 )
 
@@ -73,7 +72,7 @@ func explain(err error) *plane.Error {
 	}
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		return &plane.Error{
-			Class: classOf(e.Class), Reason: e.Reason, Text: e.Message, Facts: e.Facts, RequestTimeMS: e.RequestTimeMS, Err: err,
+			Class: classOf(e.Class), Reason: e.Reason, Text: show.Message(e.Reason, e.Message, e.Facts), Facts: e.Facts, RequestTimeMS: e.RequestTimeMS, Err: err,
 		}
 	}
 	if e, ok := errors.AsType[*dispatcher.StopError](err); ok {
@@ -107,27 +106,46 @@ func classOf(c client.Class) plane.Class {
 	}
 }
 
-// printError says what went wrong: a sentence for people, or one JSON document.
-func printError(w io.Writer, asJSON bool, err error, sent request) {
-	e := explain(err)
-	again := sent.again(e)
-	if asJSON {
+// printError prints an error on standard error, as text or as one JSON document.
+func (x *call) printError(err error) {
+	e := withAdvice(explain(err))
+	again := x.sent.again(e)
+	if x.asJSON() {
 		facts := make(map[string]string, len(e.Facts))
 		for name, value := range e.Facts {
 			facts[name] = factValue(name, value)
 		}
-		_ = json.NewEncoder(w).Encode(struct { // nothing is left to be done when standard error is gone
-			Error errorRow `json:"error"`
-		}{errorRow{Class: e.Class.String(), Code: Code(err), Reason: e.Reason, Message: e.Text, Facts: facts, RequestID: again}})
+		row := errorRow{Class: e.Class.String(), Code: Code(err), Reason: e.Reason, Message: e.Text, Facts: facts, RequestID: again}
+		_ = printJSON(x.env.Stderr, map[string]errorRow{"error": row}, "") // there is nowhere to report a failure
 		return
 	}
-	_, _ = fmt.Fprintf(w, "weir: %s\n", e.Error())
+	if e.Class == plane.Failed && e.Reason == "" { // joined errors and quoted logs have several lines
+		x.note("weir: %s", terminal.Lines(terminal.EscapeRecord(strings.ReplaceAll(e.Text, "\n", "\n  "))))
+	} else {
+		x.note("weir: %s", e)
+	}
 	if facts := factWords(e.Facts); facts != "" {
-		_, _ = fmt.Fprintf(w, "  %s\n", facts)
+		x.note("  %s", facts)
 	}
 	if e.Class == plane.Unknown && again != "" {
-		_, _ = fmt.Fprintf(w, "  to learn what became of it, run the same command with: --request-id %s\n", again)
+		x.note("  to learn the outcome, run the same command with: --request-id %s", again)
 	}
+}
+
+// withAdvice replaces a single server's advice to try again or elsewhere. By the time a command fails, the client has
+// done both until the timeout.
+func withAdvice(e *plane.Error) *plane.Error {
+	advised := *e
+	switch e.Reason {
+	case "SERVER_FENCED", "NO_LEADER", "LEADER_UNREACHABLE":
+		advised.Text = "no server that responded has a leader, so quorum is probably lost; restart or reconnect servers until a majority is up, " +
+			"and keep their data directories; see which are down with: weir cluster status --stale"
+	case "NOT_READY":
+		advised.Text += "; if this persists, check that a majority of the servers is up"
+	case "UNREACHABLE":
+		advised.Text += "; no server responded: check --servers or WEIR_SERVERS, and that the servers are running"
+	}
+	return &advised
 }
 
 // errorRow is an error with -o json.

@@ -292,7 +292,8 @@ func manyVerdict(a *ask, v *weirv1.AdmitVerdict) ManyVerdict {
 		row.Dispatcher = max(row.Dispatcher, ok.GetDispatcher())
 		return row
 	}
-	row.Reason, row.Message = v.GetRefusal().GetReason(), v.GetRefusal().GetMessage()
+	row.Reason = v.GetRefusal().GetReason()
+	row.Message = show.Message(row.Reason, v.GetRefusal().GetMessage(), v.GetRefusal().GetFacts())
 	for name, value := range v.GetRefusal().GetFacts() {
 		row.Facts[name] = factValue(name, value)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
+	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 	"github.com/weir-project/weir/fsm/scenario"
 )
 
@@ -26,12 +27,12 @@ func (c *scenarioRun) Run(x *call) error {
 	for _, name := range c.Files {
 		result, err := c.one(x, name)
 		if !c.Quiet && result.Script != "" {
-			if err := x.say("%s", strings.TrimRight(result.Script, "\n")); err != nil {
+			if err := x.say("%s", terminal.Lines(strings.TrimRight(result.Script, "\n"))); err != nil {
 				return err
 			}
 		}
 		for _, m := range result.Mismatches {
-			x.note("%s", strings.TrimRight(m.String(), "\n"))
+			x.note("%s", terminal.Lines(strings.TrimRight(m.String(), "\n")))
 		}
 		switch {
 		case err != nil && first == nil:

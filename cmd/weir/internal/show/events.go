@@ -178,8 +178,8 @@ type Verdict struct {
 // VerdictRow reads a verdict of the API; spell spells a fact's value.
 func VerdictRow(v *weirv1.Verdict, spell func(name, value string) string) Verdict {
 	row := Verdict{
-		Accepted: v.GetAccepted(), Reason: v.GetReason(), Message: v.GetMessage(), Index: v.GetIndex(), Replayed: v.GetReplayed(),
-		Facts: map[string]string{},
+		Accepted: v.GetAccepted(), Reason: v.GetReason(), Index: v.GetIndex(), Replayed: v.GetReplayed(),
+		Message: Message(v.GetReason(), v.GetMessage(), v.GetFacts()), Facts: map[string]string{},
 	}
 	for name, value := range v.GetFacts() {
 		row.Facts[name] = spell(name, value)

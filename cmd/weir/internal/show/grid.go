@@ -5,6 +5,8 @@ import (
 	"io"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 )
 
 // Grid is a text table: aligned columns, two spaces apart, no colours, no lines.
@@ -14,21 +16,15 @@ type Grid struct {
 }
 
 // NewGrid starts a table with the given column heads.
-func NewGrid(head ...string) *Grid { return &Grid{head: head} }
+func NewGrid(head ...string) *Grid { return &Grid{head: printable(head)} }
 
 // Add adds a row; an empty cell shows as -.
-func (g *Grid) Add(cells ...string) {
-	row := make([]string, len(cells))
-	for i, c := range cells {
-		row[i] = Dash(strings.Map(printable, c))
-	}
-	g.rows = append(g.rows, row)
-}
+func (g *Grid) Add(cells ...string) { g.rows = append(g.rows, printable(cells)) }
 
 // Print writes the table; without a row it writes the sentence instead.
 func (g *Grid) Print(w io.Writer, none string) error {
 	if len(g.rows) == 0 {
-		_, err := fmt.Fprintln(w, none)
+		_, err := fmt.Fprintln(w, terminal.Escape(none))
 		return err
 	}
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -41,10 +37,11 @@ func (g *Grid) Print(w io.Writer, none string) error {
 	return tw.Flush()
 }
 
-// printable keeps what a name or a sentence from elsewhere cannot break the table with.
-func printable(r rune) rune {
-	if r < ' ' || r == 0x7f {
-		return ' '
+// printable escapes cells before they are measured, so that columns stay aligned.
+func printable(cells []string) []string {
+	row := make([]string, len(cells))
+	for i, c := range cells {
+		row[i] = Dash(terminal.Escape(c))
 	}
-	return r
+	return row
 }

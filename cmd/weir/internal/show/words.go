@@ -1,6 +1,7 @@
 package show
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -61,6 +62,17 @@ func Keys(s *weirv1.Span) string {
 		end = keycode.Describe(string(s.GetEnd()))
 	}
 	return "[" + start + ", " + end + ")"
+}
+
+// Message is a verdict's message with its key range decoded. The state machine does not know the key encoding, and stores
+// the range as quoted bytes.
+func Message(reason, message string, facts map[string]string) string {
+	if reason != fsm.SpansDoNotTile.String() {
+		return message
+	}
+	var span fsm.Span
+	_, _ = fmt.Sscanf(facts["detail"], "[%q,%q)", &span.Start, &span.End) // stops at +inf, which leaves End empty
+	return strings.Replace(message, span.String(), Keys(&weirv1.Span{Start: []byte(span.Start), End: []byte(span.End)}), 1)
 }
 
 // Table spells a table as SCHEMA.NAME.
