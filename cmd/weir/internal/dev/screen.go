@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 )
 
 // screen is where everything is said: lines that stay, and on a terminal a view below them that is drawn anew. Without a
@@ -36,7 +37,7 @@ func (s *screen) line(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	view := s.view
-	s.write(s.erase() + fmt.Sprintf(format, args...) + "\n")
+	s.write(s.erase() + terminal.Sprintf(format, args...) + "\n")
 	s.show(view)
 }
 
@@ -46,7 +47,7 @@ func (s *screen) grid(g *show.Grid, none string) {
 	if err := g.Print(&b, none); err != nil { // a buffer takes everything
 		return
 	}
-	s.line("%s", strings.TrimRight(b.String(), "\n"))
+	s.line("%s", terminal.Lines(strings.TrimRight(b.String(), "\n")))
 }
 
 // draw replaces the view; on anything but a terminal it does nothing.
@@ -76,12 +77,23 @@ func (s *screen) erase() string {
 	return up + eraseDown
 }
 
+// room is the space for the view. The last row is the cursor's: a taller view would scroll, and lines that have left the
+// screen cannot be erased.
+func (s *screen) room() (columns, rows int) {
+	columns, rows = terminal.Size(s.w)
+	return columns, rows - 1
+}
+
+// show draws a view, clipped to the terminal's current size.
 func (s *screen) show(lines []string) {
-	if len(lines) == 0 {
-		return
+	columns, rows := s.room()
+	s.view = nil
+	for _, line := range lines[:min(len(lines), rows)] {
+		s.view = append(s.view, terminal.Truncate(terminal.Escape(line), columns))
 	}
-	s.view = lines
-	s.write(noWrap + strings.Join(lines, "\n") + "\n" + wrap)
+	if len(s.view) > 0 {
+		s.write(noWrap + strings.Join(s.view, "\n") + "\n" + wrap)
+	}
 }
 
 func (s *screen) write(text string) {

@@ -1,9 +1,9 @@
 package dev
 
 import (
-	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -107,7 +107,8 @@ func (d *demo) show(ctx context.Context) {
 			break
 		}
 		if d.out.terminal {
-			d.out.draw(s.lines())
+			_, rows := d.out.room()
+			d.out.draw(s.lines(rows))
 		} else {
 			d.out.line("%s", s.line())
 		}
@@ -115,33 +116,27 @@ func (d *demo) show(ctx context.Context) {
 	d.out.settle()
 }
 
-// lines is the view on a terminal.
-func (s *scene) lines() []string {
-	var b bytes.Buffer
-	fmt.Fprintf(&b, "\n%5.1f s  feed %3.0f%%  leader %s, term %d\n", s.elapsed.Seconds(), 100*s.feed, show.Dash(s.leader), s.term)
-	g := show.NewGrid("DISPATCHER", "TABLE", "KEYS", "PHASE", "NODE", "EPOCH", "DONE", "LAG", "OPERATOR")
+// lines is the view on a terminal. The dispatcher table is shortened to fit the rows; its keys come last, so that a narrow
+// terminal clips them and nothing else.
+func (s *scene) lines(rows int) []string {
+	head := []string{"", fmt.Sprintf("%.1f s  feed %.0f%%  leader %s, term %d", s.elapsed.Seconds(), 100*s.feed, show.Dash(s.leader), s.term)}
+	foot := []string{"leases:    " + s.leaseWords(), "operators: " + s.operatorWords(), "barriers:  " + s.barrierWords()}
+	if s.trouble != "" {
+		foot = append(foot, "cluster unavailable: "+s.trouble)
+	}
+	g := show.NewGrid("ID", "TABLE", "PHASE", "NODE", "EPOCH", "DONE", "LAG", "KEYS")
 	for i := range s.dispatchers {
 		r := &s.dispatchers[i]
 		done, lag := r.words()
-		g.Add(fmt.Sprint(r.ID), r.Table, r.Keys, r.Phase, r.Node, r.Epoch, done, lag, r.Operator)
+		g.Add(fmt.Sprint(r.ID), strings.TrimPrefix(r.Table, "public."), r.Phase, r.Node, sequence(r.Epoch), done, lag, r.Keys)
 	}
-	_ = g.Print(&b, "no dispatchers yet") // a buffer takes everything
-	b.WriteString("\n")
-	g = show.NewGrid("NODE", "STATUS", "LEASE", "HEARD", "DISPATCHERS")
-	for i := range s.nodes {
-		n := &s.nodes[i]
-		heard := ""
-		if n.Lease != nil {
-			heard = show.Ago(int64(n.Lease.HeardAgeMS)) + " ago"
-		}
-		g.Add(n.Name, n.Status, n.Words(), heard, fmt.Sprint(n.Placements))
+	var b strings.Builder
+	_ = g.Print(&b, "no dispatchers yet") // writing to a builder cannot fail
+	table := strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
+	if room := max(rows-len(head)-len(foot), 2); len(table) > room {
+		table = append(table[:room-1], fmt.Sprintf("... and %d more dispatchers", len(table)-room+1))
 	}
-	_ = g.Print(&b, "no nodes yet") // a buffer takes everything
-	fmt.Fprintf(&b, "operators: %s\nevents: %s\n", s.operatorWords(), s.barrierWords())
-	if s.trouble != "" {
-		fmt.Fprintf(&b, "the control plane does not answer right now: %s\n", s.trouble)
-	}
-	return strings.Split(strings.TrimRight(b.String(), "\n"), "\n")
+	return slices.Concat(head, table, foot)
 }
 
 func (r *row) words() (done, lag string) {
@@ -149,6 +144,19 @@ func (r *row) words() (done, lag string) {
 		return "", ""
 	}
 	return fmt.Sprintf("%.0f%%", 100*r.reached), show.Ago(r.lag.Milliseconds())
+}
+
+func (s *scene) leaseWords() string {
+	leases := make([]string, 0, len(s.nodes))
+	for i := range s.nodes {
+		n := &s.nodes[i]
+		word := n.Words()
+		if n.Status != "live" {
+			word = n.Status
+		}
+		leases = append(leases, n.Name+" "+word)
+	}
+	return show.Dash(strings.Join(leases, ", "))
 }
 
 func (s *scene) operatorWords() string {
@@ -191,16 +199,7 @@ func (s *scene) line() string {
 		done, lag := r.words()
 		parts = append(parts, fmt.Sprintf("d%d %s %s e%s %s lag %s", r.ID, r.Phase, show.Dash(r.Node), sequence(r.Epoch), show.Dash(done), show.Dash(lag)))
 	}
-	leases := make([]string, 0, len(s.nodes))
-	for i := range s.nodes {
-		n := &s.nodes[i]
-		word := n.Words()
-		if n.Status != "live" {
-			word = n.Status
-		}
-		leases = append(leases, n.Name+" "+word)
-	}
-	parts = append(parts, "operators "+s.operatorWords(), "events "+s.barrierWords(), "leases "+show.Dash(strings.Join(leases, ", ")))
+	parts = append(parts, "operators "+s.operatorWords(), "events "+s.barrierWords(), "leases "+s.leaseWords())
 	if s.trouble != "" {
 		parts = append(parts, "no answer: "+s.trouble)
 	}
