@@ -107,9 +107,12 @@ func (c *comparison) prepare(ctx context.Context) (err error) {
 // troubles are the faults: a worker that owns something is killed, stands still, or is cut off from the servers in one
 // direction or both, for half a lease to three. Another one is left to take over.
 func troubles(s *fault.Scene) ([]*fault.Kind, error) {
-	kinds, err := fault.Choose(s, []string{"kill-agent", "pause-agent", "isolate-agent", "one-way-agent"})
+	kinds, missing, err := fault.Choose(s, []string{"kill-agent", "pause-agent", "isolate-agent", "one-way-agent"})
 	if err != nil {
 		return nil, err
+	}
+	if len(missing) > 0 {
+		return nil, fmt.Errorf("the comparison needs faults that this machine cannot inject: %q", missing)
 	}
 	var list []*fault.Kind
 	for _, k := range kinds {
