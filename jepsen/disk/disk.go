@@ -25,7 +25,7 @@ type Disk struct {
 // Missing is why there are no disks here, "" if there are. Mounts must be the harness's own: own says so.
 func Missing(own bool) string {
 	if !own {
-		return "mounts are made only in namespaces of our own, with which they end"
+		return "disk faults need the harness's namespaces: root, /dev/net/tun and ip"
 	}
 	if _, err := exec.LookPath("mkfs.xfs"); err != nil {
 		return "there is no mkfs.xfs; the package xfsprogs has it"

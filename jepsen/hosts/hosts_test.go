@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 func network(t *testing.T, names ...string) *Net {
 	t.Helper()
 	if !Isolated() {
-		t.Skip("hosts take root and /dev/net/tun")
+		t.Skip("network namespaces need root, /dev/net/tun and ip (package iproute2)")
 	}
 	n, err := New(names, []uint16{7301, 7302}, 1)
 	require.NoError(t, err)

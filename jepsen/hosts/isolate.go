@@ -48,6 +48,9 @@ func Isolate() (code int, done bool, why string) {
 	if _, err := os.Stat(tunDevice); err != nil {
 		return 0, false, fmt.Sprintf("there is no %s", tunDevice)
 	}
+	if _, err := exec.LookPath("ip"); err != nil {
+		return 0, false, "ip (package iproute2) is not installed"
+	}
 	sweeper, err := sweep()
 	if err != nil {
 		return 0, false, err.Error()

@@ -14,7 +14,7 @@ import (
 // A database of the harness listens on 127.0.0.1, which on another host is somebody else.
 func TestAHostReachesAServerOfTheHarnessByARelay(t *testing.T) {
 	if !hosts.Isolated() {
-		t.Skip("hosts take root and /dev/net/tun")
+		t.Skip("network namespaces need root, /dev/net/tun and ip (package iproute2)")
 	}
 	n, err := hosts.New([]string{"agent"}, nil, 1)
 	require.NoError(t, err)

@@ -23,7 +23,7 @@ func browser(t testing.TB) string {
 			return path
 		}
 	}
-	t.Skip("no browser is installed, so nobody has looked at the page: apt-get install chromium-headless-shell")
+	t.Skip("no browser is installed (package chromium-headless-shell)")
 	return ""
 }
 

@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 
 func TestAKilledHarnessLeavesNothing(t *testing.T) {
 	if os.Getuid() != 0 {
-		t.Skip("without root there is nothing but processes, which die with the harness")
+		t.Skip("checking for leaked mounts and namespaces needs root")
 	}
 	if *seed == 0 {
 		*seed = rand.Uint64()
