@@ -249,7 +249,7 @@ func (c *Cluster) Processes() []*Process {
 // Start starts what does not run.
 func (c *Cluster) Start() error {
 	for _, p := range c.Processes() {
-		if err := p.Start(); err != nil && !errors.Is(err, errRuns) {
+		if err := p.Start(); err != nil && !errors.Is(err, ErrRunning) {
 			return err
 		}
 	}
@@ -292,13 +292,14 @@ func stopAll(group []*Process, patience time.Duration) []string {
 	return late
 }
 
-// Crashed returns the lives that ended without a signal from here, with the last lines of their logs.
+// Crashed returns the lives that ended without a signal from here, at most one for each process.
 func (c *Cluster) Crashed() []string {
 	var list []string
 	for _, p := range c.Processes() {
 		for _, life := range p.Lives() {
 			if life.Gone != 0 && life.Signalled == 0 && !life.Excused {
 				list = append(list, fmt.Sprintf("%s (pid %d) ended by itself: %s; see %s", p.Name, life.PID, life.Status, p.LogFile))
+				break // a crash loop would bury every other finding
 			}
 		}
 	}

@@ -45,7 +45,7 @@ func TestAProcessHasLives(t *testing.T) {
 	defer s.close()
 	p := sleeper(t.TempDir(), s)
 	require.NoError(t, p.Start())
-	require.ErrorIs(t, p.Start(), errRuns)
+	require.ErrorIs(t, p.Start(), ErrRunning)
 	life, err := p.Kill()
 	require.NoError(t, err)
 	require.NotZero(t, life.Signalled)

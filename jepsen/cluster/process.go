@@ -38,6 +38,14 @@ type Life struct {
 	Excused bool `json:"excused,omitempty"`
 }
 
+// FailStop reports whether a [Life.Status] is an exit code by which Weir stops on purpose, for example on a stalled disk.
+func FailStop(status string) bool {
+	const firstCode = 70
+	var code int
+	_, err := fmt.Sscanf(status, "exit status %d", &code)
+	return err == nil && code >= firstCode
+}
+
 // Process is a server or an agent through all its lives.
 type Process struct {
 	Name string
@@ -61,8 +69,8 @@ type Process struct {
 	without bool
 }
 
-// errRuns says that a process lives already.
-var errRuns = errors.New("it runs already")
+// ErrRunning is returned by Start for a process that is already running.
+var ErrRunning = errors.New("it runs already")
 
 // errNoPower says that a process cannot start now.
 var errNoPower = errors.New("it has no power")
@@ -84,7 +92,7 @@ func (p *Process) Start() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.cmd != nil {
-		return fmt.Errorf("start %s: %w", p.Name, errRuns)
+		return fmt.Errorf("start %s: %w", p.Name, ErrRunning)
 	}
 	if p.without {
 		return fmt.Errorf("start %s: %w", p.Name, errNoPower)

@@ -4,5 +4,5 @@ import "slices"
 
 // Catalogue is all kinds, by family.
 func Catalogue() []*Kind {
-	return slices.Concat(killKinds(), pauseKinds(), []*Kind{unheardFailures()}, networkKinds(), clockKinds(), diskKinds(), workKinds(), absentKinds())
+	return slices.Concat(killKinds(), pauseKinds(), []*Kind{unheardFailures(), snapshotRejoin()}, networkKinds(), clockKinds(), diskKinds(), workKinds(), absentKinds())
 }

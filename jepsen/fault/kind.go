@@ -98,6 +98,8 @@ type Scene struct {
 	Leader func(ctx context.Context) string
 	// Lease is how long an agent may write without hearing from a leader, Heartbeat how often it asks.
 	Lease, Heartbeat time.Duration
+	// KeepsLog is set if the servers never compact their Raft logs.
+	KeepsLog bool
 }
 
 // Find returns the kinds of these names, all of them for none. A name may also be that of a family, or the first word of

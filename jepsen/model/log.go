@@ -24,6 +24,8 @@ type Command struct {
 	Fields    []string `json:"fields,omitempty"`
 	By        string   `json:"by,omitempty"`
 	RequestID string   `json:"request_id,omitempty"`
+	// RequestTimeMS is the log time that the client stamped the request with.
+	RequestTimeMS uint64 `json:"request_time_ms,omitempty"`
 	// StampedTerm is that of the server which proposed it, if it is not the entry's.
 	StampedTerm uint64 `json:"stamped_term,omitempty"`
 }

@@ -47,7 +47,10 @@ func reads() *Workload {
 }
 
 // keepLog has servers keep their whole log, from which everything is judged; they make snapshots all the same.
-func keepLog(c *cluster.Config) { c.TrailingLogs = 1 << 30 }
+func keepLog(c *cluster.Config) { c.TrailingLogs = wholeLogLength }
+
+// wholeLogLength is more entries than any run writes.
+const wholeLogLength = 1 << 30
 
 // Prepare makes the changefeed and the clients. The cluster is to remember every answer: what it has forgotten, the model
 // could not know.

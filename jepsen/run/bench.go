@@ -27,6 +27,8 @@ type bench struct {
 	admin    *client.Client
 	servers  []caller.Server
 	links    []*caller.Links
+	// idle is a Go client that makes no call between aging and the end of the run.
+	idle *client.Client
 	// control connects the harness where no fault reaches.
 	control net.Dialer
 }
@@ -177,6 +179,9 @@ func (b *bench) close() error {
 	}
 	if b.admin != nil {
 		b.admin.Close()
+	}
+	if b.idle != nil {
+		b.idle.Close()
 	}
 	for _, l := range b.links {
 		errs = append(errs, l.Close())

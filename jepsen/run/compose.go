@@ -25,6 +25,8 @@ type Setting struct {
 	Seed     uint64   `json:"seed"`
 	// Needs are rare states without which the run proves nothing.
 	Needs []string `json:"needs,omitempty"`
+	// Aged is set if the cluster was aged before the first fault.
+	Aged *Aging `json:"aged,omitempty"`
 	// Seconds is how long faults came.
 	Seconds float64 `json:"seconds"`
 	// Binary is the program under test, Build the revision that it was built from, if it says so.
@@ -54,6 +56,7 @@ type composed struct {
 	*Stage
 	workload *Workload
 	disks    *storage
+	keepsLog bool
 	play     Play
 	kinds    []*fault.Kind
 	watch    *watch
@@ -80,22 +83,23 @@ func Compose(ctx context.Context, o *Options) (err error) {
 	if net != nil {
 		defer func() { err = errors.Join(err, net.Close()) }()
 	}
-	disks := storage{}
+	disks, keepsLog := storage{}, false
 	b, err := newBench(ctx, o, "run", func(cfg *cluster.Config) {
-		cfg.Profile, cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = "fast", 1000, time.Second, 1000
+		cfg.Profile, cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = "fast", 1000, time.Second, 256
 		if w.Tune != nil {
 			w.Tune(cfg)
 		}
 		if cfg.Cuttable = net == nil; net != nil {
 			cfg.Hosts = net
 		}
+		keepsLog = cfg.TrailingLogs == wholeLogLength
 		disks.make(ctx, cfg)
 	})
 	if err = errors.Join(err, disks.err); err != nil {
 		return errors.Join(err, disks.close(context.WithoutCancel(ctx)))
 	}
 	defer func() { err = errors.Join(err, b.close(), disks.close(context.WithoutCancel(ctx))) }()
-	c := &composed{workload: w, disks: &disks, dismiss: func() {}}
+	c := &composed{workload: w, disks: &disks, keepsLog: keepsLog, dismiss: func() {}}
 	defer func() { c.dismiss() }()
 	if c.Stage, err = newStage(b, net); err != nil {
 		return err
@@ -105,10 +109,10 @@ func Compose(ctx context.Context, o *Options) (err error) {
 		return err
 	}
 	if err := c.perform(ctx); err != nil {
-		return err
+		return c.summary.explain(err)
 	}
 	if err := c.end(ctx); err != nil {
-		return err
+		return c.summary.explain(err)
 	}
 	if err := judge(ctx, w, c.summary); err != nil {
 		return err
@@ -163,7 +167,7 @@ func (c *composed) prepare(ctx context.Context) error {
 	c.watch.look(ctx)
 	c.scene = &fault.Scene{
 		Cluster: c.cluster, Net: c.net, Disks: c.disks.of, Admin: c.admin, Leader: c.watch.leader, InContact: c.watch.inContact,
-		Lease: c.Lease, Heartbeat: c.Heartbeat,
+		Lease: c.Lease, Heartbeat: c.Heartbeat, KeepsLog: c.keepsLog,
 	}
 	if c.net != nil {
 		for _, a := range c.cluster.Agents {
@@ -201,6 +205,9 @@ func (c *composed) prepare(ctx context.Context) error {
 	}
 	if err := c.play.Prepare(ctx); err != nil {
 		return fmt.Errorf("prepare workload %s: %w", c.workload.Name, err)
+	}
+	if c.options.Aged {
+		return c.age(ctx)
 	}
 	return nil
 }
@@ -240,11 +247,7 @@ func (c *composed) perform(ctx context.Context) error {
 	}
 	c.attend(ctx, conductor)
 	_, err := conductor.Run(bounded)
-	if errors.Is(err, fault.ErrUnanswered) { // all else is mended: the cluster is to blame
-		c.summary.overdue(err)
-		err = nil
-	}
-	if err == nil {
+	if err = c.recordRecovery(err); err == nil {
 		<-bounded.Done() // without faults the time still has to pass
 		pause(work, 2*time.Second)
 	}
@@ -286,9 +289,14 @@ func (c *composed) end(ctx context.Context) error {
 	if err != nil {
 		c.summary.overdue(err)
 	}
+	if err := c.restartServers(ctx); err != nil {
+		return err
+	}
+	c.checkIdleClient(ctx)
 	c.dismiss()
 	c.summary.note("%s", c.busy.String())
 	c.stop()
+	c.checkAgentExits()
 	if err := c.disks.close(ctx); err != nil {
 		return err
 	}
@@ -321,6 +329,9 @@ func (o *Options) composedRerun() string {
 	line := fmt.Sprintf(" --workload %s --time %v", o.Workload, o.Time)
 	if len(o.Faults) > 0 {
 		line += " --faults " + strings.Join(o.Faults, ",")
+	}
+	if o.Aged {
+		line += " --aged"
 	}
 	return line
 }

@@ -82,7 +82,7 @@ func checkRareEntries(ctx context.Context, folder string, s *Summary) error {
 	if err != nil {
 		return err
 	}
-	played, err := model.Play(model.Read(log), nil)
+	played, err := model.Play(setting.Aged.accepted(model.Read(log)), nil)
 	if err != nil {
 		s.note("the rare states of the log are counted up to entry %d: %v", played.Index, err)
 	}

@@ -94,7 +94,7 @@ func checkAdmissions(ctx context.Context, folder string, s *Summary) error {
 	if err != nil {
 		return err
 	}
-	answers, resolved := checker.Admissions(ops, model.Read(log))
+	answers, resolved := checker.Admissions(ops, setting.Aged.accepted(model.Read(log)))
 	s.add(answers)
 	s.count("requests decided", float64(answers.Figures["answers compared"]), setting.Seconds*20)
 	if err := writeLines(filepath.Join(folder, resolvedFile), resolved); err != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/fault"
 )
 
@@ -32,10 +33,7 @@ func (c *composed) keep(ctx context.Context, conductor *fault.Conductor) {
 // that it must not go on, while something is broken; with another one only if that is broken which it works with. A panic
 // has no excuse.
 func excused(status string, broken func(mine bool) bool) bool {
-	const (
-		panicked  = 2
-		firstCode = 70
-	)
+	const panicked = 2
 	code, err := strconv.Atoi(strings.TrimPrefix(status, "exit status "))
-	return err == nil && code != panicked && broken(code < firstCode)
+	return err == nil && code != panicked && broken(!cluster.FailStop(status))
 }

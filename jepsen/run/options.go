@@ -24,6 +24,8 @@ type Options struct {
 	Workload string
 	Faults   []string
 	Time     time.Duration
+	// Aged makes agents and clients outlive the request retention before the first fault.
+	Aged bool
 	// needs are the rare states that a case is made for.
 	needs []string
 	// Binary is the program under test; empty: it is built.

@@ -60,6 +60,14 @@ func (s *Summary) overdue(err error) {
 	s.Late++
 }
 
+// explain adds the violations found so far to an error that aborts the run: they are often its cause.
+func (s *Summary) explain(err error) error {
+	for _, v := range s.Violations {
+		err = fmt.Errorf("%w\n    VIOLATION %s", err, v)
+	}
+	return err
+}
+
 // add takes reports; those of one check become one.
 func (s *Summary) add(reports ...*checker.Report) {
 	for _, r := range reports {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 )
@@ -63,7 +64,8 @@ func (c *clusters) take(ctx context.Context) (p plan, ok bool) {
 		past.clock += c.Each
 		past.played[other.workload]++
 	}
-	if past.clock >= c.Total {
+	pending := slices.ContainsFunc(c.Workloads, func(w string) bool { return past.played[w] < c.MinRuns })
+	if past.clock >= c.Total && !pending {
 		return p, false
 	}
 	c.say("soak: run %d, %v of %v done, %d violations so far", past.runs+1, done.Round(time.Second), c.Total, past.violations)

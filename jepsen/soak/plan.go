@@ -18,6 +18,7 @@ type plan struct {
 	workload string
 	faults   []string
 	seed     uint64
+	aged     bool
 }
 
 // past is what the runs so far have been.
@@ -71,6 +72,8 @@ func (c *Config) next(p *past) plan {
 	r := rand.New(rand.NewPCG(c.Seed, uint64(p.runs)))
 	next := plan{number: p.runs, seed: c.Seed + uint64(p.runs)}
 	next.workload = slices.MinFunc(c.Workloads, func(a, b string) int { return cmp.Compare(p.played[a], p.played[b]) })
+	// Half of each round is aged, and each workload alternates.
+	next.aged = (c.Seed+uint64(slices.Index(c.Workloads, next.workload)+p.played[next.workload]))%2 == 0
 	var kinds []string
 	for kind := range p.hits[next.workload] {
 		kinds = append(kinds, kind)

@@ -22,6 +22,8 @@ type Config struct {
 	Total, Each time.Duration
 	// Workloads are those that take turns.
 	Workloads []string
+	// MinRuns extends the soak beyond Total until each workload has run this many times.
+	MinRuns int
 	// Clusters is how many runs go on side by side; zero: one. Each takes most of a processor: what a machine has not got makes
 	// servers lose contact without any fault.
 	Clusters int
@@ -94,7 +96,7 @@ func (c *Config) play(ctx context.Context, p plan) (folder string, err error) {
 		out = &titled{to: c.Out, seed: p.seed}
 	}
 	o := &run.Options{
-		Seed: p.seed, Workload: p.workload, Faults: p.faults, Time: c.Each, Binary: c.Binary, Dir: c.Folder, Keep: true, Out: out,
+		Seed: p.seed, Workload: p.workload, Faults: p.faults, Aged: p.aged, Time: c.Each, Binary: c.Binary, Dir: c.Folder, Keep: true, Out: out,
 		Kept: func(in string) error { folder = in; return keep(in) },
 	}
 	if err := c.Play(ctx, o); err != nil && !errors.Is(err, run.ErrFailed) && ctx.Err() == nil {

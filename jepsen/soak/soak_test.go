@@ -220,3 +220,15 @@ func TestRunsThatDoNotEndAreNotForgotten(t *testing.T) {
 	require.Error(t, err)
 	require.Len(t, s.played, 5, "it gives up when nothing works")
 }
+
+func TestEveryWorkloadRunsOnAgedAndNewClusters(t *testing.T) {
+	s := &stage{t: t, rare: 1}
+	require.NoError(t, soak.Run(t.Context(), &soak.Config{
+		Folder: t.TempDir(), MinRuns: 2, Workloads: []string{"ownership", "admission"}, Binary: "weir", Play: s.play, Out: t.Output(),
+	}))
+	var runs []string
+	for _, o := range s.played {
+		runs = append(runs, fmt.Sprint(o.Workload, " ", strings.Contains(o.Rerun("run"), " --aged")))
+	}
+	require.Equal(t, []string{"ownership true", "admission false", "ownership false", "admission true"}, runs)
+}

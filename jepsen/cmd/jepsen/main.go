@@ -34,6 +34,7 @@ type program struct {
 		Workload string        `default:"ownership" help:"What goes on while things break; see list."`
 		Faults   []string      `placeholder:"KIND,..." help:"What breaks; see list. Default: all that works here. none: nothing."`
 		Time     time.Duration `default:"2m" help:"How long faults come."`
+		Aged     bool          `help:"Age the cluster first, so that agents and clients have outlived the request retention."`
 	} `cmd:"" help:"A workload under faults of any kinds."`
 	Case struct {
 		Name string        `arg:"" help:"Which one; see list."`
@@ -115,6 +116,7 @@ func (p *program) perform(ctx context.Context, command string, options *run.Opti
 	switch command {
 	case "run":
 		options.Workload, options.Faults, options.Time = p.Run.Workload, p.Run.Faults, p.Run.Time
+		options.Aged = p.Run.Aged
 		return run.Compose(ctx, options)
 	case playCase:
 		options.Time = p.Case.Time

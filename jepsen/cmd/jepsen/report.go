@@ -64,6 +64,7 @@ type soakCommand struct {
 	Hours     float64       `default:"4" help:"How long all runs together take; those of an interrupted soak count."`
 	Each      time.Duration `default:"2m" help:"How long faults come in one run."`
 	Workloads []string      `placeholder:"NAME,..." help:"Those that take turns. Default: all."`
+	MinRuns   int           `placeholder:"N" help:"Continue beyond --hours until each workload has run N times."`
 	Clusters  int           `placeholder:"N" help:"How many runs go on side by side. Default: one for every two processors."`
 }
 
@@ -78,7 +79,7 @@ func (c *soakCommand) run(ctx context.Context, o *run.Options) error {
 	}
 	return soak.Run(ctx, &soak.Config{
 		Folder: filepath.Join(o.Dir, "soak"), Total: time.Duration(c.Hours * float64(time.Hour)), Each: c.Each, Workloads: c.Workloads,
-		Clusters: c.Clusters, Seed: o.Seed, Binary: o.Binary, Play: apart, Out: o.Out,
+		MinRuns: c.MinRuns, Clusters: c.Clusters, Seed: o.Seed, Binary: o.Binary, Play: apart, Out: o.Out,
 	})
 }
 
@@ -89,6 +90,9 @@ func apart(ctx context.Context, o *run.Options) error {
 	}
 	if len(o.Faults) > 0 {
 		args = append(args, "--faults", strings.Join(o.Faults, ","))
+	}
+	if o.Aged {
+		args = append(args, "--aged")
 	}
 	runtime.LockOSThread() // the child gets its signal when this thread ends
 	defer runtime.UnlockOSThread()

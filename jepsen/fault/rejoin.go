@@ -1,0 +1,124 @@
+package fault
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/weir-project/weir/jepsen/cluster"
+)
+
+// The API does not tell how a server caught up, so the evidence is what hashicorp/raft logs.
+var (
+	compactedLine = regexp.MustCompile(`compacting logs:.* to=(\d+)`)
+	installedLine = regexp.MustCompile(`Installed remote snapshot`)
+)
+
+func snapshotRejoin() *Kind {
+	return &Kind{
+		Name: "snapshot-rejoin", Family: Processes, Takes: ItsTargets, Aim: server, Begin: rejoin,
+		Does: "keeps a server down until the others have compacted their logs, lets it rejoin, and restarts it twice",
+		How:  "SIGKILL, and rejected requests fill the log; the server must install a snapshot, then catch up after SIGKILL and after SIGTERM",
+		// Log compaction decides how long the fault lasts.
+		Least: time.Millisecond, Most: time.Millisecond,
+		Missing: func(s *Scene) string {
+			if s.KeepsLog {
+				return "this workload's checkers replay the whole Raft log, so its servers never compact it"
+			}
+			return ""
+		},
+	}
+}
+
+func rejoin(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
+	p := targets[0]
+	output := map[*cluster.Process]*logTail{}
+	for _, server := range s.Cluster.Servers {
+		var err error
+		if output[server], err = tailLog(server.LogFile); err != nil {
+			return Injury{}, err
+		}
+	}
+	p.Unplug() // the rolling workload starts servers too
+	if _, err := kill(ctx, s, targets, r); err != nil {
+		p.Plug()
+		return Injury{}, errors.Join(errNotNow, err)
+	}
+	var rejoinErr error
+	return Injury{
+		Detail: p.Name + " is down until the log is compacted, rejoins and restarts twice",
+		Proof: func(ctx context.Context) error {
+			ctx = context.WithoutCancel(ctx) // cut short at the end of the run, this would be a plain kill
+			compactErr := s.compactWithout(ctx, p, output)
+			_, skipErr := output[p].next() // a snapshot installed before the kill does not count
+			p.Plug()
+			rejoinErr = s.startAndCatchUp(ctx, p)
+			return errors.Join(compactErr, skipErr, awaitInstalled(ctx, output[p]))
+		},
+		Mend: func(ctx context.Context) error {
+			if rejoinErr != nil {
+				return rejoinErr
+			}
+			_, _ = p.Kill() // fails only if the server is already down
+			if err := s.startAndCatchUp(ctx, p); err != nil {
+				return err
+			}
+			return s.Restart(ctx, p)
+		},
+	}, nil
+}
+
+// compactWithout appends entries until every other server has discarded entries that the stopped server lacks.
+func (s *Scene) compactWithout(ctx context.Context, down *cluster.Process, output map[*cluster.Process]*logTail) error {
+	// The stopped server may hold uncommitted entries, and the leader may still retry a batch that it read earlier.
+	const margin = 128
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	defer cancel()
+	committed, err := s.commitIndex(ctx)
+	if err != nil {
+		return err
+	}
+	others := slices.DeleteFunc(slices.Clone(s.Cluster.Servers), func(p *cluster.Process) bool { return p == down })
+	for ; len(others) > 0; sleep(ctx, time.Millisecond) {
+		if ctx.Err() != nil {
+			return fmt.Errorf("%s did not compact its log past entry %d within %v", others[0].Name, committed+margin, recoveryTimeout)
+		}
+		// No such operator exists: the request takes a log entry and changes no placement.
+		_, _ = ask(ctx, func(ctx context.Context) (any, error) { return s.Admin.CancelOperator(ctx, math.MaxInt64) })
+		lines, err := output[others[0]].next()
+		if err != nil {
+			return err
+		}
+		if compactedTo(lines) > committed+margin {
+			others = others[1:]
+		}
+	}
+	return nil
+}
+
+// compactedTo returns the highest index that the lines report as discarded, or 0.
+func compactedTo(lines []byte) (index uint64) {
+	for _, match := range compactedLine.FindAllSubmatch(lines, -1) {
+		if to, err := strconv.ParseUint(string(match[1]), 10, 64); err == nil {
+			index = max(index, to)
+		}
+	}
+	return index
+}
+
+// awaitInstalled waits briefly, because Raft logs the installation only after the state is restored.
+func awaitInstalled(ctx context.Context, output *logTail) error {
+	for range 100 {
+		if lines, err := output.next(); err != nil || installedLine.Match(lines) {
+			return err
+		}
+		sleep(ctx, 20*time.Millisecond)
+	}
+	return errors.New("the server did not install a snapshot")
+}

@@ -1,0 +1,68 @@
+package fault
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/jepsen/cluster"
+)
+
+// ErrRestartFailed reports a server that exits instead of starting from its own data directory.
+var ErrRestartFailed = errors.New("a server cannot restart")
+
+// recoveryTimeout is generous because other faults may overlap the recovery.
+const recoveryTimeout = time.Minute
+
+// Restart shuts a server down gracefully, starts it, and waits until it has caught up. The error wraps [ErrRestartFailed]
+// if the server exits, and [ErrUnanswered] on a timeout.
+func (s *Scene) Restart(ctx context.Context, server *cluster.Process) error {
+	const stopTimeout = 20 * time.Second
+	var late error
+	if !server.Stop(stopTimeout) {
+		late = fmt.Errorf("%w: %s did not stop within %v of SIGTERM", ErrUnanswered, server.Name, stopTimeout)
+	}
+	return errors.Join(late, s.startAndCatchUp(ctx, server))
+}
+
+// startAndCatchUp starts a server and waits until it has applied everything that was committed before.
+func (s *Scene) startAndCatchUp(ctx context.Context, server *cluster.Process) error {
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	defer cancel()
+	earlier := len(server.Lives())
+	if err := server.Start(); err != nil && !errors.Is(err, cluster.ErrRunning) {
+		return err
+	}
+	committed, err := s.commitIndex(ctx)
+	address := s.Cluster.Addresses()[slices.Index(s.Cluster.Servers, server)]
+	for ; ; sleep(ctx, 20*time.Millisecond) {
+		for _, life := range server.Lives()[earlier:] {
+			if life.Gone != 0 && life.Signalled == 0 && !cluster.FailStop(life.Status) {
+				return fmt.Errorf("%w: %s ended with %s; see %s", ErrRestartFailed, server.Name, life.Status, server.LogFile)
+			}
+		}
+		if ctx.Err() != nil {
+			return errors.Join(fmt.Errorf("%w: %s did not catch up within %v of its start", ErrUnanswered, server.Name, recoveryTimeout), err)
+		}
+		var status *weirv1.GetServerStatusResponse
+		status, err = ask(ctx, func(ctx context.Context) (*weirv1.GetServerStatusResponse, error) {
+			return s.Admin.ServerStatus(ctx, address)
+		})
+		if status.GetInContact() && status.GetAppliedIndex() >= committed {
+			return nil
+		}
+	}
+}
+
+// commitIndex returns the index of a linearizable read. It retries until the context ends.
+func (s *Scene) commitIndex(ctx context.Context) (uint64, error) {
+	for ; ; sleep(ctx, 20*time.Millisecond) {
+		status, err := ask(ctx, func(ctx context.Context) (*weirv1.GetStatusResponse, error) { return s.Admin.Status(ctx, false, nil) })
+		if err == nil || ctx.Err() != nil {
+			return status.GetHeader().GetIndex(), err
+		}
+	}
+}

@@ -1,0 +1,34 @@
+package run
+
+import (
+	"context"
+	"errors"
+
+	"github.com/weir-project/weir/jepsen/fault"
+)
+
+// restartServers restarts each server in turn, since damage to a data directory shows only at the next start. It runs
+// after the workload has settled: an earlier leader change could hide a leader that was stuck.
+func (c *composed) restartServers(ctx context.Context) error {
+	for _, server := range c.cluster.Servers {
+		if err := c.scene.Restart(ctx, server); err != nil {
+			return errors.Join(c.recordRecovery(err), ctx.Err())
+		}
+		c.Observer.compareHashes(ctx)
+	}
+	c.summary.note("%d servers restarted and caught up after the last fault", len(c.cluster.Servers))
+	return nil
+}
+
+// recordRecovery records the cluster's failure to recover as a violation, and returns any other error.
+func (c *composed) recordRecovery(err error) error {
+	switch {
+	case errors.Is(err, fault.ErrRestartFailed):
+		c.summary.violate("%v", err)
+	case errors.Is(err, fault.ErrUnanswered):
+		c.summary.overdue(err)
+	default:
+		return err
+	}
+	return nil
+}
