@@ -5,8 +5,7 @@ import "github.com/weir-project/weir/fsm"
 func parseAlter(c *cursor) (statement, error) {
 	switch {
 	case c.take("table"):
-		change, err := parseAlterTable(c)
-		return statement{change, tagAlter}, err
+		return parseAlterTable(c)
 	case c.take("schema"):
 		if c.hasWord("rename") {
 			return statement{change: unsupported("it renames the schema of all its tables; rename the tables by statements of their own")}, nil
@@ -22,15 +21,23 @@ func parseAlter(c *cursor) (statement, error) {
 	}
 }
 
-func parseAlterTable(c *cursor) (Change, error) {
+func parseAlterTable(c *cursor) (statement, error) {
+	s := statement{change: Change{Kind: KindNothing}, tag: tagAlter}
 	if c.take("all", "in", "tablespace") {
-		return Change{Kind: KindNothing}, nil
+		return s, nil
 	}
 	c.take("if", "exists")
 	ref, err := c.relation()
 	if err != nil {
-		return Change{}, err
+		return s, err
 	}
+	if s.change, err = parseAlterActions(c, ref); s.change.Kind == KindNothing {
+		s.harmlessTo = ref.Name
+	}
+	return s, err
+}
+
+func parseAlterActions(c *cursor, ref fsm.TableRef) (Change, error) {
 	switch {
 	case c.take("rename"):
 		return parseRename(c, ref)
@@ -108,6 +115,11 @@ func (c *cursor) alterAction(change *Change) error {
 		return nil
 	case c.take("replica", "identity", "nothing"):
 		refuse("updates and deletes of the table are in no log any more")
+		return nil
+	case c.take("replica", "identity", "using", "index"):
+		if c.peek(0).text != change.Tables[0].Name+"_pkey" {
+			refuse("the log may no longer identify updated and deleted rows by their primary key; use REPLICA IDENTITY DEFAULT or FULL")
+		}
 		return nil
 	case c.peek(0).is("set", "reset", "inherit", "no", "of", "not", "owner", "replica", "enable", "disable", "force", "cluster", "validate", "options"):
 		return nil

@@ -48,8 +48,8 @@ func (k Kind) String() string {
 // Change is what one schema change does to tables.
 type Change struct {
 	Kind Kind
-	// Tables holds the tables that are changed: one for create, alter and rename (the old name), at least one for drop
-	// and truncate, and for unsupported those that are known to be concerned, if any.
+	// Tables holds the tables that are changed: one for create and rename (the old name), at least one for drop and
+	// truncate, for alter the table and then its partitions or children, and for unsupported those known to be concerned.
 	Tables []fsm.TableRef
 	// To is the new name, for rename.
 	To fsm.TableRef
@@ -65,6 +65,8 @@ type Change struct {
 	// Creates says, for unsupported, that the statement makes tables: whoever replicates what a log creates cannot go on
 	// without them.
 	Creates bool
+	// SchemaAssumed says, for rename, that SET SCHEMA did not name the table's old schema, and that public is assumed.
+	SchemaAssumed bool
 }
 
 // Column is a column of a created or altered table.

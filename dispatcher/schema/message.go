@@ -16,7 +16,8 @@ const defaultSchema = "public"
 type Message struct {
 	// Tag is the command's tag, such as CREATE TABLE; empty if it is not told.
 	Tag string `json:"tag"`
-	// Object is the name of what was changed, as it is called afterwards, with its schema; empty if it is not told.
+	// Object is the name of what was changed, as it is called afterwards, with its schema: a table, or a column as
+	// SCHEMA.TABLE.COLUMN. It is empty if it is not told.
 	Object string `json:"object"`
 	// SQL is the text that the client sent.
 	SQL string `json:"sql"`
@@ -53,6 +54,9 @@ func (m Message) Change() Change {
 	s, why := m.choose(list)
 	if why != "" {
 		return m.orDropped(unsupported(why))
+	}
+	if m.aboutAnother(s, list) {
+		return Change{Kind: KindNothing}
 	}
 	return m.resolve(s.change)
 }
@@ -112,9 +116,17 @@ func (m Message) choose(list []statement) (s statement, why string) {
 	}
 }
 
+// aboutAnother says whether the message belongs to a harmless ALTER TABLE that was sent together with the chosen one,
+// which has a message of its own.
+func (m Message) aboutAnother(chosen statement, list []statement) bool {
+	object, known := m.object(chosen.change)
+	return known && object.Schema != "" && chosen.tag == tagAlter && !m.names(chosen.change) &&
+		slices.ContainsFunc(list, func(s statement) bool { return s.harmlessTo == object.Name })
+}
+
 // names says whether the message's object is what the change leaves.
 func (m Message) names(c Change) bool {
-	object, ok := m.object()
+	object, ok := m.object(c)
 	if !ok {
 		return false
 	}
@@ -126,11 +138,16 @@ func (m Message) names(c Change) bool {
 	return false
 }
 
-// object reads the message's object, if it is the name of one table.
-func (m Message) object() (fsm.TableRef, bool) {
+// object reads the message's object, if it names one table or a column of the table that change alters.
+func (m Message) object(change Change) (fsm.TableRef, bool) {
 	tokens, err := tokenize(m.Object)
 	if err != nil {
 		return fsm.TableRef{}, false
+	}
+	// Three parts are SCHEMA.TABLE.COLUMN here, where in a statement they are DATABASE.SCHEMA.TABLE.
+	alters := change.Kind == KindAlter || change.Kind == KindUnsupported
+	if alters && len(change.Tables) == 1 && len(tokens) == 5 && tokens[3].punct(".") && tokens[2].text == change.Tables[0].Name {
+		tokens = tokens[:3]
 	}
 	c := cursor{text: m.Object, tokens: tokens}
 	ref, err := c.qualified()
@@ -139,7 +156,7 @@ func (m Message) object() (fsm.TableRef, bool) {
 
 // orDropped is the drop of the object if the message says that it was dropped: then its statement matters little.
 func (m Message) orDropped(c Change) Change {
-	object, ok := m.object()
+	object, ok := m.object(c)
 	if !ok || !strings.EqualFold(strings.TrimSpace(m.Tag), tagDrop) {
 		return c
 	}
@@ -152,18 +169,21 @@ func (m Message) orDropped(c Change) Change {
 // resolve gives every name its schema. The search path by which the object was found has found the other tables, too,
 // as far as can be told: it is not known to where some are written with a schema other than public.
 func (m Message) resolve(c Change) Change {
-	object, known := m.object()
+	object, known := m.object(c)
 	if known && object.Schema == "" {
 		object.Schema = defaultSchema
 	}
 	onePath := !slices.ContainsFunc(c.Tables, func(t fsm.TableRef) bool { return t.Schema != "" }) || object.Schema == defaultSchema
+	if c.Kind == KindAlter && object.Schema != defaultSchema {
+		onePath = false // an object of another name says nothing about this table, and a wrong guess would skip the change
+	}
 	moved := c.Kind == KindRename && c.To.Schema != "" && c.Tables[0].Schema != c.To.Schema
 	for i := range c.Tables {
 		t := &c.Tables[i]
 		switch {
 		case t.Schema != "":
 		case !known || moved: // the object tells only the schema to which a table was moved
-			t.Schema = defaultSchema
+			t.Schema, c.SchemaAssumed = defaultSchema, moved
 		case t.Name == object.Name || onePath:
 			t.Schema = object.Schema
 		default:

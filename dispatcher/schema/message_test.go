@@ -29,6 +29,19 @@ func TestMessages(t *testing.T) {
 		{"DROP TABLE", "public.p1", "drop table p", "drop table public.p, public.p1"},
 		{"DROP TABLE", "p_check on public.p", "drop table p", "drop table public.p"},
 		{"", "", "drop table p", "drop table public.p"},
+		// the object of RENAME COLUMN is the column
+		{"ALTER TABLE", "public.t.b", "alter table t rename column a to b", "alter table public.t; rename a to b"},
+		{"ALTER TABLE", `shop."T.1"."b.c"`, `alter table "T.1" rename a to "b.c"`, "alter table shop.T.1; rename a to b.c"},
+		{"ALTER TABLE", "shop.t.t", "alter table t rename a to t", "alter table shop.t; rename a to t"},
+		{"ALTER TABLE", "shop.t.b", "alter table t rename a to b; alter table u rename c to b", "alter table shop.t; rename a to b"},
+		{"ALTER TABLE", "db.shop.t", "alter table t add x int", "alter table shop.t; add x integer"},
+		{"ALTER TABLE", "t.b", "alter table t rename a to b", "unsupported : in which schema table t is cannot be told; write the schemas of all tables"},
+		{"ALTER TABLE", "shop.u", "alter table u owner to bob; alter table t drop a", "nothing "},
+		{"ALTER TABLE", "public.t", "alter table t replica identity using index t_pkey", "nothing "},
+		{
+			"ALTER TABLE", "public.t", "alter table t replica identity using index by_mail",
+			"unsupported public.t: the log may no longer identify updated and deleted rows by their primary key; use REPLICA IDENTITY DEFAULT or FULL",
+		},
 		// one statement, several commands
 		{"CREATE SEQUENCE", "public.t_id_seq", "create table t(id serial primary key)", "nothing "},
 		{"CREATE INDEX", "public.t_pkey", "create table t(id serial primary key)", "nothing "},

@@ -17,6 +17,8 @@ type statement struct {
 	change Change
 	// tag is the command tag if the statement is one about tables, else empty.
 	tag string
+	// harmlessTo is the table of an ALTER TABLE that needs nothing at a replica.
+	harmlessTo string
 }
 
 // parse reads the statements of a text.
@@ -53,7 +55,7 @@ func parseOne(c *cursor) (statement, error) {
 		return parseDrop(c)
 	case c.take("truncate"):
 		change, err := parseTruncate(c)
-		return statement{change, tagTruncate}, err
+		return statement{change: change, tag: tagTruncate}, err
 	case c.take("import", "foreign", "schema"):
 		return nothing(), nil
 	case c.peek(0).is(harmlessVerbs()...):
@@ -85,7 +87,7 @@ func parseCreate(c *cursor) (statement, error) {
 		if temporary || unlogged { // their rows are in no log
 			change = Change{Kind: KindNothing}
 		}
-		return statement{change, tagCreate}, err
+		return statement{change: change, tag: tagCreate}, err
 	case c.take("schema"):
 		if c.hasWord("create") {
 			return statement{change: unsupported("it creates tables inside a CREATE SCHEMA; create them by statements of their own")}, nil
@@ -100,7 +102,7 @@ func parseDrop(c *cursor) (statement, error) {
 	switch {
 	case c.take("table"):
 		change, err := parseDropTable(c)
-		return statement{change, tagDrop}, err
+		return statement{change: change, tag: tagDrop}, err
 	case c.peek(0).is("schema", "type", "domain", "extension", "owned", "collation", "access", "server", "language"):
 		if c.hasWord("cascade") || c.peek(0).is("owned") {
 			return statement{change: unsupported("it drops all that depends on it, and which tables and columns that is cannot be told; " +
