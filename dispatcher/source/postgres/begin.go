@@ -78,15 +78,44 @@ func Now(ctx context.Context, uri string) (start fsm.Position, err error) {
 		return fsm.Position{}, err
 	}
 	err = loc.with(ctx, "ask for the end of the log", func(conn *pgconn.PgConn) error {
-		row, err := one(ask(ctx, conn, "SELECT pg_current_wal_insert_lsn()"))
-		if err != nil {
-			return err
-		}
-		end, err := pglogrepl.ParseLSN(row.at(0))
-		start = copyFrom(uint64(end))
+		end, err := walEnd(ctx, conn)
+		start = copyFrom(end)
 		return err
 	})
 	return start, err
+}
+
+func walEnd(ctx context.Context, conn *pgconn.PgConn) (uint64, error) {
+	row, err := one(ask(ctx, conn, "SELECT pg_current_wal_insert_lsn()"))
+	if err != nil {
+		return 0, err
+	}
+	end, err := pglogrepl.ParseLSN(row.at(0))
+	return uint64(end), err
+}
+
+// CheckStart rejects a position that the server's WAL has not reached, with [ReasonBeyondWAL].
+func CheckStart(ctx context.Context, uri string, start fsm.Position) error {
+	loc, err := parseURI(uri)
+	if err != nil {
+		return err
+	}
+	return loc.with(ctx, "check the start position", func(conn *pgconn.PgConn) error { return loc.checkStart(ctx, conn, start) })
+}
+
+// checkStart's rejection is final: a retry would succeed once the WAL has grown, and skip everything written until then.
+func (l *location) checkStart(ctx context.Context, conn *pgconn.PgConn, start fsm.Position) error {
+	end, err := walEnd(ctx, conn)
+	if err != nil {
+		return l.explain("ask for the end of the log", err)
+	}
+	if start.TS <= copyFrom(end).TS {
+		return nil
+	}
+	return &dispatcher.StopError{Reason: ReasonBeyondWAL, Text: fmt.Sprintf(
+		"%s: position %v is beyond the end of the WAL (%d, LSN %v), so changes up to it would be skipped; for a new changefeed or table omit --start; "+
+			"after a failover or restore drop the tables at the sink and copy them again: weir changefeed resume NAME --from %v --force",
+		l.place(), start, end, pglogrepl.LSN(end), copyFrom(end))}
 }
 
 // KeyColumn is a column of a primary key.
@@ -100,6 +129,10 @@ type TableSurvey struct {
 	Rows int64
 	// Trouble says why the table cannot be replicated, empty if it can.
 	Trouble string
+	// Reason is the reason code of Trouble. With [ReasonRowSecurity] the table can be followed but not copied.
+	Reason string
+	// Columns are the names of all columns.
+	Columns []string
 }
 
 // Types are the declared types of the key columns, in key order.
@@ -147,9 +180,10 @@ func (t *TableSurvey) take(from *table) {
 	for _, c := range from.key() {
 		t.Key = append(t.Key, KeyColumn{c.name, c.declared})
 	}
-	if p := from.check(); p != nil {
-		t.Trouble = p.Text
-	} else if p := from.needKey(); p != nil {
-		t.Trouble = p.Text
+	for _, c := range from.columns {
+		t.Columns = append(t.Columns, c.name)
+	}
+	if p := from.checkCopy(); p != nil {
+		t.Reason, t.Trouble = p.Reason, p.Text
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
@@ -111,13 +110,11 @@ func (c *tableCopy) start(ctx context.Context) (err error) {
 	if err != nil {
 		return loc.explain(fmt.Sprintf("lock table %v against schema changes", name), err)
 	}
-	row, err := one(ask(ctx, c.conn, "SELECT pg_current_wal_insert_lsn()"))
-	if err != nil {
+	if c.limit, err = walEnd(ctx, c.conn); err != nil {
 		return loc.explain("ask for the end of the log", err)
 	}
-	end, err := pglogrepl.ParseLSN(row.at(0))
-	if c.limit = uint64(end); err != nil || !there {
-		return err
+	if !there {
+		return nil
 	}
 	return c.query(ctx, name)
 }
@@ -144,10 +141,7 @@ func (c *tableCopy) query(ctx context.Context, name fsm.TableRef) error {
 	if c.table == nil {
 		return fmt.Errorf("%s: the catalog does not have table %v, which is locked", loc.place(), name)
 	}
-	if p := c.table.check(); p != nil {
-		return loc.stopAt(p)
-	}
-	if p := c.table.needKey(); p != nil {
+	if p := c.table.checkCopy(); p != nil {
 		return loc.stopAt(p)
 	}
 	c.rows = c.conn.ExecParams(ctx, "SELECT "+c.table.selected()+" FROM ONLY "+quoteTable(name)+c.table.within(c.spec.Span), nil, nil, nil, nil)

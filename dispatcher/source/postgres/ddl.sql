@@ -1,5 +1,5 @@
 -- Weir's event trigger: it writes each schema change of a table into the log, as a message with prefix "ddl", in the
--- transaction that makes the change. It reads nothing and stores nothing. To be run by an administrator, in the database
+-- transaction that makes the change. It reads only the catalog. To be run by an administrator, in the database
 -- that is replicated; running it again replaces it. Removing it: DROP SCHEMA weir_source CASCADE.
 BEGIN;
 CREATE SCHEMA IF NOT EXISTS weir_source; -- not "weir": it would be the search path of a user of that name
@@ -7,6 +7,7 @@ CREATE SCHEMA IF NOT EXISTS weir_source; -- not "weir": it would be the search p
 CREATE OR REPLACE FUNCTION weir_source.log_ddl() RETURNS event_trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $function$
 DECLARE
 	changed record;
+	children json;
 BEGIN
 	IF TG_EVENT = 'sql_drop' THEN
 		FOR changed IN SELECT 'DROP TABLE' AS command_tag, object_identity FROM pg_event_trigger_dropped_objects()
@@ -19,7 +20,7 @@ BEGIN
 	END IF;
 	-- A statement may consist of several commands, as a table with an index of its own does: the one that it is named
 	-- after tells all. Only a schema is created together with tables.
-	FOR changed IN SELECT command_tag, coalesce(
+	FOR changed IN SELECT command_tag, classid, objid, coalesce(
 			(SELECT format('%I.%I', n.nspname, c.relname) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 				WHERE classid = 'pg_class'::regclass AND c.oid = objid), object_identity) AS object_identity
 		FROM pg_event_trigger_ddl_commands()
@@ -27,8 +28,16 @@ BEGIN
 			AND coalesce(schema_name, '') NOT LIKE 'pg\_temp%'
 			AND (command_tag = TG_TAG OR TG_TAG = 'CREATE SCHEMA' AND command_tag = 'CREATE TABLE')
 	LOOP
+		-- ALTER TABLE recurses to partitions and inheritance children, but is reported for the parent alone.
+		WITH RECURSIVE tree (id) AS (
+			SELECT inhrelid FROM pg_inherits WHERE inhparent = changed.objid AND changed.classid = 'pg_class'::regclass
+			UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = id
+		)
+		SELECT json_agg(json_build_object('schema', n.nspname, 'name', c.relname, 'partition', c.relispartition) ORDER BY c.oid) INTO children
+			FROM tree JOIN pg_class c ON c.oid = id JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind = 'r';
 		PERFORM pg_logical_emit_message(true, 'ddl', json_build_object(
-			'tag', changed.command_tag, 'object', changed.object_identity, 'sql', current_query())::text);
+			'tag', changed.command_tag, 'object', changed.object_identity, 'sql', current_query(),
+			'children', children, 'sent', extract(epoch FROM statement_timestamp())::text)::text);
 	END LOOP;
 END
 $function$;

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -144,6 +145,20 @@ func (r *reader) Release(ctx context.Context, at fsm.Position) error {
 		return nil
 	}
 	return r.upstream.release(ctx, to)
+}
+
+// Copying says whether the reader begins with a copy of the table; see [dispatcher.Copier].
+func (r *reader) Copying() bool { return r.copying }
+
+// Silence is how long the server has left status requests unanswered; see [dispatcher.SilenceReporter].
+func (r *reader) Silence() time.Duration {
+	r.upstream.mu.Lock()
+	defer r.upstream.mu.Unlock()
+	var most int64
+	for _, s := range r.upstream.streams {
+		most = max(most, s.unanswered.Load())
+	}
+	return time.Duration(most) * statusEvery
 }
 
 // Close ends the session, if no other reader uses it.

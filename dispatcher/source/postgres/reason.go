@@ -29,8 +29,12 @@ const (
 	ReasonNoRight = "SOURCE_ACCESS_DENIED"
 	// ReasonSlotLost: the log after a position is not there any more.
 	ReasonSlotLost = "SLOT_LOST"
+	// ReasonBeyondWAL: the position to read from lies beyond the end of the server's WAL.
+	ReasonBeyondWAL = "START_BEYOND_WAL"
+	// ReasonRowSecurity: row-level security would hide rows from the initial copy.
+	ReasonRowSecurity = "SOURCE_ROW_SECURITY"
 	// ReasonTable: the table cannot be replicated as it is.
-	ReasonTable = "TABLE_NOT_REPLICABLE"
+	ReasonTable = changelog.ReasonTable
 	// ReasonCopyOutdated: the table was changed before its rows could be copied.
 	ReasonCopyOutdated = "COPY_OUTDATED"
 	// ReasonNoEventTrigger: the server does not tell schema changes.

@@ -18,6 +18,8 @@ func settings() map[string]string {
 		"application_name": "weir", "client_encoding": "UTF8", "datestyle": "ISO, MDY", "intervalstyle": "postgres", "timezone": "UTC",
 		"extra_float_digits": "1", "bytea_output": "hex", "search_path": "public",
 		"statement_timeout": "0", "idle_in_transaction_session_timeout": "0",
+		"row_security":        "off",     // a query that a policy would filter fails instead
+		"client_min_messages": "warning", // wal2json reports omitted changes as warnings
 	}
 }
 

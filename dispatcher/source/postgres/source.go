@@ -80,6 +80,11 @@ func prepare(ctx context.Context, loc *location, spec *dispatcher.SourceSpec, an
 	}
 	defer hangUp(conn)
 	slot, there, err := findSlot(ctx, conn, anchor)
+	if err == nil && (there || spec.Start.Stage == fsm.StageNone) { // otherwise the lost slot is the cause to report
+		if err := loc.checkStart(ctx, conn, spec.Start.Max(spec.Written)); err != nil {
+			return err
+		}
+	}
 	if !there && err == nil && spec.Start.Stage == fsm.StageNone {
 		slot, _, err = ensureAnchor(ctx, conn, anchor)
 		there = true

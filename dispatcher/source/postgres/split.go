@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -43,7 +44,7 @@ func (l *location) sample(ctx context.Context, conn *pgconn.PgConn, name dispatc
 	if t == nil {
 		return &dispatcher.StopError{Reason: ReasonUnknownTable, Text: fmt.Sprintf("%s has no table %s; spell the name as SCHEMA.NAME", l.place(), name)}
 	}
-	if p := t.needKey(); p != nil {
+	if p := cmp.Or(t.needKey(), t.needAllRows()); p != nil {
 		return l.stopAt(p)
 	}
 	share, err := one(ask(ctx, conn, shareQuery, quoteTable(t.name), strconv.Itoa(sampleRows)))

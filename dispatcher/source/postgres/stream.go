@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -59,6 +60,8 @@ type stream struct {
 
 	// Of the receiving goroutine.
 	order changelog.Sequence
+
+	unanswered atomic.Int64 // status requests since the server's last message
 
 	mu      sync.Mutex
 	news    chan struct{} // closed, and replaced, when there is something new for readers
@@ -144,10 +147,10 @@ func (s *stream) run(ctx context.Context) {
 func (s *stream) receive(ctx context.Context) error {
 	ticker := s.timers.NewTicker(statusEvery)
 	defer ticker.Stop()
-	for quiet := 0; ; {
+	for {
 		select {
 		case <-ticker.C():
-			if quiet++; quiet > silentFor {
+			if s.unanswered.Add(1) > silentFor {
 				return fmt.Errorf("%s has said nothing for %v", s.loc.place(), silentFor*statusEvery)
 			}
 			if err := s.tellStatus(ctx); err != nil {
@@ -156,7 +159,7 @@ func (s *stream) receive(ctx context.Context) error {
 		default:
 		}
 		if s.tooFarAhead() {
-			quiet = 0
+			s.unanswered.Store(0)
 			if err := s.awaitRoom(ctx, ticker.C()); err != nil {
 				return err
 			}
@@ -169,7 +172,7 @@ func (s *stream) receive(ctx context.Context) error {
 		if m == nil {
 			continue
 		}
-		quiet = 0
+		s.unanswered.Store(0)
 		if err := s.take(m); err != nil {
 			return err
 		}
@@ -213,8 +216,14 @@ func (s *stream) take(m pgproto3.BackendMessage) error {
 		return s.loc.explain("read the log", pgconn.ErrorResponseToPgError(m))
 	case *pgproto3.CopyDone:
 		return fmt.Errorf("%s has ended the stream; it is stopping, or somebody has ended the session", s.loc.place())
+	case *pgproto3.NoticeResponse:
+		s.order.Next()
+		if l := changelog.Omitted(m.Message); l != nil && s.order.Open != nil {
+			s.put(taken{line: l, open: s.order.Open, size: lineOverhead})
+		}
+		return nil
 	default:
-		return nil // notices and settings
+		return nil // settings
 	}
 }
 

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -19,6 +20,10 @@ type table struct {
 	logged   bool
 	identity string // d: the primary key, f: the whole row, i: an index, n: nothing
 	columns  []column
+
+	identityIsKey bool // the replica identity index exists and has exactly the primary key's columns
+	deferrableKey bool
+	rowSecurity   bool // policies apply to this session's user
 }
 
 // column is a column of a table, in the order of its definition.
@@ -40,11 +45,15 @@ func (t *table) key() []column {
 	return key
 }
 
-const tableQuery = `SELECT c.relkind, c.relpersistence = 'p', c.relreplident FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+const tableQuery = `SELECT c.relkind, c.relpersistence = 'p', c.relreplident,
+		r.indkey[0:r.indnkeyatts - 1] @> p.indkey[0:p.indnkeyatts - 1] AND r.indnkeyatts = p.indnkeyatts, NOT p.indimmediate, row_security_active(c.oid)
+	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+	LEFT JOIN pg_index p ON p.indrelid = c.oid AND p.indisprimary
+	LEFT JOIN pg_index r ON r.indrelid = c.oid AND r.indisreplident AND r.indisvalid
 	WHERE n.nspname = $1 AND c.relname = $2 AND c.relkind IN ('r', 'p', 'v', 'm', 'f')`
 
 // The type is spelt as the log spells it.
-const columnsQuery = `SELECT a.attname, format_type(a.atttypid, a.atttypmod), coalesce(a.attnum = ANY (i.indkey), false), a.attlen = -1 AND a.attstorage <> 'p'
+const columnsQuery = `SELECT a.attname, format_type(a.atttypid, a.atttypmod), coalesce(a.attnum = ANY (i.indkey[0:i.indnkeyatts - 1]), false), a.attlen = -1 AND a.attstorage <> 'p'
 	FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid JOIN pg_namespace n ON n.oid = c.relnamespace
 	LEFT JOIN pg_index i ON i.indrelid = c.oid AND i.indisprimary
 	WHERE n.nspname = $1 AND c.relname = $2 AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`
@@ -56,6 +65,7 @@ func readTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (*ta
 		return nil, err
 	}
 	t := &table{name: name, kind: rows[0].at(0), logged: rows[0].at(1) == "t", identity: rows[0].at(2)}
+	t.identityIsKey, t.deferrableKey, t.rowSecurity = rows[0].at(3) == "t", rows[0].at(4) == "t", rows[0].at(5) == "t"
 	columns, err := ask(ctx, conn, columnsQuery, name.Schema, name.Name)
 	for _, r := range columns {
 		t.columns = append(t.columns, column{name: r.at(0), declared: loggedType(r.at(1)), key: r.at(2) == "t", long: r.at(3) == "t"})
@@ -86,9 +96,28 @@ func (t *table) check() *changelog.Problem {
 	case t.identity == "n":
 		return refuse("has REPLICA IDENTITY NOTHING, so the log leaves out updates and deletes: ALTER TABLE %s REPLICA IDENTITY DEFAULT, "+
 			"and copy the table again, since what was left out stays so", quoteTable(t.name))
+	case t.deferrableKey:
+		return refuse("has a DEFERRABLE primary key, which cannot identify rows in the log: recreate the key as NOT DEFERRABLE")
+	case t.identity == "i" && !t.identityIsKey && len(t.key()) > 0:
+		return refuse("has REPLICA IDENTITY USING INDEX with an index that was dropped or differs from the primary key, "+
+			"so the log does not identify updated and deleted rows by their key: ALTER TABLE %s REPLICA IDENTITY DEFAULT", quoteTable(t.name))
 	default:
 		return nil
 	}
+}
+
+// checkCopy rejects a table that cannot be copied and then followed.
+func (t *table) checkCopy() *changelog.Problem {
+	return cmp.Or(t.check(), t.needKey(), t.needAllRows())
+}
+
+// needAllRows rejects a table of which a query may see only some rows. Policies do not filter the log.
+func (t *table) needAllRows() *changelog.Problem {
+	if !t.rowSecurity {
+		return nil
+	}
+	return &changelog.Problem{Reason: ReasonRowSecurity, Text: fmt.Sprintf(
+		"table %v has row-level security that applies to the source's user, so a copy could miss rows: ALTER ROLE USER BYPASSRLS", t.name)}
 }
 
 // needKey refuses a table without a primary key.

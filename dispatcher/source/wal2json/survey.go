@@ -29,6 +29,8 @@ type TableSurvey struct {
 	// Created is the position of the schema change that made the table, or gave it its name, if that is the first thing
 	// that the log says of it: then a replica need not have it before. Zero: it was there when the log began.
 	Created fsm.Position
+	// Columns are the column names of the first insert; empty if there is none.
+	Columns []string
 }
 
 // Survey says what a log holds.
@@ -130,7 +132,12 @@ func (b *births) note(g *log, l *changelog.Line, seen func(dispatcher.TableName)
 func (t *TableSurvey) count(l *changelog.Line) {
 	switch l.Action {
 	case "I":
-		t.Inserts++
+		if t.Inserts++; t.Inserts == 1 {
+			columns, _ := changelog.DecodeColumns(l.Columns) // the table's dispatcher reports a malformed line
+			for _, c := range columns {
+				t.Columns = append(t.Columns, c.Name)
+			}
+		}
 	case "U":
 		t.Updates++
 	case "D":

@@ -70,6 +70,8 @@ func (a *Assembler) Take(l *Line, open *Transaction) error {
 		return nil
 	case l.Action == "C":
 		return a.commit()
+	case l.Action == actionOmitted && a.Wants(l):
+		return a.log.Stop(omittedChange(l))
 	}
 	if c := SchemaChange(l); c != nil {
 		return a.takeChange(l, c)
@@ -102,6 +104,9 @@ func (a *Assembler) takeChange(l *Line, c *Change) error {
 		return nil
 	}
 	a.parts.Add(c)
+	if !wanted && c.What.SchemaAssumed && c.What.Tables[0].Name == a.table.Name {
+		return a.reject(ambiguous(c, a.table), &a.parts[len(a.parts)-1])
+	}
 	if c.What.Concerns(a.table) {
 		a.known.Changed(&c.What, a.log.Offset())
 		a.searched = false
@@ -127,6 +132,11 @@ func (a *Assembler) takeRow(l *Line) error {
 	if p == nil {
 		return nil
 	}
+	return a.reject(p, part)
+}
+
+// reject stops the reader at a problem, or defers that to the commit if the part may lie before the start.
+func (a *Assembler) reject(p *Problem, part *part) error {
 	stop := a.log.Stop(*p)
 	if !a.inside() {
 		return stop

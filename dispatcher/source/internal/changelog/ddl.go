@@ -1,6 +1,7 @@
 package changelog
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ const ddlPrefix = "ddl"
 type Change struct {
 	What      schema.Change
 	statement string
+	sent      string // see details
 	// truncate: it comes from T lines, which the plug-in writes one by one for the tables of one statement.
 	truncate bool
 }
@@ -31,10 +33,39 @@ func SchemaChange(l *Line) *Change {
 		if what.Kind == schema.KindNothing {
 			return nil
 		}
-		return &Change{What: what, statement: message.Text()}
+		var d details
+		_ = json.Unmarshal([]byte(l.Content), &d) // a bare statement has none
+		return &Change{What: d.withChildren(what), statement: message.Text(), sent: d.Sent}
 	default:
 		return nil
 	}
+}
+
+// details are the optional fields that Weir's event trigger adds to a [schema.Message].
+type details struct {
+	// Sent tells a statement that ran twice from one that is reported twice.
+	Sent string `json:"sent"`
+	// Children are the table's partitions or inheritance children, at any depth.
+	Children []struct {
+		Schema    string `json:"schema"`
+		Name      string `json:"name"`
+		Partition bool   `json:"partition"`
+	} `json:"children"`
+}
+
+// withChildren extends an ALTER TABLE to the tables to which PostgreSQL applied it as well.
+func (d *details) withChildren(c schema.Change) schema.Change {
+	if len(d.Children) == 0 || len(c.Tables) == 0 || (c.Kind != schema.KindAlter && c.Kind != schema.KindUnsupported) {
+		return c
+	}
+	for _, child := range d.Children {
+		c.Tables = append(c.Tables, fsm.TableRef{Schema: child.Schema, Name: child.Name})
+	}
+	mayNotRecurse := func(a schema.Action) bool { return a.Kind == schema.ActionDropColumn || a.Kind == schema.ActionSetKey }
+	if !d.Children[0].Partition && slices.ContainsFunc(c.Actions, mayNotRecurse) {
+		return schema.Change{Kind: schema.KindUnsupported, Tables: c.Tables, Why: "the log does not say which of the inheriting tables it changes"}
+	}
+	return c
 }
 
 // absorb makes c stand for next, which follows it without a row between, if the two are one statement; it says whether
@@ -48,7 +79,7 @@ func (c *Change) absorb(next *Change) bool {
 		}
 		return true
 	}
-	return !c.truncate && !next.truncate && c.What.Same(&next.What)
+	return !c.truncate && !next.truncate && c.sent == next.sent && c.What.Same(&next.What)
 }
 
 // Event is the change as readers deliver it.
@@ -70,4 +101,11 @@ func outside(c *Change, after uint64) *Problem {
 	return &Problem{ReasonDDL, fmt.Sprintf(
 		"the schema change %q after position %d stands outside of transactions, so that nobody knows whether and when it took effect; let the event trigger emit transactional messages",
 		Clip(c.statement), after), true}
+}
+
+// ambiguous is the problem of a table that a schema change may or may not have moved.
+func ambiguous(c *Change, table fsm.TableRef) *Problem {
+	return &Problem{ReasonDDL, fmt.Sprintf(
+		"the schema change %q may have moved table %v, but the log does not say which schema the search path chose; qualify the table name in SET SCHEMA",
+		Clip(c.statement), table), true}
 }

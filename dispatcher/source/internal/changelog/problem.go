@@ -8,6 +8,8 @@ const (
 	ReasonMalformed = "MALFORMED_LOG"
 	// ReasonNoPrimaryKey: a row has no usable primary key.
 	ReasonNoPrimaryKey = "NO_PRIMARY_KEY"
+	// ReasonTable: the log does not carry all changes of a table.
+	ReasonTable = "TABLE_NOT_REPLICABLE"
 	// ReasonBadKey: a primary key holds a value that has no key bytes.
 	ReasonBadKey = "BAD_KEY_VALUE"
 	// ReasonKeyChange: a key was changed by a line that does not carry the whole row.

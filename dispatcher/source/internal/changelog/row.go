@@ -41,7 +41,7 @@ func DecodeRow(l *Line) (Row, *Problem) {
 	if err != nil {
 		return Row{}, &Problem{ReasonMalformed, "identity: " + err.Error(), false}
 	}
-	r := Row{Columns: columns, identity: identity, whole: len(identity) > len(names)}
+	r := Row{Columns: columns, identity: identity, whole: len(identity) > len(names) && len(identity) >= len(columns)}
 	if l.Action != "I" {
 		if r.Old, p = makeKey(l, names, identity, nil); p != nil {
 			return Row{}, p
