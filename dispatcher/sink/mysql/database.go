@@ -23,7 +23,7 @@ const deleteAll = "/*M! SET STATEMENT max_statement_time = 0 FOR */ DELETE FROM"
 func (s *server) dialect() *replica.Database {
 	d := &replica.Database{
 		Name: "the server", Placeholder: func(int) string { return "?" }, Empty: deleteAll, Delete: deleteAll,
-		Table: sinkTable, QuoteTable: quote, Quote: quote, SameName: strings.EqualFold, SameTable: func(a, b string) bool { return a == b },
+		Table: sinkTable, QuoteTable: quote, Quote: quote, SameName: strings.EqualFold, FoldTable: s.foldTable, BadName: badName,
 		Declare: declaredType, Keeps: keeps, Refuses: refuses,
 	}
 	d.Tables, d.Columns, d.Rows = tables{s, d}, columns{s, d}, rows{d}
@@ -44,12 +44,32 @@ func sinkTable(t dispatcher.TableName) (string, error) {
 		return refuse("it has no name")
 	case strings.HasPrefix(strings.ToLower(name), replica.ReservedPrefix):
 		return refuse("names that begin with weir_ are reserved at the sink; leave the table out")
-	case strings.ContainsRune(name, 0), strings.HasSuffix(name, " "):
-		return refuse("MySQL has no names with a zero byte or a blank at the end; leave the table out")
-	case utf8.RuneCountInString(name) > maxName:
-		return refuse(fmt.Sprintf("at the sink it would be %q, which is longer than the %d characters that MySQL allows; leave the table out", name, maxName))
+	}
+	if why := badName(name); why != "" {
+		return refuse(fmt.Sprintf("at the sink it would be %q, which %s; leave the table out", name, why))
 	}
 	return name, nil
+}
+
+func badName(name string) string {
+	switch {
+	case strings.HasSuffix(name, " "), strings.ContainsFunc(name, func(r rune) bool { return r == 0 || r > 0xFFFF }):
+		return "has a zero byte, a character above U+FFFF or a blank at the end, and MySQL allows none of these"
+	case utf8.RuneCountInString(name) > maxName:
+		return fmt.Sprintf("is longer than the %d characters that MySQL allows", maxName)
+	default:
+		return ""
+	}
+}
+
+// foldTable follows the server's lower_case_table_names, which is known from the first connection on.
+func (s *server) foldTable(name string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.folds {
+		return strings.ToLower(name)
+	}
+	return name
 }
 
 // quote quotes an identifier.

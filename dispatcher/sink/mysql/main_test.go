@@ -101,3 +101,7 @@ func query(t testing.TB, d database.Database, text string) []string {
 func TestSink(t *testing.T) { sinktest.All(t, place) }
 
 func TestField_B39_TruncateIsNotRepeated(t *testing.T) { sinktest.OneTruncate(t, place(t)) }
+
+func TestTriggersAreRejected(t *testing.T) {
+	sinktest.RejectsSideEffect(t, place(t), "CREATE TRIGGER touch BEFORE INSERT ON t FOR EACH ROW SET NEW.v = 'x'", "DROP TRIGGER touch")
+}

@@ -40,8 +40,9 @@ type session struct {
 	id      int64
 }
 
-// settings make a session one that stores exactly what it is given, and refuses the rest.
-const settings = "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION', time_zone = '+00:00'"
+// settings make a session one that stores exactly what it is given, and refuses the rest. Foreign keys are off: a key
+// change arrives as a delete and an insert, and ON DELETE CASCADE would remove rows that the source still has.
+const settings = "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION', time_zone = '+00:00', foreign_key_checks = 0"
 
 func (s *server) connect(ctx context.Context) (*session, error) {
 	config := s.config.Clone()

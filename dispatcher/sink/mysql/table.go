@@ -95,6 +95,14 @@ func guess(declared string) string {
 	return "text"
 }
 
+// SideEffect implements [replica.Tables]. No session setting disables triggers.
+func (tables) SideEffect(ctx context.Context, tx sqltoken.Tx, table string) (object, remedy string, err error) {
+	var name string
+	err = tx.QueryRowContext(ctx, `SELECT TRIGGER_NAME FROM information_schema.TRIGGERS
+		WHERE EVENT_OBJECT_SCHEMA = DATABASE() AND EVENT_OBJECT_TABLE = ? LIMIT 1`, table).Scan(&name)
+	return "trigger " + quote(name), "remove it: DROP TRIGGER " + quote(name), err
+}
+
 // Create implements [replica.Tables].
 func (t tables) Create(ctx context.Context, tx sqltoken.Tx, want *replica.Layout) error {
 	declared := keyDeclarations(want, want.Key)

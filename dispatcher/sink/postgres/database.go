@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -15,8 +16,9 @@ func dialect() *replica.Database {
 	d := &replica.Database{
 		Name: "PostgreSQL", Placeholder: func(n int) string { return "$" + strconv.Itoa(n) }, Empty: "TRUNCATE TABLE", Delete: "DELETE FROM",
 		Unhurried: "SELECT set_config('statement_timeout', '0', true), set_config('lock_timeout', '0', true)",
-		Table:     sinkTable, QuoteTable: quoteTable, Quote: quote, SameName: same, SameTable: same,
-		Declare: declaredType, Keeps: keeps, Refuses: refuses,
+		Table:     sinkTable, QuoteTable: quoteTable, Quote: quote, SameName: same, BadName: badName,
+		FoldTable: func(name string) string { return name },
+		Declare:   declaredType, Keeps: keeps, Refuses: refuses,
 	}
 	d.Tables, d.Columns, d.Rows = tables{}, columns{d}, rows{d}
 	return d
@@ -35,10 +37,25 @@ func sinkTable(t dispatcher.TableName) (string, error) {
 		return refuse("names that begin with weir_ are reserved at the sink; leave the table out")
 	case strings.HasPrefix(ref.Schema, "pg_"), ref.Schema == "information_schema":
 		return refuse("the server keeps its own tables in that schema; leave the table out")
-	case strings.ContainsRune(ref.Schema+ref.Name, 0):
-		return refuse("the name holds a zero byte")
+	}
+	if why := cmp.Or(badName(ref.Schema), badName(ref.Name)); why != "" {
+		return refuse("the name " + why + "; rename the table or leave it out")
 	}
 	return plainOrQuoted(ref.Schema) + "." + plainOrQuoted(ref.Name), nil
+}
+
+// maxName is the length in bytes at which the server truncates identifiers, without an error.
+const maxName = 63
+
+func badName(name string) string {
+	switch {
+	case strings.ContainsRune(name, 0):
+		return "holds a zero byte"
+	case len(name) > maxName:
+		return fmt.Sprintf("is longer than the %d bytes that PostgreSQL keeps", maxName)
+	default:
+		return ""
+	}
 }
 
 func plainOrQuoted(name string) string {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
@@ -27,8 +28,15 @@ func connect(ctx context.Context, config *pgx.ConnConfig) (*session, error) {
 		err := conn.QueryRow(ctx, `SELECT count(set_config(name, value, false)), pg_backend_pid(), (SELECT backend_start::text FROM pg_stat_activity WHERE pid = pg_backend_pid())
 FROM (VALUES
 	('timezone', 'UTC'), ('datestyle', 'ISO, MDY'), ('intervalstyle', 'postgres'), ('extra_float_digits', '1'), ('client_min_messages', 'warning'),
-	('default_transaction_isolation', 'read committed'), ('client_connection_check_interval', '1s'), ('tcp_user_timeout', '5s')
+	('default_transaction_isolation', 'read committed'), ('client_connection_check_interval', '1s'), ('tcp_user_timeout', '5s'),
+	('row_security', 'off')
 ) AS wanted (name, value) WHERE current_setting(name, true) IS NOT NULL`).Scan(&settings, &s.pid, &s.started)
+		if err == nil {
+			_, err = conn.Exec(ctx, replicaRole)
+			if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42501" { // insufficient_privilege
+				err = nil
+			}
+		}
 		if err != nil {
 			return errors.Join(fmt.Errorf("prepare session: %w", err), conn.Close(ctx))
 		}

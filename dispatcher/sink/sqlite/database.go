@@ -18,7 +18,7 @@ const defaultSchema = "public"
 func dialect() *replica.Database {
 	d := &replica.Database{
 		Name: "SQLite", Placeholder: func(int) string { return "?" }, Empty: "DELETE FROM", Delete: "DELETE FROM",
-		Table: sinkTable, QuoteTable: quote, Quote: quote, SameName: sameName, SameTable: sameName,
+		Table: sinkTable, QuoteTable: quote, Quote: quote, SameName: sameName, FoldTable: fold, BadName: badName,
 		Declare: declaredType,
 		Keeps:   func(declared, source string) bool { return keeps(declared, keycode.ClassOf(source)) },
 		Refuses: refuses,
@@ -39,10 +39,17 @@ func sinkTable(t dispatcher.TableName) (string, error) {
 		return "", &dispatcher.StopError{Reason: ReasonTableName, Text: "the table has no name"}
 	case strings.HasPrefix(lower, replica.ReservedPrefix), strings.HasPrefix(lower, "sqlite_"):
 		return "", &dispatcher.StopError{Reason: ReasonTableName, Text: fmt.Sprintf("table %s: names that begin with weir_ or sqlite_ are reserved at the sink; leave the table out", t)}
-	case strings.ContainsRune(name, 0):
-		return "", &dispatcher.StopError{Reason: ReasonTableName, Text: fmt.Sprintf("table %q: the name holds a zero byte", t)}
+	case badName(name) != "":
+		return "", &dispatcher.StopError{Reason: ReasonTableName, Text: fmt.Sprintf("table %q: the name %s", t, badName(name))}
 	}
 	return name, nil
+}
+
+func badName(name string) string {
+	if strings.ContainsRune(name, 0) {
+		return "holds a zero byte"
+	}
+	return ""
 }
 
 // quote quotes an identifier.

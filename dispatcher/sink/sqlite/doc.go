@@ -18,7 +18,7 @@
 // weir_ddl. Only replicas of the changefeed are touched. Columns are nullable but for those of the primary key. An added
 // column gets the constant default in the rows that are there; where the upstream computed values that the log does not
 // carry, and there are rows, the change is refused. A column whose values are printed otherwise under its new type, and
-// a change of the primary key, make the table anew, with its indexes and triggers; the time and the space that takes grow
+// a change of the primary key, make the table anew, with its indexes; the time and the space that takes grow
 // with the table. Fence rows belong to names and outlive their tables, so that a table that is created again under an old
 // name is not open to older tokens. The sink's own tables begin with weir_: weir_tables and weir_columns say what the
 // replicas are replicas of, weir_ddl and weir_syncpoints hold the events that were written.

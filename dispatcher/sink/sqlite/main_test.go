@@ -133,3 +133,7 @@ func query(t testing.TB, path, text string) []string {
 }
 
 func TestField_B39_TruncateIsNotRepeated(t *testing.T) { sinktest.OneTruncate(t, at(dbPath(t))) }
+
+func TestTriggersAreRejected(t *testing.T) {
+	sinktest.RejectsSideEffect(t, at(dbPath(t)), "CREATE TRIGGER touch AFTER INSERT ON T BEGIN UPDATE t SET v = 'x'; END", "DROP TRIGGER touch")
+}

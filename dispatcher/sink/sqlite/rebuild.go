@@ -29,7 +29,7 @@ type conversion struct {
 type rebuilder struct{ tx sqltoken.Tx }
 
 // run gives a table a layout that SQLite cannot change it to in place: a new one is made, filled, and takes its
-// place, with the indexes and triggers that somebody made. Foreign keys are not enforced on these connections, and views
+// place, with the indexes that somebody made. Foreign keys are not enforced on these connections, and views
 // must not be looked at while the table is away.
 func (r rebuilder) run(ctx context.Context, old, next *replica.Layout, c *conversion) (err error) {
 	extras, err := r.extras(ctx, old.Name)
@@ -63,9 +63,9 @@ func (r rebuilder) run(ctx context.Context, old, next *replica.Layout, c *conver
 	return nil
 }
 
-// extras are the statements of the indexes and triggers of a table.
+// extras are the statements of the indexes of a table.
 func (r rebuilder) extras(ctx context.Context, name string) (list []string, err error) {
-	return texts(ctx, r.tx, "SELECT sql FROM sqlite_schema WHERE tbl_name = ? COLLATE NOCASE AND type IN ('index', 'trigger') AND sql IS NOT NULL ORDER BY rowid", name)
+	return texts(ctx, r.tx, "SELECT sql FROM sqlite_schema WHERE tbl_name = ? COLLATE NOCASE AND type = 'index' AND sql IS NOT NULL ORDER BY rowid", name)
 }
 
 func texts(ctx context.Context, tx sqltoken.Tx, query string, args ...any) (list []string, err error) {

@@ -44,6 +44,13 @@ func (tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (l *repl
 	return found, nil
 }
 
+// SideEffect implements [replica.Tables].
+func (tables) SideEffect(ctx context.Context, tx sqltoken.Tx, table string) (object, remedy string, err error) {
+	var name string
+	err = tx.QueryRowContext(ctx, "SELECT name FROM sqlite_schema WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE LIMIT 1", table).Scan(&name)
+	return "trigger " + quote(name), "remove it: DROP TRIGGER " + quote(name), err
+}
+
 // Create implements [replica.Tables].
 func (tables) Create(ctx context.Context, tx sqltoken.Tx, want *replica.Layout) error {
 	if err := createAs(ctx, tx, want, want.Name); err != nil {

@@ -12,6 +12,9 @@ import (
 // alter changes the layout of a replica. A table that is not there yet is made from its first rows, which have the new
 // layout.
 func (e *Event) alter(ctx context.Context, name string, actions []schema.Action) error {
+	if err := e.db.checkSideEffects(ctx, e.Tx, name); err != nil {
+		return err
+	}
 	for i := range actions {
 		at, err := e.db.layout(ctx, e.Tx, name)
 		if err != nil || at == nil {
@@ -54,6 +57,8 @@ func (e *Event) addColumn(ctx context.Context, at *Layout, col *schema.Column, r
 	switch {
 	case have == nil:
 		return e.db.Columns.Add(ctx, e, at, col, rows)
+	case have.Name != col.Name && !e.Again: // an earlier run may have gone on to change the name's case
+		return e.db.checkColumns(at.Name, []string{have.Name, col.Name})
 	case !e.db.Keeps(have.Declared, col.Type):
 		return Refuse("column %s is there and declared %s, which cannot hold values of type %s", have.Name, have.Declared, col.Type)
 	default:

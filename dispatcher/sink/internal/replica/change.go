@@ -62,13 +62,12 @@ func (e *Event) create(ctx context.Context, c *schema.Change) error {
 	if err != nil {
 		return err
 	}
+	if err := e.db.checkColumns(name, c.ColumnsAfter(nil)); err != nil {
+		return err
+	}
 	want := &Layout{Name: name, Key: c.Key, db: e.db}
 	for i := range c.Columns {
-		col := &c.Columns[i]
-		if same := want.Find(col.Name); same != nil {
-			return Refuse("%s cannot tell column %s from %s", e.db.Name, col.Name, same.Name)
-		}
-		want.add(col.Name, col.Type)
+		want.add(c.Columns[i].Name, c.Columns[i].Type)
 	}
 	if _, err := e.db.belongs(ctx, e.Tx, name, c.Tables[0]); err != nil {
 		return err
@@ -112,6 +111,9 @@ func (e *Event) unregister(ctx context.Context, name string) error {
 }
 
 func (e *Event) truncate(ctx context.Context, name string) error {
+	if err := e.db.checkSideEffects(ctx, e.Tx, name); err != nil {
+		return err
+	}
 	there, _, err := e.db.exists(ctx, e.Tx, name)
 	if err != nil || !there {
 		return err
@@ -133,7 +135,7 @@ func (e *Event) rename(ctx context.Context, from, to fsm.TableRef) error {
 	if err != nil {
 		return err
 	}
-	if !made && !e.db.SameTable(old, target) {
+	if !made && e.db.FoldTable(old) != e.db.FoldTable(target) {
 		if over, err := e.makeRoom(ctx, old, target, to); err != nil || over {
 			return err
 		}

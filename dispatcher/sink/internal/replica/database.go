@@ -21,9 +21,12 @@ type Database struct {
 	Table func(dispatcher.TableName) (string, error)
 	// QuoteTable makes such a name a part of a statement; Quote does so with the name of a column.
 	QuoteTable, Quote func(string) string
-	// SameName says whether the database takes two names of columns for one, SameTable whether it does so for names of
-	// replicas.
-	SameName, SameTable func(a, b string) bool
+	// SameName says whether the database takes two names of columns for one.
+	SameName func(a, b string) bool
+	// FoldTable maps all names that the database takes for one table to the same string.
+	FoldTable func(string) string
+	// BadName says why the database cannot store an identifier unchanged; empty if it can.
+	BadName func(string) string
 	// Empty begins the statement that empties a table, Delete one that does so and counts the rows.
 	Empty, Delete string
 	// Declare is the type with which a column is declared that holds values of a source's type.
@@ -45,6 +48,9 @@ type Database struct {
 type Tables interface {
 	// Layout reads a table as it stands; nil: there is none.
 	Layout(ctx context.Context, tx sqltoken.Tx, table string) (*Layout, error)
+	// SideEffect names a trigger or similar object that would act on writes to a table, and how to remove it. It returns
+	// sql.ErrNoRows if there is none.
+	SideEffect(ctx context.Context, tx sqltoken.Tx, table string) (object, remedy string, err error)
 	Create(ctx context.Context, tx sqltoken.Tx, want *Layout) error
 	// Drop drops a table if it is there, and forgets what is noted of its columns.
 	Drop(ctx context.Context, tx sqltoken.Tx, table string) error

@@ -33,6 +33,10 @@ const (
 	ReasonValue = "VALUE_UNSUPPORTED"
 	// ReasonTableName: the table's name cannot be used at the sink.
 	ReasonTableName = "SINK_TABLE_NAME"
+	// ReasonColumnName: the sink cannot store a column's name, or cannot tell it from another.
+	ReasonColumnName = "SINK_COLUMN_NAME"
+	// ReasonSideEffect: a trigger, rule or row-level security policy at the sink would act on replicated writes.
+	ReasonSideEffect = "SINK_SIDE_EFFECT"
 )
 
 // ErrClosed is returned by calls on a writer that was closed, or is being closed.

@@ -112,6 +112,9 @@ func (e *Event) change(ctx context.Context) error {
 	if refused, ok := errors.AsType[refusedError](err); ok {
 		why = refused.why
 	} else if stop, ok := errors.AsType[*dispatcher.StopError](err); ok {
+		if stop.Reason == ReasonSideEffect {
+			return stop // the change itself is supported
+		}
 		why = stop.Text
 	} else if e.db.Refuses(err) {
 		why = e.db.Name + " refuses it: " + err.Error()

@@ -131,7 +131,7 @@ func (w *Writer) needTable(ctx context.Context, changes []dispatcher.Change, all
 	at, err := d.layout(ctx, conn, w.table)
 	if err == nil && at == nil {
 		if err = errors.Join(w.stillMine(ctx), allow()); err == nil {
-			err = d.Tables.Create(ctx, conn, d.layoutOf(w.table, changes))
+			err = d.createFor(ctx, conn, w.table, changes)
 		}
 	}
 	w.there = err == nil

@@ -1,11 +1,13 @@
 package replica
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/fence/sqltoken"
 )
 
 // Layout is a table as it stands at the sink. It is read anew in every transaction, so that a change made by another
@@ -102,20 +104,23 @@ func Names(cols []dispatcher.Column) []string {
 	return names
 }
 
-// layoutOf is the layout that holds the rows of a batch.
-func (d *Database) layoutOf(table string, changes []dispatcher.Change) *Layout {
+// createFor creates the table that holds the rows of a batch.
+func (d *Database) createFor(ctx context.Context, tx sqltoken.Tx, table string, changes []dispatcher.Change) error {
 	l := &Layout{Name: table, db: d}
 	for i := range changes {
 		c := &changes[i]
-		if c.Op != dispatcher.OpUpsert {
+		if c.Op != dispatcher.OpUpsert || (i > 0 && sameShape(&changes[i-1], c)) {
 			continue
+		}
+		if err := d.checkColumns(table, Names(c.Columns)); err != nil {
+			return err
 		}
 		l.Key = Names(c.PK)
 		for _, col := range c.Columns {
 			l.add(col.Name, col.Type)
 		}
 	}
-	return l
+	return d.Tables.Create(ctx, tx, l)
 }
 
 // add adds a column for values of a source's type, unless it is there.
@@ -129,6 +134,12 @@ func (l *Layout) add(name, source string) {
 func (l *Layout) accept(c *dispatcher.Change) error {
 	if l.Problem != "" {
 		return l.mismatch("%s", l.Problem)
+	}
+	// Names that the table has in exactly this spelling are valid and distinct.
+	if !slices.EqualFunc(l.Columns, c.Columns, func(a Column, b dispatcher.Column) bool { return a.Name == b.Name }) {
+		if err := l.db.checkColumns(l.Name, Names(c.Columns)); err != nil {
+			return err
+		}
 	}
 	fits := len(c.PK) == len(l.Key)
 	for i := range c.PK {

@@ -56,8 +56,7 @@ func (d *Database) register(ctx context.Context, tx sqltoken.Tx, table string, s
 func (d *Database) belongs(ctx context.Context, tx sqltoken.Tx, table string, source fsm.TableRef) (noted bool, err error) {
 	there, err := d.registered(ctx, tx, table)
 	if err == nil && there.source != source && there.source != (fsm.TableRef{}) {
-		err = &dispatcher.StopError{Reason: ReasonTableName, Text: fmt.Sprintf(
-			"table %s would be %q at the sink, which is the replica of %s already; use another sink for one of them", source, table, there.source)}
+		err = tableCollision(table, source, there.source)
 	}
 	return there.source == source, err
 }

@@ -29,12 +29,15 @@ func (d *Database) write(ctx context.Context, tx sqltoken.Tx, table string, chan
 		if !create {
 			return fmt.Errorf("table %s is gone from the sink; it is made anew with the next claim", table)
 		}
-		if err := d.Tables.Create(ctx, tx, d.layoutOf(table, changes)); err != nil {
+		if err := d.createFor(ctx, tx, table, changes); err != nil {
 			return err
 		}
 		if at, err = d.layout(ctx, tx, table); err != nil {
 			return err
 		}
+	}
+	if err := d.checkSideEffects(ctx, tx, table); err != nil {
+		return err
 	}
 	if err := at.acceptAll(changes); err != nil {
 		return err
@@ -78,6 +81,9 @@ func (d *Database) deleteSpan(ctx context.Context, tx sqltoken.Tx, table string,
 	if err != nil || at == nil {
 		return 0, err
 	}
+	if err := d.checkSideEffects(ctx, tx, table); err != nil {
+		return 0, err
+	}
 	if err := d.unhurried(ctx, tx); err != nil {
 		return 0, err
 	}
@@ -89,6 +95,12 @@ func (d *Database) deleteSpan(ctx context.Context, tx sqltoken.Tx, table string,
 		n, err := result.RowsAffected()
 		return int(n), err
 	}
+	return d.deleteByKey(ctx, tx, at, span)
+}
+
+// deleteByKey scans a table's keys page by page and deletes those in span.
+func (d *Database) deleteByKey(ctx context.Context, tx sqltoken.Tx, at *Layout, span fsm.Span) (int, error) {
+	table := at.Name
 	noted, err := d.registered(ctx, tx, table)
 	if err != nil || len(noted.key) == 0 {
 		return 0, err // without a recorded key no row was ever written
