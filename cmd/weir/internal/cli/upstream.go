@@ -39,8 +39,10 @@ type sourceTable struct {
 	name dispatcher.TableName
 	// types are those of the key's columns, in key order.
 	types []string
-	// trouble says why it cannot be replicated, empty if it can.
-	trouble string
+	// trouble says why it cannot be replicated, empty if it can; reason is its reason code.
+	trouble, reason string
+	// columns are the names of all columns, as far as the source tells them.
+	columns []string
 }
 
 // sourceTables lists the tables of a source.
@@ -48,7 +50,8 @@ func sourceTables(ctx context.Context, source string) (tables []sourceTable, err
 	if isServer(source) {
 		survey, err := postgres.Survey(ctx, source)
 		for i := range survey {
-			tables = append(tables, sourceTable{survey[i].Table, survey[i].Types(), survey[i].Trouble})
+			t := &survey[i]
+			tables = append(tables, sourceTable{name: t.Table, types: t.Types(), trouble: t.Trouble, reason: t.Reason, columns: t.Columns})
 		}
 		return tables, err
 	}
@@ -57,7 +60,7 @@ func sourceTables(ctx context.Context, source string) (tables []sourceTable, err
 		return nil, usage("source %s: there is no such file; check the path", source)
 	}
 	for i := range survey.Tables {
-		tables = append(tables, sourceTable{name: survey.Tables[i].Table, types: survey.Tables[i].Types()})
+		tables = append(tables, sourceTable{name: survey.Tables[i].Table, types: survey.Tables[i].Types(), columns: survey.Tables[i].Columns})
 	}
 	return tables, err
 }
@@ -74,7 +77,7 @@ func splitKeys(ctx context.Context, source string, table dispatcher.TableName, k
 func (x *call) begin(ctx context.Context, p plane.Plane, c *changefeedCreate, source string, start fsm.Position) (at fsm.Position, undo func(), err error) {
 	undo = func() {}
 	if !isServer(source) || c.DryRun || start != (fsm.Position{}) {
-		return start, undo, nil
+		return start, undo, checkStart(ctx, source, start)
 	}
 	status, err := p.Status(ctx, false, x.read())
 	if err != nil {
@@ -110,7 +113,7 @@ func refused(err error) bool {
 // wanted.
 func addedAt(ctx context.Context, source string, start fsm.Position) (fsm.Position, error) {
 	if !isServer(source) || start != (fsm.Position{}) {
-		return start, nil
+		return start, checkStart(ctx, source, start)
 	}
 	return postgres.Now(ctx, source)
 }
