@@ -122,7 +122,7 @@ func TestTransactionThatMixesRowsAndSchemaChanges(t *testing.T) {
 		"196/ddl; alter table; alter table t add x int",
 		"197/ddl; truncate; TRUNCATE public.u, public.t",
 		"198/ddl; create table; create table w(id int primary key)",
-		"199/ddl; alter table; alter table t drop x",
+		"199/ddl; alter table; alter table t drop x", "200/rows",
 		"300/ddl; rename table; alter table t rename to t2",
 		"400/rows",
 	}, read(t, trigger(path)))
@@ -319,4 +319,17 @@ func TestSurveyTellsWhichTablesTheLogCreates(t *testing.T) {
 	require.Equal(t, fsm.Position{}, s.Tables[0].Created, "it was there")
 	require.Equal(t, changelog.EventAt(199), s.Tables[1].Created)
 	require.Len(t, s.Tables, 2, "a table without rows is none of the log's")
+}
+
+// Whatever the trigger reads next after a sync point tells it whether that sync point splits a transaction.
+func TestTheTriggerSeesTransactionBoundaries(t *testing.T) {
+	path := logFile(t, tx(100, insert(100, 1, "a"), truncateLine(100, "u"), insert(100, 2, "b"), truncateLine(100, "v"), insert(100, 3, "c"))+
+		tx(200, truncateLine(200, "u")))
+	for start, first := range map[uint64]uint64{97: 98, 98: 98, 99: 98, 100: 0} {
+		s := trigger(path)
+		s.Start = fsm.At(start)
+		next, err := open(t, s).Next(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, first, next.FirstTS, "after %d", start)
+	}
 }

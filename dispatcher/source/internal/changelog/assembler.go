@@ -229,14 +229,20 @@ func (a *Assembler) commit() error {
 
 // finish makes what is wanted of a part ready.
 func (a *Assembler) finish(p *part, ts uint64) {
-	if at := RowsAt(ts); len(p.changes) > 0 && a.spec.Start.Less(at) {
-		a.ready = append(a.ready, dispatcher.Transaction{Position: at, CommitTimeMS: a.open.CommitTimeMS(), Changes: p.changes})
+	var first uint64
+	if len(a.parts) > 1 {
+		first = a.parts.TS(0, a.open.TS)
+	}
+	// The trigger records sync points, so it has to see where a transaction of several parts ends.
+	closes := a.spec.Trigger && first != 0 && p.ddl == nil
+	if at := RowsAt(ts); (len(p.changes) > 0 || closes) && a.spec.Start.Less(at) {
+		a.ready = append(a.ready, dispatcher.Transaction{Position: at, CommitTimeMS: a.open.CommitTimeMS(), Changes: p.changes, FirstTS: first})
 	}
 	if p.ddl == nil || !a.spec.Start.Less(EventAt(ts)) {
 		return
 	}
 	if a.spec.Trigger || p.ddl.What.Concerns(a.table) {
-		a.ready = append(a.ready, dispatcher.Transaction{Position: EventAt(ts), CommitTimeMS: a.open.CommitTimeMS(), Event: p.ddl.Event()})
+		a.ready = append(a.ready, dispatcher.Transaction{Position: EventAt(ts), CommitTimeMS: a.open.CommitTimeMS(), Event: p.ddl.Event(), FirstTS: first})
 	}
 }
 
