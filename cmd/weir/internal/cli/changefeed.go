@@ -65,7 +65,8 @@ func (c *changefeedCreate) create(
 	ctx context.Context, x *call, p plane.Plane, req *weirv1.CreateChangefeedRequest, wishes []tableWish, start fsm.Position,
 ) (err error) {
 	if !x.sent.repeated() {
-		if req.Tables, err = planTables(ctx, req.GetSource(), wishes, c.Unseen); err != nil {
+		checks := preflight{sink: req.GetSink(), copies: c.Start != startNow && start.Stage == fsm.StageNone}
+		if req.Tables, err = planTables(ctx, req.GetSource(), wishes, c.Unseen, checks); err != nil {
 			return err
 		}
 	}
@@ -303,7 +304,7 @@ func (c *changefeedResume) Run(x *call) error {
 		}
 		req.From = show.FromPosition(from)
 	}
-	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+	resume := func(ctx context.Context, p plane.Plane) error {
 		r, err := p.ResumeFrom(ctx, req)
 		if err != nil {
 			return err
@@ -313,6 +314,14 @@ func (c *changefeedResume) Run(x *call) error {
 			where = fmt.Sprintf(" from %s, in run %d", c.From, r.GetRun())
 		}
 		return x.done(r.GetHeader(), Done{Changefeed: c.Name, Run: r.GetRun()}, "changefeed %s runs again%s", c.Name, where)
+	}
+	return x.ask(func(ctx context.Context, p plane.Plane) error {
+		if !x.sent.decided() {
+			if err := checkResume(ctx, p, req); err != nil {
+				return err
+			}
+		}
+		return x.changeWith(ctx, p, c.Mutation, req, resume)
 	})
 }
 

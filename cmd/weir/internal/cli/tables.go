@@ -63,7 +63,11 @@ func (c *tableAdd) plan(ctx context.Context, x *call, p plane.Plane, req *weirv1
 	if err != nil {
 		return err
 	}
-	if req.Tables, err = planTables(ctx, feed.GetSource(), wishes, c.Unseen); err != nil {
+	checks := preflight{sink: feed.GetSink(), copies: start.Stage == fsm.StageNone}
+	if checks.existing, err = p.Tables(ctx, c.Changefeed, x.read()); err != nil {
+		return err
+	}
+	if req.Tables, err = planTables(ctx, feed.GetSource(), wishes, c.Unseen, checks); err != nil {
 		return err
 	}
 	start, err = addedAt(ctx, feed.GetSource(), start)

@@ -105,24 +105,24 @@ func splitOutside(text string, separator byte) []string {
 }
 
 // planTables looks at the source and chooses the keys at which tables are cut.
-func planTables(ctx context.Context, source string, wishes []tableWish, unseen bool) ([]*weirv1.TableSpec, error) {
+func planTables(ctx context.Context, source string, wishes []tableWish, unseen bool, checks preflight) ([]*weirv1.TableSpec, error) {
 	tables, err := sourceTables(ctx, source)
 	if err != nil {
 		return nil, err
 	}
 	specs := make([]*weirv1.TableSpec, 0, len(wishes))
 	for _, w := range wishes {
-		spec, err := w.plan(ctx, source, tables, unseen)
+		spec, err := w.plan(ctx, source, tables, unseen, checks)
 		if err != nil {
 			return nil, err
 		}
 		specs = append(specs, spec)
 	}
-	return specs, nil
+	return specs, checks.checkSink(ctx, specs, tables)
 }
 
 // plan finds the table at the source and its cuts.
-func (w tableWish) plan(ctx context.Context, source string, tables []sourceTable, unseen bool) (*weirv1.TableSpec, error) {
+func (w tableWish) plan(ctx context.Context, source string, tables []sourceTable, unseen bool, checks preflight) (*weirv1.TableSpec, error) {
 	found := w.find(tables)
 	if found == nil {
 		if !unseen || w.split > 0 || len(w.at) > 0 {
@@ -131,8 +131,8 @@ func (w tableWish) plan(ctx context.Context, source string, tables []sourceTable
 		schema, name := qualified(w.text)
 		return &weirv1.TableSpec{Schema: schema, Name: name}, nil
 	}
-	if found.trouble != "" {
-		return nil, usage("--table %s: %s", w.text, found.trouble)
+	if err := checks.checkSource(found); err != nil {
+		return nil, err
 	}
 	spec := &weirv1.TableSpec{Schema: found.name.Schema, Name: found.name.Name}
 	if w.split > 1 {
