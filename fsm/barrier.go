@@ -22,24 +22,25 @@ func (m *ReportBarrier) apply(s *State, x entryContext) Verdict {
 	for i := range m.Reports {
 		r := &m.Reports[i]
 		if r.All {
-			v.Reports = append(v.Reports, s.saidByAll(n, r, x))
+			v.Reports = append(v.Reports, s.applyAllReport(n.Incarnation, r, x))
 			continue
 		}
 		for _, p := range r.Pairs {
-			v.Reports = append(v.Reports, s.said(n, r, p, x))
+			v.Reports = append(v.Reports, s.applyBarrierReport(n.Incarnation, r, p, x))
 		}
 	}
 	return v
 }
 
-// said counts one placement's word about an event, if it is the word of the current placement.
-func (s *State) said(n Node, r *BarrierReport, p Pair, x entryContext) Reason {
-	row, ok := s.Dispatcher(p.Dispatcher)
-	if !ok || !matches(row, n.Incarnation, p.Epoch) {
+// BarrierAnswer returns Apply's answer to one placement's barrier report. Only a report that is answered with
+// ReportCounted changes the state.
+func (d *data) BarrierAnswer(inc Incarnation, r *BarrierReport, p Pair) Reason {
+	row, ok := d.Dispatcher(p.Dispatcher)
+	if !ok || !matches(row, inc, p.Epoch) {
 		return ReportStale
 	}
-	feed, _ := s.ChangefeedByID(r.Key.Changefeed)
-	t, _ := s.Table(row.Table)
+	feed, _ := d.ChangefeedByID(r.Key.Changefeed)
+	t, _ := d.Table(row.Table)
 	if t.Changefeed != feed.ID || feed.Run != r.Key.Run {
 		return BarrierForget
 	}
@@ -48,24 +49,73 @@ func (s *State) said(n Node, r *BarrierReport, p Pair, x entryContext) Reason {
 	}
 	switch r.What {
 	case SaidWaiting:
-		return s.saidWaiting(feed, row, r, x)
+		return d.answerWaiting(feed, row, r)
 	case SaidPassed:
-		return s.saidPassed(row, t, r.Key)
+		return d.answerPassed(row, t, r.Key)
 	case SaidWritten, SaidNotBegun, SaidUnknown:
-		return s.saidByHolder(row, r, x)
+		return d.answerHolder(row, r)
 	default:
 		return Malformed
 	}
 }
 
-// saidByAll counts one word of everything that the node runs of the changefeed, without the trigger, whose events form
-// a chain, and the exceptions.
-func (s *State) saidByAll(n Node, r *BarrierReport, x entryContext) Reason {
-	feed, ok := s.ChangefeedByID(r.Key.Changefeed)
+// applyBarrierReport answers one placement's report, and records it if it counts.
+func (s *State) applyBarrierReport(inc Incarnation, r *BarrierReport, p Pair, x entryContext) Reason {
+	if answer := s.BarrierAnswer(inc, r, p); answer != ReportCounted {
+		return answer
+	}
+	row, _ := s.Dispatcher(p.Dispatcher)
+	b, _ := s.Barrier(r.Key)
+	switch r.What {
+	case SaidWaiting:
+		s.recordWaiting(row, r, x)
+	case SaidPassed:
+		s.movePast(row, r.Key)
+	case SaidWritten:
+		s.movePast(row, r.Key)
+		s.written(b, BarrierWritten, x)
+	case SaidNotBegun, SaidUnknown:
+		b.Unknown, b.NotBegun = r.What == SaidUnknown, r.What == SaidNotBegun
+		s.setBarrier(b)
+	}
+	return ReportCounted
+}
+
+func (s *State) movePast(row Dispatcher, key BarrierKey) {
+	row.Position, row.Waits = key.At, false
+	s.setDispatcher(row)
+}
+
+// BarrierAnswerAll is BarrierAnswer for a report with All set. It returns ReportCounted if the report counts for any
+// placement; Apply's answer may then be that of another placement.
+func (d *data) BarrierAnswerAll(inc Incarnation, r *BarrierReport) Reason {
+	counts := false
+	answer := d.answerAll(inc, r, func(p Pair) Reason {
+		if counts {
+			return ReportCounted
+		}
+		got := d.BarrierAnswer(inc, r, p)
+		counts = got == ReportCounted
+		return got
+	})
+	if counts {
+		return ReportCounted
+	}
+	return answer
+}
+
+func (s *State) applyAllReport(inc Incarnation, r *BarrierReport, x entryContext) Reason {
+	return s.answerAll(inc, r, func(p Pair) Reason { return s.applyBarrierReport(inc, r, p, x) })
+}
+
+// answerAll combines the answers for the node's placements of the changefeed, without the exceptions and the trigger,
+// whose barriers form a chain.
+func (d *data) answerAll(inc Incarnation, r *BarrierReport, answerOne func(Pair) Reason) Reason {
+	feed, ok := d.ChangefeedByID(r.Key.Changefeed)
 	if !ok || (r.What != SaidWaiting && r.What != SaidPassed) {
 		return BarrierForget
 	}
-	if s.crews.get(feed.ID, n.Incarnation).hash != r.SetHash {
+	if d.crews.get(feed.ID, inc).hash != r.SetHash {
 		return SetMismatch
 	}
 	except := map[DispatcherID]bool{feed.Trigger: true}
@@ -73,15 +123,15 @@ func (s *State) saidByAll(n Node, r *BarrierReport, x entryContext) Reason {
 		except[id] = true
 	}
 	spec := r.Spec
-	if b, known := s.event(r.Key); known {
+	if b, known := d.event(r.Key); known {
 		spec = b.Spec
 	}
 	answer := ReportInert
-	for _, row := range s.dispatchersOfOn(feed.ID, n.Incarnation) {
-		if t, _ := s.Table(row.Table); except[row.ID] || !spec.concerns(t) {
+	for _, row := range d.dispatchersOfOn(feed.ID, inc) {
+		if t, _ := d.Table(row.Table); except[row.ID] || !spec.concerns(t) {
 			continue
 		}
-		got := s.said(n, r, Pair{row.ID, row.Epoch}, x)
+		got := answerOne(Pair{row.ID, row.Epoch})
 		if got != ReportInert && (got != ReportCounted || answer == ReportInert) {
 			answer = got // what asks for something goes before what does not
 		}
@@ -90,10 +140,10 @@ func (s *State) saidByAll(n Node, r *BarrierReport, x entryContext) Reason {
 }
 
 // dispatchersOfOn lists what an incarnation has been running of a changefeed, so that it can be changed one by one.
-func (s *State) dispatchersOfOn(feed ChangefeedID, inc Incarnation) []Dispatcher {
+func (d *data) dispatchersOfOn(feed ChangefeedID, inc Incarnation) []Dispatcher {
 	var rows []Dispatcher
-	for row := range s.DispatchersOn(inc) {
-		if row.HasRun && s.feedOf(row) == uint64(feed) {
+	for row := range d.DispatchersOn(inc) {
+		if row.HasRun && d.feedOf(row) == uint64(feed) {
 			rows = append(rows, row)
 		}
 	}
@@ -108,8 +158,8 @@ func (f *Changefeed) hasKey(at Position) bool {
 	return f.SyncPointEvery != 0 && at.TS != 0 && at.TS%f.SyncPointEvery == 0 && f.SyncPointAfter.Less(at)
 }
 
-// saidWaiting: everything of the span before the key is downstream, and the dispatcher stands.
-func (s *State) saidWaiting(feed Changefeed, row Dispatcher, r *BarrierReport, x entryContext) Reason {
+// answerWaiting answers a report that everything of the span before the key is downstream and the dispatcher is blocked.
+func (d *data) answerWaiting(feed Changefeed, row Dispatcher, r *BarrierReport) Reason {
 	key := r.Key
 	switch {
 	case row.Phase == Starting:
@@ -119,21 +169,27 @@ func (s *State) saidWaiting(feed Changefeed, row Dispatcher, r *BarrierReport, x
 	case !row.Position.Less(key.At):
 		return BarrierPass
 	}
-	b, open := s.Barrier(key)
-	if _, known := s.event(key); (known && !open) || !feed.Watermark.Less(key.At) {
+	b, open := d.Barrier(key)
+	if _, known := d.event(key); (known && !open) || !feed.Watermark.Less(key.At) {
 		return BarrierPass
 	}
-	trigger := row.ID == feed.Trigger
-	if answer := s.mayWait(feed, row, r, b, open); answer != Accepted {
+	if answer := d.mayWait(feed, row, r, b, open); answer != Accepted {
 		return answer
 	}
 	if open && row.Waits && row.Position == key.Before() {
 		return ReportInert
 	}
+	return ReportCounted
+}
+
+func (s *State) recordWaiting(row Dispatcher, r *BarrierReport, x entryContext) {
+	key := r.Key
+	feed, _ := s.ChangefeedByID(key.Changefeed)
+	b, open := s.Barrier(key)
 	if !open {
 		b = s.openBarrier(row, r, x)
 	}
-	if trigger {
+	if row.ID == feed.Trigger {
 		b.TriggerSaid = true
 		feed.Chain = feed.Chain.Max(key.At)
 		s.setChangefeed(feed)
@@ -141,7 +197,6 @@ func (s *State) saidWaiting(feed Changefeed, row Dispatcher, r *BarrierReport, x
 	s.setBarrier(b)
 	row.Position, row.Waits = row.Position.Max(key.Before()), true
 	s.setDispatcher(row)
-	return ReportCounted
 }
 
 // openBarrier begins an event. One that ended void begins again, as somebody whom it concerns has come to it after all;
@@ -158,18 +213,18 @@ func (s *State) openBarrier(row Dispatcher, r *BarrierReport, x entryContext) Ba
 }
 
 // mayWait checks that the report is about the same event as the others' and that no earlier one has been left out.
-func (s *State) mayWait(feed Changefeed, row Dispatcher, r *BarrierReport, b Barrier, open bool) Reason {
-	t, _ := s.Table(row.Table)
+func (d *data) mayWait(feed Changefeed, row Dispatcher, r *BarrierReport, b Barrier, open bool) Reason {
+	t, _ := d.Table(row.Table)
 	switch {
 	case open && !b.Spec.Equal(&r.Spec):
 		return SpecMismatch
-	case !open && s.checkSpec(r) != "":
+	case !open && d.checkSpec(r) != "":
 		return Malformed
 	case !r.Spec.concerns(t):
 		return Malformed
-	case s.earlierOpen(feed, row, t, r.Key) || feed.skips(row, r.Key):
+	case d.earlierOpen(feed, row, t, r.Key) || feed.skips(row, r.Key):
 		return EarlierEventOpen
-	case t.Trigger && (!open || !b.TriggerSaid) && !s.followsChain(feed, row, r):
+	case t.Trigger && (!open || !b.TriggerSaid) && !d.followsChain(feed, row, r):
 		return EarlierEventOpen
 	default:
 		return Accepted
@@ -177,8 +232,8 @@ func (s *State) mayWait(feed Changefeed, row Dispatcher, r *BarrierReport, b Bar
 }
 
 // earlierOpen says whether the dispatcher still stands before an earlier event that concerns it.
-func (s *State) earlierOpen(feed Changefeed, row Dispatcher, t Table, key BarrierKey) bool {
-	for b := range s.Barriers(feed.ID) {
+func (d *data) earlierOpen(feed Changefeed, row Dispatcher, t Table, key BarrierKey) bool {
+	for b := range d.Barriers(feed.ID) {
 		if compareKeys(b.Key, key) >= 0 {
 			return false
 		}
@@ -198,7 +253,7 @@ func (f *Changefeed) skips(row Dispatcher, key BarrierKey) bool {
 // followsChain: the trigger reports its events in order, and each report names the one before. It may stand between the
 // newest known event and the trigger's own stored position, which only counted reports and starts raise: a report that
 // was lost leaves a name above it.
-func (s *State) followsChain(feed Changefeed, row Dispatcher, r *BarrierReport) bool {
+func (d *data) followsChain(feed Changefeed, row Dispatcher, r *BarrierReport) bool {
 	return !r.Earlier.Less(feed.Chain) && !row.Position.Less(r.Earlier) && feed.Chain.Less(r.Key.At)
 }
 
@@ -221,17 +276,17 @@ func NextSyncPoint(every uint64, after Position) (at Position, ok bool) {
 }
 
 // event returns an event that is open, or that was written or skipped. One that ended void is none: nobody wrote it.
-func (s *State) event(key BarrierKey) (Barrier, bool) {
-	if b, open := s.Barrier(key); open {
+func (d *data) event(key BarrierKey) (Barrier, bool) {
+	if b, open := d.Barrier(key); open {
 		return b, true
 	}
-	b, over := s.BarrierRecord(key)
+	b, over := d.BarrierRecord(key)
 	return b, over && b.Result != BarrierVoid
 }
 
-// saidPassed counts once the event has been written; also of a placement that is stopping.
-func (s *State) saidPassed(row Dispatcher, t Table, key BarrierKey) Reason {
-	b, known := s.event(key)
+// answerPassed counts a report once the barrier has been written, even from a placement that is stopping.
+func (d *data) answerPassed(row Dispatcher, t Table, key BarrierKey) Reason {
+	b, known := d.event(key)
 	switch {
 	case !row.Position.Less(key.At):
 		return ReportInert
@@ -242,15 +297,13 @@ func (s *State) saidPassed(row Dispatcher, t Table, key BarrierKey) Reason {
 	case !b.Spec.concerns(t):
 		return Malformed
 	}
-	row.Position, row.Waits = key.At, false
-	s.setDispatcher(row)
 	return ReportCounted
 }
 
-// saidByHolder counts the words of whoever holds the permission, until its placement has ended.
-func (s *State) saidByHolder(row Dispatcher, r *BarrierReport, x entryContext) Reason {
-	b, open := s.Barrier(r.Key)
-	_, over := s.records.get(Barrier{Key: r.Key})
+// answerHolder counts the reports of the permission's holder until its placement has ended.
+func (d *data) answerHolder(row Dispatcher, r *BarrierReport) Reason {
+	b, open := d.Barrier(r.Key)
+	_, over := d.records.get(Barrier{Key: r.Key})
 	switch {
 	case over || (open && b.Status == BarrierPassing):
 		return ReportInert
@@ -259,14 +312,6 @@ func (s *State) saidByHolder(row Dispatcher, r *BarrierReport, x entryContext) R
 	case !b.heldBy(row) || r.Permission != b.Permission:
 		return StalePermission
 	}
-	if r.What == SaidWritten {
-		row.Position, row.Waits = r.Key.At, false
-		s.setDispatcher(row)
-		s.written(b, BarrierWritten, x)
-		return ReportCounted
-	}
-	b.Unknown, b.NotBegun = r.What == SaidUnknown, r.What == SaidNotBegun
-	s.setBarrier(b)
 	return ReportCounted
 }
 

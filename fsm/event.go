@@ -25,7 +25,7 @@ func (b *BarrierSpec) concerns(t Table) bool {
 const maxStatement = 64 << 10
 
 // checkSpec says what is wrong with the spec of an event that would be opened; empty for nothing.
-func (s *State) checkSpec(r *BarrierReport) string {
+func (d *data) checkSpec(r *BarrierReport) string {
 	spec := &r.Spec
 	sync := SyncPointSpec()
 	switch {
@@ -46,7 +46,7 @@ func (s *State) checkSpec(r *BarrierReport) string {
 		}
 	}
 	for i := range spec.Add {
-		if v := s.checkTableShape(spec.Add, i); !v.OK() {
+		if v := d.checkTableShape(spec.Add, i); !v.OK() {
 			return v.Facts.Detail
 		}
 	}

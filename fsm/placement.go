@@ -26,15 +26,22 @@ func (m *ReportPlacements) apply(s *State, x entryContext) Verdict {
 	return v
 }
 
-// report counts one report, if it is about the current placement and fits its phase.
+// IsCurrent reports whether the pair is its dispatcher's current placement and is on the incarnation.
+func (d *data) IsCurrent(inc Incarnation, p Pair) bool {
+	row, ok := d.Dispatcher(p.Dispatcher)
+	return ok && matches(row, inc, p.Epoch)
+}
+
+// ReportAnswer returns Apply's answer to a placement report. A report changes the state (ReportCounted) only if it is
+// about the current placement and fits its phase.
 //
 //	report        Starting                   Running                Stopping
 //	running       -> Running                 inert                  inert
 //	stopped       operator failed, -> Absent -> Absent              next phase
 //	start failed  operator failed, -> Absent inert                  next phase
-func (s *State) report(n Node, r *PlacementReport, x entryContext) Reason {
-	row, ok := s.Dispatcher(r.Dispatcher)
-	if !ok || !matches(row, n.Incarnation, r.Epoch) {
+func (d *data) ReportAnswer(inc Incarnation, r *PlacementReport) Reason {
+	row, ok := d.Dispatcher(r.Dispatcher)
+	if !ok || !matches(row, inc, r.Epoch) {
 		if r.What == ReportRunning {
 			return ReportStale
 		}
@@ -42,15 +49,28 @@ func (s *State) report(n Node, r *PlacementReport, x entryContext) Reason {
 	}
 	switch {
 	case r.What == ReportRunning && row.Phase == Starting:
-		s.placementRuns(row, x)
+		return ReportCounted
 	case r.What == ReportStopped, r.What == ReportStartFailed && row.Phase != Running:
-		if r.What == ReportStopped && r.HasPosition && r.Position.Valid() {
-			row.Position = s.stoppedAt(row, r.Position)
-		}
-		s.placementEnded(row, endingOf(r, row.Phase), x)
+		return ReportCounted
 	default:
 		return ReportInert
 	}
+}
+
+// report answers a placement report, and records it if it counts.
+func (s *State) report(n Node, r *PlacementReport, x entryContext) Reason {
+	if answer := s.ReportAnswer(n.Incarnation, r); answer != ReportCounted {
+		return answer
+	}
+	row, _ := s.Dispatcher(r.Dispatcher)
+	if r.What == ReportRunning {
+		s.placementRuns(row, x)
+		return ReportCounted
+	}
+	if r.What == ReportStopped && r.HasPosition && r.Position.Valid() {
+		row.Position = s.stoppedAt(row, r.Position)
+	}
+	s.placementEnded(row, endingOf(r, row.Phase), x)
 	return ReportCounted
 }
 

@@ -54,7 +54,7 @@ func (s *State) checkTable(sink string, specs []TableSpec, i int) Verdict {
 }
 
 // checkTableShape refuses what no changefeed could have.
-func (s *State) checkTableShape(specs []TableSpec, i int) Verdict {
+func (d *data) checkTableShape(specs []TableSpec, i int) Verdict {
 	spec := &specs[i]
 	ref := TableRef{spec.Schema, spec.Name}
 	if spec.Name == "" || len(spec.Name) > maxName || len(spec.Schema) > maxName {

@@ -129,7 +129,7 @@ func hear(view *fsm.View, inc fsm.Incarnation, m *session.BarrierReport, ask *ba
 	for i := range m.Reports {
 		rep := &m.Reports[i]
 		if rep.All {
-			answer, decided := findBarrierAll(view, inc, rep)
+			answer, decided := ask.final(view.BarrierAnswerAll(inc, rep))
 			h.answers = append(h.answers, answer)
 			if !decided {
 				ask.addAll(rep, h, len(h.answers)-1)
@@ -137,7 +137,7 @@ func hear(view *fsm.View, inc fsm.Incarnation, m *session.BarrierReport, ask *ba
 			continue
 		}
 		for _, p := range rep.Pairs {
-			answer, decided := findBarrier(view, inc, rep, p)
+			answer, decided := ask.final(view.BarrierAnswer(inc, rep, p))
 			h.answers = append(h.answers, answer)
 			if !decided {
 				ask.addPair(rep, p, h, len(h.answers)-1)
@@ -184,6 +184,16 @@ type waiting struct {
 	of      *hearing
 	at      int
 	command int
+}
+
+// final returns the view's answer if it needs no log entry. A report that follows a proposed one may depend on it (passed
+// one barrier, waiting at the next), so it is proposed too, unless it is a duplicate or stale.
+func (a *barrierAsk) final(answer fsm.Reason) (fsm.Reason, bool) {
+	mayChange := len(a.commands) > 0 && answer != fsm.ReportInert && answer != fsm.ReportStale
+	if answer == fsm.ReportCounted || mayChange {
+		return 0, false
+	}
+	return answer, true
 }
 
 func (a *barrierAsk) addAll(rep *fsm.BarrierReport, h *hearing, at int) {

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -303,9 +304,9 @@ func newBarrierWorld(t *rapid.T) *barrierWorld {
 
 func (w *barrierWorld) step() {
 	t := w.t
-	id := fsm.DispatcherID(rapid.IntRange(1, 4).Draw(t, "dispatcher"))
-	row, _ := w.log.View().Dispatcher(id)
-	switch rapid.SampledFrom([]string{"place", "report", "report", "move", "remove", "advance", "word", "word", "word", "word", "all"}).Draw(t, "step") {
+	row := rapid.SampledFrom(slices.Collect(w.log.View().Dispatchers())).Draw(t, "dispatcher")
+	id := row.ID
+	switch rapid.SampledFrom([]string{"place", "report", "report", "move", "remove", "table", "advance", "word", "word", "word", "word", "all"}).Draw(t, "step") {
 	case "place":
 		w.log.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: rapid.SampledFrom([]fsm.NodeName{"n1", "n2"}).Draw(t, "to")})
 	case "report":
@@ -319,6 +320,11 @@ func (w *barrierWorld) step() {
 	case "remove":
 		if rapid.IntRange(0, 9).Draw(t, "really") == 0 {
 			w.log.do(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: id})
+		}
+	case "table":
+		table := splitTable(3)
+		if !w.log.do(&fsm.AddTables{Changefeed: "a", Tables: []fsm.TableSpec{table}}).OK() {
+			w.log.do(&fsm.DropTables{Changefeed: "a", Tables: []fsm.TableRef{{Schema: table.Schema, Name: table.Name}}})
 		}
 	case "advance":
 		bound, _ := w.log.View().CheckpointBound(w.feed)
@@ -334,8 +340,7 @@ func (w *barrierWorld) step() {
 		if inc == 0 {
 			inc = w.incs[0]
 		}
-		got, decided := findBarrier(w.log.View(), inc, &rep, p)
-		w.compare(inc, rep, got, decided)
+		w.compare(inc, rep)
 	case "all":
 		inc := rapid.SampledFrom(w.incs).Draw(t, "inc")
 		rep := w.word()
@@ -343,8 +348,7 @@ func (w *barrierWorld) step() {
 		if _, rep.SetHash = w.log.View().Crew(w.feed.ID, inc); rapid.IntRange(0, 9).Draw(t, "other set") == 0 {
 			rep.SetHash++
 		}
-		got, decided := findBarrierAll(w.log.View(), inc, &rep)
-		w.compare(inc, rep, got, decided)
+		w.compare(inc, rep)
 	}
 }
 
@@ -374,12 +378,13 @@ func (w *barrierWorld) word() fsm.BarrierReport {
 }
 
 // compare applies the report and holds what was found against it.
-func (w *barrierWorld) compare(inc fsm.Incarnation, rep fsm.BarrierReport, got fsm.Reason, decided bool) {
+func (w *barrierWorld) compare(inc fsm.Incarnation, rep fsm.BarrierReport) {
 	before := w.log.View()
+	got := answersFromView(before, inc, rep)[0]
 	n, _ := before.NodeOf(inc)
 	v := w.log.do(&fsm.ReportBarrier{Node: n.Name, Incarnation: inc, Reports: []fsm.BarrierReport{rep}})
 	require.Equal(w.t, fsm.Accepted, v.Reason)
-	if !decided {
+	if got == 0 {
 		return
 	}
 	require.Equal(w.t, v.Reports[0], got, "%v of %v", rep.What, rep.Key)

@@ -261,10 +261,8 @@ func TestFindAgreesWithApply(t *testing.T) {
 				}
 				require.Equal(t, phase, h.dispatcher(next).Phase)
 				rep := report(p, what)
-				found := find(h.log.View(), n.inc, &rep)
-				want := map[fsm.Reason]finding{
-					fsm.ReportCounted: findCounts, fsm.ReportInert: findInert, fsm.ReportStale: findStray,
-				}[tell(what).Reports[0]]
+				found := h.log.View().ReportAnswer(n.inc, &rep)
+				want := tell(what).Reports[0]
 				require.Equal(t, want, found, "%v reported in %v", what, phase)
 			}
 		}

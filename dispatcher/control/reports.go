@@ -48,49 +48,6 @@ func (b *inbox) take() []fsm.PlacementReport {
 	return out
 }
 
-// finding is what the view says of a report before it enters the log.
-type finding uint8
-
-const (
-	findCounts      finding = iota + 1 // it would change the state
-	findInert                          // it would not: an ack is all it needs
-	findStray                          // it runs and is not current: it must stop
-	findServerStale                    // it is above what this server has issued
-)
-
-// find tells what Apply would make of a report in the view.
-func find(view *fsm.View, inc fsm.Incarnation, rep *fsm.PlacementReport) finding {
-	if rep.Epoch > view.Meta().LastEpoch {
-		return findServerStale
-	}
-	running := rep.What == fsm.ReportRunning
-	row, _ := view.Dispatcher(rep.Dispatcher)
-	if !isCurrent(view, inc, reported(rep).Pair) {
-		if running {
-			return findStray
-		}
-		return findInert
-	}
-	switch row.Phase {
-	case fsm.Starting:
-		return findCounts
-	case fsm.Running:
-		if rep.What == fsm.ReportStopped {
-			return findCounts
-		}
-		return findInert
-	case fsm.Stopping:
-		if running {
-			return findInert
-		}
-		return findCounts
-	case fsm.Absent:
-		return findInert
-	default:
-		return findCounts
-	}
-}
-
 // reports deals with what a node reports until its session ends.
 func (r *reign) reports(ctx context.Context, k *link) {
 	for ctx.Err() == nil {
@@ -126,19 +83,22 @@ func (r *reign) settle(ctx context.Context, k *link, batch []fsm.PlacementReport
 	var counts []fsm.PlacementReport
 	var inert []session.ReportedPair
 	for i := range batch {
-		switch find(view, k.inc, &batch[i]) {
-		case findServerStale:
-			k.close(staleServer("epoch", batch[i].Epoch, view.Meta().LastEpoch))
+		rep := &batch[i]
+		if rep.Epoch > view.Meta().LastEpoch {
+			k.close(staleServer("epoch", rep.Epoch, view.Meta().LastEpoch))
 			return
-		case findStray:
-			r.stray(k, reported(&batch[i]).Pair)
-			inert = append(inert, reported(&batch[i]))
-		case findInert:
-			k.contact.sets.seen(&batch[i], view.Meta().Index)
-			inert = append(inert, reported(&batch[i]))
-		case findCounts:
-			counts = append(counts, batch[i])
 		}
+		answer := view.ReportAnswer(k.inc, rep)
+		if answer == fsm.ReportCounted {
+			counts = append(counts, *rep)
+			continue
+		}
+		if answer == fsm.ReportStale {
+			r.stray(k, reported(rep).Pair)
+		} else {
+			k.contact.sets.seen(rep, view.Meta().Index)
+		}
+		inert = append(inert, reported(rep))
 	}
 	r.counters.reportsDeduplicated.Add(uint64(len(inert)))
 	r.answer(k, inert, view.Meta().Index)
