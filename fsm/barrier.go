@@ -208,7 +208,7 @@ func (s *State) openBarrier(row Dispatcher, r *BarrierReport, x entryContext) Ba
 	}
 	return Barrier{
 		Key: r.Key, Spec: r.Spec, Status: BarrierCollecting, OpenedAt: x.index, OpenedMS: s.meta.TimeMS, OpenedBy: row.ID,
-		DeadlineMS: s.meta.TimeMS + s.meta.Policy.BarrierDeadlineMS, Permission: void.Permission,
+		DeadlineMS: s.deadlineAfter(s.meta.Policy.BarrierDeadlineMS), Permission: void.Permission,
 	}
 }
 

@@ -44,7 +44,8 @@ type BarrierSpec struct {
 	Rename []TableRename
 	// Trigger: the changefeed's trigger takes part and writes, also without schedule effects.
 	Trigger bool
-	// Statement is the event in words; nothing is decided by it, but all reporters must give the same.
+	// Statement is the event in words; all reporters must give the same. The prefix "TRUNCATE " marks an event that a
+	// rewind may cross; nothing else is decided by it.
 	Statement string
 }
 

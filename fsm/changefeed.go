@@ -10,7 +10,7 @@ func (m *CreateChangefeed) apply(s *State, x entryContext) Verdict {
 		}
 		return refused(ChangefeedExists, feedFacts(old))
 	}
-	if v := s.checkTables(m.Sink, m.Tables); !v.OK() {
+	if v := s.checkTables(m.Sink, m.Tables, 1); !v.OK() {
 		return v
 	}
 	s.meta.LastChangefeed++
@@ -21,7 +21,7 @@ func (m *CreateChangefeed) apply(s *State, x entryContext) Verdict {
 	}
 	s.setChangefeed(feed)
 	for i := range m.Tables {
-		s.addTable(feed, m.Tables[i], m.Start, x)
+		s.addTable(feed, m.Tables[i].layout(), m.Start, x)
 	}
 	feed.Trigger = s.addTrigger(feed, x)
 	s.setChangefeed(feed)
@@ -161,6 +161,9 @@ func (m *ResumeChangefeed) apply(s *State, x entryContext) Verdict {
 	}
 	if back {
 		if v := s.allStopped(feed); !v.OK() {
+			return v
+		}
+		if v := s.CheckRewind(m); !v.OK() && s.atLevel(Level2) {
 			return v
 		}
 		feed = s.newRun(feed, m.From, x)

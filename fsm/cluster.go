@@ -12,7 +12,11 @@ const (
 )
 
 // atLevel reports whether the rules of a feature level are in force.
-func (d *data) atLevel(level uint32) bool { return d.meta.Level >= level }
+func (d *data) atLevel(level uint32) bool { return max(d.meta.Level, d.simulatedLevel) >= level }
+
+// SimulateLevel applies the rules of a feature level even while the recorded level is lower. It is for scenarios and
+// model checking. The setting is in neither the log nor snapshots, so a replica must never use it.
+func (s *State) SimulateLevel(level uint32) { s.simulatedLevel = level }
 
 func accepted(f Facts) Verdict { return Verdict{Reason: Accepted, Facts: f} }
 
@@ -49,19 +53,11 @@ func (m *SetFeatureLevel) apply(s *State, _ entryContext) Verdict {
 	if !known {
 		return refused(FeatureLevel, Facts{Limit: "announced members", Want: uint64(m.Level)})
 	}
+	if !s.atLevel(Level2) && m.Level >= Level2 {
+		s.initRewindFloors()
+	}
 	s.meta.Level = m.Level
 	return accepted(Facts{Limit: "feature level", Have: uint64(m.Level)})
-}
-
-func (m *SetPolicy) apply(s *State, _ entryContext) Verdict {
-	p := m.Policy
-	if p.MaxDispatchers == 0 || p.MaxPlacementsPerNode == 0 || p.MaxOperators == 0 || p.MaxNodes == 0 ||
-		p.KeepRequests == 0 || p.KeepRequestsMS == 0 || p.KeepOperators == 0 || p.KeepHistory == 0 || p.KeepHistoryEach == 0 ||
-		p.KeepBarriers == 0 || p.OperatorDeadlineMS == 0 || p.BarrierDeadlineMS == 0 || p.FenceStuckMS == 0 || p.DrainAtOnce == 0 {
-		return malformed("a limit of the policy is zero")
-	}
-	s.meta.Policy = p
-	return accepted(Facts{})
 }
 
 // nextEpoch issues the next number of the sequence of epochs and op ids.

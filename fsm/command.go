@@ -35,6 +35,7 @@ const (
 	KindDecideBarrier
 	KindAdvanceCheckpoint
 	KindReportExit
+	KindUpdatePolicy
 )
 
 // Command is one kind of change. Every value in it was chosen before it entered the log: Apply looks at nothing else.
@@ -86,6 +87,7 @@ func commandKinds() map[CommandKind]func() Command {
 		KindDecideBarrier:     func() Command { return &DecideBarrier{} },
 		KindAdvanceCheckpoint: func() Command { return &AdvanceCheckpoint{} },
 		KindReportExit:        func() Command { return &ReportExit{} },
+		KindUpdatePolicy:      func() Command { return &UpdatePolicy{} },
 	}
 }
 
@@ -152,6 +154,18 @@ type SetFeatureLevel struct {
 // SetPolicy replaces the replicated limits.
 type SetPolicy struct {
 	Policy Policy
+}
+
+// UpdatePolicy changes the named limits and keeps the others. It must not be proposed below [Level2]: older servers
+// cannot decode it.
+type UpdatePolicy struct {
+	Settings []PolicySetting
+}
+
+// PolicySetting is a limit's name in the API, such as max_nodes, and its value. Booleans are 0 and 1.
+type PolicySetting struct {
+	Name  string
+	Value uint64
 }
 
 // Tick is the leader's pulse: time that has passed, and the incarnations heard since the last tick.

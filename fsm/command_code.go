@@ -348,3 +348,14 @@ func (m *AdvanceCheckpoint) Code(c *wire.Coder) {
 		n.Minimum.code(c)
 	})
 }
+
+// Kind of the command.
+func (*UpdatePolicy) Kind() CommandKind { return KindUpdatePolicy }
+
+// Code names the fields in log order.
+func (m *UpdatePolicy) Code(c *wire.Coder) {
+	wire.Slice(c, &m.Settings, func(c *wire.Coder, s *PolicySetting) {
+		wire.Str(c, &s.Name)
+		c.Uint64(&s.Value)
+	})
+}

@@ -1,7 +1,17 @@
 package fsm
 
+import "math"
+
 // Every operator and every barrier has a deadline in state-machine time. Passing it hands nothing over: it marks what
 // has waited too long, so that people and policies see it, and what it waits for.
+
+// deadlineAfter is the log time ms from now. At level 1 a huge ms wraps around into the past.
+func (d *data) deadlineAfter(ms uint64) uint64 {
+	if d.atLevel(Level2) {
+		ms = min(ms, math.MaxUint64-d.meta.TimeMS)
+	}
+	return d.meta.TimeMS + ms
+}
 
 // stuckAtOnce bounds the work of one tick.
 const stuckAtOnce = 256

@@ -62,7 +62,7 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 		return "the changefeed is being removed: nothing was changed"
 	}
 	var notes []string
-	var adds []TableSpec
+	var adds []tableLayout
 	for _, ref := range b.Spec.Drop {
 		if t, ok := s.TableNamed(feed, ref.Schema, ref.Name); ok {
 			s.startDrop(t, x)
@@ -70,31 +70,46 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 	}
 	for _, r := range b.Spec.Rename {
 		if t, ok := s.TableNamed(feed, r.From.Schema, r.From.Name); ok {
-			adds = append(adds, TableSpec{Schema: r.To.Schema, Name: r.To.Name, SplitKeys: s.splitKeysOf(t)})
+			adds = append(adds, tableLayout{r.To, s.spansAfterRename(t)})
 			s.startDrop(t, x)
 		}
 	}
-	for _, spec := range append(adds, b.Spec.Add...) {
-		ref := TableRef{spec.Schema, spec.Name}
+	for i := range b.Spec.Add {
+		adds = append(adds, b.Spec.Add[i].layout())
+	}
+	for _, spec := range adds {
 		if id, taken := s.targets.get(target{feed.Sink, spec.Schema, spec.Name}); taken {
 			if t, _ := s.Table(id); t.Changefeed != feed.ID {
 				other, _ := s.ChangefeedByID(t.Changefeed)
-				notes = append(notes, "table "+ref.String()+" was not added: changefeed "+other.Name+" replicates into it")
+				notes = append(notes, "table "+spec.String()+" was not added: changefeed "+other.Name+" replicates into it")
 			}
 			continue
 		}
 		s.addTable(feed, spec, b.Key.At, x)
 	}
+	// Leaving a new table out would lose its rows, so the limit yields.
+	if s.atLevel(Level2) && len(b.Spec.Add) > 0 && uint64(s.DispatchersReserved()) > s.meta.Policy.MaxDispatchers {
+		notes = append(notes, "the cluster now exceeds max_dispatchers: raise the limit, merge spans or drop tables")
+	}
 	return strings.Join(notes, "; ")
 }
 
-// splitKeysOf lists the inner bounds of a table's wanted spans.
-func (s *State) splitKeysOf(t Table) []string {
+// spansAfterRename lists the spans of a table that are not being removed. Level 1 keeps only their start keys, which
+// brings removed ranges back.
+func (s *State) spansAfterRename(t Table) []Span {
+	var spans []Span
 	var keys []string
 	for row := range s.DispatchersOfTable(t.ID) {
-		if row.Span.Start != "" && !row.Leaving {
+		if row.Leaving {
+			continue
+		}
+		spans = append(spans, row.Span)
+		if row.Span.Start != "" {
 			keys = append(keys, row.Span.Start)
 		}
 	}
-	return keys
+	if !s.atLevel(Level2) {
+		return WholeTable().Cut(keys)
+	}
+	return spans
 }

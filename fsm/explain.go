@@ -7,6 +7,26 @@ import "fmt"
 type Explanation struct {
 	Subject string
 	Lines   []ExplanationLine
+
+	notation Notation
+}
+
+// Notation formats the values that are opaque to the state machine. A nil function selects the value's String method.
+type Notation struct {
+	Span     func(Span) string
+	Position func(Position) string
+}
+
+func (n Notation) sprintf(format string, args ...any) string {
+	for i, arg := range args {
+		if span, ok := arg.(Span); ok && n.Span != nil {
+			args[i] = n.Span(span)
+		}
+		if at, ok := arg.(Position); ok && n.Position != nil {
+			args[i] = n.Position(at)
+		}
+	}
+	return fmt.Sprintf(format, args...)
 }
 
 // ExplanationLine is one fact. Index is zero where no entry stands for it, By empty where nobody asked.
@@ -17,12 +37,18 @@ type ExplanationLine struct {
 }
 
 func (e *Explanation) say(index uint64, by, format string, args ...any) {
-	e.Lines = append(e.Lines, ExplanationLine{Index: index, By: by, Text: fmt.Sprintf(format, args...)})
+	e.Lines = append(e.Lines, ExplanationLine{Index: index, By: by, Text: e.notation.sprintf(format, args...)})
 }
 
 // ExplainDispatcher says where a dispatcher is, why, and what it waits for; ok is false if it is neither there nor
 // remembered.
 func (d *data) ExplainDispatcher(id DispatcherID) (e Explanation, ok bool) {
+	return d.ExplainDispatcherIn(Notation{}, id)
+}
+
+// ExplainDispatcherIn is ExplainDispatcher with keys and positions in the given notation.
+func (d *data) ExplainDispatcherIn(n Notation, id DispatcherID) (e Explanation, ok bool) {
+	e.notation = n
 	e.Subject = fmt.Sprintf("dispatcher %d", id)
 	row, there := d.Dispatcher(id)
 	if there {
@@ -165,6 +191,12 @@ func (d *data) ExplainOperator(id OpID) (e Explanation, ok bool) {
 
 // ExplainBarrier says how far an event is, open or remembered, and what it waits for.
 func (d *data) ExplainBarrier(key BarrierKey) (e Explanation, ok bool) {
+	return d.ExplainBarrierIn(Notation{}, key)
+}
+
+// ExplainBarrierIn is ExplainBarrier with positions in the given notation.
+func (d *data) ExplainBarrierIn(n Notation, key BarrierKey) (e Explanation, ok bool) {
+	e.notation = n
 	b, open := d.Barrier(key)
 	if !open {
 		if b, ok = d.BarrierRecord(key); !ok {
@@ -172,7 +204,7 @@ func (d *data) ExplainBarrier(key BarrierKey) (e Explanation, ok bool) {
 		}
 	}
 	feed, _ := d.ChangefeedByID(key.Changefeed)
-	e.Subject = fmt.Sprintf("event of changefeed %s at %s", feed.Name, key.At)
+	e.Subject = n.sprintf("event of changefeed %s at %s", feed.Name, key.At)
 	e.say(b.OpenedAt, "", "first reported by dispatcher %d; it concerns %s%s", b.OpenedBy, b.Spec.Influence, of(": ", b.Spec.Statement))
 	if b.Permission > 0 {
 		e.say(b.GrantedAt, "", "permission %d to write went to dispatcher %d under epoch %s", b.Permission, b.Writer, b.WriterEpoch)
@@ -198,7 +230,7 @@ func (d *data) explainOpen(e *Explanation, b Barrier, feed Changefeed) {
 	members, behind, unpassed := d.BarrierProgress(b.Key)
 	switch {
 	case b.Status == BarrierUndecided:
-		e.say(0, "", "the last holder ended without knowing whether it wrote: compare the sink, then decide with: weir barrier decide %s %s", feed.Name, b.Key.At)
+		e.say(0, "", "the last holder ended without knowing whether it wrote: compare the sink, then decide with: weir barrier decide %s %s", feed.Name, b.Key.At.String())
 		return
 	case b.Status == BarrierInWriting:
 		e.say(b.GrantedAt, "", "it waits for dispatcher %d to write it", b.Writer)
@@ -233,8 +265,12 @@ func (d *data) ExplainRequest(id RequestID) (e Explanation, ok bool) {
 	}
 	e.Subject = fmt.Sprintf("request %s", r.ID)
 	e.say(r.Verdict.Index, "", "%s: %s", r.Verdict.Reason, r.Verdict.Sentence())
-	for i, item := range r.Verdict.Items {
-		e.say(r.Verdict.Index, "", "item %d: %s: %s", i+1, item.Reason, item.Sentence())
+	for i := range r.Verdict.Items {
+		item, text := r.Verdict.ItemOutcome(i)
+		if item.Reason != ItemRefused {
+			text = item.Reason.String() + ": " + text
+		}
+		e.say(r.Verdict.Index, "", "item %d: %s", i+1, text)
 	}
 	return e, true
 }

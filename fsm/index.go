@@ -29,6 +29,9 @@ func (s *State) forgetNode(n Node) {
 }
 
 func (s *State) setChangefeed(f Changefeed) {
+	// Ending a barrier may have raised the floor since the caller read the row.
+	old, _ := s.ChangefeedByID(f.ID)
+	f.RewindFloor = f.RewindFloor.Max(old.RewindFloor)
 	s.changefeeds.put(&s.hash, f)
 	s.feeds.set(f.Name, f.ID)
 }
@@ -235,6 +238,7 @@ func (s *State) setOperator(op Operator) {
 }
 
 func (d *derived) indexOperator(op Operator) {
+	d.reserved += op.reserves()
 	if op.ToIncarnation != 0 {
 		d.bound.add(uint64(op.ToIncarnation), uint64(op.ID))
 	}
@@ -248,6 +252,7 @@ func (d *derived) indexOperator(op Operator) {
 }
 
 func (d *derived) unindexOperator(op Operator) {
+	d.reserved -= op.reserves()
 	if op.ToIncarnation != 0 {
 		d.bound.del(uint64(op.ToIncarnation), uint64(op.ID))
 	}
@@ -264,6 +269,23 @@ func (d *derived) unindexOperator(op Operator) {
 	}
 }
 
+// reserves is the number of dispatchers that a running operator will add.
+func (o *Operator) reserves() int {
+	if o.Kind != OpSplit || o.Aborting {
+		return 0
+	}
+	return len(o.Spans) - 1
+}
+
+// evictions is the number of rows to evict after one was added. Level 1 evicts at most one, and so never shrinks to a
+// lowered limit.
+func (d *data) evictions(have int, keep uint32) int {
+	if !d.atLevel(Level2) {
+		return min(have-int(keep), 1)
+	}
+	return min(have-int(keep), forgetAtOnce)
+}
+
 // onItsWay: a Move whose destination will get a placement that it does not have yet.
 func (o *Operator) onItsWay() bool { return o.Kind == OpMove && !o.Moved && !o.Aborting }
 
@@ -274,10 +296,8 @@ func (s *State) setFinished(op Operator) {
 	}
 	s.finished.put(&s.hash, op)
 	s.ended.add(op.Ended, uint64(op.ID))
-	if s.finished.len() <= int(s.meta.Policy.KeepOperators) {
-		return
-	}
-	if oldest, ok := s.ended.least(); ok {
+	for range s.evictions(s.finished.len(), s.meta.Policy.KeepOperators) {
+		oldest, _ := s.ended.least()
 		s.ended.del(oldest.a, oldest.b)
 		s.finished.drop(&s.hash, Operator{ID: OpID(oldest.b)})
 	}
@@ -289,19 +309,21 @@ func (s *State) addRecord(r PlacementRecord) {
 	r.Seq = s.meta.LastRecord
 	s.history.put(&s.hash, r)
 	s.past.set(r.Seq, recordKey{r.Dispatcher, r.Epoch})
-	n, first := uint32(0), PlacementRecord{}
-	for old := range s.history.from(PlacementRecord{Dispatcher: r.Dispatcher}) {
+	n, own := 0, PlacementRecord{Dispatcher: r.Dispatcher}
+	for old := range s.history.from(own) {
 		if old.Dispatcher != r.Dispatcher {
 			break
 		}
-		if n++; n == 1 {
-			first = old
-		}
+		n++
 	}
-	if n > s.meta.Policy.KeepHistoryEach {
+	for range s.evictions(n, s.meta.Policy.KeepHistoryEach) {
+		var first PlacementRecord
+		for first = range s.history.from(own) {
+			break
+		}
 		s.dropRecord(first)
 	}
-	if s.history.len() > int(s.meta.Policy.KeepHistory) {
+	for range s.evictions(s.history.len(), s.meta.Policy.KeepHistory) {
 		_, k, _ := s.past.oldest()
 		oldest, _ := s.history.get(PlacementRecord{Dispatcher: k.dispatcher, Epoch: k.epoch})
 		s.dropRecord(oldest)
@@ -336,16 +358,29 @@ func (s *State) setBarrierRecord(b Barrier) {
 // or below the watermark alone, whose keys everybody has passed, and those of changefeeds and runs that are over.
 func (s *State) forgetBarriers() {
 	for range forgetAtOnce {
-		seq, key, ok := s.over.oldest()
-		if !ok || s.records.len() <= int(s.meta.Policy.KeepBarriers) {
+		if s.records.len() <= int(s.meta.Policy.KeepBarriers) {
 			return
 		}
-		feed, there := s.ChangefeedByID(key.Changefeed)
-		if there && feed.Run == key.Run && feed.Watermark.Less(key.At) {
+		seq, key, ok := s.oldestEvictable()
+		if !ok {
 			return
 		}
+		s.raiseRewindFloor(key)
 		s.dropBarrierRecord(key, seq)
 	}
+}
+
+// oldestEvictable finds the next barrier record to evict. Level 1 considers only the oldest, so one paused changefeed
+// can stop eviction for all.
+func (d *data) oldestEvictable() (uint64, BarrierKey, bool) {
+	for seq, key := range d.over.tree.All() {
+		feed, there := d.ChangefeedByID(key.Changefeed)
+		needed := there && feed.Run == key.Run && feed.Watermark.Less(key.At)
+		if !needed || !d.atLevel(Level2) {
+			return seq, key, !needed
+		}
+	}
+	return 0, BarrierKey{}, false
 }
 
 func (s *State) dropBarrierRecord(key BarrierKey, seq uint64) {

@@ -234,6 +234,9 @@ func (d *data) checkIndexes() error {
 }
 
 func compareIndexes(have, want *derived) error {
+	if have.reserved != want.reserved {
+		return violated("indexes equal a recomputation", "%d dispatchers are reserved, should be %d", have.reserved, want.reserved)
+	}
 	return errors.Join(
 		same("node of incarnation", have.nodeOf.tree, want.nodeOf.tree),
 		same("ended nodes", have.gone.tree, want.gone.tree),

@@ -4,7 +4,7 @@ package fsm
 func (s *State) open(op Operator, x entryContext) Operator {
 	op.ID = OpID(s.nextEpoch())
 	op.Since, op.SinceMS, op.By = x.index, s.meta.TimeMS, x.by
-	op.DeadlineMS = s.meta.TimeMS + s.meta.Policy.OperatorDeadlineMS
+	op.DeadlineMS = s.deadlineAfter(s.meta.Policy.OperatorDeadlineMS)
 	return op
 }
 

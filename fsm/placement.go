@@ -1,5 +1,7 @@
 package fsm
 
+import "strings"
+
 // ending says why a placement or an operator ends.
 type ending struct {
 	reason, detail string
@@ -70,7 +72,7 @@ func (s *State) report(n Node, r *PlacementReport, x entryContext) Reason {
 	if r.What == ReportStopped && r.HasPosition && r.Position.Valid() {
 		row.Position = s.stoppedAt(row, r.Position)
 	}
-	s.placementEnded(row, endingOf(r, row.Phase), x)
+	s.placementEnded(row, s.endingOf(r, row.Phase), x)
 	return ReportCounted
 }
 
@@ -90,10 +92,13 @@ func (s *State) stoppedAt(row Dispatcher, reported Position) Position {
 }
 
 // endingOf is what a report says of why; a confirmed stop needs no reason of its own.
-func endingOf(r *PlacementReport, phase Phase) ending {
+func (d *data) endingOf(r *PlacementReport, phase Phase) ending {
 	why := ending{reason: r.Reason, detail: clip(r.Detail), failure: true, fatal: r.Fatal}
 	if len(why.reason) > maxName {
 		why.reason = why.reason[:maxName]
+	}
+	if d.atLevel(Level2) { // truncation may split a character, and the API cannot return invalid UTF-8
+		why.reason, why.detail = strings.ToValidUTF8(why.reason, ""), strings.ToValidUTF8(why.detail, "")
 	}
 	if why.reason == "" && phase != Stopping {
 		why.reason = r.What.reason()

@@ -83,8 +83,10 @@ const (
 	// Lives of the cluster.
 	GenerationNotNew
 	OldNodesMayWrite
+	// Feature level 2.
+	RewindAcrossDDL
 
-	lastReason = OldNodesMayWrite
+	lastReason = RewindAcrossDDL
 )
 
 // String is the stable code.
@@ -111,7 +113,7 @@ func (r Reason) String() string {
 		BarrierRetry: "BARRIER_RETRY", BarrierForget: "BARRIER_FORGET", BarrierUnwritten: "BARRIER_UNWRITTEN",
 		EarlierEventOpen: "EARLIER_EVENT_OPEN", SpecMismatch: "SPEC_MISMATCH", SetMismatch: "SET_MISMATCH",
 		ExitTooRecent:    "EXIT_TOO_RECENT",
-		GenerationNotNew: "GENERATION_NOT_NEW", OldNodesMayWrite: "OLD_NODES_MAY_WRITE",
+		GenerationNotNew: "GENERATION_NOT_NEW", OldNodesMayWrite: "OLD_NODES_MAY_WRITE", RewindAcrossDDL: "REWIND_ACROSS_DDL",
 	}, r)
 }
 

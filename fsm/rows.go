@@ -127,6 +127,8 @@ type Changefeed struct {
 	StatusBy       string
 	Reason, Detail string
 	FailedBy       DispatcherID
+	// RewindFloor bounds the irreversible schema changes whose barrier records have been evicted. Zero at level 1.
+	RewindFloor Position
 }
 
 func (f *Changefeed) code(c *wire.Coder) {
@@ -152,6 +154,7 @@ func (f *Changefeed) code(c *wire.Coder) {
 	wire.Str(c, &f.Reason)
 	wire.Str(c, &f.Detail)
 	wire.Uint(c, &f.FailedBy)
+	wire.Trailing(c, &f.RewindFloor, (*Position).code)
 }
 
 // Table is a table of a changefeed.

@@ -112,7 +112,7 @@ func TestEveryRowTypeOfTheStateIsASection(t *testing.T) {
 	typ := reflect.TypeFor[data]()
 	for field := range typ.Fields() {
 		switch field.Name {
-		case "meta", "hash", "derived":
+		case "meta", "hash", "simulatedLevel", "derived":
 		default:
 			rows++
 		}
@@ -123,7 +123,7 @@ func TestEveryRowTypeOfTheStateIsASection(t *testing.T) {
 
 // TestEveryFieldOfEveryCommandIsInTheLog does for commands what the test above does for rows.
 func TestEveryFieldOfEveryCommandIsInTheLog(t *testing.T) {
-	for kind := KindBeginTerm; kind <= KindReportExit; kind++ {
+	for kind := KindBeginTerm; kind <= KindUpdatePolicy; kind++ {
 		cmd, ok := NewCommand(kind)
 		require.True(t, ok, "kind %d", kind)
 		require.Equal(t, kind, cmd.Kind())
@@ -147,6 +147,6 @@ func TestEveryFieldOfEveryCommandIsInTheLog(t *testing.T) {
 			})
 		})
 	}
-	_, ok := NewCommand(KindReportExit + 1)
+	_, ok := NewCommand(KindUpdatePolicy + 1)
 	require.False(t, ok)
 }

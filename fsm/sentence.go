@@ -18,6 +18,26 @@ func (v Verdict) Sentence() string {
 // Sentence is the item's sentence, as if it had been asked alone.
 func (i Item) Sentence() string { return Verdict{Reason: i.Reason, Facts: i.Facts}.Sentence() }
 
+// ItemOutcome returns the outcome of item i of a batch, and its sentence. Use it instead of Items to report to users: the
+// Items of a rejected all-or-nothing batch come from a discarded trial, whose operator ids and epochs are issued again.
+func (v Verdict) ItemOutcome(i int) (Item, string) {
+	item := v.Items[i]
+	if v.Reason != ItemRefused {
+		return item, item.Sentence()
+	}
+	f := item.Facts
+	lasting := Facts{Dispatcher: f.Dispatcher, Changefeed: f.Changefeed, Table: f.Table}
+	if item.Reason == Accepted {
+		return Item{ItemRefused, lasting}, fmt.Sprintf("not admitted, since item %d was refused", v.Facts.Have+1)
+	}
+	for j, earlier := range v.Items[:i] {
+		if earlier.Reason == Accepted && (earlier.Facts.Operator == f.Operator || earlier.Facts.Dispatcher == f.Dispatcher) {
+			return Item{item.Reason, lasting}, fmt.Sprintf("item %d of the same batch also changes dispatcher %d; send them separately", j+1, f.Dispatcher)
+		}
+	}
+	return item, item.Sentence()
+}
+
 func (f Facts) acceptedSentence() string {
 	switch {
 	case f.At.Stage != 0 && f.Permission != 0:
@@ -148,6 +168,15 @@ func changefeedSentences() map[Reason]func(Facts) string {
 		},
 		StartTooOld: func(f Facts) string {
 			return fmt.Sprintf("changefeed %s has everything up to %s downstream; start there or later, or set the whole changefeed back with: weir changefeed resume %s --from POSITION --force", f.Changefeed, f.At, f.Changefeed)
+		},
+		RewindAcrossDDL: func(f Facts) string {
+			cause := "the schema may have changed up to there"
+			if f.Detail != "" {
+				cause = "the schema changed there (" + f.Detail + ")"
+			}
+			return fmt.Sprintf("changefeed %s cannot be rewound below %s because %s; rewind to that position or later, "+
+				"or remove the changefeed and create it again with the tables and the start position that match the sink",
+				f.Changefeed, f.At, cause)
 		},
 		StaleCheckpoint: func(f Facts) string {
 			return fmt.Sprintf("the checkpoint is not about what changefeed %s runs by now (run %d, at %s%s); it is made anew within a second", f.Changefeed, f.Run, f.At, of(", node ", string(f.Node)))

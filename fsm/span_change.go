@@ -30,10 +30,10 @@ func (s *State) startSplit(row Dispatcher, a admission, x entryContext) Verdict 
 
 // roomFor checks the limits on dispatchers and on running operators.
 func (s *State) roomFor(more int) Verdict {
-	need, p := uint64(s.DispatcherCount()+more), s.meta.Policy
-	if need > p.MaxDispatchers {
-		return refused(LimitReached, Facts{Limit: "dispatchers", Have: need, Want: p.MaxDispatchers})
+	if v := s.roomForDispatchers(more); !v.OK() {
+		return v
 	}
+	p := s.meta.Policy
 	if s.operators.len() >= int(p.MaxOperators) {
 		return refused(LimitReached, Facts{Limit: "running operators", Have: uint64(s.operators.len()), Want: uint64(p.MaxOperators)})
 	}

@@ -22,6 +22,8 @@ type View struct{ data }
 type data struct {
 	meta Meta
 	hash hasher
+	// simulatedLevel is zero in replicas; see SimulateLevel.
+	simulatedLevel uint32
 
 	// Rows: what snapshots hold and the hash covers.
 	servers     rowset[ServerID, Server]
@@ -65,6 +67,7 @@ type derived struct {
 	answers  lookup[uint64, RequestID]
 	past     lookup[uint64, recordKey]  // order of ends -> history
 	over     lookup[uint64, BarrierKey] // order of ends -> barrier records
+	reserved int                        // dispatchers that running splits will add
 }
 
 // Load is what one incarnation carries.
@@ -129,7 +132,7 @@ func (s *State) View() *View { return &View{data: s.cloneData()} }
 
 func (d *data) cloneData() data {
 	return data{
-		meta: d.meta, hash: hasher{sum: d.hash.sum},
+		meta: d.meta, hash: hasher{sum: d.hash.sum}, simulatedLevel: d.simulatedLevel,
 		servers: d.servers.clone(), nodes: d.nodes.clone(), changefeeds: d.changefeeds.clone(), tables: d.tables.clone(),
 		dispatchers: d.dispatchers.clone(), operators: d.operators.clone(), finished: d.finished.clone(),
 		requests: d.requests.clone(), history: d.history.clone(), barriers: d.barriers.clone(), records: d.records.clone(),
@@ -144,6 +147,7 @@ func (d *derived) cloneDerived() derived {
 		pending: d.pending.clone(), absent: d.absent.clone(), bound: d.bound.clone(), incoming: d.incoming.clone(), removals: d.removals.clone(),
 		ended: d.ended.clone(), answers: d.answers.clone(), past: d.past.clone(), over: d.over.clone(),
 		crews: d.crews.clone(), quiet: d.quiet.clone(), waiting: d.waiting.clone(), tallies: d.tallies.clone(), due: d.due.clone(),
+		reserved: d.reserved,
 	}
 }
 

@@ -8,7 +8,7 @@ func (m *AddTables) apply(s *State, x entryContext) Verdict {
 	if !v.OK() {
 		return v
 	}
-	if v := s.checkTables(feed.Sink, m.Tables); !v.OK() {
+	if v := s.checkTables(feed.Sink, m.Tables, 0); !v.OK() {
 		return v
 	}
 	earliest := feed.Watermark.Max(feed.Granted)
@@ -19,24 +19,25 @@ func (m *AddTables) apply(s *State, x entryContext) Verdict {
 	}
 	v.Facts.At = earliest.Max(m.Start)
 	for i := range m.Tables {
-		v.Facts.TableID = s.addTable(feed, m.Tables[i], v.Facts.At, x)
+		v.Facts.TableID = s.addTable(feed, m.Tables[i].layout(), v.Facts.At, x)
 	}
 	return v
 }
 
 // checkTables refuses names that are malformed, given twice or taken, by any changefeed that writes to the same sink.
-func (s *State) checkTables(sink string, specs []TableSpec) Verdict {
-	want := uint64(s.DispatcherCount())
+// It also checks that their dispatchers, and the triggers created with them, fit the limit.
+func (s *State) checkTables(sink string, specs []TableSpec, triggers int) Verdict {
+	more := 0
+	if s.atLevel(Level2) {
+		more = triggers
+	}
 	for i := range specs {
 		if v := s.checkTable(sink, specs, i); !v.OK() {
 			return v
 		}
-		want += uint64(len(specs[i].SplitKeys)) + 1
+		more += len(specs[i].SplitKeys) + 1
 	}
-	if limit := s.meta.Policy.MaxDispatchers; want > limit {
-		return refused(LimitReached, Facts{Limit: "dispatchers", Have: want, Want: limit})
-	}
-	return accepted(Facts{})
+	return s.roomForDispatchers(more)
 }
 
 func (s *State) checkTable(sink string, specs []TableSpec, i int) Verdict {
@@ -83,13 +84,23 @@ func (s *State) addTrigger(feed Changefeed, x entryContext) DispatcherID {
 	return s.newDispatcher(t.ID, WholeTable(), feed.Start, x).ID
 }
 
+// tableLayout is a table to create and its spans, which need not cover every key.
+type tableLayout struct {
+	TableRef
+	spans []Span
+}
+
+func (t *TableSpec) layout() tableLayout {
+	return tableLayout{TableRef{t.Schema, t.Name}, WholeTable().Cut(t.SplitKeys)}
+}
+
 // addTable creates a table and its spans, absent. A range that a running removal still holds makes its dispatcher held:
 // absent, but not placeable until the removal has ended; that follows from the removals and is stored nowhere.
-func (s *State) addTable(feed Changefeed, spec TableSpec, start Position, x entryContext) TableID {
+func (s *State) addTable(feed Changefeed, spec tableLayout, start Position, x entryContext) TableID {
 	s.meta.LastTable++
 	t := Table{ID: s.meta.LastTable, Changefeed: feed.ID, Schema: spec.Schema, Name: spec.Name, CreatedAt: x.index}
 	s.setTable(t)
-	for _, span := range WholeTable().Cut(spec.SplitKeys) {
+	for _, span := range spec.spans {
 		s.newDispatcher(t.ID, span, start, x)
 	}
 	return t.ID

@@ -52,8 +52,8 @@ func workMutants() []mutant {
 			id: "spans-overlap", rules: []string{"invariant 5"},
 			breaks: "the spans of a pre-split table overlap",
 			file:   table,
-			old:    "range WholeTable().Cut(spec.SplitKeys) {\n",
-			new:    "range WholeTable().Cut(spec.SplitKeys) {\n\t\tspan.Start = \"\"\n",
+			old:    "range spec.spans {\n",
+			new:    "range spec.spans {\n\t\tspan.Start = \"\"\n",
 			tells:  []catcher{invariant("spans of a table never overlap")},
 		},
 		{

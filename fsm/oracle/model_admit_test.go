@@ -191,9 +191,23 @@ func (m *model) startMove(d *dispatcher, c *fsm.AdmitOperator) answer {
 	return answer{reason: fsm.Accepted, operator: op.id}
 }
 
+func (m *model) withinLimit(more int) bool {
+	if m.level >= fsm.Level2 {
+		if more == 0 {
+			return true
+		}
+		for _, op := range m.operators {
+			if op.kind == fsm.OpSplit && !op.aborting {
+				more += len(op.spans) - 1
+			}
+		}
+	}
+	return len(m.dispatchers)+more <= int(m.policy.MaxDispatchers)
+}
+
 // room checks the limits of what a Split or a Merge makes.
 func (m *model) room(more int) bool {
-	return len(m.dispatchers)+more <= int(m.policy.MaxDispatchers) && len(m.operators) < int(m.policy.MaxOperators)
+	return m.withinLimit(more) && len(m.operators) < int(m.policy.MaxOperators)
 }
 
 func (m *model) startSplit(d *dispatcher, c *fsm.AdmitOperator) answer {

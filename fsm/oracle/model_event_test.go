@@ -287,6 +287,7 @@ func (m *model) written(b *event, result fsm.BarrierResult) {
 		}
 	}
 	var adds []fsm.TableSpec
+	kept := map[int][]fsm.Span{} // by index in adds
 	for _, rename := range b.spec.Rename {
 		t := m.live(f, rename.From)
 		if t == nil {
@@ -294,6 +295,9 @@ func (m *model) written(b *event, result fsm.BarrierResult) {
 		}
 		spec := fsm.TableSpec{Schema: rename.To.Schema, Name: rename.To.Name}
 		for _, d := range m.spansOf(t.id) {
+			if !d.leaving {
+				kept[len(adds)] = append(kept[len(adds)], d.span)
+			}
 			if d.span.Start != "" && !d.leaving {
 				spec.SplitKeys = append(spec.SplitKeys, d.span.Start)
 			}
@@ -301,8 +305,16 @@ func (m *model) written(b *event, result fsm.BarrierResult) {
 		adds = append(adds, spec)
 		m.drop(t)
 	}
-	for _, spec := range append(adds, b.spec.Add...) {
-		if m.target(f.sink, fsm.TableRef{Schema: spec.Schema, Name: spec.Name}) == nil {
+	for i, spec := range append(adds, b.spec.Add...) {
+		switch ref := (fsm.TableRef{Schema: spec.Schema, Name: spec.Name}); {
+		case m.target(f.sink, ref) != nil:
+		case i < len(adds) && m.level >= fsm.Level2:
+			m.lastTable++
+			m.tables[m.lastTable] = &table{id: m.lastTable, feed: f.id, ref: ref}
+			for _, span := range kept[i] {
+				m.born(m.lastTable, span, b.key.At)
+			}
+		default:
 			m.addTable(f, spec, b.key.At)
 		}
 	}
@@ -389,6 +401,10 @@ func (m *model) grant(b *event, members []*dispatcher) bool {
 		b.permission++
 		b.writer, b.writerEpoch = d.id, d.epoch
 		f.granted = later(f.granted, b.key.At)
+		onlyCreates := len(b.spec.Add) > 0 && len(b.spec.Drop) == 0 && len(b.spec.Rename) == 0
+		if b.key.At.Stage == fsm.StageDDL && !onlyCreates {
+			m.altered = append(slices.Clip(m.altered), b.key)
+		}
 		return true
 	}
 	return false

@@ -78,7 +78,7 @@ func (m *model) create(c *fsm.CreateChangefeed) answer {
 		}
 		return no(fsm.ChangefeedExists)
 	}
-	if a := m.mayAdd(c.Sink, c.Tables); a.reason != fsm.Accepted {
+	if a := m.mayAdd(c.Sink, c.Tables, true); a.reason != fsm.Accepted {
 		return a
 	}
 	m.lastFeed++
@@ -147,8 +147,11 @@ func wellFormed(specs []fsm.TableSpec, i int) bool {
 	return spec.Name != ""
 }
 
-func (m *model) mayAdd(sink string, specs []fsm.TableSpec) answer {
-	count := len(m.dispatchers)
+func (m *model) mayAdd(sink string, specs []fsm.TableSpec, trigger bool) answer {
+	count := 0
+	if trigger && m.level >= fsm.Level2 {
+		count++
+	}
 	for i, spec := range specs {
 		if !wellFormed(specs, i) {
 			return no(fsm.Malformed)
@@ -158,7 +161,7 @@ func (m *model) mayAdd(sink string, specs []fsm.TableSpec) answer {
 		}
 		count += 1 + len(spec.SplitKeys)
 	}
-	if count > int(m.policy.MaxDispatchers) {
+	if !m.withinLimit(count) {
 		return no(fsm.LimitReached)
 	}
 	return yes()
@@ -172,7 +175,7 @@ func (m *model) addTables(c *fsm.AddTables) answer {
 	if f == nil {
 		return a
 	}
-	if a := m.mayAdd(f.sink, c.Tables); a.reason != fsm.Accepted {
+	if a := m.mayAdd(f.sink, c.Tables, false); a.reason != fsm.Accepted {
 		return a
 	}
 	earliest := later(f.watermark, f.granted)
@@ -319,6 +322,11 @@ func (m *model) resume(c *fsm.ResumeChangefeed) answer {
 			return no(fsm.StartTooOld)
 		case !m.allAbsent(f):
 			return no(fsm.ChangefeedStopping)
+		}
+		for _, key := range m.altered {
+			if m.level >= fsm.Level2 && key.Changefeed == f.id && before(c.From, key.At) {
+				return no(fsm.RewindAcrossDDL)
+			}
 		}
 		m.setBack(f, c.From)
 	}

@@ -40,13 +40,16 @@ func (m *model) finish(op *operator, result fsm.OpResult) {
 	op.result, op.ended = result, m.index
 	delete(m.operators, op.id)
 	m.finished[op.id] = op
-	if len(m.finished) <= int(m.policy.KeepOperators) {
-		return
+	atOnce := 1
+	if m.level >= fsm.Level2 {
+		atOnce = 4
 	}
-	oldest := slices.MinFunc(slices.Collect(maps.Values(m.finished)), func(a, b *operator) int {
-		return cmp.Or(cmp.Compare(a.ended, b.ended), cmp.Compare(a.id, b.id))
-	})
-	delete(m.finished, oldest.id)
+	for ; atOnce > 0 && len(m.finished) > int(m.policy.KeepOperators); atOnce-- {
+		oldest := slices.MinFunc(slices.Collect(maps.Values(m.finished)), func(a, b *operator) int {
+			return cmp.Or(cmp.Compare(a.ended, b.ended), cmp.Compare(a.id, b.id))
+		})
+		delete(m.finished, oldest.id)
+	}
 }
 
 func (m *model) reportPlacements(c *fsm.ReportPlacements) answer {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/weir-project/weir/fsm"
 )
@@ -123,6 +124,9 @@ func no(r fsm.Reason) answer { return answer{reason: r} }
 
 // model is the whole state, as somebody would write it who never heard of performance.
 type model struct {
+	// altered lists the irreversible schema changes that a dispatcher was allowed to write. It is never evicted.
+	altered []fsm.BarrierKey
+
 	nodes       map[fsm.NodeName]*node
 	feeds       map[fsm.ChangefeedID]*feed
 	tables      map[fsm.TableID]*table
@@ -299,6 +303,8 @@ func (m *model) command(c fsm.Command, e fsm.Entry) answer {
 		return yes()
 	case *fsm.SetFeatureLevel:
 		return m.setLevel(c)
+	case *fsm.UpdatePolicy:
+		return m.updatePolicy(c)
 	case *fsm.SetPolicy:
 		return m.setPolicy(c)
 	case *fsm.Tick:
@@ -425,6 +431,18 @@ func (m *model) setPolicy(c *fsm.SetPolicy) answer {
 	}
 	m.policy = c.Policy
 	return yes()
+}
+
+func (m *model) updatePolicy(c *fsm.UpdatePolicy) answer {
+	if m.level < fsm.Level2 {
+		return no(fsm.FeatureLevel)
+	}
+	p := m.policy
+	for _, s := range c.Settings {
+		named := func(field string) bool { return strings.EqualFold(field, strings.ReplaceAll(s.Name, "_", "")) }
+		reflect.ValueOf(&p).Elem().FieldByNameFunc(named).SetUint(s.Value)
+	}
+	return m.setPolicy(&fsm.SetPolicy{Policy: p})
 }
 
 // next issues the next number of the sequence of epochs and operator ids.

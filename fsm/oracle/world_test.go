@@ -38,10 +38,12 @@ func smallPolicy() fsm.Policy {
 
 // opening starts the cluster with every node registered and a changefeed on two tables.
 func (w *world) opening() []fsm.Command {
+	level := uint32(1 + w.pick(fsm.HighestLevel))
 	cmds := []fsm.Command{
 		&fsm.BeginTerm{Server: "s1"},
 		&fsm.BeginGeneration{Generation: 3, Cluster: "small", Why: fsm.GenerationBootstrap},
-		&fsm.AnnounceServer{Server: "s1", Address: "s1", HighestLevel: 1},
+		&fsm.AnnounceServer{Server: "s1", Address: "s1", HighestLevel: level},
+		&fsm.SetFeatureLevel{Level: level},
 		&fsm.SetPolicy{Policy: smallPolicy()},
 	}
 	for i := range 3 {
@@ -373,6 +375,10 @@ func (w *world) clusterCommand() fsm.Command {
 		p := smallPolicy()
 		p.MaxOperators = uint32(w.pick(2) * (4 + w.pick(4)))
 		p.FailAfter = uint32(w.pick(7))
+		if w.one(2) {
+			name := []string{"max_dispatchers", "keep_operators"}[w.pick(2)]
+			return &fsm.UpdatePolicy{Settings: []fsm.PolicySetting{{Name: name, Value: uint64(w.pick(13))}}}
+		}
 		return &fsm.SetPolicy{Policy: p}
 	}
 }

@@ -3,6 +3,7 @@ package scenario
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/weir-project/weir/fsm"
 )
@@ -68,30 +69,62 @@ func buildLevel(a *args) fsm.Command {
 	return &fsm.SetFeatureLevel{Level: uint32(level)}
 }
 
-// buildPolicy starts from the present policy, so that a script names only what it changes.
+// setRules selects the lowest feature level whose rules apply.
+func setRules(w *world, a *args, p *printer) error {
+	level, err := strconv.ParseUint(a.word("a feature level"), 10, 32)
+	if err != nil || level < fsm.Level1 || level > fsm.HighestLevel {
+		a.fail("want a feature level from 1 to %d", fsm.HighestLevel)
+	}
+	w.rules = uint32(level)
+	w.configure()
+	p.line("rules of feature level %d", w.rulesInForce())
+	return nil
+}
+
+// buildPolicy changes only the limits that the script names.
 func buildPolicy(a *args) fsm.Command {
-	p := a.world.state.Meta().Policy
-	wide := func(key string, limit *uint64) { *limit = a.number(key, *limit, 64) }
-	narrow := func(key string, limit *uint32) { *limit = uint32(a.number(key, uint64(*limit), 32)) }
-	wide("max-dispatchers", &p.MaxDispatchers)
-	narrow("max-placements-per-node", &p.MaxPlacementsPerNode)
-	narrow("max-operators", &p.MaxOperators)
-	narrow("max-nodes", &p.MaxNodes)
-	narrow("keep-requests", &p.KeepRequests)
-	wide("keep-requests-ms", &p.KeepRequestsMS)
-	narrow("keep-operators", &p.KeepOperators)
-	narrow("keep-history", &p.KeepHistory)
-	narrow("keep-history-each", &p.KeepHistoryEach)
-	wide("healthy-ms", &p.HealthyMS)
-	narrow("keep-barriers", &p.KeepBarriers)
-	wide("operator-deadline-ms", &p.OperatorDeadlineMS)
-	wide("barrier-deadline-ms", &p.BarrierDeadlineMS)
-	p.CancelStuck = a.truth("cancel-stuck", p.CancelStuck)
-	p.FenceStuck = a.truth("fence-stuck", p.FenceStuck)
-	wide("fence-stuck-ms", &p.FenceStuckMS)
-	narrow("fail-after", &p.FailAfter)
-	narrow("drain-at-once", &p.DrainAtOnce)
-	return &fsm.SetPolicy{Policy: p}
+	update := &fsm.UpdatePolicy{}
+	set := func(key string, value uint64) {
+		update.Settings = append(update.Settings, fsm.PolicySetting{Name: strings.ReplaceAll(key, "-", "_"), Value: value})
+	}
+	number := func(key string, bits int) {
+		if _, given := a.peek(key); given {
+			set(key, a.number(key, 0, bits))
+		}
+	}
+	flag := func(key string) {
+		if _, given := a.peek(key); a.truth(key, false) {
+			set(key, 1)
+		} else if given {
+			set(key, 0)
+		}
+	}
+	number("max-dispatchers", 64)
+	number("max-placements-per-node", 32)
+	number("max-operators", 32)
+	number("max-nodes", 32)
+	number("keep-requests", 32)
+	number("keep-requests-ms", 64)
+	number("keep-operators", 32)
+	number("keep-history", 32)
+	number("keep-history-each", 32)
+	number("healthy-ms", 64)
+	number("keep-barriers", 32)
+	number("operator-deadline-ms", 64)
+	number("barrier-deadline-ms", 64)
+	flag("cancel-stuck")
+	flag("fence-stuck")
+	number("fence-stuck-ms", 64)
+	number("fail-after", 32)
+	number("drain-at-once", 32)
+	if a.world.rulesInForce() >= fsm.Level2 {
+		return update
+	}
+	whole, err := update.Merge(a.world.state.Meta().Policy)
+	if err != nil {
+		a.fail("%w", err)
+	}
+	return whole
 }
 
 // buildTick names incarnations by a bitmap, as the leader does.

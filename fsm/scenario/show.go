@@ -249,7 +249,7 @@ func snapshot(w *world, _ *args, p *printer) error {
 		return fmt.Errorf("the restored state has hash %s, the state itself %s", restored.Hash(), w.state.Hash())
 	}
 	w.state = restored
-	w.trace()
+	w.configure()
 	p.line("snapshot: restored, same hash")
 	return nil
 }

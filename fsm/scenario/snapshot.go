@@ -42,7 +42,7 @@ func restore(w *world, a *args, p *printer) error {
 		return err
 	}
 	w.state, w.index, w.term = restored, restored.Meta().Index, restored.Meta().Term
-	w.trace()
+	w.configure()
 	p.line("restore %s: the state is that of index=%d again", quote(name), w.index)
 	return nil
 }

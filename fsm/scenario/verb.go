@@ -29,6 +29,7 @@ func verbs() []verb {
 		{name: "begin-generation", usage: "GENERATION [cluster=NAME] [why=bootstrap|restore|recover|NUMBER]", build: buildBeginGeneration},
 		{name: "announce", usage: "SERVER ADDRESS [level=LEVEL]", build: buildAnnounce},
 		{name: "level", usage: "LEVEL", build: buildLevel},
+		{name: "rules", usage: "LEVEL", act: setRules},
 		{name: "policy", usage: "LIMIT=NUMBER...", build: buildPolicy},
 		{name: "tick", usage: "[MILLISECONDS] [NODE,...|*] [base=INCARNATION bits=01...]", build: buildTick},
 		// Nodes.

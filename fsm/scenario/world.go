@@ -16,6 +16,8 @@ type world struct {
 	term  uint64
 	names map[string]memory
 	last  memory
+	// rules is the simulated feature level. The recorded one starts at 1, since scripts print it and hash it.
+	rules uint32
 	// backups are states that the script can go back to.
 	backups map[string]*fsm.View
 	// holds checks the invariants; they are checked after every entry.
@@ -31,12 +33,16 @@ type memory struct {
 
 func newWorld(cell func(fsm.Cell)) *world {
 	w := &world{state: fsm.New(), cell: cell, term: firstTerm, names: map[string]memory{}, backups: map[string]*fsm.View{}, holds: (*fsm.View).CheckInvariants}
-	w.trace()
+	w.rules = fsm.HighestLevel
+	w.configure()
 	return w
 }
 
-// trace tells of visited cells of the admission table, also after the state was exchanged.
-func (w *world) trace() {
+func (w *world) rulesInForce() uint32 { return max(w.rules, w.state.Meta().Level) }
+
+// configure gives the state the settings that snapshots do not hold.
+func (w *world) configure() {
+	w.state.SimulateLevel(w.rules)
 	if w.cell != nil {
 		w.state.TraceAdmissions(w.cell)
 	}

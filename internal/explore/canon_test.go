@@ -37,7 +37,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"ID": number, "Name": taken, "Status": taken, "Source": constant, "Sink": constant, "SinkFenced": constant,
 			"SinkMaxWriteMS": constant, "Start": constant, "Run": constant, "CreatedAt": when, "SyncPointEvery": taken,
 			"SyncPointAfter": taken, "Trigger": taken, "Watermark": taken, "WatermarkAt": when, "Chain": taken, "Granted": taken,
-			"StatusAt": when, "StatusBy": shown, "Reason": shown, "Detail": shown, "FailedBy": shown,
+			"StatusAt": when, "StatusBy": shown, "Reason": shown, "Detail": shown, "FailedBy": shown, "RewindFloor": constant,
 		}},
 		{fsm.Table{}, map[string]string{
 			"ID": number, "Changefeed": taken, "Schema": constant, "Name": taken, "Dropping": taken, "Trigger": taken, "CreatedAt": when,

@@ -77,6 +77,7 @@ type NodeRules struct {
 // begin is the state in which the world starts, and the script that leads to it.
 func (w *World) begin() (*fsm.State, []string, error) {
 	s := fsm.New()
+	s.SimulateLevel(fsm.HighestLevel) // as the scenario that replays a counterexample does
 	c := concrete{state: s}
 	c.apply(
 		fsm.Proposal{Command: &fsm.BeginTerm{Server: "s1"}},

@@ -219,3 +219,22 @@ func Slice[T any](c *Coder, v *[]T, each func(*Coder, *T)) {
 		each(c, &(*v)[i])
 	}
 }
+
+// Trailing codes an optional last field. Its zero value takes no bytes, so rows written before the field existed keep
+// their encoding and their hash.
+func Trailing[T comparable](c *Coder, v *T, code func(*T, *Coder)) {
+	var zero T
+	if !c.decoding {
+		if *v != zero {
+			code(v, c)
+		}
+		return
+	}
+	*v = zero
+	if c.pos == len(c.buf) {
+		return
+	}
+	if code(v, c); *v == zero {
+		c.Fail(ErrNotCanonical)
+	}
+}

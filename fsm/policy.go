@@ -1,0 +1,92 @@
+package fsm
+
+import (
+	"fmt"
+	"math"
+)
+
+func (m *SetPolicy) apply(s *State, _ entryContext) Verdict {
+	p := m.Policy
+	if p.MaxDispatchers == 0 || p.MaxPlacementsPerNode == 0 || p.MaxOperators == 0 || p.MaxNodes == 0 ||
+		p.KeepRequests == 0 || p.KeepRequestsMS == 0 || p.KeepOperators == 0 || p.KeepHistory == 0 || p.KeepHistoryEach == 0 ||
+		p.KeepBarriers == 0 || p.OperatorDeadlineMS == 0 || p.BarrierDeadlineMS == 0 || p.FenceStuckMS == 0 || p.DrainAtOnce == 0 {
+		return malformed("a limit of the policy is zero")
+	}
+	s.meta.Policy = p
+	return accepted(Facts{})
+}
+
+func (m *UpdatePolicy) apply(s *State, x entryContext) Verdict {
+	if !s.atLevel(Level2) {
+		return refused(FeatureLevel, Facts{Limit: "feature level", Have: uint64(s.meta.Level), Want: Level2})
+	}
+	merged, err := m.Merge(s.meta.Policy)
+	if err != nil {
+		return malformed(err.Error())
+	}
+	return merged.apply(s, x)
+}
+
+// Merge returns the SetPolicy that has the same effect as the update while the policy is p.
+func (m *UpdatePolicy) Merge(p Policy) (*SetPolicy, error) {
+	fields := p.fields()
+	for _, s := range m.Settings {
+		fits := true
+		switch field := fields[s.Name].(type) {
+		case *uint64:
+			*field = s.Value
+		case *uint32:
+			*field, fits = uint32(s.Value), s.Value <= math.MaxUint32
+		case *bool:
+			*field, fits = s.Value == 1, s.Value <= 1
+		default:
+			return nil, fmt.Errorf("the policy has no limit %q", clip(s.Name))
+		}
+		if !fits {
+			return nil, fmt.Errorf("%d is out of range for %s", s.Value, s.Name)
+		}
+	}
+	return &SetPolicy{Policy: p}, nil
+}
+
+// fields maps each limit's name to its field. The names are part of the log format.
+func (p *Policy) fields() map[string]any {
+	return map[string]any{
+		"max_dispatchers":         &p.MaxDispatchers,
+		"max_placements_per_node": &p.MaxPlacementsPerNode,
+		"max_operators":           &p.MaxOperators,
+		"max_nodes":               &p.MaxNodes,
+		"keep_requests":           &p.KeepRequests,
+		"keep_requests_ms":        &p.KeepRequestsMS,
+		"keep_operators":          &p.KeepOperators,
+		"keep_history":            &p.KeepHistory,
+		"keep_history_each":       &p.KeepHistoryEach,
+		"healthy_ms":              &p.HealthyMS,
+		"keep_barriers":           &p.KeepBarriers,
+		"operator_deadline_ms":    &p.OperatorDeadlineMS,
+		"barrier_deadline_ms":     &p.BarrierDeadlineMS,
+		"cancel_stuck":            &p.CancelStuck,
+		"fence_stuck":             &p.FenceStuck,
+		"fence_stuck_ms":          &p.FenceStuckMS,
+		"fail_after":              &p.FailAfter,
+		"drain_at_once":           &p.DrainAtOnce,
+	}
+}
+
+// DispatchersReserved is the number that MaxDispatchers limits: all dispatchers, including triggers, and from level 2 on
+// those that running splits will add.
+func (d *data) DispatchersReserved() int {
+	if !d.atLevel(Level2) {
+		return d.DispatcherCount()
+	}
+	return d.DispatcherCount() + d.reserved
+}
+
+// roomForDispatchers checks MaxDispatchers. A command that adds none passes even if the limit is exceeded already.
+func (d *data) roomForDispatchers(more int) Verdict {
+	need, limit := uint64(d.DispatchersReserved()+more), d.meta.Policy.MaxDispatchers
+	if need > limit && (more > 0 || !d.atLevel(Level2)) {
+		return refused(LimitReached, Facts{Limit: "dispatchers", Have: need, Want: limit})
+	}
+	return accepted(Facts{})
+}

@@ -1,0 +1,93 @@
+package fsm
+
+import (
+	"iter"
+	"slices"
+	"strings"
+)
+
+// A rewind replays the source's log into the changefeed's current tables. Rows from before a rename or a drop would have
+// no dispatcher, and rows from before a column change may not fit the sink. The state machine cannot know which schema a
+// restored sink has, so it rejects a rewind across such a change.
+
+// CheckRewind rejects a forced resume from below an irreversible schema change, and accepts any other. Apply enforces it
+// from level 2 on; at level 1 the leader calls it before proposing.
+func (d *data) CheckRewind(m *ResumeChangefeed) Verdict {
+	feed, _ := d.Changefeed(m.Name)
+	if !m.HasFrom || !m.Force || !m.From.Less(feed.Watermark) {
+		return accepted(Facts{})
+	}
+	f := Facts{Changefeed: feed.Name, ChangefeedID: feed.ID, At: feed.RewindFloor}
+	if !d.atLevel(Level2) {
+		f.At = d.estimateRewindFloor(feed)
+	}
+	for _, barriers := range []iter.Seq[Barrier]{d.recordsOf(feed.ID), d.Barriers(feed.ID)} {
+		for b := range barriers {
+			if b.irreversible() && !b.Key.At.Less(f.At) {
+				f.At, f.Detail = b.Key.At, strings.ToValidUTF8(clip(b.Spec.Statement), "")
+			}
+		}
+	}
+	if m.From.Less(f.At) {
+		return refused(RewindAcrossDDL, f)
+	}
+	return accepted(Facts{})
+}
+
+// irreversible reports whether the barrier may have changed the name or the columns of a table at the sink, or dropped
+// it. CREATE TABLE and TRUNCATE can be replayed.
+func (b *Barrier) irreversible() bool {
+	switch {
+	case b.Key.At.Stage != StageDDL || b.Permission == 0:
+		return false
+	case len(b.Spec.Drop)+len(b.Spec.Rename) > 0:
+		return true
+	default:
+		return len(b.Spec.Add) == 0 && !strings.HasPrefix(b.Spec.Statement, "TRUNCATE ")
+	}
+}
+
+// recordsOf yields a changefeed's retained barrier records of all runs, in key order.
+func (d *data) recordsOf(feed ChangefeedID) iter.Seq[Barrier] {
+	return func(yield func(Barrier) bool) {
+		d.records.from(Barrier{Key: BarrierKey{Changefeed: feed}})(func(b Barrier) bool {
+			return b.Key.Changefeed == feed && yield(b)
+		})
+	}
+}
+
+// raiseRewindFloor keeps what CheckRewind needs of a record that is about to be evicted.
+func (s *State) raiseRewindFloor(key BarrierKey) {
+	b, _ := s.BarrierRecord(key)
+	if feed, ok := s.ChangefeedByID(key.Changefeed); ok && s.atLevel(Level2) && b.irreversible() {
+		feed.RewindFloor = key.At // setChangefeed never lowers it
+		s.setChangefeed(feed)
+	}
+}
+
+// initRewindFloors accounts for the records that were evicted before the upgrade to level 2.
+func (s *State) initRewindFloors() {
+	for _, feed := range slices.Collect(s.Changefeeds()) {
+		feed.RewindFloor = s.estimateRewindFloor(feed)
+		s.setChangefeed(feed)
+	}
+}
+
+// estimateRewindFloor bounds the barriers of the current run that level 1 may have evicted. Level 1 keeps no trace of
+// them, but it evicts in the order in which barriers ended, and only at or below the watermark.
+func (d *data) estimateRewindFloor(feed Changefeed) Position {
+	_, key, _ := d.over.oldest()
+	oldest, _ := d.BarrierRecord(key)
+	full := d.records.len() >= int(min(d.meta.Policy.KeepBarriers, DefaultPolicy().KeepBarriers))
+	if !full || oldest.EndedAt < feed.CreatedAt {
+		return Position{}
+	}
+	bounds := []Position{feed.Watermark, feed.Granted}
+	for b := range d.recordsOf(feed.ID) {
+		// Every barrier above this sync point ended after the oldest record did, and so is retained.
+		if b.Key.Run == feed.Run && b.Key.At.Stage == StageSyncPoint && b.WrittenAt > oldest.EndedAt {
+			bounds = append(bounds, b.Key.At)
+		}
+	}
+	return slices.MinFunc(bounds, Position.Compare)
+}
