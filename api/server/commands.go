@@ -22,8 +22,8 @@ func (s *Server) change(ctx context.Context, req mutation) (fsm.Verdict, error) 
 	return s.propose(ctx, req.GetHeader(), command)
 }
 
-// commandOf is the command that a request asks for. The view serves only to look up what never changes: the number of a
-// changefeed.
+// commandOf is the command that a request asks for. The view supplies the number of a changefeed, and at feature
+// level 1 the state for the rules that Apply has only from level 2 on.
 func commandOf(view *fsm.View, req mutation) (fsm.Command, error) {
 	switch r := req.(type) {
 	case *weirv1.CreateChangefeedRequest:
@@ -33,7 +33,7 @@ func commandOf(view *fsm.View, req mutation) (fsm.Command, error) {
 	case *weirv1.PauseChangefeedRequest:
 		return &fsm.PauseChangefeed{Name: r.GetName()}, nil
 	case *weirv1.ResumeChangefeedRequest:
-		return resumeChangefeed(r)
+		return checkedResume(view, r)
 	case *weirv1.RemoveChangefeedRequest:
 		return &fsm.RemoveChangefeed{Name: r.GetName()}, nil
 	case *weirv1.AddTablesRequest:
@@ -49,10 +49,26 @@ func commandOf(view *fsm.View, req mutation) (fsm.Command, error) {
 	case *weirv1.DecideBarrierRequest:
 		return decideBarrier(view, r)
 	case *weirv1.SetPolicyRequest:
-		return setPolicy(r)
+		return setPolicy(view, r)
 	default:
 		return nodeCommandOf(req)
 	}
+}
+
+// checkedResume rejects an unsafe rewind that Apply would accept at feature level 1. A repeated request goes to the log
+// for its first response.
+func checkedResume(view *fsm.View, req *weirv1.ResumeChangefeedRequest) (fsm.Command, error) {
+	command, err := resumeChangefeed(req)
+	resume, ok := command.(*fsm.ResumeChangefeed)
+	_, repeated := view.Request(fsm.RequestID(req.GetHeader().GetRequestId()))
+	if !ok || repeated || view.Meta().Level >= fsm.Level2 {
+		return command, err
+	}
+	if v := view.CheckRewind(resume); !v.OK() {
+		v.Index = view.Meta().Index
+		return nil, &RejectedError{Verdict: v}
+	}
+	return command, nil
 }
 
 // nodeCommandOf is commandOf for what concerns nodes and servers.

@@ -78,7 +78,7 @@ func kinds() map[Kind]kind {
 		},
 		NoLeader: {
 			outcome.ReasonNoLeader, codes.Unavailable, outcome.NotProposed, soon,
-			"no leader is known right now; try again in a moment",
+			"no leader is elected; if this persists, quorum is lost: restore a majority of the servers",
 		},
 		LeaderUnreachable: {
 			outcome.ReasonLeaderUnreachable, codes.Unavailable, outcome.NotProposed, soon,
@@ -102,7 +102,8 @@ func kinds() map[Kind]kind {
 		},
 		Fenced: {
 			outcome.ReasonServerFenced, codes.Unavailable, outcome.NotProposed, 0,
-			"this server has lost contact with the leader and answers stale reads only; ask another one",
+			"this server has no contact with a leader and serves only stale reads; " +
+				"if the other servers report the same or are down, quorum is lost: restore a majority of the servers",
 		},
 		NotReady: {
 			outcome.ReasonNotReady, codes.Unavailable, outcome.NotProposed, soon,
@@ -219,7 +220,8 @@ type RejectedError struct {
 func (e *RejectedError) Error() string {
 	text := e.Verdict.Sentence()
 	if at := e.Verdict.Facts.Have; e.Verdict.Reason == fsm.ItemRefused && at < uint64(len(e.Verdict.Items)) {
-		text += ": " + e.Verdict.Items[at].Sentence()
+		_, cause := e.Verdict.ItemOutcome(int(at))
+		text += ": " + cause
 	}
 	if e.TimeLeft > 0 && e.Verdict.Reason == fsm.NodeLive {
 		text += "; its lease is over in at most " + e.TimeLeft.Round(time.Millisecond).String()
@@ -256,7 +258,7 @@ func reasonCode(r fsm.Reason) codes.Code {
 		fsm.OperatorFinished, fsm.NotCancellable, fsm.NodeDraining, fsm.NodeNotDraining, fsm.NotDrained,
 		fsm.ChangefeedFailed, fsm.ChangefeedStopping, fsm.StartTooOld, fsm.NotRunning, fsm.SpansDoNotTile,
 		fsm.NotAdjacent, fsm.OtherChangefeed, fsm.TriggerDispatcher, fsm.BarrierWriting, fsm.ItemRefused,
-		fsm.NotUndecided, fsm.ExitTooRecent, fsm.GenerationNotNew, fsm.OldNodesMayWrite:
+		fsm.NotUndecided, fsm.ExitTooRecent, fsm.GenerationNotNew, fsm.OldNodesMayWrite, fsm.RewindAcrossDDL:
 		return codes.FailedPrecondition
 	default:
 		return codes.Internal

@@ -16,7 +16,10 @@ func (s *Server) ExplainDispatcher(
 	if err != nil {
 		return nil, err
 	}
-	e, ok := view.ExplainDispatcher(fsm.DispatcherID(req.GetDispatcher()))
+	id := fsm.DispatcherID(req.GetDispatcher())
+	row, _ := view.Dispatcher(id)
+	table, _ := view.Table(row.Table)
+	e, ok := view.ExplainDispatcherIn(notationOf(view, table.Changefeed), id)
 	if !ok {
 		return nil, unknownDispatcher(view, req.GetDispatcher())
 	}
@@ -50,7 +53,7 @@ func (s *Server) ExplainBarrier(
 	if err != nil {
 		return nil, err
 	}
-	e, ok := view.ExplainBarrier(key)
+	e, ok := view.ExplainBarrierIn(notationOf(view, key.Changefeed), key)
 	if !ok {
 		return nil, unknownBarrier(view, req.GetChangefeed(), key)
 	}
@@ -67,6 +70,10 @@ func (s *Server) ExplainRequest(
 	}
 	id := req.GetRequestId()
 	r, ok := view.Request(fsm.RequestID(id))
+	if _, inParts := view.Request(fsm.RequestID(id + "#0")); !ok && inParts {
+		return nil, &Error{Kind: UnknownRequest, Text: fmt.Sprintf(
+			"request %[1]s was a batch that was decided in parts; explain the request ids %[1]s#0, %[1]s#1 and so on", id)}
+	}
 	if !ok {
 		m := view.Meta()
 		return nil, &Error{Kind: UnknownRequest, Have: view.RequestTimeMS(), Want: m.RequestFloorMS, Text: fmt.Sprintf(
@@ -90,8 +97,11 @@ func verdictRow(v fsm.Verdict) *weirv1.Verdict {
 		Accepted: v.OK(), Reason: v.Reason.String(), Message: (&RejectedError{Verdict: v}).Error(), Facts: verdictFacts(v),
 		Code: int32(reasonCode(v.Reason)), Index: v.Index, Replayed: v.Replayed,
 	}
-	for _, item := range v.Items {
-		out.Items = append(out.Items, verdictRow(fsm.Verdict{Reason: item.Reason, Facts: item.Facts, Index: v.Index, Replayed: v.Replayed}))
+	for i := range v.Items {
+		item, sentence := v.ItemOutcome(i)
+		row := verdictRow(fsm.Verdict{Reason: item.Reason, Facts: item.Facts, Index: v.Index, Replayed: v.Replayed})
+		row.Message = sentence
+		out.Items = append(out.Items, row)
 	}
 	return out
 }

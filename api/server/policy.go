@@ -2,6 +2,11 @@ package server
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
@@ -18,17 +23,97 @@ func (s *Server) GetPolicy(ctx context.Context, req *weirv1.GetPolicyRequest) (*
 
 // SetPolicy implements weir.v1.
 func (s *Server) SetPolicy(ctx context.Context, req *weirv1.SetPolicyRequest) (*weirv1.SetPolicyResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.changePolicy(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	return &weirv1.SetPolicyResponse{Header: s.decided(v)}, nil
 }
 
-func setPolicy(req *weirv1.SetPolicyRequest) (fsm.Command, error) {
+// changePolicy proposes one policy change at a time. Feature level 1 has no partial update, so the leader reads, merges
+// and replaces the policy, and no other change may commit in between.
+func (s *Server) changePolicy(ctx context.Context, req *weirv1.SetPolicyRequest) (fsm.Verdict, error) {
+	s.settingPolicy.Lock()
+	defer s.settingPolicy.Unlock()
+	view, err := s.config.Reader.Read(ctx)
+	if err != nil {
+		return fsm.Verdict{}, s.withLeader(err)
+	}
+	command, err := setPolicy(view, req)
+	if err != nil {
+		return fsm.Verdict{}, err
+	}
+	h := req.GetHeader()
+	first, repeated := view.Request(fsm.RequestID(h.GetRequestId()))
+	receipt := s.policyReceipt(req)
+	if _, same := view.Request(receipt.Request); repeated && same {
+		first.Verdict.Replayed = true
+		return first.Verdict, s.rejection(first.Verdict)
+	}
+	if view.Meta().Level >= fsm.Level2 {
+		return s.propose(ctx, h, command)
+	}
+	proposals := []fsm.Proposal{s.proposal(h, h.GetRequestId(), command)}
+	if len(req.GetUpdateFields()) > 0 && !repeated {
+		proposals = append(proposals, receipt)
+	}
+	for i := range proposals {
+		proposals[i].Term = view.Meta().Term // in a later term, another leader may have changed the policy
+	}
+	// The lock must be held until the outcome is known, even if the caller has gone.
+	verdicts, err := s.proposeAll(context.WithoutCancel(ctx), proposals...)
+	if err != nil {
+		return fsm.Verdict{}, err
+	}
+	return verdicts[0], s.rejection(verdicts[0])
+}
+
+// policyReceipt is a no-op whose request id records which settings a request asked for. The merged command of level 1
+// differs between attempts, so its digest cannot tell a retry from a reused request id.
+func (s *Server) policyReceipt(req *weirv1.SetPolicyRequest) fsm.Proposal {
+	settings, _ := policySettings(req) // setPolicy has validated them
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %v", req.GetHeader().GetRequestId(), settings))
+	return s.proposal(req.GetHeader(), fmt.Sprintf("policy#%x", sum[:16]), &fsm.SetFeatureLevel{Level: fsm.Level1})
+}
+
+// policySettings lists the limits that a request names, in canonical order.
+func policySettings(req *weirv1.SetPolicyRequest) ([]fsm.PolicySetting, error) {
+	var settings []fsm.PolicySetting
+	policy := req.GetPolicy().ProtoReflect()
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(req.GetUpdateFields()))) {
+		setting := fsm.PolicySetting{Name: name}
+		switch field := policy.Descriptor().Fields().ByName(protoreflect.Name(name)); {
+		case field == nil:
+			return nil, malformed("update_fields", fmt.Sprintf("names %q, which is not a field of the policy", name))
+		case field.Kind() != protoreflect.BoolKind:
+			setting.Value = policy.Get(field).Uint()
+		case policy.Get(field).Bool():
+			setting.Value = 1
+		}
+		settings = append(settings, setting)
+	}
+	return settings, nil
+}
+
+func updatePolicy(view *fsm.View, req *weirv1.SetPolicyRequest) (fsm.Command, error) {
+	settings, err := policySettings(req)
+	if err != nil {
+		return nil, err
+	}
+	update := &fsm.UpdatePolicy{Settings: settings}
+	if view.Meta().Level >= fsm.Level2 {
+		return update, nil
+	}
+	return update.Merge(view.Meta().Policy)
+}
+
+func setPolicy(view *fsm.View, req *weirv1.SetPolicyRequest) (fsm.Command, error) {
 	p := req.GetPolicy()
 	if p == nil {
 		return nil, malformed("policy", "is missing")
+	}
+	if len(req.GetUpdateFields()) > 0 {
+		return updatePolicy(view, req)
 	}
 	return &fsm.SetPolicy{Policy: fsm.Policy{
 		MaxDispatchers: p.GetMaxDispatchers(), MaxPlacementsPerNode: p.GetMaxPlacementsPerNode(), MaxOperators: p.GetMaxOperators(),

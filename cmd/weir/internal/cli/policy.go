@@ -54,9 +54,13 @@ type policySet struct {
 	Setting []string `arg:"" placeholder:"NAME=VALUE" help:"What to change, by the names that weir policy get shows. Times are in milliseconds of log time."`
 }
 
-// Run carries the command out. The limits are replaced as a whole, so what is not named is read first.
+// Run carries the command out. The request also carries the current values of the other limits, because a server that
+// predates update_fields replaces them all.
 func (c *policySet) Run(x *call) error {
+	var names []string
 	for _, setting := range c.Setting {
+		name, _, _ := strings.Cut(setting, "=")
+		names = append(names, name)
 		if err := setPolicy(&weirv1.Policy{}, setting); err != nil {
 			return err
 		}
@@ -75,7 +79,7 @@ func (c *policySet) Run(x *call) error {
 				return err
 			}
 		}
-		req := &weirv1.SetPolicyRequest{Header: header, Policy: policy}
+		req := &weirv1.SetPolicyRequest{Header: header, Policy: policy, UpdateFields: names}
 		return x.changeWith(ctx, p, c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 			h, err := p.SetPolicy(ctx, req)
 			if err != nil {
