@@ -137,11 +137,12 @@ func (c *changefeedList) Run(x *call) error {
 			return err
 		}
 		rows := make([]show.Changefeed, 0, len(all))
-		g := show.NewGrid("NAME", "STATUS", "SOURCE", "SINK", "WATERMARK", "RUN", "CREATED AT")
+		g := show.NewGrid("NAME", "STATUS", "HEALTH", "SINCE", "REASON", "LAG", "SOURCE", "SINK", "WATERMARK", "RUN", "CREATED AT")
 		for _, f := range all {
 			row := show.ChangefeedRow(f, false)
 			rows = append(rows, row)
-			g.Add(row.Name, row.Status, row.Source, row.Sink, row.Watermark, strconv.FormatUint(row.Run, 10), show.Entry(row.CreatedAt))
+			g.Add(row.Name, row.Status, row.Health, row.HealthSince, row.HealthReason, show.Ago(row.LagMS),
+				row.Source, row.Sink, row.Watermark, strconv.FormatUint(row.Run, 10), show.Entry(row.CreatedAt))
 		}
 		if x.asJSON() {
 			return x.json(map[string]any{"changefeeds": rows})
@@ -172,6 +173,8 @@ func (c *changefeedGet) Run(x *call) error {
 		return x.facts([][2]string{
 			{"name", row.Name},
 			{"status", feedStatus(&row)},
+			{"health", row.HealthText()},
+			{"lag", show.Ago(row.LagMS)},
 			{"source", row.Source},
 			{"sink", row.Sink},
 			{"sink checks tokens", fenced},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
@@ -81,6 +82,8 @@ func (c *nodeGet) Run(x *call) error {
 			{"lease", fmt.Sprintf("%s, of %s", row.Words(), show.Ago(int64(row.LeaseMS)))},
 			{"address", row.Address},
 			{"boot id", row.BootID},
+			{"source schemes", strings.Join(row.SourceSchemes, ", ")},
+			{"sink schemes", strings.Join(row.SinkSchemes, ", ")},
 			{"registered at", show.Entry(row.RegisteredAt)},
 			{"last tick", show.Entry(row.LastTick)},
 			{"dispatchers", strconv.FormatUint(uint64(row.Placements), 10)},

@@ -30,7 +30,12 @@ func shop() *fakePlane {
 	}
 	return &fakePlane{
 		feeds: []*weirv1.Changefeed{{
-			Id: 7, Name: "shop", Status: weirv1.ChangefeedStatus_CHANGEFEED_STATUS_RUNNING, Source: "wal2json:/log", Sink: "sqlite:/db",
+			Id: 7, Name: "shop",
+			Health: &weirv1.ChangefeedHealth{
+				State: weirv1.HealthState_HEALTH_STATE_RETRYING, Reason: "SINK_STALLED", Detail: "a write has not returned",
+				SinceUnixMs: 1767225600000, LagMs: 6000,
+			},
+			Status: weirv1.ChangefeedStatus_CHANGEFEED_STATUS_RUNNING, Source: "wal2json:/log", Sink: "sqlite:/db",
 			SinkFenced: true, Run: 1, CreatedAt: 9, Tables: 2, Dispatchers: 3, Absent: 1, SyncPointEvery: 100, Trigger: 4,
 			Watermark: rowsAt(90), WatermarkAt: 40, StatusAt: 9, StatusBy: "ann", Barriers: 1, Hold: &weirv1.WatermarkHold{
 				At: rowsAt(100), Dispatcher: 3, Text: "dispatcher 3, which is absent at 100/rows; see why with: weir dispatcher explain 3",
