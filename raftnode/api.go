@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -55,14 +56,14 @@ func (n *Node) withHint(err error) error {
 	return &hinted
 }
 
-// Local returns the state as this server knows it, which may be old, and the age of its last contact with the leader. Not
+// Local returns the state as this server knows it, which may be old, and the time since it was known to be current. Not
 // ok means that there is no state to show, after a fault.
 func (n *Node) Local() (view *fsm.View, age time.Duration, ok bool) {
 	view, fault := n.machine.View()
 	if fault != nil {
 		return nil, never, false
 	}
-	return view, n.contactAge(), true
+	return view, n.stateAge(), true
 }
 
 // Leadership is who leads, as far as this server knows.
@@ -90,9 +91,9 @@ func (n *Node) LeaderHint() LeaderHint {
 	return hint
 }
 
-// StepDown makes this server give up leadership if it leads. It does not wait.
+// StepDown makes this server give up leadership if it leads. It does not wait, and does nothing in a single-server cluster.
 func (n *Node) StepDown(reason string) {
-	if n.lead.now.Load() == nil {
+	if n.lead.now.Load() == nil || n.singleServer() {
 		return
 	}
 	select {
@@ -107,15 +108,11 @@ func (n *Node) ID() fsm.ServerID { return n.cfg.ID }
 // Cluster is the cluster's id, empty while it is not known.
 func (n *Node) Cluster() string { return n.known.self().Cluster }
 
-// Members are the servers in the newest configuration that this server knows.
+// Members returns the servers of the latest Raft configuration, with the addresses of [Config.Peers] where it has them.
 func (n *Node) Members() []Peer {
-	future := n.raft.GetConfiguration() // answers at once, from a copy
-	if future.Error() != nil {
-		return nil
-	}
-	var peers []Peer
-	for _, s := range future.Configuration().Servers {
-		peers = append(peers, Peer{ID: fsm.ServerID(s.ID), RaftAddress: string(s.Address)})
+	peers := n.storedMembers()
+	for i, p := range peers {
+		peers[i].RaftAddress = cmp.Or(n.cfg.peerAddress(p.ID), p.RaftAddress)
 	}
 	return peers
 }

@@ -48,9 +48,12 @@ func newCall(proposals []fsm.Proposal, term uint64) (*call, error) {
 		left: len(proposals), done: make(chan struct{}),
 	}
 	for i, p := range proposals {
-		size := logcodec.Size(p)
-		if size > MaxCommandBytes {
-			return nil, classError(ClassTooLarge, fmt.Sprintf("a command has %d bytes, at most %d fit", size, MaxCommandBytes))
+		size, limit := logcodec.Size(p), MaxCommandBytes
+		if _, ok := p.Command.(*fsm.Goodbye); ok {
+			limit = maxGoodbyeBytes
+		}
+		if size > limit {
+			return nil, classError(ClassTooLarge, fmt.Sprintf("a command has %d bytes, at most %d fit", size, limit))
 		}
 		item := pending{call: c, slot: i, what: stageQueued, proposal: p, size: size, term: term}
 		if p.Term != 0 {

@@ -548,6 +548,7 @@ func TestReview_R47_the_whole_entry_is_decoded_before_its_first_command_is_appli
 		c := raftnodetest.New(t, raftnodetest.Options{Servers: 1})
 		s := c.Ready()
 		node := s.Node()
+		c.Eventually("startup has written its last entry", func() bool { return levelOf(node) == fsm.HighestLevel })
 		var proposals []fsm.Proposal
 		for i := range 6 {
 			p := register(fmt.Sprintf("n%d", i))

@@ -81,7 +81,8 @@ type Config struct {
 	RaftBind, RaftAdvertise string
 	// GRPCAddress is what this server announces to clients and other servers.
 	GRPCAddress string
-	// Peers are the servers of a new cluster, the same list on each of them; later the log counts.
+	// Peers are the servers of a new cluster, the same list on each of them. Once the cluster exists, the log decides
+	// membership and Peers only supplies addresses.
 	Peers []Peer
 
 	Timing Timing
@@ -247,7 +248,7 @@ func (c *Config) raftConfig() *raft.Config {
 	rc.SnapshotInterval = c.SnapshotInterval
 	rc.TrailingLogs = uint64(max(0, c.TrailingLogs))
 	rc.NoLegacyTelemetry = true
-	rc.Logger = c.Logger.Named("raft")
+	rc.Logger = c.limitedLogger("raft")
 	return rc
 }
 

@@ -29,3 +29,8 @@ func (n *Node) LastHash() fsm.Digest {
 func ProposeStamped(term uint64, c fsm.Command) fsm.Proposal {
 	return fsm.Proposal{Term: term, Command: c}
 }
+
+// FileSnapshots wraps the library's file store as a server does.
+func FileSnapshots(store raft.SnapshotStore, dir string) raft.SnapshotStore {
+	return fileSnapshots{SnapshotStore: store, dir: dir}
+}

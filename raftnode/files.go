@@ -42,6 +42,8 @@ type identity struct {
 	// Begun says that the folder holds a log. One that is gone afterwards is not begun anew: with it went the server's
 	// votes and what it acknowledged.
 	Begun bool `json:"begun"`
+	// InitialLevel is the feature level of the version that created the cluster; 0 if it is unknown or 1.
+	InitialLevel uint32 `json:"initial_level,omitempty"`
 	// Peers are the folders that the other servers had when they were first met.
 	Peers map[fsm.ServerID]string `json:"peers,omitempty"`
 }

@@ -2,34 +2,60 @@ package raftnode
 
 import (
 	"bytes"
+	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"sync"
+	"math"
 
 	"github.com/weir-project/weir/fsm"
 )
 
 // The first bytes of a connection between servers:
 //
-//	caller:  "WEIR" | version 1 | field cluster | field server | field folder
-//	callee:  "WEIR" | version 1 | field cluster | field server | field folder | field refusal (empty: welcome)
-//	field:   length (1 byte) | bytes
+//	caller:    hello
+//	callee:    hello | field refusal (empty: accepted)
+//	hello:     "WEIR" | version (1 byte) | field cluster | field server | field folder | extension (from version 2)
+//	field:     length (1 byte) | bytes
+//	extension: length (2 bytes, big-endian) | JSON object, whose unknown keys are ignored
 //
-// After a welcome Raft's own protocol follows.
+// The caller sends its highest version and the callee responds with the highest common one. Raft's own protocol follows.
+// A version 1 callee closes the connection on any other version; the caller then dials again with version 1.
 const (
 	helloMagic    = "WEIR"
-	helloVersion  = 1
+	helloV1       = 1
+	helloVersion  = 2
 	maxHelloField = 255
 )
 
-// hello is what a server says of itself.
+// hello identifies a server to a peer.
 type hello struct {
+	helloExtension
+
+	Version byte
 	Cluster string // empty while it is not known
 	Server  fsm.ServerID
-	// Folder is the random id of the data folder.
+	// Folder is the random id of the data directory.
 	Folder string
+}
+
+type helloExtension struct {
+	// MinVersion is the lowest version that the sender supports.
+	MinVersion byte `json:"min_version"`
+	// Peers is the sender's [peerList].
+	Peers string `json:"peers"`
+	// Joined reports whether the sender's log extends beyond its own bootstrap entry.
+	Joined bool `json:"joined"`
+}
+
+// checkVersion rejects a peer that has no version in common with this server.
+func (h hello) checkVersion() error {
+	if h.Version < helloV1 || h.MinVersion > helloVersion {
+		return fmt.Errorf("server %s supports handshake versions %d to %d and its peer %d to %d: upgrade the older server",
+			h.Server, h.MinVersion, h.Version, helloV1, helloVersion)
+	}
+	return nil
 }
 
 func appendField(b []byte, s string) []byte {
@@ -37,25 +63,35 @@ func appendField(b []byte, s string) []byte {
 	return append(append(b, byte(len(s))), s...)
 }
 
-func appendHello(h hello) []byte {
-	b := append([]byte(helloMagic), helloVersion)
+// writeHello sends h in the given version, followed by fields.
+func writeHello(w io.Writer, h hello, version byte, fields ...string) error {
+	b := append([]byte(helloMagic), version)
 	b = appendField(b, h.Cluster)
 	b = appendField(b, string(h.Server))
-	return appendField(b, h.Folder)
-}
-
-func writeHello(w io.Writer, h hello) error {
-	_, err := w.Write(appendHello(h))
-	return err
-}
-
-func writeAnswer(w io.Writer, h hello, refusal error) error {
-	text := ""
-	if refusal != nil {
-		text = refusal.Error()
+	b = appendField(b, h.Folder)
+	if version > helloV1 {
+		h.MinVersion = helloV1
+		extension, err := json.Marshal(h.helloExtension)
+		if err != nil {
+			return fmt.Errorf("encode the handshake: %w", err)
+		}
+		if len(extension) > math.MaxUint16 {
+			return errors.New("encode the handshake: the peer list is too long")
+		}
+		b = append(binary.BigEndian.AppendUint16(b, uint16(len(extension))), extension...)
 	}
-	_, err := w.Write(appendField(appendHello(h), text))
+	for _, field := range fields {
+		b = appendField(b, field)
+	}
+	_, err := w.Write(b)
 	return err
+}
+
+func writeAnswer(w io.Writer, h hello, version byte, refusal error) error {
+	if refusal != nil {
+		return writeHello(w, h, version, refusal.Error())
+	}
+	return writeHello(w, h, version, "")
 }
 
 func readHello(r io.Reader) (hello, error) {
@@ -66,9 +102,6 @@ func readHello(r io.Reader) (hello, error) {
 	if !bytes.Equal(head[:len(helloMagic)], []byte(helloMagic)) {
 		return hello{}, errors.New("read the handshake: the other side is no weir server")
 	}
-	if v := head[len(helloMagic)]; v != helloVersion {
-		return hello{}, fmt.Errorf("read the handshake: the other side speaks version %d and this server version %d", v, helloVersion)
-	}
 	var fields [3]string
 	for i := range fields {
 		var err error
@@ -76,7 +109,25 @@ func readHello(r io.Reader) (hello, error) {
 			return hello{}, err
 		}
 	}
-	return hello{Cluster: fields[0], Server: fsm.ServerID(fields[1]), Folder: fields[2]}, nil
+	h := hello{Version: head[len(helloMagic)], Cluster: fields[0], Server: fsm.ServerID(fields[1]), Folder: fields[2]}
+	if h.Version > helloV1 {
+		if err := readExtension(r, &h.helloExtension); err != nil {
+			return hello{}, fmt.Errorf("read the handshake: %w", err)
+		}
+	}
+	return h, nil
+}
+
+func readExtension(r io.Reader, e *helloExtension) error {
+	var length uint16
+	if err := binary.Read(r, binary.BigEndian, &length); err != nil {
+		return err
+	}
+	data := make([]byte, length)
+	if _, err := io.ReadFull(r, data); err != nil {
+		return err
+	}
+	return json.Unmarshal(data, e)
 }
 
 func readField(r io.Reader) (string, error) {
@@ -103,82 +154,5 @@ func readAnswer(r io.Reader) (hello, error) {
 	if refusal != "" {
 		return hello{}, fmt.Errorf("it refused: %s", refusal)
 	}
-	return h, nil
-}
-
-// registry is the identity of this server in use: what it says of itself, and whom it knows.
-type registry struct {
-	dir string
-
-	mu sync.Mutex
-	id identity
-}
-
-func (g *registry) self() hello {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return hello{Cluster: g.id.Cluster, Server: g.id.Server, Folder: g.id.Folder}
-}
-
-// meet refuses servers of other clusters, servers that are not who was dialled, and servers that came back under their
-// old id with another data folder: they have forgotten what they voted for and acknowledged.
-func (g *registry) meet(other hello, expect fsm.ServerID) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	switch {
-	case other.Cluster != "" && g.id.Cluster != "" && other.Cluster != g.id.Cluster:
-		return fmt.Errorf("server %s is of cluster %s and server %s of cluster %s", other.Server, other.Cluster, g.id.Server, g.id.Cluster)
-	case other.Server == "" || other.Folder == "":
-		return errors.New("the other server does not say who it is")
-	case expect != "" && other.Server != expect:
-		return fmt.Errorf("the address belongs to server %s, not to %s", other.Server, expect)
-	case other.Server == g.id.Server:
-		return fmt.Errorf("the other server has this server's id %s", g.id.Server)
-	}
-	known, met := g.id.Peers[other.Server]
-	if met && known != other.Folder {
-		return fmt.Errorf("server %s has lost the data folder that it had: it must not vote under its old id, add it anew under another", other.Server)
-	}
-	if met {
-		return nil
-	}
-	return g.remember(func(id *identity) { id.Peers[other.Server] = other.Folder })
-}
-
-// joined notes the cluster that the log names.
-func (g *registry) joined(cluster string) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.id.Cluster == cluster {
-		return nil
-	}
-	return g.remember(func(id *identity) { id.Cluster = cluster })
-}
-
-// remember changes the identity on disk first. Requires g.mu.
-func (g *registry) remember(change func(*identity)) error {
-	next := g.id
-	next.Peers = make(map[fsm.ServerID]string, len(g.id.Peers)+1)
-	maps.Copy(next.Peers, g.id.Peers)
-	change(&next)
-	if g.dir != "" {
-		if err := writeIdentity(g.dir, next); err != nil {
-			return err
-		}
-	}
-	g.id = next
-	return nil
-}
-
-func (g *registry) begun() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.id.Begun
-}
-
-// begin notes that the folder holds a log. It also writes what the configuration added to the identity.
-func (g *registry) begin() error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.remember(func(id *identity) { id.Begun = true })
+	return h, h.checkVersion()
 }

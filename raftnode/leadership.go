@@ -83,10 +83,19 @@ func (l *leadership) run(ctx context.Context) {
 // watch gives leadership up when an entry does not commit: the library's own lease notices a lost quorum, but not
 // followers that answer heartbeats and store nothing, nor a state machine that stands still.
 func (l *leadership) watch(ctx context.Context) {
-	limit := l.n.cfg.CommitTimeout
+	limit := l.commitLimit()
 	if age := l.n.proposer.oldest(l.n.cfg.Clock.Now()); age > limit && l.now.Load() != nil {
 		l.giveUp(ctx, fmt.Sprintf("an entry has not been committed and applied for %v", age))
 	}
+}
+
+// commitLimit is how long an entry may take before the leader gives up. A single server can only give up by exiting, so
+// it waits out every write that the disk guard tolerates, for all entries in flight.
+func (l *leadership) commitLimit() time.Duration {
+	if l.n.singleServer() {
+		return l.n.cfg.CommitTimeout + entriesInFlight*l.n.cfg.StoreDeadline
+	}
+	return l.n.cfg.CommitTimeout
 }
 
 // patience is how long a leader that cannot work may stay one.
@@ -118,7 +127,7 @@ func (l *leadership) establish(ctx context.Context) {
 
 // beginTerm proposes BeginTerm until it is applied in the term that it was stamped with, or this server leads no more.
 func (l *leadership) beginTerm(ctx context.Context) (term uint64, ok bool) {
-	tctx, cancel := context.WithTimeout(ctx, l.patience()+l.n.cfg.CommitTimeout)
+	tctx, cancel := context.WithTimeout(ctx, l.patience()+l.commitLimit())
 	defer cancel()
 	for l.n.raft.State() == raft.Leader {
 		term = l.n.raft.CurrentTerm()
@@ -173,13 +182,13 @@ func (l *leadership) beginGeneration(ctx context.Context) error {
 	if view.Meta().Generation != 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*l.n.cfg.CommitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*l.commitLimit())
 	defer cancel()
 	cluster := l.n.known.self().Cluster
 	if cluster == "" {
 		cluster = randomID()
 	}
-	err := Outcome(l.n.proposer.propose(ctx, true, []fsm.Proposal{{By: "leader", Command: &fsm.BeginGeneration{
+	err := Outcome(l.n.proposer.propose(ctx, true, []fsm.Proposal{{By: fmt.Sprintf(bootstrapBy, HighestLevel), Command: &fsm.BeginGeneration{
 		Generation: l.n.cfg.Generation(), Cluster: cluster, Why: fsm.GenerationBootstrap,
 	}}}))
 	var rejected *RejectedError

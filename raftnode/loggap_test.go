@@ -2,8 +2,6 @@ package raftnode_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -108,15 +106,4 @@ func TestLogGap_existing_gap_is_accepted_only_below_the_snapshot(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestSnapshots_unfinished_ones_are_removed_at_startup(t *testing.T) {
-	cfg := single(t)
-	filled(t, cfg)
-	complete := snapshotOf(t, cfg)
-	dir := filepath.Join(cfg.DataDir, "snapshots", "2-99-1234567890123.tmp")
-	require.NoError(t, os.Mkdir(dir, 0o750))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "state.bin"), []byte("partial"), 0o600))
-	run(t, cfg)
-	require.Equal(t, complete, snapshotOf(t, cfg))
 }

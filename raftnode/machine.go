@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -30,11 +31,15 @@ type machine struct {
 	// cluster is the id that the data folder belongs to, empty while unknown. learnt is told when the log names it.
 	cluster string
 	learnt  func(cluster string)
+	// initialLevel is set if this process applied the entry that created the cluster.
+	initialLevel atomic.Uint32
+	// applied is the index up to which state contains the log. It is written under mu and read without it, so that a
+	// long Apply does not block the inbox.
+	applied atomic.Uint64
 
 	mu      sync.Mutex
 	state   *fsm.State
 	view    *fsm.View // of state; nil until somebody asks
-	applied uint64    // every entry up to here is in state
 	hashes  hashRing
 	changed chan struct{} // closed at the next change; nil while nobody waits
 }
@@ -106,6 +111,9 @@ func (m *machine) applyEntry(e fsm.Entry) (verdicts []fsm.Verdict, fault *FaultE
 			Advice: "upgrade this server to the version of the others and start it again",
 		})
 	}
+	if level := initialLevel(e, verdicts); level != 0 {
+		m.initialLevel.Store(level)
+	}
 	m.publish(e.Index)
 	m.hashes.put(e.Index, m.state.Hash())
 	return verdicts, nil
@@ -134,7 +142,7 @@ func (m *machine) checkCluster() *FaultError {
 // publish makes the state up to index visible. Requires m.mu.
 func (m *machine) publish(index uint64) {
 	m.view = nil
-	m.applied = max(m.applied, index)
+	m.applied.Store(max(m.applied.Load(), index))
 	if m.changed != nil {
 		close(m.changed)
 		m.changed = nil
@@ -177,7 +185,8 @@ func (m *machine) Restore(r io.ReadCloser) (err error) {
 	if m.appends != nil {
 		m.appends.Learn(index, m.clock.Now())
 	}
-	m.state, m.applied, m.hashes = state, 0, newHashRing()
+	m.state, m.hashes = state, newHashRing()
+	m.applied.Store(index)
 	m.publish(index)
 	m.hashes.put(index, state.Hash())
 	if fault := m.checkCluster(); fault != nil {
@@ -210,17 +219,13 @@ func (m *machine) View() (*fsm.View, *FaultError) {
 }
 
 // Applied is the highest index that the state contains.
-func (m *machine) Applied() uint64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.applied
-}
+func (m *machine) Applied() uint64 { return m.applied.Load() }
 
 // HashAt returns the state hash as of index, if it is remembered.
 func (m *machine) HashAt(index uint64) (fsm.Digest, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if index > m.applied || m.latch.get() != nil {
+	if index > m.applied.Load() || m.latch.get() != nil {
 		return fsm.Digest{}, false
 	}
 	return m.hashes.at(index)

@@ -17,12 +17,14 @@ import (
 type Node struct {
 	cfg     Config
 	log     hclog.Logger
+	peerLog hclog.Logger // suppresses repeats
 	raft    *raft.Raft
 	machine *machine
 	latch   *faultLatch
 	known   *registry
 
 	transport *transport
+	inbox     *inbox
 	stable    *stableStore
 	snaps     *snapshotStore
 	guard     *diskGuard
@@ -88,7 +90,6 @@ func Open(cfg Config) (_ *Node, err error) {
 	}
 	unwind.add(d.close)
 	known := &registry{dir: cfg.DataDir, id: id}
-	conns.start(known)
 	tcp := newTCP(&cfg, conns)
 	unwind.add(tcp.Close)
 	n, err := start(cfg, known, Parts{Wire: tcp, Logs: d.bolt, Stable: d.bolt, Snapshots: d.snaps})
@@ -96,6 +97,7 @@ func Open(cfg Config) (_ *Node, err error) {
 		return nil, d.explain(err)
 	}
 	n.release = d.close
+	conns.start(n)
 	return n, nil
 }
 
@@ -127,7 +129,7 @@ const logCacheSize = 512
 // start builds a node and starts Raft; on error nothing runs.
 func start(cfg Config, known *registry, parts Parts) (*Node, error) {
 	n := &Node{
-		cfg: cfg, log: cfg.Logger, known: known, latch: newFaultLatch(), learnt: make(chan string, 1),
+		cfg: cfg, log: cfg.Logger, peerLog: cfg.limitedLogger("peers"), known: known, latch: newFaultLatch(), learnt: make(chan string, 1),
 		stopping: make(chan struct{}), finished: make(chan struct{}), release: func() error { return nil },
 		archive: archive{logs: parts.Logs, snaps: parts.Snapshots}, rebuilding: make(chan struct{}, 1),
 	}
@@ -143,7 +145,8 @@ func start(cfg Config, known *registry, parts Parts) (*Node, error) {
 	n.guard = guard
 	n.stable = &stableStore{StableStore: parts.Stable, guard: guard, faults: cfg.Faults}
 	n.snaps = &snapshotStore{SnapshotStore: parts.Snapshots, logs: logs}
-	n.transport = &transport{wire: parts.Wire, faults: cfg.Faults}
+	n.inbox = newInbox(n, logs)
+	n.transport = &transport{wire: inboxWire{parts.Wire, n.inbox}, faults: cfg.Faults}
 	n.machine = newMachine(&n.cfg, known.self().Cluster, n.latch)
 	n.machine.learnt = func(cluster string) { n.learnt <- cluster } // has room: a folder learns its cluster once
 	n.proposer, n.gate, n.lead = newProposer(&n.cfg), newReadGate(&n.cfg), newLeadership(n)
@@ -155,6 +158,9 @@ func start(cfg Config, known *registry, parts Parts) (*Node, error) {
 	if err := discardBelowGap(logs, parts.Snapshots); err != nil {
 		return nil, err
 	}
+	if err := n.correctBootstrap(logs); err != nil {
+		return nil, err
+	}
 	if err := n.learnLog(parts.Logs); err != nil {
 		return nil, err
 	}
@@ -162,6 +168,8 @@ func start(cfg Config, known *registry, parts Parts) (*Node, error) {
 		return nil, err
 	}
 	n.connect()
+	n.warnChangedPeers()
+	go n.inbox.run(parts.Wire.Consumer())
 	return n, nil
 }
 

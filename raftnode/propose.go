@@ -20,8 +20,10 @@ const (
 	MaxEntryCommands = 256
 	// MaxEntryBytes is how large an entry grows by packing; a single command may be larger.
 	MaxEntryBytes = 64 << 10
-	// MaxCommandBytes is the largest command.
+	// MaxCommandBytes is the largest command other than a Goodbye.
 	MaxCommandBytes = 512 << 10
+	// A Goodbye lists all dispatchers of a node and cannot be split, because it ends the incarnation atomically.
+	maxGoodbyeBytes = 8 << 20
 
 	maxQueued       = 16384 // commands that may wait
 	entriesInFlight = 4

@@ -25,10 +25,10 @@ func (n *Node) Run(ctx context.Context) error {
 	defer close(n.finished)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var tasks sync.WaitGroup
+	var tasks group
 	proposing, stopProposing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopProposing()
-	for _, task := range []func(context.Context){n.lead.run, n.gate.run, n.announce, n.learn} {
+	for _, task := range []func(context.Context){n.lead.run, n.gate.run, n.announce, n.learn, n.reachInitialLevel} {
 		tasks.Go(func() { task(ctx) })
 	}
 	var packing sync.WaitGroup
@@ -42,21 +42,39 @@ func (n *Node) Run(ctx context.Context) error {
 	case <-n.latch.done:
 	}
 	cancel()
-	tasks.Wait() // Lead has returned; nothing decides any more, and what is in flight may still land
+	// Lead may be slow to close the session of a frozen node. No leases are renewed meanwhile, so the transfer goes ahead.
+	n.within(&tasks, n.cfg.Timing.Commit())
 	stopProposing()
 	packing.Wait()
 	n.settle()
-	if planned && n.raft.State() == raft.Leader {
-		if err := n.transfer(context.WithoutCancel(ctx), 2*n.cfg.Timing.Election()); err != nil {
-			n.log.Warn("stopping", "error", err)
+	if planned && n.raft.State() == raft.Leader && !n.singleServer() {
+		if err := n.handOver(context.WithoutCancel(ctx)); err != nil {
+			n.log.Warn("stopping without a new leader", "error", err)
 		}
 	}
+	<-tasks.idle()
 	err := n.shutdown()
 	if f := n.latch.get(); f != nil {
 		n.log.Error("the server stops", "error", f.Error(), "exit", f.ExitCode())
 		return f
 	}
 	return err
+}
+
+// handOver transfers leadership and waits for the new leader. The library reports success as soon as the election starts,
+// when the candidate may still need this server's vote.
+func (n *Node) handOver(ctx context.Context) error {
+	if err := n.transfer(ctx, 2*n.cfg.Timing.Election()); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, n.lead.patience())
+	defer cancel()
+	for n.LeaderHint().ID == "" {
+		if err := clock.Sleep(ctx, n.cfg.Timers, retryDelay); err != nil {
+			return fmt.Errorf("wait for the new leader: %w", err)
+		}
+	}
+	return nil
 }
 
 // Close stops the node at once, without handing leadership over, and waits until it has. It may be called at any time and
@@ -110,6 +128,7 @@ func (n *Node) within(g *group, limit time.Duration) bool {
 func (n *Node) shutdown() error {
 	var raftEnds group
 	future := n.raft.Shutdown()
+	close(n.inbox.done)
 	err := n.transport.Close()
 	var raftErr error
 	raftEnds.Go(func() { raftErr = future.Error() })
@@ -157,11 +176,7 @@ const never = time.Duration(1<<63 - 1)
 
 func (n *Node) contactAge() time.Duration {
 	if _, leads := n.lead.leading(); leads {
-		at := n.contact.Load()
-		if at == nil {
-			return never
-		}
-		return clock.MaxElapsed(*at, n.cfg.Clock.Now())
+		return n.since(n.contact.Load())
 	}
 	// Raft forgets its leader whenever its state or term changes or it votes, and learns it from a call that also sets the
 	// time of the last contact: with a known leader that time is the leader's.
@@ -170,5 +185,21 @@ func (n *Node) contactAge() time.Duration {
 	if n.raft.State() != raft.Follower || address == "" || last.IsZero() {
 		return never
 	}
-	return max(0, clock.Wall().Sub(last)) // both carry the monotonic clock
+	return max(n.since(n.inbox.heard.Load()), clock.Wall().Sub(last)) // Wall and last carry the monotonic clock
+}
+
+// stateAge is the time since the local state was last known to be current. A follower in contact with the leader may
+// still be far behind it.
+func (n *Node) stateAge() time.Duration {
+	if _, leads := n.lead.leading(); leads {
+		return n.contactAge()
+	}
+	return max(n.contactAge(), n.since(n.inbox.current.Load()))
+}
+
+func (n *Node) since(at *clock.Reading) time.Duration {
+	if at == nil {
+		return never
+	}
+	return max(0, clock.MaxElapsed(*at, n.cfg.Clock.Now()))
 }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -27,6 +29,8 @@ type introductions interface {
 	self() hello
 	// meet judges what the other side says; expect is who was dialled, empty for a caller.
 	meet(other hello, expect fsm.ServerID) error
+	// route returns the member stored under an address and the addresses to try for it.
+	route(stored string) (fsm.ServerID, []string)
 }
 
 // stream is Raft's connections: TCP with a handshake before the first byte of the library's protocol. Raft's own protocol
@@ -36,7 +40,7 @@ type stream struct {
 	address  net.Addr
 	dial     func(ctx context.Context, address string) (net.Conn, error)
 	intro    introductions
-	expect   map[raft.ServerAddress]fsm.ServerID
+	started  chan struct{} // closed once intro is set
 	log      hclog.Logger
 
 	accepted chan net.Conn
@@ -72,13 +76,10 @@ func listen(cfg *Config) (*stream, error) {
 		address = a
 	}
 	s := &stream{
-		listener: l, address: address, dial: dial, log: cfg.Logger.Named("raft-net"),
-		expect:   make(map[raft.ServerAddress]fsm.ServerID),
+		listener: l, address: address, dial: dial, log: cfg.limitedLogger("raft-net"),
+		started:  make(chan struct{}),
 		accepted: make(chan net.Conn), slots: make(chan struct{}, handshakesAtOnce),
 		open: make(map[*trackedConn]struct{}), done: make(chan struct{}),
-	}
-	for _, p := range cfg.Peers {
-		s.expect[raft.ServerAddress(p.RaftAddress)] = p.ID
 	}
 	return s, nil
 }
@@ -86,6 +87,7 @@ func listen(cfg *Config) (*stream, error) {
 // start begins to accept connections.
 func (s *stream) start(intro introductions) {
 	s.intro = intro
+	close(s.started)
 	s.routines.Go(s.acceptLoop)
 }
 
@@ -146,8 +148,11 @@ func (s *stream) receive(raw net.Conn) {
 		if err != nil {
 			return err
 		}
-		verdict := s.intro.meet(other, "")
-		return errors.Join(verdict, writeAnswer(conn, s.intro.self(), verdict))
+		verdict := other.checkVersion()
+		if verdict == nil {
+			verdict = s.intro.meet(other, "")
+		}
+		return errors.Join(verdict, writeAnswer(conn, s.intro.self(), min(other.Version, helloVersion), verdict))
 	})
 	if err != nil {
 		s.log.Warn("refused a connection from another server", "from", raw.RemoteAddr().String(), "error", err)
@@ -183,24 +188,48 @@ func (s *stream) Accept() (net.Conn, error) {
 	}
 }
 
-// Dial connects to the server that is expected at the address.
-func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+// Dial connects to the member that the Raft configuration stores under an address.
+func (s *stream) Dial(stored raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	select {
+	case <-s.started:
+	case <-s.done:
+		return nil, net.ErrClosed
+	}
+	id, addresses := s.intro.route(string(stored))
+	var failed error
+	for _, address := range addresses {
+		conn, err := s.connect(id, address, helloVersion, timeout)
+		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+			conn, err = s.connect(id, address, helloV1, timeout)
+		}
+		if err == nil {
+			return conn, nil
+		}
+		if failed != nil {
+			err = fmt.Errorf("%w; %w", failed, err)
+		}
+		failed = err
+	}
+	return nil, failed
+}
+
+func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, handshakeTimeout))
 	defer cancel()
-	raw, err := s.dial(ctx, string(address))
+	raw, err := s.dial(ctx, address)
 	if err != nil {
 		return nil, err
 	}
 	conn := s.track(raw)
 	err = within(conn, func() error {
-		if err := writeHello(conn, s.intro.self()); err != nil {
+		if err := writeHello(conn, s.intro.self(), version); err != nil {
 			return err
 		}
 		other, err := readAnswer(conn)
 		if err != nil {
 			return err
 		}
-		return s.intro.meet(other, s.expect[address])
+		return s.intro.meet(other, id)
 	})
 	if err != nil {
 		_ = conn.Close()
@@ -259,8 +288,8 @@ func (c *trackedConn) Close() error {
 
 // newTCP is Raft's transport over the stream.
 func newTCP(cfg *Config, s *stream) wire {
-	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	return namedWire{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: s, MaxPool: transportPool, Timeout: transportTimeouts * cfg.Timing.Heartbeat(),
-		MaxRPCsInFlight: 1, MsgpackUseNewTimeFormat: true, Logger: cfg.Logger.Named("raft-net"),
-	})
+		MaxRPCsInFlight: 1, MsgpackUseNewTimeFormat: true, Logger: cfg.limitedLogger("raft-net"),
+	})}
 }

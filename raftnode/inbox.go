@@ -1,0 +1,121 @@
+package raftnode
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/weir-project/weir/fence/clock"
+)
+
+// inboxSize exceeds the number of RPCs that peers have in flight, so RPCs are timestamped even while Raft is blocked.
+const inboxSize = 64
+
+// inbox timestamps incoming RPCs on their way to Raft's main loop, to measure how stale a follower is. The library's
+// LastContact is the time at which an RPC was processed, so after a stall old RPCs make a follower look fresh.
+type inbox struct {
+	n    *Node
+	logs logReader
+	out  chan raft.RPC
+	done chan struct{}
+
+	// heard is when the leader's latest AppendEntries arrived.
+	heard atomic.Pointer[clock.Reading]
+	// current is the arrival time of the latest commit index that the state machine has reached.
+	current atomic.Pointer[clock.Reading]
+
+	// The remaining fields belong to run.
+	awake           clock.Reading // the previous iteration
+	paused, resumed clock.Reading // the bounds of the latest pause
+	commit          uint64        // the commit index being waited for, or 0
+	commitAt        clock.Reading
+	reached         uint64 // every command up to this index is applied
+}
+
+// inboxWire is a transport whose incoming RPCs pass through an inbox.
+type inboxWire struct {
+	wire
+	inbox *inbox
+}
+
+// Consumer returns the RPCs that the inbox has timestamped.
+func (w inboxWire) Consumer() <-chan raft.RPC { return w.inbox.out }
+
+func newInbox(n *Node, logs logReader) *inbox {
+	now := n.cfg.Clock.Now()
+	return &inbox{
+		n: n, logs: logs, out: make(chan raft.RPC, inboxSize), done: make(chan struct{}), awake: now, paused: now, resumed: now,
+	}
+}
+
+func (b *inbox) period() time.Duration { return b.n.cfg.Timing.Heartbeat() / 3 }
+
+// run forwards RPCs until done is closed.
+func (b *inbox) run(in <-chan raft.RPC) {
+	ticker := b.n.cfg.Timers.NewTicker(b.period())
+	defer ticker.Stop()
+	for {
+		select {
+		case <-b.done:
+			return
+		case <-ticker.C():
+			b.stamp()
+		case rpc := <-in:
+			b.observe(rpc, b.stamp())
+			select {
+			case b.out <- rpc:
+			case <-b.done:
+				return
+			}
+		}
+	}
+}
+
+// stamp returns the earliest time at which an RPC read now may have arrived. While the process is paused, RPCs wait in
+// socket buffers, so those read shortly after a pause are dated to its start.
+func (b *inbox) stamp() clock.Reading {
+	now := b.n.cfg.Clock.Now()
+	draining := func(at clock.Reading) bool { return clock.MaxElapsed(b.resumed, at) < b.period() }
+	if clock.MaxElapsed(b.awake, now) > b.n.cfg.Timing.Heartbeat() {
+		if !draining(b.awake) {
+			b.paused = b.awake
+		}
+		b.resumed = now
+	}
+	b.awake = now
+	if draining(now) {
+		return b.paused
+	}
+	return now
+}
+
+func (b *inbox) observe(rpc raft.RPC, at clock.Reading) {
+	q, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	if !ok || q.Term < b.n.raft.CurrentTerm() {
+		return
+	}
+	b.heard.Store(&at)
+	b.advance()
+	if b.commit == 0 {
+		b.commit, b.commitAt = q.LeaderCommitIndex, at
+		b.advance()
+	}
+}
+
+// advance updates current once every command up to the awaited commit index is applied.
+func (b *inbox) advance() {
+	if b.commit == 0 || b.commit > b.n.raft.AppliedIndex() {
+		return
+	}
+	// No-op and barrier entries never reach the state machine, so its index alone may stay below the commit index.
+	for b.reached = max(b.reached, b.n.machine.Applied()); b.reached < b.commit; b.reached++ {
+		var l raft.Log
+		if b.logs.GetLog(b.reached+1, &l) != nil || l.Type == raft.LogCommand {
+			return
+		}
+	}
+	at := b.commitAt
+	b.current.Store(&at)
+	b.commit = 0
+}

@@ -1,0 +1,70 @@
+package raftnode
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/featurelevel"
+)
+
+// bootstrapBy is the requester of a cluster's first BeginGeneration. It tells every server the feature level of the
+// version that created the cluster, in a field that servers at level 1 can decode.
+const bootstrapBy = "leader (feature level %d)"
+
+// initialLevel returns the level recorded by an entry that created the cluster, or 0.
+func initialLevel(e fsm.Entry, verdicts []fsm.Verdict) (level uint32) {
+	for i := range e.Proposals {
+		p := &e.Proposals[i]
+		if c, ok := p.Command.(*fsm.BeginGeneration); ok && c.Why == fsm.GenerationBootstrap && verdicts[i].OK() {
+			_, _ = fmt.Sscanf(p.By, bootstrapBy, &level) // earlier releases record no level
+		}
+	}
+	return level
+}
+
+// reachInitialLevel raises a new cluster to the level of the version that created it, once every voter has announced
+// that level. Any later upgrade is the operator's decision, because it rules out a rollback.
+func (n *Node) reachInitialLevel(ctx context.Context) {
+	retry := n.cfg.Timers.NewTicker(announceLater)
+	defer retry.Stop()
+	for {
+		changed := n.machine.Changed()
+		view, fault := n.machine.View()
+		if fault != nil {
+			return
+		}
+		level, err := n.known.initialLevel(n.machine.initialLevel.Load())
+		if m := view.Meta(); m.Generation != 0 && m.Level >= level {
+			return
+		}
+		if err == nil {
+			err = n.proposeLevel(ctx, view, level)
+		}
+		if err != nil {
+			n.log.Debug("raise the feature level", "level", level, "error", err)
+			changed = nil // a rejected proposal is itself a change
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-retry.C():
+		}
+	}
+}
+
+// proposeLevel raises the level if this server leads and every voter supports it.
+func (n *Node) proposeLevel(ctx context.Context, view *fsm.View, level uint32) error {
+	if _, leads := n.lead.leading(); !leads || level == 0 {
+		return nil
+	}
+	var voters []fsm.ServerID
+	for _, m := range n.storedMembers() {
+		voters = append(voters, m.ID)
+	}
+	if supported, _ := featurelevel.Supported(view, voters); supported < level {
+		return nil
+	}
+	return Outcome(n.Propose(ctx, fsm.Proposal{By: "leader", Command: &fsm.SetFeatureLevel{Level: level}}))
+}

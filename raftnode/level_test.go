@@ -1,0 +1,70 @@
+package raftnode_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/fsm/logcodec"
+	"github.com/weir-project/weir/raftnode"
+	"github.com/weir-project/weir/raftnode/raftnodetest"
+)
+
+func levelOf(n *raftnode.Node) int {
+	view, _, _ := n.Local()
+	return int(view.Meta().Level)
+}
+
+func TestLevel_new_cluster_waits_for_its_last_voter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := raftnodetest.New(t, raftnodetest.Options{})
+		require.NoError(t, c.Crash("s3"))
+		creator := c.Ready()
+		time.Sleep(10 * time.Second)
+		require.Equal(t, fsm.Level1, levelOf(creator.Node()))
+		require.NoError(t, c.Crash(creator.ID))
+		c.Restart("s3")
+		c.Eventually("another leader raises the level", func() bool { return levelOf(c.Leader().Node()) == fsm.HighestLevel })
+	})
+}
+
+func TestLevel_initial_level_survives_compaction_and_restart(t *testing.T) {
+	cfg := single(t)
+	unannounced := cfg
+	unannounced.GRPCAddress = ""
+	filled(t, unannounced)
+	s := run(t, cfg)
+	eventually(t, func() bool { return levelOf(s.node) == fsm.HighestLevel })
+}
+
+func TestLevel_cluster_of_an_earlier_release_is_not_upgraded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bootstrap, err := logcodec.AppendEntry(nil, []fsm.Proposal{
+			{Term: 1, By: "leader", Command: &fsm.BeginTerm{Server: "s1"}},
+			{Term: 1, By: "leader", Command: &fsm.BeginGeneration{Generation: 7, Cluster: "old", Why: fsm.GenerationBootstrap}},
+		})
+		require.NoError(t, err)
+		members := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "s1", Address: "s1"}}})
+		store := raft.NewInmemStore()
+		require.NoError(t, store.SetUint64([]byte("CurrentTerm"), 1))
+		require.NoError(t, store.StoreLogs([]*raft.Log{
+			{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: members},
+			{Index: 2, Term: 1, Type: raft.LogCommand, Data: bootstrap},
+		}))
+		cfg := diskConfig("", "s1", map[fsm.ServerID]string{"s1": "s1"})
+		cfg.Clock = clock.NewBubble()
+		_, wire := raft.NewInmemTransport("s1")
+		node, err := raftnode.OpenWith(cfg, raftnode.Parts{Wire: wire, Logs: store, Stable: store, Snapshots: raft.NewInmemSnapshotStore()})
+		require.NoError(t, err)
+		require.NoError(t, node.Run(within(t, 20*time.Second)))
+		view, _, _ := node.Local()
+		announced, _ := view.Server("s1")
+		require.Equal(t, fsm.HighestLevel, int(announced.HighestLevel))
+		require.Equal(t, fsm.Level1, levelOf(node))
+	})
+}
