@@ -12,7 +12,8 @@ import (
 type clusterGroup struct {
 	Connection
 
-	Status clusterStatus `cmd:"" help:"Show servers, leader and counters, and compare the servers' states."`
+	Status  clusterStatus  `cmd:"" help:"Show servers, leader and counters, and compare the servers' states."`
+	Upgrade clusterUpgrade `cmd:"" help:"Raise the feature level once every server supports it. This cannot be undone."`
 }
 
 type clusterStatus struct{}
@@ -47,12 +48,16 @@ func (x *call) clusterTables(c *show.Cluster) error {
 	if c.Stale {
 		state += fmt.Sprintf(", as %s had it %s ago", c.Server, show.Ago(int64(c.AgeMS)))
 	}
+	level := number(uint64(c.Level))
+	if c.AvailableLevel != 0 {
+		level += fmt.Sprintf(" (level %d is available: weir cluster upgrade)", c.AvailableLevel)
+	}
 	if err := x.facts([][2]string{
 		{"cluster", c.Cluster},
 		{"leader", leader},
 		{"term", number(c.Term)},
 		{"generation", number(c.Generation)},
-		{"feature level", strconv.FormatUint(uint64(c.Level), 10)},
+		{"feature level", level},
 		{"state", state},
 		{"dispatchers", number(c.Dispatchers)},
 		{"running operators", strconv.FormatUint(uint64(c.RunningOperators), 10)},

@@ -26,6 +26,8 @@ type Cluster struct {
 	// CommonIndex is the log index at which the members' state hashes were compared; 0: they were not.
 	CommonIndex uint64 `json:"common_index"`
 	HashesEqual bool   `json:"hashes_equal"`
+	// AvailableLevel is the feature level that the cluster can be upgraded to, if any.
+	AvailableLevel uint32 `json:"available_level,omitempty"`
 }
 
 // Member is a server of the cluster.
@@ -51,7 +53,7 @@ func ClusterRow(s *weirv1.GetStatusResponse) Cluster {
 		Generation: s.GetGeneration(), Level: s.GetLevel(), Index: h.GetIndex(), LogTimeMS: h.GetLogTimeMs(),
 		Server: h.GetServer(), Stale: h.GetStale(), AgeMS: h.GetAgeMs(), Dispatchers: s.GetDispatchers(),
 		RunningOperators: s.GetRunningOperators(), Nodes: s.GetNodes(), CommonIndex: s.GetCommonIndex(),
-		HashesEqual: s.GetHashesEqual(), Members: []Member{},
+		HashesEqual: s.GetHashesEqual(), AvailableLevel: s.GetAvailableLevel(), Members: []Member{},
 	}
 	for _, m := range s.GetMembers() {
 		row := Member{

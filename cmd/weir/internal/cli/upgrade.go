@@ -1,0 +1,53 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/plane"
+	"github.com/weir-project/weir/fsm"
+)
+
+// clusterUpgrade has no --dry-run: cluster status says whether an upgrade is available.
+type clusterUpgrade struct {
+	RequestID string `placeholder:"ID" help:"Retry the request with this id; it is applied once. Default: a new id."`
+}
+
+// Run raises the feature level.
+func (c *clusterUpgrade) Run(x *call) error {
+	m := Mutation{RequestID: c.RequestID}
+	header, err := x.header(m)
+	if err != nil {
+		return err
+	}
+	req := &weirv1.UpgradeClusterRequest{Header: header}
+	return x.change(m, req, func(ctx context.Context, p plane.Plane) error {
+		r, err := p.UpgradeCluster(ctx, req)
+		if status.Code(err) == codes.Unimplemented {
+			return outdatedServer(ctx, p, err)
+		}
+		if err != nil {
+			return err
+		}
+		return x.done(r.GetHeader(), Done{}, "the cluster is at feature level %d", r.GetLevel())
+	})
+}
+
+// outdatedServer builds the rejection that a server too old to know UpgradeCluster cannot send.
+func outdatedServer(ctx context.Context, p plane.Plane, cause error) error {
+	s, err := p.Status(ctx, false, nil)
+	if err != nil {
+		return err
+	}
+	for _, m := range s.GetMembers() {
+		if m.GetVoter() && m.GetHighestLevel() < fsm.HighestLevel {
+			return &plane.Error{Class: plane.Rejected, Reason: fsm.FeatureLevel.String(), Text: fmt.Sprintf(
+				"server %s has not announced feature level %d; upgrade every server first", m.GetId(), fsm.HighestLevel)}
+		}
+	}
+	return cause
+}
