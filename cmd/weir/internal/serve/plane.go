@@ -40,12 +40,13 @@ type Plane struct {
 	API    *server.Server
 	log    hclog.Logger
 	timing fence.Timing
+	failed chan error // the control loop of a single server has failed
 }
 
 // NewPlane opens and connects the parts; nothing runs yet. On an error everything that was opened is closed again, the
 // listener included.
 func NewPlane(cfg PlaneConfig) (*Plane, error) {
-	p := &Plane{log: cfg.Logger, timing: cfg.Timing}
+	p := &Plane{log: cfg.Logger, timing: cfg.Timing, failed: make(chan error, 1)}
 	appends := fence.NewAppends()
 	replica := &replica{}
 	leader, err := control.New(control.Config{
@@ -94,16 +95,25 @@ func (p *Plane) lead(ctx context.Context, term uint64) {
 		return
 	}
 	p.log.Warn("the leader's loop ended", "term", term, "error", err)
+	if len(p.Node.Members()) == 1 { // no other server can take over, so only a restart begins a new term
+		select {
+		case p.failed <- &raftnode.FaultError{
+			Cause: raftnode.FaultLeadership, What: "the control loop failed", Err: err, Advice: "restart the server",
+		}:
+		default:
+		}
+	}
 	p.Node.StepDown("the leader's loop ended: " + err.Error())
 	<-ctx.Done()
 }
 
-// Run serves until the context ends or the server must not go on, and returns when everything has stopped: first the
-// API, so that nothing new is taken, then the replica, which hands leadership over.
+// Run serves until the context ends or the server fails, and returns when everything has stopped. The replica stops first,
+// transferring leadership: one slow client can delay the API's shutdown for longer than a lease, and nodes cannot renew
+// their leases with a leader whose API is stopping.
 func (p *Plane) Run(ctx context.Context) error {
 	apiCtx, stopAPI := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopAPI()
-	nodeCtx, stopNode := context.WithCancel(context.WithoutCancel(ctx))
+	nodeCtx, stopNode := context.WithCancel(ctx)
 	defer stopNode()
 	apiDone, nodeDone := make(chan error, 1), make(chan error, 1)
 	go func() { apiDone <- p.API.Run(apiCtx) }()
@@ -111,11 +121,11 @@ func (p *Plane) Run(ctx context.Context) error {
 
 	var apiErr, nodeErr error
 	select {
-	case <-ctx.Done():
+	case err := <-p.failed:
+		stopNode()
+		nodeErr = errors.Join(err, <-nodeDone)
 		stopAPI()
 		apiErr = <-apiDone
-		stopNode()
-		nodeErr = <-nodeDone
 	case apiErr = <-apiDone:
 		stopNode()
 		nodeErr = <-nodeDone

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
@@ -143,6 +144,6 @@ func newLogger(out io.Writer, level, name string) hclog.Logger {
 		level = "info"
 	}
 	return hclog.New(&hclog.LoggerOptions{
-		Name: name, Output: out, Level: hclog.LevelFromString(level), TimeFormat: time.RFC3339Nano,
+		Name: name, Output: terminal.LogWriter(out), Level: hclog.LevelFromString(level), TimeFormat: time.RFC3339Nano,
 	})
 }

@@ -1,0 +1,67 @@
+package bubble
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/weir-project/weir/api/server"
+	"github.com/weir-project/weir/fsm"
+)
+
+func TestGracefulLeaderShutdownExpiresNoHealthyNode(t *testing.T) {
+	const shutdowns = 50
+	inBubble(t, seed(t), 3, nil, func(c *cluster) {
+		c.createFeed("feed")
+		healthy, frozen := c.nodes[:2], c.nodes[2]
+		expired, frozenExpired := 0, 0
+		for range shutdowns {
+			leader := c.attached()
+			before := map[*worker]fsm.Incarnation{}
+			for _, w := range c.nodes {
+				before[w] = w.node.Status().Incarnation
+			}
+			watch := c.watchHealth(leader)
+			// To a server, a frozen agent is an open connection that never responds.
+			c.net.cutBetween(frozen.host, "s1", "s2", "s3")
+			time.Sleep(time.Duration(c.rand.Int64N(int64(500 * time.Millisecond))))
+
+			leader.cancel()
+			c.eventually("the leader has stopped", leader.gaveUp)
+			require.NoError(c.t, watch.Close())
+			c.restart(leader)
+			time.Sleep(c.timing.Lease)
+			c.net.heal()
+			c.attached()
+			for _, w := range healthy {
+				if w.node.Status().Incarnation != before[w] {
+					expired++
+				}
+			}
+			if frozen.node.Status().Incarnation != before[frozen] {
+				frozenExpired++
+			}
+		}
+		c.t.Logf("seed %d: %d graceful leader shutdowns, each with an open health watch and a frozen agent: %d of %d healthy nodes expired, %d frozen agents expired",
+			c.seed, shutdowns, expired, shutdowns*len(healthy), frozenExpired)
+		require.Zero(c.t, expired)
+		require.Positive(c.t, frozenExpired, "the test must be able to observe an expiry")
+		c.settled()
+	})
+}
+
+// watchHealth opens a health watch that lasts until the returned connection is closed.
+func (c *cluster) watchHealth(h *host) *grpc.ClientConn {
+	conn, err := grpc.NewClient("passthrough:///"+addressOf(h.id),
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(c.net.dialer("balancer")))
+	require.NoError(c.t, err)
+	watch, err := healthv1.NewHealthClient(conn).Watch(c.t.Context(), &healthv1.HealthCheckRequest{Service: server.HealthLeader})
+	require.NoError(c.t, err)
+	_, err = watch.Recv()
+	require.NoError(c.t, err)
+	return conn
+}
