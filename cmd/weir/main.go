@@ -30,8 +30,8 @@ func run() int {
 		_, _ = os.Stderr.WriteString("weir: this build is broken on purpose, to test the tests: " + fence.PlantedFault + "; use another one\n")
 		return 2
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
+	// The handler stays installed until exit, so that a duplicate signal cannot kill a process that has stopped cleanly.
+	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	return cli.Run(ctx, cli.Env{
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Terminal: terminal(), User: userName(), Getenv: os.Getenv,
 		Connect: plane.Connect, Server: serve.Server, Agent: serve.Agent, Supervise: serve.Supervise, Dev: dev.Run,

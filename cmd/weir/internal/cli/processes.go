@@ -24,6 +24,8 @@ type process struct {
 	LogLevel    string        `enum:"trace,debug,info,warn,error" default:"info" help:"How much is logged to standard error: trace, debug, info, warn or error."`
 	// StopOnEOF ends the program when its standard input ends: the parent that holds the other end has died.
 	StopOnEOF bool `hidden:"" name:"stop-on-stdin-eof"`
+
+	supervised bool
 }
 
 type serverCmd struct {
@@ -117,6 +119,7 @@ func (c *agentCmd) Run(x *call) error {
 		if cfg.Signs = serve.Signs(x.env.Getenv); cfg.Signs == nil {
 			return c.supervise(x, cfg)
 		}
+		c.supervised = true
 	}
 	return c.run(x, func(ctx context.Context) error { return x.env.Agent(ctx, cfg) })
 }
@@ -150,6 +153,12 @@ func (p *process) run(x *call, program func(context.Context) error) error {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
+	force := signals
+	if p.supervised || p.StopOnEOF { // the parent forwards signals that this process may also receive directly
+		force = make(chan os.Signal, 1)
+		signal.Notify(force, serve.ForceStop)
+		defer signal.Stop(force)
+	}
 	orphaned := make(chan struct{})
 	if p.StopOnEOF {
 		go func() {
@@ -176,7 +185,7 @@ func (p *process) run(x *call, program func(context.Context) error) error {
 			return nil
 		}
 		return err
-	case <-signals:
+	case <-force:
 		return failed("stopped at once, as asked; what it owned is given away when its lease is over")
 	case <-late.C:
 		return failed("the planned stop did not end within %s; the process ends now", p.StopTimeout+stopReserve)

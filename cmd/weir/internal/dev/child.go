@@ -126,6 +126,18 @@ func (c *child) wanted() bool {
 	return c.expected
 }
 
+// unexpectedExit returns the exit code of the latest process if it has exited without being stopped by this one.
+func (c *child) unexpectedExit() (code int, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	select {
+	case <-c.done:
+		return c.cmd.ProcessState.ExitCode(), !c.expected
+	default:
+		return 0, false
+	}
+}
+
 // kill ends the process at once, like kill -9, and says whether it was running and that is what ended it.
 func (c *child) kill() bool {
 	if !c.running() {

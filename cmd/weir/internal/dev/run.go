@@ -66,6 +66,7 @@ func (f *fleet) live(ctx context.Context, cfg *Config, c workPlane, out *screen)
 	say := func(format string, args ...any) { out.line("weir dev: "+format, args...) }
 	if cfg.Demo == "" {
 		wg.Go(func() { f.watch(ctx, c, say) })
+		wg.Go(func() { f.restartServers(ctx, say) })
 		f.examples(out, cfg)
 		<-ctx.Done()
 		return nil
@@ -75,6 +76,7 @@ func (f *fleet) live(ctx context.Context, cfg *Config, c workPlane, out *screen)
 		return err
 	}
 	wg.Go(func() { f.watch(ctx, c, d.say) })
+	wg.Go(func() { f.restartServers(ctx, d.say) })
 	if err := d.run(ctx); err != nil || cfg.Exit {
 		return err
 	}

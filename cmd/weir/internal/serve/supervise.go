@@ -104,6 +104,22 @@ type life struct {
 	took  time.Duration
 }
 
+// ForceStop aborts the graceful shutdown of a supervised agent. A second SIGTERM cannot mean that: systemd signals every
+// process of a service, so the agent receives one SIGTERM directly and another from its supervisor.
+const ForceStop = syscall.SIGUSR2
+
+// forward records a signal received by the supervisor and returns the signal to send to the child.
+func (l *life) forward(sig os.Signal) os.Signal {
+	if sig != os.Interrupt && sig != syscall.SIGTERM {
+		return sig
+	}
+	if l.asked {
+		return ForceStop
+	}
+	l.asked = true
+	return sig
+}
+
 // code is the exit code, as a shell gives it for one that was ended by a signal.
 func (l *life) code() int {
 	if status, ok := l.state.Sys().(syscall.WaitStatus); ok && status.Signaled() {
@@ -205,8 +221,7 @@ func (s *supervisor) watch(l *life, child *os.Process, signs <-chan fsm.Incarnat
 				_ = child.Kill() // it fails only if the process has ended
 			}
 		case sig := <-s.signals:
-			l.asked = l.asked || sig == os.Interrupt || sig == syscall.SIGTERM
-			_ = child.Signal(sig) // same
+			_ = child.Signal(l.forward(sig)) // same
 		case <-done:
 			if signs != nil {
 				for inc := range signs { // told just before the end

@@ -1,0 +1,33 @@
+package dev
+
+import (
+	"context"
+	"time"
+
+	"github.com/weir-project/weir/raftnode"
+)
+
+const restartPeriod = time.Second
+
+// restartServers restarts failed servers until the context ends.
+func (f *fleet) restartServers(ctx context.Context, say func(format string, args ...any)) {
+	for sleep(ctx, restartPeriod) == nil {
+		for _, c := range f.children {
+			code, exited := c.unexpectedExit()
+			if c.role != roleServer || !exited || !restartable(code, f.count(roleServer)) {
+				continue
+			}
+			say("restarting server %s after %s; see %s", c.name, c.how(), c.log)
+			if err := f.start(c); err != nil {
+				say("%v", err)
+			}
+		}
+	}
+}
+
+// restartable reports whether a server should be restarted after an exit code, which is -1 for a signal. One of several
+// servers stays down when killed, so that users can try out failover and quorum loss.
+func restartable(code, servers int) bool {
+	is := func(cause raftnode.FaultCause) bool { return code == (&raftnode.FaultError{Cause: cause}).ExitCode() }
+	return is(raftnode.FaultStore) || is(raftnode.FaultLeadership) || (code == -1 && servers == 1)
+}
