@@ -49,8 +49,9 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 	p := &Plane{log: cfg.Logger, timing: cfg.Timing, failed: make(chan error, 1)}
 	appends := fence.NewAppends()
 	replica := &replica{}
+	proposer := admissionLogger{replica, cfg.Logger.Named("admission")}
 	leader, err := control.New(control.Config{
-		Proposer: replica, Viewer: replica, Appends: appends, Clock: cfg.Clock, Timers: cfg.Timers, Timing: cfg.Timing,
+		Proposer: proposer, Viewer: replica, Appends: appends, Clock: cfg.Clock, Timers: cfg.Timers, Timing: cfg.Timing,
 		SharePercent:  expireShare,
 		StepDown:      func(reason string) { replica.node().StepDown(reason) },
 		LeaderAddress: func() string { return replica.node().LeaderHint().GRPCAddress },
@@ -73,7 +74,7 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 	}
 	replica.set(p.Node)
 	p.API, err = server.New(server.Config{
-		ID: raft.ID, Listener: cfg.Listener, PeerDial: cfg.PeerDial, Proposer: replica, Reader: replica, Leader: replica,
+		ID: raft.ID, Listener: cfg.Listener, PeerDial: cfg.PeerDial, Proposer: proposer, Reader: replica, Leader: replica,
 		Contact: replica, Replica: replica, Sessions: leader, Exits: leader, Soft: softState{leader}, History: replica, Timers: cfg.Timers,
 		Logger: cfg.Logger.Named("api"), Wall: cfg.Wall, TimeLeft: timeLeft(leader),
 		Tick: cfg.Timing.Tick, Heartbeat: cfg.Timing.Heartbeat,
