@@ -195,7 +195,7 @@ func (m *Model) book() map[string]rule {
 	nothing := sure(func(value) Verdict { return Verdict{} })
 	return map[string]rule{
 		"begin-generation": m.beginGeneration, "announce-server": nothing, "set-feature-level": nothing, "set-policy": nothing,
-		"advance-checkpoint": nothing, "confirm-drain": nothing,
+		"update-policy": nothing, "advance-checkpoint": nothing, "confirm-drain": nothing,
 		"tick": m.tick, "register-node": sure(m.register), "goodbye": sure(m.goodbye), "fence-node": sure(m.fence), "expire-node": sure(m.expire),
 		"report-exit": sure(m.exit), "start-drain": sure(m.startDrain), "clear-drain": sure(m.clearDrain),
 		"create-changefeed": sure(m.create), "add-tables": sure(m.addTables), "drop-tables": sure(m.dropTables),
