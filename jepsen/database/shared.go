@@ -26,13 +26,19 @@ func New(t testing.TB, kind Kind) Database {
 	t.Helper()
 	server, err := shared[kind]()
 	if err != nil {
-		refuse(t, err, os.Getenv("CI") == "true")
+		SkipOrFail(t, err)
 	}
 	d, err := server.Create(t.Context(), fmt.Sprintf("test_%d", created.Add(1)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return d
+}
+
+// SkipOrFail ends a test whose database could not start. It skips only if the database is not installed, and never in CI.
+func SkipOrFail(t testing.TB, err error) {
+	t.Helper()
+	refuse(t, err, os.Getenv("CI") == "true")
 }
 
 func refuse(t testing.TB, err error, ci bool) {

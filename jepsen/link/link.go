@@ -26,8 +26,11 @@ type Link struct {
 func New(target string) (*Link, error) { return At("127.0.0.1", target) }
 
 // At starts a relay on a free port of an address.
-func At(address, target string) (*Link, error) {
-	l, err := (&net.ListenConfig{}).Listen(context.Background(), "tcp", net.JoinHostPort(address, "0"))
+func At(address, target string) (*Link, error) { return Listen(net.JoinHostPort(address, "0"), target) }
+
+// Listen starts a relay at a given HOST:PORT.
+func Listen(address, target string) (*Link, error) {
+	l, err := (&net.ListenConfig{}).Listen(context.Background(), "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("relay to %s: %w", target, err)
 	}

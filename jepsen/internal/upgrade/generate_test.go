@@ -1,0 +1,153 @@
+//go:build fixture
+
+package upgrade
+
+import (
+	"archive/zip"
+	"bytes"
+	"context"
+	"encoding/json"
+	"flag"
+	"math"
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/jepsen/changelog"
+	"github.com/weir-project/weir/jepsen/database"
+)
+
+var (
+	releasedBinary = flag.String("fixture.binary", "", "absolute path of the released weir that writes the fixture")
+	fixtureName    = flag.String("fixture.name", "", "the commit that it was built from")
+)
+
+func TestGenerateFixture(t *testing.T) {
+	require.NotEmpty(t, *releasedBinary, "pass -fixture.binary")
+	require.NotEmpty(t, *fixtureName, "pass -fixture.name")
+	c, sinks := newCluster(t, *releasedBinary, 1000), allSinks()
+	for _, s := range sinks {
+		s.open(t, c)
+	}
+	parts := c.writeChangeLog()
+	m := manifest{Remaining: parts[3:]}
+	c.extendSource(parts[0])
+	require.NoError(t, c.Start())
+	m.Level = c.status().GetLevel()
+	for _, s := range sinks {
+		m.Requests = append(m.Requests, c.createChangefeed(s, ""))
+		c.awaitWatermark(s.name, parts[0].TS)
+	}
+	c.installSnapshot()
+
+	// The responses above are in the snapshots; this one is only in the log.
+	m.Requests = append(m.Requests, c.createChangefeed(sinks[0], "CHANGEFEED_EXISTS"))
+	c.extendSource(parts[1])
+	for _, s := range sinks {
+		c.awaitWatermark(s.name, parts[1].TS)
+	}
+	c.extendSource(parts[2])
+	c.awaitWatermark(sinks[0].name, parts[1].TS+1)
+	require.NoError(t, c.Agents[0].Freeze())
+	m.HashIndex = c.status().GetHeader().GetIndex()
+	hash := c.hashAt(m.HashIndex)
+	m.HashA, m.HashB = hash[0], hash[1]
+	feed, err := c.api.Changefeed(t.Context(), sinks[0].name, nil)
+	require.NoError(t, err)
+	require.Less(t, feed.GetWatermark().GetTs(), parts[2].TS, "the changefeed caught up before the kill; run the generator again")
+	c.killAll()
+
+	for _, s := range sinks[1:] {
+		require.NoError(t, os.WriteFile(c.path(s.name+".sql"), s.dump(t), 0o600))
+	}
+	raw, err := json.MarshalIndent(m, "", "  ")
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(c.path(manifestFile), raw, 0o600))
+	c.archive(filepath.Join("testdata", *fixtureName+".zip"))
+}
+
+// writeChangeLog writes five parts. Few keys make later parts update and delete the rows of earlier ones.
+func (c *testCluster) writeChangeLog() (parts []part) {
+	tables := changelog.MainTables()
+	for i := range tables {
+		tables[i].Keys = 100
+	}
+	log, err := changelog.Create(c.path(completeLog), tables, 1)
+	require.NoError(c.t, err)
+	for _, rows := range []int{150, 50, 400, 100, 100} {
+		require.NoError(c.t, log.Truncate(2))
+		require.NoError(c.t, log.Append(rows))
+		require.NoError(c.t, log.Touch())
+		parts = append(parts, part{End: int64(len(c.read(completeLog))), TS: log.Position()})
+	}
+	require.NoError(c.t, log.Close())
+	return parts
+}
+
+func (c *testCluster) createChangefeed(s *sink, wantReason string) request {
+	header, err := c.api.NewRequest(c.t.Context())
+	require.NoError(c.t, err)
+	req := &weirv1.CreateChangefeedRequest{
+		Header: header, Name: s.name, Source: "wal2json:" + sourceLog + "?follow=true", Sink: s.uri, SinkFenced: true,
+		Start: &weirv1.Position{Ts: changelog.Start}, SyncPointEvery: 3000,
+		Tables: []*weirv1.TableSpec{
+			{Schema: "public", Name: "accounts", SplitKeys: [][]byte{changelog.IntegerKey(150)}},
+			{Schema: "public", Name: "orders"},
+			{Schema: "public", Name: "lines"},
+		},
+	}
+	body, err := proto.Marshal(req)
+	require.NoError(c.t, err)
+	resp := c.send(req)
+	require.Equal(c.t, wantReason, resp.Reason)
+	return request{Body: body, Response: resp}
+}
+
+// installSnapshot keeps s3 down until it can catch up only from a snapshot.
+func (c *testCluster) installSnapshot() {
+	_, err := c.Servers[2].Kill()
+	require.NoError(c.t, err)
+	header, err := c.api.NewRequest(c.t.Context())
+	require.NoError(c.t, err)
+	c.eventually(func(ctx context.Context, t *assert.CollectT) {
+		// Each retry of one request takes a log entry and adds nothing to the state.
+		_, _ = c.api.CancelOperator(client.WithRequest(ctx, header), math.MaxInt64)
+		require.Contains(t, string(c.read("s1.log")), "compacting logs")
+		require.Contains(t, string(c.read("s2.log")), "compacting logs")
+	})
+	require.NoError(c.t, c.Start())
+	c.eventually(func(_ context.Context, t *assert.CollectT) {
+		require.Contains(t, string(c.read("s3.log")), "Installed remote snapshot")
+	})
+}
+
+// clientDirectives are lines of a dump that older client programs reject.
+var clientDirectives = regexp.MustCompile(`(?m)^(\\(un)?restrict |/\*M?!999999).*\n`)
+
+func (s *sink) dump(t *testing.T) []byte {
+	command := []string{"pg_dump", "--no-owner"}
+	if s.kind == database.MariaDB {
+		command = []string{"mariadb-dump", "--skip-comments", "--hex-blob"}
+	}
+	return clientDirectives.ReplaceAll(s.runClient(t, nil, command[0], command[1:]...), nil)
+}
+
+// archive leaves out the output of the processes, which contains paths of this machine.
+func (c *testCluster) archive(path string) {
+	for _, p := range c.Processes() {
+		require.NoError(c.t, os.Remove(p.LogFile))
+	}
+	require.NoError(c.t, os.Remove(c.Ledger("n1")))
+	var archive bytes.Buffer
+	w := zip.NewWriter(&archive)
+	require.NoError(c.t, w.AddFS(os.DirFS(c.dir)))
+	require.NoError(c.t, w.Close())
+	require.NoError(c.t, os.WriteFile(path, archive.Bytes(), 0o644))
+}

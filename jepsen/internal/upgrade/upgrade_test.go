@@ -1,0 +1,117 @@
+package upgrade
+
+import (
+	"archive/zip"
+	"context"
+	"encoding/json"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/jepsen/changelog"
+	"github.com/weir-project/weir/jepsen/cluster"
+)
+
+var testedBinary = flag.String("upgrade.binary", "", "absolute path of the weir under test; by default it is built")
+
+func TestContinueFromRelease(t *testing.T) {
+	fixtures, err := filepath.Glob("testdata/*.zip")
+	require.NoError(t, err)
+	require.NotEmpty(t, fixtures)
+	binary := *testedBinary
+	if binary == "" {
+		binary, err = cluster.Build(t.Context(), t.TempDir())
+		require.NoError(t, err)
+	}
+	for _, fixture := range fixtures {
+		t.Run(filepath.Base(fixture), func(t *testing.T) { continueFrom(t, binary, fixture) })
+	}
+}
+
+func continueFrom(t *testing.T, binary, fixture string) {
+	c := newCluster(t, binary, 0)
+	m := c.extract(fixture)
+	var sinks, missing []*sink
+	for _, s := range allSinks() {
+		require.True(t, t.Run("restore "+s.name, func(t *testing.T) {
+			s.open(t, c)
+			s.restore(t, c)
+		}))
+		if s.db == nil {
+			missing = append(missing, s)
+		} else {
+			sinks = append(sinks, s)
+		}
+	}
+
+	require.NoError(t, c.Start())
+	require.Equal(t, [2]uint64{m.HashA, m.HashB}, c.hashAt(m.HashIndex), "the state differs from the released build's")
+	for _, s := range missing {
+		_, err := c.api.PauseChangefeed(t.Context(), s.name)
+		require.NoError(t, err)
+	}
+	c.verifyReplays(m.Requests)
+	c.replicate(m.Remaining[0], sinks)
+	require.Equal(t, m.Level, c.status().GetLevel(), "an existing cluster keeps its feature level until it is upgraded")
+
+	c.upgrade()
+	// The restart replays a log that has entries of both builds and both feature levels.
+	index := c.status().GetHeader().GetIndex()
+	hash := c.hashAt(index)
+	c.killAll()
+	require.NoError(t, c.Start())
+	require.Equal(t, hash, c.hashAt(index))
+	c.verifyReplays(m.Requests)
+	c.replicate(m.Remaining[1], sinks)
+}
+
+func (c *testCluster) extract(fixture string) (m manifest) {
+	archive, err := zip.OpenReader(fixture)
+	require.NoError(c.t, err)
+	require.NoError(c.t, os.CopyFS(c.dir, archive))
+	require.NoError(c.t, archive.Close())
+	require.NoError(c.t, json.Unmarshal(c.read(manifestFile), &m))
+	return m
+}
+
+// upgrade retries because the command is rejected until every server has announced its version.
+func (c *testCluster) upgrade() {
+	c.eventually(func(ctx context.Context, t *assert.CollectT) {
+		output, err := exec.CommandContext(ctx, c.Binary(), "cluster", "upgrade", "--servers", strings.Join(c.Addresses(), ",")).CombinedOutput()
+		require.NoError(t, err, "%s", output)
+	})
+	status := c.status()
+	require.Greater(c.t, status.GetLevel(), uint32(1))
+	for _, member := range status.GetMembers() {
+		require.Equal(c.t, member.GetHighestLevel(), status.GetLevel())
+	}
+}
+
+// verifyReplays retries old requests, which must get their first responses.
+func (c *testCluster) verifyReplays(requests []request) {
+	require.NotEmpty(c.t, requests)
+	for _, r := range requests {
+		req := &weirv1.CreateChangefeedRequest{}
+		require.NoError(c.t, proto.Unmarshal(r.Body, req))
+		r.Response.Replayed = true
+		require.Equal(c.t, r.Response, c.send(req))
+	}
+}
+
+func (c *testCluster) replicate(to part, sinks []*sink) {
+	c.extendSource(to)
+	want, err := changelog.Replay(c.path(sourceLog))
+	require.NoError(c.t, err)
+	for _, s := range sinks {
+		c.awaitWatermark(s.name, to.TS)
+		s.verify(c.t, want)
+	}
+}
