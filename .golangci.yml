@@ -351,6 +351,7 @@ linters:
           files:
             - "!${base-path}/jepsen/*.go"
             - "!${base-path}/jepsen/**/*.go"
+            - "!${base-path}/bench/**/*.go"
             - "!$test"
           deny:
             - {pkg: github.com/weir-project/weir/jepsen, desc: the product does not know its tests}
@@ -423,12 +424,12 @@ linters:
     rules:
       - path: (_test\.go$|^dispatcher/sink/internal/sinktest/)
         linters: [exhaustive, funlen, gocognit, gochecknoglobals, gosec, forbidigo, noctx]
-      - path: ^(cmd|jepsen|examples)/
+      - path: ^(bench|cmd|jepsen|examples)/
         linters: [forbidigo, gochecknoglobals]
       - path: ^fence/clock/ # the one place of the product that reads clocks and makes timers
         linters: [forbidigo]
         text: take a clock or a ticker
-      - path: ^(cmd|jepsen)/ # they start the product's processes; the harness draws from seeds that can be replayed
+      - path: ^(bench|cmd|jepsen)/ # they start the product's processes; the harness draws from seeds that can be replayed
         linters: [gosec]
         text: G(204|404)
       - linters: [revive] # a constant needs a comment, but one of an enum may say the meaning without its name

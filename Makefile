@@ -27,7 +27,7 @@ help: ## list the targets
 ##@ Use
 
 .PHONY: run
-run: ## three servers, three agents and the shop demo on this machine (needs only Go, git and make)
+run: ## three servers, three agents and the shop demo on this machine (needs only Go and make)
 	go run ./cmd/weir dev --demo shop $(ARGS)
 
 .PHONY: demo
@@ -53,9 +53,15 @@ build: ## bin/weir, static
 # a machine whose other work nobody knows. A test that fails twice fails.
 RERUN := $(if $(CI),--rerun-fails=1 --rerun-fails-max-failures=10)
 
+# The race detector needs a C compiler and the C library's headers. `make ci` requires it; `make test RACE=` turns it off.
+RACE ?= $(shell $$(go env CC) -E -include stdlib.h - </dev/null >/dev/null 2>&1 && echo -race)
+
+# With -exec, all tests that build weir share one build without cgo.
 .PHONY: test
-test: ## all tests under the race detector (needs gcc); ends with the totals
-	$(TOOL) gotestsum --format pkgname $(RERUN) --packages='$(PKGS)' -- -race -shuffle=on -count=1 -timeout 9m $(ARGS)
+test: ## run all tests, with the race detector if gcc is installed; ends with what was skipped and the totals
+	CGO_ENABLED=$(if $(RACE),1,0) "$$($(TOOL) -n gotestsum)" --no-color --format pkgname $(RERUN) --packages='$(PKGS)' -- \
+		$(RACE) -exec='env CGO_ENABLED=0' -shuffle=on -count=1 -timeout 9m $(ARGS) | \
+		.ci/summarize-skips $(if $(RACE),,'the race detector, which needs a C compiler (packages gcc and libc6-dev)')
 
 .PHONY: databases
 databases: ## install PostgreSQL and MariaDB, which some tests start and are skipped without (Debian or Ubuntu, as root)
@@ -71,14 +77,14 @@ admit-race: ## Add against Move for one dispatcher: exactly one is admitted (sim
 	go run ./jepsen/cmd/jepsen admit-race $(ARGS)
 
 # How long the runs of `make jepsen` and `make jepsen-long` take together, and what chooses them: by default the commit.
-JEPSEN_HOURS ?= 0.12
+JEPSEN_HOURS ?= 0.1
 LONG_HOURS ?= 4
 JEPSEN_SEED ?= $(shell printf '%d' "0x$$(git rev-parse --short=8 HEAD 2>/dev/null || echo 1)")
 
 .PHONY: jepsen
-jepsen: ## the share of CI: workloads under faults of every kind on machines of their own, about 8 minutes (as root, else most faults are missing)
+jepsen: ## run the short Jepsen suite: each workload under 40 s of faults (most faults need root)
 	rm -rf jepsen/store/share
-	go run ./jepsen/cmd/jepsen soak --hours $(JEPSEN_HOURS) --each 40s --seed $(JEPSEN_SEED) --dir jepsen/store/share $(ARGS)
+	go run ./jepsen/cmd/jepsen soak --hours $(JEPSEN_HOURS) --min-runs 1 --each 40s --seed $(JEPSEN_SEED) --dir jepsen/store/share $(ARGS)
 
 .PHONY: jepsen-long
 jepsen-long: ## the same for LONG_HOURS=4 hours; goes on where it was interrupted
@@ -151,11 +157,11 @@ explore-short:
 # Seeds of `make sim`: FIRST=20001 goes on where a run has ended, FIRST=5 SCHEDULES=1 plays one again.
 FIRST ?= 1
 SCHEDULES ?= 100000
-CLUSTERS ?= 2000
+CLUSTERS ?= 2500
 LEASES ?= all
 
 .PHONY: sim
-sim: sim-schedules sim-clusters ## simulated proof of leases and fencing: 100,000 schedules of the protocol, 2,000 whole clusters (about 20 minutes on 2 idle cores)
+sim: sim-schedules sim-clusters ## simulated proof of leases and fencing: 100,000 schedules of the protocol, 2,500 whole clusters, 2,000 of them aged
 
 .PHONY: sim-schedules
 sim-schedules: ## schedules of the lease protocol, each an exact replay of its seed (FIRST=, SCHEDULES=)
@@ -192,8 +198,8 @@ sim-short:
 	$(MAKE) sim-clusters FIRST=1 CLUSTERS=40 ARGS=-plain
 
 .PHONY: lint
-lint: ## golangci-lint, buf lint and format, that importing dispatcher links no SQL driver, and how tests of bubbles run
-	$(TOOL) golangci-lint run --allow-parallel-runners $(PKGS)
+lint: ## compile, vet and lint every module and build tag; lint the protobuf files; check the import rules
+	$(if $(filter ./...,$(PKGS)),.ci/lint-all,$(TOOL) golangci-lint run --allow-parallel-runners $(PKGS))
 	$(TOOL) buf lint
 	$(TOOL) buf format --diff --exit-code
 	deps=$$(go list -deps ./dispatcher ./dispatcher/control); \
@@ -223,6 +229,7 @@ check-generate: ## the generated code is what the protobuf files generate; chang
 # The order matters: the cheap checks first, the tests last, so that the output ends with their totals.
 # The tools are built on first use: about 3 minutes on 2 cores, see .ci/run.
 .PHONY: ci
+ci: RACE := -race
 ci: tidy-check check-generate lint lint-proof ci-jepsen test ## everything a change must pass
 
 # A short share of each long check; the full ones are run by hand.
