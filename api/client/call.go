@@ -58,12 +58,15 @@ type call struct {
 	req, resp proto.Message
 	try       time.Duration
 
-	header *weirv1.RequestHeader // nil: a read
-	made   bool                  // the header was made by this call, so that no earlier try of it exists
+	header  *weirv1.RequestHeader // nil: a read
+	ownTime bool                  // this call chose the header's timestamp
 	// maybe: a try may have been carried out, so that nothing but a verdict on the request id tells.
 	maybe bool
 	last  *Error
 }
+
+// maxRestamps spans several ticks with the default backoff.
+const maxRestamps = 5
 
 // run tries servers until one has decided the request or the context ends.
 func (k *call) run(ctx context.Context) *Error {
@@ -71,7 +74,7 @@ func (k *call) run(ctx context.Context) *Error {
 		return e
 	}
 	find, wait := k.client.finder.search(), k.client.backoff()
-	for retimed := false; ; {
+	for restamps := 0; ; {
 		if ctx.Err() != nil {
 			return k.giveUp(ctx)
 		}
@@ -88,9 +91,15 @@ func (k *call) run(ctx context.Context) *Error {
 			k.client.finder.answered(address)
 			return nil
 		}
-		if !retimed && k.outOfTime(e) {
-			retimed = true
-			k.retime(e)
+		if outOfWindow(e.Reason) && k.mayRestamp() && restamps < maxRestamps {
+			restamps++
+			// Back off first: after a burst of requests no timestamp is valid until the next tick.
+			if wait.wait(ctx) != nil {
+				return e
+			}
+			if e := k.restamp(ctx); e != nil {
+				return e
+			}
 			find.restart()
 			continue
 		}
@@ -120,7 +129,7 @@ func (k *call) ask(ctx context.Context, address string) *Error {
 	if answer, ok := k.resp.(interface{ GetHeader() *weirv1.ResponseHeader }); ok {
 		k.client.learn(answer.GetHeader())
 	}
-	return nil
+	return k.batchOutOfWindow()
 }
 
 // weigh returns the error if it decides the request, or nil if another server may know more.

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"net"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/credentials"
@@ -80,11 +79,10 @@ func (c *Config) Validate() error {
 //
 // Every method returns an *[Error] if it fails. Its class says what that means.
 type Client struct {
-	config Config
-	conns  *conns.Pool
-	finder *finder
-	// logTime is the newest log time that an answer told, plus one; zero: none has yet.
-	logTime atomic.Uint64
+	config  Config
+	conns   *conns.Pool
+	finder  *finder
+	logTime logTimeCache
 
 	changefeeds weirv1.ChangefeedsClient
 	tables      weirv1.TablesClient

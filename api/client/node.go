@@ -61,13 +61,8 @@ func (d *NodeDialer) Register(ctx context.Context, r session.Registration) (sess
 // ReportExit says that the process of an incarnation has ended; only the parent that has waited for it may. It asks until
 // it knows or the context ends.
 func (d *NodeDialer) ReportExit(ctx context.Context, node fsm.NodeName, inc fsm.Incarnation, bootID string) error {
-	header, err := d.client.NewRequest(ctx)
-	if err != nil {
-		return err
-	}
-	header.By = string(node)
-	_, err = d.client.sessions.ReportExit(ctx, &weirv1.ReportExitRequest{
-		Header: header, Node: string(node), Incarnation: uint64(inc), BootId: bootID,
+	_, err := d.client.sessions.ReportExit(ctx, &weirv1.ReportExitRequest{
+		Header: d.newHeader(node), Node: string(node), Incarnation: uint64(inc), BootId: bootID,
 	})
 	return err
 }
@@ -75,56 +70,55 @@ func (d *NodeDialer) ReportExit(ctx context.Context, node fsm.NodeName, inc fsm.
 // register asks once; gone is the incarnation whose process is known to have ended, zero for none.
 func (d *NodeDialer) register(ctx context.Context, r session.Registration, gone fsm.Incarnation) (session.Registered, error) {
 	asked := asked{r, gone}
-	header, err := d.header(ctx, asked)
-	if err != nil {
-		return session.Registered{}, err
-	}
 	req := nodewire.FromRegistration(r)
-	req.Header, req.Gone = header, uint64(gone)
+	req.Header, req.Gone = d.header(asked), uint64(gone)
 	resp, err := d.client.sessions.Register(ctx, req)
-	d.settle(asked, header, err)
+	d.settle(asked, err)
 	if err != nil {
 		return session.Registered{}, err
 	}
 	return nodewire.ToRegistered(resp), nil
 }
 
-func (d *NodeDialer) header(ctx context.Context, a asked) (*weirv1.RequestHeader, error) {
-	d.mu.Lock()
-	known := d.unclear
-	d.mu.Unlock()
-	if known != nil && known.asked == a {
-		return known.header, nil
-	}
-	h, err := d.client.NewRequest(ctx)
-	if err != nil {
-		return nil, err
-	}
-	h.By = string(a.registration.Node)
-	return h, nil
+// newHeader leaves the timestamp to the call, which keeps it current however long the node has been running.
+func (d *NodeDialer) newHeader(node fsm.NodeName) *weirv1.RequestHeader {
+	return &weirv1.RequestHeader{RequestId: d.client.config.NewID(), By: string(node)}
 }
 
-// settle remembers a registration whose outcome is not known. One whose answer can no longer be had is given up.
-func (d *NodeDialer) settle(a asked, h *weirv1.RequestHeader, err error) {
+func (d *NodeDialer) header(a asked) *weirv1.RequestHeader {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.unclear = nil
-	var e *Error
-	if errors.As(err, &e) && e.Class == Unknown && e.Reason != reasonTooOld && e.Reason != reasonTooNew {
-		d.unclear = &unclear{asked: a, header: h}
+	if d.unclear != nil && d.unclear.asked == a {
+		return d.unclear.header
+	}
+	return d.newHeader(a.registration.Node)
+}
+
+// settle remembers a registration whose outcome is unknown, until it has a verdict or the verdict has been evicted. A new
+// registration is safe then: an incarnation created by the old one never held a lease, and expires.
+func (d *NodeDialer) settle(a asked, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch e, failed := errors.AsType[*Error](err); {
+	case failed && e.Class == NotProposed: // says nothing about earlier attempts
+	case failed && e.Class == Unknown && !outOfWindow(e.Reason):
+		d.unclear = &unclear{asked: a, header: &weirv1.RequestHeader{
+			RequestId: e.RequestID, RequestTimeMs: e.RequestTimeMS, By: string(a.registration.Node),
+		}}
+	default:
+		d.unclear = nil
 	}
 }
 
-// Goodbye ends an incarnation; it asks until it knows or the context ends.
+// maxGoodbyePositions keeps a goodbye within the server's size limit. It equals the default limit of placements per node.
+const maxGoodbyePositions = 200_000
+
+// Goodbye ends an incarnation; it retries until it has a verdict or the context ends. It reports at most 200,000 final
+// positions; any further dispatchers resume from their checkpoints, as they do after a crash.
 func (d *NodeDialer) Goodbye(ctx context.Context, g fsm.Goodbye) error {
-	req := nodewire.FromGoodbye(g.Node, g.Incarnation, g.Stopped)
-	header, err := d.client.NewRequest(ctx)
-	if err != nil {
-		return err
-	}
-	header.By = string(g.Node)
-	req.Header = header
-	_, err = d.client.sessions.Goodbye(ctx, req)
+	req := nodewire.FromGoodbye(g.Node, g.Incarnation, g.Stopped[:min(len(g.Stopped), maxGoodbyePositions)])
+	req.Header = d.newHeader(g.Node)
+	_, err := d.client.sessions.Goodbye(ctx, req)
 	return err
 }
 

@@ -40,7 +40,7 @@ func (c *Client) AdmitMany(ctx context.Context, req *weirv1.AdmitManyRequest) ([
 		resp, err := c.operators.AdmitMany(ctx, req)
 		return resp.GetVerdicts(), err
 	}
-	header := req.GetHeader()
+	header := chosenHeader(ctx, req.GetHeader())
 	if header.GetRequestId() == "" {
 		var err error
 		if header, err = c.NewRequest(ctx); err != nil {

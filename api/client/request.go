@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"fmt"
-	"strconv"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -12,10 +11,11 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// NewRequest makes the header of a new request. A caller that sets it in a request itself knows the request's name
-// beforehand and can send it again later; without one each call makes its own.
+// NewRequest returns a header with a new request id and the current log time, which it reads from the leader. A caller
+// that keeps the header can retry the request at any later time without a second effect. A call without a header creates
+// its own.
 func (c *Client) NewRequest(ctx context.Context) (*weirv1.RequestHeader, error) {
-	now, e := c.time(ctx)
+	now, e := c.fetchRequestTime(ctx)
 	if e != nil {
 		return nil, e
 	}
@@ -31,15 +31,19 @@ func WithRequest(ctx context.Context, h *weirv1.RequestHeader) context.Context {
 	return context.WithValue(ctx, headerKey{}, h)
 }
 
+// chosenHeader is the request's own header or, if that has no id, the one set by [WithRequest].
+func chosenHeader(ctx context.Context, own *weirv1.RequestHeader) *weirv1.RequestHeader {
+	if chosen, ok := ctx.Value(headerKey{}).(*weirv1.RequestHeader); ok && own.GetRequestId() == "" {
+		return chosen
+	}
+	return own
+}
+
 // prepare gives a request for a change its name and time. What the caller has set of the header is kept; a name without
 // a time is taken to be built now.
 func (k *call) prepare(ctx context.Context) *Error {
 	if m, mutates := k.req.(interface{ GetHeader() *weirv1.RequestHeader }); mutates {
-		h := m.GetHeader()
-		if chosen, ok := ctx.Value(headerKey{}).(*weirv1.RequestHeader); ok && h.GetRequestId() == "" {
-			h = chosen
-		}
-		if e := k.complete(ctx, h); e != nil {
+		if e := k.complete(ctx, chosenHeader(ctx, m.GetHeader())); e != nil {
 			return e
 		}
 	}
@@ -59,15 +63,14 @@ func (k *call) complete(ctx context.Context, h *weirv1.RequestHeader) *Error {
 		full.By = k.client.config.By
 	}
 	if full.GetRequestId() == "" {
-		k.made = true
 		full.RequestId, full.RequestTimeMs = k.client.config.NewID(), 0
 	}
 	if full.GetRequestTimeMs() == 0 {
-		now, e := k.client.time(ctx)
+		now, e := k.client.requestTime(ctx)
 		if e != nil {
 			return e
 		}
-		full.RequestTimeMs = now
+		full.RequestTimeMs, k.ownTime = now, true
 	}
 	k.stamp(full)
 	return nil
@@ -81,62 +84,47 @@ func (k *call) stamp(h *weirv1.RequestHeader) {
 	m.Set(m.Descriptor().Fields().ByName("header"), protoreflect.ValueOfMessage(h.ProtoReflect()))
 }
 
-// outOfTime says whether the request was refused for its time alone, and no try of it can have been carried out: this
-// client has been idle for so long that the time it knew is below the floor, or the cluster was set back. A header that
-// the caller made is never changed: there may have been tries before this call.
-func (k *call) outOfTime(e *Error) bool { return k.made && !k.maybe && outOfTime(e) }
-
-func outOfTime(e *Error) bool {
-	return e.Class == Rejected && (e.Reason == reasonTooOld || e.Reason == reasonTooNew)
-}
-
 const (
 	reasonTooOld       = "REQUEST_TOO_OLD"
 	reasonTooNew       = "REQUEST_TOO_NEW"
 	reasonFeatureLevel = "FEATURE_LEVEL"
 )
 
-// retime builds the request anew with the time of the server that refused it.
-func (k *call) retime(e *Error) {
-	now, err := strconv.ParseUint(e.Facts[outcome.FactLogTime], 10, 64)
-	if err != nil {
-		now = 0 // the log's time is still zero
+// outOfWindow reports whether the reason rejects a request for its timestamp alone.
+func outOfWindow(reason string) bool { return reason == reasonTooOld || reason == reasonTooNew }
+
+// mayRestamp reports whether this call chose the timestamp and none of its attempts can have been applied. A timestamp
+// that the caller chose is never changed: there may have been attempts before this call.
+func (k *call) mayRestamp() bool { return k.ownTime && !k.maybe }
+
+// restamp gives the request the current log time.
+func (k *call) restamp(ctx context.Context) *Error {
+	now, e := k.client.fetchRequestTime(ctx)
+	if e != nil {
+		return k.named(e)
 	}
-	k.client.logTime.Store(now + 1)
 	k.stamp(&weirv1.RequestHeader{RequestId: k.header.GetRequestId(), RequestTimeMs: now, By: k.header.GetBy()})
+	return nil
 }
 
-// time is the log time as this client knows it; the first time it asks.
-func (c *Client) time(ctx context.Context) (uint64, *Error) {
-	if t := c.logTime.Load(); t > 0 {
-		return t - 1, nil
+// batchOutOfWindow turns timestamp rejections, which a batch response reports per item, into an error of the whole call
+// where they are not final: no item was applied and the batch can be restamped, or an earlier attempt may have applied them.
+func (k *call) batchOutOfWindow() *Error {
+	batch, ok := k.resp.(interface{ GetVerdicts() []*weirv1.AdmitVerdict })
+	if !ok {
+		return nil
 	}
-	ctx, cancel := c.bounded(ctx)
-	defer cancel()
-	k := &call{
-		client: c, method: weirv1.Cluster_GetStatus_FullMethodName, req: &weirv1.GetStatusRequest{},
-		resp: &weirv1.GetStatusResponse{}, try: c.config.Try,
-	}
-	if e := k.run(ctx); e != nil {
-		return 0, e
-	}
-	return c.logTime.Load() - 1, nil
-}
-
-// learn takes the log time of an answer. That of a stale one counts only if it is newer.
-func (c *Client) learn(h *weirv1.ResponseHeader) {
-	if h == nil {
-		return
-	}
-	now := h.GetLogTimeMs() + 1
-	if !h.GetStale() {
-		c.logTime.Store(now)
-		return
-	}
-	for {
-		known := c.logTime.Load()
-		if known >= now || c.logTime.CompareAndSwap(known, now) {
-			return
+	var refusal *weirv1.Refusal
+	all := true
+	for _, v := range batch.GetVerdicts() {
+		if outOfWindow(v.GetRefusal().GetReason()) {
+			refusal = v.GetRefusal()
+		} else {
+			all = false
 		}
 	}
+	if refusal != nil && (k.maybe || all && k.mayRestamp()) {
+		return k.named(&Error{Class: Rejected, Reason: refusal.GetReason(), Message: refusal.GetMessage(), Facts: refusal.GetFacts()})
+	}
+	return nil
 }

@@ -3,9 +3,13 @@ package server
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -13,7 +17,7 @@ import (
 func (s *Server) proposal(h *weirv1.RequestHeader, id string, command fsm.Command) fsm.Proposal {
 	by := h.GetBy()
 	if len(by) > maxBy {
-		by = by[:maxBy]
+		by = strings.ToValidUTF8(by[:maxBy], "") // half a character would break every response that shows it
 	}
 	return fsm.Proposal{
 		Request: fsm.RequestID(id), RequestTimeMS: h.GetRequestTimeMs(), WallMS: s.config.Wall(), By: by, Command: command,
@@ -33,8 +37,56 @@ func (s *Server) propose(ctx context.Context, h *weirv1.RequestHeader, command f
 	return verdicts[0], s.rejection(verdicts[0])
 }
 
-// proposeAll returns a verdict for each proposal, accepted or not.
+// proposeAll returns a verdict for each proposal of one request, accepted or not.
 func (s *Server) proposeAll(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error) {
+	var decided []fsm.Verdict
+	for {
+		stamped := s.stamped(proposals)
+		verdicts, err := s.replicate(ctx, stamped)
+		if err != nil {
+			return nil, halfWay(err, len(decided))
+		}
+		first := slices.IndexFunc(verdicts, func(v fsm.Verdict) bool { return v.Reason == fsm.RequestTooOld })
+		if first < 0 || proposals[first].RequestTimeMS != 0 || !s.belowWindow(stamped[first].RequestTimeMS) {
+			return append(decided, verdicts...), nil
+		}
+		// A burst of requests moved the deduplication window past this server's own timestamp. The next tick makes room.
+		rest := verdicts[first:]
+		if slices.ContainsFunc(rest, func(v fsm.Verdict) bool { return v.Reason != fsm.RequestTooOld }) {
+			return append(decided, verdicts...), nil // a retry that is partly cached, partly evicted
+		}
+		decided, proposals = append(decided, verdicts[:first]...), proposals[first:]
+		if err := clock.Sleep(ctx, s.config.Timers, s.config.Tick); err != nil {
+			return nil, halfWay(&Error{Kind: Overloaded, Err: err}, len(decided))
+		}
+	}
+}
+
+// belowWindow reports whether the deduplication window has moved past a timestamp.
+func (s *Server) belowWindow(ms uint64) bool {
+	view, _, ok := s.config.Reader.Local()
+	return ok && ms < view.Meta().RequestFloorMS
+}
+
+// stamped gives the current log time to proposals whose caller set no request_time_ms. Those are deduplicated for as long
+// as their response is cached.
+func (s *Server) stamped(proposals []fsm.Proposal) []fsm.Proposal {
+	out := slices.Clone(proposals)
+	for i := range out {
+		switch p := &out[i]; p.RequestTimeMS {
+		case outcome.RequestTimeOrigin:
+			p.RequestTimeMS = 0
+		case 0:
+			if view, _, ok := s.config.Reader.Local(); ok {
+				p.RequestTimeMS = view.RequestTimeMS()
+			}
+		}
+	}
+	return out
+}
+
+// replicate appends the proposals to the log and waits for their verdicts.
+func (s *Server) replicate(ctx context.Context, proposals []fsm.Proposal) ([]fsm.Verdict, error) {
 	verdicts, err := s.config.Proposer.Propose(ctx, proposals...)
 	if err != nil {
 		return nil, s.withLeader(err)
