@@ -18,6 +18,8 @@ type played struct {
 	Did map[string]int
 	// Calm is how long it took until everything ran again, Drained how long after that until everything was downstream.
 	Calm, Drained time.Duration
+	// Age is the log time that passed before the first fault of one schedule.
+	Age time.Duration
 	// Looks counts states that were checked, Verdicts those that were asked for again.
 	Looks, Verdicts int
 	// Accepted and Refused count calls at the sink; Smallest is the least time between an owner's last call and the first of

@@ -106,14 +106,20 @@ type schedule struct {
 	single bool
 	// slow is the longest time that a write takes.
 	slow time.Duration
+	// age is the log time that passes before the first fault.
+	age time.Duration
 }
 
 func scheduleOf(seed uint64) schedule {
-	return schedule{checks: seed%2 == 0, events: seed/2%2 == 0, single: seed/4%4 == 0, slow: time.Duration(seed%3) * 40 * time.Millisecond}
+	return schedule{
+		checks: seed%2 == 0, events: seed/2%2 == 0, single: seed/4%4 == 0, slow: time.Duration(seed%3) * 40 * time.Millisecond,
+		age: ageOf(seed),
+	}
 }
 
 func (s schedule) String() string {
-	return fmt.Sprintf("token checks %t, events %t, one fault at a time %t, writes of up to %v", s.checks, s.events, s.single, s.slow)
+	return fmt.Sprintf("token checks %t, events %t, one fault at a time %t, writes of up to %v, aged %v",
+		s.checks, s.events, s.single, s.slow, s.age)
 }
 
 // play plays the schedule of a seed.
@@ -127,7 +133,7 @@ func play(t *testing.T, seed uint64) played {
 	}, func(c *cluster) {
 		m := &storm{cluster: c, did: one.Did, single: kind.single, renewed: map[string]bool{}}
 		defer m.retell()
-		one.Calm = m.rage()
+		one.Calm, one.Age = m.rage(kind.age), kind.age
 		last, drained := m.drain()
 		require.Empty(c.t, m.lost(last), "delivery, %v, seed %d", kind, c.seed)
 		m.repeat()
@@ -167,13 +173,16 @@ func words(did map[string]int) string {
 }
 
 // rage lets the storm go on for its time, heals everything, and returns how long it took until everything ran again.
-func (m *storm) rage() time.Duration {
+func (m *storm) rage(age time.Duration) time.Duration {
 	m.t.Helper()
 	m.skew()
 	for i := range feeds {
 		m.splitFeed(feedName(i), tablesOf)
 	}
 	m.attached()
+	if age > 0 {
+		m.age(age)
+	}
 	kinds := m.kinds()
 	for end := time.Now().Add(*timeFlag); time.Now().Before(end); {
 		time.Sleep(m.pause())

@@ -14,6 +14,7 @@ import (
 
 // played is what a run says of itself; see the test's type of the same name.
 type played struct {
+	Age                          time.Duration
 	Print                        uint64
 	Did                          map[string]int
 	Calm, Drained                time.Duration

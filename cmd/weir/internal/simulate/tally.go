@@ -24,7 +24,8 @@ type tally struct {
 	failures    int
 	told        time.Time
 	total       played
-	smallestAt  uint64 // seed
+	smallestAt  uint64          // seed
+	ages        []time.Duration // of the aged clusters that passed
 }
 
 func newTally(s settings, out io.Writer) *tally {
@@ -92,6 +93,9 @@ func (t *tally) add(seed uint64, p played) {
 	for word, n := range p.Did {
 		t.total.Did[word] += n
 	}
+	if p.Age > 0 {
+		t.ages = append(t.ages, p.Age)
+	}
 	if p.Smallest < t.total.Smallest {
 		t.total.Smallest, t.smallestAt = p.Smallest, seed
 	}
@@ -112,6 +116,10 @@ func (t *tally) report() {
 	}
 	t.say("clusters: seeds %d to %d in %v, %d failures, %d played twice with the same end\n",
 		t.s.first, t.s.first+uint64(t.done)-1, time.Since(t.began).Round(time.Second), t.failures, t.twice)
+	if len(t.ages) > 0 {
+		t.say("%d clusters were aged by %v to %v of log time before their faults, and every node of them recovered\n",
+			len(t.ages), slices.Min(t.ages), slices.Max(t.ages))
+	}
 	t.say("%d faults and requests: %s\n", faults, strings.Join(words, ", "))
 	t.say("%d states checked, %d verdicts asked for again, %d calls accepted at the sinks, %d refused, %d handovers, least time between two owners %v (seed %d)\n",
 		a.Looks, a.Verdicts, a.Accepted, a.Refused, a.Handovers, a.Smallest, t.smallestAt)
@@ -129,8 +137,8 @@ func (t *tally) verdict(ctx context.Context) error {
 		return fmt.Errorf("stopped; go on from here: -first %d", t.next-uint64(t.s.jobs))
 	case t.failures > 0:
 		return fmt.Errorf("%d of %d clusters failed", t.failures, t.done)
-	case t.done >= enough && (t.total.Handovers < 3*t.done || t.total.Written == 0 || t.total.Known == 0):
-		return errors.New("too little happened: there are too few handovers or events")
+	case t.done >= enough && (t.total.Handovers < 3*t.done || t.total.Written == 0 || t.total.Known == 0 || len(t.ages) == 0):
+		return errors.New("too little happened: there are too few handovers, events or aged clusters")
 	default:
 		return nil
 	}
