@@ -117,6 +117,10 @@ func TestEveryMutationReturnsItsFirstResponse(t *testing.T) {
 	require.Equal(t, before, r.contents())
 	require.EqualValues(t, 1, r.view().Meta().Level)
 
+	r.apply(&fsm.AnnounceServer{Server: "s1", Address: r.address, HighestLevel: fsm.HighestLevel})
+	do(ExitOK, "cluster upgrade")
+	repeatAll()
+
 	parser, err := newParser(&commands{}, io.Discard, io.Discard, &call{})
 	require.NoError(t, err)
 	for _, command := range parser.Model.Leaves(false) {

@@ -75,7 +75,7 @@ func (r *rig) Local() (*fsm.View, time.Duration, bool) { return r.view(), 0, tru
 func (r *rig) Contact() (bool, time.Duration)          { return true, 0 }
 func (r *rig) AppliedIndex() uint64                    { return r.view().Meta().Index }
 func (r *rig) HashAt(uint64) (fsm.Digest, bool)        { return fsm.Digest{}, false }
-func (r *rig) Members() []server.RaftMember            { return nil }
+func (r *rig) Members() []server.RaftMember            { return []server.RaftMember{{ID: "s1", Voter: true}} }
 
 func (r *rig) Leadership() server.Leadership {
 	return server.Leadership{Term: 1, Leading: true, Leader: "s1"}
