@@ -120,8 +120,8 @@ func replicaBugs() []seededBug {
 			mutant: mutant{
 				id: "snapshot-beside-the-old-state", breaks: "a server that gets a snapshot keeps the state that it had",
 				file: "raftnode/machine.go",
-				old:  "m.state, m.applied, m.hashes = state, 0, newHashRing()",
-				new:  "if m.state.Meta().Index == 0 {\n\t\tm.state = state\n\t}\n\tm.applied, m.hashes = 0, newHashRing()",
+				old:  "m.state, m.hashes = state, newHashRing()",
+				new:  "if m.state.Meta().Index == 0 {\n\t\tm.state = state\n\t}\n\tm.hashes = newHashRing()",
 			},
 			workload: "commands", fault: "a follower is away until the log has been cut",
 			show: byCluster(replicas, "TestFollower_that_was_away_for_long_is_sent_a_snapshot"),
