@@ -163,7 +163,7 @@ func (c *contact) advance(view *fsm.View, news []session.Progress, at clock.Read
 	defer c.mu.Unlock()
 	for i := range news {
 		p := &news[i]
-		if isCurrent(view, c.inc, session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}) {
+		if view.IsCurrent(c.inc, session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}) {
 			c.progress[p.Dispatcher] = soft{*p, at}
 			c.rates.note(p, at)
 		}
@@ -173,7 +173,7 @@ func (c *contact) advance(view *fsm.View, news []session.Progress, at clock.Read
 		return
 	}
 	for id, p := range c.progress {
-		if !isCurrent(view, c.inc, session.Pair{Dispatcher: id, Epoch: p.Epoch}) {
+		if !view.IsCurrent(c.inc, session.Pair{Dispatcher: id, Epoch: p.Epoch}) {
 			delete(c.progress, id)
 		}
 	}
@@ -190,10 +190,4 @@ func (c *contact) progressOf(row fsm.Dispatcher, now clock.Reading) (session.Pro
 		p.StateAgeMS += clock.MinElapsed(p.at, now).Milliseconds()
 	}
 	return p.Progress, true
-}
-
-// isCurrent says whether the pair is the dispatcher's placement and on the incarnation.
-func isCurrent(view *fsm.View, inc fsm.Incarnation, p session.Pair) bool {
-	row, ok := view.Dispatcher(p.Dispatcher)
-	return ok && row.Phase != fsm.Absent && row.Incarnation == inc && row.Epoch == p.Epoch
 }

@@ -64,7 +64,7 @@ func (r *rates) look(view *fsm.View, inc fsm.Incarnation, now clock.Reading) sur
 	s := survey{made: true, at: now}
 	for id, m := range r.meters {
 		p := session.Pair{Dispatcher: id, Epoch: m.epoch}
-		if clock.MinElapsed(m.at, now) > rateStale || !isCurrent(view, inc, p) {
+		if clock.MinElapsed(m.at, now) > rateStale || !view.IsCurrent(inc, p) {
 			delete(r.meters, id)
 			continue
 		}

@@ -159,7 +159,7 @@ func (s *sets) prune(view *fsm.View, inc fsm.Incarnation) {
 	for _, a := range s.added {
 		marks := s.marks[a.feed]
 		after := len(marks) > 0 && a.index > marks[0].index
-		if a.index == underWay || (after && isCurrent(view, inc, a.pair)) {
+		if a.index == underWay || (after && view.IsCurrent(inc, a.pair)) {
 			kept = append(kept, a)
 		}
 	}

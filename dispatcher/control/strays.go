@@ -38,7 +38,7 @@ func (r *reign) list(k *link, pairs []session.Pair) {
 			return
 		}
 		held[p] = struct{}{}
-		if !isCurrent(view, k.inc, p) {
+		if !view.IsCurrent(k.inc, p) {
 			stop = append(stop, p)
 		}
 	}
@@ -57,7 +57,7 @@ func missing(asked, now *fsm.View, inc fsm.Incarnation, held map[session.Pair]st
 	for row := range asked.DispatchersOn(inc) {
 		p := session.Pair{Dispatcher: row.ID, Epoch: row.Epoch}
 		_, holds := held[p]
-		if holds || row.Phase != fsm.Running || !isCurrent(now, inc, p) {
+		if holds || row.Phase != fsm.Running || !now.IsCurrent(inc, p) {
 			continue
 		}
 		out = append(out, p)

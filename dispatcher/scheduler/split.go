@@ -31,7 +31,7 @@ func (p *planner) split() {
 func (p *planner) splitUp(row fsm.Dispatcher) {
 	keys, ok := p.in.SplitKeys(row)
 	spans := spansOf(row.Span, keys)
-	after := uint64(p.in.View.DispatcherCount() + len(spans) - 1)
+	after := uint64(p.in.View.DispatchersReserved() + len(spans) - 1)
 	if !ok || len(keys) == 0 || !fsm.Tile(row.Span, spans) || after > p.meta.Policy.MaxDispatchers {
 		return
 	}
