@@ -66,7 +66,7 @@ func (c *cluster) replaceLog(h *host, view *fsm.View) {
 	c.t.Helper()
 	last, err := h.logs.LastIndex()
 	require.NoError(c.t, err)
-	require.NoError(c.t, h.logs.DeleteRange(0, last))
+	require.NoError(c.t, h.logs.DeleteRange(1, last))
 	var voters raft.Configuration
 	for _, p := range c.servers {
 		voters.Servers = append(voters.Servers, raft.Server{ID: raft.ServerID(p.id), Address: raft.ServerAddress(p.id)})
