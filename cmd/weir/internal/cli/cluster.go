@@ -3,7 +3,9 @@ package cli
 import (
 	"context"
 	"fmt"
+	"math"
 	"strconv"
+	"time"
 
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
@@ -15,6 +17,9 @@ type clusterGroup struct {
 	Status  clusterStatus  `cmd:"" help:"Show servers, leader and counters, and compare the servers' states."`
 	Upgrade clusterUpgrade `cmd:"" help:"Raise the feature level once every server supports it. This cannot be undone."`
 }
+
+// unknownAgeMS is the age reported by a server that cannot tell when its state was last current.
+const unknownAgeMS = uint64(math.MaxInt64 / time.Millisecond)
 
 type clusterStatus struct{}
 
@@ -45,7 +50,10 @@ func (x *call) clusterTables(c *show.Cluster) error {
 		leader += " at " + c.LeaderAddress
 	}
 	state := fmt.Sprintf("entry %d, log time %s", c.Index, show.Ago(int64(c.LogTimeMS)))
-	if c.Stale {
+	switch {
+	case c.Stale && c.AgeMS >= unknownAgeMS:
+		state += fmt.Sprintf(", of unknown age: %s has no leader or has not caught up", c.Server)
+	case c.Stale:
 		state += fmt.Sprintf(", as %s had it %s ago", c.Server, show.Ago(int64(c.AgeMS)))
 	}
 	level := number(uint64(c.Level))
@@ -66,7 +74,11 @@ func (x *call) clusterTables(c *show.Cluster) error {
 		return err
 	}
 	g := show.NewGrid("SERVER", "ADDRESS", "ROLE", "APPLIED", "CONTACT", "STATE HASH")
+	hashes := 0
 	for _, m := range c.Members {
+		if m.Hash != "" {
+			hashes++
+		}
 		role, contact := m.Role, "no"
 		if m.InContact {
 			contact = "yes"
@@ -82,7 +94,7 @@ func (x *call) clusterTables(c *show.Cluster) error {
 	if err := x.table(g, "no servers have announced themselves yet"); err != nil {
 		return err
 	}
-	if c.CommonIndex == 0 || c.Differ() {
+	if c.CommonIndex == 0 || c.Differ() || hashes < min(2, len(c.Members)) {
 		return nil
 	}
 	return x.say("\nstate hashes at entry %d are equal", c.CommonIndex)
