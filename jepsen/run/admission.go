@@ -187,7 +187,6 @@ func (w *contest) read(ctx context.Context, reader *caller.Caller) {
 func (w *contest) Settle(ctx context.Context) error {
 	if err := w.serving(ctx, 30*time.Second); err != nil {
 		w.summary.overdue(fmt.Errorf("for 30 s: %w", err))
-		return nil
 	}
 	return w.settled(ctx, nil)
 }

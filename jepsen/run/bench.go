@@ -115,7 +115,7 @@ func (b *bench) serving(ctx context.Context, bound time.Duration) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("start the cluster: after %v %d of %d agents are live: %w", bound, live, len(b.cluster.Agents), err)
+			return errors.Join(fmt.Errorf("after %v, %d of %d agents are live", bound, live, len(b.cluster.Agents)), err)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
