@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"os/exec"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -92,6 +93,9 @@ func (s *sink) restore(t *testing.T, c *testCluster) {
 func (s *sink) verify(t *testing.T, want *changelog.Replica) {
 	entries, err := evidence.SinkOf(s.db).Entries(t.Context())
 	require.NoError(t, err)
+	for i := range entries { // PostgreSQL's ledger qualifies table names
+		entries[i].Table = strings.TrimPrefix(entries[i].Table, "public.")
+	}
 	reports := []*checker.Report{checker.SinkOrder(s.name, entries), checker.Delivery(s.name, entries, want)}
 	for table, rows := range want.Tables {
 		reports = append(reports, checker.Contents(s.name, table, rows, s.rows(t, table, want)))
