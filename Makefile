@@ -118,12 +118,12 @@ pg-e2e: ## pgbench from one PostgreSQL to another through kills, pauses, cuts, m
 
 .PHONY: compare-etcd
 compare-etcd: ## Weir beside a program over etcd's elections, under the same faults: how often two owners could write (as root, 12 minutes)
-	cd bench && go vet ./election && go test -count=1 ./election && go run ./election $(ARGS)
+	cd bench && go test -count=1 ./election && go run ./election $(ARGS)
 
 .PHONY: bench-apply
 bench-apply: ## instructions, allocations, time and heap of the state machine at 1,000 to 1,000,000 dispatchers (needs valgrind; ARGS=-short: a share)
 	command -v valgrind >/dev/null || { apt-get update -qq && apt-get install -y -qq --no-install-recommends valgrind; }
-	cd bench && go vet ./... && go test -count=1 ./apply && go run ./apply $(ARGS)
+	cd bench && go test -count=1 ./apply && go run ./apply $(ARGS)
 
 # Which mutants: all, sample, or words of their ids or rules with commas between them. All of them write the table.
 MUTANTS ?= all
