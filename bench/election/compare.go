@@ -87,7 +87,7 @@ func (c *comparison) prepare(ctx context.Context) (err error) {
 		if *p.program != "" || c.played {
 			continue
 		}
-		*p.program = filepath.Join(c.folder, p.name)
+		*p.program = filepath.Join(c.folder, "bin", p.name)
 		if hosts.Isolated() { // it was built outside, where there is a network
 			continue
 		}
