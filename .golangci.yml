@@ -360,6 +360,7 @@ linters:
           files:
             - "!${base-path}/jepsen/*.go"
             - "!${base-path}/jepsen/**/*.go"
+            - "!${base-path}/bench/**/*.go"
             - "$test"
           allow:
             - github.com/weir-project/weir/jepsen/database$
