@@ -20,9 +20,12 @@ var (
 	installedLine = regexp.MustCompile(`Installed remote snapshot`)
 )
 
+// SnapshotRejoin names the fault that makes a server catch up by InstallSnapshot.
+const SnapshotRejoin = "snapshot-rejoin"
+
 func snapshotRejoin() *Kind {
 	return &Kind{
-		Name: "snapshot-rejoin", Family: Processes, Takes: ItsTargets, Aim: server, Begin: rejoin,
+		Name: SnapshotRejoin, Family: Processes, Takes: ItsTargets, Aim: server, Begin: rejoin,
 		Does: "keeps a server down until the others have compacted their logs, lets it rejoin, and restarts it twice",
 		How:  "SIGKILL, and rejected requests fill the log; the server must install a snapshot, then catch up after SIGKILL and after SIGTERM",
 		// Log compaction decides how long the fault lasts.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/evidence"
@@ -107,7 +108,7 @@ func checkFaults(_ context.Context, folder string, s *Summary) error {
 			together++
 		}
 	}
-	s.count("faults", float64(len(records)), setting.Seconds/10)
+	s.count("faults", float64(len(records)), minimumFaults(setting.Seconds, records))
 	s.count("faults that were really there", float64(there), float64(len(records)))
 	const enough = 20 // of fewer faults the shares are a matter of luck
 	hits, least := float64(len(records))/5, 0.0
@@ -117,6 +118,18 @@ func checkFaults(_ context.Context, folder string, s *Summary) error {
 	s.count("faults that hit something in flight", float64(hit), hits)
 	s.count("faults that overlapped or were triggered", float64(together), least)
 	return countEdges(folder, records, s)
+}
+
+// minimumFaults expects a fault every ten seconds, except while a snapshot-rejoin holds the others up: its duration depends
+// on log compaction and on the leader's replication back-off.
+func minimumFaults(seconds float64, records []fault.Record) float64 {
+	const period = 10
+	for i := range records {
+		if r := &records[i]; r.Kind == fault.SnapshotRejoin {
+			seconds -= max(0, time.Duration(r.Mended-r.Begun).Seconds()-period)
+		}
+	}
+	return max(0, seconds/period)
 }
 
 // countEdges counts the stops that began or ended at the very end of a lease, which is what they are for.
