@@ -12,7 +12,7 @@ const (
 )
 
 // atLevel reports whether the rules of a feature level are in force.
-func (d *data) atLevel(level uint32) bool { return max(d.meta.Level, d.simulatedLevel) >= level }
+func (d *data) atLevel(level uint32) bool { return max(d.meta.Level, d.simulatedLevel) >= level } //nolint:unparam // callers name their level
 
 // SimulateLevel applies the rules of a feature level even while the recorded level is lower. It is for scenarios and
 // model checking. The setting is in neither the log nor snapshots, so a replica must never use it.

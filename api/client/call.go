@@ -93,11 +93,7 @@ func (k *call) run(ctx context.Context) *Error {
 		}
 		if outOfWindow(e.Reason) && k.mayRestamp() && restamps < maxRestamps {
 			restamps++
-			// Back off first: after a burst of requests no timestamp is valid until the next tick.
-			if wait.wait(ctx) != nil {
-				return e
-			}
-			if e := k.restamp(ctx); e != nil {
+			if e := k.restamp(ctx, wait, e); e != nil {
 				return e
 			}
 			find.restart()

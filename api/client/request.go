@@ -97,8 +97,12 @@ func outOfWindow(reason string) bool { return reason == reasonTooOld || reason =
 // that the caller chose is never changed: there may have been attempts before this call.
 func (k *call) mayRestamp() bool { return k.ownTime && !k.maybe }
 
-// restamp gives the request the current log time.
-func (k *call) restamp(ctx context.Context) *Error {
+// restamp gives a rejected request the current log time. It backs off first: after a burst of requests no timestamp is
+// valid until the next tick.
+func (k *call) restamp(ctx context.Context, wait *backoff, rejection *Error) *Error {
+	if wait.wait(ctx) != nil {
+		return rejection
+	}
 	now, e := k.client.fetchRequestTime(ctx)
 	if e != nil {
 		return k.named(e)

@@ -71,13 +71,9 @@ func (a *args) value(key string) (string, bool) {
 	return v, true
 }
 
-// peek looks at key=... and leaves it.
-func (a *args) peek(key string) (string, bool) {
-	i := slices.IndexFunc(a.keys, func(p parameter) bool { return p.key == key })
-	if i < 0 {
-		return "", false
-	}
-	return a.keys[i].value, true
+// has reports whether key=... is given, without consuming it.
+func (a *args) has(key string) bool {
+	return slices.ContainsFunc(a.keys, func(p parameter) bool { return p.key == key })
 }
 
 // list takes key=A,B,... as strings.

@@ -88,12 +88,12 @@ func buildPolicy(a *args) fsm.Command {
 		update.Settings = append(update.Settings, fsm.PolicySetting{Name: strings.ReplaceAll(key, "-", "_"), Value: value})
 	}
 	number := func(key string, bits int) {
-		if _, given := a.peek(key); given {
+		if a.has(key) {
 			set(key, a.number(key, 0, bits))
 		}
 	}
 	flag := func(key string) {
-		if _, given := a.peek(key); a.truth(key, false) {
+		if given := a.has(key); a.truth(key, false) {
 			set(key, 1)
 		} else if given {
 			set(key, 0)

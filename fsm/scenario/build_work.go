@@ -31,7 +31,7 @@ func buildResume(a *args) fsm.Command {
 
 func buildUpdateChangefeed(a *args) fsm.Command {
 	m := &fsm.UpdateChangefeed{Name: a.word("a changefeed"), Source: a.text("source", "")}
-	if _, there := a.peek("sync-points"); there {
+	if a.has("sync-points") {
 		m.HasSyncPoints, m.SyncPointEvery = true, a.number("sync-points", 0, 64)
 	}
 	return m

@@ -1,6 +1,8 @@
 package show
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -20,11 +22,6 @@ func (c *Changefeed) HealthText() string {
 	if c.Health == "" {
 		return "not reported by this server"
 	}
-	text := c.Health + ", since " + c.HealthSince
-	for _, part := range []string{c.HealthReason, c.HealthDetail} {
-		if part != "" {
-			text += ": " + part
-		}
-	}
-	return text
+	parts := []string{c.Health + ", since " + c.HealthSince, c.HealthReason, c.HealthDetail}
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
 }
