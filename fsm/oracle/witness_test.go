@@ -168,6 +168,9 @@ func (w *witness) seeSpans(before, after *fsm.View) error {
 			}
 		}
 	}
+	if after.Meta().Level >= fsm.Level2 {
+		w.inheritGaps(before, after)
+	}
 	for d := range before.Dispatchers() {
 		if _, there := after.Dispatcher(d.ID); !there && !made[d.ID] {
 			w.removed[d.Table] = append(w.removed[d.Table], d.Span)
@@ -186,6 +189,34 @@ func (w *witness) seeSpans(before, after *fsm.View) error {
 		}
 	}
 	return nil
+}
+
+// inheritGaps carries the spans that were removed, or being removed, over to the table that a rename has just created.
+func (w *witness) inheritGaps(before, after *fsm.View) {
+	for f := range before.Changefeeds() {
+		for b := range before.Barriers(f.ID) {
+			if now, open := after.Barrier(b.Key); b.Status == fsm.BarrierPassing || open && now.Status != fsm.BarrierPassing {
+				continue
+			}
+			for _, r := range b.Spec.Rename {
+				from, had := before.TableNamed(f, r.From.Schema, r.From.Name)
+				to, has := after.TableNamed(f, r.To.Schema, r.To.Name)
+				if had && has && to.ID > before.Meta().LastTable {
+					w.removed[to.ID] = w.gaps(before, from.ID)
+				}
+			}
+		}
+	}
+}
+
+func (w *witness) gaps(view *fsm.View, table fsm.TableID) []fsm.Span {
+	spans := slices.Clone(w.removed[table])
+	for d := range view.DispatchersOfTable(table) {
+		if d.Leaving {
+			spans = append(spans, d.Span)
+		}
+	}
+	return spans
 }
 
 // seePositions: a position is raised by a word of the placement that was current, or to the watermark by a new placement,
@@ -261,9 +292,12 @@ func (w *witness) seeEvents(before, after *fsm.View, c fsm.Command, v fsm.Verdic
 	}
 	for f := range after.Changefeeds() {
 		for b := range after.Barriers(f.ID) {
-			old, _ := before.Barrier(b.Key)
+			old, open := before.Barrier(b.Key)
+			if !open { // a void barrier that is reopened continues its permission numbers
+				old, _ = before.BarrierRecord(b.Key)
+			}
 			if b.Permission != old.Permission {
-				if err := w.seeGrant(after, f, old, b); err != nil {
+				if err := w.seeGrant(before, after, c, old, b); err != nil {
 					return err
 				}
 			}
@@ -352,9 +386,13 @@ func (w *witness) hearAll(r fsm.BarrierReport, inc fsm.Incarnation, after *fsm.V
 	}
 }
 
-func (w *witness) seeGrant(after *fsm.View, f fsm.Changefeed, old, b fsm.Barrier) error {
+func (w *witness) seeGrant(before, after *fsm.View, c fsm.Command, old, b fsm.Barrier) error {
+	f, _ := after.ChangefeedByID(b.Key.Changefeed)
 	writer := fsm.Pair{Dispatcher: b.Writer, Epoch: b.WriterEpoch}
 	row, _ := after.Dispatcher(b.Writer)
+	if _, batch := c.(*fsm.AdmitMany); batch && row.Leaving { // one item may lead to the grant, and a later one remove the writer
+		row, _ = before.Dispatcher(b.Writer)
+	}
 	switch {
 	case b.Permission != old.Permission+1 || b.Status != fsm.BarrierInWriting:
 		return fmt.Errorf("event %s: permission %d after %d, %s", b.Key, b.Permission, old.Permission, b.Status)
