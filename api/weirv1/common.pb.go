@@ -141,7 +141,9 @@ type RequestHeader struct {
 	// Names the request for all its retries, at most 64 bytes. The same id with the same body gets the first verdict
 	// again; with another body it is refused (REQUEST_ID_REUSED). A new try after a refusal needs a new id.
 	RequestId string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// Log time at which the client first built the request, as told by the header of any answer. A retry keeps it.
+	// Optional. Without it the request is deduplicated while its response is cached (policy keep_requests_ms and
+	// keep_requests: one hour or 50,000 requests by default), and a later retry is a new request. With it a later retry is
+	// rejected (REQUEST_TOO_OLD). Set it to the log_time_ms of a recent response, or to 1 if that is 0, and keep it on retries.
 	RequestTimeMs uint64 `protobuf:"varint,2,opt,name=request_time_ms,json=requestTimeMs,proto3" json:"request_time_ms,omitempty"`
 	// Who asks, for display.
 	By            string `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
