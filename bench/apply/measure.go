@@ -111,8 +111,8 @@ func (w *world) timeRound(waves int, p pace) cost {
 	runtime.GC()
 	for range waves {
 		w.playTimed(p, &c,
-			func() { start = time.Now() },                               //nolint:forbidigo // measuring real time is the job
-			func() { c.Nanoseconds += time.Since(start).Nanoseconds() }) //nolint:forbidigo // as above
+			func() { start = time.Now() },
+			func() { c.Nanoseconds += time.Since(start).Nanoseconds() })
 	}
 	return c
 }

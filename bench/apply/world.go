@@ -45,7 +45,7 @@ type place struct{ table, span int }
 
 // newWorld builds n dispatchers, each running on a random node.
 func newWorld(n int, seed uint64) *world {
-	w := &world{state: fsm.New(), rng: rand.New(rand.NewPCG(seed, uint64(n)))} //nolint:gosec // a mix that can be played again
+	w := &world{state: fsm.New(), rng: rand.New(rand.NewPCG(seed, uint64(n)))}
 	w.do(&fsm.BeginTerm{Server: "s1"})
 	w.do(&fsm.BeginGeneration{Generation: 1000, Cluster: "bench", Why: fsm.GenerationBootstrap})
 	w.setPolicy(func(p *fsm.Policy) { p.KeepRequests, p.KeepOperators, p.KeepHistory = 1, 1, 1 })
