@@ -60,6 +60,8 @@ func (c *comparison) play(ctx context.Context, who contender, folder string) (er
 	}}
 	if who.weir {
 		cfg.Binary, cfg.Env = c.weir, nil
+	} else if err := createSinks(ctx, folder); err != nil {
+		return err
 	}
 	if s.net, err = hosts.New(cfg.Names(), []uint16{cluster.RaftPort, cluster.GRPCPort}, c.seed); err != nil {
 		return err

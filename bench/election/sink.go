@@ -28,6 +28,20 @@ func sinkFile(folder string, shard int) string {
 	return filepath.Join(folder, fmt.Sprintf("shard%d.db", shard))
 }
 
+// createSinks runs before the workers start: concurrent switches to WAL mode fail with SQLITE_BUSY despite the busy timeout.
+func createSinks(ctx context.Context, folder string) error {
+	for shard := range shards {
+		s, err := openSink(ctx, sinkFile(folder, shard), false)
+		if err != nil {
+			return err
+		}
+		if err := s.db.Close(); err != nil {
+			return fmt.Errorf("close sink: %w", err)
+		}
+	}
+	return nil
+}
+
 func openSink(ctx context.Context, file string, fenced bool) (*sink, error) {
 	db, err := sql.Open("sqlite", "file:"+file+"?_txlock=immediate&_pragma=journal_mode(WAL)&_pragma=busy_timeout(10000)")
 	if err != nil {
