@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/report"
 	"github.com/weir-project/weir/jepsen/run"
 )
@@ -85,7 +86,21 @@ func (c *Config) next(p *past) plan {
 	r.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
 	hits := p.hits[next.workload]
 	slices.SortStableFunc(kinds, func(a, b string) int { return cmp.Compare(hits[a], hits[b]) })
-	next.faults = kinds[:min(len(kinds), fewest+r.IntN(most-fewest+1))]
+	next.faults = firstWithOverlap(kinds, fewest+r.IntN(most-fewest+1))
 	slices.Sort(next.faults)
 	return next
+}
+
+// firstWithOverlap returns the first n kinds, plus one that takes no server down if they include none. Faults that each take a
+// server down never overlap, so a run of those alone would miss its minimum count of overlapping faults.
+func firstWithOverlap(kinds []string, n int) []string {
+	catalogue := fault.Catalogue()
+	i := slices.IndexFunc(kinds, func(name string) bool {
+		return slices.ContainsFunc(catalogue, func(k *fault.Kind) bool { return k.Name == name && k.Takes == fault.Nothing })
+	})
+	chosen := slices.Clone(kinds[:min(len(kinds), n)])
+	if i >= n {
+		chosen = append(chosen, kinds[i])
+	}
+	return chosen
 }
