@@ -4,4 +4,4 @@ package oneprocessor
 
 import "runtime"
 
-func init() { runtime.GOMAXPROCS(1) }
+func init() { runtime.GOMAXPROCS(1) } //nolint:gochecknoinits // tests import this package for its side effect
