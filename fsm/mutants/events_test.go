@@ -229,7 +229,7 @@ func eventMutants() []mutant {
 			breaks: "a table that an event creates is never replicated",
 			file:   event,
 			old:    "\t\ts.addTable(feed, spec, b.Key.At, x)",
-			new:    "\t\tif len(spec.SplitKeys) > 0 {\n\t\t\ts.addTable(feed, spec, b.Key.At, x)\n\t\t}",
+			new:    "\t\tif len(spec.spans) > 1 {\n\t\t\ts.addTable(feed, spec, b.Key.At, x)\n\t\t}",
 			tells:  []catcher{test("TestField_B33")},
 		},
 		{
