@@ -38,6 +38,9 @@ func (w *worker) build(hard, soft context.Context) *ending {
 	if end := w.checkSchemes(); end != nil {
 		return end
 	}
+	if denied := cfg.authorize(w.order.Work.Source, w.order.Work.Sink); denied != nil {
+		return failed(denied.Reason, denied.Text)
+	}
 	if _, err := w.life.gate.WaitOpen(soft); err != nil {
 		return stopped()
 	}

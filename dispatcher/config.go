@@ -55,6 +55,10 @@ type Config struct {
 	// SourceSchemes and SinkSchemes are the URI schemes that Sources and Sinks support, such as "postgres". The scheduler
 	// assigns the node only changefeeds that match both. An empty list matches every scheme.
 	SourceSchemes, SinkSchemes []string
+	// Authorize is called with the URI of a source or sink before the node touches it; an error denies access. A
+	// *StopError supplies the reason code, which is otherwise ReasonNotAllowed. It must be safe for concurrent use. Nil
+	// allows every URI.
+	Authorize func(uri string) error
 	// Clock and Timers are the system's by default.
 	Clock  clock.Clock
 	Timers clock.Timers

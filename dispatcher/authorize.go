@@ -1,0 +1,26 @@
+package dispatcher
+
+import (
+	"errors"
+	"fmt"
+)
+
+// ReasonNotAllowed is the reason code of a source or sink that Config.Authorize denies.
+const ReasonNotAllowed = "URI_NOT_ALLOWED"
+
+// authorize returns the first denial. It is never fatal, because another node may have access.
+func (c *Config) authorize(uris ...string) *StopError {
+	for _, uri := range uris {
+		if c.Authorize == nil || uri == "" {
+			continue
+		}
+		err := c.Authorize(uri)
+		if stop, ok := errors.AsType[*StopError](err); ok {
+			return &StopError{Reason: stop.Reason, Text: stop.Text, MayHeal: true}
+		}
+		if err != nil {
+			return &StopError{Reason: ReasonNotAllowed, Text: fmt.Sprintf("node %s: %v", c.Node, err), MayHeal: true}
+		}
+	}
+	return nil
+}
