@@ -74,6 +74,67 @@ func (Role) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{0}
 }
 
+// DiskState is the condition of a server's disk. If several apply, the last one is reported.
+type DiskState int32
+
+const (
+	// Not known.
+	DiskState_DISK_STATE_UNSPECIFIED DiskState = 0
+	// The disk is healthy.
+	DiskState_DISK_STATE_OK DiskState = 1
+	// A write in the last minute took longer than the leader lease, or a snapshot is stuck.
+	DiskState_DISK_STATE_SLOW DiskState = 2
+	// Free space is below the threshold.
+	DiskState_DISK_STATE_LOW DiskState = 3
+	// A write is waiting for space. The server takes no part in Raft until the write succeeds.
+	DiskState_DISK_STATE_FULL DiskState = 4
+)
+
+// Enum value maps for DiskState.
+var (
+	DiskState_name = map[int32]string{
+		0: "DISK_STATE_UNSPECIFIED",
+		1: "DISK_STATE_OK",
+		2: "DISK_STATE_SLOW",
+		3: "DISK_STATE_LOW",
+		4: "DISK_STATE_FULL",
+	}
+	DiskState_value = map[string]int32{
+		"DISK_STATE_UNSPECIFIED": 0,
+		"DISK_STATE_OK":          1,
+		"DISK_STATE_SLOW":        2,
+		"DISK_STATE_LOW":         3,
+		"DISK_STATE_FULL":        4,
+	}
+)
+
+func (x DiskState) Enum() *DiskState {
+	p := new(DiskState)
+	*p = x
+	return p
+}
+
+func (x DiskState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (DiskState) Descriptor() protoreflect.EnumDescriptor {
+	return file_weir_v1_cluster_proto_enumTypes[1].Descriptor()
+}
+
+func (DiskState) Type() protoreflect.EnumType {
+	return &file_weir_v1_cluster_proto_enumTypes[1]
+}
+
+func (x DiskState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use DiskState.Descriptor instead.
+func (DiskState) EnumDescriptor() ([]byte, []int) {
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{1}
+}
+
 // Member is a server of the cluster.
 type Member struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -95,7 +156,13 @@ type Member struct {
 	// It hears the leader, or leads with a quorum.
 	InContact bool `protobuf:"varint,10,opt,name=in_contact,json=inContact,proto3" json:"in_contact,omitempty"`
 	// Why it did not answer.
-	Error         string `protobuf:"bytes,11,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,11,opt,name=error,proto3" json:"error,omitempty"`
+	// Not set by versions without a disk watchdog.
+	Disk *DiskStatus `protobuf:"bytes,12,opt,name=disk,proto3" json:"disk,omitempty"`
+	// Log entries that the member lacks. Set, like lagging, only in the leader's response, even for an unreachable member.
+	EntriesBehind uint64 `protobuf:"varint,13,opt,name=entries_behind,json=entriesBehind,proto3" json:"entries_behind,omitempty"`
+	// The member lacks entries that the leader stored at least 5 seconds ago.
+	Lagging       bool `protobuf:"varint,14,opt,name=lagging,proto3" json:"lagging,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -207,6 +274,89 @@ func (x *Member) GetError() string {
 	return ""
 }
 
+func (x *Member) GetDisk() *DiskStatus {
+	if x != nil {
+		return x.Disk
+	}
+	return nil
+}
+
+func (x *Member) GetEntriesBehind() uint64 {
+	if x != nil {
+		return x.EntriesBehind
+	}
+	return 0
+}
+
+func (x *Member) GetLagging() bool {
+	if x != nil {
+		return x.Lagging
+	}
+	return false
+}
+
+// DiskStatus describes the file system of a server's data directory.
+type DiskStatus struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	State     DiskState              `protobuf:"varint,1,opt,name=state,proto3,enum=weir.v1.DiskState" json:"state,omitempty"`
+	FreeBytes uint64                 `protobuf:"varint,2,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
+	// The free space that the server needs in order not to be low.
+	RequiredBytes uint64 `protobuf:"varint,3,opt,name=required_bytes,json=requiredBytes,proto3" json:"required_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskStatus) Reset() {
+	*x = DiskStatus{}
+	mi := &file_weir_v1_cluster_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskStatus) ProtoMessage() {}
+
+func (x *DiskStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_cluster_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskStatus.ProtoReflect.Descriptor instead.
+func (*DiskStatus) Descriptor() ([]byte, []int) {
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *DiskStatus) GetState() DiskState {
+	if x != nil {
+		return x.State
+	}
+	return DiskState_DISK_STATE_UNSPECIFIED
+}
+
+func (x *DiskStatus) GetFreeBytes() uint64 {
+	if x != nil {
+		return x.FreeBytes
+	}
+	return 0
+}
+
+func (x *DiskStatus) GetRequiredBytes() uint64 {
+	if x != nil {
+		return x.RequiredBytes
+	}
+	return 0
+}
+
 // GetStatusRequest asks for the cluster's status.
 type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -219,7 +369,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[1]
+	mi := &file_weir_v1_cluster_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -231,7 +381,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[1]
+	mi := &file_weir_v1_cluster_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -244,7 +394,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{1}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *GetStatusRequest) GetRead() *ReadOptions {
@@ -290,7 +440,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[2]
+	mi := &file_weir_v1_cluster_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -302,7 +452,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[2]
+	mi := &file_weir_v1_cluster_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -315,7 +465,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *GetStatusResponse) GetHeader() *ResponseHeader {
@@ -425,7 +575,7 @@ type GetServerStatusRequest struct {
 
 func (x *GetServerStatusRequest) Reset() {
 	*x = GetServerStatusRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[3]
+	mi := &file_weir_v1_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -437,7 +587,7 @@ func (x *GetServerStatusRequest) String() string {
 func (*GetServerStatusRequest) ProtoMessage() {}
 
 func (x *GetServerStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[3]
+	mi := &file_weir_v1_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -450,7 +600,7 @@ func (x *GetServerStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetServerStatusRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 // GetServerStatusResponse is what a server knows of itself.
@@ -464,14 +614,16 @@ type GetServerStatusResponse struct {
 	// It hears the leader, or leads with a quorum.
 	InContact bool `protobuf:"varint,5,opt,name=in_contact,json=inContact,proto3" json:"in_contact,omitempty"`
 	// Time since it last did.
-	ContactAgeMs  uint64 `protobuf:"varint,6,opt,name=contact_age_ms,json=contactAgeMs,proto3" json:"contact_age_ms,omitempty"`
+	ContactAgeMs uint64 `protobuf:"varint,6,opt,name=contact_age_ms,json=contactAgeMs,proto3" json:"contact_age_ms,omitempty"`
+	// Not set by versions without a disk watchdog.
+	Disk          *DiskStatus `protobuf:"bytes,7,opt,name=disk,proto3" json:"disk,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetServerStatusResponse) Reset() {
 	*x = GetServerStatusResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[4]
+	mi := &file_weir_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -483,7 +635,7 @@ func (x *GetServerStatusResponse) String() string {
 func (*GetServerStatusResponse) ProtoMessage() {}
 
 func (x *GetServerStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[4]
+	mi := &file_weir_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -496,7 +648,7 @@ func (x *GetServerStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetServerStatusResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetServerStatusResponse) GetHeader() *ResponseHeader {
@@ -541,6 +693,13 @@ func (x *GetServerStatusResponse) GetContactAgeMs() uint64 {
 	return 0
 }
 
+func (x *GetServerStatusResponse) GetDisk() *DiskStatus {
+	if x != nil {
+		return x.Disk
+	}
+	return nil
+}
+
 // HashAtRequest names a log index.
 type HashAtRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -551,7 +710,7 @@ type HashAtRequest struct {
 
 func (x *HashAtRequest) Reset() {
 	*x = HashAtRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[5]
+	mi := &file_weir_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -563,7 +722,7 @@ func (x *HashAtRequest) String() string {
 func (*HashAtRequest) ProtoMessage() {}
 
 func (x *HashAtRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[5]
+	mi := &file_weir_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -576,7 +735,7 @@ func (x *HashAtRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAtRequest.ProtoReflect.Descriptor instead.
 func (*HashAtRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HashAtRequest) GetIndex() uint64 {
@@ -597,7 +756,7 @@ type HashAtResponse struct {
 
 func (x *HashAtResponse) Reset() {
 	*x = HashAtResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[6]
+	mi := &file_weir_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -609,7 +768,7 @@ func (x *HashAtResponse) String() string {
 func (*HashAtResponse) ProtoMessage() {}
 
 func (x *HashAtResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[6]
+	mi := &file_weir_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -622,7 +781,7 @@ func (x *HashAtResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAtResponse.ProtoReflect.Descriptor instead.
 func (*HashAtResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *HashAtResponse) GetHeader() *ResponseHeader {
@@ -652,7 +811,7 @@ type AnnounceServerRequest struct {
 
 func (x *AnnounceServerRequest) Reset() {
 	*x = AnnounceServerRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[7]
+	mi := &file_weir_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -664,7 +823,7 @@ func (x *AnnounceServerRequest) String() string {
 func (*AnnounceServerRequest) ProtoMessage() {}
 
 func (x *AnnounceServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[7]
+	mi := &file_weir_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -677,7 +836,7 @@ func (x *AnnounceServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceServerRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceServerRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AnnounceServerRequest) GetHeader() *RequestHeader {
@@ -718,7 +877,7 @@ type AnnounceServerResponse struct {
 
 func (x *AnnounceServerResponse) Reset() {
 	*x = AnnounceServerResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[8]
+	mi := &file_weir_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -730,7 +889,7 @@ func (x *AnnounceServerResponse) String() string {
 func (*AnnounceServerResponse) ProtoMessage() {}
 
 func (x *AnnounceServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[8]
+	mi := &file_weir_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -743,7 +902,7 @@ func (x *AnnounceServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceServerResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceServerResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AnnounceServerResponse) GetHeader() *ResponseHeader {
@@ -792,7 +951,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[9]
+	mi := &file_weir_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -804,7 +963,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[9]
+	mi := &file_weir_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -817,7 +976,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Policy) GetMaxDispatchers() uint64 {
@@ -956,7 +1115,7 @@ type GetPolicyRequest struct {
 
 func (x *GetPolicyRequest) Reset() {
 	*x = GetPolicyRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[10]
+	mi := &file_weir_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -968,7 +1127,7 @@ func (x *GetPolicyRequest) String() string {
 func (*GetPolicyRequest) ProtoMessage() {}
 
 func (x *GetPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[10]
+	mi := &file_weir_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -981,7 +1140,7 @@ func (x *GetPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPolicyRequest.ProtoReflect.Descriptor instead.
 func (*GetPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetPolicyRequest) GetRead() *ReadOptions {
@@ -1002,7 +1161,7 @@ type GetPolicyResponse struct {
 
 func (x *GetPolicyResponse) Reset() {
 	*x = GetPolicyResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[11]
+	mi := &file_weir_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1014,7 +1173,7 @@ func (x *GetPolicyResponse) String() string {
 func (*GetPolicyResponse) ProtoMessage() {}
 
 func (x *GetPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[11]
+	mi := &file_weir_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1027,7 +1186,7 @@ func (x *GetPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPolicyResponse.ProtoReflect.Descriptor instead.
 func (*GetPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetPolicyResponse) GetHeader() *ResponseHeader {
@@ -1058,7 +1217,7 @@ type SetPolicyRequest struct {
 
 func (x *SetPolicyRequest) Reset() {
 	*x = SetPolicyRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[12]
+	mi := &file_weir_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1070,7 +1229,7 @@ func (x *SetPolicyRequest) String() string {
 func (*SetPolicyRequest) ProtoMessage() {}
 
 func (x *SetPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[12]
+	mi := &file_weir_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1083,7 +1242,7 @@ func (x *SetPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPolicyRequest.ProtoReflect.Descriptor instead.
 func (*SetPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SetPolicyRequest) GetHeader() *RequestHeader {
@@ -1117,7 +1276,7 @@ type SetPolicyResponse struct {
 
 func (x *SetPolicyResponse) Reset() {
 	*x = SetPolicyResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[13]
+	mi := &file_weir_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1129,7 +1288,7 @@ func (x *SetPolicyResponse) String() string {
 func (*SetPolicyResponse) ProtoMessage() {}
 
 func (x *SetPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[13]
+	mi := &file_weir_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1142,7 +1301,7 @@ func (x *SetPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPolicyResponse.ProtoReflect.Descriptor instead.
 func (*SetPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SetPolicyResponse) GetHeader() *ResponseHeader {
@@ -1164,7 +1323,7 @@ type UpgradeClusterRequest struct {
 
 func (x *UpgradeClusterRequest) Reset() {
 	*x = UpgradeClusterRequest{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[14]
+	mi := &file_weir_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1176,7 +1335,7 @@ func (x *UpgradeClusterRequest) String() string {
 func (*UpgradeClusterRequest) ProtoMessage() {}
 
 func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[14]
+	mi := &file_weir_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1189,7 +1348,7 @@ func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *UpgradeClusterRequest) GetHeader() *RequestHeader {
@@ -1217,7 +1376,7 @@ type UpgradeClusterResponse struct {
 
 func (x *UpgradeClusterResponse) Reset() {
 	*x = UpgradeClusterResponse{}
-	mi := &file_weir_v1_cluster_proto_msgTypes[15]
+	mi := &file_weir_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1229,7 +1388,7 @@ func (x *UpgradeClusterResponse) String() string {
 func (*UpgradeClusterResponse) ProtoMessage() {}
 
 func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_cluster_proto_msgTypes[15]
+	mi := &file_weir_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1242,7 +1401,7 @@ func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UpgradeClusterResponse) GetHeader() *ResponseHeader {
@@ -1263,7 +1422,7 @@ var File_weir_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/cluster.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\xd0\x02\n" +
+	"\x15weir/v1/cluster.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\xba\x03\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12!\n" +
@@ -1277,7 +1436,16 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"in_contact\x18\n" +
 	" \x01(\bR\tinContact\x12\x14\n" +
-	"\x05error\x18\v \x01(\tR\x05error\"a\n" +
+	"\x05error\x18\v \x01(\tR\x05error\x12'\n" +
+	"\x04disk\x18\f \x01(\v2\x13.weir.v1.DiskStatusR\x04disk\x12%\n" +
+	"\x0eentries_behind\x18\r \x01(\x04R\rentriesBehind\x12\x18\n" +
+	"\alagging\x18\x0e \x01(\bR\alagging\"|\n" +
+	"\n" +
+	"DiskStatus\x12(\n" +
+	"\x05state\x18\x01 \x01(\x0e2\x12.weir.v1.DiskStateR\x05state\x12\x1d\n" +
+	"\n" +
+	"free_bytes\x18\x02 \x01(\x04R\tfreeBytes\x12%\n" +
+	"\x0erequired_bytes\x18\x03 \x01(\x04R\rrequiredBytes\"a\n" +
 	"\x10GetStatusRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12#\n" +
 	"\rprobe_members\x18\x02 \x01(\bR\fprobeMembers\"\xe6\x03\n" +
@@ -1299,7 +1467,7 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\fcommon_index\x18\f \x01(\x04R\vcommonIndex\x12!\n" +
 	"\fhashes_equal\x18\r \x01(\bR\vhashesEqual\x12'\n" +
 	"\x0favailable_level\x18\x0e \x01(\rR\x0eavailableLevel\"\x18\n" +
-	"\x16GetServerStatusRequest\"\xf1\x01\n" +
+	"\x16GetServerStatusRequest\"\x9a\x02\n" +
 	"\x17GetServerStatusResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12!\n" +
@@ -1307,7 +1475,8 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\rapplied_index\x18\x04 \x01(\x04R\fappliedIndex\x12\x1d\n" +
 	"\n" +
 	"in_contact\x18\x05 \x01(\bR\tinContact\x12$\n" +
-	"\x0econtact_age_ms\x18\x06 \x01(\x04R\fcontactAgeMs\"%\n" +
+	"\x0econtact_age_ms\x18\x06 \x01(\x04R\fcontactAgeMs\x12'\n" +
+	"\x04disk\x18\a \x01(\v2\x13.weir.v1.DiskStatusR\x04disk\"%\n" +
 	"\rHashAtRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"f\n" +
 	"\x0eHashAtResponse\x12/\n" +
@@ -1363,7 +1532,13 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vROLE_LEADER\x10\x01\x12\x11\n" +
-	"\rROLE_FOLLOWER\x10\x022\x8c\x04\n" +
+	"\rROLE_FOLLOWER\x10\x02*x\n" +
+	"\tDiskState\x12\x1a\n" +
+	"\x16DISK_STATE_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rDISK_STATE_OK\x10\x01\x12\x13\n" +
+	"\x0fDISK_STATE_SLOW\x10\x02\x12\x12\n" +
+	"\x0eDISK_STATE_LOW\x10\x03\x12\x13\n" +
+	"\x0fDISK_STATE_FULL\x10\x042\x8c\x04\n" +
 	"\aCluster\x12B\n" +
 	"\tGetStatus\x12\x19.weir.v1.GetStatusRequest\x1a\x1a.weir.v1.GetStatusResponse\x12T\n" +
 	"\x0fGetServerStatus\x12\x1f.weir.v1.GetServerStatusRequest\x1a .weir.v1.GetServerStatusResponse\x129\n" +
@@ -1385,70 +1560,75 @@ func file_weir_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_weir_v1_cluster_proto_rawDescData
 }
 
-var file_weir_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_weir_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_weir_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_weir_v1_cluster_proto_goTypes = []any{
 	(Role)(0),                       // 0: weir.v1.Role
-	(*Member)(nil),                  // 1: weir.v1.Member
-	(*GetStatusRequest)(nil),        // 2: weir.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),       // 3: weir.v1.GetStatusResponse
-	(*GetServerStatusRequest)(nil),  // 4: weir.v1.GetServerStatusRequest
-	(*GetServerStatusResponse)(nil), // 5: weir.v1.GetServerStatusResponse
-	(*HashAtRequest)(nil),           // 6: weir.v1.HashAtRequest
-	(*HashAtResponse)(nil),          // 7: weir.v1.HashAtResponse
-	(*AnnounceServerRequest)(nil),   // 8: weir.v1.AnnounceServerRequest
-	(*AnnounceServerResponse)(nil),  // 9: weir.v1.AnnounceServerResponse
-	(*Policy)(nil),                  // 10: weir.v1.Policy
-	(*GetPolicyRequest)(nil),        // 11: weir.v1.GetPolicyRequest
-	(*GetPolicyResponse)(nil),       // 12: weir.v1.GetPolicyResponse
-	(*SetPolicyRequest)(nil),        // 13: weir.v1.SetPolicyRequest
-	(*SetPolicyResponse)(nil),       // 14: weir.v1.SetPolicyResponse
-	(*UpgradeClusterRequest)(nil),   // 15: weir.v1.UpgradeClusterRequest
-	(*UpgradeClusterResponse)(nil),  // 16: weir.v1.UpgradeClusterResponse
-	(*Digest)(nil),                  // 17: weir.v1.Digest
-	(*ReadOptions)(nil),             // 18: weir.v1.ReadOptions
-	(*ResponseHeader)(nil),          // 19: weir.v1.ResponseHeader
-	(*RequestHeader)(nil),           // 20: weir.v1.RequestHeader
+	(DiskState)(0),                  // 1: weir.v1.DiskState
+	(*Member)(nil),                  // 2: weir.v1.Member
+	(*DiskStatus)(nil),              // 3: weir.v1.DiskStatus
+	(*GetStatusRequest)(nil),        // 4: weir.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),       // 5: weir.v1.GetStatusResponse
+	(*GetServerStatusRequest)(nil),  // 6: weir.v1.GetServerStatusRequest
+	(*GetServerStatusResponse)(nil), // 7: weir.v1.GetServerStatusResponse
+	(*HashAtRequest)(nil),           // 8: weir.v1.HashAtRequest
+	(*HashAtResponse)(nil),          // 9: weir.v1.HashAtResponse
+	(*AnnounceServerRequest)(nil),   // 10: weir.v1.AnnounceServerRequest
+	(*AnnounceServerResponse)(nil),  // 11: weir.v1.AnnounceServerResponse
+	(*Policy)(nil),                  // 12: weir.v1.Policy
+	(*GetPolicyRequest)(nil),        // 13: weir.v1.GetPolicyRequest
+	(*GetPolicyResponse)(nil),       // 14: weir.v1.GetPolicyResponse
+	(*SetPolicyRequest)(nil),        // 15: weir.v1.SetPolicyRequest
+	(*SetPolicyResponse)(nil),       // 16: weir.v1.SetPolicyResponse
+	(*UpgradeClusterRequest)(nil),   // 17: weir.v1.UpgradeClusterRequest
+	(*UpgradeClusterResponse)(nil),  // 18: weir.v1.UpgradeClusterResponse
+	(*Digest)(nil),                  // 19: weir.v1.Digest
+	(*ReadOptions)(nil),             // 20: weir.v1.ReadOptions
+	(*ResponseHeader)(nil),          // 21: weir.v1.ResponseHeader
+	(*RequestHeader)(nil),           // 22: weir.v1.RequestHeader
 }
 var file_weir_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Member.role:type_name -> weir.v1.Role
-	17, // 1: weir.v1.Member.hash:type_name -> weir.v1.Digest
-	18, // 2: weir.v1.GetStatusRequest.read:type_name -> weir.v1.ReadOptions
-	19, // 3: weir.v1.GetStatusResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 4: weir.v1.GetStatusResponse.members:type_name -> weir.v1.Member
-	19, // 5: weir.v1.GetServerStatusResponse.header:type_name -> weir.v1.ResponseHeader
-	0,  // 6: weir.v1.GetServerStatusResponse.role:type_name -> weir.v1.Role
-	19, // 7: weir.v1.HashAtResponse.header:type_name -> weir.v1.ResponseHeader
-	17, // 8: weir.v1.HashAtResponse.hash:type_name -> weir.v1.Digest
-	20, // 9: weir.v1.AnnounceServerRequest.header:type_name -> weir.v1.RequestHeader
-	19, // 10: weir.v1.AnnounceServerResponse.header:type_name -> weir.v1.ResponseHeader
-	18, // 11: weir.v1.GetPolicyRequest.read:type_name -> weir.v1.ReadOptions
-	19, // 12: weir.v1.GetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
-	10, // 13: weir.v1.GetPolicyResponse.policy:type_name -> weir.v1.Policy
-	20, // 14: weir.v1.SetPolicyRequest.header:type_name -> weir.v1.RequestHeader
-	10, // 15: weir.v1.SetPolicyRequest.policy:type_name -> weir.v1.Policy
-	19, // 16: weir.v1.SetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
-	20, // 17: weir.v1.UpgradeClusterRequest.header:type_name -> weir.v1.RequestHeader
-	19, // 18: weir.v1.UpgradeClusterResponse.header:type_name -> weir.v1.ResponseHeader
-	2,  // 19: weir.v1.Cluster.GetStatus:input_type -> weir.v1.GetStatusRequest
-	4,  // 20: weir.v1.Cluster.GetServerStatus:input_type -> weir.v1.GetServerStatusRequest
-	6,  // 21: weir.v1.Cluster.HashAt:input_type -> weir.v1.HashAtRequest
-	11, // 22: weir.v1.Cluster.GetPolicy:input_type -> weir.v1.GetPolicyRequest
-	13, // 23: weir.v1.Cluster.SetPolicy:input_type -> weir.v1.SetPolicyRequest
-	8,  // 24: weir.v1.Cluster.AnnounceServer:input_type -> weir.v1.AnnounceServerRequest
-	15, // 25: weir.v1.Cluster.UpgradeCluster:input_type -> weir.v1.UpgradeClusterRequest
-	3,  // 26: weir.v1.Cluster.GetStatus:output_type -> weir.v1.GetStatusResponse
-	5,  // 27: weir.v1.Cluster.GetServerStatus:output_type -> weir.v1.GetServerStatusResponse
-	7,  // 28: weir.v1.Cluster.HashAt:output_type -> weir.v1.HashAtResponse
-	12, // 29: weir.v1.Cluster.GetPolicy:output_type -> weir.v1.GetPolicyResponse
-	14, // 30: weir.v1.Cluster.SetPolicy:output_type -> weir.v1.SetPolicyResponse
-	9,  // 31: weir.v1.Cluster.AnnounceServer:output_type -> weir.v1.AnnounceServerResponse
-	16, // 32: weir.v1.Cluster.UpgradeCluster:output_type -> weir.v1.UpgradeClusterResponse
-	26, // [26:33] is the sub-list for method output_type
-	19, // [19:26] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	19, // 1: weir.v1.Member.hash:type_name -> weir.v1.Digest
+	3,  // 2: weir.v1.Member.disk:type_name -> weir.v1.DiskStatus
+	1,  // 3: weir.v1.DiskStatus.state:type_name -> weir.v1.DiskState
+	20, // 4: weir.v1.GetStatusRequest.read:type_name -> weir.v1.ReadOptions
+	21, // 5: weir.v1.GetStatusResponse.header:type_name -> weir.v1.ResponseHeader
+	2,  // 6: weir.v1.GetStatusResponse.members:type_name -> weir.v1.Member
+	21, // 7: weir.v1.GetServerStatusResponse.header:type_name -> weir.v1.ResponseHeader
+	0,  // 8: weir.v1.GetServerStatusResponse.role:type_name -> weir.v1.Role
+	3,  // 9: weir.v1.GetServerStatusResponse.disk:type_name -> weir.v1.DiskStatus
+	21, // 10: weir.v1.HashAtResponse.header:type_name -> weir.v1.ResponseHeader
+	19, // 11: weir.v1.HashAtResponse.hash:type_name -> weir.v1.Digest
+	22, // 12: weir.v1.AnnounceServerRequest.header:type_name -> weir.v1.RequestHeader
+	21, // 13: weir.v1.AnnounceServerResponse.header:type_name -> weir.v1.ResponseHeader
+	20, // 14: weir.v1.GetPolicyRequest.read:type_name -> weir.v1.ReadOptions
+	21, // 15: weir.v1.GetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
+	12, // 16: weir.v1.GetPolicyResponse.policy:type_name -> weir.v1.Policy
+	22, // 17: weir.v1.SetPolicyRequest.header:type_name -> weir.v1.RequestHeader
+	12, // 18: weir.v1.SetPolicyRequest.policy:type_name -> weir.v1.Policy
+	21, // 19: weir.v1.SetPolicyResponse.header:type_name -> weir.v1.ResponseHeader
+	22, // 20: weir.v1.UpgradeClusterRequest.header:type_name -> weir.v1.RequestHeader
+	21, // 21: weir.v1.UpgradeClusterResponse.header:type_name -> weir.v1.ResponseHeader
+	4,  // 22: weir.v1.Cluster.GetStatus:input_type -> weir.v1.GetStatusRequest
+	6,  // 23: weir.v1.Cluster.GetServerStatus:input_type -> weir.v1.GetServerStatusRequest
+	8,  // 24: weir.v1.Cluster.HashAt:input_type -> weir.v1.HashAtRequest
+	13, // 25: weir.v1.Cluster.GetPolicy:input_type -> weir.v1.GetPolicyRequest
+	15, // 26: weir.v1.Cluster.SetPolicy:input_type -> weir.v1.SetPolicyRequest
+	10, // 27: weir.v1.Cluster.AnnounceServer:input_type -> weir.v1.AnnounceServerRequest
+	17, // 28: weir.v1.Cluster.UpgradeCluster:input_type -> weir.v1.UpgradeClusterRequest
+	5,  // 29: weir.v1.Cluster.GetStatus:output_type -> weir.v1.GetStatusResponse
+	7,  // 30: weir.v1.Cluster.GetServerStatus:output_type -> weir.v1.GetServerStatusResponse
+	9,  // 31: weir.v1.Cluster.HashAt:output_type -> weir.v1.HashAtResponse
+	14, // 32: weir.v1.Cluster.GetPolicy:output_type -> weir.v1.GetPolicyResponse
+	16, // 33: weir.v1.Cluster.SetPolicy:output_type -> weir.v1.SetPolicyResponse
+	11, // 34: weir.v1.Cluster.AnnounceServer:output_type -> weir.v1.AnnounceServerResponse
+	18, // 35: weir.v1.Cluster.UpgradeCluster:output_type -> weir.v1.UpgradeClusterResponse
+	29, // [29:36] is the sub-list for method output_type
+	22, // [22:29] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_cluster_proto_init() }
@@ -1462,8 +1642,8 @@ func file_weir_v1_cluster_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_cluster_proto_rawDesc), len(file_weir_v1_cluster_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   16,
+			NumEnums:      2,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
