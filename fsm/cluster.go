@@ -7,12 +7,23 @@ const (
 	Level1 = 1
 	// Level2 corrects rules of level 1; docs/architecture.md lists the differences.
 	Level2 = 2
+	// Level3 adds membership changes and source cleanup.
+	Level3 = 3
 	// HighestLevel is the feature level up to which this version understands the log.
-	HighestLevel = Level2
+	HighestLevel = Level3
 )
 
 // atLevel reports whether the rules of a feature level are in force.
-func (d *data) atLevel(level uint32) bool { return max(d.meta.Level, d.simulatedLevel) >= level } //nolint:unparam // callers name their level
+func (d *data) atLevel(level uint32) bool { return max(d.meta.Level, d.simulatedLevel) >= level }
+
+// RequireLevel returns a FEATURE_LEVEL rejection unless the level is in force. Check it before proposing a command that
+// older servers cannot decode.
+func (d *data) RequireLevel(level uint32) Verdict {
+	if d.atLevel(level) {
+		return accepted(Facts{})
+	}
+	return refused(FeatureLevel, Facts{Limit: "feature level", Have: uint64(d.meta.Level), Want: uint64(level)})
+}
 
 // SimulateLevel applies the rules of a feature level even while the recorded level is lower. It is for scenarios and
 // model checking. The setting is in neither the log nor snapshots, so a replica must never use it.
@@ -33,7 +44,12 @@ func (m *AnnounceServer) apply(s *State, x entryContext) Verdict {
 	if m.Server == "" || len(m.Server) > maxName || len(m.Address) > maxName || m.HighestLevel == 0 {
 		return malformed("a server announces its id, its gRPC address and its highest feature level")
 	}
-	s.servers.put(&s.hash, Server{ID: m.Server, Address: m.Address, HighestLevel: m.HighestLevel, AnnouncedAt: x.index})
+	row, _ := s.servers.get(Server{ID: m.Server})
+	if row.Removed {
+		return refused(ServerRemoved, Facts{Server: m.Server})
+	}
+	row.ID, row.Address, row.HighestLevel, row.AnnouncedAt = m.Server, m.Address, m.HighestLevel, x.index
+	s.servers.put(&s.hash, row)
 	return accepted(Facts{Server: m.Server})
 }
 

@@ -36,6 +36,8 @@ const (
 	KindAdvanceCheckpoint
 	KindReportExit
 	KindUpdatePolicy
+	KindJoinServer
+	KindRemoveServer
 )
 
 // Command is one kind of change. Every value in it was chosen before it entered the log: Apply looks at nothing else.
@@ -88,6 +90,8 @@ func commandKinds() map[CommandKind]func() Command {
 		KindAdvanceCheckpoint: func() Command { return &AdvanceCheckpoint{} },
 		KindReportExit:        func() Command { return &ReportExit{} },
 		KindUpdatePolicy:      func() Command { return &UpdatePolicy{} },
+		KindJoinServer:        func() Command { return &JoinServer{} },
+		KindRemoveServer:      func() Command { return &RemoveServer{} },
 	}
 }
 

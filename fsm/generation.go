@@ -61,7 +61,7 @@ func (s *State) endEarlierLife(x entryContext) {
 	s.meta.HoldUntilMS = s.meta.TimeMS + HoldMS
 	s.meta.LastRun = token(s.meta.Generation, 0)
 	s.outdateRequests()
-	for _, server := range slices.Collect(s.Servers()) { // those that are left announce themselves again
+	for _, server := range slices.Collect(s.servers.all()) { // those that are left announce themselves again
 		s.servers.drop(&s.hash, server)
 	}
 	var ending []Node

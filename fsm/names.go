@@ -73,7 +73,7 @@ func (k CommandKind) String() string {
 		KindReportPlacements: "report-placements", KindUpdateChangefeed: "update-changefeed", KindAdmitMany: "admit-many",
 		KindStartDrain: "start-drain", KindClearDrain: "clear-drain", KindConfirmDrain: "confirm-drain",
 		KindReportBarrier: "report-barrier", KindDecideBarrier: "decide-barrier", KindAdvanceCheckpoint: "advance-checkpoint",
-		KindReportExit: "report-exit", KindUpdatePolicy: "update-policy",
+		KindReportExit: "report-exit", KindUpdatePolicy: "update-policy", KindJoinServer: "join-server", KindRemoveServer: "remove-server",
 	}, k)
 }
 

@@ -17,8 +17,8 @@ func (m *SetPolicy) apply(s *State, _ entryContext) Verdict {
 }
 
 func (m *UpdatePolicy) apply(s *State, x entryContext) Verdict {
-	if !s.atLevel(Level2) {
-		return refused(FeatureLevel, Facts{Limit: "feature level", Have: uint64(s.meta.Level), Want: Level2})
+	if v := s.RequireLevel(Level2); !v.OK() {
+		return v
 	}
 	merged, err := m.Merge(s.meta.Policy)
 	if err != nil {

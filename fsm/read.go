@@ -15,8 +15,12 @@ func (d *data) Meta() Meta { return d.meta }
 // Hash is the state hash: equal on every server that has applied the same entries.
 func (d *data) Hash() Digest { return d.hash.sum }
 
-// Servers yields the announced servers, by id.
-func (d *data) Servers() iter.Seq[Server] { return d.servers.all() }
+// Servers yields the announced servers that have not been removed, by id.
+func (d *data) Servers() iter.Seq[Server] {
+	return func(yield func(Server) bool) {
+		d.servers.all()(func(s Server) bool { return s.Removed || yield(s) })
+	}
+}
 
 // Server returns an announced server.
 func (d *data) Server(id ServerID) (Server, bool) { return d.servers.get(Server{ID: id}) }

@@ -85,8 +85,12 @@ const (
 	OldNodesMayWrite
 	// Feature level 2.
 	RewindAcrossDDL
+	// Feature level 3.
+	UnknownServer
+	ServerExists
+	ServerRemoved
 
-	lastReason = RewindAcrossDDL
+	lastReason = ServerRemoved
 )
 
 // String is the stable code.
@@ -114,6 +118,7 @@ func (r Reason) String() string {
 		EarlierEventOpen: "EARLIER_EVENT_OPEN", SpecMismatch: "SPEC_MISMATCH", SetMismatch: "SET_MISMATCH",
 		ExitTooRecent:    "EXIT_TOO_RECENT",
 		GenerationNotNew: "GENERATION_NOT_NEW", OldNodesMayWrite: "OLD_NODES_MAY_WRITE", RewindAcrossDDL: "REWIND_ACROSS_DDL",
+		UnknownServer: "UNKNOWN_SERVER", ServerExists: "SERVER_EXISTS", ServerRemoved: "SERVER_REMOVED",
 	}, r)
 }
 

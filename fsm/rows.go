@@ -77,6 +77,7 @@ type Server struct {
 	Address      string // gRPC
 	HighestLevel uint32
 	AnnouncedAt  uint64 // log index
+	Membership
 }
 
 func (s *Server) code(c *wire.Coder) {
@@ -84,6 +85,7 @@ func (s *Server) code(c *wire.Coder) {
 	wire.Str(c, &s.Address)
 	wire.Uint32(c, &s.HighestLevel)
 	c.Uint64(&s.AnnouncedAt)
+	wire.Trailing(c, &s.Membership, (*Membership).code)
 }
 
 // ChangefeedStatus says whether a changefeed's dispatchers may be placed.

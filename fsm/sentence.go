@@ -6,7 +6,7 @@ import "fmt"
 // so that a replayed answer reads as the first one did.
 func (v Verdict) Sentence() string {
 	for _, table := range []map[Reason]func(Facts) string{
-		commonSentences(), nodeSentences(), changefeedSentences(), operatorSentences(), barrierSentences(),
+		commonSentences(), serverSentences(), nodeSentences(), changefeedSentences(), operatorSentences(), barrierSentences(),
 	} {
 		if say, ok := table[v.Reason]; ok {
 			return say(v.Facts)
@@ -77,7 +77,7 @@ func commonSentences() map[Reason]func(Facts) string {
 			return fmt.Sprintf("the server that proposed this does not lead in the term that counts, %d%s; ask again with the same request id", f.Term, of(" of server ", string(f.Server)))
 		},
 		FeatureLevel: func(f Facts) string {
-			return fmt.Sprintf("this needs feature level %d, the %s is %d%s; upgrade every server first", f.Want, f.Limit, f.Have, of(" of ", string(f.Server)))
+			return fmt.Sprintf("this needs feature level %d, the %s is %d%s; upgrade every server first, then run: weir cluster upgrade", f.Want, f.Limit, f.Have, of(" of ", string(f.Server)))
 		},
 		NotBootstrapped: func(f Facts) string {
 			return "the cluster has no generation yet; wait for its first leader, which starts it"

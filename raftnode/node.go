@@ -25,6 +25,7 @@ type Node struct {
 
 	transport *transport
 	inbox     *inbox
+	progress  *progressWire
 	stable    *stableStore
 	snaps     *snapshotStore
 	guard     *diskGuard
@@ -146,7 +147,8 @@ func start(cfg Config, known *registry, parts Parts) (*Node, error) {
 	n.stable = &stableStore{StableStore: parts.Stable, guard: guard, faults: cfg.Faults}
 	n.snaps = &snapshotStore{SnapshotStore: parts.Snapshots, logs: logs}
 	n.inbox = newInbox(n, logs)
-	n.transport = &transport{wire: inboxWire{parts.Wire, n.inbox}, faults: cfg.Faults}
+	n.progress = newProgressWire(parts.Wire, cfg.Clock)
+	n.transport = &transport{wire: inboxWire{n.progress, n.inbox}, faults: cfg.Faults}
 	n.machine = newMachine(&n.cfg, known.self().Cluster, n.latch)
 	n.machine.learnt = func(cluster string) { n.learnt <- cluster } // has room: a folder learns its cluster once
 	n.proposer, n.gate, n.lead = newProposer(&n.cfg), newReadGate(&n.cfg), newLeadership(n)

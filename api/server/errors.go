@@ -241,13 +241,13 @@ func reasonCode(r fsm.Reason) codes.Code {
 		fsm.BarrierUnwritten, fsm.EarlierEventOpen, fsm.SpecMismatch, fsm.SetMismatch: // no refusals of commands
 		return codes.OK
 	case fsm.OperatorExists, fsm.AlreadyOwned, fsm.ChangefeedExists, fsm.TableExists, fsm.NodeLive,
-		fsm.AlreadyBootstrapped, fsm.RequestIDReused:
+		fsm.AlreadyBootstrapped, fsm.RequestIDReused, fsm.ServerExists:
 		return codes.AlreadyExists
 	case fsm.StaleTerm, fsm.EpochMismatch, fsm.NotOwner, fsm.StaleIncarnation, fsm.StaleExpire, fsm.ReportStale,
 		fsm.StaleCheckpoint, fsm.CheckpointTooFar, fsm.StalePermission:
 		return codes.Aborted
 	case fsm.UnknownNode, fsm.UnknownChangefeed, fsm.UnknownTable, fsm.UnknownDispatcher, fsm.NoSuchOperator,
-		fsm.NodeExpired, fsm.UnknownBarrier:
+		fsm.NodeExpired, fsm.UnknownBarrier, fsm.UnknownServer:
 		return codes.NotFound
 	case fsm.LimitReached:
 		return codes.ResourceExhausted
@@ -258,7 +258,7 @@ func reasonCode(r fsm.Reason) codes.Code {
 		fsm.OperatorFinished, fsm.NotCancellable, fsm.NodeDraining, fsm.NodeNotDraining, fsm.NotDrained,
 		fsm.ChangefeedFailed, fsm.ChangefeedStopping, fsm.StartTooOld, fsm.NotRunning, fsm.SpansDoNotTile,
 		fsm.NotAdjacent, fsm.OtherChangefeed, fsm.TriggerDispatcher, fsm.BarrierWriting, fsm.ItemRefused,
-		fsm.NotUndecided, fsm.ExitTooRecent, fsm.GenerationNotNew, fsm.OldNodesMayWrite, fsm.RewindAcrossDDL:
+		fsm.NotUndecided, fsm.ExitTooRecent, fsm.GenerationNotNew, fsm.OldNodesMayWrite, fsm.RewindAcrossDDL, fsm.ServerRemoved:
 		return codes.FailedPrecondition
 	default:
 		return codes.Internal

@@ -102,7 +102,8 @@ func TestEveryVerdictSurvivesTheWire(t *testing.T) {
 		fsm.BarrierUnwritten: codes.Internal, fsm.EarlierEventOpen: codes.Internal, fsm.SpecMismatch: codes.Internal,
 		fsm.SetMismatch: codes.Internal, fsm.ExitTooRecent: codes.FailedPrecondition,
 		fsm.GenerationNotNew: codes.FailedPrecondition, fsm.OldNodesMayWrite: codes.FailedPrecondition,
-		fsm.RewindAcrossDDL: codes.FailedPrecondition,
+		fsm.RewindAcrossDDL: codes.FailedPrecondition, fsm.ServerRemoved: codes.FailedPrecondition,
+		fsm.ServerExists: codes.AlreadyExists, fsm.UnknownServer: codes.NotFound,
 		// These never answer a command. If one does, that is a fault and no success.
 		fsm.ReportCounted: codes.Internal, fsm.ReportInert: codes.Internal, fsm.ReportStale: codes.Aborted,
 	}

@@ -136,7 +136,7 @@ type model struct {
 	events      map[fsm.BarrierKey]*event
 	records     map[fsm.BarrierKey]*event
 	requests    []request // oldest first
-	servers     map[fsm.ServerID]uint32
+	servers     map[fsm.ServerID]server
 
 	policy                                   fsm.Policy
 	level                                    uint32
@@ -157,7 +157,7 @@ func newModel() *model {
 		nodes: map[fsm.NodeName]*node{}, feeds: map[fsm.ChangefeedID]*feed{}, tables: map[fsm.TableID]*table{},
 		dispatchers: map[fsm.DispatcherID]*dispatcher{}, operators: map[fsm.OpID]*operator{},
 		finished: map[fsm.OpID]*operator{}, events: map[fsm.BarrierKey]*event{}, records: map[fsm.BarrierKey]*event{},
-		servers: map[fsm.ServerID]uint32{}, policy: fsm.DefaultPolicy(), level: 1,
+		servers: map[fsm.ServerID]server{}, policy: fsm.DefaultPolicy(), level: 1,
 	}
 }
 
@@ -299,8 +299,11 @@ func (m *model) command(c fsm.Command, e fsm.Entry) answer {
 		if c.Server == "" || c.HighestLevel == 0 {
 			return no(fsm.Malformed)
 		}
-		m.servers[c.Server] = c.HighestLevel
-		return yes()
+		return m.announce(c.Server, c.HighestLevel, m.servers[c.Server].directory)
+	case *fsm.JoinServer:
+		return m.joinServer(c)
+	case *fsm.RemoveServer:
+		return m.removeServer(c)
 	case *fsm.SetFeatureLevel:
 		return m.setLevel(c)
 	case *fsm.UpdatePolicy:
@@ -409,12 +412,12 @@ func (m *model) setLevel(c *fsm.SetFeatureLevel) answer {
 	if c.Level < m.level {
 		return no(fsm.Malformed)
 	}
-	for _, highest := range m.servers {
-		if highest < c.Level {
+	for _, s := range m.servers {
+		if !s.removed && s.level < c.Level {
 			return no(fsm.FeatureLevel)
 		}
 	}
-	if len(m.servers) == 0 {
+	if !slices.ContainsFunc(slices.Collect(maps.Values(m.servers)), func(s server) bool { return !s.removed }) {
 		return no(fsm.FeatureLevel)
 	}
 	m.level = c.Level

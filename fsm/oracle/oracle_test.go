@@ -258,7 +258,7 @@ func TestSmallWorldsReachWhatTheyShould(t *testing.T) {
 			assert.NotZero(t, reasons[r], "%s", r)
 		}
 	}
-	for kind := fsm.KindBeginTerm; kind <= fsm.KindUpdatePolicy; kind++ {
+	for kind := fsm.KindBeginTerm; kind <= fsm.KindRemoveServer; kind++ {
 		assert.NotZero(t, reached[kind.String()+" true"], "no %s was accepted", kind)
 	}
 	for _, what := range []string{

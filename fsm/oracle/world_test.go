@@ -360,7 +360,9 @@ func (w *world) newLife() fsm.Command {
 }
 
 func (w *world) clusterCommand() fsm.Command {
-	switch w.pick(7) {
+	switch w.pick(10) {
+	case 7, 8, 9:
+		return w.membershipCommand()
 	case 6:
 		return w.newLife()
 	case 0:

@@ -61,6 +61,17 @@ func buildAnnounce(a *args) fsm.Command {
 	}
 }
 
+func buildJoinServer(a *args) fsm.Command {
+	return &fsm.JoinServer{
+		Server: fsm.ServerID(a.word("a server")), Address: a.word("an address"), RaftAddress: a.word("a Raft address"),
+		Directory: a.word("a directory id"), HighestLevel: uint32(a.number("level", fsm.Level3, 32)), Member: a.truth("member", false),
+	}
+}
+
+func buildRemoveServer(a *args) fsm.Command {
+	return &fsm.RemoveServer{Server: fsm.ServerID(a.word("a server")), Done: a.truth("done", false)}
+}
+
 func buildLevel(a *args) fsm.Command {
 	level, err := strconv.ParseUint(a.word("a feature level"), 10, 32)
 	if err != nil {

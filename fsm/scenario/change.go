@@ -82,6 +82,14 @@ func printServerChanges(p *printer, before, after *fsm.View) {
 		if was.Address != is.Address || was.HighestLevel != is.HighestLevel {
 			p.line("  server %s at %s understands level %d", quote(string(is.ID)), quote(is.Address), is.HighestLevel)
 		}
+		if was.Membership != is.Membership {
+			p.line("  server %s raft=%s directory=%s leaving=%t", quote(string(is.ID)), quote(is.RaftAddress), quote(is.Directory), is.Leaving)
+		}
+	}
+	for was := range before.Servers() {
+		if after.ServerRemoved(was.ID) {
+			p.line("  server %s is removed", quote(string(was.ID)))
+		}
 	}
 }
 

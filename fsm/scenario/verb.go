@@ -28,6 +28,8 @@ func verbs() []verb {
 		{name: "begin-term", usage: "[SERVER] [term=TERM]", build: buildBeginTerm},
 		{name: "begin-generation", usage: "GENERATION [cluster=NAME] [why=bootstrap|restore|recover|NUMBER]", build: buildBeginGeneration},
 		{name: "announce", usage: "SERVER ADDRESS [level=LEVEL]", build: buildAnnounce},
+		{name: "join-server", usage: "SERVER ADDRESS RAFT_ADDRESS DIRECTORY [level=LEVEL] [member=true]", build: buildJoinServer},
+		{name: "remove-server", usage: "SERVER [done=true]", build: buildRemoveServer},
 		{name: "level", usage: "LEVEL", build: buildLevel},
 		{name: "rules", usage: "LEVEL", act: setRules},
 		{name: "policy", usage: "LIMIT=NUMBER...", build: buildPolicy},

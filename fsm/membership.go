@@ -1,0 +1,126 @@
+package fsm
+
+import "github.com/weir-project/weir/fsm/internal/wire"
+
+// The state records which servers should be members. The leader changes the Raft configuration to match, so a join or a
+// removal survives a leader change.
+
+// Membership is the part of a server's row that exists from [Level3].
+type Membership struct {
+	RaftAddress string
+	// Directory is the random id of the server's data directory, which holds its votes.
+	Directory string
+	// Leaving is set when removal is requested. The server keeps voting until it is out of the Raft configuration.
+	Leaving bool
+	// Removed makes the row a tombstone, which keeps the id from being reused in this generation.
+	Removed bool
+}
+
+func (m *Membership) code(c *wire.Coder) {
+	wire.Str(c, &m.RaftAddress)
+	wire.Str(c, &m.Directory)
+	c.Bool(&m.Leaving)
+	c.Bool(&m.Removed)
+}
+
+// JoinServer adds a server or updates a member's addresses. It is idempotent. It must not be proposed below [Level3].
+type JoinServer struct {
+	Server       ServerID
+	Address      string // gRPC
+	RaftAddress  string
+	Directory    string
+	HighestLevel uint32
+	// Member is set by a server that already has the log.
+	Member bool
+}
+
+// Kind of the command.
+func (*JoinServer) Kind() CommandKind { return KindJoinServer }
+
+// Code names the fields in log order.
+func (m *JoinServer) Code(c *wire.Coder) {
+	wire.Str(c, &m.Server)
+	wire.Str(c, &m.Address)
+	wire.Str(c, &m.RaftAddress)
+	wire.Str(c, &m.Directory)
+	wire.Uint32(c, &m.HighestLevel)
+	c.Bool(&m.Member)
+}
+
+func (m *JoinServer) apply(s *State, x entryContext) Verdict {
+	if v := s.RequireLevel(Level3); !v.OK() {
+		return v
+	}
+	for _, field := range []string{string(m.Server), m.Address, m.RaftAddress, m.Directory} {
+		if field == "" || len(field) > maxName {
+			return malformed("a server's id, addresses and directory id must have 1 to 128 bytes")
+		}
+	}
+	f := Facts{Server: m.Server}
+	row, exists := s.servers.get(Server{ID: m.Server})
+	// A founding member records its directory only after the cluster has reached level 3.
+	sameDirectory := row.Directory == m.Directory || (m.Member && row.Directory == "")
+	switch {
+	case row.Removed:
+		return refused(ServerRemoved, f)
+	case exists && !sameDirectory:
+		return refused(ServerExists, f)
+	case m.HighestLevel < s.meta.Level:
+		f.Limit, f.Have, f.Want = "highest level", uint64(m.HighestLevel), uint64(s.meta.Level)
+		return refused(FeatureLevel, f)
+	}
+	row.ID, row.Address, row.HighestLevel, row.AnnouncedAt = m.Server, m.Address, m.HighestLevel, x.index
+	row.RaftAddress, row.Directory = m.RaftAddress, m.Directory
+	s.servers.put(&s.hash, row)
+	return accepted(f)
+}
+
+// RemoveServer starts or completes a server's removal. It is idempotent. It must not be proposed below [Level3].
+type RemoveServer struct {
+	Server ServerID
+	// Done is set by the leader once the server is out of the Raft configuration.
+	Done bool
+}
+
+// Kind of the command.
+func (*RemoveServer) Kind() CommandKind { return KindRemoveServer }
+
+// Code names the fields in log order.
+func (m *RemoveServer) Code(c *wire.Coder) {
+	wire.Str(c, &m.Server)
+	c.Bool(&m.Done)
+}
+
+func (m *RemoveServer) apply(s *State, _ entryContext) Verdict {
+	if v := s.RequireLevel(Level3); !v.OK() {
+		return v
+	}
+	row, exists := s.servers.get(Server{ID: m.Server})
+	if !exists {
+		return refused(UnknownServer, Facts{Server: m.Server})
+	}
+	row.Leaving, row.Removed = true, row.Removed || m.Done
+	s.servers.put(&s.hash, row)
+	return accepted(Facts{Server: m.Server})
+}
+
+// ServerRemoved reports whether the server has been removed from the cluster.
+func (d *data) ServerRemoved(id ServerID) bool {
+	row, _ := d.servers.get(Server{ID: id})
+	return row.Removed
+}
+
+func serverSentences() map[Reason]func(Facts) string {
+	return map[Reason]func(Facts) string{
+		UnknownServer: func(f Facts) string {
+			return "server " + string(f.Server) + " is not a member; list the members with: weir cluster members"
+		},
+		ServerExists: func(f Facts) string {
+			return "server " + string(f.Server) + " is already a member with another data directory; join under a new id, " +
+				"and if that directory is lost, first run: weir cluster remove " + string(f.Server)
+		},
+		ServerRemoved: func(f Facts) string {
+			return "server " + string(f.Server) + " was removed from the cluster; to add the machine again, use --join with a new id and an empty data directory"
+		},
+	}
+}

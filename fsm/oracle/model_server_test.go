@@ -1,0 +1,52 @@
+package oracle
+
+import "github.com/weir-project/weir/fsm"
+
+type server struct {
+	level     uint32
+	directory string
+	removed   bool
+}
+
+func (m *model) announce(id fsm.ServerID, level uint32, directory string) answer {
+	if m.servers[id].removed {
+		return no(fsm.ServerRemoved)
+	}
+	m.servers[id] = server{level: level, directory: directory}
+	return yes()
+}
+
+func (m *model) joinServer(c *fsm.JoinServer) answer {
+	if m.level < fsm.Level3 {
+		return no(fsm.FeatureLevel)
+	}
+	if s, ok := m.servers[c.Server]; ok && !s.removed && s.directory != c.Directory && (s.directory != "" || !c.Member) {
+		return no(fsm.ServerExists)
+	}
+	return m.announce(c.Server, c.HighestLevel, c.Directory)
+}
+
+func (m *model) removeServer(c *fsm.RemoveServer) answer {
+	if m.level < fsm.Level3 {
+		return no(fsm.FeatureLevel)
+	}
+	s, ok := m.servers[c.Server]
+	if !ok {
+		return no(fsm.UnknownServer)
+	}
+	if c.Done {
+		s.removed = true
+	}
+	m.servers[c.Server] = s
+	return yes()
+}
+
+func (w *world) membershipCommand() fsm.Command {
+	id := []fsm.ServerID{"s1", "s1", "s2"}[w.pick(3)]
+	if w.one(2) {
+		return &fsm.RemoveServer{Server: id, Done: !w.one(4)}
+	}
+	return &fsm.JoinServer{
+		Server: id, Address: "api", RaftAddress: "raft", Directory: []string{"a", "b"}[w.pick(2)], HighestLevel: fsm.HighestLevel, Member: w.one(2),
+	}
+}

@@ -1,0 +1,72 @@
+package raftnode
+
+import (
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+)
+
+// followerProgress is what the leader of a term knows about one follower.
+type followerProgress struct {
+	term uint64
+	// matched is the highest index known to be in the follower's log.
+	matched uint64
+	// responded is when the follower last responded, and stored when it last accepted entries or a commit index. They are
+	// nil until it has.
+	responded, stored *clock.Reading
+}
+
+// progressWire records follower progress from AppendEntries responses, since the library does not export it.
+type progressWire struct {
+	wire
+	clock clock.Clock
+
+	mu        sync.Mutex
+	followers map[fsm.ServerID]followerProgress
+}
+
+func newProgressWire(w wire, c clock.Clock) *progressWire {
+	return &progressWire{wire: w, clock: c, followers: map[fsm.ServerID]followerProgress{}}
+}
+
+// AppendEntries sends entries or a heartbeat, and records the response.
+func (w *progressWire) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+	if err := w.wire.AppendEntries(id, to, q, a); err != nil {
+		return err
+	}
+	now := w.clock.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	p := w.followers[fsm.ServerID(id)]
+	if q.Term < p.term {
+		return nil
+	}
+	if q.Term > p.term {
+		p = followerProgress{term: q.Term}
+	}
+	p.responded = &now
+	if a.Success && !isHeartbeat(q) {
+		p.matched, p.stored = max(p.matched, q.PrevLogEntry+uint64(len(q.Entries))), &now
+	}
+	w.followers[fsm.ServerID(id)] = p
+	return nil
+}
+
+// progressOf returns a follower's progress in the current term; it is zero on any server but the leader.
+func (n *Node) progressOf(id fsm.ServerID) followerProgress {
+	n.progress.mu.Lock()
+	defer n.progress.mu.Unlock()
+	if p := n.progress.followers[id]; p.term == n.raft.CurrentTerm() {
+		return p
+	}
+	return followerProgress{}
+}
+
+// caughtUp reports whether a follower is accepting entries and is at most one AppendEntries call behind this leader.
+func (n *Node) caughtUp(id fsm.ServerID) bool {
+	p := n.progressOf(id)
+	return n.since(p.stored) <= n.cfg.ContactTimeout && p.matched+maxAppendEntries >= n.raft.CommitIndex()
+}
