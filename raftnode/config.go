@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	mtls "github.com/weir-project/weir/internal/identity"
 )
 
 // Peer is a server of the cluster, oneself included.
@@ -76,9 +76,11 @@ type Config struct {
 	Cluster string
 	// DataDir holds log, snapshots and identity. It is created if it is missing.
 	DataDir string
-	// RaftBind is where other servers are listened to, host:port on loopback. RaftAdvertise is where they find this
+	// RaftBind is where other servers are listened to, host:port. RaftAdvertise is where they find this
 	// server; empty means as in Peers.
 	RaftBind, RaftAdvertise string
+	// TLS secures the connections between servers. If it is nil, only loopback addresses are allowed.
+	TLS *mtls.Store
 	// GRPCAddress is what this server announces to clients and other servers.
 	GRPCAddress string
 	// Peers are the servers of a new cluster, the same list on each of them. Once the cluster exists, the log decides
@@ -167,11 +169,11 @@ func (c *Config) Validate() error {
 	if c.DataDir == "" {
 		return errors.New("no data folder is given: name one that is this server's alone")
 	}
-	if err := loopback("the Raft address to listen on", c.RaftBind); err != nil {
+	if err := c.checkAddress("the Raft address to listen on", c.RaftBind); err != nil {
 		return err
 	}
 	for _, p := range c.Peers {
-		if err := loopback(fmt.Sprintf("the Raft address of server %s", p.ID), p.RaftAddress); err != nil {
+		if err := c.checkAddress(fmt.Sprintf("the Raft address of server %s", p.ID), p.RaftAddress); err != nil {
 			return err
 		}
 	}
@@ -218,19 +220,9 @@ func (c *Config) validatePeers() error {
 	return nil
 }
 
-// loopback refuses addresses that others can reach: whoever connects to the Raft port can append entries.
-func loopback(what, address string) error {
-	host, _, err := net.SplitHostPort(address)
-	if err != nil {
-		return fmt.Errorf("%s is %q: it must be host:port", what, address)
-	}
-	if host == "localhost" {
-		return nil
-	}
-	if ip := net.ParseIP(host); ip != nil && ip.IsLoopback() {
-		return nil
-	}
-	return fmt.Errorf("%s is %s: only loopback addresses are allowed, because connections between servers have no TLS yet", what, address)
+// checkAddress requires TLS off loopback: whoever connects to the Raft port can append entries.
+func (c *Config) checkAddress(what, address string) error {
+	return mtls.CheckAddress(what, address, mtls.Identity{Name: string(c.ID), Role: mtls.Server}, c.TLS != nil)
 }
 
 // raftConfig is the library's configuration.

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/weir-project/weir/fsm"
+	mtls "github.com/weir-project/weir/internal/identity"
 )
 
 const (
@@ -38,7 +40,7 @@ type introductions interface {
 type stream struct {
 	listener net.Listener
 	address  net.Addr
-	dial     func(ctx context.Context, address string) (net.Conn, error)
+	tls      *mtls.Store // nil: plaintext
 	intro    introductions
 	started  chan struct{} // closed once intro is set
 	log      hclog.Logger
@@ -53,30 +55,25 @@ type stream struct {
 	open map[*trackedConn]struct{}
 }
 
-// network returns how servers listen and dial. It is the seam for mutual TLS: wrap both here, nothing else touches a
-// socket; until then [Config.Validate] lets nothing but loopback through.
-func network(bind string) (net.Listener, func(ctx context.Context, address string) (net.Conn, error), error) {
-	var lc net.ListenConfig
-	l, err := lc.Listen(context.Background(), "tcp", bind)
-	if err != nil {
-		return nil, nil, err
-	}
-	var d net.Dialer
-	return l, func(ctx context.Context, address string) (net.Conn, error) { return d.DialContext(ctx, "tcp", address) }, nil
-}
+// advertised is an unresolved address. Raft tells candidates apart by address, and what a host name resolves to on its own
+// machine, like a wildcard address, may be the same on every server.
+type advertised string
+
+func (advertised) Network() string  { return "tcp" }
+func (a advertised) String() string { return string(a) }
 
 // listen binds the Raft address. Connections are accepted once start is called.
 func listen(cfg *Config) (*stream, error) {
-	l, dial, err := network(cfg.RaftBind)
+	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", cfg.RaftBind)
 	if err != nil {
-		return nil, fmt.Errorf("server %s cannot listen for Raft on %s (%w): stop whoever has the port or choose another", cfg.ID, cfg.RaftBind, err)
+		return nil, fmt.Errorf("server %s cannot listen for Raft on %s (%w): free the port, or set --raft to an address of this machine", cfg.ID, cfg.RaftBind, err)
 	}
 	address := l.Addr()
-	if a, err := net.ResolveTCPAddr("tcp", cfg.RaftAdvertise); err == nil && a.Port != 0 {
-		address = a
+	if _, port, err := net.SplitHostPort(cfg.RaftAdvertise); err == nil && port != "0" {
+		address = advertised(cfg.RaftAdvertise)
 	}
 	s := &stream{
-		listener: l, address: address, dial: dial, log: cfg.limitedLogger("raft-net"),
+		listener: l, address: address, tls: cfg.TLS, log: cfg.limitedLogger("raft-net"),
 		started:  make(chan struct{}),
 		accepted: make(chan net.Conn), slots: make(chan struct{}, handshakesAtOnce),
 		open: make(map[*trackedConn]struct{}), done: make(chan struct{}),
@@ -142,13 +139,16 @@ func (s *stream) closed() bool {
 
 // receive does the handshake with a caller and hands the connection to Raft.
 func (s *stream) receive(raw net.Conn) {
-	conn := s.track(raw)
-	err := within(conn, func() error {
+	var conn net.Conn = s.track(raw)
+	err := within(conn, func() (err error) {
+		if conn, err = s.secure(conn, s.tls.Accept); err != nil {
+			return err
+		}
 		other, err := readHello(conn)
 		if err != nil {
 			return err
 		}
-		verdict := other.checkVersion()
+		verdict := cmp.Or(checkCertificate(conn, other.Server), other.checkVersion())
 		if verdict == nil {
 			verdict = s.intro.meet(other, "")
 		}
@@ -164,6 +164,26 @@ func (s *stream) receive(raw net.Conn) {
 	case <-s.done:
 		_ = conn.Close()
 	}
+}
+
+// secure performs one side's TLS handshake, if TLS is enabled. On failure it returns raw, for the caller to close.
+func (s *stream) secure(raw net.Conn, handshake func(context.Context, net.Conn, ...string) (*mtls.Conn, error)) (net.Conn, error) {
+	if s.tls == nil {
+		return mtls.Plaintext(raw), nil
+	}
+	conn, err := handshake(context.Background(), raw) // bounded by within
+	if err != nil {
+		return raw, err
+	}
+	return conn, nil
+}
+
+// checkCertificate rejects a TLS peer whose certificate is not that of server id.
+func checkCertificate(conn net.Conn, id fsm.ServerID) error {
+	if c, ok := conn.(*mtls.Conn); ok {
+		return c.Peer.Require(string(id), mtls.Server)
+	}
+	return nil
 }
 
 // within runs a handshake and closes the connection under it when it takes too long.
@@ -216,17 +236,23 @@ func (s *stream) Dial(stored raft.ServerAddress, timeout time.Duration) (net.Con
 func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, handshakeTimeout))
 	defer cancel()
-	raw, err := s.dial(ctx, address)
+	raw, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	conn := s.track(raw)
-	err = within(conn, func() error {
+	var conn net.Conn = s.track(raw)
+	err = within(conn, func() (err error) {
+		if conn, err = s.secure(conn, s.tls.Connect); err != nil {
+			return err
+		}
 		if err := writeHello(conn, s.intro.self(), version); err != nil {
 			return err
 		}
 		other, err := readAnswer(conn)
 		if err != nil {
+			return err
+		}
+		if err := checkCertificate(conn, other.Server); err != nil {
 			return err
 		}
 		return s.intro.meet(other, id)

@@ -80,10 +80,9 @@ func (k *call) run(ctx context.Context) *Error {
 		}
 		address, ok := find.next()
 		if !ok {
-			if wait.wait(ctx) != nil {
-				return k.giveUp(ctx)
+			if e := k.nextRound(ctx, find, wait); e != nil {
+				return e
 			}
-			find.restart()
 			continue
 		}
 		e := k.ask(ctx, address)
@@ -102,9 +101,20 @@ func (k *call) run(ctx context.Context) *Error {
 		if decided := k.weigh(e); decided != nil {
 			return decided
 		}
-		k.client.finder.failed(address)
-		find.hint(e.Facts[outcome.FactLeaderAddress])
+		find.failed(address, e)
 	}
+}
+
+// nextRound backs off after every server has been tried, or returns the error that ends the call.
+func (k *call) nextRound(ctx context.Context, find *search, wait *backoff) *Error {
+	if e := tlsRejection(find.failures); e != nil && !k.maybe {
+		return k.named(e)
+	}
+	if wait.wait(ctx) != nil {
+		return k.giveUp(ctx)
+	}
+	find.restart()
+	return nil
 }
 
 // ask sends the request to one server.
@@ -148,9 +158,9 @@ func (k *call) weigh(e *Error) *Error {
 	return e
 }
 
-// telling keeps what a server said over the fact that another one said nothing.
+// telling prefers a server's response to a TLS error, and both to an unreachable server.
 func telling(last, e *Error) *Error {
-	if last != nil && e.Reason == outcome.ReasonUnreachable {
+	if last != nil && (e.Reason == outcome.ReasonUnreachable || e.isTLS() && last.Reason != outcome.ReasonUnreachable) {
 		return last
 	}
 	return e

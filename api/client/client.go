@@ -7,22 +7,29 @@ import (
 	"net"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc/credentials"
 
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/identity/grpctls"
 )
 
 // Config is what a Client is made of. Zero fields take their defaults.
 type Config struct {
 	// Addresses of servers, host:port; at least one.
 	Addresses []string
-	// Credentials secure the connections; nil: plain text.
+	// TLS enables mutual TLS. The files are reloaded when they change, until Close.
+	TLS TLSFiles
+	// Logger receives certificate reloads and expiry warnings; default: none.
+	Logger hclog.Logger
+	// Credentials are an alternative to TLS. With neither, connections are plaintext.
 	Credentials credentials.TransportCredentials
 	// Timers make the waits between tries; default: the system's.
 	Timers clock.Timers
-	// By names who asks, for display.
+	// By names who asks, for display. With mutual TLS, servers record the certificate's name instead.
 	By string
 	// Try is how long one server is given to answer before the next one is asked; default 1 s. It should be well under
 	// the deadline of calls.
@@ -69,6 +76,9 @@ func (c *Config) Validate() error {
 			return errors.New("client configuration: server address " + a + " is not HOST:PORT")
 		}
 	}
+	if c.TLS != (TLSFiles{}) && c.Credentials != nil {
+		return errors.New("client configuration: set TLS or Credentials, not both")
+	}
 	if c.Try < 0 || c.OpenTry < 0 || c.Call < 0 || c.BackoffMin < 0 || c.BackoffMax < c.BackoffMin {
 		return errors.New("client configuration: a time limit is negative, or the longest back-off is below the shortest")
 	}
@@ -81,6 +91,7 @@ func (c *Config) Validate() error {
 type Client struct {
 	config  Config
 	conns   *conns.Pool
+	tls     *identity.Store
 	finder  *finder
 	logTime logTimeCache
 
@@ -101,8 +112,18 @@ func New(config Config) (*Client, error) {
 	if err := config.Validate(); err != nil {
 		return nil, err
 	}
+	store, err := identity.Open(identity.Files(config.TLS), config.Logger)
+	if e, ok := errors.AsType[*identity.Error](err); ok {
+		err = &Error{Class: Fault, Reason: e.Reason, Message: e.Text, Facts: map[string]string{}, Err: e}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if store != nil {
+		config.Credentials = grpctls.New(store, nil)
+	}
 	c := &Client{
-		config: config, finder: newFinder(config.Addresses),
+		config: config, tls: store, finder: newFinder(config.Addresses),
 		conns: conns.New(conns.Config{Credentials: config.Credentials, Dial: config.Dial}),
 	}
 	caller := caller{client: c}
@@ -119,4 +140,7 @@ func New(config Config) (*Client, error) {
 }
 
 // Close closes the connections. Calls under way fail.
-func (c *Client) Close() { c.conns.Close() }
+func (c *Client) Close() {
+	c.conns.Close()
+	c.tls.Close()
+}

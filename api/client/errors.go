@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/weir-project/weir/api/internal/outcome"
+	"github.com/weir-project/weir/internal/identity"
 )
 
 // Class says what became of a request that was not carried out as asked.
@@ -141,6 +142,12 @@ func decodeInfo(st *status.Status, info *errdetails.ErrorInfo, mutates bool) *Er
 
 // unreachable is the error of a server to which no connection stood.
 func unreachable(address string, err error) *Error {
+	if e, ok := errors.AsType[*identity.Error](err); ok {
+		return &Error{
+			Class: NotProposed, Reason: e.Reason, Facts: map[string]string{}, Err: err,
+			Message: fmt.Sprintf("connect to %s: %s", address, e.Text),
+		}
+	}
 	return &Error{
 		Class: NotProposed, Reason: outcome.ReasonUnreachable, Facts: map[string]string{}, Err: err,
 		Message: fmt.Sprintf("server %s cannot be reached", address),

@@ -3,6 +3,8 @@ package client
 import (
 	"slices"
 	"sync"
+
+	"github.com/weir-project/weir/api/internal/outcome"
 )
 
 // maxKnown bounds the addresses that are remembered.
@@ -64,15 +66,16 @@ func (f *finder) search() *search {
 // search asks each server at most once a round, whatever the others say about who leads: two servers that name each
 // other are two tries, not a loop.
 type search struct {
-	finder *finder
-	queue  []string
-	asked  map[string]bool
+	finder   *finder
+	queue    []string
+	asked    map[string]bool
+	failures []*Error // of this round
 }
 
 func (s *search) restart() {
 	s.finder.mu.Lock()
 	defer s.finder.mu.Unlock()
-	s.queue, s.asked = slices.Clone(s.finder.order), map[string]bool{}
+	s.queue, s.asked, s.failures = slices.Clone(s.finder.order), map[string]bool{}, nil
 }
 
 // next is the next server to ask; ok is false when the round is over.
@@ -85,6 +88,13 @@ func (s *search) next() (address string, ok bool) {
 		}
 	}
 	return "", false
+}
+
+// failed records a failed attempt and follows its leader hint.
+func (s *search) failed(address string, e *Error) {
+	s.failures = append(s.failures, e)
+	s.finder.failed(address)
+	s.hint(e.Facts[outcome.FactLeaderAddress])
 }
 
 // hint says that the address is where to ask next.

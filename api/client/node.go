@@ -100,7 +100,7 @@ func (d *NodeDialer) settle(a asked, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch e, failed := errors.AsType[*Error](err); {
-	case failed && e.Class == NotProposed: // says nothing about earlier attempts
+	case failed && (e.Class == NotProposed || e.Class == Rejected && e.isTLS()): // says nothing about earlier attempts
 	case failed && e.Class == Unknown && !outOfWindow(e.Reason):
 		d.unclear = &unclear{asked: a, header: &weirv1.RequestHeader{
 			RequestId: e.RequestID, RequestTimeMs: e.RequestTimeMS, By: string(a.registration.Node),
@@ -136,6 +136,9 @@ func (d *NodeDialer) Open(ctx context.Context, hello session.Hello) (session.Nod
 		}
 		address, ok := find.next()
 		if !ok {
+			if e := tlsRejection(find.failures); e != nil {
+				return nil, e
+			}
 			if wait.wait(ctx) != nil {
 				return nil, openGivenUp(ctx, last)
 			}
@@ -151,8 +154,7 @@ func (d *NodeDialer) Open(ctx context.Context, hello session.Hello) (session.Nod
 			return nil, e
 		}
 		last = telling(last, e)
-		c.finder.failed(address)
-		find.hint(e.Facts[outcome.FactLeaderAddress])
+		find.failed(address, e)
 	}
 }
 
@@ -194,7 +196,7 @@ func (c *Client) open(ctx context.Context, address string, hello session.Hello) 
 }
 
 // greet says hello and waits for the server's word that it serves the session.
-func (c *Client) greet(ctx context.Context, cc *grpc.ClientConn, hello session.Hello) (*nodeStream, *Error) {
+func (c *Client) greet(ctx context.Context, cc *conns.Conn, hello session.Hello) (*nodeStream, *Error) {
 	broken := func(err error) *Error { return decode(err, cc.Target(), false) }
 	stream, err := weirv1.NewNodeSessionClient(cc).Session(ctx)
 	if err != nil {

@@ -55,6 +55,8 @@ const (
 	Deadline
 	// Internal: a fault.
 	Internal
+	// PermissionDenied: not proposed; the caller's certificate does not permit the call.
+	PermissionDenied
 )
 
 // kind is a row of the table of errors.
@@ -124,6 +126,10 @@ func kinds() map[Kind]kind {
 		GenerationTooOld: {
 			outcome.ReasonGenerationTooOld, codes.FailedPrecondition, outcome.Rejected, 0,
 			"the caller has seen a later life of the cluster than this server; this server's data is old",
+		},
+		PermissionDenied: {
+			outcome.ReasonPermissionDenied, codes.PermissionDenied, outcome.Rejected, 0,
+			"the caller's certificate does not permit this call",
 		},
 		Internal: {
 			outcome.ReasonInternal, codes.Internal, outcome.Fault, 0,

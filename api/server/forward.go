@@ -15,15 +15,19 @@ import (
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/identity"
 )
 
 // connectWait bounds how long a forwarded call waits for a connection; it must leave the caller time to ask elsewhere.
 const connectWait = 500 * time.Millisecond
 
-// relayedError is the leader's answer to a forwarded call; it goes back as it came.
+// relayedError is a finished status, such as the leader's response to a forwarded call. It is sent unchanged.
 type relayedError struct{ status *status.Status }
 
-func (e *relayedError) Error() string { return "the leader answered: " + e.status.Message() }
+func (e *relayedError) Error() string { return e.status.Message() }
+
+// GRPCStatus lets a stream handler return the error as it is.
+func (e *relayedError) GRPCStatus() *status.Status { return e.status }
 
 // forward sends a call on to the leader, once: a call that was sent on already is answered with who leads instead, so
 // that two servers which each take the other for the leader cannot pass it to and fro. Deadline and request id travel;
@@ -55,6 +59,9 @@ func (s *Server) forward(ctx context.Context, req any, method string, lead Leade
 	}
 	resp := s.answers[method].New().Interface()
 	out := metadata.AppendToOutgoingContext(ctx, outcome.MetaForwarded, string(s.config.ID))
+	if caller, ok := ctx.Value(callerKey{}).(identity.Identity); ok {
+		out = metadata.AppendToOutgoingContext(out, outcome.MetaCaller, caller.String())
+	}
 	if err := cc.Invoke(out, method, req, resp); err != nil {
 		return nil, relayed(err, req, lead, address)
 	}

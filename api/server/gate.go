@@ -26,10 +26,15 @@ type query interface {
 	GetRead() *weirv1.ReadOptions
 }
 
-// unary stands before every call: it bounds it, decides who answers it, and puts errors on the wire.
+// unary stands before every call: it authorizes and bounds it, decides who answers it, and puts errors on the wire.
 func (s *Server) unary(
 	ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
 ) (any, error) {
+	ctx, err := s.authorizeUnary(ctx, info.FullMethod, req)
+	if err != nil {
+		s.config.Logger.Debug("denied", "method", info.FullMethod, "error", err)
+		return nil, s.outgoing(err, false).Err()
+	}
 	if s.answers[info.FullMethod] == nil {
 		return handler(ctx, req) // health and reflection
 	}

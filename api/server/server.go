@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
@@ -19,6 +18,7 @@ import (
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/identity/grpctls"
 )
 
 const (
@@ -47,6 +47,8 @@ type Server struct {
 	health  *health.Server
 	grpc    *grpc.Server
 
+	permissions map[string]permission
+
 	stopping atomic.Bool
 	stopped  chan struct{} // closed when the server begins to stop
 
@@ -72,7 +74,7 @@ func New(config Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.answers = answers
+	s.answers, s.permissions = answers, permissions()
 	s.grpc = grpc.NewServer(s.options()...)
 	weirv1.RegisterChangefeedsServer(s.grpc, s)
 	weirv1.RegisterTablesServer(s.grpc, s)
@@ -92,7 +94,7 @@ func New(config Config) (*Server, error) {
 func (s *Server) options() []grpc.ServerOption {
 	creds := s.config.Credentials
 	if creds == nil {
-		creds = insecure.NewCredentials()
+		creds = grpctls.New(nil, s.config.Logger)
 	}
 	return []grpc.ServerOption{
 		grpc.Creds(creds),
@@ -103,6 +105,7 @@ func (s *Server) options() []grpc.ServerOption {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}),
 		grpc.UnaryInterceptor(s.unary),
+		grpc.StreamInterceptor(s.authorizeStream),
 		grpc.WaitForHandlers(true),
 	}
 }

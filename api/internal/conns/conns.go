@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,8 +15,9 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
+
+	"github.com/weir-project/weir/internal/identity/grpctls"
 )
 
 // MaxMessage bounds what a client accepts in one message, in bytes.
@@ -35,25 +37,35 @@ type Config struct {
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
 
+// Conn is the connection to one address.
+type Conn struct {
+	*grpc.ClientConn
+
+	connector *connector
+}
+
 // Pool holds the connections. It is safe for concurrent use.
 type Pool struct {
 	config Config
 
 	mu     sync.Mutex // guards what follows
-	open   map[string]*grpc.ClientConn
+	open   map[string]*Conn
 	closed bool
 }
 
 // New returns an empty pool.
 func New(config Config) *Pool {
 	if config.Credentials == nil {
-		config.Credentials = insecure.NewCredentials()
+		config.Credentials = grpctls.New(nil, nil)
 	}
-	return &Pool{config: config, open: map[string]*grpc.ClientConn{}}
+	if config.Dial == nil {
+		config.Dial = dialTCP
+	}
+	return &Pool{config: config, open: map[string]*Conn{}}
 }
 
 // Get returns the connection to the address; it may not stand yet.
-func (p *Pool) Get(address string) (*grpc.ClientConn, error) {
+func (p *Pool) Get(address string) (*Conn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -62,19 +74,21 @@ func (p *Pool) Get(address string) (*grpc.ClientConn, error) {
 	if cc, ok := p.open[address]; ok {
 		return cc, nil
 	}
-	cc, err := grpc.NewClient("passthrough:///"+address, p.options()...)
+	c := &connector{TransportCredentials: p.config.Credentials, open: p.config.Dial}
+	cc, err := grpc.NewClient("passthrough:///"+strings.ReplaceAll(address, "%", "%25"), c.options()...) // an IPv6 zone has a %
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", address, err)
 	}
-	p.open[address] = cc
-	return cc, nil
+	p.open[address] = &Conn{ClientConn: cc, connector: c}
+	return p.open[address], nil
 }
 
 // The keepalive finds a peer that is gone without a word, the connection back-off one that is back. gRPC repeats nothing
 // by itself: only the callers know what may be sent twice.
-func (p *Pool) options() []grpc.DialOption {
-	options := []grpc.DialOption{
-		grpc.WithTransportCredentials(p.config.Credentials),
+func (c *connector) options() []grpc.DialOption {
+	return []grpc.DialOption{
+		grpc.WithTransportCredentials(c),
+		grpc.WithContextDialer(c.dial),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithDisableRetry(),
 		grpc.WithNoProxy(),
@@ -85,21 +99,20 @@ func (p *Pool) options() []grpc.DialOption {
 		}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxMessage)),
 	}
-	if p.config.Dial != nil {
-		options = append(options, grpc.WithContextDialer(p.config.Dial))
-	}
-	return options
 }
 
 // Ready waits until the connection stands. A connection that has just failed is not waited for, only tried again in the
-// background: the caller has other servers. The error wraps ErrUnreachable.
-func Ready(ctx context.Context, cc *grpc.ClientConn) error {
+// background: the caller has other servers. The error wraps ErrUnreachable, and an *identity.Error if TLS failed.
+func Ready(ctx context.Context, cc *Conn) error {
 	for {
 		state := cc.GetState()
 		switch state {
 		case connectivity.Ready:
 			return nil
 		case connectivity.TransientFailure:
+			if failure := cc.connector.failure.Load(); failure != nil { // keep the backoff: handshakes are expensive
+				return fmt.Errorf("%w: %w", ErrUnreachable, failure)
+			}
 			cc.ResetConnectBackoff()
 			return fmt.Errorf("%w: %s cannot be reached", ErrUnreachable, cc.Target())
 		case connectivity.Shutdown:

@@ -66,6 +66,7 @@ const (
 	ReasonIndexNotYet       = "INDEX_NOT_YET"
 	ReasonUnknownRequest    = "UNKNOWN_REQUEST"
 	ReasonUnreachable       = "UNREACHABLE" // made by the client: no server answered
+	ReasonPermissionDenied  = "PERMISSION_DENIED"
 	ReasonDeadline          = "DEADLINE"
 	ReasonInternal          = "INTERNAL"
 )
@@ -107,6 +108,8 @@ const (
 const (
 	// MetaForwarded names the server that forwarded a call; a call that carries it is not forwarded again.
 	MetaForwarded = "weir-forwarded"
+	// MetaCaller is the certificate name of a forwarded call's original caller. Only servers may send it.
+	MetaCaller = "weir-caller"
 	// MetaSession is the header of an accepted session; its value is MetaSessionAccepted.
 	MetaSession         = "weir-session"
 	MetaSessionAccepted = "accepted"

@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
@@ -30,7 +32,7 @@ type Env struct {
 	// Getenv reads the environment.
 	Getenv func(string) string
 	// Connect opens a client to the servers.
-	Connect func(addresses []string, by string, timeout time.Duration) (plane.Plane, error)
+	Connect func(addresses []string, by string, timeout time.Duration, tls client.TLSFiles) (plane.Plane, error)
 	// Server and Agent run until their context ends, Dev until the user is done.
 	Server func(ctx context.Context, c serve.ServerConfig) error
 	Agent  func(ctx context.Context, c serve.AgentConfig) error
@@ -46,6 +48,8 @@ type Connection struct {
 	Timeout time.Duration `default:"10s" help:"How long the whole command may take."`
 	Output  string        `short:"o" enum:"table,json" default:"table" help:"How to print: table or json."`
 	Stale   bool          `help:"Read from the server that answers first, however old its state is."`
+
+	TLSFlags
 }
 
 // AfterApply notes the flags in the call; kong calls it when the line has been read.
@@ -98,7 +102,7 @@ func (x *call) connect() (plane.Plane, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := x.env.Connect(addresses, x.env.User, x.flags.Timeout)
+	p, err := x.env.Connect(addresses, x.env.User, x.flags.Timeout, client.TLSFiles(x.flags.files()))
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +114,7 @@ func (x *call) connect() (plane.Plane, error) {
 func (c *Connection) addresses() ([]string, error) {
 	if len(c.Servers) > 0 {
 		for _, a := range c.Servers {
-			if host, port, ok := strings.Cut(a, ":"); !ok || host == "" || port == "" {
+			if host, port, err := net.SplitHostPort(a); err != nil || host == "" || port == "" {
 				return nil, usage("--servers %q: want HOST:PORT, several of them with commas between", a)
 			}
 		}

@@ -31,6 +31,7 @@ type commands struct {
 	Request    requestGroup    `cmd:"" group:"use" help:"Answers to earlier commands."`
 	Policy     policyGroup     `cmd:"" group:"use" help:"Limits and deadlines of the whole cluster."`
 	Cluster    clusterGroup    `cmd:"" group:"use" help:"The control plane itself."`
+	TLS        tlsGroup        `cmd:"" name:"tls" group:"tools" help:"Create certificates for mutual TLS."`
 	Log        logGroup        `cmd:"" group:"tools" help:"Earlier states and log entries."`
 	Scenario   scenarioGroup   `cmd:"" group:"tools" help:"Scripts against the state machine."`
 	Completion completionCmd   `cmd:"" group:"tools" help:"Print a completion script for a shell."`

@@ -177,6 +177,11 @@ func (c *cursor) names(ctx context.Context, env Env, what string) []string {
 	if servers := orElse(c.values["servers"], env.Getenv("WEIR_SERVERS")); servers != "" {
 		flags.Servers = strings.Split(servers, ",")
 	}
+	flags.TLSFlags = TLSFlags{
+		TLSCA:   orElse(c.values["tls-ca"], env.Getenv("WEIR_TLS_CA")),
+		TLSCert: orElse(c.values["tls-cert"], env.Getenv("WEIR_TLS_CERT")),
+		TLSKey:  orElse(c.values["tls-key"], env.Getenv("WEIR_TLS_KEY")),
+	}
 	x := &call{Context: ctx, env: env, flags: flags}
 	var found []string
 	err := x.ask(func(ctx context.Context, p plane.Plane) (err error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/internal/identity"
 )
 
 // Exit codes of the process, by class of error. They never change.
@@ -74,6 +75,9 @@ func explain(err error) *plane.Error {
 		return &plane.Error{
 			Class: classOf(e.Class), Reason: e.Reason, Text: show.Message(e.Reason, e.Message, e.Facts), Facts: e.Facts, RequestTimeMS: e.RequestTimeMS, Err: err,
 		}
+	}
+	if e, ok := errors.AsType[*identity.Error](err); ok {
+		return &plane.Error{Class: plane.Failed, Reason: e.Reason, Text: e.Text, Err: err}
 	}
 	if e, ok := errors.AsType[*dispatcher.StopError](err); ok {
 		return &plane.Error{Class: plane.Usage, Reason: e.Reason, Text: e.Text, Err: err}

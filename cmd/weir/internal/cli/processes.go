@@ -20,10 +20,13 @@ import (
 type process struct {
 	Profile     string        `enum:"normal,fast" default:"normal" help:"Timing: normal, or fast (lease of 1 s; writers may pause at a leader change)."`
 	StopTimeout time.Duration `default:"10s" help:"How long a planned stop (SIGTERM or SIGINT) may take."`
-	Metrics     string        `placeholder:"HOST:PORT" help:"Answer scrapes of Prometheus there, under /metrics; loopback. Default: nowhere."`
+	Metrics     string        `placeholder:"HOST:PORT" help:"Serve Prometheus metrics under /metrics; needs TLS off loopback. Default: disabled."`
 	LogLevel    string        `enum:"trace,debug,info,warn,error" default:"info" help:"How much is logged to standard error: trace, debug, info, warn or error."`
 	// StopOnEOF ends the program when its standard input ends: the parent that holds the other end has died.
 	StopOnEOF bool `hidden:"" name:"stop-on-stdin-eof"`
+
+	TLSFlags
+	allowFlags
 
 	supervised bool
 }
@@ -33,8 +36,8 @@ type serverCmd struct {
 
 	ID      string   `required:"" placeholder:"NAME" help:"The server's lasting name."`
 	Data    string   `required:"" type:"path" placeholder:"FOLDER" help:"Folder of its log, snapshots and identity."`
-	Raft    string   `placeholder:"HOST:PORT" help:"Address for the other servers; loopback, since there is no TLS yet. Default: the one of --peer."`
-	GRPC    string   `name:"grpc" placeholder:"HOST:PORT" help:"Address for callers; loopback. Default: the one of --peer."`
+	Raft    string   `placeholder:"HOST:PORT" help:"Listen address for Raft; needs TLS off loopback. Default: the one of --peer."`
+	GRPC    string   `name:"grpc" placeholder:"HOST:PORT" help:"Listen address for the API; needs TLS off loopback. Default: the one of --peer."`
 	Peer    []string `required:"" placeholder:"ID=RAFT=GRPC" help:"Every server of the cluster, this one included: its name and its two addresses. Repeat it, or put commas between."`
 	Cluster string   `placeholder:"ID" help:"Refuse to run with data of another cluster. Default: the first leader makes an id up."`
 
@@ -54,7 +57,7 @@ func (c *serverCmd) Run(x *call) error {
 	cfg := serve.ServerConfig{
 		ID: c.ID, DataDir: c.Data, Cluster: c.Cluster, RaftAddress: c.Raft, GRPCAddress: c.GRPC, Profile: c.Profile,
 		TimingMultiplier: c.TimingTimes, SnapshotThreshold: c.SnapshotThreshold, SnapshotInterval: c.SnapshotInterval,
-		TrailingLogs: c.TrailingLogs, MetricsAddress: c.Metrics, LogOutput: x.env.Stderr, LogLevel: c.LogLevel,
+		TrailingLogs: c.TrailingLogs, MetricsAddress: c.Metrics, LogOutput: x.env.Stderr, LogLevel: c.LogLevel, TLS: c.files(),
 	}
 	grpc := make([]string, 0, len(c.Peer))
 	for _, text := range c.Peer {
@@ -74,8 +77,10 @@ func (c *serverCmd) Run(x *call) error {
 		cfg.Agent = &serve.AgentConfig{
 			Node: orElse(c.Node, c.ID), DataDir: filepath.Join(c.Data, "agent"), Servers: append([]string{cfg.GRPCAddress}, grpc...),
 			Cluster: c.Cluster, Profile: c.Profile, StopTimeout: c.StopTimeout, LedgerFile: c.Ledger, LogOutput: x.env.Stderr,
-			LogLevel: c.LogLevel, WaitForName: c.WaitForName,
+			LogLevel: c.LogLevel, WaitForName: c.WaitForName, AllowDirs: c.dirs(), AllowHosts: c.AllowHost,
 		}
+	} else if len(c.AllowDir)+len(c.AllowHost) > 0 {
+		return usage("--allow-dir and --allow-host restrict an agent; add --agent, or pass them to weir agent")
 	}
 	return c.run(x, func(ctx context.Context) error { return x.env.Server(ctx, cfg) })
 }
@@ -114,6 +119,7 @@ func (c *agentCmd) Run(x *call) error {
 	cfg := serve.AgentConfig{
 		Node: c.Node, DataDir: c.Data, Servers: c.Servers, Cluster: c.Cluster, Profile: c.Profile, StopTimeout: c.StopTimeout,
 		LedgerFile: c.Ledger, WaitForName: c.WaitForName, MetricsAddress: c.Metrics, LogOutput: x.env.Stderr, LogLevel: c.LogLevel,
+		TLS: c.files(), AllowDirs: c.dirs(), AllowHosts: c.AllowHost,
 	}
 	if c.Supervise {
 		if cfg.Signs = serve.Signs(x.env.Getenv); cfg.Signs == nil {
@@ -220,6 +226,9 @@ func (c *devCmd) Run(x *call) error {
 		return usage("--demo %s kills a server and an agent: want at least 3 servers and 2 agents", c.Demo)
 	case c.Demo != "" && (c.Pace < time.Second || c.Pace > time.Hour):
 		return usage("--pace %s: want 1s to 1h", c.Pace)
+	}
+	for _, name := range []string{"WEIR_TLS_CA", "WEIR_TLS_CERT", "WEIR_TLS_KEY"} {
+		_ = os.Unsetenv(name) // the child processes must not inherit the user's credentials for another cluster
 	}
 	seed := c.Seed
 	if seed == 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/fence/clock"
@@ -115,8 +116,8 @@ func (r *rig) run(line string) result {
 	var stdout, stderr bytes.Buffer
 	code := Run(r.t.Context(), Env{
 		Stdin: strings.NewReader("op dispatcher to\nadd 2 n1\nadd 3 n1\n"), Stdout: &stdout, Stderr: &stderr,
-		Connect: func(addresses []string, by string, timeout time.Duration) (plane.Plane, error) {
-			p, err := plane.Connect(addresses, by, timeout)
+		Connect: func(addresses []string, by string, timeout time.Duration, tls client.TLSFiles) (plane.Plane, error) {
+			p, err := plane.Connect(addresses, by, timeout, tls)
 			if r.wrap != nil {
 				p, r.wrap = r.wrap(p), nil
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
@@ -193,7 +194,7 @@ func runIn(ctx context.Context, f *fakePlane, args ...string) result {
 	var stdout, stderr bytes.Buffer
 	r.code = Run(ctx, Env{
 		Stdin: strings.NewReader(manyLines), Stdout: &stdout, Stderr: &stderr, User: "ann", Getenv: func(string) string { return "" },
-		Connect: func(addresses []string, _ string, _ time.Duration) (plane.Plane, error) {
+		Connect: func(addresses []string, _ string, _ time.Duration, _ client.TLSFiles) (plane.Plane, error) {
 			f.addresses = addresses
 			return f, nil
 		},

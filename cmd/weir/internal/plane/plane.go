@@ -103,8 +103,8 @@ type Plane interface {
 type connected struct{ *client.Client }
 
 // Connect makes a client of the servers; by says who asks. It connects when it is first used.
-func Connect(addresses []string, by string, timeout time.Duration) (Plane, error) {
-	c, err := client.New(client.Config{Addresses: addresses, By: by, Call: timeout, Try: min(time.Second, timeout/3)})
+func Connect(addresses []string, by string, timeout time.Duration, tls client.TLSFiles) (Plane, error) {
+	c, err := client.New(client.Config{Addresses: addresses, By: by, Call: timeout, Try: min(time.Second, timeout/3), TLS: tls})
 	if err != nil {
 		return nil, err
 	}

@@ -8,14 +8,13 @@ import (
 	"os"
 	"slices"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/dispatcher"
 	upstream "github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/identity/grpctls"
 )
 
 // ExitWritePath is the exit code of an agent that ends itself because a write path does not return after its gate was
@@ -29,17 +28,21 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 		return err
 	}
 	logger := newLogger(cfg.LogOutput, cfg.LogLevel, "agent")
-	metrics, stopMetrics, err := cfg.exporter(logger)
+	store, metrics, stopServices, err := cfg.services(logger)
 	if err != nil {
 		return err
 	}
-	defer stopMetrics()
+	defer stopServices()
+	authorize, err := cfg.authorizer(store != nil, logger)
+	if err != nil {
+		return err
+	}
 	lock, err := lockFolder(cfg.DataDir)
 	if err != nil {
 		return err
 	}
 	system, timers := clock.System(), clock.SystemTimers{}
-	api, err := client.New(client.Config{Addresses: cfg.Servers, Timers: timers, By: cfg.Node})
+	api, err := client.New(client.Config{Addresses: cfg.Servers, Timers: timers, By: cfg.Node, Credentials: grpctls.New(store, nil)})
 	if err != nil {
 		return fmt.Errorf("reach the servers: %w", err)
 	}
@@ -58,6 +61,7 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 		SourceSchemes: []string{upstream.Scheme, wal2json.Scheme}, SinkSchemes: slices.Sorted(maps.Keys(pipes.sinks)),
 		Limits: dispatcher.Limits{StopDeadline: cfg.StopTimeout}, Logger: logger, Ledger: ledger, Wall: wallMS,
 		WaitForName: cfg.WaitForName,
+		Authorize:   authorize,
 		Reason:      reasonOf,
 		Abort: func(reason string) {
 			logger.Error("this process ends itself", "reason", reason)
@@ -77,14 +81,6 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 		go showLife(life, cfg.Signs, node, timing.SignOfLife(), logger, stop)
 	}
 	return errors.Join(node.Run(ctx), closeLedger())
-}
-
-// exporter is the one of the process's server, or else the agent's own.
-func (cfg *AgentConfig) exporter(logger hclog.Logger) (*exporter, func(), error) {
-	if cfg.metrics != nil {
-		return cfg.metrics, func() {}, nil
-	}
-	return startExporter(cfg.MetricsAddress, logger)
 }
 
 // ledger opens the configured ledger; without one nobody is told.

@@ -7,6 +7,8 @@ package serve
 import (
 	"io"
 	"time"
+
+	"github.com/weir-project/weir/internal/identity"
 )
 
 // ServerConfig is what `weir server` needs.
@@ -16,9 +18,11 @@ type ServerConfig struct {
 	DataDir string
 	// Cluster is the cluster's id; empty: the first leader of a new cluster makes one up.
 	Cluster string
-	// RaftAddress and GRPCAddress are bound on loopback. Others are told to call the address that Peers has of this server.
+	// RaftAddress and GRPCAddress are the listen addresses. Others are told to call the address that Peers has of this server.
 	RaftAddress string
 	GRPCAddress string
+	// TLS secures every port. Without it only loopback addresses are allowed.
+	TLS identity.Files
 	// Peers are all voters of the cluster, this one included, as ID=RAFT_ADDRESS=GRPC_ADDRESS.
 	Peers []Peer
 	// Profile is "normal" or "fast"; see fence.Timing.
@@ -48,6 +52,12 @@ type AgentConfig struct {
 	DataDir string
 	// Servers are gRPC addresses of control-plane servers.
 	Servers []string
+	// TLS secures the connections to the servers, and the metrics port.
+	TLS identity.Files
+	// store, if set, holds the credentials of the server of the same process.
+	store *identity.Store
+	// AllowDirs and AllowHosts restrict sources and sinks; see package allowlist.
+	AllowDirs, AllowHosts []string
 	// Cluster refuses servers of another cluster; empty: whatever they say.
 	Cluster string
 	// Profile is "normal" or "fast".

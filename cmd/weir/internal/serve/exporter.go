@@ -18,18 +18,24 @@ import (
 type exporter struct{ registry *prometheus.Registry }
 
 // startExporter answers scrapes on the address until stop is called; none is asked for by an empty one.
-func startExporter(address string, logger hclog.Logger) (x *exporter, stop func(), err error) {
+func startExporter(address string, sec security) (x *exporter, stop func(), err error) {
 	if address == "" {
 		return nil, func() {}, nil
 	}
-	listener, err := listen("the metrics address", address)
+	listener, err := sec.listen("the metrics address", address)
 	if err != nil {
 		return nil, nil, err
 	}
 	x = &exporter{registry: prometheus.NewRegistry()}
 	x.add(collectors.NewGoCollector())
 	x.add(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	return x, x.serve(listener, logger), nil
+	scheme := "http"
+	if sec.store != nil {
+		scheme, listener = "https", sec.store.Listener(listener)
+		x.add(newCollector(tlsMetrics(), sec.store.Status))
+	}
+	sec.log.Info("metrics", "address", scheme+"://"+listener.Addr().String()+"/metrics")
+	return x, x.serve(listener, sec.log), nil
 }
 
 func (x *exporter) add(c prometheus.Collector) {
@@ -50,7 +56,6 @@ func (x *exporter) serve(listener net.Listener, logger hclog.Logger) (stop func(
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: scrapeWithin}
 	done := make(chan error, 1)
 	go func() { done <- server.Serve(listener) }()
-	logger.Info("metrics", "address", "http://"+listener.Addr().String()+"/metrics")
 	return func() {
 		ctx, cancel := context.WithTimeout(context.Background(), scrapeWithin)
 		defer cancel()

@@ -14,6 +14,8 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/identity/grpctls"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -23,6 +25,8 @@ type PlaneConfig struct {
 	Raft raftnode.Config
 	// Open opens the replica: raftnode.Open, or another one in tests.
 	Open func(raftnode.Config) (*raftnode.Node, error)
+	// TLS secures Raft and the API; nil: plaintext.
+	TLS *identity.Store
 	// Listener accepts API calls, PeerDial reaches other servers' (nil: TCP).
 	Listener net.Listener
 	PeerDial func(ctx context.Context, address string) (net.Conn, error)
@@ -64,7 +68,7 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 	var api atomic.Pointer[server.Server]
 	raft := cfg.Raft
 	raft.Clock, raft.Timers, raft.Logger, raft.Appends, raft.Wall = cfg.Clock, cfg.Timers, cfg.Logger, appends, cfg.Wall
-	raft.Lead = p.lead
+	raft.Lead, raft.TLS = p.lead, cfg.TLS
 	raft.Forward = func(ctx context.Context, proposal fsm.Proposal) (fsm.Verdict, error) {
 		return api.Load().Forward(ctx, proposal) // the replica asks only once it runs, which is after the API was made
 	}
@@ -78,6 +82,7 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 		Contact: replica, Replica: replica, Sessions: leader, Exits: leader, Soft: softState{leader}, History: replica, Timers: cfg.Timers,
 		Logger: cfg.Logger.Named("api"), Wall: cfg.Wall, TimeLeft: timeLeft(leader),
 		Tick: cfg.Timing.Tick, Heartbeat: cfg.Timing.Heartbeat,
+		Credentials: grpctls.New(cfg.TLS, cfg.Logger.Named("api")), PeerCredentials: grpctls.New(cfg.TLS, nil),
 	})
 	if err != nil {
 		return nil, errors.Join(err, p.Node.Close(), cfg.Listener.Close())

@@ -15,6 +15,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -35,18 +36,23 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 		logger.Warn("writers may pause while the leader changes: the lease is shorter than a change may take",
 			"lease", timing.Lease, "change", timing.NeededForLeaderChange())
 	}
-	metrics, stopMetrics, err := startExporter(cfg.MetricsAddress, logger)
+	sec, err := cfg.security(logger)
+	if err != nil {
+		return err
+	}
+	defer sec.store.Close()
+	metrics, stopMetrics, err := startExporter(cfg.MetricsAddress, sec)
 	if err != nil {
 		return err
 	}
 	defer stopMetrics()
-	listener, err := listen("the gRPC address", cfg.GRPCAddress)
+	listener, err := sec.listen("the gRPC address", cfg.GRPCAddress)
 	if err != nil {
 		return err
 	}
 	plane, err := NewPlane(PlaneConfig{
 		Raft: cfg.raft(), Open: raftnode.Open, Listener: listener, Clock: clock.System(), Timers: clock.SystemTimers{},
-		Timing: timing, Wall: wallMS, Logger: logger,
+		Timing: timing, Wall: wallMS, Logger: logger, TLS: sec.store,
 	})
 	if err != nil {
 		return err
@@ -57,7 +63,7 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 		return plane.Run(ctx)
 	}
 	agent := *cfg.Agent
-	agent.metrics = metrics
+	agent.metrics, agent.store = metrics, sec.store
 	agent.contact = func() bool { ok, _ := plane.Node.Contact(); return ok }
 	return together(ctx, plane.Run, func(ctx context.Context) error { return Agent(ctx, agent) })
 }
@@ -120,18 +126,18 @@ func timingOf(profile string, stretched int) (fence.Timing, error) {
 	}
 }
 
-// listen binds an address on loopback; anything else is refused until calls are secured.
-func listen(what, address string) (net.Listener, error) {
-	host, _, err := net.SplitHostPort(address)
-	if err != nil {
-		return nil, fmt.Errorf("%s is %q: it must be host:port", what, address)
-	}
-	if ip := net.ParseIP(host); host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-		return nil, fmt.Errorf("%s is %s: only loopback addresses are allowed, because calls are not secured by TLS yet", what, address)
+// listen binds an address, which must be on loopback unless TLS is enabled.
+func (s security) listen(what, address string) (net.Listener, error) {
+	if err := identity.CheckAddress(what, address, s.self, s.store != nil); err != nil {
+		return nil, err
 	}
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", address)
 	if err != nil {
-		return nil, fmt.Errorf("%s %s cannot be bound: %w; stop what uses the port, or choose another one", what, address, err)
+		return nil, fmt.Errorf("%s %s cannot be bound: %w; stop what uses the port, or choose another address of this machine", what, address, err)
+	}
+	if !identity.IsLoopback(address) && identity.IsLoopback(l.Addr().String()) { // Debian maps the host's own name to 127.0.1.1
+		s.log.Warn("the host name resolves to loopback here, so other machines cannot connect; listen on :PORT with --raft, --grpc and --metrics",
+			"address", address, "resolved", l.Addr().String())
 	}
 	return l, nil
 }

@@ -48,7 +48,7 @@ func Supervise(cfg SuperviseConfig) (code int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	api, err := client.New(client.Config{Addresses: cfg.Agent.Servers, Timers: clock.SystemTimers{}, By: cfg.Agent.Node})
+	api, err := client.New(client.Config{Addresses: cfg.Agent.Servers, Timers: clock.SystemTimers{}, By: cfg.Agent.Node, TLS: client.TLSFiles(cfg.Agent.TLS)})
 	if err != nil {
 		return 0, fmt.Errorf("reach the servers: %w", err)
 	}

@@ -1,0 +1,200 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/weir-project/weir/api/internal/outcome"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/identity/grpctls"
+)
+
+// permission says who may call a method.
+type permission struct {
+	// roles may call the method; errors recommend the first.
+	roles []identity.Role
+	// actsAs, if set, returns the name in a request that must be the caller's own.
+	actsAs func(req any) string
+}
+
+// permissions is keyed by full method name. A method without an entry is denied to every role.
+func permissions() map[string]permission {
+	table := map[string]permission{}
+	grant := func(p permission, service string, methods ...string) {
+		for _, method := range methods {
+			table["/"+service+"/"+method] = p
+		}
+	}
+
+	anyone := permission{roles: []identity.Role{identity.Reader, identity.Operator, identity.Server, identity.Agent}}
+	grant(anyone, "grpc.health.v1.Health", "Check", "List", "Watch")
+	grant(anyone, "grpc.reflection.v1.ServerReflection", "ServerReflectionInfo")
+	grant(anyone, "grpc.reflection.v1alpha.ServerReflection", "ServerReflectionInfo")
+	grant(anyone, "weir.v1.Cluster", "GetStatus") // every client reads the log time for its request headers
+
+	read := permission{roles: []identity.Role{identity.Reader, identity.Operator, identity.Server}}
+	grant(read, "weir.v1.Barriers", "ListBarriers", "GetBarrier")
+	grant(read, "weir.v1.Changefeeds", "ListChangefeeds", "GetChangefeed")
+	grant(read, "weir.v1.Cluster", "GetServerStatus", "HashAt", "GetPolicy")
+	grant(read, "weir.v1.Dispatchers", "ListDispatchers", "GetDispatcher", "GetHistory")
+	grant(read, "weir.v1.Explain", "ExplainDispatcher", "ExplainOperator", "ExplainBarrier", "ExplainRequest", "DryRun", "GetStateAt")
+	grant(read, "weir.v1.Members", "ListMembers")
+	grant(read, "weir.v1.Nodes", "ListNodes", "GetNode")
+	grant(read, "weir.v1.Operators", "GetOperator", "ListOperators", "WaitOperator")
+	grant(read, "weir.v1.Tables", "ListTables")
+
+	operate := permission{roles: []identity.Role{identity.Operator}}
+	grant(operate, "weir.v1.Backups", "CreateBackup")
+	grant(operate, "weir.v1.Barriers", "DecideBarrier")
+	grant(operate, "weir.v1.Changefeeds", "CreateChangefeed", "PauseChangefeed", "UpdateChangefeed", "ResumeChangefeed", "RemoveChangefeed")
+	grant(operate, "weir.v1.Cluster", "SetPolicy", "UpgradeCluster")
+	grant(operate, "weir.v1.Members", "RemoveServer", "TransferLeadership")
+	grant(operate, "weir.v1.Nodes", "FenceNode", "StartDrain", "ClearDrain")
+	grant(operate, "weir.v1.Operators", "AdmitOperator", "AdmitBatch", "AdmitMany", "CancelOperator")
+	grant(operate, "weir.v1.Tables", "AddTables", "DropTables")
+
+	ownNode := permission{roles: []identity.Role{identity.Agent, identity.Server}, actsAs: nodeNamedBy}
+	grant(ownNode, "weir.v1.NodeSession", "Register", "Goodbye", "ReportExit", "Session")
+
+	ownServer := permission{roles: []identity.Role{identity.Server}, actsAs: serverNamedBy}
+	grant(ownServer, "weir.v1.Cluster", "AnnounceServer")
+	grant(ownServer, "weir.v1.Members", "Join")
+	return table
+}
+
+func nodeNamedBy(req any) string {
+	switch r := req.(type) {
+	case *weirv1.SessionRequest:
+		return r.GetHello().GetNode()
+	case interface{ GetNode() string }:
+		return r.GetNode()
+	default:
+		return ""
+	}
+}
+
+func serverNamedBy(req any) string {
+	if r, ok := req.(interface{ GetServer() string }); ok {
+		return r.GetServer()
+	}
+	return ""
+}
+
+// callerKey is the context key of an authorized caller's identity.
+type callerKey struct{}
+
+// authorizeUnary checks a call, and returns a context that carries the caller. Without mutual TLS, which is optional only
+// on loopback, every call is allowed.
+func (s *Server) authorizeUnary(ctx context.Context, method string, req any) (context.Context, error) {
+	peer, secure := grpctls.Peer(ctx)
+	if !secure {
+		return ctx, nil
+	}
+	caller, err := s.callerOf(ctx, peer)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkRole(caller, method); err != nil {
+		return nil, err
+	}
+	return context.WithValue(ctx, callerKey{}, caller), s.bindRequest(caller, method, req)
+}
+
+// callerOf returns the original caller of a forwarded call, and otherwise the peer.
+func (s *Server) callerOf(ctx context.Context, peer identity.Identity) (identity.Identity, error) {
+	names := metadata.ValueFromIncomingContext(ctx, outcome.MetaCaller)
+	if len(names) == 0 {
+		return peer, nil
+	}
+	caller, ok := identity.Parse(names[0])
+	if !ok || len(names) > 1 || peer.Role != identity.Server {
+		return peer, denied("certificate %s cannot call on behalf of %.150q; remove the %s metadata", peer, names[0], outcome.MetaCaller)
+	}
+	if s.removed(peer) { // the caller is not at fault, and should try another server
+		return peer, &Error{Kind: LeaderUnreachable, Text: fmt.Sprintf("server %s has been removed from the cluster; use another server", peer.Name)}
+	}
+	return caller, nil
+}
+
+func (s *Server) removed(id identity.Identity) bool {
+	if id.Role != identity.Server {
+		return false
+	}
+	view, _, ok := s.config.Reader.Local()
+	return ok && view.ServerRemoved(fsm.ServerID(id.Name))
+}
+
+func (s *Server) checkRole(caller identity.Identity, method string) error {
+	p, listed := s.permissions[method]
+	switch {
+	case s.removed(caller):
+		return &RejectedError{Verdict: fsm.Verdict{Reason: fsm.ServerRemoved, Facts: fsm.Facts{Server: fsm.ServerID(caller.Name)}}}
+	case !listed:
+		return denied("no role may call %s", method)
+	case !slices.Contains(p.roles, caller.Role):
+		return denied("certificate %s has the role %s, which may not call %s; use a certificate from: weir tls issue %s NAME",
+			caller, caller.Role, method, p.roles[0])
+	default:
+		return nil
+	}
+}
+
+// bindRequest checks that the caller acts as itself, and records it as the requester. The full DNS name cannot be mistaken
+// for another role's, or for an internal requester such as "scheduler".
+func (s *Server) bindRequest(caller identity.Identity, method string, req any) error {
+	if p := s.permissions[method]; p.actsAs != nil && p.actsAs(req) != caller.Name {
+		return denied("certificate %s can act only as %q, not as %.150q; use that name, or a certificate from: weir tls issue %s NAME",
+			caller, caller.Name, p.actsAs(req), p.roles[0])
+	}
+	if m, ok := req.(mutation); ok && m.GetHeader() != nil {
+		m.GetHeader().By = caller.String()
+	}
+	return nil
+}
+
+func denied(format string, args ...any) error {
+	return &Error{Kind: PermissionDenied, Text: fmt.Sprintf(format, args...)}
+}
+
+// authorizeStream is the stream interceptor. Streams are never forwarded, so the caller is the peer.
+func (s *Server) authorizeStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	caller, secure := grpctls.Peer(stream.Context())
+	if !secure {
+		return handler(srv, stream)
+	}
+	if err := s.checkRole(caller, info.FullMethod); err != nil {
+		return s.outgoing(err, false).Err()
+	}
+	return handler(srv, &authorizedStream{ServerStream: stream, server: s, caller: caller, method: info.FullMethod})
+}
+
+// authorizedStream binds a stream's first message to the caller, and ends the stream if the caller loses its permission.
+type authorizedStream struct {
+	grpc.ServerStream
+
+	server *Server
+	caller identity.Identity
+	method string
+	bound  bool
+}
+
+func (a *authorizedStream) RecvMsg(m any) error {
+	if err := a.ServerStream.RecvMsg(m); err != nil {
+		return err
+	}
+	err := a.server.checkRole(a.caller, a.method)
+	if err == nil && !a.bound {
+		err = a.server.bindRequest(a.caller, a.method, m)
+		a.bound = err == nil
+	}
+	if err != nil {
+		return &relayedError{status: a.server.outgoing(err, false)}
+	}
+	return nil
+}

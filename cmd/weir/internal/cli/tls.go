@@ -1,0 +1,134 @@
+package cli
+
+import (
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/weir-project/weir/internal/identity"
+)
+
+// TLSFlags select the credentials of a server, agent or command.
+type TLSFlags struct {
+	TLSCA   string `name:"tls-ca" env:"WEIR_TLS_CA" placeholder:"FILE" help:"CA bundle that verifies peers; see weir tls."`
+	TLSCert string `name:"tls-cert" env:"WEIR_TLS_CERT" placeholder:"FILE" help:"Certificate to present."`
+	TLSKey  string `name:"tls-key" env:"WEIR_TLS_KEY" placeholder:"FILE" help:"Private key of the certificate."`
+}
+
+func (f *TLSFlags) files() identity.Files {
+	return identity.Files{CA: expandHome(f.TLSCA), Cert: expandHome(f.TLSCert), Key: expandHome(f.TLSKey)}
+}
+
+// expandHome expands "~/", which shells leave alone in --flag=~/file. Unlike kong's path type it keeps an empty value, so
+// that an unset variable does not name the working directory.
+func expandHome(path string) string {
+	if strings.HasPrefix(path, "~/") {
+		return kong.ExpandPath(path)
+	}
+	return path
+}
+
+// allowFlags restrict the sources and sinks of an agent.
+type allowFlags struct {
+	AllowDir  []string `sep:"none" placeholder:"DIR" help:"Let changefeeds use files under this directory; repeatable. With TLS or any --allow flag, the agent denies all others."`
+	AllowHost []string `placeholder:"HOST[:PORT]" help:"Let changefeeds connect to this database host; repeatable. With TLS or any --allow flag, the agent denies all others."`
+}
+
+func (f *allowFlags) dirs() (dirs []string) {
+	for _, dir := range f.AllowDir {
+		dirs = append(dirs, expandHome(dir))
+	}
+	return dirs
+}
+
+type tlsGroup struct {
+	CA     tlsCACmd     `cmd:"" name:"ca" help:"Create a certificate authority (CA), valid for ten years."`
+	Issue  tlsIssueCmd  `cmd:"" help:"Issue or renew certificates."`
+	Bundle tlsBundleCmd `cmd:"" help:"Combine CA certificates into one --tls-ca file, to rotate the CA."`
+}
+
+type tlsCACmd struct {
+	Out string `default:"tls" placeholder:"DIR" help:"Directory for ca.crt and ca.key. Default: tls."`
+}
+
+// Run creates the CA.
+func (c *tlsCACmd) Run(x *call) error {
+	if _, err := identity.CreateAuthority(expandHome(c.Out), time.Now()); err != nil {
+		return err
+	}
+	return x.say("wrote %s and %s; keep the key private, only weir tls issue needs it",
+		filepath.Join(c.Out, identity.CACert), filepath.Join(c.Out, identity.CAKey))
+}
+
+type tlsIssueCmd struct {
+	Role     string   `arg:"" enum:"server,agent,operator,reader" help:"server, agent, operator or reader."`
+	Names    []string `arg:"" name:"name" help:"A server's --id, an agent's --node, or a user's name."`
+	CA       string   `name:"ca" default:"tls" placeholder:"DIR" help:"Directory of ca.crt and ca.key. Default: tls."`
+	Out      string   `placeholder:"DIR" help:"Directory for NAME.ROLE.crt, NAME.ROLE.key and a copy of ca.crt. Default: that of --ca."`
+	ValidFor string   `default:"365d" placeholder:"DURATION" help:"Lifetime, such as 90d or 12h. Default: 365d."`
+	Force    bool     `help:"Replace existing certificates and keys."`
+}
+
+// Run issues the certificates.
+func (c *tlsIssueCmd) Run(x *call) error {
+	lifetime, err := parseLifetime(c.ValidFor)
+	if err != nil || lifetime < time.Second {
+		return usage("--valid-for %q: want 1s to 65535d, such as 90d or 12h", c.ValidFor)
+	}
+	ca, err := identity.LoadAuthority(expandHome(c.CA))
+	if err != nil {
+		return err
+	}
+	var ids []identity.Identity
+	for _, name := range c.Names {
+		if id := (identity.Identity{Name: name, Role: identity.Role(c.Role)}); !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	out, now := expandHome(orElse(c.Out, c.CA)), time.Now()
+	if err := ca.Issue(out, now, lifetime, c.Force, ids...); err != nil {
+		return err
+	}
+	expiry := now.Add(lifetime)
+	if ca.Expiry().Before(expiry) {
+		expiry = ca.Expiry()
+		x.note("weir: the CA expires before the requested lifetime ends; rotate it before then")
+	}
+	if bundle := filepath.Join(out, identity.CACert); !ca.TrustedBy(bundle) {
+		x.note("weir: %s does not contain the issuing CA and was not changed; add the CA with weir tls bundle", bundle)
+	}
+	for _, id := range ids {
+		files := id.FilesIn(out)
+		if err := x.say("wrote %s and %s for %s, valid until %s", files.Cert, files.Key, id.String(), expiry.UTC().Format(time.RFC3339)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// parseLifetime extends time.ParseDuration with whole days.
+func parseLifetime(text string) (time.Duration, error) {
+	if days, ok := strings.CutSuffix(text, "d"); ok {
+		n, err := strconv.ParseUint(days, 10, 16)
+		return time.Duration(n) * 24 * time.Hour, err
+	}
+	return time.ParseDuration(text)
+}
+
+type tlsBundleCmd struct {
+	Files []string `arg:"" name:"file" help:"CA certificates or bundles to trust."`
+	Out   string   `required:"" placeholder:"FILE" help:"Bundle to create or replace; may be one of the inputs."`
+}
+
+// Run writes the bundle.
+func (c *tlsBundleCmd) Run(x *call) error {
+	n, err := identity.WriteBundle(expandHome(c.Out), c.Files...)
+	if err != nil {
+		return err
+	}
+	return x.say("wrote %s; trusted CAs: %d", c.Out, n)
+}

@@ -1,0 +1,242 @@
+package identity
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/weir-project/weir/fence/clock"
+)
+
+const (
+	pollInterval = 500 * time.Millisecond
+	// The expiry warning starts warnBefore the expiry, or in the last third of a shorter lifetime.
+	warnBefore   = 30 * 24 * time.Hour
+	warnInterval = time.Hour
+)
+
+// Files are the paths of a CA bundle, a certificate and its key. The zero value means no TLS.
+type Files struct{ CA, Cert, Key string }
+
+type contents struct{ ca, cert, key file }
+
+func (f Files) read() (c contents, err error) {
+	for _, in := range []struct {
+		flag, path string
+		to         *file
+	}{{"--tls-ca", f.CA, &c.ca}, {"--tls-cert", f.Cert, &c.cert}, {"--tls-key", f.Key, &c.key}} {
+		if in.path == "" {
+			return c, errorf(ReasonFileInvalid, "%s is missing, and mutual TLS needs all three files; %s", in.flag, checkFlags)
+		}
+		if *in.to, err = readFile(in.flag, in.path); err != nil {
+			return c, err
+		}
+	}
+	return c, nil
+}
+
+// credentials is a consistent, immutable set of CA bundle, certificate and key.
+type credentials struct {
+	verified
+
+	source contents
+	trust  trust
+	chain  []*x509.Certificate
+	pair   tls.Certificate
+}
+
+func (c *contents) parse(now time.Time) (*credentials, error) {
+	cas, err := c.ca.authorities()
+	if err != nil {
+		return nil, err
+	}
+	chain, key, err := keyPair(c.cert, c.key)
+	if err != nil {
+		return nil, err
+	}
+	set := &credentials{
+		source: *c, trust: trust{path: c.ca.name, certs: cas, pool: poolOf(cas)}, chain: chain,
+		pair: tls.Certificate{PrivateKey: key, Leaf: chain[0]},
+	}
+	for _, cert := range chain {
+		set.pair.Certificate = append(set.pair.Certificate, cert.Raw)
+	}
+	if set.verified, err = set.trust.verify(chain, now); err != nil {
+		return nil, inFile(c.cert.name, err)
+	}
+	return set, nil
+}
+
+// Store holds a process's credentials. It reloads them when their files change, and closes connections whose peer no
+// longer verifies. It is safe for concurrent use.
+type Store struct {
+	files   Files
+	log     hclog.Logger
+	now     func() time.Time
+	current atomic.Pointer[credentials]
+	failure atomic.Pointer[string] // why the files on disk are not in use
+	stop    func()
+
+	mu    sync.Mutex
+	conns map[*Conn]struct{}
+
+	// Only poll uses these.
+	seen   contents
+	warnAt time.Time
+}
+
+// Open loads the files and watches them until Close. It returns a nil Store, which stands for plaintext, if no file is
+// given. The logger may be nil.
+func Open(files Files, log hclog.Logger) (*Store, error) {
+	if files == (Files{}) {
+		return nil, nil
+	}
+	if log == nil {
+		log = hclog.NewNullLogger()
+	}
+	s, err := load(files, log.Named("tls"), clock.Wall)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var polling sync.WaitGroup
+	polling.Go(func() {
+		for clock.Sleep(ctx, clock.SystemTimers{}, pollInterval) == nil {
+			s.poll()
+		}
+	})
+	s.stop = func() { cancel(); polling.Wait() }
+	return s, nil
+}
+
+func load(files Files, log hclog.Logger, now func() time.Time) (*Store, error) {
+	c, err := files.read()
+	if err != nil {
+		return nil, err
+	}
+	set, err := c.parse(now())
+	if err != nil {
+		return nil, err
+	}
+	s := &Store{files: files, log: log, now: now, seen: c, conns: map[*Conn]struct{}{}}
+	s.current.Store(set)
+	s.warnOfExpiry()
+	return s, nil
+}
+
+// Close stops watching the files. It does nothing on a nil Store.
+func (s *Store) Close() {
+	if s != nil {
+		s.stop()
+	}
+}
+
+// Require applies [Identity.Require] to the store's own certificate. A nil Store passes.
+func (s *Store) Require(name string, roles ...Role) error {
+	if s == nil {
+		return nil
+	}
+	set := s.current.Load()
+	return inFile(set.source.cert.name, set.id.Require(name, roles...))
+}
+
+// Status describes the credentials in use.
+type Status struct {
+	// Expiry is when the certificate or a CA in its chain expires.
+	Expiry time.Time
+	// ReloadFailed reports that the files have changed and are unusable.
+	ReloadFailed bool
+}
+
+// Status returns the current status.
+func (s *Store) Status() Status {
+	return Status{Expiry: s.current.Load().expiry, ReloadFailed: s.failure.Load() != nil}
+}
+
+func (s *Store) poll() {
+	s.reload()
+	s.warnOfExpiry()
+	s.closeUntrusted()
+}
+
+// reload acts only on files that are unchanged since the last poll, because they are not replaced together.
+func (s *Store) reload() {
+	c, err := s.files.read()
+	if c != s.seen {
+		s.seen = c
+		return
+	}
+	if err == nil && c != s.current.Load().source {
+		err = s.install(&c)
+	}
+	if err == nil {
+		s.failure.Store(nil)
+		return
+	}
+	text := err.Error()
+	if last := s.failure.Swap(&text); last == nil || *last != text {
+		s.log.Error("reload failed; the previous certificates stay in use", "error", err)
+	}
+}
+
+func (s *Store) install(c *contents) error {
+	set, err := c.parse(s.now())
+	if err != nil {
+		return err
+	}
+	old := s.current.Load().id
+	if err := set.id.Require(old.Name, old.Role); err != nil {
+		return inFile(c.cert.name, err)
+	}
+	s.current.Store(set)
+	s.warnAt = time.Time{}
+	s.log.Info("certificates reloaded", "certificate", set.id.String(), "expires", timestamp(set.expiry), "cas", len(set.trust.certs))
+	return nil
+}
+
+func (s *Store) warnOfExpiry() {
+	set, now := s.current.Load(), s.now()
+	leaf := set.chain[0]
+	if !now.After(s.warnAt) || set.expiry.Sub(now) > min(warnBefore, set.expiry.Sub(leaf.NotBefore)/3) {
+		return
+	}
+	s.warnAt = now.Add(warnInterval)
+	if _, err := set.trust.verify(set.chain, now); err != nil {
+		s.log.Error("peers reject this certificate", "error", inFile(set.source.cert.name, err))
+		return
+	}
+	if set.expiry.Before(s.warnAt) {
+		s.warnAt = set.expiry
+	}
+	remedy := issueCommand(leaf)
+	if set.expiry.Before(leaf.NotAfter) {
+		remedy = replaceCA
+	}
+	s.log.Warn("certificate expires soon", "certificate", set.id.String(), "file", s.files.Cert, "expires", timestamp(set.expiry), "remedy", remedy)
+}
+
+// closeUntrusted is needed because TLS verifies a peer only once, and Raft connections and sessions last for months.
+func (s *Store) closeUntrusted() {
+	s.mu.Lock()
+	conns := slices.Collect(maps.Keys(s.conns))
+	s.mu.Unlock()
+	set, now := s.current.Load(), s.now()
+	for _, c := range conns {
+		if c.checked == set && !now.After(c.expiry) {
+			continue
+		}
+		v, err := set.trust.verify(c.chain, now)
+		if err != nil {
+			s.log.Warn("closing a connection; the peer reconnects if it has a newer certificate", "peer", c.RemoteAddr().String(), "error", err)
+			_ = c.Close()
+		}
+		c.checked, c.expiry = set, v.expiry
+	}
+}
