@@ -1,21 +1,30 @@
 package fsm
 
 func (m *CreateChangefeed) apply(s *State, x entryContext) Verdict {
+	if v := m.admissible(s, 0); !v.OK() {
+		return v
+	}
+	s.meta.LastChangefeed++
+	return m.create(s, s.meta.LastChangefeed, x)
+}
+
+// admissible checks the command. Its name must be free, or held by the given reservation.
+func (m *CreateChangefeed) admissible(s *State, reservation ChangefeedID) Verdict {
 	if v := m.check(); !v.OK() {
 		return v
 	}
-	if old, ok := s.Changefeed(m.Name); ok {
+	if old, ok := s.Changefeed(m.Name); ok && (old.ID != reservation || old.Status != ChangefeedIsCreating) {
 		if old.Status == ChangefeedIsRemoving {
 			return refused(ChangefeedRemoving, feedFacts(old))
 		}
 		return refused(ChangefeedExists, feedFacts(old))
 	}
-	if v := s.checkTables(m.Sink, m.Tables, 1); !v.OK() {
-		return v
-	}
-	s.meta.LastChangefeed++
+	return s.checkTables(m.Sink, m.Tables, 1)
+}
+
+func (m *CreateChangefeed) create(s *State, id ChangefeedID, x entryContext) Verdict {
 	feed := Changefeed{
-		ID: s.meta.LastChangefeed, Name: m.Name, Status: ChangefeedRunning, Source: m.Source, Sink: m.Sink,
+		ID: id, Name: m.Name, Status: ChangefeedRunning, Source: m.Source, Sink: m.Sink,
 		SinkFenced: m.SinkFenced, SinkMaxWriteMS: m.SinkMaxWriteMS, Start: m.Start, Run: s.nextRun(), CreatedAt: x.index,
 		SyncPointEvery: m.SyncPointEvery, SyncPointAfter: m.Start, Watermark: m.Start, WatermarkAt: x.index, StatusAt: x.index, StatusBy: x.by,
 	}
@@ -47,10 +56,10 @@ func feedFacts(f Changefeed) Facts {
 	return Facts{Changefeed: f.Name, ChangefeedID: f.ID, Dispatcher: f.FailedBy, Limit: f.Reason, Detail: f.Detail}
 }
 
-// feedNamed finds a changefeed that has not been removed.
+// feedNamed finds a changefeed that has been created and not removed.
 func (s *State) feedNamed(name string) (Changefeed, Verdict) {
 	feed, ok := s.Changefeed(name)
-	if !ok {
+	if !ok || feed.Status == ChangefeedIsCreating {
 		return feed, refused(UnknownChangefeed, Facts{Changefeed: name})
 	}
 	if feed.Status == ChangefeedIsRemoving {
@@ -234,6 +243,9 @@ func (m *UpdateChangefeed) apply(s *State, x entryContext) Verdict {
 		return v
 	}
 	if m.Source != "" {
+		if s.atLevel(Level3) {
+			feed.rememberSource(m.Source)
+		}
 		feed.Source = m.Source
 	}
 	if m.HasSyncPoints && m.SyncPointEvery != feed.SyncPointEvery {
@@ -274,9 +286,14 @@ func (s *State) endSyncPoints(feed Changefeed, x entryContext) Changefeed {
 // Removing a changefeed drops everything of it; it and its name go with the last removal.
 func (m *RemoveChangefeed) apply(s *State, x entryContext) Verdict {
 	feed, v := s.feedNamed(m.Name)
-	if !v.OK() {
+	if !v.OK() && feed.Status != ChangefeedIsCreating {
 		return v
 	}
+	s.startRemoval(feed, x)
+	return accepted(feedFacts(feed))
+}
+
+func (s *State) startRemoval(feed Changefeed, x entryContext) {
 	feed.Status, feed.StatusAt, feed.StatusBy = ChangefeedIsRemoving, x.index, x.by
 	s.setChangefeed(feed)
 	for _, t := range s.tablesOfFeed(feed.ID) {
@@ -285,13 +302,15 @@ func (m *RemoveChangefeed) apply(s *State, x entryContext) Verdict {
 		}
 	}
 	s.removeRest(feed, x)
-	return v
 }
 
 // removeRest takes the trigger out of a changefeed that is being removed, when no table is left, and then the changefeed.
 func (s *State) removeRest(feed Changefeed, x entryContext) {
 	tables := s.tablesOfFeed(feed.ID)
 	switch {
+	case len(tables) == 0 && s.needsCleanup(feed):
+		feed.Reason, feed.Detail, feed.FailedBy = "", "", 0 // from now on they describe the cleanup
+		s.setChangefeed(feed)
 	case len(tables) == 0:
 		s.dropChangefeed(feed)
 	case len(tables) == 1 && tables[0].Trigger && !tables[0].Dropping:

@@ -38,6 +38,11 @@ const (
 	KindUpdatePolicy
 	KindJoinServer
 	KindRemoveServer
+	KindReserveChangefeed
+	KindCommitChangefeed
+	KindAdvanceCleanup
+	KindAbandonChangefeed
+	KindRecordVerdict
 )
 
 // Command is one kind of change. Every value in it was chosen before it entered the log: Apply looks at nothing else.
@@ -92,6 +97,11 @@ func commandKinds() map[CommandKind]func() Command {
 		KindUpdatePolicy:      func() Command { return &UpdatePolicy{} },
 		KindJoinServer:        func() Command { return &JoinServer{} },
 		KindRemoveServer:      func() Command { return &RemoveServer{} },
+		KindReserveChangefeed: func() Command { return &ReserveChangefeed{} },
+		KindCommitChangefeed:  func() Command { return &CommitChangefeed{} },
+		KindAdvanceCleanup:    func() Command { return &AdvanceCleanup{} },
+		KindAbandonChangefeed: func() Command { return &AbandonChangefeed{} },
+		KindRecordVerdict:     func() Command { return &RecordVerdict{} },
 	}
 }
 
@@ -111,6 +121,9 @@ type Proposal struct {
 	By string
 	// Command is the change itself.
 	Command Command
+	// Fingerprint, unless zero, identifies the request in place of Command, which may then differ between retries: split
+	// keys and start positions depend on the source. It counts, and is stored, only if Level is at least 3.
+	Fingerprint Digest
 }
 
 // Entry is one log entry: a batch of proposals that were waiting together.

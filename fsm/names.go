@@ -35,7 +35,10 @@ func (n NodeStatus) String() string {
 
 // String is the status's word.
 func (c ChangefeedStatus) String() string {
-	return wordOf([]string{ChangefeedRunning: "running", ChangefeedIsPaused: "paused", ChangefeedIsRemoving: "removing", ChangefeedIsFailed: "failed"}, c)
+	return wordOf([]string{
+		ChangefeedRunning: "running", ChangefeedIsPaused: "paused", ChangefeedIsRemoving: "removing", ChangefeedIsFailed: "failed",
+		ChangefeedIsCreating: "creating",
+	}, c)
 }
 
 // String is the report's word.
@@ -74,6 +77,8 @@ func (k CommandKind) String() string {
 		KindStartDrain: "start-drain", KindClearDrain: "clear-drain", KindConfirmDrain: "confirm-drain",
 		KindReportBarrier: "report-barrier", KindDecideBarrier: "decide-barrier", KindAdvanceCheckpoint: "advance-checkpoint",
 		KindReportExit: "report-exit", KindUpdatePolicy: "update-policy", KindJoinServer: "join-server", KindRemoveServer: "remove-server",
+		KindReserveChangefeed: "reserve-changefeed", KindCommitChangefeed: "commit-changefeed", KindAdvanceCleanup: "advance-cleanup",
+		KindAbandonChangefeed: "abandon-changefeed", KindRecordVerdict: "record-verdict",
 	}, k)
 }
 

@@ -5,6 +5,9 @@ func (s *State) bodyDigest(p *Proposal) Digest {
 	if p.Request == "" {
 		return Digest{}
 	}
+	if p.Level >= Level3 && p.Fingerprint != (Digest{}) {
+		return p.Fingerprint
+	}
 	command := p.Command
 	if c, ok := command.(stamped); ok {
 		command = c.asked()

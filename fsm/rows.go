@@ -97,6 +97,7 @@ const (
 	ChangefeedIsPaused
 	ChangefeedIsRemoving // leaves with its last removal
 	ChangefeedIsFailed   // as paused, because going on made no sense; Reason says why
+	ChangefeedIsCreating // reserved while its slot is created; it has no tables yet
 )
 
 // Changefeed is a replication job.
@@ -131,6 +132,7 @@ type Changefeed struct {
 	FailedBy       DispatcherID
 	// RewindFloor bounds the irreversible schema changes whose barrier records have been evicted. Zero at level 1.
 	RewindFloor Position
+	Cleanup     Cleanup
 }
 
 func (f *Changefeed) code(c *wire.Coder) {
@@ -156,7 +158,9 @@ func (f *Changefeed) code(c *wire.Coder) {
 	wire.Str(c, &f.Reason)
 	wire.Str(c, &f.Detail)
 	wire.Uint(c, &f.FailedBy)
-	wire.Trailing(c, &f.RewindFloor, (*Position).code)
+	tail := changefeedTail{f.RewindFloor, f.Cleanup}
+	wire.Trailing(c, &tail, (*changefeedTail).code)
+	f.RewindFloor, f.Cleanup = tail.rewindFloor, tail.cleanup
 }
 
 // Table is a table of a changefeed.

@@ -123,7 +123,7 @@ func TestEveryRowTypeOfTheStateIsASection(t *testing.T) {
 
 // TestEveryFieldOfEveryCommandIsInTheLog does for commands what the test above does for rows.
 func TestEveryFieldOfEveryCommandIsInTheLog(t *testing.T) {
-	for kind := KindBeginTerm; kind <= KindRemoveServer; kind++ {
+	for kind := KindBeginTerm; kind <= KindRecordVerdict; kind++ {
 		cmd, ok := NewCommand(kind)
 		require.True(t, ok, "kind %d", kind)
 		require.Equal(t, kind, cmd.Kind())
@@ -147,6 +147,6 @@ func TestEveryFieldOfEveryCommandIsInTheLog(t *testing.T) {
 			})
 		})
 	}
-	_, ok := NewCommand(KindRemoveServer + 1)
+	_, ok := NewCommand(KindRecordVerdict + 1)
 	require.False(t, ok)
 }

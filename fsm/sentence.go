@@ -5,6 +5,9 @@ import "fmt"
 // Sentence says in one sentence what happened, who holds the thing, and what to do. It follows from the verdict alone,
 // so that a replayed answer reads as the first one did.
 func (v Verdict) Sentence() string {
+	if v.External() {
+		return v.Facts.Detail
+	}
 	for _, table := range []map[Reason]func(Facts) string{
 		commonSentences(), serverSentences(), nodeSentences(), changefeedSentences(), operatorSentences(), barrierSentences(),
 	} {

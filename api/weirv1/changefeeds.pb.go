@@ -35,6 +35,8 @@ const (
 	ChangefeedStatus_CHANGEFEED_STATUS_REMOVING ChangefeedStatus = 3
 	// As paused, because going on made no sense: its reason and detail say why.
 	ChangefeedStatus_CHANGEFEED_STATUS_FAILED ChangefeedStatus = 4
+	// CreateChangefeed is waiting for an agent to create the replication slot.
+	ChangefeedStatus_CHANGEFEED_STATUS_CREATING ChangefeedStatus = 5
 )
 
 // Enum value maps for ChangefeedStatus.
@@ -45,6 +47,7 @@ var (
 		2: "CHANGEFEED_STATUS_PAUSED",
 		3: "CHANGEFEED_STATUS_REMOVING",
 		4: "CHANGEFEED_STATUS_FAILED",
+		5: "CHANGEFEED_STATUS_CREATING",
 	}
 	ChangefeedStatus_value = map[string]int32{
 		"CHANGEFEED_STATUS_UNSPECIFIED": 0,
@@ -52,6 +55,7 @@ var (
 		"CHANGEFEED_STATUS_PAUSED":      2,
 		"CHANGEFEED_STATUS_REMOVING":    3,
 		"CHANGEFEED_STATUS_FAILED":      4,
+		"CHANGEFEED_STATUS_CREATING":    5,
 	}
 )
 
@@ -357,7 +361,7 @@ type Changefeed struct {
 	// The log entry that caused the status, and who asked.
 	StatusAt uint64 `protobuf:"varint,18,opt,name=status_at,json=statusAt,proto3" json:"status_at,omitempty"`
 	StatusBy string `protobuf:"bytes,19,opt,name=status_by,json=statusBy,proto3" json:"status_by,omitempty"`
-	// Why it failed: stable reason code, sentence, and the dispatcher that told.
+	// Why it failed, or why its slot cannot be dropped: stable reason code, sentence, and the dispatcher that told.
 	Reason   string `protobuf:"bytes,20,opt,name=reason,proto3" json:"reason,omitempty"`
 	Detail   string `protobuf:"bytes,21,opt,name=detail,proto3" json:"detail,omitempty"`
 	FailedBy uint64 `protobuf:"varint,22,opt,name=failed_by,json=failedBy,proto3" json:"failed_by,omitempty"`
@@ -585,7 +589,7 @@ type CreateChangefeedRequest struct {
 	Source string `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`
 	// URI of the sink.
 	Sink string `protobuf:"bytes,4,opt,name=sink,proto3" json:"sink,omitempty"`
-	// The sink checks fencing tokens.
+	// The sink checks fencing tokens. Inferred for sqlite, postgres and mysql sinks unless sink_max_write_ms is set.
 	SinkFenced bool `protobuf:"varint,5,opt,name=sink_fenced,json=sinkFenced,proto3" json:"sink_fenced,omitempty"`
 	// The longest that one write at an unfenced sink may take.
 	SinkMaxWriteMs uint32    `protobuf:"varint,6,opt,name=sink_max_write_ms,json=sinkMaxWriteMs,proto3" json:"sink_max_write_ms,omitempty"`
@@ -593,9 +597,12 @@ type CreateChangefeedRequest struct {
 	// May be empty: tables come with AddTables or with the source's events.
 	Tables []*TableSpec `protobuf:"bytes,8,rep,name=tables,proto3" json:"tables,omitempty"`
 	// Distance of sync points in units of ts: one at each multiple above the start. 0: none.
-	SyncPointEvery uint64 `protobuf:"varint,9,opt,name=sync_point_every,json=syncPointEvery,proto3" json:"sync_point_every,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	SyncPointEvery uint64     `protobuf:"varint,9,opt,name=sync_point_every,json=syncPointEvery,proto3" json:"sync_point_every,omitempty"`
+	Validation     Validation `protobuf:"varint,10,opt,name=validation,proto3,enum=weir.v1.Validation" json:"validation,omitempty"`
+	// Instead of start. With neither, the existing rows are copied.
+	StartMode     StartMode `protobuf:"varint,11,opt,name=start_mode,json=startMode,proto3,enum=weir.v1.StartMode" json:"start_mode,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateChangefeedRequest) Reset() {
@@ -689,6 +696,20 @@ func (x *CreateChangefeedRequest) GetSyncPointEvery() uint64 {
 		return x.SyncPointEvery
 	}
 	return 0
+}
+
+func (x *CreateChangefeedRequest) GetValidation() Validation {
+	if x != nil {
+		return x.Validation
+	}
+	return Validation_VALIDATION_UNSPECIFIED
+}
+
+func (x *CreateChangefeedRequest) GetStartMode() StartMode {
+	if x != nil {
+		return x.StartMode
+	}
+	return StartMode_START_MODE_UNSPECIFIED
 }
 
 // CreateChangefeedResponse tells the id of the changefeed that was made.
@@ -1091,8 +1112,10 @@ type UpdateChangefeedRequest struct {
 	Source string `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`
 	// Distance of sync points in units of ts, 0 for none; not set: as it is.
 	SyncPointEvery *uint64 `protobuf:"varint,4,opt,name=sync_point_every,json=syncPointEvery,proto3,oneof" json:"sync_point_every,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// An agent checks that the new source URI is valid and allowed.
+	Validate      bool `protobuf:"varint,5,opt,name=validate,proto3" json:"validate,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateChangefeedRequest) Reset() {
@@ -1153,6 +1176,13 @@ func (x *UpdateChangefeedRequest) GetSyncPointEvery() uint64 {
 	return 0
 }
 
+func (x *UpdateChangefeedRequest) GetValidate() bool {
+	if x != nil {
+		return x.Validate
+	}
+	return false
+}
+
 // UpdateChangefeedResponse says that the settings are changed; they count from the next resume.
 type UpdateChangefeedResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1206,7 +1236,9 @@ type ResumeChangefeedRequest struct {
 	// Go on from here, at or below the watermark; not set: from where every dispatcher stands.
 	From *Position `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
 	// Allow a start below the watermark: everything after it is written again, in a new run.
-	Force         bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
+	Force bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
+	// An agent checks that from is not beyond the end of a PostgreSQL source's WAL.
+	Validate      bool `protobuf:"varint,5,opt,name=validate,proto3" json:"validate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1269,6 +1301,13 @@ func (x *ResumeChangefeedRequest) GetForce() bool {
 	return false
 }
 
+func (x *ResumeChangefeedRequest) GetValidate() bool {
+	if x != nil {
+		return x.Validate
+	}
+	return false
+}
+
 // ResumeChangefeedResponse says that the changefeed runs again.
 type ResumeChangefeedResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1325,9 +1364,13 @@ func (x *ResumeChangefeedResponse) GetRun() uint64 {
 
 // RemoveChangefeedRequest names a changefeed.
 type RemoveChangefeedRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// Do not drop the replication slot, for a source that is gone for good. Also completes a removal that is under way.
+	KeepSlot bool `protobuf:"varint,3,opt,name=keep_slot,json=keepSlot,proto3" json:"keep_slot,omitempty"`
+	// With keep_slot, unless 0: the id that the changefeed must have.
+	ExpectId      uint64 `protobuf:"varint,4,opt,name=expect_id,json=expectId,proto3" json:"expect_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1374,6 +1417,20 @@ func (x *RemoveChangefeedRequest) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *RemoveChangefeedRequest) GetKeepSlot() bool {
+	if x != nil {
+		return x.KeepSlot
+	}
+	return false
+}
+
+func (x *RemoveChangefeedRequest) GetExpectId() uint64 {
+	if x != nil {
+		return x.ExpectId
+	}
+	return 0
 }
 
 // RemoveChangefeedResponse says that the removals have begun.
@@ -1471,7 +1528,7 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\tfailed_by\x18\x16 \x01(\x04R\bfailedBy\x12*\n" +
 	"\x04hold\x18\x17 \x01(\v2\x16.weir.v1.WatermarkHoldR\x04hold\x12\x1a\n" +
 	"\bbarriers\x18\x18 \x01(\rR\bbarriers\x121\n" +
-	"\x06health\x18\x19 \x01(\v2\x19.weir.v1.ChangefeedHealthR\x06health\"\xd4\x02\n" +
+	"\x06health\x18\x19 \x01(\v2\x19.weir.v1.ChangefeedHealthR\x06health\"\xbc\x03\n" +
 	"\x17CreateChangefeedRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -1482,7 +1539,13 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\x11sink_max_write_ms\x18\x06 \x01(\rR\x0esinkMaxWriteMs\x12'\n" +
 	"\x05start\x18\a \x01(\v2\x11.weir.v1.PositionR\x05start\x12*\n" +
 	"\x06tables\x18\b \x03(\v2\x12.weir.v1.TableSpecR\x06tables\x12(\n" +
-	"\x10sync_point_every\x18\t \x01(\x04R\x0esyncPointEvery\"p\n" +
+	"\x10sync_point_every\x18\t \x01(\x04R\x0esyncPointEvery\x123\n" +
+	"\n" +
+	"validation\x18\n" +
+	" \x01(\x0e2\x13.weir.v1.ValidationR\n" +
+	"validation\x121\n" +
+	"\n" +
+	"start_mode\x18\v \x01(\x0e2\x12.weir.v1.StartModeR\tstartMode\"p\n" +
 	"\x18CreateChangefeedResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12#\n" +
 	"\rchangefeed_id\x18\x02 \x01(\x04R\fchangefeedId\"~\n" +
@@ -1508,34 +1571,39 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"f\n" +
 	"\x17PauseChangefeedResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x1a\n" +
-	"\bstopping\x18\x02 \x01(\x04R\bstopping\"\xb9\x01\n" +
+	"\bstopping\x18\x02 \x01(\x04R\bstopping\"\xd5\x01\n" +
 	"\x17UpdateChangefeedRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
 	"\x06source\x18\x03 \x01(\tR\x06source\x12-\n" +
-	"\x10sync_point_every\x18\x04 \x01(\x04H\x00R\x0esyncPointEvery\x88\x01\x01B\x13\n" +
+	"\x10sync_point_every\x18\x04 \x01(\x04H\x00R\x0esyncPointEvery\x88\x01\x01\x12\x1a\n" +
+	"\bvalidate\x18\x05 \x01(\bR\bvalidateB\x13\n" +
 	"\x11_sync_point_every\"K\n" +
 	"\x18UpdateChangefeedResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\x9a\x01\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xb6\x01\n" +
 	"\x17ResumeChangefeedRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12%\n" +
 	"\x04from\x18\x03 \x01(\v2\x11.weir.v1.PositionR\x04from\x12\x14\n" +
-	"\x05force\x18\x04 \x01(\bR\x05force\"]\n" +
+	"\x05force\x18\x04 \x01(\bR\x05force\x12\x1a\n" +
+	"\bvalidate\x18\x05 \x01(\bR\bvalidate\"]\n" +
 	"\x18ResumeChangefeedResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x10\n" +
-	"\x03run\x18\x02 \x01(\x04R\x03run\"]\n" +
+	"\x03run\x18\x02 \x01(\x04R\x03run\"\x97\x01\n" +
 	"\x17RemoveChangefeedRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"K\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
+	"\tkeep_slot\x18\x03 \x01(\bR\bkeepSlot\x12\x1b\n" +
+	"\texpect_id\x18\x04 \x01(\x04R\bexpectId\"K\n" +
 	"\x18RemoveChangefeedResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header*\xb0\x01\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header*\xd0\x01\n" +
 	"\x10ChangefeedStatus\x12!\n" +
 	"\x1dCHANGEFEED_STATUS_UNSPECIFIED\x10\x00\x12\x1d\n" +
 	"\x19CHANGEFEED_STATUS_RUNNING\x10\x01\x12\x1c\n" +
 	"\x18CHANGEFEED_STATUS_PAUSED\x10\x02\x12\x1e\n" +
 	"\x1aCHANGEFEED_STATUS_REMOVING\x10\x03\x12\x1c\n" +
-	"\x18CHANGEFEED_STATUS_FAILED\x10\x04*\x8f\x01\n" +
+	"\x18CHANGEFEED_STATUS_FAILED\x10\x04\x12\x1e\n" +
+	"\x1aCHANGEFEED_STATUS_CREATING\x10\x05*\x8f\x01\n" +
 	"\vHealthState\x12\x1c\n" +
 	"\x18HEALTH_STATE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fHEALTH_STATE_OK\x10\x01\x12\x18\n" +
@@ -1588,8 +1656,10 @@ var file_weir_v1_changefeeds_proto_goTypes = []any{
 	(*Position)(nil),                 // 19: weir.v1.Position
 	(*RequestHeader)(nil),            // 20: weir.v1.RequestHeader
 	(*TableSpec)(nil),                // 21: weir.v1.TableSpec
-	(*ResponseHeader)(nil),           // 22: weir.v1.ResponseHeader
-	(*ReadOptions)(nil),              // 23: weir.v1.ReadOptions
+	(Validation)(0),                  // 22: weir.v1.Validation
+	(StartMode)(0),                   // 23: weir.v1.StartMode
+	(*ResponseHeader)(nil),           // 24: weir.v1.ResponseHeader
+	(*ReadOptions)(nil),              // 25: weir.v1.ReadOptions
 }
 var file_weir_v1_changefeeds_proto_depIdxs = []int32{
 	19, // 0: weir.v1.WatermarkHold.at:type_name -> weir.v1.Position
@@ -1603,41 +1673,43 @@ var file_weir_v1_changefeeds_proto_depIdxs = []int32{
 	20, // 8: weir.v1.CreateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
 	19, // 9: weir.v1.CreateChangefeedRequest.start:type_name -> weir.v1.Position
 	21, // 10: weir.v1.CreateChangefeedRequest.tables:type_name -> weir.v1.TableSpec
-	22, // 11: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	23, // 12: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
-	22, // 13: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
-	4,  // 14: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
-	23, // 15: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
-	22, // 16: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	4,  // 17: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
-	20, // 18: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	22, // 19: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	20, // 20: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	22, // 21: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	20, // 22: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	19, // 23: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
-	22, // 24: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	20, // 25: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	22, // 26: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	5,  // 27: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
-	7,  // 28: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
-	9,  // 29: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
-	11, // 30: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
-	13, // 31: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
-	15, // 32: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
-	17, // 33: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
-	6,  // 34: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
-	8,  // 35: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
-	10, // 36: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
-	12, // 37: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
-	14, // 38: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
-	16, // 39: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
-	18, // 40: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
-	34, // [34:41] is the sub-list for method output_type
-	27, // [27:34] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	22, // 11: weir.v1.CreateChangefeedRequest.validation:type_name -> weir.v1.Validation
+	23, // 12: weir.v1.CreateChangefeedRequest.start_mode:type_name -> weir.v1.StartMode
+	24, // 13: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	25, // 14: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
+	24, // 15: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
+	4,  // 16: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
+	25, // 17: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
+	24, // 18: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	4,  // 19: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
+	20, // 20: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	24, // 21: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	20, // 22: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	24, // 23: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	20, // 24: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	19, // 25: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
+	24, // 26: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	20, // 27: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	24, // 28: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	5,  // 29: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
+	7,  // 30: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
+	9,  // 31: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
+	11, // 32: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
+	13, // 33: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
+	15, // 34: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
+	17, // 35: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
+	6,  // 36: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
+	8,  // 37: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
+	10, // 38: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
+	12, // 39: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
+	14, // 40: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
+	16, // 41: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
+	18, // 42: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
+	36, // [36:43] is the sub-list for method output_type
+	29, // [29:36] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_changefeeds_proto_init() }

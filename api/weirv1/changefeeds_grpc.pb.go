@@ -47,7 +47,8 @@ type ChangefeedsClient interface {
 	// ResumeChangefeed lets the dispatchers of a paused or failed changefeed be placed again, from where they stand, or
 	// from a position at or below the watermark.
 	ResumeChangefeed(ctx context.Context, in *ResumeChangefeedRequest, opts ...grpc.CallOption) (*ResumeChangefeedResponse, error)
-	// RemoveChangefeed drops everything of a changefeed; its name is free when the last removal has ended.
+	// RemoveChangefeed starts the removal of a changefeed. The changefeed stays visible, and its name taken, until its
+	// dispatchers have stopped and an agent has dropped its replication slot.
 	RemoveChangefeed(ctx context.Context, in *RemoveChangefeedRequest, opts ...grpc.CallOption) (*RemoveChangefeedResponse, error)
 }
 
@@ -148,7 +149,8 @@ type ChangefeedsServer interface {
 	// ResumeChangefeed lets the dispatchers of a paused or failed changefeed be placed again, from where they stand, or
 	// from a position at or below the watermark.
 	ResumeChangefeed(context.Context, *ResumeChangefeedRequest) (*ResumeChangefeedResponse, error)
-	// RemoveChangefeed drops everything of a changefeed; its name is free when the last removal has ended.
+	// RemoveChangefeed starts the removal of a changefeed. The changefeed stays visible, and its name taken, until its
+	// dispatchers have stopped and an agent has dropped its replication slot.
 	RemoveChangefeed(context.Context, *RemoveChangefeedRequest) (*RemoveChangefeedResponse, error)
 	mustEmbedUnimplementedChangefeedsServer()
 }

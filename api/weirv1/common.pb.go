@@ -591,6 +591,61 @@ func (x *Refusal) GetCode() int32 {
 	return 0
 }
 
+// Key is a primary key, or a prefix of one. Set one of the fields.
+type Key struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Column values in key order, as text: "17", "true", "a b". Binary values are \x and hex digits.
+	Values []string `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty"`
+	// The same in the notation of the command line: 17, or (17,"a b").
+	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Key) Reset() {
+	*x = Key{}
+	mi := &file_weir_v1_common_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Key) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Key) ProtoMessage() {}
+
+func (x *Key) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_common_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Key.ProtoReflect.Descriptor instead.
+func (*Key) Descriptor() ([]byte, []int) {
+	return file_weir_v1_common_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Key) GetValues() []string {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *Key) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 var File_weir_v1_common_proto protoreflect.FileDescriptor
 
 const file_weir_v1_common_proto_rawDesc = "" +
@@ -629,7 +684,10 @@ const file_weir_v1_common_proto_rawDesc = "" +
 	"\n" +
 	"FactsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01*_\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"1\n" +
+	"\x03Key\x12\x16\n" +
+	"\x06values\x18\x01 \x03(\tR\x06values\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text*_\n" +
 	"\vConsistency\x12\x1b\n" +
 	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n" +
@@ -656,7 +714,7 @@ func file_weir_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_weir_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_weir_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_weir_v1_common_proto_goTypes = []any{
 	(Consistency)(0),       // 0: weir.v1.Consistency
 	(Stage)(0),             // 1: weir.v1.Stage
@@ -667,17 +725,18 @@ var file_weir_v1_common_proto_goTypes = []any{
 	(*Span)(nil),           // 6: weir.v1.Span
 	(*Digest)(nil),         // 7: weir.v1.Digest
 	(*Refusal)(nil),        // 8: weir.v1.Refusal
-	nil,                    // 9: weir.v1.Refusal.FactsEntry
+	(*Key)(nil),            // 9: weir.v1.Key
+	nil,                    // 10: weir.v1.Refusal.FactsEntry
 }
 var file_weir_v1_common_proto_depIdxs = []int32{
-	0, // 0: weir.v1.ReadOptions.consistency:type_name -> weir.v1.Consistency
-	1, // 1: weir.v1.Position.stage:type_name -> weir.v1.Stage
-	9, // 2: weir.v1.Refusal.facts:type_name -> weir.v1.Refusal.FactsEntry
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	0,  // 0: weir.v1.ReadOptions.consistency:type_name -> weir.v1.Consistency
+	1,  // 1: weir.v1.Position.stage:type_name -> weir.v1.Stage
+	10, // 2: weir.v1.Refusal.facts:type_name -> weir.v1.Refusal.FactsEntry
+	3,  // [3:3] is the sub-list for method output_type
+	3,  // [3:3] is the sub-list for method input_type
+	3,  // [3:3] is the sub-list for extension type_name
+	3,  // [3:3] is the sub-list for extension extendee
+	0,  // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_common_proto_init() }
@@ -691,7 +750,7 @@ func file_weir_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_common_proto_rawDesc), len(file_weir_v1_common_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -569,7 +569,9 @@ type OperatorSpec struct {
 	// Where a Split's children go: none, or for each of them a node, or an empty name.
 	Targets []string `protobuf:"bytes,9,rep,name=targets,proto3" json:"targets,omitempty"`
 	// A Merge's dispatchers: adjacent ones of one table, in any order.
-	Sources       []uint64 `protobuf:"varint,10,rep,packed,name=sources,proto3" json:"sources,omitempty"`
+	Sources []uint64 `protobuf:"varint,10,rep,packed,name=sources,proto3" json:"sources,omitempty"`
+	// Instead of split_keys: the inner bounds as column values. An agent encodes them. Only for AdmitOperator.
+	SplitAt       []*Key `protobuf:"bytes,11,rep,name=split_at,json=splitAt,proto3" json:"split_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -670,6 +672,13 @@ func (x *OperatorSpec) GetTargets() []string {
 func (x *OperatorSpec) GetSources() []uint64 {
 	if x != nil {
 		return x.Sources
+	}
+	return nil
+}
+
+func (x *OperatorSpec) GetSplitAt() []*Key {
+	if x != nil {
+		return x.SplitAt
 	}
 	return nil
 }
@@ -1710,7 +1719,7 @@ const file_weir_v1_operators_proto_rawDesc = "" +
 	"\vdeadline_ms\x18\x1b \x01(\x04R\n" +
 	"deadlineMs\x12\x19\n" +
 	"\bstuck_at\x18\x1c \x01(\x04R\astuckAt\x12\x14\n" +
-	"\x05moved\x18\x1d \x01(\bR\x05moved\"\xb3\x02\n" +
+	"\x05moved\x18\x1d \x01(\bR\x05moved\"\xdc\x02\n" +
 	"\fOperatorSpec\x12)\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x15.weir.v1.OperatorKindR\x04kind\x12\x1e\n" +
 	"\n" +
@@ -1725,7 +1734,8 @@ const file_weir_v1_operators_proto_rawDesc = "" +
 	"split_keys\x18\b \x03(\fR\tsplitKeys\x12\x18\n" +
 	"\atargets\x18\t \x03(\tR\atargets\x12\x18\n" +
 	"\asources\x18\n" +
-	" \x03(\x04R\asources\"y\n" +
+	" \x03(\x04R\asources\x12'\n" +
+	"\bsplit_at\x18\v \x03(\v2\f.weir.v1.KeyR\asplitAt\"y\n" +
 	"\x14AdmitOperatorRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x121\n" +
 	"\boperator\x18\x02 \x01(\v2\x15.weir.v1.OperatorSpecR\boperator\"\x88\x01\n" +
@@ -1861,10 +1871,11 @@ var file_weir_v1_operators_proto_goTypes = []any{
 	(*WaitOperatorRequest)(nil),    // 20: weir.v1.WaitOperatorRequest
 	(*WaitOperatorResponse)(nil),   // 21: weir.v1.WaitOperatorResponse
 	(*Span)(nil),                   // 22: weir.v1.Span
-	(*RequestHeader)(nil),          // 23: weir.v1.RequestHeader
-	(*ResponseHeader)(nil),         // 24: weir.v1.ResponseHeader
-	(*Refusal)(nil),                // 25: weir.v1.Refusal
-	(*ReadOptions)(nil),            // 26: weir.v1.ReadOptions
+	(*Key)(nil),                    // 23: weir.v1.Key
+	(*RequestHeader)(nil),          // 24: weir.v1.RequestHeader
+	(*ResponseHeader)(nil),         // 25: weir.v1.ResponseHeader
+	(*Refusal)(nil),                // 26: weir.v1.Refusal
+	(*ReadOptions)(nil),            // 27: weir.v1.ReadOptions
 }
 var file_weir_v1_operators_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Operator.kind:type_name -> weir.v1.OperatorKind
@@ -1873,51 +1884,52 @@ var file_weir_v1_operators_proto_depIdxs = []int32{
 	3,  // 3: weir.v1.Operator.targets:type_name -> weir.v1.OperatorTarget
 	0,  // 4: weir.v1.OperatorSpec.kind:type_name -> weir.v1.OperatorKind
 	22, // 5: weir.v1.OperatorSpec.spans:type_name -> weir.v1.Span
-	23, // 6: weir.v1.AdmitOperatorRequest.header:type_name -> weir.v1.RequestHeader
-	5,  // 7: weir.v1.AdmitOperatorRequest.operator:type_name -> weir.v1.OperatorSpec
-	24, // 8: weir.v1.AdmitOperatorResponse.header:type_name -> weir.v1.ResponseHeader
-	7,  // 9: weir.v1.AdmitOperatorResponse.admission:type_name -> weir.v1.Admission
-	23, // 10: weir.v1.AdmitBatchRequest.header:type_name -> weir.v1.RequestHeader
-	5,  // 11: weir.v1.AdmitBatchRequest.operators:type_name -> weir.v1.OperatorSpec
-	24, // 12: weir.v1.AdmitBatchResponse.header:type_name -> weir.v1.ResponseHeader
-	11, // 13: weir.v1.AdmitBatchResponse.verdicts:type_name -> weir.v1.AdmitVerdict
-	7,  // 14: weir.v1.AdmitVerdict.admission:type_name -> weir.v1.Admission
-	25, // 15: weir.v1.AdmitVerdict.refusal:type_name -> weir.v1.Refusal
-	23, // 16: weir.v1.AdmitManyRequest.header:type_name -> weir.v1.RequestHeader
-	5,  // 17: weir.v1.AdmitManyRequest.operators:type_name -> weir.v1.OperatorSpec
-	24, // 18: weir.v1.AdmitManyResponse.header:type_name -> weir.v1.ResponseHeader
-	11, // 19: weir.v1.AdmitManyResponse.verdicts:type_name -> weir.v1.AdmitVerdict
-	23, // 20: weir.v1.CancelOperatorRequest.header:type_name -> weir.v1.RequestHeader
-	24, // 21: weir.v1.CancelOperatorResponse.header:type_name -> weir.v1.ResponseHeader
-	26, // 22: weir.v1.GetOperatorRequest.read:type_name -> weir.v1.ReadOptions
-	24, // 23: weir.v1.GetOperatorResponse.header:type_name -> weir.v1.ResponseHeader
-	4,  // 24: weir.v1.GetOperatorResponse.operator:type_name -> weir.v1.Operator
-	26, // 25: weir.v1.ListOperatorsRequest.read:type_name -> weir.v1.ReadOptions
-	2,  // 26: weir.v1.ListOperatorsRequest.state:type_name -> weir.v1.OperatorState
-	24, // 27: weir.v1.ListOperatorsResponse.header:type_name -> weir.v1.ResponseHeader
-	4,  // 28: weir.v1.ListOperatorsResponse.operators:type_name -> weir.v1.Operator
-	26, // 29: weir.v1.WaitOperatorRequest.read:type_name -> weir.v1.ReadOptions
-	24, // 30: weir.v1.WaitOperatorResponse.header:type_name -> weir.v1.ResponseHeader
-	4,  // 31: weir.v1.WaitOperatorResponse.operator:type_name -> weir.v1.Operator
-	6,  // 32: weir.v1.Operators.AdmitOperator:input_type -> weir.v1.AdmitOperatorRequest
-	9,  // 33: weir.v1.Operators.AdmitBatch:input_type -> weir.v1.AdmitBatchRequest
-	12, // 34: weir.v1.Operators.AdmitMany:input_type -> weir.v1.AdmitManyRequest
-	14, // 35: weir.v1.Operators.CancelOperator:input_type -> weir.v1.CancelOperatorRequest
-	16, // 36: weir.v1.Operators.GetOperator:input_type -> weir.v1.GetOperatorRequest
-	18, // 37: weir.v1.Operators.ListOperators:input_type -> weir.v1.ListOperatorsRequest
-	20, // 38: weir.v1.Operators.WaitOperator:input_type -> weir.v1.WaitOperatorRequest
-	8,  // 39: weir.v1.Operators.AdmitOperator:output_type -> weir.v1.AdmitOperatorResponse
-	10, // 40: weir.v1.Operators.AdmitBatch:output_type -> weir.v1.AdmitBatchResponse
-	13, // 41: weir.v1.Operators.AdmitMany:output_type -> weir.v1.AdmitManyResponse
-	15, // 42: weir.v1.Operators.CancelOperator:output_type -> weir.v1.CancelOperatorResponse
-	17, // 43: weir.v1.Operators.GetOperator:output_type -> weir.v1.GetOperatorResponse
-	19, // 44: weir.v1.Operators.ListOperators:output_type -> weir.v1.ListOperatorsResponse
-	21, // 45: weir.v1.Operators.WaitOperator:output_type -> weir.v1.WaitOperatorResponse
-	39, // [39:46] is the sub-list for method output_type
-	32, // [32:39] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	23, // 6: weir.v1.OperatorSpec.split_at:type_name -> weir.v1.Key
+	24, // 7: weir.v1.AdmitOperatorRequest.header:type_name -> weir.v1.RequestHeader
+	5,  // 8: weir.v1.AdmitOperatorRequest.operator:type_name -> weir.v1.OperatorSpec
+	25, // 9: weir.v1.AdmitOperatorResponse.header:type_name -> weir.v1.ResponseHeader
+	7,  // 10: weir.v1.AdmitOperatorResponse.admission:type_name -> weir.v1.Admission
+	24, // 11: weir.v1.AdmitBatchRequest.header:type_name -> weir.v1.RequestHeader
+	5,  // 12: weir.v1.AdmitBatchRequest.operators:type_name -> weir.v1.OperatorSpec
+	25, // 13: weir.v1.AdmitBatchResponse.header:type_name -> weir.v1.ResponseHeader
+	11, // 14: weir.v1.AdmitBatchResponse.verdicts:type_name -> weir.v1.AdmitVerdict
+	7,  // 15: weir.v1.AdmitVerdict.admission:type_name -> weir.v1.Admission
+	26, // 16: weir.v1.AdmitVerdict.refusal:type_name -> weir.v1.Refusal
+	24, // 17: weir.v1.AdmitManyRequest.header:type_name -> weir.v1.RequestHeader
+	5,  // 18: weir.v1.AdmitManyRequest.operators:type_name -> weir.v1.OperatorSpec
+	25, // 19: weir.v1.AdmitManyResponse.header:type_name -> weir.v1.ResponseHeader
+	11, // 20: weir.v1.AdmitManyResponse.verdicts:type_name -> weir.v1.AdmitVerdict
+	24, // 21: weir.v1.CancelOperatorRequest.header:type_name -> weir.v1.RequestHeader
+	25, // 22: weir.v1.CancelOperatorResponse.header:type_name -> weir.v1.ResponseHeader
+	27, // 23: weir.v1.GetOperatorRequest.read:type_name -> weir.v1.ReadOptions
+	25, // 24: weir.v1.GetOperatorResponse.header:type_name -> weir.v1.ResponseHeader
+	4,  // 25: weir.v1.GetOperatorResponse.operator:type_name -> weir.v1.Operator
+	27, // 26: weir.v1.ListOperatorsRequest.read:type_name -> weir.v1.ReadOptions
+	2,  // 27: weir.v1.ListOperatorsRequest.state:type_name -> weir.v1.OperatorState
+	25, // 28: weir.v1.ListOperatorsResponse.header:type_name -> weir.v1.ResponseHeader
+	4,  // 29: weir.v1.ListOperatorsResponse.operators:type_name -> weir.v1.Operator
+	27, // 30: weir.v1.WaitOperatorRequest.read:type_name -> weir.v1.ReadOptions
+	25, // 31: weir.v1.WaitOperatorResponse.header:type_name -> weir.v1.ResponseHeader
+	4,  // 32: weir.v1.WaitOperatorResponse.operator:type_name -> weir.v1.Operator
+	6,  // 33: weir.v1.Operators.AdmitOperator:input_type -> weir.v1.AdmitOperatorRequest
+	9,  // 34: weir.v1.Operators.AdmitBatch:input_type -> weir.v1.AdmitBatchRequest
+	12, // 35: weir.v1.Operators.AdmitMany:input_type -> weir.v1.AdmitManyRequest
+	14, // 36: weir.v1.Operators.CancelOperator:input_type -> weir.v1.CancelOperatorRequest
+	16, // 37: weir.v1.Operators.GetOperator:input_type -> weir.v1.GetOperatorRequest
+	18, // 38: weir.v1.Operators.ListOperators:input_type -> weir.v1.ListOperatorsRequest
+	20, // 39: weir.v1.Operators.WaitOperator:input_type -> weir.v1.WaitOperatorRequest
+	8,  // 40: weir.v1.Operators.AdmitOperator:output_type -> weir.v1.AdmitOperatorResponse
+	10, // 41: weir.v1.Operators.AdmitBatch:output_type -> weir.v1.AdmitBatchResponse
+	13, // 42: weir.v1.Operators.AdmitMany:output_type -> weir.v1.AdmitManyResponse
+	15, // 43: weir.v1.Operators.CancelOperator:output_type -> weir.v1.CancelOperatorResponse
+	17, // 44: weir.v1.Operators.GetOperator:output_type -> weir.v1.GetOperatorResponse
+	19, // 45: weir.v1.Operators.ListOperators:output_type -> weir.v1.ListOperatorsResponse
+	21, // 46: weir.v1.Operators.WaitOperator:output_type -> weir.v1.WaitOperatorResponse
+	40, // [40:47] is the sub-list for method output_type
+	33, // [33:40] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_operators_proto_init() }

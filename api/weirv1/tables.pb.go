@@ -21,13 +21,123 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Validation says whether an agent checks tables against the source and the sink before a request is accepted.
+type Validation int32
+
+const (
+	// No checks; problems show in the changefeed's health.
+	Validation_VALIDATION_UNSPECIFIED Validation = 0
+	// Reject a table that does not exist or cannot be replicated.
+	Validation_VALIDATION_STRICT Validation = 1
+	// The same, but accept a table that does not exist yet.
+	Validation_VALIDATION_ALLOW_MISSING Validation = 2
+)
+
+// Enum value maps for Validation.
+var (
+	Validation_name = map[int32]string{
+		0: "VALIDATION_UNSPECIFIED",
+		1: "VALIDATION_STRICT",
+		2: "VALIDATION_ALLOW_MISSING",
+	}
+	Validation_value = map[string]int32{
+		"VALIDATION_UNSPECIFIED":   0,
+		"VALIDATION_STRICT":        1,
+		"VALIDATION_ALLOW_MISSING": 2,
+	}
+)
+
+func (x Validation) Enum() *Validation {
+	p := new(Validation)
+	*p = x
+	return p
+}
+
+func (x Validation) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Validation) Descriptor() protoreflect.EnumDescriptor {
+	return file_weir_v1_tables_proto_enumTypes[0].Descriptor()
+}
+
+func (Validation) Type() protoreflect.EnumType {
+	return &file_weir_v1_tables_proto_enumTypes[0]
+}
+
+func (x Validation) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Validation.Descriptor instead.
+func (Validation) EnumDescriptor() ([]byte, []int) {
+	return file_weir_v1_tables_proto_rawDescGZIP(), []int{0}
+}
+
+// StartMode lets an agent choose the start position at a PostgreSQL source. Other sources ignore it.
+type StartMode int32
+
+const (
+	// Use the request's start field.
+	StartMode_START_MODE_UNSPECIFIED StartMode = 0
+	// Copy the existing rows, then stream changes.
+	StartMode_START_MODE_COPY StartMode = 1
+	// Stream changes from now on, without the existing rows.
+	StartMode_START_MODE_NOW StartMode = 2
+)
+
+// Enum value maps for StartMode.
+var (
+	StartMode_name = map[int32]string{
+		0: "START_MODE_UNSPECIFIED",
+		1: "START_MODE_COPY",
+		2: "START_MODE_NOW",
+	}
+	StartMode_value = map[string]int32{
+		"START_MODE_UNSPECIFIED": 0,
+		"START_MODE_COPY":        1,
+		"START_MODE_NOW":         2,
+	}
+)
+
+func (x StartMode) Enum() *StartMode {
+	p := new(StartMode)
+	*p = x
+	return p
+}
+
+func (x StartMode) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (StartMode) Descriptor() protoreflect.EnumDescriptor {
+	return file_weir_v1_tables_proto_enumTypes[1].Descriptor()
+}
+
+func (StartMode) Type() protoreflect.EnumType {
+	return &file_weir_v1_tables_proto_enumTypes[1]
+}
+
+func (x StartMode) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use StartMode.Descriptor instead.
+func (StartMode) EnumDescriptor() ([]byte, []int) {
+	return file_weir_v1_tables_proto_rawDescGZIP(), []int{1}
+}
+
 // TableSpec asks for a table, whole or pre-split.
 type TableSpec struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Schema string                 `protobuf:"bytes,1,opt,name=schema,proto3" json:"schema,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// The inner bounds of the spans in key bytes, strictly ascending; none: one span.
-	SplitKeys     [][]byte `protobuf:"bytes,3,rep,name=split_keys,json=splitKeys,proto3" json:"split_keys,omitempty"`
+	SplitKeys [][]byte `protobuf:"bytes,3,rep,name=split_keys,json=splitKeys,proto3" json:"split_keys,omitempty"`
+	// Instead of split_keys: an agent samples the table and splits it into this many spans of similar size.
+	SplitCount uint32 `protobuf:"varint,4,opt,name=split_count,json=splitCount,proto3" json:"split_count,omitempty"`
+	// Instead of split_keys: the inner bounds as column values, strictly ascending. An agent encodes them.
+	SplitAt       []*Key `protobuf:"bytes,5,rep,name=split_at,json=splitAt,proto3" json:"split_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -79,6 +189,20 @@ func (x *TableSpec) GetName() string {
 func (x *TableSpec) GetSplitKeys() [][]byte {
 	if x != nil {
 		return x.SplitKeys
+	}
+	return nil
+}
+
+func (x *TableSpec) GetSplitCount() uint32 {
+	if x != nil {
+		return x.SplitCount
+	}
+	return 0
+}
+
+func (x *TableSpec) GetSplitAt() []*Key {
+	if x != nil {
+		return x.SplitAt
 	}
 	return nil
 }
@@ -235,11 +359,14 @@ func (x *Table) GetDispatchers() uint32 {
 
 // AddTablesRequest asks for more tables.
 type AddTablesRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Changefeed    string                 `protobuf:"bytes,2,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
-	Start         *Position              `protobuf:"bytes,3,opt,name=start,proto3" json:"start,omitempty"`
-	Tables        []*TableSpec           `protobuf:"bytes,4,rep,name=tables,proto3" json:"tables,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Header     *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Changefeed string                 `protobuf:"bytes,2,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
+	Start      *Position              `protobuf:"bytes,3,opt,name=start,proto3" json:"start,omitempty"`
+	Tables     []*TableSpec           `protobuf:"bytes,4,rep,name=tables,proto3" json:"tables,omitempty"`
+	Validation Validation             `protobuf:"varint,5,opt,name=validation,proto3,enum=weir.v1.Validation" json:"validation,omitempty"`
+	// Instead of start. With neither, the tables begin at the watermark and their existing rows are not copied.
+	StartMode     StartMode `protobuf:"varint,6,opt,name=start_mode,json=startMode,proto3,enum=weir.v1.StartMode" json:"start_mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -300,6 +427,20 @@ func (x *AddTablesRequest) GetTables() []*TableSpec {
 		return x.Tables
 	}
 	return nil
+}
+
+func (x *AddTablesRequest) GetValidation() Validation {
+	if x != nil {
+		return x.Validation
+	}
+	return Validation_VALIDATION_UNSPECIFIED
+}
+
+func (x *AddTablesRequest) GetStartMode() StartMode {
+	if x != nil {
+		return x.StartMode
+	}
+	return StartMode_START_MODE_UNSPECIFIED
 }
 
 // AddTablesResponse says that the tables were added.
@@ -608,12 +749,15 @@ var File_weir_v1_tables_proto protoreflect.FileDescriptor
 
 const file_weir_v1_tables_proto_rawDesc = "" +
 	"\n" +
-	"\x14weir/v1/tables.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"V\n" +
+	"\x14weir/v1/tables.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\xa0\x01\n" +
 	"\tTableSpec\x12\x16\n" +
 	"\x06schema\x18\x01 \x01(\tR\x06schema\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"split_keys\x18\x03 \x03(\fR\tsplitKeys\"6\n" +
+	"split_keys\x18\x03 \x03(\fR\tsplitKeys\x12\x1f\n" +
+	"\vsplit_count\x18\x04 \x01(\rR\n" +
+	"splitCount\x12'\n" +
+	"\bsplit_at\x18\x05 \x03(\v2\f.weir.v1.KeyR\asplitAt\"6\n" +
 	"\bTableRef\x12\x16\n" +
 	"\x06schema\x18\x01 \x01(\tR\x06schema\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\xc0\x01\n" +
@@ -627,14 +771,19 @@ const file_weir_v1_tables_proto_rawDesc = "" +
 	"\bdropping\x18\x05 \x01(\bR\bdropping\x12\x1d\n" +
 	"\n" +
 	"created_at\x18\x06 \x01(\x04R\tcreatedAt\x12 \n" +
-	"\vdispatchers\x18\a \x01(\rR\vdispatchers\"\xb7\x01\n" +
+	"\vdispatchers\x18\a \x01(\rR\vdispatchers\"\x9f\x02\n" +
 	"\x10AddTablesRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x1e\n" +
 	"\n" +
 	"changefeed\x18\x02 \x01(\tR\n" +
 	"changefeed\x12'\n" +
 	"\x05start\x18\x03 \x01(\v2\x11.weir.v1.PositionR\x05start\x12*\n" +
-	"\x06tables\x18\x04 \x03(\v2\x12.weir.v1.TableSpecR\x06tables\"m\n" +
+	"\x06tables\x18\x04 \x03(\v2\x12.weir.v1.TableSpecR\x06tables\x123\n" +
+	"\n" +
+	"validation\x18\x05 \x01(\x0e2\x13.weir.v1.ValidationR\n" +
+	"validation\x121\n" +
+	"\n" +
+	"start_mode\x18\x06 \x01(\x0e2\x12.weir.v1.StartModeR\tstartMode\"m\n" +
 	"\x11AddTablesResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12'\n" +
 	"\x05start\x18\x02 \x01(\v2\x11.weir.v1.PositionR\x05start\"\x8e\x01\n" +
@@ -658,7 +807,16 @@ const file_weir_v1_tables_proto_rawDesc = "" +
 	"\x12ListTablesResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12&\n" +
 	"\x06tables\x18\x02 \x03(\v2\x0e.weir.v1.TableR\x06tables\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken2\xda\x01\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken*]\n" +
+	"\n" +
+	"Validation\x12\x1a\n" +
+	"\x16VALIDATION_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11VALIDATION_STRICT\x10\x01\x12\x1c\n" +
+	"\x18VALIDATION_ALLOW_MISSING\x10\x02*P\n" +
+	"\tStartMode\x12\x1a\n" +
+	"\x16START_MODE_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fSTART_MODE_COPY\x10\x01\x12\x12\n" +
+	"\x0eSTART_MODE_NOW\x10\x022\xda\x01\n" +
 	"\x06Tables\x12B\n" +
 	"\tAddTables\x12\x19.weir.v1.AddTablesRequest\x1a\x1a.weir.v1.AddTablesResponse\x12E\n" +
 	"\n" +
@@ -678,46 +836,53 @@ func file_weir_v1_tables_proto_rawDescGZIP() []byte {
 	return file_weir_v1_tables_proto_rawDescData
 }
 
+var file_weir_v1_tables_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_weir_v1_tables_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_weir_v1_tables_proto_goTypes = []any{
-	(*TableSpec)(nil),          // 0: weir.v1.TableSpec
-	(*TableRef)(nil),           // 1: weir.v1.TableRef
-	(*Table)(nil),              // 2: weir.v1.Table
-	(*AddTablesRequest)(nil),   // 3: weir.v1.AddTablesRequest
-	(*AddTablesResponse)(nil),  // 4: weir.v1.AddTablesResponse
-	(*DropTablesRequest)(nil),  // 5: weir.v1.DropTablesRequest
-	(*DropTablesResponse)(nil), // 6: weir.v1.DropTablesResponse
-	(*ListTablesRequest)(nil),  // 7: weir.v1.ListTablesRequest
-	(*ListTablesResponse)(nil), // 8: weir.v1.ListTablesResponse
-	(*RequestHeader)(nil),      // 9: weir.v1.RequestHeader
-	(*Position)(nil),           // 10: weir.v1.Position
-	(*ResponseHeader)(nil),     // 11: weir.v1.ResponseHeader
-	(*ReadOptions)(nil),        // 12: weir.v1.ReadOptions
+	(Validation)(0),            // 0: weir.v1.Validation
+	(StartMode)(0),             // 1: weir.v1.StartMode
+	(*TableSpec)(nil),          // 2: weir.v1.TableSpec
+	(*TableRef)(nil),           // 3: weir.v1.TableRef
+	(*Table)(nil),              // 4: weir.v1.Table
+	(*AddTablesRequest)(nil),   // 5: weir.v1.AddTablesRequest
+	(*AddTablesResponse)(nil),  // 6: weir.v1.AddTablesResponse
+	(*DropTablesRequest)(nil),  // 7: weir.v1.DropTablesRequest
+	(*DropTablesResponse)(nil), // 8: weir.v1.DropTablesResponse
+	(*ListTablesRequest)(nil),  // 9: weir.v1.ListTablesRequest
+	(*ListTablesResponse)(nil), // 10: weir.v1.ListTablesResponse
+	(*Key)(nil),                // 11: weir.v1.Key
+	(*RequestHeader)(nil),      // 12: weir.v1.RequestHeader
+	(*Position)(nil),           // 13: weir.v1.Position
+	(*ResponseHeader)(nil),     // 14: weir.v1.ResponseHeader
+	(*ReadOptions)(nil),        // 15: weir.v1.ReadOptions
 }
 var file_weir_v1_tables_proto_depIdxs = []int32{
-	9,  // 0: weir.v1.AddTablesRequest.header:type_name -> weir.v1.RequestHeader
-	10, // 1: weir.v1.AddTablesRequest.start:type_name -> weir.v1.Position
-	0,  // 2: weir.v1.AddTablesRequest.tables:type_name -> weir.v1.TableSpec
-	11, // 3: weir.v1.AddTablesResponse.header:type_name -> weir.v1.ResponseHeader
-	10, // 4: weir.v1.AddTablesResponse.start:type_name -> weir.v1.Position
-	9,  // 5: weir.v1.DropTablesRequest.header:type_name -> weir.v1.RequestHeader
-	1,  // 6: weir.v1.DropTablesRequest.tables:type_name -> weir.v1.TableRef
-	11, // 7: weir.v1.DropTablesResponse.header:type_name -> weir.v1.ResponseHeader
-	10, // 8: weir.v1.DropTablesResponse.watermark:type_name -> weir.v1.Position
-	12, // 9: weir.v1.ListTablesRequest.read:type_name -> weir.v1.ReadOptions
-	11, // 10: weir.v1.ListTablesResponse.header:type_name -> weir.v1.ResponseHeader
-	2,  // 11: weir.v1.ListTablesResponse.tables:type_name -> weir.v1.Table
-	3,  // 12: weir.v1.Tables.AddTables:input_type -> weir.v1.AddTablesRequest
-	5,  // 13: weir.v1.Tables.DropTables:input_type -> weir.v1.DropTablesRequest
-	7,  // 14: weir.v1.Tables.ListTables:input_type -> weir.v1.ListTablesRequest
-	4,  // 15: weir.v1.Tables.AddTables:output_type -> weir.v1.AddTablesResponse
-	6,  // 16: weir.v1.Tables.DropTables:output_type -> weir.v1.DropTablesResponse
-	8,  // 17: weir.v1.Tables.ListTables:output_type -> weir.v1.ListTablesResponse
-	15, // [15:18] is the sub-list for method output_type
-	12, // [12:15] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	11, // 0: weir.v1.TableSpec.split_at:type_name -> weir.v1.Key
+	12, // 1: weir.v1.AddTablesRequest.header:type_name -> weir.v1.RequestHeader
+	13, // 2: weir.v1.AddTablesRequest.start:type_name -> weir.v1.Position
+	2,  // 3: weir.v1.AddTablesRequest.tables:type_name -> weir.v1.TableSpec
+	0,  // 4: weir.v1.AddTablesRequest.validation:type_name -> weir.v1.Validation
+	1,  // 5: weir.v1.AddTablesRequest.start_mode:type_name -> weir.v1.StartMode
+	14, // 6: weir.v1.AddTablesResponse.header:type_name -> weir.v1.ResponseHeader
+	13, // 7: weir.v1.AddTablesResponse.start:type_name -> weir.v1.Position
+	12, // 8: weir.v1.DropTablesRequest.header:type_name -> weir.v1.RequestHeader
+	3,  // 9: weir.v1.DropTablesRequest.tables:type_name -> weir.v1.TableRef
+	14, // 10: weir.v1.DropTablesResponse.header:type_name -> weir.v1.ResponseHeader
+	13, // 11: weir.v1.DropTablesResponse.watermark:type_name -> weir.v1.Position
+	15, // 12: weir.v1.ListTablesRequest.read:type_name -> weir.v1.ReadOptions
+	14, // 13: weir.v1.ListTablesResponse.header:type_name -> weir.v1.ResponseHeader
+	4,  // 14: weir.v1.ListTablesResponse.tables:type_name -> weir.v1.Table
+	5,  // 15: weir.v1.Tables.AddTables:input_type -> weir.v1.AddTablesRequest
+	7,  // 16: weir.v1.Tables.DropTables:input_type -> weir.v1.DropTablesRequest
+	9,  // 17: weir.v1.Tables.ListTables:input_type -> weir.v1.ListTablesRequest
+	6,  // 18: weir.v1.Tables.AddTables:output_type -> weir.v1.AddTablesResponse
+	8,  // 19: weir.v1.Tables.DropTables:output_type -> weir.v1.DropTablesResponse
+	10, // 20: weir.v1.Tables.ListTables:output_type -> weir.v1.ListTablesResponse
+	18, // [18:21] is the sub-list for method output_type
+	15, // [15:18] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_tables_proto_init() }
@@ -731,13 +896,14 @@ func file_weir_v1_tables_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_tables_proto_rawDesc), len(file_weir_v1_tables_proto_rawDesc)),
-			NumEnums:      0,
+			NumEnums:      2,
 			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_weir_v1_tables_proto_goTypes,
 		DependencyIndexes: file_weir_v1_tables_proto_depIdxs,
+		EnumInfos:         file_weir_v1_tables_proto_enumTypes,
 		MessageInfos:      file_weir_v1_tables_proto_msgTypes,
 	}.Build()
 	File_weir_v1_tables_proto = out.File

@@ -91,7 +91,7 @@ func (r *reign) advances(view *fsm.View, only []fsm.ChangefeedID, all bool) []fs
 	var asks []fsm.Command
 	now, holders := r.cfg.Clock.Now(), make(map[fsm.ChangefeedID]holding)
 	for feed := range view.Changefeeds() {
-		if feed.Status == fsm.ChangefeedIsRemoving || (!all && !slices.Contains(only, feed.ID)) {
+		if feed.Status == fsm.ChangefeedIsRemoving || feed.Status == fsm.ChangefeedIsCreating || (!all && !slices.Contains(only, feed.ID)) {
 			continue
 		}
 		ask, holder := r.bound(view, feed)

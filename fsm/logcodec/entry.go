@@ -86,6 +86,10 @@ func codeProposal(c *wire.Coder, p *fsm.Proposal) {
 	c.Uint64(&p.RequestTimeMS)
 	wire.Int(c, &p.WallMS)
 	wire.Str(c, &p.By)
+	if p.Level >= fsm.Level3 {
+		c.Uint64(&p.Fingerprint.A)
+		c.Uint64(&p.Fingerprint.B)
+	}
 }
 
 // DecodeEntry reads a whole entry. Every error is an ErrEntry.

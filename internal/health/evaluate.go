@@ -96,6 +96,17 @@ func (e *evaluation) checkStatus() {
 		f.reason, f.detail = ReasonPaused, "continue with: weir changefeed resume "+e.feed.Name
 	case fsm.ChangefeedIsRemoving:
 		f.reason, f.detail = ReasonRemoving, "the changefeed is being removed"
+		if e.View.AwaitsCleanup(e.feed) {
+			f.detail = "an agent is dropping the replication slot"
+			if e.feed.Reason != "" {
+				f.severity, f.reason = failing, ReasonCleanupFailed
+				f.detail = fmt.Sprintf("the replication slot could not be dropped: %s: %s; if the source is gone for good, run: "+
+					"weir changefeed remove %s --keep-slot", e.feed.Reason, e.feed.Detail, e.feed.Name)
+			}
+		}
+	case fsm.ChangefeedIsCreating:
+		f.severity, f.reason = notRunning, ReasonCreating
+		f.detail = "an agent is creating the replication slot, which waits for the transactions that are open at the source"
 	case fsm.ChangefeedRunning:
 		return
 	}

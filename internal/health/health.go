@@ -36,6 +36,8 @@ const (
 	ReasonBarrierUndecided = "BARRIER_UNDECIDED"
 	ReasonPaused           = "CHANGEFEED_PAUSED"
 	ReasonRemoving         = "CHANGEFEED_REMOVING"
+	ReasonCreating         = "CHANGEFEED_CREATING"
+	ReasonCleanupFailed    = "SLOT_CLEANUP_FAILED"
 )
 
 // Health is the result for one changefeed.

@@ -1,0 +1,43 @@
+package fsm
+
+import "github.com/weir-project/weir/fsm/internal/wire"
+
+// RecordVerdict stores the result of a request that was decided outside the state machine, such as a failed check at a
+// source, so that retries return it. It changes nothing else.
+type RecordVerdict struct {
+	Reason Reason
+	Facts  Facts
+}
+
+// RecordFailure records a failure with a reason code of a source or sink. Those codes are an open set, so they are
+// stored as a fact; [Verdict.Code] returns them.
+func RecordFailure(code, detail string) *RecordVerdict {
+	return &RecordVerdict{Reason: Malformed, Facts: Facts{Limit: clipText(code), Detail: clipText(detail)}}
+}
+
+// External reports whether the verdict comes from [RecordFailure].
+func (v Verdict) External() bool { return v.Reason == Malformed && v.Facts.Limit != "" }
+
+// Code is the reason code that callers see.
+func (v Verdict) Code() string {
+	if v.External() {
+		return v.Facts.Limit
+	}
+	return v.Reason.String()
+}
+
+// Kind of the command.
+func (*RecordVerdict) Kind() CommandKind { return KindRecordVerdict }
+
+// Code names the fields in log order.
+func (m *RecordVerdict) Code(c *wire.Coder) {
+	wire.Uint8(c, &m.Reason)
+	m.Facts.code(c)
+}
+
+func (m *RecordVerdict) apply(s *State, _ entryContext) Verdict {
+	if v := s.RequireLevel(Level3); !v.OK() {
+		return v
+	}
+	return Verdict{Reason: m.Reason, Facts: m.Facts}
+}
