@@ -36,7 +36,8 @@ func permissions() map[string]permission {
 	grant(anyone, "grpc.health.v1.Health", "Check", "List", "Watch")
 	grant(anyone, "grpc.reflection.v1.ServerReflection", "ServerReflectionInfo")
 	grant(anyone, "grpc.reflection.v1alpha.ServerReflection", "ServerReflectionInfo")
-	grant(anyone, "weir.v1.Cluster", "GetStatus") // every client reads the log time for its request headers
+	grant(anyone, "weir.v1.Cluster", "GetStatus")   // every client reads the log time for its request headers
+	grant(anyone, "weir.v1.Members", "ListMembers") // and follows membership changes
 
 	read := permission{roles: []identity.Role{identity.Reader, identity.Operator, identity.Server}}
 	grant(read, "weir.v1.Barriers", "ListBarriers", "GetBarrier")
@@ -44,7 +45,6 @@ func permissions() map[string]permission {
 	grant(read, "weir.v1.Cluster", "GetServerStatus", "HashAt", "GetPolicy")
 	grant(read, "weir.v1.Dispatchers", "ListDispatchers", "GetDispatcher", "GetHistory")
 	grant(read, "weir.v1.Explain", "ExplainDispatcher", "ExplainOperator", "ExplainBarrier", "ExplainRequest", "DryRun", "GetStateAt")
-	grant(read, "weir.v1.Members", "ListMembers")
 	grant(read, "weir.v1.Nodes", "ListNodes", "GetNode")
 	grant(read, "weir.v1.Operators", "GetOperator", "ListOperators", "WaitOperator")
 	grant(read, "weir.v1.Tables", "ListTables")
@@ -57,10 +57,13 @@ func permissions() map[string]permission {
 	grant(operate, "weir.v1.Members", "RemoveServer", "TransferLeadership")
 	grant(operate, "weir.v1.Nodes", "FenceNode", "StartDrain", "ClearDrain")
 	grant(operate, "weir.v1.Operators", "AdmitOperator", "AdmitBatch", "AdmitMany", "CancelOperator")
+	// Even the queries of Sources use an agent's database credentials on a URI of the caller's choice.
+	grant(operate, "weir.v1.Sources", "ListSourceTables", "PlanTables", "ListSlots", "DropSlot", "InstallEventTrigger")
 	grant(operate, "weir.v1.Tables", "AddTables", "DropTables")
 
 	ownNode := permission{roles: []identity.Role{identity.Agent, identity.Server}, actsAs: nodeNamedBy}
 	grant(ownNode, "weir.v1.NodeSession", "Register", "Goodbye", "ReportExit", "Session")
+	grant(ownNode, "weir.v1.NodeTasks", "PollTasks", "ConfirmTask", "FinishTask")
 
 	ownServer := permission{roles: []identity.Role{identity.Server}, actsAs: serverNamedBy}
 	grant(ownServer, "weir.v1.Cluster", "AnnounceServer")

@@ -39,7 +39,10 @@ func main() {
 }
 
 func with(servers []string, name string, work func(*client.Client) error) error {
-	api, err := client.New(client.Config{Addresses: servers, By: name})
+	api, err := client.New(client.Config{
+		Addresses: servers, By: name, Logger: hclog.Default(),
+		TLS: client.TLSFiles{CA: os.Getenv("WEIR_TLS_CA"), Cert: os.Getenv("WEIR_TLS_CERT"), Key: os.Getenv("WEIR_TLS_KEY")},
+	})
 	if err != nil {
 		return err
 	}

@@ -104,6 +104,8 @@ func (a *Authority) Issue(dir string, now time.Time, validFor time.Duration, rep
 		}
 		if id.Role == Server {
 			template.DNSNames = append(template.DNSNames, ServerName)
+		}
+		if id.Role == Server || id.Role == Agent { // an agent serves its metrics
 			template.ExtKeyUsage = append(template.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 		}
 		cert, key, err := generate(template, a)

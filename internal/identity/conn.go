@@ -78,6 +78,12 @@ func (s *Store) Connect(ctx context.Context, raw net.Conn, protocols ...string) 
 	if e, ok := errors.AsType[tls.RecordHeaderError](err); ok && e.Conn != nil {
 		return nil, errNotEnabled()
 	}
+	if e, ok := errors.AsType[*Error](err); ok && e.Reason == ReasonUntrusted { // either end may be the foreign one
+		own := c.own.chain[0]
+		return nil, errorf(e.Reason, "the server's %s (issuer %.80q) is not trusted by %s; this client has %s (issuer %q); give both ends "+
+			"the cluster's CA bundle and a certificate from that CA (weir tls issue), including any intermediate CA",
+			describe(c.chain[0]), c.chain[0].Issuer, c.own.trust.path, describe(own), own.Issuer)
+	}
 	return nil, c.explainHandshake(err)
 }
 
