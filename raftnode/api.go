@@ -19,6 +19,9 @@ import (
 // others are zero. A refusal by the state machine is a verdict and no error: use [Outcome] where it must not be
 // overlooked.
 func (n *Node) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error) {
+	if err := n.checkSpace(ctx, proposals); err != nil {
+		return nil, err
+	}
 	return n.propose(ctx, false, proposals)
 }
 

@@ -104,6 +104,9 @@ type Config struct {
 	// TrailingLogs are kept in the log behind a snapshot, so that a follower which was away needs none. Negative means
 	// none at all, for tests.
 	TrailingLogs int
+	// MinFreeSpace is the low-space threshold and DiskReserve the size of the reserve file, in bytes. Zero scales with the
+	// file system; negative disables.
+	MinFreeSpace, DiskReserve int64
 
 	Logger hclog.Logger
 	Clock  clock.Clock

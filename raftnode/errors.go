@@ -30,6 +30,8 @@ const (
 	ClassFenced
 	// ClassTooLarge: not proposed; the command does not fit in a log entry.
 	ClassTooLarge
+	// ClassDiskSpaceLow: not proposed; the command adds work, and no majority of the servers has disk space.
+	ClassDiskSpaceLow
 )
 
 // String is the stable code of the class.
@@ -49,6 +51,8 @@ func (c Class) String() string {
 		return "SERVER_FENCED"
 	case ClassTooLarge:
 		return "TOO_LARGE"
+	case ClassDiskSpaceLow:
+		return "DISK_SPACE_LOW"
 	default:
 		return "CLASS_" + strconv.Itoa(int(c))
 	}
@@ -57,7 +61,7 @@ func (c Class) String() string {
 // MaybeProposed says whether what failed may have entered the log. A class that this code does not know may have.
 func (c Class) MaybeProposed() bool {
 	switch c {
-	case ClassNotLeader, ClassOverloaded, ClassTransferring, ClassShuttingDown, ClassFenced, ClassTooLarge:
+	case ClassNotLeader, ClassOverloaded, ClassTransferring, ClassShuttingDown, ClassFenced, ClassTooLarge, ClassDiskSpaceLow:
 		return false
 	case ClassUnknownOutcome:
 		return true
@@ -83,6 +87,8 @@ var (
 	ErrFenced = errors.New("this server is fenced")
 	// ErrTooLarge was not proposed.
 	ErrTooLarge = errors.New("the command is too large")
+	// ErrDiskSpaceLow was not proposed.
+	ErrDiskSpaceLow = errors.New("new work is rejected")
 )
 
 func (c Class) sentinel() error {
@@ -101,6 +107,8 @@ func (c Class) sentinel() error {
 		return ErrFenced
 	case ClassTooLarge:
 		return ErrTooLarge
+	case ClassDiskSpaceLow:
+		return ErrDiskSpaceLow
 	default:
 		return nil
 	}
@@ -147,6 +155,8 @@ func (e *Error) Error() string {
 		return s + "; call another server"
 	case ClassTooLarge:
 		return s + "; split it"
+	case ClassDiskSpaceLow:
+		return s + "; free space for the data directory (weir cluster status shows how much), then retry; no restart is needed"
 	default:
 		return s
 	}

@@ -50,6 +50,10 @@ type FaultHooks struct {
 	Apply func(index uint64)
 	// Proposed is told when an entry with that many commands is handed to Raft, after it was stamped with term.
 	Proposed func(term uint64, commands int)
+	// DiskSpace reports the free and total bytes of a server without a data directory.
+	DiskSpace func() (free, total int64)
+	// StoreSnapshot is called before a snapshot is written.
+	StoreSnapshot func() error
 }
 
 func (h *FaultHooks) send(peer fsm.ServerID, rpc RPC) error {
@@ -78,6 +82,13 @@ func (h *FaultHooks) storeStable(key []byte) error {
 		return nil
 	}
 	return h.StoreStable(string(key))
+}
+
+func (h *FaultHooks) storeSnapshot() error {
+	if h == nil || h.StoreSnapshot == nil {
+		return nil
+	}
+	return h.StoreSnapshot()
 }
 
 func (h *FaultHooks) apply(index uint64) {

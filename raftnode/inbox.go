@@ -1,6 +1,8 @@
 package raftnode
 
 import (
+	"fmt"
+	"io"
 	"sync/atomic"
 	"time"
 
@@ -62,6 +64,9 @@ func (b *inbox) run(in <-chan raft.RPC) {
 		case <-ticker.C():
 			b.stamp()
 		case rpc := <-in:
+			if b.intercept(rpc) {
+				continue
+			}
 			b.observe(rpc, b.stamp())
 			select {
 			case b.out <- rpc:
@@ -70,6 +75,26 @@ func (b *inbox) run(in <-chan raft.RPC) {
 			}
 		}
 	}
+}
+
+// intercept responds to disk space probes, and to every RPC while Raft is waiting for space.
+func (b *inbox) intercept(rpc raft.RPC) bool {
+	switch probe := isSpaceProbe(rpc); {
+	case probe && b.n.watchdog.hasRoom():
+		rpc.Respond(&raft.AppendEntriesResponse{}, nil)
+	case probe:
+		rpc.Respond(nil, errSpaceLow)
+	case b.n.guard.isFull():
+		go func() {
+			if rpc.Reader != nil { // the sender of a snapshot reads no response until it has sent everything
+				_, _ = io.Copy(io.Discard, rpc.Reader)
+			}
+			rpc.Respond(nil, fmt.Errorf("server %s: %w", b.n.cfg.ID, errDiskFull))
+		}()
+	default:
+		return false
+	}
+	return true
 }
 
 // stamp returns the earliest time at which an RPC read now may have arrived. While the process is paused, RPCs wait in

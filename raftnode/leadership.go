@@ -42,6 +42,8 @@ type leadership struct {
 	log      hclog.Logger
 	now      atomic.Pointer[tenure]
 	stepDown chan string // one slot: why leadership is to be given up
+	// transferred is when the library last finished or abandoned a transfer.
+	transferred atomic.Pointer[clock.Reading]
 }
 
 func newLeadership(n *Node) *leadership {
@@ -73,7 +75,9 @@ func (l *leadership) run(ctx context.Context) {
 				l.establish(ctx)
 			}
 		case reason := <-l.stepDown:
-			l.giveUp(ctx, reason)
+			if l.now.Load() != nil { // the request may have outlived its term
+				l.giveUp(ctx, reason)
+			}
 		case <-watch.C():
 			l.watch(ctx)
 		}
@@ -84,9 +88,14 @@ func (l *leadership) run(ctx context.Context) {
 // followers that answer heartbeats and store nothing, nor a state machine that stands still.
 func (l *leadership) watch(ctx context.Context) {
 	limit := l.commitLimit()
-	if age := l.n.proposer.oldest(l.n.cfg.Clock.Now()); age > limit && l.now.Load() != nil {
+	if age := l.n.proposer.oldest(l.n.cfg.Clock.Now()); age > limit && l.now.Load() != nil && !l.waitsForSpace() {
 		l.giveUp(ctx, fmt.Sprintf("an entry has not been committed and applied for %v", age))
 	}
+}
+
+// waitsForSpace reports whether a full disk explains why a single server does not commit. It then keeps its term.
+func (l *leadership) waitsForSpace() bool {
+	return l.n.singleServer() && l.n.guard.wasFull(l.commitLimit())
 }
 
 // commitLimit is how long an entry may take before the leader gives up. A single server can only give up by exiting, so
@@ -103,8 +112,12 @@ func (l *leadership) patience() time.Duration { return 3 * l.n.cfg.Timing.Electi
 
 // establish opens the term: BeginTerm applied, the cluster's first generation begun if it has none, then the gate.
 func (l *leadership) establish(ctx context.Context) {
-	term, ok := l.beginTerm(ctx)
-	if !ok {
+	term, err := l.beginTerm(ctx)
+	for err != nil && ctx.Err() == nil && l.n.raft.State() == raft.Leader && l.waitsForSpace() {
+		term, err = l.beginTerm(ctx)
+	}
+	if err != nil {
+		l.abandon(ctx, err)
 		return
 	}
 	tctx, cancel := context.WithCancel(ctx)
@@ -126,26 +139,35 @@ func (l *leadership) establish(ctx context.Context) {
 }
 
 // beginTerm proposes BeginTerm until it is applied in the term that it was stamped with, or this server leads no more.
-func (l *leadership) beginTerm(ctx context.Context) (term uint64, ok bool) {
+func (l *leadership) beginTerm(ctx context.Context) (uint64, error) {
 	tctx, cancel := context.WithTimeout(ctx, l.patience()+l.commitLimit())
 	defer cancel()
 	for l.n.raft.State() == raft.Leader {
-		term = l.n.raft.CurrentTerm()
+		term := l.n.raft.CurrentTerm()
 		err := l.proposeBeginTerm(tctx, term)
 		if err == nil {
 			l.n.noteCommit()
-			return term, true
+			return term, nil
 		}
 		l.log.Debug("begin the term", "term", term, "error", err)
-		if tctx.Err() != nil {
-			break
+		if clock.Sleep(tctx, l.n.cfg.Timers, retryDelay) != nil {
+			return 0, err
 		}
-		_ = clock.Sleep(tctx, l.n.cfg.Timers, retryDelay)
 	}
-	if ctx.Err() == nil && l.n.raft.State() == raft.Leader {
+	return 0, ErrNotLeader
+}
+
+// abandon ends a term whose BeginTerm failed.
+func (l *leadership) abandon(ctx context.Context, err error) {
+	switch {
+	case ctx.Err() != nil || l.n.raft.State() != raft.Leader:
+	case l.transferIsStuck(err):
+		_ = l.n.latch.report(&FaultError{
+			Cause: FaultLeadership, What: "Raft rejects every entry because an earlier leadership transfer never ended", Advice: "restart the server",
+		})
+	default:
 		l.giveUp(ctx, "its first entry of the term could not be committed")
 	}
-	return 0, false
 }
 
 func (l *leadership) proposeBeginTerm(ctx context.Context, term uint64) error {
@@ -235,7 +257,7 @@ func (l *leadership) giveUp(ctx context.Context, reason string) {
 		if l.lost(ctx, term) {
 			return
 		}
-		if !l.n.guard.isHanging() { // else the guard's deadline decides
+		if !l.n.guard.isHanging() && !l.n.guard.wasFull(l.patience()) { // otherwise Raft has had no time to notice
 			break
 		}
 	}
@@ -255,21 +277,4 @@ func (l *leadership) lost(ctx context.Context, term uint64) bool {
 		}
 	}
 	return true
-}
-
-// transfer asks Raft once to hand leadership over and waits for the end of it, at most for limit.
-func (n *Node) transfer(ctx context.Context, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	got := make(chan error, 1)
-	n.proposer.routines.Go(func() { got <- n.raft.LeadershipTransfer().Error() })
-	select {
-	case err := <-got:
-		if err != nil {
-			return fmt.Errorf("hand leadership over: %s", err.Error())
-		}
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("hand leadership over: %w", ctx.Err())
-	}
 }

@@ -1,73 +1,13 @@
 package raftnode
 
 import (
-	"fmt"
 	"runtime"
 	"sync/atomic"
-	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"github.com/weir-project/weir/fence/clock"
 )
-
-// diskGuard ends the server when a write fails or hangs. What is on disk is unknown then, and a leader whose disk hangs
-// would go on sending heartbeats, so that nobody takes over.
-type diskGuard struct {
-	latch    *faultLatch
-	log      hclog.Logger
-	clock    clock.Clock
-	timers   clock.Timers
-	slow     time.Duration // what takes longer is reported
-	deadline time.Duration
-	broken   atomic.Bool
-	// waiting is since when Raft's main loop waits for a write; nil while it does not. Writes come one at a time, but for
-	// cuts of the log behind a snapshot, which may hide a later write and are as good a sign of a disk that hangs.
-	waiting atomic.Pointer[clock.Reading]
-}
-
-// isHanging says whether a write has been under way for longer than writes should take.
-func (g *diskGuard) isHanging() bool {
-	since := g.waiting.Load()
-	return since != nil && clock.MaxElapsed(*since, g.clock.Now()) >= g.slow
-}
-
-// write runs do and waits for it no longer than the deadline. After a failure everything is refused: a write that hangs
-// may still land on what would be written next.
-func (g *diskGuard) write(what string, do func() error) error {
-	if g.broken.Load() {
-		return g.latch.get()
-	}
-	now := g.clock.Now()
-	g.waiting.Store(&now)
-	defer g.waiting.CompareAndSwap(&now, nil)
-	done := make(chan error, 1)
-	go func() { done <- do() }()
-	timer := g.timers.NewTimer(g.deadline)
-	defer timer.Stop()
-	select {
-	case err := <-done:
-		if err != nil {
-			return g.fail(what+" failed", err)
-		}
-		if took := clock.MaxElapsed(now, g.clock.Now()); took >= g.slow {
-			g.log.Warn("the disk is slow: nothing is committed through this server meanwhile", "what", what, "took", took)
-		}
-		return nil
-	case <-timer.C():
-		return g.fail(fmt.Sprintf("%s has not returned for %v", what, g.deadline), nil)
-	}
-}
-
-func (g *diskGuard) fail(what string, err error) *FaultError {
-	f := g.latch.report(&FaultError{
-		Cause: FaultStore, What: what, Err: err,
-		Advice: "check the disk and its free space, then start the server again; the data folder has what was acknowledged",
-	})
-	g.broken.Store(true)
-	return f
-}
 
 // logStore is the log as Raft writes it: it notes when entries were received, before they are stored, and writes under
 // the guard.

@@ -29,6 +29,7 @@ type Node struct {
 	stable    *stableStore
 	snaps     *snapshotStore
 	guard     *diskGuard
+	watchdog  *watchdog
 	release   func() error // closes the stores
 
 	archive    archive       // earlier states
@@ -152,6 +153,7 @@ func start(cfg Config, known *registry, parts Parts) (*Node, error) {
 	n.machine = newMachine(&n.cfg, known.self().Cluster, n.latch)
 	n.machine.learnt = func(cluster string) { n.learnt <- cluster } // has room: a folder learns its cluster once
 	n.proposer, n.gate, n.lead = newProposer(&n.cfg), newReadGate(&n.cfg), newLeadership(n)
+	n.watchdog = newWatchdog(n)
 
 	rc := cfg.raftConfig()
 	if err := n.bootstrap(rc, logs); err != nil {

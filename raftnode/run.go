@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/diskspace"
 )
 
 // ErrClosed is returned by Run when the node has been closed or has already run.
@@ -23,12 +24,13 @@ func (n *Node) Run(ctx context.Context) error {
 		return ErrClosed
 	}
 	defer close(n.finished)
+	n.transport.node.Store(n)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var tasks group
 	proposing, stopProposing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopProposing()
-	for _, task := range []func(context.Context){n.lead.run, n.gate.run, n.announce, n.learn, n.reachInitialLevel} {
+	for _, task := range []func(context.Context){n.lead.run, n.gate.run, n.watchdog.run, n.announce, n.learn, n.reachInitialLevel} {
 		tasks.Go(func() { task(ctx) })
 	}
 	var packing sync.WaitGroup
@@ -146,7 +148,14 @@ func (n *Node) learn(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 	case cluster := <-n.learnt:
-		if err := n.known.joined(cluster); err != nil {
+		err := n.known.joined(cluster)
+		for diskspace.IsExhausted(err) {
+			if clock.Sleep(ctx, n.cfg.Timers, fullRetry) != nil {
+				return // the log names the cluster again at the next start
+			}
+			err = n.known.joined(cluster)
+		}
+		if err != nil {
 			_ = n.latch.report(&FaultError{
 				Cause: FaultStore, Err: err, What: "the cluster id cannot be written to the data folder",
 				Advice: "check the disk and its free space, then start the server again",

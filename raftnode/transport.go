@@ -2,7 +2,9 @@ package raftnode
 
 import (
 	"errors"
+	"fmt"
 	"io"
+	"slices"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -28,7 +30,8 @@ type wire interface {
 type transport struct {
 	wire
 	faults *FaultHooks
-	silent atomic.Uint64 // the newest term in which this server gave leadership up
+	node   atomic.Pointer[Node] // set once the node runs
+	silent atomic.Uint64        // the newest term in which this server gave leadership up
 }
 
 var errGivenUp = errors.New("this server has given leadership of the term up")
@@ -47,14 +50,41 @@ func (*transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft
 
 // AppendEntries sends entries or a heartbeat.
 func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	rpc := RPCAppendEntries
-	if isHeartbeat(q) {
-		rpc = RPCHeartbeat
-	}
 	if q.Term <= t.silent.Load() {
 		return errGivenUp
 	}
-	return t.call(id, rpc, func() error { return t.wire.AppendEntries(id, to, q, a) })
+	send := func() error { return t.wire.AppendEntries(id, to, q, a) }
+	if isHeartbeat(q) {
+		return t.call(id, RPCHeartbeat, send)
+	}
+	return t.holdFailure(id, q.Term, t.call(id, RPCAppendEntries, send))
+}
+
+// holdFailure withholds a replication error until the follower responds to a heartbeat again, or replication to it ends. The
+// library doubles an uninterruptible backoff with each error, up to 10 s, during which a follower that has returned gets no
+// entries. This way an outage counts as one error. Heartbeats have their own, short backoff, and log the outage.
+func (t *transport) holdFailure(id raft.ServerID, term uint64, err error) error {
+	n, peer := t.node.Load(), fsm.ServerID(id)
+	if err == nil || n == nil {
+		return err
+	}
+	replicating := func() bool {
+		return n.raft.State() == raft.Leader && n.raft.CurrentTerm() == term &&
+			slices.ContainsFunc(n.storedMembers(), func(m Peer) bool { return m.ID == peer })
+	}
+	poll := n.cfg.Timers.NewTicker(n.cfg.Timing.Commit())
+	defer poll.Stop()
+	for before := n.progressOf(peer).responded; replicating(); {
+		if n.progressOf(peer).responded != before {
+			return fmt.Errorf("the server is responding again after: %w", err)
+		}
+		select {
+		case <-poll.C():
+		case <-n.inbox.done:
+			return err
+		}
+	}
+	return err
 }
 
 // isHeartbeat recognises a heartbeat as the library's network transport does.
@@ -77,7 +107,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, q *
 	if q.Term <= t.silent.Load() {
 		return errGivenUp
 	}
-	return t.call(id, RPCInstallSnapshot, func() error { return t.wire.InstallSnapshot(id, to, q, a, data) })
+	return t.holdFailure(id, q.Term, t.call(id, RPCInstallSnapshot, func() error { return t.wire.InstallSnapshot(id, to, q, a, data) }))
 }
 
 // TimeoutNow asks a server to start an election at once.
@@ -86,6 +116,9 @@ func (t *transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, q *raft.
 }
 
 func (t *transport) call(id raft.ServerID, rpc RPC, do func() error) error {
+	if n := t.node.Load(); n != nil && n.guard.isFull() {
+		return fmt.Errorf("not sent: %w", errDiskFull)
+	}
 	peer := fsm.ServerID(id)
 	if err := t.faults.send(peer, rpc); err != nil {
 		return err

@@ -1,0 +1,51 @@
+package raftnode
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// checkSpace rejects client requests that add work while commits depend on a server that is low on space.
+func (n *Node) checkSpace(ctx context.Context, proposals []fsm.Proposal) error {
+	low := n.watchdog.shortage.Load()
+	if low == nil || !slices.ContainsFunc(proposals, isNewWork) {
+		return nil
+	}
+	// A retry must get its first result. Only a linearizable read includes an attempt that is in flight, or that a newer
+	// leader has applied.
+	view, err := n.Read(ctx)
+	if err != nil {
+		return err
+	}
+	for _, p := range proposals {
+		if _, applied := view.Request(p.Request); applied || p.RequestTimeMS < view.Meta().RequestFloorMS {
+			return nil
+		}
+	}
+	return classError(ClassDiskSpaceLow, "the disk of server "+strings.Join(*low, " and of server ")+" is nearly full")
+}
+
+// isNewWork reports whether a proposal can wait for disk space. The leader's own commands, which have no request id, cannot.
+func isNewWork(p fsm.Proposal) bool {
+	if p.Request == "" {
+		return false
+	}
+	switch c := p.Command.(type) {
+	case *fsm.CreateChangefeed, *fsm.ReserveChangefeed, *fsm.AddTables, *fsm.ResumeChangefeed:
+		return true
+	case *fsm.AdmitOperator:
+		return rebalances(*c)
+	case *fsm.AdmitMany:
+		return slices.ContainsFunc(c.Items, rebalances)
+	default:
+		return false
+	}
+}
+
+// rebalances reports whether an operator rearranges running dispatchers, as opposed to placing or removing one.
+func rebalances(c fsm.AdmitOperator) bool {
+	return c.Op == fsm.OpSplit || c.Op == fsm.OpMerge || c.Op == fsm.OpMove && (c.From != "" || c.FromAny)
+}
