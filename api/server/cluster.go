@@ -15,6 +15,14 @@ import (
 // probeLimit bounds each of the two questions that a probe asks a member.
 const probeLimit = 300 * time.Millisecond
 
+// Watchdog is an optional interface of a [Replica] that adds disk state and follower lag to the status.
+type Watchdog interface {
+	// Disk describes this server's disk. It must not block.
+	Disk() *weirv1.DiskStatus
+	// Lag reports how far a follower is behind. Only the leader knows; other servers return zeros.
+	Lag(id fsm.ServerID) (entries uint64, lagging bool)
+}
+
 // GetStatus implements weir.v1.
 func (s *Server) GetStatus(ctx context.Context, req *weirv1.GetStatusRequest) (*weirv1.GetStatusResponse, error) {
 	view, header, err := s.view(ctx, req)
@@ -32,6 +40,11 @@ func (s *Server) GetStatus(ctx context.Context, req *weirv1.GetStatusRequest) (*
 	}
 	for range view.Nodes() {
 		resp.Nodes++
+	}
+	if w, ok := s.config.Replica.(Watchdog); ok {
+		for _, member := range resp.GetMembers() {
+			member.EntriesBehind, member.Lagging = w.Lag(fsm.ServerID(member.GetId()))
+		}
 	}
 	if req.GetProbeMembers() {
 		s.probe(ctx, resp)
@@ -62,6 +75,7 @@ func (s *Server) probe(ctx context.Context, resp *weirv1.GetStatusResponse) {
 			return err
 		}
 		m.Reachable, m.Role, m.AppliedIndex, m.InContact = true, answer.GetRole(), answer.GetAppliedIndex(), answer.GetInContact()
+		m.Disk = answer.GetDisk()
 		return nil
 	})
 	for _, m := range resp.GetMembers() {
@@ -163,6 +177,9 @@ func (s *Server) GetServerStatus(
 	}
 	if view, _, ok := s.config.Reader.Local(); ok {
 		resp.Cluster = view.Meta().Cluster
+	}
+	if w, ok := s.config.Replica.(Watchdog); ok {
+		resp.Disk = w.Disk()
 	}
 	switch {
 	case lead.Leading:

@@ -57,6 +57,8 @@ const (
 	Internal
 	// PermissionDenied: not proposed; the caller's certificate does not permit the call.
 	PermissionDenied
+	// DiskSpaceLow: not proposed; the request adds work, and no majority of the servers has disk space.
+	DiskSpaceLow
 )
 
 // kind is a row of the table of errors.
@@ -130,6 +132,10 @@ func kinds() map[Kind]kind {
 		PermissionDenied: {
 			outcome.ReasonPermissionDenied, codes.PermissionDenied, outcome.Rejected, 0,
 			"the caller's certificate does not permit this call",
+		},
+		DiskSpaceLow: {
+			outcome.ReasonDiskSpaceLow, codes.ResourceExhausted, outcome.Rejected, 0,
+			"too many servers are low on disk space; free space on them",
 		},
 		Internal: {
 			outcome.ReasonInternal, codes.Internal, outcome.Fault, 0,

@@ -34,7 +34,7 @@ func run() int {
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	return cli.Run(ctx, cli.Env{
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Terminal: terminal(), User: userName(), Getenv: os.Getenv,
-		Connect: plane.Connect, Server: serve.Server, Agent: serve.Agent, Supervise: serve.Supervise, Dev: dev.Run,
+		Connect: plane.Connect, Server: serve.ServerWaitingForSpace, Agent: serve.Agent, Supervise: serve.Supervise, Dev: dev.Run,
 	}, os.Args[1:])
 }
 

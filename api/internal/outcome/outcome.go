@@ -51,6 +51,7 @@ const (
 	ReasonNoLeader          = "NO_LEADER"
 	ReasonLeaderUnreachable = "LEADER_UNREACHABLE"
 	ReasonOverloaded        = "OVERLOADED"
+	ReasonDiskSpaceLow      = "DISK_SPACE_LOW"
 	ReasonTransferring      = "TRANSFERRING"
 	ReasonOutcomeUnknown    = "OUTCOME_UNKNOWN"
 	ReasonShuttingDown      = "SHUTTING_DOWN"

@@ -73,7 +73,7 @@ func (x *call) clusterTables(c *show.Cluster) error {
 	}); err != nil {
 		return err
 	}
-	g := show.NewGrid("SERVER", "ADDRESS", "ROLE", "APPLIED", "CONTACT", "STATE HASH")
+	g := show.NewGrid("SERVER", "ADDRESS", "ROLE", "APPLIED", "CONTACT", "STATE HASH", "LAG", "DISK")
 	hashes := 0
 	for _, m := range c.Members {
 		if m.Hash != "" {
@@ -86,7 +86,7 @@ func (x *call) clusterTables(c *show.Cluster) error {
 		if !m.Reachable {
 			role, contact = "unreachable", m.Error
 		}
-		g.Add(m.ID, m.Address, role, show.Entry(m.AppliedIndex), contact, m.Hash)
+		g.Add(m.ID, m.Address, role, show.Entry(m.AppliedIndex), contact, m.Hash, m.Lag(), m.Disk.Summary())
 	}
 	if err := x.say(""); err != nil {
 		return err

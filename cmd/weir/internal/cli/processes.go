@@ -50,6 +50,9 @@ type serverCmd struct {
 	SnapshotThreshold uint64        `placeholder:"ENTRIES" help:"Take a snapshot after so many log entries. Default: 8192."`
 	SnapshotInterval  time.Duration `placeholder:"TIME" help:"Look so often whether a snapshot is due. Default: 30s."`
 	TrailingLogs      int           `placeholder:"ENTRIES" help:"Keep so many log entries behind a snapshot, at least 64. Default: 10240."`
+
+	MinFreeSpace byteSize `placeholder:"SIZE" help:"Free disk space below which this server is low on space; 0 disables. Default: 512MiB, scaled to the file system and the data."`
+	DiskReserve  byteSize `placeholder:"SIZE" help:"Size of the reserve file that is released when the disk is full; 0 disables. Default: 64MiB, less on small file systems."`
 }
 
 // Run carries the command out.
@@ -58,6 +61,7 @@ func (c *serverCmd) Run(x *call) error {
 		ID: c.ID, DataDir: c.Data, Cluster: c.Cluster, RaftAddress: c.Raft, GRPCAddress: c.GRPC, Profile: c.Profile,
 		TimingMultiplier: c.TimingTimes, SnapshotThreshold: c.SnapshotThreshold, SnapshotInterval: c.SnapshotInterval,
 		TrailingLogs: c.TrailingLogs, MetricsAddress: c.Metrics, LogOutput: x.env.Stderr, LogLevel: c.LogLevel, TLS: c.files(),
+		MinFreeSpace: int64(c.MinFreeSpace), DiskReserve: int64(c.DiskReserve),
 	}
 	grpc := make([]string, 0, len(c.Peer))
 	for _, text := range c.Peer {

@@ -73,6 +73,9 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 	}
 	metrics.add(newCollector(nodeMetrics(), node.Status))
 	logger.Info("running", "node", cfg.Node, "servers", cfg.Servers, "data", cfg.DataDir)
+	if cfg.contact == nil { // otherwise the server of this process notifies
+		defer notifyReady(ctx, logger)()
+	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	if cfg.Signs != nil {

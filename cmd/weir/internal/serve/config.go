@@ -31,6 +31,9 @@ type ServerConfig struct {
 	SnapshotThreshold uint64
 	SnapshotInterval  time.Duration
 	TrailingLogs      int
+	// MinFreeSpace is the low-space threshold and DiskReserve the size of the reserve file, in bytes. Zero scales with the
+	// file system; negative disables.
+	MinFreeSpace, DiskReserve int64
 	// TimingMultiplier stretches every time of Raft, 1 to 10; zero means 1.
 	TimingMultiplier int
 	// Agent, if set, also hosts dispatchers in this process.

@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/raftnode"
 )
 
 // serverStatus is one look at a server. What only a leader knows is empty on the others.
@@ -22,6 +23,8 @@ type serverStatus struct {
 	leases           []control.LeaseInfo
 	watermarks       []control.WatermarkInfo
 	health           map[string]health.Health // by changefeed
+	disk             raftnode.DiskStatus
+	followers        []raftnode.FollowerLag
 }
 
 // status looks at the parts of the server.
@@ -30,6 +33,7 @@ func (p *Plane) status() serverStatus {
 	s := serverStatus{
 		leading: l.Leading, term: l.Term, applied: p.Node.AppliedIndex(), timing: p.timing, counters: p.Leader.Counters(),
 		leases: p.Leader.Leases(), watermarks: p.Leader.Watermarks(), health: p.Leader.AllHealth(),
+		disk: p.Node.Disk(), followers: p.Node.FollowerLags(),
 	}
 	s.contact, s.contactAge = p.Node.Contact()
 	return s
@@ -37,7 +41,7 @@ func (p *Plane) status() serverStatus {
 
 // serverMetrics are the figures of a server's own status. Each is explained in docs/runbook.md.
 func serverMetrics() []family[serverStatus] {
-	return slices.Concat(replicaMetrics(), leaderLeaseMetrics(), leaderWorkMetrics(), leaderViewMetrics(), healthMetrics())
+	return slices.Concat(replicaMetrics(), diskMetrics(), followerMetrics(), leaderLeaseMetrics(), leaderWorkMetrics(), leaderViewMetrics(), healthMetrics())
 }
 
 func replicaMetrics() []family[serverStatus] {

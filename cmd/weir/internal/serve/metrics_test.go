@@ -21,6 +21,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/raftnode"
 )
 
 // fullStatus have something to say about every metric.
@@ -39,6 +40,7 @@ func fullStatus() (dispatcher.Status, serverStatus) {
 	}
 	server := serverStatus{
 		leading: true, term: 5, timing: fence.DefaultTiming(),
+		followers:  []raftnode.FollowerLag{{ID: "s2", Entries: 90, Lagging: true}},
 		counters:   control.Counters{Terms: 2, Expiries: 1, SmallestExpiryMargin: 5 * time.Millisecond},
 		health:     map[string]health.Health{"f": {State: health.Retrying, Reason: "SINK_ERROR", SinceMS: 7000, LagMS: 1500}},
 		leases:     []control.LeaseInfo{{Node: "n1", Heard: true, HeardAge: 100 * time.Millisecond, GateOpen: true}},
@@ -53,7 +55,7 @@ func gathered(t *testing.T) map[string][]string {
 	node, server := fullStatus()
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(newCollector(nodeMetrics(), func() dispatcher.Status { return node }))
-	registry.MustRegister(newCollector(serverMetrics(), func() serverStatus { return server }))
+	registry.MustRegister(serverCollector(func() serverStatus { return server }))
 	families, err := registry.Gather()
 	require.NoError(t, err)
 	problems, err := promlint.NewWithMetricFamilies(families).Lint()
@@ -107,6 +109,7 @@ func TestMetricsAreReadFromTheStatus(t *testing.T) {
 	}, all["weir_changefeed_health"])
 	require.Equal(t, []string{"changefeed=f health=retrying reason=SINK_ERROR 7"}, all["weir_changefeed_health_since_timestamp_seconds"])
 	require.Equal(t, []string{"changefeed=f 1.5"}, all["weir_changefeed_lag_seconds"])
+	require.Equal(t, []string{"server=s2 90"}, all["weir_leader_follower_entries_behind"])
 	overlap := all["weir_lease_overlap_bound_seconds"]
 	require.Equal(t, "clocks=as_stated 0", overlap[0])
 	require.NotEqual(t, "clocks=off_by_a_tenth 0", overlap[1])

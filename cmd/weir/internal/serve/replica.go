@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/server"
+	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
@@ -86,6 +87,33 @@ func (r *replica) Members() []server.RaftMember {
 	return members
 }
 
+var _ server.Watchdog = (*replica)(nil)
+
+// Disk implements server.Watchdog.
+func (r *replica) Disk() *weirv1.DiskStatus {
+	d := r.node().Disk()
+	out := &weirv1.DiskStatus{State: weirv1.DiskState_DISK_STATE_OK, FreeBytes: d.FreeBytes, RequiredBytes: d.RequiredBytes}
+	switch {
+	case d.Full:
+		out.State = weirv1.DiskState_DISK_STATE_FULL
+	case d.Low:
+		out.State = weirv1.DiskState_DISK_STATE_LOW
+	case d.Slow:
+		out.State = weirv1.DiskState_DISK_STATE_SLOW
+	}
+	return out
+}
+
+// Lag implements server.Watchdog.
+func (r *replica) Lag(id fsm.ServerID) (entries uint64, lagging bool) {
+	for _, f := range r.node().FollowerLags() {
+		if f.ID == id {
+			return f.Entries, f.Lagging
+		}
+	}
+	return 0, false
+}
+
 // apiError translates the replica's errors into the API's; both say whether anything was proposed.
 func apiError(err error) error {
 	var e *raftnode.Error
@@ -93,7 +121,7 @@ func apiError(err error) error {
 		return err
 	}
 	out := &server.Error{Kind: kindOf(e), Leader: e.Leader.ID, Address: e.Leader.GRPCAddress, Err: err}
-	if e.Class == raftnode.ClassTooLarge {
+	if e.Class == raftnode.ClassTooLarge || e.Class == raftnode.ClassDiskSpaceLow {
 		out.Text = e.Error()
 	}
 	return out
@@ -116,6 +144,8 @@ func kindOf(e *raftnode.Error) server.Kind {
 		return server.Fenced
 	case raftnode.ClassTooLarge:
 		return server.TooLarge
+	case raftnode.ClassDiskSpaceLow:
+		return server.DiskSpaceLow
 	case raftnode.ClassUnknownOutcome:
 		return server.UnknownOutcome
 	default:

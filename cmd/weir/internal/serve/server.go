@@ -57,8 +57,9 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 	if err != nil {
 		return err
 	}
-	metrics.add(newCollector(serverMetrics(), plane.status))
+	metrics.add(serverCollector(plane.status))
 	logger.Info("serving", "id", cfg.ID, "grpc", cfg.GRPCAddress, "raft", cfg.RaftAddress, "data", cfg.DataDir)
+	defer notifyReady(ctx, logger)()
 	if cfg.Agent == nil {
 		return plane.Run(ctx)
 	}
@@ -101,6 +102,7 @@ func (cfg *ServerConfig) raft() raftnode.Config {
 		ID: fsm.ServerID(cfg.ID), Cluster: cfg.Cluster, DataDir: cfg.DataDir, RaftBind: cfg.RaftAddress,
 		GRPCAddress: announced, Peers: peers, Timing: raftnode.Timing{Multiplier: cfg.TimingMultiplier},
 		SnapshotThreshold: cfg.SnapshotThreshold, SnapshotInterval: cfg.SnapshotInterval, TrailingLogs: cfg.TrailingLogs,
+		MinFreeSpace: cfg.MinFreeSpace, DiskReserve: cfg.DiskReserve,
 		Generation: generation,
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/api/client"
@@ -61,7 +62,8 @@ func Supervise(cfg SuperviseConfig) (code int, err error) {
 		log: newLogger(cfg.Agent.LogOutput, cfg.Agent.LogLevel, "supervisor").With("node", cfg.Agent.Node),
 		command: func() *exec.Cmd {
 			cmd := exec.CommandContext(context.Background(), cfg.Program, cfg.Args...)
-			cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", supervisedEnv, os.Getpid()))
+			// systemd accepts notifications only from the main process, so the supervisor sends them.
+			cmd.Env = append(os.Environ(), "NOTIFY_SOCKET=", fmt.Sprintf("%s=%d", supervisedEnv, os.Getpid()))
 			cmd.Stdin, cmd.Stdout, cmd.Stderr = cfg.Stdin, cfg.Stdout, cfg.Agent.LogOutput
 			return cmd
 		},
@@ -82,6 +84,7 @@ type supervisor struct {
 	// report tells the servers that the process of the incarnation has ended.
 	report  func(ctx context.Context, inc fsm.Incarnation) error
 	reports sync.WaitGroup
+	ready   sync.Once
 }
 
 const (
@@ -154,6 +157,7 @@ func (s *supervisor) run() (int, error) {
 		s.log.Warn("the agent ended by itself; it is started again", "how", l.state.String(), "incarnation", l.inc.String(), "in", pause)
 		select {
 		case <-s.signals: // nothing runs that could be stopped
+			notify(s.log, daemon.SdNotifyStopping)
 			return 0, nil
 		case <-time.After(pause):
 		}
@@ -213,6 +217,7 @@ func (s *supervisor) watch(l *life, child *os.Process, signs <-chan fsm.Incarnat
 				signs = nil
 				continue
 			}
+			s.ready.Do(func() { notify(s.log, daemon.SdNotifyReady) })
 			l.inc, missed, most = max(l.inc, inc), 0, int(s.timing.StandstillAfter()/period)
 		case <-ticks.C:
 			if missed++; missed == most+1 {
@@ -222,6 +227,9 @@ func (s *supervisor) watch(l *life, child *os.Process, signs <-chan fsm.Incarnat
 			}
 		case sig := <-s.signals:
 			_ = child.Signal(l.forward(sig)) // same
+			if l.asked {
+				notify(s.log, daemon.SdNotifyStopping)
+			}
 		case <-done:
 			if signs != nil {
 				for inc := range signs { // told just before the end

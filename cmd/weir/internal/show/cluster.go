@@ -3,6 +3,8 @@ package show
 import (
 	"fmt"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/weir-project/weir/api/weirv1"
 )
 
@@ -43,6 +45,38 @@ type Member struct {
 	Hash         string `json:"hash"`
 	InContact    bool   `json:"in_contact"`
 	Error        string `json:"error"`
+	// EntriesBehind and Lagging are reported only by the leader.
+	EntriesBehind uint64 `json:"entries_behind"`
+	Lagging       bool   `json:"lagging"`
+	Disk          *Disk  `json:"disk,omitempty"`
+}
+
+// Disk is the condition of a server's disk.
+type Disk struct {
+	// State is ok, slow, low or full.
+	State         string `json:"state"`
+	FreeBytes     uint64 `json:"free_bytes"`
+	RequiredBytes uint64 `json:"required_bytes"`
+}
+
+// Summary is a table cell, empty if the condition is unknown.
+func (d *Disk) Summary() string {
+	switch {
+	case d == nil:
+		return ""
+	case d.FreeBytes < d.RequiredBytes:
+		return fmt.Sprintf("%s (%s free, needs %s)", d.State, humanize.IBytes(d.FreeBytes), humanize.IBytes(d.RequiredBytes))
+	default:
+		return d.State
+	}
+}
+
+// Lag is a table cell, empty unless the member is lagging.
+func (m *Member) Lag() string {
+	if !m.Lagging {
+		return ""
+	}
+	return fmt.Sprintf("%d entries", m.EntriesBehind)
 }
 
 // ClusterRow reads the cluster's status.
@@ -60,6 +94,10 @@ func ClusterRow(s *weirv1.GetStatusResponse) Cluster {
 			ID: m.GetId(), Address: m.GetAddress(), RaftAddress: m.GetRaftAddress(), Voter: m.GetVoter(),
 			HighestLevel: m.GetHighestLevel(), Reachable: m.GetReachable(), Role: Word(m.GetRole().String(), "ROLE_"),
 			AppliedIndex: m.GetAppliedIndex(), InContact: m.GetInContact(), Error: m.GetError(),
+			EntriesBehind: m.GetEntriesBehind(), Lagging: m.GetLagging(),
+		}
+		if d := m.GetDisk(); d != nil {
+			row.Disk = &Disk{State: Word(d.GetState().String(), "DISK_STATE_"), FreeBytes: d.GetFreeBytes(), RequiredBytes: d.GetRequiredBytes()}
 		}
 		if d := m.GetHash(); d != nil {
 			row.Hash = fmt.Sprintf("%016x%016x", d.GetA(), d.GetB())

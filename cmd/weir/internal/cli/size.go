@@ -1,0 +1,25 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/dustin/go-humanize"
+)
+
+// byteSize is a flag such as 512MiB. An explicit 0 is stored as -1 (disabled), because the zero value selects the default.
+type byteSize int64
+
+const maxByteSize = 1 << 50
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (s *byteSize) UnmarshalText(text []byte) error {
+	n, err := humanize.ParseBytes(string(text))
+	if err != nil || n > maxByteSize {
+		return fmt.Errorf("%q is not a size between 0 and 1PiB; write it like 512MiB or 2GB", text)
+	}
+	*s = byteSize(n)
+	if n == 0 {
+		*s = -1
+	}
+	return nil
+}

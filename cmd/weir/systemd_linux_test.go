@@ -1,0 +1,99 @@
+package main
+
+import (
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/raftnode"
+)
+
+func unitText(t *testing.T, role string) string {
+	text, err := os.ReadFile("../../deploy/systemd/weir-" + role + ".service")
+	require.NoError(t, err)
+	return string(text)
+}
+
+func unitSetting(t *testing.T, role, key string) string {
+	match := regexp.MustCompile("(?m)^" + key + "=(.*)$").FindStringSubmatch(unitText(t, role))
+	require.NotNil(t, match, key)
+	return match[1]
+}
+
+// Each unit's command becomes ready without a leader, and only its main process sends notifications.
+func TestSystemdNotifications(t *testing.T) {
+	a := loopbackAddresses(t, 4)
+	server := "--id s1 --peer s1=" + a[0] + "=" + a[1] + " --peer s2=" + a[2] + "=" + a[3]
+	for _, tc := range []struct{ role, flags string }{
+		{"server", server}, {"server", server + " --agent"}, {"agent", "--node n1 --servers " + a[1]},
+	} {
+		t.Run(tc.role, func(t *testing.T) {
+			require.Equal(t, "notify", unitSetting(t, tc.role, "Type"))
+			dir, out := t.TempDir(), newOutput()
+			socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: "@weir-test-" + strconv.Itoa(os.Getpid())})
+			require.NoError(t, err)
+			defer func() { require.NoError(t, socket.Close()) }()
+			raw, err := socket.SyscallConn()
+			require.NoError(t, err)
+			require.NoError(t, raw.Control(func(fd uintptr) {
+				require.NoError(t, syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_PASSCRED, 1))
+			}))
+			require.NoError(t, socket.SetReadDeadline(time.Now().Add(time.Minute)))
+
+			line := strings.NewReplacer("/var/lib/weir", dir, "$WEIR_FLAGS", tc.flags).Replace(unitSetting(t, tc.role, "ExecStart"))
+			cmd := program(t, out, strings.Fields(line)[1:]...)
+			cmd.Env = append(cmd.Env, "NOTIFY_SOCKET="+socket.LocalAddr().String())
+			require.NoError(t, cmd.Start())
+			expect := func(state string) {
+				data, control := make([]byte, 256), make([]byte, 256)
+				n, controlSize, _, _, err := socket.ReadMsgUnix(data, control)
+				require.NoError(t, err, "%s", out)
+				require.Contains(t, strings.Split(string(data[:n]), "\n"), state)
+				messages, err := syscall.ParseSocketControlMessage(control[:controlSize])
+				require.NoError(t, err)
+				sender, err := syscall.ParseUnixCredentials(&messages[0])
+				require.NoError(t, err)
+				require.EqualValues(t, cmd.Process.Pid, sender.Pid)
+			}
+			expect("READY=1")
+			require.DirExists(t, filepath.Join(dir, tc.role))
+			require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+			expect("STOPPING=1")
+			require.NoError(t, cmd.Wait(), "%s", out)
+		})
+	}
+}
+
+func TestSystemdRestartsOnlyTransientFaults(t *testing.T) {
+	var permanent []string
+	for cause := raftnode.FaultEntry; !strings.HasPrefix(cause.String(), "FAULT_"); cause++ {
+		if cause != raftnode.FaultStore && cause != raftnode.FaultLeadership {
+			permanent = append(permanent, strconv.Itoa((&raftnode.FaultError{Cause: cause}).ExitCode()))
+		}
+	}
+	require.ElementsMatch(t, permanent, strings.Fields(unitSetting(t, "server", "RestartPreventExitStatus")))
+}
+
+func TestSystemdAcceptsTheUnits(t *testing.T) {
+	if _, err := exec.LookPath("systemd-analyze"); err != nil {
+		t.Skip("systemd-analyze is not installed")
+	}
+	self, err := os.Executable()
+	require.NoError(t, err)
+	for _, role := range []string{"server", "agent"} {
+		path := filepath.Join(t.TempDir(), "weir-"+role+".service")
+		require.NoError(t, os.WriteFile(path, []byte(strings.ReplaceAll(unitText(t, role), "/usr/local/bin/weir", self)), 0o644))
+		out, err := exec.Command("systemd-analyze", "verify", path).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		require.NotContains(t, string(out), "weir-", "unknown settings are only warnings")
+	}
+}
