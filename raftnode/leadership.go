@@ -142,6 +142,7 @@ func (l *leadership) establish(ctx context.Context) {
 func (l *leadership) beginTerm(ctx context.Context) (uint64, error) {
 	tctx, cancel := context.WithTimeout(ctx, l.patience()+l.commitLimit())
 	defer cancel()
+	var previous error // the last attempt may report only the timeout
 	for l.n.raft.State() == raft.Leader {
 		term := l.n.raft.CurrentTerm()
 		err := l.proposeBeginTerm(tctx, term)
@@ -151,8 +152,9 @@ func (l *leadership) beginTerm(ctx context.Context) (uint64, error) {
 		}
 		l.log.Debug("begin the term", "term", term, "error", err)
 		if clock.Sleep(tctx, l.n.cfg.Timers, retryDelay) != nil {
-			return 0, err
+			return 0, errors.Join(previous, err)
 		}
+		previous = err
 	}
 	return 0, ErrNotLeader
 }

@@ -28,18 +28,15 @@ func (n *Node) checkSpace(ctx context.Context, proposals []fsm.Proposal) error {
 	return classError(ClassDiskSpaceLow, "the disk of server "+strings.Join(*low, " and of server ")+" is nearly full")
 }
 
-// isNewWork reports whether a proposal can wait for disk space. The leader's own commands, which have no request id, cannot.
+// isNewWork reports whether a proposal can wait for disk space. The scheduler's operators, which have no request id, cannot.
 func isNewWork(p fsm.Proposal) bool {
-	if p.Request == "" {
-		return false
-	}
 	switch c := p.Command.(type) {
 	case *fsm.CreateChangefeed, *fsm.ReserveChangefeed, *fsm.AddTables, *fsm.ResumeChangefeed:
 		return true
 	case *fsm.AdmitOperator:
-		return rebalances(*c)
+		return p.Request != "" && rebalances(*c)
 	case *fsm.AdmitMany:
-		return slices.ContainsFunc(c.Items, rebalances)
+		return p.Request != "" && slices.ContainsFunc(c.Items, rebalances)
 	default:
 		return false
 	}
