@@ -11,6 +11,7 @@ import (
 const (
 	ReasonSinkStalled   = "SINK_STALLED"
 	ReasonSourceStalled = "SOURCE_STALLED"
+	ReasonUnknownTable  = "UNKNOWN_TABLE"
 )
 
 const (
@@ -44,7 +45,8 @@ func (s *stopwatch) elapsed(now time.Duration) time.Duration {
 // report anything itself. Times are readings of Node.elapsed.
 type activity struct {
 	mu     sync.Mutex
-	source SilenceReporter // nil if the reader is none
+	source SilenceReporter      // nil if the reader is none
+	table  MissingTableReporter // likewise
 
 	streaming stopwatch // since the last copy or stall
 	copying   stopwatch
@@ -65,6 +67,7 @@ func (a *activity) opened(now time.Duration, r Reader) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.source, _ = r.(SilenceReporter)
+	a.table, _ = r.(MissingTableReporter)
 	a.failing, a.streaming, a.quiet = stopwatch{}, stopwatch{true, now}, stopwatch{true, now}
 }
 
@@ -171,10 +174,13 @@ func (a *activity) report(now time.Duration) session.Progress {
 		p.StallDetail = "the source does not respond; check its load and its network connection"
 	case a.copying.running:
 		age = a.copying.elapsed(now)
+	case a.table != nil && a.table.TableMissing():
+		p.StallReason, age = ReasonUnknownTable, a.streaming.elapsed(now)
+		p.StallDetail = "the source has no such table yet; if the name is misspelled, replace it with: weir table drop, weir table add"
 	default:
 		age = a.streaming.elapsed(now)
 	}
-	if p.StateAgeMS = age.Milliseconds(); p.StallReason != "" {
+	if p.StateAgeMS = age.Milliseconds(); p.StallReason != "" && p.StallReason != ReasonUnknownTable {
 		p.LagMS = max(p.LagMS, p.StateAgeMS)
 	}
 	return p

@@ -24,3 +24,11 @@ func (c *Config) authorize(uris ...string) *StopError {
 	}
 	return nil
 }
+
+// Authorize applies Config.Authorize, for work that the process does beside its dispatchers. A denial is a *StopError.
+func (n *Node) Authorize(uri string) error {
+	if denied := n.cfg.authorize(uri); denied != nil {
+		return denied
+	}
+	return nil
+}

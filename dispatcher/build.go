@@ -169,7 +169,7 @@ func (w *worker) openSource(timed, soft context.Context) *ending {
 	}
 	start := w.position()
 	reader, err := source.Open(timed, SourceSpec{
-		URI: work.Source, Cluster: w.life.cluster, Changefeed: work.Changefeed,
+		URI: work.Source, Cluster: w.life.cluster, Changefeed: work.Changefeed, Lease: w.life.gate,
 		Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger, Start: start, Written: w.sunk,
 	})
 	if err != nil {

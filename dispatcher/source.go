@@ -25,6 +25,14 @@ type SourceSpec struct {
 	// Written: the sink has all rows of the span up to it, which may lie beyond Start. They need not be delivered again;
 	// the schema changes must be.
 	Written fsm.Position
+	// Lease, unless nil, lets a source check that the dispatcher is still current before it creates anything lasting.
+	Lease Lease
+}
+
+// Lease is a node's permission to act; [fence.Gate] implements it.
+type Lease interface {
+	// WaitOpen returns as soon as the lease is valid, and fails if it never will be again.
+	WaitOpen(ctx context.Context) (opening uint64, err error)
 }
 
 // Source opens readers of change streams. Implementations must be safe for concurrent use.
@@ -67,6 +75,12 @@ type SilenceReporter interface {
 	// Silence is how long the source has not responded to keepalives. It must not block, and is called concurrently
 	// with the other methods, also after Close.
 	Silence() time.Duration
+}
+
+// MissingTableReporter is a [Reader] that can tell a table that does not exist, perhaps a misspelled one, from an idle one.
+type MissingTableReporter interface {
+	// TableMissing must not block, and is called concurrently with the other methods, also after Close.
+	TableMissing() bool
 }
 
 // StopError stops a dispatcher for a reason that repeating does not heal at once: a malformed line, a schema change that

@@ -141,3 +141,13 @@ func (l *life) standingOf(w *worker) WorkerStatus {
 	}
 	return s
 }
+
+// Identity returns the node's name and its newest incarnation, which is zero before the first registration.
+func (n *Node) Identity() (fsm.NodeName, fsm.Incarnation) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.life == nil {
+		return n.cfg.Node, 0
+	}
+	return n.cfg.Node, n.life.inc
+}

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/planning"
 )
 
 // Barriers yields the barriers that match the request's filters, page by page. It ends at the first error, which it
@@ -67,6 +68,10 @@ func (c *Client) ExplainRequest(ctx context.Context, id string, read *weirv1.Rea
 
 // DryRun returns the verdict that a request would get; nothing is changed.
 func (c *Client) DryRun(ctx context.Context, req *weirv1.DryRunRequest) (*weirv1.DryRunResponse, error) {
+	m := req.ProtoReflect()
+	if set := m.WhichOneof(m.Descriptor().Oneofs().ByName("request")); set != nil && planning.Needed(m.Get(set).Message().Interface()) {
+		return weirv1.NewExplainClient(slowCaller{caller{client: c}, agentTry}).DryRun(ctx, req)
+	}
 	return c.explain.DryRun(ctx, req)
 }
 

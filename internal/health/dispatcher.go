@@ -46,6 +46,8 @@ func (e *evaluation) checkDispatcher(table fsm.Table, row fsm.Dispatcher) {
 		n, _ := e.View.NodeOf(row.Incarnation)
 		f.severity, f.reason, f.sinceMS = notRunning, ReasonNodeUnreachable, e.NowMS
 		f.detail = "node " + string(n.Name) + " sends no heartbeats; its dispatchers are reassigned when it expires"
+	case progress.StallReason == fsm.UnknownTable.String():
+		f.severity, f.reason, f.detail, f.sinceMS = missing, progress.StallReason, progress.StallDetail, reportedSinceMS
 	case progress.StallReason != "":
 		f.severity, f.reason, f.detail, f.sinceMS = failing, progress.StallReason, progress.StallDetail, reportedSinceMS
 	case row.Phase != fsm.Running && !e.inHandover(table, row):

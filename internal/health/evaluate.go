@@ -16,6 +16,7 @@ type severity uint8
 
 const (
 	healthy severity = iota
+	missing          // a table does not exist yet; the others replicate
 	blocked          // at a barrier
 	copying
 	notRunning
@@ -27,7 +28,7 @@ const (
 func (s severity) state() State {
 	return [...]State{
 		healthy: OK, blocked: Retrying, copying: Copying, notRunning: Retrying, failing: Retrying, unschedulable: Retrying,
-		stopped: Stopped,
+		missing: Retrying, stopped: Stopped,
 	}[s]
 }
 
@@ -144,7 +145,7 @@ func (e *evaluation) result() Health {
 		h.SinceMS = max(h.SinceMS, previous.atMS)
 	}
 	h.atMS, h.SinceMS = e.NowMS, min(h.SinceMS, e.NowMS)
-	if h.State != OK { // part of the sink stands where it stood, so it falls further behind
+	if h.State != OK && f.severity != missing { // part of the sink stands where it stood, so it falls further behind
 		h.LagMS = max(h.LagMS, e.NowMS-h.SinceMS)
 		if previous.State != 0 {
 			h.LagMS = max(h.LagMS, previous.LagMS+e.NowMS-previous.atMS)

@@ -9,29 +9,17 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/position"
 )
 
 // errEmpty says that no field of a oneof is set, or one that this version does not know.
 var errEmpty = errors.New("message has no content that this version knows")
 
 // FromPosition spells a position.
-func FromPosition(p fsm.Position) *weirv1.Position {
-	return &weirv1.Position{Ts: p.TS, Stage: weirv1.Stage(p.Stage) + weirv1.Stage_STAGE_NONE}
-}
+func FromPosition(p fsm.Position) *weirv1.Position { return position.Encode(p) }
 
 // ToPosition reads a position; a missing one is before everything, and a bare ts after everything at the ts.
-func ToPosition(p *weirv1.Position) (fsm.Position, error) {
-	switch stage := p.GetStage(); {
-	case stage == weirv1.Stage_STAGE_UNSPECIFIED && p.GetTs() == 0:
-		return fsm.Position{}, nil
-	case stage == weirv1.Stage_STAGE_UNSPECIFIED:
-		return fsm.At(p.GetTs()), nil
-	case stage < 0 || stage > weirv1.Stage_STAGE_SYNC_POINT:
-		return fsm.Position{}, fmt.Errorf("position has the unknown stage %d", stage)
-	default:
-		return fsm.Position{TS: p.GetTs(), Stage: fsm.Stage(stage - weirv1.Stage_STAGE_NONE)}, nil
-	}
-}
+func ToPosition(p *weirv1.Position) (fsm.Position, error) { return position.Decode(p) }
 
 // FromSpan spells a span.
 func FromSpan(s fsm.Span) *weirv1.Span {

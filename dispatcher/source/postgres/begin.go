@@ -32,11 +32,16 @@ func (a Anchor) WithoutRows() fsm.Position { return changelog.RowsAt(a.Start.TS)
 // Begin makes a changefeed's anchor, from which on the server keeps its log. It waits for the transactions that are open at the
 // server. If the anchor is there already it is taken as it is. It checks everything that reading needs.
 func Begin(ctx context.Context, uri, cluster, changefeed string) (Anchor, error) {
+	return CreateSlot(ctx, uri, SlotName(cluster, changefeed), nil)
+}
+
+// CreateSlot is [Begin] for a slot name. With a confirm function the caller is the slot's only creator, and terminates
+// a predecessor that is still at work.
+func CreateSlot(ctx context.Context, uri, name string, confirm Confirm) (Anchor, error) {
 	loc, err := parseURI(uri)
 	if err != nil {
 		return Anchor{}, err
 	}
-	name := SlotName(cluster, changefeed)
 	conn, err := loc.connect(ctx, false)
 	if err != nil {
 		return Anchor{}, err
@@ -44,6 +49,13 @@ func Begin(ctx context.Context, uri, cluster, changefeed string) (Anchor, error)
 	defer hangUp(conn)
 	if err := loc.checkTrigger(ctx, conn); err != nil {
 		return Anchor{}, err
+	}
+	mode := lockShared
+	if confirm != nil {
+		mode = lockExclusive
+	}
+	if err := lockSlot(ctx, conn, name, mode, confirm); err != nil {
+		return Anchor{}, loc.explain("lock replication slot "+name, err)
 	}
 	slot, created, err := ensureAnchor(ctx, conn, name)
 	if err != nil {

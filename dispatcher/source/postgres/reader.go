@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -29,6 +30,7 @@ type reader struct {
 	made    *changelog.Assembler
 	stopped error // why reading ended for good
 	marks   marks
+	missing atomic.Bool // the table was not in the catalog, and has had no change since
 }
 
 var _ dispatcher.Releaser = (*reader)(nil)
@@ -41,6 +43,9 @@ func (r *reader) Next(ctx context.Context) (dispatcher.Transaction, error) {
 	tx, err := r.next(ctx)
 	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok {
 		r.stopped = stop
+	}
+	if len(tx.Changes) > 0 || tx.Event != nil {
+		r.missing.Store(false)
 	}
 	return tx, err
 }
@@ -149,6 +154,9 @@ func (r *reader) Release(ctx context.Context, at fsm.Position) error {
 
 // Copying says whether the reader begins with a copy of the table; see [dispatcher.Copier].
 func (r *reader) Copying() bool { return r.copying }
+
+// TableMissing implements [dispatcher.MissingTableReporter].
+func (r *reader) TableMissing() bool { return r.missing.Load() }
 
 // Silence is how long the server has left status requests unanswered; see [dispatcher.SilenceReporter].
 func (r *reader) Silence() time.Duration {

@@ -3,49 +3,24 @@ package postgres
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/slotname"
 )
 
 // A changefeed has one lasting slot at the server, its anchor: it keeps the log from the changefeed's watermark on, and
 // nobody reads from it. Whoever reads makes a copy of it, which ends with the session that made it.
 
-const (
-	slotPrefix = "weir_"
-	pluginName = "wal2json"
+const pluginName = "wal2json"
 
-	// How much of each part goes into a name; with the suffix of a copy it has at most 63 bytes.
-	ofCluster, ofFeed, ofHash = 12, 20, 8
-)
-
-// SlotName is the name of a changefeed's anchor: weir_CLUSTER_CHANGEFEED_HASH, in the letters and the length that the
-// server allows. The hash tells names apart that look alike then.
-func SlotName(cluster, changefeed string) string {
-	sum := sha256.Sum256([]byte(cluster + "\x00" + changefeed))
-	return slotPrefix + slug(cluster, ofCluster) + "_" + slug(changefeed, ofFeed) + "_" + hex.EncodeToString(sum[:])[:ofHash]
-}
-
-func slug(name string, most int) string {
-	var b strings.Builder
-	for _, c := range []byte(strings.ToLower(name)) {
-		if b.Len() == most {
-			break
-		}
-		if (c < 'a' || c > 'z') && (c < '0' || c > '9') {
-			c = '_'
-		}
-		b.WriteByte(c)
-	}
-	return b.String()
-}
+// SlotName is the name of a changefeed's anchor: weir_CLUSTER_CHANGEFEED_HASH.
+func SlotName(cluster, changefeed string) string { return slotname.Of(cluster, changefeed) }
 
 // copyName is a name for a slot of one session.
 func copyName(anchor string) string {
@@ -68,15 +43,15 @@ type Slot struct {
 
 // Anchor is the name of the anchor that the slot is, or is a copy of.
 func (s *Slot) Anchor() string {
-	if at := strings.LastIndexByte(s.Name, '_'); s.Temporary && at > 0 {
-		return s.Name[:at]
+	if s.Temporary {
+		return slotname.Original(s.Name)
 	}
 	return s.Name
 }
 
 // OfCluster says whether the slot's name is one that a cluster gives.
 func (s *Slot) OfCluster(cluster string) bool {
-	return strings.HasPrefix(s.Name, slotPrefix+slug(cluster, ofCluster)+"_")
+	return slotname.InCluster(s.Name, cluster)
 }
 
 const slotColumns = `SELECT slot_name, temporary, active, coalesce(confirmed_flush_lsn, '0/0') - '0/0'::pg_lsn,
@@ -105,7 +80,7 @@ func Slots(ctx context.Context, uri string) ([]Slot, error) {
 	}
 	var slots []Slot
 	err = loc.with(ctx, "list slots", func(conn *pgconn.PgConn) error {
-		rows, err := ask(ctx, conn, slotColumns+"starts_with(slot_name, $1) ORDER BY slot_name", slotPrefix)
+		rows, err := ask(ctx, conn, slotColumns+"starts_with(slot_name, $1) ORDER BY slot_name", slotname.Prefix)
 		for _, r := range rows {
 			s, serr := slotOf(r)
 			if serr != nil {
@@ -119,22 +94,7 @@ func Slots(ctx context.Context, uri string) ([]Slot, error) {
 }
 
 // DropSlot removes a slot that Weir has made; it is no error if it is gone.
-func DropSlot(ctx context.Context, uri, name string) error {
-	loc, err := parseURI(uri)
-	if err != nil {
-		return err
-	}
-	if !strings.HasPrefix(name, slotPrefix) {
-		return invalid(uri, fmt.Sprintf("slot %q is not Weir's", name))
-	}
-	return loc.with(ctx, "remove slot "+name, func(conn *pgconn.PgConn) error {
-		_, err := ask(ctx, conn, "SELECT pg_drop_replication_slot($1)", name)
-		if hasCode(err, codeNoSlot) {
-			return nil
-		}
-		return err
-	})
-}
+func DropSlot(ctx context.Context, uri, name string) error { return RemoveSlot(ctx, uri, name, nil) }
 
 // Codes of the server's answers.
 const (

@@ -63,22 +63,46 @@ func (s *Source) Open(ctx context.Context, spec dispatcher.SourceSpec) (dispatch
 		return nil, errors.New("postgres: a reader needs the names of its cluster and its changefeed")
 	}
 	anchor := SlotName(spec.Cluster, spec.Changefeed)
-	if err := prepare(ctx, &loc, &spec, anchor); err != nil {
+	conn, err := loc.connect(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	defer hangUp(conn)
+	if err := lockSlot(ctx, conn, anchor, lockShared, leaseOf(spec.Lease)); err != nil {
+		return nil, loc.explain("lock replication slot "+anchor, err)
+	}
+	if err := prepare(ctx, conn, &loc, &spec, anchor); err != nil {
+		return nil, err
+	}
+	missing := false
+	if spec.Trigger {
+		err = loc.checkTrigger(ctx, conn)
+	} else {
+		missing, err = loc.checkTable(ctx, conn, spec.Table.Ref())
+	}
+	if err != nil {
 		return nil, err
 	}
 	r := &reader{source: s, upstream: s.use(loc, anchor), spec: spec}
+	r.missing.Store(missing)
 	r.copying = !spec.Trigger && spec.Start.Stage == fsm.StageNone && !spec.Start.Less(spec.Written)
 	r.made = changelog.NewAssembler(spec, r)
 	return r, nil
 }
 
-// prepare looks at what can be known before anything is read: the anchor, and whether the log tells what is wanted.
-func prepare(ctx context.Context, loc *location, spec *dispatcher.SourceSpec, anchor string) error {
-	conn, err := loc.connect(ctx, false)
-	if err != nil {
+// leaseOf confirms while the lease is valid. Until then the dispatcher exists, so its changefeed's cleanup has not begun.
+func leaseOf(lease dispatcher.Lease) Confirm {
+	if lease == nil {
+		return nil
+	}
+	return func(ctx context.Context) error {
+		_, err := lease.WaitOpen(ctx)
 		return err
 	}
-	defer hangUp(conn)
+}
+
+// prepare checks that the anchor holds the WAL from the start on, and creates it for an initial copy.
+func prepare(ctx context.Context, conn *pgconn.PgConn, loc *location, spec *dispatcher.SourceSpec, anchor string) error {
 	slot, there, err := findSlot(ctx, conn, anchor)
 	if err == nil && (there || spec.Start.Stage == fsm.StageNone) { // otherwise the lost slot is the cause to report
 		if err := loc.checkStart(ctx, conn, spec.Start.Max(spec.Written)); err != nil {
@@ -98,10 +122,8 @@ func prepare(ctx context.Context, loc *location, spec *dispatcher.SourceSpec, an
 		return loc.slotLost(anchor, "has lost its log, which grew beyond max_slot_wal_keep_size")
 	case spec.Start.Stage != fsm.StageNone && spec.Start.TS < slot.Confirmed.TS:
 		return loc.slotLost(anchor, fmt.Sprintf("begins at %v, after position %v", slot.Confirmed, spec.Start))
-	case spec.Trigger:
-		return loc.checkTrigger(ctx, conn)
 	default:
-		return loc.checkTable(ctx, conn, spec.Table.Ref())
+		return nil
 	}
 }
 
@@ -123,18 +145,18 @@ func (l *location) checkTrigger(ctx context.Context, conn *pgconn.PgConn) error 
 }
 
 // checkTable refuses a table whose changes are not all in the log. One that is gone may still have some there.
-func (l *location) checkTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) error {
+func (l *location) checkTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (missing bool, err error) {
 	t, err := readTable(ctx, conn, name)
 	if err != nil {
-		return l.explain("read the catalog", err)
+		return false, l.explain("read the catalog", err)
 	}
 	if t == nil {
-		return nil
+		return true, nil
 	}
 	if p := t.check(); p != nil {
-		return l.stopAt(p)
+		return false, l.stopAt(p)
 	}
-	return nil
+	return false, nil
 }
 
 // use adds a reader to what is shared for its changefeed.

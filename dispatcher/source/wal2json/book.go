@@ -33,6 +33,7 @@ type books struct {
 type book struct {
 	info    os.FileInfo // of the file when it was opened last
 	readers int
+	index   tableIndex
 	pages   *lru.Cache[int64, *page] // by offset in the file, in sizes of a page
 }
 

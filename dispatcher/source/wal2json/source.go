@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
+	"github.com/weir-project/weir/fsm"
 )
 
 // Config is what the source needs from outside.
@@ -49,7 +51,7 @@ func (s *Source) Open(ctx context.Context, spec dispatcher.SourceSpec) (dispatch
 	}
 	made := changelog.NewAssembler(spec, g)
 	g.wants = made.Wants
-	return &reader{log: g, made: made, poll: s.cfg.Poll}, nil
+	return &reader{log: g, made: made, poll: s.cfg.Poll, table: spec.Table.Ref(), seen: spec.Trigger}, nil
 }
 
 // linesPerLook is how many lines are read between two looks at the context.
@@ -64,6 +66,10 @@ type reader struct {
 	ticks    <-chan time.Time
 	stopPoll func()
 	stopped  error // why reading ended for good
+
+	table   fsm.TableRef
+	seen    bool // the log mentions the table
+	missing atomic.Bool
 }
 
 // Next returns the next transaction; see [dispatcher.Reader].
@@ -98,6 +104,9 @@ func (r *reader) step() error {
 	if err != nil {
 		return err
 	}
+	if !r.seen {
+		tablesOf(l, r.noteTable)
+	}
 	return r.made.Take(l, r.log.order.Open)
 }
 
@@ -116,6 +125,9 @@ func (r *reader) halt(ctx context.Context, err error) error {
 		return r.stopped
 	case !errors.Is(err, io.EOF) && !errors.Is(err, errIncomplete):
 		return err
+	}
+	r.checkMissing(ctx)
+	switch {
 	case r.log.loc.follow:
 		return r.wait(ctx)
 	case errors.Is(err, io.EOF):

@@ -1,0 +1,115 @@
+// Package tasks runs the one-off work at built-in sources and sinks: validation, split planning, and the setup and
+// cleanup of replication slots. Package planning decides which tasks a request needs.
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/source/postgres"
+	"github.com/weir-project/weir/dispatcher/source/wal2json"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/position"
+)
+
+// checkTimeout bounds an advisory check. Dispatchers repeat those, so an unresponsive database fails no request.
+const checkTimeout = 3 * time.Second
+
+// Run runs a task with this process's files and credentials. A task that changes a slot calls confirm first.
+func Run(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) (*weirv1.TaskResult, error) {
+	var err error
+	result, source := &weirv1.TaskResult{}, task.GetSource()
+	switch task.GetKind() { //nolint:exhaustive // every other kind is unknown
+	case weirv1.TaskKind_TASK_KIND_CHECK_SOURCE:
+		err = checkSource(ctx, task)
+	case weirv1.TaskKind_TASK_KIND_LIST_TABLES:
+		result.SourceTables, err = listTables(ctx, source)
+	case weirv1.TaskKind_TASK_KIND_PLAN_TABLES:
+		if result.Tables, err = planTables(ctx, task); err == nil {
+			result.Start, err = planStart(ctx, task) // last, so that the watermark does not overtake it
+		}
+	case weirv1.TaskKind_TASK_KIND_CREATE_SLOT:
+		var anchor postgres.Anchor
+		anchor, err = postgres.CreateSlot(ctx, source, task.GetSlot(), confirm)
+		result.Start = startAt(anchor, task.GetStartMode())
+	case weirv1.TaskKind_TASK_KIND_DROP_SLOT:
+		err = postgres.RemoveSlot(ctx, source, task.GetSlot(), confirm)
+	case weirv1.TaskKind_TASK_KIND_LIST_SLOTS:
+		result.Slots, err = listSlots(ctx, source)
+	case weirv1.TaskKind_TASK_KIND_INSTALL_TRIGGER:
+		err = postgres.Install(ctx, source)
+	default:
+		err = fmt.Errorf("task kind %v is unknown; upgrade the agent", task.GetKind())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+func reject(reason, format string, args ...any) error {
+	return &dispatcher.StopError{Reason: reason, Text: fmt.Sprintf(format, args...)}
+}
+
+func malformed(format string, args ...any) error {
+	return reject(fsm.Malformed.String(), format, args...)
+}
+
+// checkContext leaves at least half of the remaining time for the request itself.
+func checkContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	limit := checkTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2) //nolint:forbidigo // context deadlines use the system clock
+	}
+	return context.WithTimeout(ctx, limit)
+}
+
+// checkSource rejects a malformed URI, and a start beyond the end of the WAL.
+func checkSource(ctx context.Context, task *weirv1.Task) error {
+	source := task.GetSource()
+	if !fsm.HasSlot(source) {
+		_, err := wal2json.Path(source)
+		return err
+	}
+	if err := postgres.CheckURI(source); err != nil || position.IsZero(task.GetStart()) {
+		return err
+	}
+	ctx, cancel := checkContext(ctx)
+	defer cancel()
+	err := postgres.CheckStart(ctx, source, fsm.At(task.GetStart().GetTs()))
+	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok && stop.Reason == postgres.ReasonBeyondWAL {
+		return stop
+	}
+	return nil
+}
+
+func planStart(ctx context.Context, task *weirv1.Task) (*weirv1.Position, error) {
+	if task.GetStartMode() == 0 || !fsm.HasSlot(task.GetSource()) {
+		return task.GetStart(), checkSource(ctx, task)
+	}
+	now, err := postgres.Now(ctx, task.GetSource())
+	return startAt(postgres.Anchor{Start: now}, task.GetStartMode()), err
+}
+
+func startAt(anchor postgres.Anchor, mode weirv1.StartMode) *weirv1.Position {
+	if mode == weirv1.StartMode_START_MODE_NOW {
+		return position.Encode(anchor.WithoutRows())
+	}
+	return position.Encode(anchor.Start)
+}
+
+func listSlots(ctx context.Context, source string) ([]*weirv1.Slot, error) {
+	slots, err := postgres.Slots(ctx, source)
+	rows := make([]*weirv1.Slot, len(slots))
+	for i, s := range slots {
+		rows[i] = &weirv1.Slot{Name: s.Name, Confirmed: position.Encode(s.Confirmed), RetainedBytes: s.RetainedBytes, WalStatus: s.Status}
+		if s.Temporary {
+			rows[i].State = weirv1.SlotState_SLOT_STATE_READING
+		}
+	}
+	return rows, err
+}
