@@ -22,8 +22,8 @@ func (n *Node) announce(ctx context.Context) {
 	}
 	for {
 		wait := announceLater
-		if !n.announced() {
-			if err := n.proposeAnnouncement(ctx); err != nil {
+		if command := n.announcement(); command != nil {
+			if err := n.proposeAnnouncement(ctx, command); err != nil {
 				n.log.Debug("announce this server", "error", err)
 			}
 			wait = announceSoon
@@ -34,19 +34,26 @@ func (n *Node) announce(ctx context.Context) {
 	}
 }
 
-func (n *Node) announced() bool {
+// announcement returns the command that updates this server's row, or nil if the row is current.
+func (n *Node) announcement() fsm.Command {
 	view, fault := n.machine.View()
 	if fault != nil {
-		return true // nothing to do any more
+		return nil
 	}
-	s, ok := view.Server(n.cfg.ID)
-	return ok && s.Address == n.cfg.GRPCAddress && s.HighestLevel == HighestLevel
+	row, self := n.currentRow(n.cfg.ID), n.JoinRequest()
+	current := row.Address == self.Address && row.HighestLevel == self.HighestLevel
+	switch membership := view.RequireLevel(fsm.Level3).OK(); {
+	case membership && (!current || row.RaftAddress != self.RaftAddress || row.Directory != self.Directory):
+		return self
+	case !current:
+		return &fsm.AnnounceServer{Server: self.Server, Address: self.Address, HighestLevel: self.HighestLevel}
+	default:
+		return nil
+	}
 }
 
-func (n *Node) proposeAnnouncement(ctx context.Context) error {
-	p := fsm.Proposal{By: string(n.cfg.ID), Command: &fsm.AnnounceServer{
-		Server: n.cfg.ID, Address: n.cfg.GRPCAddress, HighestLevel: HighestLevel,
-	}}
+func (n *Node) proposeAnnouncement(ctx context.Context, command fsm.Command) error {
+	p := fsm.Proposal{By: string(n.cfg.ID), Command: command}
 	if _, leads := n.lead.leading(); leads {
 		return Outcome(n.Propose(ctx, p))
 	}

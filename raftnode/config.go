@@ -86,6 +86,9 @@ type Config struct {
 	// Peers are the servers of a new cluster, the same list on each of them. Once the cluster exists, the log decides
 	// membership and Peers only supplies addresses.
 	Peers []Peer
+	// Join makes a server with an empty data directory wait to be added to a cluster instead of creating one. See
+	// [Node.JoinRequest].
+	Join bool
 
 	Timing Timing
 	// CommitTimeout: a leader with a proposal that has not committed for so long gives up leadership.

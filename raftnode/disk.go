@@ -23,7 +23,7 @@ const (
 	boltLockTimeout = time.Second
 	snapshotsKept   = 2
 
-	repairRejoin = "move the data folder away and add the server anew, empty and under a new id; the others have its data"
+	repairRejoin = "replace the server: run weir cluster remove, then start it with --join and an empty data directory under a new id"
 )
 
 // disk is what a server keeps on disk, opened.

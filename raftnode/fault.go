@@ -23,6 +23,8 @@ const (
 	FaultCluster
 	// FaultLeadership: this server can neither commit nor give leadership up.
 	FaultLeadership
+	// FaultRemoved: this server was removed from the cluster.
+	FaultRemoved
 )
 
 // String is the stable code of the cause.
@@ -40,6 +42,8 @@ func (c FaultCause) String() string {
 		return "CLUSTER"
 	case FaultLeadership:
 		return "LEADERSHIP"
+	case FaultRemoved:
+		return "SERVER_REMOVED"
 	default:
 		return "FAULT_" + strconv.Itoa(int(c))
 	}

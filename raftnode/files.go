@@ -16,7 +16,7 @@ import (
 
 // The data folder of a server:
 //
-//	FORMAT         "weir-server 1": what this folder is; an unknown version is refused
+//	FORMAT         "weir-server 1", or 2 if the server joined or was restored; an unknown version is refused
 //	identity.json  whose folder it is: server, cluster (empty until known), and a random id of the folder itself
 //	server.pid     who has it open, for messages; the lock is the database's own
 //	raft.db        log, term and vote
@@ -24,6 +24,7 @@ import (
 const (
 	formatFile   = "FORMAT"
 	formatText   = "weir-server 1\n"
+	formatText2  = "weir-server 2\n" // older versions would ignore the identity's lineage and reuse a generation
 	identityFile = "identity.json"
 	pidFile      = "server.pid"
 	databaseFile = "raft.db"
@@ -44,6 +45,11 @@ type identity struct {
 	Begun bool `json:"begun"`
 	// InitialLevel is the feature level of the version that created the cluster; 0 if it is unknown or 1.
 	InitialLevel uint32 `json:"initial_level,omitempty"`
+	// Joiner is set if the server joined an existing cluster. It must never bootstrap one.
+	Joiner bool `json:"joiner,omitempty"`
+	// Lineage is set on all servers of a restored cluster, Restored on its first server only.
+	Lineage  lineage           `json:"lineage,omitempty"`
+	Restored fsm.GenerationWhy `json:"restored,omitempty"`
 	// Peers are the folders that the other servers had when they were first met.
 	Peers map[fsm.ServerID]string `json:"peers,omitempty"`
 }
@@ -58,9 +64,9 @@ func inspect(cfg *Config) (id identity, fresh bool, err error) {
 		return id, true, err
 	case err != nil:
 		return identity{}, false, fmt.Errorf("read the data folder of server %s: %w", cfg.ID, err)
-	case string(format) != formatText:
-		return identity{}, false, fmt.Errorf("the data folder %s has format %q but this version knows %q only: run the version of weir that wrote it",
-			cfg.DataDir, strings.TrimSpace(string(format)), strings.TrimSpace(formatText))
+	}
+	if err := checkFormat(cfg.DataDir, string(format)); err != nil {
+		return identity{}, false, err
 	}
 	id, err = readIdentity(filepath.Join(cfg.DataDir, identityFile))
 	if err != nil {
@@ -83,6 +89,14 @@ func inspect(cfg *Config) (id identity, fresh bool, err error) {
 	return id, false, nil
 }
 
+func checkFormat(dir, format string) error {
+	if format == formatText || format == formatText2 {
+		return nil
+	}
+	return fmt.Errorf("the data directory %s has format %q but this version supports formats 1 and 2: run the version of weir that wrote it",
+		dir, strings.TrimSpace(format))
+}
+
 // newIdentity is for a folder that has no FORMAT file. A log that is there all the same is not overwritten.
 func newIdentity(cfg *Config) (identity, error) {
 	_, err := os.Stat(filepath.Join(cfg.DataDir, databaseFile))
@@ -93,17 +107,17 @@ func newIdentity(cfg *Config) (identity, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return identity{}, fmt.Errorf("read the data folder of server %s: %w", cfg.ID, err)
 	}
-	return identity{Server: cfg.ID, Cluster: cfg.Cluster, Folder: randomID()}, nil
+	return identity{Server: cfg.ID, Cluster: cfg.Cluster, Folder: randomID(), Joiner: cfg.Join}, nil
 }
 
 func readIdentity(path string) (identity, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return identity{}, fmt.Errorf("the identity file %s cannot be read: %w; restore it from a copy or move the folder away and add the server anew under a new id", path, err)
+		return identity{}, fmt.Errorf("the identity file %s cannot be read: %w; restore it from a copy or %s", path, err, repairRejoin)
 	}
 	var id identity
 	if err := json.Unmarshal(data, &id); err != nil || id.Server == "" || id.Folder == "" {
-		return identity{}, fmt.Errorf("the identity file %s is damaged: restore it from a copy or move the folder away and add the server anew under a new id", path)
+		return identity{}, fmt.Errorf("the identity file %s is damaged: restore it from a copy or %s", path, repairRejoin)
 	}
 	return id, nil
 }
@@ -123,7 +137,11 @@ func prepare(dir string, id identity) error {
 	if err := writeIdentity(dir, id); err != nil {
 		return err
 	}
-	return writeFile(filepath.Join(dir, formatFile), []byte(formatText))
+	format := formatText
+	if id.Joiner || id.Lineage != "" {
+		format = formatText2
+	}
+	return writeFile(filepath.Join(dir, formatFile), []byte(format))
 }
 
 func writeIdentity(dir string, id identity) error {

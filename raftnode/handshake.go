@@ -47,6 +47,9 @@ type helloExtension struct {
 	Peers string `json:"peers"`
 	// Joined reports whether the sender's log extends beyond its own bootstrap entry.
 	Joined bool `json:"joined"`
+	// Address is the sender's advertised Raft address.
+	Address string  `json:"address,omitempty"`
+	Lineage lineage `json:"lineage,omitempty"`
 }
 
 // checkVersion rejects a peer that has no version in common with this server.
@@ -152,7 +155,15 @@ func readAnswer(r io.Reader) (hello, error) {
 		return hello{}, err
 	}
 	if refusal != "" {
-		return hello{}, fmt.Errorf("it refused: %s", refusal)
+		return hello{}, &handshakeRejectedError{by: h, reason: refusal}
 	}
 	return h, h.checkVersion()
 }
+
+// handshakeRejectedError is a peer's rejection of this server.
+type handshakeRejectedError struct {
+	by     hello
+	reason string
+}
+
+func (e *handshakeRejectedError) Error() string { return "it refused: " + e.reason }

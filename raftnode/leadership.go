@@ -120,6 +120,12 @@ func (l *leadership) establish(ctx context.Context) {
 		l.abandon(ctx, err)
 		return
 	}
+	if err := l.beginRestoredGeneration(ctx, term); err != nil {
+		if ctx.Err() == nil {
+			_ = l.n.latch.report(&FaultError{Cause: FaultCluster, What: "the restored cluster cannot begin its generation", Err: err})
+		}
+		return
+	}
 	tctx, cancel := context.WithCancel(ctx)
 	t := &tenure{term: term, since: l.n.cfg.Clock.Now(), cancel: cancel, ended: make(chan struct{})}
 	l.now.Store(t)
@@ -145,7 +151,7 @@ func (l *leadership) beginTerm(ctx context.Context) (uint64, error) {
 	var previous error // the last attempt may report only the timeout
 	for l.n.raft.State() == raft.Leader {
 		term := l.n.raft.CurrentTerm()
-		err := l.proposeBeginTerm(tctx, term)
+		err := l.proposeDirectly(tctx, term, &fsm.BeginTerm{Server: l.n.cfg.ID})
 		if err == nil {
 			l.n.noteCommit()
 			return term, nil
@@ -172,12 +178,13 @@ func (l *leadership) abandon(ctx context.Context, err error) {
 	}
 }
 
-func (l *leadership) proposeBeginTerm(ctx context.Context, term uint64) error {
+// proposeDirectly bypasses the proposer, which accepts nothing until the term is established.
+func (l *leadership) proposeDirectly(ctx context.Context, term uint64, command fsm.Command) error {
 	data, err := logcodec.AppendEntry(nil, []fsm.Proposal{{
-		Term: term, WallMS: l.n.cfg.Wall(), By: "leader", Command: &fsm.BeginTerm{Server: l.n.cfg.ID},
+		Term: term, WallMS: l.n.cfg.Wall(), By: "leader", Command: command,
 	}})
 	if err != nil {
-		return fmt.Errorf("encode BeginTerm: %w", err)
+		return fmt.Errorf("encode %s: %w", command.Kind(), err)
 	}
 	future := l.n.raft.Apply(data, l.n.cfg.CommitTimeout/2)
 	got := make(chan error, 1)

@@ -80,7 +80,7 @@ func entryFault(l *raft.Log, err error) *FaultError {
 	f := &FaultError{
 		Cause: FaultEntry, Err: err,
 		What:   fmt.Sprintf("log entry %d of term %d cannot be applied by this version; nothing of it was applied", l.Index, l.Term),
-		Advice: "run the version of weir that the other servers run; if they are the same, move this data folder away and add the server anew under a new id",
+		Advice: "run the version of weir that the other servers run; if they are the same, " + repairRejoin,
 	}
 	if _, unknown := errors.AsType[*logcodec.UnknownCommandError](err); unknown {
 		f.Advice = "upgrade this server to the version of the others and start it again"
@@ -176,7 +176,7 @@ func (m *machine) Restore(r io.ReadCloser) (err error) {
 	if err != nil {
 		return m.latch.report(&FaultError{
 			Cause: FaultSnapshot, Err: err, What: "a snapshot cannot be read",
-			Advice: "compare the versions of the servers; if they are the same, move this data folder away and add the server anew under a new id",
+			Advice: "compare the versions of the servers; if they are the same, " + repairRejoin,
 		})
 	}
 	m.mu.Lock()

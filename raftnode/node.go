@@ -23,6 +23,9 @@ type Node struct {
 	latch   *faultLatch
 	known   *registry
 
+	conns      *stream  // nil without a network
+	advertised sync.Map // fsm.ServerID to the Raft address in its latest handshake
+
 	transport *transport
 	inbox     *inbox
 	progress  *progressWire
@@ -98,7 +101,7 @@ func Open(cfg Config) (_ *Node, err error) {
 	if err != nil {
 		return nil, d.explain(err)
 	}
-	n.release = d.close
+	n.release, n.conns = d.close, conns
 	conns.start(n)
 	return n, nil
 }
@@ -109,7 +112,7 @@ func OpenWith(cfg Config, parts Parts) (*Node, error) {
 	if err := cfg.validateCommon(); err != nil {
 		return nil, err
 	}
-	known := &registry{id: identity{Server: cfg.ID, Cluster: cfg.Cluster, Folder: randomID()}}
+	known := &registry{id: identity{Server: cfg.ID, Cluster: cfg.Cluster, Folder: randomID(), Joiner: cfg.Join}}
 	return start(cfg, known, parts)
 }
 
@@ -194,6 +197,9 @@ func (n *Node) bootstrap(rc *raft.Config, logs raft.LogStore) error {
 	if !has {
 		if n.known.begun() {
 			return fmt.Errorf("the data folder %s has lost its log: %s", n.cfg.DataDir, repairRejoin)
+		}
+		if n.known.stored().Joiner {
+			return nil
 		}
 		if err := raft.BootstrapCluster(rc, logs, n.stable, n.snaps, n.transport, n.cfg.configuration()); err != nil {
 			return fmt.Errorf("begin the log of a new cluster: %w", err)

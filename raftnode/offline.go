@@ -39,9 +39,9 @@ func OpenOffline(dir string) (*Offline, error) {
 		return nil, fmt.Errorf("%s is no data folder of a server: it has no %s file; name the folder that weir server --data was given", dir, formatFile)
 	case err != nil:
 		return nil, fmt.Errorf("read the data folder %s: %w", dir, err)
-	case string(format) != formatText:
-		return nil, fmt.Errorf("the data folder %s has format %q but this version knows %q only: run the version of weir that wrote it",
-			dir, strings.TrimSpace(string(format)), strings.TrimSpace(formatText))
+	}
+	if err := checkFormat(dir, string(format)); err != nil {
+		return nil, err
 	}
 	id, err := readIdentity(filepath.Join(dir, identityFile))
 	if err != nil {

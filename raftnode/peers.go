@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,23 +12,36 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// The Raft configuration in the log decides which servers are members. Config.Peers decides where they are dialed.
+// The Raft configuration in the log decides which servers are members. Its addresses are never updated: they only identify
+// a server to the transport, and route finds where that server is now.
 
-// storedMembers returns the latest Raft configuration.
+// storedAddress is a joiner's address in the Raft configuration. The library requires unique addresses, and a joiner may
+// have one that a member has moved away from.
+func storedAddress(p Peer) raft.ServerAddress {
+	return raft.ServerAddress(p.RaftAddress + "/" + string(p.ID))
+}
+
+func dialable(stored string) string {
+	address, _, _ := strings.Cut(stored, "/")
+	return address
+}
+
+// configuration returns the latest Raft configuration without blocking. The caller must not modify it.
+func (n *Node) configuration() []raft.Server {
+	return n.raft.GetConfiguration().Configuration().Servers
+}
+
+// storedMembers returns the servers of the latest Raft configuration.
 func (n *Node) storedMembers() []Peer {
-	future := n.raft.GetConfiguration() // returns a copy without blocking
-	if future.Error() != nil {
-		return nil
-	}
 	var peers []Peer
-	for _, s := range future.Configuration().Servers {
-		peers = append(peers, Peer{ID: fsm.ServerID(s.ID), RaftAddress: string(s.Address)})
+	for _, s := range n.configuration() {
+		peers = append(peers, Peer{ID: fsm.ServerID(s.ID), RaftAddress: dialable(string(s.Address))})
 	}
 	return peers
 }
 
-// singleServer reports whether the cluster has no other server to transfer leadership to.
-func (n *Node) singleServer() bool { return len(n.storedMembers()) == 1 }
+// singleServer reports whether the cluster has no other voter to transfer leadership to.
+func (n *Node) singleServer() bool { return len(n.otherVoters()) == 0 }
 
 // peerList formats peers canonically, for comparison and for messages.
 func peerList(peers []Peer) string {
@@ -39,64 +53,84 @@ func peerList(peers []Peer) string {
 	return strings.Join(items, ",")
 }
 
-// route returns the member stored under an address and the addresses to try for it. The stored address is the fallback,
-// so that a mistake in Config.Peers does not disconnect a server that has not moved.
+// route returns the member stored under an address and the addresses to try for it: that of its latest handshake, that of
+// Config.Peers, and the one it announced. The fallbacks keep a mistake in one of them from disconnecting a server.
 func (n *Node) route(stored string) (fsm.ServerID, []string) {
-	for _, m := range n.storedMembers() {
-		if m.RaftAddress != stored {
+	for _, s := range n.configuration() {
+		if string(s.Address) != stored {
 			continue
 		}
-		if configured := n.cfg.peerAddress(m.ID); configured != "" && configured != stored {
-			return m.ID, []string{configured, stored}
+		id := fsm.ServerID(s.ID)
+		value, _ := n.advertised.Load(id)
+		heard, _ := value.(string)
+		var addresses []string
+		for _, a := range []string{heard, n.cfg.peerAddress(id), cmp.Or(n.currentRow(id).RaftAddress, dialable(stored))} {
+			if a != "" && !slices.Contains(addresses, a) {
+				addresses = append(addresses, a)
+			}
 		}
-		return m.ID, []string{stored}
+		if len(addresses) > 0 {
+			return id, addresses
+		}
 	}
-	return "", []string{stored}
+	return "", []string{dialable(stored)}
 }
 
-// self returns this server's handshake message.
+// self returns this server's handshake message. Only founding members have a peer list to compare.
 func (n *Node) self() hello {
 	h := n.known.self()
-	h.Peers, h.Joined = peerList(n.Members()), n.raft.LastIndex() > 1
+	h.Address, h.Joined = n.cfg.RaftAdvertise, n.raft.LastIndex() > 1
+	if h.Lineage == "" && !n.known.stored().Joiner {
+		h.Peers = peerList(n.Members())
+	}
 	return h
 }
 
-// meet decides whether to talk to another server. Each server writes its own peer list as entry 1 of term 1, so Raft
-// would never detect or repair a difference: a server may join only with the same list as the others.
+// meet decides whether to talk to another server. Each founding member writes its own peer list as entry 1 of term 1, so Raft
+// would never detect or repair a difference: it may take part only with the same list as the others.
 func (n *Node) meet(other hello, expect fsm.ServerID) error {
 	self := n.self()
-	if other.Peers == "" || other.Peers == self.Peers {
-		return n.known.meet(other, expect)
+	if err := n.checkMember(self, other); err != nil {
+		return err
 	}
-	mismatch := fmt.Errorf("the --peer lists differ; restart with the same list on every server: %s has %q, %s has %q",
-		self.Server, self.Peers, other.Server, other.Peers)
-	if !self.Joined || !other.Joined {
-		return mismatch
+	var mismatch error
+	if self.Peers != "" && other.Peers != "" && other.Peers != self.Peers {
+		mismatch = fmt.Errorf("the --peer lists differ; use the same list on every server, or --join to add one: %s has %q, %s has %q",
+			self.Server, self.Peers, other.Server, other.Peers)
+		if !self.Joined || !other.Joined {
+			return mismatch
+		}
 	}
 	if err := n.known.meet(other, expect); err != nil {
 		return err
 	}
-	n.peerLog.Warn("accepted a server with a different peer list", "error", mismatch)
+	if mismatch != nil {
+		n.peerLog.Warn("accepted a server with a different peer list", "error", mismatch)
+	}
+	n.advertised.Store(other.Server, other.Address)
 	return nil
 }
 
-// warnChangedPeers logs each difference between Config.Peers and the Raft configuration, and its effect.
+// warnChangedPeers logs each difference between Config.Peers and the founding members, and its effect.
 func (n *Node) warnChangedPeers() {
-	members := n.storedMembers()
-	for _, m := range members {
-		switch configured := n.cfg.peerAddress(m.ID); configured {
-		case m.RaftAddress:
-		case "":
-			n.log.Warn("--peer omits a member, which remains a voter: --peer cannot change membership; add it to the list",
-				"server", m.ID, "stored", m.RaftAddress)
+	if n.self().Peers == "" {
+		return
+	}
+	for _, s := range n.configuration() {
+		id, stored := fsm.ServerID(s.ID), string(s.Address)
+		switch configured := n.cfg.peerAddress(id); {
+		case stored != dialable(stored) || configured == cmp.Or(n.currentRow(id).RaftAddress, stored):
+		case configured == "":
+			n.log.Warn("--peer omits a member, which remains a voter; to remove it, run weir cluster remove", "server", id, "stored", stored)
 		default:
-			n.log.Warn("--peer changes a member's Raft address: the new address is tried first, then the stored one; use the same list on every server",
-				"server", m.ID, "new", configured, "stored", m.RaftAddress)
+			n.log.Warn("--peer changes a member's Raft address: the new address is tried first, then the stored one",
+				"server", id, "new", configured, "stored", stored)
 		}
 	}
+	members := n.storedMembers()
 	for _, p := range n.cfg.Peers {
 		if !slices.ContainsFunc(members, func(m Peer) bool { return m.ID == p.ID }) {
-			n.log.Warn("--peer lists a server that is not a member, which is ignored: --peer cannot change membership; remove it from the list",
+			n.log.Warn("--peer lists a server that is not a member, which is ignored; to add it, start it with --join",
 				"server", p.ID, "members", peerList(members))
 		}
 	}
@@ -106,7 +140,10 @@ func (n *Node) warnChangedPeers() {
 // start is fixed by a restart with the right list. Its term and vote are kept.
 func (n *Node) correctBootstrap(logs raft.LogStore) error {
 	_, last, err := logRange(logs, 0)
-	if err != nil || last != 1 {
+	if err != nil {
+		return err
+	}
+	if err := n.checkJoin(last); err != nil || last != 1 || n.known.stored().Joiner {
 		return err
 	}
 	var l raft.Log

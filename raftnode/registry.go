@@ -20,7 +20,27 @@ type registry struct {
 func (g *registry) self() hello {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return hello{Cluster: g.id.Cluster, Server: g.id.Server, Folder: g.id.Folder}
+	return hello{Cluster: g.id.Cluster, Server: g.id.Server, Folder: g.id.Folder, helloExtension: helloExtension{Lineage: g.id.Lineage}}
+}
+
+func (g *registry) stored() identity {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.id
+}
+
+func lostDirectory(id fsm.ServerID) error {
+	return fmt.Errorf("server %s has lost the data directory that holds its votes; %s", id, repairRejoin)
+}
+
+// adopt stores the cluster that accepted a joiner. Peers met in another lineage may since have reused their ids.
+func (g *registry) adopt(cluster string, l lineage) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.id.Cluster == cluster && g.id.Lineage == l {
+		return nil
+	}
+	return g.remember(func(id *identity) { id.Cluster, id.Lineage, id.Peers = cluster, l, nil })
 }
 
 // meet refuses servers of other clusters, servers that are not who was dialled, and servers that came back under their
@@ -31,6 +51,8 @@ func (g *registry) meet(other hello, expect fsm.ServerID) error {
 	switch {
 	case other.Cluster != "" && g.id.Cluster != "" && other.Cluster != g.id.Cluster:
 		return fmt.Errorf("server %s is of cluster %s and server %s of cluster %s", other.Server, other.Cluster, g.id.Server, g.id.Cluster)
+	case g.id.Joiner && g.id.Cluster == "":
+		return fmt.Errorf("server %s has not joined a cluster yet", g.id.Server)
 	case other.Server == "" || other.Folder == "":
 		return errors.New("the other server does not say who it is")
 	case expect != "" && other.Server != expect:
@@ -40,7 +62,7 @@ func (g *registry) meet(other hello, expect fsm.ServerID) error {
 	}
 	known, met := g.id.Peers[other.Server]
 	if met && known != other.Folder {
-		return fmt.Errorf("server %s has lost the data folder that it had: it must not vote under its old id, add it anew under another", other.Server)
+		return lostDirectory(other.Server)
 	}
 	if met {
 		return nil

@@ -30,7 +30,9 @@ func (n *Node) Run(ctx context.Context) error {
 	var tasks group
 	proposing, stopProposing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopProposing()
-	for _, task := range []func(context.Context){n.lead.run, n.gate.run, n.watchdog.run, n.announce, n.learn, n.reachInitialLevel} {
+	for _, task := range []func(context.Context){
+		n.lead.run, n.gate.run, n.watchdog.run, n.announce, n.learn, n.reachInitialLevel, n.reconcile, n.probePeers,
+	} {
 		tasks.Go(func() { task(ctx) })
 	}
 	var packing sync.WaitGroup

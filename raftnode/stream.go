@@ -31,6 +31,8 @@ type introductions interface {
 	self() hello
 	// meet judges what the other side says; expect is who was dialled, empty for a caller.
 	meet(other hello, expect fsm.ServerID) error
+	// rejected is called when a peer has rejected this server.
+	rejected(e *handshakeRejectedError)
 	// route returns the member stored under an address and the addresses to try for it.
 	route(stored string) (fsm.ServerID, []string)
 }
@@ -249,6 +251,9 @@ func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout 
 			return err
 		}
 		other, err := readAnswer(conn)
+		if e, ok := errors.AsType[*handshakeRejectedError](err); ok && checkCertificate(conn, e.by.Server) == nil {
+			s.intro.rejected(e)
+		}
 		if err != nil {
 			return err
 		}

@@ -87,7 +87,7 @@ func (k *call) run(ctx context.Context) *Error {
 		}
 		e := k.ask(ctx, address)
 		if e == nil {
-			k.client.finder.answered(address)
+			k.client.answered(address)
 			return nil
 		}
 		if outOfWindow(e.Reason) && k.mayRestamp() && restamps < maxRestamps {
@@ -97,6 +97,9 @@ func (k *call) run(ctx context.Context) *Error {
 			}
 			find.restart()
 			continue
+		}
+		if e.Reason == outcome.ReasonGenerationTooOld { // the next call may find a server of the restored cluster
+			k.client.finder.failed(address)
 		}
 		if decided := k.weigh(e); decided != nil {
 			return decided

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -95,6 +96,9 @@ type Client struct {
 	finder  *finder
 	logTime logTimeCache
 
+	discovering   sync.Once
+	stopDiscovery func() // set by discovering
+
 	changefeeds weirv1.ChangefeedsClient
 	tables      weirv1.TablesClient
 	dispatchers weirv1.DispatchersClient
@@ -103,6 +107,7 @@ type Client struct {
 	cluster     weirv1.ClusterClient
 	barriers    weirv1.BarriersClient
 	explain     weirv1.ExplainClient
+	members     weirv1.MembersClient
 	sessions    weirv1.NodeSessionClient
 }
 
@@ -134,6 +139,7 @@ func New(config Config) (*Client, error) {
 	c.nodes = weirv1.NewNodesClient(caller)
 	c.cluster = weirv1.NewClusterClient(caller)
 	c.barriers = weirv1.NewBarriersClient(caller)
+	c.members = weirv1.NewMembersClient(caller)
 	c.explain = weirv1.NewExplainClient(caller)
 	c.sessions = weirv1.NewNodeSessionClient(caller)
 	return c, nil
@@ -141,6 +147,8 @@ func New(config Config) (*Client, error) {
 
 // Close closes the connections. Calls under way fail.
 func (c *Client) Close() {
+	c.discovering.Do(func() { c.stopDiscovery = func() {} })
+	c.stopDiscovery()
 	c.conns.Close()
 	c.tls.Close()
 }

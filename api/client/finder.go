@@ -50,6 +50,20 @@ func (f *finder) failed(address string) {
 	}
 }
 
+func (f *finder) first() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.order[0]
+}
+
+// replace keeps the first address, follows it with the preferred and then the fallback addresses, and forgets all others.
+func (f *finder) replace(preferred, fallback []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	known := slices.DeleteFunc(slices.Clone(f.order), func(a string) bool { return !slices.Contains(preferred, a) })
+	f.order = newFinder(slices.Concat(f.order[:1], known, preferred, fallback)).order
+}
+
 func (f *finder) forget(address string) {
 	if i := slices.Index(f.order, address); i >= 0 {
 		f.order = slices.Delete(f.order, i, i+1)

@@ -125,44 +125,56 @@ func (d *NodeDialer) Goodbye(ctx context.Context, g fsm.Goodbye) error {
 // Open finds the leader and opens a session with it. The context bounds the opening alone; the stream lives until its
 // Close or until it breaks.
 func (d *NodeDialer) Open(ctx context.Context, hello session.Hello) (session.NodeStream, error) {
-	c := d.client
-	ctx, cancel := c.bounded(ctx)
+	ctx, cancel := d.client.bounded(ctx)
 	defer cancel()
+	var stream *nodeStream
+	if e := d.client.findServer(ctx, func(address string) (e *Error) {
+		stream, e = d.client.open(ctx, address, hello)
+		return e
+	}); e != nil {
+		return nil, e
+	}
+	return stream, nil
+}
+
+// findServer tries servers until one accepts a stream or rejects it for good. Streams are not forwarded, so it follows hints.
+func (c *Client) findServer(ctx context.Context, open func(address string) *Error) *Error {
 	find, wait := c.finder.search(), c.backoff()
 	var last *Error
-	for {
-		if ctx.Err() != nil {
-			return nil, openGivenUp(ctx, last)
-		}
+	for ctx.Err() == nil {
 		address, ok := find.next()
 		if !ok {
 			if e := tlsRejection(find.failures); e != nil {
-				return nil, e
+				return e
 			}
 			if wait.wait(ctx) != nil {
-				return nil, openGivenUp(ctx, last)
+				break
 			}
 			find.restart()
 			continue
 		}
-		stream, e := c.open(ctx, address, hello)
+		e := open(address)
 		if e == nil {
-			c.finder.answered(address)
-			return stream, nil
+			c.answered(address)
+			return nil
+		}
+		if e.Reason == outcome.ReasonGenerationTooOld {
+			c.finder.failed(address)
 		}
 		if e.Class != NotProposed {
-			return nil, e
+			return e
 		}
 		last = telling(last, e)
 		find.failed(address, e)
 	}
+	return openGivenUp(ctx, last)
 }
 
 func openGivenUp(ctx context.Context, last *Error) *Error {
 	if last == nil {
 		return &Error{
 			Class: NotProposed, Reason: outcome.ReasonUnreachable, Facts: map[string]string{}, Err: context.Cause(ctx),
-			Message: "the time was over before a server was asked for a session",
+			Message: "the deadline passed before a server was tried",
 		}
 	}
 	e := *last

@@ -4,46 +4,50 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 )
 
-// Forward records where a server can be called: here if this server leads, else at the leader. It takes AnnounceServer
-// alone; every other command comes from a caller of the API, with a request id of its own. Announcing the same again is
-// harmless, so the caller repeats it until it succeeds. The verdict is accepted if the error is nil.
+// Forward records this server's addresses and feature level: here if it leads, else at the leader. It takes AnnounceServer
+// and JoinServer only; every other command comes from a caller of the API, with a request id of its own. Both are idempotent,
+// so the caller retries until it succeeds. The verdict is accepted if the error is nil.
 func (s *Server) Forward(ctx context.Context, p fsm.Proposal) (fsm.Verdict, error) {
-	command, ok := p.Command.(*fsm.AnnounceServer)
-	if !ok {
-		return fsm.Verdict{}, errors.New("only the announcement of a server is forwarded, not " + p.Command.Kind().String())
-	}
 	view, _, ok := s.config.Reader.Local()
 	if !ok {
 		return fsm.Verdict{}, &Error{Kind: NotReady}
 	}
-	// The id is the same only for the same words about the same state: an announcement that another one has undone
-	// meanwhile takes effect again.
-	m := view.Meta()
-	level := strconv.FormatUint(uint64(command.HighestLevel), 10)
-	words := filtersOf(string(command.Server), command.Address, level)
-	req := &weirv1.AnnounceServerRequest{
-		Header: &weirv1.RequestHeader{
-			RequestId: fmt.Sprintf("announce-%016x-%d", words, m.Index), RequestTimeMs: view.RequestTimeMS(), By: p.By,
-		},
-		Server: string(command.Server), Address: command.Address, HighestLevel: command.HighestLevel,
+	// The id includes the index, so an announcement that another has since overwritten takes effect again.
+	header := &weirv1.RequestHeader{
+		RequestId:     fmt.Sprintf("announce-%016x-%d", filtersOf(fmt.Sprint(p.Command)), view.Meta().Index),
+		RequestTimeMs: view.RequestTimeMS(), By: p.By,
 	}
-	handler := func(ctx context.Context, _ any) (any, error) { return s.AnnounceServer(ctx, req) }
-	resp, err := s.answer(ctx, req, weirv1.Cluster_AnnounceServer_FullMethodName, handler)
+	switch c := p.Command.(type) {
+	case *fsm.AnnounceServer:
+		return announce(ctx, s, weirv1.Cluster_AnnounceServer_FullMethodName, s.AnnounceServer, &weirv1.AnnounceServerRequest{
+			Header: header, Server: string(c.Server), Address: c.Address, HighestLevel: c.HighestLevel,
+		})
+	case *fsm.JoinServer:
+		return announce(ctx, s, weirv1.Members_Join_FullMethodName, s.Join, &weirv1.JoinRequest{
+			Header: header, Server: string(c.Server), Address: c.Address, RaftAddress: c.RaftAddress, Directory: c.Directory,
+			HighestLevel: c.HighestLevel, Member: c.Member, Cluster: view.Meta().Cluster,
+		})
+	default:
+		return fsm.Verdict{}, errors.New("only the announcement of a server is forwarded, not " + p.Command.Kind().String())
+	}
+}
+
+func announce[Q interface{ GetServer() string }, R interface{ GetHeader() *weirv1.ResponseHeader }](
+	ctx context.Context, s *Server, method string, handle func(context.Context, Q) (R, error), req Q,
+) (fsm.Verdict, error) {
+	out, err := s.answer(ctx, req, method, func(ctx context.Context, _ any) (any, error) { return handle(ctx, req) })
 	if err != nil {
 		return fsm.Verdict{}, err
 	}
-	answer, ok := resp.(*weirv1.AnnounceServerResponse)
+	resp, ok := out.(R)
 	if !ok {
-		return fsm.Verdict{}, fmt.Errorf("announce: answer is a %T", resp)
+		return fsm.Verdict{}, fmt.Errorf("announce: the response is a %T", out)
 	}
-	return fsm.Verdict{
-		Reason: fsm.Accepted, Facts: fsm.Facts{Server: command.Server}, Index: answer.GetHeader().GetIndex(),
-		Replayed: answer.GetHeader().GetReplayed(),
-	}, nil
+	h := resp.GetHeader()
+	return fsm.Verdict{Reason: fsm.Accepted, Facts: fsm.Facts{Server: fsm.ServerID(req.GetServer())}, Index: h.GetIndex(), Replayed: h.GetReplayed()}, nil
 }

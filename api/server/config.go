@@ -32,6 +32,8 @@ type Config struct {
 	Soft SoftState
 	// History may be nil: only the present state can be asked about then.
 	History History
+	// Membership may be nil: servers cannot be removed then, nor leadership transferred.
+	Membership Membership
 
 	Timers clock.Timers
 	Logger hclog.Logger

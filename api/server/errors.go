@@ -59,6 +59,10 @@ const (
 	PermissionDenied
 	// DiskSpaceLow: not proposed; the request adds work, and no majority of the servers has disk space.
 	DiskSpaceLow
+	// QuorumAtRisk: not proposed; too few of the remaining voters are caught up.
+	QuorumAtRisk
+	// TransferFailed: leadership was not transferred.
+	TransferFailed
 )
 
 // kind is a row of the table of errors.
@@ -144,7 +148,7 @@ func kinds() map[Kind]kind {
 	}
 }
 
-// readKinds is the part of the table that only reads end with.
+// readKinds is the part of the table that only reads and membership changes end with.
 func readKinds() map[Kind]kind {
 	return map[Kind]kind{
 		IndexNotReached: {
@@ -166,6 +170,14 @@ func readKinds() map[Kind]kind {
 		UnknownRequest: {
 			outcome.ReasonUnknownRequest, codes.NotFound, outcome.Rejected, 0,
 			"no answer is remembered under that request id",
+		},
+		QuorumAtRisk: {
+			outcome.ReasonQuorumAtRisk, codes.FailedPrecondition, outcome.Rejected, 0,
+			"the removal would put quorum at risk; restart or remove the servers that are down first",
+		},
+		TransferFailed: {
+			outcome.ReasonTransferFailed, codes.FailedPrecondition, outcome.Rejected, 0,
+			"leadership was not transferred; check the servers with: weir cluster members",
 		},
 		Deadline: {
 			outcome.ReasonDeadline, codes.DeadlineExceeded, outcome.NotProposed, 0,

@@ -38,6 +38,8 @@ type Server struct {
 	weirv1.UnimplementedBarriersServer
 	weirv1.UnimplementedClusterServer
 	weirv1.UnimplementedExplainServer
+	weirv1.UnimplementedMembersServer
+	weirv1.UnimplementedBackupsServer
 	weirv1.UnimplementedNodeSessionServer
 
 	config  Config
@@ -55,6 +57,7 @@ type Server struct {
 	forking sync.Mutex // one goroutine at a time may fork a view
 
 	settingPolicy sync.Mutex // serializes policy changes; see SetPolicy
+	removing      sync.Mutex // makes a removal's quorum check see the previous removal
 
 	mu       sync.Mutex // guards sessions
 	sessions map[*sessionEnd]struct{}
@@ -84,6 +87,8 @@ func New(config Config) (*Server, error) {
 	weirv1.RegisterBarriersServer(s.grpc, s)
 	weirv1.RegisterClusterServer(s.grpc, s)
 	weirv1.RegisterExplainServer(s.grpc, s)
+	weirv1.RegisterMembersServer(s.grpc, s)
+	weirv1.RegisterBackupsServer(s.grpc, s)
 	weirv1.RegisterNodeSessionServer(s.grpc, s)
 	healthv1.RegisterHealthServer(s.grpc, s.health)
 	reflection.Register(s.grpc)

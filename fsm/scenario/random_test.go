@@ -102,7 +102,10 @@ func TestRandomLogsReachWhatTheyShould(t *testing.T) {
 		}
 	}
 	// What no random log can reach: everything is begun in its first entry, and its level is the only one.
-	never := map[fsm.Reason]bool{fsm.NotBootstrapped: true, fsm.FeatureLevel: true, fsm.RewindAcrossDDL: true}
+	never := map[fsm.Reason]bool{
+		fsm.NotBootstrapped: true, fsm.FeatureLevel: true, fsm.RewindAcrossDDL: true,
+		fsm.UnknownServer: true, fsm.ServerExists: true, fsm.ServerRemoved: true,
+	}
 	for _, r := range fsm.Reasons() {
 		if !never[r] {
 			assert.NotZero(t, reasons[r], "%s", r)

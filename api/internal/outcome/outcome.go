@@ -68,6 +68,8 @@ const (
 	ReasonUnknownRequest    = "UNKNOWN_REQUEST"
 	ReasonUnreachable       = "UNREACHABLE" // made by the client: no server answered
 	ReasonPermissionDenied  = "PERMISSION_DENIED"
+	ReasonQuorumAtRisk      = "QUORUM_AT_RISK"
+	ReasonTransferFailed    = "TRANSFER_FAILED"
 	ReasonDeadline          = "DEADLINE"
 	ReasonInternal          = "INTERNAL"
 )

@@ -32,6 +32,7 @@ type commands struct {
 	Policy     policyGroup     `cmd:"" group:"use" help:"Limits and deadlines of the whole cluster."`
 	Cluster    clusterGroup    `cmd:"" group:"use" help:"The control plane itself."`
 	TLS        tlsGroup        `cmd:"" name:"tls" group:"tools" help:"Create certificates for mutual TLS."`
+	Backup     backupGroup     `cmd:"" group:"use" help:"Create and verify backups. Restore one with weir server restore."`
 	Log        logGroup        `cmd:"" group:"tools" help:"Earlier states and log entries."`
 	Scenario   scenarioGroup   `cmd:"" group:"tools" help:"Scripts against the state machine."`
 	Completion completionCmd   `cmd:"" group:"tools" help:"Print a completion script for a shell."`

@@ -14,8 +14,11 @@ import (
 type clusterGroup struct {
 	Connection
 
-	Status  clusterStatus  `cmd:"" help:"Show servers, leader and counters, and compare the servers' states."`
-	Upgrade clusterUpgrade `cmd:"" help:"Raise the feature level once every server supports it. This cannot be undone."`
+	Status   clusterStatus   `cmd:"" help:"Show servers, leader and counters, and compare the servers' states."`
+	Members  clusterMembers  `cmd:"" help:"List the servers with their replication progress, or wait until all have caught up."`
+	Remove   clusterRemove   `cmd:"" help:"Remove a server from the cluster. Its id cannot be used again."`
+	Transfer clusterTransfer `cmd:"" help:"Transfer leadership to another server."`
+	Upgrade  clusterUpgrade  `cmd:"" help:"Raise the feature level once every server supports it. This cannot be undone."`
 }
 
 // unknownAgeMS is the age reported by a server that cannot tell when its state was last current.

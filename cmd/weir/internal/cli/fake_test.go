@@ -14,6 +14,8 @@ import (
 
 // fakePlane answers from rows that the test sets, notes what it was asked, and fails with err if that is set.
 type fakePlane struct {
+	plane.Servers
+
 	feeds       []*weirv1.Changefeed
 	tables      []*weirv1.Table
 	dispatchers []*weirv1.Dispatcher

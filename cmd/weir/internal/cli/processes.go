@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -34,11 +36,15 @@ type process struct {
 type serverCmd struct {
 	process
 
+	Start   struct{}      `cmd:"" default:"1" help:"Run the server (the default)."`
+	Restore serverRestore `cmd:"" help:"Create the data directory of a cluster's first server from a backup or a surviving directory."`
+
 	ID      string   `required:"" placeholder:"NAME" help:"The server's lasting name."`
 	Data    string   `required:"" type:"path" placeholder:"FOLDER" help:"Folder of its log, snapshots and identity."`
 	Raft    string   `placeholder:"HOST:PORT" help:"Listen address for Raft; needs TLS off loopback. Default: the one of --peer."`
 	GRPC    string   `name:"grpc" placeholder:"HOST:PORT" help:"Listen address for the API; needs TLS off loopback. Default: the one of --peer."`
-	Peer    []string `required:"" placeholder:"ID=RAFT=GRPC" help:"Every server of the cluster, this one included: its name and its two addresses. Repeat it, or put commas between."`
+	Peer    []string `placeholder:"ID=RAFT=GRPC" help:"Id and advertised addresses of every server, this one included; optional with --join. Repeat it, or separate with commas."`
+	Join    []string `placeholder:"HOST:PORT" help:"Join the cluster at this API address instead of creating one. Ignored once the server has the log."`
 	Cluster string   `placeholder:"ID" help:"Refuse to run with data of another cluster. Default: the first leader makes an id up."`
 
 	Agent       bool   `help:"Host dispatchers in this process too."`
@@ -57,25 +63,21 @@ type serverCmd struct {
 
 // Run carries the command out.
 func (c *serverCmd) Run(x *call) error {
+	if x.line.Selected().Name == "restore" {
+		return c.Restore.restore(x, c.ID, c.Data)
+	}
 	cfg := serve.ServerConfig{
 		ID: c.ID, DataDir: c.Data, Cluster: c.Cluster, RaftAddress: c.Raft, GRPCAddress: c.GRPC, Profile: c.Profile,
 		TimingMultiplier: c.TimingTimes, SnapshotThreshold: c.SnapshotThreshold, SnapshotInterval: c.SnapshotInterval,
 		TrailingLogs: c.TrailingLogs, MetricsAddress: c.Metrics, LogOutput: x.env.Stderr, LogLevel: c.LogLevel, TLS: c.files(),
 		MinFreeSpace: int64(c.MinFreeSpace), DiskReserve: int64(c.DiskReserve),
 	}
-	grpc := make([]string, 0, len(c.Peer))
-	for _, text := range c.Peer {
-		peer, err := parsePeer(text)
-		if err != nil {
-			return err
-		}
-		cfg.Peers, grpc = append(cfg.Peers, peer), append(grpc, peer.GRPCAddress)
-		if peer.ID == c.ID {
-			cfg.RaftAddress, cfg.GRPCAddress = orElse(c.Raft, peer.RaftAddress), orElse(c.GRPC, peer.GRPCAddress)
-		}
+	if err := c.addresses(&cfg); err != nil {
+		return err
 	}
-	if cfg.RaftAddress == "" {
-		return usage("--peer does not name server %s itself; list every server of the cluster, this one included", c.ID)
+	grpc := slices.Clone(c.Join)
+	for _, peer := range cfg.Peers {
+		grpc = append(grpc, peer.GRPCAddress)
 	}
 	if c.Agent {
 		cfg.Agent = &serve.AgentConfig{
@@ -87,6 +89,39 @@ func (c *serverCmd) Run(x *call) error {
 		return usage("--allow-dir and --allow-host restrict an agent; add --agent, or pass them to weir agent")
 	}
 	return c.run(x, func(ctx context.Context) error { return x.env.Server(ctx, cfg) })
+}
+
+// addresses fills in the peers and this server's listen addresses.
+func (c *serverCmd) addresses(cfg *serve.ServerConfig) error {
+	cfg.Join = c.Join
+	for _, address := range c.Join {
+		if _, _, err := net.SplitHostPort(address); err != nil {
+			return usage("--join %q: want the HOST:PORT of a server's API", address)
+		}
+	}
+	for _, text := range c.Peer {
+		peer, err := parsePeer(text)
+		if err != nil {
+			return err
+		}
+		cfg.Peers = append(cfg.Peers, peer)
+	}
+	switch i := slices.IndexFunc(cfg.Peers, func(p serve.Peer) bool { return p.ID == c.ID }); {
+	case i >= 0:
+		cfg.RaftAddress, cfg.GRPCAddress = orElse(c.Raft, cfg.Peers[i].RaftAddress), orElse(c.GRPC, cfg.Peers[i].GRPCAddress)
+	case len(c.Join) == 0:
+		return usage("--peer does not name server %s itself; list every server of the cluster, this one included, or use --join", c.ID)
+	case !advertisable(c.Raft) || !advertisable(c.GRPC):
+		return usage("--join needs the addresses at which others reach this server: give --peer %s=HOST:PORT=HOST:PORT, or --raft and --grpc", c.ID)
+	default:
+		cfg.Peers = append(cfg.Peers, serve.Peer{ID: c.ID, RaftAddress: c.Raft, GRPCAddress: c.GRPC})
+	}
+	return nil
+}
+
+func advertisable(address string) bool {
+	host, port, err := net.SplitHostPort(address)
+	return err == nil && host != "" && port != "0" && !net.ParseIP(host).IsUnspecified()
 }
 
 func orElse(text, other string) string {

@@ -8,6 +8,7 @@ package plane
 
 import (
 	"context"
+	"io"
 	"iter"
 	"time"
 
@@ -57,6 +58,14 @@ type Cluster interface {
 	Status(ctx context.Context, probe bool, read *weirv1.ReadOptions) (*weirv1.GetStatusResponse, error)
 }
 
+// Servers serves membership and backups.
+type Servers interface {
+	Members(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv1.MemberState, error)
+	RemoveServer(ctx context.Context, r *weirv1.RemoveServerRequest) (*weirv1.ResponseHeader, error)
+	TransferLeadership(ctx context.Context, id string) (string, error)
+	Backup(ctx context.Context, w io.Writer, read *weirv1.ReadOptions) error
+}
+
 // Barriers serves the events of changefeeds.
 type Barriers interface {
 	Barriers(ctx context.Context, filter *weirv1.ListBarriersRequest) iter.Seq2[*weirv1.Barrier, error]
@@ -91,6 +100,7 @@ type Plane interface {
 	Dispatchers
 	Operators
 	Cluster
+	Servers
 	Barriers
 	Explain
 	Named

@@ -25,6 +25,8 @@ type ServerConfig struct {
 	TLS identity.Files
 	// Peers are all voters of the cluster, this one included, as ID=RAFT_ADDRESS=GRPC_ADDRESS.
 	Peers []Peer
+	// Join lists gRPC addresses of the cluster that a server with an empty data directory joins.
+	Join []string
 	// Profile is "normal" or "fast"; see fence.Timing.
 	Profile string
 	// SnapshotThreshold, SnapshotInterval and TrailingLogs tune Raft's snapshots; zero means the defaults.

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/fence"
@@ -23,6 +26,8 @@ import (
 type PlaneConfig struct {
 	// Raft describes the replica; Clock, Timers, Logger, Lead, Forward and Appends are filled in here.
 	Raft raftnode.Config
+	// Join lists gRPC addresses of the cluster that a server with an empty data directory joins.
+	Join []string
 	// Open opens the replica: raftnode.Open, or another one in tests.
 	Open func(raftnode.Config) (*raftnode.Node, error)
 	// TLS secures Raft and the API; nil: plaintext.
@@ -39,12 +44,13 @@ type PlaneConfig struct {
 
 // Plane is one server of the control plane: its replica, the leader's loop, and the API.
 type Plane struct {
-	Node   *raftnode.Node
-	Leader *control.Leader
-	API    *server.Server
-	log    hclog.Logger
-	timing fence.Timing
-	failed chan error // the control loop of a single server has failed
+	Node    *raftnode.Node
+	Leader  *control.Leader
+	API     *server.Server
+	log     hclog.Logger
+	timing  fence.Timing
+	failed  chan error // the join was rejected, or the control loop of a single server has failed
+	joinVia client.Config
 }
 
 // NewPlane opens and connects the parts; nothing runs yet. On an error everything that was opened is closed again, the
@@ -69,6 +75,10 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 	raft := cfg.Raft
 	raft.Clock, raft.Timers, raft.Logger, raft.Appends, raft.Wall = cfg.Clock, cfg.Timers, cfg.Logger, appends, cfg.Wall
 	raft.Lead, raft.TLS = p.lead, cfg.TLS
+	raft.Join = len(cfg.Join) > 0
+	p.joinVia = client.Config{
+		Addresses: cfg.Join, By: string(raft.ID), Call: joinAttempt, Timers: cfg.Timers, Dial: cfg.PeerDial, Credentials: grpctls.New(cfg.TLS, nil),
+	}
 	raft.Forward = func(ctx context.Context, proposal fsm.Proposal) (fsm.Verdict, error) {
 		return api.Load().Forward(ctx, proposal) // the replica asks only once it runs, which is after the API was made
 	}
@@ -81,7 +91,7 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 		ID: raft.ID, Listener: cfg.Listener, PeerDial: cfg.PeerDial, Proposer: proposer, Reader: replica, Leader: replica,
 		Contact: replica, Replica: replica, Sessions: leader, Exits: leader, Soft: softState{leader}, History: replica, Timers: cfg.Timers,
 		Logger: cfg.Logger.Named("api"), Wall: cfg.Wall, TimeLeft: timeLeft(leader),
-		Tick: cfg.Timing.Tick, Heartbeat: cfg.Timing.Heartbeat,
+		Tick: cfg.Timing.Tick, Heartbeat: cfg.Timing.Heartbeat, Membership: membership{p.Node},
 		Credentials: grpctls.New(cfg.TLS, cfg.Logger.Named("api")), PeerCredentials: grpctls.New(cfg.TLS, nil),
 	})
 	if err != nil {
@@ -101,22 +111,27 @@ func (p *Plane) lead(ctx context.Context, term uint64) {
 		return
 	}
 	p.log.Warn("the leader's loop ended", "term", term, "error", err)
-	if len(p.Node.Members()) == 1 { // no other server can take over, so only a restart begins a new term
-		select {
-		case p.failed <- &raftnode.FaultError{
-			Cause: raftnode.FaultLeadership, What: "the control loop failed", Err: err, Advice: "restart the server",
-		}:
-		default:
-		}
+	otherVoter := func(m raftnode.Member) bool { return m.Voter && m.ID != p.Node.ID() }
+	if !slices.ContainsFunc(p.Node.Membership(), otherVoter) { // only a restart begins a new term
+		p.fail(&raftnode.FaultError{Cause: raftnode.FaultLeadership, What: "the control loop failed", Err: err, Advice: "restart the server"})
 	}
 	p.Node.StepDown("the leader's loop ended: " + err.Error())
 	<-ctx.Done()
+}
+
+func (p *Plane) fail(err error) {
+	select {
+	case p.failed <- err:
+	default: // the first failure is reported
+	}
 }
 
 // Run serves until the context ends or the server fails, and returns when everything has stopped. The replica stops first,
 // transferring leadership: one slow client can delay the API's shutdown for longer than a lease, and nodes cannot renew
 // their leases with a leader whose API is stopping.
 func (p *Plane) Run(ctx context.Context) error {
+	var joining sync.WaitGroup
+	defer joining.Wait()
 	apiCtx, stopAPI := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopAPI()
 	nodeCtx, stopNode := context.WithCancel(ctx)
@@ -124,6 +139,11 @@ func (p *Plane) Run(ctx context.Context) error {
 	apiDone, nodeDone := make(chan error, 1), make(chan error, 1)
 	go func() { apiDone <- p.API.Run(apiCtx) }()
 	go func() { nodeDone <- p.Node.Run(nodeCtx) }()
+	joining.Go(func() {
+		if err := p.join(nodeCtx); err != nil {
+			p.fail(err)
+		}
+	})
 
 	var apiErr, nodeErr error
 	select {

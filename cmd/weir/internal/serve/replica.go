@@ -81,8 +81,8 @@ func (r *replica) StateAt(ctx context.Context, index uint64) (*fsm.View, error) 
 // Members implements server.Replica.
 func (r *replica) Members() []server.RaftMember {
 	var members []server.RaftMember
-	for _, p := range r.node().Members() {
-		members = append(members, server.RaftMember{ID: p.ID, Address: p.RaftAddress, Voter: true})
+	for _, p := range r.node().Membership() {
+		members = append(members, server.RaftMember{ID: p.ID, Address: p.RaftAddress, Voter: p.Voter})
 	}
 	return members
 }

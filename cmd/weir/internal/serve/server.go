@@ -51,7 +51,7 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 		return err
 	}
 	plane, err := NewPlane(PlaneConfig{
-		Raft: cfg.raft(), Open: raftnode.Open, Listener: listener, Clock: clock.System(), Timers: clock.SystemTimers{},
+		Raft: cfg.raft(), Join: cfg.Join, Open: raftnode.Open, Listener: listener, Clock: clock.System(), Timers: clock.SystemTimers{},
 		Timing: timing, Wall: wallMS, Logger: logger, TLS: sec.store,
 	})
 	if err != nil {

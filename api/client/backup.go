@@ -1,0 +1,52 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"github.com/weir-project/weir/api/internal/conns"
+	"github.com/weir-project/weir/api/weirv1"
+)
+
+// Backup writes a backup of the replicated state to w. Config.Call bounds the search for a server; the transfer is bounded by
+// the context alone. After an error, w may hold part of a backup. An error of w is returned as it is.
+func (c *Client) Backup(ctx context.Context, w io.Writer, read *weirv1.ReadOptions) error {
+	var written error
+	search, cancel := c.bounded(ctx)
+	defer cancel()
+	e := c.findServer(search, func(address string) *Error {
+		try, cancel := context.WithTimeout(search, c.config.Try)
+		defer cancel()
+		cc, err := c.conns.Get(address)
+		if err == nil {
+			err = conns.Ready(try, cc)
+		}
+		if err != nil {
+			return unreachable(address, err)
+		}
+		transfer, end := context.WithCancel(ctx)
+		defer end()
+		detach := context.AfterFunc(try, end)
+		stream, err := weirv1.NewBackupsClient(cc).CreateBackup(transfer, &weirv1.CreateBackupRequest{Read: read})
+		if err != nil {
+			return decode(err, address, false)
+		}
+		chunk, err := stream.Recv()
+		if err != nil {
+			return decode(err, address, false)
+		}
+		// From here on w holds data, so no other server can take over.
+		for detach(); err == nil && written == nil; chunk, err = stream.Recv() {
+			_, written = w.Write(chunk.GetData())
+		}
+		if written == nil && !errors.Is(err, io.EOF) {
+			written = decode(err, address, false)
+		}
+		return nil
+	})
+	if e != nil {
+		return e
+	}
+	return written
+}

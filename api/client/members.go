@@ -1,0 +1,89 @@
+package client
+
+import (
+	"context"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fence/clock"
+)
+
+// Members lists the servers by id, with their replication progress.
+func (c *Client) Members(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv1.MemberState, error) {
+	resp, err := c.members.ListMembers(ctx, &weirv1.ListMembersRequest{Read: read})
+	if err == nil && !resp.GetHeader().GetStale() {
+		c.learnMembers(c.finder.first(), resp.GetMembers())
+	}
+	return resp.GetMembers(), err
+}
+
+// Join adds the calling server to the cluster. The header may be left out.
+func (c *Client) Join(ctx context.Context, req *weirv1.JoinRequest) (*weirv1.JoinResponse, error) {
+	return c.members.Join(ctx, req)
+}
+
+// RemoveServer starts a server's removal, which is complete when Members omits it. The header may be left out.
+func (c *Client) RemoveServer(ctx context.Context, req *weirv1.RemoveServerRequest) (*weirv1.ResponseHeader, error) {
+	resp, err := c.members.RemoveServer(ctx, req)
+	return resp.GetHeader(), err
+}
+
+// TransferLeadership makes a voter the leader and returns its id. An empty id selects any caught-up voter.
+func (c *Client) TransferLeadership(ctx context.Context, id string) (string, error) {
+	resp, err := c.members.TransferLeadership(ctx, &weirv1.TransferLeadershipRequest{Id: id})
+	return resp.GetLeader(), err
+}
+
+// discoveryPeriod is no longer than the leader waits before it promotes a server.
+const discoveryPeriod = 2 * time.Second
+
+// answered records a server that works, and starts discovery at the first one.
+func (c *Client) answered(address string) {
+	c.finder.answered(address)
+	c.discovering.Do(func() {
+		ctx, cancel := context.WithCancel(context.Background())
+		done := make(chan struct{})
+		c.stopDiscovery = func() { cancel(); <-done }
+		go func() {
+			defer close(done)
+			for clock.Sleep(ctx, clock.SystemTimers{}, discoveryPeriod) == nil {
+				c.discover(ctx)
+			}
+		}()
+	})
+}
+
+// discover refreshes the member addresses, so that a client outlives all the servers that it was configured with.
+func (c *Client) discover(ctx context.Context) {
+	resp := &weirv1.ListMembersResponse{}
+	k := &call{
+		client: c, method: weirv1.Members_ListMembers_FullMethodName, resp: resp, try: c.config.Try,
+		req: &weirv1.ListMembersRequest{Read: &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE}},
+	}
+	find := c.finder.search()
+	for address, ok := find.next(); ok && ctx.Err() == nil; address, ok = find.next() {
+		if k.ask(ctx, address) == nil && resp.GetHeader().GetAgeMs() < uint64(discoveryPeriod.Milliseconds()) {
+			c.learnMembers(address, resp.GetMembers())
+			return
+		}
+	}
+}
+
+func (c *Client) learnMembers(from string, members []*weirv1.MemberState) {
+	// Behind a tunnel or a proxy, a member's loopback address would lead to something else on this machine.
+	direct := slices.ContainsFunc(members, func(m *weirv1.MemberState) bool { return m.GetAddress() == from })
+	var addresses []string
+	for _, m := range members {
+		host, _, err := net.SplitHostPort(m.GetAddress())
+		if err == nil && (direct || (host != "localhost" && !net.ParseIP(host).IsLoopback())) {
+			addresses = append(addresses, m.GetAddress())
+		}
+	}
+	if direct {
+		c.finder.replace(addresses, c.config.Addresses)
+	} else {
+		c.finder.replace(c.config.Addresses, addresses)
+	}
+}

@@ -1,0 +1,44 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm/logcodec"
+)
+
+// backupChunk keeps messages well below gRPC's default limit of 4 MiB.
+const backupChunk = 256 << 10
+
+// CreateBackup implements weir.v1. A view is immutable, so a slow client delays nothing else.
+func (s *Server) CreateBackup(req *weirv1.CreateBackupRequest, stream grpc.ServerStreamingServer[weirv1.CreateBackupResponse]) error {
+	ctx, cancel := context.WithTimeout(stream.Context(), s.limits.Call)
+	defer cancel()
+	view, header, err := s.view(ctx, req)
+	if err == nil && view.Meta().Generation == 0 {
+		err = &Error{Kind: NotReady, Text: "this server has applied no entries yet; try again, or use another server"}
+	}
+	if err != nil {
+		return s.outgoing(err, false).Err()
+	}
+	return logcodec.WriteSnapshot(&backupWriter{stream: stream, header: header}, view)
+}
+
+type backupWriter struct {
+	stream grpc.ServerStreamingServer[weirv1.CreateBackupResponse]
+	header *weirv1.ResponseHeader // nil once sent
+}
+
+func (w *backupWriter) Write(p []byte) (n int, err error) {
+	for chunk := range slices.Chunk(p, backupChunk) {
+		if err := w.stream.Send(&weirv1.CreateBackupResponse{Header: w.header, Data: bytes.Clone(chunk)}); err != nil {
+			return n, err
+		}
+		w.header, n = nil, n+len(chunk)
+	}
+	return n, nil
+}

@@ -1,0 +1,124 @@
+package server
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+)
+
+// Membership inspects and changes the Raft configuration. Errors should be an *Error.
+type Membership interface {
+	// Members returns the servers by id. The caller fills in Address and Leader.
+	Members() []*weirv1.MemberState
+	// CheckRemoval rejects a removal that would put quorum at risk.
+	CheckRemoval(ctx context.Context, id fsm.ServerID) error
+	// TransferLeadership returns the new leader. An empty id selects any caught-up voter.
+	TransferLeadership(ctx context.Context, id fsm.ServerID) (fsm.ServerID, error)
+	// Lineage identifies the restore that the cluster descends from.
+	Lineage() string
+}
+
+// ListMembers implements weir.v1.
+func (s *Server) ListMembers(ctx context.Context, req *weirv1.ListMembersRequest) (*weirv1.ListMembersResponse, error) {
+	view, header, err := s.view(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	members, leader := s.membership().Members(), s.config.Leader.Leadership().Leader
+	for _, m := range members {
+		row, _ := view.Server(fsm.ServerID(m.GetId()))
+		m.Address, m.Leader = row.Address, m.GetId() == string(leader)
+	}
+	return &weirv1.ListMembersResponse{Header: header, Members: members}, nil
+}
+
+// Join implements weir.v1.
+func (s *Server) Join(ctx context.Context, req *weirv1.JoinRequest) (*weirv1.JoinResponse, error) {
+	view, err := s.membershipView()
+	if err != nil {
+		return nil, err
+	}
+	cluster := view.Meta().Cluster
+	if want := req.GetCluster(); want != "" && want != cluster {
+		return nil, &Error{Kind: WrongCluster, Text: fmt.Sprintf("this is cluster %s, not %s; check --join and --cluster", cluster, want)}
+	}
+	if !req.GetMember() && req.GetServer() == string(s.config.ID) { // a restored leader may have no row yet
+		return nil, s.rejection(fsm.Verdict{Reason: fsm.ServerExists, Facts: fsm.Facts{Server: s.config.ID}})
+	}
+	v, err := s.propose(ctx, req.GetHeader(), &fsm.JoinServer{
+		Server: fsm.ServerID(req.GetServer()), Address: req.GetAddress(), RaftAddress: req.GetRaftAddress(),
+		Directory: req.GetDirectory(), HighestLevel: req.GetHighestLevel(), Member: req.GetMember(),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.JoinResponse{Header: s.decided(v), Cluster: cluster, Lineage: s.membership().Lineage()}, nil
+}
+
+// RemoveServer implements weir.v1.
+func (s *Server) RemoveServer(ctx context.Context, req *weirv1.RemoveServerRequest) (*weirv1.RemoveServerResponse, error) {
+	if _, err := s.membershipView(); err != nil {
+		return nil, err
+	}
+	s.removing.Lock()
+	defer s.removing.Unlock()
+	id := fsm.ServerID(req.GetId())
+	if err := s.membership().CheckRemoval(ctx, id); err != nil {
+		return nil, s.withLeader(err)
+	}
+	v, err := s.propose(ctx, req.GetHeader(), &fsm.RemoveServer{Server: id})
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.RemoveServerResponse{Header: s.decided(v)}, nil
+}
+
+// TransferLeadership implements weir.v1.
+func (s *Server) TransferLeadership(
+	ctx context.Context, req *weirv1.TransferLeadershipRequest,
+) (*weirv1.TransferLeadershipResponse, error) {
+	leader, err := s.membership().TransferLeadership(ctx, fsm.ServerID(req.GetId()))
+	if err != nil {
+		return nil, s.withLeader(err)
+	}
+	return &weirv1.TransferLeadershipResponse{Header: s.ownHeader(), Leader: string(leader)}, nil
+}
+
+// membershipView returns the leader's state if every server can decode membership commands.
+func (s *Server) membershipView() (*fsm.View, error) {
+	view, _, ok := s.config.Reader.Local()
+	if !ok {
+		return nil, &Error{Kind: NotReady}
+	}
+	return view, s.rejection(view.RequireLevel(fsm.Level3))
+}
+
+func (s *Server) membership() Membership {
+	if s.config.Membership == nil {
+		return fixedMembership{s.config.Replica}
+	}
+	return s.config.Membership
+}
+
+// fixedMembership serves a Config without Membership.
+type fixedMembership struct{ replica Replica }
+
+func (f fixedMembership) Members() []*weirv1.MemberState {
+	var members []*weirv1.MemberState
+	for _, m := range f.replica.Members() {
+		members = append(members, &weirv1.MemberState{Id: string(m.ID), RaftAddress: m.Address, Voter: m.Voter})
+	}
+	return members
+}
+
+func (fixedMembership) CheckRemoval(context.Context, fsm.ServerID) error {
+	return &Error{Kind: BadRequest, Text: "this server's membership is fixed"}
+}
+
+func (f fixedMembership) TransferLeadership(ctx context.Context, id fsm.ServerID) (fsm.ServerID, error) {
+	return "", f.CheckRemoval(ctx, id)
+}
+
+func (fixedMembership) Lineage() string { return "" }

@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/plane"
+	"github.com/weir-project/weir/fsm"
+)
+
+// halfBackup ends the stream early without an error.
+type halfBackup struct{ plane.Plane }
+
+func (p halfBackup) Backup(ctx context.Context, w io.Writer, read *weirv1.ReadOptions) error {
+	var whole bytes.Buffer
+	if err := p.Plane.Backup(ctx, &whole, read); err != nil {
+		return err
+	}
+	_, err := w.Write(whole.Bytes()[:whole.Len()/2])
+	return err
+}
+
+func TestBackupAndRestore(t *testing.T) {
+	r, dir := newRig(t), t.TempDir()
+	r.apply(&fsm.CreateChangefeed{Name: "f", Source: "x:a", Sink: "x:b", SinkFenced: true})
+	file := filepath.Join(dir, "backup")
+	described := func(got result) (row backupRow) {
+		require.Equal(t, ExitOK, got.code, got.stderr)
+		require.NoError(t, json.Unmarshal([]byte(got.stdout), &row))
+		row.Source = ""
+		return row
+	}
+	restore := func(into string, args ...string) result {
+		return run(t, &fakePlane{}, append([]string{"server", "restore", "-o", "json", "--id", "s1", "--data", filepath.Join(dir, into)}, args...)...)
+	}
+	want := described(r.run("backup create -o json " + file))
+	require.Equal(t, r.view().Hash().String(), want.StateHash)
+
+	r.wrap = func(p plane.Plane) plane.Plane { return halfBackup{p} }
+	require.Contains(t, r.run("backup create "+file).stderr, "BACKUP_INVALID")
+	require.Equal(t, want, described(run(t, &fakePlane{}, "backup", "verify", "-o", "json", file)), "the previous backup survives")
+	require.Equal(t, want, described(restore("first", file, "--dry-run")))
+	entries, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	require.Len(t, entries, 1)
+
+	require.Equal(t, want, described(restore("first", file)))
+	require.Contains(t, restore("first", file).stderr, "DATA_DIR_NOT_EMPTY")
+	require.Equal(t, want, described(restore("second", "--from", filepath.Join(dir, "first"))))
+	require.Equal(t, ExitUsage, restore("third").code)
+
+	whole, err := os.ReadFile(file)
+	require.NoError(t, err)
+	for at := 0; at < len(whole); at += 13 {
+		flipped := bytes.Clone(whole)
+		flipped[at] ^= 0x10
+		for _, damaged := range [][]byte{flipped, whole[:at]} {
+			require.NoError(t, os.WriteFile(file, damaged, 0o600))
+			require.Contains(t, restore("third", file).stderr, "BACKUP_INVALID", "byte %d", at)
+			require.NoDirExists(t, filepath.Join(dir, "third"))
+		}
+	}
+}
+
+// A server of an older version would exit on a command that it cannot decode.
+func TestRemovalProposesNothingBelowItsFeatureLevel(t *testing.T) {
+	r := newRig(t)
+	before := r.AppliedIndex()
+	require.Contains(t, r.run("cluster remove s1").stderr, "weir cluster upgrade")
+	require.Equal(t, before, r.AppliedIndex())
+}

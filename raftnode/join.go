@@ -1,0 +1,136 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+)
+
+// JoinRequest returns the command that describes this server. Its Member field is false until the server has received
+// entries; until then a server with [Config.Join] must send it to the cluster, and pass the response to [Node.Joined].
+func (n *Node) JoinRequest() *fsm.JoinServer {
+	return &fsm.JoinServer{
+		Server: n.cfg.ID, Address: n.cfg.GRPCAddress, RaftAddress: n.cfg.RaftAdvertise, Directory: n.known.self().Folder,
+		HighestLevel: HighestLevel, Member: n.raft.LastIndex() > 0,
+	}
+}
+
+// Joined stores the cluster that accepted this server, whose leader may then replicate to it.
+func (n *Node) Joined(cluster, restored string) error {
+	return n.known.adopt(cluster, lineage(restored))
+}
+
+// Lineage identifies the restore that this server's log descends from; it is empty if there was none.
+func (n *Node) Lineage() string { return string(n.known.self().Lineage) }
+
+// currentRow returns a server's row. The rows of a restored snapshot describe the previous cluster, so they do not count.
+func (n *Node) currentRow(id fsm.ServerID) fsm.Server {
+	view, fault := n.machine.View()
+	if fault != nil || n.known.self().Lineage.pending(view) {
+		return fsm.Server{}
+	}
+	row, _ := view.Server(id)
+	return row
+}
+
+// checkMember rejects a peer that the state knows to be removed or to have another data directory. An unknown peer is
+// accepted: a lagging follower must follow a leader that joined in the meantime.
+func (n *Node) checkMember(self, other hello) error {
+	if self.Cluster != "" && other.Cluster != "" && self.Cluster != other.Cluster {
+		return nil // the registry rejects it by name
+	}
+	if self.Lineage != other.Lineage {
+		older := other.Server
+		if self.Lineage < other.Lineage {
+			older = self.Server
+		}
+		return fmt.Errorf("%s: server %s is not part of the restored cluster; start it with --join and an empty data directory", reasonTooOld, older)
+	}
+	switch row := n.currentRow(other.Server); {
+	case row.Removed:
+		return fmt.Errorf("%s: server %s was removed from the cluster", fsm.ServerRemoved, other.Server)
+	case row.Directory != "" && row.Directory != other.Folder:
+		return lostDirectory(other.Server)
+	default:
+		return nil
+	}
+}
+
+const reasonTooOld = "GENERATION_TOO_OLD"
+
+// rejected stops this server if a peer's rejection of its handshake is final.
+func (n *Node) rejected(e *handshakeRejectedError) {
+	self := n.known.self()
+	switch {
+	case self.Cluster == "" || e.by.Cluster != self.Cluster:
+	case e.by.Lineage > self.Lineage:
+		_ = n.latch.report(&FaultError{
+			Cause: FaultCluster, Advice: "start this server with --join and an empty data directory",
+			What: fmt.Sprintf("%s: server %s reports that the cluster was restored after this data directory was created", reasonTooOld, e.by.Server),
+		})
+	case strings.HasPrefix(e.reason, fsm.ServerRemoved.String()):
+		_ = n.latch.report(Removed(n.cfg.ID))
+	}
+}
+
+// Removed returns the error that a removed server exits with.
+func Removed(id fsm.ServerID) *FaultError {
+	return &FaultError{Cause: FaultRemoved, What: fsm.Verdict{Reason: fsm.ServerRemoved, Facts: fsm.Facts{Server: id}}.Sentence()}
+}
+
+// probePeers shakes hands with the other members while this server has no leader. That is how it learns of its removal,
+// which the log no longer brings, and how the others learn its new address: a non-voter never dials by itself.
+func (n *Node) probePeers(ctx context.Context) {
+	for n.conns != nil && clock.Sleep(ctx, n.cfg.Timers, announceLater) == nil {
+		if n.raft.LastIndex() > 0 && !n.known.begun() { // a joiner now has a log to lose
+			if err := n.known.begin(); err != nil {
+				n.peerLog.Warn("cannot update the identity file", "error", err)
+			}
+		}
+		for _, s := range n.configuration() {
+			if ok, _ := n.Contact(); ok || ctx.Err() != nil || fsm.ServerID(s.ID) == n.cfg.ID {
+				continue
+			}
+			if err := n.probePeer(ctx, s.Address); err != nil {
+				n.log.Debug("probe a server", "server", s.ID, "error", err)
+			}
+		}
+	}
+}
+
+func (n *Node) probePeer(ctx context.Context, address raft.ServerAddress) error {
+	got := make(chan error, 1)
+	go func() { // a dial cannot be canceled, and must not delay a shutdown
+		conn, err := n.conns.Dial(address, handshakeTimeout)
+		if err == nil {
+			err = conn.Close()
+		}
+		got <- err
+	}()
+	select {
+	case err := <-got:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// checkJoin rejects Config.Join where it cannot have the intended effect, and its absence where it is needed.
+func (n *Node) checkJoin(last uint64) error {
+	id := n.known.stored()
+	switch {
+	case n.cfg.Join && !id.Joiner && last == 1:
+		return fmt.Errorf("the data directory %s was first started without --join and holds no data: empty it, then join", n.cfg.DataDir)
+	case !n.cfg.Join && id.Joiner && id.Cluster == "":
+		return errors.New("this server has not joined a cluster yet: start it with --join, or empty its data directory to create a cluster")
+	case n.cfg.Join && !id.Joiner:
+		n.log.Warn("--join is ignored: the data directory already belongs to a cluster", "cluster", id.Cluster)
+	}
+	return nil
+}

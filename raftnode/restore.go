@@ -1,0 +1,152 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+)
+
+// lineage identifies a restore as MILLISECONDS-INDEX-RANDOM, so later restores sort higher. Logs of different lineages share
+// a cluster id, terms and indexes but not their contents, so their servers must never exchange entries.
+type lineage string
+
+// pending reports whether the view is the restored snapshot, before its new generation has begun.
+func (l lineage) pending(view *fsm.View) bool {
+	var ms, index uint64
+	_, err := fmt.Sscanf(string(l), "%d-%d-", &ms, &index)
+	return err == nil && view.Meta().GenerationAt <= index
+}
+
+// RestoreConfig describes the first server of a restored cluster.
+type RestoreConfig struct {
+	ID fsm.ServerID
+	// DataDir must be missing or empty.
+	DataDir string
+	State   *fsm.View
+	// Why is fsm.GenerationRestore or fsm.GenerationRecover.
+	Why fsm.GenerationWhy
+	Now time.Time
+}
+
+// ErrNotEmpty means that a restore would overwrite data.
+var ErrNotEmpty = errors.New("the data directory is not empty")
+
+// Validate reports why [Restore] would fail, without writing anything.
+func (c *RestoreConfig) Validate() error {
+	const maxID = 128
+	if c.ID == "" || len(c.ID) > maxID {
+		return fmt.Errorf("the server id must have 1 to %d bytes", maxID)
+	}
+	if c.State.Meta().Generation == 0 {
+		return errors.New("the state is from before the cluster's first election: there is nothing to restore")
+	}
+	entries, err := os.ReadDir(c.DataDir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, e := range entries {
+		if e.Name() != "lost+found" { // the directory may be a mount point
+			return fmt.Errorf("%w: %s holds %s; move the directory aside, or choose another", ErrNotEmpty, c.DataDir, e.Name())
+		}
+	}
+	return nil
+}
+
+// Restore creates the data directory of a single-server cluster with the given state. At its first start the server begins a
+// new generation and rises to this version's feature level, so that others can join.
+func Restore(c RestoreConfig) error {
+	if err := c.Validate(); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(c.DataDir, folderMode); err != nil {
+		return err
+	}
+	// Claiming the log file excludes a concurrent restore. FORMAT comes last, so an interrupted restore cannot be started.
+	db, err := os.OpenFile(filepath.Join(c.DataDir, databaseFile), os.O_CREATE|os.O_EXCL|os.O_WRONLY, fileMode)
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(db.Close(), c.write()); err != nil {
+		for _, name := range []string{formatFile, formatFile + ".tmp", identityFile, identityFile + ".tmp", snapshotsDir, databaseFile} {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(c.DataDir, name)))
+		}
+		return fmt.Errorf("restore into %s: %w", c.DataDir, err)
+	}
+	return syncDir(filepath.Dir(c.DataDir))
+}
+
+func (c *RestoreConfig) write() error {
+	m := c.State.Meta()
+	store, err := openBolt(filepath.Join(c.DataDir, databaseFile), false)
+	if err != nil {
+		return err
+	}
+	// Otherwise the server would start at term 1, below its own snapshot.
+	if err := errors.Join(store.SetUint64([]byte("CurrentTerm"), m.RaftTerm), store.Close()); err != nil {
+		return err
+	}
+	snaps, err := raft.NewFileSnapshotStoreWithLogger(c.DataDir, snapshotsKept, hclog.NewNullLogger())
+	if err != nil {
+		return err
+	}
+	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(c.ID), Address: storedAddress(Peer{ID: c.ID})}}}
+	sink, err := snaps.Create(raft.SnapshotVersionMax, m.Index, m.RaftTerm, alone, m.Index, namedWire{})
+	if err != nil {
+		return err
+	}
+	if err := (&snapshot{view: c.State}).Persist(sink); err != nil {
+		return err
+	}
+	return prepare(c.DataDir, identity{
+		Server: c.ID, Cluster: m.Cluster, Folder: randomID(), Begun: true, InitialLevel: HighestLevel, Restored: c.Why,
+		Lineage: lineage(fmt.Sprintf("%013d-%d-%s", c.Now.UnixMilli(), m.Index, randomID())),
+	})
+}
+
+// restorePending returns the state of a restored server that has not begun its generation.
+func (n *Node) restorePending() (*fsm.View, bool) {
+	id := n.known.stored()
+	view, fault := n.machine.View()
+	return view, fault == nil && id.Restored != 0 && id.Lineage.pending(view)
+}
+
+// beginRestoredGeneration runs before a restored leader serves anything. An earlier restore of the same backup may have used
+// the current minute as its generation, so this one waits for the next.
+func (l *leadership) beginRestoredGeneration(ctx context.Context, term uint64) error {
+	n := l.n
+	view, pending := n.restorePending()
+	if !pending {
+		return nil
+	}
+	used, m := n.cfg.Generation(), view.Meta()
+	if len(n.cfg.Peers) > 1 { // restoring on every server would create several clusters that issue the same tokens
+		return errors.New("a restored server first starts alone: list only itself in --peer, and start the others with --join and empty data directories")
+	}
+	if used < m.Generation {
+		return fmt.Errorf("%s: the clock is %d minutes behind the restored generation: correct it", fsm.GenerationNotNew, m.Generation-used)
+	}
+	l.log.Info("restored: waiting up to 60 s for the next minute, which becomes the new generation", "generation", used+1)
+	for n.cfg.Generation() <= used {
+		if err := clock.Sleep(ctx, n.cfg.Timers, announceSoon); err != nil {
+			return err
+		}
+	}
+	begin := &fsm.BeginGeneration{Generation: used + 1, Cluster: m.Cluster, Why: n.known.stored().Restored}
+	if err := l.proposeDirectly(ctx, term, begin); err != nil {
+		return err
+	}
+	n.noteCommit()
+	l.log.Info("began a new generation; dispatchers are placed once all older leases have expired",
+		"generation", begin.Generation, "in", fsm.HoldMS*time.Millisecond)
+	return nil
+}
