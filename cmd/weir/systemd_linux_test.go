@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/cmd/weir/internal/cli"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -74,7 +75,7 @@ func TestSystemdNotifications(t *testing.T) {
 }
 
 func TestSystemdRestartsOnlyTransientFaults(t *testing.T) {
-	var permanent []string
+	permanent := []string{strconv.Itoa(cli.ExitUsage)}
 	for cause := raftnode.FaultEntry; !strings.HasPrefix(cause.String(), "FAULT_"); cause++ {
 		if cause != raftnode.FaultStore && cause != raftnode.FaultLeadership {
 			permanent = append(permanent, strconv.Itoa((&raftnode.FaultError{Cause: cause}).ExitCode()))
