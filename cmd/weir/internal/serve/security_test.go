@@ -1,0 +1,160 @@
+package serve
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/identity/identitytest"
+)
+
+// scrapeTLS scrapes with an ordinary TLS client, as Prometheus does.
+func scrapeTLS(t *testing.T, address, name, ca string, files identity.Files) (string, error) {
+	bundle, err := os.ReadFile(ca)
+	require.NoError(t, err)
+	pair, err := tls.LoadX509KeyPair(files.Cert, files.Key)
+	require.NoError(t, err)
+	config := &tls.Config{ServerName: name, RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
+	config.RootCAs.AppendCertsFromPEM(bundle)
+	resp, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}).Get("https://" + address + "/metrics")
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	body, err := io.ReadAll(resp.Body)
+	return string(body), err
+}
+
+// TestCARotation replaces the CA of three running servers, an agent and a client, while the client writes to the log.
+func TestCARotation(t *testing.T) {
+	dir, oldCA, newCA := t.TempDir(), identitytest.New(t), identitytest.New(t)
+	oldReader, newReader := oldCA.Files("x.reader", time.Hour), newCA.Files("x.reader", time.Hour)
+	peers, addresses := threePeers(t)
+	ids := []identity.Identity{{Name: "ann", Role: identity.Operator}, {Name: "n1", Role: identity.Agent}}
+	for _, p := range peers {
+		ids = append(ids, identity.Identity{Name: p.ID, Role: identity.Server})
+	}
+	require.NoError(t, oldCA.Issue(dir, time.Now(), time.Hour, false, ids...))
+	metrics := map[identity.Identity]string{}
+	for _, id := range ids[1:] {
+		metrics[id] = freeAddress(t)
+	}
+	run := func(process func(context.Context) error) {
+		ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
+		var done sync.WaitGroup
+		done.Go(func() { assert.NoError(t, process(ctx)) })
+		t.Cleanup(func() { stop(); done.Wait() })
+	}
+	for i, p := range peers {
+		run(func(ctx context.Context) error {
+			return Server(ctx, ServerConfig{
+				ID: p.ID, DataDir: filepath.Join(dir, p.ID), RaftAddress: p.RaftAddress, GRPCAddress: p.GRPCAddress, Peers: peers,
+				TLS: ids[i+2].FilesIn(dir), MetricsAddress: metrics[ids[i+2]], LogOutput: io.Discard,
+			})
+		})
+	}
+	run(func(ctx context.Context) error {
+		return Agent(ctx, AgentConfig{
+			Node: "n1", DataDir: filepath.Join(dir, "n1"), Servers: addresses, TLS: ids[1].FilesIn(dir),
+			MetricsAddress: metrics[ids[1]], LogOutput: io.Discard,
+		})
+	})
+	api, err := client.New(client.Config{Addresses: addresses, TLS: client.TLSFiles(ids[0].FilesIn(dir))})
+	require.NoError(t, err)
+	defer api.Close()
+	require.Eventually(t, func() bool { _, err := api.Node(t.Context(), "n1", nil); return err == nil }, 30*time.Second, 50*time.Millisecond)
+	state := func() string {
+		status, err := api.Status(t.Context(), false, nil)
+		require.NoError(t, err)
+		node, err := api.Node(t.Context(), "n1", nil)
+		require.NoError(t, err)
+		return fmt.Sprintf("term %d, incarnation %d", status.GetTerm(), node.GetIncarnation())
+	}
+	before, commands := state(), 0
+
+	// await sends commands until every process accepts, or rejects, a scraper that trusts only ca.
+	await := func(ca string, scraper identity.Files, accepted bool) {
+		deadline := time.Now().Add(20 * time.Second)
+		for id, address := range metrics {
+			for done := false; !done; time.Sleep(20 * time.Millisecond) {
+				body, err := scrapeTLS(t, address, id.String(), ca, scraper)
+				require.True(t, time.Now().Before(deadline), "%s did not reload: %v", id, err)
+				if done = (err == nil) == accepted; err == nil {
+					require.Contains(t, body, "weir_tls_certificate_expiry_timestamp_seconds")
+				}
+				_, err = api.StartDrain(t.Context(), "n1")
+				require.NoError(t, err)
+				_, err = api.ClearDrain(t.Context(), "n1")
+				require.NoError(t, err)
+				commands += 2
+			}
+		}
+	}
+	trust := func(cas ...string) {
+		_, err := identity.WriteBundle(filepath.Join(dir, identity.CACert), cas...)
+		require.NoError(t, err)
+	}
+	trust(oldReader.CA, newReader.CA)
+	await(oldReader.CA, newReader, true)
+	require.NoError(t, newCA.Issue(dir, time.Now(), time.Hour, true, ids...))
+	await(newReader.CA, oldReader, true)
+	trust(newReader.CA)
+	await(newReader.CA, oldReader, false)
+	await(newReader.CA, newReader, true)
+	t.Logf("%d commands succeeded; before: %s; after: %s", commands, before, state())
+}
+
+func TestBadCertificatesPreventStartup(t *testing.T) {
+	ca := identitytest.New(t)
+	peers, addresses := threePeers(t)
+	data := filepath.Join(t.TempDir(), "data")
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	server := func(certificate string, agent *AgentConfig) error {
+		return Server(ctx, ServerConfig{
+			ID: "s1", DataDir: data, RaftAddress: peers[0].RaftAddress, GRPCAddress: addresses[0], Peers: peers,
+			TLS: ca.Files(certificate, time.Hour), Agent: agent, LogOutput: io.Discard,
+		})
+	}
+	agent := func(certificate string) error {
+		return Agent(ctx, AgentConfig{Node: "n1", DataDir: data, Servers: addresses, TLS: ca.Files(certificate, time.Hour), LogOutput: io.Discard})
+	}
+	require.Regexp(t, "WRONG_NAME.*s2.server.crt.*weir tls issue server s1", server("s2.server", nil))
+	require.Regexp(t, "WRONG_ROLE.*s1.agent.crt.*weir tls issue server s1", server("s1.agent", nil))
+	require.Regexp(t, "WRONG_NAME.*omit --node", server("s1.server", &AgentConfig{Node: "n1"}))
+	require.Regexp(t, "WRONG_NAME.*n2.agent.crt.*weir tls issue agent n1", agent("n2.agent"))
+	require.Regexp(t, "WRONG_ROLE.*n1.reader.crt.*weir tls issue agent n1", agent("n1.reader"))
+	peers[0].GRPCAddress = "[::]:7401"
+	require.ErrorContains(t, server("s1.server", nil), "cannot dial")
+	require.NoDirExists(t, data)
+}
+
+func TestWhenTheAllowlistApplies(t *testing.T) {
+	for name, c := range map[string]struct {
+		config           AgentConfig
+		secure, enforced bool
+	}{
+		"loopback":      {AgentConfig{Servers: []string{"localhost:1", "[::1]:1"}}, false, false},
+		"TLS":           {AgentConfig{Servers: []string{"localhost:1"}}, true, true},
+		"remote server": {AgentConfig{Servers: []string{"localhost:1", "s2.example:1"}}, false, true},
+		"one flag":      {AgentConfig{AllowHosts: []string{"db"}}, false, true},
+	} {
+		authorize, err := c.config.authorizer(c.secure, hclog.NewNullLogger())
+		require.NoError(t, err)
+		require.Equal(t, c.enforced, authorize != nil && authorize("sqlite:x.db") != nil, name)
+	}
+}

@@ -1,0 +1,202 @@
+package identity
+
+import (
+	"io"
+	"net"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+)
+
+// process is a store with its own clock, polled by the test.
+type process struct {
+	*Store
+
+	skew   time.Duration
+	logged strings.Builder
+}
+
+func start(t *testing.T, f Files, skew time.Duration) *process {
+	p := &process{skew: skew}
+	var err error
+	p.Store, err = load(f, hclog.New(&hclog.LoggerOptions{Output: &p.logged}), func() time.Time { return time.Now().Add(p.skew) })
+	require.NoError(t, err)
+	return p
+}
+
+func (p *process) settle() { p.poll(); p.poll() }
+
+type end struct {
+	conn net.Conn
+	err  error
+}
+
+func (e *end) exchange() {
+	if e.err == nil {
+		_, e.err = io.WriteString(e.conn, "hello")
+	}
+	if e.err == nil {
+		_, e.err = io.ReadFull(e.conn, make([]byte, 5))
+	}
+}
+
+type link struct{ client, server end }
+
+// connect shakes hands over TCP and sends a message each way. A nil process uses plaintext.
+func connect(t *testing.T, client, server *process) *link {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer func() { _ = listener.Close() }()
+	dialed, err := net.Dial("tcp", listener.Addr().String())
+	require.NoError(t, err)
+	accepted, err := listener.Accept()
+	require.NoError(t, err)
+	run := func(e *end, p *process, raw net.Conn) {
+		t.Cleanup(func() { _ = raw.Close() })
+		switch {
+		case p == nil:
+			e.conn = Plaintext(raw)
+		case raw == dialed:
+			e.conn, e.err = p.Connect(t.Context(), raw)
+		default:
+			e.conn, e.err = p.Accept(t.Context(), raw)
+		}
+		if e.exchange(); e.err != nil {
+			_ = raw.Close()
+		}
+	}
+	var l link
+	var wg sync.WaitGroup
+	wg.Go(func() { run(&l.server, server, accepted) })
+	run(&l.client, client, dialed)
+	wg.Wait()
+	return &l
+}
+
+func (l *link) works() bool {
+	var wg sync.WaitGroup
+	wg.Go(l.server.exchange)
+	l.client.exchange()
+	wg.Wait()
+	return l.client.err == nil && l.server.err == nil
+}
+
+func (l *link) requireOpen(t *testing.T) {
+	t.Helper()
+	works := l.works()
+	require.True(t, works, "client: %v; server: %v", l.client.err, l.server.err)
+}
+
+func bundle(t *testing.T, out string, inputs ...string) {
+	_, err := WriteBundle(out, inputs...)
+	require.NoError(t, err)
+}
+
+func TestBadCertificatesAreNamedOnBothSides(t *testing.T) {
+	ca := newCA(t)
+	at := func(id Identity, skew time.Duration) *process { return start(t, issue(t, ca, id, skew), skew) }
+	expired := func(id Identity) *process { p := at(id, -20*day); p.skew = 0; return p }
+	client, server := at(ann, 0), at(s1, 0)
+	foreign := func(id Identity) *process {
+		f := issue(t, newCA(t), id, 0)
+		bundle(t, f.CA, f.CA, server.files.CA)
+		return start(t, f, 0)
+	}
+	cases := map[string]struct {
+		client, server            *process
+		atClient, atServer, names string
+	}{
+		"expired client":     {expired(ann), server, ReasonExpired, ReasonExpired, "ann.operator.weir"},
+		"expired server":     {client, expired(s1), ReasonExpired, ReasonExpired, "s1.server.weir"},
+		"future client":      {at(ann, day), server, ReasonRejected, ReasonNotYetValid, "ann.operator.weir"},
+		"future server":      {client, at(s1, day), ReasonNotYetValid, ReasonRejected, "s1.server.weir"},
+		"foreign client":     {foreign(ann), server, ReasonUntrusted, ReasonUntrusted, "ann.operator.weir"},
+		"foreign server":     {client, foreign(s1), ReasonUntrusted, ReasonRejected, "s1.server.weir"},
+		"agent as server":    {client, at(Identity{"n1", Agent}, 0), ReasonWrongRole, ReasonRejected, "n1.agent.weir"},
+		"operator as server": {server, client, ReasonWrongRole, ReasonRejected, "ann.operator.weir"},
+		"plaintext client":   {nil, server, ReasonRequired, ReasonRequired, "--tls-cert"},
+		"plaintext server":   {client, nil, ReasonNotEnabled, ReasonNotEnabled, "--tls-cert"},
+	}
+	for name, c := range cases {
+		t.Run(name, func(t *testing.T) {
+			l := connect(t, c.client, c.server)
+			requireReason(t, l.client.err, c.atClient, c.names)
+			requireReason(t, l.server.err, c.atServer, c.names)
+			for _, err := range []error{l.client.err, l.server.err} {
+				require.Regexp(t, "weir tls issue|check both clocks|start the server with", err.Error())
+			}
+		})
+	}
+	t.Logf("%d bad connections rejected and explained on both sides", len(cases))
+}
+
+func TestUnusableFilesKeepThePreviousSet(t *testing.T) {
+	ca := newCA(t)
+	client := start(t, issue(t, ca, ann, 0), 0)
+	install := func(from, to Files) { write(t, to.Cert, read(t, from.Cert)); write(t, to.Key, read(t, from.Key)) }
+	renewed := issue(t, ca, s1, 0)
+	for name, damage := range map[string]func(Files){
+		"half a certificate": func(f Files) { write(t, f.Cert, read(t, f.Cert)[:200]) },
+		"half a bundle":      func(f Files) { write(t, f.CA, read(t, f.CA)+read(t, f.CA)[:200]) },
+		"only the key":       func(f Files) { write(t, f.Key, read(t, renewed.Key)) },
+		"deleted":            func(f Files) { require.NoError(t, os.Remove(f.Key)) },
+		"expired":            func(f Files) { install(issue(t, ca, s1, -20*day), f) },
+		"foreign":            func(f Files) { install(issue(t, newCA(t), s1, 0), f) },
+		"another name":       func(f Files) { install(issue(t, ca, Identity{"s2", Server}, 0), f) },
+	} {
+		server := start(t, issue(t, ca, s1, -day), 0)
+		before := server.Status().Expiry
+		damage(server.files)
+		server.settle()
+		server.settle()
+		require.Equal(t, Status{Expiry: before, ReloadFailed: true}, server.Status(), name)
+		require.Equal(t, 1, strings.Count(server.logged.String(), "reload failed"), name)
+		connect(t, client, server).requireOpen(t)
+
+		install(renewed, server.files)
+		write(t, server.files.CA, read(t, renewed.CA))
+		server.settle()
+		require.False(t, server.Status().ReloadFailed, name)
+		require.True(t, server.Status().Expiry.After(before), name)
+	}
+}
+
+func TestExpiryWarnsAndClosesConnections(t *testing.T) {
+	ca := newCA(t)
+	client, server := start(t, issue(t, ca, ann, -5*day), 0), start(t, issue(t, ca, s1, 0), 0)
+	l := connect(t, client, server)
+	require.Empty(t, client.logged.String())
+
+	client.skew, server.skew = 4*day, 4*day
+	client.settle()
+	server.settle()
+	require.Equal(t, 1, strings.Count(client.logged.String(), "expires soon"))
+	l.requireOpen(t)
+
+	server.skew = 6 * day
+	server.poll()
+	require.False(t, l.works())
+	require.Contains(t, server.logged.String(), "TLS_CERT_EXPIRED: certificate ann.operator.weir")
+	require.Empty(t, server.conns)
+}
+
+func TestRemovingACAClosesItsConnections(t *testing.T) {
+	ca := newCA(t)
+	own, kept, removed := issue(t, ca, s1, 0), issue(t, ca, ann, 0), issue(t, newCA(t), ann, 0)
+	bundle(t, own.CA, own.CA, removed.CA)
+	bundle(t, removed.CA, own.CA)
+	server := start(t, own, 0)
+	stays, goes := connect(t, start(t, kept, 0), server), connect(t, start(t, removed, 0), server)
+
+	bundle(t, own.CA, kept.CA)
+	server.poll()
+	goes.requireOpen(t) // the file may still be growing
+	server.poll()
+	require.False(t, goes.works())
+	stays.requireOpen(t)
+}
