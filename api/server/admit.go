@@ -36,6 +36,9 @@ func admitOperator(field string, spec *weirv1.OperatorSpec) (*fsm.AdmitOperator,
 	if spec.GetKind() < 0 || spec.GetKind() > weirv1.OperatorKind_OPERATOR_KIND_MERGE {
 		return nil, malformed(field+".kind", "is not known")
 	}
+	if len(spec.GetSplitAt()) > 0 {
+		return nil, malformed(field+".split_at", "is not supported in a batch; convert it to split_keys with Sources.PlanTables")
+	}
 	command := &fsm.AdmitOperator{
 		Op: fsm.OperatorKind(spec.GetKind()), Dispatcher: fsm.DispatcherID(spec.GetDispatcher()),
 		From: fsm.NodeName(spec.GetFrom()), FromAny: spec.GetFromAny(), To: fsm.NodeName(spec.GetTo()),

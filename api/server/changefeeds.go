@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/address"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/planning"
 )
 
 // CreateChangefeed implements weir.v1.
@@ -29,8 +30,9 @@ func createChangefeed(req *weirv1.CreateChangefeedRequest) (fsm.Command, error) 
 	if err := cmp.Or(withoutSecret("source", req.GetSource()), withoutSecret("sink", req.GetSink())); err != nil {
 		return nil, err
 	}
+	fenced := req.GetSinkFenced() || (req.GetSinkMaxWriteMs() == 0 && planning.BuiltInSink(req.GetSink()))
 	return &fsm.CreateChangefeed{
-		Name: req.GetName(), Source: req.GetSource(), Sink: req.GetSink(), SinkFenced: req.GetSinkFenced(),
+		Name: req.GetName(), Source: req.GetSource(), Sink: req.GetSink(), SinkFenced: fenced,
 		SinkMaxWriteMS: req.GetSinkMaxWriteMs(), Start: start, Tables: nodewire.ToTableSpecs(req.GetTables()),
 		SyncPointEvery: req.GetSyncPointEvery(),
 	}, nil
@@ -106,6 +108,19 @@ func (s *Server) RemoveChangefeed(
 		return nil, err
 	}
 	return &weirv1.RemoveChangefeedResponse{Header: s.decided(v)}, nil
+}
+
+func removeChangefeed(view *fsm.View, req *weirv1.RemoveChangefeedRequest) (fsm.Command, error) {
+	switch level := view.RequireLevel(fsm.Level3); {
+	case req.GetKeepSlot() && level.OK():
+		return &fsm.AbandonChangefeed{Name: req.GetName(), ID: fsm.ChangefeedID(req.GetExpectId())}, nil
+	case req.GetExpectId() == 0: // below level 3 every removal keeps the slot
+		return &fsm.RemoveChangefeed{Name: req.GetName()}, nil
+	case req.GetKeepSlot():
+		return nil, &RejectedError{Verdict: level}
+	default:
+		return nil, malformed("expect_id", "needs keep_slot")
+	}
 }
 
 // ListChangefeeds implements weir.v1.

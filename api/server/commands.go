@@ -7,10 +7,14 @@ import (
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/planning"
 )
 
 // change brings the command of a request into the log and returns its verdict only if it was accepted.
 func (s *Server) change(ctx context.Context, req mutation) (fsm.Verdict, error) {
+	if planning.Needed(req) {
+		return s.changePlanned(ctx, req)
+	}
 	view, _, ok := s.config.Reader.Local()
 	if !ok {
 		return fsm.Verdict{}, &Error{Kind: NotReady}
@@ -35,7 +39,7 @@ func commandOf(view *fsm.View, req mutation) (fsm.Command, error) {
 	case *weirv1.ResumeChangefeedRequest:
 		return checkedResume(view, r)
 	case *weirv1.RemoveChangefeedRequest:
-		return &fsm.RemoveChangefeed{Name: r.GetName()}, nil
+		return removeChangefeed(view, r)
 	case *weirv1.AddTablesRequest:
 		return addTables(r)
 	case *weirv1.DropTablesRequest:

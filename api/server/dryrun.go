@@ -5,6 +5,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/planning"
 )
 
 // DryRun implements weir.v1.
@@ -16,6 +17,13 @@ func (s *Server) DryRun(ctx context.Context, req *weirv1.DryRunRequest) (*weirv1
 	view, header, err := s.viewAt(ctx, req, req.GetAtIndex())
 	if err != nil {
 		return nil, err
+	}
+	if planning.Needed(asked) {
+		v, err := s.dryRunPlanned(ctx, view, asked)
+		if err != nil {
+			return nil, err
+		}
+		return &weirv1.DryRunResponse{Header: header, AtIndex: view.Meta().Index, Verdict: verdictRow(v)}, nil
 	}
 	command, err := commandOf(view, asked)
 	if err != nil {

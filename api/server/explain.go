@@ -93,9 +93,10 @@ func explanationRow(e fsm.Explanation) *weirv1.Explanation {
 }
 
 func verdictRow(v fsm.Verdict) *weirv1.Verdict {
+	code, _ := classify(v)
 	out := &weirv1.Verdict{
-		Accepted: v.OK(), Reason: v.Reason.String(), Message: (&RejectedError{Verdict: v}).Error(), Facts: verdictFacts(v),
-		Code: int32(reasonCode(v.Reason)), Index: v.Index, Replayed: v.Replayed,
+		Accepted: v.OK(), Reason: v.Code(), Message: (&RejectedError{Verdict: v}).Error(), Facts: verdictFacts(v),
+		Code: int32(code), Index: v.Index, Replayed: v.Replayed,
 	}
 	for i := range v.Items {
 		item, sentence := v.ItemOutcome(i)

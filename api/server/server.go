@@ -41,6 +41,7 @@ type Server struct {
 	weirv1.UnimplementedMembersServer
 	weirv1.UnimplementedBackupsServer
 	weirv1.UnimplementedNodeSessionServer
+	agentWork
 
 	config  Config
 	limits  Limits
@@ -90,6 +91,7 @@ func New(config Config) (*Server, error) {
 	weirv1.RegisterMembersServer(s.grpc, s)
 	weirv1.RegisterBackupsServer(s.grpc, s)
 	weirv1.RegisterNodeSessionServer(s.grpc, s)
+	s.registerAgentWork()
 	healthv1.RegisterHealthServer(s.grpc, s.health)
 	reflection.Register(s.grpc)
 	s.follow()
@@ -118,6 +120,7 @@ func (s *Server) options() []grpc.ServerOption {
 // Run serves until the context ends, and returns when every goroutine of the server is gone. It may be called once.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.peers.Close()
+	defer s.startAgentWork(ctx)()
 	served := make(chan error, 1)
 	go func() { served <- s.grpc.Serve(s.config.Listener) }()
 	watched := make(chan struct{})

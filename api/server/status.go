@@ -14,6 +14,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/planning"
 )
 
 // refusal is an error as it goes out.
@@ -32,7 +33,11 @@ type refusal struct {
 func refuse(err error, mutates bool) refusal {
 	var rejected *RejectedError
 	var own *Error
+	var task *taskError
 	switch {
+	case errors.As(err, &task):
+		record := task.record()
+		return refuseVerdict(&RejectedError{Verdict: fsm.Verdict{Reason: record.Reason, Facts: record.Facts}})
 	case errors.As(err, &rejected):
 		return refuseVerdict(rejected)
 	case errors.As(err, &own) && own.Kind == UnknownOutcome && !mutates: // a read leaves nothing behind
@@ -69,10 +74,8 @@ func refuseKind(e *Error) refusal {
 
 func refuseVerdict(e *RejectedError) refusal {
 	v := e.Verdict
-	r := refusal{
-		code: reasonCode(v.Reason), class: reasonClass(v.Reason), reason: v.Reason.String(), message: e.Error(),
-		facts: verdictFacts(v), retry: e.TimeLeft,
-	}
+	r := refusal{reason: v.Code(), message: e.Error(), facts: verdictFacts(v), retry: e.TimeLeft}
+	r.code, r.class = classify(v)
 	if r.code == codes.OK { // a verdict that is no refusal must not come this way, and never becomes a success
 		r.code, r.class = codes.Internal, outcome.Fault
 	}
@@ -82,10 +85,26 @@ func refuseVerdict(e *RejectedError) refusal {
 	return r
 }
 
+// classify returns a verdict's status code and class. Most failures at a source or sink mean an invalid request.
+func classify(v fsm.Verdict) (codes.Code, outcome.Class) {
+	switch v.Code() {
+	case planning.ReasonNoAgent, planning.ReasonSlotInUse:
+		return codes.FailedPrecondition, outcome.Rejected
+	case planning.ReasonSourceError:
+		return codes.FailedPrecondition, outcome.Fault
+	default:
+		return reasonCode(v.Reason), reasonClass(v.Reason)
+	}
+}
+
 // verdictFacts spells a verdict's facts; those that are zero do not matter and are left out.
 func verdictFacts(v fsm.Verdict) map[string]string {
 	f, facts := v.Facts, map[string]string{}
 	putNumber(facts, outcome.FactIndex, v.Index)
+	if v.External() { // the class does not follow from the reason code
+		_, class := classify(v)
+		facts[outcome.FactClass], f.Limit, f.Detail = class.String(), "", ""
+	}
 	if v.Replayed {
 		facts[outcome.FactReplayed] = "true"
 	}

@@ -1,0 +1,181 @@
+package server
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/planning"
+)
+
+// maxJobs bounds the requests that wait for agents.
+const maxJobs = 256
+
+// agentWork is the part of a Server that has agents work at sources and sinks.
+type agentWork struct {
+	weirv1.UnimplementedSourcesServer
+	weirv1.UnimplementedNodeTasksServer
+
+	tasks taskBoard
+	// slotLocks serializes the creation and cleanup of each changefeed name. Safety does not depend on it: it keeps the
+	// sweep from aborting a reservation that is in use, and makes a second creator wait for the first one's result.
+	slotLocks sync.Map // name -> chan struct{}, closed on unlock
+	cleaning  sync.Map // the names whose cleanup is being retried
+
+	background sync.WaitGroup
+	jobsMu     sync.Mutex
+	jobs       map[jobKey]*job
+}
+
+type jobKey struct {
+	id          string
+	fingerprint fsm.Digest
+}
+
+// job decides one request. It outlives the call that started it, so that a retry joins it instead of starting over.
+type job struct {
+	done    chan struct{}
+	verdict fsm.Verdict
+	err     error
+}
+
+// decider does a job's work. It ends by passing the resulting command to commit, which proposes it under the request's id.
+type decider func(ctx context.Context, view *fsm.View, commit func(fsm.Command) error) error
+
+func (s *Server) registerAgentWork() {
+	s.jobs = map[jobKey]*job{}
+	s.tasks = taskBoard{attempts: map[string]*attempt{}, polls: map[fsm.Incarnation]bool{}, changed: make(chan struct{})}
+	weirv1.RegisterSourcesServer(s.grpc, s)
+	weirv1.RegisterNodeTasksServer(s.grpc, s)
+}
+
+// startAgentWork starts the cleanup loop. Once the server has stopped, wait waits for it and for all jobs.
+func (s *Server) startAgentWork(ctx context.Context) (wait func()) {
+	s.detach(ctx, s.sweep)
+	return s.background.Wait
+}
+
+// detach runs work in the background, with a context that only the server's stop cancels.
+func (s *Server) detach(ctx context.Context, work func(context.Context)) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	s.background.Go(func() {
+		defer cancel()
+		work(ctx)
+	})
+	s.background.Go(func() {
+		select {
+		case <-s.stopped:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+}
+
+// fingerprint identifies what a request asks for, whatever its header.
+func fingerprint(req mutation) fsm.Digest {
+	body := proto.Clone(req).ProtoReflect()
+	body.Clear(body.Descriptor().Fields().ByName("header"))
+	// The request has been decoded, so it can be encoded.
+	raw, _ := proto.MarshalOptions{Deterministic: true}.MarshalAppend([]byte(body.Descriptor().FullName()+"\x00"), body.Interface())
+	sum := sha256.Sum256(raw)
+	return fsm.Digest{A: binary.BigEndian.Uint64(sum[:]), B: binary.BigEndian.Uint64(sum[8:])}
+}
+
+// jobProposal is the proposal of a request whose command may differ between attempts.
+func (s *Server) jobProposal(req mutation, command fsm.Command) fsm.Proposal {
+	p := s.proposal(req.GetHeader(), req.GetHeader().GetRequestId(), command)
+	p.Level, p.Fingerprint = fsm.Level3, fingerprint(req)
+	return p
+}
+
+// settled returns the verdict that a request gets without any work: its stored one, or a rejection of its id, its
+// timestamp or the feature level.
+func (s *Server) settled(view *fsm.View, req mutation) (fsm.Verdict, bool) {
+	v := s.dryRun(view, s.stampedAt(view, s.jobProposal(req, &fsm.RecordVerdict{Reason: fsm.Accepted})))
+	if v.Reason == fsm.RequestTooOld && req.GetHeader().GetRequestTimeMs() == 0 {
+		v = view.RequireLevel(fsm.Level3) // proposeAll waits for a valid timestamp
+	}
+	v.Index = min(v.Index, view.Meta().Index)
+	return v, v.Replayed || !v.OK()
+}
+
+func (s *Server) stampedAt(view *fsm.View, p fsm.Proposal) fsm.Proposal {
+	if p.RequestTimeMS != 0 {
+		return s.stamped([]fsm.Proposal{p})[0]
+	}
+	p.RequestTimeMS = view.RequestTimeMS()
+	return p
+}
+
+// runJob starts or joins the request's job, and returns its verdict only if it was accepted.
+func (s *Server) runJob(ctx context.Context, req mutation, decide decider) (fsm.Verdict, error) {
+	key := jobKey{req.GetHeader().GetRequestId(), fingerprint(req)}
+	s.jobsMu.Lock()
+	j := s.jobs[key]
+	if j == nil && len(s.jobs) < maxJobs {
+		j = &job{done: make(chan struct{})}
+		s.jobs[key] = j
+		s.detach(ctx, func(ctx context.Context) {
+			j.verdict, j.err = s.decide(ctx, req, decide)
+			s.jobsMu.Lock()
+			defer s.jobsMu.Unlock()
+			delete(s.jobs, key)
+			close(j.done)
+		})
+	}
+	s.jobsMu.Unlock()
+	if j == nil {
+		return fsm.Verdict{}, &Error{Kind: Overloaded}
+	}
+	select {
+	case <-j.done:
+	case <-ctx.Done():
+		return fsm.Verdict{}, &Error{Kind: UnknownOutcome, Text: "an agent is still working on the request; send it again with the same request id"}
+	}
+	if j.err != nil {
+		return fsm.Verdict{}, j.err
+	}
+	return j.verdict, s.rejection(j.verdict)
+}
+
+// decide stores rejections too. Otherwise a delayed duplicate could succeed after the caller was told of a failure.
+func (s *Server) decide(ctx context.Context, req mutation, decide decider) (fsm.Verdict, error) {
+	view, err := s.config.Reader.Read(ctx)
+	if err != nil {
+		return fsm.Verdict{}, s.withLeader(err)
+	}
+	verdict, done := s.settled(view, req)
+	if done {
+		return verdict, nil
+	}
+	commit := func(command fsm.Command) error {
+		verdicts, err := s.proposeAll(ctx, s.jobProposal(req, command))
+		if err == nil {
+			verdict = verdicts[0]
+		}
+		return err
+	}
+	err = decide(ctx, view, commit)
+	if record := recordOf(err); record != nil {
+		err = commit(record)
+	}
+	return verdict, err
+}
+
+// recordOf returns the command that stores a definite rejection; nil for any other error. The lack of an agent is not
+// stored, so that the caller can plan the request itself and send it under the same id.
+func recordOf(err error) *fsm.RecordVerdict {
+	if e, ok := errors.AsType[*taskError](err); ok && e.failure.GetReason() != planning.ReasonNoAgent {
+		return e.record()
+	}
+	if e, ok := errors.AsType[*RejectedError](err); ok && e.Verdict.Reason != fsm.StaleTerm {
+		return &fsm.RecordVerdict{Reason: e.Verdict.Reason, Facts: e.Verdict.Facts}
+	}
+	return nil
+}

@@ -1,0 +1,99 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/planning"
+)
+
+// inspect runs a read-only task, and returns the state after it.
+func (s *Server) inspect(ctx context.Context, q query, task *weirv1.Task) (*weirv1.TaskResult, *fsm.View, *weirv1.ResponseHeader, error) {
+	result, err := s.runTask(ctx, task)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	view, header, err := s.view(ctx, q)
+	return result, view, header, err
+}
+
+// ListSourceTables implements weir.v1.
+func (s *Server) ListSourceTables(ctx context.Context, req *weirv1.ListSourceTablesRequest) (*weirv1.ListSourceTablesResponse, error) {
+	result, _, header, err := s.inspect(ctx, req, &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_LIST_TABLES, Source: req.GetSource()})
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.ListSourceTablesResponse{Header: header, Tables: result.GetSourceTables()}, nil
+}
+
+// PlanTables implements weir.v1.
+func (s *Server) PlanTables(ctx context.Context, req *weirv1.PlanTablesRequest) (*weirv1.PlanTablesResponse, error) {
+	result, _, header, err := s.inspect(ctx, req, &weirv1.Task{
+		Kind: weirv1.TaskKind_TASK_KIND_PLAN_TABLES, Source: req.GetSource(), Tables: req.GetTables(),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.PlanTablesResponse{Header: header, Tables: result.GetTables()}, nil
+}
+
+// ListSlots implements weir.v1.
+func (s *Server) ListSlots(ctx context.Context, req *weirv1.ListSlotsRequest) (*weirv1.ListSlotsResponse, error) {
+	result, view, header, err := s.inspect(ctx, req, &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_LIST_SLOTS, Source: req.GetSource()})
+	if err != nil {
+		return nil, err
+	}
+	classifySlots(view, result.GetSlots()...)
+	return &weirv1.ListSlotsResponse{Header: header, Slots: result.GetSlots()}, nil
+}
+
+func classifySlots(view *fsm.View, slots ...*weirv1.Slot) {
+	var names []string
+	for feed := range view.Changefeeds() {
+		if len(feed.SlotSources()) > 0 {
+			names = append(names, feed.Name)
+		}
+	}
+	planning.Classify(view.Meta().Cluster, names, slots...)
+}
+
+// InstallEventTrigger implements weir.v1.
+func (s *Server) InstallEventTrigger(ctx context.Context, req *weirv1.InstallEventTriggerRequest) (*weirv1.InstallEventTriggerResponse, error) {
+	v, err := s.runJob(ctx, req, func(ctx context.Context, _ *fsm.View, commit func(fsm.Command) error) error {
+		if _, err := s.runTask(ctx, &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_INSTALL_TRIGGER, Source: req.GetSource()}); err != nil {
+			return err
+		}
+		return commit(&fsm.RecordVerdict{Reason: fsm.Accepted})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.InstallEventTriggerResponse{Header: s.decided(v)}, nil
+}
+
+// DropSlot implements weir.v1.
+func (s *Server) DropSlot(ctx context.Context, req *weirv1.DropSlotRequest) (*weirv1.DropSlotResponse, error) {
+	allowed := func(view *fsm.View) bool {
+		slot := &weirv1.Slot{Name: req.GetSlot()}
+		classifySlots(view, slot)
+		return req.GetForce() || slot.GetState() == weirv1.SlotState_SLOT_STATE_LEAKED
+	}
+	v, err := s.runJob(ctx, req, func(ctx context.Context, _ *fsm.View, commit func(fsm.Command) error) error {
+		switch _, err := s.runTaskIf(ctx, planning.DropTask(req.GetSource(), req.GetSlot()), allowed); {
+		case errors.Is(err, errObsolete):
+			return commit(fsm.RecordFailure(planning.ReasonSlotInUse,
+				fmt.Sprintf("slot %q belongs to a changefeed or to another cluster; remove the changefeed, or set force", req.GetSlot())))
+		case err != nil:
+			return err
+		default:
+			return commit(&fsm.RecordVerdict{Reason: fsm.Accepted})
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &weirv1.DropSlotResponse{Header: s.decided(v)}, nil
+}
