@@ -83,6 +83,7 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 		defer end()
 		go showLife(life, cfg.Signs, node, timing.SignOfLife(), logger, stop)
 	}
+	defer serveTasks(ctx, node, api, logger)()
 	return errors.Join(node.Run(ctx), closeLedger())
 }
 
