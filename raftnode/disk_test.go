@@ -204,7 +204,7 @@ func TestBadInput_configuration(t *testing.T) {
 			c.Peers = append(c.Peers, raftnode.Peer{ID: "s2", RaftAddress: c.Peers[0].RaftAddress})
 		}, "the same Raft address"},
 		"empty peer":     {func(c *raftnode.Config) { c.Peers = append(c.Peers, raftnode.Peer{ID: "s2"}) }, "both are needed"},
-		"all interfaces": {func(c *raftnode.Config) { c.RaftBind = "0.0.0.0:7000" }, "no TLS yet"},
+		"all interfaces": {func(c *raftnode.Config) { c.RaftBind = "0.0.0.0:7000" }, "weir tls issue server s1"},
 		"another host":   {func(c *raftnode.Config) { c.RaftBind = "192.0.2.1:7000" }, "only loopback"},
 		"no port":        {func(c *raftnode.Config) { c.RaftBind = "127.0.0.1" }, "host:port"},
 		"peer elsewhere": {func(c *raftnode.Config) {

@@ -68,7 +68,7 @@ func (a advertised) String() string { return string(a) }
 func listen(cfg *Config) (*stream, error) {
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", cfg.RaftBind)
 	if err != nil {
-		return nil, fmt.Errorf("server %s cannot listen for Raft on %s (%w): free the port, or set --raft to an address of this machine", cfg.ID, cfg.RaftBind, err)
+		return nil, fmt.Errorf("server %s cannot listen for Raft on %s (%w): stop the process that uses the port, or choose another address of this machine", cfg.ID, cfg.RaftBind, err)
 	}
 	address := l.Addr()
 	if _, port, err := net.SplitHostPort(cfg.RaftAdvertise); err == nil && port != "0" {

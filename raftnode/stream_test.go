@@ -18,8 +18,9 @@ type trustingPeer struct {
 	id fsm.ServerID
 }
 
-func (p trustingPeer) self() hello                  { return hello{Server: p.id} }
-func (trustingPeer) meet(hello, fsm.ServerID) error { return nil }
+func (p trustingPeer) self() hello                    { return hello{Server: p.id} }
+func (trustingPeer) rejected(*handshakeRejectedError) {}
+func (trustingPeer) meet(hello, fsm.ServerID) error   { return nil }
 
 func TestBadCertificatesOnTheRaftPort(t *testing.T) {
 	ca := identitytest.New(t)

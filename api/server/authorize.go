@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/identity/grpctls"
+	"github.com/weir-project/weir/internal/planning"
 )
 
 // permission says who may call a method.
@@ -148,12 +149,19 @@ func (s *Server) checkRole(caller identity.Identity, method string) error {
 	}
 }
 
-// bindRequest checks that the caller acts as itself, and records it as the requester. The full DNS name cannot be mistaken
-// for another role's, or for an internal requester such as "scheduler".
+// bindRequest applies the rules that depend on a request's content, and records the caller as the requester. The full DNS
+// name cannot be mistaken for another role's, or for an internal requester such as "scheduler".
 func (s *Server) bindRequest(caller identity.Identity, method string, req any) error {
 	if p := s.permissions[method]; p.actsAs != nil && p.actsAs(req) != caller.Name {
 		return denied("certificate %s can act only as %q, not as %.150q; use that name, or a certificate from: weir tls issue %s NAME",
 			caller, caller.Name, p.actsAs(req), p.roles[0])
+	}
+	if dry, ok := req.(*weirv1.DryRunRequest); ok {
+		req = dryRequest(dry)
+		if planning.Needed(dryRequest(dry)) && caller.Role != identity.Operator {
+			return denied("certificate %s may not make an agent read a source, as this dry run would; "+
+				"use a certificate from: weir tls issue operator NAME", caller)
+		}
 	}
 	if m, ok := req.(mutation); ok && m.GetHeader() != nil {
 		m.GetHeader().By = caller.String()

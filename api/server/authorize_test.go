@@ -170,6 +170,21 @@ func TestRequesterIsTheCertificate(t *testing.T) {
 	})
 }
 
+func TestOnlyOperatorsDryRunAgainstASource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTLSCluster(t)
+		denied := func(name string, splits uint32) bool {
+			_, err := weirv1.NewExplainClient(c.connAs(t, name, "s2")).DryRun(within(t, time.Second), &weirv1.DryRunRequest{
+				Request: &weirv1.DryRunRequest_AddTables{AddTables: &weirv1.AddTablesRequest{Tables: []*weirv1.TableSpec{{SplitCount: splits}}}},
+			})
+			return status.Code(err) == codes.PermissionDenied
+		}
+		require.False(t, denied("x.reader", 0))
+		require.True(t, denied("x.reader", 2))
+		require.False(t, denied("x.operator", 2))
+	})
+}
+
 func TestRemovedServerLosesAccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTLSCluster(t)
