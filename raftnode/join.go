@@ -71,8 +71,9 @@ func (n *Node) rejected(e *handshakeRejectedError) {
 	case self.Cluster == "" || e.by.Cluster != self.Cluster:
 	case e.by.Lineage > self.Lineage:
 		_ = n.latch.report(&FaultError{
-			Cause: FaultCluster, Advice: "start this server with --join and an empty data directory",
-			What: fmt.Sprintf("%s: server %s reports that the cluster was restored after this data directory was created", reasonTooOld, e.by.Server),
+			Cause:  FaultCluster,
+			Advice: "move the data directory aside, keep it until the restored cluster works, and start this server with --join",
+			What:   fmt.Sprintf("%s: server %s reports that the cluster was restored after this data directory was created", reasonTooOld, e.by.Server),
 		})
 	case strings.HasPrefix(e.reason, fsm.ServerRemoved.String()):
 		_ = n.latch.report(Removed(n.cfg.ID))

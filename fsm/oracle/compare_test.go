@@ -154,7 +154,7 @@ func (m *model) compareNumbers(s *fsm.State) error {
 		have.servers++
 	}
 	want := numbers{
-		int(m.level), len(m.servers), m.index, m.term, m.timeMS, m.floorMS, m.epoch, uint64(m.incarnation),
+		int(m.level), m.serverCount(), m.index, m.term, m.timeMS, m.floorMS, m.epoch, uint64(m.incarnation),
 		uint64(m.lastDispatcher), uint64(m.lastFeed), uint64(m.lastTable), m.lastRun,
 		uint64(m.generation), m.holdMS - min(m.holdMS, m.timeMS), m.timeMS + m.aheadMS,
 	}

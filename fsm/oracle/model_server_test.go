@@ -8,6 +8,15 @@ type server struct {
 	removed   bool
 }
 
+func (m *model) serverCount() (n int) {
+	for _, s := range m.servers {
+		if !s.removed {
+			n++
+		}
+	}
+	return n
+}
+
 func (m *model) announce(id fsm.ServerID, level uint32, directory string) answer {
 	if m.servers[id].removed {
 		return no(fsm.ServerRemoved)

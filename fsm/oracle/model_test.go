@@ -417,7 +417,7 @@ func (m *model) setLevel(c *fsm.SetFeatureLevel) answer {
 			return no(fsm.FeatureLevel)
 		}
 	}
-	if !slices.ContainsFunc(slices.Collect(maps.Values(m.servers)), func(s server) bool { return !s.removed }) {
+	if m.serverCount() == 0 {
 		return no(fsm.FeatureLevel)
 	}
 	m.level = c.Level
