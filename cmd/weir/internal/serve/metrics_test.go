@@ -21,6 +21,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -56,6 +57,7 @@ func gathered(t *testing.T) map[string][]string {
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(newCollector(nodeMetrics(), func() dispatcher.Status { return node }))
 	registry.MustRegister(serverCollector(func() serverStatus { return server }))
+	registry.MustRegister(newCollector(tlsMetrics(), func() identity.Status { return identity.Status{} }))
 	families, err := registry.Gather()
 	require.NoError(t, err)
 	problems, err := promlint.NewWithMetricFamilies(families).Lint()
