@@ -20,6 +20,7 @@ import (
 //	identity.json  whose folder it is: server, cluster (empty until known), and a random id of the folder itself
 //	server.pid     who has it open, for messages; the lock is the database's own
 //	raft.db        log, term and vote
+//	reserve        preallocated space, released when the disk is full
 //	snapshots/     one folder per snapshot
 const (
 	formatFile   = "FORMAT"
