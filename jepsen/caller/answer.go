@@ -48,6 +48,9 @@ func factsAnswer(reason, message string, told map[string]string) history.Answer 
 	default: // a fault: anything may have happened
 		a.Outcome = history.Unknown
 	}
+	if reason == "DISK_SPACE_LOW" { // decided before the log and not remembered, so it says nothing about other tries
+		a.Outcome = history.NotProposed
+	}
 	a.Replayed = facts["replayed"] == "true"
 	a.Index = number(facts, "index")
 	if a.Outcome == history.Rejected {

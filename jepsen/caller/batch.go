@@ -3,6 +3,7 @@ package caller
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -37,7 +38,9 @@ func (c *Caller) untilBatch(ctx context.Context, r Request, ops []*history.Opera
 			c.Recorder.Try(op, c.Links.Server(at).ID)
 		}
 		answers, whole, hint := c.askBatch(ctx, at, r, ops)
-		if answers != nil {
+		if i := slices.IndexFunc(answers, func(a history.Answer) bool { return a.Outcome == history.NotProposed }); i >= 0 && lingers {
+			whole = answers[i] // an earlier try may have proposed that item
+		} else if answers != nil {
 			return answers
 		}
 		if whole.Outcome == history.Unknown {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 )
 
@@ -31,11 +32,21 @@ func Dial(servers []Server) (*Links, error) {
 
 // DialFrom is Dial over connections that somebody else makes.
 func DialFrom(servers []Server, dial func(ctx context.Context, network, address string) (net.Conn, error)) (*Links, error) {
+	return DialWith(servers, nil, dial)
+}
+
+// DialWith is DialFrom with transport credentials; nil means plaintext.
+func DialWith(
+	servers []Server, creds credentials.TransportCredentials, dial func(ctx context.Context, network, address string) (net.Conn, error),
+) (*Links, error) {
+	if creds == nil {
+		creds = insecure.NewCredentials()
+	}
 	l := &Links{servers: servers}
 	for _, s := range servers {
 		cc, err := grpc.NewClient("passthrough:///"+s.Address,
 			grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return dial(ctx, "tcp", address) }),
-			grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithTransportCredentials(creds),
 			grpc.WithConnectParams(grpc.ConnectParams{
 				Backoff:           backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.5, Jitter: 0.3, MaxDelay: 200 * time.Millisecond},
 				MinConnectTimeout: time.Second,

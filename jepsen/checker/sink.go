@@ -117,6 +117,21 @@ func Arrival(sink string, entries []evidence.Entry, want *changelog.Replica) *Re
 	return r
 }
 
+// Widened reports whether a range was written after a smaller range inside it, as happens after a merge.
+func Widened(entries []evidence.Entry) bool {
+	seen := map[string][]evidence.Span{}
+	for i := range entries {
+		e := &entries[i]
+		if slices.ContainsFunc(seen[e.Table], func(s evidence.Span) bool { return s != e.Span && e.Span.Covers(s) }) {
+			return true
+		}
+		if !slices.Contains(seen[e.Table], e.Span) {
+			seen[e.Table] = append(seen[e.Table], e.Span)
+		}
+	}
+	return false
+}
+
 // Contents checks the rows of one table.
 func Contents(sink, table string, want, got map[string]map[string]string) *Report {
 	r := &Report{Check: "the sink holds what the log says", Looked: len(want)}

@@ -9,10 +9,9 @@ import (
 const ID = "jepsen"
 
 // serverArgs is the command line of a server.
-func (c *Cluster) serverArgs(i int) []string {
-	me := c.addresses[i]
-	args := []string{"server", "--stop-on-stdin-eof", "--id", me.id, "--data", c.DataDir(me.id), "--cluster", ID}
-	for _, a := range c.addresses {
+func (c *Cluster) serverArgs(name string, me address, peers ...address) []string {
+	args := []string{"server", "--stop-on-stdin-eof", "--id", me.id, "--data", c.DataDir(name), "--cluster", ID}
+	for _, a := range peers {
 		args = append(args, "--peer", a.id+"="+a.raft+"="+a.advertised)
 	}
 	if me.advertised != me.grpc {
@@ -27,13 +26,13 @@ func (c *Cluster) serverArgs(i int) []string {
 	if n := c.config.TrailingLogs; n > 0 {
 		args = append(args, "--trailing-logs", strconv.Itoa(n))
 	}
-	return c.common(args)
+	return c.common(name, args)
 }
 
 // agentArgs is the command line of an agent.
 func (c *Cluster) agentArgs(name string) []string {
 	var servers []string
-	for _, a := range c.addresses {
+	for _, a := range c.members() {
 		servers = append(servers, a.advertised)
 	}
 	args := []string{
@@ -43,15 +42,21 @@ func (c *Cluster) agentArgs(name string) []string {
 	if c.config.Supervise {
 		args = append(args, "--supervise")
 	}
-	return c.common(args)
+	if c.TLS() {
+		args = append(args, "--allow-dir", c.config.Dir)
+		if c.config.AllowHost != "" {
+			args = append(args, "--allow-host", c.config.AllowHost)
+		}
+	}
+	return c.common(name, args)
 }
 
-func (c *Cluster) common(args []string) []string {
+func (c *Cluster) common(name string, args []string) []string {
 	if c.config.LogLevel != "" {
 		args = append(args, "--log-level", c.config.LogLevel)
 	}
 	if c.config.Profile != "" {
 		args = append(args, "--profile", c.config.Profile)
 	}
-	return args
+	return append(args, c.tlsFlags(name)...)
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,11 +9,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/pki"
 	"github.com/weir-project/weir/jepsen/network"
 )
 
@@ -42,6 +45,13 @@ type Config struct {
 	Disks bool
 	// Env is added to the environment of every process.
 	Env []string
+	// Spares is the number of additional server machines, which run only after [Cluster.PrepareJoin].
+	Spares int
+	// ServerBinary is what the servers start with; empty: Binary.
+	ServerBinary string
+	// TLS turns on mutual TLS. Agents may then use only the files in Dir and the databases on AllowHost.
+	TLS       bool
+	AllowHost string
 }
 
 // Hosts are machines as far as the network goes.
@@ -64,22 +74,50 @@ func (c *Config) Names() []string {
 	return list
 }
 
+// SpareNames are the names of the spare machines.
+func (c *Config) SpareNames() []string { return c.machineNames()[c.Servers:] }
+
+func (c *Config) machineNames() []string { return (&Config{Servers: c.Servers + c.Spares}).Names() }
+
 // Cluster is a set of processes.
 type Cluster struct {
 	Servers []*Process
 	Agents  []*Process
+	// Spares are server machines outside the cluster.
+	Spares []*Process
+	// CA issues the certificates; nil unless Config.TLS.
+	CA *pki.Authority
 	// Network is between agents and servers; nil unless Config.Cuttable.
 	Network *network.Network
 
-	config    Config
-	starts    *starter
-	addresses []address
-	stop      sync.Once
-	disks     []*disk
+	config Config
+	starts *starter
+	stop   sync.Once
+	disks  []*disk
+
+	mu        sync.Mutex
+	addresses []address // in the order of Machines
 }
 
 // address is where a server listens, and what it tells others to call.
-type address struct{ id, raft, grpc, advertised string }
+type address struct {
+	id, raft, grpc, advertised string
+	// former are earlier values of grpc.
+	former []string
+	hidden bool
+}
+
+func (a *address) listenOn(host string) {
+	a.raft, a.grpc = net.JoinHostPort(host, strconv.Itoa(RaftPort)), net.JoinHostPort(host, strconv.Itoa(GRPCPort))
+	a.advertised = a.grpc
+}
+
+// members returns the addresses of Servers.
+func (c *Cluster) members() []address {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.addresses[:c.config.Servers])
+}
 
 // Build compiles the program under test into dir and returns its path. Tags choose a build with a planted fault.
 func Build(ctx context.Context, dir string, tags ...string) (string, error) {
@@ -101,17 +139,20 @@ func New(cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	for i, host := range machines {
-		at := address{
-			id: cfg.Names()[i], raft: net.JoinHostPort(host, strconv.Itoa(RaftPort)), grpc: net.JoinHostPort(host, strconv.Itoa(GRPCPort)),
-		}
-		at.advertised = at.grpc
+		at := address{id: cfg.machineNames()[i]}
+		at.listenOn(host)
 		if cfg.Cuttable {
 			at.advertised = net.JoinHostPort(host, strconv.Itoa(frontPort))
 		}
 		c.addresses = append(c.addresses, at)
 	}
-	for i := range c.addresses {
-		c.Servers = append(c.Servers, c.process(ServerRole, c.addresses[i].id, c.serverArgs(i)))
+	for _, a := range c.members() {
+		p := c.process(ServerRole, a.id, c.serverArgs(a.id, a, c.members()...))
+		p.SetBinary(cmp.Or(cfg.ServerBinary, cfg.Binary))
+		c.Servers = append(c.Servers, p)
+	}
+	for _, name := range cfg.SpareNames() {
+		c.Spares = append(c.Spares, c.process(ServerRole, name, nil))
 	}
 	for _, name := range cfg.Names()[cfg.Servers:] {
 		c.Agents = append(c.Agents, c.process(AgentRole, name, c.agentArgs(name)))
@@ -123,8 +164,13 @@ func New(cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// surround makes disks and network, if they are wanted.
+// surround makes certificates, disks and network, if they are wanted.
 func (c *Cluster) surround() error {
+	if c.TLS() {
+		if err := c.setUpTLS(context.Background()); err != nil {
+			return fmt.Errorf("set up TLS: %w", err)
+		}
+	}
 	if c.config.Disks {
 		for _, p := range c.Servers {
 			if err := c.onDisk(context.Background(), p); err != nil {
@@ -179,13 +225,13 @@ const (
 func (c *Config) machines() ([]string, error) {
 	var list []string
 	if c.Hosts != nil {
-		for _, name := range c.Names()[:c.Servers] {
+		for _, name := range c.machineNames() {
 			list = append(list, c.Hosts.Address(name))
 		}
 		return list, nil
 	}
-	prefix, err := freePrefix(c.Servers)
-	for i := range c.Servers {
+	prefix, err := freePrefix(c.Servers + c.Spares)
+	for i := range c.Servers + c.Spares {
 		list = append(list, prefix+strconv.Itoa(i+1))
 	}
 	return list, err
@@ -221,7 +267,7 @@ func free(prefix string, servers int) bool {
 // Addresses are those of the servers' API, in the order of Servers.
 func (c *Cluster) Addresses() []string {
 	var list []string
-	for _, a := range c.addresses {
+	for _, a := range c.members() {
 		list = append(list, a.grpc)
 	}
 	return list
@@ -261,7 +307,7 @@ func (c *Cluster) Start() error {
 func (c *Cluster) Stop(patience time.Duration) []string {
 	var late []string
 	c.stop.Do(func() {
-		for _, group := range [][]*Process{c.Agents, c.Servers} {
+		for _, group := range [][]*Process{c.Agents, c.Machines()} {
 			late = append(late, stopAll(group, patience)...)
 		}
 		if c.Network != nil {
@@ -295,7 +341,7 @@ func stopAll(group []*Process, patience time.Duration) []string {
 // Crashed returns the lives that ended without a signal from here, at most one for each process.
 func (c *Cluster) Crashed() []string {
 	var list []string
-	for _, p := range c.Processes() {
+	for _, p := range c.WithSpares() {
 		for _, life := range p.Lives() {
 			if life.Gone != 0 && life.Signalled == 0 && !life.Excused {
 				list = append(list, fmt.Sprintf("%s (pid %d) ended by itself: %s; see %s", p.Name, life.PID, life.Status, p.LogFile))

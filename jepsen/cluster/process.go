@@ -38,12 +38,15 @@ type Life struct {
 	Excused bool `json:"excused,omitempty"`
 }
 
+// StatusRemoved is the [Life.Status] of a server that is no longer a member. Only a removal explains it.
+const StatusRemoved = "exit status 77"
+
 // FailStop reports whether a [Life.Status] is an exit code by which Weir stops on purpose, for example on a stalled disk.
 func FailStop(status string) bool {
 	const firstCode = 70
 	var code int
 	_, err := fmt.Sscanf(status, "exit status %d", &code)
-	return err == nil && code >= firstCode
+	return err == nil && code >= firstCode && status != StatusRemoved
 }
 
 // Process is a server or an agent through all its lives.
@@ -85,6 +88,26 @@ func (p *Process) power(on bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.without = !on
+}
+
+// Binary returns the program that the next start runs.
+func (p *Process) Binary() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.binary
+}
+
+// SetBinary changes the program that the next start runs.
+func (p *Process) SetBinary(path string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.binary = path
+}
+
+func (p *Process) setArgs(args []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.args = args
 }
 
 // Start begins a life.

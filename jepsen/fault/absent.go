@@ -4,9 +4,6 @@ package fault
 func absentKinds() []*Kind {
 	why := func(text string) func(*Scene) string { return func(*Scene) string { return text } }
 	return []*Kind{
-		{Name: "transfer", Family: Work, Does: "hands leadership to another server", Missing: why("the program has no command for it yet")},
-		{Name: "membership", Family: Work, Does: "adds, promotes, removes and replaces servers", Missing: why("the program has no command for it yet")},
-		{Name: "upgrade", Family: Processes, Does: "restarts one server after the other with another version", Missing: why("the harness runs a single binary")},
 		{Name: "corruption", Family: Disks, Does: "flips bits in the files of a stopped server", Missing: why("what the program promises about damaged files is not settled yet")},
 	}
 }

@@ -97,16 +97,17 @@ func (s *Scene) cut(agent string) (heal func()) {
 	return func() { s.Cluster.Network.Heal(agent) }
 }
 
-func (s *Scene) servers() []string { return processNames(s.Cluster.Servers) }
+// servers includes the spare machines, so that a partition also holds against a server that joins.
+func (s *Scene) servers() []string { return processNames(s.Cluster.Machines()) }
 func (s *Scene) agents() []string  { return processNames(s.Cluster.Agents) }
 
 // others are all processes but one.
 func (s *Scene) others(who string) []string {
-	return slices.DeleteFunc(processNames(s.Cluster.Processes()), func(name string) bool { return name == who })
+	return slices.DeleteFunc(processNames(s.Cluster.WithSpares()), func(name string) bool { return name == who })
 }
 
 func (s *Scene) anotherServer(who string, r *rand.Rand) string {
-	list := slices.DeleteFunc(s.servers(), func(name string) bool { return name == who })
+	list := slices.DeleteFunc(processNames(s.Cluster.Servers), func(name string) bool { return name == who })
 	return list[r.IntN(len(list))]
 }
 

@@ -21,6 +21,9 @@ type Conductor struct {
 	Scene *Scene
 	Kinds []*Kind
 	Seed  uint64
+	// Required are those of Kinds that must come at least once. They fall due in order, Spacing apart.
+	Required []*Kind
+	Spacing  time.Duration
 	// Recorder knows the requests in flight.
 	Recorder *history.Recorder
 	// Events are what faults can wait for, by name: each returns true when it has just happened, false when the context
@@ -61,8 +64,15 @@ func (c *Conductor) Run(ctx context.Context) ([]Record, error) {
 	}
 	c.changed = make(chan struct{})
 	score := newScore(c.Kinds, c.Events, c.Seed)
-	for n := 1; ctx.Err() == nil; {
+	for n, started := 1, time.Now(); ctx.Err() == nil && !c.failed(); {
 		next := score.next()
+		if k := c.due(time.Since(started)); k != nil {
+			next = cue{kind: k, alone: true, pause: 100 * time.Millisecond, lasts: k.Most, seed: next.seed}
+		}
+		if next.kind.Needs&Rewinds != 0 && c.hasBegun(next.kind) {
+			sleep(ctx, next.pause)
+			continue
+		}
 		trigger := c.await(ctx, next)
 		if ctx.Err() != nil {
 			break
@@ -82,10 +92,46 @@ func (c *Conductor) Run(ctx context.Context) ([]Record, error) {
 	return c.records, errors.Join(append(c.errs, c.log.Close())...)
 }
 
+// due returns the required kind whose time has come, if any. While a procedure runs there is none, so that other faults overlap it.
+func (c *Conductor) due(elapsed time.Duration) *Kind {
+	for i, k := range c.Required {
+		if elapsed >= time.Duration(i+1)*c.Spacing && !c.hasBegun(k) && !c.inProcedure() {
+			return k
+		}
+	}
+	return nil
+}
+
+// Pending reports whether a required kind is still to come.
+func (c *Conductor) Pending() bool {
+	return !c.failed() && slices.ContainsFunc(c.Required, func(k *Kind) bool { return !c.hasBegun(k) })
+}
+
+func (c *Conductor) hasBegun(k *Kind) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(c.active, func(in *injury) bool { return in.kind == k }) || Completed(c.records, k.Name) > 0
+}
+
+func (c *Conductor) inProcedure() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(c.active, func(in *injury) bool { return in.kind.Procedure })
+}
+
+func (c *Conductor) failed() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.errs) > 0
+}
+
 // await returns when it is time for a fault, with what triggered it.
 func (c *Conductor) await(ctx context.Context, next cue) (trigger string) {
 	if next.alone {
 		c.quiet(ctx)
+	}
+	if next.kind.Procedure && next.kind.Takes == Majority {
+		c.mended.Wait() // also for half-begun faults: a restore must not bring back a drain that was being cleared
 	}
 	sleep(ctx, next.pause)
 	if next.trigger == "" {
@@ -121,7 +167,7 @@ func (c *Conductor) quiet(ctx context.Context) {
 func (c *Conductor) begin(ctx context.Context, n int, next cue, trigger string) (bool, error) {
 	k, r := next.kind, rand.New(rand.NewPCG(c.Seed, next.seed))
 	free := c.free(k)
-	if free == nil {
+	if free == nil || (k.Procedure && c.inProcedure()) {
 		return false, nil
 	}
 	targets := k.Aim(ctx, c.Scene, free, r)
@@ -211,6 +257,9 @@ func (c *Conductor) mend(ctx context.Context, in *injury) {
 	err := in.Mend(ctx)
 	if err != nil {
 		err = fmt.Errorf("mend fault %d, %s: %w", in.record.N, in.Detail, err)
+		if in.kind.Procedure {
+			in.record.Unreal = "the procedure was not completed"
+		}
 	}
 	in.record.Mended = history.Now()
 	if in.Instants != nil {
@@ -290,8 +339,11 @@ func (c *Conductor) spares(k *Kind, targets []*cluster.Process) bool {
 	return len(lost) <= (len(c.Scene.Cluster.Servers)-1)/2
 }
 
-// aimedAt returns the requests in flight that need one of the targets: all, if that is the leader.
+// aimedAt returns the requests in flight that need one of the targets: all, if that is the leader or changes the quorum by joining.
 func (c *Conductor) aimedAt(ctx context.Context, targets []string) []history.Operation {
+	if slices.ContainsFunc(c.Scene.Cluster.Spares, func(p *cluster.Process) bool { return slices.Contains(targets, p.Name) }) {
+		return c.Recorder.InFlight()
+	}
 	if !slices.ContainsFunc(c.Scene.Cluster.Servers, func(p *cluster.Process) bool { return slices.Contains(targets, p.Name) }) {
 		return nil
 	}

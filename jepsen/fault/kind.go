@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/disk"
+	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/hosts"
 )
 
@@ -25,6 +27,21 @@ const (
 	Disks     Family = "disk"
 	// Work: commands of the product that disturb what is going on.
 	Work Family = "work"
+	// The remaining families are procedures of an operator.
+	Membership   Family = "membership"
+	Certificates Family = "certificate"
+	Versions     Family = "version"
+	Recovery     Family = "recovery"
+)
+
+// Needs is a set of things that a workload must tolerate to run with a kind.
+type Needs uint8
+
+const (
+	// ControlsServers: the fault decides when its targets run, so the workload must not restart them.
+	ControlsServers Needs = 1 << iota
+	// Rewinds: the fault discards the end of the log. A run has at most one fault of each such kind.
+	Rewinds
 )
 
 // hold names what a fault has of its targets: two faults that hold the same cannot have one target.
@@ -34,7 +51,7 @@ func (f Family) hold() string {
 		return "connections"
 	case Work:
 		return "work"
-	case Processes, Clocks, Disks:
+	case Processes, Clocks, Disks, Membership, Certificates, Versions, Recovery:
 	}
 	return "process"
 }
@@ -61,6 +78,12 @@ type Kind struct {
 	// Missing is why it cannot be done with this cluster, "" if it can; nil: it always can.
 	Missing func(s *Scene) string
 	Takes   Takes
+	Needs   Needs
+	// Procedure marks a sequence of steps that an operator takes. Only one runs at a time. One that takes the majority first
+	// waits for all other faults to end.
+	Procedure bool
+	// OptIn kinds change the whole run, and come only if they are named.
+	OptIn bool
 	// Least and Most bound how long it lasts.
 	Least, Most time.Duration
 	// Aim chooses targets among those that are free; none: not now.
@@ -100,15 +123,27 @@ type Scene struct {
 	Lease, Heartbeat time.Duration
 	// KeepsLog is set if the servers never compact their Raft logs.
 	KeepsLog bool
+	// Forbids is what the workload does not tolerate.
+	Forbids Needs
+	// Level is the feature level that the cluster started with.
+	Level uint32
+	// TLS is set if the cluster uses mutual TLS.
+	TLS bool
+	// Release is the released binary, if the servers started with it. NoRelease says why they could not.
+	Release, NoRelease string
+	// Dial connects to a server as Admin does.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// Restored is called before a restored server starts.
+	Restored func(history.Restore)
 }
 
-// Find returns the kinds of these names, all of them for none. A name may also be that of a family, or the first word of
-// several: kill stands for kill-leader, kill-follower and so on.
+// Find returns the kinds of these names, all but the opt-in ones for none. A name may also be that of a family, or the
+// first word of several: kill stands for kill-leader, kill-follower and so on.
 func Find(names []string) ([]*Kind, error) {
 	all := Catalogue()
 	switch {
 	case len(names) == 0:
-		return all, nil
+		return slices.DeleteFunc(all, func(k *Kind) bool { return k.OptIn }), nil
 	case none(names):
 		return nil, nil
 	}
@@ -151,8 +186,14 @@ func Choose(s *Scene, names []string) (can []*Kind, left []string, err error) {
 }
 
 func (k *Kind) missing(s *Scene) string {
-	if k.Missing == nil {
+	switch conflict := k.Needs & s.Forbids; {
+	case conflict&ControlsServers != 0:
+		return "this workload restarts the processes itself"
+	case conflict&Rewinds != 0:
+		return "this workload's checkers need the log entries that a restore discards"
+	case k.Missing == nil:
 		return ""
+	default:
+		return k.Missing(s)
 	}
-	return k.Missing(s)
 }

@@ -88,15 +88,8 @@ func severKind() *Kind {
 		How: "the kernel closes the sockets (ss --kill); there is nothing to mend", Missing: withoutHosts, Aim: anyone,
 		Least: 50 * time.Millisecond, Most: 200 * time.Millisecond,
 		Begin: func(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
-			who, closed := targets[0].Name, 0
-			err := s.Net.On(who, func() error {
-				out, err := exec.CommandContext(ctx, "ss", "--kill", "--tcp", "--no-header", "state", "established").CombinedOutput()
-				closed = strings.Count(string(out), "\n")
-				if err != nil {
-					return fmt.Errorf("close the sockets of %s: %w: %s", who, err, out)
-				}
-				return nil
-			})
+			who := targets[0].Name
+			closed, err := s.sever(ctx, who)
 			if err == nil && closed == 0 {
 				return Injury{}, errNotNow // it is cut off, or has just begun
 			}
@@ -106,6 +99,19 @@ func severKind() *Kind {
 			}, err
 		},
 	}
+}
+
+// sever closes all TCP connections of a host and counts them.
+func (s *Scene) sever(ctx context.Context, who string) (closed int, err error) {
+	err = s.Net.On(who, func() error {
+		out, err := exec.CommandContext(ctx, "ss", "--kill", "--tcp", "--no-header", "state", "established").CombinedOutput()
+		closed = strings.Count(string(out), "\n")
+		if err != nil {
+			return fmt.Errorf("close the sockets of %s: %w: %s", who, err, out)
+		}
+		return nil
+	})
+	return closed, err
 }
 
 // lateWords keeps back what an agent says until the cluster gives it up, which is a lease and up to two ticks after its last

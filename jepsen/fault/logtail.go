@@ -2,10 +2,12 @@ package fault
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"math"
 	"os"
+	"regexp"
 )
 
 // logTail reads the lines that a process appends to its output file.
@@ -37,4 +39,15 @@ func (t *logTail) next() ([]byte, error) {
 	text = text[:bytes.LastIndexByte(text, '\n')+1]
 	t.offset += int64(len(text))
 	return text, nil
+}
+
+// await waits for a line that matches.
+func (t *logTail) await(ctx context.Context, line *regexp.Regexp) error {
+	return eventually(ctx, "a line in "+t.path, func(context.Context) error {
+		lines, err := t.next()
+		if err == nil && !line.Match(lines) {
+			err = fmt.Errorf("none matches %q", line)
+		}
+		return err
+	})
 }

@@ -24,7 +24,7 @@ func killKinds() []*Kind {
 		{Name: "kill-servers", Does: "kills all servers at once", How: signal, Takes: Majority, Aim: allServers, Begin: kill},
 		{Name: "terminate", Does: "asks any one process to stop, and starts it again", How: "SIGTERM; the same command again", Takes: ItsTargets, Aim: anyone, Begin: terminate},
 		{Name: "restart-storm", Does: "kills one process again and again as soon as it runs", How: signal + "; every 50 to 500 ms", Takes: ItsTargets, Aim: anyone, Begin: storm},
-		{Name: "rolling-restart", Does: "restarts one server after the other, as an upgrade does", How: "SIGTERM; the next one when it is back in contact", Takes: Majority, Aim: allServers, Begin: rolling},
+		{Name: "rolling-restart", Does: "restarts one server after the other, as an upgrade does", How: "SIGTERM; the next one when it has caught up", Takes: Majority, Aim: allServers, Begin: rolling},
 		{Name: "wipe-agent", Does: "starts an agent again with an empty folder", How: "SIGKILL, its data removed; the same command again", Aim: agent, Begin: wipe},
 	}
 	for _, k := range kinds {
@@ -58,8 +58,8 @@ func start(targets []*cluster.Process) func(context.Context) error {
 	return func(context.Context) error {
 		var errs []error
 		for _, p := range targets {
-			if !p.Runs() {
-				errs = append(errs, p.Start())
+			if err := p.Start(); !errors.Is(err, cluster.ErrRunning) {
+				errs = append(errs, err)
 			}
 		}
 		return errors.Join(errs...)
@@ -100,12 +100,8 @@ func storm(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Rand
 	p := targets[0]
 	return during(p.Name+" killed again and again", func(ctx context.Context) error {
 		for ctx.Err() == nil {
-			if p.Runs() {
-				if _, err := p.Kill(); err != nil {
-					return err
-				}
-			}
-			if err := p.Start(); err != nil {
+			_, _ = p.Kill() // fails only if the process is already down
+			if err := start(targets)(ctx); err != nil {
 				return err
 			}
 			sleep(ctx, between(r, 50*time.Millisecond, 500*time.Millisecond))
@@ -122,12 +118,8 @@ func rolling(_ context.Context, s *Scene, targets []*cluster.Process, r *rand.Ra
 			if !p.Runs() {
 				continue
 			}
-			p.Stop(15 * time.Second)
-			if err := p.Start(); err != nil {
+			if err := s.Restart(context.WithoutCancel(ctx), p); err != nil {
 				return err
-			}
-			for !s.InContact(ctx, p.Name) && ctx.Err() == nil {
-				sleep(ctx, 20*time.Millisecond)
 			}
 		}
 		return nil

@@ -27,3 +27,13 @@ type Record struct {
 
 // Hit says whether it hit anything in flight.
 func (r *Record) Hit() bool { return r.Operations+r.Calls > 0 }
+
+// Completed counts the faults of a kind that really happened.
+func Completed(records []Record, kind string) (n int) {
+	for i := range records {
+		if records[i].Kind == kind && records[i].Unreal == "" {
+			n++
+		}
+	}
+	return n
+}

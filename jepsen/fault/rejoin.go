@@ -31,6 +31,9 @@ func snapshotRejoin() *Kind {
 		// Log compaction decides how long the fault lasts.
 		Least: time.Millisecond, Most: time.Millisecond,
 		Missing: func(s *Scene) string {
+			if s.Release != "" {
+				return "the last release cannot restart after it has installed a snapshot"
+			}
 			if s.KeepsLog {
 				return "this workload's checkers replay the whole Raft log, so its servers never compact it"
 			}
@@ -83,7 +86,7 @@ func (s *Scene) compactWithout(ctx context.Context, down *cluster.Process, outpu
 	const margin = 128
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	committed, err := s.commitIndex(ctx)
+	committed, err := commitIndex(ctx, s.Admin)
 	if err != nil {
 		return err
 	}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/cluster"
 )
@@ -30,14 +30,19 @@ func (s *Scene) Restart(ctx context.Context, server *cluster.Process) error {
 
 // startAndCatchUp starts a server and waits until it has applied everything that was committed before.
 func (s *Scene) startAndCatchUp(ctx context.Context, server *cluster.Process) error {
-	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
-	defer cancel()
-	earlier := len(server.Lives())
 	if err := server.Start(); err != nil && !errors.Is(err, cluster.ErrRunning) {
 		return err
 	}
-	committed, err := s.commitIndex(ctx)
-	address := s.Cluster.Addresses()[slices.Index(s.Cluster.Servers, server)]
+	return CatchUp(ctx, s.Admin, s.Cluster, server)
+}
+
+// CatchUp waits until a server that has been started is in contact with the leader and has applied everything that was
+// committed before the call. Its errors are those of [Scene.Restart].
+func CatchUp(ctx context.Context, admin *client.Client, c *cluster.Cluster, server *cluster.Process) error {
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	defer cancel()
+	earlier := len(server.Lives()) - 1
+	committed, err := commitIndex(ctx, admin)
 	for ; ; sleep(ctx, 20*time.Millisecond) {
 		for _, life := range server.Lives()[earlier:] {
 			if life.Gone != 0 && life.Signalled == 0 && !cluster.FailStop(life.Status) {
@@ -49,7 +54,7 @@ func (s *Scene) startAndCatchUp(ctx context.Context, server *cluster.Process) er
 		}
 		var status *weirv1.GetServerStatusResponse
 		status, err = ask(ctx, func(ctx context.Context) (*weirv1.GetServerStatusResponse, error) {
-			return s.Admin.ServerStatus(ctx, address)
+			return admin.ServerStatus(ctx, c.Address(server))
 		})
 		if status.GetInContact() && status.GetAppliedIndex() >= committed {
 			return nil
@@ -58,9 +63,9 @@ func (s *Scene) startAndCatchUp(ctx context.Context, server *cluster.Process) er
 }
 
 // commitIndex returns the index of a linearizable read. It retries until the context ends.
-func (s *Scene) commitIndex(ctx context.Context) (uint64, error) {
+func commitIndex(ctx context.Context, admin *client.Client) (uint64, error) {
 	for ; ; sleep(ctx, 20*time.Millisecond) {
-		status, err := ask(ctx, func(ctx context.Context) (*weirv1.GetStatusResponse, error) { return s.Admin.Status(ctx, false, nil) })
+		status, err := ask(ctx, func(ctx context.Context) (*weirv1.GetStatusResponse, error) { return admin.Status(ctx, false, nil) })
 		if err == nil || ctx.Err() != nil {
 			return status.GetHeader().GetIndex(), err
 		}

@@ -74,7 +74,7 @@ func power(_ context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand
 	err := each(targets, func(p *cluster.Process) error { return s.Disks[p.Name].CutPower() })
 	if errors.Is(err, errNotNow) {
 		plug()
-		return Injury{}, err
+		return Injury{Mend: thaw(targets)}, err
 	}
 	for _, p := range targets {
 		if p.Runs() {

@@ -1,18 +1,23 @@
 package fault
 
 import (
+	"context"
 	"fmt"
 	"strings"
 
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/disk"
 	"github.com/weir-project/weir/jepsen/hosts"
+	"github.com/weir-project/weir/jepsen/internal/release"
 	"github.com/weir-project/weir/jepsen/network"
 )
 
 // Here is a scene without a cluster, as this machine would give it: it tells which kinds work.
 func Here() *Scene {
-	s := &Scene{Cluster: &cluster.Cluster{}}
+	s := &Scene{Cluster: &cluster.Cluster{}, Level: membershipLevel, TLS: hosts.Isolated()}
+	if err := release.Check(context.Background()); err != nil {
+		s.NoRelease = err.Error()
+	}
 	if !hosts.Isolated() {
 		s.Cluster.Network = &network.Network{}
 		return s

@@ -58,6 +58,6 @@ func TestNamesStandForFamiliesAndFirstWords(t *testing.T) {
 	require.Len(t, kinds, len(again))
 	_, err = Find([]string{"kil"})
 	require.ErrorContains(t, err, "not known")
-	_, _, err = Choose(Here(), []string{"transfer"})
-	require.ErrorContains(t, err, "no command for it yet")
+	_, _, err = Choose(Here(), []string{"corruption"})
+	require.ErrorContains(t, err, "not settled yet")
 }

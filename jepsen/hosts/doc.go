@@ -3,8 +3,8 @@
 //
 // It knows packets and namespaces, and nothing of what runs on the hosts.
 //
-// The addresses are of 127.0.0.0/8, routed between the hosts, because the program under test serves only loopback addresses
-// while its calls are not secured.
+// [New] routes addresses of 127.0.0.0/8 between the hosts, because weir serves only loopback addresses without TLS.
+// [NewPrivate] uses private addresses.
 //
 // Invariants: all of it lives in namespaces of the harness (see [Isolate]), so that nothing is left of it when the harness
 // is killed; a packet is let through, late or not, only if no rule that covers it cuts it.

@@ -16,8 +16,8 @@ const tunDevice = "/dev/net/tun"
 
 // host is one of them.
 type host struct {
-	name    string
-	address netip.Addr
+	name            string
+	address, second netip.Addr
 	// space is its network namespace; nil: that of this process.
 	space *os.File
 	port  *os.File // what the switch reads from it and writes to it
@@ -48,7 +48,7 @@ func configure(commands string) error {
 // open makes the host's namespace, device and address.
 func (h *host) open(ports []uint16) error {
 	return apart(func() error {
-		if h.address != ownAddress {
+		if h.name != Own {
 			if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 				return fmt.Errorf("make its namespace: %w", err)
 			}
@@ -64,9 +64,9 @@ func (h *host) open(ports []uint16) error {
 		if err := os.WriteFile("/proc/sys/net/ipv4/conf/all/route_localnet", []byte("1"), 0); err != nil {
 			return err
 		}
-		commands := fmt.Sprintf(onlyMe+toOthers, h.address)
-		if h.address == ownAddress { // whose network is that of the process, see beInit
-			commands = fmt.Sprintf(toOthers+second, h.address, controlAddress)
+		commands := fmt.Sprintf(toOthers+second, h.address, h.second)
+		if h.name != Own { // whose network is that of the process, see beInit
+			commands = onlyMe + commands
 		}
 		if err := configure(commands); err != nil {
 			return err

@@ -22,10 +22,11 @@ const (
 	Control = "control"
 )
 
-// The addresses of this process.
-var (
-	ownAddress     = netip.AddrFrom4([4]byte{127, 77, 0, 200})
-	controlAddress = netip.AddrFrom4([4]byte{127, 77, 0, 201})
+// The last byte of an address: hosts count from 1, and each has a second address.
+const (
+	secondOffset = 100
+	ownByte      = 200
+	controlByte  = 201
 )
 
 // Net is some hosts and the switch between them. It is safe for concurrent use.
@@ -59,6 +60,16 @@ type seat struct {
 // New makes hosts of these names, beside those of this process. The seed decides which packets are lost and the like. Ports
 // are those that [Net.Probe] can be asked for.
 func New(names []string, ports []uint16, seed uint64) (*Net, error) {
+	return newNet(127, names, ports, seed)
+}
+
+// NewPrivate is New with addresses in 10.77.0.0/24 instead of 127.77.0.0/24. They exist only in the harness's namespaces.
+func NewPrivate(names []string, ports []uint16, seed uint64) (*Net, error) {
+	return newNet(10, names, ports, seed)
+}
+
+func newNet(firstByte byte, names []string, ports []uint16, seed uint64) (*Net, error) {
+	address := func(last int) netip.Addr { return netip.AddrFrom4([4]byte{firstByte, 77, 0, byte(last)}) }
 	if !Isolated() {
 		return nil, errors.New("hosts are made only in namespaces of our own: call Isolate before")
 	}
@@ -67,10 +78,12 @@ func New(names []string, ports []uint16, seed uint64) (*Net, error) {
 		wake: make(chan struct{}, 1), series: map[uint64]*series{},
 	}
 	for i, name := range append([]string{Own}, names...) {
-		h := &host{name: name, address: netip.AddrFrom4([4]byte{127, 77, 0, byte(i)})}
+		h := &host{name: name, address: address(i), second: address(i + secondOffset)}
 		if i == 0 {
-			h.address = ownAddress
-			n.byAddress[controlAddress] = seat{Control, h}
+			h.address, h.second = address(ownByte), address(controlByte)
+			n.byAddress[h.second] = seat{Control, h}
+		} else {
+			n.byAddress[h.second] = seat{name, h}
 		}
 		n.hosts, n.byAddress[h.address] = append(n.hosts, h), seat{name, h}
 		if err := h.open(ports); err != nil {
@@ -102,13 +115,16 @@ func (n *Net) Close() error {
 // Address is that of a host.
 func (n *Net) Address(name string) string {
 	if name == Control {
-		return controlAddress.String()
+		return n.SecondAddress(Own)
 	}
 	if h := n.host(name); h != nil {
 		return h.address.String()
 	}
 	return ""
 }
+
+// SecondAddress is another address of a host, to which a server can move. Rules cover both.
+func (n *Net) SecondAddress(name string) string { return n.host(name).second.String() }
 
 func (n *Net) host(name string) *host {
 	at := slices.IndexFunc(n.hosts, func(h *host) bool { return h.name == name })

@@ -195,13 +195,32 @@ func (m *Model) book() map[string]rule {
 	nothing := sure(func(value) Verdict { return Verdict{} })
 	return map[string]rule{
 		"begin-generation": m.beginGeneration, "announce-server": nothing, "set-feature-level": nothing, "set-policy": nothing,
-		"update-policy": nothing, "advance-checkpoint": nothing, "confirm-drain": nothing,
-		"tick": m.tick, "register-node": sure(m.register), "goodbye": sure(m.goodbye), "fence-node": sure(m.fence), "expire-node": sure(m.expire),
+		"update-policy": nothing, "advance-checkpoint": nothing, "confirm-drain": nothing, "join-server": nothing, "remove-server": nothing,
+		"record-verdict": sure(recorded), "reserve-changefeed": withSlot, "commit-changefeed": withSlot, "advance-cleanup": withSlot,
+		"abandon-changefeed": withSlot,
+		"tick":               m.tick, "register-node": sure(m.register), "goodbye": sure(m.goodbye), "fence-node": sure(m.fence), "expire-node": sure(m.expire),
 		"report-exit": sure(m.exit), "start-drain": sure(m.startDrain), "clear-drain": sure(m.clearDrain),
 		"create-changefeed": sure(m.create), "add-tables": sure(m.addTables), "drop-tables": sure(m.dropTables),
 		"pause-changefeed": sure(m.pause), "resume-changefeed": m.resume,
 		"admit-operator": sure(m.admit), "admit-many": m.admitMany, "cancel-operator": sure(m.cancel), "report-placements": m.report,
 	}
+}
+
+// recorded returns a verdict that was decided outside the state machine. A source's own reason code is stored as a fact.
+func recorded(f value) Verdict {
+	switch reason := f.str("reason"); reason {
+	case "ACCEPTED":
+		return Verdict{}
+	case "MALFORMED":
+		return no(cmp.Or(f.get("facts").str("limit"), reason))
+	default:
+		return no(reason)
+	}
+}
+
+// withSlot stops the model at commands that only PostgreSQL sources need. The workloads read files.
+func withSlot(value) (Verdict, error) {
+	return Verdict{}, errors.New("a changefeed with a replication slot is beyond the model")
 }
 
 func (m *Model) next() uint64 {

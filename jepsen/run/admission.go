@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/jepsen/caller"
 	"github.com/weir-project/weir/jepsen/changelog"
 	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/workload"
 )
@@ -34,7 +35,7 @@ func admission() *Workload {
 	return &Workload{
 		Name: "admission", Does: "clients race for the same dispatchers with every kind of operator; a model plays the log and knows each answer",
 		Tune: keepLog, New: func(s *Stage) (Play, error) { return &contest{Stage: s, rate: 900}, nil },
-		Checks: []Check{checkRest, checkAdmissions},
+		Checks: []Check{checkRest, checkAdmissions}, Forbids: fault.Rewinds,
 	}
 }
 
@@ -42,7 +43,7 @@ func reads() *Workload {
 	return &Workload{
 		Name: "reads", Does: "clients read owners and operators through every server while others change them",
 		Tune: keepLog, New: func(s *Stage) (Play, error) { return &contest{Stage: s, rate: 150, readers: 2}, nil },
-		Checks: []Check{checkRest, checkAdmissions, checkReads},
+		Checks: []Check{checkRest, checkAdmissions, checkReads}, Forbids: fault.Rewinds,
 	}
 }
 

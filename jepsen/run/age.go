@@ -28,7 +28,7 @@ func (c *composed) age(ctx context.Context) (err error) {
 	const shortRetentionMS = 500
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if c.idle, err = client.New(client.Config{Addresses: c.cluster.Addresses(), By: "jepsen-idle", Dial: c.dialControl}); err != nil {
+	if c.idle, err = c.newClient("jepsen-idle"); err != nil {
 		return err
 	}
 	var retentionMS uint64

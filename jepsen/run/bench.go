@@ -40,6 +40,16 @@ func defaultCluster() cluster.Config { return cluster.Config{Servers: 3, Agents:
 
 // newBench builds the program, starts the cluster and waits until it serves.
 func newBench(ctx context.Context, o *Options, name string, tune func(*cluster.Config)) (*bench, error) {
+	return startBench(ctx, o, name, func(cfg *cluster.Config) error {
+		if tune != nil {
+			tune(cfg)
+		}
+		return nil
+	})
+}
+
+// startBench is newBench with a configuration step that can fail.
+func startBench(ctx context.Context, o *Options, name string, configure func(*cluster.Config) error) (*bench, error) {
 	dir, binary, err := o.folder(ctx, name)
 	if err != nil {
 		return nil, err
@@ -50,8 +60,8 @@ func newBench(ctx context.Context, o *Options, name string, tune func(*cluster.C
 	o.say("%s: seed %d, folder %s", name, o.Seed, dir)
 	cfg := defaultCluster()
 	cfg.Dir, cfg.Binary = dir, binary
-	if tune != nil {
-		tune(&cfg)
+	if err := configure(&cfg); err != nil {
+		return nil, err
 	}
 	if b.recorder, err = history.NewRecorder(filepath.Join(dir, "history.jsonl")); err != nil {
 		return nil, err
@@ -65,7 +75,7 @@ func newBench(ctx context.Context, o *Options, name string, tune func(*cluster.C
 	if cfg.Hosts != nil {
 		b.control.LocalAddr = &net.TCPAddr{IP: net.ParseIP(cfg.Hosts.Address(hosts.Control))}
 	}
-	if b.admin, err = client.New(client.Config{Addresses: b.cluster.Addresses(), By: "jepsen-admin", Dial: b.dialControl}); err != nil {
+	if b.admin, err = b.newClient("jepsen-admin"); err != nil {
 		return nil, errors.Join(err, b.close())
 	}
 	if err := b.cluster.Start(); err != nil {
@@ -77,13 +87,33 @@ func newBench(ctx context.Context, o *Options, name string, tune func(*cluster.C
 	return b, nil
 }
 
-func (b *bench) dialControl(ctx context.Context, address string) (net.Conn, error) {
-	return b.control.DialContext(ctx, "tcp", address)
+// newClient returns a Go client that no network fault reaches.
+func (b *bench) newClient(by string) (*client.Client, error) {
+	return client.New(client.Config{Addresses: b.cluster.Addresses(), By: by, Dial: b.dialControl, Credentials: b.cluster.Credentials()})
 }
 
-// watchpost makes connections that no fault reaches.
+// resolving makes a dialer follow servers to their current addresses.
+func (b *bench) resolving(d *net.Dialer) func(ctx context.Context, network, address string) (net.Conn, error) {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		address, err := b.cluster.Resolve(address)
+		if err != nil {
+			return nil, err
+		}
+		return d.DialContext(ctx, network, address)
+	}
+}
+
+func (b *bench) dialControl(ctx context.Context, address string) (net.Conn, error) {
+	return b.resolving(&b.control)(ctx, "tcp", address)
+}
+
+// watchpost makes connections that no fault reaches, to the spare machines too.
 func (b *bench) watchpost() (*caller.Links, error) {
-	l, err := caller.DialFrom(b.servers, b.control.DialContext)
+	var servers []caller.Server
+	for _, p := range b.cluster.Machines() {
+		servers = append(servers, caller.Server{ID: p.Name, Address: b.cluster.Address(p)})
+	}
+	l, err := caller.DialWith(servers, b.cluster.Credentials(), b.resolving(&b.control))
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +123,7 @@ func (b *bench) watchpost() (*caller.Links, error) {
 
 // dial makes the connections of one more client.
 func (b *bench) dial() (*caller.Links, error) {
-	l, err := caller.Dial(b.servers)
+	l, err := caller.DialWith(b.servers, b.cluster.Credentials(), b.resolving(&net.Dialer{}))
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +185,7 @@ func (b *bench) ledgers() (*evidence.Agents, error) {
 // lives are those of all processes.
 func (b *bench) lives() []cluster.Life {
 	var all []cluster.Life
-	for _, p := range b.cluster.Processes() {
+	for _, p := range b.cluster.WithSpares() {
 		all = append(all, p.Lives()...)
 	}
 	return all

@@ -7,15 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/weir-project/weir/jepsen/cluster"
-	"github.com/weir-project/weir/jepsen/disk"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
-	"github.com/weir-project/weir/jepsen/hosts"
 )
 
 // Setting is what a composed run was: its run.json. Times are CLOCK_BOOTTIME in nanoseconds.
@@ -27,6 +26,14 @@ type Setting struct {
 	Needs []string `json:"needs,omitempty"`
 	// Aged is set if the cluster was aged before the first fault.
 	Aged *Aging `json:"aged,omitempty"`
+	// Required are the kinds that had to come at least once, if they are among Faults.
+	Required []string `json:"required,omitempty"`
+	// TLS is set if the cluster used mutual TLS.
+	TLS bool `json:"tls,omitempty"`
+	// Release is the binary that the servers started with, in a run with upgrades.
+	Release string `json:"release,omitempty"`
+	// Restores are the points at which the log was rewound.
+	Restores history.Restores `json:"restores,omitempty"`
 	// Seconds is how long faults came.
 	Seconds float64 `json:"seconds"`
 	// Binary is the program under test, Build the revision that it was built from, if it says so.
@@ -55,8 +62,7 @@ type Seat struct {
 type composed struct {
 	*Stage
 	workload *Workload
-	disks    *storage
-	keepsLog bool
+	deployed *deployment
 	play     Play
 	kinds    []*fault.Kind
 	watch    *watch
@@ -73,35 +79,19 @@ func Compose(ctx context.Context, o *Options) (err error) {
 	if err != nil {
 		return err
 	}
-	if _, err := fault.Find(o.Faults); err != nil {
+	if _, err := fault.Find(o.faultNames()); err != nil {
 		return err
 	}
-	net, err := machines(w, o.Seed)
+	d := &deployment{disks: storage{}}
+	defer func() { err = errors.Join(err, d.close(ctx)) }()
+	b, err := startBench(ctx, o, "run", func(cfg *cluster.Config) error { return d.configure(ctx, o, w, cfg) })
 	if err != nil {
 		return err
 	}
-	if net != nil {
-		defer func() { err = errors.Join(err, net.Close()) }()
-	}
-	disks, keepsLog := storage{}, false
-	b, err := newBench(ctx, o, "run", func(cfg *cluster.Config) {
-		cfg.Profile, cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = "fast", 1000, time.Second, 256
-		if w.Tune != nil {
-			w.Tune(cfg)
-		}
-		if cfg.Cuttable = net == nil; net != nil {
-			cfg.Hosts = net
-		}
-		keepsLog = cfg.TrailingLogs == wholeLogLength
-		disks.make(ctx, cfg)
-	})
-	if err = errors.Join(err, disks.err); err != nil {
-		return errors.Join(err, disks.close(context.WithoutCancel(ctx)))
-	}
-	defer func() { err = errors.Join(err, b.close(), disks.close(context.WithoutCancel(ctx))) }()
-	c := &composed{workload: w, disks: &disks, keepsLog: keepsLog, dismiss: func() {}}
+	defer func() { err = errors.Join(err, b.close()) }()
+	c := &composed{workload: w, deployed: d, dismiss: func() {}}
 	defer func() { c.dismiss() }()
-	if c.Stage, err = newStage(b, net); err != nil {
+	if c.Stage, err = newStage(b, d.net); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.leave()) }()
@@ -121,71 +111,48 @@ func Compose(ctx context.Context, o *Options) (err error) {
 	return c.summary.finish(o)
 }
 
-// machines gives each process of the workload's cluster a host of its own, where that can be.
-func machines(w *Workload, seed uint64) (*hosts.Net, error) {
-	if !hosts.Isolated() {
-		return nil, nil //nolint:nilnil // there need not be any
+// chooseFaults builds the scene and selects the kinds that work in it.
+func (c *composed) chooseFaults(ctx context.Context) error {
+	status, err := c.admin.Status(ctx, false, nil)
+	if err != nil {
+		return fmt.Errorf("read the feature level: %w", err)
 	}
-	cfg := defaultCluster()
-	if w.Tune != nil {
-		w.Tune(&cfg)
-	}
-	return hosts.New(cfg.Names(), []uint16{cluster.RaftPort, cluster.GRPCPort}, seed)
-}
-
-// storage gives each server a disk of its own, where that can be.
-type storage struct {
-	of  map[string]*disk.Disk
-	err error
-}
-
-func (s *storage) make(ctx context.Context, cfg *cluster.Config) {
-	s.of = map[string]*disk.Disk{}
-	if disk.Missing(hosts.Isolated()) != "" {
-		return
-	}
-	for _, name := range cfg.Names()[:cfg.Servers] {
-		d, err := disk.Make(ctx, cfg.DataDir(name))
-		if err != nil {
-			s.err = errors.Join(s.err, err)
-			return
-		}
-		s.of[name] = d
-	}
-}
-
-func (s *storage) close(ctx context.Context) error {
-	var errs []error
-	for _, d := range s.of {
-		errs = append(errs, d.Close(ctx))
-	}
-	return errors.Join(errs...)
-}
-
-func (c *composed) prepare(ctx context.Context) error {
 	c.watch = newWatch(c.Observer)
 	c.watch.look(ctx)
 	c.scene = &fault.Scene{
-		Cluster: c.cluster, Net: c.net, Disks: c.disks.of, Admin: c.admin, Leader: c.watch.leader, InContact: c.watch.inContact,
-		Lease: c.Lease, Heartbeat: c.Heartbeat, KeepsLog: c.keepsLog,
+		Cluster: c.cluster, Net: c.net, Disks: c.deployed.disks, Admin: c.admin, Leader: c.watch.leader, InContact: c.watch.inContact,
+		Lease: c.Lease, Heartbeat: c.Heartbeat, KeepsLog: c.deployed.keepsLog, Forbids: c.workload.Forbids, Level: status.GetLevel(),
+		TLS: c.cluster.TLS(), Release: c.deployed.release, NoRelease: c.deployed.noRelease, Dial: c.dialControl, Restored: c.Observer.restored,
 	}
 	if c.net != nil {
 		for _, a := range c.cluster.Agents {
 			c.net.Feel(a.Name, cluster.GRPCPort)
 		}
 	}
-	var err error
 	var left []string
-	if c.kinds, left, err = fault.Choose(c.scene, c.options.Faults); err != nil {
+	if c.kinds, left, err = fault.Choose(c.scene, c.options.faultNames()); err != nil {
 		return err
 	}
 	for _, why := range left {
 		c.summary.note("left out: %s", why)
 	}
+	return nil
+}
+
+func (c *composed) prepare(ctx context.Context) error {
+	if c.cluster.TLS() {
+		c.summary.note("mutual TLS on %s", strings.Join(c.cluster.Addresses(), ", "))
+	} else {
+		c.summary.note("plaintext on loopback addresses: %s", c.deployed.plaintext)
+	}
+	err := c.chooseFaults(ctx)
+	if err != nil {
+		return err
+	}
 	c.setting = Setting{
 		Workload: c.workload.Name, Seed: c.Seed, Seconds: c.options.Time.Seconds(), Binary: c.cluster.Binary(), Profile: "fast",
 		Build: revision(c.cluster.Binary()), LeaseMS: c.Lease.Milliseconds(), Rerun: c.summary.Rerun, Begun: history.Now(),
-		Needs: c.options.needs,
+		Needs: c.options.needs, Required: c.options.required(), TLS: c.cluster.TLS(), Release: c.deployed.release,
 	}
 	for _, k := range c.kinds {
 		c.setting.Faults = append(c.setting.Faults, k.Name)
@@ -224,6 +191,9 @@ func (c *composed) save() error {
 	return nil
 }
 
+// overtime is how long a run is extended at most for required faults that have not begun.
+const overtime = 3 * time.Minute
+
 // perform runs load and faults together, and settles when all is mended.
 func (c *composed) perform(ctx context.Context) error {
 	work, stop := context.WithCancel(ctx)
@@ -239,19 +209,31 @@ func (c *composed) perform(ctx context.Context) error {
 	ends := time.Now().Add(c.options.Time)
 	c.progress = newProgress(c, ends)
 	wait.Go(func() { c.progress.run(work) })
-	bounded, cancel := context.WithDeadline(work, ends)
+	bounded, cancel := context.WithDeadline(work, ends.Add(overtime))
 	defer cancel()
 	conductor := &fault.Conductor{
 		Scene: c.scene, Kinds: c.kinds, Seed: c.Seed, Recorder: c.recorder, LogFile: c.path("faults.jsonl"), Tell: c.progress.tell,
 		Events: c.events(),
 	}
+	for _, name := range c.setting.Required {
+		if at := slices.IndexFunc(c.kinds, func(k *fault.Kind) bool { return k.Name == name }); at >= 0 {
+			conductor.Required = append(conductor.Required, c.kinds[at])
+		}
+	}
+	conductor.Spacing = c.options.Time / time.Duration(len(conductor.Required)+3)
+	wait.Go(func() {
+		defer cancel()
+		for pause(bounded, time.Until(ends)); bounded.Err() == nil && conductor.Pending(); {
+			pause(bounded, 50*time.Millisecond)
+		}
+	})
 	c.attend(ctx, conductor)
 	_, err := conductor.Run(bounded)
 	if err = c.recordRecovery(err); err == nil {
 		<-bounded.Done() // without faults the time still has to pass
 		pause(work, 2*time.Second)
 	}
-	c.setting.Mended = history.Now()
+	c.setting.Mended, c.setting.Restores = history.Now(), c.Observer.timeline()
 	stop()
 	wait.Wait()
 	close(errs)
@@ -297,7 +279,7 @@ func (c *composed) end(ctx context.Context) error {
 	c.summary.note("%s", c.busy.String())
 	c.stop()
 	c.checkAgentExits()
-	if err := c.disks.close(ctx); err != nil {
+	if err := c.deployed.disks.close(ctx); err != nil {
 		return err
 	}
 	c.setting.Ended, c.setting.Lives = history.Now(), c.lives()
@@ -329,6 +311,12 @@ func (o *Options) composedRerun() string {
 	line := fmt.Sprintf(" --workload %s --time %v", o.Workload, o.Time)
 	if len(o.Faults) > 0 {
 		line += " --faults " + strings.Join(o.Faults, ",")
+	}
+	if len(o.Require) > 0 {
+		line += " --require " + strings.Join(o.Require, ",")
+	}
+	if o.Plaintext {
+		line += " --plaintext"
 	}
 	if o.Aged {
 		line += " --aged"

@@ -78,6 +78,10 @@ func checkRareEntries(ctx context.Context, folder string, s *Summary) error {
 	if err != nil {
 		return err
 	}
+	if len(setting.Restores) > 0 {
+		s.note("the rare states of the log are not counted: a restore has discarded its beginning")
+		return nil
+	}
 	log, err := logOf(ctx, folder, setting)
 	if err != nil {
 		return err

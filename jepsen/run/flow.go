@@ -15,6 +15,7 @@ import (
 	"github.com/weir-project/weir/jepsen/changelog"
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/evidence"
+	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
 	"github.com/weir-project/weir/jepsen/workload"
 )
@@ -67,11 +68,13 @@ func delivery() *Workload {
 }
 
 func barriers() *Workload {
-	return flowing("barriers", "sync points and truncates over tables that are moved, split and merged meanwhile",
+	w := flowing("barriers", "sync points and truncates over tables that are moved, split and merged meanwhile",
 		func(w *flow) {
 			w.feed.tables, w.feed.rate, w.rate = changelog.MainTables(), 600, 30
 			w.feed.every, w.truncate, w.merge = barrierDistance, 1500*time.Millisecond, true
 		}, checkFlow, checkWatermark, checkBarriers)
+	w.Forbids = fault.Rewinds
+	return w
 }
 
 func flowing(name, does string, tune func(*flow), checks ...Check) *Workload {
@@ -260,6 +263,10 @@ func checkFlow(ctx context.Context, folder string, s *Summary) error {
 	if slices.ContainsFunc(operators, func(o checker.Operator) bool { return o.Kind == "merge" }) {
 		delivered = checker.Arrival
 	}
+	setting, err := ReadSetting(folder)
+	if err != nil {
+		return err
+	}
 	var rest checker.Rest
 	if err := readJSON(filepath.Join(folder, restFile), &rest); err != nil {
 		return err
@@ -268,6 +275,9 @@ func checkFlow(ctx context.Context, folder string, s *Summary) error {
 		s.add(checker.SinkOrder(flowFeed, entries))
 		if len(rest.Left) > 0 { // which is a violation already; that rows are missing says nothing more
 			return nil
+		}
+		if len(setting.Restores) > 0 && checker.Widened(entries) { // a restore that undoes a split acts as a merge
+			delivered = checker.Arrival
 		}
 		s.add(delivered(flowFeed, entries, want))
 		for table, rows := range want.Tables {
@@ -286,8 +296,17 @@ func checkWatermark(ctx context.Context, folder string, s *Summary) error {
 	if err != nil {
 		return err
 	}
+	setting, err := ReadSetting(folder)
+	if err != nil {
+		return err
+	}
 	return sinkOf(ctx, folder, func(_ *evidence.Sink, entries []evidence.Entry, _ *changelog.Replica) error {
-		s.add(checker.Watermark(flowFeed, marks, entries))
+		// A restore rewinds the watermark, so each generation is checked on its own.
+		for n := range len(setting.Restores) + 1 {
+			s.add(checker.Watermark(flowFeed,
+				slices.DeleteFunc(slices.Clone(marks), func(m checker.Mark) bool { return setting.Restores.Before(m.At) != n }),
+				slices.DeleteFunc(slices.Clone(entries), func(e evidence.Entry) bool { return setting.Restores.Before(e.At) != n })))
+		}
 		return nil
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/jepsen/caller"
 	"github.com/weir-project/weir/jepsen/changelog"
 	"github.com/weir-project/weir/jepsen/checker"
+	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
 )
 
@@ -45,7 +46,7 @@ func watches() *Workload {
 			f := &feed{name: flowFeed, tables: changelog.SmallTables("w", 8), rate: 40}
 			return &watching{flow: &flow{Stage: s, feed: f, rate: 60}}, nil
 		},
-		Checks: []Check{checkRest, checkFlow, checkWatches},
+		Checks: []Check{checkRest, checkFlow, checkWatches}, Forbids: fault.Rewinds,
 	}
 }
 

@@ -37,7 +37,12 @@ func checkHistory(_ context.Context, folder string, s *Summary) error {
 	if err := readJSON(filepath.Join(folder, "operators.json"), &listed); err != nil {
 		return err
 	}
+	setting, err := ReadSetting(folder)
+	if err != nil {
+		return err
+	}
 	s.outcomes(ops)
+	setting.Restores.Rebase(ops)
 	s.add(checker.RealTime(ops), checker.UniqueEffects(ops), checker.OneOperator(ops, listed))
 	return nil
 }
@@ -110,22 +115,44 @@ func checkFaults(_ context.Context, folder string, s *Summary) error {
 	}
 	s.count("faults", float64(len(records)), minimumFaults(setting.Seconds, records))
 	s.count("faults that were really there", float64(there), float64(len(records)))
+	for _, kind := range setting.Required {
+		if slices.Contains(setting.Faults, kind) {
+			s.count("required fault "+kind, float64(fault.Completed(records, kind)), 1)
+		}
+	}
 	const enough = 20 // of fewer faults the shares are a matter of luck
-	hits, least := float64(len(records))/5, 0.0
-	if len(records) >= enough {
-		hits, least = float64(len(records))/2, float64(len(records))/5 // of many runs together it is nearly half
+	n := float64(len(records) - missedDuringHold(records, setting.Restores))
+	hits, least := n/5, 0.0
+	if n >= enough {
+		hits, least = n/2, n/5 // of many runs together it is nearly half
 	}
 	s.count("faults that hit something in flight", float64(hit), hits)
 	s.count("faults that overlapped or were triggered", float64(together), least)
 	return countEdges(folder, records, s)
 }
 
-// minimumFaults expects a fault every ten seconds, except while a snapshot-rejoin holds the others up: its duration depends
-// on log compaction and on the leader's replication back-off.
+// missedDuringHold counts the faults that hit nothing while a restored cluster placed no dispatchers.
+func missedDuringHold(records []fault.Record, restores history.Restores) (n int) {
+	const hold = int64(37 * time.Second)
+	var until int64
+	for i := range records {
+		if r := &records[i]; restores.Before(r.Begun) != restores.Before(r.Mended) {
+			until = r.Mended + hold
+		} else if r.Begun < until && !r.Hit() {
+			n++
+		}
+	}
+	return n
+}
+
+// minimumFaults expects a fault every ten seconds, except while a snapshot-rejoin or a procedure holds the others up: the
+// cluster decides how long those take.
 func minimumFaults(seconds float64, records []fault.Record) float64 {
 	const period = 10
+	kinds := fault.Catalogue()
 	for i := range records {
-		if r := &records[i]; r.Kind == fault.SnapshotRejoin {
+		r := &records[i]
+		if r.Kind == fault.SnapshotRejoin || slices.ContainsFunc(kinds, func(k *fault.Kind) bool { return k.Name == r.Kind && k.Procedure }) {
 			seconds -= max(0, time.Duration(r.Mended-r.Begun).Seconds()-period)
 		}
 	}

@@ -13,10 +13,13 @@ import (
 // keep starts again who ended by itself, as a supervisor does.
 func (c *composed) keep(ctx context.Context, conductor *fault.Conductor) {
 	for ; ctx.Err() == nil; pause(ctx, 50*time.Millisecond) {
-		for _, p := range c.cluster.Processes() {
+		for _, p := range c.cluster.WithSpares() {
 			lives := p.Lives()
+			if len(lives) == 0 {
+				continue
+			}
 			last := lives[len(lives)-1]
-			if last.Gone == 0 || last.Signalled != 0 {
+			if last.Gone == 0 || last.Signalled != 0 || last.Status == cluster.StatusRemoved {
 				continue
 			}
 			if excused(last.Status, func(mine bool) bool { return conductor.Explains(p.Name, mine) }) {

@@ -33,7 +33,24 @@ type observer struct {
 	operators map[uint64]checker.Operator
 	hashes    []checker.Hash
 	leaders   map[string]int
+	// restores turn the log indexes that the observer records into positions.
+	restores history.Restores
 }
+
+func (o *observer) restored(r history.Restore) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.restores = append(o.restores, r)
+}
+
+func (o *observer) timeline() history.Restores {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.restores
+}
+
+// position maps a log index that was just observed to its position.
+func (o *observer) position(index uint64) uint64 { return o.timeline().Position(history.Now(), index) }
 
 func newObserver(b *bench, board *workload.Board, groups map[string]workload.Group) (*observer, error) {
 	links, err := b.watchpost()
@@ -117,10 +134,15 @@ func (o *observer) seeOperators(ctx context.Context, state weirv1.OperatorState)
 func (o *observer) noteOperator(op *weirv1.Operator) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	now := history.Now()
 	old, there := o.operators[op.GetId()]
+	if o.restores.Lost(now, old.Ended) { // it was running in the restored state, and has ended a second time
+		return true
+	}
 	o.operators[op.GetId()] = checker.Operator{
 		ID: op.GetId(), Kind: word(op.GetKind().String(), "OPERATOR_KIND_"), Dispatcher: op.GetDispatcher(), To: op.GetTo(), By: op.GetBy(),
-		Since: op.GetSince(), Ended: op.GetEnded(), Result: word(op.GetResult().String(), "OPERATOR_RESULT_"),
+		Since: o.restores.Position(now, op.GetSince()), Ended: o.restores.Position(now, op.GetEnded()),
+		Result: word(op.GetResult().String(), "OPERATOR_RESULT_"),
 	}
 	return there && old.Ended != 0
 }
@@ -172,7 +194,7 @@ func (o *observer) compareHashes(ctx context.Context) {
 		o.leaders[leader]++
 	}
 	o.mu.Unlock()
-	if len(applied) < o.links.Count() {
+	if len(applied) < len(o.bench.servers) {
 		return
 	}
 	o.hashesAt(ctx, slices.Min(slices.Collect(maps.Values(applied))))
@@ -181,15 +203,16 @@ func (o *observer) compareHashes(ctx context.Context) {
 // hashesAt notes every server's state hash at an index.
 func (o *observer) hashesAt(ctx context.Context, index uint64) {
 	o.each(ctx, func(ctx context.Context, i int, cc *grpc.ClientConn) {
-		life := len(o.bench.cluster.Servers[i].Lives())
+		life := len(o.bench.cluster.Machines()[i].Lives())
 		h, err := weirv1.NewClusterClient(cc).HashAt(ctx, &weirv1.HashAtRequest{Index: index})
-		if err != nil || len(o.bench.cluster.Servers[i].Lives()) != life {
+		if err != nil || len(o.bench.cluster.Machines()[i].Lives()) != life {
 			return
 		}
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.hashes = append(o.hashes, checker.Hash{
-			Server: o.links.Server(i).ID, Life: life, Index: index, A: h.GetHash().GetA(), B: h.GetHash().GetB(), At: history.Now(),
+			Server: o.links.Server(i).ID, Life: life, Index: o.restores.Position(history.Now(), index),
+			A: h.GetHash().GetA(), B: h.GetHash().GetB(), At: history.Now(),
 		})
 	})
 }

@@ -7,9 +7,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/fault"
 )
 
 // Options are common to all runs.
@@ -24,6 +26,10 @@ type Options struct {
 	Workload string
 	Faults   []string
 	Time     time.Duration
+	// Require names further kinds of faults, each of which must come at least once if it works here.
+	Require []string
+	// Plaintext turns TLS off in a composed run.
+	Plaintext bool
 	// Aged makes agents and clients outlive the request retention before the first fault.
 	Aged bool
 	// needs are the rare states that a case is made for.
@@ -38,6 +44,36 @@ type Options struct {
 	Kept func(folder string) error
 	// Out is what people read.
 	Out io.Writer
+}
+
+// faultNames returns Faults and Require together, as [fault.Find] takes them.
+func (o *Options) faultNames() []string {
+	switch {
+	case len(o.Require) == 0:
+		return o.Faults
+	case len(o.Faults) == 0:
+		return append(kindNames(nil), o.Require...)
+	case slices.Equal(o.Faults, []string{"none"}):
+		return o.Require
+	default:
+		return slices.Concat(o.Faults, o.Require)
+	}
+}
+
+// required returns the kinds that Require stands for.
+func (o *Options) required() []string {
+	if len(o.Require) == 0 {
+		return nil
+	}
+	return kindNames(o.Require)
+}
+
+func kindNames(patterns []string) (names []string) {
+	kinds, _ := fault.Find(patterns) // Compose has rejected unknown names
+	for _, k := range kinds {
+		names = append(names, k.Name)
+	}
+	return names
 }
 
 // say prints a line for people; that it cannot be printed is no reason to end a run.

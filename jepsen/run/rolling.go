@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -43,7 +44,7 @@ func rollingOperations() *Workload {
 			f := &feed{name: flowFeed, tables: changelog.SmallTables("w", 24), rate: 200}
 			return &rolling{flow: &flow{Stage: s, feed: f, rate: 40}}, nil
 		},
-		Checks: []Check{checkRest, checkFlow, checkWatermark, checkRolling},
+		Checks: []Check{checkRest, checkFlow, checkWatermark, checkRolling}, Forbids: fault.Rewinds | fault.ControlsServers,
 	}
 }
 
@@ -61,19 +62,30 @@ func (w *rolling) Prepare(ctx context.Context) error {
 	return nil
 }
 
-// Load restarts beside everything else.
+// Load restarts beside everything else. If faults have held the restarts up, it goes on until there were enough.
 func (w *rolling) Load(ctx context.Context) error {
+	const grace = 30 * time.Second
+	load, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var wait sync.WaitGroup
 	wait.Go(func() {
-		for n := 0; ctx.Err() == nil; n++ {
-			all := w.cluster.Processes()
-			w.restart(ctx, all[n%len(all)])
-			pause(ctx, 500*time.Millisecond)
+		defer stop()
+		defer context.AfterFunc(ctx, func() { pause(load, grace); stop() })()
+		all := w.cluster.Processes()
+		for n := 0; load.Err() == nil && (ctx.Err() == nil || !w.enough()); n++ {
+			w.restart(load, all[n%len(all)])
+			pause(load, 500*time.Millisecond)
 		}
 	})
-	err := w.flow.Load(ctx)
+	err := w.flow.Load(load)
+	stop()
 	wait.Wait()
 	return err
+}
+
+const minimumRolls = 4
+
+func (w *rolling) enough() bool {
+	return len(w.rolls) >= minimumRolls && slices.ContainsFunc(w.rolls, func(r roll) bool { return r.Drained })
 }
 
 // restart stops a process as planned and waits until it serves again. Faults may come in between: then it is as it is.
@@ -93,27 +105,11 @@ func (w *rolling) restart(ctx context.Context, p *cluster.Process) {
 	_ = p.Start() // somebody else may have been faster
 	up := w.serving(ctx, 20*time.Second)
 	if p.Role == cluster.ServerRole && up == nil {
-		up = w.caughtUp(ctx)
+		up = fault.CatchUp(ctx, w.admin, w.cluster, p)
 	}
 	if one.Ended = history.Now(); up == nil {
 		w.rolls = append(w.rolls, one)
 	}
-}
-
-// caughtUp waits until every server has applied what the others have: the next one is not stopped before.
-func (w *rolling) caughtUp(ctx context.Context) error {
-	for ctx.Err() == nil {
-		status, err := w.admin.Status(ctx, true, nil)
-		ready := err == nil && len(status.GetMembers()) == len(w.servers)
-		for _, m := range status.GetMembers() {
-			ready = ready && m.GetReachable() && m.GetInContact()
-		}
-		if ready {
-			return nil
-		}
-		pause(ctx, 50*time.Millisecond)
-	}
-	return context.Cause(ctx)
 }
 
 // drain takes an agent's work away and says whether that came to an end.
@@ -173,7 +169,7 @@ func checkRolling(_ context.Context, folder string, s *Summary) error {
 			drained++
 		}
 	}
-	s.count("planned restarts", float64(len(rolls)), 4)
+	s.count("planned restarts", float64(len(rolls)), minimumRolls)
 	s.count("of them of drained agents", float64(drained), 1)
 	return nil
 }

@@ -82,7 +82,12 @@ func (s *Summary) write(folder string) error {
 	if err != nil {
 		return fmt.Errorf("write summary: %w", err)
 	}
-	if err := os.WriteFile(filepath.Join(folder, SummaryFile), append(raw, '\n'), 0o600); err != nil {
+	// A soak reads the summaries while other runs end.
+	path := filepath.Join(folder, SummaryFile)
+	if err = os.WriteFile(path+".new", append(raw, '\n'), 0o600); err == nil {
+		err = os.Rename(path+".new", path)
+	}
+	if err != nil {
 		return fmt.Errorf("write summary: %w", err)
 	}
 	return nil

@@ -60,7 +60,7 @@ func (w *watch) look(ctx context.Context) {
 		mu.Lock()
 		defer mu.Unlock()
 		name := w.observer.links.Server(i).ID
-		s.Last[name], contact[name] = answer.GetAppliedIndex(), answer.GetInContact()
+		s.Last[name], contact[name] = w.observer.position(answer.GetAppliedIndex()), answer.GetInContact()
 		if answer.GetRole() == weirv1.Role_ROLE_LEADER && answer.GetHeader().GetTerm() >= s.Term {
 			s.Leader, s.Server, s.Term = name, name, answer.GetHeader().GetTerm()
 		}
@@ -114,6 +114,7 @@ func (w *watch) newTerm(ctx context.Context) bool {
 
 // at is when an entry was first seen applied, 0 if it was not.
 func (w *watch) at(index uint64) int64 {
+	index = w.observer.position(index)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, s := range w.states {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/fault"
 )
 
 // Workload is what goes on while things break, and how it is judged.
@@ -17,7 +18,12 @@ type Workload struct {
 	New  func(*Stage) (Play, error)
 	// Checks judge a run of it, beside those that every run is judged by.
 	Checks []Check
+	// Forbids excludes the kinds of faults that it cannot run with, or that its checkers cannot judge.
+	Forbids fault.Needs
 }
+
+// Allows reports whether the workload can run with a kind of fault.
+func (w *Workload) Allows(k *fault.Kind) bool { return k.Needs&w.Forbids == 0 }
 
 // Play is one performance of a workload.
 type Play interface {

@@ -62,7 +62,7 @@ func (c *clusters) take(ctx context.Context) (p plan, ok bool) {
 	done := past.clock
 	for _, other := range c.playing {
 		past.clock += c.Each
-		past.played[other.workload]++
+		past.count(other.workload, other.required)
 	}
 	pending := slices.ContainsFunc(c.Workloads, func(w string) bool { return past.played[w] < c.MinRuns })
 	if past.clock >= c.Total && !pending {

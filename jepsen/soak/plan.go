@@ -18,6 +18,7 @@ type plan struct {
 	number   int
 	workload string
 	faults   []string
+	required []string
 	seed     uint64
 	aged     bool
 }
@@ -31,10 +32,14 @@ type past struct {
 	played map[string]int
 	// hits counts the faults that hit, by workload and kind; a kind that works with a workload is there with 0.
 	hits map[string]map[string]int
+	// required counts the runs that had to include a kind.
+	required map[pairing]int
+	// rare counts the rare states, by the names of their counts.
+	rare map[string]float64
 }
 
 func (c *Config) past() (*past, error) {
-	p := &past{played: map[string]int{}, hits: map[string]map[string]int{}}
+	p := &past{played: map[string]int{}, hits: map[string]map[string]int{}, required: map[pairing]int{}, rare: map[string]float64{}}
 	if found, err := filepath.Glob(filepath.Join(c.Folder, "*", run.SummaryFile)); err != nil || len(found) == 0 {
 		return p, err
 	}
@@ -44,24 +49,44 @@ func (c *Config) past() (*past, error) {
 	}
 	p.runs = len(all.Unended) + len(all.Repeated)
 	for _, b := range all.Runs {
-		name := b.Setting.Workload
-		p.runs++
-		p.played[name]++
-		p.violations += b.Summary.Broken()
-		p.clock += time.Duration(b.Setting.Ended - b.Setting.Begun)
-		if p.hits[name] == nil {
-			p.hits[name] = map[string]int{}
-		}
-		for _, kind := range b.Setting.Faults {
-			p.hits[name][kind] += 0
-		}
-		for i := range b.Faults {
-			if b.Faults[i].Unreal == "" && b.Faults[i].Hit() {
-				p.hits[name][b.Faults[i].Kind]++
-			}
-		}
+		p.add(b)
 	}
 	return p, nil
+}
+
+func (p *past) add(b *report.Brief) {
+	name := b.Setting.Workload
+	p.runs++
+	p.count(name, b.Setting.Required)
+	p.violations += b.Summary.Broken()
+	p.clock += time.Duration(b.Setting.Ended - b.Setting.Begun)
+	for _, count := range b.Summary.Counts {
+		p.rare[count.Name] += count.Have
+	}
+	if b.Setting.Release != "" && p.hits[name] == nil {
+		return // such a run lacks kinds that otherwise work with the workload
+	}
+	if p.hits[name] == nil {
+		p.hits[name] = map[string]int{}
+	}
+	for _, kind := range b.Setting.Faults {
+		p.hits[name][kind] += 0
+	}
+	for i := range b.Faults {
+		if b.Faults[i].Unreal == "" && b.Faults[i].Hit() {
+			p.hits[name][b.Faults[i].Kind]++
+		}
+	}
+}
+
+// provoking returns the faults of a case whose rare state the workload's runs have not reached yet.
+func (p *past) provoking(workload string) []string {
+	for _, c := range run.Cases() {
+		if c.Workload == workload && slices.ContainsFunc(c.Needs, func(state string) bool { return p.rare[run.Sometimes+state] == 0 }) {
+			return c.Faults
+		}
+	}
+	return nil
 }
 
 // fewest and most say how many kinds of faults a run has: not all, so that each comes often.
@@ -75,12 +100,23 @@ func (c *Config) next(p *past) plan {
 	next.workload = slices.MinFunc(c.Workloads, func(a, b string) int { return cmp.Compare(p.played[a], p.played[b]) })
 	// Half of each round is aged, and each workload alternates.
 	next.aged = (c.Seed+uint64(slices.Index(c.Workloads, next.workload)+p.played[next.workload]))%2 == 0
+	provoking := p.provoking(next.workload)
+	next.required = c.nextProcedures(p, next.workload, len(provoking) > 0)
+	if anyKind(next.required, func(k *fault.Kind) bool { return k.Family == fault.Versions }) {
+		next.aged = false // the release has known bugs in aged clusters
+	}
 	var kinds []string
 	for kind := range p.hits[next.workload] {
-		kinds = append(kinds, kind)
+		if !anyKind([]string{kind}, func(k *fault.Kind) bool { return k.OptIn }) {
+			kinds = append(kinds, kind)
+		}
 	}
 	slices.Sort(kinds)
 	if len(kinds) == 0 {
+		return next
+	}
+	if len(provoking) > 0 {
+		next.faults = provoking
 		return next
 	}
 	r.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
@@ -94,9 +130,8 @@ func (c *Config) next(p *past) plan {
 // firstWithOverlap returns the first n kinds, plus one that takes no server down if they include none. Faults that each take a
 // server down never overlap, so a run of those alone would miss its minimum count of overlapping faults.
 func firstWithOverlap(kinds []string, n int) []string {
-	catalogue := fault.Catalogue()
 	i := slices.IndexFunc(kinds, func(name string) bool {
-		return slices.ContainsFunc(catalogue, func(k *fault.Kind) bool { return k.Name == name && k.Takes == fault.Nothing })
+		return anyKind([]string{name}, func(k *fault.Kind) bool { return k.Takes == fault.Nothing && !k.Procedure })
 	})
 	chosen := slices.Clone(kinds[:min(len(kinds), n)])
 	if i >= n {

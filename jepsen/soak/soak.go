@@ -31,6 +31,8 @@ type Config struct {
 	Seed uint64
 	// Binary is the program under test; empty: it is built once, into Folder.
 	Binary string
+	// Plaintext turns TLS off.
+	Plaintext bool
 	// Play is one run; it returns [run.ErrFailed] if the run found something. With several clusters it is called by several
 	// goroutines.
 	Play func(ctx context.Context, o *run.Options) error
@@ -97,6 +99,7 @@ func (c *Config) play(ctx context.Context, p plan) (folder string, err error) {
 	}
 	o := &run.Options{
 		Seed: p.seed, Workload: p.workload, Faults: p.faults, Aged: p.aged, Time: c.Each, Binary: c.Binary, Dir: c.Folder, Keep: true, Out: out,
+		Require: p.required, Plaintext: c.Plaintext,
 		Kept: func(in string) error { folder = in; return keep(in) },
 	}
 	if err := c.Play(ctx, o); err != nil && !errors.Is(err, run.ErrFailed) && ctx.Err() == nil {
@@ -137,6 +140,7 @@ func (c *Config) end() error {
 		return err
 	}
 	all.Print(c.Out)
+	enough := c.reportProcedures(all)
 	page, err := report.Page(c.Folder)
 	if err != nil {
 		return err
@@ -147,7 +151,7 @@ func (c *Config) end() error {
 			return run.ErrFailed
 		}
 	}
-	if len(all.Unseen()) > 0 {
+	if len(all.Unseen()) > 0 || !enough {
 		return run.ErrFailed
 	}
 	return nil

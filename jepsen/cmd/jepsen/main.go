@@ -25,6 +25,8 @@ type flags struct {
 	Binary string `type:"path" placeholder:"FILE" help:"The program under test. Default: it is built."`
 	Keep   bool   `help:"Keep the run's folder although all was well; a failed run is always kept."`
 	Dir    string `type:"path" default:"jepsen/store" help:"Where run folders are made."`
+
+	Plaintext bool `help:"Turn mutual TLS off in run, case and soak, and use loopback addresses."`
 }
 
 type program struct {
@@ -32,8 +34,9 @@ type program struct {
 
 	Run struct {
 		Workload string        `default:"ownership" help:"What goes on while things break; see list."`
-		Faults   []string      `placeholder:"KIND,..." help:"What breaks; see list. Default: all that works here. none: nothing."`
+		Faults   []string      `placeholder:"KIND,..." help:"What breaks; see list. Default: all that works here, except upgrades and restores. none: nothing."`
 		Time     time.Duration `default:"2m" help:"How long faults come."`
+		Require  []string      `placeholder:"KIND,..." help:"Further kinds of faults, each of which must come at least once."`
 		Aged     bool          `help:"Age the cluster first, so that agents and clients have outlived the request retention."`
 	} `cmd:"" help:"A workload under faults of any kinds."`
 	Case struct {
@@ -92,6 +95,7 @@ func start(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	options := &run.Options{Seed: p.Seed, Short: p.Short, Binary: p.Binary, Dir: p.Dir, Keep: p.Keep, Out: os.Stdout, Trials: p.Failover.Trials, Kept: page}
+	options.Plaintext = p.Plaintext
 	err = p.perform(ctx, parsed.Command(), options)
 	switch {
 	case err == nil:
@@ -116,7 +120,7 @@ func (p *program) perform(ctx context.Context, command string, options *run.Opti
 	switch command {
 	case "run":
 		options.Workload, options.Faults, options.Time = p.Run.Workload, p.Run.Faults, p.Run.Time
-		options.Aged = p.Run.Aged
+		options.Aged, options.Require = p.Run.Aged, p.Run.Require
 		return run.Compose(ctx, options)
 	case playCase:
 		options.Time = p.Case.Time

@@ -79,7 +79,7 @@ func (c *soakCommand) run(ctx context.Context, o *run.Options) error {
 	}
 	return soak.Run(ctx, &soak.Config{
 		Folder: filepath.Join(o.Dir, "soak"), Total: time.Duration(c.Hours * float64(time.Hour)), Each: c.Each, Workloads: c.Workloads,
-		MinRuns: c.MinRuns, Clusters: c.Clusters, Seed: o.Seed, Binary: o.Binary, Play: apart, Out: o.Out,
+		MinRuns: c.MinRuns, Clusters: c.Clusters, Seed: o.Seed, Binary: o.Binary, Plaintext: o.Plaintext, Play: apart, Out: o.Out,
 	})
 }
 
@@ -90,6 +90,12 @@ func apart(ctx context.Context, o *run.Options) error {
 	}
 	if len(o.Faults) > 0 {
 		args = append(args, "--faults", strings.Join(o.Faults, ","))
+	}
+	if len(o.Require) > 0 {
+		args = append(args, "--require", strings.Join(o.Require, ","))
+	}
+	if o.Plaintext {
+		args = append(args, "--plaintext")
 	}
 	if o.Aged {
 		args = append(args, "--aged")

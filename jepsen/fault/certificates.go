@@ -1,0 +1,179 @@
+package fault
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"regexp"
+	"time"
+
+	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/internal/pki"
+)
+
+// reloadTime is how soon weir promises to reload its TLS files.
+const reloadTime = 2 * time.Second
+
+var expiredLine = regexp.MustCompile(`(?i)certificate.*expired`)
+
+func certificateKinds() []*Kind {
+	return []*Kind{
+		procedure(&Kind{
+			Name: "rotate-certificate", Family: Certificates, Aim: server, Missing: withoutTLS,
+			Does: "replaces the certificate and key of a running server", How: "`weir tls issue`; the Raft and API ports must present the new certificate",
+		}, func(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) error {
+			return s.renew(ctx, targets[0])
+		}),
+		procedure(&Kind{
+			Name: "rotate-ca", Family: Certificates, Aim: leader, Missing: withoutTLS,
+			Does: "moves all running processes to a new CA",
+			How:  "trust both CAs, reissue every certificate, drop the old CA; every server must then reject a client of the old CA",
+		}, rotateCA),
+		procedure(&Kind{
+			Name: "expire-certificate", Family: Certificates, Needs: ControlsServers, Takes: ItsTargets, Aim: anyone, Missing: withoutTLS,
+			Does: "lets the certificate of a server or an agent expire",
+			How:  "a 5 s certificate, then its connections are closed; it must log the expiry, drop out, and return after a renewal",
+		}, expire),
+	}
+}
+
+func withoutTLS(s *Scene) string {
+	if !s.TLS {
+		return "the cluster runs without TLS"
+	}
+	return ""
+}
+
+// renew installs a new certificate and waits until the process works with it.
+func (s *Scene) renew(ctx context.Context, p *cluster.Process) error {
+	if err := s.Cluster.Issue(ctx, p, 0); err != nil {
+		return err
+	}
+	if p.Role == cluster.AgentRole {
+		return s.awaitLive(ctx, p)
+	}
+	if err := s.awaitPresented(ctx, p); err != nil {
+		return err
+	}
+	return CatchUp(ctx, s.Admin, s.Cluster, p)
+}
+
+// awaitPresented waits until both ports of a server present its installed certificate.
+func (s *Scene) awaitPresented(ctx context.Context, server *cluster.Process) error {
+	want, err := s.Cluster.Identity(server.Name).Certificate()
+	if err != nil {
+		return err
+	}
+	return eventually(ctx, server.Name+" to reload its certificate", func(ctx context.Context) error {
+		for _, address := range []string{s.Cluster.Address(server), s.Cluster.RaftAddress(server)} {
+			err := s.overTLS(ctx, s.Cluster.Identity(cluster.Operator), address, func(conn *tls.Conn) error {
+				if got := conn.ConnectionState().PeerCertificates[0]; !got.Equal(want) {
+					return fmt.Errorf("%s presents serial number %x, not %x", address, got.SerialNumber, want.SerialNumber)
+				}
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// overTLS calls use with a new connection after its handshake.
+func (s *Scene) overTLS(ctx context.Context, as pki.Identity, address string, use func(*tls.Conn) error) error {
+	config, err := as.ClientConfig()
+	if err != nil {
+		return err
+	}
+	config.NextProtos = []string{"h2"}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	raw, err := s.Dial(ctx, address)
+	if err != nil {
+		return err
+	}
+	defer raw.Close() //nolint:errcheck // nothing was sent but the handshake
+	conn := tls.Client(raw, config)
+	if err := errors.Join(conn.HandshakeContext(ctx), conn.SetDeadline(time.Now().Add(time.Second))); err != nil {
+		return err
+	}
+	return use(conn)
+}
+
+func rotateCA(ctx context.Context, s *Scene, _ []*cluster.Process, _ *rand.Rand) error {
+	c, old, outdated := s.Cluster, s.Cluster.CA, s.Cluster.Identity("outdated")
+	if err := c.NewCA(ctx); err != nil {
+		return err
+	}
+	if err := errors.Join(c.Trust(old, c.CA), outdated.Trust(c.CA), old.Issue(ctx, outdated, "operator", "outdated", 0)); err != nil {
+		return err
+	}
+	sleep(ctx, reloadTime)
+	if err := c.IssueAll(ctx); err != nil {
+		return err
+	}
+	sleep(ctx, reloadTime)
+	if err := c.Trust(c.CA); err != nil {
+		return err
+	}
+	err := inTurn(c.Servers, func(p *cluster.Process) error {
+		return errors.Join(s.awaitPresented(ctx, p), s.awaitRejected(ctx, outdated, p))
+	})
+	return errors.Join(err, s.awaitLive(ctx, c.Agents...))
+}
+
+// awaitRejected waits until a server answers a client certificate with a TLS alert.
+func (s *Scene) awaitRejected(ctx context.Context, as pki.Identity, server *cluster.Process) error {
+	return eventually(ctx, server.Name+" to reject the old CA", func(ctx context.Context) error {
+		return s.overTLS(ctx, as, s.Cluster.Address(server), func(conn *tls.Conn) error {
+			// In TLS 1.3 the verdict arrives after the client's handshake. An HTTP/2 server that accepts speaks first.
+			_, err := conn.Read(make([]byte, 1))
+			if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
+				return nil
+			}
+			return cmp.Or(err, errors.New("the certificate is accepted"))
+		})
+	})
+}
+
+func expire(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) error {
+	const validity = 5 * time.Second
+	p := targets[0]
+	output, err := tailLog(p.LogFile)
+	if err != nil {
+		return err
+	}
+	if err := s.Cluster.Issue(ctx, p, validity); err != nil {
+		return err
+	}
+	sleep(ctx, validity)
+	err = eventually(ctx, p.Name+" to drop out with an expired certificate", func(ctx context.Context) error {
+		// TLS verifies certificates only during a handshake.
+		if _, err := s.sever(ctx, p.Name); err != nil {
+			return err
+		}
+		sleep(ctx, s.Lease*3/2)
+		return s.checkDroppedOut(ctx, p)
+	})
+	return errors.Join(err, output.await(ctx, expiredLine), s.renew(ctx, p))
+}
+
+func (s *Scene) checkDroppedOut(ctx context.Context, p *cluster.Process) error {
+	if p.Role == cluster.AgentRole {
+		live, err := s.live(ctx, p)
+		if live {
+			return errors.New("the node is live")
+		}
+		return err
+	}
+	m, err := s.member(ctx, p, true)
+	if m.GetReachable() {
+		return errors.New("the leader reaches it")
+	}
+	return err
+}

@@ -1,0 +1,187 @@
+package fault
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/jepsen/cluster"
+)
+
+// membershipLevel is the feature level that introduced membership changes and backups.
+const membershipLevel = 3
+
+func membershipKinds() []*Kind {
+	const removed = "`weir cluster remove`; the server must exit with 77, and its machine joins again under a new id"
+	return []*Kind{
+		procedure(&Kind{
+			Name: "transfer", Family: Membership, Aim: follower, Missing: belowMembershipLevel,
+			Does: "transfers leadership to a follower", How: "`weir cluster transfer`, until that follower leads",
+		}, func(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) error {
+			return s.transfer(ctx, targets[0])
+		}),
+		procedure(&Kind{
+			Name: "join", Family: Membership, Needs: ControlsServers, Aim: spares, Missing: belowMembershipLevel,
+			Does: "grows the cluster to four or five voters, lets a new one lead, and shrinks it again",
+			How:  "`weir server --join` on spare machines, which must become voters; after `weir cluster remove` they must exit with 77",
+		}, grow),
+		procedure(&Kind{
+			Name: "remove-leader", Family: Membership, Needs: ControlsServers, Takes: ItsTargets, Aim: leader, Missing: belowMembershipLevel,
+			Does: "removes the leader from the cluster", How: removed,
+		}, removeRunning),
+		procedure(&Kind{
+			Name: "remove-follower", Family: Membership, Needs: ControlsServers, Takes: ItsTargets, Aim: follower, Missing: belowMembershipLevel,
+			Does: "removes a follower from the cluster", How: removed,
+		}, removeRunning),
+		procedure(&Kind{
+			Name: "replace", Family: Membership, Needs: ControlsServers, Takes: ItsTargets, Aim: server, Missing: belowMembershipLevel,
+			Does: "replaces a dead server",
+			How:  "SIGKILL, `weir cluster remove`, and a new id joins; half of the time the old server first comes back and must exit with 77",
+		}, replace),
+		procedure(&Kind{
+			Name: "change-addresses", Family: Membership, Needs: ControlsServers, Takes: Majority, Aim: allServers,
+			Missing: func(s *Scene) string { return cmp.Or(withoutHosts(s), belowMembershipLevel(s)) },
+			Does:    "moves all servers to new IP addresses at once",
+			How:     "SIGKILL, and a restart with new `--peer` and `--servers` flags; the cluster must report the new addresses",
+		}, changeAddresses),
+	}
+}
+
+func belowMembershipLevel(s *Scene) string {
+	if s.Level < membershipLevel {
+		return fmt.Sprintf("it needs feature level %d, and the cluster is at level %d", membershipLevel, s.Level)
+	}
+	return ""
+}
+
+func spares(_ context.Context, s *Scene, _ []*cluster.Process, r *rand.Rand) []*cluster.Process {
+	return s.Cluster.Spares[:min(len(s.Cluster.Spares), 1+r.IntN(3))]
+}
+
+func grow(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) error {
+	if err := s.joinAsNew(ctx, targets...); err != nil {
+		return err
+	}
+	if err := s.transfer(ctx, targets[0]); err != nil {
+		return err
+	}
+	sleep(ctx, s.Lease)
+	return inTurn(targets, func(p *cluster.Process) error { return s.retire(ctx, p) })
+}
+
+func removeRunning(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) error {
+	if err := s.retire(ctx, targets[0]); err != nil {
+		return err
+	}
+	return s.joinAsNew(ctx, targets[0])
+}
+
+func replace(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) error {
+	p := targets[0]
+	halt(p)
+	if err := s.remove(ctx, p); err != nil {
+		return err
+	}
+	if r.IntN(2) == 0 {
+		if err := errors.Join(resume(ctx, p), awaitExit(ctx, p, cluster.StatusRemoved)); err != nil {
+			return err
+		}
+	}
+	return s.joinAsNew(ctx, p)
+}
+
+func changeAddresses(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) error {
+	halt(targets...)
+	s.Cluster.Move(func(p *cluster.Process) string {
+		if first := s.Net.Address(p.Name); !strings.HasPrefix(s.Cluster.Address(p), first+":") {
+			return first
+		}
+		return s.Net.SecondAddress(p.Name)
+	})
+	halt(s.Cluster.Agents...)
+	if err := resume(ctx, s.Cluster.Processes()...); err != nil {
+		return err
+	}
+	return inTurn(targets, func(p *cluster.Process) error {
+		if err := s.startAndCatchUp(ctx, p); err != nil {
+			return err
+		}
+		return s.awaitMember(ctx, p, "to announce its new addresses", func(m *weirv1.Member) bool {
+			return m.GetAddress() == s.Cluster.Address(p) && m.GetRaftAddress() == s.Cluster.RaftAddress(p)
+		})
+	})
+}
+
+func (s *Scene) transfer(ctx context.Context, to *cluster.Process) error {
+	id := s.Cluster.ServerID(to)
+	return eventually(ctx, id+" to take over leadership", func(ctx context.Context) error {
+		if err := s.Cluster.Command(ctx, "cluster", "transfer", id); err != nil {
+			return err
+		}
+		status, err := s.status(ctx, false)
+		if err == nil && status.GetLeader() != id {
+			err = fmt.Errorf("the leader is %s", status.GetLeader())
+		}
+		return err
+	})
+}
+
+// joinAsNew lets stopped machines join under new ids.
+func (s *Scene) joinAsNew(ctx context.Context, servers ...*cluster.Process) error {
+	if err := inTurn(servers, func(p *cluster.Process) error { return s.Cluster.Rename(ctx, p) }); err != nil {
+		return err
+	}
+	return s.join(ctx, servers...)
+}
+
+// join starts stopped machines with empty data directories, and waits until they are voters and have caught up.
+func (s *Scene) join(ctx context.Context, servers ...*cluster.Process) error {
+	if err := errors.Join(inTurn(servers, s.Cluster.PrepareJoin), resume(ctx, servers...)); err != nil {
+		return err
+	}
+	return inTurn(servers, func(p *cluster.Process) error {
+		if err := s.awaitMember(ctx, p, "to become a voter", (*weirv1.Member).GetVoter); err != nil {
+			return err
+		}
+		return s.startAndCatchUp(ctx, p)
+	})
+}
+
+// retire removes a running server and waits for its exit.
+func (s *Scene) retire(ctx context.Context, server *cluster.Process) error {
+	if err := s.remove(ctx, server); err != nil {
+		return err
+	}
+	return awaitExit(ctx, server, cluster.StatusRemoved)
+}
+
+func (s *Scene) remove(ctx context.Context, server *cluster.Process) error {
+	id := s.Cluster.ServerID(server)
+	return eventually(ctx, "the removal of "+id, func(ctx context.Context) error {
+		removeErr := s.Cluster.Command(ctx, "cluster", "remove", id)
+		m, err := s.member(ctx, server, false)
+		switch {
+		case err != nil || m == nil:
+			return err
+		case removeErr == nil:
+			return fmt.Errorf("%w: %s is still a member after its removal was acknowledged", ErrViolation, id)
+		default:
+			return removeErr
+		}
+	})
+}
+
+func awaitExit(ctx context.Context, server *cluster.Process, want string) error {
+	return eventually(ctx, server.Name+" to end with "+want, func(context.Context) error {
+		lives := server.Lives()
+		if status := lives[len(lives)-1].Status; status != want {
+			return fmt.Errorf("its state is: %s", cmp.Or(status, "running"))
+		}
+		server.Excuse()
+		return nil
+	})
+}

@@ -1,0 +1,89 @@
+package soak
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/weir-project/weir/jepsen/fault"
+	"github.com/weir-project/weir/jepsen/report"
+	"github.com/weir-project/weir/jepsen/run"
+)
+
+// procedureSets are what runs are required to include, one set each. One round of the workloads covers all sets but one of the
+// first two, which take over a minute. The last set is the only one that every workload allows.
+func procedureSets(seed uint64) [][]string {
+	restores := []string{"restore", "quorum-loss"}
+	return [][]string{
+		{restores[seed%2]},
+		{restores[1-seed%2]},
+		{"join"},
+		{"replace"},
+		{"remove-leader", "rotate-certificate"},
+		{"upgrade", "rollback"},
+		{"change-addresses", "transfer"},
+		{"expire-certificate", "remove-follower"},
+		{"rotate-ca", "backup"},
+	}
+}
+
+// nextProcedures returns the set that was required least often, among those that the workload allows. With wholeLog it
+// leaves out restores.
+func (c *Config) nextProcedures(p *past, workload string, wholeLog bool) []string {
+	all := run.Workloads()
+	at := slices.IndexFunc(all, func(w *run.Workload) bool { return w.Name == workload })
+	if at < 0 {
+		return nil
+	}
+	noRestore := wholeLog || (p.played[workload] == 0 && p.runs > 0)
+	sets := slices.DeleteFunc(procedureSets(c.Seed), func(set []string) bool {
+		return anyKind(set, func(k *fault.Kind) bool { return !all[at].Allows(k) || (noRestore && k.Needs&fault.Rewinds != 0) })
+	})
+	return slices.MinFunc(sets, func(a, b []string) int {
+		return cmp.Or(
+			cmp.Compare(p.required[pairing{kind: a[0]}], p.required[pairing{kind: b[0]}]),
+			cmp.Compare(p.required[pairing{workload, a[0]}], p.required[pairing{workload, b[0]}]),
+		)
+	})
+}
+
+// pairing is a kind of fault with a workload, or with any if that is empty.
+type pairing struct{ workload, kind string }
+
+// count adds a run that has ended or is going on.
+func (p *past) count(workload string, required []string) {
+	p.played[workload]++
+	for _, kind := range required {
+		p.required[pairing{kind: kind}]++
+		p.required[pairing{workload, kind}]++
+	}
+}
+
+func anyKind(names []string, holds func(*fault.Kind) bool) bool {
+	return slices.ContainsFunc(fault.Catalogue(), func(k *fault.Kind) bool { return slices.Contains(names, k.Name) && holds(k) })
+}
+
+// reportProcedures prints how often each procedure was completed. It reports whether each one that was possible came at least
+// once per hour.
+func (c *Config) reportProcedures(all *report.Many) bool {
+	done, possible, clock := map[string]int{}, map[string]bool{}, time.Duration(0)
+	for _, b := range all.Runs {
+		clock += time.Duration(b.Setting.Ended - b.Setting.Begun)
+		for _, kind := range b.Setting.Faults {
+			possible[kind] = true
+			done[kind] += fault.Completed(b.Faults, kind)
+		}
+	}
+	enough, minimum := true, int(clock/max(time.Hour, 30*c.Each))
+	c.say("procedures completed and verified (minimum %d)", minimum)
+	for _, kind := range slices.Concat(procedureSets(0)...) {
+		remark := ""
+		if !possible[kind] {
+			remark = ": not part of any run"
+		} else if done[kind] < minimum {
+			enough, remark = false, ": TOO LITTLE"
+		}
+		c.say("  %6d  %s%s", done[kind], kind, remark)
+	}
+	return enough
+}
