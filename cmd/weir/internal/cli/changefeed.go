@@ -37,7 +37,7 @@ type changefeedCreate struct {
 
 // Run carries the command out.
 func (c *changefeedCreate) Run(x *call) error {
-	wishes, start, err := wishesOf(c.Table, c.Start)
+	tables, err := parseTables(c.Table, c.Start, c.Unseen)
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (c *changefeedCreate) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	sink, promises, err := sinkURI(c.Sink)
+	sink, err := sinkURI(c.Sink)
 	if err != nil {
 		return err
 	}
@@ -54,70 +54,21 @@ func (c *changefeedCreate) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.CreateChangefeedRequest{
-		Header: header, Name: c.Name, Source: source, Sink: sink, SinkFenced: promises.Fenced,
-		SinkMaxWriteMs: promises.MaxWriteMS, SyncPointEvery: c.Sync,
+		Header: header, Name: c.Name, Source: source, Sink: sink, SyncPointEvery: c.Sync,
+		Tables: tables.GetTables(), Validation: tables.GetValidation(), Start: tables.GetStart(), StartMode: tables.GetStartMode(),
+		SinkFenced: true, // older servers do not infer it
 	}
-	return x.ask(func(ctx context.Context, p plane.Plane) error { return c.create(ctx, x, p, req, wishes, start) })
-}
-
-// create completes the request from the source and sends it.
-func (c *changefeedCreate) create(
-	ctx context.Context, x *call, p plane.Plane, req *weirv1.CreateChangefeedRequest, wishes []tableWish, start fsm.Position,
-) (err error) {
-	if !x.sent.repeated() {
-		checks := preflight{sink: req.GetSink(), copies: c.Start != startNow && start.Stage == fsm.StageNone}
-		if req.Tables, err = planTables(ctx, req.GetSource(), wishes, c.Unseen, checks); err != nil {
-			return err
-		}
+	if c.Start == startNow {
+		req.StartMode = weirv1.StartMode_START_MODE_NOW
 	}
-	dropSlot := func() {}
-	if !x.sent.decided() {
-		if start, dropSlot, err = x.begin(ctx, p, c, req.GetSource(), start); err != nil {
-			return err
-		}
-	}
-	req.Start = show.FromPosition(start)
-	err = x.changeWith(ctx, p, c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 		r, err := p.CreateChangefeed(ctx, req)
 		if err != nil {
 			return err
 		}
 		return x.done(r.GetHeader(), Done{Changefeed: c.Name, ChangefeedID: r.GetChangefeedId()},
-			"changefeed %s is created with %s; watch its dispatchers with: weir dispatcher list --changefeed %s", c.Name, count(len(wishes), "table"), c.Name)
+			"changefeed %s is created with %s; watch its dispatchers with: weir dispatcher list --changefeed %s", c.Name, count(len(c.Table), "table"), c.Name)
 	})
-	if refused(err) && !slotInUse(ctx, p, c.Name) {
-		dropSlot()
-	}
-	return err
-}
-
-// slotInUse reports whether a changefeed may need the slot of that name: a concurrent create can win with the slot that
-// the loser made.
-func slotInUse(ctx context.Context, p plane.Plane, name string) bool {
-	feed, err := p.Changefeed(ctx, name, nil)
-	if err != nil {
-		return !refused(err)
-	}
-	return isServer(feed.GetSource()) && feed.GetStatus() != weirv1.ChangefeedStatus_CHANGEFEED_STATUS_REMOVING
-}
-
-func wishesOf(texts []string, startText string) ([]tableWish, fsm.Position, error) {
-	if startText == startNow {
-		startText = "0"
-	}
-	start, err := fsm.ParsePosition(startText)
-	if err != nil {
-		return nil, fsm.Position{}, usage("--start: %v", err)
-	}
-	wishes := make([]tableWish, 0, len(texts))
-	for _, t := range texts {
-		w, err := parseTable(t)
-		if err != nil {
-			return nil, fsm.Position{}, err
-		}
-		wishes = append(wishes, w)
-	}
-	return wishes, start, nil
 }
 
 func count(n int, noun string) string {
@@ -201,7 +152,7 @@ func feedStatus(f *show.Changefeed) string {
 	if f.StatusBy != "" {
 		text += ", by " + f.StatusBy
 	}
-	if f.Reason != "" {
+	if f.Reason != "" && (f.FailedBy != 0 || f.Status != fsm.ChangefeedIsRemoving.String()) { // health shows a failed cleanup
 		text += fmt.Sprintf(": %s: %s (dispatcher %d)", f.Reason, f.Detail, f.FailedBy)
 	}
 	return text
@@ -266,7 +217,7 @@ func (c *changefeedUpdate) Run(x *call) error {
 	if c.Source == "" && c.Sync == nil {
 		return usage("nothing is to be changed; want --source or --sync-point-every")
 	}
-	req := &weirv1.UpdateChangefeedRequest{Name: c.Name, SyncPointEvery: c.Sync}
+	req := &weirv1.UpdateChangefeedRequest{Name: c.Name, SyncPointEvery: c.Sync, Validate: c.Source != ""}
 	var err error
 	if c.Source != "" {
 		if req.Source, err = sourceURI(c.Source); err != nil {
@@ -299,7 +250,7 @@ func (c *changefeedResume) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	req := &weirv1.ResumeChangefeedRequest{Header: header, Name: c.Name, Force: c.Force}
+	req := &weirv1.ResumeChangefeedRequest{Header: header, Name: c.Name, Force: c.Force, Validate: c.From != ""}
 	if c.From != "" {
 		from, err := fsm.ParsePosition(c.From)
 		if err != nil {
@@ -307,7 +258,7 @@ func (c *changefeedResume) Run(x *call) error {
 		}
 		req.From = show.FromPosition(from)
 	}
-	resume := func(ctx context.Context, p plane.Plane) error {
+	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 		r, err := p.ResumeFrom(ctx, req)
 		if err != nil {
 			return err
@@ -317,41 +268,5 @@ func (c *changefeedResume) Run(x *call) error {
 			where = fmt.Sprintf(" from %s, in run %d", c.From, r.GetRun())
 		}
 		return x.done(r.GetHeader(), Done{Changefeed: c.Name, Run: r.GetRun()}, "changefeed %s runs again%s", c.Name, where)
-	}
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
-		if !x.sent.decided() {
-			if err := checkResume(ctx, p, req); err != nil {
-				return err
-			}
-		}
-		return x.changeWith(ctx, p, c.Mutation, req, resume)
-	})
-}
-
-type changefeedRemove struct {
-	Mutation
-
-	Name string `arg:"" help:"Name of the changefeed."`
-}
-
-// Run carries the command out.
-func (c *changefeedRemove) Run(x *call) error {
-	header, err := x.header(c.Mutation)
-	if err != nil {
-		return err
-	}
-	req := &weirv1.RemoveChangefeedRequest{Header: header, Name: c.Name}
-	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
-		feed, _ := p.Changefeed(ctx, c.Name, nil) // without it there is no slot to remove; the answer tells why
-		h, err := p.Remove(ctx, header, c.Name)
-		if err != nil {
-			return err
-		}
-		// A changefeed created after the removal was applied only shares the name, and needs its slot.
-		if isServer(feed.GetSource()) && feed.GetCreatedAt() < h.GetIndex() {
-			x.dropAnchor(ctx, p, feed.GetSource(), c.Name)
-		}
-		return x.done(h, Done{Changefeed: c.Name},
-			"changefeed %s is being removed; its name is free when these operators have ended: weir operator list --changefeed %s", c.Name, c.Name)
 	})
 }

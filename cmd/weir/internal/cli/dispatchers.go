@@ -9,6 +9,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/internal/planning"
 )
 
 type dispatcherGroup struct {
@@ -35,7 +36,8 @@ func (c *dispatcherList) Run(x *call) error {
 	}
 	filters := &weirv1.ListDispatchersRequest{Changefeed: c.Changefeed, Node: c.Node, Phase: phaseOf(c.Phase)}
 	if c.Table != "" {
-		filters.Schema, filters.Table = qualified(c.Table)
+		table := planning.Qualify(c.Table)
+		filters.Schema, filters.Table = table.GetSchema(), table.GetName()
 	}
 	return x.ask(func(ctx context.Context, p plane.Plane) error {
 		filters.Read = x.read()

@@ -10,11 +10,17 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/internal/planning"
 )
 
 // change carries a request out, or, with --dry-run, says what would become of it.
 func (x *call) change(m Mutation, req proto.Message, do func(ctx context.Context, p plane.Plane) error) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error { return x.changeWith(ctx, p, m, req, do) })
+	return x.ask(func(ctx context.Context, p plane.Plane) error {
+		if planning.Needed(req) {
+			return x.changePlanned(ctx, p, m, req, do)
+		}
+		return x.changeWith(ctx, p, m, req, do)
+	})
 }
 
 func (x *call) changeWith(
@@ -53,12 +59,8 @@ func dryRun(req proto.Message) (*weirv1.DryRunRequest, error) {
 func (x *call) tried(r *weirv1.DryRunResponse) error {
 	v := show.VerdictRow(r.GetVerdict(), factValue)
 	if !v.Accepted {
-		class := plane.Rejected
-		if v.Reason == "MALFORMED" {
-			class = plane.Usage
-		}
 		return &plane.Error{
-			Class: class, Reason: v.Reason, Facts: r.GetVerdict().GetFacts(),
+			Class: classOf(verdictClass(r.GetVerdict())), Reason: v.Reason, Facts: r.GetVerdict().GetFacts(),
 			Text: fmt.Sprintf("on the state at entry %d this would be refused: %s", r.GetAtIndex(), v.Message),
 		}
 	}

@@ -33,16 +33,25 @@ func (r replay) number(fact string) uint64 {
 	return n
 }
 
+// verdictClass is the class of a rejection. Failures at a source or sink carry theirs as a fact.
+func verdictClass(v *weirv1.Verdict) client.Class {
+	switch class := v.GetFacts()["class"]; {
+	case v.GetReason() == fsm.Malformed.String() || class == client.Invalid.String():
+		return client.Invalid
+	case class == client.Fault.String():
+		return client.Fault
+	default:
+		return client.Rejected
+	}
+}
+
 // err is the stored rejection, as the server would report it.
 func (r replay) err() error {
 	v, h := r.first.GetVerdict(), r.first.GetHeader()
 	if v.GetAccepted() {
 		return nil
 	}
-	class := client.Rejected
-	if v.GetReason() == fsm.Malformed.String() {
-		class = client.Invalid
-	}
+	class := verdictClass(v)
 	facts := map[string]string{"class": class.String(), "replayed": "true", "server": h.GetServer(), "log_time_ms": number(h.GetLogTimeMs())}
 	maps.Copy(facts, v.GetFacts())
 	return &client.Error{Class: class, Reason: v.GetReason(), Message: v.GetMessage(), Facts: facts, RequestTimeMS: r.first.GetRequestTimeMs()}
@@ -54,6 +63,10 @@ func (r replay) CreateChangefeed(context.Context, *weirv1.CreateChangefeedReques
 
 func (r replay) UpdateChangefeed(context.Context, *weirv1.UpdateChangefeedRequest) (*weirv1.ResponseHeader, error) {
 	return r.header(), r.err()
+}
+
+func (r replay) ResumeFrom(context.Context, *weirv1.ResumeChangefeedRequest) (*weirv1.ResumeChangefeedResponse, error) {
+	return &weirv1.ResumeChangefeedResponse{Header: r.header(), Run: r.number("run")}, r.err()
 }
 
 func (r replay) AddTables(context.Context, *weirv1.AddTablesRequest) (*weirv1.AddTablesResponse, error) {

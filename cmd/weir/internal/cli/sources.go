@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 
+	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
+	"github.com/weir-project/weir/internal/planning"
 )
 
 type sourceGroup struct {
@@ -31,12 +34,18 @@ func (c *sourceInstall) Run(x *call) error {
 	if c.Source == "" {
 		return usage("want the database, or --print")
 	}
-	ctx, cancel := x.limited()
-	defer cancel()
-	if err := postgres.Install(ctx, c.Source); err != nil {
-		return err
-	}
-	return x.say("the event trigger is installed")
+	return x.ask(func(ctx context.Context, p plane.Plane) error {
+		if err := x.administer(ctx, p, c.Source, func(sources weirv1.SourcesClient) error {
+			_, err := sources.InstallEventTrigger(ctx, &weirv1.InstallEventTriggerRequest{Source: c.Source})
+			return err
+		}, func() error {
+			_, err := runLocally(ctx, &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_INSTALL_TRIGGER, Source: c.Source})
+			return err
+		}); err != nil {
+			return err
+		}
+		return x.say("the event trigger is installed")
+	})
 }
 
 type sourceSlots struct {
@@ -59,13 +68,7 @@ type SlotRow struct {
 	Log string `json:"log"`
 }
 
-// The states of slots.
-const (
-	slotAnchor  = "anchor"
-	slotReading = "reading"
-	slotLeaked  = "leaked"
-	slotOther   = "other-cluster"
-)
+const slotLeaked = "leaked"
 
 // Run carries the command out.
 func (c *sourceSlots) Run(x *call) error {
@@ -102,8 +105,14 @@ func (c *sourceSlots) drop(ctx context.Context, x *call, p plane.Plane) error {
 			}
 		}
 	}
-	for _, name := range names {
-		if err := postgres.DropSlot(ctx, c.Source, name); err != nil {
+	for i, name := range names {
+		if err := x.administer(ctx, p, c.Source, func(sources weirv1.SourcesClient) error {
+			_, err := sources.DropSlot(ctx, &weirv1.DropSlotRequest{Source: c.Source, Slot: name, Force: i < len(c.Drop)})
+			return err
+		}, func() error {
+			_, err := runLocally(ctx, planning.DropTask(c.Source, name))
+			return err
+		}); err != nil {
 			return err
 		}
 		x.note("weir: slot %s is removed", name)
@@ -111,51 +120,22 @@ func (c *sourceSlots) drop(ctx context.Context, x *call, p plane.Plane) error {
 	return nil
 }
 
-// slots lists the slots with what they are for, by the changefeeds that there are.
 func (x *call) slots(ctx context.Context, p plane.Plane, source string) ([]SlotRow, error) {
-	slots, err := postgres.Slots(ctx, source)
-	if err != nil {
-		return nil, err
-	}
-	status, err := p.Status(ctx, false, x.read())
-	if err != nil {
-		return nil, err
-	}
-	feeds, err := p.Changefeeds(ctx, x.read())
-	if err != nil {
-		return nil, err
-	}
-	owners := map[string]string{}
-	for _, f := range feeds {
-		if isServer(f.GetSource()) {
-			owners[postgres.SlotName(status.GetCluster(), f.GetName())] = f.GetName()
+	var slots []*weirv1.Slot
+	err := x.administer(ctx, p, source, func(sources weirv1.SourcesClient) error {
+		resp, err := sources.ListSlots(ctx, &weirv1.ListSlotsRequest{Source: source})
+		slots = resp.GetSlots()
+		return err
+	}, func() (err error) {
+		slots, err = slotsLocally(ctx, p, source, x.read())
+		return err
+	})
+	rows := make([]SlotRow, len(slots))
+	for i, s := range slots {
+		rows[i] = SlotRow{
+			Name: s.GetName(), Changefeed: s.GetChangefeed(), State: strings.ReplaceAll(show.Word(s.GetState().String(), "SLOT_STATE_"), "_", "-"),
+			Position: show.Position(s.GetConfirmed()), RetainedBytes: s.GetRetainedBytes(), Log: s.GetWalStatus(),
 		}
 	}
-	rows := make([]SlotRow, 0, len(slots))
-	for _, s := range slots {
-		row := SlotRow{Name: s.Name, Position: s.Confirmed.String(), RetainedBytes: s.RetainedBytes, Log: s.Status, State: slotAnchor}
-		row.Changefeed = owners[s.Anchor()]
-		switch {
-		case s.Temporary:
-			row.State = slotReading
-		case row.Changefeed != "":
-		case s.OfCluster(status.GetCluster()):
-			row.State = slotLeaked
-		default:
-			row.State = slotOther
-		}
-		rows = append(rows, row)
-	}
-	return rows, nil
-}
-
-// dropAnchor removes the slot of a changefeed that is being removed.
-func (x *call) dropAnchor(ctx context.Context, p plane.Plane, source, changefeed string) {
-	status, err := p.Status(ctx, false, x.read())
-	if err == nil {
-		err = postgres.DropSlot(ctx, source, postgres.SlotName(status.GetCluster(), changefeed))
-	}
-	if err != nil {
-		x.note("weir: the replication slot at the source could not be removed, and makes the server keep its log: %v; try again with: weir source slots --leaked %s", err, source)
-	}
+	return rows, err
 }

@@ -1,13 +1,10 @@
 package cli
 
 import (
-	"context"
 	"encoding/hex"
 	"strings"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
-	"github.com/weir-project/weir/dispatcher/keycode"
 )
 
 // noNode stands in lists for no node.
@@ -35,13 +32,8 @@ func (c *operatorSplit) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	if typed && !x.sent.repeated() {
-		if err := x.ask(func(ctx context.Context, p plane.Plane) error {
-			keys, err = keysOfDispatcher(ctx, x, p, c.Dispatcher, c.Key)
-			return err
-		}); err != nil {
-			return err
-		}
+	if typed {
+		spec.SplitAt = textKeys(c.Key)
 	}
 	spec.SplitKeys = keys
 	return c.send(x, header, spec)
@@ -79,54 +71,6 @@ func rawKeys(texts []string) (keys [][]byte, typed bool, err error) {
 		return nil, false, usage("--key: want every key as text or every key as %sHEX, not both", hexKey)
 	}
 	return keys, typed, nil
-}
-
-// keysOfDispatcher reads keys by the types that the source's log shows for the dispatcher's table.
-func keysOfDispatcher(ctx context.Context, x *call, p plane.Plane, id uint64, texts []string) ([][]byte, error) {
-	feedName, table, err := tableOfDispatcher(ctx, x, p, id)
-	if err != nil {
-		return nil, err
-	}
-	feed, err := p.Changefeed(ctx, feedName, x.read())
-	if err != nil {
-		return nil, err
-	}
-	tables, err := sourceTables(ctx, feed.GetSource())
-	if err != nil {
-		return nil, err
-	}
-	found := tableWish{text: table}.find(tables)
-	if found == nil {
-		return nil, usage("--key: the log %s holds no rows of table %s, so its keys cannot be read as text; give them as %sHEX", feed.GetSource(), table, hexKey)
-	}
-	keys := make([][]byte, 0, len(texts))
-	for _, text := range texts {
-		key, err := keycode.Parse(text, found.types)
-		if err != nil {
-			return nil, usage("--key %s: %v", text, err)
-		}
-		keys = append(keys, []byte(key))
-	}
-	return keys, nil
-}
-
-// tableOfDispatcher finds what a dispatcher replicates, or did before it was split: a dry run on an earlier state
-// needs that.
-func tableOfDispatcher(ctx context.Context, x *call, p plane.Plane, id uint64) (changefeed, table string, err error) {
-	d, err := p.Dispatcher(ctx, id, x.read())
-	if err == nil {
-		return d.GetChangefeed(), d.GetSchema() + "." + d.GetTable(), nil
-	}
-	if explain(err).Reason != "UNKNOWN_DISPATCHER" {
-		return "", "", err
-	}
-	past := &weirv1.ListOperatorsRequest{Read: x.read(), State: weirv1.OperatorState_OPERATOR_STATE_FINISHED, Dispatcher: id}
-	for o, pastErr := range p.Operators(ctx, past) {
-		if pastErr == nil && o.GetKind() == weirv1.OperatorKind_OPERATOR_KIND_SPLIT {
-			return o.GetChangefeed(), o.GetTable(), nil
-		}
-	}
-	return "", "", err
 }
 
 type operatorMerge struct {

@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
-	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/planning"
 )
 
 type tableGroup struct {
@@ -30,49 +30,23 @@ type tableAdd struct {
 
 // Run carries the command out.
 func (c *tableAdd) Run(x *call) error {
-	wishes, start, err := wishesOf(c.Table, c.Start)
+	req, err := parseTables(c.Table, c.Start, c.Unseen)
 	if err != nil {
 		return err
 	}
-	header, err := x.header(c.Mutation)
-	if err != nil {
+	req.Changefeed = c.Changefeed
+	if req.Header, err = x.header(c.Mutation); err != nil {
 		return err
 	}
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
-		req := &weirv1.AddTablesRequest{Header: header, Changefeed: c.Changefeed}
-		if !x.sent.repeated() {
-			if err := c.plan(ctx, x, p, req, wishes, start); err != nil {
-				return err
-			}
+	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+		r, err := p.AddTables(ctx, req)
+		if err != nil {
+			return err
 		}
-		return x.changeWith(ctx, p, c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
-			r, err := p.AddTables(ctx, req)
-			if err != nil {
-				return err
-			}
-			at := show.Position(r.GetStart())
-			return x.done(r.GetHeader(), Done{Changefeed: c.Changefeed, At: at},
-				"%s added to changefeed %s, from %s on", count(len(wishes), "table"), c.Changefeed, at)
-		})
+		at := show.Position(r.GetStart())
+		return x.done(r.GetHeader(), Done{Changefeed: c.Changefeed, At: at},
+			"%s added to changefeed %s, from %s on", count(len(c.Table), "table"), c.Changefeed, at)
 	})
-}
-
-// plan completes the request from the changefeed's source.
-func (c *tableAdd) plan(ctx context.Context, x *call, p plane.Plane, req *weirv1.AddTablesRequest, wishes []tableWish, start fsm.Position) error {
-	feed, err := p.Changefeed(ctx, c.Changefeed, x.read())
-	if err != nil {
-		return err
-	}
-	checks := preflight{sink: feed.GetSink(), copies: start.Stage == fsm.StageNone}
-	if checks.existing, err = p.Tables(ctx, c.Changefeed, x.read()); err != nil {
-		return err
-	}
-	if req.Tables, err = planTables(ctx, feed.GetSource(), wishes, c.Unseen, checks); err != nil {
-		return err
-	}
-	start, err = addedAt(ctx, feed.GetSource(), start)
-	req.Start = show.FromPosition(start)
-	return err
 }
 
 type tableDrop struct {
@@ -86,8 +60,7 @@ type tableDrop struct {
 func (c *tableDrop) Run(x *call) error {
 	refs := make([]*weirv1.TableRef, 0, len(c.Table))
 	for _, t := range c.Table {
-		schema, name := qualified(t)
-		refs = append(refs, &weirv1.TableRef{Schema: schema, Name: name})
+		refs = append(refs, planning.Qualify(t))
 	}
 	header, err := x.header(c.Mutation)
 	if err != nil {

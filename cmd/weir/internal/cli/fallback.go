@@ -1,0 +1,219 @@
+package cli
+
+import (
+	"context"
+	"errors"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/plane"
+	"github.com/weir-project/weir/dispatcher/address"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/internal/slotname"
+	"github.com/weir-project/weir/internal/tasks"
+)
+
+// Agents do all work at sources and sinks. Below feature level 3, or without an agent that runs tasks, the CLI runs the
+// same tasks itself.
+
+var errSlotInUse = errors.New("a changefeed uses the slot")
+
+func runLocally(ctx context.Context, task *weirv1.Task) (*weirv1.TaskResult, error) {
+	return tasks.Run(ctx, task, nil)
+}
+
+// needsFallback reports whether the cluster could not plan a request. It has then stored nothing under the request id.
+func needsFallback(err error) bool {
+	return err != nil && (explain(err).Reason == planning.ReasonNoAgent || explain(err).Reason == fsm.FeatureLevel.String())
+}
+
+// changePlanned sends a request that needs planning.
+func (x *call) changePlanned(ctx context.Context, p plane.Plane, m Mutation, req proto.Message, do func(context.Context, plane.Plane) error) error {
+	send := func() error { return x.changeWith(ctx, p, m, req, do) }
+	if x.sent.repeated() {
+		return send()
+	}
+	agents, err := plane.AgentsOf(ctx, p, x.read())
+	if err != nil {
+		return err
+	}
+	if agents != nil && (!m.DryRun || !x.flags.Stale) { // only the leader reaches agents
+		if err = x.checkFirst(ctx, p, m, req); err == nil {
+			err = send()
+		}
+		if !needsFallback(err) {
+			return err
+		}
+		if !x.asJSON() {
+			x.note("weir: no agent can check the request, so this command accesses the source and sink itself")
+		}
+	}
+	unresolved, _ := proto.Clone(req).(*weirv1.CreateChangefeedRequest)
+	target, err := x.targetOf(ctx, p, req)
+	if err != nil {
+		return err
+	}
+	if err := planning.Resolve(ctx, runLocally, req, target); err != nil {
+		return err
+	}
+	create, ok := req.(*weirv1.CreateChangefeedRequest)
+	if !ok || !planning.NeedsSlot(unresolved) || m.DryRun || x.sent.decided() {
+		return send()
+	}
+	return x.withLocalSlot(ctx, p, unresolved, func(start *weirv1.Position) error {
+		create.Start = start
+		return send()
+	})
+}
+
+// checkFirst tries a request whose id the user chose, so that a failed check leaves the id unused like any usage error.
+func (x *call) checkFirst(ctx context.Context, p plane.Plane, m Mutation, req proto.Message) error {
+	if m.DryRun || x.sent.bound || x.sent.decided() {
+		return nil
+	}
+	dry, err := dryRun(req)
+	if err != nil {
+		return err
+	}
+	resp, err := p.DryRun(ctx, dry)
+	if v := resp.GetVerdict(); v.GetFacts()["class"] != "" {
+		return &client.Error{Class: verdictClass(v), Reason: v.GetReason(), Message: v.GetMessage(), Facts: map[string]string{"node": v.GetFacts()["node"]}}
+	}
+	return err
+}
+
+// withLocalSlot creates a changefeed's slot for send, and drops it again if the changefeed is certainly not created.
+func (x *call) withLocalSlot(ctx context.Context, p plane.Plane, req *weirv1.CreateChangefeedRequest, send func(*weirv1.Position) error) error {
+	status, err := p.Status(ctx, false, nil)
+	if err != nil {
+		return err
+	}
+	result, err := runLocally(ctx, planning.SlotTask(status.GetCluster(), req))
+	if err == nil {
+		err = send(result.GetStart())
+	}
+	if refused(err) {
+		x.dropSlotLocally(ctx, p, req.GetSource(), req.GetName())
+	}
+	return err
+}
+
+// refused reports whether a command has certainly changed nothing.
+func refused(err error) bool {
+	return err != nil && (explain(err).Class == plane.Rejected || explain(err).Class == plane.Usage)
+}
+
+// dropSlotLocally drops a changefeed's slot, unless a concurrent create has won the name and needs it.
+func (x *call) dropSlotLocally(ctx context.Context, p plane.Plane, source, changefeed string) (dropped bool) {
+	status, err := p.Status(ctx, false, nil)
+	if err == nil {
+		_, err = tasks.Run(ctx, planning.DropTask(source, slotname.Of(status.GetCluster(), changefeed)), func(ctx context.Context) error {
+			switch feed, err := p.Changefeed(ctx, changefeed, nil); {
+			case client.Reason(err) == fsm.UnknownChangefeed.String():
+				return nil
+			case fsm.HasSlot(feed.GetSource()) && feed.GetStatus() != weirv1.ChangefeedStatus_CHANGEFEED_STATUS_REMOVING:
+				return errSlotInUse
+			default:
+				return err
+			}
+		})
+	}
+	if err != nil && !errors.Is(err, errSlotInUse) {
+		x.note("weir: the replication slot could not be dropped from this machine and may retain WAL: %v; check with: weir source slots %s", err, source)
+	}
+	return err == nil
+}
+
+func (x *call) targetOf(ctx context.Context, p plane.Plane, req proto.Message) (target planning.Target, err error) {
+	var name string
+	switch r := req.(type) {
+	case *weirv1.ResumeChangefeedRequest:
+		feed, _ := p.Changefeed(ctx, r.GetName(), x.read()) // the request itself reports a missing changefeed
+		return planning.Target{Source: feed.GetSource()}, nil
+	case *weirv1.AddTablesRequest:
+		var tables []*weirv1.Table
+		name = r.GetChangefeed()
+		tables, err = p.Tables(ctx, name, x.read())
+		for _, t := range tables {
+			target.Tables = append(target.Tables, &weirv1.TableRef{Schema: t.GetSchema(), Name: t.GetName()})
+		}
+	case *weirv1.AdmitOperatorRequest:
+		var table string
+		name, table, err = tableOfDispatcher(ctx, x, p, r.GetOperator().GetDispatcher())
+		target.Tables = []*weirv1.TableRef{{Name: table}}
+	default:
+		return target, nil
+	}
+	if err != nil {
+		return target, err
+	}
+	feed, err := p.Changefeed(ctx, name, x.read())
+	target.Source, target.Sink = feed.GetSource(), feed.GetSink()
+	return target, err
+}
+
+// slotsLocally is Sources.ListSlots without an agent.
+func slotsLocally(ctx context.Context, p plane.Plane, source string, read *weirv1.ReadOptions) ([]*weirv1.Slot, error) {
+	result, err := runLocally(ctx, &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_LIST_SLOTS, Source: source})
+	if err != nil {
+		return nil, err
+	}
+	status, err := p.Status(ctx, false, read)
+	if err != nil {
+		return nil, err
+	}
+	feeds, err := p.Changefeeds(ctx, read)
+	var names []string
+	for _, feed := range feeds {
+		if fsm.HasSlot(feed.GetSource()) {
+			names = append(names, feed.GetName())
+		}
+	}
+	planning.Classify(status.GetCluster(), names, result.GetSlots()...)
+	return result.GetSlots(), err
+}
+
+// administer runs a source command through an agent. Unlike changefeed commands it also falls back when there is no
+// cluster yet, or when the agents fail: the URI may name an administrator whose password only the user has.
+func (x *call) administer(ctx context.Context, p plane.Plane, source string, remote func(weirv1.SourcesClient) error, local func() error) error {
+	if !fsm.HasSlot(source) || address.HoldsPassword(source) {
+		return local() // rejects the URI without sending it anywhere
+	}
+	probe, cancel := context.WithTimeout(ctx, x.flags.Timeout/5)
+	defer cancel()
+	agents, _ := plane.AgentsOf(probe, p, nil)
+	if agents == nil {
+		return local()
+	}
+	err := remote(agents.Sources())
+	switch {
+	case needsFallback(err):
+		return local()
+	case err != nil && explain(err).Facts["node"] != "" && local() == nil:
+		return nil
+	default:
+		return err
+	}
+}
+
+// tableOfDispatcher finds what a dispatcher replicates, or did before it was split: a dry run on an earlier state
+// needs that.
+func tableOfDispatcher(ctx context.Context, x *call, p plane.Plane, id uint64) (changefeed, table string, err error) {
+	d, err := p.Dispatcher(ctx, id, x.read())
+	if err == nil {
+		return d.GetChangefeed(), d.GetSchema() + "." + d.GetTable(), nil
+	}
+	if explain(err).Reason != "UNKNOWN_DISPATCHER" {
+		return "", "", err
+	}
+	past := &weirv1.ListOperatorsRequest{Read: x.read(), State: weirv1.OperatorState_OPERATOR_STATE_FINISHED, Dispatcher: id}
+	for o, pastErr := range p.Operators(ctx, past) {
+		if pastErr == nil && o.GetKind() == weirv1.OperatorKind_OPERATOR_KIND_SPLIT {
+			return o.GetChangefeed(), o.GetTable(), nil
+		}
+	}
+	return "", "", err
+}

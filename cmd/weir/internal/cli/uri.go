@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"path/filepath"
+	"strings"
+
+	"github.com/weir-project/weir/dispatcher/address"
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/dispatcher/sink/mysql"
+	pgsink "github.com/weir-project/weir/dispatcher/sink/postgres"
+	"github.com/weir-project/weir/dispatcher/sink/sqlite"
+	"github.com/weir-project/weir/dispatcher/source/postgres"
+	"github.com/weir-project/weir/dispatcher/source/wal2json"
+)
+
+// sourceURI checks the syntax of a source and makes the path of a file absolute.
+func sourceURI(uri string) (string, error) {
+	switch session.SchemeOf(uri) {
+	case wal2json.Scheme:
+		return absoluteURI("--source", uri)
+	case postgres.Scheme:
+		return uri, checkDatabaseURI("--source", uri, postgres.CheckURI)
+	default:
+		return "", usage("--source %q: want wal2json:PATH or %s; other kinds are not built in", address.WithoutPassword(uri), address.Form(postgres.Scheme))
+	}
+}
+
+// sinkURI is sourceURI for a sink.
+func sinkURI(uri string) (string, error) {
+	switch session.SchemeOf(uri) {
+	case sqlite.Scheme:
+		return absoluteURI("--sink", uri)
+	case pgsink.Scheme:
+		return uri, checkDatabaseURI("--sink", uri, pgsink.CheckURI)
+	case mysql.Scheme:
+		return uri, checkDatabaseURI("--sink", uri, mysql.CheckURI)
+	default:
+		return "", usage("--sink %q: want sqlite:PATH, %s or %s; other kinds are not built in",
+			address.WithoutPassword(uri), address.Form(pgsink.Scheme), address.Form(mysql.Scheme))
+	}
+}
+
+// checkDatabaseURI leaves the options to the agent, because they name its files. The driver's check only words the error.
+func checkDatabaseURI(flag, uri string, check func(string) error) error {
+	base, _, _ := strings.Cut(uri, "?")
+	if _, err := address.Parse(base, session.SchemeOf(uri)); err == nil && !address.HoldsPassword(uri) {
+		return nil
+	}
+	if err := check(uri); err != nil {
+		return usage("%s: %s", flag, explain(err).Text)
+	}
+	return nil
+}
+
+// absoluteURI makes the path of SCHEME:PATH[?OPTIONS] absolute: agents run in other directories than the user.
+func absoluteURI(flag, uri string) (string, error) {
+	scheme, rest, _ := strings.Cut(uri, ":")
+	path, _, _ := strings.Cut(rest, "?")
+	if path == "" {
+		return "", usage("%s %q: the path is missing; want %s:PATH", flag, uri, scheme)
+	}
+	absolute, err := filepath.Abs(path)
+	if err != nil {
+		return "", usage("%s %q: %v", flag, uri, err)
+	}
+	return scheme + ":" + absolute + rest[len(path):], nil
+}
