@@ -139,6 +139,8 @@ func (w *Worker) execute(ctx context.Context, node string, task *weirv1.Task) *w
 			return &weirv1.TaskResult{Failure: failure}
 		}
 	}
+	log := w.Logger.With("kind", task.GetKind().String(), "source", hclog.Quote(task.GetSource()), "slot", hclog.Quote(task.GetSlot()))
+	log.Info("task started")
 	result, err := w.Run(ctx, task, func(ctx context.Context) error {
 		resp, err := w.Leader.ConfirmTask(ctx, &weirv1.ConfirmTaskRequest{Node: node, Task: task.GetId()})
 		if err == nil && !resp.GetCurrent() {
@@ -146,7 +148,6 @@ func (w *Worker) execute(ctx context.Context, node string, task *weirv1.Task) *w
 		}
 		return err
 	})
-	log := w.Logger.With("kind", task.GetKind().String(), "source", hclog.Quote(task.GetSource()), "slot", hclog.Quote(task.GetSlot()))
 	if err != nil {
 		log.Warn("task failed", "error", hclog.Quote(err.Error()))
 		return &weirv1.TaskResult{Failure: failureOf(task, err)}
