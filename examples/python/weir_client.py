@@ -5,7 +5,7 @@ import time
 import uuid
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import grpc
 
@@ -60,13 +60,15 @@ class Client:
     def __init__(self, channels: Sequence[grpc.Channel]) -> None:
         self._channels = channels
 
-    def call(self, method: Callable[[grpc.Channel], Callable[..., T]], request: object) -> T:
+    def call(self, method: Callable[[grpc.Channel], Any], request: object, response_type: type[T]) -> T:
         """Sends the same request to one server after another until its outcome is known."""
         deadline = time.monotonic() + CALL_SECONDS
         channels, backoff = itertools.cycle(self._channels), 0.025
         while True:
             try:
-                return method(next(channels))(request, timeout=ATTEMPT_SECONDS)
+                response = method(next(channels))(request, timeout=ATTEMPT_SECONDS)
+                assert isinstance(response, response_type)
+                return response
             except grpc.RpcError as cause:
                 error = WeirError(cause)
                 if not error.retryable or time.monotonic() > deadline:
@@ -80,16 +82,18 @@ class Client:
             header=new_header(), name=name, source=source, sink=sink, tables=tables,
             validation=tables_pb2.VALIDATION_STRICT,
         )
-        response: changefeeds_pb2.CreateChangefeedResponse
-        response = self.call(lambda c: ChangefeedsStub(c).CreateChangefeed, request)
+        response = self.call(
+            lambda c: ChangefeedsStub(c).CreateChangefeed, request, changefeeds_pb2.CreateChangefeedResponse,
+        )
         return response.changefeed_id
 
     def get(self, name: str) -> changefeeds_pb2.Changefeed | None:
         """Returns a changefeed, or None if it does not exist."""
         request = changefeeds_pb2.GetChangefeedRequest(name=name)
-        response: changefeeds_pb2.GetChangefeedResponse
         try:
-            response = self.call(lambda c: ChangefeedsStub(c).GetChangefeed, request)
+            response = self.call(
+                lambda c: ChangefeedsStub(c).GetChangefeed, request, changefeeds_pb2.GetChangefeedResponse,
+            )
         except WeirError as error:
             if error.reason == "UNKNOWN_CHANGEFEED":
                 return None
@@ -99,14 +103,15 @@ class Client:
     def remove(self, name: str) -> None:
         """Starts a removal. The changefeed exists until its replication slot is dropped."""
         request = changefeeds_pb2.RemoveChangefeedRequest(header=new_header(), name=name)
-        self.call(lambda c: ChangefeedsStub(c).RemoveChangefeed, request)
+        self.call(lambda c: ChangefeedsStub(c).RemoveChangefeed, request, changefeeds_pb2.RemoveChangefeedResponse)
 
     def dispatchers(self, changefeed: str, page_size: int = 0) -> Iterator[dispatchers_pb2.Dispatcher]:
         """Yields the dispatchers of all pages."""
         request = dispatchers_pb2.ListDispatchersRequest(changefeed=changefeed, page_size=page_size)
-        page: dispatchers_pb2.ListDispatchersResponse
         while True:
-            page = self.call(lambda c: DispatchersStub(c).ListDispatchers, request)
+            page = self.call(
+                lambda c: DispatchersStub(c).ListDispatchers, request, dispatchers_pb2.ListDispatchersResponse,
+            )
             yield from page.dispatchers
             if not page.next_page_token:
                 return
@@ -119,6 +124,5 @@ class Client:
             from_any=True, expect_epoch=dispatcher.epoch,
         )
         request = operators_pb2.AdmitOperatorRequest(header=new_header(), operator=spec)
-        response: operators_pb2.AdmitOperatorResponse
-        response = self.call(lambda c: OperatorsStub(c).AdmitOperator, request)
+        response = self.call(lambda c: OperatorsStub(c).AdmitOperator, request, operators_pb2.AdmitOperatorResponse)
         return response.admission.op_id

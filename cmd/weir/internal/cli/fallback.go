@@ -47,9 +47,6 @@ func (x *call) changePlanned(ctx context.Context, p plane.Plane, m Mutation, req
 		if !needsFallback(err) {
 			return err
 		}
-		if !x.asJSON() {
-			x.note("weir: no agent can check the request, so this command accesses the source and sink itself")
-		}
 	}
 	unresolved, _ := proto.Clone(req).(*weirv1.CreateChangefeedRequest)
 	target, err := x.targetOf(ctx, p, req)
@@ -57,6 +54,10 @@ func (x *call) changePlanned(ctx context.Context, p plane.Plane, m Mutation, req
 		return err
 	}
 	if err := planning.Resolve(ctx, runLocally, req, target); err != nil {
+		if e := *explain(err); agents != nil {
+			e.Text += " (checked from this machine, because no agent could be used)"
+			return &e
+		}
 		return err
 	}
 	create, ok := req.(*weirv1.CreateChangefeedRequest)
