@@ -13,7 +13,6 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/identity/grpctls"
-	"github.com/weir-project/weir/internal/planning"
 )
 
 // permission says who may call a method.
@@ -158,10 +157,6 @@ func (s *Server) bindRequest(caller identity.Identity, method string, req any) e
 	}
 	if dry, ok := req.(*weirv1.DryRunRequest); ok {
 		req = dryRequest(dry)
-		if planning.Needed(dryRequest(dry)) && caller.Role != identity.Operator {
-			return denied("certificate %s may not make an agent read a source, as this dry run would; "+
-				"use a certificate from: weir tls issue operator NAME", caller)
-		}
 	}
 	if m, ok := req.(mutation); ok && m.GetHeader() != nil {
 		m.GetHeader().By = caller.String()

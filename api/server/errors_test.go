@@ -192,6 +192,10 @@ func TestEveryErrorOfTheAPISurvivesTheWire(t *testing.T) {
 		{server.UnknownRequest, codes.NotFound, "UNKNOWN_REQUEST", client.Rejected, false},
 		{server.Deadline, codes.DeadlineExceeded, "DEADLINE", client.NotProposed, false},
 		{server.Internal, codes.Internal, "INTERNAL", client.Fault, false},
+		{server.PermissionDenied, codes.PermissionDenied, "PERMISSION_DENIED", client.Rejected, false},
+		{server.DiskSpaceLow, codes.ResourceExhausted, "DISK_SPACE_LOW", client.Rejected, false},
+		{server.QuorumAtRisk, codes.FailedPrecondition, "QUORUM_AT_RISK", client.Rejected, false},
+		{server.TransferFailed, codes.FailedPrecondition, "TRANSFER_FAILED", client.Rejected, false},
 	} {
 		bubble(t, row.reason, func(t *testing.T) {
 			c := apitest.New(t, 1)
@@ -221,7 +225,7 @@ func TestEveryErrorOfTheAPISurvivesTheWire(t *testing.T) {
 		})
 	}
 	// Every kind there is has a row above: the next number is none.
-	require.Contains(t, (&server.Error{Kind: server.Internal + 1}).Error(), "unknown kind")
+	require.Contains(t, (&server.Error{Kind: server.TransferFailed + 1}).Error(), "unknown kind")
 }
 
 func TestAnErrorThatNobodyClassifiedIsUnknownForAChangeAndAFaultForARead(t *testing.T) {

@@ -143,7 +143,7 @@ func withAdvice(e *plane.Error) *plane.Error {
 	switch e.Reason {
 	case "SERVER_FENCED", "NO_LEADER", "LEADER_UNREACHABLE":
 		advised.Text = "no server that responded has a leader, so quorum is probably lost; restart or reconnect servers until a majority is up, " +
-			"and keep their data directories; see which are down with: weir cluster status --stale"
+			"and keep their data directories; see which are down or have a full disk with: weir cluster status --stale"
 	case "NOT_READY":
 		advised.Text += "; if this persists, check that a majority of the servers is up"
 	case "UNREACHABLE":

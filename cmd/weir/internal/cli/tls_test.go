@@ -1,0 +1,42 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/cmd/weir/internal/plane"
+	"github.com/weir-project/weir/cmd/weir/internal/serve"
+)
+
+func TestTLSCommands(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const server = "server --id s1 --data d --peer s1=192.0.2.1:1=192.0.2.1:2"
+	for _, step := range []struct {
+		line string
+		code int
+		want string
+	}{
+		{server, ExitFailed, "run `weir tls ca` once and `weir tls issue server s1`"},
+		{"tls issue server s1", ExitFailed, "weir tls ca"},
+		{"tls ca", ExitOK, "tls/ca.key"},
+		{"tls ca", ExitFailed, "TLS_FILE_EXISTS"},
+		{"tls issue server s1 s2 s1", ExitOK, "tls/s2.server.key"},
+		{"tls issue server s1", ExitFailed, "--force"},
+		{"tls issue server s1 --force --valid-for 9999d", ExitOK, "the CA expires before"},
+		{"tls issue reader r --valid-for 1y", ExitUsage, "90d"},
+		{"tls issue admin r", ExitUsage, "operator"},
+		{"tls ca --out tls2", ExitOK, "tls2/ca.crt"},
+		{"tls issue reader r --ca tls2 --out tls", ExitOK, "does not contain the issuing CA"},
+		{"tls bundle --out both.crt tls/ca.crt tls2/ca.crt tls/ca.crt", ExitOK, "trusted CAs: 2"},
+		{server + " --tls-ca both.crt --tls-cert tls/s2.server.crt --tls-key tls/s2.server.key", ExitFailed, "TLS_CERT_WRONG_NAME"},
+		{server + " --allow-dir x", ExitUsage, "--agent"},
+		{"node list -o json --tls-ca tls/ca.crt --tls-cert tls/r.reader.crt --tls-key tls/r.reader.key", ExitFailed, `"reason":"TLS_CERT_UNTRUSTED"`},
+	} {
+		var out strings.Builder
+		code := Run(t.Context(), Env{Stdout: &out, Stderr: &out, Server: serve.Server, Connect: plane.Connect}, strings.Fields(step.line))
+		require.Contains(t, out.String(), step.want, step.line)
+		require.Equal(t, step.code, code, step.line)
+	}
+}
