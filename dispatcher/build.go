@@ -168,10 +168,14 @@ func (w *worker) openSource(timed, soft context.Context) *ending {
 		return endingOf(err, ReasonSource)
 	}
 	start := w.position()
-	reader, err := source.Open(timed, SourceSpec{
+	history, end := w.readHistory(timed, start.Max(w.met))
+	if end != nil {
+		return end
+	}
+	reader, replay, err := w.openReader(timed, source, SourceSpec{
 		URI: work.Source, Cluster: w.life.cluster, Changefeed: work.Changefeed, Lease: w.life.gate,
 		Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger, Start: start, Written: w.sunk,
-	})
+	}, &history)
 	if err != nil {
 		return endingOf(fmt.Errorf("open source %s at %v: %w", work.Source, start, err), ReasonSource)
 	}
@@ -182,7 +186,8 @@ func (w *worker) openSource(timed, soft context.Context) *ending {
 	if c, ok := reader.(Copier); ok && c.Copying() {
 		w.startCopy()
 	}
-	w.feed = startFeed(soft, reader, w.released, w.log)
+	w.feed = startFeed(soft, replay, reader, w.released, w.log)
+	w.feed.unclaimed = history.Unclaimed
 	return nil
 }
 

@@ -81,6 +81,10 @@ func (w *worker) gather(soft context.Context) (end *ending, last error) {
 				return nil, d.err
 			}
 			w.take(d.tx)
+		case at := <-w.feed.watermarks:
+			if end := w.checkUnclaimed(soft, at); end != nil {
+				return end, nil
+			}
 		case <-full:
 			return nil, nil
 		}
@@ -226,8 +230,16 @@ func (w *worker) sourceEnded(soft context.Context, err error) *ending {
 	case errors.Is(err, io.EOF):
 		w.finishCopy()
 		w.note(func(s *WorkerStatus) { s.Idle = true })
-		<-soft.Done()
-		return stopped()
+		for {
+			select {
+			case <-soft.Done():
+				return stopped()
+			case at := <-w.feed.watermarks:
+				if end := w.checkUnclaimed(soft, at); end != nil {
+					return end
+				}
+			}
+		}
 	default:
 		return endingOf(fmt.Errorf("read source %s after %v: %w", w.order.Work.Source, w.position(), err), ReasonSource)
 	}

@@ -70,6 +70,8 @@ type DDL struct {
 	// Tables are those of the change that the changefeed replicates, for sinks that have to look at each of them when an
 	// earlier attempt may have taken effect in part. A sink must not rely on them to find what the change does.
 	Tables []TableName
+	// Spec is the barrier of a schema change, for a [HistoryReader] to store with the record.
+	Spec fsm.BarrierSpec
 }
 
 // ReasonDDLUnsupported is the reason of a schema change that cannot be replicated.

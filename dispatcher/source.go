@@ -94,3 +94,17 @@ type StopError struct {
 
 // Error is the text with its reason.
 func (e *StopError) Error() string { return e.Reason + ": " + e.Text }
+
+// GapError is returned by [Source.Open] when the source has discarded its log at the start position. If the sink has
+// everything up to Earliest, the dispatcher opens the source there; otherwise it stops with Err.
+type GapError struct {
+	// Earliest is the lowest start position that the source accepts.
+	Earliest fsm.Position
+	Err      error
+}
+
+// Error returns the text of Err.
+func (e *GapError) Error() string { return e.Err.Error() }
+
+// Unwrap returns Err.
+func (e *GapError) Unwrap() error { return e.Err }

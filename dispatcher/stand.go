@@ -116,6 +116,11 @@ func (w *worker) writeEvent(hard, soft context.Context, st *stand, p permission)
 		w.life.wrote(st, fsm.SaidWritten)
 		return nil
 	}
+	if w.event.event == nil && st.key.At.Less(w.sunk) {
+		// Replayed after a restore. If the sync point has no record, it must not get one now that the sink is past it.
+		w.life.wrote(st, fsm.SaidWritten)
+		return nil
+	}
 	said, end := w.tryEvent(hard, soft, p)
 	w.life.wrote(st, said)
 	return end
@@ -179,7 +184,7 @@ func (w *worker) ddl(p permission) DDL {
 	if w.event.event == nil {
 		return ddl
 	}
-	ddl.Change, ddl.Statement = w.event.event.Change, w.event.event.Statement
+	ddl.Change, ddl.Statement, ddl.Spec = w.event.event.Change, w.event.event.Statement, w.event.event.Spec
 	for _, ref := range p.tables {
 		ddl.Tables = append(ddl.Tables, TableName(ref))
 	}

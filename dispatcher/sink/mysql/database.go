@@ -24,7 +24,7 @@ func (s *server) dialect() *replica.Database {
 	d := &replica.Database{
 		Name: "the server", Placeholder: func(int) string { return "?" }, Empty: deleteAll, Delete: deleteAll,
 		Table: sinkTable, QuoteTable: quote, Quote: quote, SameName: strings.EqualFold, FoldTable: s.foldTable, BadName: badName,
-		Declare: declaredType, Keeps: keeps, Refuses: refuses,
+		Declare: declaredType, Keeps: keeps, Refuses: refuses, BarriersUsable: barriersUsable,
 	}
 	d.Tables, d.Columns, d.Rows = tables{s, d}, columns{s, d}, rows{d}
 	return d

@@ -2,33 +2,36 @@ package mysql
 
 import "github.com/weir-project/weir/dispatcher/sink/internal/replica"
 
-// ownTables are the statements that make the sink's own tables. What stands in them compares by its bytes, and names of
-// tables as the server compares those.
-func ownTables(collation, names string, ledger bool) []string {
-	const event = `
+const eventKey = `
 	cluster    VARCHAR(200) NOT NULL,
 	changefeed VARCHAR(200) NOT NULL,
 	run        BIGINT NOT NULL,
 	ts         VARCHAR(20) NOT NULL,`
+
+const tableOptions = "\n) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE "
+
+// ownTables are the statements that make the sink's own tables. What stands in them compares by its bytes, and names of
+// tables as the server compares those.
+func ownTables(collation, names string, ledger bool) []string {
 	const written = `
 	epoch      BIGINT NOT NULL,
 	claim      BIGINT NOT NULL,`
-	options := "\n) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE " + collation
+	options := tableOptions + collation
 	statements := []string{
 		"CREATE TABLE IF NOT EXISTS " + replica.TablesTable + ` (
 	name          VARCHAR(200) COLLATE ` + names + ` NOT NULL PRIMARY KEY,
 	source_schema VARCHAR(200) NOT NULL,
 	source_table  VARCHAR(200) NOT NULL,
 	key_columns   LONGTEXT NOT NULL` + options,
-		"CREATE TABLE IF NOT EXISTS " + replica.DDLTable + " (" + event + `
+		"CREATE TABLE IF NOT EXISTS " + replica.DDLTable + " (" + eventKey + `
 	stage      INT NOT NULL,
 	statement  LONGTEXT NOT NULL,` + written + `
 	PRIMARY KEY (cluster, changefeed, run, ts, stage)` + options,
-		"CREATE TABLE IF NOT EXISTS " + replica.BegunTable + " (" + event + `
+		"CREATE TABLE IF NOT EXISTS " + replica.BegunTable + " (" + eventKey + `
 	statement  LONGTEXT NOT NULL,
 	step       LONGTEXT NOT NULL,` + written + `
 	PRIMARY KEY (cluster, changefeed, run, ts)` + options,
-		"CREATE TABLE IF NOT EXISTS " + replica.SyncPointTable + " (" + event + written + `
+		"CREATE TABLE IF NOT EXISTS " + replica.SyncPointTable + " (" + eventKey + written + `
 	PRIMARY KEY (cluster, changefeed, run, ts)` + options,
 	}
 	if ledger {
@@ -52,3 +55,10 @@ const createLedger = "CREATE TABLE IF NOT EXISTS " + replica.LedgerTable + ` (
 	row_count    BIGINT NOT NULL,
 	session      VARCHAR(500) NOT NULL,
 	boot_ns      BIGINT NOT NULL`
+
+const createBarriers = "CREATE TABLE IF NOT EXISTS " + replica.BarrierTable + " (" + eventKey + `
+	spec       LONGTEXT NOT NULL,
+	PRIMARY KEY (cluster, changefeed, run, ts)`
+
+const barriersUsable = "SELECT count(*) > 0 FROM information_schema.columns WHERE table_schema = DATABASE() AND table_name = '" +
+	replica.BarrierTable + "' AND privileges LIKE '%select%insert%'"

@@ -112,7 +112,11 @@ func (s *server) install(ctx context.Context, conn *sql.Conn, ledger bool) error
 			return err
 		}
 	}
-	return nil
+	const tableAccessDenied = 1142
+	if err := replica.Exec(ctx, conn, createBarriers+tableOptions+text); !isNumber(err, tableAccessDenied) {
+		return err
+	}
+	return nil // the table is optional
 }
 
 // row asks for one row of texts.

@@ -50,3 +50,15 @@ const createLedger = "CREATE TABLE IF NOT EXISTS " + replica.LedgerTable + ` (
 	session      text NOT NULL,
 	boot_ns      bigint NOT NULL
 )`
+
+const createBarriers = "CREATE TABLE IF NOT EXISTS " + replica.BarrierTable + ` (
+	cluster    text NOT NULL,
+	changefeed text NOT NULL,
+	run        bigint NOT NULL,
+	ts         text NOT NULL,
+	spec       text NOT NULL,
+	PRIMARY KEY (cluster, changefeed, run, ts)
+)`
+
+const barriersUsable = "SELECT coalesce(has_table_privilege(t, 'SELECT') AND has_table_privilege(t, 'INSERT'), false) " +
+	"FROM to_regclass('" + replica.BarrierTable + "') AS t"

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
 )
@@ -13,12 +15,24 @@ import (
 // tables implements [replica.Tables].
 type tables struct{}
 
-// install makes the guard's tables and the sink's own, in one transaction.
-func install(ctx context.Context, conn *sql.Conn, ledger bool) (err error) {
+// install makes the guard's tables and the sink's own.
+func install(ctx context.Context, conn *sql.Conn, ledger bool) error {
 	last, statements := replica.SyncPointTable, slices.Concat(sqltoken.PostgreSQL().Schema, ownTables())
 	if ledger {
 		last, statements = replica.LedgerTable, append(statements, createLedger)
 	}
+	if err := createMissing(ctx, conn, last, statements...); err != nil {
+		return err
+	}
+	err := createMissing(ctx, conn, replica.BarrierTable, createBarriers)
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42501" { // insufficient_privilege
+		return nil // the table is optional
+	}
+	return err
+}
+
+// createMissing runs the statements in one transaction, unless the table that they create last exists.
+func createMissing(ctx context.Context, conn *sql.Conn, last string, statements ...string) (err error) {
 	var there bool
 	if err := conn.QueryRowContext(ctx, "SELECT to_regclass($1) IS NOT NULL", last).Scan(&there); err != nil || there {
 		return err // an account that may not create tables is welcome where they are there

@@ -35,6 +35,14 @@ func ownTables() []string {
 	claim      INTEGER NOT NULL,
 	PRIMARY KEY (cluster, changefeed, run, ts, stage)
 )`,
+		"CREATE TABLE IF NOT EXISTS " + replica.BarrierTable + ` (
+	cluster    TEXT NOT NULL,
+	changefeed TEXT NOT NULL,
+	run        INTEGER NOT NULL,
+	ts         TEXT NOT NULL,
+	spec       TEXT NOT NULL,
+	PRIMARY KEY (cluster, changefeed, run, ts)
+)`,
 		"CREATE TABLE IF NOT EXISTS " + replica.SyncPointTable + ` (
 	cluster    TEXT NOT NULL,
 	changefeed TEXT NOT NULL,

@@ -86,7 +86,9 @@ func (r *reader) nextCopied(ctx context.Context) (dispatcher.Transaction, error)
 	}
 	r.copy.close()
 	r.copy, r.copying = nil, false
-	return dispatcher.Transaction{Position: changelog.RowsAt(r.spec.Start.TS)}, nil
+	r.made.Passed(r.spec.Start.TS)
+	r.made.TellProgress()
+	return r.made.Deliver(), nil
 }
 
 // step takes a line, or waits for one.
@@ -140,7 +142,7 @@ func (r *reader) again(c *cursor) {
 // begins says whether the log before the anchor need not be there: the rows of the table were copied, or nothing has been
 // read yet.
 func (r *reader) begins() bool {
-	return r.spec.Start.Stage == fsm.StageNone && r.made.Start() == r.spec.Start
+	return fresh(&r.spec) && r.made.Start() == r.spec.Start
 }
 
 // Release lets the server forget what the whole changefeed has; see [dispatcher.Releaser].

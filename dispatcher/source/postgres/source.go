@@ -71,7 +71,8 @@ func (s *Source) Open(ctx context.Context, spec dispatcher.SourceSpec) (dispatch
 	if err := lockSlot(ctx, conn, anchor, lockShared, leaseOf(spec.Lease)); err != nil {
 		return nil, loc.explain("lock replication slot "+anchor, err)
 	}
-	if err := prepare(ctx, conn, &loc, &spec, anchor); err != nil {
+	slot, err := prepare(ctx, conn, &loc, &spec, anchor)
+	if err != nil {
 		return nil, err
 	}
 	missing := false
@@ -85,9 +86,18 @@ func (s *Source) Open(ctx context.Context, spec dispatcher.SourceSpec) (dispatch
 	}
 	r := &reader{source: s, upstream: s.use(loc, anchor), spec: spec}
 	r.missing.Store(missing)
-	r.copying = !spec.Trigger && spec.Start.Stage == fsm.StageNone && !spec.Start.Less(spec.Written)
+	r.copying = !spec.Trigger && fresh(&spec)
 	r.made = changelog.NewAssembler(spec, r)
+	if fresh(&spec) && spec.Start.TS <= slot.Confirmed.TS {
+		// The first position written must lie within the slot, or a restart would find a gap.
+		r.made.Passed(copyFrom(slot.Confirmed.TS).TS)
+	}
 	return r, nil
+}
+
+// fresh reports whether the reader starts with the initial copy, and so needs no log from before the anchor.
+func fresh(spec *dispatcher.SourceSpec) bool {
+	return spec.Start.Stage == fsm.StageNone && !spec.Start.Less(spec.Written)
 }
 
 // leaseOf confirms while the lease is valid. Until then the dispatcher exists, so its changefeed's cleanup has not begun.
@@ -102,28 +112,35 @@ func leaseOf(lease dispatcher.Lease) Confirm {
 }
 
 // prepare checks that the anchor holds the WAL from the start on, and creates it for an initial copy.
-func prepare(ctx context.Context, conn *pgconn.PgConn, loc *location, spec *dispatcher.SourceSpec, anchor string) error {
+func prepare(ctx context.Context, conn *pgconn.PgConn, loc *location, spec *dispatcher.SourceSpec, anchor string) (Slot, error) {
 	slot, there, err := findSlot(ctx, conn, anchor)
-	if err == nil && (there || spec.Start.Stage == fsm.StageNone) { // otherwise the lost slot is the cause to report
+	if err == nil && (there || fresh(spec)) { // otherwise the lost slot is the cause to report
 		if err := loc.checkStart(ctx, conn, spec.Start.Max(spec.Written)); err != nil {
-			return err
+			return Slot{}, err
 		}
 	}
-	if !there && err == nil && spec.Start.Stage == fsm.StageNone {
+	if !there && err == nil && fresh(spec) {
 		slot, _, err = ensureAnchor(ctx, conn, anchor)
 		there = true
 	}
 	switch {
 	case err != nil:
-		return loc.explain("prepare replication slot "+anchor, err)
+		return slot, loc.explain("prepare replication slot "+anchor, err)
 	case !there:
-		return loc.slotLost(anchor, "does not exist any more")
+		return slot, loc.slotLost(anchor, "does not exist any more")
 	case slot.Status == slotLost:
-		return loc.slotLost(anchor, "has lost its log, which grew beyond max_slot_wal_keep_size")
-	case spec.Start.Stage != fsm.StageNone && spec.Start.TS < slot.Confirmed.TS:
-		return loc.slotLost(anchor, fmt.Sprintf("begins at %v, after position %v", slot.Confirmed, spec.Start))
+		return slot, loc.slotLost(anchor, "has lost its log, which grew beyond max_slot_wal_keep_size")
+	case !fresh(spec) && spec.Start.Less(changelog.EventAt(slot.Confirmed.TS)):
+		return slot, &dispatcher.GapError{
+			Earliest: changelog.EventAt(slot.Confirmed.TS),
+			Err:      loc.slotLost(anchor, fmt.Sprintf("begins at %v, after position %v", slot.Confirmed, spec.Start.Max(spec.Written))),
+		}
+	case spec.Written.Stage == fsm.StageNone && spec.Start.Less(spec.Written):
+		return slot, loc.stopAt(&changelog.Problem{Reason: ReasonCopyOutdated, Text: fmt.Sprintf(
+			"the sink has an unfinished copy of table %v that began at %v, after position %v; run weir table drop, drop the table at the sink, and run weir table add",
+			spec.Table, spec.Written, spec.Start)})
 	default:
-		return nil
+		return slot, nil
 	}
 }
 

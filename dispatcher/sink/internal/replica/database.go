@@ -35,6 +35,8 @@ type Database struct {
 	Keeps func(declared, source string) bool
 	// Unhurried lets the statements that follow in a transaction take as long as they need; empty: they may anyhow.
 	Unhurried string
+	// BarriersUsable is a query for whether [BarrierTable] exists and the account may read it and insert; empty: always.
+	BarriersUsable string
 	// Refuses says whether an error means that the database does not take the statement as things are, however often it
 	// is tried.
 	Refuses func(error) bool

@@ -7,6 +7,7 @@
 //
 // The sink's own tables begin with weir_: weir_tables says what the replicas are replicas of and what their keys are,
 // weir_ddl and weir_syncpoints hold the events that were written, and weir_ledger, if it is kept, all accepted writes.
+// weir_barriers holds the barrier specs of schema changes, which dispatchers replay after a restore of the control plane.
 //
 // What always holds: a batch, its resume position and its line in the ledger commit together or not at all; nothing is
 // written unless the own fence row carries the own token; only replicas of the own changefeed are changed; columns are

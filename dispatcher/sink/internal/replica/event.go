@@ -43,8 +43,11 @@ func (e *Event) run(ctx context.Context) (done bool, err error) {
 }
 
 func (e *Event) schemaChange(ctx context.Context) (done bool, err error) {
-	if done, err = e.recorded(ctx, DDLTable); err != nil || done {
-		return done, err
+	if done, err = e.recorded(ctx, DDLTable); err != nil {
+		return false, err
+	}
+	if done {
+		return true, e.recordSpec(ctx)
 	}
 	if err := e.db.unhurried(ctx, e.Tx); err != nil {
 		return false, err
@@ -76,6 +79,9 @@ func (e *Event) recorded(ctx context.Context, table string) (done bool, err erro
 }
 
 func (e *Event) record(ctx context.Context) error {
+	if err := e.recordSpec(ctx); err != nil {
+		return err
+	}
 	key := &e.DDL.Key
 	return e.db.exec(ctx, e.Tx, "INSERT INTO "+DDLTable+" (cluster, changefeed, run, ts, stage, statement, epoch, claim) VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
 		e.Spec.Cluster, key.Changefeed, int64(key.Run), strconv.FormatUint(key.Position.TS, 10), int64(key.Position.Stage), e.DDL.Statement,
@@ -93,7 +99,15 @@ func (e *Event) syncPoint(ctx context.Context) (done bool, err error) {
 
 // deleteRecords forgets the events of a changefeed.
 func (d *Database) deleteRecords(ctx context.Context, tx sqltoken.Tx, spec *dispatcher.SinkSpec) error {
-	for _, table := range []string{DDLTable, SyncPointTable} {
+	usable, err := d.barriersUsable(ctx, tx)
+	if err != nil {
+		return err
+	}
+	tables := []string{DDLTable, SyncPointTable}
+	if usable {
+		tables = append(tables, BarrierTable)
+	}
+	for _, table := range tables {
 		if err := d.exec(ctx, tx, "DELETE FROM "+table+" WHERE cluster = ? AND changefeed = ?", spec.Cluster, spec.Changefeed); err != nil {
 			return err
 		}

@@ -52,30 +52,30 @@ func (j journal) ExecContext(ctx context.Context, query string, args ...any) (sq
 	return result, err
 }
 
-func (e *Event) begunKey() []any {
+func (e *Event) keyArgs() []any {
 	key := &e.DDL.Key
 	return []any{e.Spec.Cluster, key.Changefeed, int64(key.Run), strconv.FormatUint(key.Position.TS, 10)}
 }
 
-const whereBegun = " WHERE cluster = ? AND changefeed = ? AND run = ? AND ts = ?"
+const whereEvent = " WHERE cluster = ? AND changefeed = ? AND run = ? AND ts = ?"
 
 func (e *Event) note(ctx context.Context, tx sqltoken.Tx, statement string) error {
-	return e.db.exec(ctx, tx, "UPDATE "+BegunTable+" SET step = ?"+whereBegun, append([]any{statement}, e.begunKey()...)...)
+	return e.db.exec(ctx, tx, "UPDATE "+BegunTable+" SET step = ?"+whereEvent, append([]any{statement}, e.keyArgs()...)...)
 }
 
 // begin notes that the event is begun, and reads how far an earlier attempt has come.
 func (e *Event) begin(ctx context.Context) error {
-	err := e.Tx.QueryRowContext(ctx, e.db.sql("SELECT step FROM "+BegunTable+whereBegun), e.begunKey()...).Scan(&e.step)
+	err := e.Tx.QueryRowContext(ctx, e.db.sql("SELECT step FROM "+BegunTable+whereEvent), e.keyArgs()...).Scan(&e.step)
 	if !errors.Is(err, sql.ErrNoRows) {
 		e.resumed = true
 		return err
 	}
 	return e.db.exec(ctx, e.Tx, "INSERT INTO "+BegunTable+" (cluster, changefeed, run, ts, statement, epoch, claim, step) VALUES (?, ?, ?, ?, ?, ?, ?, '')",
-		append(e.begunKey(), e.DDL.Statement, int64(e.Token.Epoch), int64(e.Token.Claim))...)
+		append(e.keyArgs(), e.DDL.Statement, int64(e.Token.Epoch), int64(e.Token.Claim))...)
 }
 
 func (e *Event) end(ctx context.Context, tx sqltoken.Tx) error {
-	return e.db.exec(ctx, tx, "DELETE FROM "+BegunTable+whereBegun, e.begunKey()...)
+	return e.db.exec(ctx, tx, "DELETE FROM "+BegunTable+whereEvent, e.keyArgs()...)
 }
 
 // inSteps makes a schema change where the database commits by itself.
@@ -92,7 +92,7 @@ func (w *Writer) inSteps(ctx context.Context, e *Event, told *WriteEvent, allow 
 		}
 		if done {
 			told.Op = OpDDLKnown
-			return sqltoken.Effect{}, w.enterLedger(ctx, tx, told)
+			return sqltoken.Effect{}, errors.Join(e.recordSpec(ctx), w.enterLedger(ctx, tx, told))
 		}
 		return sqltoken.Effect{}, e.begin(ctx)
 	})

@@ -16,6 +16,10 @@ import (
 // triggerPrefix begins the names under which triggers claim. No table may have one that begins so.
 const triggerPrefix = ReservedPrefix + "trigger/"
 
+func triggerName(spec *dispatcher.SinkSpec) string {
+	return triggerPrefix + spec.Cluster + "/" + spec.Changefeed
+}
+
 // Config is what a writer needs.
 type Config struct {
 	Database *Database
@@ -59,6 +63,10 @@ type Writer struct {
 	fence sqltoken.Config // the guard's
 	there bool            // the table is known to be there; asked only where a transaction cannot create it
 
+	// Of the newest claim.
+	epoch fsm.Epoch
+	start fsm.Position
+
 	running sync.WaitGroup // the call that is under way
 
 	mu     sync.Mutex
@@ -77,7 +85,7 @@ func NewWriter(cfg Config) (*Writer, error) {
 	spec := &w.cfg.Spec
 	if spec.Trigger {
 		spec.Span = fsm.WholeTable()
-		spec.Table = dispatcher.TableName{Name: triggerPrefix + spec.Cluster + "/" + spec.Changefeed}
+		spec.Table = dispatcher.TableName{Name: triggerName(spec)}
 		w.table = spec.Table.Name
 	} else {
 		var err error
@@ -154,10 +162,10 @@ func (w *Writer) prepare(ctx context.Context, tx sqltoken.Tx) error {
 			return fmt.Errorf("create the sink's own tables: %w", err)
 		}
 	}
-	if w.cfg.Spec.Trigger {
-		return nil
+	if err := w.checkRestored(ctx, tx); err != nil || w.cfg.Spec.Trigger {
+		return err
 	}
-	return w.cfg.Database.register(ctx, tx, w.table, w.cfg.Spec.Table.Ref())
+	return w.registerTable(ctx, tx)
 }
 
 // Claim takes the span; see [dispatcher.SpanWriter].
@@ -172,7 +180,7 @@ func (w *Writer) Claim(ctx context.Context, token dispatcher.Token, start fsm.Po
 		return fsm.Position{}, err
 	}
 	defer leave()
-	w.there = false
+	w.there, w.epoch, w.start = false, token.Epoch, start
 	if w.cfg.Ready != nil {
 		if err := w.cfg.Ready(call, w.fence, allow); err != nil {
 			return fsm.Position{}, w.refuse(call, err)

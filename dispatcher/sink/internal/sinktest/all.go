@@ -38,6 +38,8 @@ func All(t *testing.T, place func(testing.TB) *Place) {
 		{"similar column names", similarColumns},
 		{"similar table names", similarTables},
 		{"a delete does not cascade", keepsReferencingRows},
+		{"the history lists barriers", historyListsBarriers},
+		{"claims after a restore", claimsAfterRestore},
 		{"the whole shop", wholeShop},
 		{"the shop survives handovers", shopHandovers},
 		{"random logs", randomLogs},

@@ -92,8 +92,9 @@ func Gone(id int) dispatcher.Change {
 
 // DDL is the event that a statement is at a ts, of run 1.
 func DDL(ts uint64, statement string) dispatcher.DDL {
+	change := schema.Message{SQL: statement}.Change()
 	return dispatcher.DDL{
 		Key:    dispatcher.DDLKey{Changefeed: "shop", Run: 1, Position: fsm.Position{TS: ts, Stage: fsm.StageDDL}},
-		Change: schema.Message{SQL: statement}.Change(), Statement: statement,
+		Change: change, Statement: statement, Spec: change.Spec(statement),
 	}
 }

@@ -1,0 +1,164 @@
+package dispatcher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/weir-project/weir/dispatcher/schema"
+	"github.com/weir-project/weir/fsm"
+)
+
+// A control plane that was restored from a backup starts dispatchers at positions that the source may have discarded.
+// The sink has the rows of that gap, but the state machine must still see its barriers, which add, rename and drop
+// tables. Dispatchers therefore replay them from the sink's history, and the sink's records make the writes no-ops.
+
+// Reasons for which a changefeed cannot continue after a restore of the control plane.
+const (
+	ReasonSinkDiverged     = "SINK_DIVERGED"       // the sink's history cannot be reconciled with the restored state
+	ReasonTableBehind      = "TABLE_BEHIND"        // the changefeed went on without this table
+	ReasonTableNotInBackup = "TABLE_NOT_IN_BACKUP" // the sink has a replica that the restored changefeed does not update
+)
+
+// SinkDiverged returns a [ReasonSinkDiverged] error with its remedy.
+func SinkDiverged(changefeed, cause string) *StopError {
+	return &StopError{Reason: ReasonSinkDiverged, Text: fmt.Sprintf(
+		"%s; copy the tables again: run weir changefeed remove %s, drop its tables at the sink, and create it again", cause, changefeed)}
+}
+
+func tableBehind(work *fsm.Work, written fsm.Position, cause string) error {
+	return &StopError{Reason: ReasonTableBehind, Text: fmt.Sprintf(
+		"the sink has table %v up to position %v, but %s, as happens when a table is dropped from a changefeed after the backup; "+
+			"run weir table drop and weir changefeed resume; to replicate the table again, wait until the changefeed has caught up, "+
+			"drop the table at the sink and run weir table add", tableOf(work), written, cause)}
+}
+
+// readHistory returns an empty history for a sink that keeps none.
+func (w *worker) readHistory(ctx context.Context, after fsm.Position) (History, *ending) {
+	sink, ok := w.writer.(HistoryReader)
+	if !ok {
+		return History{}, nil
+	}
+	for {
+		history, err := sink.History(ctx, after)
+		if err == nil {
+			return history, nil
+		}
+		if ctx.Err() != nil {
+			return History{}, stopped()
+		}
+		if end := w.failedOnce(ctx, CallClaim, fmt.Errorf("read the sink's history: %w", err)); end != nil {
+			return History{}, end
+		}
+	}
+}
+
+// openReader opens the source. If the source has discarded the start position, it also returns the barriers that precede
+// the reader's first transaction.
+func (w *worker) openReader(ctx context.Context, source Source, spec SourceSpec, history *History) (Reader, []Transaction, error) {
+	work := &w.order.Work
+	if err := history.checkSpan(work, spec.Written); err != nil {
+		return nil, nil, err
+	}
+	reader, err := source.Open(ctx, spec)
+	gap, ok := errors.AsType[*GapError](err)
+	if !ok || history.Complete.Less(gap.Earliest) {
+		return reader, nil, err
+	}
+	replay, removed, err := history.replay(work, spec.Written, gap.Earliest)
+	if err != nil {
+		return nil, nil, err
+	}
+	w.log.Info("the source has discarded the start position; replaying barriers from the sink",
+		"start", spec.Start.String(), "until", gap.Earliest.String(), "barriers", len(replay))
+	if removed {
+		return emptyReader{}, replay, nil
+	}
+	spec.Start = gap.Earliest
+	reader, err = source.Open(ctx, spec)
+	return reader, replay, err
+}
+
+// checkSpan rejects a span that missed a recorded schema change, because the sink will not apply that change again.
+func (h *History) checkSpan(work *fsm.Work, written fsm.Position) error {
+	table := tableOf(work)
+	for _, b := range h.Barriers {
+		if work.Trigger || b.Spec == nil || !b.blocks(work) {
+			continue
+		}
+		tookPart := slices.Contains(b.Tables, table) && written.TS >= b.Position.TS
+		addedLater := !written.Less(b.Position) && !b.Removes(table)
+		if !tookPart && !addedLater {
+			return tableBehind(work, written, fmt.Sprintf("the schema change at %v was applied without it", b.Position))
+		}
+		if b.Removes(table) {
+			break // later barriers belong to another table of this name
+		}
+	}
+	return nil
+}
+
+// replay returns a dispatcher's barriers up to a position, and whether the last one removes its table.
+func (h *History) replay(work *fsm.Work, written, until fsm.Position) (barriers []Transaction, removed bool, err error) {
+	for _, b := range h.Barriers {
+		if until.Less(b.Position) {
+			break
+		}
+		if b.Spec == nil {
+			return nil, false, SinkDiverged(work.Changefeed, fmt.Sprintf("the source has discarded the schema change at %v, "+
+				"and the sink has no barrier spec for it (an older agent applied it, or the sink account cannot use weir_barriers)", b.Position))
+		}
+		if !b.blocks(work) {
+			continue
+		}
+		// The sink looks at Change only if it has lost the record since.
+		lost := schema.Change{Kind: schema.KindUnsupported, Why: "its record has disappeared from the sink"}
+		barriers = append(barriers, Transaction{Position: b.Position, Event: &Event{Statement: b.Spec.Statement, Change: lost, Spec: *b.Spec}})
+		if b.Removes(tableOf(work)) {
+			return barriers, true, nil
+		}
+	}
+	if written.Less(until) {
+		return nil, false, tableBehind(work, written, fmt.Sprintf("the source's log begins at %d", until.TS))
+	}
+	return barriers, false, nil
+}
+
+// emptyReader stands in for the source of a table that was removed before the retained log begins.
+type emptyReader struct{}
+
+func (emptyReader) Next(context.Context) (Transaction, error) { return Transaction{}, io.EOF }
+func (emptyReader) Close() error                              { return nil }
+
+// checkUnclaimed stops the changefeed if its watermark has passed tables that no dispatcher has claimed since the restore.
+// It does so once: after a resume the trigger starts beyond their positions.
+func (w *worker) checkUnclaimed(ctx context.Context, watermark fsm.Position) *ending {
+	if !allBefore(w.feed.unclaimed, watermark) {
+		return nil
+	}
+	history, end := w.readHistory(ctx, w.order.Work.Start)
+	if w.feed.unclaimed = history.Unclaimed; !allBefore(history.Unclaimed, watermark) {
+		return end
+	}
+	var names []string
+	for table := range history.Unclaimed {
+		names = append(names, table.String())
+	}
+	slices.Sort(names)
+	return &ending{reason: ReasonTableNotInBackup, fatal: true, detail: "the restored changefeed lacks tables that it replicated " +
+		"before the restore; run weir changefeed resume, and for each table that you still need, drop it at the sink and run " +
+		"weir table add: " + strings.Join(names, ", ")}
+}
+
+// allBefore reports whether there are tables and the watermark has passed them all.
+func allBefore(tables map[TableName]fsm.Position, watermark fsm.Position) bool {
+	for _, at := range tables {
+		if at.TS >= watermark.TS {
+			return false
+		}
+	}
+	return len(tables) > 0
+}

@@ -1,0 +1,159 @@
+package replica
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/fsm"
+)
+
+// BarrierTable holds the barrier specs of the schema changes in [DDLTable]. It is optional: older agents do not write
+// it, and an account that was set up for them may be unable to create or use it.
+const BarrierTable = "weir_barriers"
+
+const barrierFormat = 1
+
+// storedBarrier is the JSON document in the spec column. It has its own types so that the format does not follow fsm's.
+type storedBarrier struct {
+	Format     int              `json:"format"`
+	Influence  fsm.Influence    `json:"influence"`
+	Tables     []storedTable    `json:"tables,omitempty"`
+	Schema     string           `json:"schema,omitempty"`
+	Drop       []storedTable    `json:"drop,omitempty"`
+	Add        []storedAdd      `json:"add,omitempty"`
+	Rename     [][2]storedTable `json:"rename,omitempty"`
+	Trigger    bool             `json:"trigger"`
+	Statement  string           `json:"statement"`
+	Replicated []storedTable    `json:"replicated,omitempty"`
+}
+
+type storedTable struct {
+	Schema string `json:"schema"`
+	Name   string `json:"name"`
+}
+
+type storedAdd struct {
+	storedTable
+	SplitKeys [][]byte `json:"split_keys,omitempty"`
+}
+
+func convert[A, B any](list []A, f func(A) B) (out []B) {
+	for _, a := range list {
+		out = append(out, f(a))
+	}
+	return out
+}
+
+func encodeBarrier(ddl *dispatcher.DDL) ([]byte, error) {
+	s, table := &ddl.Spec, func(t fsm.TableRef) storedTable { return storedTable(t) }
+	return json.Marshal(storedBarrier{
+		Format: barrierFormat, Influence: s.Influence, Schema: s.Schema, Trigger: s.Trigger, Statement: s.Statement,
+		Tables: convert(s.Tables, table), Drop: convert(s.Drop, table),
+		Add: convert(s.Add, func(t fsm.TableSpec) storedAdd {
+			return storedAdd{storedTable{t.Schema, t.Name}, convert(t.SplitKeys, func(k string) []byte { return []byte(k) })}
+		}),
+		Rename:     convert(s.Rename, func(r fsm.TableRename) [2]storedTable { return [2]storedTable{table(r.From), table(r.To)} }),
+		Replicated: convert(ddl.Tables, func(t dispatcher.TableName) storedTable { return table(t.Ref()) }),
+	})
+}
+
+// decodeBarrier treats a damaged document, or one of another format, as a missing one.
+func decodeBarrier(ts uint64, document []byte) dispatcher.RecordedBarrier {
+	b := dispatcher.RecordedBarrier{Position: fsm.Position{TS: ts, Stage: fsm.StageDDL}}
+	var s storedBarrier
+	if json.Unmarshal(document, &s) != nil || s.Format != barrierFormat {
+		return b
+	}
+	table := func(t storedTable) fsm.TableRef { return fsm.TableRef(t) }
+	b.Tables = convert(s.Replicated, table)
+	b.Spec = &fsm.BarrierSpec{
+		Influence: s.Influence, Schema: s.Schema, Trigger: s.Trigger, Statement: s.Statement,
+		Tables: convert(s.Tables, table), Drop: convert(s.Drop, table),
+		Add: convert(s.Add, func(t storedAdd) fsm.TableSpec {
+			return fsm.TableSpec{Schema: t.Schema, Name: t.Name, SplitKeys: convert(t.SplitKeys, func(k []byte) string { return string(k) })}
+		}),
+		Rename: convert(s.Rename, func(r [2]storedTable) fsm.TableRename { return fsm.TableRename{From: table(r[0]), To: table(r[1])} }),
+	}
+	return b
+}
+
+func (d *Database) barriersUsable(ctx context.Context, tx sqltoken.Tx) (usable bool, err error) {
+	if d.BarriersUsable == "" {
+		return true, nil
+	}
+	if err := tx.QueryRowContext(ctx, d.BarriersUsable).Scan(&usable); err != nil {
+		return false, fmt.Errorf("look for table %s: %w", BarrierTable, err)
+	}
+	return usable, nil
+}
+
+// recordSpec stores the barrier spec unless it is stored. It also completes a record that an operator inserted by hand.
+func (e *Event) recordSpec(ctx context.Context) error {
+	if e.DDL.Spec.Influence == 0 {
+		return nil
+	}
+	if usable, err := e.db.barriersUsable(ctx, e.Tx); !usable {
+		return err
+	}
+	var stored int
+	err := e.Tx.QueryRowContext(ctx, e.db.sql("SELECT count(*) FROM "+BarrierTable+whereEvent), e.keyArgs()...).Scan(&stored)
+	if err != nil || stored > 0 {
+		return err
+	}
+	document, err := encodeBarrier(e.DDL)
+	if err != nil {
+		return err
+	}
+	return e.db.exec(ctx, e.Tx, "INSERT INTO "+BarrierTable+" (cluster, changefeed, run, ts, spec) VALUES (?, ?, ?, ?, ?)",
+		append(e.keyArgs(), string(document))...)
+}
+
+// barriers lists the run's schema changes after a position, in order.
+func (w *Writer) barriers(ctx context.Context, tx sqltoken.Tx, after fsm.Position) (list []dispatcher.RecordedBarrier, err error) {
+	d, spec := w.cfg.Database, &w.cfg.Spec
+	usable, err := d.barriersUsable(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+	query := "SELECT ts, NULL FROM " + DDLTable
+	if usable {
+		query = "SELECT ts, spec FROM " + DDLTable + " LEFT JOIN " + BarrierTable + " USING (cluster, changefeed, run, ts)"
+	}
+	// ts is decimal text, so numeric order is by length first.
+	query += " WHERE cluster = ? AND changefeed = ? AND run = ? AND (length(ts), ts) >= (?, ?)"
+	from := strconv.FormatUint(after.TS, 10)
+	err = d.eachRow(ctx, tx, query, []any{spec.Cluster, spec.Changefeed, int64(spec.Run), int64(len(from)), from}, func(rows *sql.Rows) error {
+		var ts uint64
+		var document []byte
+		if err := rows.Scan(&ts, &document); err != nil {
+			return err
+		}
+		if b := decodeBarrier(ts, document); after.Less(b.Position) {
+			list = append(list, b)
+		}
+		return nil
+	})
+	slices.SortFunc(list, func(a, b dispatcher.RecordedBarrier) int { return a.Position.Compare(b.Position) })
+	return list, err
+}
+
+func (d *Database) eachRow(ctx context.Context, tx sqltoken.Tx, query string, args []any, scan func(*sql.Rows) error) (err error) {
+	rows, err := tx.QueryContext(ctx, d.sql(query), args...)
+	if err != nil {
+		return fmt.Errorf("%s: %w", Clip(query), err)
+	}
+	defer func() { err = errors.Join(err, rows.Close()) }()
+	for rows.Next() {
+		if err := scan(rows); err != nil {
+			return fmt.Errorf("%s: %w", Clip(query), err)
+		}
+	}
+	return rows.Err()
+}

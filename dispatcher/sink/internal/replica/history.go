@@ -1,0 +1,130 @@
+package replica
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/fsm"
+)
+
+var _ dispatcher.HistoryReader = (*Writer)(nil)
+
+// History implements [dispatcher.HistoryReader].
+func (w *Writer) History(ctx context.Context, after fsm.Position) (dispatcher.History, error) {
+	call, end, err := w.begin(ctx)
+	if err != nil {
+		return dispatcher.History{}, err
+	}
+	defer end()
+	leave, err := w.enter(call)
+	if err != nil {
+		return dispatcher.History{}, err
+	}
+	defer leave()
+	history, err := w.history(call, after)
+	if err != nil {
+		return dispatcher.History{}, w.refuse(call, err)
+	}
+	return history, nil
+}
+
+// history needs no transaction: it reads the trigger's position first, and barriers are only ever added.
+func (w *Writer) history(ctx context.Context, after fsm.Position) (h dispatcher.History, err error) {
+	conn, err := w.cfg.Connector.Conn(ctx)
+	if err != nil {
+		return h, fmt.Errorf("connect: %w", err)
+	}
+	defer func() { _ = conn.Close() }() // nothing was written
+	trigger, err := w.fenceRows(ctx, conn, "run = ? AND table_name = ?", int64(w.cfg.Spec.Run), triggerName(&w.cfg.Spec))
+	if err != nil {
+		return h, err
+	}
+	if len(trigger) > 0 {
+		h.Complete = trigger[0].resume
+	}
+	if h.Barriers, err = w.barriers(ctx, conn, after); err == nil && w.cfg.Spec.Trigger {
+		h.Unclaimed, err = w.unclaimed(ctx, conn, after)
+	}
+	return h, err
+}
+
+func (w *Writer) unclaimed(ctx context.Context, tx sqltoken.Tx, after fsm.Position) (map[dispatcher.TableName]fsm.Position, error) {
+	rows, err := w.fenceRows(ctx, tx, "run = ?", int64(w.cfg.Spec.Run))
+	if err != nil {
+		return nil, err
+	}
+	tables := make(map[dispatcher.TableName]fsm.Position)
+	for _, r := range rows {
+		if r.epoch.Generation() >= w.epoch.Generation() || !after.Less(r.resume) {
+			continue
+		}
+		replica, err := w.cfg.Database.registered(ctx, tx, r.table)
+		if err != nil {
+			return nil, err
+		}
+		if name := dispatcher.TableName(replica.source); name.Name != "" { // fence rows outlive dropped tables
+			tables[name] = tables[name].Max(r.resume)
+		}
+	}
+	return tables, nil
+}
+
+// checkRestored rejects a claim that contradicts the fence rows of an earlier generation. It runs inside the claim,
+// which would overwrite them.
+func (w *Writer) checkRestored(ctx context.Context, tx sqltoken.Tx) error {
+	spec := &w.cfg.Spec
+	rows, err := w.fenceRows(ctx, tx, "((table_name = ? AND run > ?) OR table_name = ?)", w.table, int64(spec.Run), triggerName(spec))
+	if err != nil {
+		return err
+	}
+	for _, r := range rows {
+		switch {
+		case r.epoch.Generation() >= w.epoch.Generation():
+		case r.run > spec.Run:
+			return dispatcher.SinkDiverged(spec.Changefeed, fmt.Sprintf(
+				"the changefeed was rewound or created again after the backup: the sink has run %d, the restored state run %d", r.run, spec.Run))
+		case spec.Trigger && r.run == spec.Run && r.resume.TS < w.start.TS: // a table may be added again at a later position
+			return dispatcher.SinkDiverged(spec.Changefeed, fmt.Sprintf(
+				"the sink is older than the backup: it is at position %v, the restored state at %v", r.resume, w.start))
+		}
+	}
+	return nil
+}
+
+// registerTable registers the claimed table, unless the sink has already dropped or renamed it: that schema change will
+// not run again to remove the entry, and the name may belong to another table by now.
+func (w *Writer) registerTable(ctx context.Context, tx sqltoken.Tx) error {
+	d, source := w.cfg.Database, w.cfg.Spec.Table.Ref()
+	if replica, err := d.registered(ctx, tx, w.table); err != nil || replica.source == source {
+		return err
+	}
+	barriers, err := w.barriers(ctx, tx, w.start)
+	if err != nil || slices.ContainsFunc(barriers, func(b dispatcher.RecordedBarrier) bool { return b.Removes(source) }) {
+		return err
+	}
+	return d.register(ctx, tx, w.table, source)
+}
+
+type fenceRow struct {
+	table  string
+	epoch  fsm.Epoch
+	run    uint64
+	resume fsm.Position
+}
+
+// fenceRows lists the changefeed's unreleased fence rows that meet a condition.
+func (w *Writer) fenceRows(ctx context.Context, tx sqltoken.Tx, condition string, args ...any) (list []fenceRow, err error) {
+	query := "SELECT table_name, epoch, run, resume_ts, resume_stage FROM " + sqltoken.FenceTable +
+		" WHERE " + condition + " AND cluster = ? AND changefeed = ? AND released = 0"
+	err = w.cfg.Database.eachRow(ctx, tx, query, append(args, w.cfg.Spec.Cluster, w.cfg.Spec.Changefeed), func(rows *sql.Rows) error {
+		var r fenceRow
+		err := rows.Scan(&r.table, &r.epoch, &r.run, &r.resume.TS, &r.resume.Stage)
+		list = append(list, r)
+		return err
+	})
+	return list, err
+}
