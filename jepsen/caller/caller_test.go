@@ -214,3 +214,8 @@ func TestEachItemOfABatchIsAnOperation(t *testing.T) {
 	_, err = recorder.Close()
 	require.NoError(t, err)
 }
+
+func TestLowDiskSpaceIsNoVerdict(t *testing.T) {
+	op, _ := do(t, broken, refusal("rejected", "DISK_SPACE_LOW"), admitted)
+	require.Equal(t, history.OK, op.Answer.Outcome)
+}

@@ -56,10 +56,7 @@ func (s *Scene) renew(ctx context.Context, p *cluster.Process) error {
 	if p.Role == cluster.AgentRole {
 		return s.awaitLive(ctx, p)
 	}
-	if err := s.awaitPresented(ctx, p); err != nil {
-		return err
-	}
-	return CatchUp(ctx, s.Admin, s.Cluster, p)
+	return s.awaitPresented(ctx, p)
 }
 
 // awaitPresented waits until both ports of a server present its installed certificate.
@@ -160,7 +157,10 @@ func expire(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.R
 		sleep(ctx, s.Lease*3/2)
 		return s.checkDroppedOut(ctx, p)
 	})
-	return errors.Join(err, output.await(ctx, expiredLine), s.renew(ctx, p))
+	if err := errors.Join(err, output.await(ctx, expiredLine), s.renew(ctx, p)); err != nil || p.Role == cluster.AgentRole {
+		return err
+	}
+	return s.startAndCatchUp(ctx, p)
 }
 
 func (s *Scene) checkDroppedOut(ctx context.Context, p *cluster.Process) error {

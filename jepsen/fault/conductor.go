@@ -48,6 +48,7 @@ type Conductor struct {
 type injury struct {
 	Injury
 	kind    *Kind
+	since   time.Time
 	record  Record
 	targets []*cluster.Process
 	open    []history.Operation // requests that it may have hit
@@ -65,12 +66,9 @@ func (c *Conductor) Run(ctx context.Context) ([]Record, error) {
 	c.changed = make(chan struct{})
 	score := newScore(c.Kinds, c.Events, c.Seed)
 	for n, started := 1, time.Now(); ctx.Err() == nil && !c.failed(); {
-		next := score.next()
-		if k := c.due(time.Since(started)); k != nil {
-			next = cue{kind: k, alone: true, pause: 100 * time.Millisecond, lasts: k.Most, seed: next.seed}
-		}
-		if next.kind.Needs&Rewinds != 0 && c.hasBegun(next.kind) {
-			sleep(ctx, next.pause)
+		next, ok := c.adjust(score.next(), time.Since(started))
+		if !ok {
+			sleep(ctx, 10*time.Millisecond)
 			continue
 		}
 		trigger := c.await(ctx, next)
@@ -90,33 +88,6 @@ func (c *Conductor) Run(ctx context.Context) ([]Record, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.records, errors.Join(append(c.errs, c.log.Close())...)
-}
-
-// due returns the required kind whose time has come, if any. While a procedure runs there is none, so that other faults overlap it.
-func (c *Conductor) due(elapsed time.Duration) *Kind {
-	for i, k := range c.Required {
-		if elapsed >= time.Duration(i+1)*c.Spacing && !c.hasBegun(k) && !c.inProcedure() {
-			return k
-		}
-	}
-	return nil
-}
-
-// Pending reports whether a required kind is still to come.
-func (c *Conductor) Pending() bool {
-	return !c.failed() && slices.ContainsFunc(c.Required, func(k *Kind) bool { return !c.hasBegun(k) })
-}
-
-func (c *Conductor) hasBegun(k *Kind) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.ContainsFunc(c.active, func(in *injury) bool { return in.kind == k }) || Completed(c.records, k.Name) > 0
-}
-
-func (c *Conductor) inProcedure() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.ContainsFunc(c.active, func(in *injury) bool { return in.kind.Procedure })
 }
 
 func (c *Conductor) failed() bool {
@@ -167,14 +138,14 @@ func (c *Conductor) quiet(ctx context.Context) {
 func (c *Conductor) begin(ctx context.Context, n int, next cue, trigger string) (bool, error) {
 	k, r := next.kind, rand.New(rand.NewPCG(c.Seed, next.seed))
 	free := c.free(k)
-	if free == nil || (k.Procedure && c.inProcedure()) {
+	if free == nil {
 		return false, nil
 	}
 	targets := k.Aim(ctx, c.Scene, free, r)
 	if len(targets) == 0 || !c.spares(k, targets) {
 		return false, nil
 	}
-	in := &injury{kind: k, targets: targets}
+	in := &injury{kind: k, targets: targets, since: time.Now()}
 	in.record = Record{N: n, Kind: k.Name, Family: k.Family, Trigger: trigger, Majority: k.Takes == Majority}
 	for _, p := range targets {
 		in.record.Targets = append(in.record.Targets, p.Name)
@@ -305,7 +276,7 @@ func (c *Conductor) free(k *Kind) []*cluster.Process {
 	var list []*cluster.Process
 	for _, p := range c.Scene.Cluster.Processes() {
 		taken := slices.ContainsFunc(c.active, func(in *injury) bool {
-			return in.kind.Family.hold() == k.Family.hold() && slices.Contains(in.targets, p)
+			return in.kind.hold() == k.hold() && slices.Contains(in.targets, p)
 		})
 		if !taken {
 			list = append(list, p)

@@ -45,13 +45,17 @@ const (
 )
 
 // hold names what a fault has of its targets: two faults that hold the same cannot have one target.
-func (f Family) hold() string {
-	switch f {
+func (k *Kind) hold() string {
+	switch k.Family {
 	case Network:
 		return "connections"
 	case Work:
 		return "work"
-	case Processes, Clocks, Disks, Membership, Certificates, Versions, Recovery:
+	case Membership, Certificates, Versions, Recovery:
+		if k.Takes == Nothing { // the target may crash in the middle of the procedure
+			return "procedure"
+		}
+	case Processes, Clocks, Disks:
 	}
 	return "process"
 }

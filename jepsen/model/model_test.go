@@ -177,3 +177,11 @@ func TestAPrintedLogIsReadBack(t *testing.T) {
 	_, err = model.Play(model.Read(path+"x"), nil)
 	require.Error(t, err)
 }
+
+func TestMembershipAndRecordedVerdictsChangeNoPlacement(t *testing.T) {
+	s := play(t)
+	s.do("", "join-server", "server=s4")
+	s.do("", "remove-server", "server=s1", "done=true")
+	s.want("NO_SUCH_TABLE", 0, 0, "record-verdict", "reason=MALFORMED", "facts={limit=NO_SUCH_TABLE}")
+	s.want("", 1, 2, "admit-operator", "op=add", "dispatcher=1", "to=n1")
+}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -156,7 +157,7 @@ func minimumFaults(seconds float64, records []fault.Record) float64 {
 			seconds -= max(0, time.Duration(r.Mended-r.Begun).Seconds()-period)
 		}
 	}
-	return max(0, seconds/period)
+	return max(0, math.Floor(seconds/period))
 }
 
 // countEdges counts the stops that began or ended at the very end of a lease, which is what they are for.
