@@ -499,7 +499,7 @@ func TestTCP_a_wiped_server_does_not_take_part_under_its_old_id(t *testing.T) {
 	cfg := tr.configs[wiped]
 	back := run(t, cfg)
 	eventually(t, func() bool {
-		return strings.Contains(log.String(), fmt.Sprintf("server %s has lost the data folder that it had", wiped))
+		return strings.Contains(log.String(), fmt.Sprintf("server %s has lost the data directory that holds its votes", wiped))
 	})
 	view, _, ok := back.node.Local()
 	require.True(t, ok)

@@ -229,6 +229,7 @@ func TestField_B77_EveryRefusalReachesTheCallerThroughTheWholeStack(t *testing.T
 	s, calls, reasons := seed(t), 0, map[string]int{}
 	long := func(c *cluster) { c.timing.Lease = 20 * time.Second } // the fenced node has not expired before the last call
 	inBubble(t, s, 3, long, func(c *cluster) {
+		time.Sleep(3 * time.Second) // the servers of a new cluster update their rows once it has reached its feature level
 		scene := c.setScene()
 		defer close(c.world.closing["late"])
 		leader := c.attached()
