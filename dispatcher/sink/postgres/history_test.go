@@ -20,3 +20,13 @@ func TestBarrierTableIsOptional(t *testing.T) {
 		return uri.String(), "GRANT SELECT, INSERT ON weir_barriers TO " + user
 	})
 }
+
+func TestUpgradeCreatesNoTableInASinkThatIsASource(t *testing.T) {
+	p := place(t)
+	require.NoError(t, sinktest.NewFeed(t, p, "before").Trigger.Close())
+	p.Query(t, `DROP TABLE weir_barriers;
+		CREATE FUNCTION log_ddl() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END';
+		CREATE EVENT TRIGGER weir_ddl ON ddl_command_end EXECUTE FUNCTION log_ddl()`)
+	sinktest.NewFeed(t, p, "after").Must(1, "create table t(id bigint primary key)")
+	require.Empty(t, p.Layout(t, "weir_barriers"))
+}

@@ -17,24 +17,30 @@ type tables struct{}
 
 // install makes the guard's tables and the sink's own.
 func install(ctx context.Context, conn *sql.Conn, ledger bool) error {
-	last, statements := replica.SyncPointTable, slices.Concat(sqltoken.PostgreSQL().Schema, ownTables())
+	last, statements := replica.SyncPointTable, slices.Concat(sqltoken.PostgreSQL().Schema, ownTables(), []string{createBarriers})
 	if ledger {
 		last, statements = replica.LedgerTable, append(statements, createLedger)
 	}
 	if err := createMissing(ctx, conn, last, statements...); err != nil {
 		return err
 	}
-	err := createMissing(ctx, conn, replica.BarrierTable, createBarriers)
+	// Upgrade an existing sink, unless it is also a source: a new table with a reserved name would stop its changefeeds.
+	var isSource bool
+	err := conn.QueryRowContext(ctx, "SELECT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'weir_ddl')").Scan(&isSource)
+	if err != nil || isSource {
+		return err
+	}
+	err = createMissing(ctx, conn, replica.BarrierTable, createBarriers)
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42501" { // insufficient_privilege
 		return nil // the table is optional
 	}
 	return err
 }
 
-// createMissing runs the statements in one transaction, unless the table that they create last exists.
-func createMissing(ctx context.Context, conn *sql.Conn, last string, statements ...string) (err error) {
+// createMissing runs the statements in one transaction, unless the given table exists.
+func createMissing(ctx context.Context, conn *sql.Conn, table string, statements ...string) (err error) {
 	var there bool
-	if err := conn.QueryRowContext(ctx, "SELECT to_regclass($1) IS NOT NULL", last).Scan(&there); err != nil || there {
+	if err := conn.QueryRowContext(ctx, "SELECT to_regclass($1) IS NOT NULL", table).Scan(&there); err != nil || there {
 		return err // an account that may not create tables is welcome where they are there
 	}
 	tx, err := conn.BeginTx(ctx, nil)
