@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/evidence"
 	"github.com/weir-project/weir/jepsen/history"
 )

@@ -29,6 +29,8 @@ type Conductor struct {
 	// Events are what faults can wait for, by name: each returns true when it has just happened, false when the context
 	// ended before. May be empty.
 	Events map[string]func(ctx context.Context) bool
+	// EventTimeout, if set, shortens the wait for an event, which would otherwise use up a short run.
+	EventTimeout time.Duration
 	// LogFile takes a line for each fault.
 	LogFile string
 	// Tell hears of each fault when it has begun and, with Mended set, when it is over; may be nil.
@@ -108,7 +110,10 @@ func (c *Conductor) await(ctx context.Context, next cue) (trigger string) {
 	if next.trigger == "" {
 		return ""
 	}
-	const patience = 5 * time.Second
+	patience := 5 * time.Second
+	if c.EventTimeout > 0 {
+		patience = min(patience, c.EventTimeout)
+	}
 	bounded, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if c.Events[next.trigger](bounded) {

@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"context"
 	"slices"
 	"time"
 )
@@ -11,8 +12,8 @@ const overlapWindow = 4 * time.Second
 
 // adjust fits a cue to the required kinds and to the running procedure. It returns false for a cue to skip.
 func (c *Conductor) adjust(next cue, elapsed time.Duration) (cue, bool) {
-	if since, running := c.procedureSince(); running {
-		if time.Since(since) < overlapWindow {
+	if in := c.runningProcedure(); in != nil {
+		if time.Since(in.since) < overlapWindow {
 			next.alone, next.trigger, next.pause = false, "", max(next.pause, 100*time.Millisecond)
 		}
 		return next, !next.kind.Procedure
@@ -29,9 +30,22 @@ func (c *Conductor) adjust(next cue, elapsed time.Duration) (cue, bool) {
 	return next, next.kind.Needs&Rewinds == 0 || !c.hasBegun(next.kind)
 }
 
-// Pending reports whether a required kind is still to come.
-func (c *Conductor) Pending() bool {
-	return !c.failed() && slices.ContainsFunc(c.Required, func(k *Kind) bool { return !c.hasBegun(k) })
+// Extend returns when every required kind has begun. If a restore is under way, it also leaves time for faults after it, which
+// costs little: a restored cluster places nothing for 37 s.
+func (c *Conductor) Extend(ctx context.Context) {
+	const afterRestore = 20 * time.Second
+	for end := time.Now(); ctx.Err() == nil && !c.failed(); sleep(ctx, 50*time.Millisecond) {
+		if in := c.runningProcedure(); in != nil && in.kind.Needs&Rewinds != 0 {
+			end = time.Now().Add(afterRestore)
+		}
+		if !c.pending() && !time.Now().Before(end) {
+			return
+		}
+	}
+}
+
+func (c *Conductor) pending() bool {
+	return slices.ContainsFunc(c.Required, func(k *Kind) bool { return !c.hasBegun(k) })
 }
 
 func (c *Conductor) hasBegun(k *Kind) bool {
@@ -40,13 +54,13 @@ func (c *Conductor) hasBegun(k *Kind) bool {
 	return slices.ContainsFunc(c.active, func(in *injury) bool { return in.kind == k }) || Completed(c.records, k.Name) > 0
 }
 
-func (c *Conductor) procedureSince() (since time.Time, running bool) {
+func (c *Conductor) runningProcedure() *injury {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, in := range c.active {
 		if in.kind.Procedure {
-			return in.since, true
+			return in
 		}
 	}
-	return since, false
+	return nil
 }

@@ -213,7 +213,7 @@ func (c *composed) perform(ctx context.Context) error {
 	defer cancel()
 	conductor := &fault.Conductor{
 		Scene: c.scene, Kinds: c.kinds, Seed: c.Seed, Recorder: c.recorder, LogFile: c.path("faults.jsonl"), Tell: c.progress.tell,
-		Events: c.events(),
+		Events: c.events(), EventTimeout: c.options.Time / 15,
 	}
 	for _, name := range c.setting.Required {
 		if at := slices.IndexFunc(c.kinds, func(k *fault.Kind) bool { return k.Name == name }); at >= 0 {
@@ -222,10 +222,9 @@ func (c *composed) perform(ctx context.Context) error {
 	}
 	conductor.Spacing = c.options.Time / time.Duration(len(conductor.Required)+3)
 	wait.Go(func() {
-		defer cancel()
-		for pause(bounded, time.Until(ends)); bounded.Err() == nil && conductor.Pending(); {
-			pause(bounded, 50*time.Millisecond)
-		}
+		pause(bounded, time.Until(ends))
+		conductor.Extend(bounded)
+		cancel()
 	})
 	c.attend(ctx, conductor)
 	_, err := conductor.Run(bounded)
