@@ -95,6 +95,7 @@ type Client struct {
 	tls     *identity.Store
 	finder  *finder
 	logTime logTimeCache
+	retries *retryLimit
 
 	discovering   sync.Once
 	stopDiscovery func() // set by discovering
@@ -128,7 +129,7 @@ func New(config Config) (*Client, error) {
 		config.Credentials = grpctls.New(store, nil)
 	}
 	c := &Client{
-		config: config, tls: store, finder: newFinder(config.Addresses),
+		config: config, tls: store, finder: newFinder(config.Addresses), retries: &retryLimit{slots: make(chan struct{}, retrySlots)},
 		conns: conns.New(conns.Config{Credentials: config.Credentials, Dial: config.Dial}),
 	}
 	caller := caller{client: c}

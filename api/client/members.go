@@ -42,6 +42,7 @@ const discoveryPeriod = 2 * time.Second
 // answered records a server that works, and starts discovery at the first one.
 func (c *Client) answered(address string) {
 	c.finder.answered(address)
+	c.retries.succeeded()
 	c.discovering.Do(func() {
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan struct{})

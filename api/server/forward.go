@@ -21,6 +21,8 @@ import (
 // connectWait bounds how long a forwarded call waits for a connection; it must leave the caller time to ask elsewhere.
 const connectWait = 500 * time.Millisecond
 
+const termNotBegun = "this server has been elected but its term has not begun, which takes up to 60 s after a restore; retry"
+
 // relayedError is a finished status, such as the leader's response to a forwarded call. It is sent unchanged.
 type relayedError struct{ status *status.Status }
 
@@ -41,7 +43,7 @@ func (s *Server) forward(ctx context.Context, req any, method string, lead Leade
 	case lead.Leader == "":
 		return nil, &Error{Kind: NoLeader}
 	case lead.Leader == s.config.ID:
-		return nil, &Error{Kind: NoLeader, Text: "this server has been elected and its term has not begun yet; try again in a moment"}
+		return nil, &Error{Kind: NoLeader, Text: termNotBegun}
 	case address == "":
 		return nil, &Error{
 			Kind: NoLeader, Leader: lead.Leader,
@@ -82,7 +84,10 @@ func relayed(err error, req any, lead Leadership, address string) error {
 
 // notLeader is the answer that names the leader, if one is known that is not this server.
 func (s *Server) notLeader(lead Leadership) *Error {
-	if lead.Leader == "" || lead.Leader == s.config.ID {
+	if lead.Leader == s.config.ID {
+		return &Error{Kind: NoLeader, Text: termNotBegun}
+	}
+	if lead.Leader == "" {
 		return &Error{Kind: NoLeader}
 	}
 	address := s.addressOf(lead.Leader)
@@ -91,6 +96,14 @@ func (s *Server) notLeader(lead Leadership) *Error {
 		text += " at " + address
 	}
 	return &Error{Kind: NotLeader, Text: text, Leader: lead.Leader, Address: address}
+}
+
+// outOfContact is the error of a server that has no working leader.
+func (s *Server) outOfContact(lead Leadership) *Error {
+	if lead.Leader == s.config.ID && !lead.Leading {
+		return &Error{Kind: Fenced, Text: termNotBegun, Leader: lead.Leader}
+	}
+	return &Error{Kind: Fenced}
 }
 
 // addressOf is where a server has announced that it can be called; empty if it has not.

@@ -81,10 +81,10 @@ func (s *Server) answer(ctx context.Context, req any, method string, handler grp
 	if !mutates && (!reads || q.GetRead().GetConsistency() == weirv1.Consistency_CONSISTENCY_STALE) {
 		return handler(ctx, req)
 	}
-	if ok, _ := s.config.Contact.Contact(); !ok {
-		return nil, &Error{Kind: Fenced}
-	}
 	lead := s.config.Leader.Leadership()
+	if ok, _ := s.config.Contact.Contact(); !ok {
+		return nil, s.outOfContact(lead)
+	}
 	if lead.Leading {
 		return handler(ctx, req)
 	}

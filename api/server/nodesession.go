@@ -176,7 +176,7 @@ func (s *Server) refuseSession(lead Leadership, hello session.Hello) *session.Cl
 		return &session.Close{Reason: "SERVER_STOPPING", Text: "this server is stopping; ask another one"}
 	}
 	if contact, _ := s.config.Contact.Contact(); !contact {
-		e := &Error{Kind: Fenced}
+		e := s.outOfContact(lead)
 		return &session.Close{Reason: outcome.ReasonNotLeader, Text: e.Error()}
 	}
 	if !lead.Leading {

@@ -142,6 +142,9 @@ func withAdvice(e *plane.Error) *plane.Error {
 	advised := *e
 	switch e.Reason {
 	case "SERVER_FENCED", "NO_LEADER", "LEADER_UNREACHABLE":
+		if leader := e.Facts["leader"]; leader != "" && leader == e.Facts["server"] {
+			break // it has won an election, so quorum is not lost
+		}
 		advised.Text = "no server that responded has a leader, so quorum is probably lost; restart or reconnect servers until a majority is up, " +
 			"and keep their data directories; see which are down or have a full disk with: weir cluster status --stale"
 	case "NOT_READY":
