@@ -1,0 +1,2 @@
+package operations
+const machineVar = "WEIR_TEST_MACHINE"

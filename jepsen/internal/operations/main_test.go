@@ -1,0 +1,150 @@
+package operations
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/hosts"
+	"github.com/weir-project/weir/jepsen/internal/release"
+)
+
+const (
+	enableVar  = "WEIR_OPERATIONS"
+	binaryVar  = "WEIR_BINARY"
+	releaseVar = "WEIR_RELEASE_BINARY"
+	// workDirVar is set in the child process that runs one test.
+	workDirVar = "WEIR_OPERATIONS_DIR"
+
+	repository = "../../.."
+)
+
+func TestMain(m *testing.M) {
+	code, err := run(m)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		code = 1
+	}
+	os.Exit(code)
+}
+
+func run(m *testing.M) (int, error) {
+	switch {
+	case filepath.Base(os.Args[0]) == "systemctl":
+		return 0, systemctl(os.Args[1:])
+	case os.Getenv(workDirVar) != "":
+		code, done, why := hosts.Isolate()
+		if done {
+			return code, nil
+		}
+		if why != "" {
+			return 0, fmt.Errorf("create namespaces: %s", why)
+		}
+	case os.Getenv(enableVar) != "" && os.Getenv(binaryVar) == "":
+		dir, err := os.MkdirTemp("", "weir-build-")
+		if err != nil {
+			return 0, err
+		}
+		defer func() { _ = os.RemoveAll(dir) }()
+		binary, err := cluster.Build(context.Background(), dir)
+		if err != nil {
+			return 0, err
+		}
+		if err := os.Setenv(binaryVar, binary); err != nil {
+			return 0, err
+		}
+	}
+	return m.Run(), nil
+}
+
+// isolated runs the test in a child process with its own namespaces, so that tests can use the same addresses in parallel
+// and no process or mount outlives them. env is added to the child's environment.
+func isolated(t *testing.T, test func(*testing.T), env ...string) {
+	if os.Getenv(workDirVar) != "" {
+		test(t)
+		return
+	}
+	skipUnlessEnabled(t)
+	dir, err := os.MkdirTemp("", "weir-operations-")
+	require.NoError(t, err)
+	output, err := os.Create(filepath.Join(dir, "test.out"))
+	require.NoError(t, err)
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.timeout=12m", "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
+	cmd.Env = append(append(os.Environ(), env...), workDirVar+"="+dir)
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = output, output, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	err = cmd.Run()
+	require.NoError(t, output.Close())
+	printed := readFile(t, output.Name())
+	t.Log("\n" + printed)
+	require.NoError(t, err, "logs and data directories are in %s", dir)
+	require.NoError(t, os.RemoveAll(dir))
+	require.Contains(t, printed, "--- PASS: "+t.Name(), "the test was skipped")
+}
+
+func skipUnlessEnabled(t *testing.T) {
+	if os.Getenv(enableVar) == "" {
+		t.Skip("run make operations")
+	}
+}
+
+// withRelease builds the previous release, which may need the network, and returns the variable that names it.
+func withRelease(t *testing.T) string {
+	skipUnlessEnabled(t)
+	binary, err := release.Build(t.Context())
+	if errors.Is(err, release.ErrNoHistory) {
+		t.Skip(err)
+	}
+	require.NoError(t, err)
+	return releaseVar + "=" + binary
+}
+
+func workPath(elements ...string) string {
+	return filepath.Join(os.Getenv(workDirVar), filepath.Join(elements...))
+}
+
+func readFile(t require.TestingT, path string) string {
+	raw, err := os.ReadFile(path)
+	require.NoError(t, err)
+	return string(raw)
+}
+
+// logTails prints the end of each process log if the test fails.
+func logTails(t *testing.T) {
+	t.Cleanup(func() {
+		paths, err := filepath.Glob(workPath("*.log"))
+		require.NoError(t, err)
+		for _, path := range paths {
+			if text := readFile(t, path); t.Failed() {
+				t.Logf("end of %s:\n%s", filepath.Base(path), text[max(0, len(text)-1000):])
+			}
+		}
+	})
+}
+
+// eventually retries a check for longer than a restored cluster may take to resume its work.
+func eventually(t *testing.T, check func(context.Context, *assert.CollectT)) {
+	t.Helper()
+	require.EventuallyWithT(t, func(try *assert.CollectT) {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		check(ctx, try)
+	}, 2*time.Minute, 250*time.Millisecond)
+}
+
+// count prints how much was exercised, and fails the test if it is below the minimum.
+func count(t *testing.T, what string, n, minimum int) {
+	t.Helper()
+	t.Logf("%s: %d (minimum %d)", what, n, minimum)
+	assert.GreaterOrEqual(t, n, minimum, what)
+}

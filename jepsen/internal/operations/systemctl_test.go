@@ -1,0 +1,145 @@
+package operations
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// systemctl stands in for systemd on a test machine. It starts the installed unit's command with the unit's user,
+// environment and state directory, and waits for READY=1. It applies no sandboxing and restarts nothing.
+func systemctl(args []string) error {
+	if os.Getenv(machineVar) == "" {
+		return errors.New("systemctl: not on a test machine")
+	}
+	verb, names := args[0], args[1:]
+	if verb == "disable" && names[0] == "--now" {
+		verb, names = "stop", names[1:]
+	}
+	for _, name := range names {
+		settings, err := readSettings("/etc/systemd/system/" + name + ".service")
+		if err != nil {
+			return err
+		}
+		u := unit{name: name, settings: settings}
+		switch verb {
+		case "enable":
+		case "start":
+			err = u.start()
+		case "stop":
+			err = u.stop()
+		case "restart":
+			err = errors.Join(u.stop(), u.start())
+		case "is-active":
+			err = u.signal(0)
+		default:
+			err = errors.ErrUnsupported
+		}
+		if err != nil {
+			return fmt.Errorf("systemctl %s %s: %w", verb, name, err)
+		}
+	}
+	return nil
+}
+
+// readSettings reads the KEY=VALUE lines of a unit or environment file.
+func readSettings(path string) (map[string]string, error) {
+	raw, err := os.ReadFile(path)
+	settings := map[string]string{}
+	for line := range strings.Lines(strings.ReplaceAll(string(raw), "\\\n", " ")) {
+		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && !strings.HasPrefix(key, "#") {
+			settings[key] = value
+		}
+	}
+	return settings, err
+}
+
+type unit struct {
+	name     string
+	settings map[string]string
+}
+
+func (u unit) file(extension string) string {
+	return workPath(os.Getenv(machineVar) + "." + u.name + extension)
+}
+
+func (u unit) signal(signal syscall.Signal) error {
+	raw, err := os.ReadFile(u.file(".pid"))
+	if err != nil {
+		return err
+	}
+	pid, err := strconv.Atoi(string(raw))
+	if err != nil {
+		return err
+	}
+	return syscall.Kill(pid, signal)
+}
+
+func (u unit) active() bool { return u.signal(0) == nil }
+
+func (u unit) stop() error {
+	_ = u.signal(syscall.SIGTERM) // stopping an inactive unit succeeds
+	for deadline := time.Now().Add(20 * time.Second); u.active(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			return errors.New("timed out")
+		}
+	}
+	return nil
+}
+
+func (u unit) start() error {
+	if u.active() {
+		return nil
+	}
+	env, err := readSettings(strings.TrimPrefix(u.settings["EnvironmentFile"], "-"))
+	if err != nil {
+		return err
+	}
+	user, state := u.settings["User"], filepath.Join("/var/lib", u.settings["StateDirectory"])
+	if err := errors.Join(os.MkdirAll(state, 0o755), exec.Command("chown", user+":", state).Run()); err != nil {
+		return err
+	}
+	env["NOTIFY_SOCKET"] = "@" + u.name
+	notifications, err := net.ListenPacket("unixgram", env["NOTIFY_SOCKET"])
+	if err != nil {
+		return err
+	}
+	log, err := os.OpenFile(u.file(".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	command := strings.Fields(os.Expand(u.settings["ExecStart"], func(key string) string { return env[key] }))
+	cmd := exec.Command("setpriv", append([]string{"--reuid", user, "--regid", user, "--init-groups"}, command...)...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = "/", log, log, &syscall.SysProcAttr{Setsid: true}
+	for key, value := range env {
+		cmd.Env = append(cmd.Env, key+"="+value)
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	result := make(chan error, 2)
+	go func() { result <- errors.Join(errors.New("exited before READY=1"), cmd.Wait()) }()
+	go func() { result <- awaitReady(notifications) }()
+	return errors.Join(os.WriteFile(u.file(".pid"), []byte(strconv.Itoa(cmd.Process.Pid)), 0o600), <-result)
+}
+
+func awaitReady(notifications net.PacketConn) error {
+	const defaultTimeoutStart = 90 * time.Second
+	if err := notifications.SetDeadline(time.Now().Add(defaultTimeoutStart)); err != nil {
+		return err
+	}
+	message := make([]byte, 4096)
+	for {
+		n, _, err := notifications.ReadFrom(message)
+		if err != nil || strings.Contains(string(message[:n]), "READY=1") {
+			return err
+		}
+	}
+}

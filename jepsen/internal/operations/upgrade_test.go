@@ -1,0 +1,70 @@
+package operations
+
+import (
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestRollingUpgrade(t *testing.T) { isolated(t, rollingUpgrade, withRelease(t)) }
+
+// rollingUpgrade upgrades the previous release, rolls it back, upgrades it again and only then raises the feature level.
+func rollingUpgrade(t *testing.T) {
+	previous, current := os.Getenv(releaseVar), os.Getenv(binaryVar)
+	c := startCluster(t, previous)
+	level := c.status().GetLevel()
+	feed, load := c.startFileFeed(), c.startLoad(fullRate)
+	load.runFor(2)
+
+	var swaps, leaderChanges, kills int
+	restart := func(id, binary string) {
+		// The leader is read while the server is down: a restarted leader cannot win its own succession.
+		require.NotEqual(t, id, c.status().GetLeader())
+		c.restart(id, binary)
+		c.awaitVoters(founders...)
+		load.runFor(1)
+	}
+	for _, binary := range []string{current, previous, current} {
+		leader := c.status().GetLeader()
+		followers := slices.DeleteFunc(slices.Clone(founders), func(id string) bool { return id == leader })
+		for i, id := range append(followers, leader) {
+			if c.status().GetLeader() == id {
+				leaderChanges++
+			}
+			c.stop(id)
+			restart(id, binary)
+			swaps++
+			if i > 0 {
+				continue
+			}
+			// With one server swapped, the election after this crash is between two versions.
+			victim := c.status().GetLeader()
+			c.kill(victim)
+			restart(victim, c.processes[victim].Path)
+			kills++
+			leaderChanges++
+			output, code := c.try("cluster", "upgrade")
+			require.NotZero(t, code, "the level was raised while a server ran the previous release: %s", output)
+		}
+		for _, name := range agents {
+			c.stop(name)
+			c.restart(name, binary)
+			c.awaitAgents()
+			swaps++
+		}
+		feed.verify()
+		require.Equal(t, level, c.status().GetLevel())
+	}
+	c.weir("cluster", "upgrade")
+	require.Greater(t, c.status().GetLevel(), level)
+	load.runFor(1)
+
+	load.finish(t)
+	feed.verify()
+	c.awaitVoters(founders...)
+	count(t, "binaries swapped", swaps, 15)
+	count(t, "leader changes", leaderChanges, 3)
+	count(t, "leaders killed with SIGKILL", kills, 1)
+}
