@@ -1,0 +1,79 @@
+package operations
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestThreeMachines(t *testing.T) {
+	t.Parallel()
+	isolated(t, threeMachines)
+}
+
+func threeMachines(t *testing.T) {
+	s, example := newSite(t), readPage(t, examplePage)
+	sink := startPostgres(t, databaseHost).create("shop")
+	s.run(example...)
+	s.requireRan(example)
+	s.verifyShop(sink)
+
+	var list struct{ Dispatchers []struct{ Node string } }
+	s.query(t, "dispatcher list", &list)
+	busy := map[string]bool{}
+	for _, d := range list.Dispatchers {
+		busy[d.Node] = true
+	}
+	delete(busy, "")
+	count(t, "machines that run dispatchers", len(busy), 3)
+
+	for _, host := range founders {
+		keys := s.sh("cd ../" + host + "; grep -rlI 'PRIVATE KEY' . | sort | xargs stat -c '%a %n'")
+		require.Equal(t, "600 ./etc/weir/"+host+".agent.key\n600 ./etc/weir/"+host+".server.key", keys)
+	}
+	output, err := s.try("env -u WEIR_TLS_CA -u WEIR_TLS_CERT -u WEIR_TLS_KEY weir cluster status --timeout 2s")
+	require.Error(t, err, "a client without a certificate was served: %s", output)
+	s.verifyPlaintextIsRejected()
+}
+
+// verifyShop compares the sink with the dump that was taken of the source after the log was recorded.
+func (s *site) verifyShop(sink *sql.DB) {
+	tables := []string{"orders", "pgbench_accounts", "pgbench_branches", "pgbench_history", "pgbench_tellers"}
+	rows := 0
+	for _, table := range tables {
+		lines := strings.Split(s.sh("tar xzOf cmd/weir/demo/shop.final.tar.gz ./"+table+".csv"), "\n")
+		query := "SELECT concat(" + strings.ReplaceAll(lines[0], ",", ", ',', ") + ") FROM set_config('TimeZone', 'UTC', true), " + table
+		want := slices.Sorted(slices.Values(lines[1:]))
+		eventually(s.t, func(_ context.Context, t *assert.CollectT) {
+			require.Equal(t, tables, userTables(t, sink))
+			require.Equal(t, want, slices.Sorted(slices.Values(column(t, sink, query))), table)
+		})
+		rows += len(want)
+	}
+	count(s.t, "rows equal to the shop's final tables", rows, 8000)
+}
+
+func (s *site) verifyPlaintextIsRejected() {
+	const loopback = "server --id s4 --peer s4=127.0.0.1:7421=127.0.0.1:7401 "
+	s.sh("scp bin/weir root@s4:/usr/local/bin/")
+	rejected := 0
+	for _, command := range []string{
+		"server --id s4 --peer s4=192.0.2.4:7421=192.0.2.4:7401",
+		loopback + "--raft 0.0.0.0:7421",
+		loopback + "--grpc 0.0.0.0:7401",
+		loopback + "--metrics 192.0.2.4:7441",
+		"agent --node s4 --servers 192.0.2.1:7401",
+	} {
+		output, err := s.try("ssh root@s4 timeout 10 weir " + command + " --data data")
+		require.EqualError(s.t, err, "exit status 2", "%s: %s", command, output)
+		require.Contains(s.t, output, "weir tls ca", command)
+		require.Contains(s.t, output, "weir tls issue "+strings.Fields(command)[0], command)
+		rejected++
+	}
+	count(s.t, "non-loopback addresses rejected without certificates", rejected, 5)
+}

@@ -1,0 +1,198 @@
+package operations
+
+import (
+	"context"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// scenarios divide the sections of the operations page among clusters. Each must run every block of its sections.
+var scenarios = []struct {
+	name         string
+	run          func(*walkthrough)
+	sections     []string
+	needsRelease bool
+}{
+	{name: "restore", run: (*walkthrough).restore, sections: []string{"Back up", "Recover", "From a backup", "Start the recovered cluster"}},
+	{name: "recover", run: (*walkthrough).recoverDirectory, sections: []string{"Recover", "From a data directory", "Start the recovered cluster"}},
+	{name: "maintain", run: (*walkthrough).maintain, sections: []string{
+		"Start", "systemd", "Disk space", "Renew certificates", "Rotate the CA", "Upgrade", "Roll back", "Raise the feature level",
+		"Join a server", "Remove a server", "Replace a server",
+	}},
+	{name: "move", run: (*walkthrough).move, sections: []string{"Move a loopback cluster to TLS", "Change addresses"}, needsRelease: true},
+}
+
+func TestOperationsPage(t *testing.T) {
+	t.Parallel()
+	for _, scenario := range scenarios {
+		t.Run(scenario.name, func(t *testing.T) {
+			t.Parallel()
+			var env []string
+			if scenario.needsRelease {
+				env = append(env, withRelease(t))
+			}
+			isolated(t, func(t *testing.T) {
+				w := &walkthrough{site: newSite(t), page: readPage(t, operationsPage), install: readPage(t, examplePage)[0].script}
+				w.shop = startPostgres(t, databaseHost).newPair("shop", "orders")
+				scenario.run(w)
+				w.requireRan(w.page.in(scenario.sections...))
+				count(t, "rows equal in source and sink", w.shop.verify(), 100)
+			}, env...)
+		})
+	}
+}
+
+// walkthrough follows the operations page while the cluster replicates a live PostgreSQL database.
+type walkthrough struct {
+	*site
+	page    page
+	install string
+	shop    *pair
+}
+
+const createShop = `weir source install postgres://weir@` + databaseHost + `:5432/shop
+weir changefeed create shop --source postgres://weir@db:5432/shop --sink postgres://weir@db:5432/shop_copy --table orders,at=40:70 --timeout 1m
+`
+
+func (w *walkthrough) start() clusterStatus {
+	w.sh(w.install + createShop)
+	return w.healthy(founders...)
+}
+
+func (w *walkthrough) follow(sections ...string) {
+	w.t.Helper()
+	w.run(w.page.in(sections...)...)
+}
+
+type clusterStatus struct {
+	Cluster, Leader   string
+	Generation, Level uint64
+	HashesEqual       bool `json:"hashes_equal"`
+	Members           []struct {
+		ID, Address string
+		Voter       bool
+		InContact   bool `json:"in_contact"`
+	}
+}
+
+// healthy checks that exactly these hosts are voters, that their agents are live, and that changes are replicated.
+func (w *walkthrough) healthy(hosts ...string) (status clusterStatus) {
+	w.t.Helper()
+	eventually(w.t, func(_ context.Context, t *assert.CollectT) {
+		w.query(t, "cluster status", &status)
+		var members []string
+		for _, m := range status.Members {
+			require.True(t, m.Voter && m.InContact, "%+v", m)
+			var node struct{ Status string }
+			w.query(t, "node get "+m.ID, &node)
+			require.Equal(t, "live", node.Status, m.ID)
+			members = append(members, m.ID)
+		}
+		require.ElementsMatch(t, hosts, members)
+		require.True(t, status.HashesEqual)
+	})
+	w.shop.verify()
+	return status
+}
+
+// destroy kills the servers of some hosts and deletes their data directories.
+func (w *walkthrough) destroy(hosts string) {
+	w.sh(`for host in ` + hosts + `; do kill -9 $(<../$host.weir-server.pid); done
+		for host in ` + hosts + `; do ssh root@$host rm -r /var/lib/weir/server; done`)
+}
+
+func (w *walkthrough) maintain() {
+	w.start()
+	w.follow("Start", "systemd", "Disk space")
+	w.healthy(founders...)
+	w.rotateCertificates()
+
+	// No earlier release has TLS, so a marked copy plays the new version. TestRollingUpgrade runs two real ones.
+	w.sh("cp bin/weir previous; echo next >>bin/weir")
+	for _, step := range [][2]string{{"Upgrade", "bin/weir"}, {"Roll back", "previous"}, {"Upgrade", "bin/weir"}} {
+		w.follow(step[0])
+		for _, pid := range w.pids() {
+			w.sh("cmp /proc/" + pid + "/exe " + step[1])
+		}
+		w.healthy(founders...)
+	}
+	w.follow("Raise the feature level")
+
+	w.follow("Join a server")
+	w.healthy("s1", "s2", "s3", "s4")
+	w.follow("Remove a server")
+	w.healthy(founders...)
+	w.sh("ip link set s3 down")
+	w.follow("Replace a server")
+	w.healthy("s1", "s2", "s5")
+}
+
+func (w *walkthrough) rotateCertificates() {
+	const oldOperator = "weir cluster status --tls-cert leaked/admin.operator.crt --tls-key leaked/admin.operator.key"
+	pids := w.pids()
+	w.follow("Renew certificates")
+	w.sh("cp -r tls leaked; " + oldOperator)
+	rotation := w.page.in("Rotate the CA")
+	w.run(rotation[0])
+	w.follow("Renew certificates")
+	w.run(rotation[1])
+	eventually(w.t, func(_ context.Context, t *assert.CollectT) {
+		output, err := w.try(oldOperator)
+		require.Error(t, err, "a certificate of the old CA is still accepted")
+		require.Contains(t, output, "certificate")
+	})
+	w.healthy(founders...)
+	require.Equal(w.t, pids, w.pids(), "rotation needs no restart")
+}
+
+func (w *walkthrough) restore() {
+	before := w.start()
+	w.follow("Back up")
+	w.shop.awaitSlotAdvance()
+	w.destroy("s1 s2 s3")
+	w.follow("Recover", "From a backup", "Start the recovered cluster")
+	require.Greater(w.t, w.healthy(founders...).Generation, before.Generation)
+}
+
+func (w *walkthrough) recoverDirectory() {
+	before := w.start()
+	w.destroy("s2 s3")
+	w.follow("Recover", "From a data directory", "Start the recovered cluster")
+	require.Greater(w.t, w.healthy(founders...).Generation, before.Generation)
+}
+
+// move takes a loopback cluster of the previous release to three machines, and then to another subnet.
+func (w *walkthrough) move() {
+	w.sh(`mount --bind ../hosts /etc/hosts
+		install -D '` + os.Getenv(releaseVar) + `' previous/weir
+		export PATH=$PWD/previous:$PATH WEIR_SERVERS=127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403
+		peers=s1=127.0.0.1:7421=127.0.0.1:7401,s2=127.0.0.1:7422=127.0.0.1:7402,s3=127.0.0.1:7423=127.0.0.1:7403
+		for id in s1 s2 s3; do
+			weir server --id $id --data data/$id --peer $peers &>../loopback.$id.log &
+			echo $! >>server.pids
+			weir agent --node $id --data data/agent.$id &>../loopback.agent.$id.log &
+			echo $! >>agent.pids
+		done
+		` + createShop)
+	before := w.healthy(founders...)
+	certificates, _, _ := strings.Cut(w.install, "install-host")
+	w.sh(certificates + `for pid in $(cat agent.pids server.pids); do kill $pid; tail --pid $pid -s 0.05 -f /dev/null; done`)
+	w.shop.change()
+	w.follow("Move a loopback cluster to TLS")
+	after := w.healthy(founders...)
+	require.Equal(w.t, before.Cluster, after.Cluster)
+	require.Greater(w.t, after.Level, before.Level)
+
+	w.sh(`ip addr add 198.51.100.200/24 dev lan
+		for n in 1 2 3; do
+			ssh root@s$n "ip addr flush dev eth0 && ip addr add 198.51.100.$n/24 dev eth0 && ip route add default via 198.51.100.200"
+		done`)
+	w.follow("Change addresses")
+	for _, m := range w.healthy(founders...).Members {
+		require.Contains(w.t, m.Address, "198.51.100.")
+	}
+}
