@@ -1,13 +1,9 @@
 package operations
 
 import (
-	"context"
-	"database/sql"
-	"slices"
 	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -21,7 +17,7 @@ func threeMachines(t *testing.T) {
 	sink := startPostgres(t, databaseHost).create("shop")
 	s.run(example...)
 	s.requireRan(example)
-	s.verifyShop(sink)
+	verifyShop(t, sink)
 
 	var list struct{ Dispatchers []struct{ Node string } }
 	s.query(t, "dispatcher list", &list)
@@ -39,23 +35,6 @@ func threeMachines(t *testing.T) {
 	output, err := s.try("env -u WEIR_TLS_CA -u WEIR_TLS_CERT -u WEIR_TLS_KEY weir cluster status --timeout 2s")
 	require.Error(t, err, "a client without a certificate was served: %s", output)
 	s.verifyPlaintextIsRejected()
-}
-
-// verifyShop compares the sink with the dump that was taken of the source after the log was recorded.
-func (s *site) verifyShop(sink *sql.DB) {
-	tables := []string{"orders", "pgbench_accounts", "pgbench_branches", "pgbench_history", "pgbench_tellers"}
-	rows := 0
-	for _, table := range tables {
-		lines := strings.Split(s.sh("tar xzOf cmd/weir/demo/shop.final.tar.gz ./"+table+".csv"), "\n")
-		query := "SELECT concat(" + strings.ReplaceAll(lines[0], ",", ", ',', ") + ") FROM set_config('TimeZone', 'UTC', true), " + table
-		want := slices.Sorted(slices.Values(lines[1:]))
-		eventually(s.t, func(_ context.Context, t *assert.CollectT) {
-			require.Equal(t, tables, userTables(t, sink))
-			require.Equal(t, want, slices.Sorted(slices.Values(column(t, sink, query))), table)
-		})
-		rows += len(want)
-	}
-	count(s.t, "rows equal to the shop's final tables", rows, 8000)
 }
 
 func (s *site) verifyPlaintextIsRejected() {
