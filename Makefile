@@ -94,6 +94,43 @@ jepsen-long: ## the same for LONG_HOURS=4 hours; goes on where it was interrupte
 jepsen-killed: ## kill the harness at 20 random moments: no process, mount, network, device or control group may be left
 	go test ./jepsen/cmd/jepsen -count=1 -v -timeout 20m -run '^TestAKilledHarnessLeavesNothing$$' -killed.tries 20 -killed.within 20s
 
+# Operating procedures on real processes, as root and after `make databases`. `make test` skips these tests. Those with
+# deadlines run one at a time; the others mostly wait, and run together.
+OPERATE := WEIR_OPERATIONS=1 go test -count=1 -v -timeout 30m -parallel 8
+OPERATIONS := ./jepsen/internal/operations $(ARGS)
+
+.PHONY: operations
+operations: disk-full ## run the tests of all operating procedures, from three-machines to operations-page (as root)
+	$(OPERATE) $(OPERATIONS)
+
+.PHONY: three-machines
+three-machines: ## run examples/three-machines verbatim in network namespaces
+	$(OPERATE) $(OPERATIONS) -run '^Test(ThreeMachines|ExampleTakesTenCommands)$$'
+
+.PHONY: rolling-upgrade
+rolling-upgrade: ## upgrade the previous release, roll back and upgrade again under 500 admission requests/s
+	$(OPERATE) $(OPERATIONS) -run '^TestRollingUpgrade$$'
+
+.PHONY: membership
+membership: ## go from 3 to 5 to 3 servers and replace each one under 500 admission requests/s
+	$(OPERATE) $(OPERATIONS) -run '^TestMembership$$'
+
+.PHONY: backup-restore
+backup-restore: ## back up under load, destroy the cluster and restore it twice
+	$(OPERATE) $(OPERATIONS) -run '^TestRestoreTwice$$'
+
+.PHONY: recovery
+recovery: ## recover from one of three data directories
+	$(OPERATE) $(OPERATIONS) -run '^TestRecoverFromOneDirectory$$'
+
+.PHONY: disk-full
+disk-full: ## fill and free the disk of the leader, a follower, and both
+	$(OPERATE) ./cmd/weir -run '^TestDiskFull'
+
+.PHONY: operations-page
+operations-page: ## run the commands of docs/operations.md verbatim in network namespaces
+	$(OPERATE) $(OPERATIONS) -run '^Test(OperationsPage|EveryCommandBlockHasAScenario)$$'
+
 .PHONY: kills
 kills: ## kill -9 of leaders, followers and owners under load: nothing acknowledged is lost
 	go run ./jepsen/cmd/jepsen kills $(ARGS)
@@ -230,13 +267,16 @@ check-generate: ## the generated code is what the protobuf files generate; chang
 # The tools are built on first use: about 3 minutes on 2 cores, see .ci/run.
 .PHONY: ci
 ci: RACE := -race
-ci: tidy-check check-generate lint lint-proof ci-jepsen test ## everything a change must pass
+ci: tidy-check check-generate lint-proof ci-operations ci-jepsen test ## everything a change must pass
 
-# A short share of each long check; the full ones are run by hand.
+# The operations tests spend minutes waiting for leases to expire. Checks that do not depend on timing use that time.
+.PHONY: ci-operations
+ci-operations:
+	.ci/overlap '$(MAKE) operations' '$(MAKE) lint explore-short mutants MUTANTS=sample'
+
+# A sample of each long check; the full ones are run by hand.
 .PHONY: ci-jepsen
 ci-jepsen:
-	$(MAKE) explore-short
-	$(MAKE) mutants MUTANTS=sample
 	$(MAKE) replay ARGS=--short
 	$(MAKE) admit-race ARGS=--short RACES=200 LOST=60
 	$(MAKE) kills ARGS=--short

@@ -1,7 +1,6 @@
 package operations
 
 import (
-	"context"
 	"math"
 	"os"
 	"os/exec"
@@ -9,9 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
+
+const exitWrongCluster = 75
 
 func TestRecoverFromOneDirectory(t *testing.T) {
 	t.Parallel()
@@ -49,13 +49,13 @@ func recoverFromOneDirectory(t *testing.T) {
 
 	c.restart("s1", binary)
 	c.restart("s2", binary)
-	eventually(t, func(_ context.Context, t *assert.CollectT) {
-		require.Regexp(t, "(?i)before (the|a) restore|was restored", readFile(t, workPath("s1.log"))+readFile(t, workPath("s2.log")))
-	})
 	// A restarted agent tries the old majority's addresses first.
 	for _, name := range agents {
 		c.stop(name)
 		c.restart(name, binary)
+	}
+	for _, id := range []string{"s1", "s2"} {
+		require.Equal(t, exitWrongCluster, c.exitCode(id), "exit code of %s", id)
 	}
 	c.awaitAgents()
 	feed.verify()
