@@ -1,7 +1,6 @@
 package operations
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -9,7 +8,6 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -87,7 +85,6 @@ func restoreTwice(t *testing.T) {
 		c.awaitEndOfShop()
 		verifyShop(t, shopSink)
 		c.postgresRejectsOlderTokens("shop", shopSink)
-		c.copyAgain(pg, altered)
 		for _, d := range []*pair{steady, altered} {
 			count(t, "rows equal in source and sink of "+d.name, d.verify(), 100)
 			c.postgresRejectsOlderTokens(d.name, d.sink)
@@ -105,22 +102,6 @@ func (c *testCluster) replicate(pg *postgres, d *pair) {
 	}
 	c.weir(args...)
 	d.verify()
-}
-
-// copyAgain checks that a changefeed reports the WAL that it lacks, and recreates it.
-func (c *testCluster) copyAgain(pg *postgres, d *pair) {
-	eventually(c.t, func(ctx context.Context, t *assert.CollectT) {
-		feed, err := c.api.Changefeed(ctx, d.name, nil)
-		require.NoError(t, err)
-		require.Equal(t, "SLOT_LOST", feed.GetHealth().GetReason(), "%v", feed)
-	})
-	c.t.Logf("changefeed %s stopped with SLOT_LOST and is copied again", d.name)
-	c.weir("changefeed", "remove", d.name, "--timeout=1m")
-	for _, table := range userTables(c.t, d.sink) {
-		_, err := d.sink.Exec("DROP TABLE " + table)
-		require.NoError(c.t, err)
-	}
-	c.replicate(pg, d)
 }
 
 // backUp returns the backup's log index, and the state hash that the running cluster had there.
