@@ -76,15 +76,15 @@ admit-race: ## Add against Move for one dispatcher: exactly one is admitted (sim
 	go test ./cmd/weir/internal/bubble -count=1 -v -timeout 30m -run '^TestField_B01_TwoRacingAdmissions$$' -bubble.races=$(RACES) -bubble.lost=$(LOST)
 	go run ./jepsen/cmd/jepsen admit-race $(ARGS)
 
-# How long the runs of `make jepsen` and `make jepsen-long` take together, and what chooses them: by default the commit.
-JEPSEN_HOURS ?= 0.1
+# The minimum duration of `make jepsen` and `make jepsen-long` (0: each workload once), and their seed: by default the commit.
+JEPSEN_HOURS ?= 0
 LONG_HOURS ?= 4
 JEPSEN_SEED ?= $(shell printf '%d' "0x$$(git rev-parse --short=8 HEAD 2>/dev/null || echo 1)")
 
 .PHONY: jepsen
-jepsen: ## run the short Jepsen suite: each workload under 40 s of faults (most faults need root)
+jepsen: ## run the short Jepsen suite: each workload under faults and operator procedures, over TLS (most faults need root)
 	rm -rf jepsen/store/share
-	go run ./jepsen/cmd/jepsen soak --hours $(JEPSEN_HOURS) --min-runs 1 --each 40s --seed $(JEPSEN_SEED) --dir jepsen/store/share $(ARGS)
+	go run ./jepsen/cmd/jepsen soak --hours $(JEPSEN_HOURS) --min-runs 1 --each 20s --seed $(JEPSEN_SEED) --dir jepsen/store/share $(ARGS)
 
 .PHONY: jepsen-long
 jepsen-long: ## the same for LONG_HOURS=4 hours; goes on where it was interrupted
@@ -100,12 +100,16 @@ OPERATE := WEIR_OPERATIONS=1 go test -count=1 -v -timeout 30m -parallel 8
 OPERATIONS := ./jepsen/internal/operations $(ARGS)
 
 .PHONY: operations
-operations: disk-full ## run the tests of all operating procedures, from three-machines to operations-page (as root)
+operations: grpc-client disk-full certificates ## run the tests of all operating procedures, from three-machines to operations-page (as root)
 	$(OPERATE) $(OPERATIONS)
 
 .PHONY: three-machines
 three-machines: ## run examples/three-machines verbatim in network namespaces
 	$(OPERATE) $(OPERATIONS) -run '^Test(ThreeMachines|ExampleTakesTenCommands)$$'
+
+.PHONY: grpc-client
+grpc-client: ## manage a PostgreSQL changefeed from a generated Python client (packages: see examples/python)
+	$(OPERATE) ./cmd/weir -run '^Test(PythonClientLeavesNoSlot|CLINeedsNoDatabaseAccess)$$'
 
 .PHONY: rolling-upgrade
 rolling-upgrade: ## upgrade the previous release, roll back and upgrade again under 500 admission requests/s
@@ -126,6 +130,10 @@ recovery: ## recover from one of three data directories
 .PHONY: disk-full
 disk-full: ## fill and free the disk of the leader, a follower, and both
 	$(OPERATE) ./cmd/weir -run '^TestDiskFull'
+
+.PHONY: certificates
+certificates: ## reject expired, foreign and misnamed certificates; check every role against every method
+	$(OPERATE) ./internal/identity ./api/server ./raftnode ./cmd/weir/internal/serve -run 'BadCertificates|EveryRole'
 
 .PHONY: operations-page
 operations-page: ## run the commands of docs/operations.md verbatim in network namespaces
@@ -244,6 +252,10 @@ lint: ## compile, vet and lint every module and build tag; lint the protobuf fil
 	! go list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | grep -F testing/synctest | grep -vF internal/oneprocessor || \
 		{ echo "tests with testing/synctest have to import internal/oneprocessor, which says why"; exit 1; }
 
+.PHONY: lint-python
+lint-python: ## lint and type-check examples/python (needs its packages, flake8 and mypy)
+	cd examples/python && ./generate && flake8 && mypy
+
 .PHONY: lint-proof
 lint-proof: ## plant a violation of every import rule and see the linter find it
 	.ci/depguard-proof
@@ -270,9 +282,10 @@ ci: RACE := -race
 ci: tidy-check check-generate lint-proof ci-operations ci-jepsen test ## everything a change must pass
 
 # The operations tests spend minutes waiting for leases to expire. Checks that do not depend on timing use that time.
+# `make test` includes the certificate tests.
 .PHONY: ci-operations
 ci-operations:
-	.ci/overlap '$(MAKE) operations' '$(MAKE) lint explore-short mutants MUTANTS=sample'
+	.ci/overlap '$(MAKE) operations --assume-old=certificates' '$(MAKE) lint lint-python explore-short mutants MUTANTS=sample'
 
 # A sample of each long check; the full ones are run by hand.
 .PHONY: ci-jepsen

@@ -16,7 +16,6 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/jepsen/hosts"
 )
 
 var (
@@ -24,10 +23,11 @@ var (
 	agents   = []string{"n1", "n2"}
 )
 
-// testCluster runs each server on its own host, and the agents on the test's host. Nothing is restarted automatically.
+// testCluster controls server and agent processes directly. Nothing is restarted automatically.
 type testCluster struct {
-	t         *testing.T
-	net       *hosts.Net
+	t *testing.T
+	// site gives each server the network of a machine, with TLS. If nil, the cluster is plaintext on loopback.
+	site      *site
 	processes map[string]*process
 	// api and the agents are given only the addresses of the founders.
 	api *client.Client
@@ -35,6 +35,8 @@ type testCluster struct {
 
 type process struct {
 	*exec.Cmd
+	binary string
+	args   []string
 	exited chan struct{}
 }
 
@@ -47,11 +49,18 @@ func (p *process) running() bool {
 	}
 }
 
-func startCluster(t *testing.T, binary string) *testCluster {
-	logTails(t)
-	net, err := hosts.New(strings.Fields("s1 s2 s3 s4 s5 s6 s7 s8"), nil, 1)
-	require.NoError(t, err)
-	c := &testCluster{t: t, net: net, processes: map[string]*process{}}
+func startTLSCluster(t *testing.T) *testCluster {
+	s := newSite(t)
+	s.sh(`make build
+		bin/weir tls ca
+		bin/weir tls issue server s{1..8}
+		bin/weir tls issue agent n1 n2
+		bin/weir tls issue operator admin`)
+	return startCluster(t, s, os.Getenv(binaryVar), "--allow-dir", workPath(), "--allow-host", databaseHost)
+}
+
+func startCluster(t *testing.T, s *site, binary string, agentFlags ...string) *testCluster {
+	c := &testCluster{t: t, site: s, processes: map[string]*process{}}
 	c.api = c.newClient()
 	var peers []string
 	for _, id := range founders {
@@ -62,23 +71,45 @@ func startCluster(t *testing.T, binary string) *testCluster {
 	}
 	c.awaitVoters(founders...)
 	for _, name := range agents {
-		c.start(name, binary, "agent", "--node", name, "--data", name+".data", "--servers", strings.Join(c.addresses(founders), ","))
+		c.start(name, binary, append([]string{"agent", "--node", name, "--data", name + ".data", "--servers", c.runningAddresses()}, agentFlags...)...)
 	}
 	c.awaitAgents()
 	return c
 }
 
 func (c *testCluster) newClient() *client.Client {
-	api, err := client.New(client.Config{Addresses: c.addresses(founders), By: "operations-test"})
+	api, err := client.New(client.Config{Addresses: c.addresses(founders), TLS: c.tls("admin.operator")})
 	require.NoError(c.t, err)
 	c.t.Cleanup(api.Close)
 	return api
 }
 
-func (c *testCluster) address(id string) string { return c.net.Address(id) + ":7401" }
+func (c *testCluster) tls(identity string) client.TLSFiles {
+	if c.site == nil {
+		return client.TLSFiles{}
+	}
+	prefix := workPath("workstation/tls", identity)
+	return client.TLSFiles{CA: workPath("workstation/tls/ca.crt"), Cert: prefix + ".crt", Key: prefix + ".key"}
+}
+
+func (c *testCluster) environment(identity string) []string {
+	files := c.tls(identity)
+	return append(os.Environ(), "WEIR_TLS_CA="+files.CA, "WEIR_TLS_CERT="+files.Cert, "WEIR_TLS_KEY="+files.Key)
+}
+
+// endpoint adds the server's number to the port, which keeps servers on loopback apart.
+func (c *testCluster) endpoint(id, portPrefix string) string {
+	n, host := strings.TrimPrefix(id, "s"), "127.0.0.1"
+	if c.site != nil {
+		host = "192.0.2." + n
+	}
+	return host + ":" + portPrefix + n
+}
+
+func (c *testCluster) address(id string) string { return c.endpoint(id, "740") }
 
 func (c *testCluster) peer(id string) string {
-	return id + "=" + c.net.Address(id) + ":7421=" + c.address(id)
+	return id + "=" + c.endpoint(id, "742") + "=" + c.address(id)
 }
 
 func (c *testCluster) addresses(ids []string) (list []string) {
@@ -110,13 +141,13 @@ func (c *testCluster) join(id, data string) {
 func (c *testCluster) start(name, binary string, args ...string) {
 	log, err := os.OpenFile(workPath(name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	require.NoError(c.t, err)
-	p := &process{Cmd: exec.Command(binary, args...), exited: make(chan struct{})}
-	p.Dir, p.Stdout, p.Stderr = workPath(), log, log
-	host := name
-	if slices.Contains(agents, name) {
-		host = hosts.Own
+	role, cmd := args[0], exec.Command(binary, args...)
+	if c.site != nil && role == "server" {
+		cmd = exec.Command("nsenter", append([]string{"--net", "--target", readFile(c.t, workPath(name+".pid")), binary}, args...)...)
 	}
-	require.NoError(c.t, c.net.On(host, p.Start))
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = workPath(), c.environment(name+"."+role), log, log
+	require.NoError(c.t, cmd.Start())
+	p := &process{Cmd: cmd, binary: binary, args: args, exited: make(chan struct{})}
 	require.NoError(c.t, log.Close())
 	c.processes[name] = p
 	go func() {
@@ -127,7 +158,7 @@ func (c *testCluster) start(name, binary string, args ...string) {
 
 // restart starts a process that has exited with the same arguments.
 func (c *testCluster) restart(name, binary string) {
-	c.start(name, binary, c.processes[name].Args[1:]...)
+	c.start(name, binary, c.processes[name].args...)
 }
 
 func (c *testCluster) exitCode(name string) int {
@@ -157,7 +188,7 @@ func (c *testCluster) kill(names ...string) {
 // try runs a command of the binary under test and returns its output and exit code.
 func (c *testCluster) try(args ...string) (string, int) {
 	cmd := exec.CommandContext(c.t.Context(), os.Getenv(binaryVar), args...)
-	cmd.Dir, cmd.Env = workPath(), append(os.Environ(), "WEIR_SERVERS="+c.runningAddresses())
+	cmd.Dir, cmd.Env = workPath(), append(c.environment("admin.operator"), "WEIR_SERVERS="+c.runningAddresses())
 	output, err := cmd.CombinedOutput()
 	require.NotNil(c.t, cmd.ProcessState, err)
 	return strings.TrimSpace(string(output)), cmd.ProcessState.ExitCode()

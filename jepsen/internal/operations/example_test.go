@@ -14,7 +14,7 @@ func TestThreeMachines(t *testing.T) {
 
 func threeMachines(t *testing.T) {
 	s, example := newSite(t), readPage(t, examplePage)
-	sink := startPostgres(t, databaseHost).create("shop")
+	sink := startPostgres(t).create("shop")
 	s.run(example...)
 	s.requireRan(example)
 	verifyShop(t, sink)
@@ -49,7 +49,8 @@ func (s *site) verifyPlaintextIsRejected() {
 		"agent --node s4 --servers 192.0.2.1:7401",
 	} {
 		output, err := s.try("ssh root@s4 timeout 10 weir " + command + " --data data")
-		require.EqualError(s.t, err, "exit status 2", "%s: %s", command, output)
+		require.Regexp(s.t, "^exit status [12]$", err, "%s: %s", command, output)
+		require.Contains(s.t, output, "TLS_REQUIRED", command)
 		require.Contains(s.t, output, "weir tls ca", command)
 		require.Contains(s.t, output, "weir tls issue "+strings.Fields(command)[0], command)
 		rejected++

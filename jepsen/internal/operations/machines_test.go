@@ -24,8 +24,9 @@ const (
 
 var transcript = flag.Bool("operations.transcript", false, "print each documented command block and its output")
 
-// site is a workstation and the empty machines s1 to s5. Unlike those of package hosts, the machines have non-loopback
-// addresses and their own files and users. The network has no route to the outside.
+// site is a workstation and the empty machines s1 to s8. Unlike those of package hosts, the machines have non-loopback
+// addresses and their own files and users, and the kernel forwards their packets, so a busy test process cannot delay
+// them. The network has no route to the outside.
 type site struct {
 	t *testing.T
 	// ran records the command blocks that succeeded.
@@ -33,7 +34,6 @@ type site struct {
 }
 
 func newSite(t *testing.T) *site {
-	logTails(t)
 	s := &site{t: t, ran: map[block]bool{}}
 	for _, dir := range []string{"examples/three-machines", "deploy/systemd", "cmd/weir/demo"} {
 		require.NoError(t, os.CopyFS(workPath("workstation", dir), os.DirFS(filepath.Join(repository, dir))))
@@ -43,7 +43,7 @@ func newSite(t *testing.T) *site {
 	require.NoError(t, os.WriteFile(workPath("hosts"), []byte("127.0.0.1 localhost\n"+databaseHost+" db\n"), 0o644))
 	require.NoError(t, os.WriteFile(workPath("shell.env"), nil, 0o600))
 	s.sh("ip link add name lan up type bridge; ip addr add " + databaseHost + "/24 dev lan")
-	for n := 1; n <= 5; n++ {
+	for n := 1; n <= 8; n++ {
 		s.boot(n)
 	}
 	return s

@@ -72,6 +72,7 @@ func run(m *testing.M) (int, error) {
 // and no process or mount outlives them. env is added to the child's environment.
 func isolated(t *testing.T, test func(*testing.T), env ...string) {
 	if os.Getenv(workDirVar) != "" {
+		logTails(t)
 		test(t)
 		return
 	}

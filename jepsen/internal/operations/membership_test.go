@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/weir-project/weir/jepsen/hosts"
 )
 
 const exitRemoved = 77
@@ -18,7 +16,7 @@ func TestMembership(t *testing.T) { isolated(t, membership) }
 // membership grows three servers to five, shrinks them to three, and replaces each founder in a different condition.
 func membership(t *testing.T) {
 	binary := os.Getenv(binaryVar)
-	c := startCluster(t, binary)
+	c := startTLSCluster(t)
 	feed, load := c.startFileFeed(), c.startLoad(fullRate)
 	load.runFor(2)
 
@@ -73,11 +71,11 @@ func membership(t *testing.T) {
 	t.Log("s2 is replaced during a partition, which then heals")
 	transfer("s3")
 	exitsQuietly("s2", func() {
-		heal := c.net.Apply(hosts.Rule{From: []string{"s2"}, Cut: true}, hosts.Rule{To: []string{"s2"}, Cut: true})
+		c.site.sh("ip link set s2 nomaster")
 		remove("s2")
 		join("s7")
-		require.True(t, c.processes["s2"].running())
-		count(t, "packets of the partitioned server dropped", int(heal()[0]), 1)
+		require.True(t, c.processes["s2"].running(), "s2 learned of its removal despite the partition")
+		c.site.sh("ip link set s2 master lan")
 	})
 
 	t.Log("s3, the last address that clients and agents were given, is removed while it leads")

@@ -37,7 +37,7 @@ func TestOperationsPage(t *testing.T) {
 			}
 			isolated(t, func(t *testing.T) {
 				w := &walkthrough{site: newSite(t), page: readPage(t, operationsPage), install: readPage(t, examplePage)[0].script}
-				w.shop = startPostgres(t, databaseHost).newPair("shop", "orders")
+				w.shop = startPostgres(t).newPair("shop", "orders")
 				scenario.run(w)
 				w.requireRan(w.page.in(scenario.sections...))
 				count(t, "rows equal in source and sink", w.shop.verify(), 100)

@@ -19,11 +19,11 @@ type postgres struct {
 	address string
 }
 
-func startPostgres(t *testing.T, host string) *postgres {
+func startPostgres(t *testing.T) *postgres {
 	server, err := database.Start(t.Context(), database.Logical)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, server.Stop()) })
-	relay, err := link.Listen(host+":5432", database.Database{Port: server.Port}.Address())
+	relay, err := link.Listen(databaseHost+":5432", database.Database{Port: server.Port}.Address())
 	require.NoError(t, err)
 	return &postgres{t: t, server: server, address: relay.Address()}
 }

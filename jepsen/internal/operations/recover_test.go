@@ -21,7 +21,7 @@ func TestRecoverFromOneDirectory(t *testing.T) {
 // recoverFromOneDirectory rebuilds a cluster from a follower that was killed under load. Then the lost majority returns.
 func recoverFromOneDirectory(t *testing.T) {
 	binary := os.Getenv(binaryVar)
-	c := startCluster(t, binary)
+	c := startTLSCluster(t)
 	feed, load := c.startFileFeed(), c.startLoad(lightRate)
 	if c.status().GetLeader() != "s1" {
 		c.weir("cluster", "transfer", "s1")
@@ -32,6 +32,8 @@ func recoverFromOneDirectory(t *testing.T) {
 	old := c.status().GetGeneration()
 	c.kill("s1", "s3")
 	load.stop()
+	sink := sqliteSink(t, "moved")
+	sink.collectTokens(t)
 
 	before := checksums(t, "s3.data")
 	c.weir("server", "restore", "--id=s3", "--data=s3.recovered", "--from=s3.data", "--dry-run")
@@ -43,7 +45,7 @@ func recoverFromOneDirectory(t *testing.T) {
 	c.join("s5", "s5.data")
 	c.awaitVoters("s3", "s4", "s5")
 	feed.verify()
-	c.sqliteRejectsOlderTokens("moved", 30)
+	count(t, "older tokens rejected", c.tryOlderTokens(sink), 30)
 	recovered := c.status()
 	require.Greater(t, recovered.GetGeneration(), old)
 

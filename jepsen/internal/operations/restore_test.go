@@ -24,7 +24,7 @@ func TestRestoreTwice(t *testing.T) {
 
 // restoreTwice restores a backup that sources and sinks have left behind, with and without schema changes in between.
 func restoreTwice(t *testing.T) {
-	c, pg := startCluster(t, os.Getenv(binaryVar)), startPostgres(t, "127.0.0.1")
+	c, pg := startTLSCluster(t), startPostgres(t)
 	file, shopSink := c.startFileFeed(), pg.create("shop")
 	finishShop := c.startShopFeed(pg.uri("shop") + "?ledger=true")
 	steady, altered := pg.newPair("steady", "orders"), pg.newPair("altered", "orders", "renamed", "dropped")
@@ -47,6 +47,10 @@ func restoreTwice(t *testing.T) {
 	verifyShop(t, shopSink)
 	file.verify()
 
+	sinks := []*fencedSink{
+		sqliteSink(t, "file"), sqliteSink(t, "moved"),
+		postgresSink("shop", shopSink), postgresSink("steady", steady.sink), postgresSink("altered", altered.sink),
+	}
 	generations := []uint64{c.status().GetGeneration()}
 	for round := range 2 {
 		c.kill(founders...)
@@ -57,6 +61,9 @@ func restoreTwice(t *testing.T) {
 		// The first restore also loses the agents; the second finds them running.
 		if round == 0 {
 			c.kill(agents...)
+		}
+		for _, sink := range sinks {
+			sink.collectTokens(t)
 		}
 		steady.change()
 		altered.change()
@@ -80,14 +87,13 @@ func restoreTwice(t *testing.T) {
 		count(t, "verdicts from after the backup absent", absent, 2*lightRate)
 
 		file.verify()
-		c.sqliteRejectsOlderTokens("file", 5)
-		c.sqliteRejectsOlderTokens("moved", 50)
 		c.awaitEndOfShop()
 		verifyShop(t, shopSink)
-		c.postgresRejectsOlderTokens("shop", shopSink)
 		for _, d := range []*pair{steady, altered} {
 			count(t, "rows equal in source and sink of "+d.name, d.verify(), 100)
-			c.postgresRejectsOlderTokens(d.name, d.sink)
+		}
+		for _, sink := range sinks {
+			count(t, "older tokens rejected by the sink of "+sink.changefeed, c.tryOlderTokens(sink), 3*(round+1))
 		}
 	}
 	count(t, "restores from one file", len(generations)-1, 2)

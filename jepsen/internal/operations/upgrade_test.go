@@ -13,7 +13,7 @@ func TestRollingUpgrade(t *testing.T) { isolated(t, rollingUpgrade, withRelease(
 // rollingUpgrade upgrades the previous release, rolls it back, upgrades it again and only then raises the feature level.
 func rollingUpgrade(t *testing.T) {
 	previous, current := os.Getenv(releaseVar), os.Getenv(binaryVar)
-	c := startCluster(t, previous)
+	c := startCluster(t, nil, previous)
 	level := c.status().GetLevel()
 	feed, load := c.startFileFeed(), c.startLoad(fullRate)
 	load.runFor(2)
@@ -42,7 +42,7 @@ func rollingUpgrade(t *testing.T) {
 			// With one server swapped, the election after this crash is between two versions.
 			victim := c.status().GetLeader()
 			c.kill(victim)
-			restart(victim, c.processes[victim].Path)
+			restart(victim, c.processes[victim].binary)
 			kills++
 			leaderChanges++
 			output, code := c.try("cluster", "upgrade")
