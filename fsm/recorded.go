@@ -15,8 +15,11 @@ func RecordFailure(code, detail string) *RecordVerdict {
 	return &RecordVerdict{Reason: Malformed, Facts: Facts{Limit: clipText(code), Detail: clipText(detail)}}
 }
 
-// External reports whether the verdict comes from [RecordFailure].
-func (v Verdict) External() bool { return v.Reason == Malformed && v.Facts.Limit != "" }
+// External reports whether the verdict comes from [RecordFailure]. Its only other fact may be the node that failed.
+func (v Verdict) External() bool {
+	f := v.Facts
+	return v.Reason == Malformed && f.Limit != "" && f == Facts{Limit: f.Limit, Detail: f.Detail, Node: f.Node}
+}
 
 // Code is the reason code that callers see.
 func (v Verdict) Code() string {

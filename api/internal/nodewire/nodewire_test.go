@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-func position(ts uint64, stage fsm.Stage) fsm.Position { return fsm.Position{TS: ts, Stage: stage} }
+func anyPosition(ts uint64, stage fsm.Stage) fsm.Position { return fsm.Position{TS: ts, Stage: stage} }
 
 func fromNodeMessages() map[string]session.FromNode {
 	return map[string]session.FromNode{
@@ -24,14 +24,14 @@ func fromNodeMessages() map[string]session.FromNode {
 		"heartbeat": {Heartbeat: &session.Heartbeat{
 			Seq: 1, GateOpen: true, GateReason: "r", NewestAck: 2, OrdersTerm: 3, OrdersIndex: 4, SetHash: math.MaxUint64,
 			Dispatchers: 5, HighestGeneration: 6, Progress: []session.Progress{
-				{Dispatcher: 7, Epoch: 8, Position: position(9, fsm.StageDDL), LagMS: -1, Rows: 10, Idle: true},
+				{Dispatcher: 7, Epoch: 8, Position: anyPosition(9, fsm.StageDDL), LagMS: -1, Rows: 10, Idle: true},
 				{Dispatcher: 11, Epoch: 12},
 			},
-			Crews: []session.Crew{{Changefeed: 13, SetHash: math.MaxUint64, Minimum: position(14, fsm.StageRows)}, {Changefeed: 15}},
+			Crews: []session.Crew{{Changefeed: 13, SetHash: math.MaxUint64, Minimum: anyPosition(14, fsm.StageRows)}, {Changefeed: 15}},
 		}},
 		"report": {Report: &session.Report{Reports: []fsm.PlacementReport{
 			{
-				PlacementPosition: fsm.PlacementPosition{Dispatcher: 1, Epoch: 2, HasPosition: true, Position: position(0, fsm.StageNone)},
+				PlacementPosition: fsm.PlacementPosition{Dispatcher: 1, Epoch: 2, HasPosition: true, Position: anyPosition(0, fsm.StageNone)},
 				What:              fsm.ReportStopped, Reason: "R", Detail: "d",
 			},
 			{PlacementPosition: fsm.PlacementPosition{Dispatcher: 3, Epoch: 4}, What: fsm.ReportRunning},
@@ -44,7 +44,7 @@ func fromNodeMessages() map[string]session.FromNode {
 }
 
 func someKey(stage fsm.Stage) fsm.BarrierKey {
-	return fsm.BarrierKey{Changefeed: 2, Run: 3, At: position(4, stage)}
+	return fsm.BarrierKey{Changefeed: 2, Run: 3, At: anyPosition(4, stage)}
 }
 
 func barrierReports() []fsm.BarrierReport {
@@ -52,7 +52,7 @@ func barrierReports() []fsm.BarrierReport {
 	return []fsm.BarrierReport{
 		{
 			Key: someKey(fsm.StageDDL), What: fsm.SaidWaiting, All: true, SetHash: math.MaxUint64, Except: []fsm.DispatcherID{5, 6},
-			Earlier: position(3, fsm.StageSyncPoint), Spec: fsm.BarrierSpec{
+			Earlier: anyPosition(3, fsm.StageSyncPoint), Spec: fsm.BarrierSpec{
 				Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{ref("a"), ref("b")}, Schema: "s", Drop: []fsm.TableRef{ref("a")},
 				Add:     []fsm.TableSpec{{Schema: "s", Name: "c", SplitKeys: []string{"\xff", "k"}}},
 				Rename:  []fsm.TableRename{{From: ref("b"), To: ref("d")}},
@@ -70,7 +70,7 @@ func barrierReports() []fsm.BarrierReport {
 func fromLeaderMessages() map[string]session.FromLeader {
 	work := fsm.Work{
 		Changefeed: "f", Run: 1, Source: "s", Sink: "k", SinkFenced: true, SinkMaxWriteMS: 2, Schema: "a", Table: "b",
-		TableID: -3, Span: fsm.Span{Start: "\x00\xff", End: "\xff\xfe"}, Start: position(4, fsm.StageRows),
+		TableID: -3, Span: fsm.Span{Start: "\x00\xff", End: "\xff\xfe"}, Start: anyPosition(4, fsm.StageRows),
 		ChangefeedID: 5, Trigger: true, SyncPointEvery: 6,
 	}
 	var answers []fsm.Reason
@@ -136,8 +136,8 @@ func TestMessagesOfTheLeaderSurviveTheWire(t *testing.T) {
 func TestEveryPositionSurvivesTheWire(t *testing.T) {
 	for _, p := range []fsm.Position{
 		{},
-		position(0, fsm.StageRows), position(1, fsm.StageNone), position(1, fsm.StageRows), position(1, fsm.StageDDL),
-		position(math.MaxUint64, fsm.StageSyncPoint),
+		anyPosition(0, fsm.StageRows), anyPosition(1, fsm.StageNone), anyPosition(1, fsm.StageRows), anyPosition(1, fsm.StageDDL),
+		anyPosition(math.MaxUint64, fsm.StageSyncPoint),
 	} {
 		back, err := ToPosition(FromPosition(p))
 		require.NoError(t, err)
