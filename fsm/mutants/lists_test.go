@@ -92,7 +92,9 @@ func TestMutantsFitTheSource(t *testing.T) {
 	var seeded []mutant
 	for _, b := range seededBugs() {
 		_, err := b.mutated(root)
-		require.NoError(t, err)
+		if err != nil {
+			t.Error(err)
+		}
 		seeded = append(seeded, b.mutant)
 	}
 	_, err = variants(root, seeded)

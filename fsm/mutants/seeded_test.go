@@ -99,9 +99,9 @@ func replicaBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "failed-write-ignored", breaks: "a server goes on after its disk has refused a write",
-				file: "raftnode/logstore.go",
-				old:  "if err != nil {\n\t\t\treturn g.fail(what+\" failed\", err)\n\t\t}\n\t\tif took",
-				new:  "_ = err\n\t\tif took",
+				file: "raftnode/diskguard.go",
+				old:  "if err != nil {\n\t\t\treturn g.fail(what+\" failed\", err)\n\t\t}\n\t\tg.observe(",
+				new:  "_ = err\n\t\tg.observe(",
 			},
 			workload: "commands", fault: "the disk is full",
 			show: byCluster(replicas, "TestStore_that_fails_ends_the_server_and_the_others_go_on"),
@@ -109,7 +109,7 @@ func replicaBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "broken-disk-forgiven", breaks: "a server whose disk fails or hangs refuses to write, and stays: as a leader it is never replaced",
-				file: "raftnode/logstore.go",
+				file: "raftnode/diskguard.go",
 				old:  "f := g.latch.report(&FaultError{\n\t\tCause: FaultStore, What: what, Err: err,\n\t\tAdvice: \"check the disk and its free space, then start the server again; the data folder has what was acknowledged\",\n\t})",
 				new:  "f := &FaultError{Cause: FaultStore, What: what, Err: err}",
 			},
@@ -130,7 +130,7 @@ func replicaBugs() []seededBug {
 			mutant: mutant{
 				id: "leads-before-it-has-caught-up", breaks: "a new leader serves before an entry of its own has been applied",
 				file: "raftnode/leadership.go",
-				old:  "err := l.proposeBeginTerm(tctx, term)",
+				old:  "err := l.proposeDirectly(tctx, term, &fsm.BeginTerm{Server: l.n.cfg.ID})",
 				new:  "err := tctx.Err()",
 			},
 			workload: "reads and commands", fault: "a leader is elected that has not applied what is committed",
