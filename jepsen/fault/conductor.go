@@ -198,6 +198,8 @@ func (c *Conductor) moment(ctx context.Context, in *injury, trigger string) {
 	patience := 300 * time.Millisecond
 	if trigger != "" {
 		patience = 5 * time.Millisecond // else the event would be over
+	} else if c.rarelyHits() {
+		patience = 2 * time.Second
 	}
 	for end := time.Now().Add(patience); ctx.Err() == nil && time.Now().Before(end); time.Sleep(200 * time.Microsecond) {
 		for _, p := range in.targets {

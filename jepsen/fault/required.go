@@ -12,11 +12,14 @@ const overlapWindow = 4 * time.Second
 
 // adjust fits a cue to the required kinds and to the running procedure. It returns false for a cue to skip.
 func (c *Conductor) adjust(next cue, elapsed time.Duration) (cue, bool) {
+	if c.rarelyHits() {
+		next.trigger = ""
+	}
 	if in := c.runningProcedure(); in != nil {
 		if time.Since(in.since) < overlapWindow {
 			next.alone, next.trigger, next.pause = false, "", max(next.pause, 100*time.Millisecond)
 		}
-		return next, !next.kind.Procedure
+		return next, !next.kind.serial()
 	}
 	for i, k := range c.Required {
 		switch {
@@ -28,6 +31,23 @@ func (c *Conductor) adjust(next cue, elapsed time.Duration) (cue, bool) {
 		}
 	}
 	return next, next.kind.Needs&Rewinds == 0 || !c.hasBegun(next.kind)
+}
+
+// serial kinds exclude each other. A server that joins could supply the entries that snapshot-rejoin wants compacted.
+func (k *Kind) serial() bool { return k.Procedure || k.Name == SnapshotRejoin }
+
+// rarelyHits reports whether the run is close to missing its minimum share of faults that hit work in flight, although there is
+// such work. Faults then wait longer for it.
+func (c *Conductor) rarelyHits() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	hits := 0
+	for i := range c.records {
+		if c.records[i].Hit() {
+			hits++
+		}
+	}
+	return len(c.records) >= 8 && hits > 0 && hits*5 < len(c.records)*3
 }
 
 // Extend returns when every required kind has begun. If a restore is under way, it also leaves time for faults after it, which
@@ -58,7 +78,7 @@ func (c *Conductor) runningProcedure() *injury {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, in := range c.active {
-		if in.kind.Procedure {
+		if in.kind.serial() {
 			return in
 		}
 	}

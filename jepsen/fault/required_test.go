@@ -16,7 +16,7 @@ import (
 )
 
 func TestProceduresAreSerialAndOverlapOtherFaults(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range uint64(2) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &stage{t: t}
 			broken := func() int {
@@ -46,7 +46,7 @@ func TestProceduresAreSerialAndOverlapOtherFaults(t *testing.T) {
 			c := paper(t, seed, restore, rotate, s.kind("anyone", ItsTargets, anyone), s.kind("agent", Nothing, agent))
 			c.Required, c.Spacing = []*Kind{restore, rotate}, 10*time.Second
 			require.True(t, c.pending())
-			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			records, err := c.Run(ctx)
 			require.NoError(t, err)

@@ -122,15 +122,34 @@ func (w *flow) keepBarriers(ctx context.Context) error {
 func (w *flow) Load(ctx context.Context) error {
 	var wait sync.WaitGroup
 	var feeding, keeping, asking error
-	wait.Go(func() { feeding = w.write(ctx) })
-	wait.Go(func() { keeping = w.race.Run(ctx) })
+	racing, stop := context.WithCancel(context.WithoutCancel(ctx))
+	wait.Go(func() {
+		defer stop()
+		if feeding = w.write(ctx); feeding == nil && w.feed.every > 0 {
+			w.awaitBacklog(racing)
+		}
+	})
+	wait.Go(func() { keeping = w.race.Run(racing) })
 	wait.Go(func() {
 		admissions := &workload.Admissions{Clients: w.clients, Board: w.Board, Rate: w.rate, TwinShare: 20, Choose: w.race.Choose}
-		asking = admissions.Run(ctx)
+		asking = admissions.Run(racing)
 	})
 	wait.Go(func() { w.lookAtWatermark(ctx) })
 	wait.Wait()
 	return errors.Join(feeding, keeping, asking)
+}
+
+// awaitBacklog waits until half of the barriers have ended. If faults have held most of them up, they would otherwise meet no
+// operator.
+func (w *flow) awaitBacklog(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	half := (changelog.Start + w.feed.log.Position()) / 2
+	for ; ctx.Err() == nil; pause(ctx, 100*time.Millisecond) {
+		if c, err := w.admin.Changefeed(ctx, flowFeed, nil); err == nil && c.GetWatermark().GetTs() >= half {
+			return
+		}
+	}
 }
 
 // write appends rows, and empties tables now and then. Only one writes the log at a time.
