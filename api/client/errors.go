@@ -113,7 +113,10 @@ func decode(err error, address string, mutates bool) *Error {
 	e := &Error{Class: NotProposed, Reason: outcome.ReasonUnreachable, Err: err, Facts: map[string]string{}}
 	e.Message = fmt.Sprintf("server %s gave no answer (%s: %s)", address, st.Code(), st.Message())
 	switch code := st.Code(); {
-	case code == codes.Unimplemented || code == codes.PermissionDenied || code == codes.Unauthenticated:
+	case code == codes.Unimplemented:
+		e.Class, e.Reason = Fault, outcome.ReasonInternal
+		e.Message = fmt.Sprintf("server %s or its leader runs an older version (%s); upgrade every server first", address, st.Message())
+	case code == codes.PermissionDenied || code == codes.Unauthenticated:
 		e.Class, e.Reason = Fault, outcome.ReasonInternal
 	case code == codes.ResourceExhausted: // gRPC's own word for a message that is too large
 		e.Class, e.Reason = Invalid, outcome.ReasonTooLarge

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 )
@@ -13,10 +16,27 @@ import (
 // Members lists the servers by id, with their replication progress.
 func (c *Client) Members(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv1.MemberState, error) {
 	resp, err := c.members.ListMembers(ctx, &weirv1.ListMembersRequest{Read: read})
+	if status.Code(err) == codes.Unimplemented {
+		return c.membersFromStatus(ctx, read)
+	}
 	if err == nil && !resp.GetHeader().GetStale() {
 		c.learnMembers(c.finder.first(), resp.GetMembers())
 	}
 	return resp.GetMembers(), err
+}
+
+// membersFromStatus serves rolling upgrades from versions without ListMembers.
+func (c *Client) membersFromStatus(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv1.MemberState, error) {
+	const maxBehind = 64 // as documented for MemberState.caught_up
+	s, err := c.Status(ctx, true, read)
+	var members []*weirv1.MemberState
+	for _, m := range s.GetMembers() {
+		members = append(members, &weirv1.MemberState{
+			Id: m.GetId(), Address: m.GetAddress(), RaftAddress: m.GetRaftAddress(), Voter: m.GetVoter(), Leader: m.GetId() == s.GetLeader(),
+			MatchedIndex: m.GetAppliedIndex(), CaughtUp: m.GetInContact() && m.GetAppliedIndex()+maxBehind >= s.GetHeader().GetIndex(),
+		})
+	}
+	return members, err
 }
 
 // Join adds the calling server to the cluster. The header may be left out.

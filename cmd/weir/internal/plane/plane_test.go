@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 )
 
@@ -82,7 +83,7 @@ func TestChosenIDs(t *testing.T) {
 		server.Stop()
 		require.NoError(t, <-served)
 	})
-	p, err := Connect([]string{listener.Addr().String()}, "ann", 10*time.Second)
+	p, err := Connect([]string{listener.Addr().String()}, "ann", 10*time.Second, client.TLSFiles{})
 	require.NoError(t, err)
 	defer p.Close()
 	for name, change := range map[string]func(*weirv1.RequestHeader) error{
