@@ -18,6 +18,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/internal/apitest"
+	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
@@ -282,4 +283,22 @@ func TestSlotExistsExactlyWhileItsChangefeedDoes(t *testing.T) {
 	t.Logf("%d reservations, %d of them committed", reservations, commits)
 	require.Greater(t, commits, uint64(20))
 	require.Greater(t, reservations-commits, uint64(5))
+}
+
+func TestRemovalCompletesInAClusterOfEmbeddedWorkers(t *testing.T) {
+	inSlotWorld(t, func(t *testing.T, w *slotWorld) {
+		heard := func(age time.Duration) {
+			w.Server("s1").SetHooks(apitest.Hooks{Lease: func(fsm.Incarnation) (server.LeaseState, bool) {
+				return server.LeaseState{HeardAge: age}, true
+			}})
+		}
+		w.register("worker")
+		heard(time.Minute) // it could be a paused agent
+		w.Log.MustApply(t, &fsm.CreateChangefeed{Name: "shop", Source: sourceA, Sink: "x:y", SinkFenced: true})
+		w.Log.MustApply(t, &fsm.RemoveChangefeed{Name: "shop"})
+		time.Sleep(time.Minute)
+		w.requireStuck("NO_CAPABLE_NODE")
+		heard(0)
+		w.requireGone()
+	})
 }

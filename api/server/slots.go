@@ -101,10 +101,45 @@ func (s *Server) retryCleanUp(ctx context.Context, name string) {
 		unlock := s.lockSlot(name)
 		err := s.cleanUp(ctx, name)
 		unlock()
+		if wait == maxCleanupBackoff { // by now every live agent has polled, and a CLI has had time to drop the slot itself
+			s.leaveSlotToWorkers(ctx, name)
+		}
 		if _, failed := errors.AsType[*taskError](err); !failed || s.sleep(ctx, wait) != nil {
 			return
 		}
 	}
+}
+
+// leaveSlotToWorkers completes a removal in a cluster of embedded workers or older agents. They run no tasks, and their
+// clients drop slots themselves, so the removal would never end.
+func (s *Server) leaveSlotToWorkers(ctx context.Context, name string) {
+	view, err := s.leaderView()
+	if err != nil {
+		return
+	}
+	feed, _ := view.Changefeed(name)
+	if !view.AwaitsCleanup(feed) || feed.Reason != planning.ReasonNoAgent || !s.onlyTasklessNodes(view) {
+		return
+	}
+	if _, err := s.propose(ctx, &weirv1.RequestHeader{By: "leader"}, &fsm.AbandonChangefeed{Name: name, ID: feed.ID}); err == nil {
+		s.config.Logger.Warn("removed a changefeed without dropping its slot, because no node runs tasks; run: weir source slots URI --leaked",
+			"changefeed", name)
+	}
+}
+
+// onlyTasklessNodes reports whether there are nodes, and none runs tasks. A node that is down or silent might.
+func (s *Server) onlyTasklessNodes(view *fsm.View) bool {
+	found := false
+	for n := range view.Nodes() {
+		if n.Status != fsm.NodeStatusLive || s.tasks.hasPolled(n.Incarnation) || s.config.Soft == nil {
+			return false
+		}
+		if lease, ok := s.config.Soft.Lease(n.Incarnation); !ok || lease.HeardAge > pollHold {
+			return false
+		}
+		found = true
+	}
+	return found
 }
 
 // cleanUp drops the slots of a changefeed that is removed or only reserved, and then deletes it. It needs the name's lock.

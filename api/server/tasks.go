@@ -86,6 +86,12 @@ func (b *taskBoard) find(node, id string) (*attempt, bool) {
 	return a, ok && string(a.node.Name) == node
 }
 
+func (b *taskBoard) hasPolled(inc fsm.Incarnation) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.polls[inc]
+}
+
 func (b *taskBoard) poll(req *weirv1.PollTasksRequest) (*weirv1.PollTasksResponse, <-chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
