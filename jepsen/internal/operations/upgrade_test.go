@@ -23,6 +23,7 @@ func rollingUpgrade(t *testing.T) {
 		// The leader is read while the server is down: a restarted leader cannot win its own succession.
 		require.NotEqual(t, id, c.status().GetLeader())
 		c.restart(id, binary)
+		c.weir("cluster", "members", "--wait", "--timeout=1m")
 		c.awaitVoters(founders...)
 		load.runFor(1)
 	}
