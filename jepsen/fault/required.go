@@ -30,6 +30,10 @@ func (c *Conductor) adjust(next cue, elapsed time.Duration) (cue, bool) {
 			return cue{kind: k, alone: true, pause: 100 * time.Millisecond, lasts: k.Most, seed: next.seed}, true
 		}
 	}
+	if c.rarelyOverlaps() {
+		next.alone = false
+		return next, next.kind.Takes != Majority
+	}
 	return next, next.kind.Needs&Rewinds == 0 || !c.hasBegun(next.kind)
 }
 
@@ -39,15 +43,31 @@ func (k *Kind) serial() bool { return k.Procedure || k.Name == SnapshotRejoin }
 // rarelyHits reports whether the run is close to missing its minimum share of faults that hit work in flight, although there is
 // such work. Faults then wait longer for it.
 func (c *Conductor) rarelyHits() bool {
+	share := c.share((*Record).Hit)
+	return share > 0 && share < 0.6
+}
+
+// rarelyOverlaps reports the same of the share of overlapping faults, if the run has a kind that can overlap any other.
+func (c *Conductor) rarelyOverlaps() bool {
+	return c.share(func(r *Record) bool { return r.Overlaps > 0 || r.Trigger != "" }) < 0.3 &&
+		slices.ContainsFunc(c.Kinds, func(k *Kind) bool { return k.Takes == Nothing && !k.Procedure })
+}
+
+// share returns the fraction of finished faults that have a property, or 1 while there are too few to tell.
+func (c *Conductor) share(has func(*Record) bool) float64 {
+	const enough = 8
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	hits := 0
+	if len(c.records) < enough {
+		return 1
+	}
+	n := 0.0
 	for i := range c.records {
-		if c.records[i].Hit() {
-			hits++
+		if has(&c.records[i]) {
+			n++
 		}
 	}
-	return len(c.records) >= 8 && hits > 0 && hits*5 < len(c.records)*3
+	return n / float64(len(c.records))
 }
 
 // Extend returns when every required kind has begun. If a restore is under way, it also leaves time for faults after it, which
