@@ -12,9 +12,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/internal/release"
 	"github.com/weir-project/weir/jepsen/report"
 	"github.com/weir-project/weir/jepsen/run"
 	"github.com/weir-project/weir/jepsen/soak"
@@ -77,6 +79,12 @@ func (c *soakCommand) run(ctx context.Context, o *run.Options) error {
 	if c.Clusters == 0 {
 		c.Clusters = runtime.NumCPU() / 2
 	}
+	// Build the release while the first runs mostly wait. The run that needs it reports any error.
+	var building sync.WaitGroup
+	defer building.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	building.Go(func() { _, _ = release.Build(ctx) })
 	return soak.Run(ctx, &soak.Config{
 		Folder: filepath.Join(o.Dir, "soak"), Total: time.Duration(c.Hours * float64(time.Hour)), Each: c.Each, Workloads: c.Workloads,
 		MinRuns: c.MinRuns, Clusters: c.Clusters, Seed: o.Seed, Binary: o.Binary, Plaintext: o.Plaintext, Play: apart, Out: o.Out,

@@ -116,7 +116,7 @@ func compile(ctx context.Context, src, binary string) error {
 	for _, args := range [][]string{
 		{"git", "-C", root, "archive", "--output", archive, Commit},
 		{"tar", "-xf", archive},
-		{"go", "build", "-buildvcs=false", "-o", "weir.new", "./cmd/weir"},
+		{"nice", "go", "build", "-buildvcs=false", "-o", "weir.new", "./cmd/weir"}, // clusters may be running
 	} {
 		if _, err := run(ctx, src, args...); err != nil {
 			return err
