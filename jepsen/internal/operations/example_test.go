@@ -1,9 +1,11 @@
 package operations
 
 import (
+	"context"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -46,7 +48,7 @@ func (s *site) verifyPlaintextIsRejected() {
 		loopback + "--raft 0.0.0.0:7421",
 		loopback + "--grpc 0.0.0.0:7401",
 		loopback + "--metrics 192.0.2.4:7441",
-		"agent --node s4 --servers 192.0.2.1:7401",
+		"agent --node s4 --servers 127.0.0.1:7401 --metrics 192.0.2.4:7441",
 	} {
 		output, err := s.try("ssh root@s4 timeout 10 weir " + command + " --data data")
 		require.Regexp(s.t, "^exit status [12]$", err, "%s: %s", command, output)
@@ -55,5 +57,10 @@ func (s *site) verifyPlaintextIsRejected() {
 		require.Contains(s.t, output, "weir tls issue "+strings.Fields(command)[0], command)
 		rejected++
 	}
+	// An agent that only dials is rejected by the server, and keeps retrying.
+	s.sh("ssh root@s4 weir agent --node s4 --servers 192.0.2.1:7401 --data agent &>../plaintext.log &")
+	eventually(s.t, func(_ context.Context, t *assert.CollectT) {
+		require.Regexp(t, "registration refused.*TLS_REQUIRED.*weir tls issue", readFile(t, workPath("plaintext.log")))
+	})
 	count(s.t, "non-loopback addresses rejected without certificates", rejected, 5)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"flag"
 	"fmt"
 	"math"
 	"slices"
@@ -24,9 +23,9 @@ import (
 const (
 	fullRate        = 500
 	requestDeadline = 5 * time.Second
+	// racers is the number of consecutive requests for the same move. Each gets a durable verdict, and at most one wins.
+	racers = 5
 )
-
-var racers = flag.Int("operations.racers", 5, "consecutive requests for the same move: each gets a durable verdict, and at most one is admitted")
 
 // load sends admission requests on a fixed schedule, whether or not earlier ones have returned.
 type load struct {
@@ -55,7 +54,7 @@ func (c *testCluster) startLoad(rate int) *load {
 	log, err := changelog.Create(workPath("moved.wal2json"), changelog.MainTables(), 1)
 	require.NoError(c.t, err)
 	require.NoError(c.t, errors.Join(log.Touch(), log.Close()))
-	c.createFileFeed("moved", "wal2json:"+workPath("moved.wal2json"), rate / *racers)
+	c.createFileFeed("moved", "wal2json:"+workPath("moved.wal2json"), rate/racers)
 	dispatchers, api := c.awaitRunning("moved"), c.newClient()
 
 	ctx, cancel := context.WithCancel(c.t.Context())
@@ -68,7 +67,7 @@ func (c *testCluster) startLoad(rate int) *load {
 				break
 			}
 			time.Sleep(time.Until(due))
-			move := n / *racers
+			move := n / racers
 			slot, round := move%len(dispatchers), move/len(dispatchers)
 			l.inFlight.Go(func() { l.send(api, due, dispatchers[slot], agents[(slot+round)%len(agents)]) })
 		}
@@ -136,7 +135,7 @@ func (l *load) finish(t *testing.T) {
 		t.Errorf("first failure: %v\nlast failure: %v", l.failures[0], l.failures[len(l.failures)-1])
 	}
 	count(t, "requests acknowledged per second", int(math.Round(float64(n)/l.duration.Seconds())), l.rate)
-	count(t, "operators admitted", reasons[""], n / *racers / 4)
+	count(t, "operators admitted", reasons[""], n/racers/4)
 	delete(reasons, "")
 	t.Logf("rejections: %v", reasons)
 	kept, _ := l.verify(math.MaxUint64)

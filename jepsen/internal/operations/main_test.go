@@ -82,7 +82,7 @@ func isolated(t *testing.T, test func(*testing.T), env ...string) {
 	output, err := os.Create(filepath.Join(dir, "test.out"))
 	require.NoError(t, err)
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.timeout=12m", "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
-	cmd.Args = append(cmd.Args, fmt.Sprint("-operations.transcript=", *transcript), fmt.Sprint("-operations.racers=", *racers))
+	cmd.Args = append(cmd.Args, fmt.Sprint("-operations.transcript=", *transcript))
 	cmd.Env = append(append(os.Environ(), env...), workDirVar+"="+dir)
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = output, output, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	err = cmd.Run()

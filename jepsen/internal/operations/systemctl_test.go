@@ -117,7 +117,7 @@ func (u unit) start() error {
 	}
 	command := strings.Fields(os.Expand(u.settings["ExecStart"], func(key string) string { return env[key] }))
 	cmd := exec.Command("setpriv", append([]string{"--reuid", user, "--regid", user, "--init-groups"}, command...)...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = "/", log, log, &syscall.SysProcAttr{Setsid: true}
+	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = "/", log, log, &syscall.SysProcAttr{Setpgid: true}
 	for key, value := range env {
 		cmd.Env = append(cmd.Env, key+"="+value)
 	}

@@ -30,7 +30,7 @@ func rollingUpgrade(t *testing.T) {
 	for _, binary := range []string{current, previous, current} {
 		leader := c.status().GetLeader()
 		followers := slices.DeleteFunc(slices.Clone(founders), func(id string) bool { return id == leader })
-		for i, id := range append(followers, leader) {
+		for i, id := range append([]string{leader}, followers...) {
 			if c.status().GetLeader() == id {
 				leaderChanges++
 			}
@@ -40,7 +40,7 @@ func rollingUpgrade(t *testing.T) {
 			if i > 0 {
 				continue
 			}
-			// With one server swapped, the election after this crash is between two versions.
+			// The leader crashes while the cluster runs both versions.
 			victim := c.status().GetLeader()
 			c.kill(victim)
 			restart(victim, c.processes[victim].binary)
@@ -66,6 +66,6 @@ func rollingUpgrade(t *testing.T) {
 	feed.verify()
 	c.awaitVoters(founders...)
 	count(t, "binaries swapped", swaps, 15)
-	count(t, "leader changes", leaderChanges, 3)
+	count(t, "leader changes", leaderChanges, 4)
 	count(t, "leaders killed with SIGKILL", kills, 1)
 }
