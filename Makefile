@@ -264,6 +264,10 @@ lint-proof: ## plant a violation of every import rule and see the linter find it
 breaking: ## compare the protobuf API with AGAINST, by default branch main
 	$(TOOL) buf breaking --against '$(AGAINST)'
 
+.PHONY: compatibility
+compatibility: ## compare the Go API, the protobuf API and the CLI with the last release
+	.ci/compatibility
+
 .PHONY: tidy-check
 tidy-check: ## go.mod and go.sum are tidy and the modules unaltered
 	go mod tidy -diff
@@ -285,7 +289,7 @@ ci: tidy-check check-generate lint-proof ci-operations ci-jepsen test ## everyth
 # `make test` includes the certificate tests.
 .PHONY: ci-operations
 ci-operations:
-	.ci/overlap '$(MAKE) operations --assume-old=certificates' '$(MAKE) lint lint-python explore-short mutants MUTANTS=sample'
+	.ci/overlap '$(MAKE) operations --assume-old=certificates' '$(MAKE) lint lint-python compatibility explore-short mutants MUTANTS=sample'
 
 # A sample of each long check; the full ones are run by hand.
 .PHONY: ci-jepsen
