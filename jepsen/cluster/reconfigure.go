@@ -50,7 +50,7 @@ func (c *Cluster) Resolve(target string) (string, error) {
 		switch {
 		case a.hidden && (target == a.grpc || target == a.advertised || slices.Contains(a.former, target)):
 			return "", fmt.Errorf("server %s is hidden from clients", a.id)
-		case slices.Contains(a.former, target):
+		case target == a.advertised || slices.Contains(a.former, target): // the relay serves only the cluster's processes
 			return a.grpc, nil
 		}
 	}
