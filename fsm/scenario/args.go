@@ -9,22 +9,22 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// args hands the parameters of a call out, resolving names against the state. The first mistake sticks, and everything
-// after it is zero.
+// args consumes the parameters of a call and resolves names against the state. It keeps the first error, which finish
+// returns.
 type args struct {
-	world *world
-	plain []string
-	keys  []parameter
-	inner []call
-	all   []parameter // in the order of the line
-	err   error
+	world      *world
+	positional []string
+	keys       []parameter
+	inner      []call
+	all        []parameter // in the order of the line
+	err        error
 }
 
 func newArgs(w *world, c call) *args {
 	a := &args{world: w, inner: c.inner, all: c.params}
 	for _, p := range c.params {
 		if p.key == "" {
-			a.plain = append(a.plain, p.value)
+			a.positional = append(a.positional, p.value)
 		} else {
 			a.keys = append(a.keys, p)
 		}
@@ -38,17 +38,17 @@ func (a *args) fail(format string, values ...any) {
 	}
 }
 
-// more says whether a plain word is left.
-func (a *args) more() bool { return a.err == nil && len(a.plain) > 0 }
+// more reports whether a positional argument remains.
+func (a *args) more() bool { return a.err == nil && len(a.positional) > 0 }
 
-// word takes the next plain word, which must be there; what says what is missing if not.
+// word consumes a required positional argument. what describes it in the error.
 func (a *args) word(what string) string {
-	if len(a.plain) == 0 {
+	if len(a.positional) == 0 {
 		a.fail("want %s here", what)
 		return ""
 	}
-	w := a.plain[0]
-	a.plain = a.plain[1:]
+	w := a.positional[0]
+	a.positional = a.positional[1:]
 	return a.unquoted(w)
 }
 
@@ -60,7 +60,7 @@ func (a *args) unquoted(w string) string {
 	return v
 }
 
-// value takes key=...; it is still quoted.
+// value consumes key=... and returns it without unquoting.
 func (a *args) value(key string) (string, bool) {
 	i := slices.IndexFunc(a.keys, func(p parameter) bool { return p.key == key })
 	if i < 0 {
@@ -76,7 +76,7 @@ func (a *args) has(key string) bool {
 	return slices.ContainsFunc(a.keys, func(p parameter) bool { return p.key == key })
 }
 
-// list takes key=A,B,... as strings.
+// list consumes key=A,B,... as strings.
 func (a *args) list(key string) ([]string, bool) {
 	v, ok := a.value(key)
 	if !ok {
@@ -89,19 +89,19 @@ func (a *args) list(key string) ([]string, bool) {
 	return words, true
 }
 
-// text takes key=... as a string.
-func (a *args) text(key, standard string) string {
+// text consumes key=... as a string.
+func (a *args) text(key, fallback string) string {
 	if v, ok := a.value(key); ok {
 		return a.unquoted(v)
 	}
-	return standard
+	return fallback
 }
 
-// number takes key=... as a number of up to so many bits.
-func (a *args) number(key string, standard uint64, bits int) uint64 {
+// number consumes key=... as an unsigned integer of the given bit size.
+func (a *args) number(key string, fallback uint64, bits int) uint64 {
 	v, ok := a.value(key)
 	if !ok {
-		return standard
+		return fallback
 	}
 	n, err := strconv.ParseUint(v, 10, bits)
 	if err != nil {
@@ -110,8 +110,8 @@ func (a *args) number(key string, standard uint64, bits int) uint64 {
 	return n
 }
 
-// truth takes key=true or key=false.
-func (a *args) truth(key string, standard bool) bool {
+// boolean consumes key=true or key=false.
+func (a *args) boolean(key string, fallback bool) bool {
 	v, ok := a.value(key)
 	if ok && v != "true" && v != "false" {
 		a.fail("%s=%s: want true or false", key, v)
@@ -119,14 +119,14 @@ func (a *args) truth(key string, standard bool) bool {
 	if ok {
 		return v == "true"
 	}
-	return standard
+	return fallback
 }
 
-// position takes key=... as a position.
-func (a *args) position(key string, standard fsm.Position) fsm.Position {
+// position consumes key=... as a position.
+func (a *args) position(key string, fallback fsm.Position) fsm.Position {
 	v, ok := a.value(key)
 	if !ok {
-		return standard
+		return fallback
 	}
 	return a.asPosition(v)
 }
@@ -139,12 +139,12 @@ func (a *args) asPosition(w string) fsm.Position {
 	return p
 }
 
-// finish says whether everything was understood and used.
+// finish returns the first error, or an error for any unconsumed argument.
 func (a *args) finish() error {
 	switch {
 	case a.err != nil:
-	case len(a.plain) > 0:
-		a.fail("%s is one word too many", a.plain[0])
+	case len(a.positional) > 0:
+		a.fail("%s is an unexpected argument", a.positional[0])
 	case len(a.keys) > 0:
 		a.fail("%s= is not a parameter of this verb", a.keys[0].key)
 	}
@@ -152,9 +152,9 @@ func (a *args) finish() error {
 }
 
 // named resolves $NAME, if w is one.
-func (a *args) named(w string) (memory, bool) {
+func (a *args) named(w string) (binding, bool) {
 	if !strings.HasPrefix(w, "$") {
-		return memory{}, false
+		return binding{}, false
 	}
 	name, _, _ := strings.Cut(w, ".")
 	m, ok := a.world.names[name]
@@ -196,7 +196,7 @@ func (a *args) asOperator(w string) fsm.OpID {
 	return fsm.OpID(a.token(w))
 }
 
-// epoch takes epoch=EPOCH or epoch=$NAME.
+// epoch consumes epoch=EPOCH or epoch=$NAME.
 func (a *args) epoch() fsm.Epoch {
 	v, ok := a.value("epoch")
 	if !ok {
@@ -205,17 +205,17 @@ func (a *args) epoch() fsm.Epoch {
 	return a.asEpoch(v)
 }
 
-// incarnation takes key=INCARNATION; without it, none.
+// incarnation consumes key=INCARNATION, which defaults to zero.
 func (a *args) incarnation(key string) fsm.Incarnation {
 	v, _ := a.value(key)
 	return fsm.Incarnation(a.token(v))
 }
 
-// index takes key=INDEX or key=$NAME.
-func (a *args) index(key string, standard uint64) uint64 {
+// index consumes key=INDEX or key=$NAME.
+func (a *args) index(key string, fallback uint64) uint64 {
 	v, ok := a.value(key)
 	if !ok {
-		return standard
+		return fallback
 	}
 	if strings.HasPrefix(v, "$") {
 		m, _ := a.named(v)
@@ -228,7 +228,7 @@ func (a *args) index(key string, standard uint64) uint64 {
 	return n
 }
 
-// dispatcher takes a dispatcher: d7, $NAME (the first one that the named command made) or $NAME.3 (its third one).
+// dispatcher consumes a dispatcher: d7, $NAME (the first one that the named command made) or $NAME.3 (its third one).
 func (a *args) dispatcher() fsm.DispatcherID {
 	return a.asDispatcher(a.word("a dispatcher, d1 or $NAME"))
 }
@@ -238,7 +238,7 @@ func (a *args) asDispatcher(w string) fsm.DispatcherID {
 		return 0
 	}
 	if m, ok := a.named(w); ok {
-		return a.bornIn(w, m)
+		return a.createdBy(w, m)
 	}
 	digits, ok := strings.CutPrefix(w, "d")
 	n, err := strconv.ParseUint(digits, 10, 64)
@@ -248,7 +248,7 @@ func (a *args) asDispatcher(w string) fsm.DispatcherID {
 	return fsm.DispatcherID(n)
 }
 
-func (a *args) bornIn(w string, m memory) fsm.DispatcherID {
+func (a *args) createdBy(w string, m binding) fsm.DispatcherID {
 	_, nth, numbered := strings.Cut(w, ".")
 	if !numbered && m.verdict.Facts.Dispatcher != 0 {
 		return m.verdict.Facts.Dispatcher
@@ -257,29 +257,29 @@ func (a *args) bornIn(w string, m memory) fsm.DispatcherID {
 	if numbered {
 		i, _ = strconv.Atoi(nth)
 	}
-	if i < 1 || i > len(m.born) {
-		a.fail("%s: the command made %d dispatchers", w, len(m.born))
+	if i < 1 || i > len(m.created) {
+		a.fail("%s: the command made %d dispatchers", w, len(m.created))
 		return 0
 	}
-	return m.born[i-1]
+	return m.created[i-1]
 }
 
-// life is a node and one of its incarnations.
-type life struct {
+// nodeRef is a node and one of its incarnations.
+type nodeRef struct {
 	node  fsm.NodeName
 	inc   fsm.Incarnation
-	named bool // the script said which incarnation
+	named bool // the incarnation was given explicitly
 }
 
-// node takes a node: n1 (its newest incarnation), n1#3 (that incarnation), or $NAME (whom the named verdict tells of).
-func (a *args) node() life { return a.asNode(a.word("a node, n1 or n1#INCARNATION")) }
+// node consumes a node: n1 (its newest incarnation), n1#3 (that incarnation), or $NAME (the node in that verdict).
+func (a *args) node() nodeRef { return a.asNode(a.word("a node, n1 or n1#INCARNATION")) }
 
-func (a *args) asNode(w string) life {
+func (a *args) asNode(w string) nodeRef {
 	if m, ok := a.named(w); ok {
-		return life{node: m.verdict.Facts.Node, inc: m.verdict.Facts.Incarnation, named: true}
+		return nodeRef{node: m.verdict.Facts.Node, inc: m.verdict.Facts.Incarnation, named: true}
 	}
 	name, inc, named := strings.Cut(w, "#")
-	l := life{node: fsm.NodeName(name), named: named}
+	l := nodeRef{node: fsm.NodeName(name), named: named}
 	if named {
 		l.inc = fsm.Incarnation(a.token(inc))
 		return l
@@ -290,7 +290,7 @@ func (a *args) asNode(w string) life {
 	return l
 }
 
-// placement takes D, D@EPOCH, D:POSITION or D@EPOCH:POSITION; without an epoch it is the current one.
+// placement consumes D, D@EPOCH, D:POSITION or D@EPOCH:POSITION; without an epoch it is the current one.
 func (a *args) placement() fsm.PlacementPosition {
 	w := a.word("a placement, d1[@EPOCH][:POSITION]")
 	head, pos, hasPos := strings.Cut(w, ":")

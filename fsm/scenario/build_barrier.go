@@ -9,31 +9,33 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// keyWord prints where an event stands: ddl@100, sync@100.
-func keyWord(at fsm.Position) string { return at.Stage.String() + "@" + strconv.FormatUint(at.TS, 10) }
+// formatKey formats a barrier's position: ddl@100, sync@100.
+func formatKey(at fsm.Position) string {
+	return at.Stage.String() + "@" + strconv.FormatUint(at.TS, 10)
+}
 
-// key takes a changefeed and ddl@TS or sync@TS; run= is the changefeed's present run, if it is not said.
+// key consumes a changefeed and ddl@TS or sync@TS. run= defaults to the current run.
 func (a *args) key() fsm.BarrierKey {
 	feed, _ := a.world.state.Changefeed(a.word("a changefeed"))
-	word := a.word("an event, ddl@TS or sync@TS")
+	word := a.word("a barrier, ddl@TS or sync@TS")
 	stage, ts, _ := strings.Cut(word, "@")
 	at, err := fsm.ParsePosition(ts + "/" + stage)
 	if err != nil {
-		a.fail("%s: want an event, ddl@TS or sync@TS", word)
+		a.fail("%s: want a barrier, ddl@TS or sync@TS", word)
 	}
 	return fsm.BarrierKey{Changefeed: feed.ID, Run: a.number("run", feed.Run, 64), At: at}
 }
 
-// buildSay fills in what a node that is right would say: the current epoch, the spec of the open event, the last
-// permission, the set hash of the state, and, for the trigger, where it stands.
+// buildSay builds a barrier report. The epoch, spec, permission, set hash and the trigger's previous position default to
+// what a correct node would send.
 func buildSay(a *args) fsm.Command {
 	l := a.node()
-	r := fsm.BarrierReport{What: a.barrierWord()}
+	r := fsm.BarrierReport{What: a.barrierReportKind()}
 	r.Key = a.key()
-	if a.more() && a.plain[0] == "all" {
+	if a.more() && a.positional[0] == "all" {
 		a.word("all")
 		r.All = true
-		a.sayAll(l, &r)
+		a.reportAll(l, &r)
 	}
 	for a.more() && !r.All {
 		p := a.placement()
@@ -50,7 +52,7 @@ func buildSay(a *args) fsm.Command {
 	return &fsm.ReportBarrier{Node: l.node, Incarnation: l.inc, Reports: []fsm.BarrierReport{r}}
 }
 
-func (a *args) barrierWord() fsm.BarrierSaid {
+func (a *args) barrierReportKind() fsm.BarrierSaid {
 	w := a.word("waiting, written, passed, not-begun or unknown")
 	for said := fsm.SaidWaiting; said <= fsm.SaidUnknown; said++ {
 		if w == said.String() {
@@ -61,7 +63,7 @@ func (a *args) barrierWord() fsm.BarrierSaid {
 	return 0
 }
 
-func (a *args) sayAll(l life, r *fsm.BarrierReport) {
+func (a *args) reportAll(l nodeRef, r *fsm.BarrierReport) {
 	_, r.SetHash = a.world.state.Crew(r.Key.Changefeed, l.inc)
 	if w, ok := a.value("hash"); ok {
 		if w != "wrong" {
@@ -75,7 +77,7 @@ func (a *args) sayAll(l life, r *fsm.BarrierReport) {
 	}
 }
 
-// earlier is where the trigger stands, if the report is the trigger's.
+// earlier returns the trigger's position if the report includes the trigger.
 func (a *args) earlier(r fsm.BarrierReport) fsm.Position {
 	feed, _ := a.world.state.ChangefeedByID(r.Key.Changefeed)
 	for _, p := range r.Pairs {
@@ -86,10 +88,9 @@ func (a *args) earlier(r fsm.BarrierReport) fsm.Position {
 	return fsm.Position{}
 }
 
-// spec reads what an event concerns and changes. Without a word about it, it is that of the open event; of a sync point
-// it is always the same.
+// spec consumes a barrier spec. It defaults to the open barrier's spec, or to the fixed spec of a sync point.
 func (a *args) spec(key fsm.BarrierKey, b fsm.Barrier, open bool) fsm.BarrierSpec {
-	s := fsm.BarrierSpec{Schema: a.text("schema", ""), Trigger: a.truth("trigger", false), Statement: a.text("sql", "")}
+	s := fsm.BarrierSpec{Schema: a.text("schema", ""), Trigger: a.boolean("trigger", false), Statement: a.text("sql", "")}
 	s.Tables, s.Drop = a.refs("tables"), a.refs("drop")
 	renames, _ := a.list("rename")
 	for _, w := range renames {
@@ -113,7 +114,7 @@ func (a *args) spec(key fsm.BarrierKey, b fsm.Barrier, open bool) fsm.BarrierSpe
 	return s
 }
 
-// influence follows from what is listed, unless it is said.
+// influence parses w, or infers the influence from the spec if w is empty.
 func (a *args) influence(w string, s fsm.BarrierSpec) fsm.Influence {
 	switch {
 	case w == "" && s.Schema != "":
@@ -169,7 +170,7 @@ func buildDecide(a *args) fsm.Command {
 	return m
 }
 
-// buildCheckpoint takes the sets of nodes from the state, right ones or, with wrong=, others.
+// buildCheckpoint takes the set hashes from the state, and corrupts those of the nodes listed in wrong=.
 func buildCheckpoint(a *args) fsm.Command {
 	feed, _ := a.world.state.Changefeed(a.word("a changefeed"))
 	m := &fsm.AdvanceCheckpoint{

@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// The cluster that a script starts with, unless it says otherwise.
+// Defaults for a script's cluster.
 const (
 	firstTerm       = 1
 	firstServer     = "s1"
@@ -38,7 +38,7 @@ func buildBeginGeneration(a *args) fsm.Command {
 	}
 }
 
-// why reads bootstrap, restore or recover, or a number that need not be one of theirs.
+// why consumes why=: bootstrap, restore, recover, or any number, so that scripts can test invalid values.
 func (a *args) why() fsm.GenerationWhy {
 	w := a.text("why", fsm.GenerationBootstrap.String())
 	for why := fsm.GenerationBootstrap; why <= fsm.GenerationRecover; why++ {
@@ -64,12 +64,12 @@ func buildAnnounce(a *args) fsm.Command {
 func buildJoinServer(a *args) fsm.Command {
 	return &fsm.JoinServer{
 		Server: fsm.ServerID(a.word("a server")), Address: a.word("an address"), RaftAddress: a.word("a Raft address"),
-		Directory: a.word("a directory id"), HighestLevel: uint32(a.number("level", fsm.Level3, 32)), Member: a.truth("member", false),
+		Directory: a.word("a directory id"), HighestLevel: uint32(a.number("level", fsm.Level3, 32)), Member: a.boolean("member", false),
 	}
 }
 
 func buildRemoveServer(a *args) fsm.Command {
-	return &fsm.RemoveServer{Server: fsm.ServerID(a.word("a server")), Done: a.truth("done", false)}
+	return &fsm.RemoveServer{Server: fsm.ServerID(a.word("a server")), Done: a.boolean("done", false)}
 }
 
 func buildLevel(a *args) fsm.Command {
@@ -104,7 +104,7 @@ func buildPolicy(a *args) fsm.Command {
 		}
 	}
 	flag := func(key string) {
-		if given := a.has(key); a.truth(key, false) {
+		if given := a.has(key); a.boolean(key, false) {
 			set(key, 1)
 		} else if given {
 			set(key, 0)
@@ -142,20 +142,20 @@ func buildPolicy(a *args) fsm.Command {
 func buildTick(a *args) fsm.Command {
 	t := &fsm.Tick{ElapsedMS: tickMS}
 	if a.more() {
-		if ms, err := strconv.ParseUint(a.plain[0], 10, 32); err == nil {
+		if ms, err := strconv.ParseUint(a.positional[0], 10, 32); err == nil {
 			t.ElapsedMS = uint32(ms)
-			a.plain = a.plain[1:]
+			a.positional = a.positional[1:]
 		}
 	}
-	var heard []fsm.Incarnation
+	var renewed []fsm.Incarnation
 	if a.more() {
-		heard = a.heard(a.word("the nodes that were heard"))
+		renewed = a.tickNodes(a.word("the nodes whose leases are renewed"))
 	}
-	if len(heard) > 0 && slices.Max(heard).Generation() != slices.Min(heard).Generation() {
+	if len(renewed) > 0 && slices.Max(renewed).Generation() != slices.Min(renewed).Generation() {
 		a.fail("one tick names incarnations of one generation: write another one for the others")
 		return t
 	}
-	t.Base, t.Bits = bitmap(heard)
+	t.Base, t.Bits = bitmap(renewed)
 	if base, ok := a.value("base"); ok {
 		t.Base = fsm.Incarnation(a.token(base))
 	}
@@ -180,8 +180,8 @@ func (a *args) bits(w string) []byte {
 	return bits
 }
 
-// heard reads n1,n2#3,#4 or *, which is every live node.
-func (a *args) heard(w string) []fsm.Incarnation {
+// tickNodes reads n1,n2#3,#4 or *, which is every live node.
+func (a *args) tickNodes(w string) []fsm.Incarnation {
 	if w == "*" {
 		return a.world.liveIncarnations()
 	}
@@ -189,15 +189,15 @@ func (a *args) heard(w string) []fsm.Incarnation {
 	if err != nil {
 		a.fail("%w", err)
 	}
-	var heard []fsm.Incarnation
+	var renewed []fsm.Incarnation
 	for _, name := range names {
 		l := a.asNode(name)
 		if l.inc == 0 {
 			a.fail("%s has no incarnation: register it, or name one as #INCARNATION", name)
 		}
-		heard = append(heard, l.inc)
+		renewed = append(renewed, l.inc)
 	}
-	return heard
+	return renewed
 }
 
 func (w *world) liveIncarnations() []fsm.Incarnation {
@@ -210,13 +210,13 @@ func (w *world) liveIncarnations() []fsm.Incarnation {
 	return live
 }
 
-func bitmap(heard []fsm.Incarnation) (fsm.Incarnation, []byte) {
-	if len(heard) == 0 {
+func bitmap(renewed []fsm.Incarnation) (fsm.Incarnation, []byte) {
+	if len(renewed) == 0 {
 		return 0, nil
 	}
-	base := slices.Min(heard)
-	bits := make([]byte, (slices.Max(heard)-base)/8+1)
-	for _, inc := range heard {
+	base := slices.Min(renewed)
+	bits := make([]byte, (slices.Max(renewed)-base)/8+1)
+	for _, inc := range renewed {
 		bits[(inc-base)/8] |= 1 << ((inc - base) % 8)
 	}
 	return base, bits

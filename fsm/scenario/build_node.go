@@ -2,7 +2,7 @@ package scenario
 
 import "github.com/weir-project/weir/fsm"
 
-// What a node registers with, unless the script says otherwise.
+// Defaults for a node's registration.
 const (
 	leaseMS    = 2000
 	clockClass = 1
@@ -31,7 +31,7 @@ func buildExited(a *args) fsm.Command {
 	}
 }
 
-// waited takes waited=MILLISECONDS.
+// waited consumes waited=MILLISECONDS.
 func (a *args) waited() uint32 { return uint32(a.number("waited", 0, 32)) }
 
 func buildGoodbye(a *args) fsm.Command {
@@ -43,7 +43,7 @@ func buildGoodbye(a *args) fsm.Command {
 	return m
 }
 
-// buildFence leaves it to the state machine which incarnation is the live one, unless the script names one.
+// buildFence fences the live incarnation unless the script names one.
 func buildFence(a *args) fsm.Command {
 	l := a.node()
 	m := &fsm.FenceNode{Node: l.node, Why: a.text("why", "")}
@@ -82,14 +82,14 @@ func reportKind(w string) (fsm.ReportKind, bool) {
 func buildReport(a *args) fsm.Command {
 	l := a.node()
 	m := &fsm.ReportPlacements{Node: l.node, Incarnation: l.inc}
-	reason, detail, fatal := a.text("reason", ""), a.text("detail", ""), a.truth("fatal", false)
+	reason, detail, fatal := a.text("reason", ""), a.text("detail", ""), a.boolean("fatal", false)
 	what, known := reportKind(a.word("running, stopped or start-failed"))
 	if !known {
 		a.fail("want running, stopped or start-failed after the node")
 	}
 	for a.more() {
-		if next, ok := reportKind(a.plain[0]); ok {
-			what, a.plain = next, a.plain[1:]
+		if next, ok := reportKind(a.positional[0]); ok {
+			what, a.positional = next, a.positional[1:]
 			continue
 		}
 		r := fsm.PlacementReport{PlacementPosition: a.placement(), What: what}

@@ -25,7 +25,7 @@ func buildRemove(a *args) fsm.Command {
 	return &fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: a.dispatcher(), ExpectEpoch: a.epoch()}
 }
 
-// buildAdmit can also ask for what the other verbs would not: kinds that do not exist, parameters that do not fit.
+// buildAdmit builds any AdmitOperator, including malformed ones that the other verbs cannot express.
 func buildAdmit(a *args) fsm.Command {
 	w := a.word("add, move, remove, stop, split, merge or a number")
 	for k := fsm.OpAdd; k <= fsm.OpMerge; k++ {
@@ -54,7 +54,7 @@ func (a *args) admission(kind fsm.OperatorKind) *fsm.AdmitOperator {
 	return m
 }
 
-// buildSplit cuts the dispatcher's span at keys, or takes spans as they are, also those that do not fit.
+// buildSplit passes split keys or explicit spans to the state machine without validating them.
 func buildSplit(a *args) fsm.Command {
 	m := &fsm.AdmitOperator{Op: fsm.OpSplit, Dispatcher: a.dispatcher(), ExpectEpoch: a.epoch()}
 	at, cut := a.list("at")
@@ -113,7 +113,7 @@ func buildAdmitMany(a *args) fsm.Command {
 			return m
 		}
 		if !ok {
-			a.fail("%s is no operator", c.verb)
+			a.fail("%s is not an operator", c.verb)
 			return m
 		}
 		m.Items = append(m.Items, *op)

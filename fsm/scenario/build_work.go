@@ -11,7 +11,7 @@ func buildCreateChangefeed(a *args) fsm.Command {
 		Name:           a.word("the changefeed's name"),
 		Source:         a.text("source", "wal2json:/source"),
 		Sink:           a.text("sink", "sqlite:/sink"),
-		SinkFenced:     a.truth("fenced", true),
+		SinkFenced:     a.boolean("fenced", true),
 		SinkMaxWriteMS: uint32(a.number("max-write", 0, 32)),
 		Start:          a.position("start", fsm.Position{}),
 		SyncPointEvery: a.number("sync-points", 0, 64),
@@ -22,7 +22,7 @@ func buildCreateChangefeed(a *args) fsm.Command {
 func buildPause(a *args) fsm.Command { return &fsm.PauseChangefeed{Name: a.word("a changefeed")} }
 
 func buildResume(a *args) fsm.Command {
-	m := &fsm.ResumeChangefeed{Name: a.word("a changefeed"), Force: a.truth("force", false)}
+	m := &fsm.ResumeChangefeed{Name: a.word("a changefeed"), Force: a.boolean("force", false)}
 	if from, ok := a.value("from"); ok {
 		m.HasFrom, m.From = true, a.asPosition(from)
 	}
@@ -60,10 +60,10 @@ func buildDropTables(a *args) fsm.Command {
 	return m
 }
 
-// tables takes every table=SCHEMA.NAME, each with the split=KEY,... that follows it.
+// tables consumes every table=SCHEMA.NAME, each with the split=KEY,... that follows it.
 func (a *args) tables() []fsm.TableSpec { return a.tablesAs("table") }
 
-// tablesAs takes tables under another key than table=.
+// tablesAs is like tables, with a different parameter name.
 func (a *args) tablesAs(as string) []fsm.TableSpec {
 	var tables []fsm.TableSpec
 	var rest []parameter

@@ -8,19 +8,19 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// bornBetween lists the dispatchers that are in after and not in before.
-func bornBetween(before, after *fsm.View) []fsm.DispatcherID {
-	var born []fsm.DispatcherID
+// createdBetween lists the dispatchers that are in after and not in before.
+func createdBetween(before, after *fsm.View) []fsm.DispatcherID {
+	var created []fsm.DispatcherID
 	for row := range after.Dispatchers() {
 		if row.ID > before.Meta().LastDispatcher {
-			born = append(born, row.ID)
+			created = append(created, row.ID)
 		}
 	}
-	return born
+	return created
 }
 
-// printChanges prints what is different after an entry, in one order for all entries. What changes with every tick (the
-// time, who was heard) is left out.
+// printChanges prints the changes made by an entry, in a fixed order. It omits time and lease renewals, which change with
+// every tick.
 func printChanges(p *printer, before, after *fsm.View) {
 	printMetaChanges(p, before.Meta(), after.Meta())
 	printServerChanges(p, before, after)
@@ -54,7 +54,7 @@ func printMetaChanges(p *printer, was, is fsm.Meta) {
 }
 
 func policyLine(o fsm.Policy) string {
-	var line facts
+	var line fields
 	line.add("max-dispatchers=%d", o.MaxDispatchers)
 	line.add("max-placements-per-node=%d", o.MaxPlacementsPerNode)
 	line.add("max-operators=%d", o.MaxOperators)
@@ -94,24 +94,24 @@ func printServerChanges(p *printer, before, after *fsm.View) {
 }
 
 func printNodeChanges(p *printer, before, after *fsm.View) {
-	word := wordsOf(after)
+	fm := formatterFor(after)
 	for is := range after.Nodes() {
 		was, known := before.Node(is.Name)
 		switch {
 		case !known || was.Incarnation != is.Incarnation:
-			p.line("  %s: %s lease=%d", word.life(is.Name, is.Incarnation), is.Status, is.LeaseMS)
+			p.line("  %s: %s lease=%d", fm.node(is.Name, is.Incarnation), is.Status, is.LeaseMS)
 		case was.Status != is.Status && is.Status == fsm.NodeStatusFenced && is.FenceWhy != "":
-			p.line("  %s: %s -> fenced, %s", word.life(is.Name, is.Incarnation), was.Status, is.FenceWhy)
+			p.line("  %s: %s -> fenced, %s", fm.node(is.Name, is.Incarnation), was.Status, is.FenceWhy)
 		case was.Status != is.Status:
-			p.line("  %s: %s -> %s", word.life(is.Name, is.Incarnation), was.Status, is.Status)
+			p.line("  %s: %s -> %s", fm.node(is.Name, is.Incarnation), was.Status, is.Status)
 		}
 		if now := drainLine(is); now != drainLine(was) {
-			p.line("  %s: %s -> %s", word.life(is.Name, is.Incarnation), drainLine(was), now)
+			p.line("  %s: %s -> %s", fm.node(is.Name, is.Incarnation), drainLine(was), now)
 		}
 	}
 	for was := range before.Nodes() {
 		if _, known := after.Node(was.Name); !known {
-			p.line("  %s: forgotten", word.life(was.Name, was.Incarnation))
+			p.line("  %s: forgotten", fm.node(was.Name, was.Incarnation))
 		}
 	}
 }
@@ -124,7 +124,7 @@ func printChangefeedChanges(p *printer, before, after *fsm.View) {
 			p.line("  changefeed %s: %s", quote(is.Name), is.Status)
 			continue
 		case was.Status != is.Status && is.Reason != "":
-			p.line("  changefeed %s: %s -> %s reason=%s by %s", quote(is.Name), was.Status, is.Status, quote(is.Reason), dispatcherWord(is.FailedBy))
+			p.line("  changefeed %s: %s -> %s reason=%s by %s", quote(is.Name), was.Status, is.Status, quote(is.Reason), formatDispatcher(is.FailedBy))
 		case was.Status != is.Status:
 			p.line("  changefeed %s: %s -> %s", quote(is.Name), was.Status, is.Status)
 		}
@@ -137,7 +137,7 @@ func printChangefeedChanges(p *printer, before, after *fsm.View) {
 	}
 }
 
-// printFeedFacts tells of what else of a changefeed is different.
+// printFeedFacts prints changes to a changefeed other than its status.
 func printFeedFacts(p *printer, was, is fsm.Changefeed) {
 	name := quote(is.Name)
 	if was.Run != is.Run {
@@ -154,7 +154,7 @@ func printFeedFacts(p *printer, was, is fsm.Changefeed) {
 	}
 }
 
-// printBarrierChanges tells of events that were opened, that went on, and that ended since before.
+// printBarrierChanges prints the barriers that opened, advanced or ended.
 func printBarrierChanges(p *printer, before, after *fsm.View) {
 	for feed := range before.Changefeeds() {
 		for was := range before.Barriers(feed.ID) {
@@ -203,8 +203,7 @@ func printTableChanges(p *printer, before, after *fsm.View) {
 	}
 }
 
-// tablesOf yields the tables of every changefeed. A trigger has one of its own, which tells nothing that the trigger
-// itself does not.
+// tablesOf yields the tables of every changefeed, without the triggers' pseudo-tables.
 func tablesOf(v *fsm.View) iter.Seq[fsm.Table] {
 	return func(yield func(fsm.Table) bool) {
 		for feed := range v.Changefeeds() {
@@ -217,26 +216,26 @@ func tablesOf(v *fsm.View) iter.Seq[fsm.Table] {
 	}
 }
 
-// printOperatorChanges tells of operators that began, that abort, and that ended since before.
+// printOperatorChanges prints the operators that were admitted, changed or finished.
 func printOperatorChanges(p *printer, before, after *fsm.View) {
-	word := wordsOf(after)
+	fm := formatterFor(after)
 	for op := range before.Operators() {
 		is, known := after.Operator(op.ID)
 		switch {
 		case !known:
-			p.line("  op %s: forgotten", word.operator(op.ID))
+			p.line("  op %s: forgotten", fm.operator(op.ID))
 		case is.Result != 0:
-			p.line("  op %s: %s", word.operator(op.ID), endLine(word, is))
+			p.line("  op %s: %s", fm.operator(op.ID), endLine(fm, is))
 		case is.StuckAt != op.StuckAt:
-			p.line("  op %s: stuck", word.operator(op.ID))
+			p.line("  op %s: stuck", fm.operator(op.ID))
 		case is.Aborting != op.Aborting:
-			p.line("  op %s: aborting, will be %s", word.operator(op.ID), abortLine(is))
+			p.line("  op %s: aborting, will be %s", fm.operator(op.ID), abortLine(is))
 		case is.Drop != op.Drop:
-			p.line("  op %s: now by a drop", word.operator(op.ID))
+			p.line("  op %s: now by a drop", fm.operator(op.ID))
 		}
 	}
 	for _, is := range newOperators(before, after) {
-		p.line("  op %s: %s", word.operator(is.ID), operatorLine(word, is))
+		p.line("  op %s: %s", fm.operator(is.ID), operatorLine(fm, is))
 	}
 }
 
@@ -258,17 +257,17 @@ func newOperators(before, after *fsm.View) []fsm.Operator {
 func printDispatcherChanges(p *printer, before, after *fsm.View) {
 	for was := range before.Dispatchers() {
 		old := placementLine(before, was)
-		is, there := after.Dispatcher(was.ID)
-		if !there {
-			p.line("  %s: %s -> gone", dispatcherWord(was.ID), old)
+		is, present := after.Dispatcher(was.ID)
+		if !present {
+			p.line("  %s: %s -> gone", formatDispatcher(was.ID), old)
 			continue
 		}
 		if now := placementLine(after, is); now != old {
-			p.line("  %s: %s -> %s", dispatcherWord(was.ID), old, now)
+			p.line("  %s: %s -> %s", formatDispatcher(was.ID), old, now)
 		}
 	}
-	for _, id := range bornBetween(before, after) {
+	for _, id := range createdBetween(before, after) {
 		row, _ := after.Dispatcher(id)
-		p.line("  %s: new %s, %s", dispatcherWord(id), spanLine(after, row), placementLine(after, row))
+		p.line("  %s: new %s, %s", formatDispatcher(id), spanLine(after, row), placementLine(after, row))
 	}
 }

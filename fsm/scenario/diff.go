@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// String shows where the output is another one: - lines were expected, + lines came.
+// String returns a diff of the expected (-) and actual (+) output.
 func (m Mismatch) String() string {
 	var p printer
 	p.line("%s:%d: the output is not the expected one (- expected, + came)", m.Name, m.Line)

@@ -1,14 +1,12 @@
-// Package scenario runs scripts against the state machine: a small text format in which a bug report, a test and an
-// explanation are the same file. docs/scenarios.md describes the format for people who write scripts.
+// Package scenario runs text scripts against the state machine, so that one file can serve as bug report, test and example.
+// docs/scenarios.md describes the format.
 //
-// It knows the format, how to build each command from words, and how to print verdicts, changes, orders and state. It
-// must not know files, clocks, logs or servers: it reads a script and returns text, so that the same script gives the
-// same text everywhere. It decides no rule of the system; every verdict comes from package fsm.
+// The package parses commands and prints verdicts, state changes and orders. All decisions come from package fsm. It uses no
+// files, clocks or servers, so a script prints the same output everywhere.
 //
-// Invariants: each command is one log entry (a batch is one entry of several commands); after every entry the state
-// machine's own invariants are checked, and a violation ends the script; text that is printed depends on nothing but
-// the script and the state machine.
+// Each command, or batch of commands, is one log entry. The state machine's invariants are checked after every entry, and a
+// violation ends the script.
 //
-// Read it in this order: script.go (blocks of a file), word.go (words of a line), verb.go (the table of verbs), the
-// build files (words to commands), runner.go (what running means), then the printing: verdict.go, change.go, show.go.
+// Reading order: script.go (blocks), parse.go (lines), verb.go (the verb table), the build_ files (commands), runner.go
+// (execution), then verdict.go, change.go and show.go (output). The random files generate logs for property tests.
 package scenario

@@ -7,7 +7,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// drainLine says how far a node's drain is.
+// drainLine formats a node's drain status.
 func drainLine(n fsm.Node) string {
 	switch {
 	case !n.Draining:
@@ -19,23 +19,23 @@ func drainLine(n fsm.Node) string {
 	}
 }
 
-// barrierName names an event: changefeed, kind and ts, and the run if it is not the first.
+// barrierName formats a barrier's key, omitting run 1.
 func barrierName(v *fsm.View, b fsm.Barrier) string {
 	feed, known := v.ChangefeedByID(b.Key.Changefeed)
-	line := facts{"barrier"}
+	line := fields{"barrier"}
 	if known {
 		line = append(line, quote(feed.Name))
 	} else {
 		line.add("%d", b.Key.Changefeed)
 	}
-	line = append(line, keyWord(b.Key.At))
+	line = append(line, formatKey(b.Key.At))
 	line.addIf(b.Key.Run != 1, "run=%d", b.Key.Run)
 	return line.String()
 }
 
-// specLine says what an event concerns and changes.
+// specLine formats a barrier's influence and effects.
 func specLine(s fsm.BarrierSpec) string {
-	line := facts{}
+	line := fields{}
 	switch s.Influence {
 	case fsm.InfluenceAll:
 		line.add("influence=all")
@@ -75,14 +75,13 @@ func quoted(words []string) []string {
 	return all
 }
 
-// barrierLine says how far an event is: how many of those it concerns are behind it, or have not passed it, and who
-// holds the permission.
+// barrierLine formats a barrier's progress and the holder of its write permission.
 func barrierLine(v *fsm.View, b fsm.Barrier) string {
-	word := wordsOf(v)
-	line := facts{b.Status.String()}
+	fm := formatterFor(v)
+	line := fields{b.Status.String()}
 	members, behind, unpassed := v.BarrierProgress(b.Key)
 	node, _ := v.NodeOf(b.WriterIncarnation)
-	holder := dispatcherWord(b.Writer) + " " + word.life(node.Name, b.WriterIncarnation) + " epoch=" + word.epoch(b.WriterEpoch)
+	holder := formatDispatcher(b.Writer) + " " + fm.node(node.Name, b.WriterIncarnation) + " epoch=" + fm.epoch(b.WriterEpoch)
 	switch b.Status {
 	case fsm.BarrierCollecting:
 		line.add("behind=%d/%d", behind, members)
@@ -104,14 +103,14 @@ func barrierLine(v *fsm.View, b fsm.Barrier) string {
 	return line.String()
 }
 
-// barrierOrderLine prints what a node has to do about an event.
+// barrierOrderLine formats a barrier order.
 func barrierOrderLine(v *fsm.View, o fsm.BarrierOrder) string {
-	word := wordsOf(v)
-	line := facts{o.Action.String(), barrierName(v, fsm.Barrier{Key: o.Key})}
+	fm := formatterFor(v)
+	line := fields{o.Action.String(), barrierName(v, fsm.Barrier{Key: o.Key})}
 	line.addIf(o.Permission != 0, "perm=%d", o.Permission)
 	line.addIf(o.All, "all")
 	for _, pair := range o.Pairs {
-		line.add("%s@%s", dispatcherWord(pair.Dispatcher), word.epoch(pair.Epoch))
+		line.add("%s@%s", formatDispatcher(pair.Dispatcher), fm.epoch(pair.Epoch))
 	}
 	line.addIf(len(o.Tables) > 0, "tables=%s", refList(o.Tables))
 	return line.String()

@@ -12,10 +12,10 @@ import (
 type printer struct{ lines []string }
 
 func (p *printer) line(format string, values ...any) {
-	p.lines = append(p.lines, strings.TrimRight(fmt.Sprintf(format, values...), " \t")) // as lines of scripts are read
+	p.lines = append(p.lines, strings.TrimRight(fmt.Sprintf(format, values...), " \t")) // readScript trims the same way
 }
 
-// text is all lines, each with its end.
+// text returns the lines, each terminated by a newline.
 func (p *printer) text() string {
 	if len(p.lines) == 0 {
 		return ""
@@ -23,26 +23,26 @@ func (p *printer) text() string {
 	return strings.Join(p.lines, "\n") + "\n"
 }
 
-// facts collects words of a line.
-type facts []string
+// fields collects the space-separated fields of an output line.
+type fields []string
 
-func (f *facts) add(format string, values ...any) { *f = append(*f, fmt.Sprintf(format, values...)) }
+func (f *fields) add(format string, values ...any) { *f = append(*f, fmt.Sprintf(format, values...)) }
 
-// addIf adds only what is there.
-func (f *facts) addIf(there bool, format string, values ...any) {
-	if there {
+// addIf adds an optional field.
+func (f *fields) addIf(present bool, format string, values ...any) {
+	if present {
 		f.add(format, values...)
 	}
 }
 
-func (f *facts) String() string { return strings.Join(*f, " ") }
+func (f *fields) String() string { return strings.Join(*f, " ") }
 
-// words prints what has to do with a generation: tokens of the present one are printed without it.
-type words struct{ generation fsm.Generation }
+// formatter formats tokens, omitting the generation if it is the current one.
+type formatter struct{ generation fsm.Generation }
 
-func wordsOf(v *fsm.View) words { return words{v.Meta().Generation} }
+func formatterFor(v *fsm.View) formatter { return formatter{v.Meta().Generation} }
 
-func (w words) token(v uint64) string {
+func (w formatter) token(v uint64) string {
 	generation, sequence := v>>fsm.SequenceBits, v&(1<<fsm.SequenceBits-1)
 	if fsm.Generation(generation) == w.generation || v == 0 {
 		return strconv.FormatUint(sequence, 10)
@@ -50,12 +50,12 @@ func (w words) token(v uint64) string {
 	return strconv.FormatUint(generation, 10) + "." + strconv.FormatUint(sequence, 10)
 }
 
-func (w words) epoch(e fsm.Epoch) string     { return w.token(uint64(e)) }
-func (w words) operator(o fsm.OpID) string   { return w.token(uint64(o)) }
-func (w words) inc(i fsm.Incarnation) string { return "#" + w.token(uint64(i)) }
+func (w formatter) epoch(e fsm.Epoch) string     { return w.token(uint64(e)) }
+func (w formatter) operator(o fsm.OpID) string   { return w.token(uint64(o)) }
+func (w formatter) inc(i fsm.Incarnation) string { return "#" + w.token(uint64(i)) }
 
-// life prints a node and an incarnation, or the one that there is.
-func (w words) life(n fsm.NodeName, i fsm.Incarnation) string {
+// node formats NAME#INCARNATION, omitting a part that is zero.
+func (w formatter) node(n fsm.NodeName, i fsm.Incarnation) string {
 	if i == 0 {
 		return quote(string(n))
 	}
@@ -65,4 +65,4 @@ func (w words) life(n fsm.NodeName, i fsm.Incarnation) string {
 	return quote(string(n)) + w.inc(i)
 }
 
-func dispatcherWord(id fsm.DispatcherID) string { return "d" + strconv.FormatUint(uint64(id), 10) }
+func formatDispatcher(id fsm.DispatcherID) string { return "d" + strconv.FormatUint(uint64(id), 10) }

@@ -6,22 +6,22 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// RandomLog makes the entries of a random log: most commands make sense in the state that they meet, some do not. It
-// keeps a state machine of its own to look at, so the log depends on nothing but the picks.
+// RandomLog generates log entries. It applies them to its own state machine, so that it can make most commands valid. The
+// log is a deterministic function of the picks.
 type RandomLog struct {
-	pick  func(n int) int
-	state *fsm.State
-	term  uint64
-	asked []fsm.Proposal // requests that may be sent again
+	pick      func(n int) int
+	state     *fsm.State
+	term      uint64
+	retryable []fsm.Proposal // requests that may be sent again
 }
 
-// Bounds of what a random log names.
+// Size limits of a random log.
 const (
 	randomNodes  = 5
 	randomFeeds  = 3
 	randomTables = 4
 	randomBatch  = 5
-	keepAsked    = 24
+	maxRetryable = 24
 )
 
 // NewRandomLog starts a log. pick returns a number from 0 to n-1; equal picks give equal logs.
@@ -29,8 +29,8 @@ func NewRandomLog(pick func(n int) int) *RandomLog {
 	return &RandomLog{pick: pick, state: fsm.New()}
 }
 
-// Seeded is a pick for NewRandomLog that depends on the seed alone (splitmix64), the same on every machine and with every
-// version of the compiler.
+// Seeded returns a pick function for NewRandomLog. It uses splitmix64, so its sequence is the same on every platform and Go
+// version.
 func Seeded(seed uint64) func(n int) int {
 	return func(n int) int {
 		seed += 0x9e3779b97f4a7c15
@@ -41,7 +41,7 @@ func Seeded(seed uint64) func(n int) int {
 	}
 }
 
-// Next makes the next entry and applies it to the log's own state. The first one opens the cluster.
+// Next generates and applies the next entry. The first entry bootstraps the cluster.
 func (l *RandomLog) Next() fsm.Entry {
 	e := fsm.Entry{Index: l.state.Meta().Index + 1}
 	if e.Index == 1 {
@@ -66,10 +66,10 @@ func (l *RandomLog) Next() fsm.Entry {
 	return e
 }
 
-// State is the state after the last entry; it must not be changed.
+// State returns the state after the last entry; it must not be changed.
 func (l *RandomLog) State() *fsm.State { return l.state }
 
-// tightPolicy keeps little, so that forgetting happens in short logs.
+// tightPolicy sets low limits, so that short logs reach them and cause evictions.
 func (l *RandomLog) tightPolicy() *fsm.SetPolicy {
 	p := fsm.DefaultPolicy()
 	p.MaxDispatchers, p.MaxPlacementsPerNode, p.MaxOperators, p.MaxNodes = 60, 12, 20, randomNodes-1
@@ -79,7 +79,7 @@ func (l *RandomLog) tightPolicy() *fsm.SetPolicy {
 	return &fsm.SetPolicy{Policy: p}
 }
 
-// choice is a kind of command and how often it comes.
+// choice is a weighted command generator.
 type choice struct {
 	weight int
 	make   func() fsm.Command
@@ -105,7 +105,7 @@ func (l *RandomLog) choices() []choice {
 		{3, l.admitMany},
 		{4, l.drain},
 		{40, l.report},
-		{25, l.say},
+		{25, l.reportBarriers},
 		{3, l.decide},
 		{8, l.checkpoint},
 		{1, func() fsm.Command {
@@ -120,18 +120,18 @@ func (l *RandomLog) choices() []choice {
 		{1, func() fsm.Command {
 			return &fsm.BeginGeneration{Generation: 9, Cluster: clusterName, Why: fsm.GenerationBootstrap}
 		}},
-		{1, func() fsm.Command { return l.newLife() }},
+		{1, func() fsm.Command { return l.newGeneration() }},
 	}
 }
 
-// newLife is a restore or a recovery; one in a few comes too early.
-func (l *RandomLog) newLife() fsm.Command {
+// newGeneration generates a restore or recovery, sometimes with a generation that is not new.
+func (l *RandomLog) newGeneration() fsm.Command {
 	g := l.state.Meta().Generation + fsm.Generation(min(l.pick(8), 3))
 	return &fsm.BeginGeneration{Generation: g, Cluster: clusterName, Why: fsm.GenerationRestore + fsm.GenerationWhy(l.pick(2))}
 }
 
 func (l *RandomLog) command() fsm.Command {
-	if l.state.HoldLeftMS() > 0 && l.pick(2) == 0 { // else little else would happen for long
+	if l.state.HoldLeftMS() > 0 && l.pick(2) == 0 { // get past the hold quickly
 		return &fsm.Tick{ElapsedMS: fsm.MaxTickMS}
 	}
 	if name, stopped := l.stoppedFeed(); stopped && l.pick(8) == 0 {
@@ -160,7 +160,7 @@ func (l *RandomLog) command() fsm.Command {
 	return l.tick()
 }
 
-// stoppedFeed finds one, which is soon resumed: a stopped changefeed does nothing.
+// stoppedFeed finds a paused or failed changefeed to resume.
 func (l *RandomLog) stoppedFeed() (string, bool) {
 	for feed := range l.state.Changefeeds() {
 		if feed.Status == fsm.ChangefeedIsPaused || feed.Status == fsm.ChangefeedIsFailed {
@@ -170,7 +170,7 @@ func (l *RandomLog) stoppedFeed() (string, bool) {
 	return "", false
 }
 
-// dropping says whether a table is on its way out: soon one of its name is added again.
+// dropping reports whether a running changefeed is dropping a table.
 func (l *RandomLog) dropping() bool {
 	for feed := range l.state.Changefeeds() {
 		for t := range l.state.Tables(feed.ID) {
@@ -182,41 +182,41 @@ func (l *RandomLog) dropping() bool {
 	return false
 }
 
-// neededNode finds a node that could help when few can take work: without such nodes nothing happens.
+// neededNode picks a node to bring back, and reports whether fewer than three can take work.
 func (l *RandomLog) neededNode() (fsm.NodeName, bool) {
-	takers, found := 0, l.nodeName()
+	available, found := 0, l.nodeName()
 	for n := range l.state.Nodes() {
 		if n.Status == fsm.NodeStatusLive && !n.Draining {
-			takers++
+			available++
 		} else if n.Status != fsm.NodeStatusFenced {
 			found = n.Name
 		}
 	}
-	return found, takers < 3
+	return found, available < 3
 }
 
-// proposal is a command with its envelope: one in eight is a request sent again, one in fifty of another term.
+// proposal generates a proposal. One in eight is a retry, and one in fifty has a random term.
 func (l *RandomLog) proposal() fsm.Proposal {
-	if len(l.asked) > 0 && l.pick(8) == 0 {
-		return l.asked[l.pick(len(l.asked))]
+	if len(l.retryable) > 0 && l.pick(8) == 0 {
+		return l.retryable[l.pick(len(l.retryable))]
 	}
 	p := fsm.Proposal{Command: l.command(), By: "random"}
 	if l.pick(50) == 0 {
 		p.Term = 1 + uint64(l.pick(int(l.term)+1))
 	}
 	if p.Command.Kind() != fsm.KindBeginTerm && l.pick(3) == 0 {
-		l.ask(&p)
+		l.addRequestID(&p)
 	}
 	return p
 }
 
-func (l *RandomLog) ask(p *fsm.Proposal) {
+func (l *RandomLog) addRequestID(p *fsm.Proposal) {
 	now := l.state.RequestTimeMS()
 	p.Request = fsm.RequestID(fmt.Sprintf("r%d", l.pick(500)))
 	p.RequestTimeMS = now - min(now, uint64(l.pick(3000))) + uint64(l.pick(40)/39)
-	l.asked = append(l.asked, *p)
-	if len(l.asked) > keepAsked {
-		l.asked = l.asked[1:]
+	l.retryable = append(l.retryable, *p)
+	if len(l.retryable) > maxRetryable {
+		l.retryable = l.retryable[1:]
 	}
 }
 
@@ -228,7 +228,7 @@ func (l *RandomLog) feedName() string { return fmt.Sprintf("f%d", 1+l.pick(rando
 
 func (l *RandomLog) tableName() string { return fmt.Sprintf("t%d", 1+l.pick(randomTables)) }
 
-// incarnation is mostly the node's newest one, sometimes an older one or none.
+// incarnation usually returns the node's newest incarnation, and sometimes a wrong one.
 func (l *RandomLog) incarnation(name fsm.NodeName) fsm.Incarnation {
 	n, _ := l.state.Node(name)
 	if l.pick(12) == 0 && n.Incarnation > 0 {
@@ -239,13 +239,13 @@ func (l *RandomLog) incarnation(name fsm.NodeName) fsm.Incarnation {
 
 func (l *RandomLog) tick() fsm.Command {
 	t := &fsm.Tick{ElapsedMS: uint32(l.pick(1500))}
-	var heard []fsm.Incarnation
+	var renewed []fsm.Incarnation
 	for n := range l.state.Nodes() {
-		if l.pick(3) > 0 && n.Incarnation.Generation() == l.state.Meta().Generation { // one bitmap does not reach further
-			heard = append(heard, n.Incarnation)
+		if l.pick(3) > 0 && n.Incarnation.Generation() == l.state.Meta().Generation { // a bitmap cannot span generations
+			renewed = append(renewed, n.Incarnation)
 		}
 	}
-	t.Base, t.Bits = bitmap(heard)
+	t.Base, t.Bits = bitmap(renewed)
 	return t
 }
 
@@ -258,7 +258,7 @@ func (l *RandomLog) registerAs(name fsm.NodeName) fsm.Command {
 	}
 }
 
-// exit is the end of a node's process, and a wait that is sometimes too short.
+// exit generates evidence of an exit, which is sometimes missing or has too short a wait.
 func (l *RandomLog) exit(name fsm.NodeName) fsm.Exit {
 	if l.pick(3) == 0 {
 		return fsm.Exit{}
@@ -315,7 +315,7 @@ func (l *RandomLog) tables() []fsm.TableSpec {
 	return specs
 }
 
-// addTables likes to add again what is still being dropped: that is held, and must be.
+// addTables prefers tables that are still being dropped, to exercise held ranges.
 func (l *RandomLog) addTables() fsm.Command {
 	m := &fsm.AddTables{Changefeed: l.feedName(), Start: fsm.At(uint64(l.pick(100))), Tables: l.tables()}
 	if l.pick(3) > 0 {
@@ -344,7 +344,7 @@ func (l *RandomLog) dropTables() fsm.Command {
 	return m
 }
 
-// someDispatcher is mostly one that is there.
+// someDispatcher picks a dispatcher, occasionally one that does not exist.
 func (l *RandomLog) someDispatcher() fsm.Dispatcher {
 	n := l.state.DispatcherCount()
 	if n == 0 || l.pick(20) == 0 {
@@ -359,8 +359,8 @@ func (l *RandomLog) someDispatcher() fsm.Dispatcher {
 	return fsm.Dispatcher{ID: 1}
 }
 
-// eager finds, in one of three, a dispatcher that has the property, if there is one: what is rare is asked more often.
-func (l *RandomLog) eager(is func(fsm.Dispatcher) bool) fsm.Dispatcher {
+// preferring picks a dispatcher. One time in three it looks for one that matches, so that rare states get more coverage.
+func (l *RandomLog) preferring(is func(fsm.Dispatcher) bool) fsm.Dispatcher {
 	if l.pick(3) == 0 {
 		var found []fsm.Dispatcher
 		for row := range l.state.Dispatchers() {
@@ -375,7 +375,7 @@ func (l *RandomLog) eager(is func(fsm.Dispatcher) bool) fsm.Dispatcher {
 	return l.someDispatcher()
 }
 
-// interesting is what is in a split or a merge, and what a removal holds.
+// interesting reports whether the dispatcher is in a Split or Merge, or is held by a removal.
 func (l *RandomLog) interesting(row fsm.Dispatcher) bool {
 	if op, ok := l.state.Operator(row.Slot); ok {
 		return op.Kind == fsm.OpSplit || op.Kind == fsm.OpMerge
@@ -385,7 +385,7 @@ func (l *RandomLog) interesting(row fsm.Dispatcher) bool {
 }
 
 func (l *RandomLog) admit() fsm.Command {
-	row := l.eager(l.interesting)
+	row := l.preferring(l.interesting)
 	switch l.pick(8) {
 	case 0:
 		return l.split(row)
@@ -412,7 +412,7 @@ func (l *RandomLog) admit() fsm.Command {
 }
 
 func (l *RandomLog) cancel() fsm.Command {
-	if op := l.eager(l.interesting).Slot; op != 0 && l.pick(3) > 0 {
+	if op := l.preferring(l.interesting).Slot; op != 0 && l.pick(3) > 0 {
 		return &fsm.CancelOperator{Op: op}
 	}
 	last := l.state.Meta().LastEpoch
@@ -426,25 +426,25 @@ func (l *RandomLog) reached(row fsm.Dispatcher, epoch fsm.Epoch) fsm.PlacementPo
 	}
 }
 
-// report is mostly by the owner about its placements, and sometimes by anybody about anything.
+// report generates placement reports, usually from the owner and sometimes from a random node.
 func (l *RandomLog) report() fsm.Command {
-	row := l.eager(func(row fsm.Dispatcher) bool { return row.Phase == fsm.Starting || row.Phase == fsm.Stopping })
+	row := l.preferring(func(row fsm.Dispatcher) bool { return row.Phase == fsm.Starting || row.Phase == fsm.Stopping })
 	owner, ok := l.state.NodeOf(row.Incarnation)
 	if !ok || l.pick(12) == 0 {
 		owner.Name = l.nodeName()
 		owner.Incarnation = l.incarnation(owner.Name)
 	}
 	m := &fsm.ReportPlacements{Node: owner.Name, Incarnation: owner.Incarnation}
-	m.Reports = append(m.Reports, l.word(row))
+	m.Reports = append(m.Reports, l.placementReport(row))
 	for other := range l.state.DispatchersOn(owner.Incarnation) {
 		if other.ID != row.ID && l.pick(3) == 0 {
-			m.Reports = append(m.Reports, l.word(other))
+			m.Reports = append(m.Reports, l.placementReport(other))
 		}
 	}
 	return m
 }
 
-func (l *RandomLog) word(row fsm.Dispatcher) fsm.PlacementReport {
+func (l *RandomLog) placementReport(row fsm.Dispatcher) fsm.PlacementReport {
 	epoch := row.Epoch
 	if l.pick(10) == 0 {
 		epoch -= min(epoch, fsm.Epoch(l.pick(4)))

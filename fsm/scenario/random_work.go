@@ -2,9 +2,7 @@ package scenario
 
 import "github.com/weir-project/weir/fsm"
 
-// What a random log does with spans, drains and runs.
-
-// split cuts at keys inside the span, mostly, and sends the children to nodes, sometimes.
+// split generates a Split, usually with valid keys and sometimes with targets.
 func (l *RandomLog) split(row fsm.Dispatcher) fsm.Command {
 	m := &fsm.AdmitOperator{Op: fsm.OpSplit, Dispatcher: row.ID}
 	var keys []string
@@ -26,7 +24,7 @@ func (l *RandomLog) split(row fsm.Dispatcher) fsm.Command {
 	return m
 }
 
-// merge takes a dispatcher and its next neighbours, and sometimes anybody.
+// merge generates a Merge of adjacent dispatchers, sometimes adding a random one.
 func (l *RandomLog) merge(row fsm.Dispatcher) fsm.Command {
 	m := &fsm.AdmitOperator{Op: fsm.OpMerge, Sources: []fsm.DispatcherID{row.ID}}
 	end := row.Span.End
@@ -66,7 +64,7 @@ func (l *RandomLog) drain() fsm.Command {
 
 func (l *RandomLog) resume() fsm.Command { return l.resumeOf(l.feedName()) }
 
-// resumeOf goes back below the watermark in one of four.
+// resumeOf generates a resume, sometimes with a rewind.
 func (l *RandomLog) resumeOf(name string) fsm.Command {
 	m := &fsm.ResumeChangefeed{Name: name}
 	if feed, ok := l.state.Changefeed(name); ok && l.pick(3) == 0 {
@@ -87,7 +85,7 @@ func (l *RandomLog) updateChangefeed() fsm.Command {
 	return m
 }
 
-// checkpoint is mostly as far as the state and the nodes' minima allow, which here are what the state stores.
+// checkpoint generates an AdvanceCheckpoint that is usually within the state's bound.
 func (l *RandomLog) checkpoint() fsm.Command {
 	feed, _ := l.state.Changefeed(l.feedName())
 	bound, _ := l.state.CheckpointBound(feed)

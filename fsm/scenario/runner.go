@@ -10,34 +10,33 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-var errBatch = errors.New("write batch alone on its line (entry-term= may stand before it), and its commands indented below it")
+var errBatch = errors.New("write batch alone on its line (entry-term= may precede it), and its commands indented below it")
 
-// Options change how a script is run. The zero value is right for users.
+// Options configures Run. The zero value is ready to use.
 type Options struct {
 	// Cell is called for each cell of the admission table that the script visits; nil is allowed.
 	Cell func(cell fsm.Cell)
 }
 
-// Result is what running a script gave.
+// Result is the outcome of running a script.
 type Result struct {
-	// Script is the script with the output that it really gave; what Run read up to a mistake, if there was one.
+	// Script is the script with its actual output, up to the first error.
 	Script string
-	// Mismatches are the blocks whose expected output was another one.
+	// Mismatches lists the blocks whose output differed from the expected output.
 	Mismatches []Mismatch
 	// Entries counts the log entries.
 	Entries uint64
 }
 
-// Mismatch is a block that printed something else than the script expects.
+// Mismatch is a block whose actual and expected output differ.
 type Mismatch struct {
 	Name      string // of the script
 	Line      int    // where the block begins
 	Want, Got []string
 }
 
-// Run reads a script and carries it out. Blocks with expected output are compared; a difference is a Mismatch, not an
-// error, and the script goes on. An error is a mistake in the script or a broken invariant: it names the script and the
-// line, and ends the run.
+// Run executes a script. Unexpected output is recorded as a Mismatch, and execution continues. A syntax error or an
+// invariant violation ends the run with an error that names the script and line.
 func Run(r io.Reader, name string, o Options) (Result, error) {
 	pieces, err := readScript(r)
 	if err != nil {
@@ -47,7 +46,7 @@ func Run(r io.Reader, name string, o Options) (Result, error) {
 	return run.all(pieces)
 }
 
-// runner carries out one script.
+// runner executes one script.
 type runner struct {
 	name    string
 	world   *world
@@ -75,7 +74,7 @@ func (r *runner) all(pieces []piece) (Result, error) {
 	return r.result, err
 }
 
-// block carries out a block, copies it, and compares its output.
+// block executes a block, copies it to the result, and compares its output.
 func (r *runner) block(b *block) error {
 	for _, l := range b.commands {
 		r.out.line("%s", l.text)
@@ -90,7 +89,7 @@ func (r *runner) block(b *block) error {
 	var p printer
 	for _, s := range statements {
 		if err = r.statement(s, &p); err != nil {
-			err = r.complain(s, err, &p)
+			err = r.annotate(s, err, &p)
 			break
 		}
 	}
@@ -102,8 +101,8 @@ func (r *runner) block(b *block) error {
 	return err
 }
 
-// complain says at which line a statement went wrong; a broken invariant is part of the output.
-func (r *runner) complain(s statement, err error, p *printer) error {
+// annotate adds the statement's line number to err. It also prints invariant violations to the output.
+func (r *runner) annotate(s statement, err error, p *printer) error {
 	if broken := (violation{}); errors.As(err, &broken) {
 		p.line("%s", broken.Error())
 	}
@@ -164,24 +163,24 @@ func (r *runner) statement(s statement, p *printer) error {
 	if v.build != nil {
 		return r.world.command(c, p)
 	}
-	return r.world.look(v, c, p)
+	return r.world.runAction(v, c, p)
 }
 
-// look carries out a verb that is no command of the log.
-func (w *world) look(v verb, c call, p *printer) error {
+// runAction executes a verb that does not append to the log.
+func (w *world) runAction(v verb, c call, p *printer) error {
 	if len(c.envelope) > 0 || c.name != "" {
-		return fmt.Errorf("%s takes nothing before it: it is no command of the log", c.verb)
+		return fmt.Errorf("%s takes nothing before it: it is not a log command", c.verb)
 	}
 	a := newArgs(w, c)
 	err := v.act(w, a, p)
-	if fault := a.finish(); fault != nil {
-		return fmt.Errorf("%w; usage: %s", fault, strings.TrimSpace(v.name+" "+v.usage))
+	if usageErr := a.finish(); usageErr != nil {
+		return fmt.Errorf("%w; usage: %s", usageErr, strings.TrimSpace(v.name+" "+v.usage))
 	}
 	return err
 }
 
-// outer takes what stands before a verb and belongs to the entry.
-func (w *world) outer(c *call) (term, times uint64, err error) {
+// entryOptions consumes the envelope parameters that apply to the whole entry.
+func (w *world) entryOptions(c *call) (term, times uint64, err error) {
 	a := &args{world: w, keys: c.envelope}
 	term, times = a.number("entry-term", 0, 64), a.number("times", 1, 32)
 	c.envelope = a.keys
@@ -191,13 +190,13 @@ func (w *world) outer(c *call) (term, times uint64, err error) {
 	return term, times, a.err
 }
 
-// command carries out one command in an entry of its own, as often as it says.
+// command applies one command in its own entry, repeated as often as times= specifies.
 func (w *world) command(c call, p *printer) error {
-	entryTerm, times, err := w.outer(&c)
+	entryTerm, times, err := w.entryOptions(&c)
 	if err != nil {
 		return err
 	}
-	done := entryPrint{calls: []call{c}, before: w.state.View()}
+	done := appliedEntry{calls: []call{c}, before: w.state.View()}
 	for done.times < times {
 		again := c
 		again.envelope = slices.Clone(c.envelope)
@@ -205,7 +204,7 @@ func (w *world) command(c call, p *printer) error {
 		if err != nil {
 			return err
 		}
-		if done.verdicts, err = w.enter(entryTerm, []fsm.Proposal{proposal}); err != nil {
+		if done.verdicts, err = w.propose(entryTerm, []fsm.Proposal{proposal}); err != nil {
 			return err
 		}
 		done.times++
@@ -218,16 +217,16 @@ func (w *world) command(c call, p *printer) error {
 	return nil
 }
 
-// batch carries out several commands in one entry. All of them are built from the state before it.
+// batch applies several commands in one entry. All are built from the state before that entry.
 func (w *world) batch(outer call, inner []line, p *printer) error {
-	entryTerm, times, err := w.outer(&outer)
+	entryTerm, times, err := w.entryOptions(&outer)
 	switch {
 	case err != nil:
 		return err
 	case len(inner) == 0 || times != 1 || outer.name != "" || len(outer.envelope) > 0 || len(outer.params) > 0:
 		return errBatch
 	}
-	done := entryPrint{before: w.state.View(), times: 1, batch: true}
+	done := appliedEntry{before: w.state.View(), times: 1, batch: true}
 	var proposals []fsm.Proposal
 	for _, l := range inner {
 		c, err := parseCall(l)
@@ -240,15 +239,15 @@ func (w *world) batch(outer call, inner []line, p *printer) error {
 		}
 		done.calls, proposals = append(done.calls, c), append(proposals, proposal)
 	}
-	if done.verdicts, err = w.enter(entryTerm, proposals); err != nil {
+	if done.verdicts, err = w.propose(entryTerm, proposals); err != nil {
 		return err
 	}
 	w.printEntry(p, done)
 	return w.checkInvariants()
 }
 
-// enter fills in the term and applies.
-func (w *world) enter(entryTerm uint64, proposals []fsm.Proposal) ([]fsm.Verdict, error) {
+// propose fills in default terms and applies the entry.
+func (w *world) propose(entryTerm uint64, proposals []fsm.Proposal) ([]fsm.Verdict, error) {
 	if entryTerm == 0 {
 		entryTerm = w.term
 	}

@@ -67,7 +67,7 @@ func TestMistakesNameFileLineAndWhatWasExpected(t *testing.T) {
 		"\n\nadd\n":                 `test.txt:3: want a dispatcher, d1 or $NAME here; usage: add DISPATCHER NODE [epoch=EPOCH]`,
 		"add d1\n":                  `test.txt:1: want the destination here`,
 		"add n1 d1\n":               `test.txt:1: n1: want a dispatcher, d1 or $NAME`,
-		"add d1 n1 n2\n":            `test.txt:1: n2 is one word too many`,
+		"add d1 n1 n2\n":            `test.txt:1: n2 is an unexpected argument`,
 		"add d1 n1 to=n2\n":         `test.txt:1: to= is not a parameter of this verb`,
 		"add $x n1\n":               `test.txt:1: $x is not known: write $x = VERB ... above it`,
 		opening + "$a = add d1 n1\nadd $a.2 n1\n":      `test.txt:4: $a.2: the command made 0 dispatchers`,
@@ -78,18 +78,18 @@ func TestMistakesNameFileLineAndWhatWasExpected(t *testing.T) {
 		"split d1 spans=a-b\n":                         `test.txt:1: spans=a-b: want START..END`,
 		"merge d1,n2\n":                                `test.txt:1: n2: want a dispatcher, d1 or $NAME`,
 		"say n1 shouts\n":                              `test.txt:1: shouts: want waiting, written, passed, not-begun or unknown`,
-		"say n1 waiting f rows@x\n":                    `test.txt:1: rows@x: want an event, ddl@TS or sync@TS`,
+		"say n1 waiting f rows@x\n":                    `test.txt:1: rows@x: want a barrier, ddl@TS or sync@TS`,
 		"say n1 waiting f ddl@1 all hash=1\n":          `test.txt:1: hash=1: want hash=wrong`,
 		"say n1 waiting f ddl@1 d1 rename=s.a\n":       `test.txt:1: rename=s.a: want FROM>TO`,
 		"say n1 waiting f ddl@1 d1 tables=a\n":         `test.txt:1: a: want SCHEMA.NAME`,
 		"say n1 waiting f ddl@1 d1 influence=some\n":   `test.txt:1: influence=some: want tables, schema, all or a number`,
 		"decide f ddl@1 perhaps\n":                     `test.txt:1: perhaps: want written, write-again, skip or a number`,
 		"admit-many some\n":                            `test.txt:1: some: want all, or nothing`,
-		"admit-many\n  tick\n":                         `test.txt:1: tick is no operator`,
+		"admit-many\n  tick\n":                         `test.txt:1: tick is not an operator`,
 		"admit-many\n  req=a add d1 n1\n":              `test.txt:1: add: want add, move, remove, split, merge or admit, with nothing before it`,
 		"admit-many\n  add d1\n":                       `test.txt:1: want the destination here`,
 		"admit-many\n  add \"\n":                       `test.txt:2: a quote is not closed`,
-		"dry-run state\n":                              `test.txt:1: state is no command of the log`,
+		"dry-run state\n":                              `test.txt:1: state is not a log command`,
 		"dry-run add d1\n":                             `test.txt:1: want the destination here`,
 		"tick n9\n":                                    `test.txt:1: n9 has no incarnation: register it, or name one as #INCARNATION`,
 		"tick base=1 bits=12\n":                        `test.txt:1: bits=12: want digits 0 and 1`,
@@ -114,16 +114,16 @@ func TestMistakesNameFileLineAndWhatWasExpected(t *testing.T) {
 		"$a = state\n":                                 `test.txt:1: state takes nothing before it`,
 		"req=a state\n":                                `test.txt:1: state takes nothing before it`,
 		"explain\n":                                    `test.txt:1: there is no verdict to explain`,
-		"req=a\n":                                      `test.txt:1: nothing to do here: write a verb`,
+		"req=a\n":                                      `test.txt:1: missing verb`,
 		"when=now tick\n":                              `test.txt:1: when= is not known before a verb`,
 		"times=0 tick\n":                               `test.txt:1: times=0: want at least one`,
-		"  tick\n":                                     `test.txt:1: an indented line belongs to a batch above it, and there is none`,
-		"tick\n  tick\n":                               `test.txt:2: an indented line belongs to a batch or to admit-many, and the line above is none`,
+		"  tick\n":                                     `test.txt:1: indented line without a preceding batch`,
+		"tick\n  tick\n":                               `test.txt:2: only batch and admit-many take indented lines`,
 		"batch\n":                                      `test.txt:1: write batch alone on its line`,
 		"$b = batch\n  tick\n":                         `test.txt:1: write batch alone on its line`,
-		"batch\n  tick\n  state\n":                     `test.txt:3: state is no command of the log: a batch holds only those`,
+		"batch\n  tick\n  state\n":                     `test.txt:3: state is not a log command: batch and dry-run require one`,
 		"batch\n  tick\n  entry-term=3 tick\n":         `test.txt:3: entry-term= is not known before a verb`,
-		"tick\nbare\n":                                 `test.txt:2: bare stands first in a script`,
+		"tick\nbare\n":                                 `test.txt:2: bare must be the first command of a script`,
 	} {
 		_, err := run(t, script)
 		require.ErrorContains(t, err, want, "%s", script)
@@ -198,7 +198,7 @@ func TestABrokenInvariantEndsTheScript(t *testing.T) {
 		pieces, err := readScript(strings.NewReader(opening + "tick\n" + fifth + "\n----\n\nregister n2\n"))
 		require.NoError(t, err)
 		r := runner{name: "test.txt", world: newWorld(nil)}
-		r.world.holds = func(v *fsm.View) error {
+		r.world.invariants = func(v *fsm.View) error {
 			if v.Meta().Index == 5 {
 				return broken
 			}

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// separator stands between the commands of a block and its expected output.
+// separator divides a block's commands from its expected output.
 const separator = "----"
 
 // line is one line of a script with its number.
@@ -21,7 +21,7 @@ type line struct {
 type block struct {
 	commands []line // comments included
 	expected []line
-	expects  bool // a separator was there
+	expects  bool // the block has a separator
 }
 
 // piece is a block, or a line between blocks that is kept as it is.
@@ -72,7 +72,7 @@ func (b *block) add(l line) {
 	}
 }
 
-// statement is a command line; a batch has more of them inside.
+// statement is a command line and the lines indented below it.
 type statement struct {
 	line
 	inner []line
@@ -96,7 +96,7 @@ func (b *block) statements() ([]statement, error) {
 	return all, nil
 }
 
-// lineError is a mistake in a line of a script, or what came of the line.
+// lineError is an error at a line of a script.
 type lineError struct {
 	number int
 	err    error
@@ -104,10 +104,10 @@ type lineError struct {
 
 func (e lineError) Error() string { return fmt.Sprintf("line %d: %s", e.number, e.err) }
 
-// Unwrap gives the mistake without the line.
+// Unwrap returns the underlying error.
 func (e lineError) Unwrap() error { return e.err }
 
 var (
-	errNoBatch  = errors.New("an indented line belongs to a batch above it, and there is none")
-	errNotBatch = errors.New("an indented line belongs to a batch or to admit-many, and the line above is none")
+	errNoBatch  = errors.New("indented line without a preceding batch")
+	errNotBatch = errors.New("only batch and admit-many take indented lines")
 )

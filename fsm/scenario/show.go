@@ -7,14 +7,14 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// showState prints the whole state, or what concerns one dispatcher, changefeed or node.
+// showState prints the whole state, or one dispatcher, changefeed or node.
 func showState(w *world, a *args, p *printer) error {
 	v := w.state.View()
 	if !a.more() {
 		showAll(p, v)
 		return nil
 	}
-	name := a.plain[0]
+	name := a.positional[0]
 	if n, ok := v.Node(fsm.NodeName(name)); ok {
 		a.word("a node")
 		showNode(p, v, n)
@@ -32,7 +32,7 @@ func showState(w *world, a *args, p *printer) error {
 	if row, ok := v.Dispatcher(id); ok {
 		showDispatcher(p, v, row)
 	} else if a.err == nil {
-		p.line("%s: not there", dispatcherWord(id))
+		p.line("%s: not there", formatDispatcher(id))
 	}
 	return nil
 }
@@ -59,19 +59,19 @@ func showAll(p *printer, v *fsm.View) {
 
 func showNode(p *printer, v *fsm.View, n fsm.Node) {
 	load := v.Load(n.Incarnation)
-	line := facts{"node", wordsOf(v).life(n.Name, n.Incarnation), n.Status.String()}
+	line := fields{"node", formatterFor(v).node(n.Name, n.Incarnation), n.Status.String()}
 	line.add("lease=%d tick=%d placements=%d", n.LeaseMS, n.LastTick, load.Placements)
 	line.addIf(n.Draining, "%s left=%d", drainLine(n), v.DrainLeft(n))
 	p.line("%s", line.String())
 }
 
 func showChangefeed(p *printer, v *fsm.View, f fsm.Changefeed) {
-	line := facts{"changefeed", quote(f.Name), f.Status.String()}
+	line := fields{"changefeed", quote(f.Name), f.Status.String()}
 	line.add("run=%d watermark=%s", f.Run, f.Watermark)
 	line.addIf(f.SyncPointEvery != 0, "sync-points=%d", f.SyncPointEvery)
 	line.addIf(f.Chain != fsm.Position{}, "chain=%s", f.Chain)
 	line.addIf(f.Granted != fsm.Position{}, "granted=%s", f.Granted)
-	line.addIf(f.Reason != "", "reason=%s detail=%s by %s", quote(f.Reason), quote(f.Detail), dispatcherWord(f.FailedBy))
+	line.addIf(f.Reason != "", "reason=%s detail=%s by %s", quote(f.Reason), quote(f.Detail), formatDispatcher(f.FailedBy))
 	p.line("%s", line.String())
 	for b := range v.Barriers(f.ID) {
 		p.line("%s %s, %s", barrierName(v, b), specLine(b.Spec), barrierLine(v, b))
@@ -87,22 +87,22 @@ func showChangefeed(p *printer, v *fsm.View, f fsm.Changefeed) {
 }
 
 func showDispatcher(p *printer, v *fsm.View, row fsm.Dispatcher) {
-	p.line("%s %s: %s", dispatcherWord(row.ID), spanLine(v, row), placementLine(v, row))
+	p.line("%s %s: %s", formatDispatcher(row.ID), spanLine(v, row), placementLine(v, row))
 }
 
 func showOperator(p *printer, v *fsm.View, op fsm.Operator) {
-	word := wordsOf(v)
-	p.line("op %s: %s", word.operator(op.ID), operatorLine(word, op))
+	fm := formatterFor(v)
+	p.line("op %s: %s", fm.operator(op.ID), operatorLine(fm, op))
 }
 
-// showOrders prints what a node has still to do, as the leader would tell it now.
+// showOrders prints a node's pending orders.
 func showOrders(w *world, a *args, p *printer) error {
 	l := a.node()
 	v := w.state.View()
-	word := wordsOf(v)
-	p.line("orders for %s term=%d index=%d", word.life(l.node, l.inc), v.Meta().Term, v.Meta().Index)
+	fm := formatterFor(v)
+	p.line("orders for %s term=%d index=%d", fm.node(l.node, l.inc), v.Meta().Term, v.Meta().Index)
 	for o := range v.Orders(l.inc) {
-		p.line("%s", orderLine(word, o))
+		p.line("%s", orderLine(fm, o))
 	}
 	for o := range v.BarrierOrders(l.inc) {
 		p.line("%s", barrierOrderLine(v, o))
@@ -126,18 +126,18 @@ func showOperators(w *world, _ *args, p *printer) error {
 func showHistory(w *world, a *args, p *printer) error {
 	id := a.dispatcher()
 	v := w.state.View()
-	p.line("history of %s, oldest first", dispatcherWord(id))
+	p.line("history of %s, oldest first", formatDispatcher(id))
 	for r := range v.History(id) {
-		p.line("%s", recordLine(wordsOf(v), r))
+		p.line("%s", recordLine(formatterFor(v), r))
 	}
 	return nil
 }
 
-// explain prints the sentence that people get for a verdict, or why something stands as it does.
+// explain prints a verdict's message, or the explanation of an object.
 func explain(w *world, a *args, p *printer) error {
 	v := w.state.View()
 	if a.more() {
-		switch a.plain[0] {
+		switch a.positional[0] {
 		case "dispatcher":
 			a.word("dispatcher")
 			printExplanation(p)(v.ExplainDispatcher(a.dispatcher()))
@@ -177,7 +177,7 @@ func printExplanation(p *printer) func(e fsm.Explanation, known bool) {
 		}
 		p.line("%s", e.Subject)
 		for _, l := range e.Lines {
-			line := facts{}
+			line := fields{}
 			line.addIf(l.Index != 0, "since %d", l.Index)
 			line.addIf(l.By != "", "by %s", quote(l.By))
 			line.add("%s", l.Text)
@@ -186,11 +186,11 @@ func printExplanation(p *printer) func(e fsm.Explanation, known bool) {
 	}
 }
 
-// dryRun prints the verdict that a command would get now, and makes sure that asking has changed nothing.
+// dryRun prints the verdict that a command would get, and verifies that the state is unchanged.
 func dryRun(w *world, a *args, p *printer) error {
 	verb := a.word("a verb")
 	c := call{verb: verb, params: a.all[1:]}
-	a.plain, a.keys = nil, nil
+	a.positional, a.keys = nil, nil
 	proposal, err := w.proposal(c)
 	if err != nil {
 		return err
@@ -214,7 +214,7 @@ func showBarriers(w *world, _ *args, p *printer) error {
 		for b := range v.Barriers(feed.ID) {
 			p.line("%s %s, %s", barrierName(v, b), specLine(b.Spec), barrierLine(v, b))
 			for row := range v.BarrierMissing(b) {
-				p.line("  missing %s: %s", dispatcherWord(row.ID), placementLine(v, row))
+				p.line("  missing %s: %s", formatDispatcher(row.ID), placementLine(v, row))
 			}
 		}
 	}
@@ -230,7 +230,7 @@ func showHash(w *world, _ *args, p *printer) error {
 	return nil
 }
 
-// check is for people who want to see it: invariants are checked after every entry anyhow.
+// check makes the invariant check, which runs after every entry anyway, visible in the output.
 func check(w *world, _ *args, p *printer) error {
 	if err := w.checkInvariants(); err != nil {
 		return err
@@ -239,7 +239,7 @@ func check(w *world, _ *args, p *printer) error {
 	return nil
 }
 
-// snapshot writes the state out, reads it back, and goes on with what was read.
+// snapshot replaces the state with one restored from its own snapshot.
 func snapshot(w *world, _ *args, p *printer) error {
 	restored, err := roundTrip(w.state.View())
 	if err != nil {

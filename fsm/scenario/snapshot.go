@@ -21,7 +21,7 @@ func roundTrip(v *fsm.View) (*fsm.State, error) {
 	return s, nil
 }
 
-// backup keeps the state as it is now.
+// backup saves the current state under a name.
 func backup(w *world, a *args, p *printer) error {
 	name := a.word("a name for the backup")
 	w.backups[name] = w.state.View()
@@ -29,7 +29,7 @@ func backup(w *world, a *args, p *printer) error {
 	return nil
 }
 
-// restore goes on with the state of a backup, by way of its snapshot; whatever came after it never was.
+// restore replaces the state with a backup, through the snapshot codec. Later entries are lost.
 func restore(w *world, a *args, p *printer) error {
 	name := a.word("the name of a backup")
 	view, ok := w.backups[name]

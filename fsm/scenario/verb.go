@@ -8,20 +8,20 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// verb is one word that a script can say. Exactly one of build and act is set.
+// verb is a keyword of the script language. Exactly one of build and act is set.
 type verb struct {
 	name string
 	// usage shows the parameters.
 	usage string
-	// build makes a command of the log.
+	// build returns the command to append to the log.
 	build func(a *args) fsm.Command
-	// act looks at the state, or exchanges it for an equal one, and prints.
+	// act runs a verb that does not append to the log.
 	act func(w *world, a *args, p *printer) error
-	// nests: indented commands below it are its own.
+	// nests is set if the verb takes indented commands.
 	nests bool
 }
 
-// verbs lists everything that a script can say.
+// verbs returns the verb table.
 func verbs() []verb {
 	return []verb{
 		// The cluster.
@@ -61,11 +61,11 @@ func verbs() []verb {
 		{name: "admit", usage: "add|move|remove|stop|split|merge|NUMBER [DISPATCHER] [from=NODE|*] [to=NODE] [epoch=EPOCH]", build: buildAdmit},
 		{name: "admit-many", usage: "[all]", build: buildAdmitMany, nests: true},
 		{name: "cancel", usage: "OPERATOR", build: buildCancel},
-		// Events and watermarks.
+		// Barriers and watermarks.
 		{name: "say", usage: "NODE waiting|written|passed|not-begun|unknown CHANGEFEED ddl@TS|sync@TS (PLACEMENT...|all [except=DISPATCHER,...] [hash=wrong]) [run=RUN] [perm=PERMISSION] [earlier=POSITION] [SPEC]", build: buildSay},
 		{name: "decide", usage: "CHANGEFEED ddl@TS|sync@TS written|write-again|skip [run=RUN] [perm=PERMISSION]", build: buildDecide},
 		{name: "checkpoint", usage: "CHANGEFEED to=POSITION [NODE|*=POSITION]... [wrong=NODE,...] [run=RUN]", build: buildCheckpoint},
-		// Looking.
+		// Inspection and snapshots.
 		{name: "state", usage: "[DISPATCHER|CHANGEFEED|NODE]", act: showState},
 		{name: "orders", usage: "NODE", act: showOrders},
 		{name: "operators", usage: "", act: showOperators},
@@ -81,13 +81,13 @@ func verbs() []verb {
 	}
 }
 
-// batchVerb stands above the indented commands of one entry, bareVerb at the top of a script that opens its own cluster.
+// batchVerb groups indented commands into one entry. bareVerb, at the top of a script, disables the automatic bootstrap.
 const (
 	batchVerb = "batch"
 	bareVerb  = "bare"
 )
 
-var errBare = errors.New(bareVerb + " stands first in a script: here a cluster has begun already")
+var errBare = errors.New(bareVerb + " must be the first command of a script")
 
 func verbNamed(name string) (verb, error) {
 	if name == bareVerb {

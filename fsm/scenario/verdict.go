@@ -8,8 +8,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// entryPrint is an entry that was applied, or several equal ones in a row.
-type entryPrint struct {
+// appliedEntry is an entry that was applied, or several equal ones in a row.
+type appliedEntry struct {
 	calls    []call
 	verdicts []fsm.Verdict
 	before   *fsm.View
@@ -17,10 +17,10 @@ type entryPrint struct {
 	batch    bool
 }
 
-// printEntry prints the verdicts of an entry, remembers them under their names, and prints what has changed.
-func (w *world) printEntry(p *printer, e entryPrint) {
+// printEntry prints an entry's verdicts and state changes, and binds the verdicts to their names.
+func (w *world) printEntry(p *printer, e appliedEntry) {
 	after := w.state.View()
-	born := bornBetween(e.before, after)
+	created := createdBetween(e.before, after)
 	indent := ""
 	switch {
 	case e.batch:
@@ -32,7 +32,7 @@ func (w *world) printEntry(p *printer, e entryPrint) {
 		indent = strconv.FormatUint(w.index, 10) + " "
 	}
 	for i, c := range e.calls {
-		w.last = memory{verdict: e.verdicts[i], born: born}
+		w.last = binding{verdict: e.verdicts[i], created: created}
 		if c.name != "" {
 			w.names[c.name] = w.last
 		}
@@ -44,23 +44,23 @@ func (w *world) printEntry(p *printer, e entryPrint) {
 
 func printItems(p *printer, after *fsm.View, v fsm.Verdict) {
 	for i, item := range v.Items {
-		line := facts{item.Reason.String()}
-		line = append(line, factWords(wordsOf(after), item.Facts)...)
+		line := fields{item.Reason.String()}
+		line = append(line, formatFacts(formatterFor(after), item.Facts)...)
 		p.line("  item %d: %s", i+1, line.String())
 	}
 }
 
 func verdictLine(c call, after *fsm.View, v fsm.Verdict) string {
-	line := facts{v.Reason.String()}
-	line = append(line, factWords(wordsOf(after), v.Facts)...)
+	line := fields{v.Reason.String()}
+	line = append(line, formatFacts(formatterFor(after), v.Facts)...)
 	line.addIf(v.Replayed, "replayed=%d", v.Index)
-	word := wordsOf(after)
+	fm := formatterFor(after)
 	if len(v.RefusedNames) > 0 {
-		var refused []string
+		var rejected []string
 		for _, inc := range v.RefusedNames {
-			refused = append(refused, word.inc(inc))
+			rejected = append(rejected, fm.inc(inc))
 		}
-		line.add("refused=%s", strings.Join(refused, ","))
+		line.add("refused=%s", strings.Join(rejected, ","))
 	}
 	if len(v.Reports) > 0 {
 		var reports []string
@@ -73,15 +73,15 @@ func verdictLine(c call, after *fsm.View, v fsm.Verdict) string {
 	return line.String()
 }
 
-// factWords prints the facts that are set, in one order for all verdicts.
-func factWords(word words, f fsm.Facts) facts {
-	var line facts
-	line.addIf(f.Operator != 0, "op=%s", word.operator(f.Operator))
+// formatFacts formats the non-zero facts in a fixed order.
+func formatFacts(fm formatter, f fsm.Facts) fields {
+	var line fields
+	line.addIf(f.Operator != 0, "op=%s", fm.operator(f.Operator))
 	line.addIf(f.OperatorKind != 0, "kind=%s", f.OperatorKind)
 	line.addIf(f.Result != 0, "result=%s", f.Result)
-	line.addIf(f.Dispatcher != 0, "dispatcher=%s", dispatcherWord(f.Dispatcher))
-	line.addIf(f.Epoch != 0, "epoch=%s", word.epoch(f.Epoch))
-	line.addIf(f.Node != "" || f.Incarnation != 0, "node=%s", word.life(f.Node, f.Incarnation))
+	line.addIf(f.Dispatcher != 0, "dispatcher=%s", formatDispatcher(f.Dispatcher))
+	line.addIf(f.Epoch != 0, "epoch=%s", fm.epoch(f.Epoch))
+	line.addIf(f.Node != "" || f.Incarnation != 0, "node=%s", fm.node(f.Node, f.Incarnation))
 	line.addIf(f.LeaseMS != 0, "lease=%d", f.LeaseMS)
 	line.addIf(f.Changefeed != "", "changefeed=%s", quote(f.Changefeed))
 	line.addIf(f.ChangefeedID != 0, "changefeed-id=%d", f.ChangefeedID)

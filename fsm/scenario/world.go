@@ -8,31 +8,31 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-// world is what a script acts on: one state machine, its log's next index and term, and the names that were given.
+// world is a script's environment: the state machine, the log's last index and term, and the $NAME bindings.
 type world struct {
 	state *fsm.State
 	cell  func(fsm.Cell)
 	index uint64
 	term  uint64
-	names map[string]memory
-	last  memory
+	names map[string]binding
+	last  binding
 	// rules is the simulated feature level. The recorded one starts at 1, since scripts print it and hash it.
 	rules uint32
-	// backups are states that the script can go back to.
+	// backups holds the states saved by the backup verb.
 	backups map[string]*fsm.View
-	// holds checks the invariants; they are checked after every entry.
-	holds func(v *fsm.View) error
+	// invariants is called after every entry.
+	invariants func(v *fsm.View) error
 }
 
-// memory is what $NAME stands for: a verdict, and the dispatchers that its entry made. What a use of the name means
-// (operator, epoch, node, index, dispatcher) is decided where it is used.
-type memory struct {
+// binding is the value of a $NAME: a verdict and the dispatchers that its entry created. The context of each use selects the
+// operator, epoch, node, index or dispatcher.
+type binding struct {
 	verdict fsm.Verdict
-	born    []fsm.DispatcherID
+	created []fsm.DispatcherID
 }
 
 func newWorld(cell func(fsm.Cell)) *world {
-	w := &world{state: fsm.New(), cell: cell, term: firstTerm, names: map[string]memory{}, backups: map[string]*fsm.View{}, holds: (*fsm.View).CheckInvariants}
+	w := &world{state: fsm.New(), cell: cell, term: firstTerm, names: map[string]binding{}, backups: map[string]*fsm.View{}, invariants: (*fsm.View).CheckInvariants}
 	w.rules = fsm.HighestLevel
 	w.configure()
 	return w
@@ -59,7 +59,7 @@ func (w *world) begin() error {
 	return err
 }
 
-// apply carries out one entry, through its bytes as every server does.
+// apply encodes, decodes and applies an entry, as a server does.
 func (w *world) apply(term uint64, proposals []fsm.Proposal) ([]fsm.Verdict, error) {
 	data, err := logcodec.AppendEntry(nil, proposals)
 	if err != nil {
@@ -78,25 +78,25 @@ type violation struct{ err error }
 
 func (v violation) Error() string { return "an invariant is broken: " + v.err.Error() }
 
-// Unwrap gives the broken invariant itself.
+// Unwrap returns the underlying error.
 func (v violation) Unwrap() error { return v.err }
 
 func (w *world) checkInvariants() error {
-	if err := w.holds(w.state.View()); err != nil {
+	if err := w.invariants(w.state.View()); err != nil {
 		return violation{err}
 	}
 	return nil
 }
 
-// proposal builds one command with its envelope. The term is filled in when the whole entry has been built, since a
-// begin-term in it opens the term of all.
+// proposal builds a command with its envelope. The term is set after the whole entry is built, since a begin-term changes it
+// for every command in the entry.
 func (w *world) proposal(c call) (fsm.Proposal, error) {
 	v, err := verbNamed(c.verb)
 	if err != nil {
 		return fsm.Proposal{}, err
 	}
 	if v.build == nil {
-		return fsm.Proposal{}, fmt.Errorf("%s is no command of the log: a batch holds only those", c.verb)
+		return fsm.Proposal{}, fmt.Errorf("%s is not a log command: batch and dry-run require one", c.verb)
 	}
 	a := newArgs(w, c)
 	p := fsm.Proposal{Command: v.build(a)}
@@ -106,7 +106,7 @@ func (w *world) proposal(c call) (fsm.Proposal, error) {
 	return p, w.stamp(&p, c.envelope)
 }
 
-// stamp fills in what the proposer of a command says besides it.
+// stamp sets the proposal's metadata from the envelope.
 func (w *world) stamp(p *fsm.Proposal, envelope []parameter) error {
 	a := &args{world: w, keys: envelope}
 	p.Term = a.number("term", 0, 64)
@@ -119,7 +119,7 @@ func (w *world) stamp(p *fsm.Proposal, envelope []parameter) error {
 		p.RequestTimeMS = 0
 	}
 	if a.err == nil && len(a.keys) > 0 {
-		a.fail("%s= is not known before a verb: want term, level, req, time, wall or by (entry-term and times before a verb that stands alone)", a.keys[0].key)
+		a.fail("%s= is not known before a verb: want term, level, req, time, wall or by (entry-term and times outside a batch)", a.keys[0].key)
 	}
 	return a.err
 }

@@ -6,35 +6,33 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// What a random log says of events.
+// ddlInterval is the distance in ts between schema changes. Each is a function of its ts, so all reporters agree on the
+// spec.
+const ddlInterval = 5
 
-// eventStep is how far apart the events of a random source are: its schema changes stand at the multiples, and what each
-// of them is follows from its ts, so that all reporters give the same spec.
-const eventStep = 5
-
-// say is mostly the word of an owner about the next event that concerns its dispatcher, or about one that is open.
-func (l *RandomLog) say() fsm.Command {
-	row := l.eventDispatcher()
+// reportBarriers generates barrier reports, usually from the owner for its dispatchers' next barriers.
+func (l *RandomLog) reportBarriers() fsm.Command {
+	row := l.barrierDispatcher()
 	owner, ok := l.state.NodeOf(row.Incarnation)
 	if !ok || l.pick(25) == 0 {
 		owner.Name = l.nodeName()
 		owner.Incarnation = l.incarnation(owner.Name)
 	}
 	m := &fsm.ReportBarrier{Node: owner.Name, Incarnation: owner.Incarnation}
-	m.Reports = append(m.Reports, l.sayOf(row))
+	m.Reports = append(m.Reports, l.barrierReport(row))
 	for other := range l.state.DispatchersOn(owner.Incarnation) {
 		if other.ID != row.ID && l.pick(3) == 0 {
-			m.Reports = append(m.Reports, l.sayOf(other))
+			m.Reports = append(m.Reports, l.barrierReport(other))
 		}
 	}
 	if l.pick(6) == 0 {
-		m.Reports = append(m.Reports, l.sayOfAll(row, owner.Incarnation))
+		m.Reports = append(m.Reports, l.barrierReportAll(row, owner.Incarnation))
 	}
 	return m
 }
 
-// eventDispatcher is, in half of the cases, one that an open event waits for.
-func (l *RandomLog) eventDispatcher() fsm.Dispatcher {
+// barrierDispatcher picks a dispatcher, half of the time one that an open barrier is waiting for.
+func (l *RandomLog) barrierDispatcher() fsm.Dispatcher {
 	var wanted []fsm.Dispatcher
 	for feed := range l.state.Changefeeds() {
 		for b := range l.state.Barriers(feed.ID) {
@@ -52,15 +50,15 @@ func (l *RandomLog) eventDispatcher() fsm.Dispatcher {
 	return wanted[l.pick(len(wanted))]
 }
 
-// sayOf is one placement's word.
-func (l *RandomLog) sayOf(row fsm.Dispatcher) fsm.BarrierReport {
+// barrierReport generates one placement's report.
+func (l *RandomLog) barrierReport(row fsm.Dispatcher) fsm.BarrierReport {
 	t, _ := l.state.Table(row.Table)
 	feed, _ := l.state.ChangefeedByID(t.Changefeed)
 	r := fsm.BarrierReport{What: fsm.SaidWaiting, Pairs: []fsm.Pair{{Dispatcher: row.ID, Epoch: row.Epoch}}}
 	if l.pick(25) == 0 {
 		r.Pairs[0].Epoch--
 	}
-	r.Key, r.Spec = l.nextEvent(feed, t, row)
+	r.Key, r.Spec = l.nextBarrier(feed, t, row)
 	if t.Trigger {
 		r.Earlier = row.Position
 		if l.pick(12) == 0 {
@@ -68,7 +66,7 @@ func (l *RandomLog) sayOf(row fsm.Dispatcher) fsm.BarrierReport {
 		}
 	}
 	if b, open := l.state.Barrier(r.Key); open {
-		l.sayOfOpen(&r, b, row)
+		l.adaptToOpen(&r, b, row)
 	}
 	if l.pick(30) == 0 {
 		r.What = fsm.BarrierSaid(1 + l.pick(6))
@@ -79,8 +77,8 @@ func (l *RandomLog) sayOf(row fsm.Dispatcher) fsm.BarrierReport {
 	return r
 }
 
-// sayOfOpen lets the holder write, and those that may pass.
-func (l *RandomLog) sayOfOpen(r *fsm.BarrierReport, b fsm.Barrier, row fsm.Dispatcher) {
+// adaptToOpen fits a report to an open barrier: the holder reports its write, and the others pass once it is written.
+func (l *RandomLog) adaptToOpen(r *fsm.BarrierReport, b fsm.Barrier, row fsm.Dispatcher) {
 	r.Permission = b.Permission
 	if l.pick(12) > 0 {
 		r.Spec = b.Spec
@@ -96,30 +94,30 @@ func (l *RandomLog) sayOfOpen(r *fsm.BarrierReport, b fsm.Barrier, row fsm.Dispa
 	}
 }
 
-// nextEvent is the first event after the dispatcher's position that concerns it: an open one, or the next of the source.
-func (l *RandomLog) nextEvent(feed fsm.Changefeed, t fsm.Table, row fsm.Dispatcher) (fsm.BarrierKey, fsm.BarrierSpec) {
+// nextBarrier returns the dispatcher's next barrier: an open one, or else the source's next.
+func (l *RandomLog) nextBarrier(feed fsm.Changefeed, t fsm.Table, row fsm.Dispatcher) (fsm.BarrierKey, fsm.BarrierSpec) {
 	for b := range l.state.Barriers(feed.ID) {
 		if l.concerns(b.Spec, t) && row.Position.Less(b.Key.At) {
 			return b.Key, b.Spec
 		}
 	}
 	key := fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run}
-	ts := (row.Position.Max(feed.Watermark).TS/eventStep + uint64(l.pick(8)/7)) * eventStep
-	for range 2 * 8 { // the schema changes begin anew after eight
+	ts := (row.Position.Max(feed.Watermark).TS/ddlInterval + uint64(l.pick(8)/7)) * ddlInterval
+	for range 2 * 8 { // the schema changes repeat with period 8
 		key.At = fsm.Position{TS: ts, Stage: fsm.StageDDL}
-		if spec := l.eventAt(ts); row.Position.Less(key.At) && l.concerns(spec, t) {
+		if spec := l.ddlAt(ts); row.Position.Less(key.At) && l.concerns(spec, t) {
 			return key, spec
 		}
 		key.At.Stage = fsm.StageSyncPoint
 		if feed.SyncPointEvery != 0 && ts%feed.SyncPointEvery == 0 && row.Position.Less(key.At) {
 			return key, fsm.SyncPointSpec()
 		}
-		ts += eventStep
+		ts += ddlInterval
 	}
-	return key, l.eventAt(ts)
+	return key, l.ddlAt(ts)
 }
 
-// concerns says the same as the state machine's rule, which is its own.
+// concerns mirrors the state machine's unexported rule for barrier participants.
 func (l *RandomLog) concerns(spec fsm.BarrierSpec, t fsm.Table) bool {
 	if t.Trigger {
 		return spec.TriggerTakesPart()
@@ -130,9 +128,9 @@ func (l *RandomLog) concerns(spec fsm.BarrierSpec, t fsm.Table) bool {
 	return spec.Influence == fsm.InfluenceAll || (spec.Influence == fsm.InfluenceSchema && spec.Schema == t.Schema)
 }
 
-// eventAt is the schema change of the source at a ts.
-func (l *RandomLog) eventAt(ts uint64) fsm.BarrierSpec {
-	n := ts / eventStep
+// ddlAt returns the schema change of the source at a ts.
+func (l *RandomLog) ddlAt(ts uint64) fsm.BarrierSpec {
+	n := ts / ddlInterval
 	name := func(i uint64) fsm.TableRef {
 		return fsm.TableRef{Schema: "public", Name: "t" + string(rune('1'+i%randomTables))}
 	}
@@ -155,11 +153,11 @@ func (l *RandomLog) eventAt(ts uint64) fsm.BarrierSpec {
 	return spec
 }
 
-func key(ts uint64) string { return keyWord(fsm.Position{TS: ts, Stage: fsm.StageDDL}) }
+func key(ts uint64) string { return formatKey(fsm.Position{TS: ts, Stage: fsm.StageDDL}) }
 
-// sayOfAll speaks for all that the node runs of a changefeed.
-func (l *RandomLog) sayOfAll(row fsm.Dispatcher, inc fsm.Incarnation) fsm.BarrierReport {
-	r := l.sayOf(row)
+// barrierReportAll generates a report for the node's whole running set.
+func (l *RandomLog) barrierReportAll(row fsm.Dispatcher, inc fsm.Incarnation) fsm.BarrierReport {
+	r := l.barrierReport(row)
 	r.Pairs, r.All = nil, true
 	_, r.SetHash = l.state.Crew(r.Key.Changefeed, inc)
 	r.SetHash += uint64(l.pick(10) / 9)
@@ -171,7 +169,7 @@ func (l *RandomLog) sayOfAll(row fsm.Dispatcher, inc fsm.Incarnation) fsm.Barrie
 	return r
 }
 
-// decide is mostly about an event that needs it.
+// decide generates a decision, preferring a barrier that needs one.
 func (l *RandomLog) decide() fsm.Command {
 	m := &fsm.DecideBarrier{Decision: fsm.BarrierDecision(1 + l.pick(3))}
 	for feed := range l.state.Changefeeds() {

@@ -10,10 +10,10 @@ import (
 
 var (
 	errQuote = errors.New(`a quote is not closed: write "..." on one line, with Go escapes`)
-	errEmpty = errors.New("nothing to do here: write a verb")
+	errEmpty = errors.New("missing verb")
 )
 
-// splitQuoted cuts s where cut says so, but not inside quotes.
+// splitQuoted splits s at each unquoted byte for which cut returns true.
 func splitQuoted(s string, cut func(byte) bool) ([]string, error) {
 	var parts []string
 	var part strings.Builder
@@ -40,7 +40,7 @@ func splitQuoted(s string, cut func(byte) bool) ([]string, error) {
 	return append(parts, part.String()), nil
 }
 
-// splitWords cuts a line into words.
+// splitWords splits a line at unquoted whitespace.
 func splitWords(s string) ([]string, error) {
 	parts, err := splitQuoted(s, func(c byte) bool { return c == ' ' || c == '\t' })
 	if err != nil {
@@ -49,7 +49,7 @@ func splitWords(s string) ([]string, error) {
 	return slices.DeleteFunc(parts, func(p string) bool { return p == "" }), nil
 }
 
-// splitList cuts a word at its commas and takes the quotes away.
+// splitList splits a word at commas and unquotes the elements.
 func splitList(s string) ([]string, error) {
 	parts, err := splitQuoted(s, func(c byte) bool { return c == ',' })
 	if err != nil {
@@ -74,7 +74,7 @@ func unquote(s string) (string, error) {
 	return v, nil
 }
 
-// quote is the inverse of unquote: it quotes only what has to be.
+// quote returns the inverse of unquote. It adds quotes only when needed.
 func quote(s string) string {
 	plain := s != "" && !strings.ContainsFunc(s, func(r rune) bool {
 		return r <= ' ' || r == '"' || r == ',' || r == '\\' || r == '#' || !strconv.IsPrint(r)
@@ -85,9 +85,9 @@ func quote(s string) string {
 	return strconv.Quote(s)
 }
 
-// parameter is one word after the verb: a plain one, or key=value.
+// parameter is a positional or key=value argument.
 type parameter struct {
-	key   string // empty for a plain word
+	key   string // empty if positional
 	value string // still quoted
 }
 
@@ -101,7 +101,7 @@ type call struct {
 	inner    []call // the indented commands of a verb that takes some
 }
 
-// keyed splits a word key=value. A quote before the = makes it a plain word.
+// keyed parses key=value. A quote before the = makes the argument positional.
 func keyed(w string) (parameter, bool) {
 	key, value, found := strings.Cut(w, "=")
 	if !found || key == "" || strings.ContainsAny(key, `"`) {
