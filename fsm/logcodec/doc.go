@@ -1,8 +1,7 @@
-// Package logcodec turns commands into the bytes of log entries and states into snapshots, and back.
+// Package logcodec encodes and decodes log entries and snapshots. It is independent of transport and policy.
 //
-// It knows format versions and the golden files that hold them. It must not know transport or policy. Decoding is
-// strict: an entry is read completely before anything of it may be applied, and bytes that this version does not know
-// stop the server, since skipping them would let it drift apart from the others.
+// Decoding is strict. An entry is decoded completely before any of it is applied, and unknown bytes stop the server,
+// because skipping them would make replicas diverge.
 //
 //	entry     | version 2 | count | proposal ... |
 //	proposal  | kind | length | term | level | request id | request time | wall | by | command fields |
@@ -12,6 +11,5 @@
 //
 // Numbers are minimal uvarints except the last three of the trailer, which are 8 bytes, big-endian.
 //
-// Until the first release the format is open: it may change without a new version number, and what an older build wrote
-// is refused. From the first release on, golden files freeze it.
+// The golden files in testdata pin the format. Data in a pre-release format is rejected.
 package logcodec

@@ -8,42 +8,41 @@ import (
 	"github.com/weir-project/weir/fsm/internal/wire"
 )
 
-// EntryVersion is the format of entries that this version writes and reads. Until the first release the format changes
-// in place.
+// EntryVersion is the entry format that this version reads and writes.
 const EntryVersion = 2
 
-// preRelease is the newest format that was never released: what it wrote cannot be read.
+// preRelease is the newest unreleased format version. It and older ones cannot be read.
 const preRelease = 1
 
-// versionRefused says why a format version is not read.
-func versionRefused(got, reads uint8) string {
+// unsupportedVersion explains why a format version cannot be read.
+func unsupportedVersion(got, reads uint8) string {
 	if got <= preRelease {
-		return fmt.Sprintf("is of a build from before the first release (format version %d), which no later one reads: "+
-			"start with an empty data folder", got)
+		return fmt.Sprintf("was written by a pre-release build (format version %d), which is not supported: "+
+			"start with an empty data directory", got)
 	}
 	return fmt.Sprintf("has format version %d, this version reads %d: run a newer version", got, reads)
 }
 
-// MaxProposals bounds a batch; a count beyond it was not written by any version.
+// MaxProposals is the maximum number of proposals in an entry.
 const MaxProposals = 4096
 
-// ErrEntry says that an entry's bytes cannot be understood; the server must stop before it applies anything of it.
-var ErrEntry = errors.New("log entry cannot be understood")
+// ErrEntry is returned for an entry that cannot be decoded. The server must stop without applying any part of it.
+var ErrEntry = errors.New("log entry cannot be decoded")
 
-// UnknownCommandError names a command of a later version.
+// UnknownCommandError reports a command kind that was added by a later version.
 type UnknownCommandError struct {
 	Kind     fsm.CommandKind
 	Index    uint64 // of the entry
 	Position int    // within the entry, from 0
 }
 
-// Error says what to do.
+// Error implements error.
 func (e *UnknownCommandError) Error() string {
 	return fmt.Sprintf("log entry %d holds a command of kind %d (command %d of the entry) that this version does not know: "+
 		"run a version that understands it; nothing of the entry was applied", e.Index, e.Kind, e.Position+1)
 }
 
-// Unwrap makes it an ErrEntry.
+// Unwrap returns ErrEntry.
 func (e *UnknownCommandError) Unwrap() error { return ErrEntry }
 
 // AppendEntry appends the bytes of an entry to dst.
@@ -71,7 +70,7 @@ func AppendEntry(dst []byte, proposals []fsm.Proposal) ([]byte, error) {
 	return append(dst, c.Bytes()...), nil
 }
 
-// Size is the number of bytes that a proposal takes in an entry.
+// Size returns an upper bound on a proposal's encoded size.
 func Size(p fsm.Proposal) int {
 	body := wire.NewEncoder(nil)
 	codeProposal(&body, &p)
@@ -101,7 +100,7 @@ func DecodeEntry(index, term uint64, data []byte) (fsm.Entry, error) {
 	wire.Uint8(&c, &version)
 	c.Uint64(&count)
 	if c.Err() == nil && version != EntryVersion {
-		return e, fmt.Errorf("%w: entry %d %s", ErrEntry, index, versionRefused(version, EntryVersion))
+		return e, fmt.Errorf("%w: entry %d %s", ErrEntry, index, unsupportedVersion(version, EntryVersion))
 	}
 	if c.Err() == nil && (count == 0 || count > MaxProposals) {
 		return e, fmt.Errorf("%w: entry %d holds %d commands", ErrEntry, index, count)

@@ -234,8 +234,8 @@ func TestEntriesOfOtherVersionsAreRefused(t *testing.T) {
 	raw, err := logcodec.AppendEntry(nil, []fsm.Proposal{proposalOf(&fsm.Tick{})})
 	require.NoError(t, err)
 	for version, want := range map[byte]string{
-		1: "log entry cannot be understood: entry 7 is of a build from before the first release (format version 1), which no later one reads: start with an empty data folder",
-		3: "log entry cannot be understood: entry 7 has format version 3, this version reads 2: run a newer version",
+		1: "log entry cannot be decoded: entry 7 was written by a pre-release build (format version 1), which is not supported: start with an empty data directory",
+		3: "log entry cannot be decoded: entry 7 has format version 3, this version reads 2: run a newer version",
 	} {
 		other := bytes.Clone(raw)
 		other[0] = version
@@ -255,7 +255,7 @@ func TestSnapshotsOfOtherVersionsAreRefused(t *testing.T) {
 	at := len("WEIRSNAP")
 	require.Equal(t, byte(logcodec.SnapshotVersion), raw.Bytes()[at])
 	for version, want := range map[byte]string{
-		1: "it is of a build from before the first release (format version 1), which no later one reads: start with an empty data folder",
+		1: "it was written by a pre-release build (format version 1), which is not supported: start with an empty data directory",
 		3: "it has format version 3, this version reads 2: run a newer version",
 	} {
 		other := bytes.Clone(raw.Bytes())

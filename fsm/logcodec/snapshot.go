@@ -14,8 +14,7 @@ import (
 	"github.com/weir-project/weir/fsm/internal/wire"
 )
 
-// SnapshotVersion is the format of snapshots that this version writes and reads. Until the first release the format
-// changes in place.
+// SnapshotVersion is the snapshot format that this version reads and writes.
 const SnapshotVersion = 2
 
 // maxRow bounds a row, so that a damaged length does not allocate without limit.
@@ -23,10 +22,10 @@ const maxRow = 16 << 20
 
 const magic = "WEIRSNAP"
 
-// ErrSnapshot says that a snapshot cannot be used: it is damaged, cut off, or of another version.
+// ErrSnapshot is returned for a snapshot that is corrupt, truncated or of an unsupported version.
 var ErrSnapshot = errors.New("snapshot cannot be used")
 
-// Header describes a snapshot without reading it.
+// Header is the summary at the start of a snapshot.
 type Header struct {
 	Cluster     string
 	Index, Term uint64
@@ -42,7 +41,7 @@ func (h *Header) code(c *wire.Coder) {
 	c.Uint64(&h.Dispatchers)
 }
 
-// WriteSnapshot writes the view. It only reads it, and may run while the state goes on.
+// WriteSnapshot encodes the view to w. It may run concurrently with Apply.
 func WriteSnapshot(w io.Writer, v *fsm.View) error {
 	sum := crc64.New(crc64.MakeTable(crc64.ECMA))
 	out := bufio.NewWriterSize(io.MultiWriter(w, sum), 1<<16)
@@ -105,7 +104,7 @@ func writeTrailer(out *bufio.Writer, sum hash.Hash64, rows uint64, digest fsm.Di
 // ReadSnapshot reads a snapshot completely, verifies its checksum, its state hash and every invariant, and only then
 // returns the state. Every error is an ErrSnapshot.
 func ReadSnapshot(r io.Reader) (*fsm.State, error) {
-	in := &summed{in: bufio.NewReaderSize(r, 1<<16), sum: crc64.New(crc64.MakeTable(crc64.ECMA))}
+	in := &checksumReader{in: bufio.NewReaderSize(r, 1<<16), sum: crc64.New(crc64.MakeTable(crc64.ECMA))}
 	s, err := readSnapshot(in)
 	if err != nil && !errors.Is(err, ErrSnapshot) {
 		err = fmt.Errorf("%w: %w", ErrSnapshot, err)
@@ -113,7 +112,7 @@ func ReadSnapshot(r io.Reader) (*fsm.State, error) {
 	return s, err
 }
 
-func readSnapshot(in *summed) (*fsm.State, error) {
+func readSnapshot(in *checksumReader) (*fsm.State, error) {
 	header, err := readHeader(in)
 	if err != nil {
 		return nil, err
@@ -150,14 +149,14 @@ func readSnapshot(in *summed) (*fsm.State, error) {
 	return s, nil
 }
 
-func readHeader(in *summed) (Header, error) {
+func readHeader(in *checksumReader) (Header, error) {
 	var h Header
 	var head [len(magic) + 1]byte
 	if _, err := io.ReadFull(in, head[:]); err != nil || string(head[:len(magic)]) != magic {
-		return h, fmt.Errorf("%w: it does not begin as a Weir snapshot does", ErrSnapshot)
+		return h, fmt.Errorf("%w: not a Weir snapshot (bad magic)", ErrSnapshot)
 	}
 	if v := head[len(magic)]; v != SnapshotVersion {
-		return h, fmt.Errorf("%w: it %s", ErrSnapshot, versionRefused(v, SnapshotVersion))
+		return h, fmt.Errorf("%w: it %s", ErrSnapshot, unsupportedVersion(v, SnapshotVersion))
 	}
 	raw, err := readBlob(in)
 	if err != nil {
@@ -171,12 +170,12 @@ func readHeader(in *summed) (Header, error) {
 	return h, nil
 }
 
-// ReadHeader reads only what a snapshot says of itself.
+// ReadHeader reads a snapshot's header without verifying the rest.
 func ReadHeader(r io.Reader) (Header, error) {
-	return readHeader(&summed{in: bufio.NewReader(r), sum: crc64.New(crc64.MakeTable(crc64.ECMA))})
+	return readHeader(&checksumReader{in: bufio.NewReader(r), sum: crc64.New(crc64.MakeTable(crc64.ECMA))})
 }
 
-func readRecord(in *summed) (fsm.Section, []byte, error) {
+func readRecord(in *checksumReader) (fsm.Section, []byte, error) {
 	section, err := in.ReadByte()
 	if err != nil || section == 0 {
 		return 0, nil, unexpected(err)
@@ -185,7 +184,7 @@ func readRecord(in *summed) (fsm.Section, []byte, error) {
 	return fsm.Section(section), row, err
 }
 
-func readBlob(in *summed) ([]byte, error) {
+func readBlob(in *checksumReader) ([]byte, error) {
 	n, err := binary.ReadUvarint(in)
 	if err != nil {
 		return nil, unexpected(err)
@@ -200,7 +199,7 @@ func readBlob(in *summed) ([]byte, error) {
 	return buf.Bytes(), nil
 }
 
-func readTrailer(in *summed, rows uint64) (fsm.Digest, error) {
+func readTrailer(in *checksumReader, rows uint64) (fsm.Digest, error) {
 	n, err := binary.ReadUvarint(in)
 	if err != nil {
 		return fsm.Digest{}, unexpected(err)
@@ -221,7 +220,7 @@ func readTrailer(in *summed, rows uint64) (fsm.Digest, error) {
 		return fsm.Digest{}, fmt.Errorf("%w: checksum is %016x, should be %016x", ErrSnapshot, got, want)
 	}
 	if _, err := in.ReadByte(); !errors.Is(err, io.EOF) {
-		return fsm.Digest{}, fmt.Errorf("%w: bytes follow its end", ErrSnapshot)
+		return fsm.Digest{}, fmt.Errorf("%w: unexpected bytes after the trailer", ErrSnapshot)
 	}
 	return digest, nil
 }
@@ -233,19 +232,19 @@ func unexpected(err error) error {
 	return err
 }
 
-// summed reads and sums.
-type summed struct {
+// checksumReader computes the checksum of the bytes read through it.
+type checksumReader struct {
 	in  *bufio.Reader
 	sum hash.Hash64
 }
 
-func (s *summed) Read(p []byte) (int, error) {
+func (s *checksumReader) Read(p []byte) (int, error) {
 	n, err := s.in.Read(p)
 	_, _ = s.sum.Write(p[:n]) // a hash never fails
 	return n, err
 }
 
-func (s *summed) ReadByte() (byte, error) {
+func (s *checksumReader) ReadByte() (byte, error) {
 	b, err := s.in.ReadByte()
 	if err == nil {
 		_, _ = s.sum.Write([]byte{b}) // a hash never fails

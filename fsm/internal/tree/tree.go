@@ -1,16 +1,16 @@
 // Package tree is a persistent ordered map: a B+tree whose copy costs O(1).
 //
-// Rows stand in the leaves, and keys beside them, so that a search compares keys and never copies a row. Inner nodes
-// hold, for each of their kids, a lower bound of its keys. Every node is one allocation.
+// Leaves store keys and values in separate arrays, so a search never copies a value. Inner nodes store a lower bound for
+// each child. Every node is one allocation.
 //
-//	inner   bounds [  1  |  40  |  77 ]        bounds[i] <= each key below kids[i] < bounds[i+1]
+//	inner   bounds [  1  |  40  |  77 ]        bounds[i] <= each key below children[i] < bounds[i+1]
 //	                 /      |      \
 //	leaf     keys [1 7 9] [40 52] [77 80 93]
 //
-// Nodes belong to the map that made them; a map copies a node that it does not own before it writes to it. A node that
-// is less than a quarter full joins a neighbour if both fit into one.
+// A map owns the nodes it creates, and copies any other node before modifying it. A node that is less than a quarter full
+// is merged with a sibling if both fit in one node.
 //
-// It knows nothing of what it holds. It must not be written to while one of its sequences is being consumed.
+// A map must not be modified during iteration.
 package tree
 
 import (
@@ -19,49 +19,49 @@ import (
 )
 
 const (
-	// capacity of inner nodes and of leaves, wideCapacity of leaves with wide rows: those are copied when they are
-	// shared, and shifted when something is inserted.
+	// capacity is the number of keys in a node. Leaves with large values use wideCapacity, which keeps copy-on-write and
+	// insertion cheap.
 	capacity     = 32
 	wideCapacity = 8
-	// tallest is the most levels that 2^64 insertions can make: an inner node is split after 16 at least.
-	tallest = 17
+	// maxHeight bounds the height after 2^64 insertions, since an inner node takes at least 16 between splits.
+	maxHeight = 17
 )
 
-// owner is an identity; its address is compared.
+// owner identifies, by its address, the map that may modify a node in place.
 type owner struct{ _ byte }
 
-// node is a leaf, with a value for each key, or an inner node, with a kid for each key, which is the kid's lower bound.
+// node is a leaf, with a value for each key, or an inner node, with a child for each key, which is the child's lower bound.
 type node[K, V any] struct {
-	owner *owner
-	keys  []K
-	vals  []V           // leaves
-	kids  []*node[K, V] // inner nodes
+	owner    *owner
+	keys     []K
+	vals     []V           // leaves
+	children []*node[K, V] // inner nodes
 }
 
-// leaf, wideLeaf and inner are nodes with the room for their slices, in one allocation.
+// leaf, wideLeaf and inner embed the backing arrays of a node's slices, so that a node is one allocation.
 type leaf[K, V any] struct {
 	node[K, V]
-	valRoom [capacity]V // not last: Go pads what has no size there
-	keyRoom [capacity]K
+	valBuf [capacity]V // not last: Go pads a trailing zero-size field
+	keyBuf [capacity]K
 }
 
 type wideLeaf[K, V any] struct {
 	node[K, V]
-	valRoom [wideCapacity]V
-	keyRoom [wideCapacity]K
+	valBuf [wideCapacity]V
+	keyBuf [wideCapacity]K
 }
 
 type inner[K, V any] struct {
 	node[K, V]
-	keyRoom [capacity]K
-	kidRoom [capacity]*node[K, V]
+	keyBuf   [capacity]K
+	childBuf [capacity]*node[K, V]
 }
 
-func (n *node[K, V]) isLeaf() bool { return n.kids == nil }
+func (n *node[K, V]) isLeaf() bool { return n.children == nil }
 func (n *node[K, V]) isFull() bool { return len(n.keys) == cap(n.keys) }
 
-// isPoor: a node with so few keys looks for a neighbour to join.
-func (n *node[K, V]) isPoor() bool { return len(n.keys) < cap(n.keys)/4 || len(n.keys) == 0 }
+// underfull reports whether the node should be merged with a sibling.
+func (n *node[K, V]) underfull() bool { return len(n.keys) < cap(n.keys)/4 || len(n.keys) == 0 }
 
 // Map maps keys to values, in the order of a comparison. It is not safe for concurrent use, but a clone and its original
 // may be used by different goroutines, and any number of goroutines may read and clone a map that is not written to.
@@ -73,7 +73,7 @@ type Map[K, V any] struct {
 	n       int
 }
 
-// New is an empty map in the order of compare, which returns less than 0, 0 or more than 0 as cmp.Compare does.
+// New returns an empty map ordered by compare, which follows the convention of cmp.Compare.
 func New[K, V any](compare func(a, b K) int) Map[K, V] { return Map[K, V]{compare: compare} }
 
 // NewWide is New for values of hundreds of bytes.
@@ -81,18 +81,18 @@ func NewWide[K, V any](compare func(a, b K) int) Map[K, V] {
 	return Map[K, V]{compare: compare, wide: true}
 }
 
-// Len is the number of keys.
+// Len returns the number of keys.
 func (m *Map[K, V]) Len() int { return m.n }
 
 // Clone returns a copy that shares every node until one of the two writes to it.
 func (m *Map[K, V]) Clone() Map[K, V] {
-	if m.owner != nil { // a map that is not written to is only read here
+	if m.owner != nil { // avoid the write, so that concurrent clones of a read-only map do not race
 		m.owner = nil
 	}
 	return *m
 }
 
-// search returns where k stands among keys, or would stand.
+// search returns the index of k in keys, or its insertion point.
 func (m *Map[K, V]) search(keys []K, k K) (at int, found bool) {
 	low, high := 0, len(keys)
 	for low < high {
@@ -109,8 +109,8 @@ func (m *Map[K, V]) search(keys []K, k K) (at int, found bool) {
 	return low, false
 }
 
-// kidFor returns which kid of an inner node holds k, if one does.
-func (m *Map[K, V]) kidFor(n *node[K, V], k K) int {
+// childFor returns the index of the child whose range covers k.
+func (m *Map[K, V]) childFor(n *node[K, V], k K) int {
 	at, found := m.search(n.keys, k)
 	if !found && at > 0 {
 		at--
@@ -125,7 +125,7 @@ func (m *Map[K, V]) Get(k K) (v V, ok bool) {
 		return v, false
 	}
 	for !n.isLeaf() {
-		n = n.kids[m.kidFor(n, k)]
+		n = n.children[m.childFor(n, k)]
 	}
 	if at, found := m.search(n.keys, k); found {
 		return n.vals[at], true
@@ -133,38 +133,38 @@ func (m *Map[K, V]) Get(k K) (v V, ok bool) {
 	return v, false
 }
 
-// Has says whether there is a value at k.
+// Has reports whether there is a value at k.
 func (m *Map[K, V]) Has(k K) bool {
 	n := m.root
 	if n == nil {
 		return false
 	}
 	for !n.isLeaf() {
-		n = n.kids[m.kidFor(n, k)]
+		n = n.children[m.childFor(n, k)]
 	}
 	_, found := m.search(n.keys, k)
 	return found
 }
 
-// step is where a way from the root to a leaf goes on.
+// step is one element of a path from the root to a leaf.
 type step[K, V any] struct {
 	node *node[K, V]
 	at   int
 }
 
-// Set stores v at k and returns what was there.
+// Set stores v at k and returns the previous value.
 func (m *Map[K, V]) Set(k K, v V) (old V, had bool) {
 	m.prepare()
-	var way [tallest]step[K, V]
+	var path [maxHeight]step[K, V]
 	depth, n := 0, m.root
 	for ; !n.isLeaf(); depth++ {
-		at := m.kidFor(n, k)
+		at := m.childFor(n, k)
 		if at == 0 && m.compare(k, n.keys[0]) < 0 {
 			n.keys[0] = k
 		}
-		n.kids[at] = m.own(n.kids[at])
-		way[depth] = step[K, V]{n, at}
-		n = n.kids[at]
+		n.children[at] = m.own(n.children[at])
+		path[depth] = step[K, V]{n, at}
+		n = n.children[at]
 	}
 	at, found := m.search(n.keys, k)
 	if found {
@@ -175,18 +175,18 @@ func (m *Map[K, V]) Set(k K, v V) (old V, had bool) {
 	right := m.insert(n, at, k, v)
 	for right != nil && depth > 0 {
 		depth--
-		right = m.adopt(way[depth].node, way[depth].at+1, right)
+		right = m.insertChild(path[depth].node, path[depth].at+1, right)
 	}
 	if right != nil {
 		top := m.newInner()
 		top.keys = append(top.keys, m.root.keys[0], right.keys[0])
-		top.kids = append(top.kids, m.root, right)
+		top.children = append(top.children, m.root, right)
 		m.root = top
 	}
 	return old, false
 }
 
-// prepare makes the root one that may be written to.
+// prepare ensures that the root exists and is owned by m.
 func (m *Map[K, V]) prepare() {
 	if m.owner == nil {
 		m.owner = &owner{}
@@ -200,17 +200,17 @@ func (m *Map[K, V]) prepare() {
 func (m *Map[K, V]) newLeaf() *node[K, V] {
 	if m.wide {
 		l := &wideLeaf[K, V]{}
-		l.owner, l.keys, l.vals = m.owner, l.keyRoom[:0], l.valRoom[:0]
+		l.owner, l.keys, l.vals = m.owner, l.keyBuf[:0], l.valBuf[:0]
 		return &l.node
 	}
 	l := &leaf[K, V]{}
-	l.owner, l.keys, l.vals = m.owner, l.keyRoom[:0], l.valRoom[:0]
+	l.owner, l.keys, l.vals = m.owner, l.keyBuf[:0], l.valBuf[:0]
 	return &l.node
 }
 
 func (m *Map[K, V]) newInner() *node[K, V] {
 	i := &inner[K, V]{}
-	i.owner, i.keys, i.kids = m.owner, i.keyRoom[:0], i.kidRoom[:0]
+	i.owner, i.keys, i.children = m.owner, i.keyBuf[:0], i.childBuf[:0]
 	return &i.node
 }
 
@@ -219,53 +219,53 @@ func (m *Map[K, V]) own(n *node[K, V]) *node[K, V] {
 	if n.owner == m.owner {
 		return n
 	}
-	c := m.like(n)
-	c.take(n, 0)
+	c := m.newSibling(n)
+	c.appendFrom(n, 0)
 	return c
 }
 
-func (m *Map[K, V]) like(n *node[K, V]) *node[K, V] {
+func (m *Map[K, V]) newSibling(n *node[K, V]) *node[K, V] {
 	if n.isLeaf() {
 		return m.newLeaf()
 	}
 	return m.newInner()
 }
 
-// take appends what stands in from at and after it.
-func (n *node[K, V]) take(from *node[K, V], at int) {
+// appendFrom appends the entries of from, starting at index at.
+func (n *node[K, V]) appendFrom(from *node[K, V], at int) {
 	n.keys = append(n.keys, from.keys[at:]...)
 	if n.isLeaf() {
 		n.vals = append(n.vals, from.vals[at:]...)
 	} else {
-		n.kids = append(n.kids, from.kids[at:]...)
+		n.children = append(n.children, from.children[at:]...)
 	}
 }
 
-// cut drops what stands at and after at.
-func (n *node[K, V]) cut(at int) {
+// truncate keeps the first at entries.
+func (n *node[K, V]) truncate(at int) {
 	clear(n.keys[at:])
 	n.keys = n.keys[:at]
 	if n.isLeaf() {
 		clear(n.vals[at:])
 		n.vals = n.vals[:at]
 	} else {
-		clear(n.kids[at:])
-		n.kids = n.kids[:at]
+		clear(n.children[at:])
+		n.children = n.children[:at]
 	}
 }
 
-// split moves a part of a full node to a new right neighbour, to make room at at. Half of it; but at the end of the node
-// nothing, since keys that come in order would leave every node half empty.
+// split moves the upper half of a full node to a new right sibling. For an insertion at the end it moves nothing, since
+// ascending keys would otherwise leave every node half empty.
 func (m *Map[K, V]) split(n *node[K, V], at int) (right *node[K, V]) {
-	right = m.like(n)
+	right = m.newSibling(n)
 	if half := cap(n.keys) / 2; at < cap(n.keys) {
-		right.take(n, half)
-		n.cut(half)
+		right.appendFrom(n, half)
+		n.truncate(half)
 	}
 	return right
 }
 
-// insert puts a value into a leaf and returns the new right neighbour if the leaf had to be split.
+// insert puts a value into a leaf and returns the new right sibling if the leaf had to be split.
 func (m *Map[K, V]) insert(n *node[K, V], at int, k K, v V) (right *node[K, V]) {
 	if n.isFull() {
 		right = m.split(n, at)
@@ -277,19 +277,19 @@ func (m *Map[K, V]) insert(n *node[K, V], at int, k K, v V) (right *node[K, V]) 
 	return right
 }
 
-// adopt puts a kid into an inner node and returns the new right neighbour if the node had to be split.
-func (m *Map[K, V]) adopt(n *node[K, V], at int, kid *node[K, V]) (right *node[K, V]) {
+// insertChild puts a child into an inner node and returns the new right sibling if the node had to be split.
+func (m *Map[K, V]) insertChild(n *node[K, V], at int, child *node[K, V]) (right *node[K, V]) {
 	if n.isFull() {
 		right = m.split(n, at)
 		if at > len(n.keys) || len(right.keys) == 0 {
 			n, at = right, at-len(n.keys)
 		}
 	}
-	n.keys, n.kids = insertAt(n.keys, at, kid.keys[0]), insertAt(n.kids, at, kid)
+	n.keys, n.children = insertAt(n.keys, at, child.keys[0]), insertAt(n.children, at, child)
 	return right
 }
 
-// insertAt inserts in place; there is room.
+// insertAt inserts in place. s must have spare capacity.
 func insertAt[T any](s []T, at int, v T) []T {
 	s = s[:len(s)+1]
 	copy(s[at+1:], s[at:])
@@ -299,27 +299,27 @@ func insertAt[T any](s []T, at int, v T) []T {
 
 // Delete removes the value at k and returns it.
 func (m *Map[K, V]) Delete(k K) (old V, had bool) {
-	if !m.Has(k) { // or nodes would be copied for nothing
+	if !m.Has(k) { // avoid copying shared nodes
 		return old, false
 	}
 	m.prepare()
-	var way [tallest]step[K, V]
+	var path [maxHeight]step[K, V]
 	depth, n := 0, m.root
 	for ; !n.isLeaf(); depth++ {
-		at := m.kidFor(n, k)
-		n.kids[at] = m.own(n.kids[at])
-		way[depth] = step[K, V]{n, at}
-		n = n.kids[at]
+		at := m.childFor(n, k)
+		n.children[at] = m.own(n.children[at])
+		path[depth] = step[K, V]{n, at}
+		n = n.children[at]
 	}
 	at, _ := m.search(n.keys, k)
 	old = n.vals[at]
 	n.remove(at)
 	m.n--
-	for depth--; depth >= 0 && n.isPoor(); depth-- {
-		n = way[depth].node
-		m.join(n, way[depth].at)
+	for depth--; depth >= 0 && n.underfull(); depth-- {
+		n = path[depth].node
+		m.mergeChild(n, path[depth].at)
 	}
-	m.lower()
+	m.shrinkRoot()
 	return old, true
 }
 
@@ -329,45 +329,45 @@ func (n *node[K, V]) remove(at int) {
 	if n.isLeaf() {
 		copy(n.vals[at:], n.vals[at+1:])
 	} else {
-		copy(n.kids[at:], n.kids[at+1:])
+		copy(n.children[at:], n.children[at+1:])
 	}
-	n.cut(len(n.keys) - 1)
+	n.truncate(len(n.keys) - 1)
 }
 
-// join merges a kid that has few keys with a neighbour, if both fit into one node, and drops a kid that has none.
-func (m *Map[K, V]) join(n *node[K, V], at int) {
-	kid := n.kids[at]
+// mergeChild removes an empty child, or merges an underfull one with a sibling if both fit in one node.
+func (m *Map[K, V]) mergeChild(n *node[K, V], at int) {
+	child := n.children[at]
 	fits := func(other int) bool {
-		return other >= 0 && other < len(n.kids) && len(n.kids[other].keys)+len(kid.keys) <= cap(kid.keys)
+		return other >= 0 && other < len(n.children) && len(n.children[other].keys)+len(child.keys) <= cap(child.keys)
 	}
 	switch {
-	case len(kid.keys) == 0:
+	case len(child.keys) == 0:
 		n.remove(at)
 	case fits(at - 1):
-		left := m.own(n.kids[at-1])
-		left.take(kid, 0)
-		n.kids[at-1] = left
+		left := m.own(n.children[at-1])
+		left.appendFrom(child, 0)
+		n.children[at-1] = left
 		n.remove(at)
 	case fits(at + 1):
-		kid.take(n.kids[at+1], 0)
+		child.appendFrom(n.children[at+1], 0)
 		n.remove(at + 1)
 	}
 }
 
-// lower takes off roots that have one kid, or nothing.
-func (m *Map[K, V]) lower() {
-	for !m.root.isLeaf() && len(m.root.kids) == 1 {
-		m.root = m.root.kids[0]
+// shrinkRoot removes root levels that have at most one child.
+func (m *Map[K, V]) shrinkRoot() {
+	for !m.root.isLeaf() && len(m.root.children) == 1 {
+		m.root = m.root.children[0]
 	}
 	if len(m.root.keys) == 0 {
 		m.root = nil
 	}
 }
 
-// first is the lowest key below n; the bounds of inner nodes may be lower.
+// first returns the lowest key below n; the bounds of inner nodes may be lower.
 func (n *node[K, V]) first() K {
 	for !n.isLeaf() {
-		n = n.kids[0]
+		n = n.children[0]
 	}
 	return n.keys[0]
 }
@@ -379,7 +379,7 @@ func (m *Map[K, V]) Min() (k K, v V, ok bool) {
 		return k, v, false
 	}
 	for !n.isLeaf() {
-		n = n.kids[0]
+		n = n.children[0]
 	}
 	return n.keys[0], n.vals[0], true
 }
@@ -399,11 +399,11 @@ func (m *Map[K, V]) Floor(bound K) (k K, v V, ok bool) {
 		return k, v, false
 	}
 	for !n.isLeaf() {
-		at := m.kidFor(n, bound)
-		if at > 0 && m.compare(n.kids[at].first(), bound) > 0 {
+		at := m.childFor(n, bound)
+		if at > 0 && m.compare(n.children[at].first(), bound) > 0 {
 			at--
 		}
-		n = n.kids[at]
+		n = n.children[at]
 	}
 	at, found := m.search(n.keys, bound)
 	if !found {
@@ -441,7 +441,7 @@ func (m *Map[K, V]) Backward() iter.Seq2[K, V] {
 
 func (n *node[K, V]) ascend(yield func(K, V) bool) bool {
 	for i, k := range n.keys {
-		if n.isLeaf() && !yield(k, n.vals[i]) || !n.isLeaf() && !n.kids[i].ascend(yield) {
+		if n.isLeaf() && !yield(k, n.vals[i]) || !n.isLeaf() && !n.children[i].ascend(yield) {
 			return false
 		}
 	}
@@ -450,7 +450,7 @@ func (n *node[K, V]) ascend(yield func(K, V) bool) bool {
 
 func (n *node[K, V]) descend(yield func(K, V) bool) bool {
 	for i, k := range slices.Backward(n.keys) {
-		if n.isLeaf() && !yield(k, n.vals[i]) || !n.isLeaf() && !n.kids[i].descend(yield) {
+		if n.isLeaf() && !yield(k, n.vals[i]) || !n.isLeaf() && !n.children[i].descend(yield) {
 			return false
 		}
 	}
@@ -467,12 +467,12 @@ func (m *Map[K, V]) ascendFrom(n *node[K, V], bound K, yield func(K, V) bool) bo
 		}
 		return true
 	}
-	at := m.kidFor(n, bound)
-	if !m.ascendFrom(n.kids[at], bound, yield) {
+	at := m.childFor(n, bound)
+	if !m.ascendFrom(n.children[at], bound, yield) {
 		return false
 	}
-	for _, kid := range n.kids[at+1:] {
-		if !kid.ascend(yield) {
+	for _, child := range n.children[at+1:] {
+		if !child.ascend(yield) {
 			return false
 		}
 	}

@@ -33,14 +33,14 @@ func check(t require.TestingT, m *Map[int, string]) {
 			n += len(nd.keys)
 			return 0
 		}
-		require.Len(t, nd.kids, len(nd.keys))
+		require.Len(t, nd.children, len(nd.keys))
 		height := -1
-		for i, kid := range nd.kids {
+		for i, child := range nd.children {
 			next := high
-			if i+1 < len(nd.kids) {
+			if i+1 < len(nd.children) {
 				next = &nd.keys[i+1]
 			}
-			h := walk(kid, &nd.keys[i], next)
+			h := walk(child, &nd.keys[i], next)
 			require.False(t, height >= 0 && h != height, "leaves stand on one level")
 			height = h
 		}
@@ -48,7 +48,7 @@ func check(t require.TestingT, m *Map[int, string]) {
 	}
 	walk(m.root, nil, nil)
 	require.Equal(t, m.n, n)
-	require.False(t, !m.root.isLeaf() && len(m.root.kids) < 2, "a root above leaves has two kids")
+	require.False(t, !m.root.isLeaf() && len(m.root.children) < 2, "a root above leaves has two children")
 }
 
 // equal compares all that can be read of m with a Go map.
@@ -169,8 +169,8 @@ func TestOrderedKeysFillTheirNodes(t *testing.T) {
 		if n.isLeaf() {
 			leaves++
 		}
-		for _, kid := range n.kids {
-			count(kid)
+		for _, child := range n.children {
+			count(child)
 		}
 	}
 	count(m.root)
@@ -212,8 +212,8 @@ func TestManyDeletionsLeaveFewNodes(t *testing.T) {
 		if nd.isLeaf() {
 			leaves++
 		}
-		for _, kid := range nd.kids {
-			count(kid)
+		for _, child := range nd.children {
+			count(child)
 		}
 	}
 	count(m.root)

@@ -1,49 +1,49 @@
-// Package trie is a persistent array for dense ids: a radix tree whose leaves hold 16 values inline, so that a million
-// rows are some sixty thousand allocations, and that a copy costs O(1).
+// Package trie is a persistent array for dense ids: a radix tree that is cloned in O(1). Leaves hold 16 values inline, so a
+// million rows take about 65,000 allocations.
 //
-// Nodes belong to the trie that made them; a trie copies a node that it does not own before it writes to it.
+// A trie owns the nodes it creates, and copies any other node before modifying it.
 package trie
 
 import "iter"
 
 const (
-	leafWidth = 16 // what is copied when a leaf is shared
+	leafWidth = 16 // values per leaf, the unit of copy-on-write
 	leafShift = 4
 	width     = 32 // of inner nodes
 	shift     = 5
 )
 
-// owner is an identity; its address is compared.
+// owner identifies, by its address, the trie that may modify a node in place.
 type owner struct{ _ byte }
 
 type node[T any] struct {
-	owner   *owner
-	present uint32
-	kids    []*node[T] // inner nodes
-	vals    []T        // leaves
+	owner    *owner
+	present  uint32
+	children []*node[T] // inner nodes
+	vals     []T        // leaves
 }
 
-// leaf and inner are nodes with the room for their slice, in one allocation.
+// leaf and inner embed the backing array of a node's slice, so that a node is one allocation.
 type leaf[T any] struct {
 	node[T]
-	room [leafWidth]T
+	buf [leafWidth]T
 }
 
 type inner[T any] struct {
 	node[T]
-	room [width]*node[T]
+	buf [width]*node[T]
 }
 
-// slot is where the way to key goes on in a node of the level; leaves are level 0.
+// slot returns key's index in a node at the given level. Leaves are level 0.
 func slot(key uint64, level uint) uint64 {
 	if level == 0 {
 		return key % leafWidth
 	}
-	return key >> below(level) % width
+	return key >> bitsBelow(level) % width
 }
 
-// below is the number of low bits of a key that the levels below the level take.
-func below(level uint) uint {
+// bitsBelow returns the number of key bits consumed by the lower levels.
+func bitsBelow(level uint) uint {
 	if level == 0 {
 		return 0
 	}
@@ -60,19 +60,19 @@ type Trie[T any] struct {
 	n      int
 }
 
-// Len is the number of values.
+// Len returns the number of values.
 func (t *Trie[T]) Len() int { return t.n }
 
 // Clone returns a copy that shares every node until one of the two writes to it.
 func (t *Trie[T]) Clone() Trie[T] {
-	if t.owner != nil { // a trie that is not written to is only read here
+	if t.owner != nil { // avoid the write, so that concurrent clones of a read-only trie do not race
 		t.owner = nil
 	}
 	return *t
 }
 
 func (t *Trie[T]) covers(key uint64) bool {
-	bits := below(t.height + 1)
+	bits := bitsBelow(t.height + 1)
 	return bits >= 64 || key>>bits == 0
 }
 
@@ -83,7 +83,7 @@ func (t *Trie[T]) Get(key uint64) (v T, ok bool) {
 	}
 	n := t.root
 	for level := t.height; level > 0; level-- {
-		if n = n.kids[slot(key, level)]; n == nil {
+		if n = n.children[slot(key, level)]; n == nil {
 			return v, false
 		}
 	}
@@ -97,11 +97,11 @@ func (t *Trie[T]) Get(key uint64) (v T, ok bool) {
 func (t *Trie[T]) newNode(isLeaf bool) *node[T] {
 	if isLeaf {
 		l := &leaf[T]{}
-		l.owner, l.vals = t.owner, l.room[:]
+		l.owner, l.vals = t.owner, l.buf[:]
 		return &l.node
 	}
 	i := &inner[T]{}
-	i.owner, i.kids = t.owner, i.room[:]
+	i.owner, i.children = t.owner, i.buf[:]
 	return &i.node
 }
 
@@ -113,7 +113,7 @@ func (t *Trie[T]) own(n *node[T]) *node[T] {
 	c := t.newNode(n.vals != nil)
 	c.present = n.present
 	copy(c.vals, n.vals)
-	copy(c.kids, n.kids)
+	copy(c.children, n.children)
 	return c
 }
 
@@ -125,33 +125,33 @@ func (t *Trie[T]) grow(key uint64) {
 	}
 	for !t.covers(key) {
 		up := t.newNode(false)
-		up.kids[0], up.present = t.root, 1
+		up.children[0], up.present = t.root, 1
 		t.root = up
 		t.height++
 	}
 	t.root = t.own(t.root)
 }
 
-// claim makes t able to own nodes.
+// claim gives t an owner identity if it has none.
 func (t *Trie[T]) claim() {
 	if t.owner == nil {
 		t.owner = &owner{}
 	}
 }
 
-// Set stores v at key and returns what was there.
+// Set stores v at key and returns the previous value.
 func (t *Trie[T]) Set(key uint64, v T) (old T, had bool) {
 	t.grow(key)
 	n := t.root
 	for level := t.height; level > 0; level-- {
 		i := slot(key, level)
-		if n.kids[i] == nil {
-			n.kids[i] = t.newNode(level == 1)
+		if n.children[i] == nil {
+			n.children[i] = t.newNode(level == 1)
 			n.present |= 1 << i
 		} else {
-			n.kids[i] = t.own(n.kids[i])
+			n.children[i] = t.own(n.children[i])
 		}
-		n = n.kids[i]
+		n = n.children[i]
 	}
 	i := slot(key, 0)
 	old, had = n.vals[i], n.present>>i&1 == 1
@@ -177,7 +177,7 @@ func (t *Trie[T]) Delete(key uint64) (old T, had bool) {
 	return old, true
 }
 
-// remove clears key below n, which t owns, and says whether n is empty now.
+// remove deletes key below n, which t must own, and reports whether n is now empty.
 func (t *Trie[T]) remove(n *node[T], level uint, key uint64) bool {
 	i := slot(key, level)
 	if level == 0 {
@@ -186,15 +186,15 @@ func (t *Trie[T]) remove(n *node[T], level uint, key uint64) bool {
 		n.present &^= 1 << i
 		return n.present == 0
 	}
-	n.kids[i] = t.own(n.kids[i])
-	if t.remove(n.kids[i], level-1, key) {
-		n.kids[i] = nil
+	n.children[i] = t.own(n.children[i])
+	if t.remove(n.children[i], level-1, key) {
+		n.children[i] = nil
 		n.present &^= 1 << i
 	}
 	return n.present == 0
 }
 
-// All yields the values in key order. The trie must not change meanwhile; iterate over a clone to change it.
+// All yields the values in key order. The trie must not change during iteration; iterate over a clone to change it.
 func (t *Trie[T]) All() iter.Seq2[uint64, T] {
 	return func(yield func(uint64, T) bool) {
 		if t.root != nil {
@@ -208,12 +208,12 @@ func (n *node[T]) walk(level uint, base uint64, yield func(uint64, T) bool) bool
 		if n.present>>i&1 == 0 {
 			continue
 		}
-		key := base | i<<below(level)
+		key := base | i<<bitsBelow(level)
 		if level == 0 {
 			if !yield(key, n.vals[i]) {
 				return false
 			}
-		} else if !n.kids[i].walk(level-1, key, yield) {
+		} else if !n.children[i].walk(level-1, key, yield) {
 			return false
 		}
 	}

@@ -1,7 +1,7 @@
 // Package wire reads and writes the canonical bytes of commands, rows and verdicts.
 //
 // One function per type serves both directions: it names each field once, and [Coder] either appends it or reads it. The
-// bytes are canonical (one value has exactly one encoding, and decoding refuses every other), because state hashes,
+// bytes are canonical (one value has exactly one encoding, and decoding rejects every other), because state hashes,
 // snapshots and request digests are made of them. That is why this is not protobuf, whose bytes are not canonical and
 // whose readers skip fields that they do not know.
 //
@@ -18,17 +18,17 @@ import (
 	"fmt"
 )
 
-// Errors of decoding. Any of them means that the bytes were not written by this encoding.
+// Decoding errors. The encoder never produces input that causes them.
 var (
-	ErrTruncated    = errors.New("bytes end inside a value")
+	ErrTruncated    = errors.New("unexpected end of input")
 	ErrNotCanonical = errors.New("value is not in its canonical form")
-	ErrTrailing     = errors.New("bytes go on after the last value")
+	ErrTrailing     = errors.New("trailing bytes after the last value")
 	ErrTooLarge     = errors.New("number does not fit its field")
 )
 
-// Coder appends values to a buffer, or reads them from one. The zero Coder encodes, and then only reads its targets: rows
-// are shared by a state and its views. After a first decoding error all
-// reads leave their targets unset; Err tells.
+// Coder encodes values to a buffer or decodes them from one. The zero Coder encodes. Encoding never writes through its
+// arguments, because rows are shared between a state and its views. After a decoding error, further reads yield zero values
+// and Err returns the error.
 type Coder struct {
 	buf      []byte
 	pos      int
@@ -39,19 +39,19 @@ type Coder struct {
 // NewEncoder appends to buf[:0]; pass a scratch buffer to avoid allocation.
 func NewEncoder(buf []byte) Coder { return Coder{buf: buf[:0]} }
 
-// NewDecoder reads from buf, which must not change while strings decoded from it are being made.
+// NewDecoder reads from buf, which must not change during decoding.
 func NewDecoder(buf []byte) Coder { return Coder{buf: buf, decoding: true} }
 
-// Decoding says which direction the coder has.
+// Decoding reports whether c is a decoder.
 func (c *Coder) Decoding() bool { return c.decoding }
 
-// Bytes is what has been encoded so far.
+// Bytes returns the encoded bytes.
 func (c *Coder) Bytes() []byte { return c.buf }
 
-// Reset drops what was encoded, keeping the buffer.
+// Reset discards the encoded bytes and keeps the buffer.
 func (c *Coder) Reset() { c.buf, c.pos, c.err = c.buf[:0], 0, nil }
 
-// Err is the first error.
+// Err returns the first error.
 func (c *Coder) Err() error { return c.err }
 
 // Finish reports the first error, or ErrTrailing if a decoder has bytes left.
@@ -62,7 +62,7 @@ func (c *Coder) Finish() error {
 	return c.err
 }
 
-// Fail records err unless an earlier one is there.
+// Fail records err if it is the first error.
 func (c *Coder) Fail(err error) {
 	if c.err == nil {
 		c.err = err
@@ -199,8 +199,8 @@ func Str[T ~string](c *Coder, v *T) {
 	*v = T(c.take())
 }
 
-// Slice codes a count and then each element. A count that cannot fit the bytes left is refused before anything is
-// allocated. An empty slice decodes as nil.
+// Slice codes a count and then each element. A count that exceeds the remaining input is rejected before allocating. An
+// empty slice decodes as nil.
 func Slice[T any](c *Coder, v *[]T, each func(*Coder, *T)) {
 	n := uint64(len(*v))
 	c.Uint64(&n)
