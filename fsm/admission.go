@@ -1,57 +1,57 @@
 package fsm
 
-// Slot is the state of a dispatcher that admission looks at: the operator that it is in, or, without one, where its
-// placement stands.
+// Slot is a row of the admission table: the operator in a dispatcher's slot or, if the slot is empty, the state of its
+// placement.
 type Slot uint8
 
 // The rows of the admission table.
 const (
-	SlotFreeAbsent  Slot = iota + 1 // no operator, runs nowhere
+	SlotFreeAbsent  Slot = iota + 1 // no operator, not placed
 	SlotFreeRunning                 // no operator, running
 	SlotAdd
 	SlotMoveOrigin      // Move, the origin is stopping
 	SlotMoveDestination // Move, the destination is starting
 	SlotSplit           // the parent is stopping
 	SlotMerge           // a source, stopping or stopped
-	SlotStop            // by a pause
+	SlotStop            // stopping because the changefeed was paused or has failed
 	SlotAborting        // any operator that has been cancelled
 	SlotRemove
 	SlotHeld // no operator, absent, a running removal holds (part of) the range
 )
 
-// String is the row's name.
+// String returns the row's name.
 func (s Slot) String() string {
-	return wordOf([]string{
+	return enumName([]string{
 		SlotFreeAbsent: "free/absent", SlotFreeRunning: "free/running", SlotAdd: "add",
 		SlotMoveOrigin: "move/origin-stopping", SlotMoveDestination: "move/destination-starting", SlotSplit: "split",
 		SlotMerge: "merge", SlotStop: "stop", SlotAborting: "aborting", SlotRemove: "remove", SlotHeld: "held",
 	}, s)
 }
 
-// Ask is what is asked of a dispatcher.
+// Ask is a column of the admission table: the kind of request made for a dispatcher.
 type Ask uint8
 
 // The columns of the admission table.
 const (
 	ReqAdd      Ask = iota + 1
-	ReqMove         // from a named node, or whoever owns it
-	ReqMoveFrom     // from nowhere: the dispatcher must be absent
+	ReqMove         // from a named node, or from any owner
+	ReqMoveFrom     // without an origin: the dispatcher must be absent
 	ReqSplit
 	ReqMerge // as one of its sources
 	ReqRemove
-	ReqDrop // its table or changefeed goes
+	ReqDrop // its table is dropped or its changefeed removed
 	ReqCancel
 )
 
-// String is the column's name.
+// String returns the column's name.
 func (a Ask) String() string {
-	return wordOf([]string{
-		ReqAdd: "add", ReqMove: "move", ReqMoveFrom: "move-from-nowhere", ReqSplit: "split", ReqMerge: "merge", ReqRemove: "remove", ReqDrop: "drop",
-		ReqCancel: "cancel",
+	return enumName([]string{
+		ReqAdd: "add", ReqMove: "move", ReqMoveFrom: "move-from-nowhere", ReqSplit: "split", ReqMerge: "merge",
+		ReqRemove: "remove", ReqDrop: "drop", ReqCancel: "cancel",
 	}, a)
 }
 
-// rule is what a cell of the table says.
+// rule is the action in a cell of the admission table.
 type rule uint8
 
 const (
@@ -59,32 +59,32 @@ const (
 	admitMove                     // stop the origin, then start on the destination
 	admitSplit                    // stop the parent, then replace it by its children
 	mergeable                     // may be a source; the Merge is admitted if all are
-	refuseIdle                    // NOT_RUNNING
-	refuseExists                  // OPERATOR_EXISTS, with the operator in the slot
-	refuseOwned                   // ALREADY_OWNED, with the owner
-	refuseNotOwn                  // NOT_OWNER: nobody owns it
-	refuseHeld                    // RANGE_REMOVING, with the removal
-	deleteAtOnce                  // nothing runs, nothing to wait for
-	replaceInSlot                 // a removal takes the slot over, in this apply
-	sameRemoval                   // the removal that runs already; a drop strengthens it
-	abortInSlot                   // ends absent once what runs is confirmed stopped
-	abortAgain                    // it is aborting already: the same answer, no change
+	rejectIdle                    // NOT_RUNNING
+	rejectExists                  // OPERATOR_EXISTS, with the operator in the slot
+	rejectOwned                   // ALREADY_OWNED, with the owner
+	rejectNotOwn                  // NOT_OWNER: the dispatcher has no owner
+	rejectHeld                    // RANGE_REMOVING, with the removal
+	deleteAtOnce                  // there is no placement to stop first
+	replaceInSlot                 // a removal takes over the slot atomically
+	sameRemoval                   // return the running removal; a drop sets its Drop flag
+	abortInSlot                   // the dispatcher becomes absent once its stop is confirmed
+	abortAgain                    // already aborting: same verdict, no change
 	noCancel                      // NOT_CANCELLABLE
 	nothingToStop                 // NO_SUCH_OPERATOR, or OPERATOR_FINISHED
 )
 
-// admissionTable says, for what a dispatcher is in and what is asked of it, what happens. It is the whole of what makes
-// one operator a dispatcher: Apply looks here, and nowhere else.
+// admissionTable maps a dispatcher's slot and a request to an action. This table alone enforces that a dispatcher has at
+// most one operator.
 func admissionTable() [SlotHeld + 1][ReqCancel + 1]rule {
 	const (
-		exists = refuseExists
+		exists = rejectExists
 		swap   = replaceInSlot
 	)
 	return [SlotHeld + 1][ReqCancel + 1]rule{
 		//                   add          move          move from    split       merge      remove        drop          cancel
 		//                                              nowhere
-		SlotFreeAbsent:      {0, admitAdd, refuseNotOwn, admitAdd, refuseIdle, mergeable, deleteAtOnce, deleteAtOnce, nothingToStop},
-		SlotFreeRunning:     {0, refuseOwned, admitMove, refuseOwned, admitSplit, mergeable, swap, swap, nothingToStop},
+		SlotFreeAbsent:      {0, admitAdd, rejectNotOwn, admitAdd, rejectIdle, mergeable, deleteAtOnce, deleteAtOnce, nothingToStop},
+		SlotFreeRunning:     {0, rejectOwned, admitMove, rejectOwned, admitSplit, mergeable, swap, swap, nothingToStop},
 		SlotAdd:             {0, exists, exists, exists, exists, exists, swap, swap, abortInSlot},
 		SlotMoveOrigin:      {0, exists, exists, exists, exists, exists, swap, swap, abortInSlot},
 		SlotMoveDestination: {0, exists, exists, exists, exists, exists, swap, swap, abortInSlot},
@@ -93,7 +93,7 @@ func admissionTable() [SlotHeld + 1][ReqCancel + 1]rule {
 		SlotStop:            {0, exists, exists, exists, exists, exists, swap, swap, noCancel},
 		SlotAborting:        {0, exists, exists, exists, exists, exists, swap, swap, abortAgain},
 		SlotRemove:          {0, exists, exists, exists, exists, exists, sameRemoval, sameRemoval, noCancel},
-		SlotHeld:            {0, refuseHeld, refuseHeld, refuseHeld, refuseHeld, refuseHeld, deleteAtOnce, deleteAtOnce, nothingToStop},
+		SlotHeld:            {0, rejectHeld, rejectHeld, rejectHeld, rejectHeld, rejectHeld, deleteAtOnce, deleteAtOnce, nothingToStop},
 	}
 }
 
@@ -103,7 +103,7 @@ type Cell struct {
 	Ask  Ask
 }
 
-// String is row x column.
+// String formats the cell as "row x column".
 func (c Cell) String() string { return c.Slot.String() + " x " + c.Ask.String() }
 
 // AdmissionCells lists every cell of the admission table, for tests that must reach them all.
@@ -117,10 +117,10 @@ func AdmissionCells() []Cell {
 	return cells
 }
 
-// TraceAdmissions calls f for each cell that Apply looks up; for tests. It changes nothing that Apply decides.
+// TraceAdmissions calls f for each cell that Apply looks up. It is for tests and does not affect verdicts.
 func (s *State) TraceAdmissions(f func(Cell)) { s.trace = f }
 
-// slotOf finds the row of the table.
+// slotOf returns the dispatcher's row in the admission table.
 func (s *State) slotOf(row Dispatcher) Slot {
 	op, inSlot := s.operators.get(Operator{ID: row.Slot})
 	if !inSlot {
@@ -152,8 +152,8 @@ func (s *State) slotOf(row Dispatcher) Slot {
 	}
 }
 
-// admission is what an ask brings with it.
-type admission struct {
+// admissionArgs holds the resolved arguments of a request.
+type admissionArgs struct {
 	kind    OperatorKind
 	from    NodeName
 	fromAny bool
@@ -164,15 +164,15 @@ type admission struct {
 	cancel  OpID
 }
 
-// admit looks up the cell and does what it says.
-func (s *State) admit(row Dispatcher, ask Ask, a admission, x entryContext) Verdict {
+// admit looks up the request's cell and performs its action.
+func (s *State) admit(row Dispatcher, ask Ask, a admissionArgs, x entryContext) Verdict {
 	slot := s.slotOf(row)
 	if s.trace != nil {
 		s.trace(Cell{slot, ask})
 	}
 	inSlot, _ := s.operators.get(Operator{ID: row.Slot})
-	inTheWay := operatorFacts(inSlot)
-	inTheWay.Dispatcher = row.ID // a merge holds several, and this one was asked for
+	conflict := operatorFacts(inSlot)
+	conflict.Dispatcher = row.ID // a merge holds several dispatchers; report the requested one
 	switch admissionTable()[slot][ask] {
 	case admitAdd:
 		return s.startAdd(row, a, x)
@@ -182,32 +182,32 @@ func (s *State) admit(row Dispatcher, ask Ask, a admission, x entryContext) Verd
 		return s.startSplit(row, a, x)
 	case mergeable:
 		return accepted(Facts{})
-	case refuseIdle:
-		return refused(NotRunning, s.ownerFacts(row))
-	case refuseExists:
-		return refused(OperatorExists, inTheWay)
-	case refuseOwned:
-		return refused(AlreadyOwned, s.ownerFacts(row))
-	case refuseNotOwn:
-		return refused(NotOwner, s.ownerFacts(row))
-	case refuseHeld:
+	case rejectIdle:
+		return rejected(NotRunning, s.ownerFacts(row))
+	case rejectExists:
+		return rejected(OperatorExists, conflict)
+	case rejectOwned:
+		return rejected(AlreadyOwned, s.ownerFacts(row))
+	case rejectNotOwn:
+		return rejected(NotOwner, s.ownerFacts(row))
+	case rejectHeld:
 		holder, _ := s.HeldBy(row)
 		f := operatorFacts(holder)
 		f.Dispatcher = row.ID
-		return refused(RangeRemoving, f)
+		return rejected(RangeRemoving, f)
 	case deleteAtOnce:
 		return accepted(operatorFacts(s.removeAbsent(row, a.drop, x)))
 	case replaceInSlot:
-		return accepted(operatorFacts(s.replace(row, a.drop, x)))
+		return accepted(operatorFacts(s.replaceWithRemoval(row, a.drop, x)))
 	case sameRemoval:
-		return accepted(operatorFacts(s.strengthen(inSlot, a.drop)))
+		return accepted(operatorFacts(s.upgradeToDrop(inSlot, a.drop)))
 	case abortInSlot:
-		s.abort(inSlot, OpCanceled, ending{reason: "CANCELED", detail: of("by ", x.by)}, x)
+		s.abort(inSlot, OpCanceled, endCause{reason: "CANCELED", detail: prefixed("by ", x.by)}, x)
 		return accepted(cancelFacts(inSlot, OpCanceled))
 	case abortAgain:
 		return accepted(cancelFacts(inSlot, inSlot.AbortResult))
 	case noCancel:
-		return refused(NotCancellable, inTheWay)
+		return rejected(NotCancellable, conflict)
 	case nothingToStop:
 		return s.notRunning(a.cancel)
 	default:
@@ -215,14 +215,14 @@ func (s *State) admit(row Dispatcher, ask Ask, a admission, x entryContext) Verd
 	}
 }
 
-// cancelFacts says how the operator is going to end.
+// cancelFacts describes a cancelled operator and the result it will finish with.
 func cancelFacts(op Operator, result OpResult) Facts {
 	f := operatorFacts(op)
 	f.Result = result
 	return f
 }
 
-func (s *State) strengthen(op Operator, drop bool) Operator {
+func (s *State) upgradeToDrop(op Operator, drop bool) Operator {
 	if drop && !op.Drop {
 		op.Drop = true
 		s.setOperator(op)
@@ -238,9 +238,10 @@ func (s *State) ownerFacts(row Dispatcher) Facts {
 	return f
 }
 
-// Admission order: unknown names, the expected epoch, the changefeed, then the table, then limits.
+// The order of checks determines the reason of a rejection: unknown names, expected epoch, changefeed status, admission
+// table, limits.
 func (m *AdmitOperator) apply(s *State, x entryContext) Verdict {
-	ask, v := m.ask()
+	ask, v := m.classify()
 	if !v.OK() {
 		return v
 	}
@@ -249,17 +250,17 @@ func (m *AdmitOperator) apply(s *State, x entryContext) Verdict {
 	}
 	row, ok := s.Dispatcher(m.Dispatcher)
 	if !ok {
-		return refused(UnknownDispatcher, Facts{Dispatcher: m.Dispatcher})
+		return rejected(UnknownDispatcher, Facts{Dispatcher: m.Dispatcher})
 	}
-	a := admission{kind: m.Op, from: m.From, fromAny: m.FromAny, spans: m.Spans}
+	a := admissionArgs{kind: m.Op, from: m.From, fromAny: m.FromAny, spans: m.Spans}
 	if len(m.SplitKeys) > 0 {
 		a.spans = row.Span.Cut(m.SplitKeys)
 	}
-	if v := m.resolve(s, &a); !v.OK() {
+	if v := m.resolveNodes(s, &a); !v.OK() {
 		return v
 	}
 	if m.ExpectEpoch != 0 && m.ExpectEpoch != row.Epoch {
-		return refused(EpochMismatch, s.ownerFacts(row))
+		return rejected(EpochMismatch, s.ownerFacts(row))
 	}
 	if v := s.checkFeedOf(row, ask); !v.OK() {
 		return v
@@ -267,7 +268,7 @@ func (m *AdmitOperator) apply(s *State, x entryContext) Verdict {
 	return s.admit(row, ask, a, x)
 }
 
-func (m *AdmitOperator) ask() (Ask, Verdict) {
+func (m *AdmitOperator) classify() (Ask, Verdict) {
 	nodes := m.To != "" || m.From != "" || m.FromAny
 	spans := len(m.Spans)+len(m.SplitKeys)+len(m.Targets) > 0
 	one := m.Dispatcher != 0 && len(m.Sources) == 0
@@ -281,7 +282,7 @@ func (m *AdmitOperator) ask() (Ask, Verdict) {
 		return ReqMove, accepted(Facts{})
 	case m.Op == OpRemove && one && !spans && !nodes:
 		return ReqRemove, accepted(Facts{})
-	case m.Op == OpSplit && one && !nodes && m.splits():
+	case m.Op == OpSplit && one && !nodes && m.validSplit():
 		return ReqSplit, accepted(Facts{})
 	case m.Op == OpMerge && m.Dispatcher == 0 && !nodes && !spans:
 		return ReqMerge, accepted(Facts{})
@@ -291,8 +292,8 @@ func (m *AdmitOperator) ask() (Ask, Verdict) {
 	}
 }
 
-// splits says whether the children of a Split are given in one way, and a target for each or for none.
-func (m *AdmitOperator) splits() bool {
+// validSplit reports whether a Split gives either spans or split keys, and a target for every child or for none.
+func (m *AdmitOperator) validSplit() bool {
 	n := len(m.Spans)
 	if len(m.SplitKeys) > 0 {
 		if n > 0 {
@@ -303,27 +304,27 @@ func (m *AdmitOperator) splits() bool {
 	return n <= maxSpans && (len(m.Targets) == 0 || len(m.Targets) == n)
 }
 
-// resolve finds the nodes that the request names.
-func (m *AdmitOperator) resolve(s *State, a *admission) Verdict {
+// resolveNodes binds the node names in the request to their current incarnations.
+func (m *AdmitOperator) resolveNodes(s *State, a *admissionArgs) Verdict {
 	for _, name := range []NodeName{m.From, m.To} {
 		n, ok := s.Node(name)
 		if name != "" && !ok {
-			return refused(UnknownNode, Facts{Node: name})
+			return rejected(UnknownNode, Facts{Node: name})
 		}
 		a.to = n
 	}
 	for _, name := range m.Targets {
 		n, ok := s.Node(name)
 		if name != "" && !ok {
-			return refused(UnknownNode, Facts{Node: name})
+			return rejected(UnknownNode, Facts{Node: name})
 		}
 		a.targets = append(a.targets, Destination{Node: name, Incarnation: n.Incarnation})
 	}
 	return accepted(Facts{})
 }
 
-// checkFeedOf refuses what a stopped changefeed must not start, and what must not happen to a trigger. In a changefeed
-// that is being removed every dispatcher of a table is in a removal already, which the table answers.
+// checkFeedOf rejects requests that would start work in a changefeed that is stopped or being removed, and any request for a
+// trigger other than Add and Move.
 func (s *State) checkFeedOf(row Dispatcher, ask Ask) Verdict {
 	t, _ := s.Table(row.Table)
 	feed, _ := s.ChangefeedByID(t.Changefeed)
@@ -331,113 +332,112 @@ func (s *State) checkFeedOf(row Dispatcher, ask Ask) Verdict {
 	places := ask == ReqAdd || ask == ReqMove || ask == ReqMoveFrom
 	switch {
 	case feed.stopped() && starts:
-		return refused(feed.stoppedReason(), feedFacts(feed))
+		return rejected(feed.stoppedReason(), feedFacts(feed))
 	case feed.Status == ChangefeedIsRemoving && starts:
-		return refused(ChangefeedRemoving, feedFacts(feed))
+		return rejected(ChangefeedRemoving, feedFacts(feed))
 	case t.Trigger && !places:
-		return refused(TriggerDispatcher, Facts{Dispatcher: row.ID, Changefeed: feed.Name, ChangefeedID: feed.ID})
+		return rejected(TriggerDispatcher, Facts{Dispatcher: row.ID, Changefeed: feed.Name, ChangefeedID: feed.ID})
 	default:
 		return accepted(Facts{})
 	}
 }
 
-// canTakeWork checks that work may be given away at all, the destination, and the limits: a live incarnation, neither
-// fenced nor draining, with room.
+// canTakeWork checks that the hold after a restore has passed, that n is live and not draining, and that the policy's limits
+// allow another placement and operator.
 func (s *State) canTakeWork(n Node) Verdict {
 	p := s.meta.Policy
 	incoming, _ := s.incoming.get(n.Incarnation)
 	load := s.Load(n.Incarnation).Placements + incoming
 	switch {
 	case s.HoldLeftMS() > 0:
-		return refused(OldNodesMayWrite, s.holdFacts())
+		return rejected(OldNodesMayWrite, s.holdFacts())
 	case n.Status == NodeStatusFenced:
-		return refused(NodeFenced, nodeFacts(n))
+		return rejected(NodeFenced, nodeFacts(n))
 	case n.Status != NodeStatusLive:
-		return refused(NodeExpired, nodeFacts(n))
+		return rejected(NodeExpired, nodeFacts(n))
 	case n.Draining:
-		return refused(NodeDraining, nodeFacts(n))
+		return rejected(NodeDraining, nodeFacts(n))
 	case load >= p.MaxPlacementsPerNode:
-		return refused(LimitReached, Facts{Node: n.Name, Limit: "placements on one node", Have: uint64(load), Want: uint64(p.MaxPlacementsPerNode)})
+		return rejected(LimitReached, Facts{Node: n.Name, Limit: "placements on one node", Have: uint64(load), Want: uint64(p.MaxPlacementsPerNode)})
 	case s.operators.len() >= int(p.MaxOperators):
-		return refused(LimitReached, Facts{Limit: "running operators", Have: uint64(s.operators.len()), Want: uint64(p.MaxOperators)})
+		return rejected(LimitReached, Facts{Limit: "running operators", Have: uint64(s.operators.len()), Want: uint64(p.MaxOperators)})
 	default:
 		return accepted(Facts{})
 	}
 }
 
-func (s *State) startAdd(row Dispatcher, a admission, x entryContext) Verdict {
+func (s *State) startAdd(row Dispatcher, a admissionArgs, x entryContext) Verdict {
 	if v := s.canTakeWork(a.to); !v.OK() {
 		return v
 	}
-	op := s.open(s.describe(Operator{Kind: a.kind, To: a.to.Name, ToIncarnation: a.to.Incarnation}, row), x)
+	op := s.newOperator(s.describe(Operator{Kind: a.kind, To: a.to.Name, ToIncarnation: a.to.Incarnation}, row), x)
 	op.Epoch = s.place(row, a.to.Incarnation, op.ID, x)
 	s.setOperator(op)
 	return accepted(operatorFacts(op))
 }
 
-func (s *State) startMove(row Dispatcher, a admission, x entryContext) Verdict {
+func (s *State) startMove(row Dispatcher, a admissionArgs, x entryContext) Verdict {
 	owner, _ := s.NodeOf(row.Incarnation)
 	if !a.fromAny && a.from != owner.Name {
-		return refused(NotOwner, s.ownerFacts(row))
+		return rejected(NotOwner, s.ownerFacts(row))
 	}
 	if a.to.Name == owner.Name {
-		return refused(SameNode, s.ownerFacts(row))
+		return rejected(SameNode, s.ownerFacts(row))
 	}
 	if b, holds := s.permissionOf(row); holds {
-		return refused(BarrierWriting, s.barrierFacts(b))
+		return rejected(BarrierWriting, s.barrierFacts(b))
 	}
 	if v := s.canTakeWork(a.to); !v.OK() {
 		return v
 	}
-	op := s.open(s.describe(Operator{Kind: OpMove, To: a.to.Name, ToIncarnation: a.to.Incarnation}, row), x)
+	op := s.newOperator(s.describe(Operator{Kind: OpMove, To: a.to.Name, ToIncarnation: a.to.Incarnation}, row), x)
 	op.Epoch = row.Epoch
 	s.setOperator(op)
 	row.Slot = op.ID
-	s.enter(row, Stopping, x)
+	s.setPhase(row, Stopping, x)
 	return accepted(operatorFacts(op))
 }
 
 func (m *CancelOperator) apply(s *State, x entryContext) Verdict {
-	a := admission{cancel: m.Op}
+	a := admissionArgs{cancel: m.Op}
 	op, running := s.operators.get(Operator{ID: m.Op})
 	if !running {
-		op, _ = s.finished.get(Operator{ID: m.Op})
+		op, _ = s.finishedOps.get(Operator{ID: m.Op})
 	}
-	row, there := s.Dispatcher(op.Dispatcher)
-	if in := s.sourcesIn(op); running && len(in) > 0 { // of a Merge any source that is still in it will do
-		row, there = in[0], true
+	row, found := s.Dispatcher(op.Dispatcher)
+	if in := s.sourcesIn(op); running && len(in) > 0 { // cancel a Merge through any of its remaining sources
+		row, found = in[0], true
 	}
-	if there && (running || row.Slot == 0) {
+	if found && (running || row.Slot == 0) {
 		return s.admit(row, ReqCancel, a, x)
 	}
 	return s.notRunning(m.Op)
 }
 
-// notRunning tells an operator that has ended from one that is not known.
+// notRunning distinguishes a finished operator from an unknown one.
 func (s *State) notRunning(id OpID) Verdict {
-	if op, ok := s.finished.get(Operator{ID: id}); ok {
-		return refused(OperatorFinished, operatorFacts(op))
+	if op, ok := s.finishedOps.get(Operator{ID: id}); ok {
+		return rejected(OperatorFinished, operatorFacts(op))
 	}
-	return refused(NoSuchOperator, Facts{Operator: id})
+	return rejected(NoSuchOperator, Facts{Operator: id})
 }
 
-// maxItems bounds the operators that are admitted together.
+// maxItems bounds the size of an AdmitMany.
 const maxItems = 256
 
-// AdmitMany tries the items in order. All or nothing is tried on a copy, which becomes the state if every item is
-// admitted.
+// Items are admitted in order. An all-or-nothing batch runs on a fork, which replaces the state if every item is admitted.
 func (m *AdmitMany) apply(s *State, x entryContext) Verdict {
 	if len(m.Items) == 0 || len(m.Items) > maxItems {
-		return refused(LimitReached, Facts{Limit: "operators in one request", Have: uint64(len(m.Items)), Want: maxItems})
+		return rejected(LimitReached, Facts{Limit: "operators in one request", Have: uint64(len(m.Items)), Want: maxItems})
 	}
 	if !m.AllOrNothing {
 		items, _ := s.admitItems(m.Items, x)
 		return Verdict{Reason: Accepted, Items: items}
 	}
 	trial := s.Fork()
-	items, refusedAt := trial.admitItems(m.Items, x)
-	if refusedAt >= 0 {
-		v := refused(ItemRefused, Facts{Have: uint64(refusedAt), Want: uint64(len(items)), Detail: items[refusedAt].Reason.String()})
+	items, rejectedAt := trial.admitItems(m.Items, x)
+	if rejectedAt >= 0 {
+		v := rejected(ItemRefused, Facts{Have: uint64(rejectedAt), Want: uint64(len(items)), Detail: items[rejectedAt].Reason.String()})
 		v.Items = items
 		return v
 	}
@@ -445,16 +445,16 @@ func (m *AdmitMany) apply(s *State, x entryContext) Verdict {
 	return Verdict{Reason: Accepted, Items: items}
 }
 
-// admitItems returns an answer for each item, and the first that is refused, -1 for none.
-func (s *State) admitItems(asks []AdmitOperator, x entryContext) (items []Item, refusedAt int) {
-	items, refusedAt = make([]Item, len(asks)), -1
-	for i := range asks {
-		v := asks[i].apply(s, x)
+// admitItems returns each item's verdict and the index of the first rejected item, or -1.
+func (s *State) admitItems(requests []AdmitOperator, x entryContext) (items []Item, rejectedAt int) {
+	items, rejectedAt = make([]Item, len(requests)), -1
+	for i := range requests {
+		v := requests[i].apply(s, x)
 		s.settleBarriers(x)
 		items[i] = Item{v.Reason, v.Facts}
-		if !v.OK() && refusedAt < 0 {
-			refusedAt = i
+		if !v.OK() && rejectedAt < 0 {
+			rejectedAt = i
 		}
 	}
-	return items, refusedAt
+	return items, rejectedAt
 }

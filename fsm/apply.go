@@ -1,14 +1,14 @@
 package fsm
 
-// entryContext is what commands know of the entry and the proposal that they stand in.
+// entryContext describes the log entry and the proposal that carry the command being applied.
 type entryContext struct {
 	index, term uint64
 	wallMS      int64
 	by          string
 }
 
-// Apply carries out one entry and returns a verdict for each of its proposals, in order. Entries come in log order, each
-// once.
+// Apply applies one log entry and returns a verdict for each of its proposals, in order. The caller must pass each entry
+// exactly once, in log order.
 func (s *State) Apply(e Entry) []Verdict {
 	verdicts := make([]Verdict, len(e.Proposals))
 	s.meta.Index, s.meta.RaftTerm = e.Index, e.Term
@@ -19,11 +19,11 @@ func (s *State) Apply(e Entry) []Verdict {
 	return verdicts
 }
 
-// applyProposal checks what stands before every command, in this order: the request id, the term and the level, whether
-// the cluster has begun; then the command itself. Refusals before the request's answer is kept do not burn its id.
+// applyProposal deduplicates the request, runs the checks common to all commands, and applies the command. A rejection by
+// precheck is not stored, so the client can retry with the same request id.
 func (s *State) applyProposal(e Entry, p *Proposal) Verdict {
 	body := s.bodyDigest(p)
-	if v, answered := s.answered(p, body); answered {
+	if v, decided := s.deduplicate(p, body); decided {
 		return v
 	}
 	v := s.precheck(e, p)
@@ -35,7 +35,7 @@ func (s *State) applyProposal(e Entry, p *Proposal) Verdict {
 	v = p.Command.apply(s, x)
 	s.settleBarriers(x)
 	v.Index = e.Index
-	s.remember(p, body, v)
+	s.storeVerdict(p, body, v)
 	return v
 }
 
@@ -53,7 +53,7 @@ func (s *State) precheck(e Entry, p *Proposal) Verdict {
 	return Verdict{Reason: Accepted}
 }
 
-// beforeBootstrap says whether a command makes sense in a cluster without a generation.
+// beforeBootstrap reports whether the command is allowed before the first generation.
 func beforeBootstrap(c Command) bool {
 	k := c.Kind()
 	return k == KindBeginTerm || k == KindBeginGeneration || k == KindAnnounceServer || k == KindTick

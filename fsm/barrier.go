@@ -2,8 +2,9 @@ package fsm
 
 import "slices"
 
-// How a barrier goes: the first counted "waiting" opens it; when every dispatcher that it concerns has reached the key,
-// one of them gets the permission to write; "written" applies the effects; everybody passes; a record stays.
+// The first counted "waiting" report opens a barrier. When every participant has reached it, one of them is granted the
+// write permission. Its "written" report applies the schedule effects and releases the others. Once all have passed, only
+// a record remains.
 //
 //	collecting --covered--> writing --written--> passing --all passed--> ended (written)
 //	    ^                      |                    ^
@@ -11,11 +12,11 @@ import "slices"
 //	    |                          unknown--> needs-decision
 //	    +----------------------------------------------+ decided: write again
 //
-// What is said about positions outlives who said it: a counted "waiting" proves that everything before the key is
-// downstream, "written" and "passed" that the span is past it, so a later placement starts there.
+// Reported positions outlive the placement that reported them. "waiting" proves that everything before the key is
+// downstream, and "written" or "passed" that the span is past it, so a later placement starts there.
 
 func (m *ReportBarrier) apply(s *State, x entryContext) Verdict {
-	n, v := s.current(m.Node, m.Incarnation)
+	n, v := s.currentNode(m.Node, m.Incarnation)
 	if !v.OK() {
 		return v
 	}
@@ -73,7 +74,7 @@ func (s *State) applyBarrierReport(inc Incarnation, r *BarrierReport, p Pair, x 
 		s.movePast(row, r.Key)
 	case SaidWritten:
 		s.movePast(row, r.Key)
-		s.written(b, BarrierWritten, x)
+		s.markWritten(b, BarrierWritten, x)
 	case SaidNotBegun, SaidUnknown:
 		b.Unknown, b.NotBegun = r.What == SaidUnknown, r.What == SaidNotBegun
 		s.setBarrier(b)
@@ -87,7 +88,7 @@ func (s *State) movePast(row Dispatcher, key BarrierKey) {
 }
 
 // BarrierAnswerAll is BarrierAnswer for a report with All set. It returns ReportCounted if the report counts for any
-// placement; Apply's answer may then be that of another placement.
+// placement; Apply may then return the answer for another placement.
 func (d *data) BarrierAnswerAll(inc Incarnation, r *BarrierReport) Reason {
 	counts := false
 	answer := d.answerAll(inc, r, func(p Pair) Reason {
@@ -115,7 +116,7 @@ func (d *data) answerAll(inc Incarnation, r *BarrierReport, answerOne func(Pair)
 	if !ok || (r.What != SaidWaiting && r.What != SaidPassed) {
 		return BarrierForget
 	}
-	if d.crews.get(feed.ID, inc).hash != r.SetHash {
+	if d.runningSets.get(feed.ID, inc).hash != r.SetHash {
 		return SetMismatch
 	}
 	except := map[DispatcherID]bool{feed.Trigger: true}
@@ -123,24 +124,25 @@ func (d *data) answerAll(inc Incarnation, r *BarrierReport, answerOne func(Pair)
 		except[id] = true
 	}
 	spec := r.Spec
-	if b, known := d.event(r.Key); known {
+	if b, known := d.knownBarrier(r.Key); known {
 		spec = b.Spec
 	}
 	answer := ReportInert
-	for _, row := range d.dispatchersOfOn(feed.ID, inc) {
+	for _, row := range d.runningSetRows(feed.ID, inc) {
 		if t, _ := d.Table(row.Table); except[row.ID] || !spec.concerns(t) {
 			continue
 		}
 		got := answerOne(Pair{row.ID, row.Epoch})
 		if got != ReportInert && (got != ReportCounted || answer == ReportInert) {
-			answer = got // what asks for something goes before what does not
+			answer = got // an answer that requires action from the node takes precedence
 		}
 	}
 	return answer
 }
 
-// dispatchersOfOn lists what an incarnation has been running of a changefeed, so that it can be changed one by one.
-func (d *data) dispatchersOfOn(feed ChangefeedID, inc Incarnation) []Dispatcher {
+// runningSetRows returns a copy of the incarnation's running set for a changefeed, so the caller can update rows while
+// iterating.
+func (d *data) runningSetRows(feed ChangefeedID, inc Incarnation) []Dispatcher {
 	var rows []Dispatcher
 	for row := range d.DispatchersOn(inc) {
 		if row.HasRun && d.feedOf(row) == uint64(feed) {
@@ -150,7 +152,7 @@ func (d *data) dispatchersOfOn(feed ChangefeedID, inc Incarnation) []Dispatcher 
 	return rows
 }
 
-// hasKey says whether the changefeed can have an event there.
+// hasKey reports whether the changefeed can have a barrier at the position.
 func (f *Changefeed) hasKey(at Position) bool {
 	if at.Stage == StageDDL {
 		return true
@@ -170,7 +172,7 @@ func (d *data) answerWaiting(feed Changefeed, row Dispatcher, r *BarrierReport) 
 		return BarrierPass
 	}
 	b, open := d.Barrier(key)
-	if _, known := d.event(key); (known && !open) || !feed.Watermark.Less(key.At) {
+	if _, known := d.knownBarrier(key); (known && !open) || !feed.Watermark.Less(key.At) {
 		return BarrierPass
 	}
 	if answer := d.mayWait(feed, row, r, b, open); answer != Accepted {
@@ -199,8 +201,8 @@ func (s *State) recordWaiting(row Dispatcher, r *BarrierReport, x entryContext) 
 	s.setDispatcher(row)
 }
 
-// openBarrier begins an event. One that ended void begins again, as somebody whom it concerns has come to it after all;
-// its permissions are counted on.
+// openBarrier creates a barrier. A barrier that ended void is reopened if a participant reaches it later; its permission
+// numbers then continue.
 func (s *State) openBarrier(row Dispatcher, r *BarrierReport, x entryContext) Barrier {
 	void, _ := s.BarrierRecord(r.Key)
 	if void.Seq != 0 {
@@ -212,7 +214,8 @@ func (s *State) openBarrier(row Dispatcher, r *BarrierReport, x entryContext) Ba
 	}
 }
 
-// mayWait checks that the report is about the same event as the others' and that no earlier one has been left out.
+// mayWait checks that the report's spec is valid and matches earlier reports, and that the dispatcher has not skipped a
+// barrier.
 func (d *data) mayWait(feed Changefeed, row Dispatcher, r *BarrierReport, b Barrier, open bool) Reason {
 	t, _ := d.Table(row.Table)
 	switch {
@@ -222,7 +225,7 @@ func (d *data) mayWait(feed Changefeed, row Dispatcher, r *BarrierReport, b Barr
 		return Malformed
 	case !r.Spec.concerns(t):
 		return Malformed
-	case d.earlierOpen(feed, row, t, r.Key) || feed.skips(row, r.Key):
+	case d.earlierOpen(feed, row, t, r.Key) || feed.skipsSyncPoint(row, r.Key):
 		return EarlierEventOpen
 	case t.Trigger && (!open || !b.TriggerSaid) && !d.followsChain(feed, row, r):
 		return EarlierEventOpen
@@ -231,10 +234,10 @@ func (d *data) mayWait(feed Changefeed, row Dispatcher, r *BarrierReport, b Barr
 	}
 }
 
-// earlierOpen says whether the dispatcher still stands before an earlier event that concerns it.
+// earlierOpen reports whether the dispatcher has yet to pass an open barrier before key.
 func (d *data) earlierOpen(feed Changefeed, row Dispatcher, t Table, key BarrierKey) bool {
 	for b := range d.Barriers(feed.ID) {
-		if compareKeys(b.Key, key) >= 0 {
+		if compareBarrierKeys(b.Key, key) >= 0 {
 			return false
 		}
 		if b.Spec.concerns(t) && row.Position.Less(b.Key.At) {
@@ -244,26 +247,26 @@ func (d *data) earlierOpen(feed Changefeed, row Dispatcher, t Table, key Barrier
 	return false
 }
 
-// skips says whether a sync point lies between where the dispatcher stands and the key: nobody skips one by itself.
-func (f *Changefeed) skips(row Dispatcher, key BarrierKey) bool {
+// skipsSyncPoint reports whether a sync point lies between the dispatcher's position and key.
+func (f *Changefeed) skipsSyncPoint(row Dispatcher, key BarrierKey) bool {
 	next, ok := f.nextSyncPoint(row.Position)
 	return ok && next.Less(key.At)
 }
 
-// followsChain: the trigger reports its events in order, and each report names the one before. It may stand between the
-// newest known event and the trigger's own stored position, which only counted reports and starts raise: a report that
-// was lost leaves a name above it.
+// followsChain detects lost trigger reports. The trigger reports barriers in order, and each report names its predecessor.
+// The predecessor must lie between the newest known barrier and the trigger's stored position, which only counted reports
+// and starts advance. After a lost report it lies above that position.
 func (d *data) followsChain(feed Changefeed, row Dispatcher, r *BarrierReport) bool {
 	return !r.Earlier.Less(feed.Chain) && !row.Position.Less(r.Earlier) && feed.Chain.Less(r.Key.At)
 }
 
-// nextSyncPoint is the key of the first sync point after a position.
+// nextSyncPoint returns the changefeed's first sync point after a position.
 func (f *Changefeed) nextSyncPoint(after Position) (Position, bool) {
 	return NextSyncPoint(f.SyncPointEvery, after.Max(f.SyncPointAfter))
 }
 
-// NextSyncPoint is the key of the first sync point after a position: they stand at the multiples of every, but not at 0.
-// ok is false if there is none.
+// NextSyncPoint returns the first sync point after a position. Sync points are at the positive multiples of every. ok is
+// false if there is none.
 func NextSyncPoint(every uint64, after Position) (at Position, ok bool) {
 	if every == 0 {
 		return Position{}, false
@@ -272,21 +275,21 @@ func NextSyncPoint(every uint64, after Position) (at Position, ok bool) {
 	if !after.Less(at) || at.TS == 0 {
 		at.TS += every
 	}
-	return at, at.TS >= after.TS // else it would lie beyond the end of numbers
+	return at, at.TS >= after.TS // false on overflow
 }
 
-// event returns an event that is open, or that was written or skipped. One that ended void is none: nobody wrote it.
-func (d *data) event(key BarrierKey) (Barrier, bool) {
+// knownBarrier returns a barrier that is open, written or skipped. A void barrier was never written and counts as unknown.
+func (d *data) knownBarrier(key BarrierKey) (Barrier, bool) {
 	if b, open := d.Barrier(key); open {
 		return b, true
 	}
-	b, over := d.BarrierRecord(key)
-	return b, over && b.Result != BarrierVoid
+	b, ended := d.BarrierRecord(key)
+	return b, ended && b.Result != BarrierVoid
 }
 
 // answerPassed counts a report once the barrier has been written, even from a placement that is stopping.
 func (d *data) answerPassed(row Dispatcher, t Table, key BarrierKey) Reason {
-	b, known := d.event(key)
+	b, known := d.knownBarrier(key)
 	switch {
 	case !row.Position.Less(key.At):
 		return ReportInert
@@ -303,9 +306,9 @@ func (d *data) answerPassed(row Dispatcher, t Table, key BarrierKey) Reason {
 // answerHolder counts the reports of the permission's holder until its placement has ended.
 func (d *data) answerHolder(row Dispatcher, r *BarrierReport) Reason {
 	b, open := d.Barrier(r.Key)
-	_, over := d.records.get(Barrier{Key: r.Key})
+	_, ended := d.endedBarriers.get(Barrier{Key: r.Key})
 	switch {
-	case over || (open && b.Status == BarrierPassing):
+	case ended || (open && b.Status == BarrierPassing):
 		return ReportInert
 	case !open:
 		return BarrierForget
@@ -315,12 +318,12 @@ func (d *data) answerHolder(row Dispatcher, r *BarrierReport) Reason {
 	return ReportCounted
 }
 
-// heldBy says whether the row's placement holds the live permission.
+// heldBy reports whether the dispatcher's current placement holds the write permission.
 func (b *Barrier) heldBy(row Dispatcher) bool {
 	return b.Status == BarrierInWriting && b.Writer == row.ID && b.WriterEpoch == row.Epoch
 }
 
-// permissionOf returns the barrier whose live permission the row's placement holds.
+// permissionOf returns the barrier whose write permission the dispatcher's current placement holds.
 func (s *State) permissionOf(row Dispatcher) (Barrier, bool) {
 	if s.barriers.len() == 0 {
 		return Barrier{}, false
@@ -333,8 +336,8 @@ func (s *State) permissionOf(row Dispatcher) (Barrier, bool) {
 	return Barrier{}, false
 }
 
-// holderEnded takes the permission back from a placement that has ended without saying "written".
-func (s *State) holderEnded(row Dispatcher) {
+// revokePermission takes the write permission from a placement that ended without reporting "written".
+func (s *State) revokePermission(row Dispatcher) {
 	b, holds := s.permissionOf(row)
 	if !holds {
 		return
@@ -346,8 +349,8 @@ func (s *State) holderEnded(row Dispatcher) {
 	s.setBarrier(b)
 }
 
-// written lets everybody pass and applies the effects, in the apply that learns of it.
-func (s *State) written(b Barrier, result BarrierResult, x entryContext) {
+// markWritten releases the participants and applies the barrier's schedule effects in the same command.
+func (s *State) markWritten(b Barrier, result BarrierResult, x entryContext) {
 	b.Status, b.Result, b.WrittenAt = BarrierPassing, result, x.index
 	if result == BarrierWritten {
 		b.Notes = s.applyEffects(b, x)
@@ -355,14 +358,14 @@ func (s *State) written(b Barrier, result BarrierResult, x entryContext) {
 	s.setBarrier(b)
 }
 
-// touch notes that a barrier may have moved on.
-func (s *State) touch(key BarrierKey) {
+// markDirty queues a barrier for settleBarriers.
+func (s *State) markDirty(key BarrierKey) {
 	if !slices.Contains(s.dirty, key) {
 		s.dirty = append(s.dirty, key)
 	}
 }
 
-// settleBarriers moves on every barrier that the command has touched, until nothing moves any more.
+// settleBarriers advances the dirty barriers until none can make progress.
 func (s *State) settleBarriers(x entryContext) {
 	for len(s.dirty) > 0 {
 		key := s.dirty[0]
@@ -385,7 +388,7 @@ func (s *State) settle(b Barrier, x entryContext) {
 		b.Notes = "everybody whom it concerned has gone"
 		s.endBarrier(b, BarrierVoid, x)
 	case b.Status == BarrierCollecting && sum.behind == 0:
-		s.grant(b, x)
+		s.grantPermission(b, x)
 	}
 }
 
@@ -394,9 +397,9 @@ func (s *State) endBarrier(b Barrier, result BarrierResult, x entryContext) {
 	s.setBarrierRecord(b)
 }
 
-// grant issues a write permission, if somebody can take it: the trigger if it takes part, else the lowest dispatcher
-// that can. The holder must be running, in no operator, and must itself have said that it waits.
-func (s *State) grant(b Barrier, x entryContext) {
+// grantPermission issues a write permission to the trigger if it participates, otherwise to the eligible dispatcher with the
+// lowest id. It does nothing while no dispatcher is eligible; see canWrite.
+func (s *State) grantPermission(b Barrier, x entryContext) {
 	feed, _ := s.ChangefeedByID(b.Key.Changefeed)
 	if feed.Status != ChangefeedRunning || (b.Spec.TriggerTakesPart() && !b.TriggerSaid) {
 		return
@@ -437,13 +440,14 @@ func (d *Dispatcher) canWrite(key BarrierKey) bool {
 	return d.Phase == Running && d.Waits && !d.Leaving && d.Position == key.Before()
 }
 
-// Deciding ends what nobody can know: whether the last holder wrote. It is refused while a permission is live.
+// A decision supplies what the state machine cannot know: whether the last holder wrote the barrier. It is rejected while a
+// placement holds the permission.
 func (m *DecideBarrier) apply(s *State, x entryContext) Verdict {
 	b, open := s.Barrier(m.Key)
 	feed, _ := s.ChangefeedByID(m.Key.Changefeed)
 	f := Facts{Changefeed: feed.Name, ChangefeedID: m.Key.Changefeed, Run: m.Key.Run, At: m.Key.At}
 	if !open {
-		return refused(UnknownBarrier, f)
+		return rejected(UnknownBarrier, f)
 	}
 	f = s.barrierFacts(b)
 	skip := m.Decision == DecideSkip
@@ -453,17 +457,17 @@ func (m *DecideBarrier) apply(s *State, x entryContext) Verdict {
 	case skip && m.Key.At.Stage != StageSyncPoint:
 		return malformed("only a sync point can be skipped; a schema change is written, or written again")
 	case b.Status == BarrierInWriting:
-		return refused(BarrierWriting, f)
+		return rejected(BarrierWriting, f)
 	case m.Permission != b.Permission:
-		return refused(StalePermission, f)
+		return rejected(StalePermission, f)
 	case b.Status != BarrierUndecided && (!skip || b.Status != BarrierCollecting):
-		return refused(NotUndecided, f)
+		return rejected(NotUndecided, f)
 	}
 	switch m.Decision {
 	case DecideWritten:
-		s.written(b, BarrierWritten, x)
+		s.markWritten(b, BarrierWritten, x)
 	case DecideSkip:
-		s.written(b, BarrierSkipped, x)
+		s.markWritten(b, BarrierSkipped, x)
 	case DecideWriteAgain:
 		b.Status, b.Unknown = BarrierCollecting, false
 		s.setBarrier(b)
@@ -471,7 +475,7 @@ func (m *DecideBarrier) apply(s *State, x entryContext) Verdict {
 	return accepted(f)
 }
 
-// barrierFacts says what the barrier is and who holds its last permission.
+// barrierFacts describes a barrier and the holder of its last permission.
 func (s *State) barrierFacts(b Barrier) Facts {
 	feed, _ := s.ChangefeedByID(b.Key.Changefeed)
 	f := Facts{

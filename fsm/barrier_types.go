@@ -2,63 +2,62 @@ package fsm
 
 import "slices"
 
-// A barrier is one event of a changefeed that every dispatcher it concerns must reach before one of them writes it: a
-// schema change, or a sync point.
+// A barrier is a schema change or a sync point. Every participating dispatcher must reach it before one of them writes it to
+// the sink.
 
-// BarrierKey names a barrier. At one ts the DDL sorts before the sync point, which the stage says.
+// BarrierKey identifies a barrier. At the same ts, a DDL sorts before a sync point.
 type BarrierKey struct {
 	Changefeed ChangefeedID
 	Run        uint64
 	At         Position // with StageDDL or StageSyncPoint
 }
 
-// Valid says whether the stage is one of a barrier.
+// Valid reports whether the key's stage is StageDDL or StageSyncPoint.
 func (k BarrierKey) Valid() bool { return k.At.Stage == StageDDL || k.At.Stage == StageSyncPoint }
 
-// Before is the position of a span that has reached the key and not passed it.
+// Before returns the position of a span that has reached the key and not passed it.
 func (k BarrierKey) Before() Position { return Position{TS: k.At.TS, Stage: k.At.Stage - 1} }
 
-// Influence says which dispatchers a barrier concerns.
+// Influence selects the dispatchers that participate in a barrier.
 type Influence uint8
 
 // The influences.
 const (
-	InfluenceTables Influence = iota + 1 // those of the listed tables
-	InfluenceSchema                      // those of every table of one schema
-	InfluenceAll                         // all
+	InfluenceTables Influence = iota + 1 // dispatchers of the listed tables
+	InfluenceSchema                      // dispatchers of all tables in one schema
+	InfluenceAll                         // all dispatchers of the changefeed
 )
 
-// TableRename is a table that goes on under another name. For the state machine it is the old table dropped and a new
-// one added with the same spans, in one apply: fence rows and resume rows belong to names.
+// TableRename renames a table. Fence rows and resume rows at the sink are keyed by table name, so the state machine
+// atomically drops the old table and adds a new one with the same spans.
 type TableRename struct{ From, To TableRef }
 
-// BarrierSpec says what an event concerns and what it changes. Every reporter of one key must give the same.
+// BarrierSpec describes a barrier's participants and effects. All reports for one key must carry the same spec.
 type BarrierSpec struct {
 	Influence Influence
 	Tables    []TableRef // for InfluenceTables
 	Schema    string     // for InfluenceSchema
-	// Schedule effects, applied when the event has been written: the tables to drop and to rename lie inside the
-	// influence.
+	// Drop, Add and Rename are the schedule effects, applied once the barrier is written. Dropped and renamed tables must be
+	// within the influence.
 	Drop   []TableRef
 	Add    []TableSpec
 	Rename []TableRename
-	// Trigger: the changefeed's trigger takes part and writes, also without schedule effects.
+	// Trigger makes the trigger participate and write even without schedule effects.
 	Trigger bool
-	// Statement is the event in words; all reporters must give the same. The prefix "TRUNCATE " marks an event that a
-	// rewind may cross; nothing else is decided by it.
+	// Statement is the DDL text. The state machine interprets only the prefix "TRUNCATE ", which marks a barrier that a
+	// rewind may cross.
 	Statement string
 }
 
-// HasEffects says whether writing the event changes what is replicated.
+// HasEffects reports whether the barrier changes the set of replicated tables.
 func (s *BarrierSpec) HasEffects() bool { return len(s.Drop)+len(s.Add)+len(s.Rename) > 0 }
 
-// TriggerTakesPart says whether the changefeed's trigger is a participant, and so the writer: of every event with
-// schedule effects, and of every one that concerns more than listed tables.
+// TriggerTakesPart reports whether the changefeed's trigger participates in the barrier, and is therefore its writer.
 func (s *BarrierSpec) TriggerTakesPart() bool {
 	return s.Trigger || s.HasEffects() || s.Influence != InfluenceTables
 }
 
-// Equal says whether two reporters mean the same event.
+// Equal reports whether two specs are identical.
 func (s *BarrierSpec) Equal(o *BarrierSpec) bool {
 	return s.Influence == o.Influence && s.Schema == o.Schema && s.Trigger == o.Trigger && s.Statement == o.Statement &&
 		slices.Equal(s.Tables, o.Tables) && slices.Equal(s.Drop, o.Drop) && slices.Equal(s.Rename, o.Rename) &&
@@ -67,14 +66,15 @@ func (s *BarrierSpec) Equal(o *BarrierSpec) bool {
 		})
 }
 
-// SyncPointSpec is the spec of every sync point.
+// SyncPointSpec returns the spec of every sync point.
 func SyncPointSpec() BarrierSpec { return BarrierSpec{Influence: InfluenceAll} }
 
-// BarrierSaid is what a node says of an event.
+// BarrierSaid is the kind of a barrier report.
 type BarrierSaid uint8
 
-// What a node can say. Waiting: everything before the key is downstream and the dispatcher stands. Written, not begun
-// and unknown are words of the holder of a write permission, passed of everybody else.
+// The kinds of barrier reports. SaidWaiting means that everything before the key is downstream and the dispatcher is
+// blocked. The holder of the write permission then reports SaidWritten, SaidNotBegun or SaidUnknown; the other participants
+// report SaidPassed.
 const (
 	SaidWaiting BarrierSaid = iota + 1
 	SaidWritten
@@ -89,49 +89,49 @@ type Pair struct {
 	Epoch      Epoch
 }
 
-// BarrierReport is one node's word about one event, for some of its placements or for all of a changefeed at once.
+// BarrierReport is a node's report on one barrier, for listed placements or for its whole running set of the changefeed.
 type BarrierReport struct {
 	Key  BarrierKey
 	What BarrierSaid
 	// Pairs names the placements, unless All is set.
 	Pairs []Pair
-	// All: every dispatcher of the changefeed in the node's set, except those listed and the trigger. SetHash is the
-	// sum of PairHash over the whole set of this changefeed, trigger and exceptions included; a report whose hash is
-	// not the state's is refused, and the node lists its pairs instead.
+	// All selects the node's running set of the changefeed, minus Except and the trigger. SetHash is the sum of PairHash
+	// over the whole set, including those. If the hash differs from the state's, the report is rejected and the node falls
+	// back to Pairs.
 	All     bool
 	SetHash uint64
 	Except  []DispatcherID
-	// Permission is the number of the write permission that written, not begun and unknown are about.
+	// Permission is the number of the write permission, for SaidWritten, SaidNotBegun and SaidUnknown.
 	Permission uint64
-	// Earlier is, in a trigger's waiting, the key of its event before this one, or where it started.
+	// Earlier is set in a trigger's SaidWaiting: the position of its previous barrier, or its start position.
 	Earlier Position
-	// Spec is set in waiting.
+	// Spec is set for SaidWaiting.
 	Spec BarrierSpec
 }
 
-// BarrierStatus says where an open barrier stands.
+// BarrierStatus is the state of a barrier.
 type BarrierStatus uint8
 
 // The states of a barrier.
 const (
-	BarrierCollecting BarrierStatus = iota + 1 // not everybody has reached the key
-	BarrierInWriting                           // a write permission is live
-	BarrierPassing                             // written (or skipped); not everybody has passed
-	BarrierUndecided                           // the holder ended without knowing whether it wrote; an operator decides
+	BarrierCollecting BarrierStatus = iota + 1 // waiting for participants to reach the key
+	BarrierInWriting                           // a placement holds the write permission
+	BarrierPassing                             // written or skipped; waiting for participants to pass
+	BarrierUndecided                           // the outcome of the write is unknown; needs a DecideBarrier
 	BarrierEnded
 )
 
-// BarrierResult says how a barrier ended.
+// BarrierResult is the outcome of a barrier.
 type BarrierResult uint8
 
 // The results; zero while it is open and unwritten.
 const (
 	BarrierWritten BarrierResult = iota + 1
 	BarrierSkipped               // by a decision; sync points only
-	BarrierVoid                  // everybody it concerned has gone, or its run has
+	BarrierVoid                  // unwritten: its participants were removed, or its run or sync point interval changed
 )
 
-// BarrierAction is what a node must do about an event.
+// BarrierAction is the kind of a barrier order.
 type BarrierAction uint8
 
 // The actions.
@@ -140,27 +140,27 @@ const (
 	ActionPass
 )
 
-// BarrierOrder is what one node should do about one event. Like orders it is derived from state and repeated.
+// BarrierOrder tells a node to write or pass a barrier. Like an [Order], it is derived from the state and retransmitted.
 type BarrierOrder struct {
 	Key    BarrierKey
 	Action BarrierAction
 	// Permission is the number of the write permission.
 	Permission uint64
-	// Pairs names the placements that are meant: the writer, or those that pass.
+	// Pairs lists the writer, or the placements that may pass.
 	Pairs []Pair
-	// All: every placement that waits at the key passes, if the node's set of the changefeed has SetHash.
+	// All releases every placement blocked at the key, provided the node's running set of the changefeed matches SetHash.
 	All     bool
 	SetHash uint64
-	// Tables are, for a write, those of the influence and of the effects that the changefeed replicates.
+	// Tables lists, for ActionWrite, the replicated tables that the barrier affects.
 	Tables []TableRef
 }
 
-// BarrierDecision ends what only a person can decide.
+// BarrierDecision is an administrator's resolution of a barrier.
 type BarrierDecision uint8
 
 // The decisions.
 const (
-	DecideWritten    BarrierDecision = iota + 1 // the event is downstream
-	DecideWriteAgain                            // it is not, or repeating it is harmless
+	DecideWritten    BarrierDecision = iota + 1 // the write reached the sink
+	DecideWriteAgain                            // the write did not reach the sink, or is safe to repeat
 	DecideSkip                                  // sync points only
 )

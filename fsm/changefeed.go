@@ -15,9 +15,9 @@ func (m *CreateChangefeed) admissible(s *State, reservation ChangefeedID) Verdic
 	}
 	if old, ok := s.Changefeed(m.Name); ok && (old.ID != reservation || old.Status != ChangefeedIsCreating) {
 		if old.Status == ChangefeedIsRemoving {
-			return refused(ChangefeedRemoving, feedFacts(old))
+			return rejected(ChangefeedRemoving, feedFacts(old))
 		}
-		return refused(ChangefeedExists, feedFacts(old))
+		return rejected(ChangefeedExists, feedFacts(old))
 	}
 	return s.checkTables(m.Sink, m.Tables, 1)
 }
@@ -60,30 +60,30 @@ func feedFacts(f Changefeed) Facts {
 func (s *State) feedNamed(name string) (Changefeed, Verdict) {
 	feed, ok := s.Changefeed(name)
 	if !ok || feed.Status == ChangefeedIsCreating {
-		return feed, refused(UnknownChangefeed, Facts{Changefeed: name})
+		return feed, rejected(UnknownChangefeed, Facts{Changefeed: name})
 	}
 	if feed.Status == ChangefeedIsRemoving {
-		return feed, refused(ChangefeedRemoving, feedFacts(feed))
+		return feed, rejected(ChangefeedRemoving, feedFacts(feed))
 	}
 	return feed, accepted(feedFacts(feed))
 }
 
-// Pausing aborts each operator of the changefeed as a cancellation would, and gives each running dispatcher a Stop, all
-// in one apply. Removals go on. Facts.Have counts the dispatchers that are being stopped.
+// Pausing atomically aborts the changefeed's operators, except removals, and gives each running dispatcher a Stop.
+// Facts.Have is the number of dispatchers being stopped.
 func (m *PauseChangefeed) apply(s *State, x entryContext) Verdict {
 	feed, v := s.feedNamed(m.Name)
 	if !v.OK() {
 		return v
 	}
 	if feed.stopped() {
-		return refused(feed.stoppedReason(), feedFacts(feed))
+		return rejected(feed.stoppedReason(), feedFacts(feed))
 	}
 	feed.Status, feed.StatusAt, feed.StatusBy = ChangefeedIsPaused, x.index, x.by
 	v.Facts.Have = s.stopFeed(feed, "CHANGEFEED_PAUSED", x)
 	return v
 }
 
-// stopFeed stores the changefeed, stops everything of it, and says how many dispatchers are being stopped.
+// stopFeed stores the changefeed, stops its dispatchers, and returns how many are being stopped.
 func (s *State) stopFeed(feed Changefeed, reason string, x entryContext) (stopping uint64) {
 	s.setChangefeed(feed)
 	for _, row := range s.dispatchersOfFeed(feed.ID) {
@@ -94,8 +94,8 @@ func (s *State) stopFeed(feed Changefeed, reason string, x entryContext) (stoppi
 	return stopping
 }
 
-// failFeed stops a changefeed because going on makes no sense; a person resumes it.
-func (s *State) failFeed(feed Changefeed, by DispatcherID, why ending, x entryContext) {
+// failFeed stops a running changefeed after an unrecoverable error. It stays failed until a user resumes it.
+func (s *State) failFeed(feed Changefeed, by DispatcherID, why endCause, x entryContext) {
 	if feed.Status != ChangefeedRunning {
 		return
 	}
@@ -104,7 +104,7 @@ func (s *State) failFeed(feed Changefeed, by DispatcherID, why ending, x entryCo
 	s.stopFeed(feed, "CHANGEFEED_FAILED", x)
 }
 
-// stopped says whether nothing of the changefeed may be started until it is resumed.
+// stopped reports whether the changefeed is paused or failed.
 func (f *Changefeed) stopped() bool {
 	return f.Status == ChangefeedIsPaused || f.Status == ChangefeedIsFailed
 }
@@ -120,20 +120,20 @@ func (s *State) stopForPause(row Dispatcher, reason string, x entryContext) bool
 	op, inSlot := s.operators.get(Operator{ID: row.Slot})
 	switch {
 	case row.Phase == Running:
-		op = s.open(s.describe(Operator{Kind: OpStop, Epoch: row.Epoch}, row), x)
+		op = s.newOperator(s.describe(Operator{Kind: OpStop, Epoch: row.Epoch}, row), x)
 		row.Slot = op.ID
 		s.setOperator(op)
-		s.enter(row, Stopping, x)
+		s.setPhase(row, Stopping, x)
 		return true
 	case inSlot && !op.Aborting && op.Kind != OpRemove && op.Kind != OpStop:
-		s.abort(op, OpCanceled, ending{reason: reason, detail: of("by ", x.by)}, x)
+		s.abort(op, OpCanceled, endCause{reason: reason, detail: prefixed("by ", x.by)}, x)
 		return true
 	default:
 		return false
 	}
 }
 
-// dispatchersOfFeed lists the dispatchers of a changefeed, so that they can be changed one by one.
+// dispatchersOfFeed returns a copy of a changefeed's dispatchers, so the caller can update rows while iterating.
 func (s *State) dispatchersOfFeed(id ChangefeedID) []Dispatcher {
 	var rows []Dispatcher
 	for t := range s.Tables(id) {
@@ -150,8 +150,8 @@ func (s *State) dispatchersOfTable(id TableID) []Dispatcher {
 	return rows
 }
 
-// Resuming goes on where every dispatcher stands. Below the watermark it repeats what was done, so it must be asked for
-// by force, and starts a new run: events, permissions and resume points of the older one mean nothing any more.
+// Each dispatcher resumes from its stored position. Resuming below the watermark is a rewind: it replays changes, so it
+// requires Force, and it starts a new run, which invalidates the old run's barriers, permissions and resume points.
 func (m *ResumeChangefeed) apply(s *State, x entryContext) Verdict {
 	feed, v := s.feedNamed(m.Name)
 	f := feedFacts(feed)
@@ -160,24 +160,24 @@ func (m *ResumeChangefeed) apply(s *State, x entryContext) Verdict {
 	case !v.OK():
 		return v
 	case !feed.stopped():
-		return refused(ChangefeedNotPaused, f)
+		return rejected(ChangefeedNotPaused, f)
 	case m.HasFrom && (!m.From.Valid() || feed.Watermark.Less(m.From)):
 		return malformed("a changefeed cannot skip changes: it resumes at its watermark " + feed.Watermark.String() + " or below")
 	}
-	back := m.HasFrom && m.From.Less(feed.Watermark)
-	if back && !m.Force {
-		return refused(StartTooOld, f)
+	rewinding := m.HasFrom && m.From.Less(feed.Watermark)
+	if rewinding && !m.Force {
+		return rejected(StartTooOld, f)
 	}
-	if back {
-		if v := s.allStopped(feed); !v.OK() {
+	if rewinding {
+		if v := s.checkAllStopped(feed); !v.OK() {
 			return v
 		}
 		if v := s.CheckRewind(m); !v.OK() && s.atLevel(Level2) {
 			return v
 		}
-		feed = s.newRun(feed, m.From, x)
+		feed = s.rewind(feed, m.From, x)
 	}
-	if row, ok := s.Dispatcher(feed.FailedBy); ok { // whoever resumes has mended the cause: it counts from one again
+	if row, ok := s.Dispatcher(feed.FailedBy); ok { // assume that the cause has been fixed
 		row.Failures = 0
 		s.setDispatcher(row)
 	}
@@ -185,32 +185,32 @@ func (m *ResumeChangefeed) apply(s *State, x entryContext) Verdict {
 	feed.Reason, feed.Detail, feed.FailedBy = "", "", 0
 	s.setChangefeed(feed)
 	for b := range s.Barriers(feed.ID) {
-		s.touch(b.Key)
+		s.markDirty(b.Key)
 	}
 	f = feedFacts(feed)
 	f.Run, f.At = feed.Run, feed.Watermark
 	return accepted(f)
 }
 
-// allStopped says who of a changefeed is still being stopped.
-func (s *State) allStopped(feed Changefeed) Verdict {
+// checkAllStopped rejects the command if a dispatcher of the changefeed still has a placement.
+func (s *State) checkAllStopped(feed Changefeed) Verdict {
 	for _, row := range s.dispatchersOfFeed(feed.ID) {
 		if row.Phase != Absent {
 			op, _ := s.operators.get(Operator{ID: row.Slot})
-			return refused(ChangefeedStopping, operatorFacts(op))
+			return rejected(ChangefeedStopping, operatorFacts(op))
 		}
 	}
 	return accepted(Facts{})
 }
 
-// nextRun issues the number of a run: what a sink has recorded under an older one means nothing to it.
+// nextRun issues a run number. A run ignores what sinks recorded under earlier runs.
 func (s *State) nextRun() uint64 {
 	s.meta.LastRun++
 	return s.meta.LastRun
 }
 
-// newRun sets everything of a changefeed back.
-func (s *State) newRun(feed Changefeed, from Position, x entryContext) Changefeed {
+// rewind starts a new run at from, voiding the open barriers and resetting every position.
+func (s *State) rewind(feed Changefeed, from Position, x entryContext) Changefeed {
 	var open []Barrier
 	for b := range s.Barriers(feed.ID) {
 		open = append(open, b)
@@ -237,9 +237,9 @@ func (m *UpdateChangefeed) apply(s *State, x entryContext) Verdict {
 	case len(m.Source) > maxDetail:
 		return malformed("source is longer than 1024 bytes")
 	case !feed.stopped():
-		return refused(ChangefeedNotPaused, feedFacts(feed))
+		return rejected(ChangefeedNotPaused, feedFacts(feed))
 	}
-	if v := s.allStopped(feed); !v.OK() {
+	if v := s.checkAllStopped(feed); !v.OK() {
 		return v
 	}
 	if m.Source != "" {
@@ -256,8 +256,8 @@ func (m *UpdateChangefeed) apply(s *State, x entryContext) Verdict {
 	return v
 }
 
-// endSyncPoints ends the open sync points of a changefeed whose distance changes: nobody will stand at their keys again,
-// so the chain of the trigger's events goes on from where the trigger itself stands.
+// endSyncPoints ends the open sync points before the interval changes. No dispatcher will block at their keys again, so the
+// barrier chain continues from the trigger's own position.
 func (s *State) endSyncPoints(feed Changefeed, x entryContext) Changefeed {
 	var open []Barrier
 	for b := range s.Barriers(feed.ID) {
@@ -283,7 +283,7 @@ func (s *State) endSyncPoints(feed Changefeed, x entryContext) Changefeed {
 	return feed
 }
 
-// Removing a changefeed drops everything of it; it and its name go with the last removal.
+// Removal drops every table. The changefeed keeps its name until its dispatchers have stopped and its source is cleaned up.
 func (m *RemoveChangefeed) apply(s *State, x entryContext) Verdict {
 	feed, v := s.feedNamed(m.Name)
 	if !v.OK() && feed.Status != ChangefeedIsCreating {
@@ -301,11 +301,11 @@ func (s *State) startRemoval(feed Changefeed, x entryContext) {
 			s.startDrop(t, x)
 		}
 	}
-	s.removeRest(feed, x)
+	s.continueRemoval(feed, x)
 }
 
-// removeRest takes the trigger out of a changefeed that is being removed, when no table is left, and then the changefeed.
-func (s *State) removeRest(feed Changefeed, x entryContext) {
+// continueRemoval drops the trigger once all other tables are gone, and then the changefeed unless it needs source cleanup.
+func (s *State) continueRemoval(feed Changefeed, x entryContext) {
 	tables := s.tablesOfFeed(feed.ID)
 	switch {
 	case len(tables) == 0 && s.needsCleanup(feed):

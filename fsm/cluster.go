@@ -22,7 +22,7 @@ func (d *data) RequireLevel(level uint32) Verdict {
 	if d.atLevel(level) {
 		return accepted(Facts{})
 	}
-	return refused(FeatureLevel, Facts{Limit: "feature level", Have: uint64(d.meta.Level), Want: uint64(level)})
+	return rejected(FeatureLevel, Facts{Limit: "feature level", Have: uint64(d.meta.Level), Want: uint64(level)})
 }
 
 // SimulateLevel applies the rules of a feature level even while the recorded level is lower. It is for scenarios and
@@ -31,9 +31,9 @@ func (s *State) SimulateLevel(level uint32) { s.simulatedLevel = level }
 
 func accepted(f Facts) Verdict { return Verdict{Reason: Accepted, Facts: f} }
 
-func refused(r Reason, f Facts) Verdict { return Verdict{Reason: r, Facts: f} }
+func rejected(r Reason, f Facts) Verdict { return Verdict{Reason: r, Facts: f} }
 
-func malformed(detail string) Verdict { return refused(Malformed, Facts{Detail: detail}) }
+func malformed(detail string) Verdict { return rejected(Malformed, Facts{Detail: detail}) }
 
 func (m *BeginTerm) apply(s *State, x entryContext) Verdict {
 	s.meta.Term, s.meta.Leader, s.meta.BeganAt = x.term, m.Server, x.index
@@ -46,7 +46,7 @@ func (m *AnnounceServer) apply(s *State, x entryContext) Verdict {
 	}
 	row, _ := s.servers.get(Server{ID: m.Server})
 	if row.Removed {
-		return refused(ServerRemoved, Facts{Server: m.Server})
+		return rejected(ServerRemoved, Facts{Server: m.Server})
 	}
 	row.ID, row.Address, row.HighestLevel, row.AnnouncedAt = m.Server, m.Address, m.HighestLevel, x.index
 	s.servers.put(&s.hash, row)
@@ -61,13 +61,13 @@ func (m *SetFeatureLevel) apply(s *State, _ entryContext) Verdict {
 	for server := range s.Servers() {
 		known = true
 		if server.HighestLevel < m.Level {
-			return refused(FeatureLevel, Facts{
+			return rejected(FeatureLevel, Facts{
 				Server: server.ID, Limit: "highest level of a member", Have: uint64(server.HighestLevel), Want: uint64(m.Level),
 			})
 		}
 	}
 	if !known {
-		return refused(FeatureLevel, Facts{Limit: "announced members", Want: uint64(m.Level)})
+		return rejected(FeatureLevel, Facts{Limit: "announced members", Want: uint64(m.Level)})
 	}
 	if !s.atLevel(Level2) && m.Level >= Level2 {
 		s.initRewindFloors()
@@ -76,7 +76,7 @@ func (m *SetFeatureLevel) apply(s *State, _ entryContext) Verdict {
 	return accepted(Facts{Limit: "feature level", Have: uint64(m.Level)})
 }
 
-// nextEpoch issues the next number of the sequence of epochs and op ids.
+// nextEpoch advances the sequence shared by epochs and operator ids.
 func (s *State) nextEpoch() Epoch {
 	s.meta.LastEpoch++
 	return s.meta.LastEpoch

@@ -45,13 +45,14 @@ const (
 	KindRecordVerdict
 )
 
-// Command is one kind of change. Every value in it was chosen before it entered the log: Apply looks at nothing else.
+// Command is a change to the state. The proposer chooses every nondeterministic value, so the result depends only on the
+// command and the state.
 type Command interface {
-	// Kind says which command it is.
+	// Kind returns the command's type tag in the log.
 	Kind() CommandKind
-	// Code names the fields, in log order, to an encoder or a decoder.
+	// Code encodes or decodes the fields in log order.
 	Code(c *wire.Coder)
-	// apply checks everything first and then changes s, or changes nothing and says why.
+	// apply validates the command and then updates s. A rejected command leaves s unchanged.
 	apply(s *State, x entryContext) Verdict
 }
 
@@ -105,65 +106,64 @@ func commandKinds() map[CommandKind]func() Command {
 	}
 }
 
-// Proposal is a command with what its proposer stamps on it.
+// Proposal is a command and the metadata added by its proposer.
 type Proposal struct {
-	// Term is the Raft term of the server that calls Raft; stamped there, never by a forwarder.
+	// Term is the Raft term of the proposing leader. A server that forwards a request never sets it.
 	Term uint64
 	// Level is the feature level that the command needs; zero means 1.
 	Level uint32
-	// Request names the client's request for all its retries; empty means not remembered.
+	// Request identifies the client's request across retries. An empty id disables deduplication.
 	Request RequestID
-	// RequestTimeMS is the log time at which the client first built the request; any answer tells the time.
+	// RequestTimeMS is the log time at which the client first built the request. Clients learn the time from responses.
 	RequestTimeMS uint64
-	// WallMS is the proposer's wall clock in Unix milliseconds; for display only, nothing is decided by it.
+	// WallMS is the proposer's wall clock in Unix milliseconds, for display only.
 	WallMS int64
-	// By says who asked, for display: a user, "scheduler", "leader".
-	By string
-	// Command is the change itself.
+	// By is the requester, for display: a user, "scheduler" or "leader".
+	By      string
 	Command Command
 	// Fingerprint, unless zero, identifies the request in place of Command, which may then differ between retries: split
 	// keys and start positions depend on the source. It counts, and is stored, only if Level is at least 3.
 	Fingerprint Digest
 }
 
-// Entry is one log entry: a batch of proposals that were waiting together.
+// Entry is a log entry, which holds a batch of proposals.
 type Entry struct {
 	Index, Term uint64
 	Proposals   []Proposal
 }
 
-// BeginTerm opens a leader's term; it is its first entry. It is accepted whatever term the state holds, since a restored
-// state may hold a higher one; every later command must equal it.
+// BeginTerm is a leader's first command; all later proposals must carry its term. It is accepted even if the state holds a
+// higher term, as a restored state may.
 type BeginTerm struct {
 	Server ServerID
 }
 
-// GenerationWhy says what started a generation.
+// GenerationWhy is the cause of a new generation.
 type GenerationWhy uint8
 
 // The reasons for a new generation.
 const (
 	GenerationBootstrap GenerationWhy = iota + 1
-	GenerationRestore                 // the state is that of a backup
-	GenerationRecover                 // the state is what a server still had when the quorum was lost
+	GenerationRestore                 // restored from a backup
+	GenerationRecover                 // recovered from a surviving server after loss of quorum
 )
 
-// BeginGeneration starts a life of a cluster: its numbers are above those of every earlier one. By restore and recover it
-// ends every node that the state knows, and nothing is placed for [HoldMS].
+// BeginGeneration starts a generation, whose tokens exceed those of all earlier ones. After a restore or recovery it expires
+// every known node and blocks placements for [HoldMS].
 type BeginGeneration struct {
 	Generation Generation // minutes of wall clock
 	Cluster    string     // the cluster id that every RPC and every fence row carries
 	Why        GenerationWhy
 }
 
-// AnnounceServer tells where a server can be called and what it understands.
+// AnnounceServer records a server's address and the highest feature level it supports.
 type AnnounceServer struct {
 	Server       ServerID
 	Address      string // gRPC address
 	HighestLevel uint32
 }
 
-// SetFeatureLevel raises what may be in the log; refused unless every announced server understands it.
+// SetFeatureLevel raises the feature level. It is rejected unless every announced server supports the level.
 type SetFeatureLevel struct {
 	Level uint32
 }
@@ -185,7 +185,7 @@ type PolicySetting struct {
 	Value uint64
 }
 
-// Tick is the leader's pulse: time that has passed, and the incarnations heard since the last tick.
+// Tick advances state-machine time and renews the leases of the incarnations that sent a heartbeat since the last tick.
 type Tick struct {
 	// ElapsedMS is the leader's time since its last tick; bounded by Apply, and ignored in the first tick of a term.
 	ElapsedMS uint32
@@ -198,7 +198,7 @@ type Tick struct {
 type RegisterNode struct {
 	Node    NodeName
 	Address string // display only
-	// LeaseMS is the lease that the node will use; the wait before its work is given away is computed from this record.
+	// LeaseMS is the node's lease duration. It determines how long the leader waits before reassigning the node's work.
 	LeaseMS uint32
 	// ClockClass names the drift bound of the clocks that the node reads.
 	ClockClass uint8
@@ -206,12 +206,12 @@ type RegisterNode struct {
 	// BootID, LockDevice and LockInode identify the host's boot and the node's lock file.
 	BootID                string
 	LockDevice, LockInode uint64
-	// Gone is the incarnation whose process this one proves to have ended, by holding its lock. It ends with the
-	// registration, if it still holds the name.
+	// Gone is the previous incarnation, whose exit this process proves by holding its lock. If that incarnation still holds
+	// the name, the registration ends it.
 	Gone Exit
 }
 
-// PlacementPosition is a placement and how far it came.
+// PlacementPosition is a placement and the position it reached.
 type PlacementPosition struct {
 	Dispatcher  DispatcherID
 	Epoch       Epoch
@@ -219,56 +219,58 @@ type PlacementPosition struct {
 	Position    Position
 }
 
-// Goodbye says that nothing of the incarnation can start any more and that its sinks have returned: stopped of
-// everything. It fences the incarnation.
+// Goodbye ends an incarnation after a graceful shutdown. The node guarantees that all its sink calls have returned and that
+// it will start nothing more.
 type Goodbye struct {
 	Node        NodeName
 	Incarnation Incarnation
 	Stopped     []PlacementPosition
 }
 
-// FenceNode ends an incarnation's acks: no later tick names it, so it pauses at its deadline and is expired.
+// FenceNode stops renewing an incarnation's lease. The node pauses at its lease deadline and is then expired.
 type FenceNode struct {
 	Node        NodeName
 	Incarnation Incarnation // zero: the live one
 	Why         string
 }
 
-// ExpireNode gives an incarnation's work away. It is a compare-and-set on the last tick that named it.
+// ExpireNode ends an incarnation so that its work can be reassigned. It is a compare-and-set on the last tick that renewed
+// the lease.
 type ExpireNode struct {
 	Node        NodeName
 	Incarnation Incarnation
 	ExpectTick  uint64 // log index
 }
 
-// TableSpec asks for a table, whole or pre-split.
+// TableSpec describes a table to add, whole or pre-split.
 type TableSpec struct {
 	Schema, Name string
 	// SplitKeys are the inner bounds of the spans, strictly ascending; none means one span.
 	SplitKeys []string
 }
 
-// CreateChangefeed starts a replication job. Its dispatchers are born absent.
+// CreateChangefeed creates a changefeed. Its dispatchers are initially absent.
 type CreateChangefeed struct {
 	Name, Source, Sink string
-	// SinkFenced and SinkMaxWriteMS are the sink's promises: token checks, or its longest write.
+	// SinkFenced is set if the sink checks fencing tokens. Otherwise SinkMaxWriteMS must bound the duration of a write.
 	SinkFenced     bool
 	SinkMaxWriteMS uint32
 	Start          Position
-	// Tables may be empty: they come with AddTables or with the source's events.
+	// Tables may be empty; AddTables and DDL events add tables later.
 	Tables []TableSpec
-	// SyncPointEvery is the distance of sync points in units of ts: one at each multiple above the start. Zero: none.
+	// SyncPointEvery is the sync point interval in units of ts: there is one at each multiple above Start. Zero disables
+	// them.
 	SyncPointEvery uint64
 }
 
 // PauseChangefeed stops every dispatcher of a changefeed and keeps its state.
 type PauseChangefeed struct{ Name string }
 
-// ResumeChangefeed lets the dispatchers of a paused or failed changefeed be placed again, from where they stand.
+// ResumeChangefeed allows the dispatchers of a paused or failed changefeed to be placed again.
 type ResumeChangefeed struct {
 	Name string
-	// HasFrom: go on from From, which is not above the watermark. Below it, which repeats what was done, Force is
-	// needed, and a new run starts.
+	// If HasFrom is set, From must not be above the watermark. A position below it is a rewind, which requires Force and
+	// starts a new run.
 	HasFrom bool
 	From    Position
 	Force   bool
@@ -279,17 +281,17 @@ type UpdateChangefeed struct {
 	Name string
 	// Source replaces the source's URI, unless empty.
 	Source string
-	// HasSyncPoints: SyncPointEvery replaces the distance of sync points.
+	// If HasSyncPoints is set, SyncPointEvery replaces the sync point interval.
 	HasSyncPoints  bool
 	SyncPointEvery uint64
 }
 
-// RemoveChangefeed drops everything of a changefeed; its name is free when the last removal has ended.
+// RemoveChangefeed removes a changefeed and its tables. The name is released when the removal completes.
 type RemoveChangefeed struct{ Name string }
 
-// AddTables adds tables to a changefeed, starting at Start; a zero Start means as early as they may: at the watermark, or
-// after the newest event that was allowed to be written. That holds for a table that comes back, too: nobody delivers what was
-// changed while it was out.
+// AddTables adds tables to a changefeed at Start. A zero Start selects the earliest allowed position: the watermark or the
+// newest barrier that was granted a write permission, whichever is later. A table that is dropped and added again therefore
+// misses the changes in between.
 type AddTables struct {
 	Changefeed string
 	Start      Position
@@ -299,13 +301,13 @@ type AddTables struct {
 // TableRef names a table of a changefeed.
 type TableRef struct{ Schema, Name string }
 
-// DropTables takes tables out of a changefeed.
+// DropTables stops replicating tables of a changefeed.
 type DropTables struct {
 	Changefeed string
 	Tables     []TableRef
 }
 
-// OperatorKind says what an operator does.
+// OperatorKind is the type of an operator.
 type OperatorKind uint8
 
 // The kinds of operators.
@@ -313,12 +315,12 @@ const (
 	OpAdd OperatorKind = iota + 1
 	OpMove
 	OpRemove
-	OpStop // by a pause; users cannot ask for it
+	OpStop // created when a changefeed pauses or fails; cannot be requested
 	OpSplit
 	OpMerge
 )
 
-// AdmitOperator asks for an operator on one dispatcher, or, for a Merge, on several.
+// AdmitOperator requests an operator on one dispatcher or, for a Merge, on several.
 type AdmitOperator struct {
 	Op OperatorKind
 	// Dispatcher is zero for a Merge.
@@ -331,8 +333,9 @@ type AdmitOperator struct {
 	To NodeName
 	// ExpectEpoch, if not zero, must equal the epoch of the current placement; for a Merge that of the first source.
 	ExpectEpoch Epoch
-	// Spans, of a Split, tile the dispatcher's span, in key order; or SplitKeys are their inner bounds. Targets is empty, or names a node (or none, by an empty
-	// name) for each of them: where the child is added if the node can take work at that moment.
+	// A Split gives either Spans, which tile the dispatcher's span in key order, or SplitKeys, their inner bounds. Targets
+	// is empty or has an entry for each child. A child with a non-empty target is added there if the node can take work when
+	// the parent has stopped.
 	Spans     []Span
 	SplitKeys []string
 	Targets   []NodeName
@@ -340,52 +343,51 @@ type AdmitOperator struct {
 	Sources []DispatcherID
 }
 
-// AdmitMany asks for several operators in one entry. Each has its own verdict; with AllOrNothing either all are admitted
-// or none.
+// AdmitMany requests several operators in one command. Each gets its own verdict. With AllOrNothing, one rejection rejects
+// the batch.
 type AdmitMany struct {
 	Items        []AdmitOperator
 	AllOrNothing bool
 }
 
-// StartDrain takes a node's work away step by step and gives it no new one. It belongs to the node's name, whatever
-// becomes of its process, until ClearDrain.
+// StartDrain marks a node as draining: it gets no new work, and the scheduler moves its dispatchers away. The mark survives
+// restarts of the node until ClearDrain.
 type StartDrain struct{ Node NodeName }
 
 // ClearDrain ends a drain.
 type ClearDrain struct{ Node NodeName }
 
-// ConfirmDrain says that the current incarnation itself has told that it holds nothing.
+// ConfirmDrain records that the node's current incarnation has reported holding no dispatchers.
 type ConfirmDrain struct {
 	Node        NodeName
 	Incarnation Incarnation
 }
 
-// ReportBarrier carries what one node says of events, one entry for all of it.
+// ReportBarrier carries a batch of barrier reports from one node.
 type ReportBarrier struct {
 	Node        NodeName
 	Incarnation Incarnation
 	Reports     []BarrierReport
 }
 
-// DecideBarrier ends a barrier whose last holder did not know whether it wrote, or skips a sync point. Permission is the
-// number of the last permission, so that a decision made on older facts is refused.
+// DecideBarrier resolves a barrier whose write has an unknown outcome, or skips a sync point. Permission must be the number
+// of the last write permission, so a decision based on stale state is rejected.
 type DecideBarrier struct {
 	Key        BarrierKey
 	Permission uint64
 	Decision   BarrierDecision
 }
 
-// NodeMinimum is how far the dispatchers of one changefeed in one node's set have come: the least of them.
+// NodeMinimum is the lowest position in a node's running set of one changefeed.
 type NodeMinimum struct {
 	Incarnation Incarnation
-	// SetHash is the sum of PairHash over the set that the minimum is about.
+	// SetHash is the sum of PairHash over that running set.
 	SetHash uint64
 	Minimum Position
 }
 
-// AdvanceCheckpoint raises a changefeed's watermark. Apply checks it against its own state: what runs must be covered by
-// its node's minimum over exactly the set that the state knows; what does not run, and open barriers, bound it by their
-// stored positions.
+// AdvanceCheckpoint raises a changefeed's watermark. Nodes must hold a minimum for each current running set, and To must not
+// exceed any of them or [State.CheckpointBound].
 type AdvanceCheckpoint struct {
 	Changefeed ChangefeedID
 	Run        uint64
@@ -393,12 +395,12 @@ type AdvanceCheckpoint struct {
 	Nodes      []NodeMinimum // by incarnation, strictly ascending
 }
 
-// CancelOperator stops one operator, never whatever else is in the slot.
+// CancelOperator cancels an operator by id, so it cannot affect a later operator in the same slot.
 type CancelOperator struct {
 	Op OpID
 }
 
-// ReportKind says what a node saw of a placement.
+// ReportKind is the kind of a placement report.
 type ReportKind uint8
 
 // The kinds of placement reports.
@@ -408,18 +410,18 @@ const (
 	ReportStartFailed
 )
 
-// PlacementReport is one node's word about one placement. Stopped and start failed carry the proof that nothing can
-// write under the epoch any more: the constructor and the sink have returned.
+// PlacementReport is a node's report on one placement. ReportStopped and ReportStartFailed guarantee that there will be no
+// more writes under the epoch: the constructor and all sink calls have returned.
 type PlacementReport struct {
 	PlacementPosition
 	What ReportKind
-	// Fatal: placing the dispatcher anew cannot help, so the whole changefeed stops with the reason.
+	// Fatal means that a new placement cannot help. The changefeed fails with Reason.
 	Fatal  bool
 	Reason string // stable reason code of a failure, empty for none
-	Detail string // sentence for people
+	Detail string // human-readable message
 }
 
-// ReportPlacements carries the state changes of one node, one entry for all of them.
+// ReportPlacements carries a batch of placement reports from one node.
 type ReportPlacements struct {
 	Node        NodeName
 	Incarnation Incarnation

@@ -2,97 +2,97 @@ package fsm
 
 import "github.com/weir-project/weir/fsm/internal/wire"
 
-// The field order below is the log format; the golden files of fsm/logcodec hold it. A field is added at the end of a
-// new format version, never in between.
+// The field order in this file is the log format, pinned by the golden files of fsm/logcodec. New fields are only appended,
+// in a new format version.
 
-// Kind of the command.
+// Kind implements [Command].
 func (*BeginTerm) Kind() CommandKind { return KindBeginTerm }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*BeginGeneration) Kind() CommandKind { return KindBeginGeneration }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*AnnounceServer) Kind() CommandKind { return KindAnnounceServer }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*SetFeatureLevel) Kind() CommandKind { return KindSetFeatureLevel }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*SetPolicy) Kind() CommandKind { return KindSetPolicy }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*Tick) Kind() CommandKind { return KindTick }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*RegisterNode) Kind() CommandKind { return KindRegisterNode }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*Goodbye) Kind() CommandKind { return KindGoodbye }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*FenceNode) Kind() CommandKind { return KindFenceNode }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*ExpireNode) Kind() CommandKind { return KindExpireNode }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*CreateChangefeed) Kind() CommandKind { return KindCreateChangefeed }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*PauseChangefeed) Kind() CommandKind { return KindPauseChangefeed }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*ResumeChangefeed) Kind() CommandKind { return KindResumeChangefeed }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*RemoveChangefeed) Kind() CommandKind { return KindRemoveChangefeed }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*AddTables) Kind() CommandKind { return KindAddTables }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*DropTables) Kind() CommandKind { return KindDropTables }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*AdmitOperator) Kind() CommandKind { return KindAdmitOperator }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*CancelOperator) Kind() CommandKind { return KindCancelOperator }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*ReportPlacements) Kind() CommandKind { return KindReportPlacements }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *BeginTerm) Code(c *wire.Coder) { wire.Str(c, &m.Server) }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *BeginGeneration) Code(c *wire.Coder) {
 	wire.Uint(c, &m.Generation)
 	wire.Str(c, &m.Cluster)
 	wire.Uint8(c, &m.Why)
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *AnnounceServer) Code(c *wire.Coder) {
 	wire.Str(c, &m.Server)
 	wire.Str(c, &m.Address)
 	wire.Uint32(c, &m.HighestLevel)
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *SetFeatureLevel) Code(c *wire.Coder) { wire.Uint32(c, &m.Level) }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *SetPolicy) Code(c *wire.Coder) { m.Policy.code(c) }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *Tick) Code(c *wire.Coder) {
 	wire.Uint32(c, &m.ElapsedMS)
 	wire.Uint(c, &m.Base)
 	c.Blob(&m.Bits)
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *RegisterNode) Code(c *wire.Coder) {
 	wire.Str(c, &m.Node)
 	wire.Str(c, &m.Address)
@@ -127,21 +127,21 @@ func (s *Span) code(c *wire.Coder) {
 	wire.Str(c, &s.End)
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *Goodbye) Code(c *wire.Coder) {
 	wire.Str(c, &m.Node)
 	wire.Uint(c, &m.Incarnation)
 	wire.Slice(c, &m.Stopped, codePlacementPosition)
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *FenceNode) Code(c *wire.Coder) {
 	wire.Str(c, &m.Node)
 	wire.Uint(c, &m.Incarnation)
 	wire.Str(c, &m.Why)
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *ExpireNode) Code(c *wire.Coder) {
 	wire.Str(c, &m.Node)
 	wire.Uint(c, &m.Incarnation)
@@ -154,7 +154,7 @@ func codeTableSpec(c *wire.Coder, t *TableSpec) {
 	wire.Slice(c, &t.SplitKeys, wire.Str[string])
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *CreateChangefeed) Code(c *wire.Coder) {
 	wire.Str(c, &m.Name)
 	wire.Str(c, &m.Source)
@@ -166,10 +166,10 @@ func (m *CreateChangefeed) Code(c *wire.Coder) {
 	c.Uint64(&m.SyncPointEvery)
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *PauseChangefeed) Code(c *wire.Coder) { wire.Str(c, &m.Name) }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *ResumeChangefeed) Code(c *wire.Coder) {
 	wire.Str(c, &m.Name)
 	c.Bool(&m.HasFrom)
@@ -177,23 +177,23 @@ func (m *ResumeChangefeed) Code(c *wire.Coder) {
 	c.Bool(&m.Force)
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *RemoveChangefeed) Code(c *wire.Coder) { wire.Str(c, &m.Name) }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *AddTables) Code(c *wire.Coder) {
 	wire.Str(c, &m.Changefeed)
 	m.Start.code(c)
 	wire.Slice(c, &m.Tables, codeTableSpec)
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *DropTables) Code(c *wire.Coder) {
 	wire.Str(c, &m.Changefeed)
 	wire.Slice(c, &m.Tables, codeTableRef)
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *AdmitOperator) Code(c *wire.Coder) {
 	wire.Uint8(c, &m.Op)
 	wire.Uint(c, &m.Dispatcher)
@@ -207,10 +207,10 @@ func (m *AdmitOperator) Code(c *wire.Coder) {
 	wire.Slice(c, &m.Sources, wire.Uint[DispatcherID])
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *CancelOperator) Code(c *wire.Coder) { wire.Uint(c, &m.Op) }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *ReportPlacements) Code(c *wire.Coder) {
 	wire.Str(c, &m.Node)
 	wire.Uint(c, &m.Incarnation)
@@ -223,41 +223,41 @@ func (m *ReportPlacements) Code(c *wire.Coder) {
 	})
 }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*UpdateChangefeed) Kind() CommandKind { return KindUpdateChangefeed }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*AdmitMany) Kind() CommandKind { return KindAdmitMany }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*StartDrain) Kind() CommandKind { return KindStartDrain }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*ClearDrain) Kind() CommandKind { return KindClearDrain }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*ConfirmDrain) Kind() CommandKind { return KindConfirmDrain }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*ReportBarrier) Kind() CommandKind { return KindReportBarrier }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*DecideBarrier) Kind() CommandKind { return KindDecideBarrier }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*AdvanceCheckpoint) Kind() CommandKind { return KindAdvanceCheckpoint }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*ReportExit) Kind() CommandKind { return KindReportExit }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *ReportExit) Code(c *wire.Coder) {
 	wire.Str(c, &m.Node)
 	wire.Str(c, &m.BootID)
 	m.Exit.code(c)
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *UpdateChangefeed) Code(c *wire.Coder) {
 	wire.Str(c, &m.Name)
 	wire.Str(c, &m.Source)
@@ -265,19 +265,19 @@ func (m *UpdateChangefeed) Code(c *wire.Coder) {
 	c.Uint64(&m.SyncPointEvery)
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *AdmitMany) Code(c *wire.Coder) {
 	wire.Slice(c, &m.Items, func(c *wire.Coder, a *AdmitOperator) { a.Code(c) })
 	c.Bool(&m.AllOrNothing)
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *StartDrain) Code(c *wire.Coder) { wire.Str(c, &m.Node) }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *ClearDrain) Code(c *wire.Coder) { wire.Str(c, &m.Node) }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *ConfirmDrain) Code(c *wire.Coder) {
 	wire.Str(c, &m.Node)
 	wire.Uint(c, &m.Incarnation)
@@ -313,7 +313,7 @@ func codePair(c *wire.Coder, p *Pair) {
 	wire.Uint(c, &p.Epoch)
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *ReportBarrier) Code(c *wire.Coder) {
 	wire.Str(c, &m.Node)
 	wire.Uint(c, &m.Incarnation)
@@ -330,14 +330,14 @@ func (m *ReportBarrier) Code(c *wire.Coder) {
 	})
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *DecideBarrier) Code(c *wire.Coder) {
 	m.Key.code(c)
 	c.Uint64(&m.Permission)
 	wire.Uint8(c, &m.Decision)
 }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *AdvanceCheckpoint) Code(c *wire.Coder) {
 	wire.Uint(c, &m.Changefeed)
 	c.Uint64(&m.Run)
@@ -349,10 +349,10 @@ func (m *AdvanceCheckpoint) Code(c *wire.Coder) {
 	})
 }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*UpdatePolicy) Kind() CommandKind { return KindUpdatePolicy }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *UpdatePolicy) Code(c *wire.Coder) {
 	wire.Slice(c, &m.Settings, func(c *wire.Coder, s *PolicySetting) {
 		wire.Str(c, &s.Name)

@@ -2,10 +2,10 @@ package fsm
 
 import "math"
 
-// Every operator and every barrier has a deadline in state-machine time. Passing it hands nothing over: it marks what
-// has waited too long, so that people and policies see it, and what it waits for.
+// Every operator and barrier has a deadline in state-machine time. Missing it only marks the operator or barrier as stuck,
+// for users and policies to act on; it never reassigns work.
 
-// deadlineAfter is the log time ms from now. At level 1 a huge ms wraps around into the past.
+// deadlineAfter returns the log time ms from now. At level 1 a huge ms wraps around into the past.
 func (d *data) deadlineAfter(ms uint64) uint64 {
 	if d.atLevel(Level2) {
 		ms = min(ms, math.MaxUint64-d.meta.TimeMS)
@@ -13,12 +13,12 @@ func (d *data) deadlineAfter(ms uint64) uint64 {
 	return d.meta.TimeMS + ms
 }
 
-// stuckAtOnce bounds the work of one tick.
-const stuckAtOnce = 256
+// maxStuckPerTick bounds the work of one tick.
+const maxStuckPerTick = 256
 
 func (s *State) markStuck(x entryContext) {
-	for range stuckAtOnce {
-		next, ok := s.due.least()
+	for range maxStuckPerTick {
+		next, ok := s.operatorsByDeadline.first()
 		if !ok || next.a > s.meta.TimeMS {
 			break
 		}
@@ -29,7 +29,7 @@ func (s *State) markStuck(x entryContext) {
 	var late []Barrier
 	for b := range s.barriers.all() {
 		feed, _ := s.ChangefeedByID(b.Key.Changefeed)
-		if b.StuckAt == 0 && b.DeadlineMS <= s.meta.TimeMS && feed.Status == ChangefeedRunning && len(late) < stuckAtOnce {
+		if b.StuckAt == 0 && b.DeadlineMS <= s.meta.TimeMS && feed.Status == ChangefeedRunning && len(late) < maxStuckPerTick {
 			late = append(late, b)
 		}
 	}
@@ -39,7 +39,7 @@ func (s *State) markStuck(x entryContext) {
 	}
 }
 
-// WaitsFor is the placement that an operator waits for: one that must stop, or start.
+// WaitsFor returns the dispatcher whose start or stop the operator is waiting for.
 func (d *data) WaitsFor(op Operator) (Dispatcher, bool) {
 	if op.Kind != OpMerge {
 		row, ok := d.Dispatcher(op.Dispatcher)

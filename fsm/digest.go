@@ -6,12 +6,11 @@ import (
 	"math/bits"
 )
 
-// Digest is a 128-bit hash. The state hash is the sum, modulo 2^64 in each half, of the digests of all rows: a sum can
-// be kept up to date row by row, and does not depend on the order in which rows came to be. It detects divergence; it
-// is no defence against someone who chooses rows.
+// Digest is a 128-bit hash. The state hash is the sum of all row digests, modulo 2^64 in each half, so it can be updated
+// incrementally and is independent of insertion order. It detects divergence between replicas and is not cryptographic.
 type Digest struct{ A, B uint64 }
 
-// String prints 32 hexadecimal digits.
+// String returns 32 hexadecimal digits.
 func (d Digest) String() string { return fmt.Sprintf("%016x%016x", d.A, d.B) }
 
 func (d *Digest) add(o Digest) { d.A += o.A; d.B += o.B }
@@ -50,8 +49,8 @@ func digestOf(tag uint8, data []byte) Digest {
 	return Digest{A: fold(a^mixC, b|1) + a, B: fold(b^mixD, a|1) + b}
 }
 
-// PairHash is what one placement adds to a node's set hash. Nodes compute the same sum over the dispatchers that they
-// run, from the acknowledgement of "running" to that of "stopped"; a difference that lasts shows an orphan.
+// PairHash returns a placement's contribution to the hash of its node's running set. Nodes compute the same sum, counting a
+// dispatcher from the acknowledgement of "running" to that of "stopped". A persistent mismatch indicates an orphan.
 func PairHash(d DispatcherID, e Epoch) uint64 {
 	x := fold(uint64(d)^mixA, mixB)
 	return fold(x^uint64(e), mixC) ^ fold(uint64(e)+mixD, x|1)

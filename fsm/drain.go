@@ -1,16 +1,15 @@
 package fsm
 
-// A drain takes a node's work away and gives it no new one. The work is moved by the scheduler, with ordinary Moves; the
-// state only says who must not be given work, how much is left, and when it was over. Nothing is stopped for a drain:
-// what has nowhere else to go, because only draining nodes are left, stays where it runs.
+// The scheduler drains a node with ordinary Moves. The state machine only blocks new placements and tracks progress. A drain
+// never stops a dispatcher that has no other node to go to.
 
 func (m *StartDrain) apply(s *State, x entryContext) Verdict {
 	n, ok := s.Node(m.Node)
 	switch {
 	case !ok:
-		return refused(UnknownNode, Facts{Node: m.Node})
+		return rejected(UnknownNode, Facts{Node: m.Node})
 	case n.Draining:
-		return refused(NodeDraining, nodeFacts(n))
+		return rejected(NodeDraining, nodeFacts(n))
 	}
 	n.Draining, n.DrainSince, n.DrainBy, n.DrainedAt = true, x.index, x.by, 0
 	n.DrainFrom = s.Load(n.Incarnation).Placements
@@ -22,29 +21,29 @@ func (m *ClearDrain) apply(s *State, _ entryContext) Verdict {
 	n, ok := s.Node(m.Node)
 	switch {
 	case !ok:
-		return refused(UnknownNode, Facts{Node: m.Node})
+		return rejected(UnknownNode, Facts{Node: m.Node})
 	case !n.Draining:
-		return refused(NodeNotDraining, nodeFacts(n))
+		return rejected(NodeNotDraining, nodeFacts(n))
 	}
 	n.Draining, n.DrainSince, n.DrainBy, n.DrainFrom, n.DrainedAt = false, 0, "", 0, 0
 	s.setNode(n)
 	return accepted(nodeFacts(n))
 }
 
-// A drain is over when the state has nothing on the node, in any phase or on its way, and the current incarnation itself
-// says that it holds nothing.
+// A drain is complete when the node has no placements or incoming moves, and its current incarnation confirms that it is
+// empty.
 func (m *ConfirmDrain) apply(s *State, x entryContext) Verdict {
-	n, v := s.current(m.Node, m.Incarnation)
+	n, v := s.currentNode(m.Node, m.Incarnation)
 	switch {
 	case !v.OK():
 		return v
 	case !n.Draining:
-		return refused(NodeNotDraining, nodeFacts(n))
+		return rejected(NodeNotDraining, nodeFacts(n))
 	}
 	if left := s.DrainLeft(n); left > 0 {
 		f := nodeFacts(n)
 		f.Have = left
-		return refused(NotDrained, f)
+		return rejected(NotDrained, f)
 	}
 	if n.DrainedAt == 0 {
 		n.DrainedAt = x.index
@@ -53,7 +52,7 @@ func (m *ConfirmDrain) apply(s *State, x entryContext) Verdict {
 	return accepted(nodeFacts(n))
 }
 
-// DrainLeft is how many placements a node has, in any phase or on their way to it.
+// DrainLeft returns the number of a node's placements and incoming moves.
 func (d *data) DrainLeft(n Node) uint64 {
 	coming, _ := d.incoming.get(n.Incarnation)
 	return uint64(d.Load(n.Incarnation).Placements) + uint64(coming)

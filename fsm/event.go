@@ -5,9 +5,7 @@ import (
 	"strings"
 )
 
-// What an event concerns, and what it changes.
-
-// concerns says whether the event concerns the dispatchers of a table.
+// concerns reports whether the table's dispatchers participate in the barrier.
 func (b *BarrierSpec) concerns(t Table) bool {
 	switch {
 	case t.Trigger:
@@ -21,10 +19,10 @@ func (b *BarrierSpec) concerns(t Table) bool {
 	}
 }
 
-// maxStatement bounds what an event may leave in the state, in bytes.
+// maxStatement bounds the size of a stored DDL statement, in bytes.
 const maxStatement = 64 << 10
 
-// checkSpec says what is wrong with the spec of an event that would be opened; empty for nothing.
+// checkSpec validates the spec of a new barrier. It returns the problem, or "" if there is none.
 func (d *data) checkSpec(r *BarrierReport) string {
 	spec := &r.Spec
 	sync := SyncPointSpec()
@@ -53,12 +51,12 @@ func (d *data) checkSpec(r *BarrierReport) string {
 	return ""
 }
 
-// applyEffects drops, renames and adds tables as the event says; what comes starts at the event. It cannot be refused
-// any more, so what does not fit is left out and told: a name that somebody else replicates into. What is done already,
-// as in a later run, is no news.
+// applyEffects drops, renames and adds tables; new tables start at the barrier. The DDL is already downstream and cannot be
+// rejected, so a table that another changefeed replicates is skipped and listed in the returned notes. Effects that are
+// already in place, as after a rewind, are skipped silently.
 func (s *State) applyEffects(b Barrier, x entryContext) string {
 	feed, _ := s.ChangefeedByID(b.Key.Changefeed)
-	if feed.Status == ChangefeedIsRemoving { // its tables go already, and one that was added would keep it for ever
+	if feed.Status == ChangefeedIsRemoving { // a table added now would block the removal forever
 		return "the changefeed is being removed: nothing was changed"
 	}
 	var notes []string
@@ -78,7 +76,7 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 		adds = append(adds, b.Spec.Add[i].layout())
 	}
 	for _, spec := range adds {
-		if id, taken := s.targets.get(target{feed.Sink, spec.Schema, spec.Name}); taken {
+		if id, taken := s.tableByTarget.get(target{feed.Sink, spec.Schema, spec.Name}); taken {
 			if t, _ := s.Table(id); t.Changefeed != feed.ID {
 				other, _ := s.ChangefeedByID(t.Changefeed)
 				notes = append(notes, "table "+spec.String()+" was not added: changefeed "+other.Name+" replicates into it")

@@ -1,15 +1,13 @@
 package fsm
 
-// Fork returns an independent copy in O(1): both share rows until one of them writes. It is how a command is tried
-// without a log entry, and how several commands are applied together or not at all.
+// Fork returns an independent copy-on-write copy in O(1). Dry runs and all-or-nothing batches use it.
 func (s *State) Fork() *State {
 	f := &State{data: s.cloneData(), metaDigest: s.metaDigest, trace: s.trace}
 	f.ownScratch()
 	return f
 }
 
-// Fork returns a state that stands where the view stands, and leaves the view as it is. One goroutine at a time may fork
-// a view; readers need not care.
+// Fork returns a mutable copy of the view. It may run concurrently with readers, but not with another Fork of the same view.
 func (v *View) Fork() *State {
 	f := &State{data: v.cloneData()}
 	f.ownScratch()
@@ -17,8 +15,8 @@ func (v *View) Fork() *State {
 	return f
 }
 
-// DryRun returns the verdict that the proposal would get in the entry after the view's, in the term that the view
-// holds. Nothing changes. A request that has been answered gets its first answer, as it would in the log.
+// DryRun returns the verdict that the proposal would get as the next entry of the view's term, without changing the view.
+// Requests are deduplicated as in Apply.
 func (v *View) DryRun(p Proposal) Verdict {
 	f := v.Fork()
 	p.Term = f.meta.Term

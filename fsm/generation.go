@@ -2,21 +2,20 @@ package fsm
 
 import "slices"
 
-// A cluster can live more than once. Bootstrap begins its first life; a restored backup, and what is left after a lost
-// quorum, begin another, from a state that knows nothing of what came after it: of numbers that were issued, of nodes
-// that registered, of requests that were carried out. So a new life issues numbers above all of those, owes nothing to
-// anybody, and waits until every node that it does not know must have stopped.
+// Bootstrap starts a cluster's first generation. A restore from backup or a recovery from lost quorum starts another, from a
+// state that may be missing issued tokens, registered nodes and applied requests. The new generation therefore issues higher
+// tokens, rejects older requests, and places nothing until the lease of any unknown node must have expired.
 
 const (
-	// LongestWaitMS is the wait after which a node has stopped for certain that nobody has heard since: for the longest
-	// lease that is ever accepted, under the worst clocks.
+	// LongestWaitMS is the time after which a node without lease renewals has certainly stopped, given the longest allowed
+	// lease and the worst clock drift.
 	LongestWaitMS = 36_667
-	// HoldMS is how long nothing is placed after a restore or a recovery. The next tick may carry time from before it,
-	// which does not count.
+	// HoldMS is how long placements are blocked after a restore or recovery. It includes one extra tick, because the next
+	// tick may carry time that elapsed before the generation began.
 	HoldMS = LongestWaitMS + MaxTickMS
 
-	// requestMSPerGeneration sets the request times of one life apart from those of the earlier ones: a generation stands
-	// for a minute, in which a clock of request times, even one that is fast, does not come so far.
+	// requestMSPerGeneration separates the request times of generations. Generation numbers advance once a minute, and even
+	// a fast request clock advances less than this in a minute.
 	requestMSPerGeneration = 3 * 60_000
 )
 
@@ -29,7 +28,7 @@ func (m *BeginGeneration) apply(s *State, x entryContext) Verdict {
 	s.meta.LastEpoch = Epoch(token(m.Generation, 0))
 	s.meta.LastIncarnation = Incarnation(token(m.Generation, 0))
 	if m.Why != GenerationBootstrap {
-		s.endEarlierLife(x)
+		s.endPreviousGeneration(x)
 	}
 	return accepted(Facts{Detail: m.Cluster, Have: uint64(m.Generation)})
 }
@@ -44,59 +43,58 @@ func (m *BeginGeneration) check(s *State) Verdict {
 	case m.Cluster == "" || len(m.Cluster) > maxName:
 		return malformed("cluster id is empty or longer than 128 bytes")
 	case m.Why == GenerationBootstrap && s.meta.Generation != 0:
-		return refused(AlreadyBootstrapped, f)
+		return rejected(AlreadyBootstrapped, f)
 	case m.Why != GenerationBootstrap && s.meta.Generation == 0:
-		return refused(NotBootstrapped, f)
+		return rejected(NotBootstrapped, f)
 	case m.Generation <= s.meta.Generation:
-		return refused(GenerationNotNew, f)
+		return rejected(GenerationNotNew, f)
 	default:
 		return accepted(f)
 	}
 }
 
-// endEarlierLife expires every node, so that nothing is placed anywhere and every operator has ended, and places nothing
-// until those that the state does not know of have stopped as well. Changefeeds keep their runs: what sinks have recorded
-// under them is true.
-func (s *State) endEarlierLife(x entryContext) {
+// endPreviousGeneration expires every node, which ends all placements and operators, and starts the hold. Changefeeds keep
+// their runs, since the progress recorded at sinks is still valid.
+func (s *State) endPreviousGeneration(x entryContext) {
 	s.meta.HoldUntilMS = s.meta.TimeMS + HoldMS
 	s.meta.LastRun = token(s.meta.Generation, 0)
-	s.outdateRequests()
-	for _, server := range slices.Collect(s.servers.all()) { // those that are left announce themselves again
+	s.expireRequestTimes()
+	for _, server := range slices.Collect(s.servers.all()) { // surviving servers announce themselves again
 		s.servers.drop(&s.hash, server)
 	}
-	var ending []Node
+	var live []Node
 	for n := range s.Nodes() {
 		if !n.ended() {
-			ending = append(ending, n)
+			live = append(live, n)
 		}
 	}
-	for _, n := range ending { // all at once, so that nothing goes from one of them to another
+	for _, n := range live { // expire all first, so that no Move starts on one of them
 		n.Status, n.EndedAt = NodeStatusExpired, x.index
 		s.setNode(n)
 	}
-	for _, n := range ending {
-		s.endIncarnation(n, NodeStatusExpired, s.endOfLife(), x)
+	for _, n := range live {
+		s.endIncarnation(n, NodeStatusExpired, s.generationCause(), x)
 	}
 }
 
-func (s *State) endOfLife() ending {
-	return ending{reason: EndedByGeneration, detail: "the cluster began a new generation by " + s.meta.GenerationWhy.String()}
+func (s *State) generationCause() endCause {
+	return endCause{reason: EndedByGeneration, detail: "the cluster began a new generation by " + s.meta.GenerationWhy.String()}
 }
 
-// outdateRequests makes the times of all requests that were built in earlier lives too old. Those whose answers the state
-// holds get them still; of the others nobody knows any more whether they were carried out.
-func (s *State) outdateRequests() {
+// expireRequestTimes raises the request floor above all requests of earlier generations. A retry gets its stored verdict if
+// there is one, and is otherwise rejected, since it may already have been applied.
+func (s *State) expireRequestTimes() {
 	now := max(s.RequestTimeMS(), uint64(s.meta.Generation)*requestMSPerGeneration)
 	s.meta.RequestBaseMS = now - s.meta.TimeMS
 	s.meta.RequestFloorMS = now
 }
 
-// RequestTimeMS is the time that answers tell and that later requests carry: state-machine time, moved in each new life
-// above that of the earlier ones.
+// RequestTimeMS returns the time that responses carry and clients put in new requests: state-machine time, offset to exceed
+// that of earlier generations.
 func (d *data) RequestTimeMS() uint64 { return d.meta.RequestBaseMS + d.meta.TimeMS }
 
-// HoldLeftMS is how much state-machine time must pass before anything is placed, since nodes of earlier generations may
-// still write; zero for none.
+// HoldLeftMS returns the remaining state-machine time for which placements are blocked because nodes of earlier generations
+// may still write.
 func (d *data) HoldLeftMS() uint64 {
 	return d.meta.HoldUntilMS - min(d.meta.HoldUntilMS, d.meta.TimeMS)
 }

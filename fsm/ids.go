@@ -6,10 +6,9 @@ import (
 	"strings"
 )
 
-// Tokens are numbers that are never issued twice, also not after a backup was restored: the high bits hold the
-// generation (minutes of wall clock, raised by every restore), the low ones a sequence. All stay below 2^63, since SQL
-// integers are signed. A sequence that overflows carries into the generation; that is harmless, because generations
-// move one a minute and a sequence of 36 bits lasts longer.
+// Tokens are never issued twice, even after a restore from backup. The high bits hold the generation (wall-clock minutes,
+// raised by every restore) and the low bits a sequence. Tokens stay below 2^63 because SQL integers are signed. A sequence
+// that overflows carries into the generation, which is harmless: exhausting 36 bits takes longer than a minute.
 //
 //	63 62           36 35                 0
 //	 0 | generation 27 |    sequence 36    |
@@ -24,37 +23,37 @@ const (
 	sequenceMask = 1<<SequenceBits - 1
 )
 
-// Generation counts lives of the cluster: bootstrap, restore and recovery each start a higher one.
+// Generation increases with each bootstrap, restore and recovery of the cluster.
 type Generation uint64
 
-// Epoch numbers a placement. Epochs come from one cluster-wide sequence, strictly increase per dispatcher and are never
+// Epoch identifies a placement. Epochs come from one cluster-wide sequence, strictly increase per dispatcher and are never
 // reused; an epoch is the first half of the fencing token at sinks. Zero means none.
 type Epoch uint64
 
-// OpID numbers an operator; from the same sequence as epochs. Zero means none.
+// OpID identifies an operator; from the same sequence as epochs. Zero means none.
 type OpID uint64
 
-// Incarnation numbers one life of a node, from a dense sequence of its own (so that ticks can name incarnations in a
-// bitmap), never reused. Zero means none.
+// Incarnation identifies one registration of a node and is never reused. The sequence is dense so that ticks can use a
+// bitmap. Zero means none.
 type Incarnation uint64
 
-// DispatcherID numbers a dispatcher; kept on Move, new for each span that is created. Zero means none.
+// DispatcherID identifies a dispatcher; kept on Move, new for each span that is created. Zero means none.
 type DispatcherID uint64
 
-// ChangefeedID numbers a changefeed; a name that is used again gets a new number. Zero means none.
+// ChangefeedID identifies a changefeed; a name that is used again gets a new number. Zero means none.
 type ChangefeedID uint64
 
-// TableID numbers a table of a changefeed. The state machine issues it, and it stays when the table is renamed.
+// TableID identifies a table of a changefeed. A renamed table gets a new id; see [TableRename].
 type TableID int64
 
-// NodeName is the lasting name of a worker; its lives are incarnations.
+// NodeName identifies a worker across its incarnations.
 type NodeName string
 
-// ServerID is the lasting identity of a control-plane server.
+// ServerID is the stable identity of a control-plane server.
 type ServerID string
 
-// RequestID names one request of one client for all its retries; at most [MaxRequestID] bytes. Empty means that the
-// command is not remembered.
+// RequestID identifies a client request across retries. It has at most [MaxRequestID] bytes; an empty id disables
+// deduplication.
 type RequestID string
 
 // MaxRequestID is the longest request id, in bytes.
@@ -84,17 +83,17 @@ func ParseToken(s string) (uint64, error) {
 	return token(Generation(gen), seq), nil
 }
 
-// String prints generation.sequence.
+// String returns generation.sequence.
 func (e Epoch) String() string { return tokenString(uint64(e)) }
 
-// Generation is the generation in which e was issued.
+// Generation returns the generation in which e was issued.
 func (e Epoch) Generation() Generation { return Generation(e >> SequenceBits) }
 
-// String prints generation.sequence.
+// String returns generation.sequence.
 func (o OpID) String() string { return tokenString(uint64(o)) }
 
-// String prints generation.sequence.
+// String returns generation.sequence.
 func (i Incarnation) String() string { return tokenString(uint64(i)) }
 
-// Generation is the generation in which i was issued.
+// Generation returns the generation in which i was issued.
 func (i Incarnation) Generation() Generation { return Generation(i >> SequenceBits) }

@@ -1,7 +1,6 @@
 package fsm
 
-// The functions below are the only ones that write rows which secondary indexes follow from: each stores the row and
-// keeps every index, so that no rule can forget one.
+// Rules write indexed rows through the setters in this file, which keep the secondary indexes up to date.
 
 func (s *State) setNode(n Node) {
 	old, had := s.nodes.put(&s.hash, n)
@@ -14,16 +13,16 @@ func (s *State) setNode(n Node) {
 func (d *derived) indexNode(n Node) {
 	d.nodeOf.set(n.Incarnation, n.Name)
 	if n.ended() && !n.Draining {
-		d.gone.set(n.Incarnation, n.Name)
+		d.endedNodes.set(n.Incarnation, n.Name)
 	}
 }
 
 func (d *derived) unindexNode(n Node) {
 	d.nodeOf.del(n.Incarnation)
-	d.gone.del(n.Incarnation)
+	d.endedNodes.del(n.Incarnation)
 }
 
-func (s *State) forgetNode(n Node) {
+func (s *State) evictNode(n Node) {
 	s.nodes.drop(&s.hash, n)
 	s.unindexNode(n)
 }
@@ -33,12 +32,12 @@ func (s *State) setChangefeed(f Changefeed) {
 	old, _ := s.ChangefeedByID(f.ID)
 	f.RewindFloor = f.RewindFloor.Max(old.RewindFloor)
 	s.changefeeds.put(&s.hash, f)
-	s.feeds.set(f.Name, f.ID)
+	s.feedByName.set(f.Name, f.ID)
 }
 
 func (s *State) dropChangefeed(f Changefeed) {
 	s.changefeeds.drop(&s.hash, f)
-	s.feeds.del(f.Name)
+	s.feedByName.del(f.Name)
 }
 
 func (s *State) setTable(t Table) {
@@ -48,45 +47,45 @@ func (s *State) setTable(t Table) {
 
 func (s *State) indexTable(t Table) {
 	s.tablesOf.add(uint64(t.Changefeed), uint64(t.ID))
-	s.titles.set(t.ID, TableRef{t.Schema, t.Name}.String())
+	s.tableNames.set(t.ID, TableRef{t.Schema, t.Name}.String())
 	switch {
 	case t.Trigger:
 	case t.Dropping:
 		s.unindexTarget(t)
 	default:
-		s.targets.set(s.targetOf(t), t.ID)
+		s.tableByTarget.set(s.targetOf(t), t.ID)
 	}
 }
 
-// unindexTarget frees the downstream name, unless another table has it by now.
+// unindexTarget releases the downstream table name, unless another table has taken it.
 func (s *State) unindexTarget(t Table) {
-	if id, ok := s.targets.get(s.targetOf(t)); ok && id == t.ID {
-		s.targets.del(s.targetOf(t))
+	if id, ok := s.tableByTarget.get(s.targetOf(t)); ok && id == t.ID {
+		s.tableByTarget.del(s.targetOf(t))
 	}
 }
 
 func (s *State) dropTable(t Table) {
 	s.unindexTarget(t)
 	s.tables.drop(&s.hash, t)
-	s.titles.del(t.ID)
+	s.tableNames.del(t.ID)
 	s.tablesOf.del(uint64(t.Changefeed), uint64(t.ID))
 }
 
 func (s *State) setDispatcher(row Dispatcher) {
 	old, had := s.dispatchers.put(&s.hash, row)
 	if had {
-		s.count(old, -1)
+		s.updateTallies(old, -1)
 	} else {
 		s.spans.add(row)
 	}
 	s.moveInIndexes(old, row, s.feedOf(row))
-	s.count(row, 1)
+	s.updateTallies(row, 1)
 }
 
 func (s *State) dropDispatcher(row Dispatcher) {
 	old, _ := s.dispatchers.drop(&s.hash, row.ID)
 	s.moveInIndexes(old, Dispatcher{}, s.feedOf(old))
-	s.count(old, -1)
+	s.updateTallies(old, -1)
 	s.spans.del(old)
 	s.removals.del(s.heldRange(old))
 }
@@ -96,64 +95,64 @@ func (d *data) heldRange(row Dispatcher) heldRange {
 	return heldRange{target: d.targetOf(t), span: row.Span, id: row.ID}
 }
 
-// moveInIndexes makes the indexes of placements follow from row, where they followed from old; the zero Dispatcher
-// stands in none. Most changes of a dispatcher leave most indexes as they are.
+// moveInIndexes updates the placement indexes for a change from old to row, touching only those whose key changed. The zero
+// Dispatcher is in no index.
 func (d *data) moveInIndexes(old, row Dispatcher, feed uint64) {
-	d.placed.move(old.placedAt(), row.placedAt())
-	d.pending.move(old.pendingAt(), row.pendingAt())
-	d.waiting.move(old.waitingAt(), row.waitingAt())
-	d.absent.move(old.absentIn(feed), row.absentIn(feed))
-	d.quiet.move(old.quietIn(feed), row.quietIn(feed))
+	d.placed.move(old.placedKey(), row.placedKey())
+	d.pending.move(old.pendingKey(), row.pendingKey())
+	d.waiting.move(old.waitingKey(), row.waitingKey())
+	d.absent.move(old.absentKey(feed), row.absentKey(feed))
+	d.withoutMinimum.move(old.withoutMinimumKey(feed), row.withoutMinimumKey(feed))
 	if was, is := old.share(), row.share(); was != is {
-		d.carry(was, feed, -1)
-		d.carry(is, feed, 1)
+		d.updateLoad(was, feed, -1)
+		d.updateLoad(is, feed, 1)
 	}
 }
 
-// The functions below say where a dispatcher stands in an index; the zero value means that it does not.
+// The methods below return a dispatcher's key in an index, or the zero key if it does not belong there.
 
-func (d *Dispatcher) placedAt() pair { return d.onNode(d.Phase != Absent) }
+func (d *Dispatcher) placedKey() pair { return d.nodeKey(d.Phase != Absent) }
 
-func (d *Dispatcher) pendingAt() pair { return d.onNode(d.Phase == Starting || d.Phase == Stopping) }
+func (d *Dispatcher) pendingKey() pair { return d.nodeKey(d.Phase == Starting || d.Phase == Stopping) }
 
-func (d *Dispatcher) waitingAt() pair { return d.onNode(d.Phase != Absent && d.Waits) }
+func (d *Dispatcher) waitingKey() pair { return d.nodeKey(d.Phase != Absent && d.Waits) }
 
-func (d *Dispatcher) onNode(stands bool) pair {
-	if !stands || d.ID == 0 {
+func (d *Dispatcher) nodeKey(indexed bool) pair {
+	if !indexed || d.ID == 0 {
 		return pair{}
 	}
 	return pair{uint64(d.Incarnation), uint64(d.ID)}
 }
 
-func (d *Dispatcher) absentIn(feed uint64) pair {
+func (d *Dispatcher) absentKey(feed uint64) pair {
 	if d.Phase != Absent {
 		return pair{}
 	}
 	return pair{feed, uint64(d.ID)}
 }
 
-func (d *Dispatcher) quietIn(feed uint64) quietKey {
+func (d *Dispatcher) withoutMinimumKey(feed uint64) positionKey {
 	if d.HasRun || d.ID == 0 {
-		return quietKey{}
+		return positionKey{}
 	}
-	return quietKey{feed, d.Position, d.ID}
+	return positionKey{feed, d.Position, d.ID}
 }
 
-// share is what a placement adds to its incarnation's load.
-type share struct {
+// loadShare is a placement's contribution to its incarnation's load.
+type loadShare struct {
 	inc    Incarnation
 	hasRun bool
 	hash   uint64
 }
 
-func (d *Dispatcher) share() share {
+func (d *Dispatcher) share() loadShare {
 	if d.Phase == Absent || d.ID == 0 {
-		return share{}
+		return loadShare{}
 	}
 	if !d.HasRun {
-		return share{inc: d.Incarnation}
+		return loadShare{inc: d.Incarnation}
 	}
-	return share{d.Incarnation, true, PairHash(d.ID, d.Epoch)}
+	return loadShare{d.Incarnation, true, PairHash(d.ID, d.Epoch)}
 }
 
 func (d *data) feedOf(row Dispatcher) uint64 {
@@ -161,9 +160,9 @@ func (d *data) feedOf(row Dispatcher) uint64 {
 	return uint64(t.Changefeed)
 }
 
-// carry adds a placement's share to its incarnation's load, or takes it off.
-func (d *data) carry(x share, feed uint64, sign int32) {
-	if x == (share{}) {
+// updateLoad adds (sign 1) or subtracts (sign -1) a placement's share of its incarnation's load and running set.
+func (d *data) updateLoad(x loadShare, feed uint64, sign int32) {
+	if x == (loadShare{}) {
 		return
 	}
 	l := d.Load(x.inc)
@@ -172,10 +171,10 @@ func (d *data) carry(x share, feed uint64, sign int32) {
 		hash := uint64(int64(sign)) * x.hash
 		l.Set += uint32(sign)
 		l.SetHash += hash
-		c := d.crews.get(ChangefeedID(feed), x.inc)
-		c.set += uint32(sign)
+		c := d.runningSets.get(ChangefeedID(feed), x.inc)
+		c.size += uint32(sign)
 		c.hash += hash
-		d.crews.set(c)
+		d.runningSets.set(c)
 	}
 	if l == (Load{}) {
 		d.loads.del(x.inc)
@@ -184,9 +183,8 @@ func (d *data) carry(x share, feed uint64, sign int32) {
 	d.loads.set(x.inc, l)
 }
 
-// count adds a dispatcher to the tallies of the open barriers that concern it, or takes it off, and notes that those may
-// have moved on.
-func (s *State) count(row Dispatcher, sign int32) {
+// updateTallies adds (sign 1) or subtracts (sign -1) a dispatcher in the tallies of its open barriers, and marks them dirty.
+func (s *State) updateTallies(row Dispatcher, sign int32) {
 	if s.barriers.len() == 0 {
 		return
 	}
@@ -196,12 +194,12 @@ func (s *State) count(row Dispatcher, sign int32) {
 			continue
 		}
 		s.tallies.set(s.tallies.get(b.Key).with(row, sign))
-		s.touch(b.Key)
+		s.markDirty(b.Key)
 	}
 }
 
-// with counts a row that the barrier concerns. One that is being removed takes part in nothing, but until it has stopped it
-// may write rows from before the event, and the table may be wanted again by then: the event comes after them.
+// with returns the tally with row added or subtracted. A dispatcher that is being removed is not a member, but can still be
+// behind: until it stops it may write rows that must precede the barrier, and its table may be added again.
 func (t tally) with(row Dispatcher, sign int32) tally {
 	if row.Position.Less(t.key.Before()) {
 		t.behind += uint32(sign)
@@ -216,7 +214,7 @@ func (t tally) with(row Dispatcher, sign int32) tally {
 	return t
 }
 
-// recount makes the tally of a barrier from scratch.
+// recount computes a barrier's tally from scratch.
 func (d *data) recount(b Barrier) tally {
 	sum := tally{key: b.Key}
 	for t := range d.Tables(b.Key.Changefeed) {
@@ -240,12 +238,12 @@ func (s *State) setOperator(op Operator) {
 func (d *derived) indexOperator(op Operator) {
 	d.reserved += op.reserves()
 	if op.ToIncarnation != 0 {
-		d.bound.add(uint64(op.ToIncarnation), uint64(op.ID))
+		d.operatorsByDest.add(uint64(op.ToIncarnation), uint64(op.ID))
 	}
 	if op.StuckAt == 0 {
-		d.due.add(op.DeadlineMS, uint64(op.ID))
+		d.operatorsByDeadline.add(op.DeadlineMS, uint64(op.ID))
 	}
-	if op.onItsWay() {
+	if op.isIncoming() {
 		n, _ := d.incoming.get(op.ToIncarnation)
 		d.incoming.set(op.ToIncarnation, n+1)
 	}
@@ -254,12 +252,12 @@ func (d *derived) indexOperator(op Operator) {
 func (d *derived) unindexOperator(op Operator) {
 	d.reserved -= op.reserves()
 	if op.ToIncarnation != 0 {
-		d.bound.del(uint64(op.ToIncarnation), uint64(op.ID))
+		d.operatorsByDest.del(uint64(op.ToIncarnation), uint64(op.ID))
 	}
 	if op.StuckAt == 0 {
-		d.due.del(op.DeadlineMS, uint64(op.ID))
+		d.operatorsByDeadline.del(op.DeadlineMS, uint64(op.ID))
 	}
-	if !op.onItsWay() {
+	if !op.isIncoming() {
 		return
 	}
 	if n, _ := d.incoming.get(op.ToIncarnation); n > 1 {
@@ -269,7 +267,7 @@ func (d *derived) unindexOperator(op Operator) {
 	}
 }
 
-// reserves is the number of dispatchers that a running operator will add.
+// reserves returns the number of dispatchers that a running operator will add.
 func (o *Operator) reserves() int {
 	if o.Kind != OpSplit || o.Aborting {
 		return 0
@@ -277,38 +275,38 @@ func (o *Operator) reserves() int {
 	return len(o.Spans) - 1
 }
 
-// evictions is the number of rows to evict after one was added. Level 1 evicts at most one, and so never shrinks to a
+// evictions returns the number of rows to evict after one was added. Level 1 evicts at most one, and so never shrinks to a
 // lowered limit.
 func (d *data) evictions(have int, keep uint32) int {
 	if !d.atLevel(Level2) {
 		return min(have-int(keep), 1)
 	}
-	return min(have-int(keep), forgetAtOnce)
+	return min(have-int(keep), maxEvictions)
 }
 
-// onItsWay: a Move whose destination will get a placement that it does not have yet.
-func (o *Operator) onItsWay() bool { return o.Kind == OpMove && !o.Moved && !o.Aborting }
+// isIncoming reports whether the operator is a Move that has yet to start its destination.
+func (o *Operator) isIncoming() bool { return o.Kind == OpMove && !o.Moved && !o.Aborting }
 
-// setFinished moves an operator from the running to the remembered ones and forgets the oldest beyond the policy.
+// setFinished moves an operator to the finished set and evicts the oldest beyond the retention limit.
 func (s *State) setFinished(op Operator) {
 	if running, had := s.operators.drop(&s.hash, op); had {
 		s.unindexOperator(running)
 	}
-	s.finished.put(&s.hash, op)
-	s.ended.add(op.Ended, uint64(op.ID))
-	for range s.evictions(s.finished.len(), s.meta.Policy.KeepOperators) {
-		oldest, _ := s.ended.least()
-		s.ended.del(oldest.a, oldest.b)
-		s.finished.drop(&s.hash, Operator{ID: OpID(oldest.b)})
+	s.finishedOps.put(&s.hash, op)
+	s.operatorsByEnd.add(op.Ended, uint64(op.ID))
+	for range s.evictions(s.finishedOps.len(), s.meta.Policy.KeepOperators) {
+		oldest, _ := s.operatorsByEnd.first()
+		s.operatorsByEnd.del(oldest.a, oldest.b)
+		s.finishedOps.drop(&s.hash, Operator{ID: OpID(oldest.b)})
 	}
 }
 
-// addRecord keeps an ended placement and forgets the oldest beyond the policy, of its dispatcher and of all.
+// addRecord appends to the placement history and enforces the per-dispatcher and total retention limits.
 func (s *State) addRecord(r PlacementRecord) {
 	s.meta.LastRecord++
 	r.Seq = s.meta.LastRecord
 	s.history.put(&s.hash, r)
-	s.past.set(r.Seq, recordKey{r.Dispatcher, r.Epoch})
+	s.historyByEnd.set(r.Seq, recordKey{r.Dispatcher, r.Epoch})
 	n, own := 0, PlacementRecord{Dispatcher: r.Dispatcher}
 	for old := range s.history.from(own) {
 		if old.Dispatcher != r.Dispatcher {
@@ -324,7 +322,7 @@ func (s *State) addRecord(r PlacementRecord) {
 		s.dropRecord(first)
 	}
 	for range s.evictions(s.history.len(), s.meta.Policy.KeepHistory) {
-		_, k, _ := s.past.oldest()
+		_, k, _ := s.historyByEnd.oldest()
 		oldest, _ := s.history.get(PlacementRecord{Dispatcher: k.dispatcher, Epoch: k.epoch})
 		s.dropRecord(oldest)
 	}
@@ -332,33 +330,33 @@ func (s *State) addRecord(r PlacementRecord) {
 
 func (s *State) dropRecord(r PlacementRecord) {
 	s.history.drop(&s.hash, r)
-	s.past.del(r.Seq)
+	s.historyByEnd.del(r.Seq)
 }
 
-// setBarrier stores an open barrier. A new one is counted from scratch.
+// setBarrier stores an open barrier, marks it dirty, and computes its tally if it is new.
 func (s *State) setBarrier(b Barrier) {
 	if _, had := s.barriers.put(&s.hash, b); !had {
 		s.tallies.set(s.recount(b))
 	}
-	s.touch(b.Key)
+	s.markDirty(b.Key)
 }
 
-// setBarrierRecord moves a barrier from the open ones to the remembered ones.
+// setBarrierRecord moves a barrier from the open set to the ended set.
 func (s *State) setBarrierRecord(b Barrier) {
 	s.barriers.drop(&s.hash, b)
 	s.tallies.del(b.Key)
 	s.meta.LastRecord++
 	b.Seq = s.meta.LastRecord
-	s.records.put(&s.hash, b)
-	s.over.set(b.Seq, b.Key)
-	s.forgetBarriers()
+	s.endedBarriers.put(&s.hash, b)
+	s.barriersByEnd.set(b.Seq, b.Key)
+	s.evictBarriers()
 }
 
-// forgetBarriers drops the oldest records beyond the policy, but none that a dispatcher may still ask about: those at
-// or below the watermark alone, whose keys everybody has passed, and those of changefeeds and runs that are over.
-func (s *State) forgetBarriers() {
-	for range forgetAtOnce {
-		if s.records.len() <= int(s.meta.Policy.KeepBarriers) {
+// evictBarriers evicts the oldest records beyond the retention limit. It keeps those above the watermark of a current run,
+// which a dispatcher may still report.
+func (s *State) evictBarriers() {
+	for range maxEvictions {
+		if s.endedBarriers.len() <= int(s.meta.Policy.KeepBarriers) {
 			return
 		}
 		seq, key, ok := s.oldestEvictable()
@@ -373,9 +371,9 @@ func (s *State) forgetBarriers() {
 // oldestEvictable finds the next barrier record to evict. Level 1 considers only the oldest, so one paused changefeed
 // can stop eviction for all.
 func (d *data) oldestEvictable() (uint64, BarrierKey, bool) {
-	for seq, key := range d.over.tree.All() {
-		feed, there := d.ChangefeedByID(key.Changefeed)
-		needed := there && feed.Run == key.Run && feed.Watermark.Less(key.At)
+	for seq, key := range d.barriersByEnd.tree.All() {
+		feed, found := d.ChangefeedByID(key.Changefeed)
+		needed := found && feed.Run == key.Run && feed.Watermark.Less(key.At)
 		if !needed || !d.atLevel(Level2) {
 			return seq, key, !needed
 		}
@@ -384,6 +382,6 @@ func (d *data) oldestEvictable() (uint64, BarrierKey, bool) {
 }
 
 func (s *State) dropBarrierRecord(key BarrierKey, seq uint64) {
-	s.records.drop(&s.hash, Barrier{Key: key})
-	s.over.del(seq)
+	s.endedBarriers.drop(&s.hash, Barrier{Key: key})
+	s.barriersByEnd.del(seq)
 }

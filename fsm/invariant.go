@@ -8,15 +8,15 @@ import (
 	"github.com/weir-project/weir/fsm/internal/tree"
 )
 
-// ErrInvariant is what every violation wraps.
+// ErrInvariant is wrapped by every error that CheckInvariants returns.
 var ErrInvariant = errors.New("invariant violated")
 
 func violated(rule, format string, args ...any) error {
 	return fmt.Errorf("%w: %s: %s", ErrInvariant, rule, fmt.Sprintf(format, args...))
 }
 
-// CheckInvariants checks everything that must hold between two entries. It costs a pass over the state: after every
-// entry in tests, on demand in production. The rules are named as users know them.
+// CheckInvariants verifies the invariants that hold between log entries. It scans the whole state, so tests run it after
+// every entry and servers only on demand.
 func (d *data) CheckInvariants() error {
 	return errors.Join(
 		d.checkPlacements(),
@@ -31,7 +31,8 @@ func (d *data) CheckInvariants() error {
 	)
 }
 
-// checkPlacements: one placement a dispatcher, under an epoch of its own, on an incarnation that has not ended.
+// checkPlacements verifies that absent dispatchers have no placement, and that all others have a valid one with a unique
+// epoch.
 func (d *data) checkPlacements() error {
 	const rule = "one placement per dispatcher"
 	epochs := map[Epoch]DispatcherID{}
@@ -42,7 +43,7 @@ func (d *data) checkPlacements() error {
 			}
 			continue
 		}
-		if other, twice := epochs[row.Epoch]; twice {
+		if other, duplicate := epochs[row.Epoch]; duplicate {
 			return violated(rule, "dispatchers %d and %d have the same epoch %s", other, row.ID, row.Epoch)
 		}
 		epochs[row.Epoch] = row.ID
@@ -53,7 +54,7 @@ func (d *data) checkPlacements() error {
 	return nil
 }
 
-// checkPlaced: whoever is placed is so on a node that may have work, in a range that nobody else may still write.
+// checkPlaced verifies that the placement's incarnation has not ended and that no earlier owner may still write its range.
 func (d *data) checkPlaced(row Dispatcher) error {
 	if left := d.HoldLeftMS(); left > 0 {
 		return violated("nothing is placed while old nodes may write", "dispatcher %d is %s, %d ms too early", row.ID, row.Phase, left)
@@ -70,7 +71,8 @@ func (d *data) checkPlaced(row Dispatcher) error {
 	return nil
 }
 
-// checkOperators: the running operators are exactly those in slots, and each fits its dispatcher's phase.
+// checkOperators verifies that the running operators are exactly those in slots, and that each matches its dispatcher's
+// phase.
 func (d *data) checkOperators() error {
 	const rule = "running operators are those in slots"
 	inSlots := 0
@@ -83,7 +85,7 @@ func (d *data) checkOperators() error {
 		}
 		inSlots++
 		op, ok := d.operators.get(Operator{ID: row.Slot})
-		if !ok || !op.works(row.ID) {
+		if !ok || !op.involves(row.ID) {
 			return violated(rule, "the slot of dispatcher %d names operator %s, which is not its own", row.ID, row.Slot)
 		}
 		if op.Kind == OpMerge && d.sourcesIn(op)[0].ID != row.ID {
@@ -116,12 +118,12 @@ func fits(op Operator, row Dispatcher) bool {
 	}
 }
 
-// works says whether the operator is about the dispatcher.
-func (o *Operator) works(id DispatcherID) bool {
+// involves reports whether the operator acts on the dispatcher.
+func (o *Operator) involves(id DispatcherID) bool {
 	return o.Dispatcher == id || slices.Contains(o.Sources, id)
 }
 
-// checkSpans: the spans of a table never overlap, and no dispatcher is without its table.
+// checkSpans verifies that a table's spans do not overlap and that every dispatcher has a table.
 func (d *data) checkSpans() error {
 	const rule = "spans of a table never overlap"
 	var last Dispatcher
@@ -150,7 +152,8 @@ func (d *data) checkSpans() error {
 	return err
 }
 
-// checkChangefeeds: what is dropped is being removed, what is paused starts nothing, and nothing is an orphan.
+// checkChangefeeds verifies that every table has a changefeed, that dropped tables are being removed, and that stopped
+// changefeeds run nothing.
 func (d *data) checkChangefeeds() error {
 	for t := range d.tables.all() {
 		feed, ok := d.ChangefeedByID(t.Changefeed)
@@ -173,7 +176,7 @@ func (d *data) checkChangefeeds() error {
 	return nil
 }
 
-// checkNumbers: nothing carries a number that has not been issued.
+// checkNumbers verifies that no row has an id above the last one issued.
 func (d *data) checkNumbers() error {
 	const rule = "numbers are issued before they are used"
 	m := d.meta
@@ -195,7 +198,7 @@ func (d *data) checkNumbers() error {
 	return nil
 }
 
-// checkIndexes: every secondary index equals a recomputation from the rows.
+// checkIndexes rebuilds the secondary indexes from the rows and compares them.
 func (d *data) checkIndexes() error {
 	fresh := State{data: d.cloneData()}
 	fresh.derived = newDerived()
@@ -203,7 +206,7 @@ func (d *data) checkIndexes() error {
 		fresh.indexNode(n)
 	}
 	for f := range d.Changefeeds() {
-		fresh.feeds.set(f.Name, f.ID)
+		fresh.feedByName.set(f.Name, f.ID)
 	}
 	for t := range d.tables.all() {
 		fresh.indexTable(t)
@@ -215,20 +218,20 @@ func (d *data) checkIndexes() error {
 	for op := range d.operators.all() {
 		fresh.indexRunning(op)
 	}
-	for op := range d.finished.all() {
-		fresh.ended.add(op.Ended, uint64(op.ID))
+	for op := range d.finishedOps.all() {
+		fresh.operatorsByEnd.add(op.Ended, uint64(op.ID))
 	}
 	for r := range d.requests.all() {
-		fresh.answers.set(r.Seq, r.ID)
+		fresh.requestsBySeq.set(r.Seq, r.ID)
 	}
 	for r := range d.history.all() {
-		fresh.past.set(r.Seq, recordKey{r.Dispatcher, r.Epoch})
+		fresh.historyByEnd.set(r.Seq, recordKey{r.Dispatcher, r.Epoch})
 	}
 	for b := range d.barriers.all() {
 		fresh.tallies.set(fresh.recount(b))
 	}
-	for b := range d.records.all() {
-		fresh.over.set(b.Seq, b.Key)
+	for b := range d.endedBarriers.all() {
+		fresh.barriersByEnd.set(b.Seq, b.Key)
 	}
 	return compareIndexes(&d.derived, &fresh.derived)
 }
@@ -238,33 +241,33 @@ func compareIndexes(have, want *derived) error {
 		return violated("indexes equal a recomputation", "%d dispatchers are reserved, should be %d", have.reserved, want.reserved)
 	}
 	return errors.Join(
-		same("node of incarnation", have.nodeOf.tree, want.nodeOf.tree),
-		same("ended nodes", have.gone.tree, want.gone.tree),
-		same("changefeed names", have.feeds.tree, want.feeds.tree),
-		same("downstream tables", have.targets.tree, want.targets.tree),
-		same("table titles", have.titles.tree, want.titles.tree),
-		same("tables of changefeed", have.tablesOf.tree, want.tablesOf.tree),
-		same("spans", have.spans.tree, want.spans.tree),
-		same("loads", have.loads.tree, want.loads.tree),
-		same("placed", have.placed.tree, want.placed.tree),
-		same("pending orders", have.pending.tree, want.pending.tree),
-		same("absent", have.absent.tree, want.absent.tree),
-		same("destinations", have.bound.tree, want.bound.tree),
-		same("moves on their way", have.incoming.tree, want.incoming.tree),
-		same("removals", have.removals.tree, want.removals.tree),
-		same("ended operators", have.ended.tree, want.ended.tree),
-		same("answers", have.answers.tree, want.answers.tree),
-		same("history order", have.past.tree, want.past.tree),
-		same("crews", have.crews.tree, want.crews.tree),
-		same("dispatchers without a minimum", have.quiet.tree, want.quiet.tree),
-		same("waiting", have.waiting.tree, want.waiting.tree),
-		same("tallies", have.tallies.tree, want.tallies.tree),
-		same("deadlines", have.due.tree, want.due.tree),
-		same("barrier records", have.over.tree, want.over.tree),
+		compareIndex("node of incarnation", have.nodeOf.tree, want.nodeOf.tree),
+		compareIndex("ended nodes", have.endedNodes.tree, want.endedNodes.tree),
+		compareIndex("changefeed names", have.feedByName.tree, want.feedByName.tree),
+		compareIndex("downstream tables", have.tableByTarget.tree, want.tableByTarget.tree),
+		compareIndex("table names", have.tableNames.tree, want.tableNames.tree),
+		compareIndex("tables of changefeed", have.tablesOf.tree, want.tablesOf.tree),
+		compareIndex("spans", have.spans.tree, want.spans.tree),
+		compareIndex("loads", have.loads.tree, want.loads.tree),
+		compareIndex("placed", have.placed.tree, want.placed.tree),
+		compareIndex("pending orders", have.pending.tree, want.pending.tree),
+		compareIndex("absent", have.absent.tree, want.absent.tree),
+		compareIndex("destinations", have.operatorsByDest.tree, want.operatorsByDest.tree),
+		compareIndex("incoming moves", have.incoming.tree, want.incoming.tree),
+		compareIndex("removals", have.removals.tree, want.removals.tree),
+		compareIndex("ended operators", have.operatorsByEnd.tree, want.operatorsByEnd.tree),
+		compareIndex("request order", have.requestsBySeq.tree, want.requestsBySeq.tree),
+		compareIndex("history order", have.historyByEnd.tree, want.historyByEnd.tree),
+		compareIndex("running sets", have.runningSets.tree, want.runningSets.tree),
+		compareIndex("dispatchers without a minimum", have.withoutMinimum.tree, want.withoutMinimum.tree),
+		compareIndex("waiting", have.waiting.tree, want.waiting.tree),
+		compareIndex("tallies", have.tallies.tree, want.tallies.tree),
+		compareIndex("deadlines", have.operatorsByDeadline.tree, want.operatorsByDeadline.tree),
+		compareIndex("barrier records", have.barriersByEnd.tree, want.barriersByEnd.tree),
 	)
 }
 
-func same[K, V comparable](index string, have, want tree.Map[K, V]) error {
+func compareIndex[K, V comparable](index string, have, want tree.Map[K, V]) error {
 	const rule = "indexes equal a recomputation"
 	if have.Len() != want.Len() {
 		return violated(rule, "%s: %d entries, should be %d", index, have.Len(), want.Len())
@@ -287,7 +290,7 @@ func same[K, V comparable](index string, have, want tree.Map[K, V]) error {
 	return nil
 }
 
-// checkHash: the incremental hash equals the sum over all rows.
+// checkHash verifies the incremental state hash against the sum over all rows.
 func (d *data) checkHash() error {
 	v := View{data: d.cloneData()}
 	var sum Digest
@@ -300,8 +303,8 @@ func (d *data) checkHash() error {
 	return nil
 }
 
-// checkBarriers: a permission needs everybody at the event and ends with its holder; everybody passes only what has been
-// written; events end.
+// checkBarriers verifies that a write permission has a live holder and no participant behind, that only written or skipped
+// barriers are passed, and that completed barriers are closed.
 func (d *data) checkBarriers() error {
 	for b := range d.barriers.all() {
 		feed, ok := d.ChangefeedByID(b.Key.Changefeed)
@@ -312,15 +315,15 @@ func (d *data) checkBarriers() error {
 			return err
 		}
 	}
-	return d.checkEventOrder()
+	return d.checkBarrierOrder()
 }
 
 func (d *data) checkBarrier(b Barrier) error {
 	sum := d.tallies.get(b.Key)
-	row, there := d.Dispatcher(b.Writer)
+	row, found := d.Dispatcher(b.Writer)
 	writing, passing := b.Status == BarrierInWriting, b.Status == BarrierPassing
 	switch {
-	case writing && (!there || !b.heldBy(row) || row.Phase == Absent || row.Phase == Starting):
+	case writing && (!found || !b.heldBy(row) || row.Phase == Absent || row.Phase == Starting):
 		return violated("a permission ends with its holder", "barrier %s: dispatcher %d under epoch %s is over", b.Key, b.Writer, b.WriterEpoch)
 	case writing && sum.behind > 0:
 		return violated("a permission needs everybody at the event", "barrier %s: %d are behind", b.Key, sum.behind)
@@ -337,15 +340,14 @@ func (d *data) checkBarrier(b Barrier) error {
 	}
 }
 
-// checkEventOrder: of one changefeed at most one event that the trigger writes is open and not written, and nobody of
-// those concerned is past an event that is not written.
-func (d *data) checkEventOrder() error {
+// checkBarrierOrder verifies that each trigger has reported at most one barrier that is still unwritten.
+func (d *data) checkBarrierOrder() error {
 	unwritten := map[ChangefeedID]BarrierKey{}
 	for b := range d.barriers.all() {
 		if b.Status == BarrierPassing {
 			continue
 		}
-		if other, twice := unwritten[b.Key.Changefeed]; twice && b.TriggerSaid {
+		if other, duplicate := unwritten[b.Key.Changefeed]; duplicate && b.TriggerSaid {
 			return violated("events are written in order", "the trigger has reported %s before %s was written", b.Key, other)
 		}
 		if b.TriggerSaid {
@@ -355,7 +357,7 @@ func (d *data) checkEventOrder() error {
 	return nil
 }
 
-// checkWatermarks: the watermark stands before every open barrier, and nothing that is being started starts below it.
+// checkWatermarks verifies that a watermark precedes its changefeed's open barriers and that no placement starts below it.
 func (d *data) checkWatermarks() error {
 	for b := range d.barriers.all() {
 		if feed, _ := d.ChangefeedByID(b.Key.Changefeed); b.Key.Before().Less(feed.Watermark) {

@@ -34,10 +34,10 @@ type JoinServer struct {
 	Member bool
 }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*JoinServer) Kind() CommandKind { return KindJoinServer }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *JoinServer) Code(c *wire.Coder) {
 	wire.Str(c, &m.Server)
 	wire.Str(c, &m.Address)
@@ -62,12 +62,12 @@ func (m *JoinServer) apply(s *State, x entryContext) Verdict {
 	sameDirectory := row.Directory == m.Directory || (m.Member && row.Directory == "")
 	switch {
 	case row.Removed:
-		return refused(ServerRemoved, f)
+		return rejected(ServerRemoved, f)
 	case exists && !sameDirectory:
-		return refused(ServerExists, f)
+		return rejected(ServerExists, f)
 	case m.HighestLevel < s.meta.Level:
 		f.Limit, f.Have, f.Want = "highest level", uint64(m.HighestLevel), uint64(s.meta.Level)
-		return refused(FeatureLevel, f)
+		return rejected(FeatureLevel, f)
 	}
 	row.ID, row.Address, row.HighestLevel, row.AnnouncedAt = m.Server, m.Address, m.HighestLevel, x.index
 	row.RaftAddress, row.Directory = m.RaftAddress, m.Directory
@@ -82,10 +82,10 @@ type RemoveServer struct {
 	Done bool
 }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*RemoveServer) Kind() CommandKind { return KindRemoveServer }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *RemoveServer) Code(c *wire.Coder) {
 	wire.Str(c, &m.Server)
 	c.Bool(&m.Done)
@@ -97,7 +97,7 @@ func (m *RemoveServer) apply(s *State, _ entryContext) Verdict {
 	}
 	row, exists := s.servers.get(Server{ID: m.Server})
 	if !exists {
-		return refused(UnknownServer, Facts{Server: m.Server})
+		return rejected(UnknownServer, Facts{Server: m.Server})
 	}
 	row.Leaving, row.Removed = true, row.Removed || m.Done
 	s.servers.put(&s.hash, row)

@@ -2,51 +2,51 @@ package fsm
 
 import "strconv"
 
-// wordOf returns the word of an enum value, or its number if it has none.
-func wordOf[T ~uint8](words []string, v T) string {
+// enumName returns the name of an enum value, or "unknown(N)".
+func enumName[T ~uint8](words []string, v T) string {
 	if int(v) < len(words) && words[v] != "" {
 		return words[v]
 	}
 	return "unknown(" + strconv.Itoa(int(v)) + ")"
 }
 
-// String is the kind's word.
+// String returns the kind's name.
 func (k OperatorKind) String() string {
-	return wordOf([]string{OpAdd: "add", OpMove: "move", OpRemove: "remove", OpStop: "stop", OpSplit: "split", OpMerge: "merge"}, k)
+	return enumName([]string{OpAdd: "add", OpMove: "move", OpRemove: "remove", OpStop: "stop", OpSplit: "split", OpMerge: "merge"}, k)
 }
 
-// String is the result's word.
+// String returns the result's name.
 func (r OpResult) String() string {
-	return wordOf([]string{0: "running", OpDone: "done", OpFailed: "failed", OpCanceled: "canceled", OpReplaced: "replaced"}, r)
+	return enumName([]string{0: "running", OpDone: "done", OpFailed: "failed", OpCanceled: "canceled", OpReplaced: "replaced"}, r)
 }
 
-// String is the phase's word.
+// String returns the phase's name.
 func (p Phase) String() string {
-	return wordOf([]string{Absent: "absent", Starting: "starting", Running: "running", Stopping: "stopping"}, p)
+	return enumName([]string{Absent: "absent", Starting: "starting", Running: "running", Stopping: "stopping"}, p)
 }
 
-// String is the status's word.
+// String returns the status's name.
 func (n NodeStatus) String() string {
-	return wordOf([]string{
+	return enumName([]string{
 		NodeStatusLive: "live", NodeStatusFenced: "fenced", NodeStatusExpired: "expired", NodeStatusGone: "gone",
 		NodeStatusExited: "exited",
 	}, n)
 }
 
-// String is the status's word.
+// String returns the status's name.
 func (c ChangefeedStatus) String() string {
-	return wordOf([]string{
+	return enumName([]string{
 		ChangefeedRunning: "running", ChangefeedIsPaused: "paused", ChangefeedIsRemoving: "removing", ChangefeedIsFailed: "failed",
 		ChangefeedIsCreating: "creating",
 	}, c)
 }
 
-// String is the report's word.
+// String returns the report's name.
 func (k ReportKind) String() string {
-	return wordOf([]string{ReportRunning: "running", ReportStopped: "stopped", ReportStartFailed: "start-failed"}, k)
+	return enumName([]string{ReportRunning: "running", ReportStopped: "stopped", ReportStartFailed: "start-failed"}, k)
 }
 
-// reason is the code of an end that came without one.
+// reason returns the default reason code for a report that has none.
 func (k ReportKind) reason() string {
 	if k == ReportStartFailed {
 		return "START_FAILED"
@@ -54,19 +54,19 @@ func (k ReportKind) reason() string {
 	return "STOPPED"
 }
 
-// String is the order's word.
+// String returns the order's name.
 func (k OrderKind) String() string {
-	return wordOf([]string{OrderStart: "start", OrderStop: "stop"}, k)
+	return enumName([]string{OrderStart: "start", OrderStop: "stop"}, k)
 }
 
-// String is the reason's word.
+// String returns the reason's name.
 func (w GenerationWhy) String() string {
-	return wordOf([]string{GenerationBootstrap: "bootstrap", GenerationRestore: "restore", GenerationRecover: "recover"}, w)
+	return enumName([]string{GenerationBootstrap: "bootstrap", GenerationRestore: "restore", GenerationRecover: "recover"}, w)
 }
 
-// String is the command's word.
+// String returns the command's name.
 func (k CommandKind) String() string {
-	return wordOf([]string{
+	return enumName([]string{
 		KindBeginTerm: "begin-term", KindBeginGeneration: "begin-generation", KindAnnounceServer: "announce-server",
 		KindSetFeatureLevel: "set-feature-level", KindSetPolicy: "set-policy", KindTick: "tick",
 		KindRegisterNode: "register-node", KindGoodbye: "goodbye", KindFenceNode: "fence-node", KindExpireNode: "expire-node",
@@ -82,42 +82,42 @@ func (k CommandKind) String() string {
 	}, k)
 }
 
-// String is the influence's word.
+// String returns the influence's name.
 func (i Influence) String() string {
-	return wordOf([]string{InfluenceTables: "tables", InfluenceSchema: "schema", InfluenceAll: "all"}, i)
+	return enumName([]string{InfluenceTables: "tables", InfluenceSchema: "schema", InfluenceAll: "all"}, i)
 }
 
-// String is the report's word.
+// String returns the report's name.
 func (b BarrierSaid) String() string {
-	return wordOf([]string{
+	return enumName([]string{
 		SaidWaiting: "waiting", SaidWritten: "written", SaidPassed: "passed", SaidNotBegun: "not-begun", SaidUnknown: "unknown",
 	}, b)
 }
 
-// String is the status's word.
+// String returns the status's name.
 func (b BarrierStatus) String() string {
-	return wordOf([]string{
+	return enumName([]string{
 		BarrierCollecting: "collecting", BarrierInWriting: "writing", BarrierPassing: "passing",
 		BarrierUndecided: "needs-decision", BarrierEnded: "ended",
 	}, b)
 }
 
-// String is the result's word.
+// String returns the result's name.
 func (b BarrierResult) String() string {
-	return wordOf([]string{0: "open", BarrierWritten: "written", BarrierSkipped: "skipped", BarrierVoid: "void"}, b)
+	return enumName([]string{0: "open", BarrierWritten: "written", BarrierSkipped: "skipped", BarrierVoid: "void"}, b)
 }
 
-// String is the action's word.
+// String returns the action's name.
 func (b BarrierAction) String() string {
-	return wordOf([]string{ActionWrite: "write", ActionPass: "pass"}, b)
+	return enumName([]string{ActionWrite: "write", ActionPass: "pass"}, b)
 }
 
-// String is the decision's word.
+// String returns the decision's name.
 func (b BarrierDecision) String() string {
-	return wordOf([]string{DecideWritten: "written", DecideWriteAgain: "write-again", DecideSkip: "skip"}, b)
+	return enumName([]string{DecideWritten: "written", DecideWriteAgain: "write-again", DecideSkip: "skip"}, b)
 }
 
-// String prints changefeed number, run and position.
+// String returns changefeed number, run and position.
 func (k BarrierKey) String() string {
 	return strconv.FormatUint(uint64(k.Changefeed), 10) + ":" + strconv.FormatUint(k.Run, 10) + ":" +
 		strconv.FormatUint(k.At.TS, 10) + "/" + k.At.Stage.String()

@@ -1,7 +1,7 @@
 package fsm
 
-// Bounds of what a node may register with. The wait before its work is given away follows from these and nothing else,
-// so the longest wait of any node ever accepted is a constant.
+// Limits on a registration. The wait before a node's work is reassigned depends only on its lease and clock class, so these
+// limits bound it by [LongestWaitMS].
 const (
 	MinLeaseMS = 200
 	MaxLeaseMS = 30_000
@@ -17,13 +17,13 @@ const (
 // MaxTickMS bounds what one tick adds to state-machine time, so that a leader with a broken clock cannot jump it.
 const MaxTickMS = 1000
 
-// Ends of placements that are nobody's failure.
+// Reason codes for placements and operators that end without a dispatcher failure.
 const (
 	EndedByExpiry   = "NODE_EXPIRED"
 	EndedByGoodbye  = "NODE_GOODBYE"
 	EndedByOperator = "OPERATOR"
 	DestinationLost = "DESTINATION_LOST"
-	// EndedByGeneration: the cluster began a new life, see [BeginGeneration].
+	// EndedByGeneration follows a restore or recovery; see [BeginGeneration].
 	EndedByGeneration = "NEW_GENERATION"
 )
 
@@ -38,17 +38,17 @@ func (m *Tick) apply(s *State, x entryContext) Verdict {
 			continue
 		}
 		inc := m.Base + Incarnation(i)
-		if !s.heard(inc, x.index) {
+		if !s.renewLease(inc, x.index) {
 			v.RefusedNames = append(v.RefusedNames, inc)
 		}
 	}
-	s.forgetRequests()
+	s.evictRequests()
 	s.markStuck(x)
 	return v
 }
 
-// heard counts a tick for the incarnation that it names: only a live one, and never one that was fenced.
-func (s *State) heard(inc Incarnation, index uint64) bool {
+// renewLease records a tick for the incarnation. It returns false if the incarnation is unknown, fenced or ended.
+func (s *State) renewLease(inc Incarnation, index uint64) bool {
 	n, ok := s.NodeOf(inc)
 	if !ok || n.Status != NodeStatusLive {
 		return false
@@ -64,12 +64,12 @@ func (m *RegisterNode) apply(s *State, x entryContext) Verdict {
 	}
 	old, known := s.Node(m.Node)
 	if known && !old.ended() {
-		if v := m.succeed(s, old, x); !v.OK() {
+		if v := m.supersede(s, old, x); !v.OK() {
 			return v
 		}
 	}
 	if !known && !s.roomForNode() {
-		return refused(LimitReached, Facts{Limit: "nodes", Have: uint64(s.nodes.len()), Want: uint64(s.meta.Policy.MaxNodes)})
+		return rejected(LimitReached, Facts{Limit: "nodes", Have: uint64(s.nodes.len()), Want: uint64(s.meta.Policy.MaxNodes)})
 	}
 	s.meta.LastIncarnation++
 	n := Node{
@@ -97,37 +97,36 @@ func (m *RegisterNode) check() Verdict {
 	}
 }
 
-// roomForNode makes room for a new name, if need be by forgetting the name that has been gone for the most
-// registrations.
+// roomForNode reports whether a new name can register. At the limit it evicts the ended node with the lowest incarnation.
 func (s *State) roomForNode() bool {
 	if s.nodes.len() < int(s.meta.Policy.MaxNodes) {
 		return true
 	}
-	_, name, ok := s.gone.oldest()
+	_, name, ok := s.endedNodes.oldest()
 	if ok {
 		n, _ := s.Node(name)
-		s.forgetNode(n)
+		s.evictNode(n)
 	}
 	return ok
 }
 
-// ended says whether the newest incarnation owns nothing any more.
+// ended reports whether the node's newest incarnation has expired, shut down or exited.
 func (n *Node) ended() bool { return n.Status != NodeStatusLive && n.Status != NodeStatusFenced }
 
 func nodeFacts(n Node) Facts {
 	return Facts{Node: n.Name, Incarnation: n.Incarnation, LeaseMS: n.LeaseMS, Have: n.LastTick}
 }
 
-// current returns the node if inc is its newest incarnation and has not ended.
-func (s *State) current(name NodeName, inc Incarnation) (Node, Verdict) {
+// currentNode returns the node if inc is its newest incarnation and has not ended.
+func (s *State) currentNode(name NodeName, inc Incarnation) (Node, Verdict) {
 	n, ok := s.Node(name)
 	switch {
 	case !ok:
-		return n, refused(UnknownNode, Facts{Node: name})
+		return n, rejected(UnknownNode, Facts{Node: name})
 	case n.Incarnation != inc:
-		return n, refused(StaleIncarnation, nodeFacts(n))
+		return n, rejected(StaleIncarnation, nodeFacts(n))
 	case n.ended():
-		return n, refused(NodeExpired, nodeFacts(n))
+		return n, rejected(NodeExpired, nodeFacts(n))
 	default:
 		return n, accepted(nodeFacts(n))
 	}
@@ -141,12 +140,12 @@ func (m *FenceNode) apply(s *State, _ entryContext) Verdict {
 	if known, ok := s.Node(m.Node); ok && inc == 0 {
 		inc = known.Incarnation
 	}
-	n, v := s.current(m.Node, inc)
+	n, v := s.currentNode(m.Node, inc)
 	if !v.OK() {
 		return v
 	}
 	if n.Status == NodeStatusFenced {
-		return refused(NodeFenced, nodeFacts(n))
+		return rejected(NodeFenced, nodeFacts(n))
 	}
 	n.Status, n.FenceWhy = NodeStatusFenced, m.Why
 	s.setNode(n)
@@ -154,19 +153,19 @@ func (m *FenceNode) apply(s *State, _ entryContext) Verdict {
 }
 
 func (m *ExpireNode) apply(s *State, x entryContext) Verdict {
-	n, v := s.current(m.Node, m.Incarnation)
+	n, v := s.currentNode(m.Node, m.Incarnation)
 	if !v.OK() {
 		return v
 	}
 	if n.LastTick != m.ExpectTick {
-		return refused(StaleExpire, nodeFacts(n))
+		return rejected(StaleExpire, nodeFacts(n))
 	}
-	s.endIncarnation(n, NodeStatusExpired, ending{reason: EndedByExpiry, detail: "its lease is over"}, x)
+	s.endIncarnation(n, NodeStatusExpired, endCause{reason: EndedByExpiry, detail: "its lease is over"}, x)
 	return accepted(nodeFacts(n))
 }
 
 func (m *Goodbye) apply(s *State, x entryContext) Verdict {
-	n, v := s.current(m.Node, m.Incarnation)
+	n, v := s.currentNode(m.Node, m.Incarnation)
 	if !v.OK() {
 		return v
 	}
@@ -177,16 +176,16 @@ func (m *Goodbye) apply(s *State, x entryContext) Verdict {
 			s.setDispatcher(row)
 		}
 	}
-	s.endIncarnation(n, NodeStatusGone, ending{reason: EndedByGoodbye, detail: "planned stop"}, x)
+	s.endIncarnation(n, NodeStatusGone, endCause{reason: EndedByGoodbye, detail: "planned stop"}, x)
 	return accepted(nodeFacts(n))
 }
 
-// endIncarnation fences an incarnation for good and ends each of its placements, in dispatcher order. Operators that
-// waited for it go on; those that were going to it, while their origin still stops, are aborted.
-func (s *State) endIncarnation(n Node, status NodeStatus, why ending, x entryContext) {
+// endIncarnation permanently ends an incarnation and its placements, in dispatcher order. Operators that were waiting for it
+// to stop proceed; Moves that have it as their destination are aborted.
+func (s *State) endIncarnation(n Node, status NodeStatus, why endCause, x entryContext) {
 	n.Status, n.EndedAt = status, x.index
 	s.setNode(n)
-	placed, bound := s.placed.clone(), s.bound.clone()
+	placed, bound := s.placed.clone(), s.operatorsByDest.clone()
 	for id := range placed.of(uint64(n.Incarnation)) {
 		if row, ok := s.Dispatcher(DispatcherID(id)); ok && row.Incarnation == n.Incarnation {
 			s.placementEnded(row, why, x)
@@ -194,7 +193,7 @@ func (s *State) endIncarnation(n Node, status NodeStatus, why ending, x entryCon
 	}
 	for id := range bound.of(uint64(n.Incarnation)) {
 		if op, ok := s.operators.get(Operator{ID: OpID(id)}); ok && !op.Aborting {
-			s.abort(op, OpFailed, ending{reason: DestinationLost, detail: "the destination " + string(n.Name) + " was lost"}, x)
+			s.abort(op, OpFailed, endCause{reason: DestinationLost, detail: "the destination " + string(n.Name) + " was lost"}, x)
 		}
 	}
 }

@@ -1,26 +1,26 @@
 package fsm
 
-// open puts a new operator in the slot of its dispatcher's row; the caller stores the row.
-func (s *State) open(op Operator, x entryContext) Operator {
+// newOperator assigns an operator its id, admission time and deadline. The caller stores it and fills the dispatcher's slot.
+func (s *State) newOperator(op Operator, x entryContext) Operator {
 	op.ID = OpID(s.nextEpoch())
 	op.Since, op.SinceMS, op.By = x.index, s.meta.TimeMS, x.by
 	op.DeadlineMS = s.deadlineAfter(s.meta.Policy.OperatorDeadlineMS)
 	return op
 }
 
-// describe fills in what people want to read of an operator whose dispatcher may be gone by then.
+// describe copies the dispatcher's names and current owner into the operator, whose record may outlive the dispatcher.
 func (s *State) describe(op Operator, row Dispatcher) Operator {
 	t, _ := s.Table(row.Table)
 	feed, _ := s.ChangefeedByID(t.Changefeed)
 	op.Dispatcher, op.Changefeed = row.ID, feed.Name
-	op.Table, _ = s.titles.get(row.Table)
+	op.Table, _ = s.tableNames.get(row.Table)
 	if n, ok := s.NodeOf(row.Incarnation); ok && row.Phase != Absent {
 		op.From, op.FromIncarnation = n.Name, n.Incarnation
 	}
 	return op
 }
 
-// String prints schema.name.
+// String returns schema.name.
 func (t TableRef) String() string {
 	if t.Schema == "" {
 		return t.Name
@@ -28,8 +28,8 @@ func (t TableRef) String() string {
 	return t.Schema + "." + t.Name
 }
 
-// finish ends an operator; its dispatcher has left its slot already.
-func (s *State) finish(id OpID, result OpResult, why ending, x entryContext) {
+// finish records an operator's result. The caller has already released the dispatcher's slot.
+func (s *State) finish(id OpID, result OpResult, why endCause, x entryContext) {
 	op, ok := s.operators.get(Operator{ID: id})
 	if !ok {
 		return
@@ -39,8 +39,9 @@ func (s *State) finish(id OpID, result OpResult, why ending, x entryContext) {
 	s.setFinished(op)
 }
 
-// abort makes an operator end absent: as soon as what may run has been confirmed stopped, never before.
-func (s *State) abort(op Operator, result OpResult, why ending, x entryContext) {
+// abort stops the operator's placements. The operator finishes, leaving its dispatchers absent, only once the stops are
+// confirmed.
+func (s *State) abort(op Operator, result OpResult, why endCause, x entryContext) {
 	op.Aborting, op.AbortResult, op.Reason, op.Detail = true, result, why.reason, why.detail
 	s.setOperator(op)
 	if op.Kind == OpMerge {
@@ -48,20 +49,20 @@ func (s *State) abort(op Operator, result OpResult, why ending, x entryContext) 
 		return
 	}
 	if row, _ := s.Dispatcher(op.Dispatcher); row.Phase == Starting {
-		s.enter(row, Stopping, x)
+		s.setPhase(row, Stopping, x)
 	}
 }
 
-// replace puts a removal in the slot, in the same apply in which the operator that was there ends: the slot is never
-// empty and the dispatcher never looks free.
-func (s *State) replace(row Dispatcher, drop bool, x entryContext) Operator {
+// replaceWithRemoval atomically puts a removal in place of the slot's operator, if any, so the dispatcher never appears
+// free.
+func (s *State) replaceWithRemoval(row Dispatcher, drop bool, x entryContext) Operator {
 	old := row.Slot
 	if row.Phase == Absent { // a source of a Merge
 		op := s.removeAbsent(row, drop, x)
-		s.replaced(old, op.ID, x)
+		s.finishReplaced(old, op.ID, x)
 		return op
 	}
-	op := s.open(s.describe(Operator{Kind: OpRemove, Drop: drop}, row), x)
+	op := s.newOperator(s.describe(Operator{Kind: OpRemove, Drop: drop}, row), x)
 	op.Epoch = row.Epoch
 	row.Slot, row.Leaving = op.ID, true
 	s.setOperator(op)
@@ -69,20 +70,20 @@ func (s *State) replace(row Dispatcher, drop bool, x entryContext) Operator {
 	if row.Phase == Stopping {
 		s.setDispatcher(row)
 	} else {
-		s.enter(row, Stopping, x)
+		s.setPhase(row, Stopping, x)
 	}
-	s.replaced(old, op.ID, x)
+	s.finishReplaced(old, op.ID, x)
 	return op
 }
 
-// replaced ends the operator that a removal has taken a dispatcher from. A Merge ends when its other sources have left it
-// as well, absent: what was to become one dispatcher stays several.
-func (s *State) replaced(old, by OpID, x entryContext) {
+// finishReplaced ends an operator that a removal has displaced. A Merge is aborted instead, and finishes once its other
+// sources have stopped; they stay unmerged.
+func (s *State) finishReplaced(old, by OpID, x entryContext) {
 	prev, ok := s.operators.get(Operator{ID: old})
 	if !ok || old == 0 {
 		return
 	}
-	why := ending{reason: "REPLACED", detail: "by removal " + by.String()}
+	why := endCause{reason: "REPLACED", detail: "by removal " + by.String()}
 	prev.ReplacedBy = by
 	switch {
 	case prev.Kind != OpMerge:
@@ -96,17 +97,17 @@ func (s *State) replaced(old, by OpID, x entryContext) {
 	}
 }
 
-// removeAbsent deletes a dispatcher that runs nowhere; the removal has nothing to wait for.
+// removeAbsent deletes an absent dispatcher and records a removal that finishes immediately.
 func (s *State) removeAbsent(row Dispatcher, drop bool, x entryContext) Operator {
-	op := s.open(s.describe(Operator{Kind: OpRemove, Drop: drop}, row), x)
+	op := s.newOperator(s.describe(Operator{Kind: OpRemove, Drop: drop}, row), x)
 	s.setOperator(op)
 	s.deleteDispatcher(row, x)
-	s.finish(op.ID, OpDone, ending{}, x)
+	s.finish(op.ID, OpDone, endCause{}, x)
 	return op
 }
 
-// deleteDispatcher takes a dispatcher out of the state, and its table and changefeed with it if it was the last thing
-// that kept them.
+// deleteDispatcher deletes a dispatcher. Deleting the last one completes a pending table drop, which may in turn advance a
+// changefeed removal.
 func (s *State) deleteDispatcher(row Dispatcher, x entryContext) {
 	s.dropDispatcher(row)
 	t, _ := s.Table(row.Table)

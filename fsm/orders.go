@@ -2,18 +2,18 @@ package fsm
 
 import "iter"
 
-// OrderKind says what a node must do with a placement.
+// OrderKind is the action that an order requires.
 type OrderKind uint8
 
-// The orders. What already runs as it should needs none.
+// The kinds of orders. A running placement needs none.
 const (
 	OrderStart OrderKind = iota + 1
 	OrderStop
 )
 
-// Order is what one node should do with one placement. Orders are derived from state, by the leader, and repeated until
-// the state changes; they are never stored. Each goes out with the term and index of the state that it comes from, and
-// a node refuses any older than the newest it has obeyed.
+// Order tells a node to start or stop a placement. Orders are not stored: the leader derives them from the state and
+// retransmits them until it changes. They are sent with the term and index of that state, and a node rejects any older than
+// the newest it has accepted.
 type Order struct {
 	Kind       OrderKind
 	Dispatcher DispatcherID
@@ -23,16 +23,16 @@ type Order struct {
 	Work Work
 }
 
-// Work is what a start needs to know.
+// Work is the configuration that a node needs to start a dispatcher.
 type Work struct {
 	Changefeed   string
 	ChangefeedID ChangefeedID
 	Run          uint64
-	// Trigger: the work is to read the source's events, not rows. Schema and Table are empty.
+	// Trigger is set for the dispatcher that reads DDL events instead of rows. Schema and Table are then empty.
 	Trigger bool
-	// SyncPointEvery is the distance of sync points in units of ts; zero for none.
+	// SyncPointEvery is the sync point interval in units of ts; zero disables sync points.
 	SyncPointEvery uint64
-	// SyncPointAfter: sync points stand above it.
+	// SyncPointAfter is the exclusive lower bound of sync points.
 	SyncPointAfter Position
 	Source, Sink   string
 	SinkFenced     bool
@@ -43,8 +43,8 @@ type Work struct {
 	Start          Position
 }
 
-// Orders yields what the incarnation has still to do, in dispatcher order: a start for each placement in Starting, a
-// stop for each in Stopping. An incarnation that has ended holds nothing, so nothing is ordered of it.
+// Orders yields the incarnation's pending orders by dispatcher id: a start for each placement in Starting and a stop for
+// each in Stopping.
 func (d *data) Orders(inc Incarnation) iter.Seq[Order] {
 	return func(yield func(Order) bool) {
 		for id := range d.pending.of(uint64(inc)) {
@@ -65,19 +65,19 @@ func (d *data) order(row Dispatcher) Order {
 	feed, _ := d.ChangefeedByID(table.Changefeed)
 	o.Kind = OrderStart
 	o.Work = Work{
-		Changefeed: feed.Name, ChangefeedID: feed.ID, Trigger: table.Trigger, SyncPointEvery: feed.SyncPointEvery, SyncPointAfter: feed.SyncPointAfter, Run: feed.Run, Source: feed.Source, Sink: feed.Sink, SinkFenced: feed.SinkFenced,
+		Changefeed: feed.Name, ChangefeedID: feed.ID, Trigger: table.Trigger, SyncPointEvery: feed.SyncPointEvery,
+		SyncPointAfter: feed.SyncPointAfter, Run: feed.Run, Source: feed.Source, Sink: feed.Sink, SinkFenced: feed.SinkFenced,
 		SinkMaxWriteMS: feed.SinkMaxWriteMS, Schema: table.Schema, Table: table.Name, TableID: table.ID,
 		Span: row.Span, Start: row.Position,
 	}
 	return o
 }
 
-// pairsInOrder bounds the placements that a barrier order lists; beyond it the order is about all that wait.
-const pairsInOrder = 256
+// maxPairsPerOrder bounds the placements listed in a barrier order. A larger order sets All instead.
+const maxPairsPerOrder = 256
 
-// BarrierOrders yields what the incarnation has to do about events: write, for the holder of a live permission; pass,
-// for what waits at an event that has been written. Placements that are stopping need not pass, their stop reports the
-// rest.
+// BarrierOrders yields the incarnation's pending barrier orders: a write for each permission it holds, and a pass for
+// placements blocked at a written barrier. Stopping placements get no pass; their stop reports carry their positions.
 func (d *data) BarrierOrders(inc Incarnation) iter.Seq[BarrierOrder] {
 	return func(yield func(BarrierOrder) bool) {
 		for b := range d.barriers.all() {
@@ -98,12 +98,12 @@ func (d *data) BarrierOrders(inc Incarnation) iter.Seq[BarrierOrder] {
 func (d *data) writeOrder(b Barrier) BarrierOrder {
 	return BarrierOrder{
 		Key: b.Key, Action: ActionWrite, Permission: b.Permission, Pairs: []Pair{{b.Writer, b.WriterEpoch}},
-		Tables: d.replicated(b),
+		Tables: d.affectedTables(b),
 	}
 }
 
-// replicated lists the live tables that the event concerns or would change, in their order in the changefeed.
-func (d *data) replicated(b Barrier) []TableRef {
+// affectedTables lists the live tables within the barrier's influence, oldest first.
+func (d *data) affectedTables(b Barrier) []TableRef {
 	var refs []TableRef
 	for t := range d.Tables(b.Key.Changefeed) {
 		if !t.Trigger && !t.Dropping && b.Spec.concerns(t) {
@@ -120,8 +120,8 @@ func (d *data) passOrder(b Barrier, inc Incarnation) BarrierOrder {
 		if row.Phase != Running || row.Position != b.Key.Before() || d.feedOf(row) != uint64(b.Key.Changefeed) {
 			continue
 		}
-		if len(o.Pairs) == pairsInOrder {
-			return BarrierOrder{Key: b.Key, Action: ActionPass, All: true, SetHash: d.crews.get(b.Key.Changefeed, inc).hash}
+		if len(o.Pairs) == maxPairsPerOrder {
+			return BarrierOrder{Key: b.Key, Action: ActionPass, All: true, SetHash: d.runningSets.get(b.Key.Changefeed, inc).hash}
 		}
 		o.Pairs = append(o.Pairs, Pair{row.ID, row.Epoch})
 	}

@@ -2,28 +2,28 @@ package fsm
 
 import "strings"
 
-// ending says why a placement or an operator ends.
-type ending struct {
+// endCause describes why a placement or an operator ended.
+type endCause struct {
 	reason, detail string
-	// failure: the dispatcher failed or stopped by itself, which the scheduler's back-off counts.
+	// failure is set if the node reported the end. Unless a stop was ordered, it counts toward the scheduler's backoff.
 	failure bool
-	// fatal: placing it anew cannot help.
+	// fatal means that a new placement cannot help.
 	fatal bool
 }
 
-// matches says whether a report about (inc, epoch) is about the current placement.
+// matches reports whether (inc, epoch) is the dispatcher's current placement.
 func matches(row Dispatcher, inc Incarnation, epoch Epoch) bool {
 	return row.Phase != Absent && row.Incarnation == inc && row.Epoch == epoch
 }
 
 func (m *ReportPlacements) apply(s *State, x entryContext) Verdict {
-	n, v := s.current(m.Node, m.Incarnation)
+	n, v := s.currentNode(m.Node, m.Incarnation)
 	if !v.OK() {
 		return v
 	}
 	v.Reports = make([]Reason, len(m.Reports))
 	for i := range m.Reports {
-		v.Reports[i] = s.report(n, &m.Reports[i], x)
+		v.Reports[i] = s.applyPlacementReport(n, &m.Reports[i], x)
 	}
 	return v
 }
@@ -59,8 +59,8 @@ func (d *data) ReportAnswer(inc Incarnation, r *PlacementReport) Reason {
 	}
 }
 
-// report answers a placement report, and records it if it counts.
-func (s *State) report(n Node, r *PlacementReport, x entryContext) Reason {
+// applyPlacementReport answers a placement report, and records it if it counts.
+func (s *State) applyPlacementReport(n Node, r *PlacementReport, x entryContext) Reason {
 	if answer := s.ReportAnswer(n.Incarnation, r); answer != ReportCounted {
 		return answer
 	}
@@ -72,12 +72,12 @@ func (s *State) report(n Node, r *PlacementReport, x entryContext) Reason {
 	if r.What == ReportStopped && r.HasPosition && r.Position.Valid() {
 		row.Position = s.stoppedAt(row, r.Position)
 	}
-	s.placementEnded(row, s.endingOf(r, row.Phase), x)
+	s.placementEnded(row, s.causeOf(r, row.Phase), x)
 	return ReportCounted
 }
 
-// stoppedAt is the position that a stop report raises a dispatcher's to: never past an open event that concerns it and
-// has not been written, since nobody may be there.
+// stoppedAt returns a dispatcher's position after a stop report. The position never decreases, and never passes an unwritten
+// barrier that the dispatcher participates in.
 func (s *State) stoppedAt(row Dispatcher, reported Position) Position {
 	if s.barriers.len() > 0 {
 		t, _ := s.Table(row.Table)
@@ -91,9 +91,9 @@ func (s *State) stoppedAt(row Dispatcher, reported Position) Position {
 	return row.Position.Max(reported)
 }
 
-// endingOf is what a report says of why; a confirmed stop needs no reason of its own.
-func (d *data) endingOf(r *PlacementReport, phase Phase) ending {
-	why := ending{reason: r.Reason, detail: clip(r.Detail), failure: true, fatal: r.Fatal}
+// causeOf extracts the cause from a report. An ordered stop gets no default reason.
+func (d *data) causeOf(r *PlacementReport, phase Phase) endCause {
+	why := endCause{reason: r.Reason, detail: truncate(r.Detail), failure: true, fatal: r.Fatal}
 	if len(why.reason) > maxName {
 		why.reason = why.reason[:maxName]
 	}
@@ -106,55 +106,54 @@ func (d *data) endingOf(r *PlacementReport, phase Phase) ending {
 	return why
 }
 
-// clip bounds what a node may leave in the state.
-func clip(text string) string { return text[:min(len(text), maxDetail)] }
+// truncate bounds the size of text that is stored in the state.
+func truncate(text string) string { return text[:min(len(text), maxDetail)] }
 
 // place orders a start on an incarnation under a new epoch.
 func (s *State) place(row Dispatcher, inc Incarnation, slot OpID, x entryContext) Epoch {
 	row.Incarnation, row.Epoch, row.Slot = inc, s.nextEpoch(), slot
 	row.HasRun, row.Waits, row.PlacedAt, row.Position = false, false, x.index, s.startOf(row)
-	s.enter(row, Starting, x)
+	s.setPhase(row, Starting, x)
 	return row.Epoch
 }
 
-// enter stores the row in a phase.
-func (s *State) enter(row Dispatcher, phase Phase, x entryContext) {
+// setPhase moves the dispatcher to a phase and stores it.
+func (s *State) setPhase(row Dispatcher, phase Phase, x entryContext) {
 	row.Phase, row.PhaseAt, row.PhaseMS = phase, x.index, s.meta.TimeMS
 	s.setDispatcher(row)
 }
 
-// placementRuns is the end of an Add and of a Move: only they have a dispatcher in Starting, and an aborting operator
-// has it in Stopping.
+// placementRuns completes an Add or a Move. No other operator, and no aborting one, has a dispatcher in Starting.
 func (s *State) placementRuns(row Dispatcher, x entryContext) {
 	op := row.Slot
 	row.Slot, row.HasRun = 0, true
-	s.enter(row, Running, x)
-	s.finish(op, OpDone, ending{}, x)
+	s.setPhase(row, Running, x)
+	s.finish(op, OpDone, endCause{}, x)
 }
 
-// placementEnded is what a confirmed stop, a failed start and an expiry have in common: nothing runs under the epoch any
-// more.
-func (s *State) placementEnded(row Dispatcher, why ending, x entryContext) {
+// placementEnded handles a confirmed stop, a failed start or the end of an incarnation. In each case the epoch can no longer
+// write.
+func (s *State) placementEnded(row Dispatcher, why endCause, x entryContext) {
 	phase, op := row.Phase, row.Slot
-	s.record(row, why, x)
-	s.holderEnded(row)
+	s.recordHistory(row, why, x)
+	s.revokePermission(row)
 	if phase == Stopping {
 		s.originStopped(row, op, why, x)
 	} else {
 		if why.failure {
 			s.countFailure(&row)
 		}
-		s.leave(row, 0, x)
+		s.makeAbsent(row, 0, x)
 		if phase == Starting {
 			s.finish(op, OpFailed, why, x)
 		}
 	}
-	s.failIfHopeless(row, phase == Stopping, why, x)
+	s.maybeFailFeed(row, phase == Stopping, why, x)
 }
 
-// failIfHopeless fails the changefeed of a dispatcher that cannot go on, or has failed too often in a row. A stop that
-// was ordered is no failure, however often the dispatcher has failed before.
-func (s *State) failIfHopeless(row Dispatcher, ordered bool, why ending, x entryContext) {
+// maybeFailFeed fails the changefeed after a fatal error or Policy.FailAfter consecutive failures of one dispatcher. An
+// ordered stop does not trigger that limit.
+func (s *State) maybeFailFeed(row Dispatcher, ordered bool, why endCause, x entryContext) {
 	after := s.meta.Policy.FailAfter
 	if row.Leaving || !why.failure || (!why.fatal && (ordered || after == 0 || row.Failures < after)) {
 		return
@@ -164,51 +163,51 @@ func (s *State) failIfHopeless(row Dispatcher, ordered bool, why ending, x entry
 	}
 }
 
-// originStopped is the next phase of the operator whose stop has been confirmed.
-func (s *State) originStopped(row Dispatcher, id OpID, why ending, x entryContext) {
+// originStopped advances the operator that was waiting for the dispatcher to stop.
+func (s *State) originStopped(row Dispatcher, id OpID, why endCause, x entryContext) {
 	op, _ := s.operators.get(Operator{ID: id})
 	switch {
 	case op.Kind == OpRemove:
 		s.deleteDispatcher(row, x)
-		s.finish(id, OpDone, ending{}, x)
+		s.finish(id, OpDone, endCause{}, x)
 	case op.Kind == OpMerge && op.Aborting:
-		s.leave(row, 0, x)
+		s.makeAbsent(row, 0, x)
 		s.leaveMerge(op, x)
 	case op.Kind == OpMerge:
 		s.sourceStopped(row, op, x)
 	case op.Aborting:
-		s.leave(row, 0, x)
-		s.finish(id, op.AbortResult, ending{reason: op.Reason, detail: op.Detail}, x)
+		s.makeAbsent(row, 0, x)
+		s.finish(id, op.AbortResult, endCause{reason: op.Reason, detail: op.Detail}, x)
 	case op.Kind == OpMove:
-		s.moveOn(row, op, x)
+		s.startDestination(row, op, x)
 	case op.Kind == OpSplit:
-		s.splitUp(row, op, x)
+		s.completeSplit(row, op, x)
 	default: // OpStop
-		s.leave(row, 0, x)
+		s.makeAbsent(row, 0, x)
 		s.finish(id, OpDone, why, x)
 	}
 }
 
-// moveOn starts the destination of a Move whose origin has stopped. The destination was bound at admission: another
-// incarnation of the same name is not it.
-func (s *State) moveOn(row Dispatcher, op Operator, x entryContext) {
+// startDestination continues a Move whose origin has stopped. The destination's incarnation was bound at admission, so the
+// Move fails if that node has restarted since.
+func (s *State) startDestination(row Dispatcher, op Operator, x entryContext) {
 	n, ok := s.NodeOf(op.ToIncarnation)
 	if !ok || n.Status != NodeStatusLive {
-		s.leave(row, 0, x)
-		s.finish(op.ID, OpFailed, ending{reason: DestinationLost, detail: "the destination " + string(op.To) + " cannot take work any more"}, x)
+		s.makeAbsent(row, 0, x)
+		s.finish(op.ID, OpFailed, endCause{reason: DestinationLost, detail: "the destination " + string(op.To) + " cannot take work any more"}, x)
 		return
 	}
 	op.Epoch, op.Moved = s.place(row, op.ToIncarnation, op.ID, x), true
 	s.setOperator(op)
 }
 
-// leave makes the dispatcher absent; of a Merge's sources it stays in the slot.
-func (s *State) leave(row Dispatcher, slot OpID, x entryContext) {
+// makeAbsent clears the dispatcher's placement. slot is zero except for a source that stays in its Merge.
+func (s *State) makeAbsent(row Dispatcher, slot OpID, x entryContext) {
 	row.Incarnation, row.Epoch, row.Slot, row.HasRun, row.Waits, row.PlacedAt = 0, 0, slot, false, false, 0
-	s.enter(row, Absent, x)
+	s.setPhase(row, Absent, x)
 }
 
-// countFailure keeps the facts that the scheduler's back-off needs.
+// countFailure records a failure for the scheduler's backoff.
 func (s *State) countFailure(row *Dispatcher) {
 	healthy := row.Phase == Running && s.meta.TimeMS-row.PhaseMS >= s.meta.Policy.HealthyMS
 	if healthy {
@@ -218,8 +217,8 @@ func (s *State) countFailure(row *Dispatcher) {
 	row.FailedMS = s.meta.TimeMS
 }
 
-// record keeps the placement that ends in its dispatcher's history.
-func (s *State) record(row Dispatcher, why ending, x entryContext) {
+// recordHistory adds the ending placement to its dispatcher's history.
+func (s *State) recordHistory(row Dispatcher, why endCause, x entryContext) {
 	n, _ := s.NodeOf(row.Incarnation)
 	var op Operator
 	if row.Phase == Stopping && why.failure && why.reason == "" {
@@ -233,5 +232,5 @@ func (s *State) record(row Dispatcher, why ending, x entryContext) {
 	})
 }
 
-// Valid says whether the stage is one.
+// Valid reports whether the position has a known stage.
 func (p Position) Valid() bool { return p.Stage <= StageSyncPoint }

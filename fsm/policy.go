@@ -40,7 +40,7 @@ func (m *UpdatePolicy) Merge(p Policy) (*SetPolicy, error) {
 		case *bool:
 			*field, fits = s.Value == 1, s.Value <= 1
 		default:
-			return nil, fmt.Errorf("the policy has no limit %q", clip(s.Name))
+			return nil, fmt.Errorf("the policy has no limit %q", truncate(s.Name))
 		}
 		if !fits {
 			return nil, fmt.Errorf("%d is out of range for %s", s.Value, s.Name)
@@ -73,7 +73,7 @@ func (p *Policy) fields() map[string]any {
 	}
 }
 
-// DispatchersReserved is the number that MaxDispatchers limits: all dispatchers, including triggers, and from level 2 on
+// DispatchersReserved returns the number that MaxDispatchers limits: all dispatchers, including triggers, and from level 2 on
 // those that running splits will add.
 func (d *data) DispatchersReserved() int {
 	if !d.atLevel(Level2) {
@@ -86,7 +86,7 @@ func (d *data) DispatchersReserved() int {
 func (d *data) roomForDispatchers(more int) Verdict {
 	need, limit := uint64(d.DispatchersReserved()+more), d.meta.Policy.MaxDispatchers
 	if need > limit && (more > 0 || !d.atLevel(Level2)) {
-		return refused(LimitReached, Facts{Limit: "dispatchers", Have: need, Want: limit})
+		return rejected(LimitReached, Facts{Limit: "dispatchers", Have: need, Want: limit})
 	}
 	return accepted(Facts{})
 }

@@ -17,23 +17,23 @@ const (
 	StageDDL
 	StageSyncPoint
 
-	// stageEnd is where a bare ts stands: after everything at the ts.
+	// stageEnd is the stage implied by a bare ts: after everything at that ts.
 	stageEnd = StageSyncPoint
 )
 
-// String is the word used in scripts and messages.
+// String returns the name used in scripts and messages.
 func (s Stage) String() string {
-	return wordOf([]string{StageNone: "none", StageRows: "rows", StageDDL: "ddl", StageSyncPoint: "sync"}, s)
+	return enumName([]string{StageNone: "none", StageRows: "rows", StageDDL: "ddl", StageSyncPoint: "sync"}, s)
 }
 
-// Position is a point of a source's order: everything up to and including Stage at TS is downstream. TS is opaque and in
-// the source's order. The zero Position is before everything.
+// Position is a point in a source's change stream, just after Stage at TS. TS is opaque and increases in source order. The
+// zero Position precedes all others.
 type Position struct {
 	TS    uint64
 	Stage Stage
 }
 
-// At is the position that a bare ts means: after everything at ts.
+// At returns the position after everything at ts.
 func At(ts uint64) Position { return Position{TS: ts, Stage: stageEnd} }
 
 // Compare orders positions by ts, then stage.
@@ -41,10 +41,10 @@ func (p Position) Compare(q Position) int {
 	return cmp.Or(cmp.Compare(p.TS, q.TS), cmp.Compare(p.Stage, q.Stage))
 }
 
-// Less says whether p is before q.
+// Less reports whether p is before q.
 func (p Position) Less(q Position) bool { return p.Compare(q) < 0 }
 
-// Max is the later of p and q.
+// Max returns the later of p and q.
 func (p Position) Max(q Position) Position {
 	if p.Less(q) {
 		return q
@@ -52,7 +52,7 @@ func (p Position) Max(q Position) Position {
 	return p
 }
 
-// String prints ts for a whole ts and ts/stage otherwise.
+// String returns ts for a whole ts and ts/stage otherwise.
 func (p Position) String() string {
 	ts := strconv.FormatUint(p.TS, 10)
 	if p.Stage == stageEnd || p == (Position{}) {

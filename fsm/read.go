@@ -6,13 +6,13 @@ import (
 	"strconv"
 )
 
-// The methods below read the state or a view of it. Sequences must be consumed before the state changes; those of a view
-// may be kept.
+// The methods in this file are shared by State and View. An iterator over a State is invalidated by the next Apply; one over
+// a View stays valid.
 
-// Meta returns the counters and one-of-a-kind facts.
+// Meta returns the cluster-wide counters and settings.
 func (d *data) Meta() Meta { return d.meta }
 
-// Hash is the state hash: equal on every server that has applied the same entries.
+// Hash returns the state hash: equal on every server that has applied the same entries.
 func (d *data) Hash() Digest { return d.hash.sum }
 
 // Servers yields the announced servers that have not been removed, by id.
@@ -43,9 +43,9 @@ func (d *data) NodeOf(inc Incarnation) (Node, bool) {
 // Changefeeds yields the changefeeds, oldest first, those being removed included.
 func (d *data) Changefeeds() iter.Seq[Changefeed] { return d.changefeeds.all() }
 
-// Changefeed returns the changefeed that has the name.
+// Changefeed looks up a changefeed by name.
 func (d *data) Changefeed(name string) (Changefeed, bool) {
-	id, ok := d.feeds.get(name)
+	id, ok := d.feedByName.get(name)
 	if !ok {
 		return Changefeed{}, false
 	}
@@ -72,9 +72,9 @@ func (d *data) Tables(feed ChangefeedID) iter.Seq[Table] {
 // Table returns a table.
 func (d *data) Table(id TableID) (Table, bool) { return d.tables.get(Table{ID: id}) }
 
-// TableNamed returns the live table of a changefeed that has the name.
+// TableNamed looks up a changefeed's table by name, ignoring tables that are being dropped.
 func (d *data) TableNamed(feed Changefeed, schema, name string) (Table, bool) {
-	id, ok := d.targets.get(target{feed.Sink, schema, name})
+	id, ok := d.tableByTarget.get(target{feed.Sink, schema, name})
 	if !ok {
 		return Table{}, false
 	}
@@ -89,7 +89,8 @@ func compareTargets(x, y target) int {
 	return cmp.Or(cmp.Compare(x.name, y.name), cmp.Compare(x.schema, y.schema), cmp.Compare(x.sink, y.sink))
 }
 
-// targetOf is where a table's rows go. A trigger has none; its name is its own, so that it holds no other's range.
+// targetOf returns a table's downstream identity. A trigger gets a unique placeholder, so its removal holds no other table's
+// range.
 func (d *data) targetOf(t Table) target {
 	if t.Trigger {
 		return target{name: strconv.FormatInt(int64(t.ID), 10)}
@@ -101,7 +102,7 @@ func (d *data) targetOf(t Table) target {
 // Dispatcher returns a dispatcher.
 func (d *data) Dispatcher(id DispatcherID) (Dispatcher, bool) { return d.dispatchers.get(id) }
 
-// DispatcherCount is the number of dispatchers.
+// DispatcherCount returns the number of dispatchers.
 func (d *data) DispatcherCount() int { return d.dispatchers.len() }
 
 // Dispatchers yields every dispatcher, by id.
@@ -132,7 +133,7 @@ func (d *data) DispatchersOn(inc Incarnation) iter.Seq[Dispatcher] {
 	return d.dispatcherSeq(d.placed.of(uint64(inc)))
 }
 
-// AbsentDispatchers yields the dispatchers of a changefeed that run nowhere, by id.
+// AbsentDispatchers yields a changefeed's unplaced dispatchers, by id.
 func (d *data) AbsentDispatchers(feed ChangefeedID) iter.Seq[Dispatcher] {
 	return d.dispatcherSeq(d.absent.of(uint64(feed)))
 }
@@ -148,7 +149,7 @@ func (d *data) dispatcherSeq(ids iter.Seq[uint64]) iter.Seq[Dispatcher] {
 	}
 }
 
-// PendingCount is the number of orders that the incarnation has not carried out.
+// PendingCount returns the number of the incarnation's pending orders.
 func (d *data) PendingCount(inc Incarnation) int {
 	n := 0
 	for range d.pending.of(uint64(inc)) {
@@ -157,13 +158,13 @@ func (d *data) PendingCount(inc Incarnation) int {
 	return n
 }
 
-// HasPending says whether the incarnation has orders to carry out.
+// HasPending reports whether the incarnation has pending orders.
 func (d *data) HasPending(inc Incarnation) bool {
-	return d.pending.some(uint64(inc))
+	return d.pending.has(uint64(inc))
 }
 
-// HeldBy returns the removal that holds a part of the dispatcher's range, if one does: until it has ended the
-// dispatcher cannot be placed.
+// HeldBy returns a running removal whose range overlaps the dispatcher's. The dispatcher cannot be placed until that removal
+// finishes.
 func (d *data) HeldBy(row Dispatcher) (Operator, bool) {
 	table, ok := d.Table(row.Table)
 	if !ok || d.removals.tree.Len() == 0 {
@@ -177,25 +178,25 @@ func (d *data) HeldBy(row Dispatcher) (Operator, bool) {
 	return d.operators.get(Operator{ID: h.Slot})
 }
 
-// Operator returns a running or remembered operator.
+// Operator returns a running operator or a retained finished one.
 func (d *data) Operator(id OpID) (Operator, bool) {
 	if op, ok := d.operators.get(Operator{ID: id}); ok {
 		return op, true
 	}
-	return d.finished.get(Operator{ID: id})
+	return d.finishedOps.get(Operator{ID: id})
 }
 
 // Operators yields the running operators, oldest first.
 func (d *data) Operators() iter.Seq[Operator] { return d.operators.all() }
 
-// OperatorCount is the number of running operators.
+// OperatorCount returns the number of running operators.
 func (d *data) OperatorCount() int { return d.operators.len() }
 
-// FinishedOperators yields the remembered finished operators, those that ended last first.
+// FinishedOperators yields the retained finished operators, most recently finished first.
 func (d *data) FinishedOperators() iter.Seq[Operator] {
 	return func(yield func(Operator) bool) {
-		for p := range d.ended.tree.Backward() {
-			op, _ := d.finished.get(Operator{ID: OpID(p.b)})
+		for p := range d.operatorsByEnd.tree.Backward() {
+			op, _ := d.finishedOps.get(Operator{ID: OpID(p.b)})
 			if !yield(op) {
 				return
 			}
@@ -203,7 +204,7 @@ func (d *data) FinishedOperators() iter.Seq[Operator] {
 	}
 }
 
-// History yields a dispatcher's remembered ended placements, oldest first; also those of a dispatcher that is gone.
+// History yields a dispatcher's retained past placements, oldest first, even if the dispatcher has been deleted.
 func (d *data) History(id DispatcherID) iter.Seq[PlacementRecord] {
 	return func(yield func(PlacementRecord) bool) {
 		d.history.from(PlacementRecord{Dispatcher: id})(func(r PlacementRecord) bool {
@@ -215,13 +216,13 @@ func (d *data) History(id DispatcherID) iter.Seq[PlacementRecord] {
 	}
 }
 
-// Load returns what an incarnation carries.
+// Load returns an incarnation's placement counts.
 func (d *data) Load(inc Incarnation) Load {
 	l, _ := d.loads.get(inc)
 	return l
 }
 
-// Request returns a remembered answer.
+// Request returns the stored verdict of a request.
 func (d *data) Request(id RequestID) (Request, bool) { return d.requests.get(Request{ID: id}) }
 
 // Barriers yields the open barriers of a changefeed, in key order.
@@ -239,14 +240,16 @@ func (d *data) Barriers(feed ChangefeedID) iter.Seq[Barrier] {
 // Barrier returns an open barrier.
 func (d *data) Barrier(key BarrierKey) (Barrier, bool) { return d.barriers.get(Barrier{Key: key}) }
 
-// BarrierRecord returns a barrier that has ended and is remembered.
-func (d *data) BarrierRecord(key BarrierKey) (Barrier, bool) { return d.records.get(Barrier{Key: key}) }
+// BarrierRecord returns the retained record of an ended barrier.
+func (d *data) BarrierRecord(key BarrierKey) (Barrier, bool) {
+	return d.endedBarriers.get(Barrier{Key: key})
+}
 
-// BarrierRecords yields the remembered ended barriers, those that ended last first.
+// BarrierRecords yields the retained ended barriers, most recently ended first.
 func (d *data) BarrierRecords() iter.Seq[Barrier] {
 	return func(yield func(Barrier) bool) {
-		for _, key := range d.over.tree.Backward() {
-			r, _ := d.records.get(Barrier{Key: key})
+		for _, key := range d.barriersByEnd.tree.Backward() {
+			r, _ := d.endedBarriers.get(Barrier{Key: key})
 			if !yield(r) {
 				return
 			}
@@ -254,15 +257,14 @@ func (d *data) BarrierRecords() iter.Seq[Barrier] {
 	}
 }
 
-// BarrierProgress counts, of the dispatchers that an open barrier concerns, those that have not reached it and those
-// that have not passed it.
+// BarrierProgress returns how many dispatchers participate in an open barrier, have not reached it, and have not passed it.
 func (d *data) BarrierProgress(key BarrierKey) (members, behind, unpassed int) {
 	t := d.tallies.get(key)
 	return int(t.members), int(t.behind), int(t.unpassed)
 }
 
-// BarrierMissing yields whom an open barrier waits for, in table and key order: those that have not reached it, or,
-// once it is written, those that have not passed it. One that is being removed need not pass it.
+// BarrierMissing yields the dispatchers that an open barrier is waiting for, in table and key order: those that have not
+// reached it or, once it is written, not passed it. A dispatcher that is being removed need not pass.
 func (d *data) BarrierMissing(b Barrier) iter.Seq[Dispatcher] {
 	goal := b.Key.Before()
 	if b.Status == BarrierPassing {
@@ -285,17 +287,16 @@ func (d *data) BarrierMissing(b Barrier) iter.Seq[Dispatcher] {
 	}
 }
 
-// Crew returns what heartbeats of an incarnation must name of a changefeed: how many dispatchers, and the sum of their
-// PairHash.
+// Crew returns the size and hash of an incarnation's running set for a changefeed. Its heartbeats must match both.
 func (d *data) Crew(feed ChangefeedID, inc Incarnation) (set uint32, hash uint64) {
-	c := d.crews.get(feed, inc)
-	return c.set, c.hash
+	c := d.runningSets.get(feed, inc)
+	return c.size, c.hash
 }
 
-// Crews yields the incarnations that run a part of a changefeed.
+// Crews yields the incarnations that have a non-empty running set for the changefeed.
 func (d *data) Crews(feed ChangefeedID) iter.Seq[Incarnation] {
 	return func(yield func(Incarnation) bool) {
-		for c := range d.crews.of(feed) {
+		for c := range d.runningSets.of(feed) {
 			if !yield(c.inc) {
 				return
 			}

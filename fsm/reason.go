@@ -1,13 +1,13 @@
 package fsm
 
-// Reason says how a command ended. The numbers are part of the log format (verdicts are remembered), the codes part of
-// the API: neither is ever changed or used again.
+// Reason is the outcome of a command. The numbers are stored with verdicts and the codes are part of the API, so neither may
+// be changed or reused.
 type Reason uint8
 
-// Every reason. Accepted is the only good one.
+// The reasons, in the order they were introduced. A command succeeded only if its reason is Accepted.
 const (
 	Accepted Reason = iota + 1
-	// Refusals of any command.
+	// Rejections common to all commands.
 	StaleTerm
 	FeatureLevel
 	NotBootstrapped
@@ -44,7 +44,7 @@ const (
 	NoSuchOperator
 	OperatorFinished
 	NotCancellable
-	// How single reports count.
+	// Answers to individual reports.
 	ReportCounted
 	ReportInert
 	ReportStale
@@ -70,7 +70,7 @@ const (
 	UnknownBarrier
 	StalePermission
 	NotUndecided
-	// How single barrier reports count, beside those above.
+	// Additional answers to individual barrier reports.
 	BarrierPass
 	BarrierRetry
 	BarrierForget
@@ -80,7 +80,7 @@ const (
 	SetMismatch
 	// Nodes.
 	ExitTooRecent
-	// Lives of the cluster.
+	// Generations.
 	GenerationNotNew
 	OldNodesMayWrite
 	// Feature level 2.
@@ -93,9 +93,9 @@ const (
 	lastReason = ServerRemoved
 )
 
-// String is the stable code.
+// String returns the stable code.
 func (r Reason) String() string {
-	return wordOf([]string{
+	return enumName([]string{
 		Accepted: "ACCEPTED", StaleTerm: "STALE_TERM", FeatureLevel: "FEATURE_LEVEL", NotBootstrapped: "NOT_BOOTSTRAPPED",
 		RequestTooOld: "REQUEST_TOO_OLD", RequestTooNew: "REQUEST_TOO_NEW", RequestIDReused: "REQUEST_ID_REUSED",
 		Malformed: "MALFORMED", LimitReached: "LIMIT_REACHED", AlreadyBootstrapped: "ALREADY_BOOTSTRAPPED",

@@ -12,7 +12,7 @@ type RecordVerdict struct {
 // RecordFailure records a failure with a reason code of a source or sink. Those codes are an open set, so they are
 // stored as a fact; [Verdict.Code] returns them.
 func RecordFailure(code, detail string) *RecordVerdict {
-	return &RecordVerdict{Reason: Malformed, Facts: Facts{Limit: clipText(code), Detail: clipText(detail)}}
+	return &RecordVerdict{Reason: Malformed, Facts: Facts{Limit: truncateUTF8(code), Detail: truncateUTF8(detail)}}
 }
 
 // External reports whether the verdict comes from [RecordFailure]. Its only other fact may be the node that failed.
@@ -21,7 +21,7 @@ func (v Verdict) External() bool {
 	return v.Reason == Malformed && f.Limit != "" && f == Facts{Limit: f.Limit, Detail: f.Detail, Node: f.Node}
 }
 
-// Code is the reason code that callers see.
+// Code returns the reason code that callers see.
 func (v Verdict) Code() string {
 	if v.External() {
 		return v.Facts.Limit
@@ -29,10 +29,10 @@ func (v Verdict) Code() string {
 	return v.Reason.String()
 }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*RecordVerdict) Kind() CommandKind { return KindRecordVerdict }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *RecordVerdict) Code(c *wire.Coder) {
 	wire.Uint8(c, &m.Reason)
 	m.Facts.code(c)

@@ -1,6 +1,6 @@
 package fsm
 
-// bodyDigest names what a request asks for, so that an id that is used twice for different things is noticed.
+// bodyDigest hashes the content of a request, to detect an id that is reused for a different request.
 func (s *State) bodyDigest(p *Proposal) Digest {
 	if p.Request == "" {
 		return Digest{}
@@ -10,44 +10,45 @@ func (s *State) bodyDigest(p *Proposal) Digest {
 	}
 	command := p.Command
 	if c, ok := command.(stamped); ok {
-		command = c.asked()
+		command = c.unstamped()
 	}
 	s.hash.coder.Reset()
 	command.Code(&s.hash.coder)
 	return digestOf(uint8(p.Command.Kind()), s.hash.coder.Bytes())
 }
 
-// answered finds the request's first answer, or refuses a request that may have had one which is forgotten.
-func (s *State) answered(p *Proposal, body Digest) (Verdict, bool) {
+// deduplicate returns the stored verdict of a retried request, or rejects a request that cannot be deduplicated safely. It
+// returns false if the request is new and should be applied.
+func (s *State) deduplicate(p *Proposal, body Digest) (Verdict, bool) {
 	if p.Request == "" {
 		return Verdict{}, false
 	}
-	refuse := func(r Reason, f Facts) (Verdict, bool) {
+	reject := func(r Reason, f Facts) (Verdict, bool) {
 		return Verdict{Reason: r, Facts: f, Index: s.meta.Index}, true
 	}
 	if len(p.Request) > MaxRequestID {
-		return refuse(Malformed, Facts{Detail: "request id is longer than 64 bytes"})
+		return reject(Malformed, Facts{Detail: "request id is longer than 64 bytes"})
 	}
 	if known, ok := s.requests.get(Request{ID: p.Request}); ok {
 		if known.Body != body {
-			return refuse(RequestIDReused, Facts{Have: known.Verdict.Index})
+			return reject(RequestIDReused, Facts{Have: known.Verdict.Index})
 		}
 		v := known.Verdict
 		v.Replayed = true
 		return v, true
 	}
 	if p.RequestTimeMS < s.meta.RequestFloorMS {
-		return refuse(RequestTooOld, Facts{Have: p.RequestTimeMS, Want: s.meta.RequestFloorMS})
+		return reject(RequestTooOld, Facts{Have: p.RequestTimeMS, Want: s.meta.RequestFloorMS})
 	}
 	if now := s.RequestTimeMS(); p.RequestTimeMS > now {
-		return refuse(RequestTooNew, Facts{Have: p.RequestTimeMS, Want: now})
+		return reject(RequestTooNew, Facts{Have: p.RequestTimeMS, Want: now})
 	}
 	return Verdict{}, false
 }
 
-// remember keeps the answer and forgets the oldest ones beyond the policy. Forgetting raises the floor: a retry of a
-// forgotten request carries a time below it, and is refused rather than carried out twice.
-func (s *State) remember(p *Proposal, body Digest, v Verdict) {
+// storeVerdict retains the verdict for retries and evicts old ones. Eviction raises the request floor, so a retry of an
+// evicted request is rejected instead of being applied twice.
+func (s *State) storeVerdict(p *Proposal, body Digest, v Verdict) {
 	if p.Request == "" {
 		return
 	}
@@ -57,16 +58,16 @@ func (s *State) remember(p *Proposal, body Digest, v Verdict) {
 		ID: p.Request, Seq: s.meta.LastRequest, Body: body, TimeMS: p.RequestTimeMS, KeptMS: s.meta.TimeMS, Verdict: v,
 	}
 	s.requests.put(&s.hash, row)
-	s.answers.set(row.Seq, row.ID)
-	s.forgetRequests()
+	s.requestsBySeq.set(row.Seq, row.ID)
+	s.evictRequests()
 }
 
-// forgetAtOnce bounds the work of one command.
-const forgetAtOnce = 4
+// maxEvictions bounds the rows evicted in one pass, and so the latency of a command.
+const maxEvictions = 4
 
-func (s *State) forgetRequests() {
-	for range forgetAtOnce {
-		seq, id, ok := s.answers.oldest()
+func (s *State) evictRequests() {
+	for range maxEvictions {
+		seq, id, ok := s.requestsBySeq.oldest()
 		if !ok {
 			return
 		}
@@ -76,7 +77,7 @@ func (s *State) forgetRequests() {
 			return
 		}
 		s.requests.drop(&s.hash, oldest)
-		s.answers.del(seq)
+		s.requestsBySeq.del(seq)
 		s.meta.RequestFloorMS = max(s.meta.RequestFloorMS, oldest.TimeMS+1)
 	}
 }

@@ -24,12 +24,12 @@ func (d *data) CheckRewind(m *ResumeChangefeed) Verdict {
 	for _, barriers := range []iter.Seq[Barrier]{d.recordsOf(feed.ID), d.Barriers(feed.ID)} {
 		for b := range barriers {
 			if b.irreversible() && !b.Key.At.Less(f.At) {
-				f.At, f.Detail = b.Key.At, strings.ToValidUTF8(clip(b.Spec.Statement), "")
+				f.At, f.Detail = b.Key.At, strings.ToValidUTF8(truncate(b.Spec.Statement), "")
 			}
 		}
 	}
 	if m.From.Less(f.At) {
-		return refused(RewindAcrossDDL, f)
+		return rejected(RewindAcrossDDL, f)
 	}
 	return accepted(Facts{})
 }
@@ -50,7 +50,7 @@ func (b *Barrier) irreversible() bool {
 // recordsOf yields a changefeed's retained barrier records of all runs, in key order.
 func (d *data) recordsOf(feed ChangefeedID) iter.Seq[Barrier] {
 	return func(yield func(Barrier) bool) {
-		d.records.from(Barrier{Key: BarrierKey{Changefeed: feed}})(func(b Barrier) bool {
+		d.endedBarriers.from(Barrier{Key: BarrierKey{Changefeed: feed}})(func(b Barrier) bool {
 			return b.Key.Changefeed == feed && yield(b)
 		})
 	}
@@ -76,9 +76,9 @@ func (s *State) initRewindFloors() {
 // estimateRewindFloor bounds the barriers of the current run that level 1 may have evicted. Level 1 keeps no trace of
 // them, but it evicts in the order in which barriers ended, and only at or below the watermark.
 func (d *data) estimateRewindFloor(feed Changefeed) Position {
-	_, key, _ := d.over.oldest()
+	_, key, _ := d.barriersByEnd.oldest()
 	oldest, _ := d.BarrierRecord(key)
-	full := d.records.len() >= int(min(d.meta.Policy.KeepBarriers, DefaultPolicy().KeepBarriers))
+	full := d.endedBarriers.len() >= int(min(d.meta.Policy.KeepBarriers, DefaultPolicy().KeepBarriers))
 	if !full || oldest.EndedAt < feed.CreatedAt {
 		return Position{}
 	}

@@ -2,20 +2,16 @@ package fsm
 
 import "github.com/weir-project/weir/fsm/internal/wire"
 
-// The state is a handful of kinds of rows. Each row has one code function, from which come its bytes in snapshots and
-// its share of the state hash: a field that is missing here is missing in both, and a test that fills every field by
-// reflection notices.
-
-// NodeStatus says what a node's newest incarnation may do.
+// NodeStatus is the state of a node's newest incarnation.
 type NodeStatus uint8
 
 // The states of an incarnation; they only move forward.
 const (
-	NodeStatusLive    NodeStatus = iota + 1 // named by ticks, may be given work
-	NodeStatusFenced                        // never named again, expires when its lease must be over
-	NodeStatusExpired                       // owns nothing any more
-	NodeStatusGone                          // said goodbye
-	NodeStatusExited                        // its process is known to have ended
+	NodeStatusLive    NodeStatus = iota + 1 // ticks renew its lease; may be assigned work
+	NodeStatusFenced                        // its lease is no longer renewed and will expire
+	NodeStatusExpired                       // its lease has expired
+	NodeStatusGone                          // shut down gracefully
+	NodeStatusExited                        // its process is known to have exited
 )
 
 // Node is a worker and its newest incarnation. Earlier incarnations own nothing.
@@ -23,7 +19,7 @@ type Node struct {
 	Name        NodeName
 	Incarnation Incarnation
 	Status      NodeStatus
-	// LastTick is the index of the last entry that named the incarnation and was accepted for it; its registration counts.
+	// LastTick is the log index of the last lease renewal, or of the registration.
 	LastTick     uint64
 	RegisteredAt uint64 // log index
 	RegisteredMS uint64 // state-machine time
@@ -34,12 +30,12 @@ type Node struct {
 	Protocol              uint32
 	BootID                string
 	LockDevice, LockInode uint64
-	// FenceWhy says why it was fenced, if it was.
+	// FenceWhy is the reason given in FenceNode.
 	FenceWhy string
-	// EndedAt is the log index of its end.
+	// EndedAt is the log index at which the incarnation ended.
 	EndedAt uint64
-	// Draining belongs to the name: it stays over incarnations until it is cleared. DrainSince is the entry that began
-	// it, DrainBy who asked, DrainFrom how many placements the node had then.
+	// Draining persists across incarnations until it is cleared. DrainSince, DrainBy and DrainFrom are the log index, the
+	// requester and the number of placements at the start of the drain.
 	Draining   bool
 	DrainSince uint64
 	DrainBy    string
@@ -88,15 +84,15 @@ func (s *Server) code(c *wire.Coder) {
 	wire.Trailing(c, &s.Membership, (*Membership).code)
 }
 
-// ChangefeedStatus says whether a changefeed's dispatchers may be placed.
+// ChangefeedStatus is the lifecycle state of a changefeed.
 type ChangefeedStatus uint8
 
 // The states of a changefeed.
 const (
 	ChangefeedRunning ChangefeedStatus = iota + 1
 	ChangefeedIsPaused
-	ChangefeedIsRemoving // leaves with its last removal
-	ChangefeedIsFailed   // as paused, because going on made no sense; Reason says why
+	ChangefeedIsRemoving // waiting for its dispatchers to stop, or for source cleanup
+	ChangefeedIsFailed   // stopped by an error; see Changefeed.Reason
 	ChangefeedIsCreating // reserved while its slot is created; it has no tables yet
 )
 
@@ -109,23 +105,24 @@ type Changefeed struct {
 	SinkFenced     bool
 	SinkMaxWriteMS uint32
 	Start          Position
-	// Run is part of every barrier key and of every record at the sink. It is issued anew when the changefeed is set back
-	// below what it has done, and never used by another changefeed, also not by a later one of the same name.
+	// Run is part of every barrier key and every record at the sink. A rewind issues a new run. Runs are never shared, even
+	// by changefeeds of the same name.
 	Run       uint64
 	CreatedAt uint64 // log index
-	// SyncPointEvery is the distance of sync points in units of ts; zero for none.
+	// SyncPointEvery is the sync point interval in units of ts; zero disables sync points.
 	SyncPointEvery uint64
-	// SyncPointAfter: sync points stand above it. It is the start, and after a change of the distance the furthest that any
-	// dispatcher had come, since nobody would have stood at a point below.
+	// SyncPointAfter is the exclusive lower bound of sync points: the run's start or, after a change of interval, the
+	// highest position of any dispatcher, since that dispatcher can no longer block at an earlier point.
 	SyncPointAfter Position
-	// Trigger is the dispatcher that reads the source's events; it has no rows and leaves last.
+	// Trigger is the dispatcher that reads the source's DDL events. It replicates no rows and is removed last.
 	Trigger DispatcherID
-	// Watermark: everything of the changefeed up to it is downstream. Within a run it never goes back.
+	// Watermark is the position up to which all changes are downstream. It never decreases within a run.
 	Watermark   Position
 	WatermarkAt uint64 // log index of its last advance
-	// Chain is the newest event that the trigger has reported, Granted the newest that was allowed to be written.
+	// Chain is the newest barrier reported by the trigger. Granted is the newest that was granted a write permission.
 	Chain, Granted Position
-	// StatusAt is the entry that caused the status, StatusBy who asked. Reason, Detail and FailedBy say why it failed.
+	// StatusAt and StatusBy are the log index and requester of the last status change. Reason, Detail and FailedBy describe
+	// a failure.
 	StatusAt       uint64
 	StatusBy       string
 	Reason, Detail string
@@ -168,9 +165,9 @@ type Table struct {
 	ID           TableID
 	Changefeed   ChangefeedID
 	Schema, Name string
-	// Trigger: not a table of the source, but where the changefeed's trigger dispatcher belongs.
+	// Trigger marks the pseudo-table that owns the changefeed's trigger dispatcher.
 	Trigger bool
-	// Dropping: its name is free again, its dispatchers are being removed.
+	// Dropping means that the name has been released and the dispatchers are being removed.
 	Dropping  bool
 	CreatedAt uint64 // log index
 }
@@ -185,18 +182,18 @@ func (t *Table) code(c *wire.Coder) {
 	c.Uint64(&t.CreatedAt)
 }
 
-// Phase is where a placement stands.
+// Phase is the state of a dispatcher's placement.
 type Phase uint8
 
 // The phases of a placement.
 const (
-	Absent   Phase = iota + 1 // runs nowhere
+	Absent   Phase = iota + 1 // not placed
 	Starting                  // a start is ordered
 	Running                   // reported running
 	Stopping                  // a stop is ordered
 )
 
-// Dispatcher is one span's replication and its one placement.
+// Dispatcher replicates one span of a table. It has at most one placement.
 type Dispatcher struct {
 	ID    DispatcherID
 	Table TableID
@@ -205,24 +202,24 @@ type Dispatcher struct {
 	// the watermark when it is placed.
 	Position Position
 	Phase    Phase
-	// Waits: the current placement has reported that it waits at the event that follows Position.
+	// Waits means that the current placement has reported being blocked at the barrier after Position.
 	Waits bool
-	// Leaving: a removal is in the slot; the dispatcher is not wanted any more and takes part in nothing,
-	// but events come after what it may still write.
+	// Leaving means that a removal is in the slot. The dispatcher neither writes nor passes barriers, but they wait for any
+	// earlier rows that it may still write.
 	Leaving bool
-	// HasRun: the placement was reported running, so it counts in its node's set hash.
+	// HasRun means that the placement was reported running, and so is in its node's running set.
 	HasRun bool
 	// Incarnation and Epoch are zero when absent.
 	Incarnation Incarnation
 	Epoch       Epoch
-	// Slot is the operator that the dispatcher is in; zero for none.
+	// Slot is the dispatcher's running operator, or zero.
 	Slot OpID
 	// PlacedAt is the entry that ordered the placement's start; zero when absent. PhaseAt is the entry that caused the
 	// phase, PhaseMS its state-machine time.
 	PlacedAt, PhaseAt uint64
 	PhaseMS           uint64
-	// Failures counts placements that failed or stopped by themselves since one last ran for the policy's healthy time;
-	// FailedMS is the state-machine time of the last one. Facts for the scheduler's back-off; admission ignores them.
+	// Failures counts failed starts and unordered stops since a placement last ran for Policy.HealthyMS. FailedMS is the
+	// state-machine time of the latest. The scheduler's backoff uses them; admission does not.
 	Failures uint32
 	FailedMS uint64
 }
@@ -246,7 +243,7 @@ func (d *Dispatcher) code(c *wire.Coder) {
 	c.Uint64(&d.FailedMS)
 }
 
-// OpResult says how an operator ended.
+// OpResult is the outcome of an operator.
 type OpResult uint8
 
 // The results of operators; zero while it runs.
@@ -267,7 +264,7 @@ type Destination struct {
 type Operator struct {
 	ID   OpID
 	Kind OperatorKind
-	// Dispatcher is the one that it works on; of a Merge the first of its sources in key order.
+	// Dispatcher is the operator's subject; for a Merge, the first source in key order.
 	Dispatcher DispatcherID
 	Changefeed string
 	Table      string
@@ -276,14 +273,15 @@ type Operator struct {
 	FromIncarnation Incarnation
 	To              NodeName
 	ToIncarnation   Incarnation
-	// Epoch is the placement's that the operator works on: the newest that it issued, else the one that it stops.
+	// Epoch is that of the placement the operator started or, until it starts one, of the placement it is stopping.
 	Epoch Epoch
-	// Moved: the origin of a Move has stopped, and the destination has been ordered to start.
+	// Moved means that a Move's origin has stopped and its destination has been ordered to start.
 	Moved bool
-	// Aborting: it will end absent as soon as what may run is confirmed stopped; AbortResult is then how it ends.
+	// Aborting means that the operator will finish with AbortResult, leaving the dispatcher absent, once the stop is
+	// confirmed.
 	Aborting    bool
 	AbortResult OpResult
-	// Drop says that a removal is due to a dropped table or changefeed, not to one dispatcher's removal.
+	// Drop marks a removal caused by dropping a table or removing a changefeed.
 	Drop bool
 	By   string
 	// Since and SinceMS are the admission's log index and state-machine time.
@@ -297,11 +295,11 @@ type Operator struct {
 	EndedMS uint64
 	// ReplacedBy is the removal that took its place.
 	ReplacedBy OpID
-	// DeadlineMS is the state-machine time after which it counts as stuck; StuckAt is the entry that found it so, zero
-	// while it is not. Nothing is handed over by a deadline: it names what waits, for people and policies.
+	// DeadlineMS is the state-machine time at which the operator counts as stuck. StuckAt is the log index of the tick that
+	// marked it, or zero. A missed deadline does not reassign work.
 	DeadlineMS uint64
 	StuckAt    uint64
-	// Spans are those of a Split's children, Targets where they go (empty, or one for each span).
+	// Spans and Targets are the spans and destinations of a Split's children. Targets may be empty.
 	Spans   []Span
 	Targets []Destination
 	// Sources are a Merge's dispatchers, in key order.
@@ -345,14 +343,14 @@ func (o *Operator) code(c *wire.Coder) {
 	wire.Slice(c, &o.Made, wire.Uint[DispatcherID])
 }
 
-// Barrier is an event: open, or the record that it leaves.
+// Barrier is an open barrier or the record of an ended one.
 type Barrier struct {
 	Key    BarrierKey
 	Spec   BarrierSpec
 	Status BarrierStatus
 	// Result is set when it has been written or skipped, and when it has ended.
 	Result BarrierResult
-	// TriggerSaid: the trigger's own report has been counted, so its earlier events are over.
+	// TriggerSaid means that the trigger has reported this barrier, and so has passed its earlier ones.
 	TriggerSaid bool
 	// Permission is the number of the last write permission, zero if none was issued; Writer, WriterEpoch and
 	// WriterIncarnation are its holder. It is live while Status is BarrierInWriting.
@@ -360,7 +358,7 @@ type Barrier struct {
 	Writer            DispatcherID
 	WriterEpoch       Epoch
 	WriterIncarnation Incarnation
-	// NotBegun and Unknown are the holder's last word before it ended.
+	// NotBegun and Unknown record the holder's last report on a write that it did not complete.
 	NotBegun, Unknown bool
 	// OpenedAt, GrantedAt, WrittenAt and EndedAt are log indexes, zero for not yet; OpenedMS is state-machine time.
 	OpenedAt, GrantedAt, WrittenAt, EndedAt uint64
@@ -369,7 +367,7 @@ type Barrier struct {
 	// DeadlineMS and StuckAt are as in an operator.
 	DeadlineMS uint64
 	StuckAt    uint64
-	// Notes says what of the effects could not be applied, or why it ended unwritten.
+	// Notes lists effects that could not be applied, or explains why the barrier ended unwritten.
 	Notes string
 	// Seq orders records by their end.
 	Seq uint64
@@ -399,15 +397,15 @@ func (b *Barrier) code(c *wire.Coder) {
 	c.Uint64(&b.Seq)
 }
 
-// Request is a remembered answer.
+// Request is a verdict that is retained to deduplicate retries.
 type Request struct {
 	ID RequestID
-	// Seq orders requests by when they were answered; the oldest is forgotten first.
+	// Seq is the order in which requests were applied, and are evicted.
 	Seq uint64
-	// Body is the digest of the command that was answered.
+	// Body is the digest of the request's content.
 	Body    Digest
-	TimeMS  uint64 // the request's own time, which becomes the floor when it is forgotten
-	KeptMS  uint64 // state-machine time of the answer
+	TimeMS  uint64 // the proposal's RequestTimeMS; eviction raises the request floor above it
+	KeptMS  uint64 // state-machine time of the verdict
 	Verdict Verdict
 }
 
@@ -421,20 +419,20 @@ func (r *Request) code(c *wire.Coder) {
 	r.Verdict.code(c)
 }
 
-// PlacementRecord is a placement that has ended: a line of its dispatcher's ownership history.
+// PlacementRecord is an ended placement in a dispatcher's ownership history.
 type PlacementRecord struct {
 	Dispatcher  DispatcherID
 	Epoch       Epoch
 	Node        NodeName
 	Incarnation Incarnation
-	// HasRun: it was reported running.
+	// HasRun means that the placement was reported running.
 	HasRun bool
 	// PlacedAt and EndedAt are the entries that ordered its start and confirmed its end; EndedMS is the state-machine
 	// time of the end, WallMS its proposer's wall clock (for display).
 	PlacedAt, EndedAt uint64
 	EndedMS           uint64
 	WallMS            int64
-	// Reason and Detail say why it ended: an operator's kind, or what went wrong.
+	// Reason and Detail describe why the placement ended.
 	Reason, Detail string
 	// Operator and OperatorKind name the operator that ended it, if one did. Detail then follows from them, and is not
 	// stored.
@@ -464,28 +462,28 @@ func (r *PlacementRecord) code(c *wire.Coder) {
 	c.Uint64(&r.Seq)
 }
 
-// Policy holds the replicated limits. They travel in the log, so that servers with other settings decide alike.
+// Policy holds the cluster's limits. They are replicated so that verdicts do not depend on a server's local configuration.
 type Policy struct {
 	MaxDispatchers       uint64
 	MaxPlacementsPerNode uint32
 	MaxOperators         uint32 // running at once
-	MaxNodes             uint32 // names that are remembered
-	KeepRequests         uint32 // answers
+	MaxNodes             uint32 // node names, including ended nodes
+	KeepRequests         uint32 // verdicts retained for deduplication
 	KeepRequestsMS       uint64
-	KeepOperators        uint32 // finished ones
-	KeepHistory          uint32 // ended placements in all
+	KeepOperators        uint32 // finished operators
+	KeepHistory          uint32 // ended placements in total
 	KeepHistoryEach      uint32 // ended placements of one dispatcher
-	HealthyMS            uint64 // a placement that ran so long clears the dispatcher's failures
-	KeepBarriers         uint32 // ended ones
-	// OperatorDeadlineMS and BarrierDeadlineMS are how long one may take before it counts as stuck.
+	HealthyMS            uint64 // running this long resets a dispatcher's failure count
+	KeepBarriers         uint32 // ended barriers
+	// OperatorDeadlineMS and BarrierDeadlineMS are how long an operator or barrier may take before it counts as stuck.
 	OperatorDeadlineMS, BarrierDeadlineMS uint64
-	// CancelStuck: a stuck operator is cancelled. FenceStuck: what is still stuck after FenceStuckMS more has the node
-	// that it waits for fenced, so that its work can go elsewhere.
+	// CancelStuck cancels stuck operators. FenceStuck fences the node being waited for after a further FenceStuckMS, so that
+	// its work can be reassigned.
 	CancelStuck, FenceStuck bool
 	FenceStuckMS            uint64
-	// FailAfter is the number of failures in a row of one dispatcher that fail its changefeed; zero for never.
+	// FailAfter is the number of consecutive failures of one dispatcher that fail its changefeed; zero means never.
 	FailAfter uint32
-	// DrainAtOnce bounds the moves of one drain that run together.
+	// DrainAtOnce bounds the concurrent moves of one drain.
 	DrainAtOnce uint32
 }
 
@@ -510,7 +508,7 @@ func (p *Policy) code(c *wire.Coder) {
 	wire.Uint32(c, &p.DrainAtOnce)
 }
 
-// DefaultPolicy is what a new cluster starts with.
+// DefaultPolicy returns the policy of a new cluster.
 func DefaultPolicy() Policy {
 	return Policy{
 		MaxDispatchers:       2_000_000,
@@ -532,12 +530,12 @@ func DefaultPolicy() Policy {
 	}
 }
 
-// Meta holds the counters and the one-of-a-kind facts of the state.
+// Meta holds the cluster-wide counters and settings.
 type Meta struct {
 	Cluster    string
 	Generation Generation
-	// GenerationWhy says what began the generation, GenerationAt is the entry. HoldUntilMS is the state-machine time until
-	// which nothing is placed, because nodes of earlier generations may still write.
+	// GenerationWhy and GenerationAt are the cause and log index of the generation. Placements are blocked until
+	// state-machine time HoldUntilMS, because nodes of earlier generations may still write.
 	GenerationWhy GenerationWhy
 	GenerationAt  uint64
 	HoldUntilMS   uint64
@@ -545,7 +543,8 @@ type Meta struct {
 	Policy        Policy
 	// Index and RaftTerm are those of the last entry applied.
 	Index, RaftTerm uint64
-	// Term is the last one begun, Leader who began it, BeganAt the entry; TickedTerm the last term that has ticked.
+	// Term, Leader and BeganAt are the term, server and log index of the last BeginTerm. TickedTerm is the term of the last
+	// Tick.
 	Term       uint64
 	Leader     ServerID
 	BeganAt    uint64
@@ -561,8 +560,8 @@ type Meta struct {
 	LastRequest     uint64
 	LastRecord      uint64
 	LastRun         uint64
-	// RequestBaseMS is what request times are ahead of state-machine time. RequestFloorMS: requests built before it may
-	// have been forgotten.
+	// RequestBaseMS is the offset of request time from state-machine time. The verdicts of requests built before
+	// RequestFloorMS may have been evicted.
 	RequestBaseMS, RequestFloorMS uint64
 }
 

@@ -2,8 +2,8 @@ package fsm
 
 import "fmt"
 
-// Sentence says in one sentence what happened, who holds the thing, and what to do. It follows from the verdict alone,
-// so that a replayed answer reads as the first one did.
+// Sentence returns a message for users: the outcome, any conflicting object, and the next step. It depends only on the
+// verdict, so a retry gets the same message.
 func (v Verdict) Sentence() string {
 	if v.External() {
 		return v.Facts.Detail
@@ -11,14 +11,14 @@ func (v Verdict) Sentence() string {
 	for _, table := range []map[Reason]func(Facts) string{
 		commonSentences(), serverSentences(), nodeSentences(), changefeedSentences(), operatorSentences(), barrierSentences(),
 	} {
-		if say, ok := table[v.Reason]; ok {
-			return say(v.Facts)
+		if format, ok := table[v.Reason]; ok {
+			return format(v.Facts)
 		}
 	}
 	return "the reason " + v.Reason.String() + " is not known to this version"
 }
 
-// Sentence is the item's sentence, as if it had been asked alone.
+// Sentence returns the message that the item would get as a single request.
 func (i Item) Sentence() string { return Verdict{Reason: i.Reason, Facts: i.Facts}.Sentence() }
 
 // ItemOutcome returns the outcome of item i of a batch, and its sentence. Use it instead of Items to report to users: the
@@ -60,7 +60,7 @@ func (f Facts) acceptedSentence() string {
 	}
 }
 
-func of(prefix, text string) string {
+func prefixed(prefix, text string) string {
 	if text == "" {
 		return ""
 	}
@@ -77,10 +77,10 @@ func commonSentences() map[Reason]func(Facts) string {
 			return fmt.Sprintf("item %d of %d was refused (%s), so none was admitted; correct it, or ask without all-or-nothing", f.Have+1, f.Want, f.Detail)
 		},
 		StaleTerm: func(f Facts) string {
-			return fmt.Sprintf("the server that proposed this does not lead in the term that counts, %d%s; ask again with the same request id", f.Term, of(" of server ", string(f.Server)))
+			return fmt.Sprintf("the server that proposed this does not lead in the term that counts, %d%s; ask again with the same request id", f.Term, prefixed(" of server ", string(f.Server)))
 		},
 		FeatureLevel: func(f Facts) string {
-			return fmt.Sprintf("this needs feature level %d, the %s is %d%s; upgrade every server first, then run: weir cluster upgrade", f.Want, f.Limit, f.Have, of(" of ", string(f.Server)))
+			return fmt.Sprintf("this needs feature level %d, the %s is %d%s; upgrade every server first, then run: weir cluster upgrade", f.Want, f.Limit, f.Have, prefixed(" of ", string(f.Server)))
 		},
 		NotBootstrapped: func(f Facts) string {
 			return "the cluster has no generation yet; wait for its first leader, which starts it"
@@ -95,7 +95,7 @@ func commonSentences() map[Reason]func(Facts) string {
 			return fmt.Sprintf("the request id was used for another request, answered at entry %d; use a new id", f.Have)
 		},
 		LimitReached: func(f Facts) string {
-			return fmt.Sprintf("the limit of %s%s is reached: %d of %d; free some, or raise the limit by policy", f.Limit, of(" for node ", string(f.Node)), f.Have, f.Want)
+			return fmt.Sprintf("the limit of %s%s is reached: %d of %d; free some, or raise the limit by policy", f.Limit, prefixed(" for node ", string(f.Node)), f.Have, f.Want)
 		},
 		AlreadyBootstrapped: func(f Facts) string {
 			return fmt.Sprintf("the cluster %s has generation %d already; nothing was changed", f.Detail, f.Have)
@@ -182,10 +182,10 @@ func changefeedSentences() map[Reason]func(Facts) string {
 				f.Changefeed, f.At, cause)
 		},
 		StaleCheckpoint: func(f Facts) string {
-			return fmt.Sprintf("the checkpoint is not about what changefeed %s runs by now (run %d, at %s%s); it is made anew within a second", f.Changefeed, f.Run, f.At, of(", node ", string(f.Node)))
+			return fmt.Sprintf("the checkpoint is not about what changefeed %s runs by now (run %d, at %s%s); it is made anew within a second", f.Changefeed, f.Run, f.At, prefixed(", node ", string(f.Node)))
 		},
 		CheckpointTooFar: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s cannot be further than %s%s%s", f.Changefeed, f.At, of(", where it is held by ", f.Detail), of(" on node ", string(f.Node)))
+			return fmt.Sprintf("changefeed %s cannot be further than %s%s%s", f.Changefeed, f.At, prefixed(", where it is held by ", f.Detail), prefixed(" on node ", string(f.Node)))
 		},
 		ChangefeedRemoving: func(f Facts) string {
 			return fmt.Sprintf("changefeed %s is being removed; its name is free when its last dispatcher has stopped", f.Changefeed)
@@ -216,7 +216,7 @@ func operatorSentences() map[Reason]func(Facts) string {
 			}
 			to := ""
 			if f.OperatorKind == OpAdd || f.OperatorKind == OpMove {
-				to = of(" to node ", string(f.Node))
+				to = prefixed(" to node ", string(f.Node))
 			}
 			return fmt.Sprintf("%s %s%s was first and holds dispatcher %d; wait for it with: weir operator wait %s, or cancel it", f.OperatorKind, f.Operator, to, f.Dispatcher, f.Operator)
 		},
@@ -251,16 +251,16 @@ func operatorSentences() map[Reason]func(Facts) string {
 			return fmt.Sprintf("dispatcher %d runs on node %s already; choose another destination", f.Dispatcher, f.Node)
 		},
 		RangeRemoving: func(f Facts) string {
-			return fmt.Sprintf("removal %s still holds keys of dispatcher %d's range%s; it can be placed when that has ended: weir operator wait %s", f.Operator, f.Dispatcher, of(", waiting for node ", string(f.Node)), f.Operator)
+			return fmt.Sprintf("removal %s still holds keys of dispatcher %d's range%s; it can be placed when that has ended: weir operator wait %s", f.Operator, f.Dispatcher, prefixed(", waiting for node ", string(f.Node)), f.Operator)
 		},
 		NoSuchOperator: func(f Facts) string {
 			return fmt.Sprintf("no operator has number %s, or it ended too long ago to be remembered; list them with: weir operator list", f.Operator)
 		},
 		OperatorFinished: func(f Facts) string {
-			return fmt.Sprintf("%s %s has ended already: %s%s; nothing was changed", f.OperatorKind, f.Operator, f.Result, of(", ", f.Detail))
+			return fmt.Sprintf("%s %s has ended already: %s%s; nothing was changed", f.OperatorKind, f.Operator, f.Result, prefixed(", ", f.Detail))
 		},
 		NotCancellable: func(f Facts) string {
-			return fmt.Sprintf("%s %s cannot be cancelled: it ends by itself once dispatcher %d has stopped%s", f.OperatorKind, f.Operator, f.Dispatcher, of(" on node ", string(f.Node)))
+			return fmt.Sprintf("%s %s cannot be cancelled: it ends by itself once dispatcher %d has stopped%s", f.OperatorKind, f.Operator, f.Dispatcher, prefixed(" on node ", string(f.Node)))
 		},
 	}
 }

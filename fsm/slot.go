@@ -74,10 +74,10 @@ func (d *data) AwaitsCleanup(feed Changefeed) bool {
 // ReserveChangefeed takes a changefeed's name before its slot is created. It is rejected whenever Create would be.
 type ReserveChangefeed struct{ Create CreateChangefeed }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*ReserveChangefeed) Kind() CommandKind { return KindReserveChangefeed }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *ReserveChangefeed) Code(c *wire.Coder) { m.Create.Code(c) }
 
 func (m *ReserveChangefeed) apply(s *State, x entryContext) Verdict {
@@ -102,10 +102,10 @@ type CommitChangefeed struct {
 	Create CreateChangefeed
 }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*CommitChangefeed) Kind() CommandKind { return KindCommitChangefeed }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *CommitChangefeed) Code(c *wire.Coder) {
 	wire.Uint(c, &m.ID)
 	m.Create.Code(c)
@@ -116,7 +116,7 @@ func (m *CommitChangefeed) apply(s *State, x entryContext) Verdict {
 		return v
 	}
 	if _, reserved := s.Changefeed(m.Create.Name); !reserved {
-		return refused(UnknownChangefeed, Facts{Changefeed: m.Create.Name})
+		return rejected(UnknownChangefeed, Facts{Changefeed: m.Create.Name})
 	}
 	return m.Create.create(s, m.ID, x)
 }
@@ -141,10 +141,10 @@ type AdvanceCleanup struct {
 	Reason, Detail string
 }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*AdvanceCleanup) Kind() CommandKind { return KindAdvanceCleanup }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *AdvanceCleanup) Code(c *wire.Coder) {
 	wire.Uint(c, &m.ID)
 	wire.Uint8(c, &m.Step)
@@ -156,21 +156,21 @@ func (m *AdvanceCleanup) apply(s *State, x entryContext) Verdict {
 	feed, ok := s.ChangefeedByID(m.ID)
 	switch {
 	case !ok:
-		return refused(UnknownChangefeed, Facts{ChangefeedID: m.ID})
+		return rejected(UnknownChangefeed, Facts{ChangefeedID: m.ID})
 	case m.Step == CleanupAbort && feed.Status == ChangefeedIsCreating:
 		s.startRemoval(feed, x)
 	case m.Step == CleanupFailed && s.AwaitsCleanup(feed):
-		feed.Reason, feed.Detail = clipText(m.Reason), clipText(m.Detail)
+		feed.Reason, feed.Detail = truncateUTF8(m.Reason), truncateUTF8(m.Detail)
 		s.setChangefeed(feed)
 	case m.Step == CleanupDone && s.AwaitsCleanup(feed):
 		s.dropChangefeed(feed)
 	default:
-		return refused(ChangefeedExists, feedFacts(feed))
+		return rejected(ChangefeedExists, feedFacts(feed))
 	}
 	return accepted(feedFacts(feed))
 }
 
-func clipText(text string) string { return strings.ToValidUTF8(clip(text), "") }
+func truncateUTF8(text string) string { return strings.ToValidUTF8(truncate(text), "") }
 
 // AbandonChangefeed removes a changefeed without dropping its slots. It also completes a removal that is under way.
 type AbandonChangefeed struct {
@@ -179,10 +179,10 @@ type AbandonChangefeed struct {
 	ID ChangefeedID
 }
 
-// Kind of the command.
+// Kind implements [Command].
 func (*AbandonChangefeed) Kind() CommandKind { return KindAbandonChangefeed }
 
-// Code names the fields in log order.
+// Code implements [Command].
 func (m *AbandonChangefeed) Code(c *wire.Coder) {
 	wire.Str(c, &m.Name)
 	wire.Uint(c, &m.ID)
@@ -194,7 +194,7 @@ func (m *AbandonChangefeed) apply(s *State, x entryContext) Verdict {
 	}
 	feed, ok := s.Changefeed(m.Name)
 	if !ok || (m.ID != 0 && m.ID != feed.ID) {
-		return refused(UnknownChangefeed, Facts{Changefeed: m.Name, ChangefeedID: m.ID})
+		return rejected(UnknownChangefeed, Facts{Changefeed: m.Name, ChangefeedID: m.ID})
 	}
 	feed.Cleanup.KeepSlot = true
 	s.startRemoval(feed, x)

@@ -16,9 +16,9 @@ func (v *View) Rows() iter.Seq2[Section, []byte] {
 		v.meta.code(&c)
 		_ = yield(SectionMeta, c.Bytes()) &&
 			emit(&v.servers, yield) && emit(&v.nodes, yield) && emit(&v.changefeeds, yield) && emit(&v.tables, yield) &&
-			emitDispatchers(v, yield) && emit(&v.operators, yield) && emit(&v.finished, yield) &&
+			emitDispatchers(v, yield) && emit(&v.operators, yield) && emit(&v.finishedOps, yield) &&
 			emit(&v.requests, yield) && emit(&v.history, yield) &&
-			emit(&v.barriers, yield) && emit(&v.records, yield)
+			emit(&v.barriers, yield) && emit(&v.endedBarriers, yield)
 	}
 }
 
@@ -46,20 +46,20 @@ func emitDispatchers(v *View, yield func(Section, []byte) bool) bool {
 	return true
 }
 
-// Builder puts a state together from rows.
+// Builder restores a state from snapshot rows.
 type Builder struct {
 	s       *State
 	last    Section
 	gotMeta bool
 }
 
-// ErrRows says that rows do not make a state.
-var ErrRows = errors.New("rows do not make a state")
+// ErrRows is returned when a snapshot's rows do not form a valid state.
+var ErrRows = errors.New("invalid snapshot rows")
 
-// NewBuilder starts with no rows.
+// NewBuilder returns an empty Builder.
 func NewBuilder() *Builder { return &Builder{s: &State{data: newData()}} }
 
-// Add reads one row. Rows come in the order in which Rows yields them.
+// Add decodes one row. Rows must be added in the order of [View.Rows].
 func (b *Builder) Add(section Section, row []byte) error {
 	if section < b.last || (section == SectionMeta && b.gotMeta) {
 		return fmt.Errorf("%w: section %s after %s", ErrRows, section, b.last)
@@ -80,40 +80,40 @@ func (b *Builder) add(section Section, c *wire.Coder) error {
 		s.meta.code(c)
 		return c.Finish()
 	case SectionServers:
-		return read(s, &s.servers, c, nil)
+		return decodeRow(s, &s.servers, c, nil)
 	case SectionNodes:
-		return read(s, &s.nodes, c, s.indexNode)
+		return decodeRow(s, &s.nodes, c, s.indexNode)
 	case SectionChangefeeds:
-		return read(s, &s.changefeeds, c, func(f Changefeed) { s.feeds.set(f.Name, f.ID) })
+		return decodeRow(s, &s.changefeeds, c, func(f Changefeed) { s.feedByName.set(f.Name, f.ID) })
 	case SectionTables:
-		return read(s, &s.tables, c, s.indexTable)
+		return decodeRow(s, &s.tables, c, s.indexTable)
 	case SectionDispatchers:
 		return b.addDispatcher(c)
 	case SectionOperators:
-		return read(s, &s.operators, c, s.indexRunning)
+		return decodeRow(s, &s.operators, c, s.indexRunning)
 	case SectionFinished:
-		return read(s, &s.finished, c, func(op Operator) { s.ended.add(op.Ended, uint64(op.ID)) })
+		return decodeRow(s, &s.finishedOps, c, func(op Operator) { s.operatorsByEnd.add(op.Ended, uint64(op.ID)) })
 	case SectionRequests:
-		return read(s, &s.requests, c, func(r Request) { s.answers.set(r.Seq, r.ID) })
+		return decodeRow(s, &s.requests, c, func(r Request) { s.requestsBySeq.set(r.Seq, r.ID) })
 	case SectionHistory:
-		return read(s, &s.history, c, func(r PlacementRecord) { s.past.set(r.Seq, recordKey{r.Dispatcher, r.Epoch}) })
+		return decodeRow(s, &s.history, c, func(r PlacementRecord) { s.historyByEnd.set(r.Seq, recordKey{r.Dispatcher, r.Epoch}) })
 	case SectionBarriers:
-		return read(s, &s.barriers, c, func(b Barrier) { s.tallies.set(s.recount(b)) })
+		return decodeRow(s, &s.barriers, c, func(b Barrier) { s.tallies.set(s.recount(b)) })
 	case SectionBarrierRecords:
-		return read(s, &s.records, c, func(b Barrier) { s.over.set(b.Seq, b.Key) })
+		return decodeRow(s, &s.endedBarriers, c, func(b Barrier) { s.barriersByEnd.set(b.Seq, b.Key) })
 	default:
 		return fmt.Errorf("%w: unknown section %d", ErrRows, section)
 	}
 }
 
-func read[K, R any](s *State, t *rowset[K, R], c *wire.Coder, index func(R)) error {
+func decodeRow[K, R any](s *State, t *rowset[K, R], c *wire.Coder, index func(R)) error {
 	var row R
 	t.code(&row, c)
 	if err := c.Finish(); err != nil {
 		return err
 	}
-	if _, twice := t.put(&s.hash, row); twice {
-		return fmt.Errorf("%w: a key stands twice", ErrRows)
+	if _, duplicate := t.put(&s.hash, row); duplicate {
+		return fmt.Errorf("%w: duplicate key", ErrRows)
 	}
 	if index != nil {
 		index(row)
@@ -127,10 +127,10 @@ func (b *Builder) addDispatcher(c *wire.Coder) error {
 	if err := c.Finish(); err != nil {
 		return err
 	}
-	if _, twice := b.s.dispatchers.get(row.ID); twice {
-		return fmt.Errorf("%w: dispatcher %d stands twice", ErrRows, row.ID)
+	if _, duplicate := b.s.dispatchers.get(row.ID); duplicate {
+		return fmt.Errorf("%w: duplicate dispatcher %d", ErrRows, row.ID)
 	}
-	// Neighbours come one after the other: one string for the bound that they have in common.
+	// Adjacent spans usually have consecutive ids. Share their common bound to save memory.
 	if last, ok := b.s.dispatchers.get(row.ID - 1); ok && last.Span.End == row.Span.Start {
 		row.Span.Start = last.Span.End
 	}
@@ -138,7 +138,7 @@ func (b *Builder) addDispatcher(c *wire.Coder) error {
 	return nil
 }
 
-// indexRunning restores what follows from a running operator: where it goes, and the range that a removal holds.
+// indexRunning rebuilds the index entries of a running operator, including the range that a removal holds.
 func (s *State) indexRunning(op Operator) {
 	s.indexOperator(op)
 	if row, ok := s.Dispatcher(op.Dispatcher); ok && op.Kind == OpRemove {
@@ -146,7 +146,7 @@ func (s *State) indexRunning(op Operator) {
 	}
 }
 
-// Finish checks that the rows make a whole state and returns it.
+// Finish checks the invariants and returns the restored state.
 func (b *Builder) Finish() (*State, error) {
 	if !b.gotMeta {
 		return nil, fmt.Errorf("%w: the meta row is missing", ErrRows)

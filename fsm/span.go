@@ -8,23 +8,23 @@ type Span struct {
 	Start, End string
 }
 
-// WholeTable is the span of every key.
+// WholeTable returns the span of every key.
 func WholeTable() Span { return Span{} }
 
-// Contains says whether key lies in s.
+// Contains reports whether key lies in s.
 func (s Span) Contains(key string) bool {
 	return s.Start <= key && (s.End == "" || key < s.End)
 }
 
-// Overlaps says whether a key exists that lies in both.
+// Overlaps reports whether s and t have a key in common.
 func (s Span) Overlaps(t Span) bool {
 	return (s.End == "" || t.Start < s.End) && (t.End == "" || s.Start < t.End)
 }
 
-// Valid says whether s holds at least one possible key.
+// Valid reports whether s holds at least one possible key.
 func (s Span) Valid() bool { return s.End == "" || s.Start < s.End }
 
-// String prints the quoted bounds.
+// String returns the quoted bounds.
 func (s Span) String() string {
 	end := "+inf"
 	if s.End != "" {
@@ -33,7 +33,7 @@ func (s Span) String() string {
 	return "[" + strconv.Quote(s.Start) + "," + end + ")"
 }
 
-// Cut returns the spans between the inner bounds, in their order; it judges nothing, see [Tile].
+// Cut splits s at the given keys. It does not validate them; see [Tile].
 func (s Span) Cut(keys []string) []Span {
 	spans := make([]Span, 0, len(keys)+1)
 	from := s.Start
@@ -44,7 +44,7 @@ func (s Span) Cut(keys []string) []Span {
 	return append(spans, Span{Start: from, End: s.End})
 }
 
-// Tile says whether spans, in order, cover want exactly, without a gap or an overlap.
+// Tile reports whether spans, in order, cover want exactly, without a gap or an overlap.
 func Tile(want Span, spans []Span) bool {
 	if len(spans) == 0 || spans[0].Start != want.Start || spans[len(spans)-1].End != want.End {
 		return false

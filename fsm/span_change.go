@@ -5,26 +5,26 @@ import (
 	"slices"
 )
 
-// Split and Merge: operators that replace dispatchers by others, in one apply, when what ran has been confirmed stopped.
+// Split and Merge first stop their dispatchers, and replace them atomically once every stop is confirmed.
 
 // maxSpans bounds the children of a Split and the sources of a Merge.
 const maxSpans = 256
 
-// startSplit stops the parent; the children come when it has stopped.
-func (s *State) startSplit(row Dispatcher, a admission, x entryContext) Verdict {
+// startSplit stops the parent. completeSplit creates the children.
+func (s *State) startSplit(row Dispatcher, a admissionArgs, x entryContext) Verdict {
 	if !Tile(row.Span, a.spans) || len(a.spans) < 2 {
-		return refused(SpansDoNotTile, Facts{Dispatcher: row.ID, Detail: row.Span.String()})
+		return rejected(SpansDoNotTile, Facts{Dispatcher: row.ID, Detail: row.Span.String()})
 	}
 	if b, holds := s.permissionOf(row); holds {
-		return refused(BarrierWriting, s.barrierFacts(b))
+		return rejected(BarrierWriting, s.barrierFacts(b))
 	}
 	if v := s.roomFor(len(a.spans) - 1); !v.OK() {
 		return v
 	}
-	op := s.open(s.describe(Operator{Kind: OpSplit, Spans: a.spans, Targets: a.targets, Epoch: row.Epoch}, row), x)
+	op := s.newOperator(s.describe(Operator{Kind: OpSplit, Spans: a.spans, Targets: a.targets, Epoch: row.Epoch}, row), x)
 	s.setOperator(op)
 	row.Slot = op.ID
-	s.enter(row, Stopping, x)
+	s.setPhase(row, Stopping, x)
 	return accepted(operatorFacts(op))
 }
 
@@ -35,14 +35,14 @@ func (s *State) roomFor(more int) Verdict {
 	}
 	p := s.meta.Policy
 	if s.operators.len() >= int(p.MaxOperators) {
-		return refused(LimitReached, Facts{Limit: "running operators", Have: uint64(s.operators.len()), Want: uint64(p.MaxOperators)})
+		return rejected(LimitReached, Facts{Limit: "running operators", Have: uint64(s.operators.len()), Want: uint64(p.MaxOperators)})
 	}
 	return accepted(Facts{})
 }
 
-// splitUp replaces the parent by its children. A child with a target that can take work in this apply is born inside an
-// Add of its own, so that it has a slot, a deadline, and somebody to cancel; the others are absent.
-func (s *State) splitUp(row Dispatcher, op Operator, x entryContext) {
+// completeSplit replaces the stopped parent with its children. A child whose target can take work gets its own Add, so its
+// start has a deadline and can be cancelled. The other children stay absent.
+func (s *State) completeSplit(row Dispatcher, op Operator, x entryContext) {
 	at := s.startOf(row)
 	s.dropDispatcher(row)
 	for i, span := range op.Spans {
@@ -52,11 +52,11 @@ func (s *State) splitUp(row Dispatcher, op Operator, x entryContext) {
 			continue
 		}
 		if n, ok := s.NodeOf(op.Targets[i].Incarnation); ok {
-			_ = s.startAdd(child, admission{kind: OpAdd, to: n}, x)
+			_ = s.startAdd(child, admissionArgs{kind: OpAdd, to: n}, x)
 		}
 	}
 	s.setOperator(op)
-	s.finish(op.ID, OpDone, ending{}, x)
+	s.finish(op.ID, OpDone, endCause{}, x)
 }
 
 // newDispatcher creates an absent dispatcher.
@@ -76,7 +76,7 @@ func (s *State) admitMerge(m *AdmitOperator, x entryContext) Verdict {
 	}
 	first := rows[0]
 	if m.ExpectEpoch != 0 && m.ExpectEpoch != first.Epoch {
-		return refused(EpochMismatch, s.ownerFacts(first))
+		return rejected(EpochMismatch, s.ownerFacts(first))
 	}
 	for _, row := range rows {
 		if v := s.checkFeedOf(row, ReqMerge); !v.OK() {
@@ -84,7 +84,7 @@ func (s *State) admitMerge(m *AdmitOperator, x entryContext) Verdict {
 		}
 	}
 	for _, row := range rows {
-		if v := s.admit(row, ReqMerge, admission{}, x); !v.OK() {
+		if v := s.admit(row, ReqMerge, admissionArgs{}, x); !v.OK() {
 			return v
 		}
 	}
@@ -103,7 +103,7 @@ func (s *State) mergeSources(m *AdmitOperator) ([]Dispatcher, Verdict) {
 	for i, id := range m.Sources {
 		row, ok := s.Dispatcher(id)
 		if !ok {
-			return nil, refused(UnknownDispatcher, Facts{Dispatcher: id})
+			return nil, rejected(UnknownDispatcher, Facts{Dispatcher: id})
 		}
 		rows[i] = row
 	}
@@ -118,25 +118,25 @@ func (s *State) mergeSources(m *AdmitOperator) ([]Dispatcher, Verdict) {
 	return rows, accepted(Facts{})
 }
 
-// checkMerge: one table, adjacent, and none that is writing an event.
+// checkMerge requires the sources to be adjacent in one table and to hold no write permission.
 func (s *State) checkMerge(rows []Dispatcher) Verdict {
 	for i, row := range rows {
 		prev := rows[max(i-1, 0)]
 		switch {
 		case s.feedOf(row) != s.feedOf(prev):
-			return refused(OtherChangefeed, Facts{Dispatcher: row.ID})
+			return rejected(OtherChangefeed, Facts{Dispatcher: row.ID})
 		case i > 0 && (row.Table != prev.Table || prev.Span.End == "" || prev.Span.End != row.Span.Start):
-			return refused(NotAdjacent, Facts{Dispatcher: row.ID, Have: uint64(prev.ID)})
+			return rejected(NotAdjacent, Facts{Dispatcher: row.ID, Have: uint64(prev.ID)})
 		}
 		if b, holds := s.permissionOf(row); holds {
-			return refused(BarrierWriting, s.barrierFacts(b))
+			return rejected(BarrierWriting, s.barrierFacts(b))
 		}
 	}
 	return s.roomFor(0)
 }
 
 func (s *State) startMerge(rows []Dispatcher, x entryContext) Verdict {
-	op := s.open(s.describe(Operator{Kind: OpMerge, Epoch: rows[0].Epoch}, rows[0]), x)
+	op := s.newOperator(s.describe(Operator{Kind: OpMerge, Epoch: rows[0].Epoch}, rows[0]), x)
 	for _, row := range rows {
 		op.Sources = append(op.Sources, row.ID)
 	}
@@ -144,7 +144,7 @@ func (s *State) startMerge(rows []Dispatcher, x entryContext) Verdict {
 	for _, row := range rows {
 		row.Slot = op.ID
 		if row.Phase == Running {
-			s.enter(row, Stopping, x)
+			s.setPhase(row, Stopping, x)
 		} else {
 			s.setDispatcher(row)
 		}
@@ -166,7 +166,7 @@ func (d *data) sourcesIn(op Operator) []Dispatcher {
 
 // sourceStopped keeps a source in its slot, absent, until the others have stopped as well.
 func (s *State) sourceStopped(row Dispatcher, op Operator, x entryContext) {
-	s.leave(row, op.ID, x)
+	s.makeAbsent(row, op.ID, x)
 	s.mergeIfStopped(op, x)
 }
 
@@ -188,11 +188,10 @@ func (s *State) mergeIfStopped(op Operator, x entryContext) {
 	}
 	op.Made = append(op.Made, s.newDispatcher(rows[0].Table, span, at, x).ID)
 	s.setOperator(op)
-	s.finish(op.ID, OpDone, ending{}, x)
+	s.finish(op.ID, OpDone, endCause{}, x)
 }
 
-// leaveMerge is how a source leaves an aborting Merge: absent ones at once, the others when they have stopped. The last
-// one ends the operator.
+// leaveMerge releases the slots of an aborting Merge's stopped sources, and finishes the Merge when no source remains.
 func (s *State) leaveMerge(op Operator, x entryContext) {
 	left := 0
 	for _, row := range s.sourcesIn(op) {
@@ -204,6 +203,6 @@ func (s *State) leaveMerge(op Operator, x entryContext) {
 		left++
 	}
 	if left == 0 {
-		s.finish(op.ID, op.AbortResult, ending{reason: op.Reason, detail: op.Detail}, x)
+		s.finish(op.ID, op.AbortResult, endCause{reason: op.Reason, detail: op.Detail}, x)
 	}
 }

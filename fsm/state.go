@@ -11,70 +11,71 @@ type State struct {
 	data
 	metaDigest Digest // the meta row's share of the hash
 	trace      func(Cell)
-	// dirty are the open barriers that the command being applied may have moved on.
+	// dirty lists the open barriers that the current command may have unblocked.
 	dirty []BarrierKey
 }
 
-// View is a snapshot of the state: taken in O(1), never changing, safe for any number of readers.
+// View is an immutable snapshot of the state. It is safe for concurrent readers.
 type View struct{ data }
 
-// data is the state and everything that can be read from it.
+// data holds the rows, indexes and read methods shared by State and View.
 type data struct {
 	meta Meta
 	hash hasher
 	// simulatedLevel is zero in replicas; see SimulateLevel.
 	simulatedLevel uint32
 
-	// Rows: what snapshots hold and the hash covers.
-	servers     rowset[ServerID, Server]
-	nodes       rowset[NodeName, Node]
-	changefeeds rowset[ChangefeedID, Changefeed]
-	tables      rowset[TableID, Table]
-	dispatchers dispatcherSet
-	operators   rowset[OpID, Operator] // running: exactly those in slots
-	finished    rowset[OpID, Operator]
-	requests    rowset[RequestID, Request]
-	history     rowset[recordKey, PlacementRecord]
-	barriers    rowset[BarrierKey, Barrier] // open
-	records     rowset[BarrierKey, Barrier] // ended
+	// Rows are stored in snapshots and covered by the state hash.
+	servers       rowset[ServerID, Server]
+	nodes         rowset[NodeName, Node]
+	changefeeds   rowset[ChangefeedID, Changefeed]
+	tables        rowset[TableID, Table]
+	dispatchers   dispatcherSet
+	operators     rowset[OpID, Operator] // running: exactly those in slots
+	finishedOps   rowset[OpID, Operator]
+	requests      rowset[RequestID, Request]
+	history       rowset[recordKey, PlacementRecord]
+	barriers      rowset[BarrierKey, Barrier] // open
+	endedBarriers rowset[BarrierKey, Barrier]
 
 	derived
 }
 
-// derived holds the secondary indexes. Each equals a recomputation from the rows, which CheckInvariants makes; they are
-// neither in snapshots nor in the hash.
+// derived holds the secondary indexes. They are rebuilt from the rows on restore and are not hashed. CheckInvariants
+// verifies them.
 type derived struct {
-	nodeOf   lookup[Incarnation, NodeName]
-	gone     lookup[Incarnation, NodeName] // nodes whose newest incarnation has ended
-	feeds    lookup[string, ChangefeedID]
-	targets  lookup[target, TableID] // downstream table -> the live table that replicates into it
-	titles   lookup[TableID, string] // schema.name, made once
-	tablesOf pairs                   // changefeed -> tables
-	spans    spanIndex               // table -> dispatchers in key order
-	loads    lookup[Incarnation, Load]
-	placed   pairs                       // incarnation -> dispatchers in any phase but absent
-	pending  pairs                       // incarnation -> dispatchers in Starting or Stopping
-	absent   pairs                       // changefeed -> absent dispatchers
-	crews    crews                       // changefeed, incarnation -> what heartbeats must name
-	quiet    quiet                       // changefeed -> dispatchers that no node's minimum covers
-	waiting  pairs                       // incarnation -> dispatchers that wait at a barrier
-	tallies  tallies                     // open barrier -> how far those concerned are
-	bound    pairs                       // destination incarnation -> running operators
-	incoming lookup[Incarnation, uint32] // moves whose origin has not stopped
-	removals rangeIndex                  // ranges that a removal holds
-	due      pairs                       // deadline -> running operators that are not stuck
-	ended    pairs                       // entry of the end -> finished operators
-	answers  lookup[uint64, RequestID]
-	past     lookup[uint64, recordKey]  // order of ends -> history
-	over     lookup[uint64, BarrierKey] // order of ends -> barrier records
-	reserved int                        // dispatchers that running splits will add
+	nodeOf              lookup[Incarnation, NodeName]
+	endedNodes          lookup[Incarnation, NodeName] // candidates for eviction: ended and not draining
+	feedByName          lookup[string, ChangefeedID]
+	tableByTarget       lookup[target, TableID] // downstream table -> the live table that replicates into it
+	tableNames          lookup[TableID, string] // cached "schema.name"
+	tablesOf            pairs                   // changefeed -> tables
+	spans               spanIndex               // table -> dispatchers in key order
+	loads               lookup[Incarnation, Load]
+	placed              pairs                       // incarnation -> dispatchers in any phase but absent
+	pending             pairs                       // incarnation -> dispatchers in Starting or Stopping
+	absent              pairs                       // changefeed -> absent dispatchers
+	runningSets         runningSetIndex             // changefeed, incarnation -> running set
+	withoutMinimum      positionIndex               // changefeed -> dispatchers that no node's minimum covers
+	waiting             pairs                       // incarnation -> dispatchers blocked at a barrier
+	tallies             tallies                     // open barrier -> progress of its participants
+	operatorsByDest     pairs                       // destination incarnation -> running operators
+	incoming            lookup[Incarnation, uint32] // moves whose origin has not stopped
+	removals            rangeIndex                  // ranges that a removal holds
+	operatorsByDeadline pairs                       // deadline -> running operators that are not stuck
+	operatorsByEnd      pairs                       // log index of the end -> finished operators
+	requestsBySeq       lookup[uint64, RequestID]
+	historyByEnd        lookup[uint64, recordKey]  // PlacementRecord.Seq -> history
+	barriersByEnd       lookup[uint64, BarrierKey] // Barrier.Seq -> ended barriers
+	reserved            int                        // dispatchers that running splits will add
 }
 
-// Load is what one incarnation carries.
+// Load summarizes an incarnation's placements.
 type Load struct {
 	// Placements counts its placements in any phase but absent.
 	Placements uint32
-	// Set counts those that have been running, SetHash is the sum of their PairHash: what its heartbeats must name.
+	// Set is the size of the running set: the placements that were reported running and have not ended. SetHash is the sum
+	// of their PairHash. Heartbeats must match both.
 	Set     uint32
 	SetHash uint64
 }
@@ -88,7 +89,7 @@ func compareRecords(x, y recordKey) int {
 	return cmp.Or(cmp.Compare(x.dispatcher, y.dispatcher), cmp.Compare(x.epoch, y.epoch))
 }
 
-// New is the state before the first entry.
+// New returns the state before the first log entry.
 func New() *State {
 	s := &State{data: newData()}
 	s.meta = Meta{Level: Level1, Policy: DefaultPolicy()}
@@ -98,66 +99,66 @@ func New() *State {
 
 func newData() data {
 	return data{
-		servers:     newRowset(SectionServers, cmp.Compare[ServerID], func(r Server) ServerID { return r.ID }, (*Server).code),
-		nodes:       newRowset(SectionNodes, cmp.Compare[NodeName], func(r Node) NodeName { return r.Name }, (*Node).code),
-		changefeeds: newRowset(SectionChangefeeds, cmp.Compare[ChangefeedID], func(r Changefeed) ChangefeedID { return r.ID }, (*Changefeed).code),
-		tables:      newRowset(SectionTables, cmp.Compare[TableID], func(r Table) TableID { return r.ID }, (*Table).code),
-		dispatchers: dispatcherSet{scratch: new(Dispatcher)},
-		operators:   newRowset(SectionOperators, cmp.Compare[OpID], func(r Operator) OpID { return r.ID }, (*Operator).code),
-		finished:    newRowset(SectionFinished, cmp.Compare[OpID], func(r Operator) OpID { return r.ID }, (*Operator).code),
-		requests:    newRowset(SectionRequests, cmp.Compare[RequestID], func(r Request) RequestID { return r.ID }, (*Request).code),
-		history:     newRowset(SectionHistory, compareRecords, func(r PlacementRecord) recordKey { return recordKey{r.Dispatcher, r.Epoch} }, (*PlacementRecord).code),
-		barriers:    newRowset(SectionBarriers, compareKeys, func(r Barrier) BarrierKey { return r.Key }, (*Barrier).code),
-		records:     newRowset(SectionBarrierRecords, compareKeys, func(r Barrier) BarrierKey { return r.Key }, (*Barrier).code),
-		derived:     newDerived(),
+		servers:       newRowset(SectionServers, cmp.Compare[ServerID], func(r Server) ServerID { return r.ID }, (*Server).code),
+		nodes:         newRowset(SectionNodes, cmp.Compare[NodeName], func(r Node) NodeName { return r.Name }, (*Node).code),
+		changefeeds:   newRowset(SectionChangefeeds, cmp.Compare[ChangefeedID], func(r Changefeed) ChangefeedID { return r.ID }, (*Changefeed).code),
+		tables:        newRowset(SectionTables, cmp.Compare[TableID], func(r Table) TableID { return r.ID }, (*Table).code),
+		dispatchers:   dispatcherSet{scratch: new(Dispatcher)},
+		operators:     newRowset(SectionOperators, cmp.Compare[OpID], func(r Operator) OpID { return r.ID }, (*Operator).code),
+		finishedOps:   newRowset(SectionFinished, cmp.Compare[OpID], func(r Operator) OpID { return r.ID }, (*Operator).code),
+		requests:      newRowset(SectionRequests, cmp.Compare[RequestID], func(r Request) RequestID { return r.ID }, (*Request).code),
+		history:       newRowset(SectionHistory, compareRecords, func(r PlacementRecord) recordKey { return recordKey{r.Dispatcher, r.Epoch} }, (*PlacementRecord).code),
+		barriers:      newRowset(SectionBarriers, compareBarrierKeys, func(r Barrier) BarrierKey { return r.Key }, (*Barrier).code),
+		endedBarriers: newRowset(SectionBarrierRecords, compareBarrierKeys, func(r Barrier) BarrierKey { return r.Key }, (*Barrier).code),
+		derived:       newDerived(),
 	}
 }
 
 func newDerived() derived {
 	return derived{
-		nodeOf: newLookup[Incarnation, NodeName](cmp.Compare[Incarnation]),
-		gone:   newLookup[Incarnation, NodeName](cmp.Compare[Incarnation]),
-		feeds:  newLookup[string, ChangefeedID](cmp.Compare[string]), targets: newLookup[target, TableID](compareTargets),
-		titles: newLookup[TableID, string](cmp.Compare[TableID]), tablesOf: newPairs(), spans: newSpanIndex(),
+		nodeOf:     newLookup[Incarnation, NodeName](cmp.Compare[Incarnation]),
+		endedNodes: newLookup[Incarnation, NodeName](cmp.Compare[Incarnation]),
+		feedByName: newLookup[string, ChangefeedID](cmp.Compare[string]), tableByTarget: newLookup[target, TableID](compareTargets),
+		tableNames: newLookup[TableID, string](cmp.Compare[TableID]), tablesOf: newPairs(), spans: newSpanIndex(),
 		loads: newLookup[Incarnation, Load](cmp.Compare[Incarnation]), placed: newPairs(), pending: newPairs(),
-		absent: newPairs(), crews: newCrews(), quiet: newQuiet(), waiting: newPairs(), tallies: newTallies(), bound: newPairs(),
-		incoming: newLookup[Incarnation, uint32](cmp.Compare[Incarnation]), removals: newRangeIndex(), due: newPairs(),
-		ended: newPairs(), answers: newLookup[uint64, RequestID](cmp.Compare[uint64]),
-		past: newLookup[uint64, recordKey](cmp.Compare[uint64]), over: newLookup[uint64, BarrierKey](cmp.Compare[uint64]),
+		absent: newPairs(), runningSets: newRunningSetIndex(), withoutMinimum: newPositionIndex(), waiting: newPairs(), tallies: newTallies(), operatorsByDest: newPairs(),
+		incoming: newLookup[Incarnation, uint32](cmp.Compare[Incarnation]), removals: newRangeIndex(), operatorsByDeadline: newPairs(),
+		operatorsByEnd: newPairs(), requestsBySeq: newLookup[uint64, RequestID](cmp.Compare[uint64]),
+		historyByEnd: newLookup[uint64, recordKey](cmp.Compare[uint64]), barriersByEnd: newLookup[uint64, BarrierKey](cmp.Compare[uint64]),
 	}
 }
 
-// View returns a snapshot in O(1). The state goes on; the view stays.
+// View returns a copy-on-write snapshot in O(1).
 func (s *State) View() *View { return &View{data: s.cloneData()} }
 
 func (d *data) cloneData() data {
 	return data{
 		meta: d.meta, hash: hasher{sum: d.hash.sum}, simulatedLevel: d.simulatedLevel,
 		servers: d.servers.clone(), nodes: d.nodes.clone(), changefeeds: d.changefeeds.clone(), tables: d.tables.clone(),
-		dispatchers: d.dispatchers.clone(), operators: d.operators.clone(), finished: d.finished.clone(),
-		requests: d.requests.clone(), history: d.history.clone(), barriers: d.barriers.clone(), records: d.records.clone(),
+		dispatchers: d.dispatchers.clone(), operators: d.operators.clone(), finishedOps: d.finishedOps.clone(),
+		requests: d.requests.clone(), history: d.history.clone(), barriers: d.barriers.clone(), endedBarriers: d.endedBarriers.clone(),
 		derived: d.cloneDerived(),
 	}
 }
 
 func (d *derived) cloneDerived() derived {
 	return derived{
-		nodeOf: d.nodeOf.clone(), gone: d.gone.clone(), feeds: d.feeds.clone(), targets: d.targets.clone(), titles: d.titles.clone(),
+		nodeOf: d.nodeOf.clone(), endedNodes: d.endedNodes.clone(), feedByName: d.feedByName.clone(), tableByTarget: d.tableByTarget.clone(), tableNames: d.tableNames.clone(),
 		tablesOf: d.tablesOf.clone(), spans: d.spans.clone(), loads: d.loads.clone(), placed: d.placed.clone(),
-		pending: d.pending.clone(), absent: d.absent.clone(), bound: d.bound.clone(), incoming: d.incoming.clone(), removals: d.removals.clone(),
-		ended: d.ended.clone(), answers: d.answers.clone(), past: d.past.clone(), over: d.over.clone(),
-		crews: d.crews.clone(), quiet: d.quiet.clone(), waiting: d.waiting.clone(), tallies: d.tallies.clone(), due: d.due.clone(),
+		pending: d.pending.clone(), absent: d.absent.clone(), operatorsByDest: d.operatorsByDest.clone(), incoming: d.incoming.clone(), removals: d.removals.clone(),
+		operatorsByEnd: d.operatorsByEnd.clone(), requestsBySeq: d.requestsBySeq.clone(), historyByEnd: d.historyByEnd.clone(), barriersByEnd: d.barriersByEnd.clone(),
+		runningSets: d.runningSets.clone(), withoutMinimum: d.withoutMinimum.clone(), waiting: d.waiting.clone(), tallies: d.tallies.clone(), operatorsByDeadline: d.operatorsByDeadline.clone(),
 		reserved: d.reserved,
 	}
 }
 
-// ownScratch gives a copy buffers of its own.
+// ownScratch allocates new encoding buffers, so that a fork can be written concurrently with its origin.
 func (d *data) ownScratch() {
 	d.servers.scratch, d.nodes.scratch, d.changefeeds.scratch = new(Server), new(Node), new(Changefeed)
 	d.tables.scratch, d.dispatchers.scratch = new(Table), new(Dispatcher)
-	d.operators.scratch, d.finished.scratch = new(Operator), new(Operator)
+	d.operators.scratch, d.finishedOps.scratch = new(Operator), new(Operator)
 	d.requests.scratch, d.history.scratch = new(Request), new(PlacementRecord)
-	d.barriers.scratch, d.records.scratch = new(Barrier), new(Barrier)
+	d.barriers.scratch, d.endedBarriers.scratch = new(Barrier), new(Barrier)
 	d.hash.coder = wire.Coder{}
 }
 

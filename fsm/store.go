@@ -28,9 +28,9 @@ const (
 	SectionBarrierRecords
 )
 
-// String is the section's word.
+// String returns the section's name.
 func (s Section) String() string {
-	return wordOf([]string{
+	return enumName([]string{
 		SectionMeta: "meta", SectionServers: "servers", SectionNodes: "nodes", SectionChangefeeds: "changefeeds",
 		SectionTables: "tables", SectionDispatchers: "dispatchers", SectionOperators: "operators",
 		SectionFinished: "finished", SectionRequests: "requests", SectionHistory: "history", SectionBarriers: "barriers",
@@ -38,7 +38,7 @@ func (s Section) String() string {
 	}, s)
 }
 
-// rowset is one kind of row, ordered by its key. Writing keeps the state hash.
+// rowset holds the rows of one kind in key order. Writes update the state hash.
 type rowset[K, R any] struct {
 	section Section
 	tree    tree.Map[K, R]
@@ -60,12 +60,12 @@ func (t *rowset[K, R]) clone() rowset[K, R] {
 func (t *rowset[K, R]) get(probe R) (R, bool) { return t.tree.Get(t.key(probe)) }
 func (t *rowset[K, R]) len() int              { return t.tree.Len() }
 
-// all yields the rows in key order; the set must not change meanwhile.
+// all yields the rows in key order; the set must not change during iteration.
 func (t *rowset[K, R]) all() iter.Seq[R] {
 	return func(yield func(R) bool) { t.tree.All()(func(_ K, r R) bool { return yield(r) }) }
 }
 
-// from yields the rows that are not before probe, in key order; the set must not change meanwhile.
+// from yields the rows that are not before probe, in key order; the set must not change during iteration.
 func (t *rowset[K, R]) from(probe R) iter.Seq[R] {
 	return func(yield func(R) bool) { t.tree.From(t.key(probe))(func(_ K, r R) bool { return yield(r) }) }
 }
@@ -77,7 +77,7 @@ func (t *rowset[K, R]) digest(h *hasher, r R) Digest {
 	return digestOf(uint8(t.section), h.coder.Bytes())
 }
 
-// put stores r, keeps the hash, and returns the row that it replaced.
+// put stores r and returns the row that it replaced.
 func (t *rowset[K, R]) put(h *hasher, r R) (old R, had bool) {
 	if old, had = t.tree.Set(t.key(r), r); had {
 		h.sum.sub(t.digest(h, old))
@@ -94,13 +94,13 @@ func (t *rowset[K, R]) drop(h *hasher, probe R) (old R, had bool) {
 	return old, had
 }
 
-// hasher is the state hash and a buffer to keep it with.
+// hasher holds the state hash and a reusable buffer for encoding rows.
 type hasher struct {
 	sum   Digest
 	coder wire.Coder
 }
 
-// dispatcherSet holds the dispatchers: the only rows of which there are a million.
+// dispatcherSet is the rowset for dispatchers. There may be millions, with dense ids, so it uses a trie.
 type dispatcherSet struct {
 	trie    trie.Trie[Dispatcher]
 	scratch *Dispatcher
@@ -152,12 +152,12 @@ func (p *pairs) clone() pairs    { return pairs{tree: p.tree.Clone()} }
 func (p *pairs) add(a, b uint64) { p.tree.Set(pair{a, b}, struct{}{}) }
 func (p *pairs) del(a, b uint64) { p.tree.Delete(pair{a, b}) }
 
-// all yields the pairs in order; the set must not change meanwhile.
+// all yields the pairs in order; the set must not change during iteration.
 func (p *pairs) all() iter.Seq[pair] {
 	return func(yield func(pair) bool) { p.tree.All()(func(x pair, _ struct{}) bool { return yield(x) }) }
 }
 
-// move takes out one pair and puts in another, if they differ; the zero pair stands for none.
+// move replaces from with to. The zero pair means none.
 func (p *pairs) move(from, to pair) {
 	if from == to {
 		return
@@ -170,19 +170,19 @@ func (p *pairs) move(from, to pair) {
 	}
 }
 
-// least returns the lowest pair.
-func (p *pairs) least() (x pair, ok bool) {
+// first returns the lowest pair.
+func (p *pairs) first() (x pair, ok bool) {
 	x, _, ok = p.tree.Min()
 	return x, ok
 }
 
-// some says whether a has a second number.
-func (p *pairs) some(a uint64) bool {
+// has reports whether any pair starts with a.
+func (p *pairs) has(a uint64) bool {
 	x, _, ok := p.tree.Ceiling(pair{a, 0})
 	return ok && x.a == a
 }
 
-// of yields the second numbers of a, ascending; the set must not change meanwhile.
+// of yields b for each pair (a, b), ascending. The set must not change during iteration.
 func (p *pairs) of(a uint64) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		p.tree.From(pair{a, 0})(func(x pair, _ struct{}) bool { return x.a == a && yield(x.b) })
@@ -202,7 +202,7 @@ func (l *lookup[K, V]) del(k K)             { l.tree.Delete(k) }
 
 func (l *lookup[K, V]) get(k K) (v V, ok bool) { return l.tree.Get(k) }
 
-// oldest returns the binding with the lowest key.
+// oldest returns the entry with the lowest key.
 func (l *lookup[K, V]) oldest() (k K, v V, ok bool) { return l.tree.Min() }
 
 // rangeIndex orders key ranges of downstream tables by table and start. Ranges of one table do not overlap.
@@ -231,7 +231,7 @@ func newRangeIndex() rangeIndex {
 func (r *rangeIndex) clone() rangeIndex { return rangeIndex{tree: r.tree.Clone()} }
 func (r *rangeIndex) add(h heldRange)   { r.tree.Set(h.key(), h) }
 
-// del removes the range if it is h's.
+// del removes the range if h's dispatcher holds it.
 func (r *rangeIndex) del(h heldRange) {
 	if found, ok := r.tree.Get(h.key()); ok && found.id == h.id {
 		r.tree.Delete(h.key())
@@ -269,112 +269,121 @@ func (s *spanIndex) clone() spanIndex { return spanIndex{tree: s.tree.Clone()} }
 func (s *spanIndex) add(d Dispatcher) { s.tree.Set(spanKey{d.Table, d.Span.Start, d.ID}, struct{}{}) }
 func (s *spanIndex) del(d Dispatcher) { s.tree.Delete(spanKey{d.Table, d.Span.Start, d.ID}) }
 
-// of yields the table's dispatchers in key order; the index must not change meanwhile.
+// of yields the table's dispatchers in key order; the index must not change during iteration.
 func (s *spanIndex) of(t TableID) iter.Seq[DispatcherID] {
 	return func(yield func(DispatcherID) bool) {
 		s.tree.From(spanKey{table: t})(func(k spanKey, _ struct{}) bool { return k.table == t && yield(k.id) })
 	}
 }
 
-// some says whether the table has a dispatcher.
-func (s *spanIndex) some(t TableID) bool {
+// has reports whether the table has a dispatcher.
+func (s *spanIndex) has(t TableID) bool {
 	k, _, ok := s.tree.Ceiling(spanKey{table: t})
 	return ok && k.table == t
 }
 
-// crews is a derived index: what one incarnation runs of one changefeed.
-type crews struct{ tree tree.Map[crewKey, crew] }
+// runningSetIndex summarizes, per changefeed and incarnation, the placements that were reported running and have not ended.
+type runningSetIndex struct {
+	tree tree.Map[runningSetKey, runningSet]
+}
 
-type crewKey struct {
+type runningSetKey struct {
 	feed ChangefeedID
 	inc  Incarnation
 }
 
-type crew struct {
+type runningSet struct {
 	feed ChangefeedID
 	inc  Incarnation
-	// set counts the dispatchers that have been running, hash is the sum of their PairHash.
-	set  uint32
+	// size counts the placements, and hash is the sum of their PairHash.
+	size uint32
 	hash uint64
 }
 
-func compareCrews(x, y crewKey) int {
+func compareRunningSetKeys(x, y runningSetKey) int {
 	return cmp.Or(cmp.Compare(x.feed, y.feed), cmp.Compare(x.inc, y.inc))
 }
 
-func newCrews() crews         { return crews{tree: tree.New[crewKey, crew](compareCrews)} }
-func (c *crews) clone() crews { return crews{tree: c.tree.Clone()} }
+func newRunningSetIndex() runningSetIndex {
+	return runningSetIndex{tree: tree.New[runningSetKey, runningSet](compareRunningSetKeys)}
+}
+func (c *runningSetIndex) clone() runningSetIndex { return runningSetIndex{tree: c.tree.Clone()} }
 
-func (c *crews) get(feed ChangefeedID, inc Incarnation) crew {
-	found, _ := c.tree.Get(crewKey{feed, inc})
+func (c *runningSetIndex) get(feed ChangefeedID, inc Incarnation) runningSet {
+	found, _ := c.tree.Get(runningSetKey{feed, inc})
 	found.feed, found.inc = feed, inc
 	return found
 }
 
-func (c *crews) set(x crew) {
-	if x.set == 0 {
-		c.tree.Delete(crewKey{x.feed, x.inc})
+func (c *runningSetIndex) set(x runningSet) {
+	if x.size == 0 {
+		c.tree.Delete(runningSetKey{x.feed, x.inc})
 		return
 	}
-	c.tree.Set(crewKey{x.feed, x.inc}, x)
+	c.tree.Set(runningSetKey{x.feed, x.inc}, x)
 }
 
-// of yields the crews of a changefeed by incarnation; the index must not change meanwhile.
-func (c *crews) of(feed ChangefeedID) iter.Seq[crew] {
-	return func(yield func(crew) bool) {
-		c.tree.From(crewKey{feed: feed})(func(k crewKey, x crew) bool { return k.feed == feed && yield(x) })
+// of yields a changefeed's running sets by incarnation. The index must not change during iteration.
+func (c *runningSetIndex) of(feed ChangefeedID) iter.Seq[runningSet] {
+	return func(yield func(runningSet) bool) {
+		c.tree.From(runningSetKey{feed: feed})(func(k runningSetKey, x runningSet) bool { return k.feed == feed && yield(x) })
 	}
 }
 
-// quiet is a derived index: the dispatchers of a changefeed that no node's minimum covers, by stored position.
-type quiet struct{ tree tree.Map[quietKey, struct{}] }
+// positionIndex orders dispatchers by changefeed and stored position.
+type positionIndex struct {
+	tree tree.Map[positionKey, struct{}]
+}
 
-type quietKey struct {
+type positionKey struct {
 	feed uint64
 	at   Position
 	id   DispatcherID
 }
 
-func compareQuiet(x, y quietKey) int {
+func comparePositionKeys(x, y positionKey) int {
 	return cmp.Or(cmp.Compare(x.feed, y.feed), x.at.Compare(y.at), cmp.Compare(x.id, y.id))
 }
 
-func newQuiet() quiet         { return quiet{tree: tree.New[quietKey, struct{}](compareQuiet)} }
-func (q *quiet) clone() quiet { return quiet{tree: q.tree.Clone()} }
+func newPositionIndex() positionIndex {
+	return positionIndex{tree: tree.New[positionKey, struct{}](comparePositionKeys)}
+}
+func (q *positionIndex) clone() positionIndex { return positionIndex{tree: q.tree.Clone()} }
 
-// move takes out one key and puts in another, if they differ; the zero key stands for none.
-func (q *quiet) move(from, to quietKey) {
+// move replaces from with to. The zero key means none.
+func (q *positionIndex) move(from, to positionKey) {
 	if from == to {
 		return
 	}
-	if from != (quietKey{}) {
+	if from != (positionKey{}) {
 		q.tree.Delete(from)
 	}
-	if to != (quietKey{}) {
+	if to != (positionKey{}) {
 		q.tree.Set(to, struct{}{})
 	}
 }
 
 // first returns the dispatcher of the changefeed with the lowest stored position.
-func (q *quiet) first(feed ChangefeedID) (k quietKey, ok bool) {
-	k, _, ok = q.tree.Ceiling(quietKey{feed: uint64(feed)})
+func (q *positionIndex) first(feed ChangefeedID) (k positionKey, ok bool) {
+	k, _, ok = q.tree.Ceiling(positionKey{feed: uint64(feed)})
 	return k, ok && k.feed == uint64(feed)
 }
 
-// tallies is a derived index: how far the dispatchers that an open barrier concerns have come.
+// tallies tracks the progress of each open barrier's participants.
 type tallies struct{ tree tree.Map[BarrierKey, tally] }
 
 type tally struct {
 	key BarrierKey
-	// members are concerned, behind have not reached the key, unpassed have not passed it.
+	// members counts the participants, behind the dispatchers that have not reached the key, and unpassed the members that
+	// have not passed it.
 	members, behind, unpassed uint32
 }
 
-func compareKeys(x, y BarrierKey) int {
+func compareBarrierKeys(x, y BarrierKey) int {
 	return cmp.Or(cmp.Compare(x.Changefeed, y.Changefeed), cmp.Compare(x.Run, y.Run), x.At.Compare(y.At))
 }
 
-func newTallies() tallies { return tallies{tree: tree.New[BarrierKey, tally](compareKeys)} }
+func newTallies() tallies { return tallies{tree: tree.New[BarrierKey, tally](compareBarrierKeys)} }
 
 func (t *tallies) clone() tallies   { return tallies{tree: t.tree.Clone()} }
 func (t *tallies) set(x tally)      { t.tree.Set(x.key, x) }

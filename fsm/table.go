@@ -15,7 +15,7 @@ func (m *AddTables) apply(s *State, x entryContext) Verdict {
 	if m.Start != (Position{}) && m.Start.Less(earliest) {
 		f := feedFacts(feed)
 		f.At = earliest
-		return refused(StartTooOld, f)
+		return rejected(StartTooOld, f)
 	}
 	v.Facts.At = earliest.Max(m.Start)
 	for i := range m.Tables {
@@ -24,8 +24,8 @@ func (m *AddTables) apply(s *State, x entryContext) Verdict {
 	return v
 }
 
-// checkTables refuses names that are malformed, given twice or taken, by any changefeed that writes to the same sink.
-// It also checks that their dispatchers, and the triggers created with them, fit the limit.
+// checkTables rejects names that are malformed, duplicated, or already replicated to the same sink by any changefeed. It
+// also checks that the new dispatchers and triggers fit the limit.
 func (s *State) checkTables(sink string, specs []TableSpec, triggers int) Verdict {
 	more := 0
 	if s.atLevel(Level2) {
@@ -46,15 +46,15 @@ func (s *State) checkTable(sink string, specs []TableSpec, i int) Verdict {
 	}
 	spec := &specs[i]
 	ref := TableRef{spec.Schema, spec.Name}
-	if id, taken := s.targets.get(target{sink, spec.Schema, spec.Name}); taken {
+	if id, taken := s.tableByTarget.get(target{sink, spec.Schema, spec.Name}); taken {
 		t, _ := s.Table(id)
 		feed, _ := s.ChangefeedByID(t.Changefeed)
-		return refused(TableExists, Facts{Table: ref.String(), TableID: id, Changefeed: feed.Name})
+		return rejected(TableExists, Facts{Table: ref.String(), TableID: id, Changefeed: feed.Name})
 	}
 	return accepted(Facts{})
 }
 
-// checkTableShape refuses what no changefeed could have.
+// checkTableShape runs the checks on specs[i] that do not depend on the state.
 func (d *data) checkTableShape(specs []TableSpec, i int) Verdict {
 	spec := &specs[i]
 	ref := TableRef{spec.Schema, spec.Name}
@@ -76,7 +76,7 @@ func (d *data) checkTableShape(specs []TableSpec, i int) Verdict {
 	return accepted(Facts{})
 }
 
-// addTrigger creates the dispatcher that reads the source's events. It belongs to a table of its own kind.
+// addTrigger creates the changefeed's trigger dispatcher and its pseudo-table.
 func (s *State) addTrigger(feed Changefeed, x entryContext) DispatcherID {
 	s.meta.LastTable++
 	t := Table{ID: s.meta.LastTable, Changefeed: feed.ID, Trigger: true, CreatedAt: x.index}
@@ -94,8 +94,8 @@ func (t *TableSpec) layout() tableLayout {
 	return tableLayout{TableRef{t.Schema, t.Name}, WholeTable().Cut(t.SplitKeys)}
 }
 
-// addTable creates a table and its spans, absent. A range that a running removal still holds makes its dispatcher held:
-// absent, but not placeable until the removal has ended; that follows from the removals and is stored nowhere.
+// addTable creates a table and an absent dispatcher for each span. A dispatcher that overlaps a running removal cannot be
+// placed until the removal finishes; see HeldBy.
 func (s *State) addTable(feed Changefeed, spec tableLayout, start Position, x entryContext) TableID {
 	s.meta.LastTable++
 	t := Table{ID: s.meta.LastTable, Changefeed: feed.ID, Schema: spec.Schema, Name: spec.Name, CreatedAt: x.index}
@@ -118,11 +118,11 @@ func (m *DropTables) apply(s *State, x entryContext) Verdict {
 	for i, ref := range m.Tables {
 		t, ok := s.TableNamed(feed, ref.Schema, ref.Name)
 		if !ok {
-			return refused(UnknownTable, Facts{Changefeed: feed.Name, Table: ref.String()})
+			return rejected(UnknownTable, Facts{Changefeed: feed.Name, Table: ref.String()})
 		}
 		tables[i] = t
 	}
-	// Removing dispatchers moves the watermark on: from here on their changes are missing downstream.
+	// The watermark will advance without these tables, so report the position up to which they are complete.
 	v.Facts.At = feed.Watermark
 	for _, t := range tables {
 		if now, ok := s.Table(t.ID); ok && !now.Dropping {
@@ -133,14 +133,14 @@ func (m *DropTables) apply(s *State, x entryContext) Verdict {
 	return v
 }
 
-// startDrop gives every dispatcher of the table a removal, or deletes it at once if it runs nowhere. The table's name is
-// free from now on; its ranges only when the removals have ended.
+// startDrop removes every dispatcher of the table. The table's name is released immediately, and each range when its removal
+// finishes.
 func (s *State) startDrop(t Table, x entryContext) {
 	t.Dropping = true
 	s.setTable(t)
 	for _, row := range s.dispatchersOfTable(t.ID) {
 		if now, ok := s.Dispatcher(row.ID); ok {
-			s.admit(now, ReqDrop, admission{drop: true}, x)
+			s.admit(now, ReqDrop, admissionArgs{drop: true}, x)
 		}
 	}
 	s.dropTableIfEmpty(t, x)
@@ -148,14 +148,14 @@ func (s *State) startDrop(t Table, x entryContext) {
 
 // dropTableIfEmpty deletes a table that is being dropped once its last dispatcher is gone.
 func (s *State) dropTableIfEmpty(t Table, x entryContext) {
-	if s.spans.some(t.ID) {
+	if s.spans.has(t.ID) {
 		return
 	}
-	if _, there := s.Table(t.ID); !there {
+	if _, found := s.Table(t.ID); !found {
 		return
 	}
 	s.dropTable(t)
 	if feed, _ := s.ChangefeedByID(t.Changefeed); feed.Status == ChangefeedIsRemoving {
-		s.removeRest(feed, x)
+		s.continueRemoval(feed, x)
 	}
 }

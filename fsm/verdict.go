@@ -2,37 +2,39 @@ package fsm
 
 import "github.com/weir-project/weir/fsm/internal/wire"
 
-// Verdict is what Apply answers to one command. A refusal is a normal answer, the same on every server; it has changed
-// nothing.
+// Verdict is the result of applying a command. A rejection is a normal result: it is the same on every server, and the
+// command has no effect.
 type Verdict struct {
 	Reason Reason
 	Facts  Facts
-	// Index is the entry in which the command took effect or was refused; for a replayed verdict the first one.
+	// Index is the log index at which the command was first accepted or rejected.
 	Index uint64
-	// Replayed says that the request had been answered before: this is that answer.
+	// Replayed marks the stored verdict of an earlier attempt of the same request.
 	Replayed bool
-	// RefusedNames lists the incarnations that a tick named and that were not accepted. Not remembered.
+	// RefusedNames lists the incarnations whose leases a Tick did not renew. It is not stored for retries.
 	RefusedNames []Incarnation
-	// Reports answers each placement report: ReportCounted, ReportInert, or ReportStale (the pair is not current; what
-	// runs must be stopped). Of barrier reports it answers each pair in order (one answer for a report about all):
-	// those, or BarrierPass (the event is over: pass), BarrierRetry (not running yet: say it again soon), BarrierForget
-	// (there is no such event), BarrierUnwritten, EarlierEventOpen, SpecMismatch, SetMismatch, Malformed. Not remembered.
+	// Reports has an answer for each placement report: ReportCounted, ReportInert, or ReportStale (the placement is not
+	// current and must stop). It is not stored for retries.
+	//
+	// For barrier reports it has one answer per pair, or per report with All set. These may also be BarrierPass (the barrier
+	// is over), BarrierRetry (the placement is not running yet), BarrierForget (no such barrier), BarrierUnwritten,
+	// EarlierEventOpen, SpecMismatch, SetMismatch, StalePermission or Malformed.
 	Reports []Reason
-	// Items answer an AdmitMany's items, in order.
+	// Items holds the results of an AdmitMany, in order.
 	Items []Item
 }
 
-// Item answers one operator of an AdmitMany.
+// Item is the result for one operator of an AdmitMany.
 type Item struct {
 	Reason Reason
 	Facts  Facts
 }
 
-// OK says whether the command took effect.
+// OK reports whether the command took effect.
 func (v Verdict) OK() bool { return v.Reason == Accepted }
 
-// Facts are what a verdict is about: on acceptance what was made, on refusal who or what stands in the way. Fields that
-// do not matter are zero.
+// Facts are the details of a verdict: the object that was created or changed, or the cause of the rejection. Unused fields
+// are zero.
 type Facts struct {
 	Operator     OpID
 	OperatorKind OperatorKind
@@ -46,16 +48,17 @@ type Facts struct {
 	ChangefeedID ChangefeedID
 	Table        string
 	TableID      TableID
-	// Term and Server name the leader whose term counts.
+	// Term and Server identify the current leader term.
 	Term   uint64
 	Server ServerID
-	// Limit names a limit or level, Have and Want its numbers; Want is also a floor of times in milliseconds.
+	// Limit names a limit or level, with its actual value in Have and its bound in Want. Other reasons use Have and Want for
+	// a count, log index, time or id, and Limit for a failure code; see [Verdict.Sentence].
 	Limit      string
 	Have, Want uint64
-	// Detail says what is malformed.
+	// Detail is free text, such as why a command is malformed.
 	Detail string
-	// Run, At and Permission name a barrier of the changefeed, or a position that stands in the way; At also says where tables
-	// begin that were added, and up to where those are complete that were dropped.
+	// Run, At and Permission identify a barrier. At may also be a conflicting position, the start of added tables, or the
+	// position up to which dropped tables are complete.
 	Run        uint64
 	At         Position
 	Permission uint64

@@ -68,8 +68,8 @@ func eventMutants() []mutant {
 			id: "void-is-over", rules: []string{"invariant 11", "B40"},
 			breaks: "an event that everybody left unwritten counts as over for those who come to it later",
 			file:   file,
-			old:    "return b, over && b.Result != BarrierVoid",
-			new:    "return b, over",
+			old:    "return b, ended && b.Result != BarrierVoid",
+			new:    "return b, ended",
 			tells:  []catcher{test("TestField_B40")},
 		},
 		{
@@ -156,16 +156,16 @@ func eventMutants() []mutant {
 			id: "writer-does-not-pass", rules: []string{"R16", "invariant 14"},
 			breaks: "the writer counts as before the event that it has written",
 			file:   file,
-			old:    "s.movePast(row, r.Key)\n\t\ts.written",
-			new:    "row.Waits = false\n\t\ts.setDispatcher(row)\n\t\ts.written",
+			old:    "s.movePast(row, r.Key)\n\t\ts.markWritten",
+			new:    "row.Waits = false\n\t\ts.setDispatcher(row)\n\t\ts.markWritten",
 			tells:  []catcher{test("TestField_B34"), test("TestField_B28")},
 		},
 		{
 			id: "record-forgotten", rules: []string{"R15", "B32"},
 			breaks: "a holder that repeats \"written\" of an event that is over is told that there never was one",
 			file:   file,
-			old:    "case over || (open && b.Status == BarrierPassing):",
-			new:    "case open && (over || b.Status == BarrierPassing):",
+			old:    "case ended || (open && b.Status == BarrierPassing):",
+			new:    "case open && (ended || b.Status == BarrierPassing):",
 			tells:  []catcher{test("TestField_B32"), test("TestReview_R15")},
 		},
 		{
@@ -188,7 +188,7 @@ func eventMutants() []mutant {
 			id: "sync-points-left-out", rules: []string{"R42", "B37", "invariant 12"},
 			breaks: "sync points can be skipped by whoever is behind",
 			file:   file,
-			old:    "case d.earlierOpen(feed, row, t, r.Key) || feed.skips(row, r.Key):",
+			old:    "case d.earlierOpen(feed, row, t, r.Key) || feed.skipsSyncPoint(row, r.Key):",
 			new:    "case d.earlierOpen(feed, row, t, r.Key):",
 			tells:  []catcher{test("TestField_B37"), test("TestReview_R42")},
 		},
@@ -276,9 +276,9 @@ func eventMutants() []mutant {
 			id: "decided-while-somebody-writes", rules: []string{"R14", "invariant 11"},
 			breaks: "an event is decided while a permission is live",
 			file:   file,
-			old: "case b.Status == BarrierInWriting:\n\t\treturn refused(BarrierWriting, f)\n\tcase m.Permission != b.Permission:\n\t\treturn refused(StalePermission, f)\n" +
+			old: "case b.Status == BarrierInWriting:\n\t\treturn rejected(BarrierWriting, f)\n\tcase m.Permission != b.Permission:\n\t\treturn rejected(StalePermission, f)\n" +
 				"\tcase b.Status != BarrierUndecided && (!skip || b.Status != BarrierCollecting):",
-			new: "case m.Permission != b.Permission:\n\t\treturn refused(StalePermission, f)\n" +
+			new: "case m.Permission != b.Permission:\n\t\treturn rejected(StalePermission, f)\n" +
 				"\tcase b.Status == BarrierPassing || (b.Status == BarrierCollecting && !skip):",
 			tells: []catcher{script("barrier_permission"), test("TestReview_R14"), test("TestReview_R42")},
 		},
@@ -286,8 +286,8 @@ func eventMutants() []mutant {
 			id: "decided-on-older-facts", rules: []string{"R14", "invariant 11"},
 			breaks: "a decision that was made before the last permission goes through",
 			file:   file,
-			old:    "case m.Permission != b.Permission:\n\t\treturn refused(StalePermission, f)",
-			new:    "case m.Permission > b.Permission:\n\t\treturn refused(StalePermission, f)",
+			old:    "case m.Permission != b.Permission:\n\t\treturn rejected(StalePermission, f)",
+			new:    "case m.Permission > b.Permission:\n\t\treturn rejected(StalePermission, f)",
 			tells:  []catcher{script("barrier_permission"), test("TestReview_R14")},
 		},
 		{
@@ -310,8 +310,8 @@ func eventMutants() []mutant {
 			id: "what-does-not-run-does-not-count", rules: []string{"invariant 13", "B16"},
 			breaks: "the watermark passes a dispatcher that runs nowhere",
 			file:   mark,
-			old:    "if k, ok := d.quiet.first(feed.ID); ok {",
-			new:    "if k, ok := d.quiet.first(feed.ID); ok && k.at == (Position{}) {",
+			old:    "if k, ok := d.withoutMinimum.first(feed.ID); ok {",
+			new:    "if k, ok := d.withoutMinimum.first(feed.ID); ok && k.at == (Position{}) {",
 			tells:  []catcher{test("TestField_B16")},
 		},
 		{

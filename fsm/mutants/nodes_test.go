@@ -128,8 +128,8 @@ func nodeMutants() []mutant {
 			id: "lost-destination", rules: []string{"R43"},
 			breaks: "a Move whose destination was lost goes on as if it were there",
 			file:   file,
-			old:    "ok && !op.Aborting {\n\t\t\ts.abort(op, OpFailed, ending{reason: DestinationLost",
-			new:    "ok && op.Aborting {\n\t\t\ts.abort(op, OpFailed, ending{reason: DestinationLost",
+			old:    "ok && !op.Aborting {\n\t\t\ts.abort(op, OpFailed, endCause{reason: DestinationLost",
+			new:    "ok && op.Aborting {\n\t\t\ts.abort(op, OpFailed, endCause{reason: DestinationLost",
 			tells:  []catcher{test("TestReview_R43"), test("TestField_B25")},
 		},
 		{
@@ -152,8 +152,8 @@ func nodeMutants() []mutant {
 			id: "drained-by-an-old-process", rules: []string{"B56", "drain", "invariant 8"},
 			breaks: "a drain is over by the word of a former incarnation",
 			file:   "fsm/drain.go",
-			old:    "n, v := s.current(m.Node, m.Incarnation)",
-			new:    "old, _ := s.Node(m.Node)\n\tn, v := s.current(m.Node, max(m.Incarnation, old.Incarnation))",
+			old:    "n, v := s.currentNode(m.Node, m.Incarnation)",
+			new:    "old, _ := s.Node(m.Node)\n\tn, v := s.currentNode(m.Node, max(m.Incarnation, old.Incarnation))",
 			tells:  []catcher{test("TestField_B56")},
 		},
 		{

@@ -41,7 +41,7 @@ func requestMutants() []mutant {
 			breaks: "a refusal for a stale term burns the request's id",
 			file:   "fsm/apply.go",
 			old:    "\tif v.Reason != Accepted {\n\t\tv.Index = e.Index\n",
-			new:    "\tif v.Reason != Accepted {\n\t\tv.Index = e.Index\n\t\ts.remember(p, body, v)\n",
+			new:    "\tif v.Reason != Accepted {\n\t\tv.Index = e.Index\n\t\ts.storeVerdict(p, body, v)\n",
 			tells:  []catcher{test("TestReview_R24_AStaleTerm"), script("requests"), script("terms")},
 		},
 		{

@@ -1,15 +1,12 @@
-// Package oracle tests the state machine against a slow, obvious model of its rules.
+// Package oracle tests the state machine against a simple reference model. It contains only tests.
 //
-// It knows the rules as the design states them, written a second time with plain maps and slices: no index, no
-// copy-on-write, every question answered by looking at everything. It shares with package fsm the public types of commands
-// and rows, and no code that decides. It must not know how package fsm decides, and reads its state through the public
-// methods alone. The package has nothing but tests.
+// The model implements the rules a second time with plain maps, slices and linear scans. It shares the command and row types
+// with package fsm but no decision logic, and the tests read the real state only through exported methods.
 //
-// Invariants of the tests: after every command the verdict and all visible state are those of the model, CheckInvariants
-// finds nothing, and the witness, who knows nothing but the log and what can be read, has seen no promise broken that
-// needs a memory: epochs, proofs of stops, written events, positions, watermarks.
+// After every command, the verdict and the visible state must equal the model's, and CheckInvariants must pass. A history
+// checker, the witness, also verifies properties that span entries: epochs, confirmed stops, written barriers, positions and
+// watermarks.
 //
-// Read it in this order: model_test.go (what the model keeps, and the envelope of a command), the model_ files (one for
-// each subject), compare_test.go, witness_test.go, world_test.go (the random small worlds), oracle_test.go (the
-// properties).
+// Reading order: model_test.go (the model's state and common checks), the other model_ files (one per subject),
+// compare_test.go, witness_test.go, world_test.go (the command generator), oracle_test.go (the properties).
 package oracle
