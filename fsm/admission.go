@@ -122,7 +122,7 @@ func (s *State) TraceAdmissions(f func(Cell)) { s.trace = f }
 
 // slotOf returns the dispatcher's row in the admission table.
 func (s *State) slotOf(row Dispatcher) Slot {
-	op, inSlot := s.operators.get(Operator{ID: row.Slot})
+	op, inSlot := s.operators.get(row.Slot)
 	if !inSlot {
 		if row.Phase == Running {
 			return SlotFreeRunning
@@ -170,7 +170,7 @@ func (s *State) admit(row Dispatcher, ask Ask, a admissionArgs, x entryContext) 
 	if s.trace != nil {
 		s.trace(Cell{slot, ask})
 	}
-	inSlot, _ := s.operators.get(Operator{ID: row.Slot})
+	inSlot, _ := s.operators.get(row.Slot)
 	conflict := operatorFacts(inSlot)
 	conflict.Dispatcher = row.ID // a merge holds several dispatchers; report the requested one
 	switch admissionTable()[slot][ask] {
@@ -400,9 +400,9 @@ func (s *State) startMove(row Dispatcher, a admissionArgs, x entryContext) Verdi
 
 func (m *CancelOperator) apply(s *State, x entryContext) Verdict {
 	a := admissionArgs{cancel: m.Op}
-	op, running := s.operators.get(Operator{ID: m.Op})
+	op, running := s.operators.get(m.Op)
 	if !running {
-		op, _ = s.finishedOps.get(Operator{ID: m.Op})
+		op, _ = s.finishedOps.get(m.Op)
 	}
 	row, found := s.Dispatcher(op.Dispatcher)
 	if in := s.sourcesIn(op); running && len(in) > 0 { // cancel a Merge through any of its remaining sources
@@ -416,7 +416,7 @@ func (m *CancelOperator) apply(s *State, x entryContext) Verdict {
 
 // notRunning distinguishes a finished operator from an unknown one.
 func (s *State) notRunning(id OpID) Verdict {
-	if op, ok := s.finishedOps.get(Operator{ID: id}); ok {
+	if op, ok := s.finishedOps.get(id); ok {
 		return rejected(OperatorFinished, operatorFacts(op))
 	}
 	return rejected(NoSuchOperator, Facts{Operator: id})

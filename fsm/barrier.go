@@ -306,7 +306,7 @@ func (d *data) answerPassed(row Dispatcher, t Table, key BarrierKey) Reason {
 // answerHolder counts the reports of the permission's holder until its placement has ended.
 func (d *data) answerHolder(row Dispatcher, r *BarrierReport) Reason {
 	b, open := d.Barrier(r.Key)
-	_, ended := d.endedBarriers.get(Barrier{Key: r.Key})
+	_, ended := d.endedBarriers.get(r.Key)
 	switch {
 	case ended || (open && b.Status == BarrierPassing):
 		return ReportInert

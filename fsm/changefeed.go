@@ -117,7 +117,7 @@ func (f *Changefeed) stoppedReason() Reason {
 }
 
 func (s *State) stopForPause(row Dispatcher, reason string, x entryContext) bool {
-	op, inSlot := s.operators.get(Operator{ID: row.Slot})
+	op, inSlot := s.operators.get(row.Slot)
 	switch {
 	case row.Phase == Running:
 		op = s.newOperator(s.describe(Operator{Kind: OpStop, Epoch: row.Epoch}, row), x)
@@ -196,7 +196,7 @@ func (m *ResumeChangefeed) apply(s *State, x entryContext) Verdict {
 func (s *State) checkAllStopped(feed Changefeed) Verdict {
 	for _, row := range s.dispatchersOfFeed(feed.ID) {
 		if row.Phase != Absent {
-			op, _ := s.operators.get(Operator{ID: row.Slot})
+			op, _ := s.operators.get(row.Slot)
 			return rejected(ChangefeedStopping, operatorFacts(op))
 		}
 	}

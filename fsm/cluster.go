@@ -44,7 +44,7 @@ func (m *AnnounceServer) apply(s *State, x entryContext) Verdict {
 	if m.Server == "" || len(m.Server) > maxName || len(m.Address) > maxName || m.HighestLevel == 0 {
 		return malformed("a server announces its id, its gRPC address and its highest feature level")
 	}
-	row, _ := s.servers.get(Server{ID: m.Server})
+	row, _ := s.servers.get(m.Server)
 	if row.Removed {
 		return rejected(ServerRemoved, Facts{Server: m.Server})
 	}

@@ -22,7 +22,7 @@ func (s *State) markStuck(x entryContext) {
 		if !ok || next.a > s.meta.TimeMS {
 			break
 		}
-		op, _ := s.operators.get(Operator{ID: OpID(next.b)})
+		op, _ := s.operators.get(OpID(next.b))
 		op.StuckAt = x.index
 		s.setOperator(op)
 	}

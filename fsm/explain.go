@@ -81,7 +81,7 @@ func (d *data) explainWork(e *Explanation, row Dispatcher) {
 }
 
 func (d *data) explainPlacement(e *Explanation, row Dispatcher) {
-	if op, ok := d.operators.get(Operator{ID: row.Slot}); ok {
+	if op, ok := d.operators.get(row.Slot); ok {
 		e.addf(op.Since, op.By, "%s", d.operatorText(op))
 	}
 	if row.Phase == Absent {

@@ -60,7 +60,7 @@ func (s *State) endPreviousGeneration(x entryContext) {
 	s.meta.LastRun = token(s.meta.Generation, 0)
 	s.expireRequestTimes()
 	for _, server := range slices.Collect(s.servers.all()) { // surviving servers announce themselves again
-		s.servers.drop(&s.hash, server)
+		s.servers.drop(&s.hash, server.ID)
 	}
 	var live []Node
 	for n := range s.Nodes() {

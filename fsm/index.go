@@ -23,7 +23,7 @@ func (d *derived) unindexNode(n Node) {
 }
 
 func (s *State) evictNode(n Node) {
-	s.nodes.drop(&s.hash, n)
+	s.nodes.drop(&s.hash, n.Name)
 	s.unindexNode(n)
 }
 
@@ -36,7 +36,7 @@ func (s *State) setChangefeed(f Changefeed) {
 }
 
 func (s *State) dropChangefeed(f Changefeed) {
-	s.changefeeds.drop(&s.hash, f)
+	s.changefeeds.drop(&s.hash, f.ID)
 	s.feedByName.del(f.Name)
 }
 
@@ -66,7 +66,7 @@ func (s *State) unindexTarget(t Table) {
 
 func (s *State) dropTable(t Table) {
 	s.unindexTarget(t)
-	s.tables.drop(&s.hash, t)
+	s.tables.drop(&s.hash, t.ID)
 	s.tableNames.del(t.ID)
 	s.tablesOf.del(uint64(t.Changefeed), uint64(t.ID))
 }
@@ -289,7 +289,7 @@ func (o *Operator) isIncoming() bool { return o.Kind == OpMove && !o.Moved && !o
 
 // setFinished moves an operator to the finished set and evicts the oldest beyond the retention limit.
 func (s *State) setFinished(op Operator) {
-	if running, had := s.operators.drop(&s.hash, op); had {
+	if running, had := s.operators.drop(&s.hash, op.ID); had {
 		s.unindexOperator(running)
 	}
 	s.finishedOps.put(&s.hash, op)
@@ -297,7 +297,7 @@ func (s *State) setFinished(op Operator) {
 	for range s.evictions(s.finishedOps.len(), s.meta.Policy.KeepOperators) {
 		oldest, _ := s.operatorsByEnd.first()
 		s.operatorsByEnd.del(oldest.a, oldest.b)
-		s.finishedOps.drop(&s.hash, Operator{ID: OpID(oldest.b)})
+		s.finishedOps.drop(&s.hash, OpID(oldest.b))
 	}
 }
 
@@ -307,7 +307,7 @@ func (s *State) addRecord(r PlacementRecord) {
 	r.Seq = s.meta.LastRecord
 	s.history.put(&s.hash, r)
 	s.historyByEnd.set(r.Seq, recordKey{r.Dispatcher, r.Epoch})
-	n, own := 0, PlacementRecord{Dispatcher: r.Dispatcher}
+	n, own := 0, recordKey{dispatcher: r.Dispatcher}
 	for old := range s.history.from(own) {
 		if old.Dispatcher != r.Dispatcher {
 			break
@@ -323,13 +323,13 @@ func (s *State) addRecord(r PlacementRecord) {
 	}
 	for range s.evictions(s.history.len(), s.meta.Policy.KeepHistory) {
 		_, k, _ := s.historyByEnd.oldest()
-		oldest, _ := s.history.get(PlacementRecord{Dispatcher: k.dispatcher, Epoch: k.epoch})
+		oldest, _ := s.history.get(k)
 		s.dropRecord(oldest)
 	}
 }
 
 func (s *State) dropRecord(r PlacementRecord) {
-	s.history.drop(&s.hash, r)
+	s.history.drop(&s.hash, recordKey{r.Dispatcher, r.Epoch})
 	s.historyByEnd.del(r.Seq)
 }
 
@@ -343,7 +343,7 @@ func (s *State) setBarrier(b Barrier) {
 
 // setBarrierRecord moves a barrier from the open set to the ended set.
 func (s *State) setBarrierRecord(b Barrier) {
-	s.barriers.drop(&s.hash, b)
+	s.barriers.drop(&s.hash, b.Key)
 	s.tallies.del(b.Key)
 	s.meta.LastRecord++
 	b.Seq = s.meta.LastRecord
@@ -382,6 +382,6 @@ func (d *data) oldestEvictable() (uint64, BarrierKey, bool) {
 }
 
 func (s *State) dropBarrierRecord(key BarrierKey, seq uint64) {
-	s.endedBarriers.drop(&s.hash, Barrier{Key: key})
+	s.endedBarriers.drop(&s.hash, key)
 	s.barriersByEnd.del(seq)
 }

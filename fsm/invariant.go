@@ -84,7 +84,7 @@ func (d *data) checkOperators() error {
 			continue
 		}
 		inSlots++
-		op, ok := d.operators.get(Operator{ID: row.Slot})
+		op, ok := d.operators.get(row.Slot)
 		if !ok || !op.involves(row.ID) {
 			return violated(rule, "the slot of dispatcher %d names operator %s, which is not its own", row.ID, row.Slot)
 		}
@@ -164,7 +164,7 @@ func (d *data) checkChangefeeds() error {
 			return violated("a removed changefeed drops every table", "table %d of %s", t.ID, feed.Name)
 		}
 		for row := range d.DispatchersOfTable(t.ID) {
-			op, _ := d.operators.get(Operator{ID: row.Slot})
+			op, _ := d.operators.get(row.Slot)
 			if t.Dropping && op.Kind != OpRemove {
 				return violated("after a drop nothing is started", "dispatcher %d of dropped table %d is not in a removal", row.ID, t.ID)
 			}

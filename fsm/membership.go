@@ -57,7 +57,7 @@ func (m *JoinServer) apply(s *State, x entryContext) Verdict {
 		}
 	}
 	f := Facts{Server: m.Server}
-	row, exists := s.servers.get(Server{ID: m.Server})
+	row, exists := s.servers.get(m.Server)
 	// A founding member records its directory only after the cluster has reached level 3.
 	sameDirectory := row.Directory == m.Directory || (m.Member && row.Directory == "")
 	switch {
@@ -95,7 +95,7 @@ func (m *RemoveServer) apply(s *State, _ entryContext) Verdict {
 	if v := s.RequireLevel(Level3); !v.OK() {
 		return v
 	}
-	row, exists := s.servers.get(Server{ID: m.Server})
+	row, exists := s.servers.get(m.Server)
 	if !exists {
 		return rejected(UnknownServer, Facts{Server: m.Server})
 	}
@@ -106,7 +106,7 @@ func (m *RemoveServer) apply(s *State, _ entryContext) Verdict {
 
 // ServerRemoved reports whether the server has been removed from the cluster.
 func (d *data) ServerRemoved(id ServerID) bool {
-	row, _ := d.servers.get(Server{ID: id})
+	row, _ := d.servers.get(id)
 	return row.Removed
 }
 

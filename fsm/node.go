@@ -192,7 +192,7 @@ func (s *State) endIncarnation(n Node, status NodeStatus, why endCause, x entryC
 		}
 	}
 	for id := range bound.of(uint64(n.Incarnation)) {
-		if op, ok := s.operators.get(Operator{ID: OpID(id)}); ok && !op.Aborting {
+		if op, ok := s.operators.get(OpID(id)); ok && !op.Aborting {
 			s.abort(op, OpFailed, endCause{reason: DestinationLost, detail: "the destination " + string(n.Name) + " was lost"}, x)
 		}
 	}

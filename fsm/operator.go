@@ -30,7 +30,7 @@ func (t TableRef) String() string {
 
 // finish records an operator's result. The caller has already released the dispatcher's slot.
 func (s *State) finish(id OpID, result OpResult, why endCause, x entryContext) {
-	op, ok := s.operators.get(Operator{ID: id})
+	op, ok := s.operators.get(id)
 	if !ok {
 		return
 	}
@@ -79,7 +79,7 @@ func (s *State) replaceWithRemoval(row Dispatcher, drop bool, x entryContext) Op
 // finishReplaced ends an operator that a removal has displaced. A Merge is aborted instead, and finishes once its other
 // sources have stopped; they stay unmerged.
 func (s *State) finishReplaced(old, by OpID, x entryContext) {
-	prev, ok := s.operators.get(Operator{ID: old})
+	prev, ok := s.operators.get(old)
 	if !ok || old == 0 {
 		return
 	}

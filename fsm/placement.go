@@ -165,7 +165,7 @@ func (s *State) maybeFailFeed(row Dispatcher, ordered bool, why endCause, x entr
 
 // originStopped advances the operator that was waiting for the dispatcher to stop.
 func (s *State) originStopped(row Dispatcher, id OpID, why endCause, x entryContext) {
-	op, _ := s.operators.get(Operator{ID: id})
+	op, _ := s.operators.get(id)
 	switch {
 	case op.Kind == OpRemove:
 		s.deleteDispatcher(row, x)
@@ -222,7 +222,7 @@ func (s *State) recordHistory(row Dispatcher, why endCause, x entryContext) {
 	n, _ := s.NodeOf(row.Incarnation)
 	var op Operator
 	if row.Phase == Stopping && why.failure && why.reason == "" {
-		op, _ = s.operators.get(Operator{ID: row.Slot})
+		op, _ = s.operators.get(row.Slot)
 		why.reason, why.detail = EndedByOperator, ""
 	}
 	s.addRecord(PlacementRecord{

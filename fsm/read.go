@@ -23,13 +23,13 @@ func (d *data) Servers() iter.Seq[Server] {
 }
 
 // Server returns an announced server.
-func (d *data) Server(id ServerID) (Server, bool) { return d.servers.get(Server{ID: id}) }
+func (d *data) Server(id ServerID) (Server, bool) { return d.servers.get(id) }
 
 // Nodes yields the nodes, by name.
 func (d *data) Nodes() iter.Seq[Node] { return d.nodes.all() }
 
 // Node returns a node and its newest incarnation.
-func (d *data) Node(name NodeName) (Node, bool) { return d.nodes.get(Node{Name: name}) }
+func (d *data) Node(name NodeName) (Node, bool) { return d.nodes.get(name) }
 
 // NodeOf returns the node whose newest incarnation is inc.
 func (d *data) NodeOf(inc Incarnation) (Node, bool) {
@@ -54,7 +54,7 @@ func (d *data) Changefeed(name string) (Changefeed, bool) {
 
 // ChangefeedByID returns a changefeed.
 func (d *data) ChangefeedByID(id ChangefeedID) (Changefeed, bool) {
-	return d.changefeeds.get(Changefeed{ID: id})
+	return d.changefeeds.get(id)
 }
 
 // Tables yields the tables of a changefeed, oldest first, those being dropped included.
@@ -70,7 +70,7 @@ func (d *data) Tables(feed ChangefeedID) iter.Seq[Table] {
 }
 
 // Table returns a table.
-func (d *data) Table(id TableID) (Table, bool) { return d.tables.get(Table{ID: id}) }
+func (d *data) Table(id TableID) (Table, bool) { return d.tables.get(id) }
 
 // TableNamed looks up a changefeed's table by name, ignoring tables that are being dropped.
 func (d *data) TableNamed(feed Changefeed, schema, name string) (Table, bool) {
@@ -175,15 +175,15 @@ func (d *data) HeldBy(row Dispatcher) (Operator, bool) {
 		return Operator{}, false
 	}
 	h, _ := d.Dispatcher(holder)
-	return d.operators.get(Operator{ID: h.Slot})
+	return d.operators.get(h.Slot)
 }
 
 // Operator returns a running operator or a retained finished one.
 func (d *data) Operator(id OpID) (Operator, bool) {
-	if op, ok := d.operators.get(Operator{ID: id}); ok {
+	if op, ok := d.operators.get(id); ok {
 		return op, true
 	}
-	return d.finishedOps.get(Operator{ID: id})
+	return d.finishedOps.get(id)
 }
 
 // Operators yields the running operators, oldest first.
@@ -196,7 +196,7 @@ func (d *data) OperatorCount() int { return d.operators.len() }
 func (d *data) FinishedOperators() iter.Seq[Operator] {
 	return func(yield func(Operator) bool) {
 		for p := range d.operatorsByEnd.tree.Backward() {
-			op, _ := d.finishedOps.get(Operator{ID: OpID(p.b)})
+			op, _ := d.finishedOps.get(OpID(p.b))
 			if !yield(op) {
 				return
 			}
@@ -207,7 +207,7 @@ func (d *data) FinishedOperators() iter.Seq[Operator] {
 // History yields a dispatcher's retained past placements, oldest first, even if the dispatcher has been deleted.
 func (d *data) History(id DispatcherID) iter.Seq[PlacementRecord] {
 	return func(yield func(PlacementRecord) bool) {
-		d.history.from(PlacementRecord{Dispatcher: id})(func(r PlacementRecord) bool {
+		d.history.from(recordKey{dispatcher: id})(func(r PlacementRecord) bool {
 			if r.Operator != 0 {
 				r.Detail = r.OperatorKind.String() + " " + r.Operator.String()
 			}
@@ -223,7 +223,7 @@ func (d *data) Load(inc Incarnation) Load {
 }
 
 // Request returns the stored verdict of a request.
-func (d *data) Request(id RequestID) (Request, bool) { return d.requests.get(Request{ID: id}) }
+func (d *data) Request(id RequestID) (Request, bool) { return d.requests.get(id) }
 
 // Barriers yields the open barriers of a changefeed, in key order.
 func (d *data) Barriers(feed ChangefeedID) iter.Seq[Barrier] {
@@ -231,25 +231,25 @@ func (d *data) Barriers(feed ChangefeedID) iter.Seq[Barrier] {
 		if d.barriers.len() == 0 {
 			return
 		}
-		d.barriers.from(Barrier{Key: BarrierKey{Changefeed: feed}})(func(b Barrier) bool {
+		d.barriers.from(BarrierKey{Changefeed: feed})(func(b Barrier) bool {
 			return b.Key.Changefeed == feed && yield(b)
 		})
 	}
 }
 
 // Barrier returns an open barrier.
-func (d *data) Barrier(key BarrierKey) (Barrier, bool) { return d.barriers.get(Barrier{Key: key}) }
+func (d *data) Barrier(key BarrierKey) (Barrier, bool) { return d.barriers.get(key) }
 
 // BarrierRecord returns the retained record of an ended barrier.
 func (d *data) BarrierRecord(key BarrierKey) (Barrier, bool) {
-	return d.endedBarriers.get(Barrier{Key: key})
+	return d.endedBarriers.get(key)
 }
 
 // BarrierRecords yields the retained ended barriers, most recently ended first.
 func (d *data) BarrierRecords() iter.Seq[Barrier] {
 	return func(yield func(Barrier) bool) {
 		for _, key := range d.barriersByEnd.tree.Backward() {
-			r, _ := d.endedBarriers.get(Barrier{Key: key})
+			r, _ := d.endedBarriers.get(key)
 			if !yield(r) {
 				return
 			}

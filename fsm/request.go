@@ -29,7 +29,7 @@ func (s *State) deduplicate(p *Proposal, body Digest) (Verdict, bool) {
 	if len(p.Request) > MaxRequestID {
 		return reject(Malformed, Facts{Detail: "request id is longer than 64 bytes"})
 	}
-	if known, ok := s.requests.get(Request{ID: p.Request}); ok {
+	if known, ok := s.requests.get(p.Request); ok {
 		if known.Body != body {
 			return reject(RequestIDReused, Facts{Have: known.Verdict.Index})
 		}
@@ -71,12 +71,12 @@ func (s *State) evictRequests() {
 		if !ok {
 			return
 		}
-		oldest, _ := s.requests.get(Request{ID: id})
+		oldest, _ := s.requests.get(id)
 		aged := s.meta.TimeMS-oldest.KeptMS > s.meta.Policy.KeepRequestsMS
 		if !aged && s.requests.len() <= int(s.meta.Policy.KeepRequests) {
 			return
 		}
-		s.requests.drop(&s.hash, oldest)
+		s.requests.drop(&s.hash, id)
 		s.requestsBySeq.del(seq)
 		s.meta.RequestFloorMS = max(s.meta.RequestFloorMS, oldest.TimeMS+1)
 	}

@@ -50,7 +50,7 @@ func (b *Barrier) irreversible() bool {
 // recordsOf yields a changefeed's retained barrier records of all runs, in key order.
 func (d *data) recordsOf(feed ChangefeedID) iter.Seq[Barrier] {
 	return func(yield func(Barrier) bool) {
-		d.endedBarriers.from(Barrier{Key: BarrierKey{Changefeed: feed}})(func(b Barrier) bool {
+		d.endedBarriers.from(BarrierKey{Changefeed: feed})(func(b Barrier) bool {
 			return b.Key.Changefeed == feed && yield(b)
 		})
 	}

@@ -57,17 +57,17 @@ func (t *rowset[K, R]) clone() rowset[K, R] {
 	return c
 }
 
-func (t *rowset[K, R]) get(probe R) (R, bool) { return t.tree.Get(t.key(probe)) }
-func (t *rowset[K, R]) len() int              { return t.tree.Len() }
+func (t *rowset[K, R]) get(key K) (R, bool) { return t.tree.Get(key) }
+func (t *rowset[K, R]) len() int            { return t.tree.Len() }
 
 // all yields the rows in key order; the set must not change during iteration.
 func (t *rowset[K, R]) all() iter.Seq[R] {
 	return func(yield func(R) bool) { t.tree.All()(func(_ K, r R) bool { return yield(r) }) }
 }
 
-// from yields the rows that are not before probe, in key order; the set must not change during iteration.
-func (t *rowset[K, R]) from(probe R) iter.Seq[R] {
-	return func(yield func(R) bool) { t.tree.From(t.key(probe))(func(_ K, r R) bool { return yield(r) }) }
+// from yields the rows at or after key, in order; the set must not change during iteration.
+func (t *rowset[K, R]) from(key K) iter.Seq[R] {
+	return func(yield func(R) bool) { t.tree.From(key)(func(_ K, r R) bool { return yield(r) }) }
 }
 
 func (t *rowset[K, R]) digest(h *hasher, r R) Digest {
@@ -86,9 +86,9 @@ func (t *rowset[K, R]) put(h *hasher, r R) (old R, had bool) {
 	return old, had
 }
 
-// drop removes the row with probe's key and keeps the hash.
-func (t *rowset[K, R]) drop(h *hasher, probe R) (old R, had bool) {
-	if old, had = t.tree.Delete(t.key(probe)); had {
+// drop removes the row with the key and returns it.
+func (t *rowset[K, R]) drop(h *hasher, key K) (old R, had bool) {
+	if old, had = t.tree.Delete(key); had {
 		h.sum.sub(t.digest(h, old))
 	}
 	return old, had

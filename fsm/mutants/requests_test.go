@@ -8,8 +8,8 @@ func requestMutants() []mutant {
 			id: "answers-not-looked-up", rules: []string{"invariant 16", "B75"},
 			breaks: "a request that is sent again is carried out again",
 			file:   file,
-			old:    "known, ok := s.requests.get(Request{ID: p.Request}); ok {",
-			new:    "known, ok := s.requests.get(Request{ID: p.Request}); ok && !known.Verdict.OK() {",
+			old:    "known, ok := s.requests.get(p.Request); ok {",
+			new:    "known, ok := s.requests.get(p.Request); ok && !known.Verdict.OK() {",
 			tells:  []catcher{test("TestReview_R24"), test("TestField_B01"), script("requests")},
 		},
 		{
