@@ -2,49 +2,6 @@ package fsm
 
 import "github.com/weir-project/weir/fsm/internal/wire"
 
-// CommandKind numbers the commands in the log. The numbers are part of the log format.
-type CommandKind uint8
-
-// The kinds of commands.
-const (
-	KindBeginTerm CommandKind = iota + 1
-	KindBeginGeneration
-	KindAnnounceServer
-	KindSetFeatureLevel
-	KindSetPolicy
-	KindTick
-	KindRegisterNode
-	KindGoodbye
-	KindFenceNode
-	KindExpireNode
-	KindCreateChangefeed
-	KindPauseChangefeed
-	KindResumeChangefeed
-	KindRemoveChangefeed
-	KindAddTables
-	KindDropTables
-	KindAdmitOperator
-	KindCancelOperator
-	KindReportPlacements
-	KindUpdateChangefeed
-	KindAdmitMany
-	KindStartDrain
-	KindClearDrain
-	KindConfirmDrain
-	KindReportBarrier
-	KindDecideBarrier
-	KindAdvanceCheckpoint
-	KindReportExit
-	KindUpdatePolicy
-	KindJoinServer
-	KindRemoveServer
-	KindReserveChangefeed
-	KindCommitChangefeed
-	KindAdvanceCleanup
-	KindAbandonChangefeed
-	KindRecordVerdict
-)
-
 // Command is a change to the state. The proposer chooses every nondeterministic value, so the result depends only on the
 // command and the state.
 type Command interface {
@@ -54,56 +11,6 @@ type Command interface {
 	Code(c *wire.Coder)
 	// apply validates the command and then updates s. A rejected command leaves s unchanged.
 	apply(s *State, x entryContext) Verdict
-}
-
-// NewCommand returns an empty command of the kind to decode into; ok is false if this version does not know the kind.
-func NewCommand(kind CommandKind) (cmd Command, ok bool) {
-	if make, known := commandKinds()[kind]; known {
-		return make(), true
-	}
-	return nil, false
-}
-
-// commandKinds lists every command that this version knows.
-func commandKinds() map[CommandKind]func() Command {
-	return map[CommandKind]func() Command{
-		KindBeginTerm:         func() Command { return &BeginTerm{} },
-		KindBeginGeneration:   func() Command { return &BeginGeneration{} },
-		KindAnnounceServer:    func() Command { return &AnnounceServer{} },
-		KindSetFeatureLevel:   func() Command { return &SetFeatureLevel{} },
-		KindSetPolicy:         func() Command { return &SetPolicy{} },
-		KindTick:              func() Command { return &Tick{} },
-		KindRegisterNode:      func() Command { return &RegisterNode{} },
-		KindGoodbye:           func() Command { return &Goodbye{} },
-		KindFenceNode:         func() Command { return &FenceNode{} },
-		KindExpireNode:        func() Command { return &ExpireNode{} },
-		KindCreateChangefeed:  func() Command { return &CreateChangefeed{} },
-		KindPauseChangefeed:   func() Command { return &PauseChangefeed{} },
-		KindResumeChangefeed:  func() Command { return &ResumeChangefeed{} },
-		KindRemoveChangefeed:  func() Command { return &RemoveChangefeed{} },
-		KindAddTables:         func() Command { return &AddTables{} },
-		KindDropTables:        func() Command { return &DropTables{} },
-		KindAdmitOperator:     func() Command { return &AdmitOperator{} },
-		KindCancelOperator:    func() Command { return &CancelOperator{} },
-		KindReportPlacements:  func() Command { return &ReportPlacements{} },
-		KindUpdateChangefeed:  func() Command { return &UpdateChangefeed{} },
-		KindAdmitMany:         func() Command { return &AdmitMany{} },
-		KindStartDrain:        func() Command { return &StartDrain{} },
-		KindClearDrain:        func() Command { return &ClearDrain{} },
-		KindConfirmDrain:      func() Command { return &ConfirmDrain{} },
-		KindReportBarrier:     func() Command { return &ReportBarrier{} },
-		KindDecideBarrier:     func() Command { return &DecideBarrier{} },
-		KindAdvanceCheckpoint: func() Command { return &AdvanceCheckpoint{} },
-		KindReportExit:        func() Command { return &ReportExit{} },
-		KindUpdatePolicy:      func() Command { return &UpdatePolicy{} },
-		KindJoinServer:        func() Command { return &JoinServer{} },
-		KindRemoveServer:      func() Command { return &RemoveServer{} },
-		KindReserveChangefeed: func() Command { return &ReserveChangefeed{} },
-		KindCommitChangefeed:  func() Command { return &CommitChangefeed{} },
-		KindAdvanceCleanup:    func() Command { return &AdvanceCleanup{} },
-		KindAbandonChangefeed: func() Command { return &AbandonChangefeed{} },
-		KindRecordVerdict:     func() Command { return &RecordVerdict{} },
-	}
 }
 
 // Proposal is a command and the metadata added by its proposer.

@@ -5,63 +5,6 @@ import "github.com/weir-project/weir/fsm/internal/wire"
 // The field order in this file is the log format, pinned by the golden files of fsm/logcodec. New fields are only appended,
 // in a new format version.
 
-// Kind implements [Command].
-func (*BeginTerm) Kind() CommandKind { return KindBeginTerm }
-
-// Kind implements [Command].
-func (*BeginGeneration) Kind() CommandKind { return KindBeginGeneration }
-
-// Kind implements [Command].
-func (*AnnounceServer) Kind() CommandKind { return KindAnnounceServer }
-
-// Kind implements [Command].
-func (*SetFeatureLevel) Kind() CommandKind { return KindSetFeatureLevel }
-
-// Kind implements [Command].
-func (*SetPolicy) Kind() CommandKind { return KindSetPolicy }
-
-// Kind implements [Command].
-func (*Tick) Kind() CommandKind { return KindTick }
-
-// Kind implements [Command].
-func (*RegisterNode) Kind() CommandKind { return KindRegisterNode }
-
-// Kind implements [Command].
-func (*Goodbye) Kind() CommandKind { return KindGoodbye }
-
-// Kind implements [Command].
-func (*FenceNode) Kind() CommandKind { return KindFenceNode }
-
-// Kind implements [Command].
-func (*ExpireNode) Kind() CommandKind { return KindExpireNode }
-
-// Kind implements [Command].
-func (*CreateChangefeed) Kind() CommandKind { return KindCreateChangefeed }
-
-// Kind implements [Command].
-func (*PauseChangefeed) Kind() CommandKind { return KindPauseChangefeed }
-
-// Kind implements [Command].
-func (*ResumeChangefeed) Kind() CommandKind { return KindResumeChangefeed }
-
-// Kind implements [Command].
-func (*RemoveChangefeed) Kind() CommandKind { return KindRemoveChangefeed }
-
-// Kind implements [Command].
-func (*AddTables) Kind() CommandKind { return KindAddTables }
-
-// Kind implements [Command].
-func (*DropTables) Kind() CommandKind { return KindDropTables }
-
-// Kind implements [Command].
-func (*AdmitOperator) Kind() CommandKind { return KindAdmitOperator }
-
-// Kind implements [Command].
-func (*CancelOperator) Kind() CommandKind { return KindCancelOperator }
-
-// Kind implements [Command].
-func (*ReportPlacements) Kind() CommandKind { return KindReportPlacements }
-
 // Code implements [Command].
 func (m *BeginTerm) Code(c *wire.Coder) { wire.Str(c, &m.Server) }
 
@@ -223,33 +166,6 @@ func (m *ReportPlacements) Code(c *wire.Coder) {
 	})
 }
 
-// Kind implements [Command].
-func (*UpdateChangefeed) Kind() CommandKind { return KindUpdateChangefeed }
-
-// Kind implements [Command].
-func (*AdmitMany) Kind() CommandKind { return KindAdmitMany }
-
-// Kind implements [Command].
-func (*StartDrain) Kind() CommandKind { return KindStartDrain }
-
-// Kind implements [Command].
-func (*ClearDrain) Kind() CommandKind { return KindClearDrain }
-
-// Kind implements [Command].
-func (*ConfirmDrain) Kind() CommandKind { return KindConfirmDrain }
-
-// Kind implements [Command].
-func (*ReportBarrier) Kind() CommandKind { return KindReportBarrier }
-
-// Kind implements [Command].
-func (*DecideBarrier) Kind() CommandKind { return KindDecideBarrier }
-
-// Kind implements [Command].
-func (*AdvanceCheckpoint) Kind() CommandKind { return KindAdvanceCheckpoint }
-
-// Kind implements [Command].
-func (*ReportExit) Kind() CommandKind { return KindReportExit }
-
 // Code implements [Command].
 func (m *ReportExit) Code(c *wire.Coder) {
 	wire.Str(c, &m.Node)
@@ -348,9 +264,6 @@ func (m *AdvanceCheckpoint) Code(c *wire.Coder) {
 		n.Minimum.code(c)
 	})
 }
-
-// Kind implements [Command].
-func (*UpdatePolicy) Kind() CommandKind { return KindUpdatePolicy }
 
 // Code implements [Command].
 func (m *UpdatePolicy) Code(c *wire.Coder) {

@@ -34,9 +34,6 @@ type JoinServer struct {
 	Member bool
 }
 
-// Kind implements [Command].
-func (*JoinServer) Kind() CommandKind { return KindJoinServer }
-
 // Code implements [Command].
 func (m *JoinServer) Code(c *wire.Coder) {
 	wire.Str(c, &m.Server)
@@ -81,9 +78,6 @@ type RemoveServer struct {
 	// Done is set by the leader once the server is out of the Raft configuration.
 	Done bool
 }
-
-// Kind implements [Command].
-func (*RemoveServer) Kind() CommandKind { return KindRemoveServer }
 
 // Code implements [Command].
 func (m *RemoveServer) Code(c *wire.Coder) {

@@ -64,24 +64,6 @@ func (w GenerationWhy) String() string {
 	return enumName([]string{GenerationBootstrap: "bootstrap", GenerationRestore: "restore", GenerationRecover: "recover"}, w)
 }
 
-// String returns the command's name.
-func (k CommandKind) String() string {
-	return enumName([]string{
-		KindBeginTerm: "begin-term", KindBeginGeneration: "begin-generation", KindAnnounceServer: "announce-server",
-		KindSetFeatureLevel: "set-feature-level", KindSetPolicy: "set-policy", KindTick: "tick",
-		KindRegisterNode: "register-node", KindGoodbye: "goodbye", KindFenceNode: "fence-node", KindExpireNode: "expire-node",
-		KindCreateChangefeed: "create-changefeed", KindPauseChangefeed: "pause-changefeed",
-		KindResumeChangefeed: "resume-changefeed", KindRemoveChangefeed: "remove-changefeed", KindAddTables: "add-tables",
-		KindDropTables: "drop-tables", KindAdmitOperator: "admit-operator", KindCancelOperator: "cancel-operator",
-		KindReportPlacements: "report-placements", KindUpdateChangefeed: "update-changefeed", KindAdmitMany: "admit-many",
-		KindStartDrain: "start-drain", KindClearDrain: "clear-drain", KindConfirmDrain: "confirm-drain",
-		KindReportBarrier: "report-barrier", KindDecideBarrier: "decide-barrier", KindAdvanceCheckpoint: "advance-checkpoint",
-		KindReportExit: "report-exit", KindUpdatePolicy: "update-policy", KindJoinServer: "join-server", KindRemoveServer: "remove-server",
-		KindReserveChangefeed: "reserve-changefeed", KindCommitChangefeed: "commit-changefeed", KindAdvanceCleanup: "advance-cleanup",
-		KindAbandonChangefeed: "abandon-changefeed", KindRecordVerdict: "record-verdict",
-	}, k)
-}
-
 // String returns the influence's name.
 func (i Influence) String() string {
 	return enumName([]string{InfluenceTables: "tables", InfluenceSchema: "schema", InfluenceAll: "all"}, i)

@@ -29,9 +29,6 @@ func (v Verdict) Code() string {
 	return v.Reason.String()
 }
 
-// Kind implements [Command].
-func (*RecordVerdict) Kind() CommandKind { return KindRecordVerdict }
-
 // Code implements [Command].
 func (m *RecordVerdict) Code(c *wire.Coder) {
 	wire.Uint8(c, &m.Reason)

@@ -74,9 +74,6 @@ func (d *data) AwaitsCleanup(feed Changefeed) bool {
 // ReserveChangefeed takes a changefeed's name before its slot is created. It is rejected whenever Create would be.
 type ReserveChangefeed struct{ Create CreateChangefeed }
 
-// Kind implements [Command].
-func (*ReserveChangefeed) Kind() CommandKind { return KindReserveChangefeed }
-
 // Code implements [Command].
 func (m *ReserveChangefeed) Code(c *wire.Coder) { m.Create.Code(c) }
 
@@ -101,9 +98,6 @@ type CommitChangefeed struct {
 	ID     ChangefeedID
 	Create CreateChangefeed
 }
-
-// Kind implements [Command].
-func (*CommitChangefeed) Kind() CommandKind { return KindCommitChangefeed }
 
 // Code implements [Command].
 func (m *CommitChangefeed) Code(c *wire.Coder) {
@@ -141,9 +135,6 @@ type AdvanceCleanup struct {
 	Reason, Detail string
 }
 
-// Kind implements [Command].
-func (*AdvanceCleanup) Kind() CommandKind { return KindAdvanceCleanup }
-
 // Code implements [Command].
 func (m *AdvanceCleanup) Code(c *wire.Coder) {
 	wire.Uint(c, &m.ID)
@@ -178,9 +169,6 @@ type AbandonChangefeed struct {
 	// ID, unless zero, must be the changefeed's.
 	ID ChangefeedID
 }
-
-// Kind implements [Command].
-func (*AbandonChangefeed) Kind() CommandKind { return KindAbandonChangefeed }
 
 // Code implements [Command].
 func (m *AbandonChangefeed) Code(c *wire.Coder) {
