@@ -209,26 +209,6 @@ func (s *State) nextRun() uint64 {
 	return s.meta.LastRun
 }
 
-// rewind starts a new run at from, voiding the open barriers and resetting every position.
-func (s *State) rewind(feed Changefeed, from Position, x entryContext) Changefeed {
-	var open []Barrier
-	for b := range s.Barriers(feed.ID) {
-		open = append(open, b)
-	}
-	for _, b := range open {
-		b.Notes = "the changefeed was set back to " + from.String()
-		s.endBarrier(b, BarrierVoid, x)
-	}
-	for _, row := range s.dispatchersOfFeed(feed.ID) {
-		row.Position = from
-		s.setDispatcher(row)
-	}
-	feed.Run = s.nextRun()
-	feed.Watermark, feed.WatermarkAt, feed.Chain, feed.Granted = from, x.index, Position{}, Position{}
-	feed.SyncPointAfter = from
-	return feed
-}
-
 func (m *UpdateChangefeed) apply(s *State, x entryContext) Verdict {
 	feed, v := s.feedNamed(m.Name)
 	switch {
@@ -254,33 +234,6 @@ func (m *UpdateChangefeed) apply(s *State, x entryContext) Verdict {
 	}
 	s.setChangefeed(feed)
 	return v
-}
-
-// endSyncPoints ends the open sync points before the interval changes. No dispatcher will block at their keys again, so the
-// barrier chain continues from the trigger's own position.
-func (s *State) endSyncPoints(feed Changefeed, x entryContext) Changefeed {
-	var open []Barrier
-	for b := range s.Barriers(feed.ID) {
-		if b.Key.At.Stage == StageSyncPoint {
-			open = append(open, b)
-		}
-	}
-	for _, b := range open {
-		b.Notes = "the distance of sync points was changed"
-		result := b.Result
-		if result == 0 {
-			result = BarrierVoid
-		}
-		s.endBarrier(b, result, x)
-	}
-	if row, _ := s.Dispatcher(feed.Trigger); row.Position.Less(feed.Chain) {
-		feed.Chain = row.Position
-	}
-	feed.SyncPointAfter = feed.Watermark
-	for _, row := range s.dispatchersOfFeed(feed.ID) {
-		feed.SyncPointAfter = feed.SyncPointAfter.Max(row.Position)
-	}
-	return feed
 }
 
 // Removal drops every table. The changefeed keeps its name until its dispatchers have stopped and its source is cleaned up.

@@ -29,12 +29,6 @@ func (d *data) RequireLevel(level uint32) Verdict {
 // model checking. The setting is in neither the log nor snapshots, so a replica must never use it.
 func (s *State) SimulateLevel(level uint32) { s.simulatedLevel = level }
 
-func accepted(f Facts) Verdict { return Verdict{Reason: Accepted, Facts: f} }
-
-func rejected(r Reason, f Facts) Verdict { return Verdict{Reason: r, Facts: f} }
-
-func malformed(detail string) Verdict { return rejected(Malformed, Facts{Detail: detail}) }
-
 func (m *BeginTerm) apply(s *State, x entryContext) Verdict {
 	s.meta.Term, s.meta.Leader, s.meta.BeganAt = x.term, m.Server, x.index
 	return accepted(Facts{Term: x.term, Server: m.Server})

@@ -1,25 +1,44 @@
-// Package fsm is Weir's state machine: every rule of the system, and nothing else.
+// Package fsm is Weir's replicated state machine. It holds the scheduling state and the rules that change it.
 //
-// It knows servers, nodes and their incarnations, changefeeds, tables, dispatchers and their placements, operators,
-// barriers, watermarks, request ids, time as the log carries it, and the orders that follow from all of that. It must
-// not know clocks, I/O, goroutines, locks, randomness, logging, transport, or who calls it: the same entries give the
-// same verdicts and the same state on every server, for ever.
+// The package is deterministic: the same log entries produce the same verdicts and the same state on every server. It uses
+// no clocks, I/O, goroutines, locks, randomness or logging, and time advances only through [Tick] commands. The state
+// changes only in [State.Apply]. Readers take a [View], a copy-on-write snapshot that costs O(1).
 //
-// Read it in this order: ids.go and position.go (words), command.go and barrier_types.go (what can be asked and said),
-// verdict.go (what is answered), state.go and rows.go (what is kept), apply.go (one entry); then one file per subject:
+// # Reading order
 //
-//	node.go, drain.go             incarnations, and taking a node's work away
-//	cluster.go, generation.go     terms, servers, limits; the lives of a cluster
-//	changefeed.go, table.go       jobs and what belongs to them
-//	admission.go                  the table of what may start
-//	operator.go, placement.go     what an operator does as reports come in
-//	span_change.go                splits and merges
-//	barrier.go, event.go          events: who waits, who writes, what they change
-//	checkpoint.go                 watermarks
-//	deadline.go                   what has waited too long
-//	orders.go                     what each node should be doing
-//	explain.go, fork.go           why things stand so, and what would happen if
-//	invariant.go                  what always holds
+// The data model, and the path of one log entry:
 //
-// State changes only in [State.Apply]. Readers take a [View], a copy-on-write snapshot in O(1).
+//	ids.go, position.go, span.go   identifiers, stream positions, key ranges
+//	rows.go, state.go              the state
+//	command.go, verdict.go         commands and their results
+//	apply.go, request.go           applying an entry; deduplicating retries
+//
+// Scheduling:
+//
+//	changefeed.go, table.go        the lifecycle of changefeeds and tables
+//	node.go, exit.go, drain.go     incarnations, leases, process exits, drains
+//	admission.go                   the table that allows one operator per dispatcher
+//	operator.go, placement.go      how reports advance an operator
+//	split_merge.go                 operators that change spans
+//	orders.go, deadline.go         orders for nodes; stuck operators and barriers
+//
+// Barriers and progress:
+//
+//	barrier_types.go, barrier.go   the lifecycle of a barrier and its write permission
+//	barrier_report.go              validating and recording reports
+//	barrier_effects.go             participants; tables added, dropped and renamed by DDL
+//	sync_point.go                  periodic barriers
+//	watermark.go, rewind.go        advancing and rewinding a changefeed
+//
+// Administration:
+//
+//	cluster.go, membership.go      leader terms, feature levels, servers
+//	generation.go                  bootstrap, restore, recovery
+//	policy.go, retention.go        limits and eviction
+//	source_cleanup.go              the lifecycle of replication slots
+//	recorded.go                    verdicts decided outside the state machine
+//
+// invariant.go states what these rules guarantee. The remaining files are for reference: queries (read.go, fork.go),
+// text for users (reason.go, sentence.go, explain.go, names.go), storage (rowset.go, index.go, index_types.go, digest.go)
+// and encoding (command_kind.go, codec_command.go, codec_row.go, snapshot.go).
 package fsm

@@ -83,21 +83,3 @@ func (m *ReportExit) apply(s *State, x entryContext) Verdict {
 	}
 	return v
 }
-
-// stamped is a command with fields that the proposer sets. They may differ between retries of one request.
-type stamped interface {
-	// unstamped returns a copy with those fields cleared.
-	unstamped() Command
-}
-
-func (m *RegisterNode) unstamped() Command {
-	c := *m
-	c.Gone.WaitedMS = 0
-	return &c
-}
-
-func (m *ReportExit) unstamped() Command {
-	c := *m
-	c.Exit.WaitedMS = 0
-	return &c
-}

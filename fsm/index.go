@@ -275,63 +275,8 @@ func (o *Operator) reserves() int {
 	return len(o.Spans) - 1
 }
 
-// evictions returns the number of rows to evict after one was added. Level 1 evicts at most one, and so never shrinks to a
-// lowered limit.
-func (d *data) evictions(have int, keep uint32) int {
-	if !d.atLevel(Level2) {
-		return min(have-int(keep), 1)
-	}
-	return min(have-int(keep), maxEvictions)
-}
-
 // isIncoming reports whether the operator is a Move that has yet to start its destination.
 func (o *Operator) isIncoming() bool { return o.Kind == OpMove && !o.Moved && !o.Aborting }
-
-// setFinished moves an operator to the finished set and evicts the oldest beyond the retention limit.
-func (s *State) setFinished(op Operator) {
-	if running, had := s.operators.drop(&s.hash, op.ID); had {
-		s.unindexOperator(running)
-	}
-	s.finishedOps.put(&s.hash, op)
-	s.operatorsByEnd.add(op.Ended, uint64(op.ID))
-	for range s.evictions(s.finishedOps.len(), s.meta.Policy.KeepOperators) {
-		oldest, _ := s.operatorsByEnd.first()
-		s.operatorsByEnd.del(oldest.a, oldest.b)
-		s.finishedOps.drop(&s.hash, OpID(oldest.b))
-	}
-}
-
-// addRecord appends to the placement history and enforces the per-dispatcher and total retention limits.
-func (s *State) addRecord(r PlacementRecord) {
-	s.meta.LastRecord++
-	r.Seq = s.meta.LastRecord
-	s.history.put(&s.hash, r)
-	s.historyByEnd.set(r.Seq, recordKey{r.Dispatcher, r.Epoch})
-	n, own := 0, recordKey{dispatcher: r.Dispatcher}
-	for old := range s.history.from(own) {
-		if old.Dispatcher != r.Dispatcher {
-			break
-		}
-		n++
-	}
-	for range s.evictions(n, s.meta.Policy.KeepHistoryEach) {
-		var first PlacementRecord
-		for first = range s.history.from(own) {
-			break
-		}
-		s.dropRecord(first)
-	}
-	for range s.evictions(s.history.len(), s.meta.Policy.KeepHistory) {
-		_, k, _ := s.historyByEnd.oldest()
-		oldest, _ := s.history.get(k)
-		s.dropRecord(oldest)
-	}
-}
-
-func (s *State) dropRecord(r PlacementRecord) {
-	s.history.drop(&s.hash, recordKey{r.Dispatcher, r.Epoch})
-	s.historyByEnd.del(r.Seq)
-}
 
 // setBarrier stores an open barrier, marks it dirty, and computes its tally if it is new.
 func (s *State) setBarrier(b Barrier) {
@@ -339,49 +284,4 @@ func (s *State) setBarrier(b Barrier) {
 		s.tallies.set(s.recount(b))
 	}
 	s.markDirty(b.Key)
-}
-
-// setBarrierRecord moves a barrier from the open set to the ended set.
-func (s *State) setBarrierRecord(b Barrier) {
-	s.barriers.drop(&s.hash, b.Key)
-	s.tallies.del(b.Key)
-	s.meta.LastRecord++
-	b.Seq = s.meta.LastRecord
-	s.endedBarriers.put(&s.hash, b)
-	s.barriersByEnd.set(b.Seq, b.Key)
-	s.evictBarriers()
-}
-
-// evictBarriers evicts the oldest records beyond the retention limit. It keeps those above the watermark of a current run,
-// which a dispatcher may still report.
-func (s *State) evictBarriers() {
-	for range maxEvictions {
-		if s.endedBarriers.len() <= int(s.meta.Policy.KeepBarriers) {
-			return
-		}
-		seq, key, ok := s.oldestEvictable()
-		if !ok {
-			return
-		}
-		s.raiseRewindFloor(key)
-		s.dropBarrierRecord(key, seq)
-	}
-}
-
-// oldestEvictable finds the next barrier record to evict. Level 1 considers only the oldest, so one paused changefeed
-// can stop eviction for all.
-func (d *data) oldestEvictable() (uint64, BarrierKey, bool) {
-	for seq, key := range d.barriersByEnd.tree.All() {
-		feed, found := d.ChangefeedByID(key.Changefeed)
-		needed := found && feed.Run == key.Run && feed.Watermark.Less(key.At)
-		if !needed || !d.atLevel(Level2) {
-			return seq, key, !needed
-		}
-	}
-	return 0, BarrierKey{}, false
-}
-
-func (s *State) dropBarrierRecord(key BarrierKey, seq uint64) {
-	s.endedBarriers.drop(&s.hash, key)
-	s.barriersByEnd.del(seq)
 }

@@ -1,7 +1,5 @@
 package fsm
 
-import "github.com/weir-project/weir/fsm/internal/wire"
-
 // The state records which servers should be members. The leader changes the Raft configuration to match, so a join or a
 // removal survives a leader change.
 
@@ -16,13 +14,6 @@ type Membership struct {
 	Removed bool
 }
 
-func (m *Membership) code(c *wire.Coder) {
-	wire.Str(c, &m.RaftAddress)
-	wire.Str(c, &m.Directory)
-	c.Bool(&m.Leaving)
-	c.Bool(&m.Removed)
-}
-
 // JoinServer adds a server or updates a member's addresses. It is idempotent. It must not be proposed below [Level3].
 type JoinServer struct {
 	Server       ServerID
@@ -32,16 +23,6 @@ type JoinServer struct {
 	HighestLevel uint32
 	// Member is set by a server that already has the log.
 	Member bool
-}
-
-// Code implements [Command].
-func (m *JoinServer) Code(c *wire.Coder) {
-	wire.Str(c, &m.Server)
-	wire.Str(c, &m.Address)
-	wire.Str(c, &m.RaftAddress)
-	wire.Str(c, &m.Directory)
-	wire.Uint32(c, &m.HighestLevel)
-	c.Bool(&m.Member)
 }
 
 func (m *JoinServer) apply(s *State, x entryContext) Verdict {
@@ -79,12 +60,6 @@ type RemoveServer struct {
 	Done bool
 }
 
-// Code implements [Command].
-func (m *RemoveServer) Code(c *wire.Coder) {
-	wire.Str(c, &m.Server)
-	c.Bool(&m.Done)
-}
-
 func (m *RemoveServer) apply(s *State, _ entryContext) Verdict {
 	if v := s.RequireLevel(Level3); !v.OK() {
 		return v
@@ -102,19 +77,4 @@ func (m *RemoveServer) apply(s *State, _ entryContext) Verdict {
 func (d *data) ServerRemoved(id ServerID) bool {
 	row, _ := d.servers.get(id)
 	return row.Removed
-}
-
-func serverSentences() map[Reason]func(Facts) string {
-	return map[Reason]func(Facts) string{
-		UnknownServer: func(f Facts) string {
-			return "server " + string(f.Server) + " is not a member; list the members with: weir cluster members"
-		},
-		ServerExists: func(f Facts) string {
-			return "server " + string(f.Server) + " is already a member with another data directory; join under a new id, " +
-				"and if that directory is lost, first run: weir cluster remove " + string(f.Server)
-		},
-		ServerRemoved: func(f Facts) string {
-			return "server " + string(f.Server) + " was removed from the cluster; to add the machine again, use --join with a new id and an empty data directory"
-		},
-	}
 }

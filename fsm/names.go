@@ -104,3 +104,11 @@ func (k BarrierKey) String() string {
 	return strconv.FormatUint(uint64(k.Changefeed), 10) + ":" + strconv.FormatUint(k.Run, 10) + ":" +
 		strconv.FormatUint(k.At.TS, 10) + "/" + k.At.Stage.String()
 }
+
+// String returns schema.name.
+func (t TableRef) String() string {
+	if t.Schema == "" {
+		return t.Name
+	}
+	return t.Schema + "." + t.Name
+}

@@ -20,14 +20,6 @@ func (s *State) describe(op Operator, row Dispatcher) Operator {
 	return op
 }
 
-// String returns schema.name.
-func (t TableRef) String() string {
-	if t.Schema == "" {
-		return t.Name
-	}
-	return t.Schema + "." + t.Name
-}
-
 // finish records an operator's result. The caller has already released the dispatcher's slot.
 func (s *State) finish(id OpID, result OpResult, why endCause, x entryContext) {
 	op, ok := s.operators.get(id)

@@ -109,6 +109,8 @@ func (d *data) causeOf(r *PlacementReport, phase Phase) endCause {
 // truncate bounds the size of text that is stored in the state.
 func truncate(text string) string { return text[:min(len(text), maxDetail)] }
 
+func truncateUTF8(text string) string { return strings.ToValidUTF8(truncate(text), "") }
+
 // place orders a start on an incarnation under a new epoch.
 func (s *State) place(row Dispatcher, inc Incarnation, slot OpID, x entryContext) Epoch {
 	row.Incarnation, row.Epoch, row.Slot = inc, s.nextEpoch(), slot
@@ -231,6 +233,3 @@ func (s *State) recordHistory(row Dispatcher, why endCause, x entryContext) {
 		Detail: why.detail, Operator: op.ID, OperatorKind: op.Kind, Position: row.Position,
 	})
 }
-
-// Valid reports whether the position has a known stage.
-func (p Position) Valid() bool { return p.Stage <= StageSyncPoint }

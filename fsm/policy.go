@@ -5,6 +5,53 @@ import (
 	"math"
 )
 
+// Policy holds the cluster's limits. They are replicated so that verdicts do not depend on a server's local configuration.
+type Policy struct {
+	MaxDispatchers       uint64
+	MaxPlacementsPerNode uint32
+	MaxOperators         uint32 // running at once
+	MaxNodes             uint32 // node names, including ended nodes
+	KeepRequests         uint32 // verdicts retained for deduplication
+	KeepRequestsMS       uint64
+	KeepOperators        uint32 // finished operators
+	KeepHistory          uint32 // ended placements in total
+	KeepHistoryEach      uint32 // ended placements of one dispatcher
+	HealthyMS            uint64 // running this long resets a dispatcher's failure count
+	KeepBarriers         uint32 // ended barriers
+	// OperatorDeadlineMS and BarrierDeadlineMS are how long an operator or barrier may take before it counts as stuck.
+	OperatorDeadlineMS, BarrierDeadlineMS uint64
+	// CancelStuck cancels stuck operators. FenceStuck fences the node being waited for after a further FenceStuckMS, so that
+	// its work can be reassigned.
+	CancelStuck, FenceStuck bool
+	FenceStuckMS            uint64
+	// FailAfter is the number of consecutive failures of one dispatcher that fail its changefeed; zero means never.
+	FailAfter uint32
+	// DrainAtOnce bounds the concurrent moves of one drain.
+	DrainAtOnce uint32
+}
+
+// DefaultPolicy returns the policy of a new cluster.
+func DefaultPolicy() Policy {
+	return Policy{
+		MaxDispatchers:       2_000_000,
+		MaxPlacementsPerNode: 200_000,
+		MaxOperators:         200_000,
+		MaxNodes:             10_000,
+		KeepRequests:         50_000,
+		KeepRequestsMS:       3_600_000,
+		KeepOperators:        20_000,
+		KeepHistory:          200_000,
+		KeepHistoryEach:      16,
+		HealthyMS:            60_000,
+		KeepBarriers:         1_000,
+		OperatorDeadlineMS:   60_000,
+		BarrierDeadlineMS:    300_000,
+		FenceStuckMS:         60_000,
+		FailAfter:            100,
+		DrainAtOnce:          64,
+	}
+}
+
 func (m *SetPolicy) apply(s *State, _ entryContext) Verdict {
 	p := m.Policy
 	if p.MaxDispatchers == 0 || p.MaxPlacementsPerNode == 0 || p.MaxOperators == 0 || p.MaxNodes == 0 ||

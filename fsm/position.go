@@ -36,6 +36,9 @@ type Position struct {
 // At returns the position after everything at ts.
 func At(ts uint64) Position { return Position{TS: ts, Stage: stageEnd} }
 
+// Valid reports whether the position has a known stage.
+func (p Position) Valid() bool { return p.Stage <= StageSyncPoint }
+
 // Compare orders positions by ts, then stage.
 func (p Position) Compare(q Position) int {
 	return cmp.Or(cmp.Compare(p.TS, q.TS), cmp.Compare(p.Stage, q.Stage))

@@ -1,7 +1,5 @@
 package fsm
 
-import "github.com/weir-project/weir/fsm/internal/wire"
-
 // RecordVerdict stores the result of a request that was decided outside the state machine, such as a failed check at a
 // source, so that retries return it. It changes nothing else.
 type RecordVerdict struct {
@@ -27,12 +25,6 @@ func (v Verdict) Code() string {
 		return v.Facts.Limit
 	}
 	return v.Reason.String()
-}
-
-// Code implements [Command].
-func (m *RecordVerdict) Code(c *wire.Coder) {
-	wire.Uint8(c, &m.Reason)
-	m.Facts.code(c)
 }
 
 func (m *RecordVerdict) apply(s *State, _ entryContext) Verdict {

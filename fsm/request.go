@@ -62,9 +62,6 @@ func (s *State) storeVerdict(p *Proposal, body Digest, v Verdict) {
 	s.evictRequests()
 }
 
-// maxEvictions bounds the rows evicted in one pass, and so the latency of a command.
-const maxEvictions = 4
-
 func (s *State) evictRequests() {
 	for range maxEvictions {
 		seq, id, ok := s.requestsBySeq.oldest()
@@ -80,4 +77,22 @@ func (s *State) evictRequests() {
 		s.requestsBySeq.del(seq)
 		s.meta.RequestFloorMS = max(s.meta.RequestFloorMS, oldest.TimeMS+1)
 	}
+}
+
+// stamped is a command with fields that the proposer sets. They may differ between retries of one request.
+type stamped interface {
+	// unstamped returns a copy with those fields cleared.
+	unstamped() Command
+}
+
+func (m *RegisterNode) unstamped() Command {
+	c := *m
+	c.Gone.WaitedMS = 0
+	return &c
+}
+
+func (m *ReportExit) unstamped() Command {
+	c := *m
+	c.Exit.WaitedMS = 0
+	return &c
 }

@@ -34,6 +34,26 @@ func (d *data) CheckRewind(m *ResumeChangefeed) Verdict {
 	return accepted(Facts{})
 }
 
+// rewind starts a new run at from, voiding the open barriers and resetting every position.
+func (s *State) rewind(feed Changefeed, from Position, x entryContext) Changefeed {
+	var open []Barrier
+	for b := range s.Barriers(feed.ID) {
+		open = append(open, b)
+	}
+	for _, b := range open {
+		b.Notes = "the changefeed was set back to " + from.String()
+		s.endBarrier(b, BarrierVoid, x)
+	}
+	for _, row := range s.dispatchersOfFeed(feed.ID) {
+		row.Position = from
+		s.setDispatcher(row)
+	}
+	feed.Run = s.nextRun()
+	feed.Watermark, feed.WatermarkAt, feed.Chain, feed.Granted = from, x.index, Position{}, Position{}
+	feed.SyncPointAfter = from
+	return feed
+}
+
 // irreversible reports whether the barrier may have changed the name or the columns of a table at the sink, or dropped
 // it. CREATE TABLE and TRUNCATE can be replayed.
 func (b *Barrier) irreversible() bool {

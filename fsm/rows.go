@@ -1,7 +1,5 @@
 package fsm
 
-import "github.com/weir-project/weir/fsm/internal/wire"
-
 // NodeStatus is the state of a node's newest incarnation.
 type NodeStatus uint8
 
@@ -44,29 +42,6 @@ type Node struct {
 	DrainedAt uint64
 }
 
-func (n *Node) code(c *wire.Coder) {
-	wire.Str(c, &n.Name)
-	wire.Uint(c, &n.Incarnation)
-	wire.Uint8(c, &n.Status)
-	c.Uint64(&n.LastTick)
-	c.Uint64(&n.RegisteredAt)
-	c.Uint64(&n.RegisteredMS)
-	wire.Str(c, &n.Address)
-	wire.Uint32(c, &n.LeaseMS)
-	wire.Uint8(c, &n.ClockClass)
-	wire.Uint32(c, &n.Protocol)
-	wire.Str(c, &n.BootID)
-	c.Uint64(&n.LockDevice)
-	c.Uint64(&n.LockInode)
-	wire.Str(c, &n.FenceWhy)
-	c.Uint64(&n.EndedAt)
-	c.Bool(&n.Draining)
-	c.Uint64(&n.DrainSince)
-	wire.Str(c, &n.DrainBy)
-	wire.Uint32(c, &n.DrainFrom)
-	c.Uint64(&n.DrainedAt)
-}
-
 // Server is a control-plane server as it announced itself.
 type Server struct {
 	ID           ServerID
@@ -74,14 +49,6 @@ type Server struct {
 	HighestLevel uint32
 	AnnouncedAt  uint64 // log index
 	Membership
-}
-
-func (s *Server) code(c *wire.Coder) {
-	wire.Str(c, &s.ID)
-	wire.Str(c, &s.Address)
-	wire.Uint32(c, &s.HighestLevel)
-	c.Uint64(&s.AnnouncedAt)
-	wire.Trailing(c, &s.Membership, (*Membership).code)
 }
 
 // ChangefeedStatus is the lifecycle state of a changefeed.
@@ -132,34 +99,6 @@ type Changefeed struct {
 	Cleanup     Cleanup
 }
 
-func (f *Changefeed) code(c *wire.Coder) {
-	wire.Uint(c, &f.ID)
-	wire.Str(c, &f.Name)
-	wire.Uint8(c, &f.Status)
-	wire.Str(c, &f.Source)
-	wire.Str(c, &f.Sink)
-	c.Bool(&f.SinkFenced)
-	wire.Uint32(c, &f.SinkMaxWriteMS)
-	f.Start.code(c)
-	c.Uint64(&f.Run)
-	c.Uint64(&f.CreatedAt)
-	c.Uint64(&f.SyncPointEvery)
-	f.SyncPointAfter.code(c)
-	wire.Uint(c, &f.Trigger)
-	f.Watermark.code(c)
-	c.Uint64(&f.WatermarkAt)
-	f.Chain.code(c)
-	f.Granted.code(c)
-	c.Uint64(&f.StatusAt)
-	wire.Str(c, &f.StatusBy)
-	wire.Str(c, &f.Reason)
-	wire.Str(c, &f.Detail)
-	wire.Uint(c, &f.FailedBy)
-	tail := changefeedTail{f.RewindFloor, f.Cleanup}
-	wire.Trailing(c, &tail, (*changefeedTail).code)
-	f.RewindFloor, f.Cleanup = tail.rewindFloor, tail.cleanup
-}
-
 // Table is a table of a changefeed.
 type Table struct {
 	ID           TableID
@@ -170,16 +109,6 @@ type Table struct {
 	// Dropping means that the name has been released and the dispatchers are being removed.
 	Dropping  bool
 	CreatedAt uint64 // log index
-}
-
-func (t *Table) code(c *wire.Coder) {
-	wire.Int(c, &t.ID)
-	wire.Uint(c, &t.Changefeed)
-	wire.Str(c, &t.Schema)
-	wire.Str(c, &t.Name)
-	c.Bool(&t.Trigger)
-	c.Bool(&t.Dropping)
-	c.Uint64(&t.CreatedAt)
 }
 
 // Phase is the state of a dispatcher's placement.
@@ -222,25 +151,6 @@ type Dispatcher struct {
 	// state-machine time of the latest. The scheduler's backoff uses them; admission does not.
 	Failures uint32
 	FailedMS uint64
-}
-
-func (d *Dispatcher) code(c *wire.Coder) {
-	wire.Uint(c, &d.ID)
-	wire.Int(c, &d.Table)
-	d.Span.code(c)
-	d.Position.code(c)
-	wire.Uint8(c, &d.Phase)
-	c.Bool(&d.Waits)
-	c.Bool(&d.Leaving)
-	c.Bool(&d.HasRun)
-	wire.Uint(c, &d.Incarnation)
-	wire.Uint(c, &d.Epoch)
-	wire.Uint(c, &d.Slot)
-	c.Uint64(&d.PlacedAt)
-	c.Uint64(&d.PhaseAt)
-	c.Uint64(&d.PhaseMS)
-	wire.Uint32(c, &d.Failures)
-	c.Uint64(&d.FailedMS)
 }
 
 // OpResult is the outcome of an operator.
@@ -308,41 +218,6 @@ type Operator struct {
 	Made []DispatcherID
 }
 
-func (o *Operator) code(c *wire.Coder) {
-	wire.Uint(c, &o.ID)
-	wire.Uint8(c, &o.Kind)
-	wire.Uint(c, &o.Dispatcher)
-	wire.Str(c, &o.Changefeed)
-	wire.Str(c, &o.Table)
-	wire.Str(c, &o.From)
-	wire.Uint(c, &o.FromIncarnation)
-	wire.Str(c, &o.To)
-	wire.Uint(c, &o.ToIncarnation)
-	wire.Uint(c, &o.Epoch)
-	c.Bool(&o.Moved)
-	c.Bool(&o.Aborting)
-	wire.Uint8(c, &o.AbortResult)
-	c.Bool(&o.Drop)
-	wire.Str(c, &o.By)
-	c.Uint64(&o.Since)
-	c.Uint64(&o.SinceMS)
-	wire.Uint8(c, &o.Result)
-	wire.Str(c, &o.Reason)
-	wire.Str(c, &o.Detail)
-	c.Uint64(&o.Ended)
-	c.Uint64(&o.EndedMS)
-	wire.Uint(c, &o.ReplacedBy)
-	c.Uint64(&o.DeadlineMS)
-	c.Uint64(&o.StuckAt)
-	wire.Slice(c, &o.Spans, func(c *wire.Coder, s *Span) { s.code(c) })
-	wire.Slice(c, &o.Targets, func(c *wire.Coder, d *Destination) {
-		wire.Str(c, &d.Node)
-		wire.Uint(c, &d.Incarnation)
-	})
-	wire.Slice(c, &o.Sources, wire.Uint[DispatcherID])
-	wire.Slice(c, &o.Made, wire.Uint[DispatcherID])
-}
-
 // Barrier is an open barrier or the record of an ended one.
 type Barrier struct {
 	Key    BarrierKey
@@ -373,30 +248,6 @@ type Barrier struct {
 	Seq uint64
 }
 
-func (b *Barrier) code(c *wire.Coder) {
-	b.Key.code(c)
-	b.Spec.code(c)
-	wire.Uint8(c, &b.Status)
-	wire.Uint8(c, &b.Result)
-	c.Bool(&b.TriggerSaid)
-	c.Uint64(&b.Permission)
-	wire.Uint(c, &b.Writer)
-	wire.Uint(c, &b.WriterEpoch)
-	wire.Uint(c, &b.WriterIncarnation)
-	c.Bool(&b.NotBegun)
-	c.Bool(&b.Unknown)
-	c.Uint64(&b.OpenedAt)
-	c.Uint64(&b.GrantedAt)
-	c.Uint64(&b.WrittenAt)
-	c.Uint64(&b.EndedAt)
-	c.Uint64(&b.OpenedMS)
-	wire.Uint(c, &b.OpenedBy)
-	c.Uint64(&b.DeadlineMS)
-	c.Uint64(&b.StuckAt)
-	wire.Str(c, &b.Notes)
-	c.Uint64(&b.Seq)
-}
-
 // Request is a verdict that is retained to deduplicate retries.
 type Request struct {
 	ID RequestID
@@ -407,16 +258,6 @@ type Request struct {
 	TimeMS  uint64 // the proposal's RequestTimeMS; eviction raises the request floor above it
 	KeptMS  uint64 // state-machine time of the verdict
 	Verdict Verdict
-}
-
-func (r *Request) code(c *wire.Coder) {
-	wire.Str(c, &r.ID)
-	c.Uint64(&r.Seq)
-	c.Uint64(&r.Body.A)
-	c.Uint64(&r.Body.B)
-	c.Uint64(&r.TimeMS)
-	c.Uint64(&r.KeptMS)
-	r.Verdict.code(c)
 }
 
 // PlacementRecord is an ended placement in a dispatcher's ownership history.
@@ -442,92 +283,6 @@ type PlacementRecord struct {
 	Position Position
 	// Seq orders records by their end.
 	Seq uint64
-}
-
-func (r *PlacementRecord) code(c *wire.Coder) {
-	wire.Uint(c, &r.Dispatcher)
-	wire.Uint(c, &r.Epoch)
-	wire.Str(c, &r.Node)
-	wire.Uint(c, &r.Incarnation)
-	c.Bool(&r.HasRun)
-	c.Uint64(&r.PlacedAt)
-	c.Uint64(&r.EndedAt)
-	c.Uint64(&r.EndedMS)
-	wire.Int(c, &r.WallMS)
-	wire.Str(c, &r.Reason)
-	wire.Str(c, &r.Detail)
-	wire.Uint(c, &r.Operator)
-	wire.Uint8(c, &r.OperatorKind)
-	r.Position.code(c)
-	c.Uint64(&r.Seq)
-}
-
-// Policy holds the cluster's limits. They are replicated so that verdicts do not depend on a server's local configuration.
-type Policy struct {
-	MaxDispatchers       uint64
-	MaxPlacementsPerNode uint32
-	MaxOperators         uint32 // running at once
-	MaxNodes             uint32 // node names, including ended nodes
-	KeepRequests         uint32 // verdicts retained for deduplication
-	KeepRequestsMS       uint64
-	KeepOperators        uint32 // finished operators
-	KeepHistory          uint32 // ended placements in total
-	KeepHistoryEach      uint32 // ended placements of one dispatcher
-	HealthyMS            uint64 // running this long resets a dispatcher's failure count
-	KeepBarriers         uint32 // ended barriers
-	// OperatorDeadlineMS and BarrierDeadlineMS are how long an operator or barrier may take before it counts as stuck.
-	OperatorDeadlineMS, BarrierDeadlineMS uint64
-	// CancelStuck cancels stuck operators. FenceStuck fences the node being waited for after a further FenceStuckMS, so that
-	// its work can be reassigned.
-	CancelStuck, FenceStuck bool
-	FenceStuckMS            uint64
-	// FailAfter is the number of consecutive failures of one dispatcher that fail its changefeed; zero means never.
-	FailAfter uint32
-	// DrainAtOnce bounds the concurrent moves of one drain.
-	DrainAtOnce uint32
-}
-
-func (p *Policy) code(c *wire.Coder) {
-	c.Uint64(&p.MaxDispatchers)
-	wire.Uint32(c, &p.MaxPlacementsPerNode)
-	wire.Uint32(c, &p.MaxOperators)
-	wire.Uint32(c, &p.MaxNodes)
-	wire.Uint32(c, &p.KeepRequests)
-	c.Uint64(&p.KeepRequestsMS)
-	wire.Uint32(c, &p.KeepOperators)
-	wire.Uint32(c, &p.KeepHistory)
-	wire.Uint32(c, &p.KeepHistoryEach)
-	c.Uint64(&p.HealthyMS)
-	wire.Uint32(c, &p.KeepBarriers)
-	c.Uint64(&p.OperatorDeadlineMS)
-	c.Uint64(&p.BarrierDeadlineMS)
-	c.Bool(&p.CancelStuck)
-	c.Bool(&p.FenceStuck)
-	c.Uint64(&p.FenceStuckMS)
-	wire.Uint32(c, &p.FailAfter)
-	wire.Uint32(c, &p.DrainAtOnce)
-}
-
-// DefaultPolicy returns the policy of a new cluster.
-func DefaultPolicy() Policy {
-	return Policy{
-		MaxDispatchers:       2_000_000,
-		MaxPlacementsPerNode: 200_000,
-		MaxOperators:         200_000,
-		MaxNodes:             10_000,
-		KeepRequests:         50_000,
-		KeepRequestsMS:       3_600_000,
-		KeepOperators:        20_000,
-		KeepHistory:          200_000,
-		KeepHistoryEach:      16,
-		HealthyMS:            60_000,
-		KeepBarriers:         1_000,
-		OperatorDeadlineMS:   60_000,
-		BarrierDeadlineMS:    300_000,
-		FenceStuckMS:         60_000,
-		FailAfter:            100,
-		DrainAtOnce:          64,
-	}
 }
 
 // Meta holds the cluster-wide counters and settings.
@@ -563,31 +318,4 @@ type Meta struct {
 	// RequestBaseMS is the offset of request time from state-machine time. The verdicts of requests built before
 	// RequestFloorMS may have been evicted.
 	RequestBaseMS, RequestFloorMS uint64
-}
-
-func (m *Meta) code(c *wire.Coder) {
-	wire.Str(c, &m.Cluster)
-	wire.Uint(c, &m.Generation)
-	wire.Uint8(c, &m.GenerationWhy)
-	c.Uint64(&m.GenerationAt)
-	c.Uint64(&m.HoldUntilMS)
-	wire.Uint32(c, &m.Level)
-	m.Policy.code(c)
-	c.Uint64(&m.Index)
-	c.Uint64(&m.RaftTerm)
-	c.Uint64(&m.Term)
-	wire.Str(c, &m.Leader)
-	c.Uint64(&m.BeganAt)
-	c.Uint64(&m.TickedTerm)
-	c.Uint64(&m.TimeMS)
-	wire.Uint(c, &m.LastEpoch)
-	wire.Uint(c, &m.LastIncarnation)
-	wire.Uint(c, &m.LastDispatcher)
-	wire.Uint(c, &m.LastChangefeed)
-	wire.Int(c, &m.LastTable)
-	c.Uint64(&m.LastRequest)
-	c.Uint64(&m.LastRecord)
-	c.Uint64(&m.LastRun)
-	c.Uint64(&m.RequestBaseMS)
-	c.Uint64(&m.RequestFloorMS)
 }

@@ -114,6 +114,21 @@ func commonSentences() map[Reason]func(Facts) string {
 
 func singleReport(Facts) string { return "this answers a single report, not a command" }
 
+func serverSentences() map[Reason]func(Facts) string {
+	return map[Reason]func(Facts) string{
+		UnknownServer: func(f Facts) string {
+			return "server " + string(f.Server) + " is not a member; list the members with: weir cluster members"
+		},
+		ServerExists: func(f Facts) string {
+			return "server " + string(f.Server) + " is already a member with another data directory; join under a new id, " +
+				"and if that directory is lost, first run: weir cluster remove " + string(f.Server)
+		},
+		ServerRemoved: func(f Facts) string {
+			return "server " + string(f.Server) + " was removed from the cluster; to add the machine again, use --join with a new id and an empty data directory"
+		},
+	}
+}
+
 func nodeSentences() map[Reason]func(Facts) string {
 	return map[Reason]func(Facts) string{
 		UnknownNode: func(f Facts) string {

@@ -8,6 +8,35 @@ import (
 	"github.com/weir-project/weir/fsm/internal/wire"
 )
 
+// Section numbers the kinds of rows in snapshots; the numbers are part of the snapshot format.
+type Section uint8
+
+// The sections of a snapshot, in their order.
+const (
+	SectionMeta Section = iota + 1
+	SectionServers
+	SectionNodes
+	SectionChangefeeds
+	SectionTables
+	SectionDispatchers
+	SectionOperators
+	SectionFinished
+	SectionRequests
+	SectionHistory
+	SectionBarriers
+	SectionBarrierRecords
+)
+
+// String returns the section's name.
+func (s Section) String() string {
+	return enumName([]string{
+		SectionMeta: "meta", SectionServers: "servers", SectionNodes: "nodes", SectionChangefeeds: "changefeeds",
+		SectionTables: "tables", SectionDispatchers: "dispatchers", SectionOperators: "operators",
+		SectionFinished: "finished", SectionRequests: "requests", SectionHistory: "history", SectionBarriers: "barriers",
+		SectionBarrierRecords: "barrier-records",
+	}, s)
+}
+
 // Rows yields every row of the state as (section, bytes), sections in order and rows in key order. The bytes are valid
 // until the next one; equal states yield equal rows.
 func (v *View) Rows() iter.Seq2[Section, []byte] {

@@ -1,7 +1,5 @@
 package fsm
 
-import "github.com/weir-project/weir/fsm/internal/wire"
-
 // Verdict is the result of applying a command. A rejection is a normal result: it is the same on every server, and the
 // command has no effect.
 type Verdict struct {
@@ -64,36 +62,8 @@ type Facts struct {
 	Permission uint64
 }
 
-func (v *Verdict) code(c *wire.Coder) {
-	wire.Uint8(c, &v.Reason)
-	c.Uint64(&v.Index)
-	v.Facts.code(c)
-	wire.Slice(c, &v.Items, func(c *wire.Coder, item *Item) {
-		wire.Uint8(c, &item.Reason)
-		item.Facts.code(c)
-	})
-}
+func accepted(f Facts) Verdict { return Verdict{Reason: Accepted, Facts: f} }
 
-func (f *Facts) code(c *wire.Coder) {
-	wire.Uint(c, &f.Operator)
-	wire.Uint8(c, &f.OperatorKind)
-	wire.Uint8(c, &f.Result)
-	wire.Uint(c, &f.Dispatcher)
-	wire.Uint(c, &f.Epoch)
-	wire.Str(c, &f.Node)
-	wire.Uint(c, &f.Incarnation)
-	wire.Uint32(c, &f.LeaseMS)
-	wire.Str(c, &f.Changefeed)
-	wire.Uint(c, &f.ChangefeedID)
-	wire.Str(c, &f.Table)
-	wire.Int(c, &f.TableID)
-	c.Uint64(&f.Term)
-	wire.Str(c, &f.Server)
-	wire.Str(c, &f.Limit)
-	c.Uint64(&f.Have)
-	c.Uint64(&f.Want)
-	wire.Str(c, &f.Detail)
-	c.Uint64(&f.Run)
-	f.At.code(c)
-	c.Uint64(&f.Permission)
-}
+func rejected(r Reason, f Facts) Verdict { return Verdict{Reason: r, Facts: f} }
+
+func malformed(detail string) Verdict { return rejected(Malformed, Facts{Detail: detail}) }

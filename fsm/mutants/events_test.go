@@ -3,15 +3,16 @@ package mutants
 // eventMutants break barriers and watermarks.
 func eventMutants() []mutant {
 	const (
-		file  = "fsm/barrier.go"
-		event = "fsm/event.go"
-		mark  = "fsm/checkpoint.go"
+		file    = "fsm/barrier.go"
+		reports = "fsm/barrier_report.go"
+		effects = "fsm/barrier_effects.go"
+		mark    = "fsm/watermark.go"
 	)
 	return []mutant{
 		{
 			id: "word-of-a-former-owner", rules: []string{"invariant 8", "invariant 11", "B28"},
 			breaks: "a word about an event counts although its placement is over",
-			file:   file,
+			file:   reports,
 			old:    "if !ok || !matches(row, inc, p.Epoch) {\n\t\treturn ReportStale",
 			new:    "if !ok || row.Phase == Absent {\n\t\treturn ReportStale",
 			tells:  []catcher{test("TestField_B28"), test("TestField_B32")},
@@ -19,7 +20,7 @@ func eventMutants() []mutant {
 		{
 			id: "waiting-before-it-runs", rules: []string{"invariant 11", "B34"},
 			breaks: "a placement that has not begun to run is counted as waiting",
-			file:   file,
+			file:   reports,
 			old:    "case row.Phase == Starting:\n\t\treturn BarrierRetry\n\tcase row.Phase != Running:",
 			new:    "case row.Phase == Stopping:",
 			tells:  []catcher{test("TestField_B34")},
@@ -27,7 +28,7 @@ func eventMutants() []mutant {
 		{
 			id: "waiting-while-it-stops", rules: []string{"invariant 11", "B34"},
 			breaks: "a placement that is stopping is counted as waiting",
-			file:   file,
+			file:   reports,
 			old:    "case row.Phase != Running:\n\t\treturn ReportInert",
 			new:    "case row.Phase == Absent:\n\t\treturn ReportInert",
 			tells:  []catcher{test("TestField_B34")},
@@ -67,7 +68,7 @@ func eventMutants() []mutant {
 		{
 			id: "void-is-over", rules: []string{"invariant 11", "B40"},
 			breaks: "an event that everybody left unwritten counts as over for those who come to it later",
-			file:   file,
+			file:   reports,
 			old:    "return b, ended && b.Result != BarrierVoid",
 			new:    "return b, ended",
 			tells:  []catcher{test("TestField_B40")},
@@ -75,7 +76,7 @@ func eventMutants() []mutant {
 		{
 			id: "written-by-anybody", rules: []string{"invariant 11", "B32"},
 			breaks: "\"written\" counts from a dispatcher that has no permission",
-			file:   file,
+			file:   reports,
 			old:    "case !b.heldBy(row) || r.Permission != b.Permission:",
 			new:    "case b.Status != BarrierInWriting || r.Permission != b.Permission:",
 			tells:  []catcher{test("TestField_B32")},
@@ -83,7 +84,7 @@ func eventMutants() []mutant {
 		{
 			id: "any-permission", rules: []string{"invariant 11", "B32"},
 			breaks: "\"written\" counts under an older permission",
-			file:   file,
+			file:   reports,
 			old:    "case !b.heldBy(row) || r.Permission != b.Permission:",
 			new:    "case !b.heldBy(row):",
 			tells:  []catcher{test("TestField_B32")},
@@ -123,7 +124,7 @@ func eventMutants() []mutant {
 		{
 			id: "passed-before-written", rules: []string{"invariant 11", "B32"},
 			breaks: "a word of \"passed\" counts before the event has been written",
-			file:   file,
+			file:   reports,
 			old:    "case b.Status != BarrierPassing && b.Status != BarrierEnded:",
 			new:    "case b.Status == BarrierUndecided:",
 			tells:  []catcher{test("TestField_B32")},
@@ -131,7 +132,7 @@ func eventMutants() []mutant {
 		{
 			id: "passed-by-the-unconcerned", rules: []string{"R35", "invariant 14"},
 			breaks: "a word of \"passed\" for everything raises a dispatcher that the event does not concern",
-			file:   file,
+			file:   reports,
 			old:    "\tcase !b.Spec.concerns(t):\n\t\treturn Malformed\n\t}\n\treturn ReportCounted",
 			new:    "\tcase t.Trigger && !b.Spec.concerns(t):\n\t\treturn Malformed\n\t}\n\treturn ReportCounted",
 			tells:  []catcher{script("barrier_all"), test("TestReview_R35")},
@@ -139,7 +140,7 @@ func eventMutants() []mutant {
 		{
 			id: "waiting-raises-nothing", rules: []string{"R08", "invariant 14", "B28", "B40"},
 			breaks: "what a participant had reached is forgotten when it moves: rows below the event are written after it",
-			file:   file,
+			file:   reports,
 			old:    "row.Position, row.Waits = row.Position.Max(key.Before()), true",
 			new:    "row.Waits = true",
 			tells:  []catcher{test("TestField_B28"), test("TestField_B40"), test("TestReview_R08")},
@@ -147,7 +148,7 @@ func eventMutants() []mutant {
 		{
 			id: "waiting-raises-past-the-event", rules: []string{"R08", "R17", "invariant 14"},
 			breaks: "a participant that waits counts as past the event",
-			file:   file,
+			file:   reports,
 			old:    "row.Position, row.Waits = row.Position.Max(key.Before()), true",
 			new:    "row.Position, row.Waits = row.Position.Max(key.At), true",
 			tells:  []catcher{test("TestField_B28"), test("TestField_B38"), test("TestField_B34"), test("TestField_B40")},
@@ -155,7 +156,7 @@ func eventMutants() []mutant {
 		{
 			id: "writer-does-not-pass", rules: []string{"R16", "invariant 14"},
 			breaks: "the writer counts as before the event that it has written",
-			file:   file,
+			file:   reports,
 			old:    "s.movePast(row, r.Key)\n\t\ts.markWritten",
 			new:    "row.Waits = false\n\t\ts.setDispatcher(row)\n\t\ts.markWritten",
 			tells:  []catcher{test("TestField_B34"), test("TestField_B28")},
@@ -163,7 +164,7 @@ func eventMutants() []mutant {
 		{
 			id: "record-forgotten", rules: []string{"R15", "B32"},
 			breaks: "a holder that repeats \"written\" of an event that is over is told that there never was one",
-			file:   file,
+			file:   reports,
 			old:    "case ended || (open && b.Status == BarrierPassing):",
 			new:    "case open && (ended || b.Status == BarrierPassing):",
 			tells:  []catcher{test("TestField_B32"), test("TestReview_R15")},
@@ -171,7 +172,7 @@ func eventMutants() []mutant {
 		{
 			id: "events-overtake", rules: []string{"invariant 12", "R12", "B37"},
 			breaks: "a dispatcher that stands before an earlier event is counted at a later one",
-			file:   file,
+			file:   reports,
 			old:    "if b.Spec.concerns(t) && row.Position.Less(b.Key.At) {\n\t\t\treturn true",
 			new:    "if b.Spec.concerns(t) && row.Position.Less(b.Key.At) {\n\t\t\treturn false",
 			tells:  []catcher{test("TestField_B37"), test("TestReview_R12")},
@@ -179,7 +180,7 @@ func eventMutants() []mutant {
 		{
 			id: "chain-not-followed", rules: []string{"invariant 12", "R12", "B33"},
 			breaks: "the trigger reports an event although one before it was never reported",
-			file:   file,
+			file:   reports,
 			old:    "return !r.Earlier.Less(feed.Chain) && !row.Position.Less(r.Earlier) && feed.Chain",
 			new:    "return !r.Earlier.Less(feed.Chain) && feed.Chain",
 			tells:  []catcher{test("TestField_B33"), test("TestReview_R12")},
@@ -187,7 +188,7 @@ func eventMutants() []mutant {
 		{
 			id: "sync-points-left-out", rules: []string{"R42", "B37", "invariant 12"},
 			breaks: "sync points can be skipped by whoever is behind",
-			file:   file,
+			file:   reports,
 			old:    "case d.earlierOpen(feed, row, t, r.Key) || feed.skipsSyncPoint(row, r.Key):",
 			new:    "case d.earlierOpen(feed, row, t, r.Key):",
 			tells:  []catcher{test("TestField_B37"), test("TestReview_R42")},
@@ -195,7 +196,7 @@ func eventMutants() []mutant {
 		{
 			id: "second-spec-wins", rules: []string{"R34"},
 			breaks: "two reporters of one key mean different events, and nobody notices",
-			file:   file,
+			file:   reports,
 			old:    "case open && !b.Spec.Equal(&r.Spec):",
 			new:    "case open && b.Spec.Statement == \"\" && !b.Spec.Equal(&r.Spec):",
 			tells:  []catcher{test("TestReview_R34"), script("barrier_events"), script("barrier_effects")},
@@ -203,7 +204,7 @@ func eventMutants() []mutant {
 		{
 			id: "drop-outside-the-influence", rules: []string{"R34"},
 			breaks: "an event drops a table whose dispatchers did not wait for it",
-			file:   event,
+			file:   effects,
 			old:    "if !spec.concerns(Table{Schema: ref.Schema, Name: ref.Name}) {",
 			new:    "if !spec.concerns(Table{Schema: ref.Schema, Name: ref.Name}) && ref.Name == \"\" {",
 			tells:  []catcher{test("TestReview_R34"), script("barrier_events"), script("barrier_effects")},
@@ -227,7 +228,7 @@ func eventMutants() []mutant {
 		{
 			id: "effects-not-applied", rules: []string{"invariant 12", "B33"},
 			breaks: "a table that an event creates is never replicated",
-			file:   event,
+			file:   effects,
 			old:    "\t\ts.addTable(feed, spec, b.Key.At, x)",
 			new:    "\t\tif len(spec.spans) > 1 {\n\t\t\ts.addTable(feed, spec, b.Key.At, x)\n\t\t}",
 			tells:  []catcher{test("TestField_B33")},
@@ -235,7 +236,7 @@ func eventMutants() []mutant {
 		{
 			id: "effects-start-too-early", rules: []string{"R16", "invariant 14", "B33"},
 			breaks: "a table that an event creates starts before the event, meets it again and waits for ever",
-			file:   event,
+			file:   effects,
 			old:    "s.addTable(feed, spec, b.Key.At, x)",
 			new:    "s.addTable(feed, spec, b.Key.Before(), x)",
 			tells:  []catcher{test("TestField_B33"), test("TestReview_R16")},
@@ -251,7 +252,7 @@ func eventMutants() []mutant {
 		{
 			id: "word-of-another-run", rules: []string{"R21", "runs", "invariant 8"},
 			breaks: "a word about an event of an older run counts",
-			file:   file,
+			file:   reports,
 			old:    "if t.Changefeed != feed.ID || feed.Run != r.Key.Run {",
 			new:    "if t.Changefeed != feed.ID {",
 			tells:  []catcher{test("TestReview_R21"), script("runs"), invariant("no orphans")},
@@ -259,7 +260,7 @@ func eventMutants() []mutant {
 		{
 			id: "all-of-another-set", rules: []string{"R35", "invariant 11"},
 			breaks: "one word for everything is believed although the node's set is not the state's",
-			file:   file,
+			file:   reports,
 			old:    "hash != r.SetHash {",
 			new:    "hash == r.SetHash+1 {",
 			tells:  []catcher{test("TestReview_R35"), script("barrier_all")},
@@ -267,7 +268,7 @@ func eventMutants() []mutant {
 		{
 			id: "all-without-exceptions", rules: []string{"R35", "invariant 11"},
 			breaks: "one word for everything counts for the exceptions too",
-			file:   file,
+			file:   reports,
 			old:    "for _, id := range r.Except {\n\t\texcept[id] = true",
 			new:    "for _, id := range r.Except {\n\t\texcept[id] = false",
 			tells:  []catcher{test("TestReview_R35"), script("barrier_all")},

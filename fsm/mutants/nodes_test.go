@@ -79,7 +79,7 @@ func nodeMutants() []mutant {
 		{
 			id: "waited-is-asked-for", rules: []string{"R09", "R24"},
 			breaks: "a registration that is asked for again through another leader is another request",
-			file:   "fsm/exit.go",
+			file:   "fsm/request.go",
 			old:    "c.Gone.WaitedMS = 0",
 			new:    "c.Gone.WaitedMS += 0",
 			tells:  []catcher{script("exit"), test("TestReview_R09")},

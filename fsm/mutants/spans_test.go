@@ -2,7 +2,7 @@ package mutants
 
 // spanMutants break Split and Merge.
 func spanMutants() []mutant {
-	const file = "fsm/span_change.go"
+	const file = "fsm/split_merge.go"
 	return []mutant{
 		{
 			id: "split-does-not-tile", rules: []string{"invariant 5", "B03"},

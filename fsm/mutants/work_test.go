@@ -115,7 +115,7 @@ func workMutants() []mutant {
 		{
 			id: "same-run", rules: []string{"R21", "runs"},
 			breaks: "a changefeed that is set back keeps its run, so that old events and resume points count",
-			file:   changefeed,
+			file:   "fsm/rewind.go",
 			old:    "\tfeed.Run = s.nextRun()\n",
 			new:    "\t_ = s.nextRun()\n",
 			tells:  []catcher{test("TestReview_R21"), script("runs"), invariant("no orphans")},
@@ -139,7 +139,7 @@ func workMutants() []mutant {
 		{
 			id: "field-not-in-the-snapshot", rules: []string{"B67", "invariant 15"},
 			breaks: "a row forgets one of its fields in snapshots and in the state hash",
-			file:   "fsm/rows.go",
+			file:   "fsm/codec_row.go",
 			old:    "\tc.Bool(&d.HasRun)\n\twire.Uint(c, &d.Incarnation)",
 			new:    "\twire.Uint(c, &d.Incarnation)",
 			tells:  []catcher{test("TestField_B67")},

@@ -3,8 +3,6 @@ package fsm
 import (
 	"slices"
 	"strings"
-
-	"github.com/weir-project/weir/fsm/internal/wire"
 )
 
 // From level 3 on, a changefeed's row outlives its replication slot at both ends. The row exists before an agent creates
@@ -28,22 +26,6 @@ type Cleanup struct {
 	FormerSources string
 	// KeepSlot lets the removal finish without dropping any slot.
 	KeepSlot bool
-}
-
-func (u *Cleanup) code(c *wire.Coder) {
-	wire.Str(c, &u.FormerSources)
-	c.Bool(&u.KeepSlot)
-}
-
-// changefeedTail holds the fields that levels 2 and 3 append to a changefeed's row.
-type changefeedTail struct {
-	rewindFloor Position
-	cleanup     Cleanup
-}
-
-func (t *changefeedTail) code(c *wire.Coder) {
-	t.rewindFloor.code(c)
-	wire.Trailing(c, &t.cleanup, (*Cleanup).code)
 }
 
 // SlotSources lists the sources that may hold a slot of the changefeed, the current one first.
@@ -74,9 +56,6 @@ func (d *data) AwaitsCleanup(feed Changefeed) bool {
 // ReserveChangefeed takes a changefeed's name before its slot is created. It is rejected whenever Create would be.
 type ReserveChangefeed struct{ Create CreateChangefeed }
 
-// Code implements [Command].
-func (m *ReserveChangefeed) Code(c *wire.Coder) { m.Create.Code(c) }
-
 func (m *ReserveChangefeed) apply(s *State, x entryContext) Verdict {
 	if v := s.RequireLevel(Level3); !v.OK() {
 		return v
@@ -97,12 +76,6 @@ func (m *ReserveChangefeed) apply(s *State, x entryContext) Verdict {
 type CommitChangefeed struct {
 	ID     ChangefeedID
 	Create CreateChangefeed
-}
-
-// Code implements [Command].
-func (m *CommitChangefeed) Code(c *wire.Coder) {
-	wire.Uint(c, &m.ID)
-	m.Create.Code(c)
 }
 
 func (m *CommitChangefeed) apply(s *State, x entryContext) Verdict {
@@ -135,14 +108,6 @@ type AdvanceCleanup struct {
 	Reason, Detail string
 }
 
-// Code implements [Command].
-func (m *AdvanceCleanup) Code(c *wire.Coder) {
-	wire.Uint(c, &m.ID)
-	wire.Uint8(c, &m.Step)
-	wire.Str(c, &m.Reason)
-	wire.Str(c, &m.Detail)
-}
-
 func (m *AdvanceCleanup) apply(s *State, x entryContext) Verdict {
 	feed, ok := s.ChangefeedByID(m.ID)
 	switch {
@@ -161,19 +126,11 @@ func (m *AdvanceCleanup) apply(s *State, x entryContext) Verdict {
 	return accepted(feedFacts(feed))
 }
 
-func truncateUTF8(text string) string { return strings.ToValidUTF8(truncate(text), "") }
-
 // AbandonChangefeed removes a changefeed without dropping its slots. It also completes a removal that is under way.
 type AbandonChangefeed struct {
 	Name string
 	// ID, unless zero, must be the changefeed's.
 	ID ChangefeedID
-}
-
-// Code implements [Command].
-func (m *AbandonChangefeed) Code(c *wire.Coder) {
-	wire.Str(c, &m.Name)
-	wire.Uint(c, &m.ID)
 }
 
 func (m *AbandonChangefeed) apply(s *State, x entryContext) Verdict {

@@ -48,28 +48,6 @@ func (m *RegisterNode) Code(c *wire.Coder) {
 	m.Gone.code(c)
 }
 
-func (e *Exit) code(c *wire.Coder) {
-	wire.Uint(c, &e.Incarnation)
-	wire.Uint32(c, &e.WaitedMS)
-}
-
-func codePlacementPosition(c *wire.Coder, p *PlacementPosition) {
-	wire.Uint(c, &p.Dispatcher)
-	wire.Uint(c, &p.Epoch)
-	c.Bool(&p.HasPosition)
-	p.Position.code(c)
-}
-
-func (p *Position) code(c *wire.Coder) {
-	c.Uint64(&p.TS)
-	wire.Uint8(c, &p.Stage)
-}
-
-func (s *Span) code(c *wire.Coder) {
-	wire.Str(c, &s.Start)
-	wire.Str(c, &s.End)
-}
-
 // Code implements [Command].
 func (m *Goodbye) Code(c *wire.Coder) {
 	wire.Str(c, &m.Node)
@@ -89,12 +67,6 @@ func (m *ExpireNode) Code(c *wire.Coder) {
 	wire.Str(c, &m.Node)
 	wire.Uint(c, &m.Incarnation)
 	c.Uint64(&m.ExpectTick)
-}
-
-func codeTableSpec(c *wire.Coder, t *TableSpec) {
-	wire.Str(c, &t.Schema)
-	wire.Str(c, &t.Name)
-	wire.Slice(c, &t.SplitKeys, wire.Str[string])
 }
 
 // Code implements [Command].
@@ -167,13 +139,6 @@ func (m *ReportPlacements) Code(c *wire.Coder) {
 }
 
 // Code implements [Command].
-func (m *ReportExit) Code(c *wire.Coder) {
-	wire.Str(c, &m.Node)
-	wire.Str(c, &m.BootID)
-	m.Exit.code(c)
-}
-
-// Code implements [Command].
 func (m *UpdateChangefeed) Code(c *wire.Coder) {
 	wire.Str(c, &m.Name)
 	wire.Str(c, &m.Source)
@@ -197,36 +162,6 @@ func (m *ClearDrain) Code(c *wire.Coder) { wire.Str(c, &m.Node) }
 func (m *ConfirmDrain) Code(c *wire.Coder) {
 	wire.Str(c, &m.Node)
 	wire.Uint(c, &m.Incarnation)
-}
-
-func (k *BarrierKey) code(c *wire.Coder) {
-	wire.Uint(c, &k.Changefeed)
-	c.Uint64(&k.Run)
-	k.At.code(c)
-}
-
-func codeTableRef(c *wire.Coder, t *TableRef) {
-	wire.Str(c, &t.Schema)
-	wire.Str(c, &t.Name)
-}
-
-func (s *BarrierSpec) code(c *wire.Coder) {
-	wire.Uint8(c, &s.Influence)
-	wire.Slice(c, &s.Tables, codeTableRef)
-	wire.Str(c, &s.Schema)
-	wire.Slice(c, &s.Drop, codeTableRef)
-	wire.Slice(c, &s.Add, codeTableSpec)
-	wire.Slice(c, &s.Rename, func(c *wire.Coder, r *TableRename) {
-		codeTableRef(c, &r.From)
-		codeTableRef(c, &r.To)
-	})
-	c.Bool(&s.Trigger)
-	wire.Str(c, &s.Statement)
-}
-
-func codePair(c *wire.Coder, p *Pair) {
-	wire.Uint(c, &p.Dispatcher)
-	wire.Uint(c, &p.Epoch)
 }
 
 // Code implements [Command].
@@ -266,9 +201,119 @@ func (m *AdvanceCheckpoint) Code(c *wire.Coder) {
 }
 
 // Code implements [Command].
+func (m *ReportExit) Code(c *wire.Coder) {
+	wire.Str(c, &m.Node)
+	wire.Str(c, &m.BootID)
+	m.Exit.code(c)
+}
+
+// Code implements [Command].
 func (m *UpdatePolicy) Code(c *wire.Coder) {
 	wire.Slice(c, &m.Settings, func(c *wire.Coder, s *PolicySetting) {
 		wire.Str(c, &s.Name)
 		c.Uint64(&s.Value)
 	})
+}
+
+// Code implements [Command].
+func (m *JoinServer) Code(c *wire.Coder) {
+	wire.Str(c, &m.Server)
+	wire.Str(c, &m.Address)
+	wire.Str(c, &m.RaftAddress)
+	wire.Str(c, &m.Directory)
+	wire.Uint32(c, &m.HighestLevel)
+	c.Bool(&m.Member)
+}
+
+// Code implements [Command].
+func (m *RemoveServer) Code(c *wire.Coder) {
+	wire.Str(c, &m.Server)
+	c.Bool(&m.Done)
+}
+
+// Code implements [Command].
+func (m *ReserveChangefeed) Code(c *wire.Coder) { m.Create.Code(c) }
+
+// Code implements [Command].
+func (m *CommitChangefeed) Code(c *wire.Coder) {
+	wire.Uint(c, &m.ID)
+	m.Create.Code(c)
+}
+
+// Code implements [Command].
+func (m *AdvanceCleanup) Code(c *wire.Coder) {
+	wire.Uint(c, &m.ID)
+	wire.Uint8(c, &m.Step)
+	wire.Str(c, &m.Reason)
+	wire.Str(c, &m.Detail)
+}
+
+// Code implements [Command].
+func (m *AbandonChangefeed) Code(c *wire.Coder) {
+	wire.Str(c, &m.Name)
+	wire.Uint(c, &m.ID)
+}
+
+// Code implements [Command].
+func (m *RecordVerdict) Code(c *wire.Coder) {
+	wire.Uint8(c, &m.Reason)
+	m.Facts.code(c)
+}
+
+func (e *Exit) code(c *wire.Coder) {
+	wire.Uint(c, &e.Incarnation)
+	wire.Uint32(c, &e.WaitedMS)
+}
+
+func codePlacementPosition(c *wire.Coder, p *PlacementPosition) {
+	wire.Uint(c, &p.Dispatcher)
+	wire.Uint(c, &p.Epoch)
+	c.Bool(&p.HasPosition)
+	p.Position.code(c)
+}
+
+func (p *Position) code(c *wire.Coder) {
+	c.Uint64(&p.TS)
+	wire.Uint8(c, &p.Stage)
+}
+
+func (s *Span) code(c *wire.Coder) {
+	wire.Str(c, &s.Start)
+	wire.Str(c, &s.End)
+}
+
+func codeTableSpec(c *wire.Coder, t *TableSpec) {
+	wire.Str(c, &t.Schema)
+	wire.Str(c, &t.Name)
+	wire.Slice(c, &t.SplitKeys, wire.Str[string])
+}
+
+func (k *BarrierKey) code(c *wire.Coder) {
+	wire.Uint(c, &k.Changefeed)
+	c.Uint64(&k.Run)
+	k.At.code(c)
+}
+
+func codeTableRef(c *wire.Coder, t *TableRef) {
+	wire.Str(c, &t.Schema)
+	wire.Str(c, &t.Name)
+}
+
+func (s *BarrierSpec) code(c *wire.Coder) {
+	wire.Uint8(c, &s.Influence)
+	wire.Slice(c, &s.Tables, codeTableRef)
+	wire.Str(c, &s.Schema)
+	wire.Slice(c, &s.Drop, codeTableRef)
+	wire.Slice(c, &s.Add, codeTableSpec)
+	wire.Slice(c, &s.Rename, func(c *wire.Coder, r *TableRename) {
+		codeTableRef(c, &r.From)
+		codeTableRef(c, &r.To)
+	})
+	c.Bool(&s.Trigger)
+	wire.Str(c, &s.Statement)
+}
+
+func codePair(c *wire.Coder, p *Pair) {
+	wire.Uint(c, &p.Dispatcher)
+	wire.Uint(c, &p.Epoch)
 }

@@ -1,0 +1,262 @@
+package fsm
+
+// A barrier report is handled in two steps. BarrierAnswer decides its answer without changing the state, so the leader can
+// also call it on a view. Apply then records the reports that count.
+
+func (m *ReportBarrier) apply(s *State, x entryContext) Verdict {
+	n, v := s.currentNode(m.Node, m.Incarnation)
+	if !v.OK() {
+		return v
+	}
+	for i := range m.Reports {
+		r := &m.Reports[i]
+		if r.All {
+			v.Reports = append(v.Reports, s.applyAllReport(n.Incarnation, r, x))
+			continue
+		}
+		for _, p := range r.Pairs {
+			v.Reports = append(v.Reports, s.applyBarrierReport(n.Incarnation, r, p, x))
+		}
+	}
+	return v
+}
+
+// BarrierAnswer returns Apply's answer to one placement's barrier report. Only a report that is answered with
+// ReportCounted changes the state.
+func (d *data) BarrierAnswer(inc Incarnation, r *BarrierReport, p Pair) Reason {
+	row, ok := d.Dispatcher(p.Dispatcher)
+	if !ok || !matches(row, inc, p.Epoch) {
+		return ReportStale
+	}
+	feed, _ := d.ChangefeedByID(r.Key.Changefeed)
+	t, _ := d.Table(row.Table)
+	if t.Changefeed != feed.ID || feed.Run != r.Key.Run {
+		return BarrierForget
+	}
+	if !r.Key.Valid() || !feed.hasKey(r.Key.At) {
+		return Malformed
+	}
+	switch r.What {
+	case SaidWaiting:
+		return d.answerWaiting(feed, row, r)
+	case SaidPassed:
+		return d.answerPassed(row, t, r.Key)
+	case SaidWritten, SaidNotBegun, SaidUnknown:
+		return d.answerHolder(row, r)
+	default:
+		return Malformed
+	}
+}
+
+// applyBarrierReport answers one placement's report, and records it if it counts.
+func (s *State) applyBarrierReport(inc Incarnation, r *BarrierReport, p Pair, x entryContext) Reason {
+	if answer := s.BarrierAnswer(inc, r, p); answer != ReportCounted {
+		return answer
+	}
+	row, _ := s.Dispatcher(p.Dispatcher)
+	b, _ := s.Barrier(r.Key)
+	switch r.What {
+	case SaidWaiting:
+		s.recordWaiting(row, r, x)
+	case SaidPassed:
+		s.movePast(row, r.Key)
+	case SaidWritten:
+		s.movePast(row, r.Key)
+		s.markWritten(b, BarrierWritten, x)
+	case SaidNotBegun, SaidUnknown:
+		b.Unknown, b.NotBegun = r.What == SaidUnknown, r.What == SaidNotBegun
+		s.setBarrier(b)
+	}
+	return ReportCounted
+}
+
+func (s *State) movePast(row Dispatcher, key BarrierKey) {
+	row.Position, row.Waits = key.At, false
+	s.setDispatcher(row)
+}
+
+// BarrierAnswerAll is BarrierAnswer for a report with All set. It returns ReportCounted if the report counts for any
+// placement; Apply may then return the answer for another placement.
+func (d *data) BarrierAnswerAll(inc Incarnation, r *BarrierReport) Reason {
+	counts := false
+	answer := d.answerAll(inc, r, func(p Pair) Reason {
+		if counts {
+			return ReportCounted
+		}
+		got := d.BarrierAnswer(inc, r, p)
+		counts = got == ReportCounted
+		return got
+	})
+	if counts {
+		return ReportCounted
+	}
+	return answer
+}
+
+func (s *State) applyAllReport(inc Incarnation, r *BarrierReport, x entryContext) Reason {
+	return s.answerAll(inc, r, func(p Pair) Reason { return s.applyBarrierReport(inc, r, p, x) })
+}
+
+// answerAll combines the answers for the node's placements of the changefeed, without the exceptions and the trigger,
+// whose barriers form a chain.
+func (d *data) answerAll(inc Incarnation, r *BarrierReport, answerOne func(Pair) Reason) Reason {
+	feed, ok := d.ChangefeedByID(r.Key.Changefeed)
+	if !ok || (r.What != SaidWaiting && r.What != SaidPassed) {
+		return BarrierForget
+	}
+	if d.runningSets.get(feed.ID, inc).hash != r.SetHash {
+		return SetMismatch
+	}
+	except := map[DispatcherID]bool{feed.Trigger: true}
+	for _, id := range r.Except {
+		except[id] = true
+	}
+	spec := r.Spec
+	if b, known := d.knownBarrier(r.Key); known {
+		spec = b.Spec
+	}
+	answer := ReportInert
+	for _, row := range d.runningSetRows(feed.ID, inc) {
+		if t, _ := d.Table(row.Table); except[row.ID] || !spec.concerns(t) {
+			continue
+		}
+		got := answerOne(Pair{row.ID, row.Epoch})
+		if got != ReportInert && (got != ReportCounted || answer == ReportInert) {
+			answer = got // an answer that requires action from the node takes precedence
+		}
+	}
+	return answer
+}
+
+// runningSetRows returns a copy of the incarnation's running set for a changefeed, so the caller can update rows while
+// iterating.
+func (d *data) runningSetRows(feed ChangefeedID, inc Incarnation) []Dispatcher {
+	var rows []Dispatcher
+	for row := range d.DispatchersOn(inc) {
+		if row.HasRun && d.feedOf(row) == uint64(feed) {
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
+// answerWaiting answers a report that everything of the span before the key is downstream and the dispatcher is blocked.
+func (d *data) answerWaiting(feed Changefeed, row Dispatcher, r *BarrierReport) Reason {
+	key := r.Key
+	switch {
+	case row.Phase == Starting:
+		return BarrierRetry
+	case row.Phase != Running:
+		return ReportInert
+	case !row.Position.Less(key.At):
+		return BarrierPass
+	}
+	b, open := d.Barrier(key)
+	if _, known := d.knownBarrier(key); (known && !open) || !feed.Watermark.Less(key.At) {
+		return BarrierPass
+	}
+	if answer := d.mayWait(feed, row, r, b, open); answer != Accepted {
+		return answer
+	}
+	if open && row.Waits && row.Position == key.Before() {
+		return ReportInert
+	}
+	return ReportCounted
+}
+
+func (s *State) recordWaiting(row Dispatcher, r *BarrierReport, x entryContext) {
+	key := r.Key
+	feed, _ := s.ChangefeedByID(key.Changefeed)
+	b, open := s.Barrier(key)
+	if !open {
+		b = s.openBarrier(row, r, x)
+	}
+	if row.ID == feed.Trigger {
+		b.TriggerSaid = true
+		feed.Chain = feed.Chain.Max(key.At)
+		s.setChangefeed(feed)
+	}
+	s.setBarrier(b)
+	row.Position, row.Waits = row.Position.Max(key.Before()), true
+	s.setDispatcher(row)
+}
+
+// mayWait checks that the report's spec is valid and matches earlier reports, and that the dispatcher has not skipped a
+// barrier.
+func (d *data) mayWait(feed Changefeed, row Dispatcher, r *BarrierReport, b Barrier, open bool) Reason {
+	t, _ := d.Table(row.Table)
+	switch {
+	case open && !b.Spec.Equal(&r.Spec):
+		return SpecMismatch
+	case !open && d.checkSpec(r) != "":
+		return Malformed
+	case !r.Spec.concerns(t):
+		return Malformed
+	case d.earlierOpen(feed, row, t, r.Key) || feed.skipsSyncPoint(row, r.Key):
+		return EarlierEventOpen
+	case t.Trigger && (!open || !b.TriggerSaid) && !d.followsChain(feed, row, r):
+		return EarlierEventOpen
+	default:
+		return Accepted
+	}
+}
+
+// earlierOpen reports whether the dispatcher has yet to pass an open barrier before key.
+func (d *data) earlierOpen(feed Changefeed, row Dispatcher, t Table, key BarrierKey) bool {
+	for b := range d.Barriers(feed.ID) {
+		if compareBarrierKeys(b.Key, key) >= 0 {
+			return false
+		}
+		if b.Spec.concerns(t) && row.Position.Less(b.Key.At) {
+			return true
+		}
+	}
+	return false
+}
+
+// followsChain detects lost trigger reports. The trigger reports barriers in order, and each report names its predecessor.
+// The predecessor must lie between the newest known barrier and the trigger's stored position, which only counted reports
+// and starts advance. After a lost report it lies above that position.
+func (d *data) followsChain(feed Changefeed, row Dispatcher, r *BarrierReport) bool {
+	return !r.Earlier.Less(feed.Chain) && !row.Position.Less(r.Earlier) && feed.Chain.Less(r.Key.At)
+}
+
+// knownBarrier returns a barrier that is open, written or skipped. A void barrier was never written and counts as unknown.
+func (d *data) knownBarrier(key BarrierKey) (Barrier, bool) {
+	if b, open := d.Barrier(key); open {
+		return b, true
+	}
+	b, ended := d.BarrierRecord(key)
+	return b, ended && b.Result != BarrierVoid
+}
+
+// answerPassed counts a report once the barrier has been written, even from a placement that is stopping.
+func (d *data) answerPassed(row Dispatcher, t Table, key BarrierKey) Reason {
+	b, known := d.knownBarrier(key)
+	switch {
+	case !row.Position.Less(key.At):
+		return ReportInert
+	case !known:
+		return BarrierForget
+	case b.Status != BarrierPassing && b.Status != BarrierEnded:
+		return BarrierUnwritten
+	case !b.Spec.concerns(t):
+		return Malformed
+	}
+	return ReportCounted
+}
+
+// answerHolder counts the reports of the permission's holder until its placement has ended.
+func (d *data) answerHolder(row Dispatcher, r *BarrierReport) Reason {
+	b, open := d.Barrier(r.Key)
+	_, ended := d.endedBarriers.get(r.Key)
+	switch {
+	case ended || (open && b.Status == BarrierPassing):
+		return ReportInert
+	case !open:
+		return BarrierForget
+	case !b.heldBy(row) || r.Permission != b.Permission:
+		return StalePermission
+	}
+	return ReportCounted
+}
