@@ -358,7 +358,9 @@ func (s *State) canTakeWork(n Node) Verdict {
 	case n.Draining:
 		return rejected(NodeDraining, nodeFacts(n))
 	case load >= p.MaxPlacementsPerNode:
-		return rejected(LimitReached, Facts{Node: n.Name, Limit: "placements on one node", Have: uint64(load), Want: uint64(p.MaxPlacementsPerNode)})
+		return rejected(LimitReached, Facts{
+			Node: n.Name, Limit: "placements on one node", Have: uint64(load), Want: uint64(p.MaxPlacementsPerNode),
+		})
 	case s.operators.len() >= int(p.MaxOperators):
 		return rejected(LimitReached, Facts{Limit: "running operators", Have: uint64(s.operators.len()), Want: uint64(p.MaxOperators)})
 	default:

@@ -155,7 +155,7 @@ func (d *data) answerWaiting(feed Changefeed, row Dispatcher, r *BarrierReport) 
 	if _, known := d.knownBarrier(key); (known && !open) || !feed.Watermark.Less(key.At) {
 		return BarrierPass
 	}
-	if answer := d.mayWait(feed, row, r, b, open); answer != Accepted {
+	if answer := d.validateWaiting(feed, row, r, b, open); answer != Accepted {
 		return answer
 	}
 	if open && row.Waits && row.Position == key.Before() {
@@ -181,9 +181,9 @@ func (s *State) recordWaiting(row Dispatcher, r *BarrierReport, x entryContext) 
 	s.setDispatcher(row)
 }
 
-// mayWait checks that the report's spec is valid and matches earlier reports, and that the dispatcher has not skipped a
+// validateWaiting checks that the report's spec is valid and matches earlier reports, and that the dispatcher has not skipped a
 // barrier.
-func (d *data) mayWait(feed Changefeed, row Dispatcher, r *BarrierReport, b Barrier, open bool) Reason {
+func (d *data) validateWaiting(feed Changefeed, row Dispatcher, r *BarrierReport, b Barrier, open bool) Reason {
 	t, _ := d.Table(row.Table)
 	switch {
 	case open && !b.Spec.Equal(&r.Spec):

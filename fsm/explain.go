@@ -77,7 +77,8 @@ func (d *data) explainWork(e *Explanation, row Dispatcher) {
 		e.addf(t.CreatedAt, "", "it reads the events of changefeed %s, from %s on", feed.Name, row.Position)
 		return
 	}
-	e.addf(t.CreatedAt, "", "it replicates %s of table %s for changefeed %s, from %s on", row.Span, TableRef{t.Schema, t.Name}, feed.Name, row.Position)
+	e.addf(t.CreatedAt, "", "it replicates %s of table %s for changefeed %s, from %s on",
+		row.Span, TableRef{t.Schema, t.Name}, feed.Name, row.Position)
 }
 
 func (d *data) explainPlacement(e *Explanation, row Dispatcher) {
@@ -89,20 +90,23 @@ func (d *data) explainPlacement(e *Explanation, row Dispatcher) {
 		return
 	}
 	n, _ := d.NodeOf(row.Incarnation)
-	e.addf(row.PhaseAt, "", "it is %s on node %s, incarnation %s, under epoch %s, placed at entry %d", row.Phase, n.Name, n.Incarnation, row.Epoch, row.PlacedAt)
+	e.addf(row.PhaseAt, "", "it is %s on node %s, incarnation %s, under epoch %s, placed at entry %d",
+		row.Phase, n.Name, n.Incarnation, row.Epoch, row.PlacedAt)
 }
 
 // explainAbsence lists what prevents the dispatcher from being placed.
 func (d *data) explainAbsence(e *Explanation, row Dispatcher) {
 	feed, _ := d.ChangefeedByID(ChangefeedID(d.feedOf(row)))
 	if feed.Status != ChangefeedRunning {
-		e.addf(feed.StatusAt, feed.StatusBy, "changefeed %s is %s%s%s", feed.Name, feed.Status, prefixed(": ", feed.Reason), prefixed(", ", feed.Detail))
+		e.addf(feed.StatusAt, feed.StatusBy, "changefeed %s is %s%s%s",
+			feed.Name, feed.Status, prefixed(": ", feed.Reason), prefixed(", ", feed.Detail))
 	}
 	if op, held := d.HeldBy(row); held {
 		e.addf(op.Since, op.By, "removal %s still holds a part of its range, waiting for node %s", op.ID, op.From)
 	}
 	if row.Failures > 0 {
-		e.addf(0, "", "its placements have failed %d times in a row, last at log time %d ms; the scheduler waits longer each time", row.Failures, row.FailedMS)
+		e.addf(0, "", "its placements have failed %d times in a row, last at log time %d ms; the scheduler waits longer each time",
+			row.Failures, row.FailedMS)
 	}
 	if row.Phase != Absent {
 		return
@@ -144,7 +148,8 @@ func (d *data) explainWaiting(e *Explanation, row Dispatcher) {
 
 // operatorText describes an operator's progress or result.
 func (d *data) operatorText(op Operator) string {
-	text := fmt.Sprintf("%s %s of dispatcher %d%s%s", op.Kind, op.ID, op.Dispatcher, prefixed(" from node ", string(op.From)), prefixed(" to node ", string(op.To)))
+	text := fmt.Sprintf("%s %s of dispatcher %d%s%s",
+		op.Kind, op.ID, op.Dispatcher, prefixed(" from node ", string(op.From)), prefixed(" to node ", string(op.To)))
 	if op.Kind == OpMerge {
 		text = fmt.Sprintf("%s %s of dispatchers %v", op.Kind, op.ID, op.Sources)
 	}
@@ -182,7 +187,9 @@ func (d *data) ExplainOperator(id OpID) (e Explanation, ok bool) {
 		e.addf(op.Ended, "", "it has made dispatchers %v", op.Made)
 	}
 	if op.StuckAt != 0 {
-		e.addf(op.StuckAt, "", "its deadline has passed: it counts as stuck; cancel it with: weir operator cancel %s, or fence the node that it waits for", op.ID)
+		e.addf(op.StuckAt, "", "its deadline has passed: it counts as stuck; "+
+			"cancel it with: weir operator cancel %s, or fence the node that it waits for",
+			op.ID)
 	}
 	if op.ReplacedBy != 0 {
 		e.addf(op.Ended, "", "removal %s took its place", op.ReplacedBy)
@@ -206,7 +213,8 @@ func (d *data) ExplainBarrierIn(n Notation, key BarrierKey) (e Explanation, ok b
 	}
 	feed, _ := d.ChangefeedByID(key.Changefeed)
 	e.Subject = n.sprintf("event of changefeed %s at %s", feed.Name, key.At)
-	e.addf(b.OpenedAt, "", "first reported by dispatcher %d; it concerns %s%s", b.OpenedBy, b.Spec.Influence, prefixed(": ", b.Spec.Statement))
+	e.addf(b.OpenedAt, "", "first reported by dispatcher %d; it concerns %s%s",
+		b.OpenedBy, b.Spec.Influence, prefixed(": ", b.Spec.Statement))
 	if b.Permission > 0 {
 		e.addf(b.GrantedAt, "", "permission %d to write went to dispatcher %d under epoch %s", b.Permission, b.Writer, b.WriterEpoch)
 	}
@@ -231,7 +239,9 @@ func (d *data) explainOpen(e *Explanation, b Barrier, feed Changefeed) {
 	members, behind, unpassed := d.BarrierProgress(b.Key)
 	switch {
 	case b.Status == BarrierUndecided:
-		e.addf(0, "", "the last holder ended without knowing whether it wrote: compare the sink, then decide with: weir barrier decide %s %s", feed.Name, b.Key.At.String())
+		e.addf(0, "", "the last holder ended without knowing whether it wrote: compare the sink, then decide with: "+
+			"weir barrier decide %s %s",
+			feed.Name, b.Key.At.String())
 		return
 	case b.Status == BarrierInWriting:
 		e.addf(b.GrantedAt, "", "it waits for dispatcher %d to write it", b.Writer)

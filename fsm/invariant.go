@@ -91,7 +91,7 @@ func (d *data) checkOperators() error {
 		if op.Kind == OpMerge && d.sourcesIn(op)[0].ID != row.ID {
 			inSlots-- // a Merge is one operator in several slots
 		}
-		if !fits(op, row) {
+		if !matchesPhase(op, row) {
 			return violated(rule, "%s %s (aborting %t) has dispatcher %d in %s", op.Kind, op.ID, op.Aborting, row.ID, row.Phase)
 		}
 	}
@@ -101,7 +101,7 @@ func (d *data) checkOperators() error {
 	return nil
 }
 
-func fits(op Operator, row Dispatcher) bool {
+func matchesPhase(op Operator, row Dispatcher) bool {
 	switch {
 	case op.Kind == OpMerge && !op.Aborting && op.Result == 0 && row.Phase == Absent:
 		return !row.Leaving

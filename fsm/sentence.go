@@ -35,7 +35,8 @@ func (v Verdict) ItemOutcome(i int) (Item, string) {
 	}
 	for j, earlier := range v.Items[:i] {
 		if earlier.Reason == Accepted && (earlier.Facts.Operator == f.Operator || earlier.Facts.Dispatcher == f.Dispatcher) {
-			return Item{item.Reason, lasting}, fmt.Sprintf("item %d of the same batch also changes dispatcher %d; send them separately", j+1, f.Dispatcher)
+			return Item{item.Reason, lasting}, fmt.Sprintf("item %d of the same batch also changes dispatcher %d; send them separately",
+				j+1, f.Dispatcher)
 		}
 	}
 	return item, item.Sentence()
@@ -74,37 +75,50 @@ func commonSentences() map[Reason]func(Facts) string {
 		ReportInert:   singleReport,
 		ReportStale:   singleReport,
 		ItemRefused: func(f Facts) string {
-			return fmt.Sprintf("item %d of %d was refused (%s), so none was admitted; correct it, or ask without all-or-nothing", f.Have+1, f.Want, f.Detail)
+			return fmt.Sprintf("item %d of %d was refused (%s), so none was admitted; correct it, or ask without all-or-nothing",
+				f.Have+1, f.Want, f.Detail)
 		},
 		StaleTerm: func(f Facts) string {
-			return fmt.Sprintf("the server that proposed this does not lead in the term that counts, %d%s; ask again with the same request id", f.Term, prefixed(" of server ", string(f.Server)))
+			return fmt.Sprintf("the server that proposed this does not lead in the term that counts, %d%s; "+
+				"ask again with the same request id",
+				f.Term, prefixed(" of server ", string(f.Server)))
 		},
 		FeatureLevel: func(f Facts) string {
-			return fmt.Sprintf("this needs feature level %d, the %s is %d%s; upgrade every server first, then run: weir cluster upgrade", f.Want, f.Limit, f.Have, prefixed(" of ", string(f.Server)))
+			return fmt.Sprintf("this needs feature level %d, the %s is %d%s; upgrade every server first, then run: weir cluster upgrade",
+				f.Want, f.Limit, f.Have, prefixed(" of ", string(f.Server)))
 		},
 		NotBootstrapped: func(f Facts) string {
 			return "the cluster has no generation yet; wait for its first leader, which starts it"
 		},
 		RequestTooOld: func(f Facts) string {
-			return fmt.Sprintf("the request was built at log time %d ms, and answers before %d ms may have been forgotten: it may have been carried out already; look, then ask with a new request id", f.Have, f.Want)
+			return fmt.Sprintf("the request was built at log time %d ms, and answers before %d ms may have been forgotten: "+
+				"it may have been carried out already; look, then ask with a new request id",
+				f.Have, f.Want)
 		},
 		RequestTooNew: func(f Facts) string {
-			return fmt.Sprintf("the request says that it was built at log time %d ms, which is %d ms only now; build it again with the time of a fresh answer", f.Have, f.Want)
+			return fmt.Sprintf("the request says that it was built at log time %d ms, which is %d ms only now; "+
+				"build it again with the time of a fresh answer",
+				f.Have, f.Want)
 		},
 		RequestIDReused: func(f Facts) string {
 			return fmt.Sprintf("the request id was used for another request, answered at entry %d; use a new id", f.Have)
 		},
 		LimitReached: func(f Facts) string {
-			return fmt.Sprintf("the limit of %s%s is reached: %d of %d; free some, or raise the limit by policy", f.Limit, prefixed(" for node ", string(f.Node)), f.Have, f.Want)
+			return fmt.Sprintf("the limit of %s%s is reached: %d of %d; free some, or raise the limit by policy",
+				f.Limit, prefixed(" for node ", string(f.Node)), f.Have, f.Want)
 		},
 		AlreadyBootstrapped: func(f Facts) string {
 			return fmt.Sprintf("the cluster %s has generation %d already; nothing was changed", f.Detail, f.Have)
 		},
 		GenerationNotNew: func(f Facts) string {
-			return fmt.Sprintf("the cluster %s has generation %d already, so %d cannot begin; generations are minutes of the wall clock: set the clock right, or begin again in a minute", f.Detail, f.Have, f.Want)
+			return fmt.Sprintf("the cluster %s has generation %d already, so %d cannot begin; "+
+				"generations are minutes of the wall clock: set the clock right, or begin again in a minute",
+				f.Detail, f.Have, f.Want)
 		},
 		OldNodesMayWrite: func(f Facts) string {
-			return fmt.Sprintf("generation %d began by %s, and nodes of an earlier one may still write: nothing is placed for another %d s; the scheduler places everything then, or ask again with a new request", f.Want, f.Detail, (f.Have+999)/1000)
+			return fmt.Sprintf("generation %d began by %s, and nodes of an earlier one may still write: nothing is placed "+
+				"for another %d s; the scheduler places everything then, or ask again with a new request",
+				f.Want, f.Detail, (f.Have+999)/1000)
 		},
 		Malformed: func(f Facts) string {
 			return "the request is malformed: " + f.Detail + "; correct it and ask again"
@@ -135,28 +149,38 @@ func nodeSentences() map[Reason]func(Facts) string {
 			return fmt.Sprintf("no node is named %s; list them with: weir node list", f.Node)
 		},
 		NodeLive: func(f Facts) string {
-			return fmt.Sprintf("node %s still holds its name as incarnation %s; stop that process, or wait until its lease of %d ms is over", f.Node, f.Incarnation, f.LeaseMS)
+			return fmt.Sprintf("node %s still holds its name as incarnation %s; "+
+				"stop that process, or wait until its lease of %d ms is over",
+				f.Node, f.Incarnation, f.LeaseMS)
 		},
 		NodeFenced: func(f Facts) string {
-			return fmt.Sprintf("node %s, incarnation %s, is fenced and takes no work; choose another node, or restart its process", f.Node, f.Incarnation)
+			return fmt.Sprintf("node %s, incarnation %s, is fenced and takes no work; choose another node, or restart its process",
+				f.Node, f.Incarnation)
 		},
 		NodeExpired: func(f Facts) string {
-			return fmt.Sprintf("incarnation %s of node %s has ended and owns nothing; choose another node, or register again", f.Incarnation, f.Node)
+			return fmt.Sprintf("incarnation %s of node %s has ended and owns nothing; choose another node, or register again",
+				f.Incarnation, f.Node)
 		},
 		StaleIncarnation: func(f Facts) string {
-			return fmt.Sprintf("node %s is incarnation %s by now; an older one can do nothing any more and must register again", f.Node, f.Incarnation)
+			return fmt.Sprintf("node %s is incarnation %s by now; an older one can do nothing any more and must register again",
+				f.Node, f.Incarnation)
 		},
 		NodeDraining: func(f Facts) string {
-			return fmt.Sprintf("node %s is being drained and takes no work; choose another node, or end the drain with: weir node clear %s", f.Node, f.Node)
+			return fmt.Sprintf("node %s is being drained and takes no work; "+
+				"choose another node, or end the drain with: weir node clear %s",
+				f.Node, f.Node)
 		},
 		NodeNotDraining: func(f Facts) string {
 			return fmt.Sprintf("node %s is not being drained; nothing was changed", f.Node)
 		},
 		NotDrained: func(f Facts) string {
-			return fmt.Sprintf("node %s still has %d dispatchers on it or on their way; wait for them with: weir node get %s", f.Node, f.Have, f.Node)
+			return fmt.Sprintf("node %s still has %d dispatchers on it or on their way; wait for them with: weir node get %s",
+				f.Node, f.Have, f.Node)
 		},
 		ExitTooRecent: func(f Facts) string {
-			return fmt.Sprintf("the process of node %s, incarnation %s, has ended, but what it sent last to a sink that checks no tokens may take effect for %d ms more; ask again then", f.Node, f.Incarnation, f.Want-f.Have)
+			return fmt.Sprintf("the process of node %s, incarnation %s, has ended, but what it sent last to a sink that "+
+				"checks no tokens may take effect for %d ms more; ask again then",
+				f.Node, f.Incarnation, f.Want-f.Have)
 		},
 		StaleExpire: func(f Facts) string {
 			return fmt.Sprintf("node %s was heard again at entry %d, so it is not expired", f.Node, f.Have)
@@ -179,13 +203,19 @@ func changefeedSentences() map[Reason]func(Facts) string {
 			return fmt.Sprintf("changefeed %s is running; pause it first if it is to be changed or set back", f.Changefeed)
 		},
 		ChangefeedFailed: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s has failed: %s: %s (dispatcher %d); mend the cause, then resume it with: weir changefeed resume %s", f.Changefeed, f.Limit, f.Detail, f.Dispatcher, f.Changefeed)
+			return fmt.Sprintf("changefeed %s has failed: %s: %s (dispatcher %d); "+
+				"mend the cause, then resume it with: weir changefeed resume %s",
+				f.Changefeed, f.Limit, f.Detail, f.Dispatcher, f.Changefeed)
 		},
 		ChangefeedStopping: func(f Facts) string {
-			return fmt.Sprintf("%s %s of changefeed %s has not ended: dispatcher %d is still being stopped on node %s; ask again when it has: weir operator wait %s", f.OperatorKind, f.Operator, f.Changefeed, f.Dispatcher, f.Node, f.Operator)
+			return fmt.Sprintf("%s %s of changefeed %s has not ended: dispatcher %d is still being stopped on node %s; "+
+				"ask again when it has: weir operator wait %s",
+				f.OperatorKind, f.Operator, f.Changefeed, f.Dispatcher, f.Node, f.Operator)
 		},
 		StartTooOld: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s has everything up to %s downstream; start there or later, or set the whole changefeed back with: weir changefeed resume %s --from POSITION --force", f.Changefeed, f.At, f.Changefeed)
+			return fmt.Sprintf("changefeed %s has everything up to %s downstream; "+
+				"start there or later, or set the whole changefeed back with: weir changefeed resume %s --from POSITION --force",
+				f.Changefeed, f.At, f.Changefeed)
 		},
 		RewindAcrossDDL: func(f Facts) string {
 			cause := "the schema may have changed up to there"
@@ -197,19 +227,24 @@ func changefeedSentences() map[Reason]func(Facts) string {
 				f.Changefeed, f.At, cause)
 		},
 		StaleCheckpoint: func(f Facts) string {
-			return fmt.Sprintf("the checkpoint is not about what changefeed %s runs by now (run %d, at %s%s); it is made anew within a second", f.Changefeed, f.Run, f.At, prefixed(", node ", string(f.Node)))
+			return fmt.Sprintf("the checkpoint is not about what changefeed %s runs by now (run %d, at %s%s); "+
+				"it is made anew within a second",
+				f.Changefeed, f.Run, f.At, prefixed(", node ", string(f.Node)))
 		},
 		CheckpointTooFar: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s cannot be further than %s%s%s", f.Changefeed, f.At, prefixed(", where it is held by ", f.Detail), prefixed(" on node ", string(f.Node)))
+			return fmt.Sprintf("changefeed %s cannot be further than %s%s%s",
+				f.Changefeed, f.At, prefixed(", where it is held by ", f.Detail), prefixed(" on node ", string(f.Node)))
 		},
 		ChangefeedRemoving: func(f Facts) string {
 			return fmt.Sprintf("changefeed %s is being removed; its name is free when its last dispatcher has stopped", f.Changefeed)
 		},
 		UnknownTable: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s has no table %s; see its tables with: weir changefeed get %s", f.Changefeed, f.Table, f.Changefeed)
+			return fmt.Sprintf("changefeed %s has no table %s; see its tables with: weir changefeed get %s",
+				f.Changefeed, f.Table, f.Changefeed)
 		},
 		TableExists: func(f Facts) string {
-			return fmt.Sprintf("table %s of this sink is replicated by changefeed %s; drop it there first, or use another sink", f.Table, f.Changefeed)
+			return fmt.Sprintf("table %s of this sink is replicated by changefeed %s; drop it there first, or use another sink",
+				f.Table, f.Changefeed)
 		},
 	}
 }
@@ -223,17 +258,21 @@ func operatorSentences() map[Reason]func(Facts) string {
 			if f.Epoch == 0 {
 				return fmt.Sprintf("dispatcher %d runs nowhere by now, so it has not the epoch expected; look again before asking", f.Dispatcher)
 			}
-			return fmt.Sprintf("dispatcher %d has epoch %s on node %s by now, not the one expected; look again before asking", f.Dispatcher, f.Epoch, f.Node)
+			return fmt.Sprintf("dispatcher %d has epoch %s on node %s by now, not the one expected; look again before asking",
+				f.Dispatcher, f.Epoch, f.Node)
 		},
 		OperatorExists: func(f Facts) string {
 			if f.OperatorKind == OpRemove || f.OperatorKind == OpStop {
-				return fmt.Sprintf("%s %s was first and holds dispatcher %d until node %s has stopped it; wait for it with: weir operator wait %s", f.OperatorKind, f.Operator, f.Dispatcher, f.Node, f.Operator)
+				return fmt.Sprintf("%s %s was first and holds dispatcher %d until node %s has stopped it; "+
+					"wait for it with: weir operator wait %s",
+					f.OperatorKind, f.Operator, f.Dispatcher, f.Node, f.Operator)
 			}
 			to := ""
 			if f.OperatorKind == OpAdd || f.OperatorKind == OpMove {
 				to = prefixed(" to node ", string(f.Node))
 			}
-			return fmt.Sprintf("%s %s%s was first and holds dispatcher %d; wait for it with: weir operator wait %s, or cancel it", f.OperatorKind, f.Operator, to, f.Dispatcher, f.Operator)
+			return fmt.Sprintf("%s %s%s was first and holds dispatcher %d; wait for it with: weir operator wait %s, or cancel it",
+				f.OperatorKind, f.Operator, to, f.Dispatcher, f.Operator)
 		},
 		AlreadyOwned: func(f Facts) string {
 			return fmt.Sprintf("dispatcher %d runs on node %s under epoch %s; use a move from that node", f.Dispatcher, f.Node, f.Epoch)
@@ -242,13 +281,16 @@ func operatorSentences() map[Reason]func(Facts) string {
 			if f.Node == "" {
 				return fmt.Sprintf("no node owns dispatcher %d; use an add, or a move without an origin", f.Dispatcher)
 			}
-			return fmt.Sprintf("dispatcher %d runs on node %s under epoch %s, not on the origin named; name that node", f.Dispatcher, f.Node, f.Epoch)
+			return fmt.Sprintf("dispatcher %d runs on node %s under epoch %s, not on the origin named; name that node",
+				f.Dispatcher, f.Node, f.Epoch)
 		},
 		NotRunning: func(f Facts) string {
 			return fmt.Sprintf("dispatcher %d runs nowhere, and only a running one can be split; add it first", f.Dispatcher)
 		},
 		SpansDoNotTile: func(f Facts) string {
-			return fmt.Sprintf("the spans do not cover %s of dispatcher %d exactly, in key order and at least two of them; take its span from: weir dispatcher get %d", f.Detail, f.Dispatcher, f.Dispatcher)
+			return fmt.Sprintf("the spans do not cover %s of dispatcher %d exactly, in key order and at least two of them; "+
+				"take its span from: weir dispatcher get %d",
+				f.Detail, f.Dispatcher, f.Dispatcher)
 		},
 		NotAdjacent: func(f Facts) string {
 			return fmt.Sprintf("dispatchers %d and %d are not neighbours in one table; merge only what touches", f.Have, f.Dispatcher)
@@ -257,25 +299,34 @@ func operatorSentences() map[Reason]func(Facts) string {
 			return fmt.Sprintf("dispatcher %d belongs to another changefeed than the others; merge within one table", f.Dispatcher)
 		},
 		TriggerDispatcher: func(f Facts) string {
-			return fmt.Sprintf("dispatcher %d reads the events of changefeed %s and leaves only with it; it can be added and moved, not split, merged or removed", f.Dispatcher, f.Changefeed)
+			return fmt.Sprintf("dispatcher %d reads the events of changefeed %s and leaves only with it; "+
+				"it can be added and moved, not split, merged or removed",
+				f.Dispatcher, f.Changefeed)
 		},
 		BarrierWriting: func(f Facts) string {
-			return fmt.Sprintf("dispatcher %d on node %s may be writing the event of changefeed %s at %s (permission %d); ask again when it is written: weir barrier get %s %s", f.Dispatcher, f.Node, f.Changefeed, f.At, f.Permission, f.Changefeed, f.At)
+			return fmt.Sprintf("dispatcher %d on node %s may be writing the event of changefeed %s at %s (permission %d); "+
+				"ask again when it is written: weir barrier get %s %s",
+				f.Dispatcher, f.Node, f.Changefeed, f.At, f.Permission, f.Changefeed, f.At)
 		},
 		SameNode: func(f Facts) string {
 			return fmt.Sprintf("dispatcher %d runs on node %s already; choose another destination", f.Dispatcher, f.Node)
 		},
 		RangeRemoving: func(f Facts) string {
-			return fmt.Sprintf("removal %s still holds keys of dispatcher %d's range%s; it can be placed when that has ended: weir operator wait %s", f.Operator, f.Dispatcher, prefixed(", waiting for node ", string(f.Node)), f.Operator)
+			return fmt.Sprintf("removal %s still holds keys of dispatcher %d's range%s; "+
+				"it can be placed when that has ended: weir operator wait %s",
+				f.Operator, f.Dispatcher, prefixed(", waiting for node ", string(f.Node)), f.Operator)
 		},
 		NoSuchOperator: func(f Facts) string {
-			return fmt.Sprintf("no operator has number %s, or it ended too long ago to be remembered; list them with: weir operator list", f.Operator)
+			return fmt.Sprintf("no operator has number %s, or it ended too long ago to be remembered; list them with: weir operator list",
+				f.Operator)
 		},
 		OperatorFinished: func(f Facts) string {
-			return fmt.Sprintf("%s %s has ended already: %s%s; nothing was changed", f.OperatorKind, f.Operator, f.Result, prefixed(", ", f.Detail))
+			return fmt.Sprintf("%s %s has ended already: %s%s; nothing was changed",
+				f.OperatorKind, f.Operator, f.Result, prefixed(", ", f.Detail))
 		},
 		NotCancellable: func(f Facts) string {
-			return fmt.Sprintf("%s %s cannot be cancelled: it ends by itself once dispatcher %d has stopped%s", f.OperatorKind, f.Operator, f.Dispatcher, prefixed(" on node ", string(f.Node)))
+			return fmt.Sprintf("%s %s cannot be cancelled: it ends by itself once dispatcher %d has stopped%s",
+				f.OperatorKind, f.Operator, f.Dispatcher, prefixed(" on node ", string(f.Node)))
 		},
 	}
 }
@@ -286,10 +337,13 @@ func barrierSentences() map[Reason]func(Facts) string {
 			return fmt.Sprintf("changefeed %s has no open event at %s in run %d; list them with: weir barrier list", f.Changefeed, f.At, f.Run)
 		},
 		StalePermission: func(f Facts) string {
-			return fmt.Sprintf("the event of changefeed %s at %s has permission %d by now; look at it again before deciding: weir barrier get %s %s", f.Changefeed, f.At, f.Permission, f.Changefeed, f.At)
+			return fmt.Sprintf("the event of changefeed %s at %s has permission %d by now; "+
+				"look at it again before deciding: weir barrier get %s %s",
+				f.Changefeed, f.At, f.Permission, f.Changefeed, f.At)
 		},
 		NotUndecided: func(f Facts) string {
-			return fmt.Sprintf("the event of changefeed %s at %s is %s and needs no such decision; nothing was changed", f.Changefeed, f.At, f.Detail)
+			return fmt.Sprintf("the event of changefeed %s at %s is %s and needs no such decision; nothing was changed",
+				f.Changefeed, f.At, f.Detail)
 		},
 		BarrierPass: singleReport, BarrierRetry: singleReport, BarrierForget: singleReport, BarrierUnwritten: singleReport,
 		EarlierEventOpen: singleReport, SpecMismatch: singleReport, SetMismatch: singleReport,

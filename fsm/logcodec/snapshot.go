@@ -178,7 +178,7 @@ func ReadHeader(r io.Reader) (Header, error) {
 func readRecord(in *checksumReader) (fsm.Section, []byte, error) {
 	section, err := in.ReadByte()
 	if err != nil || section == 0 {
-		return 0, nil, unexpected(err)
+		return 0, nil, unexpectedEOF(err)
 	}
 	row, err := readBlob(in)
 	return fsm.Section(section), row, err
@@ -187,14 +187,14 @@ func readRecord(in *checksumReader) (fsm.Section, []byte, error) {
 func readBlob(in *checksumReader) ([]byte, error) {
 	n, err := binary.ReadUvarint(in)
 	if err != nil {
-		return nil, unexpected(err)
+		return nil, unexpectedEOF(err)
 	}
 	if n > maxRow {
 		return nil, fmt.Errorf("%w: a length of %d bytes", ErrSnapshot, n)
 	}
 	buf := bytes.NewBuffer(make([]byte, 0, min(n, 1<<12)))
 	if _, err := io.CopyN(buf, in, int64(n)); err != nil {
-		return nil, unexpected(err)
+		return nil, unexpectedEOF(err)
 	}
 	return buf.Bytes(), nil
 }
@@ -202,19 +202,19 @@ func readBlob(in *checksumReader) ([]byte, error) {
 func readTrailer(in *checksumReader, rows uint64) (fsm.Digest, error) {
 	n, err := binary.ReadUvarint(in)
 	if err != nil {
-		return fsm.Digest{}, unexpected(err)
+		return fsm.Digest{}, unexpectedEOF(err)
 	}
 	if n != rows {
 		return fsm.Digest{}, fmt.Errorf("%w: it holds %d rows, its trailer says %d", ErrSnapshot, rows, n)
 	}
 	var raw [16]byte
 	if _, err := io.ReadFull(in, raw[:]); err != nil {
-		return fsm.Digest{}, unexpected(err)
+		return fsm.Digest{}, unexpectedEOF(err)
 	}
 	digest := fsm.Digest{A: binary.BigEndian.Uint64(raw[:8]), B: binary.BigEndian.Uint64(raw[8:])}
 	want := in.sum.Sum64()
 	if _, err := io.ReadFull(in, raw[:8]); err != nil {
-		return fsm.Digest{}, unexpected(err)
+		return fsm.Digest{}, unexpectedEOF(err)
 	}
 	if got := binary.BigEndian.Uint64(raw[:8]); got != want {
 		return fsm.Digest{}, fmt.Errorf("%w: checksum is %016x, should be %016x", ErrSnapshot, got, want)
@@ -225,7 +225,7 @@ func readTrailer(in *checksumReader, rows uint64) (fsm.Digest, error) {
 	return digest, nil
 }
 
-func unexpected(err error) error {
+func unexpectedEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}

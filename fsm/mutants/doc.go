@@ -1,18 +1,14 @@
-// Package mutants breaks the rules of the state machine on purpose, one at a time, and shows that the tests notice.
+// Package mutants is the state machine's mutation test: it breaks one rule at a time and checks that a test fails.
 //
-// A mutant is a text of one file of the state machine and another text in its place. All of them are compiled into one
-// test binary (go test -overlay; nothing in the work tree changes), and each process runs with one of them. One of the
-// catchers that name the broken rule must fail: a script of fsm/testdata, a test named after a review sequence or a
-// field report, a property, or an invariant, wherever it is checked. A state hash, a golden file, a panic or a mere
-// difference in how something is printed do not count.
+// A mutant replaces one snippet of a source file. All mutants are compiled into one test binary with go test -overlay,
+// leaving the work tree unchanged, and each process enables one. A mutant counts as caught only if a check for that specific
+// rule fails: a script in fsm/testdata, a regression test, a property or an invariant. A changed state hash, golden file or
+// output format does not count, and neither does a panic.
 //
-// It knows source texts, the output of go test and the names of tests; it must not be imported by anything, and imports
-// nothing of the project but the names of the admission table's rows. It has the following invariants: every mutant's
-// old text stands in its file exactly once; every row of the admission table, every invariant and every review sequence
-// that is the state machine's matter is broken by at least one mutant; every catcher that a mutant names exists; and
-// without a mutant all catchers pass.
+// The package also verifies that each snippet occurs exactly once in its file; that every admission table row, invariant
+// and review sequence of the state machine has a mutant; and that all listed checks exist and pass without a mutant.
 //
-// All of it is tests, so that nothing of it is linked anywhere:
+// It contains only tests and must not be imported:
 //
 //	make mutants                        all of them, and the table of docs/verification.md
 //	make mutants MUTANTS=sample         five, the same ones each time; changes no file

@@ -19,7 +19,7 @@ import (
 // mutants are all of them, by subject.
 func mutants() []mutant {
 	all := slices.Concat(
-		admissionMutants(), nodeMutants(), requestMutants(), placementMutants(), spanMutants(), eventMutants(), workMutants(),
+		admissionMutants(), nodeMutants(), requestMutants(), placementMutants(), spanMutants(), barrierMutants(), workMutants(),
 		generationMutants(),
 	)
 	for i := range all {
@@ -28,8 +28,8 @@ func mutants() []mutant {
 	return all
 }
 
-// leastMutants is how many rules must be broken at the very least.
-const leastMutants = 40
+// minMutants is how many rules must be broken at the very least.
+const minMutants = 40
 
 // invariants are those that the state machine keeps alone, by their numbers in docs/verification.md. Writes in real time
 // are a matter of histories, not of the state machine.
@@ -56,7 +56,7 @@ func TestThereAreEnoughMutants(t *testing.T) {
 		require.NotEmpty(t, m.breaks, m.id)
 		require.NotEmpty(t, m.tells, m.id)
 	}
-	require.GreaterOrEqual(t, len(ids), leastMutants)
+	require.GreaterOrEqual(t, len(ids), minMutants)
 }
 
 // TestEveryRuleIsBroken fails on a row of the admission table, an invariant or a review sequence that no mutant breaks.
@@ -101,8 +101,8 @@ func TestMutantsFitTheSource(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// refused are tests that notice nearly anything, and name no rule.
-var refused = []string{"TestGolden", "TestEightReplicas", "TestReplay", "TestEqualSeeds", "TestTheExamples", "TestScenarios"}
+// genericTests are tests that notice nearly anything, and name no rule.
+var genericTests = []string{"TestGolden", "TestEightReplicas", "TestReplay", "TestEqualSeeds", "TestTheExamples", "TestScenarios"}
 
 // TestCatchersExist fails when a mutant names a catcher that is not there, or one that names no rule.
 func TestCatchersExist(t *testing.T) {
@@ -116,7 +116,7 @@ func TestCatchersExist(t *testing.T) {
 				require.NoError(t, err, m.id)
 				require.True(t, strings.HasPrefix(string(data), "# "), "%s names no rule: it has no comment at its head", c)
 			case byTest:
-				require.False(t, slices.ContainsFunc(refused, func(p string) bool { return strings.HasPrefix(c.name, p) }), "%s: %s", m.id, c)
+				require.False(t, slices.ContainsFunc(genericTests, func(p string) bool { return strings.HasPrefix(c.name, p) }), "%s: %s", m.id, c)
 				require.True(t, slices.ContainsFunc(functions, func(f string) bool { return strings.HasPrefix(f, c.name) }), "%s: there is no %s", m.id, c)
 			case byInvariant:
 				require.NotContains(t, c.name, "state hash", m.id)

@@ -124,7 +124,8 @@ func printChangefeedChanges(p *printer, before, after *fsm.View) {
 			p.line("  changefeed %s: %s", quote(is.Name), is.Status)
 			continue
 		case was.Status != is.Status && is.Reason != "":
-			p.line("  changefeed %s: %s -> %s reason=%s by %s", quote(is.Name), was.Status, is.Status, quote(is.Reason), formatDispatcher(is.FailedBy))
+			p.line("  changefeed %s: %s -> %s reason=%s by %s",
+				quote(is.Name), was.Status, is.Status, quote(is.Reason), formatDispatcher(is.FailedBy))
 		case was.Status != is.Status:
 			p.line("  changefeed %s: %s -> %s", quote(is.Name), was.Status, is.Status)
 		}

@@ -42,27 +42,27 @@ type formatter struct{ generation fsm.Generation }
 
 func formatterFor(v *fsm.View) formatter { return formatter{v.Meta().Generation} }
 
-func (w formatter) token(v uint64) string {
+func (f formatter) token(v uint64) string {
 	generation, sequence := v>>fsm.SequenceBits, v&(1<<fsm.SequenceBits-1)
-	if fsm.Generation(generation) == w.generation || v == 0 {
+	if fsm.Generation(generation) == f.generation || v == 0 {
 		return strconv.FormatUint(sequence, 10)
 	}
 	return strconv.FormatUint(generation, 10) + "." + strconv.FormatUint(sequence, 10)
 }
 
-func (w formatter) epoch(e fsm.Epoch) string     { return w.token(uint64(e)) }
-func (w formatter) operator(o fsm.OpID) string   { return w.token(uint64(o)) }
-func (w formatter) inc(i fsm.Incarnation) string { return "#" + w.token(uint64(i)) }
+func (f formatter) epoch(e fsm.Epoch) string     { return f.token(uint64(e)) }
+func (f formatter) operator(o fsm.OpID) string   { return f.token(uint64(o)) }
+func (f formatter) inc(i fsm.Incarnation) string { return "#" + f.token(uint64(i)) }
 
 // node formats NAME#INCARNATION, omitting a part that is zero.
-func (w formatter) node(n fsm.NodeName, i fsm.Incarnation) string {
+func (f formatter) node(n fsm.NodeName, i fsm.Incarnation) string {
 	if i == 0 {
 		return quote(string(n))
 	}
 	if n == "" {
-		return w.inc(i)
+		return f.inc(i)
 	}
-	return quote(string(n)) + w.inc(i)
+	return quote(string(n)) + f.inc(i)
 }
 
 func formatDispatcher(id fsm.DispatcherID) string { return "d" + strconv.FormatUint(uint64(id), 10) }

@@ -149,11 +149,11 @@ func (l *RandomLog) ddlAt(ts uint64) fsm.BarrierSpec {
 	case 7:
 		spec.Trigger = true
 	}
-	spec.Statement = "change " + key(ts)
+	spec.Statement = "change " + formatDDLKey(ts)
 	return spec
 }
 
-func key(ts uint64) string { return formatKey(fsm.Position{TS: ts, Stage: fsm.StageDDL}) }
+func formatDDLKey(ts uint64) string { return formatKey(fsm.Position{TS: ts, Stage: fsm.StageDDL}) }
 
 // barrierReportAll generates a report for the node's whole running set.
 func (l *RandomLog) barrierReportAll(row fsm.Dispatcher, inc fsm.Incarnation) fsm.BarrierReport {

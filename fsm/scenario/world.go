@@ -32,7 +32,10 @@ type binding struct {
 }
 
 func newWorld(cell func(fsm.Cell)) *world {
-	w := &world{state: fsm.New(), cell: cell, term: firstTerm, names: map[string]binding{}, backups: map[string]*fsm.View{}, invariants: (*fsm.View).CheckInvariants}
+	w := &world{
+		state: fsm.New(), cell: cell, term: firstTerm, names: map[string]binding{}, backups: map[string]*fsm.View{},
+		invariants: (*fsm.View).CheckInvariants,
+	}
 	w.rules = fsm.HighestLevel
 	w.configure()
 	return w

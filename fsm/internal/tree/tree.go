@@ -154,7 +154,7 @@ type step[K, V any] struct {
 
 // Set stores v at k and returns the previous value.
 func (m *Map[K, V]) Set(k K, v V) (old V, had bool) {
-	m.prepare()
+	m.ownRoot()
 	var path [maxHeight]step[K, V]
 	depth, n := 0, m.root
 	for ; !n.isLeaf(); depth++ {
@@ -186,8 +186,8 @@ func (m *Map[K, V]) Set(k K, v V) (old V, had bool) {
 	return old, false
 }
 
-// prepare ensures that the root exists and is owned by m.
-func (m *Map[K, V]) prepare() {
+// ownRoot ensures that the root exists and is owned by m.
+func (m *Map[K, V]) ownRoot() {
 	if m.owner == nil {
 		m.owner = &owner{}
 	}
@@ -302,7 +302,7 @@ func (m *Map[K, V]) Delete(k K) (old V, had bool) {
 	if !m.Has(k) { // avoid copying shared nodes
 		return old, false
 	}
-	m.prepare()
+	m.ownRoot()
 	var path [maxHeight]step[K, V]
 	depth, n := 0, m.root
 	for ; !n.isLeaf(); depth++ {

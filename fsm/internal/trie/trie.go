@@ -118,7 +118,7 @@ func (t *Trie[T]) own(n *node[T]) *node[T] {
 }
 
 func (t *Trie[T]) grow(key uint64) {
-	t.claim()
+	t.ensureOwner()
 	if t.root == nil {
 		t.height = 0
 		t.root = t.newNode(true)
@@ -132,8 +132,8 @@ func (t *Trie[T]) grow(key uint64) {
 	t.root = t.own(t.root)
 }
 
-// claim gives t an owner identity if it has none.
-func (t *Trie[T]) claim() {
+// ensureOwner gives t an owner identity if it has none.
+func (t *Trie[T]) ensureOwner() {
 	if t.owner == nil {
 		t.owner = &owner{}
 	}
@@ -168,7 +168,7 @@ func (t *Trie[T]) Delete(key uint64) (old T, had bool) {
 	if old, had = t.Get(key); !had {
 		return old, false
 	}
-	t.claim()
+	t.ensureOwner()
 	t.root = t.own(t.root)
 	if t.remove(t.root, t.height, key) {
 		t.root = nil

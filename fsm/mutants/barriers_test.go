@@ -1,7 +1,7 @@
 package mutants
 
-// eventMutants break barriers and watermarks.
-func eventMutants() []mutant {
+// barrierMutants break barriers and watermarks.
+func barrierMutants() []mutant {
 	const (
 		file    = "fsm/barrier.go"
 		reports = "fsm/barrier_report.go"
