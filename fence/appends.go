@@ -6,24 +6,24 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// RetainedAppends is how many of the newest append times are kept.
+// RetainedAppends is the default number of append times retained.
 const RetainedAppends = 1 << 16
 
-// Appends knows when this server process received each log entry: the time a lease is waited out from. It belongs to the
-// process, not to a term: elections do not reset it, so waiting makes progress however often the leader changes.
+// Appends records when this server process received each log entry. The wait for a lease to expire starts at that time.
+// Elections do not reset the record, so the wait makes progress however often the leader changes.
 //
-// Each time it gives is the true one or later, never earlier; later only lengthens a wait. All methods are safe for
+// A returned time is never earlier than the true one; a later time only lengthens the wait. All methods are safe for
 // concurrent use.
 type Appends struct {
 	mu sync.Mutex
-	// The times of first..last, at slot index mod len; empty while first is zero. Above the floor, times do not decrease
-	// with the index.
+	// ring holds the times of entries first..last at index % len(ring). It is empty while first is zero. Above the floor,
+	// times are non-decreasing.
 	ring        []clock.Reading
 	first, last uint64
-	// known remembers the time once it was asked for, so that it stays although the ring moves on. Per incarnation.
+	// known caches each incarnation's latest lookup, so that the time stays fixed when the ring wraps.
 	known map[uint64]knownAppend
-	// floor covers the entries up to its index, whatever is noted for them: they were not received one by one.
-	floor learnt
+	// floor overrides the ring for entries up to its index, which came from a snapshot or from disk.
+	floor appendFloor
 }
 
 type knownAppend struct {
@@ -31,7 +31,7 @@ type knownAppend struct {
 	at    clock.Reading
 }
 
-type learnt struct {
+type appendFloor struct {
 	index uint64
 	at    clock.Reading
 }
@@ -39,18 +39,17 @@ type learnt struct {
 // NewAppends returns an empty record that keeps RetainedAppends times.
 func NewAppends() *Appends { return NewAppendsKeeping(RetainedAppends) }
 
-// NewAppendsKeeping returns an empty record that keeps the times of the newest n entries; n is at least 1. Fewer only
-// make waits longer.
+// NewAppendsKeeping returns an empty record that retains the last max(1, n) times. A small n is safe but lengthens waits.
 func NewAppendsKeeping(n int) *Appends {
 	return &Appends{ring: make([]clock.Reading, max(1, n)), known: make(map[uint64]knownAppend)}
 }
 
-// NoteAppend notes that the entry at index was received for storing at at. See NoteAppends.
+// NoteAppend is NoteAppends for a single entry.
 func (a *Appends) NoteAppend(index uint64, at clock.Reading) { a.NoteAppends(index, index, at) }
 
-// NoteAppends notes that the entries first..last were received for storing at at, a reading taken after they were
-// received, for instance in the wrapper of the log store before it stores. An index that is stored again gets the new
-// time, and everything noted above it is void: those entries have been truncated.
+// NoteAppends records the time at which entries first..last were received. The reading must be taken after their receipt,
+// for example in a log store wrapper. Overwriting an index replaces its time and discards the times above it, since those
+// entries were truncated.
 func (a *Appends) NoteAppends(first, last uint64, at clock.Reading) {
 	if first == 0 || last < first {
 		return
@@ -71,13 +70,13 @@ func (a *Appends) NoteAppends(first, last uint64, at clock.Reading) {
 	}
 }
 
-// Learn notes that at at this server learnt of all entries up to index by other means than storing them: a snapshot was
-// installed, or the process started with them in its log. It must be called before the state that contains them can be
-// read. Whatever was noted for these entries no longer counts, since it may belong to entries that the snapshot replaced.
+// Learn records the time at which all entries up to index were loaded, from a snapshot or from the log at startup. It must
+// be called before the resulting state is readable. It overrides earlier times for those indexes, which may belong to
+// entries that the snapshot replaced.
 func (a *Appends) Learn(index uint64, at clock.Reading) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.floor = learnt{index: max(index, a.floor.index), at: at}
+	a.floor = appendFloor{index: max(index, a.floor.index), at: at}
 	for inc, k := range a.known {
 		if k.index <= index {
 			delete(a.known, inc)
@@ -85,9 +84,8 @@ func (a *Appends) Learn(index uint64, at clock.Reading) {
 	}
 }
 
-// LearnTick returns the time since which the entry at index, the last that named the incarnation, is known to be in this
-// server's log, and keeps it until the incarnation is asked about with another index. An entry of which nothing is known
-// counts from now. The index must be that of an applied entry.
+// LearnTick returns the append time of index, the last tick that named the incarnation, or now if the time is unknown. The
+// result is cached until the incarnation's index changes. The entry must be applied.
 func (a *Appends) LearnTick(incarnation, index uint64, now clock.Reading) clock.Reading {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -99,8 +97,8 @@ func (a *Appends) LearnTick(incarnation, index uint64, now clock.Reading) clock.
 	return at
 }
 
-// time looks an entry up. Below the oldest retained entry its time stands in: it was received after the entry asked for
-// had been written. Above the newest nothing is known.
+// time returns an upper bound on an entry's append time. An evicted entry gets the time of the oldest retained one, which
+// was received later.
 func (a *Appends) time(index uint64, now clock.Reading) clock.Reading {
 	switch {
 	case index == 0:
@@ -116,7 +114,7 @@ func (a *Appends) time(index uint64, now clock.Reading) clock.Reading {
 	}
 }
 
-// Forget drops what is remembered for incarnations that live does not contain.
+// Forget drops the cached times of incarnations for which live returns false.
 func (a *Appends) Forget(live func(incarnation uint64) bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

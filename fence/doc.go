@@ -1,30 +1,32 @@
-// Package fence decides about time: when a node must stop writing, and when a server may give its work away.
+// Package fence implements the lease protocol: when a node must stop writing, and when a server may reassign its work.
 //
-// It knows leases, heartbeats, acknowledgements, ticks by number only, and readings of clocks. It must not know Raft,
-// gRPC, the state machine or what a dispatcher is; incarnations, terms and log indexes are plain numbers here.
+// It must not depend on Raft, gRPC, the state machine or dispatchers; incarnations, terms and log indexes are plain integers.
+// The node and server sides share a package because their timeouts depend on each other:
 //
-// Both halves are here because their numbers depend on each other:
+//   - [Timing] derives the protocol's durations and rejects settings that would break it.
+//   - [Lease] is the node side. It tracks heartbeats, acks and the deadline that every write checks. [Gate] adds a clock,
+//     cancels in-flight writes when the lease lapses, and signals when it reopens. Each period for which a lease is
+//     continuously valid is an opening.
+//   - [Tracker] is the server side for one leader term. It batches heartbeats into ticks (log entries that renew the leases
+//     of the incarnations they name), releases acks, and finds incarnations to expire. [Appends] records when this process
+//     received log entries, across terms. [Guard] rate-limits mass expiry.
 //
-//   - [Timing] derives every duration of the protocol and refuses settings under which it does not hold.
-//   - [Lease] is the node's half, pure: heartbeats sent, acks received, the deadline, and the test each write makes.
-//     [Gate] joins it with a clock, cancels what is in flight when the deadline passes, and tells when it re-opens.
-//   - [Tracker] is the server's half for one term, pure: who was heard, which acks a tick releases, who may be expired.
-//     [Appends] holds when this server process received log entries; it outlives terms. [Guard] slows mass expiry down.
+// # Safety
 //
-// # The argument
+// A node writes until s + L on its own clock, where s is the send time of its latest acknowledged heartbeat and L the lease.
+// The leader sends that ack only after it has applied a tick that accepted the incarnation and was appended after the
+// heartbeat arrived. A leader expires an incarnation by compare-and-set on its last tick k, at least W after its own log
+// received k, where W >= L*(1+server drift)/(1-node drift).
 //
-// A node writes until s + L on its clock, where s is when it sent the newest heartbeat whose ack came. A server releases
-// that ack only after a log entry that names the incarnation, appended after the heartbeat arrived, has been applied here
-// and accepted it. It expires an incarnation by compare-and-set on the last entry k that named it, W after its own log
-// received k, with W >= L*(1+server drift)/(1-node drift). Everybody receives k after the heartbeat was sent, so W after
-// that the lease is over; a newer ack needs a newer entry, which makes the compare fail; and an expired incarnation is
-// never named again. No bound on message delay, no synchronised clocks, no leader lease is assumed. A clock that stands
-// still together with its process breaks the argument; sinks that check tokens do not rely on it.
+// Every server receives k after s, so the lease has lapsed W later. A newer ack requires a newer tick, which makes the
+// compare-and-set fail, and no tick accepts an expired incarnation. The argument needs no bound on message delay, no clock
+// synchronization and no leader lease. It fails if a clock is paused together with its process; sinks that check fencing
+// tokens are safe even then.
 //
 // # Invariants
 //
-//   - A deadline never moves back, and moves forward only by an ack of a heartbeat that this incarnation sent.
-//   - A fenced lease never opens again.
-//   - What a server assumes as the time it received an entry is never earlier than the true time.
-//   - Nothing here asks for the time but [Gate], and it does so through [clock.Clock].
+//   - A deadline never moves backwards, and advances only on the ack of a heartbeat that this incarnation sent.
+//   - A fenced lease never reopens.
+//   - The append time that a server uses for an entry is never earlier than the true time.
+//   - Only [Gate] reads the time, through [clock.Clock].
 package fence

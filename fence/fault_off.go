@@ -4,8 +4,8 @@ package fence
 
 import "time"
 
-// PlantedFault says what is broken on purpose in this build. It is empty in every build that anybody should use.
+// PlantedFault describes the bug seeded by the weirfault build tag. It is empty in production builds.
 const PlantedFault = ""
 
-// overstay is how long after its lease a node goes on to write.
+// overstay is how long a node keeps writing after its lease expires.
 const overstay time.Duration = 0

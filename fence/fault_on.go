@@ -4,8 +4,8 @@ package fence
 
 import "time"
 
-// PlantedFault says what is broken on purpose in this build: with it, tests show that sinks refuse a stale owner by
-// themselves, and that the checks for overlapping owners can fail.
+// PlantedFault describes the bug seeded in this build. Tests use it to show that sinks reject a stale owner on their own,
+// and that the checkers detect overlapping owners.
 const PlantedFault = "a node's gate stays open for an hour after its lease"
 
 const overstay = time.Hour

@@ -10,25 +10,25 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// GateConfig joins a lease with its clock.
+// GateConfig configures a [Gate].
 type GateConfig struct {
 	Lease  LeaseConfig
 	Clock  clock.Clock
 	Timers clock.Timers
-	// OnEdge, if set, hears every edge in order, for ledgers and metrics. It is called with the gate's lock held: it must
-	// return soon and must not call the gate.
+	// OnEdge, if set, is called for every transition in order, for ledgers and metrics. It runs under the gate's lock, so it
+	// must return quickly and must not call the gate.
 	OnEdge func(Edge)
 }
 
-// EdgeKind is what happened to a gate.
+// EdgeKind is the type of a gate transition.
 type EdgeKind uint8
 
 const (
-	// EdgeOpened: writes may start; claims at sinks have to be made anew.
+	// EdgeOpened: writes may start once sinks have been claimed again.
 	EdgeOpened EdgeKind = iota + 1
-	// EdgeClosed: the deadline passed and what was in flight has been cancelled.
+	// EdgeClosed: the deadline passed and in-flight writes were canceled.
 	EdgeClosed
-	// EdgeFenced: closed for good.
+	// EdgeFenced: the gate is closed permanently.
 	EdgeFenced
 )
 
@@ -46,21 +46,20 @@ func (k EdgeKind) String() string {
 	}
 }
 
-// Edge is one opening or closing of a gate.
+// Edge is a state transition of a gate.
 type Edge struct {
 	Kind        EdgeKind
 	Incarnation uint64
 	Opening     uint64
 	Reason      Reason
-	// At is when the gate noticed.
+	// At is when the gate detected the transition.
 	At clock.Reading
-	// Deadline is where the lease stood: of a closing, no write started after it however late At is.
+	// Deadline is the lease deadline. When the gate closes, no write has started after Deadline, however late At is.
 	Deadline clock.Reading
 }
 
-// Gate is the node's write gate: a Lease, the clock it is measured with, and the cancelling of what is in flight when
-// the lease ends. Writes rely on Allow alone, which compares the clocks itself; the goroutine in Run only cancels. All
-// methods are safe for concurrent use.
+// Gate admits a node's writes while its Lease is valid, and cancels in-flight writes when the lease lapses. Safety depends
+// only on Allow, which reads the clock itself; Run only cancels. All methods are safe for concurrent use.
 type Gate struct {
 	lease  *Lease
 	clock  clock.Clock
@@ -68,15 +67,15 @@ type Gate struct {
 	onEdge func(Edge)
 
 	mu      sync.Mutex
-	open    bool                         // an opening whose closing has not been announced
-	fenced  bool                         // EdgeFenced has been announced
-	nextID  uint64                       // of bound
-	bound   map[uint64]func(cause error) // cancels what runs under the current opening
+	open    bool                         // the last edge emitted was EdgeOpened
+	fenced  bool                         // EdgeFenced has been emitted
+	nextID  uint64                       // next key in bound
+	bound   map[uint64]func(cause error) // cancel functions of the contexts bound to the current opening
 	changed chan struct{}                // closed and replaced at every edge
-	rearm   chan struct{}                // tells Run that the deadline moved to where it had none
+	rearm   chan struct{}                // wakes Run when the gate opens
 }
 
-// NewGate returns a closed gate. Run must be running for writes in flight to be cancelled.
+// NewGate returns a closed gate. Run must be running for writes in flight to be canceled.
 func NewGate(cfg GateConfig) (*Gate, error) {
 	lease, err := NewLease(cfg.Lease)
 	if err != nil {
@@ -96,9 +95,9 @@ func NewGate(cfg GateConfig) (*Gate, error) {
 	}, nil
 }
 
-// Allow returns nil if a write that takes effect within w may start now. It reads the clocks itself and must be the last
-// thing before the sink, in the same call. W is zero for a sink that checks tokens. Errors are those of [Lease.Check]; a
-// refused or granted write allocates nothing.
+// Allow returns nil if a write that takes effect within w may start now; w is zero for a sink that checks tokens. It reads
+// the clock, and must be called immediately before the sink, on the same call path. It returns the errors of [Lease.Check]
+// and does not allocate.
 func (g *Gate) Allow(w time.Duration) error { return g.lease.Check(g.clock.Now(), w) }
 
 // AllowIn is Allow for a writer whose claim at the sink was made under the given opening, see [Lease.CheckIn].
@@ -106,20 +105,20 @@ func (g *Gate) AllowIn(opening uint64, w time.Duration) error {
 	return g.lease.CheckIn(opening, g.clock.Now(), w)
 }
 
-// Send issues the next heartbeat and records the present as its time, see [Lease.Send].
+// Send returns the next heartbeat's sequence number and records its send time; see [Lease.Send].
 func (g *Gate) Send() (uint64, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := g.clock.Now()
 	seq, err := g.lease.Send(now)
 	if err != nil {
-		g.settle(now)
+		g.syncState(now)
 	}
 	return seq, err
 }
 
-// Acked takes an ack that has just been received. When the lease was over in between, everything bound to the earlier
-// opening is cancelled before the gate opens, also if nobody had noticed.
+// Acked processes an ack that was just received. If the lease had lapsed, even undetected, the contexts bound to the
+// previous opening are canceled before the gate reopens.
 func (g *Gate) Acked(ack Ack) AckResult {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -131,35 +130,35 @@ func (g *Gate) Acked(ack Ack) AckResult {
 		g.announceClosed(now, before, ReasonLapsed)
 		g.announceOpened(now)
 	case AckStalled:
-		g.settle(now)
+		g.syncState(now)
 	case AckExtended, AckLate, AckOld, AckOldTerm, AckForeign, AckFenced:
 	}
 	return result
 }
 
-// SawTerm notes that a leader of the term exists: acks of older terms no longer count.
+// SawTerm records a leader's term. Acks from older terms are then ignored.
 func (g *Gate) SawTerm(term uint64) { g.lease.SawTerm(term) }
 
-// Fence closes the gate for good and cancels what is in flight. The first reason stays.
+// Fence closes the gate permanently and cancels in-flight writes. The first reason is kept.
 func (g *Gate) Fence(reason Reason) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.lease.Fence(reason)
-	g.settle(g.clock.Now())
+	g.syncState(g.clock.Now())
 }
 
-// State describes the lease at present.
+// State returns the current status of the lease.
 func (g *Gate) State() Status { return g.lease.State(g.clock.Now()) }
 
-// Left is how long before the newest deadline a reading lies; below zero it lies after it.
+// Left returns the time from at to the latest deadline, which is negative if at is past it.
 func (g *Gate) Left(at clock.Reading) time.Duration { return g.lease.window.Load().left(at) }
 
-// Incarnation is the one this gate belongs to.
+// Incarnation returns the incarnation that owns the gate.
 func (g *Gate) Incarnation() uint64 { return g.lease.Incarnation() }
 
-// Bind derives a context that is cancelled when the gate closes, with the refusal as its cause. It belongs to the
-// present opening, whose number it returns for AllowIn: a later opening does not revive it. The error is that of Allow.
-// The release function must be called when the work is over.
+// Bind derives a context that is canceled, with ErrLapsed or ErrFenced as its cause, when the gate closes. Reopening does
+// not revive it. Bind also returns the current opening, for AllowIn, and fails as Allow does. The caller must call release
+// when done.
 func (g *Gate) Bind(parent context.Context) (ctx context.Context, opening uint64, release func(), err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -184,15 +183,15 @@ func (g *Gate) release(id uint64) {
 	}
 }
 
-// InFlight is how many bound contexts have neither been released nor cancelled.
+// InFlight is how many bound contexts have neither been released nor canceled.
 func (g *Gate) InFlight() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return len(g.bound)
 }
 
-// WaitOpen returns the number of the opening as soon as writes may start. Its error is ErrFenced, after which the gate
-// never opens again, or the cause of the context's end.
+// WaitOpen blocks until writes may start and returns the opening. The error is ErrFenced, which is permanent, or the
+// context's cause.
 func (g *Gate) WaitOpen(ctx context.Context) (uint64, error) {
 	for {
 		g.mu.Lock()
@@ -213,11 +212,11 @@ func (g *Gate) WaitOpen(ctx context.Context) (uint64, error) {
 	}
 }
 
-// Run cancels what is in flight when the deadline passes, until the context ends; then it fences the gate with
-// ReasonShutdown, so end it last. It does no I/O and waits for nobody. It returns nil.
+// Run cancels in-flight writes whenever the deadline passes. When the context ends it fences the gate with ReasonShutdown
+// and returns nil, so stop it last. It does no I/O.
 //
-// Timers run on a clock of their own, so every wake-up looks at the lease's clock, and no sleep is longer than a quarter
-// of the lease: after a suspend, or when the two clocks disagree, the closing is noticed within that.
+// Timers use a different clock than the lease, so Run rereads the lease's clock at least every quarter lease. That bounds
+// the time to detect a lapse after a suspend or when the clocks disagree.
 func (g *Gate) Run(ctx context.Context) error {
 	longest := g.lease.cfg.Lease / 4
 	timer := g.timers.NewTimer(longest)
@@ -230,24 +229,24 @@ func (g *Gate) Run(ctx context.Context) error {
 		case <-g.rearm:
 		case <-timer.C():
 		}
-		timer.Reset(min(longest, g.closeIfOver(longest)))
+		timer.Reset(min(longest, g.closeIfLapsed(longest)))
 	}
 }
 
-// closeIfOver closes an open gate whose deadline has passed. It returns when to look again.
-func (g *Gate) closeIfOver(idle time.Duration) time.Duration {
+// closeIfLapsed closes an open gate whose deadline has passed. It returns the time until the next check.
+func (g *Gate) closeIfLapsed(idle time.Duration) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := g.clock.Now()
-	g.settle(now)
+	g.syncState(now)
 	if !g.open {
 		return idle
 	}
 	return max(g.lease.Remaining(now), time.Nanosecond)
 }
 
-// settle announces the closing or the fencing that the lease shows and that has not been announced.
-func (g *Gate) settle(now clock.Reading) {
+// syncState emits the pending edge if the lease has lapsed or been fenced. Requires g.mu.
+func (g *Gate) syncState(now clock.Reading) {
 	s := g.lease.State(now)
 	win := g.lease.window.Load()
 	switch s.State {

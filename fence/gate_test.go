@@ -63,7 +63,7 @@ func (w *gateWorld) kinds() []fence.EdgeKind {
 	return out
 }
 
-// neverFires makes timers that do not fire: the closing goroutine is as good as stopped.
+// neverFires creates timers that never fire, which simulates a stalled Run goroutine.
 type neverFires struct{ clock.SystemTimers }
 
 func (n neverFires) NewTimer(time.Duration) clock.Timer {
@@ -114,7 +114,7 @@ func TestGateCancelsWhatIsInFlightAtTheDeadline(t *testing.T) {
 	})
 }
 
-// A stopped process: no goroutine runs while the clock goes on, and on resume a writer comes before the closer.
+// The process is paused while its clock runs. On resume, a writer is scheduled before Run closes the gate.
 func TestReview_R04_TheWriteItselfComparesTheClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newGateWorld(t, neverFires{})
@@ -132,7 +132,7 @@ func TestReview_R04_TheWriteItselfComparesTheClock(t *testing.T) {
 	})
 }
 
-// The ack of a later heartbeat may be handled before anybody notices that the lease was over.
+// An ack may be processed before the gate has detected that the lease lapsed.
 func TestReview_R04_ALapseThatNobodyNoticedStillEndsTheOpening(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newGateWorld(t, neverFires{})
@@ -152,7 +152,7 @@ func TestReview_R04_ALapseThatNobodyNoticedStillEndsTheOpening(t *testing.T) {
 	})
 }
 
-// A machine whose clock stands still with it: the leader's time shows it at the first ack after the resume.
+// The machine is paused together with its clock. The first ack after it resumes reveals the stall.
 func TestN3_AStalledClockFencesAtTheFirstAckAfterIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newGateWorld(t, clock.SystemTimers{})

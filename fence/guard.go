@@ -6,30 +6,29 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// GuardInterval is the time between two expiries beyond the share.
+// GuardInterval is the time between expiries once the burst is used up.
 const GuardInterval = 2 * time.Second
 
-// GuardConfig sets the mass-expiry guard.
+// GuardConfig configures the mass-expiry guard.
 type GuardConfig struct {
-	// SharePercent of the live nodes may expire together; at least one may. 0 to 100.
+	// SharePercent is the percentage of live nodes that may expire at once, from 0 to 100. At least one node always may.
 	SharePercent int
 }
 
-// Guard slows mass expiry down: when many nodes fall silent together, the fault is more likely between them and the
-// servers than in all of them. Max(1, share) nodes are let through at once, then one every GuardInterval, longest silent
-// first. Fenced nodes do not count.
+// Guard rate-limits expiry with a token bucket. When many nodes go silent together, a network partition is more likely than
+// the failure of all of them. The guard admits a burst of SharePercent of the nodes, then one per GuardInterval, longest
+// silent first. Fenced nodes are exempt.
 //
-// It belongs to the leader and dies with the term; the state machine knows nothing of it. It is pure and not safe for
-// concurrent use.
+// A Guard lasts for one leader term and is not replicated. It reads no clock and is not safe for concurrent use.
 type Guard struct {
-	share    int
-	admitted map[uint64]uint64 // incarnation -> the tick its expiry expects; only those still due
-	drawn    bool              // less than the whole allowance is left
-	left     int               // of the allowance while drawn; one comes back every GuardInterval
-	since    clock.Reading     // when the next one began to come back
+	share     int
+	admitted  map[uint64]uint64 // incarnation -> the tick its expiry expects; only those still due
+	refilling bool              // the bucket is not full
+	tokens    int               // one is added every GuardInterval
+	since     clock.Reading     // start of the current refill interval
 }
 
-// NewGuard returns a guard with its whole allowance. An error is a *SettingError.
+// NewGuard returns a guard with a full bucket. The error is a *SettingError.
 func NewGuard(cfg GuardConfig) (*Guard, error) {
 	if cfg.SharePercent < 0 || cfg.SharePercent > 100 {
 		return nil, &SettingError{CodeShareOutOfRange, "SharePercent", "the share of nodes that may expire together is a " +
@@ -38,8 +37,8 @@ func NewGuard(cfg GuardConfig) (*Guard, error) {
 	return &Guard{share: cfg.SharePercent, admitted: make(map[uint64]uint64)}, nil
 }
 
-// Admit returns those of due whose expiry may be proposed at now, in their order, given the number of live nodes. One
-// that was admitted stays so, at no further cost, while it is due for the same tick.
+// Admit returns, in order, the elements of due whose expiry may be proposed now; live is the number of live nodes. An
+// admitted incarnation stays admitted, without using another token, while it is due for the same tick.
 func (g *Guard) Admit(now clock.Reading, due []Expirable, live int) []Expirable {
 	g.refill(now, max(1, live*g.share/100))
 	still := make(map[uint64]uint64, len(due))
@@ -51,10 +50,10 @@ func (g *Guard) Admit(now clock.Reading, due []Expirable, live int) []Expirable 
 		case e.Fenced:
 			out = append(out, e)
 			continue
-		case !before && g.left == 0:
+		case !before && g.tokens == 0:
 			continue
 		case !before:
-			g.draw(now)
+			g.takeToken(now)
 		}
 		still[e.Incarnation] = e.ExpectTick
 		out = append(out, e)
@@ -63,27 +62,26 @@ func (g *Guard) Admit(now clock.Reading, due []Expirable, live int) []Expirable 
 	return out
 }
 
-func (g *Guard) draw(now clock.Reading) {
-	if !g.drawn {
-		g.drawn, g.since = true, now
+func (g *Guard) takeToken(now clock.Reading) {
+	if !g.refilling {
+		g.refilling, g.since = true, now
 	}
-	g.left--
+	g.tokens--
 }
 
-// refill gives one back for each whole interval since the allowance was first touched. The allowance itself moves with
-// the number of live nodes; what has come back stays usable when it shrinks.
-func (g *Guard) refill(now clock.Reading, allowance int) {
-	if g.drawn {
+// refill adds one token per elapsed interval, up to burst, which varies with the number of live nodes.
+func (g *Guard) refill(now clock.Reading, burst int) {
+	if g.refilling {
 		n := int(clock.MinElapsed(g.since, now) / GuardInterval)
-		g.left += n
+		g.tokens += n
 		g.since = g.since.Add(time.Duration(n) * GuardInterval)
 	}
-	if !g.drawn || g.left >= allowance {
-		g.drawn, g.left = false, allowance
+	if !g.refilling || g.tokens >= burst {
+		g.refilling, g.tokens = false, burst
 	}
 }
 
-// Held returns how many of due Admit does not let through at present: what a status page shows as held back.
+// Held returns the number of due expiries that the guard is delaying, for status output.
 func (g *Guard) Held(due []Expirable) int {
 	held := 0
 	for _, e := range due {

@@ -10,35 +10,34 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// maxPending bounds the heartbeats that wait for their acks; the oldest give way. At the shortest sensible period it is
-// more than the longest lease holds.
+// maxPending bounds the unacknowledged heartbeats; the oldest are evicted. It exceeds the number sent during the longest
+// lease at the shortest practical period.
 const maxPending = 4096
 
-// DefaultJitter is how much longer than the node's own time the leader's time between two acks may be, beyond drift,
-// before the node's clock counts as stalled. The node's time is taken over a span that encloses the leader's, so
-// network delay cannot make it too small and the allowance only has to cover rounding.
+// DefaultJitter is the tolerance of clock stall detection: how far the leader's time between two acks may exceed the node's,
+// beyond drift. The node's interval encloses the leader's regardless of network delay, so this only has to cover rounding.
 const DefaultJitter = 10 * time.Millisecond
 
 // LeaseConfig describes one incarnation's lease.
 type LeaseConfig struct {
-	// Incarnation is the number that registration issued; not zero.
+	// Incarnation is the non-zero number issued at registration.
 	Incarnation uint64
-	// Lease is the duration recorded at registration, the only one a server waits for; never a local setting.
+	// Lease must be the duration recorded at registration, never a local setting, because servers wait for the recorded one.
 	Lease time.Duration
 	// Class is the node's clock class as recorded at registration.
 	Class clock.Class
-	// Jitter is the allowance of stall detection; zero means DefaultJitter.
+	// Jitter is the tolerance of clock stall detection; zero means DefaultJitter.
 	Jitter time.Duration
 }
 
 func (c LeaseConfig) validate() error {
 	switch {
 	case c.Incarnation == 0:
-		return &SettingError{CodeNoIncarnation, "Incarnation", "incarnation 0 is not issued; register the node first"}
+		return &SettingError{CodeNoIncarnation, "Incarnation", "incarnation 0 is invalid; register the node first"}
 	case c.Lease <= 0:
 		return &SettingError{
 			CodeLeaseTooShort, "Lease",
-			fmt.Sprintf("lease %v of the registration is not above zero; set a lease and register again", c.Lease),
+			fmt.Sprintf("lease %v of the registration is not positive; set a lease and register again", c.Lease),
 		}
 	case c.Lease > MaxLease:
 		return &SettingError{
@@ -53,11 +52,11 @@ func (c LeaseConfig) validate() error {
 	return nil
 }
 
-// Ack is a server's word that a heartbeat counts.
+// Ack is the leader's acknowledgement of a heartbeat. It renews the lease.
 type Ack struct {
 	// Incarnation and Seq name the heartbeat.
 	Incarnation, Seq uint64
-	// Term is that of the leader that acknowledges.
+	// Term is the acknowledging leader's term.
 	Term uint64
 	// Elapsed is the time on the leader's clock since its previous ack to this incarnation in this term; zero for the
 	// first.
@@ -66,39 +65,38 @@ type Ack struct {
 	LeaderClass clock.Class
 }
 
-// window is what a write looks at: immutable, replaced as a whole.
+// window is the immutable snapshot of the lease that writes check.
 type window struct {
 	deadline clock.Reading
-	opening  uint64 // counts how often the lease has opened; 0 before the first time
-	refusal  error  // nil: compare with the deadline
+	opening  uint64 // number of times the lease has opened
+	err      error  // if set, writes fail regardless of the deadline
 }
 
-// heartbeat is one that waits for its ack.
+// heartbeat is a heartbeat that was sent and is not yet acknowledged.
 type heartbeat struct {
 	seq uint64
 	at  clock.Reading
 }
 
-// Lease is the node's half of the protocol for one incarnation, pure: every method takes the reading it decides by.
-// It starts closed. A new process, or a fenced lease, needs a new incarnation and a new Lease.
+// Lease is the node side of the protocol for one incarnation. It reads no clock: callers pass the time. It starts closed.
+// After a restart or fencing, a node needs a new incarnation and a new Lease.
 //
-// Check may be called from any number of goroutines and takes no lock. All other methods are safe for concurrent use.
+// All methods are safe for concurrent use, and Check is lock-free.
 type Lease struct {
 	cfg    LeaseConfig
 	window atomic.Pointer[window]
 
 	mu       sync.Mutex
-	reason   Reason        // why it is fenced; zero while it is not
-	term     uint64        // the newest seen
-	lastSeq  uint64        // the newest issued
-	lastSent clock.Reading // when it was issued
-	pending  []heartbeat   // ascending seq, all > acked, none over by more than a lease
-	acked    uint64        // the newest acknowledged
+	reason   Reason        // why the lease was fenced, or zero
+	term     uint64        // highest term seen
+	lastSeq  uint64        // last sequence number issued
+	lastSent clock.Reading // send time of lastSeq
+	pending  []heartbeat   // ascending seq, all > acked; pruned by dropExpired
+	acked    uint64        // highest sequence number acknowledged
 	base     ackBase
 }
 
-// ackBase is the newest acknowledged heartbeat of a term: the leader's time up to a later ack of that term must fit into
-// the node's time since at.
+// ackBase is the baseline for stall detection: the send time of the last acknowledged heartbeat, and the term of its ack.
 type ackBase struct {
 	term uint64
 	at   clock.Reading
@@ -113,14 +111,14 @@ func NewLease(cfg LeaseConfig) (*Lease, error) {
 		cfg.Jitter = DefaultJitter
 	}
 	l := &Lease{cfg: cfg}
-	l.window.Store(&window{refusal: ErrNotYetOpen})
+	l.window.Store(&window{err: ErrNotYetOpen})
 	return l, nil
 }
 
-// Send issues the number of the next heartbeat and records now as its time. Now must have been read before any byte of
-// the heartbeat leaves; a heartbeat that is repeated keeps its number only if its content is the same bytes. The error is
-// ErrFenced: send nothing more under this incarnation. Calls are made in the order of their readings: a clock that went
-// back since the last heartbeat fences.
+// Send returns the next heartbeat's sequence number and records now as its send time. The caller must read now before
+// sending any byte, and may reuse a number only to retransmit identical bytes. Calls must be in the order of their readings,
+// because a clock that goes backwards fences the lease. After ErrFenced, the only error, the incarnation must send nothing
+// more.
 func (l *Lease) Send(now clock.Reading) (uint64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -132,13 +130,13 @@ func (l *Lease) Send(now clock.Reading) (uint64, error) {
 	}
 	l.lastSeq++
 	l.lastSent = now
-	l.forgetOver(now)
+	l.dropExpired(now)
 	l.pending = append(l.pending, heartbeat{seq: l.lastSeq, at: now})
 	return l.lastSeq, nil
 }
 
-// forgetOver drops heartbeats whose ack could not open anything any more.
-func (l *Lease) forgetOver(now clock.Reading) {
+// dropExpired drops heartbeats that are too old to renew the lease, and makes room for one more within maxPending.
+func (l *Lease) dropExpired(now clock.Reading) {
 	n := 0
 	for n < len(l.pending) && clock.MaxElapsed(l.pending[n].at, now) >= l.cfg.Lease {
 		n++
@@ -149,9 +147,8 @@ func (l *Lease) forgetOver(now clock.Reading) {
 	}
 }
 
-// Acked takes an ack that was received at now and says what it did. The deadline counts from the sending of the
-// acknowledged heartbeat; it never moves back. Only the caller that gets AckOpened sees that the lease was closed before:
-// what was in flight belongs to the earlier opening.
+// Acked processes an ack received at now. The new deadline counts from the heartbeat's send time and never moves backwards.
+// AckOpened is the only indication that the lease was closed; writes in flight then belong to the previous opening.
 func (l *Lease) Acked(ack Ack, now clock.Reading) AckResult {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -177,7 +174,8 @@ func (l *Lease) Acked(ack Ack, now clock.Reading) AckResult {
 	return result
 }
 
-// admit returns zero for an ack that names the newest heartbeats of this incarnation in the newest term.
+// admit returns zero if the ack is for an unacknowledged heartbeat of this incarnation and is not from an old term.
+// Otherwise it returns the reason to ignore the ack.
 func (l *Lease) admit(ack Ack) AckResult {
 	switch {
 	case l.reason != 0:
@@ -194,9 +192,9 @@ func (l *Lease) admit(ack Ack) AckResult {
 	return 0
 }
 
-// stalled compares the leader's time between two acks with the node's time from the sending of an earlier heartbeat,
-// which came before the first of them, to the receipt of the second, which came after it. The node's span encloses the
-// leader's, however long messages take and whichever acks were lost; only a clock that stood still makes it shorter.
+// stalled reports whether the node's clock has stalled. It compares the leader's time between two acks with the node's time
+// from sending a heartbeat before the first to receiving the second. The node's interval encloses the leader's regardless of
+// delays and lost acks, so only a stalled clock makes it shorter.
 func (l *Lease) stalled(ack Ack, now clock.Reading) bool {
 	if ack.Elapsed <= 0 || l.base.term != ack.Term {
 		return false
@@ -205,7 +203,7 @@ func (l *Lease) stalled(ack Ack, now clock.Reading) bool {
 	return least > clock.MaxElapsed(l.base.at, now)+l.cfg.Jitter
 }
 
-// take removes the acknowledged heartbeat and all before it from the pending ones.
+// take removes the acknowledged heartbeat and its predecessors from pending, and returns its send time.
 func (l *Lease) take(ack Ack) (clock.Reading, bool) {
 	l.acked = ack.Seq
 	n := 0
@@ -223,14 +221,14 @@ func (l *Lease) take(ack Ack) (clock.Reading, bool) {
 	return at, true
 }
 
-// SawTerm notes that a leader of the term exists: acks of older terms no longer count.
+// SawTerm records a leader's term. Acks from older terms are then ignored.
 func (l *Lease) SawTerm(term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.term = max(l.term, term)
 }
 
-// Fence closes the lease for good. The first reason stays; it reports whether it was this call's.
+// Fence closes the lease permanently. It returns false, and keeps the first reason, if the lease was already fenced.
 func (l *Lease) Fence(reason Reason) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -243,20 +241,20 @@ func (l *Lease) fence(reason Reason) bool {
 	}
 	l.reason = reason
 	old := l.window.Load()
-	l.window.Store(&window{deadline: old.deadline, opening: old.opening, refusal: ErrFenced})
+	l.window.Store(&window{deadline: old.deadline, opening: old.opening, err: ErrFenced})
 	l.pending = nil
 	return true
 }
 
-// Check is the test that every write makes itself, as the last thing before the sink: nil if a write that takes effect
-// at most w after now is inside the lease. W is zero for a sink that checks tokens. It allocates nothing and takes no
-// lock. The error is ErrNotYetOpen, ErrLapsed, ErrMargin or ErrFenced.
+// Check returns nil if a write that takes effect within w of now is covered by the lease; w is zero for a sink that checks
+// tokens. Every write calls it immediately before the sink. It neither allocates nor locks. The error is ErrNotYetOpen,
+// ErrLapsed, ErrMargin or ErrFenced.
 func (l *Lease) Check(now clock.Reading, w time.Duration) error {
 	return l.window.Load().check(now, w)
 }
 
-// CheckIn is Check for a writer whose claim at the sink was made under the given opening: it refuses with ErrReopened
-// when the lease was closed since, however short.
+// CheckIn is Check for a writer that claimed its sink during the given opening. It returns ErrReopened if the lease has
+// lapsed since then, however briefly.
 func (l *Lease) CheckIn(opening uint64, now clock.Reading, w time.Duration) error {
 	win := l.window.Load()
 	if err := win.check(now, w); err != nil {
@@ -268,10 +266,10 @@ func (l *Lease) CheckIn(opening uint64, now clock.Reading, w time.Duration) erro
 	return nil
 }
 
-// check subtracts readings rather than adding w to one: no w can overflow into the past.
+// check compares margin with the remaining time, because adding a large margin to now could overflow.
 func (w *window) check(now clock.Reading, margin time.Duration) error {
-	if w.refusal != nil {
-		return w.refusal
+	if w.err != nil {
+		return w.err
 	}
 	left := w.left(now)
 	switch {
@@ -290,19 +288,19 @@ func (w *window) left(now clock.Reading) time.Duration {
 // Remaining is the time to the deadline, zero when no write may start.
 func (l *Lease) Remaining(now clock.Reading) time.Duration {
 	win := l.window.Load()
-	if win.refusal != nil {
+	if win.err != nil {
 		return 0
 	}
 	return max(0, win.left(now))
 }
 
-// Opening counts how often the lease has opened; claims at sinks are good for one opening.
+// Opening returns the number of times the lease has opened. A claim at a sink is valid for one opening.
 func (l *Lease) Opening() uint64 { return l.window.Load().opening }
 
-// Incarnation is the one this lease belongs to.
+// Incarnation returns the incarnation that holds the lease.
 func (l *Lease) Incarnation() uint64 { return l.cfg.Incarnation }
 
-// Status is what a status page and a heartbeat say about a lease.
+// Status describes a lease, for status output and heartbeats.
 type Status struct {
 	Incarnation uint64
 	State       State
@@ -312,7 +310,7 @@ type Status struct {
 	Lease     time.Duration
 	// Opening counts how often the lease has opened.
 	Opening uint64
-	// Term is the newest leader's that was seen, NewestAck the newest heartbeat acknowledged, LastSent the newest sent.
+	// Term is the highest leader term seen. NewestAck and LastSent are the highest sequence numbers acknowledged and sent.
 	Term, NewestAck, LastSent uint64
 }
 
@@ -328,7 +326,7 @@ func (l *Lease) State(now clock.Reading) Status {
 	switch {
 	case l.reason != 0:
 		s.State, s.Reason = Fenced, l.reason
-	case win.refusal != nil:
+	case win.err != nil:
 		s.State, s.Reason = Closed, ReasonNotYetOpen
 	case win.left(now) <= 0:
 		s.State, s.Reason = Closed, ReasonLapsed

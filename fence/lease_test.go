@@ -16,7 +16,7 @@ const (
 	testNode  = uint64(5)
 )
 
-// at is the reading a time after an arbitrary origin; the two clocks have different ones.
+// at returns the reading at an offset from the origin, which differs between the two clocks.
 func at(d time.Duration) clock.Reading {
 	return clock.Reading{Boot: time.Hour + d, Raw: 3*time.Hour + d}
 }
@@ -194,7 +194,7 @@ func TestN4_AnAckWhoseLeaseIsOverReopensNothing(t *testing.T) {
 			l := opened(t)
 			seq := send(t, l, 250*time.Millisecond)
 			if received > time.Minute {
-				send(t, l, received-time.Millisecond) // forgets those that are over
+				send(t, l, received-time.Millisecond) // drops the expired heartbeats
 			}
 			require.Equal(t, fence.AckLate, l.Acked(ack(seq, 1), at(received)))
 			require.ErrorIs(t, l.Check(at(received), 0), fence.ErrLapsed)
@@ -221,7 +221,7 @@ func TestLeaseKeepsABoundedNumberOfHeartbeats(t *testing.T) {
 	l := newLease(t)
 	const many = 10_000
 	for range many {
-		send(t, l, 0) // the clock stands still: none is over
+		send(t, l, 0) // the clock is stalled, so none expires
 	}
 	require.Equal(t, fence.AckLate, l.Acked(ack(1, 1), at(1)), "the oldest has given way")
 	require.Equal(t, fence.AckOpened, l.Acked(ack(many, 1), at(2)))

@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/fence"
 )
 
-// Every value has a name of its own, zero and unknown ones show as what they are.
+// Every value has a distinct name; zero and unknown values print as numbers.
 func TestNamesAreDistinct(t *testing.T) {
 	for name, values := range map[string][]fmt.Stringer{
 		"state": {fence.Closed, fence.Open, fence.Fenced},

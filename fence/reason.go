@@ -5,30 +5,31 @@ import (
 	"fmt"
 )
 
-// Refusals of a write. They are values made once: a refused write allocates nothing.
+// Errors that reject a write. They are preallocated so that a rejection does not allocate.
 var (
-	// ErrNotYetOpen refuses because no heartbeat of this incarnation has been acknowledged.
+	// ErrNotYetOpen means that no heartbeat of this incarnation has been acknowledged.
 	ErrNotYetOpen = errors.New("LEASE_NOT_YET_OPEN: no heartbeat of this incarnation has been acknowledged by the leader; " +
 		"the write has to wait for the first ack")
-	// ErrLapsed refuses because the deadline has passed. State is kept; an ack to a later heartbeat re-opens.
-	ErrLapsed = errors.New("LEASE_LAPSED: the lease of this node is over and the leader may give its work away; " +
+	// ErrLapsed means that the deadline has passed. The node keeps its state, and an ack to a later heartbeat reopens the
+	// lease.
+	ErrLapsed = errors.New("LEASE_LAPSED: the lease of this node has lapsed and the leader may reassign its work; " +
 		"the write has to wait for an ack to a later heartbeat")
-	// ErrMargin refuses because the write might take effect after the deadline, which is not yet over.
-	ErrMargin = errors.New("LEASE_MARGIN: less of the lease is left than this sink's longest write time; " +
+	// ErrMargin means that the lease is valid, but the write might take effect after the deadline.
+	ErrMargin = errors.New("LEASE_MARGIN: the remaining lease is shorter than the sink's maximum write time; " +
 		"the write has to wait for an ack to a later heartbeat")
-	// ErrReopened refuses because the lease was closed since the caller made its claim.
-	ErrReopened = errors.New("LEASE_REOPENED: the lease was over and has been renewed since this writer's claim at the sink; " +
+	// ErrReopened means that the lease has lapsed since the caller claimed its sink.
+	ErrReopened = errors.New("LEASE_REOPENED: the lease has lapsed and been renewed since this writer's claim at the sink; " +
 		"claim again before writing")
-	// ErrFenced refuses for good: this incarnation must drop everything and register anew.
-	ErrFenced = errors.New("LEASE_FENCED: this incarnation is fenced for good and owns nothing any more; " +
+	// ErrFenced is permanent: the node must drop all work and register a new incarnation.
+	ErrFenced = errors.New("LEASE_FENCED: this incarnation is permanently fenced and owns no work; " +
 		"drop its work and register as a new incarnation")
 )
 
-// State says whether writes may start.
+// State determines whether writes may start.
 type State uint8
 
 const (
-	// Closed: no write may start now; a later ack opens.
+	// Closed: no write may start until an ack opens the lease.
 	Closed State = iota + 1
 	// Open: writes may start.
 	Open
@@ -50,7 +51,7 @@ func (s State) String() string {
 	}
 }
 
-// Reason says why a lease is not open.
+// Reason explains why a lease is not open.
 type Reason uint8
 
 const (
@@ -60,11 +61,11 @@ const (
 	ReasonNotYetOpen
 	// ReasonLapsed: the deadline passed without a newer ack.
 	ReasonLapsed
-	// ReasonExpired: a server said that the incarnation is expired or fenced.
+	// ReasonExpired: a server reported the incarnation as expired or fenced.
 	ReasonExpired
-	// ReasonClockStall: the node's clock stood still while the leader's went on.
+	// ReasonClockStall: the node's clock stalled relative to the leader's.
 	ReasonClockStall
-	// ReasonClockBack: a clock of the node went back.
+	// ReasonClockBack: one of the node's clocks went backwards.
 	ReasonClockBack
 	// ReasonReplaced: the process has a newer incarnation.
 	ReasonReplaced
@@ -96,25 +97,25 @@ func (r Reason) String() string {
 	}
 }
 
-// AckResult says what an ack did.
+// AckResult is the effect of an ack.
 type AckResult uint8
 
 const (
 	// AckExtended: the lease was open and its deadline moved.
 	AckExtended AckResult = iota + 1
-	// AckOpened: the lease was not open and is now. Claims at sinks have to be made anew.
+	// AckOpened: the lease was closed and is now open. Sinks must be claimed again.
 	AckOpened
-	// AckLate: what the heartbeat gives is over already; nothing changed.
+	// AckLate: the heartbeat is too old to renew the lease; ignored.
 	AckLate
-	// AckOld: a newer heartbeat has been acknowledged before; nothing changed.
+	// AckOld: this heartbeat or a newer one was already acknowledged; ignored.
 	AckOld
-	// AckOldTerm: the ack is from a leader older than one seen; nothing changed.
+	// AckOldTerm: the ack is from a stale term; ignored.
 	AckOldTerm
-	// AckForeign: the ack is for another incarnation, or for a heartbeat never sent; nothing changed.
+	// AckForeign: the ack is for another incarnation or for a heartbeat that was never sent; ignored.
 	AckForeign
-	// AckStalled: the ack proves that the clock of this node stood still; the lease is fenced.
+	// AckStalled: the ack proves that the node's clock stalled; the lease is now fenced.
 	AckStalled
-	// AckFenced: the lease was fenced before; nothing changed.
+	// AckFenced: the lease was already fenced; ignored.
 	AckFenced
 )
 

@@ -9,18 +9,18 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// MaxLease is the longest lease that a registration may ask for, a constant of the code: after a restore the old nodes
-// may be unknown, and the wait for all of them is [MaxWait].
+// MaxLease is the longest lease that a node may register with. It is a constant because a restored cluster may not know the
+// earlier nodes, and must still wait out all their leases; see [MaxWait].
 const MaxLease = 30 * time.Second
 
-// EffectWait is how long a server waits on its own clock, from the word that a process has ended, until what that process
-// sent last has taken effect at a sink whose longest write takes w. The server's clock may be fast.
+// EffectWait returns how long a server must wait, after a process is reported to have exited, for its last write to take
+// effect at a sink with maximum write time w. It allows for a fast server clock.
 func EffectWait(w time.Duration, server clock.Class) time.Duration {
 	return clock.ScaleUp(max(0, w), clock.Million+server.Drift(), clock.Million)
 }
 
-// Timing holds the durations of the lease protocol. It is one value for both halves, so that no two programs can disagree
-// on what follows from what: a node uses the lease recorded at its registration, a server waits by that record.
+// Timing holds the durations of the lease protocol. Nodes and servers share the type so that they derive the same bounds.
+// Both sides use the lease recorded at the node's registration.
 type Timing struct {
 	// Lease is L: how long after sending an acknowledged heartbeat a node may write, on the node's clock.
 	Lease time.Duration
@@ -28,11 +28,11 @@ type Timing struct {
 	Heartbeat time.Duration
 	// Tick is the period of the leader's ticks.
 	Tick time.Duration
-	// RoundTrip is the round trip between a node and the leader that must not close the gate.
+	// RoundTrip is the longest round trip between a node and the leader that must not close the gate.
 	RoundTrip time.Duration
-	// Commit is the time for a tick to commit and be applied that must not close the gate (its 99.9th percentile).
+	// Commit is the longest time to commit and apply a tick (the 99.9th percentile) that must not close the gate.
 	Commit time.Duration
-	// Pause is how long a node's process may stand still (collector, busy machine) without closing its gate.
+	// Pause is the longest pause of a node's process (garbage collection, CPU contention) that must not close the gate.
 	Pause time.Duration
 	// Election is the time from the loss of a leader to the next leader's first commit.
 	Election time.Duration
@@ -40,7 +40,7 @@ type Timing struct {
 	Reconnect time.Duration
 }
 
-// DefaultTiming lives through a leader change without pausing writers.
+// DefaultTiming returns durations that tolerate a leader change without pausing writers.
 func DefaultTiming() Timing {
 	return Timing{
 		Lease:     2 * time.Second,
@@ -61,9 +61,9 @@ func FastTiming() Timing {
 	return t
 }
 
-// Wait is W, how long a server waits on its own clock before it may expire a node that holds the lease:
-// ceil(lease*(1+server drift)/(1-node drift)). The node's clock may be slow and the server's fast. A negative lease
-// counts as the longest one, as does one that is too long to compute.
+// Wait returns W, how long a server must wait on its own clock before expiring a lease: ceil(lease*(1+server drift)/(1-node
+// drift)). This allows for a slow node clock and a fast server clock. A negative lease or an overflow yields the maximum
+// duration.
 func Wait(lease time.Duration, node, server clock.Class) time.Duration {
 	if lease < 0 {
 		return math.MaxInt64
@@ -71,70 +71,69 @@ func Wait(lease time.Duration, node, server clock.Class) time.Duration {
 	return clock.ScaleUp(lease, clock.Million+server.Drift(), clock.Million-node.Drift())
 }
 
-// MaxWait is the wait for the longest lease under the worst clocks on both sides: whoever is unknown has stopped after it.
+// MaxWait returns the wait for the longest lease under worst-case drift. After it, even unknown nodes have stopped writing.
 func MaxWait() time.Duration { return Wait(MaxLease, clock.Monotonic, clock.Monotonic) }
 
-// Wait is the wait for a node with this lease.
+// Wait returns [Wait] for t.Lease.
 func (t Timing) Wait(node, server clock.Class) time.Duration { return Wait(t.Lease, node, server) }
 
-// Needed is the shortest lease that the other durations allow: below it a healthy node would pause.
+// Needed returns the shortest lease under which a healthy node does not pause.
 func (t Timing) Needed() time.Duration {
 	return t.Heartbeat + t.RoundTrip + t.Tick + t.Commit + t.Pause
 }
 
-// NeededForLeaderChange is the shortest lease that lives through a leader change without a pause of writers.
+// NeededForLeaderChange returns the shortest lease under which a leader change does not pause writers.
 func (t Timing) NeededForLeaderChange() time.Duration {
 	return t.Election + t.Reconnect + t.Heartbeat
 }
 
-// PausesAtLeaderChange reports whether writers may pause when the leader changes, which is to be said at start.
+// PausesAtLeaderChange reports whether a leader change may pause writers. Callers should warn about that at startup.
 func (t Timing) PausesAtLeaderChange() bool { return t.Lease < t.NeededForLeaderChange() }
 
-// FailoverWithin is the longest time from the loss of a node to the commit of its expiry, with a leader that stays.
+// FailoverWithin returns the maximum time from the loss of a node to the commit of its expiry, given a stable leader.
 func (t Timing) FailoverWithin(node, server clock.Class) time.Duration {
 	return t.Wait(node, server) + t.RoundTrip + t.Tick + t.Commit
 }
 
-// Overlap bounds the time for which an old owner could go on at a sink that checks no tokens after its work was given
-// away, if the clocks of both sides err by drift whatever their classes say. It is zero as long as they err by no more than
-// that.
+// Overlap returns how long an old owner could keep writing to a sink that checks no tokens after its work is reassigned, if
+// both clocks actually have the given drift. It is zero if drift is within the bounds of both classes.
 func (t Timing) Overlap(node, server clock.Class, drift clock.PPM) time.Duration {
 	stops := clock.ScaleDown(t.Lease, clock.Million, clock.Million-drift)
-	givenAway := clock.ScaleDown(t.Wait(node, server), clock.Million, clock.Million+drift)
-	return max(0, stops-givenAway)
+	reassigned := clock.ScaleDown(t.Wait(node, server), clock.Million, clock.Million+drift)
+	return max(0, stops-reassigned)
 }
 
-// LeaderGivesUpAfter is how long a leader goes on whose tick does not commit: half a lease, so that another leader has
-// the other half.
+// LeaderGivesUpAfter returns how long a tick may stay uncommitted before the leader steps down. It is half a lease, which
+// leaves the other half to the next leader.
 func (t Timing) LeaderGivesUpAfter() time.Duration { return t.Lease / 2 }
 
-// SilenceAfter is how long a node may be heard with a closed gate, or stand still with orders due, before ticks no longer
-// name it.
+// SilenceAfter returns how long a node may send heartbeats with a closed gate, or make no progress on pending orders, before
+// ticks stop renewing its lease.
 func (t Timing) SilenceAfter() time.Duration { return silenceAfter(t.Lease) }
 
-// StandstillAfter is how long a process may show no sign of life before its supervisor kills it. By then its lease is over
-// by its own clock, so that nothing is lost; and what it holds at a sink is free before its successor may start.
+// StandstillAfter returns how long a process may be unresponsive before its supervisor kills it. By then its lease has
+// lapsed, so nothing is lost, and its locks at the sink are released before a successor may start.
 func (t Timing) StandstillAfter() time.Duration { return t.Lease }
 
-// SignOfLife is the period in which a supervised process shows that it lives.
+// SignOfLife returns the period of a supervised process's liveness signal.
 func (t Timing) SignOfLife() time.Duration { return t.Heartbeat }
 
 func silenceAfter(lease time.Duration) time.Duration { return 2 * lease }
 
-// SettingError is one setting under which the protocol does not hold.
+// SettingError reports a setting that would break the protocol.
 type SettingError struct {
-	// Code is a stable reason.
+	// Code is a stable reason code.
 	Code string
 	// Setting names the field of Timing.
 	Setting string
-	// Text says what is wrong and what to set.
+	// Text describes the problem and the fix.
 	Text string
 }
 
-// Error gives code and text.
+// Error returns the code and the text.
 func (e *SettingError) Error() string { return e.Code + ": " + e.Text }
 
-// Stable reasons of [SettingError].
+// Reason codes of [SettingError].
 const (
 	CodeLeaseTooLong      = "LEASE_TOO_LONG"
 	CodeLeaseTooShort     = "LEASE_TOO_SHORT"
@@ -206,8 +205,8 @@ func (t Timing) leaseErrors() []error {
 	return errs
 }
 
-// CheckWriteTime refuses a sink whose longest write time w leaves no time to write in: writes stop w before the deadline,
-// and up to Needed of the lease is gone when a healthy node's next ack comes.
+// CheckWriteTime rejects a sink whose maximum write time w leaves no window for writing. Writes stop w before the deadline,
+// and up to Needed of the lease has elapsed when a healthy node's next ack arrives.
 func (t Timing) CheckWriteTime(w time.Duration) error {
 	room := t.Lease - t.Needed()
 	if w >= 0 && w <= room {

@@ -107,7 +107,7 @@ func TestWhatAnEndedProcessSentIsWaitedForOnAFastClock(t *testing.T) {
 	require.Equal(t, 1100*time.Millisecond, fence.EffectWait(time.Second, clock.Monotonic))
 }
 
-// A process is killed for standing still only when its lease is over by its own clock, and before a successor may start.
+// A stalled process is killed only after its lease has lapsed, and before a successor may start.
 func TestAStandingProcessIsKilledBetweenItsLeaseAndItsSuccessor(t *testing.T) {
 	for _, timing := range []fence.Timing{fence.DefaultTiming(), fence.FastTiming()} {
 		require.GreaterOrEqual(t, timing.StandstillAfter(), timing.Lease)

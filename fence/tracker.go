@@ -10,9 +10,9 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// TrackerConfig describes a server's view of the leases during one term.
+// TrackerConfig configures a [Tracker].
 type TrackerConfig struct {
-	// Term is the leader's own; acks carry it.
+	// Term is the leader's term, which acks carry.
 	Term uint64
 	// Class is the server's clock class: its drift lengthens every wait.
 	Class clock.Class
@@ -20,9 +20,9 @@ type TrackerConfig struct {
 	Appends *Appends
 }
 
-// Tracker is the server's half of the protocol for one term of leadership, pure: every method takes the reading it decides
-// by. It dies with its term, and all its timers with it; only append times outlive it. Make it after the term's first own
-// entry has been applied. All methods are safe for concurrent use.
+// Tracker is the server side of the protocol for one leader term. It reads no clock: callers pass the time. Create it after
+// the term's first entry is applied and discard it when leadership is lost; only the append times outlive it. All methods
+// are safe for concurrent use.
 type Tracker struct {
 	cfg TrackerConfig
 
@@ -30,47 +30,47 @@ type Tracker struct {
 	contacts map[uint64]*contact
 }
 
-// contact is what this term knows of one incarnation.
+// contact is the per-term state of one incarnation.
 type contact struct {
-	newest  uint64 // the newest heartbeat heard
-	heardAt clock.Reading
-	pending bool   // heard since the last capture
-	refused bool   // a tick's verdict refused it: it is fenced for good
-	acked   uint64 // the newest heartbeat acknowledged
-	ackedAt clock.Reading
-	standing
+	newest   uint64 // highest sequence number received
+	heardAt  clock.Reading
+	pending  bool   // a heartbeat arrived since the last Capture
+	rejected bool   // a tick's verdict rejected the incarnation, which is permanent
+	acked    uint64 // highest sequence number acknowledged
+	ackedAt  clock.Reading
+	health
 }
 
-// standing is since when a node is heard without being of use.
-type standing struct {
-	closedSince, stillSince clock.Reading
-	closed, still           bool
-	done                    uint64 // the orders carried out when stillSince was set
-	limit                   time.Duration
+// health tracks how long a node has been sending heartbeats with a closed gate or without progress on its orders.
+type health struct {
+	closedSince, stalledSince clock.Reading
+	closed, stalled           bool
+	done                      uint64 // Heartbeat.Done as of stalledSince
+	limit                     time.Duration
 }
 
-// Heartbeat is one that arrived.
+// Heartbeat is a heartbeat received by the leader.
 type Heartbeat struct {
 	Incarnation, Seq uint64
-	// Open says that the node's gate was open when it sent this.
+	// Open reports whether the node's gate was open at send time.
 	Open bool
-	// Done is the index of the orders that the node has carried out, Due the index of the newest orders that concern it.
+	// Done is the index of the last orders that the node has executed, and Due the index of the latest orders for it.
 	Done, Due uint64
-	// Lease is the one recorded for the incarnation.
+	// Lease is the duration recorded at registration.
 	Lease time.Duration
 }
 
-// HeardResult says what became of a heartbeat.
+// HeardResult is the effect of a heartbeat.
 type HeardResult uint8
 
 const (
 	// HeardCounted: the next tick will name the incarnation.
 	HeardCounted HeardResult = iota + 1
-	// HeardOld: a newer heartbeat was heard before; it changes nothing.
+	// HeardOld: the heartbeat is a duplicate or out of order; ignored.
 	HeardOld
-	// HeardSilenced: the node has been closed or has stood still too long, no tick names it until that ends.
+	// HeardSilenced: the node has been closed or stalled for too long. Ticks omit it until it recovers.
 	HeardSilenced
-	// HeardRefused: the incarnation is fenced; the node has to register anew.
+	// HeardRefused: rejected because the incarnation is fenced. The node must register again.
 	HeardRefused
 )
 
@@ -90,11 +90,11 @@ func (h HeardResult) String() string {
 	}
 }
 
-// NewTracker returns a tracker that has heard nobody. An error is a *SettingError.
+// NewTracker returns an empty tracker. The error is a *SettingError.
 func NewTracker(cfg TrackerConfig) (*Tracker, error) {
 	switch {
 	case cfg.Term == 0:
-		return nil, &SettingError{CodeNoTerm, "Term", "term 0 has no leader; make the tracker when the own term has begun"}
+		return nil, &SettingError{CodeNoTerm, "Term", "term 0 has no leader; create the tracker after the leader term has begun"}
 	case cfg.Appends == nil:
 		return nil, &SettingError{CodeNoAppends, "Appends", "a tracker needs the process's record of append times; pass it"}
 	case !cfg.Class.Valid():
@@ -103,7 +103,7 @@ func NewTracker(cfg TrackerConfig) (*Tracker, error) {
 	return &Tracker{cfg: cfg, contacts: make(map[uint64]*contact)}, nil
 }
 
-// Heard takes a heartbeat that arrived at at.
+// Heard records a heartbeat and its arrival time.
 func (t *Tracker) Heard(hb Heartbeat, at clock.Reading) HeardResult {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -113,13 +113,13 @@ func (t *Tracker) Heard(hb Heartbeat, at clock.Reading) HeardResult {
 		t.contacts[hb.Incarnation] = c
 	}
 	switch {
-	case c.refused:
+	case c.rejected:
 		return HeardRefused
 	case hb.Seq <= c.newest:
 		return HeardOld
 	}
 	c.newest, c.heardAt = hb.Seq, at
-	c.note(hb, at)
+	c.observe(hb, at)
 	if c.silenced(at) {
 		c.pending = false
 		return HeardSilenced
@@ -128,23 +128,23 @@ func (t *Tracker) Heard(hb Heartbeat, at clock.Reading) HeardResult {
 	return HeardCounted
 }
 
-func (s *standing) note(hb Heartbeat, at clock.Reading) {
+func (s *health) observe(hb Heartbeat, at clock.Reading) {
 	s.limit = silenceAfter(hb.Lease)
 	if closed := !hb.Open; closed != s.closed {
 		s.closed, s.closedSince = closed, at
 	}
 	still := hb.Done < hb.Due
-	if still != s.still || hb.Done != s.done {
-		s.still, s.done, s.stillSince = still, hb.Done, at
+	if still != s.stalled || hb.Done != s.done {
+		s.stalled, s.done, s.stalledSince = still, hb.Done, at
 	}
 }
 
-func (s *standing) silenced(now clock.Reading) bool {
+func (s *health) silenced(now clock.Reading) bool {
 	return s.closed && clock.MinElapsed(s.closedSince, now) > s.limit ||
-		s.still && clock.MinElapsed(s.stillSince, now) > s.limit
+		s.stalled && clock.MinElapsed(s.stalledSince, now) > s.limit
 }
 
-// Batch is what one tick names: exactly the heartbeats whose acks it may release.
+// Batch is the set of heartbeats that one tick covers, and whose acks it may release.
 type Batch struct {
 	heartbeats []captured
 }
@@ -154,7 +154,7 @@ type captured struct {
 	heardAt          clock.Reading
 }
 
-// Incarnations are the ones to name in the tick, ascending.
+// Incarnations returns the incarnations to name in the tick, in ascending order.
 func (b *Batch) Incarnations() []uint64 {
 	out := make([]uint64, len(b.heartbeats))
 	for i, h := range b.heartbeats {
@@ -163,9 +163,9 @@ func (b *Batch) Incarnations() []uint64 {
 	return out
 }
 
-// Capture takes what was heard since the last capture into a batch. Call it before the tick's entry is proposed: every
-// heartbeat in the batch has arrived before the entry is appended anywhere, and one that arrives later waits for the next.
-// A batch whose tick is not applied here is dropped; the nodes' next heartbeats count.
+// Capture returns the heartbeats received since the last call. Call it before proposing the tick, so that every heartbeat in
+// the batch arrived before the entry is appended anywhere. If the tick is not applied on this server, drop the batch; later
+// heartbeats replace it.
 func (t *Tracker) Capture() *Batch {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -180,29 +180,29 @@ func (t *Tracker) Capture() *Batch {
 	return b
 }
 
-// Release returns the acks that may go out at now. Call it when the tick that was built from the batch has been applied
-// on this server, with the term of the applied entry and the incarnations that its verdict refused: a commit alone
-// releases nothing, and an entry of another term is not the one that was proposed, even if it has its index. Acks go out
-// in the order of the calls, each heartbeat's once; refused incarnations are refused from now on.
+// Release returns the acks to send for a batch. Call it once the batch's tick is applied on this server, not merely
+// committed, with the entry's term and the incarnations that the verdict rejected. An entry of another term releases
+// nothing, even at the same index. Send acks in the order of the calls. Each heartbeat is acknowledged at most once, and a
+// rejected incarnation never again.
 //
-// The time between acks that they carry is measured between the values of now, but never from before the acknowledged
-// heartbeat arrived: a node takes more leader's time than passed on its own clock for a stall, so a leader that was
-// stopped between reading its clock and capturing must not count the pause.
-func (t *Tracker) Release(b *Batch, term uint64, refused []uint64, now clock.Reading) []Ack {
+// Ack.Elapsed is measured between successive values of now, but never from before the previously acknowledged heartbeat
+// arrived. Otherwise a leader that paused between reading its clock and Capture would report more time than the node
+// measured, and the node would infer a clock stall.
+func (t *Tracker) Release(b *Batch, term uint64, rejected []uint64, now clock.Reading) []Ack {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if term != t.cfg.Term {
 		return nil
 	}
-	for _, inc := range refused {
+	for _, inc := range rejected {
 		if c := t.contacts[inc]; c != nil {
-			c.refused, c.pending = true, false
+			c.rejected, c.pending = true, false
 		}
 	}
 	acks := make([]Ack, 0, len(b.heartbeats))
 	for _, h := range b.heartbeats {
 		c := t.contacts[h.incarnation]
-		if c == nil || c.refused || h.seq <= c.acked {
+		if c == nil || c.rejected || h.seq <= c.acked {
 			continue
 		}
 		ack := Ack{Incarnation: h.incarnation, Seq: h.seq, Term: t.cfg.Term, LeaderClass: t.cfg.Class}
@@ -215,33 +215,34 @@ func (t *Tracker) Release(b *Batch, term uint64, refused []uint64, now clock.Rea
 	return acks
 }
 
-// Node is what the applied state says of a live incarnation.
+// Node describes a live incarnation in the applied state.
 type Node struct {
 	Incarnation uint64
-	// LastTick is the index of the last applied entry that named it and was accepted for it; registration is the first.
+	// LastTick is the index of the last applied tick that accepted the incarnation, or of its registration.
 	LastTick uint64
 	// Lease and Class are those recorded at registration.
 	Lease time.Duration
 	Class clock.Class
-	// Fenced says that it has been fenced by command: no tick names it, and the guard does not hold its expiry back.
+	// Fenced is set if a command has fenced the incarnation. Ticks no longer renew it, and the Guard does not delay its
+	// expiry.
 	Fenced bool
 }
 
-// Expirable is an incarnation whose lease is over whatever its clock says.
+// Expirable is an incarnation whose lease has lapsed even under the maximum clock drift.
 type Expirable struct {
 	Incarnation uint64
-	// ExpectTick goes into the expiry, a compare-and-set: a tick that names the incarnation in between defeats it.
+	// ExpectTick is the compare-and-set condition of the expiry, which fails if a later tick has named the incarnation.
 	ExpectTick uint64
 	// Silent is how long ago this server received that tick.
 	Silent time.Duration
 	Fenced bool
 }
 
-// Due returns the incarnations that may be expired at now, longest silent first, given all live ones of the applied
-// state. An incarnation is due when W has passed on this server's clock since its own log received the last applied
-// entry that named it; see [Wait]. One that has been heard and waits for the next tick is left to that tick.
+// Due returns the incarnations that may be expired now, longest silent first; nodes must list all live ones. An incarnation
+// is due once [Wait] has elapsed since this server received its LastTick, unless it is unfenced and has a heartbeat pending
+// for the next tick.
 //
-// Due also forgets all that it knows of incarnations that are not among nodes.
+// Due also discards the state of incarnations that are not in nodes.
 func (t *Tracker) Due(now clock.Reading, nodes []Node) []Expirable {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -265,7 +266,8 @@ func (t *Tracker) Due(now clock.Reading, nodes []Node) []Expirable {
 	return due
 }
 
-// forget keeps an incarnation that has just been heard: its registration may be newer than the state that was read.
+// forget discards incarnations that are not live. It keeps those with a pending heartbeat, whose registration may be newer
+// than the caller's view.
 func (t *Tracker) forget(live map[uint64]struct{}) {
 	alive := func(inc uint64) bool { _, ok := live[inc]; return ok }
 	for inc, c := range t.contacts {
@@ -276,14 +278,14 @@ func (t *Tracker) forget(live map[uint64]struct{}) {
 	t.cfg.Appends.Forget(alive)
 }
 
-// Silenced returns the incarnations that are heard but not named any more at now, ascending: closed, or standing still
-// with orders due, for longer than twice their lease.
+// Silenced returns, in ascending order, the incarnations that ticks omit despite their heartbeats, because they have been
+// closed or stalled for more than twice their lease.
 func (t *Tracker) Silenced(now clock.Reading) []uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var out []uint64
 	for inc, c := range t.contacts {
-		if !c.refused && c.silenced(now) {
+		if !c.rejected && c.silenced(now) {
 			out = append(out, inc)
 		}
 	}

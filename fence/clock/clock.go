@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// Reading is one look at both clocks: time since an arbitrary origin that is fixed for the life of the process.
+// Reading is a sample of both clocks, relative to an arbitrary origin that is fixed for the lifetime of the process.
 type Reading struct {
 	// Boot counts suspend and may be slewed (CLOCK_BOOTTIME).
 	Boot time.Duration
-	// Raw is never slewed and stands still during suspend (CLOCK_MONOTONIC_RAW).
+	// Raw is never slewed and stops during suspend (CLOCK_MONOTONIC_RAW).
 	Raw time.Duration
 }
 
@@ -20,12 +20,12 @@ func (r Reading) Add(d time.Duration) Reading {
 	return Reading{Boot: r.Boot + d, Raw: r.Raw + d}
 }
 
-// Regressed reports whether a clock showed less than in the earlier reading, which a sound clock never does.
+// Regressed reports whether either clock has gone backwards since earlier, which a correct clock never does.
 func (r Reading) Regressed(earlier Reading) bool {
 	return r.Boot < earlier.Boot || r.Raw < earlier.Raw
 }
 
-// Later takes each clock's later value of the two readings.
+// Later returns the component-wise maximum of two readings.
 func Later(a, b Reading) Reading {
 	return Reading{Boot: max(a.Boot, b.Boot), Raw: max(a.Raw, b.Raw)}
 }
@@ -35,14 +35,14 @@ type Clock interface {
 	Now() Reading
 }
 
-// MaxElapsed is the larger of the two elapsed times: what the holder of a lease counts, so that it stops early rather
-// than late.
+// MaxElapsed returns the larger of the two clocks' elapsed times. A lease holder uses it, to err on the side of stopping
+// early.
 func MaxElapsed(from, to Reading) time.Duration {
 	return max(to.Boot-from.Boot, to.Raw-from.Raw)
 }
 
-// MinElapsed is the smaller of the two elapsed times, never below zero: what a server counts that waits for a lease to
-// end, so that it waits too long rather than too short.
+// MinElapsed returns the smaller of the two clocks' elapsed times, at least zero. A server uses it when waiting for a lease
+// to expire, to err on the side of waiting longer.
 func MinElapsed(from, to Reading) time.Duration {
 	return max(0, min(to.Boot-from.Boot, to.Raw-from.Raw))
 }
@@ -53,21 +53,21 @@ type PPM int64
 // Million is the denominator of a PPM.
 const Million PPM = 1_000_000
 
-// Class says which clocks a process can read, and with it how far they may drift. It is recorded with a node and is
-// part of the protocol: numbers never change their meaning.
+// Class identifies the clocks that a process can read, and thus their maximum drift. It is recorded at node registration, so
+// its values are part of the protocol and must not change.
 type Class uint8
 
 const (
-	// BootRaw is both CLOCK_BOOTTIME and CLOCK_MONOTONIC_RAW: only the crystal errs.
+	// BootRaw is both CLOCK_BOOTTIME and CLOCK_MONOTONIC_RAW. The only error is oscillator drift.
 	BootRaw Class = 1
-	// Monotonic is a single slewed clock that may stand still during suspend.
+	// Monotonic is a single slewed clock that may stop during suspend.
 	Monotonic Class = 2
 )
 
 // WorstDrift is the largest drift of any class. It bounds clocks whose class is not known.
 const WorstDrift PPM = 100_000
 
-// Drift bounds the error of the clock's rate against real time. A class that this code does not know has WorstDrift.
+// Drift returns the maximum rate error relative to real time. An unknown class has WorstDrift.
 func (c Class) Drift() PPM {
 	switch c {
 	case BootRaw:
@@ -79,7 +79,7 @@ func (c Class) Drift() PPM {
 	}
 }
 
-// Valid reports whether the class is one that this code knows.
+// Valid reports whether the class is known.
 func (c Class) Valid() bool { return c == BootRaw || c == Monotonic }
 
 // String names the class as it is shown in status output.
@@ -94,7 +94,7 @@ func (c Class) String() string {
 	}
 }
 
-// ClassOf returns the class that the clock states through a Class method, and Monotonic, the worst, when it states none.
+// ClassOf returns the result of the clock's Class method, or Monotonic, the worst class, if it has none.
 func ClassOf(c Clock) Class {
 	if s, ok := c.(interface{ Class() Class }); ok {
 		return s.Class()
@@ -102,8 +102,7 @@ func ClassOf(c Clock) Class {
 	return Monotonic
 }
 
-// ScaleUp returns ceil(d*num/den) without overflow; a result that does not fit is the longest duration. It needs d >= 0,
-// num >= 0 and den > 0.
+// ScaleUp returns ceil(d*num/den), saturating at the maximum duration. It requires d >= 0, num >= 0 and den > 0.
 func ScaleUp(d time.Duration, num, den PPM) time.Duration {
 	hi, lo := bits.Mul64(uint64(d), uint64(num))
 	lo, carry := bits.Add64(lo, uint64(den-1), 0)

@@ -1,21 +1,16 @@
-// Package clock reads the clocks that leases are measured with.
+// Package clock provides the clocks, drift bounds and timers that leases are measured with. It does not depend on leases.
+// Readings have an arbitrary origin and are comparable only within one process.
 //
-// It knows how to read two clocks of one machine, how to compare two readings, how far such clocks may drift, and how to
-// make timers. It must not know what a lease is, and nothing here compares readings of two processes: the origin of a
-// reading is arbitrary and is good for differences inside one process only.
+// A [Reading] samples two clocks. CLOCK_BOOTTIME includes suspend but is slewed by time daemons; CLOCK_MONOTONIC_RAW is not
+// slewed but excludes suspend. A lease holder must stop in time, so it takes the larger elapsed time ([MaxElapsed]). A
+// server must wait long enough, so it takes the smaller ([MinElapsed]). The remaining error is oscillator drift, bounded by
+// [Class.Drift].
 //
-// Why two clocks. CLOCK_BOOTTIME counts the time that the machine is suspended, but is slewed by time daemons;
-// CLOCK_MONOTONIC_RAW is not slewed, but skips a suspend. Whoever must stop in time takes the larger elapsed time
-// ([MaxElapsed], the node that holds a lease); whoever must wait long enough takes the smaller ([MinElapsed], the server
-// that waits a lease out). What is left is the error of the crystal, bounded by [Class.Drift].
+// Neither clock detects a virtual machine that is paused together with its clock. Tests simulate that with [Skewed].
 //
-// Not covered by any clock here: a virtual machine that is paused together with its clock. See [Skewed] for how tests
-// produce it.
+// Neither component of a [System] reading decreases within a process. All arithmetic is on integers, and products that may
+// overflow are computed in 128 bits.
 //
-// Invariants:
-//   - neither component of a [System] reading ever decreases within a process;
-//   - all arithmetic is on integers; a product that may overflow is computed in 128 bits.
-//
-// This package, commands and tests are the only places that may ask package time for the time or for timers; all others
-// take a [Clock] and [Timers].
+// Only this package, commands and tests may get the time or timers from package time. Other code takes a [Clock] and
+// [Timers].
 package clock

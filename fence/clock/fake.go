@@ -5,17 +5,16 @@ import (
 	"time"
 )
 
-// Bubble is a clock on the time of package time, so that it follows the fake time of a testing/synctest bubble. It claims
-// the class BootRaw.
+// Bubble is a clock based on time.Now, so it follows the fake time of a testing/synctest bubble. It reports class BootRaw.
 type Bubble struct{ start time.Time }
 
-// bubbleOrigin keeps readings away from zero, so that code which takes zero for "never" shows up in tests.
+// bubbleOrigin offsets readings from zero, to expose code that treats zero as "never".
 const bubbleOrigin = time.Hour
 
 // NewBubble returns a clock whose origin is an hour before the moment of the call.
 func NewBubble() *Bubble { return &Bubble{start: time.Now()} }
 
-// Now reads the time since the clock was made.
+// Now returns the time since the clock's origin.
 func (b *Bubble) Now() Reading {
 	d := bubbleOrigin + time.Since(b.start)
 	return Reading{Boot: d, Raw: d}
@@ -24,13 +23,13 @@ func (b *Bubble) Now() Reading {
 // Class is BootRaw.
 func (*Bubble) Class() Class { return BootRaw }
 
-// Manual is a clock that moves only when it is told to. The zero value stands at the origin.
+// Manual is a clock that is advanced explicitly. The zero value reads zero.
 type Manual struct {
 	mu  sync.Mutex
 	now Reading
 }
 
-// Now returns where the clock stands.
+// Now returns the current reading.
 func (m *Manual) Now() Reading {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -51,29 +50,28 @@ func (m *Manual) AdvanceBoth(boot, raw time.Duration) {
 	m.now.Raw += raw
 }
 
-// Skewed shows another clock with an offset, at another rate, or not moving at all. It is the fault hook for clocks: an
-// unsound clock that no lease can survive must still never get past a sink that checks tokens.
+// Skewed injects clock faults: it wraps a clock with an offset, a rate error or a stall. Tests use it to show that fencing
+// tokens protect a sink even when leases do not.
 //
-// A stall is what a paused virtual machine sees whose clock was paused with it: when the stall ends, the clock goes on
-// from where it stood and never catches up. A stopped process whose clock runs on needs no stall, only a base clock that
-// moves while nobody looks.
+// A stall models a virtual machine that is paused together with its clock: the clock resumes where it stopped and never
+// catches up. To model a paused process whose clock keeps running, advance the base clock instead.
 type Skewed struct {
 	base Clock
 
 	mu      sync.Mutex
-	from    Reading // of the base at the last change
-	shown   Reading // what this clock showed then
+	from    Reading // the base's reading at the last change
+	shown   Reading // this clock's reading at the last change
 	rate    PPM
 	stalled bool
 }
 
-// NewSkewed returns a clock that shows what base shows until it is told otherwise.
+// NewSkewed returns a clock that initially matches base.
 func NewSkewed(base Clock) *Skewed {
 	now := base.Now()
 	return &Skewed{base: base, from: now, shown: now}
 }
 
-// Class is that of the base: a skewed clock lies about its class, that is its purpose.
+// Class returns the base's class, even if the skew exceeds its drift bound.
 func (s *Skewed) Class() Class { return ClassOf(s.base) }
 
 // Now reads the skewed clock.
@@ -88,7 +86,7 @@ func (s *Skewed) SetRate(ppm PPM) {
 	s.change(func() { s.rate = ppm })
 }
 
-// Shift moves the clock by d at once. A negative d makes it go back, which a sound clock never does.
+// Shift steps the clock by d. A negative d moves it backwards, which a correct clock never does.
 func (s *Skewed) Shift(d time.Duration) {
 	s.change(func() { s.shown = s.shown.Add(d) })
 }

@@ -15,19 +15,18 @@ func System() SystemClock { return SystemClock{} }
 // Class is BootRaw: both clocks are read.
 func (SystemClock) Class() Class { return BootRaw }
 
-// Now reads both clocks, one system call each. Boot is read last, so that a suspend between the two calls is in the
-// reading already.
+// Now reads both clocks, with one system call each. Boot is read last, so that it includes a suspend between the calls.
 func (SystemClock) Now() Reading {
 	raw := read(unix.CLOCK_MONOTONIC_RAW)
 	return Reading{Boot: read(unix.CLOCK_BOOTTIME), Raw: raw}
 }
 
-// read stops the process when the kernel refuses a clock: a process that cannot tell the time can neither hold a lease
-// nor wait for one, and stopping is the only answer that is safe on both sides.
+// read panics if the clock cannot be read. Without a clock a process can neither hold a lease nor wait for one to expire, so
+// stopping is the only safe option.
 func read(id int32) time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(id, &ts); err != nil {
-		panic("clock: the kernel refuses to read a clock that leases need: " + err.Error())
+		panic("clock: clock_gettime failed: " + err.Error())
 	}
 	return time.Duration(ts.Nano())
 }

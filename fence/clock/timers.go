@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// Timer fires once per arming. Its channel carries nothing stale after Reset or Stop.
+// Timer fires once each time it is armed. No stale value is delivered after Reset or Stop.
 type Timer interface {
 	// C receives the time of firing.
 	C() <-chan time.Time
-	// Reset arms the timer anew to fire after d.
+	// Reset rearms the timer to fire after d.
 	Reset(d time.Duration)
 	// Stop disarms the timer; it reports whether it was armed.
 	Stop() bool
 }
 
-// Ticker fires periodically; ticks that nobody takes are dropped.
+// Ticker fires periodically, and drops ticks for a slow receiver.
 type Ticker interface {
 	// C receives the time of each tick.
 	C() <-chan time.Time
@@ -25,8 +25,7 @@ type Ticker interface {
 	Stop()
 }
 
-// Timers makes timers. A timer may fire late and runs on a clock of its own: what it wakes must look at a Clock before
-// it decides anything about a lease.
+// Timers creates timers. A timer may fire late and uses its own clock, so lease decisions must read a Clock after waking.
 type Timers interface {
 	NewTimer(d time.Duration) Timer
 	NewTicker(d time.Duration) Ticker
@@ -53,7 +52,7 @@ func (s systemTicker) C() <-chan time.Time   { return s.t.C }
 func (s systemTicker) Reset(d time.Duration) { s.t.Reset(d) }
 func (s systemTicker) Stop()                 { s.t.Stop() }
 
-// Sleep waits for d or until the context ends, whose cause it then returns.
+// Sleep waits for d. If the context ends first, it returns the context's cause.
 func Sleep(ctx context.Context, timers Timers, d time.Duration) error {
 	t := timers.NewTimer(d)
 	defer t.Stop()

@@ -8,20 +8,20 @@ import (
 	"time"
 )
 
-// limits is how a database bounds what a session may hold up.
+// limits configures a database's server-side session timeouts.
 type limits struct {
-	// set are the statements for a lease, executed once on each new connection.
+	// set returns the statements to run once on each new connection.
 	set func(lease time.Duration) []string
-	// check counts the limits that a session has not.
+	// check is a query that counts the timeouts missing from the session.
 	check string
 }
 
-// Connector makes the connections of c fit for the guard: a statement, a wait for a lock and an idle transaction each end
-// at the server after at most a lease, whatever became of the client. Open the sink's pool with it:
+// Connector wraps c to set the session timeouts that the guard requires. The server aborts a statement, lock wait or idle
+// transaction after at most one lease, even if the client is unresponsive. Open the sink's pool with it:
 //
 //	db := sql.OpenDB(sqltoken.PostgreSQL().Connector(connector, lease))
 //
-// MariaDB and MySQL count these limits in whole seconds, at least one.
+// MariaDB and MySQL measure these timeouts in whole seconds, at least one.
 func (d Dialect) Connector(c driver.Connector, lease time.Duration) driver.Connector {
 	if d.limits.set == nil {
 		return c
@@ -34,7 +34,7 @@ type limited struct {
 	statements []string
 }
 
-// Connect opens a connection with its limits.
+// Connect opens a connection and sets its timeouts.
 func (l limited) Connect(ctx context.Context) (driver.Conn, error) {
 	conn, err := l.Connector.Connect(ctx)
 	if err != nil {
@@ -46,7 +46,7 @@ func (l limited) Connect(ctx context.Context) (driver.Conn, error) {
 	}
 	for _, statement := range l.statements {
 		if _, err := execer.ExecContext(ctx, statement, nil); err != nil {
-			return nil, errors.Join(fmt.Errorf("limit the session: %w", err), conn.Close())
+			return nil, errors.Join(fmt.Errorf("set session timeouts: %w", err), conn.Close())
 		}
 	}
 	return conn, nil

@@ -1,7 +1,6 @@
 package sqltoken
 
-// Dialect is what differs between databases. The statements of the guard are otherwise plain SQL. Take one from
-// [SQLite], [PostgreSQL] or [MySQL].
+// Dialect holds the database-specific SQL of the guard. Obtain one from [SQLite], [PostgreSQL] or [MySQL].
 type Dialect struct {
 	// Name is the database's name, for messages.
 	Name string
@@ -9,26 +8,26 @@ type Dialect struct {
 	Begin string
 	// Placeholder is the n-th parameter of a statement, from 1.
 	Placeholder func(n int) string
-	// ForUpdate follows a SELECT that must lock its rows alone: the lock row of a claim, and the rows that it cuts. Empty
-	// where Begin locks the whole database.
+	// ForUpdate is the clause with which a claim exclusively locks the lock row and the overlapping fence rows. It is empty
+	// if Begin locks the whole database.
 	ForUpdate string
 	// ForShare follows the SELECT of a writer's own fence row. It must conflict with ForUpdate and with an update of the
 	// row. Empty where Begin locks the whole database.
 	ForShare string
-	// InsertIgnore inserts a lock row, whose table name is its only parameter, unless it is there.
+	// InsertIgnore inserts a lock row if it does not exist. Its only parameter is the table name.
 	InsertIgnore string
-	// Schema creates the guard's tables unless they are there.
+	// Schema creates the guard's tables if they do not exist.
 	Schema []string
 
-	// schemaApart: the tables and the lock row are made by statements of their own before the claim's transaction.
-	schemaApart bool
-	// maxKey bounds the bytes of a key; 0 is no bound.
+	// schemaOutsideTx is set if the tables and the lock row must be created before the claim's transaction.
+	schemaOutsideTx bool
+	// maxKey is the maximum key length in bytes, or 0 for no limit.
 	maxKey int
-	// mark is executed by a writer before it reads its own row: it leaves the number of the session there. Optional.
+	// mark, if set, stores the writer's session id in its fence row before the writer reads the row.
 	mark string
-	// limits says how the sessions of a pool are bounded; see Connector.
+	// limits are the session timeouts; see Connector.
 	limits limits
-	// blocking says how a claim gets past the session of a stalled owner; nil where it cannot.
+	// blocking lets a claim terminate the session of a stalled owner. It is nil if the database cannot do that.
 	blocking *blocking
 }
 
@@ -36,13 +35,13 @@ type Dialect struct {
 const (
 	// FenceTable holds the fence rows.
 	FenceTable = "weir_fence"
-	// LockTable holds one row per table; claims of a table exclude each other by it.
+	// LockTable holds one row per downstream table. Locking that row serializes the table's claims.
 	LockTable = "weir_fence_lock"
 )
 
-// SQLite is the dialect of SQLite: a transaction that begins immediately is alone, in all processes, so no row needs a
-// lock. A connection must have a busy timeout, else it does not wait for others. Nobody but the operating system can end
-// the transaction of a process that stands still.
+// SQLite returns the SQLite dialect. BEGIN IMMEDIATE excludes all other writers, across processes, so row locks are not
+// needed. Connections must set a busy timeout to wait for each other. The transaction of a stalled process can only be
+// aborted by killing the process.
 func SQLite() Dialect {
 	return Dialect{
 		Name:         "sqlite",

@@ -12,7 +12,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden file anew")
 
-// TestGoldenSchema holds the fence rows' layout: they outlive the version that made them.
+// TestGoldenSchema pins the schema of fence rows, which persist across upgrades.
 func TestGoldenSchema(t *testing.T) {
 	for _, dialect := range []Dialect{SQLite(), PostgreSQL(), MySQL()} {
 		file := filepath.Join("testdata", dialect.Name+".sql")

@@ -13,35 +13,35 @@ import (
 // ErrNotClaimed is returned by a write before the first claim.
 var ErrNotClaimed = errors.New("sqltoken: the range is not claimed")
 
-// Config says what a Guard guards.
+// Config configures a [Guard].
 type Config struct {
 	DB      Connector
 	Dialect Dialect
-	// Begin starts a transaction on a connection, for a database whose locks want a wait of their own; optional, by
-	// default the dialect's statement is executed once.
+	// Begin optionally starts transactions, for a database that needs custom lock waiting. The default runs Dialect.Begin
+	// once.
 	Begin func(context.Context, *sql.Conn) error
-	// Table is the downstream table's name as the fence rows hold it; Range the claimed keys.
+	// Table is the downstream table's name as stored in fence rows, and Range the keys to claim.
 	Table string
 	Range Range
 	Owner Owner
-	// Prepare runs inside each claim's transaction, before anything is decided; optional. It may create what the sink
-	// needs, or refuse the claim.
+	// Prepare, if set, runs in each claim's transaction before tokens are compared. It may create objects that the sink
+	// needs, or fail the claim.
 	Prepare func(context.Context, Tx) error
-	// Lease is the longest time that an owner may go on without a sign of life. A claim that has waited a quarter of it
-	// for the transaction of an older owner ends that session at the server. Zero, or a database that cannot: it waits
-	// until the server's own limits end it. Such a claim uses a second connection, so the pool needs room for it.
+	// Lease is the owners' lease duration. A claim that is blocked by an older owner's transaction for a quarter of it
+	// terminates that session, using a second connection from the pool. If Lease is zero or the database cannot terminate
+	// sessions, the claim waits for the server's timeouts.
 	Lease time.Duration
-	// GaveUp says whether an error means that the database has undone the whole transaction for the sake of another one,
-	// as with a deadlock, so that it can be tried again; optional. The guard then does so, up to [Attempts] times.
+	// GaveUp, if set, reports whether an error is a retryable abort of the whole transaction, such as a deadlock. The guard
+	// runs a transaction up to [Attempts] times.
 	GaveUp func(error) bool
-	// OnRefused is told about every claim and write that is refused because of its token; optional. It must not block.
+	// OnRefused, if set, is called for every claim and write that is rejected for a stale token. It must not block.
 	OnRefused func(Refusal)
-	// OnEnded is told the number of each session that a claim has ended at the server; optional. It must not block, and
-	// is called by another goroutine during the claim.
+	// OnEnded, if set, is called with the id of each session that a claim terminates. It runs on another goroutine during
+	// the claim and must not block.
 	OnEnded func(session int64)
 }
 
-// Attempts is how often a transaction is tried that the database gives up for the sake of others.
+// Attempts is the maximum number of tries for a transaction that the database aborts; see Config.GaveUp.
 const Attempts = 5
 
 func (c Config) validate() error {
@@ -62,12 +62,12 @@ func (c Config) validate() error {
 	return nil
 }
 
-// Guard ties the writes of one owner to its fence row. It is used by one goroutine at a time.
+// Guard makes one owner's writes conditional on its fence row. It is not safe for concurrent use.
 type Guard struct {
-	cfg     Config
-	token   Token
-	claimed bool
-	laid    bool // the guard's tables and the lock row are there
+	cfg         Config
+	token       Token
+	claimed     bool
+	schemaReady bool // the guard's tables and the lock row exist
 }
 
 // New returns a guard that has claimed nothing yet.
@@ -84,50 +84,53 @@ func New(cfg Config) (*Guard, error) {
 	return &Guard{cfg: cfg}, nil
 }
 
-// Effect is what a guarded transaction changes in the own fence row besides its own rows.
+// Effect is the change that a guarded transaction makes to its fence row.
 type Effect struct {
-	// Resume, if set, is how far the range is downstream once the transaction has committed. It never goes back.
+	// Resume, if set, is the range's new resume position. It must not decrease.
 	Resume *Position
-	// Release gives the range up: the row stays, so that older tokens remain refused, but holds no resume position any
-	// more, other changefeeds may claim it, and this owner's writes are refused until it claims again.
+	// Release releases the range. The row keeps its token, to reject older ones, but loses its resume position. Other
+	// changefeeds may claim the range, and this owner's writes are rejected until it claims again.
 	Release bool
 }
 
-// Token is the token of the last claim that succeeded; zero before it.
+// Token returns the token of the last successful claim, or zero.
 func (g *Guard) Token() Token { return g.token }
 
-// Claim takes the range for token and returns the position to resume at: start, or the least resume position of the
-// rows that cover the range, if that is later. In one transaction, under the table's lock row, it refuses with
-// *StaleError where an overlapping row has a higher token and with *OtherOwnerError where one belongs to somebody else;
-// cuts the overlapping rows; and inserts its own. An equal token is the own claim, so a claim whose outcome is unknown
-// can be repeated. allow is called when the lock is held and again as the last thing before the commit.
+// Claim acquires the range for token and returns the resume position: the later of start and the lowest resume position of
+// the rows that cover the range.
+//
+// In one transaction, holding the table's lock row, it trims the overlapping rows and inserts its own. It returns
+// *StaleError if one of them has a higher token, and *OtherOwnerError if one belongs to another changefeed or cluster. An
+// equal token is accepted, so a claim with an unknown outcome can be retried. allow is called after the transaction begins
+// and again just before the commit.
 func (g *Guard) Claim(ctx context.Context, token Token, start Position, allow func() error) (Position, error) {
 	if token.Epoch > math.MaxInt64 || token.Claim > math.MaxInt64 || token.Epoch == 0 {
 		return Position{}, fmt.Errorf("sqltoken: token %s is not between 1 and 2^63", token)
 	}
 	if longest := g.cfg.Dialect.maxKey; longest > 0 && max(len(g.cfg.Range.Start), len(g.cfg.Range.End)) > longest {
-		return Position{}, fmt.Errorf("claim %s: the range is bounded by a key of more than %d bytes, which %s cannot index", g.cfg.Table, longest, g.cfg.Dialect.Name)
+		return Position{}, fmt.Errorf("claim %s: the range is bounded by a key of more than %d bytes, which %s cannot index",
+			g.cfg.Table, longest, g.cfg.Dialect.Name)
 	}
 	var resume Position
-	err := g.lay(ctx, allow)
+	err := g.ensureSchema(ctx, allow)
 	if err == nil {
 		err = g.transact(ctx, allow, func(ctx context.Context, s store) (err error) {
-			resume, err = g.take(ctx, s, token, start)
+			resume, err = g.claimTx(ctx, s, token, start)
 			return err
 		})
 	}
 	if err != nil {
-		g.laid = false // somebody may have dropped the tables
-		g.tell(err, true)
+		g.schemaReady = false // the tables may have been dropped
+		g.notifyRejected(err, true)
 		return Position{}, fmt.Errorf("claim %s: %w", g.cfg.Table, err)
 	}
 	g.token, g.claimed = token, true
 	return resume, nil
 }
 
-// lay creates the guard's tables and the lock row where that cannot be part of the claim's transaction.
-func (g *Guard) lay(ctx context.Context, allow func() error) error {
-	if g.laid || !g.cfg.Dialect.schemaApart {
+// ensureSchema creates the guard's tables and the lock row, if the dialect cannot do so in the claim's transaction.
+func (g *Guard) ensureSchema(ctx context.Context, allow func() error) error {
+	if g.schemaReady || !g.cfg.Dialect.schemaOutsideTx {
 		return nil
 	}
 	if err := allow(); err != nil {
@@ -137,10 +140,10 @@ func (g *Guard) lay(ctx context.Context, allow func() error) error {
 	if err != nil {
 		return fmt.Errorf("connect: %w", err)
 	}
-	defer func() { _ = conn.Close() }() // hands it back
+	defer func() { _ = conn.Close() }()
 	s := store{tx: conn, dialect: g.cfg.Dialect, table: g.cfg.Table}
 	if missing := s.createLock(ctx); missing != nil {
-		// An account that may not create tables is welcome where they are there.
+		// Tables are created only on demand, so an account without the CREATE privilege can use existing ones.
 		if err := s.createTables(ctx); err != nil {
 			return errors.Join(missing, err)
 		}
@@ -148,12 +151,12 @@ func (g *Guard) lay(ctx context.Context, allow func() error) error {
 			return err
 		}
 	}
-	g.laid = true
+	g.schemaReady = true
 	return nil
 }
 
-// take is the claim's transaction.
-func (g *Guard) take(ctx context.Context, s store, token Token, start Position) (Position, error) {
+// claimTx is the body of the claim's transaction.
+func (g *Guard) claimTx(ctx context.Context, s store, token Token, start Position) (Position, error) {
 	session, err := s.lock(ctx)
 	if err != nil {
 		return Position{}, err
@@ -173,7 +176,8 @@ func (g *Guard) take(ctx context.Context, s store, token Token, start Position) 
 		return Position{}, err
 	}
 	if s.dialect.ForUpdate != "" && len(rows) > 0 {
-		// Their owners may be writing. Nobody else claims meanwhile, so only resume positions can change, and releases.
+		// Wait for in-flight writes and plan again. The lock row excludes other claims, so only resume positions and
+		// released flags can have changed.
 		if err := g.lockRows(ctx, s, session, rows); err != nil {
 			return Position{}, err
 		}
@@ -198,10 +202,9 @@ func apply(ctx context.Context, s store, p plan) error {
 	return nil
 }
 
-// Guarded runs fn in a transaction that holds a lock on exactly the own row and needs it to carry the own token and
-// range, else it changes nothing and returns *StaleError. Whatever fn returns as its effect commits with what it did.
-// allow is called when the transaction has its lock and again as the last thing before the commit. fn may run more than
-// once, see Config.GaveUp.
+// Guarded runs fn in a transaction that locks only the guard's fence row. If that row no longer has the guard's token and
+// range, it changes nothing and returns *StaleError. The Effect commits atomically with fn's writes. allow is called after
+// the transaction begins and again just before the commit. fn may run more than once; see Config.GaveUp.
 func (g *Guard) Guarded(ctx context.Context, allow func() error, fn func(context.Context, Tx) (Effect, error)) error {
 	if !g.claimed {
 		return ErrNotClaimed
@@ -215,27 +218,27 @@ func (g *Guard) Guarded(ctx context.Context, allow func() error, fn func(context
 		if err != nil {
 			return err
 		}
-		return g.settle(ctx, s, own, effect)
+		return g.applyEffect(ctx, s, own, effect)
 	})
 	if err != nil {
-		g.tell(err, false)
+		g.notifyRejected(err, false)
 		return err
 	}
 	return nil
 }
 
-// check reads the own row and says whether it still is.
+// check locks the guard's fence row and verifies that the guard still owns it.
 func (g *Guard) check(ctx context.Context, s store) (row, error) {
 	if g.cfg.Dialect.mark != "" {
 		if err := s.exec(ctx, "mark own fence row", g.cfg.Dialect.mark, g.cfg.Table, []byte(g.cfg.Range.Start)); err != nil {
 			return row{}, err
 		}
 	}
-	own, there, err := s.at(ctx, g.cfg.Range.Start, g.cfg.Dialect.ForShare)
+	own, exists, err := s.at(ctx, g.cfg.Range.Start, g.cfg.Dialect.ForShare)
 	if err != nil {
 		return row{}, err
 	}
-	if there && own.token == g.token && own.span == g.cfg.Range {
+	if exists && own.token == g.token && own.span == g.cfg.Range {
 		if own.released {
 			return row{}, &StaleError{Table: g.cfg.Table, Own: g.token, Found: own.token, Holder: own.owner.Session, Released: true}
 		}
@@ -244,7 +247,7 @@ func (g *Guard) check(ctx context.Context, s store) (row, error) {
 	return row{}, g.stale(ctx, s)
 }
 
-// stale names the highest token that took (part of) the range.
+// stale returns a *StaleError with the highest token that overlaps the range.
 func (g *Guard) stale(ctx context.Context, s store) error {
 	rows, err := s.overlapping(ctx, g.cfg.Range)
 	if err != nil {
@@ -259,7 +262,7 @@ func (g *Guard) stale(ctx context.Context, s store) error {
 	return e
 }
 
-func (g *Guard) settle(ctx context.Context, s store, own row, effect Effect) error {
+func (g *Guard) applyEffect(ctx context.Context, s store, own row, effect Effect) error {
 	switch {
 	case effect.Release:
 		return s.setResume(ctx, own.span.Start, Position{}, true)
@@ -273,14 +276,14 @@ func (g *Guard) settle(ctx context.Context, s store, own row, effect Effect) err
 	}
 }
 
-func (g *Guard) tell(err error, claim bool) {
+func (g *Guard) notifyRejected(err error, claim bool) {
 	e, stale := errors.AsType[*StaleError](err)
 	if stale && g.cfg.OnRefused != nil {
 		g.cfg.OnRefused(Refusal{Table: g.cfg.Table, Range: g.cfg.Range, Own: e.Own, Found: e.Found, Holder: e.Holder, Claim: claim})
 	}
 }
 
-// transact runs fn inside a transaction, and again if the database gives that up for the sake of another one.
+// transact runs fn in a transaction and retries the aborts that Config.GaveUp recognizes.
 func (g *Guard) transact(ctx context.Context, allow func() error, fn func(context.Context, store) error) error {
 	for attempt := 1; ; attempt++ {
 		err := g.try(ctx, allow, fn)
@@ -290,27 +293,27 @@ func (g *Guard) transact(ctx context.Context, allow func() error, fn func(contex
 	}
 }
 
-// try runs fn inside a transaction. Begin and commit are plain statements: database/sql's own transactions end in a
-// goroutine of their own when a context does, and a caller that was told so could not know whether the lock is gone.
+// try runs fn in one transaction. It issues BEGIN and COMMIT as plain statements because sql.Tx rolls back asynchronously on
+// cancellation, so the caller could not know whether the locks were released.
 func (g *Guard) try(ctx context.Context, allow func() error, fn func(context.Context, store) error) error {
 	conn, err := g.cfg.DB.Conn(ctx)
 	if err != nil {
 		return fmt.Errorf("connect: %w", err)
 	}
-	// Close hands the connection back; after a commit its error must not make the write look failed.
+	// An error from Close must not make a committed write look failed.
 	defer func() { _ = conn.Close() }()
 	if err := g.cfg.Begin(ctx, conn); err != nil {
-		abandon(ctx, conn)
+		rollback(ctx, conn)
 		return fmt.Errorf("begin: %w", err)
 	}
 	s := store{tx: conn, dialect: g.cfg.Dialect, table: g.cfg.Table}
 	if err := run(ctx, s, allow, fn); err != nil {
-		abandon(ctx, conn)
+		rollback(ctx, conn)
 		return err
 	}
-	// The commit ignores the context: cut off in the middle, its outcome would be unknown for no gain.
+	// Canceling a commit would only make its outcome unknown.
 	if _, err := conn.ExecContext(context.WithoutCancel(ctx), "COMMIT"); err != nil {
-		abandon(ctx, conn)
+		rollback(ctx, conn)
 		return fmt.Errorf("commit: %w", err)
 	}
 	return nil
@@ -329,10 +332,10 @@ func run(ctx context.Context, s store, allow func() error, fn func(context.Conte
 	return allow()
 }
 
-// abandon rolls back; a connection that cannot is thrown away, which ends its transaction.
-func abandon(ctx context.Context, conn *sql.Conn) {
+// rollback aborts the transaction. If ROLLBACK fails it discards the connection, which has the same effect.
+func rollback(ctx context.Context, conn *sql.Conn) {
 	if _, err := conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK"); err == nil {
 		return
 	}
-	_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // returns the very error that makes the pool drop it
+	_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // makes the pool discard the connection
 }

@@ -8,8 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestReview_R05_ZombieParentIsRefused: a parent that expired goes on after its children have claimed, in either order
-// and also if only one of them has.
+// An expired parent keeps writing after one or both of its children have claimed, in either order.
 func TestReview_R05_ZombieParentIsRefused(t *testing.T) {
 	eachProduct(t, func(t *testing.T, p product) {
 		for name, order := range map[string][]int{"left first": {0, 1}, "right first": {1, 0}, "left only": {0}, "right only": {1}} {
@@ -64,15 +63,14 @@ func TestReview_R05_GrandchildOfAChildThatNeverClaimed(t *testing.T) {
 		refusedAsStale(t, d.put(parent, "a", 8))
 		require.NoError(t, d.put(grandchild, "h", 8))
 		require.Equal(t, "[,g) 1#1 @7; [g,k) 5#1 @8; [k,) 1#1 @7", d.fences())
-		child := d.guard("a", "m") // and the late child is too old to get in
+		child := d.guard("a", "m") // the late child's token is stale
 		_, err := child.Claim(t.Context(), Token{2, 1}, Position{}, always)
 		require.Equal(t, Token{5, 1}, stale(t, err).Found)
 		require.NoError(t, d.put(grandchild, "i", 9))
 	})
 }
 
-// TestReview_R05_DroppedAndAddedAgain: the dispatcher of a table that was dropped goes on; the new one has a new id and
-// no ancestor.
+// The dispatcher of a dropped table keeps writing. The re-added table's dispatcher has a new id and no ancestor.
 func TestReview_R05_DroppedAndAddedAgain(t *testing.T) {
 	eachProduct(t, func(t *testing.T, p product) {
 		for name, release := range map[string]bool{"old row left behind": false, "range given up": true} {
@@ -104,7 +102,7 @@ func TestReview_R05_DroppedAndAddedAgain(t *testing.T) {
 	})
 }
 
-// TestReview_R31_ClaimNumberFencesTheOwnLateWrite: after an un-pause the owner claims anew, so its own late batch fails.
+// An owner claims again after a pause, which fences its own delayed batch.
 func TestReview_R31_ClaimNumberFencesTheOwnLateWrite(t *testing.T) {
 	eachProduct(t, func(t *testing.T, p product) {
 		d := p.database(t)
@@ -145,7 +143,7 @@ func TestOtherOwners(t *testing.T) {
 		beside := []string{"x", "y", "z"}
 		for i, owner := range []Owner{{Cluster: "c", Changefeed: "other", Session: "s"}, {Cluster: "c2", Changefeed: "f", Session: "s"}} {
 			theirs := d.guardOf(owner, "", "b")
-			for _, epoch := range []uint64{1, 9} { // tokens of strangers do not compare
+			for _, epoch := range []uint64{1, 9} { // foreign tokens are not comparable
 				_, err := theirs.Claim(t.Context(), Token{epoch, 1}, Position{}, always)
 				e, ok := errors.AsType[*OtherOwnerError](err)
 				require.True(t, ok, err)
@@ -210,8 +208,8 @@ func TestFailedOrDisallowedTransactionsLeaveNothing(t *testing.T) {
 	})
 }
 
-// TestResumeIsReadUnderTheClaim: the predecessor writes between a look at its resume position and the claim. The claim
-// must see that write; the mutant "read, then claim" would not, and would apply older rows over newer ones.
+// The predecessor writes between a read of its resume position and the claim. The claim must see that write; otherwise the
+// successor would apply older rows over newer ones.
 func TestResumeIsReadUnderTheClaim(t *testing.T) {
 	eachProduct(t, func(t *testing.T, p product) {
 		d := p.database(t)
@@ -220,10 +218,10 @@ func TestResumeIsReadUnderTheClaim(t *testing.T) {
 		require.NoError(t, d.put(old, "a", 10))
 		conn, err := d.db.Conn(t.Context())
 		require.NoError(t, err)
-		early, there, err := store{tx: conn, dialect: d.dialect, table: "data"}.at(t.Context(), "", "")
+		early, exists, err := store{tx: conn, dialect: d.dialect, table: "data"}.at(t.Context(), "", "")
 		require.NoError(t, err)
 		require.NoError(t, conn.Close())
-		require.True(t, there)
+		require.True(t, exists)
 		require.NoError(t, d.put(old, "a", 20))
 		got := claimed(t, successor, 2, Position{})
 		require.Equal(t, pos(20), got)

@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func always() error { return nil }
 
-// lease is that of the tests; MariaDB knows nothing shorter.
+// lease is the shortest timeout that MariaDB supports.
 const lease = time.Second
 
 // product is one of the databases that the guard works with.
@@ -103,14 +103,14 @@ func (p product) database(t testing.TB) *database {
 	return d
 }
 
-// open returns a pool of the sessions that the guard wants; without a lease they are as the server makes them.
+// open returns a pool with the guard's session timeouts, or with the server's defaults if there is no lease.
 func (d *database) open(at server.Database, lease time.Duration) *sql.DB {
 	d.t.Helper()
 	var connector driver.Connector
 	if d.kind == server.MariaDB {
 		config := mysql.NewConfig()
 		config.User, config.Passwd, config.Net, config.Addr, config.DBName = at.User, at.Password, "tcp", at.Address(), at.Name
-		config.Logger = &mysql.NopLogger{} // it tells about sessions that were ended, which is what is tested
+		config.Logger = &mysql.NopLogger{} // terminated sessions are expected
 		var err error
 		connector, err = mysql.NewConnector(config)
 		require.NoError(d.t, err)
@@ -167,7 +167,7 @@ func (d *database) put(g *Guard, key string, ts uint64) error {
 	})
 }
 
-// row says who wrote the key.
+// row returns the writer of a key.
 func (d *database) row(ctx context.Context, tx Tx, key string, by Token) error {
 	_, err := tx.ExecContext(ctx, d.upsert, key, by.String())
 	return err

@@ -9,19 +9,18 @@ type row struct {
 	released bool
 }
 
-// plan is what a claim does to the fence rows of its table.
+// plan is the set of changes that a claim makes to its table's fence rows.
 type plan struct {
 	remove []row // the overlapping rows
-	insert []row // what is left of them, and the own row
+	insert []row // their remainders, and the claimant's row
 	resume Position
 }
 
-// planClaim decides a claim. overlapping are all rows that overlap own.span, by start key, none overlapping another.
-// own.resume is the start that was ordered; the plan's resume is later than it only if the rows cover the whole span
-// without a gap and belong to the same run.
+// planClaim validates a claim and computes its changes. overlapping holds the disjoint rows that overlap own.span, sorted by
+// start key. own.resume is the requested start; the plan resumes later only if rows of the same run cover the whole span.
 func planClaim(table string, own row, overlapping []row) (plan, error) {
-	// A stranger's row first: its token, from another sequence, says nothing, and "a newer owner took over" would send
-	// whoever schedules this span round in circles.
+	// Check for foreign owners first. Their tokens are not comparable with ours, and a StaleError would make the scheduler
+	// place the span again indefinitely.
 	for _, r := range overlapping {
 		if !r.released && (r.owner.Cluster != own.owner.Cluster || r.owner.Changefeed != own.owner.Changefeed) {
 			return plan{}, &OtherOwnerError{Table: table, Owner: r.owner}
@@ -42,8 +41,8 @@ func planClaim(table string, own row, overlapping []row) (plan, error) {
 	return p, nil
 }
 
-// remainders are the parts of r outside of cut. They keep token, owner and resume position, so a later claim over them
-// neither loses progress nor lets an older token in.
+// remainders returns the parts of r outside cut. They keep r's token, owner and resume position, so that a later claim loses
+// no progress and older tokens stay rejected.
 func remainders(r row, cut Range) []row {
 	var left []row
 	if r.span.Start < cut.Start {

@@ -51,7 +51,7 @@ func TestCutRowsKeepTheirTokenAndPosition(t *testing.T) {
 }
 
 // TestRowsNeverOverlapAndTokensNeverFall runs claims of random ranges and tokens, and checks after each: rows are
-// disjoint, no key's token fell or vanished, an accepted claim is exactly one row, a refused one changed nothing.
+// disjoint, no key's token fell or vanished, an accepted claim is exactly one row, a rejected one changed nothing.
 // rapid prints the seed of a failure and the flag that repeats it.
 func TestRowsNeverOverlapAndTokensNeverFall(t *testing.T) {
 	const keys = "abcdefgh"
@@ -106,9 +106,9 @@ func tokenAt(t require.TestingT, rows []row, key string) (Token, bool) {
 func checkRows(t require.TestingT, keys string, before, after []row, own row) {
 	require.Contains(t, printRows(after), printRows([]row{{span: own.span, token: own.token}})[:len(own.span.Start)+len(own.span.End)+3])
 	for _, key := range keys {
-		was, there := tokenAt(t, before, string(key))
+		was, exists := tokenAt(t, before, string(key))
 		is, still := tokenAt(t, after, string(key))
-		if there {
+		if exists {
 			require.True(t, still, "the row at %c vanished", key)
 			require.GreaterOrEqual(t, is.Compare(was), 0, "the token at %c fell", key)
 		}

@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// PostgreSQL is the dialect of PostgreSQL. Open the pool through [Dialect.Connector], set Config.Lease, and call [Prove]
-// once for each database before the first claim.
+// PostgreSQL returns the PostgreSQL dialect. Open the pool through [Dialect.Connector], set Config.Lease, and call [Prove]
+// once per database before the first claim.
 //
-// A writer reads its fence row FOR SHARE. FOR KEY SHARE would not do: an update of the token does not wait for it, so the
-// stale owner's commit would come after the claim.
+// A writer reads its fence row FOR SHARE. FOR KEY SHARE is too weak: it does not block an update of the token, so a stale
+// owner could commit after the claim.
 //
-// A schema change may run inside a guarded transaction; since it may take longer than a lease, the sink begins it with
-// SET LOCAL statement_timeout = 0. A claim gets past it all the same.
+// DDL may run in a guarded transaction. Since it may outlast a lease, the sink precedes it with SET LOCAL statement_timeout
+// = 0. A claim can still terminate that session.
 func PostgreSQL() Dialect {
 	return Dialect{
 		Name: "postgresql",
-		// Each statement sees what was committed before it, so a claim that has waited for a writer sees what it wrote.
+		// With a snapshot per statement, a claim that waited for a writer sees that writer's commit.
 		Begin:        "BEGIN ISOLATION LEVEL READ COMMITTED",
 		Placeholder:  func(n int) string { return "$" + strconv.Itoa(n) },
 		ForUpdate:    "FOR UPDATE",
@@ -43,8 +43,8 @@ func PostgreSQL() Dialect {
 	PRIMARY KEY (table_name, start_key)
 )`,
 		},
-		schemaApart: true, // two transactions that create a table at once make one of them fail
-		maxKey:      2000, // an index entry has at most 2704 bytes
+		schemaOutsideTx: true, // concurrent CREATE TABLE IF NOT EXISTS fails in one of the transactions
+		maxKey:          2000, // an index entry has at most 2704 bytes
 		limits: limits{
 			set: func(lease time.Duration) []string {
 				ms := max(lease.Milliseconds(), 1)
@@ -56,11 +56,11 @@ func PostgreSQL() Dialect {
 		},
 		blocking: &blocking{
 			session: "pg_backend_pid()",
-			holders: func(ctx context.Context, conn *sql.Conn, w waiting) ([]int64, error) {
-				return numbers(ctx, conn, "SELECT pid FROM unnest(pg_blocking_pids($1)) AS pid WHERE pid > 0", w.session)
+			holders: func(ctx context.Context, conn *sql.Conn, w blockedClaim) ([]int64, error) {
+				return queryInts(ctx, conn, "SELECT pid FROM unnest(pg_blocking_pids($1)) AS pid WHERE pid > 0", w.session)
 			},
-			end:   func(session int64) string { return fmt.Sprintf("SELECT pg_terminate_backend(%d)", session) },
-			grant: "GRANT pg_signal_backend TO the account of the sink",
+			terminate: func(session int64) string { return fmt.Sprintf("SELECT pg_terminate_backend(%d)", session) },
+			grant:     "GRANT pg_signal_backend TO the account of the sink",
 		},
 	}
 }

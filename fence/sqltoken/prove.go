@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// UnfitError says that a database does not do what the guard relies on: it must not be used as a sink that checks tokens.
+// UnfitError reports that a database lacks the locking behavior that fencing requires. It must not be used as a fenced sink.
 type UnfitError struct {
 	Dialect string
-	// Why is a sentence without its full stop.
+	// Why describes the failed check, without a trailing period.
 	Why string
 	Err error
 }
 
-// Error says what is wrong.
+// Error describes the failed check.
 func (e *UnfitError) Error() string {
 	text := fmt.Sprintf("this %s server does not protect rows from stale owners: %s", e.Dialect, e.Why)
 	if e.Err != nil {
@@ -29,15 +29,15 @@ func (e *UnfitError) Error() string {
 // Unwrap is the cause.
 func (e *UnfitError) Unwrap() error { return e.Err }
 
-// provingLease makes the claim of a proof wait for 25 ms only.
+// provingLease limits the wait of the self-test's claim to 25 ms.
 const provingLease = 100 * time.Millisecond
 
-// Prove shows that the database fences: an owner stops in the middle of a write, a newer one claims its range, and the
-// write must not be committed any more. That needs locks that hold, and the right to end a session. A sink calls it once
-// for each database, with the Config of any of its guards, before the first claim, and refuses to work if it fails:
-// proxies, settings and products that only look alike accept lock clauses and ignore them.
+// Prove is a self-test of fencing: an owner stalls in a write, a successor claims its range, and the write must fail to
+// commit. That requires working row locks and the privilege to terminate sessions. Some proxies, settings and
+// wire-compatible products silently ignore locking clauses, so a sink must call Prove once per database before the first
+// claim, with the Config of any of its guards, and must not start if it fails.
 //
-// It uses three connections at a time and leaves nothing behind. SQLite needs no proof.
+// Prove uses three connections at once and deletes its rows afterwards. It does nothing for SQLite.
 func Prove(ctx context.Context, cfg Config) error {
 	if cfg.Dialect.blocking == nil {
 		return nil
@@ -50,10 +50,10 @@ func Prove(ctx context.Context, cfg Config) error {
 	if err := proveLimits(ctx, cfg); err != nil {
 		return err
 	}
-	cfg.Table = "weir proof " + rand.Text() // so that several processes can prove at once
+	cfg.Table = "weir proof " + rand.Text() // unique, so that self-tests can run concurrently
 	cfg.Range, cfg.Prepare, cfg.OnRefused, cfg.Lease = Range{}, nil, nil, provingLease
 	err := proveFence(ctx, cfg)
-	return errors.Join(err, sweep(context.WithoutCancel(ctx), cfg))
+	return errors.Join(err, deleteProofRows(context.WithoutCancel(ctx), cfg))
 }
 
 func proveLimits(ctx context.Context, cfg Config) error {
@@ -61,13 +61,13 @@ func proveLimits(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return fmt.Errorf("connect: %w", err)
 	}
-	defer func() { _ = conn.Close() }() // hands it back
-	missing, err := numbers(ctx, conn, cfg.Dialect.limits.check)
+	defer func() { _ = conn.Close() }()
+	missing, err := queryInts(ctx, conn, cfg.Dialect.limits.check)
 	if err != nil {
-		return fmt.Errorf("read the limits of a session: %w", err)
+		return fmt.Errorf("read session timeouts: %w", err)
 	}
 	if missing[0] != 0 {
-		return errors.New("sqltoken: the pool's sessions have no limits; open it through Dialect.Connector")
+		return errors.New("sqltoken: the pool's sessions have no timeouts; open it through Dialect.Connector")
 	}
 	return nil
 }
@@ -94,7 +94,7 @@ func proveFence(ctx context.Context, cfg Config) error {
 	}
 	var claim error
 	write := owner.Guarded(ctx, always, func(context.Context, Tx) (Effect, error) {
-		// The successor claims while the owner stands still with its transaction open.
+		// The successor claims while the owner's transaction is open.
 		_, claim = successor.Claim(ctx, Token{Epoch: 2, Claim: 1}, Position{}, always)
 		return Effect{Resume: &Position{TS: 1}}, nil
 	})
@@ -102,22 +102,21 @@ func proveFence(ctx context.Context, cfg Config) error {
 	case write == nil && claim == nil:
 		return &UnfitError{Dialect: cfg.Dialect.Name, Why: "a claim did not wait for a write, and the stale write was committed after it"}
 	case claim != nil:
-		return &UnfitError{Dialect: cfg.Dialect.Name, Why: "a claim did not get past the open transaction of a stalled owner", Err: claim}
+		return &UnfitError{Dialect: cfg.Dialect.Name, Why: "a claim could not preempt the open transaction of a stalled owner", Err: claim}
 	case len(ended) == 0:
-		// On a busy machine the server's own limits may have ended the owner's session first. That shows nothing against
-		// the server, and not enough for it.
-		return fmt.Errorf("sqltoken: the proof that this %s server fences was cut short and has to be repeated: %w", cfg.Dialect.Name, write)
+		// Under load, a server timeout may have ended the owner's session first, which makes the test inconclusive.
+		return fmt.Errorf("sqltoken: the fencing self-test of this %s server was inconclusive and must be retried: %w", cfg.Dialect.Name, write)
 	}
 	return nil
 }
 
-// sweep removes what the proof has left.
-func sweep(ctx context.Context, cfg Config) error {
+// deleteProofRows deletes the rows that Prove created.
+func deleteProofRows(ctx context.Context, cfg Config) error {
 	conn, err := cfg.DB.Conn(ctx)
 	if err != nil {
 		return fmt.Errorf("connect: %w", err)
 	}
-	defer func() { _ = conn.Close() }() // hands it back
+	defer func() { _ = conn.Close() }()
 	s := store{tx: conn, dialect: cfg.Dialect, table: cfg.Table}
 	return errors.Join(
 		s.exec(ctx, "remove proof", "DELETE FROM "+FenceTable+" WHERE table_name = ?", s.table),

@@ -15,8 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A race over the keys of raceKeys: everybody claims whatever ranges and goes on writing under tokens that are long
-// stale.
+// Workers race to claim random ranges of raceKeys, and keep writing with stale tokens.
 const (
 	raceKeys    = "abcdefgh"
 	raceWorkers = 6
@@ -30,9 +29,8 @@ type claim struct {
 	resume   uint64
 }
 
-// TestRaceOfClaimsAndWrites checks each accepted claim against an oracle. Its resume position must be what the last owner
-// of each key had reached, by the writes that the database has committed. A stale write that came in after the claim
-// would be missing there, and so would a write that the claim did not wait for.
+// TestRaceOfClaimsAndWrites checks each accepted claim's resume position against an oracle computed from the committed
+// writes. A mismatch reveals a stale write after the claim, or a write that the claim did not wait for.
 func TestRaceOfClaimsAndWrites(t *testing.T) {
 	eachProduct(t, func(t *testing.T, p product) {
 		seed := rand.Uint64()
@@ -55,13 +53,13 @@ func TestRaceOfClaimsAndWrites(t *testing.T) {
 		}
 		workers.Wait()
 		require.NoError(t, errors.Join(race.failed...))
-		race.judge(t)
+		race.check(t)
 	})
 }
 
 type race struct {
 	d     *database
-	clock atomic.Uint64 // gives epochs and positions
+	clock atomic.Uint64 // source of epochs and positions
 
 	mu      sync.Mutex
 	claims  []claim
@@ -136,8 +134,8 @@ func (r *race) accepted(err error) bool {
 	return err == nil
 }
 
-// judge computes what each claim must have returned.
-func (r *race) judge(t *testing.T) {
+// check computes what each claim must have returned.
+func (r *race) check(t *testing.T) {
 	reached := make(map[uint64]uint64) // by epoch
 	rows, err := r.d.db.QueryContext(t.Context(), "SELECT epoch, max(pos) FROM journal GROUP BY epoch")
 	require.NoError(t, err)

@@ -6,11 +6,12 @@ import (
 	"fmt"
 )
 
-// Release gives up every range that a changefeed holds in the database, on the word of an operator who knows that it is
-// gone for good: others may then claim them, from the start that they were ordered. It returns the number of ranges.
+// Release releases every range that a changefeed holds in the database and returns their number. It is for an administrator
+// who knows that the changefeed is permanently gone. Other changefeeds may then claim the ranges, from their own start
+// positions.
 //
-// Released rows keep their tokens, so that a process of the old changefeed that still runs is refused from then on, as is
-// a claim with a lower token than the range has seen. Only DB, Dialect and Begin of cfg are used.
+// Released rows keep their tokens, so writes by a surviving process of the old changefeed are rejected, as are claims with
+// lower tokens. Only DB, Dialect and Begin of cfg are required.
 func Release(ctx context.Context, cfg Config, cluster, changefeed string) (ranges int64, err error) {
 	if cluster == "" || changefeed == "" {
 		return 0, errors.New("sqltoken: name the cluster and the changefeed whose ranges are released")

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestOperatorReleasesAChangefeed: another cluster's ranges are refused until an operator says that it is gone.
+// Claims on another cluster's ranges are rejected until an administrator releases them.
 func TestOperatorReleasesAChangefeed(t *testing.T) {
 	eachProduct(t, func(t *testing.T, p product) {
 		d := p.database(t)

@@ -52,13 +52,13 @@ func (s store) createLock(ctx context.Context) error {
 	return s.exec(ctx, "create lock row", s.dialect.InsertIgnore, s.table)
 }
 
-// lock takes the table's lock row, and returns the number of the session at the server if the database has such.
+// lock locks the table's lock row and returns the server's session id, or 0 if the database has none.
 func (s store) lock(ctx context.Context) (session int64, err error) {
 	number := "0"
 	if s.dialect.blocking != nil {
 		number = s.dialect.blocking.session
 	}
-	if !s.dialect.schemaApart {
+	if !s.dialect.schemaOutsideTx {
 		if err := s.createTables(ctx); err != nil {
 			return 0, err
 		}
@@ -73,17 +73,17 @@ func (s store) lock(ctx context.Context) (session int64, err error) {
 	return session, nil
 }
 
-// lockRows locks the rows and reads them anew, telling the key of each before it. Each is found by its key: a search by range would also wait for rows that
-// it passes, whose owners are no business of the claim.
+// lockRows locks and rereads rows, calling next with each start key first. It uses point lookups, because a range scan would
+// also block on the rows of unrelated owners.
 func (s store) lockRows(ctx context.Context, rows []row, next func(start string)) error {
 	for i := range rows {
 		next(rows[i].span.Start)
-		r, there, err := s.at(ctx, rows[i].span.Start, s.dialect.ForUpdate)
+		r, exists, err := s.at(ctx, rows[i].span.Start, s.dialect.ForUpdate)
 		switch {
 		case err != nil:
 			return err
-		case !there || r.token != rows[i].token || r.span != rows[i].span:
-			return fmt.Errorf("fence row at %x of %s was changed by hand during a claim", rows[i].span.Start, s.table)
+		case !exists || r.token != rows[i].token || r.span != rows[i].span:
+			return fmt.Errorf("fence row at %x of %s was modified externally during a claim", rows[i].span.Start, s.table)
 		}
 		rows[i] = r
 	}
@@ -135,7 +135,8 @@ func scanRow(scan func(...any) error) (row, error) {
 	var start, end []byte
 	var epoch, claim, run, stage, released int64
 	var ts string
-	if err := scan(&start, &end, &epoch, &claim, &r.owner.Cluster, &r.owner.Changefeed, &run, &ts, &stage, &r.owner.Session, &released); err != nil {
+	if err := scan(&start, &end, &epoch, &claim, &r.owner.Cluster, &r.owner.Changefeed, &run,
+		&ts, &stage, &r.owner.Session, &released); err != nil {
 		return row{}, err
 	}
 	resume, err := strconv.ParseUint(ts, 10, 64)

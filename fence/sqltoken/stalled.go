@@ -9,48 +9,48 @@ import (
 	"time"
 )
 
-// blocking is how a database shows and ends the sessions that hold up another one.
+// blocking holds a database's SQL for finding and terminating blocking sessions.
 type blocking struct {
-	session string // expression for the number of the own session
-	holders func(context.Context, *sql.Conn, waiting) ([]int64, error)
-	end     func(session int64) string
-	grant   string // what an account needs to end the sessions of others
+	session   string // SQL expression for the current session's id
+	holders   func(context.Context, *sql.Conn, blockedClaim) ([]int64, error)
+	terminate func(session int64) string
+	grant     string // the privilege needed to terminate other sessions
 }
 
-// waiting is a claim that waits for the lock of a fence row.
-type waiting struct {
+// blockedClaim identifies a claim that is waiting for the lock on a fence row.
+type blockedClaim struct {
 	session      int64
 	table, start string
 }
 
-// BlockedError says that a claim could not get past the transaction of an older owner.
+// BlockedError reports that a claim could not terminate the transaction of an older owner.
 type BlockedError struct {
 	Table string
-	// Sessions hold the lock, as far as the account may know. Grant is what it needs to end them.
+	// Sessions are the lock holders visible to the account. Grant is the privilege needed to terminate them.
 	Sessions []int64
 	Grant    string
 	Err      error
 }
 
-// Error says who is in the way and what to do.
+// Error names the blocking sessions and the remedy.
 func (e *BlockedError) Error() string {
-	who := "a session that cannot be seen"
+	who := "an unknown session"
 	if len(e.Sessions) > 0 {
 		who = fmt.Sprintf("session %d", e.Sessions)
 	}
-	return fmt.Sprintf("an older owner's transaction on %s is still open in %s, and this account may not end it (%v): %s, or end the session by hand",
+	return fmt.Sprintf("an older owner's transaction on %s is still open in %s, "+
+		"and this account may not terminate it (%v): %s, or terminate the session manually",
 		e.Table, who, e.Err, e.Grant)
 }
 
-// Unwrap is the database's refusal.
+// Unwrap returns the database's error.
 func (e *BlockedError) Unwrap() error { return e.Err }
 
-// lockRows locks the rows for a claim, whose session that is, and reads them anew. Their owners may be in the middle of a
-// write. Where that lasts a quarter of a lease their sessions are ended: the owner may be stopped, or cut off, with its
-// transaction open.
+// lockRows locks and rereads rows for the claim running in session. If an owner's write blocks it for a quarter of a lease,
+// it terminates the owner's session: the owner may be paused or partitioned with its transaction open.
 //
-// Only rows that the claim may take come here, with tokens that are not above its own: a stale owner never ends the
-// session of a newer one.
+// The caller has checked that no row has a higher token than the claim, so a stale owner never terminates a newer owner's
+// session.
 func (g *Guard) lockRows(ctx context.Context, s store, session int64, rows []row) error {
 	b := g.cfg.Dialect.blocking
 	if b == nil || g.cfg.Lease <= 0 {
@@ -61,51 +61,52 @@ func (g *Guard) lockRows(ctx context.Context, s store, session int64, rows []row
 	var start atomic.Pointer[string]
 	start.Store(&rows[0].span.Start)
 	go func() {
-		refused <- g.push(ctx, b, func() waiting { return waiting{session: session, table: g.cfg.Table, start: *start.Load()} })
+		refused <- g.preempt(ctx, b, func() blockedClaim { return blockedClaim{session: session, table: g.cfg.Table, start: *start.Load()} })
 	}()
 	err := s.lockRows(ctx, rows, func(next string) { start.Store(&next) })
 	cancel()
-	if push := <-refused; err != nil && push != nil {
-		return errors.Join(push, err)
+	if preemptErr := <-refused; err != nil && preemptErr != nil {
+		return errors.Join(preemptErr, err)
 	}
 	return err
 }
 
-// push ends who holds up the claim, again and again until the context ends. It returns why it could not at last.
-func (g *Guard) push(ctx context.Context, b *blocking, claim func() waiting) (refused error) {
-	// One stalled node may hold many rows of a claim, so only the first one gets that long.
-	for patience := g.cfg.Lease / 4; pause(ctx, patience); patience = g.cfg.Lease / 16 {
-		if err := g.endHolders(ctx, b, claim()); err == nil || ctx.Err() == nil {
+// preempt repeatedly terminates the sessions that block the claim, until the context ends. It returns the last attempt's
+// error.
+func (g *Guard) preempt(ctx context.Context, b *blocking, claim func() blockedClaim) (refused error) {
+	// One stalled node may hold many of the rows, so waits after the first are shorter.
+	for delay := g.cfg.Lease / 4; sleep(ctx, delay); delay = g.cfg.Lease / 16 {
+		if err := g.terminateHolders(ctx, b, claim()); err == nil || ctx.Err() == nil {
 			refused = err
 		}
 	}
 	return refused
 }
 
-// pause returns false if the context ended.
-func pause(ctx context.Context, d time.Duration) bool {
+// sleep waits for d, and returns false if the context has ended.
+func sleep(ctx context.Context, d time.Duration) bool {
 	timer, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
 	<-timer.Done()
 	return ctx.Err() == nil
 }
 
-func (g *Guard) endHolders(ctx context.Context, b *blocking, claim waiting) (err error) {
+func (g *Guard) terminateHolders(ctx context.Context, b *blocking, claim blockedClaim) (err error) {
 	conn, err := g.cfg.DB.Conn(ctx)
 	if err != nil {
-		return fmt.Errorf("connect to end a stalled session: %w", err)
+		return fmt.Errorf("connect to terminate a stalled session: %w", err)
 	}
-	defer func() { _ = conn.Close() }() // hands it back
+	defer func() { _ = conn.Close() }()
 	blocked := &BlockedError{Table: g.cfg.Table, Grant: b.grant}
 	if blocked.Sessions, err = b.holders(ctx, conn, claim); err != nil {
 		blocked.Err = err
 		return blocked
 	}
-	// The claim goes on, and ends ctx, before the server has answered.
+	// The unblocked claim may cancel ctx before the server responds.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.cfg.Lease)
 	defer cancel()
 	for _, holder := range blocked.Sessions {
-		if _, err := conn.ExecContext(ctx, b.end(holder)); err != nil {
+		if _, err := conn.ExecContext(ctx, b.terminate(holder)); err != nil {
 			blocked.Err = err
 			return blocked
 		}
@@ -116,7 +117,7 @@ func (g *Guard) endHolders(ctx context.Context, b *blocking, claim waiting) (err
 	return nil
 }
 
-func numbers(ctx context.Context, conn *sql.Conn, query string, args ...any) (list []int64, err error) {
+func queryInts(ctx context.Context, conn *sql.Conn, query string, args ...any) (list []int64, err error) {
 	rows, err := conn.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ import (
 	server "github.com/weir-project/weir/jepsen/database"
 )
 
-// during runs what happens while the owner stands still inside a write's transaction, and returns the write's error.
+// during runs a function while the owner is stalled in a write transaction, and returns the write's error.
 func (d *database) during(owner *Guard, what func()) error {
 	return owner.Guarded(context.Background(), always, func(ctx context.Context, tx Tx) (Effect, error) {
 		if err := d.row(ctx, tx, "a", owner.Token()); err != nil {
@@ -25,15 +25,15 @@ func (d *database) during(owner *Guard, what func()) error {
 	})
 }
 
-// unlimited is a configuration whose sessions the server never ends by itself.
+// unlimited returns a configuration without session timeouts.
 func (d *database) unlimited() Config {
 	cfg := d.config()
 	cfg.DB = d.open(d.at, 0)
 	return cfg
 }
 
-// TestReview_R20_StalledOwnerIsOvertaken: the owner stands still with its transaction open, and the server would wait for
-// it for ever. The successor ends that session, claims and writes; the owner's write is lost when it goes on.
+// The owner stalls in a transaction that has no timeout. The successor terminates that session, claims and writes; the
+// owner's write fails when it resumes.
 func TestReview_R20_StalledOwnerIsOvertaken(t *testing.T) {
 	eachServer(t, func(t *testing.T, p product) {
 		d := p.database(t)
@@ -55,7 +55,7 @@ func TestReview_R20_StalledOwnerIsOvertaken(t *testing.T) {
 	})
 }
 
-// TestReview_R20_ServerEndsAStalledTransaction: nobody ends the session, but its limits do.
+// No claim terminates the session, but its timeouts do.
 func TestReview_R20_ServerEndsAStalledTransaction(t *testing.T) {
 	eachServer(t, func(t *testing.T, p product) {
 		d := p.database(t)
@@ -72,8 +72,7 @@ func TestReview_R20_ServerEndsAStalledTransaction(t *testing.T) {
 	})
 }
 
-// TestReview_R31_OwnLateWriteIsOvertaken: a batch that was cut off waits in a proxy, with its transaction open, when its
-// owner comes back on a new connection.
+// A batch is stuck in a proxy with its transaction open when its owner reconnects.
 func TestReview_R31_OwnLateWriteIsOvertaken(t *testing.T) {
 	eachServer(t, func(t *testing.T, p product) {
 		d := p.database(t)
@@ -88,8 +87,7 @@ func TestReview_R31_OwnLateWriteIsOvertaken(t *testing.T) {
 	})
 }
 
-// TestField_B55_FormerOwnerCleansUp: the clean-up of a dispatcher that has moved arrives late, or stands still half-way.
-// What the next owner has written and its progress stay.
+// The cleanup of a moved dispatcher arrives late or stalls halfway. The next owner's rows and progress must survive.
 func TestField_B55_FormerOwnerCleansUp(t *testing.T) {
 	cleanUp := func(g *Guard, halfway func()) error {
 		return g.Guarded(context.Background(), always, func(ctx context.Context, tx Tx) (Effect, error) {
@@ -107,7 +105,7 @@ func TestField_B55_FormerOwnerCleansUp(t *testing.T) {
 			claimed(t, next, 2, Position{})
 			require.NoError(t, d.put(next, "a", 6))
 		}
-		if p.kind == 0 { // SQLite lets nobody in while a transaction is open
+		if p.kind == 0 { // SQLite allows only one write transaction
 			takeOver()
 			refusedAsStale(t, cleanUp(former, func() {}))
 		} else {
@@ -119,8 +117,7 @@ func TestField_B55_FormerOwnerCleansUp(t *testing.T) {
 	})
 }
 
-// TestStaleClaimEndsNobody: a claim that comes too late is refused at once, although the present owner's transaction is
-// open.
+// A stale claim is rejected immediately, even while the current owner has an open transaction.
 func TestStaleClaimEndsNobody(t *testing.T) {
 	eachServer(t, func(t *testing.T, p product) {
 		d := p.database(t)
@@ -133,8 +130,8 @@ func TestStaleClaimEndsNobody(t *testing.T) {
 	})
 }
 
-// TestClaimsAndWritesLeaveSiblingsAlone: while a span is in the middle of a write, its neighbours are claimed, split and
-// written. The server never ends the write by itself, so a claim that waited for it would end it.
+// While one span is in a write, its neighbors are claimed, split and written. There are no timeouts, so a claim that blocked
+// on the write would terminate it.
 func TestClaimsAndWritesLeaveSiblingsAlone(t *testing.T) {
 	eachServer(t, func(t *testing.T, p product) {
 		d := p.database(t)
@@ -195,7 +192,7 @@ func TestProofPassesAndLeavesNothing(t *testing.T) {
 	})
 }
 
-// TestProofFindsWhatDoesNotFence: lock clauses that are accepted and ignored, sessions without limits, too small a pool.
+// Prove detects ignored locking clauses, missing session timeouts and too small a pool.
 func TestProofFindsWhatDoesNotFence(t *testing.T) {
 	eachServer(t, func(t *testing.T, p product) {
 		d := p.database(t)
@@ -215,7 +212,7 @@ func TestProofFindsWhatDoesNotFence(t *testing.T) {
 	})
 }
 
-// account makes an account that may read and write all there is, but owns nothing and may not end others' sessions.
+// account creates an account that may read and write all tables, but owns none and may not terminate other sessions.
 func (d *database) account(name string) server.Database {
 	at := d.at
 	at.User, at.Password = name+"_"+d.at.Name, "secret"
@@ -273,7 +270,7 @@ func TestLimitsHoldOnEverySession(t *testing.T) {
 			conn, err := db.Conn(t.Context())
 			require.NoError(t, err)
 			conns = append(conns, conn)
-			got, err := numbers(t.Context(), conn, query)
+			got, err := queryInts(t.Context(), conn, query)
 			require.NoError(t, err)
 			require.Equal(t, want, got)
 		}

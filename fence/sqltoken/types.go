@@ -7,7 +7,7 @@ import (
 	"fmt"
 )
 
-// Token orders owners: by the epoch of the placement, then by the number of the claim. Both stay below 2^63.
+// Token is a fencing token, ordered by placement epoch and then by claim number. Both are below 2^63.
 type Token struct{ Epoch, Claim uint64 }
 
 // Compare orders tokens.
@@ -18,7 +18,7 @@ func (t Token) Compare(u Token) int {
 // String prints epoch#claim.
 func (t Token) String() string { return fmt.Sprintf("%d#%d", t.Epoch, t.Claim) }
 
-// Position is how far a range is downstream; opaque but for its order. Zero is before everything.
+// Position is a range's replication progress. This package relies only on its order; zero is the lowest.
 type Position struct {
 	TS    uint64
 	Stage uint8
@@ -32,20 +32,20 @@ func (p Position) Compare(q Position) int {
 // Range is the key range [Start, End); an empty End has no upper bound.
 type Range struct{ Start, End string }
 
-// overlaps says whether a key exists that lies in both.
+// overlaps reports whether the ranges share a key.
 func (r Range) overlaps(o Range) bool {
 	return (r.End == "" || o.Start < r.End) && (o.End == "" || r.Start < o.End)
 }
 
-// Owner is who claims: rows of another cluster or changefeed are never taken over unless they are released. Resume
-// positions of another run are not used. Session is for people who read the rows.
+// Owner identifies a claimant. Rows of another cluster or changefeed can be claimed only once released, and resume positions
+// of another run are ignored. Session is informational.
 type Owner struct {
 	Cluster, Changefeed string
 	Run                 uint64
 	Session             string
 }
 
-// Tx is what a write may use: a connection inside the guard's transaction.
+// Tx is a connection inside the guard's transaction.
 type Tx interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
@@ -53,24 +53,24 @@ type Tx interface {
 	PrepareContext(ctx context.Context, query string) (*sql.Stmt, error)
 }
 
-// Connector hands out connections; a *sql.DB is one.
+// Connector provides connections. *sql.DB implements it.
 type Connector interface {
 	Conn(ctx context.Context) (*sql.Conn, error)
 }
 
-// StaleError says that somebody holds a newer token over the range, or part of it: this owner must stop.
+// StaleError reports that a newer token holds all or part of the range. The owner must stop writing.
 type StaleError struct {
 	Table      string
 	Own, Found Token
-	// Holder is the session of the found row; Released says that the range was given up under this very token.
+	// Holder is the session in the row that was found. Released means that the range was released under the Own token.
 	Holder   string
 	Released bool
 }
 
-// Error says who is newer.
+// Error explains why the token is no longer valid.
 func (e *StaleError) Error() string {
 	if e.Released {
-		return fmt.Sprintf("token %s for %s was released and writes no more", e.Own, e.Table)
+		return fmt.Sprintf("token %s for %s was released and can no longer write", e.Own, e.Table)
 	}
 	if e.Found == (Token{}) {
 		return fmt.Sprintf("token %s for %s is void: its fence row is gone", e.Own, e.Table)
@@ -78,23 +78,23 @@ func (e *StaleError) Error() string {
 	return fmt.Sprintf("token %s for %s is stale: token %s of session %q is newer", e.Own, e.Table, e.Found, e.Holder)
 }
 
-// OtherOwnerError says that a row of another cluster or changefeed lies in the range.
+// OtherOwnerError reports that the range overlaps a row of another cluster or changefeed.
 type OtherOwnerError struct {
 	Table string
 	Owner Owner
 }
 
-// Error says whose it is.
+// Error names the other owner.
 func (e *OtherOwnerError) Error() string {
 	return fmt.Sprintf("%s is claimed by changefeed %q of cluster %q", e.Table, e.Owner.Changefeed, e.Owner.Cluster)
 }
 
-// Refusal tells about a claim or write that was refused because its token is stale.
+// Refusal describes a claim or write that was rejected for a stale token.
 type Refusal struct {
 	Table      string
 	Range      Range
 	Own, Found Token
 	Holder     string
-	// Claim says that a claim was refused rather than a write.
+	// Claim is true for a claim and false for a write.
 	Claim bool
 }
