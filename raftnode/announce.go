@@ -14,8 +14,8 @@ const (
 	announceLater = time.Second
 )
 
-// announce makes the state say where this server is called and what it understands: it looks at the state, and proposes
-// until the state says so; as the leader itself, else through [Config.Forward].
+// announce keeps this server's addresses and supported feature level current in the replicated state. A leader proposes the
+// update itself; a follower sends it through [Config.Forward].
 func (n *Node) announce(ctx context.Context) {
 	if n.cfg.GRPCAddress == "" {
 		return
@@ -24,7 +24,7 @@ func (n *Node) announce(ctx context.Context) {
 		wait := announceLater
 		if command := n.announcement(); command != nil {
 			if err := n.proposeAnnouncement(ctx, command); err != nil {
-				n.log.Debug("announce this server", "error", err)
+				n.log.Debug("cannot announce this server", "error", err)
 			}
 			wait = announceSoon
 		}
@@ -58,7 +58,7 @@ func (n *Node) proposeAnnouncement(ctx context.Context, command fsm.Command) err
 		return Outcome(n.Propose(ctx, p))
 	}
 	if n.cfg.Forward == nil {
-		return errors.New("nobody forwards proposals")
+		return errors.New("Config.Forward is not set")
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.CommitTimeout)
 	defer cancel()

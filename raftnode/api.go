@@ -11,13 +11,12 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Propose puts commands into the log, stamped with the term of this server, and returns their verdicts in order once they
-// have been applied here. A command that carries a term is proposed in that term or not at all. Commands of one call may
-// come to stand in different entries; they keep their order unless one of them had to be tried again.
+// Propose appends commands to the log, stamped with this server's term, and returns their verdicts in order once they are
+// applied locally. A command that carries a term is proposed in that term or not at all. The commands of one call may span
+// several entries, and keep their order unless one is retried.
 //
-// The error is an [*Error]; with an error of which only a part is affected the verdicts that there are come back too, the
-// others are zero. A refusal by the state machine is a verdict and no error: use [Outcome] where it must not be
-// overlooked.
+// The error is an [*Error]. After a partial failure the available verdicts are returned too, and the others are zero. A
+// rejection by the state machine is a verdict, not an error; [Outcome] converts it to one.
 func (n *Node) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error) {
 	if err := n.checkSpace(ctx, proposals); err != nil {
 		return nil, err
@@ -25,7 +24,7 @@ func (n *Node) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Ve
 	return n.propose(ctx, false, proposals)
 }
 
-// ProposeTick is Propose for the leader's pulse: it goes before everything that waits, and outside the limits of entries.
+// ProposeTick is Propose for the leader's ticks. They go ahead of all queued commands and are exempt from the batch limits.
 func (n *Node) ProposeTick(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error) {
 	return n.propose(ctx, true, proposals)
 }
@@ -38,8 +37,8 @@ func (n *Node) propose(ctx context.Context, urgent bool, proposals []fsm.Proposa
 	return verdicts, n.withHint(err)
 }
 
-// Read returns a state that contains everything whose success was known to anybody when Read was called. Only a leader
-// can answer.
+// Read returns a linearizable view: it includes every command that was acknowledged before the call. Only the leader serves
+// it.
 func (n *Node) Read(ctx context.Context) (*fsm.View, error) {
 	if f := n.latch.get(); f != nil {
 		return nil, classError(ClassFenced, f.Error())
@@ -48,7 +47,7 @@ func (n *Node) Read(ctx context.Context) (*fsm.View, error) {
 	return view, n.withHint(err)
 }
 
-// withHint adds who leads to an error of a server that does not.
+// withHint adds the leader hint to a ClassNotLeader error.
 func (n *Node) withHint(err error) error {
 	var e *Error
 	if !errors.As(err, &e) || e.Class != ClassNotLeader {
@@ -59,8 +58,8 @@ func (n *Node) withHint(err error) error {
 	return &hinted
 }
 
-// Local returns the state as this server knows it, which may be old, and the time since it was known to be current. Not
-// ok means that there is no state to show, after a fault.
+// Local returns this server's possibly stale state and the time since it was known to be current. ok is false after a fatal
+// error.
 func (n *Node) Local() (view *fsm.View, age time.Duration, ok bool) {
 	view, fault := n.machine.View()
 	if fault != nil {
@@ -69,17 +68,18 @@ func (n *Node) Local() (view *fsm.View, age time.Duration, ok bool) {
 	return view, n.stateAge(), true
 }
 
-// Leadership is who leads, as far as this server knows.
+// Leadership returns this server's view of the current term and leader.
 func (n *Node) Leadership() Leadership {
 	address, id := n.raft.LeaderWithID()
 	l := Leadership{Term: n.raft.CurrentTerm(), LeaderID: fsm.ServerID(id), LeaderRaftAddress: string(address)}
-	if t := n.lead.now.Load(); t != nil && n.latch.get() == nil {
+	if t := n.lead.current.Load(); t != nil && n.latch.get() == nil {
 		l.Term, l.Leading, l.Since = t.term, true, t.since
 	}
 	return l
 }
 
-// LeaderHint names another server that is believed to lead, with the address that it announced; empty if nobody is known.
+// LeaderHint returns the last known leader and its announced address. It is empty if the leader is unknown or is this
+// server.
 func (n *Node) LeaderHint() LeaderHint {
 	address, id := n.raft.LeaderWithID()
 	if id == "" || fsm.ServerID(id) == n.cfg.ID {
@@ -94,22 +94,22 @@ func (n *Node) LeaderHint() LeaderHint {
 	return hint
 }
 
-// StepDown makes this server give up leadership if it leads. It does not wait, and does nothing in a single-server cluster.
+// StepDown asks this server to step down if it is the leader. It does not wait, and does nothing in a single-server cluster.
 func (n *Node) StepDown(reason string) {
-	if n.lead.now.Load() == nil || n.singleServer() {
+	if n.lead.current.Load() == nil || n.singleServer() {
 		return
 	}
 	select {
 	case n.lead.stepDown <- reason:
-	default: // it is being given up already
+	default: // a request is already pending
 	}
 }
 
-// ID is this server's id, and Cluster the cluster's, empty while it is not known.
+// ID returns this server's id.
 func (n *Node) ID() fsm.ServerID { return n.cfg.ID }
 
-// Cluster is the cluster's id, empty while it is not known.
-func (n *Node) Cluster() string { return n.known.self().Cluster }
+// Cluster returns the cluster id, or "" if it is not known yet.
+func (n *Node) Cluster() string { return n.identity.self().Cluster }
 
 // Members returns the servers of the latest Raft configuration, with the addresses of [Config.Peers] where it has them.
 func (n *Node) Members() []Peer {
@@ -120,18 +120,18 @@ func (n *Node) Members() []Peer {
 	return peers
 }
 
-// AppliedIndex is the index up to which the local state contains the log. (Raft's own number counts what was sent to the
-// state machine.)
+// AppliedIndex returns the last index applied to the local state. The library's AppliedIndex also counts entries that are
+// only queued for the state machine.
 func (n *Node) AppliedIndex() uint64 { return n.machine.Applied() }
 
-// HashAt is the state hash as of the index, for comparison between servers; not ok if the index is not applied yet or
-// longer ago than the newest [HashesKept] entries.
+// HashAt returns the state hash at index, for comparison between servers. It returns false if the index is not applied yet
+// or precedes the last [HashesKept] entries.
 func (n *Node) HashAt(index uint64) (fsm.Digest, bool) { return n.machine.HashAt(index) }
 
-// Changed returns a channel that is closed when more than now has been applied.
+// Changed returns a channel that is closed when the next entry or snapshot is applied.
 func (n *Node) Changed() <-chan struct{} { return n.machine.Changed() }
 
-// WaitApplied waits until the local state contains the log up to index; the error is the context's or a fault.
+// WaitApplied waits until index is applied locally. The error is the context's cause or a [*FaultError].
 func (n *Node) WaitApplied(ctx context.Context, index uint64) error {
 	for {
 		changed := n.machine.Changed()
@@ -148,10 +148,10 @@ func (n *Node) WaitApplied(ctx context.Context, index uint64) error {
 	}
 }
 
-// Fault returns a channel that is closed when the server has a fault; Run returns it then.
+// Fault returns a channel that is closed on a fatal error, which Run then returns.
 func (n *Node) Fault() <-chan struct{} { return n.latch.done }
 
-// Snapshot takes a snapshot now. It fails while nothing is new or a change of members is under way.
+// Snapshot takes a snapshot now, unless there is nothing new to snapshot. It fails during a membership change.
 func (n *Node) Snapshot(ctx context.Context) error {
 	got := make(chan error, 1)
 	n.proposer.routines.Go(func() { got <- n.raft.Snapshot().Error() })
@@ -161,7 +161,7 @@ func (n *Node) Snapshot(ctx context.Context) error {
 			return nil
 		}
 		if err != nil {
-			return errors.New("take a snapshot: " + err.Error()) // no sentinel of the library leaves the package
+			return errors.New("take a snapshot: " + err.Error()) // not wrapped, to hide the library's sentinels
 		}
 		return nil
 	case <-ctx.Done():

@@ -9,19 +9,20 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-// pending is one command on its way. Its call's lock guards what; the goroutine that has it claimed owns the rest.
+// pending is a command awaiting its verdict. call.mu guards stage; the goroutine that claimed the command owns the other
+// fields.
 type pending struct {
-	call     *call
-	slot     int // position in the call
-	what     stage
-	proposal fsm.Proposal
-	size     int
-	term     uint64 // in which it may be proposed
-	fixed    bool   // the caller chose the term
-	retries  int
+	call       *call
+	slot       int // position in the call
+	stage      stage
+	proposal   fsm.Proposal
+	size       int
+	term       uint64 // the only term in which it may be proposed
+	termPinned bool   // the caller chose the term
+	retries    int
 }
 
-// stage is how far a pending command has come.
+// stage is the progress of a pending command.
 type stage uint8
 
 const (
@@ -30,22 +31,22 @@ const (
 	stageDone                     // has its verdict or its error
 )
 
-// call is one Propose.
+// call tracks the commands of one Propose call.
 type call struct {
 	items []pending
-	done  chan struct{} // closed when every command has ended
+	done  chan struct{} // closed when every command has finished
 
-	mu       sync.Mutex
-	verdicts []fsm.Verdict // zero for commands without one
-	decided  int           // commands with a verdict
-	left     int           // commands that have not ended
-	err      *Error        // the worst
+	mu        sync.Mutex
+	verdicts  []fsm.Verdict // zero for commands without one
+	decided   int           // commands with a verdict
+	remaining int           // unfinished commands
+	err       *Error        // see recordError
 }
 
 func newCall(proposals []fsm.Proposal, term uint64) (*call, error) {
 	c := &call{
 		items: make([]pending, len(proposals)), verdicts: make([]fsm.Verdict, len(proposals)),
-		left: len(proposals), done: make(chan struct{}),
+		remaining: len(proposals), done: make(chan struct{}),
 	}
 	for i, p := range proposals {
 		size, limit := logcodec.Size(p), MaxCommandBytes
@@ -53,37 +54,37 @@ func newCall(proposals []fsm.Proposal, term uint64) (*call, error) {
 			limit = maxGoodbyeBytes
 		}
 		if size > limit {
-			return nil, classError(ClassTooLarge, fmt.Sprintf("a command has %d bytes, at most %d fit", size, limit))
+			return nil, classError(ClassTooLarge, fmt.Sprintf("a command has %d bytes, the limit is %d", size, limit))
 		}
-		item := pending{call: c, slot: i, what: stageQueued, proposal: p, size: size, term: term}
+		item := pending{call: c, slot: i, stage: stageQueued, proposal: p, size: size, term: term}
 		if p.Term != 0 {
-			item.term, item.fixed = p.Term, true
+			item.term, item.termPinned = p.Term, true
 		}
 		c.items[i] = item
 	}
 	return c, nil
 }
 
-// claim takes a command out of the queue; false if its caller has given up.
+// claim marks a command as dequeued. It returns false if the caller has withdrawn the command.
 func (c *call) claim(item *pending) bool { return c.step(item, stageQueued, stageClaimed) }
 
-// unclaim returns a command to the queue that was refused without a trace; false if its caller has given up.
+// unclaim marks a command as queued again, for a retry. It returns false if the caller has withdrawn the command.
 func (c *call) unclaim(item *pending) bool { return c.step(item, stageClaimed, stageQueued) }
 
 func (c *call) step(item *pending, from, to stage) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if item.what != from {
+	if item.stage != from {
 		return false
 	}
-	item.what = to
+	item.stage = to
 	return true
 }
 
 func (c *call) deliver(item *pending, v fsm.Verdict) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if item.what == stageDone {
+	if item.stage == stageDone {
 		return
 	}
 	c.verdicts[item.slot] = v
@@ -94,25 +95,25 @@ func (c *call) deliver(item *pending, v fsm.Verdict) {
 func (c *call) fail(item *pending, err *Error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if item.what == stageDone {
+	if item.stage == stageDone {
 		return
 	}
-	c.blame(err)
+	c.recordError(err)
 	c.end(item)
 }
 
-// blame keeps the worst error. Requires c.mu.
-func (c *call) blame(err *Error) {
+// recordError keeps the first error, except that an unknown outcome overrides "not proposed". Requires c.mu.
+func (c *call) recordError(err *Error) {
 	if c.err == nil || (err.Class.MaybeProposed() && !c.err.Class.MaybeProposed()) {
 		c.err = err
 	}
 }
 
-// end counts a command as ended. Requires c.mu.
+// end marks a command as finished. Requires c.mu.
 func (c *call) end(item *pending) {
-	item.what = stageDone
-	c.left--
-	if c.left == 0 {
+	item.stage = stageDone
+	c.remaining--
+	if c.remaining == 0 {
 		close(c.done)
 	}
 }
@@ -122,12 +123,12 @@ func (c *call) withdraw(ctx context.Context) ([]fsm.Verdict, error) {
 	c.mu.Lock()
 	for i := range c.items {
 		item := &c.items[i]
-		switch item.what {
+		switch item.stage {
 		case stageQueued:
-			c.blame(contextError(ctx, ClassOverloaded, "the command waited in the queue until its time was over"))
+			c.recordError(contextError(ctx, ClassOverloaded, "the command timed out in the queue"))
 			c.end(item)
 		case stageClaimed:
-			c.blame(contextError(ctx, ClassUnknownOutcome, "the entry was not known to be committed when the time was over"))
+			c.recordError(contextError(ctx, ClassUnknownOutcome, "timed out waiting for the entry to commit"))
 			c.end(item)
 		case stageDone:
 		}
@@ -136,8 +137,8 @@ func (c *call) withdraw(ctx context.Context) ([]fsm.Verdict, error) {
 	return c.result()
 }
 
-// result joins the ends of all commands. A call of which only a part was proposed has an unknown outcome as a whole; the
-// verdicts tell which part.
+// result combines the outcomes of all commands. A partly proposed call has an unknown outcome as a whole; the verdicts show
+// which commands were applied.
 func (c *call) result() ([]fsm.Verdict, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -235,7 +235,7 @@ func TestPropose_of_more_than_one_entry_keeps_order_and_answers_each(t *testing.
 		for i := range 600 {
 			proposals = append(proposals, register(fmt.Sprintf("m%d", i)))
 		}
-		proposals = append(proposals, register("m0")) // its live incarnation is in the way
+		proposals = append(proposals, register("m0")) // conflicts with its live incarnation
 		verdicts, err := node.Propose(t.Context(), proposals...)
 		require.NoError(t, err)
 		require.Len(t, verdicts, 601)
@@ -286,7 +286,7 @@ func TestRequest_gets_its_first_verdict_also_after_the_leader_was_lost(t *testin
 	})
 }
 
-// What an isolated leader was asked is unknown until it is retried with the same id; then it happened exactly once.
+// A request to an isolated leader has an unknown outcome. After a retry with the same id it has been applied exactly once.
 func TestPropose_at_a_leader_that_is_cut_off_has_an_unknown_outcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{})
@@ -342,13 +342,13 @@ func TestPropose_with_a_context_that_ends_says_whether_it_was_proposed(t *testin
 	})
 }
 
-// B08: what an old leader had queued or still decides must not be committed after the change, neither by the successor's
-// log nor by the same server in its next term.
+// B08: commands that a deposed leader had queued or still proposes must not commit, either under its successor or in its own
+// next term.
 func TestField_B08_nothing_queued_by_an_old_leader_commits_in_another_term(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var block atomic.Pointer[chan struct{}]
 		c := raftnodetest.New(t, raftnodetest.Options{Configure: func(cfg *raftnode.Config) {
-			cfg.CommitTimeout = 20 * time.Second // the watchdog is not the subject
+			cfg.CommitTimeout = 20 * time.Second // keep the commit timeout out of this test
 			cfg.Faults = &raftnode.FaultHooks{Proposed: func(uint64, int) {
 				if b := block.Load(); b != nil {
 					<-*b
@@ -360,8 +360,7 @@ func TestField_B08_nothing_queued_by_an_old_leader_commits_in_another_term(t *te
 		gate := make(chan struct{})
 		block.Store(&gate)
 		const waiting = 20
-		// What the leader itself decided names its term; what clients asked for does not, and may be tried again in the term
-		// that the server leads by then.
+		// The leader's own commands are pinned to its term. Client requests are not, and may be retried in a later term.
 		decided, asked := make(chan error, waiting), make(chan error, waiting)
 		ctx := within(t, 15*time.Second)
 		type both struct {
@@ -388,14 +387,14 @@ func TestField_B08_nothing_queued_by_an_old_leader_commits_in_another_term(t *te
 				asked <- err
 			}()
 		}
-		synctest.Wait() // one entry is stamped and stands right before Raft, the rest waits
+		synctest.Wait() // one entry is stamped and blocked before Raft; the rest is queued
 		c.Isolate(old.ID)
 		next := c.Leader(old.ID)
 		block.Store(nil)
 		require.NoError(t, raftnode.Outcome(next.Node().Propose(t.Context(), tick())))
 		c.Heal()
 		c.Eventually("the old leader follows", func() bool { return !old.Node().Leadership().Leading })
-		// Make the same server lead again, in a later term, while its old batch still stands there.
+		// Re-elect the same server while its old batch is still blocked.
 		for now := next; now != old; now = c.Leader() {
 			c.Isolate(now.ID)
 			c.Eventually("a leader that hears nobody gives up", func() bool { return !now.Node().Leadership().Leading })
@@ -433,7 +432,7 @@ func TestField_B08_nothing_queued_by_an_old_leader_commits_in_another_term(t *te
 	})
 }
 
-// B08, for what the leader's own work decides: it names its term, and is refused in every other.
+// B08: a command that is pinned to a term is rejected in every other.
 func TestField_B08_a_proposal_that_names_its_term_is_proposed_in_that_term_only(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{})
@@ -445,7 +444,7 @@ func TestField_B08_a_proposal_that_names_its_term_is_proposed_in_that_term_only(
 	})
 }
 
-// B77 over the whole way: each refusal of the state machine comes back with its own reason.
+// B77, end to end: each rejection by the state machine reaches the caller with its reason.
 func TestField_B77_refusals_come_back_through_the_log(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{})
@@ -467,8 +466,8 @@ func TestField_B77_refusals_come_back_through_the_log(t *testing.T) {
 	})
 }
 
-// R38: a server whose state is behind must not be taken for the leader: until its own BeginTerm is applied, which comes
-// after everything committed before, it proposes nothing and answers no read.
+// R38: a new leader with a lagging state machine serves no proposals or reads until it has applied its BeginTerm, and thus
+// all earlier entries.
 func TestReview_R38_a_new_leader_serves_nothing_before_its_state_has_caught_up(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := make(chan struct{})
@@ -492,7 +491,7 @@ func TestReview_R38_a_new_leader_serves_nothing_before_its_state_has_caught_up(t
 		old := c.Ready()
 		c.Settle()
 		lagging := c.Follower(old.ID)
-		who.Store(&lagging.ID) // its log goes on, its state stands still
+		who.Store(&lagging.ID) // its log grows while its state machine is stalled
 		require.NoError(t, raftnode.Outcome(old.Node().Propose(t.Context(), register("fresh"))))
 		future := old.Node().Raft().LeadershipTransferToServer(raft.ServerID(lagging.ID), raft.ServerAddress(lagging.ID))
 		require.NoError(t, future.Error())
@@ -517,8 +516,8 @@ func TestReview_R38_a_new_leader_serves_nothing_before_its_state_has_caught_up(t
 	})
 }
 
-// A level that this version does not understand is refused while this server is known not to; if the log raises it all
-// the same, the server stops and serves nothing.
+// An unsupported feature level is rejected while this server's limit is known. If the log raises the level anyway, the
+// server stops.
 func TestALevelThatThisVersionDoesNotUnderstandStopsTheServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{Servers: 1})
@@ -583,7 +582,7 @@ func TestReview_R47_the_whole_entry_is_decoded_before_its_first_command_is_appli
 		require.ErrorAs(t, fault, &unknown)
 		require.Equal(t, 4, unknown.Position)
 
-		// After a restart it stops at the same place, with the state of before.
+		// After a restart it stops at the same entry, with the same state.
 		c.Restart(s.ID)
 		<-s.Node().Fault()
 		require.Equal(t, hash, s.Node().LastHash())
@@ -615,7 +614,7 @@ func TestReads_that_wait_share_one_round_and_see_what_was_acknowledged(t *testin
 		node := leader.Node()
 		verdicts, err := node.Propose(t.Context(), register("n"))
 		require.NoError(t, raftnode.Outcome(verdicts, err))
-		for _, s := range c.Servers() { // a round takes its time, so that all join the second
+		for _, s := range c.Servers() { // slow the first round, so that all readers join the second
 			c.Delay(leader.ID, s.ID, 10*time.Millisecond)
 		}
 		before := node.Raft().LastIndex()

@@ -26,20 +26,20 @@ const (
 	repairRejoin = "replace the server: run weir cluster remove, then start it with --join and an empty data directory under a new id"
 )
 
-// disk is what a server keeps on disk, opened.
+// disk holds the open stores of a data directory.
 type disk struct {
 	dir   string
 	bolt  *raftboltdb.BoltStore
 	snaps fileSnapshots
 }
 
-// openDisk checks the stores of the folder and opens them. This is the one place that chooses the log store.
+// openDisk verifies and opens the stores of the data directory. It is the only place that chooses the log store.
 func openDisk(cfg *Config) (_ *disk, err error) {
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(cfg.DataDir, snapshotsKept, cfg.Logger.Named("snapshots"))
 	if err != nil {
 		return nil, fmt.Errorf("open the snapshots in %s: %w", cfg.DataDir, err)
 	}
-	if err := check(cfg.DataDir, snaps); err != nil {
+	if err := verifyStores(cfg.DataDir, snaps); err != nil {
 		return nil, err
 	}
 	path := filepath.Join(cfg.DataDir, databaseFile)
@@ -76,17 +76,17 @@ func openBolt(path string, readOnly bool) (store *raftboltdb.BoltStore, err erro
 	})
 }
 
-// recoverDamage turns what bbolt does on damaged pages, panics and memory faults, into an error.
+// recoverDamage converts the panics and memory faults that bbolt raises on corrupt pages into an error.
 func recoverDamage(err *error) {
 	if p := recover(); p != nil {
 		*err = fmt.Errorf("damaged page: %v", p)
 	}
 }
 
-// check reads everything that is on disk, before anything is opened for writing: a folder that is refused stays as it is,
-// and opening for writing rebuilds the free list in a goroutine of its own, where a damaged page would end the process
-// with a bare panic. It makes sure that snapshot and log fit together: over a hole Raft itself would panic.
-func check(dir string, snaps raft.SnapshotStore) error {
+// verifyStores reads the snapshot and the log before either is opened for writing. That leaves a corrupt directory
+// unmodified, and avoids a crash: a read-write open rebuilds the free list in a separate goroutine, where a panic on a
+// corrupt page cannot be recovered. It also checks for a gap between snapshot and log, on which the library would panic.
+func verifyStores(dir string, snaps raft.SnapshotStore) error {
 	covered, err := checkSnapshots(dir, snaps)
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ func checkPages(path string) (empty bool, err error) {
 	empty = true
 	return empty, db.View(func(tx *bbolt.Tx) error {
 		if tx.Size() > info.Size() {
-			return fmt.Errorf("it has %d bytes of at least %d", info.Size(), tx.Size())
+			return fmt.Errorf("truncated to %d bytes, want at least %d", info.Size(), tx.Size())
 		}
 		return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error {
 			empty = false
@@ -136,15 +136,15 @@ func checkPages(path string) (empty bool, err error) {
 
 func boltError(path, dir string, err error) error {
 	if errors.Is(err, bolterrors.ErrTimeout) {
-		return fmt.Errorf("the data folder %s is in use by %s: stop that one first or give this server another folder", dir, holder(dir))
+		return fmt.Errorf("the data directory %s is in use by %s: stop it or use another directory", dir, lockHolder(dir))
 	}
 	if errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("the log file %s cannot be opened: %w; give this user the right to read and write it", path, err)
+		return fmt.Errorf("the log file %s cannot be opened: %w; grant this user read and write permission", path, err)
 	}
 	return fmt.Errorf("the log file %s is damaged (%w): %s", path, err, repairRejoin)
 }
 
-// close closes the database, which gives the folder free.
+// close closes the database, which unlocks the directory.
 func (d *disk) close() error {
 	if err := os.Remove(filepath.Join(d.dir, pidFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(err, d.bolt.Close())
@@ -152,7 +152,7 @@ func (d *disk) close() error {
 	return d.bolt.Close()
 }
 
-// checkSnapshots returns the last index of the newest snapshot, whose bytes it compares with their checksum.
+// checkSnapshots verifies the checksum of the newest snapshot and returns its last index.
 func checkSnapshots(dir string, snaps raft.SnapshotStore) (covered uint64, err error) {
 	metas, err := snaps.List()
 	if err != nil {
@@ -184,8 +184,8 @@ func checkSnapshots(dir string, snaps raft.SnapshotStore) (covered uint64, err e
 	return covered, nil
 }
 
-// snapshotIndex reads the index out of a snapshot's name, TERM-INDEX-MILLISECONDS. A name that ends in .tmp was being
-// written at a crash and is none; Raft does not use it either.
+// snapshotIndex parses the index from a snapshot's name, TERM-INDEX-MILLISECONDS. It returns 0 for a malformed name or an
+// unfinished (.tmp) snapshot, which the library ignores too.
 func snapshotIndex(name string) uint64 {
 	parts := strings.Split(name, "-")
 	if len(parts) != 3 || strings.HasSuffix(name, ".tmp") {
@@ -218,7 +218,8 @@ func checkLog(dir string, store *raftboltdb.BoltStore, covered uint64) (err erro
 	}
 	for i := first; i <= last; i++ {
 		if err := checkEntry(store, i); err != nil {
-			return fmt.Errorf("the log file %s cannot be read at entry %d (%w): run the version of weir that the other servers run; if they are the same, %s",
+			return fmt.Errorf("the log file %s cannot be read at entry %d (%w): "+
+				"run the version of weir that the other servers run; if they are the same, %s",
 				path, i, err, repairRejoin)
 		}
 	}
@@ -231,19 +232,19 @@ func checkEntry(store *raftboltdb.BoltStore, index uint64) error {
 		return err
 	}
 	if l.Index != index {
-		return fmt.Errorf("it says that it is entry %d", l.Index)
+		return fmt.Errorf("the stored entry has index %d", l.Index)
 	}
 	if l.Type != raft.LogCommand {
 		return nil
 	}
 	_, err := logcodec.DecodeEntry(index, l.Term, l.Data)
 	if _, unknown := errors.AsType[*logcodec.UnknownCommandError](err); unknown {
-		return nil // not damage: it stops the server when it is applied, with the advice to upgrade
+		return nil // not corruption: applying it stops the server with advice to upgrade
 	}
 	return err
 }
 
-// explain names the file of a snapshot that Raft could not read.
+// explain adds the snapshot's path to an unreadableSnapshotError.
 func (d *disk) explain(err error) error {
 	var damaged *unreadableSnapshotError
 	if !errors.As(err, &damaged) {

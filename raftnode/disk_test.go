@@ -30,7 +30,7 @@ type server struct {
 	result chan error
 }
 
-// stop ends the server as planned.
+// stop shuts the server down gracefully.
 func (s *server) stop(t *testing.T) error {
 	t.Helper()
 	s.cancel()
@@ -100,7 +100,7 @@ func begun(n *raftnode.Node) bool {
 	return ok && n.Leadership().Leading && view.Meta().Generation != 0
 }
 
-// filled makes a data folder with a snapshot and entries behind it, and returns its hash at its last index.
+// filled creates a data directory with a snapshot and later entries, and returns the state hash at its last index.
 func filled(t *testing.T, cfg raftnode.Config) (fsm.Digest, uint64) {
 	t.Helper()
 	s := run(t, cfg)
@@ -131,9 +131,8 @@ func TestDisk_restart_from_snapshot_and_log_gives_the_same_state(t *testing.T) {
 	require.NoError(t, s.stop(t))
 }
 
-// refused opens a server that must not start, and checks that the sentence names what it should and that nothing in the
-// folder has changed and nothing is left open.
-func refused(t *testing.T, cfg raftnode.Config, names ...string) {
+// requireOpenFails checks that Open fails with the expected message, leaves the directory unchanged and leaks nothing.
+func requireOpenFails(t *testing.T, cfg raftnode.Config, names ...string) {
 	t.Helper()
 	before := tree(t, cfg.DataDir)
 	node, err := raftnode.Open(cfg)
@@ -170,13 +169,13 @@ func changes(before, after map[string]string) []string {
 	return names
 }
 
-// tree is every file with its content.
+// tree returns the contents of every file.
 func tree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
 	err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
-			return nil //nolint:nilerr // a folder that is not there has no files
+			return nil //nolint:nilerr // a directory that is not there has no files
 		}
 		data, err := os.ReadFile(path)
 		if err != nil {
@@ -195,15 +194,15 @@ func TestBadInput_configuration(t *testing.T) {
 		spoil func(*raftnode.Config)
 		want  string
 	}{
-		"no id":      {func(c *raftnode.Config) { c.ID = "" }, "no server id"},
-		"no folder":  {func(c *raftnode.Config) { c.DataDir = "" }, "no data folder"},
-		"no peers":   {func(c *raftnode.Config) { c.Peers = nil }, "no peers"},
-		"not a peer": {func(c *raftnode.Config) { c.ID = "s9" }, "s9 is not among the peers"},
-		"twice":      {func(c *raftnode.Config) { c.Peers = append(c.Peers, c.Peers[0]) }, "listed twice"},
+		"no id":        {func(c *raftnode.Config) { c.ID = "" }, "server id is required"},
+		"no directory": {func(c *raftnode.Config) { c.DataDir = "" }, "data directory is required"},
+		"no peers":     {func(c *raftnode.Config) { c.Peers = nil }, "peer list is empty"},
+		"not a peer":   {func(c *raftnode.Config) { c.ID = "s9" }, "s9 is not among the peers"},
+		"twice":        {func(c *raftnode.Config) { c.Peers = append(c.Peers, c.Peers[0]) }, "listed twice"},
 		"same address": {func(c *raftnode.Config) {
 			c.Peers = append(c.Peers, raftnode.Peer{ID: "s2", RaftAddress: c.Peers[0].RaftAddress})
 		}, "the same Raft address"},
-		"empty peer":     {func(c *raftnode.Config) { c.Peers = append(c.Peers, raftnode.Peer{ID: "s2"}) }, "both are needed"},
+		"empty peer":     {func(c *raftnode.Config) { c.Peers = append(c.Peers, raftnode.Peer{ID: "s2"}) }, "both are required"},
 		"all interfaces": {func(c *raftnode.Config) { c.RaftBind = "0.0.0.0:7000" }, "weir tls issue server s1"},
 		"another host":   {func(c *raftnode.Config) { c.RaftBind = "192.0.2.1:7000" }, "only loopback"},
 		"no port":        {func(c *raftnode.Config) { c.RaftBind = "127.0.0.1" }, "host:port"},
@@ -245,7 +244,7 @@ func TestBadInput_port_taken(t *testing.T) {
 	l, err := net.Listen("tcp", cfg.RaftBind)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, l.Close()) }()
-	refused(t, cfg, cfg.RaftBind, "choose another")
+	requireOpenFails(t, cfg, cfg.RaftBind, "choose another")
 	require.NoDirExists(t, cfg.DataDir)
 }
 
@@ -256,17 +255,17 @@ func TestBadInput_folder_of_another_server_cluster_or_version(t *testing.T) {
 
 	other := cfg
 	other.ID, other.Peers = "s2", []raftnode.Peer{{ID: "s2", RaftAddress: cfg.RaftBind}}
-	refused(t, other, cfg.DataDir, "belongs to server s1, not to s2")
+	requireOpenFails(t, other, cfg.DataDir, "belongs to server s1, not to s2")
 
 	other = cfg
 	other.Cluster = "blue"
-	refused(t, other, cfg.DataDir, "belongs to cluster red, not to blue")
+	requireOpenFails(t, other, cfg.DataDir, "belongs to cluster red, not to blue")
 
 	format := filepath.Join(cfg.DataDir, "FORMAT")
 	require.NoError(t, os.WriteFile(format, []byte("weir-server 9\n"), 0o600))
-	refused(t, cfg, cfg.DataDir, "weir-server 9", "run the version of weir that wrote it")
+	requireOpenFails(t, cfg, cfg.DataDir, "weir-server 9", "run the version of weir that wrote it")
 	require.NoError(t, os.Remove(format))
-	refused(t, cfg, cfg.DataDir, "FORMAT", "damaged")
+	requireOpenFails(t, cfg, cfg.DataDir, "FORMAT", "damaged")
 }
 
 func TestBadInput_identity_file_damaged(t *testing.T) {
@@ -274,16 +273,16 @@ func TestBadInput_identity_file_damaged(t *testing.T) {
 	filled(t, cfg)
 	path := filepath.Join(cfg.DataDir, "identity.json")
 	require.NoError(t, os.WriteFile(path, []byte(`{"server":`), 0o600))
-	refused(t, cfg, path, "is damaged")
+	requireOpenFails(t, cfg, path, "is damaged")
 	require.NoError(t, os.Remove(path))
-	refused(t, cfg, path, "cannot be read")
+	requireOpenFails(t, cfg, path, "cannot be read")
 }
 
 func TestBadInput_log_file_gone(t *testing.T) {
 	cfg := single(t)
 	filled(t, cfg)
 	require.NoError(t, os.Remove(filepath.Join(cfg.DataDir, "raft.db")))
-	refused(t, cfg, cfg.DataDir, "has lost its log file raft.db", "new id")
+	requireOpenFails(t, cfg, cfg.DataDir, "has lost its log file raft.db", "new id")
 }
 
 func TestBadInput_log_file_damaged(t *testing.T) {
@@ -308,12 +307,12 @@ func TestBadInput_log_file_damaged(t *testing.T) {
 			data, err := os.ReadFile(path)
 			require.NoError(t, err)
 			require.NoError(t, os.WriteFile(path, spoil(data), 0o600))
-			refused(t, cfg, path, "new id")
+			requireOpenFails(t, cfg, path, "new id")
 		})
 	}
 }
 
-// fill writes a pattern that is no valid page.
+// fill writes a pattern that is not a valid page.
 func fill(b []byte) {
 	x := uint32(12345)
 	for i := range b {
@@ -331,21 +330,21 @@ func TestBadInput_entry_damaged(t *testing.T) {
 		l.Data = l.Data[:len(l.Data)/2]
 		require.NoError(t, store.StoreLog(&l))
 	})
-	refused(t, cfg, filepath.Join(cfg.DataDir, "raft.db"), fmt.Sprintf("at entry %d", index), "new id")
+	requireOpenFails(t, cfg, filepath.Join(cfg.DataDir, "raft.db"), fmt.Sprintf("at entry %d", index), "new id")
 }
 
 func TestBadInput_hole_in_the_log(t *testing.T) {
 	cfg := single(t)
 	_, index := filled(t, cfg)
 	withLog(t, cfg, func(store *raftboltdb.BoltStore) { require.NoError(t, store.DeleteRange(index-2, index-2)) })
-	refused(t, cfg, filepath.Join(cfg.DataDir, "raft.db"), fmt.Sprintf("at entry %d", index-2))
+	requireOpenFails(t, cfg, filepath.Join(cfg.DataDir, "raft.db"), fmt.Sprintf("at entry %d", index-2))
 }
 
 func TestBadInput_hole_between_snapshot_and_log(t *testing.T) {
 	cfg := single(t)
 	filled(t, cfg)
 	require.NoError(t, os.RemoveAll(filepath.Join(cfg.DataDir, "snapshots", snapshotOf(t, cfg))))
-	refused(t, cfg, filepath.Join(cfg.DataDir, "snapshots"), "raft.db", "are missing between", "new id")
+	requireOpenFails(t, cfg, filepath.Join(cfg.DataDir, "snapshots"), "raft.db", "are missing between", "new id")
 }
 
 func TestBadInput_snapshot_damaged(t *testing.T) {
@@ -372,7 +371,7 @@ func TestBadInput_snapshot_damaged(t *testing.T) {
 			filled(t, cfg)
 			id := snapshotOf(t, cfg)
 			spoil(t, filepath.Join(cfg.DataDir, "snapshots", id))
-			refused(t, cfg, filepath.Join(cfg.DataDir, "snapshots", id), "is damaged", "new id")
+			requireOpenFails(t, cfg, filepath.Join(cfg.DataDir, "snapshots", id), "is damaged", "new id")
 		})
 	}
 }
@@ -479,7 +478,7 @@ func TestTCP_three_servers_fail_over_and_agree(t *testing.T) {
 	}
 }
 
-// A server that lost its folder and comes back under its old id has forgotten its votes: the others do not talk to it.
+// A server that returns under its old id with a new data directory has lost its votes, so its peers reject it.
 func TestTCP_a_wiped_server_does_not_take_part_under_its_old_id(t *testing.T) {
 	log := &lines{}
 	tr := newTrio(t, func(cfg *raftnode.Config) {
@@ -520,7 +519,7 @@ func TestTCP_servers_of_two_clusters_refuse_each_other(t *testing.T) {
 	})
 	leader := tr.leader(t)
 	require.NotEqual(t, fsm.ServerID("s3"), leader)
-	eventually(t, func() bool { return strings.Contains(log.String(), "of cluster blue") })
+	eventually(t, func() bool { return strings.Contains(log.String(), "in cluster blue") })
 	require.NoError(t, raftnode.Outcome(tr.servers[leader].node.Propose(t.Context(), register("n"))))
 	require.Equal(t, raftnode.Leadership{Term: tr.servers["s3"].node.Leadership().Term}, tr.servers["s3"].node.Leadership())
 	view, _, _ := tr.servers["s3"].node.Local()
@@ -549,14 +548,14 @@ func TestTCP_strangers_and_silent_callers_are_cut_off(t *testing.T) {
 	require.NoError(t, s.stop(t))
 }
 
-// Heartbeats go through the main loop: a leader whose followers' disks stand still does not take them for healthy.
+// Heartbeats go through the main loop, so a leader does not consider followers with stalled disks healthy.
 func TestTCP_followers_whose_disks_hang_do_not_keep_a_leader_alive(t *testing.T) {
 	var mu sync.Mutex
 	hanging := map[fsm.ServerID]chan struct{}{}
 	tr := newTrio(t, func(cfg *raftnode.Config) {
 		id := cfg.ID
 		cfg.Timing.Multiplier = 1
-		cfg.CommitTimeout = time.Minute // nothing but the lease may end the leadership
+		cfg.CommitTimeout = time.Minute // only the leader lease may cause the step-down
 		cfg.ProposeTimeout = time.Minute
 		cfg.StoreDeadline = time.Minute
 		cfg.Faults = &raftnode.FaultHooks{StoreLogs: func(uint64, uint64) error {

@@ -183,7 +183,7 @@ func (g *diskGuard) observe(what string, took time.Duration) {
 func (g *diskGuard) fail(what string, err error) *FaultError {
 	f := g.latch.report(&FaultError{
 		Cause: FaultStore, What: what, Err: err,
-		Advice: "check the disk and its free space, then start the server again; the data folder has what was acknowledged",
+		Advice: "check the disk and its free space, then restart the server; acknowledged writes are in the data directory",
 	})
 	g.broken.Store(true)
 	return f

@@ -31,10 +31,10 @@ type scripted struct {
 	handler func(raft.RPC)
 	cut     map[raft.ServerAddress]bool // nothing reaches these
 	mute    map[raft.ServerAddress]bool // only heartbeats reach these
-	unheard map[raft.ServerAddress]bool // entries reach these, and their answers are lost
-	once    map[raft.ServerAddress]bool // after a snapshot nothing reaches these any more
-	hold    chan struct{}               // answers to heartbeats wait for it, if set
-	held    chan struct{}               // told when one waits
+	unheard map[raft.ServerAddress]bool // entries reach these, but their responses are dropped
+	once    map[raft.ServerAddress]bool // partitioned after receiving a snapshot
+	hold    chan struct{}               // if set, heartbeat responses wait for it
+	held    chan struct{}               // signaled when a response is waiting
 }
 
 var errScripted = errors.New("lost by the script")
@@ -203,14 +203,14 @@ type bare struct {
 	net     *scripted
 }
 
-// bareCluster starts A, B and C; A becomes leader. A's timeouts are long, which stands for a lease that late answers keep
-// alive, or for a main loop that was stopped: A goes on leading its term while the others elect a successor.
+// bareCluster starts A, B and C, with A as leader. A's long timeouts simulate a lease extended by late responses, or a
+// paused main loop: A remains leader of its term while the others elect a successor.
 func bareCluster(t *testing.T, wrap func(*scripted) raft.Transport) map[string]*bare {
 	t.Helper()
 	return tunedCluster(t, wrap, func(string, *raft.Config, raft.LogStore) raft.LogStore { return nil })
 }
 
-// tunedCluster is bareCluster with changes: tune may return a log store that stands before the server's own.
+// tunedCluster is bareCluster with overrides. tune may return a wrapper for the server's log store.
 func tunedCluster(t *testing.T, wrap func(*scripted) raft.Transport, tune func(id string, c *raft.Config, logs raft.LogStore) raft.LogStore) map[string]*bare {
 	t.Helper()
 	nodes := map[string]*bare{}
@@ -289,7 +289,7 @@ func awaitLeader(t *testing.T, nodes map[string]*bare, not ...*bare) *bare {
 	return lead
 }
 
-// depose cuts A off, waits for a successor and lets that commit v2, while A still leads its own term.
+// depose partitions A and lets a successor commit v2 while A is still leader of its own term.
 func depose(t *testing.T, nodes map[string]*bare) (old, next *bare) {
 	t.Helper()
 	old = nodes["A"]
@@ -338,7 +338,7 @@ func TestTrap_T1_heartbeats_beside_the_main_loop_let_states_diverge(t *testing.T
 	synctest.Test(t, func(t *testing.T) {
 		lists, stray := diverge(t, func(s *scripted) raft.Transport { return s })
 		t.Logf("the write at the deposed leader ended with %v; states: %v", stray, lists)
-		// Without this the test below would show nothing.
+		// The control for the next test.
 		require.Contains(t, lists["A"], "X", "the library no longer diverges under this schedule: find another one, or look whether the serial transport is still needed")
 		require.NotContains(t, lists["B"], "X")
 	})
@@ -354,7 +354,7 @@ func TestTrap_T1_the_serial_transport_never_diverges(t *testing.T) {
 	})
 }
 
-// A deposed leader that asks for verification is told yes by an answer to a heartbeat that was sent before the question.
+// VerifyLeader succeeds on a deposed leader, given a response to a heartbeat that was sent before the call.
 func TestTrap_T2_the_read_gate_refuses_where_VerifyLeader_passes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := bareCluster(t, func(s *scripted) raft.Transport { return &transport{wire: s} })
@@ -364,7 +364,7 @@ func TestTrap_T2_the_read_gate_refuses_where_VerifyLeader_passes(t *testing.T) {
 		a.net.mu.Lock()
 		a.net.hold, a.net.held = hold, held
 		a.net.mu.Unlock()
-		<-held // a heartbeat has arrived; its answer is on its way
+		<-held // a heartbeat has arrived; its response is in flight
 		old, next := depose(t, nodes)
 		require.Contains(t, next.fsm.all(), "v2")
 
@@ -380,7 +380,7 @@ func TestTrap_T2_the_read_gate_refuses_where_VerifyLeader_passes(t *testing.T) {
 		read := make(chan error, 1)
 		go func() { _, err := gate.read(t.Context()); read <- err }()
 		synctest.Wait()
-		close(hold) // the late answer arrives
+		close(hold) // deliver the late response
 		verified := verify.Error()
 		t.Logf("VerifyLeader on the deposed leader: %v", verified)
 		require.ErrorIs(t, <-read, ErrNotLeader, "the gate let a stale read through")
@@ -390,7 +390,7 @@ func TestTrap_T2_the_read_gate_refuses_where_VerifyLeader_passes(t *testing.T) {
 		}
 		stop()
 		<-done
-		require.NoError(t, old.raft.Shutdown().Error()) // answers the barrier that is left
+		require.NoError(t, old.raft.Shutdown().Error()) // resolves the outstanding barrier
 		<-gate.routines.idle()
 	})
 }

@@ -11,22 +11,22 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Class says how a proposal or a read failed, and above all whether anything was proposed.
+// Class classifies a failed proposal or read, chiefly by whether anything was proposed.
 type Class uint8
 
 // The classes of errors.
 const (
-	// ClassNotLeader: not proposed; this server does not lead, or does not lead yet. Ask the leader.
+	// ClassNotLeader: not proposed; this server is not the leader, or has not established its term. Retry on the leader.
 	ClassNotLeader Class = iota + 1
-	// ClassOverloaded: not proposed; it waited in the queue until its time was over. Try again later.
+	// ClassOverloaded: not proposed; the queue was full or the request timed out in it. Retry later.
 	ClassOverloaded
-	// ClassTransferring: not proposed; this server is handing leadership over. Ask again in a moment.
+	// ClassTransferring: not proposed; a leadership transfer is in progress. Retry shortly.
 	ClassTransferring
-	// ClassUnknownOutcome: perhaps proposed, perhaps even carried out. Retry only with the same request id.
+	// ClassUnknownOutcome: possibly proposed, and possibly applied. Retry only with the same request id.
 	ClassUnknownOutcome
-	// ClassShuttingDown: not proposed; this server stops.
+	// ClassShuttingDown: not proposed; this server is shutting down.
 	ClassShuttingDown
-	// ClassFenced: not proposed; this server has lost contact with the leader, or has a fault, and serves nothing.
+	// ClassFenced: not proposed; this server has lost contact with the leader or had a fatal error.
 	ClassFenced
 	// ClassTooLarge: not proposed; the command does not fit in a log entry.
 	ClassTooLarge
@@ -58,7 +58,7 @@ func (c Class) String() string {
 	}
 }
 
-// MaybeProposed says whether what failed may have entered the log. A class that this code does not know may have.
+// MaybeProposed reports whether the failed command may be in the log. It is true for an unknown class.
 func (c Class) MaybeProposed() bool {
 	switch c {
 	case ClassNotLeader, ClassOverloaded, ClassTransferring, ClassShuttingDown, ClassFenced, ClassTooLarge, ClassDiskSpaceLow:
@@ -73,21 +73,21 @@ func (c Class) MaybeProposed() bool {
 // Sentinels for errors.Is, one per class; every error that [Node.Propose] and [Node.Read] return is an [*Error] that
 // matches exactly one of them.
 var (
-	// ErrNotLeader was not proposed.
-	ErrNotLeader = errors.New("this server does not lead")
-	// ErrOverloaded was not proposed.
-	ErrOverloaded = errors.New("too much is waiting to be proposed")
-	// ErrTransferring was not proposed.
-	ErrTransferring = errors.New("leadership is being handed over")
-	// ErrUnknownOutcome may have been proposed and carried out.
+	// ErrNotLeader matches ClassNotLeader.
+	ErrNotLeader = errors.New("this server is not the leader")
+	// ErrOverloaded matches ClassOverloaded.
+	ErrOverloaded = errors.New("too many proposals are queued")
+	// ErrTransferring matches ClassTransferring.
+	ErrTransferring = errors.New("a leadership transfer is in progress")
+	// ErrUnknownOutcome matches ClassUnknownOutcome, the only class whose command may have been applied.
 	ErrUnknownOutcome = errors.New("the outcome is unknown")
-	// ErrShuttingDown was not proposed.
+	// ErrShuttingDown matches ClassShuttingDown.
 	ErrShuttingDown = errors.New("this server is stopping")
-	// ErrFenced was not proposed.
+	// ErrFenced matches ClassFenced.
 	ErrFenced = errors.New("this server is fenced")
-	// ErrTooLarge was not proposed.
+	// ErrTooLarge matches ClassTooLarge.
 	ErrTooLarge = errors.New("the command is too large")
-	// ErrDiskSpaceLow was not proposed.
+	// ErrDiskSpaceLow matches ClassDiskSpaceLow.
 	ErrDiskSpaceLow = errors.New("new work is rejected")
 )
 
@@ -114,12 +114,11 @@ func (c Class) sentinel() error {
 	}
 }
 
-// LeaderHint names the server that is believed to lead. It is a hint: it may name a dead server for a moment, and its
-// fields are empty when nobody is known.
+// LeaderHint identifies the last known leader. It may briefly name a dead server, and is empty if no leader is known.
 type LeaderHint struct {
 	ID          fsm.ServerID
 	RaftAddress string
-	// GRPCAddress is where clients call it, if it has announced itself.
+	// GRPCAddress is the leader's client address, if it has announced one.
 	GRPCAddress string
 }
 
@@ -127,12 +126,12 @@ type LeaderHint struct {
 type Error struct {
 	Class  Class
 	Leader LeaderHint
-	// Detail says what happened, in words; may be empty.
+	// Detail is an optional human-readable cause.
 	Detail string
 	cause  error
 }
 
-// Error is one sentence: what happened and what to do.
+// Error describes the failure and the remedy.
 func (e *Error) Error() string {
 	s := ErrUnknownOutcome.Error()
 	if base := e.Class.sentinel(); base != nil {
@@ -165,18 +164,17 @@ func (e *Error) Error() string {
 // Is matches the sentinel of the error's class.
 func (e *Error) Is(target error) bool { return target != nil && target == e.Class.sentinel() }
 
-// Unwrap returns the context's error, if it was the context that ended the wait.
+// Unwrap returns the context's error if the context ended the wait.
 func (e *Error) Unwrap() error { return e.cause }
 
 func classError(c Class, detail string) *Error { return &Error{Class: c, Detail: detail} }
 
-// contextError is the error of a wait that its context ended.
+// contextError returns the error for a wait that was canceled or timed out.
 func contextError(ctx context.Context, c Class, detail string) *Error {
 	return &Error{Class: c, Detail: detail, cause: ctx.Err()}
 }
 
-// translate turns an error of hashicorp/raft into one of ours. It is the only place that knows the library's sentinels;
-// none of them is wrapped. What it does not know may have been proposed.
+// translate classifies an error of hashicorp/raft without wrapping it. An unrecognized error is an unknown outcome.
 func translate(err error) *Error {
 	var own *Error
 	switch {
@@ -187,7 +185,7 @@ func translate(err error) *Error {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrNotVoter):
 		return classError(ClassNotLeader, "")
 	case errors.Is(err, raft.ErrEnqueueTimeout):
-		return classError(ClassOverloaded, "the server did not take the entry in time")
+		return classError(ClassOverloaded, "timed out enqueuing the entry")
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return classError(ClassTransferring, "")
 	case errors.Is(err, raft.ErrLeadershipLost):
@@ -201,26 +199,26 @@ func translate(err error) *Error {
 	}
 }
 
-// RejectedError is a command that the state machine refused. It changed nothing.
+// RejectedError reports a command that the state machine rejected. The command had no effect.
 type RejectedError struct {
 	// Position of the command in its call.
 	Position int
 	Verdict  fsm.Verdict
 }
 
-// Error names the stable reason. The sentence for people is the verdict's.
+// Error includes the reason code. Verdict.Sentence has the human-readable explanation.
 func (e *RejectedError) Error() string {
-	return fmt.Sprintf("command %d was refused: %s", e.Position, e.Verdict.Reason)
+	return fmt.Sprintf("command %d was rejected: %s", e.Position, e.Verdict.Reason)
 }
 
-// Outcome joins what Propose returned into one error that cannot be overlooked: the error, or a [*RejectedError] for the
-// first command that has no accepting verdict. Whoever does not handle verdicts one by one must use it.
+// Outcome folds the results of Propose into one error: err itself, or a [*RejectedError] for the first rejected command.
+// Callers that do not inspect each verdict must use it.
 func Outcome(verdicts []fsm.Verdict, err error) error {
 	if err != nil {
 		return err
 	}
 	if len(verdicts) == 0 {
-		return classError(ClassUnknownOutcome, "no verdict came back")
+		return classError(ClassUnknownOutcome, "no verdict was returned")
 	}
 	for i, v := range verdicts {
 		if !v.OK() {

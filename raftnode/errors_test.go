@@ -19,7 +19,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// sentinels are all errors that the library exports, and what we make of them.
+// sentinels lists the library's exported errors and their classification.
 func sentinels() map[string]struct {
 	err   error
 	class Class
@@ -110,7 +110,7 @@ func TestClass_each_has_a_code_a_sentinel_and_an_answer_to_was_it_proposed(t *te
 	require.ErrorIs(t, contextError(ctx, ClassOverloaded, ""), context.Canceled)
 }
 
-// The library hands the verdict over beside a nil error, so that one place alone may look at it.
+// The library returns verdicts with a nil error, so only one function may read a future's response.
 func TestField_B77_only_unwrap_looks_at_what_the_state_machine_answered(t *testing.T) {
 	files, err := filepath.Glob("*.go")
 	require.NoError(t, err)
@@ -160,16 +160,16 @@ func TestField_B77_a_verdict_can_not_be_dropped(t *testing.T) {
 	for name, f := range map[string]fakeFuture{
 		"no answer at all":          {},
 		"an answer of another type": {response: []fsm.Verdict{accepted}},
-		"too few verdicts":          {response: answer{verdicts: []fsm.Verdict{accepted}}},
-		"a fault":                   {response: answer{fault: &FaultError{Cause: FaultEntry}}},
-		"the library's error":       {err: raft.ErrLeadershipLost, response: answer{verdicts: []fsm.Verdict{accepted, accepted}}},
+		"too few verdicts":          {response: applyResult{verdicts: []fsm.Verdict{accepted}}},
+		"a fault":                   {response: applyResult{fault: &FaultError{Cause: FaultEntry}}},
+		"the library's error":       {err: raft.ErrLeadershipLost, response: applyResult{verdicts: []fsm.Verdict{accepted, accepted}}},
 	} {
 		verdicts, err := unwrap(f, 2)
 		require.NotNil(t, err, name)
 		require.Equal(t, ClassUnknownOutcome, err.Class, name)
 		require.Nil(t, verdicts, name)
 	}
-	verdicts, err := unwrap(fakeFuture{response: answer{verdicts: []fsm.Verdict{accepted, refused}}}, 2)
+	verdicts, err := unwrap(fakeFuture{response: applyResult{verdicts: []fsm.Verdict{accepted, refused}}}, 2)
 	require.Nil(t, err)
 
 	var rejected *RejectedError

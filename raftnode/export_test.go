@@ -6,7 +6,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Raft lets tests look underneath.
+// Raft exposes the library instance to tests.
 func (n *Node) Raft() *raft.Raft { return n.raft }
 
 // ApplyRaw puts bytes into the log as they are.

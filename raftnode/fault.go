@@ -6,22 +6,23 @@ import (
 	"sync"
 )
 
-// FaultCause says why a server must not go on.
+// FaultCause classifies a fatal server error.
 type FaultCause uint8
 
-// The causes of faults. Each has an exit code of its own.
+// The causes of fatal errors. Each has its own exit code.
 const (
 	// FaultEntry: a committed entry cannot be decoded, or has a command that this version does not know.
 	FaultEntry FaultCause = iota + 1
-	// FaultApply: the state machine broke off while it applied an entry.
+	// FaultApply: the state machine panicked while applying an entry.
 	FaultApply
 	// FaultStore: a write to the log or stable store failed or hung; what is on disk is unknown.
 	FaultStore
 	// FaultSnapshot: a snapshot that was received cannot be read.
 	FaultSnapshot
-	// FaultCluster: the log belongs to another cluster than the data folder.
+	// FaultCluster: the log and the data directory belong to different clusters, or a restore conflicts with this server's
+	// state.
 	FaultCluster
-	// FaultLeadership: this server can neither commit nor give leadership up.
+	// FaultLeadership: this server can neither commit nor step down.
 	FaultLeadership
 	// FaultRemoved: this server was removed from the cluster.
 	FaultRemoved
@@ -49,19 +50,19 @@ func (c FaultCause) String() string {
 	}
 }
 
-// faultExitBase keeps exit codes of faults apart from those of usage errors.
+// faultExitBase separates the exit codes of fatal errors from those of usage errors.
 const faultExitBase = 70
 
-// FaultError ends a server: nothing is applied, served or snapshotted any more, and the process must exit. What is on
-// disk has been left as it was.
+// FaultError is a fatal error. The server stops applying, serving and taking snapshots, and the process must exit. The data
+// directory is left as it is.
 type FaultError struct {
 	Cause FaultCause
-	// What happened, and what to do about it.
+	// What describes the failure and Advice the remedy.
 	What, Advice string
 	Err          error
 }
 
-// Error is one sentence with the advice.
+// Error describes the failure and the remedy.
 func (e *FaultError) Error() string {
 	s := fmt.Sprintf("fault %s: %s", e.Cause, e.What)
 	if e.Err != nil {
@@ -73,22 +74,22 @@ func (e *FaultError) Error() string {
 	return s
 }
 
-// Unwrap returns what was found.
+// Unwrap returns the underlying error.
 func (e *FaultError) Unwrap() error { return e.Err }
 
 // ExitCode is the status that the process should exit with.
 func (e *FaultError) ExitCode() int { return faultExitBase + int(e.Cause) }
 
-// faultLatch keeps the first fault.
+// faultLatch holds the first fatal error.
 type faultLatch struct {
 	mu    sync.Mutex
 	first *FaultError
-	done  chan struct{} // closed once there is one
+	done  chan struct{} // closed when first is set
 }
 
 func newFaultLatch() *faultLatch { return &faultLatch{done: make(chan struct{})} }
 
-// report keeps f if it is the first, and returns the first.
+// report records f unless an error is already latched, and returns the latched error.
 func (l *faultLatch) report(f *FaultError) *FaultError {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -99,7 +100,7 @@ func (l *faultLatch) report(f *FaultError) *FaultError {
 	return l.first
 }
 
-// get returns the first fault, or nil.
+// get returns the latched error, or nil.
 func (l *faultLatch) get() *FaultError {
 	l.mu.Lock()
 	defer l.mu.Unlock()

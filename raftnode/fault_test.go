@@ -91,7 +91,7 @@ func TestStore_that_fails_ends_the_server_and_the_others_go_on(t *testing.T) {
 	}
 }
 
-// A leader whose disk hangs would go on sending heartbeats for ever.
+// A leader whose disk hangs would go on sending heartbeats forever.
 func TestStore_that_hangs_ends_the_leader_so_that_another_takes_over(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})
@@ -102,7 +102,7 @@ func TestStore_that_hangs_ends_the_leader_so_that_another_takes_over(t *testing.
 		b.who.Store(&old.ID)
 		begin := time.Now()
 		_, err := old.Node().Propose(within(t, 3*time.Second), tick())
-		// Unknown, unless an entry of the server's own hung first: then this one was never taken.
+		// The outcome is unknown, unless an internal entry hung first and this one was never submitted.
 		require.True(t, errors.Is(err, raftnode.ErrUnknownOutcome) || errors.Is(err, raftnode.ErrOverloaded), "%v", err)
 		next := c.Leader(old.ID)
 		require.NoError(t, raftnode.Outcome(next.Node().Propose(t.Context(), tick())))
@@ -114,8 +114,8 @@ func TestStore_that_hangs_ends_the_leader_so_that_another_takes_over(t *testing.
 	})
 }
 
-// A write that takes as long as an overloaded machine may need costs the leader its term and nothing else: servers that
-// ended for it would be missed by the next leader, whose disk is likely to be as slow.
+// A slow write on an overloaded machine makes the leader step down but not exit. The next leader's disk is probably as slow,
+// and it needs this server for its quorum.
 func TestStore_that_is_slow_costs_the_leader_its_term_but_ends_no_server(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &broken{logs: func() error { time.Sleep(3 * time.Second); return nil }}
@@ -140,8 +140,8 @@ func TestStore_that_is_slow_costs_the_leader_its_term_but_ends_no_server(t *test
 	})
 }
 
-// Raft #696: an interrupted hand-over can leave the library refusing every entry. Here the state machine of a server
-// without peers hangs, so that it can neither commit nor hand over nor lose leadership.
+// Raft #696: an interrupted transfer can leave the library rejecting every entry. Here a single server's state machine
+// hangs, so it can neither commit, transfer leadership nor lose it.
 func TestWatchdog_a_leader_that_can_neither_work_nor_hand_over_ends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})
@@ -165,7 +165,7 @@ func TestWatchdog_a_leader_that_can_neither_work_nor_hand_over_ends(t *testing.T
 	})
 }
 
-// T10: without ConfigurationStore the library refuses snapshots after a change of members until the next command.
+// T10: without ConfigurationStore, snapshots fail between a membership change and the next command.
 func TestTrap_T10_a_snapshot_right_after_a_change_of_members(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{})
@@ -183,7 +183,7 @@ func TestTrap_T10_a_snapshot_right_after_a_change_of_members(t *testing.T) {
 	})
 }
 
-// notes remembers what an observer is told.
+// notes is an AppendObserver that records its calls.
 type notes struct {
 	mu     sync.Mutex
 	times  map[uint64][]clock.Reading
@@ -225,7 +225,7 @@ func TestReview_R29_append_times_are_noted_on_every_server_and_replaced(t *testi
 			require.Len(t, n.of(index), 1, id)
 		}
 		c.Isolate(old.ID)
-		_, err := old.Node().Propose(within(t, time.Second), tick()) // stored by nobody else
+		_, err := old.Node().Propose(within(t, time.Second), tick()) // not replicated
 		require.Error(t, err)
 		lost := old.Node().Raft().LastIndex()
 		require.NotEmpty(t, all[old.ID].of(lost))
@@ -273,8 +273,7 @@ func TestSnapshot_that_arrives_is_learnt_by_the_observer(t *testing.T) {
 	})
 }
 
-// A one-way cut: the leader's calls arrive and the answers do not. It must lose leadership, and nobody acknowledges what
-// is lost.
+// A one-way partition drops all responses to the leader. It must step down, and no lost entry may be acknowledged.
 func TestCluster_one_way_cuts_do_not_lose_what_was_acknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{})

@@ -2,10 +2,10 @@ package raftnode
 
 import "github.com/weir-project/weir/fsm"
 
-// RPC names a call between servers, for fault hooks and logs.
+// RPC is a type of Raft RPC, for fault hooks and logs.
 type RPC uint8
 
-// The calls between servers.
+// The Raft RPCs.
 const (
 	RPCAppendEntries RPC = iota + 1
 	RPCHeartbeat
@@ -15,7 +15,7 @@ const (
 	RPCTimeoutNow
 )
 
-// String names the call.
+// String returns the RPC's name.
 func (r RPC) String() string {
 	switch r {
 	case RPCAppendEntries:
@@ -35,20 +35,20 @@ func (r RPC) String() string {
 	}
 }
 
-// FaultHooks let tests do what networks and disks do. All are nil in production; each may block to delay, and an error
-// stands for the failure. They are called from several goroutines at once.
+// FaultHooks let tests inject network and disk faults; they are nil in production. A hook may block to add a delay or return
+// an error to fail the operation. Hooks are called concurrently.
 type FaultHooks struct {
-	// Send is asked before a call to peer leaves; an error loses the call.
+	// Send is called before an RPC is sent to peer. An error drops the request.
 	Send func(peer fsm.ServerID, rpc RPC) error
-	// Answered is asked when an answer has come back; an error loses the answer after the call was carried out.
+	// Answered is called when a response arrives. An error drops the response after the peer has processed the request.
 	Answered func(peer fsm.ServerID, rpc RPC) error
-	// StoreLogs is asked in place of the disk before entries first..last are stored.
+	// StoreLogs is called before entries first..last are stored.
 	StoreLogs func(first, last uint64) error
-	// StoreStable is asked before the term or the vote is stored.
+	// StoreStable is called before the term or the vote is stored.
 	StoreStable func(key string) error
-	// Apply is told before the entry at index is applied.
+	// Apply is called before the entry at index is applied.
 	Apply func(index uint64)
-	// Proposed is told when an entry with that many commands is handed to Raft, after it was stamped with term.
+	// Proposed is called after an entry is stamped with term and before it is submitted to Raft.
 	Proposed func(term uint64, commands int)
 	// DiskSpace reports the free and total bytes of a server without a data directory.
 	DiskSpace func() (free, total int64)

@@ -2,11 +2,11 @@ package raftnode
 
 import "sync"
 
-// group counts goroutines. Unlike a sync.WaitGroup it may be waited for with a limit, and while others are added.
+// group tracks goroutines. Unlike sync.WaitGroup, it supports waiting with a timeout and while goroutines are being added.
 type group struct {
 	mu      sync.Mutex
 	running int
-	waiters chan struct{} // closed when nothing runs; nil while nobody waits
+	waiters chan struct{} // closed when running drops to 0; nil without waiters
 }
 
 // Go runs f in a goroutine of the group.
@@ -30,7 +30,7 @@ func (g *group) end() {
 	}
 }
 
-// idle returns a channel that is closed once nothing of the group runs.
+// idle returns a channel that is closed once all goroutines of the group have returned.
 func (g *group) idle() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 // The first bytes of a connection between servers:
 //
 //	caller:    hello
-//	callee:    hello | field refusal (empty: accepted)
-//	hello:     "WEIR" | version (1 byte) | field cluster | field server | field folder | extension (from version 2)
+//	callee:    hello | field rejection (empty: accepted)
+//	hello:     "WEIR" | version (1 byte) | field cluster | field server | field directory | extension (from version 2)
 //	field:     length (1 byte) | bytes
 //	extension: length (2 bytes, big-endian) | JSON object, whose unknown keys are ignored
 //
@@ -90,9 +90,9 @@ func writeHello(w io.Writer, h hello, version byte, fields ...string) error {
 	return err
 }
 
-func writeAnswer(w io.Writer, h hello, version byte, refusal error) error {
-	if refusal != nil {
-		return writeHello(w, h, version, refusal.Error())
+func writeHelloResponse(w io.Writer, h hello, version byte, rejection error) error {
+	if rejection != nil {
+		return writeHello(w, h, version, rejection.Error())
 	}
 	return writeHello(w, h, version, "")
 }
@@ -103,7 +103,7 @@ func readHello(r io.Reader) (hello, error) {
 		return hello{}, fmt.Errorf("read the handshake: %w", err)
 	}
 	if !bytes.Equal(head[:len(helloMagic)], []byte(helloMagic)) {
-		return hello{}, errors.New("read the handshake: the other side is no weir server")
+		return hello{}, errors.New("read the handshake: the peer is not a weir server")
 	}
 	var fields [3]string
 	for i := range fields {
@@ -145,17 +145,17 @@ func readField(r io.Reader) (string, error) {
 	return string(text), nil
 }
 
-func readAnswer(r io.Reader) (hello, error) {
+func readHelloResponse(r io.Reader) (hello, error) {
 	h, err := readHello(r)
 	if err != nil {
 		return hello{}, err
 	}
-	refusal, err := readField(r)
+	rejection, err := readField(r)
 	if err != nil {
 		return hello{}, err
 	}
-	if refusal != "" {
-		return hello{}, &handshakeRejectedError{by: h, reason: refusal}
+	if rejection != "" {
+		return hello{}, &handshakeRejectedError{by: h, reason: rejection}
 	}
 	return h, h.checkVersion()
 }
@@ -166,4 +166,4 @@ type handshakeRejectedError struct {
 	reason string
 }
 
-func (e *handshakeRejectedError) Error() string { return "it refused: " + e.reason }
+func (e *handshakeRejectedError) Error() string { return "handshake rejected: " + e.reason }

@@ -6,11 +6,11 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// HashesKept is how many of the newest applied entries have their state hash remembered.
+// HashesKept is the number of recently applied entries whose state hash is retained.
 const HashesKept = 4096
 
-// hashRing remembers the state hashes after the newest entries. Indexes grow, with gaps: entries that are Raft's own do
-// not change the state.
+// hashRing is a ring buffer of the state hashes after recent entries. Indexes ascend with gaps, because Raft's internal
+// entries do not change the state.
 type hashRing struct {
 	index  []uint64 // ring, parallel to hash
 	hash   []fsm.Digest
@@ -30,8 +30,7 @@ func (r *hashRing) put(index uint64, h fsm.Digest) {
 	r.index[r.newest], r.hash[r.newest] = index, h
 }
 
-// at returns the hash after the last remembered entry at or below index. The caller makes sure that everything up to
-// index has been applied.
+// at returns the hash after the last retained entry at or below index, which must already be applied.
 func (r *hashRing) at(index uint64) (fsm.Digest, bool) {
 	n := len(r.index)
 	slot := func(i int) int { return (r.newest + 1 + i) % n } // i-th oldest

@@ -14,14 +14,14 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-// IndexCode says why there is no state at an index.
+// IndexCode is the reason why the state at an index is unavailable.
 type IndexCode uint8
 
 // The codes of an [IndexError].
 const (
-	// IndexTooOld: what leads to that state has been cut off behind a snapshot.
+	// IndexTooOld: the required entries have been compacted.
 	IndexTooOld IndexCode = iota + 1
-	// IndexNotYet: the log has not got there.
+	// IndexNotYet: the log has not reached the index.
 	IndexNotYet
 )
 
@@ -37,7 +37,7 @@ func (c IndexCode) String() string {
 	}
 }
 
-// IndexError says that the state at an index cannot be rebuilt.
+// IndexError reports that the state at an index cannot be rebuilt.
 type IndexError struct {
 	Code  IndexCode
 	Index uint64
@@ -45,18 +45,17 @@ type IndexError struct {
 	Oldest, Newest uint64
 }
 
-// Error says which indexes there are.
+// Error names the nearest available index.
 func (e *IndexError) Error() string {
 	if e.Code == IndexNotYet {
-		return fmt.Sprintf("the log has got to entry %d, not to entry %d yet; ask for an earlier one, or again later", e.Newest, e.Index)
+		return fmt.Sprintf("the log ends at entry %d, before entry %d; use an earlier index or retry later", e.Newest, e.Index)
 	}
-	return fmt.Sprintf("the state at entry %d cannot be rebuilt: the oldest one that is kept is that at entry %d; ask for that one or a later one", e.Index, e.Oldest)
+	return fmt.Sprintf("the state at entry %d cannot be rebuilt: the log is compacted; use entry %d or later", e.Index, e.Oldest)
 }
 
-// StateAt rebuilds the state right after the log entry at index, from the newest snapshot at or below it and the entries
-// that follow; the live state is neither used nor touched. One caller at a time rebuilds, others wait. It takes the time
-// of reading a snapshot and at most as many entries as are kept, and memory for a second state. The error is an
-// [*IndexError], an [*Error] of class fenced, or the context's.
+// StateAt rebuilds the state after the entry at index by replaying the log from the newest snapshot at or below it. It does
+// not use the live state. Calls are serialized, since each reads a snapshot, may replay all retained entries, and allocates
+// a second state. The error is an [*IndexError], an [*Error] of ClassFenced, or the context's.
 func (n *Node) StateAt(ctx context.Context, index uint64) (*fsm.View, error) {
 	select {
 	case n.rebuilding <- struct{}{}:
@@ -67,7 +66,7 @@ func (n *Node) StateAt(ctx context.Context, index uint64) (*fsm.View, error) {
 	if f := n.latch.get(); f != nil {
 		return nil, classError(ClassFenced, f.Error())
 	}
-	// What this server has applied is committed; the log may hold more.
+	// Entries above the applied index may be uncommitted.
 	state, err := n.archive.stateAt(ctx, index, n.machine.Applied())
 	if err != nil {
 		return nil, err
@@ -75,30 +74,29 @@ func (n *Node) StateAt(ctx context.Context, index uint64) (*fsm.View, error) {
 	return state.View(), nil
 }
 
-// snapshotReader is the part of raft.SnapshotStore that only reads.
+// snapshotReader is the read-only subset of raft.SnapshotStore.
 type snapshotReader interface {
 	List() ([]*raft.SnapshotMeta, error)
 	Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error)
 }
 
-// logReader is the part of raft.LogStore that only reads.
+// logReader is the read-only subset of raft.LogStore.
 type logReader interface {
 	FirstIndex() (uint64, error)
 	LastIndex() (uint64, error)
 	GetLog(index uint64, l *raft.Log) error
 }
 
-// archive rebuilds earlier states from snapshots and log entries. It only reads; the log may be cut and snapshots may go
-// while it does.
+// archive rebuilds earlier states from snapshots and log entries. It is read-only and tolerates concurrent compaction.
 type archive struct {
 	logs  logReader
 	snaps snapshotReader
 }
 
-// errMoved says that what was being read has been cut off or replaced meanwhile.
-var errMoved = errors.New("the log has been cut behind a newer snapshot meanwhile")
+// errCompacted means that an entry or snapshot was deleted during a rebuild.
+var errCompacted = errors.New("the log was compacted during the read")
 
-// rebuildTries bounds how often a rebuild begins anew because the log was cut under it.
+// rebuildTries bounds the attempts of a rebuild that races with compaction.
 const rebuildTries = 3
 
 func (a *archive) stateAt(ctx context.Context, index, newest uint64) (*fsm.State, error) {
@@ -112,7 +110,7 @@ func (a *archive) stateAt(ctx context.Context, index, newest uint64) (*fsm.State
 	var err error
 	for range rebuildTries {
 		var state *fsm.State
-		if state, err = a.rebuild(ctx, index, newest); !errors.Is(err, errMoved) {
+		if state, err = a.rebuild(ctx, index, newest); !errors.Is(err, errCompacted) {
 			return state, err
 		}
 	}
@@ -134,7 +132,7 @@ func (a *archive) rebuild(ctx context.Context, index, newest uint64) (*fsm.State
 			return nil, err
 		}
 		if oldest <= index {
-			return nil, errMoved
+			return nil, errCompacted
 		}
 		return nil, &IndexError{Code: IndexTooOld, Index: index, Oldest: oldest, Newest: newest}
 	}
@@ -149,8 +147,8 @@ func (a *archive) rebuild(ctx context.Context, index, newest uint64) (*fsm.State
 	return state, nil
 }
 
-// base is the newest snapshot at or below index and the index that it covers, or the empty state if the log begins at
-// its beginning; nil if there is neither.
+// base returns the starting point of a replay: the newest snapshot at or below index, or else the empty state if the log
+// starts at index 1. The state is nil if neither exists.
 func (a *archive) base(index, first uint64) (state *fsm.State, covered uint64, err error) {
 	metas, err := a.snaps.List()
 	if err != nil {
@@ -162,7 +160,7 @@ func (a *archive) base(index, first uint64) (state *fsm.State, covered uint64, e
 		}
 		_, r, err := a.snaps.Open(m.ID)
 		if err != nil {
-			return nil, 0, errors.Join(errMoved, err)
+			return nil, 0, errors.Join(errCompacted, err)
 		}
 		state, err := readSnapshot(r)
 		return state, m.Index, errors.Join(err, r.Close())
@@ -195,7 +193,7 @@ func (a *archive) oldest() (uint64, error) {
 	return oldest, nil
 }
 
-// applyTo applies one log entry to a state that stands right before it.
+// applyTo applies the entry at index to the state as of index-1.
 func (a *archive) applyTo(state *fsm.State, index uint64) error {
 	l, err := a.entry(index)
 	if err != nil {
@@ -214,7 +212,7 @@ func (a *archive) applyTo(state *fsm.State, index uint64) error {
 func applyRecovered(state *fsm.State, e fsm.Entry) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("applying log entry %d broke off: %v", e.Index, p)
+			err = fmt.Errorf("applying log entry %d panicked: %v", e.Index, p)
 		}
 	}()
 	state.Apply(e)
@@ -226,7 +224,7 @@ func (a *archive) entry(index uint64) (l raft.Log, err error) {
 	defer recoverDamage(&err)
 	if err := a.logs.GetLog(index, &l); err != nil {
 		if errors.Is(err, raft.ErrLogNotFound) {
-			return l, errMoved
+			return l, errCompacted
 		}
 		return l, fmt.Errorf("read log entry %d: %w", index, err)
 	}

@@ -59,7 +59,7 @@ func TestStateAt_rebuilds_what_was_without_touching_what_is(t *testing.T) {
 		e := asIndexError(t, err)
 		require.Equal(t, raftnode.IndexTooOld, e.Code)
 		require.Equal(t, middle, e.Oldest)
-		require.ErrorContains(t, err, fmt.Sprintf("the oldest one that is kept is that at entry %d", middle))
+		require.ErrorContains(t, err, fmt.Sprintf("use entry %d or later", middle))
 		_, err = leader.Node().StateAt(t.Context(), newest+1)
 		e = asIndexError(t, err)
 		require.Equal(t, raftnode.IndexNotYet, e.Code)
@@ -73,7 +73,7 @@ func TestStateAt_rebuilds_what_was_without_touching_what_is(t *testing.T) {
 	})
 }
 
-// A folder of a stopped server tells every state and every entry, and reading leaves it as it is, byte for byte.
+// A stopped server's directory yields every state and entry, and reading does not modify it.
 func TestOffline_reads_a_stopped_servers_folder_and_changes_nothing(t *testing.T) {
 	cfg := single(t)
 	cfg.TrailingLogs = 4
@@ -126,19 +126,19 @@ func TestOffline_reads_a_stopped_servers_folder_and_changes_nothing(t *testing.T
 func TestOffline_refuses_with_one_sentence(t *testing.T) {
 	cfg := single(t)
 	filled(t, cfg)
-	t.Run("a folder that a server has open", func(t *testing.T) {
+	t.Run("a directory that a server has open", func(t *testing.T) {
 		s := run(t, cfg)
 		eventually(t, func() bool { return begun(s.node) })
 		_, err := raftnode.OpenOffline(cfg.DataDir)
 		require.ErrorContains(t, err, "is in use by the process with pid")
-		require.ErrorContains(t, err, "stop that one first")
+		require.ErrorContains(t, err, "stop it or use another directory")
 		require.NoError(t, s.stop(t))
 	})
-	t.Run("a folder that is none", func(t *testing.T) {
+	t.Run("a directory that is none", func(t *testing.T) {
 		_, err := raftnode.OpenOffline(t.TempDir())
-		require.ErrorContains(t, err, "is no data folder of a server")
+		require.ErrorContains(t, err, "is not a server's data directory")
 	})
-	t.Run("a folder of another version", func(t *testing.T) {
+	t.Run("a directory of another version", func(t *testing.T) {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "FORMAT"), []byte("weir-server 9\n"), 0o600))
 		_, err := raftnode.OpenOffline(dir)

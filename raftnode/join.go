@@ -16,23 +16,23 @@ import (
 // entries; until then a server with [Config.Join] must send it to the cluster, and pass the response to [Node.Joined].
 func (n *Node) JoinRequest() *fsm.JoinServer {
 	return &fsm.JoinServer{
-		Server: n.cfg.ID, Address: n.cfg.GRPCAddress, RaftAddress: n.cfg.RaftAdvertise, Directory: n.known.self().Folder,
+		Server: n.cfg.ID, Address: n.cfg.GRPCAddress, RaftAddress: n.cfg.RaftAdvertise, Directory: n.identity.self().Folder,
 		HighestLevel: HighestLevel, Member: n.raft.LastIndex() > 0,
 	}
 }
 
 // Joined stores the cluster that accepted this server, whose leader may then replicate to it.
 func (n *Node) Joined(cluster, restored string) error {
-	return n.known.adopt(cluster, lineage(restored))
+	return n.identity.adopt(cluster, lineage(restored))
 }
 
 // Lineage identifies the restore that this server's log descends from; it is empty if there was none.
-func (n *Node) Lineage() string { return string(n.known.self().Lineage) }
+func (n *Node) Lineage() string { return string(n.identity.self().Lineage) }
 
 // currentRow returns a server's row. The rows of a restored snapshot describe the previous cluster, so they do not count.
 func (n *Node) currentRow(id fsm.ServerID) fsm.Server {
 	view, fault := n.machine.View()
-	if fault != nil || n.known.self().Lineage.pending(view) {
+	if fault != nil || n.identity.self().Lineage.pending(view) {
 		return fsm.Server{}
 	}
 	row, _ := view.Server(id)
@@ -43,14 +43,15 @@ func (n *Node) currentRow(id fsm.ServerID) fsm.Server {
 // accepted: a lagging follower must follow a leader that joined in the meantime.
 func (n *Node) checkMember(self, other hello) error {
 	if self.Cluster != "" && other.Cluster != "" && self.Cluster != other.Cluster {
-		return nil // the registry rejects it by name
+		return nil // identityStore.checkPeer rejects it and names both clusters
 	}
 	if self.Lineage != other.Lineage {
 		older := other.Server
 		if self.Lineage < other.Lineage {
 			older = self.Server
 		}
-		return fmt.Errorf("%s: server %s is not part of the restored cluster; start it with --join and an empty data directory", reasonTooOld, older)
+		return fmt.Errorf("%s: server %s is not part of the restored cluster; start it with --join and an empty data directory",
+			reasonTooOld, older)
 	}
 	switch row := n.currentRow(other.Server); {
 	case row.Removed:
@@ -66,14 +67,15 @@ const reasonTooOld = "GENERATION_TOO_OLD"
 
 // rejected stops this server if a peer's rejection of its handshake is final.
 func (n *Node) rejected(e *handshakeRejectedError) {
-	self := n.known.self()
+	self := n.identity.self()
 	switch {
 	case self.Cluster == "" || e.by.Cluster != self.Cluster:
 	case e.by.Lineage > self.Lineage:
 		_ = n.latch.report(&FaultError{
 			Cause:  FaultCluster,
 			Advice: "move the data directory aside, keep it until the restored cluster works, and start this server with --join",
-			What:   fmt.Sprintf("%s: server %s reports that the cluster was restored after this data directory was created", reasonTooOld, e.by.Server),
+			What: fmt.Sprintf("%s: server %s reports that the cluster was restored after this data directory was created",
+				reasonTooOld, e.by.Server),
 		})
 	case strings.HasPrefix(e.reason, fsm.ServerRemoved.String()):
 		_ = n.latch.report(Removed(n.cfg.ID))
@@ -85,12 +87,12 @@ func Removed(id fsm.ServerID) *FaultError {
 	return &FaultError{Cause: FaultRemoved, What: fsm.Verdict{Reason: fsm.ServerRemoved, Facts: fsm.Facts{Server: id}}.Sentence()}
 }
 
-// probePeers shakes hands with the other members while this server has no leader. That is how it learns of its removal,
-// which the log no longer brings, and how the others learn its new address: a non-voter never dials by itself.
+// probePeers dials the other members while this server has no leader. The handshake tells a removed server, which no longer
+// receives the log, of its removal. It also tells the peers of a new address, since a non-voter would never dial them.
 func (n *Node) probePeers(ctx context.Context) {
 	for n.conns != nil && clock.Sleep(ctx, n.cfg.Timers, announceLater) == nil {
-		if n.raft.LastIndex() > 0 && !n.known.begun() { // a joiner now has a log to lose
-			if err := n.known.begin(); err != nil {
+		if n.raft.LastIndex() > 0 && !n.identity.hasLog() { // a joiner now has a log to lose
+			if err := n.identity.markHasLog(); err != nil {
 				n.peerLog.Warn("cannot update the identity file", "error", err)
 			}
 		}
@@ -99,7 +101,7 @@ func (n *Node) probePeers(ctx context.Context) {
 				continue
 			}
 			if err := n.probePeer(ctx, s.Address); err != nil {
-				n.log.Debug("probe a server", "server", s.ID, "error", err)
+				n.log.Debug("cannot reach a server", "server", s.ID, "error", err)
 			}
 		}
 	}
@@ -124,7 +126,7 @@ func (n *Node) probePeer(ctx context.Context, address raft.ServerAddress) error 
 
 // checkJoin rejects Config.Join where it cannot have the intended effect, and its absence where it is needed.
 func (n *Node) checkJoin(last uint64) error {
-	id := n.known.stored()
+	id := n.identity.stored()
 	switch {
 	case n.cfg.Join && !id.Joiner && last == 1:
 		return fmt.Errorf("the data directory %s was first started without --join and holds no data: empty it, then join", n.cfg.DataDir)

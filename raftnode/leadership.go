@@ -15,33 +15,33 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-// Leadership is who leads, as far as this server knows.
+// Leadership is a server's view of the current term and leader.
 type Leadership struct {
-	// Term is the term that this server leads in if Leading, else the term it is in.
+	// Term is the established leader term if Leading is set, and otherwise the current Raft term.
 	Term uint64
-	// Leading says that this server's own BeginTerm has been applied in Term. Nothing less makes a leader.
+	// Leading reports whether this server's BeginTerm has been applied in Term. Winning the election is not enough.
 	Leading bool
-	// LeaderID and LeaderRaftAddress are a hint, empty while nobody is known.
+	// LeaderID and LeaderRaftAddress are a hint, and empty if no leader is known.
 	LeaderID          fsm.ServerID
 	LeaderRaftAddress string
 	// Since is when Leading became true.
 	Since clock.Reading
 }
 
-// tenure is one term of this server, from its applied BeginTerm on.
-type tenure struct {
+// leaderTerm is a term in which this server is the leader and has applied its BeginTerm.
+type leaderTerm struct {
 	term   uint64
 	since  clock.Reading
 	cancel context.CancelFunc
 	ended  chan struct{} // closed when Lead has returned
 }
 
-// leadership follows Raft's leader channel: one tenure at a time, each ended completely before the next begins.
+// leadership follows Raft's leader channel. It tears each leaderTerm down completely before it establishes the next.
 type leadership struct {
 	n        *Node
 	log      hclog.Logger
-	now      atomic.Pointer[tenure]
-	stepDown chan string // one slot: why leadership is to be given up
+	current  atomic.Pointer[leaderTerm]
+	stepDown chan string // the reason for a pending StepDown; capacity 1
 	// transferred is when the library last finished or abandoned a transfer.
 	transferred atomic.Pointer[clock.Reading]
 }
@@ -50,17 +50,17 @@ func newLeadership(n *Node) *leadership {
 	return &leadership{n: n, log: n.log.Named("leadership"), stepDown: make(chan string, 1)}
 }
 
-// leading is the term in which this server may propose and read.
+// leading returns the term in which this server may propose and serve reads.
 func (l *leadership) leading() (term uint64, ok bool) {
-	t := l.now.Load()
+	t := l.current.Load()
 	if t == nil || l.n.latch.get() != nil {
 		return 0, false
 	}
 	return t.term, true
 }
 
-// run follows leadership until the context ends. The leader channel always holds the newest change, so that two "true" in
-// a row mean lost and won again.
+// run handles leadership changes until the context ends. The leader channel keeps only the latest change, so two consecutive
+// true values mean that leadership was lost and regained.
 func (l *leadership) run(ctx context.Context) {
 	defer l.revoke()
 	watch := l.n.cfg.Timers.NewTicker(l.n.cfg.CommitTimeout / 4)
@@ -75,21 +75,21 @@ func (l *leadership) run(ctx context.Context) {
 				l.establish(ctx)
 			}
 		case reason := <-l.stepDown:
-			if l.now.Load() != nil { // the request may have outlived its term
-				l.giveUp(ctx, reason)
+			if l.current.Load() != nil { // the request may have outlived its term
+				l.resign(ctx, reason)
 			}
 		case <-watch.C():
-			l.watch(ctx)
+			l.checkCommitProgress(ctx)
 		}
 	}
 }
 
-// watch gives leadership up when an entry does not commit: the library's own lease notices a lost quorum, but not
-// followers that answer heartbeats and store nothing, nor a state machine that stands still.
-func (l *leadership) watch(ctx context.Context) {
+// checkCommitProgress steps down if an entry is not applied in time. The library's leader lease detects a lost quorum, but
+// not a stalled state machine or followers that respond to heartbeats without storing entries.
+func (l *leadership) checkCommitProgress(ctx context.Context) {
 	limit := l.commitLimit()
-	if age := l.n.proposer.oldest(l.n.cfg.Clock.Now()); age > limit && l.now.Load() != nil && !l.waitsForSpace() {
-		l.giveUp(ctx, fmt.Sprintf("an entry has not been committed and applied for %v", age))
+	if age := l.n.proposer.oldestInFlight(l.n.cfg.Clock.Now()); age > limit && l.current.Load() != nil && !l.waitsForSpace() {
+		l.resign(ctx, fmt.Sprintf("an entry has not been committed and applied for %v", age))
 	}
 }
 
@@ -98,7 +98,7 @@ func (l *leadership) waitsForSpace() bool {
 	return l.n.singleServer() && l.n.guard.wasFull(l.commitLimit())
 }
 
-// commitLimit is how long an entry may take before the leader gives up. A single server can only give up by exiting, so
+// commitLimit is how long an entry may take before the leader steps down. A single server can only step down by exiting, so
 // it waits out every write that the disk guard tolerates, for all entries in flight.
 func (l *leadership) commitLimit() time.Duration {
 	if l.n.singleServer() {
@@ -107,10 +107,10 @@ func (l *leadership) commitLimit() time.Duration {
 	return l.n.cfg.CommitTimeout
 }
 
-// patience is how long a leader that cannot work may stay one.
-func (l *leadership) patience() time.Duration { return 3 * l.n.cfg.Timing.Election() }
+// stepDownTimeout bounds each phase of stepping down.
+func (l *leadership) stepDownTimeout() time.Duration { return 3 * l.n.cfg.Timing.Election() }
 
-// establish opens the term: BeginTerm applied, the cluster's first generation begun if it has none, then the gate.
+// establish starts a leader term: it applies BeginTerm, begins a generation if one is needed, and calls Config.Lead.
 func (l *leadership) establish(ctx context.Context) {
 	term, err := l.beginTerm(ctx)
 	for err != nil && ctx.Err() == nil && l.n.raft.State() == raft.Leader && l.waitsForSpace() {
@@ -127,13 +127,13 @@ func (l *leadership) establish(ctx context.Context) {
 		return
 	}
 	tctx, cancel := context.WithCancel(ctx)
-	t := &tenure{term: term, since: l.n.cfg.Clock.Now(), cancel: cancel, ended: make(chan struct{})}
-	l.now.Store(t)
-	l.log.Info("this server leads", "term", term)
+	t := &leaderTerm{term: term, since: l.n.cfg.Clock.Now(), cancel: cancel, ended: make(chan struct{})}
+	l.current.Store(t)
+	l.log.Info("became leader", "term", term)
 	if err := l.beginGeneration(tctx); err != nil {
-		l.log.Warn("begin the first generation", "term", term, "error", err)
+		l.log.Warn("cannot begin the first generation", "term", term, "error", err)
 		close(t.ended)
-		l.giveUp(ctx, "the cluster's first generation could not be begun")
+		l.resign(ctx, "the cluster's first generation could not be begun")
 		return
 	}
 	go func() {
@@ -144,9 +144,10 @@ func (l *leadership) establish(ctx context.Context) {
 	}()
 }
 
-// beginTerm proposes BeginTerm until it is applied in the term that it was stamped with, or this server leads no more.
+// beginTerm proposes BeginTerm until it is applied in the term that it was stamped with, leadership is lost, or time runs
+// out.
 func (l *leadership) beginTerm(ctx context.Context) (uint64, error) {
-	tctx, cancel := context.WithTimeout(ctx, l.patience()+l.commitLimit())
+	tctx, cancel := context.WithTimeout(ctx, l.stepDownTimeout()+l.commitLimit())
 	defer cancel()
 	var previous error // the last attempt may report only the timeout
 	for l.n.raft.State() == raft.Leader {
@@ -156,7 +157,7 @@ func (l *leadership) beginTerm(ctx context.Context) (uint64, error) {
 			l.n.noteCommit()
 			return term, nil
 		}
-		l.log.Debug("begin the term", "term", term, "error", err)
+		l.log.Debug("cannot begin the term", "term", term, "error", err)
 		if clock.Sleep(tctx, l.n.cfg.Timers, retryDelay) != nil {
 			return 0, errors.Join(previous, err)
 		}
@@ -171,10 +172,11 @@ func (l *leadership) abandon(ctx context.Context, err error) {
 	case ctx.Err() != nil || l.n.raft.State() != raft.Leader:
 	case l.transferIsStuck(err):
 		_ = l.n.latch.report(&FaultError{
-			Cause: FaultLeadership, What: "Raft rejects every entry because an earlier leadership transfer never ended", Advice: "restart the server",
+			Cause: FaultLeadership, What: "Raft rejects every entry because an earlier leadership transfer never ended",
+			Advice: "restart the server",
 		})
 	default:
-		l.giveUp(ctx, "its first entry of the term could not be committed")
+		l.resign(ctx, "its first entry of the term could not be committed")
 	}
 }
 
@@ -204,7 +206,7 @@ func (l *leadership) proposeDirectly(ctx context.Context, term uint64, command f
 	}
 }
 
-// beginGeneration starts the cluster's life if nobody has. The cluster id is the configured one, else drawn here.
+// beginGeneration begins the first generation of a new cluster. It generates a cluster id if none is configured.
 func (l *leadership) beginGeneration(ctx context.Context) error {
 	view, fault := l.n.machine.View()
 	if fault != nil {
@@ -215,7 +217,7 @@ func (l *leadership) beginGeneration(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*l.commitLimit())
 	defer cancel()
-	cluster := l.n.known.self().Cluster
+	cluster := l.n.identity.self().Cluster
 	if cluster == "" {
 		cluster = randomID()
 	}
@@ -229,56 +231,56 @@ func (l *leadership) beginGeneration(ctx context.Context) error {
 	return err
 }
 
-// revoke ends the tenure: proposals and reads are refused at once, and Lead has returned when revoke does.
+// revoke ends the leader term. Proposals and reads are rejected immediately; revoke then waits for Config.Lead to return.
 func (l *leadership) revoke() {
-	t := l.now.Swap(nil)
+	t := l.current.Swap(nil)
 	if t == nil {
 		return
 	}
 	t.cancel()
-	l.n.proposer.poke() // to answer what is queued
-	slow := l.n.cfg.Timers.NewTicker(l.patience())
+	l.n.proposer.notify() // fail the queued commands
+	slow := l.n.cfg.Timers.NewTicker(l.stepDownTimeout())
 	defer slow.Stop()
 	for {
 		select {
 		case <-t.ended:
-			l.log.Info("this server leads no more", "term", t.term)
+			l.log.Info("lost leadership", "term", t.term)
 			return
 		case <-slow.C():
-			l.log.Warn("the work of a lost term has not ended yet", "term", t.term)
+			l.log.Warn("still waiting for the leader loop of a lost term to stop", "term", t.term)
 		}
 	}
 }
 
-// giveUp hands leadership over. If that fails, the server stops speaking as the leader of the term, so that the others
-// elect one whatever this server's disk does, and waits until Raft has noticed. If Raft goes on leading, the server ends:
-// an interrupted hand-over can leave the library refusing every entry for good.
-func (l *leadership) giveUp(ctx context.Context, reason string) {
+// resign transfers leadership. If that fails, it stops sending this term's AppendEntries, so that the others elect a leader
+// even if the local disk hangs, and waits for Raft to step down. If Raft remains leader, the server exits: an interrupted
+// transfer can leave the library rejecting every entry permanently.
+func (l *leadership) resign(ctx context.Context, reason string) {
 	term := l.n.raft.CurrentTerm()
-	l.log.Warn("giving up leadership", "term", term, "reason", reason)
+	l.log.Warn("stepping down", "term", term, "reason", reason)
 	l.revoke()
-	// While Raft's main loop waits for the disk it can neither hand over nor step down, and would never answer.
-	if !l.n.guard.isHanging() && l.n.transfer(ctx, l.patience()) == nil {
+	// While Raft's main loop is blocked on the disk, it can neither transfer leadership nor step down.
+	if !l.n.guard.isHanging() && l.n.transfer(ctx, l.stepDownTimeout()) == nil {
 		return
 	}
 	l.n.transport.silence(term)
 	for {
-		if l.lost(ctx, term) {
+		if l.awaitStepDown(ctx, term) {
 			return
 		}
-		if !l.n.guard.isHanging() && !l.n.guard.wasFull(l.patience()) { // otherwise Raft has had no time to notice
+		if !l.n.guard.isHanging() && !l.n.guard.wasFull(l.stepDownTimeout()) { // otherwise Raft has had no time to notice
 			break
 		}
 	}
 	_ = l.n.latch.report(&FaultError{
-		Cause: FaultLeadership, What: "this server can neither work as leader nor hand leadership over: " + reason,
-		Advice: "start it again; if it happens again, check its disk and its network",
+		Cause: FaultLeadership, What: "this server can neither commit nor step down: " + reason,
+		Advice: "restart the server; if it happens again, check its disk and its network",
 	})
 }
 
-// lost waits for the end of this server's leadership in the term; it reports false when that has not come in time.
-func (l *leadership) lost(ctx context.Context, term uint64) bool {
-	tctx, cancel := context.WithTimeout(ctx, l.patience())
+// awaitStepDown waits until this server is no longer the leader of term. It returns false on timeout.
+func (l *leadership) awaitStepDown(ctx context.Context, term uint64) bool {
+	tctx, cancel := context.WithTimeout(ctx, l.stepDownTimeout())
 	defer cancel()
 	for l.n.raft.State() == raft.Leader && l.n.raft.CurrentTerm() == term {
 		if clock.Sleep(tctx, l.n.cfg.Timers, retryDelay) != nil {

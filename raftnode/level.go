@@ -34,7 +34,7 @@ func (n *Node) reachInitialLevel(ctx context.Context) {
 		if fault != nil {
 			return
 		}
-		level, err := n.known.initialLevel(n.machine.initialLevel.Load())
+		level, err := n.identity.initialLevel(n.machine.initialLevel.Load())
 		if m := view.Meta(); m.Generation != 0 && m.Level >= level {
 			return
 		}
@@ -42,7 +42,7 @@ func (n *Node) reachInitialLevel(ctx context.Context) {
 			err = n.proposeLevel(ctx, view, level)
 		}
 		if err != nil {
-			n.log.Debug("raise the feature level", "level", level, "error", err)
+			n.log.Debug("cannot raise the feature level", "level", level, "error", err)
 			changed = nil // a rejected proposal is itself a change
 		}
 		select {

@@ -75,7 +75,7 @@ func TestLogGap_existing_gap_is_accepted_only_below_the_snapshot(t *testing.T) {
 				require.NoError(t, store.DeleteRange(6, uint64(int(covered)+c.end)))
 			})
 			if c.damaged {
-				refused(t, cfg, fmt.Sprintf("at entry %d", covered+1))
+				requireOpenFails(t, cfg, fmt.Sprintf("at entry %d", covered+1))
 				return
 			}
 

@@ -9,8 +9,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// logStore is the log as Raft writes it: it notes when entries were received, before they are stored, and writes under
-// the guard.
+// logStore wraps Raft's log store to record when entries are received and to run writes through the diskGuard.
 type logStore struct {
 	raft.LogStore
 	guard   *diskGuard
@@ -22,8 +21,8 @@ type logStore struct {
 // StoreLog stores one entry.
 func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs stores entries with consecutive indexes. The reading is taken here, after they were received; storing an
-// index again replaces its time.
+// StoreLogs stores consecutive entries. It records their append time after they are received and before they are stored;
+// overwriting an index replaces its time.
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -40,12 +39,12 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	})
 }
 
-// DeleteRange cuts the log at either end.
+// DeleteRange compacts the head of the log or truncates its tail.
 func (s *logStore) DeleteRange(first, last uint64) error {
 	if first == 0 {
 		return nil // the log is empty
 	}
-	return s.guard.write("cutting the log", func() error { return s.LogStore.DeleteRange(first, last) })
+	return s.guard.write("deleting log entries", func() error { return s.LogStore.DeleteRange(first, last) })
 }
 
 // stableStore holds Raft's term and vote.
@@ -67,9 +66,9 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	return s.write(key, func() error { return s.StableStore.SetUint64(key, value) })
 }
 
-// write never returns to Raft's main loop with an error: the library panics when it cannot store its term, which would
-// end the process before its message is out. The loop ends instead, with its deferred calls, and the fault ends the
-// server.
+// write never returns an error to Raft's main loop: the library panics when it cannot store its term, which would kill the
+// process before the cause is logged. Instead the goroutine exits, running its deferred calls, and the latched error stops
+// the server.
 func (s *stableStore) write(key []byte, do func() error) error {
 	err := s.guard.write("storing Raft's term or vote", func() error {
 		if err := s.faults.storeStable(key); err != nil {

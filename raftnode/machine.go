@@ -14,23 +14,23 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-// AppendObserver is told when this server process received log entries; [fence.Appends] is one.
+// AppendObserver is notified when this process receives log entries. [fence.Appends] implements it.
 type AppendObserver interface {
-	// NoteAppends notes that entries first..last were received at at, for the first time or again.
+	// NoteAppends records the time at which entries first..last were received. It replaces any earlier time.
 	NoteAppends(first, last uint64, at clock.Reading)
-	// Learn notes that all entries up to index came by other means: from disk at the start, or in a snapshot.
+	// Learn records that all entries up to index were loaded from disk at startup or from a snapshot.
 	Learn(index uint64, at clock.Reading)
 }
 
-// machine is the state machine as Raft sees it: it decodes, applies and publishes.
+// machine adapts fsm.State to raft.FSM. It decodes and applies entries, and publishes views.
 type machine struct {
 	clock   clock.Clock
 	appends AppendObserver
 	latch   *faultLatch
 	faults  *FaultHooks
-	// cluster is the id that the data folder belongs to, empty while unknown. learnt is told when the log names it.
-	cluster string
-	learnt  func(cluster string)
+	// cluster is the data directory's cluster id. If it is empty, onClusterID is called once the log supplies it.
+	cluster     string
+	onClusterID func(cluster string)
 	// initialLevel is set if this process applied the entry that created the cluster.
 	initialLevel atomic.Uint32
 	// applied is the index up to which state contains the log. It is written under mu and read without it, so that a
@@ -39,9 +39,9 @@ type machine struct {
 
 	mu      sync.Mutex
 	state   *fsm.State
-	view    *fsm.View // of state; nil until somebody asks
+	view    *fsm.View // cached view of state, created on demand
 	hashes  hashRing
-	changed chan struct{} // closed at the next change; nil while nobody waits
+	changed chan struct{} // closed at the next change; nil without waiters
 }
 
 func newMachine(cfg *Config, cluster string, latch *faultLatch) *machine {
@@ -53,27 +53,27 @@ func newMachine(cfg *Config, cluster string, latch *faultLatch) *machine {
 	return m
 }
 
-// answer is what Apply returns through Raft's future: verdicts, or the fault that ended the server.
-type answer struct {
+// applyResult is the response of an ApplyFuture: the verdicts, or the fatal error that stopped the server.
+type applyResult struct {
 	verdicts []fsm.Verdict
 	fault    *FaultError
 }
 
-// Apply decodes one entry completely and applies it. After a fault it does nothing.
+// Apply decodes a whole entry and then applies it. After a fatal error it does nothing.
 func (m *machine) Apply(l *raft.Log) any {
 	if f := m.latch.get(); f != nil {
-		return answer{fault: f}
+		return applyResult{fault: f}
 	}
 	m.faults.apply(l.Index)
 	entry, err := logcodec.DecodeEntry(l.Index, l.Term, l.Data)
 	if err != nil {
-		return answer{fault: m.latch.report(entryFault(l, err))}
+		return applyResult{fault: m.latch.report(entryFault(l, err))}
 	}
 	verdicts, fault := m.applyEntry(entry)
 	if fault != nil {
-		return answer{fault: m.latch.report(fault)}
+		return applyResult{fault: m.latch.report(fault)}
 	}
-	return answer{verdicts: verdicts}
+	return applyResult{verdicts: verdicts}
 }
 
 func entryFault(l *raft.Log, err error) *FaultError {
@@ -92,12 +92,11 @@ func (m *machine) applyEntry(e fsm.Entry) (verdicts []fsm.Verdict, fault *FaultE
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	defer func() {
-		// A half-applied state must never be seen: the fault is latched before the lock is released, and after it
-		// nothing is published.
+		// Latch the error before releasing the lock, so that no reader sees a partly applied state.
 		if p := recover(); p != nil {
 			fault = m.latch.report(&FaultError{
-				Cause: FaultApply, What: fmt.Sprintf("applying log entry %d broke off: %v", e.Index, p),
-				Advice: "keep the data folder and report the entry; the server will stop there again",
+				Cause: FaultApply, What: fmt.Sprintf("applying log entry %d panicked: %v", e.Index, p),
+				Advice: "keep the data directory and report the entry; the server will stop there again",
 			})
 		}
 	}()
@@ -107,7 +106,8 @@ func (m *machine) applyEntry(e fsm.Entry) (verdicts []fsm.Verdict, fault *FaultE
 	}
 	if level := m.state.Meta().Level; level > fsm.HighestLevel {
 		return nil, m.latch.report(&FaultError{
-			Cause: FaultEntry, What: fmt.Sprintf("log entry %d raises the feature level to %d, and this version understands %d", e.Index, level, fsm.HighestLevel),
+			Cause:  FaultEntry,
+			What:   fmt.Sprintf("log entry %d raises the feature level to %d, and this version supports %d", e.Index, level, fsm.HighestLevel),
 			Advice: "upgrade this server to the version of the others and start it again",
 		})
 	}
@@ -119,7 +119,7 @@ func (m *machine) applyEntry(e fsm.Entry) (verdicts []fsm.Verdict, fault *FaultE
 	return verdicts, nil
 }
 
-// checkCluster compares the cluster of the log with that of the data folder. Requires m.mu.
+// checkCluster compares the cluster of the log with that of the data directory. Requires m.mu.
 func (m *machine) checkCluster() *FaultError {
 	named := m.state.Meta().Cluster
 	switch {
@@ -127,14 +127,14 @@ func (m *machine) checkCluster() *FaultError {
 		return nil
 	case m.cluster == "":
 		m.cluster = named
-		if m.learnt != nil {
-			m.learnt(named)
+		if m.onClusterID != nil {
+			m.onClusterID(named)
 		}
 		return nil
 	default:
 		return &FaultError{
-			Cause: FaultCluster, What: fmt.Sprintf("the log belongs to cluster %s and the data folder to cluster %s", named, m.cluster),
-			Advice: "start the server with the data folder and the peers of one cluster",
+			Cause: FaultCluster, What: fmt.Sprintf("the log belongs to cluster %s and the data directory to cluster %s", named, m.cluster),
+			Advice: "start the server with the data directory and the peers of one cluster",
 		}
 	}
 }
@@ -157,7 +157,7 @@ func (m *machine) StoreConfiguration(index uint64, _ raft.Configuration) {
 	m.publish(index)
 }
 
-// Snapshot returns a view in O(1); it is written while entries go on being applied.
+// Snapshot captures a view in O(1). The view is persisted concurrently with later applies.
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	view, fault := m.View()
 	if fault != nil {
@@ -166,7 +166,7 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	return &snapshot{view: view}, nil
 }
 
-// Restore reads a snapshot completely before it replaces the state; when it fails, the state is as before.
+// Restore decodes a whole snapshot before replacing the state, so an unreadable snapshot leaves the state unchanged.
 func (m *machine) Restore(r io.ReadCloser) (err error) {
 	defer func() { err = errors.Join(err, r.Close()) }()
 	if f := m.latch.get(); f != nil {
@@ -195,7 +195,7 @@ func (m *machine) Restore(r io.ReadCloser) (err error) {
 	return nil
 }
 
-// readSnapshot turns a panic of the reader into an error: a snapshot comes from disk or from another server.
+// readSnapshot converts a decoder panic into an error, since the input comes from disk or the network.
 func readSnapshot(r io.Reader) (s *fsm.State, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -205,7 +205,7 @@ func readSnapshot(r io.Reader) (s *fsm.State, err error) {
 	return logcodec.ReadSnapshot(r)
 }
 
-// View returns the present state, or the fault after which there is none.
+// View returns the current state, or the fatal error that makes it unavailable.
 func (m *machine) View() (*fsm.View, *FaultError) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -218,10 +218,10 @@ func (m *machine) View() (*fsm.View, *FaultError) {
 	return m.view, nil
 }
 
-// Applied is the highest index that the state contains.
+// Applied returns the last applied index.
 func (m *machine) Applied() uint64 { return m.applied.Load() }
 
-// HashAt returns the state hash as of index, if it is remembered.
+// HashAt returns the state hash at index, if it is retained.
 func (m *machine) HashAt(index uint64) (fsm.Digest, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -231,7 +231,7 @@ func (m *machine) HashAt(index uint64) (fsm.Digest, bool) {
 	return m.hashes.at(index)
 }
 
-// Changed returns a channel that is closed when more than what has been applied now is applied.
+// Changed returns a channel that is closed when the next entry or snapshot is applied.
 func (m *machine) Changed() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -241,11 +241,11 @@ func (m *machine) Changed() <-chan struct{} {
 	return m.changed
 }
 
-// snapshot is a view on its way to disk.
+// snapshot adapts a view to raft.FSMSnapshot.
 type snapshot struct{ view *fsm.View }
 
-// Persist writes the view. It cancels on errors only: a cancel after success would throw the snapshot away while the log
-// is cut.
+// Persist writes the view. It cancels the sink only on error: canceling after success would discard the snapshot although
+// the log is compacted.
 func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	if err := logcodec.WriteSnapshot(sink, s.view); err != nil {
 		return errors.Join(fmt.Errorf("write snapshot: %w", err), sink.Cancel())

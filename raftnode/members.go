@@ -121,5 +121,5 @@ func (n *Node) TransferLeadership(ctx context.Context, id fsm.ServerID) (fsm.Ser
 	case i < 0:
 		return "", fmt.Errorf("server %s is not a caught-up voter", id)
 	}
-	return members[i].ID, n.transferTo(ctx, members[i].ID, n.lead.patience())
+	return members[i].ID, n.transferTo(ctx, members[i].ID, n.lead.stepDownTimeout())
 }

@@ -13,15 +13,15 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// Node is one server's part in the cluster. Its methods are safe for concurrent use.
+// Node is the local member of the Raft cluster. Its methods are safe for concurrent use.
 type Node struct {
-	cfg     Config
-	log     hclog.Logger
-	peerLog hclog.Logger // suppresses repeats
-	raft    *raft.Raft
-	machine *machine
-	latch   *faultLatch
-	known   *registry
+	cfg      Config
+	log      hclog.Logger
+	peerLog  hclog.Logger // suppresses repeats
+	raft     *raft.Raft
+	machine  *machine
+	latch    *faultLatch
+	identity *identityStore
 
 	conns      *stream  // nil without a network
 	advertised sync.Map // fsm.ServerID to the Raft address in its latest handshake
@@ -36,24 +36,24 @@ type Node struct {
 	release   func() error // closes the stores
 
 	archive    archive       // earlier states
-	rebuilding chan struct{} // has room for whoever rebuilds one
+	rebuilding chan struct{} // semaphore that serializes StateAt
 
-	proposer *proposer
-	gate     *readGate
-	lead     *leadership
-	learnt   chan string                   // the cluster id, once, when the log names it
-	contact  atomic.Pointer[clock.Reading] // when an entry of this server was last known to be committed
+	proposer   *proposer
+	gate       *readGate
+	lead       *leadership
+	clusterIDs chan string                   // receives the cluster id once, when the log supplies it
+	contact    atomic.Pointer[clock.Reading] // when this server last committed an entry as leader
 
 	stopping chan struct{} // closed when the node begins to stop
 	stopOnce sync.Once
 	mu       sync.Mutex
-	taken    bool          // Run or Close has taken over
-	finished chan struct{} // closed when everything has ended
+	taken    bool          // Run or Close has been called
+	finished chan struct{} // closed when shutdown is complete
 	closeErr error
 }
 
-// Parts are the stores and the transport of a node that has no disk and no network of its own; for tests. Wire must
-// support pre-vote and closing, as the library's transports do. Names of other servers are not checked.
+// Parts supplies a node's stores and transport, for tests. Wire must support pre-vote and closing, as the library's
+// transports do. Peer identities are not checked.
 type Parts struct {
 	Wire      wire
 	Logs      raft.LogStore
@@ -61,15 +61,15 @@ type Parts struct {
 	Snapshots raft.SnapshotStore
 }
 
-// Open opens the data folder and starts Raft on it: log and snapshots are verified and read, and the server begins to
-// answer the others. It proposes and leads only once Run runs. When Open refuses, its error is one sentence that names
-// the file or address and what to do, and everything is as it was.
+// Open verifies and loads the data directory and starts Raft. The server responds to its peers immediately, but proposes and
+// acts as leader only once Run is called. On failure existing data is unchanged, and the error names the file or address and
+// the remedy.
 func Open(cfg Config) (_ *Node, err error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	id, fresh, err := inspect(&cfg)
+	id, fresh, err := loadIdentity(&cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func Open(cfg Config) (_ *Node, err error) {
 	}
 	unwind.add(conns.Close)
 	if fresh {
-		if err := prepare(cfg.DataDir, id); err != nil {
+		if err := initDataDir(cfg.DataDir, id); err != nil {
 			return nil, err
 		}
 	}
@@ -94,7 +94,7 @@ func Open(cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	unwind.add(d.close)
-	known := &registry{dir: cfg.DataDir, id: id}
+	known := &identityStore{dir: cfg.DataDir, id: id}
 	tcp := newTCP(&cfg, conns)
 	unwind.add(tcp.Close)
 	n, err := start(cfg, known, Parts{Wire: tcp, Logs: d.bolt, Stable: d.bolt, Snapshots: d.snaps})
@@ -112,11 +112,11 @@ func OpenWith(cfg Config, parts Parts) (*Node, error) {
 	if err := cfg.validateCommon(); err != nil {
 		return nil, err
 	}
-	known := &registry{id: identity{Server: cfg.ID, Cluster: cfg.Cluster, Folder: randomID(), Joiner: cfg.Join}}
+	known := &identityStore{id: identity{Server: cfg.ID, Cluster: cfg.Cluster, Folder: randomID(), Joiner: cfg.Join}}
 	return start(cfg, known, parts)
 }
 
-// closers undoes what was opened, the last first.
+// closers is a stack of cleanup functions.
 type closers struct{ list []func() error }
 
 func (c *closers) add(f func() error) { c.list = append(c.list, f) }
@@ -132,9 +132,10 @@ func (c *closers) close() error {
 const logCacheSize = 512
 
 // start builds a node and starts Raft; on error nothing runs.
-func start(cfg Config, known *registry, parts Parts) (*Node, error) {
+func start(cfg Config, known *identityStore, parts Parts) (*Node, error) {
 	n := &Node{
-		cfg: cfg, log: cfg.Logger, peerLog: cfg.limitedLogger("peers"), known: known, latch: newFaultLatch(), learnt: make(chan string, 1),
+		cfg: cfg, log: cfg.Logger, peerLog: cfg.limitedLogger("peers"), identity: known,
+		latch: newFaultLatch(), clusterIDs: make(chan string, 1),
 		stopping: make(chan struct{}), finished: make(chan struct{}), release: func() error { return nil },
 		archive: archive{logs: parts.Logs, snaps: parts.Snapshots}, rebuilding: make(chan struct{}, 1),
 	}
@@ -145,7 +146,7 @@ func start(cfg Config, known *registry, parts Parts) (*Node, error) {
 	store := &logStore{LogStore: parts.Logs, guard: guard, clock: cfg.Clock, appends: cfg.Appends, faults: cfg.Faults}
 	logs, err := raft.NewLogCache(logCacheSize, store)
 	if err != nil {
-		return nil, fmt.Errorf("make the log cache: %w", err)
+		return nil, fmt.Errorf("create the log cache: %w", err)
 	}
 	n.guard = guard
 	n.stable = &stableStore{StableStore: parts.Stable, guard: guard, faults: cfg.Faults}
@@ -154,7 +155,7 @@ func start(cfg Config, known *registry, parts Parts) (*Node, error) {
 	n.progress = newProgressWire(parts.Wire, cfg.Clock)
 	n.transport = &transport{wire: inboxWire{n.progress, n.inbox}, faults: cfg.Faults}
 	n.machine = newMachine(&n.cfg, known.self().Cluster, n.latch)
-	n.machine.learnt = func(cluster string) { n.learnt <- cluster } // has room: a folder learns its cluster once
+	n.machine.onClusterID = func(cluster string) { n.clusterIDs <- cluster } // never blocks: called at most once
 	n.proposer, n.gate, n.lead = newProposer(&n.cfg), newReadGate(&n.cfg), newLeadership(n)
 	n.watchdog = newWatchdog(n)
 
@@ -180,7 +181,7 @@ func start(cfg Config, known *registry, parts Parts) (*Node, error) {
 	return n, nil
 }
 
-// connect joins the parts that need Raft.
+// connect wires the proposer and the read gate to the running Raft instance.
 func (n *Node) connect() {
 	n.proposer.apply = n.raft.Apply
 	n.proposer.leading, n.proposer.committed = n.lead.leading, n.noteCommit
@@ -188,27 +189,27 @@ func (n *Node) connect() {
 	n.gate.leading, n.gate.confirmed = n.lead.leading, n.noteCommit
 }
 
-// bootstrap writes the first entry of a new cluster, the same one on every server, if this server has no state at all.
+// bootstrap writes the initial configuration entry, identical on every server, if this server has no Raft state.
 func (n *Node) bootstrap(rc *raft.Config, logs raft.LogStore) error {
 	has, err := raft.HasExistingState(logs, n.stable, n.snaps)
 	if err != nil {
 		return fmt.Errorf("look for existing state: %w", err)
 	}
 	if !has {
-		if n.known.begun() {
-			return fmt.Errorf("the data folder %s has lost its log: %s", n.cfg.DataDir, repairRejoin)
+		if n.identity.hasLog() {
+			return fmt.Errorf("the data directory %s has lost its log: %s", n.cfg.DataDir, repairRejoin)
 		}
-		if n.known.stored().Joiner {
+		if n.identity.stored().Joiner {
 			return nil
 		}
 		if err := raft.BootstrapCluster(rc, logs, n.stable, n.snaps, n.transport, n.cfg.configuration()); err != nil {
-			return fmt.Errorf("begin the log of a new cluster: %w", err)
+			return fmt.Errorf("bootstrap the cluster: %w", err)
 		}
 	}
-	return n.known.begin()
+	return n.identity.markHasLog()
 }
 
-// learnLog notes that the entries on disk were received before this process can know when.
+// learnLog uses the startup time as the append time of the entries on disk, whose real times are unknown.
 func (n *Node) learnLog(logs raft.LogStore) error {
 	last, err := logs.LastIndex()
 	if err != nil {
@@ -220,8 +221,8 @@ func (n *Node) learnLog(logs raft.LogStore) error {
 	return nil
 }
 
-// newRaft starts the library. It runs in a goroutine of its own because the library panics over some kinds of damage, and
-// because a store that cannot write ends the goroutine that asked, see [stableStore].
+// newRaft starts the library in a separate goroutine, because the library panics on some kinds of corruption and a failed
+// write exits the calling goroutine; see [stableStore].
 func newRaft(rc *raft.Config, n *Node, logs raft.LogStore) (r *raft.Raft, err error) {
 	err = errors.New("start Raft: its term could not be stored")
 	done := make(chan struct{})
@@ -246,11 +247,11 @@ func newRaft(rc *raft.Config, n *Node, logs raft.LogStore) (r *raft.Raft, err er
 	return nil, fmt.Errorf("start Raft: %w", err)
 }
 
-// unreadableSnapshotError is a snapshot whose bytes are whole but which cannot be read.
+// unreadableSnapshotError reports a snapshot that passes its checksum but cannot be decoded.
 type unreadableSnapshotError struct{ fault *FaultError }
 
-// Error is the fault's sentence.
+// Error returns the message of the underlying FaultError.
 func (e *unreadableSnapshotError) Error() string { return e.fault.Error() }
 
-// Unwrap returns the fault.
+// Unwrap returns the underlying FaultError.
 func (e *unreadableSnapshotError) Unwrap() error { return e.fault }

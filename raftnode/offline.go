@@ -21,8 +21,7 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-// Offline is the data folder of a server that is not running, opened for reading only: nothing in it is changed. It is
-// not safe for concurrent use.
+// Offline provides read-only access to the data directory of a stopped server. It is not safe for concurrent use.
 type Offline struct {
 	dir     string
 	id      identity
@@ -30,15 +29,15 @@ type Offline struct {
 	close   func() error
 }
 
-// OpenOffline opens a data folder for reading. It refuses one that a server has open, and one that is damaged; the error
-// is one sentence that says what to do.
+// OpenOffline opens a data directory read-only. It fails if the directory is in use or corrupt; the error names the remedy.
 func OpenOffline(dir string) (*Offline, error) {
 	format, err := os.ReadFile(filepath.Join(dir, formatFile))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%s is no data folder of a server: it has no %s file; name the folder that weir server --data was given", dir, formatFile)
+		return nil, fmt.Errorf("%s is not a server's data directory: it has no %s file; use the path given to weir server --data",
+			dir, formatFile)
 	case err != nil:
-		return nil, fmt.Errorf("read the data folder %s: %w", dir, err)
+		return nil, fmt.Errorf("read the data directory %s: %w", dir, err)
 	}
 	if err := checkFormat(dir, string(format)); err != nil {
 		return nil, err
@@ -48,7 +47,7 @@ func OpenOffline(dir string) (*Offline, error) {
 		return nil, err
 	}
 	o := &Offline{
-		dir: dir, id: id, archive: archive{logs: noLog{}, snaps: snapshotFolder{dir}}, close: func() error { return nil },
+		dir: dir, id: id, archive: archive{logs: noLog{}, snaps: readOnlySnapshots{dir}}, close: func() error { return nil },
 	}
 	path := filepath.Join(dir, databaseFile)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
@@ -69,14 +68,14 @@ func OpenOffline(dir string) (*Offline, error) {
 	return o, nil
 }
 
-// Close gives the folder free.
+// Close unlocks the directory.
 func (o *Offline) Close() error { return o.close() }
 
-// Owner is the server that the folder belongs to, and the cluster, empty if it is not known.
+// Owner returns the directory's server id and cluster id. The cluster id is empty if unknown.
 func (o *Offline) Owner() (server fsm.ServerID, cluster string) { return o.id.Server, o.id.Cluster }
 
-// Range is the lowest and the highest index whose state can be rebuilt. The last entries of a log may never have been
-// committed: a server knows that only from the others.
+// Range returns the lowest and highest index whose state can be rebuilt. The last entries may be uncommitted, since the
+// commit index is not stored.
 func (o *Offline) Range() (oldest, newest uint64, err error) {
 	if oldest, err = o.archive.oldest(); err != nil {
 		return 0, 0, err
@@ -100,8 +99,8 @@ func (o *Offline) newest() (uint64, error) {
 	return last, nil
 }
 
-// StateAt rebuilds the state right after the log entry at index. The error is an [*IndexError], the context's, or says
-// what is damaged.
+// StateAt rebuilds the state after the entry at index. The error is an [*IndexError], the context's, or describes
+// corruption.
 func (o *Offline) StateAt(ctx context.Context, index uint64) (*fsm.View, error) {
 	newest, err := o.newest()
 	if err != nil {
@@ -114,7 +113,7 @@ func (o *Offline) StateAt(ctx context.Context, index uint64) (*fsm.View, error) 
 	return state.View(), nil
 }
 
-// RecordKind says what a log entry is to Raft.
+// RecordKind is the Raft type of a log entry.
 type RecordKind uint8
 
 // The kinds of log entries.
@@ -123,15 +122,15 @@ const (
 	RecordCommands RecordKind = iota + 1
 	// RecordNoop opens a leader's term.
 	RecordNoop
-	// RecordBarrier is a mark that a leader waits for.
+	// RecordBarrier is a Raft barrier entry, appended for linearizable reads.
 	RecordBarrier
 	// RecordConfiguration holds the servers of the cluster.
 	RecordConfiguration
-	// RecordOther is none of those.
+	// RecordOther is any other type.
 	RecordOther
 )
 
-// String is the kind's word.
+// String returns the kind's name.
 func (k RecordKind) String() string {
 	switch k {
 	case RecordCommands:
@@ -157,8 +156,8 @@ type Record struct {
 	Entry fsm.Entry
 }
 
-// Entries yields the log entries from..to that are kept, in order. It ends at the first error, which it yields; an
-// [*IndexError] if from is not kept or to is not there yet.
+// Entries yields the log entries from..to in order, and stops after yielding an error. The error is an [*IndexError] if from
+// is compacted or to is beyond the end of the log.
 func (o *Offline) Entries(ctx context.Context, from, to uint64) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		if err := o.checkRange(from, to); err != nil {
@@ -226,16 +225,15 @@ func (o *Offline) record(index uint64) (Record, error) {
 	return r, err
 }
 
-// noLog is the log of a folder that has none.
+// noLog is an empty logReader, for a directory without a log.
 type noLog struct{}
 
 func (noLog) FirstIndex() (uint64, error)    { return 0, nil }
 func (noLog) LastIndex() (uint64, error)     { return 0, nil }
 func (noLog) GetLog(uint64, *raft.Log) error { return raft.ErrLogNotFound }
 
-// snapshotFolder reads the snapshots that the library's file store has written, without its habit of writing a file to
-// see whether it may.
-type snapshotFolder struct{ dir string }
+// readOnlySnapshots reads the layout of the library's file snapshot store, which itself writes a file to test permissions.
+type readOnlySnapshots struct{ dir string }
 
 const (
 	snapshotMetaFile  = "meta.json"
@@ -243,8 +241,8 @@ const (
 	snapshotTemporary = ".tmp"
 )
 
-// List returns the snapshots, newest first. One that was being written at a crash is none.
-func (s snapshotFolder) List() ([]*raft.SnapshotMeta, error) {
+// List returns the complete snapshots, newest first.
+func (s readOnlySnapshots) List() ([]*raft.SnapshotMeta, error) {
 	entries, err := os.ReadDir(filepath.Join(s.dir, snapshotsDir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -269,7 +267,7 @@ func (s snapshotFolder) List() ([]*raft.SnapshotMeta, error) {
 	return metas, nil
 }
 
-func (s snapshotFolder) meta(id string) (*raft.SnapshotMeta, error) {
+func (s readOnlySnapshots) meta(id string) (*raft.SnapshotMeta, error) {
 	data, err := os.ReadFile(filepath.Join(s.dir, snapshotsDir, id, snapshotMetaFile))
 	if err != nil {
 		return nil, err
@@ -281,8 +279,8 @@ func (s snapshotFolder) meta(id string) (*raft.SnapshotMeta, error) {
 	return m, nil
 }
 
-// Open opens a snapshot's bytes, which carry a checksum of their own.
-func (s snapshotFolder) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+// Open opens a snapshot's contents, which include their own checksum.
+func (s readOnlySnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	m, err := s.meta(id)
 	if err != nil {
 		return nil, nil, damagedSnapshot(s.dir, id, err)

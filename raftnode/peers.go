@@ -78,17 +78,17 @@ func (n *Node) route(stored string) (fsm.ServerID, []string) {
 
 // self returns this server's handshake message. Only founding members have a peer list to compare.
 func (n *Node) self() hello {
-	h := n.known.self()
+	h := n.identity.self()
 	h.Address, h.Joined = n.cfg.RaftAdvertise, n.raft.LastIndex() > 1
-	if h.Lineage == "" && !n.known.stored().Joiner {
+	if h.Lineage == "" && !n.identity.stored().Joiner {
 		h.Peers = peerList(n.Members())
 	}
 	return h
 }
 
-// meet decides whether to talk to another server. Each founding member writes its own peer list as entry 1 of term 1, so Raft
-// would never detect or repair a difference: it may take part only with the same list as the others.
-func (n *Node) meet(other hello, expect fsm.ServerID) error {
+// checkPeer validates a peer's handshake. Each founding member writes its own peer list as entry 1 of term 1, so Raft would
+// never detect or repair a difference. A founding member may therefore take part only with the same list as the others.
+func (n *Node) checkPeer(other hello, expect fsm.ServerID) error {
 	self := n.self()
 	if err := n.checkMember(self, other); err != nil {
 		return err
@@ -101,7 +101,7 @@ func (n *Node) meet(other hello, expect fsm.ServerID) error {
 			return mismatch
 		}
 	}
-	if err := n.known.meet(other, expect); err != nil {
+	if err := n.identity.checkPeer(other, expect); err != nil {
 		return err
 	}
 	if mismatch != nil {
@@ -143,7 +143,7 @@ func (n *Node) correctBootstrap(logs raft.LogStore) error {
 	if err != nil {
 		return err
 	}
-	if err := n.checkJoin(last); err != nil || last != 1 || n.known.stored().Joiner {
+	if err := n.checkJoin(last); err != nil || last != 1 || n.identity.stored().Joiner {
 		return err
 	}
 	var l raft.Log

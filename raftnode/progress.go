@@ -33,7 +33,9 @@ func newProgressWire(w wire, c clock.Clock) *progressWire {
 }
 
 // AppendEntries sends entries or a heartbeat, and records the response.
-func (w *progressWire) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+func (w *progressWire) AppendEntries(
+	id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse,
+) error {
 	if err := w.wire.AppendEntries(id, to, q, a); err != nil {
 		return err
 	}

@@ -16,43 +16,44 @@ import (
 
 // Limits of group commit.
 const (
-	// MaxEntryCommands is how many commands one entry holds at most; urgent ones do not count.
+	// MaxEntryCommands is the maximum number of commands in an entry, excluding urgent ones.
 	MaxEntryCommands = 256
-	// MaxEntryBytes is how large an entry grows by packing; a single command may be larger.
+	// MaxEntryBytes is the size at which batching stops. A single command may be larger.
 	MaxEntryBytes = 64 << 10
 	// MaxCommandBytes is the largest command other than a Goodbye.
 	MaxCommandBytes = 512 << 10
 	// A Goodbye lists all dispatchers of a node and cannot be split, because it ends the incarnation atomically.
 	maxGoodbyeBytes = 8 << 20
 
-	maxQueued       = 16384 // commands that may wait
+	maxQueued       = 16384 // queue capacity, in commands
 	entriesInFlight = 4
 	retryDelay      = 20 * time.Millisecond
-	levelRetries    = 3 // how often a FEATURE_LEVEL refusal is tried again
+	levelRetries    = 3 // retries after a FEATURE_LEVEL rejection
 )
 
-// proposer packs what is waiting into log entries. One goroutine packs; each entry in flight has one that waits for it.
+// proposer implements group commit. One goroutine batches queued commands into entries, and one per in-flight entry waits
+// for the result.
 type proposer struct {
 	cfg *Config
-	// apply hands an entry to Raft; it blocks until Raft's main loop takes it, at most for the timeout.
+	// apply submits an entry to Raft. It blocks until the main loop accepts the entry or the timeout expires.
 	apply func(data []byte, timeout time.Duration) raft.ApplyFuture
-	// leading is the term in which proposals may be made now.
+	// leading returns the established leader term.
 	leading func() (term uint64, ok bool)
-	// committed is told that an entry of this server has been applied.
+	// committed is called when an entry proposed by this server has been applied.
 	committed func()
 
-	wake     chan struct{} // one slot: something to look at
-	slots    chan struct{} // one per entry in flight
+	wake     chan struct{} // signals run; capacity 1
+	slots    chan struct{} // semaphore for entries in flight
 	routines group
 
 	mu            sync.Mutex
 	urgent, queue []*pending
 	closed        bool
-	flying        map[*flight]struct{}
+	inFlight      map[*inFlightEntry]struct{}
 }
 
-// flight is an entry in flight.
-type flight struct {
+// inFlightEntry is an entry that was submitted to Raft and has no result yet.
+type inFlightEntry struct {
 	since clock.Reading
 	batch []*pending
 }
@@ -60,7 +61,7 @@ type flight struct {
 func newProposer(cfg *Config) *proposer {
 	return &proposer{
 		cfg: cfg, wake: make(chan struct{}, 1), slots: make(chan struct{}, entriesInFlight),
-		flying: make(map[*flight]struct{}),
+		inFlight: make(map[*inFlightEntry]struct{}),
 	}
 }
 
@@ -106,19 +107,19 @@ func (p *proposer) enqueue(c *call, urgent bool) error {
 			p.queue = append(p.queue, &c.items[i])
 		}
 	}
-	p.poke()
+	p.notify()
 	return nil
 }
 
-// poke makes the packer look again.
-func (p *proposer) poke() {
+// notify wakes run.
+func (p *proposer) notify() {
 	select {
 	case p.wake <- struct{}{}:
 	default:
 	}
 }
 
-// run packs until the context ends; then nothing is taken any more, and what is queued is answered.
+// run batches commands until the context ends. It then closes the queue and fails the commands in it.
 func (p *proposer) run(ctx context.Context) {
 	defer p.close()
 	for {
@@ -155,8 +156,7 @@ func (p *proposer) waiting() bool {
 	return len(p.urgent)+len(p.queue) > 0
 }
 
-// take removes from the queue what goes into the next entry: everything urgent, then what fits. Commands whose callers
-// have given up are left out.
+// take dequeues the next batch: all urgent commands, then as many others as fit. It skips withdrawn commands.
 func (p *proposer) take() []*pending {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -182,15 +182,16 @@ func (p *proposer) take() []*pending {
 	}
 	p.queue = p.queue[used:]
 	if len(p.queue) == 0 {
-		p.queue = nil // give the array free
+		p.queue = nil // release the backing array
 	}
 	return batch
 }
 
-// dispatch stamps a batch with the present term and hands it to Raft. It holds a slot, which it or the flight gives back.
+// dispatch stamps a batch with the current term and submits it to Raft. The caller has acquired a slot, which is released
+// when the batch has a result.
 func (p *proposer) dispatch(ctx context.Context, batch []*pending) {
 	term, ok := p.leading()
-	batch = p.ofTerm(batch, term, ok)
+	batch = p.dropStaleTerm(batch, term, ok)
 	if len(batch) == 0 {
 		<-p.slots
 		return
@@ -202,20 +203,21 @@ func (p *proposer) dispatch(ctx context.Context, batch []*pending) {
 		return
 	}
 	p.cfg.Faults.proposed(term, len(batch))
-	f := &flight{since: p.cfg.Clock.Now(), batch: batch}
+	f := &inFlightEntry{since: p.cfg.Clock.Now(), batch: batch}
 	p.mu.Lock()
-	p.flying[f] = struct{}{}
+	p.inFlight[f] = struct{}{}
 	p.mu.Unlock()
 	future := p.apply(data, p.cfg.CommitTimeout/2)
 	p.routines.Go(func() {
 		defer func() { <-p.slots }()
 		verdicts, err := unwrap(future, len(batch))
-		p.land(ctx, f, verdicts, err)
+		p.complete(ctx, f, verdicts, err)
 	})
 }
 
-// ofTerm answers those that were asked for in another term: what was decided by a leader dies with its term.
-func (p *proposer) ofTerm(batch []*pending, term uint64, leading bool) []*pending {
+// dropStaleTerm fails the commands that were queued in another term, because a leader's decisions are valid only in its
+// term.
+func (p *proposer) dropStaleTerm(batch []*pending, term uint64, leading bool) []*pending {
 	kept := batch[:0]
 	for _, item := range batch {
 		if leading && item.term == term {
@@ -247,10 +249,10 @@ func (p *proposer) failAll(batch []*pending, err *Error) {
 	}
 }
 
-// land answers the callers of an entry. Refusals that say nothing about the command itself are tried again.
-func (p *proposer) land(ctx context.Context, f *flight, verdicts []fsm.Verdict, err *Error) {
+// complete delivers an entry's results to the callers, and retries commands whose rejection is transient.
+func (p *proposer) complete(ctx context.Context, f *inFlightEntry, verdicts []fsm.Verdict, err *Error) {
 	p.mu.Lock()
-	delete(p.flying, f)
+	delete(p.inFlight, f)
 	p.mu.Unlock()
 	if err != nil {
 		p.failAll(f.batch, err)
@@ -282,8 +284,8 @@ func (p *proposer) mayRetry(item *pending, v fsm.Verdict) bool {
 	}
 }
 
-// retry queues refused commands again in the term that this server leads by then; while it does not lead they have not
-// been proposed, since their refusal left no trace.
+// retry requeues rejected commands in the current leader term. If leadership is lost they fail as not proposed, since a
+// transient rejection leaves no trace in the state.
 func (p *proposer) retry(ctx context.Context, items []*pending) {
 	stopped := clock.Sleep(ctx, p.cfg.Timers, retryDelay) != nil
 	term, leading := p.leading()
@@ -291,7 +293,7 @@ func (p *proposer) retry(ctx context.Context, items []*pending) {
 		switch {
 		case stopped:
 			item.call.fail(item, classError(ClassShuttingDown, ""))
-		case !leading || (item.fixed && item.term != term):
+		case !leading || (item.termPinned && item.term != term):
 			item.call.fail(item, classError(ClassNotLeader, "leadership changed while the command waited"))
 		default:
 			p.requeue(item, term)
@@ -314,34 +316,34 @@ func (p *proposer) requeue(item *pending, term uint64) {
 		item.call.fail(item, classError(ClassShuttingDown, ""))
 		return
 	}
-	p.poke()
+	p.notify()
 }
 
-// oldest is how long the entry that was handed to Raft first has been waiting; zero if none is in flight.
-func (p *proposer) oldest(now clock.Reading) time.Duration {
+// oldestInFlight returns the age of the oldest entry in flight, or 0.
+func (p *proposer) oldestInFlight(now clock.Reading) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var age time.Duration
-	for f := range p.flying {
+	for f := range p.inFlight {
 		age = max(age, clock.MaxElapsed(f.since, now))
 	}
 	return age
 }
 
-// unwrap is the only place that looks at what the state machine answered through Raft: the library returns a refusal
-// beside a nil error, so that whoever looks at the error alone takes it for success.
+// unwrap is the only reader of an ApplyFuture's response. The library returns a nil error even if the state machine
+// rejected the entry, so checking the error alone would mistake that for success.
 func unwrap(f raft.ApplyFuture, n int) ([]fsm.Verdict, *Error) {
 	if err := f.Error(); err != nil {
 		return nil, translate(err)
 	}
-	a, ok := f.Response().(answer)
+	a, ok := f.Response().(applyResult)
 	switch {
 	case !ok:
-		return nil, classError(ClassUnknownOutcome, "the state machine gave no answer")
+		return nil, classError(ClassUnknownOutcome, "the state machine returned no result")
 	case a.fault != nil:
 		return nil, classError(ClassUnknownOutcome, a.fault.Error())
 	case len(a.verdicts) != n:
-		return nil, classError(ClassUnknownOutcome, fmt.Sprintf("the state machine gave %d answers to %d commands", len(a.verdicts), n))
+		return nil, classError(ClassUnknownOutcome, fmt.Sprintf("the state machine returned %d verdicts for %d commands", len(a.verdicts), n))
 	default:
 		return a.verdicts, nil
 	}

@@ -10,17 +10,17 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// readGate makes reads linearizable: a reader joins the next round, never one under way; a round is one barrier entry,
-// and its readers look at a view taken after the barrier was applied. However many readers wait, one entry serves them.
+// readGate batches linearizable reads into rounds. A reader joins the next round, never the one in progress. Each round
+// appends one Raft barrier entry, and all its readers share a view taken after that entry is applied.
 //
-// The library's cheaper VerifyLeader is no substitute: it counts answers to heartbeats that were sent before the question,
-// so that a deposed leader whose answers come late passes it after its successor has committed.
+// The library's cheaper VerifyLeader is unsafe here. It counts responses to heartbeats sent before the call, so with delayed
+// responses a deposed leader passes it after its successor has committed.
 type readGate struct {
 	cfg     *Config
 	barrier func(timeout time.Duration) raft.Future
 	leading func() (term uint64, ok bool)
 	view    func() (*fsm.View, *FaultError)
-	// confirmed is told that a barrier of this server has been applied.
+	// confirmed is called when a barrier entry of this server has been applied.
 	confirmed func()
 
 	wake     chan struct{}
@@ -77,7 +77,7 @@ func (g *readGate) join() (*round, error) {
 	return g.next, nil
 }
 
-// run carries out rounds, one after the other, until the context ends.
+// run executes rounds sequentially until the context ends.
 func (g *readGate) run(ctx context.Context) {
 	for {
 		select {
@@ -108,8 +108,7 @@ func (g *readGate) begin() *round {
 	return r
 }
 
-// confirm appends a barrier and takes a view after it. A read proposes nothing, so that all that can go wrong with it is
-// that this server does not lead.
+// confirm appends a barrier entry and then takes a view. A read proposes no command, so it never has an unknown outcome.
 func (g *readGate) confirm(ctx context.Context) (*fsm.View, *Error) {
 	if err := g.wait(ctx); err != nil {
 		return nil, err

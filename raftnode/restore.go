@@ -68,7 +68,7 @@ func Restore(c RestoreConfig) error {
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(c.DataDir, folderMode); err != nil {
+	if err := os.MkdirAll(c.DataDir, dirMode); err != nil {
 		return err
 	}
 	// Claiming the log file excludes a concurrent restore. FORMAT comes last, so an interrupted restore cannot be started.
@@ -107,7 +107,7 @@ func (c *RestoreConfig) write() error {
 	if err := (&snapshot{view: c.State}).Persist(sink); err != nil {
 		return err
 	}
-	return prepare(c.DataDir, identity{
+	return initDataDir(c.DataDir, identity{
 		Server: c.ID, Cluster: m.Cluster, Folder: randomID(), Begun: true, InitialLevel: HighestLevel, Restored: c.Why,
 		Lineage: lineage(fmt.Sprintf("%013d-%d-%s", c.Now.UnixMilli(), m.Index, randomID())),
 	})
@@ -115,7 +115,7 @@ func (c *RestoreConfig) write() error {
 
 // restorePending returns the state of a restored server that has not begun its generation.
 func (n *Node) restorePending() (*fsm.View, bool) {
-	id := n.known.stored()
+	id := n.identity.stored()
 	view, fault := n.machine.View()
 	return view, fault == nil && id.Restored != 0 && id.Lineage.pending(view)
 }
@@ -130,7 +130,8 @@ func (l *leadership) beginRestoredGeneration(ctx context.Context, term uint64) e
 	}
 	used, m := n.cfg.Generation(), view.Meta()
 	if len(n.cfg.Peers) > 1 { // restoring on every server would create several clusters that issue the same tokens
-		return errors.New("a restored server first starts alone: list only itself in --peer, and start the others with --join and empty data directories")
+		return errors.New("a restored server first starts alone: list only itself in --peer, " +
+			"and start the others with --join and empty data directories")
 	}
 	if used < m.Generation {
 		return fmt.Errorf("%s: the clock is %d minutes behind the restored generation: correct it", fsm.GenerationNotNew, m.Generation-used)
@@ -141,7 +142,7 @@ func (l *leadership) beginRestoredGeneration(ctx context.Context, term uint64) e
 			return err
 		}
 	}
-	begin := &fsm.BeginGeneration{Generation: used + 1, Cluster: m.Cluster, Why: n.known.stored().Restored}
+	begin := &fsm.BeginGeneration{Generation: used + 1, Cluster: m.Cluster, Why: n.identity.stored().Restored}
 	if err := l.proposeDirectly(ctx, term, begin); err != nil {
 		return err
 	}

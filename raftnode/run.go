@@ -16,9 +16,9 @@ import (
 // ErrClosed is returned by Run when the node has been closed or has already run.
 var ErrClosed = errors.New("the node is closed or has run already")
 
-// Run leads, proposes and reads until the context ends, and then stops as planned: the work of the term ends, leadership
-// is handed over once, Raft stops, the files are closed. It returns nil after that, a [*FaultError] when the server must
-// not go on, and every goroutine of the node has ended then, but for those that a hung disk holds.
+// Run serves proposals and reads until the context ends, and then shuts down gracefully: it ends the leader term, attempts
+// one leadership transfer, stops Raft and closes the stores. It returns nil after a clean shutdown and a [*FaultError] after
+// a fatal error. By then all of the node's goroutines have exited, except those blocked on a hung disk.
 func (n *Node) Run(ctx context.Context) error {
 	if !n.take() {
 		return ErrClosed
@@ -31,47 +31,47 @@ func (n *Node) Run(ctx context.Context) error {
 	proposing, stopProposing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopProposing()
 	for _, task := range []func(context.Context){
-		n.lead.run, n.gate.run, n.watchdog.run, n.announce, n.learn, n.reachInitialLevel, n.reconcile, n.probePeers,
+		n.lead.run, n.gate.run, n.watchdog.run, n.announce, n.persistClusterID, n.reachInitialLevel, n.reconcile, n.probePeers,
 	} {
 		tasks.Go(func() { task(ctx) })
 	}
-	var packing sync.WaitGroup
-	packing.Go(func() { n.proposer.run(proposing) })
+	var batcher sync.WaitGroup
+	batcher.Go(func() { n.proposer.run(proposing) })
 
-	planned := false
+	graceful := false
 	select {
 	case <-ctx.Done():
-		planned = true
+		graceful = true
 	case <-n.stopping:
 	case <-n.latch.done:
 	}
 	cancel()
 	// Lead may be slow to close the session of a frozen node. No leases are renewed meanwhile, so the transfer goes ahead.
-	n.within(&tasks, n.cfg.Timing.Commit())
+	n.waitIdle(&tasks, n.cfg.Timing.Commit())
 	stopProposing()
-	packing.Wait()
-	n.settle()
-	if planned && n.raft.State() == raft.Leader && !n.singleServer() {
-		if err := n.handOver(context.WithoutCancel(ctx)); err != nil {
+	batcher.Wait()
+	n.drainInFlight()
+	if graceful && n.raft.State() == raft.Leader && !n.singleServer() {
+		if err := n.transferAndWait(context.WithoutCancel(ctx)); err != nil {
 			n.log.Warn("stopping without a new leader", "error", err)
 		}
 	}
 	<-tasks.idle()
 	err := n.shutdown()
 	if f := n.latch.get(); f != nil {
-		n.log.Error("the server stops", "error", f.Error(), "exit", f.ExitCode())
+		n.log.Error("exiting after a fatal error", "error", f.Error(), "exit", f.ExitCode())
 		return f
 	}
 	return err
 }
 
-// handOver transfers leadership and waits for the new leader. The library reports success as soon as the election starts,
-// when the candidate may still need this server's vote.
-func (n *Node) handOver(ctx context.Context) error {
+// transferAndWait transfers leadership and waits for the new leader. The library reports success as soon as the election
+// starts, when the candidate may still need this server's vote.
+func (n *Node) transferAndWait(ctx context.Context) error {
 	if err := n.transfer(ctx, 2*n.cfg.Timing.Election()); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.lead.patience())
+	ctx, cancel := context.WithTimeout(ctx, n.lead.stepDownTimeout())
 	defer cancel()
 	for n.LeaderHint().ID == "" {
 		if err := clock.Sleep(ctx, n.cfg.Timers, retryDelay); err != nil {
@@ -81,12 +81,11 @@ func (n *Node) handOver(ctx context.Context) error {
 	return nil
 }
 
-// Close stops the node at once, without handing leadership over, and waits until it has. It may be called at any time and
-// more than once.
+// Close stops the node without a leadership transfer and waits for it to stop. It may be called at any time, and repeatedly.
 func (n *Node) Close() error {
 	n.stopOnce.Do(func() { close(n.stopping) })
 	if n.take() {
-		n.settle()
+		n.drainInFlight()
 		n.closeErr = n.shutdown()
 		close(n.finished)
 		return n.closeErr
@@ -95,7 +94,7 @@ func (n *Node) Close() error {
 	return n.closeErr
 }
 
-// take makes the caller the one that ends the node.
+// take reports whether the caller is the first of Run and Close, and therefore responsible for shutdown.
 func (n *Node) take() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -106,17 +105,17 @@ func (n *Node) take() bool {
 	return true
 }
 
-// settle waits until Raft has answered for everything in flight. It answers within its lease, since a leader without a
-// quorum loses leadership; after Raft's end it would not answer for entries on their way to the state machine.
-func (n *Node) settle() {
+// drainInFlight waits for outstanding Raft futures. They resolve within the leader lease, since a leader without a quorum
+// steps down. After Raft's shutdown, the futures of entries queued for the state machine would never resolve.
+func (n *Node) drainInFlight() {
 	limit := 2*n.cfg.Timing.Election() + n.cfg.Timing.Lease()
-	if !n.within(&n.proposer.routines, limit) || !n.within(&n.gate.routines, limit) {
+	if !n.waitIdle(&n.proposer.routines, limit) || !n.waitIdle(&n.gate.routines, limit) {
 		n.log.Warn("entries in flight have no outcome yet")
 	}
 }
 
-// within waits for the group, at most for limit.
-func (n *Node) within(g *group, limit time.Duration) bool {
+// waitIdle reports whether the group became idle within limit.
+func (n *Node) waitIdle(g *group, limit time.Duration) bool {
 	timer := n.cfg.Timers.NewTimer(limit)
 	defer timer.Stop()
 	select {
@@ -127,8 +126,8 @@ func (n *Node) within(g *group, limit time.Duration) bool {
 	}
 }
 
-// shutdown ends Raft in the order that neither hangs on a peer nor closes the store under a call: tell Raft, cut the
-// network, wait for Raft, close the stores.
+// shutdown signals Raft, closes the transport, waits for Raft, and closes the stores. This order neither blocks on a peer
+// nor closes a store that is in use.
 func (n *Node) shutdown() error {
 	var raftEnds group
 	future := n.raft.Shutdown()
@@ -136,31 +135,31 @@ func (n *Node) shutdown() error {
 	err := n.transport.Close()
 	var raftErr error
 	raftEnds.Go(func() { raftErr = future.Error() })
-	if !n.within(&raftEnds, n.cfg.ShutdownTimeout) {
-		return errors.Join(err, fmt.Errorf("stop Raft: it has not ended after %v; the files are left to the end of the process", n.cfg.ShutdownTimeout))
+	if !n.waitIdle(&raftEnds, n.cfg.ShutdownTimeout) {
+		return errors.Join(err, fmt.Errorf("stop Raft: timed out after %v; the stores stay open until exit", n.cfg.ShutdownTimeout))
 	}
 	if n.guard.broken.Load() {
-		return errors.Join(err, raftErr) // closing would wait for the write that hangs
+		return errors.Join(err, raftErr) // closing the store would block on the hung write
 	}
 	return errors.Join(err, raftErr, n.release())
 }
 
-// learn writes down the cluster that the log names.
-func (n *Node) learn(ctx context.Context) {
+// persistClusterID writes the cluster id to the identity file once the log supplies it.
+func (n *Node) persistClusterID(ctx context.Context) {
 	select {
 	case <-ctx.Done():
-	case cluster := <-n.learnt:
-		err := n.known.joined(cluster)
+	case cluster := <-n.clusterIDs:
+		err := n.identity.setCluster(cluster)
 		for diskspace.IsExhausted(err) {
 			if clock.Sleep(ctx, n.cfg.Timers, fullRetry) != nil {
 				return // the log names the cluster again at the next start
 			}
-			err = n.known.joined(cluster)
+			err = n.identity.setCluster(cluster)
 		}
 		if err != nil {
 			_ = n.latch.report(&FaultError{
-				Cause: FaultStore, Err: err, What: "the cluster id cannot be written to the data folder",
-				Advice: "check the disk and its free space, then start the server again",
+				Cause: FaultStore, Err: err, What: "the cluster id cannot be written to the data directory",
+				Advice: "check the disk and its free space, then restart the server",
 			})
 		}
 	}
@@ -171,9 +170,9 @@ func (n *Node) noteCommit() {
 	n.contact.Store(&now)
 }
 
-// Contact says whether this server has contact with a leader, and how old the newest proof of it is. A leader's proof is
-// an entry of its own that was committed; a follower's is a call from the leader that it knows, answered by Raft's main
-// loop. Neither Raft's state nor its last contact alone prove anything: both look fresh just after a leader was deposed.
+// Contact reports whether this server is in contact with a leader, and the age of the latest evidence. For a leader that is
+// its last commit; for a follower, the last RPC from its known leader that Raft's main loop processed. Neither raft.State
+// nor raft.LastContact is sufficient, because both look fresh just after a leader is deposed.
 func (n *Node) Contact() (ok bool, age time.Duration) {
 	if n.latch.get() != nil {
 		return false, never
@@ -182,15 +181,15 @@ func (n *Node) Contact() (ok bool, age time.Duration) {
 	return age <= n.cfg.ContactTimeout, age
 }
 
-// never is the age of a contact that was not.
+// never is the age of an event that has not happened.
 const never = time.Duration(1<<63 - 1)
 
 func (n *Node) contactAge() time.Duration {
 	if _, leads := n.lead.leading(); leads {
 		return n.since(n.contact.Load())
 	}
-	// Raft forgets its leader whenever its state or term changes or it votes, and learns it from a call that also sets the
-	// time of the last contact: with a known leader that time is the leader's.
+	// The library clears its leader on every state change, term change and vote, and sets it in an RPC that also updates
+	// LastContact. If the leader is known, LastContact therefore refers to that leader.
 	address, _ := n.raft.LeaderWithID()
 	last := n.raft.LastContact()
 	if n.raft.State() != raft.Follower || address == "" || last.IsZero() {

@@ -30,7 +30,9 @@ func (m *snapshotMeter) readNewest() {
 }
 
 // Create starts a snapshot.
-func (m *snapshotMeter) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
+func (m *snapshotMeter) Create(
+	v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, t raft.Transport,
+) (raft.SnapshotSink, error) {
 	s := &meteredSink{meter: m, began: m.cfg.Clock.Now()}
 	m.began.CompareAndSwap(nil, &s.began)
 	err := m.cfg.Faults.storeSnapshot()

@@ -29,7 +29,9 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 }
 
 // Create starts a snapshot that, once complete, replaces a log that ends before it.
-func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
+func (s *snapshotStore) Create(
+	v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, t raft.Transport,
+) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(v, index, term, c, cIndex, t)
 	if err != nil {
 		return nil, err
@@ -58,7 +60,9 @@ type fileSnapshots struct {
 }
 
 // Create starts a snapshot in a directory named TERM-INDEX-MILLISECONDS.tmp.
-func (s fileSnapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
+func (s fileSnapshots) Create(
+	v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, t raft.Transport,
+) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(v, index, term, c, cIndex, t)
 	if err != nil {
 		return nil, errors.Join(err, s.removeTemporary(fmt.Sprintf("%d-%d-", term, index)))

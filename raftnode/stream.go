@@ -20,35 +20,35 @@ import (
 
 const (
 	handshakeTimeout  = time.Second
-	handshakesAtOnce  = 64
+	maxHandshakes     = 64
 	transportPool     = 3
-	transportTimeouts = 10 // a call may take this many heartbeats before its connection is given up
+	transportTimeouts = 10 // RPC timeout, in heartbeat timeouts
 )
 
-// introductions decides who may talk to this server. It is safe for concurrent use.
-type introductions interface {
-	// self is what this server says of itself.
+// peerAuthorizer decides which peers may connect, and where to dial them. It is safe for concurrent use.
+type peerAuthorizer interface {
+	// self returns this server's handshake message.
 	self() hello
-	// meet judges what the other side says; expect is who was dialled, empty for a caller.
-	meet(other hello, expect fsm.ServerID) error
+	// checkPeer validates a peer's handshake. expect is the id that was dialed, or empty for an inbound connection.
+	checkPeer(other hello, expect fsm.ServerID) error
 	// rejected is called when a peer has rejected this server.
 	rejected(e *handshakeRejectedError)
 	// route returns the member stored under an address and the addresses to try for it.
 	route(stored string) (fsm.ServerID, []string)
 }
 
-// stream is Raft's connections: TCP with a handshake before the first byte of the library's protocol. Raft's own protocol
-// names neither cluster nor data folder, so that a wrong address would join two clusters.
+// stream implements raft.StreamLayer: TCP or TLS with a handshake ahead of the library's protocol. That protocol identifies
+// neither cluster nor data directory, so without the handshake a wrong address could merge two clusters.
 type stream struct {
 	listener net.Listener
 	address  net.Addr
 	tls      *mtls.Store // nil: plaintext
-	intro    introductions
-	started  chan struct{} // closed once intro is set
+	auth     peerAuthorizer
+	started  chan struct{} // closed once auth is set
 	log      hclog.Logger
 
 	accepted chan net.Conn
-	slots    chan struct{} // one per handshake under way
+	slots    chan struct{} // semaphore for inbound handshakes
 	done     chan struct{} // closed by Close
 	closing  sync.Once
 	routines sync.WaitGroup
@@ -68,7 +68,8 @@ func (a advertised) String() string { return string(a) }
 func listen(cfg *Config) (*stream, error) {
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", cfg.RaftBind)
 	if err != nil {
-		return nil, fmt.Errorf("server %s cannot listen for Raft on %s (%w): stop the process that uses the port, or choose another address of this machine", cfg.ID, cfg.RaftBind, err)
+		return nil, fmt.Errorf("server %s cannot listen for Raft on %s (%w): "+
+			"stop the process that uses the port, or choose another address of this machine", cfg.ID, cfg.RaftBind, err)
 	}
 	address := l.Addr()
 	if _, port, err := net.SplitHostPort(cfg.RaftAdvertise); err == nil && port != "0" {
@@ -77,15 +78,15 @@ func listen(cfg *Config) (*stream, error) {
 	s := &stream{
 		listener: l, address: address, tls: cfg.TLS, log: cfg.limitedLogger("raft-net"),
 		started:  make(chan struct{}),
-		accepted: make(chan net.Conn), slots: make(chan struct{}, handshakesAtOnce),
+		accepted: make(chan net.Conn), slots: make(chan struct{}, maxHandshakes),
 		open: make(map[*trackedConn]struct{}), done: make(chan struct{}),
 	}
 	return s, nil
 }
 
 // start begins to accept connections.
-func (s *stream) start(intro introductions) {
-	s.intro = intro
+func (s *stream) start(auth peerAuthorizer) {
+	s.auth = auth
 	close(s.started)
 	s.routines.Go(s.acceptLoop)
 }
@@ -100,7 +101,7 @@ func (s *stream) acceptLoop() {
 			return
 		}
 		if err != nil {
-			s.log.Warn("accept a connection", "error", err)
+			s.log.Warn("cannot accept a connection", "error", err)
 			if !s.pause() {
 				return
 			}
@@ -113,12 +114,12 @@ func (s *stream) acceptLoop() {
 				s.receive(conn)
 			})
 		default:
-			_ = conn.Close() // too many that connect and say nothing
+			_ = conn.Close() // too many pending handshakes
 		}
 	}
 }
 
-// pause waits before the next try to accept; it reports false when the stream has been closed.
+// pause backs off after a failed Accept. It returns false if the stream is closed.
 func (s *stream) pause() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout/10)
 	defer cancel()
@@ -139,10 +140,10 @@ func (s *stream) closed() bool {
 	}
 }
 
-// receive does the handshake with a caller and hands the connection to Raft.
+// receive performs the handshake on an inbound connection and passes the connection to Raft.
 func (s *stream) receive(raw net.Conn) {
 	var conn net.Conn = s.track(raw)
-	err := within(conn, func() (err error) {
+	err := withHandshakeTimeout(conn, func() (err error) {
 		if conn, err = s.secure(conn, s.tls.Accept); err != nil {
 			return err
 		}
@@ -152,12 +153,12 @@ func (s *stream) receive(raw net.Conn) {
 		}
 		verdict := cmp.Or(checkCertificate(conn, other.Server), other.checkVersion())
 		if verdict == nil {
-			verdict = s.intro.meet(other, "")
+			verdict = s.auth.checkPeer(other, "")
 		}
-		return errors.Join(verdict, writeAnswer(conn, s.intro.self(), min(other.Version, helloVersion), verdict))
+		return errors.Join(verdict, writeHelloResponse(conn, s.auth.self(), min(other.Version, helloVersion), verdict))
 	})
 	if err != nil {
-		s.log.Warn("refused a connection from another server", "from", raw.RemoteAddr().String(), "error", err)
+		s.log.Warn("rejected a connection from another server", "from", raw.RemoteAddr().String(), "error", err)
 		_ = conn.Close()
 		return
 	}
@@ -173,7 +174,7 @@ func (s *stream) secure(raw net.Conn, handshake func(context.Context, net.Conn, 
 	if s.tls == nil {
 		return mtls.Plaintext(raw), nil
 	}
-	conn, err := handshake(context.Background(), raw) // bounded by within
+	conn, err := handshake(context.Background(), raw) // bounded by withHandshakeTimeout
 	if err != nil {
 		return raw, err
 	}
@@ -188,19 +189,19 @@ func checkCertificate(conn net.Conn, id fsm.ServerID) error {
 	return nil
 }
 
-// within runs a handshake and closes the connection under it when it takes too long.
-func within(conn net.Conn, do func() error) error {
+// withHandshakeTimeout runs do, and closes conn to interrupt it after handshakeTimeout.
+func withHandshakeTimeout(conn net.Conn, do func() error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	err := do()
 	if !stop() && err == nil {
-		return errors.New("the handshake took too long")
+		return errors.New("the handshake timed out")
 	}
 	return err
 }
 
-// Accept returns the next connection whose handshake went well.
+// Accept returns the next connection that has completed its handshake.
 func (s *stream) Accept() (net.Conn, error) {
 	select {
 	case conn := <-s.accepted:
@@ -217,7 +218,7 @@ func (s *stream) Dial(stored raft.ServerAddress, timeout time.Duration) (net.Con
 	case <-s.done:
 		return nil, net.ErrClosed
 	}
-	id, addresses := s.intro.route(string(stored))
+	id, addresses := s.auth.route(string(stored))
 	var failed error
 	for _, address := range addresses {
 		conn, err := s.connect(id, address, helloVersion, timeout)
@@ -243,16 +244,16 @@ func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout 
 		return nil, err
 	}
 	var conn net.Conn = s.track(raw)
-	err = within(conn, func() (err error) {
+	err = withHandshakeTimeout(conn, func() (err error) {
 		if conn, err = s.secure(conn, s.tls.Connect); err != nil {
 			return err
 		}
-		if err := writeHello(conn, s.intro.self(), version); err != nil {
+		if err := writeHello(conn, s.auth.self(), version); err != nil {
 			return err
 		}
-		other, err := readAnswer(conn)
+		other, err := readHelloResponse(conn)
 		if e, ok := errors.AsType[*handshakeRejectedError](err); ok && checkCertificate(conn, e.by.Server) == nil {
-			s.intro.rejected(e)
+			s.auth.rejected(e)
 		}
 		if err != nil {
 			return err
@@ -260,7 +261,7 @@ func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout 
 		if err := checkCertificate(conn, other.Server); err != nil {
 			return err
 		}
-		return s.intro.meet(other, id)
+		return s.auth.checkPeer(other, id)
 	})
 	if err != nil {
 		_ = conn.Close()
@@ -269,7 +270,7 @@ func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout 
 	return conn, nil
 }
 
-// Addr is the address that this server is known under.
+// Addr returns the advertised address.
 func (s *stream) Addr() net.Addr { return s.address }
 
 // Close closes the listener and every connection, and waits for the handshakes to end.
@@ -292,8 +293,7 @@ func (s *stream) Close() error {
 	return err
 }
 
-// track remembers a connection until it is closed, so that Close can end it: the library keeps no list of those that it
-// has accepted.
+// track registers a connection so that Close can close it. The library does not track accepted connections.
 func (s *stream) track(raw net.Conn) *trackedConn {
 	c := &trackedConn{Conn: raw, from: s}
 	s.mu.Lock()
@@ -317,7 +317,7 @@ func (c *trackedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// newTCP is Raft's transport over the stream.
+// newTCP returns a Raft transport over the stream.
 func newTCP(cfg *Config, s *stream) wire {
 	return namedWire{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: s, MaxPool: transportPool, Timeout: transportTimeouts * cfg.Timing.Heartbeat(),

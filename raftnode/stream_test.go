@@ -13,14 +13,14 @@ import (
 
 // trustingPeer accepts every hello, which leaves only the certificate check.
 type trustingPeer struct {
-	introductions
+	peerAuthorizer
 
 	id fsm.ServerID
 }
 
-func (p trustingPeer) self() hello                    { return hello{Server: p.id} }
-func (trustingPeer) rejected(*handshakeRejectedError) {}
-func (trustingPeer) meet(hello, fsm.ServerID) error   { return nil }
+func (p trustingPeer) self() hello                       { return hello{Server: p.id} }
+func (trustingPeer) rejected(*handshakeRejectedError)    {}
+func (trustingPeer) checkPeer(hello, fsm.ServerID) error { return nil }
 
 func TestBadCertificatesOnTheRaftPort(t *testing.T) {
 	ca := identitytest.New(t)

@@ -12,46 +12,49 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// wire is what raftnode needs of a Raft transport. The library's network and in-memory transports both are one. Pre-vote
-// is part of it, since the library silently goes without when a transport lacks it.
+// wire is the transport interface that raftnode requires; the library's network and in-memory transports implement it. It
+// includes pre-vote because the library silently disables pre-vote for a transport that lacks it.
 type wire interface {
 	raft.Transport
 	raft.WithPreVote
 	raft.WithClose
 }
 
-// transport makes Raft's calls serial. Its SetHeartbeatHandler does nothing, so that heartbeats reach Raft's main loop
-// like every other call: handled beside the loop, a heartbeat of a new leader raises the term under a deposed one that is
-// just storing an entry, which then carries a term in which nobody proposed it, and committed states diverge. It also
-// refuses pipelines: with one call in flight per peer a follower cannot receive heartbeats while its entries are stuck,
-// and answers to calls sent long ago cannot keep a leader's lease alive.
+// transport serializes Raft's RPCs and runs the network fault hooks.
 //
-// It is also where the fault hooks for the network are.
+// It disables the heartbeat fast path, so heartbeats go through Raft's main loop. On the fast path, a new leader's heartbeat
+// can raise the term while a deposed leader is appending an entry. That entry is then stored under the new leader's term,
+// and committed states diverge.
+//
+// It also disables pipelining. With one RPC in flight per peer, a follower cannot receive heartbeats while its entries are
+// stuck, and responses to old requests cannot extend the leader lease.
 type transport struct {
 	wire
 	faults *FaultHooks
 	node   atomic.Pointer[Node] // set once the node runs
-	silent atomic.Uint64        // the newest term in which this server gave leadership up
+	silent atomic.Uint64        // the latest term passed to silence
 }
 
-var errGivenUp = errors.New("this server has given leadership of the term up")
+var errSteppedDown = errors.New("this server is stepping down from the term")
 
-// silence ends what this server says as the leader of term. Its followers then look for another leader, and its own lease
-// runs out.
+// silence blocks outgoing AppendEntries and InstallSnapshot RPCs up to term. The followers then start an election, and this
+// server's leader lease expires.
 func (t *transport) silence(term uint64) { t.silent.Store(term) }
 
 // SetHeartbeatHandler does nothing, see [transport].
 func (*transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntriesPipeline is refused, see [transport].
+// AppendEntriesPipeline is unsupported; see [transport].
 func (*transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
 // AppendEntries sends entries or a heartbeat.
-func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+func (t *transport) AppendEntries(
+	id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse,
+) error {
 	if q.Term <= t.silent.Load() {
-		return errGivenUp
+		return errSteppedDown
 	}
 	send := func() error { return t.wire.AppendEntries(id, to, q, a) }
 	if isHeartbeat(q) {
@@ -98,14 +101,18 @@ func (t *transport) RequestVote(id raft.ServerID, to raft.ServerAddress, q *raft
 }
 
 // RequestPreVote asks whether a vote would be given.
-func (t *transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
+func (t *transport) RequestPreVote(
+	id raft.ServerID, to raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse,
+) error {
 	return t.call(id, RPCRequestPreVote, func() error { return t.wire.RequestPreVote(id, to, q, a) })
 }
 
 // InstallSnapshot sends a snapshot.
-func (t *transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *transport) InstallSnapshot(
+	id raft.ServerID, to raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader,
+) error {
 	if q.Term <= t.silent.Load() {
-		return errGivenUp
+		return errSteppedDown
 	}
 	return t.holdFailure(id, q.Term, t.call(id, RPCInstallSnapshot, func() error { return t.wire.InstallSnapshot(id, to, q, a, data) }))
 }

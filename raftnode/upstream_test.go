@@ -11,12 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Faults of the library that are open, each as a run of the library alone, beside the test that shows how a server is kept
-// from it. When one of them is mended upstream its test fails, and says what can go then.
+// These tests reproduce open bugs in hashicorp/raft, next to tests of their workarounds. When a bug is fixed upstream, its
+// test fails and names the workaround to remove.
 
-// lateSnapshot is the schedule under which a leader sends a follower a snapshot that is older than what the follower has
-// applied: the answers of the follower are lost, and the leader's snapshot takes long to be written. It returns what the
-// follower had applied before and after, and whether its log goes on from there.
+// lateSnapshot makes a leader send a snapshot older than the follower's applied index, by dropping the follower's responses
+// and delaying the snapshot. It returns what the follower had applied before and after, and whether its log continues from
+// there.
 func lateSnapshot(t *testing.T, trailing uint64) (before, after uint64, whole bool) {
 	t.Helper()
 	nodes := tunedCluster(t, func(s *scripted) raft.Transport { return &transport{wire: s} },
@@ -39,7 +39,7 @@ func lateSnapshot(t *testing.T, trailing uint64) (before, after uint64, whole bo
 	<-a.fsm.begun
 	write(7, 6+2*maxAppendEntries)
 	waitFor(t, func() bool { return len(b.fsm.all()) > maxAppendEntries/2 })
-	time.Sleep(time.Second) // whatever more comes has come
+	time.Sleep(time.Second) // let outstanding messages arrive
 	require.NoError(t, b.raft.Snapshot().Error())
 	before = b.raft.AppliedIndex()
 	a.net.set(&a.net.once, b.address, true)
@@ -50,8 +50,8 @@ func lateSnapshot(t *testing.T, trailing uint64) (before, after uint64, whole bo
 	return before, after, b.logs.GetLog(after+1, &raft.Log{}) == nil
 }
 
-// hashicorp/raft #85 and its family: a follower takes a snapshot that is older than its own state, goes back to it, and
-// panics over the entries that it has cut off since.
+// hashicorp/raft #85 and related: a follower installs a snapshot older than its state, and panics on the entries that it has
+// since compacted.
 func TestTrap_a_late_snapshot_takes_a_follower_back(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		before, after, whole := lateSnapshot(t, 0)
@@ -61,8 +61,8 @@ func TestTrap_a_late_snapshot_takes_a_follower_back(t *testing.T) {
 	})
 }
 
-// The same schedule with the fewest entries that a server may keep: a follower is never further ahead of what its leader
-// knows of it than one call carries, so that it has all that the snapshot takes from it.
+// The same schedule with MinTrailingLogs. A follower is at most one AppendEntries batch ahead of its match index, so it
+// still has the entries to replay.
 func TestTrap_a_late_snapshot_costs_nothing_with_enough_of_the_log(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		before, after, whole := lateSnapshot(t, MinTrailingLogs)
@@ -85,8 +85,8 @@ func (s *slowStore) StoreLogs(logs []*raft.Log) error {
 	return s.LogStore.StoreLogs(logs)
 }
 
-// A leader whose disk hangs sends heartbeats as before, so that nobody takes over and nothing is written. A server gives up
-// then: see TestStore_that_hangs_ends_the_leader_so_that_another_takes_over.
+// A leader with a hung disk keeps sending heartbeats, so there is no election and nothing commits. A Weir server steps down:
+// see TestStore_that_hangs_ends_the_leader_so_that_another_takes_over.
 func TestTrap_a_leader_whose_disk_hangs_is_not_replaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &slowStore{until: make(chan struct{})}

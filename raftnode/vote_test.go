@@ -13,8 +13,7 @@ import (
 	"github.com/weir-project/weir/raftnode"
 )
 
-// A server that has voted and starts again gives nobody else its vote in the same term: two leaders of one term would let
-// states diverge.
+// A restarted server must not vote twice in one term, which could elect two leaders.
 func TestAVoteOutlastsACrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		logs, snaps := raft.NewInmemStore(), raft.NewInmemSnapshotStore()

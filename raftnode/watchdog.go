@@ -74,7 +74,7 @@ type watchdog struct {
 // newWatchdog also connects the stores to the disk's state.
 func newWatchdog(n *Node) *watchdog {
 	log := n.cfg.limitedLogger("watchdog")
-	w := &watchdog{n: n, log: log, space: &spaceMonitor{cfg: &n.cfg, log: log, dir: n.known.dir}, logShort: n.cfg.Clock.Now()}
+	w := &watchdog{n: n, log: log, space: &spaceMonitor{cfg: &n.cfg, log: log, dir: n.identity.dir}, logShort: n.cfg.Clock.Now()}
 	w.probes.Store(&spaceProbes{})
 	n.guard.space, n.guard.stopped = w.space, n.inbox.done
 	w.snaps = &snapshotMeter{SnapshotStore: n.snaps.SnapshotStore, cfg: &n.cfg, space: w.space}
@@ -89,7 +89,7 @@ func (w *watchdog) run(ctx context.Context) {
 	if w.space.enabled() {
 		var disk group // may hang with the disk
 		disk.Go(func() { w.every(ctx, func() { w.space.check(w.snaps.size.Load()) }) })
-		defer w.n.within(&disk, w.n.cfg.CommitTimeout)
+		defer w.n.waitIdle(&disk, w.n.cfg.CommitTimeout)
 	}
 	w.every(ctx, func() {
 		w.checkSnapshots()
@@ -169,7 +169,7 @@ func (w *watchdog) leaveLowDisk(ctx context.Context) {
 			continue
 		}
 		w.log.Info("transferring leadership to a server with disk space", "peer", id)
-		err := w.n.transferTo(ctx, id, w.n.lead.patience())
+		err := w.n.transferTo(ctx, id, w.n.lead.stepDownTimeout())
 		if err == nil {
 			return
 		}

@@ -22,16 +22,16 @@ const (
 	callTimeout = 500 * time.Millisecond
 )
 
-// Options of a cluster. The zero value is three servers, s1 to s3.
+// Options configures a cluster. The zero value is three servers, s1 to s3.
 type Options struct {
-	// Servers is how many; zero means 3.
+	// Servers is the cluster size; zero means 3.
 	Servers int
-	// Configure may change the configuration of a server before each of its starts. Clocks, timers and peers are set
-	// already; fault hooks that it sets are asked after the network of the cluster has let a call through.
+	// Configure may modify a server's configuration before each start. Clocks, timers and peers are already set. Network
+	// fault hooks that it sets run only for messages that the simulated network delivers.
 	Configure func(cfg *raftnode.Config)
 }
 
-// Cluster is some servers on one network. Its methods must be called from the test's goroutine.
+// Cluster is a set of servers on a simulated network. Its methods must be called from the test's goroutine.
 type Cluster struct {
 	tb      testing.TB
 	options Options
@@ -39,7 +39,7 @@ type Cluster struct {
 	servers []*Server
 }
 
-// Server is a server and what outlives its crashes.
+// Server is a cluster member, with stores that survive its crashes.
 type Server struct {
 	ID     fsm.ServerID
 	logs   *raft.InmemStore
@@ -83,10 +83,10 @@ func (c *Cluster) Server(id fsm.ServerID) *Server {
 	return c.servers[i]
 }
 
-// Servers are all servers, running or not.
+// Servers returns all servers, running or not.
 func (c *Cluster) Servers() []*Server { return slices.Clone(c.servers) }
 
-// Running are the servers that run.
+// Running returns the servers that are up.
 func (c *Cluster) Running() []*Server {
 	return slices.DeleteFunc(c.Servers(), func(s *Server) bool { return s.Node() == nil })
 }
@@ -109,7 +109,7 @@ func (c *Cluster) config(s *Server) raftnode.Config {
 	return cfg
 }
 
-// forward proposes at whichever server leads now.
+// forward proposes on the current leader.
 func (c *Cluster) forward(ctx context.Context, p fsm.Proposal) (fsm.Verdict, error) {
 	for _, s := range c.servers {
 		if node := s.Node(); node != nil && node.Leadership().Leading {
@@ -123,7 +123,7 @@ func (c *Cluster) forward(ctx context.Context, p fsm.Proposal) (fsm.Verdict, err
 	return fsm.Verdict{}, raftnode.ErrNotLeader
 }
 
-// hooks puts the network in front of the hooks of the test.
+// hooks wraps the test's hooks with the simulated network.
 func (c *Cluster) hooks(self fsm.ServerID, inner *raftnode.FaultHooks) *raftnode.FaultHooks {
 	if inner == nil {
 		inner = &raftnode.FaultHooks{}
@@ -169,7 +169,7 @@ func (c *Cluster) start(s *Server) {
 	go func() { s.result <- node.Run(ctx) }()
 }
 
-// Crash ends a server without letting it say anything more to the others; its stores stay. It returns what Run returned.
+// Crash disconnects and stops a server, keeping its stores. It returns the result of Run.
 func (c *Cluster) Crash(id fsm.ServerID) error {
 	c.tb.Helper()
 	s := c.Server(id)
@@ -186,7 +186,7 @@ func (c *Cluster) Crash(id fsm.ServerID) error {
 	return c.ended(s)
 }
 
-// Shutdown stops a server as planned and returns what Run returned; its stores stay.
+// Shutdown stops a server gracefully, keeping its stores. It returns the result of Run.
 func (c *Cluster) Shutdown(id fsm.ServerID) error {
 	c.tb.Helper()
 	s := c.Server(id)
@@ -207,7 +207,7 @@ func (c *Cluster) ended(s *Server) error {
 		s.wire = nil
 		s.node.Store(nil)
 		if errors.Is(err, raftnode.ErrClosed) {
-			return nil // it was ended before it began to run
+			return nil // closed before Run was called
 		}
 		return err
 	case <-timer.C():
@@ -216,7 +216,7 @@ func (c *Cluster) ended(s *Server) error {
 	}
 }
 
-// Restart starts a server that is down, on the stores that it had.
+// Restart starts a stopped server on its existing stores.
 func (c *Cluster) Restart(id fsm.ServerID) {
 	c.tb.Helper()
 	if s := c.Server(id); s.Node() == nil {
@@ -224,7 +224,7 @@ func (c *Cluster) Restart(id fsm.ServerID) {
 	}
 }
 
-// Stop ends every server. It is called at the end of the test by itself.
+// Stop stops every server. New registers it as a test cleanup.
 func (c *Cluster) Stop() {
 	c.tb.Helper()
 	c.Heal()
@@ -236,13 +236,13 @@ func (c *Cluster) Stop() {
 	}
 }
 
-// Cut cuts the link between two servers in both directions.
+// Cut partitions two servers from each other.
 func (c *Cluster) Cut(a, b fsm.ServerID) { c.net.set(a, b, true); c.net.set(b, a, true) }
 
-// CutOneWay loses everything that from sends to to, answers included.
+// CutOneWay drops all messages in one direction, including responses.
 func (c *Cluster) CutOneWay(from, to fsm.ServerID) { c.net.set(from, to, true) }
 
-// Isolate cuts a server off from all others.
+// Isolate partitions a server from all others.
 func (c *Cluster) Isolate(id fsm.ServerID) {
 	for _, p := range c.servers {
 		if p.ID != id {
@@ -251,10 +251,10 @@ func (c *Cluster) Isolate(id fsm.ServerID) {
 	}
 }
 
-// Delay makes everything that from sends to to take d, answers included.
+// Delay delays all messages in one direction by d, including responses.
 func (c *Cluster) Delay(from, to fsm.ServerID, d time.Duration) { c.net.slow(from, to, d) }
 
-// Heal makes all links whole and fast.
+// Heal removes all partitions and delays.
 func (c *Cluster) Heal() { c.net.heal() }
 
 // Eventually waits until the condition holds and fails the test if it does not within 30 s.
@@ -264,12 +264,12 @@ func (c *Cluster) Eventually(what string, condition func() bool) {
 	defer cancel()
 	for !condition() {
 		if clock.Sleep(ctx, clock.SystemTimers{}, pollPeriod) != nil {
-			c.tb.Fatalf("after %v it is still not so that %s", waitLimit, what)
+			c.tb.Fatalf("timed out after %v waiting until %s", waitLimit, what)
 		}
 	}
 }
 
-// Leader waits for a running server that leads and is none of those that do not count.
+// Leader waits for a running leader other than the given servers.
 func (c *Cluster) Leader(not ...fsm.ServerID) *Server {
 	c.tb.Helper()
 	var leader *Server
@@ -285,8 +285,8 @@ func (c *Cluster) Leader(not ...fsm.ServerID) *Server {
 	return leader
 }
 
-// Propose proposes at whichever server leads, again and again while the error says that nothing was proposed: right after
-// a fault the server that looks like the leader may not be it any more.
+// Propose proposes on the leader, and retries errors that mean "not proposed": just after a fault, the apparent leader may
+// already be deposed.
 func (c *Cluster) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error) {
 	c.tb.Helper()
 	for {
@@ -298,7 +298,7 @@ func (c *Cluster) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm
 	}
 }
 
-// Follower returns a running server that is not the one named.
+// Follower returns a running server other than the given ones.
 func (c *Cluster) Follower(not ...fsm.ServerID) *Server {
 	c.tb.Helper()
 	for _, s := range c.Running() {
@@ -306,7 +306,7 @@ func (c *Cluster) Follower(not ...fsm.ServerID) *Server {
 			return s
 		}
 	}
-	c.tb.Fatal("no such server runs")
+	c.tb.Fatal("no other server is running")
 	return nil
 }
 
@@ -314,7 +314,7 @@ func (c *Cluster) Follower(not ...fsm.ServerID) *Server {
 func (c *Cluster) Ready() *Server {
 	c.tb.Helper()
 	var leader *Server
-	c.Eventually("the cluster has begun", func() bool {
+	c.Eventually("the cluster is bootstrapped", func() bool {
 		leader = c.Leader()
 		view, _, ok := leader.Node().Local()
 		return ok && view.Meta().Generation != 0
@@ -322,11 +322,12 @@ func (c *Cluster) Ready() *Server {
 	return leader
 }
 
-// Settle waits until all running servers have applied the same and have equal states, and returns the index.
+// Settle waits until all running servers have the same applied index, and returns it. It fails the test if their states
+// differ.
 func (c *Cluster) Settle() uint64 {
 	c.tb.Helper()
 	var index uint64
-	c.Eventually("all servers have applied the same", func() bool {
+	c.Eventually("all servers have the same applied index", func() bool {
 		running := c.Running()
 		index = running[0].Node().AppliedIndex()
 		for _, s := range running {

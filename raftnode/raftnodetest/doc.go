@@ -1,9 +1,9 @@
-// Package raftnodetest builds clusters of raftnode servers in memory, for tests of any package.
+// Package raftnodetest builds in-memory raftnode clusters for tests. Production code must not import it.
 //
-// It knows an in-memory network that can be cut, delayed and cut in one direction, and stores that outlive a crash. It
-// works inside a testing/synctest bubble, where every timeout of Raft is fake time. It must not be imported by the
-// product. Every wait is bounded; a wait that does not end fails the test.
+// The simulated network supports delays and one-way or two-way partitions, and the stores survive crashes. Clusters work
+// inside a testing/synctest bubble, where Raft's timeouts use fake time. Every wait is bounded and fails the test on
+// timeout.
 //
-// The library's in-memory transport knows neither connections nor disks: faults of both must be tested over real TCP and
-// files too.
+// The in-memory transport and stores model neither connections nor disks, so those faults also need tests on real TCP and
+// files.
 package raftnodetest

@@ -10,13 +10,13 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// ErrCut is what a call over a cut link ends with.
-var ErrCut = errors.New("the link is cut")
+// ErrCut is the error of an RPC across a partition.
+var ErrCut = errors.New("the link is partitioned")
 
 // link is one direction between two servers.
 type link struct{ from, to fsm.ServerID }
 
-// network knows which links are cut or slow. A call needs both directions: the request's and the answer's.
+// network tracks partitioned and delayed links. An RPC uses two links: one for the request and one for the response.
 type network struct {
 	mu    sync.Mutex
 	cut   map[link]bool
@@ -27,7 +27,7 @@ func newNetwork() *network {
 	return &network{cut: make(map[link]bool), delay: make(map[link]time.Duration)}
 }
 
-// pass lets one message through, late or not at all.
+// pass applies a link's delay to one message, and returns ErrCut if the message is dropped.
 func (n *network) pass(from, to fsm.ServerID) error {
 	l := link{from, to}
 	n.mu.Lock()

@@ -14,14 +14,14 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// The data folder of a server:
+// The data directory of a server:
 //
-//	FORMAT         "weir-server 1", or 2 if the server joined or was restored; an unknown version is refused
-//	identity.json  whose folder it is: server, cluster (empty until known), and a random id of the folder itself
-//	server.pid     who has it open, for messages; the lock is the database's own
+//	FORMAT         "weir-server 1", or 2 if the server joined or was restored; an unknown version is rejected
+//	identity.json  server id, cluster id (empty until known) and a random directory id
+//	server.pid     the process using the directory, for error messages; the lock is on raft.db
 //	raft.db        log, term and vote
 //	reserve        preallocated space, released when the disk is full
-//	snapshots/     one folder per snapshot
+//	snapshots/     one directory per snapshot
 const (
 	formatFile   = "FORMAT"
 	formatText   = "weir-server 1\n"
@@ -31,18 +31,18 @@ const (
 	databaseFile = "raft.db"
 	snapshotsDir = "snapshots"
 
-	folderMode = 0o750
-	fileMode   = 0o600
+	dirMode  = 0o750
+	fileMode = 0o600
 )
 
-// identity is whose a data folder is. The server is its stored id, not its address.
+// identity records which server and cluster own a data directory. A server is identified by this id, not by its address.
 type identity struct {
 	Server  fsm.ServerID `json:"server"`
 	Cluster string       `json:"cluster"`
-	// Folder is drawn when the folder is made. A server that comes back with another one has lost its log and its votes.
+	// Folder is the random id of the data directory. A server that returns with a different one has lost its log and votes.
 	Folder string `json:"folder"`
-	// Begun says that the folder holds a log. One that is gone afterwards is not begun anew: with it went the server's
-	// votes and what it acknowledged.
+	// Begun is set once the directory holds a log. A log that then disappears is not recreated, because the server's votes
+	// and acknowledged entries were lost with it.
 	Begun bool `json:"begun"`
 	// InitialLevel is the feature level of the version that created the cluster; 0 if it is unknown or 1.
 	InitialLevel uint32 `json:"initial_level,omitempty"`
@@ -51,20 +51,20 @@ type identity struct {
 	// Lineage is set on all servers of a restored cluster, Restored on its first server only.
 	Lineage  lineage           `json:"lineage,omitempty"`
 	Restored fsm.GenerationWhy `json:"restored,omitempty"`
-	// Peers are the folders that the other servers had when they were first met.
+	// Peers holds the directory id that each peer presented in its first handshake.
 	Peers map[fsm.ServerID]string `json:"peers,omitempty"`
 }
 
-// inspect reads whose folder cfg.DataDir is, without writing anything. A folder that does not exist or is empty gives a
-// new identity with fresh set.
-func inspect(cfg *Config) (id identity, fresh bool, err error) {
+// loadIdentity reads the identity in cfg.DataDir without writing anything. For a missing or empty directory it returns a new
+// identity and sets fresh.
+func loadIdentity(cfg *Config) (id identity, fresh bool, err error) {
 	format, err := os.ReadFile(filepath.Join(cfg.DataDir, formatFile))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		id, err = newIdentity(cfg)
 		return id, true, err
 	case err != nil:
-		return identity{}, false, fmt.Errorf("read the data folder of server %s: %w", cfg.ID, err)
+		return identity{}, false, fmt.Errorf("read the data directory of server %s: %w", cfg.ID, err)
 	}
 	if err := checkFormat(cfg.DataDir, string(format)); err != nil {
 		return identity{}, false, err
@@ -74,15 +74,15 @@ func inspect(cfg *Config) (id identity, fresh bool, err error) {
 		return identity{}, false, err
 	}
 	if id.Server != cfg.ID {
-		return identity{}, false, fmt.Errorf("the data folder %s belongs to server %s, not to %s: start %s with its own folder",
+		return identity{}, false, fmt.Errorf("the data directory %s belongs to server %s, not to %s: start %s with its own directory",
 			cfg.DataDir, id.Server, cfg.ID, cfg.ID)
 	}
 	if cfg.Cluster != "" && id.Cluster != "" && cfg.Cluster != id.Cluster {
-		return identity{}, false, fmt.Errorf("the data folder %s belongs to cluster %s, not to %s: name the right cluster or the right folder",
+		return identity{}, false, fmt.Errorf("the data directory %s belongs to cluster %s, not to %s: correct the cluster id or the path",
 			cfg.DataDir, id.Cluster, cfg.Cluster)
 	}
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, databaseFile)); id.Begun && errors.Is(err, fs.ErrNotExist) {
-		return identity{}, false, fmt.Errorf("the data folder %s has lost its log file %s: %s", cfg.DataDir, databaseFile, repairRejoin)
+		return identity{}, false, fmt.Errorf("the data directory %s has lost its log file %s: %s", cfg.DataDir, databaseFile, repairRejoin)
 	}
 	if id.Cluster == "" {
 		id.Cluster = cfg.Cluster
@@ -98,15 +98,15 @@ func checkFormat(dir, format string) error {
 		dir, strings.TrimSpace(format))
 }
 
-// newIdentity is for a folder that has no FORMAT file. A log that is there all the same is not overwritten.
+// newIdentity creates an identity for a directory without a FORMAT file. It fails if the directory holds a log.
 func newIdentity(cfg *Config) (identity, error) {
 	_, err := os.Stat(filepath.Join(cfg.DataDir, databaseFile))
 	if err == nil {
-		return identity{}, fmt.Errorf("the data folder %s holds %s but no %s file: it is damaged; %s",
+		return identity{}, fmt.Errorf("the data directory %s holds %s but no %s file: it is damaged; %s",
 			cfg.DataDir, databaseFile, formatFile, repairRejoin)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		return identity{}, fmt.Errorf("read the data folder of server %s: %w", cfg.ID, err)
+		return identity{}, fmt.Errorf("read the data directory of server %s: %w", cfg.ID, err)
 	}
 	return identity{Server: cfg.ID, Cluster: cfg.Cluster, Folder: randomID(), Joiner: cfg.Join}, nil
 }
@@ -123,17 +123,17 @@ func readIdentity(path string) (identity, error) {
 	return id, nil
 }
 
-// randomID draws 96 random bits; the system's source does not fail.
+// randomID returns 96 random bits in hex.
 func randomID() string {
 	var b [12]byte
 	_, _ = rand.Read(b[:]) // never returns an error
 	return hex.EncodeToString(b[:])
 }
 
-// prepare makes the folder of a new server. The format file comes last: without it there is no folder.
-func prepare(dir string, id identity) error {
-	if err := os.MkdirAll(filepath.Join(dir, snapshotsDir), folderMode); err != nil {
-		return fmt.Errorf("make the data folder: %w", err)
+// initDataDir creates a data directory. FORMAT is written last, to mark it as complete.
+func initDataDir(dir string, id identity) error {
+	if err := os.MkdirAll(filepath.Join(dir, snapshotsDir), dirMode); err != nil {
+		return fmt.Errorf("create the data directory: %w", err)
 	}
 	if err := writeIdentity(dir, id); err != nil {
 		return err
@@ -153,7 +153,7 @@ func writeIdentity(dir string, id identity) error {
 	return writeFile(filepath.Join(dir, identityFile), append(data, '\n'))
 }
 
-// writeFile replaces a file so that after a crash it is either the old one or the new one.
+// writeFile replaces a file atomically and durably.
 func writeFile(path string, data []byte) (err error) {
 	tmp := path + ".tmp"
 	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, fileMode)
@@ -184,8 +184,8 @@ func syncDir(dir string) error {
 	return nil
 }
 
-// holder says who has the folder open, as far as the pid file tells.
-func holder(dir string) string {
+// lockHolder describes the process that has the directory open, according to the pid file.
+func lockHolder(dir string) string {
 	pid, err := os.ReadFile(filepath.Join(dir, pidFile))
 	if err != nil || len(pid) == 0 {
 		return "another process"

@@ -9,21 +9,21 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// registry is the identity of this server in use: what it says of itself, and whom it knows.
-type registry struct {
+// identityStore holds this server's identity, including the directory ids of its peers, and persists changes to it.
+type identityStore struct {
 	dir string
 
 	mu sync.Mutex
 	id identity
 }
 
-func (g *registry) self() hello {
+func (g *identityStore) self() hello {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return hello{Cluster: g.id.Cluster, Server: g.id.Server, Folder: g.id.Folder, helloExtension: helloExtension{Lineage: g.id.Lineage}}
 }
 
-func (g *registry) stored() identity {
+func (g *identityStore) stored() identity {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.id
@@ -34,27 +34,27 @@ func lostDirectory(id fsm.ServerID) error {
 }
 
 // adopt stores the cluster that accepted a joiner. Peers met in another lineage may since have reused their ids.
-func (g *registry) adopt(cluster string, l lineage) error {
+func (g *identityStore) adopt(cluster string, l lineage) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.id.Cluster == cluster && g.id.Lineage == l {
 		return nil
 	}
-	return g.remember(func(id *identity) { id.Cluster, id.Lineage, id.Peers = cluster, l, nil })
+	return g.update(func(id *identity) { id.Cluster, id.Lineage, id.Peers = cluster, l, nil })
 }
 
-// meet refuses servers of other clusters, servers that are not who was dialled, and servers that came back under their
-// old id with another data folder: they have forgotten what they voted for and acknowledged.
-func (g *registry) meet(other hello, expect fsm.ServerID) error {
+// checkPeer rejects a peer that belongs to another cluster, is not the server that was dialed, or has returned under its old
+// id with a new data directory and so has lost its votes and acknowledged entries. It records a new peer's directory id.
+func (g *identityStore) checkPeer(other hello, expect fsm.ServerID) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
 	case other.Cluster != "" && g.id.Cluster != "" && other.Cluster != g.id.Cluster:
-		return fmt.Errorf("server %s is of cluster %s and server %s of cluster %s", other.Server, other.Cluster, g.id.Server, g.id.Cluster)
+		return fmt.Errorf("server %s is in cluster %s but server %s is in cluster %s", other.Server, other.Cluster, g.id.Server, g.id.Cluster)
 	case g.id.Joiner && g.id.Cluster == "":
 		return fmt.Errorf("server %s has not joined a cluster yet", g.id.Server)
 	case other.Server == "" || other.Folder == "":
-		return errors.New("the other server does not say who it is")
+		return errors.New("the peer sent no server id or directory id")
 	case expect != "" && other.Server != expect:
 		return fmt.Errorf("the address belongs to server %s, not to %s", other.Server, expect)
 	case other.Server == g.id.Server:
@@ -67,21 +67,21 @@ func (g *registry) meet(other hello, expect fsm.ServerID) error {
 	if met {
 		return nil
 	}
-	return g.remember(func(id *identity) { id.Peers[other.Server] = other.Folder })
+	return g.update(func(id *identity) { id.Peers[other.Server] = other.Folder })
 }
 
-// joined notes the cluster that the log names.
-func (g *registry) joined(cluster string) error {
+// setCluster stores the cluster id found in the log.
+func (g *identityStore) setCluster(cluster string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.id.Cluster == cluster {
 		return nil
 	}
-	return g.remember(func(id *identity) { id.Cluster = cluster })
+	return g.update(func(id *identity) { id.Cluster = cluster })
 }
 
-// remember changes the identity on disk first. Requires g.mu.
-func (g *registry) remember(change func(*identity)) error {
+// update persists a change before making it visible. Requires g.mu.
+func (g *identityStore) update(change func(*identity)) error {
 	next := g.id
 	next.Peers = make(map[fsm.ServerID]string, len(g.id.Peers)+1)
 	maps.Copy(next.Peers, g.id.Peers)
@@ -95,26 +95,26 @@ func (g *registry) remember(change func(*identity)) error {
 	return nil
 }
 
-func (g *registry) begun() bool {
+func (g *identityStore) hasLog() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.id.Begun
 }
 
-// begin notes that the folder holds a log. It also writes what the configuration added to the identity.
-func (g *registry) begin() error {
+// markHasLog records that the directory holds a log. This also persists a cluster id that came from the configuration.
+func (g *identityStore) markHasLog() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.remember(func(id *identity) { id.Begun = true })
+	return g.update(func(id *identity) { id.Begun = true })
 }
 
 // initialLevel returns the cluster's initial feature level. It first stores the level seen in the log, if any, because
 // that entry may be compacted before the last voter announces itself.
-func (g *registry) initialLevel(seen uint32) (uint32, error) {
+func (g *identityStore) initialLevel(seen uint32) (uint32, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if seen <= g.id.InitialLevel {
 		return g.id.InitialLevel, nil
 	}
-	return seen, g.remember(func(id *identity) { id.InitialLevel = seen })
+	return seen, g.update(func(id *identity) { id.InitialLevel = seen })
 }
