@@ -7,234 +7,234 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// kind says what an action is.
+// kind is the type of an action.
 type kind uint8
 
-// What can happen. The operands of an action stand behind its kind: D a dispatcher and T a table by rank, N a node, O a
-// running operator by rank. Everything up to lastCommand is a command of the log.
+// The action kinds, with their operands: N is a node; D, T and O are a dispatcher, table and operator by rank; B is an index
+// into World.Events; "1:" describes a flag. Kinds up to lastCommand are log commands.
 const (
 	doAdd          kind = iota + 1 // D N
-	doMove                         // D N: from whoever owns it
+	doMove                         // D N: from any owner
 	doMoveFrom                     // D N N: from the first to the second
-	doMoveNowhere                  // D N: it must be absent
+	doMoveNowhere                  // D N: requires D to be absent
 	doRemove                       // D
-	doSplit                        // D cell target: at the start of the cell, the first child on the node before target, if any
+	doSplit                        // D cell target: split at the cell's start; the first child goes to node target-1, if target > 0
 	doMerge                        // D D
 	doCancel                       // O
 	doRegister                     // N
 	doFence                        // N
 	doExpire                       // N
 	doGoodbye                      // N
-	doSucceed                      // N, 1: the leader has waited: a process that holds the lock of the one that has ended registers
-	doExited                       // N, 1: the leader has waited: the parent of the process has seen it end
+	doSucceed                      // N, 1: the leader has waited. A successor that holds the exited process's lock registers
+	doExited                       // N, 1: the leader has waited. The parent process reports the exit
 	doStartDrain                   // N
 	doClearDrain                   // N
 	doConfirmDrain                 // N
 	doPause
 	doResume
-	doAddTable  // number of a table that the world may add
-	doDropTable // T
-	doDecide    // event decision
-	doAdvance   // stop: raise the watermark
-	doSay       // D event what: a word of its node about its placement
-	doSayAll    // N event what: of everything that the node runs
-	doTick      // N, 1: its ack arrives: a tick names its incarnation
-	doRestore   // restores before: a new life begins with this state, a backup
-	doWait      // time passes until things may be placed in the new life
-	doReport    // D what position: of its node, about its placement; a stop of the track from 1, 0 for none
+	doAddTable      // index into World.Tables
+	doDropTable     // T
+	doDecide        // B decision
+	doAdvance       // track index: advance the watermark
+	doBarrierReport // D B status: barrier report for one placement
+	doBarrierAll    // N B status: barrier report for the node's whole running set
+	doTick          // N, 1: the ack is delivered. A tick names the incarnation
+	doRestore       // number of earlier restores: begin a new generation from this state
+	doWait          // tick until the hold after a restore ends
+	doReport        // D status position: placement report; position is a track index + 1, or 0 for none
 
 	// Stale input, which must change nothing.
-	doReportStale  // N: everything it could say of placements that are not current, or not its own
-	doReportEnded  // N: everything it could say of its own placements, by an earlier incarnation
-	doSayStale     // N: everything it could say of events for placements that are not current, or not its own
-	doAdvanceStale // stop: raise the watermark on the word of other sets than those that run
+	doReportStale  // N: every report for old epochs and for other nodes' placements
+	doReportEnded  // N: every report from an earlier incarnation
+	doBarrierStale // N: every barrier report for old epochs and for other nodes' placements
+	doAdvanceStale // track index: advance the watermark with wrong running-set hashes
 	doExpireLate   // N: expecting an older tick than the last
-	doSucceedLate  // N: over an older incarnation than the newest
+	doSucceedLate  // N: succeeding an old incarnation
 	doSucceedCopy  // N: with the lock of another file
-	doExitedLate   // N: of an older incarnation than the newest
+	doExitedLate   // N: reporting the exit of an old incarnation
 	doTickEnded    // N: naming an incarnation that is not live
 	doExpect       // D N: an add that expects another epoch
-	doRepeat       // one of the menu by rank, under a request id, twice
+	doRepeat       // index into fsmState.commands: send it twice with one request id
 
-	// What nodes do between commands. The second operand is a record of the node by rank.
-	nodeStarts   // N R: obeys a start
-	nodeToldStop // N R: obeys a stop of what it does not hold
-	nodeBuilt    // N R: it runs
-	nodeFails    // N R: its start has failed
-	nodeStops    // N R, 1: the stop report has the position: it has stopped, by itself or as ordered
-	nodeAcked    // N R: hears that its report has been counted
-	nodeMoves    // N R: it writes on, up to the next stop of the track
-	nodeBegins   // N R: it obeys the order to write an event
-	nodeWrites   // N R: the event is downstream
-	nodeUnsure   // N R, 1: the event is downstream, 0: it is not; the node cannot know
-	nodePasses   // N R: it obeys the order to pass an event
-	nodeGoesOn   // N R: it hears that its written or passed has been counted, and leaves the event behind
-	nodeLate     // N: its lease is over for now: it pauses
-	askExpire    // N: the leader has waited long enough for it, and proposes to expire it
-	nodeExits    // N: its process ends
-	nodeLands    // N: what an ended process has sent has taken effect, or never will
-	nodeRevived  // N: an earlier process of the name gets an ack that it should not
-	nodeFenced   // N, 1: what it was writing gets downstream: its lease is over; it runs nothing any more
+	// Local steps of nodes. R is an index into node.records.
+	nodeStarts    // N R: executes a start order
+	nodeToldStop  // N R: executes a stop order for a placement that it never started
+	nodeBuilt     // N R: the start succeeds
+	nodeFails     // N R: the start fails
+	nodeStops     // N R, 1: the report includes the position. Stops, spontaneously or as ordered
+	nodeAcked     // N R: receives the ack of its final report
+	nodeAdvances  // N R: writes rows up to the next track position
+	nodeBegins    // N R: begins to write a barrier
+	nodeWrites    // N R: the barrier reaches the sink
+	nodeUnsure    // N R, 1: the barrier reached the sink. The node does not learn the outcome
+	nodePasses    // N R: executes an order to pass a barrier
+	nodeUnblocks  // N R: receives the ack of its written or passed report, and continues
+	nodeLapses    // N: the lease lapses and the node pauses
+	proposeExpiry // N: the leader has waited out the lease and proposes the expiry
+	nodeExits     // N: the process exits
+	nodeLands     // N: an exited process's in-flight writes take effect or are lost
+	nodeRevived   // N: an earlier incarnation wrongly receives an ack
+	nodeFenced    // N, 1: an in-flight barrier write reaches the sink. The node loses its lease and stops all work
 
-	// What happens to the cluster as a whole.
+	// Cluster-wide steps.
 	takeBackup
-	useBackup // the cluster goes on from the backup; every process of before may still run
+	useBackup // restore the backup; all earlier processes may still be running
 )
 
 const lastCommand = doRepeat
 
-// action is something that can happen in a standing.
+// action is a transition label: a kind and up to three operands.
 type action struct {
 	kind    kind
 	a, b, c uint8
 }
 
-// stale says whether the action must change nothing.
+// stale reports whether the action must change nothing.
 func (a action) stale() bool { return a.kind >= doReportStale && a.kind <= lastCommand }
 
-// ask is a command together with the words for it in a script.
-type ask struct {
+// scriptedCommand is a command and its line in a scenario script.
+type scriptedCommand struct {
 	command fsm.Command
 	line    string
 	request fsm.RequestID
-	// times is how often the command stands in its entry; zero for once.
+	// times is the number of copies of the command in its entry; zero means one.
 	times int
 }
 
-// ask builds the command of an action, in the numbers of sh.
-func (w *World) ask(sh *shape, a action) ask {
+// build returns the command for an action, using the ids and epochs of sh.
+func (w *World) build(sh *shape, a action) scriptedCommand {
 	//exhaustive:ignore
 	switch a.kind {
 	case doAdd, doMove, doMoveFrom, doMoveNowhere, doRemove, doExpect:
-		return w.askOperator(sh, a)
+		return w.buildOperator(sh, a)
 	case doRepeat:
-		again := w.ask(sh, w.menu(sh)[a.a])
+		again := w.build(sh, w.commands(sh)[a.a])
 		again.request, again.line = "again", "req=again times=2 "+again.line
 		return again
 	case doCancel:
 		id := sh.ops[a.a].ID
-		return ask{command: &fsm.CancelOperator{Op: id}, line: "cancel " + id.String()}
+		return scriptedCommand{command: &fsm.CancelOperator{Op: id}, line: "cancel " + id.String()}
 	case doSplit:
-		return w.askSplit(sh, a)
+		return w.buildSplit(sh, a)
 	case doMerge:
 		one, two := sh.rows[a.a].ID, sh.rows[a.b].ID
-		return ask{
+		return scriptedCommand{
 			command: &fsm.AdmitOperator{Op: fsm.OpMerge, Sources: []fsm.DispatcherID{one, two}},
-			line:    fmt.Sprintf("merge %s,%s", dispatcherWord(one), dispatcherWord(two)),
+			line:    fmt.Sprintf("merge %s,%s", dispatcherName(one), dispatcherName(two)),
 		}
-	case doSay:
-		return w.askSay(sh, a)
-	case doSayAll:
-		return w.askSayAll(sh, a)
-	case doSayStale:
-		return w.askSayStale(sh, a)
+	case doBarrierReport:
+		return w.buildBarrierReport(sh, a)
+	case doBarrierAll:
+		return w.buildBarrierReportAll(sh, a)
+	case doBarrierStale:
+		return w.buildStaleBarrierReports(sh, a)
 	case doDecide:
-		return w.askDecide(sh, a)
+		return w.buildDecide(sh, a)
 	case doRestore:
-		return askRestore(sh, a)
+		return buildRestore(sh, a)
 	case doWait:
-		return askWait()
+		return buildWait()
 	case doAdvance, doAdvanceStale:
-		return w.askAdvance(sh, a)
+		return w.buildAdvance(sh, a)
 	case doSucceed, doExited, doSucceedLate, doSucceedCopy, doExitedLate:
-		return w.askExit(sh, a)
+		return w.buildExit(sh, a)
 	case doRegister, doFence, doExpire, doExpireLate, doGoodbye, doTick, doTickEnded, doStartDrain, doClearDrain, doConfirmDrain:
-		return askNode(sh, a)
+		return buildNode(sh, a)
 	case doPause:
-		return ask{command: &fsm.PauseChangefeed{Name: feedName}, line: "pause " + feedName}
+		return scriptedCommand{command: &fsm.PauseChangefeed{Name: feedName}, line: "pause " + feedName}
 	case doResume:
-		return ask{command: &fsm.ResumeChangefeed{Name: feedName}, line: "resume " + feedName}
+		return scriptedCommand{command: &fsm.ResumeChangefeed{Name: feedName}, line: "resume " + feedName}
 	case doAddTable:
-		return askAddTable(w.Tables[a.a])
+		return buildAddTable(w.Tables[a.a])
 	case doDropTable:
 		t := &sh.tabs[a.a]
 		ref := fsm.TableRef{Schema: t.Schema, Name: t.Name}
-		return ask{
+		return scriptedCommand{
 			command: &fsm.DropTables{Changefeed: feedName, Tables: []fsm.TableRef{ref}},
 			line:    "drop-tables " + feedName + " table=" + ref.String(),
 		}
 	default:
-		return w.askReport(sh, a)
+		return w.buildReport(sh, a)
 	}
 }
 
-func (w *World) askOperator(sh *shape, a action) ask {
+func (w *World) buildOperator(sh *shape, a action) scriptedCommand {
 	row, to := &sh.rows[a.a], nodeName(int(a.b))
 	m := &fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: row.ID, To: to}
-	d := dispatcherWord(row.ID)
+	d := dispatcherName(row.ID)
 	//exhaustive:ignore
 	switch a.kind {
 	case doMove:
 		m.FromAny = true
-		return ask{command: m, line: fmt.Sprintf("move %s from=* to=%s", d, to)}
+		return scriptedCommand{command: m, line: fmt.Sprintf("move %s from=* to=%s", d, to)}
 	case doMoveFrom:
 		m.From, m.To = to, nodeName(int(a.c))
-		return ask{command: m, line: fmt.Sprintf("move %s from=%s to=%s", d, m.From, m.To)}
+		return scriptedCommand{command: m, line: fmt.Sprintf("move %s from=%s to=%s", d, m.From, m.To)}
 	case doMoveNowhere:
-		return ask{command: m, line: fmt.Sprintf("move %s to=%s", d, to)}
+		return scriptedCommand{command: m, line: fmt.Sprintf("move %s to=%s", d, to)}
 	case doRemove:
 		m.Op, m.To = fsm.OpRemove, ""
-		return ask{command: m, line: "remove " + d}
+		return scriptedCommand{command: m, line: "remove " + d}
 	case doExpect:
-		m.Op, m.ExpectEpoch = fsm.OpAdd, sh.old(row)
-		return ask{command: m, line: fmt.Sprintf("add %s %s epoch=%s", d, to, m.ExpectEpoch)}
+		m.Op, m.ExpectEpoch = fsm.OpAdd, sh.staleEpoch(row)
+		return scriptedCommand{command: m, line: fmt.Sprintf("add %s %s epoch=%s", d, to, m.ExpectEpoch)}
 	default:
 		m.Op = fsm.OpAdd
-		return ask{command: m, line: fmt.Sprintf("add %s %s", d, to)}
+		return scriptedCommand{command: m, line: fmt.Sprintf("add %s %s", d, to)}
 	}
 }
 
-func (w *World) askSplit(sh *shape, a action) ask {
+func (w *World) buildSplit(sh *shape, a action) scriptedCommand {
 	row, at := &sh.rows[a.a], w.Cells[a.b].span.Start
 	m := &fsm.AdmitOperator{
 		Op: fsm.OpSplit, Dispatcher: row.ID, Spans: []fsm.Span{{Start: row.Span.Start, End: at}, {Start: at, End: row.Span.End}},
 	}
-	line := fmt.Sprintf("split %s at=%s", dispatcherWord(row.ID), at)
+	line := fmt.Sprintf("split %s at=%s", dispatcherName(row.ID), at)
 	if a.c > 0 {
 		m.Targets = []fsm.NodeName{nodeName(int(a.c - 1)), ""}
 		line += fmt.Sprintf(" targets=%s,-", m.Targets[0])
 	}
-	return ask{command: m, line: line}
+	return scriptedCommand{command: m, line: line}
 }
 
-func askNode(sh *shape, a action) ask {
+func buildNode(sh *shape, a action) scriptedCommand {
 	n, name := &sh.nodes[a.a], nodeName(int(a.a))
 	//exhaustive:ignore
 	switch a.kind {
 	case doRegister:
-		return ask{command: registration(name), line: "register " + string(name)}
+		return scriptedCommand{command: registration(name), line: "register " + string(name)}
 	case doFence:
-		return ask{command: &fsm.FenceNode{Node: name}, line: "fence " + string(name)}
+		return scriptedCommand{command: &fsm.FenceNode{Node: name}, line: "fence " + string(name)}
 	case doStartDrain:
-		return ask{command: &fsm.StartDrain{Node: name}, line: "start-drain " + string(name)}
+		return scriptedCommand{command: &fsm.StartDrain{Node: name}, line: "start-drain " + string(name)}
 	case doClearDrain:
-		return ask{command: &fsm.ClearDrain{Node: name}, line: "clear-drain " + string(name)}
+		return scriptedCommand{command: &fsm.ClearDrain{Node: name}, line: "clear-drain " + string(name)}
 	case doConfirmDrain:
 		m := &fsm.ConfirmDrain{Node: name, Incarnation: n.incarnation}
-		return ask{command: m, line: "confirm-drain " + string(name)}
+		return scriptedCommand{command: m, line: "confirm-drain " + string(name)}
 	case doGoodbye:
-		return ask{command: &fsm.Goodbye{Node: name, Incarnation: n.incarnation}, line: "goodbye " + string(name)}
+		return scriptedCommand{command: &fsm.Goodbye{Node: name, Incarnation: n.incarnation}, line: "goodbye " + string(name)}
 	case doTick, doTickEnded:
 		t := &fsm.Tick{ElapsedMS: 100, Base: n.incarnation, Bits: []byte{1}}
-		return ask{command: t, line: fmt.Sprintf("tick base=%s bits=1", n.incarnation)}
+		return scriptedCommand{command: t, line: fmt.Sprintf("tick base=%s bits=1", n.incarnation)}
 	case doExpireLate:
 		m := &fsm.ExpireNode{Node: name, Incarnation: n.incarnation, ExpectTick: n.lastTick - 1}
-		return ask{command: m, line: fmt.Sprintf("expire %s expect=%d", name, m.ExpectTick)}
+		return scriptedCommand{command: m, line: fmt.Sprintf("expire %s expect=%d", name, m.ExpectTick)}
 	default:
 		m := &fsm.ExpireNode{Node: name, Incarnation: n.incarnation, ExpectTick: n.lastTick}
-		return ask{command: m, line: "expire " + string(name)}
+		return scriptedCommand{command: m, line: "expire " + string(name)}
 	}
 }
 
-// askExit is the word that a node's process has ended: its successor's, or its parent's.
-func (w *World) askExit(sh *shape, a action) ask {
+// buildExit builds the report that a node's process has exited, from its successor or its parent.
+func (w *World) buildExit(sh *shape, a action) scriptedCommand {
 	name := nodeName(int(a.a))
 	exit := fsm.Exit{Incarnation: sh.nodes[a.a].incarnation, WaitedMS: uint32(a.b) * w.MaxWriteMS}
 	if a.kind == doSucceedLate || a.kind == doExitedLate {
 		exit = fsm.Exit{Incarnation: exit.Incarnation - 1, WaitedMS: w.MaxWriteMS}
 	}
 	if a.kind == doExited || a.kind == doExitedLate {
-		return ask{
+		return scriptedCommand{
 			command: &fsm.ReportExit{Node: name, BootID: registration(name).BootID, Exit: exit},
 			line:    fmt.Sprintf("exited %s#%s waited=%d", name, exit.Incarnation, exit.WaitedMS),
 		}
@@ -246,34 +246,34 @@ func (w *World) askExit(sh *shape, a action) ask {
 		m.LockInode++
 		line += fmt.Sprintf(" inode=%d", m.LockInode)
 	}
-	return ask{command: m, line: line}
+	return scriptedCommand{command: m, line: line}
 }
 
-// registration is what `register NODE` of a script means.
+// registration returns the command that `register NODE` produces in a script.
 func registration(name fsm.NodeName) *fsm.RegisterNode {
 	return &fsm.RegisterNode{
 		Node: name, LeaseMS: 2000, ClockClass: 1, Protocol: 1, BootID: "boot-of-" + string(name), LockDevice: 1, LockInode: 1,
 	}
 }
 
-func askAddTable(t fsm.TableSpec) ask {
-	return ask{
+func buildAddTable(t fsm.TableSpec) scriptedCommand {
+	return scriptedCommand{
 		command: &fsm.AddTables{Changefeed: feedName, Tables: []fsm.TableSpec{t}},
-		line:    "add-tables " + feedName + tableWords(t),
+		line:    "add-tables " + feedName + tableArgs(t),
 	}
 }
 
-func tableWords(t fsm.TableSpec) string {
-	words := " table=" + fsm.TableRef{Schema: t.Schema, Name: t.Name}.String()
+func tableArgs(t fsm.TableSpec) string {
+	parts := " table=" + fsm.TableRef{Schema: t.Schema, Name: t.Name}.String()
 	if len(t.SplitKeys) > 0 {
-		words += " split=" + strings.Join(t.SplitKeys, ",")
+		parts += " split=" + strings.Join(t.SplitKeys, ",")
 	}
-	return words
+	return parts
 }
 
-func (w *World) askReport(sh *shape, a action) ask {
+func (w *World) buildReport(sh *shape, a action) scriptedCommand {
 	if a.kind != doReport {
-		return askStale(sh, a)
+		return buildStaleReports(sh, a)
 	}
 	row := &sh.rows[a.a]
 	r := fsm.PlacementReport{
@@ -285,23 +285,23 @@ func (w *World) askReport(sh *shape, a action) ask {
 	return reportOf(nodeName(row.node), row.Incarnation, r)
 }
 
-func reportOf(node fsm.NodeName, inc fsm.Incarnation, reports ...fsm.PlacementReport) ask {
-	words := []string{fmt.Sprintf("report %s#%s", node, inc)}
+func reportOf(node fsm.NodeName, inc fsm.Incarnation, reports ...fsm.PlacementReport) scriptedCommand {
+	parts := []string{fmt.Sprintf("report %s#%s", node, inc)}
 	for i := range reports {
 		r := &reports[i]
-		word := fmt.Sprintf("%s %s@%s", r.What, dispatcherWord(r.Dispatcher), r.Epoch)
+		word := fmt.Sprintf("%s %s@%s", r.What, dispatcherName(r.Dispatcher), r.Epoch)
 		if r.HasPosition {
 			word += ":" + r.Position.String()
 		}
-		words = append(words, word)
+		parts = append(parts, word)
 	}
-	return ask{
-		command: &fsm.ReportPlacements{Node: node, Incarnation: inc, Reports: reports}, line: strings.Join(words, " "),
+	return scriptedCommand{
+		command: &fsm.ReportPlacements{Node: node, Incarnation: inc, Reports: reports}, line: strings.Join(parts, " "),
 	}
 }
 
-// askStale is everything at once that a node must not be believed.
-func askStale(sh *shape, a action) ask {
+// buildStaleReports builds one command with every placement report from a node that must be ignored.
+func buildStaleReports(sh *shape, a action) scriptedCommand {
 	n := &sh.nodes[a.a]
 	inc := n.incarnation
 	if a.kind == doReportEnded {
@@ -310,7 +310,7 @@ func askStale(sh *shape, a action) ask {
 	var all []fsm.PlacementReport
 	for d := range sh.rows {
 		row := &sh.rows[d]
-		pairs := []fsm.Epoch{sh.old(row)}
+		pairs := []fsm.Epoch{sh.staleEpoch(row)}
 		if row.placed() && (a.kind == doReportEnded || row.node != int(a.a)) {
 			pairs = append(pairs, row.Epoch)
 		}
@@ -326,12 +326,12 @@ func askStale(sh *shape, a action) ask {
 	return reportOf(nodeName(int(a.a)), inc, all...)
 }
 
-// old is an epoch of the dispatcher that is not its present one.
-func (sh *shape) old(row *rowShape) fsm.Epoch {
+// staleEpoch returns an epoch other than the dispatcher's current one.
+func (sh *shape) staleEpoch(row *rowShape) fsm.Epoch {
 	if row.earlier != 0 {
 		return row.earlier
 	}
 	return fsm.Epoch(uint64(sh.meta.Generation) << fsm.SequenceBits)
 }
 
-func dispatcherWord(id fsm.DispatcherID) string { return fmt.Sprintf("d%d", id) }
+func dispatcherName(id fsm.DispatcherID) string { return fmt.Sprintf("d%d", id) }

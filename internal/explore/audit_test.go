@@ -17,9 +17,8 @@ var (
 	auditWalks = flag.Int("explore.walks", 30, "random walks of the audit in each world")
 )
 
-// The explorer applies each command once to each state that it can tell apart, and takes what came of it for every state
-// that looks the same. Long random walks through real states, in their real numbers and through the log's bytes, must come
-// to the same verdict and the same look at every step.
+// The model checker memoizes each command's result per equivalence class. Long random walks on real states, with real ids
+// and encoded entries, must produce the same verdict and shape at every step.
 func TestAuditRememberedSteps(t *testing.T) {
 	seed := *auditSeed
 	if seed == 0 {
@@ -43,7 +42,7 @@ func TestAuditRememberedSteps(t *testing.T) {
 // auditLength bounds a walk.
 const auditLength = 150
 
-// audit takes one walk beside the remembered steps, and returns how many commands it compared.
+// audit compares one random walk with the memoized edges, and returns the number of commands compared.
 func audit(t *testing.T, m *machine, r *rand.Rand) int {
 	t.Helper()
 	w := m.world
@@ -74,11 +73,11 @@ func audit(t *testing.T, m *machine, r *rand.Rand) int {
 			kept = real.Fork()
 		case useBackup:
 			real = kept.Fork()
-			require.Equal(t, fsm.Accepted, through(t, real, w.ask(w.shapeOf(real), action{kind: doRestore, a: now.restored})).Reason)
+			require.Equal(t, fsm.Accepted, through(t, real, w.build(w.shapeOf(real), action{kind: doRestore, a: now.restored})).Reason)
 			require.Equal(t, canonOf(next.at.shape), canonOf(w.shapeOf(real)), "after a restore")
 		}
 		if e != nil {
-			v = through(t, real, w.ask(w.shapeOf(real), a))
+			v = through(t, real, w.build(w.shapeOf(real), a))
 			compared++
 			require.Equal(t, e.verdict, v.Reason)
 			require.Len(t, v.Reports, len(e.reports))
@@ -91,24 +90,24 @@ func audit(t *testing.T, m *machine, r *rand.Rand) int {
 		switch {
 		case moved:
 			now = next
-		case e != nil && !e.still:
-			return compared // the real state has left the world
+		case e != nil && !e.unchanged:
+			return compared // the real state exceeds the world's bounds
 		}
 	}
 	return compared
 }
 
-// numbers says in which life of the cluster a number was first in use.
+// numbers maps each epoch and incarnation to the restore in which it was first used.
 type numbers map[uint64]uint8
 
-// check fails if a node lives, or a dispatcher is placed, under a number of another life.
+// check fails if a live node or a placement reuses a number from another generation.
 func (n numbers) check(t *testing.T, sh *shape, life uint8) {
 	t.Helper()
 	use := func(number uint64, what string) {
 		if _, known := n[number]; !known {
 			n[number] = life
 		}
-		require.Equal(t, n[number], life, "%s %s is issued in two lives", what, fsm.Epoch(number))
+		require.Equal(t, n[number], life, "%s %s is issued in two generations", what, fsm.Epoch(number))
 	}
 	for i := range sh.nodes {
 		if live(sh.nodes[i].status) {
@@ -122,8 +121,8 @@ func (n numbers) check(t *testing.T, sh *shape, life uint8) {
 	}
 }
 
-// through applies a command as a server does, by way of the bytes of the log.
-func through(t *testing.T, s *fsm.State, request ask) fsm.Verdict {
+// through encodes, decodes and applies a command, as a server does.
+func through(t *testing.T, s *fsm.State, request scriptedCommand) fsm.Verdict {
 	t.Helper()
 	meta := s.Meta()
 	proposals := slices.Repeat([]fsm.Proposal{{Term: meta.Term, Command: request.command, Request: request.request}}, max(request.times, 1))

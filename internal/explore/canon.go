@@ -2,8 +2,8 @@ package explore
 
 import "github.com/weir-project/weir/fsm"
 
-// canon writes a shape down without its numbers. A test lists, field by field of every row, what it takes over and why it
-// leaves out the rest, so that a new field is not forgotten.
+// canon is the canonical encoding of a shape, without ids, epochs or indexes. A test lists every row field as either encoded
+// or omitted for a stated reason, so that a new field cannot be overlooked.
 type canon []byte
 
 func (c *canon) num(v int)   { *c = append(*c, byte(v)) }
@@ -30,7 +30,7 @@ func canonOf(sh *shape) []byte {
 	for i := range sh.nodes {
 		c.node(&sh.nodes[i])
 	}
-	c.bool(sh.waits)
+	c.bool(sh.onHold)
 	c.num(len(sh.feeds))
 	for i := range sh.feeds {
 		c.feed(sh, &sh.feeds[i])
@@ -43,7 +43,7 @@ func canonOf(sh *shape) []byte {
 	for i := range sh.ops {
 		c.operator(sh, &sh.ops[i])
 	}
-	for _, barriers := range [...][]fsm.Barrier{sh.open, sh.over} {
+	for _, barriers := range [...][]fsm.Barrier{sh.open, sh.finished} {
 		c.num(len(barriers))
 		for i := range barriers {
 			c.barrier(sh, &barriers[i])
@@ -83,8 +83,8 @@ func (c *canon) table(t *tableShape) {
 func (c *canon) operator(sh *shape, op *fsm.Operator) {
 	c.num(int(op.Kind))
 	c.num(sh.rank(op.Dispatcher))
-	c.life(sh, op.From, op.FromIncarnation)
-	c.life(sh, op.To, op.ToIncarnation)
+	c.incarnation(sh, op.From, op.FromIncarnation)
+	c.incarnation(sh, op.To, op.ToIncarnation)
 	c.bool(op.Moved)
 	c.bool(op.Aborting)
 	c.bool(op.Drop)
@@ -96,7 +96,7 @@ func (c *canon) operator(sh *shape, op *fsm.Operator) {
 	}
 	c.num(len(op.Targets))
 	for _, to := range op.Targets {
-		c.life(sh, to.Node, to.Incarnation)
+		c.incarnation(sh, to.Node, to.Incarnation)
 	}
 	c.num(len(op.Sources))
 	for _, id := range op.Sources {
@@ -104,7 +104,8 @@ func (c *canon) operator(sh *shape, op *fsm.Operator) {
 	}
 }
 
-// barrier: the number of a permission only tells it from earlier ones of the same event, whose holders have ended.
+// barrier omits the permission number, which only distinguishes the write permission from earlier ones whose holders are
+// gone.
 func (c *canon) barrier(sh *shape, b *fsm.Barrier) {
 	c.num(int(sh.feeds[0].Run - b.Key.Run))
 	c.position(b.Key.At)
@@ -122,8 +123,8 @@ func (c *canon) barrier(sh *shape, b *fsm.Barrier) {
 	}
 }
 
-// life of a node: whose it is, and whether it is the newest.
-func (c *canon) life(sh *shape, name fsm.NodeName, inc fsm.Incarnation) {
+// incarnation encodes an incarnation as its node and whether it is that node's latest.
+func (c *canon) incarnation(sh *shape, name fsm.NodeName, inc fsm.Incarnation) {
 	c.num(nodeIndex(name))
 	c.bool(inc != 0 && sh.nodeOf(inc) >= 0)
 }
@@ -141,7 +142,7 @@ func (c *canon) row(r *rowShape) {
 	c.num(r.op)
 }
 
-// rank is the place of a dispatcher in the order of ids, -1 if it is gone.
+// rank returns a dispatcher's index in id order, or -1 if it does not exist.
 func (sh *shape) rank(id fsm.DispatcherID) int {
 	for i := range sh.rows {
 		if sh.rows[i].ID == id {

@@ -9,9 +9,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Why a field of a row does not tell two states apart here.
+// Reasons to omit a field from the canonical encoding.
 const (
-	taken    = "" // it does
+	taken    = "" // not omitted
 	number   = "an absolute number; what it refers to counts"
 	when     = "a log index or a time: nothing is decided by it but deadlines, which no world reaches"
 	shown    = "only shown"
@@ -20,8 +20,8 @@ const (
 	follows  = "follows from fields that count"
 )
 
-// A field that is added to a row fails this test until somebody has decided whether it tells states apart. A wrong decision
-// is what TestAuditRememberedSteps looks for.
+// A new row field fails this test until it is classified as encoded or omitted. TestAuditRememberedSteps detects a wrong
+// omission.
 func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 	for _, c := range []struct {
 		row    any

@@ -1,38 +1,33 @@
-// Package explore walks through every state that small worlds can reach: the real state machine, and a model of the nodes
-// that obey it.
+// Package explore is a bounded model checker for the real state machine and a model of the nodes that execute its orders.
 //
-// It knows the state machine through its public API alone, and what nodes are allowed to do with orders. It must not know
-// transport, clocks, Raft, or how a node is built.
+// It uses only the public API of package fsm, and must not depend on transports, clocks, Raft or the node runtime.
 //
-// A [World] is a handful of nodes, tables and barriers, and the commands that may arrive. [Explore] applies every command
-// that can arrive next to every state that can be reached, breadth first: requests of users, reports of nodes (also late,
-// repeated and reordered ones), expiries, fences, and what nodes do between them.
+// A [World] is a model with a few nodes, tables and barriers and a set of enabled commands. [Explore] searches its reachable
+// states breadth first. The actions are user requests, node reports (including late, duplicate and reordered ones), expiries,
+// fencing, and the nodes' local steps.
 //
-// # How it is fast
+// # State space reduction
 //
-// A state of a world is a state of the state machine and the states of its nodes. Far more of the latter exist than of the
-// former. So each distinct state of the state machine is kept once (a [standing]), and each command is applied to it once,
-// by the real fsm.State.Apply on a fork; what came of it is remembered (an edge). The walk over whole states then costs no
-// more than arithmetic.
+// A global state combines a state machine state with the nodes' states, of which there are far more. Each distinct state
+// machine state is therefore interned (an [fsmState]). Each command is applied to it once, by fsm.State.Apply on a fork, and
+// the result is memoized (an [edge]).
 //
-// Two states of the state machine are the same here if they are equal after numbers have been replaced by their order:
-// epochs, operator ids, log indexes, time, and what is only remembered (history, ended operators, answers) do not count.
-// That this is right, that is, that no rule depends on what was left out, is itself tested: TestAuditRememberedSteps walks
-// long random paths through real states and compares each step with what is remembered.
+// Two state machine states are equivalent if they are equal after ids are replaced by their rank. Epochs, operator ids, log
+// indexes, time and retained history (placements, finished operators, cached responses) are ignored.
+// TestAuditRememberedSteps checks that this is sound, by comparing long random walks on real states with the memoized edges.
 //
-// # What the network may do
+// # Network model
 //
-// Each order that was ever right for a node can reach it at any later time, any number of times, in any order: two
-// sessions, one to a deposed leader, can do no worse. Of the marks that an order may carry the model takes the oldest,
-// since a node that has obeyed an older mark refuses less. Each report can enter the log at any time after it became true,
-// any number of times.
+// Any order that was ever valid for a node may be delivered at any later time, repeatedly and in any order. This subsumes a
+// second session to a deposed leader. An order carries the oldest [mark] possible, which makes the node reject the fewest
+// later orders. Any report may enter the log repeatedly, at any time after it became true.
 //
-// # Invariants
+// # Properties
 //
-//   - After every real transition: fsm.CheckInvariants, and what a single state cannot show: refusals change nothing,
-//     numbers are never issued twice, a placement ends only by the word of its node or by its node's end.
-//   - In every whole state: no key is written by two dispatchers at once.
-//   - From every whole state in which users and faults fall silent, everything that was begun can end.
+//   - Every state machine transition preserves fsm.CheckInvariants. Rejections change nothing, epochs are never reused, and
+//     a placement ends only by its node's report or with its node's incarnation.
+//   - In every global state, each key has at most one writer.
+//   - From every global state, all work in progress can finish once user requests and faults stop.
 //
-// A counter-example is printed as a script that `weir scenario run` plays.
+// A counterexample is printed as a script for `weir scenario run`.
 package explore

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The whole of the large worlds is `make explore`; here each must come to its end, or to this many states.
+// `make explore` searches the large worlds exhaustively; this test stops at a state limit.
 var statesOfEach = flag.Int("explore.states", 5_000, "states of each world after which a test gives up looking")
 
 func TestNoWorldBreaksARule(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"math/bits"
 )
 
-// digest names a canonical encoding. 128 bits: among 10^8 states two share one with a probability below 10^-22.
+// digest is a 128-bit hash of a canonical encoding. The collision probability among 10^8 states is below 10^-22.
 type digest struct{ a, b uint64 }
 
 const (
@@ -20,7 +20,7 @@ func fold(x, y uint64) uint64 {
 	return hi ^ lo
 }
 
-// digestOf hashes data; each half folds every eight bytes with constants of its own.
+// digestOf hashes data eight bytes at a time, with different constants for each half of the digest.
 func digestOf(data []byte) digest {
 	n := uint64(len(data))
 	a, b := hashC^n, hashD+n

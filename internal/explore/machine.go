@@ -7,74 +7,74 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// machine holds every distinct state of the state machine that a world has reached, and what each command does to it.
+// machine memoizes the distinct state machine states of a world and the transitions between them.
 type machine struct {
 	world *World
 
-	mu        sync.Mutex
-	standings map[digest]*standing
-	applied   atomic.Int64
+	mu      sync.Mutex
+	states  map[digest]*fsmState
+	applied atomic.Int64
 }
 
-// standing is one of them. Its state is one of those that look like it; the first that was reached.
-type standing struct {
+// fsmState is an equivalence class of state machine states, represented by the first one reached.
+type fsmState struct {
 	number uint32
 	key    digest
 	shape  *shape
-	// menu is what users, the leader and stale senders may ask for here.
-	menu []action
+	// commands are the user and leader commands that are enabled here.
+	commands []action
 
-	mu        sync.Mutex
-	state     *fsm.State
-	edges     map[action]*edge
-	disturbed bool
+	mu           sync.Mutex
+	state        *fsm.State
+	edges        map[action]*edge
+	staleChecked bool
 }
 
-// edge is what one command does to a standing.
+// edge is the result of applying one command to an fsmState.
 type edge struct {
-	to      *standing
+	to      *fsmState
 	verdict fsm.Reason
-	// reports answers what a report said.
+	// reports holds the verdict for each report in the command.
 	reports []fsm.Reason
-	// refused counts the names that a tick was refused.
-	refused int
-	// rows says where each dispatcher stands afterwards, -1 for gone; kept whether its placement is the same.
+	// rejected is the number of incarnations that a tick rejected.
+	rejected int
+	// rows maps each dispatcher's old rank to its new one, or -1. kept is set if its placement is unchanged.
 	rows []int8
 	kept []bool
-	// anew says for each node whether another incarnation has taken the place of one that had not ended.
-	anew [maxNodes]bool
-	// still: nothing has changed at all, neither what is placed nor under which numbers.
-	still bool
-	// err is the rule that the transition breaks.
+	// replaced is set for each node whose live incarnation was replaced by another.
+	replaced [maxNodes]bool
+	// unchanged is set if the state is the same, including its counters.
+	unchanged bool
+	// err is the violation that the transition causes, if any.
 	err error
 }
 
 func newMachine(w *World) *machine {
-	return &machine{world: w, standings: map[digest]*standing{}}
+	return &machine{world: w, states: map[digest]*fsmState{}}
 }
 
-// enter returns the standing of a state with this shape.
-func (m *machine) enter(s *fsm.State, sh *shape) *standing {
+// intern returns the fsmState for a shape, creating it if needed.
+func (m *machine) intern(s *fsm.State, sh *shape) *fsmState {
 	key := digestOf(canonOf(sh))
 	m.mu.Lock()
-	at, known := m.standings[key]
+	at, known := m.states[key]
 	m.mu.Unlock()
 	if known {
 		return at
 	}
-	fresh := &standing{shape: sh, state: s, menu: m.world.menu(sh), key: key, edges: map[action]*edge{}}
+	fresh := &fsmState{shape: sh, state: s, commands: m.world.commands(sh), key: key, edges: map[action]*edge{}}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if at, known = m.standings[key]; known {
+	if at, known = m.states[key]; known {
 		return at
 	}
-	fresh.number = uint32(len(m.standings))
-	m.standings[key] = fresh
+	fresh.number = uint32(len(m.states))
+	m.states[key] = fresh
 	return fresh
 }
 
-// step applies an action, or remembers what it did.
-func (m *machine) step(at *standing, a action) *edge {
+// step returns the edge for an action, computing it on first use.
+func (m *machine) step(at *fsmState, a action) *edge {
 	at.mu.Lock()
 	defer at.mu.Unlock()
 	if e, known := at.edges[a]; known {
@@ -85,22 +85,22 @@ func (m *machine) step(at *standing, a action) *edge {
 	return e
 }
 
-// repeatShare is the share of standings in which every request is sent twice, one in so many.
-const repeatShare = 8
+// retrySample limits the check of request retries to one in this many states.
+const retrySample = 8
 
-// disturb feeds a standing all stale input, once. It returns the first that is not refused or without effect.
-func (m *machine) disturb(at *standing) (action, error) {
+// injectStale applies all stale inputs to a state, once per state. It returns the first that causes a violation.
+func (m *machine) injectStale(at *fsmState) (action, error) {
 	at.mu.Lock()
 	defer at.mu.Unlock()
-	if at.disturbed {
+	if at.staleChecked {
 		return action{}, nil
 	}
-	at.disturbed = true
-	noise := m.world.noise(at.shape)
-	if at.key.a%repeatShare == 0 {
-		noise = append(noise, m.world.repeats(at.shape)...)
+	at.staleChecked = true
+	inputs := m.world.staleInputs(at.shape)
+	if at.key.a%retrySample == 0 {
+		inputs = append(inputs, m.world.repeats(at.shape)...)
 	}
-	for _, a := range noise {
+	for _, a := range inputs {
 		if e := m.apply(at, a); e.err != nil {
 			return a, e.err
 		}

@@ -5,92 +5,92 @@ import (
 	"slices"
 )
 
-// life says what a node has made of a placement.
-type life uint8
+// localPhase is the phase of a placement on its node.
+type localPhase uint8
 
 const (
-	unheard  life = iota // it has not heard of it
-	building             // it obeyed a start
+	unseen   localPhase = iota // no order received, or the placement was forgotten
+	building                   // executing a start order
 	running
-	stopped // reported so until that is acknowledged
-	failed  // its start failed
+	stopped // reported until acknowledged
+	failed  // the start failed
 )
 
-// writes says whether something may be written under the placement.
-func (l life) writes() bool { return l == building || l == running }
+// writes reports whether the placement may write.
+func (l localPhase) writes() bool { return l == building || l == running }
 
-// ended says whether the node has the end of the placement to report.
-func (l life) ended() bool { return l == stopped || l == failed }
+// ended reports whether the node has a final report to send.
+func (l localPhase) ended() bool { return l == stopped || l == failed }
 
-// doing says what a placement that stands before an event has made of it.
-type doing uint8
+// barrierPhase is a placement's progress through a barrier.
+type barrierPhase uint8
 
 const (
-	waits  doing = iota // or moves, where there is no event
-	writes              // it obeys the order to write
-	wrote               // and has: it says so until that is acknowledged
-	unsure              // it cannot know whether it has
-	passes              // it obeys the order to pass, and says so until that is acknowledged
+	waits  barrierPhase = iota // waiting for an order, or not at a barrier
+	writes                     // executing the write order
+	wrote                      // written; reported until acknowledged
+	unsure                     // the outcome of the write is unknown
+	passes                     // passed; reported until acknowledged
 )
 
-// A mark is where in the log a state stood, as far as one node can tell it: 0 is at or before the newest mark that it has
-// obeyed, later ones are counted in order. Only orders from states at or after 0 are obeyed.
+// mark is a log position relative to one node. 0 is at or before the latest order that the node has executed, and later
+// positions are numbered consecutively. The node ignores orders from before 0.
 type mark uint8
 
-// open is the end of what still lasts.
+// open marks the end of an interval that has not ended.
 const open mark = 255
 
-// record is what a node, and the network to it, may still hold of one placement.
+// record is the state of one placement on a node, including the messages about it that may be in flight.
 type record struct {
 	// row is the dispatcher's rank while the placement is current in the state machine, -1 afterwards.
 	row   int8
 	cells cells
-	life  life
-	// ran: it has run, so that the report of this may still enter the log.
+	phase localPhase
+	// ran is set once the placement has run; its running report may arrive at any later time.
 	ran bool
-	// said is how it ended by a report that is still on its way from a node that has forgotten it.
-	said life
-	// from is the stop of the track at which it started, at the one that it has reached; tells whether its stop report has
-	// the position.
-	from, at uint8
-	tells    bool
-	// doing is about the event at at. The orders to write and to pass an event, from 1, may reach it.
-	doing       doing
+	// reported is the phase in a final report that is still in flight after the node forgot the placement.
+	reported localPhase
+	// from and at are the starting and current track indexes. hasPosition is set if the stop report includes the position.
+	from, at    uint8
+	hasPosition bool
+	// barrier is the progress through the barrier at the current position. write and pass are the barriers (index + 1) for
+	// which a write or pass order may be in flight.
+	barrier     barrierPhase
 	write, pass uint8
-	// The states from starts up to startsEnd ordered its start, those from stops up to stopsEnd its stop; the one at ended
-	// was the first in which it was not current.
+	// Start orders were issued in [starts, startsEnd) and stop orders in [stops, stopsEnd). ended is the first mark at which
+	// the placement was no longer current.
 	starts, startsEnd, stops, stopsEnd, ended mark
 }
 
-// maxRecords bounds what one node and the network to it may hold.
+// maxRecords bounds the placements tracked per node.
 const maxRecords = 5
 
-// proposed says whether an expiry is on its way, and whether it still expects the last tick.
-type proposed uint8
+// expiryState tracks whether an expiry is in flight, and whether it still expects the latest tick.
+type expiryState uint8
 
 const (
-	notProposed proposed = iota
+	notProposed expiryState = iota
 	proposedFresh
 	proposedStale
 )
 
-// node is the newest process under a name, and its incarnation.
+// node models the latest process with a node's name, and the writes that its predecessors may still make.
 type node struct {
-	// there: it has an incarnation that has not ended.
-	there bool
-	// fenced: its lease is over. It runs nothing and obeys nothing; what it has reported may still arrive.
+	// registered is set while the node has an incarnation that has not ended.
+	registered bool
+	// fenced is set once the lease is permanently lost. The node runs nothing and ignores orders; its reports may still
+	// arrive.
 	fenced bool
-	// paused: its lease is over for now; an ack opens it again. asked says whether the leader's proposal to expire it is on
-	// its way. Both only in worlds with leases.
+	// paused is set while the lease has lapsed and an ack could reopen it. Both fields are used only with World.Leases.
 	paused bool
-	asked  proposed
-	// late are the cells that earlier, paused processes under the name would go on writing if they got an ack.
+	expiry expiryState
+	// late holds the cells that earlier, paused incarnations would resume writing if they received an ack.
 	late cells
-	// undead are the cells that earlier processes under the name go on writing.
-	undead cells
-	// sent are the cells where what an ended process has sent may still take effect.
+	// zombie holds the cells that earlier incarnations are still writing.
+	zombie cells
+	// sent holds the cells where an exited process's writes may still take effect.
 	sent cells
-	// old are the cells that processes of earlier lives of the cluster may write until their leases are over.
+	// old holds the cells that processes of earlier generations may write until their leases lapse.
 	old     cells
 	count   uint8
 	records [maxRecords]record
@@ -110,7 +110,7 @@ func (n *node) latest() mark {
 	return top
 }
 
-// add makes room for a record; false if the bound is reached.
+// add appends a record. It returns false if the node has maxRecords.
 func (n *node) add(r record) bool {
 	if n.count == maxRecords {
 		return false
@@ -137,11 +137,11 @@ func (n *node) past() int {
 	return past
 }
 
-// mayStart says whether a start can still reach the node and be obeyed, mayStop the same of a stop.
+// mayStart and mayStop report whether such an order can still arrive and be executed.
 func (r *record) mayStart() bool { return r.starts < r.startsEnd }
 func (r *record) mayStop() bool  { return r.stops < r.stopsEnd }
 
-// obey raises the newest mark obeyed to m: nothing older counts from now on.
+// obey records the execution of an order at mark m by rebasing all marks on m, which invalidates older orders.
 func (n *node) obey(m mark) {
 	for i := range n.count {
 		r := &n.records[i]
@@ -157,17 +157,16 @@ func (n *node) obey(m mark) {
 	}
 }
 
-// tidy brings the node into its one form: what cannot matter any more is cleared, marks are counted without gaps, records
-// are in order.
-func (n *node) tidy(rules *NodeRules) {
-	if !n.there {
-		*n = node{undead: n.undead, late: n.late, sent: n.sent, old: n.old}
+// normalize puts the node in canonical form: irrelevant state is cleared, marks are consecutive and records are sorted.
+func (n *node) normalize(rules *NodeRules) {
+	if !n.registered {
+		*n = node{zombie: n.zombie, late: n.late, sent: n.sent, old: n.old}
 		return
 	}
 	for i := uint8(0); i < n.count; {
 		r := &n.records[i]
 		n.clear(r, rules)
-		if r.row < 0 && r.life == unheard && !r.mayStart() && !r.mayStop() {
+		if r.row < 0 && r.phase == unseen && !r.mayStart() && !r.mayStop() {
 			n.drop(i)
 			continue
 		}
@@ -177,10 +176,10 @@ func (n *node) tidy(rules *NodeRules) {
 	slices.SortFunc(n.records[:n.count], compareRecords)
 }
 
-// clear forgets what can make no difference. Orders for a placement that the node has heard of, or that it will never
-// obey, are such, unless its rules let it forget what it has heard of.
+// clear zeroes the fields that cannot affect future behavior. These include orders that the node would ignore, and orders
+// for a placement that it has already seen, unless NodeRules lets it forget that.
 func (n *node) clear(r *record, rules *NodeRules) {
-	if r.life != unheard && !rules.ForgetsMark && !rules.ForgetsOnReport || n.fenced {
+	if r.phase != unseen && !rules.ForgetsMark && !rules.ForgetsOnReport || n.fenced {
 		r.starts, r.startsEnd, r.stops, r.stopsEnd = 0, 0, 0, 0
 	}
 	if !r.mayStart() {
@@ -193,32 +192,32 @@ func (n *node) clear(r *record, rules *NodeRules) {
 		r.ended = open
 	} else {
 		*r = record{
-			row: -1, cells: r.cells, life: r.life, starts: r.starts, startsEnd: r.startsEnd, stops: r.stops, stopsEnd: r.stopsEnd,
+			row: -1, cells: r.cells, phase: r.phase, starts: r.starts, startsEnd: r.startsEnd, stops: r.stops, stopsEnd: r.stopsEnd,
 			ended: r.ended,
 		}
 	}
 	if n.fenced && r.row < 0 {
 		*r = record{row: -1}
 	}
-	if r.life.ended() || n.fenced {
+	if r.phase.ended() || n.fenced {
 		r.write, r.pass = 0, 0
 	}
 }
 
-// renumber counts the marks at which a node's newest mark can come to be, and puts the ends between them.
+// renumber numbers consecutively the marks that can be passed to obey, and rounds interval ends up to the next such mark.
 func (n *node) renumber() {
-	var stations [3 * maxRecords]mark
+	var marks [3 * maxRecords]mark
 	used := 0
 	for i := range n.count {
 		r := &n.records[i]
 		for _, m := range [...]mark{r.starts, r.stops, r.ended} {
-			if m != 0 && m != open && !slices.Contains(stations[:used], m) {
-				stations[used] = m
+			if m != 0 && m != open && !slices.Contains(marks[:used], m) {
+				marks[used] = m
 				used++
 			}
 		}
 	}
-	known := stations[:used]
+	known := marks[:used]
 	slices.Sort(known)
 	for i := range n.count {
 		r := &n.records[i]
@@ -235,7 +234,7 @@ func (n *node) renumber() {
 	}
 }
 
-// below counts the stations before m.
+// below counts the marks in known, which is sorted, that are less than m.
 func below(known []mark, m mark) int {
 	for i, s := range known {
 		if s >= m {
@@ -247,21 +246,23 @@ func below(known []mark, m mark) int {
 
 func compareRecords(x, y record) int {
 	return cmp.Or(
-		cmp.Compare(x.row, y.row), cmp.Compare(x.cells, y.cells), cmp.Compare(x.life, y.life), cmp.Compare(x.at, y.at),
-		cmp.Compare(x.from, y.from), cmp.Compare(x.doing, y.doing), cmp.Compare(x.write, y.write), cmp.Compare(x.pass, y.pass),
-		cmp.Compare(b2i(x.tells), b2i(y.tells)), cmp.Compare(b2i(x.ran), b2i(y.ran)), cmp.Compare(x.said, y.said),
+		cmp.Compare(x.row, y.row), cmp.Compare(x.cells, y.cells), cmp.Compare(x.phase, y.phase), cmp.Compare(x.at, y.at),
+		cmp.Compare(x.from, y.from), cmp.Compare(x.barrier, y.barrier), cmp.Compare(x.write, y.write), cmp.Compare(x.pass, y.pass),
+		cmp.Compare(b2i(x.hasPosition), b2i(y.hasPosition)), cmp.Compare(b2i(x.ran), b2i(y.ran)), cmp.Compare(x.reported, y.reported),
 		cmp.Compare(x.starts, y.starts), cmp.Compare(x.startsEnd, y.startsEnd),
 		cmp.Compare(x.stops, y.stops), cmp.Compare(x.stopsEnd, y.stopsEnd), cmp.Compare(x.ended, y.ended),
 	)
 }
 
-// code writes the node down.
-func (n *node) code(c []byte) []byte {
-	c = append(c, b2i(n.there)|b2i(n.fenced)<<1|b2i(n.paused)<<2|byte(n.asked)<<3|n.count<<5, byte(n.undead), byte(n.late), byte(n.sent), byte(n.old))
+// encode appends the node's encoding to c.
+func (n *node) encode(c []byte) []byte {
+	c = append(c, b2i(n.registered)|b2i(n.fenced)<<1|b2i(n.paused)<<2|byte(n.expiry)<<3|n.count<<5,
+		byte(n.zombie), byte(n.late), byte(n.sent), byte(n.old))
 	for i := range n.count {
 		r := &n.records[i]
-		c = append(c, byte(r.row), byte(r.cells), byte(r.cells>>8), byte(r.life)|b2i(r.ran)<<3|byte(r.said)<<4|b2i(r.tells)<<7, r.from|r.at<<4,
-			byte(r.doing)|r.write<<4, r.pass,
+		c = append(c, byte(r.row), byte(r.cells), byte(r.cells>>8),
+			byte(r.phase)|b2i(r.ran)<<3|byte(r.reported)<<4|b2i(r.hasPosition)<<7, r.from|r.at<<4,
+			byte(r.barrier)|r.write<<4, r.pass,
 			byte(r.starts), byte(r.startsEnd), byte(r.stops), byte(r.stopsEnd), byte(r.ended))
 	}
 	return c

@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 )
 
-// ErrTooLarge ends an exploration that has reached the limit of its configuration: it is not complete.
+// ErrTooLarge means that the search exceeded Config.MaxStates and is incomplete.
 var ErrTooLarge = errors.New("the world has more states than the limit")
 
-// origin says how a state was first reached.
+// origin is the transition by which a state was first reached.
 type origin struct {
 	from uint32
 	by   action
@@ -45,7 +45,7 @@ func (o *origins) get(number uint32) origin {
 	return o.segments[number>>segmentBits].Load()[number%segmentSize]
 }
 
-// path lists the actions that lead from the first state to a state.
+// path returns the actions that lead from the initial state to a state.
 func (o *origins) path(number uint32) []action {
 	var back []action
 	for number != 0 {

@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// change is a rule of the state machine that is broken in one place, while mutant has its id.
+// change is a bug seeded in the state machine, enabled when mutant equals its id.
 type change struct {
 	id, file, old, new string
-	// world is where it is found, rule what is then broken.
+	// world is the world that exposes the bug, and rule the expected violation.
 	world, rule string
 }
 
@@ -31,17 +31,17 @@ func changes() []change {
 			new: "	if mutant == \"R08\" { // a counted waiting is forgotten with its placement\n		return feed.Watermark\n	}\n	return row.Position.Max(feed.Watermark)",
 		},
 		{
-			id: "R13", file: "barrier.go", world: "event of unknown outcome", rule: "what was begun can end",
+			id: "R13", file: "barrier.go", world: "event of unknown outcome", rule: "work in progress can finish",
 			old: "	case SaidWritten, SaidNotBegun, SaidUnknown:\n",
 			new: "	case SaidWritten, SaidNotBegun, SaidUnknown:\n		if mutant == \"R13\" && row.Phase != Running { // a holder that stops is not heard\n			return ReportInert\n		}\n",
 		},
 		{
-			id: "R16", file: "event.go", world: "schema change and sync point at one ts", rule: "a table that an event adds starts at the event",
+			id: "R16", file: "event.go", world: "schema change and sync point at one ts", rule: "a table added by a barrier starts at that barrier",
 			old: "		s.addTable(feed, spec, b.Key.At, x)",
 			new: "		at := b.Key.At\n		if mutant == \"R16\" { // a table that an event adds starts after everything at its ts\n			at = At(at.TS)\n		}\n		s.addTable(feed, spec, at, x)",
 		},
 		{
-			id: "I11", file: "barrier.go", world: "event of listed tables", rule: "an event is written when everybody has reached it",
+			id: "I11", file: "barrier.go", world: "event of listed tables", rule: "a barrier is written only after all dispatchers reach it",
 			old: "	case b.Status == BarrierCollecting && sum.behind == 0:",
 			new: "	case b.Status == BarrierCollecting && (sum.behind == 0 || mutant == \"I11\"): // granted to whoever comes first",
 		},
@@ -51,7 +51,7 @@ func changes() []change {
 			new: "	if mutant != \"R07 wait\" { // a new life places things at once\n		s.meta.HoldUntilMS = s.meta.TimeMS + HoldMS\n	}",
 		},
 		{
-			id: "R07 numbers", file: "generation.go", world: "restore twice", rule: "no number is issued in two lives",
+			id: "R07 numbers", file: "generation.go", world: "restore twice", rule: "no number is issued in two generations",
 			old: "	s.meta.LastIncarnation = Incarnation(token(m.Generation, 0))",
 			new: "	if mutant != \"R07 numbers\" || m.Why == GenerationBootstrap { // incarnations go on from those of the backup\n		s.meta.LastIncarnation = Incarnation(token(m.Generation, 0))\n	}",
 		},
@@ -68,8 +68,8 @@ func changes() []change {
 	}
 }
 
-// A rule of the state machine that is broken is found, by the rule that it breaks and with a script that shows it. The
-// invariants of the state machine find some of these as well, which does not count here: they are left out.
+// Each seeded state machine bug must produce the expected violation and a script. The state machine's own invariants, which
+// would catch some of them first, are disabled.
 func TestReview_BrokenRulesOfTheStateMachineAreFound(t *testing.T) {
 	if testing.Short() || raceDetector {
 		t.Skip("builds the explorer anew and searches with it: make explore-short")
@@ -87,7 +87,7 @@ func TestReview_BrokenRulesOfTheStateMachineAreFound(t *testing.T) {
 	}
 }
 
-// brokenExplorer builds the explorer with every change in it, each asleep until its id is in WEIR_MUTANT.
+// brokenExplorer builds the model checker with all seeded bugs. WEIR_MUTANT selects the active one.
 func brokenExplorer(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()

@@ -9,51 +9,51 @@ import (
 
 // Counterexample is a violation and how to reach it.
 type Counterexample struct {
-	// Err is the rule that is broken.
+	// Err is the violation.
 	Err error
-	// Script is played by `weir scenario run`: commands of the log, and as comments what nodes do between them.
+	// Script is input for `weir scenario run`: the log commands, with the nodes' local steps as comments.
 	Script string
-	// Steps counts what happens in it after the world's beginning.
+	// Steps is the number of actions after the initial state.
 	Steps int
 }
 
-// explain replays the way to a violation in real states and writes the script.
+// explain replays the path to a violation on the real state machine and produces the script.
 func (s *search) explain(f finding) (*Counterexample, error) {
 	path := s.origins.path(f.number)
 	if f.action.kind != 0 {
 		path = append(path, f.action)
 	}
-	p, err := s.player()
+	p, err := s.newReplayer()
 	if err != nil {
 		return nil, err
 	}
-	p.say("# " + s.world.Name + ": " + s.world.Bounds)
-	p.say("# " + strings.ReplaceAll(f.err.Error(), "\n", "\n# "))
-	p.say("")
+	p.emit("# " + s.world.Name + ": " + s.world.Bounds)
+	p.emit("# " + strings.ReplaceAll(f.err.Error(), "\n", "\n# "))
+	p.emit("")
 	p.lines = append(p.lines, p.first...)
 	for _, a := range path {
-		p.play(a)
+		p.replay(a)
 	}
 	if f.action.kind == 0 {
-		p.say("# nothing leads on: " + p.waitsFor(&p.now))
+		p.emit("# no progress is possible: " + p.waitsFor(&p.now))
 	}
-	p.say("state")
-	p.say("check")
+	p.emit("state")
+	p.emit("check")
 	return &Counterexample{Err: f.err, Script: strings.Join(p.lines, "\n") + "\n", Steps: len(path)}, nil
 }
 
-// player walks a path through real states, beside the whole states that stand for them.
-type player struct {
+// replayer runs a path on the real state machine and on the model in lockstep.
+type replayer struct {
 	stepper
-	now   state
-	real  *fsm.State
-	kept  *fsm.State // the backup
-	first []string
-	lines []string
+	now    state
+	real   *fsm.State
+	backup *fsm.State
+	first  []string
+	lines  []string
 }
 
-func (s *search) player() (*player, error) {
-	p := &player{stepper: s.stepper}
+func (s *search) newReplayer() (*replayer, error) {
+	p := &replayer{stepper: s.stepper}
 	var err error
 	if p.now, p.first, err = s.machine.first(); err != nil {
 		return nil, err
@@ -62,63 +62,63 @@ func (s *search) player() (*player, error) {
 	return p, err
 }
 
-func (p *player) say(line string) { p.lines = append(p.lines, line) }
+func (p *replayer) emit(line string) { p.lines = append(p.lines, line) }
 
-// play takes one step and writes it down.
-func (p *player) play(a action) {
+// replay takes one step and appends it to the script.
+func (p *replayer) replay(a action) {
 	shape := p.world.shapeOf(p.real)
 	switch {
 	case a.kind <= lastCommand:
-		request := p.world.ask(shape, a)
-		p.say(request.line)
+		request := p.world.build(shape, a)
+		p.emit(request.line)
 		concrete{state: p.real}.repeat(fsm.Proposal{Command: request.command, Request: request.request}, request.times)
 	case a.kind == takeBackup:
-		p.say("backup " + backupName)
-		p.kept = p.real.Fork()
+		p.emit("backup " + backupName)
+		p.backup = p.real.Fork()
 	case a.kind == useBackup:
-		p.say("restore " + backupName)
-		p.real = p.kept.Fork()
-		request := p.world.ask(p.world.shapeOf(p.real), action{kind: doRestore, a: p.now.restored})
-		p.say(request.line)
+		p.emit("restore " + backupName)
+		p.real = p.backup.Fork()
+		request := p.world.build(p.world.shapeOf(p.real), action{kind: doRestore, a: p.now.restored})
+		p.emit(request.line)
 		concrete{state: p.real}.repeat(fsm.Proposal{Command: request.command}, request.times)
 	default:
-		p.say("# " + p.words(shape, a))
+		p.emit("# " + p.describe(shape, a))
 	}
 	if a.stale() {
 		return
 	}
-	// The last step breaks a rule; what it leads to is not walked on from.
+	// The last step is expected to fail, with the violation being explained.
 	_, _ = p.take(&p.now, a)
 }
 
-// words tells what a node does.
-func (p *player) words(sh *shape, a action) string {
+// describe returns the script comment for a node's local step.
+func (p *replayer) describe(sh *shape, a action) string {
 	name := nodeName(int(a.a))
 	//exhaustive:ignore
 	switch a.kind {
 	case nodeFenced:
-		return fmt.Sprintf("%s loses its lease and runs nothing any more", name)
-	case nodeLate:
-		return fmt.Sprintf("%s pauses: its lease is over", name)
-	case askExpire:
+		return fmt.Sprintf("%s loses its lease and stops all work", name)
+	case nodeLapses:
+		return fmt.Sprintf("%s pauses: its lease has lapsed", name)
+	case proposeExpiry:
 		return fmt.Sprintf("the leader has waited for %s, and proposes to expire it", name)
 	case nodeExits:
-		return fmt.Sprintf("the process of %s ends", name)
+		return fmt.Sprintf("the process of %s exits", name)
 	case nodeLands:
-		return fmt.Sprintf("what the ended process of %s has sent has taken effect, or never will", name)
+		return fmt.Sprintf("the in-flight writes of the exited process of %s take effect or are lost", name)
 	case nodeRevived:
-		return fmt.Sprintf("an earlier process of %s gets an ack, and writes on", name)
+		return fmt.Sprintf("an earlier process of %s gets an ack, and resumes writing", name)
 	}
 	r := &p.now.nodes[a.a].records[a.b]
-	what := "a placement that has ended, of " + p.world.cellWords(r.cells)
+	what := "a placement that has ended, of " + p.world.cellNames(r.cells)
 	if r.row >= 0 {
 		row := &sh.rows[r.row]
-		what = fmt.Sprintf("%s@%s", dispatcherWord(row.ID), row.Epoch)
+		what = fmt.Sprintf("%s@%s", dispatcherName(row.ID), row.Epoch)
 	}
 	//exhaustive:ignore
 	switch a.kind {
 	case nodeStarts:
-		return fmt.Sprintf("%s obeys an order to start %s", name, what)
+		return fmt.Sprintf("%s executes an order to start %s", name, what)
 	case nodeToldStop:
 		return fmt.Sprintf("%s is ordered to stop %s, does not hold it, and remembers it as stopped", name, what)
 	case nodeBuilt:
@@ -127,18 +127,18 @@ func (p *player) words(sh *shape, a action) string {
 		return fmt.Sprintf("%s fails to start %s", name, what)
 	case nodeStops:
 		return fmt.Sprintf("%s has stopped %s", name, what)
-	case nodeMoves:
-		return fmt.Sprintf("%s writes on in %s, up to %s", name, what, p.world.Track[r.at+1])
+	case nodeAdvances:
+		return fmt.Sprintf("%s writes rows in %s, up to %s", name, what, p.world.Track[r.at+1])
 	case nodeBegins:
-		return fmt.Sprintf("%s begins to write the event before %s", name, what)
+		return fmt.Sprintf("%s begins to write the barrier in %s", name, what)
 	case nodeWrites:
-		return fmt.Sprintf("%s has written the event before %s", name, what)
+		return fmt.Sprintf("%s has written the barrier in %s", name, what)
 	case nodeUnsure:
-		return fmt.Sprintf("%s cannot know whether it wrote the event before %s", name, what)
+		return fmt.Sprintf("%s cannot know whether it wrote the barrier in %s", name, what)
 	case nodePasses:
-		return fmt.Sprintf("%s passes the event before %s", name, what)
-	case nodeGoesOn:
-		return fmt.Sprintf("%s leaves the event before %s behind", name, what)
+		return fmt.Sprintf("%s passes the barrier in %s", name, what)
+	case nodeUnblocks:
+		return fmt.Sprintf("%s continues past the barrier in %s", name, what)
 	default:
 		return fmt.Sprintf("%s forgets %s", name, what)
 	}

@@ -7,13 +7,12 @@ import (
 	"sync/atomic"
 )
 
-// Result is what an exploration found.
+// Result holds the statistics and outcome of a search.
 type Result struct {
 	World *World
-	// States are the distinct whole states, Transitions the steps between them that were taken, those that led back to a
-	// known state included.
+	// States counts the distinct global states, and Transitions the steps taken, including those to known states.
 	States, Transitions int
-	// Standings are the distinct states of the state machine, Applied how often it was asked for real.
+	// Standings counts the distinct state machine states, and Applied the commands run on the real state machine.
 	Standings, Applied int
 	// Depth is the length of the longest shortest path.
 	Depth int
@@ -23,16 +22,16 @@ type Result struct {
 	Found *Counterexample
 }
 
-// Config says how to explore.
+// Config configures a search.
 type Config struct {
 	World *World
-	// Workers is the number of goroutines; zero for one each processor.
+	// Workers is the number of goroutines; zero means GOMAXPROCS.
 	Workers int
 	// MaxStates ends an exploration that is too large with [ErrTooLarge]; zero for no limit.
 	MaxStates int
 }
 
-// search is an exploration under way.
+// search is the state of a breadth-first search.
 type search struct {
 	stepper
 	config  Config
@@ -46,7 +45,7 @@ type search struct {
 	graph               graph
 }
 
-// finding is a violation: in the state number, by the action.
+// finding is a violation, with the state and action that caused it.
 type finding struct {
 	number uint32
 	action action
@@ -59,7 +58,7 @@ type visit struct {
 	state  state
 }
 
-// Explore visits every state of the world. The exploration is complete if the error is nil and nothing was found.
+// Explore visits every reachable state of the world. The search is exhaustive if the error and Result.Found are both nil.
 func Explore(ctx context.Context, c Config) (Result, error) {
 	if c.Workers == 0 {
 		c.Workers = runtime.GOMAXPROCS(0)
@@ -94,16 +93,16 @@ func Explore(ctx context.Context, c Config) (Result, error) {
 func (s *search) result(depth int) Result {
 	return Result{
 		World: s.world, States: s.seen.len(), Transitions: int(s.transitions.Load()), Beyond: int(s.beyond.Load()),
-		Standings: len(s.machine.standings), Applied: int(s.machine.applied.Load()), Depth: depth,
+		Standings: len(s.machine.states), Applied: int(s.machine.applied.Load()), Depth: depth,
 	}
 }
 
-// searchHang looks for a state whose work cannot end. It needs a complete exploration.
+// searchHang checks liveness. It requires the complete state graph.
 func (s *search) searchHang() {
 	number, found := s.graph.hang(s.seen.len())
 	s.graph = graph{}
 	if found {
-		s.found = &finding{number: number, err: broken("what was begun can end", "no step of the system leads on from here to rest")}
+		s.found = &finding{number: number, err: violation("work in progress can finish", "no quiescent state is reachable")}
 	}
 }
 
@@ -114,7 +113,7 @@ func (s *search) limits(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// start is the world's first state.
+// start returns the initial frontier.
 func (s *search) start() ([]visit, error) {
 	first, _, err := s.machine.first()
 	if err != nil {
@@ -126,22 +125,22 @@ func (s *search) start() ([]visit, error) {
 	return v.next, nil
 }
 
-// first is the state in which the world starts, and the script that leads to it.
+// first returns the initial state and the script that sets it up.
 func (m *machine) first() (state, []string, error) {
 	begun, script, err := m.world.begin()
 	if err != nil {
 		return state{}, nil, err
 	}
-	first := state{at: m.enter(begun, m.world.shapeOf(begun))}
+	first := state{at: m.intern(begun, m.world.shapeOf(begun))}
 	for i := range m.world.Nodes {
-		first.nodes[i].there = live(first.at.shape.nodes[i].status)
+		first.nodes[i].registered = live(first.at.shape.nodes[i].status)
 	}
-	first.tidy(m.world)
+	first.normalize(m.world)
 	return first, script, nil
 }
 
-// share is how many states a worker takes at a time.
-const share = 256
+// chunkSize is the number of states that a worker takes at a time.
+const chunkSize = 256
 
 // level visits the states of one depth and returns those of the next.
 func (s *search) level(frontier []visit) []visit {
@@ -153,11 +152,11 @@ func (s *search) level(frontier []visit) []visit {
 		v.search = s
 		workers.Go(func() {
 			for !s.failed.Load() {
-				from := int(taken.Add(share)) - share
+				from := int(taken.Add(chunkSize)) - chunkSize
 				if from >= len(frontier) {
 					break
 				}
-				for j := from; j < min(from+share, len(frontier)); j++ {
+				for j := from; j < min(from+chunkSize, len(frontier)); j++ {
 					v.expand(&frontier[j])
 				}
 			}
@@ -186,12 +185,12 @@ type visitor struct {
 
 // expand takes every step from a state.
 func (v *visitor) expand(from *visit) {
-	if a, err := v.machine.disturb(from.state.at); err != nil {
+	if a, err := v.machine.injectStale(from.state.at); err != nil {
 		v.report(finding{from.number, a, err})
 		return
 	}
-	if v.atRest(&from.state) {
-		v.graph.rest = append(v.graph.rest, from.number)
+	if v.quiescent(&from.state) {
+		v.graph.quiescent = append(v.graph.quiescent, from.number)
 	}
 	v.choices = v.actions(&from.state, v.choices[:0])
 	for _, a := range v.choices {
@@ -215,7 +214,7 @@ func (v *visitor) expand(from *visit) {
 
 // reach puts a state on the next frontier unless it is known, and returns its number.
 func (v *visitor) reach(s state, from uint32, by action) uint32 {
-	v.code = s.code(v.world, v.code[:0])
+	v.code = s.encode(v.world, v.code[:0])
 	number, fresh := v.seen.add(digestOf(v.code))
 	if fresh {
 		v.origins.set(number, origin{from: from, by: by})
@@ -224,7 +223,7 @@ func (v *visitor) reach(s state, from uint32, by action) uint32 {
 	return number
 }
 
-// report keeps the violation of the lowest state: all of a level are equally far from the start.
+// report keeps the violation with the lowest state number. All states of a level are equally deep, so any is a shortest one.
 func (s *search) report(f finding) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,37 +7,37 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// shape is what a state of the state machine looks like once numbers are replaced by their order. It keeps the numbers
-// too, by which commands name things; they are of one of the many states with this shape.
+// shape is a state machine state indexed by rank instead of by id. It retains the ids and epochs of one representative
+// state, for building commands.
 type shape struct {
-	meta  fsm.Meta
-	nodes []nodeShape // as in the world
-	feeds []fsm.Changefeed
-	tabs  []tableShape
-	rows  []rowShape // by dispatcher id
-	ops   []fsm.Operator
-	open  []fsm.Barrier
-	over  []fsm.Barrier // records of barriers that have ended
-	crews []crew
-	// waits: nothing may be placed yet, since nodes of earlier lives may write.
-	waits bool
+	meta        fsm.Meta
+	nodes       []nodeShape // by node index
+	feeds       []fsm.Changefeed
+	tabs        []tableShape
+	rows        []rowShape // by dispatcher id
+	ops         []fsm.Operator
+	open        []fsm.Barrier
+	finished    []fsm.Barrier // records of barriers that have ended
+	runningSets []runningSet
+	// onHold is set while placement is suspended after a restore, because nodes of earlier generations may still write.
+	onHold bool
 }
 
-// crew is an incarnation that runs a part of the changefeed, and the hash of its set.
-type crew struct {
+// runningSet is the hash of the changefeed's dispatchers that one incarnation runs.
+type runningSet struct {
 	inc  fsm.Incarnation
 	hash uint64
 }
 
-// standing of a node's name in the state machine.
+// nodeShape is a node's row in the state machine.
 type nodeShape struct {
-	status      fsm.NodeStatus // zero: not known; gone counts as expired
+	status      fsm.NodeStatus // zero if unknown; gone is mapped to expired
 	incarnation fsm.Incarnation
 	lastTick    uint64
 	draining    bool
 	drained     bool
-	// crew is the hash of the set of the changefeed's dispatchers that the incarnation runs.
-	crew uint64
+	// setHash is the hash of the incarnation's running set.
+	setHash uint64
 }
 
 type tableShape struct {
@@ -48,28 +48,28 @@ type tableShape struct {
 // rowShape is a dispatcher.
 type rowShape struct {
 	fsm.Dispatcher
-	node  int // its placement's, -1 for none
+	node  int // index of the placement's node, or -1
 	table int
-	op    int // in whose slot it is, -1 for none
+	op    int // rank of the operator that holds the slot, or -1
 	held  bool
 	cells cells
-	// write and pass are the events that it is ordered to write and to pass, from 1; 0 for none.
+	// write and pass are the barriers (index + 1) that the dispatcher is ordered to write and to pass, or 0.
 	write, pass uint8
-	// earlier is the epoch of its last placement that has ended, zero for none that is remembered.
+	// earlier is the epoch of the last placement in the dispatcher's history, or zero.
 	earlier fsm.Epoch
 }
 
-// cells is a set of a world's cells: the smallest pieces of key space that the world can tell apart.
+// cells is a bit set over World.Cells.
 type cells uint16
 
-// cell is a piece of a downstream table.
+// cell is the smallest key span that a world distinguishes.
 type cell struct {
 	table string
 	span  fsm.Span
 }
 
 func (w *World) shapeOf(s *fsm.State) *shape {
-	sh := &shape{meta: s.Meta(), waits: s.HoldLeftMS() > 0}
+	sh := &shape{meta: s.Meta(), onHold: s.HoldLeftMS() > 0}
 	for i := range w.Nodes {
 		sh.nodes = append(sh.nodes, nodeShapeOf(s, nodeName(i)))
 	}
@@ -83,10 +83,10 @@ func (w *World) shapeOf(s *fsm.State) *shape {
 		}
 	}
 	for b := range s.BarrierRecords() {
-		sh.over = append(sh.over, b)
+		sh.finished = append(sh.finished, b)
 	}
-	sh.readCrews(s)
-	slices.SortFunc(sh.over, func(x, y fsm.Barrier) int { return x.Key.At.Compare(y.Key.At) })
+	sh.readRunningSets(s)
+	slices.SortFunc(sh.finished, func(x, y fsm.Barrier) int { return x.Key.At.Compare(y.Key.At) })
 	for op := range s.Operators() {
 		sh.ops = append(sh.ops, op)
 	}
@@ -97,26 +97,26 @@ func (w *World) shapeOf(s *fsm.State) *shape {
 	return sh
 }
 
-func (sh *shape) readCrews(s *fsm.State) {
+func (sh *shape) readRunningSets(s *fsm.State) {
 	for i := range sh.feeds {
 		for inc := range s.Crews(sh.feeds[i].ID) {
 			_, hash := s.Crew(sh.feeds[i].ID, inc)
-			sh.crews = append(sh.crews, crew{inc, hash})
+			sh.runningSets = append(sh.runningSets, runningSet{inc, hash})
 			if n := sh.nodeOf(inc); n >= 0 {
-				sh.nodes[n].crew = hash
+				sh.nodes[n].setHash = hash
 			}
 		}
 	}
 }
 
-// readOrders notes what each placement is ordered to do about events.
+// readOrders records each placement's barrier orders.
 func (w *World) readOrders(s *fsm.State, sh *shape) {
 	if len(sh.open) == 0 {
 		return
 	}
 	for i := range sh.nodes {
 		for o := range s.BarrierOrders(sh.nodes[i].incarnation) {
-			number := uint8(w.eventNumber(o.Key.At) + 1)
+			number := uint8(w.barrierIndex(o.Key.At) + 1)
 			for _, p := range o.Pairs {
 				row := &sh.rows[sh.rank(p.Dispatcher)]
 				if o.Action == fsm.ActionWrite {
@@ -176,7 +176,7 @@ func (sh *shape) nodeOf(inc fsm.Incarnation) int {
 	return -1
 }
 
-// placed says whether the dispatcher has a placement.
+// placed reports whether the dispatcher has a placement.
 func (r *rowShape) placed() bool { return r.Phase != fsm.Absent }
 
 func (w *World) cellsOf(table string, span fsm.Span) cells {

@@ -5,28 +5,28 @@ import "github.com/weir-project/weir/fsm"
 // maxNodes bounds the nodes of a world.
 const maxNodes = 3
 
-// state is a whole state of a world.
+// state is a global state: the state machine, the nodes and the sink.
 type state struct {
-	at    *standing
+	at    *fsmState
 	nodes [maxNodes]node
-	// done is, for each cell, the stop of the track up to which everything is downstream; written the set of events that
-	// are, skipped the set of those that somebody has decided to leave out.
+	// done holds the track index up to which each cell is written to the sink. written and skipped are bit sets of the
+	// barriers that were written to the sink and skipped by an administrator.
 	done             [maxCells]uint8
 	written, skipped uint8
-	// backup is what a restore makes of the backup, nil before there is one; restored counts how often that was done.
-	backup   *standing
+	// backup is the backup in its restored form, or nil. restored counts the restores.
+	backup   *fsmState
 	restored uint8
 }
 
 // maxCells bounds the cells of a world.
 const maxCells = 6
 
-// code writes the state down in its one form.
-func (s *state) code(w *World, c []byte) []byte {
+// encode appends the state's canonical encoding to c.
+func (s *state) encode(w *World, c []byte) []byte {
 	n := s.at.number
 	c = append(c, byte(n), byte(n>>8), byte(n>>16), byte(n>>24))
 	for i := range w.Nodes {
-		c = s.nodes[i].code(c)
+		c = s.nodes[i].encode(c)
 	}
 	if s.backup != nil {
 		n = s.backup.number
@@ -39,13 +39,13 @@ func (s *state) code(w *World, c []byte) []byte {
 	return append(c, s.done[:len(w.Cells)]...)
 }
 
-func (s *state) tidy(w *World) {
+func (s *state) normalize(w *World) {
 	for i := range w.Nodes {
-		s.nodes[i].tidy(&w.Node)
+		s.nodes[i].normalize(&w.Node)
 	}
 }
 
-// overlap returns cells that two writers share: the promise that all of this is about.
+// overlap returns the cells with more than one writer. The main safety property is that there are none.
 func (s *state) overlap(w *World) cells {
 	var seen, twice cells
 	write := func(c cells) {
@@ -54,10 +54,10 @@ func (s *state) overlap(w *World) cells {
 	}
 	for i := range w.Nodes {
 		n := &s.nodes[i]
-		write(n.undead | n.sent)
+		write(n.zombie | n.sent)
 		write(n.old)
 		for j := range n.count {
-			if n.records[j].life.writes() && !n.paused {
+			if n.records[j].phase.writes() && !n.paused {
 				write(n.records[j].cells)
 			}
 		}
@@ -65,28 +65,28 @@ func (s *state) overlap(w *World) cells {
 	return twice
 }
 
-// follow carries the nodes over a step of the state machine; false if the step leads out of the world's bounds.
+// follow updates the nodes for a state machine transition. It returns false if that exceeds the world's bounds.
 func (s *state) follow(w *World, e *edge) bool {
 	before, after := s.at.shape, e.to.shape
 	s.at = e.to
 	for i := range w.Nodes {
-		if !s.nodes[i].there {
-			s.nodes[i].there = live(after.nodes[i].status)
+		if !s.nodes[i].registered {
+			s.nodes[i].registered = live(after.nodes[i].status)
 			continue
 		}
-		if !live(after.nodes[i].status) || e.anew[i] {
+		if !live(after.nodes[i].status) || e.replaced[i] {
 			s.nodes[i].end()
-			s.nodes[i].there = e.anew[i]
+			s.nodes[i].registered = e.replaced[i]
 			continue
 		}
 		s.nodes[i].follow(before, after, e)
 	}
-	s.births(w, before, after)
+	s.initNewTables(w, before, after)
 	return s.placements(w, after, e)
 }
 
-// births: a table that was not there begins where its spans start; nothing before is due.
-func (s *state) births(w *World, before, after *shape) {
+// initNewTables marks a new table's cells as written up to its start position.
+func (s *state) initNewTables(w *World, before, after *shape) {
 	for d := range after.rows {
 		row := &after.rows[d]
 		if len(w.Track) == 0 || before.hasTable(row.Table) {
@@ -94,7 +94,7 @@ func (s *state) births(w *World, before, after *shape) {
 		}
 		for i := range w.Cells {
 			if row.cells&(1<<i) != 0 {
-				s.done[i] = uint8(w.stop(row.Position))
+				s.done[i] = uint8(w.trackIndex(row.Position))
 			}
 		}
 	}
@@ -109,24 +109,24 @@ func (sh *shape) hasTable(id fsm.TableID) bool {
 	return false
 }
 
-// live says whether an incarnation has not ended.
+// live reports whether an incarnation has not ended.
 func live(st fsm.NodeStatus) bool { return st == fsm.NodeStatusLive || st == fsm.NodeStatusFenced }
 
-// end is the end of a process in the eyes of the state machine.
+// end handles the end of the node's incarnation in the state machine. The process itself may still be writing.
 func (n *node) end() {
 	for i := range n.count {
 		switch r := &n.records[i]; {
-		case !r.life.writes():
+		case !r.phase.writes():
 		case n.paused:
 			n.late |= r.cells
 		default:
-			n.undead |= r.cells
+			n.zombie |= r.cells
 		}
 	}
-	*n = node{undead: n.undead, late: n.late, sent: n.sent, old: n.old}
+	*n = node{zombie: n.zombie, late: n.late, sent: n.sent, old: n.old}
 }
 
-// follow notes when orders for the node's placements began and ended to be right.
+// follow updates the intervals in which the node's placements have start and stop orders.
 func (n *node) follow(before, after *shape, e *edge) {
 	now := n.latest() + 1
 	for i := range n.count {
@@ -157,7 +157,7 @@ func (n *node) follow(before, after *shape, e *edge) {
 	}
 }
 
-// placements opens a record for each placement that the step has made.
+// placements adds a record for each new placement. It returns false if that exceeds the world's bounds.
 func (s *state) placements(w *World, after *shape, e *edge) bool {
 	for d := range after.rows {
 		row := &after.rows[d]
@@ -173,7 +173,7 @@ func (s *state) placements(w *World, after *shape, e *edge) bool {
 	return true
 }
 
-// keeps says whether the dispatcher that is at d afterwards has the placement that it had before.
+// keeps reports whether the dispatcher with rank d after the transition kept its placement.
 func (e *edge) keeps(d int) bool {
 	for i, to := range e.rows {
 		if int(to) == d {

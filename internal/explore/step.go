@@ -2,17 +2,17 @@ package explore
 
 import "github.com/weir-project/weir/fsm"
 
-// stepper finds and carries out what can happen next.
+// stepper enumerates and executes transitions.
 type stepper struct {
 	world   *World
 	machine *machine
 }
 
-// actions lists what can happen in a state, in an order that depends on the state alone.
+// actions appends the enabled actions of a state, in a deterministic order.
 func (t *stepper) actions(s *state, buf []action) []action {
-	buf = t.ofLives(s, append(buf, s.at.menu...))
-	if t.world.asks(doAdvance) {
-		buf = t.advances(s, buf)
+	buf = t.restoreActions(s, append(buf, s.at.commands...))
+	if t.world.allows(doAdvance) {
+		buf = t.watermarkActions(s, buf)
 	}
 	for i := range t.world.Nodes {
 		n := &s.nodes[i]
@@ -22,28 +22,28 @@ func (t *stepper) actions(s *state, buf []action) []action {
 		if n.sent != 0 {
 			buf = append(buf, action{kind: nodeLands, a: uint8(i)})
 		}
-		if !n.there {
+		if !n.registered {
 			continue
 		}
 		if t.world.AllAtOnce {
-			buf = t.votes(s, i, buf)
+			buf = t.batchReportActions(s, i, buf)
 		}
-		buf = t.ofLease(s, uint8(i), buf)
+		buf = t.leaseActions(s, uint8(i), buf)
 		for j := range n.count {
-			buf = t.ofReports(s, &n.records[j], buf)
+			buf = t.reportActions(s, &n.records[j], buf)
 			if !n.fenced {
-				buf = t.ofNode(s, &n.records[j], uint8(i), j, buf)
+				buf = t.placementActions(s, &n.records[j], uint8(i), j, buf)
 			}
 		}
 	}
 	return buf
 }
 
-// ofLease: a node may lose its lease at any time; only then it may be expired, or say goodbye.
-func (t *stepper) ofLease(s *state, i uint8, buf []action) []action {
+// leaseActions lets a node lose its lease at any time. Only then may it be expired or send Goodbye.
+func (t *stepper) leaseActions(s *state, i uint8, buf []action) []action {
 	n := &s.nodes[i]
 	if t.world.Leases {
-		return t.ofTicks(n, i, buf)
+		return t.tickActions(n, i, buf)
 	}
 	fenced := s.at.shape.nodes[i].status == fsm.NodeStatusFenced
 	if !n.fenced && (t.world.losable(int(i)) || fenced) {
@@ -58,9 +58,9 @@ func (t *stepper) ofLease(s *state, i uint8, buf []action) []action {
 	return buf
 }
 
-// ofExit: a process may end at any time. From then on its successor and its parent can say so, and the leader has waited
-// when all that it sent has taken effect.
-func (t *stepper) ofExit(n *node, i uint8, buf []action) []action {
+// exitActions lets a process exit at any time, after which its successor or parent may report that. The leader's wait is
+// complete once the process has no writes in flight.
+func (t *stepper) exitActions(n *node, i uint8, buf []action) []action {
 	if !n.fenced {
 		buf = append(buf, action{kind: nodeExits, a: i})
 	}
@@ -74,20 +74,20 @@ func (t *stepper) ofExit(n *node, i uint8, buf []action) []action {
 	return buf
 }
 
-// ofTicks: with leases a node pauses when its time is over, and the tick that names it lets it go on. Whoever waits long
-// enough after the last tick may propose to expire it, expecting that tick: by then the node has paused.
-func (t *stepper) ofTicks(n *node, i uint8, buf []action) []action {
+// tickActions models leases: a node pauses when its lease lapses, and resumes on the ack of a tick. The leader proposes an
+// expiry, conditional on the last tick, only after a wait by which the node has paused.
+func (t *stepper) tickActions(n *node, i uint8, buf []action) []action {
 	if t.world.Exits {
-		buf = t.ofExit(n, i, buf)
+		buf = t.exitActions(n, i, buf)
 	}
 	if !n.paused && !n.fenced {
-		buf = append(buf, action{kind: nodeLate, a: i})
+		buf = append(buf, action{kind: nodeLapses, a: i})
 	}
 	over := n.paused || n.fenced && n.sent == 0
-	if n.asked == notProposed && (over || t.world.Node.LateFence) {
-		buf = append(buf, action{kind: askExpire, a: i})
+	if n.expiry == notProposed && (over || t.world.Node.LateFence) {
+		buf = append(buf, action{kind: proposeExpiry, a: i})
 	}
-	switch n.asked {
+	switch n.expiry {
 	case proposedFresh:
 		buf = append(buf, action{kind: doExpire, a: i})
 	case proposedStale:
@@ -97,48 +97,48 @@ func (t *stepper) ofTicks(n *node, i uint8, buf []action) []action {
 	return append(buf, action{kind: doTick, a: i}, action{kind: doTick, a: i, b: 1})
 }
 
-// ofReports: whatever a node has had to say of a current placement may enter the log now.
-func (t *stepper) ofReports(s *state, r *record, buf []action) []action {
+// reportActions delivers any report that a node has ever sent for a current placement.
+func (t *stepper) reportActions(s *state, r *record, buf []action) []action {
 	if r.row < 0 {
 		return buf
 	}
 	d := uint8(r.row)
 	if r.ran {
 		buf = append(buf, action{kind: doReport, a: d, b: uint8(fsm.ReportRunning)})
-		buf = t.ofEvents(s, r, buf)
+		buf = t.barrierReportActions(s, r, buf)
 	}
-	if r.owes(t.world, s.at.shape) {
+	if r.owesBarrierReport(t.world, s.at.shape) {
 		return buf
 	}
-	for _, end := range [...]life{r.life, r.said} {
+	for _, end := range [...]localPhase{r.phase, r.reported} {
 		switch end {
 		case stopped:
-			buf = append(buf, action{kind: doReport, a: d, b: uint8(fsm.ReportStopped), c: r.told()})
+			buf = append(buf, action{kind: doReport, a: d, b: uint8(fsm.ReportStopped), c: r.positionOperand()})
 		case failed:
 			buf = append(buf, action{kind: doReport, a: d, b: uint8(fsm.ReportStartFailed)})
-		case unheard, building, running:
+		case unseen, building, running:
 		}
 	}
 	return buf
 }
 
-// ofNode: what a node may do with a placement.
-func (t *stepper) ofNode(s *state, r *record, i, j uint8, buf []action) []action {
+// placementActions appends a node's local steps for one placement.
+func (t *stepper) placementActions(s *state, r *record, i, j uint8, buf []action) []action {
 	step := func(k kind) { buf = append(buf, action{kind: k, a: i, b: j}) }
 	switch {
-	case r.life == unheard:
+	case r.phase == unseen:
 		if r.mayStart() {
 			step(nodeStarts)
 		}
 		if r.mayStop() {
 			step(nodeToldStop)
 		}
-	case r.life == building:
+	case r.phase == building:
 		step(nodeBuilt)
 		step(nodeFails)
-	case r.life == running:
-		buf = t.ofRunning(s, r, i, j, buf)
-	case r.row < 0: // ended, and no news to the state machine
+	case r.phase == running:
+		buf = t.runningActions(s, r, i, j, buf)
+	case r.row < 0: // ended, and the state machine knows
 		step(nodeAcked)
 	case t.world.Node.ForgetsOnReport:
 		step(nodeAcked)
@@ -146,8 +146,7 @@ func (t *stepper) ofNode(s *state, r *record, i, j uint8, buf []action) []action
 	return buf
 }
 
-// take carries out an action. It reports false if that leads out of the world's bounds, or nowhere; and the rule that is
-// broken, if one is.
+// take executes an action and returns any violation. ok is false if the action exceeds the world's bounds or has no effect.
 func (t *stepper) take(s *state, a action) (ok bool, err error) {
 	switch {
 	case a.kind <= lastCommand:
@@ -155,36 +154,37 @@ func (t *stepper) take(s *state, a action) (ok bool, err error) {
 		if e.err != nil {
 			return true, e.err
 		}
-		if !t.heard(s, a, e) {
+		if !t.applyEdge(s, a, e) {
 			return false, nil
 		}
 	case a.kind >= takeBackup:
-		err = t.live(s, a)
+		err = t.restoreStep(s, a)
 	default:
 		err = t.nodeStep(s, a)
 	}
 	if err != nil {
 		return true, err
 	}
-	s.tidy(t.world)
+	s.normalize(t.world)
 	if both := s.overlap(t.world); both != 0 {
-		return true, broken("one writer per key", "two dispatchers write %s", t.world.cellWords(both))
+		return true, violation("one writer per key", "two dispatchers write %s", t.world.cellNames(both))
 	}
 	return true, t.checkTrack(s)
 }
 
-// heard carries the nodes over a command; false if nothing has changed, or the world ends here.
-func (t *stepper) heard(s *state, a action, e *edge) bool {
+// applyEdge updates the model for an applied command. It returns false if nothing changed or the world's bounds are
+// exceeded.
+func (t *stepper) applyEdge(s *state, a action, e *edge) bool {
 	told := false
-	if a.kind == doSay && e.reports[0] == fsm.BarrierPass {
+	if a.kind == doBarrierReport && e.reports[0] == fsm.BarrierPass {
 		r := s.recordOf(int8(a.a))
-		told = r.pass != a.b+1 && r.life == running
+		told = r.pass != a.b+1 && r.phase == running
 		r.pass = a.b + 1
 	}
 	if a.kind == doTick || a.kind == doExpireLate {
 		return s.nodes[a.a].ticked(a, e)
 	}
-	if e.still {
+	if e.unchanged {
 		return told
 	}
 	if a.kind == doWait {
@@ -192,36 +192,36 @@ func (t *stepper) heard(s *state, a action, e *edge) bool {
 	}
 	if a.kind == doDecide {
 		switch fsm.BarrierDecision(a.b) {
-		case fsm.DecideWritten: // people tell the truth
+		case fsm.DecideWritten: // administrators decide correctly
 			if s.written&(1<<a.a) == 0 {
 				return false
 			}
 		case fsm.DecideSkip:
 			s.skipped |= 1 << a.a
-			s.leaveBehind(t.world, &t.world.Events[a.a])
+			s.advancePast(t.world, &t.world.Events[a.a])
 		case fsm.DecideWriteAgain:
 		}
 	}
 	return s.follow(t.world, e)
 }
 
-// ticked: an accepted tick makes an expiry that is on its way expect too old a one, and its ack opens the gate. A refused
-// expiry is over.
+// ticked applies a tick or a late expiry and reports whether the node changed. An accepted tick makes an in-flight expiry
+// stale, and its ack reopens the gate.
 func (n *node) ticked(a action, e *edge) bool {
 	was := *n
 	switch {
 	case a.kind == doExpireLate:
-		n.asked = notProposed
-	case e.refused == 0:
-		if n.asked == proposedFresh {
-			n.asked = proposedStale
+		n.expiry = notProposed
+	case e.rejected == 0:
+		if n.expiry == proposedFresh {
+			n.expiry = proposedStale
 		}
 		n.paused = n.paused && a.b == 0
 	}
 	return *n != was
 }
 
-// nodeStep is a step of one node alone.
+// nodeStep executes a node's local step.
 func (t *stepper) nodeStep(s *state, a action) error {
 	n := &s.nodes[a.a]
 	//exhaustive:ignore
@@ -238,81 +238,81 @@ func (t *stepper) nodeStep(s *state, a action) error {
 	r := &n.records[a.b]
 	//exhaustive:ignore
 	switch a.kind {
-	case nodeLate:
+	case nodeLapses:
 		n.paused = true
-	case askExpire:
-		n.asked = proposedFresh
+	case proposeExpiry:
+		n.expiry = proposedFresh
 	case nodeRevived:
-		n.undead, n.late = n.late, 0
+		n.zombie, n.late = n.late, 0
 	case nodeStarts:
 		return t.starts(s, n, r)
 	case nodeToldStop:
-		r.life, r.tells = stopped, false
+		r.phase, r.hasPosition = stopped, false
 		n.obey(r.stops)
 	case nodeBuilt:
-		r.life, r.ran = running, true
+		r.phase, r.ran = running, true
 	case nodeFails:
-		r.life = failed
+		r.phase = failed
 	case nodeStops:
-		r.life, r.tells = stopped, a.c == 1
+		r.phase, r.hasPosition = stopped, a.c == 1
 	case nodeAcked:
 		t.acked(n, r)
 	default:
-		return t.eventStep(s, r, a)
+		return t.trackStep(s, r, a)
 	}
 	return nil
 }
 
-// starts: it begins where it is ordered to.
+// starts executes a start order, at the position stored in the state machine.
 func (t *stepper) starts(s *state, n *node, r *record) error {
-	r.life = building
+	r.phase = building
 	n.obey(r.starts)
 	if len(t.world.Track) > 0 && r.row >= 0 {
-		r.from = uint8(t.world.stop(s.at.shape.rows[r.row].Position))
+		r.from = uint8(t.world.trackIndex(s.at.shape.rows[r.row].Position))
 		r.at = r.from
 	}
 	return nil
 }
 
-// acked: the node forgets the placement and, with it, every order from before its end was known.
+// acked makes the node forget a placement and ignore all orders issued before the placement ended.
 func (t *stepper) acked(n *node, r *record) {
 	rules := &t.world.Node
 	if rules.ForgetsOnReport && r.row >= 0 {
-		r.said = r.life
+		r.reported = r.phase
 	}
-	r.life = unheard
+	r.phase = unseen
 	if !rules.ForgetsMark && !rules.ForgetsOnReport {
 		n.obey(r.ended)
 	}
 }
 
-// exit is the end of a process. What it sent last to a sink that checks no tokens may still take effect, unless its lease
-// is over: then it had stopped in time.
+// exit ends a process. Its in-flight writes to a sink that checks no tokens may still take effect, unless it had already
+// paused.
 func (n *node) exit(w *World) {
 	for i := range n.count {
-		if r := &n.records[i]; r.life.writes() && !n.paused && w.MaxWriteMS > 0 {
+		if r := &n.records[i]; r.phase.writes() && !n.paused && w.MaxWriteMS > 0 {
 			n.sent |= r.cells
 		}
 	}
 	n.paused = false
 }
 
-// loseLease: nothing runs any more. What was reported before may still arrive; what was being written may have got
-// downstream, or not.
+// loseLease stops all of a node's work. Earlier reports may still arrive. An in-flight barrier write succeeds if lands is
+// set.
 func (t *stepper) loseLease(s *state, n *node, lands bool) error {
 	n.fenced = true
 	for i := range n.count {
 		r := &n.records[i]
-		if r.doing == writes {
+		if r.barrier == writes {
 			if lands {
-				if err := t.downstream(s, r); err != nil {
+				if err := t.writeBarrier(s, r); err != nil {
 					return err
 				}
 			}
-			r.doing = waits
+			r.barrier = waits
 		}
-		if r.life.writes() {
-			r.life = unheard
+		if r.phase.writes() {
+			r.phase = unseen
 		}
 	}
 	return nil

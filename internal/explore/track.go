@@ -2,35 +2,36 @@ package explore
 
 import "github.com/weir-project/weir/fsm"
 
-// What dispatchers do along the track: they write rows, stand before events, and write or pass them as ordered.
+// Replication along the track: dispatchers write rows, block at barriers, and write or pass them as ordered.
 
-// told is the position of a stop report as an operand.
-func (r *record) told() uint8 {
-	if r.tells {
+// positionOperand returns the position operand of the placement's stop report.
+func (r *record) positionOperand() uint8 {
+	if r.hasPosition {
 		return r.at + 1
 	}
 	return 0
 }
 
-// owes says whether the holder of a permission has still to say what it made of the event: that goes before "stopped".
-func (r *record) owes(w *World, sh *shape) bool {
-	if r.doing != wrote && r.doing != unsure {
+// owesBarrierReport reports whether the holder of a write permission has yet to report its result, which must precede its
+// stop report.
+func (r *record) owesBarrierReport(w *World, sh *shape) bool {
+	if r.barrier != wrote && r.barrier != unsure {
 		return false
 	}
 	row := &sh.rows[r.row]
-	e := w.ahead(&sh.tabs[row.table], r.at)
+	e := w.blockingBarrier(&sh.tabs[row.table], r.at)
 	if e < 0 {
 		return false
 	}
 	b := sh.barrier(&w.Events[e])
 	holds := b != nil && b.Status == fsm.BarrierInWriting && b.Writer == row.ID && b.WriterEpoch == row.Epoch
-	return holds && (r.doing != unsure || !b.Unknown)
+	return holds && (r.barrier != unsure || !b.Unknown)
 }
 
-// writing says whether the node is writing an event.
+// writing reports whether the node is writing a barrier.
 func (n *node) writing() bool {
 	for i := range n.count {
-		if n.records[i].doing == writes {
+		if n.records[i].barrier == writes {
 			return true
 		}
 	}
@@ -50,16 +51,16 @@ func (s *state) recordOf(row int8) *record {
 	return nil
 }
 
-// ofEvents: what a node has to say of events for a current placement, and, where reports may be late, had to say.
-func (t *stepper) ofEvents(s *state, r *record, buf []action) []action {
+// barrierReportActions appends the barrier reports of a current placement, including outdated ones if World.Late is set.
+func (t *stepper) barrierReportActions(s *state, r *record, buf []action) []action {
 	w, d := t.world, uint8(r.row)
 	table := &s.at.shape.tabs[s.at.shape.rows[r.row].table]
 	say := func(i int, what fsm.BarrierSaid) {
-		buf = append(buf, action{kind: doSay, a: d, b: uint8(i), c: uint8(what)})
+		buf = append(buf, action{kind: doBarrierReport, a: d, b: uint8(i), c: uint8(what)})
 	}
 	for i := range w.Events {
 		e := &w.Events[i]
-		if !e.concerns(table) || r.from > e.before {
+		if !e.affects(table) || r.from > e.before {
 			continue
 		}
 		if w.Late && r.at > e.before {
@@ -70,7 +71,7 @@ func (t *stepper) ofEvents(s *state, r *record, buf []action) []action {
 			continue
 		}
 		say(i, fsm.SaidWaiting)
-		switch r.doing {
+		switch r.barrier {
 		case passes:
 			say(i, fsm.SaidPassed)
 		case wrote:
@@ -78,7 +79,7 @@ func (t *stepper) ofEvents(s *state, r *record, buf []action) []action {
 		case unsure:
 			say(i, fsm.SaidUnknown)
 		case waits:
-			if r.life.ended() && s.at.shape.rows[r.row].write == uint8(i+1) {
+			if r.phase.ended() && s.at.shape.rows[r.row].write == uint8(i+1) {
 				say(i, fsm.SaidNotBegun)
 			}
 		case writes:
@@ -87,97 +88,98 @@ func (t *stepper) ofEvents(s *state, r *record, buf []action) []action {
 	return buf
 }
 
-// ofRunning: what a running placement may do next.
-func (t *stepper) ofRunning(s *state, r *record, i, j uint8, buf []action) []action {
+// runningActions appends the local steps of a running placement.
+func (t *stepper) runningActions(s *state, r *record, i, j uint8, buf []action) []action {
 	step := func(k kind, c uint8) { buf = append(buf, action{kind: k, a: i, b: j, c: c}) }
 	w := t.world
-	if r.doing != writes {
+	if r.barrier != writes {
 		step(nodeStops, 0)
 	}
 	if len(w.Track) == 0 {
 		return buf
 	}
-	if r.doing != writes {
+	if r.barrier != writes {
 		step(nodeStops, 1)
 	}
 	if r.row < 0 {
 		return buf
 	}
 	row := &s.at.shape.rows[r.row]
-	ahead := w.ahead(&s.at.shape.tabs[row.table], r.at)
+	ahead := w.blockingBarrier(&s.at.shape.tabs[row.table], r.at)
 	switch {
 	case ahead < 0:
 		if int(r.at) < len(w.Track)-1 {
-			step(nodeMoves, 0)
+			step(nodeAdvances, 0)
 		}
-	case r.doing == waits:
+	case r.barrier == waits:
 		if int(r.write) == ahead+1 {
 			step(nodeBegins, 0)
 		}
 		if int(r.pass) == ahead+1 {
 			step(nodePasses, 0)
 		}
-	case r.doing == writes:
+	case r.barrier == writes:
 		step(nodeWrites, 0)
 		if w.Unsure {
 			step(nodeUnsure, 0)
 			step(nodeUnsure, 1)
 		}
-	case r.doing == wrote || r.doing == passes:
+	case r.barrier == wrote || r.barrier == passes:
 		if counted := !row.Position.Less(w.Events[ahead].at); counted || w.Node.ForgetsEvent {
-			step(nodeGoesOn, 0)
+			step(nodeUnblocks, 0)
 		}
 	}
 	return buf
 }
 
-// eventStep is a step along the track.
-func (t *stepper) eventStep(s *state, r *record, a action) error {
+// trackStep executes a step along the track.
+func (t *stepper) trackStep(s *state, r *record, a action) error {
 	//exhaustive:ignore
 	switch a.kind {
-	case nodeMoves:
-		return t.moves(s, r)
+	case nodeAdvances:
+		return t.writeRows(s, r)
 	case nodeBegins:
-		r.doing, r.write = writes, 0
+		r.barrier, r.write = writes, 0
 	case nodeWrites:
-		r.doing = wrote
-		return t.downstream(s, r)
+		r.barrier = wrote
+		return t.writeBarrier(s, r)
 	case nodeUnsure:
-		r.doing = unsure
+		r.barrier = unsure
 		if a.c == 1 {
-			return t.downstream(s, r)
+			return t.writeBarrier(s, r)
 		}
 	case nodePasses:
-		r.doing, r.pass = passes, 0
+		r.barrier, r.pass = passes, 0
 		return t.checkPass(s, r)
-	default: // nodeGoesOn
-		r.doing, r.write, r.pass = waits, 0, 0
+	default: // nodeUnblocks
+		r.barrier, r.write, r.pass = waits, 0, 0
 		r.at++
 		s.reach(r)
 	}
 	return nil
 }
 
-// moves writes rows up to the next stop.
-func (t *stepper) moves(s *state, r *record) error {
+// writeRows writes rows up to the next track position.
+func (t *stepper) writeRows(s *state, r *record) error {
 	w := t.world
 	table := &s.at.shape.tabs[s.at.shape.rows[r.row].table]
 	r.at++
 	for i := range w.Events {
 		e := &w.Events[i]
-		if r.at > e.before || !e.concerns(table) {
+		if r.at > e.before || !e.affects(table) {
 			continue
 		}
 		b := s.at.shape.barrier(e)
 		if s.written&(1<<i) != 0 || b != nil && b.Status == fsm.BarrierInWriting {
-			return broken("rows before an event are not written after it", "rows up to %s, event %s", w.Track[r.at], e.word())
+			return violation("rows before a barrier are not written after it", "rows up to %s, barrier %s", w.Track[r.at], e.name())
 		}
 	}
 	s.reach(r)
 	return nil
 }
 
-// reach notes what a placement has got downstream. One that is being removed does not count: its range begins anew.
+// reach records a placement's progress at the sink. A dispatcher that is being removed is ignored, since its range starts
+// over.
 func (s *state) reach(r *record) {
 	if r.row < 0 || s.at.shape.rows[r.row].Leaving {
 		return
@@ -189,11 +191,11 @@ func (s *state) reach(r *record) {
 	}
 }
 
-// downstream carries an event out: everybody whom it concerns must have reached it, and nobody be past it. What is
-// downstream already has no effect: the sink's own record says so.
-func (t *stepper) downstream(s *state, r *record) error {
+// writeBarrier writes a barrier to the sink, and checks that every affected dispatcher has reached it. The sink
+// deduplicates, so writing it again has no effect.
+func (t *stepper) writeBarrier(s *state, r *record) error {
 	w := t.world
-	i := w.ahead(&s.at.shape.tabs[s.at.shape.rows[r.row].table], r.at)
+	i := w.blockingBarrier(&s.at.shape.tabs[s.at.shape.rows[r.row].table], r.at)
 	e := &w.Events[i]
 	if s.written&(1<<i) != 0 {
 		return nil
@@ -201,27 +203,27 @@ func (t *stepper) downstream(s *state, r *record) error {
 	sh := s.at.shape
 	for d := range sh.rows {
 		row := &sh.rows[d]
-		if row.Leaving || !e.concerns(&sh.tabs[row.table]) {
+		if row.Leaving || !e.affects(&sh.tabs[row.table]) {
 			continue
 		}
 		for c := range w.Cells {
 			if row.cells&(1<<c) != 0 && s.done[c] < e.before {
-				return broken("an event is written when everybody has reached it", "%s, while %s is only at %s",
-					e.word(), w.cellWords(1<<c), w.Track[s.done[c]])
+				return violation("a barrier is written only after all dispatchers reach it", "%s, while %s is only at %s",
+					e.name(), w.cellNames(1<<c), w.Track[s.done[c]])
 			}
 		}
 	}
 	s.written |= 1 << i
-	s.leaveBehind(w, e)
+	s.advancePast(w, e)
 	return nil
 }
 
-// leaveBehind: once an event is downstream, or skipped, all that stood before it is past it as far as data goes.
-func (s *state) leaveBehind(w *World, e *event) {
+// advancePast advances the sink's progress past a written or skipped barrier, for all cells that were blocked at it.
+func (s *state) advancePast(w *World, e *barrierDef) {
 	sh := s.at.shape
 	for d := range sh.rows {
 		row := &sh.rows[d]
-		if !e.concerns(&sh.tabs[row.table]) {
+		if !e.affects(&sh.tabs[row.table]) {
 			continue
 		}
 		for c := range w.Cells {
@@ -234,15 +236,16 @@ func (s *state) leaveBehind(w *World, e *event) {
 
 func (t *stepper) checkPass(s *state, r *record) error {
 	w := t.world
-	i := w.ahead(&s.at.shape.tabs[s.at.shape.rows[r.row].table], r.at)
+	i := w.blockingBarrier(&s.at.shape.tabs[s.at.shape.rows[r.row].table], r.at)
 	if (s.written|s.skipped)&(1<<i) == 0 {
-		return broken("nobody passes before the event is written", "dispatcher %d passes %s",
-			s.at.shape.rows[r.row].ID, w.Events[i].word())
+		return violation("no dispatcher passes an unwritten barrier", "dispatcher %d passes %s",
+			s.at.shape.rows[r.row].ID, w.Events[i].name())
 	}
 	return nil
 }
 
-// checkTrack: nothing is called downstream that is not, and no event is being written by two.
+// checkTrack checks that no stored position or watermark is ahead of the sink, and that at most one barrier write is in
+// progress.
 func (t *stepper) checkTrack(s *state) error {
 	w := t.world
 	if len(w.Track) == 0 {
@@ -254,17 +257,17 @@ func (t *stepper) checkTrack(s *state) error {
 		if row.Leaving {
 			continue
 		}
-		at, mark := w.stop(row.Position), w.stop(sh.feeds[0].Watermark)
+		at, mark := w.trackIndex(row.Position), w.trackIndex(sh.feeds[0].Watermark)
 		for c := range w.Cells {
 			if row.cells&(1<<c) == 0 {
 				continue
 			}
 			if at > int(s.done[c]) {
-				return broken("nothing is left out", "dispatcher %d is to start at %s, and only what is up to %s is downstream",
+				return violation("no rows are skipped", "dispatcher %d would start at %s, but the sink is at %s",
 					row.ID, row.Position, w.Track[s.done[c]])
 			}
 			if mark > int(s.done[c]) {
-				return broken("what is up to the watermark is downstream", "it is at %s, and dispatcher %d has come to %s",
+				return violation("the watermark is never ahead of the sink", "it is at %s, and dispatcher %d has reached %s",
 					sh.feeds[0].Watermark, row.ID, w.Track[s.done[c]])
 			}
 		}
@@ -276,19 +279,19 @@ func (t *stepper) checkWriters(s *state) error {
 	writers := 0
 	for i := range t.world.Nodes {
 		for j := range s.nodes[i].count {
-			if s.nodes[i].records[j].doing == writes {
+			if s.nodes[i].records[j].barrier == writes {
 				writers++
 			}
 		}
 	}
 	if writers > 1 {
-		return broken("one writes an event at a time", "%d do", writers)
+		return violation("one barrier writer at a time", "found %d", writers)
 	}
 	return nil
 }
 
-// advances: the watermark may be raised to any stop that every node allows for what it runs of the changefeed.
-func (t *stepper) advances(s *state, buf []action) []action {
+// watermarkActions advances the watermark to any track position up to the minimum over all running sets.
+func (t *stepper) watermarkActions(s *state, buf []action) []action {
 	w, sh := t.world, s.at.shape
 	least := len(w.Track) - 1
 	for d := range sh.rows {
@@ -301,7 +304,7 @@ func (t *stepper) advances(s *state, buf []action) []action {
 			return buf
 		}
 		at := int(r.at)
-		if ahead := w.ahead(&sh.tabs[row.table], r.at); ahead >= 0 && w.Node.WaitsBeyond {
+		if ahead := w.blockingBarrier(&sh.tabs[row.table], r.at); ahead >= 0 && w.Node.WaitsBeyond {
 			at = int(w.Events[ahead].after)
 		}
 		least = min(least, at)
@@ -314,8 +317,8 @@ func (t *stepper) advances(s *state, buf []action) []action {
 	return buf
 }
 
-// votes: a node speaks for everything that it runs when all of that stands at one event.
-func (t *stepper) votes(s *state, n int, buf []action) []action {
+// batchReportActions appends one report for a node's whole running set, if all of it is blocked at the same barrier.
+func (t *stepper) batchReportActions(s *state, n int, buf []action) []action {
 	w, sh := t.world, s.at.shape
 	for i := range w.Events {
 		waiting, passing, some := true, true, false
@@ -326,15 +329,15 @@ func (t *stepper) votes(s *state, n int, buf []action) []action {
 			}
 			r := s.recordOf(int8(d))
 			some = true
-			stands := r.at == w.Events[i].before && r.ran && w.Events[i].concerns(&sh.tabs[row.table])
-			waiting = waiting && stands
-			passing = passing && stands && r.doing == passes
+			blocked := r.at == w.Events[i].before && r.ran && w.Events[i].affects(&sh.tabs[row.table])
+			waiting = waiting && blocked
+			passing = passing && blocked && r.barrier == passes
 		}
 		if some && waiting {
-			buf = append(buf, action{kind: doSayAll, a: uint8(n), b: uint8(i), c: uint8(fsm.SaidWaiting)})
+			buf = append(buf, action{kind: doBarrierAll, a: uint8(n), b: uint8(i), c: uint8(fsm.SaidWaiting)})
 		}
 		if some && passing {
-			buf = append(buf, action{kind: doSayAll, a: uint8(n), b: uint8(i), c: uint8(fsm.SaidPassed)})
+			buf = append(buf, action{kind: doBarrierAll, a: uint8(n), b: uint8(i), c: uint8(fsm.SaidPassed)})
 		}
 	}
 	return buf

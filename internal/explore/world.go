@@ -11,70 +11,70 @@ import (
 // feedName is the changefeed of every world.
 const feedName = "shop"
 
-// World is a small cluster and what may happen to it.
+// World is a bounded model: a small cluster and the actions enabled in it.
 type World struct {
 	Name string
-	// Bounds says in words what the world is made of and where it ends.
+	// Bounds describes the model and its limits.
 	Bounds string
-	// Short: the world is part of the share that continuous integration explores.
+	// Short is set for the worlds that CI checks.
 	Short bool
 	Nodes int
 	// Cells are the smallest pieces of key space: no two dispatchers may write one at once.
 	Cells []cell
-	// First are the tables that the changefeed is created with, Tables those that may be added, also again.
+	// First holds the changefeed's initial tables, and Tables those that may be added or re-added.
 	First, Tables []fsm.TableSpec
-	// MaxDispatchers bounds how many may be there at once: no table is added beyond.
+	// MaxDispatchers disables table additions and splits that would exceed it.
 	MaxDispatchers int
-	// Track lists the positions at which a dispatcher can stand, from the start on; Events are met between them. Without a
-	// track nodes say nothing of positions, and the trigger stays absent.
+	// Track lists the positions that a dispatcher can be at, in order, and Events the barriers between them. Without a
+	// track, nodes report no positions and the trigger stays absent.
 	Track  []fsm.Position
-	Events []event
-	// SyncPoints is the distance of sync points, zero for none.
+	Events []barrierDef
+	// SyncPoints is the sync point interval, or zero.
 	SyncPoints uint64
-	// AllAtOnce: nodes also speak for everything that they run in one word. Late: reports also arrive when they are over.
-	// Unsure: a node may not know whether it wrote an event.
+	// AllAtOnce enables barrier reports for a whole running set, Late outdated barrier reports, and Unsure barrier writes
+	// with an unknown outcome.
 	AllAtOnce, Late, Unsure bool
 	// Asks are the kinds of commands that users send.
 	Asks []kind
-	// Leases: nodes pause and go on with the ticks that name them, and expiries race with these. Else a node that is expired
-	// has been fenced before.
+	// Leases models lease lapses, renewal by ticks, and expiries that race with ticks. Otherwise a node fences itself before
+	// it is expired.
 	Leases bool
-	// Exits: processes end at any time. Their successors and parents may say so.
+	// Exits lets processes exit at any time, and their successors and parents report it.
 	Exits bool
-	// MaxWriteMS, if not zero, is the longest write of the changefeed's sink, which checks no tokens: so long what a process
-	// has sent may take effect after its end.
+	// MaxWriteMS, if non-zero, selects a sink that checks no tokens. Writes may take effect that long after their process
+	// exits.
 	MaxWriteMS uint32
-	// Losses: nodes may lose their leases at any time, and come back where registrations are asked for; with Lost only the
-	// first so many of them.
+	// Losses lets nodes lose their leases at any time; they return if Asks has doRegister. A non-zero Lost restricts this to
+	// the first Lost nodes.
 	Losses bool
 	Lost   int
-	// Restores is how often the one backup of the world is restored, which is taken at any time.
+	// Restores is the maximum number of restores of the world's single backup, which is taken at any time.
 	Restores int
-	// Remembered bounds the placements that one node knows of and that have ended.
+	// Remembered bounds the ended placements that one node tracks.
 	Remembered int
-	// Node changes the rules of nodes; for tests that must see the explorer find something.
+	// Node seeds bugs in the node model, to test that the checker finds them.
 	Node NodeRules
 }
 
-// NodeRules are the duties of nodes that can be left out, to see what breaks.
+// NodeRules selects protocol violations to seed in the node model.
 type NodeRules struct {
-	// ForgetsOnReport: it forgets a placement as soon as it has reported how it ended.
+	// ForgetsOnReport: the node forgets a placement as soon as it sends the final report.
 	ForgetsOnReport bool
-	// ForgetsMark: it forgets a placement when that report is acknowledged, and obeys orders from before all the same.
+	// ForgetsMark: the node forgets a placement when that report is acknowledged, but still executes older orders.
 	ForgetsMark bool
-	// LateFence: it may be expired before it has lost its lease.
+	// LateFence: the node may be expired before it loses its lease.
 	LateFence bool
-	// FalseProof: its successor says that it has ended while it goes on, as with the copy of a lock.
+	// FalseProof: a successor reports the exit of a process that is still running, as with a copied lock file.
 	FalseProof bool
-	// AckRefused: it gets the ack of a tick that has refused its incarnation.
+	// AckRefused: the node receives an ack from a tick that rejected its incarnation.
 	AckRefused bool
-	// ForgetsEvent: it leaves an event behind as soon as it has said written or passed.
+	// ForgetsEvent: the node continues past a barrier before its written or passed report is acknowledged.
 	ForgetsEvent bool
-	// WaitsBeyond: a dispatcher that waits at an event counts as past it in its node's minimum.
+	// WaitsBeyond: the node's minimum treats a dispatcher that is blocked at a barrier as past it.
 	WaitsBeyond bool
 }
 
-// begin is the state in which the world starts, and the script that leads to it.
+// begin returns the initial state machine state and the script that sets it up.
 func (w *World) begin() (*fsm.State, []string, error) {
 	s := fsm.New()
 	s.SimulateLevel(fsm.HighestLevel) // as the scenario that replays a counterexample does
@@ -83,15 +83,15 @@ func (w *World) begin() (*fsm.State, []string, error) {
 		fsm.Proposal{Command: &fsm.BeginTerm{Server: "s1"}},
 		fsm.Proposal{Command: &fsm.BeginGeneration{Generation: 1, Cluster: "scenario", Why: fsm.GenerationBootstrap}},
 	)
-	var asks []ask
+	var commands []scriptedCommand
 	for i := range w.Nodes {
-		asks = append(asks, ask{command: registration(nodeName(i)), line: "register " + string(nodeName(i))})
+		commands = append(commands, scriptedCommand{command: registration(nodeName(i)), line: "register " + string(nodeName(i))})
 	}
 	policy := fsm.DefaultPolicy()
-	policy.FailAfter = 0 // how often a dispatcher has failed does not count here
-	asks = append(asks, ask{command: &fsm.SetPolicy{Policy: policy}, line: "policy fail-after=0"}, w.creation())
+	policy.FailAfter = 0 // failure counts are not modeled
+	commands = append(commands, scriptedCommand{command: &fsm.SetPolicy{Policy: policy}, line: "policy fail-after=0"}, w.creation())
 	var script []string
-	for _, a := range asks {
+	for _, a := range commands {
 		script = append(script, a.line)
 		if v := c.apply(fsm.Proposal{Command: a.command}); !v[0].OK() {
 			return nil, nil, fmt.Errorf("%s: %s", a.line, v[0].Sentence())
@@ -100,7 +100,7 @@ func (w *World) begin() (*fsm.State, []string, error) {
 	return s, script, nil
 }
 
-func (w *World) creation() ask {
+func (w *World) creation() scriptedCommand {
 	m := &fsm.CreateChangefeed{
 		Name: feedName, Source: "wal2json:/source", Sink: "sqlite:/sink", SinkFenced: w.MaxWriteMS == 0, SinkMaxWriteMS: w.MaxWriteMS,
 		Start: fsm.At(10), Tables: w.First, SyncPointEvery: w.SyncPoints,
@@ -112,17 +112,17 @@ func (w *World) creation() ask {
 	if w.SyncPoints != 0 {
 		line += fmt.Sprintf(" sync-points=%d", w.SyncPoints)
 	}
-	words := []string{line}
+	parts := []string{line}
 	for _, t := range w.First {
-		words = append(words, tableWords(t))
+		parts = append(parts, tableArgs(t))
 	}
-	return ask{command: m, line: strings.Join(words, "")}
+	return scriptedCommand{command: m, line: strings.Join(parts, "")}
 }
 
-// concrete is a state with its log's next index.
+// concrete applies entries to a real state, with consecutive indexes.
 type concrete struct{ state *fsm.State }
 
-// apply carries out one entry, in the term that the state holds (the first, before it holds one).
+// apply applies one entry in the state's term, or in term 1 if it has none.
 func (c concrete) apply(proposals ...fsm.Proposal) []fsm.Verdict {
 	m := c.state.Meta()
 	term := max(m.Term, 1)
@@ -135,7 +135,7 @@ func (c concrete) apply(proposals ...fsm.Proposal) []fsm.Verdict {
 	return c.state.Apply(fsm.Entry{Index: m.Index + 1, Term: term, Proposals: proposals})
 }
 
-// repeat carries out an entry of the same command, so many times but at least once, and returns the last verdict.
+// repeat applies one entry with max(1, times) copies of p and returns the last verdict.
 func (c concrete) repeat(p fsm.Proposal, times int) fsm.Verdict {
 	all := []fsm.Proposal{p}
 	for len(all) < times {
@@ -144,16 +144,16 @@ func (c concrete) repeat(p fsm.Proposal, times int) fsm.Verdict {
 	return c.apply(all...)[len(all)-1]
 }
 
-// menu lists the commands that can arrive in a state whatever its nodes do: those of users and of the leader.
-func (w *World) menu(sh *shape) []action {
-	var menu []action
+// commands returns the user and leader commands that are enabled regardless of the nodes' local state.
+func (w *World) commands(sh *shape) []action {
+	var commands []action
 	for _, k := range w.Asks {
-		menu = append(menu, w.choices(sh, k)...)
+		commands = append(commands, w.choices(sh, k)...)
 	}
-	return menu
+	return commands
 }
 
-// choices are all actions of one kind.
+// choices returns all actions of one kind.
 func (w *World) choices(sh *shape, k kind) []action {
 	//exhaustive:ignore
 	switch k {
@@ -165,7 +165,7 @@ func (w *World) choices(sh *shape, k kind) []action {
 		return each(len(sh.ops), k)
 	case doRegister, doFence, doStartDrain, doClearDrain, doConfirmDrain:
 		return each(w.Nodes, k)
-	case doAdvance: // as far as nodes allow, which the state does not say
+	case doAdvance: // depends on the nodes; see watermarkActions
 		return nil
 	case doDecide:
 		return w.decisions()
@@ -180,7 +180,7 @@ func (w *World) choices(sh *shape, k kind) []action {
 	}
 }
 
-// each is one action of the kind for each of so many.
+// each returns n actions of a kind, with first operands 0 to n-1.
 func each(n int, k kind) []action {
 	all := make([]action, n)
 	for i := range all {
@@ -189,7 +189,7 @@ func each(n int, k kind) []action {
 	return all
 }
 
-// placings: every dispatcher to every node, from every node where that is named.
+// placings returns an action for every dispatcher and destination and, for doMoveFrom, every origin.
 func (w *World) placings(sh *shape, k kind) []action {
 	var all []action
 	for d := range sh.rows {
@@ -224,7 +224,7 @@ func (w *World) tables(sh *shape, k kind) []action {
 	return all
 }
 
-// splits: every dispatcher of two cells or more at each of their bounds, without targets or with one for the first child.
+// splits returns a split at every inner cell boundary of every dispatcher, with and without a target for the first child.
 func (w *World) splits(sh *shape) []action {
 	var all []action
 	if len(sh.rows) >= w.MaxDispatchers {
@@ -243,7 +243,7 @@ func (w *World) splits(sh *shape) []action {
 	return all
 }
 
-// merges: every two dispatchers, fitting or not.
+// merges returns a merge for every pair of dispatchers, adjacent or not.
 func (w *World) merges(sh *shape) []action {
 	var all []action
 	for d := range sh.rows {
@@ -254,22 +254,21 @@ func (w *World) merges(sh *shape) []action {
 	return all
 }
 
-// idle says whether a dispatcher is the trigger of a world without events: it stays absent.
+// idle reports whether a dispatcher is a trigger that takes part in no barrier, and therefore stays absent.
 func (w *World) idle(sh *shape, d int) bool {
 	if !sh.tabs[sh.rows[d].table].Trigger {
 		return false
 	}
-	return !slices.ContainsFunc(w.Events, func(e event) bool { return e.spec.TriggerTakesPart() })
+	return !slices.ContainsFunc(w.Events, func(e barrierDef) bool { return e.spec.TriggerTakesPart() })
 }
 
-// losable says whether the node may lose its lease.
+// losable reports whether the node may lose its lease.
 func (w *World) losable(node int) bool { return w.Losses && (w.Lost == 0 || node < w.Lost) }
 
-// asks says whether somebody sends commands of the kind.
-func (w *World) asks(k kind) bool { return slices.Contains(w.Asks, k) }
+// allows reports whether the world enables commands of a kind.
+func (w *World) allows(k kind) bool { return slices.Contains(w.Asks, k) }
 
-// decisions: every event may be declared written, to be written again, or left out. They are told apart from the truth by
-// whoever takes the step.
+// decisions returns every decision for every barrier. applyEdge prunes a false DecideWritten.
 func (w *World) decisions() []action {
 	var all []action
 	for i := range w.Events {
@@ -290,8 +289,8 @@ func (w *World) movesFrom(d int) []action {
 	return all
 }
 
-// noise lists the stale input of a state.
-func (w *World) noise(sh *shape) []action {
+// staleInputs returns the commands that must have no effect in a state.
+func (w *World) staleInputs(sh *shape) []action {
 	var all []action
 	for n := range sh.nodes {
 		if sh.nodes[n].incarnation == 0 {
@@ -299,12 +298,13 @@ func (w *World) noise(sh *shape) []action {
 		}
 		all = append(all, action{kind: doReportStale, a: uint8(n)}, action{kind: doReportEnded, a: uint8(n)})
 		if len(w.Events) > 0 {
-			all = append(all, action{kind: doSayStale, a: uint8(n)})
+			all = append(all, action{kind: doBarrierStale, a: uint8(n)})
 		}
 		if live(sh.nodes[n].status) {
 			all = append(all, action{kind: doExpireLate, a: uint8(n)})
 			if w.Exits {
-				all = append(all, action{kind: doSucceedLate, a: uint8(n)}, action{kind: doSucceedCopy, a: uint8(n)}, action{kind: doExitedLate, a: uint8(n)})
+				all = append(all, action{kind: doSucceedLate, a: uint8(n)}, action{kind: doSucceedCopy, a: uint8(n)},
+					action{kind: doExitedLate, a: uint8(n)})
 			}
 		}
 		if sh.nodes[n].status != fsm.NodeStatusLive {
@@ -315,29 +315,29 @@ func (w *World) noise(sh *shape) []action {
 		all = append(all, action{kind: doExpect, a: uint8(d)})
 	}
 	for i := range w.Track {
-		if len(sh.crews) > 0 {
+		if len(sh.runningSets) > 0 {
 			all = append(all, action{kind: doAdvanceStale, a: uint8(i)})
 		}
 	}
 	return all
 }
 
-// repeats lists every command of the menu under a request id that is used twice.
+// repeats returns a doRepeat action for every enabled command.
 func (w *World) repeats(sh *shape) []action {
 	var all []action
-	for i := range w.menu(sh) {
+	for i := range w.commands(sh) {
 		all = append(all, action{kind: doRepeat, a: uint8(i)})
 	}
 	return all
 }
 
-// cellWords names cells.
-func (w *World) cellWords(set cells) string {
-	var words []string
+// cellNames formats a set of cells.
+func (w *World) cellNames(set cells) string {
+	var parts []string
 	for i, c := range w.Cells {
 		if set&(1<<i) != 0 {
-			words = append(words, c.table+" "+c.span.String())
+			parts = append(parts, c.table+" "+c.span.String())
 		}
 	}
-	return strings.Join(words, ", ")
+	return strings.Join(parts, ", ")
 }

@@ -15,7 +15,7 @@ func orders(split ...string) fsm.TableSpec {
 	return fsm.TableSpec{Schema: "public", Name: "orders", SplitKeys: split}
 }
 
-// halves are the cells of the table orders, cut at m.
+// halves returns the cells of the table orders, split at m.
 func halves() []cell {
 	return []cell{{"orders", fsm.Span{End: "m"}}, {"orders", fsm.Span{Start: "m"}}}
 }
@@ -27,7 +27,7 @@ func admissionWorld() *World {
 	return &World{
 		Short: true,
 		Name:  "admission",
-		Bounds: "one table, added and dropped again and again, at most 2 dispatchers; 2 nodes, lost at any time; every operator but " +
+		Bounds: "one table, added and dropped repeatedly, at most 2 dispatchers; 2 nodes, lost at any time; every operator but " +
 			"split and merge, from every origin, cancellations, pauses",
 		Nodes: 2, Cells: halves(), First: []fsm.TableSpec{orders()}, Tables: []fsm.TableSpec{orders()}, MaxDispatchers: 3,
 		Asks: []kind{
@@ -73,7 +73,7 @@ func drainWorld() *World {
 func moveOneWorld() *World {
 	w := moveWorld()
 	w.Name, w.Short = "move of one with losses", true
-	w.Bounds = "one dispatcher, 3 nodes that are lost, fenced and come back at any time; up to 2 unacknowledged ends a node"
+	w.Bounds = "one dispatcher, 3 nodes that are lost, fenced and come back at any time; up to 2 unacknowledged final reports per node"
 	w.First, w.Remembered, w.Asks = []fsm.TableSpec{orders()}, 2, []kind{doAdd, doMove, doCancel, doRegister, doFence}
 	return w
 }
@@ -103,7 +103,7 @@ func restoreWorld() *World {
 		Short: true,
 		Name:  "restore twice",
 		Bounds: "one dispatcher, 2 nodes, lost at any time; a backup of any moment, restored twice at any later ones, while every process " +
-			"of an earlier life runs on until the wait is over; additions, moves, cancellations, fences",
+			"of an earlier generation runs until the hold ends; additions, moves, cancellations, fences",
 		Nodes: 2, Cells: halves(), First: []fsm.TableSpec{orders()}, MaxDispatchers: 2,
 		Asks:   []kind{doAdd, doMove, doCancel, doRegister, doFence},
 		Losses: true, Restores: 2,
@@ -114,8 +114,8 @@ func leaseWorld() *World {
 	return &World{
 		Short: true,
 		Name:  "leases and registrations",
-		Bounds: "one dispatcher, 2 nodes; ticks, lost acks, expiries that race with ticks, fences, processes that end at any time, " +
-			"processes that register under names in use, with and without the word that the last one has ended",
+		Bounds: "one dispatcher, 2 nodes; ticks, lost acks, expiries that race with ticks, fences, processes that exit at any time, " +
+			"processes that register under names in use, with and without a report that the predecessor has exited",
 		Nodes: 2, Cells: halves(), First: []fsm.TableSpec{orders()}, MaxDispatchers: 2,
 		Asks:   []kind{doAdd, doMove, doCancel, doRegister, doFence},
 		Leases: true, Exits: true, Remembered: 1,
@@ -125,7 +125,7 @@ func leaseWorld() *World {
 func unfencedWorld() *World {
 	w := leaseWorld()
 	w.Name = "exits with a sink that checks no tokens"
-	w.Bounds = "one dispatcher, 2 nodes; processes that end while what they have sent is on its way, and whose successors and parents say so; " +
+	w.Bounds = "one dispatcher, 2 nodes; processes that exit with writes in flight, reported by their successors and parents; " +
 		"ticks, lost acks, expiries"
 	w.Asks, w.MaxWriteMS = []kind{doAdd, doRegister}, 300
 	return w
@@ -137,9 +137,9 @@ func ddl20() fsm.Position    { return fsm.Position{TS: 20, Stage: fsm.StageDDL} 
 func sync20() fsm.Position   { return fsm.Position{TS: 20, Stage: fsm.StageSyncPoint} }
 
 // alter is a schema change of one table that any of its dispatchers may write.
-func alter() event {
-	return event{
-		at: ddl20(), words: "tables=public.orders sql=alter",
+func alter() barrierDef {
+	return barrierDef{
+		at: ddl20(), args: "tables=public.orders sql=alter",
 		spec: fsm.BarrierSpec{Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{{Schema: "public", Name: "orders"}}, Statement: "alter"},
 	}
 }
@@ -149,7 +149,7 @@ func eventWorld() *World {
 		Name:   "event of listed tables",
 		Bounds: "2 dispatchers of one table, 2 nodes, lost at any time; a schema change that one of them writes",
 		Nodes:  2, Cells: halves(), First: []fsm.TableSpec{orders("m")}, MaxDispatchers: 3,
-		Track: []fsm.Position{fsm.At(10), before20(), ddl20()}, Events: []event{alter()},
+		Track: []fsm.Position{fsm.At(10), before20(), ddl20()}, Events: []barrierDef{alter()},
 		Asks:   []kind{doAdd, doRegister},
 		Losses: true, AllAtOnce: true,
 	}
@@ -187,7 +187,7 @@ func syncMoveWorld() *World {
 func decisionWorld() *World {
 	w := eventWorld()
 	w.Name, w.Short = "event of unknown outcome", true
-	w.Bounds = "2 dispatchers of one table on one node, lost at any time; pauses; the writer may not know whether it wrote; people decide"
+	w.Bounds = "2 dispatchers of one table on one node, lost at any time; pauses; the writer may not know whether it wrote; manual decisions"
 	w.Nodes, w.Losses, w.AllAtOnce, w.Unsure = 1, true, false, true
 	w.Asks = []kind{doAdd, doPause, doResume, doRegister, doDecide}
 	return w
@@ -209,7 +209,7 @@ func syncWorld() *World {
 		Bounds: "one dispatcher and the trigger, 2 nodes, lost at any time; a sync point, the watermark raised whenever nodes allow it",
 		Nodes:  2, Cells: []cell{whole("orders"), whole("")}, First: []fsm.TableSpec{orders()}, MaxDispatchers: 3,
 		Track:      []fsm.Position{fsm.At(10), ddl20(), sync20()},
-		Events:     []event{{at: sync20(), spec: fsm.SyncPointSpec()}},
+		Events:     []barrierDef{{at: sync20(), spec: fsm.SyncPointSpec()}},
 		SyncPoints: 20,
 		Asks:       []kind{doAdd, doRegister, doAdvance},
 		Losses:     true,
@@ -225,9 +225,9 @@ func chainWorld() *World {
 			"time; the watermark raised whenever the node allows it",
 		Nodes: 1, Cells: []cell{whole("orders"), whole("items"), whole("")}, First: []fsm.TableSpec{orders()}, MaxDispatchers: 3,
 		Track: []fsm.Position{fsm.At(10), before20(), ddl20(), sync20()},
-		Events: []event{
+		Events: []barrierDef{
 			{
-				at: ddl20(), words: "tables=public.orders drop=public.orders table=public.items sql=replace",
+				at: ddl20(), args: "tables=public.orders drop=public.orders table=public.items sql=replace",
 				spec: fsm.BarrierSpec{
 					Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{{Schema: "public", Name: "orders"}},
 					Drop: []fsm.TableRef{{Schema: "public", Name: "orders"}}, Add: []fsm.TableSpec{items}, Statement: "replace",

@@ -1,5 +1,5 @@
-// Command explore visits every state of the worlds of package explore and prints a table of them. It ends with status 1 at
-// the first world in which a rule is broken, after a script that `weir scenario run` plays.
+// Command explore model-checks the worlds of package explore and prints their statistics. At the first violation it prints a
+// counterexample for `weir scenario run` and exits with status 1.
 package main
 
 import (
@@ -16,19 +16,19 @@ import (
 	"github.com/weir-project/weir/internal/explore"
 )
 
-// collectLess trades memory for speed: what is explored stays reachable, so that collecting garbage frees little.
-const collectLess = 400
+// gcPercent trades memory for speed: explored states stay reachable, so garbage collection frees little.
+const gcPercent = 400
 
 func main() {
 	only := flag.String("only", "", "names of worlds, separated by commas; all if empty")
-	short := flag.Bool("short", false, "only the worlds of the share for continuous integration")
-	workers := flag.Int("workers", 0, "goroutines; 0 for one each processor")
-	most := flag.Int("most", 0, "states of a world after which to give up; 0 for no limit")
+	short := flag.Bool("short", false, "check only the small worlds that CI uses")
+	workers := flag.Int("workers", 0, "number of goroutines; 0 for GOMAXPROCS")
+	maxStates := flag.Int("most", 0, "maximum number of states per world; 0 for no limit")
 	flag.Parse()
-	debug.SetGCPercent(collectLess)
+	debug.SetGCPercent(gcPercent)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	if err := run(ctx, worlds(*only, *short), explore.Config{Workers: *workers, MaxStates: *most}); err != nil {
+	if err := run(ctx, worlds(*only, *short), explore.Config{Workers: *workers, MaxStates: *maxStates}); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		stop()
 		os.Exit(1) //nolint:gocritic // stop has been called
@@ -56,7 +56,7 @@ func run(ctx context.Context, worlds []*explore.World, c explore.Config) error {
 	if len(worlds) == 0 {
 		return fmt.Errorf("explore: no world has that name")
 	}
-	say(layout, "world", "states", "transitions", "fsm states", "fsm transitions", "depth", "seconds", "violations")
+	printf(layout, "world", "states", "transitions", "fsm states", "fsm transitions", "depth", "seconds", "violations")
 	ticks := clock.System()
 	var sum total
 	for _, w := range worlds {
@@ -68,22 +68,23 @@ func run(ctx context.Context, worlds []*explore.World, c explore.Config) error {
 			return fmt.Errorf("explore world %q after %d states: %w", w.Name, r.States, err)
 		}
 		if r.Found != nil {
-			return fmt.Errorf("world %q: %w after %d steps; play this with `weir scenario run FILE`:\n\n%s", w.Name, r.Found.Err, r.Found.Steps, r.Found.Script)
+			return fmt.Errorf("world %q: %w after %d steps; replay it with `weir scenario run FILE`:\n\n%s",
+				w.Name, r.Found.Err, r.Found.Steps, r.Found.Script)
 		}
-		say(layout, w.Name, r.States, r.Transitions, r.Standings, r.Applied, r.Depth, seconds(took), 0)
-		say("    %s\n", w.Bounds)
+		printf(layout, w.Name, r.States, r.Transitions, r.Standings, r.Applied, r.Depth, seconds(took), 0)
+		printf("    %s\n", w.Bounds)
 		sum.states += r.States
 		sum.transitions += r.Transitions
 		sum.applied += r.Applied
 		sum.took += took
 	}
-	say(layout, "all", sum.states, sum.transitions, "", sum.applied, "", seconds(sum.took), 0)
+	printf(layout, "all", sum.states, sum.transitions, "", sum.applied, "", seconds(sum.took), 0)
 	return nil
 }
 
-// layout is a line of the table.
+// layout is the format of a table row.
 const layout = "%-40v %10v %12v %10v %15v %5v %8v %10v\n"
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.1f", d.Seconds()) }
 
-func say(format string, values ...any) { _, _ = fmt.Fprintf(os.Stdout, format, values...) }
+func printf(format string, values ...any) { _, _ = fmt.Fprintf(os.Stdout, format, values...) }

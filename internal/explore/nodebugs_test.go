@@ -9,8 +9,7 @@ import (
 	"github.com/weir-project/weir/fsm/scenario"
 )
 
-// A search that finds nothing proves something only if it finds what is there. Each duty of nodes that can be left out is
-// left out here, in a world where it matters, and a way must come out that ends in a broken rule.
+// Each NodeRules bug is seeded in a world where it matters, and the model checker must find a counterexample.
 func TestReview_DutiesOfNodesThatAreLeftOutAreFound(t *testing.T) {
 	if raceDetector {
 		t.Skip("these searches run without the race detector, in make explore-short: with it they take many minutes")
@@ -26,8 +25,8 @@ func TestReview_DutiesOfNodesThatAreLeftOutAreFound(t *testing.T) {
 		{"R02 ack of a tick that refused", leaseWorld, NodeRules{AckRefused: true}, "one writer per key"},
 		{"R09 the copy of a lock", leaseWorld, NodeRules{FalseProof: true}, "one writer per key"},
 		{"expired before it has paused", leaseWorld, NodeRules{LateFence: true}, "one writer per key"},
-		{"R15 forgets the event when it has spoken", smallEventWorld, NodeRules{ForgetsEvent: true}, "what was begun can end"},
-		{"R17 waiting counts as past", syncWorld, NodeRules{WaitsBeyond: true}, "what is up to the watermark is downstream"},
+		{"R15 forgets the event when it has spoken", smallEventWorld, NodeRules{ForgetsEvent: true}, "work in progress can finish"},
+		{"R17 waiting counts as past", syncWorld, NodeRules{WaitsBeyond: true}, "the watermark is never ahead of the sink"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := c.world()
@@ -37,13 +36,13 @@ func TestReview_DutiesOfNodesThatAreLeftOutAreFound(t *testing.T) {
 			require.NotNil(t, r.Found)
 			require.ErrorIs(t, r.Found.Err, ErrRule)
 			require.ErrorContains(t, r.Found.Err, c.rule)
-			plays(t, r.Found)
+			runScript(t, r.Found)
 		})
 	}
 }
 
-// plays runs a counter-example's script as people would, and returns what it prints.
-func plays(t *testing.T, found *Counterexample) string {
+// runScript runs a counterexample's script and returns its output.
+func runScript(t *testing.T, found *Counterexample) string {
 	t.Helper()
 	played, err := scenario.Run(strings.NewReader(found.Script), "found", scenario.Options{})
 	require.NoError(t, err, "%s", found.Script)
@@ -52,7 +51,7 @@ func plays(t *testing.T, found *Counterexample) string {
 	return played.Script
 }
 
-// The same without anything left out: the small worlds in which the duties above matter are whole.
+// The control: without seeded bugs, the same worlds have no violation.
 func TestSmallWorldsAreSound(t *testing.T) {
 	if raceDetector {
 		t.Skip("these searches run without the race detector, in make explore-short: with it they take many minutes")
