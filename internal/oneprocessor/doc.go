@@ -1,7 +1,7 @@
-// Package oneprocessor has the tests that import it run on one processor under the race detector.
+// Package oneprocessor sets GOMAXPROCS to 1 under the race detector, for tests that import it.
 //
-// Tests that use testing/synctest need that: where two threads look at expired timers of one bubble at once, they share state
-// of the race detector that is made for one, and the process ends with "ThreadSanitizer: CHECK failed" or SIGSEGV
-// (golang/go issue 78156, in Go 1.26.8 still). Races are found all the same, since the detector goes by what orders two
-// accesses, not by whether they meet.
+// Tests that use testing/synctest need this workaround. When two threads run one bubble's expired timers concurrently, they
+// share race detector state that is not thread-safe, and the process crashes with "ThreadSanitizer: CHECK failed" or SIGSEGV
+// (golang/go issue 78156, still present in Go 1.26.8). Races are still detected, because the detector uses happens-before
+// order and does not need parallel execution.
 package oneprocessor
