@@ -15,7 +15,7 @@ func TestWavesKeepInvariantsAndTheNumberOfDispatchers(t *testing.T) {
 	count := w.state.DispatcherCount()
 	kinds := map[fsm.CommandKind]int{}
 	for range 5 {
-		w.play(3, func(e fsm.Entry) []fsm.Verdict {
+		w.runWave(3, func(e fsm.Entry) []fsm.Verdict {
 			for _, p := range e.Proposals {
 				kinds[p.Command.Kind()]++
 			}
@@ -39,8 +39,8 @@ func TestEqualSeedsPlayEqualCommands(t *testing.T) {
 	a.setPolicy(func(*fsm.Policy) {})
 	b.setPolicy(func(*fsm.Policy) {})
 	for range 2 {
-		a.play(1, a.state.Apply)
-		b.play(1, b.state.Apply)
+		a.runWave(1, a.state.Apply)
+		b.runWave(1, b.state.Apply)
 	}
 	require.Equal(t, a.state.Hash(), b.state.Hash())
 	c := newWorld(400, 4)

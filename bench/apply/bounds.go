@@ -2,20 +2,20 @@ package main
 
 import "fmt"
 
-// bounds says what the state machine is held to. Ratios compare the largest size with the smallest.
+// bounds are the state machine's performance limits. Ratios compare the largest size with the smallest.
 type bounds struct {
 	instructions float64 // ratio
-	time         float64 // ratio; 0: not held to
+	time         float64 // ratio; 0 disables the check
 	allocations  float64 // per command, at the largest size
-	heap         float64 // bytes a dispatcher, at the largest size
+	heap         float64 // bytes per dispatcher, at the largest size
 }
 
 func fullBounds() bounds { return bounds{instructions: 1.3, time: 3, allocations: 2, heap: 250} }
 
-// shortBounds are for a machine that does other things meanwhile: no times.
+// shortBounds omits the time limit, for shared machines.
 func shortBounds() bounds { return bounds{instructions: 1.3, allocations: 2, heap: 250} }
 
-// row is what was measured at one size. Numbers are per command, heap per dispatcher.
+// row holds the measurements at one size: per command, except for heap, which is per dispatcher.
 type row struct {
 	dispatchers  int
 	nanoseconds  float64 // median of the rounds
@@ -26,7 +26,7 @@ type row struct {
 	heap         heap
 }
 
-// verdicts compares the rows with the bounds: a line for each, and whether all hold.
+// verdicts checks the rows against the bounds. It returns one line per bound and whether all hold.
 func (b bounds) verdicts(rows []row) (lines []string, ok bool) {
 	first, last := rows[0], rows[len(rows)-1]
 	ok = true
@@ -42,8 +42,8 @@ func (b bounds) verdicts(rows []row) (lines []string, ok bool) {
 	if b.time > 0 {
 		check("time, "+span, last.nanoseconds/first.nanoseconds, b.time)
 	}
-	check(fmt.Sprintf("allocations a command at %d", last.dispatchers), last.allocations, b.allocations)
-	check(fmt.Sprintf("heap bytes a dispatcher at %d, built", last.dispatchers), last.heap.Built, b.heap)
-	check(fmt.Sprintf("heap bytes a dispatcher at %d, restored", last.dispatchers), last.heap.Restored, b.heap)
+	check(fmt.Sprintf("allocations per command at %d", last.dispatchers), last.allocations, b.allocations)
+	check(fmt.Sprintf("heap bytes per dispatcher at %d, built", last.dispatchers), last.heap.Built, b.heap)
+	check(fmt.Sprintf("heap bytes per dispatcher at %d, restored", last.dispatchers), last.heap.Restored, b.heap)
 	return lines, ok
 }

@@ -1,7 +1,7 @@
 package main
 
-// callgrind steers the tool of the same name from inside, so that only what stands between toggles is counted. Outside
-// of Valgrind, and on processors whose sequence is not known here, the requests do nothing.
+// callgrind sends client requests to Callgrind, so that only the code between toggles is counted. The requests are no-ops
+// outside Valgrind and on architectures other than amd64.
 type callgrind struct{}
 
 // The requests of valgrind.h and callgrind.h.
@@ -14,14 +14,14 @@ const (
 	callgrindStopInstrs  = callgrindBase + 5
 )
 
-func (callgrind) ask(request uint64) uint64 { return clientRequest(&[6]uint64{request}) }
+func (callgrind) send(request uint64) uint64 { return clientRequest(&[6]uint64{request}) }
 
-// present says whether the process runs under Valgrind.
-func (c callgrind) present() bool { return c.ask(runningOnValgrind) != 0 }
+// present reports whether the process runs under Valgrind.
+func (c callgrind) present() bool { return c.send(runningOnValgrind) != 0 }
 
-// start makes the tool look at every instruction from now on, stop ends that. Without it code runs several times faster.
-func (c callgrind) start() { c.ask(callgrindStartInstrs) }
-func (c callgrind) stop()  { c.ask(callgrindStopInstrs) }
+// start and stop switch instrumentation, which slows the code down several times.
+func (c callgrind) start() { c.send(callgrindStartInstrs) }
+func (c callgrind) stop()  { c.send(callgrindStopInstrs) }
 
 // toggle begins or ends counting on this thread.
-func (c callgrind) toggle() { c.ask(callgrindToggle) }
+func (c callgrind) toggle() { c.send(callgrindToggle) }

@@ -1,6 +1,6 @@
 package main
 
-// clientRequest asks Valgrind for something, and returns 0 where there is no Valgrind.
+// clientRequest issues a Valgrind client request. It returns 0 outside Valgrind.
 //
 //go:noescape
 func clientRequest(args *[6]uint64) uint64

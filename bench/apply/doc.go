@@ -1,8 +1,8 @@
-// Command apply measures what one command costs the state machine, and what one dispatcher costs in memory, at several
-// numbers of dispatchers. It fails if the cost grows more with the number than the bounds in bounds.go allow.
+// Command apply measures the state machine's cost per command and memory per dispatcher at several dispatcher counts. It
+// fails if they exceed the limits in bounds.go.
 //
-// It knows package fsm alone: no Raft, no disk, no network. Each size is measured in a process of its own, so that no
-// heap carries over; rounds of the sizes alternate, so that a noisy minute hits all of them.
+// It exercises only package fsm, without Raft, disk or network. Each size runs in its own process to isolate its heap, and
+// rounds are interleaved so that noise affects all sizes equally.
 //
-// Instructions are counted by Valgrind's callgrind, the same on every machine; times and memory are the machine's.
+// Instruction counts come from Valgrind's Callgrind and are machine-independent; time and memory are not.
 package main

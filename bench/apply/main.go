@@ -23,10 +23,10 @@ type options struct {
 	views   int
 	short   bool
 	keep    string
-	serve   int // internal: be the child of one size
+	serve   int // internal: run as the child for this size
 }
 
-// errBounds says that a bound does not hold.
+// errBounds means that a bound does not hold.
 var errBounds = errors.New("a bound does not hold")
 
 func main() {
@@ -41,15 +41,15 @@ func parse(args []string) (options, error) {
 	var sizes string
 	f := flag.NewFlagSet("apply", flag.ContinueOnError)
 	f.StringVar(&sizes, "sizes", "1000,10000,100000,1000000", "numbers of dispatchers, ascending")
-	f.IntVar(&o.rounds, "rounds", 5, "timed rounds of each size; their median counts")
+	f.IntVar(&o.rounds, "rounds", 5, "timed rounds per size; the median is reported")
 	f.IntVar(&o.waves, "waves", 40, "waves of about 1,000 commands in a round")
 	f.IntVar(&o.batch, "batch", 1, "commands in a log entry")
-	f.Uint64Var(&o.seed, "seed", 1, "seed of everything random")
-	f.IntVar(&o.history, "history", int(fsm.DefaultPolicy().KeepHistory), "ended placements that the state remembers")
-	f.IntVar(&o.views, "views", 0, "entries after which a reader takes a view, for a look at what that costs; 0: never, which is what the bounds are about")
+	f.Uint64Var(&o.seed, "seed", 1, "random seed")
+	f.IntVar(&o.history, "history", int(fsm.DefaultPolicy().KeepHistory), "ended placements retained in the history")
+	f.IntVar(&o.views, "views", 0, "take a view every N entries and skip the bounds; 0 takes no views")
 	f.BoolVar(&o.short, "short", false, "1,000 and 100,000 dispatchers, a short history, no times")
-	f.StringVar(&o.keep, "keep", "", "folder for callgrind's output files, for callgrind_annotate")
-	f.IntVar(&o.serve, "serve", 0, "internal: build so many dispatchers and take orders on standard input")
+	f.StringVar(&o.keep, "keep", "", "directory for callgrind's output files, for callgrind_annotate")
+	f.IntVar(&o.serve, "serve", 0, "internal: build N dispatchers and serve requests from standard input")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
@@ -64,7 +64,7 @@ func parse(args []string) (options, error) {
 		o.sizes = append(o.sizes, n)
 	}
 	if o.batch < 1 || o.waves < 1 || o.history < 1 || o.views < 0 || (o.rounds < 1 && !o.short) {
-		return o, errors.New("rounds, waves, batch and history are at least 1, views at least 0")
+		return o, errors.New("rounds, waves, batch and history must be at least 1, views at least 0")
 	}
 	return o, nil
 }
@@ -87,7 +87,7 @@ func run(args []string, out io.Writer) error {
 	}
 	lines, ok := b.verdicts(rows)
 	if o.views > 0 {
-		lines, ok = []string{fmt.Sprintf("with a view after every %d entries; the bounds are about none", o.views)}, true
+		lines, ok = []string{fmt.Sprintf("with a view after every %d entries; the bounds do not apply", o.views)}, true
 	}
 	if _, err := fmt.Fprintf(out, "%s\n%s\n", format(o, rows), strings.Join(lines, "\n")); err != nil {
 		return fmt.Errorf("print: %w", err)

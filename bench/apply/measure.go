@@ -13,14 +13,14 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-// heap is what the dispatchers take, and what the bounded memory of the past takes beside them.
+// heap is the memory used by dispatchers and by the bounded histories.
 type heap struct {
-	Built    float64 // bytes a dispatcher after n adds in the log
+	Built    float64 // bytes per dispatcher, after applying n adds
 	Restored float64 // the same after reading a snapshot
-	Past     uint64  // bytes of history, finished operators and answers at their limits, whatever the number of dispatchers
+	Past     uint64  // total bytes of placement history, finished operators and cached responses at their limits
 }
 
-// cost is what a number of commands took.
+// cost is the total cost of a number of commands.
 type cost struct {
 	Commands    uint64
 	Nanoseconds int64
@@ -34,14 +34,14 @@ func (c cost) per(total float64) float64 { return total / float64(max(c.Commands
 // liveHeap is the heap in use after collection.
 func liveHeap() uint64 {
 	runtime.GC()
-	runtime.GC() // what finalizers and sweeping left of the first
+	runtime.GC() // collect what finalizers and sweeping left behind
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return m.HeapAlloc
 }
 
-// measureHeap builds a world of n dispatchers and says what each takes. The harness's own books do not count: they share
-// nothing with the state, whose commands went through bytes.
+// measureHeap builds n dispatchers and measures the heap per dispatcher. The harness's own data is excluded: it shares no
+// memory with the state, because commands are encoded and decoded.
 func measureHeap(n int, seed uint64) (*world, heap, error) {
 	var h heap
 	w := newWorld(n, seed)
@@ -58,36 +58,37 @@ func measureHeap(n int, seed uint64) (*world, heap, error) {
 		return nil, h, fmt.Errorf("read snapshot: %w", err)
 	}
 	h.Restored = float64(liveHeap()-without) / float64(n)
-	runtime.KeepAlive(&snapshot) // or the last number would be too small by it
+	runtime.KeepAlive(&snapshot) // freeing it would understate Restored
 	return w, h, nil
 }
 
-// warm fills the bounded memory of the past to its limits, those of the default policy but for the history's, so that
-// each further command forgets as much as it adds.
+// warm fills the bounded histories to reach a steady state, in which each command evicts as much as it adds. All limits but
+// that of the placement history are the defaults.
 func (w *world) warm(history int) {
 	w.setPolicy(func(p *fsm.Policy) { p.KeepHistory = uint32(history) })
 	p := w.state.Meta().Policy
 	ended := min(int(p.KeepHistory), len(w.places)*int(p.KeepHistoryEach)/2)
 	for done := 0; done < max(ended, int(p.KeepOperators)); done += waveSize {
-		w.play(buildBatch, func(e fsm.Entry) []fsm.Verdict { return w.state.Apply(e) })
+		w.runWave(buildBatch, func(e fsm.Entry) []fsm.Verdict { return w.state.Apply(e) })
 	}
 }
 
-// play lets one wave happen, through apply.
-func (w *world) play(batch int, apply func(fsm.Entry) []fsm.Verdict) {
-	stories := w.wave()
-	for at := range longestStory {
-		for _, e := range w.round(stories, at, batch) {
-			mustTake(e, apply(e))
+// runWave passes one wave of commands to apply.
+func (w *world) runWave(batch int, apply func(fsm.Entry) []fsm.Verdict) {
+	sequences := w.wave()
+	for at := range maxSteps {
+		for _, e := range w.round(sequences, at, batch) {
+			mustAccept(e, apply(e))
 		}
 	}
 }
 
-// playTimed is play with a measurement around each step of all stories: nothing but Apply, and View if asked for, runs inside.
-func (w *world) playTimed(p pace, c *cost, before, after func()) {
-	stories := w.wave()
-	for at := range longestStory {
-		entries := w.round(stories, at, p.Batch)
+// runMeasured runs one wave and calls before and after around each step. Only Apply and, if requested, View run between
+// them.
+func (w *world) runMeasured(p pace, c *cost, before, after func()) {
+	sequences := w.wave()
+	for at := range maxSteps {
+		entries := w.round(sequences, at, p.Batch)
 		verdicts := make([][]fsm.Verdict, len(entries))
 		before()
 		for i := range entries {
@@ -98,31 +99,31 @@ func (w *world) playTimed(p pace, c *cost, before, after func()) {
 		}
 		after()
 		for i, e := range entries {
-			mustTake(e, verdicts[i])
+			mustAccept(e, verdicts[i])
 			c.Commands += uint64(len(e.Proposals))
 		}
 	}
 }
 
-// timeRound plays waves and measures their time, with the collector running as it does in a server.
+// timeRound measures the time of some waves, with garbage collection enabled as in a server.
 func (w *world) timeRound(waves int, p pace) cost {
 	var c cost
 	var start time.Time
 	runtime.GC()
 	for range waves {
-		w.playTimed(p, &c,
+		w.runMeasured(p, &c,
 			func() { start = time.Now() },
 			func() { c.Nanoseconds += time.Since(start).Nanoseconds() })
 	}
 	return c
 }
 
-// allocRound plays waves and counts their allocations.
+// allocRound counts the allocations of some waves.
 func (w *world) allocRound(waves int, p pace) cost {
 	var c cost
 	var before, after runtime.MemStats
 	for range waves {
-		w.playTimed(p, &c, func() { runtime.ReadMemStats(&before) }, func() {
+		w.runMeasured(p, &c, func() { runtime.ReadMemStats(&before) }, func() {
 			runtime.ReadMemStats(&after)
 			c.Allocations += after.Mallocs - before.Mallocs
 			c.Bytes += after.TotalAlloc - before.TotalAlloc
@@ -131,7 +132,7 @@ func (w *world) allocRound(waves int, p pace) cost {
 	return c
 }
 
-// instructionRound plays waves with callgrind counting Apply on this thread alone, without a collector.
+// instructionRound has Callgrind count the instructions of Apply on this thread, with garbage collection disabled.
 func (w *world) instructionRound(waves int, p pace) cost {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -142,39 +143,39 @@ func (w *world) instructionRound(waves int, p pace) cost {
 	tool.start()
 	defer tool.stop()
 	for range waves {
-		w.playTimed(p, &c, tool.toggle, tool.toggle)
+		w.runMeasured(p, &c, tool.toggle, tool.toggle)
 	}
 	return c
 }
 
-// child is a process that has built one size. It answers each line of its input with a line.
+// child is the process for one size. It writes one JSON response for each request.
 type child struct {
 	in  *json.Decoder
 	out *json.Encoder
 	w   *world
 }
 
-// What can be asked of a child.
+// The metrics that a child can measure.
 const (
-	askTime         = "time"
-	askAllocations  = "allocations"
-	askInstructions = "instructions"
+	metricTime         = "time"
+	metricAllocations  = "allocations"
+	metricInstructions = "instructions"
 )
 
-// pace is how a round runs.
+// pace holds the parameters of a round.
 type pace struct {
-	Batch int // commands an entry
-	Views int // entries after which a reader takes a view; 0: never
+	Batch int // commands per entry
+	Views int // entries between views; 0 for none
 }
 
-// order is what the parent asks of a child.
-type order struct {
+// request asks a child to measure one round.
+type request struct {
 	What  string // one of the constants above
 	Waves int
 	Pace  pace
 }
 
-// serve builds, answers with the heap, then carries out orders until its input ends.
+// serve builds the state, reports its heap usage, and then handles requests until EOF.
 func serve(n int, seed uint64, history int, in io.Reader, out io.Writer) error {
 	c := child{in: json.NewDecoder(in), out: json.NewEncoder(out)}
 	var h heap
@@ -189,26 +190,26 @@ func serve(n int, seed uint64, history int, in io.Reader, out io.Writer) error {
 	after := liveHeap()
 	h.Past = after - min(before, after)
 	if err := c.out.Encode(h); err != nil {
-		return fmt.Errorf("answer: %w", err)
+		return fmt.Errorf("write a response: %w", err)
 	}
 	for {
-		var o order
+		var o request
 		if err := c.in.Decode(&o); err == io.EOF {
 			return nil
 		} else if err != nil {
-			return fmt.Errorf("read an order: %w", err)
+			return fmt.Errorf("read a request: %w", err)
 		}
-		if err := c.out.Encode(c.obey(o)); err != nil {
-			return fmt.Errorf("answer: %w", err)
+		if err := c.out.Encode(c.handle(o)); err != nil {
+			return fmt.Errorf("write a response: %w", err)
 		}
 	}
 }
 
-func (c *child) obey(o order) cost {
+func (c *child) handle(o request) cost {
 	switch o.What {
-	case askTime:
+	case metricTime:
 		return c.w.timeRound(o.Waves, o.Pace)
-	case askAllocations:
+	case metricAllocations:
 		return c.w.allocRound(o.Waves, o.Pace)
 	default:
 		return c.w.instructionRound(o.Waves, o.Pace)

@@ -8,28 +8,28 @@ import (
 )
 
 const (
-	// waveSize dispatchers, drawn at random without repetition, change side by side: no command finds what it needs in
-	// the cache because the command before touched the same dispatcher.
+	// waveSize is the number of random dispatchers whose commands are interleaved, so that a command does not benefit from a
+	// CPU cache warmed by the previous one.
 	waveSize = 256
-	// tickEvery commands comes a tick that names every node: at 500 commands a second one each 100 ms.
+	// tickEvery is the number of commands between ticks, which name every node: 100 ms at 500 commands per second.
 	tickEvery = 50
 	tickMS    = 100
-	// How many stories of a wave are of other kinds than plain moves.
-	inVain  = 48
-	crashes = 32
+	// The number of sequences per wave that are not plain moves.
+	canceledMoves = 48
+	crashes       = 32
 )
 
-// step builds the next commands of a story from the state as it is then.
+// step builds the next commands of a sequence from the current state.
 type step func(w *world) []fsm.Proposal
 
-// story is what happens to one dispatcher, or to one table.
-type story []step
+// sequence is a series of steps on one dispatcher or table.
+type sequence []step
 
-// wave draws the stories that happen side by side. Most dispatchers move; some begin to move, are cancelled and are added
-// again; some stop by themselves and are added again; one table is dropped and another one of its shape comes.
-func (w *world) wave() []story {
+// wave generates sequences to interleave. Most dispatchers move; some have their move canceled or crash, and are added
+// again. One table is replaced by another with as many spans.
+func (w *world) wave() []sequence {
 	dropped := w.rng.IntN(len(w.tables))
-	stories := []story{w.replaceTable(&w.tables[dropped])}
+	sequences := []sequence{w.replaceTable(&w.tables[dropped])}
 	taken := map[place]bool{}
 	for range waveSize {
 		p := w.places[w.rng.IntN(len(w.places))]
@@ -39,26 +39,26 @@ func (w *world) wave() []story {
 		taken[p] = true
 		id := w.tables[p.table].dispatchers[p.span]
 		switch n := len(taken); {
-		case n <= inVain:
-			stories = append(stories, moveInVain(id))
-		case n <= inVain+crashes:
-			stories = append(stories, crash(id))
+		case n <= canceledMoves:
+			sequences = append(sequences, canceledMove(id))
+		case n <= canceledMoves+crashes:
+			sequences = append(sequences, crash(id))
 		default:
-			stories = append(stories, move(id))
+			sequences = append(sequences, move(id))
 		}
 	}
-	return stories
+	return sequences
 }
 
-func move(id fsm.DispatcherID) story {
-	return story{
+func move(id fsm.DispatcherID) sequence {
+	return sequence{
 		one(func(w *world) fsm.Proposal { return w.policy(w.move(id)) }),
 		stopped(id), running(id),
 	}
 }
 
-func moveInVain(id fsm.DispatcherID) story {
-	return story{
+func canceledMove(id fsm.DispatcherID) sequence {
+	return sequence{
 		one(func(w *world) fsm.Proposal { return w.request(w.move(id)) }),
 		one(func(w *world) fsm.Proposal {
 			row, _ := w.state.Dispatcher(id)
@@ -68,10 +68,10 @@ func moveInVain(id fsm.DispatcherID) story {
 	}
 }
 
-func crash(id fsm.DispatcherID) story { return story{stopped(id), added(id), running(id)} }
+func crash(id fsm.DispatcherID) sequence { return sequence{stopped(id), added(id), running(id)} }
 
-func (w *world) replaceTable(t *table) story {
-	return story{
+func (w *world) replaceTable(t *table) sequence {
+	return sequence{
 		one(func(w *world) fsm.Proposal {
 			return w.request(&fsm.DropTables{Changefeed: feedName, Tables: []fsm.TableRef{{Schema: schemaName, Name: t.name}}})
 		}),
@@ -81,7 +81,7 @@ func (w *world) replaceTable(t *table) story {
 			return w.request(&fsm.AddTables{Changefeed: feedName, Start: fsm.At(1), Tables: []fsm.TableSpec{t.spec()}})
 		}),
 		func(w *world) []fsm.Proposal {
-			w.learn(t)
+			w.loadDispatchers(t)
 			return each(t, added)(w)
 		},
 		each(t, running),
@@ -114,7 +114,7 @@ func added(id fsm.DispatcherID) step {
 	return one(func(w *world) fsm.Proposal { return w.policy(w.add(id)) })
 }
 
-// move goes from the present node to a random other one.
+// move moves a dispatcher to a random other node.
 func (w *world) move(id fsm.DispatcherID) fsm.Command {
 	row, _ := w.state.Dispatcher(id)
 	from := slices.Index(w.incs, row.Incarnation)
@@ -122,7 +122,7 @@ func (w *world) move(id fsm.DispatcherID) fsm.Command {
 	return &fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: id, From: w.nodes[from], To: w.nodes[to]}
 }
 
-// policy is a proposal of the leader itself, request one of a user, whose answer is remembered.
+// policy wraps a command as the scheduler's proposal. request wraps it as a user's, whose response is cached.
 func (w *world) policy(c fsm.Command) fsm.Proposal {
 	return fsm.Proposal{Term: term, WallMS: int64(w.index), By: "scheduler", Command: c}
 }
@@ -142,11 +142,11 @@ func (w *world) tick() fsm.Proposal {
 	return w.policy(&fsm.Tick{ElapsedMS: tickMS, Base: w.incs[0], Bits: bits})
 }
 
-// round is one step of all stories of a wave, as entries. The order of the commands is random, so that neighbours in a
-// table are not neighbours in the log.
-func (w *world) round(stories []story, at, batch int) []fsm.Entry {
+// round returns the entries for one step of all sequences. Commands are shuffled so that adjacent spans are not adjacent in
+// the log.
+func (w *world) round(sequences []sequence, at, batch int) []fsm.Entry {
 	var all []fsm.Proposal
-	for _, s := range stories {
+	for _, s := range sequences {
 		if at < len(s) {
 			all = append(all, s[at](w)...)
 		}
@@ -158,10 +158,10 @@ func (w *world) round(stories []story, at, batch int) []fsm.Entry {
 	var entries []fsm.Entry
 	for proposals := range slices.Chunk(all, batch) {
 		w.index++
-		entries = append(entries, throughBytes(w.index, proposals))
+		entries = append(entries, roundTrip(w.index, proposals))
 	}
 	return entries
 }
 
-// longestStory is the number of steps after which every story has ended.
-const longestStory = 5
+// maxSteps is the length of the longest sequence.
+const maxSteps = 5

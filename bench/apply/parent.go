@@ -17,7 +17,7 @@ import (
 	"text/tabwriter"
 )
 
-// process is a child as its parent sees it.
+// process is the parent's handle on a child.
 type process struct {
 	n    int
 	cmd  *exec.Cmd
@@ -27,14 +27,16 @@ type process struct {
 	heap heap
 }
 
-// start runs this program again for one size, under the command that prefix names.
+// start re-executes this program as the child for one size, under the wrapper command in prefix.
 func start(o options, n int, env []string, prefix ...string) (*process, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("find this program: %w", err)
 	}
-	args := slices.Concat(prefix, []string{self, "-serve", strconv.Itoa(n), "-seed", strconv.FormatUint(o.seed, 10), "-history", strconv.Itoa(o.history)})
-	p := &process{n: n, cmd: exec.CommandContext(context.Background(), args[0], args[1:]...)} //nolint:gosec // this program itself; it ends with its input
+	args := slices.Concat(prefix, []string{
+		self, "-serve", strconv.Itoa(n), "-seed", strconv.FormatUint(o.seed, 10), "-history", strconv.Itoa(o.history),
+	})
+	p := &process{n: n, cmd: exec.CommandContext(context.Background(), args[0], args[1:]...)} //nolint:gosec // runs itself
 	p.cmd.Stderr = os.Stderr
 	p.cmd.Env = append(os.Environ(), env...)
 	in, err := p.cmd.StdinPipe()
@@ -60,9 +62,9 @@ func (p *process) ready() error {
 	return nil
 }
 
-func (p *process) obey(what string, o options) (cost, error) {
+func (p *process) call(what string, o options) (cost, error) {
 	var c cost
-	if err := p.out.Encode(order{What: what, Waves: o.waves, Pace: pace{Batch: o.batch, Views: o.views}}); err != nil {
+	if err := p.out.Encode(request{What: what, Waves: o.waves, Pace: pace{Batch: o.batch, Views: o.views}}); err != nil {
 		return c, fmt.Errorf("child of %d dispatchers: %w", p.n, err)
 	}
 	if err := p.back.Decode(&c); err != nil {
@@ -88,14 +90,14 @@ func (o options) measure() ([]row, error) {
 	fmt.Fprintln(os.Stderr, "counting instructions at every size")
 	errs := make([]error, len(rows))
 	var all sync.WaitGroup
-	for i := range rows { // side by side: what is counted does not depend on the machine's load
+	for i := range rows { // in parallel: instruction counts do not depend on load
 		all.Go(func() { rows[i].instructions, errs[i] = o.countInstructions(rows[i].dispatchers) })
 	}
 	all.Wait()
 	return rows, errors.Join(errs...)
 }
 
-// measureNative measures heap, allocations and time. All sizes are alive at once, and take turns.
+// measureNative measures heap, allocations and time. The children of all sizes stay up and run their rounds in turn.
 func (o options) measureNative() (rows []row, err error) {
 	var children []*process
 	defer func() {
@@ -117,7 +119,7 @@ func (o options) measureNative() (rows []row, err error) {
 	times := make([][]float64, len(children))
 	for range o.rounds {
 		for i, p := range children {
-			c, err := p.obey(askTime, o)
+			c, err := p.call(metricTime, o)
 			if err != nil {
 				return nil, err
 			}
@@ -125,7 +127,7 @@ func (o options) measureNative() (rows []row, err error) {
 		}
 	}
 	for i, p := range children {
-		c, err := p.obey(askAllocations, o)
+		c, err := p.call(metricAllocations, o)
 		if err != nil {
 			return nil, err
 		}
@@ -151,9 +153,9 @@ func (o options) countInstructions(n int) (float64, error) {
 	if dir == "" {
 		var err error
 		if dir, err = os.MkdirTemp("", "weir-apply-"); err != nil {
-			return 0, fmt.Errorf("make a folder: %w", err)
+			return 0, fmt.Errorf("create a temporary directory: %w", err)
 		}
-		defer func() { _ = os.RemoveAll(dir) }() // what stays is a few kilobytes of a temporary folder
+		defer func() { _ = os.RemoveAll(dir) }() // best effort
 	}
 	file := filepath.Join(dir, fmt.Sprintf("callgrind.%d", n))
 	p, err := start(o, n, []string{"GODEBUG=asyncpreemptoff=1", "GOMAXPROCS=1"},
@@ -165,12 +167,12 @@ func (o options) countInstructions(n int) (float64, error) {
 		if err := p.ready(); err != nil {
 			return cost{}, err
 		}
-		return p.obey(askInstructions, o)
+		return p.call(metricInstructions, o)
 	}()
 	if err := errors.Join(err, p.end()); err != nil {
 		return 0, err
 	}
-	raw, err := os.ReadFile(file) //nolint:gosec // a folder of its own, or one that the caller named
+	raw, err := os.ReadFile(file) //nolint:gosec // a temporary directory, or the one given by -keep
 	if err != nil {
 		return 0, fmt.Errorf("read callgrind's output: %w", err)
 	}
@@ -192,7 +194,7 @@ func callgrindTotal(raw []byte) (float64, error) {
 	return 0, errors.New("callgrind's output holds no totals")
 }
 
-// format says what was measured, in the words of the page on performance.
+// format renders the results as in docs/performance.md.
 func format(o options, rows []row) string {
 	var cells, lines strings.Builder
 	fmt.Fprintf(&cells, "dispatchers\tinstructions\tns\tspread\tallocations\tbytes\theap, built\theap, restored\tpast, MB\t\n")
@@ -200,12 +202,12 @@ func format(o options, rows []row) string {
 		fmt.Fprintf(&cells, "%d\t%.0f\t%.0f\t%.0f%%\t%.2f\t%.0f\t%.0f\t%.0f\t%.1f\t\n", r.dispatchers, r.instructions, r.nanoseconds,
 			100*r.spread, r.allocations, r.bytes, r.heap.Built, r.heap.Restored, float64(r.heap.Past)/(1<<20))
 	}
-	fmt.Fprintf(&lines, "%s/%s, %s, seed %d, %d command(s) an entry, %d rounds of %d waves\n\n",
+	fmt.Fprintf(&lines, "%s/%s, %s, seed %d, %d command(s) per entry, %d rounds of %d waves\n\n",
 		runtime.GOOS, runtime.GOARCH, runtime.Version(), o.seed, o.batch, o.rounds, o.waves)
 	t := tabwriter.NewWriter(&lines, 0, 0, 2, ' ', tabwriter.AlignRight)
 	_, err := t.Write([]byte(cells.String()))
 	if err := errors.Join(err, t.Flush()); err != nil {
-		panic(err) // a builder takes everything
+		panic(err) // writes to a strings.Builder cannot fail
 	}
 	return lines.String()
 }

@@ -13,22 +13,21 @@ const (
 	nodeCount  = 20
 	feedName   = "orders"
 	schemaName = "shop"
-	// maxSpans: tables have 1 to so many spans, uniformly.
+	// maxSpans is the upper end of the uniform distribution of spans per table.
 	maxSpans = 64
 	term     = 1
-	// buildBatch is the number of commands an entry of the set-up.
+	// buildBatch is the number of commands per entry during setup.
 	buildBatch = 256
 )
 
-// table is a table of the changefeed, in the harness's books.
+// table is the harness's record of a table.
 type table struct {
 	name        string
-	keys        []string // inner bounds
+	keys        []string // split keys
 	dispatchers []fsm.DispatcherID
 }
 
-// world is a state with dispatchers on nodes, and the books that the harness keeps of it. Everything random is drawn
-// from one seed.
+// world is a state machine and the harness's record of its contents. All randomness derives from one seed.
 type world struct {
 	state  *fsm.State
 	index  uint64
@@ -37,10 +36,10 @@ type world struct {
 	tables []table
 	places []place // one for each dispatcher
 	rng    *rand.Rand
-	made   int // tables ever made, for their names
+	made   int // tables created so far, for unique names
 }
 
-// place says where in tables a dispatcher stands.
+// place locates a dispatcher in world.tables.
 type place struct{ table, span int }
 
 // newWorld builds n dispatchers, each running on a random node.
@@ -63,7 +62,7 @@ func newWorld(n int, seed uint64) *world {
 	return w
 }
 
-// setPolicy applies the default limits with a change. They are raised so far that nothing is refused at any size.
+// setPolicy applies a modified default policy, with a placement limit high enough for every size.
 func (w *world) setPolicy(change func(*fsm.Policy)) {
 	p := fsm.DefaultPolicy()
 	p.MaxPlacementsPerNode = 1 << 20
@@ -85,7 +84,7 @@ func (w *world) addDispatchers(n int) {
 		} else {
 			w.do(&fsm.AddTables{Changefeed: feedName, Start: fsm.At(1), Tables: specs})
 		}
-		w.learn(&t)
+		w.loadDispatchers(&t)
 		for i := range t.dispatchers {
 			w.places = append(w.places, place{len(w.tables), i})
 		}
@@ -98,7 +97,7 @@ func (w *world) newName() string {
 	return fmt.Sprintf("orders_%07d", w.made)
 }
 
-// newKeys draws n ascending keys of 16 bytes.
+// newKeys generates n ascending 16-byte keys.
 func (w *world) newKeys(n int) []string {
 	keys := make([]string, n)
 	for i := range keys {
@@ -111,12 +110,12 @@ func (t *table) spec() fsm.TableSpec {
 	return fsm.TableSpec{Schema: schemaName, Name: t.name, SplitKeys: t.keys}
 }
 
-// learn notes which dispatchers the table has got.
-func (w *world) learn(t *table) {
+// loadDispatchers reads the table's dispatcher ids from the state.
+func (w *world) loadDispatchers(t *table) {
 	feed, _ := w.state.Changefeed(feedName)
 	row, ok := w.state.TableNamed(feed, schemaName, t.name)
 	if !ok {
-		panic("table " + t.name + " is not there")
+		panic("table " + t.name + " does not exist")
 	}
 	t.dispatchers = nil
 	for d := range w.state.DispatchersOfTable(row.ID) {
@@ -148,7 +147,7 @@ func (w *world) add(id fsm.DispatcherID) fsm.Command {
 	return &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: w.nodes[w.rng.IntN(nodeCount)]}
 }
 
-// report is what the dispatcher's present node says of its present placement.
+// report builds a report for the dispatcher's current placement.
 func (w *world) report(id fsm.DispatcherID, what fsm.ReportKind) fsm.Command {
 	row, _ := w.state.Dispatcher(id)
 	node, _ := w.state.NodeOf(row.Incarnation)
@@ -165,7 +164,7 @@ func (w *world) report(id fsm.DispatcherID, what fsm.ReportKind) fsm.Command {
 func (w *world) do(commands ...fsm.Command) []fsm.Verdict {
 	e := w.entry(commands)
 	verdicts := w.state.Apply(e)
-	mustTake(e, verdicts)
+	mustAccept(e, verdicts)
 	return verdicts
 }
 
@@ -175,11 +174,11 @@ func (w *world) entry(commands []fsm.Command) fsm.Entry {
 	for _, c := range commands {
 		proposals = append(proposals, w.policy(c))
 	}
-	return throughBytes(w.index, proposals)
+	return roundTrip(w.index, proposals)
 }
 
-// throughBytes is the entry as a server reads it from its log: what the state keeps of it is its own.
-func throughBytes(index uint64, proposals []fsm.Proposal) fsm.Entry {
+// roundTrip encodes and decodes an entry as a server does, so that the state shares no memory with the harness.
+func roundTrip(index uint64, proposals []fsm.Proposal) fsm.Entry {
 	raw, err := logcodec.AppendEntry(nil, proposals)
 	if err != nil {
 		panic(err)
@@ -191,19 +190,19 @@ func throughBytes(index uint64, proposals []fsm.Proposal) fsm.Entry {
 	return e
 }
 
-// mustTake stops the measurement if a command was refused or a report did not count: it would measure something else.
-func mustTake(e fsm.Entry, verdicts []fsm.Verdict) {
+// mustAccept panics if a command or report was rejected, which would invalidate the measurement.
+func mustAccept(e fsm.Entry, verdicts []fsm.Verdict) {
 	for i, v := range verdicts {
 		if !v.OK() {
 			panic(fmt.Sprintf("entry %d: %s: %s", e.Index, e.Proposals[i].Command.Kind(), v.Sentence()))
 		}
 		for _, r := range v.Reports {
 			if r != fsm.ReportCounted {
-				panic(fmt.Sprintf("entry %d: report was answered %s", e.Index, r))
+				panic(fmt.Sprintf("entry %d: report got verdict %s", e.Index, r))
 			}
 		}
 		if len(v.RefusedNames) > 0 {
-			panic(fmt.Sprintf("entry %d: the tick named %v in vain", e.Index, v.RefusedNames))
+			panic(fmt.Sprintf("entry %d: the tick rejected %v", e.Index, v.RefusedNames))
 		}
 	}
 }
