@@ -18,7 +18,7 @@ import (
 	"github.com/weir-project/weir/jepsen/report"
 )
 
-// comparison is what was asked for.
+// comparison holds the command-line options.
 type comparison struct {
 	folder     string
 	etcd, weir string
@@ -28,16 +28,16 @@ type comparison struct {
 	seed       uint64
 }
 
-// compare plays the same faults to every contender, judges all of them by the same checks, and draws them beside each other.
+// compare runs every contender under the same faults and checkers, and writes one report.
 func compare(ctx context.Context, args []string) error {
 	f := flag.NewFlagSet("election", flag.ContinueOnError)
 	c := &comparison{}
-	f.StringVar(&c.folder, "dir", filepath.Join("..", "tmp", "election"), "folder of the runs; older ones in it are replaced")
-	f.StringVar(&c.etcd, "etcd", "", "an etcd server's program (default: it is built)")
-	f.StringVar(&c.weir, "weir", "", "weir's program (default: it is built)")
+	f.StringVar(&c.folder, "dir", filepath.Join("..", "tmp", "election"), "output directory; earlier runs in it are replaced")
+	f.StringVar(&c.etcd, "etcd", "", "path of the etcd binary (default: build it)")
+	f.StringVar(&c.weir, "weir", "", "path of the weir binary (default: build it)")
 	f.DurationVar(&c.each, "time", 3*time.Minute, "how long each contender is under faults")
-	f.Uint64Var(&c.seed, "seed", 1, "chooses the faults")
-	f.BoolVar(&c.played, "played", false, "only draw the runs of an earlier call again")
+	f.Uint64Var(&c.seed, "seed", 1, "seed of the fault schedule")
+	f.BoolVar(&c.played, "played", false, "only regenerate the report from earlier runs")
 	if err := f.Parse(args); err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func compare(ctx context.Context, args []string) error {
 		if code, done, why := hosts.Isolate(); done {
 			os.Exit(code)
 		} else if why != "" {
-			return fmt.Errorf("each process needs a host of its own, to be cut off: %s", why)
+			return fmt.Errorf("partitions require a network namespace per process: %s", why)
 		}
 	}
 	var runs []*report.Run
@@ -75,10 +75,10 @@ func (c *comparison) prepare(ctx context.Context) (err error) {
 		return fmt.Errorf("find this program: %w", err)
 	}
 	if c.folder, err = filepath.Abs(c.folder); err != nil {
-		return fmt.Errorf("name folder: %w", err)
+		return fmt.Errorf("resolve directory: %w", err)
 	}
 	if err := os.MkdirAll(c.folder, 0o750); err != nil {
-		return fmt.Errorf("make folder: %w", err)
+		return fmt.Errorf("create directory: %w", err)
 	}
 	for _, p := range []struct {
 		program    *string
@@ -88,7 +88,7 @@ func (c *comparison) prepare(ctx context.Context) (err error) {
 			continue
 		}
 		*p.program = filepath.Join(c.folder, "bin", p.name)
-		if hosts.Isolated() { // it was built outside, where there is a network
+		if hosts.Isolated() { // already built outside the network namespace
 			continue
 		}
 		build := exec.CommandContext(ctx, "go", "build", "-o", *p.program, p.from)
@@ -98,14 +98,14 @@ func (c *comparison) prepare(ctx context.Context) (err error) {
 		}
 		fmt.Println("building", p.name)
 		if out, err := build.CombinedOutput(); err != nil {
-			return fmt.Errorf("build %s (run this in the folder bench/): %w\n%s", p.name, err, out)
+			return fmt.Errorf("build %s (run this in the directory bench/): %w\n%s", p.name, err, out)
 		}
 	}
 	return nil
 }
 
-// troubles are the faults: a worker that owns something is killed, stands still, or is cut off from the servers in one
-// direction or both, for half a lease to three. Another one is left to take over.
+// troubles returns the faults to inject: a worker that owns a shard is killed, paused, or partitioned from the servers in
+// one or both directions, for 0.5 to 3 leases. Another worker always remains to take over.
 func troubles(s *fault.Scene) ([]*fault.Kind, error) {
 	kinds, missing, err := fault.Choose(s, []string{"kill-agent", "pause-agent", "isolate-agent", "one-way-agent"})
 	if err != nil {
@@ -131,13 +131,13 @@ func troubles(s *fault.Scene) ([]*fault.Kind, error) {
 	return list, nil
 }
 
-// writes says whether a worker has noted anything in the last half second: then it owns a shard.
+// writes reports whether a worker's ledger changed in the last 500 ms, which indicates that it owns a shard.
 func writes(ledger string) bool {
 	info, err := os.Stat(ledger)
 	return err == nil && time.Since(info.ModTime()) < 500*time.Millisecond
 }
 
-// draw writes the page with all of them.
+// draw writes the HTML report for all runs.
 func (c *comparison) draw(runs []*report.Run) error {
 	path := filepath.Join(c.folder, report.PageName)
 	page, err := os.Create(path)
@@ -152,15 +152,18 @@ func (c *comparison) draw(runs []*report.Run) error {
 	return nil
 }
 
-// method says how it was measured, beside the figures.
+// method returns the description of the method for the report.
 func method(each time.Duration) []string {
 	return []string{
-		fmt.Sprintf("Three servers, three workers and six shards each, all as processes of one machine, under the same kinds of faults from the same seed for %v: "+
-			"a worker that owns something is killed, stands still (SIGSTOP), or is cut off from the servers in one direction or both, for half a lease to three. The lease is %d s for all, the shortest that etcd grants.", each, ttl),
-		"An owner could write from its first write to the last instant at which it found that it may. Two owners of one shard overlap if the next one began before that; the old one may have stood still in between. " +
-			"All instants are of one clock, noted by the workers themselves before and after each write. One check judges all.",
-		"etcd does not promise that the holder of a lease is alone, and its documentation says so; it advises to let the sink compare revisions. " +
+		fmt.Sprintf("Three servers, three workers and six shards each, all as processes of one machine, "+
+			"under the same kinds of faults from the same seed for %v: "+
+			"a worker that owns a shard is killed, paused (SIGSTOP), or partitioned from the servers in one direction or both, "+
+			"for half a lease to three. The lease is %d s for all, the shortest that etcd grants.", each, ttl),
+		"An owner could write from its first write to the last instant at which its ownership check passed. " +
+			"Two owners of one shard overlap if the next one began before that; the old one may have been paused in between. " +
+			"Workers record timestamps from one clock before and after each write. All runs use the same checker.",
+		"etcd does not promise that a lease provides mutual exclusion; its documentation advises having the sink compare revisions. " +
 			"The second program asks etcd before every write, the third has such a sink besides.",
-		"Not measured: throughput, the time until somebody takes over, networks and clocks of several machines.",
+		"Not measured: throughput, failover time, networks and clocks of several machines.",
 	}
 }

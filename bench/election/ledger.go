@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// ledger notes what a worker does, in the form of the ledgers of Weir's agents.
+// ledger records a worker's actions in the ledger format of Weir's agents.
 type ledger struct {
 	mu   sync.Mutex
 	file *os.File
@@ -25,7 +25,7 @@ func openLedger(path, node string) (*ledger, error) {
 	return &ledger{file: file, node: node}, nil
 }
 
-// note writes a line before anything else happens.
+// note appends a line without buffering.
 func (l *ledger) note(line evidence.Line) error {
 	line.At, line.Node = history.Now(), l.node
 	raw, err := json.Marshal(line)

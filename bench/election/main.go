@@ -30,15 +30,15 @@ func start(args []string) error {
 	return compare(ctx, args)
 }
 
-// The harness hands these to its processes.
+// Environment variables that the harness sets for its processes.
 const (
-	etcdEnv  = "ELECTION_ETCD"  // the etcd server's program
-	sinksEnv = "ELECTION_SINKS" // the folder of the sinks
-	askEnv   = "ELECTION_ASK"   // 1: ask etcd before every write
+	etcdEnv  = "ELECTION_ETCD"  // path of the etcd binary
+	sinksEnv = "ELECTION_SINKS" // the directory of the sinks
+	askEnv   = "ELECTION_ASK"   // 1: verify ownership with etcd before every write
 	fenceEnv = "ELECTION_FENCE" // 1: the sink compares revisions
 )
 
-// shards are owned one by one.
+// shards is the number of independently owned shards.
 const shards = 6
 
 // ttl is the lease of a session in seconds: that of Weir's agents by default, and the shortest that etcd grants.

@@ -19,7 +19,7 @@ import (
 	"github.com/weir-project/weir/jepsen/run"
 )
 
-// contender is a way to have shards owned.
+// contender is an ownership mechanism under test.
 type contender struct {
 	name, title string
 	ask, fence  bool
@@ -35,7 +35,7 @@ func contenders() []contender {
 	}
 }
 
-// stage is a contender at work.
+// stage is one run of a contender.
 type stage struct {
 	comparison *comparison
 	who        contender
@@ -46,14 +46,14 @@ type stage struct {
 	setting    run.Setting
 }
 
-// play has a contender work under faults, and leaves a run's folder.
+// play runs a contender under faults and writes the results to a directory.
 func (c *comparison) play(ctx context.Context, who contender, folder string) (err error) {
 	s := &stage{comparison: c, who: who, folder: folder}
 	if err := os.RemoveAll(folder); err != nil {
-		return fmt.Errorf("clear folder: %w", err)
+		return fmt.Errorf("clear directory: %w", err)
 	}
 	if err := os.MkdirAll(folder, 0o750); err != nil {
-		return fmt.Errorf("make folder: %w", err)
+		return fmt.Errorf("create directory: %w", err)
 	}
 	cfg := cluster.Config{Dir: folder, Binary: c.self, Servers: 3, Agents: 3, Env: []string{
 		etcdEnv + "=" + c.etcd, sinksEnv + "=" + folder, askEnv + "=" + flagged(who.ask), fenceEnv + "=" + flagged(who.fence),
@@ -84,7 +84,7 @@ func (c *comparison) play(ctx context.Context, who contender, folder string) (er
 			return err
 		}
 	}
-	fmt.Printf("%s: %v of faults, folder %s\n", who.title, c.each, folder)
+	fmt.Printf("%s: %v of faults, directory %s\n", who.title, c.each, folder)
 	if err := errors.Join(s.trouble(ctx), stop()); err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func flagged(on bool) string {
 
 func (s *stage) path(name string) string { return filepath.Join(s.folder, name) }
 
-// trouble waits until every worker writes, and plays the faults.
+// trouble waits until every worker is writing, and then runs the fault schedule.
 func (s *stage) trouble(ctx context.Context) error {
 	for _, w := range s.cluster.Agents {
 		if err := s.writes(ctx, w.Name); err != nil {
@@ -110,7 +110,8 @@ func (s *stage) trouble(ctx context.Context) error {
 		}
 	}
 	scene := &fault.Scene{
-		Cluster: s.cluster, Net: s.net, Leader: func(context.Context) string { return "" }, Lease: ttl * time.Second, Heartbeat: ttl * time.Second / 8,
+		Cluster: s.cluster, Net: s.net, Leader: func(context.Context) string { return "" },
+		Lease: ttl * time.Second, Heartbeat: ttl * time.Second / 8,
 	}
 	kinds, err := troubles(scene)
 	if err != nil {
@@ -130,7 +131,7 @@ func (s *stage) trouble(ctx context.Context) error {
 	if _, err := conductor.Run(bounded); err != nil {
 		return err
 	}
-	pause(ctx, 2*ttl*time.Second) // who was hit last is seen to come back
+	pause(ctx, 2*ttl*time.Second) // observe the recovery from the last fault
 	return ctx.Err()
 }
 
@@ -149,7 +150,7 @@ func (s *stage) writes(ctx context.Context, worker string) error {
 	return errors.Join(ctx.Err(), fmt.Errorf("after %v worker %s writes nothing; see %s", patience, worker, s.path(worker+".log")))
 }
 
-// judge has the checks look at what workers and sinks have noted.
+// judge runs the checkers on the ledgers and sinks.
 func (s *stage) judge(ctx context.Context) error {
 	s.setting.Ended = history.Now()
 	var ledgers []string
@@ -178,7 +179,7 @@ func (s *stage) judge(ctx context.Context) error {
 	return errors.Join(s.save(run.SummaryFile, sum), s.save("run.json", s.setting))
 }
 
-// accepted reads what the sink of a shard has taken.
+// accepted returns the writes that a shard's sink accepted.
 func (s *stage) accepted(ctx context.Context, shard int) (list []evidence.Entry, err error) {
 	if s.who.weir {
 		db, err := evidence.OpenSink(sinkFile(s.folder, shard))
@@ -207,7 +208,7 @@ func (s *stage) save(name string, value any) error {
 	return nil
 }
 
-// tell prints the figures of a contender.
+// tell prints a contender's results.
 func tell(r *report.Run) {
 	fmt.Println(" ", r.Setting.Workload)
 	for _, f := range report.Facts(r) {

@@ -9,12 +9,12 @@ import (
 	"syscall"
 )
 
-// serve becomes an etcd server. The process stays the same, so that signals reach the server itself.
+// serve execs an etcd server, so that signals sent to this pid reach etcd.
 func serve(args []string) error {
 	f := flag.NewFlagSet("server", flag.ContinueOnError)
 	id, data, cluster := f.String("id", "", "name"), f.String("data", "", "folder"), f.String("cluster", "", "token")
-	listen := f.String("grpc", "", "address, if it is another one than the advertised")
-	_ = f.Bool("stop-on-stdin-eof", true, "the kernel ends it with the harness")
+	listen := f.String("grpc", "", "listen address, if different from the advertised one")
+	_ = f.Bool("stop-on-stdin-eof", true, "ignored: the process dies with the harness")
 	var initial []string
 	var raft, advertised string
 	f.Func("peer", "ID=RAFT=GRPC", func(value string) error {
@@ -41,7 +41,7 @@ func serve(args []string) error {
 		"--listen-client-urls", "http://" + *listen, "--advertise-client-urls", "http://" + advertised, "--log-level", "warn",
 	}
 	if err := syscall.Exec(program, command, os.Environ()); err != nil { //nolint:gosec // starting it is the job
-		return fmt.Errorf("become etcd server %s: %w", program, err)
+		return fmt.Errorf("exec etcd server %s: %w", program, err)
 	}
 	return nil
 }

@@ -13,15 +13,14 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// sink is the database of one shard. Each shard has its own, so that a worker that stands still in a transaction blocks no
-// other shard.
+// sink is one shard's database. Shards do not share one, so a worker paused in a transaction blocks no other shard.
 type sink struct {
 	db *sql.DB
-	// fenced: a write of an older revision than the newest that has written is refused.
+	// fenced makes the sink reject writes whose revision is below the highest it has seen.
 	fenced bool
 }
 
-// errStale says that a newer owner has written.
+// errStale means that a newer owner has written.
 var errStale = errors.New("a newer revision has written")
 
 func sinkFile(folder string, shard int) string {
@@ -51,7 +50,7 @@ func openSink(ctx context.Context, file string, fenced bool) (*sink, error) {
 		CREATE TABLE IF NOT EXISTS newest (one INTEGER PRIMARY KEY CHECK (one = 1), revision INTEGER);
 		INSERT OR IGNORE INTO newest VALUES (1, 0)`)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("make sink: %w", err), db.Close())
+		return nil, errors.Join(fmt.Errorf("create sink: %w", err), db.Close())
 	}
 	return &sink{db: db, fenced: fenced}, nil
 }
@@ -76,7 +75,8 @@ func (s *sink) write(ctx context.Context, revision int64, worker string) (err er
 			return errors.Join(err, errStale)
 		}
 	}
-	if _, err := tx.ExecContext(ctx, "INSERT INTO writes (revision, worker, boot_ns) VALUES (?, ?, ?)", revision, worker, history.Now()); err != nil {
+	if _, err := tx.ExecContext(ctx, "INSERT INTO writes (revision, worker, boot_ns) VALUES (?, ?, ?)",
+		revision, worker, history.Now()); err != nil {
 		return err
 	}
 	return tx.Commit()

@@ -13,8 +13,8 @@ import (
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
-// replicate gives Weir's agents as many shards: changefeeds of one table each, whose rows never cease, into a database of
-// their own. It returns how to stop the rows.
+// replicate creates one single-table changefeed per shard, each with its own database, and generates rows until stop is
+// called.
 func (s *stage) replicate(ctx context.Context) (stop func() error, err error) {
 	admin, err := client.New(client.Config{Addresses: s.cluster.Addresses(), By: "election"})
 	if err != nil {
@@ -35,13 +35,14 @@ func (s *stage) replicate(ctx context.Context) (stop func() error, err error) {
 		}
 		if err == nil {
 			_, err = admin.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
-				Name: name, Source: "wal2json:" + s.path(name+".wal2json") + "?follow=true", Sink: "sqlite:" + sinkFile(s.folder, shard) + "?ledger=true",
+				Name: name, Source: "wal2json:" + s.path(name+".wal2json") + "?follow=true",
+				Sink:       "sqlite:" + sinkFile(s.folder, shard) + "?ledger=true",
 				SinkFenced: true, Tables: []*weirv1.TableSpec{{Schema: "public", Name: name + "000"}}, Start: &weirv1.Position{Ts: changelog.Start},
 			})
 		}
 		if err != nil {
 			end()
-			return nil, fmt.Errorf("make changefeed %s: %w", name, err)
+			return nil, fmt.Errorf("create changefeed %s: %w", name, err)
 		}
 		all.Go(func() { errs[shard] = errors.Join(workload.Feed(feeding, log, 40), log.Close()) })
 	}

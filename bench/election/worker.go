@@ -24,12 +24,12 @@ type worker struct {
 	client *clientv3.Client
 	ledger *ledger
 	sinks  []*sink
-	// ask: before every write etcd is asked whether the shard is still the worker's.
+	// ask makes the worker check its ownership with etcd before every write.
 	ask bool
-	// life numbers the process.
+	// life identifies the process.
 	life string
-	// gate is held while a write finds that the session lives, and to note that it has ended: no leave to write is younger
-	// than that note.
+	// gate orders the session check of each write against recording the session's end, so that no write is allowed after
+	// that timestamp.
 	gate sync.RWMutex
 }
 
@@ -37,9 +37,9 @@ func work(ctx context.Context, args []string) error {
 	f := flag.NewFlagSet("agent", flag.ContinueOnError)
 	node, servers, path := f.String("node", "", "name"), f.String("servers", "", "addresses"), f.String("ledger", "", "file")
 	for _, name := range []string{"data", "cluster", "wait-for-name"} {
-		_ = f.String(name, "", "not needed")
+		_ = f.String(name, "", "ignored")
 	}
-	_ = f.Bool("stop-on-stdin-eof", true, "the kernel ends it with the harness")
+	_ = f.Bool("stop-on-stdin-eof", true, "ignored: the process dies with the harness")
 	if err := f.Parse(args); err != nil {
 		return err
 	}
@@ -70,14 +70,14 @@ func work(ctx context.Context, args []string) error {
 	return ctx.Err()
 }
 
-// tenure is a session with its number.
+// tenure is an etcd session and its sequence number in this process.
 type tenure struct {
 	*concurrency.Session
 	number uint64
 }
 
-// attend works for as long as one session lives. The next one does not wait for what is left of it: that writes no more, but
-// may hang in a call to etcd.
+// attend campaigns and writes for the lifetime of one session. It does not wait for its goroutines, which no longer
+// write but may be blocked in a call to etcd.
 func (w *worker) attend(ctx context.Context, number uint64) error {
 	bounded, cancel := context.WithTimeout(ctx, 2*time.Second)
 	lease, err := w.client.Grant(bounded, ttl)
@@ -94,7 +94,7 @@ func (w *worker) attend(ctx context.Context, number uint64) error {
 	}
 	alive, end := context.WithCancel(ctx)
 	defer end()
-	context.AfterFunc(alive, session.Orphan) // a session that is left alone ends by itself
+	context.AfterFunc(alive, session.Orphan) // stop the keepalives, so that the lease expires
 	for shard := range shards {
 		go func() {
 			if err := w.own(alive, tenure{session, number}, shard); err != nil {
@@ -112,16 +112,16 @@ func (w *worker) attend(ctx context.Context, number uint64) error {
 	return w.edge("closed", number, at)
 }
 
-// edge notes that a session begins or has ended. The library knows of no deadline, only of its end.
+// edge records the start or end of a session. The library exposes no deadline, only the session's end.
 func (w *worker) edge(kind string, number uint64, at int64) error {
 	return w.ledger.note(evidence.Line{
 		Event: "gate", Incarnation: w.life, Opening: number, Edge: kind, Reason: "SESSION", NoticedAt: at, Deadline: at + 1,
 	})
 }
 
-// own campaigns for a shard, and writes it until the session has ended or etcd says that it is another one's.
+// own campaigns for a shard, and writes it until the session ends or etcd reports that ownership is lost.
 func (w *worker) own(ctx context.Context, session tenure, shard int) error {
-	// At first every worker begins with other shards, so that each gets some.
+	// Stagger the campaigns so that every worker wins some shards.
 	number, _ := strconv.Atoi(strings.TrimPrefix(w.node, "n")) // any number would do
 	pause(ctx, time.Duration((shard+number)%3)*500*time.Millisecond)
 	election := concurrency.NewElection(session.Session, fmt.Sprintf("/shards/%d", shard))
@@ -134,7 +134,7 @@ func (w *worker) own(ctx context.Context, session tenure, shard int) error {
 			if err == nil && !leads {
 				return nil
 			}
-			if err != nil { // nobody knows: it must not write now
+			if err != nil { // ownership is unknown, so do not write
 				pause(ctx, 50*time.Millisecond)
 				continue
 			}
@@ -147,19 +147,19 @@ func (w *worker) own(ctx context.Context, session tenure, shard int) error {
 	return nil
 }
 
-// betweenWrites makes about ten writes a second of a shard, as the compared changefeeds do.
+// betweenWrites gives about ten writes per second per shard, matching the changefeeds.
 const betweenWrites = 90 * time.Millisecond
 
-// lost is no error if the session has ended.
+// lost returns nil if the session has ended, and err otherwise.
 func lost(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
-		return nil //nolint:nilerr // whatever it did, it had to stop
+		return nil //nolint:nilerr // errors after cancellation are expected
 	}
 	return err
 }
 
-// leads asks etcd whether the key with which the worker has won still stands. The answer is linearizable; it may be old when
-// it arrives.
+// leads checks that the worker's election key still exists. The read is linearizable, but may be stale by the time it
+// returns.
 func (w *worker) leads(ctx context.Context, election *concurrency.Election) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -171,10 +171,11 @@ func (w *worker) leads(ctx context.Context, election *concurrency.Election) (boo
 	return answer.Succeeded, nil
 }
 
-// write hands a row to the sink if the session lives. That the sink refuses it ends nothing: the session will.
+// write writes a row if the session is alive. A rejection by the sink is only recorded; the session will end by itself.
 func (w *worker) write(ctx context.Context, session tenure, shard int, revision int64, n uint64) error {
 	line := evidence.Line{
-		Event: "attempt", Incarnation: w.life, Opening: session.number, Call: "write", Dispatcher: uint64(shard + 1), Epoch: strconv.FormatInt(revision, 10),
+		Event: "attempt", Incarnation: w.life, Opening: session.number, Call: "write", Dispatcher: uint64(shard + 1),
+		Epoch: strconv.FormatInt(revision, 10),
 		Claim: n, Sink: "its database", Table: fmt.Sprintf("shard %d", shard), Begun: history.Now(),
 	}
 	if err := w.ledger.note(line); err != nil {
@@ -198,7 +199,7 @@ func (w *worker) write(ctx context.Context, session tenure, shard int, revision 
 	return w.ledger.note(line)
 }
 
-// allowed is the instant at which the session was found alive, 0 if it had ended.
+// allowed returns the time at which the session was observed alive, or 0 if it has ended.
 func (w *worker) allowed(session tenure) int64 {
 	w.gate.RLock()
 	defer w.gate.RUnlock()
