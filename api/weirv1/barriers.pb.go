@@ -21,17 +21,17 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Influence says which dispatchers a barrier concerns.
+// Influence selects the dispatchers that a barrier affects.
 type Influence int32
 
 const (
 	// Not set.
 	Influence_INFLUENCE_UNSPECIFIED Influence = 0
-	// Those of the listed tables.
+	// The dispatchers of the listed tables.
 	Influence_INFLUENCE_TABLES Influence = 1
-	// Those of every table of one schema.
+	// The dispatchers of every table in one schema.
 	Influence_INFLUENCE_SCHEMA Influence = 2
-	// All.
+	// All dispatchers of the changefeed.
 	Influence_INFLUENCE_ALL Influence = 3
 )
 
@@ -78,21 +78,21 @@ func (Influence) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{0}
 }
 
-// BarrierStatus says where a barrier stands.
+// BarrierStatus is the phase of a barrier.
 type BarrierStatus int32
 
 const (
 	// Not set.
 	BarrierStatus_BARRIER_STATUS_UNSPECIFIED BarrierStatus = 0
-	// Not everybody has reached it.
+	// Waiting for the affected dispatchers to reach the barrier.
 	BarrierStatus_BARRIER_STATUS_COLLECTING BarrierStatus = 1
-	// A write permission is live.
+	// A dispatcher holds the write permission.
 	BarrierStatus_BARRIER_STATUS_WRITING BarrierStatus = 2
-	// Written or skipped; not everybody has passed.
+	// Written or skipped; waiting for the affected dispatchers to pass.
 	BarrierStatus_BARRIER_STATUS_PASSING BarrierStatus = 3
-	// The last holder ended without knowing whether it wrote: DecideBarrier.
+	// The writer's placement ended and the outcome of its write is unknown. Call DecideBarrier.
 	BarrierStatus_BARRIER_STATUS_NEEDS_DECISION BarrierStatus = 4
-	// Over.
+	// Finished; only a record remains.
 	BarrierStatus_BARRIER_STATUS_ENDED BarrierStatus = 5
 )
 
@@ -143,17 +143,17 @@ func (BarrierStatus) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{1}
 }
 
-// BarrierResult says how a barrier was written or ended.
+// BarrierResult is the outcome of a barrier.
 type BarrierResult int32
 
 const (
 	// Open and unwritten.
 	BarrierResult_BARRIER_RESULT_UNSPECIFIED BarrierResult = 0
-	// It is downstream.
+	// Written to the sink.
 	BarrierResult_BARRIER_RESULT_WRITTEN BarrierResult = 1
-	// By a decision; sync points only.
+	// Skipped by DecideBarrier; sync points only.
 	BarrierResult_BARRIER_RESULT_SKIPPED BarrierResult = 2
-	// Everybody whom it concerned has gone, or its run has.
+	// Discarded because the affected dispatchers were removed or the run ended.
 	BarrierResult_BARRIER_RESULT_VOID BarrierResult = 3
 )
 
@@ -200,17 +200,17 @@ func (BarrierResult) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{2}
 }
 
-// BarrierDecision ends what only a person can decide.
+// BarrierDecision is the manual resolution of a barrier.
 type BarrierDecision int32
 
 const (
 	// Not set.
 	BarrierDecision_BARRIER_DECISION_UNSPECIFIED BarrierDecision = 0
-	// The event is downstream.
+	// The barrier was written to the sink.
 	BarrierDecision_BARRIER_DECISION_WRITTEN BarrierDecision = 1
-	// It is not, or repeating it is harmless.
+	// Retry the write: it did not take effect, or is safe to repeat.
 	BarrierDecision_BARRIER_DECISION_WRITE_AGAIN BarrierDecision = 2
-	// Go on without it; sync points only.
+	// Continue without writing; sync points only.
 	BarrierDecision_BARRIER_DECISION_SKIP BarrierDecision = 3
 )
 
@@ -257,7 +257,7 @@ func (BarrierDecision) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_barriers_proto_rawDescGZIP(), []int{3}
 }
 
-// TableRename is a table that goes on under another name.
+// TableRename is the old and new name of a renamed table.
 type TableRename struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	From          *TableRef              `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
@@ -310,21 +310,21 @@ func (x *TableRename) GetTo() *TableRef {
 	return nil
 }
 
-// BarrierSpec says what an event concerns and what it changes. Every reporter of one key must give the same.
+// BarrierSpec describes a barrier's scope and effects. All reports for one barrier key must carry the same spec.
 type BarrierSpec struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Influence Influence              `protobuf:"varint,1,opt,name=influence,proto3,enum=weir.v1.Influence" json:"influence,omitempty"`
-	// For influence tables.
+	// Set for INFLUENCE_TABLES.
 	Tables []*TableRef `protobuf:"bytes,2,rep,name=tables,proto3" json:"tables,omitempty"`
-	// For influence schema.
+	// Set for INFLUENCE_SCHEMA.
 	Schema string `protobuf:"bytes,3,opt,name=schema,proto3" json:"schema,omitempty"`
-	// What is replicated changes so when the event has been written.
+	// Changes to the changefeed's table set, applied once the barrier is written.
 	Drop   []*TableRef    `protobuf:"bytes,4,rep,name=drop,proto3" json:"drop,omitempty"`
 	Add    []*TableSpec   `protobuf:"bytes,5,rep,name=add,proto3" json:"add,omitempty"`
 	Rename []*TableRename `protobuf:"bytes,6,rep,name=rename,proto3" json:"rename,omitempty"`
-	// The changefeed's trigger takes part and writes, also without such changes.
+	// The trigger dispatcher takes part and is the writer, even if the table set does not change.
 	Trigger bool `protobuf:"varint,7,opt,name=trigger,proto3" json:"trigger,omitempty"`
-	// The event in words.
+	// Human-readable description, such as the DDL statement.
 	Statement     string `protobuf:"bytes,8,opt,name=statement,proto3" json:"statement,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -422,7 +422,7 @@ type BarrierMissing struct {
 	Dispatcher uint64                 `protobuf:"varint,1,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
 	Schema     string                 `protobuf:"bytes,2,opt,name=schema,proto3" json:"schema,omitempty"`
 	Table      string                 `protobuf:"bytes,3,opt,name=table,proto3" json:"table,omitempty"`
-	// The changefeed's trigger, which has no table.
+	// This is the changefeed's trigger dispatcher, which has no table.
 	Trigger bool  `protobuf:"varint,4,opt,name=trigger,proto3" json:"trigger,omitempty"`
 	Span    *Span `protobuf:"bytes,5,opt,name=span,proto3" json:"span,omitempty"`
 	Phase   Phase `protobuf:"varint,6,opt,name=phase,proto3,enum=weir.v1.Phase" json:"phase,omitempty"`
@@ -430,9 +430,9 @@ type BarrierMissing struct {
 	Node        string `protobuf:"bytes,7,opt,name=node,proto3" json:"node,omitempty"`
 	Incarnation uint64 `protobuf:"varint,8,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Epoch       uint64 `protobuf:"varint,9,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// The operator that it is in; 0 for none.
+	// The operator running on the dispatcher; 0 if none.
 	Operator uint64 `protobuf:"varint,10,opt,name=operator,proto3" json:"operator,omitempty"`
-	// How far it is known to be.
+	// The dispatcher's last recorded position.
 	Position      *Position `protobuf:"bytes,11,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -545,52 +545,52 @@ func (x *BarrierMissing) GetPosition() *Position {
 	return nil
 }
 
-// Barrier is an event of a changefeed: open, or the record that it leaves.
+// Barrier is an open barrier, or the record of an ended one.
 type Barrier struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Changefeed   string                 `protobuf:"bytes,1,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
 	ChangefeedId uint64                 `protobuf:"varint,2,opt,name=changefeed_id,json=changefeedId,proto3" json:"changefeed_id,omitempty"`
-	// The changefeed's run that it belongs to.
+	// The changefeed run that the barrier belongs to.
 	Run uint64 `protobuf:"varint,3,opt,name=run,proto3" json:"run,omitempty"`
-	// Its stage is DDL or SYNC_POINT.
+	// The barrier's position. The stage is DDL or SYNC_POINT.
 	At     *Position     `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`
 	Spec   *BarrierSpec  `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
 	Status BarrierStatus `protobuf:"varint,6,opt,name=status,proto3,enum=weir.v1.BarrierStatus" json:"status,omitempty"`
 	Result BarrierResult `protobuf:"varint,7,opt,name=result,proto3,enum=weir.v1.BarrierResult" json:"result,omitempty"`
-	// The trigger has reported it, so the trigger's earlier events are over.
+	// The trigger dispatcher has reported this barrier, so its earlier barriers have ended.
 	TriggerSaid bool `protobuf:"varint,8,opt,name=trigger_said,json=triggerSaid,proto3" json:"trigger_said,omitempty"`
 	// Number of the last write permission; 0 for none.
 	Permission uint64 `protobuf:"varint,9,opt,name=permission,proto3" json:"permission,omitempty"`
-	// Who holds the last permission, or held it.
+	// The placement that was granted the last write permission.
 	Writer            uint64 `protobuf:"varint,10,opt,name=writer,proto3" json:"writer,omitempty"`
 	WriterEpoch       uint64 `protobuf:"varint,11,opt,name=writer_epoch,json=writerEpoch,proto3" json:"writer_epoch,omitempty"`
 	WriterNode        string `protobuf:"bytes,12,opt,name=writer_node,json=writerNode,proto3" json:"writer_node,omitempty"`
 	WriterIncarnation uint64 `protobuf:"varint,13,opt,name=writer_incarnation,json=writerIncarnation,proto3" json:"writer_incarnation,omitempty"`
-	// The holder's last word was that it had not begun, or that it does not know whether it wrote.
+	// The writer's last report: it had not begun the write, or the outcome is unknown.
 	NotBegun bool `protobuf:"varint,14,opt,name=not_begun,json=notBegun,proto3" json:"not_begun,omitempty"`
 	Unknown  bool `protobuf:"varint,15,opt,name=unknown,proto3" json:"unknown,omitempty"`
-	// Log indexes; 0 for not yet.
+	// Log index of each transition; 0 until it happens.
 	OpenedAt  uint64 `protobuf:"varint,16,opt,name=opened_at,json=openedAt,proto3" json:"opened_at,omitempty"`
 	GrantedAt uint64 `protobuf:"varint,17,opt,name=granted_at,json=grantedAt,proto3" json:"granted_at,omitempty"`
 	WrittenAt uint64 `protobuf:"varint,18,opt,name=written_at,json=writtenAt,proto3" json:"written_at,omitempty"`
 	EndedAt   uint64 `protobuf:"varint,19,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
-	// State-machine time, and the dispatcher that reported it first.
+	// State-machine time at which the barrier opened, and the dispatcher that reported it first.
 	OpenedMs uint64 `protobuf:"varint,20,opt,name=opened_ms,json=openedMs,proto3" json:"opened_ms,omitempty"`
 	OpenedBy uint64 `protobuf:"varint,21,opt,name=opened_by,json=openedBy,proto3" json:"opened_by,omitempty"`
-	// State-machine time after which it counts as stuck, and the entry that found it so; 0 while it is not.
+	// State-machine time after which the barrier is stuck, and the log index that marked it stuck (0 if none has).
 	DeadlineMs uint64 `protobuf:"varint,22,opt,name=deadline_ms,json=deadlineMs,proto3" json:"deadline_ms,omitempty"`
 	StuckAt    uint64 `protobuf:"varint,23,opt,name=stuck_at,json=stuckAt,proto3" json:"stuck_at,omitempty"`
-	// What of its changes could not be made, or why it ended unwritten.
+	// Table changes that could not be applied, or why the barrier ended unwritten.
 	Notes string `protobuf:"bytes,24,opt,name=notes,proto3" json:"notes,omitempty"`
-	// How many dispatchers it concerns, how many of them have not reached it, and how many have not passed it.
+	// Number of affected dispatchers: in total, not yet at the barrier, and not yet past it.
 	Members  uint64 `protobuf:"varint,25,opt,name=members,proto3" json:"members,omitempty"`
 	Behind   uint64 `protobuf:"varint,26,opt,name=behind,proto3" json:"behind,omitempty"`
 	Unpassed uint64 `protobuf:"varint,27,opt,name=unpassed,proto3" json:"unpassed,omitempty"`
-	// Some of those that it waits for; not set in lists.
+	// The dispatchers that the barrier is waiting for, up to GetBarrierRequest.missing. Not set in lists.
 	Missing []*BarrierMissing `protobuf:"bytes,28,rep,name=missing,proto3" json:"missing,omitempty"`
-	// Further ones are not listed.
+	// The missing list is truncated.
 	MissingMore bool `protobuf:"varint,29,opt,name=missing_more,json=missingMore,proto3" json:"missing_more,omitempty"`
-	// What an open one waits for, as a sentence.
+	// Human-readable description of what an open barrier is waiting for.
 	WaitsFor      string `protobuf:"bytes,30,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -836,17 +836,17 @@ func (x *Barrier) GetWaitsFor() string {
 	return ""
 }
 
-// ListBarriersRequest asks for a page of barriers.
+// ListBarriersRequest requests a page of barriers.
 type ListBarriersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
-	// Name of a changefeed; empty: all.
+	// Filter by changefeed name, if set.
 	Changefeed string `protobuf:"bytes,2,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
-	// Those that have ended and are still remembered, instead of the open ones.
+	// List the retained records of ended barriers instead of open barriers.
 	Ended bool `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`
-	// At most this many; 0: the server's choice.
+	// Maximum number of results. Defaults to 500 and is capped at 5,000.
 	PageSize uint32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// From the answer before, with the same filters; empty: from the start.
+	// The previous response's next_page_token; empty for the first page. The filters must not change between pages.
 	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -922,7 +922,7 @@ type ListBarriersResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Header   *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Barriers []*Barrier             `protobuf:"bytes,2,rep,name=barriers,proto3" json:"barriers,omitempty"`
-	// Empty: this is the last page.
+	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -984,10 +984,10 @@ type GetBarrierRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Read       *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
 	Changefeed string                 `protobuf:"bytes,2,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
-	// 0: the changefeed's present run.
+	// 0 means the changefeed's current run.
 	Run uint64    `protobuf:"varint,3,opt,name=run,proto3" json:"run,omitempty"`
 	At  *Position `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`
-	// List at most so many of those that are missing; 0: 20.
+	// Maximum length of Barrier.missing. Defaults to 20 and is capped at 1,000.
 	Missing       uint32 `protobuf:"varint,5,opt,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1058,7 +1058,7 @@ func (x *GetBarrierRequest) GetMissing() uint32 {
 	return 0
 }
 
-// GetBarrierResponse is the barrier.
+// GetBarrierResponse holds the barrier.
 type GetBarrierResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1116,10 +1116,10 @@ type DecideBarrierRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Header     *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Changefeed string                 `protobuf:"bytes,2,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
-	// 0: the changefeed's present run.
+	// 0 means the changefeed's current run.
 	Run uint64    `protobuf:"varint,3,opt,name=run,proto3" json:"run,omitempty"`
 	At  *Position `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`
-	// Number of the last permission, as GetBarrier told it: a decision made on older facts is refused.
+	// Barrier.permission as returned by GetBarrier. The decision is rejected if another permission has been granted since.
 	Permission    uint64          `protobuf:"varint,5,opt,name=permission,proto3" json:"permission,omitempty"`
 	Decision      BarrierDecision `protobuf:"varint,6,opt,name=decision,proto3,enum=weir.v1.BarrierDecision" json:"decision,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1198,7 +1198,7 @@ func (x *DecideBarrierRequest) GetDecision() BarrierDecision {
 	return BarrierDecision_BARRIER_DECISION_UNSPECIFIED
 }
 
-// DecideBarrierResponse says that the decision stands.
+// DecideBarrierResponse confirms that the decision was applied.
 type DecideBarrierResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`

@@ -28,13 +28,14 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Barriers serves the events that every dispatcher they concern must reach before one of them writes them.
+// Barriers inspects and resolves barriers. A barrier is a schema change or sync point: every affected dispatcher must reach
+// it, one of them writes it to the sink, and then all of them pass it.
 type BarriersClient interface {
 	// ListBarriers lists open barriers, by changefeed and position, or ended ones, newest first.
 	ListBarriers(ctx context.Context, in *ListBarriersRequest, opts ...grpc.CallOption) (*ListBarriersResponse, error)
-	// GetBarrier returns one barrier, with who is missing.
+	// GetBarrier returns one barrier and the dispatchers that it is waiting for.
 	GetBarrier(ctx context.Context, in *GetBarrierRequest, opts ...grpc.CallOption) (*GetBarrierResponse, error)
-	// DecideBarrier ends what only a person can decide: whether the last holder of a permission wrote.
+	// DecideBarrier manually resolves a barrier whose write has an unknown outcome.
 	DecideBarrier(ctx context.Context, in *DecideBarrierRequest, opts ...grpc.CallOption) (*DecideBarrierResponse, error)
 }
 
@@ -80,13 +81,14 @@ func (c *barriersClient) DecideBarrier(ctx context.Context, in *DecideBarrierReq
 // All implementations must embed UnimplementedBarriersServer
 // for forward compatibility.
 //
-// Barriers serves the events that every dispatcher they concern must reach before one of them writes them.
+// Barriers inspects and resolves barriers. A barrier is a schema change or sync point: every affected dispatcher must reach
+// it, one of them writes it to the sink, and then all of them pass it.
 type BarriersServer interface {
 	// ListBarriers lists open barriers, by changefeed and position, or ended ones, newest first.
 	ListBarriers(context.Context, *ListBarriersRequest) (*ListBarriersResponse, error)
-	// GetBarrier returns one barrier, with who is missing.
+	// GetBarrier returns one barrier and the dispatchers that it is waiting for.
 	GetBarrier(context.Context, *GetBarrierRequest) (*GetBarrierResponse, error)
-	// DecideBarrier ends what only a person can decide: whether the last holder of a permission wrote.
+	// DecideBarrier manually resolves a barrier whose write has an unknown outcome.
 	DecideBarrier(context.Context, *DecideBarrierRequest) (*DecideBarrierResponse, error)
 	mustEmbedUnimplementedBarriersServer()
 }

@@ -27,13 +27,13 @@ type ChangefeedStatus int32
 const (
 	// Not set.
 	ChangefeedStatus_CHANGEFEED_STATUS_UNSPECIFIED ChangefeedStatus = 0
-	// Its dispatchers are placed.
+	// Dispatchers may be placed on nodes.
 	ChangefeedStatus_CHANGEFEED_STATUS_RUNNING ChangefeedStatus = 1
-	// Its dispatchers are stopped or stopping.
+	// Dispatchers are stopped or stopping.
 	ChangefeedStatus_CHANGEFEED_STATUS_PAUSED ChangefeedStatus = 2
-	// It leaves with its last removal.
+	// Dispatchers are being removed; see RemoveChangefeed.
 	ChangefeedStatus_CHANGEFEED_STATUS_REMOVING ChangefeedStatus = 3
-	// As paused, because going on made no sense: its reason and detail say why.
+	// Stopped by an error, and otherwise like PAUSED. See Changefeed.reason and Changefeed.detail.
 	ChangefeedStatus_CHANGEFEED_STATUS_FAILED ChangefeedStatus = 4
 	// CreateChangefeed is waiting for an agent to create the replication slot.
 	ChangefeedStatus_CHANGEFEED_STATUS_CREATING ChangefeedStatus = 5
@@ -147,21 +147,21 @@ func (HealthState) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{1}
 }
 
-// WatermarkHold is what keeps a changefeed's watermark from going further, as far as the state knows. What runs is bound by
-// its node's reports, which are not in the state.
+// WatermarkHold is the dispatcher or barrier that bounds a changefeed's watermark in the replicated state. Running
+// dispatchers also bound the watermark, but their progress is reported in heartbeats and is not replicated.
 type WatermarkHold struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The watermark cannot be further than this.
+	// Upper bound of the watermark.
 	At *Position `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
-	// The dispatcher that does not run; 0: a barrier holds it.
+	// The non-running dispatcher that sets the bound; 0 if a barrier does.
 	Dispatcher  uint64 `protobuf:"varint,2,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
 	Node        string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	Incarnation uint64 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// The operator that the dispatcher is in; 0 for none.
+	// The operator running on that dispatcher; 0 if none.
 	Operator uint64 `protobuf:"varint,5,opt,name=operator,proto3" json:"operator,omitempty"`
-	// The open barrier that holds it, if one does.
+	// Position of the open barrier that sets the bound, if any.
 	Barrier *Position `protobuf:"bytes,6,opt,name=barrier,proto3" json:"barrier,omitempty"`
-	// As a sentence.
+	// Human-readable description.
 	Text          string `protobuf:"bytes,7,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -338,36 +338,36 @@ type Changefeed struct {
 	Sink string `protobuf:"bytes,5,opt,name=sink,proto3" json:"sink,omitempty"`
 	// The sink checks fencing tokens.
 	SinkFenced bool `protobuf:"varint,6,opt,name=sink_fenced,json=sinkFenced,proto3" json:"sink_fenced,omitempty"`
-	// The longest that one write at an unfenced sink may take.
+	// Upper bound on the duration of one write to an unfenced sink.
 	SinkMaxWriteMs uint32    `protobuf:"varint,7,opt,name=sink_max_write_ms,json=sinkMaxWriteMs,proto3" json:"sink_max_write_ms,omitempty"`
 	Start          *Position `protobuf:"bytes,8,opt,name=start,proto3" json:"start,omitempty"`
-	// Grows when the changefeed is set back below what it has done.
+	// Increases each time the changefeed is rewound.
 	Run uint64 `protobuf:"varint,9,opt,name=run,proto3" json:"run,omitempty"`
-	// Log index.
+	// Log index of the creation.
 	CreatedAt uint64 `protobuf:"varint,10,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// Its tables, those still being dropped included; not set in lists.
+	// Number of tables, including those being dropped. Not set in lists.
 	Tables uint32 `protobuf:"varint,11,opt,name=tables,proto3" json:"tables,omitempty"`
-	// The dispatchers of its tables, those being removed included, and its trigger; not set in lists.
+	// Number of dispatchers, including the trigger dispatcher and those being removed. Not set in lists.
 	Dispatchers uint64 `protobuf:"varint,12,opt,name=dispatchers,proto3" json:"dispatchers,omitempty"`
-	// Dispatchers that run nowhere right now; not set in lists.
+	// Number of dispatchers without a placement. Not set in lists.
 	Absent uint64 `protobuf:"varint,13,opt,name=absent,proto3" json:"absent,omitempty"`
-	// Distance of sync points in units of ts; 0: none.
+	// Sync point interval in ts units; 0 disables sync points.
 	SyncPointEvery uint64 `protobuf:"varint,14,opt,name=sync_point_every,json=syncPointEvery,proto3" json:"sync_point_every,omitempty"`
-	// The dispatcher that reads the source's events; it has no rows and leaves last.
+	// Id of the trigger dispatcher, which reads the source's DDL events, replicates no rows and is removed last.
 	Trigger uint64 `protobuf:"varint,15,opt,name=trigger,proto3" json:"trigger,omitempty"`
-	// Everything up to it is downstream, and the log index of its last advance.
+	// The position up to which all changes have reached the sink, and the log index of its last advance.
 	Watermark   *Position `protobuf:"bytes,16,opt,name=watermark,proto3" json:"watermark,omitempty"`
 	WatermarkAt uint64    `protobuf:"varint,17,opt,name=watermark_at,json=watermarkAt,proto3" json:"watermark_at,omitempty"`
-	// The log entry that caused the status, and who asked.
+	// Log index and requester of the last status change.
 	StatusAt uint64 `protobuf:"varint,18,opt,name=status_at,json=statusAt,proto3" json:"status_at,omitempty"`
 	StatusBy string `protobuf:"bytes,19,opt,name=status_by,json=statusBy,proto3" json:"status_by,omitempty"`
-	// Why it failed, or why its slot cannot be dropped: stable reason code, sentence, and the dispatcher that told.
+	// Why the changefeed failed or its slot cannot be dropped: stable reason code, description, and reporting dispatcher.
 	Reason   string `protobuf:"bytes,20,opt,name=reason,proto3" json:"reason,omitempty"`
 	Detail   string `protobuf:"bytes,21,opt,name=detail,proto3" json:"detail,omitempty"`
 	FailedBy uint64 `protobuf:"varint,22,opt,name=failed_by,json=failedBy,proto3" json:"failed_by,omitempty"`
-	// What holds the watermark; not set in lists, nor when nothing in the state does.
+	// Not set in lists, or if nothing in the replicated state bounds the watermark.
 	Hold *WatermarkHold `protobuf:"bytes,23,opt,name=hold,proto3" json:"hold,omitempty"`
-	// Its open barriers; not set in lists.
+	// Number of open barriers. Not set in lists.
 	Barriers uint32 `protobuf:"varint,24,opt,name=barriers,proto3" json:"barriers,omitempty"`
 	// Not set for a running changefeed in a stale read from a follower.
 	Health        *ChangefeedHealth `protobuf:"bytes,25,opt,name=health,proto3" json:"health,omitempty"`
@@ -580,7 +580,7 @@ func (x *Changefeed) GetHealth() *ChangefeedHealth {
 	return nil
 }
 
-// CreateChangefeedRequest asks for a new changefeed.
+// CreateChangefeedRequest describes a new changefeed.
 type CreateChangefeedRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -591,12 +591,12 @@ type CreateChangefeedRequest struct {
 	Sink string `protobuf:"bytes,4,opt,name=sink,proto3" json:"sink,omitempty"`
 	// The sink checks fencing tokens. Inferred for sqlite, postgres and mysql sinks unless sink_max_write_ms is set.
 	SinkFenced bool `protobuf:"varint,5,opt,name=sink_fenced,json=sinkFenced,proto3" json:"sink_fenced,omitempty"`
-	// The longest that one write at an unfenced sink may take.
+	// Upper bound on the duration of one write to an unfenced sink.
 	SinkMaxWriteMs uint32    `protobuf:"varint,6,opt,name=sink_max_write_ms,json=sinkMaxWriteMs,proto3" json:"sink_max_write_ms,omitempty"`
 	Start          *Position `protobuf:"bytes,7,opt,name=start,proto3" json:"start,omitempty"`
-	// May be empty: tables come with AddTables or with the source's events.
+	// May be empty: AddTables and the source's DDL events can add tables later.
 	Tables []*TableSpec `protobuf:"bytes,8,rep,name=tables,proto3" json:"tables,omitempty"`
-	// Distance of sync points in units of ts: one at each multiple above the start. 0: none.
+	// Sync point interval in ts units; 0 disables sync points. There is one at each multiple above the start position.
 	SyncPointEvery uint64     `protobuf:"varint,9,opt,name=sync_point_every,json=syncPointEvery,proto3" json:"sync_point_every,omitempty"`
 	Validation     Validation `protobuf:"varint,10,opt,name=validation,proto3,enum=weir.v1.Validation" json:"validation,omitempty"`
 	// Instead of start. With neither, the existing rows are copied.
@@ -712,7 +712,7 @@ func (x *CreateChangefeedRequest) GetStartMode() StartMode {
 	return StartMode_START_MODE_UNSPECIFIED
 }
 
-// CreateChangefeedResponse tells the id of the changefeed that was made.
+// CreateChangefeedResponse holds the id of the new changefeed.
 type CreateChangefeedResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -765,13 +765,13 @@ func (x *CreateChangefeedResponse) GetChangefeedId() uint64 {
 	return 0
 }
 
-// ListChangefeedsRequest asks for a page of changefeeds.
+// ListChangefeedsRequest requests a page of changefeeds.
 type ListChangefeedsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
-	// At most this many; 0: the server's choice.
+	// Maximum number of results. Defaults to 500 and is capped at 5,000.
 	PageSize uint32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// From the answer before; empty: from the start.
+	// The previous response's next_page_token; empty for the first page.
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -833,7 +833,7 @@ type ListChangefeedsResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Header      *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Changefeeds []*Changefeed          `protobuf:"bytes,2,rep,name=changefeeds,proto3" json:"changefeeds,omitempty"`
-	// Empty: this is the last page.
+	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -943,7 +943,7 @@ func (x *GetChangefeedRequest) GetName() string {
 	return ""
 }
 
-// GetChangefeedResponse is the changefeed.
+// GetChangefeedResponse holds the changefeed.
 type GetChangefeedResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1049,7 +1049,7 @@ func (x *PauseChangefeedRequest) GetName() string {
 	return ""
 }
 
-// PauseChangefeedResponse says that the changefeed is paused; its dispatchers stop as Stop operators end.
+// PauseChangefeedResponse confirms the pause. Stop operators then stop the dispatchers asynchronously.
 type PauseChangefeedResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1103,14 +1103,14 @@ func (x *PauseChangefeedResponse) GetStopping() uint64 {
 	return 0
 }
 
-// UpdateChangefeedRequest names a changefeed and what shall change.
+// UpdateChangefeedRequest names a changefeed and the settings to change.
 type UpdateChangefeedRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// URI of the source; empty: as it is.
+	// URI of the source; unchanged if empty.
 	Source string `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`
-	// Distance of sync points in units of ts, 0 for none; not set: as it is.
+	// Sync point interval in ts units; 0 disables sync points. Unchanged if not set.
 	SyncPointEvery *uint64 `protobuf:"varint,4,opt,name=sync_point_every,json=syncPointEvery,proto3,oneof" json:"sync_point_every,omitempty"`
 	// An agent checks that the new source URI is valid and allowed.
 	Validate      bool `protobuf:"varint,5,opt,name=validate,proto3" json:"validate,omitempty"`
@@ -1183,7 +1183,7 @@ func (x *UpdateChangefeedRequest) GetValidate() bool {
 	return false
 }
 
-// UpdateChangefeedResponse says that the settings are changed; they count from the next resume.
+// UpdateChangefeedResponse confirms the update, which takes effect at the next resume.
 type UpdateChangefeedResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1233,9 +1233,9 @@ type ResumeChangefeedRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Go on from here, at or below the watermark; not set: from where every dispatcher stands.
+	// Resume position, at or below the watermark. If not set, each dispatcher resumes from its checkpoint.
 	From *Position `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
-	// Allow a start below the watermark: everything after it is written again, in a new run.
+	// Allow a rewind below the watermark. It starts a new run, which rewrites all changes after the resume position.
 	Force bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	// An agent checks that from is not beyond the end of a PostgreSQL source's WAL.
 	Validate      bool `protobuf:"varint,5,opt,name=validate,proto3" json:"validate,omitempty"`
@@ -1308,11 +1308,11 @@ func (x *ResumeChangefeedRequest) GetValidate() bool {
 	return false
 }
 
-// ResumeChangefeedResponse says that the changefeed runs again.
+// ResumeChangefeedResponse confirms that the changefeed is running.
 type ResumeChangefeedResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	// The run that goes on or begins.
+	// The current run, which is new after a rewind.
 	Run           uint64 `protobuf:"varint,2,opt,name=run,proto3" json:"run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1367,7 +1367,7 @@ type RemoveChangefeedRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Do not drop the replication slot, for a source that is gone for good. Also completes a removal that is under way.
+	// Do not drop the replication slot, for a source that no longer exists. Also completes a removal in progress.
 	KeepSlot bool `protobuf:"varint,3,opt,name=keep_slot,json=keepSlot,proto3" json:"keep_slot,omitempty"`
 	// With keep_slot, unless 0: the id that the changefeed must have.
 	ExpectId      uint64 `protobuf:"varint,4,opt,name=expect_id,json=expectId,proto3" json:"expect_id,omitempty"`
@@ -1433,7 +1433,7 @@ func (x *RemoveChangefeedRequest) GetExpectId() uint64 {
 	return 0
 }
 
-// RemoveChangefeedResponse says that the removals have begun.
+// RemoveChangefeedResponse confirms that the removal has started.
 type RemoveChangefeedResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`

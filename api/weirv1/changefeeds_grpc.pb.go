@@ -32,11 +32,11 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Changefeeds serves replication jobs.
+// Changefeeds manages replication jobs.
 type ChangefeedsClient interface {
 	// CreateChangefeed starts a replication job with its tables.
 	CreateChangefeed(ctx context.Context, in *CreateChangefeedRequest, opts ...grpc.CallOption) (*CreateChangefeedResponse, error)
-	// ListChangefeeds lists the changefeeds, oldest first, those being removed included.
+	// ListChangefeeds lists the changefeeds, oldest first, including those being removed.
 	ListChangefeeds(ctx context.Context, in *ListChangefeedsRequest, opts ...grpc.CallOption) (*ListChangefeedsResponse, error)
 	// GetChangefeed returns one changefeed by name.
 	GetChangefeed(ctx context.Context, in *GetChangefeedRequest, opts ...grpc.CallOption) (*GetChangefeedResponse, error)
@@ -44,8 +44,8 @@ type ChangefeedsClient interface {
 	PauseChangefeed(ctx context.Context, in *PauseChangefeedRequest, opts ...grpc.CallOption) (*PauseChangefeedResponse, error)
 	// UpdateChangefeed changes settings of a paused or failed changefeed whose dispatchers have all stopped.
 	UpdateChangefeed(ctx context.Context, in *UpdateChangefeedRequest, opts ...grpc.CallOption) (*UpdateChangefeedResponse, error)
-	// ResumeChangefeed lets the dispatchers of a paused or failed changefeed be placed again, from where they stand, or
-	// from a position at or below the watermark.
+	// ResumeChangefeed restarts a paused or failed changefeed, either from each dispatcher's checkpoint or from a position at
+	// or below the watermark.
 	ResumeChangefeed(ctx context.Context, in *ResumeChangefeedRequest, opts ...grpc.CallOption) (*ResumeChangefeedResponse, error)
 	// RemoveChangefeed starts the removal of a changefeed. The changefeed stays visible, and its name taken, until its
 	// dispatchers have stopped and an agent has dropped its replication slot.
@@ -134,11 +134,11 @@ func (c *changefeedsClient) RemoveChangefeed(ctx context.Context, in *RemoveChan
 // All implementations must embed UnimplementedChangefeedsServer
 // for forward compatibility.
 //
-// Changefeeds serves replication jobs.
+// Changefeeds manages replication jobs.
 type ChangefeedsServer interface {
 	// CreateChangefeed starts a replication job with its tables.
 	CreateChangefeed(context.Context, *CreateChangefeedRequest) (*CreateChangefeedResponse, error)
-	// ListChangefeeds lists the changefeeds, oldest first, those being removed included.
+	// ListChangefeeds lists the changefeeds, oldest first, including those being removed.
 	ListChangefeeds(context.Context, *ListChangefeedsRequest) (*ListChangefeedsResponse, error)
 	// GetChangefeed returns one changefeed by name.
 	GetChangefeed(context.Context, *GetChangefeedRequest) (*GetChangefeedResponse, error)
@@ -146,8 +146,8 @@ type ChangefeedsServer interface {
 	PauseChangefeed(context.Context, *PauseChangefeedRequest) (*PauseChangefeedResponse, error)
 	// UpdateChangefeed changes settings of a paused or failed changefeed whose dispatchers have all stopped.
 	UpdateChangefeed(context.Context, *UpdateChangefeedRequest) (*UpdateChangefeedResponse, error)
-	// ResumeChangefeed lets the dispatchers of a paused or failed changefeed be placed again, from where they stand, or
-	// from a position at or below the watermark.
+	// ResumeChangefeed restarts a paused or failed changefeed, either from each dispatcher's checkpoint or from a position at
+	// or below the watermark.
 	ResumeChangefeed(context.Context, *ResumeChangefeedRequest) (*ResumeChangefeedResponse, error)
 	// RemoveChangefeed starts the removal of a changefeed. The changefeed stays visible, and its name taken, until its
 	// dispatchers have stopped and an agent has dropped its replication slot.

@@ -21,15 +21,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Role says what a server does in the current term.
+// Role is a server's Raft role in the current term.
 type Role int32
 
 const (
 	// Not known.
 	Role_ROLE_UNSPECIFIED Role = 0
-	// It leads and its term has begun.
+	// The server is the leader and has applied the entry that begins its term.
 	Role_ROLE_LEADER Role = 1
-	// It follows.
+	// The server is a follower and knows the leader.
 	Role_ROLE_FOLLOWER Role = 2
 )
 
@@ -139,23 +139,23 @@ func (DiskState) EnumDescriptor() ([]byte, []int) {
 type Member struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Where it serves this API; empty: not announced yet.
+	// gRPC address; empty until the server has announced it.
 	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// Where its peers reach it.
+	// Raft transport address.
 	RaftAddress string `protobuf:"bytes,3,opt,name=raft_address,json=raftAddress,proto3" json:"raft_address,omitempty"`
 	Voter       bool   `protobuf:"varint,4,opt,name=voter,proto3" json:"voter,omitempty"`
-	// Highest feature level that it understands.
+	// Highest supported feature level.
 	HighestLevel uint32 `protobuf:"varint,5,opt,name=highest_level,json=highestLevel,proto3" json:"highest_level,omitempty"`
-	// It answered. What follows is set only then.
+	// The member responded to the probe. Only then are role, applied_index, hash, in_contact and disk set.
 	Reachable bool `protobuf:"varint,6,opt,name=reachable,proto3" json:"reachable,omitempty"`
 	Role      Role `protobuf:"varint,7,opt,name=role,proto3,enum=weir.v1.Role" json:"role,omitempty"`
-	// Last log index that it has applied.
+	// Last applied log index.
 	AppliedIndex uint64 `protobuf:"varint,8,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	// Its state hash at the common index; not set if it does not keep it any more.
+	// State hash at common_index; not set if the member no longer retains it.
 	Hash *Digest `protobuf:"bytes,9,opt,name=hash,proto3" json:"hash,omitempty"`
-	// It hears the leader, or leads with a quorum.
+	// The server is in contact with the leader, or is the leader and has a quorum.
 	InContact bool `protobuf:"varint,10,opt,name=in_contact,json=inContact,proto3" json:"in_contact,omitempty"`
-	// Why it did not answer.
+	// Why the probe failed.
 	Error string `protobuf:"bytes,11,opt,name=error,proto3" json:"error,omitempty"`
 	// Not set by versions without a disk watchdog.
 	Disk *DiskStatus `protobuf:"bytes,12,opt,name=disk,proto3" json:"disk,omitempty"`
@@ -357,11 +357,11 @@ func (x *DiskStatus) GetRequiredBytes() uint64 {
 	return 0
 }
 
-// GetStatusRequest asks for the cluster's status.
+// GetStatusRequest holds the options of GetStatus.
 type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
-	// Ask each member for its role, applied index and state hash; takes up to a second when one does not answer.
+	// Query each member for its role, applied index and state hash. Takes up to a second if a member is unresponsive.
 	ProbeMembers  bool `protobuf:"varint,2,opt,name=probe_members,json=probeMembers,proto3" json:"probe_members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -411,16 +411,16 @@ func (x *GetStatusRequest) GetProbeMembers() bool {
 	return false
 }
 
-// GetStatusResponse is the cluster's status.
+// GetStatusResponse holds the cluster's status.
 type GetStatusResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Header  *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Cluster string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	// Id and address of the leader as the answering server knows them.
+	// Id and address of the leader, as known to the responding server.
 	Leader        string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
 	LeaderAddress string `protobuf:"bytes,4,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
 	Term          uint64 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
-	// Counts lives of the cluster: bootstrap and every restore start a higher one.
+	// Cluster generation. Bootstrap and every restore start a higher one.
 	Generation uint64 `protobuf:"varint,6,opt,name=generation,proto3" json:"generation,omitempty"`
 	// Feature level.
 	Level            uint32    `protobuf:"varint,7,opt,name=level,proto3" json:"level,omitempty"`
@@ -428,9 +428,9 @@ type GetStatusResponse struct {
 	RunningOperators uint32    `protobuf:"varint,9,opt,name=running_operators,json=runningOperators,proto3" json:"running_operators,omitempty"`
 	Nodes            uint32    `protobuf:"varint,10,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	Members          []*Member `protobuf:"bytes,11,rep,name=members,proto3" json:"members,omitempty"`
-	// The log index at which the members' hashes are compared; 0 if they were not asked.
+	// The log index at which the members' hashes are compared; 0 without probe_members.
 	CommonIndex uint64 `protobuf:"varint,12,opt,name=common_index,json=commonIndex,proto3" json:"common_index,omitempty"`
-	// All members that told a hash at the common index told the same one.
+	// All hashes reported for common_index are equal.
 	HashesEqual bool `protobuf:"varint,13,opt,name=hashes_equal,json=hashesEqual,proto3" json:"hashes_equal,omitempty"`
 	// The highest feature level that every voter has announced, if that is above level; otherwise 0.
 	AvailableLevel uint32 `protobuf:"varint,14,opt,name=available_level,json=availableLevel,proto3" json:"available_level,omitempty"`
@@ -566,7 +566,7 @@ func (x *GetStatusResponse) GetAvailableLevel() uint32 {
 	return 0
 }
 
-// GetServerStatusRequest asks a server about itself.
+// GetServerStatusRequest has no parameters.
 type GetServerStatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -603,17 +603,17 @@ func (*GetServerStatusRequest) Descriptor() ([]byte, []int) {
 	return file_weir_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
-// GetServerStatusResponse is what a server knows of itself.
+// GetServerStatusResponse is one server's local status.
 type GetServerStatusResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Header  *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Cluster string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Role    Role                   `protobuf:"varint,3,opt,name=role,proto3,enum=weir.v1.Role" json:"role,omitempty"`
-	// Last log index that it has applied.
+	// Last applied log index.
 	AppliedIndex uint64 `protobuf:"varint,4,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	// It hears the leader, or leads with a quorum.
+	// The server is in contact with the leader, or is the leader and has a quorum.
 	InContact bool `protobuf:"varint,5,opt,name=in_contact,json=inContact,proto3" json:"in_contact,omitempty"`
-	// Time since it last did.
+	// Time since the last contact.
 	ContactAgeMs uint64 `protobuf:"varint,6,opt,name=contact_age_ms,json=contactAgeMs,proto3" json:"contact_age_ms,omitempty"`
 	// Not set by versions without a disk watchdog.
 	Disk          *DiskStatus `protobuf:"bytes,7,opt,name=disk,proto3" json:"disk,omitempty"`
@@ -745,7 +745,7 @@ func (x *HashAtRequest) GetIndex() uint64 {
 	return 0
 }
 
-// HashAtResponse is the state hash right after that entry.
+// HashAtResponse holds the state hash right after that entry.
 type HashAtResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -798,7 +798,7 @@ func (x *HashAtResponse) GetHash() *Digest {
 	return nil
 }
 
-// AnnounceServerRequest tells about a server.
+// AnnounceServerRequest describes the calling server.
 type AnnounceServerRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -867,7 +867,7 @@ func (x *AnnounceServerRequest) GetHighestLevel() uint32 {
 	return 0
 }
 
-// AnnounceServerResponse says that it is recorded.
+// AnnounceServerResponse confirms that the announcement was recorded.
 type AnnounceServerResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -917,33 +917,33 @@ type Policy struct {
 	state                protoimpl.MessageState `protogen:"open.v1"`
 	MaxDispatchers       uint64                 `protobuf:"varint,1,opt,name=max_dispatchers,json=maxDispatchers,proto3" json:"max_dispatchers,omitempty"`
 	MaxPlacementsPerNode uint32                 `protobuf:"varint,2,opt,name=max_placements_per_node,json=maxPlacementsPerNode,proto3" json:"max_placements_per_node,omitempty"`
-	// Running at once.
+	// Maximum number of concurrent operators.
 	MaxOperators uint32 `protobuf:"varint,3,opt,name=max_operators,json=maxOperators,proto3" json:"max_operators,omitempty"`
-	// Names that are remembered.
+	// Maximum number of node names on record.
 	MaxNodes uint32 `protobuf:"varint,4,opt,name=max_nodes,json=maxNodes,proto3" json:"max_nodes,omitempty"`
-	// Answers to requests that are remembered, and for how long.
+	// Size and retention time of the response cache that deduplicates requests.
 	KeepRequests   uint32 `protobuf:"varint,5,opt,name=keep_requests,json=keepRequests,proto3" json:"keep_requests,omitempty"`
 	KeepRequestsMs uint64 `protobuf:"varint,6,opt,name=keep_requests_ms,json=keepRequestsMs,proto3" json:"keep_requests_ms,omitempty"`
-	// Ended operators that are remembered.
+	// Number of finished operators to retain.
 	KeepOperators uint32 `protobuf:"varint,7,opt,name=keep_operators,json=keepOperators,proto3" json:"keep_operators,omitempty"`
-	// Ended placements that are remembered, in all and of one dispatcher.
+	// Number of ended placements to retain, in total and per dispatcher.
 	KeepHistory     uint32 `protobuf:"varint,8,opt,name=keep_history,json=keepHistory,proto3" json:"keep_history,omitempty"`
 	KeepHistoryEach uint32 `protobuf:"varint,9,opt,name=keep_history_each,json=keepHistoryEach,proto3" json:"keep_history_each,omitempty"`
-	// A placement that ran so long clears its dispatcher's failures.
+	// A placement that runs for this long resets its dispatcher's failure count.
 	HealthyMs uint64 `protobuf:"varint,10,opt,name=healthy_ms,json=healthyMs,proto3" json:"healthy_ms,omitempty"`
-	// Ended barriers that are remembered.
+	// Number of ended barriers to retain.
 	KeepBarriers uint32 `protobuf:"varint,11,opt,name=keep_barriers,json=keepBarriers,proto3" json:"keep_barriers,omitempty"`
 	// How long an operator or a barrier may take before it counts as stuck.
 	OperatorDeadlineMs uint64 `protobuf:"varint,12,opt,name=operator_deadline_ms,json=operatorDeadlineMs,proto3" json:"operator_deadline_ms,omitempty"`
 	BarrierDeadlineMs  uint64 `protobuf:"varint,13,opt,name=barrier_deadline_ms,json=barrierDeadlineMs,proto3" json:"barrier_deadline_ms,omitempty"`
-	// A stuck operator is cancelled.
+	// Cancel stuck operators.
 	CancelStuck bool `protobuf:"varint,14,opt,name=cancel_stuck,json=cancelStuck,proto3" json:"cancel_stuck,omitempty"`
-	// What is still stuck after so much more has the node that it waits for fenced.
+	// If an operator or barrier is still stuck after another fence_stuck_ms, fence the node that it is waiting for.
 	FenceStuck   bool   `protobuf:"varint,15,opt,name=fence_stuck,json=fenceStuck,proto3" json:"fence_stuck,omitempty"`
 	FenceStuckMs uint64 `protobuf:"varint,16,opt,name=fence_stuck_ms,json=fenceStuckMs,proto3" json:"fence_stuck_ms,omitempty"`
-	// Failures in a row of one dispatcher that fail its changefeed; 0: never.
+	// Number of consecutive failures of one dispatcher after which its changefeed fails; 0 means no limit.
 	FailAfter uint32 `protobuf:"varint,17,opt,name=fail_after,json=failAfter,proto3" json:"fail_after,omitempty"`
-	// Moves of one drain that run together.
+	// Maximum number of concurrent moves per drain.
 	DrainAtOnce   uint32 `protobuf:"varint,18,opt,name=drain_at_once,json=drainAtOnce,proto3" json:"drain_at_once,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1105,7 +1105,7 @@ func (x *Policy) GetDrainAtOnce() uint32 {
 	return 0
 }
 
-// GetPolicyRequest asks for the replicated limits.
+// GetPolicyRequest selects the consistency of the read.
 type GetPolicyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Read          *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
@@ -1150,7 +1150,7 @@ func (x *GetPolicyRequest) GetRead() *ReadOptions {
 	return nil
 }
 
-// GetPolicyResponse is the replicated limits.
+// GetPolicyResponse holds the replicated limits.
 type GetPolicyResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1266,7 +1266,7 @@ func (x *SetPolicyRequest) GetUpdateFields() []string {
 	return nil
 }
 
-// SetPolicyResponse says that the limits count from this entry on.
+// SetPolicyResponse confirms that the limits apply from this log entry on.
 type SetPolicyResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`

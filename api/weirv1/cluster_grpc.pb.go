@@ -32,19 +32,19 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Cluster serves the control plane itself.
+// Cluster inspects and configures the control plane.
 type ClusterClient interface {
-	// GetStatus tells who leads, the counters of the state and, if asked, what each member says of itself.
+	// GetStatus returns the leader, object counts and, optionally, each member's own status.
 	GetStatus(ctx context.Context, in *GetStatusRequest, opts ...grpc.CallOption) (*GetStatusResponse, error)
-	// GetServerStatus tells what the asked server knows of itself. It is never forwarded.
+	// GetServerStatus returns the status of the receiving server. It is never forwarded.
 	GetServerStatus(ctx context.Context, in *GetServerStatusRequest, opts ...grpc.CallOption) (*GetServerStatusResponse, error)
-	// HashAt returns the asked server's state hash at a log index. It is never forwarded.
+	// HashAt returns the receiving server's state hash at a log index. It is never forwarded.
 	HashAt(ctx context.Context, in *HashAtRequest, opts ...grpc.CallOption) (*HashAtResponse, error)
 	// GetPolicy returns the replicated limits.
 	GetPolicy(ctx context.Context, in *GetPolicyRequest, opts ...grpc.CallOption) (*GetPolicyResponse, error)
 	// SetPolicy changes some or all of the replicated limits.
 	SetPolicy(ctx context.Context, in *SetPolicyRequest, opts ...grpc.CallOption) (*SetPolicyResponse, error)
-	// AnnounceServer tells where a server can be called and what it understands; servers call it.
+	// AnnounceServer records a server's API address and highest supported feature level. Only servers call it.
 	AnnounceServer(ctx context.Context, in *AnnounceServerRequest, opts ...grpc.CallOption) (*AnnounceServerResponse, error)
 	// UpgradeCluster raises the feature level. It is rejected with FEATURE_LEVEL unless every voter has announced support
 	// for the level. It cannot be undone: versions without that level can no longer run in the cluster.
@@ -133,19 +133,19 @@ func (c *clusterClient) UpgradeCluster(ctx context.Context, in *UpgradeClusterRe
 // All implementations must embed UnimplementedClusterServer
 // for forward compatibility.
 //
-// Cluster serves the control plane itself.
+// Cluster inspects and configures the control plane.
 type ClusterServer interface {
-	// GetStatus tells who leads, the counters of the state and, if asked, what each member says of itself.
+	// GetStatus returns the leader, object counts and, optionally, each member's own status.
 	GetStatus(context.Context, *GetStatusRequest) (*GetStatusResponse, error)
-	// GetServerStatus tells what the asked server knows of itself. It is never forwarded.
+	// GetServerStatus returns the status of the receiving server. It is never forwarded.
 	GetServerStatus(context.Context, *GetServerStatusRequest) (*GetServerStatusResponse, error)
-	// HashAt returns the asked server's state hash at a log index. It is never forwarded.
+	// HashAt returns the receiving server's state hash at a log index. It is never forwarded.
 	HashAt(context.Context, *HashAtRequest) (*HashAtResponse, error)
 	// GetPolicy returns the replicated limits.
 	GetPolicy(context.Context, *GetPolicyRequest) (*GetPolicyResponse, error)
 	// SetPolicy changes some or all of the replicated limits.
 	SetPolicy(context.Context, *SetPolicyRequest) (*SetPolicyResponse, error)
-	// AnnounceServer tells where a server can be called and what it understands; servers call it.
+	// AnnounceServer records a server's API address and highest supported feature level. Only servers call it.
 	AnnounceServer(context.Context, *AnnounceServerRequest) (*AnnounceServerResponse, error)
 	// UpgradeCluster raises the feature level. It is rejected with FEATURE_LEVEL unless every voter has announced support
 	// for the level. It cannot be undone: versions without that level can no longer run in the cluster.

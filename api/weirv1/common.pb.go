@@ -21,15 +21,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Consistency says how new the state must be that is read.
+// Consistency is the consistency level of a read.
 type Consistency int32
 
 const (
 	// Same as linearizable.
 	Consistency_CONSISTENCY_UNSPECIFIED Consistency = 0
-	// Everything that was acknowledged before the read began is seen.
+	// The read sees every write acknowledged before it began.
 	Consistency_CONSISTENCY_LINEARIZABLE Consistency = 1
-	// The asked server's own state, whatever its age; the header tells index and age.
+	// The receiving server reads its local state, however old. The response header reports the index and age.
 	Consistency_CONSISTENCY_STALE Consistency = 2
 )
 
@@ -74,19 +74,19 @@ func (Consistency) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_common_proto_rawDescGZIP(), []int{0}
 }
 
-// Stage orders what happens at one ts.
+// Stage orders the changes within one ts.
 type Stage int32
 
 const (
 	// A bare ts: after everything at the ts (and before everything if the ts is 0).
 	Stage_STAGE_UNSPECIFIED Stage = 0
-	// Nothing at the ts has happened.
+	// Before all changes at the ts.
 	Stage_STAGE_NONE Stage = 1
-	// The rows of the ts are done.
+	// After the row changes at the ts.
 	Stage_STAGE_ROWS Stage = 2
-	// Rows and DDL are done.
+	// After the row changes and the DDL.
 	Stage_STAGE_DDL Stage = 3
-	// Everything is done.
+	// After everything at the ts, including a sync point.
 	Stage_STAGE_SYNC_POINT Stage = 4
 )
 
@@ -135,17 +135,18 @@ func (Stage) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_common_proto_rawDescGZIP(), []int{1}
 }
 
-// RequestHeader travels with every request that changes something.
+// RequestHeader is part of every mutating request.
 type RequestHeader struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names the request for all its retries, at most 64 bytes. The same id with the same body gets the first verdict
-	// again; with another body it is refused (REQUEST_ID_REUSED). A new try after a refusal needs a new id.
+	// Idempotency key, at most 64 bytes; keep it on retries. The same id with the same body returns the original verdict, and
+	// with a different body is rejected (REQUEST_ID_REUSED). Rejections are cached too, so use a new id to have a rejected
+	// request evaluated again.
 	RequestId string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Optional. Without it the request is deduplicated while its response is cached (policy keep_requests_ms and
 	// keep_requests: one hour or 50,000 requests by default), and a later retry is a new request. With it a later retry is
 	// rejected (REQUEST_TOO_OLD). Set it to the log_time_ms of a recent response, or to 1 if that is 0, and keep it on retries.
 	RequestTimeMs uint64 `protobuf:"varint,2,opt,name=request_time_ms,json=requestTimeMs,proto3" json:"request_time_ms,omitempty"`
-	// Who asks, for display.
+	// Name of the requester, for display.
 	By            string `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -202,22 +203,22 @@ func (x *RequestHeader) GetBy() string {
 	return ""
 }
 
-// ResponseHeader travels with every answer.
+// ResponseHeader identifies the state that a response is based on.
 type ResponseHeader struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Log index of the state that was read, or of the entry that decided the request.
 	Index uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	// Term of the leader in that state.
 	Term uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	// State-machine time; goes into the request_time_ms of later requests.
+	// State-machine time. Use it as the request_time_ms of later requests.
 	LogTimeMs uint64 `protobuf:"varint,3,opt,name=log_time_ms,json=logTimeMs,proto3" json:"log_time_ms,omitempty"`
-	// Id of the server that answered.
+	// Id of the responding server.
 	Server string `protobuf:"bytes,4,opt,name=server,proto3" json:"server,omitempty"`
-	// The answer is from this server's own state and may be old.
+	// The response comes from the server's local state and may be out of date.
 	Stale bool `protobuf:"varint,5,opt,name=stale,proto3" json:"stale,omitempty"`
-	// For a stale answer: time since the server last knew that its state was current.
+	// For a stale response: time since the server last knew its state to be current.
 	AgeMs uint64 `protobuf:"varint,6,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
-	// The request had been answered before; this is that answer.
+	// The request is a duplicate, and this is its cached result.
 	Replayed      bool `protobuf:"varint,7,opt,name=replayed,proto3" json:"replayed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -302,11 +303,11 @@ func (x *ResponseHeader) GetReplayed() bool {
 	return false
 }
 
-// ReadOptions travel with every request that only reads.
+// ReadOptions is part of every read-only request.
 type ReadOptions struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Consistency Consistency            `protobuf:"varint,1,opt,name=consistency,proto3,enum=weir.v1.Consistency" json:"consistency,omitempty"`
-	// The answer's state must have this log index or a higher one; the server waits for it within the deadline.
+	// Minimum log index of the state to read. The server waits for that index until the call's deadline.
 	MinIndex      uint64 `protobuf:"varint,2,opt,name=min_index,json=minIndex,proto3" json:"min_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -356,10 +357,11 @@ func (x *ReadOptions) GetMinIndex() uint64 {
 	return 0
 }
 
-// Position is a point of a source's order: everything up to and including stage at ts is downstream.
+// Position is a point in a source's change stream. As a checkpoint, it means that all changes up to and including (ts,
+// stage) have reached the sink.
 type Position struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Opaque, in the source's order.
+	// Opaque timestamp in source order, such as a PostgreSQL LSN.
 	Ts            uint64 `protobuf:"varint,1,opt,name=ts,proto3" json:"ts,omitempty"`
 	Stage         Stage  `protobuf:"varint,2,opt,name=stage,proto3,enum=weir.v1.Stage" json:"stage,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -518,12 +520,12 @@ func (x *Digest) GetB() uint64 {
 	return 0
 }
 
-// Refusal is one verdict of a batch that was not accepted; the same facts as the ErrorInfo of a single call's status.
+// Refusal is the rejection of one batch item. It carries the same facts as the ErrorInfo of a single call.
 type Refusal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Stable reason code.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
-	// One sentence: what happened, who holds the thing, what to do.
+	// Human-readable message: the cause, any conflicting owner, and the next step.
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	// The facts of the verdict, by name.
 	Facts map[string]string `protobuf:"bytes,3,rep,name=facts,proto3" json:"facts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`

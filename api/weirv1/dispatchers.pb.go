@@ -21,19 +21,19 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Phase is where a placement stands.
+// Phase is the lifecycle state of a dispatcher's placement.
 type Phase int32
 
 const (
 	// Not set.
 	Phase_PHASE_UNSPECIFIED Phase = 0
-	// Runs nowhere.
+	// Not placed on any node.
 	Phase_PHASE_ABSENT Phase = 1
-	// A start is ordered.
+	// The node has been ordered to start the dispatcher.
 	Phase_PHASE_STARTING Phase = 2
-	// Reported running.
+	// The node has reported the dispatcher running.
 	Phase_PHASE_RUNNING Phase = 3
-	// A stop is ordered.
+	// The node has been ordered to stop the dispatcher.
 	Phase_PHASE_STOPPING Phase = 4
 )
 
@@ -82,7 +82,7 @@ func (Phase) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_dispatchers_proto_rawDescGZIP(), []int{0}
 }
 
-// Dispatcher is one span's replication and its one placement.
+// Dispatcher replicates one key span of a table. It has at most one placement at a time.
 type Dispatcher struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Id         uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -92,15 +92,15 @@ type Dispatcher struct {
 	TableId    int64                  `protobuf:"varint,5,opt,name=table_id,json=tableId,proto3" json:"table_id,omitempty"`
 	Span       *Span                  `protobuf:"bytes,6,opt,name=span,proto3" json:"span,omitempty"`
 	Phase      Phase                  `protobuf:"varint,7,opt,name=phase,proto3,enum=weir.v1.Phase" json:"phase,omitempty"`
-	// Its owner; empty when absent.
+	// The owning node; empty when absent.
 	Node string `protobuf:"bytes,8,opt,name=node,proto3" json:"node,omitempty"`
 	// The owner's incarnation; 0 when absent.
 	Incarnation uint64 `protobuf:"varint,9,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// Of the placement; 0 when absent.
+	// The placement's epoch; 0 when absent.
 	Epoch uint64 `protobuf:"varint,10,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// The operator that it is in; 0 for none.
+	// The operator running on the dispatcher; 0 if none.
 	Operator uint64 `protobuf:"varint,11,opt,name=operator,proto3" json:"operator,omitempty"`
-	// The removal that holds a part of its range, so that it cannot be placed; 0 for none.
+	// The Remove operator that blocks placement because it holds an overlapping key range; 0 if none.
 	HeldBy uint64 `protobuf:"varint,12,opt,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"`
 	// Where the next placement starts.
 	Position *Position `protobuf:"bytes,13,opt,name=position,proto3" json:"position,omitempty"`
@@ -109,15 +109,15 @@ type Dispatcher struct {
 	// The log entry that caused the phase, and its state-machine time.
 	PhaseAt uint64 `protobuf:"varint,15,opt,name=phase_at,json=phaseAt,proto3" json:"phase_at,omitempty"`
 	PhaseMs uint64 `protobuf:"varint,16,opt,name=phase_ms,json=phaseMs,proto3" json:"phase_ms,omitempty"`
-	// Placements that failed or stopped by themselves since it last ran well.
+	// Number of placements that failed or stopped without an order since the last healthy one.
 	Failures uint32 `protobuf:"varint,17,opt,name=failures,proto3" json:"failures,omitempty"`
-	// What the leader last heard of it; not set when nothing was heard or the answering server does not lead.
+	// The latest progress report. Not set if there is none, or if the responding server is not the leader.
 	Progress *Progress `protobuf:"bytes,18,opt,name=progress,proto3" json:"progress,omitempty"`
-	// It reads the source's events for its changefeed, and has no table.
+	// This is the changefeed's trigger dispatcher, which reads the source's DDL events and has no table.
 	Trigger bool `protobuf:"varint,19,opt,name=trigger,proto3" json:"trigger,omitempty"`
-	// Its placement has reported that it waits at the event after its position.
+	// The placement has reported that it is blocked at the barrier following its position.
 	Waits bool `protobuf:"varint,20,opt,name=waits,proto3" json:"waits,omitempty"`
-	// A removal is under way: it is not wanted any more.
+	// The dispatcher is being removed.
 	Leaving       bool `protobuf:"varint,21,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -300,7 +300,7 @@ func (x *Dispatcher) GetLeaving() bool {
 	return false
 }
 
-// Progress is soft state of the leader: how far a dispatcher has come.
+// Progress is a dispatcher's replication progress. The leader keeps it in memory; it is not replicated.
 type Progress struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Dispatcher uint64                 `protobuf:"varint,1,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
@@ -423,15 +423,15 @@ func (x *Progress) GetStateAgeMs() int64 {
 	return 0
 }
 
-// PlacementRecord is a placement that has ended: a line of its dispatcher's ownership history.
+// PlacementRecord is an ended placement in a dispatcher's ownership history.
 type PlacementRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Orders records by their end.
+	// Sequence number, in the order in which placements ended.
 	Seq         uint64 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	Epoch       uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Node        string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	Incarnation uint64 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// It was reported running.
+	// The placement was reported running.
 	HasRun bool `protobuf:"varint,5,opt,name=has_run,json=hasRun,proto3" json:"has_run,omitempty"`
 	// The log entry that ordered its start.
 	PlacedAt uint64 `protobuf:"varint,6,opt,name=placed_at,json=placedAt,proto3" json:"placed_at,omitempty"`
@@ -440,9 +440,9 @@ type PlacementRecord struct {
 	EndedMs uint64 `protobuf:"varint,8,opt,name=ended_ms,json=endedMs,proto3" json:"ended_ms,omitempty"`
 	// The proposer's wall clock at the end in Unix milliseconds; for display only.
 	WallMs int64 `protobuf:"varint,9,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
-	// Stable code of why it ended.
+	// Stable reason code for the end of the placement.
 	Reason string `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Sentence for people.
+	// Human-readable description.
 	Detail string `protobuf:"bytes,11,opt,name=detail,proto3" json:"detail,omitempty"`
 	// Where the next placement starts.
 	Position      *Position `protobuf:"bytes,12,opt,name=position,proto3" json:"position,omitempty"`
@@ -564,23 +564,23 @@ func (x *PlacementRecord) GetPosition() *Position {
 	return nil
 }
 
-// ListDispatchersRequest asks for a page of dispatchers; the filters are combined with and.
+// ListDispatchersRequest requests a page of dispatchers that match all the filters.
 type ListDispatchersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
-	// Name of a changefeed; empty: all.
+	// Filter by changefeed name, if set.
 	Changefeed string `protobuf:"bytes,2,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
-	// Schema of a table; looked at only together with table.
+	// Schema of the table; ignored unless table is set.
 	Schema string `protobuf:"bytes,3,opt,name=schema,proto3" json:"schema,omitempty"`
-	// Name of a table of the changefeed, which must be given too; empty: all.
+	// Filter by table name, if set. Requires changefeed.
 	Table string `protobuf:"bytes,4,opt,name=table,proto3" json:"table,omitempty"`
-	// Name of the owner; empty: all.
+	// Filter by owning node, if set.
 	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
-	// Unspecified: all.
+	// Filter by phase, if set.
 	Phase Phase `protobuf:"varint,6,opt,name=phase,proto3,enum=weir.v1.Phase" json:"phase,omitempty"`
-	// At most this many; 0: the server's choice.
+	// Maximum number of results. Defaults to 500 and is capped at 5,000.
 	PageSize uint32 `protobuf:"varint,7,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// From the answer before, with the same filters; empty: from the start.
+	// The previous response's next_page_token; empty for the first page. The filters must not change between pages.
 	PageToken     string `protobuf:"bytes,8,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -677,7 +677,7 @@ type ListDispatchersResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Header      *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Dispatchers []*Dispatcher          `protobuf:"bytes,2,rep,name=dispatchers,proto3" json:"dispatchers,omitempty"`
-	// Empty: this is the last page.
+	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -787,7 +787,7 @@ func (x *GetDispatcherRequest) GetDispatcher() uint64 {
 	return 0
 }
 
-// GetDispatcherResponse is the dispatcher.
+// GetDispatcherResponse holds the dispatcher.
 type GetDispatcherResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -840,7 +840,7 @@ func (x *GetDispatcherResponse) GetDispatcher() *Dispatcher {
 	return nil
 }
 
-// GetHistoryRequest names a dispatcher, also one that is gone.
+// GetHistoryRequest names a dispatcher, which may have been removed.
 type GetHistoryRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Read          *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
@@ -893,13 +893,13 @@ func (x *GetHistoryRequest) GetDispatcher() uint64 {
 	return 0
 }
 
-// GetHistoryResponse is what is remembered of the dispatcher's placements.
+// GetHistoryResponse holds the dispatcher's retained placement history.
 type GetHistoryResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	// Ended placements, oldest first.
 	Records []*PlacementRecord `protobuf:"bytes,2,rep,name=records,proto3" json:"records,omitempty"`
-	// The dispatcher with its present placement; not set when it is gone.
+	// The dispatcher and its current placement; not set if it has been removed.
 	Dispatcher    *Dispatcher `protobuf:"bytes,3,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -28,9 +28,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Dispatchers serves who owns what.
+// Dispatchers lists and inspects dispatchers and their placements.
 type DispatchersClient interface {
-	// ListDispatchers lists dispatchers by id. A page may be short, even empty, and still have a next one.
+	// ListDispatchers lists dispatchers by id. A short or empty page is not necessarily the last: check next_page_token.
 	ListDispatchers(ctx context.Context, in *ListDispatchersRequest, opts ...grpc.CallOption) (*ListDispatchersResponse, error)
 	// GetDispatcher returns one dispatcher.
 	GetDispatcher(ctx context.Context, in *GetDispatcherRequest, opts ...grpc.CallOption) (*GetDispatcherResponse, error)
@@ -80,9 +80,9 @@ func (c *dispatchersClient) GetHistory(ctx context.Context, in *GetHistoryReques
 // All implementations must embed UnimplementedDispatchersServer
 // for forward compatibility.
 //
-// Dispatchers serves who owns what.
+// Dispatchers lists and inspects dispatchers and their placements.
 type DispatchersServer interface {
-	// ListDispatchers lists dispatchers by id. A page may be short, even empty, and still have a next one.
+	// ListDispatchers lists dispatchers by id. A short or empty page is not necessarily the last: check next_page_token.
 	ListDispatchers(context.Context, *ListDispatchersRequest) (*ListDispatchersResponse, error)
 	// GetDispatcher returns one dispatcher.
 	GetDispatcher(context.Context, *GetDispatcherRequest) (*GetDispatcherResponse, error)

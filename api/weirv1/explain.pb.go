@@ -24,11 +24,11 @@ const (
 // ExplanationLine is one fact of the state.
 type ExplanationLine struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The log entry since which it holds; 0: no entry stands for it.
+	// The log index since which the fact holds; 0 if it has no corresponding entry.
 	Index uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	// Who asked for it; empty: nobody.
+	// The requester, if any.
 	By string `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
-	// Sentence.
+	// Human-readable description.
 	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -85,10 +85,10 @@ func (x *ExplanationLine) GetText() string {
 	return ""
 }
 
-// Explanation says why something stands as it does. It follows from the log alone.
+// Explanation lists the facts behind an object's state. It is derived from the log alone.
 type Explanation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What is explained.
+	// The object being explained.
 	Subject       string             `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
 	Lines         []*ExplanationLine `protobuf:"bytes,2,rep,name=lines,proto3" json:"lines,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -139,7 +139,7 @@ func (x *Explanation) GetLines() []*ExplanationLine {
 	return nil
 }
 
-// ExplainDispatcherRequest names a dispatcher, also one that is gone.
+// ExplainDispatcherRequest names a dispatcher, which may have been removed.
 type ExplainDispatcherRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Read          *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
@@ -192,7 +192,7 @@ func (x *ExplainDispatcherRequest) GetDispatcher() uint64 {
 	return 0
 }
 
-// ExplainDispatcherResponse is the explanation.
+// ExplainDispatcherResponse holds the explanation.
 type ExplainDispatcherResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -298,7 +298,7 @@ func (x *ExplainOperatorRequest) GetOpId() uint64 {
 	return 0
 }
 
-// ExplainOperatorResponse is the explanation.
+// ExplainOperatorResponse holds the explanation.
 type ExplainOperatorResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -356,7 +356,7 @@ type ExplainBarrierRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Read       *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
 	Changefeed string                 `protobuf:"bytes,2,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
-	// 0: the changefeed's present run.
+	// 0 means the changefeed's current run.
 	Run           uint64    `protobuf:"varint,3,opt,name=run,proto3" json:"run,omitempty"`
 	At            *Position `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -421,7 +421,7 @@ func (x *ExplainBarrierRequest) GetAt() *Position {
 	return nil
 }
 
-// ExplainBarrierResponse is the explanation.
+// ExplainBarrierResponse holds the explanation.
 type ExplainBarrierResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -527,24 +527,24 @@ func (x *ExplainRequestRequest) GetRequestId() string {
 	return ""
 }
 
-// Verdict is what was decided of a request, or would be.
+// Verdict is the state machine's decision on a request or a dry run.
 type Verdict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// It took effect.
+	// The request was accepted.
 	Accepted bool `protobuf:"varint,1,opt,name=accepted,proto3" json:"accepted,omitempty"`
 	// Stable reason code; ACCEPTED if it was accepted.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	// One sentence: what happened, who holds the thing, what to do.
+	// Human-readable message: the cause, any conflicting owner, and the next step.
 	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
-	// By name.
+	// The facts of the verdict, by name.
 	Facts map[string]string `protobuf:"bytes,4,rep,name=facts,proto3" json:"facts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The google.rpc.Code of a call that ends so.
+	// The google.rpc.Code of a call with this verdict.
 	Code int32 `protobuf:"varint,5,opt,name=code,proto3" json:"code,omitempty"`
-	// The log entry that decided it; of a dry run the one that would.
+	// Index of the log entry that decided the request or, in a dry run, would decide it.
 	Index uint64 `protobuf:"varint,6,opt,name=index,proto3" json:"index,omitempty"`
-	// The request had been answered before; this is that answer.
+	// The request is a duplicate, and this is its cached result.
 	Replayed bool `protobuf:"varint,7,opt,name=replayed,proto3" json:"replayed,omitempty"`
-	// Those of the items of an AdmitMany, in order.
+	// Per-item verdicts of an AdmitMany, in request order.
 	Items         []*Verdict `protobuf:"bytes,8,rep,name=items,proto3" json:"items,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -636,14 +636,14 @@ func (x *Verdict) GetItems() []*Verdict {
 	return nil
 }
 
-// ExplainRequestResponse is the remembered verdict.
+// ExplainRequestResponse holds the cached verdict.
 type ExplainRequestResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Header  *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Verdict *Verdict               `protobuf:"bytes,2,opt,name=verdict,proto3" json:"verdict,omitempty"`
 	// Log time at which the client built the request.
 	RequestTimeMs uint64 `protobuf:"varint,3,opt,name=request_time_ms,json=requestTimeMs,proto3" json:"request_time_ms,omitempty"`
-	// State-machine time of the answer.
+	// State-machine time of the verdict.
 	AnsweredMs    uint64 `protobuf:"varint,4,opt,name=answered_ms,json=answeredMs,proto3" json:"answered_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -707,12 +707,13 @@ func (x *ExplainRequestResponse) GetAnsweredMs() uint64 {
 	return 0
 }
 
-// DryRunRequest asks what would become of a request. Its header may be empty; a request id that has been answered gets
-// its first answer, as it would in the log.
+// DryRunRequest wraps the request to evaluate, whose header may be empty. As in a real call, a request id with a cached
+// verdict returns that verdict.
 type DryRunRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
-	// The verdict in the entry after this one; 0: now. Old entries are kept for a while only (INDEX_TOO_OLD).
+	// Evaluate against the state after this log index; 0 means the current state. An index that has been compacted is rejected
+	// with INDEX_TOO_OLD.
 	AtIndex uint64 `protobuf:"varint,2,opt,name=at_index,json=atIndex,proto3" json:"at_index,omitempty"`
 	// Types that are valid to be assigned to Request:
 	//
@@ -1064,11 +1065,11 @@ func (*DryRunRequest_Goodbye) isDryRunRequest_Request() {}
 
 func (*DryRunRequest_AnnounceServer) isDryRunRequest_Request() {}
 
-// DryRunResponse is the verdict that the request would get.
+// DryRunResponse holds the verdict that the request would get.
 type DryRunResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	// Log index of the state that it was tried on.
+	// Log index of the state that the request was evaluated against.
 	AtIndex       uint64   `protobuf:"varint,2,opt,name=at_index,json=atIndex,proto3" json:"at_index,omitempty"`
 	Verdict       *Verdict `protobuf:"bytes,3,opt,name=verdict,proto3" json:"verdict,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1130,7 +1131,7 @@ func (x *DryRunResponse) GetVerdict() *Verdict {
 type GetStateAtRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
-	// 0: now.
+	// 0 means the current state.
 	Index         uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1180,17 +1181,17 @@ func (x *GetStateAtRequest) GetIndex() uint64 {
 	return 0
 }
 
-// StateSummary sums up a state.
+// StateSummary summarizes the replicated state at one log index.
 type StateSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Log index up to which commands are in it, and the term of the last.
+	// Log index and Raft term of the last applied command.
 	Index      uint64  `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	RaftTerm   uint64  `protobuf:"varint,2,opt,name=raft_term,json=raftTerm,proto3" json:"raft_term,omitempty"`
 	Hash       *Digest `protobuf:"bytes,3,opt,name=hash,proto3" json:"hash,omitempty"`
 	Cluster    string  `protobuf:"bytes,4,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Generation uint64  `protobuf:"varint,5,opt,name=generation,proto3" json:"generation,omitempty"`
 	Level      uint32  `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`
-	// The leader's term, and who began it.
+	// The current leader term and its leader.
 	Term   uint64 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
 	Leader string `protobuf:"bytes,8,opt,name=leader,proto3" json:"leader,omitempty"`
 	// State-machine time.
@@ -1210,7 +1211,7 @@ type StateSummary struct {
 	Barriers          uint32 `protobuf:"varint,19,opt,name=barriers,proto3" json:"barriers,omitempty"`
 	StuckBarriers     uint32 `protobuf:"varint,20,opt,name=stuck_barriers,json=stuckBarriers,proto3" json:"stuck_barriers,omitempty"`
 	UndecidedBarriers uint32 `protobuf:"varint,21,opt,name=undecided_barriers,json=undecidedBarriers,proto3" json:"undecided_barriers,omitempty"`
-	// Nodes that are known, and those that are live.
+	// Number of known nodes and of live nodes.
 	Nodes         uint32 `protobuf:"varint,22,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	LiveNodes     uint32 `protobuf:"varint,23,opt,name=live_nodes,json=liveNodes,proto3" json:"live_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1408,7 +1409,7 @@ func (x *StateSummary) GetLiveNodes() uint32 {
 	return 0
 }
 
-// GetStateAtResponse sums up the state.
+// GetStateAtResponse holds the summary.
 type GetStateAtResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`

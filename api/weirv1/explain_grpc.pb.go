@@ -31,19 +31,19 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Explain says why things are as they are, and what would happen. Nothing of it changes anything.
+// Explain explains past decisions and evaluates hypothetical requests. All its methods are read-only.
 type ExplainClient interface {
-	// ExplainDispatcher says who owns a dispatcher, since which entry, why, and what it waits for.
+	// ExplainDispatcher explains which node owns a dispatcher, since which log entry and why, and what it is waiting for.
 	ExplainDispatcher(ctx context.Context, in *ExplainDispatcherRequest, opts ...grpc.CallOption) (*ExplainDispatcherResponse, error)
-	// ExplainOperator says where an operator stands, on what facts, or why it ended as it did.
+	// ExplainOperator explains an operator's current state or its result.
 	ExplainOperator(ctx context.Context, in *ExplainOperatorRequest, opts ...grpc.CallOption) (*ExplainOperatorResponse, error)
-	// ExplainBarrier says what a barrier waits for and what has happened to it.
+	// ExplainBarrier explains a barrier's history and what it is waiting for.
 	ExplainBarrier(ctx context.Context, in *ExplainBarrierRequest, opts ...grpc.CallOption) (*ExplainBarrierResponse, error)
-	// ExplainRequest returns the remembered verdict of a request, with all its facts.
+	// ExplainRequest returns the cached verdict of a request, with all its facts.
 	ExplainRequest(ctx context.Context, in *ExplainRequestRequest, opts ...grpc.CallOption) (*ExplainRequestResponse, error)
 	// DryRun returns the verdict that a request would get, now or at an earlier log index, without a log entry.
 	DryRun(ctx context.Context, in *DryRunRequest, opts ...grpc.CallOption) (*DryRunResponse, error)
-	// GetStateAt replays the log to an index and sums up the state there.
+	// GetStateAt replays the log to an index and summarizes the resulting state.
 	GetStateAt(ctx context.Context, in *GetStateAtRequest, opts ...grpc.CallOption) (*GetStateAtResponse, error)
 }
 
@@ -119,19 +119,19 @@ func (c *explainClient) GetStateAt(ctx context.Context, in *GetStateAtRequest, o
 // All implementations must embed UnimplementedExplainServer
 // for forward compatibility.
 //
-// Explain says why things are as they are, and what would happen. Nothing of it changes anything.
+// Explain explains past decisions and evaluates hypothetical requests. All its methods are read-only.
 type ExplainServer interface {
-	// ExplainDispatcher says who owns a dispatcher, since which entry, why, and what it waits for.
+	// ExplainDispatcher explains which node owns a dispatcher, since which log entry and why, and what it is waiting for.
 	ExplainDispatcher(context.Context, *ExplainDispatcherRequest) (*ExplainDispatcherResponse, error)
-	// ExplainOperator says where an operator stands, on what facts, or why it ended as it did.
+	// ExplainOperator explains an operator's current state or its result.
 	ExplainOperator(context.Context, *ExplainOperatorRequest) (*ExplainOperatorResponse, error)
-	// ExplainBarrier says what a barrier waits for and what has happened to it.
+	// ExplainBarrier explains a barrier's history and what it is waiting for.
 	ExplainBarrier(context.Context, *ExplainBarrierRequest) (*ExplainBarrierResponse, error)
-	// ExplainRequest returns the remembered verdict of a request, with all its facts.
+	// ExplainRequest returns the cached verdict of a request, with all its facts.
 	ExplainRequest(context.Context, *ExplainRequestRequest) (*ExplainRequestResponse, error)
 	// DryRun returns the verdict that a request would get, now or at an earlier log index, without a log entry.
 	DryRun(context.Context, *DryRunRequest) (*DryRunResponse, error)
-	// GetStateAt replays the log to an index and sums up the state there.
+	// GetStateAt replays the log to an index and summarizes the resulting state.
 	GetStateAt(context.Context, *GetStateAtRequest) (*GetStateAtResponse, error)
 	mustEmbedUnimplementedExplainServer()
 }

@@ -21,21 +21,21 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// NodeStatus says what a node's newest incarnation may do.
+// NodeStatus is the state of a node's latest incarnation.
 type NodeStatus int32
 
 const (
 	// Not set.
 	NodeStatus_NODE_STATUS_UNSPECIFIED NodeStatus = 0
-	// May be given work.
+	// The incarnation can be assigned dispatchers.
 	NodeStatus_NODE_STATUS_LIVE NodeStatus = 1
-	// Expires when its lease must be over.
+	// The lease is no longer renewed; the incarnation expires when it runs out.
 	NodeStatus_NODE_STATUS_FENCED NodeStatus = 2
-	// Owns nothing any more.
+	// The lease has expired; the incarnation owns nothing.
 	NodeStatus_NODE_STATUS_EXPIRED NodeStatus = 3
-	// Said goodbye.
+	// The incarnation shut down gracefully by calling Goodbye.
 	NodeStatus_NODE_STATUS_GONE NodeStatus = 4
-	// Its process is known to have ended.
+	// The process is known to have exited.
 	NodeStatus_NODE_STATUS_EXITED NodeStatus = 5
 )
 
@@ -94,28 +94,28 @@ type Node struct {
 	Status      NodeStatus             `protobuf:"varint,3,opt,name=status,proto3,enum=weir.v1.NodeStatus" json:"status,omitempty"`
 	Address     string                 `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"`
 	LeaseMs     uint32                 `protobuf:"varint,5,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
-	// Names the drift bound of the clocks that it reads.
+	// Selects the drift bound of the node's clock; see RegisterRequest.clock_class.
 	ClockClass uint32 `protobuf:"varint,6,opt,name=clock_class,json=clockClass,proto3" json:"clock_class,omitempty"`
 	Protocol   uint32 `protobuf:"varint,7,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	BootId     string `protobuf:"bytes,8,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
-	// Log index of the last entry that named it.
+	// Index of the last log entry that granted or renewed the lease.
 	LastTick uint64 `protobuf:"varint,9,opt,name=last_tick,json=lastTick,proto3" json:"last_tick,omitempty"`
 	// Log index and state-machine time of its registration.
 	RegisteredAt uint64 `protobuf:"varint,10,opt,name=registered_at,json=registeredAt,proto3" json:"registered_at,omitempty"`
 	RegisteredMs uint64 `protobuf:"varint,11,opt,name=registered_ms,json=registeredMs,proto3" json:"registered_ms,omitempty"`
-	// Why it was fenced, if it was.
+	// The reason for fencing, if the node was fenced.
 	FenceWhy string `protobuf:"bytes,12,opt,name=fence_why,json=fenceWhy,proto3" json:"fence_why,omitempty"`
-	// Its placements in any phase.
+	// Number of placements, in any phase.
 	Placements uint32 `protobuf:"varint,13,opt,name=placements,proto3" json:"placements,omitempty"`
-	// Orders that it has not carried out; not set in lists.
+	// Number of orders that the node has yet to complete. Not set in lists.
 	Pending uint32 `protobuf:"varint,14,opt,name=pending,proto3" json:"pending,omitempty"`
-	// What the leader knows of its lease; not set when the answering server does not lead or has not heard it.
+	// The leader's view of the lease. Not set if the responding server is not the leader or has not heard from the node.
 	Lease *Lease `protobuf:"bytes,15,opt,name=lease,proto3" json:"lease,omitempty"`
 	// Log index of its expiry or goodbye; 0 if it has not ended.
 	EndedAt uint64 `protobuf:"varint,16,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
-	// It is being drained.
+	// Set while the node has a drain.
 	Drain *Drain `protobuf:"bytes,17,opt,name=drain,proto3" json:"drain,omitempty"`
-	// URI schemes that the node advertised to the leader. Empty if it advertised none, or the server does not lead.
+	// URI schemes that the node advertised to the leader. Empty if it advertised none, or the server is not the leader.
 	SourceSchemes []string `protobuf:"bytes,18,rep,name=source_schemes,json=sourceSchemes,proto3" json:"source_schemes,omitempty"`
 	SinkSchemes   []string `protobuf:"bytes,19,rep,name=sink_schemes,json=sinkSchemes,proto3" json:"sink_schemes,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -285,18 +285,18 @@ func (x *Node) GetSinkSchemes() []string {
 	return nil
 }
 
-// Drain is how far a node's drain has come.
+// Drain is the progress of a node's drain.
 type Drain struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Log index of its begin, and who asked.
+	// Log index at which the drain started, and its requester.
 	Since uint64 `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`
 	By    string `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
-	// Placements that the node had at the begin, and those that it has now, on their way to it included.
+	// Number of placements on the node when the drain started, and now. Includes placements being moved to the node.
 	From uint32 `protobuf:"varint,3,opt,name=from,proto3" json:"from,omitempty"`
 	Left uint64 `protobuf:"varint,4,opt,name=left,proto3" json:"left,omitempty"`
-	// The log entry in which the node's current incarnation has confirmed that it holds nothing; 0 until then.
+	// Log index at which the current incarnation confirmed that it runs nothing; 0 until then.
 	ConfirmedAt uint64 `protobuf:"varint,5,opt,name=confirmed_at,json=confirmedAt,proto3" json:"confirmed_at,omitempty"`
-	// What it waits for, as a sentence; empty when it is over.
+	// Human-readable description of what the drain is waiting for; empty once it is complete.
 	WaitsFor      string `protobuf:"bytes,6,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -374,22 +374,22 @@ func (x *Drain) GetWaitsFor() string {
 	return ""
 }
 
-// Lease is soft state of the leader: how a node is doing.
+// Lease is the leader's in-memory view of a node's lease. It is not replicated.
 type Lease struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Time since its last heartbeat.
+	// Time since the last heartbeat.
 	HeardAgeMs uint64 `protobuf:"varint,1,opt,name=heard_age_ms,json=heardAgeMs,proto3" json:"heard_age_ms,omitempty"`
-	// Ticks name it.
+	// A tick in this term renewed the lease less than one lease duration ago.
 	Named bool `protobuf:"varint,2,opt,name=named,proto3" json:"named,omitempty"`
-	// It says that writes are allowed right now.
+	// The node reports that its write gate is open.
 	GateOpen bool `protobuf:"varint,3,opt,name=gate_open,json=gateOpen,proto3" json:"gate_open,omitempty"`
-	// Why not.
+	// Why the gate is closed.
 	GateReason string `protobuf:"bytes,4,opt,name=gate_reason,json=gateReason,proto3" json:"gate_reason,omitempty"`
-	// What it holds is what the state says.
+	// The node's running set matches the replicated state.
 	SetHashEqual bool `protobuf:"varint,5,opt,name=set_hash_equal,json=setHashEqual,proto3" json:"set_hash_equal,omitempty"`
-	// Time after which its work may be given away unless it is heard.
+	// Time until the node's dispatchers may be reassigned, unless the lease is renewed.
 	ExpiresInMs uint64 `protobuf:"varint,6,opt,name=expires_in_ms,json=expiresInMs,proto3" json:"expires_in_ms,omitempty"`
-	// It is heard and no longer named, since it has been closed or has stood still for too long.
+	// Heartbeats arrive but no longer renew the lease, because the gate has been closed or the node stalled for too long.
 	Silenced      bool `protobuf:"varint,7,opt,name=silenced,proto3" json:"silenced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -474,13 +474,13 @@ func (x *Lease) GetSilenced() bool {
 	return false
 }
 
-// ListNodesRequest asks for a page of nodes.
+// ListNodesRequest requests a page of nodes.
 type ListNodesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
-	// At most this many; 0: the server's choice.
+	// Maximum number of results. Defaults to 500 and is capped at 5,000.
 	PageSize uint32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// From the answer before; empty: from the start.
+	// The previous response's next_page_token; empty for the first page.
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -542,7 +542,7 @@ type ListNodesResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Nodes  []*Node                `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// Empty: this is the last page.
+	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -652,7 +652,7 @@ func (x *GetNodeRequest) GetName() string {
 	return ""
 }
 
-// GetNodeResponse is the node.
+// GetNodeResponse holds the node.
 type GetNodeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -710,7 +710,7 @@ type FenceNodeRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// 0: the live one.
+	// 0 means the live incarnation.
 	Incarnation uint64 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// Shown as the reason.
 	Why           string `protobuf:"bytes,4,opt,name=why,proto3" json:"why,omitempty"`
@@ -776,7 +776,7 @@ func (x *FenceNodeRequest) GetWhy() string {
 	return ""
 }
 
-// FenceNodeResponse tells which incarnation was fenced.
+// FenceNodeResponse holds the incarnation that was fenced.
 type FenceNodeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -882,7 +882,7 @@ func (x *StartDrainRequest) GetName() string {
 	return ""
 }
 
-// StartDrainResponse says that the drain has begun.
+// StartDrainResponse confirms that the drain has started.
 type StartDrainResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -980,7 +980,7 @@ func (x *ClearDrainRequest) GetName() string {
 	return ""
 }
 
-// ClearDrainResponse says that the node may be given work again.
+// ClearDrainResponse confirms that the node is schedulable again.
 type ClearDrainResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`

@@ -30,18 +30,19 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Nodes serves the worker processes.
+// Nodes inspects, fences and drains worker nodes.
 type NodesClient interface {
 	// ListNodes lists the nodes by name.
 	ListNodes(ctx context.Context, in *ListNodesRequest, opts ...grpc.CallOption) (*ListNodesResponse, error)
 	// GetNode returns one node.
 	GetNode(ctx context.Context, in *GetNodeRequest, opts ...grpc.CallOption) (*GetNodeResponse, error)
-	// FenceNode ends an incarnation's acks: it pauses at its deadline and its work is given away when that is over.
+	// FenceNode stops renewing an incarnation's lease. The node stops writing at its lease deadline, and its dispatchers are
+	// reassigned once the lease has expired.
 	FenceNode(ctx context.Context, in *FenceNodeRequest, opts ...grpc.CallOption) (*FenceNodeResponse, error)
-	// StartDrain takes a node's work away step by step and gives it no new one. It belongs to the node's name, whatever
-	// becomes of its process, until ClearDrain. GetNode tells the progress.
+	// StartDrain gradually moves all dispatchers off a node and stops new placements on it. The drain applies to the node
+	// name, so it survives restarts, until ClearDrain. GetNode reports its progress.
 	StartDrain(ctx context.Context, in *StartDrainRequest, opts ...grpc.CallOption) (*StartDrainResponse, error)
-	// ClearDrain ends a drain: the node may be given work again.
+	// ClearDrain ends a drain and makes the node schedulable again.
 	ClearDrain(ctx context.Context, in *ClearDrainRequest, opts ...grpc.CallOption) (*ClearDrainResponse, error)
 }
 
@@ -107,18 +108,19 @@ func (c *nodesClient) ClearDrain(ctx context.Context, in *ClearDrainRequest, opt
 // All implementations must embed UnimplementedNodesServer
 // for forward compatibility.
 //
-// Nodes serves the worker processes.
+// Nodes inspects, fences and drains worker nodes.
 type NodesServer interface {
 	// ListNodes lists the nodes by name.
 	ListNodes(context.Context, *ListNodesRequest) (*ListNodesResponse, error)
 	// GetNode returns one node.
 	GetNode(context.Context, *GetNodeRequest) (*GetNodeResponse, error)
-	// FenceNode ends an incarnation's acks: it pauses at its deadline and its work is given away when that is over.
+	// FenceNode stops renewing an incarnation's lease. The node stops writing at its lease deadline, and its dispatchers are
+	// reassigned once the lease has expired.
 	FenceNode(context.Context, *FenceNodeRequest) (*FenceNodeResponse, error)
-	// StartDrain takes a node's work away step by step and gives it no new one. It belongs to the node's name, whatever
-	// becomes of its process, until ClearDrain. GetNode tells the progress.
+	// StartDrain gradually moves all dispatchers off a node and stops new placements on it. The drain applies to the node
+	// name, so it survives restarts, until ClearDrain. GetNode reports its progress.
 	StartDrain(context.Context, *StartDrainRequest) (*StartDrainResponse, error)
-	// ClearDrain ends a drain: the node may be given work again.
+	// ClearDrain ends a drain and makes the node schedulable again.
 	ClearDrain(context.Context, *ClearDrainRequest) (*ClearDrainResponse, error)
 	mustEmbedUnimplementedNodesServer()
 }

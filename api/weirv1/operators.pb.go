@@ -29,11 +29,11 @@ const (
 	OperatorKind_OPERATOR_KIND_UNSPECIFIED OperatorKind = 0
 	// Places an absent dispatcher.
 	OperatorKind_OPERATOR_KIND_ADD OperatorKind = 1
-	// Takes a dispatcher to another node.
+	// Moves a dispatcher to another node.
 	OperatorKind_OPERATOR_KIND_MOVE OperatorKind = 2
-	// Removes a dispatcher for good.
+	// Removes a dispatcher permanently.
 	OperatorKind_OPERATOR_KIND_REMOVE OperatorKind = 3
-	// Stops a dispatcher for a pause; cannot be asked for.
+	// Stops a dispatcher when its changefeed is paused. Clients cannot request it.
 	OperatorKind_OPERATOR_KIND_STOP OperatorKind = 4
 	// Replaces a running dispatcher by several that tile its span.
 	OperatorKind_OPERATOR_KIND_SPLIT OperatorKind = 5
@@ -94,15 +94,15 @@ func (OperatorKind) EnumDescriptor() ([]byte, []int) {
 type OperatorResult int32
 
 const (
-	// It runs.
+	// Still running.
 	OperatorResult_OPERATOR_RESULT_UNSPECIFIED OperatorResult = 0
-	// It did what it was for.
+	// Completed successfully.
 	OperatorResult_OPERATOR_RESULT_DONE OperatorResult = 1
 	// The destination failed, stopped or was lost.
 	OperatorResult_OPERATOR_RESULT_FAILED OperatorResult = 2
-	// By CancelOperator or by a pause.
+	// Canceled by CancelOperator or by a pause.
 	OperatorResult_OPERATOR_RESULT_CANCELED OperatorResult = 3
-	// By a removal.
+	// Superseded by a Remove operator.
 	OperatorResult_OPERATOR_RESULT_REPLACED OperatorResult = 4
 )
 
@@ -157,9 +157,9 @@ type OperatorState int32
 const (
 	// Same as running.
 	OperatorState_OPERATOR_STATE_UNSPECIFIED OperatorState = 0
-	// In a slot.
+	// Admitted and not yet finished.
 	OperatorState_OPERATOR_STATE_RUNNING OperatorState = 1
-	// Ended and still remembered.
+	// Finished and still retained.
 	OperatorState_OPERATOR_STATE_FINISHED OperatorState = 2
 )
 
@@ -204,10 +204,10 @@ func (OperatorState) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_operators_proto_rawDescGZIP(), []int{2}
 }
 
-// OperatorTarget is where a child of a Split goes.
+// OperatorTarget is the destination of one child of a Split.
 type OperatorTarget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: nowhere yet.
+	// Empty if not yet assigned.
 	Node          string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	Incarnation   uint64 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -263,7 +263,7 @@ type Operator struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Kind  OperatorKind           `protobuf:"varint,2,opt,name=kind,proto3,enum=weir.v1.OperatorKind" json:"kind,omitempty"`
-	// Of a Merge: the first of its sources in key order.
+	// For a Merge, the first source in key order.
 	Dispatcher uint64 `protobuf:"varint,3,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
 	Changefeed string `protobuf:"bytes,4,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
 	Table      string `protobuf:"bytes,5,opt,name=table,proto3" json:"table,omitempty"`
@@ -275,39 +275,39 @@ type Operator struct {
 	ToIncarnation uint64 `protobuf:"varint,9,opt,name=to_incarnation,json=toIncarnation,proto3" json:"to_incarnation,omitempty"`
 	// The newest epoch that the operator issued.
 	Epoch uint64 `protobuf:"varint,10,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// It will end absent as soon as what may run is confirmed stopped.
+	// The operator is aborting: it leaves the dispatcher absent once its placement is confirmed stopped.
 	Aborting bool `protobuf:"varint,11,opt,name=aborting,proto3" json:"aborting,omitempty"`
-	// A removal that is due to a dropped table or changefeed.
+	// The operator is a Remove caused by dropping a table or changefeed.
 	Drop bool `protobuf:"varint,12,opt,name=drop,proto3" json:"drop,omitempty"`
-	// Who asked for it.
+	// The requester.
 	By string `protobuf:"bytes,13,opt,name=by,proto3" json:"by,omitempty"`
 	// Log index and state-machine time of the admission.
 	Since   uint64 `protobuf:"varint,14,opt,name=since,proto3" json:"since,omitempty"`
 	SinceMs uint64 `protobuf:"varint,15,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
-	// Set when it has ended.
+	// Set once the operator has finished.
 	Result OperatorResult `protobuf:"varint,16,opt,name=result,proto3,enum=weir.v1.OperatorResult" json:"result,omitempty"`
-	// Stable reason code of its end.
+	// Stable reason code for the result.
 	Reason string `protobuf:"bytes,17,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Sentence for people.
+	// Human-readable description.
 	Detail string `protobuf:"bytes,18,opt,name=detail,proto3" json:"detail,omitempty"`
 	// Log index and state-machine time of its end.
 	Ended   uint64 `protobuf:"varint,19,opt,name=ended,proto3" json:"ended,omitempty"`
 	EndedMs uint64 `protobuf:"varint,20,opt,name=ended_ms,json=endedMs,proto3" json:"ended_ms,omitempty"`
-	// The removal that took its place.
+	// The Remove operator that superseded this one.
 	ReplacedBy uint64 `protobuf:"varint,21,opt,name=replaced_by,json=replacedBy,proto3" json:"replaced_by,omitempty"`
-	// What a running operator waits for, as a sentence.
+	// Human-readable description of what a running operator is waiting for.
 	WaitsFor string `protobuf:"bytes,22,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
-	// Those of a Split's children, in key order.
+	// The spans of a Split's children, in key order.
 	Spans []*Span `protobuf:"bytes,23,rep,name=spans,proto3" json:"spans,omitempty"`
-	// Where a Split's children go: none, or one for each span.
+	// The destinations of a Split's children: empty, or one per span.
 	Targets []*OperatorTarget `protobuf:"bytes,24,rep,name=targets,proto3" json:"targets,omitempty"`
 	// A Merge's dispatchers, in key order.
 	Sources []uint64 `protobuf:"varint,25,rep,packed,name=sources,proto3" json:"sources,omitempty"`
 	// The dispatchers that a Split or a Merge has created.
 	Made []uint64 `protobuf:"varint,26,rep,packed,name=made,proto3" json:"made,omitempty"`
-	// State-machine time after which it counts as stuck.
+	// State-machine time after which the operator is stuck.
 	DeadlineMs uint64 `protobuf:"varint,27,opt,name=deadline_ms,json=deadlineMs,proto3" json:"deadline_ms,omitempty"`
-	// The log entry that found it stuck; 0 while it is not.
+	// The log index that marked the operator stuck; 0 if none has.
 	StuckAt uint64 `protobuf:"varint,28,opt,name=stuck_at,json=stuckAt,proto3" json:"stuck_at,omitempty"`
 	// The origin of a Move has stopped, and the destination has been ordered to start.
 	Moved         bool `protobuf:"varint,29,opt,name=moved,proto3" json:"moved,omitempty"`
@@ -548,7 +548,7 @@ func (x *Operator) GetMoved() bool {
 	return false
 }
 
-// OperatorSpec is what an operator shall do.
+// OperatorSpec describes a requested operator.
 type OperatorSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  OperatorKind           `protobuf:"varint,1,opt,name=kind,proto3,enum=weir.v1.OperatorKind" json:"kind,omitempty"`
@@ -560,13 +560,13 @@ type OperatorSpec struct {
 	FromAny bool `protobuf:"varint,4,opt,name=from_any,json=fromAny,proto3" json:"from_any,omitempty"`
 	// The destination of an Add or a Move.
 	To string `protobuf:"bytes,5,opt,name=to,proto3" json:"to,omitempty"`
-	// If not zero, must equal the epoch of the current placement; of a Merge that of the first source named.
+	// If not 0, must equal the epoch of the current placement. For a Merge, it applies to the first listed source.
 	ExpectEpoch uint64 `protobuf:"varint,6,opt,name=expect_epoch,json=expectEpoch,proto3" json:"expect_epoch,omitempty"`
-	// The spans of a Split's children: they tile the dispatcher's span, in key order. Or split_keys, not both.
+	// The spans of a Split's children, in key order. They must cover the dispatcher's span exactly. Excludes split_keys.
 	Spans []*Span `protobuf:"bytes,7,rep,name=spans,proto3" json:"spans,omitempty"`
 	// The inner bounds of a Split's children in key bytes, strictly ascending.
 	SplitKeys [][]byte `protobuf:"bytes,8,rep,name=split_keys,json=splitKeys,proto3" json:"split_keys,omitempty"`
-	// Where a Split's children go: none, or for each of them a node, or an empty name.
+	// The destinations of a Split's children: empty, or one node name per child. An empty name leaves that child unassigned.
 	Targets []string `protobuf:"bytes,9,rep,name=targets,proto3" json:"targets,omitempty"`
 	// A Merge's dispatchers: adjacent ones of one table, in any order.
 	Sources []uint64 `protobuf:"varint,10,rep,packed,name=sources,proto3" json:"sources,omitempty"`
@@ -683,7 +683,7 @@ func (x *OperatorSpec) GetSplitAt() []*Key {
 	return nil
 }
 
-// AdmitOperatorRequest asks for one operator.
+// AdmitOperatorRequest submits one operator.
 type AdmitOperatorRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -739,14 +739,14 @@ func (x *AdmitOperatorRequest) GetOperator() *OperatorSpec {
 // Admission is an accepted operator.
 type Admission struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The operator; 0 if there was nothing to wait for and it was done at once.
+	// Operator id; 0 if the change completed immediately.
 	OpId       uint64 `protobuf:"varint,1,opt,name=op_id,json=opId,proto3" json:"op_id,omitempty"`
 	Dispatcher uint64 `protobuf:"varint,2,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
-	// The epoch that was issued; 0 if none was yet.
+	// The epoch issued on admission; 0 if none was.
 	Epoch uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// The log entry that decided it.
+	// Log index of the admission.
 	Index uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
-	// The request had been answered before; this is that answer.
+	// The request is a duplicate, and this is its cached result.
 	Replayed      bool `protobuf:"varint,5,opt,name=replayed,proto3" json:"replayed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -817,7 +817,7 @@ func (x *Admission) GetReplayed() bool {
 	return false
 }
 
-// AdmitOperatorResponse is the admission.
+// AdmitOperatorResponse holds the admission.
 type AdmitOperatorResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -870,8 +870,8 @@ func (x *AdmitOperatorResponse) GetAdmission() *Admission {
 	return nil
 }
 
-// AdmitBatchRequest asks for many operators, at most 4,096. The item with number i (from 0) has the request id
-// "ID#i" of its own, so the header's id may have at most 58 bytes.
+// AdmitBatchRequest submits up to 4,096 operators. Item i (from 0) is deduplicated under the request id "ID#i", so the
+// header's id is limited to 58 bytes.
 type AdmitBatchRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -977,7 +977,7 @@ func (x *AdmitBatchResponse) GetVerdicts() []*AdmitVerdict {
 	return nil
 }
 
-// AdmitVerdict is what was decided of one item.
+// AdmitVerdict is the verdict on one item.
 type AdmitVerdict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Verdict:
@@ -1060,10 +1060,13 @@ func (*AdmitVerdict_Admission) isAdmitVerdict_Verdict() {}
 
 func (*AdmitVerdict_Refusal) isAdmitVerdict_Verdict() {}
 
-// AdmitManyRequest asks for many operators. With all_or_nothing they stand in one entry, at most 256 of them, under the
-// request's own id. Without, up to 4,096 a call are decided in chunks of 256: chunk c (from first_chunk) has the request id
-// "ID#c" of its own, so the header's id may have at most 53 bytes. A caller with more goes on in another call under the
-// same id, with first_chunk counting on.
+// AdmitManyRequest submits many operators.
+//
+// With all_or_nothing, up to 256 operators are decided in one log entry under the request's id.
+//
+// Otherwise up to 4,096 operators are decided in chunks of 256. Chunk c (counting from first_chunk) is deduplicated under
+// the request id "ID#c", so the header's id is limited to 53 bytes. To submit more, call again with the same id and
+// first_chunk set to the next chunk number.
 type AdmitManyRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Header    *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1240,7 +1243,7 @@ func (x *CancelOperatorRequest) GetOpId() uint64 {
 	return 0
 }
 
-// CancelOperatorResponse says that the operator is aborting or has ended by this.
+// CancelOperatorResponse confirms that the operator is aborting or has been canceled.
 type CancelOperatorResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1338,7 +1341,7 @@ func (x *GetOperatorRequest) GetOpId() uint64 {
 	return 0
 }
 
-// GetOperatorResponse is the operator.
+// GetOperatorResponse holds the operator.
 type GetOperatorResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1391,20 +1394,20 @@ func (x *GetOperatorResponse) GetOperator() *Operator {
 	return nil
 }
 
-// ListOperatorsRequest asks for a page of operators; the filters are combined with and.
+// ListOperatorsRequest requests a page of operators that match all the filters.
 type ListOperatorsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
 	State OperatorState          `protobuf:"varint,2,opt,name=state,proto3,enum=weir.v1.OperatorState" json:"state,omitempty"`
-	// Name of a changefeed; empty: all.
+	// Filter by changefeed name, if set.
 	Changefeed string `protobuf:"bytes,3,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
-	// 0: all.
+	// Filter by dispatcher id, if set.
 	Dispatcher uint64 `protobuf:"varint,4,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
-	// Name of a node that is its origin or its destination; empty: all.
+	// Filter by origin or destination node, if set.
 	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
-	// At most this many; 0: the server's choice.
+	// Maximum number of results. Defaults to 500 and is capped at 5,000.
 	PageSize uint32 `protobuf:"varint,6,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// From the answer before, with the same filters; empty: from the start.
+	// The previous response's next_page_token; empty for the first page. The filters must not change between pages.
 	PageToken     string `protobuf:"bytes,7,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1494,7 +1497,7 @@ type ListOperatorsResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Header    *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Operators []*Operator            `protobuf:"bytes,2,rep,name=operators,proto3" json:"operators,omitempty"`
-	// Empty: this is the last page.
+	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1556,7 +1559,7 @@ type WaitOperatorRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
 	OpId  uint64                 `protobuf:"varint,2,opt,name=op_id,json=opId,proto3" json:"op_id,omitempty"`
-	// How long to wait; 0: until shortly before the deadline. The server shortens long waits: ask again.
+	// How long to wait; 0 means until shortly before the call's deadline. The server caps the wait, so call in a loop.
 	WaitMs        uint32 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1613,12 +1616,12 @@ func (x *WaitOperatorRequest) GetWaitMs() uint32 {
 	return 0
 }
 
-// WaitOperatorResponse is the operator as it stands.
+// WaitOperatorResponse holds the operator's latest state.
 type WaitOperatorResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Header   *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Operator *Operator              `protobuf:"bytes,2,opt,name=operator,proto3" json:"operator,omitempty"`
-	// It has ended.
+	// The operator has finished.
 	Ended         bool `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -32,21 +32,21 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Operators serves running changes to dispatchers.
+// Operators manages operators: multi-step changes that add, move, remove, split or merge dispatchers.
 type OperatorsClient interface {
-	// AdmitOperator asks for an operator on one dispatcher. Of racing requests exactly one is admitted.
+	// AdmitOperator starts an operator on one dispatcher. If requests race, exactly one is admitted.
 	AdmitOperator(ctx context.Context, in *AdmitOperatorRequest, opts ...grpc.CallOption) (*AdmitOperatorResponse, error)
-	// AdmitBatch asks for many operators; each has a verdict of its own.
+	// AdmitBatch submits many operators, each with its own verdict.
 	AdmitBatch(ctx context.Context, in *AdmitBatchRequest, opts ...grpc.CallOption) (*AdmitBatchResponse, error)
-	// AdmitMany asks for many operators in as few entries as it takes: each with a verdict of its own, or all or nothing.
+	// AdmitMany submits many operators in as few log entries as possible, either independently or atomically.
 	AdmitMany(ctx context.Context, in *AdmitManyRequest, opts ...grpc.CallOption) (*AdmitManyResponse, error)
-	// CancelOperator stops one operator, never whatever else is in the slot.
+	// CancelOperator cancels an operator by id. It never affects a later operator on the same dispatcher.
 	CancelOperator(ctx context.Context, in *CancelOperatorRequest, opts ...grpc.CallOption) (*CancelOperatorResponse, error)
-	// GetOperator returns a running or remembered operator.
+	// GetOperator returns a running operator, or a finished one that is still retained.
 	GetOperator(ctx context.Context, in *GetOperatorRequest, opts ...grpc.CallOption) (*GetOperatorResponse, error)
 	// ListOperators lists running operators, oldest first, or finished ones, newest first.
 	ListOperators(ctx context.Context, in *ListOperatorsRequest, opts ...grpc.CallOption) (*ListOperatorsResponse, error)
-	// WaitOperator returns when the operator has ended, or when the time to wait is over.
+	// WaitOperator blocks until the operator finishes or the wait times out.
 	WaitOperator(ctx context.Context, in *WaitOperatorRequest, opts ...grpc.CallOption) (*WaitOperatorResponse, error)
 }
 
@@ -132,21 +132,21 @@ func (c *operatorsClient) WaitOperator(ctx context.Context, in *WaitOperatorRequ
 // All implementations must embed UnimplementedOperatorsServer
 // for forward compatibility.
 //
-// Operators serves running changes to dispatchers.
+// Operators manages operators: multi-step changes that add, move, remove, split or merge dispatchers.
 type OperatorsServer interface {
-	// AdmitOperator asks for an operator on one dispatcher. Of racing requests exactly one is admitted.
+	// AdmitOperator starts an operator on one dispatcher. If requests race, exactly one is admitted.
 	AdmitOperator(context.Context, *AdmitOperatorRequest) (*AdmitOperatorResponse, error)
-	// AdmitBatch asks for many operators; each has a verdict of its own.
+	// AdmitBatch submits many operators, each with its own verdict.
 	AdmitBatch(context.Context, *AdmitBatchRequest) (*AdmitBatchResponse, error)
-	// AdmitMany asks for many operators in as few entries as it takes: each with a verdict of its own, or all or nothing.
+	// AdmitMany submits many operators in as few log entries as possible, either independently or atomically.
 	AdmitMany(context.Context, *AdmitManyRequest) (*AdmitManyResponse, error)
-	// CancelOperator stops one operator, never whatever else is in the slot.
+	// CancelOperator cancels an operator by id. It never affects a later operator on the same dispatcher.
 	CancelOperator(context.Context, *CancelOperatorRequest) (*CancelOperatorResponse, error)
-	// GetOperator returns a running or remembered operator.
+	// GetOperator returns a running operator, or a finished one that is still retained.
 	GetOperator(context.Context, *GetOperatorRequest) (*GetOperatorResponse, error)
 	// ListOperators lists running operators, oldest first, or finished ones, newest first.
 	ListOperators(context.Context, *ListOperatorsRequest) (*ListOperatorsResponse, error)
-	// WaitOperator returns when the operator has ended, or when the time to wait is over.
+	// WaitOperator blocks until the operator finishes or the wait times out.
 	WaitOperator(context.Context, *WaitOperatorRequest) (*WaitOperatorResponse, error)
 	mustEmbedUnimplementedOperatorsServer()
 }

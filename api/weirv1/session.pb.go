@@ -21,17 +21,17 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ReportKind says what a node saw of a placement.
+// ReportKind is a placement's state change, as observed by its node.
 type ReportKind int32
 
 const (
 	// Not set.
 	ReportKind_REPORT_KIND_UNSPECIFIED ReportKind = 0
-	// It runs.
+	// The placement is running.
 	ReportKind_REPORT_KIND_RUNNING ReportKind = 1
-	// Nothing can write under the epoch any more.
+	// The placement has stopped, and no more writes can occur under its epoch.
 	ReportKind_REPORT_KIND_STOPPED ReportKind = 2
-	// It never ran, and nothing can write under the epoch any more.
+	// The placement never ran, and no writes can occur under its epoch.
 	ReportKind_REPORT_KIND_START_FAILED ReportKind = 3
 )
 
@@ -78,21 +78,21 @@ func (ReportKind) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_session_proto_rawDescGZIP(), []int{0}
 }
 
-// BarrierSaid is what a node says of an event.
+// BarrierSaid is the kind of a barrier report.
 type BarrierSaid int32
 
 const (
 	// Not set.
 	BarrierSaid_BARRIER_SAID_UNSPECIFIED BarrierSaid = 0
-	// Everything before the key is downstream, and the dispatcher stands.
+	// The dispatcher has flushed all earlier changes and is blocked at the barrier.
 	BarrierSaid_BARRIER_SAID_WAITING BarrierSaid = 1
-	// A holder's: the event is downstream.
+	// From the writer: the barrier has been written to the sink.
 	BarrierSaid_BARRIER_SAID_WRITTEN BarrierSaid = 2
-	// The dispatcher has gone on.
+	// The dispatcher has passed the barrier.
 	BarrierSaid_BARRIER_SAID_PASSED BarrierSaid = 3
-	// A holder's: it has not begun to write.
+	// From the writer: the write has not begun.
 	BarrierSaid_BARRIER_SAID_NOT_BEGUN BarrierSaid = 4
-	// A holder's: it does not know whether it wrote.
+	// From the writer: the outcome of the write is unknown.
 	BarrierSaid_BARRIER_SAID_UNKNOWN BarrierSaid = 5
 )
 
@@ -149,9 +149,9 @@ type OrderKind int32
 const (
 	// Not set.
 	OrderKind_ORDER_KIND_UNSPECIFIED OrderKind = 0
-	// Start it, at most once.
+	// Start the placement, at most once.
 	OrderKind_ORDER_KIND_START OrderKind = 1
-	// Stop it.
+	// Stop the placement.
 	OrderKind_ORDER_KIND_STOP OrderKind = 2
 )
 
@@ -196,15 +196,15 @@ func (OrderKind) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_session_proto_rawDescGZIP(), []int{2}
 }
 
-// BarrierAction says what a node must do about an event.
+// BarrierAction says what a node must do at a barrier.
 type BarrierAction int32
 
 const (
 	// Not set.
 	BarrierAction_BARRIER_ACTION_UNSPECIFIED BarrierAction = 0
-	// Write it.
+	// Write the barrier to the sink.
 	BarrierAction_BARRIER_ACTION_WRITE BarrierAction = 1
-	// Go on.
+	// Pass the barrier.
 	BarrierAction_BARRIER_ACTION_PASS BarrierAction = 2
 )
 
@@ -249,35 +249,35 @@ func (BarrierAction) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_session_proto_rawDescGZIP(), []int{3}
 }
 
-// ReportAnswer is how one report about an event counts.
+// ReportAnswer is the result of one barrier report.
 type ReportAnswer int32
 
 const (
 	// Not set.
 	ReportAnswer_REPORT_ANSWER_UNSPECIFIED ReportAnswer = 0
-	// It is in the log.
+	// The report was applied.
 	ReportAnswer_REPORT_ANSWER_COUNTED ReportAnswer = 1
-	// It changes nothing: it is known already.
+	// The report is a duplicate and changes nothing.
 	ReportAnswer_REPORT_ANSWER_INERT ReportAnswer = 2
-	// The placement is not current; what runs under it must be stopped.
+	// The placement is no longer current and must be stopped.
 	ReportAnswer_REPORT_ANSWER_STALE ReportAnswer = 3
-	// The event is over: pass.
+	// The barrier has ended; pass it.
 	ReportAnswer_REPORT_ANSWER_PASS ReportAnswer = 4
-	// The placement is not known to run yet: say it again soon.
+	// The placement is not yet recorded as running; retry shortly.
 	ReportAnswer_REPORT_ANSWER_RETRY ReportAnswer = 5
-	// There is no such event.
+	// There is no such barrier.
 	ReportAnswer_REPORT_ANSWER_FORGET ReportAnswer = 6
-	// It has not been written, so nobody can have passed.
+	// The barrier has not been written, so it cannot be passed.
 	ReportAnswer_REPORT_ANSWER_UNWRITTEN ReportAnswer = 7
-	// An earlier event must be over first.
+	// An earlier barrier must end first.
 	ReportAnswer_REPORT_ANSWER_EARLIER_EVENT_OPEN ReportAnswer = 8
-	// Another reporter gave another spec.
+	// The spec differs from the one already reported for this barrier.
 	ReportAnswer_REPORT_ANSWER_SPEC_MISMATCH ReportAnswer = 9
-	// The node's set is not the state's: list the pairs.
+	// The set hash does not match the replicated state; resend with explicit pairs.
 	ReportAnswer_REPORT_ANSWER_SET_MISMATCH ReportAnswer = 10
-	// The permission is not the live one, or not this placement's.
+	// The write permission is not current, or belongs to another placement.
 	ReportAnswer_REPORT_ANSWER_STALE_PERMISSION ReportAnswer = 11
-	// It makes no sense.
+	// The report is invalid.
 	ReportAnswer_REPORT_ANSWER_MALFORMED ReportAnswer = 12
 )
 
@@ -342,18 +342,19 @@ func (ReportAnswer) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_session_proto_rawDescGZIP(), []int{4}
 }
 
-// RegisterRequest asks for an incarnation.
+// RegisterRequest requests a new incarnation.
 type RegisterRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	// Cluster id; empty: whatever the servers have.
+	// Expected cluster id; empty accepts any cluster.
 	Cluster string `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Node    string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	// For display.
 	Address string `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"`
-	// The lease that the node will use.
+	// Requested lease duration.
 	LeaseMs uint32 `protobuf:"varint,5,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
-	// Names the drift bound of the clocks that the node reads.
+	// Selects the drift bound of the node's clock. 1: the later of CLOCK_BOOTTIME and CLOCK_MONOTONIC_RAW. 2: any other
+	// monotonic clock.
 	ClockClass uint32 `protobuf:"varint,6,opt,name=clock_class,json=clockClass,proto3" json:"clock_class,omitempty"`
 	Protocol   uint32 `protobuf:"varint,7,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	// Identify the host's boot and the node's lock file.
@@ -362,8 +363,8 @@ type RegisterRequest struct {
 	LockInode  uint64 `protobuf:"varint,10,opt,name=lock_inode,json=lockInode,proto3" json:"lock_inode,omitempty"`
 	// The highest token generation that the node has seen anywhere.
 	HighestGeneration uint64 `protobuf:"varint,11,opt,name=highest_generation,json=highestGeneration,proto3" json:"highest_generation,omitempty"`
-	// The incarnation that holds the name, as an answer NODE_LIVE has named it, if the caller knows that its process has
-	// ended: the caller holds the lock on the file that lock_device and lock_inode name, which a process keeps until its exit.
+	// The incarnation named by a NODE_LIVE rejection, if its process is known to have exited. The caller must hold the file
+	// lock identified by lock_device and lock_inode, which a process releases only on exit.
 	Gone          uint64 `protobuf:"varint,12,opt,name=gone,proto3" json:"gone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -483,14 +484,14 @@ func (x *RegisterRequest) GetGone() uint64 {
 	return 0
 }
 
-// RegisterResponse is the incarnation and the lease that it must use.
+// RegisterResponse holds the incarnation and the lease that it must use.
 type RegisterResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Header      *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Cluster     string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Incarnation uint64                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	LeaseMs     uint32                 `protobuf:"varint,4,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
-	// The cluster's periods.
+	// The cluster's tick and heartbeat intervals.
 	TickMs        uint32 `protobuf:"varint,5,opt,name=tick_ms,json=tickMs,proto3" json:"tick_ms,omitempty"`
 	HeartbeatMs   uint32 `protobuf:"varint,6,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -569,12 +570,12 @@ func (x *RegisterResponse) GetHeartbeatMs() uint32 {
 	return 0
 }
 
-// PlacementPosition is a placement and how far it came.
+// PlacementPosition is a placement and the position that it reached.
 type PlacementPosition struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Dispatcher uint64                 `protobuf:"varint,1,opt,name=dispatcher,proto3" json:"dispatcher,omitempty"`
 	Epoch      uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Not set: not known, the stored one stays.
+	// Not set if unknown; the stored position is then kept.
 	Position      *Position `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -631,7 +632,7 @@ func (x *PlacementPosition) GetPosition() *Position {
 	return nil
 }
 
-// GoodbyeRequest is stopped of everything; it fences the incarnation.
+// GoodbyeRequest reports all placements as stopped and fences the incarnation.
 type GoodbyeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -700,7 +701,7 @@ func (x *GoodbyeRequest) GetStopped() []*PlacementPosition {
 	return nil
 }
 
-// GoodbyeResponse says that the incarnation is gone.
+// GoodbyeResponse confirms that the incarnation has ended.
 type GoodbyeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -745,13 +746,13 @@ func (x *GoodbyeResponse) GetHeader() *ResponseHeader {
 	return nil
 }
 
-// ReportExitRequest is a parent's word.
+// ReportExitRequest is a supervisor's report that a node's process has exited.
 type ReportExitRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Header      *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Node        string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	Incarnation uint64                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// Of the parent's host.
+	// Boot id of the supervisor's host.
 	BootId        string `protobuf:"bytes,4,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -815,7 +816,7 @@ func (x *ReportExitRequest) GetBootId() string {
 	return ""
 }
 
-// ReportExitResponse says that the incarnation has ended, and its work is given away.
+// ReportExitResponse confirms that the incarnation has ended and its dispatchers can be reassigned.
 type ReportExitResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -946,13 +947,13 @@ func (x *Hello) GetSinkSchemes() []string {
 	return nil
 }
 
-// Crew is the part of a node's set that belongs to one changefeed.
+// Crew summarizes a node's running set for one changefeed.
 type Crew struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	ChangefeedId uint64                 `protobuf:"varint,1,opt,name=changefeed_id,json=changefeedId,proto3" json:"changefeed_id,omitempty"`
-	// The hash of its pairs.
+	// Hash of the set's (dispatcher, epoch) pairs.
 	SetHash uint64 `protobuf:"fixed64,2,opt,name=set_hash,json=setHash,proto3" json:"set_hash,omitempty"`
-	// How far the slowest of its dispatchers has come.
+	// Position of the slowest dispatcher in the set.
 	Minimum       *Position `protobuf:"bytes,3,opt,name=minimum,proto3" json:"minimum,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1009,28 +1010,29 @@ func (x *Crew) GetMinimum() *Position {
 	return nil
 }
 
-// Heartbeat says that a node is alive and in what state it is.
+// Heartbeat requests a lease renewal and reports the node's state.
 type Heartbeat struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Numbers the heartbeats of an incarnation from 1, across sessions.
+	// Sequence number. It starts at 1 for each incarnation and continues across sessions.
 	Seq uint64 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
-	// Writes are allowed right now.
+	// The write gate is open: the node may currently write.
 	GateOpen bool `protobuf:"varint,2,opt,name=gate_open,json=gateOpen,proto3" json:"gate_open,omitempty"`
-	// Why not.
+	// Why the gate is closed.
 	GateReason string `protobuf:"bytes,3,opt,name=gate_reason,json=gateReason,proto3" json:"gate_reason,omitempty"`
-	// Highest seq whose ack has come; 0 for none.
+	// Highest acknowledged seq; 0 if none.
 	NewestAck uint64 `protobuf:"varint,4,opt,name=newest_ack,json=newestAck,proto3" json:"newest_ack,omitempty"`
-	// Those of the newest orders that have been carried out as far as the node can.
+	// Term and index of the latest Orders that the node has acted on in full.
 	OrdersTerm  uint64 `protobuf:"varint,5,opt,name=orders_term,json=ordersTerm,proto3" json:"orders_term,omitempty"`
 	OrdersIndex uint64 `protobuf:"varint,6,opt,name=orders_index,json=ordersIndex,proto3" json:"orders_index,omitempty"`
-	// The hash of the pairs from the ack of running to the ack of stopped, and their number.
+	// Hash and size of the running set. A placement is in the set from the ack of its RUNNING report to the ack of its STOPPED
+	// report.
 	SetHash     uint64 `protobuf:"fixed64,7,opt,name=set_hash,json=setHash,proto3" json:"set_hash,omitempty"`
 	Dispatchers uint32 `protobuf:"varint,8,opt,name=dispatchers,proto3" json:"dispatchers,omitempty"`
 	// The highest token generation that the node has seen anywhere.
 	HighestGeneration uint64 `protobuf:"varint,9,opt,name=highest_generation,json=highestGeneration,proto3" json:"highest_generation,omitempty"`
-	// Dispatchers that have moved since the last heartbeat, bounded in number.
+	// Progress of a bounded number of the dispatchers that changed since the last heartbeat.
 	Progress []*Progress `protobuf:"bytes,10,rep,name=progress,proto3" json:"progress,omitempty"`
-	// For each changefeed of which the set holds a dispatcher.
+	// One entry per changefeed with a dispatcher in the running set.
 	Crews         []*Crew `protobuf:"bytes,11,rep,name=crews,proto3" json:"crews,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1143,16 +1145,16 @@ func (x *Heartbeat) GetCrews() []*Crew {
 	return nil
 }
 
-// PlacementReport is one node's word about one placement.
+// PlacementReport reports a state change of one placement.
 type PlacementReport struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Placement *PlacementPosition     `protobuf:"bytes,1,opt,name=placement,proto3" json:"placement,omitempty"`
 	What      ReportKind             `protobuf:"varint,2,opt,name=what,proto3,enum=weir.v1.ReportKind" json:"what,omitempty"`
 	// Stable reason code of a failure.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Sentence for people.
+	// Human-readable description.
 	Detail string `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
-	// Placing the dispatcher anew cannot help, so its changefeed stops with the reason.
+	// The failure is not retryable, so the changefeed fails with this reason.
 	Fatal         bool `protobuf:"varint,5,opt,name=fatal,proto3" json:"fatal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1223,7 +1225,7 @@ func (x *PlacementReport) GetFatal() bool {
 	return false
 }
 
-// Report carries state changes of placements; repeated until acknowledged.
+// Report carries placement reports. The node retransmits them until they are acknowledged.
 type Report struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reports       []*PlacementReport     `protobuf:"bytes,1,rep,name=reports,proto3" json:"reports,omitempty"`
@@ -1326,7 +1328,7 @@ type BarrierKey struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	ChangefeedId uint64                 `protobuf:"varint,1,opt,name=changefeed_id,json=changefeedId,proto3" json:"changefeed_id,omitempty"`
 	Run          uint64                 `protobuf:"varint,2,opt,name=run,proto3" json:"run,omitempty"`
-	// Its stage is DDL or SYNC_POINT.
+	// The barrier's position. The stage is DDL or SYNC_POINT.
 	At            *Position `protobuf:"bytes,3,opt,name=at,proto3" json:"at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1383,23 +1385,23 @@ func (x *BarrierKey) GetAt() *Position {
 	return nil
 }
 
-// BarrierReport is one node's word about one event, for some of its placements or for all of a changefeed at once.
+// BarrierReport is a node's report on one barrier, for the listed placements or for a whole changefeed.
 type BarrierReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Key   *BarrierKey            `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	What  BarrierSaid            `protobuf:"varint,2,opt,name=what,proto3,enum=weir.v1.BarrierSaid" json:"what,omitempty"`
 	// The placements, unless all is set.
 	Pairs []*Pair `protobuf:"bytes,3,rep,name=pairs,proto3" json:"pairs,omitempty"`
-	// Every dispatcher of the changefeed in the node's set, except those listed and the trigger.
+	// The report covers the changefeed's whole running set, minus the trigger dispatcher and those in except.
 	All bool `protobuf:"varint,4,opt,name=all,proto3" json:"all,omitempty"`
-	// With all: the hash of the whole set of this changefeed, trigger and exceptions included.
+	// With all: the hash of the changefeed's whole running set, including the trigger dispatcher and the exceptions.
 	SetHash uint64   `protobuf:"fixed64,5,opt,name=set_hash,json=setHash,proto3" json:"set_hash,omitempty"`
 	Except  []uint64 `protobuf:"varint,6,rep,packed,name=except,proto3" json:"except,omitempty"`
-	// Number of the write permission that written, not begun and unknown are about.
+	// For WRITTEN, NOT_BEGUN and UNKNOWN: the number of the write permission.
 	Permission uint64 `protobuf:"varint,7,opt,name=permission,proto3" json:"permission,omitempty"`
-	// In a trigger's waiting: the key of its event before this one, or where it started.
+	// For the trigger dispatcher's WAITING: the position of its previous barrier, or else its start position.
 	Earlier *Position `protobuf:"bytes,8,opt,name=earlier,proto3" json:"earlier,omitempty"`
-	// Set in waiting.
+	// Set for WAITING.
 	Spec          *BarrierSpec `protobuf:"bytes,9,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1498,10 +1500,10 @@ func (x *BarrierReport) GetSpec() *BarrierSpec {
 	return nil
 }
 
-// BarrierReports carries what a node says of events; repeated until answered.
+// BarrierReports is a batch of barrier reports. The node retransmits them until it receives a BarrierAnswer.
 type BarrierReports struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Numbers the messages of a session, so that an answer can name them.
+	// Sequence number within the session, echoed in BarrierAnswer.seq.
 	Seq           uint64           `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	Reports       []*BarrierReport `protobuf:"bytes,2,rep,name=reports,proto3" json:"reports,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1552,7 +1554,7 @@ func (x *BarrierReports) GetReports() []*BarrierReport {
 	return nil
 }
 
-// PairList is everything that a node holds, in any state; sent when asked.
+// PairList lists all of a node's placements, in any state. It is the response to AskList.
 type PairList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Pairs         []*Pair                `protobuf:"bytes,1,rep,name=pairs,proto3" json:"pairs,omitempty"`
@@ -1597,7 +1599,7 @@ func (x *PairList) GetPairs() []*Pair {
 	return nil
 }
 
-// SessionRequest is a message of a node.
+// SessionRequest is a message from a node to the leader.
 type SessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Message:
@@ -1728,7 +1730,7 @@ func (*SessionRequest_List) isSessionRequest_Message() {}
 
 func (*SessionRequest_BarrierReports) isSessionRequest_Message() {}
 
-// Ack releases one heartbeat: a tick that names it has been applied and accepted.
+// Ack acknowledges one heartbeat, after the tick that renews the lease has been applied and accepted.
 type Ack struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Seq   uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
@@ -1736,7 +1738,7 @@ type Ack struct {
 	Term uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
 	// Log index of the tick.
 	Index uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
-	// The leader's clock since it captured the heartbeat of its previous ack; 0 for the first of a session.
+	// Time on the leader's clock since it captured the previously acknowledged heartbeat; 0 in a session's first ack.
 	ElapsedNs     uint64 `protobuf:"varint,4,opt,name=elapsed_ns,json=elapsedNs,proto3" json:"elapsed_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1800,7 +1802,7 @@ func (x *Ack) GetElapsedNs() uint64 {
 	return 0
 }
 
-// Work is what a start needs to know.
+// Work is the configuration needed to start a dispatcher.
 type Work struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Changefeed string                 `protobuf:"bytes,1,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
@@ -1817,11 +1819,11 @@ type Work struct {
 	Span           *Span     `protobuf:"bytes,10,opt,name=span,proto3" json:"span,omitempty"`
 	Start          *Position `protobuf:"bytes,11,opt,name=start,proto3" json:"start,omitempty"`
 	ChangefeedId   uint64    `protobuf:"varint,12,opt,name=changefeed_id,json=changefeedId,proto3" json:"changefeed_id,omitempty"`
-	// The work is to read the source's events, not rows; schema and table are empty.
+	// This is the trigger dispatcher, which reads the source's DDL events and no rows. Schema and table are empty.
 	Trigger bool `protobuf:"varint,13,opt,name=trigger,proto3" json:"trigger,omitempty"`
-	// Distance of sync points in units of ts; 0: none.
+	// Sync point interval in ts units; 0 disables sync points.
 	SyncPointEvery uint64 `protobuf:"varint,14,opt,name=sync_point_every,json=syncPointEvery,proto3" json:"sync_point_every,omitempty"`
-	// Sync points stand above it.
+	// Sync points occur only after this position.
 	SyncPointAfter *Position `protobuf:"bytes,15,opt,name=sync_point_after,json=syncPointAfter,proto3" json:"sync_point_after,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -1962,7 +1964,7 @@ func (x *Work) GetSyncPointAfter() *Position {
 	return nil
 }
 
-// Order is what a node should do with one placement; repeated until state changes.
+// Order tells a node to start or stop one placement. The leader retransmits it until the state changes.
 type Order struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Kind       OrderKind              `protobuf:"varint,1,opt,name=kind,proto3,enum=weir.v1.OrderKind" json:"kind,omitempty"`
@@ -2040,19 +2042,19 @@ func (x *Order) GetWork() *Work {
 	return nil
 }
 
-// BarrierOrder is what a node should do about one event; repeated until state changes.
+// BarrierOrder tells a node to write or pass one barrier. The leader retransmits it until the state changes.
 type BarrierOrder struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Key    *BarrierKey            `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	Action BarrierAction          `protobuf:"varint,2,opt,name=action,proto3,enum=weir.v1.BarrierAction" json:"action,omitempty"`
 	// Number of the write permission.
 	Permission uint64 `protobuf:"varint,3,opt,name=permission,proto3" json:"permission,omitempty"`
-	// The placements that are meant: the writer, or those that pass.
+	// The target placements: the writer, or the placements that pass.
 	Pairs []*Pair `protobuf:"bytes,4,rep,name=pairs,proto3" json:"pairs,omitempty"`
-	// Every placement that waits at the key passes, if the node's set of the changefeed has this hash.
+	// Every placement blocked at the barrier passes, provided that the changefeed's running set matches set_hash.
 	All     bool   `protobuf:"varint,5,opt,name=all,proto3" json:"all,omitempty"`
 	SetHash uint64 `protobuf:"fixed64,6,opt,name=set_hash,json=setHash,proto3" json:"set_hash,omitempty"`
-	// For a write: the replicated tables that the event concerns or changes.
+	// For a write: the replicated tables that the barrier affects.
 	Tables        []*TableRef `protobuf:"bytes,7,rep,name=tables,proto3" json:"tables,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2137,15 +2139,15 @@ func (x *BarrierOrder) GetTables() []*TableRef {
 	return nil
 }
 
-// Orders carries what the node has to do, with the state that it follows from.
+// Orders carries a node's pending orders, derived from the state at (term, index).
 type Orders struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Term   uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	Index  uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	Orders []*Order               `protobuf:"bytes,3,rep,name=orders,proto3" json:"orders,omitempty"`
-	// Further orders of this state follow in another message.
+	// More orders for the same state follow in another message.
 	More bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
-	// What the node has to do about events.
+	// Pending barrier orders.
 	Barriers      []*BarrierOrder `protobuf:"bytes,5,rep,name=barriers,proto3" json:"barriers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2216,7 +2218,7 @@ func (x *Orders) GetBarriers() []*BarrierOrder {
 	return nil
 }
 
-// ReportedPair is a report that has been dealt with.
+// ReportedPair identifies an acknowledged placement report.
 type ReportedPair struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Pair          *Pair                  `protobuf:"bytes,1,opt,name=pair,proto3" json:"pair,omitempty"`
@@ -2269,7 +2271,7 @@ func (x *ReportedPair) GetWhat() ReportKind {
 	return ReportKind_REPORT_KIND_UNSPECIFIED
 }
 
-// ReportAck answers reports: applied at index, or known to be without effect there.
+// ReportAck acknowledges placement reports that were applied, or found to be no-ops, at index.
 type ReportAck struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
@@ -2330,14 +2332,14 @@ func (x *ReportAck) GetPairs() []*ReportedPair {
 	return nil
 }
 
-// BarrierAnswer answers BarrierReports: applied at index, or known there to change nothing.
+// BarrierAnswer is the response to BarrierReports that were applied, or found to be no-ops, at index.
 type BarrierAnswer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Term  uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	Index uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	// Number of the message that is answered.
+	// The seq of the BarrierReports message.
 	Seq uint64 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
-	// One for each pair of each report in order, or one for a report about all.
+	// In report order: one result per pair, or a single result for a report with all set.
 	Answers       []ReportAnswer `protobuf:"varint,4,rep,packed,name=answers,proto3,enum=weir.v1.ReportAnswer" json:"answers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2401,7 +2403,7 @@ func (x *BarrierAnswer) GetAnswers() []ReportAnswer {
 	return nil
 }
 
-// AskBarriers asks for everything that the node has to say about an event, again: somebody is missing there.
+// AskBarriers asks a node to retransmit its reports for a barrier that is still waiting for dispatchers.
 type AskBarriers struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           *BarrierKey            `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -2483,8 +2485,8 @@ func (*AskList) Descriptor() ([]byte, []int) {
 	return file_weir_v1_session_proto_rawDescGZIP(), []int{27}
 }
 
-// Release tells the node that runs a changefeed's trigger how far the changefeed has come, so that its source can let go
-// of its log.
+// Release sends a changefeed's watermark to the node that runs its trigger dispatcher, so that the source can discard older
+// WAL.
 type Release struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Changefeed    uint64                 `protobuf:"varint,1,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
@@ -2550,7 +2552,7 @@ type Close struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Stable reason code.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Sentence for people.
+	// Human-readable description.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	// Address of the leader, if known.
 	Leader        string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
@@ -2609,7 +2611,7 @@ func (x *Close) GetLeader() string {
 	return ""
 }
 
-// SessionResponse is a message of the leader.
+// SessionResponse is a message from the leader to a node.
 type SessionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Message:

@@ -29,17 +29,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// NodeSession serves the worker processes' side of the lease and order protocol.
+// NodeSession is the lease and order protocol between worker nodes and the leader. See docs/protocol.md.
 type NodeSessionClient interface {
 	// Register starts an incarnation of a node.
 	Register(ctx context.Context, in *RegisterRequest, opts ...grpc.CallOption) (*RegisterResponse, error)
-	// Goodbye says that nothing of the incarnation can start any more and that its sinks have returned.
+	// Goodbye ends an incarnation gracefully. Call it only when no write can start and all sink calls have returned.
 	Goodbye(ctx context.Context, in *GoodbyeRequest, opts ...grpc.CallOption) (*GoodbyeResponse, error)
-	// ReportExit says that the process of an incarnation has ended, whatever is left of its lease. Only the parent that has
-	// waited for that process may say so. The answer comes when what the process sent last must have taken effect.
+	// ReportExit ends an incarnation whose process has exited, without waiting for its lease. Only the parent that reaped the
+	// process may call it. The response is delayed until the process's in-flight writes can no longer take effect.
 	ReportExit(ctx context.Context, in *ReportExitRequest, opts ...grpc.CallOption) (*ReportExitResponse, error)
-	// Session carries heartbeats, reports, acks and orders. Only the leader accepts one: it answers with the header
-	// "weir-session: accepted". Any other server sends one Close with reason NOT_LEADER and the leader's address.
+	// Session carries heartbeats, reports, acks and orders. Only the leader accepts a session, by sending the header
+	// "weir-session: accepted". Other servers send one Close with reason NOT_LEADER and the leader's address, if known.
 	Session(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SessionRequest, SessionResponse], error)
 }
 
@@ -98,17 +98,17 @@ type NodeSession_SessionClient = grpc.BidiStreamingClient[SessionRequest, Sessio
 // All implementations must embed UnimplementedNodeSessionServer
 // for forward compatibility.
 //
-// NodeSession serves the worker processes' side of the lease and order protocol.
+// NodeSession is the lease and order protocol between worker nodes and the leader. See docs/protocol.md.
 type NodeSessionServer interface {
 	// Register starts an incarnation of a node.
 	Register(context.Context, *RegisterRequest) (*RegisterResponse, error)
-	// Goodbye says that nothing of the incarnation can start any more and that its sinks have returned.
+	// Goodbye ends an incarnation gracefully. Call it only when no write can start and all sink calls have returned.
 	Goodbye(context.Context, *GoodbyeRequest) (*GoodbyeResponse, error)
-	// ReportExit says that the process of an incarnation has ended, whatever is left of its lease. Only the parent that has
-	// waited for that process may say so. The answer comes when what the process sent last must have taken effect.
+	// ReportExit ends an incarnation whose process has exited, without waiting for its lease. Only the parent that reaped the
+	// process may call it. The response is delayed until the process's in-flight writes can no longer take effect.
 	ReportExit(context.Context, *ReportExitRequest) (*ReportExitResponse, error)
-	// Session carries heartbeats, reports, acks and orders. Only the leader accepts one: it answers with the header
-	// "weir-session: accepted". Any other server sends one Close with reason NOT_LEADER and the leader's address.
+	// Session carries heartbeats, reports, acks and orders. Only the leader accepts a session, by sending the header
+	// "weir-session: accepted". Other servers send one Close with reason NOT_LEADER and the leader's address, if known.
 	Session(grpc.BidiStreamingServer[SessionRequest, SessionResponse]) error
 	mustEmbedUnimplementedNodeSessionServer()
 }

@@ -127,7 +127,7 @@ func (StartMode) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_tables_proto_rawDescGZIP(), []int{1}
 }
 
-// TableSpec asks for a table, whole or pre-split.
+// TableSpec describes a table to replicate, optionally pre-split.
 type TableSpec struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Schema string                 `protobuf:"bytes,1,opt,name=schema,proto3" json:"schema,omitempty"`
@@ -268,11 +268,11 @@ type Table struct {
 	Changefeed string `protobuf:"bytes,2,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
 	Schema     string `protobuf:"bytes,3,opt,name=schema,proto3" json:"schema,omitempty"`
 	Name       string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	// Its name is free again, its dispatchers are being removed.
+	// The table's dispatchers are being removed. Its name can already be reused.
 	Dropping bool `protobuf:"varint,5,opt,name=dropping,proto3" json:"dropping,omitempty"`
-	// Log index.
+	// Log index of the creation.
 	CreatedAt uint64 `protobuf:"varint,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// Its dispatchers, those being removed included.
+	// Number of dispatchers, including those being removed.
 	Dispatchers   uint32 `protobuf:"varint,7,opt,name=dispatchers,proto3" json:"dispatchers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -357,7 +357,7 @@ func (x *Table) GetDispatchers() uint32 {
 	return 0
 }
 
-// AddTablesRequest asks for more tables.
+// AddTablesRequest lists the tables to add.
 type AddTablesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Header     *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -443,11 +443,11 @@ func (x *AddTablesRequest) GetStartMode() StartMode {
 	return StartMode_START_MODE_UNSPECIFIED
 }
 
-// AddTablesResponse says that the tables were added.
+// AddTablesResponse confirms that the tables were added.
 type AddTablesResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	// Where the tables begin: what was changed up to there nobody delivers, except a source that copies rows.
+	// The tables' start position. Changes up to it reach the sink only through an initial copy.
 	Start         *Position `protobuf:"bytes,2,opt,name=start,proto3" json:"start,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -558,11 +558,11 @@ func (x *DropTablesRequest) GetTables() []*TableRef {
 	return nil
 }
 
-// DropTablesResponse says that the removals have begun.
+// DropTablesResponse confirms that the removal has started.
 type DropTablesResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	// The changefeed's watermark before: up to there the tables are complete at the sink.
+	// The changefeed's watermark before the drop. The tables are complete at the sink up to this position.
 	Watermark     *Position `protobuf:"bytes,2,opt,name=watermark,proto3" json:"watermark,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -612,14 +612,14 @@ func (x *DropTablesResponse) GetWatermark() *Position {
 	return nil
 }
 
-// ListTablesRequest asks for a page of a changefeed's tables.
+// ListTablesRequest requests a page of a changefeed's tables.
 type ListTablesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Read       *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
 	Changefeed string                 `protobuf:"bytes,2,opt,name=changefeed,proto3" json:"changefeed,omitempty"`
-	// At most this many; 0: the server's choice.
+	// Maximum number of results. Defaults to 500 and is capped at 5,000.
 	PageSize uint32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// From the answer before; empty: from the start.
+	// The previous response's next_page_token; empty for the first page.
 	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -688,7 +688,7 @@ type ListTablesResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Tables []*Table               `protobuf:"bytes,2,rep,name=tables,proto3" json:"tables,omitempty"`
-	// Empty: this is the last page.
+	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

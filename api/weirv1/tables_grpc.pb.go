@@ -28,15 +28,14 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Tables serves the table sets of changefeeds.
+// Tables manages the table sets of changefeeds.
 type TablesClient interface {
-	// AddTables adds tables to a changefeed. They begin at its watermark, or later: what was changed while a table was out is not
-	// caught up with.
+	// AddTables adds tables to a changefeed. They start at or after its watermark; earlier changes are not replayed.
 	AddTables(ctx context.Context, in *AddTablesRequest, opts ...grpc.CallOption) (*AddTablesResponse, error)
-	// DropTables takes tables out of a changefeed; their ranges are held until what may run has stopped.
+	// DropTables removes tables from a changefeed. Their key ranges stay reserved until their dispatchers have stopped.
 	DropTables(ctx context.Context, in *DropTablesRequest, opts ...grpc.CallOption) (*DropTablesResponse, error)
-	// ListTables lists the tables of a changefeed, oldest first, those being dropped included. A page may be
-	// short and still have a next one.
+	// ListTables lists a changefeed's tables, oldest first, including those being dropped. A short page is not necessarily the
+	// last: check next_page_token.
 	ListTables(ctx context.Context, in *ListTablesRequest, opts ...grpc.CallOption) (*ListTablesResponse, error)
 }
 
@@ -82,15 +81,14 @@ func (c *tablesClient) ListTables(ctx context.Context, in *ListTablesRequest, op
 // All implementations must embed UnimplementedTablesServer
 // for forward compatibility.
 //
-// Tables serves the table sets of changefeeds.
+// Tables manages the table sets of changefeeds.
 type TablesServer interface {
-	// AddTables adds tables to a changefeed. They begin at its watermark, or later: what was changed while a table was out is not
-	// caught up with.
+	// AddTables adds tables to a changefeed. They start at or after its watermark; earlier changes are not replayed.
 	AddTables(context.Context, *AddTablesRequest) (*AddTablesResponse, error)
-	// DropTables takes tables out of a changefeed; their ranges are held until what may run has stopped.
+	// DropTables removes tables from a changefeed. Their key ranges stay reserved until their dispatchers have stopped.
 	DropTables(context.Context, *DropTablesRequest) (*DropTablesResponse, error)
-	// ListTables lists the tables of a changefeed, oldest first, those being dropped included. A page may be
-	// short and still have a next one.
+	// ListTables lists a changefeed's tables, oldest first, including those being dropped. A short page is not necessarily the
+	// last: check next_page_token.
 	ListTables(context.Context, *ListTablesRequest) (*ListTablesResponse, error)
 	mustEmbedUnimplementedTablesServer()
 }

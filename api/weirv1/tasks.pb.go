@@ -423,7 +423,7 @@ func (x *PollTasksRequest) GetRunning() []string {
 	return nil
 }
 
-// PollTasksResponse is the difference between the node's tasks and the leader's.
+// PollTasksResponse holds the difference between the node's tasks and the leader's.
 type PollTasksResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Start         []*Task                `protobuf:"bytes,1,rep,name=start,proto3" json:"start,omitempty"`
@@ -529,7 +529,7 @@ func (x *ConfirmTaskRequest) GetTask() string {
 	return ""
 }
 
-// ConfirmTaskResponse says whether the task may go on.
+// ConfirmTaskResponse says whether the task may proceed.
 type ConfirmTaskResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Current       bool                   `protobuf:"varint,1,opt,name=current,proto3" json:"current,omitempty"`
