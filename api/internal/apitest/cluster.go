@@ -23,15 +23,15 @@ import (
 // ClusterID is the id of every cluster of this package.
 const ClusterID = "test-cluster"
 
-// Cluster is a few servers over one log.
+// Cluster is a set of API servers that share one log.
 type Cluster struct {
 	tb  testing.TB
 	Log *Log
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	servers map[string]*Server
 	down    map[string]bool // refuses connections
-	mute    map[string]bool // accepts and never answers
+	mute    map[string]bool // accepts connections but never responds
 }
 
 // Server is one server of a cluster.
@@ -47,10 +47,10 @@ type Server struct {
 // Address is where the server with the id listens.
 func Address(id fsm.ServerID) string { return string(id) + ":7000" }
 
-// Option changes a server's configuration before it is made.
+// Option modifies a server's configuration before the server is created.
 type Option func(*server.Config)
 
-// New starts servers s1, s2, ... of which s1 leads, over a log that has begun. They stop when the test ends.
+// New starts servers s1, s2, ... on a bootstrapped log, with s1 as the leader. They stop when the test ends.
 func New(tb testing.TB, servers int, options ...Option) *Cluster {
 	tb.Helper()
 	c := &Cluster{
@@ -104,7 +104,7 @@ func (c *Cluster) stop() {
 	}
 }
 
-// Stop stops one server as planned and returns what Run returned.
+// Stop shuts one server down gracefully and returns the result of its Run.
 func (c *Cluster) Stop(id fsm.ServerID) error {
 	s := c.Server(id)
 	s.cancel()
@@ -120,7 +120,7 @@ func (c *Cluster) Server(id fsm.ServerID) *Server {
 	return c.servers[Address(id)]
 }
 
-// Lead makes the server lead a new term, which begins at once; every other server knows.
+// Lead begins a new term with the given leader and informs every server.
 func (c *Cluster) Lead(id fsm.ServerID) {
 	c.Log.beginTerm(c.tb, id)
 	c.mu.Lock()
@@ -130,7 +130,7 @@ func (c *Cluster) Lead(id fsm.ServerID) {
 	}
 }
 
-// NoLeader leaves everybody without a leader.
+// NoLeader clears every server's leader.
 func (c *Cluster) NoLeader() { c.each(func(s *Server) { s.Believe("") }) }
 
 func (c *Cluster) each(f func(*Server)) {
@@ -141,14 +141,14 @@ func (c *Cluster) each(f func(*Server)) {
 	}
 }
 
-// Down makes a server refuse connections, or take them again. Those that stand are not touched.
+// Down sets whether a server refuses new connections. Established connections are not affected.
 func (c *Cluster) Down(id fsm.ServerID, down bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.down[Address(id)] = down
 }
 
-// Mute makes a server accept connections and never answer on them.
+// Mute sets whether a server accepts new connections but never responds on them.
 func (c *Cluster) Mute(id fsm.ServerID, mute bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -170,7 +170,7 @@ func (c *Cluster) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 }
 
-// Client makes a client that knows the addresses of the servers with the ids, in that order; none: all of s1, s2, s3.
+// Client returns a client of the given servers, in that order, or of all servers if none is given.
 func (c *Cluster) Client(ids ...fsm.ServerID) *client.Client {
 	c.tb.Helper()
 	if len(ids) == 0 {
@@ -183,7 +183,7 @@ func (c *Cluster) Client(ids ...fsm.ServerID) *client.Client {
 	return c.ClientWith(config)
 }
 
-// ClientWith makes a client of a configuration.
+// ClientWith returns a client with the given configuration.
 func (c *Cluster) ClientWith(config client.Config) *client.Client {
 	c.tb.Helper()
 	config.Dial = c.Dial
@@ -193,7 +193,7 @@ func (c *Cluster) ClientWith(config client.Config) *client.Client {
 	return cl
 }
 
-// Conn connects straight to one server, without the client's care.
+// Conn returns a raw connection to one server, without retries or failover.
 func (c *Cluster) Conn(id fsm.ServerID) *grpc.ClientConn {
 	c.tb.Helper()
 	cc, err := grpc.NewClient("passthrough:///"+Address(id),
@@ -203,7 +203,7 @@ func (c *Cluster) Conn(id fsm.ServerID) *grpc.ClientConn {
 	return cc
 }
 
-// muteConn swallows what is written and never has anything to read, like a process whose disk hangs.
+// muteConn discards writes and blocks reads, like a connection to a stalled process.
 type muteConn struct {
 	net.Conn
 	far net.Conn

@@ -1,4 +1,4 @@
-// Package apitest builds small control planes for tests of the API: real servers and clients over in-memory connections,
-// a real state machine, and a log that is a slice. Leadership, contact, losses and hangs are set by the test. It is
-// imported by tests only.
+// Package apitest builds small clusters for API tests: real servers, clients and state machine, with in-memory connections
+// and a slice in place of the Raft log. Tests control leadership and leader contact, and inject lost responses and stalls.
+// Only tests import it.
 package apitest

@@ -9,21 +9,21 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Log is a log that everybody agrees on, and the state that follows from it.
+// Log is the committed log and the state machine that all servers of a Cluster share.
 type Log struct {
 	ids []fsm.ServerID
 
-	mu     sync.Mutex // guards what follows
-	state  *fsm.State
-	term   uint64
-	hashes map[uint64]fsm.Digest
-	log    []fsm.Entry
-	cut    uint64 // entries below it are forgotten
-	// Entries counts the entries that carried a request of the id.
+	mu         sync.Mutex // guards the fields below
+	state      *fsm.State
+	term       uint64
+	hashes     map[uint64]fsm.Digest
+	log        []fsm.Entry
+	firstIndex uint64 // earlier entries count as compacted
+	// entries counts the proposals per request id.
 	entries map[fsm.RequestID]int
 }
 
-// NewLog is an empty log.
+// NewLog returns an empty log.
 func NewLog() *Log {
 	return &Log{state: fsm.New(), hashes: map[uint64]fsm.Digest{}, entries: map[fsm.RequestID]int{}}
 }
@@ -46,7 +46,7 @@ func (l *Log) beginTerm(tb testing.TB, id fsm.ServerID) {
 	l.MustApply(tb, &fsm.BeginTerm{Server: id})
 }
 
-// Term is the newest term.
+// Term returns the current term.
 func (l *Log) Term() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -77,7 +77,7 @@ func (l *Log) MustApply(tb testing.TB, command fsm.Command) fsm.Verdict {
 	return v
 }
 
-// Pass lets state-machine time pass, in ticks of at most a second.
+// Pass advances state-machine time, in ticks of at most a second.
 func (l *Log) Pass(tb testing.TB, ms uint64) {
 	tb.Helper()
 	l.MustApply(tb, &fsm.Tick{})
@@ -86,33 +86,33 @@ func (l *Log) Pass(tb testing.TB, ms uint64) {
 	}
 }
 
-// Times is how many proposals with the request id have come into the log.
+// Times returns the number of proposals in the log with the given request id.
 func (l *Log) Times(id fsm.RequestID) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.entries[id]
 }
 
-// View is the state.
+// View returns the current state.
 func (l *Log) View() *fsm.View {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.state.View()
 }
 
-// Cut forgets every state before the entry at index.
+// Cut simulates compaction of the entries before index.
 func (l *Log) Cut(index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.cut = index
+	l.firstIndex = index
 }
 
-// StateAt replays the log to an index; ok is false if that has been cut off.
+// StateAt replays the log to an index; ok is false if the index has been compacted.
 func (l *Log) StateAt(index uint64) (view *fsm.View, oldest uint64, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if index < l.cut {
-		return nil, l.cut, false
+	if index < l.firstIndex {
+		return nil, l.firstIndex, false
 	}
 	s := fsm.New()
 	for _, e := range l.log {
@@ -120,10 +120,10 @@ func (l *Log) StateAt(index uint64) (view *fsm.View, oldest uint64, ok bool) {
 			s.Apply(e)
 		}
 	}
-	return s.View(), l.cut, true
+	return s.View(), l.firstIndex, true
 }
 
-// World is everything of a state that a refusal may not change.
+// World is the part of the state that a rejected request must not change.
 type World struct {
 	Dispatchers []fsm.Dispatcher
 	Operators   []fsm.Operator
@@ -135,7 +135,7 @@ type World struct {
 	Issued      [5]uint64
 }
 
-// World reads all of it.
+// World returns a copy of that part of the current state.
 func (l *Log) World() World {
 	v := l.View()
 	m := v.Meta()
@@ -185,7 +185,7 @@ func (l *Log) Run(tb testing.TB, id fsm.DispatcherID, node fsm.NodeName) {
 	l.Report(tb, id, fsm.ReportRunning)
 }
 
-// Report reports the dispatcher's present placement.
+// Report applies a report for the dispatcher's current placement.
 func (l *Log) Report(tb testing.TB, id fsm.DispatcherID, what fsm.ReportKind) {
 	tb.Helper()
 	v := l.View()

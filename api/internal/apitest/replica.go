@@ -10,30 +10,30 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Hooks break a server in the ways of a real one. Nil ones do nothing.
+// Hooks inject faults into a server. Nil hooks are skipped.
 type Hooks struct {
-	// Before is called before proposals come into the log; its error is the answer, and nothing is proposed.
+	// Before runs before proposals are appended. If it fails, Propose returns the error and appends nothing.
 	Before func(ctx context.Context, proposals []fsm.Proposal) error
-	// After is called when they have been applied; its error is the answer.
+	// After runs after proposals are applied. If it fails, Propose returns the error.
 	After func(ctx context.Context, proposals []fsm.Proposal) error
 	// Verdict replaces verdicts.
 	Verdict func(fsm.Verdict) fsm.Verdict
-	// Read is called before a linearizable read; its error is the answer.
+	// Read runs before a linearizable read, and can fail it.
 	Read func(ctx context.Context) error
-	// Serve serves sessions; nil: until the context or the stream ends.
+	// Serve handles sessions. The default discards messages until the stream ends.
 	Serve func(ctx context.Context, stream session.LeaderStream, hello session.Hello) error
-	// Progress and Lease answer for the soft state.
+	// Progress and Lease implement server.SoftState.
 	Progress func(fsm.DispatcherID) (session.Progress, bool)
 	Lease    func(fsm.Incarnation) (server.LeaseState, bool)
 }
 
-// Replica stands for everything behind the API of one server. It implements all of the server's ports.
+// Replica fakes the dependencies of one API server.
 type Replica struct {
 	id      fsm.ServerID
 	log     *Log
 	members []fsm.ServerID
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	leader   fsm.ServerID
 	contact  bool
 	hooks    Hooks
@@ -42,25 +42,25 @@ type Replica struct {
 	proposed int
 }
 
-// Believe sets who leads, as the server takes it; itself: it leads.
+// Believe sets the leader as seen by this server. The server's own id makes it act as the leader.
 func (r *Replica) Believe(leader fsm.ServerID) { r.set(func() { r.leader = leader }) }
 
-// SetContact sets whether the server hears the leader.
+// SetContact sets whether the server is in contact with the leader.
 func (r *Replica) SetContact(ok bool) { r.set(func() { r.contact = ok }) }
 
 // SetHooks replaces the hooks.
 func (r *Replica) SetHooks(h Hooks) { r.set(func() { r.hooks = h }) }
 
-// Freeze keeps the server at the present state.
+// Freeze pins the server's local state at the current index.
 func (r *Replica) Freeze() {
 	v := r.log.View()
 	r.set(func() { r.frozen = v })
 }
 
-// SetReady sets whether the server has a state to show.
+// SetReady sets whether Local returns a state.
 func (r *Replica) SetReady(ok bool) { r.set(func() { r.unready = !ok }) }
 
-// Proposed counts the proposals that were brought to this server's log.
+// Proposed returns the number of proposals appended through this server.
 func (r *Replica) Proposed() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -73,7 +73,7 @@ func (r *Replica) set(f func()) {
 	f()
 }
 
-func (r *Replica) now() (Hooks, fsm.ServerID) {
+func (r *Replica) hooksAndLeader() (Hooks, fsm.ServerID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.hooks, r.leader
@@ -81,7 +81,7 @@ func (r *Replica) now() (Hooks, fsm.ServerID) {
 
 // Propose implements server.Proposer.
 func (r *Replica) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error) {
-	hooks, leader := r.now()
+	hooks, leader := r.hooksAndLeader()
 	if leader != r.id {
 		return nil, &server.Error{Kind: server.NotLeader, Leader: leader}
 	}
@@ -107,7 +107,7 @@ func (r *Replica) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm
 
 // Read implements server.Reader.
 func (r *Replica) Read(ctx context.Context) (*fsm.View, error) {
-	hooks, leader := r.now()
+	hooks, leader := r.hooksAndLeader()
 	if leader != r.id {
 		return nil, &server.Error{Kind: server.NotLeader, Leader: leader}
 	}
@@ -134,7 +134,7 @@ func (r *Replica) Local() (*fsm.View, time.Duration, bool) {
 
 // Leadership implements server.Leader.
 func (r *Replica) Leadership() server.Leadership {
-	_, leader := r.now()
+	_, leader := r.hooksAndLeader()
 	return server.Leadership{Term: r.log.Term(), Leading: leader == r.id, Leader: leader}
 }
 
@@ -182,7 +182,7 @@ func (r *Replica) Members() []server.RaftMember {
 
 // Serve implements server.Sessions.
 func (r *Replica) Serve(ctx context.Context, stream session.LeaderStream, hello session.Hello) error {
-	if hooks, _ := r.now(); hooks.Serve != nil {
+	if hooks, _ := r.hooksAndLeader(); hooks.Serve != nil {
 		return hooks.Serve(ctx, stream, hello)
 	}
 	for {
@@ -194,7 +194,7 @@ func (r *Replica) Serve(ctx context.Context, stream session.LeaderStream, hello 
 
 // Progress implements server.SoftState.
 func (r *Replica) Progress(id fsm.DispatcherID) (session.Progress, bool) {
-	if hooks, _ := r.now(); hooks.Progress != nil {
+	if hooks, _ := r.hooksAndLeader(); hooks.Progress != nil {
 		return hooks.Progress(id)
 	}
 	return session.Progress{}, false
@@ -202,7 +202,7 @@ func (r *Replica) Progress(id fsm.DispatcherID) (session.Progress, bool) {
 
 // Lease implements server.SoftState.
 func (r *Replica) Lease(inc fsm.Incarnation) (server.LeaseState, bool) {
-	if hooks, _ := r.now(); hooks.Lease != nil {
+	if hooks, _ := r.hooksAndLeader(); hooks.Lease != nil {
 		return hooks.Lease(inc)
 	}
 	return server.LeaseState{}, false

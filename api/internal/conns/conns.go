@@ -1,5 +1,5 @@
-// Package conns keeps one gRPC connection an address and tells a server that cannot be reached from one that was asked.
-// That difference decides whether a request can have been carried out, so the callers never leave it to guesswork.
+// Package conns pools one gRPC connection per address. It lets callers distinguish a failed connection from a failed call,
+// which determines whether a request may have been applied.
 package conns
 
 import (
@@ -20,20 +20,20 @@ import (
 	"github.com/weir-project/weir/internal/identity/grpctls"
 )
 
-// MaxMessage bounds what a client accepts in one message, in bytes.
+// MaxMessage is the largest message that a client accepts, in bytes.
 const MaxMessage = 16 << 20
 
-// ErrUnreachable says that no connection stood, so that nothing was sent.
+// ErrUnreachable means that no connection was established, so nothing was sent.
 var ErrUnreachable = errors.New("no connection")
 
-// ErrClosed says that the pool was closed.
+// ErrClosed means that the pool is closed.
 var ErrClosed = errors.New("connections are closed")
 
-// Config says how to connect.
+// Config configures a Pool.
 type Config struct {
-	// Credentials secure the connections; nil: plain text.
+	// Credentials secure the connections; default: plaintext.
 	Credentials credentials.TransportCredentials
-	// Dial opens the byte stream; nil: TCP.
+	// Dial opens connections; default: TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
 
@@ -48,7 +48,7 @@ type Conn struct {
 type Pool struct {
 	config Config
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	open   map[string]*Conn
 	closed bool
 }
@@ -64,7 +64,7 @@ func New(config Config) *Pool {
 	return &Pool{config: config, open: map[string]*Conn{}}
 }
 
-// Get returns the connection to the address; it may not stand yet.
+// Get returns the connection to address, which may not be established yet.
 func (p *Pool) Get(address string) (*Conn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -83,8 +83,8 @@ func (p *Pool) Get(address string) (*Conn, error) {
 	return p.open[address], nil
 }
 
-// The keepalive finds a peer that is gone without a word, the connection back-off one that is back. gRPC repeats nothing
-// by itself: only the callers know what may be sent twice.
+// options enables keepalives to detect dead peers, and a short reconnect backoff to find restarted ones. gRPC retries are
+// disabled because only callers know which requests are safe to resend.
 func (c *connector) options() []grpc.DialOption {
 	return []grpc.DialOption{
 		grpc.WithTransportCredentials(c),
@@ -101,8 +101,9 @@ func (c *connector) options() []grpc.DialOption {
 	}
 }
 
-// Ready waits until the connection stands. A connection that has just failed is not waited for, only tried again in the
-// background: the caller has other servers. The error wraps ErrUnreachable, and an *identity.Error if TLS failed.
+// Ready waits until the connection is established. If the last connection attempt failed, Ready fails fast so that the
+// caller can try another server, and gRPC reconnects in the background. The error wraps ErrUnreachable, and an
+// *identity.Error if TLS failed.
 func Ready(ctx context.Context, cc *Conn) error {
 	for {
 		state := cc.GetState()
@@ -133,7 +134,7 @@ func (p *Pool) Close() {
 	defer p.mu.Unlock()
 	p.closed = true
 	for _, cc := range p.open {
-		_ = cc.Close() // it fails only when closed before
+		_ = cc.Close() // fails only if already closed
 	}
 	clear(p.open)
 }

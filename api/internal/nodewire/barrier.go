@@ -8,15 +8,14 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// answerRow pairs the two spellings of how a report about an event counts.
-type answerRow struct {
+// answerMapping pairs the result of a barrier report with its wire value.
+type answerMapping struct {
 	reason fsm.Reason
 	wire   weirv1.ReportAnswer
 }
 
-// answerRows is the table of those answers.
-func answerRows() []answerRow {
-	return []answerRow{
+func answerMappings() []answerMapping {
+	return []answerMapping{
 		{fsm.ReportCounted, weirv1.ReportAnswer_REPORT_ANSWER_COUNTED},
 		{fsm.ReportInert, weirv1.ReportAnswer_REPORT_ANSWER_INERT},
 		{fsm.ReportStale, weirv1.ReportAnswer_REPORT_ANSWER_STALE},
@@ -33,30 +32,30 @@ func answerRows() []answerRow {
 }
 
 func fromAnswer(r fsm.Reason) (weirv1.ReportAnswer, error) {
-	for _, row := range answerRows() {
+	for _, row := range answerMappings() {
 		if row.reason == r {
 			return row.wire, nil
 		}
 	}
-	return 0, fmt.Errorf("%s is no answer to a report about an event", r)
+	return 0, fmt.Errorf("%s is not a valid barrier report result", r)
 }
 
 func toAnswer(a weirv1.ReportAnswer) (fsm.Reason, error) {
-	for _, row := range answerRows() {
+	for _, row := range answerMappings() {
 		if row.wire == a {
 			return row.reason, nil
 		}
 	}
-	return 0, fmt.Errorf("answer to a report has the unknown number %d", a)
+	return 0, fmt.Errorf("unknown barrier report result %d", a)
 }
 
 func fromBarrierAnswer(a *session.BarrierAnswer) (*weirv1.BarrierAnswer, error) {
-	answers, err := each(a.Answers, fromAnswer)
+	answers, err := tryMap(a.Answers, fromAnswer)
 	return &weirv1.BarrierAnswer{Term: a.Term, Index: a.Index, Seq: a.Seq, Answers: answers}, err
 }
 
 func toBarrierAnswer(a *weirv1.BarrierAnswer) (*session.BarrierAnswer, error) {
-	answers, err := each(a.GetAnswers(), toAnswer)
+	answers, err := tryMap(a.GetAnswers(), toAnswer)
 	return &session.BarrierAnswer{Term: a.GetTerm(), Index: a.GetIndex(), Seq: a.GetSeq(), Answers: answers}, err
 }
 
@@ -70,18 +69,18 @@ func toKey(k *weirv1.BarrierKey) (fsm.BarrierKey, error) {
 }
 
 func fromBarrierReports(b *session.BarrierReport) *weirv1.BarrierReports {
-	return &weirv1.BarrierReports{Seq: b.Seq, Reports: every(b.Reports, fromBarrierReport)}
+	return &weirv1.BarrierReports{Seq: b.Seq, Reports: mapSlice(b.Reports, fromBarrierReport)}
 }
 
 func toBarrierReports(b *weirv1.BarrierReports) (*session.BarrierReport, error) {
-	reports, err := each(b.GetReports(), toBarrierReport)
+	reports, err := tryMap(b.GetReports(), toBarrierReport)
 	return &session.BarrierReport{Seq: b.GetSeq(), Reports: reports}, err
 }
 
 func fromBarrierReport(r fsm.BarrierReport) *weirv1.BarrierReport {
 	out := &weirv1.BarrierReport{
-		Key: fromKey(r.Key), What: weirv1.BarrierSaid(r.What), Pairs: every(r.Pairs, fromPair), All: r.All, SetHash: r.SetHash,
-		Except:     every(r.Except, func(id fsm.DispatcherID) uint64 { return uint64(id) }),
+		Key: fromKey(r.Key), What: weirv1.BarrierSaid(r.What), Pairs: mapSlice(r.Pairs, fromPair), All: r.All, SetHash: r.SetHash,
+		Except:     mapSlice(r.Except, func(id fsm.DispatcherID) uint64 { return uint64(id) }),
 		Permission: r.Permission, Earlier: FromPosition(r.Earlier),
 	}
 	if r.What == fsm.SaidWaiting {
@@ -96,7 +95,7 @@ func toBarrierReport(r *weirv1.BarrierReport) (fsm.BarrierReport, error) {
 		return fsm.BarrierReport{}, err
 	}
 	if r.GetWhat() <= weirv1.BarrierSaid_BARRIER_SAID_UNSPECIFIED || r.GetWhat() > weirv1.BarrierSaid_BARRIER_SAID_UNKNOWN {
-		return fsm.BarrierReport{}, fmt.Errorf("report about an event has the unknown kind %d", r.GetWhat())
+		return fsm.BarrierReport{}, fmt.Errorf("unknown barrier report kind %d", r.GetWhat())
 	}
 	earlier, err := ToPosition(r.GetEarlier())
 	if err != nil {
@@ -104,16 +103,16 @@ func toBarrierReport(r *weirv1.BarrierReport) (fsm.BarrierReport, error) {
 	}
 	spec, err := ToSpec(r.GetSpec())
 	return fsm.BarrierReport{
-		Key: key, What: fsm.BarrierSaid(r.GetWhat()), Pairs: every(r.GetPairs(), toPair), All: r.GetAll(), SetHash: r.GetSetHash(),
-		Except:     every(r.GetExcept(), func(id uint64) fsm.DispatcherID { return fsm.DispatcherID(id) }),
+		Key: key, What: fsm.BarrierSaid(r.GetWhat()), Pairs: mapSlice(r.GetPairs(), toPair), All: r.GetAll(), SetHash: r.GetSetHash(),
+		Except:     mapSlice(r.GetExcept(), func(id uint64) fsm.DispatcherID { return fsm.DispatcherID(id) }),
 		Permission: r.GetPermission(), Earlier: earlier, Spec: spec,
 	}, err
 }
 
 func fromBarrierOrder(o fsm.BarrierOrder) *weirv1.BarrierOrder {
 	return &weirv1.BarrierOrder{
-		Key: fromKey(o.Key), Action: weirv1.BarrierAction(o.Action), Permission: o.Permission, Pairs: every(o.Pairs, fromPair),
-		All: o.All, SetHash: o.SetHash, Tables: every(o.Tables, fromTableRef),
+		Key: fromKey(o.Key), Action: weirv1.BarrierAction(o.Action), Permission: o.Permission, Pairs: mapSlice(o.Pairs, fromPair),
+		All: o.All, SetHash: o.SetHash, Tables: mapSlice(o.Tables, fromTableRef),
 	}
 }
 
@@ -123,31 +122,31 @@ func toBarrierOrder(o *weirv1.BarrierOrder) (fsm.BarrierOrder, error) {
 		return fsm.BarrierOrder{}, err
 	}
 	if o.GetAction() <= weirv1.BarrierAction_BARRIER_ACTION_UNSPECIFIED || o.GetAction() > weirv1.BarrierAction_BARRIER_ACTION_PASS {
-		return fsm.BarrierOrder{}, fmt.Errorf("order about an event has the unknown action %d", o.GetAction())
+		return fsm.BarrierOrder{}, fmt.Errorf("unknown barrier order action %d", o.GetAction())
 	}
 	return fsm.BarrierOrder{
-		Key: key, Action: fsm.BarrierAction(o.GetAction()), Permission: o.GetPermission(), Pairs: every(o.GetPairs(), toPair),
-		All: o.GetAll(), SetHash: o.GetSetHash(), Tables: every(o.GetTables(), toTableRef),
+		Key: key, Action: fsm.BarrierAction(o.GetAction()), Permission: o.GetPermission(), Pairs: mapSlice(o.GetPairs(), toPair),
+		All: o.GetAll(), SetHash: o.GetSetHash(), Tables: mapSlice(o.GetTables(), toTableRef),
 	}, nil
 }
 
-// FromSpec spells what an event concerns and changes.
+// FromSpec encodes a barrier spec.
 func FromSpec(s *fsm.BarrierSpec) *weirv1.BarrierSpec {
 	return &weirv1.BarrierSpec{
-		Influence: weirv1.Influence(s.Influence), Tables: every(s.Tables, fromTableRef), Schema: s.Schema,
-		Drop: every(s.Drop, fromTableRef), Add: every(s.Add, fromTableSpec), Rename: every(s.Rename, fromRename),
+		Influence: weirv1.Influence(s.Influence), Tables: mapSlice(s.Tables, fromTableRef), Schema: s.Schema,
+		Drop: mapSlice(s.Drop, fromTableRef), Add: mapSlice(s.Add, fromTableSpec), Rename: mapSlice(s.Rename, fromRename),
 		Trigger: s.Trigger, Statement: s.Statement,
 	}
 }
 
-// ToSpec reads what an event concerns and changes; a missing one is empty.
+// ToSpec decodes a barrier spec; nil yields the zero spec.
 func ToSpec(s *weirv1.BarrierSpec) (fsm.BarrierSpec, error) {
 	if s.GetInfluence() < 0 || s.GetInfluence() > weirv1.Influence_INFLUENCE_ALL {
-		return fsm.BarrierSpec{}, fmt.Errorf("event has the unknown influence %d", s.GetInfluence())
+		return fsm.BarrierSpec{}, fmt.Errorf("unknown barrier influence %d", s.GetInfluence())
 	}
 	return fsm.BarrierSpec{
-		Influence: fsm.Influence(s.GetInfluence()), Tables: every(s.GetTables(), toTableRef), Schema: s.GetSchema(),
-		Drop: every(s.GetDrop(), toTableRef), Add: ToTableSpecs(s.GetAdd()), Rename: every(s.GetRename(), toRename),
+		Influence: fsm.Influence(s.GetInfluence()), Tables: mapSlice(s.GetTables(), toTableRef), Schema: s.GetSchema(),
+		Drop: mapSlice(s.GetDrop(), toTableRef), Add: ToTableSpecs(s.GetAdd()), Rename: mapSlice(s.GetRename(), toRename),
 		Trigger: s.GetTrigger(), Statement: s.GetStatement(),
 	}, nil
 }
@@ -169,14 +168,14 @@ func toRename(r *weirv1.TableRename) fsm.TableRename {
 }
 
 func fromTableSpec(t fsm.TableSpec) *weirv1.TableSpec {
-	return &weirv1.TableSpec{Schema: t.Schema, Name: t.Name, SplitKeys: every(t.SplitKeys, func(k string) []byte { return []byte(k) })}
+	return &weirv1.TableSpec{Schema: t.Schema, Name: t.Name, SplitKeys: mapSlice(t.SplitKeys, func(k string) []byte { return []byte(k) })}
 }
 
-// ToTableSpecs reads the tables that are asked for.
+// ToTableSpecs decodes table specs.
 func ToTableSpecs(tables []*weirv1.TableSpec) []fsm.TableSpec {
-	return every(tables, func(t *weirv1.TableSpec) fsm.TableSpec {
+	return mapSlice(tables, func(t *weirv1.TableSpec) fsm.TableSpec {
 		return fsm.TableSpec{
-			Schema: t.GetSchema(), Name: t.GetName(), SplitKeys: every(t.GetSplitKeys(), func(k []byte) string { return string(k) }),
+			Schema: t.GetSchema(), Name: t.GetName(), SplitKeys: mapSlice(t.GetSplitKeys(), func(k []byte) string { return string(k) }),
 		}
 	})
 }

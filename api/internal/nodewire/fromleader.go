@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// FromLeader spells a message of the leader.
+// FromLeader encodes a message sent by the leader.
 func FromLeader(m session.FromLeader) (*weirv1.SessionResponse, error) {
 	switch {
 	case m.Ack != nil:
@@ -17,13 +17,13 @@ func FromLeader(m session.FromLeader) (*weirv1.SessionResponse, error) {
 		return &weirv1.SessionResponse{Message: &weirv1.SessionResponse_Ack{Ack: a}}, nil
 	case m.Orders != nil:
 		o := &weirv1.Orders{
-			Term: m.Orders.Term, Index: m.Orders.Index, Orders: every(m.Orders.Orders, fromOrder), More: m.Orders.More,
-			Barriers: every(m.Orders.Barriers, fromBarrierOrder),
+			Term: m.Orders.Term, Index: m.Orders.Index, Orders: mapSlice(m.Orders.Orders, fromOrder), More: m.Orders.More,
+			Barriers: mapSlice(m.Orders.Barriers, fromBarrierOrder),
 		}
 		return &weirv1.SessionResponse{Message: &weirv1.SessionResponse_Orders{Orders: o}}, nil
 	case m.ReportAck != nil:
 		r := &weirv1.ReportAck{
-			Term: m.ReportAck.Term, Index: m.ReportAck.Index, Pairs: every(m.ReportAck.Pairs, fromReported),
+			Term: m.ReportAck.Term, Index: m.ReportAck.Index, Pairs: mapSlice(m.ReportAck.Pairs, fromReported),
 		}
 		return &weirv1.SessionResponse{Message: &weirv1.SessionResponse_ReportAck{ReportAck: r}}, nil
 	case m.Barrier != nil:
@@ -45,7 +45,7 @@ func FromLeader(m session.FromLeader) (*weirv1.SessionResponse, error) {
 	}
 }
 
-// ToLeader reads a message of the leader.
+// ToLeader decodes a message sent by the leader.
 func ToLeader(m *weirv1.SessionResponse) (session.FromLeader, error) {
 	switch x := m.GetMessage().(type) {
 	case *weirv1.SessionResponse_Ack:
@@ -56,7 +56,7 @@ func ToLeader(m *weirv1.SessionResponse) (session.FromLeader, error) {
 		orders, err := toOrders(x.Orders)
 		return session.FromLeader{Orders: orders}, err
 	case *weirv1.SessionResponse_ReportAck:
-		pairs, err := each(x.ReportAck.GetPairs(), toReported)
+		pairs, err := tryMap(x.ReportAck.GetPairs(), toReported)
 		return session.FromLeader{ReportAck: &session.ReportAck{
 			Term: x.ReportAck.GetTerm(), Index: x.ReportAck.GetIndex(), Pairs: pairs,
 		}}, err
@@ -83,11 +83,11 @@ func ToLeader(m *weirv1.SessionResponse) (session.FromLeader, error) {
 }
 
 func toOrders(o *weirv1.Orders) (*session.Orders, error) {
-	orders, err := each(o.GetOrders(), toOrder)
+	orders, err := tryMap(o.GetOrders(), toOrder)
 	if err != nil {
 		return nil, err
 	}
-	barriers, err := each(o.GetBarriers(), toBarrierOrder)
+	barriers, err := tryMap(o.GetBarriers(), toBarrierOrder)
 	return &session.Orders{
 		Term: o.GetTerm(), Index: o.GetIndex(), Orders: orders, Barriers: barriers, More: o.GetMore(),
 	}, err
@@ -122,10 +122,10 @@ func toOrder(o *weirv1.Order) (fsm.Order, error) {
 	case weirv1.OrderKind_ORDER_KIND_UNSPECIFIED:
 		fallthrough
 	default:
-		return out, fmt.Errorf("order has the unknown kind %d", o.GetKind())
+		return out, fmt.Errorf("unknown order kind %d", o.GetKind())
 	}
 	if o.GetWork() == nil {
-		return out, fmt.Errorf("start of dispatcher %d says nothing about its work", o.GetDispatcher())
+		return out, fmt.Errorf("start order for dispatcher %d has no work field", o.GetDispatcher())
 	}
 	start, err := ToPosition(o.GetWork().GetStart())
 	after, afterErr := ToPosition(o.GetWork().GetSyncPointAfter())

@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// FromNode spells a message of a node.
+// FromNode encodes a message sent by a node.
 func FromNode(m session.FromNode) (*weirv1.SessionRequest, error) {
 	switch {
 	case m.Hello != nil:
@@ -16,20 +16,20 @@ func FromNode(m session.FromNode) (*weirv1.SessionRequest, error) {
 	case m.Heartbeat != nil:
 		return &weirv1.SessionRequest{Message: &weirv1.SessionRequest_Heartbeat{Heartbeat: fromHeartbeat(m.Heartbeat)}}, nil
 	case m.Report != nil:
-		r := &weirv1.Report{Reports: every(m.Report.Reports, fromReport)}
+		r := &weirv1.Report{Reports: mapSlice(m.Report.Reports, fromReport)}
 		return &weirv1.SessionRequest{Message: &weirv1.SessionRequest_Report{Report: r}}, nil
 	case m.Barrier != nil:
 		b := fromBarrierReports(m.Barrier)
 		return &weirv1.SessionRequest{Message: &weirv1.SessionRequest_BarrierReports{BarrierReports: b}}, nil
 	case m.List != nil:
-		l := &weirv1.PairList{Pairs: every(m.List.Pairs, fromPair)}
+		l := &weirv1.PairList{Pairs: mapSlice(m.List.Pairs, fromPair)}
 		return &weirv1.SessionRequest{Message: &weirv1.SessionRequest_List{List: l}}, nil
 	default:
 		return nil, errEmpty
 	}
 }
 
-// ToNode reads a message of a node.
+// ToNode decodes a message sent by a node.
 func ToNode(m *weirv1.SessionRequest) (session.FromNode, error) {
 	switch x := m.GetMessage().(type) {
 	case *weirv1.SessionRequest_Hello:
@@ -38,13 +38,13 @@ func ToNode(m *weirv1.SessionRequest) (session.FromNode, error) {
 		h, err := toHeartbeat(x.Heartbeat)
 		return session.FromNode{Heartbeat: h}, err
 	case *weirv1.SessionRequest_Report:
-		reports, err := each(x.Report.GetReports(), toReport)
+		reports, err := tryMap(x.Report.GetReports(), toReport)
 		return session.FromNode{Report: &session.Report{Reports: reports}}, err
 	case *weirv1.SessionRequest_BarrierReports:
 		reports, err := toBarrierReports(x.BarrierReports)
 		return session.FromNode{Barrier: reports}, err
 	case *weirv1.SessionRequest_List:
-		return session.FromNode{List: &session.List{Pairs: every(x.List.GetPairs(), toPair)}}, nil
+		return session.FromNode{List: &session.List{Pairs: mapSlice(x.List.GetPairs(), toPair)}}, nil
 	default:
 		return session.FromNode{}, errEmpty
 	}
@@ -71,8 +71,8 @@ func fromHeartbeat(h *session.Heartbeat) *weirv1.Heartbeat {
 	return &weirv1.Heartbeat{
 		Seq: h.Seq, GateOpen: h.GateOpen, GateReason: h.GateReason, NewestAck: h.NewestAck, OrdersTerm: h.OrdersTerm,
 		OrdersIndex: h.OrdersIndex, SetHash: h.SetHash, Dispatchers: h.Dispatchers,
-		HighestGeneration: uint64(h.HighestGeneration), Progress: every(h.Progress, FromProgress),
-		Crews: every(h.Crews, fromCrew),
+		HighestGeneration: uint64(h.HighestGeneration), Progress: mapSlice(h.Progress, FromProgress),
+		Crews: mapSlice(h.Crews, fromCrew),
 	}
 }
 
@@ -86,11 +86,11 @@ func toCrew(c *weirv1.Crew) (session.Crew, error) {
 }
 
 func toHeartbeat(h *weirv1.Heartbeat) (*session.Heartbeat, error) {
-	progress, err := each(h.GetProgress(), toProgress)
+	progress, err := tryMap(h.GetProgress(), toProgress)
 	if err != nil {
 		return nil, err
 	}
-	crews, err := each(h.GetCrews(), toCrew)
+	crews, err := tryMap(h.GetCrews(), toCrew)
 	return &session.Heartbeat{
 		Seq: h.GetSeq(), GateOpen: h.GetGateOpen(), GateReason: h.GetGateReason(), NewestAck: h.GetNewestAck(),
 		OrdersTerm: h.GetOrdersTerm(), OrdersIndex: h.GetOrdersIndex(), SetHash: h.GetSetHash(),
@@ -119,7 +119,7 @@ func toReport(r *weirv1.PlacementReport) (fsm.PlacementReport, error) {
 
 func toReportKind(k weirv1.ReportKind) (fsm.ReportKind, error) {
 	if k <= weirv1.ReportKind_REPORT_KIND_UNSPECIFIED || k > weirv1.ReportKind_REPORT_KIND_START_FAILED {
-		return 0, fmt.Errorf("report has the unknown kind %d", k)
+		return 0, fmt.Errorf("unknown report kind %d", k)
 	}
 	return fsm.ReportKind(k), nil
 }

@@ -17,8 +17,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden file anew")
 
-// TestGoldenMessages holds the bytes of every message of a session: nodes and servers of different versions talk, so a
-// field keeps its number and its meaning.
+// TestGoldenMessages pins the encoding of every session message. Nodes and servers of different versions interoperate, so
+// field numbers and meanings must not change.
 func TestGoldenMessages(t *testing.T) {
 	var out strings.Builder
 	line := func(name string, m proto.Message, err error) {

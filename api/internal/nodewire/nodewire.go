@@ -1,5 +1,5 @@
-// Package nodewire turns the messages of a node session into weir.v1 and back. It knows both spellings and decides
-// nothing: a message that makes no sense is refused as a whole.
+// Package nodewire converts node session messages to and from weir.v1 protobufs. It contains no protocol logic. One invalid
+// field fails the whole message.
 package nodewire
 
 import (
@@ -12,26 +12,26 @@ import (
 	"github.com/weir-project/weir/internal/position"
 )
 
-// errEmpty says that no field of a oneof is set, or one that this version does not know.
-var errEmpty = errors.New("message has no content that this version knows")
+// errEmpty means that a oneof is unset, or holds a field unknown to this version.
+var errEmpty = errors.New("message is empty or of an unknown type")
 
-// FromPosition spells a position.
+// FromPosition encodes a position.
 func FromPosition(p fsm.Position) *weirv1.Position { return position.Encode(p) }
 
-// ToPosition reads a position; a missing one is before everything, and a bare ts after everything at the ts.
+// ToPosition decodes a position. Nil sorts before all positions, and a ts without a stage after everything at that ts.
 func ToPosition(p *weirv1.Position) (fsm.Position, error) { return position.Decode(p) }
 
-// FromSpan spells a span.
+// FromSpan encodes a span.
 func FromSpan(s fsm.Span) *weirv1.Span {
 	return &weirv1.Span{Start: []byte(s.Start), End: []byte(s.End)}
 }
 
-// ToSpan reads a span.
+// ToSpan decodes a span.
 func ToSpan(s *weirv1.Span) fsm.Span {
 	return fsm.Span{Start: string(s.GetStart()), End: string(s.GetEnd())}
 }
 
-// FromStopped spells a placement and how far it came.
+// FromStopped encodes a placement and its position.
 func FromStopped(p fsm.PlacementPosition) *weirv1.PlacementPosition {
 	out := &weirv1.PlacementPosition{Dispatcher: uint64(p.Dispatcher), Epoch: uint64(p.Epoch)}
 	if p.HasPosition {
@@ -40,7 +40,7 @@ func FromStopped(p fsm.PlacementPosition) *weirv1.PlacementPosition {
 	return out
 }
 
-// ToStopped reads a placement and how far it came.
+// ToStopped decodes a placement and its position.
 func ToStopped(p *weirv1.PlacementPosition) (fsm.PlacementPosition, error) {
 	at, err := ToPosition(p.GetPosition())
 	return fsm.PlacementPosition{
@@ -49,7 +49,7 @@ func ToStopped(p *weirv1.PlacementPosition) (fsm.PlacementPosition, error) {
 	}, err
 }
 
-// FromProgress spells a dispatcher's progress.
+// FromProgress encodes a dispatcher's progress.
 func FromProgress(p session.Progress) *weirv1.Progress {
 	return &weirv1.Progress{
 		Dispatcher: uint64(p.Dispatcher), Epoch: uint64(p.Epoch), Position: FromPosition(p.Position), LagMs: p.LagMS,
@@ -67,14 +67,14 @@ func toProgress(p *weirv1.Progress) (session.Progress, error) {
 	}, err
 }
 
-// each turns every element, or stops at the first that makes no sense.
-func each[A, B any](in []A, turn func(A) (B, error)) ([]B, error) {
+// tryMap is mapSlice for a conversion that can fail. It stops at the first error.
+func tryMap[A, B any](in []A, convert func(A) (B, error)) ([]B, error) {
 	if len(in) == 0 {
 		return nil, nil
 	}
 	out := make([]B, len(in))
 	for i := range in {
-		v, err := turn(in[i])
+		v, err := convert(in[i])
 		if err != nil {
 			return nil, fmt.Errorf("element %d: %w", i, err)
 		}
@@ -83,14 +83,14 @@ func each[A, B any](in []A, turn func(A) (B, error)) ([]B, error) {
 	return out, nil
 }
 
-// every turns every element.
-func every[A, B any](in []A, turn func(A) B) []B {
+// mapSlice converts every element. It returns nil for an empty slice.
+func mapSlice[A, B any](in []A, convert func(A) B) []B {
 	if len(in) == 0 {
 		return nil
 	}
 	out := make([]B, len(in))
 	for i := range in {
-		out[i] = turn(in[i])
+		out[i] = convert(in[i])
 	}
 	return out
 }

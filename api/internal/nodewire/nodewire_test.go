@@ -74,7 +74,7 @@ func fromLeaderMessages() map[string]session.FromLeader {
 		ChangefeedID: 5, Trigger: true, SyncPointEvery: 6,
 	}
 	var answers []fsm.Reason
-	for _, row := range answerRows() {
+	for _, row := range answerMappings() {
 		answers = append(answers, row.reason)
 	}
 	return map[string]session.FromLeader{
@@ -100,7 +100,7 @@ func fromLeaderMessages() map[string]session.FromLeader {
 	}
 }
 
-// onWire takes a message through its bytes.
+// onWire marshals and unmarshals a message.
 func onWire[M proto.Message](t *testing.T, in, out M) M {
 	t.Helper()
 	b, err := proto.Marshal(in)
@@ -167,7 +167,7 @@ func TestMessagesThatMakeNoSenseAreRefused(t *testing.T) {
 			_, err := ToNode(&weirv1.SessionRequest{Message: &weirv1.SessionRequest_Report{Report: &weirv1.Report{
 				Reports: []*weirv1.PlacementReport{{What: weirv1.ReportKind_REPORT_KIND_RUNNING}, {What: what}},
 			}}})
-			require.ErrorContains(t, err, "element 1: report has the unknown kind")
+			require.ErrorContains(t, err, "element 1: unknown report kind")
 		})
 	}
 	for name, order := range map[string]*weirv1.Order{

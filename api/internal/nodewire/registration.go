@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// FromRegistration spells a registration.
+// FromRegistration encodes a registration.
 func FromRegistration(r session.Registration) *weirv1.RegisterRequest {
 	return &weirv1.RegisterRequest{
 		Cluster: r.Cluster, Node: string(r.Node), Address: r.Address, LeaseMs: r.LeaseMS, ClockClass: uint32(r.ClockClass),
@@ -18,7 +18,7 @@ func FromRegistration(r session.Registration) *weirv1.RegisterRequest {
 	}
 }
 
-// ToRegisterNode reads the command of a registration.
+// ToRegisterNode converts a Register request to its command.
 func ToRegisterNode(r *weirv1.RegisterRequest) (*fsm.RegisterNode, error) {
 	if r.GetClockClass() > math.MaxUint8 {
 		return nil, fmt.Errorf("clock class %d is not known", r.GetClockClass())
@@ -30,7 +30,7 @@ func ToRegisterNode(r *weirv1.RegisterRequest) (*fsm.RegisterNode, error) {
 	}, nil
 }
 
-// ToRegistered reads the answer to a registration.
+// ToRegistered decodes a Register response.
 func ToRegistered(r *weirv1.RegisterResponse) session.Registered {
 	return session.Registered{
 		Cluster: r.GetCluster(), Incarnation: fsm.Incarnation(r.GetIncarnation()), LeaseMS: r.GetLeaseMs(),
@@ -38,14 +38,14 @@ func ToRegistered(r *weirv1.RegisterResponse) session.Registered {
 	}
 }
 
-// FromGoodbye spells a goodbye.
+// FromGoodbye builds a Goodbye request.
 func FromGoodbye(node fsm.NodeName, inc fsm.Incarnation, stopped []fsm.PlacementPosition) *weirv1.GoodbyeRequest {
-	return &weirv1.GoodbyeRequest{Node: string(node), Incarnation: uint64(inc), Stopped: every(stopped, FromStopped)}
+	return &weirv1.GoodbyeRequest{Node: string(node), Incarnation: uint64(inc), Stopped: mapSlice(stopped, FromStopped)}
 }
 
-// ToGoodbye reads the command of a goodbye.
+// ToGoodbye converts a Goodbye request to its command.
 func ToGoodbye(r *weirv1.GoodbyeRequest) (*fsm.Goodbye, error) {
-	stopped, err := each(r.GetStopped(), ToStopped)
+	stopped, err := tryMap(r.GetStopped(), ToStopped)
 	return &fsm.Goodbye{
 		Node: fsm.NodeName(r.GetNode()), Incarnation: fsm.Incarnation(r.GetIncarnation()), Stopped: stopped,
 	}, err

@@ -1,33 +1,33 @@
-// Package outcome names what the two ends of the API must spell alike: classes of outcomes, reason codes of the API's
-// own, names of facts and of metadata. It knows neither gRPC nor the state machine.
+// Package outcome defines the constants that the API's client and server share: outcome classes, API-level reason codes,
+// fact names and metadata keys. It depends on neither gRPC nor the state machine.
 package outcome
 
 // Domain is the domain of every ErrorInfo.
 const Domain = "weir"
 
-// Class says what became of a request that was not carried out as asked.
+// Class is the outcome of an unsuccessful request.
 type Class uint8
 
-// The classes.
+// Outcome classes.
 const (
-	// Rejected: the state machine, or a read, said no. It stands; trying again as it is gives the same.
+	// Rejected means that the state machine or a read rejected the request. An identical retry gets the same result.
 	Rejected Class = iota + 1
-	// NotProposed: nothing was carried out and nothing will be. It may be sent again, anywhere.
+	// NotProposed means that the request was not applied and never will be. It can be retried at any server.
 	NotProposed
-	// Unknown: it may have been carried out, or still be. Send it again with the same request id only.
+	// Unknown means that the request may have been applied, or may still be. Retry only with the same request id.
 	Unknown
-	// Invalid: the request makes no sense as written.
+	// Invalid means that the request is malformed.
 	Invalid
-	// Fault: the server or the client is broken or misused.
+	// Fault means an internal error or misuse, in the server or the client.
 	Fault
 )
 
-// names returns the word of each class.
+// names returns the wire names, indexed by class.
 func names() []string {
 	return []string{Rejected: "rejected", NotProposed: "not_proposed", Unknown: "unknown", Invalid: "invalid", Fault: "fault"}
 }
 
-// String is the word that travels as the fact [FactClass].
+// String returns the wire name of the class, which is sent as [FactClass].
 func (c Class) String() string {
 	if all := names(); int(c) < len(all) && c != 0 {
 		return all[c]
@@ -35,7 +35,7 @@ func (c Class) String() string {
 	return "unset"
 }
 
-// ParseClass reads what String gives.
+// ParseClass is the inverse of [Class.String].
 func ParseClass(word string) (Class, bool) {
 	for c, name := range names() {
 		if c != 0 && name == word {
@@ -45,7 +45,7 @@ func ParseClass(word string) (Class, bool) {
 	return 0, false
 }
 
-// Reasons of the API itself; those of verdicts come from the state machine. Codes are never changed or used again.
+// API-level reason codes. The state machine defines those of verdicts. Codes are never changed or reused.
 const (
 	ReasonNotLeader         = "NOT_LEADER"
 	ReasonNoLeader          = "NO_LEADER"
@@ -66,7 +66,7 @@ const (
 	ReasonIndexTooOld       = "INDEX_TOO_OLD"
 	ReasonIndexNotYet       = "INDEX_NOT_YET"
 	ReasonUnknownRequest    = "UNKNOWN_REQUEST"
-	ReasonUnreachable       = "UNREACHABLE" // made by the client: no server answered
+	ReasonUnreachable       = "UNREACHABLE" // set by the client when no server responded
 	ReasonPermissionDenied  = "PERMISSION_DENIED"
 	ReasonQuorumAtRisk      = "QUORUM_AT_RISK"
 	ReasonTransferFailed    = "TRANSFER_FAILED"
@@ -78,7 +78,7 @@ const (
 const (
 	FactClass         = "class"
 	FactLogTime       = "log_time_ms"
-	FactServer        = "server" // that answered
+	FactServer        = "server" // the responding server
 	FactLeader        = "leader"
 	FactLeaderAddress = "leader_address"
 	FactMember        = "member"
@@ -107,7 +107,7 @@ const (
 	FactPermission    = "permission"
 )
 
-// Metadata of calls.
+// gRPC metadata keys and values.
 const (
 	// MetaForwarded names the server that forwarded a call; a call that carries it is not forwarded again.
 	MetaForwarded = "weir-forwarded"
