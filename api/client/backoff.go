@@ -10,22 +10,21 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// backoff waits longer from round to round, each time a random part of it, so that clients that lost the same leader do
-// not come back together.
+// backoff is exponential backoff with jitter, so that clients that lost the same leader do not retry in lockstep.
 type backoff struct {
-	limit  *retryLimit
-	timers clock.Timers
-	now    time.Duration
-	most   time.Duration
+	limit    *retryLimit
+	timers   clock.Timers
+	delay    time.Duration
+	maxDelay time.Duration
 }
 
 func (c *Client) backoff() *backoff {
-	return &backoff{limit: c.retries, timers: c.config.Timers, now: c.config.BackoffMin, most: c.config.BackoffMax}
+	return &backoff{limit: c.retries, timers: c.config.Timers, delay: c.config.BackoffMin, maxDelay: c.config.BackoffMax}
 }
 
 func (b *backoff) wait(ctx context.Context) error {
-	d := b.now/2 + jitter(b.now/2)
-	b.now = min(2*b.now, b.most)
+	d := b.delay/2 + jitter(b.delay/2)
+	b.delay = min(2*b.delay, b.maxDelay)
 	select {
 	case b.limit.slots <- struct{}{}:
 		defer func() { <-b.limit.slots }()

@@ -12,8 +12,8 @@ import (
 // Backup writes a backup of the replicated state to w. Config.Call bounds the search for a server; the transfer is bounded by
 // the context alone. After an error, w may hold part of a backup. An error of w is returned as it is.
 func (c *Client) Backup(ctx context.Context, w io.Writer, read *weirv1.ReadOptions) error {
-	var written error
-	search, cancel := c.bounded(ctx)
+	var transferErr error
+	search, cancel := c.withCallTimeout(ctx)
 	defer cancel()
 	e := c.findServer(search, func(address string) *Error {
 		try, cancel := context.WithTimeout(search, c.config.Try)
@@ -25,9 +25,9 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, read *weirv1.ReadOptio
 		if err != nil {
 			return unreachable(address, err)
 		}
-		transfer, end := context.WithCancel(ctx)
-		defer end()
-		detach := context.AfterFunc(try, end)
+		transfer, cancelStream := context.WithCancel(ctx)
+		defer cancelStream()
+		detach := context.AfterFunc(try, cancelStream)
 		stream, err := weirv1.NewBackupsClient(cc).CreateBackup(transfer, &weirv1.CreateBackupRequest{Read: read})
 		if err != nil {
 			return decode(err, address, false)
@@ -37,16 +37,16 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, read *weirv1.ReadOptio
 			return decode(err, address, false)
 		}
 		// From here on w holds data, so no other server can take over.
-		for detach(); err == nil && written == nil; chunk, err = stream.Recv() {
-			_, written = w.Write(chunk.GetData())
+		for detach(); err == nil && transferErr == nil; chunk, err = stream.Recv() {
+			_, transferErr = w.Write(chunk.GetData())
 		}
-		if written == nil && !errors.Is(err, io.EOF) {
-			written = decode(err, address, false)
+		if transferErr == nil && !errors.Is(err, io.EOF) {
+			transferErr = decode(err, address, false)
 		}
 		return nil
 	})
 	if e != nil {
 		return e
 	}
-	return written
+	return transferErr
 }

@@ -14,11 +14,11 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// caller brings the generated clients' calls to whichever server can answer.
+// caller is the grpc.ClientConnInterface behind the generated clients. It adds server selection and retries.
 type caller struct{ client *Client }
 
-// errNoStream: streams are opened by NodeDialer.
-var errNoStream = errors.New("this connection carries single calls only")
+// errNoStream is returned by NewStream. NodeDialer and Backup open their streams directly.
+var errNoStream = errors.New("this connection supports only unary calls")
 
 // NewStream implements grpc.ClientConnInterface.
 func (caller) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
@@ -28,15 +28,15 @@ func (caller) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallO
 // Invoke implements grpc.ClientConnInterface.
 func (c caller) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
 	req, isMessage := args.(proto.Message)
-	resp, answerIs := reply.(proto.Message)
-	if !isMessage || !answerIs {
-		return &Error{Class: Fault, Reason: outcome.ReasonInternal, Message: fmt.Sprintf("%T is no message", args)}
+	resp, replyIsMessage := reply.(proto.Message)
+	if !isMessage || !replyIsMessage {
+		return &Error{Class: Fault, Reason: outcome.ReasonInternal, Message: fmt.Sprintf("%T is not a protobuf message", args)}
 	}
-	ctx, cancel := c.client.bounded(ctx)
+	ctx, cancel := c.client.withCallTimeout(ctx)
 	defer cancel()
-	k := &call{client: c.client, method: method, req: req, resp: resp, try: c.client.config.Try}
+	k := &call{client: c.client, method: method, req: req, resp: resp, attemptTimeout: c.client.config.Try}
 	if w, waits := req.(*weirv1.WaitOperatorRequest); waits {
-		k.try += time.Duration(w.GetWaitMs()) * time.Millisecond
+		k.attemptTimeout += time.Duration(w.GetWaitMs()) * time.Millisecond
 	}
 	if e := k.run(ctx); e != nil {
 		return e
@@ -44,25 +44,26 @@ func (c caller) Invoke(ctx context.Context, method string, args, reply any, _ ..
 	return nil
 }
 
-func (c *Client) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+func (c *Client) withCallTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return context.WithCancel(ctx)
 	}
 	return context.WithTimeout(ctx, c.config.Call)
 }
 
-// call is one request on its way through as many tries as it takes.
+// call holds the state of one request across its attempts.
 type call struct {
-	client    *Client
-	method    string
-	req, resp proto.Message
-	try       time.Duration
+	client         *Client
+	method         string
+	req, resp      proto.Message
+	attemptTimeout time.Duration
 
-	header  *weirv1.RequestHeader // nil: a read
+	header  *weirv1.RequestHeader // nil for a read
 	ownTime bool                  // this call chose the header's timestamp
-	// maybe: a try may have been carried out, so that nothing but a verdict on the request id tells.
-	maybe bool
-	last  *Error
+	// maybeApplied is set once an attempt has an unknown outcome. From then on only a verdict for the request id is
+	// conclusive.
+	maybeApplied bool
+	lastErr      *Error
 }
 
 // maxRestamps spans several ticks with the default backoff.
@@ -76,7 +77,7 @@ func (k *call) run(ctx context.Context) *Error {
 	find, wait := k.client.finder.search(), k.client.backoff()
 	for restamps := 0; ; {
 		if ctx.Err() != nil {
-			return k.giveUp(ctx)
+			return k.contextError(ctx)
 		}
 		address, ok := find.next()
 		if !ok {
@@ -85,9 +86,9 @@ func (k *call) run(ctx context.Context) *Error {
 			}
 			continue
 		}
-		e := k.ask(ctx, address)
+		e := k.attempt(ctx, address)
 		if e == nil {
-			k.client.answered(address)
+			k.client.recordSuccess(address)
 			return nil
 		}
 		if outOfWindow(e.Reason) && k.mayRestamp() && restamps < maxRestamps {
@@ -101,7 +102,7 @@ func (k *call) run(ctx context.Context) *Error {
 		if e.Reason == outcome.ReasonGenerationTooOld { // the next call may find a server of the restored cluster
 			k.client.finder.failed(address)
 		}
-		if decided := k.weigh(e); decided != nil {
+		if decided := k.finalError(e); decided != nil {
 			return decided
 		}
 		find.failed(address, e)
@@ -110,19 +111,19 @@ func (k *call) run(ctx context.Context) *Error {
 
 // nextRound backs off after every server has been tried, or returns the error that ends the call.
 func (k *call) nextRound(ctx context.Context, find *search, wait *backoff) *Error {
-	if e := tlsRejection(find.failures); e != nil && !k.maybe {
-		return k.named(e)
+	if e := tlsRejection(find.failures); e != nil && !k.maybeApplied {
+		return k.withRequestID(e)
 	}
 	if wait.wait(ctx) != nil {
-		return k.giveUp(ctx)
+		return k.contextError(ctx)
 	}
 	find.restart()
 	return nil
 }
 
-// ask sends the request to one server.
-func (k *call) ask(ctx context.Context, address string) *Error {
-	ctx, cancel := context.WithTimeout(ctx, k.try)
+// attempt sends the request to one server.
+func (k *call) attempt(ctx context.Context, address string) *Error {
+	ctx, cancel := context.WithTimeout(ctx, k.attemptTimeout)
 	defer cancel()
 	cc, err := k.client.conns.Get(address)
 	if err != nil {
@@ -133,27 +134,27 @@ func (k *call) ask(ctx context.Context, address string) *Error {
 	}
 	proto.Reset(k.resp)
 	if err := cc.Invoke(ctx, k.method, k.req, k.resp); err != nil {
-		return k.named(decode(err, address, k.header != nil))
+		return k.withRequestID(decode(err, address, k.header != nil))
 	}
-	if answer, ok := k.resp.(interface{ GetHeader() *weirv1.ResponseHeader }); ok {
-		k.client.learn(answer.GetHeader())
+	if resp, ok := k.resp.(interface{ GetHeader() *weirv1.ResponseHeader }); ok {
+		k.client.observeLogTime(resp.GetHeader())
 	}
 	return k.batchOutOfWindow()
 }
 
-// weigh returns the error if it decides the request, or nil if another server may know more.
-func (k *call) weigh(e *Error) *Error {
-	k.last = telling(k.last, e)
+// finalError records a failed attempt. It returns the error that ends the call, or nil if the call should be retried.
+func (k *call) finalError(e *Error) *Error {
+	k.lastErr = moreInformative(k.lastErr, e)
 	switch e.Class {
 	case NotProposed:
 		return nil
 	case Unknown:
-		k.maybe = k.header != nil
+		k.maybeApplied = k.header != nil
 		return nil
 	case Rejected, Invalid, Fault:
 	default:
 	}
-	if k.maybe && !settles(e) {
+	if k.maybeApplied && !isCachedVerdict(e) {
 		unknown := *e
 		unknown.Class = Unknown
 		return &unknown
@@ -161,18 +162,17 @@ func (k *call) weigh(e *Error) *Error {
 	return e
 }
 
-// telling prefers a server's response to a TLS error, and both to an unreachable server.
-func telling(last, e *Error) *Error {
+// moreInformative prefers a server's response to a TLS error, and both to an unreachable server.
+func moreInformative(last, e *Error) *Error {
 	if last != nil && (e.Reason == outcome.ReasonUnreachable || e.isTLS() && last.Reason != outcome.ReasonUnreachable) {
 		return last
 	}
 	return e
 }
 
-// settles says whether an error is a verdict that is remembered under the request id. Only such a one also decides the
-// earlier tries: for what was refused before the id was looked up, and for what may have been forgotten, they may have
-// been carried out.
-func settles(e *Error) bool {
+// isCachedVerdict reports whether e is a verdict cached under the request id, and therefore covers earlier attempts too. A
+// rejection issued before the id lookup, or after the verdict may have been evicted, says nothing about those attempts.
+func isCachedVerdict(e *Error) bool {
 	switch e.Reason {
 	case reasonTooOld, reasonTooNew, reasonFeatureLevel:
 		return false
@@ -181,29 +181,29 @@ func settles(e *Error) bool {
 	}
 }
 
-// giveUp says how things stand when the time is over.
-func (k *call) giveUp(ctx context.Context) *Error {
+// contextError returns the error of a call whose context is done.
+func (k *call) contextError(ctx context.Context) *Error {
 	cause := context.Cause(ctx)
-	if k.maybe {
-		return k.named(&Error{
-			Class: Unknown, Reason: outcome.ReasonOutcomeUnknown, Facts: k.last.Facts, Err: errors.Join(cause, k.last.Err),
-			Message: fmt.Sprintf("it is not known whether request %s was carried out (%s); send it again with the same request id to learn it",
-				k.header.GetRequestId(), k.last.Message),
+	if k.maybeApplied {
+		return k.withRequestID(&Error{
+			Class: Unknown, Reason: outcome.ReasonOutcomeUnknown, Facts: k.lastErr.Facts, Err: errors.Join(cause, k.lastErr.Err),
+			Message: fmt.Sprintf("the outcome of request %s is unknown (%s); retry with the same request id to get the result",
+				k.header.GetRequestId(), k.lastErr.Message),
 		})
 	}
-	if k.last == nil {
-		return k.named(&Error{
+	if k.lastErr == nil {
+		return k.withRequestID(&Error{
 			Class: NotProposed, Reason: outcome.ReasonUnreachable, Facts: map[string]string{}, Err: cause,
-			Message: "the time was over before a server was asked",
+			Message: "the deadline passed before a server was tried",
 		})
 	}
-	last := *k.last
-	last.Err = errors.Join(cause, k.last.Err)
+	last := *k.lastErr
+	last.Err = errors.Join(cause, k.lastErr.Err)
 	return &last
 }
 
-// named adds the request's name to an error.
-func (k *call) named(e *Error) *Error {
+// withRequestID adds the request's id and timestamp to e, so that the caller can retry.
+func (k *call) withRequestID(e *Error) *Error {
 	if k.header != nil {
 		e.RequestID, e.RequestTimeMS = k.header.GetRequestId(), k.header.GetRequestTimeMs()
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// CreateChangefeed starts a replication job. The header may be left out.
+// CreateChangefeed starts a replication job. The header is optional.
 func (c *Client) CreateChangefeed(
 	ctx context.Context, req *weirv1.CreateChangefeedRequest,
 ) (*weirv1.CreateChangefeedResponse, error) {
@@ -44,18 +44,18 @@ func (c *Client) ResumeChangefeed(ctx context.Context, name string) (*weirv1.Res
 	return resp.GetHeader(), err
 }
 
-// RemoveChangefeed drops everything of a changefeed.
+// RemoveChangefeed starts the removal of a changefeed.
 func (c *Client) RemoveChangefeed(ctx context.Context, name string) (*weirv1.ResponseHeader, error) {
 	resp, err := c.changefeeds.RemoveChangefeed(ctx, &weirv1.RemoveChangefeedRequest{Name: name})
 	return resp.GetHeader(), err
 }
 
-// AddTables adds tables to a changefeed. The header may be left out.
+// AddTables adds tables to a changefeed. The header is optional.
 func (c *Client) AddTables(ctx context.Context, req *weirv1.AddTablesRequest) (*weirv1.AddTablesResponse, error) {
 	return c.tables.AddTables(ctx, req)
 }
 
-// DropTables takes tables out of a changefeed. The header may be left out.
+// DropTables removes tables from a changefeed. The header is optional.
 func (c *Client) DropTables(ctx context.Context, req *weirv1.DropTablesRequest) (*weirv1.DropTablesResponse, error) {
 	return c.tables.DropTables(ctx, req)
 }
@@ -73,7 +73,7 @@ func (c *Client) Tables(ctx context.Context, changefeed string, read *weirv1.Rea
 	return all, nil
 }
 
-// UpdateChangefeed changes settings of a paused or failed changefeed. The header may be left out.
+// UpdateChangefeed changes settings of a paused or failed changefeed. The header is optional.
 func (c *Client) UpdateChangefeed(
 	ctx context.Context, req *weirv1.UpdateChangefeedRequest,
 ) (*weirv1.ResponseHeader, error) {
@@ -81,7 +81,7 @@ func (c *Client) UpdateChangefeed(
 	return resp.GetHeader(), err
 }
 
-// ResumeFrom is ResumeChangefeed with a position of the caller's. The header may be left out.
+// ResumeFrom is ResumeChangefeed with an explicit resume position. The header is optional.
 func (c *Client) ResumeFrom(
 	ctx context.Context, req *weirv1.ResumeChangefeedRequest,
 ) (*weirv1.ResumeChangefeedResponse, error) {

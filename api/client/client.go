@@ -18,7 +18,7 @@ import (
 	"github.com/weir-project/weir/internal/identity/grpctls"
 )
 
-// Config is what a Client is made of. Zero fields take their defaults.
+// Config configures a Client. Zero fields take their defaults.
 type Config struct {
 	// Addresses of servers, host:port; at least one.
 	Addresses []string
@@ -28,22 +28,21 @@ type Config struct {
 	Logger hclog.Logger
 	// Credentials are an alternative to TLS. With neither, connections are plaintext.
 	Credentials credentials.TransportCredentials
-	// Timers make the waits between tries; default: the system's.
+	// Timers drives the backoff between attempts; default: system timers.
 	Timers clock.Timers
-	// By names who asks, for display. With mutual TLS, servers record the certificate's name instead.
+	// By names the requester, for display. With mutual TLS, servers record the certificate's name instead.
 	By string
-	// Try is how long one server is given to answer before the next one is asked; default 1 s. It should be well under
-	// the deadline of calls.
+	// Try is the timeout of one attempt at one server; default 1 s. It should be well below the call deadline.
 	Try time.Duration
-	// OpenTry is the same for the opening of a node session; default 200 ms.
+	// OpenTry is the timeout of one attempt to open a node session; default 200 ms.
 	OpenTry time.Duration
 	// Call bounds calls whose context has no deadline; default 15 s.
 	Call time.Duration
-	// BackoffMin and BackoffMax bound the wait after a round in which no server could answer; default 25 ms and 500 ms.
+	// BackoffMin and BackoffMax bound the backoff after a round in which every server failed; default 25 ms and 500 ms.
 	BackoffMin, BackoffMax time.Duration
-	// NewID makes request ids, at most 58 bytes; default: 130 random bits.
+	// NewID generates request ids of at most 58 bytes; default: 130 random bits.
 	NewID func() string
-	// Dial opens the byte stream; default: TCP.
+	// Dial opens connections; default: TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
 
@@ -67,7 +66,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Validate says what is wrong.
+// Validate returns an error if the configuration is invalid.
 func (c *Config) Validate() error {
 	if len(c.Addresses) == 0 {
 		return errors.New("client configuration: no server address is given")
@@ -81,14 +80,14 @@ func (c *Config) Validate() error {
 		return errors.New("client configuration: set TLS or Credentials, not both")
 	}
 	if c.Try < 0 || c.OpenTry < 0 || c.Call < 0 || c.BackoffMin < 0 || c.BackoffMax < c.BackoffMin {
-		return errors.New("client configuration: a time limit is negative, or the longest back-off is below the shortest")
+		return errors.New("client configuration: a duration is negative, or BackoffMax is less than BackoffMin")
 	}
 	return nil
 }
 
 // Client calls the servers of one cluster. It is safe for concurrent use.
 //
-// Every method returns an *[Error] if it fails. Its class says what that means.
+// A failed call returns an *[Error], whose Class says whether the request may have been applied.
 type Client struct {
 	config  Config
 	conns   *conns.Pool
@@ -112,7 +111,7 @@ type Client struct {
 	sessions    weirv1.NodeSessionClient
 }
 
-// New makes a client; it connects when it is first used.
+// New returns a client that connects on first use.
 func New(config Config) (*Client, error) {
 	config = config.withDefaults()
 	if err := config.Validate(); err != nil {
@@ -146,7 +145,7 @@ func New(config Config) (*Client, error) {
 	return c, nil
 }
 
-// Close closes the connections. Calls under way fail.
+// Close closes the connections. In-flight calls fail.
 func (c *Client) Close() {
 	c.discovering.Do(func() { c.stopDiscovery = func() {} })
 	c.stopDiscovery()

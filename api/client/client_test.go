@@ -72,7 +72,7 @@ func TestAClientGetsOverAServerThatAcceptsAndNeverAnswers(t *testing.T) {
 	})
 }
 
-// A leader whose process stands still keeps its connections: calls on one that stood before end with the limit of a try.
+// A paused leader keeps its connections open, so calls on an established connection must end at the attempt timeout.
 func TestAClientGetsOverALeaderThatStandsStill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 3)
@@ -129,7 +129,7 @@ func TestAClientFollowsHintsToServersThatItDidNotKnow(t *testing.T) {
 		c.Log.Seed(t)
 		c.Lead("s2")
 		c.Server("s1").SetHooks(apitest.Hooks{})
-		c.Server("s1").Believe("s1") // it takes itself for the leader, and its log does not
+		c.Server("s1").Believe("s1") // a deposed leader that has not noticed yet
 		c.Server("s1").SetHooks(apitest.Hooks{Before: func(context.Context, []fsm.Proposal) error {
 			return &server.Error{Kind: server.NotLeader, Leader: "s2"}
 		}})
@@ -185,10 +185,10 @@ func TestWhatCannotBeSentIsInvalid(t *testing.T) {
 
 func TestAConfigurationSaysWhatIsWrong(t *testing.T) {
 	for want, config := range map[string]client.Config{
-		"no server address":  {},
-		"is not HOST:PORT":   {Addresses: []string{"localhost"}},
-		"shortest":           {Addresses: []string{"a:1"}, BackoffMin: time.Second},
-		"limit is negative,": {Addresses: []string{"a:1"}, Try: -1},
+		"no server address":    {},
+		"is not HOST:PORT":     {Addresses: []string{"localhost"}},
+		"less than BackoffMin": {Addresses: []string{"a:1"}, BackoffMin: time.Second},
+		"duration is negative": {Addresses: []string{"a:1"}, Try: -1},
 	} {
 		_, err := client.New(config)
 		require.ErrorContains(t, err, want)
@@ -224,8 +224,8 @@ func registration() session.Registration {
 	return session.Registration{Node: "n9", LeaseMS: 2000, ClockClass: 1, Protocol: 1}
 }
 
-// The answer to a registration is lost and the time is over. Asking again for the same must not be refused because of
-// the incarnation that the first request made.
+// A Register response is lost and the call times out. The retry must not be rejected because of the incarnation that the
+// first request created.
 func TestARegistrationWithAnUnknownOutcomeIsAskedForAgainUnderItsName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)
@@ -256,7 +256,7 @@ func TestANodeFindsTheLeaderForItsSession(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		stream, err := c.Client().NodeDialer().Open(ctx, hello)
 		require.NoError(t, err)
-		cancel() // it bounds the opening alone
+		cancel() // the context bounds only the handshake
 		time.Sleep(time.Minute)
 		require.NoError(t, stream.Send(session.FromNode{Heartbeat: &session.Heartbeat{Seq: 1}}))
 		stream.Close()
@@ -285,8 +285,7 @@ func TestAnOpeningEndsInTimeAndSaysWhy(t *testing.T) {
 	})
 }
 
-// The time for an opening is shorter than that of one try at a server which never answers. The next opening must not
-// begin with the same server.
+// Open times out during its attempt at an unresponsive server. The next Open must start with another server.
 func TestAnOpeningThatMetAHungServerSucceedsTheNextTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)

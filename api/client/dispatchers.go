@@ -9,8 +9,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// Dispatchers yields the dispatchers that match the request's filters, by id, page by page; each page is a read of its
-// own. It ends at the first error, which it yields.
+// Dispatchers yields the matching dispatchers by id. Each page is a separate read. Iteration stops after yielding an error.
 func (c *Client) Dispatchers(
 	ctx context.Context, filter *weirv1.ListDispatchersRequest,
 ) iter.Seq2[*weirv1.Dispatcher, error] {
@@ -38,7 +37,7 @@ func (c *Client) Dispatcher(ctx context.Context, id uint64, read *weirv1.ReadOpt
 	return resp.GetDispatcher(), err
 }
 
-// History returns what is remembered of a dispatcher's placements, also of one that is gone.
+// History returns the retained placement history of a dispatcher, which may have been removed.
 func (c *Client) History(ctx context.Context, id uint64, read *weirv1.ReadOptions) (*weirv1.GetHistoryResponse, error) {
 	return c.dispatchers.GetHistory(ctx, &weirv1.GetHistoryRequest{Read: read, Dispatcher: id})
 }

@@ -1,10 +1,10 @@
-// Package client calls weir.v1 from Go.
+// Package client is the Go client of the weir.v1 API.
 //
-// A [Client] finds the leader by asking, follows hints, gets over servers that are gone or that accept and never answer,
-// and repeats a request under the same request id until it knows what became of it or its context ends. [NodeDialer] is
-// what a worker's runtime needs. The package knows the public API and the messages of node sessions; it knows neither
-// Raft nor the rules of the state machine.
+// A [Client] finds the leader, follows leader hints, and fails over from unreachable or unresponsive servers. It retries a
+// request under the same request id until the outcome is known or the context is done. [NodeDialer] is the transport of a
+// worker's runtime. The package depends on the public API and the node session messages, not on Raft or the state machine's
+// rules.
 //
-// Invariant: nothing whose outcome is not known is called rejected or not proposed. A request that was once perhaps
-// carried out stays "unknown" until a verdict on its id comes back.
+// Invariant: an unknown outcome is never reported as [Rejected] or [NotProposed]. Once an attempt may have been applied, the
+// request stays [Unknown] until a verdict for its id arrives.
 package client

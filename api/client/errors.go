@@ -15,43 +15,43 @@ import (
 	"github.com/weir-project/weir/internal/identity"
 )
 
-// Class says what became of a request that was not carried out as asked.
+// Class is the outcome of an unsuccessful request.
 type Class = outcome.Class
 
-// The classes.
+// Error classes.
 const (
-	// Rejected: the answer is no, with a stable reason. Nothing was changed.
+	// Rejected means that the request was rejected with a stable reason code and changed nothing.
 	Rejected = outcome.Rejected
-	// NotProposed: nothing was carried out, and nothing will be; also a read that nobody answered.
+	// NotProposed means that the request was not applied and never will be. It also covers a read that got no response.
 	NotProposed = outcome.NotProposed
-	// Unknown: it may have been carried out. Only the same request id may be sent again.
+	// Unknown means that the request may have been applied. Retry only with the same request id.
 	Unknown = outcome.Unknown
-	// Invalid: the request makes no sense as written.
+	// Invalid means that the request is malformed.
 	Invalid = outcome.Invalid
-	// Fault: a server or this client is broken, or they do not fit together.
+	// Fault means an internal error in the server or client, or an incompatibility between them.
 	Fault = outcome.Fault
 )
 
-// Error is why a call did not do what it was asked for.
+// Error describes a failed call.
 type Error struct {
 	Class Class
-	// Reason is the stable code.
+	// Reason is the stable reason code.
 	Reason string
-	// Message is one sentence for people.
+	// Message is a human-readable description.
 	Message string
 	// Facts are the verdict's facts by name: operator, epoch, node, leader and so on; numbers are decimal.
 	Facts map[string]string
-	// RequestID and RequestTimeMS name the request if it asked for a change: by them it can be sent again.
+	// RequestID and RequestTimeMS identify a mutating request. Put them in the header of a retry.
 	RequestID     string
 	RequestTimeMS uint64
-	// Err is the cause: a gRPC status, or why the context ended.
+	// Err is the cause: a gRPC status or the context's error.
 	Err error
 }
 
-// Error is the reason and the sentence.
+// Error returns the reason code and the message.
 func (e *Error) Error() string { return e.Reason + ": " + e.Message }
 
-// Unwrap is the cause.
+// Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
 // ExitCode is a process's exit code for the class: 1 fault, 2 invalid, 3 rejected, 4 not proposed, 5 unknown.
@@ -72,7 +72,7 @@ func (e *Error) ExitCode() int {
 	}
 }
 
-// RetryAfter is when the server would be asked again; zero if it did not say.
+// RetryAfter returns the retry delay that the server suggested, or zero.
 func (e *Error) RetryAfter() time.Duration {
 	ms, err := strconv.ParseInt(e.Facts[outcome.FactRetryAfter], 10, 32)
 	if err != nil {
@@ -81,7 +81,7 @@ func (e *Error) RetryAfter() time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// Number is a fact that is a number; 0 if it is missing.
+// Number returns a numeric fact, or 0 if it is missing.
 func (e *Error) Number(fact string) uint64 {
 	v, err := strconv.ParseUint(e.Facts[fact], 10, 64)
 	if err != nil {
@@ -90,10 +90,10 @@ func (e *Error) Number(fact string) uint64 {
 	return v
 }
 
-// ReasonCode is Reason, for those who do not know this package.
+// ReasonCode returns Reason, for callers that match an interface instead of importing this package.
 func (e *Error) ReasonCode() string { return e.Reason }
 
-// Reason is the stable code of an error of this package; empty if it has none.
+// Reason returns the reason code of the *[Error] in err's chain, or "" if there is none.
 func Reason(err error) string {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Reason
@@ -101,8 +101,7 @@ func Reason(err error) string {
 	return ""
 }
 
-// decode reads the error of one try at one server. mutates says whether the request asked for a change: a broken call
-// may then have been carried out.
+// decode converts the gRPC error of one attempt. If the request mutates, a transport error is an unknown outcome.
 func decode(err error, address string, mutates bool) *Error {
 	st := status.Convert(err)
 	for _, d := range st.Details() {
@@ -111,14 +110,14 @@ func decode(err error, address string, mutates bool) *Error {
 		}
 	}
 	e := &Error{Class: NotProposed, Reason: outcome.ReasonUnreachable, Err: err, Facts: map[string]string{}}
-	e.Message = fmt.Sprintf("server %s gave no answer (%s: %s)", address, st.Code(), st.Message())
+	e.Message = fmt.Sprintf("server %s did not respond (%s: %s)", address, st.Code(), st.Message())
 	switch code := st.Code(); {
 	case code == codes.Unimplemented:
 		e.Class, e.Reason = Fault, outcome.ReasonInternal
 		e.Message = fmt.Sprintf("server %s or its leader runs an older version (%s); upgrade every server first", address, st.Message())
 	case code == codes.PermissionDenied || code == codes.Unauthenticated:
 		e.Class, e.Reason = Fault, outcome.ReasonInternal
-	case code == codes.ResourceExhausted: // gRPC's own word for a message that is too large
+	case code == codes.ResourceExhausted: // gRPC's code for an oversized message
 		e.Class, e.Reason = Invalid, outcome.ReasonTooLarge
 	case mutates:
 		e.Class, e.Reason = Unknown, outcome.ReasonOutcomeUnknown
@@ -135,7 +134,7 @@ func decodeInfo(st *status.Status, info *errdetails.ErrorInfo, mutates bool) *Er
 	switch {
 	case known:
 		e.Class = class
-	case mutates: // a later server's class: what it means is not known here
+	case mutates: // a class introduced by a newer server
 		e.Class = Unknown
 	default:
 		e.Class = NotProposed
@@ -143,7 +142,7 @@ func decodeInfo(st *status.Status, info *errdetails.ErrorInfo, mutates bool) *Er
 	return e
 }
 
-// unreachable is the error of a server to which no connection stood.
+// unreachable returns the error for a failed connection, over which nothing was sent.
 func unreachable(address string, err error) *Error {
 	if e, ok := errors.AsType[*identity.Error](err); ok {
 		return &Error{

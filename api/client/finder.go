@@ -7,10 +7,10 @@ import (
 	"github.com/weir-project/weir/api/internal/outcome"
 )
 
-// maxKnown bounds the addresses that are remembered.
-const maxKnown = 64
+// maxAddresses bounds the number of known server addresses.
+const maxAddresses = 64
 
-// finder remembers where servers are, the most promising first. It is safe for concurrent use.
+// finder keeps server addresses in the order in which to try them. It is safe for concurrent use.
 type finder struct {
 	mu    sync.Mutex // guards order
 	order []string
@@ -26,26 +26,26 @@ func newFinder(addresses []string) *finder {
 	return f
 }
 
-// answered puts a server first: it leads, or knows the way.
-func (f *finder) answered(address string) {
+// succeeded moves a server to the front: it is the leader, or can forward to the leader.
+func (f *finder) succeeded(address string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.order[0] == address {
 		return
 	}
-	f.forget(address)
+	f.remove(address)
 	f.order = slices.Insert(f.order, 0, address)
-	if len(f.order) > maxKnown {
-		f.order = f.order[:maxKnown]
+	if len(f.order) > maxAddresses {
+		f.order = f.order[:maxAddresses]
 	}
 }
 
-// failed puts a server last.
+// failed moves a server to the back.
 func (f *finder) failed(address string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if slices.Contains(f.order, address) {
-		f.forget(address)
+		f.remove(address)
 		f.order = append(f.order, address)
 	}
 }
@@ -64,40 +64,39 @@ func (f *finder) replace(preferred, fallback []string) {
 	f.order = newFinder(slices.Concat(f.order[:1], known, preferred, fallback)).order
 }
 
-func (f *finder) forget(address string) {
+func (f *finder) remove(address string) {
 	if i := slices.Index(f.order, address); i >= 0 {
 		f.order = slices.Delete(f.order, i, i+1)
 	}
 }
 
-// search begins to look for a server that answers.
+// search starts a round over the known servers.
 func (f *finder) search() *search {
 	s := &search{finder: f}
 	s.restart()
 	return s
 }
 
-// search asks each server at most once a round, whatever the others say about who leads: two servers that name each
-// other are two tries, not a loop.
+// search tries each server at most once per round, so that leader hints that point at each other cannot cause a loop.
 type search struct {
 	finder   *finder
 	queue    []string
-	asked    map[string]bool
+	tried    map[string]bool
 	failures []*Error // of this round
 }
 
 func (s *search) restart() {
 	s.finder.mu.Lock()
 	defer s.finder.mu.Unlock()
-	s.queue, s.asked, s.failures = slices.Clone(s.finder.order), map[string]bool{}, nil
+	s.queue, s.tried, s.failures = slices.Clone(s.finder.order), map[string]bool{}, nil
 }
 
-// next is the next server to ask; ok is false when the round is over.
+// next returns the next server to try; ok is false at the end of the round.
 func (s *search) next() (address string, ok bool) {
 	for len(s.queue) > 0 {
 		address, s.queue = s.queue[0], s.queue[1:]
-		if !s.asked[address] && len(s.asked) < maxKnown {
-			s.asked[address] = true
+		if !s.tried[address] && len(s.tried) < maxAddresses {
+			s.tried[address] = true
 			return address, true
 		}
 	}
@@ -111,9 +110,9 @@ func (s *search) failed(address string, e *Error) {
 	s.hint(e.Facts[outcome.FactLeaderAddress])
 }
 
-// hint says that the address is where to ask next.
+// hint makes address the next server, unless it has been tried in this round.
 func (s *search) hint(address string) {
-	if address != "" && !s.asked[address] {
+	if address != "" && !s.tried[address] {
 		s.queue = slices.Insert(s.queue, 0, address)
 	}
 }

@@ -55,11 +55,11 @@ func (c *Client) requestTime(ctx context.Context) (uint64, *Error) {
 
 // fetchRequestTime reads the timestamp for a new request from the leader.
 func (c *Client) fetchRequestTime(ctx context.Context) (uint64, *Error) {
-	ctx, cancel := c.bounded(ctx)
+	ctx, cancel := c.withCallTimeout(ctx)
 	defer cancel()
 	resp := &weirv1.GetStatusResponse{}
 	k := &call{
-		client: c, method: weirv1.Cluster_GetStatus_FullMethodName, req: &weirv1.GetStatusRequest{}, resp: resp, try: c.config.Try,
+		client: c, method: weirv1.Cluster_GetStatus_FullMethodName, req: &weirv1.GetStatusRequest{}, resp: resp, attemptTimeout: c.config.Try,
 	}
 	if e := k.run(ctx); e != nil {
 		return 0, e
@@ -67,8 +67,8 @@ func (c *Client) fetchRequestTime(ctx context.Context) (uint64, *Error) {
 	return requestTimeOf(resp.GetHeader()), nil
 }
 
-// learn caches the log time of a response. A stale read may be arbitrarily old, so it is ignored.
-func (c *Client) learn(h *weirv1.ResponseHeader) {
+// observeLogTime caches the log time of a response. A stale read may be arbitrarily old, so it is ignored.
+func (c *Client) observeLogTime(h *weirv1.ResponseHeader) {
 	if h != nil && !h.GetStale() {
 		c.logTime.put(requestTimeOf(h), c.config.Timers)
 	}

@@ -39,12 +39,12 @@ func (c *Client) membersFromStatus(ctx context.Context, read *weirv1.ReadOptions
 	return members, err
 }
 
-// Join adds the calling server to the cluster. The header may be left out.
+// Join adds the calling server to the cluster. The header is optional.
 func (c *Client) Join(ctx context.Context, req *weirv1.JoinRequest) (*weirv1.JoinResponse, error) {
 	return c.members.Join(ctx, req)
 }
 
-// RemoveServer starts a server's removal, which is complete when Members omits it. The header may be left out.
+// RemoveServer starts a server's removal, which is complete when Members omits it. The header is optional.
 func (c *Client) RemoveServer(ctx context.Context, req *weirv1.RemoveServerRequest) (*weirv1.ResponseHeader, error) {
 	resp, err := c.members.RemoveServer(ctx, req)
 	return resp.GetHeader(), err
@@ -59,9 +59,9 @@ func (c *Client) TransferLeadership(ctx context.Context, id string) (string, err
 // discoveryPeriod is no longer than the leader waits before it promotes a server.
 const discoveryPeriod = 2 * time.Second
 
-// answered records a server that works, and starts discovery at the first one.
-func (c *Client) answered(address string) {
-	c.finder.answered(address)
+// recordSuccess records a server that works, and starts discovery at the first one.
+func (c *Client) recordSuccess(address string) {
+	c.finder.succeeded(address)
 	c.retries.succeeded()
 	c.discovering.Do(func() {
 		ctx, cancel := context.WithCancel(context.Background())
@@ -80,12 +80,12 @@ func (c *Client) answered(address string) {
 func (c *Client) discover(ctx context.Context) {
 	resp := &weirv1.ListMembersResponse{}
 	k := &call{
-		client: c, method: weirv1.Members_ListMembers_FullMethodName, resp: resp, try: c.config.Try,
+		client: c, method: weirv1.Members_ListMembers_FullMethodName, resp: resp, attemptTimeout: c.config.Try,
 		req: &weirv1.ListMembersRequest{Read: &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE}},
 	}
 	find := c.finder.search()
 	for address, ok := find.next(); ok && ctx.Err() == nil; address, ok = find.next() {
-		if k.ask(ctx, address) == nil && resp.GetHeader().GetAgeMs() < uint64(discoveryPeriod.Milliseconds()) {
+		if k.attempt(ctx, address) == nil && resp.GetHeader().GetAgeMs() < uint64(discoveryPeriod.Milliseconds()) {
 			c.learnMembers(address, resp.GetMembers())
 			return
 		}

@@ -18,23 +18,23 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// NodeDialer reaches the leader for a worker's runtime. It is safe for concurrent use. Errors are *[Error].
+// NodeDialer connects a worker's runtime to the leader. It is safe for concurrent use. Errors are *[Error].
 type NodeDialer struct {
 	client *Client
 
-	mu sync.Mutex // guards unclear
-	// unclear is the registration whose outcome is not known yet: asking again for the same must not be a second request,
-	// which the incarnation that the first one may have made would refuse.
-	unclear *unclear
+	mu sync.Mutex // guards pending
+	// pending is the last registration if its outcome is unknown. A retry must reuse its request id: a new request would be
+	// rejected with NODE_LIVE if the first one created an incarnation.
+	pending *pendingRegistration
 }
 
-type unclear struct {
-	asked  asked
+type pendingRegistration struct {
+	key    registrationKey
 	header *weirv1.RequestHeader
 }
 
-// asked is what one request asked for.
-type asked struct {
+// registrationKey identifies a Register request by its content.
+type registrationKey struct {
 	registration session.Registration
 	gone         fsm.Incarnation
 }
@@ -42,9 +42,11 @@ type asked struct {
 // NodeDialer returns the worker's view of the client.
 func (c *Client) NodeDialer() *NodeDialer { return &NodeDialer{client: c} }
 
-// Register asks for an incarnation until the context ends. After an unknown outcome the same registration asks under
-// the same request id. A successor that meets an incarnation which still holds the name asks again, and says that the
-// process of exactly that one has ended: so a request that arrives late cannot end one that comes after it.
+// Register requests an incarnation, retrying until the context is done. After an unknown outcome, a call with the same
+// registration reuses the request id.
+//
+// If a successor is rejected with NODE_LIVE, it registers again and declares that the live incarnation has exited. Naming
+// that incarnation keeps a delayed request from ending a later one.
 func (d *NodeDialer) Register(ctx context.Context, r session.Registration) (session.Registered, error) {
 	registered, err := d.register(ctx, r, 0)
 	var e *Error
@@ -58,8 +60,8 @@ func (d *NodeDialer) Register(ctx context.Context, r session.Registration) (sess
 	return d.register(ctx, r, fsm.Incarnation(holder))
 }
 
-// ReportExit says that the process of an incarnation has ended; only the parent that has waited for it may. It asks until
-// it knows or the context ends.
+// ReportExit reports that an incarnation's process has exited. Only the parent that reaped the process may call it. It
+// retries until it has a verdict or the context is done.
 func (d *NodeDialer) ReportExit(ctx context.Context, node fsm.NodeName, inc fsm.Incarnation, bootID string) error {
 	_, err := d.client.sessions.ReportExit(ctx, &weirv1.ReportExitRequest{
 		Header: d.newHeader(node), Node: string(node), Incarnation: uint64(inc), BootId: bootID,
@@ -67,13 +69,13 @@ func (d *NodeDialer) ReportExit(ctx context.Context, node fsm.NodeName, inc fsm.
 	return err
 }
 
-// register asks once; gone is the incarnation whose process is known to have ended, zero for none.
+// register makes one Register request. gone is the incarnation whose process is known to have exited, or zero.
 func (d *NodeDialer) register(ctx context.Context, r session.Registration, gone fsm.Incarnation) (session.Registered, error) {
-	asked := asked{r, gone}
+	key := registrationKey{r, gone}
 	req := nodewire.FromRegistration(r)
-	req.Header, req.Gone = d.header(asked), uint64(gone)
+	req.Header, req.Gone = d.header(key), uint64(gone)
 	resp, err := d.client.sessions.Register(ctx, req)
-	d.settle(asked, err)
+	d.recordOutcome(key, err)
 	if err != nil {
 		return session.Registered{}, err
 	}
@@ -85,28 +87,28 @@ func (d *NodeDialer) newHeader(node fsm.NodeName) *weirv1.RequestHeader {
 	return &weirv1.RequestHeader{RequestId: d.client.config.NewID(), By: string(node)}
 }
 
-func (d *NodeDialer) header(a asked) *weirv1.RequestHeader {
+func (d *NodeDialer) header(a registrationKey) *weirv1.RequestHeader {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.unclear != nil && d.unclear.asked == a {
-		return d.unclear.header
+	if d.pending != nil && d.pending.key == a {
+		return d.pending.header
 	}
 	return d.newHeader(a.registration.Node)
 }
 
-// settle remembers a registration whose outcome is unknown, until it has a verdict or the verdict has been evicted. A new
+// recordOutcome remembers a registration whose outcome is unknown, until it has a verdict or the verdict has been evicted. A new
 // registration is safe then: an incarnation created by the old one never held a lease, and expires.
-func (d *NodeDialer) settle(a asked, err error) {
+func (d *NodeDialer) recordOutcome(a registrationKey, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch e, failed := errors.AsType[*Error](err); {
 	case failed && (e.Class == NotProposed || e.Class == Rejected && e.isTLS()): // says nothing about earlier attempts
 	case failed && e.Class == Unknown && !outOfWindow(e.Reason):
-		d.unclear = &unclear{asked: a, header: &weirv1.RequestHeader{
+		d.pending = &pendingRegistration{key: a, header: &weirv1.RequestHeader{
 			RequestId: e.RequestID, RequestTimeMs: e.RequestTimeMS, By: string(a.registration.Node),
 		}}
 	default:
-		d.unclear = nil
+		d.pending = nil
 	}
 }
 
@@ -122,10 +124,10 @@ func (d *NodeDialer) Goodbye(ctx context.Context, g fsm.Goodbye) error {
 	return err
 }
 
-// Open finds the leader and opens a session with it. The context bounds the opening alone; the stream lives until its
-// Close or until it breaks.
+// Open finds the leader and opens a session. The context bounds only the handshake; the stream lasts until it is closed or
+// fails.
 func (d *NodeDialer) Open(ctx context.Context, hello session.Hello) (session.NodeStream, error) {
-	ctx, cancel := d.client.bounded(ctx)
+	ctx, cancel := d.client.withCallTimeout(ctx)
 	defer cancel()
 	var stream *nodeStream
 	if e := d.client.findServer(ctx, func(address string) (e *Error) {
@@ -137,7 +139,8 @@ func (d *NodeDialer) Open(ctx context.Context, hello session.Hello) (session.Nod
 	return stream, nil
 }
 
-// findServer tries servers until one accepts a stream or rejects it for good. Streams are not forwarded, so it follows hints.
+// findServer tries servers until one accepts a stream or returns a final error. Streams are not forwarded, so it follows
+// leader hints.
 func (c *Client) findServer(ctx context.Context, open func(address string) *Error) *Error {
 	find, wait := c.finder.search(), c.backoff()
 	var last *Error
@@ -155,7 +158,7 @@ func (c *Client) findServer(ctx context.Context, open func(address string) *Erro
 		}
 		e := open(address)
 		if e == nil {
-			c.answered(address)
+			c.recordSuccess(address)
 			return nil
 		}
 		if e.Reason == outcome.ReasonGenerationTooOld {
@@ -164,13 +167,13 @@ func (c *Client) findServer(ctx context.Context, open func(address string) *Erro
 		if e.Class != NotProposed {
 			return e
 		}
-		last = telling(last, e)
+		last = moreInformative(last, e)
 		find.failed(address, e)
 	}
-	return openGivenUp(ctx, last)
+	return openContextError(ctx, last)
 }
 
-func openGivenUp(ctx context.Context, last *Error) *Error {
+func openContextError(ctx context.Context, last *Error) *Error {
 	if last == nil {
 		return &Error{
 			Class: NotProposed, Reason: outcome.ReasonUnreachable, Facts: map[string]string{}, Err: context.Cause(ctx),
@@ -182,7 +185,7 @@ func openGivenUp(ctx context.Context, last *Error) *Error {
 	return &e
 }
 
-// open asks one server for a session. The server must accept within the limit of a try.
+// open attempts a session at one server, which must accept it within Config.OpenTry.
 func (c *Client) open(ctx context.Context, address string, hello session.Hello) (*nodeStream, *Error) {
 	ctx, cancel := context.WithTimeout(ctx, c.config.OpenTry)
 	defer cancel()
@@ -193,29 +196,29 @@ func (c *Client) open(ctx context.Context, address string, hello session.Hello) 
 	if err := conns.Ready(ctx, cc); err != nil {
 		return nil, unreachable(address, err)
 	}
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	detach := context.AfterFunc(ctx, end) // until the session stands, its life is bounded by the opening's
-	s, e := c.greet(life, cc, hello)
+	streamCtx, cancelStream := context.WithCancel(context.WithoutCancel(ctx))
+	detach := context.AfterFunc(ctx, cancelStream) // ctx cancels the stream until the handshake completes
+	s, e := c.handshake(streamCtx, cc, hello)
 	if e != nil || !detach() {
-		end()
+		cancelStream()
 		if e == nil {
 			e = unreachable(address, context.Cause(ctx))
 		}
 		return nil, e
 	}
-	s.end = end
+	s.cancel = cancelStream
 	return s, nil
 }
 
-// greet says hello and waits for the server's word that it serves the session.
-func (c *Client) greet(ctx context.Context, cc *conns.Conn, hello session.Hello) (*nodeStream, *Error) {
+// handshake sends the Hello and waits for the server to accept the session.
+func (c *Client) handshake(ctx context.Context, cc *conns.Conn, hello session.Hello) (*nodeStream, *Error) {
 	broken := func(err error) *Error { return decode(err, cc.Target(), false) }
 	stream, err := weirv1.NewNodeSessionClient(cc).Session(ctx)
 	if err != nil {
 		return nil, broken(err)
 	}
 	s := &nodeStream{stream: stream}
-	if err := s.Send(session.FromNode{Hello: &hello}); err != nil && !errors.Is(err, io.EOF) { // EOF: Recv says why
+	if err := s.Send(session.FromNode{Hello: &hello}); err != nil && !errors.Is(err, io.EOF) { // on EOF, Recv returns the status
 		return nil, broken(err)
 	}
 	header, err := stream.Header()
@@ -232,14 +235,14 @@ func (c *Client) greet(ctx context.Context, cc *conns.Conn, hello session.Hello)
 	if m.Close == nil {
 		return nil, &Error{
 			Class: Fault, Reason: outcome.ReasonInternal, Facts: map[string]string{},
-			Message: "the server neither accepted the session nor said why not",
+			Message: "the server neither accepted nor closed the session",
 		}
 	}
-	return nil, refusedSession(m.Close)
+	return nil, sessionCloseError(m.Close)
 }
 
-// refusedSession is the error of a session that was closed before it was accepted.
-func refusedSession(closed *session.Close) *Error {
+// sessionCloseError converts a Close received during the handshake to an error.
+func sessionCloseError(closed *session.Close) *Error {
 	e := &Error{Class: Rejected, Reason: closed.Reason, Message: closed.Text, Facts: map[string]string{}}
 	switch closed.Reason {
 	case outcome.ReasonNotLeader, "SERVER_STOPPING":
@@ -251,10 +254,10 @@ func refusedSession(closed *session.Close) *Error {
 	return e
 }
 
-// nodeStream is the node's end over gRPC.
+// nodeStream implements session.NodeStream over gRPC.
 type nodeStream struct {
 	stream grpc.BidiStreamingClient[weirv1.SessionRequest, weirv1.SessionResponse]
-	end    context.CancelFunc
+	cancel context.CancelFunc
 }
 
 // Send implements session.NodeStream.
@@ -280,4 +283,4 @@ func (s *nodeStream) Recv() (session.FromLeader, error) {
 }
 
 // Close implements session.NodeStream.
-func (s *nodeStream) Close() { s.end() }
+func (s *nodeStream) Close() { s.cancel() }

@@ -11,32 +11,34 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// AdmitOperator asks for an operator on one dispatcher.
+// AdmitOperator starts an operator on one dispatcher.
 func (c *Client) AdmitOperator(ctx context.Context, operator *weirv1.OperatorSpec) (*weirv1.Admission, error) {
 	return c.Admit(ctx, &weirv1.AdmitOperatorRequest{Operator: operator})
 }
 
-// Admit is AdmitOperator with a header of the caller's.
+// Admit is AdmitOperator with a caller-supplied header.
 func (c *Client) Admit(ctx context.Context, req *weirv1.AdmitOperatorRequest) (*weirv1.Admission, error) {
 	resp, err := c.operators.AdmitOperator(ctx, req)
 	return resp.GetAdmission(), err
 }
 
-// AdmitBatch asks for many operators; each has a verdict of its own, in order. The header may be left out.
+// AdmitBatch submits many operators and returns a verdict for each, in order. The header is optional.
 func (c *Client) AdmitBatch(
 	ctx context.Context, req *weirv1.AdmitBatchRequest,
 ) (*weirv1.AdmitBatchResponse, error) {
 	return c.operators.AdmitBatch(ctx, req)
 }
 
-// manyAtOnce is how many operators one call of AdmitMany carries: a number of whole chunks.
-const manyAtOnce, manyChunk = 4096, 256
+// operatorsPerCall bounds one AdmitMany RPC. It must be a multiple of operatorsPerChunk, the server's chunk size.
+const operatorsPerCall, operatorsPerChunk = 4096, 256
 
-// AdmitMany asks for any number of operators, with a verdict for each, in order; or for all or nothing, at most 256 of
-// them. After an error the verdicts of the calls before it come back too; the whole can be sent again under the same
-// header: what was decided keeps its verdicts. The header may be left out.
+// AdmitMany submits any number of operators, or at most 256 with AllOrNothing, and returns a verdict for each, in order. The
+// header is optional.
+//
+// On error it also returns the verdicts of the RPCs that completed. The whole request can be retried with the same header;
+// operators that were already decided keep their verdicts.
 func (c *Client) AdmitMany(ctx context.Context, req *weirv1.AdmitManyRequest) ([]*weirv1.AdmitVerdict, error) {
-	if req.GetAllOrNothing() || len(req.GetOperators()) <= manyAtOnce {
+	if req.GetAllOrNothing() || len(req.GetOperators()) <= operatorsPerCall {
 		resp, err := c.operators.AdmitMany(ctx, req)
 		return resp.GetVerdicts(), err
 	}
@@ -49,31 +51,30 @@ func (c *Client) AdmitMany(ctx context.Context, req *weirv1.AdmitManyRequest) ([
 	}
 	var verdicts []*weirv1.AdmitVerdict
 	chunk := req.GetFirstChunk()
-	for part := range slices.Chunk(req.GetOperators(), manyAtOnce) {
+	for part := range slices.Chunk(req.GetOperators(), operatorsPerCall) {
 		resp, err := c.operators.AdmitMany(ctx, &weirv1.AdmitManyRequest{Header: header, Operators: part, FirstChunk: chunk})
 		if err != nil {
 			return verdicts, err
 		}
 		verdicts = append(verdicts, resp.GetVerdicts()...)
-		chunk += manyAtOnce / manyChunk
+		chunk += operatorsPerCall / operatorsPerChunk
 	}
 	return verdicts, nil
 }
 
-// CancelOperator stops one operator.
+// CancelOperator cancels an operator by id.
 func (c *Client) CancelOperator(ctx context.Context, id uint64) (*weirv1.ResponseHeader, error) {
 	resp, err := c.operators.CancelOperator(ctx, &weirv1.CancelOperatorRequest{OpId: id})
 	return resp.GetHeader(), err
 }
 
-// Operator returns a running or remembered operator.
+// Operator returns a running operator, or a finished one that is still retained.
 func (c *Client) Operator(ctx context.Context, id uint64, read *weirv1.ReadOptions) (*weirv1.Operator, error) {
 	resp, err := c.operators.GetOperator(ctx, &weirv1.GetOperatorRequest{Read: read, OpId: id})
 	return resp.GetOperator(), err
 }
 
-// Operators yields the operators that match the request's filters, page by page. It ends at the first error, which it
-// yields.
+// Operators yields the matching operators, page by page. Iteration stops after yielding an error.
 func (c *Client) Operators(
 	ctx context.Context, filter *weirv1.ListOperatorsRequest,
 ) iter.Seq2[*weirv1.Operator, error] {
@@ -95,17 +96,17 @@ func (c *Client) Operators(
 	}
 }
 
-// waitStep is how long one server is asked to wait, so that a server that dies meanwhile is noticed soon.
-const waitStep = 2000
+// waitStepMS bounds each long poll, so that a server failure is detected quickly.
+const waitStepMS = 2000
 
-// WaitOperator returns when the operator has ended, or when the context ends: then with the operator as it last stood,
-// if it was seen, and the error.
+// WaitOperator blocks until the operator finishes or the context is done. On error it also returns the operator's last
+// observed state, if any.
 func (c *Client) WaitOperator(ctx context.Context, id uint64) (*weirv1.Operator, error) {
 	var seen *weirv1.Operator
 	for {
-		resp, err := c.operators.WaitOperator(ctx, &weirv1.WaitOperatorRequest{OpId: id, WaitMs: waitStep})
+		resp, err := c.operators.WaitOperator(ctx, &weirv1.WaitOperatorRequest{OpId: id, WaitMs: waitStepMS})
 		if err != nil && seen != nil && ctx.Err() != nil {
-			return seen, notEnded(ctx, seen)
+			return seen, stillRunningError(ctx, seen)
 		}
 		if err != nil {
 			return seen, err
@@ -114,15 +115,15 @@ func (c *Client) WaitOperator(ctx context.Context, id uint64) (*weirv1.Operator,
 		if resp.GetEnded() {
 			return seen, nil
 		}
-		// A server answers a little before the deadline: without a pause the rest of the time would go into asking.
+		// Servers respond shortly before the deadline. Sleep to avoid busy polling for the remaining time.
 		if clock.Sleep(ctx, c.config.Timers, c.config.BackoffMin) != nil {
-			return seen, notEnded(ctx, seen)
+			return seen, stillRunningError(ctx, seen)
 		}
 	}
 }
 
-// notEnded is the error of a wait that was over before the operator.
-func notEnded(ctx context.Context, op *weirv1.Operator) error {
+// stillRunningError returns the error of a wait that ended before the operator finished.
+func stillRunningError(ctx context.Context, op *weirv1.Operator) error {
 	text := "the operator has not ended yet"
 	if op.GetWaitsFor() != "" {
 		text += "; it waits for " + op.GetWaitsFor()
@@ -133,5 +134,5 @@ func notEnded(ctx context.Context, op *weirv1.Operator) error {
 	}
 }
 
-// ReasonStillRunning is the reason of a wait whose time was over before the operator had ended.
+// ReasonStillRunning is the reason code of a wait that ended before the operator finished.
 const ReasonStillRunning = "STILL_RUNNING"

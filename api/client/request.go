@@ -22,11 +22,11 @@ func (c *Client) NewRequest(ctx context.Context) (*weirv1.RequestHeader, error) 
 	return &weirv1.RequestHeader{RequestId: c.config.NewID(), RequestTimeMs: now, By: c.config.By}, nil
 }
 
-// headerKey finds the header that a context carries.
+// headerKey is the context key of the header set by WithRequest.
 type headerKey struct{}
 
-// WithRequest makes the next request for a change that is sent under the context go out under the header, which
-// NewRequest made: the way to choose, and to repeat, the name of a request whose method takes no message.
+// WithRequest returns a context whose mutating call uses h, a header from [Client.NewRequest]. It lets callers set and reuse
+// the request id of methods that take no request message. Use the context for one request only.
 func WithRequest(ctx context.Context, h *weirv1.RequestHeader) context.Context {
 	return context.WithValue(ctx, headerKey{}, h)
 }
@@ -39,16 +39,15 @@ func chosenHeader(ctx context.Context, own *weirv1.RequestHeader) *weirv1.Reques
 	return own
 }
 
-// prepare gives a request for a change its name and time. What the caller has set of the header is kept; a name without
-// a time is taken to be built now.
+// prepare completes the header of a mutating request, and checks that the request can be marshaled.
 func (k *call) prepare(ctx context.Context) *Error {
 	if m, mutates := k.req.(interface{ GetHeader() *weirv1.RequestHeader }); mutates {
-		if e := k.complete(ctx, chosenHeader(ctx, m.GetHeader())); e != nil {
+		if e := k.completeHeader(ctx, chosenHeader(ctx, m.GetHeader())); e != nil {
 			return e
 		}
 	}
 	if _, err := proto.Marshal(k.req); err != nil {
-		return k.named(&Error{
+		return k.withRequestID(&Error{
 			Class: Invalid, Reason: outcome.ReasonMalformed, Facts: map[string]string{}, Err: err,
 			Message: fmt.Sprintf("the request cannot be sent: %v", err),
 		})
@@ -56,8 +55,8 @@ func (k *call) prepare(ctx context.Context) *Error {
 	return nil
 }
 
-// complete fills in what the header lacks.
-func (k *call) complete(ctx context.Context, h *weirv1.RequestHeader) *Error {
+// completeHeader fills in the header's unset fields. An id without a timestamp gets the current log time.
+func (k *call) completeHeader(ctx context.Context, h *weirv1.RequestHeader) *Error {
 	full := &weirv1.RequestHeader{RequestId: h.GetRequestId(), RequestTimeMs: h.GetRequestTimeMs(), By: h.GetBy()}
 	if full.GetBy() == "" {
 		full.By = k.client.config.By
@@ -95,7 +94,7 @@ func outOfWindow(reason string) bool { return reason == reasonTooOld || reason =
 
 // mayRestamp reports whether this call chose the timestamp and none of its attempts can have been applied. A timestamp
 // that the caller chose is never changed: there may have been attempts before this call.
-func (k *call) mayRestamp() bool { return k.ownTime && !k.maybe }
+func (k *call) mayRestamp() bool { return k.ownTime && !k.maybeApplied }
 
 // restamp gives a rejected request the current log time. It backs off first: after a burst of requests no timestamp is
 // valid until the next tick.
@@ -105,7 +104,7 @@ func (k *call) restamp(ctx context.Context, wait *backoff, rejection *Error) *Er
 	}
 	now, e := k.client.fetchRequestTime(ctx)
 	if e != nil {
-		return k.named(e)
+		return k.withRequestID(e)
 	}
 	k.stamp(&weirv1.RequestHeader{RequestId: k.header.GetRequestId(), RequestTimeMs: now, By: k.header.GetBy()})
 	return nil
@@ -118,17 +117,19 @@ func (k *call) batchOutOfWindow() *Error {
 	if !ok {
 		return nil
 	}
-	var refusal *weirv1.Refusal
+	var rejection *weirv1.Refusal
 	all := true
 	for _, v := range batch.GetVerdicts() {
 		if outOfWindow(v.GetRefusal().GetReason()) {
-			refusal = v.GetRefusal()
+			rejection = v.GetRefusal()
 		} else {
 			all = false
 		}
 	}
-	if refusal != nil && (k.maybe || all && k.mayRestamp()) {
-		return k.named(&Error{Class: Rejected, Reason: refusal.GetReason(), Message: refusal.GetMessage(), Facts: refusal.GetFacts()})
+	if rejection != nil && (k.maybeApplied || all && k.mayRestamp()) {
+		return k.withRequestID(&Error{
+			Class: Rejected, Reason: rejection.GetReason(), Message: rejection.GetMessage(), Facts: rejection.GetFacts(),
+		})
 	}
 	return nil
 }

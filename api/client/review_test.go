@@ -19,8 +19,8 @@ func request(h *weirv1.RequestHeader, dispatcher uint64) *weirv1.AdmitOperatorRe
 	return &weirv1.AdmitOperatorRequest{Header: h, Operator: add(dispatcher, "n1")}
 }
 
-// forget makes the state machine forget every request that it knows.
-func forget(t *testing.T, c *apitest.Cluster) {
+// evictRequests evicts all cached verdicts.
+func evictRequests(t *testing.T, c *apitest.Cluster) {
 	t.Helper()
 	c.Log.Pass(t, c.Log.View().Meta().Policy.KeepRequestsMS+5000)
 	for range 20 {
@@ -28,8 +28,8 @@ func forget(t *testing.T, c *apitest.Cluster) {
 	}
 }
 
-// R24 (a): the verdict has been forgotten when a retry arrives, from the client or from something on the way. It is
-// refused, not carried out a second time; and the caller is not told that the request was rejected.
+// R24 (a): a retry or delayed duplicate arrives after its verdict was evicted. It must not be applied again, and the caller
+// must not be told that the original request was rejected.
 func TestReview_R24_ALateRetryDoesNotTakeEffectAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)
@@ -42,7 +42,7 @@ func TestReview_R24_ALateRetryDoesNotTakeEffectAgain(t *testing.T) {
 		require.NoError(t, err)
 		c.Log.MustApply(t, &fsm.CancelOperator{Op: fsm.OpID(first.GetOpId())})
 		c.Log.Report(t, 1, fsm.ReportStopped)
-		forget(t, c)
+		evictRequests(t, c)
 
 		before := c.Log.World()
 		_, err = cl.Admit(within(t, time.Second), request(h, 1))
@@ -53,7 +53,7 @@ func TestReview_R24_ALateRetryDoesNotTakeEffectAgain(t *testing.T) {
 	})
 }
 
-// R24 (a): a try whose outcome is unknown, and then the retry is too old: the first one may have been carried out.
+// R24 (a): an attempt has an unknown outcome and the retry is too old. The first attempt may have been applied.
 func TestReview_R24_TooOldAfterAnUnknownOutcomeStaysUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)
@@ -63,7 +63,7 @@ func TestReview_R24_TooOldAfterAnUnknownOutcomeStaysUnknown(t *testing.T) {
 		c.Server("s1").SetHooks(apitest.Hooks{After: func(context.Context, []fsm.Proposal) error {
 			if lost {
 				lost = false
-				forget(t, c)
+				evictRequests(t, c)
 				return &server.Error{Kind: server.UnknownOutcome}
 			}
 			return nil
@@ -77,7 +77,7 @@ func TestReview_R24_TooOldAfterAnUnknownOutcomeStaysUnknown(t *testing.T) {
 	})
 }
 
-// R24: a client that has been idle knows an old log time. Its new request was never sent before, so it is built anew.
+// R24: an idle client has an old log time. Its new request has never been sent, so it can be restamped.
 func TestReview_R24_AnIdleClientBuildsItsRequestAnew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)
@@ -86,20 +86,20 @@ func TestReview_R24_AnIdleClientBuildsItsRequestAnew(t *testing.T) {
 		cl := c.Client()
 		_, err := cl.AdmitOperator(within(t, time.Second), add(1, "n1"))
 		require.NoError(t, err)
-		forget(t, c)
+		evictRequests(t, c)
 		a, err := cl.AdmitOperator(within(t, time.Second), add(2, "n1"))
 		require.NoError(t, err)
 		require.NotZero(t, a.GetOpId())
 		require.False(t, a.GetReplayed())
 
-		// A header of the caller's own is never changed: there may have been tries before.
+		// A caller-supplied header is never changed: there may have been earlier attempts.
 		old := &weirv1.RequestHeader{RequestId: "old", RequestTimeMs: 1}
 		_, err = cl.Admit(within(t, time.Second), request(old, 3))
 		require.Equal(t, "REQUEST_TOO_OLD", asError(t, err).Reason)
 	})
 }
 
-// R24: after a restore the log's time may be behind what the client knows.
+// R24: after a restore, log time may be behind the client's cached value.
 func TestReview_R24_AClientThatKnowsALaterTimeBuildsItsRequestAnew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old := apitest.New(t, 1)
@@ -119,7 +119,7 @@ func TestReview_R24_AClientThatKnowsALaterTimeBuildsItsRequestAnew(t *testing.T)
 	})
 }
 
-// R24 (b): a refusal for a stale term is not recorded and burns no id: the same request is admitted by the next leader.
+// R24 (b): a stale-term rejection is not cached, so the next leader admits the same request id.
 func TestReview_R24_StaleTermDoesNotBurnTheRequestID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)
@@ -143,7 +143,7 @@ func TestReview_R24_StaleTermDoesNotBurnTheRequestID(t *testing.T) {
 	})
 }
 
-// R24 (b) against the state machine itself: the entry's term is not the one that has begun.
+// R24 (b) at the state machine: the entry's term differs from that of the last BeginTerm.
 func TestReview_R24_StaleTermIsNotRemembered(t *testing.T) {
 	s := fsm.New()
 	entry := func(index, term, stamped uint64, command fsm.Command) fsm.Verdict {
@@ -178,8 +178,8 @@ func TestReview_R24_AnIDThatIsUsedForTwoThingsIsNoticed(t *testing.T) {
 	})
 }
 
-// Promise 4: an outcome that is unknown is asked for again under the same id, also at another leader, and the first
-// verdict comes back, accepted or refused.
+// After an unknown outcome, a retry with the same id returns the original verdict, accepted or rejected, even at a new
+// leader.
 func TestReview_R24_TheSameIDBringsTheFirstVerdictAfterAFailover(t *testing.T) {
 	for name, spec := range map[string]*weirv1.OperatorSpec{"accepted": add(1, "n1"), "refused": add(1, "nowhere")} {
 		t.Run(name, func(t *testing.T) {
@@ -227,7 +227,7 @@ func TestReview_R24_AnOutcomeThatNobodyCanTellIsReportedAsUnknown(t *testing.T) 
 	})
 }
 
-// What is refused before the request id is looked up says nothing about an earlier try.
+// A rejection issued before the request id lookup says nothing about earlier attempts.
 func TestReview_R24_ARefusalThatDoesNotKnowTheIDLeavesAnUnknownOutcomeUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)

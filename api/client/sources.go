@@ -11,21 +11,21 @@ import (
 )
 
 const (
-	// agentTry is how long a server gets for a read that waits for an agent. A retry would start the work over.
-	agentTry = 5 * time.Minute
-	// pollTry is twice as long as the leader holds a poll.
-	pollTry = 2 * time.Second
+	// agentAttemptTimeout applies to a read that waits for an agent. A retry would start the work over.
+	agentAttemptTimeout = 5 * time.Minute
+	// pollAttemptTimeout is twice as long as the leader holds a poll.
+	pollAttemptTimeout = 2 * time.Second
 )
 
 // Sources returns the service that inspects and prepares sources through an agent. Its calls are retried like all
-// others, and headers may be left out.
+// others, and headers are optional.
 func (c *Client) Sources() weirv1.SourcesClient {
-	return weirv1.NewSourcesClient(slowCaller{caller{client: c}, agentTry})
+	return weirv1.NewSourcesClient(slowCaller{caller{client: c}, agentAttemptTimeout})
 }
 
 // NodeTasks returns the service from which an agent takes tasks.
 func (c *Client) NodeTasks() weirv1.NodeTasksClient {
-	return weirv1.NewNodeTasksClient(slowCaller{caller{client: c}, pollTry})
+	return weirv1.NewNodeTasksClient(slowCaller{caller{client: c}, pollAttemptTimeout})
 }
 
 // AbandonChangefeed removes a changefeed without dropping its replication slot. A non-zero id must be the changefeed's.
@@ -37,14 +37,14 @@ func (c *Client) AbandonChangefeed(ctx context.Context, name string, id uint64) 
 // slowCaller gives each server more time than Config.Try.
 type slowCaller struct {
 	caller
-	try time.Duration
+	attemptTimeout time.Duration
 }
 
 // Invoke implements grpc.ClientConnInterface.
 func (c slowCaller) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
-	ctx, cancel := c.client.bounded(ctx)
+	ctx, cancel := c.client.withCallTimeout(ctx)
 	defer cancel()
-	k := &call{client: c.client, method: method, try: c.try}
+	k := &call{client: c.client, method: method, attemptTimeout: c.attemptTimeout}
 	k.req, _ = args.(proto.Message) // only generated clients call it
 	k.resp, _ = reply.(proto.Message)
 	if e := k.run(ctx); e != nil {

@@ -89,7 +89,7 @@ func TestEveryCallWorksAfterTheWindowHasMoved(t *testing.T) {
 					cl := c.Client()
 					old, err := cl.NodeDialer().Register(t.Context(), registrationOf("old"))
 					require.NoError(t, err)
-					forget(t, c)
+					evictRequests(t, c)
 					if idle {
 						time.Sleep(time.Minute)
 						loseResponse(c, func() {})
@@ -104,7 +104,7 @@ func TestEveryCallWorksAfterTheWindowHasMoved(t *testing.T) {
 func TestABatchThatMayHaveBeenAppliedIsNeitherRestampedNorCalledRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := shortWindow(t, 100)
-		loseResponse(c, func() { forget(t, c) })
+		loseResponse(c, func() { evictRequests(t, c) })
 		_, err := c.Client().AdmitMany(t.Context(), &weirv1.AdmitManyRequest{Operators: []*weirv1.OperatorSpec{add(1, "n1")}})
 		require.Equal(t, "REQUEST_TOO_OLD", client.Reason(err))
 		require.Equal(t, client.Unknown, asError(t, err).Class)
@@ -120,7 +120,7 @@ func TestARequestOfLogTimeZeroIsNotAppliedTwice(t *testing.T) {
 		require.NoError(t, err)
 		_, err = c.Client().Admit(t.Context(), request(h, 1))
 		require.NoError(t, err)
-		forget(t, c)
+		evictRequests(t, c)
 		_, err = c.Client().Admit(t.Context(), request(h, 1))
 		require.Equal(t, "REQUEST_TOO_OLD", client.Reason(err))
 	})
@@ -153,7 +153,7 @@ func TestAPlainCallerNeedsOnlyARequestID(t *testing.T) {
 				require.NoError(t, err, id)
 				require.Equal(t, replayed, resp.GetHeader().GetReplayed(), id)
 			}
-			forget(t, c)
+			evictRequests(t, c)
 		}
 	})
 }

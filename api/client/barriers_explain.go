@@ -10,8 +10,7 @@ import (
 	"github.com/weir-project/weir/internal/planning"
 )
 
-// Barriers yields the barriers that match the request's filters, page by page. It ends at the first error, which it
-// yields.
+// Barriers yields the matching barriers, page by page. Iteration stops after yielding an error.
 func (c *Client) Barriers(ctx context.Context, filter *weirv1.ListBarriersRequest) iter.Seq2[*weirv1.Barrier, error] {
 	return func(yield func(*weirv1.Barrier, error) bool) {
 		req := proto.CloneOf(filter)
@@ -31,37 +30,37 @@ func (c *Client) Barriers(ctx context.Context, filter *weirv1.ListBarriersReques
 	}
 }
 
-// Barrier returns one barrier, with who is missing.
+// Barrier returns one barrier and the dispatchers that it is waiting for.
 func (c *Client) Barrier(ctx context.Context, req *weirv1.GetBarrierRequest) (*weirv1.Barrier, error) {
 	resp, err := c.barriers.GetBarrier(ctx, req)
 	return resp.GetBarrier(), err
 }
 
-// DecideBarrier ends what only a person can decide. The header may be left out.
+// DecideBarrier manually resolves a barrier whose write has an unknown outcome. The header is optional.
 func (c *Client) DecideBarrier(ctx context.Context, req *weirv1.DecideBarrierRequest) (*weirv1.ResponseHeader, error) {
 	resp, err := c.barriers.DecideBarrier(ctx, req)
 	return resp.GetHeader(), err
 }
 
-// ExplainDispatcher says why a dispatcher is where it is.
+// ExplainDispatcher explains a dispatcher's current placement.
 func (c *Client) ExplainDispatcher(ctx context.Context, id uint64, read *weirv1.ReadOptions) (*weirv1.Explanation, error) {
 	resp, err := c.explain.ExplainDispatcher(ctx, &weirv1.ExplainDispatcherRequest{Read: read, Dispatcher: id})
 	return resp.GetExplanation(), err
 }
 
-// ExplainOperator says why an operator stands, or ended, as it does.
+// ExplainOperator explains an operator's current state or its result.
 func (c *Client) ExplainOperator(ctx context.Context, id uint64, read *weirv1.ReadOptions) (*weirv1.Explanation, error) {
 	resp, err := c.explain.ExplainOperator(ctx, &weirv1.ExplainOperatorRequest{Read: read, OpId: id})
 	return resp.GetExplanation(), err
 }
 
-// ExplainBarrier says what a barrier waits for and what has happened to it.
+// ExplainBarrier explains a barrier's history and what it is waiting for.
 func (c *Client) ExplainBarrier(ctx context.Context, req *weirv1.ExplainBarrierRequest) (*weirv1.Explanation, error) {
 	resp, err := c.explain.ExplainBarrier(ctx, req)
 	return resp.GetExplanation(), err
 }
 
-// ExplainRequest returns the remembered verdict of a request.
+// ExplainRequest returns the cached verdict of a request.
 func (c *Client) ExplainRequest(ctx context.Context, id string, read *weirv1.ReadOptions) (*weirv1.ExplainRequestResponse, error) {
 	return c.explain.ExplainRequest(ctx, &weirv1.ExplainRequestRequest{Read: read, RequestId: id})
 }
@@ -70,12 +69,12 @@ func (c *Client) ExplainRequest(ctx context.Context, id string, read *weirv1.Rea
 func (c *Client) DryRun(ctx context.Context, req *weirv1.DryRunRequest) (*weirv1.DryRunResponse, error) {
 	m := req.ProtoReflect()
 	if set := m.WhichOneof(m.Descriptor().Oneofs().ByName("request")); set != nil && planning.Needed(m.Get(set).Message().Interface()) {
-		return weirv1.NewExplainClient(slowCaller{caller{client: c}, agentTry}).DryRun(ctx, req)
+		return weirv1.NewExplainClient(slowCaller{caller{client: c}, agentAttemptTimeout}).DryRun(ctx, req)
 	}
 	return c.explain.DryRun(ctx, req)
 }
 
-// StateAt sums up the state right after the log entry at index; 0: the present one.
+// StateAt summarizes the state after the log entry at index, or the current state if index is 0.
 func (c *Client) StateAt(ctx context.Context, index uint64, read *weirv1.ReadOptions) (*weirv1.StateSummary, error) {
 	resp, err := c.explain.GetStateAt(ctx, &weirv1.GetStateAtRequest{Read: read, Index: index})
 	return resp.GetState(), err
