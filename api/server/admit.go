@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxEntry is how many commands of a batch are proposed together.
-	maxEntry = 256
+	// maxEntryCommands is how many commands of a batch are proposed together.
+	maxEntryCommands = 256
 	// maxBatchID leaves room for the item's number in its request id.
 	maxBatchID = fsm.MaxRequestID - len("#4095") - 1
 )
@@ -22,11 +22,11 @@ const (
 func (s *Server) AdmitOperator(
 	ctx context.Context, req *weirv1.AdmitOperatorRequest,
 ) (*weirv1.AdmitOperatorResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.AdmitOperatorResponse{Header: s.decided(v), Admission: admission(v)}, nil
+	return &weirv1.AdmitOperatorResponse{Header: s.verdictHeader(v), Admission: admission(v)}, nil
 }
 
 func admitOperator(field string, spec *weirv1.OperatorSpec) (*fsm.AdmitOperator, error) {
@@ -57,7 +57,7 @@ func admitOperator(field string, spec *weirv1.OperatorSpec) (*fsm.AdmitOperator,
 		command.SplitKeys = append(command.SplitKeys, string(key))
 	}
 	if len(command.Spans) > 0 && len(command.SplitKeys) > 0 {
-		return nil, malformed(field+".split_keys", "and spans are given; give one of them")
+		return nil, malformed(field+".split_keys", "and spans are mutually exclusive")
 	}
 	return command, nil
 }
@@ -69,8 +69,8 @@ func admission(v fsm.Verdict) *weirv1.Admission {
 	}
 }
 
-// AdmitBatch implements weir.v1. Each item has a request id of its own, so that the whole call can be repeated: what was
-// decided keeps its verdict, what was not is decided then.
+// AdmitBatch implements weir.v1. Each item has its own request id, so a retry of the whole call returns the cached verdicts
+// and applies only the remaining items.
 func (s *Server) AdmitBatch(ctx context.Context, req *weirv1.AdmitBatchRequest) (*weirv1.AdmitBatchResponse, error) {
 	proposals, err := s.batch(req)
 	if err != nil {
@@ -79,15 +79,15 @@ func (s *Server) AdmitBatch(ctx context.Context, req *weirv1.AdmitBatchRequest) 
 	resp := &weirv1.AdmitBatchResponse{Verdicts: make([]*weirv1.AdmitVerdict, 0, len(proposals))}
 	last := fsm.Verdict{}
 	for len(proposals) > 0 {
-		n := min(len(proposals), maxEntry)
+		n := min(len(proposals), maxEntryCommands)
 		verdicts, err := s.proposeAll(ctx, proposals[:n]...)
 		if err != nil {
-			return nil, halfWay(err, len(resp.GetVerdicts()))
+			return nil, partialFailure(err, len(resp.GetVerdicts()))
 		}
 		for _, v := range verdicts {
-			// The refusal of an item that would pass by itself is one of the whole call, which is sent again then.
+			// A transient rejection of one item fails the whole call, so that the client retries it.
 			if err := s.rejection(v); err != nil && reasonClass(v.Reason) == outcome.NotProposed {
-				return nil, halfWay(err, len(resp.GetVerdicts()))
+				return nil, partialFailure(err, len(resp.GetVerdicts()))
 			}
 			resp.Verdicts = append(resp.Verdicts, s.itemVerdict(v))
 			if v.Index >= last.Index {
@@ -96,19 +96,19 @@ func (s *Server) AdmitBatch(ctx context.Context, req *weirv1.AdmitBatchRequest) 
 		}
 		proposals = proposals[n:]
 	}
-	resp.Header = s.decided(last)
+	resp.Header = s.verdictHeader(last)
 	return resp, nil
 }
 
-// halfWay keeps an error from claiming that nothing was proposed when a part was.
-func halfWay(err error, decided int) error {
-	var own *Error
-	if decided == 0 || errors.As(err, &own) && own.Kind == UnknownOutcome {
+// partialFailure turns err into an unknown outcome if part of the request has already been decided.
+func partialFailure(err error, decided int) error {
+	var apiErr *Error
+	if decided == 0 || errors.As(err, &apiErr) && apiErr.Kind == UnknownOutcome {
 		return err
 	}
 	return &Error{
 		Kind: UnknownOutcome, Err: err,
-		Text: "only the first " + strconv.Itoa(decided) + " operators were decided; send the batch again with the same request id",
+		Text: "only the first " + strconv.Itoa(decided) + " operators were decided; retry the batch with the same request id",
 	}
 }
 
@@ -128,7 +128,7 @@ func (s *Server) batch(req *weirv1.AdmitBatchRequest) ([]fsm.Proposal, error) {
 	return proposals, nil
 }
 
-// checkBatch refuses a batch that is empty or too large, or whose parts could not have ids of their own.
+// checkBatch rejects a batch that is empty or too large, or whose request id leaves no room for a suffix.
 func (s *Server) checkBatch(items int, id string, maxID int) error {
 	switch {
 	case items == 0:
@@ -136,7 +136,8 @@ func (s *Server) checkBatch(items int, id string, maxID int) error {
 	case items > s.limits.Batch:
 		return &Error{
 			Kind: TooLarge, Have: uint64(items), Want: uint64(s.limits.Batch),
-			Text: "a batch of " + strconv.Itoa(items) + " operators is too large; split it into batches of at most " + strconv.Itoa(s.limits.Batch),
+			Text: "a batch of " + strconv.Itoa(items) + " operators is too large; split it into batches of at most " +
+				strconv.Itoa(s.limits.Batch),
 		}
 	case len(id) > maxID:
 		return malformed("header.request_id", "of a batch may have at most "+strconv.Itoa(maxID)+" bytes")
@@ -150,7 +151,7 @@ func (s *Server) itemVerdict(v fsm.Verdict) *weirv1.AdmitVerdict {
 	if err == nil {
 		return &weirv1.AdmitVerdict{Verdict: &weirv1.AdmitVerdict_Admission{Admission: admission(v)}}
 	}
-	r := refuse(err, true)
+	r := toWireError(err, true)
 	r.facts[outcome.FactClass] = r.class.String()
 	return &weirv1.AdmitVerdict{Verdict: &weirv1.AdmitVerdict_Refusal{Refusal: &weirv1.Refusal{
 		Reason: r.reason, Message: r.message, Facts: r.facts, Code: int32(r.code),

@@ -21,15 +21,15 @@ func (s *Server) AdmitMany(ctx context.Context, req *weirv1.AdmitManyRequest) (*
 	if !req.GetAllOrNothing() {
 		return s.admitChunks(ctx, req)
 	}
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.AdmitManyResponse{Header: s.decided(v), Verdicts: s.itemVerdicts(v, len(req.GetOperators()))}, nil
+	return &weirv1.AdmitManyResponse{Header: s.verdictHeader(v), Verdicts: s.itemVerdicts(v, len(req.GetOperators()))}, nil
 }
 
-// admitChunks decides the operators chunk by chunk. Each chunk has a request id of its own, so that the whole call can be
-// repeated: what was decided keeps its verdicts, what was not is decided then.
+// admitChunks proposes the operators in chunks. Each chunk has its own request id, so a retry of the whole call returns the
+// cached verdicts and applies only the remaining chunks.
 func (s *Server) admitChunks(ctx context.Context, req *weirv1.AdmitManyRequest) (*weirv1.AdmitManyResponse, error) {
 	specs, id := req.GetOperators(), req.GetHeader().GetRequestId()
 	if err := s.checkBatch(len(specs), id, maxManyID); err != nil {
@@ -48,16 +48,16 @@ func (s *Server) admitChunks(ctx context.Context, req *weirv1.AdmitManyRequest) 
 			err = s.rejection(verdicts[0])
 		}
 		if err != nil {
-			return nil, halfWay(err, len(resp.GetVerdicts()))
+			return nil, partialFailure(err, len(resp.GetVerdicts()))
 		}
 		last, whole.Items = verdicts[0], whole.Items[n:]
 		resp.Verdicts = append(resp.Verdicts, s.itemVerdicts(last, n)...)
 	}
-	resp.Header = s.decided(last)
+	resp.Header = s.verdictHeader(last)
 	return resp, nil
 }
 
-// itemVerdicts are those of an AdmitMany's n items. A refusal of the whole is one of each.
+// itemVerdicts returns the verdicts of an AdmitMany's n items. A rejection of the whole command applies to every item.
 func (s *Server) itemVerdicts(v fsm.Verdict, n int) []*weirv1.AdmitVerdict {
 	verdicts := make([]*weirv1.AdmitVerdict, n)
 	for i := range verdicts {

@@ -34,8 +34,8 @@ const (
 	dropSlot         = weirv1.TaskKind_TASK_KIND_DROP_SLOT
 )
 
-// slotWorld is a cluster under fake time whose task workers act on simulated databases. Its changefeed is named shop.
-type slotWorld struct {
+// slotFixture is a cluster under fake time whose task workers act on simulated databases. Its changefeed is named shop.
+type slotFixture struct {
 	*apitest.Cluster
 	t   *testing.T
 	api *client.Client
@@ -48,9 +48,9 @@ type slotWorld struct {
 	delay func() time.Duration
 }
 
-func inSlotWorld(t *testing.T, run func(*testing.T, *slotWorld)) {
+func withSlotFixture(t *testing.T, run func(*testing.T, *slotFixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &slotWorld{Cluster: apitest.New(t, 2), t: t, slots: map[string]bool{}, fail: map[weirv1.TaskKind]error{}}
+		w := &slotFixture{Cluster: apitest.New(t, 2), t: t, slots: map[string]bool{}, fail: map[weirv1.TaskKind]error{}}
 		w.api, w.delay = w.Client(), func() time.Duration { return time.Second }
 		for _, id := range []fsm.ServerID{"s1", "s2"} {
 			w.Log.MustApply(t, &fsm.AnnounceServer{Server: id, Address: apitest.Address(id), HighestLevel: fsm.Level3})
@@ -69,11 +69,11 @@ type taskNode struct {
 func (n taskNode) Identity() (fsm.NodeName, fsm.Incarnation) { return n.Node, n.Incarnation }
 func (n taskNode) Authorize(string) error                    { return n.denial }
 
-func (w *slotWorld) register(name fsm.NodeName) fsm.Facts {
+func (w *slotFixture) register(name fsm.NodeName) fsm.Facts {
 	return w.Log.MustApply(w.t, &fsm.RegisterNode{Node: name, LeaseMS: 2000, ClockClass: 1, Protocol: 1}).Facts
 }
 
-func (w *slotWorld) agent(name fsm.NodeName, denial error) (kill func()) {
+func (w *slotFixture) agent(name fsm.NodeName, denial error) (kill func()) {
 	node := taskNode{w.register(name), denial}
 	ctx, cancel := context.WithCancel(w.t.Context())
 	go (&tasks.Worker{Node: node, Leader: w.Client().NodeTasks(), Run: w.run, Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger()}).Serve(ctx)
@@ -84,7 +84,7 @@ func (w *slotWorld) agent(name fsm.NodeName, denial error) (kill func()) {
 	}
 }
 
-func (w *slotWorld) run(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) (*weirv1.TaskResult, error) {
+func (w *slotFixture) run(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) (*weirv1.TaskResult, error) {
 	w.mu.Lock()
 	before, after := w.delay(), w.delay()
 	w.mu.Unlock()
@@ -110,19 +110,19 @@ func (w *slotWorld) run(ctx context.Context, task *weirv1.Task, confirm postgres
 	return result, err
 }
 
-func (w *slotWorld) failing(kind weirv1.TaskKind, err error) {
+func (w *slotFixture) failing(kind weirv1.TaskKind, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.fail[kind] = err
 }
 
-func (w *slotWorld) held() []string {
+func (w *slotFixture) held() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Sorted(maps.Keys(w.slots))
 }
 
-func (w *slotWorld) feed() fsm.Changefeed {
+func (w *slotFixture) feed() fsm.Changefeed {
 	feed, _ := w.Log.View().Changefeed("shop")
 	return feed
 }
@@ -133,19 +133,19 @@ func plannedCreate(id, source string) *weirv1.CreateChangefeedRequest {
 	}
 }
 
-func (w *slotWorld) create(id, source string) error {
+func (w *slotFixture) create(id, source string) error {
 	_, err := w.api.CreateChangefeed(w.t.Context(), plannedCreate(id, source))
 	return err
 }
 
-func (w *slotWorld) requireGone() {
+func (w *slotFixture) requireGone() {
 	w.t.Helper()
 	time.Sleep(15 * time.Second)
 	require.Zero(w.t, w.feed())
 	require.Empty(w.t, w.held())
 }
 
-func (w *slotWorld) requireStuck(cause string) {
+func (w *slotFixture) requireStuck(cause string) {
 	w.t.Helper()
 	time.Sleep(10 * time.Second)
 	feed, err := w.api.Changefeed(w.t.Context(), "shop", nil)
@@ -155,7 +155,7 @@ func (w *slotWorld) requireStuck(cause string) {
 }
 
 func TestPlannedRequestReturnsItsFirstResult(t *testing.T) {
-	inSlotWorld(t, func(t *testing.T, w *slotWorld) {
+	withSlotFixture(t, func(t *testing.T, w *slotFixture) {
 		w.agent("n1", nil)
 		w.failing(createSlot, &dispatcher.StopError{Reason: "WAL_SENDERS_FULL", Text: "full"})
 		for range 2 {
@@ -180,7 +180,7 @@ func TestPlannedRequestReturnsItsFirstResult(t *testing.T) {
 }
 
 func TestTaskFindsACapableAgent(t *testing.T) {
-	inSlotWorld(t, func(t *testing.T, w *slotWorld) {
+	withSlotFixture(t, func(t *testing.T, w *slotFixture) {
 		w.register("an-older-agent")
 		require.Equal(t, "NO_CAPABLE_NODE", client.Reason(w.create("first", sourceA)))
 		w.agent("n1", &dispatcher.StopError{Reason: dispatcher.ReasonNotAllowed})
@@ -193,7 +193,7 @@ func TestTaskFindsACapableAgent(t *testing.T) {
 }
 
 func TestRemovalStaysVisibleUntilTheSlotIsGone(t *testing.T) {
-	inSlotWorld(t, func(t *testing.T, w *slotWorld) {
+	withSlotFixture(t, func(t *testing.T, w *slotFixture) {
 		kill := w.agent("n1", nil)
 		require.NoError(t, w.create("", sourceA))
 		drop := &weirv1.DropSlotRequest{Source: sourceA, Slot: slotname.Of(apitest.ClusterID, "shop")}
@@ -220,7 +220,7 @@ func TestRemovalStaysVisibleUntilTheSlotIsGone(t *testing.T) {
 }
 
 func TestRemovalDropsTheSlotAtAFormerSource(t *testing.T) {
-	inSlotWorld(t, func(t *testing.T, w *slotWorld) {
+	withSlotFixture(t, func(t *testing.T, w *slotFixture) {
 		w.agent("n1", nil)
 		require.NoError(t, w.create("", sourceA))
 		w.Log.MustApply(t, &fsm.PauseChangefeed{Name: "shop"})
@@ -231,7 +231,7 @@ func TestRemovalDropsTheSlotAtAFormerSource(t *testing.T) {
 }
 
 func TestRestoredRemovalDropsNoSlot(t *testing.T) {
-	inSlotWorld(t, func(t *testing.T, w *slotWorld) {
+	withSlotFixture(t, func(t *testing.T, w *slotFixture) {
 		kill := w.agent("n1", nil)
 		require.NoError(t, w.create("", sourceA))
 		kill()
@@ -249,7 +249,7 @@ func TestRestoredRemovalDropsNoSlot(t *testing.T) {
 func TestSlotExistsExactlyWhileItsChangefeedDoes(t *testing.T) {
 	var reservations, commits uint64
 	for seed := range uint64(4) {
-		inSlotWorld(t, func(t *testing.T, w *slotWorld) {
+		withSlotFixture(t, func(t *testing.T, w *slotFixture) {
 			random, delays := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))
 			w.delay = func() time.Duration { return time.Duration(1+delays.IntN(1e6)) << delays.IntN(13) }
 			kills := []func(){w.agent("n0", nil), w.agent("n1", nil)}
@@ -286,7 +286,7 @@ func TestSlotExistsExactlyWhileItsChangefeedDoes(t *testing.T) {
 }
 
 func TestRemovalCompletesInAClusterOfEmbeddedWorkers(t *testing.T) {
-	inSlotWorld(t, func(t *testing.T, w *slotWorld) {
+	withSlotFixture(t, func(t *testing.T, w *slotFixture) {
 		heard := func(age time.Duration) {
 			w.Server("s1").SetHooks(apitest.Hooks{Lease: func(fsm.Incarnation) (server.LeaseState, bool) {
 				return server.LeaseState{HeardAge: age}, true

@@ -9,9 +9,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Forward records this server's addresses and feature level: here if it leads, else at the leader. It takes AnnounceServer
-// and JoinServer only; every other command comes from a caller of the API, with a request id of its own. Both are idempotent,
-// so the caller retries until it succeeds. The verdict is accepted if the error is nil.
+// Forward records this server's addresses and feature level through the leader, which may be this server. It accepts only
+// AnnounceServer and JoinServer; other commands come from API callers with their own request ids. Both are idempotent, so
+// the caller retries until it succeeds. A nil error implies an accepted verdict.
 func (s *Server) Forward(ctx context.Context, p fsm.Proposal) (fsm.Verdict, error) {
 	view, _, ok := s.config.Reader.Local()
 	if !ok {
@@ -19,7 +19,7 @@ func (s *Server) Forward(ctx context.Context, p fsm.Proposal) (fsm.Verdict, erro
 	}
 	// The id includes the index, so an announcement that another has since overwritten takes effect again.
 	header := &weirv1.RequestHeader{
-		RequestId:     fmt.Sprintf("announce-%016x-%d", filtersOf(fmt.Sprint(p.Command)), view.Meta().Index),
+		RequestId:     fmt.Sprintf("announce-%016x-%d", hashStrings(fmt.Sprint(p.Command)), view.Meta().Index),
 		RequestTimeMs: view.RequestTimeMS(), By: p.By,
 	}
 	switch c := p.Command.(type) {
@@ -40,7 +40,7 @@ func (s *Server) Forward(ctx context.Context, p fsm.Proposal) (fsm.Verdict, erro
 func announce[Q interface{ GetServer() string }, R interface{ GetHeader() *weirv1.ResponseHeader }](
 	ctx context.Context, s *Server, method string, handle func(context.Context, Q) (R, error), req Q,
 ) (fsm.Verdict, error) {
-	out, err := s.answer(ctx, req, method, func(ctx context.Context, _ any) (any, error) { return handle(ctx, req) })
+	out, err := s.route(ctx, req, method, func(ctx context.Context, _ any) (any, error) { return handle(ctx, req) })
 	if err != nil {
 		return fsm.Verdict{}, err
 	}
@@ -49,5 +49,7 @@ func announce[Q interface{ GetServer() string }, R interface{ GetHeader() *weirv
 		return fsm.Verdict{}, fmt.Errorf("announce: the response is a %T", out)
 	}
 	h := resp.GetHeader()
-	return fsm.Verdict{Reason: fsm.Accepted, Facts: fsm.Facts{Server: fsm.ServerID(req.GetServer())}, Index: h.GetIndex(), Replayed: h.GetReplayed()}, nil
+	return fsm.Verdict{
+		Reason: fsm.Accepted, Facts: fsm.Facts{Server: fsm.ServerID(req.GetServer())}, Index: h.GetIndex(), Replayed: h.GetReplayed(),
+	}, nil
 }

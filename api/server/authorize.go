@@ -120,7 +120,9 @@ func (s *Server) callerOf(ctx context.Context, peer identity.Identity) (identity
 		return peer, denied("certificate %s cannot call on behalf of %.150q; remove the %s metadata", peer, names[0], outcome.MetaCaller)
 	}
 	if s.removed(peer) { // the caller is not at fault, and should try another server
-		return peer, &Error{Kind: LeaderUnreachable, Text: fmt.Sprintf("server %s has been removed from the cluster; use another server", peer.Name)}
+		return peer, &Error{
+			Kind: LeaderUnreachable, Text: fmt.Sprintf("server %s has been removed from the cluster; use another server", peer.Name),
+		}
 	}
 	return caller, nil
 }
@@ -175,7 +177,7 @@ func (s *Server) authorizeStream(srv any, stream grpc.ServerStream, info *grpc.S
 		return handler(srv, stream)
 	}
 	if err := s.checkRole(caller, info.FullMethod); err != nil {
-		return s.outgoing(err, false).Err()
+		return s.toStatus(err, false).Err()
 	}
 	return handler(srv, &authorizedStream{ServerStream: stream, server: s, caller: caller, method: info.FullMethod})
 }
@@ -200,7 +202,7 @@ func (a *authorizedStream) RecvMsg(m any) error {
 		a.bound = err == nil
 	}
 	if err != nil {
-		return &relayedError{status: a.server.outgoing(err, false)}
+		return &relayedError{status: a.server.toStatus(err, false)}
 	}
 	return nil
 }

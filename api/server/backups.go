@@ -23,7 +23,7 @@ func (s *Server) CreateBackup(req *weirv1.CreateBackupRequest, stream grpc.Serve
 		err = &Error{Kind: NotReady, Text: "this server has applied no entries yet; try again, or use another server"}
 	}
 	if err != nil {
-		return s.outgoing(err, false).Err()
+		return s.toStatus(err, false).Err()
 	}
 	return logcodec.WriteSnapshot(&backupWriter{stream: stream, header: header}, view)
 }

@@ -20,17 +20,17 @@ const (
 func (s *Server) ListBarriers(
 	ctx context.Context, req *weirv1.ListBarriersRequest,
 ) (*weirv1.ListBarriersResponse, error) {
-	words := []string{"barriers", req.GetChangefeed()}
+	parts := []string{"barriers", req.GetChangefeed()}
 	if req.GetEnded() {
-		words[0] = "ended barriers"
+		parts[0] = "ended barriers"
 	}
-	filters := filtersOf(words...)
+	filters := hashStrings(parts...)
 	after, first, err := parsePage(req.GetPageToken(), filters)
 	if err != nil {
 		return nil, err
 	}
-	if !first && len(after) != barrierPageBytes {
-		return nil, malformed("page_token", "is not one that a list has given")
+	if !first && len(after) != barrierCursorBytes {
+		return nil, malformed("page_token", "is invalid")
 	}
 	view, header, err := s.view(ctx, req)
 	if err != nil {
@@ -46,7 +46,7 @@ func (s *Server) ListBarriers(
 	}
 	resp, size, last := &weirv1.ListBarriersResponse{Header: header}, pageSize(req.GetPageSize()), ""
 	for b := range barriersOf(view, req.GetEnded(), only) {
-		key := barrierPage(b, req.GetEnded())
+		key := barrierCursor(b, req.GetEnded())
 		if !first && key <= after {
 			continue
 		}
@@ -54,13 +54,13 @@ func (s *Server) ListBarriers(
 			resp.NextPageToken = pageToken{filters: filters, after: last}.String()
 			break
 		}
-		resp.Barriers = append(resp.Barriers, barrierRow(view, b))
+		resp.Barriers = append(resp.Barriers, barrierToProto(view, b))
 		last = key
 	}
 	return resp, nil
 }
 
-// barriersOf yields the open barriers in key order, or the ended ones, newest first; of one changefeed, or of all (0).
+// barriersOf yields open barriers in key order, or ended barriers newest first. A non-zero only filters by changefeed.
 func barriersOf(view *fsm.View, ended bool, only fsm.ChangefeedID) iter.Seq[fsm.Barrier] {
 	all := view.BarrierRecords()
 	if !ended {
@@ -87,16 +87,17 @@ func openBarriers(view *fsm.View) iter.Seq[fsm.Barrier] {
 	}
 }
 
-const barrierPageBytes = 4 * 8
+const barrierCursorBytes = 4 * 8
 
-// barrierPage is a barrier's place in a list: its key, or, for ended ones, how new it is. Places sort as the list does.
-func barrierPage(b fsm.Barrier, ended bool) string {
-	place := [4]uint64{uint64(b.Key.Changefeed), b.Key.Run, b.Key.At.TS, uint64(b.Key.At.Stage)}
+// barrierCursor returns a pagination key that sorts in list order: the barrier key, or for ended barriers the inverted
+// sequence number.
+func barrierCursor(b fsm.Barrier, ended bool) string {
+	cursor := [4]uint64{uint64(b.Key.Changefeed), b.Key.Run, b.Key.At.TS, uint64(b.Key.At.Stage)}
 	if ended {
-		place = [4]uint64{^b.Seq}
+		cursor = [4]uint64{^b.Seq}
 	}
 	var out []byte
-	for _, n := range place {
+	for _, n := range cursor {
 		out = binary.BigEndian.AppendUint64(out, n)
 	}
 	return string(out)
@@ -119,7 +120,7 @@ func (s *Server) GetBarrier(ctx context.Context, req *weirv1.GetBarrierRequest) 
 			return nil, unknownBarrier(view, req.GetChangefeed(), key)
 		}
 	}
-	row := barrierRow(view, b)
+	row := barrierToProto(view, b)
 	if open {
 		listMissing(view, b, row, int(req.GetMissing()))
 	}
@@ -127,10 +128,11 @@ func (s *Server) GetBarrier(ctx context.Context, req *weirv1.GetBarrierRequest) 
 }
 
 func unknownBarrier(view *fsm.View, feed string, key fsm.BarrierKey) error {
-	return unknown(fsm.UnknownBarrier, fsm.Facts{Changefeed: feed, ChangefeedID: key.Changefeed, Run: key.Run, At: key.At}, view.Meta().Index)
+	return rejectedAt(fsm.UnknownBarrier,
+		fsm.Facts{Changefeed: feed, ChangefeedID: key.Changefeed, Run: key.Run, At: key.At}, view.Meta().Index)
 }
 
-// barrierKey names a barrier by its changefeed's name; run 0 is the present one.
+// barrierKey resolves a changefeed name, run and position to a barrier key. Run 0 means the current run.
 func barrierKey(view *fsm.View, name string, run uint64, at *weirv1.Position) (fsm.BarrierKey, error) {
 	feed, err := feedNamed(view, name)
 	if err != nil {
@@ -145,7 +147,7 @@ func barrierKey(view *fsm.View, name string, run uint64, at *weirv1.Position) (f
 		key.Run = feed.Run
 	}
 	if !key.Valid() {
-		return key, malformed("at", "is "+position.String()+", where no event stands: give TS/ddl, or TS alone for a sync point")
+		return key, malformed("at", "is "+position.String()+", which is not a barrier position: use TS/ddl, or TS alone for a sync point")
 	}
 	return key, nil
 }
@@ -154,11 +156,11 @@ func barrierKey(view *fsm.View, name string, run uint64, at *weirv1.Position) (f
 func (s *Server) DecideBarrier(
 	ctx context.Context, req *weirv1.DecideBarrierRequest,
 ) (*weirv1.DecideBarrierResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.DecideBarrierResponse{Header: s.decided(v)}, nil
+	return &weirv1.DecideBarrierResponse{Header: s.verdictHeader(v)}, nil
 }
 
 func decideBarrier(view *fsm.View, req *weirv1.DecideBarrierRequest) (fsm.Command, error) {
@@ -174,7 +176,7 @@ func decideBarrier(view *fsm.View, req *weirv1.DecideBarrierRequest) (fsm.Comman
 	}, nil
 }
 
-func barrierRow(view *fsm.View, b fsm.Barrier) *weirv1.Barrier {
+func barrierToProto(view *fsm.View, b fsm.Barrier) *weirv1.Barrier {
 	feed, _ := view.ChangefeedByID(b.Key.Changefeed)
 	writer, _ := view.NodeOf(b.WriterIncarnation)
 	row := &weirv1.Barrier{
@@ -194,7 +196,7 @@ func barrierRow(view *fsm.View, b fsm.Barrier) *weirv1.Barrier {
 	return row
 }
 
-// barrierWaitsFor says what must happen before an open barrier goes on.
+// barrierWaitsFor describes what an open barrier is waiting for.
 func barrierWaitsFor(feed fsm.Changefeed, b fsm.Barrier, row *weirv1.Barrier) string {
 	name := feed.Name + " " + b.Key.At.String()
 	switch b.Status {
@@ -213,22 +215,22 @@ func barrierWaitsFor(feed fsm.Changefeed, b fsm.Barrier, row *weirv1.Barrier) st
 	case row.GetBehind() > 0:
 		return fmt.Sprintf("%d of %d dispatchers to reach it", row.GetBehind(), row.GetMembers())
 	case b.Spec.TriggerTakesPart() && !b.TriggerSaid:
-		return fmt.Sprintf("dispatcher %d, the trigger, to report it after its earlier events", feed.Trigger)
+		return fmt.Sprintf("dispatcher %d, the trigger, to report it after its earlier barriers", feed.Trigger)
 	case feed.Status != fsm.ChangefeedRunning:
 		return fmt.Sprintf("changefeed %s to run: it is %s", feed.Name, feed.Status)
 	default:
-		return "a dispatcher that runs, is in no operator and stands at it, to write it"
+		return "a writer: a running dispatcher that is blocked at the barrier and has no operator"
 	}
 }
 
-// listMissing names some of those that an open barrier waits for.
-func listMissing(view *fsm.View, b fsm.Barrier, row *weirv1.Barrier, most int) {
-	if most == 0 {
-		most = defaultMissing
+// listMissing adds to row up to limit dispatchers that the open barrier is waiting for.
+func listMissing(view *fsm.View, b fsm.Barrier, row *weirv1.Barrier, limit int) {
+	if limit == 0 {
+		limit = defaultMissing
 	}
-	most = min(most, maxMissing)
+	limit = min(limit, maxMissing)
 	for d := range view.BarrierMissing(b) {
-		if len(row.GetMissing()) == most {
+		if len(row.GetMissing()) == limit {
 			row.MissingMore = true
 			return
 		}

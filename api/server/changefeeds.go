@@ -15,11 +15,11 @@ import (
 func (s *Server) CreateChangefeed(
 	ctx context.Context, req *weirv1.CreateChangefeedRequest,
 ) (*weirv1.CreateChangefeedResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.CreateChangefeedResponse{Header: s.decided(v), ChangefeedId: uint64(v.Facts.ChangefeedID)}, nil
+	return &weirv1.CreateChangefeedResponse{Header: s.verdictHeader(v), ChangefeedId: uint64(v.Facts.ChangefeedID)}, nil
 }
 
 func createChangefeed(req *weirv1.CreateChangefeedRequest) (fsm.Command, error) {
@@ -27,7 +27,7 @@ func createChangefeed(req *weirv1.CreateChangefeedRequest) (fsm.Command, error) 
 	if err != nil {
 		return nil, malformed("start", err.Error())
 	}
-	if err := cmp.Or(withoutSecret("source", req.GetSource()), withoutSecret("sink", req.GetSink())); err != nil {
+	if err := cmp.Or(checkNoPassword("source", req.GetSource()), checkNoPassword("sink", req.GetSink())); err != nil {
 		return nil, err
 	}
 	fenced := req.GetSinkFenced() || (req.GetSinkMaxWriteMs() == 0 && planning.BuiltInSink(req.GetSink()))
@@ -42,15 +42,15 @@ func createChangefeed(req *weirv1.CreateChangefeedRequest) (fsm.Command, error) 
 func (s *Server) UpdateChangefeed(
 	ctx context.Context, req *weirv1.UpdateChangefeedRequest,
 ) (*weirv1.UpdateChangefeedResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.UpdateChangefeedResponse{Header: s.decided(v)}, nil
+	return &weirv1.UpdateChangefeedResponse{Header: s.verdictHeader(v)}, nil
 }
 
 func updateChangefeed(req *weirv1.UpdateChangefeedRequest) (fsm.Command, error) {
-	if err := withoutSecret("source", req.GetSource()); err != nil {
+	if err := checkNoPassword("source", req.GetSource()); err != nil {
 		return nil, err
 	}
 	return &fsm.UpdateChangefeed{
@@ -59,10 +59,10 @@ func updateChangefeed(req *weirv1.UpdateChangefeedRequest) (fsm.Command, error) 
 	}, nil
 }
 
-// withoutSecret refuses a URI that holds a password: it would stand in the log of every server, and in every answer.
-func withoutSecret(field, uri string) error {
+// checkNoPassword rejects a URI with a password, which would be stored in the Raft log and returned in responses.
+func checkNoPassword(field, uri string) error {
 	if address.HoldsPassword(uri) {
-		return malformed(field, "holds a password, and URIs are replicated and shown to people; leave it out, and give it to the agents")
+		return malformed(field, "contains a password, but URIs are replicated and displayed; configure the password on the agents instead")
 	}
 	return nil
 }
@@ -71,22 +71,22 @@ func withoutSecret(field, uri string) error {
 func (s *Server) PauseChangefeed(
 	ctx context.Context, req *weirv1.PauseChangefeedRequest,
 ) (*weirv1.PauseChangefeedResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.PauseChangefeedResponse{Header: s.decided(v), Stopping: v.Facts.Have}, nil
+	return &weirv1.PauseChangefeedResponse{Header: s.verdictHeader(v), Stopping: v.Facts.Have}, nil
 }
 
 // ResumeChangefeed implements weir.v1.
 func (s *Server) ResumeChangefeed(
 	ctx context.Context, req *weirv1.ResumeChangefeedRequest,
 ) (*weirv1.ResumeChangefeedResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.ResumeChangefeedResponse{Header: s.decided(v), Run: v.Facts.Run}, nil
+	return &weirv1.ResumeChangefeedResponse{Header: s.verdictHeader(v), Run: v.Facts.Run}, nil
 }
 
 func resumeChangefeed(req *weirv1.ResumeChangefeedRequest) (fsm.Command, error) {
@@ -103,11 +103,11 @@ func resumeChangefeed(req *weirv1.ResumeChangefeedRequest) (fsm.Command, error) 
 func (s *Server) RemoveChangefeed(
 	ctx context.Context, req *weirv1.RemoveChangefeedRequest,
 ) (*weirv1.RemoveChangefeedResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.RemoveChangefeedResponse{Header: s.decided(v)}, nil
+	return &weirv1.RemoveChangefeedResponse{Header: s.verdictHeader(v)}, nil
 }
 
 func removeChangefeed(view *fsm.View, req *weirv1.RemoveChangefeedRequest) (fsm.Command, error) {
@@ -127,7 +127,7 @@ func removeChangefeed(view *fsm.View, req *weirv1.RemoveChangefeedRequest) (fsm.
 func (s *Server) ListChangefeeds(
 	ctx context.Context, req *weirv1.ListChangefeedsRequest,
 ) (*weirv1.ListChangefeedsResponse, error) {
-	filters := filtersOf("changefeeds")
+	filters := hashStrings("changefeeds")
 	after, err := parseNumberPage(req.GetPageToken(), filters)
 	if err != nil {
 		return nil, err
@@ -145,7 +145,7 @@ func (s *Server) ListChangefeeds(
 			resp.NextPageToken = numberPage(filters, resp.GetChangefeeds()[size-1].GetId())
 			break
 		}
-		resp.Changefeeds = append(resp.Changefeeds, s.changefeedRow(ctx, view, feed))
+		resp.Changefeeds = append(resp.Changefeeds, s.changefeedToProto(ctx, view, feed))
 	}
 	return resp, nil
 }
@@ -162,7 +162,7 @@ func (s *Server) GetChangefeed(
 	if err != nil {
 		return nil, err
 	}
-	row := s.changefeedRow(ctx, view, feed)
+	row := s.changefeedToProto(ctx, view, feed)
 	for t := range view.Tables(feed.ID) {
 		if !t.Trigger {
 			row.Tables++
@@ -184,7 +184,7 @@ func (s *Server) GetChangefeed(
 func feedNamed(view *fsm.View, name string) (fsm.Changefeed, error) {
 	feed, ok := view.Changefeed(name)
 	if !ok {
-		return feed, unknown(fsm.UnknownChangefeed, fsm.Facts{Changefeed: name}, view.Meta().Index)
+		return feed, rejectedAt(fsm.UnknownChangefeed, fsm.Facts{Changefeed: name}, view.Meta().Index)
 	}
 	return feed, nil
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// probeLimit bounds each of the two questions that a probe asks a member.
-const probeLimit = 300 * time.Millisecond
+// probeTimeout bounds each of a probe's two rounds of RPCs.
+const probeTimeout = 300 * time.Millisecond
 
 // Watchdog is an optional interface of a [Replica] that adds disk state and follower lag to the status.
 type Watchdog interface {
@@ -52,8 +52,7 @@ func (s *Server) GetStatus(ctx context.Context, req *weirv1.GetStatusRequest) (*
 	return resp, nil
 }
 
-// members joins the Raft configuration with what servers have announced. One that has announced itself and left is no
-// member.
+// members joins the Raft configuration with the servers' announcements. Servers outside the configuration are omitted.
 func (s *Server) members(view *fsm.View) []*weirv1.Member {
 	var out []*weirv1.Member
 	for _, r := range s.config.Replica.Members() {
@@ -66,16 +65,16 @@ func (s *Server) members(view *fsm.View) []*weirv1.Member {
 	return out
 }
 
-// probe asks every member about itself, and then for its state hash at the highest index that all who answered have
-// applied: equal logs give equal hashes there.
+// probe fetches each member's status, and then its state hash at the highest index that all reachable members have applied.
+// The hashes must match at that index.
 func (s *Server) probe(ctx context.Context, resp *weirv1.GetStatusResponse) {
 	s.eachMember(ctx, resp.GetMembers(), func(ctx context.Context, m *weirv1.Member) error {
-		answer, err := s.askStatus(ctx, m)
+		reply, err := s.memberStatus(ctx, m)
 		if err != nil {
 			return err
 		}
-		m.Reachable, m.Role, m.AppliedIndex, m.InContact = true, answer.GetRole(), answer.GetAppliedIndex(), answer.GetInContact()
-		m.Disk = answer.GetDisk()
+		m.Reachable, m.Role, m.AppliedIndex, m.InContact = true, reply.GetRole(), reply.GetAppliedIndex(), reply.GetInContact()
+		m.Disk = reply.GetDisk()
 		return nil
 	})
 	for _, m := range resp.GetMembers() {
@@ -87,11 +86,11 @@ func (s *Server) probe(ctx context.Context, resp *weirv1.GetStatusResponse) {
 		if !m.GetReachable() {
 			return nil
 		}
-		answer, err := s.askHash(ctx, m, resp.GetCommonIndex())
+		reply, err := s.memberHash(ctx, m, resp.GetCommonIndex())
 		if err != nil {
 			return err
 		}
-		m.Hash = answer.GetHash()
+		m.Hash = reply.GetHash()
 		return nil
 	})
 	resp.HashesEqual = hashesEqual(resp.GetMembers())
@@ -111,16 +110,16 @@ func hashesEqual(members []*weirv1.Member) bool {
 	return first != nil
 }
 
-// eachMember asks all members at once; what went wrong is written to the member.
+// eachMember calls request for all members concurrently, and records failures in Member.Error.
 func (s *Server) eachMember(
-	ctx context.Context, members []*weirv1.Member, ask func(context.Context, *weirv1.Member) error,
+	ctx context.Context, members []*weirv1.Member, request func(context.Context, *weirv1.Member) error,
 ) {
-	ctx, cancel := context.WithTimeout(ctx, probeLimit)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, m := range members {
 		wg.Go(func() {
-			if err := ask(ctx, m); err != nil {
+			if err := request(ctx, m); err != nil {
 				m.Error = status.Convert(err).Message()
 			}
 		})
@@ -128,7 +127,7 @@ func (s *Server) eachMember(
 	wg.Wait()
 }
 
-func (s *Server) askStatus(ctx context.Context, m *weirv1.Member) (*weirv1.GetServerStatusResponse, error) {
+func (s *Server) memberStatus(ctx context.Context, m *weirv1.Member) (*weirv1.GetServerStatusResponse, error) {
 	if m.GetId() == string(s.config.ID) {
 		return s.GetServerStatus(ctx, &weirv1.GetServerStatusRequest{})
 	}
@@ -139,7 +138,7 @@ func (s *Server) askStatus(ctx context.Context, m *weirv1.Member) (*weirv1.GetSe
 	return peer.GetServerStatus(ctx, &weirv1.GetServerStatusRequest{})
 }
 
-func (s *Server) askHash(ctx context.Context, m *weirv1.Member, index uint64) (*weirv1.HashAtResponse, error) {
+func (s *Server) memberHash(ctx context.Context, m *weirv1.Member, index uint64) (*weirv1.HashAtResponse, error) {
 	req := &weirv1.HashAtRequest{Index: index}
 	if m.GetId() == string(s.config.ID) {
 		return s.HashAt(ctx, req)
@@ -172,7 +171,7 @@ func (s *Server) GetServerStatus(
 	contact, age := s.config.Contact.Contact()
 	lead := s.config.Leader.Leadership()
 	resp := &weirv1.GetServerStatusResponse{
-		Header: s.ownHeader(), AppliedIndex: s.config.Replica.AppliedIndex(), InContact: contact,
+		Header: s.localHeader(), AppliedIndex: s.config.Replica.AppliedIndex(), InContact: contact,
 		ContactAgeMs: uint64(max(age, 0).Milliseconds()),
 	}
 	if view, _, ok := s.config.Reader.Local(); ok {
@@ -196,11 +195,11 @@ func (s *Server) HashAt(_ context.Context, req *weirv1.HashAtRequest) (*weirv1.H
 	if !ok {
 		return nil, &Error{Kind: HashNotKept, Have: s.config.Replica.AppliedIndex(), Want: req.GetIndex()}
 	}
-	return &weirv1.HashAtResponse{Header: s.ownHeader(), Hash: digestRow(hash)}, nil
+	return &weirv1.HashAtResponse{Header: s.localHeader(), Hash: digestToProto(hash)}, nil
 }
 
-// ownHeader is the header of an answer about this server itself.
-func (s *Server) ownHeader() *weirv1.ResponseHeader {
+// localHeader returns the header of a response based on this server's local state.
+func (s *Server) localHeader() *weirv1.ResponseHeader {
 	view, age, ok := s.config.Reader.Local()
 	if !ok {
 		return &weirv1.ResponseHeader{Server: string(s.config.ID), Stale: true}
@@ -214,9 +213,9 @@ func (s *Server) ownHeader() *weirv1.ResponseHeader {
 func (s *Server) AnnounceServer(
 	ctx context.Context, req *weirv1.AnnounceServerRequest,
 ) (*weirv1.AnnounceServerResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.AnnounceServerResponse{Header: s.decided(v)}, nil
+	return &weirv1.AnnounceServerResponse{Header: s.verdictHeader(v)}, nil
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/weir-project/weir/internal/planning"
 )
 
-// change brings the command of a request into the log and returns its verdict only if it was accepted.
-func (s *Server) change(ctx context.Context, req mutation) (fsm.Verdict, error) {
+// mutate proposes a request's command. A rejection is returned as an error.
+func (s *Server) mutate(ctx context.Context, req mutation) (fsm.Verdict, error) {
 	if planning.Needed(req) {
-		return s.changePlanned(ctx, req)
+		return s.mutatePlanned(ctx, req)
 	}
 	view, _, ok := s.config.Reader.Local()
 	if !ok {
@@ -26,8 +26,8 @@ func (s *Server) change(ctx context.Context, req mutation) (fsm.Verdict, error) 
 	return s.propose(ctx, req.GetHeader(), command)
 }
 
-// commandOf is the command that a request asks for. The view supplies the number of a changefeed, and at feature
-// level 1 the state for the rules that Apply has only from level 2 on.
+// commandOf converts a request to its command. The view resolves changefeed ids and, at feature level 1, supplies the state
+// for the checks that Apply performs only from level 2 on.
 func commandOf(view *fsm.View, req mutation) (fsm.Command, error) {
 	switch r := req.(type) {
 	case *weirv1.CreateChangefeedRequest:
@@ -59,8 +59,8 @@ func commandOf(view *fsm.View, req mutation) (fsm.Command, error) {
 	}
 }
 
-// checkedResume rejects an unsafe rewind that Apply would accept at feature level 1. A repeated request goes to the log
-// for its first response.
+// checkedResume rejects an unsafe rewind that Apply would accept at feature level 1. A duplicate request skips the check, so
+// that it gets its cached response.
 func checkedResume(view *fsm.View, req *weirv1.ResumeChangefeedRequest) (fsm.Command, error) {
 	command, err := resumeChangefeed(req)
 	resume, ok := command.(*fsm.ResumeChangefeed)
@@ -75,7 +75,7 @@ func checkedResume(view *fsm.View, req *weirv1.ResumeChangefeedRequest) (fsm.Com
 	return command, nil
 }
 
-// nodeCommandOf is commandOf for what concerns nodes and servers.
+// nodeCommandOf is commandOf for node and server requests.
 func nodeCommandOf(req mutation) (fsm.Command, error) {
 	switch r := req.(type) {
 	case *weirv1.FenceNodeRequest:
@@ -107,6 +107,6 @@ func nodeCommandOf(req mutation) (fsm.Command, error) {
 			Server: fsm.ServerID(r.GetServer()), Address: r.GetAddress(), HighestLevel: r.GetHighestLevel(),
 		}, nil
 	default:
-		return nil, &Error{Kind: Internal, Err: fmt.Errorf("%T asks for no command", req)}
+		return nil, &Error{Kind: Internal, Err: fmt.Errorf("no command for request type %T", req)}
 	}
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Config is what a Server is made of. Every field without a default must be set.
+// Config configures a Server. Fields without a documented default are required.
 type Config struct {
-	// ID is this server's lasting identity.
+	// ID is this server's persistent id.
 	ID fsm.ServerID
-	// Listener accepts the calls. The server closes it.
+	// Listener accepts gRPC connections. The server closes it.
 	Listener net.Listener
 
 	Proposer Proposer
@@ -26,53 +26,53 @@ type Config struct {
 	Contact  Contact
 	Replica  Replica
 	Sessions Sessions
-	// Exits may be nil: nothing is waited for then, and the state machine refuses an end that is too recent.
+	// Exits is optional. Without it exit reports are proposed immediately, and may be rejected with EXIT_TOO_RECENT.
 	Exits Exits
-	// Soft may be nil: nothing is known then.
+	// Soft is optional. Without it responses omit progress and lease state.
 	Soft SoftState
-	// History may be nil: only the present state can be asked about then.
+	// History is optional. Without it only the current state can be queried.
 	History History
-	// Membership may be nil: servers cannot be removed then, nor leadership transferred.
+	// Membership is optional. Without it server removals and leadership transfers are rejected.
 	Membership Membership
 
 	Timers clock.Timers
 	Logger hclog.Logger
-	// Wall is the wall clock in Unix milliseconds; it goes into entries for display.
+	// Wall returns the wall clock in Unix milliseconds. Log entries carry it for display.
 	Wall func() int64
-	// TimeLeft tells for how long a node's incarnation still holds its lease at most, so that a refused registration can
-	// say when to come back; nil: not known.
+	// TimeLeft, if set, returns an upper bound on an incarnation's remaining lease. It is the retry delay of a rejected
+	// registration.
 	TimeLeft func(fsm.Incarnation) (time.Duration, bool)
 
-	// Credentials secure what is served, PeerCredentials the calls to other servers; nil: plain text.
+	// Credentials secure incoming connections, and PeerCredentials those to other servers; default: plaintext.
 	Credentials, PeerCredentials credentials.TransportCredentials
-	// PeerDial opens the byte stream to another server; nil: TCP.
+	// PeerDial opens connections to other servers; default: TCP.
 	PeerDial func(ctx context.Context, address string) (net.Conn, error)
 
-	// Tick and Heartbeat are the cluster's periods, told to nodes that register.
+	// Tick and Heartbeat are the cluster's intervals, which Register returns to nodes.
 	Tick, Heartbeat time.Duration
-	// Limits bound what a caller may ask for; zero fields take their defaults.
+	// Limits bound request sizes and durations. Zero fields take their defaults.
 	Limits Limits
 }
 
-// Limits bound what a caller may ask for.
+// Limits bound request sizes and durations.
 type Limits struct {
 	// Command is the largest request that becomes one command, in bytes; default 256 KiB.
 	Command int
-	// Goodbye is the same for a node's goodbye, which lists all it held; default 8 MiB.
+	// Goodbye is the size limit of a Goodbye request, which lists all of a node's placements; default 8 MiB.
 	Goodbye int
 	// Batch is the largest number of operators in one AdmitBatch or AdmitMany; default 4,096.
 	Batch int
-	// Scan is how many dispatchers one page of a list looks at; default 200,000.
+	// Scan bounds the dispatchers scanned for one page of a list; default 200,000.
 	Scan int
-	// Streams bounds the calls under way on one connection; default 1,024.
+	// Streams bounds the concurrent calls on one connection; default 1,024.
 	Streams uint32
-	// Call bounds a call that comes without a deadline; default 10 s.
+	// Call is the timeout of a call without a deadline; default 10 s.
 	Call time.Duration
 	// Wait bounds one WaitOperator; default 30 s.
 	Wait time.Duration
-	// Hello is how long a session may take to say who it is; default 5 s.
+	// Hello is the timeout for a session's first message; default 5 s.
 	Hello time.Duration
-	// Stop is how long calls under way may go on when the server stops; default 2 s.
+	// Stop is the grace period for in-flight calls at shutdown; default 2 s.
 	Stop time.Duration
 }
 
@@ -104,7 +104,7 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// Validate says what is missing.
+// Validate returns an error if a required field is not set.
 func (c *Config) Validate() error {
 	for _, need := range []struct {
 		set  bool

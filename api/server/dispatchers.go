@@ -10,10 +10,10 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// fewRows is how many rows of a table are sorted for a page rather than searched for.
-const fewRows = 10_000
+// maxSortedRows is the most dispatchers of one table that a page sorts in memory. Larger tables use a scan by id.
+const maxSortedRows = 10_000
 
-// dispatcherFilter is what a listing asks for, resolved in one view.
+// dispatcherFilter holds a list request's filters, resolved to ids in one view.
 type dispatcherFilter struct {
 	feed        fsm.ChangefeedID // 0: all
 	table       fsm.TableID      // 0: all
@@ -26,7 +26,7 @@ type dispatcherFilter struct {
 func (s *Server) ListDispatchers(
 	ctx context.Context, req *weirv1.ListDispatchersRequest,
 ) (*weirv1.ListDispatchersResponse, error) {
-	filters := filtersOf(
+	filters := hashStrings(
 		"dispatchers", req.GetChangefeed(), req.GetSchema(), req.GetTable(), req.GetNode(), strconv.Itoa(int(req.GetPhase())),
 	)
 	after, err := parseNumberPage(req.GetPageToken(), filters)
@@ -43,7 +43,7 @@ func (s *Server) ListDispatchers(
 	}
 	resp, size := &weirv1.ListDispatchersResponse{Header: header}, pageSize(req.GetPageSize())
 	for id, row := range filter.candidates(view, fsm.DispatcherID(after), s.limits.Scan) {
-		if row == nil { // looked at enough for one page
+		if row == nil { // scan limit reached
 			resp.NextPageToken = numberPage(filters, uint64(id))
 			break
 		}
@@ -54,7 +54,7 @@ func (s *Server) ListDispatchers(
 			resp.NextPageToken = numberPage(filters, resp.GetDispatchers()[n-1].GetId())
 			break
 		}
-		resp.Dispatchers = append(resp.Dispatchers, s.dispatcherRow(view, *row))
+		resp.Dispatchers = append(resp.Dispatchers, s.dispatcherToProto(view, *row))
 	}
 	return resp, nil
 }
@@ -67,13 +67,13 @@ func resolveFilter(view *fsm.View, req *weirv1.ListDispatchersRequest) (dispatch
 	if name := req.GetNode(); name != "" {
 		node, ok := view.Node(fsm.NodeName(name))
 		if !ok {
-			return f, unknown(fsm.UnknownNode, fsm.Facts{Node: fsm.NodeName(name)}, view.Meta().Index)
+			return f, rejectedAt(fsm.UnknownNode, fsm.Facts{Node: fsm.NodeName(name)}, view.Meta().Index)
 		}
 		f.node, f.incarnation = true, node.Incarnation
 	}
 	if req.GetChangefeed() == "" {
 		if req.GetTable() != "" {
-			return f, malformed("table", "needs the changefeed that it belongs to")
+			return f, malformed("table", "requires changefeed")
 		}
 		return f, nil
 	}
@@ -88,13 +88,13 @@ func resolveFilter(view *fsm.View, req *weirv1.ListDispatchersRequest) (dispatch
 	table, ok := tableNamed(view, feed, req.GetSchema(), req.GetTable())
 	if !ok {
 		ref := fsm.TableRef{Schema: req.GetSchema(), Name: req.GetTable()}
-		return f, unknown(fsm.UnknownTable, fsm.Facts{Changefeed: feed.Name, Table: ref.String()}, view.Meta().Index)
+		return f, rejectedAt(fsm.UnknownTable, fsm.Facts{Changefeed: feed.Name, Table: ref.String()}, view.Meta().Index)
 	}
 	f.table = table.ID
 	return f, nil
 }
 
-// tableNamed finds the live table of the name, else the newest one that is being dropped.
+// tableNamed returns the live table with the given name, or else the newest one that is being dropped.
 func tableNamed(view *fsm.View, feed fsm.Changefeed, schema, name string) (fsm.Table, bool) {
 	if t, ok := view.TableNamed(feed, schema, name); ok {
 		return t, true
@@ -119,8 +119,8 @@ func (f dispatcherFilter) matches(view *fsm.View, row fsm.Dispatcher) bool {
 	return t.Changefeed == f.feed
 }
 
-// candidates yields the rows after an id, by id, from the narrowest index there is. It bounds the work of one page: when
-// it has looked at enough it yields nil with the last id that it looked at.
+// candidates yields the rows with ids above after, in id order, from the most selective index. To bound the work per page, a
+// full scan stops after scan ids and yields the last of them with a nil row.
 func (f dispatcherFilter) candidates(
 	view *fsm.View, after fsm.DispatcherID, scan int,
 ) iter.Seq2[fsm.DispatcherID, *fsm.Dispatcher] {
@@ -128,7 +128,7 @@ func (f dispatcherFilter) candidates(
 		return f.sorted(view.DispatchersOn(f.incarnation), after)
 	}
 	if f.table != 0 {
-		if rows, few := firstRows(view.DispatchersOfTable(f.table), min(fewRows, scan)); few {
+		if rows, few := collectSorted(view.DispatchersOfTable(f.table), min(maxSortedRows, scan)); few {
 			return f.sorted(slices.Values(rows), after)
 		}
 	}
@@ -156,10 +156,10 @@ func (dispatcherFilter) sorted(rows iter.Seq[fsm.Dispatcher], after fsm.Dispatch
 	}
 }
 
-// firstRows collects the rows by id if they are few.
-func firstRows(seq iter.Seq[fsm.Dispatcher], most int) (rows []fsm.Dispatcher, few bool) {
+// collectSorted returns the rows sorted by id, or false if there are more than limit.
+func collectSorted(seq iter.Seq[fsm.Dispatcher], limit int) (rows []fsm.Dispatcher, few bool) {
 	for row := range seq {
-		if len(rows) == most {
+		if len(rows) == limit {
 			return nil, false
 		}
 		rows = append(rows, row)
@@ -185,11 +185,11 @@ func (s *Server) GetDispatcher(
 	if !ok {
 		return nil, unknownDispatcher(view, req.GetDispatcher())
 	}
-	return &weirv1.GetDispatcherResponse{Header: header, Dispatcher: s.dispatcherRow(view, row)}, nil
+	return &weirv1.GetDispatcherResponse{Header: header, Dispatcher: s.dispatcherToProto(view, row)}, nil
 }
 
 func unknownDispatcher(view *fsm.View, id uint64) error {
-	return unknown(fsm.UnknownDispatcher, fsm.Facts{Dispatcher: fsm.DispatcherID(id)}, view.Meta().Index)
+	return rejectedAt(fsm.UnknownDispatcher, fsm.Facts{Dispatcher: fsm.DispatcherID(id)}, view.Meta().Index)
 }
 
 // GetHistory implements weir.v1.
@@ -201,11 +201,11 @@ func (s *Server) GetHistory(ctx context.Context, req *weirv1.GetHistoryRequest) 
 	id := fsm.DispatcherID(req.GetDispatcher())
 	resp := &weirv1.GetHistoryResponse{Header: header}
 	for r := range view.History(id) {
-		resp.Records = append(resp.Records, recordRow(r))
+		resp.Records = append(resp.Records, recordToProto(r))
 	}
 	row, ok := view.Dispatcher(id)
 	if ok {
-		resp.Dispatcher = s.dispatcherRow(view, row)
+		resp.Dispatcher = s.dispatcherToProto(view, row)
 	} else if len(resp.GetRecords()) == 0 {
 		return nil, unknownDispatcher(view, req.GetDispatcher())
 	}

@@ -1,10 +1,11 @@
-// Package server serves weir.v1 on one server of the control plane.
+// Package server implements the weir.v1 gRPC API on one control plane server.
 //
-// It knows the public API, how an answer of the state machine, of the proposer or of a read becomes a google.rpc.Status,
-// which requests are answered here and which are forwarded to the leader (once), and when this server must not answer at
-// all. It must not know Raft: what it needs of the rest of the process it names as small interfaces, in ports.go.
+// It decides whether a request is served locally, forwarded to the leader or rejected, and maps verdicts and errors to
+// google.rpc.Status. It must not import Raft; its dependencies are the interfaces in interfaces.go.
 //
-// Invariants: a verdict that is not "accepted" never becomes a successful answer; an outcome that is not known is never
-// called a failure; a forwarded request is not forwarded again; a server that has lost contact with the leader answers
-// explicitly stale reads and questions about itself, and nothing else.
+// Invariants:
+//   - A rejected command never produces a successful response.
+//   - An unknown outcome is never reported as a definite failure.
+//   - A request is forwarded at most once.
+//   - A server without leader contact serves only explicitly stale reads and queries about itself.
 package server

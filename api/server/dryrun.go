@@ -10,31 +10,31 @@ import (
 
 // DryRun implements weir.v1.
 func (s *Server) DryRun(ctx context.Context, req *weirv1.DryRunRequest) (*weirv1.DryRunResponse, error) {
-	asked := dryRequest(req)
-	if asked == nil {
+	requested := dryRequest(req)
+	if requested == nil {
 		return nil, malformed("request", "is missing")
 	}
 	view, header, err := s.viewAt(ctx, req, req.GetAtIndex())
 	if err != nil {
 		return nil, err
 	}
-	if planning.Needed(asked) {
-		v, err := s.dryRunPlanned(ctx, view, asked)
+	if planning.Needed(requested) {
+		v, err := s.dryRunPlanned(ctx, view, requested)
 		if err != nil {
 			return nil, err
 		}
-		return &weirv1.DryRunResponse{Header: header, AtIndex: view.Meta().Index, Verdict: verdictRow(v)}, nil
+		return &weirv1.DryRunResponse{Header: header, AtIndex: view.Meta().Index, Verdict: verdictToProto(v)}, nil
 	}
-	command, err := commandOf(view, asked)
+	command, err := commandOf(view, requested)
 	if err != nil {
 		return nil, err
 	}
-	proposal := s.proposal(asked.GetHeader(), asked.GetHeader().GetRequestId(), command)
+	proposal := s.proposal(requested.GetHeader(), requested.GetHeader().GetRequestId(), command)
 	if proposal.RequestTimeMS == 0 {
 		proposal.RequestTimeMS = view.RequestTimeMS()
 	}
 	return &weirv1.DryRunResponse{
-		Header: header, AtIndex: view.Meta().Index, Verdict: verdictRow(s.dryRun(view, proposal)),
+		Header: header, AtIndex: view.Meta().Index, Verdict: verdictToProto(s.dryRun(view, proposal)),
 	}, nil
 }
 
@@ -44,19 +44,19 @@ func (s *Server) dryRun(view *fsm.View, p fsm.Proposal) fsm.Verdict {
 	return view.DryRun(p)
 }
 
-// dryRequest is the request that is tried; nil for none. Every field of the oneof is a request that asks for a change,
-// which a test holds it to.
+// dryRequest returns the wrapped request, or nil if there is none. A test checks that every field of the oneof is a
+// mutation.
 func dryRequest(req *weirv1.DryRunRequest) mutation {
 	m := req.ProtoReflect()
 	set := m.WhichOneof(m.Descriptor().Oneofs().ByName("request"))
 	if set == nil {
 		return nil
 	}
-	asked, ok := m.Get(set).Message().Interface().(mutation)
+	requested, ok := m.Get(set).Message().Interface().(mutation)
 	if !ok {
 		return nil
 	}
-	return asked
+	return requested
 }
 
 // GetStateAt implements weir.v1.
@@ -68,7 +68,7 @@ func (s *Server) GetStateAt(ctx context.Context, req *weirv1.GetStateAtRequest) 
 	return &weirv1.GetStateAtResponse{Header: header, State: Summary(view)}, nil
 }
 
-// viewAt is the state that a read asked for, or, with an index, the state there. The header is about the present one.
+// viewAt is like view, but returns the historical state at a non-zero index. The header always describes the current state.
 func (s *Server) viewAt(ctx context.Context, q query, index uint64) (*fsm.View, *weirv1.ResponseHeader, error) {
 	view, header, err := s.view(ctx, q)
 	if err != nil {
@@ -86,11 +86,11 @@ func (s *Server) viewAt(ctx context.Context, q query, index uint64) (*fsm.View, 
 	return view, header, err
 }
 
-// Summary sums up a state, as GetStateAt answers. It looks at every dispatcher.
+// Summary returns the GetStateAt summary of a view. It scans every dispatcher.
 func Summary(view *fsm.View) *weirv1.StateSummary {
 	m := view.Meta()
 	out := &weirv1.StateSummary{
-		Index: m.Index, RaftTerm: m.RaftTerm, Hash: digestRow(view.Hash()), Cluster: m.Cluster, Generation: uint64(m.Generation),
+		Index: m.Index, RaftTerm: m.RaftTerm, Hash: digestToProto(view.Hash()), Cluster: m.Cluster, Generation: uint64(m.Generation),
 		Level: m.Level, Term: m.Term, Leader: string(m.Leader), TimeMs: m.TimeMS,
 	}
 	for d := range view.Dispatchers() {

@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// The server turns enums by their numbers. Each must mean the same on both sides, and neither side may have one more.
+// The server converts enums by value, so both sides must define exactly the same values.
 func TestEnumsMeanTheSameOnBothSides(t *testing.T) {
 	for _, c := range []struct {
 		prefix string

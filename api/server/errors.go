@@ -10,50 +10,50 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Kind says which of the API's own errors an [Error] is.
+// Kind identifies the cause of an [Error].
 type Kind uint8
 
-// The kinds of errors. Each says whether the request was proposed.
+// Error kinds. "Not proposed" guarantees that the request never reached the log.
 const (
-	// NotLeader: not proposed; another server leads.
+	// NotLeader: not proposed; another server is the leader.
 	NotLeader Kind = iota + 1
 	// NoLeader: not proposed; no leader is known right now.
 	NoLeader
-	// LeaderUnreachable: not proposed; the leader could not be reached from the asked server.
+	// LeaderUnreachable: not proposed; this server cannot reach the leader.
 	LeaderUnreachable
-	// Overloaded: not proposed; too much is waiting.
+	// Overloaded: not proposed; too many requests are queued.
 	Overloaded
-	// Transferring: not proposed; leadership is being handed over.
+	// Transferring: not proposed; a leadership transfer is in progress.
 	Transferring
-	// UnknownOutcome: perhaps proposed, perhaps still to be carried out.
+	// UnknownOutcome: the request may have been proposed, and may still be applied.
 	UnknownOutcome
 	// ShuttingDown: not proposed; the server is stopping.
 	ShuttingDown
 	// Fenced: not proposed; the server has lost contact with the leader.
 	Fenced
-	// NotReady: not proposed; the server has nothing to show yet.
+	// NotReady: not proposed; the server has no state to serve yet.
 	NotReady
-	// BadRequest: not proposed; the request makes no sense as written.
+	// BadRequest: not proposed; the request is malformed.
 	BadRequest
-	// TooLarge: not proposed; the request is larger than a command may be.
+	// TooLarge: not proposed; the request exceeds a size limit.
 	TooLarge
 	// WrongCluster: not proposed; the caller belongs to another cluster.
 	WrongCluster
-	// GenerationTooOld: not proposed; the caller has seen a later life of the cluster than this server.
+	// GenerationTooOld: not proposed; the caller has seen a newer cluster generation than this server's.
 	GenerationTooOld
-	// IndexNotReached: the state did not get as far as the read asked for.
+	// IndexNotReached: the state did not reach the read's min_index in time.
 	IndexNotReached
-	// HashNotKept: the state hash of that index is not kept.
+	// HashNotKept: the state hash at the requested index is not retained.
 	HashNotKept
-	// IndexTooOld: the state at that index cannot be rebuilt any more.
+	// IndexTooOld: the state at the requested index can no longer be rebuilt.
 	IndexTooOld
-	// IndexNotYet: the log has not got to that index.
+	// IndexNotYet: the requested index is beyond the end of the log.
 	IndexNotYet
-	// UnknownRequest: no answer is remembered under that request id.
+	// UnknownRequest: no response is cached for the request id.
 	UnknownRequest
-	// Deadline: a read did not end in time.
+	// Deadline: a read timed out.
 	Deadline
-	// Internal: a fault.
+	// Internal: an unexpected server error.
 	Internal
 	// PermissionDenied: not proposed; the caller's certificate does not permit the call.
 	PermissionDenied
@@ -65,48 +65,48 @@ const (
 	TransferFailed
 )
 
-// kind is a row of the table of errors.
-type kind struct {
+// kindInfo is the wire representation of a Kind.
+type kindInfo struct {
 	reason string
 	code   codes.Code
 	class  outcome.Class
-	retry  time.Duration // when to try again; zero: not said
-	text   string        // sentence, if the error has none of its own
+	retry  time.Duration // suggested retry delay; zero for none
+	text   string        // default message
 }
 
-// soon is when to ask again after what passes by itself.
-const soon = 100 * time.Millisecond
+// transientRetryDelay is the retry delay suggested for transient errors.
+const transientRetryDelay = 100 * time.Millisecond
 
-// kinds is the table of the API's own errors, but for those of reads alone; that of verdicts is reasonCode.
-func kinds() map[Kind]kind {
-	return map[Kind]kind{
+// kinds returns the table of API errors, except for those in readKinds. For verdicts, see reasonCode.
+func kinds() map[Kind]kindInfo {
+	return map[Kind]kindInfo{
 		NotLeader: {
 			outcome.ReasonNotLeader, codes.FailedPrecondition, outcome.NotProposed, 0,
-			"this server does not lead; ask the leader",
+			"this server is not the leader; retry at the leader",
 		},
 		NoLeader: {
-			outcome.ReasonNoLeader, codes.Unavailable, outcome.NotProposed, soon,
+			outcome.ReasonNoLeader, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
 			"no leader is elected; if this persists, quorum is lost: restore a majority of the servers",
 		},
 		LeaderUnreachable: {
-			outcome.ReasonLeaderUnreachable, codes.Unavailable, outcome.NotProposed, soon,
-			"this server cannot reach the leader; ask another server",
+			outcome.ReasonLeaderUnreachable, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
+			"this server cannot reach the leader; try another server",
 		},
 		Overloaded: {
-			outcome.ReasonOverloaded, codes.ResourceExhausted, outcome.NotProposed, soon,
+			outcome.ReasonOverloaded, codes.ResourceExhausted, outcome.NotProposed, transientRetryDelay,
 			"too many requests are waiting; try again in a moment",
 		},
 		Transferring: {
-			outcome.ReasonTransferring, codes.Unavailable, outcome.NotProposed, soon,
-			"leadership is being handed over; try again in a moment",
+			outcome.ReasonTransferring, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
+			"a leadership transfer is in progress; try again in a moment",
 		},
 		UnknownOutcome: {
 			outcome.ReasonOutcomeUnknown, codes.Unavailable, outcome.Unknown, 0,
-			"it is not known whether this was carried out; send it again with the same request id to learn it",
+			"the outcome is unknown; retry with the same request id to get the result",
 		},
 		ShuttingDown: {
 			outcome.ReasonShuttingDown, codes.Unavailable, outcome.NotProposed, 0,
-			"this server is stopping; ask another one",
+			"this server is shutting down; try another server",
 		},
 		Fenced: {
 			outcome.ReasonServerFenced, codes.Unavailable, outcome.NotProposed, 0,
@@ -114,16 +114,16 @@ func kinds() map[Kind]kind {
 				"if the other servers report the same or are down, quorum is lost: restore a majority of the servers",
 		},
 		NotReady: {
-			outcome.ReasonNotReady, codes.Unavailable, outcome.NotProposed, soon,
+			outcome.ReasonNotReady, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
 			"this server is still starting; try again in a moment",
 		},
 		BadRequest: {
 			outcome.ReasonMalformed, codes.InvalidArgument, outcome.Invalid, 0,
-			"the request makes no sense as written",
+			"the request is malformed",
 		},
 		TooLarge: {
 			outcome.ReasonTooLarge, codes.InvalidArgument, outcome.Invalid, 0,
-			"the request is larger than one command may be; split it",
+			"the request exceeds the command size limit; split it",
 		},
 		WrongCluster: {
 			outcome.ReasonWrongCluster, codes.FailedPrecondition, outcome.Rejected, 0,
@@ -131,7 +131,7 @@ func kinds() map[Kind]kind {
 		},
 		GenerationTooOld: {
 			outcome.ReasonGenerationTooOld, codes.FailedPrecondition, outcome.Rejected, 0,
-			"the caller has seen a later life of the cluster than this server; this server's data is old",
+			"the caller has seen a newer cluster generation; this server's data is out of date",
 		},
 		PermissionDenied: {
 			outcome.ReasonPermissionDenied, codes.PermissionDenied, outcome.Rejected, 0,
@@ -143,33 +143,33 @@ func kinds() map[Kind]kind {
 		},
 		Internal: {
 			outcome.ReasonInternal, codes.Internal, outcome.Fault, 0,
-			"the server failed; its log says more",
+			"internal error; see the server's log",
 		},
 	}
 }
 
-// readKinds is the part of the table that only reads and membership changes end with.
-func readKinds() map[Kind]kind {
-	return map[Kind]kind{
+// readKinds returns the table of errors specific to reads and membership changes.
+func readKinds() map[Kind]kindInfo {
+	return map[Kind]kindInfo{
 		IndexNotReached: {
-			outcome.ReasonIndexNotReached, codes.Unavailable, outcome.NotProposed, soon,
-			"the state has not got to the index that was asked for; try again or ask another server",
+			outcome.ReasonIndexNotReached, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
+			"the server has not applied the requested index yet; retry, or try another server",
 		},
 		HashNotKept: {
 			outcome.ReasonHashNotKept, codes.NotFound, outcome.Rejected, 0,
-			"the state hash of that index is not kept; ask for a newer index",
+			"the state hash at that index is not retained; use a newer index",
 		},
 		IndexTooOld: {
 			outcome.ReasonIndexTooOld, codes.OutOfRange, outcome.Rejected, 0,
-			"the state at that index is not kept any more; ask for a newer one",
+			"the state at that index is no longer retained; use a newer index",
 		},
 		IndexNotYet: {
 			outcome.ReasonIndexNotYet, codes.OutOfRange, outcome.Rejected, 0,
-			"the log has not got to that index; ask for an earlier one",
+			"the log has not reached that index; use an earlier index",
 		},
 		UnknownRequest: {
 			outcome.ReasonUnknownRequest, codes.NotFound, outcome.Rejected, 0,
-			"no answer is remembered under that request id",
+			"no response is cached for that request id",
 		},
 		QuorumAtRisk: {
 			outcome.ReasonQuorumAtRisk, codes.FailedPrecondition, outcome.Rejected, 0,
@@ -181,13 +181,13 @@ func readKinds() map[Kind]kind {
 		},
 		Deadline: {
 			outcome.ReasonDeadline, codes.DeadlineExceeded, outcome.NotProposed, 0,
-			"the answer was not ready in time; try again",
+			"the request timed out; try again",
 		},
 	}
 }
 
-// kindOf finds a kind's row.
-func kindOf(k Kind) (kind, bool) {
+// kindOf looks k up in both tables.
+func kindOf(k Kind) (kindInfo, bool) {
 	if row, ok := kinds()[k]; ok {
 		return row, true
 	}
@@ -195,25 +195,25 @@ func kindOf(k Kind) (kind, bool) {
 	return row, ok
 }
 
-// Error is an error of the API itself. The zero fields are not known or do not matter.
+// Error is an error of the API layer, as opposed to a verdict. All fields but Kind are optional.
 type Error struct {
 	Kind Kind
-	// Text is the sentence; empty: the kind's.
+	// Text overrides the kind's default message.
 	Text string
-	// Leader and Address say who leads.
+	// Leader and Address are the leader hint.
 	Leader  fsm.ServerID
 	Address string
-	// Field is what makes no sense in a BadRequest.
+	// Field names the invalid field of a BadRequest.
 	Field string
-	// Have and Want are the numbers of a limit, an index or a generation.
+	// Have and Want are the actual and required size, index or generation.
 	Have, Want uint64
-	// RetryAfter is when to try again; zero: the kind's.
+	// RetryAfter overrides the kind's default retry delay.
 	RetryAfter time.Duration
-	// Err is the cause; it stays in this process.
+	// Err is the cause. It is not sent to the client.
 	Err error
 }
 
-// Error is the sentence.
+// Error returns Text, or the kind's default message.
 func (e *Error) Error() string {
 	if e.Text != "" {
 		return e.Text
@@ -224,23 +224,23 @@ func (e *Error) Error() string {
 	return "error of unknown kind " + strconv.Itoa(int(e.Kind))
 }
 
-// Unwrap is the cause.
+// Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// malformed says which field makes no sense and why.
+// malformed returns a BadRequest error for one field.
 func malformed(field, text string) error {
 	return &Error{Kind: BadRequest, Field: field, Text: field + " " + text}
 }
 
-// RejectedError is a verdict that is not "accepted". It changed nothing.
+// RejectedError wraps the verdict of a rejected request, which changed nothing.
 type RejectedError struct {
 	Verdict fsm.Verdict
-	// TimeLeft is, for NODE_LIVE, how long the standing incarnation's lease may still run, and for EXIT_TOO_RECENT, how long
-	// what its process sent may still take effect; zero: not known.
+	// TimeLeft is the suggested retry delay, or zero if unknown. For NODE_LIVE it is the live incarnation's remaining lease;
+	// for EXIT_TOO_RECENT, how long the exited process's in-flight writes may still take effect.
 	TimeLeft time.Duration
 }
 
-// Error is the verdict's sentence.
+// Error returns the verdict's message.
 func (e *RejectedError) Error() string {
 	text := e.Verdict.Sentence()
 	if at := e.Verdict.Facts.Have; e.Verdict.Reason == fsm.ItemRefused && at < uint64(len(e.Verdict.Items)) {
@@ -248,21 +248,21 @@ func (e *RejectedError) Error() string {
 		text += ": " + cause
 	}
 	if e.TimeLeft > 0 && e.Verdict.Reason == fsm.NodeLive {
-		text += "; its lease is over in at most " + e.TimeLeft.Round(time.Millisecond).String()
+		text += "; its lease expires in at most " + e.TimeLeft.Round(time.Millisecond).String()
 	}
 	return text
 }
 
-// unknown is the refusal of a read that names what does not exist.
-func unknown(reason fsm.Reason, facts fsm.Facts, index uint64) error {
+// rejectedAt returns a rejection based on the state at index, typically for an object that does not exist.
+func rejectedAt(reason fsm.Reason, facts fsm.Facts, index uint64) error {
 	return &RejectedError{Verdict: fsm.Verdict{Reason: reason, Facts: facts, Index: index}}
 }
 
-// reasonCode is the table of verdicts.
+// reasonCode maps a verdict's reason to a gRPC code.
 func reasonCode(r fsm.Reason) codes.Code {
 	switch r {
 	case fsm.Accepted, fsm.ReportCounted, fsm.ReportInert, fsm.BarrierPass, fsm.BarrierRetry, fsm.BarrierForget,
-		fsm.BarrierUnwritten, fsm.EarlierEventOpen, fsm.SpecMismatch, fsm.SetMismatch: // no refusals of commands
+		fsm.BarrierUnwritten, fsm.EarlierEventOpen, fsm.SpecMismatch, fsm.SetMismatch: // never the rejection of a command
 		return codes.OK
 	case fsm.OperatorExists, fsm.AlreadyOwned, fsm.ChangefeedExists, fsm.TableExists, fsm.NodeLive,
 		fsm.AlreadyBootstrapped, fsm.RequestIDReused, fsm.ServerExists:
@@ -289,9 +289,9 @@ func reasonCode(r fsm.Reason) codes.Code {
 	}
 }
 
-// reasonClass is Rejected but for the refusals that are not remembered and pass by themselves.
+// reasonClass maps a verdict's reason to a class. Transient rejections are not cached, so they count as NotProposed.
 func reasonClass(r fsm.Reason) outcome.Class {
-	switch r { //nolint:exhaustive // every other reason is the state machine's no
+	switch r { //nolint:exhaustive // all other reasons are rejections
 	case fsm.StaleTerm, fsm.NotBootstrapped:
 		return outcome.NotProposed
 	case fsm.Malformed:

@@ -21,7 +21,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// fullFacts has every field set, so that one which gets lost on the way is noticed.
+// fullFacts sets every field, to detect any that the conversion drops.
 func fullFacts() fsm.Facts {
 	return fsm.Facts{
 		Operator: 11, OperatorKind: fsm.OpMove, Result: fsm.OpFailed, Dispatcher: 12, Epoch: 13, Node: "n", Incarnation: 14,
@@ -104,7 +104,7 @@ func TestEveryVerdictSurvivesTheWire(t *testing.T) {
 		fsm.GenerationNotNew: codes.FailedPrecondition, fsm.OldNodesMayWrite: codes.FailedPrecondition,
 		fsm.RewindAcrossDDL: codes.FailedPrecondition, fsm.ServerRemoved: codes.FailedPrecondition,
 		fsm.ServerExists: codes.AlreadyExists, fsm.UnknownServer: codes.NotFound,
-		// These never answer a command. If one does, that is a fault and no success.
+		// These are never a command's verdict. If one is, it must be reported as an internal error.
 		fsm.ReportCounted: codes.Internal, fsm.ReportInert: codes.Internal, fsm.ReportStale: codes.Aborted,
 	}
 	for _, reason := range fsm.Reasons() {
@@ -224,7 +224,7 @@ func TestEveryErrorOfTheAPISurvivesTheWire(t *testing.T) {
 			require.True(t, err == nil || e.Facts["log_time_ms"] == "", "an error tells the log time too")
 		})
 	}
-	// Every kind there is has a row above: the next number is none.
+	// The table above is complete: the next value is not a valid kind.
 	require.Contains(t, (&server.Error{Kind: server.TransferFailed + 1}).Error(), "unknown kind")
 }
 

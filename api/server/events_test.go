@@ -35,7 +35,7 @@ func split(id uint64, keys ...string) *weirv1.OperatorSpec {
 	return spec
 }
 
-// A split by keys is sent again after the dispatcher is gone, and becomes the same command all the same.
+// A split by keys maps to the same command when it is retried after the dispatcher is gone.
 func TestASplitByKeysCanBeSentAgain(t *testing.T) {
 	c, cl := seeded(t)
 	ctx := within(t, soonEnough)
@@ -88,7 +88,7 @@ func TestAMergeNamesItsSources(t *testing.T) {
 	require.Equal(t, "NOT_ADJACENT", asError(t, err).Reason)
 }
 
-// Of many operators each has its own verdict, in chunks whose ids make the whole repeatable; or all or none.
+// AdmitMany decides operators independently, in chunks that are deduplicated on retry, or atomically.
 func TestManyOperatorsAreAdmittedInChunks(t *testing.T) {
 	c, cl := seeded(t)
 	ctx := within(t, soonEnough)
@@ -141,8 +141,8 @@ func TestManyOperatorsAreAdmittedInChunks(t *testing.T) {
 	require.Len(t, verdicts, 2)
 }
 
-// event makes the trigger report an event at ts 50 that drops table t.
-func event(t *testing.T, c *apitest.Cluster) {
+// openBarrier makes the trigger report a barrier at ts 50 that drops table t.
+func openBarrier(t *testing.T, c *apitest.Cluster) {
 	t.Helper()
 	v := c.Log.View()
 	feed, _ := v.Changefeed("feed")
@@ -161,7 +161,7 @@ func event(t *testing.T, c *apitest.Cluster) {
 func TestABarrierShowsWhoIsMissing(t *testing.T) {
 	c, cl := seeded(t)
 	ctx := within(t, soonEnough)
-	event(t, c)
+	openBarrier(t, c)
 	at := &weirv1.Position{Ts: 50, Stage: weirv1.Stage_STAGE_DDL}
 	for b, err := range cl.Barriers(ctx, &weirv1.ListBarriersRequest{Changefeed: "feed", PageSize: 1}) {
 		require.NoError(t, err)
@@ -198,7 +198,7 @@ func TestABarrierShowsWhoIsMissing(t *testing.T) {
 	}
 }
 
-// An event that only the trigger takes part in is written at once, and leaves a record.
+// A barrier that affects only the trigger is written immediately and leaves a record.
 func TestAnEndedBarrierIsRemembered(t *testing.T) {
 	c, cl := seeded(t)
 	ctx := within(t, soonEnough)
@@ -265,7 +265,7 @@ func TestADrainShowsItsProgress(t *testing.T) {
 	require.Contains(t, n.GetDrain().GetWaitsFor(), "a node that can take its work")
 	n, err = cl.Node(ctx, "n2", nil)
 	require.NoError(t, err)
-	require.Equal(t, "its own word that it holds nothing", n.GetDrain().GetWaitsFor())
+	require.Equal(t, "the node to confirm that it runs no dispatchers", n.GetDrain().GetWaitsFor())
 	node, _ := c.Log.View().Node("n2")
 	confirmed := c.Log.MustApply(t, &fsm.ConfirmDrain{Node: "n2", Incarnation: node.Incarnation})
 	n, err = cl.Node(ctx, "n2", nil)
@@ -279,7 +279,7 @@ func TestADrainShowsItsProgress(t *testing.T) {
 	require.Nil(t, n.GetDrain())
 }
 
-// A dry run gives the verdict that the request would get, now or then, and leaves no entry.
+// A dry run returns the request's verdict at the current or an earlier index, and appends no entry.
 func TestADryRunGivesTheVerdictWithoutAnEntry(t *testing.T) {
 	c, cl := seeded(t)
 	ctx := within(t, soonEnough)
@@ -324,7 +324,7 @@ func TestADryRunGivesTheVerdictWithoutAnEntry(t *testing.T) {
 	require.Equal(t, uint32(1), present.GetOperators())
 }
 
-// Every request that asks for a change has a field in DryRunRequest, and none of them fails as a fault.
+// Every mutation has a field in DryRunRequest, and none causes an internal error.
 func TestEveryChangeCanBeTried(t *testing.T) {
 	_, cl := seeded(t)
 	ctx := within(t, soonEnough)
@@ -337,7 +337,7 @@ func TestEveryChangeCanBeTried(t *testing.T) {
 		m := dry.ProtoReflect()
 		m.Set(f, protoreflect.ValueOfMessage(m.NewField(f).Message()))
 		r, err := cl.DryRun(ctx, proto.CloneOf(dry))
-		if err != nil { // what is empty makes no sense, or names nothing
+		if err != nil { // an empty request is malformed or names an unknown object
 			require.NotEqual(t, client.Fault, asError(t, err).Class, "%s: %v", f.Name(), err)
 			continue
 		}
@@ -378,7 +378,7 @@ func TestPoliciesAreReadAndReplaced(t *testing.T) {
 	p, err := cl.Policy(ctx, nil)
 	require.NoError(t, err)
 	require.Equal(t, fsm.DefaultPolicy().OperatorDeadlineMS, p.GetOperatorDeadlineMs())
-	// Each field goes there and back: no two share a value.
+	// Distinct values verify that each field round-trips.
 	m := p.ProtoReflect()
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {

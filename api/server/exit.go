@@ -19,10 +19,10 @@ func (s *Server) ReportExit(ctx context.Context, req *weirv1.ReportExitRequest) 
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.ReportExitResponse{Header: s.decided(v)}, nil
+	return &weirv1.ReportExitResponse{Header: s.verdictHeader(v)}, nil
 }
 
-// exitOf is where a command says that a process has ended, nil if it cannot.
+// exitOf returns the command's exit field, or nil if it has none.
 func exitOf(command fsm.Command) *fsm.Exit {
 	switch c := command.(type) {
 	case *fsm.RegisterNode:
@@ -34,31 +34,31 @@ func exitOf(command fsm.Command) *fsm.Exit {
 	}
 }
 
-// proposeExit is propose for a command that may say, in exit, that a process has ended: what that process sent last is
-// waited for first, and the command says for how long. Only a word that the state machine would take is waited for, since
-// the wait counts from the first one.
+// proposeExit proposes a command that may report a process exit. It first waits out the process's in-flight writes, and
+// records the time waited in exit. The wait is measured from the first report, so a report that the state machine would
+// reject must not start it.
 func (s *Server) proposeExit(
 	ctx context.Context, h *weirv1.RequestHeader, command fsm.Command, exit *fsm.Exit,
 ) (fsm.Verdict, error) {
 	if exit == nil || exit.Incarnation == 0 || s.config.Exits == nil {
 		return s.propose(ctx, h, command)
 	}
-	if !s.takes(command, exit) {
+	if !s.wouldAccept(command, exit) {
 		return s.propose(ctx, h, command)
 	}
 	waited, err := s.config.Exits.AwaitEffects(ctx, exit.Incarnation)
 	if err != nil {
 		return fsm.Verdict{}, &Error{
 			Kind: NotReady, Err: err,
-			Text: fmt.Sprintf("the process of incarnation %s has ended, and what it sent last may still take effect; ask again", exit.Incarnation),
+			Text: fmt.Sprintf("incarnation %s has exited, but its in-flight writes may still take effect; retry", exit.Incarnation),
 		}
 	}
 	exit.WaitedMS = uint32(min(waited.Milliseconds(), math.MaxUint32))
 	return s.propose(ctx, h, command)
 }
 
-// takes says whether the state machine would accept the command if everything had been waited for.
-func (s *Server) takes(command fsm.Command, exit *fsm.Exit) bool {
+// wouldAccept reports whether the state machine would accept the command once the wait is complete.
+func (s *Server) wouldAccept(command fsm.Command, exit *fsm.Exit) bool {
 	view, _, ok := s.config.Reader.Local()
 	if !ok {
 		return false

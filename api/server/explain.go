@@ -23,7 +23,7 @@ func (s *Server) ExplainDispatcher(
 	if !ok {
 		return nil, unknownDispatcher(view, req.GetDispatcher())
 	}
-	return &weirv1.ExplainDispatcherResponse{Header: header, Explanation: explanationRow(e)}, nil
+	return &weirv1.ExplainDispatcherResponse{Header: header, Explanation: explanationToProto(e)}, nil
 }
 
 // ExplainOperator implements weir.v1.
@@ -36,9 +36,9 @@ func (s *Server) ExplainOperator(
 	}
 	e, ok := view.ExplainOperator(fsm.OpID(req.GetOpId()))
 	if !ok {
-		return nil, unknown(fsm.NoSuchOperator, fsm.Facts{Operator: fsm.OpID(req.GetOpId())}, view.Meta().Index)
+		return nil, rejectedAt(fsm.NoSuchOperator, fsm.Facts{Operator: fsm.OpID(req.GetOpId())}, view.Meta().Index)
 	}
-	return &weirv1.ExplainOperatorResponse{Header: header, Explanation: explanationRow(e)}, nil
+	return &weirv1.ExplainOperatorResponse{Header: header, Explanation: explanationToProto(e)}, nil
 }
 
 // ExplainBarrier implements weir.v1.
@@ -57,7 +57,7 @@ func (s *Server) ExplainBarrier(
 	if !ok {
 		return nil, unknownBarrier(view, req.GetChangefeed(), key)
 	}
-	return &weirv1.ExplainBarrierResponse{Header: header, Explanation: explanationRow(e)}, nil
+	return &weirv1.ExplainBarrierResponse{Header: header, Explanation: explanationToProto(e)}, nil
 }
 
 // ExplainRequest implements weir.v1.
@@ -77,14 +77,15 @@ func (s *Server) ExplainRequest(
 	if !ok {
 		m := view.Meta()
 		return nil, &Error{Kind: UnknownRequest, Have: view.RequestTimeMS(), Want: m.RequestFloorMS, Text: fmt.Sprintf(
-			"no answer is remembered under request id %s: it was never carried out, or it was built before log time %d ms and has been forgotten", id, m.RequestFloorMS)}
+			"no response is cached for request id %s: it was never applied, or it predates log time %d ms and has been evicted",
+			id, m.RequestFloorMS)}
 	}
 	return &weirv1.ExplainRequestResponse{
-		Header: header, Verdict: verdictRow(r.Verdict), RequestTimeMs: r.TimeMS, AnsweredMs: r.KeptMS,
+		Header: header, Verdict: verdictToProto(r.Verdict), RequestTimeMs: r.TimeMS, AnsweredMs: r.KeptMS,
 	}, nil
 }
 
-func explanationRow(e fsm.Explanation) *weirv1.Explanation {
+func explanationToProto(e fsm.Explanation) *weirv1.Explanation {
 	out := &weirv1.Explanation{Subject: e.Subject}
 	for _, l := range e.Lines {
 		out.Lines = append(out.Lines, &weirv1.ExplanationLine{Index: l.Index, By: l.By, Text: l.Text})
@@ -92,7 +93,7 @@ func explanationRow(e fsm.Explanation) *weirv1.Explanation {
 	return out
 }
 
-func verdictRow(v fsm.Verdict) *weirv1.Verdict {
+func verdictToProto(v fsm.Verdict) *weirv1.Verdict {
 	code, _ := classify(v)
 	out := &weirv1.Verdict{
 		Accepted: v.OK(), Reason: v.Code(), Message: (&RejectedError{Verdict: v}).Error(), Facts: verdictFacts(v),
@@ -100,7 +101,7 @@ func verdictRow(v fsm.Verdict) *weirv1.Verdict {
 	}
 	for i := range v.Items {
 		item, sentence := v.ItemOutcome(i)
-		row := verdictRow(fsm.Verdict{Reason: item.Reason, Facts: item.Facts, Index: v.Index, Replayed: v.Replayed})
+		row := verdictToProto(fsm.Verdict{Reason: item.Reason, Facts: item.Facts, Index: v.Index, Replayed: v.Replayed})
 		row.Message = sentence
 		out.Items = append(out.Items, row)
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// refusedCall is one call that the state machine must refuse in the seeded world.
-type refusedCall struct {
+// rejectedCall is a call that the state machine must reject after seedRejections.
+type rejectedCall struct {
 	name   string
 	reason string
 	code   codes.Code
@@ -45,8 +45,8 @@ const (
 	kindRemove = weirv1.OperatorKind_OPERATOR_KIND_REMOVE
 )
 
-// In the world of these calls d1 runs on n1, d2 is being added to n1, n3 is fenced, and "idle" is paused.
-func refusedCalls() []refusedCall {
+// These calls assume that d1 runs on n1, d2 is being added to n1, n3 is fenced, and "idle" is paused.
+func rejectedCalls() []rejectedCall {
 	admit := func(spec *weirv1.OperatorSpec) func(context.Context, *client.Client) error {
 		return func(ctx context.Context, c *client.Client) error {
 			_, err := c.AdmitOperator(ctx, spec)
@@ -59,7 +59,7 @@ func refusedCalls() []refusedCall {
 			return err
 		}
 	}
-	return []refusedCall{
+	return []rejectedCall{
 		{name: "add what is owned", reason: "ALREADY_OWNED", code: codes.AlreadyExists, exit: 3, call: admit(admitSpec(kindAdd, 1, "", "n2", 0))},
 		{name: "move what is in a slot", reason: "OPERATOR_EXISTS", code: codes.AlreadyExists, exit: 3, call: admit(admitSpec(kindMove, 2, "n1", "n2", 0))},
 		{name: "move from a node that is not the owner", reason: "NOT_OWNER", code: codes.Aborted, exit: 3, call: admit(admitSpec(kindMove, 1, "n2", "n1", 0))},
@@ -126,7 +126,7 @@ func refusedCalls() []refusedCall {
 	}
 }
 
-func refusedWorld(t *testing.T, c *apitest.Cluster) {
+func seedRejections(t *testing.T, c *apitest.Cluster) {
 	t.Helper()
 	c.Log.Seed(t)
 	c.Log.Run(t, 1, "n1")
@@ -138,11 +138,11 @@ func refusedWorld(t *testing.T, c *apitest.Cluster) {
 	c.Log.MustApply(t, &fsm.PauseChangefeed{Name: "idle"})
 }
 
-// B77: the state machine said no, the handler said yes. Every call that changes something, refused for its own reason,
-// through the leader and through a follower: the caller gets code, reason and exit code, and nothing has changed.
+// B77: a handler reported success for a rejected command. Every mutation is rejected through the leader and through a
+// follower. The caller must get the status code, reason and exit code, and the state must not change.
 func TestField_B77_EveryRefusalReachesTheCallerAndChangesNothing(t *testing.T) {
 	c := apitest.New(t, 2)
-	refusedWorld(t, c)
+	seedRejections(t, c)
 	for _, via := range []fsm.ServerID{"s1", "s2"} {
 		cl := c.Client(via)
 		conn := c.Conn(via)
@@ -150,7 +150,7 @@ func TestField_B77_EveryRefusalReachesTheCallerAndChangesNothing(t *testing.T) {
 			weirv1.NewChangefeedsClient(conn), weirv1.NewTablesClient(conn), weirv1.NewOperatorsClient(conn),
 			weirv1.NewNodesClient(conn), weirv1.NewClusterClient(conn), weirv1.NewNodeSessionClient(conn),
 		}
-		for _, r := range refusedCalls() {
+		for _, r := range rejectedCalls() {
 			t.Run(string(via)+"/"+r.name, func(t *testing.T) {
 				before := c.Log.World()
 				ctx := within(t, 20*time.Second)
@@ -173,7 +173,7 @@ func TestField_B77_EveryRefusalReachesTheCallerAndChangesNothing(t *testing.T) {
 
 func TestField_B77_ARefusalNamesTheWinner(t *testing.T) {
 	c := apitest.New(t, 1)
-	refusedWorld(t, c)
+	seedRejections(t, c)
 	d2, _ := c.Log.View().Dispatcher(2)
 	_, err := c.Client().AdmitOperator(within(t, 20*time.Second), admitSpec(kindAdd, 2, "", "n2", 0))
 	e := asError(t, err)
@@ -188,7 +188,7 @@ func TestField_B77_ARefusalNamesTheWinner(t *testing.T) {
 
 func TestField_B77_ABatchHasAVerdictForEachItem(t *testing.T) {
 	c := apitest.New(t, 1)
-	refusedWorld(t, c)
+	seedRejections(t, c)
 	resp, err := c.Client().AdmitBatch(within(t, 20*time.Second), &weirv1.AdmitBatchRequest{Operators: []*weirv1.OperatorSpec{
 		admitSpec(kindAdd, 1, "", "n2", 0), admitSpec(kindAdd, 3, "", "n2", 0), admitSpec(kindAdd, 99, "", "n2", 0),
 	}})
@@ -202,8 +202,8 @@ func TestField_B77_ABatchHasAVerdictForEachItem(t *testing.T) {
 	require.Equal(t, "UNKNOWN_DISPATCHER", v[2].GetRefusal().GetReason())
 }
 
-// A large batch takes several entries. When the leader is lost after the first, the caller learns that the outcome is
-// unknown, and the same id again gives the first verdicts for what was decided.
+// A large batch spans several entries. If the leader fails after the first, the outcome is unknown, and a retry with the
+// same id returns the cached verdicts of the decided items.
 func TestABatchThatIsCutOffCanBeRepeated(t *testing.T) {
 	c := apitest.New(t, 1)
 	c.Log.Seed(t)

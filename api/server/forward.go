@@ -18,7 +18,7 @@ import (
 	"github.com/weir-project/weir/internal/identity"
 )
 
-// connectWait bounds how long a forwarded call waits for a connection; it must leave the caller time to ask elsewhere.
+// connectWait bounds a forwarded call's wait for a connection, to leave the caller time to try another server.
 const connectWait = 500 * time.Millisecond
 
 const termNotBegun = "this server has been elected but its term has not begun, which takes up to 60 s after a restore; retry"
@@ -31,9 +31,9 @@ func (e *relayedError) Error() string { return e.status.Message() }
 // GRPCStatus lets a stream handler return the error as it is.
 func (e *relayedError) GRPCStatus() *status.Status { return e.status }
 
-// forward sends a call on to the leader, once: a call that was sent on already is answered with who leads instead, so
-// that two servers which each take the other for the leader cannot pass it to and fro. Deadline and request id travel;
-// the term is stamped by the server that calls Raft.
+// forward proxies a call to the leader. A call that has already been forwarded gets a leader hint instead, which prevents a
+// loop between two servers that each consider the other the leader. The deadline and request id are propagated; the
+// proposing server stamps the term.
 func (s *Server) forward(ctx context.Context, req any, method string, lead Leadership) (any, error) {
 	address := s.addressOf(lead.Leader)
 	if forwarded(ctx) {
@@ -59,21 +59,22 @@ func (s *Server) forward(ctx context.Context, req any, method string, lead Leade
 	if err := conns.Ready(ready, cc); err != nil {
 		return nil, &Error{Kind: LeaderUnreachable, Leader: lead.Leader, Address: address, Err: err}
 	}
-	resp := s.answers[method].New().Interface()
+	resp := s.responseTypes[method].New().Interface()
 	out := metadata.AppendToOutgoingContext(ctx, outcome.MetaForwarded, string(s.config.ID))
 	if caller, ok := ctx.Value(callerKey{}).(identity.Identity); ok {
 		out = metadata.AppendToOutgoingContext(out, outcome.MetaCaller, caller.String())
 	}
 	if err := cc.Invoke(out, method, req, resp); err != nil {
-		return nil, relayed(err, req, lead, address)
+		return nil, forwardingError(err, req, lead, address)
 	}
 	return resp, nil
 }
 
-// relayed tells an answer of the leader from a broken call. A broken call may have changed something.
-func relayed(err error, req any, lead Leadership, address string) error {
+// forwardingError passes the leader's errors through and classifies transport errors, after which a mutation's outcome is
+// unknown.
+func forwardingError(err error, req any, lead Leadership, address string) error {
 	st := status.Convert(err)
-	if isOurs(st) || st.Code() == codes.Unimplemented {
+	if hasWeirErrorInfo(st) || st.Code() == codes.Unimplemented {
 		return &relayedError{status: st}
 	}
 	if _, mutates := req.(mutation); mutates {
@@ -82,7 +83,7 @@ func relayed(err error, req any, lead Leadership, address string) error {
 	return &Error{Kind: LeaderUnreachable, Leader: lead.Leader, Address: address, Err: err}
 }
 
-// notLeader is the answer that names the leader, if one is known that is not this server.
+// notLeader returns a NotLeader error with a leader hint, or NoLeader if no other server is known to be the leader.
 func (s *Server) notLeader(lead Leadership) *Error {
 	if lead.Leader == s.config.ID {
 		return &Error{Kind: NoLeader, Text: termNotBegun}
@@ -91,7 +92,7 @@ func (s *Server) notLeader(lead Leadership) *Error {
 		return &Error{Kind: NoLeader}
 	}
 	address := s.addressOf(lead.Leader)
-	text := fmt.Sprintf("this server does not lead; the leader is %s", lead.Leader)
+	text := fmt.Sprintf("this server is not the leader; the leader is %s", lead.Leader)
 	if address != "" {
 		text += " at " + address
 	}
@@ -106,7 +107,7 @@ func (s *Server) outOfContact(lead Leadership) *Error {
 	return &Error{Kind: Fenced}
 }
 
-// addressOf is where a server has announced that it can be called; empty if it has not.
+// addressOf returns a server's announced API address, or "" if it has none.
 func (s *Server) addressOf(id fsm.ServerID) string {
 	view, _, ok := s.config.Reader.Local()
 	if !ok {
@@ -116,24 +117,25 @@ func (s *Server) addressOf(id fsm.ServerID) string {
 	return server.Address
 }
 
-// answerTypes finds the message that each method answers with.
-func answerTypes() (map[string]protoreflect.MessageType, error) {
+// responseTypes maps full method names to response message types.
+func responseTypes() (map[string]protoreflect.MessageType, error) {
 	types := map[string]protoreflect.MessageType{}
 	for _, file := range []protoreflect.FileDescriptor{
 		weirv1.File_weir_v1_changefeeds_proto, weirv1.File_weir_v1_tables_proto, weirv1.File_weir_v1_dispatchers_proto,
 		weirv1.File_weir_v1_operators_proto, weirv1.File_weir_v1_nodes_proto, weirv1.File_weir_v1_cluster_proto,
 		weirv1.File_weir_v1_session_proto, weirv1.File_weir_v1_barriers_proto, weirv1.File_weir_v1_explain_proto,
-		weirv1.File_weir_v1_members_proto, weirv1.File_weir_v1_backups_proto, weirv1.File_weir_v1_sources_proto, weirv1.File_weir_v1_tasks_proto,
+		weirv1.File_weir_v1_members_proto, weirv1.File_weir_v1_backups_proto, weirv1.File_weir_v1_sources_proto,
+		weirv1.File_weir_v1_tasks_proto,
 	} {
 		for i := range file.Services().Len() {
 			service := file.Services().Get(i)
 			for j := range service.Methods().Len() {
 				method := service.Methods().Get(j)
-				answer, err := protoregistry.GlobalTypes.FindMessageByName(method.Output().FullName())
+				output, err := protoregistry.GlobalTypes.FindMessageByName(method.Output().FullName())
 				if err != nil {
-					return nil, fmt.Errorf("find the answer of %s: %w", method.FullName(), err)
+					return nil, fmt.Errorf("find the response type of %s: %w", method.FullName(), err)
 				}
-				types["/"+string(service.FullName())+"/"+string(method.Name())] = answer
+				types["/"+string(service.FullName())+"/"+string(method.Name())] = output
 			}
 		}
 	}

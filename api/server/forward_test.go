@@ -17,8 +17,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// B79: S1 thinks that S2 leads, S2 thinks that S1 leads, S3 leads. A request to S1 goes to S2 and no further; the caller
-// is told why. Nothing is proposed twice.
+// B79: s1 and s2 each consider the other the leader, but s3 is. A request to s1 is forwarded to s2 and fails there. Nothing
+// is proposed twice.
 func TestField_B79_TwoServersThatNameEachOtherDoNotLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 3)
@@ -35,7 +35,7 @@ func TestField_B79_TwoServersThatNameEachOtherDoNotLoop(t *testing.T) {
 		require.Equal(t, "s1", info.GetMetadata()["leader"])
 		require.Equal(t, 0, c.Log.Times("one"))
 
-		// The client asks each server once a round, whatever they say, and so gets to the third.
+		// The client tries each server once per round regardless of hints, so it reaches s3.
 		_, err = c.Client("s1", "s2", "s3").PauseChangefeed(within(t, time.Second), "feed")
 		require.NoError(t, err)
 		require.Equal(t, 1, c.Server("s3").Proposed())

@@ -15,8 +15,8 @@ type healthSource interface {
 	Schemes(inc fsm.Incarnation) *session.Schemes
 }
 
-// healthRow is nil for a running changefeed on a follower, which receives no heartbeats.
-func (s *Server) healthRow(ctx context.Context, view *fsm.View, feed fsm.Changefeed) *weirv1.ChangefeedHealth {
+// healthToProto returns nil for a running changefeed on a follower, which receives no heartbeats.
+func (s *Server) healthToProto(ctx context.Context, view *fsm.View, feed fsm.Changefeed) *weirv1.ChangefeedHealth {
 	var h health.Health
 	known := false
 	if source, ok := s.config.Soft.(healthSource); ok {

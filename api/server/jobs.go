@@ -17,7 +17,7 @@ import (
 // maxJobs bounds the requests that wait for agents.
 const maxJobs = 256
 
-// agentWork is the part of a Server that has agents work at sources and sinks.
+// agentWork is the Server state for running tasks on agents.
 type agentWork struct {
 	weirv1.UnimplementedSourcesServer
 	weirv1.UnimplementedNodeTasksServer
@@ -77,7 +77,7 @@ func (s *Server) detach(ctx context.Context, work func(context.Context)) {
 	})
 }
 
-// fingerprint identifies what a request asks for, whatever its header.
+// fingerprint hashes a request's type and body, excluding the header.
 func fingerprint(req mutation) fsm.Digest {
 	body := proto.Clone(req).ProtoReflect()
 	body.Clear(body.Descriptor().Fields().ByName("header"))
@@ -94,9 +94,9 @@ func (s *Server) jobProposal(req mutation, command fsm.Command) fsm.Proposal {
 	return p
 }
 
-// settled returns the verdict that a request gets without any work: its stored one, or a rejection of its id, its
+// immediateVerdict returns the verdict of a request that needs no work: its cached one, or a rejection of its id, its
 // timestamp or the feature level.
-func (s *Server) settled(view *fsm.View, req mutation) (fsm.Verdict, bool) {
+func (s *Server) immediateVerdict(view *fsm.View, req mutation) (fsm.Verdict, bool) {
 	v := s.dryRun(view, s.stampedAt(view, s.jobProposal(req, &fsm.RecordVerdict{Reason: fsm.Accepted})))
 	if v.Reason == fsm.RequestTooOld && req.GetHeader().GetRequestTimeMs() == 0 {
 		v = view.RequireLevel(fsm.Level3) // proposeAll waits for a valid timestamp
@@ -136,7 +136,7 @@ func (s *Server) runJob(ctx context.Context, req mutation, decide decider) (fsm.
 	select {
 	case <-j.done:
 	case <-ctx.Done():
-		return fsm.Verdict{}, &Error{Kind: UnknownOutcome, Text: "an agent is still working on the request; send it again with the same request id"}
+		return fsm.Verdict{}, &Error{Kind: UnknownOutcome, Text: "an agent is still working on the request; retry with the same request id"}
 	}
 	if j.err != nil {
 		return fsm.Verdict{}, j.err
@@ -150,7 +150,7 @@ func (s *Server) decide(ctx context.Context, req mutation, decide decider) (fsm.
 	if err != nil {
 		return fsm.Verdict{}, s.withLeader(err)
 	}
-	verdict, done := s.settled(view, req)
+	verdict, done := s.immediateVerdict(view, req)
 	if done {
 		return verdict, nil
 	}

@@ -59,7 +59,7 @@ func TestDispatchersAreListedByEveryFilterPageByPage(t *testing.T) {
 func TestAListWithManyGapsStillEnds(t *testing.T) {
 	c := apitest.New(t, 1, func(config *server.Config) { config.Limits.Scan = 100 })
 	c.Log.Seed(t)
-	// 1,000 spans come and go: more ids without a row than one page looks at.
+	// Creating and removing 1,000 spans leaves a gap in the ids that exceeds the scan limit.
 	keys := make([]string, 0, 1000)
 	for i := range cap(keys) {
 		keys = append(keys, string([]byte{byte(i >> 8), byte(i), 1}))
@@ -271,7 +271,7 @@ func TestChangefeedsTablesAndNodesAreListedPageByPage(t *testing.T) {
 	}
 }
 
-// Whoever takes a table out and brings it back learns between which positions its changes are missing.
+// The DropTables and AddTables responses delimit the changes that a re-added table has missed.
 func TestDroppedAndAddedTablesTellTheirPositions(t *testing.T) {
 	c := apitest.New(t, 1)
 	c.Log.MustApply(t, &fsm.CreateChangefeed{

@@ -54,7 +54,7 @@ func (s *Server) Join(ctx context.Context, req *weirv1.JoinRequest) (*weirv1.Joi
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.JoinResponse{Header: s.decided(v), Cluster: cluster, Lineage: s.membership().Lineage()}, nil
+	return &weirv1.JoinResponse{Header: s.verdictHeader(v), Cluster: cluster, Lineage: s.membership().Lineage()}, nil
 }
 
 // RemoveServer implements weir.v1.
@@ -72,7 +72,7 @@ func (s *Server) RemoveServer(ctx context.Context, req *weirv1.RemoveServerReque
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.RemoveServerResponse{Header: s.decided(v)}, nil
+	return &weirv1.RemoveServerResponse{Header: s.verdictHeader(v)}, nil
 }
 
 // TransferLeadership implements weir.v1.
@@ -83,7 +83,7 @@ func (s *Server) TransferLeadership(
 	if err != nil {
 		return nil, s.withLeader(err)
 	}
-	return &weirv1.TransferLeadershipResponse{Header: s.ownHeader(), Leader: string(leader)}, nil
+	return &weirv1.TransferLeadershipResponse{Header: s.localHeader(), Leader: string(leader)}, nil
 }
 
 // membershipView returns the leader's state if every server can decode membership commands.

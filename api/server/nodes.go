@@ -10,7 +10,7 @@ import (
 
 // ListNodes implements weir.v1.
 func (s *Server) ListNodes(ctx context.Context, req *weirv1.ListNodesRequest) (*weirv1.ListNodesResponse, error) {
-	filters := filtersOf("nodes")
+	filters := hashStrings("nodes")
 	after, first, err := parsePage(req.GetPageToken(), filters)
 	if err != nil {
 		return nil, err
@@ -28,7 +28,7 @@ func (s *Server) ListNodes(ctx context.Context, req *weirv1.ListNodesRequest) (*
 			resp.NextPageToken = pageToken{filters: filters, after: resp.GetNodes()[n-1].GetName()}.String()
 			break
 		}
-		resp.Nodes = append(resp.Nodes, s.nodeRow(view, node))
+		resp.Nodes = append(resp.Nodes, s.nodeToProto(view, node))
 	}
 	return resp, nil
 }
@@ -42,42 +42,42 @@ func (s *Server) GetNode(ctx context.Context, req *weirv1.GetNodeRequest) (*weir
 	name := fsm.NodeName(req.GetName())
 	node, ok := view.Node(name)
 	if !ok {
-		return nil, unknown(fsm.UnknownNode, fsm.Facts{Node: name}, view.Meta().Index)
+		return nil, rejectedAt(fsm.UnknownNode, fsm.Facts{Node: name}, view.Meta().Index)
 	}
-	row := s.nodeRow(view, node)
+	row := s.nodeToProto(view, node)
 	row.Pending = uint32(view.PendingCount(node.Incarnation))
 	return &weirv1.GetNodeResponse{Header: header, Node: row}, nil
 }
 
 // FenceNode implements weir.v1.
 func (s *Server) FenceNode(ctx context.Context, req *weirv1.FenceNodeRequest) (*weirv1.FenceNodeResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.FenceNodeResponse{Header: s.decided(v), Incarnation: uint64(v.Facts.Incarnation)}, nil
+	return &weirv1.FenceNodeResponse{Header: s.verdictHeader(v), Incarnation: uint64(v.Facts.Incarnation)}, nil
 }
 
 // StartDrain implements weir.v1.
 func (s *Server) StartDrain(ctx context.Context, req *weirv1.StartDrainRequest) (*weirv1.StartDrainResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.StartDrainResponse{Header: s.decided(v)}, nil
+	return &weirv1.StartDrainResponse{Header: s.verdictHeader(v)}, nil
 }
 
 // ClearDrain implements weir.v1.
 func (s *Server) ClearDrain(ctx context.Context, req *weirv1.ClearDrainRequest) (*weirv1.ClearDrainResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.ClearDrainResponse{Header: s.decided(v)}, nil
+	return &weirv1.ClearDrainResponse{Header: s.verdictHeader(v)}, nil
 }
 
-// drainRow is how far a node's drain has come; nil without one.
-func (s *Server) drainRow(view *fsm.View, n fsm.Node) *weirv1.Drain {
+// drainToProto returns the progress of a node's drain, or nil if the node is not draining.
+func (s *Server) drainToProto(view *fsm.View, n fsm.Node) *weirv1.Drain {
 	if !n.Draining {
 		return nil
 	}
@@ -88,18 +88,19 @@ func (s *Server) drainRow(view *fsm.View, n fsm.Node) *weirv1.Drain {
 	}
 }
 
-// drainWaitsFor says what must happen before a drain is over; empty when it is.
+// drainWaitsFor describes what a drain is waiting for. It returns "" once the drain is complete.
 func (s *Server) drainWaitsFor(view *fsm.View, n fsm.Node, left uint64) string {
 	switch {
 	case left > 0 && !anyAvailable(view, func(fsm.Node) bool { return true }):
-		return fmt.Sprintf("a node that can take its work: none is live without being fenced or drained, so %d dispatchers stay where they run; start another node, or end a drain with: weir node clear NAME", left)
+		return fmt.Sprintf("a node that can take its work: all are down, fenced or draining, so %d dispatchers cannot move; "+
+			"start another node, or end a drain with: weir node clear NAME", left)
 	case left > 0:
 		if feed, pinned := s.pinnedTo(view, n); pinned {
 			return fmt.Sprintf("another node that supports the source and the sink of changefeed %s; start one", feed.Name)
 		}
 		return fmt.Sprintf("%d dispatchers to leave it; see them with: weir dispatcher list --node %s", left, n.Name)
 	case n.DrainedAt == 0 && n.Status == fsm.NodeStatusLive:
-		return "its own word that it holds nothing"
+		return "the node to confirm that it runs no dispatchers"
 	default:
 		return ""
 	}

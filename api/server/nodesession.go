@@ -35,24 +35,25 @@ func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*we
 	if have, want := view.Meta().Generation, fsm.Generation(req.GetHighestGeneration()); want > have {
 		return nil, &Error{
 			Kind: GenerationTooOld, Have: uint64(have), Want: uint64(want),
-			Text: fmt.Sprintf("node %s has seen generation %d and this cluster is at %d: its data is older than what the node has worked for; check the addresses, or recover the newer data", req.GetNode(), want, have),
+			Text: fmt.Sprintf("node %s has seen generation %d, but this cluster is at the older generation %d; "+
+				"check the addresses, or recover the newer data", req.GetNode(), want, have),
 		}
 	}
 	v, err := s.proposeExit(ctx, req.GetHeader(), command, exitOf(command))
 	if err != nil {
 		return nil, err
 	}
-	if now, _, ok := s.config.Reader.Local(); ok { // the cluster's id may be as new as the verdict
+	if now, _, ok := s.config.Reader.Local(); ok { // the earlier view may predate the cluster id
 		view = now
 	}
 	return &weirv1.RegisterResponse{
-		Header: s.decided(v), Cluster: view.Meta().Cluster, Incarnation: uint64(v.Facts.Incarnation),
+		Header: s.verdictHeader(v), Cluster: view.Meta().Cluster, Incarnation: uint64(v.Facts.Incarnation),
 		LeaseMs: v.Facts.LeaseMS, TickMs: uint32(s.config.Tick.Milliseconds()),
 		HeartbeatMs: uint32(s.config.Heartbeat.Milliseconds()),
 	}, nil
 }
 
-// checkCluster refuses a node of another cluster. A node that has not been told its cluster takes what it finds.
+// checkCluster rejects a node of another cluster. An empty cluster id matches any cluster.
 func checkCluster(view *fsm.View, cluster string) error {
 	if have := view.Meta().Cluster; cluster != "" && have != "" && cluster != have {
 		return &Error{
@@ -65,20 +66,20 @@ func checkCluster(view *fsm.View, cluster string) error {
 
 // Goodbye implements weir.v1.
 func (s *Server) Goodbye(ctx context.Context, req *weirv1.GoodbyeRequest) (*weirv1.GoodbyeResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.GoodbyeResponse{Header: s.decided(v)}, nil
+	return &weirv1.GoodbyeResponse{Header: s.verdictHeader(v)}, nil
 }
 
-// sessionEnd ends one session.
-type sessionEnd struct {
+// sessionHandle lets the server cancel a running session.
+type sessionHandle struct {
 	term   uint64
 	cancel context.CancelFunc
 }
 
-// endSessions ends the sessions whose term the condition names.
+// endSessions cancels the sessions whose term satisfies the predicate.
 func (s *Server) endSessions(ends func(term uint64) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,30 +90,30 @@ func (s *Server) endSessions(ends func(term uint64) bool) {
 	}
 }
 
-// Session implements weir.v1. It is never forwarded: the liveness of a node is proved to the leader itself.
+// Session implements weir.v1. It is never forwarded, because heartbeats must reach the leader directly.
 func (s *Server) Session(
 	stream grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse],
 ) error {
 	lead := s.config.Leader.Leadership()
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	end := &sessionEnd{term: lead.Term, cancel: cancel}
+	handle := &sessionHandle{term: lead.Term, cancel: cancel}
 	s.mu.Lock()
-	s.sessions[end] = struct{}{}
+	s.sessions[handle] = struct{}{}
 	s.mu.Unlock()
 	defer func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		delete(s.sessions, end)
+		delete(s.sessions, handle)
 	}()
 
 	leader := newLeaderStream(ctx, stream)
-	hello, err := s.hello(ctx, leader)
+	hello, err := s.awaitHello(ctx, leader)
 	if err != nil {
-		return s.outgoing(err, false).Err()
+		return s.toStatus(err, false).Err()
 	}
-	if refused := s.refuseSession(lead, hello); refused != nil {
-		return leader.Send(session.FromLeader{Close: refused})
+	if rejection := s.sessionRejection(lead, hello); rejection != nil {
+		return leader.Send(session.FromLeader{Close: rejection})
 	}
 	if err := stream.SendHeader(metadata.Pairs(outcome.MetaSession, outcome.MetaSessionAccepted)); err != nil {
 		return err
@@ -120,8 +121,8 @@ func (s *Server) Session(
 	return s.serve(ctx, leader, hello)
 }
 
-// serve runs the session. When its term is over or the server stops, the stream is broken even if the session does not
-// notice: only then do a Send and a Recv that hang return.
+// serve runs the session. When the term ends or the server shuts down, it returns within sessionGrace even if the session is
+// stuck. Only returning from the gRPC handler unblocks a pending Send or Recv.
 func (s *Server) serve(ctx context.Context, stream *leaderStream, hello session.Hello) error {
 	done := make(chan error, 1)
 	go func() { done <- s.config.Sessions.Serve(ctx, stream, hello) }()
@@ -134,7 +135,7 @@ func (s *Server) serve(ctx context.Context, stream *leaderStream, hello session.
 		select {
 		case err = <-done:
 		case <-timer.C():
-			err = &Error{Kind: NoLeader, Text: "the session's term is over"}
+			err = &Error{Kind: NoLeader, Text: "the session's leader term has ended"}
 		}
 	}
 	if err == nil || errors.Is(err, io.EOF) {
@@ -142,16 +143,16 @@ func (s *Server) serve(ctx context.Context, stream *leaderStream, hello session.
 	}
 	s.config.Logger.Debug("session ended", "node", string(hello.Node), "incarnation", hello.Incarnation.String(), "error", err)
 	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
-		return status.Error(codes.Unavailable, "the session is over")
+		return status.Error(codes.Unavailable, "the session was canceled")
 	}
-	return s.outgoing(err, false).Err()
+	return s.toStatus(err, false).Err()
 }
 
-// sessionGrace is how long a session that has to end may take to say why.
+// sessionGrace is how long a canceled session has to send its Close.
 const sessionGrace = 500 * time.Millisecond
 
-// hello waits for the first message, which must say who is there.
-func (s *Server) hello(ctx context.Context, stream *leaderStream) (session.Hello, error) {
+// awaitHello waits for the first message, which must be a Hello.
+func (s *Server) awaitHello(ctx context.Context, stream *leaderStream) (session.Hello, error) {
 	timer := s.config.Timers.NewTimer(s.limits.Hello)
 	defer timer.Stop()
 	select {
@@ -160,20 +161,20 @@ func (s *Server) hello(ctx context.Context, stream *leaderStream) (session.Hello
 			return session.Hello{}, m.err
 		}
 		if m.message.Hello == nil {
-			return session.Hello{}, malformed("message", "must be a hello at first")
+			return session.Hello{}, malformed("message", "must be a Hello at the start of a session")
 		}
 		return *m.message.Hello, nil
 	case <-timer.C():
-		return session.Hello{}, &Error{Kind: Deadline, Text: "the session did not say who it is in time"}
+		return session.Hello{}, &Error{Kind: Deadline, Text: "timed out waiting for the session's Hello"}
 	case <-ctx.Done():
 		return session.Hello{}, context.Cause(ctx)
 	}
 }
 
-// refuseSession says why the session cannot be served here, or nil.
-func (s *Server) refuseSession(lead Leadership, hello session.Hello) *session.Close {
+// sessionRejection returns the Close that rejects the session, or nil if this server can serve it.
+func (s *Server) sessionRejection(lead Leadership, hello session.Hello) *session.Close {
 	if s.stopping.Load() {
-		return &session.Close{Reason: "SERVER_STOPPING", Text: "this server is stopping; ask another one"}
+		return &session.Close{Reason: "SERVER_STOPPING", Text: "this server is shutting down; try another server"}
 	}
 	if contact, _ := s.config.Contact.Contact(); !contact {
 		e := s.outOfContact(lead)
@@ -193,9 +194,9 @@ func (s *Server) refuseSession(lead Leadership, hello session.Hello) *session.Cl
 	return nil
 }
 
-// leaderStream is the leader's end over gRPC. A pump reads, so that Recv returns when the session must end.
+// leaderStream implements session.LeaderStream over gRPC. It receives in a separate goroutine so that Recv can be canceled.
 type leaderStream struct {
-	ctx      context.Context //nolint:containedctx // the stream's own life
+	ctx      context.Context //nolint:containedctx // scoped to the stream
 	stream   grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse]
 	received chan received
 }
@@ -209,12 +210,12 @@ func newLeaderStream(
 	ctx context.Context, stream grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse],
 ) *leaderStream {
 	l := &leaderStream{ctx: ctx, stream: stream, received: make(chan received)}
-	go l.pump()
+	go l.recvLoop()
 	return l
 }
 
-// pump ends when the stream breaks, at the latest when its handler has returned.
-func (l *leaderStream) pump() {
+// recvLoop exits when the stream fails, at the latest when the handler returns.
+func (l *leaderStream) recvLoop() {
 	for {
 		m, err := l.stream.Recv()
 		r := received{err: err}
@@ -235,13 +236,13 @@ func (l *leaderStream) pump() {
 	}
 }
 
-// Send implements session.LeaderStream. A session whose term is over can still say so.
+// Send implements session.LeaderStream. It ignores l.ctx, so that a canceled session can still send its Close.
 func (l *leaderStream) Send(m session.FromLeader) error {
 	out, err := nodewire.FromLeader(m)
 	if err != nil {
 		return fmt.Errorf("send to node: %w", err)
 	}
-	if err := l.stream.Context().Err(); err != nil { // the handler may have returned: the stream is not to be touched
+	if err := l.stream.Context().Err(); err != nil { // the stream must not be used after the handler returns
 		return err
 	}
 	return l.stream.Send(out)

@@ -14,11 +14,11 @@ import (
 func (s *Server) CancelOperator(
 	ctx context.Context, req *weirv1.CancelOperatorRequest,
 ) (*weirv1.CancelOperatorResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.CancelOperatorResponse{Header: s.decided(v)}, nil
+	return &weirv1.CancelOperatorResponse{Header: s.verdictHeader(v)}, nil
 }
 
 // GetOperator implements weir.v1.
@@ -31,13 +31,13 @@ func (s *Server) GetOperator(ctx context.Context, req *weirv1.GetOperatorRequest
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.GetOperatorResponse{Header: header, Operator: operatorRow(view, op)}, nil
+	return &weirv1.GetOperatorResponse{Header: header, Operator: operatorToProto(view, op)}, nil
 }
 
 func operatorOf(view *fsm.View, id uint64) (fsm.Operator, error) {
 	op, ok := view.Operator(fsm.OpID(id))
 	if !ok {
-		return op, unknown(fsm.NoSuchOperator, fsm.Facts{Operator: fsm.OpID(id)}, view.Meta().Index)
+		return op, rejectedAt(fsm.NoSuchOperator, fsm.Facts{Operator: fsm.OpID(id)}, view.Meta().Index)
 	}
 	return op, nil
 }
@@ -46,7 +46,7 @@ func operatorOf(view *fsm.View, id uint64) (fsm.Operator, error) {
 func (s *Server) ListOperators(
 	ctx context.Context, req *weirv1.ListOperatorsRequest,
 ) (*weirv1.ListOperatorsResponse, error) {
-	filters := filtersOf(
+	filters := hashStrings(
 		"operators", strconv.Itoa(int(req.GetState())), req.GetChangefeed(), strconv.FormatUint(req.GetDispatcher(), 10),
 		req.GetNode(),
 	)
@@ -71,13 +71,13 @@ func (s *Server) ListOperators(
 			resp.NextPageToken = numberPage(filters, resp.GetOperators()[n-1].GetId())
 			break
 		}
-		resp.Operators = append(resp.Operators, operatorRow(view, op))
+		resp.Operators = append(resp.Operators, operatorToProto(view, op))
 	}
 	return resp, nil
 }
 
-// operatorsAfter yields the operators that come after the one with the id: running ones by id, finished ones in the
-// order of their ends, newest first. A finished one that has been forgotten meanwhile was the last.
+// operatorsAfter yields the operators that follow the given id: running ones in id order, finished ones most recent first.
+// If that finished operator has been evicted, so have all older ones, and the sequence is empty.
 func operatorsAfter(view *fsm.View, state weirv1.OperatorState, after uint64) (iter.Seq[fsm.Operator], error) {
 	switch state {
 	case weirv1.OperatorState_OPERATOR_STATE_UNSPECIFIED, weirv1.OperatorState_OPERATOR_STATE_RUNNING:
@@ -113,11 +113,11 @@ func operatorMatches(req *weirv1.ListOperatorsRequest, op fsm.Operator) bool {
 		(node == "" || node == op.From || node == op.To)
 }
 
-// answerMargin is what a call that waits keeps of its deadline to bring the answer home.
-const answerMargin = 100 * time.Millisecond
+// responseMargin is the part of its deadline that a long poll reserves for delivering the response.
+const responseMargin = 100 * time.Millisecond
 
-// WaitOperator implements weir.v1. It reads once as asked, so that the operator is known; from then on this server's own
-// state is enough, since an operator that has ended stays ended.
+// WaitOperator implements weir.v1. Only the first read uses the requested consistency. After that it polls the local state,
+// which is safe because an operator's result is final.
 func (s *Server) WaitOperator(
 	ctx context.Context, req *weirv1.WaitOperatorRequest,
 ) (*weirv1.WaitOperatorResponse, error) {
@@ -130,48 +130,49 @@ func (s *Server) WaitOperator(
 		return nil, err
 	}
 	wait := s.limits.Wait
-	if asked := time.Duration(req.GetWaitMs()) * time.Millisecond; asked > 0 {
-		wait = min(wait, asked)
+	if requested := time.Duration(req.GetWaitMs()) * time.Millisecond; requested > 0 {
+		wait = min(wait, requested)
 	}
 	over := s.config.Timers.NewTimer(wait)
 	defer over.Stop()
-	early, cancel := s.early(ctx)
+	early, cancel := s.withResponseMargin(ctx)
 	defer cancel()
 	ticker := s.config.Timers.NewTicker(pollPeriod)
 	defer ticker.Stop()
-	answer := func() (*weirv1.WaitOperatorResponse, error) {
-		return &weirv1.WaitOperatorResponse{Header: header, Operator: operatorRow(view, op), Ended: op.Result != 0}, nil
+	respond := func() (*weirv1.WaitOperatorResponse, error) {
+		return &weirv1.WaitOperatorResponse{Header: header, Operator: operatorToProto(view, op), Ended: op.Result != 0}, nil
 	}
 	for op.Result == 0 {
 		select {
 		case <-early.Done():
-			return answer()
+			return respond()
 		case <-over.C():
-			return answer()
+			return respond()
 		case <-s.stopped:
 			return nil, &Error{Kind: ShuttingDown}
 		case <-ticker.C():
 		}
-		if view, header, err = s.laterView(view, header); err != nil {
+		if view, header, err = s.refreshView(view, header); err != nil {
 			return nil, err
 		}
 		if op, err = operatorOf(view, req.GetOpId()); err != nil {
 			return nil, err
 		}
 	}
-	return answer()
+	return respond()
 }
 
-// early ends a little before ctx, so that there is time to answer.
-func (s *Server) early(ctx context.Context) (context.Context, context.CancelFunc) {
+// withResponseMargin returns a context that expires responseMargin before ctx.
+func (s *Server) withResponseMargin(ctx context.Context) (context.Context, context.CancelFunc) {
 	if deadline, ok := ctx.Deadline(); ok {
-		return context.WithDeadline(ctx, deadline.Add(-answerMargin))
+		return context.WithDeadline(ctx, deadline.Add(-responseMargin))
 	}
 	return context.WithCancel(ctx)
 }
 
-// laterView is this server's own state if it is later than the view, as long as the server may answer.
-func (s *Server) laterView(
+// refreshView returns the local state if it is newer than view, and otherwise view. Unless the read is stale, it fails once
+// the server has lost contact with the leader.
+func (s *Server) refreshView(
 	view *fsm.View, header *weirv1.ResponseHeader,
 ) (*fsm.View, *weirv1.ResponseHeader, error) {
 	if ok, _ := s.config.Contact.Contact(); !ok && !header.GetStale() {

@@ -11,15 +11,15 @@ const (
 	maxPage     = 5000
 )
 
-func pageSize(asked uint32) int {
-	if asked == 0 {
+func pageSize(requested uint32) int {
+	if requested == 0 {
 		return defaultPage
 	}
-	return int(min(asked, maxPage))
+	return int(min(requested, maxPage))
 }
 
-// A page token names the list with its filters and the last key that was looked at. It holds no state of the server: the
-// next page may come from another one.
+// pageToken identifies a list's filters and the last key scanned. It refers to no server-side state, so any server can
+// serve the next page.
 //
 //	| 8 bytes: hash of the filters | key |
 type pageToken struct {
@@ -27,9 +27,9 @@ type pageToken struct {
 	after   string
 }
 
-func filtersOf(words ...string) uint64 {
+func hashStrings(parts ...string) uint64 {
 	h := fnv.New64a()
-	for _, w := range words {
+	for _, w := range parts {
 		_, _ = h.Write([]byte(w)) // never fails
 		_, _ = h.Write([]byte{0})
 	}
@@ -48,7 +48,7 @@ func parsePage(token string, filters uint64) (after string, first bool, err erro
 	}
 	b, err := base64.RawURLEncoding.DecodeString(token)
 	if err != nil || len(b) < 8 {
-		return "", false, malformed("page_token", "is not one that a list has given")
+		return "", false, malformed("page_token", "is invalid")
 	}
 	if binary.BigEndian.Uint64(b) != filters {
 		return "", false, malformed("page_token", "belongs to a list with other filters")
@@ -56,14 +56,14 @@ func parsePage(token string, filters uint64) (after string, first bool, err erro
 	return string(b[8:]), false, nil
 }
 
-// parseNumberPage is parsePage for lists whose key is a number; 0 begins at the start.
+// parseNumberPage is parsePage for numeric keys. It returns 0 for the first page.
 func parseNumberPage(token string, filters uint64) (uint64, error) {
 	after, first, err := parsePage(token, filters)
 	if err != nil || first {
 		return 0, err
 	}
 	if len(after) != 8 {
-		return 0, malformed("page_token", "is not one that a list has given")
+		return 0, malformed("page_token", "is invalid")
 	}
 	return binary.BigEndian.Uint64([]byte(after)), nil
 }

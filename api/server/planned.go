@@ -11,8 +11,8 @@ import (
 	"github.com/weir-project/weir/internal/planning"
 )
 
-// changePlanned is change for a request that an agent has to complete first.
-func (s *Server) changePlanned(ctx context.Context, req mutation) (fsm.Verdict, error) {
+// mutatePlanned is mutate for a request that an agent has to plan first.
+func (s *Server) mutatePlanned(ctx context.Context, req mutation) (fsm.Verdict, error) {
 	return s.runJob(ctx, req, func(ctx context.Context, view *fsm.View, commit func(fsm.Command) error) error {
 		command, err := s.plan(ctx, view, req)
 		if err != nil {
@@ -62,7 +62,7 @@ func (s *Server) dryRunPlanned(ctx context.Context, view *fsm.View, req mutation
 			return fsm.Verdict{}, err
 		}
 	}
-	if v, done := s.settled(view, req); done {
+	if v, done := s.immediateVerdict(view, req); done {
 		return v, nil
 	}
 	command, err := s.plan(ctx, view, req)

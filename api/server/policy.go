@@ -18,7 +18,7 @@ func (s *Server) GetPolicy(ctx context.Context, req *weirv1.GetPolicyRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.GetPolicyResponse{Header: header, Policy: policyRow(view.Meta().Policy)}, nil
+	return &weirv1.GetPolicyResponse{Header: header, Policy: policyToProto(view.Meta().Policy)}, nil
 }
 
 // SetPolicy implements weir.v1.
@@ -27,7 +27,7 @@ func (s *Server) SetPolicy(ctx context.Context, req *weirv1.SetPolicyRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.SetPolicyResponse{Header: s.decided(v)}, nil
+	return &weirv1.SetPolicyResponse{Header: s.verdictHeader(v)}, nil
 }
 
 // changePolicy proposes one policy change at a time. Feature level 1 has no partial update, so the leader reads, merges
@@ -125,7 +125,7 @@ func setPolicy(view *fsm.View, req *weirv1.SetPolicyRequest) (fsm.Command, error
 	}}, nil
 }
 
-func policyRow(p fsm.Policy) *weirv1.Policy {
+func policyToProto(p fsm.Policy) *weirv1.Policy {
 	return &weirv1.Policy{
 		MaxDispatchers: p.MaxDispatchers, MaxPlacementsPerNode: p.MaxPlacementsPerNode, MaxOperators: p.MaxOperators,
 		MaxNodes: p.MaxNodes, KeepRequests: p.KeepRequests, KeepRequestsMs: p.KeepRequestsMS, KeepOperators: p.KeepOperators,

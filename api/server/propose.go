@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// proposal stamps a command with what its request carries.
+// proposal wraps a command with the metadata from its request header.
 func (s *Server) proposal(h *weirv1.RequestHeader, id string, command fsm.Command) fsm.Proposal {
 	by := h.GetBy()
 	if len(by) > maxBy {
@@ -24,11 +24,10 @@ func (s *Server) proposal(h *weirv1.RequestHeader, id string, command fsm.Comman
 	}
 }
 
-// maxBy bounds the display name of who asked, in bytes.
+// maxBy bounds the requester's display name, in bytes.
 const maxBy = 64
 
-// propose brings one command into the log and returns its verdict only if it was accepted: a refusal is an error, so
-// that no handler can take one for the other.
+// propose proposes one command. It returns a rejection as an error, so that a handler cannot mistake it for success.
 func (s *Server) propose(ctx context.Context, h *weirv1.RequestHeader, command fsm.Command) (fsm.Verdict, error) {
 	verdicts, err := s.proposeAll(ctx, s.proposal(h, h.GetRequestId(), command))
 	if err != nil {
@@ -44,7 +43,7 @@ func (s *Server) proposeAll(ctx context.Context, proposals ...fsm.Proposal) ([]f
 		stamped := s.stamped(proposals)
 		verdicts, err := s.replicate(ctx, stamped)
 		if err != nil {
-			return nil, halfWay(err, len(decided))
+			return nil, partialFailure(err, len(decided))
 		}
 		first := slices.IndexFunc(verdicts, func(v fsm.Verdict) bool { return v.Reason == fsm.RequestTooOld })
 		if first < 0 || proposals[first].RequestTimeMS != 0 || !s.belowWindow(stamped[first].RequestTimeMS) {
@@ -57,7 +56,7 @@ func (s *Server) proposeAll(ctx context.Context, proposals ...fsm.Proposal) ([]f
 		}
 		decided, proposals = append(decided, verdicts[:first]...), proposals[first:]
 		if err := clock.Sleep(ctx, s.config.Timers, s.config.Tick); err != nil {
-			return nil, halfWay(&Error{Kind: Overloaded, Err: err}, len(decided))
+			return nil, partialFailure(&Error{Kind: Overloaded, Err: err}, len(decided))
 		}
 	}
 }
@@ -99,7 +98,7 @@ func (s *Server) replicate(ctx context.Context, proposals []fsm.Proposal) ([]fsm
 	return verdicts, nil
 }
 
-// rejection is nil for an accepted verdict.
+// rejection converts a verdict to a *RejectedError, or to nil if it was accepted.
 func (s *Server) rejection(v fsm.Verdict) error {
 	if v.OK() {
 		return nil
@@ -116,8 +115,8 @@ func (s *Server) rejection(v fsm.Verdict) error {
 	return e
 }
 
-// decided is the header of an answer that a verdict decided.
-func (s *Server) decided(v fsm.Verdict) *weirv1.ResponseHeader {
+// verdictHeader returns the response header for a verdict.
+func (s *Server) verdictHeader(v fsm.Verdict) *weirv1.ResponseHeader {
 	h := &weirv1.ResponseHeader{Index: v.Index, Server: string(s.config.ID), Replayed: v.Replayed}
 	if view, _, ok := s.config.Reader.Local(); ok {
 		m := view.Meta()

@@ -9,10 +9,10 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// pollPeriod is how often a call looks at the state that it waits for.
+// pollPeriod is how often a waiting call rechecks the state.
 const pollPeriod = 20 * time.Millisecond
 
-// view is the state that a read asked for, and the header that tells which it is.
+// view reads the state at the query's consistency and min_index, and returns it with its response header.
 func (s *Server) view(ctx context.Context, q query) (*fsm.View, *weirv1.ResponseHeader, error) {
 	read := q.GetRead()
 	switch read.GetConsistency() {
@@ -53,23 +53,23 @@ func (s *Server) staleView(ctx context.Context, minIndex uint64) (*fsm.View, *we
 	}
 }
 
-// notReached says how far the state has got, unless the server is stopping.
+// notReached returns IndexNotReached for an interrupted wait, unless the server is shutting down.
 func notReached(err error, view *fsm.View, minIndex uint64) error {
-	if own, ok := errors.AsType[*Error](err); ok {
-		return own
+	if apiErr, ok := errors.AsType[*Error](err); ok {
+		return apiErr
 	}
 	return &Error{Kind: IndexNotReached, Have: view.Meta().Index, Want: minIndex, Err: err}
 }
 
-// withLeader adds the leader's address to an error that names a leader or should.
+// withLeader adds the leader hint to a NotLeader error that lacks an address.
 func (s *Server) withLeader(err error) error {
-	var own *Error
-	if !errors.As(err, &own) || own.Kind != NotLeader || own.Address != "" {
+	var apiErr *Error
+	if !errors.As(err, &apiErr) || apiErr.Kind != NotLeader || apiErr.Address != "" {
 		return err
 	}
 	lead := s.config.Leader.Leadership()
-	if own.Leader != "" {
-		lead.Leader = own.Leader
+	if apiErr.Leader != "" {
+		lead.Leader = apiErr.Leader
 	}
 	named := s.notLeader(lead)
 	named.Err = err

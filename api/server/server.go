@@ -24,7 +24,7 @@ import (
 const (
 	maxReceive = 8 << 20
 	maxSend    = conns.MaxMessage
-	// watchPeriod is how often health and sessions follow leadership and contact.
+	// watchPeriod is how often the server polls for changes in leadership and leader contact.
 	watchPeriod = 100 * time.Millisecond
 )
 
@@ -43,17 +43,17 @@ type Server struct {
 	weirv1.UnimplementedNodeSessionServer
 	agentWork
 
-	config  Config
-	limits  Limits
-	peers   *conns.Pool
-	answers map[string]protoreflect.MessageType // full method name -> message of its answer
-	health  *health.Server
-	grpc    *grpc.Server
+	config        Config
+	limits        Limits
+	peers         *conns.Pool
+	responseTypes map[string]protoreflect.MessageType // by full method name
+	health        *health.Server
+	grpc          *grpc.Server
 
 	permissions map[string]permission
 
 	stopping atomic.Bool
-	stopped  chan struct{} // closed when the server begins to stop
+	stopped  chan struct{} // closed when shutdown begins
 
 	forking sync.Mutex // one goroutine at a time may fork a view
 
@@ -61,10 +61,10 @@ type Server struct {
 	removing      sync.Mutex // makes a removal's quorum check see the previous removal
 
 	mu       sync.Mutex // guards sessions
-	sessions map[*sessionEnd]struct{}
+	sessions map[*sessionHandle]struct{}
 }
 
-// New makes a server that serves nothing yet.
+// New returns a server. Call [Server.Run] to start it.
 func New(config Config) (*Server, error) {
 	if err := config.Validate(); err != nil {
 		return nil, err
@@ -72,13 +72,13 @@ func New(config Config) (*Server, error) {
 	s := &Server{
 		config: config, limits: config.Limits.withDefaults(), health: health.NewServer(), stopped: make(chan struct{}),
 		peers:    conns.New(conns.Config{Credentials: config.PeerCredentials, Dial: config.PeerDial}),
-		sessions: map[*sessionEnd]struct{}{},
+		sessions: map[*sessionHandle]struct{}{},
 	}
-	answers, err := answerTypes()
+	types, err := responseTypes()
 	if err != nil {
 		return nil, err
 	}
-	s.answers, s.permissions = answers, permissions()
+	s.responseTypes, s.permissions = types, permissions()
 	s.grpc = grpc.NewServer(s.options()...)
 	weirv1.RegisterChangefeedsServer(s.grpc, s)
 	weirv1.RegisterTablesServer(s.grpc, s)
@@ -94,7 +94,7 @@ func New(config Config) (*Server, error) {
 	s.registerAgentWork()
 	healthv1.RegisterHealthServer(s.grpc, s.health)
 	reflection.Register(s.grpc)
-	s.follow()
+	s.syncWithLeadership()
 	return s, nil
 }
 
@@ -111,13 +111,13 @@ func (s *Server) options() []grpc.ServerOption {
 		grpc.ConnectionTimeout(5 * time.Second),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}),
-		grpc.UnaryInterceptor(s.unary),
+		grpc.UnaryInterceptor(s.interceptUnary),
 		grpc.StreamInterceptor(s.authorizeStream),
 		grpc.WaitForHandlers(true),
 	}
 }
 
-// Run serves until the context ends, and returns when every goroutine of the server is gone. It may be called once.
+// Run serves until the context is done, and returns after all the server's goroutines have exited. Call it only once.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.peers.Close()
 	defer s.startAgentWork(ctx)()
@@ -132,7 +132,7 @@ func (s *Server) Run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		s.stop()
-		if err = <-served; errors.Is(err, grpc.ErrServerStopped) { // it was stopped before it began
+		if err = <-served; errors.Is(err, grpc.ErrServerStopped) { // stopped before Serve started
 			err = nil
 		}
 	case err = <-served:
@@ -145,7 +145,7 @@ func (s *Server) Run(ctx context.Context) error {
 	return nil
 }
 
-// stop lets calls under way end for a while, then breaks them off.
+// stop shuts down gracefully, and aborts calls that are still in flight after Limits.Stop.
 func (s *Server) stop() {
 	s.stopping.Store(true)
 	close(s.stopped)
@@ -166,7 +166,7 @@ func (s *Server) stop() {
 	}
 }
 
-// watch keeps health and sessions in step with leadership and contact.
+// watch updates the health status and cancels sessions as leadership and leader contact change.
 func (s *Server) watch() {
 	ticker := s.config.Timers.NewTicker(watchPeriod)
 	defer ticker.Stop()
@@ -175,20 +175,20 @@ func (s *Server) watch() {
 		case <-s.stopped:
 			return
 		case <-ticker.C():
-			s.follow()
+			s.syncWithLeadership()
 		}
 	}
 }
 
-// Names of the health service.
+// Service names for gRPC health checks.
 const (
-	// HealthReady is served while this server can answer: it is in contact with a leader, or leads.
+	// HealthReady is SERVING while this server is the leader or in contact with it.
 	HealthReady = "weir.v1.Operators"
-	// HealthLeader is served by the leader alone.
+	// HealthLeader is SERVING only on the leader.
 	HealthLeader = "weir.leader"
 )
 
-func (s *Server) follow() {
+func (s *Server) syncWithLeadership() {
 	lead := s.config.Leader.Leadership()
 	contact, _ := s.config.Contact.Contact()
 	s.setHealth(HealthReady, contact && (lead.Leading || (lead.Leader != "" && lead.Leader != s.config.ID)))

@@ -31,14 +31,14 @@ func open(t *testing.T, c *apitest.Cluster, id fsm.ServerID) weirv1.NodeSession_
 	return stream
 }
 
-func say(t *testing.T, stream weirv1.NodeSession_SessionClient, m session.FromNode) {
+func send(t *testing.T, stream weirv1.NodeSession_SessionClient, m session.FromNode) {
 	t.Helper()
 	out, err := nodewire.FromNode(m)
 	require.NoError(t, err)
 	require.NoError(t, stream.Send(out))
 }
 
-func closing(t *testing.T, stream weirv1.NodeSession_SessionClient) *weirv1.Close {
+func recvClose(t *testing.T, stream weirv1.NodeSession_SessionClient) *weirv1.Close {
 	t.Helper()
 	m, err := stream.Recv()
 	require.NoError(t, err)
@@ -76,7 +76,7 @@ func TestASessionCarriesMessagesBothWays(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "STALE_INCARNATION", m.Close.Reason)
 		_, err = stream.Recv()
-		require.Error(t, err, "the session is over")
+		require.Error(t, err, "the session was canceled")
 	})
 }
 
@@ -84,23 +84,23 @@ func TestASessionIsRefusedByWhoeverMayNotServeIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)
 		stream := open(t, c, "s2")
-		say(t, stream, session.FromNode{Hello: new(hello())})
-		closed := closing(t, stream)
+		send(t, stream, session.FromNode{Hello: new(hello())})
+		closed := recvClose(t, stream)
 		require.Equal(t, "NOT_LEADER", closed.GetReason())
 		require.Equal(t, apitest.Address("s1"), closed.GetLeader(), "it is not forwarded: the node is told where to go")
 
 		stream = open(t, c, "s1")
 		other := hello()
 		other.Cluster = "other"
-		say(t, stream, session.FromNode{Hello: &other})
-		closed = closing(t, stream)
+		send(t, stream, session.FromNode{Hello: &other})
+		closed = recvClose(t, stream)
 		require.Equal(t, "WRONG_CLUSTER", closed.GetReason())
 		require.Contains(t, closed.GetText(), "other")
 
 		c.Server("s1").SetContact(false)
 		stream = open(t, c, "s1")
-		say(t, stream, session.FromNode{Hello: new(hello())})
-		require.Equal(t, "NOT_LEADER", closing(t, stream).GetReason())
+		send(t, stream, session.FromNode{Hello: new(hello())})
+		require.Equal(t, "NOT_LEADER", recvClose(t, stream).GetReason())
 	})
 }
 
@@ -114,19 +114,19 @@ func TestASessionMustSayWhoIsThere(t *testing.T) {
 		require.InDelta(t, 5, time.Since(start).Seconds(), 0.1)
 
 		stream = open(t, c, "s1")
-		say(t, stream, session.FromNode{Heartbeat: &session.Heartbeat{Seq: 1}})
+		send(t, stream, session.FromNode{Heartbeat: &session.Heartbeat{Seq: 1}})
 		_, err = stream.Recv()
 		require.Equal(t, codes.InvalidArgument, status.Code(err))
 
 		stream = open(t, c, "s1")
-		say(t, stream, session.FromNode{Hello: new(hello())})
+		send(t, stream, session.FromNode{Hello: new(hello())})
 		require.NoError(t, stream.Send(&weirv1.SessionRequest{}))
 		_, err = stream.Recv()
 		require.Equal(t, codes.InvalidArgument, status.Code(err), "a message that makes no sense ends the session")
 	})
 }
 
-// A session lives no longer than its term, its leader's contact and its server, even if what serves it does not notice.
+// A session ends on a term change, loss of quorum or shutdown, even if its handler is stuck.
 func TestASessionEndsWithItsTerm(t *testing.T) {
 	for name, end := range map[string]func(*apitest.Cluster) error{
 		"another leader":   func(c *apitest.Cluster) error { c.Lead("s2"); return nil },
@@ -150,7 +150,7 @@ func TestASessionEndsWithItsTerm(t *testing.T) {
 						return err
 					}})
 					stream := open(t, c, "s1")
-					say(t, stream, session.FromNode{Hello: new(hello())})
+					send(t, stream, session.FromNode{Hello: new(hello())})
 					_, err := stream.Header()
 					require.NoError(t, err)
 					synctest.Wait()

@@ -37,7 +37,7 @@ func (s *Server) createWithSlot(
 	id := reserved.Facts.ChangefeedID
 	result, err := s.runTaskIf(ctx, planning.SlotTask(view.Meta().Cluster, req), hasStatus(id, fsm.ChangefeedIsCreating))
 	if errors.Is(err, errObsolete) {
-		return unknown(fsm.ChangefeedRemoving, reserved.Facts, reserved.Index)
+		return rejectedAt(fsm.ChangefeedRemoving, reserved.Facts, reserved.Index)
 	}
 	if err != nil {
 		return err
@@ -153,7 +153,8 @@ func (s *Server) cleanUp(ctx context.Context, name string) error {
 		return nil
 	}
 	advance := func(step fsm.CleanupStep, reason, detail string) error {
-		_, err := s.propose(ctx, &weirv1.RequestHeader{By: "leader"}, &fsm.AdvanceCleanup{ID: feed.ID, Step: step, Reason: reason, Detail: detail})
+		_, err := s.propose(ctx, &weirv1.RequestHeader{By: "leader"},
+			&fsm.AdvanceCleanup{ID: feed.ID, Step: step, Reason: reason, Detail: detail})
 		return err
 	}
 	if feed.Status == fsm.ChangefeedIsCreating {

@@ -61,7 +61,9 @@ func classifySlots(view *fsm.View, slots ...*weirv1.Slot) {
 }
 
 // InstallEventTrigger implements weir.v1.
-func (s *Server) InstallEventTrigger(ctx context.Context, req *weirv1.InstallEventTriggerRequest) (*weirv1.InstallEventTriggerResponse, error) {
+func (s *Server) InstallEventTrigger(
+	ctx context.Context, req *weirv1.InstallEventTriggerRequest,
+) (*weirv1.InstallEventTriggerResponse, error) {
 	v, err := s.runJob(ctx, req, func(ctx context.Context, _ *fsm.View, commit func(fsm.Command) error) error {
 		if _, err := s.runTask(ctx, &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_INSTALL_TRIGGER, Source: req.GetSource()}); err != nil {
 			return err
@@ -71,7 +73,7 @@ func (s *Server) InstallEventTrigger(ctx context.Context, req *weirv1.InstallEve
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.InstallEventTriggerResponse{Header: s.decided(v)}, nil
+	return &weirv1.InstallEventTriggerResponse{Header: s.verdictHeader(v)}, nil
 }
 
 // DropSlot implements weir.v1.
@@ -95,5 +97,5 @@ func (s *Server) DropSlot(ctx context.Context, req *weirv1.DropSlotRequest) (*we
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.DropSlotResponse{Header: s.decided(v)}, nil
+	return &weirv1.DropSlotResponse{Header: s.verdictHeader(v)}, nil
 }

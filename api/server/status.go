@@ -17,8 +17,8 @@ import (
 	"github.com/weir-project/weir/internal/planning"
 )
 
-// refusal is an error as it goes out.
-type refusal struct {
+// wireError holds the contents of an error response.
+type wireError struct {
 	code    codes.Code
 	class   outcome.Class
 	reason  string
@@ -28,37 +28,37 @@ type refusal struct {
 	field   string
 }
 
-// refuse describes an error. mutates says whether the request asked for a change: an error that nobody has classified
-// may then have come after the change, and is called unknown rather than failed.
-func refuse(err error, mutates bool) refusal {
+// toWireError classifies an error. If the request mutates, an unclassified error may have occurred after the command was
+// applied, so it becomes an unknown outcome.
+func toWireError(err error, mutates bool) wireError {
 	var rejected *RejectedError
-	var own *Error
+	var apiErr *Error
 	var task *taskError
 	switch {
 	case errors.As(err, &task):
 		record := task.record()
-		return refuseVerdict(&RejectedError{Verdict: fsm.Verdict{Reason: record.Reason, Facts: record.Facts}})
+		return verdictToWireError(&RejectedError{Verdict: fsm.Verdict{Reason: record.Reason, Facts: record.Facts}})
 	case errors.As(err, &rejected):
-		return refuseVerdict(rejected)
-	case errors.As(err, &own) && own.Kind == UnknownOutcome && !mutates: // a read leaves nothing behind
-		return refuseKind(&Error{Kind: Deadline, Leader: own.Leader, Address: own.Address, Err: err})
-	case errors.As(err, &own):
-		return refuseKind(own)
+		return verdictToWireError(rejected)
+	case errors.As(err, &apiErr) && apiErr.Kind == UnknownOutcome && !mutates: // a read has no side effects
+		return kindToWireError(&Error{Kind: Deadline, Leader: apiErr.Leader, Address: apiErr.Address, Err: err})
+	case errors.As(err, &apiErr):
+		return kindToWireError(apiErr)
 	case mutates:
-		return refuseKind(&Error{Kind: UnknownOutcome, Err: err})
+		return kindToWireError(&Error{Kind: UnknownOutcome, Err: err})
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return refuseKind(&Error{Kind: Deadline, Err: err})
+		return kindToWireError(&Error{Kind: Deadline, Err: err})
 	default:
-		return refuseKind(&Error{Kind: Internal, Err: err})
+		return kindToWireError(&Error{Kind: Internal, Err: err})
 	}
 }
 
-func refuseKind(e *Error) refusal {
+func kindToWireError(e *Error) wireError {
 	row, ok := kindOf(e.Kind)
 	if !ok {
 		row = kinds()[Internal]
 	}
-	r := refusal{
+	r := wireError{
 		code: row.code, class: row.class, reason: row.reason, message: e.Error(), facts: map[string]string{},
 		retry: row.retry, field: e.Field,
 	}
@@ -72,11 +72,11 @@ func refuseKind(e *Error) refusal {
 	return r
 }
 
-func refuseVerdict(e *RejectedError) refusal {
+func verdictToWireError(e *RejectedError) wireError {
 	v := e.Verdict
-	r := refusal{reason: v.Code(), message: e.Error(), facts: verdictFacts(v), retry: e.TimeLeft}
+	r := wireError{reason: v.Code(), message: e.Error(), facts: verdictFacts(v), retry: e.TimeLeft}
 	r.code, r.class = classify(v)
-	if r.code == codes.OK { // a verdict that is no refusal must not come this way, and never becomes a success
+	if r.code == codes.OK { // a bug: only rejections belong here, and an error must never become OK
 		r.code, r.class = codes.Internal, outcome.Fault
 	}
 	if v.Reason == fsm.NotBootstrapped || v.Reason == fsm.StaleTerm {
@@ -97,7 +97,7 @@ func classify(v fsm.Verdict) (codes.Code, outcome.Class) {
 	}
 }
 
-// verdictFacts spells a verdict's facts; those that are zero do not matter and are left out.
+// verdictFacts encodes a verdict's non-zero facts as ErrorInfo metadata.
 func verdictFacts(v fsm.Verdict) map[string]string {
 	f, facts := v.Facts, map[string]string{}
 	putNumber(facts, outcome.FactIndex, v.Index)
@@ -156,8 +156,8 @@ func putNumber(facts map[string]string, name string, value uint64) {
 	}
 }
 
-// status puts a refusal on the wire.
-func (r refusal) status() *status.Status {
+// status builds the gRPC status and its error details.
+func (r wireError) status() *status.Status {
 	r.facts[outcome.FactClass] = r.class.String()
 	details := []protoadapt.MessageV1{
 		&errdetails.ErrorInfo{Reason: r.reason, Domain: outcome.Domain, Metadata: r.facts},
@@ -175,11 +175,11 @@ func (r refusal) status() *status.Status {
 	if detailed, err := st.WithDetails(details...); err == nil {
 		return detailed
 	}
-	return st // details that cannot be encoded are no reason to say nothing
+	return st // fall back to the code and message
 }
 
-// isOurs says whether a status already carries a reason of this API, as that of a forwarded call does.
-func isOurs(st *status.Status) bool {
+// hasWeirErrorInfo reports whether a status came from a Weir server rather than from the transport.
+func hasWeirErrorInfo(st *status.Status) bool {
 	for _, d := range st.Details() {
 		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetDomain() == outcome.Domain {
 			return true

@@ -10,11 +10,11 @@ import (
 
 // AddTables implements weir.v1.
 func (s *Server) AddTables(ctx context.Context, req *weirv1.AddTablesRequest) (*weirv1.AddTablesResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.AddTablesResponse{Header: s.decided(v), Start: nodewire.FromPosition(v.Facts.At)}, nil
+	return &weirv1.AddTablesResponse{Header: s.verdictHeader(v), Start: nodewire.FromPosition(v.Facts.At)}, nil
 }
 
 func addTables(req *weirv1.AddTablesRequest) (fsm.Command, error) {
@@ -29,11 +29,11 @@ func addTables(req *weirv1.AddTablesRequest) (fsm.Command, error) {
 
 // DropTables implements weir.v1.
 func (s *Server) DropTables(ctx context.Context, req *weirv1.DropTablesRequest) (*weirv1.DropTablesResponse, error) {
-	v, err := s.change(ctx, req)
+	v, err := s.mutate(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.DropTablesResponse{Header: s.decided(v), Watermark: nodewire.FromPosition(v.Facts.At)}, nil
+	return &weirv1.DropTablesResponse{Header: s.verdictHeader(v), Watermark: nodewire.FromPosition(v.Facts.At)}, nil
 }
 
 func dropTables(req *weirv1.DropTablesRequest) fsm.Command {
@@ -44,9 +44,9 @@ func dropTables(req *weirv1.DropTablesRequest) fsm.Command {
 	return command
 }
 
-// ListTables implements weir.v1. A page ends early when enough dispatchers have been counted for it.
+// ListTables implements weir.v1. A page ends early once it has counted more than Limits.Scan dispatchers.
 func (s *Server) ListTables(ctx context.Context, req *weirv1.ListTablesRequest) (*weirv1.ListTablesResponse, error) {
-	filters := filtersOf("tables", req.GetChangefeed())
+	filters := hashStrings("tables", req.GetChangefeed())
 	after, err := parseNumberPage(req.GetPageToken(), filters)
 	if err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func (s *Server) ListTables(ctx context.Context, req *weirv1.ListTablesRequest) 
 			dispatchers++
 		}
 		counted += int(dispatchers)
-		resp.Tables = append(resp.Tables, tableRow(feed, t, dispatchers))
+		resp.Tables = append(resp.Tables, tableToProto(feed, t, dispatchers))
 	}
 	return resp, nil
 }

@@ -65,7 +65,7 @@ type attempt struct {
 type taskBoard struct {
 	mu       sync.Mutex
 	attempts map[string]*attempt
-	// polls is true for incarnations that run tasks, and false for those that were waited for in vain.
+	// polls is true for incarnations that run tasks, and false for those that did not poll within firstPollWait.
 	polls   map[fsm.Incarnation]bool
 	changed chan struct{} // closed and replaced when attempts changes
 }
@@ -146,7 +146,7 @@ func isLive(view *fsm.View, inc fsm.Incarnation) bool {
 	return ok && n.Status == fsm.NodeStatusLive
 }
 
-// leaderView is the local state of a server that leads.
+// leaderView returns the local state, or an error if this server is not the leader.
 func (s *Server) leaderView() (*fsm.View, error) {
 	if s.stopping.Load() {
 		return nil, &Error{Kind: ShuttingDown}
@@ -168,7 +168,7 @@ func (s *Server) runTask(ctx context.Context, task *weirv1.Task) (*weirv1.TaskRe
 
 // runTaskIf tries one agent after another until one succeeds, a failure is final, or the precondition fails.
 func (s *Server) runTaskIf(ctx context.Context, task *weirv1.Task, allowed precondition) (*weirv1.TaskResult, error) {
-	if err := withoutSecret("source", task.GetSource()); err != nil {
+	if err := checkNoPassword("source", task.GetSource()); err != nil {
 		return nil, err
 	}
 	last := &taskError{failure: &weirv1.TaskFailure{
@@ -255,7 +255,7 @@ func (s *Server) PollTasks(ctx context.Context, req *weirv1.PollTasksRequest) (*
 	}
 	name, inc := fsm.NodeName(req.GetNode()), fsm.Incarnation(req.GetIncarnation())
 	if n, _ := view.NodeOf(inc); n.Name != name || !isLive(view, inc) {
-		return nil, unknown(fsm.NodeExpired, fsm.Facts{Node: name, Incarnation: inc}, view.Meta().Index)
+		return nil, rejectedAt(fsm.NodeExpired, fsm.Facts{Node: name, Incarnation: inc}, view.Meta().Index)
 	}
 	timer := s.config.Timers.NewTimer(pollHold)
 	defer timer.Stop()

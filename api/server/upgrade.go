@@ -26,7 +26,7 @@ func (s *Server) UpgradeCluster(ctx context.Context, req *weirv1.UpgradeClusterR
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.UpgradeClusterResponse{Header: s.decided(v), Level: level}, nil
+	return &weirv1.UpgradeClusterResponse{Header: s.verdictHeader(v), Level: level}, nil
 }
 
 func (s *Server) supportedLevel(view *fsm.View) (level uint32, limitedBy fsm.ServerID) {

@@ -20,7 +20,7 @@ func TestAWaitEndsWithTheOperator(t *testing.T) {
 		c.Log.Seed(t)
 		op := c.Log.MustApply(t, &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"}).Facts.Operator
 		go func() {
-			time.Sleep(5 * time.Second) // longer than one server is asked to wait
+			time.Sleep(5 * time.Second) // longer than one long poll
 			c.Log.Report(t, 1, fsm.ReportRunning)
 		}()
 		start := time.Now()

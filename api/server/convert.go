@@ -9,19 +9,19 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// The enums of weir.v1 have the numbers of the state machine's; a test compares them word by word.
+// Enums are converted by value: weir.v1 uses the state machine's numbers, which enum_test.go verifies.
 
-func (s *Server) changefeedRow(ctx context.Context, view *fsm.View, f fsm.Changefeed) *weirv1.Changefeed {
+func (s *Server) changefeedToProto(ctx context.Context, view *fsm.View, f fsm.Changefeed) *weirv1.Changefeed {
 	return &weirv1.Changefeed{
 		Id: uint64(f.ID), Name: f.Name, Status: weirv1.ChangefeedStatus(f.Status), Source: f.Source, Sink: f.Sink,
 		SinkFenced: f.SinkFenced, SinkMaxWriteMs: f.SinkMaxWriteMS, Start: nodewire.FromPosition(f.Start), Run: f.Run,
 		CreatedAt: f.CreatedAt, SyncPointEvery: f.SyncPointEvery, Trigger: uint64(f.Trigger),
 		Watermark: nodewire.FromPosition(f.Watermark), WatermarkAt: f.WatermarkAt, StatusAt: f.StatusAt, StatusBy: f.StatusBy,
-		Reason: f.Reason, Detail: f.Detail, FailedBy: uint64(f.FailedBy), Health: s.healthRow(ctx, view, f),
+		Reason: f.Reason, Detail: f.Detail, FailedBy: uint64(f.FailedBy), Health: s.healthToProto(ctx, view, f),
 	}
 }
 
-// watermarkHold is what in the state keeps a changefeed's watermark from going further; nil if nothing does.
+// watermarkHold returns the dispatcher or barrier that bounds a changefeed's watermark in the replicated state, or nil.
 func watermarkHold(view *fsm.View, feed fsm.Changefeed) *weirv1.WatermarkHold {
 	at, holder := view.CheckpointBound(feed)
 	hold := &weirv1.WatermarkHold{
@@ -29,7 +29,8 @@ func watermarkHold(view *fsm.View, feed fsm.Changefeed) *weirv1.WatermarkHold {
 		Incarnation: uint64(holder.Incarnation), Operator: uint64(holder.Operator),
 	}
 	if holder.Dispatcher != 0 {
-		hold.Text = fmt.Sprintf("dispatcher %d, which is %s at %s; see why with: weir dispatcher explain %d", holder.Dispatcher, holder.Detail, at, holder.Dispatcher)
+		hold.Text = fmt.Sprintf("dispatcher %d, which is %s at %s; see why with: weir dispatcher explain %d",
+			holder.Dispatcher, holder.Detail, at, holder.Dispatcher)
 		if holder.Dispatcher == feed.Trigger {
 			hold.Text = "the trigger, " + hold.GetText()
 		}
@@ -37,20 +38,21 @@ func watermarkHold(view *fsm.View, feed fsm.Changefeed) *weirv1.WatermarkHold {
 	}
 	for b := range view.Barriers(feed.ID) {
 		hold.Barrier = nodewire.FromPosition(b.Key.At)
-		hold.Text = fmt.Sprintf("the event at %s, which is %s; see why with: weir barrier get %s %s", b.Key.At, b.Status, feed.Name, b.Key.At)
+		hold.Text = fmt.Sprintf("the barrier at %s, which is %s; see why with: weir barrier get %s %s",
+			b.Key.At, b.Status, feed.Name, b.Key.At)
 		return hold
 	}
 	return nil
 }
 
-func tableRow(feed fsm.Changefeed, t fsm.Table, dispatchers uint32) *weirv1.Table {
+func tableToProto(feed fsm.Changefeed, t fsm.Table, dispatchers uint32) *weirv1.Table {
 	return &weirv1.Table{
 		Id: int64(t.ID), Changefeed: feed.Name, Schema: t.Schema, Name: t.Name, Dropping: t.Dropping,
 		CreatedAt: t.CreatedAt, Dispatchers: dispatchers,
 	}
 }
 
-func (s *Server) dispatcherRow(view *fsm.View, d fsm.Dispatcher) *weirv1.Dispatcher {
+func (s *Server) dispatcherToProto(view *fsm.View, d fsm.Dispatcher) *weirv1.Dispatcher {
 	table, _ := view.Table(d.Table)
 	feed, _ := view.ChangefeedByID(table.Changefeed)
 	out := &weirv1.Dispatcher{
@@ -68,7 +70,7 @@ func (s *Server) dispatcherRow(view *fsm.View, d fsm.Dispatcher) *weirv1.Dispatc
 			out.HeldBy = uint64(holder.ID)
 		}
 	}
-	// What was heard of another placement says nothing about this one.
+	// Ignore progress reported under another epoch.
 	if p, ok := s.progress(d.ID); ok && p.GetEpoch() == uint64(d.Epoch) {
 		out.Progress = p
 	}
@@ -86,7 +88,7 @@ func (s *Server) progress(id fsm.DispatcherID) (*weirv1.Progress, bool) {
 	return nodewire.FromProgress(p), true
 }
 
-func recordRow(r fsm.PlacementRecord) *weirv1.PlacementRecord {
+func recordToProto(r fsm.PlacementRecord) *weirv1.PlacementRecord {
 	return &weirv1.PlacementRecord{
 		Seq: r.Seq, Epoch: uint64(r.Epoch), Node: string(r.Node), Incarnation: uint64(r.Incarnation), HasRun: r.HasRun,
 		PlacedAt: r.PlacedAt, EndedAt: r.EndedAt, EndedMs: r.EndedMS, WallMs: r.WallMS, Reason: r.Reason, Detail: r.Detail,
@@ -94,7 +96,7 @@ func recordRow(r fsm.PlacementRecord) *weirv1.PlacementRecord {
 	}
 }
 
-func operatorRow(view *fsm.View, o fsm.Operator) *weirv1.Operator {
+func operatorToProto(view *fsm.View, o fsm.Operator) *weirv1.Operator {
 	row := &weirv1.Operator{
 		Id: uint64(o.ID), Kind: weirv1.OperatorKind(o.Kind), Dispatcher: uint64(o.Dispatcher), Changefeed: o.Changefeed,
 		Table: o.Table, From: string(o.From), FromIncarnation: uint64(o.FromIncarnation), To: string(o.To),
@@ -118,7 +120,7 @@ func operatorRow(view *fsm.View, o fsm.Operator) *weirv1.Operator {
 	return row
 }
 
-// waitsFor says who has to do what before a running operator goes on.
+// waitsFor describes the node action that a running operator is waiting for.
 func waitsFor(view *fsm.View, o fsm.Operator) string {
 	if o.Result != 0 {
 		return ""
@@ -139,12 +141,12 @@ func waitsFor(view *fsm.View, o fsm.Operator) string {
 	return text
 }
 
-func (s *Server) nodeRow(view *fsm.View, n fsm.Node) *weirv1.Node {
+func (s *Server) nodeToProto(view *fsm.View, n fsm.Node) *weirv1.Node {
 	out := &weirv1.Node{
 		Name: string(n.Name), Incarnation: uint64(n.Incarnation), Status: weirv1.NodeStatus(n.Status), Address: n.Address,
 		LeaseMs: n.LeaseMS, ClockClass: uint32(n.ClockClass), Protocol: n.Protocol, BootId: n.BootID, LastTick: n.LastTick,
 		RegisteredAt: n.RegisteredAt, RegisteredMs: n.RegisteredMS, FenceWhy: n.FenceWhy,
-		Placements: view.Load(n.Incarnation).Placements, EndedAt: n.EndedAt, Drain: s.drainRow(view, n),
+		Placements: view.Load(n.Incarnation).Placements, EndedAt: n.EndedAt, Drain: s.drainToProto(view, n),
 	}
 	if schemes := s.schemes(n.Incarnation); schemes != nil {
 		out.SourceSchemes, out.SinkSchemes = schemes.Sources, schemes.Sinks
@@ -162,4 +164,4 @@ func (s *Server) nodeRow(view *fsm.View, n fsm.Node) *weirv1.Node {
 	return out
 }
 
-func digestRow(d fsm.Digest) *weirv1.Digest { return &weirv1.Digest{A: d.A, B: d.B} }
+func digestToProto(d fsm.Digest) *weirv1.Digest { return &weirv1.Digest{A: d.A, B: d.B} }

@@ -29,7 +29,7 @@ func TestAServerWithoutContactAnswersStaleReadsAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)
 		c.Log.Seed(t)
-		for _, id := range []fsm.ServerID{"s1", "s2"} { // also one that takes itself for the leader
+		for _, id := range []fsm.ServerID{"s1", "s2"} { // including one that considers itself the leader
 			c.Server(id).SetContact(false)
 			time.Sleep(time.Second)
 			require.False(t, healthOf(t, c, id, server.HealthReady))

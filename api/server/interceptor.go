@@ -14,7 +14,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// mutation is a request that changes something.
+// mutation is a request that changes state.
 type mutation interface {
 	proto.Message
 	GetHeader() *weirv1.RequestHeader
@@ -26,16 +26,16 @@ type query interface {
 	GetRead() *weirv1.ReadOptions
 }
 
-// unary stands before every call: it authorizes and bounds it, decides who answers it, and puts errors on the wire.
-func (s *Server) unary(
+// interceptUnary authorizes a call, applies the default deadline, routes the call, and converts errors to gRPC statuses.
+func (s *Server) interceptUnary(
 	ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
 ) (any, error) {
 	ctx, err := s.authorizeUnary(ctx, info.FullMethod, req)
 	if err != nil {
 		s.config.Logger.Debug("denied", "method", info.FullMethod, "error", err)
-		return nil, s.outgoing(err, false).Err()
+		return nil, s.toStatus(err, false).Err()
 	}
-	if s.answers[info.FullMethod] == nil {
+	if s.responseTypes[info.FullMethod] == nil {
 		return handler(ctx, req) // health and reflection
 	}
 	if _, bounded := ctx.Deadline(); !bounded {
@@ -44,21 +44,21 @@ func (s *Server) unary(
 		defer cancel()
 	}
 	_, mutates := req.(mutation)
-	resp, err := s.answer(ctx, req, info.FullMethod, handler)
+	resp, err := s.route(ctx, req, info.FullMethod, handler)
 	if err == nil {
 		return resp, nil
 	}
-	st := s.outgoing(err, mutates)
-	s.config.Logger.Debug("refused", "method", info.FullMethod, "code", st.Code().String(), "error", err)
+	st := s.toStatus(err, mutates)
+	s.config.Logger.Debug("request failed", "method", info.FullMethod, "code", st.Code().String(), "error", err)
 	return nil, st.Err()
 }
 
-// outgoing is the status of an error. One that the leader has made for a forwarded call stays as it is.
-func (s *Server) outgoing(err error, mutates bool) *status.Status {
+// toStatus converts an error to a gRPC status. The leader's status for a forwarded call is passed through unchanged.
+func (s *Server) toStatus(err error, mutates bool) *status.Status {
 	if relayed, ok := errors.AsType[*relayedError](err); ok {
 		return relayed.status
 	}
-	r := refuse(err, mutates)
+	r := toWireError(err, mutates)
 	r.facts[outcome.FactServer] = string(s.config.ID)
 	if view, _, ok := s.config.Reader.Local(); ok {
 		putNumber(r.facts, outcome.FactLogTime, view.RequestTimeMS())
@@ -66,8 +66,8 @@ func (s *Server) outgoing(err error, mutates bool) *status.Status {
 	return r.status()
 }
 
-// answer lets this server answer, or the leader.
-func (s *Server) answer(ctx context.Context, req any, method string, handler grpc.UnaryHandler) (any, error) {
+// route handles a call locally or forwards it to the leader.
+func (s *Server) route(ctx context.Context, req any, method string, handler grpc.UnaryHandler) (any, error) {
 	if s.stopping.Load() {
 		return nil, &Error{Kind: ShuttingDown}
 	}
@@ -91,11 +91,11 @@ func (s *Server) answer(ctx context.Context, req any, method string, handler grp
 	return s.forward(ctx, req, method, lead)
 }
 
-// checkMutation refuses what may not become a command, before anybody is asked.
+// checkMutation validates a mutation's request id and size before it is forwarded or proposed.
 func (s *Server) checkMutation(m mutation) error {
 	id := m.GetHeader().GetRequestId()
 	if id == "" {
-		return malformed("header.request_id", "is missing: without one a retry could be carried out twice")
+		return malformed("header.request_id", "is missing: without one a retry could be applied twice")
 	}
 	if len(id) > fsm.MaxRequestID {
 		return malformed("header.request_id", "is longer than 64 bytes")
@@ -104,9 +104,9 @@ func (s *Server) checkMutation(m mutation) error {
 	switch m := m.(type) {
 	case *weirv1.GoodbyeRequest:
 		limit = s.limits.Goodbye
-	case *weirv1.AdmitBatchRequest: // each of its items is a command of its own
+	case *weirv1.AdmitBatchRequest: // each item is a separate command
 		limit = maxReceive
-	case *weirv1.AdmitManyRequest: // so is each of its chunks
+	case *weirv1.AdmitManyRequest: // each chunk is a separate command
 		if !m.GetAllOrNothing() {
 			limit = maxReceive
 		}
@@ -117,7 +117,7 @@ func (s *Server) checkMutation(m mutation) error {
 	return nil
 }
 
-// forwarded says whether another server has sent the call on.
+// forwarded reports whether another server forwarded the call.
 func forwarded(ctx context.Context) bool {
 	md, ok := metadata.FromIncomingContext(ctx)
 	return ok && len(md.Get(outcome.MetaForwarded)) > 0
