@@ -200,7 +200,7 @@ func (c *diskCluster) await(t *testing.T, what string, condition func() bool) {
 	for begin := time.Now(); !condition(); time.Sleep(25 * time.Millisecond) {
 		require.Less(t, time.Since(begin), 30*time.Second, "waiting for %s", what)
 		for _, s := range c.servers {
-			require.True(t, lives(s.cmd.Process.Pid), "%s exited", s.id)
+			require.True(t, isAlive(s.cmd.Process.Pid), "%s exited", s.id)
 		}
 	}
 }

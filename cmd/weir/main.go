@@ -1,5 +1,5 @@
-// Weir decides which worker owns which shard of replication work. This is its one program: servers, agents, the
-// commands that talk to them, and a whole system on one machine to try things out.
+// Weir assigns shards of replication work to workers. This binary contains the server, the agent, the client commands and a
+// local development cluster.
 package main
 
 import (
@@ -22,7 +22,7 @@ func main() {
 	os.Exit(run())
 }
 
-// acceptFault must be set for a build with a planted fault to run: none gets into use by accident.
+// acceptFault is the environment variable that a build with a seeded bug requires, so that it cannot run by accident.
 const acceptFault = "WEIR_ACCEPT_PLANTED_FAULT"
 
 func run() int {
@@ -38,12 +38,12 @@ func run() int {
 	}, os.Args[1:])
 }
 
-// terminal says whether the view may be redrawn: a terminal that understands more than lines.
+// terminal reports whether standard output is a terminal that supports cursor movement.
 func terminal() bool {
 	return isatty.IsTerminal(os.Stdout.Fd()) && os.Getenv("TERM") != "dumb"
 }
 
-// userName is who asks, for display.
+// userName returns the requester's name, for display.
 func userName() string {
 	u, err := user.Current()
 	if err != nil {

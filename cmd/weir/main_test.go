@@ -19,7 +19,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
 )
 
-// asProgram makes the test binary be the program: the processes of these tests are copies of it.
+// asProgram makes the test binary run as weir, so that tests can start it as a child process.
 const asProgram = "WEIR_TEST_AS_PROGRAM"
 
 func TestMain(m *testing.M) {
@@ -92,15 +92,15 @@ func startDev(t *testing.T) (cmd *exec.Cmd, out *output, pids []int) {
 	require.NoError(t, json.Unmarshal(raw, &state))
 	require.Equal(t, cmd.Process.Pid, state.PID)
 	for _, p := range state.Processes {
-		require.True(t, lives(p.PID), "%s is not running", p.Name)
+		require.True(t, isAlive(p.PID), "%s is not running", p.Name)
 		pids = append(pids, p.PID)
 	}
 	require.Len(t, pids, 2)
 	return cmd, out, pids
 }
 
-// lives says whether the process runs; one that has ended and that nobody has waited for does not.
-func lives(pid int) bool {
+// isAlive reports whether the process is running. A zombie is not.
+func isAlive(pid int) bool {
 	if syscall.Kill(pid, 0) != nil {
 		return false
 	}
@@ -119,11 +119,11 @@ func procfs() bool {
 
 func requireGone(t *testing.T, pids []int) {
 	t.Helper()
-	require.Eventually(t, func() bool { return !slices.ContainsFunc(pids, lives) },
+	require.Eventually(t, func() bool { return !slices.ContainsFunc(pids, isAlive) },
 		20*time.Second, 20*time.Millisecond, "children outlived weir dev: %v", pids)
 }
 
-// TestChildrenDieWithDev: also when it is killed without a chance to say anything.
+// Children exit even if weir dev is killed with SIGKILL.
 func TestChildrenDieWithDev(t *testing.T) {
 	cmd, _, pids := startDev(t)
 	require.NoError(t, cmd.Process.Kill())
@@ -131,7 +131,7 @@ func TestChildrenDieWithDev(t *testing.T) {
 	requireGone(t, pids)
 }
 
-// TestPlannedStop: a signal ends everything in order, and that is no failure.
+// A signal shuts everything down gracefully, with exit code 0.
 func TestPlannedStop(t *testing.T) {
 	cmd, out, pids := startDev(t)
 	require.NoError(t, cmd.Process.Signal(syscall.SIGINT))
@@ -140,19 +140,19 @@ func TestPlannedStop(t *testing.T) {
 	requireGone(t, pids)
 }
 
-// TestStandingStill: an agent that is stopped is killed, since it might hold the lock of a SQLite file.
+// A paused agent is killed, because it might hold a SQLite lock.
 func TestStandingStill(t *testing.T) {
 	cmd, out, pids := startDev(t)
 	agent := pids[1]
 	require.NoError(t, syscall.Kill(agent, syscall.SIGSTOP))
-	out.waitFor(t, "killed, since SQLite cannot end the transaction of a process that stands still")
+	out.waitFor(t, "killed to release its SQLite locks")
 	requireGone(t, []int{agent})
 	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 	require.NoError(t, cmd.Wait(), out.String())
 	requireGone(t, pids)
 }
 
-// TestPipeEnds: the way that works on every system: a child stops when its standard input ends.
+// A child stops on EOF of its standard input, which works on every platform.
 func TestPipeEnds(t *testing.T) {
 	out := newOutput()
 	cmd := program(t, out, "agent", "--stop-on-stdin-eof", "--node", "n1", "--data", t.TempDir(), "--servers", "127.0.0.1:1", "--stop-timeout", "1s")
@@ -172,10 +172,10 @@ func TestPipeEnds(t *testing.T) {
 		require.NoError(t, cmd.Process.Kill())
 		t.Fatal("the agent did not stop when its standard input ended")
 	}
-	require.Contains(t, out.String(), "the parent process is gone")
+	require.Contains(t, out.String(), "the parent process exited")
 }
 
-// TestBadStart: a process that cannot do its work says so in one sentence and ends.
+// A process that cannot start prints one error and exits.
 func TestBadStart(t *testing.T) {
 	for _, c := range []struct {
 		args []string

@@ -148,7 +148,7 @@ func (c *remoteCluster) python(code int, args ...string) (wait func() string) {
 
 func (c *remoteCluster) await(what string, done func() bool) {
 	c.t.Helper()
-	for deadline := time.Now().Add(patience); !done(); time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); !done(); time.Sleep(100 * time.Millisecond) {
 		require.True(c.t, time.Now().Before(deadline), "waiting for %s", what)
 	}
 }

@@ -30,8 +30,8 @@ import (
 
 const (
 	mainFeed, refusedFeed = "main", "refused"
-	// patience bounds each wait of the replication tests: they run beside others on few processors.
-	patience = 90 * time.Second
+	// waitTimeout is generous because these tests share few processors with others.
+	waitTimeout = 90 * time.Second
 	// syncEvery puts three sync points into testdata/changes.ndjson.
 	syncEvery = 0x1000
 )
@@ -86,15 +86,15 @@ type replication struct {
 	dev               dev.State
 	api               *client.Client
 	db                *sql.DB
-	// stopped are the dispatchers of the failed changefeed as they were when the last of them had stopped.
+	// stopped is a snapshot of the failed changefeed's dispatchers once all had stopped.
 	stopped []*weirv1.Dispatcher
-	// pieces are what of the main changefeed's log is still to be appended.
+	// pieces are the parts of the main changefeed's log not yet appended.
 	pieces []string
 }
 
-// TestAnyLogIsReplicated: a log with every kind of schema change and value, through a move and the death of the agent that
-// writes the schema changes, beside a changefeed that fails of a change that the sink cannot express. The first one is not
-// touched by that; the second one goes on once the change was made by hand as the refusal says.
+// A log with every kind of schema change and value is replicated despite a move and a crash of the barrier writer. A second
+// changefeed fails on DDL that the sink cannot apply. It does not affect the first, and resumes once the DDL is applied
+// manually as its error instructs.
 func TestAnyLogIsReplicated(t *testing.T) {
 	r := startReplication(t)
 	r.create(t)
@@ -107,10 +107,10 @@ func TestAnyLogIsReplicated(t *testing.T) {
 	r.killWriter(t)
 	r.arrives(t, mainFeed, rows(0x3100))
 
-	r.judgeTables(t, finalTables())
-	r.judgeEvents(t)
+	r.checkTables(t, finalTables())
+	r.checkBarriers(t)
 	r.isStopped(t)
-	r.judgeTables(t, map[string][]string{"prices": {"id, net", "1, '12.50'", "2, '0.99'"}})
+	r.checkTables(t, map[string][]string{"prices": {"id, net", "1, '12.50'", "2, '0.99'"}})
 
 	r.makeByHand(t,
 		"ALTER TABLE prices RENAME COLUMN net TO before",
@@ -120,11 +120,11 @@ func TestAnyLogIsReplicated(t *testing.T) {
 	)
 	r.resume(t)
 	r.arrives(t, refusedFeed, rows(0x1400))
-	r.judgeTables(t, map[string][]string{
+	r.checkTables(t, map[string][]string{
 		"prices": {"id, cents", "1, 1300", "2, 99", "3, 500", "4, 4"},
 		"extra":  {"id, v", "1, 'one'", "2, 'two'", "3, 'three'"},
 	})
-	r.judgeTables(t, finalTables())
+	r.checkTables(t, finalTables())
 }
 
 func rows(ts uint64) fsm.Position { return fsm.Position{TS: ts, Stage: fsm.StageRows} }
@@ -133,7 +133,7 @@ func startReplication(t *testing.T) *replication {
 	t.Helper()
 	dir, out := t.TempDir(), newOutput()
 	cmd := program(t, out, "dev", "--servers", "1", "--agents", "3", "--port", "0", "--dir", dir)
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) } // at the end of the test, as planned
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) } // graceful shutdown at the end of the test
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		if err := cmd.Wait(); !errors.Is(err, context.Canceled) || t.Failed() {
@@ -154,7 +154,7 @@ func startReplication(t *testing.T) *replication {
 	return r
 }
 
-// create makes both changefeeds. The one that goes well reads a log that grows, and has a table that is split.
+// create creates both changefeeds. The main one follows a growing log and has a split table.
 func (r *replication) create(t *testing.T) {
 	t.Helper()
 	raw, err := os.ReadFile("testdata/changes.ndjson")
@@ -198,10 +198,10 @@ func (r *replication) feed(t *testing.T) {
 	r.pieces = r.pieces[1:]
 }
 
-// wait asks until nothing is missing. Errors are answers, too: a server that is busy is asked again.
+// wait polls until nothing is missing, retrying on errors.
 func wait(t *testing.T, what string, missing func(ctx context.Context) string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	again := time.NewTicker(20 * time.Millisecond)
 	defer again.Stop()
@@ -246,8 +246,7 @@ func (r *replication) arrives(t *testing.T, feed string, end fsm.Position) {
 	})
 }
 
-// fails waits for the refusal of the statement at a position, looks at what it says, and waits until everything has
-// stopped.
+// fails waits for the statement at a position to be rejected, checks the error, and waits for all dispatchers to stop.
 func (r *replication) fails(t *testing.T, ts uint64, statement, why string) {
 	t.Helper()
 	var c *weirv1.Changefeed
@@ -282,8 +281,7 @@ func (r *replication) fails(t *testing.T, ts uint64, statement, why string) {
 	})
 }
 
-// isStopped checks that nothing of the failed changefeed has moved since it stopped, and that what the event concerns
-// stands before it.
+// isStopped checks that the failed changefeed has made no progress, and that affected dispatchers are before the barrier.
 func (r *replication) isStopped(t *testing.T) {
 	t.Helper()
 	c, err := r.api.Changefeed(t.Context(), refusedFeed, nil)
@@ -302,7 +300,7 @@ func (r *replication) isStopped(t *testing.T) {
 	}
 }
 
-// move takes a half of the split table to another agent, while events and changes of keys concern both halves.
+// move moves half of the split table to another agent while barriers and key updates affect both halves.
 func (r *replication) move(t *testing.T) {
 	t.Helper()
 	var op uint64
@@ -331,14 +329,14 @@ func (r *replication) move(t *testing.T) {
 		op = a.GetOpId()
 		return ""
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	o, err := r.api.WaitOperator(ctx, op)
 	require.NoError(t, err)
 	require.Equal(t, weirv1.OperatorResult_OPERATOR_RESULT_DONE, o.GetResult(), o)
 }
 
-// killWriter kills the agent that writes the events.
+// killWriter kills the agent that writes barriers.
 func (r *replication) killWriter(t *testing.T) {
 	t.Helper()
 	node := ""
@@ -359,8 +357,8 @@ func (r *replication) killWriter(t *testing.T) {
 	require.NoError(t, syscall.Kill(r.dev.Processes[at].PID, syscall.SIGKILL))
 }
 
-// judgeTables compares tables of the replica, and knows that dropped and renamed ones are gone.
-func (r *replication) judgeTables(t *testing.T, want map[string][]string) {
+// checkTables compares the replica's tables and checks that dropped and renamed ones are gone.
+func (r *replication) checkTables(t *testing.T, want map[string][]string) {
 	t.Helper()
 	for name, lines := range want {
 		require.Equal(t, lines, r.table(t, name), name)
@@ -402,10 +400,9 @@ func (r *replication) column(t *testing.T, query string, args ...any) (values []
 	return values
 }
 
-// judgeEvents checks that each event of the log was written once, and that by the sink's own order of commits every row
-// before it was there before it, and every row after it came after it. So a row whose key was changed from one half of the
-// split table to the other one is in exactly one of them at each event and sync point.
-func (r *replication) judgeEvents(t *testing.T) {
+// checkBarriers checks that each barrier was written once, after all earlier rows and before all later ones in the sink's
+// commit order. A row whose key moved between the halves of the split table is therefore in exactly one at each barrier.
+func (r *replication) checkBarriers(t *testing.T) {
 	t.Helper()
 	var positions []string
 	for b, err := range r.api.Barriers(t.Context(), &weirv1.ListBarriersRequest{Changefeed: mainFeed, Ended: true}) {
@@ -427,10 +424,10 @@ func (r *replication) judgeEvents(t *testing.T) {
 		"8703/ddl", "8957/ddl", "8958/ddl", "8959/ddl", "9215/ddl", "9470/ddl", "9471/ddl", "9727/ddl", "12288",
 	}, positions)
 	require.Equal(t, []string{"4096", "8192", "12288"}, r.column(t, "SELECT ts FROM weir_syncpoints WHERE changefeed = 'main' ORDER BY CAST(ts AS INTEGER)"))
-	r.judgeSplit(t)
+	r.checkSplit(t)
 }
 
-// concerned is the list of the sink's tables that an event concerns, a sync point all of them.
+// concerned lists the sink tables that a barrier affects: all of them for a sync point.
 func concerned(t *testing.T, b *weirv1.Barrier) string {
 	t.Helper()
 	names := []string{"stock", "lager", "kinds", "sorten", "Zoë's 表", "kunden", "visits", "audit.log"}
@@ -446,10 +443,9 @@ func concerned(t *testing.T, b *weirv1.Barrier) string {
 	return string(list)
 }
 
-// judgeSplit knows that a change of keys from one half of the split table to the other was written by both halves, each in
-// a transaction of its own, between the same two events: under the old name between two sync points, under the new one
-// between the renaming and a sync point.
-func (r *replication) judgeSplit(t *testing.T) {
+// checkSplit checks that both halves wrote a cross-span key update, in separate transactions between the same two barriers:
+// two sync points under the old table name, and the rename and a sync point under the new one.
+func (r *replication) checkSplit(t *testing.T) {
 	t.Helper()
 	for _, c := range []struct {
 		table       string
@@ -464,7 +460,7 @@ func (r *replication) judgeSplit(t *testing.T) {
 	}
 }
 
-// makeByHand makes the refused change at the sink, and says so there as the refusal tells.
+// makeByHand applies the rejected DDL at the sink and records it there, as the error instructs.
 func (r *replication) makeByHand(t *testing.T, statements ...string) {
 	t.Helper()
 	c, err := r.api.Changefeed(t.Context(), refusedFeed, nil)

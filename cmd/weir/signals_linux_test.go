@@ -78,7 +78,7 @@ func TestSupervisedAgentSignals(t *testing.T) {
 	t.Run("a second SIGTERM to the supervisor stops at once", func(t *testing.T) {
 		supervisor, out, _ := s.supervise(t, "n2")
 		resume := signalTwice(t, out, supervisor.Process.Pid, supervisor.Process.Pid)
-		out.waitFor(t, "stopped at once")
+		out.waitFor(t, "forced shutdown")
 		resume()
 		require.EqualError(t, supervisor.Wait(), "exit status 1")
 	})

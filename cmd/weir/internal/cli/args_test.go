@@ -38,7 +38,7 @@ func TestCreateChangefeed(t *testing.T) {
 	require.NotEmpty(t, asked.GetHeader().GetRequestId())
 }
 
-// TestRequestIDs: each run has an id of its own unless the user says otherwise.
+// Each invocation gets a new request id unless one is given.
 func TestRequestIDs(t *testing.T) {
 	seen := map[string]bool{}
 	for range 3 {
@@ -82,7 +82,7 @@ func TestFilters(t *testing.T) {
 	require.Equal(t, want.String(), f.asked.(*weirv1.ListDispatchersRequest).String()) //nolint:forcetypeassert // the test fails
 }
 
-// TestAddresses: the flag is first, then the folder, then the ports of the first weir dev.
+// --servers takes precedence over --dir, and --dir over the default ports.
 func TestAddresses(t *testing.T) {
 	f := shop()
 	require.Equal(t, ExitOK, run(t, f, "node", "list").code)
@@ -130,7 +130,7 @@ func TestDevFlags(t *testing.T) {
 	require.NotZero(t, r.dev.Seed, "a run without a seed makes one")
 }
 
-// TestSplitOutside: whatever stands in brackets or quotes stays together, and nothing is lost.
+// Text in parentheses or quotes is not split, and no text is lost.
 func TestSplitOutside(t *testing.T) {
 	require.Equal(t, []string{"a", "at=(1,\"x,)\"):2"}, splitOutside(`a,at=(1,"x,)"):2`, ','))
 	require.Equal(t, []string{`(1,"x:\":"):2`}, splitOutside(`(1,"x:\":"):2`, ',')[:1])
@@ -146,9 +146,9 @@ func TestScenario(t *testing.T) {
 	require.Equal(t, ExitOK, r.code, r.stderr)
 	require.NotEmpty(t, r.stdout)
 
-	wrong := filepath.Join(t.TempDir(), "wrong.txt")
-	require.NoError(t, os.WriteFile(wrong, []byte("register n1\n----\nsomething else\n"), 0o600))
-	r = run(t, shop(), "scenario", "run", wrong)
+	mismatched := filepath.Join(t.TempDir(), "wrong.txt")
+	require.NoError(t, os.WriteFile(mismatched, []byte("register n1\n----\nsomething else\n"), 0o600))
+	r = run(t, shop(), "scenario", "run", mismatched)
 	require.Equal(t, ExitFailed, r.code)
 	require.Contains(t, r.stderr, "- something else")
 	require.Contains(t, r.stderr, "SCENARIO_DIFFERS")

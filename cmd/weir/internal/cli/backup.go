@@ -62,9 +62,9 @@ func (c *backupCreate) Run(x *call) error {
 	return x.printBackup(c.File, view)
 }
 
-// offline are the flags of a command that needs no cluster.
+// offline holds the flags of commands that need no cluster.
 type offline struct {
-	Output string `short:"o" enum:"table,json" default:"table" help:"How to print: table or json."`
+	Output string `short:"o" enum:"table,json" default:"table" help:"Output format: table or json."`
 }
 
 type backupVerify struct {
@@ -142,7 +142,7 @@ func (x *call) printBackup(source string, view *fsm.View) error {
 	if x.asJSON() {
 		return x.json(row)
 	}
-	return x.facts([][2]string{
+	return x.printFacts([][2]string{
 		{"verified", source},
 		{"cluster", row.Cluster},
 		{"generation", number(row.Generation)},

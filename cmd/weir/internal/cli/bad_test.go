@@ -15,7 +15,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
 )
 
-// TestBadInput: one clear sentence, a code, and nothing asked of the control plane.
+// Bad input yields one error and its exit code, and sends no mutation.
 func TestBadInput(t *testing.T) {
 	log := logFile(t)
 	damaged := filepath.Join(t.TempDir(), "damaged.ndjson")
@@ -32,8 +32,8 @@ func TestBadInput(t *testing.T) {
 		{"missing name", "node get", ExitUsage, "expected"},
 		{"bad output", "node list -o yaml", ExitUsage, "--output must be one of"},
 		{"bad servers", "node list --servers localhost", ExitUsage, "want HOST:PORT"},
-		{"bad folder", "node list --dir /nonexistent", ExitUsage, "it holds no weir-dev.json"},
-		{"no time", "node list --timeout 0s", ExitUsage, "want more than nothing"},
+		{"bad folder", "node list --dir /nonexistent", ExitUsage, "weir-dev.json not found"},
+		{"no time", "node list --timeout 0s", ExitUsage, "want a positive duration"},
 		{"bad operator", "operator wait x", ExitUsage, "want GENERATION.SEQUENCE"},
 		{"operator zero", "operator cancel 0", ExitUsage, "want GENERATION.SEQUENCE"},
 		{"bad dispatcher", "dispatcher get x", ExitUsage, "x"},
@@ -44,7 +44,7 @@ func TestBadInput(t *testing.T) {
 		{"table without changefeed", "dispatcher list --table t", ExitUsage, "want --changefeed too"},
 		{"unknown phase", "dispatcher list --phase odd", ExitUsage, "--phase must be one of"},
 		{"past without dry run", "changefeed pause shop --at 7", ExitUsage, "want --dry-run too"},
-		{"no such event", "barrier get shop 7/rows", ExitUsage, "no event stands at 7/rows"},
+		{"no such event", "barrier get shop 7/rows", ExitUsage, "7/rows is not a barrier position"},
 		{"no position", "barrier get shop x", ExitUsage, "parse position"},
 		{"undecided decision", "barrier decide shop 200", ExitUsage, "then add --as written"},
 		{"few targets", "operator split 2 --key x:aa --to n1", ExitUsage, "for 2 spans"},
@@ -56,7 +56,7 @@ func TestBadInput(t *testing.T) {
 		{"unknown setting", "policy set x=1", ExitUsage, "weir policy get shows"},
 		{"bad setting", "policy set fail_after=x", ExitUsage, "want a number"},
 		{"bad switch", "policy set cancel_stuck=7", ExitUsage, "want true or false"},
-		{"nothing to update", "changefeed update shop", ExitUsage, "nothing is to be changed"},
+		{"nothing to update", "changefeed update shop", ExitUsage, "nothing to update"},
 		{"bad from", "changefeed resume shop --from x", ExitUsage, "--from"},
 		{"no folder to show", "log show", ExitUsage, "--data-dir is missing"},
 		{"no server's folder", "log replay --data-dir /", ExitFailed, "is no data folder of a server"},
@@ -80,7 +80,7 @@ func TestBadInput(t *testing.T) {
 		{"split word", create + "--table accounts,split=x", ExitUsage, "want a number of spans"},
 		{"split too often", create + "--table accounts,split=7", ExitUsage, "TOO_FEW_KEYS"},
 		{"split and at", create + "--table accounts,split=2,at=3", ExitUsage, "not both"},
-		{"unknown option", create + "--table accounts,into=2", ExitUsage, "is no option"},
+		{"unknown option", create + "--table accounts,into=2", ExitUsage, "unknown option"},
 		{"bad key", create + "--table accounts,at=x", ExitUsage, "not an integer"},
 		{"keys out of order", create + "--table accounts,at=5:3", ExitUsage, "write the keys in order"},
 		{"too many columns", create + "--table accounts,at=(1,2)", ExitUsage, "primary key of 1 columns"},
@@ -90,7 +90,7 @@ func TestBadInput(t *testing.T) {
 		{"bad profile", "agent --node n --data /d --servers a:1 --profile slow", ExitUsage, "--profile must be one of"},
 		{"even servers", "dev --servers 2", ExitUsage, "want 1, 3 or 5"},
 		{"many agents", "dev --agents 99", ExitUsage, "want 0 to 32"},
-		{"exit without demo", "dev --exit", ExitUsage, "--exit ends a demo"},
+		{"exit without demo", "dev --exit", ExitUsage, "--exit requires a demo"},
 		{"small demo", "dev --demo shop --agents 1", ExitUsage, "at least 3 servers and 2 agents"},
 		{"unknown demo", "dev --demo x", ExitUsage, "--demo must be one of"},
 		{"no pace", "dev --demo shop --pace 0s", ExitUsage, "want 1s to 1h"},
@@ -116,7 +116,7 @@ func firstLine(text string) string {
 	return line
 }
 
-// TestExitCodes: each class of errors has a code of its own, and what people need to go on is printed.
+// Each error class has its own exit code, and the output includes the remedy.
 func TestExitCodes(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -166,7 +166,7 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
-// TestWaitThatFails: an operator that did not do what it was for is a failure, however cleanly it ended.
+// Waiting for an operator that did not succeed is a failure.
 func TestWaitThatFails(t *testing.T) {
 	f := shop()
 	o := ended(f.operators[0], 3)
@@ -177,7 +177,7 @@ func TestWaitThatFails(t *testing.T) {
 	require.Contains(t, r.stderr, "OPERATOR_CANCELED")
 }
 
-// TestWaitThatLasts ends in time and says what is waited for.
+// A wait that times out reports what the operator is waiting for.
 func TestWaitThatLasts(t *testing.T) {
 	f := shop()
 	f.waits = f.waits[:1]
@@ -186,7 +186,7 @@ func TestWaitThatLasts(t *testing.T) {
 	require.Contains(t, r.stderr, "has not ended after 50ms: it waits for node n1 to stop dispatcher 1")
 }
 
-// TestStatesThatDiffer are a failure, and the answer is printed all the same.
+// Differing state hashes are a failure, but the status is still printed.
 func TestStatesThatDiffer(t *testing.T) {
 	f := shop()
 	f.status.HashesEqual = false
@@ -208,7 +208,7 @@ func TestInterrupted(t *testing.T) {
 	require.Contains(t, r.stderr, "interrupted")
 }
 
-// TestClasses: every class has a word and a code.
+// Every class has a distinct name.
 func TestClasses(t *testing.T) {
 	words := map[string]bool{}
 	for c := plane.Failed; c <= plane.Unknown; c++ {

@@ -14,25 +14,25 @@ import (
 type barrierGroup struct {
 	Connection
 
-	List    barrierList    `cmd:"" help:"List the events that dispatchers wait for, or those that are over."`
-	Get     barrierGet     `cmd:"" help:"Show one event: who is missing, and who may write it."`
-	Explain barrierExplain `cmd:"" help:"Say what has happened to an event, and what it waits for."`
-	Decide  barrierDecide  `cmd:"" help:"Say whether an event was written, when its last writer could not; or skip a sync point."`
+	List    barrierList    `cmd:"" help:"List open or ended barriers."`
+	Get     barrierGet     `cmd:"" help:"Show a barrier, its writer and the dispatchers it is waiting for."`
+	Explain barrierExplain `cmd:"" help:"Explain a barrier's history and what it is waiting for."`
+	Decide  barrierDecide  `cmd:"" help:"Resolve a barrier whose write outcome is unknown, or skip a sync point."`
 }
 
 type barrierList struct {
-	Changefeed string `placeholder:"NAME" help:"Only those of a changefeed."`
-	Ended      bool   `help:"List those that have ended and are still remembered, newest first."`
-	Limit      int    `default:"100" help:"Show at most so many; 0 is no limit."`
+	Changefeed string `placeholder:"NAME" help:"Filter by changefeed."`
+	Ended      bool   `help:"List recently ended barriers, newest first."`
+	Limit      int    `default:"100" help:"Maximum number of rows; 0 is unlimited."`
 }
 
-// Run carries the command out.
+// Run lists barriers.
 func (c *barrierList) Run(x *call) error {
 	none := "no events are open; see those that are over with: weir barrier list --ended"
 	if c.Ended {
 		none = "no ended events are remembered"
 	}
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		all, more, err := collect(p.Barriers(ctx, &weirv1.ListBarriersRequest{Read: x.read(), Changefeed: c.Changefeed, Ended: c.Ended}), c.Limit)
 		if err != nil {
 			return err
@@ -52,11 +52,11 @@ func (c *barrierList) Run(x *call) error {
 	})
 }
 
-// barrierName are the arguments that name an event.
+// barrierName holds the arguments that identify a barrier.
 type barrierName struct {
 	Changefeed string `arg:"" help:"Name of the changefeed."`
-	Position   string `arg:"" help:"Where the event stands: TS/ddl, or TS alone for a sync point."`
-	InRun      uint64 `name:"run" placeholder:"RUN" help:"The changefeed's run. Default: the present one."`
+	Position   string `arg:"" help:"Position of the barrier: TS/ddl, or TS for a sync point."`
+	InRun      uint64 `name:"run" placeholder:"RUN" help:"The changefeed's run. Default: the current run."`
 }
 
 func (n *barrierName) at() (*weirv1.Position, error) {
@@ -65,7 +65,7 @@ func (n *barrierName) at() (*weirv1.Position, error) {
 		return nil, usage("%v", err)
 	}
 	if at.Stage != fsm.StageDDL && at.Stage != fsm.StageSyncPoint {
-		return nil, usage("no event stands at %s: want TS/ddl, or TS alone for a sync point", n.Position)
+		return nil, usage("%s is not a barrier position: want TS/ddl, or TS for a sync point", n.Position)
 	}
 	return show.FromPosition(at), nil
 }
@@ -73,16 +73,16 @@ func (n *barrierName) at() (*weirv1.Position, error) {
 type barrierGet struct {
 	barrierName
 
-	Missing uint32 `default:"20" help:"Name at most so many of those that are missing."`
+	Missing uint32 `default:"20" help:"Maximum number of missing dispatchers to list."`
 }
 
-// Run carries the command out.
+// Run shows one barrier.
 func (c *barrierGet) Run(x *call) error {
 	at, err := c.at()
 	if err != nil {
 		return err
 	}
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		b, err := p.Barrier(ctx, &weirv1.GetBarrierRequest{Read: x.read(), Changefeed: c.Changefeed, Run: c.InRun, At: at, Missing: c.Missing})
 		if err != nil {
 			return err
@@ -91,10 +91,10 @@ func (c *barrierGet) Run(x *call) error {
 		if x.asJSON() {
 			return x.json(row)
 		}
-		if err := x.facts(barrierFacts(&row)); err != nil {
+		if err := x.printFacts(barrierFacts(&row)); err != nil {
 			return err
 		}
-		return x.missing(&row)
+		return x.printMissing(&row)
 	})
 }
 
@@ -135,12 +135,12 @@ func barrierFacts(b *show.Barrier) [][2]string {
 	return pairs
 }
 
-// missing prints whom an event waits for.
-func (x *call) missing(b *show.Barrier) error {
+// printMissing prints the dispatchers that a barrier is waiting for.
+func (x *call) printMissing(b *show.Barrier) error {
 	if len(b.Missing) == 0 {
 		return nil
 	}
-	if err := x.say(""); err != nil {
+	if err := x.printLine(""); err != nil {
 		return err
 	}
 	g := show.NewGrid("MISSING", "TABLE", "KEYS", "PHASE", "NODE", "POSITION", "OPERATOR")
@@ -148,20 +148,20 @@ func (x *call) missing(b *show.Barrier) error {
 		g.Add(number(m.Dispatcher), m.Table, m.Keys, m.Phase, m.Node, m.Position, m.Operator)
 	}
 	if b.MissingMore {
-		x.note("weir: there are more than these %d; --missing shows more", len(b.Missing))
+		x.note("weir: showing the first %d; raise --missing to see more", len(b.Missing))
 	}
 	return x.table(g, "")
 }
 
 type barrierExplain struct{ barrierName }
 
-// Run carries the command out.
+// Run explains a barrier.
 func (c *barrierExplain) Run(x *call) error {
 	at, err := c.at()
 	if err != nil {
 		return err
 	}
-	return x.explained(func(ctx context.Context, p plane.Plane) (*weirv1.Explanation, error) {
+	return x.printExplanation(func(ctx context.Context, p plane.Plane) (*weirv1.Explanation, error) {
 		return p.ExplainBarrier(ctx, &weirv1.ExplainBarrierRequest{Read: x.read(), Changefeed: c.Changefeed, Run: c.InRun, At: at})
 	})
 }
@@ -170,18 +170,18 @@ type barrierDecide struct {
 	Mutation
 	barrierName
 
-	As         string `enum:",written,write-again,skip" default:"" help:"What to take for true: written (it is downstream), write-again (it is not, or repeating it is harmless), skip (sync points only)."`
-	Permission uint64 `placeholder:"NUMBER" help:"Number of the last permission, as weir barrier get shows it: refused if it is another by now. Default: the present one."`
+	As         string `enum:",written,write-again,skip" default:"" help:"Decision: written (applied at the sink), write-again (not applied, or safe to repeat) or skip (sync points only)."`
+	Permission uint64 `placeholder:"NUMBER" help:"Reject unless this is the latest write permission; see weir barrier get."`
 }
 
-// Run carries the command out.
+// Run records the user's decision on a barrier.
 func (c *barrierDecide) Run(x *call) error {
 	at, err := c.at()
 	if err != nil {
 		return err
 	}
 	if c.As == "" {
-		return usage("what was it? look at the sink and at weir barrier get %s %s, then add --as written (it is downstream), --as write-again (it is not, or repeating it is harmless) or --as skip (a sync point that nobody needs)",
+		return usage("--as is required: check the sink and weir barrier get %s %s, then add --as written (applied at the sink), --as write-again (not applied, or safe to repeat) or --as skip (an unneeded sync point)",
 			c.Changefeed, c.Position)
 	}
 	header, err := x.header(c.Mutation)
@@ -192,7 +192,7 @@ func (c *barrierDecide) Run(x *call) error {
 		"written": weirv1.BarrierDecision_BARRIER_DECISION_WRITTEN, "write-again": weirv1.BarrierDecision_BARRIER_DECISION_WRITE_AGAIN,
 		"skip": weirv1.BarrierDecision_BARRIER_DECISION_SKIP,
 	}[c.As]
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		req := &weirv1.DecideBarrierRequest{
 			Header: header, Changefeed: c.Changefeed, Run: c.InRun, At: at, Permission: c.Permission, Decision: decision,
 		}
@@ -204,12 +204,12 @@ func (c *barrierDecide) Run(x *call) error {
 			}
 			req.Permission = cmp.Or(c.Permission, b.GetPermission())
 		}
-		return x.changeWith(ctx, p, c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+		return x.mutateWith(ctx, p, c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 			h, err := p.DecideBarrier(ctx, req)
 			if err != nil {
 				return err
 			}
-			return x.done(h, Done{Changefeed: c.Changefeed}, "the event of changefeed %s at %s is decided: %s; see how it goes on with: weir barrier get %s %s",
+			return x.printDone(h, Done{Changefeed: c.Changefeed}, "the event of changefeed %s at %s is decided: %s; see how it goes on with: weir barrier get %s %s",
 				c.Changefeed, c.Position, c.As, c.Changefeed, c.Position)
 		})
 	})

@@ -21,19 +21,19 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Env is what the commands need from outside.
+// Env holds the commands' external dependencies.
 type Env struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
-	// Terminal: Stdout is one, so that a view may be redrawn.
+	// Terminal is true if Stdout is a terminal, which allows redrawing.
 	Terminal bool
-	// User is who asks, for display.
+	// User is recorded as the requester, for display only.
 	User string
 	// Getenv reads the environment.
 	Getenv func(string) string
 	// Connect opens a client to the servers.
 	Connect func(addresses []string, by string, timeout time.Duration, tls client.TLSFiles) (plane.Plane, error)
-	// Server and Agent run until their context ends, Dev until the user is done.
+	// Server and Agent run until their context is canceled.
 	Server func(ctx context.Context, c serve.ServerConfig) error
 	Agent  func(ctx context.Context, c serve.AgentConfig) error
 	// Supervise runs an agent as a child process and returns its exit code.
@@ -41,36 +41,36 @@ type Env struct {
 	Dev       func(ctx context.Context, c dev.Config) error
 }
 
-// Connection are the flags of every command that asks the control plane.
+// Connection holds the flags of commands that connect to a cluster.
 type Connection struct {
-	Servers []string      `env:"WEIR_SERVERS" placeholder:"HOST:PORT,..." help:"Addresses of servers. Default: those of the folder that --dir names, else the first ports of weir dev."`
-	Dir     string        `env:"WEIR_DIR" type:"path" placeholder:"FOLDER" help:"Folder of a running weir dev, whose servers are asked."`
-	Timeout time.Duration `default:"10s" help:"How long the whole command may take."`
-	Output  string        `short:"o" enum:"table,json" default:"table" help:"How to print: table or json."`
-	Stale   bool          `help:"Read from the server that answers first, however old its state is."`
+	Servers []string      `env:"WEIR_SERVERS" placeholder:"HOST:PORT,..." help:"Server addresses. Default: those found in --dir, or else the default ports of weir dev."`
+	Dir     string        `env:"WEIR_DIR" type:"path" placeholder:"DIR" help:"Connect to the weir dev that runs in this directory."`
+	Timeout time.Duration `default:"10s" help:"Timeout for the whole command."`
+	Output  string        `short:"o" enum:"table,json" default:"table" help:"Output format: table or json."`
+	Stale   bool          `help:"Allow stale reads from the first server that responds."`
 
 	TLSFlags
 }
 
-// AfterApply notes the flags in the call; kong calls it when the line has been read.
+// AfterApply is a kong hook that stores the parsed flags in the call.
 func (c *Connection) AfterApply(x *call) error {
 	x.flags = c
 	if c.Timeout <= 0 {
-		return usage("--timeout %s: want more than nothing, for example 10s", c.Timeout)
+		return usage("--timeout %s: want a positive duration, for example 10s", c.Timeout)
 	}
 	return nil
 }
 
-// Mutation are the flags of every command that changes something.
+// Mutation holds the flags of commands that change the cluster.
 type Mutation struct {
 	RequestID string `placeholder:"ID" help:"Idempotency key: the same command with the same id is applied once and returns its first response. Default: a new id."`
-	DryRun    bool   `help:"Only say what would become of it; nothing is changed."`
-	At        uint64 `placeholder:"INDEX" help:"With --dry-run: on the state right after this log entry. Default: now."`
+	DryRun    bool   `help:"Show whether the request would be accepted, without applying it."`
+	At        uint64 `placeholder:"INDEX" help:"With --dry-run: use the state after this log entry. Default: the current state."`
 }
 
-// call is one run of the program.
+// call holds the state of one CLI invocation.
 type call struct {
-	context.Context //nolint:containedctx // a call is one command from start to end, and the context is its time
+	context.Context //nolint:containedctx // a call lives for one command
 
 	env   Env
 	args  []string // the command line
@@ -82,10 +82,9 @@ type call struct {
 	deadline time.Time
 }
 
-// asJSON says whether the answer is for scripts.
 func (x *call) asJSON() bool { return x.flags != nil && x.flags.Output == "json" }
 
-// read are the options of reads.
+// read returns the read options that --stale selects.
 func (x *call) read() *weirv1.ReadOptions {
 	if x.flags.Stale {
 		return &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE}
@@ -110,12 +109,12 @@ func (x *call) connect() (plane.Plane, error) {
 	return p, nil
 }
 
-// addresses are those of the flags, of the folder, or of the first weir dev on this machine.
+// addresses returns the servers from --servers, else from --dir, else the defaults of weir dev.
 func (c *Connection) addresses() ([]string, error) {
 	if len(c.Servers) > 0 {
 		for _, a := range c.Servers {
 			if host, port, err := net.SplitHostPort(a); err != nil || host == "" || port == "" {
-				return nil, usage("--servers %q: want HOST:PORT, several of them with commas between", a)
+				return nil, usage("--servers %q: want HOST:PORT, or a comma-separated list of them", a)
 			}
 		}
 		return c.Servers, nil
@@ -123,28 +122,28 @@ func (c *Connection) addresses() ([]string, error) {
 	if c.Dir != "" {
 		s, err := dev.ReadState(c.Dir)
 		if err != nil {
-			return nil, usage("--dir %s: %v; name the folder that weir dev printed at its start", c.Dir, err)
+			return nil, usage("--dir %s: %v; use the directory that weir dev printed at startup", c.Dir, err)
 		}
 		return s.Servers, nil
 	}
 	return dev.DefaultAddresses(), nil
 }
 
-// limited is the context of a command that has to end by itself.
-func (x *call) limited() (context.Context, context.CancelFunc) {
+// withDeadline returns a context bounded by --timeout. All calls of one command share the deadline.
+func (x *call) withDeadline() (context.Context, context.CancelFunc) {
 	if x.deadline.IsZero() {
 		x.deadline = time.Now().Add(x.flags.Timeout)
 	}
 	return context.WithDeadline(x.Context, x.deadline)
 }
 
-// ask connects and calls do within the time limit.
-func (x *call) ask(do func(ctx context.Context, p plane.Plane) error) error {
+// withClient connects and calls do under the command's deadline.
+func (x *call) withClient(do func(ctx context.Context, p plane.Plane) error) error {
 	p, err := x.connect()
 	if err != nil {
 		return err
 	}
-	ctx, cancel := x.limited()
+	ctx, cancel := x.withDeadline()
 	defer cancel()
 	return x.sent.buildFailed(ctx, p, do(ctx, p))
 }
@@ -164,24 +163,24 @@ func printJSON(w io.Writer, v any, indent string) error {
 	return err
 }
 
-// say prints a line on standard output, with its arguments escaped.
-func (x *call) say(format string, args ...any) error {
+// printLine prints a line on standard output, with its arguments escaped.
+func (x *call) printLine(format string, args ...any) error {
 	_, err := fmt.Fprintln(x.env.Stdout, terminal.Sprintf(format, args...))
 	return err
 }
 
-// note is say for standard error.
+// note is printLine for standard error.
 func (x *call) note(format string, args ...any) {
 	_, _ = fmt.Fprintln(x.env.Stderr, terminal.Sprintf(format, args...))
 }
 
-// Done is the answer to a command that changed something.
+// Done is the JSON output of a successful mutation.
 type Done struct {
 	RequestID string `json:"request_id"`
-	// Index is the log entry that decided it.
+	// Index is the log entry that applied the request.
 	Index    uint64 `json:"index,omitempty"`
 	Replayed bool   `json:"replayed"`
-	// Changefeed, Dispatcher, Operator, Epoch, Node and Incarnation are what the command was about or made.
+	// These fields identify the objects that the command changed or created.
 	Changefeed   string `json:"changefeed,omitempty"`
 	ChangefeedID uint64 `json:"changefeed_id,omitempty"`
 	Run          uint64 `json:"run,omitempty"`
@@ -190,12 +189,12 @@ type Done struct {
 	Epoch        string `json:"epoch,omitempty"`
 	Node         string `json:"node,omitempty"`
 	Incarnation  string `json:"incarnation,omitempty"`
-	// At is the position where tables begin that were added, or up to which those are complete that were dropped.
+	// At is the start position of added tables, or the position up to which dropped tables were replicated.
 	At string `json:"at,omitempty"`
 }
 
-// done prints the answer: the document, or the sentence.
-func (x *call) done(h *weirv1.ResponseHeader, d Done, format string, args ...any) error {
+// printDone prints the result of a mutation: d as JSON, or else the formatted line.
+func (x *call) printDone(h *weirv1.ResponseHeader, d Done, format string, args ...any) error {
 	d.RequestID, d.Index = x.sent.id, max(d.Index, h.GetIndex())
 	d.Replayed = d.Replayed || h.GetReplayed() || x.sent.decided()
 	if x.asJSON() {
@@ -204,13 +203,13 @@ func (x *call) done(h *weirv1.ResponseHeader, d Done, format string, args ...any
 	if d.Replayed {
 		x.note(replayNote)
 	}
-	return x.say(format, args...)
+	return x.printLine(format, args...)
 }
 
 // replayNote goes to standard error, so that standard output is the same on every attempt.
 const replayNote = "weir: this request was already applied; showing its first response"
 
-// token reads an id that people give.
+// token parses an epoch, operator id or incarnation. what names the argument in errors.
 func token(what, text string) (uint64, error) {
 	v, err := fsm.ParseToken(text)
 	if err != nil || v == 0 {
@@ -219,10 +218,10 @@ func token(what, text string) (uint64, error) {
 	return v, nil
 }
 
-// limitNote says that a list was cut.
+// limitNote warns that --limit truncated a list.
 func (x *call) limitNote(more bool, shown int) {
 	if more {
-		x.note("weir: there are more than these %d; --limit 0 shows all", shown)
+		x.note("weir: showing the first %d; use --limit 0 to see all", shown)
 	}
 }
 

@@ -14,28 +14,28 @@ import (
 type changefeedGroup struct {
 	Connection
 
-	Create changefeedCreate `cmd:"" help:"Start a replication job."`
+	Create changefeedCreate `cmd:"" help:"Create a changefeed and start replicating."`
 	List   changefeedList   `cmd:"" help:"List the changefeeds."`
 	Get    changefeedGet    `cmd:"" help:"Show one changefeed."`
 	Pause  changefeedPause  `cmd:"" help:"Stop every dispatcher of a changefeed and keep its state."`
 	Update changefeedUpdate `cmd:"" help:"Change settings of a paused or failed changefeed."`
-	Resume changefeedResume `cmd:"" help:"Let the dispatchers of a paused or failed changefeed be placed again, or set it back."`
-	Remove changefeedRemove `cmd:"" help:"Drop everything of a changefeed."`
+	Resume changefeedResume `cmd:"" help:"Resume a paused or failed changefeed, optionally rewinding it."`
+	Remove changefeedRemove `cmd:"" help:"Remove a changefeed and its dispatchers."`
 }
 
 type changefeedCreate struct {
 	Mutation
 
 	Name   string   `arg:"" help:"Name of the new changefeed."`
-	Source string   `required:"" placeholder:"URI" help:"Where changes come from: postgres://USER@HOST:PORT/DATABASE without a password, wal2json:PATH, or wal2json:PATH?follow=true for a file that grows."`
-	Sink   string   `required:"" placeholder:"URI" help:"Where changes go: sqlite:PATH, or postgres:// or mysql://USER@HOST:PORT/DATABASE, without a password."`
-	Table  []string `sep:"none" placeholder:"NAME[,split=K][,at=KEY:KEY...]" help:"A table, with schema or in schema public; cut into K spans of about equally many keys, or at the keys given. May be repeated. Default: none; they come with the source's events, or with weir table add."`
-	Start  string   `default:"0" placeholder:"POSITION" help:"Where to begin: TS or TS/STAGE; 0 is the beginning, at a server with the rows that the tables have; now is without them."`
-	Unseen bool     `help:"Accept tables that the log does not hold yet."`
-	Sync   uint64   `name:"sync-point-every" placeholder:"TS" help:"Make a sync point at each multiple of so many units of ts. Default: none."`
+	Source string   `required:"" placeholder:"URI" help:"postgres://USER@HOST:PORT/DATABASE (no password), wal2json:PATH, or wal2json:PATH?follow=true for a growing file."`
+	Sink   string   `required:"" placeholder:"URI" help:"sqlite:PATH, or postgres:// or mysql://USER@HOST:PORT/DATABASE (no password)."`
+	Table  []string `sep:"none" placeholder:"NAME[,split=K][,at=KEY:KEY...]" help:"Table to replicate (default schema: public), split into K even spans or at the given keys; repeatable. Default: none until DDL events or weir table add add some."`
+	Start  string   `default:"0" placeholder:"POSITION" help:"Start position: TS or TS/STAGE. 0 is the beginning and copies a database's existing rows; now skips the copy."`
+	Unseen bool     `help:"Accept tables that are not in the source yet."`
+	Sync   uint64   `name:"sync-point-every" placeholder:"TS" help:"Create a sync point at every multiple of this ts interval. Default: none."`
 }
 
-// Run carries the command out.
+// Run creates a changefeed.
 func (c *changefeedCreate) Run(x *call) error {
 	tables, err := parseTables(c.Table, c.Start, c.Unseen)
 	if err != nil {
@@ -61,12 +61,12 @@ func (c *changefeedCreate) Run(x *call) error {
 	if c.Start == startNow {
 		req.StartMode = weirv1.StartMode_START_MODE_NOW
 	}
-	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 		r, err := p.CreateChangefeed(ctx, req)
 		if err != nil {
 			return err
 		}
-		return x.done(r.GetHeader(), Done{Changefeed: c.Name, ChangefeedID: r.GetChangefeedId()},
+		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name, ChangefeedID: r.GetChangefeedId()},
 			"changefeed %s is created with %s; watch its dispatchers with: weir dispatcher list --changefeed %s", c.Name, count(len(c.Table), "table"), c.Name)
 	})
 }
@@ -80,9 +80,9 @@ func count(n int, noun string) string {
 
 type changefeedList struct{}
 
-// Run carries the command out.
+// Run lists changefeeds.
 func (c *changefeedList) Run(x *call) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		all, err := p.Changefeeds(ctx, x.read())
 		if err != nil {
 			return err
@@ -106,9 +106,9 @@ type changefeedGet struct {
 	Name string `arg:"" help:"Name of the changefeed."`
 }
 
-// Run carries the command out.
+// Run shows one changefeed.
 func (c *changefeedGet) Run(x *call) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		feed, err := p.Changefeed(ctx, c.Name, x.read())
 		if err != nil {
 			return err
@@ -121,7 +121,7 @@ func (c *changefeedGet) Run(x *call) error {
 		if row.SinkFenced {
 			fenced = "yes"
 		}
-		return x.facts([][2]string{
+		return x.printFacts([][2]string{
 			{"name", row.Name},
 			{"status", feedStatus(&row)},
 			{"health", row.HealthText()},
@@ -143,7 +143,7 @@ func (c *changefeedGet) Run(x *call) error {
 	})
 }
 
-// feedStatus says how a changefeed stands, since when, by whom, and why.
+// feedStatus formats a changefeed's status with the entry, requester and reason that caused it.
 func feedStatus(f *show.Changefeed) string {
 	text := f.Status
 	if f.StatusAt != 0 {
@@ -172,8 +172,8 @@ func unlessZero(n uint64) string {
 	return number(n)
 }
 
-// facts prints names and values, one pair a line.
-func (x *call) facts(pairs [][2]string) error {
+// printFacts prints one label and value per line.
+func (x *call) printFacts(pairs [][2]string) error {
 	g := show.NewGrid(pairs[0][0], show.Dash(pairs[0][1]))
 	for _, p := range pairs[1:] {
 		g.Add(p[0], p[1])
@@ -187,19 +187,19 @@ type changefeedPause struct {
 	Name string `arg:"" help:"Name of the changefeed."`
 }
 
-// Run carries the command out.
+// Run pauses a changefeed.
 func (c *changefeedPause) Run(x *call) error {
 	header, err := x.header(c.Mutation)
 	if err != nil {
 		return err
 	}
 	req := &weirv1.PauseChangefeedRequest{Header: header, Name: c.Name}
-	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 		h, err := p.Pause(ctx, header, c.Name)
 		if err != nil {
 			return err
 		}
-		return x.done(h, Done{Changefeed: c.Name},
+		return x.printDone(h, Done{Changefeed: c.Name},
 			"changefeed %s is paused; its dispatchers stop as these operators end: weir operator list --changefeed %s", c.Name, c.Name)
 	})
 }
@@ -208,14 +208,14 @@ type changefeedUpdate struct {
 	Mutation
 
 	Name   string  `arg:"" help:"Name of the changefeed."`
-	Source string  `placeholder:"wal2json:PATH" help:"Where changes come from, from now on."`
-	Sync   *uint64 `name:"sync-point-every" placeholder:"TS" help:"Make a sync point at each multiple of so many units of ts; 0: none."`
+	Source string  `placeholder:"wal2json:PATH" help:"New source URI."`
+	Sync   *uint64 `name:"sync-point-every" placeholder:"TS" help:"Create a sync point at every multiple of this ts interval; 0 disables."`
 }
 
-// Run carries the command out.
+// Run updates a changefeed's settings.
 func (c *changefeedUpdate) Run(x *call) error {
 	if c.Source == "" && c.Sync == nil {
-		return usage("nothing is to be changed; want --source or --sync-point-every")
+		return usage("nothing to update; want --source or --sync-point-every")
 	}
 	req := &weirv1.UpdateChangefeedRequest{Name: c.Name, SyncPointEvery: c.Sync, Validate: c.Source != ""}
 	var err error
@@ -227,12 +227,12 @@ func (c *changefeedUpdate) Run(x *call) error {
 	if req.Header, err = x.header(c.Mutation); err != nil {
 		return err
 	}
-	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 		h, err := p.UpdateChangefeed(ctx, req)
 		if err != nil {
 			return err
 		}
-		return x.done(h, Done{Changefeed: c.Name}, "changefeed %s is changed; go on with: weir changefeed resume %s", c.Name, c.Name)
+		return x.printDone(h, Done{Changefeed: c.Name}, "changefeed %s is changed; go on with: weir changefeed resume %s", c.Name, c.Name)
 	})
 }
 
@@ -240,11 +240,11 @@ type changefeedResume struct {
 	Mutation
 
 	Name  string `arg:"" help:"Name of the changefeed."`
-	From  string `placeholder:"POSITION" help:"Go on from TS or TS/STAGE, at or below the watermark. Default: from where every dispatcher stands."`
-	Force bool   `help:"Allow --from below the watermark: everything after it is written again, in a new run."`
+	From  string `placeholder:"POSITION" help:"Resume from TS or TS/STAGE, at or below the watermark. Default: each dispatcher's position."`
+	Force bool   `help:"Allow --from below the watermark: rewind and write all later changes again, in a new run."`
 }
 
-// Run carries the command out.
+// Run resumes or rewinds a changefeed.
 func (c *changefeedResume) Run(x *call) error {
 	header, err := x.header(c.Mutation)
 	if err != nil {
@@ -258,7 +258,7 @@ func (c *changefeedResume) Run(x *call) error {
 		}
 		req.From = show.FromPosition(from)
 	}
-	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 		r, err := p.ResumeFrom(ctx, req)
 		if err != nil {
 			return err
@@ -267,6 +267,6 @@ func (c *changefeedResume) Run(x *call) error {
 		if c.From != "" {
 			where = fmt.Sprintf(" from %s, in run %d", c.From, r.GetRun())
 		}
-		return x.done(r.GetHeader(), Done{Changefeed: c.Name, Run: r.GetRun()}, "changefeed %s runs again%s", c.Name, where)
+		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name, Run: r.GetRun()}, "changefeed %s runs again%s", c.Name, where)
 	})
 }

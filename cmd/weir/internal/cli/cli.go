@@ -14,35 +14,36 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
 )
 
-// commands is the whole command line.
+// commands is the root of the kong grammar.
 type commands struct {
 	PrintVersion versionFlag `name:"version" help:"Print the version and exit."`
 
-	Server     serverCmd       `cmd:"" group:"run" help:"Run a control-plane server, with --agent also a node beside it."`
-	Agent      agentCmd        `cmd:"" group:"run" help:"Run a node: the process that hosts dispatchers."`
-	Dev        devCmd          `cmd:"" group:"run" help:"Run servers and agents on this machine, to try things out."`
-	Changefeed changefeedGroup `cmd:"" group:"use" help:"Replication jobs."`
-	Source     sourceGroup     `cmd:"" group:"use" help:"What PostgreSQL servers keep for changefeeds."`
-	Table      tableGroup      `cmd:"" group:"use" help:"Tables of changefeeds."`
+	Server     serverCmd       `cmd:"" group:"run" help:"Run a control-plane server, optionally with an embedded agent."`
+	Agent      agentCmd        `cmd:"" group:"run" help:"Run an agent, the worker node that hosts dispatchers."`
+	Dev        devCmd          `cmd:"" group:"run" help:"Run a local development cluster."`
+	Changefeed changefeedGroup `cmd:"" group:"use" help:"Manage changefeeds (replication jobs)."`
+	Source     sourceGroup     `cmd:"" group:"use" help:"Manage replication slots and event triggers at PostgreSQL sources."`
+	Table      tableGroup      `cmd:"" group:"use" help:"Add, drop and list a changefeed's tables."`
 	Dispatcher dispatcherGroup `cmd:"" group:"use" help:"List and inspect dispatchers."`
-	Operator   operatorGroup   `cmd:"" group:"use" help:"Running changes to dispatchers."`
-	Node       nodeGroup       `cmd:"" group:"use" help:"The processes that host dispatchers."`
-	Barrier    barrierGroup    `cmd:"" group:"use" help:"Schema changes and sync points that dispatchers wait for."`
-	Request    requestGroup    `cmd:"" group:"use" help:"Answers to earlier commands."`
-	Policy     policyGroup     `cmd:"" group:"use" help:"Limits and deadlines of the whole cluster."`
-	Cluster    clusterGroup    `cmd:"" group:"use" help:"The control plane itself."`
+	Operator   operatorGroup   `cmd:"" group:"use" help:"Add, move, remove, split and merge dispatchers."`
+	Node       nodeGroup       `cmd:"" group:"use" help:"List, drain and fence worker nodes."`
+	Barrier    barrierGroup    `cmd:"" group:"use" help:"Inspect and resolve barriers (schema changes and sync points)."`
+	Request    requestGroup    `cmd:"" group:"use" help:"Look up the result of an earlier request."`
+	Policy     policyGroup     `cmd:"" group:"use" help:"Show and set cluster-wide limits and deadlines."`
+	Cluster    clusterGroup    `cmd:"" group:"use" help:"Show cluster status; manage membership and upgrades."`
 	TLS        tlsGroup        `cmd:"" name:"tls" group:"tools" help:"Create certificates for mutual TLS."`
 	Backup     backupGroup     `cmd:"" group:"use" help:"Create and verify backups. Restore one with weir server restore."`
-	Log        logGroup        `cmd:"" group:"tools" help:"Earlier states and log entries."`
-	Scenario   scenarioGroup   `cmd:"" group:"tools" help:"Scripts against the state machine."`
+	Log        logGroup        `cmd:"" group:"tools" help:"Inspect and replay the Raft log."`
+	Scenario   scenarioGroup   `cmd:"" group:"tools" help:"Run scripts against the state machine."`
 	Completion completionCmd   `cmd:"" group:"tools" help:"Print a completion script for a shell."`
 	Version    versionCmd      `cmd:"" group:"tools" help:"Print the version."`
 }
 
-const description = "Weir decides which worker owns which shard of replication work, and proves that no two ever write one shard.\n\n" +
+const description = "Weir assigns shards of replication work to workers and ensures that each shard has at most one writer.\n\n" +
 	"Exit codes: 0 success, 1 failure, 2 usage error, 3 rejected, 4 cluster unavailable, 5 outcome unknown."
 
-// exited ends the parser when it has printed help.
+// exited requests an exit code without an error message. It unwinds the parser after help, and carries a supervised agent's
+// code.
 type exited struct{ code int }
 
 // Error is never printed.
@@ -65,7 +66,7 @@ func newParser(c *commands, stdout, stderr io.Writer, binds ...any) (*kong.Kong,
 	)
 }
 
-// Run carries out one command line, without the program's name, and returns the exit code.
+// Run executes a command line, given without the program name, and returns the exit code.
 func Run(ctx context.Context, env Env, args []string) int {
 	if len(args) > 0 && args[0] == completeWord {
 		return complete(ctx, env, args[1:])
@@ -85,7 +86,7 @@ func Run(ctx context.Context, env Env, args []string) int {
 }
 
 func (x *call) run(args []string) (err error) {
-	defer func() { // the parser's way to say that help was printed
+	defer func() { // kong's exit hook panics after printing help
 		switch e := recover().(type) {
 		case nil:
 		case exited:
@@ -100,14 +101,14 @@ func (x *call) run(args []string) (err error) {
 	}
 	line, err := parser.Parse(args)
 	if err != nil {
-		return badLine(err)
+		return parseError(err)
 	}
 	x.line = line
 	return line.Run(x)
 }
 
-// badLine turns the parser's complaint into a sentence that says where to look.
-func badLine(err error) error {
+// parseError turns a kong error into a usage error that points to the relevant help.
+func parseError(err error) error {
 	if _, ok := errors.AsType[*plane.Error](err); ok {
 		return err
 	}
@@ -133,7 +134,7 @@ func (versionFlag) BeforeReset(x *call, parser *kong.Kong) error {
 
 type versionCmd struct{}
 
-// Run prints what the Go tool noted in the binary.
+// Run prints the version from the binary's build information.
 func (c *versionCmd) Run(x *call) error {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -154,5 +155,5 @@ func (c *versionCmd) Run(x *call) error {
 	if revision != "" {
 		revision = " " + revision[:min(12, len(revision))] + changed
 	}
-	return x.say("weir %s%s %s", version, revision, info.GoVersion)
+	return x.printLine("weir %s%s %s", version, revision, info.GoVersion)
 }

@@ -26,9 +26,9 @@ const unknownAgeMS = uint64(math.MaxInt64 / time.Millisecond)
 
 type clusterStatus struct{}
 
-// Run carries the command out. States that differ are a failure: that must never be.
+// Run shows the cluster's status. It fails if the servers' state hashes differ.
 func (c *clusterStatus) Run(x *call) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		r, err := p.Status(ctx, true, x.read())
 		if err != nil {
 			return err
@@ -43,7 +43,7 @@ func (c *clusterStatus) Run(x *call) error {
 			return err
 		}
 		return &plane.Error{Class: plane.Failed, Reason: "STATE_DIFFERS", Text: fmt.Sprintf(
-			"the servers' states differ at entry %d: stop the server whose hash is alone, keep its data folder, and report it", row.CommonIndex)}
+			"the servers' states differ at entry %d: stop the server with the odd hash, keep its data directory, and report a bug", row.CommonIndex)}
 	})
 }
 
@@ -63,7 +63,7 @@ func (x *call) clusterTables(c *show.Cluster) error {
 	if c.AvailableLevel != 0 {
 		level += fmt.Sprintf(" (level %d is available: weir cluster upgrade)", c.AvailableLevel)
 	}
-	if err := x.facts([][2]string{
+	if err := x.printFacts([][2]string{
 		{"cluster", c.Cluster},
 		{"leader", leader},
 		{"term", number(c.Term)},
@@ -91,7 +91,7 @@ func (x *call) clusterTables(c *show.Cluster) error {
 		}
 		g.Add(m.ID, m.Address, role, show.Entry(m.AppliedIndex), contact, m.Hash, m.Lag(), m.Disk.Summary())
 	}
-	if err := x.say(""); err != nil {
+	if err := x.printLine(""); err != nil {
 		return err
 	}
 	if err := x.table(g, "no servers have announced themselves yet"); err != nil {
@@ -100,5 +100,5 @@ func (x *call) clusterTables(c *show.Cluster) error {
 	if c.CommonIndex == 0 || c.Differ() || hashes < min(2, len(c.Members)) {
 		return nil
 	}
-	return x.say("\nstate hashes at entry %d are equal", c.CommonIndex)
+	return x.printLine("\nstate hashes at entry %d are equal", c.CommonIndex)
 }

@@ -15,14 +15,15 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 )
 
-// completeWord is what the scripts call: weir __complete WORD... prints what the last word may become, one a line.
+// completeWord is the hidden command that completion scripts call. weir __complete WORD... prints the candidates for the
+// last word, one per line.
 const completeWord = "__complete"
 
-// completeTime bounds the question for names: a shell that hangs on a tab is worse than no names.
-const completeTime = time.Second
+// completeTimeout bounds the lookup of names, so that the shell does not hang on a tab.
+const completeTimeout = time.Second
 
-// completeMost bounds the names that are offered.
-const completeMost = 200
+// maxCompletions limits the number of dispatcher and operator ids offered.
+const maxCompletions = 200
 
 type completionCmd struct {
 	Shell string `arg:"" enum:"bash,zsh,fish" help:"The shell: bash, zsh or fish."`
@@ -68,15 +69,15 @@ end
 complete -c weir -a '(__weir_complete)'
 `
 
-// place in a command line.
+// cursor is the parser state of a partial command line.
 type cursor struct {
 	node       *kong.Node
 	positional int
-	flag       *kong.Flag // whose value comes next; nil: none
+	flag       *kong.Flag // the flag that awaits a value, if any
 	values     map[string]string
 }
 
-// complete answers the scripts. It says nothing when it knows nothing: the shell then offers files.
+// complete prints completion candidates. If there are none, the shell falls back to file names.
 func complete(ctx context.Context, env Env, words []string) int {
 	parser, err := newParser(&commands{}, io.Discard, io.Discard, &call{})
 	if err != nil || len(words) == 0 {
@@ -166,14 +167,14 @@ func (c *cursor) candidates(ctx context.Context, env Env, current string) []stri
 	return all
 }
 
-// names asks the control plane for the names that fit an argument.
+// names fetches the candidate values of an argument from the cluster.
 func (c *cursor) names(ctx context.Context, env Env, what string) []string {
 	switch what {
 	case "changefeed", "node", "to", "from", "dispatcher", "operator":
 	default:
 		return nil
 	}
-	flags := &Connection{Dir: orElse(c.values["dir"], env.Getenv("WEIR_DIR")), Timeout: completeTime}
+	flags := &Connection{Dir: orElse(c.values["dir"], env.Getenv("WEIR_DIR")), Timeout: completeTimeout}
 	if servers := orElse(c.values["servers"], env.Getenv("WEIR_SERVERS")); servers != "" {
 		flags.Servers = strings.Split(servers, ",")
 	}
@@ -184,7 +185,7 @@ func (c *cursor) names(ctx context.Context, env Env, what string) []string {
 	}
 	x := &call{Context: ctx, env: env, flags: flags}
 	var found []string
-	err := x.ask(func(ctx context.Context, p plane.Plane) (err error) {
+	err := x.withClient(func(ctx context.Context, p plane.Plane) (err error) {
 		found, err = namesOf(ctx, p, what)
 		return err
 	})
@@ -207,13 +208,13 @@ func namesOf(ctx context.Context, p plane.Plane, what string) (names []string, e
 		}
 		return names, err
 	case "dispatcher":
-		all, _, err := collect(p.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Read: read}), completeMost)
+		all, _, err := collect(p.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Read: read}), maxCompletions)
 		for _, d := range all {
 			names = append(names, number(d.GetId()))
 		}
 		return names, err
 	case "operator":
-		all, _, err := collect(p.Operators(ctx, &weirv1.ListOperatorsRequest{Read: read, State: weirv1.OperatorState_OPERATOR_STATE_RUNNING}), completeMost)
+		all, _, err := collect(p.Operators(ctx, &weirv1.ListOperatorsRequest{Read: read, State: weirv1.OperatorState_OPERATOR_STATE_RUNNING}), maxCompletions)
 		for _, o := range all {
 			names = append(names, show.Token(o.GetId()))
 		}

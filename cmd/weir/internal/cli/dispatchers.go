@@ -15,31 +15,31 @@ import (
 type dispatcherGroup struct {
 	Connection
 
-	List    dispatcherList    `cmd:"" help:"List dispatchers: who replicates which keys."`
+	List    dispatcherList    `cmd:"" help:"List dispatchers with their spans and nodes."`
 	Get     dispatcherGet     `cmd:"" help:"Show one dispatcher."`
-	Explain dispatcherExplain `cmd:"" help:"Say why a dispatcher is where it is, since when, and what it waits for."`
+	Explain dispatcherExplain `cmd:"" help:"Explain a dispatcher's placement and what it is waiting for."`
 	History dispatcherHistory `cmd:"" help:"Show the last placements of a dispatcher, each with the entry that caused it."`
 }
 
 type dispatcherList struct {
-	Changefeed string `placeholder:"NAME" help:"Only those of a changefeed."`
-	Table      string `placeholder:"NAME" help:"Only those of a table of that changefeed."`
-	Node       string `placeholder:"NAME" help:"Only those that a node owns."`
-	Phase      string `enum:",absent,starting,running,stopping" default:"" help:"Only those in a phase: absent, starting, running or stopping."`
-	Limit      int    `default:"100" help:"Show at most so many; 0 is no limit."`
+	Changefeed string `placeholder:"NAME" help:"Filter by changefeed."`
+	Table      string `placeholder:"NAME" help:"Filter by table; requires --changefeed."`
+	Node       string `placeholder:"NAME" help:"Filter by node."`
+	Phase      string `enum:",absent,starting,running,stopping" default:"" help:"Filter by phase: absent, starting, running or stopping."`
+	Limit      int    `default:"100" help:"Maximum number of rows; 0 is unlimited."`
 }
 
-// Run carries the command out.
+// Run lists dispatchers.
 func (c *dispatcherList) Run(x *call) error {
 	if c.Table != "" && c.Changefeed == "" {
-		return usage("--table %s: want --changefeed too, since a table belongs to one", c.Table)
+		return usage("--table %s: want --changefeed too", c.Table)
 	}
 	filters := &weirv1.ListDispatchersRequest{Changefeed: c.Changefeed, Node: c.Node, Phase: phaseOf(c.Phase)}
 	if c.Table != "" {
 		table := planning.Qualify(c.Table)
 		filters.Schema, filters.Table = table.GetSchema(), table.GetName()
 	}
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		filters.Read = x.read()
 		all, more, err := collect(p.Dispatchers(ctx, filters), c.Limit)
 		if err != nil {
@@ -50,7 +50,7 @@ func (c *dispatcherList) Run(x *call) error {
 		for _, d := range all {
 			row := show.DispatcherRow(d)
 			rows = append(rows, row)
-			position, lag := reached(&row)
+			position, lag := latestProgress(&row)
 			g.Add(number(row.ID), row.Changefeed, row.Table, row.Keys, row.Phase, row.Node, row.Epoch, position, lag, row.Operator)
 		}
 		if x.asJSON() {
@@ -61,7 +61,7 @@ func (c *dispatcherList) Run(x *call) error {
 	})
 }
 
-// collect takes at most limit of the rows; more says that there are others. Limit 0 is no limit.
+// collect returns up to limit rows, or all if limit is 0. more reports whether rows were left out.
 func collect[T any](rows iter.Seq2[T, error], limit int) (all []T, more bool, err error) {
 	for row, err := range rows {
 		if err != nil {
@@ -75,8 +75,8 @@ func collect[T any](rows iter.Seq2[T, error], limit int) (all []T, more bool, er
 	return all, false, nil
 }
 
-// reached is how far a dispatcher is known to be: what the leader heard, else what is stored.
-func reached(d *show.Dispatcher) (position, lag string) {
+// latestProgress returns the progress last reported to the leader, or else the stored position.
+func latestProgress(d *show.Dispatcher) (position, lag string) {
 	if d.Progress == nil {
 		return d.Position, ""
 	}
@@ -104,9 +104,9 @@ type dispatcherGet struct {
 	Dispatcher uint64 `arg:"" help:"Id of the dispatcher."`
 }
 
-// Run carries the command out.
+// Run shows one dispatcher.
 func (c *dispatcherGet) Run(x *call) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		d, err := p.Dispatcher(ctx, c.Dispatcher, x.read())
 		if err != nil {
 			return err
@@ -137,17 +137,17 @@ func (c *dispatcherGet) Run(x *call) error {
 			}
 			pairs = append(pairs, [2]string{"progress", fmt.Sprintf("%s, %d rows, lag %s%s", pr.Position, pr.Rows, show.Ago(pr.LagMS), idle)})
 		}
-		return x.facts(pairs)
+		return x.printFacts(pairs)
 	})
 }
 
 type dispatcherHistory struct {
-	Dispatcher uint64 `arg:"" help:"Id of the dispatcher, also of one that is gone."`
+	Dispatcher uint64 `arg:"" help:"Id of the dispatcher, which may have been removed."`
 }
 
-// Run carries the command out.
+// Run shows a dispatcher's placement history.
 func (c *dispatcherHistory) Run(x *call) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		r, err := p.History(ctx, c.Dispatcher, x.read())
 		if err != nil {
 			return err
@@ -160,7 +160,7 @@ func (c *dispatcherHistory) Run(x *call) error {
 			return err
 		}
 		if r.GetDispatcher() == nil {
-			x.note("weir: dispatcher %d is gone; this is what is remembered of it", c.Dispatcher)
+			x.note("weir: dispatcher %d no longer exists; showing its retained history", c.Dispatcher)
 		}
 		return nil
 	})

@@ -14,19 +14,19 @@ type nodeDrain struct {
 	Mutation
 
 	Name string        `arg:"" help:"Name of the node."`
-	Wait bool          `help:"Wait until the node holds nothing, and say how it goes."`
+	Wait bool          `help:"Wait until the node is drained, printing progress."`
 	For  time.Duration `default:"10m" help:"With --wait: how long to wait."`
 }
 
-// Run carries the command out. A node that is being drained already is waited for all the same.
+// Run starts a drain. With --wait, a drain that is already in progress is not an error.
 func (c *nodeDrain) Run(x *call) error {
 	header, err := x.header(c.Mutation)
 	if err != nil {
 		return err
 	}
-	err = x.change(c.Mutation, &weirv1.StartDrainRequest{Header: header, Name: c.Name}, func(ctx context.Context, p plane.Plane) error {
+	err = x.mutate(c.Mutation, &weirv1.StartDrainRequest{Header: header, Name: c.Name}, func(ctx context.Context, p plane.Plane) error {
 		h, err := p.StartDrain(ctx, header, c.Name)
-		if err != nil && (!c.Wait || explain(err).Reason != "NODE_DRAINING") {
+		if err != nil && (!c.Wait || classify(err).Reason != "NODE_DRAINING") {
 			return err
 		}
 		if c.Wait && x.sent.decided() && drainCleared(ctx, p, c.Name) {
@@ -36,7 +36,7 @@ func (c *nodeDrain) Run(x *call) error {
 		if c.Wait {
 			return nil
 		}
-		return x.done(h, Done{Node: c.Name},
+		return x.printDone(h, Done{Node: c.Name},
 			"node %s is being drained: its work moves away, and it gets no new work; see how far it is with: weir node get %s", c.Name, c.Name)
 	})
 	if err != nil || !c.Wait || c.DryRun {
@@ -48,13 +48,13 @@ func (c *nodeDrain) Run(x *call) error {
 // drainCleared reports whether the node is known not to be draining.
 func drainCleared(ctx context.Context, p plane.Plane, name string) bool {
 	node, err := drainOnce(ctx, p, name)
-	return refused(err) || err == nil && node.Drain == nil
+	return isRejected(err) || err == nil && node.Drain == nil
 }
 
-// drainPoll is how often a drain is looked at.
+// drainPoll is the polling interval of drain --wait.
 const drainPoll = 500 * time.Millisecond
 
-// waitDrained waits until a node holds nothing and has confirmed it, and says on standard error how it goes.
+// waitDrained waits until the node confirms that it has no dispatchers. It prints progress on standard error.
 func waitDrained(x *call, name string, limit time.Duration) error {
 	p, err := x.connect()
 	if err != nil {
@@ -64,20 +64,20 @@ func waitDrained(x *call, name string, limit time.Duration) error {
 	defer cancel()
 	ticker := time.NewTicker(drainPoll)
 	defer ticker.Stop()
-	said, last := "", ""
+	printed, last := "", ""
 	for {
 		row, err := drainOnce(ctx, p, name)
 		switch {
 		case err == nil && row.Drain == nil:
-			return failed("the drain of node %s was ended meanwhile; start it again with: weir node drain %s", name, name)
-		case err == nil && row.Drain.Over():
-			return x.drained(row)
+			return failed("the drain of node %s was cleared; restart it with: weir node drain %s", name, name)
+		case err == nil && row.Drain.Complete():
+			return x.printDrained(row)
 		case err == nil:
-			last = row.Drain.Words()
-			x.progress(&said, fmt.Sprintf("node %s: %s", name, last))
+			last = row.Drain.Summary()
+			x.progress(&printed, fmt.Sprintf("node %s: %s", name, last))
 		case ctx.Err() != nil:
-		case explain(err).Class == plane.NotReached:
-			x.progress(&said, "the control plane cannot be asked right now: "+explain(err).Error())
+		case classify(err).Class == plane.NotReached:
+			x.progress(&printed, "cluster unavailable: "+classify(err).Error())
 		default:
 			return err
 		}
@@ -87,7 +87,7 @@ func waitDrained(x *call, name string, limit time.Duration) error {
 			if x.Err() != nil {
 				return x.Err()
 			}
-			return failed("node %s is not drained after %s: %s; wait longer with --for, or end it with: weir node clear %s", name, limit, show.Dash(last), name)
+			return failed("node %s is not drained after %s: %s; wait longer with --for, or cancel with: weir node clear %s", name, limit, show.Dash(last), name)
 		}
 	}
 }
@@ -103,11 +103,11 @@ func drainOnce(ctx context.Context, p plane.Plane, name string) (*show.Node, err
 	return &row, nil
 }
 
-func (x *call) drained(n *show.Node) error {
+func (x *call) printDrained(n *show.Node) error {
 	if x.asJSON() {
 		return x.json(n)
 	}
-	return x.say("node %s is drained: it held %d dispatchers, and its incarnation %s has confirmed at %s that it holds none; it gets no work until: weir node clear %s",
+	return x.printLine("node %s is drained: it held %d dispatchers, and its incarnation %s has confirmed at %s that it holds none; it gets no work until: weir node clear %s",
 		n.Name, n.Drain.From, n.Incarnation, show.Entry(n.Drain.ConfirmedAt), n.Name)
 }
 
@@ -117,17 +117,17 @@ type nodeClear struct {
 	Name string `arg:"" help:"Name of the node."`
 }
 
-// Run carries the command out.
+// Run clears a drain.
 func (c *nodeClear) Run(x *call) error {
 	header, err := x.header(c.Mutation)
 	if err != nil {
 		return err
 	}
-	return x.change(c.Mutation, &weirv1.ClearDrainRequest{Header: header, Name: c.Name}, func(ctx context.Context, p plane.Plane) error {
+	return x.mutate(c.Mutation, &weirv1.ClearDrainRequest{Header: header, Name: c.Name}, func(ctx context.Context, p plane.Plane) error {
 		h, err := p.ClearDrain(ctx, header, c.Name)
 		if err != nil {
 			return err
 		}
-		return x.done(h, Done{Node: c.Name}, "node %s may be given work again", c.Name)
+		return x.printDone(h, Done{Node: c.Name}, "node %s may be given work again", c.Name)
 	})
 }

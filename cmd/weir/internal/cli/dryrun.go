@@ -13,17 +13,17 @@ import (
 	"github.com/weir-project/weir/internal/planning"
 )
 
-// change carries a request out, or, with --dry-run, says what would become of it.
-func (x *call) change(m Mutation, req proto.Message, do func(ctx context.Context, p plane.Plane) error) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+// mutate sends a request through do or, with --dry-run, prints the verdict that it would get.
+func (x *call) mutate(m Mutation, req proto.Message, do func(ctx context.Context, p plane.Plane) error) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		if planning.Needed(req) {
-			return x.changePlanned(ctx, p, m, req, do)
+			return x.mutatePlanned(ctx, p, m, req, do)
 		}
-		return x.changeWith(ctx, p, m, req, do)
+		return x.mutateWith(ctx, p, m, req, do)
 	})
 }
 
-func (x *call) changeWith(
+func (x *call) mutateWith(
 	ctx context.Context, p plane.Plane, m Mutation, req proto.Message, do func(ctx context.Context, p plane.Plane) error,
 ) error {
 	if !m.DryRun {
@@ -38,10 +38,10 @@ func (x *call) changeWith(
 	if err != nil {
 		return err
 	}
-	return x.tried(r)
+	return x.printDryRun(r)
 }
 
-// dryRun puts a request into the field that takes requests of its kind.
+// dryRun wraps req in the matching oneof field of a DryRunRequest.
 func dryRun(req proto.Message) (*weirv1.DryRunRequest, error) {
 	dry := &weirv1.DryRunRequest{}
 	m := dry.ProtoReflect()
@@ -52,31 +52,31 @@ func dryRun(req proto.Message) (*weirv1.DryRunRequest, error) {
 			return dry, nil
 		}
 	}
-	return nil, failed("%T cannot be tried without carrying it out", req)
+	return nil, failed("%T does not support --dry-run", req)
 }
 
-// tried prints what would become of a request. A refusal has the exit code that the request itself would have.
-func (x *call) tried(r *weirv1.DryRunResponse) error {
+// printDryRun prints a dry run's verdict. A rejection has the same exit code as the real request.
+func (x *call) printDryRun(r *weirv1.DryRunResponse) error {
 	v := show.VerdictRow(r.GetVerdict(), factValue)
 	if !v.Accepted {
 		return &plane.Error{
 			Class: classOf(verdictClass(r.GetVerdict())), Reason: v.Reason, Facts: r.GetVerdict().GetFacts(),
-			Text: fmt.Sprintf("on the state at entry %d this would be refused: %s", r.GetAtIndex(), v.Message),
+			Text: fmt.Sprintf("on the state at entry %d this would be rejected: %s", r.GetAtIndex(), v.Message),
 		}
 	}
 	if x.asJSON() {
 		return x.json(map[string]any{"dry_run": true, "at_index": r.GetAtIndex(), "verdict": v})
 	}
-	if err := x.say("on the state at entry %d this would be accepted; nothing was changed", r.GetAtIndex()); err != nil {
+	if err := x.printLine("on the state at entry %d this would be accepted; nothing was changed", r.GetAtIndex()); err != nil {
 		return err
 	}
-	if facts := factWords(r.GetVerdict().GetFacts()); facts != "" {
-		if err := x.say("  %s", facts); err != nil {
+	if facts := formatFacts(r.GetVerdict().GetFacts()); facts != "" {
+		if err := x.printLine("  %s", facts); err != nil {
 			return err
 		}
 	}
 	for i, item := range v.Items {
-		if err := x.say("  operator %d: %s: %s", i+1, item.Reason, item.Message); err != nil {
+		if err := x.printLine("  operator %d: %s: %s", i+1, item.Reason, item.Message); err != nil {
 			return err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// TestDryRunOfEveryChange: every command that changes something can be tried, and then changes nothing.
+// Every mutating command supports --dry-run, which changes nothing.
 func TestDryRunOfEveryChange(t *testing.T) {
 	log := logFile(t)
 	for _, line := range []string{
@@ -33,18 +33,18 @@ func TestDryRunOfEveryChange(t *testing.T) {
 	}
 }
 
-// TestDryRunThatWouldBeRefused has the exit code of the refusal, with the reason, the winner and what to do.
+// A rejected dry run has the rejection's exit code, reason, conflicting operator and remedy.
 func TestDryRunThatWouldBeRefused(t *testing.T) {
 	f := shop()
 	f.verdict = &weirv1.Verdict{Reason: "OPERATOR_EXISTS", Message: "move 29.13 was first", Facts: map[string]string{"operator": "1992864825357"}}
 	r := run(t, f, "operator", "add", "1", "--to", "n1", "--dry-run")
 	require.Equal(t, ExitRejected, r.code)
-	require.Contains(t, r.stderr, "OPERATOR_EXISTS: on the state at entry 42 this would be refused: move 29.13 was first")
+	require.Contains(t, r.stderr, "OPERATOR_EXISTS: on the state at entry 42 this would be rejected: move 29.13 was first")
 	require.Contains(t, r.stderr, "operator=29.13")
 	require.NotContains(t, r.stderr, "--request-id", "nothing was sent that could be sent again")
 }
 
-// TestDrainIsWaitedFor says how it goes, gets over servers that are away, and ends when the node itself has confirmed.
+// drain --wait prints progress, tolerates unavailable servers, and returns once the node has confirmed.
 func TestDrainIsWaitedFor(t *testing.T) {
 	f := shop()
 	draining := func(left, confirmed uint64) *weirv1.Node {
@@ -60,10 +60,10 @@ func TestDrainIsWaitedFor(t *testing.T) {
 	f.drains = []*weirv1.Node{draining(2, 0)}
 	r = run(t, f, "node", "drain", "n1", "--wait", "--for", "600ms")
 	require.Equal(t, ExitFailed, r.code)
-	require.Contains(t, r.stderr, "was ended meanwhile", "the node that the fake knows is not being drained")
+	require.Contains(t, r.stderr, "was cleared", "the node that the fake knows is not being drained")
 }
 
-// TestBatches reads both spellings, and sends what they say.
+// admit-many accepts both input formats.
 func TestBatches(t *testing.T) {
 	f := shop()
 	r := run(t, f, "operator", "admit-many", "--all-or-nothing")
@@ -81,24 +81,24 @@ func TestBatches(t *testing.T) {
 		require.Equal(t, want[i].String(), req.GetOperators()[i].String())
 	}
 	for text, says := range map[string]string{
-		"":                                "names no operators",
-		"op dispatcher\nmove":             "line 2: it has 1 columns, the header has 2",
-		"op colour\n":                     "line 1: \"colour\" is no column",
-		"op dispatcher\nmove x":           "is no number",
-		"{\"op\":\"fly\"}":                "is no operator",
+		"":                                "has no operators",
+		"op dispatcher\nmove":             "line 2: the row has 1 columns, the header has 2",
+		"op colour\n":                     "line 1: unknown column \"colour\"",
+		"op dispatcher\nmove x":           "is not a number",
+		"{\"op\":\"fly\"}":                "unknown operator",
 		"{\"dispatcher\":1}":              "op is missing",
 		"{\"op\":\"add\",\"node\":\"x\"}": "unknown field",
 		"op keys\nsplit zz":               "in hexadecimal",
 	} {
-		asks, err := readAsks([]byte(text))
+		ops, err := readOperatorLines([]byte(text))
 		if err == nil {
-			_, err = asks[0].spec()
+			_, err = ops[0].spec()
 		}
 		require.ErrorContains(t, err, says, text)
 	}
 }
 
-// TestTableAddSaysWhereItBegins, since what a table that comes back lacks lies before that.
+// table add prints the start position, because a re-added table misses the changes before it.
 func TestTableAddSaysWhereItBegins(t *testing.T) {
 	f := shop()
 	f.feeds[0].Source = "wal2json:" + logFile(t)

@@ -17,30 +17,30 @@ import (
 // Exit codes of the process, by class of error. They never change.
 const (
 	ExitOK         = 0
-	ExitFailed     = 1 // a fault, or a check that found something wrong
-	ExitUsage      = 2 // the command makes no sense as written
-	ExitRejected   = 3 // a rule said no; nothing was changed
-	ExitNotReached = 4 // nobody could be asked, or nothing was proposed
-	ExitUnknown    = 5 // it may have been carried out
+	ExitFailed     = 1 // an error or a failed check
+	ExitUsage      = 2 // invalid command line
+	ExitRejected   = 3 // request rejected; nothing was changed
+	ExitNotReached = 4 // cluster unavailable; nothing was proposed
+	ExitUnknown    = 5 // the request may have been applied
 )
 
-// faultCodes are those of a server that must not go on, one for each cause.
-const faultCodes = 70
+// minFatalCode is the base of the exit codes for a server's fatal conditions, one per cause.
+const minFatalCode = 70
 
 type exitCoder interface {
 	error
 	ExitCode() int
 }
 
-// Code is the exit code for an error; 0 for none.
+// Code returns the exit code for err, or 0 for nil.
 func Code(err error) int {
 	if err == nil {
 		return ExitOK
 	}
-	if e, ok := errors.AsType[exitCoder](err); ok && e.ExitCode() >= faultCodes {
+	if e, ok := errors.AsType[exitCoder](err); ok && e.ExitCode() >= minFatalCode {
 		return e.ExitCode()
 	}
-	switch explain(err).Class {
+	switch classify(err).Class {
 	case plane.Usage:
 		return ExitUsage
 	case plane.Rejected:
@@ -56,18 +56,18 @@ func Code(err error) int {
 	}
 }
 
-// usage is an error of class Usage.
+// usage returns an error of class Usage.
 func usage(format string, args ...any) error {
 	return &plane.Error{Class: plane.Usage, Text: fmt.Sprintf(format, args...)}
 }
 
-// failed is an error of class Failed.
+// failed returns an error of class Failed.
 func failed(format string, args ...any) error {
 	return &plane.Error{Class: plane.Failed, Text: fmt.Sprintf(format, args...)}
 }
 
-// explain classifies an error that may come from anywhere.
-func explain(err error) *plane.Error {
+// classify converts any error to a plane.Error.
+func classify(err error) *plane.Error {
 	if e, ok := errors.AsType[*plane.Error](err); ok {
 		return e
 	}
@@ -86,13 +86,13 @@ func explain(err error) *plane.Error {
 	case errors.Is(err, context.Canceled):
 		return &plane.Error{Class: plane.Failed, Text: "interrupted", Err: err}
 	case errors.Is(err, context.DeadlineExceeded):
-		return &plane.Error{Class: plane.NotReached, Reason: "DEADLINE", Text: "the answer was not there in time; try again, or wait longer with --timeout", Err: err}
+		return &plane.Error{Class: plane.NotReached, Reason: "DEADLINE", Text: "request timed out; retry, or raise --timeout", Err: err}
 	default:
 		return &plane.Error{Class: plane.Failed, Text: err.Error(), Err: err}
 	}
 }
 
-// classOf translates what the client says of a request.
+// classOf maps the client's error class to the CLI's.
 func classOf(c client.Class) plane.Class {
 	switch c {
 	case client.Rejected:
@@ -112,8 +112,8 @@ func classOf(c client.Class) plane.Class {
 
 // printError prints an error on standard error, as text or as one JSON document.
 func (x *call) printError(err error) {
-	e := withAdvice(explain(err))
-	again := x.sent.again(e)
+	e := withAdvice(classify(err))
+	again := x.sent.retryID(e)
 	if x.asJSON() {
 		facts := make(map[string]string, len(e.Facts))
 		for name, value := range e.Facts {
@@ -128,7 +128,7 @@ func (x *call) printError(err error) {
 	} else {
 		x.note("weir: %s", e)
 	}
-	if facts := factWords(e.Facts); facts != "" {
+	if facts := formatFacts(e.Facts); facts != "" {
 		x.note("  %s", facts)
 	}
 	if e.Class == plane.Unknown && again != "" {
@@ -165,7 +165,7 @@ type errorRow struct {
 	RequestID string            `json:"request_id,omitempty"`
 }
 
-// shownFacts are those that people may want beside the sentence, in this order; JSON has all of them.
+// shownFacts lists the facts in text output, in order. JSON output has all facts.
 func shownFacts() []string {
 	return []string{
 		"operator", "operator_kind", "operator_result", "dispatcher", "node", "incarnation", "epoch", "changefeed", "table",
@@ -173,7 +173,7 @@ func shownFacts() []string {
 	}
 }
 
-func factWords(facts map[string]string) string {
+func formatFacts(facts map[string]string) string {
 	var words []string
 	for _, name := range shownFacts() {
 		if value := facts[name]; value != "" {
@@ -183,7 +183,7 @@ func factWords(facts map[string]string) string {
 	return strings.Join(words, " ")
 }
 
-// factValue spells tokens as everywhere else; they travel as decimal numbers.
+// factValue formats tokens, which are decimal on the wire, as GENERATION.SEQUENCE.
 func factValue(name, value string) string {
 	var n uint64
 	switch name {

@@ -8,10 +8,10 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 )
 
-// explained asks for an explanation and prints it.
-func (x *call) explained(ask func(ctx context.Context, p plane.Plane) (*weirv1.Explanation, error)) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
-		e, err := ask(ctx, p)
+// printExplanation fetches and prints an explanation.
+func (x *call) printExplanation(fetch func(ctx context.Context, p plane.Plane) (*weirv1.Explanation, error)) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
+		e, err := fetch(ctx, p)
 		if err != nil {
 			return err
 		}
@@ -24,12 +24,12 @@ func (x *call) explained(ask func(ctx context.Context, p plane.Plane) (*weirv1.E
 }
 
 type dispatcherExplain struct {
-	Dispatcher uint64 `arg:"" help:"Id of the dispatcher, also of one that is gone."`
+	Dispatcher uint64 `arg:"" help:"Id of the dispatcher, which may have been removed."`
 }
 
-// Run carries the command out.
+// Run explains a dispatcher.
 func (c *dispatcherExplain) Run(x *call) error {
-	return x.explained(func(ctx context.Context, p plane.Plane) (*weirv1.Explanation, error) {
+	return x.printExplanation(func(ctx context.Context, p plane.Plane) (*weirv1.Explanation, error) {
 		return p.ExplainDispatcher(ctx, c.Dispatcher, x.read())
 	})
 }
@@ -38,13 +38,13 @@ type operatorExplain struct {
 	Operator string `arg:"" help:"Id of the operator."`
 }
 
-// Run carries the command out.
+// Run explains an operator.
 func (c *operatorExplain) Run(x *call) error {
 	id, err := token("operator", c.Operator)
 	if err != nil {
 		return err
 	}
-	return x.explained(func(ctx context.Context, p plane.Plane) (*weirv1.Explanation, error) {
+	return x.printExplanation(func(ctx context.Context, p plane.Plane) (*weirv1.Explanation, error) {
 		return p.ExplainOperator(ctx, id, x.read())
 	})
 }
@@ -52,16 +52,16 @@ func (c *operatorExplain) Run(x *call) error {
 type requestGroup struct {
 	Connection
 
-	Explain requestExplain `cmd:"" help:"Say how a request was answered, as long as that is remembered."`
+	Explain requestExplain `cmd:"" help:"Show the cached verdict of a request."`
 }
 
 type requestExplain struct {
 	Request string `arg:"" help:"The request id, as --request-id takes it or -o json prints it."`
 }
 
-// Run carries the command out.
+// Run shows a request's cached verdict.
 func (c *requestExplain) Run(x *call) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		r, err := p.ExplainRequest(ctx, withoutTime(c.Request), x.read())
 		if err != nil {
 			return err
@@ -72,18 +72,18 @@ func (c *requestExplain) Run(x *call) error {
 				"request_id": withoutTime(c.Request), "request_time_ms": r.GetRequestTimeMs(), "answered_ms": r.GetAnsweredMs(), "verdict": v,
 			})
 		}
-		if err := x.facts([][2]string{
+		if err := x.printFacts([][2]string{
 			{"request", withoutTime(c.Request)},
 			{"answered at", show.Entry(v.Index) + ", log time " + show.Ago(int64(r.GetAnsweredMs()))},
 			{"built at", "log time " + show.Ago(int64(r.GetRequestTimeMs()))},
 			{"answer", v.Reason},
 			{"in words", v.Message},
-			{"facts", factWords(r.GetVerdict().GetFacts())},
+			{"facts", formatFacts(r.GetVerdict().GetFacts())},
 		}); err != nil {
 			return err
 		}
 		for i, item := range v.Items {
-			if err := x.say("operator %d: %s: %s", i+1, item.Reason, item.Message); err != nil {
+			if err := x.printLine("operator %d: %s: %s", i+1, item.Reason, item.Message); err != nil {
 				return err
 			}
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/plane"
 )
 
-// fakePlane answers from rows that the test sets, notes what it was asked, and fails with err if that is set.
+// fakePlane serves preset rows and records requests. It fails with err if that is set.
 type fakePlane struct {
 	plane.Servers
 
@@ -29,7 +29,7 @@ type fakePlane struct {
 	verdict     *weirv1.Verdict
 	verdicts    []*weirv1.AdmitVerdict
 	state       *weirv1.StateSummary
-	drains      []*weirv1.Node // what Node answers, one after the other, before nodes
+	drains      []*weirv1.Node // successive responses of Node, used before nodes
 	admission   *weirv1.Admission
 	waits       []waitAnswer
 	err         error
@@ -290,7 +290,7 @@ func (f *fakePlane) Fence(_ context.Context, h *weirv1.RequestHeader, _ string, 
 
 func (f *fakePlane) Close() { f.closed = true }
 
-// rejection is a verdict that says no.
+// rejection builds the error of a rejected request.
 func rejection(reason, text string, facts map[string]string) error {
 	return &client.Error{Class: client.Rejected, Reason: reason, Message: text, Facts: facts}
 }

@@ -27,12 +27,12 @@ func runLocally(ctx context.Context, task *weirv1.Task) (*weirv1.TaskResult, err
 
 // needsFallback reports whether the cluster could not plan a request. It has then stored nothing under the request id.
 func needsFallback(err error) bool {
-	return err != nil && (explain(err).Reason == planning.ReasonNoAgent || explain(err).Reason == fsm.FeatureLevel.String())
+	return err != nil && (classify(err).Reason == planning.ReasonNoAgent || classify(err).Reason == fsm.FeatureLevel.String())
 }
 
 // changePlanned sends a request that needs planning.
-func (x *call) changePlanned(ctx context.Context, p plane.Plane, m Mutation, req proto.Message, do func(context.Context, plane.Plane) error) error {
-	send := func() error { return x.changeWith(ctx, p, m, req, do) }
+func (x *call) mutatePlanned(ctx context.Context, p plane.Plane, m Mutation, req proto.Message, do func(context.Context, plane.Plane) error) error {
+	send := func() error { return x.mutateWith(ctx, p, m, req, do) }
 	if x.sent.repeated() {
 		return send()
 	}
@@ -54,7 +54,7 @@ func (x *call) changePlanned(ctx context.Context, p plane.Plane, m Mutation, req
 		return err
 	}
 	if err := planning.Resolve(ctx, runLocally, req, target); err != nil {
-		if e := *explain(err); agents != nil {
+		if e := *classify(err); agents != nil {
 			e.Text += " (checked from this machine, because no agent could be used)"
 			return &e
 		}
@@ -96,15 +96,15 @@ func (x *call) withLocalSlot(ctx context.Context, p plane.Plane, req *weirv1.Cre
 	if err == nil {
 		err = send(result.GetStart())
 	}
-	if refused(err) {
+	if isRejected(err) {
 		x.dropSlotLocally(ctx, p, req.GetSource(), req.GetName())
 	}
 	return err
 }
 
-// refused reports whether a command has certainly changed nothing.
-func refused(err error) bool {
-	return err != nil && (explain(err).Class == plane.Rejected || explain(err).Class == plane.Usage)
+// isRejected reports whether a command has certainly changed nothing.
+func isRejected(err error) bool {
+	return err != nil && (classify(err).Class == plane.Rejected || classify(err).Class == plane.Usage)
 }
 
 // dropSlotLocally drops a changefeed's slot, unless a concurrent create has won the name and needs it.
@@ -193,7 +193,7 @@ func (x *call) administer(ctx context.Context, p plane.Plane, source string, rem
 	switch {
 	case needsFallback(err):
 		return local()
-	case err != nil && explain(err).Facts["node"] != "" && local() == nil:
+	case err != nil && classify(err).Facts["node"] != "" && local() == nil:
 		return nil
 	default:
 		return err
@@ -207,7 +207,7 @@ func tableOfDispatcher(ctx context.Context, x *call, p plane.Plane, id uint64) (
 	if err == nil {
 		return d.GetChangefeed(), d.GetSchema() + "." + d.GetTable(), nil
 	}
-	if explain(err).Reason != "UNKNOWN_DISPATCHER" {
+	if classify(err).Reason != "UNKNOWN_DISPATCHER" {
 		return "", "", err
 	}
 	past := &weirv1.ListOperatorsRequest{Read: x.read(), State: weirv1.OperatorState_OPERATOR_STATE_FINISHED, Dispatcher: id}

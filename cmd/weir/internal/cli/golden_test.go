@@ -85,8 +85,8 @@ func goldens() map[string]string {
 	}
 }
 
-// TestGolden runs every command against a cluster that is in the middle of its work, for people and for scripts. After a
-// change that is meant: go test ./cmd/weir/internal/cli -run TestGolden -update, and look at the difference.
+// TestGolden checks the text and JSON output of every command against a busy fake cluster. After an intended change, run go
+// test ./cmd/weir/internal/cli -run TestGolden -update and review the diff.
 func TestGolden(t *testing.T) {
 	for name, line := range goldens() {
 		for suffix, format := range map[string]string{"": "", "_json": " -o json"} {
@@ -109,7 +109,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// TestEmptyLists says what to do when there is nothing to list.
+// An empty list prints a one-line hint.
 func TestEmptyLists(t *testing.T) {
 	for line, want := range map[string]string{
 		"changefeed list":          "weir changefeed create",
@@ -130,7 +130,7 @@ func TestEmptyLists(t *testing.T) {
 	}
 }
 
-// TestNoControlCharacters: names and sentences come from elsewhere, and no cell may move a cursor or break a line.
+// Untrusted text in a cell must not move the cursor or break a line.
 func TestNoControlCharacters(t *testing.T) {
 	f := &fakePlane{feeds: []*weirv1.Changefeed{{Name: "a\x1b[2Jb\nc", Source: "wal2json:/x\ty"}}}
 	r := run(t, f, "changefeed", "list")
@@ -139,7 +139,7 @@ func TestNoControlCharacters(t *testing.T) {
 	require.NotContains(t, r.stdout, "\x1b")
 }
 
-// TestDocumentedNames holds docs/cli.md to the names that -o json prints.
+// docs/cli.md must mention every field that -o json prints.
 func TestDocumentedNames(t *testing.T) {
 	doc, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "cli.md"))
 	require.NoError(t, err)

@@ -13,29 +13,29 @@ import (
 	"github.com/weir-project/weir/raftnode"
 )
 
-// logGroup reads the log, of a running cluster or of the folder of a server that is stopped.
+// logGroup reads the Raft log of a running cluster or of a stopped server.
 type logGroup struct {
 	Connection
 
-	Replay logReplay `cmd:"" help:"Rebuild the state at a log entry and sum it up."`
-	Show   logShow   `cmd:"" help:"Print log entries out of a stopped server's folder."`
+	Replay logReplay `cmd:"" help:"Rebuild and summarize the state at a log entry."`
+	Show   logShow   `cmd:"" help:"Print log entries from a stopped server's data directory."`
 }
 
-// dataDir names the folder of a stopped server.
+// dataDir is the flag that the log commands share.
 type dataDir struct {
-	DataDir string `type:"path" placeholder:"FOLDER" help:"Data folder of a server that is stopped; it is only read."`
+	DataDir string `type:"path" placeholder:"DIR" help:"Data directory of a stopped server. It is not modified."`
 }
 
 type logReplay struct {
 	dataDir
 
-	To uint64 `placeholder:"INDEX" help:"The log entry after which the state is wanted. Default: the last one."`
+	To uint64 `placeholder:"INDEX" help:"Last log entry to apply. Default: the newest."`
 }
 
-// Run carries the command out.
+// Run summarizes the state at a log index.
 func (c *logReplay) Run(x *call) error {
 	if c.DataDir == "" {
-		return x.ask(func(ctx context.Context, p plane.Plane) error {
+		return x.withClient(func(ctx context.Context, p plane.Plane) error {
 			s, err := p.StateAt(ctx, c.To, x.read())
 			if err != nil {
 				return err
@@ -51,7 +51,7 @@ func (c *logReplay) Run(x *call) error {
 			if _, to, err = o.Range(); err != nil {
 				return err
 			}
-			x.note("weir: the last entries of a log may never have been committed; the other servers know")
+			x.note("weir: the last entries of this log may be uncommitted; compare with the other servers")
 		}
 		view, err := o.StateAt(ctx, to)
 		if err != nil {
@@ -66,10 +66,10 @@ func (x *call) state(s *show.State) error {
 	if x.asJSON() {
 		return x.json(s)
 	}
-	return x.facts(s.Pairs())
+	return x.printFacts(s.Pairs())
 }
 
-// offline opens a stopped server's folder. What is wrong with it is a failure; an index that is not kept a refusal.
+// offline opens a stopped server's data directory. An unusable directory is a failure; an index out of range is a rejection.
 func (x *call) offline(dir string, do func(ctx context.Context, o *raftnode.Offline) error) (err error) {
 	o, err := raftnode.OpenOffline(dir)
 	if err != nil {
@@ -86,14 +86,14 @@ func (x *call) offline(dir string, do func(ctx context.Context, o *raftnode.Offl
 type logShow struct {
 	dataDir
 
-	From uint64 `placeholder:"INDEX" help:"The first entry. Default: the first one that is kept."`
-	To   uint64 `placeholder:"INDEX" help:"The last entry. Default: the last one."`
+	From uint64 `placeholder:"INDEX" help:"First entry. Default: the oldest retained."`
+	To   uint64 `placeholder:"INDEX" help:"Last entry. Default: the newest."`
 }
 
-// Run carries the command out.
+// Run prints log entries.
 func (c *logShow) Run(x *call) error {
 	if c.DataDir == "" {
-		return usage("--data-dir is missing: want the data folder of a server that is stopped")
+		return usage("--data-dir is missing: want the data directory of a stopped server")
 	}
 	return x.offline(c.DataDir, func(ctx context.Context, o *raftnode.Offline) error {
 		first, last, err := o.LogRange()
@@ -101,7 +101,7 @@ func (c *logShow) Run(x *call) error {
 			return err
 		}
 		if last == 0 {
-			return x.say("the log is empty")
+			return x.printLine("the log is empty")
 		}
 		if c.From != 0 {
 			first = c.From
@@ -113,7 +113,7 @@ func (c *logShow) Run(x *call) error {
 	})
 }
 
-// records prints log entries as they come, or as one document.
+// records streams log entries as text, or prints them as one JSON document.
 func (x *call) records(entries iter.Seq2[raftnode.Record, error]) error {
 	rows := []show.Record{}
 	for r, err := range entries {
@@ -135,7 +135,7 @@ func (x *call) records(entries iter.Seq2[raftnode.Record, error]) error {
 
 func (x *call) record(r *show.Record) error {
 	if len(r.Commands) == 0 {
-		return x.say("%d  term %d  %s", r.Index, r.Term, r.Kind)
+		return x.printLine("%d  term %d  %s", r.Index, r.Term, r.Kind)
 	}
 	for _, c := range r.Commands {
 		line := strings.Join(append([]string{fmt.Sprintf("%d  term %d  %s", r.Index, r.Term, c.Kind)}, c.Fields...), " ")
@@ -148,7 +148,7 @@ func (x *call) record(r *show.Record) error {
 		if c.StampedTerm != 0 {
 			line += fmt.Sprintf("  proposed in term %d: refused", c.StampedTerm)
 		}
-		if err := x.say("%s", line); err != nil {
+		if err := x.printLine("%s", line); err != nil {
 			return err
 		}
 	}

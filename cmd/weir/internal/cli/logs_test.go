@@ -16,7 +16,8 @@ import (
 	"github.com/weir-project/weir/raftnode"
 )
 
-// stoppedServer makes the folder of a server that has registered a node and was stopped, and returns the index of that.
+// stoppedServer creates the data directory of a stopped server with one registered node, and returns the registration's
+// index.
 func stoppedServer(t *testing.T) (dir string, index uint64) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -46,7 +47,7 @@ func stoppedServer(t *testing.T) (dir string, index uint64) {
 	return dir, verdicts[0].Index
 }
 
-// TestLogOfAStoppedServer prints entries and earlier states out of a folder.
+// Entries and past states can be read from a data directory.
 func TestLogOfAStoppedServer(t *testing.T) {
 	dir, index := stoppedServer(t)
 	r := run(t, shop(), "log", "show", "--data-dir", dir)
@@ -71,7 +72,7 @@ func TestLogOfAStoppedServer(t *testing.T) {
 	require.Contains(t, r.stderr, "INDEX_NOT_YET")
 }
 
-// TestLogShowsWhatWasProposedInAnotherTerm: such a command has changed nothing, which the entry alone does not tell.
+// A command proposed in another term had no effect, so log show must mark it.
 func TestLogShowsWhatWasProposedInAnotherTerm(t *testing.T) {
 	tick := &fsm.Tick{ElapsedMS: 5}
 	row := show.RecordRow(7, 3, "commands", fsm.Entry{Proposals: []fsm.Proposal{{Term: 3, Command: tick}, {Term: 2, Command: tick}}})

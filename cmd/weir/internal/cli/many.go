@@ -21,32 +21,32 @@ import (
 type operatorAdmitMany struct {
 	Mutation
 
-	File         string `arg:"" default:"-" help:"File with one operator a line, as JSON or as a table with a header; - is standard input."`
-	AllOrNothing bool   `help:"Admit all of them, at most 256, or none."`
+	File         string `arg:"" default:"-" help:"File with one operator per line, as JSON or a table with a header; - is standard input."`
+	AllOrNothing bool   `help:"Admit all operators (at most 256) or none."`
 }
 
 // maxManyLine bounds a line of the input.
 const maxManyLine = 1 << 20
 
-// Run carries the command out. It fails as refused if any of the operators is.
+// Run submits a batch of operators. It returns a rejection if any of them is rejected.
 func (c *operatorAdmitMany) Run(x *call) error {
 	text, err := c.input(x)
 	if err != nil {
 		return err
 	}
-	asks, err := readAsks(text)
+	ops, err := readOperatorLines(text)
 	if err != nil {
 		return err
 	}
-	specs := make([]*weirv1.OperatorSpec, 0, len(asks))
-	for i := range asks {
-		spec, err := asks[i].spec()
+	specs := make([]*weirv1.OperatorSpec, 0, len(ops))
+	for i := range ops {
+		spec, err := ops[i].spec()
 		if err != nil {
 			return err
 		}
 		specs = append(specs, spec)
 	}
-	header, err := x.header(c.Mutation, asks)
+	header, err := x.header(c.Mutation, ops)
 	if err != nil {
 		return err
 	}
@@ -54,9 +54,9 @@ func (c *operatorAdmitMany) Run(x *call) error {
 		return x.sent.reused()
 	}
 	req := &weirv1.AdmitManyRequest{Header: header, Operators: specs, AllOrNothing: c.AllOrNothing}
-	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 		verdicts, err := p.AdmitMany(ctx, req)
-		if printErr := x.admitted(asks[:len(verdicts)], verdicts, err); printErr != nil {
+		if printErr := x.printVerdicts(ops[:len(verdicts)], verdicts, err); printErr != nil {
 			return printErr
 		}
 		return err
@@ -78,8 +78,8 @@ func (c *operatorAdmitMany) input(x *call) ([]byte, error) {
 	return text, nil
 }
 
-// ask is one operator as a line asks for it.
-type ask struct {
+// operatorLine is one line of admit-many input.
+type operatorLine struct {
 	line        int
 	Op          string   `json:"op"`
 	Dispatcher  uint64   `json:"dispatcher,omitempty"`
@@ -91,8 +91,8 @@ type ask struct {
 	Targets     []string `json:"targets,omitempty"`
 }
 
-func readAsks(text []byte) ([]ask, error) {
-	var asks []ask
+func readOperatorLines(text []byte) ([]operatorLine, error) {
+	var ops []operatorLine
 	var head []string
 	lines := bufio.NewScanner(bytes.NewReader(text))
 	lines.Buffer(nil, maxManyLine)
@@ -101,14 +101,14 @@ func readAsks(text []byte) ([]ask, error) {
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
-		a := ask{line: n}
+		a := operatorLine{line: n}
 		var err error
 		switch {
 		case strings.HasPrefix(line, "{"):
 			err = a.readJSON(line)
 		case head == nil:
 			head = strings.Fields(strings.ToLower(line))
-			err = checkHead(head)
+			err = checkHeader(head)
 		default:
 			err = a.readRow(head, strings.Fields(line))
 		}
@@ -116,19 +116,19 @@ func readAsks(text []byte) ([]ask, error) {
 			return nil, usage("line %d: %v", n, err)
 		}
 		if a.Op != "" {
-			asks = append(asks, a)
+			ops = append(ops, a)
 		}
 	}
 	if err := lines.Err(); err != nil {
 		return nil, usage("the input cannot be read: %v", err)
 	}
-	if len(asks) == 0 {
-		return nil, usage("the input names no operators; want one a line, for example: %s", `{"op":"move","dispatcher":3,"to":"n2"}`)
+	if len(ops) == 0 {
+		return nil, usage("the input has no operators; want one per line, for example: %s", `{"op":"move","dispatcher":3,"to":"n2"}`)
 	}
-	return asks, nil
+	return ops, nil
 }
 
-func (a *ask) readJSON(line string) error {
+func (a *operatorLine) readJSON(line string) error {
 	d := json.NewDecoder(strings.NewReader(line))
 	d.DisallowUnknownFields()
 	if err := d.Decode(a); err != nil {
@@ -140,15 +140,15 @@ func (a *ask) readJSON(line string) error {
 	return nil
 }
 
-// columns are those that a table may have.
+// columns lists the valid columns of tabular input.
 func columns() []string {
 	return []string{"op", "dispatcher", "from", "to", "epoch", "sources", "keys", "targets"}
 }
 
-func checkHead(head []string) error {
+func checkHeader(head []string) error {
 	for _, name := range head {
 		if !slices.Contains(columns(), name) {
-			return fmt.Errorf("%q is no column: want a header of %s, or JSON", name, strings.Join(columns(), ", "))
+			return fmt.Errorf("unknown column %q: want a header of %s, or JSON", name, strings.Join(columns(), ", "))
 		}
 	}
 	if !slices.Contains(head, "op") {
@@ -157,9 +157,9 @@ func checkHead(head []string) error {
 	return nil
 }
 
-func (a *ask) readRow(head, cells []string) error {
+func (a *operatorLine) readRow(head, cells []string) error {
 	if len(cells) != len(head) {
-		return fmt.Errorf("it has %d columns, the header has %d; write - for nothing", len(cells), len(head))
+		return fmt.Errorf("the row has %d columns, the header has %d; use - for an empty cell", len(cells), len(head))
 	}
 	for i, cell := range cells {
 		if cell == noNode {
@@ -175,7 +175,7 @@ func (a *ask) readRow(head, cells []string) error {
 	return nil
 }
 
-func (a *ask) set(column, cell string) (err error) {
+func (a *operatorLine) set(column, cell string) (err error) {
 	switch column {
 	case "op":
 		a.Op = cell
@@ -201,15 +201,15 @@ func (a *ask) set(column, cell string) (err error) {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("column %s: %q is no number", column, cell)
+		return fmt.Errorf("column %s: %q is not a number", column, cell)
 	}
 	return nil
 }
 
 func manyOps() []string { return []string{"add", "move", "remove", "split", "merge"} }
 
-// spec is the operator as the API asks for it. A move without an origin takes whichever node owns the dispatcher.
-func (a *ask) spec() (*weirv1.OperatorSpec, error) {
+// spec converts the line to its API form. A move without an origin accepts any current owner.
+func (a *operatorLine) spec() (*weirv1.OperatorSpec, error) {
 	kinds := map[string]weirv1.OperatorKind{
 		"add": weirv1.OperatorKind_OPERATOR_KIND_ADD, "move": weirv1.OperatorKind_OPERATOR_KIND_MOVE,
 		"remove": weirv1.OperatorKind_OPERATOR_KIND_REMOVE, "split": weirv1.OperatorKind_OPERATOR_KIND_SPLIT,
@@ -217,7 +217,7 @@ func (a *ask) spec() (*weirv1.OperatorSpec, error) {
 	}
 	kind, ok := kinds[a.Op]
 	if !ok {
-		return nil, usage("line %d: %q is no operator: want one of %s", a.line, a.Op, strings.Join(manyOps(), ", "))
+		return nil, usage("line %d: unknown operator %q: want one of %s", a.line, a.Op, strings.Join(manyOps(), ", "))
 	}
 	spec := &weirv1.OperatorSpec{
 		Kind: kind, Dispatcher: a.Dispatcher, From: a.From, FromAny: a.Op == "move" && a.From == "", To: a.To, Sources: a.Sources,
@@ -240,7 +240,7 @@ func (a *ask) spec() (*weirv1.OperatorSpec, error) {
 	return spec, nil
 }
 
-// ManyVerdict is what was decided of one operator.
+// ManyVerdict is the verdict on one operator of a batch.
 type ManyVerdict struct {
 	Line       int               `json:"line"`
 	Op         string            `json:"op"`
@@ -253,39 +253,39 @@ type ManyVerdict struct {
 	Facts      map[string]string `json:"facts"`
 }
 
-// admitted prints the verdicts; failed, which may be nil, is why there are no more.
-func (x *call) admitted(asks []ask, verdicts []*weirv1.AdmitVerdict, failed error) error {
+// printVerdicts prints a batch's verdicts. failed is the error that interrupted the batch, if any.
+func (x *call) printVerdicts(ops []operatorLine, verdicts []*weirv1.AdmitVerdict, failed error) error {
 	if len(verdicts) == 0 {
 		return failed
 	}
-	rows, refused := make([]ManyVerdict, 0, len(verdicts)), 0
+	rows, rejected := make([]ManyVerdict, 0, len(verdicts)), 0
 	g := show.NewGrid("LINE", "OP", "DISPATCHER", "VERDICT", "OPERATOR", "IN WORDS")
 	for i, v := range verdicts {
-		row := manyVerdict(&asks[i], v)
+		row := manyVerdict(&ops[i], v)
 		rows = append(rows, row)
 		verdict := "admitted"
 		if !row.Admitted {
 			verdict = row.Reason
-			refused++
+			rejected++
 		}
 		g.Add(strconv.Itoa(row.Line), row.Op, unlessZero(row.Dispatcher), verdict, row.Operator, row.Message)
 	}
 	var err error
 	if x.asJSON() {
-		err = x.json(map[string]any{"request_id": x.sent.id, "verdicts": rows, "refused": refused})
+		err = x.json(map[string]any{"request_id": x.sent.id, "verdicts": rows, "refused": rejected})
 	} else {
 		err = x.table(g, "")
 	}
-	if err != nil || failed != nil || refused == 0 {
+	if err != nil || failed != nil || rejected == 0 {
 		return err
 	}
 	return &plane.Error{
 		Class: plane.Rejected, Reason: "ITEMS_REFUSED", Facts: map[string]string{},
-		Text: fmt.Sprintf("%d of %d operators were refused, each for the reason beside it; the others are admitted", refused, len(verdicts)),
+		Text: fmt.Sprintf("%d of %d operators were rejected for the reasons listed; the others were admitted", rejected, len(verdicts)),
 	}
 }
 
-func manyVerdict(a *ask, v *weirv1.AdmitVerdict) ManyVerdict {
+func manyVerdict(a *operatorLine, v *weirv1.AdmitVerdict) ManyVerdict {
 	row := ManyVerdict{Line: a.line, Op: a.Op, Dispatcher: a.Dispatcher, Facts: map[string]string{}}
 	if ok := v.GetAdmission(); ok != nil {
 		row.Admitted, row.Operator, row.Epoch = true, show.Token(ok.GetOpId()), show.Token(ok.GetEpoch())

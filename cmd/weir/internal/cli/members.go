@@ -32,7 +32,7 @@ type memberRow struct {
 
 // Run lists the members.
 func (c *clusterMembers) Run(x *call) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) (err error) {
+	return x.withClient(func(ctx context.Context, p plane.Plane) (err error) {
 		var members []*weirv1.MemberState
 		if c.Wait || c.Voters > 0 {
 			members, err = x.awaitMembers(ctx, p, c.pending)
@@ -134,7 +134,7 @@ type clusterRemove struct {
 
 // Run removes a server and waits until it is out of the Raft configuration.
 func (c *clusterRemove) Run(x *call) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		if _, err := p.Members(ctx, nil); err != nil { // --servers may name only the server that is about to exit
 			return err
 		}
@@ -156,7 +156,7 @@ func (c *clusterRemove) Run(x *call) error {
 		if len(members) < 3 {
 			x.note("weir: the cluster cannot tolerate a server failure; add a server with: weir server --join")
 		}
-		return x.say("removed server %s; members left: %d", c.ID, len(members))
+		return x.printLine("removed server %s; members left: %d", c.ID, len(members))
 	})
 }
 
@@ -166,7 +166,7 @@ type clusterTransfer struct {
 
 // Run transfers leadership and waits for the new leader.
 func (c *clusterTransfer) Run(x *call) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		members, err := p.Members(ctx, nil)
 		if err != nil {
 			return err
@@ -188,6 +188,6 @@ func (c *clusterTransfer) Run(x *call) error {
 		if x.asJSON() {
 			return x.json(map[string]string{"leader": target})
 		}
-		return x.say("server %s is the leader", target)
+		return x.printLine("server %s is the leader", target)
 	})
 }

@@ -14,18 +14,18 @@ import (
 type nodeGroup struct {
 	Connection
 
-	List  nodeList  `cmd:"" help:"List the nodes and how their leases stand."`
+	List  nodeList  `cmd:"" help:"List nodes and their leases."`
 	Get   nodeGet   `cmd:"" help:"Show one node."`
-	Drain nodeDrain `cmd:"" help:"Take a node's work away step by step, and give it no new one."`
-	Clear nodeClear `cmd:"" help:"End a node's drain: it may be given work again."`
-	Fence nodeFence `cmd:"" help:"End a node's lease: it stops writing, and its work is given away when that is certain."`
+	Drain nodeDrain `cmd:"" help:"Gradually move a node's dispatchers away and assign it no new ones."`
+	Clear nodeClear `cmd:"" help:"Clear a node's drain, making it schedulable again."`
+	Fence nodeFence `cmd:"" help:"Revoke a node's lease. Its dispatchers are reassigned once it cannot be writing."`
 }
 
 type nodeList struct{}
 
-// Run carries the command out.
+// Run lists nodes.
 func (c *nodeList) Run(x *call) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		all, err := p.Nodes(ctx, x.read())
 		if err != nil {
 			return err
@@ -39,7 +39,7 @@ func (c *nodeList) Run(x *call) error {
 			if row.Lease != nil {
 				heard = show.Ago(int64(row.Lease.HeardAgeMS)) + " ago"
 			}
-			g.Add(row.Name, row.Incarnation, statusOf(&row), row.Words(), heard, strconv.FormatUint(uint64(row.Placements), 10), show.Entry(row.LastTick))
+			g.Add(row.Name, row.Incarnation, statusOf(&row), row.LeaseSummary(), heard, strconv.FormatUint(uint64(row.Placements), 10), show.Entry(row.LastTick))
 		}
 		if x.asJSON() {
 			return x.json(map[string]any{"nodes": rows})
@@ -48,12 +48,12 @@ func (c *nodeList) Run(x *call) error {
 	})
 }
 
-// statusOf says in a word or two how a node stands.
+// statusOf formats a node's status and drain state.
 func statusOf(n *show.Node) string {
 	switch {
 	case n.Drain == nil:
 		return n.Status
-	case n.Drain.Over():
+	case n.Drain.Complete():
 		return n.Status + ", drained"
 	default:
 		return n.Status + ", draining"
@@ -64,9 +64,9 @@ type nodeGet struct {
 	Name string `arg:"" help:"Name of the node."`
 }
 
-// Run carries the command out.
+// Run shows one node.
 func (c *nodeGet) Run(x *call) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		n, err := p.Node(ctx, c.Name, x.read())
 		if err != nil {
 			return err
@@ -79,7 +79,7 @@ func (c *nodeGet) Run(x *call) error {
 			{"name", row.Name},
 			{"incarnation", row.Incarnation},
 			{"status", row.Status},
-			{"lease", fmt.Sprintf("%s, of %s", row.Words(), show.Ago(int64(row.LeaseMS)))},
+			{"lease", fmt.Sprintf("%s, of %s", row.LeaseSummary(), show.Ago(int64(row.LeaseMS)))},
 			{"address", row.Address},
 			{"boot id", row.BootID},
 			{"source schemes", strings.Join(row.SourceSchemes, ", ")},
@@ -92,14 +92,14 @@ func (c *nodeGet) Run(x *call) error {
 			{"ended at", show.Entry(row.EndedAt)},
 		}
 		if row.Drain != nil {
-			pairs = append(pairs, [2]string{"drain", row.Drain.Words()},
+			pairs = append(pairs, [2]string{"drain", row.Drain.Summary()},
 				[2]string{"drained since", fmt.Sprintf("%s, by %s, from %d dispatchers", show.Entry(row.Drain.Since), show.Dash(row.Drain.By), row.Drain.From)})
 		}
 		if l := row.Lease; l != nil {
 			pairs = append(pairs, [2]string{"heard", show.Ago(int64(l.HeardAgeMS)) + " ago"},
 				[2]string{"may be expired in", show.Ago(int64(l.ExpiresInMS)) + ", unless it is heard"})
 		}
-		return x.facts(pairs)
+		return x.printFacts(pairs)
 	})
 }
 
@@ -107,11 +107,11 @@ type nodeFence struct {
 	Mutation
 
 	Name        string `arg:"" help:"Name of the node."`
-	Incarnation string `placeholder:"INCARNATION" help:"Refuse unless this incarnation is the live one."`
-	Why         string `default:"asked for on the command line" help:"Shown as the reason."`
+	Incarnation string `placeholder:"INCARNATION" help:"Reject unless this is the live incarnation."`
+	Why         string `default:"asked for on the command line" help:"Reason to record."`
 }
 
-// Run carries the command out.
+// Run fences a node.
 func (c *nodeFence) Run(x *call) error {
 	var incarnation uint64
 	if c.Incarnation != "" {
@@ -125,12 +125,12 @@ func (c *nodeFence) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.FenceNodeRequest{Header: header, Name: c.Name, Incarnation: incarnation, Why: c.Why}
-	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 		fenced, err := p.Fence(ctx, header, c.Name, incarnation, c.Why)
 		if err != nil {
 			return err
 		}
-		return x.done(nil, Done{Node: c.Name, Incarnation: show.Token(fenced)},
+		return x.printDone(nil, Done{Node: c.Name, Incarnation: show.Token(fenced)},
 			"node %s, incarnation %s, is fenced; its work is given away when its lease must be over: weir node get %s", c.Name, show.Token(fenced), c.Name)
 	})
 }

@@ -17,25 +17,25 @@ type operatorGroup struct {
 	Connection
 
 	Add    operatorAdd    `cmd:"" help:"Place an absent dispatcher on a node."`
-	Move   operatorMove   `cmd:"" help:"Take a dispatcher to another node."`
-	Remove operatorRemove `cmd:"" help:"Remove a dispatcher for good: its keys are replicated no more."`
-	Split  operatorSplit  `cmd:"" help:"Cut a running dispatcher into several."`
-	Merge  operatorMerge  `cmd:"" help:"Make one dispatcher of several neighbours."`
-	Cancel operatorCancel `cmd:"" help:"Stop one operator."`
+	Move   operatorMove   `cmd:"" help:"Move a dispatcher to another node."`
+	Remove operatorRemove `cmd:"" help:"Permanently remove a dispatcher and stop replicating its span."`
+	Split  operatorSplit  `cmd:"" help:"Split a running dispatcher."`
+	Merge  operatorMerge  `cmd:"" help:"Merge adjacent dispatchers."`
+	Cancel operatorCancel `cmd:"" help:"Cancel an operator."`
 	List   operatorList   `cmd:"" help:"List running or finished operators."`
 	Get    operatorGet    `cmd:"" help:"Show one operator."`
-	Wait   operatorWait   `cmd:"" help:"Wait until an operator has ended, and say how it goes."`
+	Wait   operatorWait   `cmd:"" help:"Wait for an operator to finish, printing progress."`
 
-	AdmitMany operatorAdmitMany `cmd:"" help:"Ask for many operators at once, from a file or standard input."`
-	Explain   operatorExplain   `cmd:"" help:"Say why an operator stands, or ended, as it does."`
+	AdmitMany operatorAdmitMany `cmd:"" help:"Submit a batch of operators from a file or standard input."`
+	Explain   operatorExplain   `cmd:"" help:"Explain an operator's state or result."`
 }
 
-// admission are the flags of every command that asks for an operator.
+// admission holds the flags of commands that submit an operator.
 type admission struct {
 	Mutation
 
-	ExpectEpoch string        `placeholder:"EPOCH" help:"Refuse unless the dispatcher's placement has this epoch."`
-	Wait        bool          `help:"Wait until the operator has ended."`
+	ExpectEpoch string        `placeholder:"EPOCH" help:"Reject unless the dispatcher's placement has this epoch."`
+	Wait        bool          `help:"Wait for the operator to finish."`
 	For         time.Duration `default:"5m" help:"With --wait: how long to wait."`
 }
 
@@ -64,7 +64,7 @@ func (a *admission) prepare(x *call, spec *weirv1.OperatorSpec) (*weirv1.Request
 func (a *admission) send(x *call, header *weirv1.RequestHeader, spec *weirv1.OperatorSpec) error {
 	var admitted *weirv1.Admission
 	req := &weirv1.AdmitOperatorRequest{Header: header, Operator: spec}
-	err := x.change(a.Mutation, req, func(ctx context.Context, p plane.Plane) (err error) {
+	err := x.mutate(a.Mutation, req, func(ctx context.Context, p plane.Plane) (err error) {
 		admitted, err = p.Admit(ctx, req)
 		return err
 	})
@@ -84,9 +84,9 @@ func (a *admission) send(x *call, header *weirv1.RequestHeader, spec *weirv1.Ope
 		Operator: show.Token(admitted.GetOpId()), Epoch: show.Token(admitted.GetEpoch()),
 	}
 	if admitted.GetOpId() == 0 {
-		return x.done(nil, d, "%s of dispatcher %d is done: there was nothing to wait for", kind, d.Dispatcher)
+		return x.printDone(nil, d, "%s of dispatcher %d is done: there was nothing to wait for", kind, d.Dispatcher)
 	}
-	return x.done(nil, d, "%s %s of dispatcher %d is admitted; wait for it with: weir operator wait %s",
+	return x.printDone(nil, d, "%s %s of dispatcher %d is admitted; wait for it with: weir operator wait %s",
 		kind, d.Operator, d.Dispatcher, d.Operator)
 }
 
@@ -94,10 +94,10 @@ type operatorAdd struct {
 	admission
 
 	Dispatcher uint64 `arg:"" help:"Id of an absent dispatcher."`
-	To         string `required:"" placeholder:"NODE" help:"The destination."`
+	To         string `required:"" placeholder:"NODE" help:"Destination node."`
 }
 
-// Run carries the command out.
+// Run submits an add operator.
 func (c *operatorAdd) Run(x *call) error {
 	return c.admit(x, &weirv1.OperatorSpec{Kind: weirv1.OperatorKind_OPERATOR_KIND_ADD, Dispatcher: c.Dispatcher, To: c.To})
 }
@@ -106,12 +106,12 @@ type operatorMove struct {
 	admission
 
 	Dispatcher uint64 `arg:"" help:"Id of the dispatcher."`
-	From       string `placeholder:"NODE" xor:"origin" help:"Refuse unless this node owns it. Default: whichever node does."`
-	FromAbsent bool   `xor:"origin" help:"Refuse unless it runs nowhere; then it acts as an add."`
-	To         string `required:"" placeholder:"NODE" help:"The destination."`
+	From       string `placeholder:"NODE" xor:"origin" help:"Reject unless this node owns the dispatcher. Default: any owner."`
+	FromAbsent bool   `xor:"origin" help:"Reject unless the dispatcher is absent; the move then acts as an add."`
+	To         string `required:"" placeholder:"NODE" help:"Destination node."`
 }
 
-// Run carries the command out.
+// Run submits a move operator.
 func (c *operatorMove) Run(x *call) error {
 	return c.admit(x, &weirv1.OperatorSpec{
 		Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: c.Dispatcher, From: c.From,
@@ -125,7 +125,7 @@ type operatorRemove struct {
 	Dispatcher uint64 `arg:"" help:"Id of the dispatcher."`
 }
 
-// Run carries the command out.
+// Run submits a remove operator.
 func (c *operatorRemove) Run(x *call) error {
 	return c.admit(x, &weirv1.OperatorSpec{Kind: weirv1.OperatorKind_OPERATOR_KIND_REMOVE, Dispatcher: c.Dispatcher})
 }
@@ -136,7 +136,7 @@ type operatorCancel struct {
 	Operator string `arg:"" help:"Id of the operator."`
 }
 
-// Run carries the command out.
+// Run cancels an operator.
 func (c *operatorCancel) Run(x *call) error {
 	id, err := token("operator", c.Operator)
 	if err != nil {
@@ -147,25 +147,25 @@ func (c *operatorCancel) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.CancelOperatorRequest{Header: header, OpId: id}
-	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 		h, err := p.Cancel(ctx, header, id)
 		if err != nil {
 			return err
 		}
-		return x.done(h, Done{Operator: show.Token(id)},
+		return x.printDone(h, Done{Operator: show.Token(id)},
 			"operator %s is cancelled; it ends when what may run has stopped: weir operator wait %s", show.Token(id), show.Token(id))
 	})
 }
 
 type operatorList struct {
-	Finished   bool   `help:"List operators that have ended and are still remembered, newest first."`
-	Changefeed string `placeholder:"NAME" help:"Only those of a changefeed."`
-	Dispatcher uint64 `placeholder:"ID" help:"Only those of a dispatcher."`
-	Node       string `placeholder:"NAME" help:"Only those from or to a node."`
-	Limit      int    `default:"100" help:"Show at most so many; 0 is no limit."`
+	Finished   bool   `help:"List recently finished operators, newest first."`
+	Changefeed string `placeholder:"NAME" help:"Filter by changefeed."`
+	Dispatcher uint64 `placeholder:"ID" help:"Filter by dispatcher."`
+	Node       string `placeholder:"NAME" help:"Filter by origin or destination node."`
+	Limit      int    `default:"100" help:"Maximum number of rows; 0 is unlimited."`
 }
 
-// Run carries the command out.
+// Run lists operators.
 func (c *operatorList) Run(x *call) error {
 	filters := &weirv1.ListOperatorsRequest{
 		State: weirv1.OperatorState_OPERATOR_STATE_RUNNING, Changefeed: c.Changefeed, Dispatcher: c.Dispatcher, Node: c.Node,
@@ -174,7 +174,7 @@ func (c *operatorList) Run(x *call) error {
 	if c.Finished {
 		filters.State, none = weirv1.OperatorState_OPERATOR_STATE_FINISHED, "no ended operators are remembered"
 	}
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		filters.Read = x.read()
 		all, more, err := collect(p.Operators(ctx, filters), c.Limit)
 		if err != nil {
@@ -195,7 +195,7 @@ func (c *operatorList) Run(x *call) error {
 	})
 }
 
-// stateOf says in a few words how an operator stands or ended.
+// stateOf summarizes an operator's state or result.
 func stateOf(o *show.Operator) string {
 	text := o.Result
 	if o.StuckAt != 0 && o.Ended == 0 {
@@ -221,13 +221,13 @@ type operatorGet struct {
 	Operator string `arg:"" help:"Id of the operator."`
 }
 
-// Run carries the command out.
+// Run shows one operator.
 func (c *operatorGet) Run(x *call) error {
 	id, err := token("operator", c.Operator)
 	if err != nil {
 		return err
 	}
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		o, err := p.Operator(ctx, id, x.read())
 		if err != nil {
 			return err
@@ -250,11 +250,11 @@ func (c *operatorGet) Run(x *call) error {
 			{"deadline", "log time " + show.Ago(int64(row.DeadlineMS))},
 			{"ended at", show.Entry(row.Ended)},
 		}
-		return x.facts(append(pairs, partsOf(&row)...))
+		return x.printFacts(append(pairs, partsOf(&row)...))
 	})
 }
 
-// partsOf lists what a split or a merge is made of.
+// partsOf lists the inputs and outputs of a split or merge.
 func partsOf(o *show.Operator) [][2]string {
 	var pairs [][2]string
 	for i, keys := range o.Spans {
@@ -287,7 +287,7 @@ type operatorWait struct {
 	For      time.Duration `default:"5m" help:"How long to wait."`
 }
 
-// Run carries the command out.
+// Run waits for an operator.
 func (c *operatorWait) Run(x *call) error {
 	id, err := token("operator", c.Operator)
 	if err != nil {
@@ -296,11 +296,11 @@ func (c *operatorWait) Run(x *call) error {
 	return waitFor(x, id, c.For)
 }
 
-// waitPoll is how long one question waits; after each the progress is looked at anew.
+// waitPoll bounds one long poll. Progress is printed between polls.
 const waitPoll = 2 * time.Second
 
-// waitFor waits until the operator has ended, and says on standard error how it goes whenever that changes. Servers that
-// come and go meanwhile do not end the wait.
+// waitFor waits for an operator to finish and prints progress on standard error. It keeps waiting while the cluster is
+// unavailable.
 func waitFor(x *call, id uint64, limit time.Duration) error {
 	p, err := x.connect()
 	if err != nil {
@@ -308,20 +308,20 @@ func waitFor(x *call, id uint64, limit time.Duration) error {
 	}
 	ctx, cancel := context.WithTimeout(x.Context, limit)
 	defer cancel()
-	said, last := "", show.Operator{ID: show.Token(id)}
+	printed, last := "", show.Operator{ID: show.Token(id)}
 	for ctx.Err() == nil {
 		o, err := waitOnce(ctx, p, id)
 		if o != nil {
 			last = show.OperatorRow(o)
 		}
 		if err == nil {
-			return x.ended(&last)
+			return x.printResult(&last)
 		}
-		switch e := explain(err); {
+		switch e := classify(err); {
 		case ctx.Err() != nil, e.Reason == client.ReasonStillRunning:
-			x.progress(&said, fmt.Sprintf("%s %s of dispatcher %d: %s", last.Kind, last.ID, last.Dispatcher, stateOf(&last)))
+			x.progress(&printed, fmt.Sprintf("%s %s of dispatcher %d: %s", last.Kind, last.ID, last.Dispatcher, stateOf(&last)))
 		case e.Class == plane.NotReached:
-			x.progress(&said, "the control plane cannot be asked right now: "+e.Error())
+			x.progress(&printed, "cluster unavailable: "+e.Error())
 		default:
 			return err
 		}
@@ -329,7 +329,7 @@ func waitFor(x *call, id uint64, limit time.Duration) error {
 	if x.Err() != nil {
 		return x.Err()
 	}
-	return notEnded(&last, limit)
+	return waitTimeoutError(&last, limit)
 }
 
 func waitOnce(ctx context.Context, p plane.Plane, id uint64) (*weirv1.Operator, error) {
@@ -338,29 +338,29 @@ func waitOnce(ctx context.Context, p plane.Plane, id uint64) (*weirv1.Operator, 
 	return p.WaitOperator(ctx, id)
 }
 
-func notEnded(o *show.Operator, limit time.Duration) error {
+func waitTimeoutError(o *show.Operator, limit time.Duration) error {
 	text := fmt.Sprintf("operator %s has not ended after %s", o.ID, limit)
 	if o.WaitsFor != "" {
 		text += ": it waits for " + o.WaitsFor
 	}
-	return failed("%s; wait longer with --for, or stop it with: weir operator cancel %s", text, o.ID)
+	return failed("%s; wait longer with --for, or cancel with: weir operator cancel %s", text, o.ID)
 }
 
-// progress says a line unless it was the last one said.
-func (x *call) progress(said *string, text string) {
-	if text != *said && !x.asJSON() {
+// progress prints text on standard error unless it repeats the previous line.
+func (x *call) progress(printed *string, text string) {
+	if text != *printed && !x.asJSON() {
 		x.note("%s", text)
 	}
-	*said = text
+	*printed = text
 }
 
-// ended prints the operator; one that did not do what it was for is a failure.
-func (x *call) ended(o *show.Operator) error {
+// printResult prints a finished operator. Any result but "done" is a failure.
+func (x *call) printResult(o *show.Operator) error {
 	var err error
 	if x.asJSON() {
 		err = x.json(o)
 	} else {
-		err = x.say("%s %s of dispatcher %d has ended: %s", o.Kind, o.ID, o.Dispatcher, stateOf(o))
+		err = x.printLine("%s %s of dispatcher %d has ended: %s", o.Kind, o.ID, o.Dispatcher, stateOf(o))
 	}
 	if err != nil || o.Result == "done" {
 		return err
@@ -371,6 +371,6 @@ func (x *call) ended(o *show.Operator) error {
 	}
 	return &plane.Error{
 		Class: plane.Failed, Reason: reason,
-		Text: fmt.Sprintf("operator %s did not do what it was for; see where dispatcher %d is with: weir dispatcher history %d", o.ID, o.Dispatcher, o.Dispatcher),
+		Text: fmt.Sprintf("operator %s did not succeed; check dispatcher %d with: weir dispatcher history %d", o.ID, o.Dispatcher, o.Dispatcher),
 	}
 }

@@ -15,15 +15,15 @@ import (
 type policyGroup struct {
 	Connection
 
-	Get policyGet `cmd:"" help:"Show the limits and deadlines that the whole cluster goes by."`
-	Set policySet `cmd:"" help:"Change some of them."`
+	Get policyGet `cmd:"" help:"Show cluster-wide limits and deadlines."`
+	Set policySet `cmd:"" help:"Change limits and deadlines."`
 }
 
 type policyGet struct{}
 
-// Run carries the command out.
+// Run shows the policy.
 func (c *policyGet) Run(x *call) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		policy, err := p.Policy(ctx, x.read())
 		if err != nil {
 			return err
@@ -51,11 +51,11 @@ func (x *call) policy(policy *weirv1.Policy) error {
 type policySet struct {
 	Mutation
 
-	Setting []string `arg:"" placeholder:"NAME=VALUE" help:"What to change, by the names that weir policy get shows. Times are in milliseconds of log time."`
+	Setting []string `arg:"" placeholder:"NAME=VALUE" help:"Settings, as named by weir policy get. Times are milliseconds of log time."`
 }
 
-// Run carries the command out. The request also carries the current values of the other limits, because a server that
-// predates update_fields replaces them all.
+// Run updates the policy. The request also carries the current values of the other limits, because a server that predates
+// update_fields replaces them all.
 func (c *policySet) Run(x *call) error {
 	var names []string
 	for _, setting := range c.Setting {
@@ -69,7 +69,7 @@ func (c *policySet) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		policy, err := p.Policy(ctx, x.read())
 		if err != nil {
 			return err
@@ -80,12 +80,12 @@ func (c *policySet) Run(x *call) error {
 			}
 		}
 		req := &weirv1.SetPolicyRequest{Header: header, Policy: policy, UpdateFields: names}
-		return x.changeWith(ctx, p, c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+		return x.mutateWith(ctx, p, c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 			h, err := p.SetPolicy(ctx, req)
 			if err != nil {
 				return err
 			}
-			return x.done(h, Done{}, "%s set: %s", count(len(c.Setting), "limit"), strings.Join(c.Setting, ", "))
+			return x.printDone(h, Done{}, "%s set: %s", count(len(c.Setting), "limit"), strings.Join(c.Setting, ", "))
 		})
 	})
 }
@@ -95,7 +95,7 @@ func setPolicy(policy *weirv1.Policy, setting string) error {
 	m := policy.ProtoReflect()
 	f := m.Descriptor().Fields().ByName(protoreflect.Name(name))
 	if !given || f == nil {
-		return usage("%q is no setting; want NAME=VALUE with a name that weir policy get shows", setting)
+		return usage("invalid setting %q; want NAME=VALUE with a name that weir policy get shows", setting)
 	}
 	if f.Kind() == protoreflect.BoolKind {
 		v, err := strconv.ParseBool(text)

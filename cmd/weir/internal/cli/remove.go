@@ -21,19 +21,19 @@ type changefeedRemove struct {
 	KeepSlot bool   `help:"Do not drop the replication slot, for a source that is gone for good. Also completes a removal that is stuck."`
 }
 
-// Run carries the command out.
+// Run removes a changefeed.
 func (c *changefeedRemove) Run(x *call) error {
 	header, err := x.header(c.Mutation)
 	if err != nil {
 		return err
 	}
 	req := &weirv1.RemoveChangefeedRequest{Header: header, Name: c.Name, KeepSlot: c.KeepSlot}
-	return x.change(c.Mutation, req, func(ctx context.Context, _ plane.Plane) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, _ plane.Plane) error {
 		h, err := c.remove(ctx, x, header)
 		if err != nil {
 			return err
 		}
-		return x.done(h, Done{Changefeed: c.Name},
+		return x.printDone(h, Done{Changefeed: c.Name},
 			"changefeed %s is being removed; its name is free when these operators have ended: weir operator list --changefeed %s", c.Name, c.Name)
 	})
 }

@@ -47,8 +47,8 @@ func (r *request) decided() bool { return r.first != nil }
 // repeated reports whether the id has a verdict for this very command line.
 func (r *request) repeated() bool { return r.decided() && r.bound }
 
-// again is what --request-id takes to repeat the request; empty if the command has no id.
-func (r *request) again(e *plane.Error) string {
+// retryID returns the --request-id value that repeats the request, or "" if the command has no id.
+func (r *request) retryID(e *plane.Error) string {
 	if r.id == "" {
 		return ""
 	}
@@ -68,7 +68,7 @@ func withoutTime(request string) string {
 // arguments.
 func (x *call) header(m Mutation, input ...any) (*weirv1.RequestHeader, error) {
 	if m.At != 0 && !m.DryRun {
-		return nil, usage("--at %d: the past cannot be changed; want --dry-run too", m.At)
+		return nil, usage("--at %d: want --dry-run too", m.At)
 	}
 	if m.DryRun && m.RequestID == "" {
 		return &weirv1.RequestHeader{By: x.env.User}, nil
@@ -92,7 +92,7 @@ func (x *call) header(m Mutation, input ...any) (*weirv1.RequestHeader, error) {
 	}
 	x.sent = request{id: id, time: ms, fingerprint: fingerprint, bound: m.RequestID == ""}
 	if m.RequestID != "" && m.At == 0 {
-		if err := x.ask(x.sent.lookUp); err != nil {
+		if err := x.withClient(x.sent.lookUp); err != nil {
 			return nil, err
 		}
 	}
@@ -200,7 +200,7 @@ func (r *request) buildFailed(ctx context.Context, p plane.Plane, err error) err
 	if err == nil || r.header == nil || r.built {
 		return err
 	}
-	switch e := explain(err); {
+	switch e := classify(err); {
 	case e.Class == plane.NotReached || r.repeated():
 	case r.decided():
 		return r.reused()

@@ -47,7 +47,7 @@ func (c *serverRestore) restore(x *call, id, dir string) (err error) {
 	if err := x.printBackup(c.File+c.From, cfg.State); err != nil || c.DryRun || x.asJSON() {
 		return err
 	}
-	return x.say("\nRestored into %s. Stop every old server. Start this one with only itself in --peer,\n"+
+	return x.printLine("\nRestored into %s. Stop every old server. Start this one with only itself in --peer,\n"+
 		"then start two more with --join and empty data directories. Do not restore on those.", dir)
 }
 

@@ -14,14 +14,14 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// TestRunbook: whatever code a user may meet, the runbook says what to do about it.
+// The runbook must cover every reason code that a user can see.
 func TestRunbook(t *testing.T) {
 	root := filepath.Join("..", "..", "..", "..")
 	raw, err := os.ReadFile(filepath.Join(root, "docs", "runbook.md"))
 	require.NoError(t, err)
 	codes := map[string]string{}
 	for _, r := range fsm.Reasons() {
-		if r != fsm.Accepted && r != fsm.ReportCounted && r != fsm.ReportInert { // these are no refusals
+		if r != fsm.Accepted && r != fsm.ReportCounted && r != fsm.ReportInert { // these are not rejections
 			codes[r.String()] = "fsm"
 		}
 	}

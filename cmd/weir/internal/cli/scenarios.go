@@ -12,7 +12,7 @@ import (
 )
 
 type scenarioGroup struct {
-	Run scenarioRun `cmd:"" help:"Carry out scripts against the state machine alone: no server is asked."`
+	Run scenarioRun `cmd:"" help:"Run scripts against a local state machine, without a cluster."`
 }
 
 type scenarioRun struct {
@@ -20,14 +20,14 @@ type scenarioRun struct {
 	Quiet bool     `short:"q" help:"Print differences only."`
 }
 
-// Run carries the command out: every script is run, and the first thing that went wrong decides the exit code.
+// Run runs every script. The first error determines the exit code.
 func (c *scenarioRun) Run(x *call) error {
-	var wrong []string
+	var mismatched []string
 	var first error
 	for _, name := range c.Files {
 		result, err := c.one(x, name)
 		if !c.Quiet && result.Script != "" {
-			if err := x.say("%s", terminal.Lines(strings.TrimRight(result.Script, "\n"))); err != nil {
+			if err := x.printLine("%s", terminal.Lines(strings.TrimRight(result.Script, "\n"))); err != nil {
 				return err
 			}
 		}
@@ -40,14 +40,14 @@ func (c *scenarioRun) Run(x *call) error {
 		case err != nil:
 			x.note("weir: %v", err)
 		case len(result.Mismatches) > 0:
-			wrong = append(wrong, fmt.Sprintf("%s: %s", name, count(len(result.Mismatches), "block")))
+			mismatched = append(mismatched, fmt.Sprintf("%s: %s", name, count(len(result.Mismatches), "block")))
 		}
 	}
 	if first != nil {
 		return first
 	}
-	if len(wrong) > 0 {
-		return &plane.Error{Class: plane.Failed, Reason: "SCENARIO_DIFFERS", Text: "the output is not the expected one: " + strings.Join(wrong, ", ")}
+	if len(mismatched) > 0 {
+		return &plane.Error{Class: plane.Failed, Reason: "SCENARIO_DIFFERS", Text: "unexpected output: " + strings.Join(mismatched, ", ")}
 	}
 	return nil
 }
@@ -62,7 +62,7 @@ func (c *scenarioRun) one(x *call, name string) (scenario.Result, error) {
 		if err != nil {
 			return scenario.Result{}, usage("script %s cannot be read: %v", name, err)
 		}
-		defer func() { _ = f.Close() }() // it was only read
+		defer func() { _ = f.Close() }() // read-only
 		in = f
 	}
 	result, err := scenario.Run(in, name, scenario.Options{})

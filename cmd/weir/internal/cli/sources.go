@@ -16,8 +16,8 @@ import (
 type sourceGroup struct {
 	Connection
 
-	Install sourceInstall `cmd:"" help:"Install the event trigger by which a PostgreSQL server tells its schema changes."`
-	Slots   sourceSlots   `cmd:"" help:"List the replication slots that Weir keeps at a PostgreSQL server, or remove those that nobody needs."`
+	Install sourceInstall `cmd:"" help:"Install the event trigger that captures PostgreSQL schema changes."`
+	Slots   sourceSlots   `cmd:"" help:"List or drop Weir's replication slots on a PostgreSQL server."`
 }
 
 type sourceInstall struct {
@@ -25,16 +25,16 @@ type sourceInstall struct {
 	Print  bool   `help:"Print the script instead, for psql."`
 }
 
-// Run carries the command out.
+// Run installs or prints the event trigger.
 func (c *sourceInstall) Run(x *call) error {
 	if c.Print {
 		_, err := fmt.Fprintln(x.env.Stdout, postgres.InstallScript())
 		return err
 	}
 	if c.Source == "" {
-		return usage("want the database, or --print")
+		return usage("want a database URI or --print")
 	}
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		if err := x.administer(ctx, p, c.Source, func(sources weirv1.SourcesClient) error {
 			_, err := sources.InstallEventTrigger(ctx, &weirv1.InstallEventTriggerRequest{Source: c.Source})
 			return err
@@ -44,35 +44,35 @@ func (c *sourceInstall) Run(x *call) error {
 		}); err != nil {
 			return err
 		}
-		return x.say("the event trigger is installed")
+		return x.printLine("the event trigger is installed")
 	})
 }
 
 type sourceSlots struct {
 	Source string   `arg:"" placeholder:"postgres://USER@HOST:PORT/DATABASE" help:"The database."`
-	Drop   []string `placeholder:"NAME" help:"Remove a slot, whoever needs it. May be repeated."`
-	Leaked bool     `help:"Remove the slots of this cluster that belong to no changefeed."`
+	Drop   []string `placeholder:"NAME" help:"Drop this slot even if a changefeed needs it; repeatable."`
+	Leaked bool     `help:"Drop this cluster's slots that belong to no changefeed."`
 }
 
 // SlotRow is a replication slot as it is printed.
 type SlotRow struct {
 	Name string `json:"name"`
-	// Changefeed is the one of this cluster that it belongs to, empty if there is none.
+	// Changefeed is the slot's owner in this cluster, if any.
 	Changefeed string `json:"changefeed,omitempty"`
-	// State says what it is for: anchor, reading, leaked, or other-cluster.
+	// State is anchor, reading, leaked or other-cluster.
 	State string `json:"state"`
-	// Position is how far the log has been let go of, RetainedBytes how much of it the server keeps for the slot.
+	// Position is the slot's confirmed position, and RetainedBytes the size of the WAL that it retains.
 	Position      string `json:"position"`
 	RetainedBytes int64  `json:"retained_bytes"`
-	// Log is the server's word on whether it still has that.
+	// Log is PostgreSQL's wal_status.
 	Log string `json:"log"`
 }
 
 const slotLeaked = "leaked"
 
-// Run carries the command out.
+// Run drops the selected slots and lists the rest.
 func (c *sourceSlots) Run(x *call) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		if err := c.drop(ctx, x, p); err != nil {
 			return err
 		}
@@ -91,7 +91,7 @@ func (c *sourceSlots) Run(x *call) error {
 	})
 }
 
-// drop removes the slots that are named, and those that have leaked.
+// drop drops the slots that --drop and --leaked select.
 func (c *sourceSlots) drop(ctx context.Context, x *call, p plane.Plane) error {
 	names := c.Drop
 	if c.Leaked {

@@ -7,18 +7,18 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// noNode stands in lists for no node.
+// noNode is the placeholder for an unspecified node in a list.
 const noNode = "-"
 
 type operatorSplit struct {
 	admission
 
 	Dispatcher uint64   `arg:"" help:"Id of a running dispatcher."`
-	Key        []string `required:"" sep:"none" placeholder:"KEY" help:"A key between two of the new spans: text as in --table NAME,at=KEY, or x:HEX for key bytes. Repeat it, in order."`
-	To         []string `placeholder:"NODE,..." help:"Where the new dispatchers go, in key order; - leaves one to the scheduler. Default: all are left to it."`
+	Key        []string `required:"" sep:"none" placeholder:"KEY" help:"Split key, as in --table NAME,at=KEY, or x:HEX for raw bytes. Repeat in ascending order."`
+	To         []string `placeholder:"NODE,..." help:"Nodes for the new dispatchers, in key order; - (the default) lets the scheduler choose."`
 }
 
-// Run carries the command out.
+// Run submits a split operator.
 func (c *operatorSplit) Run(x *call) error {
 	if len(c.To) > 0 && len(c.To) != len(c.Key)+1 {
 		return usage("--to names %s for %d spans; name one for each, or none", count(len(c.To), "node"), len(c.Key)+1)
@@ -50,10 +50,10 @@ func targets(names []string) []string {
 	return out
 }
 
-// hexKey begins a key that is given as bytes.
+// hexKey is the prefix of a key given as raw bytes.
 const hexKey = "x:"
 
-// rawKeys reads keys that are given as bytes; typed says that others need the types of the table's key columns.
+// rawKeys decodes hexadecimal keys. typed reports that the keys are text, whose encoding needs the key column types.
 func rawKeys(texts []string) (keys [][]byte, typed bool, err error) {
 	for _, text := range texts {
 		digits, raw := strings.CutPrefix(text, hexKey)
@@ -76,10 +76,10 @@ func rawKeys(texts []string) (keys [][]byte, typed bool, err error) {
 type operatorMerge struct {
 	admission
 
-	Dispatcher []uint64 `arg:"" help:"Ids of two or more neighbours in one table."`
+	Dispatcher []uint64 `arg:"" help:"Ids of two or more adjacent dispatchers of one table."`
 }
 
-// Run carries the command out.
+// Run submits a merge operator.
 func (c *operatorMerge) Run(x *call) error {
 	if len(c.Dispatcher) < 2 {
 		return usage("a merge of %s: want two or more", count(len(c.Dispatcher), "dispatcher"))

@@ -15,7 +15,7 @@ type tableGroup struct {
 	Connection
 
 	Add  tableAdd  `cmd:"" help:"Add tables to a changefeed."`
-	Drop tableDrop `cmd:"" help:"Take tables out of a changefeed. Their rows at the sink stay; what changes until they are added again is not caught up with."`
+	Drop tableDrop `cmd:"" help:"Stop replicating tables. Their rows stay at the sink; changes made before they are added again are skipped."`
 	List tableList `cmd:"" help:"List the tables of a changefeed."`
 }
 
@@ -23,12 +23,12 @@ type tableAdd struct {
 	Mutation
 
 	Changefeed string   `arg:"" help:"Name of the changefeed."`
-	Table      []string `required:"" sep:"none" placeholder:"NAME[,split=K][,at=KEY:KEY...]" help:"A table, as for changefeed create. May be repeated."`
-	Start      string   `default:"0" placeholder:"POSITION" help:"Where to begin: TS or TS/STAGE; 0 is as early as the changefeed allows, at a server with the rows that the tables have."`
-	Unseen     bool     `help:"Accept tables that the log does not hold yet."`
+	Table      []string `required:"" sep:"none" placeholder:"NAME[,split=K][,at=KEY:KEY...]" help:"Table to add, as in changefeed create; repeatable."`
+	Start      string   `default:"0" placeholder:"POSITION" help:"Start position: TS or TS/STAGE. 0 is the earliest allowed and copies a database's existing rows."`
+	Unseen     bool     `help:"Accept tables that are not in the source yet."`
 }
 
-// Run carries the command out.
+// Run adds tables to a changefeed.
 func (c *tableAdd) Run(x *call) error {
 	req, err := parseTables(c.Table, c.Start, c.Unseen)
 	if err != nil {
@@ -38,13 +38,13 @@ func (c *tableAdd) Run(x *call) error {
 	if req.Header, err = x.header(c.Mutation); err != nil {
 		return err
 	}
-	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 		r, err := p.AddTables(ctx, req)
 		if err != nil {
 			return err
 		}
 		at := show.Position(r.GetStart())
-		return x.done(r.GetHeader(), Done{Changefeed: c.Changefeed, At: at},
+		return x.printDone(r.GetHeader(), Done{Changefeed: c.Changefeed, At: at},
 			"%s added to changefeed %s, from %s on", count(len(c.Table), "table"), c.Changefeed, at)
 	})
 }
@@ -53,10 +53,10 @@ type tableDrop struct {
 	Mutation
 
 	Changefeed string   `arg:"" help:"Name of the changefeed."`
-	Table      []string `required:"" sep:"none" placeholder:"NAME" help:"A table, with schema or in schema public. May be repeated."`
+	Table      []string `required:"" sep:"none" placeholder:"NAME" help:"Table to drop (default schema: public); repeatable."`
 }
 
-// Run carries the command out.
+// Run drops tables from a changefeed.
 func (c *tableDrop) Run(x *call) error {
 	refs := make([]*weirv1.TableRef, 0, len(c.Table))
 	for _, t := range c.Table {
@@ -67,13 +67,13 @@ func (c *tableDrop) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.DropTablesRequest{Header: header, Changefeed: c.Changefeed, Tables: refs}
-	return x.change(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
+	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
 		r, err := p.DropTables(ctx, req)
 		if err != nil {
 			return err
 		}
 		at := show.Position(r.GetWatermark())
-		return x.done(r.GetHeader(), Done{Changefeed: c.Changefeed, At: at},
+		return x.printDone(r.GetHeader(), Done{Changefeed: c.Changefeed, At: at},
 			"%s dropped from changefeed %s, complete at the sink up to %s; their ranges are held until these operators have ended: weir operator list --changefeed %s",
 			strings.Join(c.Table, ", "), c.Changefeed, at, c.Changefeed)
 	})
@@ -83,9 +83,9 @@ type tableList struct {
 	Changefeed string `arg:"" help:"Name of the changefeed."`
 }
 
-// Run carries the command out.
+// Run lists a changefeed's tables.
 func (c *tableList) Run(x *call) error {
-	return x.ask(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, p plane.Plane) error {
 		all, err := p.Tables(ctx, c.Changefeed, x.read())
 		if err != nil {
 			return err

@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/internal/position"
 )
 
-// startNow, as a start, leaves out the rows that a table has.
+// startNow is the --start value that skips the initial copy.
 const startNow = "now"
 
 // parseTables reads the flags that changefeed create and table add share.
@@ -58,7 +58,7 @@ func parseTable(text string) (*weirv1.TableSpec, error) {
 		case ok && name == "at":
 			table.SplitAt = textKeys(splitOutside(value, ':'))
 		default:
-			return nil, usage("--table %q: %q is no option; want split=K or at=KEY:KEY... (a key of several columns in brackets)", text, option)
+			return nil, usage("--table %q: unknown option %q; want split=K or at=KEY:KEY... (composite keys in parentheses)", text, option)
 		}
 	}
 	if table.GetSplitCount() > 0 && len(table.GetSplitAt()) > 0 {
@@ -75,7 +75,7 @@ func textKeys(texts []string) []*weirv1.Key {
 	return keys
 }
 
-// splitOutside splits at a separator that is neither in round brackets nor in double quotes.
+// splitOutside splits text at separators outside parentheses and double quotes.
 func splitOutside(text string, separator byte) []string {
 	var parts []string
 	depth, quoted, from := 0, false, 0

@@ -60,7 +60,7 @@ func (c *tlsCACmd) Run(x *call) error {
 	if _, err := identity.CreateAuthority(expandHome(c.Out), time.Now()); err != nil {
 		return err
 	}
-	return x.say("wrote %s and %s; keep the key private, only weir tls issue needs it",
+	return x.printLine("wrote %s and %s; keep the key private, only weir tls issue needs it",
 		filepath.Join(c.Out, identity.CACert), filepath.Join(c.Out, identity.CAKey))
 }
 
@@ -103,7 +103,7 @@ func (c *tlsIssueCmd) Run(x *call) error {
 	}
 	for _, id := range ids {
 		files := id.FilesIn(out)
-		if err := x.say("wrote %s and %s for %s, valid until %s", files.Cert, files.Key, id.String(), expiry.UTC().Format(time.RFC3339)); err != nil {
+		if err := x.printLine("wrote %s and %s for %s, valid until %s", files.Cert, files.Key, id.String(), expiry.UTC().Format(time.RFC3339)); err != nil {
 			return err
 		}
 	}
@@ -130,5 +130,5 @@ func (c *tlsBundleCmd) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	return x.say("wrote %s; trusted CAs: %d", c.Out, n)
+	return x.printLine("wrote %s; trusted CAs: %d", c.Out, n)
 }

@@ -25,7 +25,7 @@ func (c *clusterUpgrade) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.UpgradeClusterRequest{Header: header}
-	return x.change(m, req, func(ctx context.Context, p plane.Plane) error {
+	return x.mutate(m, req, func(ctx context.Context, p plane.Plane) error {
 		r, err := p.UpgradeCluster(ctx, req)
 		if status.Code(err) == codes.Unimplemented {
 			return outdatedServer(ctx, p, err)
@@ -33,7 +33,7 @@ func (c *clusterUpgrade) Run(x *call) error {
 		if err != nil {
 			return err
 		}
-		return x.done(r.GetHeader(), Done{}, "the cluster is at feature level %d", r.GetLevel())
+		return x.printDone(r.GetHeader(), Done{}, "the cluster is at feature level %d", r.GetLevel())
 	})
 }
 

@@ -21,7 +21,7 @@ import (
 // key is the key bytes of an integer below 256.
 func key(n byte) []byte { return []byte{0x20, 0x80, 0, 0, 0, 0, 0, 0, n} }
 
-// shop is a cluster in the middle of its work.
+// shop returns a fake cluster with work in progress.
 func shop() *fakePlane {
 	rowsAt := func(ts uint64) *weirv1.Position { return &weirv1.Position{Ts: ts, Stage: weirv1.Stage_STAGE_ROWS} }
 	moving := &weirv1.Operator{
@@ -171,7 +171,7 @@ func shop() *fakePlane {
 	}
 }
 
-// result is what a run of the program left.
+// result is the outcome of one invocation.
 type result struct {
 	code           int
 	stdout, stderr string
@@ -186,7 +186,7 @@ func run(t *testing.T, f *fakePlane, args ...string) result {
 	return runIn(t.Context(), f, args...)
 }
 
-// manyLines is what commands find on standard input.
+// manyLines is the commands' standard input.
 const manyLines = "# two moves\nop dispatcher from to epoch\nmove 1 n1 n2 29.2\n{\"op\":\"move\",\"dispatcher\":2,\"to\":\"n1\"}\n"
 
 func runIn(ctx context.Context, f *fakePlane, args ...string) result {

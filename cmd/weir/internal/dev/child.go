@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/spawn"
 )
 
-// role says what a child is.
+// role distinguishes servers from agents.
 type role uint8
 
 const (
@@ -20,7 +20,7 @@ const (
 	roleAgent
 )
 
-// String is the command that runs the role.
+// String returns the role's subcommand.
 func (r role) String() string {
 	switch r {
 	case roleServer:
@@ -32,25 +32,25 @@ func (r role) String() string {
 	}
 }
 
-// child is a process that can be started again under the same name.
+// child is a named, restartable process.
 type child struct {
 	role      role
 	name      string
 	args      []string
 	log       string
-	addresses string // what it binds, for display
+	addresses string // listen addresses, for display
 
-	mu sync.Mutex // guards what follows
-	// cmd is the newest process; done is closed when it has been waited for.
+	mu sync.Mutex // guards the fields below
+	// cmd is the latest process. done is closed once it has been reaped.
 	cmd  *exec.Cmd
 	done chan struct{}
-	// pipe is the end of its standard input that this process holds; the child stops when it closes.
+	// pipe is the write end of the child's standard input. Closing it stops the child.
 	pipe *os.File
-	// expected: it is being ended by this process, so its end is no news.
+	// expected is set when this process stops or kills the child.
 	expected bool
 }
 
-// start starts a process for the child; the one before must have ended.
+// start starts a new process. The previous one must have exited.
 func (c *child) start(s *spawn.Thread, program string) error {
 	log, err := os.OpenFile(c.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -62,11 +62,11 @@ func (c *child) start(s *spawn.Thread, program string) error {
 		return fmt.Errorf("start %s %s: %w", c.role, c.name, err)
 	}
 	defer func() { _ = read.Close() }()                                  // the child has its own descriptor
-	cmd := exec.CommandContext(context.Background(), program, c.args...) // children are ended in order, never by a context
+	cmd := exec.CommandContext(context.Background(), program, c.args...) // fleet.stop stops children in order
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = read, log, log
 	cmd.SysProcAttr = spawn.WithParent()
 	if err := s.Start(cmd); err != nil {
-		_ = write.Close() // nobody reads it
+		_ = write.Close()
 		return fmt.Errorf("start %s %s: %w", c.role, c.name, err)
 	}
 	done := make(chan struct{})
@@ -74,14 +74,14 @@ func (c *child) start(s *spawn.Thread, program string) error {
 	c.cmd, c.done, c.pipe, c.expected = cmd, done, write, false
 	c.mu.Unlock()
 	go func() {
-		_ = cmd.Wait() // the state tells
+		_ = cmd.Wait() // the result is in ProcessState
 		_ = write.Close()
 		close(done)
 	}()
 	return nil
 }
 
-// pid is the newest process's.
+// pid returns the latest process's id, or 0 if none was started.
 func (c *child) pid() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -91,14 +91,13 @@ func (c *child) pid() int {
 	return c.cmd.Process.Pid
 }
 
-// ended is closed when the newest process has ended.
+// ended returns a channel that is closed when the latest process exits.
 func (c *child) ended() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.done
 }
 
-// running says whether the newest process has not ended.
 func (c *child) running() bool {
 	done := c.ended()
 	if done == nil {
@@ -112,15 +111,15 @@ func (c *child) running() bool {
 	}
 }
 
-// how says how the newest process ended.
-func (c *child) how() string {
+// exitStatus describes how the latest process exited.
+func (c *child) exitStatus() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.cmd.ProcessState.String()
 }
 
-// wanted says whether this process brought the end about.
-func (c *child) wanted() bool {
+// exitExpected reports whether this process stopped or killed the child.
+func (c *child) exitExpected() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.expected
@@ -138,7 +137,7 @@ func (c *child) unexpectedExit() (code int, ok bool) {
 	}
 }
 
-// kill ends the process at once, like kill -9, and says whether it was running and that is what ended it.
+// kill sends SIGKILL and reports whether the process died of it.
 func (c *child) kill() bool {
 	if !c.running() {
 		return false
@@ -147,12 +146,12 @@ func (c *child) kill() bool {
 	c.expected = true
 	cmd, done := c.cmd, c.done
 	c.mu.Unlock()
-	_ = cmd.Process.Kill() // it fails only if the process has ended
+	_ = cmd.Process.Kill() // fails only if the process has exited
 	<-done
 	return spawn.Killed(cmd.ProcessState)
 }
 
-// stop asks the process to stop and kills it when the time is over; it says whether it stopped by itself.
+// stop requests a graceful shutdown and kills the process after limit. It reports whether the process exited in time.
 func (c *child) stop(limit time.Duration) bool {
 	if !c.running() {
 		return true
@@ -162,7 +161,7 @@ func (c *child) stop(limit time.Duration) bool {
 	cmd, done := c.cmd, c.done
 	c.mu.Unlock()
 	if cmd.Process.Signal(syscall.SIGTERM) != nil {
-		_ = c.pipe.Close() // a system without signals: the end of the pipe says the same
+		_ = c.pipe.Close() // without signals, EOF requests the shutdown
 	}
 	late := time.NewTimer(limit)
 	defer late.Stop()

@@ -11,25 +11,24 @@ import (
 	"strings"
 )
 
-// Comparison says how a replica differs from the upstream's table.
+// Comparison describes how a replica table differs from the source table.
 type Comparison struct {
 	Table string
-	// Rows counts those of the upstream's table.
+	// Rows is the source table's row count.
 	Rows int
-	// Missing rows are not in the replica, Extra ones only there, Different ones have another value in some column.
+	// Missing rows exist only in the source, Extra rows only in the replica. Different rows differ in some column.
 	Missing, Extra, Different int
-	// Examples are the first few of them, as sentences.
+	// Examples describes the first few differences.
 	Examples []string
 }
 
-// Equal says whether nothing differs.
+// Equal reports whether the tables match.
 func (c *Comparison) Equal() bool { return c.Missing+c.Extra+c.Different == 0 }
 
-// maxExamples bounds what is shown of a difference.
 const maxExamples = 5
 
-// compare compares exactly the columns of a CSV with header, value by value as text. An empty field of the CSV is an
-// empty text or NULL: the format cannot tell.
+// compare compares a table, as text, with a CSV file, using the columns in its header. An empty field matches both "" and
+// NULL, which CSV cannot distinguish.
 func compare(ctx context.Context, db *sql.DB, table string, want []byte) (Comparison, error) {
 	c := Comparison{Table: table}
 	records, err := csv.NewReader(bytes.NewReader(want)).ReadAll()
@@ -82,7 +81,7 @@ func (c *Comparison) example(format string, args ...any) {
 	}
 }
 
-// keyOf is the text of the key columns.
+// keyOf joins a row's key columns.
 func keyOf(row []string, key []int) string {
 	parts := make([]string, len(key))
 	for i, at := range key {
@@ -95,13 +94,13 @@ func keyOf(row []string, key []int) string {
 func keyColumns(ctx context.Context, db *sql.DB, table string, head []string) (key []int, err error) {
 	rows, err := db.QueryContext(ctx, "SELECT name FROM pragma_table_info(?) WHERE pk > 0 ORDER BY pk", table)
 	if err != nil {
-		return nil, fmt.Errorf("look at replica of %s: %w", table, err)
+		return nil, fmt.Errorf("inspect replica of %s: %w", table, err)
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
 	for rows.Next() {
 		var name string
 		if err := rows.Scan(&name); err != nil {
-			return nil, fmt.Errorf("look at replica of %s: %w", table, err)
+			return nil, fmt.Errorf("inspect replica of %s: %w", table, err)
 		}
 		at := slices.Index(head, name)
 		if at < 0 {
@@ -116,7 +115,7 @@ func keyColumns(ctx context.Context, db *sql.DB, table string, head []string) (k
 func eachRow(ctx context.Context, db *sql.DB, table string, columns []string, visit func(row []string)) (err error) {
 	parts := make([]string, len(columns))
 	for i, c := range columns {
-		// With its table: SQLite takes a quoted name alone, of a column that is not there, for a text.
+		// Qualify the column: SQLite treats an unknown unqualified name in quotes as a string literal.
 		parts[i] = "CAST(" + quote(table) + "." + quote(c) + " AS TEXT)"
 	}
 	rows, err := db.QueryContext(ctx, "SELECT "+strings.Join(parts, ", ")+" FROM "+quote(table)) //nolint:gosec // quoted names

@@ -92,8 +92,7 @@ func entry(epoch uint64, session string, boot int64) write {
 	return write{table: "t", start: "a", epoch: epoch, session: session, boot: boot, rows: 2}
 }
 
-// TestEvidence: the gap is from the last write of the old epoch to the first of the next, whatever stands between them,
-// and an old owner that writes late shows as a gap that is not above zero.
+// The gap runs from the old epoch's last write to the new epoch's first. It is not positive if the old owner writes late.
 func TestEvidence(t *testing.T) {
 	other := write{table: "t", end: "a", epoch: 9, session: "n9/1", boot: 5, rows: 1}
 	for _, c := range []struct {
@@ -110,7 +109,7 @@ func TestEvidence(t *testing.T) {
 		{"the old owner writes late", []write{entry(1, "n1/1", 10), entry(3, "n2/2", 50), entry(1, "n1/1", 55), entry(3, "n2/2", 60)}, 1, -5, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			e := weigh(c.writes)
+			e := findHandovers(c.writes)
 			require.Equal(t, len(c.writes), e.Batches)
 			require.Len(t, e.Handovers, c.handovers)
 			require.Equal(t, c.backwards, e.Backwards)
@@ -123,7 +122,7 @@ func TestEvidence(t *testing.T) {
 
 // TestHandoversAcrossSplitsAndMerges: keys are compared one by one, whatever range a write was for.
 func TestHandoversAcrossSplitsAndMerges(t *testing.T) {
-	e := weigh([]write{
+	e := findHandovers([]write{
 		{op: "write", table: "t", epoch: 1, session: "n1/1", boot: 10},
 		{op: "write", table: "t", end: "m", epoch: 2, session: "n2/2", boot: 30},
 		{op: "write", table: "t", start: "m", epoch: 3, session: "n3/3", boot: 15},
@@ -144,7 +143,7 @@ func TestReadEvidence(t *testing.T) {
 	ledger, err := readLedger(t.Context(), db)
 	require.NoError(t, err)
 	require.Equal(t, fsm.Position{TS: 2, Stage: fsm.StageRows}, ledger[1].resume)
-	e := weigh(ledger)
+	e := findHandovers(ledger)
 	require.Equal(t, 7, e.Rows)
 	require.Len(t, e.Handovers, 1)
 	require.EqualValues(t, 40, e.Handovers[0].Gap)

@@ -6,22 +6,22 @@ import (
 	"time"
 )
 
-// Config says what to run.
+// Config configures Run.
 type Config struct {
-	// Dir holds all files; empty: a new temporary folder, removed at the end unless Keep.
+	// Dir holds all files. If empty, a temporary directory is used and removed on exit unless Keep is set.
 	Dir  string
 	Keep bool
 	// Servers and Agents are how many to start.
 	Servers, Agents int
-	// FirstPort is the first of the servers' ports; 0, or a port of the block being taken: any free ones.
+	// FirstPort is the first of the servers' ports. Random free ports are used if it is 0 or any port is taken.
 	FirstPort int
 	// Demo names a demo: "shop", or empty.
 	Demo string
 	// Exit ends the run after the demo.
 	Exit bool
-	// Pace is how long the demo stretches its change log.
+	// Pace is the time over which the demo replays its change log.
 	Pace time.Duration
-	// Seed chooses what is moved and when is killed.
+	// Seed selects the targets and timing of faults.
 	Seed int64
 	// Profile is the timing of servers and agents.
 	Profile string
@@ -29,17 +29,17 @@ type Config struct {
 	Program string
 
 	Stdout io.Writer
-	// Terminal: Stdout is one, so that the view may be redrawn.
+	// Terminal is true if Stdout is a terminal, which allows redrawing.
 	Terminal bool
 }
 
 // DefaultPort is the first port of the servers' API if the whole block of ports is free.
 const DefaultPort = 7401
 
-// raftOffset is how far the ports of Raft are above those of the API.
+// raftOffset is the distance from a server's API port to its Raft port.
 const raftOffset = 20
 
-// DefaultAddresses are where a weir dev with three servers serves if its ports were free.
+// DefaultAddresses returns the API addresses of a three-server weir dev on the default ports.
 func DefaultAddresses() []string {
 	addresses := make([]string, 3)
 	for i := range addresses {

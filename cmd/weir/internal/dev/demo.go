@@ -25,18 +25,18 @@ const (
 	feedSchema = "public"
 	splitTable = "pgbench_accounts"
 	splitInto  = 4
-	// fineCuts is into how many parts the keys are cut where a split may cut.
-	fineCuts = 10 * splitInto
+	// splitCandidates is the number of key quantiles from which the split step picks its key.
+	splitCandidates = 10 * splitInto
 	// syncEvery puts five sync points into the log.
 	syncEvery = 1 << 20
 )
 
-// feedTables are there when the log begins; orders and order_items come with it.
+// feedTables lists the tables that exist at the start of the log. The log creates orders and order_items.
 func feedTables() []string {
 	return []string{splitTable, "pgbench_tellers", "pgbench_branches", "pgbench_history"}
 }
 
-// finalTables are there when it ends. order_items was renamed to lines, and lines was dropped.
+// finalTables lists the tables that exist at the end. order_items is renamed to lines and then dropped.
 func finalTables() []string { return append(feedTables(), "orders") }
 
 func goneTables() []string { return []string{"order_items", "lines"} }
@@ -44,7 +44,7 @@ func goneTables() []string { return []string{"order_items", "lines"} }
 // settleLimit bounds the wait for the dispatchers to run at the beginning and to catch up at the end.
 const settleLimit = 120 * time.Second
 
-// demo replicates a real change log through a move and two kills, and checks the result.
+// demo replicates a recorded change log while injecting faults, and checks the result.
 type demo struct {
 	cfg   *Config
 	fleet *fleet
@@ -52,10 +52,10 @@ type demo struct {
 	out   *screen
 	plan  plan
 	feed  *feeder
-	// dir holds the demo's files; log is the complete log, growing what is fed, replica the sink.
+	// dir holds the demo's files: the complete log, the growing copy that agents read, and the sink database.
 	dir, log, growing, replica string
 	final                      map[string][]byte
-	cuts                       []string // keys that cut the split table finely
+	splitKeys                  []string // candidate split keys of splitTable
 	began                      time.Time
 }
 
@@ -68,9 +68,9 @@ func newDemo(ctx context.Context, cfg *Config, f *fleet, p workPlane, out *scree
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		if errors.Is(err, os.ErrExist) {
-			return nil, fmt.Errorf("folder %s holds an earlier demo; name another folder, or leave --demo away to go on with that one", f.dir)
+			return nil, fmt.Errorf("directory %s holds an earlier demo; use another, or omit --demo to restart its cluster", f.dir)
 		}
-		return nil, fmt.Errorf("make folder: %w", err)
+		return nil, fmt.Errorf("create directory: %w", err)
 	}
 	raw, err := data.Log()
 	if err != nil {
@@ -86,17 +86,17 @@ func newDemo(ctx context.Context, cfg *Config, f *fleet, p workPlane, out *scree
 		return nil, fmt.Errorf("unpack change log: %w", err)
 	}
 	if err := os.WriteFile(d.growing, nil, 0o600); err != nil {
-		return nil, fmt.Errorf("make the growing log: %w", err)
+		return nil, fmt.Errorf("create the growing log: %w", err)
 	}
 	return d, ctx.Err()
 }
 
-// say announces something.
-func (d *demo) say(format string, args ...any) {
+// logf prints a line with the elapsed time.
+func (d *demo) logf(format string, args ...any) {
 	d.out.line("%6.1f s  "+format, append([]any{time.Since(d.began).Seconds()}, args...)...)
 }
 
-// run is the whole demo. An error says what was not right.
+// run runs the demo and returns an error if a step or check fails.
 func (d *demo) run(ctx context.Context) error {
 	d.out.line("\ndemo %s: seed %d, %d lines with %d transactions over %s; repeat it with --seed %d",
 		feedName, d.cfg.Seed, len(d.feed.lines), len(d.feed.transactions), d.cfg.Pace, d.cfg.Seed)
@@ -110,17 +110,17 @@ func (d *demo) run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("wait until every dispatcher runs: %w", err)
 	}
-	d.say("the scheduler has placed every dispatcher; the feed begins")
+	d.logf("the scheduler has placed every dispatcher; the feed begins")
 	d.began = time.Now()
 	faults, err := d.perform(ctx)
 	if err != nil {
 		return err
 	}
-	return d.judge(ctx, faults)
+	return d.verify(ctx, faults)
 }
 
-// perform feeds the log, shows what happens, and carries out the faults, until everything has arrived.
-func (d *demo) perform(ctx context.Context) (done, error) {
+// perform feeds the log, displays progress and injects faults until every dispatcher has caught up.
+func (d *demo) perform(ctx context.Context) (faultResults, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	d.feed.hold(0)
@@ -134,8 +134,8 @@ func (d *demo) perform(ctx context.Context) (done, error) {
 	}()
 	faults, err := d.faults(ctx)
 	if err == nil {
-		d.say("every planned fault has happened and is over; the rest of the log follows")
-		err = d.arrived(ctx)
+		d.logf("every planned fault has happened and is over; the rest of the log follows")
+		err = d.awaitCaughtUp(ctx)
 	}
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		err = cause
@@ -146,13 +146,13 @@ func (d *demo) perform(ctx context.Context) (done, error) {
 	return faults, err
 }
 
-// arrived waits until every dispatcher has come to the end of the log.
-func (d *demo) arrived(ctx context.Context) error {
+// awaitCaughtUp waits until every dispatcher has reached the end of the log.
+func (d *demo) awaitCaughtUp(ctx context.Context) error {
 	end := d.feed.end()
 	var behind string
 	err := d.until(ctx, d.cfg.Pace+settleLimit, func(ctx context.Context) (bool, error) {
 		all, err := d.dispatchers(ctx)
-		if err != nil || d.feed.share() < 1 {
+		if err != nil || d.feed.fraction() < 1 {
 			return false, err
 		}
 		behind = ""
@@ -166,11 +166,11 @@ func (d *demo) arrived(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("wait until every dispatcher is at the end of the log: these are behind:%s: %w", behind, err)
 	}
-	d.say("every dispatcher is at the end of the log, position %s", end)
+	d.logf("every dispatcher is at the end of the log, position %s", end)
 	return nil
 }
 
-// create starts the changefeed over the growing log. Where the accounts are cut follows from the complete one.
+// create creates the changefeed on the growing log, with split keys taken from the complete log.
 func (d *demo) create(ctx context.Context) error {
 	tables := make([]*weirv1.TableSpec, 0, len(feedTables()))
 	for _, name := range feedTables() {
@@ -180,7 +180,7 @@ func (d *demo) create(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if d.cuts, err = wal2json.SplitKeys(ctx, wal2json.Scheme+":"+d.log, dispatcher.TableName{Schema: feedSchema, Name: name}, fineCuts); err != nil {
+			if d.splitKeys, err = wal2json.SplitKeys(ctx, wal2json.Scheme+":"+d.log, dispatcher.TableName{Schema: feedSchema, Name: name}, splitCandidates); err != nil {
 				return err
 			}
 			for _, k := range keys {
@@ -196,7 +196,7 @@ func (d *demo) create(ctx context.Context) error {
 	return err
 }
 
-// dispatchers are those of the demo, by id.
+// dispatchers lists the demo's dispatchers in id order.
 func (d *demo) dispatchers(ctx context.Context) (all []*weirv1.Dispatcher, err error) {
 	for one, err := range d.plane.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Changefeed: feedName}) {
 		if err != nil {
@@ -211,14 +211,14 @@ func running(all []*weirv1.Dispatcher) bool {
 	return !slices.ContainsFunc(all, func(one *weirv1.Dispatcher) bool { return one.GetPhase() != weirv1.Phase_PHASE_RUNNING })
 }
 
-// judge compares, weighs the evidence, and says what it found. An error says everything that was wrong.
-func (d *demo) judge(ctx context.Context, faults done) (err error) {
+// verify checks the replica and the ledgers and prints the results. The error lists all violations.
+func (d *demo) verify(ctx context.Context, faults faultResults) (err error) {
 	db, err := sql.Open("sqlite", "file:"+d.replica+"?mode=ro&_pragma=busy_timeout(10000)")
 	if err != nil {
 		return fmt.Errorf("open the replica: %w", err)
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
-	var wrong []string
+	var violations []string
 	g := show.NewGrid("TABLE", "ROWS", "MISSING", "EXTRA", "DIFFERENT")
 	var examples []string
 	for _, table := range finalTables() {
@@ -229,7 +229,7 @@ func (d *demo) judge(ctx context.Context, faults done) (err error) {
 		g.Add(table, fmt.Sprint(c.Rows), fmt.Sprint(c.Missing), fmt.Sprint(c.Extra), fmt.Sprint(c.Different))
 		examples = append(examples, c.Examples...)
 		if !c.Equal() {
-			wrong = append(wrong, "table "+table+" differs from the upstream's")
+			violations = append(violations, "table "+table+" differs from the upstream's")
 		}
 	}
 	d.out.line("\nthe replica %s against the upstream's final tables:", d.replica)
@@ -241,54 +241,54 @@ func (d *demo) judge(ctx context.Context, faults done) (err error) {
 	if err != nil {
 		return err
 	}
-	evidence := weigh(ledger)
-	wrongEvents, err := d.judgeEvents(ctx, db, ledger)
+	evidence := findHandovers(ledger)
+	barrierViolations, err := d.checkBarriers(ctx, db, ledger)
 	if err != nil {
 		return err
 	}
-	wrong = append(wrong, wrongEvents...)
-	refused, err := countRefusals(d.fleet.dir)
+	violations = append(violations, barrierViolations...)
+	rejected, err := countRejections(d.fleet.dir)
 	if err != nil {
 		return err
 	}
-	wrong = append(wrong, d.evidence(&evidence, refused, faults)...)
+	violations = append(violations, d.evidence(&evidence, rejected, faults)...)
 	if err := d.history(ctx, faults.moved); err != nil {
 		return err
 	}
-	if len(wrong) > 0 {
-		return fmt.Errorf("the demo with seed %d went wrong: %s; everything is kept in %s", d.cfg.Seed, strings.Join(wrong, "; "), d.fleet.dir)
+	if len(violations) > 0 {
+		return fmt.Errorf("the demo with seed %d failed: %s; its files are kept in %s", d.cfg.Seed, strings.Join(violations, "; "), d.fleet.dir)
 	}
 	d.out.line("\nright: the replica equals the upstream, each event was written once and in order, every planned fault happened, no old owner wrote after the next one (seed %d)", d.cfg.Seed)
 	return nil
 }
 
-// evidence says what the sink recorded, and returns what is wrong with it.
-func (d *demo) evidence(e *Evidence, refused Refusals, faults done) (wrong []string) {
+// evidence prints a summary of the sink's ledger and returns the violations in it.
+func (d *demo) evidence(e *Evidence, rejected Rejections, faults faultResults) (violations []string) {
 	d.out.line("\nfaults that hit work under way:")
 	for _, w := range faults.words {
 		d.out.line("  %s", w)
 	}
 	d.out.line("what the sink recorded in the same transactions as the rows:")
 	d.out.line("  %d accepted batches with %d changes, %d handovers between epochs", e.Batches, e.Rows, len(e.Handovers))
-	d.out.line("  %d stale writes refused at the sink, %d held back by a lease that was over", refused.AtSink, refused.AtGate)
+	d.out.line("  %d stale writes refused at the sink, %d held back by a lease that was over", rejected.AtSink, rejected.AtGate)
 	smallest, ok := e.Smallest()
 	if !ok {
 		return []string{"no handover was seen"}
 	}
 	d.out.line("  smallest gap between the last write of an old epoch and the first of the next: %s", smallest)
 	if least := 1 + len(faults.victims); len(e.Handovers) < least {
-		wrong = append(wrong, fmt.Sprintf("%d handovers were seen, the faults ask for at least %d", len(e.Handovers), least))
+		violations = append(violations, fmt.Sprintf("saw %d handovers, want at least %d", len(e.Handovers), least))
 	}
 	if smallest.Gap <= 0 {
-		wrong = append(wrong, "an old owner wrote after the next one: "+smallest.String())
+		violations = append(violations, "an old owner wrote after the next one: "+smallest.String())
 	}
 	if e.Backwards > 0 {
-		wrong = append(wrong, fmt.Sprintf("%d accepted writes carried an epoch below one that had written before", e.Backwards))
+		violations = append(violations, fmt.Sprintf("%d accepted writes carried an epoch below one that had written before", e.Backwards))
 	}
 	if !slices.ContainsFunc(e.Handovers, func(h Handover) bool { return h.From == faults.from && h.To == faults.to }) {
-		wrong = append(wrong, fmt.Sprintf("the sink saw no handover from epoch %s to epoch %s, which is the move", show.Token(faults.from), show.Token(faults.to)))
+		violations = append(violations, fmt.Sprintf("the sink saw no handover from epoch %s to epoch %s, which is the move", show.Token(faults.from), show.Token(faults.to)))
 	}
-	return wrong
+	return violations
 }
 
 func (d *demo) history(ctx context.Context, id uint64) error {

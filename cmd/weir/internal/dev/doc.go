@@ -1,11 +1,10 @@
-// Package dev runs a whole system on one machine: servers and agents as child processes, a supervisor for the agents,
-// and a demo that moves work, kills owners and leaders, and compares the replica with its upstream.
+// Package dev runs a local cluster of supervised child processes. Its demo moves dispatchers, kills owners and leaders, and
+// compares the replica with the source.
 //
-// It knows processes, folders, ports and what the public API tells. It must not know rules: everything that it says of
-// the cluster it has asked for, and everything that it concludes about safety it reads from what the sink recorded.
+// The package contains no scheduling rules. It observes the cluster through the public API and checks safety against the
+// sink's ledger. The demo passes only if the replica equals the source, every planned fault was injected, and no previous
+// owner wrote after its successor.
 //
-// What always holds: no child outlives this process, however it ends (children stop when the pipe on their standard
-// input closes, and on Linux the kernel kills them with their parent); nothing that this process did not start is ever
-// signalled; the demo's verdict is "right" only if the replica equals the upstream, every planned fault really happened,
-// and no write of an old owner came after one of the next.
+// No child outlives this process: children stop on EOF of their standard input, and on Linux the kernel kills them with
+// their parent. The package signals only processes that it started.
 package dev

@@ -24,15 +24,15 @@ import (
 // Handover is a change of owner of one range as the sink saw it.
 type Handover struct {
 	Table, Keys string
-	// From and To are consecutive epochs under which something was written; Before and After are the sessions that wrote.
+	// From and To are consecutive epochs that wrote the range. Before and After are their sessions.
 	From, To      uint64
 	Before, After string
-	// Gap is the time from the last accepted write under From to the first one under To, on one clock of the machine. If it
-	// is not above zero, an old owner has written after the next one.
+	// Gap is the time from the last accepted write under From to the first under To, on one clock. A gap that is not
+	// positive means that the owners overlapped.
 	Gap time.Duration
 }
 
-// String says what was handed over.
+// String describes the handover.
 func (h Handover) String() string {
 	return fmt.Sprintf("%s: %s %s from %s (epoch %s) to %s (epoch %s)",
 		h.Gap.Round(time.Microsecond), h.Table, h.Keys, nodeOf(h.Before), show.Token(h.From), nodeOf(h.After), show.Token(h.To))
@@ -44,7 +44,7 @@ func nodeOf(session string) string {
 	return node
 }
 
-// Evidence is what the sink recorded of who wrote when.
+// Evidence summarizes the sink's ledger.
 type Evidence struct {
 	// Batches and Rows count accepted writes.
 	Batches, Rows int
@@ -98,7 +98,7 @@ func readLedger(ctx context.Context, db *sql.DB) (all []write, err error) {
 	return all, nil
 }
 
-// tenure is one epoch of one range.
+// tenure is the interval in which one epoch wrote one range.
 type tenure struct {
 	epoch       uint64
 	session     string
@@ -107,18 +107,17 @@ type tenure struct {
 
 type keyRange struct{ table, start, end string }
 
-// pieces cuts the keys of each table wherever any write begins or ends, so that writes of a range, of its parts after a
-// split and of what they were merged into can be compared key by key.
+// pieces partitions each table's keys at the bounds of all writes, so that writes can be compared across splits and merges.
 func pieces(all []write) map[string][]keyRange {
-	cuts := map[string][]string{}
+	bounds := map[string][]string{}
 	for _, w := range all {
-		cuts[w.table] = append(cuts[w.table], w.start)
+		bounds[w.table] = append(bounds[w.table], w.start)
 		if w.end != "" {
-			cuts[w.table] = append(cuts[w.table], w.end)
+			bounds[w.table] = append(bounds[w.table], w.end)
 		}
 	}
 	parts := map[string][]keyRange{}
-	for table, at := range cuts {
+	for table, at := range bounds {
 		slices.Sort(at)
 		at = slices.Compact(at)
 		for i, start := range at {
@@ -132,13 +131,13 @@ func pieces(all []write) map[string][]keyRange {
 	return parts
 }
 
-// covers says whether the write is about the keys.
+// covers reports whether the write's range contains r.
 func (w *write) covers(r keyRange) bool {
 	return w.start <= r.start && (w.end == "" || (r.end != "" && r.end <= w.end))
 }
 
-// weigh finds the handovers in accepted writes, given in the order of their commits.
-func weigh(all []write) Evidence {
+// findHandovers finds the handovers in accepted writes, given in commit order.
+func findHandovers(all []write) Evidence {
 	parts := pieces(all)
 	var e Evidence
 	tenures := map[keyRange][]*tenure{}
@@ -156,7 +155,7 @@ func weigh(all []write) Evidence {
 			if held := tenures[r]; len(held) > 0 && w.epoch < slices.MaxFunc(held, byEpoch).epoch {
 				e.Backwards++
 			}
-			tenures[r] = hold(tenures[r], w)
+			tenures[r] = addWrite(tenures[r], w)
 		}
 	}
 	for _, r := range order {
@@ -173,8 +172,8 @@ func weigh(all []write) Evidence {
 	return e
 }
 
-// hold counts a write for the epoch that it was made under.
-func hold(held []*tenure, w write) []*tenure {
+// addWrite extends or creates the tenure of the write's epoch.
+func addWrite(held []*tenure, w write) []*tenure {
 	at := slices.IndexFunc(held, func(t *tenure) bool { return t.epoch == w.epoch })
 	if at < 0 {
 		return append(held, &tenure{epoch: w.epoch, session: w.session, first: w.boot, last: w.boot})
@@ -196,15 +195,15 @@ func keys(r keyRange) string {
 	return "[" + start + ", " + end + ")"
 }
 
-// Refusals counts what agents were kept from writing.
-type Refusals struct {
-	// AtSink calls met a newer token at the sink, AtGate ones a lease that was over.
+// Rejections counts the sink calls that fencing stopped.
+type Rejections struct {
+	// AtSink counts stale fencing tokens, AtGate expired leases.
 	AtSink, AtGate int
 }
 
-// countRefusals reads the agents' own ledgers.
-func countRefusals(dir string) (Refusals, error) {
-	var r Refusals
+// countRejections reads the agents' own ledgers.
+func countRejections(dir string) (Rejections, error) {
+	var r Rejections
 	paths, err := filepath.Glob(filepath.Join(dir, "*.ledger.ndjson"))
 	if err != nil {
 		return r, fmt.Errorf("find ledgers: %w", err)
@@ -217,13 +216,13 @@ func countRefusals(dir string) (Refusals, error) {
 	return r, nil
 }
 
-// count reads one ledger. A last line that is cut short belongs to a process that was killed while it wrote.
-func (r *Refusals) count(path string) error {
+// count reads one ledger. It skips a truncated line, which a killed process may leave.
+func (r *Rejections) count(path string) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return fmt.Errorf("read ledger: %w", err)
 	}
-	defer func() { _ = file.Close() }() // it was only read
+	defer func() { _ = file.Close() }() // read-only
 	const longest = 1 << 20
 	lines := bufio.NewScanner(file)
 	lines.Buffer(nil, longest)

@@ -15,13 +15,14 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// faultLimit bounds the wait for the cluster to get over one fault.
+// faultLimit bounds the recovery from one fault.
 const faultLimit = 60 * time.Second
 
-// plan says at which share of the feed what happens; chosen by the seed. Faults that hit an event wait for it instead.
+// plan holds the fraction of the log at which each fault is injected, derived from the seed. Faults that target a barrier
+// wait for it instead.
 type plan struct {
 	move, split, owner, leader, merge float64
-	// leaderAtEvent: the leader is killed while an event is open.
+	// leaderAtEvent kills the leader while a barrier is open.
 	leaderAtEvent bool
 	rng           *rand.Rand
 }
@@ -45,26 +46,26 @@ const (
 	eventCount
 )
 
-// done is what the faults did.
-type done struct {
+// faultResults records the effects of the injected faults.
+type faultResults struct {
 	moved uint64
 	// from and to are the epochs of the moved dispatcher before and after.
 	from, to uint64
-	victims  []*weirv1.Dispatcher // what the killed owner had, as it was
+	victims  []*weirv1.Dispatcher // dispatchers of killed nodes, as of the kill
 	words    []string
 }
 
-// step is one fault: at a share of the feed, or, with an event, as soon as that is open.
+// step is one fault, injected at a fraction of the log or, if event is set, once that DDL event's barrier opens.
 type step struct {
-	share float64
-	event fsm.Position // zero: none
-	what  string
-	do    func(context.Context, *done) error
+	fraction float64
+	event    fsm.Position // zero: none
+	what     string
+	do       func(context.Context, *faultResults) error
 }
 
-// steps are the faults in the order in which they happen.
+// steps returns the faults in injection order.
 func (d *demo) steps() []step {
-	at := func(n int, what string, do func(context.Context, *done) error) step {
+	at := func(n int, what string, do func(context.Context, *faultResults) error) step {
 		e := d.feed.events[n]
 		return step{d.feed.before(e), fsm.Position{TS: e.ts, Stage: fsm.StageDDL}, what, do}
 	}
@@ -83,32 +84,32 @@ func (d *demo) steps() []step {
 	return steps
 }
 
-// faults carries out the plan. The feed stops before each of them until the one before it is over, so that each hits work
-// under way. An error says which planned fault did not happen or was not got over.
-func (d *demo) faults(ctx context.Context) (done, error) {
-	var r done
+// faults executes the plan. The feed is held at each step until the cluster has recovered from the previous one, so that
+// every fault hits active replication. An error names the step whose injection or recovery failed.
+func (d *demo) faults(ctx context.Context) (faultResults, error) {
+	var r faultResults
 	defer d.feed.hold(1)
 	if n := len(d.feed.events); n != eventCount {
-		return r, fmt.Errorf("the demo's log has %d schema changes, %d are known", n, eventCount)
+		return r, fmt.Errorf("the demo's log has %d schema changes, want %d", n, eventCount)
 	}
 	steps := d.steps()
 	for i, s := range steps {
-		d.feed.hold(s.share)
-		if err := d.until(ctx, d.cfg.Pace+faultLimit, func(context.Context) (bool, error) { return d.feed.due(s.share), nil }); err != nil {
+		d.feed.hold(s.fraction)
+		if err := d.until(ctx, d.cfg.Pace+faultLimit, func(context.Context) (bool, error) { return d.feed.due(s.fraction), nil }); err != nil {
 			return r, fmt.Errorf("%s: wait for the feed: %w", s.what, err)
 		}
-		next := lastShare
+		next := lastFraction
 		if i+1 < len(steps) {
-			next = steps[i+1].share
+			next = steps[i+1].fraction
 		}
 		d.feed.hold(next)
 		if s.event != (fsm.Position{}) {
-			b, err := d.sight(ctx, s.event)
+			b, err := d.awaitBarrier(ctx, s.event)
 			switch {
-			case errors.Is(err, errOver):
+			case errors.Is(err, errBarrierEnded):
 				r.words = append(r.words, fmt.Sprintf("the event at %s was over before it was seen", s.event))
 			case err != nil:
-				return r, fmt.Errorf("%s: wait for the event at %s: %w", s.what, s.event, err)
+				return r, fmt.Errorf("%s: wait for the barrier at %s: %w", s.what, s.event, err)
 			default:
 				row := show.BarrierRow(b)
 				r.words = append(r.words, fmt.Sprintf("the event at %s was %s when the next fault hit it", s.event, row.State()))
@@ -121,21 +122,21 @@ func (d *demo) faults(ctx context.Context) (done, error) {
 	return r, nil
 }
 
-// lastShare is how far the feed goes while the last fault is not over.
-const lastShare = 0.95
+// lastFraction is where the feed is held during the last fault.
+const lastFraction = 0.95
 
-// until asks until it is so, or the time is over; errors of asking are what a fault looks like from outside, and are
-// told only then.
-func (d *demo) until(ctx context.Context, limit time.Duration, so func(context.Context) (bool, error)) error {
-	return d.untilEvery(ctx, 25*time.Millisecond, limit, so)
+// until polls cond until it holds or limit expires. Errors are expected during faults, so the last one is reported only on
+// timeout.
+func (d *demo) until(ctx context.Context, limit time.Duration, cond func(context.Context) (bool, error)) error {
+	return d.untilEvery(ctx, 25*time.Millisecond, limit, cond)
 }
 
-func (d *demo) untilEvery(ctx context.Context, period, limit time.Duration, so func(context.Context) (bool, error)) error {
+func (d *demo) untilEvery(ctx context.Context, period, limit time.Duration, cond func(context.Context) (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var last error
 	for {
-		ok, err := so(ctx)
+		ok, err := cond(ctx)
 		if err == nil && ok {
 			return nil
 		}
@@ -144,15 +145,15 @@ func (d *demo) untilEvery(ctx context.Context, period, limit time.Duration, so f
 		}
 		if err := sleep(ctx, period); err != nil {
 			if errors.Is(err, context.DeadlineExceeded) {
-				return fmt.Errorf("not so after %s: %w", limit, errors.Join(last, err))
+				return fmt.Errorf("condition not met after %s: %w", limit, errors.Join(last, err))
 			}
 			return err
 		}
 	}
 }
 
-// move takes a dispatcher of the split table to another node and waits for it.
-func (d *demo) move(ctx context.Context, r *done) error {
+// move moves a dispatcher of splitTable to another node and waits for the operator.
+func (d *demo) move(ctx context.Context, r *faultResults) error {
 	var chosen *weirv1.Dispatcher
 	var to string
 	err := d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
@@ -170,7 +171,7 @@ func (d *demo) move(ctx context.Context, r *done) error {
 	if err != nil {
 		return err
 	}
-	d.say("moving dispatcher %d, keys %s, from %s to %s (operator %s)", chosen.GetId(), show.Keys(chosen.GetSpan()), chosen.GetNode(), to, show.Token(admitted.GetOpId()))
+	d.logf("moving dispatcher %d, keys %s, from %s to %s (operator %s)", chosen.GetId(), show.Keys(chosen.GetSpan()), chosen.GetNode(), to, show.Token(admitted.GetOpId()))
 	waited, cancel := context.WithTimeout(ctx, faultLimit)
 	defer cancel()
 	o, err := d.plane.WaitOperator(waited, admitted.GetOpId())
@@ -183,7 +184,7 @@ func (d *demo) move(ctx context.Context, r *done) error {
 	r.moved, r.from, r.to = chosen.GetId(), chosen.GetEpoch(), o.GetEpoch()
 	text := fmt.Sprintf("dispatcher %d was moved from %s to %s in %s", chosen.GetId(), chosen.GetNode(), to, since(began))
 	r.words = append(r.words, text)
-	d.say("%s, epoch %s -> %s", text, show.Token(r.from), show.Token(r.to))
+	d.logf("%s, epoch %s -> %s", text, show.Token(r.from), show.Token(r.to))
 	return nil
 }
 
@@ -218,8 +219,8 @@ func (d *demo) chooseFrom(ctx context.Context, wanted func(*weirv1.Dispatcher) b
 	return chosen, others[d.plan.rng.IntN(len(others))], nil
 }
 
-// split cuts a dispatcher of the split table in two, in the middle of the rows that the log has of it.
-func (d *demo) split(ctx context.Context, r *done) error {
+// split splits a dispatcher of splitTable in two.
+func (d *demo) split(ctx context.Context, r *faultResults) error {
 	return d.admit(ctx, r, "split", func(ctx context.Context) (*weirv1.OperatorSpec, error) {
 		chosen, to, err := d.choose(ctx)
 		if err != nil || chosen == nil {
@@ -236,9 +237,9 @@ func (d *demo) split(ctx context.Context, r *done) error {
 	})
 }
 
-// middle is a key inside the span, from those by which the log would be cut finer.
+// middle returns the first candidate split key strictly inside the span.
 func (d *demo) middle(span *weirv1.Span) (string, bool) {
-	for _, key := range d.cuts {
+	for _, key := range d.splitKeys {
 		if string(span.GetStart()) < key && (len(span.GetEnd()) == 0 || key < string(span.GetEnd())) {
 			return key, true
 		}
@@ -246,8 +247,8 @@ func (d *demo) middle(span *weirv1.Span) (string, bool) {
 	return "", false
 }
 
-// merge makes one dispatcher of two neighbours of the split table.
-func (d *demo) merge(ctx context.Context, r *done) error {
+// merge merges two adjacent dispatchers of splitTable.
+func (d *demo) merge(ctx context.Context, r *faultResults) error {
 	return d.admit(ctx, r, "merge", func(ctx context.Context) (*weirv1.OperatorSpec, error) {
 		all, err := d.dispatchers(ctx)
 		if err != nil {
@@ -267,8 +268,9 @@ func (d *demo) merge(ctx context.Context, r *done) error {
 	})
 }
 
-// moveTrigger takes the trigger to another node. While it may be writing an event that is refused, and asked again.
-func (d *demo) moveTrigger(ctx context.Context, r *done) error {
+// moveTrigger moves the trigger to another node. The move is rejected, and retried, while the trigger may be writing a
+// barrier.
+func (d *demo) moveTrigger(ctx context.Context, r *faultResults) error {
 	return d.admit(ctx, r, "move of the trigger", func(ctx context.Context) (*weirv1.OperatorSpec, error) {
 		chosen, to, err := d.chooseFrom(ctx, func(one *weirv1.Dispatcher) bool { return one.GetTrigger() })
 		if err != nil || chosen == nil {
@@ -280,8 +282,8 @@ func (d *demo) moveTrigger(ctx context.Context, r *done) error {
 	})
 }
 
-// admit asks for an operator until it is admitted, and waits until it has ended well.
-func (d *demo) admit(ctx context.Context, r *done, what string, make func(context.Context) (*weirv1.OperatorSpec, error)) error {
+// admit retries an operator until it is admitted, and waits for it to succeed.
+func (d *demo) admit(ctx context.Context, r *faultResults, what string, make func(context.Context) (*weirv1.OperatorSpec, error)) error {
 	began := time.Now()
 	var admitted *weirv1.Admission
 	err := d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
@@ -295,7 +297,7 @@ func (d *demo) admit(ctx context.Context, r *done, what string, make func(contex
 	if err != nil {
 		return err
 	}
-	d.say("%s: operator %s is admitted", what, show.Token(admitted.GetOpId()))
+	d.logf("%s: operator %s is admitted", what, show.Token(admitted.GetOpId()))
 	waited, cancel := context.WithTimeout(ctx, faultLimit)
 	defer cancel()
 	o, err := d.plane.WaitOperator(waited, admitted.GetOpId())
@@ -307,12 +309,12 @@ func (d *demo) admit(ctx context.Context, r *done, what string, make func(contex
 	}
 	text := fmt.Sprintf("%s of dispatcher %d was done in %s", what, o.GetDispatcher(), since(began))
 	r.words = append(r.words, text)
-	d.say("%s", text)
+	d.logf("%s", text)
 	return nil
 }
 
 // killTrigger kills the node on which the trigger runs.
-func (d *demo) killTrigger(ctx context.Context, r *done) error {
+func (d *demo) killTrigger(ctx context.Context, r *faultResults) error {
 	return d.killNode(ctx, r, func(all []*weirv1.Dispatcher) string {
 		for _, one := range all {
 			if one.GetTrigger() {
@@ -324,10 +326,12 @@ func (d *demo) killTrigger(ctx context.Context, r *done) error {
 }
 
 // killOwner kills the node with most work.
-func (d *demo) killOwner(ctx context.Context, r *done) error { return d.killNode(ctx, r, busiest) }
+func (d *demo) killOwner(ctx context.Context, r *faultResults) error {
+	return d.killNode(ctx, r, busiest)
+}
 
-// killNode kills the chosen node, waits until all of it runs elsewhere, and starts the node again.
-func (d *demo) killNode(ctx context.Context, r *done, choose func([]*weirv1.Dispatcher) string) error {
+// killNode kills the chosen node, waits until its dispatchers run elsewhere, and restarts it.
+func (d *demo) killNode(ctx context.Context, r *faultResults, choose func([]*weirv1.Dispatcher) string) error {
 	var victim *child
 	var victims []*weirv1.Dispatcher
 	err := d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
@@ -345,9 +349,9 @@ func (d *demo) killNode(ctx context.Context, r *done, choose func([]*weirv1.Disp
 	}
 	pid, began := victim.pid(), time.Now()
 	if !victim.kill() {
-		return fmt.Errorf("node %s (pid %d) had ended before it could be killed: %s", victim.name, pid, victim.how())
+		return fmt.Errorf("node %s (pid %d) exited before it could be killed: %s", victim.name, pid, victim.exitStatus())
 	}
-	d.say("kill -9 of node %s (pid %d), the owner of %d dispatchers: %s", victim.name, pid, len(victims), ids(victims))
+	d.logf("kill -9 of node %s (pid %d), the owner of %d dispatchers: %s", victim.name, pid, len(victims), ids(victims))
 	r.victims = append(r.victims, victims...)
 	err = d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) { return d.takenOver(ctx, victims) })
 	if err != nil {
@@ -355,7 +359,7 @@ func (d *demo) killNode(ctx context.Context, r *done, choose func([]*weirv1.Disp
 	}
 	text := fmt.Sprintf("%d dispatchers of killed node %s ran elsewhere after %s", len(victims), victim.name, since(began))
 	r.words = append(r.words, text)
-	d.say("%s", text)
+	d.logf("%s", text)
 	return d.restart(ctx, victim, func(ctx context.Context) (bool, error) {
 		nodes, err := d.plane.Nodes(ctx, nil)
 		return slices.ContainsFunc(nodes, func(n *weirv1.Node) bool {
@@ -372,7 +376,7 @@ func busiest(all []*weirv1.Dispatcher) string {
 		}
 	}
 	name := ""
-	for _, one := range all { // in the order of ids, so that equals are chosen alike
+	for _, one := range all { // id order breaks ties deterministically
 		if n := one.GetNode(); n != "" && (name == "" || load[n] > load[name]) {
 			name = n
 		}
@@ -388,7 +392,7 @@ func ids(all []*weirv1.Dispatcher) string {
 	return strings.Join(words, ", ")
 }
 
-// takenOver says whether each of the dispatchers that are still there runs under a later epoch.
+// takenOver reports whether each dispatcher that still exists runs under a later epoch.
 func (d *demo) takenOver(ctx context.Context, before []*weirv1.Dispatcher) (bool, error) {
 	all, err := d.dispatchers(ctx)
 	if err != nil {
@@ -407,7 +411,7 @@ func (d *demo) takenOver(ctx context.Context, before []*weirv1.Dispatcher) (bool
 }
 
 // killLeader kills the leader, waits for the next one, and starts the server again.
-func (d *demo) killLeader(ctx context.Context, r *done) error {
+func (d *demo) killLeader(ctx context.Context, r *faultResults) error {
 	var victim *child
 	var term uint64
 	err := d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
@@ -420,9 +424,9 @@ func (d *demo) killLeader(ctx context.Context, r *done) error {
 	}
 	pid, began := victim.pid(), time.Now()
 	if !victim.kill() {
-		return fmt.Errorf("server %s (pid %d) had ended before it could be killed: %s", victim.name, pid, victim.how())
+		return fmt.Errorf("server %s (pid %d) exited before it could be killed: %s", victim.name, pid, victim.exitStatus())
 	}
-	d.say("kill -9 of server %s (pid %d), the leader of term %d", victim.name, pid, term)
+	d.logf("kill -9 of server %s (pid %d), the leader of term %d", victim.name, pid, term)
 	var next *weirv1.GetStatusResponse
 	err = d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
 		var err error
@@ -430,11 +434,11 @@ func (d *demo) killLeader(ctx context.Context, r *done) error {
 		return next.GetTerm() > term && next.GetLeader() != "" && next.GetLeader() != victim.name, err
 	})
 	if err != nil {
-		return fmt.Errorf("no other server leads: %w", err)
+		return fmt.Errorf("no new leader: %w", err)
 	}
 	text := fmt.Sprintf("server %s led, in term %d, %s after the leader %s was killed", next.GetLeader(), next.GetTerm(), since(began), victim.name)
 	r.words = append(r.words, text)
-	d.say("%s", text)
+	d.logf("%s", text)
 	return d.restart(ctx, victim, func(ctx context.Context) (bool, error) {
 		status, err := d.plane.Status(ctx, true, nil)
 		return slices.ContainsFunc(status.GetMembers(), func(m *weirv1.Member) bool {
@@ -448,9 +452,9 @@ func (d *demo) restart(ctx context.Context, c *child, joined func(context.Contex
 	if err := d.fleet.start(c); err != nil {
 		return err
 	}
-	d.say("%s %s is started again (pid %d)", c.role, c.name, c.pid())
+	d.logf("%s %s is started again (pid %d)", c.role, c.name, c.pid())
 	if err := d.until(ctx, faultLimit, joined); err != nil {
-		return fmt.Errorf("%s %s has not joined again: %w", c.role, c.name, err)
+		return fmt.Errorf("%s %s has not rejoined: %w", c.role, c.name, err)
 	}
 	return nil
 }

@@ -18,19 +18,18 @@ import (
 // feedPeriod is how often lines are appended.
 const feedPeriod = 20 * time.Millisecond
 
-// feeder appends a complete change log to a growing file, line by line over a given time, as if its upstream were at
-// work.
+// feeder simulates a live source by appending a recorded change log to a file over a given time.
 type feeder struct {
 	lines        [][]byte // each with its newline
 	transactions []transaction
 	events       []event
 	pace         time.Duration
 
-	mu sync.Mutex // guards what follows
-	// fed counts lines in the file, seen transactions.
+	mu sync.Mutex // guards the fields below
+	// fed and seen count the lines and transactions written so far.
 	fed, seen int
-	at        []time.Time // when each of the seen transactions was complete
-	// limit is the number of lines that may not be passed yet.
+	at        []time.Time // when each transaction was completely written
+	// limit caps fed; see hold.
 	limit int
 }
 
@@ -84,7 +83,7 @@ func lsn(text string) (uint64, error) {
 	h, herr := strconv.ParseUint(high, 16, 32)
 	l, lerr := strconv.ParseUint(low, 16, 32)
 	if !ok || herr != nil || lerr != nil {
-		return 0, fmt.Errorf("%q is no log sequence number", text)
+		return 0, fmt.Errorf("invalid LSN %q", text)
 	}
 	return h<<32 | l, nil
 }
@@ -114,7 +113,7 @@ func (f *feeder) run(ctx context.Context, path string) error {
 	}
 }
 
-// next says which lines are due.
+// next returns the range of lines that are due.
 func (f *feeder) next(elapsed time.Duration) (from, to int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -135,31 +134,31 @@ func (f *feeder) note(fed int, now time.Time) {
 	}
 }
 
-// hold keeps the feed from passing a share of the log; 1 releases it.
-func (f *feeder) hold(share float64) {
+// hold pauses the feed at a fraction of the log; 1 releases it.
+func (f *feeder) hold(fraction float64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.limit = int(float64(len(f.lines)) * share)
+	f.limit = int(float64(len(f.lines)) * fraction)
 }
 
-// before is the share of the log that ends just before an event's transaction.
+// before returns the fraction of the log that precedes a DDL event's transaction.
 func (f *feeder) before(e event) float64 { return float64(e.line-1) / float64(len(f.lines)) }
 
-// due says whether the log has come to a share at which it is held.
-func (f *feeder) due(share float64) bool {
+// due reports whether the feed has reached a fraction of the log.
+func (f *feeder) due(fraction float64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.fed >= int(float64(len(f.lines))*share)
+	return f.fed >= int(float64(len(f.lines))*fraction)
 }
 
-// share is how much of the log is in the file.
-func (f *feeder) share() float64 {
+// fraction returns the fraction of the log written so far.
+func (f *feeder) fraction() float64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return float64(f.fed) / float64(len(f.lines))
 }
 
-// reached is the share of transactions up to a position.
+// reached returns the fraction of transactions up to a position.
 func (f *feeder) reached(p fsm.Position) float64 {
 	return float64(f.after(p)) / float64(len(f.transactions))
 }

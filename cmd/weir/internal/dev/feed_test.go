@@ -26,7 +26,7 @@ const smallLog = `{"action":"B","nextlsn":"0/10"}
 
 func rowsAt(ts uint64) fsm.Position { return fsm.Position{TS: ts, Stage: fsm.StageRows} }
 
-// TestFeed: lines come whole, in order, over the pace, and none passes a hold.
+// The feeder writes whole lines in order, at the configured pace, and respects holds.
 func TestFeed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "feed")
 	require.NoError(t, os.WriteFile(path, nil, 0o600))
@@ -50,7 +50,7 @@ func TestFeed(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
 		require.Equal(t, 3, lines(), "held")
-		require.InDelta(t, 0.5, f.share(), 0.001)
+		require.InDelta(t, 0.5, f.fraction(), 0.001)
 		require.Zero(t, f.lag(rowsAt(0x10), time.Now()), "everything that was fed is done")
 		require.Greater(t, f.lag(fsm.Position{}, time.Now()), 9*time.Second)
 		f.hold(1)
@@ -63,8 +63,8 @@ func TestFeedPositions(t *testing.T) {
 	f, err := newFeeder([]byte(smallLog), time.Second)
 	require.NoError(t, err)
 	require.Equal(t, rowsAt(1<<32), f.end())
-	for position, share := range map[fsm.Position]float64{{}: 0, {TS: 0x10}: 0, rowsAt(0x10): 0.5, rowsAt(0x11): 0.5, rowsAt(1 << 32): 1, fsm.At(1 << 40): 1} {
-		require.InDelta(t, share, f.reached(position), 0.001, position)
+	for position, fraction := range map[fsm.Position]float64{{}: 0, {TS: 0x10}: 0, rowsAt(0x10): 0.5, rowsAt(0x11): 0.5, rowsAt(1 << 32): 1, fsm.At(1 << 40): 1} {
+		require.InDelta(t, fraction, f.reached(position), 0.001, position)
 	}
 }
 

@@ -17,10 +17,10 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/spawn"
 )
 
-// stopLimit bounds a planned stop of each child before it is killed.
+// stopLimit bounds a child's graceful shutdown before it is killed.
 const stopLimit = 8 * time.Second
 
-// fleet is everything that this process has started.
+// fleet is the set of child processes.
 type fleet struct {
 	dir      string
 	program  string
@@ -37,7 +37,7 @@ func newFleet(ctx context.Context, cfg *Config, dir string) (*fleet, error) {
 	if program == "" {
 		own, err := os.Executable()
 		if err != nil {
-			return nil, fmt.Errorf("find this program's file: %w", err)
+			return nil, fmt.Errorf("find the executable: %w", err)
 		}
 		program = own
 	}
@@ -66,21 +66,21 @@ func newFleet(ctx context.Context, cfg *Config, dir string) (*fleet, error) {
 func serverName(i int) string { return "s" + strconv.Itoa(i+1) }
 func agentName(i int) string  { return "n" + strconv.Itoa(i+1) }
 
-// ledgerPath is where an agent notes its lease edges and its calls to sinks.
+// ledgerPath returns the file in which an agent records lease transitions and sink calls.
 func ledgerPath(dir, agent string) string { return filepath.Join(dir, agent+".ledger.ndjson") }
 
-// addresses takes those that the folder was used with before, since the servers' data holds them, or free ones.
+// addresses reuses the directory's previous addresses, which the servers have persisted, or else picks free ports.
 func (f *fleet) addresses(ctx context.Context, cfg *Config) error {
 	before, err := ReadState(f.dir)
 	switch {
 	case err == nil && len(before.Servers) != cfg.Servers:
-		return fmt.Errorf("folder %s was used with %d servers; start it with --servers %d, or name another folder", f.dir, len(before.Servers), len(before.Servers))
+		return fmt.Errorf("directory %s was used with %d servers; pass --servers %d, or use another directory", f.dir, len(before.Servers), len(before.Servers))
 	case err == nil:
 		f.state.Servers, f.state.Raft = before.Servers, before.Raft
 		return nil
 	}
 	if _, statErr := os.Stat(filepath.Join(f.dir, StateFile)); statErr == nil {
-		return fmt.Errorf("folder %s: %w", f.dir, err)
+		return fmt.Errorf("directory %s: %w", f.dir, err)
 	}
 	grpc, raft, err := choosePorts(ctx, cfg.FirstPort, cfg.Servers)
 	if err != nil {
@@ -109,7 +109,7 @@ func (f *fleet) byName(name string) *child {
 	return nil
 }
 
-// start starts a child and notes it in the state file.
+// start starts a child and records it in the state file.
 func (f *fleet) start(c *child) error {
 	if err := c.start(f.spawner, f.program); err != nil {
 		return err
@@ -133,9 +133,9 @@ func (f *fleet) startAll() error {
 	return nil
 }
 
-// stop ends every child: agents first, while there is somebody to say goodbye to. When hurry is closed everything is
-// killed at once. It returns the names of those that had to be killed.
-func (f *fleet) stop(hurry <-chan struct{}) []string {
+// stop stops all children, agents first because they need a server to deregister. Closing force kills them immediately. It
+// returns the names of those that timed out.
+func (f *fleet) stop(force <-chan struct{}) []string {
 	var late []string
 	for _, r := range []role{roleAgent, roleServer} {
 		var wg sync.WaitGroup
@@ -154,7 +154,7 @@ func (f *fleet) stop(hurry <-chan struct{}) []string {
 		go func() { wg.Wait(); close(done) }()
 		select {
 		case <-done:
-		case <-hurry:
+		case <-force:
 			for _, c := range f.children {
 				c.kill()
 			}
@@ -169,7 +169,7 @@ func (f *fleet) stop(hurry <-chan struct{}) []string {
 	return late
 }
 
-// table prints what was started.
+// table prints the child processes.
 func (f *fleet) table(out *screen) {
 	g := show.NewGrid("ROLE", "NAME", "PID", "ADDRESSES", "LOG")
 	for _, c := range f.children {
@@ -178,8 +178,8 @@ func (f *fleet) table(out *screen) {
 	out.grid(g, "nothing was started")
 }
 
-// lastWords is the end of a child's log, for a child that ended when it should not.
-func (c *child) lastWords() string {
+// logTail returns the last lines of a child's log.
+func (c *child) logTail() string {
 	raw, err := os.ReadFile(c.log)
 	if err != nil {
 		return ""
@@ -188,20 +188,20 @@ func (c *child) lastWords() string {
 	return string(bytes.Join(lines[max(0, len(lines)-3):], []byte("\n  ")))
 }
 
-// healthLimit bounds the wait until everything has found together.
+// healthLimit bounds cluster startup.
 const healthLimit = 60 * time.Second
 
-// errEnded says that a child ended while it was waited for.
-var errEnded = errors.New("a process has ended")
+// errExited means that a child exited during startup.
+var errExited = errors.New("a process exited")
 
-// healthy waits until the cluster has a leader, every server answers, and every agent may write.
-func (f *fleet) healthy(ctx context.Context, p plane) error {
+// awaitHealthy waits until the cluster has a leader, every server responds, and every agent holds a lease.
+func (f *fleet) awaitHealthy(ctx context.Context, p plane) error {
 	ctx, cancel := context.WithTimeout(ctx, healthLimit)
 	defer cancel()
 	for {
 		for _, c := range f.children {
 			if !c.running() {
-				return fmt.Errorf("%w: %s %s, %s; the end of its log %s says:\n  %s", errEnded, c.role, c.name, c.how(), c.log, c.lastWords())
+				return fmt.Errorf("%w: %s %s, %s; last lines of %s:\n  %s", errExited, c.role, c.name, c.exitStatus(), c.log, c.logTail())
 			}
 		}
 		why := f.missing(ctx, p)
@@ -217,7 +217,7 @@ func (f *fleet) healthy(ctx context.Context, p plane) error {
 	}
 }
 
-// missing says what is not healthy yet; nothing if all is.
+// missing describes why the cluster is not healthy yet, or returns "".
 func (f *fleet) missing(ctx context.Context, p plane) string {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -257,7 +257,7 @@ func (f *fleet) count(r role) int {
 	return n
 }
 
-// sleep waits; it returns why the context ended if that came first.
+// sleep waits for d, or returns ctx.Err() if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()

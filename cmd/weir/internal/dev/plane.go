@@ -7,13 +7,13 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// plane is what is asked of the control plane.
+// plane is the part of the API client that supervision needs.
 type plane interface {
 	Status(ctx context.Context, probe bool, read *weirv1.ReadOptions) (*weirv1.GetStatusResponse, error)
 	Nodes(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv1.Node, error)
 }
 
-// workPlane is what a demo asks of it beyond that.
+// workPlane adds the calls that the demo needs.
 type workPlane interface {
 	plane
 	CreateChangefeed(ctx context.Context, r *weirv1.CreateChangefeedRequest) (*weirv1.CreateChangefeedResponse, error)

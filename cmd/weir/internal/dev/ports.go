@@ -8,14 +8,14 @@ import (
 	"net"
 )
 
-// The block below the ports that systems hand out to callers: a port from here that is free now is still free when a
-// server that was killed comes back.
+// Ports come from below the ephemeral range, so that outgoing connections cannot take a killed server's port before it
+// restarts.
 const (
 	lowestPort  = 10_000
 	highestPort = 32_000
 )
 
-// choosePorts finds free ports on loopback: the block from first on, else any.
+// choosePorts finds a block of free loopback ports, preferably starting at first.
 func choosePorts(ctx context.Context, first, servers int) (grpc, raft []int, err error) {
 	if first != 0 {
 		for i := range servers {
@@ -36,7 +36,7 @@ func choosePorts(ctx context.Context, first, servers int) (grpc, raft []int, err
 			return grpc, raft, nil
 		}
 	}
-	return nil, nil, errors.New("no free ports were found on 127.0.0.1; end what takes them")
+	return nil, nil, errors.New("no free ports on 127.0.0.1; stop the processes that use them")
 }
 
 func allFree(ctx context.Context, ports []int) bool {

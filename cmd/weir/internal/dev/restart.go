@@ -10,16 +10,16 @@ import (
 const restartPeriod = time.Second
 
 // restartServers restarts failed servers until the context ends.
-func (f *fleet) restartServers(ctx context.Context, say func(format string, args ...any)) {
+func (f *fleet) restartServers(ctx context.Context, logf func(format string, args ...any)) {
 	for sleep(ctx, restartPeriod) == nil {
 		for _, c := range f.children {
 			code, exited := c.unexpectedExit()
 			if c.role != roleServer || !exited || !restartable(code, f.count(roleServer)) {
 				continue
 			}
-			say("restarting server %s after %s; see %s", c.name, c.how(), c.log)
+			logf("restarting server %s after %s; see %s", c.name, c.exitStatus(), c.log)
 			if err := f.start(c); err != nil {
-				say("%v", err)
+				logf("%v", err)
 			}
 		}
 	}

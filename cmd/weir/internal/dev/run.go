@@ -14,15 +14,15 @@ import (
 	"github.com/weir-project/weir/api/client"
 )
 
-// Run starts everything, runs the demo if one is asked for, and stays until the context ends. It returns when every child
-// has ended. The error is nil after a run that ended because it was told to, and says what was wrong otherwise.
+// Run starts the cluster, runs the demo if configured, and serves until ctx is canceled. It returns once every child has
+// exited. Cancellation is not an error unless it interrupts a demo with Exit set.
 func Run(ctx context.Context, cfg Config) (err error) {
-	dir, remove, err := folder(&cfg)
+	dir, remove, err := makeDir(&cfg)
 	if err != nil {
 		return err
 	}
 	defer func() {
-		if err == nil || errors.Is(err, errInterrupted) { // else the files tell what went wrong
+		if err == nil || errors.Is(err, errInterrupted) { // otherwise keep the files for debugging
 			err = errors.Join(err, remove())
 		}
 	}()
@@ -31,11 +31,11 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	out := newScreen(cfg.Stdout, cfg.Terminal)
-	hurry, done := secondSignal(ctx)
+	force, done := secondSignal(ctx)
 	defer done()
 	defer func() {
 		out.line("weir dev: stopping %d processes; again: at once", len(f.children))
-		if late := f.stop(hurry); len(late) > 0 {
+		if late := f.stop(force); len(late) > 0 {
 			out.line("weir dev: killed, since they did not stop in time: %s", strings.Join(late, ", "))
 		}
 		out.line("weir dev: everything has stopped")
@@ -50,23 +50,23 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	}
 	defer c.Close()
 	out.line("weir dev: files are in %s", dir)
-	if err := f.healthy(ctx, c); err != nil {
+	if err := f.awaitHealthy(ctx, c); err != nil {
 		return cfg.outcome(ctx, err)
 	}
 	f.table(out)
 	return cfg.outcome(ctx, f.live(ctx, &cfg, c, out))
 }
 
-// live runs the watch beside the demo, and then until the context ends.
+// live supervises the children during the demo and afterwards, until ctx is canceled.
 func (f *fleet) live(ctx context.Context, cfg *Config, c workPlane, out *screen) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	say := func(format string, args ...any) { out.line("weir dev: "+format, args...) }
+	logf := func(format string, args ...any) { out.line("weir dev: "+format, args...) }
 	if cfg.Demo == "" {
-		wg.Go(func() { f.watch(ctx, c, say) })
-		wg.Go(func() { f.restartServers(ctx, say) })
+		wg.Go(func() { f.watch(ctx, c, logf) })
+		wg.Go(func() { f.restartServers(ctx, logf) })
 		f.examples(out, cfg)
 		<-ctx.Done()
 		return nil
@@ -75,8 +75,8 @@ func (f *fleet) live(ctx context.Context, cfg *Config, c workPlane, out *screen)
 	if err != nil {
 		return err
 	}
-	wg.Go(func() { f.watch(ctx, c, d.say) })
-	wg.Go(func() { f.restartServers(ctx, d.say) })
+	wg.Go(func() { f.watch(ctx, c, d.logf) })
+	wg.Go(func() { f.restartServers(ctx, d.logf) })
 	if err := d.run(ctx); err != nil || cfg.Exit {
 		return err
 	}
@@ -85,11 +85,10 @@ func (f *fleet) live(ctx context.Context, cfg *Config, c workPlane, out *screen)
 	return nil
 }
 
-// errInterrupted says that a run which was to prove something was told to end before it had.
+// errInterrupted means that a demo with Exit set was canceled before its checks.
 var errInterrupted = errors.New("interrupted before the demo had ended")
 
-// outcome is the error of the run. One that only says that the run was told to end is none, unless the run was to prove
-// something.
+// outcome maps cancellation to nil or, if Exit is set, to errInterrupted.
 func (cfg *Config) outcome(ctx context.Context, err error) error {
 	switch {
 	case err == nil || ctx.Err() == nil || !errors.Is(err, ctx.Err()):
@@ -101,12 +100,12 @@ func (cfg *Config) outcome(ctx context.Context, err error) error {
 	}
 }
 
-// folder makes the folder for all files; remove takes a temporary one away again.
-func folder(cfg *Config) (dir string, remove func() error, err error) {
+// makeDir creates the working directory. remove deletes it if it is temporary and Keep is not set.
+func makeDir(cfg *Config) (dir string, remove func() error, err error) {
 	if cfg.Dir == "" {
 		dir, err = os.MkdirTemp("", "weir-dev-")
 		if err != nil {
-			return "", nil, fmt.Errorf("make a temporary folder: %w", err)
+			return "", nil, fmt.Errorf("create a temporary directory: %w", err)
 		}
 		if cfg.Keep {
 			return dir, func() error { return nil }, nil
@@ -115,16 +114,16 @@ func folder(cfg *Config) (dir string, remove func() error, err error) {
 	}
 	dir, err = filepath.Abs(cfg.Dir)
 	if err != nil {
-		return "", nil, fmt.Errorf("folder %s: %w", cfg.Dir, err)
+		return "", nil, fmt.Errorf("directory %s: %w", cfg.Dir, err)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", nil, fmt.Errorf("make folder: %w", err)
+		return "", nil, fmt.Errorf("create directory: %w", err)
 	}
 	return dir, func() error { return nil }, nil
 }
 
-// secondSignal is closed by the next signal after the context has ended.
-func secondSignal(ctx context.Context) (hurry <-chan struct{}, done func()) {
+// secondSignal returns a channel that the first signal after ctx is canceled closes.
+func secondSignal(ctx context.Context) (force <-chan struct{}, done func()) {
 	signals, closed, stop := make(chan os.Signal, 1), make(chan struct{}), make(chan struct{})
 	go func() {
 		select {
@@ -143,7 +142,7 @@ func secondSignal(ctx context.Context) (hurry <-chan struct{}, done func()) {
 	return closed, func() { close(stop) }
 }
 
-// examples are commands for the user to go on with.
+// examples prints commands to try next.
 func (f *fleet) examples(out *screen, cfg *Config) {
 	flag := " --servers " + strings.Join(f.state.Servers, ",")
 	if strings.Join(f.state.Servers, ",") == strings.Join(DefaultAddresses(), ",") {

@@ -11,19 +11,17 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 )
 
-// screen is where everything is said: lines that stay, and on a terminal a view below them that is drawn anew. Without a
-// terminal there are lines only. It is safe for concurrent use.
+// screen prints permanent lines and, on a terminal, a live view below them. It is safe for concurrent use.
 type screen struct {
 	w        io.Writer
 	terminal bool
 
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards the fields below
 	view []string   // as drawn
-	err  error      // the first
+	err  error      // first write error
 }
 
-// Sequences of terminals: erase from the cursor down, and do not, or do, wrap long lines (a wrapped line would be two to
-// go up).
+// ANSI escape sequences. Wrapping is disabled in the view, because erase assumes one row per line.
 const (
 	eraseDown = "\x1b[J"
 	noWrap    = "\x1b[?7l"
@@ -32,7 +30,7 @@ const (
 
 func newScreen(w io.Writer, terminal bool) *screen { return &screen{w: w, terminal: terminal} }
 
-// line says a line that stays.
+// line prints a permanent line above the view.
 func (s *screen) line(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -41,10 +39,10 @@ func (s *screen) line(format string, args ...any) {
 	s.show(view)
 }
 
-// grid says a table that stays.
+// grid prints a permanent table.
 func (s *screen) grid(g *show.Grid, none string) {
 	var b bytes.Buffer
-	if err := g.Print(&b, none); err != nil { // a buffer takes everything
+	if err := g.Print(&b, none); err != nil { // writing to a buffer cannot fail
 		return
 	}
 	s.line("%s", terminal.Lines(strings.TrimRight(b.String(), "\n")))
@@ -61,7 +59,7 @@ func (s *screen) draw(lines []string) {
 	s.show(lines)
 }
 
-// settle leaves the view where it is, as lines that stay.
+// settle makes the current view permanent.
 func (s *screen) settle() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +103,7 @@ func (s *screen) write(text string) {
 	}
 }
 
-// failed is the first error of writing.
+// failed returns the first write error.
 func (s *screen) failed() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,14 +8,14 @@ import (
 	"path/filepath"
 )
 
-// StateFile is the file in the folder of weir dev that tells other commands where its servers are.
+// StateFile is the file in a weir dev directory from which other commands read the server addresses.
 const StateFile = "weir-dev.json"
 
-// State is what StateFile holds.
+// State is the content of StateFile.
 type State struct {
-	// PID is the process that started everything.
+	// PID is the process id of weir dev.
 	PID int `json:"pid"`
-	// Servers are the addresses of the servers' API, Raft those for each other, in the order of their names.
+	// Servers and Raft are the API and Raft addresses, ordered by server name.
 	Servers []string `json:"servers"`
 	Raft    []string `json:"raft"`
 	// Processes are the children as they were last started.
@@ -30,23 +30,23 @@ type ProcessState struct {
 	Log  string `json:"log"`
 }
 
-// ReadState reads the state of the weir dev that uses, or last used, the folder.
+// ReadState reads the state file in dir.
 func ReadState(dir string) (State, error) {
 	raw, err := os.ReadFile(filepath.Join(dir, StateFile))
 	if errors.Is(err, os.ErrNotExist) {
-		return State{}, fmt.Errorf("it holds no %s", StateFile)
+		return State{}, fmt.Errorf("%s not found", StateFile)
 	}
 	if err != nil {
 		return State{}, err
 	}
 	var s State
 	if err := json.Unmarshal(raw, &s); err != nil || len(s.Servers) == 0 || len(s.Servers) != len(s.Raft) {
-		return State{}, fmt.Errorf("its %s is damaged; remove it and start weir dev anew", StateFile)
+		return State{}, fmt.Errorf("%s is damaged; remove it and restart weir dev", StateFile)
 	}
 	return s, nil
 }
 
-// write replaces the file at once, so that a reader never sees half of it.
+// write replaces the state file atomically.
 func (s *State) write(dir string) error {
 	raw, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {

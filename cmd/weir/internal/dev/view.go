@@ -11,14 +11,14 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 )
 
-// How often the view is drawn anew, or a plain line is said.
+// Refresh intervals with and without a terminal.
 const (
 	drawPeriod = 500 * time.Millisecond
 	linePeriod = 2 * time.Second
 )
 
-// scene is what is shown at one instant.
-type scene struct {
+// viewState is one frame of the live view.
+type viewState struct {
 	elapsed     time.Duration
 	feed        float64
 	leader      string
@@ -27,33 +27,33 @@ type scene struct {
 	operators   []show.Operator
 	nodes       []show.Node
 	barriers    []show.Barrier // open ones
-	// trouble says why the control plane could not be asked; the rest is then as it was before.
-	trouble string
+	// fetchErr is set if the cluster was unavailable. The cluster's data is then that of the previous frame.
+	fetchErr string
 }
 
 // row is a dispatcher as shown.
 type row struct {
 	show.Dispatcher
 
-	known   bool    // its progress
-	reached float64 // share of the log
+	known   bool    // progress has been reported
+	reached float64 // fraction of the log
 	lag     time.Duration
 }
 
-// look asks the control plane.
-func (d *demo) look(ctx context.Context, before scene) scene {
+// refresh returns the next frame.
+func (d *demo) refresh(ctx context.Context, before viewState) viewState {
 	ctx, cancel := context.WithTimeout(ctx, drawPeriod)
 	defer cancel()
-	s, err := d.ask(ctx)
+	s, err := d.fetchStatus(ctx)
 	if err != nil {
 		s = before
-		s.trouble = err.Error()
+		s.fetchErr = err.Error()
 	}
-	s.elapsed, s.feed = time.Since(d.began), d.feed.share()
+	s.elapsed, s.feed = time.Since(d.began), d.feed.fraction()
 	return s
 }
 
-func (d *demo) ask(ctx context.Context) (s scene, err error) {
+func (d *demo) fetchStatus(ctx context.Context) (s viewState, err error) {
 	status, err := d.plane.Status(ctx, false, nil)
 	if err != nil {
 		return s, err
@@ -100,9 +100,9 @@ func (d *demo) show(ctx context.Context) {
 	if d.out.terminal {
 		period = drawPeriod
 	}
-	s := scene{}
+	s := viewState{}
 	for sleep(ctx, period) == nil {
-		s = d.look(ctx, s)
+		s = d.refresh(ctx, s)
 		if ctx.Err() != nil {
 			break
 		}
@@ -118,16 +118,16 @@ func (d *demo) show(ctx context.Context) {
 
 // lines is the view on a terminal. The dispatcher table is shortened to fit the rows; its keys come last, so that a narrow
 // terminal clips them and nothing else.
-func (s *scene) lines(rows int) []string {
+func (s *viewState) lines(rows int) []string {
 	head := []string{"", fmt.Sprintf("%.1f s  feed %.0f%%  leader %s, term %d", s.elapsed.Seconds(), 100*s.feed, show.Dash(s.leader), s.term)}
-	foot := []string{"leases:    " + s.leaseWords(), "operators: " + s.operatorWords(), "barriers:  " + s.barrierWords()}
-	if s.trouble != "" {
-		foot = append(foot, "cluster unavailable: "+s.trouble)
+	foot := []string{"leases:    " + s.leaseSummary(), "operators: " + s.operatorSummary(), "barriers:  " + s.barrierSummary()}
+	if s.fetchErr != "" {
+		foot = append(foot, "cluster unavailable: "+s.fetchErr)
 	}
 	g := show.NewGrid("ID", "TABLE", "PHASE", "NODE", "EPOCH", "DONE", "LAG", "KEYS")
 	for i := range s.dispatchers {
 		r := &s.dispatchers[i]
-		done, lag := r.words()
+		done, lag := r.cells()
 		g.Add(fmt.Sprint(r.ID), strings.TrimPrefix(r.Table, "public."), r.Phase, r.Node, sequence(r.Epoch), done, lag, r.Keys)
 	}
 	var b strings.Builder
@@ -139,18 +139,18 @@ func (s *scene) lines(rows int) []string {
 	return slices.Concat(head, table, foot)
 }
 
-func (r *row) words() (done, lag string) {
+func (r *row) cells() (done, lag string) {
 	if !r.known {
 		return "", ""
 	}
 	return fmt.Sprintf("%.0f%%", 100*r.reached), show.Ago(r.lag.Milliseconds())
 }
 
-func (s *scene) leaseWords() string {
+func (s *viewState) leaseSummary() string {
 	leases := make([]string, 0, len(s.nodes))
 	for i := range s.nodes {
 		n := &s.nodes[i]
-		word := n.Words()
+		word := n.LeaseSummary()
 		if n.Status != "live" {
 			word = n.Status
 		}
@@ -159,7 +159,7 @@ func (s *scene) leaseWords() string {
 	return show.Dash(strings.Join(leases, ", "))
 }
 
-func (s *scene) operatorWords() string {
+func (s *viewState) operatorSummary() string {
 	words := make([]string, 0, len(s.operators))
 	for i := range s.operators {
 		o := &s.operators[i]
@@ -168,7 +168,7 @@ func (s *scene) operatorWords() string {
 	return show.Dash(strings.Join(words, ", "))
 }
 
-func (s *scene) barrierWords() string {
+func (s *viewState) barrierSummary() string {
 	words := make([]string, 0, len(s.barriers))
 	for i := range s.barriers {
 		b := &s.barriers[i]
@@ -192,16 +192,16 @@ func (s *scene) barrierWords() string {
 }
 
 // line is the view without a terminal.
-func (s *scene) line() string {
+func (s *viewState) line() string {
 	parts := []string{fmt.Sprintf("%.0fs feed %.0f%% leader %s", s.elapsed.Seconds(), 100*s.feed, show.Dash(s.leader))}
 	for i := range s.dispatchers {
 		r := &s.dispatchers[i]
-		done, lag := r.words()
+		done, lag := r.cells()
 		parts = append(parts, fmt.Sprintf("d%d %s %s e%s %s lag %s", r.ID, r.Phase, show.Dash(r.Node), sequence(r.Epoch), show.Dash(done), show.Dash(lag)))
 	}
-	parts = append(parts, "operators "+s.operatorWords(), "events "+s.barrierWords(), "leases "+s.leaseWords())
-	if s.trouble != "" {
-		parts = append(parts, "no answer: "+s.trouble)
+	parts = append(parts, "operators "+s.operatorSummary(), "events "+s.barrierSummary(), "leases "+s.leaseSummary())
+	if s.fetchErr != "" {
+		parts = append(parts, "no answer: "+s.fetchErr)
 	}
 	return strings.Join(parts, " | ")
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 )
 
-func crowdedScene() scene {
-	s := scene{trouble: strings.Repeat("no leader ", 20), barriers: []show.Barrier{{Statement: "alter\ntable \x1b[2J"}}}
+func crowdedScene() viewState {
+	s := viewState{fetchErr: strings.Repeat("no leader ", 20), barriers: []show.Barrier{{Statement: "alter\ntable \x1b[2J"}}}
 	for id := range uint64(40) {
 		s.dispatchers = append(s.dispatchers, row{Dispatcher: show.Dispatcher{
 			ID: id, Table: "public.pgbench_accounts", Keys: "[(25000), (50000))", Phase: "starting", Epoch: "29935634.113",

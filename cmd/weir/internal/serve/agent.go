@@ -17,11 +17,12 @@ import (
 	"github.com/weir-project/weir/internal/identity/grpctls"
 )
 
-// ExitWritePath is the exit code of an agent that ends itself because a write path does not return after its gate was
-// closed: what its sinks still do nobody else can stop.
+// ExitWritePath is the exit code of an agent whose write path is still blocked after its gate closed. Exiting is the only
+// way to stop the sink calls in flight.
 const ExitWritePath = 80
 
-// Agent runs a node until the context ends (a planned stop: its work is handed over with a goodbye) or it must not go on.
+// Agent runs a node until a fatal error occurs or ctx is canceled. Cancellation starts a graceful shutdown, which hands the
+// node's dispatchers over.
 func Agent(ctx context.Context, cfg AgentConfig) error {
 	timing, err := timingOf(cfg.Profile, 1)
 	if err != nil {
@@ -37,17 +38,17 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 	if err != nil {
 		return err
 	}
-	lock, err := lockFolder(cfg.DataDir)
+	lock, err := lockDir(cfg.DataDir)
 	if err != nil {
 		return err
 	}
 	system, timers := clock.System(), clock.SystemTimers{}
 	api, err := client.New(client.Config{Addresses: cfg.Servers, Timers: timers, By: cfg.Node, Credentials: grpctls.New(store, nil)})
 	if err != nil {
-		return fmt.Errorf("reach the servers: %w", err)
+		return fmt.Errorf("create client: %w", err)
 	}
 	defer api.Close()
-	pipes, err := newPipes(system, timers, timing.Lease)
+	connectors, err := newConnectors(system, timers, timing.Lease)
 	if err != nil {
 		return err
 	}
@@ -57,14 +58,14 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 	}
 	node, err := dispatcher.New(dispatcher.Config{
 		Node: fsm.NodeName(cfg.Node), Cluster: cfg.Cluster, Address: address(), Lock: lock, Dialer: cfg.dialer(api),
-		Sources: pipes.Source, Sinks: pipes.Sink, Clock: system, Timers: timers, Timing: timing,
-		SourceSchemes: []string{upstream.Scheme, wal2json.Scheme}, SinkSchemes: slices.Sorted(maps.Keys(pipes.sinks)),
+		Sources: connectors.Source, Sinks: connectors.Sink, Clock: system, Timers: timers, Timing: timing,
+		SourceSchemes: []string{upstream.Scheme, wal2json.Scheme}, SinkSchemes: slices.Sorted(maps.Keys(connectors.sinks)),
 		Limits: dispatcher.Limits{StopDeadline: cfg.StopTimeout}, Logger: logger, Ledger: ledger, Wall: wallMS,
 		WaitForName: cfg.WaitForName,
 		Authorize:   authorize,
 		Reason:      reasonOf,
 		Abort: func(reason string) {
-			logger.Error("this process ends itself", "reason", reason)
+			logger.Error("fatal error; exiting", "reason", reason)
 			os.Exit(ExitWritePath)
 		},
 	})
@@ -78,16 +79,16 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	if cfg.Signs != nil {
-		life, end := context.WithCancel(context.WithoutCancel(ctx)) // a stop that hangs must be noticed, too
+	if cfg.Keepalives != nil {
+		keepaliveCtx, end := context.WithCancel(context.WithoutCancel(ctx)) // the supervisor must also detect a stalled shutdown
 		defer end()
-		go showLife(life, cfg.Signs, node, timing.SignOfLife(), logger, stop)
+		go sendKeepalives(keepaliveCtx, cfg.Keepalives, node, timing.SignOfLife(), logger, stop)
 	}
 	defer serveTasks(ctx, node, api, logger)()
 	return errors.Join(node.Run(ctx), closeLedger())
 }
 
-// ledger opens the configured ledger; without one nobody is told.
+// ledger opens the configured ledger. It returns nil if there is none.
 func (cfg *AgentConfig) ledger(c clock.Clock) (dispatcher.Ledger, func() error, error) {
 	if cfg.LedgerFile == "" {
 		return nil, func() error { return nil }, nil
@@ -99,7 +100,7 @@ func (cfg *AgentConfig) ledger(c clock.Clock) (dispatcher.Ledger, func() error, 
 	return l, l.Close, nil
 }
 
-// dialer reaches the leader, for a hosted node only while its server does.
+// dialer returns the node's dialer. An embedded agent connects only while its server is in contact with the leader.
 func (cfg *AgentConfig) dialer(api *client.Client) dispatcher.Dialer {
 	if cfg.contact == nil {
 		return api.NodeDialer()
@@ -107,7 +108,7 @@ func (cfg *AgentConfig) dialer(api *client.Client) dispatcher.Dialer {
 	return tiedDialer{Dialer: api.NodeDialer(), contact: cfg.contact}
 }
 
-// address tells people where a node runs.
+// address describes the node's host and process, for display.
 func address() string {
 	host, err := os.Hostname()
 	if err != nil {
@@ -116,7 +117,7 @@ func address() string {
 	return fmt.Sprintf("%s, process %d", host, os.Getpid())
 }
 
-// reasonOf is the stable code of a client's error.
+// reasonOf returns the reason code of a client error, or "".
 func reasonOf(err error) string {
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		return e.Reason

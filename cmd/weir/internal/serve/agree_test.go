@@ -12,8 +12,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// TestTheStateMachineAndTheLeaseProtocolAgree compares what both have to know and neither may import from the other: the
-// longest lease, the longest wait that follows from it, and the numbers of clock classes.
+// Packages fsm and fence cannot import each other, but must agree on the maximum lease, the resulting maximum wait, and the
+// clock class numbers.
 func TestTheStateMachineAndTheLeaseProtocolAgree(t *testing.T) {
 	require.Equal(t, fence.MaxLease, fsm.MaxLeaseMS*time.Millisecond)
 	require.Equal(t, fsm.LongestWaitMS*time.Millisecond, (fence.MaxWait() + time.Millisecond - 1).Truncate(time.Millisecond))
@@ -26,7 +26,7 @@ func TestTheStateMachineAndTheLeaseProtocolAgree(t *testing.T) {
 }
 
 func TestEverySourceAndSinkIsNamedByItsScheme(t *testing.T) {
-	p, err := newPipes(clock.System(), clock.SystemTimers{}, time.Second)
+	p, err := newConnectors(clock.System(), clock.SystemTimers{}, time.Second)
 	require.NoError(t, err)
 	_, err = p.Source("wal2json:/log")
 	require.NoError(t, err)
@@ -44,17 +44,17 @@ func TestEverySourceAndSinkIsNamedByItsScheme(t *testing.T) {
 }
 
 func TestStretchedRaftMakesLeaderChangesLonger(t *testing.T) {
-	for stretched, pauses := range map[int]bool{0: false, 1: false, 2: true, 10: true} {
-		timing, err := timingOf("normal", stretched)
+	for multiplier, pauses := range map[int]bool{0: false, 1: false, 2: true, 10: true} {
+		timing, err := timingOf("normal", multiplier)
 		require.NoError(t, err)
 		require.NoError(t, timing.Validate())
-		require.Equal(t, pauses, timing.PausesAtLeaderChange(), "times of Raft stretched %d times", stretched)
+		require.Equal(t, pauses, timing.PausesAtLeaderChange(), "times of Raft stretched %d times", multiplier)
 	}
 }
 
 func TestAServerAnnouncesWhereItsPeersCallIt(t *testing.T) {
 	cfg := ServerConfig{
-		ID: "s2", GRPCAddress: "127.0.0.1:7302", // behind something that forwards to it
+		ID: "s2", GRPCAddress: "127.0.0.1:7302", // behind a proxy
 		Peers: []Peer{{ID: "s1", GRPCAddress: "127.0.0.1:8301"}, {ID: "s2", GRPCAddress: "127.0.0.1:8302"}},
 	}
 	require.Equal(t, "127.0.0.1:8302", cfg.raft().GRPCAddress)

@@ -1,7 +1,6 @@
-// Package serve wires the parts of Weir into processes: a server, an agent, or both in one.
+// Package serve assembles Weir's components into a server process, an agent process, or both in one.
 //
-// It holds no rules: it opens files and sockets, hands each part what it declared that it needs, and stops them in
-// order.
+// It contains no scheduling rules. It opens files and sockets, injects dependencies, and shuts the components down in order.
 package serve
 
 import (
@@ -11,14 +10,14 @@ import (
 	"github.com/weir-project/weir/internal/identity"
 )
 
-// ServerConfig is what `weir server` needs.
+// ServerConfig configures `weir server`.
 type ServerConfig struct {
-	// ID is the server's lasting identity; DataDir keeps its log, snapshots and identity.
+	// ID is the server's permanent id. DataDir holds its log, snapshots and identity.
 	ID      string
 	DataDir string
-	// Cluster is the cluster's id; empty: the first leader of a new cluster makes one up.
+	// Cluster is the cluster id. If empty, the first leader of a new cluster generates one.
 	Cluster string
-	// RaftAddress and GRPCAddress are the listen addresses. Others are told to call the address that Peers has of this server.
+	// RaftAddress and GRPCAddress are the listen addresses. The advertised addresses come from Peers.
 	RaftAddress string
 	GRPCAddress string
 	// TLS secures every port. Without it only loopback addresses are allowed.
@@ -36,13 +35,13 @@ type ServerConfig struct {
 	// MinFreeSpace is the low-space threshold and DiskReserve the size of the reserve file, in bytes. Zero scales with the
 	// file system; negative disables.
 	MinFreeSpace, DiskReserve int64
-	// TimingMultiplier stretches every time of Raft, 1 to 10; zero means 1.
+	// TimingMultiplier scales Raft timeouts by 1 to 10; zero means 1.
 	TimingMultiplier int
 	// Agent, if set, also hosts dispatchers in this process.
 	Agent *AgentConfig
-	// MetricsAddress answers scrapes of Prometheus, for the agent of this process too; empty: nobody does.
+	// MetricsAddress, if set, serves Prometheus metrics, including the embedded agent's.
 	MetricsAddress string
-	// LogOutput and LogLevel (hclog's words) are where and how much is logged.
+	// LogOutput receives the log. LogLevel is an hclog level name.
 	LogOutput io.Writer
 	LogLevel  string
 }
@@ -50,9 +49,9 @@ type ServerConfig struct {
 // Peer is a voter.
 type Peer struct{ ID, RaftAddress, GRPCAddress string }
 
-// AgentConfig is what `weir agent` needs.
+// AgentConfig configures `weir agent`.
 type AgentConfig struct {
-	// Node is the node's lasting name; DataDir keeps its lock file.
+	// Node is the node's name, stable across restarts. DataDir holds its lock file.
 	Node    string
 	DataDir string
 	// Servers are gRPC addresses of control-plane servers.
@@ -63,24 +62,25 @@ type AgentConfig struct {
 	store *identity.Store
 	// AllowDirs and AllowHosts restrict sources and sinks; see package allowlist.
 	AllowDirs, AllowHosts []string
-	// Cluster refuses servers of another cluster; empty: whatever they say.
+	// Cluster, if set, makes the agent reject servers of other clusters.
 	Cluster string
 	// Profile is "normal" or "fast".
 	Profile string
-	// StopTimeout bounds a planned stop; zero means the runtime's default.
+	// StopTimeout bounds graceful shutdown; zero means the runtime's default.
 	StopTimeout time.Duration
-	// WaitForName is how long to wait for the name while an older process of it may still hold a lease, as after a crash;
-	// then, or at once if zero, the agent ends with NODE_LIVE.
+	// WaitForName is how long to wait for the lease of a previous incarnation to expire, as after a crash. After that, or
+	// immediately if it is zero, the agent fails with NODE_LIVE.
 	WaitForName time.Duration
-	// LedgerFile, if set, receives a line for every edge of the gate and every call to a sink: evidence for checkers.
+	// LedgerFile, if set, records every gate transition and sink call for checkers.
 	LedgerFile string
-	// MetricsAddress answers scrapes of Prometheus; empty: nobody does.
+	// MetricsAddress, if set, serves Prometheus metrics.
 	MetricsAddress string
-	// metrics, if set, are those of the server of the same process.
+	// metrics is the server's exporter, for an embedded agent.
 	metrics *exporter
-	// Signs, if set, is where the agent shows its supervisor that it lives; see Signs.
-	Signs io.Writer
-	// contact, if set, says whether the server of the same process may answer; without it the node stays silent.
+	// Keepalives, if set, is the pipe to the supervisor; see KeepalivePipe.
+	Keepalives io.Writer
+	// contact is set for an embedded agent and reports whether its server is in contact with the leader. The node sends
+	// nothing while it returns false.
 	contact   func() bool
 	LogOutput io.Writer
 	LogLevel  string

@@ -13,11 +13,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// exporter answers scrapes of Prometheus on an address of its own. It keeps no figures: every scrape reads the status of
-// the parts. A nil exporter does nothing.
+// exporter serves Prometheus metrics on its own listener. It stores no values: each scrape reads the components' status. A
+// nil exporter does nothing.
 type exporter struct{ registry *prometheus.Registry }
 
-// startExporter answers scrapes on the address until stop is called; none is asked for by an empty one.
+// startExporter serves metrics until stop is called. It returns a nil exporter if address is empty.
 func startExporter(address string, sec security) (x *exporter, stop func(), err error) {
 	if address == "" {
 		return nil, func() {}, nil
@@ -44,31 +44,31 @@ func (x *exporter) add(c prometheus.Collector) {
 	}
 }
 
-// scrapeWithin bounds how long a scraper may take to ask.
-const scrapeWithin = 5 * time.Second
+// scrapeTimeout bounds reading a request's headers, and shutdown.
+const scrapeTimeout = 5 * time.Second
 
-// serve answers scrapes until stop is called, which returns when nobody is being answered any more.
+// serve handles scrapes until stop is called. stop waits for those in flight.
 func (x *exporter) serve(listener net.Listener, logger hclog.Logger) (stop func()) {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(x.registry, promhttp.HandlerOpts{
 		ErrorLog: logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}),
 	}))
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: scrapeWithin}
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: scrapeTimeout}
 	done := make(chan error, 1)
 	go func() { done <- server.Serve(listener) }()
 	return func() {
-		ctx, cancel := context.WithTimeout(context.Background(), scrapeWithin)
+		ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 		defer cancel()
 		if err := errors.Join(server.Shutdown(ctx), server.Close()); err != nil {
-			logger.Warn("stop answering scrapes", "error", err)
+			logger.Warn("cannot stop the metrics server", "error", err)
 		}
 		if err := <-done; !errors.Is(err, http.ErrServerClosed) {
-			logger.Warn("scrapes were not answered", "error", err)
+			logger.Warn("metrics server failed", "error", err)
 		}
 	}
 }
 
-// family is one metric and how it is read from a snapshot S of a part's status.
+// family describes a metric and reads it from a status snapshot of type S.
 type family[S any] struct {
 	name, help string
 	kind       prometheus.ValueType
@@ -88,14 +88,14 @@ func gauge[S any](name, help string, read func(S) float64) family[S] {
 	}}
 }
 
-// several is a metric with a value for each combination of labels.
-func several[S any](
+// labeled returns a metric with one value per combination of labels.
+func labeled[S any](
 	kind prometheus.ValueType, name, help string, labels []string, read func(S, func(float64, ...string)),
 ) family[S] {
 	return family[S]{name: name, help: help, kind: kind, labels: labels, read: read}
 }
 
-// collector reads all families from one snapshot, so that the figures of a scrape fit each other.
+// collector reads all families from one snapshot, so that a scrape is consistent.
 type collector[S any] struct {
 	snapshot func() S
 	families []family[S]
@@ -127,7 +127,7 @@ func (c *collector[S]) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-func truth(b bool) float64 {
+func boolValue(b bool) float64 {
 	if b {
 		return 1
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// LedgerLine is one line of an agent's ledger: evidence for checkers that share no code with the product. All times are
-// CLOCK_BOOTTIME in nanoseconds, one clock for every process of a machine. A line of kind "attempt" is written before
-// the call that it names, so that a process which dies inside the call has said so.
+// LedgerLine is one line of an agent's ledger, which checkers read without sharing code with the product. Times are
+// CLOCK_BOOTTIME nanoseconds, comparable across the processes of a machine. An "attempt" line precedes its sink call, so
+// that the call is recorded even if the process dies during it.
 type LedgerLine struct {
 	// Event is "gate", "attempt", "outcome" or "barrier".
 	Event string `json:"event"`
@@ -23,18 +23,18 @@ type LedgerLine struct {
 	At          int64  `json:"at"`
 	Node        string `json:"node"`
 	Incarnation string `json:"incarnation"`
-	// Opening numbers the stretches for which the gate was open.
+	// Opening numbers the intervals during which the gate was open.
 	Opening uint64 `json:"opening"`
 
-	// Edge is "opened", "closed" or "fenced", NoticedAt when the gate noticed, and Deadline where the lease stood: of a
-	// closing, no write started after it. Only for "gate".
+	// Fields of "gate" lines. Edge is "opened", "closed" or "fenced". NoticedAt is when the gate detected the transition.
+	// Deadline is the lease deadline; for a closing, no write started after it.
 	Edge      string `json:"edge,omitempty"`
 	Reason    string `json:"reason,omitempty"`
 	NoticedAt int64  `json:"noticed_at,omitempty"`
 	Deadline  int64  `json:"deadline,omitempty"`
 
-	// The rest is about calls. Call is "claim", "write" or "event"; the token is (Epoch, Claim) over the keys [From, To) of Table at
-	// Sink, keys in hexadecimal, an empty To meaning no end.
+	// Fields of sink calls. Call is "claim", "write" or "event". The fencing token (Epoch, Claim) covers the keys [From, To)
+	// of Table at Sink. Keys are hexadecimal, and an empty To is unbounded.
 	Call       string `json:"call,omitempty"`
 	Dispatcher uint64 `json:"dispatcher,omitempty"`
 	Epoch      string `json:"epoch,omitempty"`
@@ -43,21 +43,21 @@ type LedgerLine struct {
 	Table      string `json:"table,omitempty"`
 	From       string `json:"from,omitempty"`
 	To         string `json:"to,omitempty"`
-	// Begun is read before the call, Allowed just before the newest granted test of the lease (0: never granted), and
-	// Returned after it: the effect, if any, lies between Allowed and Returned.
+	// Begun is read before the call, Allowed just before the last successful lease check (0 if none), and Returned after the
+	// call. Any effect lies between Allowed and Returned.
 	Begun    int64 `json:"begun,omitempty"`
 	Allowed  int64 `json:"allowed,omitempty"`
 	Returned int64 `json:"returned,omitempty"`
-	// Outcome is "accepted", "refused" (the gate was closed), "fenced" (the sink refused the token), "unknown" (perhaps
-	// carried out) or "failed" (not sent).
+	// Outcome is "accepted", "refused" (the gate was closed), "fenced" (the sink rejected the token), "unknown" (possibly
+	// applied) or "failed" (not sent).
 	Outcome string `json:"outcome,omitempty"`
 	Resume  string `json:"resume,omitempty"`
 	Rows    int    `json:"rows,omitempty"`
 	Error   string `json:"error,omitempty"`
 
-	// Of calls of kind "event", and of lines "barrier": the event (Run, Key) of a changefeed, and the number of the
-	// permission to write it. A line "barrier" says that the dispatcher has reached the event ("waiting"), that it has
-	// been written, which Recorded says the sink knew already, or that it goes on beyond it ("passed").
+	// Fields of "event" calls and "barrier" lines. Run and Key identify the barrier, and Permission the write permission.
+	// Step records that the dispatcher is blocked at the barrier ("waiting"), has written it, or has moved on ("passed").
+	// Recorded means that the sink had already applied it.
 	Changefeed string `json:"changefeed,omitempty"`
 	Run        uint64 `json:"run,omitempty"`
 	Key        string `json:"key,omitempty"`
@@ -66,13 +66,13 @@ type LedgerLine struct {
 	Recorded   bool   `json:"recorded,omitempty"`
 }
 
-// ledger appends lines to a file. Each line is one write, so that what was written survives the process.
+// ledger appends lines to a file. Each line is one unbuffered write, so that it survives a process crash.
 type ledger struct {
 	node  string
 	clock clock.Clock
 
 	queued  sync.Mutex
-	queue   []LedgerLine // edges that have not been written
+	queue   []LedgerLine // gate transitions not yet written
 	pending sync.WaitGroup
 
 	mu   sync.Mutex
@@ -88,13 +88,13 @@ func openLedger(path string, node fsm.NodeName, c clock.Clock) (*ledger, error) 
 	return &ledger{node: string(node), clock: c, file: file}, nil
 }
 
-// stamp says who wrote a line and when.
+// stamp sets a line's node and time.
 func (l *ledger) stamp(line LedgerLine) LedgerLine {
 	line.At, line.Node = int64(l.clock.Now().Boot), l.node
 	return line
 }
 
-// append writes what is queued and then the line.
+// append writes the queued lines, then the given ones.
 func (l *ledger) append(lines ...LedgerLine) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -114,7 +114,7 @@ func (l *ledger) append(lines ...LedgerLine) {
 	}
 }
 
-// Close writes what is queued, closes the file and returns the first error of any line.
+// Close flushes the queue, closes the file and returns the first write error.
 func (l *ledger) Close() error {
 	l.pending.Wait()
 	l.append()
@@ -129,8 +129,8 @@ func (l *ledger) Close() error {
 	return nil
 }
 
-// Gate implements dispatcher.Ledger. It is called under the gate's lock, which a disk must never hold up: the edge is
-// queued, and written before the next call to a sink at the latest.
+// Gate implements dispatcher.Ledger. It runs under the gate's lock and must not block on disk, so it queues the transition.
+// The queue is flushed before the next sink call at the latest.
 func (l *ledger) Gate(e fence.Edge) {
 	line := l.stamp(LedgerLine{
 		Event: "gate", Incarnation: fsm.Incarnation(e.Incarnation).String(), Opening: e.Opening, Edge: e.Kind.String(),

@@ -16,12 +16,12 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// TestAnEdgeNeverWaitsForTheDiskAndStandsBeforeTheNextCall blocks the file and notes an edge under the block.
+// A gate transition does not block on a stalled file, and is written before the next sink call.
 func TestAnEdgeNeverWaitsForTheDiskAndStandsBeforeTheNextCall(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ledger")
 	l, err := openLedger(path, "n1", clock.System())
 	require.NoError(t, err)
-	l.mu.Lock() // the disk stands still
+	l.mu.Lock() // simulate a stalled disk
 	l.Gate(fence.Edge{Kind: fence.EdgeOpened, Incarnation: 7, Opening: 1})
 	l.Gate(fence.Edge{Kind: fence.EdgeClosed, Incarnation: 7, Opening: 1})
 	l.mu.Unlock()

@@ -13,30 +13,29 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// holderEnv makes the test binary a process that locks the folder it is started in, says so, and waits for the end of its
-// input.
+// holderEnv makes the test binary lock its working directory, print "held", and wait for EOF on standard input.
 const holderEnv = "WEIR_TEST_HOLD_FOLDER"
 
-func holdFolder() {
-	if _, err := lockFolder("."); err != nil {
+func holdDir() {
+	if _, err := lockDir("."); err != nil {
 		os.Stdout.WriteString(err.Error() + "\n") //nolint:errcheck // whoever reads will notice
 		os.Exit(1)
 	}
-	for range 10 { // what nobody refers to is collected, and its files are closed
+	for range 10 { // let finalizers close unreferenced files
 		runtime.GC()
 		debug.FreeOSMemory()
 	}
 	os.Stdout.WriteString("held\n")             //nolint:errcheck // whoever reads will notice
-	_, _ = bufio.NewReader(os.Stdin).ReadByte() // any end means the same
+	_, _ = bufio.NewReader(os.Stdin).ReadByte() // any result ends the wait
 	os.Exit(0)
 }
 
-// held is another process that holds the folder until end is called.
+// held starts a process that holds the directory's lock until end is called.
 func held(t *testing.T, dir string) (end func()) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), holderEnv+"=yes")
-	_, err := cmd.StdinPipe() // it ends with the process, or with this one
+	_, err := cmd.StdinPipe() // closed when either process exits
 	require.NoError(t, err)
 	out, err := cmd.StdoutPipe()
 	require.NoError(t, err)
@@ -50,49 +49,48 @@ func held(t *testing.T, dir string) (end func()) {
 	}
 }
 
-// R9 c: nothing closes the descriptor while the process lives, and its end frees the lock at once, by whatever way it ends.
+// R9 c: the lock is held for the life of the process and released immediately on any kind of exit.
 func TestReview_R09_TheLockLastsAsLongAsItsProcess(t *testing.T) {
 	dir := t.TempDir()
 	end := held(t, dir)
-	_, err := lockFolder(dir)
+	_, err := lockDir(dir)
 	require.ErrorContains(t, err, "is in use by another agent")
 	end()
-	again, err := lockFolder(dir)
+	again, err := lockDir(dir)
 	require.NoError(t, err)
 	if runtime.GOOS == "linux" {
 		require.NotEmpty(t, again.BootID)
 	}
 	runtime.GC()
-	_, err = lockFolder(dir)
+	_, err = lockDir(dir)
 	require.ErrorContains(t, err, "is in use by another agent", "not even this process gets it twice")
 }
 
-// R9 a: a copy of the folder has a lock of its own, which is free, and another identity.
+// R9 a: a copy of the directory has its own free lock, with a different identity.
 func TestReview_R09_TheCopyOfAFolderHasAnotherLock(t *testing.T) {
 	first, second := t.TempDir(), filepath.Join(t.TempDir(), "copy")
-	original, err := lockFolder(first)
+	original, err := lockDir(first)
 	require.NoError(t, err)
 	if !original.Proves() {
 		t.Skip("the temporary folder is on a file system whose locks prove nothing")
 	}
 	require.NoError(t, os.CopyFS(second, os.DirFS(first)))
-	copied, err := lockFolder(second)
+	copied, err := lockDir(second)
 	require.NoError(t, err)
 	require.Equal(t, original.BootID, copied.BootID)
 	require.NotEqual(t, original, copied)
 }
 
-// R9, other inode: whoever replaces the lock file gets a lock, and does not prove anything by it about those who hold the
-// old one.
+// R9, other inode: a replaced lock file can be locked, which proves nothing about the holder of the old one.
 func TestReview_R09_AReplacedLockFileIsAnotherLock(t *testing.T) {
 	dir := t.TempDir()
-	original, err := lockFolder(dir)
+	original, err := lockDir(dir)
 	require.NoError(t, err)
 	if !original.Proves() {
 		t.Skip("the temporary folder is on a file system whose locks prove nothing")
 	}
 	require.NoError(t, os.Remove(filepath.Join(dir, "agent.lock")))
-	replaced, err := lockFolder(dir)
+	replaced, err := lockDir(dir)
 	require.NoError(t, err)
 	require.NotEqual(t, original, replaced, "the old file is still open, so that its inode is not used again")
 }

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// localTypes are the file systems of disks and memory, where a lock belongs to this host alone and is there until its holder
-// closes it. Network, cluster and user-space file systems are not among them, nor what is not known.
+// localTypes lists the file systems whose locks are host-local and last until closed. Network, cluster, FUSE and unknown
+// file systems are excluded.
 func localTypes() []int64 {
 	return []int64{
 		unix.EXT4_SUPER_MAGIC, // ext2 and ext3 too
@@ -18,11 +18,11 @@ func localTypes() []int64 {
 	}
 }
 
-// keepsLocks says whether a lock on the file lasts until its holder ends, and nobody on another host can have one.
+// keepsLocks reports whether the file is on one of localTypes.
 func keepsLocks(fd int) (bool, error) {
 	var fs unix.Statfs_t
 	if err := unix.Fstatfs(fd, &fs); err != nil {
-		return false, fmt.Errorf("look at the lock file's file system: %w", err)
+		return false, fmt.Errorf("statfs lock file: %w", err)
 	}
 	return slices.Contains(localTypes(), int64(fs.Type)), nil //nolint:unconvert // the type differs between processors
 }

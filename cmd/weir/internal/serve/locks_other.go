@@ -2,5 +2,5 @@
 
 package serve
 
-// keepsLocks: nothing is known of the file systems of this system.
+// keepsLocks conservatively trusts no file system on this platform.
 func keepsLocks(int) (bool, error) { return false, nil }

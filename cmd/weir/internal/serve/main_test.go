@@ -8,7 +8,7 @@ import (
 // TestMain lets tests start this binary as another process.
 func TestMain(m *testing.M) {
 	if os.Getenv(holderEnv) != "" {
-		holdFolder()
+		holdDir()
 	}
 	if how := os.Getenv(childEnv); how != "" {
 		beChild(how)

@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/fence"
 )
 
-// nodeMetrics are the figures of a node's own status. Each is explained in docs/runbook.md.
+// nodeMetrics lists a node's metrics. Each is documented in docs/runbook.md.
 func nodeMetrics() []family[dispatcher.Status] {
 	return slices.Concat(nodeLeaseMetrics(), nodeWorkMetrics())
 }
@@ -19,27 +19,27 @@ func nodeMetrics() []family[dispatcher.Status] {
 func nodeLeaseMetrics() []family[dispatcher.Status] {
 	type status = dispatcher.Status
 	return []family[status]{
-		several(prometheus.GaugeValue, "weir_node_info", "Always 1; the labels name the node and its incarnation.",
+		labeled(prometheus.GaugeValue, "weir_node_info", "Always 1; the labels name the node and its incarnation.",
 			[]string{"node", "incarnation"}, func(s status, emit func(float64, ...string)) {
 				emit(1, string(s.Node), s.Incarnation.String())
 			}),
-		gauge("weir_node_gate_open", "1 while this node may write.", func(s status) float64 { return truth(s.Lease.State == fence.Open) }),
-		gauge("weir_node_lease_seconds", "Lease that was recorded at registration.", func(s status) float64 { return s.Lease.Lease.Seconds() }),
-		gauge("weir_node_lease_left_seconds", "Time for which this node may still write if no further acknowledgement comes.",
+		gauge("weir_node_gate_open", "1 while this node may write.", func(s status) float64 { return boolValue(s.Lease.State == fence.Open) }),
+		gauge("weir_node_lease_seconds", "Lease duration recorded at registration.", func(s status) float64 { return s.Lease.Lease.Seconds() }),
+		gauge("weir_node_lease_left_seconds", "Time until the lease expires unless it is renewed.",
 			func(s status) float64 { return s.Lease.Remaining.Seconds() }),
 		counter("weir_node_gate_opened_total", "Times the lease began or was renewed after a pause.", func(s status) uint64 { return s.Gates.Opened }),
-		counter("weir_node_gate_lapsed_total", "Times the lease ran out, so that all writers of the node paused.",
+		counter("weir_node_gate_lapsed_total", "Times the lease expired and paused all writers on this node.",
 			func(s status) uint64 { return s.Gates.Lapsed }),
-		counter("weir_node_writers_paused_by_leader_change_total", "Dispatchers that paused because the next leader came too late.",
+		counter("weir_node_writers_paused_by_leader_change_total", "Dispatchers paused because a leader change outlasted the lease.",
 			func(s status) uint64 { return s.Gates.PausedByLeaderChange }),
-		several(prometheus.CounterValue, "weir_node_fenced_total", "Incarnations of this process that ended, by reason.",
+		labeled(prometheus.CounterValue, "weir_node_fenced_total", "Incarnations of this process that ended, by reason.",
 			[]string{"reason"}, func(s status, emit func(float64, ...string)) {
 				for _, reason := range slices.Sorted(maps.Keys(s.Gates.Fenced)) {
 					emit(float64(s.Gates.Fenced[reason]), reason.String())
 				}
 			}),
-		several(prometheus.GaugeValue, "weir_node_write_slack_min_seconds",
-			"Least time that was left of the lease when a call returned that took effect, or may have.",
+		labeled(prometheus.GaugeValue, "weir_node_write_slack_min_seconds",
+			"Minimum lease time remaining when a sink call returned that was or may have been applied.",
 			[]string{"sink"}, func(s status, emit func(float64, ...string)) {
 				for sink, slack := range slacks(&s) {
 					if slack.Known {
@@ -47,22 +47,22 @@ func nodeLeaseMetrics() []family[dispatcher.Status] {
 					}
 				}
 			}),
-		several(prometheus.CounterValue, "weir_node_writes_late_total",
-			"Calls that took effect, or may have, and returned after the lease had run out.",
+		labeled(prometheus.CounterValue, "weir_node_writes_late_total",
+			"Sink calls that were or may have been applied and returned after the lease expired.",
 			[]string{"sink"}, func(s status, emit func(float64, ...string)) {
 				for sink, slack := range slacks(&s) {
 					emit(float64(slack.Late), sink)
 				}
 			}),
-		gauge("weir_node_session_connected", "1 while the node has a session with a leader.", func(s status) float64 { return truth(s.Session.Connected) }),
-		counter("weir_node_sessions_total", "Sessions that were opened.", func(s status) uint64 { return s.Counters.Sessions }),
-		counter("weir_node_heartbeats_total", "Heartbeats that were sent.", func(s status) uint64 { return s.Counters.Heartbeats }),
-		counter("weir_node_orders_refused_total", "Messages of orders that were older than what the node had obeyed, or came too late.",
+		gauge("weir_node_session_connected", "1 while the node has a session with a leader.", func(s status) float64 { return boolValue(s.Session.Connected) }),
+		counter("weir_node_sessions_total", "Sessions opened.", func(s status) uint64 { return s.Counters.Sessions }),
+		counter("weir_node_heartbeats_total", "Heartbeats sent.", func(s status) uint64 { return s.Counters.Heartbeats }),
+		counter("weir_node_orders_refused_total", "Order messages rejected as stale or late.",
 			func(s status) uint64 { return s.Counters.OrdersRefused }),
 	}
 }
 
-// slacks are the slacks by what the sink does about stale writers.
+// slacks returns the write slack keyed by whether the sink checks fencing tokens.
 func slacks(s *dispatcher.Status) map[string]dispatcher.Slack {
 	return map[string]dispatcher.Slack{"fenced": s.Slack.Fenced, "unfenced": s.Slack.Unfenced}
 }
@@ -70,7 +70,7 @@ func slacks(s *dispatcher.Status) map[string]dispatcher.Slack {
 func nodeWorkMetrics() []family[dispatcher.Status] {
 	type status = dispatcher.Status
 	return []family[status]{
-		several(prometheus.GaugeValue, "weir_node_dispatchers", "Dispatchers on this node, by phase.", []string{"phase"},
+		labeled(prometheus.GaugeValue, "weir_node_dispatchers", "Dispatchers on this node, by phase.", []string{"phase"},
 			func(s status, emit func(float64, ...string)) {
 				count := map[dispatcher.WorkerPhase]int{dispatcher.PhaseStarting: 0, dispatcher.PhaseRunning: 0, dispatcher.PhaseClosing: 0}
 				for i := range s.Dispatchers {
@@ -82,14 +82,14 @@ func nodeWorkMetrics() []family[dispatcher.Status] {
 			}),
 		gauge("weir_node_ranges_held", "Key ranges that this process may still write, those of ended incarnations included.",
 			func(s status) float64 { return float64(s.Ranges) }),
-		several(prometheus.CounterValue, "weir_node_sink_calls_total", "Calls to sinks.", []string{"call"},
+		labeled(prometheus.CounterValue, "weir_node_sink_calls_total", "Calls to sinks.", []string{"call"},
 			func(s status, emit func(float64, ...string)) {
 				emit(float64(s.Counters.Claims), dispatcher.CallClaim.String())
 				emit(float64(s.Counters.Writes), dispatcher.CallWrite.String())
 				emit(float64(s.Counters.Events), dispatcher.CallEvent.String())
 			}),
-		several(prometheus.CounterValue, "weir_node_sink_calls_not_accepted_total",
-			"Calls to sinks that did not succeed: refused by the closed gate, fenced by a newer token at the sink, of unknown outcome, or failed.",
+		labeled(prometheus.CounterValue, "weir_node_sink_calls_not_accepted_total",
+			"Unsuccessful sink calls: refused (gate closed), fenced (stale token), unknown or failed.",
 			[]string{"outcome"}, func(s status, emit func(float64, ...string)) {
 				emit(float64(s.Counters.Refused), dispatcher.CallRefused.String())
 				emit(float64(s.Counters.Fenced), dispatcher.CallFenced.String())
@@ -97,7 +97,7 @@ func nodeWorkMetrics() []family[dispatcher.Status] {
 				emit(float64(s.Counters.Failed), dispatcher.CallFailed.String())
 			}),
 		counter("weir_node_rows_written_total", "Row changes that sinks have accepted.", func(s status) uint64 { return s.Counters.Rows }),
-		several(prometheus.GaugeValue, "weir_node_changefeed_lag_seconds",
+		labeled(prometheus.GaugeValue, "weir_node_changefeed_lag_seconds",
 			"How far the slowest dispatcher on this node is behind the source; during a copy, the time spent on it.",
 			[]string{"changefeed"}, func(s status, emit func(float64, ...string)) {
 				lag := make(map[string]int64)

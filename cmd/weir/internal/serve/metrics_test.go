@@ -25,7 +25,7 @@ import (
 	"github.com/weir-project/weir/raftnode"
 )
 
-// fullStatus have something to say about every metric.
+// fullStatus returns statuses that populate every metric.
 func fullStatus() (dispatcher.Status, serverStatus) {
 	slack := dispatcher.Slack{Known: true, Least: 1500 * time.Millisecond, Late: 2}
 	node := dispatcher.Status{
@@ -50,7 +50,7 @@ func fullStatus() (dispatcher.Status, serverStatus) {
 	return node, server
 }
 
-// gathered are the metrics of one process that is both, as a scrape shows them.
+// gathered returns the metrics of a combined server and agent.
 func gathered(t *testing.T) map[string][]string {
 	t.Helper()
 	node, server := fullStatus()
@@ -117,7 +117,7 @@ func TestMetricsAreReadFromTheStatus(t *testing.T) {
 	require.NotEqual(t, "clocks=off_by_a_tenth 0", overlap[1])
 }
 
-// scrape reads the metrics of a process; values that have labels count together.
+// scrape reads a process's metrics, summed over labels.
 func scrape(t *testing.T, address string) map[string]float64 {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+"/metrics", nil)

@@ -14,8 +14,8 @@ func diskMetrics() []family[serverStatus] {
 			func(s serverStatus) float64 { return float64(s.disk.RequiredBytes) }),
 		gauge("weir_server_disk_reserved_bytes", "Size of the reserve file; 0 once it is released.",
 			func(s serverStatus) float64 { return float64(s.disk.ReservedBytes) }),
-		gauge("weir_server_disk_low", "1 while this server is low on space.", func(s serverStatus) float64 { return truth(s.disk.Low) }),
-		gauge("weir_server_disk_full", "1 while a write is waiting for space.", func(s serverStatus) float64 { return truth(s.disk.Full) }),
+		gauge("weir_server_disk_low", "1 while this server is low on space.", func(s serverStatus) float64 { return boolValue(s.disk.Low) }),
+		gauge("weir_server_disk_full", "1 while a write is waiting for space.", func(s serverStatus) float64 { return boolValue(s.disk.Full) }),
 		gauge("weir_server_snapshot_running_seconds", "Age of the snapshot being written; 0 if there is none.",
 			func(s serverStatus) float64 { return s.disk.SnapshotRunning.Seconds() }),
 		counter("weir_server_snapshot_failures_total", "Snapshots that could not be written or received.",
@@ -27,7 +27,7 @@ func diskMetrics() []family[serverStatus] {
 
 func followerMetrics() []family[serverStatus] {
 	follower := func(name, help string, read func(raftnode.FollowerLag) float64) family[serverStatus] {
-		return several(prometheus.GaugeValue, name, help, []string{"server"}, func(s serverStatus, emit func(float64, ...string)) {
+		return labeled(prometheus.GaugeValue, name, help, []string{"server"}, func(s serverStatus, emit func(float64, ...string)) {
 			for _, f := range s.followers {
 				emit(read(f), string(f.ID))
 			}
@@ -37,7 +37,7 @@ func followerMetrics() []family[serverStatus] {
 		follower("weir_leader_follower_entries_behind", "Log entries that a follower has not acknowledged.",
 			func(f raftnode.FollowerLag) float64 { return float64(f.Entries) }),
 		follower("weir_leader_follower_lagging", "1 while a follower lacks entries that are at least 5 seconds old.",
-			func(f raftnode.FollowerLag) float64 { return truth(f.Lagging) }),
+			func(f raftnode.FollowerLag) float64 { return boolValue(f.Lagging) }),
 	}
 }
 

@@ -22,7 +22,7 @@ import (
 	"github.com/weir-project/weir/raftnode"
 )
 
-// PlaneConfig is what one server of the control plane is assembled from.
+// PlaneConfig holds the dependencies of one control-plane server.
 type PlaneConfig struct {
 	// Raft describes the replica; Clock, Timers, Logger, Lead, Forward and Appends are filled in here.
 	Raft raftnode.Config
@@ -32,7 +32,7 @@ type PlaneConfig struct {
 	Open func(raftnode.Config) (*raftnode.Node, error)
 	// TLS secures Raft and the API; nil: plaintext.
 	TLS *identity.Store
-	// Listener accepts API calls, PeerDial reaches other servers' (nil: TCP).
+	// Listener accepts API calls. PeerDial connects to other servers' APIs; nil means TCP.
 	Listener net.Listener
 	PeerDial func(ctx context.Context, address string) (net.Conn, error)
 	Clock    clock.Clock
@@ -42,7 +42,7 @@ type PlaneConfig struct {
 	Logger   hclog.Logger
 }
 
-// Plane is one server of the control plane: its replica, the leader's loop, and the API.
+// Plane is one control-plane server: the replica, the leader's control loop and the API.
 type Plane struct {
 	Node    *raftnode.Node
 	Leader  *control.Leader
@@ -53,8 +53,7 @@ type Plane struct {
 	joinVia client.Config
 }
 
-// NewPlane opens and connects the parts; nothing runs yet. On an error everything that was opened is closed again, the
-// listener included.
+// NewPlane opens and wires the components without starting them. On error it closes them, and the listener.
 func NewPlane(cfg PlaneConfig) (*Plane, error) {
 	p := &Plane{log: cfg.Logger, timing: cfg.Timing, failed: make(chan error, 1)}
 	appends := fence.NewAppends()
@@ -62,7 +61,7 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 	proposer := admissionLogger{replica, cfg.Logger.Named("admission")}
 	leader, err := control.New(control.Config{
 		Proposer: proposer, Viewer: replica, Appends: appends, Clock: cfg.Clock, Timers: cfg.Timers, Timing: cfg.Timing,
-		SharePercent:  expireShare,
+		SharePercent:  expirePercent,
 		StepDown:      func(reason string) { replica.node().StepDown(reason) },
 		LeaderAddress: func() string { return replica.node().LeaderHint().GRPCAddress },
 		WallMS:        cfg.Wall, Logger: cfg.Logger.Named("control"),
@@ -80,7 +79,7 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 		Addresses: cfg.Join, By: string(raft.ID), Call: joinAttempt, Timers: cfg.Timers, Dial: cfg.PeerDial, Credentials: grpctls.New(cfg.TLS, nil),
 	}
 	raft.Forward = func(ctx context.Context, proposal fsm.Proposal) (fsm.Verdict, error) {
-		return api.Load().Forward(ctx, proposal) // the replica asks only once it runs, which is after the API was made
+		return api.Load().Forward(ctx, proposal) // only a running replica forwards, and by then api is set
 	}
 	p.Node, err = cfg.Open(raft)
 	if err != nil {
@@ -101,10 +100,10 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 	return p, nil
 }
 
-// expireShare is the percentage of live nodes that may expire together without being slowed down.
-const expireShare = 34
+// expirePercent is the percentage of live nodes that may expire at once without throttling.
+const expirePercent = 34
 
-// lead runs the leader's loop for one term.
+// lead runs the control loop for one leader term.
 func (p *Plane) lead(ctx context.Context, term uint64) {
 	err := p.Leader.Run(ctx, term)
 	if err == nil || ctx.Err() != nil {
@@ -162,7 +161,7 @@ func (p *Plane) Run(ctx context.Context) error {
 	return errors.Join(nodeErr, apiErr)
 }
 
-// timeLeft says for how long an incarnation still holds its name, as this leader sees it.
+// timeLeft returns a function that reports the time until this leader can expire an incarnation.
 func timeLeft(leader *control.Leader) func(fsm.Incarnation) (time.Duration, bool) {
 	return func(inc fsm.Incarnation) (time.Duration, bool) {
 		for _, l := range leader.Leases() {

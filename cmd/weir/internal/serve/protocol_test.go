@@ -20,7 +20,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// TestAWorkerWrittenFromTheProtocolPageWorks has it register, hold its lease, run a changefeed's dispatchers and say goodbye.
+// A worker written from docs/protocol.md can register, hold its lease, run dispatchers and deregister.
 func TestAWorkerWrittenFromTheProtocolPageWorks(t *testing.T) {
 	peers, grpc := threePeers(t)
 	ctx, stop := context.WithCancel(t.Context())
@@ -106,8 +106,8 @@ func TestTheProtocolPagesVectorsAreRight(t *testing.T) {
 	}
 }
 
-// TestTheProtocolPageNamesWhatIsThere: every message, field and value that the page names exists, and it names every message
-// of a session, every kind and answer, and every reason for closing one.
+// Every message, field and value in docs/protocol.md exists, and the page covers every session message, kind, answer and
+// close reason.
 func TestTheProtocolPageNamesWhatIsThere(t *testing.T) {
 	page := protocolPage(t)
 	known := map[string]bool{"Message.field": true, "ErrorInfo": true, "Math.unsignedMultiplyHigh": true, "System.nanoTime": true, "NodeSession.Register": true, "NodeSession.Session": true, "NodeSession.Goodbye": true, "NodeSession.ReportExit": true}

@@ -33,8 +33,8 @@ type protocolWorker struct {
 	acked    uint64
 	deadline time.Time
 	term     uint64    // the newest seen
-	floor    [2]uint64 // orders from before are refused: term, index
-	done     [2]uint64 // the newest orders that were carried out
+	floor    [2]uint64 // older orders are rejected: term, index
+	done     [2]uint64 // the latest orders applied
 	held     map[protocolPair]*protocolPlacement
 	closed   string // why the leader closed the session
 }
@@ -43,7 +43,7 @@ type protocolPair struct{ dispatcher, epoch uint64 }
 
 type protocolPlacement struct {
 	work   *weirv1.Work
-	counts bool // its running has been acknowledged
+	counts bool // its running report has been acknowledged
 	ended  bool
 }
 
@@ -124,7 +124,7 @@ func (w *protocolWorker) session(ctx context.Context) error {
 		if err := say(&weirv1.SessionRequest{Message: &weirv1.SessionRequest_Heartbeat{Heartbeat: w.heartbeat()}}); err != nil {
 			return err
 		}
-		if r := w.reports(); r != nil { // repeated until acknowledged
+		if r := w.reports(); r != nil { // retransmitted until acknowledged
 			if err := say(&weirv1.SessionRequest{Message: &weirv1.SessionRequest_Report{Report: r}}); err != nil {
 				return err
 			}
@@ -137,7 +137,7 @@ func (w *protocolWorker) session(ctx context.Context) error {
 	}
 }
 
-// beats is how many heartbeats there have been.
+// beats returns the number of heartbeats sent.
 func (w *protocolWorker) beats() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -226,7 +226,7 @@ func (w *protocolWorker) obey(o *weirv1.Orders) {
 	}
 }
 
-// reports are what has not been acknowledged. Nothing starts before the lease is open.
+// reports returns the unacknowledged reports. No placement starts before the lease is granted.
 func (w *protocolWorker) reports() *weirv1.Report {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -260,14 +260,14 @@ func (w *protocolWorker) acknowledged(a *weirv1.ReportAck) {
 	}
 }
 
-// writable is the test that every write makes.
+// writable is the lease check that precedes every write.
 func (w *protocolWorker) writable() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return time.Now().Before(w.deadline)
 }
 
-// goodbye hands everything over, with where it stands.
+// goodbye deregisters and reports each placement's position.
 func (w *protocolWorker) goodbye(ctx context.Context, at *weirv1.Position) error {
 	header, err := w.header(ctx)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/weir-project/weir/raftnode"
 )
 
-// replica is a raftnode.Node in the words of those who need one. It is made before the node, which needs them in turn.
+// replica adapts raftnode.Node to the control and server interfaces. The node is set later, to break a construction cycle.
 type replica struct{ opened atomic.Pointer[raftnode.Node] }
 
 func (r *replica) set(n *raftnode.Node) { r.opened.Store(n) }
@@ -33,8 +33,8 @@ func (r *replica) ProposeTick(ctx context.Context, proposals ...fsm.Proposal) ([
 	return verdicts, apiError(err)
 }
 
-// View implements control.Viewer. After a fault there is nothing to see, and nothing may be done on old state: the empty
-// state orders nothing and has expired nobody.
+// View implements control.Viewer. After a fatal error it returns the empty state, which yields no orders or expiries, so
+// that the control loop cannot act on stale state.
 func (r *replica) View() *fsm.View {
 	if view, _, ok := r.node().Local(); ok {
 		return view
@@ -114,7 +114,7 @@ func (r *replica) Lag(id fsm.ServerID) (entries uint64, lagging bool) {
 	return 0, false
 }
 
-// apiError translates the replica's errors into the API's; both say whether anything was proposed.
+// apiError converts a replica error to an API error, preserving whether the request was proposed.
 func apiError(err error) error {
 	var e *raftnode.Error
 	if err == nil || !errors.As(err, &e) {
@@ -153,7 +153,7 @@ func kindOf(e *raftnode.Error) server.Kind {
 	}
 }
 
-// softState is what the leader's loop knows and the log does not.
+// softState exposes the leader's unreplicated state to the API.
 type softState struct{ leader *control.Leader }
 
 // Progress implements server.SoftState.

@@ -89,6 +89,6 @@ func tlsMetrics() []family[identity.Status] {
 		gauge("weir_tls_certificate_expiry_timestamp_seconds", "Unix time at which the certificate in use, or a CA in its chain, expires.",
 			func(s identity.Status) float64 { return float64(s.Expiry.Unix()) }),
 		gauge("weir_tls_reload_failed", "1 while the certificate files are unusable and the previous ones stay in use.",
-			func(s identity.Status) float64 { return truth(s.ReloadFailed) }),
+			func(s identity.Status) float64 { return boolValue(s.ReloadFailed) }),
 	}
 }

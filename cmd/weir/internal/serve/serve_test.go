@@ -18,7 +18,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// freeAddress is a loopback address that nobody listens on.
+// freeAddress returns an unused loopback address.
 func freeAddress(t *testing.T) string {
 	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -48,8 +48,8 @@ func logOf(n int) string {
 	return b.String()
 }
 
-// TestThreeServersWithAgentsReplicateALog is a whole system in one process over real sockets and files: three servers,
-// each with an agent, a changefeed placed by the scheduler, a planned stop.
+// Three servers with embedded agents, on real sockets and files, schedule and replicate a changefeed and shut down
+// gracefully.
 func TestThreeServersWithAgentsReplicateALog(t *testing.T) {
 	dir := t.TempDir()
 	peers, grpc := threePeers(t)
@@ -86,7 +86,7 @@ func TestThreeServersWithAgentsReplicateALog(t *testing.T) {
 	require.Eventually(t, func() bool { return countRows(t, replica) == 300 }, 20*time.Second, 50*time.Millisecond)
 
 	var figures map[string]float64
-	require.Eventually(t, func() bool { // the leader learns of an open gate by the heartbeat after its opening
+	require.Eventually(t, func() bool { // the leader learns of an open gate from the next heartbeat
 		figures = make(map[string]float64)
 		for _, address := range scraped {
 			for name, v := range scrape(t, address) {
@@ -107,7 +107,7 @@ func TestThreeServersWithAgentsReplicateALog(t *testing.T) {
 	stops[1]()
 	stops[2]()
 	for _, e := range ended[1:] {
-		if err := <-e; err != nil { // there is no majority left to say goodbye to
+		if err := <-e; err != nil { // no quorum is left to deregister with
 			require.ErrorContains(t, err, "say goodbye")
 		}
 	}
@@ -177,11 +177,11 @@ func withRaft(peers []Peer, address string) []Peer {
 
 func TestAnAgentsFolderIsForOneProcess(t *testing.T) {
 	dir := t.TempDir()
-	first, err := lockFolder(dir)
+	first, err := lockDir(dir)
 	require.NoError(t, err)
 	require.NotZero(t, first.Inode)
-	_, err = lockFolder(dir)
+	_, err = lockDir(dir)
 	require.ErrorContains(t, err, "in use by another agent")
-	_, err = lockFolder("")
-	require.ErrorContains(t, err, "no data folder")
+	_, err = lockDir("")
+	require.ErrorContains(t, err, "data directory is required")
 }

@@ -19,16 +19,15 @@ import (
 	"github.com/weir-project/weir/raftnode"
 )
 
-// Server runs a control-plane server, and an agent beside it if one is configured, until the context ends (a planned
-// stop: leadership is handed over) or it must not go on. A server that must not go on takes its agent with it, and an
-// agent that must not go on its server.
+// Server runs a control-plane server and its embedded agent, if any, until ctx is canceled or either fails. Cancellation
+// starts a graceful shutdown with a leadership transfer.
 func Server(ctx context.Context, cfg ServerConfig) error {
 	timing, err := timingOf(cfg.Profile, cfg.TimingMultiplier)
 	if err != nil {
 		return err
 	}
 	if n := cfg.TrailingLogs; n != 0 && n < raftnode.MinTrailingLogs {
-		return fmt.Errorf("%d log entries are to be kept behind a snapshot: keep at least %d, or a server whose answers were lost for a while may need some that are gone",
+		return fmt.Errorf("--trailing-logs %d: keep at least %d, or a follower whose responses were lost may need compacted entries",
 			n, raftnode.MinTrailingLogs)
 	}
 	logger := newLogger(cfg.LogOutput, cfg.LogLevel, "server")
@@ -66,12 +65,12 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 	agent := *cfg.Agent
 	agent.metrics, agent.store = metrics, sec.store
 	agent.contact = func() bool { ok, _ := plane.Node.Contact(); return ok }
-	return together(ctx, plane.Run, func(ctx context.Context) error { return Agent(ctx, agent) })
+	return runCombined(ctx, plane.Run, func(ctx context.Context) error { return Agent(ctx, agent) })
 }
 
-// together runs the agent and the server of one process. At a planned stop the agent goes first, while there is still a
-// server to say goodbye to; when one of them fails the other is stopped.
-func together(ctx context.Context, server, agent func(context.Context) error) error {
+// runCombined runs a server and its embedded agent. On graceful shutdown the agent stops first, because it needs a server to
+// deregister. If either fails, the other is stopped.
+func runCombined(ctx context.Context, server, agent func(context.Context) error) error {
 	serverCtx, stopServer := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServer()
 	agentCtx, stopAgent := context.WithCancel(ctx)
@@ -94,7 +93,7 @@ func (cfg *ServerConfig) raft() raftnode.Config {
 	announced := cfg.GRPCAddress
 	for _, p := range cfg.Peers {
 		peers = append(peers, raftnode.Peer{ID: fsm.ServerID(p.ID), RaftAddress: p.RaftAddress})
-		if p.ID == cfg.ID { // where others call this server, which need not be where it listens
+		if p.ID == cfg.ID { // the advertised address may differ from the listen address
 			announced = p.GRPCAddress
 		}
 	}
@@ -107,24 +106,24 @@ func (cfg *ServerConfig) raft() raftnode.Config {
 	}
 }
 
-// generation is minutes of wall clock: it only has to grow from one life of a cluster to the next.
+// generation returns the Unix time in minutes. It only has to increase from one generation of a cluster to the next.
 func generation() fsm.Generation { return fsm.Generation(clock.Wall().Unix() / 60) }
 
 func wallMS() int64 { return clock.Wall().UnixMilli() }
 
-// timingOf is the profile's timing. Stretching the times of Raft makes elections as much longer.
-func timingOf(profile string, stretched int) (fence.Timing, error) {
-	stretch := func(t fence.Timing) (fence.Timing, error) {
-		t.Election *= time.Duration(max(1, stretched))
+// timingOf returns a profile's timing, with the election time scaled by the Raft timing multiplier.
+func timingOf(profile string, multiplier int) (fence.Timing, error) {
+	scale := func(t fence.Timing) (fence.Timing, error) {
+		t.Election *= time.Duration(max(1, multiplier))
 		return t, nil
 	}
 	switch profile {
 	case "", "normal":
-		return stretch(fence.DefaultTiming())
+		return scale(fence.DefaultTiming())
 	case "fast":
-		return stretch(fence.FastTiming())
+		return scale(fence.FastTiming())
 	default:
-		return fence.Timing{}, fmt.Errorf("there is no profile %q: use normal (lease 2 s) or fast (lease 1 s, writers may pause while the leader changes)", profile)
+		return fence.Timing{}, fmt.Errorf("unknown profile %q: use normal (lease 2 s) or fast (lease 1 s; writers may pause at a leader change)", profile)
 	}
 }
 

@@ -21,25 +21,25 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// SuperviseConfig is what `weir agent --supervise` needs.
+// SuperviseConfig configures `weir agent --supervise`.
 type SuperviseConfig struct {
-	// Agent is what the child will make of its command line.
+	// Agent is the configuration that the child parses from Args.
 	Agent AgentConfig
-	// Program and Args are the child's command line. Its environment says that it is supervised.
+	// Program and Args are the child's command line. An environment variable marks it as supervised.
 	Program string
 	Args    []string
-	// Stdin and Stdout are the child's, too.
+	// Stdin and Stdout are inherited by the child.
 	Stdin  io.Reader
 	Stdout io.Writer
-	// Signals are passed on to the child. SIGTERM and SIGINT ask for a planned stop, after which nothing is started again.
+	// Signals are forwarded to the child. SIGTERM and SIGINT request a graceful shutdown, without a restart.
 	Signals <-chan os.Signal
 }
 
-// Supervise runs an agent as a child process until it has been stopped as planned, and returns the exit code of the last
-// one. A child that ends otherwise is reported to the servers at once, so that nobody waits for its lease, and started
-// again. One that stands still is killed: it would hold what it has locked at a sink until it dies.
+// Supervise runs an agent as a child process until it shuts down gracefully, and returns the last child's exit code. A
+// crashed child is restarted, and reported to the servers so that failover need not wait for its lease. A stalled child is
+// killed to release its locks at the sink.
 //
-// A child that ends by itself before it has ever registered would do so again: that ends the supervisor, too.
+// If the first child exits before registering, a restart would fail too, so the supervisor exits.
 func Supervise(cfg SuperviseConfig) (code int, err error) {
 	timing, err := timingOf(cfg.Agent.Profile, 1)
 	if err != nil {
@@ -51,7 +51,7 @@ func Supervise(cfg SuperviseConfig) (code int, err error) {
 	}
 	api, err := client.New(client.Config{Addresses: cfg.Agent.Servers, Timers: clock.SystemTimers{}, By: cfg.Agent.Node, TLS: client.TLSFiles(cfg.Agent.TLS)})
 	if err != nil {
-		return 0, fmt.Errorf("reach the servers: %w", err)
+		return 0, fmt.Errorf("create client: %w", err)
 	}
 	defer api.Close()
 	thread := spawn.New()
@@ -81,30 +81,29 @@ type supervisor struct {
 	log     hclog.Logger
 	command func() *exec.Cmd
 	start   func(*exec.Cmd) error
-	// report tells the servers that the process of the incarnation has ended.
+	// report tells the servers that an incarnation's process has exited.
 	report  func(ctx context.Context, inc fsm.Incarnation) error
 	reports sync.WaitGroup
 	ready   sync.Once
 }
 
 const (
-	// firstSign is how long a child may take to show that it lives; it holds nothing before.
-	firstSign = 30 * time.Second
-	// A child that ran for steady has not failed again and again. The pauses before restarts double from restartMin up to
-	// restartMax.
-	steady     = 30 * time.Second
-	restartMin = 100 * time.Millisecond
-	restartMax = 10 * time.Second
+	// firstKeepalive is the startup timeout. A child holds no locks at a sink before its first keepalive.
+	firstKeepalive = 30 * time.Second
+	// The restart backoff doubles from restartMin to restartMax, and resets once a child has run for stableAfter.
+	stableAfter = 30 * time.Second
+	restartMin  = 100 * time.Millisecond
+	restartMax  = 10 * time.Second
 )
 
-// life is what became of one child.
-type life struct {
+// childRun records the outcome of one child process.
+type childRun struct {
 	state *os.ProcessState
-	// inc is the last incarnation that it told of, zero for none.
+	// inc is the last incarnation that the child reported, or zero.
 	inc fsm.Incarnation
-	// asked: a planned stop was asked for.
-	asked bool
-	took  time.Duration
+	// stopRequested is set once a graceful shutdown was requested.
+	stopRequested bool
+	took          time.Duration
 }
 
 // ForceStop aborts the graceful shutdown of a supervised agent. A second SIGTERM cannot mean that: systemd signals every
@@ -112,51 +111,51 @@ type life struct {
 const ForceStop = syscall.SIGUSR2
 
 // forward records a signal received by the supervisor and returns the signal to send to the child.
-func (l *life) forward(sig os.Signal) os.Signal {
+func (l *childRun) forward(sig os.Signal) os.Signal {
 	if sig != os.Interrupt && sig != syscall.SIGTERM {
 		return sig
 	}
-	if l.asked {
+	if l.stopRequested {
 		return ForceStop
 	}
-	l.asked = true
+	l.stopRequested = true
 	return sig
 }
 
-// code is the exit code, as a shell gives it for one that was ended by a signal.
-func (l *life) code() int {
+// code returns the exit code, or 128 plus the signal number as shells do.
+func (l *childRun) code() int {
 	if status, ok := l.state.Sys().(syscall.WaitStatus); ok && status.Signaled() {
 		return 128 + int(status.Signal())
 	}
 	return l.state.ExitCode()
 }
 
-// over says whether the next child would be of no use. Codes 2 and 3 are refusals that starting again does not heal.
-func (l *life) over(first bool) bool {
+// final reports whether the child should not be restarted. A restart cannot fix codes 2 (usage) and 3 (rejected).
+func (l *childRun) final(first bool) bool {
 	code := l.code()
-	return l.asked || code == 0 || l.inc == 0 && (first || code == 2 || code == 3)
+	return l.stopRequested || code == 0 || l.inc == 0 && (first || code == 2 || code == 3)
 }
 
 func (s *supervisor) run() (int, error) {
 	defer s.reports.Wait()
 	pause := restartMin
 	for first := true; ; first = false {
-		l, err := s.live()
+		l, err := s.runChild()
 		if err != nil {
 			return 0, err
 		}
 		if l.code() != 0 && l.inc != 0 {
-			s.reports.Go(func() { s.tell(l.inc) })
+			s.reports.Go(func() { s.reportExit(l.inc) })
 		}
-		if l.over(first) {
+		if l.final(first) {
 			return l.code(), nil
 		}
-		if l.took >= steady {
+		if l.took >= stableAfter {
 			pause = restartMin
 		}
-		s.log.Warn("the agent ended by itself; it is started again", "how", l.state.String(), "incarnation", l.inc.String(), "in", pause)
+		s.log.Warn("the agent exited unexpectedly; restarting", "how", l.state.String(), "incarnation", l.inc.String(), "in", pause)
 		select {
-		case <-s.signals: // nothing runs that could be stopped
+		case <-s.signals: // there is no child to stop
 			notify(s.log, daemon.SdNotifyStopping)
 			return 0, nil
 		case <-time.After(pause):
@@ -165,24 +164,24 @@ func (s *supervisor) run() (int, error) {
 	}
 }
 
-// tell reports the end of a process. When it does not get through in time the lease is over anyway.
-func (s *supervisor) tell(inc fsm.Incarnation) {
+// reportExit reports a child's exit. It gives up once the lease would have expired anyway.
+func (s *supervisor) reportExit(inc fsm.Incarnation) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.timing.FailoverWithin(clock.Monotonic, clock.Monotonic))
 	defer cancel()
 	if err := s.report(ctx, inc); err != nil {
-		s.log.Info("the servers did not need the word, or did not get it, that the agent has ended", "incarnation", inc.String(), "error", err)
+		s.log.Info("the agent's exit report was rejected or not delivered", "incarnation", inc.String(), "error", err)
 		return
 	}
-	s.log.Info("the agent's work is given away", "incarnation", inc.String())
+	s.log.Info("reported the agent's exit; its dispatchers can be reassigned", "incarnation", inc.String())
 }
 
-// live starts a child and returns when it has been waited for.
-func (s *supervisor) live() (*life, error) {
+// runChild starts a child and returns once it has been reaped.
+func (s *supervisor) runChild() (*childRun, error) {
 	read, write, err := os.Pipe()
 	if err != nil {
 		return nil, fmt.Errorf("start the agent: %w", err)
 	}
-	defer func() { _ = read.Close() }() // nothing is read any more
+	defer func() { _ = read.Close() }()
 	cmd := s.command()
 	cmd.ExtraFiles, cmd.SysProcAttr = []*os.File{write}, spawn.WithParent()
 	began := time.Now()
@@ -190,49 +189,49 @@ func (s *supervisor) live() (*life, error) {
 	if err := errors.Join(err, write.Close()); err != nil {
 		return nil, fmt.Errorf("start the agent: %w", err)
 	}
-	signs := make(chan fsm.Incarnation)
-	go readSigns(read, signs)
+	keepalives := make(chan fsm.Incarnation)
+	go readKeepalives(read, keepalives)
 	done := make(chan struct{})
 	go func() {
-		_ = cmd.Wait() // the state tells
+		_ = cmd.Wait() // the result is in ProcessState
 		close(done)
 	}()
-	l := &life{}
-	s.watch(l, cmd.Process, signs, done)
+	l := &childRun{}
+	s.watch(l, cmd.Process, keepalives, done)
 	l.state, l.took = cmd.ProcessState, time.Since(began)
 	return l, nil
 }
 
-// watch passes signals on and kills a child that stands still, until it has ended. Time is counted in ticks of this process:
-// one that has stood still itself, with the child or without, has missed nothing.
-func (s *supervisor) watch(l *life, child *os.Process, signs <-chan fsm.Incarnation, done <-chan struct{}) {
+// watch forwards signals until the child exits, and kills it if it stalls. It counts ticks instead of elapsed time, so that
+// a pause of the supervisor is not mistaken for a stall of the child.
+func (s *supervisor) watch(l *childRun, child *os.Process, keepalives <-chan fsm.Incarnation, done <-chan struct{}) {
 	period := s.timing.SignOfLife()
 	ticks := time.NewTicker(period)
 	defer ticks.Stop()
-	missed, most := 0, int(firstSign/period)
+	missed, limit := 0, int(firstKeepalive/period)
 	for {
 		select {
-		case inc, more := <-signs:
+		case inc, more := <-keepalives:
 			if !more {
-				signs = nil
+				keepalives = nil
 				continue
 			}
 			s.ready.Do(func() { notify(s.log, daemon.SdNotifyReady) })
-			l.inc, missed, most = max(l.inc, inc), 0, int(s.timing.StandstillAfter()/period)
+			l.inc, missed, limit = max(l.inc, inc), 0, int(s.timing.StandstillAfter()/period)
 		case <-ticks.C:
-			if missed++; missed == most+1 {
-				s.log.Error("the agent stands still: killed, since what it has locked at a sink stays locked until it dies",
-					"pid", child.Pid, "for", time.Duration(most)*period)
-				_ = child.Kill() // it fails only if the process has ended
+			if missed++; missed == limit+1 {
+				s.log.Error("the agent is stalled; killing it to release its locks at the sink",
+					"pid", child.Pid, "for", time.Duration(limit)*period)
+				_ = child.Kill() // fails only if the process has exited
 			}
 		case sig := <-s.signals:
-			_ = child.Signal(l.forward(sig)) // same
-			if l.asked {
+			_ = child.Signal(l.forward(sig)) // fails only if the process has exited
+			if l.stopRequested {
 				notify(s.log, daemon.SdNotifyStopping)
 			}
 		case <-done:
-			if signs != nil {
-				for inc := range signs { // told just before the end
+			if keepalives != nil {
+				for inc := range keepalives { // sent just before the exit
 					l.inc = max(l.inc, inc)
 				}
 			}

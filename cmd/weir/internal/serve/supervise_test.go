@@ -20,19 +20,19 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// childEnv makes the test binary a supervised child that behaves as it says.
+// childEnv makes the test binary act as a supervised child. Its value selects the behaviour.
 const childEnv = "WEIR_TEST_CHILD"
 
 // readyEnv names a file that a child makes when it can be stopped.
 const readyEnv = "WEIR_TEST_READY"
 
-// beChild shows incarnation 7 as an agent does, and ends as it is told to.
+// beChild sends keepalives for incarnation 7 and exits in the selected way.
 func beChild(how string) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM)
-	signs := os.NewFile(signsFile, "signs")
+	keepalives := os.NewFile(keepaliveFD, "signs")
 	if how != "refused" {
-		fmt.Fprintln(signs, 7) //nolint:errcheck // the test would notice
+		fmt.Fprintln(keepalives, 7) //nolint:errcheck // the test would notice
 	}
 	switch how {
 	case "refused":
@@ -49,14 +49,14 @@ func beChild(how string) {
 		case <-signals:
 			os.Exit(0)
 		case <-ticks.C:
-			if _, err := fmt.Fprintln(signs, 7); err != nil {
+			if _, err := fmt.Fprintln(keepalives, 7); err != nil {
 				os.Exit(0)
 			}
 		}
 	}
 }
 
-// supervised is a supervisor whose children behave one after the other as told, and then live until they are stopped.
+// supervised is a supervisor whose successive children follow a script. Later children run until stopped.
 type supervised struct {
 	*supervisor
 	signals chan os.Signal
@@ -72,7 +72,7 @@ func supervise(t *testing.T, children ...string) *supervised {
 	thread := spawn.New()
 	t.Cleanup(thread.Close)
 	timing := fence.DefaultTiming()
-	timing.Heartbeat = 50 * time.Millisecond // the lease stays as it is: a busy machine may hold a healthy child up
+	timing.Heartbeat = 50 * time.Millisecond // keep the lease long: a busy machine may delay a healthy child
 	s := &supervised{signals: make(chan os.Signal, 1), ready: filepath.Join(t.TempDir(), "ready")}
 	s.supervisor = &supervisor{
 		timing: timing, signals: s.signals, log: hclog.NewNullLogger(),
@@ -104,7 +104,7 @@ func supervise(t *testing.T, children ...string) *supervised {
 	return s
 }
 
-// A child that dies, or stands still, is reported and started again; one that is stopped as planned is not.
+// A crashed or stalled child is reported and restarted; one that shuts down gracefully is not.
 func TestReview_R20_ASupervisorKillsWhatStandsStill(t *testing.T) {
 	s := supervise(t, "stands still", "crashes")
 	ended := make(chan int, 1)

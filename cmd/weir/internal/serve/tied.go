@@ -8,11 +8,11 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 )
 
-// errServerFenced keeps a hosted node silent.
+// errServerFenced suppresses the heartbeats of an embedded agent.
 var errServerFenced = errors.New("the server of this process has lost contact with the leader, so its node sends no heartbeat")
 
-// tiedDialer ties a node to the server of its process: a server that has lost the leader sends no heartbeat of its node
-// either, so that the node's gate closes at its deadline and both halves are fenced.
+// tiedDialer ties an embedded agent to its server. While the server has no contact with the leader, the node sends no
+// heartbeats, so its lease expires and both are fenced.
 type tiedDialer struct {
 	dispatcher.Dialer
 	contact func() bool
@@ -35,7 +35,7 @@ type tiedStream struct {
 	contact func() bool
 }
 
-// Send sends unless the server is out of contact; the session is broken then.
+// Send sends m, or closes the session if the server is out of contact.
 func (s tiedStream) Send(m session.FromNode) error {
 	if !s.contact() {
 		s.Close()

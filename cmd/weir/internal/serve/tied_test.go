@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// openStream counts what passes.
+// openStream counts sends and closes.
 type openStream struct{ sent, closed int }
 
 func (s *openStream) Send(session.FromNode) error                { s.sent++; return nil }

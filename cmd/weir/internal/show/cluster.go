@@ -79,7 +79,7 @@ func (m *Member) Lag() string {
 	return fmt.Sprintf("%d entries", m.EntriesBehind)
 }
 
-// ClusterRow reads the cluster's status.
+// ClusterRow converts a status response.
 func ClusterRow(s *weirv1.GetStatusResponse) Cluster {
 	h := s.GetHeader()
 	c := Cluster{
@@ -107,5 +107,5 @@ func ClusterRow(s *weirv1.GetStatusResponse) Cluster {
 	return c
 }
 
-// Differ says that members told different state hashes for the same log index.
+// Differ reports whether members have different state hashes at the same log index.
 func (c *Cluster) Differ() bool { return c.CommonIndex != 0 && !c.HashesEqual }

@@ -15,13 +15,13 @@ type Grid struct {
 	rows [][]string
 }
 
-// NewGrid starts a table with the given column heads.
+// NewGrid returns a table with the given column headers.
 func NewGrid(head ...string) *Grid { return &Grid{head: printable(head)} }
 
 // Add adds a row; an empty cell shows as -.
 func (g *Grid) Add(cells ...string) { g.rows = append(g.rows, printable(cells)) }
 
-// Print writes the table; without a row it writes the sentence instead.
+// Print writes the table, or the text none if it has no rows.
 func (g *Grid) Print(w io.Writer, none string) error {
 	if len(g.rows) == 0 {
 		_, err := fmt.Fprintln(w, terminal.Escape(none))

@@ -18,7 +18,7 @@ type Record struct {
 	Commands []Command `json:"commands"`
 }
 
-// Command is one command of a log entry; its fields are spelled NAME=VALUE, those that are not set are left out.
+// Command is one command of a log entry. Fields lists its non-zero fields as NAME=VALUE.
 type Command struct {
 	Kind          string   `json:"kind"`
 	Fields        []string `json:"fields"`
@@ -26,11 +26,11 @@ type Command struct {
 	RequestID     string   `json:"request_id"`
 	RequestTimeMS uint64   `json:"request_time_ms"`
 	WallMS        int64    `json:"wall_ms"`
-	// StampedTerm is that of the server which proposed it, if it is not the entry's: it was refused then (STALE_TERM).
+	// StampedTerm is the proposer's term if it differs from the entry's. Such a command is rejected with STALE_TERM.
 	StampedTerm uint64 `json:"stamped_term,omitempty"`
 }
 
-// RecordRow reads a log entry.
+// RecordRow converts a log entry.
 func RecordRow(index, term uint64, kind string, e fsm.Entry) Record {
 	row := Record{Index: index, Term: term, Kind: kind, Commands: []Command{}}
 	for _, p := range e.Proposals {
@@ -46,19 +46,19 @@ func RecordRow(index, term uint64, kind string, e fsm.Entry) Record {
 	return row
 }
 
-// fields spells the fields of a struct that are set.
+// fields formats a struct's exported, non-zero fields.
 func fields(v reflect.Value) []string {
 	out := []string{}
 	for i := range v.NumField() {
 		if f := v.Type().Field(i); f.IsExported() && !v.Field(i).IsZero() {
-			out = append(out, snake(f.Name)+"="+spell(v.Field(i)))
+			out = append(out, snake(f.Name)+"="+format(v.Field(i)))
 		}
 	}
 	return out
 }
 
-// spell spells a value: by its own word if it has one, text in quotes where it would be mistaken, bytes in hexadecimal.
-func spell(v reflect.Value) string {
+// format formats a value with its String method, if any. It quotes ambiguous strings and prints bytes in hexadecimal.
+func format(v reflect.Value) string {
 	if s, ok := reflect.TypeAssert[fmt.Stringer](v); ok {
 		return s.String()
 	}
@@ -71,7 +71,7 @@ func spell(v reflect.Value) string {
 		}
 		parts := make([]string, 0, v.Len())
 		for i := range v.Len() {
-			parts = append(parts, spell(v.Index(i)))
+			parts = append(parts, format(v.Index(i)))
 		}
 		return "[" + strings.Join(parts, " ") + "]"
 	case reflect.String:
@@ -90,7 +90,7 @@ func plain(text string) bool {
 	}) < 0
 }
 
-// snake spells a Go name as the API does: ElapsedMS is elapsed_ms.
+// snake converts a Go name to snake case: ElapsedMS becomes elapsed_ms.
 func snake(name string) string {
 	var b strings.Builder
 	runes := []rune(name)

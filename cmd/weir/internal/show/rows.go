@@ -23,7 +23,7 @@ type Changefeed struct {
 	Tables      *uint32 `json:"tables,omitempty"`
 	Dispatchers *uint64 `json:"dispatchers,omitempty"`
 	Absent      *uint64 `json:"absent,omitempty"`
-	// SyncPointEvery is the distance of sync points in units of ts; 0: none.
+	// SyncPointEvery is the sync point interval in units of ts; 0 disables.
 	SyncPointEvery uint64 `json:"sync_point_every"`
 	Trigger        uint64 `json:"trigger"`
 	Watermark      string `json:"watermark"`
@@ -39,12 +39,12 @@ type Changefeed struct {
 	HealthDetail string `json:"health_detail"`
 	HealthSince  string `json:"health_since"`
 	LagMS        int64  `json:"lag_ms"`
-	// Barriers and Hold are told for one changefeed only.
+	// Barriers and Hold are omitted in lists.
 	Barriers *uint32 `json:"barriers,omitempty"`
 	Hold     *Hold   `json:"hold,omitempty"`
 }
 
-// Hold is what keeps a changefeed's watermark from going further.
+// Hold identifies what is holding back a changefeed's watermark.
 type Hold struct {
 	At         string `json:"at"`
 	Dispatcher uint64 `json:"dispatcher"`
@@ -54,7 +54,7 @@ type Hold struct {
 	Text       string `json:"text"`
 }
 
-// ChangefeedRow reads a changefeed of the API; counted says that its counts were asked for.
+// ChangefeedRow converts an API changefeed. counted is true if the response includes counts.
 func ChangefeedRow(c *weirv1.Changefeed, counted bool) Changefeed {
 	row := Changefeed{
 		ID: c.GetId(), Name: c.GetName(), Status: Word(c.GetStatus().String(), "CHANGEFEED_STATUS_"), Source: c.GetSource(),
@@ -90,7 +90,7 @@ type TableOf struct {
 	Dispatchers uint32 `json:"dispatchers"`
 }
 
-// TableRow reads a table of the API.
+// TableRow converts an API table.
 func TableRow(t *weirv1.Table) TableOf {
 	return TableOf{
 		ID: t.GetId(), Changefeed: t.GetChangefeed(), Table: Table(t.GetSchema(), t.GetName()), Dropping: t.GetDropping(),
@@ -104,7 +104,7 @@ type Dispatcher struct {
 	Changefeed string `json:"changefeed"`
 	Table      string `json:"table"`
 	TableID    int64  `json:"table_id"`
-	// Keys is for people; StartKey and EndKey are the bounds in hex.
+	// Keys is for display; StartKey and EndKey are the bounds in hex.
 	Keys        string `json:"keys"`
 	StartKey    string `json:"start_key"`
 	EndKey      string `json:"end_key"`
@@ -114,7 +114,7 @@ type Dispatcher struct {
 	Epoch       string `json:"epoch"`
 	Operator    string `json:"operator"`
 	HeldBy      string `json:"held_by"`
-	// Position is what is stored: where the next placement starts.
+	// Position is the stored position, from which the next placement starts.
 	Position string    `json:"position"`
 	PlacedAt uint64    `json:"placed_at"`
 	PhaseAt  uint64    `json:"phase_at"`
@@ -126,10 +126,10 @@ type Dispatcher struct {
 	Progress *Progress `json:"progress,omitempty"`
 }
 
-// TriggerTable stands where a changefeed's trigger, which has no table, would have one.
+// TriggerTable is the placeholder table name of a trigger dispatcher.
 const TriggerTable = "(events)"
 
-// Progress is what the leader last heard of a running dispatcher.
+// Progress is a running dispatcher's latest progress report.
 type Progress struct {
 	Position    string `json:"position"`
 	LagMS       int64  `json:"lag_ms"`
@@ -140,7 +140,7 @@ type Progress struct {
 	StallDetail string `json:"stall_detail,omitempty"`
 }
 
-// DispatcherRow reads a dispatcher of the API.
+// DispatcherRow converts an API dispatcher.
 func DispatcherRow(d *weirv1.Dispatcher) Dispatcher {
 	row := Dispatcher{
 		ID: d.GetId(), Changefeed: d.GetChangefeed(), Table: Table(d.GetSchema(), d.GetTable()), TableID: d.GetTableId(),
@@ -167,7 +167,7 @@ type Placement struct {
 	Epoch       string `json:"epoch"`
 	Node        string `json:"node"`
 	Incarnation string `json:"incarnation"`
-	// Phase is set for the present placement only.
+	// Phase is set only for the current placement.
 	Phase    string `json:"phase,omitempty"`
 	HasRun   bool   `json:"has_run"`
 	PlacedAt uint64 `json:"placed_at"`
@@ -179,7 +179,7 @@ type Placement struct {
 	Position string `json:"position"`
 }
 
-// History lists a dispatcher's placements, oldest first, the present one last.
+// History lists a dispatcher's placements, oldest first, ending with the current one.
 func History(h *weirv1.GetHistoryResponse) []Placement {
 	placements := make([]Placement, 0, len(h.GetRecords())+1)
 	for _, r := range h.GetRecords() {
@@ -239,7 +239,7 @@ type Operator struct {
 	EndedMS    uint64 `json:"ended_ms"`
 	ReplacedBy string `json:"replaced_by"`
 	WaitsFor   string `json:"waits_for"`
-	// DeadlineMS is the time after which it counts as stuck, StuckAt the entry that found it so.
+	// DeadlineMS is the log time after which the operator is stuck. StuckAt is the entry that marked it.
 	DeadlineMS uint64 `json:"deadline_ms"`
 	StuckAt    uint64 `json:"stuck_at"`
 	Moved      bool   `json:"moved"`
@@ -251,7 +251,7 @@ type Operator struct {
 	Made    []uint64 `json:"made"`
 }
 
-// OperatorRow reads an operator of the API.
+// OperatorRow converts an API operator.
 func OperatorRow(o *weirv1.Operator) Operator {
 	result := Word(o.GetResult().String(), "OPERATOR_RESULT_")
 	if result == "" {
@@ -299,7 +299,7 @@ type Node struct {
 	SinkSchemes   []string `json:"sink_schemes,omitempty"`
 }
 
-// Drain is how far a node's drain has come.
+// Drain is the progress of a node's drain.
 type Drain struct {
 	Since       uint64 `json:"since"`
 	By          string `json:"by"`
@@ -309,18 +309,18 @@ type Drain struct {
 	WaitsFor    string `json:"waits_for"`
 }
 
-// Over says that the node holds nothing any more, and has confirmed it itself.
-func (d *Drain) Over() bool { return d.Left == 0 && d.ConfirmedAt != 0 }
+// Complete reports whether the node has confirmed that it has no dispatchers left.
+func (d *Drain) Complete() bool { return d.Left == 0 && d.ConfirmedAt != 0 }
 
-// Words says in a few words how a drain stands.
-func (d *Drain) Words() string {
-	if d.Over() {
+// Summary describes the drain's progress.
+func (d *Drain) Summary() string {
+	if d.Complete() {
 		return "drained, confirmed at " + Entry(d.ConfirmedAt)
 	}
 	return fmt.Sprintf("%d of %d left; waits for %s", d.Left, d.From, Dash(d.WaitsFor))
 }
 
-// Lease is what the leader knows of a node's lease.
+// Lease is the leader's view of a node's lease.
 type Lease struct {
 	HeardAgeMS   uint64 `json:"heard_age_ms"`
 	Named        bool   `json:"named"`
@@ -331,7 +331,7 @@ type Lease struct {
 	Silenced     bool   `json:"silenced"`
 }
 
-// NodeRow reads a node of the API.
+// NodeRow converts an API node.
 func NodeRow(n *weirv1.Node) Node {
 	row := Node{
 		Name: n.GetName(), Incarnation: Token(n.GetIncarnation()), Status: Word(n.GetStatus().String(), "NODE_STATUS_"),
@@ -355,8 +355,8 @@ func NodeRow(n *weirv1.Node) Node {
 	return row
 }
 
-// Words says in one or two words how a node's lease stands.
-func (n *Node) Words() string {
+// LeaseSummary describes the state of the node's lease.
+func (n *Node) LeaseSummary() string {
 	switch {
 	case n.Lease == nil:
 		return "unheard"

@@ -14,17 +14,17 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// pollPeriod is how often a followed change log is looked at again.
+// pollPeriod is the polling interval for a followed change log.
 const pollPeriod = 20 * time.Millisecond
 
-// pipes are the sources and sinks that this binary links.
-type pipes struct {
+// connectors holds the built-in sources and sinks.
+type connectors struct {
 	wal2json *wal2json.Source
 	postgres *upstream.Source
 	sinks    map[string]dispatcher.Sink // by scheme
 }
 
-func newPipes(c clock.Clock, timers clock.Timers, lease time.Duration) (*pipes, error) {
+func newConnectors(c clock.Clock, timers clock.Timers, lease time.Duration) (*connectors, error) {
 	source, err := wal2json.New(wal2json.Config{Poll: func() (<-chan time.Time, func()) {
 		t := timers.NewTicker(pollPeriod)
 		return t.C(), t.Stop
@@ -49,11 +49,11 @@ func newPipes(c clock.Clock, timers clock.Timers, lease time.Duration) (*pipes, 
 	if err != nil {
 		return nil, fmt.Errorf("prepare MySQL sink: %w", err)
 	}
-	return &pipes{wal2json: source, postgres: servers, sinks: map[string]dispatcher.Sink{sqlite.Scheme: files, postgres.Scheme: pg, mysql.Scheme: my}}, nil
+	return &connectors{wal2json: source, postgres: servers, sinks: map[string]dispatcher.Sink{sqlite.Scheme: files, postgres.Scheme: pg, mysql.Scheme: my}}, nil
 }
 
 // Source finds the implementation for a URI.
-func (p *pipes) Source(uri string) (dispatcher.Source, error) {
+func (p *connectors) Source(uri string) (dispatcher.Source, error) {
 	switch scheme, _, _ := strings.Cut(uri, ":"); scheme {
 	case wal2json.Scheme:
 		return p.wal2json, nil
@@ -65,7 +65,7 @@ func (p *pipes) Source(uri string) (dispatcher.Source, error) {
 }
 
 // Sink finds the implementation for a URI.
-func (p *pipes) Sink(uri string) (dispatcher.Sink, error) {
+func (p *connectors) Sink(uri string) (dispatcher.Sink, error) {
 	scheme, _, _ := strings.Cut(uri, ":")
 	sink, ok := p.sinks[scheme]
 	if !ok {

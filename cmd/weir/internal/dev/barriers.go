@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// barriers lists the events of the demo that have ended and those that are open, in the order of their positions.
+// barriers lists the demo's ended and open barriers in position order.
 func (d *demo) barriers(ctx context.Context) (all []*weirv1.Barrier, err error) {
 	for _, ended := range []bool{true, false} {
 		for b, err := range d.plane.Barriers(ctx, &weirv1.ListBarriersRequest{Changefeed: feedName, Ended: ended}) {
@@ -29,7 +29,7 @@ func (d *demo) barriers(ctx context.Context) (all []*weirv1.Barrier, err error) 
 	return all, nil
 }
 
-// expected lists the positions of the log's events: its schema changes and the sync points within it.
+// expected lists the positions of the log's schema changes and sync points.
 func (d *demo) expected() []fsm.Position {
 	var keys []fsm.Position
 	for _, e := range d.feed.events {
@@ -42,12 +42,12 @@ func (d *demo) expected() []fsm.Position {
 	return keys
 }
 
-// judgeEvents shows how each event went, and returns what was wrong: one that is missing or was written twice, or rows on
-// the wrong side of it.
-func (d *demo) judgeEvents(ctx context.Context, db *sql.DB, ledger []write) (wrong []string, err error) {
+// checkBarriers prints each barrier's history and returns the violations: barriers missing or written twice, and rows
+// written on the wrong side of one.
+func (d *demo) checkBarriers(ctx context.Context, db *sql.DB, ledger []write) (violations []string, err error) {
 	all, err := d.barriers(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("list events: %w", err)
+		return nil, fmt.Errorf("list barriers: %w", err)
 	}
 	g := show.NewGrid("EVENT", "AT", "STATEMENT", "STATE", "OPENED", "GRANTED", "WRITTEN", "ENDED", "PERMISSIONS", "WRITTEN BY")
 	again := 0
@@ -63,50 +63,50 @@ func (d *demo) judgeEvents(ctx context.Context, db *sql.DB, ledger []write) (wro
 	d.out.line("\nevents of the changefeed:")
 	d.out.grid(g, "none")
 	d.out.line("%d permissions had to be given again because their holder was lost or moved", again)
-	wrong = append(wrong, judgeKeys(d.expected(), all)...)
-	wrong = append(wrong, judgeWrites(all, ledger)...)
+	violations = append(violations, checkPositions(d.expected(), all)...)
+	violations = append(violations, checkWriteOrder(all, ledger)...)
 	for _, table := range goneTables() {
 		var there int
 		if err := db.QueryRowContext(ctx, "SELECT count(*) FROM sqlite_master WHERE name = ?", table).Scan(&there); err != nil {
 			return nil, fmt.Errorf("look for table %s: %w", table, err)
 		}
 		if there > 0 {
-			wrong = append(wrong, "table "+table+" is still there")
+			violations = append(violations, "table "+table+" is still there")
 		}
 	}
-	return wrong, nil
+	return violations, nil
 }
 
-// longest is how much of a statement is shown.
-const longest = 48
+// maxStatement is the display width of a statement.
+const maxStatement = 48
 
 func clip(text string) string {
-	if len(text) <= longest {
+	if len(text) <= maxStatement {
 		return text
 	}
-	return text[:longest-3] + "..."
+	return text[:maxStatement-3] + "..."
 }
 
-// judgeKeys: every event of the log has ended, written, and there is no other.
-func judgeKeys(want []fsm.Position, all []*weirv1.Barrier) (wrong []string) {
+// checkPositions checks that exactly the expected barriers exist, and that all ended as written.
+func checkPositions(want []fsm.Position, all []*weirv1.Barrier) (violations []string) {
 	var have []fsm.Position
 	for _, b := range all {
 		at := show.ToPosition(b.GetAt())
 		have = append(have, at)
 		if b.GetStatus() != weirv1.BarrierStatus_BARRIER_STATUS_ENDED || b.GetResult() != weirv1.BarrierResult_BARRIER_RESULT_WRITTEN {
 			r := show.BarrierRow(b)
-			wrong = append(wrong, fmt.Sprintf("the event at %s is %s", at, r.State()))
+			violations = append(violations, fmt.Sprintf("the barrier at %s is %s", at, r.State()))
 		}
 	}
 	if !slices.Equal(want, have) {
-		wrong = append(wrong, fmt.Sprintf("the log has events at %v, the changefeed had them at %v", want, have))
+		violations = append(violations, fmt.Sprintf("the log has barriers at %v, the changefeed had them at %v", want, have))
 	}
-	return wrong
+	return violations
 }
 
-// judgeWrites: by the sink's own order, each event took effect once, everything before it came before it, and everything
-// after it after it, in every table that it concerns.
-func judgeWrites(all []*weirv1.Barrier, ledger []write) (wrong []string) {
+// checkWriteOrder checks that each barrier was applied once, after all earlier rows and before all later rows of the tables
+// that it affects, in the sink's commit order.
+func checkWriteOrder(all []*weirv1.Barrier, ledger []write) (violations []string) {
 	for _, b := range all {
 		at := show.ToPosition(b.GetAt())
 		line := slices.IndexFunc(ledger, func(w write) bool { return w.op == "ddl" && w.resume == at })
@@ -117,7 +117,7 @@ func judgeWrites(all []*weirv1.Barrier, ledger []write) (wrong []string) {
 			}
 		}
 		if times != 1 {
-			wrong = append(wrong, fmt.Sprintf("the event at %s took effect %d times at the sink", at, times))
+			violations = append(violations, fmt.Sprintf("the barrier at %s took effect %d times at the sink", at, times))
 			continue
 		}
 		for n, w := range ledger {
@@ -125,12 +125,12 @@ func judgeWrites(all []*weirv1.Barrier, ledger []write) (wrong []string) {
 				continue
 			}
 			if before := w.resume.Less(at); before != (n < line) {
-				wrong = append(wrong, fmt.Sprintf("rows of %s up to %s are on the wrong side of the event at %s", w.table, w.resume, at))
+				violations = append(violations, fmt.Sprintf("rows of %s up to %s are on the wrong side of the barrier at %s", w.table, w.resume, at))
 				break
 			}
 		}
 	}
-	return wrong
+	return violations
 }
 
 func concerns(b *weirv1.Barrier, table string) bool {
@@ -140,11 +140,11 @@ func concerns(b *weirv1.Barrier, table string) bool {
 	return slices.ContainsFunc(b.GetSpec().GetTables(), func(t *weirv1.TableRef) bool { return t.GetName() == table })
 }
 
-// errOver says that an event had ended before a fault could hit it.
-var errOver = errors.New("it was over before it was seen")
+// errBarrierEnded means that a barrier ended before a fault could be injected.
+var errBarrierEnded = errors.New("the barrier ended before it was observed")
 
-// sight waits until an event is open, or says that it is over.
-func (d *demo) sight(ctx context.Context, at fsm.Position) (found *weirv1.Barrier, err error) {
+// awaitBarrier waits for a barrier to open. It returns errBarrierEnded if the barrier has already ended.
+func (d *demo) awaitBarrier(ctx context.Context, at fsm.Position) (found *weirv1.Barrier, err error) {
 	err = d.untilEvery(ctx, time.Millisecond, faultLimit, func(ctx context.Context) (bool, error) {
 		all, err := d.barriers(ctx)
 		for _, b := range all {
@@ -155,7 +155,7 @@ func (d *demo) sight(ctx context.Context, at fsm.Position) (found *weirv1.Barrie
 		return found != nil, err
 	})
 	if err == nil && found.GetStatus() == weirv1.BarrierStatus_BARRIER_STATUS_ENDED {
-		err = errOver
+		err = errBarrierEnded
 	}
 	return found, err
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Token spells an epoch, operator id or incarnation as GENERATION.SEQUENCE; nothing for none.
+// Token formats an epoch, operator id or incarnation as GENERATION.SEQUENCE, or "" for zero.
 func Token(v uint64) string {
 	if v == 0 {
 		return ""
@@ -19,10 +19,10 @@ func Token(v uint64) string {
 	return fsm.OpID(v).String()
 }
 
-// Position spells a position as TS or TS/STAGE.
+// Position formats a position as TS or TS/STAGE.
 func Position(p *weirv1.Position) string { return ToPosition(p).String() }
 
-// ToPosition reads a position of the API.
+// ToPosition converts an API position.
 func ToPosition(p *weirv1.Position) fsm.Position {
 	switch p.GetStage() {
 	case weirv1.Stage_STAGE_UNSPECIFIED:
@@ -43,7 +43,7 @@ func ToPosition(p *weirv1.Position) fsm.Position {
 	}
 }
 
-// FromPosition is a position for the API.
+// FromPosition converts a position to its API form.
 func FromPosition(p fsm.Position) *weirv1.Position {
 	stages := [...]weirv1.Stage{
 		fsm.StageNone: weirv1.Stage_STAGE_NONE, fsm.StageRows: weirv1.Stage_STAGE_ROWS,
@@ -52,7 +52,7 @@ func FromPosition(p fsm.Position) *weirv1.Position {
 	return &weirv1.Position{Ts: p.TS, Stage: stages[p.Stage]}
 }
 
-// Keys spells a span as the half-open range of its keys.
+// Keys formats a span as the half-open range of its keys.
 func Keys(s *weirv1.Span) string {
 	start, end := "-inf", "+inf"
 	if len(s.GetStart()) > 0 {
@@ -75,7 +75,7 @@ func Message(reason, message string, facts map[string]string) string {
 	return strings.Replace(message, span.String(), Keys(&weirv1.Span{Start: []byte(span.Start), End: []byte(span.End)}), 1)
 }
 
-// Table spells a table as SCHEMA.NAME.
+// Table formats a table as SCHEMA.NAME.
 func Table(schema, name string) string {
 	if schema == "" {
 		return name
@@ -83,7 +83,7 @@ func Table(schema, name string) string {
 	return schema + "." + name
 }
 
-// Word is the last part of an enum's name in lower case: PHASE_ABSENT of prefix PHASE_ is absent; nothing for unset.
+// Word strips prefix from an enum name and lowercases it: PHASE_ABSENT becomes absent. It returns "" for UNSPECIFIED.
 func Word(enum, prefix string) string {
 	word := strings.ToLower(strings.TrimPrefix(enum, prefix))
 	if word == "unspecified" {
@@ -92,10 +92,10 @@ func Word(enum, prefix string) string {
 	return word
 }
 
-// Phase is the phase's word.
+// Phase formats a phase.
 func Phase(p weirv1.Phase) string { return Word(p.String(), "PHASE_") }
 
-// Ago spells how long ago something was or how far something lags, shortly.
+// Ago formats an age or lag compactly, or returns "-" if it is negative.
 func Ago(ms int64) string {
 	if ms < 0 {
 		return "-"
@@ -111,7 +111,7 @@ func Ago(ms int64) string {
 	}
 }
 
-// Dash is the text, or - for none: no cell of a table is empty.
+// Dash replaces empty text with "-", so that no table cell is empty.
 func Dash(text string) string {
 	if text == "" {
 		return "-"
@@ -119,7 +119,7 @@ func Dash(text string) string {
 	return text
 }
 
-// Entry spells a log index; nothing for none.
+// Entry formats a log index, or returns "" for zero.
 func Entry(index uint64) string {
 	if index == 0 {
 		return ""

@@ -7,7 +7,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// Barrier is an event that every dispatcher it concerns must reach before one of them writes it.
+// Barrier is a schema change or sync point. All affected dispatchers must reach it before it is written.
 type Barrier struct {
 	Changefeed string `json:"changefeed"`
 	Run        uint64 `json:"run"`
@@ -22,7 +22,7 @@ type Barrier struct {
 	Statement string   `json:"statement"`
 	Status    string   `json:"status"`
 	Result    string   `json:"result"`
-	// Permission is the number of the last write permission, Writer and so on its holder.
+	// Permission is the number of the latest write permission. The Writer fields identify its holder.
 	Permission  uint64    `json:"permission"`
 	Writer      uint64    `json:"writer"`
 	WriterEpoch string    `json:"writer_epoch"`
@@ -57,7 +57,7 @@ type Missing struct {
 	Position   string `json:"position"`
 }
 
-// BarrierRow reads a barrier of the API.
+// BarrierRow converts an API barrier.
 func BarrierRow(b *weirv1.Barrier) Barrier {
 	row := Barrier{
 		Changefeed: b.GetChangefeed(), Run: b.GetRun(), At: Position(b.GetAt()), Schema: b.GetSpec().GetSchema(),
@@ -109,7 +109,7 @@ func refs(in []*weirv1.TableRef) []string {
 
 func hyphens(word string) string { return strings.ReplaceAll(word, "_", "-") }
 
-// Concerns says in a few words which dispatchers a barrier concerns.
+// Concerns summarizes the tables that the barrier affects.
 func (b *Barrier) Concerns() string {
 	switch b.Influence {
 	case "tables":
@@ -121,7 +121,7 @@ func (b *Barrier) Concerns() string {
 	}
 }
 
-// State says in a few words how a barrier stands or ended.
+// State summarizes the barrier's status and result.
 func (b *Barrier) State() string {
 	text := b.Status
 	if b.Result != "" {
@@ -133,20 +133,20 @@ func (b *Barrier) State() string {
 	return text
 }
 
-// Explanation says why something stands as it does.
+// Explanation is the output of an explain command.
 type Explanation struct {
 	Subject string `json:"subject"`
 	Lines   []Line `json:"lines"`
 }
 
-// Line is one fact: the log entry since which it holds, 0 if none stands for it, and who asked.
+// Line is one fact of an explanation, with the log entry (0 if none) and requester that caused it.
 type Line struct {
 	Index uint64 `json:"index"`
 	By    string `json:"by"`
 	Text  string `json:"text"`
 }
 
-// ExplanationRow reads an explanation of the API.
+// ExplanationRow converts an API explanation.
 func ExplanationRow(e *weirv1.Explanation) Explanation {
 	row := Explanation{Subject: e.GetSubject(), Lines: []Line{}}
 	for _, l := range e.GetLines() {
@@ -164,7 +164,7 @@ func (e *Explanation) Grid() *Grid {
 	return g
 }
 
-// Verdict is what was decided of a request, or would be.
+// Verdict is the result of a request or dry run.
 type Verdict struct {
 	Accepted bool              `json:"accepted"`
 	Reason   string            `json:"reason"`
@@ -175,22 +175,22 @@ type Verdict struct {
 	Items    []Verdict         `json:"items,omitempty"`
 }
 
-// VerdictRow reads a verdict of the API; spell spells a fact's value.
-func VerdictRow(v *weirv1.Verdict, spell func(name, value string) string) Verdict {
+// VerdictRow converts an API verdict, applying format to each fact.
+func VerdictRow(v *weirv1.Verdict, format func(name, value string) string) Verdict {
 	row := Verdict{
 		Accepted: v.GetAccepted(), Reason: v.GetReason(), Index: v.GetIndex(), Replayed: v.GetReplayed(),
 		Message: Message(v.GetReason(), v.GetMessage(), v.GetFacts()), Facts: map[string]string{},
 	}
 	for name, value := range v.GetFacts() {
-		row.Facts[name] = spell(name, value)
+		row.Facts[name] = format(name, value)
 	}
 	for _, item := range v.GetItems() {
-		row.Items = append(row.Items, VerdictRow(item, spell))
+		row.Items = append(row.Items, VerdictRow(item, format))
 	}
 	return row
 }
 
-// State sums up a state.
+// State summarizes the state machine at a log index.
 type State struct {
 	Index             uint64 `json:"index"`
 	Hash              string `json:"hash"`
@@ -216,7 +216,7 @@ type State struct {
 	LiveNodes         uint32 `json:"live_nodes"`
 }
 
-// StateRow reads the summary of a state.
+// StateRow converts an API state summary.
 func StateRow(s *weirv1.StateSummary) State {
 	return State{
 		Index: s.GetIndex(), Hash: fmt.Sprintf("%016x%016x", s.GetHash().GetA(), s.GetHash().GetB()), Cluster: s.GetCluster(),
@@ -228,7 +228,7 @@ func StateRow(s *weirv1.StateSummary) State {
 	}
 }
 
-// Pairs are names and values for people.
+// Pairs returns the labels and values of the text output.
 func (s *State) Pairs() [][2]string {
 	return [][2]string{
 		{"state at", Entry(s.Index)},
