@@ -1,23 +1,23 @@
 package plane
 
-// Class says what became of a command that did not do what it was asked.
+// Class classifies the outcome of an unsuccessful command.
 type Class uint8
 
-// The classes. Each has an exit code of its own.
+// Each class has its own exit code.
 const (
-	// Failed: a fault, or a check that found something wrong.
+	// Failed is an error or a failed check.
 	Failed Class = iota + 1
-	// Usage: the command makes no sense as written.
+	// Usage is an invalid command line.
 	Usage
-	// Rejected: a rule of the state machine said no; nothing was changed.
+	// Rejected means that the state machine rejected the request and changed nothing.
 	Rejected
-	// NotReached: nobody could be asked, or nothing was proposed; it may be tried again.
+	// NotReached means that the cluster was unavailable or nothing was proposed. A retry is safe.
 	NotReached
-	// Unknown: it may have been carried out; it may be tried again with the same request id only.
+	// Unknown means that the request may have been applied. Retry only with the same request id.
 	Unknown
 )
 
-// String is the word that -o json prints.
+// String returns the class's name in JSON output.
 func (c Class) String() string {
 	switch c {
 	case Failed:
@@ -35,21 +35,21 @@ func (c Class) String() string {
 	}
 }
 
-// Error is what a command tells about an error.
+// Error is a classified command error.
 type Error struct {
 	Class Class
 	// Reason is a stable code; empty for errors without one.
 	Reason string
-	// Text is the sentence: what happened, who holds the thing, what to do.
+	// Text describes the cause and the remedy.
 	Text string
-	// Facts are those of the verdict, by name.
+	// Facts holds the verdict's facts by name.
 	Facts map[string]string
-	// RequestTimeMS is the log time at which the request was built, to be kept when it is sent again; 0 if not known.
+	// RequestTimeMS is the log time at which the request was built, or 0 if unknown. A retry must reuse it.
 	RequestTimeMS uint64
 	Err           error
 }
 
-// Error is the reason and the sentence.
+// Error returns the reason code and the text.
 func (e *Error) Error() string {
 	if e.Reason == "" {
 		return e.Text
@@ -57,5 +57,5 @@ func (e *Error) Error() string {
 	return e.Reason + ": " + e.Text
 }
 
-// Unwrap is the cause.
+// Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }

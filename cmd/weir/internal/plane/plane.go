@@ -1,9 +1,7 @@
-// Package plane names what the commands ask of the control plane, and fits the client to it.
+// Package plane defines the CLI's interface to the control plane and adapts the Go client to it. Tests substitute a fake.
+// The package does not depend on flags or output formats.
 //
-// It knows the messages of weir.v1 and the Go client; tests bring a control plane of their own. It must not know flags
-// or how anything is printed.
-//
-// What always holds: every request that changes something goes out under the request id that its caller chose.
+// Every mutation is sent with the request id that its caller chose.
 package plane
 
 import (
@@ -22,14 +20,14 @@ type Changefeeds interface {
 	Changefeeds(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv1.Changefeed, error)
 	Changefeed(ctx context.Context, name string, read *weirv1.ReadOptions) (*weirv1.Changefeed, error)
 	UpdateChangefeed(ctx context.Context, r *weirv1.UpdateChangefeedRequest) (*weirv1.ResponseHeader, error)
-	// ResumeFrom lets dispatchers be placed again, from a position if the request has one.
+	// ResumeFrom resumes a changefeed, from the request's position if it has one.
 	ResumeFrom(ctx context.Context, r *weirv1.ResumeChangefeedRequest) (*weirv1.ResumeChangefeedResponse, error)
 	AddTables(ctx context.Context, r *weirv1.AddTablesRequest) (*weirv1.AddTablesResponse, error)
 	DropTables(ctx context.Context, r *weirv1.DropTablesRequest) (*weirv1.DropTablesResponse, error)
 	Tables(ctx context.Context, changefeed string, read *weirv1.ReadOptions) ([]*weirv1.Table, error)
 }
 
-// Dispatchers serves who owns what.
+// Dispatchers serves dispatchers and their placement history.
 type Dispatchers interface {
 	Dispatchers(ctx context.Context, filter *weirv1.ListDispatchersRequest) iter.Seq2[*weirv1.Dispatcher, error]
 	Dispatcher(ctx context.Context, id uint64, read *weirv1.ReadOptions) (*weirv1.Dispatcher, error)
@@ -39,12 +37,12 @@ type Dispatchers interface {
 // Operators serves running changes to dispatchers.
 type Operators interface {
 	Admit(ctx context.Context, r *weirv1.AdmitOperatorRequest) (*weirv1.Admission, error)
-	// AdmitMany returns a verdict for each operator, in order; after an error those that were decided before it.
+	// AdmitMany returns one verdict per operator, in order. On error it returns the verdicts received so far.
 	AdmitMany(ctx context.Context, r *weirv1.AdmitManyRequest) ([]*weirv1.AdmitVerdict, error)
 	Operator(ctx context.Context, id uint64, read *weirv1.ReadOptions) (*weirv1.Operator, error)
 	Operators(ctx context.Context, filter *weirv1.ListOperatorsRequest) iter.Seq2[*weirv1.Operator, error]
-	// WaitOperator returns when the operator has ended or the context ends: then the operator as it last stood, if it was
-	// seen, and an error.
+	// WaitOperator waits for an operator to finish. If ctx is done first, it returns an error and the last state seen, if
+	// any.
 	WaitOperator(ctx context.Context, id uint64) (*weirv1.Operator, error)
 }
 
@@ -66,14 +64,14 @@ type Servers interface {
 	Backup(ctx context.Context, w io.Writer, read *weirv1.ReadOptions) error
 }
 
-// Barriers serves the events of changefeeds.
+// Barriers serves schema changes and sync points.
 type Barriers interface {
 	Barriers(ctx context.Context, filter *weirv1.ListBarriersRequest) iter.Seq2[*weirv1.Barrier, error]
 	Barrier(ctx context.Context, r *weirv1.GetBarrierRequest) (*weirv1.Barrier, error)
 	DecideBarrier(ctx context.Context, r *weirv1.DecideBarrierRequest) (*weirv1.ResponseHeader, error)
 }
 
-// Explain says why things are as they are, and what would happen.
+// Explain serves explanations, dry runs and past states.
 type Explain interface {
 	ExplainDispatcher(ctx context.Context, id uint64, read *weirv1.ReadOptions) (*weirv1.Explanation, error)
 	ExplainOperator(ctx context.Context, id uint64, read *weirv1.ReadOptions) (*weirv1.Explanation, error)
@@ -83,14 +81,14 @@ type Explain interface {
 	StateAt(ctx context.Context, index uint64, read *weirv1.ReadOptions) (*weirv1.StateSummary, error)
 }
 
-// Named changes what has a name or an id; the request goes out under the header's id.
+// Named holds the mutations that take a name or id instead of a request message. The header supplies the request id.
 type Named interface {
 	Pause(ctx context.Context, h *weirv1.RequestHeader, changefeed string) (*weirv1.ResponseHeader, error)
 	StartDrain(ctx context.Context, h *weirv1.RequestHeader, node string) (*weirv1.ResponseHeader, error)
 	ClearDrain(ctx context.Context, h *weirv1.RequestHeader, node string) (*weirv1.ResponseHeader, error)
 	Remove(ctx context.Context, h *weirv1.RequestHeader, changefeed string) (*weirv1.ResponseHeader, error)
 	Cancel(ctx context.Context, h *weirv1.RequestHeader, operator uint64) (*weirv1.ResponseHeader, error)
-	// Fence returns the incarnation that was fenced; 0 asks for the live one.
+	// Fence fences an incarnation, or the live one for 0, and returns it.
 	Fence(ctx context.Context, h *weirv1.RequestHeader, node string, incarnation uint64, why string) (uint64, error)
 }
 
@@ -105,14 +103,14 @@ type Plane interface {
 	Explain
 	Named
 	Records
-	// Close gives the connections back.
+	// Close closes the connections.
 	Close()
 }
 
-// connected fits the client.
+// connected adapts client.Client to Plane.
 type connected struct{ *client.Client }
 
-// Connect makes a client of the servers; by says who asks. It connects when it is first used.
+// Connect returns a client that connects lazily. by is recorded as the requester.
 func Connect(addresses []string, by string, timeout time.Duration, tls client.TLSFiles) (Plane, error) {
 	c, err := client.New(client.Config{Addresses: addresses, By: by, Call: timeout, Try: min(time.Second, timeout/3), TLS: tls})
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// recorder is a server that notes under which id it was asked.
+// recorder is a server that records request ids.
 type recorder struct {
 	weirv1.UnimplementedChangefeedsServer
 	weirv1.UnimplementedOperatorsServer
@@ -28,47 +28,47 @@ func (r *recorder) note(h *weirv1.RequestHeader) *weirv1.ResponseHeader {
 	return &weirv1.ResponseHeader{Index: 5, LogTimeMs: 1000}
 }
 
-// GetStatus tells the time.
+// GetStatus supplies the log time.
 func (r *recorder) GetStatus(context.Context, *weirv1.GetStatusRequest) (*weirv1.GetStatusResponse, error) {
 	return &weirv1.GetStatusResponse{Header: &weirv1.ResponseHeader{LogTimeMs: 900}}, nil
 }
 
-// PauseChangefeed notes the id.
+// PauseChangefeed records the id.
 func (r *recorder) PauseChangefeed(_ context.Context, q *weirv1.PauseChangefeedRequest) (*weirv1.PauseChangefeedResponse, error) {
 	return &weirv1.PauseChangefeedResponse{Header: r.note(q.GetHeader())}, nil
 }
 
-// StartDrain notes the id.
+// StartDrain records the id.
 func (r *recorder) StartDrain(_ context.Context, q *weirv1.StartDrainRequest) (*weirv1.StartDrainResponse, error) {
 	return &weirv1.StartDrainResponse{Header: r.note(q.GetHeader())}, nil
 }
 
-// ClearDrain notes the id.
+// ClearDrain records the id.
 func (r *recorder) ClearDrain(_ context.Context, q *weirv1.ClearDrainRequest) (*weirv1.ClearDrainResponse, error) {
 	return &weirv1.ClearDrainResponse{Header: r.note(q.GetHeader())}, nil
 }
 
-// ResumeChangefeed notes the id.
+// ResumeChangefeed records the id.
 func (r *recorder) ResumeChangefeed(_ context.Context, q *weirv1.ResumeChangefeedRequest) (*weirv1.ResumeChangefeedResponse, error) {
 	return &weirv1.ResumeChangefeedResponse{Header: r.note(q.GetHeader())}, nil
 }
 
-// RemoveChangefeed notes the id.
+// RemoveChangefeed records the id.
 func (r *recorder) RemoveChangefeed(_ context.Context, q *weirv1.RemoveChangefeedRequest) (*weirv1.RemoveChangefeedResponse, error) {
 	return &weirv1.RemoveChangefeedResponse{Header: r.note(q.GetHeader())}, nil
 }
 
-// CancelOperator notes the id.
+// CancelOperator records the id.
 func (r *recorder) CancelOperator(_ context.Context, q *weirv1.CancelOperatorRequest) (*weirv1.CancelOperatorResponse, error) {
 	return &weirv1.CancelOperatorResponse{Header: r.note(q.GetHeader())}, nil
 }
 
-// FenceNode notes the id.
+// FenceNode records the id.
 func (r *recorder) FenceNode(_ context.Context, q *weirv1.FenceNodeRequest) (*weirv1.FenceNodeResponse, error) {
 	return &weirv1.FenceNodeResponse{Header: r.note(q.GetHeader()), Incarnation: 7}, nil
 }
 
-// TestChosenIDs: every request that changes something goes out under the id that the caller chose.
+// Every mutation is sent with the caller's request id.
 func TestChosenIDs(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
