@@ -1,6 +1,4 @@
-// Package spawn starts child processes that do not outlive this one.
-//
-// It knows processes and the kernel. It must not know what a child does.
+// Package spawn starts child processes that do not outlive their parent. It is independent of what they run.
 package spawn
 
 import (
@@ -8,9 +6,8 @@ import (
 	"runtime"
 )
 
-// Thread starts processes from one thread that lives as long as it does. On Linux the kernel is told to kill a child
-// when the thread that started it ends, and the Go runtime ends threads as it likes: without this, children would die for
-// no reason.
+// Thread starts processes from one locked OS thread. Linux sends Pdeathsig when the starting thread exits, and the Go
+// runtime may terminate other threads at any time, which would kill their children.
 type Thread struct {
 	requests chan request
 	stopped  chan struct{}
@@ -41,7 +38,7 @@ func (s *Thread) Start(cmd *exec.Cmd) error {
 	return <-r.result
 }
 
-// Close ends the thread; children that still run die with it. No start may be under way.
+// Close terminates the thread, which kills any remaining children. It must not be called concurrently with Start.
 func (s *Thread) Close() {
 	close(s.requests)
 	<-s.stopped

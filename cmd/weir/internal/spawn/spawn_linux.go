@@ -5,13 +5,13 @@ import (
 	"syscall"
 )
 
-// WithParent makes a child die with the thread that starts it, and keeps the terminal's Ctrl-C from it: the parent stops
-// its children in order.
+// WithParent makes a child die with the thread that starts it. A separate process group shields the child from Ctrl-C, so
+// that the parent can stop its children in order.
 func WithParent() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 }
 
-// Killed says whether SIGKILL ended the process.
+// Killed reports whether the process died of SIGKILL.
 func Killed(s *os.ProcessState) bool {
 	status, ok := s.Sys().(syscall.WaitStatus)
 	return ok && status.Signaled() && status.Signal() == syscall.SIGKILL

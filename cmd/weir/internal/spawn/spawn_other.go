@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// WithParent adds nothing: on this system a child finds out that its parent is gone by the end of its standard input.
+// WithParent returns nil. On this platform a child detects its parent's exit by EOF on standard input.
 func WithParent() *syscall.SysProcAttr { return nil }
 
-// Killed says whether the process ended otherwise than by itself.
+// Killed reports whether the process was terminated instead of exiting.
 func Killed(s *os.ProcessState) bool { return !s.Exited() }
