@@ -1,9 +1,8 @@
-// Command simulate plays random schedules of whole clusters, each in a process of its own, so that a seed is an exact
-// replay: same seed, same calls at the sinks at the same instants.
+// Command simulate runs random fault schedules on simulated clusters and aggregates the results. Each seed runs in its own
+// process and replays exactly: the same sink calls at the same instants.
 //
-// It builds the tests of cmd/weir/internal/bubble with a runtime that draws every choice inside a testing/synctest bubble
-// from the seed (see changes), and runs them on one core without garbage collection. It knows how to build and run that
-// test, and adds up what the runs say; it must not be imported by anything, and nothing of it is in the program.
+// It builds the tests of cmd/weir/internal/bubble with a runtime that derives every choice inside a testing/synctest bubble
+// from the seed (see changes), and runs them on one core without garbage collection. It is not part of the weir binary.
 //
 //	make sim-clusters ARGS='-first 1 -seeds 2000'
 package main
@@ -21,16 +20,15 @@ import (
 	"time"
 )
 
-// settings are what the flags say.
+// settings holds the flags.
 type settings struct {
 	first, seeds uint64
-	// twice: one seed in so many runs twice and must do the same.
+	// twice reruns every nth seed to check determinism.
 	twice  uint64
 	jobs   int
 	stop   int
 	length time.Duration
-	// limit bounds the real time of a run, memory its address space in MiB: a cluster in which something never ends would
-	// go on for ever in no time at all.
+	// limit bounds a run's real time and memory its address space in MiB, because a livelock never advances fake time.
 	limit  time.Duration
 	memory int
 	plain  bool
@@ -47,16 +45,16 @@ func run(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := simulate(ctx, s, os.Stdout); err != nil {
-		say(os.Stderr, "%v\n", err)
+		printf(os.Stderr, "%v\n", err)
 		return 1
 	}
 	return 0
 }
 
-// say prints; whoever does not listen misses it.
-func say(out io.Writer, format string, args ...any) { _, _ = fmt.Fprintf(out, format, args...) }
+// printf ignores write errors.
+func printf(out io.Writer, format string, args ...any) { _, _ = fmt.Fprintf(out, format, args...) }
 
-// remove takes a temporary folder away; one that stays harms nobody.
+// remove deletes a temporary directory, best effort.
 func remove(dir string) { _ = os.RemoveAll(dir) }
 
 func parse(args []string, out io.Writer) (s settings, err error) {
@@ -64,30 +62,30 @@ func parse(args []string, out io.Writer) (s settings, err error) {
 	f.SetOutput(out)
 	f.Uint64Var(&s.first, "first", 1, "the first seed")
 	f.Uint64Var(&s.seeds, "seeds", 2000, "number of seeds")
-	f.Uint64Var(&s.twice, "twice", 100, "one seed in so many runs twice and must do the same; 0: none")
-	f.IntVar(&s.jobs, "jobs", runtime.NumCPU(), "runs side by side")
-	f.IntVar(&s.stop, "stop", 3, "stop after so many failures")
-	f.DurationVar(&s.length, "time", 10*time.Second, "cluster time during which things break")
-	f.DurationVar(&s.limit, "limit", 5*time.Minute, "real time that a run may take")
-	f.IntVar(&s.memory, "memory", 6000, "address space that a run may take, in MiB")
-	f.BoolVar(&s.plain, "plain", false, "use the runtime as it is: the same runs, without exact replay")
-	f.StringVar(&s.binary, "binary", "", "use this test binary, or make it here if it is not there")
+	f.Uint64Var(&s.twice, "twice", 100, "rerun every nth seed to check determinism; 0 disables")
+	f.IntVar(&s.jobs, "jobs", runtime.NumCPU(), "number of parallel runs")
+	f.IntVar(&s.stop, "stop", 3, "stop after this many failures")
+	f.DurationVar(&s.length, "time", 10*time.Second, "simulated time during which faults are injected")
+	f.DurationVar(&s.limit, "limit", 5*time.Minute, "real-time limit per run")
+	f.IntVar(&s.memory, "memory", 6000, "address space limit per run, in MiB")
+	f.BoolVar(&s.plain, "plain", false, "use the unpatched runtime, without exact replay")
+	f.StringVar(&s.binary, "binary", "", "path of the test binary, which is built if missing")
 	if err := f.Parse(args); err != nil {
 		return s, err
 	}
 	if s.first == 0 || s.jobs < 1 {
-		err = errors.New("seeds and jobs count from 1")
-		say(out, "%v\n", err)
+		err = errors.New("-first and -jobs must be at least 1")
+		printf(out, "%v\n", err)
 	}
 	return s, err
 }
 
-// simulate builds the test and plays all seeds.
+// simulate builds the test and runs all seeds.
 func simulate(ctx context.Context, s settings, out io.Writer) error {
 	if s.binary == "" {
 		dir, err := os.MkdirTemp("", "weir-simulate")
 		if err != nil {
-			return fmt.Errorf("make a folder for the test binary: %w", err)
+			return fmt.Errorf("create a directory for the test binary: %w", err)
 		}
 		defer remove(dir)
 		s.binary = dir + "/bubble.test"
@@ -96,7 +94,7 @@ func simulate(ctx context.Context, s settings, out io.Writer) error {
 		return err
 	}
 	t := newTally(s, out)
-	t.play(ctx)
+	t.runAll(ctx)
 	t.report()
 	return t.verdict(ctx)
 }

@@ -10,17 +10,17 @@ import (
 	"strings"
 )
 
-// seedVariable is read by a patched runtime: the seed of everything that chance decides inside a testing/synctest bubble.
+// seedVariable seeds the patched runtime's random choices inside a testing/synctest bubble.
 const seedVariable = "WEIR_SIM_SEED"
 
-// change is one text of the runtime and what stands in its place. It must occur exactly once, so that a new version of Go
-// fails here and not by runs that silently differ.
+// change is one text replacement in the runtime. old must occur exactly once, so that a new Go version fails the build
+// instead of silently losing determinism.
 type change struct{ file, old, text string }
 
-// changes make the runtime draw every choice of goroutines in a bubble from one seeded stream: the order of maps, select,
-// timers of one instant, package rand, and now and then which goroutine runs next, so that seeds explore interleavings. And
-// they keep real time out. What the runtime draws for its own housekeeping stays as it is: it depends on the history of the
-// process. Without a seed only the process's first random numbers are fixed.
+// changes returns the patches that remove the runtime's dependence on real time and draw every choice in a bubble from one
+// seeded stream: map order, select, simultaneous timers, package rand and, to explore interleavings, some scheduling
+// decisions. The runtime's internal randomness is left alone, because it depends on the process's history. Without a seed,
+// only the initial random state is fixed.
 func changes() []change {
 	return []change{
 		{"rand.go", "	mp := getg().m\n	c := &mp.chacha8\n", `	if simState != 0 && getg().bubble != nil {
@@ -64,12 +64,12 @@ func simrandn(n uint32) uint32 {
 //go:linkname maps_rand`},
 		{"select.go", "j := cheaprandn(uint32(norder + 1))", "j := simrandn(uint32(norder + 1))"},
 		{"time.go", "t.rand = cheaprand()", "t.rand = simrandn(1 << 31)"},
-		// A mutex hands over differently to who has waited for a millisecond of real time.
+		// A mutex enters starvation mode after a millisecond of real time.
 		{"sema.go", "func internal_sync_nanotime() int64 {\n", "func internal_sync_nanotime() int64 {\n	if simState != 0 {\n		return 1\n	}\n"},
-		// The monitor of threads acts on real time: it preempts, and gives what runs to another thread.
+		// sysmon preempts goroutines and hands off processors based on real time.
 		{"proc.go", "	if haveSysmon {\n", "	if haveSysmon && simState == 0 {\n"},
-		// Threads are made as they are needed, or a moment later than that, and what they take of the heap moves the addresses
-		// of everything after it. Nobody is wired to a thread, so one is enough.
+		// Threads are created at unpredictable times, and their allocations shift later heap addresses. With LockOSThread
+		// disabled, one thread is enough.
 		{"proc.go", "	gp := getg()\n	gp.m.lockedg.set(gp)\n", "	gp := getg()\n	if simState != 0 {\n		return\n	}\n	gp.m.lockedg.set(gp)\n"},
 		{"proc.go", "\n	goenvs()\n", "\n	goenvs()\n	simInit(gogetenv(\"" + seedVariable + "\"))\n"},
 		{"proc.go", "	if randomizeScheduler && next && randn(2) == 0 {\n", "	if (randomizeScheduler && next && randn(2) == 0) || (simState != 0 && next && gp.bubble != nil && simNext()&3 == 0) {\n"},
@@ -78,9 +78,9 @@ func simrandn(n uint32) uint32 {
 
 // writeOverlay patches copies of the local runtime's files into dir and returns the file for go build -overlay.
 func writeOverlay(dir string) (string, error) {
-	out, err := exec.Command("go", "env", "GOROOT").Output() //nolint:noctx // it answers at once
+	out, err := exec.Command("go", "env", "GOROOT").Output() //nolint:noctx // returns immediately
 	if err != nil {
-		return "", fmt.Errorf("ask for GOROOT: %w", err)
+		return "", fmt.Errorf("find GOROOT: %w", err)
 	}
 	source := filepath.Join(strings.TrimSpace(string(out)), "src", "runtime")
 	texts := map[string]string{}

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// played is what a run says of itself; see the test's type of the same name.
-type played struct {
+// runResult is the summary that a run prints. It mirrors the type of the same name in package bubble.
+type runResult struct {
 	Age                          time.Duration
 	Print                        uint64
 	Did                          map[string]int
@@ -24,11 +24,11 @@ type played struct {
 	Written, Known               int
 }
 
-var said = regexp.MustCompile(`played: (\{.*\})`)
+var resultLine = regexp.MustCompile(`played: (\{.*\})`)
 
-// playSeed plays one seed in a process of its own. Path, arguments and environment have the same length for every seed, since
-// they take part in where things lie in memory.
-func playSeed(ctx context.Context, s settings, seed uint64) (played, string, error) {
+// runSeed runs one seed in its own process. Path, arguments and environment have the same length for every seed, because
+// they affect the memory layout.
+func runSeed(ctx context.Context, s settings, seed uint64) (runResult, string, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.limit)
 	defer cancel()
 	script := fmt.Sprintf(`ulimit -v %d; exec env -i "$@"`, s.memory<<10)
@@ -39,20 +39,20 @@ func playSeed(ctx context.Context, s settings, seed uint64) (played, string, err
 	cmd.Dir = filepath.Dir(s.binary)
 	out, err := cmd.CombinedOutput()
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return played{}, string(out), fmt.Errorf("it has not ended after %v", s.limit)
+		return runResult{}, string(out), fmt.Errorf("timed out after %v", s.limit)
 	}
-	m := said.FindSubmatch(out)
+	m := resultLine.FindSubmatch(out)
 	if err != nil || m == nil {
-		return played{}, string(out), errors.Join(errors.New("the run failed"), err)
+		return runResult{}, string(out), errors.Join(errors.New("the run failed"), err)
 	}
-	var p played
+	var p runResult
 	if err := json.Unmarshal(m[1], &p); err != nil {
-		return p, string(out), fmt.Errorf("read what the run said: %w", err)
+		return p, string(out), fmt.Errorf("decode the run's result: %w", err)
 	}
 	return p, "", nil
 }
 
-// again is the line that repeats a seed.
-func again(s settings, seed uint64) string {
+// replayCommand returns the command that reruns a seed.
+func replayCommand(s settings, seed uint64) string {
 	return "make sim-clusters ARGS='-first " + strconv.FormatUint(seed, 10) + " -seeds 1 -time " + s.length.String() + "'"
 }

@@ -12,35 +12,35 @@ import (
 	"time"
 )
 
-// tally adds up the runs.
+// tally aggregates the results of runs.
 type tally struct {
 	s     settings
 	out   io.Writer
 	began time.Time
 
-	mu          sync.Mutex
-	next        uint64 // seed
-	done, twice int
-	failures    int
-	told        time.Time
-	total       played
-	smallestAt  uint64          // seed
-	ages        []time.Duration // of the aged clusters that passed
+	mu           sync.Mutex
+	next         uint64 // seed
+	done, twice  int
+	failures     int
+	lastProgress time.Time
+	total        runResult
+	smallestAt   uint64          // seed
+	ages         []time.Duration // of the aged clusters that passed
 }
 
 func newTally(s settings, out io.Writer) *tally {
-	return &tally{s: s, out: out, began: time.Now(), told: time.Now(), next: s.first, total: played{Smallest: time.Hour, Did: map[string]int{}}}
+	return &tally{s: s, out: out, began: time.Now(), lastProgress: time.Now(), next: s.first, total: runResult{Smallest: time.Hour, Did: map[string]int{}}}
 }
 
-func (t *tally) say(format string, args ...any) { say(t.out, format, args...) }
+func (t *tally) printf(format string, args ...any) { printf(t.out, format, args...) }
 
-// play plays all seeds, some side by side.
-func (t *tally) play(ctx context.Context) {
+// runAll runs all seeds on parallel workers.
+func (t *tally) runAll(ctx context.Context) {
 	var jobs sync.WaitGroup
 	for range t.s.jobs {
 		jobs.Go(func() {
 			for seed, ok := t.take(ctx); ok; seed, ok = t.take(ctx) {
-				t.one(ctx, seed)
+				t.runOne(ctx, seed)
 			}
 		})
 	}
@@ -57,14 +57,14 @@ func (t *tally) take(ctx context.Context) (seed uint64, ok bool) {
 	return t.next - 1, true
 }
 
-func (t *tally) one(ctx context.Context, seed uint64) {
-	p, output, err := playSeed(ctx, t.s, seed)
+func (t *tally) runOne(ctx context.Context, seed uint64) {
+	p, output, err := runSeed(ctx, t.s, seed)
 	repeated := err == nil && !t.s.plain && t.s.twice > 0 && seed%t.s.twice == 0
 	if repeated {
-		var second played
-		second, output, err = playSeed(ctx, t.s, seed)
+		var second runResult
+		second, output, err = runSeed(ctx, t.s, seed)
 		if err == nil && second.Print != p.Print {
-			err = fmt.Errorf("a seed is an exact replay: its fingerprint was %x and then %x", p.Print, second.Print)
+			err = fmt.Errorf("nondeterministic replay: fingerprint %x, then %x", p.Print, second.Print)
 		}
 	}
 	if ctx.Err() != nil {
@@ -78,18 +78,18 @@ func (t *tally) one(ctx context.Context, seed uint64) {
 	t.done++
 	if err != nil {
 		t.failures++
-		t.say("%s\nseed %d: %v\nagain: %s\n", output, seed, err, again(t.s, seed))
+		t.printf("%s\nseed %d: %v\nagain: %s\n", output, seed, err, replayCommand(t.s, seed))
 		return
 	}
 	t.add(seed, p)
-	if time.Since(t.told) > 30*time.Second {
-		t.told = time.Now()
-		t.say("%d of %d clusters in %v, %d failures; go on from here: -first %d\n",
+	if time.Since(t.lastProgress) > 30*time.Second {
+		t.lastProgress = time.Now()
+		t.printf("%d of %d clusters in %v, %d failures; resume with: -first %d\n",
 			t.done, t.s.seeds, time.Since(t.began).Round(time.Second), t.failures, t.next)
 	}
 }
 
-func (t *tally) add(seed uint64, p played) {
+func (t *tally) add(seed uint64, p runResult) {
 	for word, n := range p.Did {
 		t.total.Did[word] += n
 	}
@@ -114,31 +114,31 @@ func (t *tally) report() {
 		faults += a.Did[word]
 		words = append(words, fmt.Sprintf("%s %d", word, a.Did[word]))
 	}
-	t.say("clusters: seeds %d to %d in %v, %d failures, %d played twice with the same end\n",
+	t.printf("clusters: seeds %d to %d in %v, %d failures, %d played twice with the same end\n",
 		t.s.first, t.s.first+uint64(t.done)-1, time.Since(t.began).Round(time.Second), t.failures, t.twice)
 	if len(t.ages) > 0 {
-		t.say("%d clusters were aged by %v to %v of log time before their faults, and every node of them recovered\n",
+		t.printf("%d clusters were aged by %v to %v of log time before their faults, and every node of them recovered\n",
 			len(t.ages), slices.Min(t.ages), slices.Max(t.ages))
 	}
-	t.say("%d faults and requests: %s\n", faults, strings.Join(words, ", "))
-	t.say("%d states checked, %d verdicts asked for again, %d calls accepted at the sinks, %d refused, %d handovers, least time between two owners %v (seed %d)\n",
+	t.printf("%d faults and requests: %s\n", faults, strings.Join(words, ", "))
+	t.printf("%d states checked, %d verdicts asked for again, %d calls accepted at the sinks, %d refused, %d handovers, least time between two owners %v (seed %d)\n",
 		a.Looks, a.Verdicts, a.Accepted, a.Refused, a.Handovers, a.Smallest, t.smallestAt)
-	t.say("%d events took effect, %d were asked for again after that; all ran again after at most %v, everything was downstream after at most %v more\n",
+	t.printf("%d events took effect, %d were asked for again after that; all ran again after at most %v, everything was downstream after at most %v more\n",
 		a.Written, a.Known, a.Calm, a.Drained)
 }
 
-// enough: a share of many runs in which nothing happens proves nothing.
-const enough = 100
+// minRuns is the number of runs from which minimum counts are enforced, so that a sample cannot pass vacuously.
+const minRuns = 100
 
-// verdict is an error unless everything was played, nothing failed, and enough happened.
+// verdict returns an error unless all seeds ran, none failed, and the minimum counts were reached.
 func (t *tally) verdict(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil:
-		return fmt.Errorf("stopped; go on from here: -first %d", t.next-uint64(t.s.jobs))
+		return fmt.Errorf("interrupted; resume with: -first %d", t.next-uint64(t.s.jobs))
 	case t.failures > 0:
 		return fmt.Errorf("%d of %d clusters failed", t.failures, t.done)
-	case t.done >= enough && (t.total.Handovers < 3*t.done || t.total.Written == 0 || t.total.Known == 0 || len(t.ages) == 0):
-		return errors.New("too little happened: there are too few handovers, events or aged clusters")
+	case t.done >= minRuns && (t.total.Handovers < 3*t.done || t.total.Written == 0 || t.total.Known == 0 || len(t.ages) == 0):
+		return errors.New("minimum counts not reached: too few handovers, barriers or aged clusters")
 	default:
 		return nil
 	}
