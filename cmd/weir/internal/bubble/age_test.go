@@ -132,7 +132,7 @@ func TestOldNodesRecoverAndDeregister(t *testing.T) {
 			c.createFeed("feed")
 			c.age(age)
 			partitioned, leaving := c.named("n1"), c.named("n2")
-			c.net.cutBetween(partitioned.host, c.serverIDs()...)
+			c.net.partition(partitioned.host, c.serverIDs()...)
 			time.Sleep(5 * time.Second)
 			c.net.heal()
 			c.attached()

@@ -9,12 +9,12 @@ import (
 	"github.com/weir-project/weir/raftnode"
 )
 
-// audit looks at the state of each server between every two entries.
+// audit checks each server's state between log entries.
 type audit struct {
-	mu     sync.Mutex
-	hashes map[uint64]fsm.Digest
-	looks  int
-	wrong  []string
+	mu         sync.Mutex
+	hashes     map[uint64]fsm.Digest
+	looks      int
+	violations []string
 }
 
 func newAudit() *audit { return &audit{hashes: map[uint64]fsm.Digest{}} }
@@ -32,32 +32,32 @@ func (a *audit) look(id string, n *raftnode.Node) {
 	defer a.mu.Unlock()
 	a.looks++
 	if err != nil {
-		a.wrong = append(a.wrong, fmt.Sprintf("%s at index %d: %v", id, index, err))
+		a.violations = append(a.violations, fmt.Sprintf("%s at index %d: %v", id, index, err))
 	}
 	known, seen := a.hashes[index]
 	if seen && known != hash {
-		a.wrong = append(a.wrong, fmt.Sprintf("%s has another state at index %d than another server", id, index))
+		a.violations = append(a.violations, fmt.Sprintf("%s has another state at index %d than another server", id, index))
 	}
 	a.hashes[index] = hash
 }
 
-// findings is what was wrong, and how often was looked.
-func (a *audit) findings() (wrong []string, looks int) {
+// findings returns the violations and the number of states checked.
+func (a *audit) findings() (violations []string, looks int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.wrong, a.looks
+	return a.violations, a.looks
 }
 
-// ownership is what the ledger of the sink says about who wrote when.
+// ownership summarizes the writers in the sink's ledger.
 type ownership struct {
 	accepted, refused int
 	handovers         int
 	smallest          time.Duration // gap between the last effect of an owner and the first of the next
-	wrong             []string
+	violations        []string
 }
 
-// judgeLedger checks that no key had two owners at one instant: what an owner did lies before all that the next one did.
-func judgeLedger(calls []effect) ownership {
+// checkLedger checks that no key had two owners at once: all effects of an owner precede those of its successor.
+func checkLedger(calls []effect) ownership {
 	o := ownership{smallest: time.Hour}
 	last := map[place]map[fsm.Span]effect{}
 	for _, e := range calls {
@@ -87,12 +87,11 @@ func judgeLedger(calls []effect) ownership {
 	return o
 }
 
-// follows looks at two calls of one range, the later of an owner that has been seen there again or for the first time; it
-// says whether the earlier was of another owner.
+// follows checks two successive calls on a range and reports whether the owner changed.
 func (o *ownership) follows(before, e effect, again bool) bool {
 	switch {
 	case before.token.Epoch > e.token.Epoch:
-		o.wrong = append(o.wrong, fmt.Sprintf("an old owner wrote after the new one: %+v, then %+v", before, e))
+		o.violations = append(o.violations, fmt.Sprintf("an old owner wrote after the new one: %+v, then %+v", before, e))
 		return false
 	case before.token.Epoch < e.token.Epoch && again:
 		return false
@@ -100,15 +99,15 @@ func (o *ownership) follows(before, e effect, again bool) bool {
 		gap := e.at.Sub(before.at)
 		o.smallest = min(o.smallest, gap)
 		if gap <= 0 {
-			o.wrong = append(o.wrong, fmt.Sprintf("two owners at one instant: %+v and %+v", before, e))
+			o.violations = append(o.violations, fmt.Sprintf("two owners at one instant: %+v and %+v", before, e))
 		}
 		return true
 	case before.place != e.place:
-		o.wrong = append(o.wrong, fmt.Sprintf("two ranges under one epoch: %+v, then %+v", before, e))
+		o.violations = append(o.violations, fmt.Sprintf("two ranges under one epoch: %+v, then %+v", before, e))
 	case before.token.Compare(e.token) > 0:
-		o.wrong = append(o.wrong, fmt.Sprintf("tokens decrease: %+v, then %+v", before, e))
+		o.violations = append(o.violations, fmt.Sprintf("tokens decrease: %+v, then %+v", before, e))
 	case before.node != e.node:
-		o.wrong = append(o.wrong, fmt.Sprintf("two nodes under one epoch: %+v, then %+v", before, e))
+		o.violations = append(o.violations, fmt.Sprintf("two nodes under one epoch: %+v, then %+v", before, e))
 	}
 	return false
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// eventful is a cluster with a changefeed whose log has schema changes and sync points.
-func eventful(t *testing.T, seed uint64, tables int, f func(m *storm)) {
+// withBarriers runs a test on a changefeed that has schema changes and sync points.
+func withBarriers(t *testing.T, seed uint64, tables int, f func(m *nemesis)) {
 	t.Helper()
 	inBubble(t, seed, 3, func(c *cluster) { c.world.every, c.world.events = 25*time.Millisecond, true }, func(c *cluster) {
-		m := &storm{cluster: c, did: map[string]int{}}
+		m := &nemesis{cluster: c, did: map[string]int{}}
 		m.splitFeed(feedName(0), tables)
 		for i := 1; i < feeds; i++ {
 			m.splitFeed(feedName(i), 1)
@@ -26,8 +26,8 @@ func eventful(t *testing.T, seed uint64, tables int, f func(m *storm)) {
 	})
 }
 
-// openEvent is an event that is open in a status.
-func (m *storm) openEvent(status fsm.BarrierStatus) (fsm.Barrier, bool) {
+// openEvent finds an open barrier with the given status.
+func (m *nemesis) openEvent(status fsm.BarrierStatus) (fsm.Barrier, bool) {
 	h := m.leading()
 	if h == nil {
 		return fsm.Barrier{}, false
@@ -41,18 +41,18 @@ func (m *storm) openEvent(status fsm.BarrierStatus) (fsm.Barrier, bool) {
 	return fsm.Barrier{}, false
 }
 
-// right: every event up to the log's end took effect once, between the rows before it and after it.
-func (m *storm) right(last uint64) {
+// right checks that every barrier took effect once, in order with the rows.
+func (m *nemesis) right(last uint64) {
 	m.t.Helper()
-	h := judgeEvents(m.world.effects(), addedByUsers)
-	require.Empty(m.t, h.wrong, "seed %d", m.seed)
+	h := checkBarriers(m.world.effects(), addedByUsers)
+	require.Empty(m.t, h.violations, "seed %d", m.seed)
 	require.Empty(m.t, h.missing(feedName(0), last), "seed %d", m.seed)
 }
 
-// B30: while an event is being written a participant is moved. Its next owner begins behind the event, and does not replay
-// rows into it.
+// B30: a participant moves while a barrier is being written. Its next owner starts after the barrier and replays no earlier
+// rows.
 func TestField_B30_AMoveWhileAnEventIsWrittenReplaysNothing(t *testing.T) {
-	eventful(t, seed(t), 2, func(m *storm) {
+	withBarriers(t, seed(t), 2, func(m *nemesis) {
 		moves := 0
 		for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(pollPeriod) {
 			b, there := m.openEvent(fsm.BarrierInWriting)
@@ -82,8 +82,8 @@ func TestField_B30_AMoveWhileAnEventIsWrittenReplaysNothing(t *testing.T) {
 	})
 }
 
-// waitsFor says whether the API names dispatchers of a node among those that an event waits for.
-func (m *storm) waitsFor(b *fsm.Barrier, node string) bool {
+// waitsFor reports whether the API lists a node's dispatchers as missing from a barrier.
+func (m *nemesis) waitsFor(b *fsm.Barrier, node string) bool {
 	m.t.Helper()
 	at := &weirv1.Position{Ts: b.Key.At.TS}
 	if b.Key.At.Stage == fsm.StageDDL {
@@ -95,16 +95,16 @@ func (m *storm) waitsFor(b *fsm.Barrier, node string) bool {
 	return got.GetWaitsFor() != "" && slices.ContainsFunc(got.GetMissing(), func(x *weirv1.BarrierMissing) bool { return x.GetNode() == node })
 }
 
-// B35: the word of one participant of many is lost again and again, or was heard by a leader that died before it was in the
-// log. The event says whom it waits for, and nobody has to help.
+// B35: one participant's report is lost repeatedly, or reaches a leader that dies before logging it. The barrier names the
+// missing dispatcher and completes without intervention.
 func TestField_B35_AMissingReportIsAskedForAgain(t *testing.T) {
-	eventful(t, seed(t), 23, func(m *storm) { // 69 spans and the trigger
+	withBarriers(t, seed(t), 23, func(m *nemesis) { // 69 spans and the trigger
 		lost, named := 0, 0
 		for i := range 12 {
 			leader, quiet := m.attached(), m.named(fmt.Sprintf("n%d", 1+i%3))
-			m.net.cutOneWay(quiet.host, leader.id)
+			m.net.partitionOneWay(quiet.host, leader.id)
 			m.eventually("an event is open", func() bool { _, there := m.openEvent(fsm.BarrierCollecting); return there })
-			for range 4 { // what it says meanwhile is lost with its connection
+			for range 4 { // reports are lost with the connection
 				time.Sleep(50 * time.Millisecond)
 				m.net.reset(quiet.host)
 			}
@@ -126,10 +126,10 @@ func TestField_B35_AMissingReportIsAskedForAgain(t *testing.T) {
 	})
 }
 
-// B36: many wait at an event that one of them holds up, and most are merged away meanwhile. Nobody goes on telling what
-// nobody needs: the log grows by its ticks alone, and the word that was missing is heard at once.
+// B36: many dispatchers are blocked at a barrier by one straggler, and most are merged away meanwhile. Obsolete reports are
+// not retransmitted: only ticks grow the log, and the missing report is processed immediately.
 func TestField_B36_WhatNobodyNeedsIsNotToldAgain(t *testing.T) {
-	eventful(t, seed(t), 20, func(m *storm) {
+	withBarriers(t, seed(t), 20, func(m *nemesis) {
 		release := make(chan struct{})
 		late := feedName(0) + ".late"
 		m.world.hang(late, false, release)
@@ -137,7 +137,7 @@ func TestField_B36_WhatNobodyNeedsIsNotToldAgain(t *testing.T) {
 			Changefeed: feedName(0), Tables: []*weirv1.TableSpec{{Schema: tableSchema, Name: late}},
 		})
 		require.NoError(t, err)
-		time.Sleep(3 * time.Second) // everybody stands at the event that the new table has not reached
+		time.Sleep(3 * time.Second) // all are blocked at a barrier that the new table has not reached
 		held, there := m.openEvent(fsm.BarrierCollecting)
 		require.True(t, there, m.describe())
 		merged := 0
@@ -149,7 +149,7 @@ func TestField_B36_WhatNobodyNeedsIsNotToldAgain(t *testing.T) {
 		require.GreaterOrEqual(t, merged, 15)
 		m.eventually("all merges are over", func() bool { return m.leading().view().OperatorCount() <= 1 })
 		time.Sleep(2 * time.Second)
-		_, err = m.admin.PauseChangefeed(m.t.Context(), feedName(1)) // whose events go on
+		_, err = m.admin.PauseChangefeed(m.t.Context(), feedName(1)) // its barriers would continue
 		require.NoError(t, err)
 		time.Sleep(time.Second)
 		before, began := m.leading().node().AppliedIndex(), time.Now()

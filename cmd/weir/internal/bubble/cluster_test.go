@@ -33,26 +33,26 @@ const (
 type cluster struct {
 	t       *testing.T
 	seed    uint64
-	rand    *rand.Rand // of the test's goroutine alone
+	rand    *rand.Rand // used only by the test's goroutine
 	net     *network
 	began   time.Time
 	servers []*host
 	nodes   []*worker
 	world   *world
 	timing  fence.Timing
-	agents  *fence.Timing // nil: the nodes are set like the servers
-	slewed  bool          // the nodes have clocks that may err by a tenth
-	locked  bool          // each node holds the lock of its name, which its next life proves its end by
+	agents  *fence.Timing // nil: same timing as the servers
+	slewed  bool          // node clocks may drift by 10%
+	locked  bool          // nodes hold a lock, by which the next incarnation proves that they exited
 	admin   *client.Client
 	clients []*client.Client
 	ending  sync.WaitGroup
 	// configure may change a replica's configuration before each start.
 	configure func(*raftnode.Config)
 	audit     *audit // of every entry on every server; nil: none
-	supervise func() // called while the test waits; nil: nobody is
+	supervise func() // if set, called while the test waits
 }
 
-// host is a server and what outlives its crashes.
+// host is a server and its durable state.
 type host struct {
 	id     string
 	logs   *raft.InmemStore
@@ -115,7 +115,7 @@ func (c *cluster) addresses(first ...string) []string {
 	return out
 }
 
-// client makes a client at a host of its own that asks the servers named first.
+// client creates a client on its own host that tries the given servers first.
 func (c *cluster) client(at string, first ...string) *client.Client {
 	c.t.Helper()
 	cl := c.loneClient(at, first...)
@@ -179,7 +179,7 @@ func (c *cluster) hooks(h *host) *raftnode.FaultHooks {
 	}
 }
 
-// crash ends a server without a word to anybody. It takes effect at once; restart waits until nothing of it is left.
+// crash stops a server abruptly. It takes effect immediately; restart waits for the cleanup.
 func (c *cluster) crash(h *host) {
 	c.t.Helper()
 	if h.plane == nil {
@@ -198,7 +198,7 @@ func (c *cluster) crash(h *host) {
 	c.ending.Go(func() { _ = plane.Node.Close() })
 }
 
-// ended waits for the end of a server that was crashed.
+// ended waits for a crashed server to stop.
 func (c *cluster) ended(h *host) {
 	c.t.Helper()
 	if h.result == nil {
@@ -212,13 +212,13 @@ func (c *cluster) ended(h *host) {
 	h.result = nil
 }
 
-// gaveUp says whether the server has ended itself, as one does that must not go on.
-func (h *host) gaveUp() bool { return h.plane != nil && len(h.result) > 0 }
+// exitedFatally reports whether the server has exited on a fatal error.
+func (h *host) exitedFatally() bool { return h.plane != nil && len(h.result) > 0 }
 
-// restart starts a server that was crashed or ended itself.
+// restart starts a server that crashed or exited.
 func (c *cluster) restart(h *host) {
 	c.t.Helper()
-	if h.gaveUp() {
+	if h.exitedFatally() {
 		c.crash(h)
 	}
 	if h.plane == nil {
@@ -250,7 +250,7 @@ func (c *cluster) stop() {
 func (c *cluster) running() []*host {
 	var up []*host
 	for _, h := range c.servers {
-		if h.plane != nil && !h.gaveUp() {
+		if h.plane != nil && !h.exitedFatally() {
 			up = append(up, h)
 		}
 	}
@@ -287,7 +287,7 @@ func (c *cluster) within(limit time.Duration, what string, condition func() bool
 	}
 }
 
-// describe shows how everything stands, for failures.
+// describe dumps the cluster's state for failure messages.
 func (c *cluster) describe() string {
 	text := fmt.Sprintf("seed %d", c.seed)
 	for _, h := range c.servers {
@@ -323,7 +323,7 @@ func (h *host) view() *fsm.View {
 	return fsm.New().View()
 }
 
-// ready waits until a leader has begun the cluster and knows how every server is called.
+// ready waits until a leader has bootstrapped the cluster and knows every server's address.
 func (c *cluster) ready() *host {
 	c.t.Helper()
 	var leader *host
@@ -363,7 +363,7 @@ func (c *cluster) attached() *host {
 	return leader
 }
 
-// hasSession says whether the leader has heard the incarnation and named it in its term.
+// hasSession reports whether the leader has renewed the incarnation's lease in its term.
 func (c *cluster) hasSession(leader *host, inc fsm.Incarnation) bool {
 	for _, l := range leader.plane.Leader.Leases() {
 		if l.Incarnation == inc {

@@ -11,23 +11,23 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// delivery is what the ledger of the sink says about rows: how far each range has come, without a gap.
+// delivery tracks each range's gap-free progress in the sink's ledger.
 type delivery struct {
-	events bool
-	ranges map[place][]reached
-	wrong  []string
+	events     bool
+	ranges     map[place][]reached
+	violations []string
 }
 
-// reached is the newest row of a range; one that nobody has written yet may begin anywhere.
+// reached is the latest row of a range. An unwritten range may start anywhere.
 type reached struct {
 	span  fsm.Span
 	row   uint64
 	known bool
 }
 
-// judgeDelivery checks that each owner of a range goes on where the one before it has ended: every ts has its row. Events says
-// whether the log has schema changes, which stand in the place of a row.
-func judgeDelivery(calls []effect, events bool) *delivery {
+// checkDelivery checks that each owner of a range continues where its predecessor stopped, so that every ts has its row.
+// events is true if schema changes replace some rows.
+func checkDelivery(calls []effect, events bool) *delivery {
 	d := &delivery{events: events, ranges: map[place][]reached{}}
 	for i := range calls {
 		switch e := &calls[i]; {
@@ -41,7 +41,7 @@ func judgeDelivery(calls []effect, events bool) *delivery {
 	return d
 }
 
-// claim cuts a range out of those that it overlaps. It is as far as the last of them.
+// claim carves a range out of those that it overlaps, inheriting their progress.
 func (d *delivery) claim(at place) {
 	own := reached{span: at.span}
 	var rest []reached
@@ -82,10 +82,10 @@ func (d *delivery) write(e *effect) {
 	whole := d.ranges[e.place.whole()]
 	i := slices.IndexFunc(whole, func(r reached) bool { return r.span == e.place.span })
 	if i < 0 {
-		return // of an old owner; the ledger's other check tells
+		return // a stale owner's write, which checkLedger reports
 	}
 	if next := d.next(e.place, whole[i].row); whole[i].known && e.first > next {
-		d.wrong = append(d.wrong, fmt.Sprintf("rows from %d to %d never came to %+v: %s goes on at %d", next, e.first-1, e.place, e.node, e.first))
+		d.violations = append(d.violations, fmt.Sprintf("rows from %d to %d never came to %+v: %s goes on at %d", next, e.first-1, e.place, e.node, e.first))
 	}
 	whole[i].row, whole[i].known = max(whole[i].row, e.last), true
 }
@@ -102,16 +102,16 @@ func (d *delivery) next(at place, row uint64) uint64 {
 
 // missing are the ranges of a table that have not come to the end of the log.
 func (d *delivery) missing(at place, last uint64) []string {
-	var wrong []string
+	var violations []string
 	for _, r := range d.ranges[at.whole()] {
 		if r.span.Overlaps(at.span) && r.known && r.row < last {
-			wrong = append(wrong, fmt.Sprintf("%+v has rows up to %d in %v, and the log goes to %d", at, r.row, r.span, last))
+			violations = append(violations, fmt.Sprintf("%+v has rows up to %d in %v, and the log goes to %d", at, r.row, r.span, last))
 		}
 	}
-	return wrong
+	return violations
 }
 
-// Rows that are lost are found: the check of these tests can fail.
+// The checker detects lost rows.
 func TestDelivery_TheLedgerShowsWhatIsLost(t *testing.T) {
 	at := place{feed: "f", table: dispatcher.TableName{Schema: tableSchema, Name: "f.0"}}
 	left, right := at, at
@@ -125,16 +125,16 @@ func TestDelivery_TheLedgerShowsWhatIsLost(t *testing.T) {
 	good := []effect{
 		claim(at), write(at, 3, 8), refused, claim(left), claim(right), write(right, 9, 12), write(left, 7, 29), claim(at), write(at, 13, 29), write(at, 31, 40),
 	}
-	d := judgeDelivery(good, true)
-	require.Empty(t, d.wrong)
+	d := checkDelivery(good, true)
+	require.Empty(t, d.violations)
 	require.Empty(t, d.missing(at, 40))
 	require.Len(t, d.missing(at, 41), 1)
-	require.Len(t, judgeDelivery(good, false).wrong, 1, "without events there is a row at 30")
+	require.Len(t, checkDelivery(good, false).violations, 1, "without events there is a row at 30")
 	for _, bad := range [][]effect{
 		{claim(at), write(at, 1, 3), write(at, 5, 6)},
 		{claim(at), write(at, 1, 3), claim(right), write(right, 5, 6)},
 		{claim(left), write(left, 1, 3), claim(right), write(right, 1, 9), claim(at), write(at, 10, 11)},
 	} {
-		require.NotEmpty(t, judgeDelivery(bad, true).wrong, fmt.Sprint(bad))
+		require.NotEmpty(t, checkDelivery(bad, true).violations, fmt.Sprint(bad))
 	}
 }

@@ -1,10 +1,9 @@
-// Package bubble tests whole clusters in one process under fake time: real replicas of raftnode, the real leader's loop,
-// the real API over gRPC, real nodes; only the network, the disks, the sources and the sinks are made of memory.
+// Package bubble tests whole clusters in one process under fake time. The Raft replicas, control loop, gRPC API and nodes
+// are real, wired by package serve as in production. The network, disks, sources and sinks are in memory.
 //
-// It holds tests alone. A testing/synctest bubble gives every timer fake time, so that seconds of cluster time pass in
-// milliseconds and nothing is waited for. It knows the parts and how they are wired, which it takes from serve, so that
-// what is tested is what is shipped. It must not be imported by anything.
+// The package contains only tests and must not be imported. In a testing/synctest bubble, seconds of cluster time pass in
+// milliseconds.
 //
-// Every random test prints its seed and how to run it again. The seed fixes what the test does, not how the scheduler of
-// Go interleaves goroutines that wake at one instant: a rerun is likely to show the same, not certain to.
+// Every randomized test prints its seed and a rerun command. The seed fixes the test's actions but not the interleaving of
+// goroutines, so a rerun is likely, but not certain, to reproduce a failure.
 package bubble

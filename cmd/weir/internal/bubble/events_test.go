@@ -14,27 +14,26 @@ import (
 // tableSchema is that of every table.
 const tableSchema = "public"
 
-// happened is what the ledger of the sink says about the events of all changefeeds.
-type happened struct {
-	written map[string]map[fsm.Position]int // how often each took effect, by changefeed
-	known   int                             // how often one was written again, and its record found
-	wrong   []string
+// barrierHistory summarizes the barriers in the sink's ledger.
+type barrierHistory struct {
+	written    map[string]map[fsm.Position]int // how often each took effect, by changefeed
+	known      int                             // repeated writes that the sink deduplicated
+	violations []string
 
 	events map[string][]*dispatcher.DDL // in the order of their effects
-	stands map[place]standing
+	stands map[place]spanProgress
 }
 
-// standing is how far a place is.
-type standing struct {
+// spanProgress is the progress of one place.
+type spanProgress struct {
 	start fsm.Position // of the newest claim
 	row   uint64       // the newest row
 }
 
-// judgeEvents checks that events take effect once and in the order of the log, and that each lies between the rows of
-// its tables before and after it. Late says which tables users add: one that was added while an event was being written
-// begins behind it, and takes no part in it.
-func judgeEvents(calls []effect, late func(dispatcher.TableName) bool) *happened {
-	h := &happened{written: map[string]map[fsm.Position]int{}, events: map[string][]*dispatcher.DDL{}, stands: map[place]standing{}}
+// checkBarriers checks that barriers take effect once, in log order, and in order with their tables' rows. late identifies
+// tables added by users: one added during a barrier's write starts after the barrier and does not participate.
+func checkBarriers(calls []effect, late func(dispatcher.TableName) bool) *barrierHistory {
+	h := &barrierHistory{written: map[string]map[fsm.Position]int{}, events: map[string][]*dispatcher.DDL{}, stands: map[place]spanProgress{}}
 	for i := range calls {
 		e := &calls[i]
 		at := h.stands[e.place]
@@ -56,11 +55,11 @@ func judgeEvents(calls []effect, late func(dispatcher.TableName) bool) *happened
 	return h
 }
 
-// event looks at one that takes effect.
-func (h *happened) event(e *effect, late func(dispatcher.TableName) bool) {
+// event checks a barrier that took effect.
+func (h *barrierHistory) event(e *effect, late func(dispatcher.TableName) bool) {
 	feed, key := e.place.feed, e.event.Key.Position
 	if n := len(h.events[feed]); n > 0 && !h.events[feed][n-1].Key.Position.Less(key) {
-		h.wrong = append(h.wrong, fmt.Sprintf("%s: the event at %v took effect after that at %v", feed, key, h.events[feed][n-1].Key.Position))
+		h.violations = append(h.violations, fmt.Sprintf("%s: the event at %v took effect after that at %v", feed, key, h.events[feed][n-1].Key.Position))
 	}
 	h.events[feed] = append(h.events[feed], &e.event)
 	if h.written[feed] == nil {
@@ -72,21 +71,21 @@ func (h *happened) event(e *effect, late func(dispatcher.TableName) bool) {
 		case at.feed != feed || !concerns(feed, &e.event, at.table), stands.row <= key.TS:
 		case late(at.table) && !stands.start.Less(key):
 		default:
-			h.wrong = append(h.wrong, fmt.Sprintf("the event at %v took effect when %+v had rows up to %d", key, at, stands.row))
+			h.violations = append(h.violations, fmt.Sprintf("the event at %v took effect when %+v had rows up to %d", key, at, stands.row))
 		}
 	}
 }
 
-// rows looks at a write of rows: none of them lies before an event that took effect.
-func (h *happened) rows(e *effect) {
+// rows checks that no written row precedes a barrier that already took effect.
+func (h *barrierHistory) rows(e *effect) {
 	for _, ddl := range h.events[e.place.feed] {
 		if concerns(e.place.feed, ddl, e.place.table) && e.first <= ddl.Key.Position.TS {
-			h.wrong = append(h.wrong, fmt.Sprintf("%+v has rows from %d on, behind the event at %v", e, e.first, ddl.Key.Position))
+			h.violations = append(h.violations, fmt.Sprintf("%+v has rows from %d on, behind the event at %v", e, e.first, ddl.Key.Position))
 		}
 	}
 }
 
-// concerns says whether a table's rows must stand aside of the event, as the log has it.
+// concerns reports whether the barrier affects a table, according to the log.
 func concerns(feed string, ddl *dispatcher.DDL, table dispatcher.TableName) bool {
 	if ddl.Key.Position.Stage == fsm.StageSyncPoint {
 		return true
@@ -95,25 +94,25 @@ func concerns(feed string, ddl *dispatcher.DDL, table dispatcher.TableName) bool
 	return change.Kind != schema.KindCreate && change.Concerns(table.Ref())
 }
 
-// missing are the events of a changefeed up to a ts that did not take effect exactly once, or that there should not be.
-func (h *happened) missing(feed string, last uint64) []string {
-	var wrong []string
+// missing lists a changefeed's barriers up to a ts that are unexpected or did not take effect exactly once.
+func (h *barrierHistory) missing(feed string, last uint64) []string {
+	var violations []string
 	want := map[fsm.Position]bool{}
 	for _, key := range eventsUpTo(feed, last) {
 		want[key] = true
 		if n := h.written[feed][key]; n != 1 {
-			wrong = append(wrong, fmt.Sprintf("%s: the event at %v took effect %d times", feed, key, n))
+			violations = append(violations, fmt.Sprintf("%s: the event at %v took effect %d times", feed, key, n))
 		}
 	}
 	for key := range h.written[feed] {
 		if !want[key] {
-			wrong = append(wrong, fmt.Sprintf("%s: there is no event at %v", feed, key))
+			violations = append(violations, fmt.Sprintf("%s: there is no event at %v", feed, key))
 		}
 	}
-	return wrong
+	return violations
 }
 
-// Events that are wrong are found: the check of these tests can fail.
+// The checker detects barrier violations.
 func TestEvents_TheLedgerShowsWhatIsWrong(t *testing.T) {
 	table := dispatcher.TableName{Schema: tableSchema, Name: "f.0"}
 	span := place{feed: "f", table: table}
@@ -130,12 +129,12 @@ func TestEvents_TheLedgerShowsWhatIsWrong(t *testing.T) {
 	other.place.feed = "g"
 
 	good := []effect{other, write(1, 29), event(30, fsm.StageDDL), write(31, 45), event(45, fsm.StageSyncPoint), write(46, 50)}
-	h := judgeEvents(good, never)
-	require.Empty(t, h.wrong)
+	h := checkBarriers(good, never)
+	require.Empty(t, h.violations)
 	require.Empty(t, h.missing("f", 46))
 	require.Len(t, h.missing("f", 60), 1)
 	require.Len(t, h.missing("f", 30), 1)
-	require.Empty(t, judgeEvents([]effect{claim, write(31, 40), event(30, fsm.StageDDL)}, always).wrong)
+	require.Empty(t, checkBarriers([]effect{claim, write(31, 40), event(30, fsm.StageDDL)}, always).violations)
 	for _, bad := range [][]effect{
 		{write(1, 31), event(30, fsm.StageDDL)},
 		{event(30, fsm.StageDDL), write(30, 31)},
@@ -143,6 +142,6 @@ func TestEvents_TheLedgerShowsWhatIsWrong(t *testing.T) {
 		{event(30, fsm.StageDDL), event(30, fsm.StageDDL)},
 		{claim, write(31, 40), event(30, fsm.StageDDL)},
 	} {
-		require.NotEmpty(t, judgeEvents(bad, never).wrong, fmt.Sprint(bad))
+		require.NotEmpty(t, checkBarriers(bad, never).violations, fmt.Sprint(bad))
 	}
 }

@@ -12,15 +12,16 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// ends is a way to learn that a node's process has ended.
+// ends is one way to detect that a node's process has exited.
 type ends struct {
 	name   string
 	locked bool
 	tell   func(c *cluster, dead *worker)
 }
 
-// R9: a process is killed with work on it. Its next life, which holds its lock, or its parent, which has waited for it, lets the
-// work go on at once; with a sink that checks no tokens, after that sink's longest write; and without a proof after the lease.
+// R9: a node that owns dispatchers is killed. Proof of its exit, from a successor holding its lock or from its supervisor,
+// allows failover immediately, or after the maximum write time of an unfenced sink. Without proof, failover waits for the
+// lease.
 func TestReview_R09_AnEndThatIsProvenShortensTheWait(t *testing.T) {
 	s := seed(t)
 	next := func(c *cluster, dead *worker) { c.work(dead.name) }
@@ -62,8 +63,8 @@ func TestReview_R09_AnEndThatIsProvenShortensTheWait(t *testing.T) {
 				require.GreaterOrEqual(c.t, took, wait, "%s, longest write %v, seed %d", way.name, longest, s)
 				t.Logf("%s, longest write %v: the work runs %v after the kill", way.name, longest, took)
 				time.Sleep(500 * time.Millisecond)
-				o := judgeLedger(c.world.effects())
-				require.Empty(c.t, o.wrong, "%s, seed %d", way.name, s)
+				o := checkLedger(c.world.effects())
+				require.Empty(c.t, o.violations, "%s, seed %d", way.name, s)
 				c.settled()
 			})
 		}

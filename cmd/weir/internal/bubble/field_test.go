@@ -10,8 +10,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// leasesAlone loses the owner in each way, with a sink that checks no tokens: nothing but the lease stands between two
-// writers.
+// leasesAlone runs each owner failure with an unfenced sink, so that only the lease separates writers.
 func leasesAlone(t *testing.T, id string, tune func(*cluster), ways ...loses) {
 	t.Helper()
 	s := seed(t)
@@ -30,31 +29,30 @@ func leasesAlone(t *testing.T, id string, tune func(*cluster), ways ...loses) {
 	}
 }
 
-// B42: a node is on the small side of a partition together with the leader, which goes on answering it. It writes no longer
-// than a quorum has said that it may.
+// B42: a node is in the minority partition with the old leader, which keeps responding. The node stops writing when the
+// lease granted by a quorum expires.
 func TestField_B42_ALeaderWithoutAQuorumExtendsNoLease(t *testing.T) {
 	leasesAlone(t, "B42", nil, loses{"leader and owner are alone together", func(c *cluster, leader *host, w *worker) {
 		for _, h := range c.hosts() {
 			if h != leader.id && h != w.host {
-				c.net.cutBetween(leader.id, h)
-				c.net.cutBetween(w.host, h)
+				c.net.partition(leader.id, h)
+				c.net.partition(w.host, h)
 			}
 		}
-		c.net.cutBetween(leader.id, "admin")
+		c.net.partition(leader.id, "admin")
 	}, 6 * time.Second}, loses{"the owner reaches one follower, and the leader the other one", func(c *cluster, leader *host, w *worker) {
 		f := c.followers(leader)
-		c.net.cutBetween(w.host, leader.id, f[1])
-		c.net.cutBetween(leader.id, f[0])
+		c.net.partition(w.host, leader.id, f[1])
+		c.net.partition(leader.id, f[0])
 	}, 6 * time.Second})
 }
 
-// B50: a node talks to a server that is cut off from the others and still answers. No answer of it extends the lease, and
-// all that the node tries with it ends in time.
+// B50: a node talks to an isolated server that still responds. No response extends the lease, and no call hangs.
 func TestField_B50_ACutOffServerKeepsNobodyBelieving(t *testing.T) {
 	leasesAlone(t, "B50", nil, loses{"the owner is left alone with a follower", func(c *cluster, leader *host, w *worker) {
 		f := c.followers(leader)
-		c.net.cutBetween(w.host, leader.id, f[0])
-		c.net.cutBetween(f[1], leader.id, f[0])
+		c.net.partition(w.host, leader.id, f[0])
+		c.net.partition(f[1], leader.id, f[0])
 	}, 2 * time.Second})
 }
 
@@ -68,13 +66,13 @@ func (c *cluster) followers(leader *host) (ids []string) {
 	return ids
 }
 
-// R10: the lease is a setting of two programs, and so is how far clocks may drift. Servers wait by what each node has
-// registered, not by settings of their own.
+// R10: nodes and servers may be configured with different leases and drift bounds. Servers use those that the node
+// registered.
 func TestReview_R10_ServersWaitByWhatTheNodeHasRegistered(t *testing.T) {
 	lost := func(more time.Duration) loses {
 		return loses{"the owner is cut off from every server", func(c *cluster, _ *host, w *worker) {
 			require.Equal(c.t, c.nodeTiming().Lease, w.node.Status().Lease.Lease, "a node uses the lease that is recorded")
-			c.net.cutBetween(w.host, c.serverIDs()...)
+			c.net.partition(w.host, c.serverIDs()...)
 		}, more}
 	}
 	longer := fence.DefaultTiming()
@@ -83,7 +81,7 @@ func TestReview_R10_ServersWaitByWhatTheNodeHasRegistered(t *testing.T) {
 	leasesAlone(t, "R10, clocks that are slewed", func(c *cluster) { c.slewed = true }, lost(3*time.Second))
 }
 
-// slewed is a clock that may err by a tenth, and says so.
+// slewed is a clock that declares a drift bound of 10%.
 type slewed struct{ *clock.Bubble }
 
 // Class implements clock.Clock's optional part.

@@ -242,7 +242,7 @@ func TestHealthHoldsAcrossRetriesAndALeaderChange(t *testing.T) {
 func (r *healthRig) handOverLeadership() {
 	old := r.leading()
 	old.cancel()
-	r.eventually("the old leader has exited", old.gaveUp)
+	r.eventually("the old leader has exited", old.exitedFatally)
 	r.restart(old)
 }
 

@@ -41,7 +41,7 @@ func (c *cluster) owner(d fsm.DispatcherID) string {
 	return string(n.Name)
 }
 
-// drift makes every clock err as much as its class allows, in the direction that hurts: nodes slow, servers fast.
+// drift sets the worst-case drift of each clock's class: nodes slow, servers fast.
 func (c *cluster) drift() {
 	for _, w := range c.nodes {
 		w.clock.SetRate(-w.clock.Class().Drift())
@@ -55,26 +55,26 @@ func (c *cluster) drift() {
 type loses struct {
 	name string
 	lose func(c *cluster, leader *host, owner *worker)
-	// more than FailoverWithin that the new owner may take: elections, and what the case itself takes.
+	// Time allowed beyond FailoverWithin, for elections and the fault itself.
 	more time.Duration
 }
 
 func ways() []loses {
 	return []loses{
 		{"the owner is cut off from every server", func(c *cluster, _ *host, w *worker) {
-			c.net.cutBetween(w.host, c.serverIDs()...)
+			c.net.partition(w.host, c.serverIDs()...)
 		}, 2 * time.Second},
 		{"the owner is cut off from the leader alone", func(c *cluster, leader *host, w *worker) {
-			c.net.cutBetween(w.host, leader.id)
+			c.net.partition(w.host, leader.id)
 		}, 2 * time.Second},
 		{"nothing of the owner's reaches a server", func(c *cluster, _ *host, w *worker) {
 			for _, id := range c.serverIDs() {
-				c.net.cutOneWay(w.host, id)
+				c.net.partitionOneWay(w.host, id)
 			}
 		}, 2 * time.Second},
 		{"the owner hears nothing", func(c *cluster, _ *host, w *worker) {
 			for _, id := range c.serverIDs() {
-				c.net.cutOneWay(id, w.host)
+				c.net.partitionOneWay(id, w.host)
 			}
 		}, 4 * time.Second},
 		{"the owner is killed", func(_ *cluster, _ *host, w *worker) { w.kill() }, 2 * time.Second},
@@ -84,19 +84,18 @@ func ways() []loses {
 		}, 5 * time.Second},
 		{"the leader is killed and the owner is cut off", func(c *cluster, leader *host, w *worker) {
 			c.crash(leader)
-			c.net.cutBetween(w.host, c.serverIDs()...)
+			c.net.partition(w.host, c.serverIDs()...)
 		}, 5 * time.Second},
 		{"the owner is left alone with the leader", func(c *cluster, leader *host, w *worker) {
 			rest := slices.DeleteFunc(c.hosts(), func(h string) bool { return h == leader.id || h == w.host })
-			c.net.cutBetween(leader.id, append(rest, "admin")...)
-			c.net.cutBetween(w.host, rest...)
+			c.net.partition(leader.id, append(rest, "admin")...)
+			c.net.partition(w.host, rest...)
 		}, 6 * time.Second},
 	}
 }
 
-// Whatever way its owner is lost, a dispatcher runs elsewhere within a bound, and the last write of the old owner lies
-// before the first of the new one: with a sink that checks tokens, and with one that does not, where leases alone must do
-// it. Clocks err as much as they may.
+// However its owner fails, a dispatcher runs elsewhere within a bound, and the old owner's last write precedes the new
+// owner's first. This holds for fenced and unfenced sinks under worst-case clock drift.
 func TestLease_OwnersFollowEachOtherInTime(t *testing.T) {
 	s := seed(t)
 	total, worst, runs := ownership{smallest: time.Hour}, time.Duration(0), 0
@@ -146,18 +145,17 @@ func (c *cluster) loseOwner(way loses) (o ownership, took time.Duration) {
 	for _, h := range c.servers {
 		c.restart(h)
 	}
-	time.Sleep(2 * c.timing.Lease) // whatever the old owner still wants to say is said
+	time.Sleep(2 * c.timing.Lease) // let the old owner's late calls arrive
 	c.attached()
 	c.settled()
-	o = judgeLedger(c.world.effects())
-	require.Empty(c.t, o.wrong, "%s, seed %d", way.name, c.seed)
+	o = checkLedger(c.world.effects())
+	require.Empty(c.t, o.violations, "%s, seed %d", way.name, c.seed)
 	require.NotZero(c.t, o.handovers, "%s, seed %d", way.name, c.seed)
 	return o, took
 }
 
-// B45, second half: a node is dead and the leader changes every half lease. A new leader counts from its own record of
-// the node's last tick, so that the changes do not renew the lease: the node is expired within W and one half lease, and
-// nobody else is.
+// B45, second half: a node is dead and the leader changes every half lease. Each new leader counts from its own record of
+// the node's last tick, so elections do not renew the lease. Only that node expires, within W plus half a lease.
 func TestField_B45_ADeadNodeExpiresAlthoughTheLeaderKeepsChanging(t *testing.T) {
 	s, longest := seed(t), time.Duration(0)
 	for i := range *leaseFlag {
@@ -194,7 +192,7 @@ func TestField_B45_ADeadNodeExpiresAlthoughTheLeaderKeepsChanging(t *testing.T) 
 	t.Logf("B45: leader changed 20 times, every half lease, in %d runs: the dead node expired within %v, nobody else; seed %d", *leaseFlag, longest, s)
 }
 
-// B45, first half: there is no leader for 0.9 of a lease. Nobody is declared down early.
+// B45, first half: there is no leader for 0.9 of a lease. No node expires early.
 func TestField_B45_NobodyExpiresEarlyWhenTheLeaderWasAway(t *testing.T) {
 	s, longest := seed(t), time.Duration(0)
 	for i := range *leaseFlag {
@@ -203,7 +201,7 @@ func TestField_B45_NobodyExpiresEarlyWhenTheLeaderWasAway(t *testing.T) {
 			leader := c.attached()
 			began := time.Now()
 			for _, id := range c.serverIDs() {
-				c.net.cutBetween(id, slices.DeleteFunc(c.serverIDs(), func(o string) bool { return o == id })...)
+				c.net.partition(id, slices.DeleteFunc(c.serverIDs(), func(o string) bool { return o == id })...)
 			}
 			time.Sleep(c.timing.Lease * 88 / 100) // and the election comes on top
 			require.False(c.t, leader.node().Leadership().Leading, "a leader without a quorum gives up")
@@ -223,8 +221,8 @@ func TestField_B45_NobodyExpiresEarlyWhenTheLeaderWasAway(t *testing.T) {
 	t.Logf("B45: no leader for up to %v with a lease of %v, 12 nodes, %d runs: nobody expired; seed %d", longest, fence.MaxLease, *leaseFlag, s)
 }
 
-// R19: acknowledgements take longer and longer to reach a node, until they come too late to open its gate, while its
-// heartbeats arrive. It is not named for ever: it expires, and its work runs elsewhere.
+// R19: a node's heartbeats arrive, but acknowledgements become too slow to open its gate. The leader eventually stops
+// renewing its lease and reassigns its dispatchers.
 func TestReview_R19_AHeardNodeWithAClosedGateLosesItsWork(t *testing.T) {
 	s, moved, heard, silenced := seed(t), 0, 0, 0
 	for i := range *leaseFlag {
@@ -260,8 +258,8 @@ func TestReview_R19_AHeardNodeWithAClosedGateLosesItsWork(t *testing.T) {
 			}
 			c.net.heal()
 			c.attached()
-			o := judgeLedger(c.world.effects())
-			require.Empty(c.t, o.wrong, "seed %d", c.seed)
+			o := checkLedger(c.world.effects())
+			require.Empty(c.t, o.violations, "seed %d", c.seed)
 			require.NotZero(c.t, o.handovers)
 			moved += o.handovers
 			c.settled()
@@ -273,8 +271,8 @@ func TestReview_R19_AHeardNodeWithAClosedGateLosesItsWork(t *testing.T) {
 	require.NotZero(t, silenced, "no node was heard and no longer named")
 }
 
-// No lease survives a clock that stands still, as that of a paused virtual machine does: the old owner goes on writing. A
-// sink that checks tokens refuses it; with one that does not the ledger shows the overlap, so that these tests can fail.
+// Leases fail if the clock stops, as in a paused virtual machine: the old owner keeps writing. A fenced sink rejects it.
+// With an unfenced sink the ledger shows the overlap, which proves that the checker works.
 func TestLease_AStandingClockIsStoppedByTheSinkAlone(t *testing.T) {
 	s := seed(t)
 	for _, checks := range []bool{true, false} {
@@ -284,25 +282,25 @@ func TestLease_AStandingClockIsStoppedByTheSinkAlone(t *testing.T) {
 			c.eventually("the dispatcher runs", func() bool { return c.owner(d) != "" })
 			old := c.owner(d)
 			w := c.named(old)
-			c.net.cutBetween(w.host, c.serverIDs()...)
+			c.net.partition(w.host, c.serverIDs()...)
 			w.clock.Stall()
 			c.eventually("the dispatcher runs on another node", func() bool { o := c.owner(d); return o != "" && o != old })
 			time.Sleep(500 * time.Millisecond)
 			w.clock.Resume()
 			c.net.heal()
-			o := judgeLedger(c.world.effects())
-			t.Logf("a clock stood still, token checks %t: %d calls accepted, %d refused, %d overlaps; seed %d", checks, o.accepted, o.refused, len(o.wrong), s)
+			o := checkLedger(c.world.effects())
+			t.Logf("a clock stood still, token checks %t: %d calls accepted, %d refused, %d overlaps; seed %d", checks, o.accepted, o.refused, len(o.violations), s)
 			if checks {
-				require.Empty(c.t, o.wrong)
+				require.Empty(c.t, o.violations)
 				require.NotZero(c.t, o.refused)
 			} else {
-				require.NotEmpty(c.t, o.wrong)
+				require.NotEmpty(c.t, o.violations)
 			}
 		})
 	}
 }
 
-// A ledger with an overlap is found: the check of these tests can fail.
+// The checker detects overlapping owners.
 func TestLease_TheLedgerShowsAnOverlap(t *testing.T) {
 	at := place{span: fsm.Span{}}
 	began := time.Now()
@@ -312,13 +310,13 @@ func TestLease_TheLedgerShowsAnOverlap(t *testing.T) {
 		return e
 	}
 	good := []effect{write("n1", 1, 0), write("n1", 1, 1), write("n2", 2, 2), write("n2", 2, 3)}
-	require.Empty(t, judgeLedger(good).wrong)
+	require.Empty(t, checkLedger(good).violations)
 	half := write("n2", 3, 4)
 	half.place.span.Start = "m"
 	other := write("n3", 9, 0)
 	other.place = place{feed: "another", trigger: true}
-	split := judgeLedger(append(good, other, half, half))
-	require.Empty(t, split.wrong)
+	split := checkLedger(append(good, other, half, half))
+	require.Empty(t, split.violations)
 	require.Equal(t, 2, split.handovers)
 	for _, bad := range [][]effect{
 		{write("n1", 1, 0), half, write("n1", 1, 5)},
@@ -326,6 +324,6 @@ func TestLease_TheLedgerShowsAnOverlap(t *testing.T) {
 		{write("n1", 1, 0), write("n2", 2, 0)},
 		{write("n1", 1, 0), write("n2", 1, 1)},
 	} {
-		require.NotEmpty(t, judgeLedger(bad).wrong, fmt.Sprint(bad))
+		require.NotEmpty(t, checkLedger(bad).violations, fmt.Sprint(bad))
 	}
 }

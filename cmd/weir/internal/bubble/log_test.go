@@ -13,14 +13,13 @@ import (
 )
 
 const (
-	// syncEvery is the distance of sync points; now and then one stands at the ts of a schema change.
+	// syncEvery is the sync point interval. Some sync points coincide with a schema change.
 	syncEvery = 45
-	// eventGrid: every event stands at a multiple of it.
+	// Every barrier is at a multiple of eventGrid.
 	eventGrid = 15
 )
 
-// changeAt is the schema change at a ts of a changefeed's log. Some concern tables that users drop and add again
-// meanwhile, some make tables and take them away.
+// changeAt returns the schema change at a ts. Some affect tables that users drop and re-add; others create or drop tables.
 func changeAt(feed string, ts uint64) (schema.Change, bool) {
 	table := func(format string, args ...any) []fsm.TableRef {
 		return []fsm.TableRef{{Schema: tableSchema, Name: feed + fmt.Sprintf(format, args...)}}
@@ -43,7 +42,7 @@ func changeAt(feed string, ts uint64) (schema.Change, bool) {
 	}
 }
 
-// eventsUpTo are the positions of a changefeed's events up to a ts.
+// eventsUpTo lists a changefeed's barrier positions up to a ts.
 func eventsUpTo(feed string, last uint64) []fsm.Position {
 	var all []fsm.Position
 	for ts := uint64(eventGrid); ts <= last; ts += eventGrid {
@@ -57,7 +56,7 @@ func eventsUpTo(feed string, last uint64) []fsm.Position {
 	return all
 }
 
-// stop ends the log, a little later than now and not at an event, and returns its last ts.
+// stop ends the log shortly after now, not at a barrier, and returns its last ts.
 func (w *world) stop() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -65,7 +64,7 @@ func (w *world) stop() uint64 {
 	return w.last
 }
 
-// until is how long it takes until the log has a ts; it never has one beyond its end.
+// until returns the time until the log reaches a ts. It never reaches one beyond its end.
 func (w *world) until(ts uint64) (wait time.Duration, ever bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

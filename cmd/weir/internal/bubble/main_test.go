@@ -10,7 +10,7 @@ import (
 	_ "github.com/weir-project/weir/internal/oneprocessor"
 )
 
-// The counts; the defaults suit every run of all tests, the full ones are those of `make admit-race`.
+// Run counts. The defaults suit go test; `make admit-race` uses the full counts.
 var (
 	seedFlag  = flag.Uint64("bubble.seed", 0, "seed of the random tests; 0: one is drawn")
 	racesFlag = flag.Int("bubble.races", 40, "races of TestField_B01_TwoRacingAdmissions")

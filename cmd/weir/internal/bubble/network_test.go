@@ -18,9 +18,8 @@ var (
 // link is one direction between two hosts.
 type link struct{ from, to string }
 
-// network joins hosts: calls between replicas, and byte streams for everything else. A cut link loses calls at once and
-// holds the bytes of streams back until it is whole again, as a network does under TCP. A host that is down refuses
-// connections, and those that it had are reset.
+// network carries RPCs between replicas and byte streams for everything else. A partitioned link drops RPCs immediately and,
+// like TCP, holds stream data until it heals. A crashed host refuses new connections and resets existing ones.
 type network struct {
 	mu        sync.Mutex
 	rand      *rand.Rand
@@ -38,21 +37,21 @@ func newNetwork(seed uint64) *network {
 	}
 }
 
-// delay is how long a message takes that leaves now: 0.2 ms to 2 ms, or what the link was set to.
+// delay returns a message's latency: 0.2 ms to 2 ms, or the link's setting.
 func (n *network) delay(l link) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.slow[l] + 200*time.Microsecond + time.Duration(n.rand.Int64N(int64(1800*time.Microsecond)))
 }
 
-// broken: nothing passes now.
+// broken reports whether the link is down.
 func (n *network) broken(l link) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.cut[l] || n.down[l.from] || n.down[l.to]
 }
 
-// pass lets one message between replicas through, late or not at all.
+// pass delays or drops one message between replicas.
 func (n *network) pass(from, to string) error {
 	l := link{from, to}
 	if n.broken(l) {
@@ -65,7 +64,7 @@ func (n *network) pass(from, to string) error {
 	return nil
 }
 
-// set changes links and lets the streams look again.
+// set changes links and wakes the streams.
 func (n *network) set(change func()) {
 	n.mu.Lock()
 	change()
@@ -79,11 +78,11 @@ func (n *network) set(change func()) {
 	}
 }
 
-// cutOneWay loses everything that from sends to to.
-func (n *network) cutOneWay(from, to string) { n.set(func() { n.cut[link{from, to}] = true }) }
+// partitionOneWay drops traffic in one direction.
+func (n *network) partitionOneWay(from, to string) { n.set(func() { n.cut[link{from, to}] = true }) }
 
-// cutBetween cuts both directions between a and each of the others.
-func (n *network) cutBetween(a string, others ...string) {
+// partition drops traffic in both directions between a and each of the others.
+func (n *network) partition(a string, others ...string) {
 	n.set(func() {
 		for _, b := range others {
 			n.cut[link{a, b}], n.cut[link{b, a}] = true, true
@@ -91,12 +90,12 @@ func (n *network) cutBetween(a string, others ...string) {
 	})
 }
 
-// slowDown makes everything that from sends to to take d longer.
+// slowDown adds latency d in one direction.
 func (n *network) slowDown(from, to string, d time.Duration) {
 	n.set(func() { n.slow[link{from, to}] = d })
 }
 
-// heal makes all links whole and fast.
+// heal removes all partitions and delays.
 func (n *network) heal() {
 	n.set(func() {
 		clear(n.cut)
@@ -112,7 +111,7 @@ func (n *network) crash(host string) {
 	n.reset(host)
 }
 
-// of are the streams of a host.
+// of returns a host's streams.
 func (n *network) of(host string) []*stream {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -163,7 +162,7 @@ func (n *network) dial(ctx context.Context, from, address string) (net.Conn, err
 	cut, down := n.cut[there] || n.cut[back], n.down[from] || n.down[l.host]
 	n.mu.Unlock()
 	switch {
-	case cut: // nobody answers
+	case cut: // no response
 		<-ctx.Done()
 		return nil, fmt.Errorf("dial %s: %w", address, context.Cause(ctx))
 	case down:
@@ -181,7 +180,7 @@ func (n *network) dial(ctx context.Context, from, address string) (net.Conn, err
 	}
 }
 
-// listener accepts the connections of one life of a host.
+// listener accepts connections until its host restarts.
 type listener struct {
 	n       *network
 	host    string

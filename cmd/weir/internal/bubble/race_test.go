@@ -24,41 +24,41 @@ import (
 
 const (
 	raceFeed = "races"
-	// perCluster is how many races one cluster sees: a server that was lost replays the whole log.
+	// perCluster limits the races per cluster, because a restarted server replays the whole log.
 	perCluster = 50
 	// planPeriod is that of the scheduler. A race begins just after one of its rounds, or the scheduler would place the
 	// dispatcher itself.
 	planPeriod = 200 * time.Millisecond
 )
 
-// racing counts what the races did.
-type racing struct {
+// raceStats counts race outcomes.
+type raceStats struct {
 	seed                    uint64
 	races, outside          int
 	cut, crashed, lost      int // leaders; lost: between the two applies
-	underWay, inLog         int // of those lost: the second request had left, or stood in the leader's log uncommitted
+	underWay, inLog         int // of lost: the second request was in flight, or uncommitted in the leader's log
 	adds, moves             int
 	starts, replays, checks int
 }
 
-func (n *racing) String() string {
+func (n *raceStats) String() string {
 	return fmt.Sprintf("B01: %d races (%d more were won by the scheduler); leader lost between the two applies in %d (%d cut off, %d crashed in all; "+
 		"the second request was under way in %d and in the lost leader's log in %d); "+
 		"admitted %d adds and %d moves; starts obeyed %d; verdicts replayed %d; states compared %d times; seed %d",
 		n.races, n.outside, n.lost, n.cut, n.crashed, n.underWay, n.inLog, n.adds, n.moves, n.starts, n.replays, n.checks, n.seed)
 }
 
-// B01: an Add and a Move from nowhere for one absent dispatcher go through two servers at once; in a part of the races
-// the leader is lost when the first of the two has been applied and the second has not. Exactly one is admitted, both
-// clients learn so for good, the refusal names the winner, and exactly one node is ever started.
+// B01: an Add and a Move of one absent dispatcher go through two servers at once. In some races the leader fails between
+// applying the two. Exactly one is admitted, both clients get a final verdict, the rejection names the winner, and exactly
+// one node starts the dispatcher.
 func TestField_B01_TwoRacingAdmissions(t *testing.T) {
-	counts := &racing{seed: seed(t)}
+	counts := &raceStats{seed: seed(t)}
 	defer func() {
 		t.Log(counts)
 		t.Logf("again: go test ./cmd/weir/internal/bubble -run %s -v -bubble.seed=%d -bubble.races=%d -bubble.lost=%d",
 			t.Name(), counts.seed, *racesFlag, *lostFlag)
 	}()
-	// No node may expire within a race: its end would make a second admission rightful.
+	// No node may expire during a race, which would make a second admission valid.
 	long := func(c *cluster) { c.timing.Lease = 10 * time.Second }
 	for round := uint64(0); counts.races < *racesFlag && !t.Failed(); round++ {
 		inBubble(t, counts.seed+round, 2, long, func(c *cluster) { c.races(counts, min(perCluster, *racesFlag-counts.races)) })
@@ -71,7 +71,7 @@ func TestField_B01_TwoRacingAdmissions(t *testing.T) {
 }
 
 // races runs some races in one cluster.
-func (c *cluster) races(counts *racing, n int) {
+func (c *cluster) races(counts *raceStats, n int) {
 	c.t.Helper()
 	c.createFeed(raceFeed)
 	fair := map[string]fsm.DispatcherID{}
@@ -86,7 +86,7 @@ func (c *cluster) races(counts *racing, n int) {
 		counts.races++
 		n--
 	}
-	time.Sleep(2 * c.timing.Lease) // whatever was late has come
+	time.Sleep(2 * c.timing.Lease) // let delayed messages arrive
 	leader := c.attached()
 	for table, d := range fair {
 		_, moved := c.contested(operatorsOf(leader.view(), d))
@@ -106,7 +106,7 @@ func (c *cluster) createFeed(name string) {
 	require.NoError(c.t, err, c.describe())
 }
 
-// afterPlan waits until the scheduler has just looked.
+// afterPlan waits until just after a scheduler round.
 func (c *cluster) afterPlan(leader *host) {
 	since := leader.clock.Now().Boot - leader.node().Leadership().Since.Boot
 	time.Sleep(planPeriod - since%planPeriod + 5*time.Millisecond)
@@ -137,7 +137,7 @@ func (c *cluster) dispatcherOf(leader *host, feed, table string) fsm.DispatcherI
 }
 
 // race runs one race; false: the scheduler placed the dispatcher first.
-func (c *cluster) race(counts *racing, i int, table string) bool {
+func (c *cluster) race(counts *raceStats, i int, table string) bool {
 	c.t.Helper()
 	leader := c.attached()
 	c.afterPlan(leader)
@@ -148,7 +148,7 @@ func (c *cluster) race(counts *racing, i int, table string) bool {
 	requests := run.requests(c, i, d, now)
 
 	watching, watched := context.WithCancel(c.t.Context())
-	var left atomic.Int32 // requests under way
+	var left atomic.Int32 // requests in flight
 	lost := loss{}
 	var watch sync.WaitGroup
 	if lose {
@@ -190,13 +190,12 @@ func (c *cluster) race(counts *racing, i int, table string) bool {
 	if c.outsider(r) {
 		return false
 	}
-	require.NoError(c.t, r.judge(), "race %d over dispatcher %d, seed %d\n%s", i, d, c.seed, c.describe())
+	require.NoError(c.t, r.check(), "race %d over dispatcher %d, seed %d\n%s", i, d, c.seed, c.describe())
 	counts.note(r, lost)
 	return true
 }
 
-// contested splits off what the scheduler did with the dispatcher when it had been placed: it may move it to a node that
-// has less.
+// contested separates out the scheduler's later rebalancing of the dispatcher.
 func (c *cluster) contested(operators []fsm.Operator) (race []fsm.Operator, moved int) {
 	slices.SortFunc(operators, func(a, b fsm.Operator) int { return cmp.Compare(a.Since, b.Since) })
 	n := len(operators)
@@ -206,7 +205,7 @@ func (c *cluster) contested(operators []fsm.Operator) (race []fsm.Operator, move
 	return operators[:n], len(operators) - n
 }
 
-// outsider: the scheduler came first, as it may.
+// outsider detects that the scheduler legitimately won the race.
 func (c *cluster) outsider(r *race) bool {
 	for _, op := range r.operators {
 		if op.By == "scheduler" {
@@ -219,7 +218,7 @@ func (c *cluster) outsider(r *race) bool {
 	return false
 }
 
-func (n *racing) note(r *race, l loss) {
+func (n *raceStats) note(r *race, l loss) {
 	first, second := r.answers[0].index(), r.answers[1].index()
 	if l.how != 0 && min(first, second) <= l.applied && l.applied < max(first, second) {
 		n.lost++
@@ -259,22 +258,22 @@ func operatorsOf(view *fsm.View, d fsm.DispatcherID) []fsm.Operator {
 	return out
 }
 
-// drawn is what chance decides about a race.
-type drawn struct {
+// raceParams holds a race's random parameters.
+type raceParams struct {
 	through [2]int // two different servers: at most one of them leads
 	gaps    [2]time.Duration
 	crash   bool
 }
 
-func (c *cluster) draw(lose bool) drawn {
-	d := drawn{gaps: gaps(c.rand, lose), crash: c.rand.IntN(2) == 0}
+func (c *cluster) draw(lose bool) raceParams {
+	d := raceParams{gaps: gaps(c.rand, lose), crash: c.rand.IntN(2) == 0}
 	d.through[0] = c.rand.IntN(len(c.servers))
 	d.through[1] = (d.through[0] + 1 + c.rand.IntN(len(c.servers)-1)) % len(c.servers)
 	return d
 }
 
-// gaps is when the two requests leave: often at one instant, else some milliseconds apart. With a leader to lose they are
-// further apart, so that the second mostly stands in an entry of its own.
+// gaps returns the send times of the two requests: often equal, otherwise milliseconds apart. They are further apart if the
+// leader is to fail, so that the second usually gets its own entry.
 func gaps(r *rand.Rand, lose bool) [2]time.Duration {
 	var d time.Duration
 	switch kind := r.IntN(4); {
@@ -291,7 +290,7 @@ func gaps(r *rand.Rand, lose bool) [2]time.Duration {
 	return [2]time.Duration{d, 0}
 }
 
-func (drawn) requests(c *cluster, i int, d fsm.DispatcherID, now uint64) [2]*weirv1.AdmitOperatorRequest {
+func (raceParams) requests(c *cluster, i int, d fsm.DispatcherID, now uint64) [2]*weirv1.AdmitOperatorRequest {
 	request := func(kind weirv1.OperatorKind, to string) *weirv1.AdmitOperatorRequest {
 		return &weirv1.AdmitOperatorRequest{
 			Header:   &weirv1.RequestHeader{RequestId: fmt.Sprintf("race-%d-%d-%v", c.seed, i, kind), RequestTimeMs: now, By: "race"},
@@ -303,7 +302,7 @@ func (drawn) requests(c *cluster, i int, d fsm.DispatcherID, now uint64) [2]*wei
 	}
 }
 
-// ask sends a request until it has a verdict, always under the same id.
+// ask retries a request with the same id until it has a verdict.
 func (c *cluster) ask(req *weirv1.AdmitOperatorRequest, at, first string) answer {
 	api := c.loneClient(at, first)
 	defer api.Close()
@@ -326,11 +325,11 @@ func (c *cluster) ask(req *weirv1.AdmitOperatorRequest, at, first string) answer
 	}
 }
 
-// loss is how a leader was lost, and how far it had come; the zero value: it was not.
+// loss describes a leader failure. The zero value means none.
 type loss struct {
 	how      how
 	applied  uint64 // the newest entry that it had applied
-	inLog    bool   // a request of the race stood in its log behind that
+	inLog    bool   // a request of the race was in its log after that entry
 	underWay int    // requests that had been sent
 }
 
@@ -361,11 +360,11 @@ func (c *cluster) loseLeader(ctx context.Context, leader *host, d fsm.Dispatcher
 		l.how = crashed
 		return l
 	}
-	c.net.cutBetween(leader.id, append(c.hosts(), "c1", "c2", "admin")...)
+	c.net.partition(leader.id, append(c.hosts(), "c1", "c2", "admin")...)
 	return l
 }
 
-// holds says whether an operator on the dispatcher is asked for in the server's log behind the index.
+// holds reports whether the server's log requests an operator for the dispatcher after the index.
 func (h *host) holds(index uint64, d fsm.DispatcherID) bool {
 	last, err := h.logs.LastIndex()
 	for i := index + 1; err == nil && i <= last; i++ {
@@ -386,13 +385,13 @@ func (h *host) holds(index uint64, d fsm.DispatcherID) bool {
 	return false
 }
 
-// checkThenRegister admits as B01 found it: whether there is an operator already, and the registration, are two steps.
+// checkThenRegister reproduces bug B01: it checks for an existing operator and registers the new one in separate steps.
 type checkThenRegister struct {
 	mu        sync.Mutex
 	index     uint64
 	operators []fsm.Operator
 	starts    []start
-	verdicts  map[string]answer // the handler's own memory of request ids
+	verdicts  map[string]answer // the handler's response cache
 }
 
 func (h *checkThenRegister) ask(req *weirv1.AdmitOperatorRequest, delay time.Duration) answer {
@@ -437,8 +436,8 @@ func (a answer) replayed() answer {
 	return a
 }
 
-// The same races against an admission in two steps: the same judge must find a double admission within 200, and nothing
-// to blame where the two did not overlap.
+// With two-step admission, the checker must find a double admission within 200 races, and no violation in races whose
+// requests did not overlap.
 func TestField_B01_AnAdmissionInTwoStepsIsCaught(t *testing.T) {
 	const races = 200
 	caught, clean := 0, 0
@@ -464,7 +463,7 @@ func TestField_B01_AnAdmissionInTwoStepsIsCaught(t *testing.T) {
 				r.again[k] = h.ask(requests[k], 0)
 			}
 			r.operators, r.starts = h.operators, h.starts
-			if err := r.judge(); err == nil {
+			if err := r.check(); err == nil {
 				clean++
 				continue
 			}

@@ -32,44 +32,43 @@ const (
 	drainBound  = time.Minute
 )
 
-// storm is a random schedule of faults and requests over one cluster.
-type storm struct {
+// nemesis runs a random schedule of faults and requests on one cluster.
+type nemesis struct {
 	*cluster
-	did    map[string]int // what was done, by word
-	tables int            // names that were made up
-	// decided are the operators whose verdict a client has had, denied those that it was told had not been proposed, asked
-	// those that were asked for.
+	did    map[string]int // actions by kind
+	tables int            // generated table names
+	// Operator requests: decided got a verdict, denied were reported as not proposed, and asked covers all that were sent.
 	decided []verdict
 	denied  []*weirv1.AdmitOperatorRequest
-	renewed map[string]bool // tables that were dropped and added again: what came between is lost on purpose
+	renewed map[string]bool // tables dropped and re-added, which skip the changes in between
 	asked   int
 	single  bool
 	told    []line
-	drained []effect // up to when the watermarks had come to the end of the log
+	drained []effect // sink calls until the watermarks reached the end of the log
 }
 
-// verdict is a request and the answer that its client had.
+// verdict is a request and its response.
 type verdict struct {
 	req   *weirv1.AdmitOperatorRequest
 	first answer
 }
 
-// A random schedule: servers and nodes are killed, cut off in one or both directions, slowed down and started again,
-// sessions break, leaders change, while dispatchers are moved, added, removed, split, merged and cancelled, tables come and go,
-// changefeeds pause. On every server after every entry the invariants hold and equal prefixes make equal states; no range
-// has two owners at one instant, every second time without token checks. When the faults stop, everything runs again
-// within a bound, and every verdict that a client had is still the answer to its request. In half of the schedules there
-// are schema changes and sync points: each takes effect once, between the rows before it and after it, and in the end
-// everything is downstream and nobody waits.
+// A random schedule kills, partitions, slows and restarts servers and nodes, breaks sessions and changes leaders, while
+// clients submit and cancel operators, add and drop tables, and pause changefeeds.
+//
+// After every entry the invariants hold on every server, and equal log prefixes give equal states. No range has two owners
+// at once, even in the half of the schedules with an unfenced sink. Once faults are healed, all dispatchers run within a
+// bound and retries return their first verdict. Half of the schedules have barriers: each takes effect once and in order
+// with the rows, and in the end the sink has caught up and no dispatcher is blocked.
 func TestRandomSchedules(t *testing.T) {
 	s := seed(t)
-	total := played{Smallest: time.Hour, Did: map[string]int{}}
+	total := runResult{Smallest: time.Hour, Did: map[string]int{}}
 	defer func() {
 		t.Logf("random: %d schedules of %v; %v", *seedsFlag, *timeFlag, &total)
 		t.Logf("again: go test ./cmd/weir/internal/bubble -run %s -v -bubble.seed=%d -bubble.seeds=%d -bubble.time=%v", t.Name(), s, *seedsFlag, *timeFlag)
 	}()
 	for i := range uint64(*seedsFlag) {
-		one := play(t, s+i)
+		one := runSchedule(t, s+i)
 		if t.Failed() {
 			t.Fatalf("the schedule of -bubble.seed=%d -bubble.seeds=1 (%v)", s+i, scheduleOf(s+i))
 		}
@@ -85,24 +84,24 @@ func TestRandomSchedules(t *testing.T) {
 	require.GreaterOrEqual(t, sum(total.Did), int(*timeFlag/time.Second)*(*seedsFlag)*3/4, "faults and requests")
 }
 
-// TestOneSchedule plays the schedule of one seed for cmd/weir/internal/simulate, which adds up what many of them say.
+// TestOneSchedule runs one seed for cmd/weir/internal/simulate, which aggregates the results.
 func TestOneSchedule(t *testing.T) {
 	if !*oneFlag {
 		t.Skip("pass -bubble.one and a seed: make sim")
 	}
-	one := play(t, *seedFlag)
+	one := runSchedule(t, *seedFlag)
 	data, err := json.Marshal(one)
 	require.NoError(t, err)
 	t.Logf("played: %s", data)
 }
 
-// schedule is what kind of schedule a seed makes.
+// schedule holds the parameters derived from a seed.
 type schedule struct {
 	// checks: the sink checks tokens. Without it leases alone must hold.
 	checks bool
 	// events: there are schema changes and sync points.
 	events bool
-	// single: what is broken is mended before the next thing breaks.
+	// single: each fault is healed before the next is injected.
 	single bool
 	// slow is the longest time that a write takes.
 	slow time.Duration
@@ -122,27 +121,27 @@ func (s schedule) String() string {
 		s.checks, s.events, s.single, s.slow, s.age)
 }
 
-// play plays the schedule of a seed.
-func play(t *testing.T, seed uint64) played {
+// runSchedule runs the schedule of a seed.
+func runSchedule(t *testing.T, seed uint64) runResult {
 	t.Helper()
-	one, kind := played{Did: map[string]int{}}, scheduleOf(seed)
+	one, kind := runResult{Did: map[string]int{}}, scheduleOf(seed)
 	cryptotest.SetGlobalRandom(t, seed) // ids of requests and sessions
 	inBubble(t, seed, nodesOf, func(c *cluster) {
 		c.world.every, c.world.checks, c.world.events, c.audit = 25*time.Millisecond, kind.checks, kind.events, newAudit()
 		c.world.slow = kind.slow
 	}, func(c *cluster) {
-		m := &storm{cluster: c, did: one.Did, single: kind.single, renewed: map[string]bool{}}
-		defer m.retell()
-		one.Calm, one.Age = m.rage(kind.age), kind.age
+		m := &nemesis{cluster: c, did: one.Did, single: kind.single, renewed: map[string]bool{}}
+		defer m.printTrace()
+		one.Calm, one.Age = m.injectFaults(kind.age), kind.age
 		last, drained := m.drain()
 		require.Empty(c.t, m.lost(last), "delivery, %v, seed %d", kind, c.seed)
 		m.repeat()
-		o := judgeLedger(c.world.effects())
-		wrong, looked := c.audit.findings()
-		require.Empty(c.t, wrong, "states, seed %d", c.seed)
-		require.Empty(c.t, o.wrong, "ledger, %v, seed %d", kind, c.seed)
-		h := judgeEvents(c.world.effects(), addedByUsers)
-		require.Empty(c.t, h.wrong, "events, %v, seed %d", kind, c.seed)
+		o := checkLedger(c.world.effects())
+		violations, looked := c.audit.findings()
+		require.Empty(c.t, violations, "states, seed %d", c.seed)
+		require.Empty(c.t, o.violations, "ledger, %v, seed %d", kind, c.seed)
+		h := checkBarriers(c.world.effects(), addedByUsers)
+		require.Empty(c.t, h.violations, "events, %v, seed %d", kind, c.seed)
 		for i := range feeds {
 			if kind.events {
 				require.Empty(c.t, h.missing(feedName(i), last), "seed %d", c.seed)
@@ -172,8 +171,8 @@ func words(did map[string]int) string {
 	return strings.Join(out, ", ")
 }
 
-// rage lets the storm go on for its time, heals everything, and returns how long it took until everything ran again.
-func (m *storm) rage(age time.Duration) time.Duration {
+// injectFaults runs the schedule, heals all faults, and returns the recovery time.
+func (m *nemesis) injectFaults(age time.Duration) time.Duration {
 	m.t.Helper()
 	m.skew()
 	for i := range feeds {
@@ -188,7 +187,7 @@ func (m *storm) rage(age time.Duration) time.Duration {
 		time.Sleep(m.pause())
 		k := kinds[m.rand.IntN(len(kinds))]
 		if m.single {
-			m.mendAll()
+			m.healAll()
 		}
 		if done := k.do(); done {
 			m.did[k.word]++
@@ -198,16 +197,16 @@ func (m *storm) rage(age time.Duration) time.Duration {
 	return m.calm()
 }
 
-// pause is the time between two faults: one that stays alone lasts long enough to cost a lease.
-func (m *storm) pause() time.Duration {
+// pause is the time between faults. A single fault lasts long enough to expire a lease.
+func (m *nemesis) pause() time.Duration {
 	if m.single {
 		return time.Duration(300+m.rand.IntN(3000)) * time.Millisecond
 	}
 	return time.Duration(20+m.rand.IntN(500)) * time.Millisecond
 }
 
-// mendAll makes the network whole, and starts what does not run.
-func (m *storm) mendAll() {
+// healAll heals the network and restarts stopped processes.
+func (m *nemesis) healAll() {
 	m.net.heal()
 	for _, h := range m.servers {
 		m.restarted(h)
@@ -217,8 +216,8 @@ func (m *storm) mendAll() {
 	}
 }
 
-// skew lets every clock err within its class.
-func (m *storm) skew() {
+// skew makes every clock drift within its class.
+func (m *nemesis) skew() {
 	rate := func() clock.PPM {
 		return clock.PPM(m.rand.Int64N(2*int64(clock.BootRaw.Drift())+1)) - clock.BootRaw.Drift()
 	}
@@ -231,12 +230,12 @@ func (m *storm) skew() {
 }
 
 // calm heals everything and waits until everything runs.
-func (m *storm) calm() time.Duration {
+func (m *nemesis) calm() time.Duration {
 	m.t.Helper()
 	m.net.heal()
 	m.supervise = func() {
 		for _, h := range m.servers {
-			if h.gaveUp() {
+			if h.exitedFatally() {
 				m.restarted(h)
 			}
 		}
@@ -282,8 +281,8 @@ type pair struct {
 	epoch       fsm.Epoch
 }
 
-// held is what runs at nodes that may write.
-func (m *storm) held() map[pair]bool {
+// held lists the placements running on nodes that may write.
+func (m *nemesis) held() map[pair]bool {
 	running := map[pair]bool{}
 	for _, w := range m.alive() {
 		s := w.node.Status()
@@ -298,12 +297,12 @@ func (m *storm) held() map[pair]bool {
 
 func feedName(i int) string { return fmt.Sprintf("feed%d", i) }
 
-// addedByUsers says whether users add the table, now and then or again and again.
+// addedByUsers reports whether clients add the table during the run.
 func addedByUsers(t dispatcher.TableName) bool { return !strings.Contains(t.Name, ".born") }
 
-// drain lets the log end, and waits until everything is downstream and no event is open. It returns the log's last ts and
-// how long that took.
-func (m *storm) drain() (last uint64, took time.Duration) {
+// drain ends the log and waits until the sink has caught up and no barrier is open. It returns the last ts and the time
+// taken.
+func (m *nemesis) drain() (last uint64, took time.Duration) {
 	m.t.Helper()
 	last, began := m.world.stop(), time.Now()
 	m.within(drainBound, "everything is downstream", func() bool {
@@ -331,21 +330,21 @@ func (m *storm) drain() (last uint64, took time.Duration) {
 	return last, took
 }
 
-// lost says which rows were not downstream when the watermarks said that everything was.
-func (m *storm) lost(last uint64) []string {
-	d := judgeDelivery(slices.DeleteFunc(m.drained, func(e effect) bool { return m.renewed[e.place.table.Name] }), m.world.events)
+// lost lists rows that were missing at the sink when the watermarks reached the end.
+func (m *nemesis) lost(last uint64) []string {
+	d := checkDelivery(slices.DeleteFunc(m.drained, func(e effect) bool { return m.renewed[e.place.table.Name] }), m.world.events)
 	view := m.leading().view()
 	for row := range view.Dispatchers() {
 		table, _ := view.Table(row.Table)
 		feed, _ := view.ChangefeedByID(table.Changefeed)
 		at := place{feed: feed.Name, table: dispatcher.TableName{Schema: table.Schema, Name: table.Name}, span: row.Span}
-		d.wrong = append(d.wrong, d.missing(at, last)...)
+		d.violations = append(d.violations, d.missing(at, last)...)
 	}
-	return d.wrong
+	return d.violations
 }
 
-// decide does what a person does about an event of which nobody can know whether it was written: the sink has records.
-func (m *storm) decide(feed *fsm.Changefeed, b *fsm.Barrier) {
+// decide resolves a barrier with an unknown outcome from the sink's records, as an administrator would.
+func (m *nemesis) decide(feed *fsm.Changefeed, b *fsm.Barrier) {
 	if b.Status != fsm.BarrierUndecided {
 		return
 	}
@@ -362,7 +361,7 @@ func (m *storm) decide(feed *fsm.Changefeed, b *fsm.Barrier) {
 	})()
 }
 
-func (m *storm) splitFeed(name string, tables int) {
+func (m *nemesis) splitFeed(name string, tables int) {
 	m.t.Helper()
 	req := &weirv1.CreateChangefeedRequest{Name: name, Source: "memory:" + name, Sink: "memory:" + name, SinkFenced: true}
 	if m.world.events {
@@ -383,13 +382,13 @@ func splitTable(name string) *weirv1.TableSpec {
 	return t
 }
 
-// kind is something that a storm does; it says whether there was anything to do it to.
+// kind is one nemesis action. It reports whether it found a target.
 type kind struct {
 	word string
 	do   func() bool
 }
 
-func (m *storm) kinds() []kind {
+func (m *nemesis) kinds() []kind {
 	always := func(f func()) func() bool { return func() bool { f(); return true } }
 	return []kind{
 		{"server killed", m.killServer},
@@ -404,10 +403,10 @@ func (m *storm) kinds() []kind {
 			}
 			return h != nil
 		}},
-		{"node cut off", always(func() { m.net.cutBetween(m.anyNode(), m.serverIDs()...) })},
-		{"node cut from a server", always(func() { m.net.cutBetween(m.anyNode(), m.anyServer()) })},
-		{"link cut one way", always(func() { m.net.cutOneWay(m.anyHost(), m.anyServer()) })},
-		{"link cut one way", always(func() { m.net.cutOneWay(m.anyServer(), m.anyHost()) })},
+		{"node cut off", always(func() { m.net.partition(m.anyNode(), m.serverIDs()...) })},
+		{"node cut from a server", always(func() { m.net.partition(m.anyNode(), m.anyServer()) })},
+		{"link cut one way", always(func() { m.net.partitionOneWay(m.anyHost(), m.anyServer()) })},
+		{"link cut one way", always(func() { m.net.partitionOneWay(m.anyServer(), m.anyHost()) })},
 		{"link slowed down", always(func() {
 			m.net.slowDown(m.anyHost(), m.anyHost(), time.Duration(m.rand.IntN(1500))*time.Millisecond)
 		})},
@@ -446,8 +445,8 @@ func (m *storm) kinds() []kind {
 	}
 }
 
-// ask makes a request within a limit and counts how it ended. Any end is fine but a fault.
-func (m *storm) ask(word string, f func(context.Context) error) func() bool {
+// ask sends a request with a timeout and counts its outcome. Only an internal error fails the test.
+func (m *nemesis) ask(word string, f func(context.Context) error) func() bool {
 	return func() bool {
 		x, cancel := context.WithTimeout(m.t.Context(), callLimit)
 		defer cancel()
@@ -468,26 +467,26 @@ func (m *storm) ask(word string, f func(context.Context) error) func() bool {
 
 var errNothing = errors.New("there is nothing to do that to")
 
-func (m *storm) anyServer() string { return m.servers[m.rand.IntN(len(m.servers))].id }
+func (m *nemesis) anyServer() string { return m.servers[m.rand.IntN(len(m.servers))].id }
 
-func (m *storm) anyFeed() string { return feedName(m.rand.IntN(feeds)) }
+func (m *nemesis) anyFeed() string { return feedName(m.rand.IntN(feeds)) }
 
-// anyNode is the host of a node's newest life.
-func (m *storm) anyNode() string { return m.named(fmt.Sprintf("n%d", 1+m.rand.IntN(nodesOf))).host }
+// anyNode returns the host of a node's latest process.
+func (m *nemesis) anyNode() string { return m.named(fmt.Sprintf("n%d", 1+m.rand.IntN(nodesOf))).host }
 
-func (m *storm) anyHost() string {
+func (m *nemesis) anyHost() string {
 	if m.rand.IntN(2) == 0 {
 		return m.anyServer()
 	}
 	return m.anyNode()
 }
 
-func (m *storm) isolate(id string) {
-	m.net.cutBetween(id, slices.DeleteFunc(m.hosts(), func(h string) bool { return h == id })...)
+func (m *nemesis) isolate(id string) {
+	m.net.partition(id, slices.DeleteFunc(m.hosts(), func(h string) bool { return h == id })...)
 }
 
 // killServer leaves at least one server up.
-func (m *storm) killServer() bool {
+func (m *nemesis) killServer() bool {
 	up := m.running()
 	if len(up) < 2 {
 		return false
@@ -496,9 +495,9 @@ func (m *storm) killServer() bool {
 	return true
 }
 
-func (m *storm) startServer() bool {
+func (m *nemesis) startServer() bool {
 	for _, h := range m.servers {
-		if h.plane == nil || h.gaveUp() {
+		if h.plane == nil || h.exitedFatally() {
 			m.restarted(h)
 			return true
 		}
@@ -506,16 +505,16 @@ func (m *storm) startServer() bool {
 	return false
 }
 
-// restarted starts a server that is down. One may end itself: a leader that hears others and is not heard can neither work
-// nor hand over.
-func (m *storm) restarted(h *host) {
-	if h.gaveUp() {
+// restarted starts a server that is down. A leader may have exited because it could receive but not send, and so could
+// neither commit nor transfer leadership.
+func (m *nemesis) restarted(h *host) {
+	if h.exitedFatally() {
 		m.did["server ended itself"]++
 	}
 	m.restart(h)
 }
 
-func (m *storm) handOver() bool {
+func (m *nemesis) handOver() bool {
 	h := m.leading()
 	if h != nil {
 		h.node().StepDown("storm")
@@ -524,7 +523,7 @@ func (m *storm) handOver() bool {
 }
 
 // killNode leaves at least one node alive.
-func (m *storm) killNode() bool {
+func (m *nemesis) killNode() bool {
 	up := m.alive()
 	if len(up) < 2 {
 		return false
@@ -533,8 +532,8 @@ func (m *storm) killNode() bool {
 	return true
 }
 
-// stopNode stops a node as planned. Its goodbye may not get through.
-func (m *storm) stopNode() bool {
+// stopNode shuts a node down gracefully. Its deregistration may be lost.
+func (m *nemesis) stopNode() bool {
 	up := m.alive()
 	if len(up) < 2 {
 		return false
@@ -543,10 +542,10 @@ func (m *storm) stopNode() bool {
 	return true
 }
 
-func (m *storm) startNode() bool { return m.revive(fmt.Sprintf("n%d", 1+m.rand.IntN(nodesOf))) }
+func (m *nemesis) startNode() bool { return m.revive(fmt.Sprintf("n%d", 1+m.rand.IntN(nodesOf))) }
 
 // revive starts a node that was killed or stopped.
-func (m *storm) revive(name string) bool {
+func (m *nemesis) revive(name string) bool {
 	if w := m.named(name); !w.dead.Load() && !w.left {
 		return false
 	}
@@ -554,8 +553,8 @@ func (m *storm) revive(name string) bool {
 	return true
 }
 
-// seen is the state as some server knows it; a storm may ask for what is not so any more.
-func (m *storm) seen() *fsm.View {
+// seen returns some server's state, which may be stale.
+func (m *nemesis) seen() *fsm.View {
 	up := m.running()
 	if len(up) == 0 {
 		return fsm.New().View()
@@ -563,7 +562,7 @@ func (m *storm) seen() *fsm.View {
 	return up[m.rand.IntN(len(up))].view()
 }
 
-func (m *storm) anyDispatcher() (fsm.Dispatcher, error) {
+func (m *nemesis) anyDispatcher() (fsm.Dispatcher, error) {
 	all := slices.Collect(m.seen().Dispatchers())
 	if len(all) == 0 {
 		return fsm.Dispatcher{}, errNothing
@@ -571,7 +570,7 @@ func (m *storm) anyDispatcher() (fsm.Dispatcher, error) {
 	return all[m.rand.IntN(len(all))], nil
 }
 
-func (m *storm) move(x context.Context) error {
+func (m *nemesis) move(x context.Context) error {
 	d, err := m.anyDispatcher()
 	if err != nil {
 		return err
@@ -581,7 +580,7 @@ func (m *storm) move(x context.Context) error {
 	})
 }
 
-func (m *storm) admit(x context.Context, k weirv1.OperatorKind) error {
+func (m *nemesis) admit(x context.Context, k weirv1.OperatorKind) error {
 	d, err := m.anyDispatcher()
 	if err != nil {
 		return err
@@ -593,8 +592,8 @@ func (m *storm) admit(x context.Context, k weirv1.OperatorKind) error {
 	return m.request(x, spec)
 }
 
-// split cuts a dispatcher's span in two, sometimes with nodes for the halves.
-func (m *storm) split(x context.Context) error {
+// split splits a dispatcher in two, sometimes with target nodes.
+func (m *nemesis) split(x context.Context) error {
 	d, err := m.anyDispatcher()
 	if err != nil {
 		return err
@@ -612,7 +611,7 @@ func (m *storm) split(x context.Context) error {
 }
 
 // merge joins a dispatcher with the next one of its table.
-func (m *storm) merge(x context.Context) error {
+func (m *nemesis) merge(x context.Context) error {
 	d, err := m.anyDispatcher()
 	if err != nil {
 		return err
@@ -627,8 +626,8 @@ func (m *storm) merge(x context.Context) error {
 	return errNothing
 }
 
-// request asks for an operator and remembers the verdict.
-func (m *storm) request(x context.Context, spec *weirv1.OperatorSpec) error {
+// request submits an operator and records the verdict.
+func (m *nemesis) request(x context.Context, spec *weirv1.OperatorSpec) error {
 	m.asked++
 	req := &weirv1.AdmitOperatorRequest{
 		Header:   &weirv1.RequestHeader{RequestId: fmt.Sprintf("storm-%d-%d", m.seed, m.asked), RequestTimeMs: m.seen().Meta().TimeMS},
@@ -649,16 +648,16 @@ func (m *storm) request(x context.Context, spec *weirv1.OperatorSpec) error {
 	return err
 }
 
-// repeat sends every request again that a client had the verdict of: it is still the same.
-func (m *storm) repeat() {
+// repeat retries every decided request and checks that the verdict is unchanged.
+func (m *nemesis) repeat() {
 	m.t.Helper()
 	for _, v := range m.decided {
 		require.NoError(m.t, same(v.first, m.cluster.ask(v.req, "auditor", m.anyServer())), "seed %d", m.seed)
 	}
 }
 
-// neverHappened sends every request again that was said not to have been proposed: it is decided now, for the first time.
-func (m *storm) neverHappened() {
+// neverHappened retries every request reported as not proposed, and checks that it had not been applied.
+func (m *nemesis) neverHappened() {
 	m.t.Helper()
 	for _, req := range m.denied {
 		a := m.cluster.ask(req, "auditor", m.anyServer())
@@ -667,7 +666,7 @@ func (m *storm) neverHappened() {
 	}
 }
 
-func (m *storm) cancelAny(x context.Context) error {
+func (m *nemesis) cancelAny(x context.Context) error {
 	all := slices.Collect(m.seen().Operators())
 	if len(all) == 0 {
 		return errNothing
@@ -676,7 +675,7 @@ func (m *storm) cancelAny(x context.Context) error {
 	return err
 }
 
-func (m *storm) addTable(x context.Context) error {
+func (m *nemesis) addTable(x context.Context) error {
 	m.tables++
 	feed := m.anyFeed()
 	_, err := m.admin.AddTables(x, &weirv1.AddTablesRequest{
@@ -685,8 +684,8 @@ func (m *storm) addTable(x context.Context) error {
 	return err
 }
 
-// dropAndAdd adds a table again at once, while what ran of it is being stopped.
-func (m *storm) dropAndAdd(x context.Context) error {
+// dropAndAdd re-adds a table while its dispatchers are still stopping.
+func (m *nemesis) dropAndAdd(x context.Context) error {
 	feed := m.anyFeed()
 	table := fmt.Sprintf("%s.%d", feed, m.rand.IntN(tablesOf))
 	m.renewed[table] = true

@@ -27,11 +27,11 @@ func TestGracefulLeaderShutdownExpiresNoHealthyNode(t *testing.T) {
 			}
 			watch := c.watchHealth(leader)
 			// To a server, a frozen agent is an open connection that never responds.
-			c.net.cutBetween(frozen.host, "s1", "s2", "s3")
+			c.net.partition(frozen.host, "s1", "s2", "s3")
 			time.Sleep(time.Duration(c.rand.Int64N(int64(500 * time.Millisecond))))
 
 			leader.cancel()
-			c.eventually("the leader has stopped", leader.gaveUp)
+			c.eventually("the leader has stopped", leader.exitedFatally)
 			require.NoError(c.t, watch.Close())
 			c.restart(leader)
 			time.Sleep(c.timing.Lease)

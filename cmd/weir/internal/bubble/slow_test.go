@@ -11,8 +11,7 @@ import (
 	"github.com/weir-project/weir/raftnode"
 )
 
-// Where every server's disk is slow another leader would do no better: none of them may give up, or nothing ever comes to
-// rest.
+// If every server's disk is slow, another leader would do no better. None may give up, or the cluster never stabilizes.
 func TestServersWhoseDisksAreAllSlowKeepTheirLeader(t *testing.T) {
 	const write = 200 * time.Millisecond
 	var slow atomic.Bool

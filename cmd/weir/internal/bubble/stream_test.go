@@ -15,22 +15,22 @@ import (
 
 var errReset = errors.New("connection reset by peer")
 
-// stream is one direction of a connection: bytes on their way, in order.
+// stream is one direction of a connection.
 type stream struct {
 	n    *network
 	link link
 
 	mu       sync.Mutex
 	changed  *sync.Cond
-	way      []parcel
+	way      []segment
 	last     time.Time // when the newest parcel arrives
 	gone     error     // for both ends, at once
 	shut     bool      // the reader has closed
 	deadline time.Time // of reads
 }
 
-// parcel is what one write sent; without data it is the end of the stream.
-type parcel struct {
+// segment is the data of one write. An empty segment is EOF.
+type segment struct {
 	at   time.Time
 	data []byte
 }
@@ -66,7 +66,7 @@ func (s *stream) forget() {
 	delete(s.n.streams, s)
 }
 
-// send puts bytes on their way; none: the end.
+// send queues data, or EOF if there is none.
 func (s *stream) send(data []byte) error {
 	at := time.Now().Add(s.n.delay(s.link))
 	s.mu.Lock()
@@ -75,13 +75,13 @@ func (s *stream) send(data []byte) error {
 		return s.gone
 	}
 	if s.shut {
-		return nil // lost: the writer learns of it when the end of the other direction has come to it
+		return nil // dropped; the writer finds out from EOF in the other direction
 	}
 	if at.Before(s.last) {
 		at = s.last
 	}
 	s.last = at
-	s.way = append(s.way, parcel{at: at, data: data})
+	s.way = append(s.way, segment{at: at, data: data})
 	s.changed.Broadcast()
 	return nil
 }
@@ -183,8 +183,8 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 // SetWriteDeadline implements net.Conn.
 func (*conn) SetWriteDeadline(time.Time) error { return nil }
 
-// TestBothDirectionsOfAConnectionEndTogether: gRPC tries a call again at once on a connection that takes no bytes and has not
-// ended for its reader. In a bubble no time passes meanwhile, so that the end would never come.
+// Both directions must close together. gRPC retries immediately on a connection that rejects writes but has not reached EOF.
+// Fake time does not advance meanwhile, so the EOF would never arrive.
 func TestBothDirectionsOfAConnectionEndTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(1)

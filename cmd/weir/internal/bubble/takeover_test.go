@@ -19,7 +19,7 @@ import (
 // change is an operator of a kind, on a table of its own.
 type change struct {
 	name string
-	// absent: it is asked for before the scheduler has placed the table.
+	// absent: the operator is submitted before the scheduler has placed the table.
 	absent bool
 	spec   func(c *cluster, all []fsm.Dispatcher) *weirv1.OperatorSpec
 	// spans of the table that run in the end.
@@ -50,7 +50,7 @@ func changes() []change {
 	}
 }
 
-// moments are those at which the leader is lost, while the operator is on its way.
+// moments lists the points in an operator's progress at which the leader fails.
 func moments() []string {
 	return []string{
 		"before it commits", "when it has committed and no order has left", "while the node carries the order out", "when the node has done it",
@@ -58,8 +58,8 @@ func moments() []string {
 	}
 }
 
-// B18: operators are in the log, not in a controller's memory. Whenever the leader is lost, each of them ends as it would
-// have, once, and what it was about runs as it should.
+// B18: operators are replicated, not kept in a controller's memory. Whenever the leader fails, each finishes once, with its
+// usual result.
 func TestField_B18_OperatorsOutliveTheLeader(t *testing.T) {
 	inBubble(t, seed(t), 3, func(c *cluster) { c.world.every, c.world.checks = 10*time.Millisecond, false }, func(c *cluster) {
 		c.createFeed("feed")
@@ -69,13 +69,13 @@ func TestField_B18_OperatorsOutliveTheLeader(t *testing.T) {
 			}
 		}
 		c.settled()
-		o := judgeLedger(c.world.effects())
-		require.Empty(c.t, o.wrong, "seed %d", c.seed)
+		o := checkLedger(c.world.effects())
+		require.Empty(c.t, o.violations, "seed %d", c.seed)
 		t.Logf("B18: %d operators lost their leader on the way; %d handovers; seed %d", len(changes())*len(moments()), o.handovers, c.seed)
 	})
 }
 
-// outlives lets an operator lose its leader at a moment, and looks at what becomes of it.
+// outlives fails the leader at a given moment and checks the operator's result.
 func (c *cluster) outlives(what *change, moment int, table string) {
 	c.t.Helper()
 	leader := c.attached()
@@ -109,7 +109,7 @@ func (c *cluster) outlives(what *change, moment int, table string) {
 	}
 	var admission *weirv1.Admission
 	if moment == 0 {
-		c.net.cutBetween(leader.id, c.followers(leader)...)
+		c.net.partition(leader.id, c.followers(leader)...)
 		go ask()
 		time.Sleep(20 * time.Millisecond)
 	} else {
@@ -171,7 +171,7 @@ func (c *cluster) spansOf(table string) (all []fsm.Dispatcher) {
 	return slices.Collect(view.DispatchersOfTable(row.ID))
 }
 
-// runs counts those that run.
+// runs counts a table's running dispatchers.
 func (c *cluster) runs(table string) (n int) {
 	for _, d := range c.spansOf(table) {
 		if d.Phase == fsm.Running {
@@ -181,7 +181,7 @@ func (c *cluster) runs(table string) (n int) {
 	return n
 }
 
-// holds counts what nodes have of a table in a phase, whatever the servers know.
+// holds counts a table's dispatchers in a phase, as seen by the nodes.
 func (c *cluster) holds(table string, phase dispatcher.WorkerPhase) (n int) {
 	for _, w := range c.alive() {
 		for _, d := range w.node.Status().Dispatchers {
@@ -193,8 +193,8 @@ func (c *cluster) holds(table string, phase dispatcher.WorkerPhase) (n int) {
 	return n
 }
 
-// B20: a table was added a moment ago and its node has begun it, when the leader is lost that was to hear of that. The next
-// one has the table and its placement from the log: nobody starts it again, and what was merged stays merged.
+// B20: the leader fails just after a node starts a new table, before the report arrives. The next leader recovers the
+// placement from the log, so the table is not started twice and merged spans stay merged.
 func TestField_B20_TheNextLeaderKnowsTheNewestTable(t *testing.T) {
 	inBubble(t, seed(t), 3, nil, func(c *cluster) {
 		c.createFeed("feed")
@@ -231,8 +231,8 @@ func TestField_B20_TheNextLeaderKnowsTheNewestTable(t *testing.T) {
 	})
 }
 
-// B27: a Move is cancelled when its destination has begun, while the origin cannot be reached and the destination is slow
-// to stop. Backwards as forwards, the next owner waits for the word of whoever may still act.
+// B27: a Move is cancelled after its destination has started, while the origin is unreachable and the destination is slow to
+// stop. In a rollback too, the next owner waits for the report of any node that may still write.
 func TestField_B27_ACancelledMoveWaitsForItsDestination(t *testing.T) {
 	s := seed(t)
 	for i := range *leaseFlag {
@@ -246,7 +246,7 @@ func TestField_B27_ACancelledMoveWaitsForItsDestination(t *testing.T) {
 			release := make(chan struct{})
 			defer close(release)
 			c.world.hang("first", false, release)
-			c.net.cutBetween(from.host, c.serverIDs()...)
+			c.net.partition(from.host, c.serverIDs()...)
 			op, err := c.admin.AdmitOperator(c.t.Context(), &weirv1.OperatorSpec{
 				Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: uint64(d), From: from.name, To: to.name,
 			})
@@ -267,7 +267,7 @@ func TestField_B27_ACancelledMoveWaitsForItsDestination(t *testing.T) {
 			time.Sleep(c.timing.Lease)
 			c.attached()
 			c.settled()
-			require.Empty(t, judgeLedger(c.world.effects()).wrong, "seed %d", c.seed)
+			require.Empty(t, checkLedger(c.world.effects()).violations, "seed %d", c.seed)
 		})
 	}
 }

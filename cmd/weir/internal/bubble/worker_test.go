@@ -14,11 +14,11 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// worker is one life of a node's process.
+// worker simulates one process of a node.
 type worker struct {
 	c      *cluster
 	name   string
-	host   string // of this life alone: a dead process must not be heard again when the next one has started
+	host   string // unique per process, so that a dead one stays unreachable after a restart
 	node   *dispatcher.Node
 	api    *client.Client
 	clock  *clock.Skewed
@@ -52,7 +52,7 @@ func (c *cluster) work(name string) {
 	c.nodes = append(c.nodes, w)
 }
 
-// lockOf is the lock that every life of a node holds, one after the other.
+// lockOf returns the lock that successive processes of a node hold.
 func (c *cluster) lockOf(name string) dispatcher.LockIdentity {
 	if !c.locked {
 		return dispatcher.LockIdentity{}
@@ -60,14 +60,14 @@ func (c *cluster) lockOf(name string) dispatcher.LockIdentity {
 	return dispatcher.LockIdentity{BootID: "bubble", Device: 1, Inode: uint64(name[len(name)-1])}
 }
 
-// kill ends a node as kill -9 does: from this instant on nothing that it does has an effect anywhere.
+// kill simulates SIGKILL: the node has no further effects.
 func (w *worker) kill() {
 	w.dead.Store(true)
 	w.c.net.crash(w.host)
 	w.cancel()
 }
 
-// leave stops a node as planned.
+// leave shuts a node down gracefully.
 func (w *worker) leave() {
 	w.left = true
 	w.cancel()
@@ -84,7 +84,7 @@ func (c *cluster) alive() []*worker {
 	return out
 }
 
-// named is the newest life of a node.
+// named returns a node's latest process.
 func (c *cluster) named(name string) *worker {
 	c.t.Helper()
 	for _, w := range slices.Backward(c.nodes) {
@@ -96,8 +96,8 @@ func (c *cluster) named(name string) *worker {
 	return nil
 }
 
-// wait waits for the end of a node that was cancelled or killed. One that was killed, or stopped among faults, may not have
-// been able to say goodbye.
+// wait waits for a cancelled or killed node to stop. It may have failed to deregister if it was killed or faults were
+// active.
 func (w *worker) wait() {
 	w.c.t.Helper()
 	if w.ended {

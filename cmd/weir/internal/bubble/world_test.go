@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// world is what lies outside of the cluster: a source whose log grows until it is stopped, and a sink that keeps a ledger.
+// world simulates the cluster's environment: a source with a growing log and a sink with a ledger.
 type world struct {
 	began time.Time
 	mu    sync.Mutex
@@ -22,13 +22,13 @@ type world struct {
 	last uint64
 	// events: there are schema changes in the log, and changefeeds have sync points.
 	events bool
-	// checks: the sink refuses tokens below the newest.
+	// checks: the sink rejects stale fencing tokens.
 	checks bool
 	// slow is the longest time between the beginning of a write and its effect; zero: there is none.
 	slow time.Duration
 	// rows are the fence rows; those of one table do not overlap.
 	rows map[place]mark
-	// records are the events that were written.
+	// records are the barriers that were written.
 	records map[dispatcher.DDLKey]bool
 	// opening and closing hang for the tables named, an opening until it is cancelled, a closing until the channel closes;
 	// held is for openings that go on when the channel closes.
@@ -63,7 +63,7 @@ func (p place) whole() place {
 	return p
 }
 
-// start is a node that has obeyed an order to start.
+// start records that a node executed a start order.
 type start struct {
 	node  string
 	place place
@@ -83,7 +83,7 @@ type effect struct {
 	// start is where a claim was ordered to begin, first and last are the ts of the rows of a write.
 	start       fsm.Position
 	first, last uint64
-	// event is what was written, known says that its record was there.
+	// event is the barrier written. known is true if the sink deduplicated it.
 	event dispatcher.DDL
 	known bool
 }
@@ -95,7 +95,7 @@ func newWorld() *world {
 	}
 }
 
-// hang lets sinks of a table not close, or not open, until the channel closes.
+// hang blocks opening or closing a table's sinks until the channel is closed.
 func (w *world) hang(table string, closing bool, until chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -167,7 +167,7 @@ type writer struct {
 	token dispatcher.Token
 }
 
-// do makes one call at the sink: the lease is asked as the last thing before the effect, which change makes.
+// do makes one sink call. It checks the lease immediately before change applies the effect.
 func (x *writer) do(e effect, allow func() error, change func(*mark, *effect)) error {
 	if err := allow(); err != nil {
 		return err
@@ -261,7 +261,7 @@ func (x *writer) Claim(_ context.Context, token dispatcher.Token, start fsm.Posi
 	return resume, err
 }
 
-// Write implements dispatcher.SpanWriter. What has begun takes effect even if nobody waits for it any more.
+// Write implements dispatcher.SpanWriter. A started write takes effect even if it is canceled.
 func (x *writer) Write(_ context.Context, b dispatcher.Batch, allow func() error) error {
 	if slow := x.w.slow; slow > 0 {
 		time.Sleep(slow * time.Duration(b.Resume.TS%8) / 7)
@@ -277,8 +277,7 @@ var errLost = errors.New("the answer was lost")
 
 var errNotHere = errors.New("this sink does not do that")
 
-// WriteDDL implements dispatcher.SpanWriter. It takes its time to tell that an event has been written, and sometimes it
-// does not tell.
+// WriteDDL implements dispatcher.SpanWriter. Its response is delayed and sometimes lost.
 func (x *writer) WriteDDL(ctx context.Context, ddl dispatcher.DDL, allow func() error) (known bool, err error) {
 	err = x.do(effect{kind: dispatcher.CallEvent, token: x.token, event: ddl}, allow, func(_ *mark, e *effect) {
 		known = x.w.records[ddl.Key]

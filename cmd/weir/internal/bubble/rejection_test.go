@@ -14,14 +14,14 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// refusal is a call that the state machine must refuse.
-type refusal struct {
+// rejectionCase is a call that the state machine must reject.
+type rejectionCase struct {
 	name, reason string
 	call         func(ctx context.Context, c *client.Client) error
 }
 
-// refusals is the table of B77: every call that changes something, each for a reason of its own.
-func refusals(s scene) []refusal {
+// rejectionCases is the table for B77: every mutation, each rejected for a different reason.
+func rejectionCases(s fixture) []rejectionCase {
 	spec := func(kind weirv1.OperatorKind, d fsm.DispatcherID, from, to string) *weirv1.OperatorSpec {
 		return &weirv1.OperatorSpec{Kind: kind, Dispatcher: uint64(d), From: from, To: to}
 	}
@@ -46,7 +46,7 @@ func refusals(s scene) []refusal {
 	}
 	epoch := spec(move, s.running, s.owner, other)
 	epoch.ExpectEpoch = 5
-	return []refusal{
+	return []rejectionCase{
 		{"add what is owned", "ALREADY_OWNED", admit(spec(add, s.running, "", other))},
 		{"add what is being added", "OPERATOR_EXISTS", admit(spec(add, s.starting, "", other))},
 		{"move what is being added", "OPERATOR_EXISTS", admit(spec(move, s.starting, "", other))},
@@ -135,16 +135,16 @@ func refusals(s scene) []refusal {
 
 const usedID = "used"
 
-// scene is what the refusals are about.
-type scene struct {
+// fixture holds the objects that the cases refer to.
+type fixture struct {
 	owner                           string
 	running, starting, held, paused fsm.DispatcherID
 	finished, removal               fsm.OpID
 	time                            uint64
 }
 
-// setScene brings the cluster into a state in which every call of the table must be refused.
-func (c *cluster) setScene() scene {
+// setUpFixture brings the cluster into a state in which every case must be rejected.
+func (c *cluster) setUpFixture() fixture {
 	c.t.Helper()
 	x := c.t.Context()
 	c.world.opening["hung"], c.world.closing["late"] = true, make(chan struct{})
@@ -154,7 +154,7 @@ func (c *cluster) setScene() scene {
 	})
 	require.NoError(c.t, err)
 	leader := c.attached()
-	s := scene{running: c.dispatcherOf(leader, "feed", "first"), paused: c.dispatcherOf(leader, "idle", "v")}
+	s := fixture{running: c.dispatcherOf(leader, "feed", "first"), paused: c.dispatcherOf(leader, "idle", "v")}
 	s.starting = c.newDispatcher(leader, "feed", "hung")
 	late := c.newDispatcher(leader, "feed", "late")
 	inPhase := func(d fsm.DispatcherID, p fsm.Phase) {
@@ -190,7 +190,7 @@ func (c *cluster) setScene() scene {
 	return s
 }
 
-// all is everything in a state but what ticks and refusals themselves leave: time, and remembered answers.
+// all is the state without log time and cached responses, which ticks and rejections change.
 type all struct {
 	issued      [5]uint64
 	dispatchers []fsm.Dispatcher
@@ -223,19 +223,19 @@ func (c *cluster) everything(v *fsm.View) all {
 	return a
 }
 
-// B77: the state machine said no, the handler said yes. Through the leader and through a follower, every refusal reaches
-// the caller with its own reason and changes nothing, neither in the state nor at the nodes.
+// B77: a handler reported success for a rejected command. Through leader and follower alike, every rejection must reach the
+// caller with its reason and change neither the state nor the nodes.
 func TestField_B77_EveryRefusalReachesTheCallerThroughTheWholeStack(t *testing.T) {
 	s, calls, reasons := seed(t), 0, map[string]int{}
 	long := func(c *cluster) { c.timing.Lease = 20 * time.Second } // the fenced node has not expired before the last call
 	inBubble(t, s, 3, long, func(c *cluster) {
 		time.Sleep(3 * time.Second) // the servers of a new cluster update their rows once it has reached its feature level
-		scene := c.setScene()
+		fixture := c.setUpFixture()
 		defer close(c.world.closing["late"])
 		leader := c.attached()
 		for _, via := range c.servers {
 			api := c.client("caller", via.id)
-			for _, r := range refusals(scene) {
+			for _, r := range rejectionCases(fixture) {
 				before := c.everything(leader.view())
 				start := time.Now()
 				err := r.call(c.t.Context(), api)

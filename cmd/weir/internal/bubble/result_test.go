@@ -10,27 +10,27 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 )
 
-// played is what came of a random schedule, or of many.
-type played struct {
+// runResult summarizes one or more random schedules.
+type runResult struct {
 	// Print is a fingerprint of every call at the sink with its time, and of the final state: equal for equal runs.
 	Print uint64
-	// Did counts faults and requests by word.
+	// Did counts faults and requests by kind.
 	Did map[string]int
-	// Calm is how long it took until everything ran again, Drained how long after that until everything was downstream.
+	// Calm is the time until all dispatchers ran again, and Drained the further time until the sink caught up.
 	Calm, Drained time.Duration
 	// Age is the log time that passed before the first fault of one schedule.
 	Age time.Duration
-	// Looks counts states that were checked, Verdicts those that were asked for again.
+	// Looks counts checked states, Verdicts retried requests.
 	Looks, Verdicts int
 	// Accepted and Refused count calls at the sink; Smallest is the least time between an owner's last call and the first of
 	// the next.
 	Accepted, Refused, Handovers int
 	Smallest                     time.Duration
-	// Written counts events that took effect, Known those that were written again, and whose record was found.
+	// Written counts applied barriers, Known repeated writes that the sink deduplicated.
 	Written, Known int
 }
 
-func (p *played) add(o played) {
+func (p *runResult) add(o runResult) {
 	for word, n := range o.Did {
 		p.Did[word] += n
 	}
@@ -40,28 +40,28 @@ func (p *played) add(o played) {
 	p.Written, p.Known = p.Written+o.Written, p.Known+o.Known
 }
 
-func (p *played) String() string {
+func (p *runResult) String() string {
 	return fmt.Sprintf("%d faults and requests: %s; %d states checked, %d verdicts asked for again; %d calls accepted at the sink, %d refused, "+
 		"%d handovers, smallest gap %v; all ran again after at most %v, everything was downstream after at most %v more; "+
 		"%d events took effect, %d were asked for again after that",
 		sum(p.Did), words(p.Did), p.Looks, p.Verdicts, p.Accepted, p.Refused, p.Handovers, p.Smallest, p.Calm, p.Drained, p.Written, p.Known)
 }
 
-// line is something that was done, for people.
+// line is one entry of the trace.
 type line struct {
 	at   time.Duration
 	text string
 }
 
-func (m *storm) tell(format string, args ...any) {
+func (m *nemesis) tell(format string, args ...any) {
 	m.told = append(m.told, line{m.now(), fmt.Sprintf(format, args...)})
 }
 
-// retold is how many of the last lines a failure shows.
-const retold = 60
+// traceTail is the number of trace lines printed on failure.
+const traceTail = 60
 
-// retell shows what happened last before a failure: what was done to the cluster, and who claimed what at the sink.
-func (m *storm) retell() {
+// printTrace prints the last faults, requests and sink claims before a failure.
+func (m *nemesis) printTrace() {
 	if !m.t.Failed() {
 		return
 	}
@@ -73,13 +73,13 @@ func (m *storm) retell() {
 	}
 	slices.SortStableFunc(lines, func(a, b line) int { return int(a.at - b.at) })
 	var text strings.Builder
-	for _, l := range lines[max(0, len(lines)-retold):] {
+	for _, l := range lines[max(0, len(lines)-traceTail):] {
 		fmt.Fprintf(&text, "\n%9.3fs  %s", l.at.Seconds(), l.text)
 	}
 	m.t.Logf("what happened last, seed %d:%s", m.seed, text.String())
 }
 
-func (m *storm) fingerprint() uint64 {
+func (m *nemesis) fingerprint() uint64 {
 	h := fnv.New64a()
 	for _, e := range m.world.effects() {
 		_, _ = fmt.Fprintln(h, e.at.Sub(m.began), e.kind, e.node, e.place, e.token, e.accepted, e.first, e.last)

@@ -8,11 +8,11 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// answer is how one request of a race ended, for good.
+// answer is the final outcome of one request of a race.
 type answer struct {
 	kind  fsm.OperatorKind
 	to    string
-	given *weirv1.Admission // nil: refused
+	given *weirv1.Admission // nil: rejected
 	no    *client.Error
 }
 
@@ -31,12 +31,12 @@ func (a answer) String() string {
 	return fmt.Sprintf("%v to %s: %v %v", a.kind, a.to, a.no, a.no.Facts)
 }
 
-// race is what came of an Add and a Move from nowhere of one absent dispatcher.
+// race is the outcome of a concurrent Add and Move of one absent dispatcher.
 type race struct {
 	answers [2]answer
 	again   [2]answer // the same requests, sent again afterwards
-	// operators are those of the dispatcher in the final state, starts the orders to start it that a node obeyed, under
-	// the epochs of the final state.
+	// operators are the dispatcher's operators in the final state. starts are the start orders that nodes executed under
+	// that state's epochs.
 	operators []fsm.Operator
 	starts    []start
 }
@@ -56,8 +56,8 @@ func (r *race) winner() (won, lost answer, err error) {
 	}
 }
 
-// judge says what is wrong with a race.
-func (r *race) judge() error {
+// check returns the race's violations.
+func (r *race) check() error {
 	won, lost, err := r.winner()
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func (r *race) judge() error {
 	return nil
 }
 
-// names: the refusal says who has won.
+// names checks that the rejection names the winner.
 func names(no *client.Error, won answer) error {
 	switch no.Reason {
 	case fsm.OperatorExists.String():
@@ -98,7 +98,7 @@ func names(no *client.Error, won answer) error {
 	return fmt.Errorf("the refusal %s %v does not name the winner %v", no.Reason, no.Facts, won)
 }
 
-// same: a request that is sent again gets its first verdict.
+// same checks that a retry gets the first verdict.
 func same(first, again answer) error {
 	switch {
 	case (first.given == nil) != (again.given == nil):
