@@ -76,29 +76,29 @@ func TestWatcher(t *testing.T) {
 	}
 	expired := &weirv1.Node{Name: "n1", Status: weirv1.NodeStatus_NODE_STATUS_EXPIRED, LeaseMs: 2000}
 	unheard := &weirv1.Node{Name: "n1", Status: weirv1.NodeStatus_NODE_STATUS_LIVE, LeaseMs: 2000}
-	type refresh struct {
+	type sample struct {
 		after time.Duration
 		pid   int
 		node  *weirv1.Node
 	}
 	for _, c := range []struct {
-		name  string
-		looks []refresh
-		kill  bool
+		name    string
+		samples []sample
+		kill    bool
 	}{
-		{"heard", []refresh{{0, 1, heard(100)}, {time.Second, 1, heard(1900)}}, false},
-		{"silent beyond its lease", []refresh{{0, 1, heard(100)}, {time.Second, 1, heard(2600)}}, true},
-		{"not heard yet by a new leader", []refresh{{0, 1, heard(100)}, {time.Minute, 1, unheard}}, false},
-		{"expired for a moment", []refresh{{time.Minute, 1, heard(1)}, {2 * time.Minute, 1, expired}, {2*time.Minute + time.Second, 1, expired}}, false},
-		{"expired and not back", []refresh{{0, 1, heard(1)}, {time.Minute, 1, expired}, {time.Minute + 2*time.Second, 1, expired}}, true},
-		{"back as another incarnation", []refresh{{0, 1, heard(1)}, {time.Minute, 1, expired}, {61 * time.Second, 1, heard(1)}, {62 * time.Second, 1, expired}}, false},
-		{"just started, the row is of the process before", []refresh{{0, 1, heard(1)}, {time.Minute, 2, expired}, {time.Minute + 5*time.Second, 2, expired}}, false},
-		{"started long ago and never registered", []refresh{{0, 2, expired}, {11 * time.Second, 2, expired}, {13 * time.Second, 2, expired}}, true},
+		{"heard", []sample{{0, 1, heard(100)}, {time.Second, 1, heard(1900)}}, false},
+		{"silent beyond its lease", []sample{{0, 1, heard(100)}, {time.Second, 1, heard(2600)}}, true},
+		{"not heard yet by a new leader", []sample{{0, 1, heard(100)}, {time.Minute, 1, unheard}}, false},
+		{"expired for a moment", []sample{{time.Minute, 1, heard(1)}, {2 * time.Minute, 1, expired}, {2*time.Minute + time.Second, 1, expired}}, false},
+		{"expired and not back", []sample{{0, 1, heard(1)}, {time.Minute, 1, expired}, {time.Minute + 2*time.Second, 1, expired}}, true},
+		{"back as another incarnation", []sample{{0, 1, heard(1)}, {time.Minute, 1, expired}, {61 * time.Second, 1, heard(1)}, {62 * time.Second, 1, expired}}, false},
+		{"just started, the row is of the process before", []sample{{0, 1, heard(1)}, {time.Minute, 2, expired}, {time.Minute + 5*time.Second, 2, expired}}, false},
+		{"started long ago and never registered", []sample{{0, 2, expired}, {11 * time.Second, 2, expired}, {13 * time.Second, 2, expired}}, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := watcher{seen: map[string]observation{}}
 			why, start := "", time.Unix(1000, 0)
-			for _, l := range c.looks {
+			for _, l := range c.samples {
 				why = w.stallReason(l.node, l.pid, start.Add(l.after))
 			}
 			require.Equal(t, c.kill, why != "", why)
