@@ -1,15 +1,15 @@
-// Package session names the messages between a node and the leader.
+// Package session defines the messages between a node and the leader.
 //
-// One bidirectional stream a node carries heartbeats, reports, acknowledgements and orders, so that liveness is proved
-// by the path that the work uses. The package holds plain values and the two ends of a stream; it knows neither gRPC
-// nor what either side does with a message.
+// One bidirectional stream per node carries heartbeats, reports, acknowledgements and orders, so heartbeats test the same
+// path that orders use. The package contains only plain values and stream interfaces. It depends on neither gRPC nor the
+// logic of either side.
 package session
 
 import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Protocol is the version of these messages; it travels in a node's registration and in Hello.
+// Protocol is the version of these messages. It is sent in Registration and Hello.
 const Protocol = 1
 
 // Hello opens a session.
@@ -22,47 +22,47 @@ type Hello struct {
 	Schemes *Schemes
 }
 
-// Heartbeat says that a node is alive and in what state it is. One a node, never one a dispatcher.
+// Heartbeat requests a lease renewal and carries the node's status. One heartbeat covers all of the node's dispatchers.
 type Heartbeat struct {
 	// Seq numbers the heartbeats of an incarnation from 1, across sessions. The node remembers when it sent each.
 	Seq uint64
-	// GateOpen: writes are allowed right now. GateReason says why not.
+	// GateOpen is true if writes are currently allowed. Otherwise GateReason gives the cause.
 	GateOpen   bool
 	GateReason string
-	// NewestAck is the highest Seq whose ack has come; 0 for none.
+	// NewestAck is the highest acknowledged Seq, or 0.
 	NewestAck uint64
-	// OrdersTerm and OrdersIndex are those of the newest orders that have been carried out as far as the node can.
+	// OrdersTerm and OrdersIndex identify the latest orders that the node has applied.
 	OrdersTerm, OrdersIndex uint64
-	// SetHash is the sum of fsm.PairHash over the dispatchers from the ack of their "running" to the ack of their
-	// "stopped"; Dispatchers counts them.
+	// SetHash is the sum of fsm.PairHash over the running set, and Dispatchers is its size. A placement is in the set from
+	// the ack of its "running" report to the ack of its "stopped" report.
 	SetHash     uint64
 	Dispatchers uint32
 	// HighestGeneration is the highest token generation the node has seen anywhere.
 	HighestGeneration fsm.Generation
-	// Progress tells how far dispatchers are: those that have moved since the last heartbeat, bounded in number.
+	// Progress has a bounded number of entries, for dispatchers whose progress has changed since it was last sent.
 	Progress []Progress
-	// Crews tells, for each changefeed of which the set holds a dispatcher, how far the slowest of them has come.
+	// Crews summarizes the running set by changefeed.
 	Crews []Crew
 }
 
-// Crew is the part of a node's set that belongs to one changefeed.
+// Crew summarizes one changefeed's running set on a node.
 type Crew struct {
 	Changefeed fsm.ChangefeedID
-	// SetHash is the sum of fsm.PairHash over it.
+	// SetHash is the sum of fsm.PairHash over the set.
 	SetHash uint64
-	// Minimum is the least position of its dispatchers, each with its last checkpoint as long as it is in the set. One
-	// that waits at an event counts as just before it until its written or passed has been acknowledged.
+	// Minimum is the lowest position in the set, including stopped dispatchers that are still members. A dispatcher blocked
+	// at a barrier counts as just before it until its "written" or "passed" is acknowledged.
 	Minimum fsm.Position
 }
 
-// Progress is soft state: how far one dispatcher has come.
+// Progress is the status of one dispatcher. It is soft state and is not replicated.
 type Progress struct {
 	Dispatcher fsm.DispatcherID
 	Epoch      fsm.Epoch
 	Position   fsm.Position
 	// LagMS is how far the sink is behind the source; -1 if unknown.
 	LagMS int64
-	// Rows counts rows written under this epoch, Idle says that the source's end has been reached.
+	// Rows counts the rows written under this epoch. Idle is true once the source has ended.
 	Rows uint64
 	Idle bool
 	// Copying is set during the initial copy of the span.
@@ -73,27 +73,27 @@ type Progress struct {
 	StateAgeMS int64
 }
 
-// Report carries state changes of placements; repeated until acknowledged.
+// Report carries state changes of placements. Each is retransmitted until it is acknowledged.
 type Report struct {
 	Reports []fsm.PlacementReport
 }
 
-// BarrierReport carries what the node says of events; each is repeated until it is answered. Seq numbers messages of a
-// session, so that an answer can name them.
+// BarrierReport carries barrier reports. Each is retransmitted until the leader responds. Seq matches the message with its
+// BarrierAnswer.
 type BarrierReport struct {
 	Seq     uint64
 	Reports []fsm.BarrierReport
 }
 
-// Pair names a placement as a node sees it.
+// Pair identifies a placement by dispatcher and epoch.
 type Pair = fsm.Pair
 
-// List is everything that the node holds, in any state; sent when asked.
+// List is the response to AskList: all of the node's placements, in any state.
 type List struct {
 	Pairs []Pair
 }
 
-// FromNode is a message of a node; exactly one field is set.
+// FromNode is a message from a node. Exactly one field is set.
 type FromNode struct {
 	Hello     *Hello
 	Heartbeat *Heartbeat
@@ -102,71 +102,71 @@ type FromNode struct {
 	List      *List
 }
 
-// Ack releases one heartbeat: a tick that names it has been applied and accepted.
+// Ack acknowledges a heartbeat, after a tick that includes the incarnation has been applied and has accepted it.
 type Ack struct {
 	Seq uint64
-	// Term is the leader's; a node ignores acks of a term below one that it has seen.
+	// Term is the leader term. A node ignores acks from a term below the highest it has seen.
 	Term uint64
-	// Index is the tick's.
+	// Index is the log index of the tick.
 	Index uint64
-	// ElapsedNS is the leader's clock since it captured the heartbeat of its previous ack to this incarnation, measured
-	// at the capture of this one; 0 for the first of a session. It shows a node that its clock stood still.
+	// ElapsedNS is the time on the leader's clock between capturing the previously acknowledged heartbeat and this one, or 0
+	// for the first ack of a session. It lets a node detect that its own clock was paused.
 	ElapsedNS uint64
 }
 
-// Orders carries what the node has to do, with the state that it follows from.
+// Orders carries orders, with the term and index of the state from which they were derived.
 type Orders struct {
 	Term, Index uint64
 	Orders      []fsm.Order
-	// Barriers are what the node has to do about events.
+	// Barriers are orders to write or pass barriers.
 	Barriers []fsm.BarrierOrder
-	// More says that further orders of this state follow in another message.
+	// More is true if another message with orders from the same state follows.
 	More bool
 }
 
-// ReportAck answers reports: applied at Index, or known to be without effect there.
+// ReportAck acknowledges reports that were applied, or found to be no-ops, at Index.
 type ReportAck struct {
 	Term, Index uint64
 	Pairs       []ReportedPair
 }
 
-// ReportedPair is a report that has been dealt with.
+// ReportedPair identifies an acknowledged report.
 type ReportedPair struct {
 	Pair
 	What fsm.ReportKind
 }
 
-// BarrierAnswer answers a BarrierReport: applied at Index, or known there to change nothing. Answers has one reason for
-// each pair of each report in order, or one for a report about all: see fsm.Verdict.
+// BarrierAnswer is the response to a BarrierReport that was applied, or found to be a no-op, at Index. Answers has one
+// reason per pair of each report, in order, or a single one for an aggregate report; see fsm.Verdict.
 type BarrierAnswer struct {
 	Term, Index uint64
 	Seq         uint64
 	Answers     []fsm.Reason
 }
 
-// AskBarriers asks for everything that the node has to say about an event, again: somebody is missing there.
+// AskBarriers asks the node to retransmit its reports about a barrier that is still waiting for one of its dispatchers.
 type AskBarriers struct{ Key fsm.BarrierKey }
 
-// AskList asks for a List: the set hashes have differed for a while.
+// AskList requests a List after a persistent mismatch of set hashes.
 type AskList struct{}
 
-// Close ends the session with a reason code and a sentence: NOT_LEADER, STALE_INCARNATION, STALE_SERVER, WRONG_CLUSTER,
-// GENERATION_TOO_OLD, SERVER_STOPPING.
+// Close ends the session with a message and a reason code, such as NOT_LEADER, STALE_INCARNATION, STALE_SERVER,
+// WRONG_CLUSTER, GENERATION_TOO_OLD or SERVER_STOPPING.
 type Close struct {
 	Reason, Text string
 	// Leader is the gRPC address of the leader, if known.
 	Leader string
 }
 
-// Release tells the node that runs a changefeed's trigger how far the changefeed has come, so that its source can let go
-// of its log. It needs no answer: the next one makes up for a lost one.
+// Release sends a changefeed's watermark to the node that runs its trigger, so that the source can discard older log. It is
+// not acknowledged, because the next Release supersedes a lost one.
 type Release struct {
 	Changefeed fsm.ChangefeedID
 	Run        uint64
 	Watermark  fsm.Position
 }
 
-// FromLeader is a message of the leader; exactly one field is set.
+// FromLeader is a message from the leader. Exactly one field is set.
 type FromLeader struct {
 	Ack         *Ack
 	Orders      *Orders
@@ -178,12 +178,12 @@ type FromLeader struct {
 	Close       *Close
 }
 
-// NodeStream is the node's end. Send may be called while Recv runs; neither concurrently with itself. Both fail for
-// good once the stream is broken.
+// NodeStream is the node's end of a session. Send and Recv may run concurrently with each other, but not with themselves.
+// Both fail permanently once the stream is broken.
 type NodeStream interface {
 	Send(FromNode) error
 	Recv() (FromLeader, error)
-	// Close breaks the stream without waiting for the other side.
+	// Close aborts the stream without waiting for the peer.
 	Close()
 }
 
@@ -193,9 +193,9 @@ type LeaderStream interface {
 	Recv() (FromNode, error)
 }
 
-// Registration asks for an incarnation.
+// Registration requests a new incarnation.
 type Registration struct {
-	Cluster               string // empty: whatever the servers have
+	Cluster               string // empty accepts any cluster
 	Node                  fsm.NodeName
 	Address               string
 	LeaseMS               uint32
@@ -204,12 +204,13 @@ type Registration struct {
 	BootID                string
 	LockDevice, LockInode uint64
 	HighestGeneration     fsm.Generation
-	// Successor: whoever still holds the name has ended. The process holds the lock that LockDevice and LockInode name, which
-	// every process of the folder keeps until its exit, and nothing of an earlier incarnation is left in it.
+	// Successor asserts that the name's previous incarnation has ended: this process holds the directory lock identified by
+	// LockDevice and LockInode, which every process keeps until it exits, and has no workers left from an earlier
+	// incarnation.
 	Successor bool
 }
 
-// Registered is the answer: the incarnation, and the lease that it must use.
+// Registered is the response to a Registration, with the lease duration that the node must use.
 type Registered struct {
 	Cluster     string
 	Incarnation fsm.Incarnation
