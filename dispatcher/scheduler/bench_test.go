@@ -31,7 +31,7 @@ func BenchmarkPlace(b *testing.B) {
 	}
 }
 
-// Nothing can be placed, and the cursor stands in the middle: what a plan costs at worst.
+// Worst case: nothing can be placed, and the cursor is in the middle.
 func BenchmarkPlaceFromTheMiddle(b *testing.B) {
 	w := newWorld(b)
 	w.node("n1")
@@ -47,7 +47,7 @@ func BenchmarkPlaceFromTheMiddle(b *testing.B) {
 	}
 }
 
-// Everything runs and nothing is to be done; then one node is drained. A round must not cost more for more dispatchers.
+// A steady cluster, then a drain of one node. The cost of a round must not grow with the number of dispatchers.
 func BenchmarkRunning(b *testing.B) {
 	for _, spans := range []int{1_000, 10_000, 100_000} {
 		w := newWorld(b)

@@ -11,20 +11,20 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// From any state, with nodes that do what they are ordered, a cluster becomes calm: everything runs, draining nodes are
-// empty, counts are within the slack, and then nothing is proposed any more. On the way each dispatcher is moved a bounded
-// number of times, never twice within the cool-down. A failing case prints its seed and how to run it again.
+// From any state, a cluster of healthy nodes converges: all dispatchers run, draining nodes are empty, counts are within the
+// slack, and plans are empty. Each dispatcher moves a bounded number of times, never twice within the cooldown. A failure
+// prints its seed and the command to rerun it.
 func TestClustersBecomeCalm(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := newCalming(t)
 		for range rapid.IntRange(1, 3).Draw(t, "upheavals") {
-			c.upheaval()
+			c.perturb()
 			c.becomeCalm()
 		}
 	})
 }
 
-type calming struct {
+type convergence struct {
 	t     *rapid.T
 	w     *world
 	in    scheduler.Input
@@ -34,8 +34,8 @@ type calming struct {
 	moves int
 }
 
-func newCalming(t *rapid.T) *calming {
-	c := &calming{t: t, w: newWorld(t), moved: map[fsm.DispatcherID]uint64{}}
+func newCalming(t *rapid.T) *convergence {
+	c := &convergence{t: t, w: newWorld(t), moved: map[fsm.DispatcherID]uint64{}}
 	c.w.triggers = true
 	c.w.policy(func(p *fsm.Policy) { p.DrainAtOnce = uint32(rapid.IntRange(1, 4).Draw(t, "drain at once")) })
 	c.in.Limits = limits(func(l *scheduler.Limits) {
@@ -47,8 +47,8 @@ func newCalming(t *rapid.T) *calming {
 	return c
 }
 
-// upheaval brings nodes and changefeeds, lets nodes die, drains some and clears others. One that can take work is left.
-func (c *calming) upheaval() {
+// perturb adds nodes and changefeeds, kills nodes, and starts and cancels drains. At least one usable node remains.
+func (c *convergence) perturb() {
 	t := c.t
 	for range rapid.IntRange(1, 3).Draw(t, "new nodes") {
 		c.nodes++
@@ -74,7 +74,7 @@ func (c *calming) upheaval() {
 	}
 }
 
-func (c *calming) becomeCalm() {
+func (c *convergence) becomeCalm() {
 	c.moves = 0
 	quiet := 0
 	rows := c.w.s.DispatcherCount()
@@ -87,14 +87,14 @@ func (c *calming) becomeCalm() {
 		}
 		c.w.wait(100)
 		for n := range c.w.s.Nodes() {
-			c.w.carryOut(n.Incarnation)
+			c.w.applyOrders(n.Incarnation)
 		}
 	}
 	require.LessOrEqual(c.t, c.moves, 2*rows, "moves for %d dispatchers", rows)
 	c.checkCalm()
 }
 
-func (c *calming) plan() int {
+func (c *convergence) plan() int {
 	w := c.w
 	plan := w.place(c.in)
 	require.Equal(c.t, plan, w.place(c.in), "the same input gives the same plan")
@@ -111,7 +111,7 @@ func (c *calming) plan() int {
 	return len(plan.Proposals)
 }
 
-func (c *calming) noteMove(a *fsm.AdmitOperator) {
+func (c *convergence) noteMove(a *fsm.AdmitOperator) {
 	nowMS := c.w.s.Meta().TimeMS
 	from, _ := c.w.s.Node(a.From)
 	if at, before := c.moved[a.Dispatcher]; before && !from.Draining {
@@ -121,7 +121,7 @@ func (c *calming) noteMove(a *fsm.AdmitOperator) {
 	c.moves++
 }
 
-func (c *calming) checkCalm() {
+func (c *convergence) checkCalm() {
 	least, most := ^uint64(0), uint64(0)
 	total, able := uint64(0), uint64(0)
 	for n := range c.w.s.Nodes() {
@@ -140,8 +140,7 @@ func (c *calming) checkCalm() {
 	require.True(c.t, allRun(c.w))
 }
 
-// Rates that change at random under the scheduler's feet: it moves no dispatcher twice within the cool-down, and does not
-// move one back to where it came from while rates stay as they are.
+// Under randomly changing rates, no dispatcher moves twice within the cooldown, or moves back while rates are constant.
 func TestRatesBecomeEvenWithoutPingPong(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
@@ -168,7 +167,7 @@ func TestRatesBecomeEvenWithoutPingPong(t *testing.T) {
 				w.must(p.Command)
 			}
 			for n := range w.s.Nodes() {
-				w.carryOut(n.Incarnation)
+				w.applyOrders(n.Incarnation)
 			}
 			w.wait(1_000)
 		}

@@ -1,31 +1,28 @@
-// Package scheduler decides what should be changed about where dispatchers run: pure functions from a view of the state
-// to proposed commands.
+// Package scheduler decides where dispatchers should run. It is a pure function from a view of the state to proposed
+// commands.
 //
-// It knows the view, the limits that it is given, what nodes report of their work, and which nodes its caller holds for
-// reachable. It must not know clocks, sessions, leases, logs or how a command is proposed; time is state-machine time,
-// out of the view.
+// Its other inputs are limits, reported row rates and the set of reachable nodes. It must not depend on clocks, sessions,
+// leases or the log. Time is state-machine time, read from the view.
 //
-// [Make] asks one policy after another, each in a file of its own, and each with what the ones before have left of the
-// round:
+// [Make] runs these policies in order, sharing one budget per round:
 //
-//	repair   cancels what is stuck, and fences the node that it waits for: both only if the replicated policy says so
-//	place    starts absent dispatchers, away from their siblings, on the least loaded nodes
-//	drain    moves work off draining nodes
-//	balance  evens out how many dispatchers nodes have, then how many rows a second they write
-//	split    halves busy dispatchers; off unless a rate is set and somebody knows split keys
-//	merge    joins idle neighbours; off unless asked for
+//	repair   cancels stuck operators and fences the nodes they wait for, if the replicated policy enables it
+//	place    starts absent dispatchers on the least loaded nodes, spreading each table
+//	drain    moves dispatchers off draining nodes
+//	balance  evens out dispatcher counts, then row rates
+//	split    splits busy dispatchers; needs Limits.SplitRate and Input.SplitKeys
+//	merge    merges adjacent idle dispatchers; needs Limits.MergeAtOnce
 //
-// What always holds:
+// # Invariants
 //
-//   - The same input gives the same plan, on every server and in every run: nothing depends on map order, clocks or
-//     chance.
-//   - A plan is bounded, in what it proposes and in what it looks at, however many dispatchers there are. The one
-//     exception: to find a movable dispatcher on a node, it skips any number that no other node supports.
-//   - No proposal names a destination that lacks the source or the sink of the changefeed.
-//   - No proposal names a destination that cannot take work in the view. Where only draining nodes are left nothing has
-//     anywhere to go: what runs stays where it is, and what is absent stays absent until a node can take work.
-//   - Whatever moves carries the epoch that it was planned for. A plan proposes ordinary commands and Apply decides:
-//     between the view and the entry anything may have changed.
-//   - No policy undoes what another one does: balancing keeps what it evens out within the slack at which it would begin
-//     to even it out, and what has just been placed, moved, split or merged is left alone for a while.
+//   - Plans are deterministic: nothing depends on map order, clocks or randomness.
+//   - The proposals and scans of a plan are bounded regardless of the number of dispatchers. The one exception: to find a
+//     movable dispatcher on a node, a plan skips any number that no other node supports.
+//   - Every destination supports the changefeed's source and sink.
+//   - Every destination can take work in the view. If only draining nodes remain, running dispatchers stay where they are
+//     and absent ones stay absent.
+//   - Every operator request carries the epoch that it was planned for. Proposals are ordinary commands, which Apply may
+//     reject because the state has changed since the view.
+//   - Policies do not undo each other. Load balancing keeps counts within their slack, and a cooldown protects dispatchers
+//     that were just placed, moved, split or merged.
 package scheduler

@@ -9,13 +9,13 @@ func (p *planner) drain() {
 		if !n.Draining || n.Status != fsm.NodeStatusLive {
 			continue
 		}
-		together := int(p.meta.Policy.DrainAtOnce) - p.ops.off[n.Name]
-		looks := p.in.Limits.Scan
+		together := int(p.meta.Policy.DrainAtOnce) - p.ops.movesFrom[n.Name]
+		budget := p.in.Limits.Scan
 		for row := range p.candidates(n.Incarnation, anyFree) {
-			if together <= 0 || looks == 0 || p.room() == 0 {
+			if together <= 0 || budget == 0 || p.room() == 0 {
 				break
 			}
-			looks--
+			budget--
 			if !p.movable(row) {
 				continue
 			}

@@ -5,48 +5,49 @@ import (
 	"fmt"
 )
 
-// Limits bound one plan and say which policies are on.
+// Limits bounds the work of one plan and enables policies.
 type Limits struct {
-	// Round is the most commands that one plan proposes.
+	// Round is the maximum number of commands per plan.
 	Round int
-	// Scan is the most dispatchers that each policy of a plan looks at.
+	// Scan is the maximum number of dispatchers that each policy scans per plan.
 	Scan int
-	// Spread is the most rows that one plan reads to see how tables are spread. A table that does not fit is spread by
-	// the nodes' load alone.
+	// Spread is the maximum number of dispatchers that a plan reads to count each table's spans per node. A table that does
+	// not fit is placed by node load alone.
 	Spread int
-	// Operators is the most running operators that one plan looks at. While more run, nothing is moved, split or merged;
-	// the oldest are seen to in any case.
+	// Operators is the maximum number of running operators that a plan scans. While more are running, nothing is moved,
+	// split or merged, but the oldest are still repaired.
 	Operators int
-	// InFlight is the most starts that a node may have under way.
+	// InFlight is the maximum number of pending starts per node.
 	InFlight int
-	// BackoffMS is the wait after a dispatcher's first failure, in state-machine time; it doubles with each further one up
-	// to MaxBackoffMS.
+	// BackoffMS is the delay after a dispatcher's first failure, in state-machine time. It doubles with each failure, up to
+	// MaxBackoffMS.
 	BackoffMS, MaxBackoffMS uint64
 
 	// CooldownMS is how long a placement must have been running before it is moved for balance, split or merged; JoinMS how
 	// long a node must have been registered before balance gives it work. State-machine time.
 	CooldownMS, JoinMS uint64
-	// BalanceMoves is the most moves that may run while balance adds to them; zero turns balance off.
+	// BalanceMoves is the number of running moves at which balancing stops adding more. Zero disables balancing.
 	BalanceMoves int
-	// Counts are uneven when the fullest and the emptiest node are further apart than BalanceSlack dispatchers and than
-	// BalancePercent of the mean.
+	// Counts are balanced when the gap between the fullest and the emptiest node is at most BalanceSlack dispatchers, or at
+	// most BalancePercent of the mean.
 	BalanceSlack, BalancePercent uint64
-	// Rates are uneven when the busiest and the idlest node are further apart than LoadSlack rows a second and than
-	// LoadPercent of the mean; a zero LoadSlack leaves rates alone. After a move they must settle for LoadSettleMS.
+	// Rates are balanced when the gap between the busiest and the idlest node is at most LoadSlack rows per second, or at
+	// most LoadPercent of the mean. A zero LoadSlack disables load balancing, which also pauses for LoadSettleMS after a
+	// move.
 	LoadSlack, LoadPercent, LoadSettleMS uint64
 
-	// SplitRate is the rate, in rows a second, from which a dispatcher is split; zero turns splitting off. SplitAtOnce is
-	// the most splits that run together.
+	// SplitRate is the rate, in rows per second, at which a dispatcher is split. Zero disables splitting. SplitAtOnce limits
+	// concurrent splits.
 	SplitRate   uint64
 	SplitAtOnce int
-	// MergeAtOnce is the most merges that run together; zero turns merging off. Up to MergeSources neighbours are joined
-	// that together write no more than MergeRate rows a second.
+	// MergeAtOnce limits concurrent merges. Zero disables merging. A merge joins up to MergeSources adjacent dispatchers
+	// with a combined rate of at most MergeRate rows per second.
 	MergeAtOnce, MergeSources int
 	MergeRate                 uint64
 }
 
-// DefaultLimits places about five thousand dispatchers a second at five plans a second, repairs, drains and balances, and
-// neither splits nor merges.
+// DefaultLimits returns limits that place about 5,000 dispatchers per second at five plans per second. Splitting and merging
+// are disabled.
 func DefaultLimits() Limits {
 	return Limits{
 		Round:          1_024,
@@ -69,12 +70,11 @@ func DefaultLimits() Limits {
 	}
 }
 
-// splitOverMerge keeps what has been merged from being split at once: a split begins at no less than this many times the
-// rate up to which neighbours are merged.
+// splitOverMerge is the minimum ratio of SplitRate to MergeRate. This hysteresis keeps a merged dispatcher from being split
+// again.
 const splitOverMerge = 4
 
-// Validate returns an error that names every limit under which nothing would ever be placed, or policies would undo each
-// other's work.
+// Validate returns an error that lists every limit that would prevent placement or make policies oscillate.
 func (l Limits) Validate() error {
 	var errs []error
 	for _, p := range []struct {
@@ -90,19 +90,19 @@ func (l Limits) Validate() error {
 			l.MaxBackoffMS, l.BackoffMS, l.BackoffMS))
 	}
 	if l.BalanceMoves > 0 && l.BalanceSlack < 1 {
-		errs = append(errs, errors.New("scheduler limit BalanceSlack is 0; set it to 1 or more, or balance moves for ever"))
+		errs = append(errs, errors.New("scheduler limit BalanceSlack is 0; set it to 1 or more, or balancing never converges"))
 	}
 	if l.MergeAtOnce > 0 && l.MergeSources < 2 {
 		errs = append(errs, fmt.Errorf("scheduler limit MergeSources is %d; set it to 2 or more, or MergeAtOnce to 0", l.MergeSources))
 	}
 	if l.MergeAtOnce > 0 && l.SplitRate > 0 && l.SplitRate < splitOverMerge*l.MergeRate {
-		errs = append(errs, fmt.Errorf("scheduler limit SplitRate is %d, below %d times MergeRate %d: what is merged would be "+
+		errs = append(errs, fmt.Errorf("scheduler limit SplitRate is %d, below %d times MergeRate %d: merged dispatchers would be "+
 			"split again; set it to %d or more", l.SplitRate, splitOverMerge, l.MergeRate, splitOverMerge*l.MergeRate))
 	}
 	return errors.Join(errs...)
 }
 
-// backoff is the wait after so many failures.
+// backoff returns the delay after the given number of failures, in milliseconds.
 func (l Limits) backoff(failures uint32) uint64 {
 	if failures == 0 {
 		return 0

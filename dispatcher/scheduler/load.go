@@ -6,20 +6,19 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// loadMoves bounds the moves of one plan for the sake of rates: these are known only roughly.
+// loadMoves limits the load balancing moves per plan, because rates are only estimates.
 const loadMoves = 4
 
-// balanceLoad evens out how many rows a second nodes write, by moving a dispatcher from the busiest node to the idlest,
-// where both end up between what they were. It waits until rates have settled after other moves, and keeps counts within
-// the slack at which these would be evened out again.
+// balanceLoad moves dispatchers from the busiest node to the idlest if that narrows the gap between their rates. It waits
+// for rates to settle after other moves, and keeps counts within the slack so that balance does not undo its moves.
 func (p *planner) balanceLoad() {
 	l := p.in.Limits
-	if p.in.Loads == nil || l.LoadSlack == 0 || l.BalanceMoves == 0 || p.ops.moves > 0 || !p.restful() {
+	if p.in.Loads == nil || l.LoadSlack == 0 || l.BalanceMoves == 0 || p.ops.moves > 0 || !p.ratesSettled() {
 		return
 	}
 	for range min(loadMoves, l.BalanceMoves) {
 		slack := p.rateSlack()
-		from := lightest(p.nodes, func(n *node) (uint64, bool) { return ^n.rate, n.rated && !p.pinned(n, slack) })
+		from := lightest(p.nodes, func(n *node) (uint64, bool) { return ^n.rate, n.rateKnown && !p.pinned(n, slack) })
 		if p.room() == 0 || from == nil {
 			return
 		}
@@ -34,17 +33,17 @@ func (p *planner) balanceLoad() {
 	}
 }
 
-// endedAtOnce is how many of the operators that ended last are looked through for moves.
-const endedAtOnce = 256
+// finishedScanLimit is how many recently finished operators are scanned for moves.
+const finishedScanLimit = 256
 
-// restful says whether no move has ended within the settling time.
-func (p *planner) restful() bool {
-	looks := endedAtOnce
+// ratesSettled reports whether no move has finished within LoadSettleMS.
+func (p *planner) ratesSettled() bool {
+	budget := finishedScanLimit
 	for op := range p.in.View.FinishedOperators() {
 		if p.nowMS-op.EndedMS >= p.in.Limits.LoadSettleMS {
 			return true
 		}
-		if looks--; looks == 0 || op.Kind == fsm.OpMove {
+		if budget--; budget == 0 || op.Kind == fsm.OpMove {
 			return false
 		}
 	}
@@ -54,7 +53,7 @@ func (p *planner) restful() bool {
 // pinned reports whether no clearly idler node supports any of the busiest dispatchers of n. Such a node must not keep
 // the others from being balanced.
 func (p *planner) pinned(n *node, slack uint64) bool {
-	idler := func(to *node) bool { return to.rated && to.rate+slack < n.rate }
+	idler := func(to *node) bool { return to.rateKnown && to.rate+slack < n.rate }
 	busiest := p.in.Loads.Busiest(n.incarnation)
 	return len(busiest) > 0 && !slices.ContainsFunc(busiest, func(b Busy) bool {
 		row, ok := p.in.View.Dispatcher(b.Dispatcher)
@@ -65,7 +64,7 @@ func (p *planner) pinned(n *node, slack uint64) bool {
 func (p *planner) rateSlack() uint64 {
 	total, known := uint64(0), uint64(0)
 	for _, n := range p.nodes {
-		if n.rated {
+		if n.rateKnown {
 			total, known = total+n.rate, known+1
 		}
 	}
@@ -78,11 +77,11 @@ func (p *planner) pickBusy(from *node) (found fsm.Dispatcher, rate uint64, desti
 	slack, rateSlack, best := p.slack(), p.rateSlack(), uint64(0)
 	for _, b := range p.in.Loads.Busiest(from.incarnation) {
 		row, there := p.in.View.Dispatcher(b.Dispatcher)
-		if !there || row.Epoch != b.Epoch || row.Incarnation != from.incarnation || !p.movable(row) || !p.settled(row) {
+		if !there || row.Epoch != b.Epoch || row.Incarnation != from.incarnation || !p.movable(row) || !p.cooledDown(row) {
 			continue
 		}
-		to := lightest(p.feedOf(row).nodes, func(n *node) (uint64, bool) { return n.rate, n.rated && n.free() && n.joined })
-		if to == nil || from.rate <= to.rate+rateSlack || to.stays()+2 > from.stays()+slack {
+		to := lightest(p.feedOf(row).nodes, func(n *node) (uint64, bool) { return n.rate, n.rateKnown && n.free() && n.joined })
+		if to == nil || from.rate <= to.rate+rateSlack || to.projected()+2 > from.projected()+slack {
 			continue
 		}
 		gap := from.rate - to.rate

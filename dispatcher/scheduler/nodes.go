@@ -7,32 +7,32 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// node is a live node that can be reached and is not draining.
+// node is a live, reachable node that is not draining.
 type node struct {
-	number      int // among the nodes of the plan
+	number      int // index in planner.nodes
 	name        fsm.NodeName
 	incarnation fsm.Incarnation
-	joined      bool   // has been registered for long enough to get work for balance
-	load        uint64 // placements and those on their way, planned ones included
-	leaving     uint64 // of these, those that are being stopped
-	most        uint64 // placements that the policy allows
-	starts      int    // that may still be begun
-	rate        uint64 // rows a second; as reported, with what the plan changes
-	rated       bool
+	joined      bool   // registered for at least Limits.JoinMS
+	load        uint64 // current and incoming placements, including planned ones
+	leaving     uint64 // placements that are being stopped
+	capacity    uint64 // Policy.MaxPlacementsPerNode
+	starts      int    // remaining budget of starts
+	rate        uint64 // reported rows per second, adjusted for planned moves
+	rateKnown   bool
 }
 
-// free says whether the node has room for one more start.
-func (n *node) free() bool { return n.starts > 0 && n.load < n.most }
+// free reports whether the node has room for one more start.
+func (n *node) free() bool { return n.starts > 0 && n.load < n.capacity }
 
-// stays is how many placements the node will have when what is being stopped has gone.
-func (n *node) stays() uint64 { return n.load - min(n.leaving, n.load) }
+// projected returns the node's placement count once its pending stops complete.
+func (n *node) projected() uint64 { return n.load - min(n.leaving, n.load) }
 
-func (n *node) take() {
+func (n *node) reserve() {
 	n.load++
 	n.starts--
 }
 
-func usableNodes(in Input, ops *census) []*node {
+func usableNodes(in Input, ops *operatorStats) []*node {
 	meta := in.View.Meta()
 	var out []*node
 	for n := range in.View.Nodes() {
@@ -42,25 +42,25 @@ func usableNodes(in Input, ops *census) []*node {
 		load, placed := in.View.DrainLeft(n), uint64(in.View.Load(n.Incarnation).Placements)
 		c := &node{
 			number: len(out), name: n.Name, incarnation: n.Incarnation, load: load, leaving: ops.leaving[n.Incarnation],
-			most:   uint64(meta.Policy.MaxPlacementsPerNode),
-			joined: meta.TimeMS-n.RegisteredMS >= in.Limits.JoinMS,
+			capacity: uint64(meta.Policy.MaxPlacementsPerNode),
+			joined:   meta.TimeMS-n.RegisteredMS >= in.Limits.JoinMS,
 		}
 		if coming := load - placed; coming < uint64(in.Limits.InFlight) {
-			c.starts = in.Limits.InFlight - int(coming) - underWay(in.View.Orders(n.Incarnation), in.Limits.InFlight)
+			c.starts = in.Limits.InFlight - int(coming) - pendingStarts(in.View.Orders(n.Incarnation), in.Limits.InFlight)
 		}
 		if in.Loads != nil {
-			c.rate, c.rated = in.Loads.Node(n.Incarnation)
+			c.rate, c.rateKnown = in.Loads.Node(n.Incarnation)
 		}
 		out = append(out, c)
 	}
 	return out
 }
 
-// stopsPerStart bounds how many pending stops are looked through for starts; a node with more counts as busy.
+// stopsPerStart limits the pending stops that are scanned while counting starts. A node with more counts as busy.
 const stopsPerStart = 4
 
-// underWay counts starts that a node has not carried out, up to limit.
-func underWay(orders iter.Seq[fsm.Order], limit int) int {
+// pendingStarts counts a node's outstanding start orders, up to limit.
+func pendingStarts(orders iter.Seq[fsm.Order], limit int) int {
 	starts, stops := 0, 0
 	for o := range orders {
 		switch o.Kind {
@@ -76,14 +76,14 @@ func underWay(orders iter.Seq[fsm.Order], limit int) int {
 	return starts
 }
 
-// choose returns the best node that supports the dispatcher: the least loaded one, where those of its own kin weigh
-// double, so that a table spreads; of equal nodes the first by name. Nil if no such node has room.
+// choose returns the least loaded node that supports the dispatcher and has room, or nil. Dispatchers of the same group
+// count double, which spreads a table across nodes. Ties are broken by name.
 func (p *planner) choose(row fsm.Dispatcher) *node {
-	same := p.spread.of(p.kinOf(row))
-	return lightest(p.feedOf(row).nodes, func(n *node) (uint64, bool) { return n.stays() + same[n.number], n.free() })
+	same := p.spread.of(p.groupOf(row))
+	return lightest(p.feedOf(row).nodes, func(n *node) (uint64, bool) { return n.projected() + same[n.number], n.free() })
 }
 
-// lightest returns the eligible node with the lowest weight, the first of equals; nil for none.
+// lightest returns the first eligible node with the lowest weight, or nil.
 func lightest(nodes []*node, weigh func(*node) (weight uint64, eligible bool)) *node {
 	var best *node
 	var lowest uint64

@@ -2,8 +2,8 @@ package scheduler
 
 import "github.com/weir-project/weir/fsm"
 
-// placeAbsent proposes an Add for absent dispatchers of running changefeeds that are in no operator (an absent source of
-// a Merge is), not held by a removal and not backing off after a failure.
+// placeAbsent proposes an Add for each absent dispatcher of a running changefeed. It skips those that belong to an operator
+// (such as an absent source of a Merge), are held by a removal, or are backing off after a failure.
 func (p *planner) placeAbsent() {
 	if p.room() == 0 || !anyFree(p.nodes) {
 		return
@@ -15,7 +15,7 @@ func (p *planner) placeAbsent() {
 	}
 }
 
-// walk looks at the absent dispatchers that lie in the wanted part of the order; it reports whether it saw them all.
+// walk scans the absent dispatchers in the wanted cursor range, and reports whether the scan completed.
 func (p *planner) walk(wanted func(Cursor) bool) bool {
 	for f := range p.in.View.Changefeeds() {
 		if f.Status != fsm.ChangefeedRunning || !reaches(f.ID, wanted) {
@@ -34,10 +34,10 @@ func (p *planner) walkFeed(id fsm.ChangefeedID, wanted func(Cursor) bool) bool {
 		if !wanted(Cursor{Changefeed: id, Dispatcher: row.ID}) {
 			continue
 		}
-		if p.room() == 0 || p.started == p.in.Limits.Scan {
+		if p.room() == 0 || p.scanned == p.in.Limits.Scan {
 			return false
 		}
-		p.started++
+		p.scanned++
 		if !p.place(row) {
 			return anyFree(p.nodes)
 		}
@@ -46,12 +46,12 @@ func (p *planner) walkFeed(id fsm.ChangefeedID, wanted func(Cursor) bool) bool {
 	return true
 }
 
-// reaches says whether any dispatcher of the changefeed can lie in the wanted part.
+// reaches reports whether the changefeed overlaps the wanted cursor range.
 func reaches(f fsm.ChangefeedID, wanted func(Cursor) bool) bool {
 	return wanted(Cursor{Changefeed: f}) || wanted(Cursor{Changefeed: f, Dispatcher: ^fsm.DispatcherID(0)})
 }
 
-// place proposes to start the dispatcher, if it may be started; it is false if no node that supports it has room.
+// place proposes to start the dispatcher if it is eligible. It returns false if no node that supports it has room.
 func (p *planner) place(row fsm.Dispatcher) bool {
 	if !p.placeable(row) {
 		return true
@@ -61,8 +61,8 @@ func (p *planner) place(row fsm.Dispatcher) bool {
 		return false
 	}
 	p.admit(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: to.name, ExpectEpoch: row.Epoch})
-	p.spread.add(p.kinOf(row), to)
-	to.take()
+	p.spread.add(p.groupOf(row), to)
+	to.reserve()
 	return true
 }
 

@@ -59,7 +59,7 @@ func TestPlace(t *testing.T) {
 			inc := w.node("n1")
 			w.feed("a", 1)
 			w.must(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"})
-			w.carryOut(inc)
+			w.applyOrders(inc)
 			w.must(&fsm.DropTables{Changefeed: "a", Tables: []fsm.TableRef{{Schema: "public", Name: "t"}}})
 			w.must(&fsm.AddTables{Changefeed: "a", Tables: []fsm.TableSpec{table("t", 1), table("u", 1)}})
 			return scheduler.Input{}
@@ -129,7 +129,7 @@ func TestPlace(t *testing.T) {
 			inc := w.node("n1")
 			w.feed("a", 3)
 			w.must(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"})
-			w.carryOut(inc)
+			w.applyOrders(inc)
 			return scheduler.Input{Limits: limits(func(l *scheduler.Limits) { l.InFlight = 1 })}
 		}, []string{"2->n1"}},
 		{"a plan has a bound", func(w *world) scheduler.Input {
@@ -168,7 +168,7 @@ func TestPlace(t *testing.T) {
 	}
 }
 
-// Dispatchers that cannot be placed stand at the head of the order for good; those behind them must be reached.
+// Unschedulable dispatchers at the start of the scan must not starve later ones.
 func TestPlaceLooksPastThoseThatCannotBePlaced(t *testing.T) {
 	w := newWorld(t)
 	w.node("n1")
@@ -190,7 +190,7 @@ func TestPlaceLooksPastThoseThatCannotBePlaced(t *testing.T) {
 	require.Equal(t, []string{"10->n1", "12->n1", "14->n1"}, placed)
 }
 
-// A look that has seen everything starts anew at the head.
+// A completed scan resets the cursor.
 func TestPlaceStartsAnewAfterAWholeRound(t *testing.T) {
 	w := newWorld(t)
 	w.node("n1")

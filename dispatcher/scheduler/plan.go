@@ -6,15 +6,15 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Plan is what should be proposed now.
+// Plan is the result of one scheduling round.
 type Plan struct {
-	// Proposals lack only what a proposer stamps: the term.
+	// Proposals are complete except for the term, which the proposer sets.
 	Proposals []fsm.Proposal
 	// Next is where the next plan should start.
 	Next Cursor
 }
 
-// Make plans one round: what every policy wants, as far as the limits allow.
+// Make runs every policy once, within the limits.
 func Make(in Input) Plan {
 	if in.View.HoldLeftMS() > 0 { // nothing runs, and nothing may be placed yet
 		return Plan{Next: in.From}
@@ -22,7 +22,7 @@ func Make(in Input) Plan {
 	p := newPlanner(in)
 	p.repair()
 	p.placeAbsent()
-	if p.ops.all {
+	if p.ops.complete {
 		p.drain()
 		p.balance()
 		p.balanceLoad()
@@ -32,21 +32,20 @@ func Make(in Input) Plan {
 	return Plan{Proposals: p.proposals, Next: p.next}
 }
 
-// planner is a plan in the making.
+// planner holds the state of one call to Make.
 type planner struct {
-	in    Input
-	meta  fsm.Meta
-	nowMS uint64
-	left  int // proposals that still fit into the round
-	slots int // operators that may still be admitted
-	ops   census
-	nodes []*node // that get work if they have room, by name
-	// spread counts kin on nodes.
+	in      Input
+	meta    fsm.Meta
+	nowMS   uint64
+	left    int // proposals that still fit into the round
+	slots   int // operators that may still be admitted
+	ops     operatorStats
+	nodes   []*node // possible destinations, sorted by name
 	spread  spread
 	feeds   map[fsm.ChangefeedID]*feed
 	taken   map[fsm.DispatcherID]bool // dispatchers that this plan moves, splits or merges
 	next    Cursor
-	started int // absent dispatchers looked at
+	scanned int // absent dispatchers scanned
 
 	proposals []fsm.Proposal
 }
@@ -58,13 +57,13 @@ func newPlanner(in Input) *planner {
 		slots: max(0, int(meta.Policy.MaxOperators)-in.View.OperatorCount()), next: in.From,
 		feeds: make(map[fsm.ChangefeedID]*feed), taken: make(map[fsm.DispatcherID]bool),
 	}
-	p.ops = takeCensus(in)
+	p.ops = scanOperators(in)
 	p.nodes = usableNodes(in, &p.ops)
 	p.spread = newSpread(in, p.nodes)
 	return p
 }
 
-// room is how many operators may still be asked for.
+// room returns how many more operators the plan may request.
 func (p *planner) room() int { return min(p.left, p.slots) }
 
 func (p *planner) propose(c fsm.Command) {
@@ -72,21 +71,21 @@ func (p *planner) propose(c fsm.Command) {
 	p.left--
 }
 
-func (p *planner) admit(ask *fsm.AdmitOperator) {
-	p.propose(ask)
+func (p *planner) admit(req *fsm.AdmitOperator) {
+	p.propose(req)
 	p.slots--
 }
 
-// move asks for a move and counts it as made.
+// move proposes a move and updates the counts as if it were admitted.
 func (p *planner) move(row fsm.Dispatcher, from fsm.NodeName, to *node) {
 	p.admit(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: row.ID, From: from, To: to.name, ExpectEpoch: row.Epoch})
 	p.taken[row.ID] = true
-	p.spread.add(p.kinOf(row), to)
-	to.take()
+	p.spread.add(p.groupOf(row), to)
+	to.reserve()
 	p.ops.moves++
 }
 
-// feed is what a plan needs to know of a changefeed.
+// feed caches per-changefeed data for one plan.
 type feed struct {
 	fsm.Changefeed
 	// writers are the placements that hold a live write permission: nothing may move, split or merge them.
@@ -121,7 +120,7 @@ func (p *planner) feedByID(id fsm.ChangefeedID) *feed {
 	return f
 }
 
-// movable says whether Apply would let go of a running dispatcher.
+// movable reports whether Apply would admit a move, split or merge of the dispatcher.
 func (p *planner) movable(row fsm.Dispatcher) bool {
 	if row.Phase != fsm.Running || row.Slot != 0 || row.Leaving || p.taken[row.ID] {
 		return false
@@ -133,9 +132,9 @@ func (p *planner) movable(row fsm.Dispatcher) bool {
 	return f.Status == fsm.ChangefeedRunning && !slices.Contains(f.writers, fsm.Pair{Dispatcher: row.ID, Epoch: row.Epoch})
 }
 
-// settled says whether a running dispatcher may be disturbed for nothing more than a better place: it has been running
-// for the cool-down, for the healthy time if it has failed before, and does not stand at an event.
-func (p *planner) settled(row fsm.Dispatcher) bool {
+// cooledDown reports whether a dispatcher may be interrupted for an optimization. It must have run for CooldownMS, and for
+// Policy.HealthyMS if it has failed before, and must not be blocked at a barrier.
+func (p *planner) cooledDown(row fsm.Dispatcher) bool {
 	ran := p.nowMS - row.PhaseMS
 	if row.Failures > 0 && ran < p.meta.Policy.HealthyMS {
 		return false
@@ -143,39 +142,39 @@ func (p *planner) settled(row fsm.Dispatcher) bool {
 	return ran >= p.in.Limits.CooldownMS && !row.Waits
 }
 
-// census is what a plan needs to know of the running operators.
-type census struct {
-	all     bool // every one has been looked at
-	moves   int
-	splits  int
-	merges  int
-	off     map[fsm.NodeName]int       // moves away from a node, by whether it still runs there or not
-	leaving map[fsm.Incarnation]uint64 // placements that are being stopped for good or for another node
-	stuck   []fsm.Operator             // the oldest first
+// operatorStats summarizes the running operators.
+type operatorStats struct {
+	complete  bool // all operators were scanned
+	moves     int
+	splits    int
+	merges    int
+	movesFrom map[fsm.NodeName]int       // moves by origin, including those that have already stopped there
+	leaving   map[fsm.Incarnation]uint64 // placements that are being stopped, removed or moved away
+	stuck     []fsm.Operator             // oldest first
 }
 
-// stuckAtOnce bounds the stuck operators that one plan sees to.
-const stuckAtOnce = 64
+// stuckPerPlan limits the stuck operators that one plan handles.
+const stuckPerPlan = 64
 
-func takeCensus(in Input) census {
-	c := census{all: true, off: make(map[fsm.NodeName]int), leaving: make(map[fsm.Incarnation]uint64)}
-	looks := in.Limits.Operators
+func scanOperators(in Input) operatorStats {
+	c := operatorStats{complete: true, movesFrom: make(map[fsm.NodeName]int), leaving: make(map[fsm.Incarnation]uint64)}
+	budget := in.Limits.Operators
 	for op := range in.View.Operators() {
-		if looks == 0 {
-			c.all = false
+		if budget == 0 {
+			c.complete = false
 			break
 		}
-		looks--
+		budget--
 		c.add(op)
 	}
 	return c
 }
 
-func (c *census) add(op fsm.Operator) {
+func (c *operatorStats) add(op fsm.Operator) {
 	switch op.Kind {
 	case fsm.OpMove:
 		c.moves++
-		c.off[op.From]++
+		c.movesFrom[op.From]++
 		if !op.Moved {
 			c.leaving[op.FromIncarnation]++
 		}
@@ -187,7 +186,7 @@ func (c *census) add(op fsm.Operator) {
 		c.merges++
 	case fsm.OpAdd:
 	}
-	if op.StuckAt != 0 && len(c.stuck) < stuckAtOnce {
+	if op.StuckAt != 0 && len(c.stuck) < stuckPerPlan {
 		c.stuck = append(c.stuck, op)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// rated are made-up rates.
+// rated is a fake scheduler.Loads.
 type rated struct {
 	node map[fsm.Incarnation]uint64
 	row  map[fsm.DispatcherID]uint64
@@ -67,7 +67,7 @@ func (w *world) policy(change func(*fsm.Policy)) {
 	w.must(&fsm.SetPolicy{Policy: p})
 }
 
-// cool lets so much time go by that everything may be moved for balance.
+// cool advances time past the cooldown.
 func (w *world) cool() { w.wait(int(scheduler.DefaultLimits().CooldownMS)) }
 
 func ids(first, last fsm.DispatcherID) (out []fsm.DispatcherID) {
@@ -270,8 +270,8 @@ func TestPolicies(t *testing.T) {
 			w.run("n2", 5, 6)
 			w.cool()
 			w.must(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 4, FromAny: true, To: "n2"})
-			w.carryOut(inc)
-			w.carryOut(to)
+			w.applyOrders(inc)
+			w.applyOrders(to)
 			w.wait(14_000)
 			return scheduler.Input{Loads: w.rates(map[fsm.DispatcherID]uint64{1: 20_000, 2: 20_000})}
 		}, nil},
@@ -322,7 +322,7 @@ func TestPolicies(t *testing.T) {
 			w.run("n1", ids(1, 8)...)
 			w.cool()
 			return scheduler.Input{Limits: merging(), Loads: w.rates(map[fsm.DispatcherID]uint64{
-				1: 0, 2: 40, 3: 40, 4: 40, 5: 500, 6: 0, 8: 0, // of 7 nothing is known
+				1: 0, 2: 40, 3: 40, 4: 40, 5: 500, 6: 0, 8: 0, // the rate of 7 is unknown
 			})}
 		}, []string{"merge [1 2 3]"}},
 		{"no more than so many merges run together", func(w *world) scheduler.Input {
@@ -379,8 +379,8 @@ func (w *world) grant(inc fsm.Incarnation, trigger fsm.DispatcherID) {
 	require.Equal(w.t, fsm.BarrierInWriting, b.Status)
 }
 
-// R18, R44: what is stuck is cancelled, that very operator and once; what is stuck all the same gets the node that it
-// waits for fenced, one node at a time. Each only if the replicated policy asks for it.
+// R18, R44: a stuck operator is cancelled once. If it stays stuck, the node that it waits for is fenced, one node at a time.
+// The replicated policy must enable each step.
 func TestReview_R18_WhatIsStuckIsCancelledThenItsNodeFenced(t *testing.T) {
 	w := newWorld(t)
 	w.node("n1")
@@ -422,7 +422,7 @@ func TestReview_R18_WhatIsStuckIsCancelledThenItsNodeFenced(t *testing.T) {
 	require.Equal(t, []string{"1->n3"}, shown(skipped))
 }
 
-// A removal cannot be cancelled; its node is fenced all the same.
+// A removal cannot be cancelled, but its node is still fenced.
 func TestReview_R18_AStuckRemovalGetsItsNodeFenced(t *testing.T) {
 	w := newWorld(t)
 	w.policy(func(p *fsm.Policy) { p.CancelStuck, p.FenceStuck = true, true })
@@ -454,7 +454,7 @@ func TestReview_R39_ANewIncarnationOfADrainingNodeGetsNothing(t *testing.T) {
 	require.Equal(t, []string{"1->n2", "2->n2"}, shown(w.place(scheduler.Input{})))
 }
 
-// Merging goes through the tables bit by bit, and does not stop at what cannot be merged.
+// The merge scan is incremental and continues past dispatchers that cannot be merged.
 func TestMergeGoesThroughAllTables(t *testing.T) {
 	w := newWorld(t)
 	w.node("n1")

@@ -60,7 +60,7 @@ func (g *chaos) step() {
 		g.feed++
 		w.feed(fmt.Sprintf("f%d", g.feed), rapid.IntRange(1, 12).Draw(g.t, "spans"))
 	case "carry out":
-		w.carryOut(g.incs[name])
+		w.applyOrders(g.incs[name])
 	case "fail":
 		g.endSome(name, fsm.ReportStartFailed)
 	case "stop":
@@ -95,8 +95,8 @@ func (g *chaos) endSome(name string, how fsm.ReportKind) {
 	}
 }
 
-// planOnce plans twice on one view, holds the plans against each other and the rules, and applies one of them: with
-// nothing in between, Apply must accept every proposal.
+// planOnce plans twice on one view, checks determinism and the invariants, and applies one plan. Apply must accept every
+// proposal, because the state has not changed.
 func (g *chaos) planOnce(in scheduler.Input) scheduler.Cursor {
 	view := g.w.s.View()
 	plan := g.w.place(in)
@@ -121,7 +121,7 @@ func (g *chaos) planOnce(in scheduler.Input) scheduler.Cursor {
 	return plan.Next
 }
 
-// settle ends the chaos: nodes are there and do what they are ordered. Everything wanted must come to run.
+// settle stops the faults and checks that every wanted dispatcher eventually runs.
 func (g *chaos) settle(in scheduler.Input) {
 	w := g.w
 	for i := 1; i <= 4; i++ {
@@ -137,14 +137,14 @@ func (g *chaos) settle(in scheduler.Input) {
 	for i := 1; i <= g.feed; i++ {
 		w.apply(&fsm.ResumeChangefeed{Name: fmt.Sprintf("f%d", i)})
 	}
-	// Every round looks at one dispatcher at least, and each of them backs off once at most.
-	in.Limits.BalanceMoves = 0 // what is moved does not run for a while
+	// Every round scans at least one dispatcher, and each backs off at most once.
+	in.Limits.BalanceMoves = 0 // a move would briefly stop a dispatcher
 	for range 4*w.s.DispatcherCount() + 20 {
 		if allRun(w) {
 			return
 		}
 		for _, n := range []string{"n1", "n2", "n3", "n4"} {
-			w.carryOut(g.incs[n])
+			w.applyOrders(g.incs[n])
 		}
 		w.wait(100)
 		in.From = g.planOnce(in)

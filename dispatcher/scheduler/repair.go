@@ -6,21 +6,20 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// cancelsAtOnce bounds the cancellations of one plan.
-const cancelsAtOnce = 16
+const cancelsPerPlan = 16
 
-// repair sees to operators past their deadline, if the replicated policy asks for it: it cancels each once, and after a
-// second deadline fences the node that the operator still waits for. One node a plan, and none while another one is on
-// its way out: what makes one node hang may make all of them hang.
+// repair handles operators past their deadline, if the replicated policy enables it. It cancels each one once, and after a
+// second deadline fences the node that the operator is waiting for. Only one node is fenced at a time, because the cause of
+// the hang may affect all of them.
 func (p *planner) repair() {
-	cancels, fenced := 0, p.someoneFenced()
+	cancels, fenced := 0, p.anyFenced()
 	for _, op := range p.ops.stuck {
 		if p.left == 0 || (p.in.SkipOperator != nil && p.in.SkipOperator(op)) {
 			continue
 		}
 		switch {
 		case p.meta.Policy.CancelStuck && cancellable(op):
-			if cancels < cancelsAtOnce {
+			if cancels < cancelsPerPlan {
 				p.propose(&fsm.CancelOperator{Op: op.ID})
 				cancels++
 			}
@@ -30,12 +29,12 @@ func (p *planner) repair() {
 	}
 }
 
-// cancellable says whether CancelOperator would still change something.
+// cancellable reports whether CancelOperator would have an effect.
 func cancellable(op fsm.Operator) bool {
 	return !op.Aborting && op.Kind != fsm.OpRemove && op.Kind != fsm.OpStop
 }
 
-func (p *planner) someoneFenced() bool {
+func (p *planner) anyFenced() bool {
 	if len(p.ops.stuck) == 0 {
 		return false
 	}

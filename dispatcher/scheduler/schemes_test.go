@@ -30,7 +30,7 @@ func (s support) converge(w *world, in scheduler.Input) map[string]int {
 			w.must(p.Command)
 		}
 		for _, n := range slices.Repeat(slices.Collect(w.s.Nodes()), 2) { // stops, then starts
-			w.carryOut(n.Incarnation)
+			w.applyOrders(n.Incarnation)
 		}
 		counts := map[string]int{}
 		for row := range w.s.Dispatchers() {

@@ -2,11 +2,11 @@ package scheduler
 
 import "github.com/weir-project/weir/fsm"
 
-// keysAtOnce bounds how many dispatchers one plan asks split keys for.
-const keysAtOnce = 16
+// keyLookupsPerPlan limits the calls to Input.SplitKeys.
+const keyLookupsPerPlan = 16
 
-// split proposes to split dispatchers that write at the rate or above it, the busiest of each node first. Children go to
-// the nodes that would get them if they were absent.
+// split proposes to split dispatchers at or above SplitRate, starting with each node's busiest. Children are placed like
+// absent dispatchers.
 func (p *planner) split() {
 	l := p.in.Limits
 	if l.SplitRate == 0 || p.in.SplitKeys == nil || p.in.Loads == nil {
@@ -15,11 +15,11 @@ func (p *planner) split() {
 	asked := 0
 	for _, n := range p.nodes {
 		for _, b := range p.in.Loads.Busiest(n.incarnation) {
-			if b.Rate < l.SplitRate || asked == keysAtOnce || p.room() == 0 || p.ops.splits >= l.SplitAtOnce {
+			if b.Rate < l.SplitRate || asked == keyLookupsPerPlan || p.room() == 0 || p.ops.splits >= l.SplitAtOnce {
 				break
 			}
 			row, ok := p.in.View.Dispatcher(b.Dispatcher)
-			if !ok || row.Epoch != b.Epoch || p.isTrigger(row) || !p.movable(row) || !p.settled(row) {
+			if !ok || row.Epoch != b.Epoch || p.isTrigger(row) || !p.movable(row) || !p.cooledDown(row) {
 				continue
 			}
 			asked++
@@ -42,7 +42,7 @@ func (p *planner) splitUp(row fsm.Dispatcher) {
 	p.ops.splits++
 }
 
-// targets chooses a node for each child; nil if there is none for any.
+// targets chooses a node for each child. It returns nil if no child can be placed.
 func (p *planner) targets(row fsm.Dispatcher, children int) []fsm.NodeName {
 	targets := make([]fsm.NodeName, children)
 	for i := range targets {
@@ -51,8 +51,8 @@ func (p *planner) targets(row fsm.Dispatcher, children int) []fsm.NodeName {
 			break
 		}
 		targets[i] = to.name
-		p.spread.add(p.kinOf(row), to)
-		to.take()
+		p.spread.add(p.groupOf(row), to)
+		to.reserve()
 	}
 	if targets[0] == "" {
 		return nil
@@ -60,7 +60,7 @@ func (p *planner) targets(row fsm.Dispatcher, children int) []fsm.NodeName {
 	return targets
 }
 
-// spansOf cuts a span at its inner bounds.
+// spansOf splits a span at the given keys.
 func spansOf(span fsm.Span, keys []string) []fsm.Span {
 	spans := make([]fsm.Span, 0, len(keys)+1)
 	start := span.Start

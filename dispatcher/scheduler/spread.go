@@ -2,37 +2,37 @@ package scheduler
 
 import "github.com/weir-project/weir/fsm"
 
-// tablesPerPlan is how many tables of the largest size that is looked at fit into the limit.
+// tablesPerPlan limits one table to 1/tablesPerPlan of Limits.Spread.
 const tablesPerPlan = 16
 
-// kin are dispatchers that should not all be on one node: those of a table, and the triggers of all changefeeds.
-type kin fsm.TableID
+// spreadGroup is an anti-affinity group: the dispatchers of one table, or the triggers of all changefeeds.
+type spreadGroup fsm.TableID
 
-// triggers is the kin of what reads a changefeed's events; no table has the number.
-const triggers kin = 0
+// triggers is the group of trigger dispatchers. No table has id 0.
+const triggers spreadGroup = 0
 
-func (p *planner) kinOf(row fsm.Dispatcher) kin {
+func (p *planner) groupOf(row fsm.Dispatcher) spreadGroup {
 	if p.isTrigger(row) {
 		return triggers
 	}
-	return kin(row.Table)
+	return spreadGroup(row.Table)
 }
 
 func (p *planner) isTrigger(row fsm.Dispatcher) bool { return p.feedOf(row).Trigger == row.ID }
 
-// spread counts how many dispatchers of a kin each node has.
+// spread counts each group's dispatchers per node.
 type spread struct {
-	view   *fsm.View
-	left   int // rows that may still be read
-	each   int // of one kin
-	number map[fsm.Incarnation]int
-	counts map[kin][]uint64 // by node number
+	view     *fsm.View
+	left     int // remaining scan budget
+	perGroup int // scan limit for one group
+	number   map[fsm.Incarnation]int
+	counts   map[spreadGroup][]uint64 // by node number
 }
 
 func newSpread(in Input, nodes []*node) spread {
 	s := spread{
-		view: in.View, left: in.Limits.Spread, each: in.Limits.Spread / tablesPerPlan,
-		number: make(map[fsm.Incarnation]int, len(nodes)), counts: make(map[kin][]uint64),
+		view: in.View, left: in.Limits.Spread, perGroup: in.Limits.Spread / tablesPerPlan,
+		number: make(map[fsm.Incarnation]int, len(nodes)), counts: make(map[spreadGroup][]uint64),
 	}
 	for _, n := range nodes {
 		s.number[n.incarnation] = n.number
@@ -40,14 +40,14 @@ func newSpread(in Input, nodes []*node) spread {
 	return s
 }
 
-// of returns the counts of a kin, by node number.
-func (s *spread) of(k kin) []uint64 {
+// of returns a group's counts, indexed by node number.
+func (s *spread) of(k spreadGroup) []uint64 {
 	if counts, ok := s.counts[k]; ok {
 		return counts
 	}
 	counts := make([]uint64, len(s.number))
 	s.counts[k] = counts
-	room := min(s.left, s.each)
+	room := min(s.left, s.perGroup)
 	for d := range s.members(k) {
 		if room == 0 {
 			clear(counts)
@@ -62,7 +62,7 @@ func (s *spread) of(k kin) []uint64 {
 	return counts
 }
 
-func (s *spread) members(k kin) func(yield func(fsm.Dispatcher) bool) {
+func (s *spread) members(k spreadGroup) func(yield func(fsm.Dispatcher) bool) {
 	if k != triggers {
 		return s.view.DispatchersOfTable(fsm.TableID(k))
 	}
@@ -75,4 +75,4 @@ func (s *spread) members(k kin) func(yield func(fsm.Dispatcher) bool) {
 	}
 }
 
-func (s *spread) add(k kin, n *node) { s.of(k)[n.number]++ }
+func (s *spread) add(k spreadGroup, n *node) { s.of(k)[n.number]++ }

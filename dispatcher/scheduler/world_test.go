@@ -16,7 +16,7 @@ type fatal interface {
 	Helper()
 }
 
-// world is a state machine with one command an entry.
+// world is a state machine with one command per entry.
 type world struct {
 	t        fatal
 	s        *fsm.State
@@ -51,7 +51,7 @@ func (w *world) node(name string) fsm.Incarnation {
 	}).Facts.Incarnation
 }
 
-// feed makes a changefeed with one table of so many spans.
+// feed creates a changefeed with one table of the given number of spans.
 func (w *world) feed(name string, spans int) {
 	w.t.Helper()
 	w.must(&fsm.CreateChangefeed{
@@ -74,8 +74,8 @@ func (w *world) wait(ms int) {
 	}
 }
 
-// carryOut reports what a node was ordered: running or stopped.
-func (w *world) carryOut(inc fsm.Incarnation) {
+// applyOrders reports each of a node's orders as running or stopped.
+func (w *world) applyOrders(inc fsm.Incarnation) {
 	w.t.Helper()
 	v := w.s.View()
 	for o := range v.Orders(inc) {
@@ -120,11 +120,11 @@ func (w *world) isTrigger(d fsm.Dispatcher) bool {
 	return t.Trigger
 }
 
-// shown is a plan as "dispatcher->node" words.
+// shown formats a plan as "dispatcher->node" strings.
 func shown(p scheduler.Plan) []string {
 	out := make([]string, 0, len(p.Proposals))
 	for _, q := range p.Proposals {
-		out = append(out, word(q.Command))
+		out = append(out, formatCommand(q.Command))
 	}
 	return out
 }
@@ -137,8 +137,8 @@ func limits(change func(*scheduler.Limits)) scheduler.Limits {
 
 var _ fatal = (*testing.T)(nil)
 
-// word is a command in short.
-func word(c fsm.Command) string {
+// formatCommand returns a short form of a command.
+func formatCommand(c fsm.Command) string {
 	switch c := c.(type) {
 	case *fsm.CancelOperator:
 		return fmt.Sprintf("cancel %v", c.Op)
