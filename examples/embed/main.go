@@ -1,4 +1,4 @@
-// Command embed is a worker with a source and two sinks of its own, inside a program of its own. See README.md.
+// Command embed shows how to embed the node runtime in a worker with a custom source and two custom sinks. See README.md.
 package main
 
 import (
@@ -21,9 +21,9 @@ import (
 
 func main() {
 	servers := flag.String("servers", "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403", "addresses of servers")
-	node := flag.String("node", "embedded", "lasting name of this worker")
-	feed := flag.String("create", "", "create a changefeed of this name, replicating table t of the clock into -sink, and end")
-	sink := flag.String("sink", "cells:/tmp/cells", "where -create replicates to")
+	node := flag.String("node", "embedded", "stable node name of this worker")
+	feed := flag.String("create", "", "create a changefeed with this name from the clock source to -sink, and exit")
+	sink := flag.String("sink", "cells:/tmp/cells", "sink URI for -create")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	work := func(api *client.Client) error { return run(ctx, api, *node) }
@@ -50,28 +50,28 @@ func with(servers []string, name string, work func(*client.Client) error) error 
 	return work(api)
 }
 
-// create makes a changefeed. The servers are told what the sink promises: they cannot know it.
+// create creates a changefeed. The request includes the sink's properties, because the servers do not know custom sinks.
 func create(ctx context.Context, api *client.Client, name, uri string) error {
 	sink, err := sinkOf(uri)
 	if err != nil {
 		return err
 	}
-	promises := sink.Properties()
+	props := sink.Properties()
 	_, err = api.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
-		Name: name, Source: "clock:", Sink: uri, SinkFenced: promises.Fenced, SinkMaxWriteMs: promises.MaxWriteMS,
+		Name: name, Source: "clock:", Sink: uri, SinkFenced: props.Fenced, SinkMaxWriteMs: props.MaxWriteMS,
 		Tables: []*weirv1.TableSpec{{Schema: "public", Name: "t"}},
 	})
 	return err
 }
 
-// run works until the context ends; then it hands its work over and says goodbye.
+// run runs the node until ctx is done, and then shuts it down gracefully.
 func run(ctx context.Context, api *client.Client, name string) error {
 	node, err := dispatcher.New(dispatcher.Config{
 		Node: fsm.NodeName(name), Dialer: api.NodeDialer(), Sources: sourceOf, Sinks: sinkOf,
 		SourceSchemes: []string{"clock"}, SinkSchemes: []string{"cells", "lines"}, // it is assigned no other changefeeds
-		WaitForName: 5 * time.Second, // after a crash the old lease has to end first
+		WaitForName: 5 * time.Second, // after a crash, the old lease must expire first
 		Logger:      hclog.New(&hclog.LoggerOptions{Name: "embed", Level: hclog.Info}),
-		Abort: func(reason string) { // a sink hangs after the lease has ended: only the end of the process stops it
+		Abort: func(reason string) { // a sink is hung past the lease, and only exiting stops it
 			fmt.Fprintln(os.Stderr, "embed:", reason)
 			os.Exit(80)
 		},
@@ -96,13 +96,13 @@ func sinkOf(uri string) (dispatcher.Sink, error) {
 	case "cells":
 		return cells{path}, nil
 	default:
-		return nil, unknown("sink", uri, "lines:FILE and cells:FOLDER")
+		return nil, unknown("sink", uri, "lines:FILE and cells:DIR")
 	}
 }
 
 func unknown(what, uri, known string) error {
 	return &dispatcher.StopError{
 		Reason: "UNSUPPORTED_" + strings.ToUpper(what),
-		Text:   fmt.Sprintf("this worker has no %s for %q; it knows %s", what, uri, known),
+		Text:   fmt.Sprintf("this worker has no %s for %q; it supports %s", what, uri, known),
 	}
 }

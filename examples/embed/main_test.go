@@ -19,8 +19,8 @@ func row(ts uint64) dispatcher.Batch {
 	}}
 }
 
-// Both sinks go on where the last owner has stopped, and write nothing that the lease does not allow; one of them also refuses
-// the old owner by itself.
+// Both sinks resume at the previous owner's position and write only under the lease. The fenced sink also rejects the
+// previous owner.
 func TestTheNextOwnerGoesOnWhereTheLastOneStopped(t *testing.T) {
 	dir := t.TempDir()
 	for _, uri := range []string{"lines:" + filepath.Join(dir, "log"), "cells:" + filepath.Join(dir, "cells")} {

@@ -15,8 +15,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// lines appends rows to a file. A file cannot refuse a stale writer, so leases alone must keep two writers apart: the sink
-// states its longest write, and the runtime stops that much earlier.
+// lines is an unfenced sink that appends rows to a file. It cannot reject a stale writer, so safety rests on the lease: the
+// sink declares its maximum write time, and the runtime stops writing that long before the deadline.
 type lines struct{ path string }
 
 func (lines) Properties() dispatcher.SinkProperties {
@@ -39,7 +39,7 @@ type line struct {
 	By  string
 }
 
-// Claim finds where the last line ends.
+// Claim recovers the resume position from the file.
 func (w *lineWriter) Claim(_ context.Context, _ dispatcher.Token, start fsm.Position, allow func() error) (fsm.Position, error) {
 	if err := allow(); err != nil || w.spec.Trigger {
 		return start, err
@@ -58,7 +58,7 @@ func (w *lineWriter) Claim(_ context.Context, _ dispatcher.Token, start fsm.Posi
 	return start, nil
 }
 
-// Write appends the whole batch by one call, right after the lease was asked.
+// Write appends the batch with one system call, immediately after the lease check.
 func (w *lineWriter) Write(_ context.Context, b dispatcher.Batch, allow func() error) error {
 	var out bytes.Buffer
 	for _, c := range b.Changes {
@@ -79,9 +79,9 @@ func (w *lineWriter) Write(_ context.Context, b dispatcher.Batch, allow func() e
 
 func (*lineWriter) Close() error { return nil }
 
-// cells keeps a table in a file that is replaced as a whole, with the token of its owner and the resume position inside. It
-// refuses a stale writer whatever the clocks say.
-type cells struct{ folder string }
+// cells is a fenced sink that stores each table in one file, with the owner's fencing token and the resume position. It
+// rejects a stale writer regardless of clocks.
+type cells struct{ dir string }
 
 func (cells) Properties() dispatcher.SinkProperties { return dispatcher.SinkProperties{Fenced: true} }
 
@@ -93,7 +93,7 @@ func (c cells) Open(_ context.Context, spec dispatcher.SinkSpec) (dispatcher.Spa
 	if spec.Trigger {
 		name = spec.Changefeed + " events"
 	}
-	return &cellWriter{path: filepath.Join(c.folder, name+".json"), spec: spec}, os.MkdirAll(c.folder, 0o700)
+	return &cellWriter{path: filepath.Join(c.dir, name+".json"), spec: spec}, os.MkdirAll(c.dir, 0o700)
 }
 
 type cellWriter struct {
@@ -110,13 +110,13 @@ type cellTable struct {
 	Cells  map[string]string
 }
 
-// change is one transaction: nobody else is at the table meanwhile, and the file is the old one or the new one.
+// change runs one transaction. The file lock isolates it, and the rename makes it atomic.
 func (w *cellWriter) change(allow func() error, apply func(*cellTable) error) error {
 	lock, err := os.OpenFile(w.path+".lock", os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = lock.Close() }() // which unlocks
+	defer func() { _ = lock.Close() }() // closing releases the lock
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return err
 	}
@@ -137,13 +137,13 @@ func (w *cellWriter) change(allow func() error, apply func(*cellTable) error) er
 	if err := os.WriteFile(w.path+".new", data, 0o600); err != nil {
 		return err
 	}
-	if err := allow(); err != nil { // the last thing before the effect
+	if err := allow(); err != nil { // check the lease immediately before the commit
 		return err
 	}
 	return os.Rename(w.path+".new", w.path)
 }
 
-// Claim writes the token first and tells then where to go on.
+// Claim stores the fencing token and returns the resume position.
 func (w *cellWriter) Claim(_ context.Context, token dispatcher.Token, start fsm.Position, allow func() error) (fsm.Position, error) {
 	w.token = token
 	err := w.change(allow, func(t *cellTable) error {

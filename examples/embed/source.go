@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// ticking is a source whose log is the wall clock: a row for each tenth of a second. Any position can be read again.
+// ticking is a source that derives one row per 100 ms from the wall clock, so it can replay from any position.
 type ticking struct{}
 
 const tick = 100 * time.Millisecond
@@ -27,7 +27,7 @@ type reader struct {
 	next uint64
 }
 
-// Next waits for the next tick. The trigger of the changefeed sees schema changes, of which there are none, and progress.
+// Next waits for the next tick. The trigger receives only progress, because this source has no schema changes.
 func (r *reader) Next(ctx context.Context) (dispatcher.Transaction, error) {
 	at := time.UnixMilli(int64(r.next) * tick.Milliseconds())
 	select {
