@@ -12,7 +12,7 @@ import (
 
 // answersFromView returns the leader's answers to a report batch; zero for each report that it proposes.
 func answersFromView(view *fsm.View, inc fsm.Incarnation, reports ...fsm.BarrierReport) []fsm.Reason {
-	return hear(view, inc, &session.BarrierReport{Reports: reports}, &barrierAsk{}).answers
+	return prepareResponse(view, inc, &session.BarrierReport{Reports: reports}, &barrierProposal{}).results
 }
 
 func TestReportsThatApplyWouldCountAreProposed(t *testing.T) {

@@ -9,42 +9,42 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// told is what one session has been told to do about events.
-type told map[fsm.BarrierKey]toldBarrier
+// sentBarriers holds the latest order sent on a session for each barrier.
+type sentBarriers map[fsm.BarrierKey]sentBarrier
 
-type toldBarrier struct {
+type sentBarrier struct {
 	order fsm.BarrierOrder
-	mark
+	sendRecord
 }
 
-// barriers derives what must be said now about events: what is new, and what was said long enough ago. It reports
-// whether the state wants anything.
-func (g *outgoing) barriers(view *fsm.View, inc fsm.Incarnation, now clock.Reading) (say []fsm.BarrierOrder, wanted bool) {
+// barriers returns the barrier orders that are new or due for retransmission. wanted is true if the state has any barrier
+// order for the node.
+func (g *orderQueue) barriers(view *fsm.View, inc fsm.Incarnation, now clock.Reading) (orders []fsm.BarrierOrder, wanted bool) {
 	for o := range view.BarrierOrders(inc) {
 		wanted = true
-		if len(say) == barriersPerLook {
-			g.dirty = true // the rest follows with the next look
+		if len(orders) == barriersPerRound {
+			g.dirty = true // the rest follows in the next round
 			break
 		}
-		before, sent := g.told[o.Key]
-		if sent && covers(&before.order, &o) && clock.MinElapsed(before.at, now) < repeatEvery {
+		before, sent := g.sentBarriers[o.Key]
+		if sent && covers(&before.order, &o) && clock.MinElapsed(before.at, now) < retransmitEvery {
 			before.round = g.round
-			g.told[o.Key] = before
-			g.remind(before.mark)
+			g.sentBarriers[o.Key] = before
+			g.trackOldest(before.sendRecord)
 			continue
 		}
-		m := mark{at: now, round: g.round}
-		g.told[o.Key] = toldBarrier{o, m}
-		g.remind(m)
-		say = append(say, o)
+		m := sendRecord{at: now, round: g.round}
+		g.sentBarriers[o.Key] = sentBarrier{o, m}
+		g.trackOldest(m)
+		orders = append(orders, o)
 	}
 	if !g.dirty {
-		maps.DeleteFunc(g.told, func(_ fsm.BarrierKey, t toldBarrier) bool { return t.round != g.round })
+		maps.DeleteFunc(g.sentBarriers, func(_ fsm.BarrierKey, t sentBarrier) bool { return t.round != g.round })
 	}
-	return say, wanted
+	return orders, wanted
 }
 
-// covers says whether what was said before asks for everything that o asks for.
+// covers reports whether the earlier order subsumes o.
 func covers(before, o *fsm.BarrierOrder) bool {
 	if before.Action != o.Action || before.Permission != o.Permission || before.All != o.All || before.SetHash != o.SetHash {
 		return false
@@ -57,9 +57,9 @@ func covers(before, o *fsm.BarrierOrder) bool {
 	return true
 }
 
-// packBarriers adds messages with what must be said about events.
-func (g *outgoing) packBarriers(meta fsm.Meta, say []fsm.BarrierOrder) {
-	for part := range slices.Chunk(say, barriersPerMessage) {
+// packBarriers appends messages with the barrier orders to the batch.
+func (g *orderQueue) packBarriers(meta fsm.Meta, orders []fsm.BarrierOrder) {
+	for part := range slices.Chunk(orders, barriersPerMessage) {
 		g.batch = append(g.batch, session.Orders{Term: meta.Term, Index: meta.Index, Barriers: part, More: true})
 	}
 }

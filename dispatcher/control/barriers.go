@@ -8,8 +8,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// barrierInbox holds what one node says of events until it is dealt with. What does not fit is dropped: nodes repeat what
-// has not been answered.
+// barrierInbox queues one node's barrier reports. It drops messages when full, because nodes retransmit.
 type barrierInbox struct {
 	queue []session.BarrierReport
 	pairs int // in the queue
@@ -17,14 +16,14 @@ type barrierInbox struct {
 
 func (b *barrierInbox) put(m session.BarrierReport) {
 	n := pairsIn(&m)
-	if len(b.queue) >= barrierMessagesWaiting || b.pairs+n > reportsWaiting {
+	if len(b.queue) >= maxQueuedBarrierMessages || b.pairs+n > maxQueuedReports {
 		return
 	}
 	b.queue = append(b.queue, m)
 	b.pairs += n
 }
 
-// take returns the oldest messages, as many as fit into one entry, but one at least.
+// take dequeues as many messages as fit into one log entry, and at least one if any is queued.
 func (b *barrierInbox) take() []session.BarrierReport {
 	n, size := 0, 0
 	for n < len(b.queue) {
@@ -50,10 +49,10 @@ func pairsIn(m *session.BarrierReport) (n int) {
 	return n
 }
 
-// pairSize bounds a pair in the log, in bytes.
+// pairSize is an upper bound on the encoded size of a pair, in bytes.
 const pairSize = 20
 
-// sizeOf bounds a report without its pairs, in bytes.
+// sizeOf returns an upper bound on the encoded size of a report without its pairs, in bytes.
 func sizeOf(rep *fsm.BarrierReport) int {
 	n := 2*reportOverhead + len(rep.Spec.Schema) + len(rep.Spec.Statement) + len(rep.Except)*pairSize/2
 	for _, refs := range [][]fsm.TableRef{rep.Spec.Tables, rep.Spec.Drop} {
@@ -73,45 +72,44 @@ func sizeOf(rep *fsm.BarrierReport) int {
 	return n
 }
 
-// hearing is a message in the course of being answered.
-type hearing struct {
+// pendingResponse collects the results for one BarrierReport message.
+type pendingResponse struct {
 	seq     uint64
-	answers []fsm.Reason // zero: not known yet
+	results []fsm.Reason // zero until known
 	index   uint64
 }
 
-// settleBarriers answers from the view what would change nothing, and proposes the rest: in one entry a node, unless it
-// is too large for one.
-func (r *reign) settleBarriers(ctx context.Context, k *link, batch []session.BarrierReport) {
+// processBarrierReports responds to no-op reports from the view, and proposes the rest in one entry if they fit.
+func (r *leaderTerm) processBarrierReports(ctx context.Context, k *nodeSession, batch []session.BarrierReport) {
 	view := r.fresh()
 	if !r.owns(view) {
 		return
 	}
-	hearings := make([]*hearing, len(batch))
-	ask := &barrierAsk{node: k.hello.Node, inc: k.inc}
-	var strays []fsm.Pair
+	responses := make([]*pendingResponse, len(batch))
+	proposal := &barrierProposal{node: k.hello.Node, inc: k.inc}
+	var orphans []fsm.Pair
 	known := 0
 	for i := range batch {
 		if epoch := highestEpoch(&batch[i]); epoch > view.Meta().LastEpoch {
 			k.close(staleServer("epoch", epoch, view.Meta().LastEpoch))
 			return
 		}
-		h := hear(view, k.inc, &batch[i], ask)
-		known += len(h.answers)
-		hearings[i] = h
+		resp := prepareResponse(view, k.inc, &batch[i], proposal)
+		known += len(resp.results)
+		responses[i] = resp
 	}
-	known -= len(ask.waits)
+	known -= len(proposal.slots)
 	r.counters.barrierReportsDeduplicated.Add(uint64(known))
-	if len(ask.commands) > 0 {
-		r.proposeBarriers(ctx, k, ask)
+	if len(proposal.commands) > 0 {
+		r.proposeBarriers(ctx, k, proposal)
 	}
-	for i, h := range hearings {
-		strays = append(strays, h.stale(&batch[i])...)
-		if h.settled() {
-			k.answerBarrier(session.BarrierAnswer{Term: r.term, Index: h.index, Seq: h.seq, Answers: h.answers})
+	for i, resp := range responses {
+		orphans = append(orphans, resp.stale(&batch[i])...)
+		if resp.complete() {
+			k.respondBarrier(session.BarrierAnswer{Term: r.term, Index: resp.index, Seq: resp.seq, Answers: resp.results})
 		}
 	}
-	r.stray(k, strays...)
+	r.stopOrphans(k, orphans...)
 }
 
 func highestEpoch(m *session.BarrierReport) (highest fsm.Epoch) {
@@ -123,37 +121,37 @@ func highestEpoch(m *session.BarrierReport) (highest fsm.Epoch) {
 	return highest
 }
 
-// hear answers what the view can tell and adds the rest to what is asked of the log.
-func hear(view *fsm.View, inc fsm.Incarnation, m *session.BarrierReport, ask *barrierAsk) *hearing {
-	h := &hearing{seq: m.Seq, index: view.Meta().Index}
+// prepareResponse fills in the results that the view determines, and adds the other reports to the proposal.
+func prepareResponse(view *fsm.View, inc fsm.Incarnation, m *session.BarrierReport, proposal *barrierProposal) *pendingResponse {
+	resp := &pendingResponse{seq: m.Seq, index: view.Meta().Index}
 	for i := range m.Reports {
 		rep := &m.Reports[i]
 		if rep.All {
-			answer, decided := ask.final(view.BarrierAnswerAll(inc, rep))
-			h.answers = append(h.answers, answer)
+			result, decided := proposal.final(view.BarrierAnswerAll(inc, rep))
+			resp.results = append(resp.results, result)
 			if !decided {
-				ask.addAll(rep, h, len(h.answers)-1)
+				proposal.addAll(rep, resp, len(resp.results)-1)
 			}
 			continue
 		}
 		for _, p := range rep.Pairs {
-			answer, decided := ask.final(view.BarrierAnswer(inc, rep, p))
-			h.answers = append(h.answers, answer)
+			result, decided := proposal.final(view.BarrierAnswer(inc, rep, p))
+			resp.results = append(resp.results, result)
 			if !decided {
-				ask.addPair(rep, p, h, len(h.answers)-1)
+				proposal.addPair(rep, p, resp, len(resp.results)-1)
 			}
 		}
 	}
-	return h
+	return resp
 }
 
-// settled says whether every answer is known.
-func (h *hearing) settled() bool {
-	return !slices.Contains(h.answers, 0)
+// complete reports whether every result is known.
+func (resp *pendingResponse) complete() bool {
+	return !slices.Contains(resp.results, 0)
 }
 
-// stale lists the pairs that the node has and the state does not.
-func (h *hearing) stale(m *session.BarrierReport) (pairs []fsm.Pair) {
+// stale returns the reported pairs that are not current placements.
+func (resp *pendingResponse) stale(m *session.BarrierReport) (pairs []fsm.Pair) {
 	at := 0
 	for i := range m.Reports {
 		if m.Reports[i].All {
@@ -161,7 +159,7 @@ func (h *hearing) stale(m *session.BarrierReport) (pairs []fsm.Pair) {
 			continue
 		}
 		for _, p := range m.Reports[i].Pairs {
-			if h.answers[at] == fsm.ReportStale {
+			if resp.results[at] == fsm.ReportStale {
 				pairs = append(pairs, p)
 			}
 			at++
@@ -170,39 +168,39 @@ func (h *hearing) stale(m *session.BarrierReport) (pairs []fsm.Pair) {
 	return pairs
 }
 
-// barrierAsk is what goes into the log, and where its answers belong.
-type barrierAsk struct {
+// barrierProposal accumulates the commands to propose, and maps their results back to responses.
+type barrierProposal struct {
 	node     fsm.NodeName
 	inc      fsm.Incarnation
 	commands []*fsm.ReportBarrier
-	waits    []waiting          // in the order of the commands' answers
-	last     *fsm.BarrierReport // whose pairs are being added
+	slots    []resultSlot       // in the order of the commands' results
+	last     *fsm.BarrierReport // the report whose pairs are being added
 	size     int                // of the last command
 }
 
-type waiting struct {
-	of      *hearing
-	at      int
-	command int
+type resultSlot struct {
+	response *pendingResponse
+	at       int
+	command  int
 }
 
 // final returns the view's answer if it needs no log entry. A report that follows a proposed one may depend on it (passed
 // one barrier, waiting at the next), so it is proposed too, unless it is a duplicate or stale.
-func (a *barrierAsk) final(answer fsm.Reason) (fsm.Reason, bool) {
-	mayChange := len(a.commands) > 0 && answer != fsm.ReportInert && answer != fsm.ReportStale
-	if answer == fsm.ReportCounted || mayChange {
+func (a *barrierProposal) final(result fsm.Reason) (fsm.Reason, bool) {
+	mayChange := len(a.commands) > 0 && result != fsm.ReportInert && result != fsm.ReportStale
+	if result == fsm.ReportCounted || mayChange {
 		return 0, false
 	}
-	return answer, true
+	return result, true
 }
 
-func (a *barrierAsk) addAll(rep *fsm.BarrierReport, h *hearing, at int) {
+func (a *barrierProposal) addAll(rep *fsm.BarrierReport, resp *pendingResponse, at int) {
 	a.begin(rep)
 	a.last = nil
-	a.waits = append(a.waits, waiting{h, at, len(a.commands) - 1})
+	a.slots = append(a.slots, resultSlot{resp, at, len(a.commands) - 1})
 }
 
-func (a *barrierAsk) addPair(rep *fsm.BarrierReport, p fsm.Pair, h *hearing, at int) {
+func (a *barrierProposal) addPair(rep *fsm.BarrierReport, p fsm.Pair, resp *pendingResponse, at int) {
 	if a.last != rep || a.size+pairSize > reportBytes {
 		a.begin(rep)
 	}
@@ -210,11 +208,11 @@ func (a *barrierAsk) addPair(rep *fsm.BarrierReport, p fsm.Pair, h *hearing, at 
 	mine := &c.Reports[len(c.Reports)-1]
 	mine.Pairs = append(mine.Pairs, p)
 	a.size += pairSize
-	a.waits = append(a.waits, waiting{h, at, len(a.commands) - 1})
+	a.slots = append(a.slots, resultSlot{resp, at, len(a.commands) - 1})
 }
 
 // begin adds a report without pairs, to a new command if the last one has no room.
-func (a *barrierAsk) begin(rep *fsm.BarrierReport) {
+func (a *barrierProposal) begin(rep *fsm.BarrierReport) {
 	size := sizeOf(rep)
 	if len(a.commands) == 0 || a.size+size+pairSize > reportBytes {
 		a.commands = append(a.commands, &fsm.ReportBarrier{Node: a.node, Incarnation: a.inc})
@@ -227,32 +225,32 @@ func (a *barrierAsk) begin(rep *fsm.BarrierReport) {
 	a.last, a.size = rep, a.size+size
 }
 
-// proposeBarriers fills in the answers of what was applied. The others stay unknown: the node repeats them.
-func (r *reign) proposeBarriers(ctx context.Context, k *link, ask *barrierAsk) {
-	commands := make([]fsm.Command, len(ask.commands))
-	for i, c := range ask.commands {
+// proposeBarriers proposes the commands and fills in the results of those applied. The node retransmits the rest.
+func (r *leaderTerm) proposeBarriers(ctx context.Context, k *nodeSession, proposal *barrierProposal) {
+	commands := make([]fsm.Command, len(proposal.commands))
+	for i, c := range proposal.commands {
 		commands[i] = c
 	}
 	verdicts, err := r.propose(ctx, byNode(k.hello.Node), commands...)
 	if err != nil || len(verdicts) != len(commands) {
-		r.log.Debug("barrier reports not applied, the node repeats them", "node", k.hello.Node, "error", err)
+		r.log.Debug("barrier reports not applied; the node will retransmit", "node", k.hello.Node, "error", err)
 		return
 	}
 	next := make([]int, len(commands))
-	for _, w := range ask.waits {
+	for _, w := range proposal.slots {
 		v := &verdicts[w.command]
 		i := next[w.command]
 		next[w.command]++
 		if !v.OK() || i >= len(v.Reports) {
 			continue
 		}
-		w.of.answers[w.at] = v.Reports[i]
-		w.of.index = max(w.of.index, v.Index)
+		w.response.results[w.at] = v.Reports[i]
+		w.response.index = max(w.response.index, v.Index)
 		r.counters.barrierReports.Add(1)
 	}
 	for i := range verdicts {
 		if !verdicts[i].OK() {
-			r.log.Debug("barrier reports refused", "node", k.hello.Node, "reason", verdicts[i].Reason)
+			r.log.Debug("barrier reports rejected", "node", k.hello.Node, "reason", verdicts[i].Reason)
 		}
 	}
 	r.kick()

@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-// syncFeed makes changefeed a, with one table of so many spans and a sync point every ten ts.
+// syncFeed creates changefeed a, with one table of the given number of spans and a sync point every ten ts.
 func (h *harness) syncFeed(spans int) fsm.Changefeed {
 	h.t.Helper()
 	v := h.log.do(&fsm.CreateChangefeed{
@@ -51,8 +51,8 @@ func (h *harness) runAll(feed fsm.Changefeed, n *fakeNode) (pairs []fsm.Pair) {
 	return pairs
 }
 
-// A sync point from the first word to the end: words are counted in the log, once; the writer is told to write, the others
-// to pass; what is repeated is answered without an entry.
+// A sync point from first report to completion. Each report is applied once, the writer is ordered to write and the others
+// to pass, and retransmissions need no log entry.
 func TestASyncPointGoesThrough(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -63,58 +63,58 @@ func TestASyncPointGoesThrough(t *testing.T) {
 		pairs := h.runAll(feed, n1)
 		spans, trigger := pairs[:3], pairs[3]
 		key := syncPoint(feed, 10)
-		seq := n1.tell(word(key, fsm.SaidWaiting, spans...), word(key, fsm.SaidWaiting, trigger))
+		seq := n1.sendBarrierReports(word(key, fsm.SaidWaiting, spans...), word(key, fsm.SaidWaiting, trigger))
 		h.pass(100 * time.Millisecond)
 		counted := []fsm.Reason{fsm.ReportCounted, fsm.ReportCounted, fsm.ReportCounted, fsm.ReportCounted}
-		require.Equal(t, counted, n1.answered(seq))
+		require.Equal(t, counted, n1.response(seq))
 		entries, at := of[*fsm.ReportBarrier](h.log)
 		require.Len(t, entries, 1)
 		require.Equal(t, at[0], n1.got(isAnswer)[0].Barrier.Index)
 		require.Equal(t, uint64(1), n1.got(isAnswer)[0].Barrier.Term)
 
-		seq = n1.tell(word(key, fsm.SaidWaiting, spans...))
+		seq = n1.sendBarrierReports(word(key, fsm.SaidWaiting, spans...))
 		h.pass(1900 * time.Millisecond)
-		require.Equal(t, []fsm.Reason{fsm.ReportInert, fsm.ReportInert, fsm.ReportInert}, n1.answered(seq))
+		require.Equal(t, []fsm.Reason{fsm.ReportInert, fsm.ReportInert, fsm.ReportInert}, n1.response(seq))
 		entries, _ = of[*fsm.ReportBarrier](h.log)
 		require.Len(t, entries, 1, "said again, answered from the view")
-		write := n1.told()
+		write := n1.barrierOrders()
 		require.InDelta(t, 4, len(write), 1, "told at once, then every half second")
 		for _, o := range write {
 			require.Equal(t, fsm.ActionWrite, o.Action)
 			require.Equal(t, []fsm.Pair{trigger}, o.Pairs)
 		}
-		require.Empty(t, n2.told())
+		require.Empty(t, n2.barrierOrders())
 
 		written := word(key, fsm.SaidWritten, trigger)
 		written.Permission = write[0].Permission
 		n1.forget()
-		seq = n1.tell(written)
+		seq = n1.sendBarrierReports(written)
 		h.pass(100 * time.Millisecond)
-		require.Equal(t, counted[:1], n1.answered(seq))
-		require.Len(t, n1.told(), 1)
-		require.Equal(t, fsm.ActionPass, n1.told()[0].Action)
-		require.ElementsMatch(t, spans, n1.told()[0].Pairs)
+		require.Equal(t, counted[:1], n1.response(seq))
+		require.Len(t, n1.barrierOrders(), 1)
+		require.Equal(t, fsm.ActionPass, n1.barrierOrders()[0].Action)
+		require.ElementsMatch(t, spans, n1.barrierOrders()[0].Pairs)
 
 		n1.forget()
-		n1.tell(word(key, fsm.SaidPassed, spans[0]))
+		n1.sendBarrierReports(word(key, fsm.SaidPassed, spans[0]))
 		h.pass(100 * time.Millisecond)
-		require.Empty(t, n1.told(), "those that are left have been told")
-		seq = n1.tell(word(key, fsm.SaidPassed, spans...))
+		require.Empty(t, n1.barrierOrders(), "those that are left have been told")
+		seq = n1.sendBarrierReports(word(key, fsm.SaidPassed, spans...))
 		h.pass(100 * time.Millisecond)
-		require.Equal(t, []fsm.Reason{fsm.ReportInert, fsm.ReportCounted, fsm.ReportCounted}, n1.answered(seq))
+		require.Equal(t, []fsm.Reason{fsm.ReportInert, fsm.ReportCounted, fsm.ReportCounted}, n1.response(seq))
 		_, open := h.log.View().Barrier(key)
 		require.False(t, open)
 		n1.forget()
-		seq = n1.tell(word(key, fsm.SaidWaiting, spans[1]))
+		seq = n1.sendBarrierReports(word(key, fsm.SaidWaiting, spans[1]))
 		h.pass(2 * time.Second)
-		require.Equal(t, []fsm.Reason{fsm.BarrierPass}, n1.answered(seq))
-		require.Empty(t, n1.told(), "nothing is left to be done")
-		require.Zero(t, h.leader.current().contact(n1.inc).connected().due())
+		require.Equal(t, []fsm.Reason{fsm.BarrierPass}, n1.response(seq))
+		require.Empty(t, n1.barrierOrders(), "nothing is left to be done")
+		require.Zero(t, h.leader.current().peer(n1.inc).connected().due())
 		require.NoError(t, h.log.View().CheckInvariants())
 	})
 }
 
-// R35: one entry, and one answer, for everything that a node runs of a changefeed; said again it needs none.
+// R35: an aggregate report needs one entry and one result for a node's whole running set. A retransmission needs no entry.
 func TestReview_R35_OneWordForEverythingOfANode(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -129,21 +129,21 @@ func TestReview_R35_OneWordForEverythingOfANode(t *testing.T) {
 		all.All, all.SetHash, all.Except = true, hash, []fsm.DispatcherID{pairs[7].Dispatcher}
 		wrong := all
 		wrong.SetHash++
-		seq := n.tell(wrong, all)
+		seq := n.sendBarrierReports(wrong, all)
 		h.pass(100 * time.Millisecond)
-		require.Equal(t, []fsm.Reason{fsm.SetMismatch, fsm.ReportCounted}, n.answered(seq))
+		require.Equal(t, []fsm.Reason{fsm.SetMismatch, fsm.ReportCounted}, n.response(seq))
 		_, behind, _ := h.log.View().BarrierProgress(key)
 		require.Equal(t, 2, behind, "the exception and the trigger")
-		seq = n.tell(all)
+		seq = n.sendBarrierReports(all)
 		h.pass(100 * time.Millisecond)
-		require.Equal(t, []fsm.Reason{fsm.ReportInert}, n.answered(seq))
+		require.Equal(t, []fsm.Reason{fsm.ReportInert}, n.response(seq))
 		entries, _ := of[*fsm.ReportBarrier](h.log)
 		require.Len(t, entries, 1)
 		require.Len(t, entries[0].Reports, 1, "the wrong one did not need the log")
 	})
 }
 
-// Words of many placements by name are cut into commands that fit into an entry each, and answered in their order.
+// Reports with many placements are split into commands that each fit into an entry, and their results stay in order.
 func TestWordsThatDoNotFitIntoOneEntryAreCut(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -165,9 +165,9 @@ func TestWordsThatDoNotFitIntoOneEntryAreCut(t *testing.T) {
 			pairs = append(pairs, fsm.Pair{Dispatcher: id + 1, Epoch: h.dispatcher(id + 1).Epoch})
 		}
 		pairs[17].Epoch--
-		seq := n.tell(word(syncPoint(feed, 10), fsm.SaidWaiting, pairs...))
+		seq := n.sendBarrierReports(word(syncPoint(feed, 10), fsm.SaidWaiting, pairs...))
 		h.pass(time.Second)
-		answers := n.answered(seq)
+		answers := n.response(seq)
 		require.Len(t, answers, spans)
 		for i, a := range answers {
 			require.Equal(t, map[bool]fsm.Reason{true: fsm.ReportStale, false: fsm.ReportCounted}[i == 17], a)
@@ -183,7 +183,7 @@ func TestWordsThatDoNotFitIntoOneEntryAreCut(t *testing.T) {
 	})
 }
 
-// A word whose outcome is unknown is not answered; the node says it again.
+// A report with an unknown outcome gets no response, so the node retransmits it.
 func TestAWordWithAnUnknownOutcomeIsNotAnswered(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -198,17 +198,17 @@ func TestAWordWithAnUnknownOutcomeIsNotAnswered(t *testing.T) {
 			}
 			return nil
 		}})
-		seq := n.tell(word(syncPoint(feed, 10), fsm.SaidWaiting, pairs[0]))
+		seq := n.sendBarrierReports(word(syncPoint(feed, 10), fsm.SaidWaiting, pairs[0]))
 		h.pass(time.Second)
-		require.Nil(t, n.answered(seq))
+		require.Nil(t, n.response(seq))
 		h.log.hook(noScheduler())
-		seq = n.tell(word(syncPoint(feed, 10), fsm.SaidWaiting, pairs[0]))
+		seq = n.sendBarrierReports(word(syncPoint(feed, 10), fsm.SaidWaiting, pairs[0]))
 		h.pass(100 * time.Millisecond)
-		require.Equal(t, []fsm.Reason{fsm.ReportInert}, n.answered(seq))
+		require.Equal(t, []fsm.Reason{fsm.ReportInert}, n.response(seq))
 	})
 }
 
-// R38 for words about events: a pair above what this server has issued proves the server stale.
+// R38 for barrier reports: an epoch that this server has not issued proves the server stale.
 func TestReview_R38_AWordOfAnUnissuedEpochClosesTheSession(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -216,14 +216,14 @@ func TestReview_R38_AWordOfAnUnissuedEpochClosesTheSession(t *testing.T) {
 		h.pass(time.Second)
 		feed := h.syncFeed(1)
 		p := fsm.Pair{Dispatcher: 1, Epoch: h.log.View().Meta().LastEpoch + 100}
-		n.tell(word(syncPoint(feed, 10), fsm.SaidWaiting, p))
+		n.sendBarrierReports(word(syncPoint(feed, 10), fsm.SaidWaiting, p))
 		h.pass(100 * time.Millisecond)
 		require.Equal(t, CloseStaleServer, n.closed())
 	})
 }
 
-// Those that an event waits for are asked again, the others are not, and nobody once it has ended. R44: past its deadline
-// it shows as stuck, with those that it waits for.
+// Only the nodes that an open barrier is waiting for are polled. R44: past its deadline, the barrier is shown as stuck, with
+// the missing dispatchers.
 func TestReview_R44_AnEventThatWaitsAsksAndShows(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -237,7 +237,7 @@ func TestReview_R44_AnEventThatWaitsAsksAndShows(t *testing.T) {
 		a, b := h.place(1, "n1"), h.place(2, "n2")
 		h.pass(time.Second)
 		key := syncPoint(feed, 10)
-		n1.tell(word(key, fsm.SaidWaiting, a))
+		n1.sendBarrierReports(word(key, fsm.SaidWaiting, a))
 		h.pass(1500 * time.Millisecond)
 		require.Empty(t, n2.got(isQuestion))
 		h.pass(15 * time.Second)
@@ -256,8 +256,8 @@ func TestReview_R44_AnEventThatWaitsAsksAndShows(t *testing.T) {
 
 		require.Equal(t, fsm.Accepted, h.log.do(&fsm.DecideBarrier{Key: key, Decision: fsm.DecideSkip}).Reason)
 		h.pass(time.Second)
-		n1.tell(word(key, fsm.SaidPassed, a))
-		n2.tell(word(key, fsm.SaidPassed, b))
+		n1.sendBarrierReports(word(key, fsm.SaidPassed, a))
+		n2.sendBarrierReports(word(key, fsm.SaidPassed, b))
 		h.log.do(&fsm.RemoveChangefeed{Name: "a"})
 		h.pass(time.Second)
 		n1.forget()
@@ -268,8 +268,8 @@ func TestReview_R44_AnEventThatWaitsAsksAndShows(t *testing.T) {
 	})
 }
 
-// Whatever a word says of whatever state: what is answered before the log is what Apply would have answered, and Apply
-// would have changed nothing. A failing case prints its seed and how to run it again.
+// For any report and state, a result from the view equals the result of Apply, and Apply changes nothing. A failure prints
+// its seed and the command to rerun it.
 func TestFindBarrierAgreesWithApply(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newBarrierWorld(t)
@@ -377,7 +377,7 @@ func (w *barrierWorld) word() fsm.BarrierReport {
 	return rep
 }
 
-// compare applies the report and holds what was found against it.
+// compare applies the report and compares the result with the view's.
 func (w *barrierWorld) compare(inc fsm.Incarnation, rep fsm.BarrierReport) {
 	before := w.log.View()
 	got := answersFromView(before, inc, rep)[0]

@@ -9,15 +9,15 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// What one look at a node costs when the state has moved on, by the number of orders that it has not carried out: all of
-// them sent a moment ago, or none of them sent yet.
+// BenchmarkDerive measures one reconcile round for a node after a state change, by the number of outstanding orders. They
+// are either all recently sent or all unsent.
 func BenchmarkDerive(b *testing.B) {
 	for _, pending := range []int{10, 1_000, 100_000} {
 		view, inc := backlog(b, pending)
 		for _, sent := range []bool{true, false} {
 			b.Run(fmt.Sprintf("pending=%d/sent=%t", pending, sent), func(b *testing.B) {
 				now := clock.Reading{Boot: 1, Raw: 1}
-				g := outgoing{sent: map[orderKey]mark{}, strays: map[session.Pair]struct{}{}}
+				g := orderQueue{sent: map[orderKey]sendRecord{}, orphans: map[session.Pair]struct{}{}}
 				for sent {
 					g.batch, g.dirty = nil, true
 					if g.derive(view, inc, now) == 0 {

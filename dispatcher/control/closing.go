@@ -9,34 +9,34 @@ import (
 
 // Reasons for closing a session.
 const (
-	// CloseNotLeader: this server does not lead (any more).
+	// CloseNotLeader means that this server is not the leader.
 	CloseNotLeader = "NOT_LEADER"
-	// CloseStaleIncarnation: the incarnation has ended; the node registers anew.
+	// CloseStaleIncarnation means that the incarnation has ended and the node must register again.
 	CloseStaleIncarnation = "STALE_INCARNATION"
-	// CloseStaleServer: the node knows numbers that this server has not issued.
+	// CloseStaleServer means that the node has an epoch or incarnation that this server has not issued.
 	CloseStaleServer = "STALE_SERVER"
-	// CloseWrongCluster: the node belongs to another cluster.
+	// CloseWrongCluster means that the node belongs to another cluster.
 	CloseWrongCluster = "WRONG_CLUSTER"
-	// CloseGenerationTooOld: the node has seen a newer generation than this server's.
+	// CloseGenerationTooOld means that the node has seen a newer generation than this server's.
 	CloseGenerationTooOld = "GENERATION_TOO_OLD"
-	// CloseServerStopping: this server stops.
+	// CloseServerStopping means that this server is shutting down.
 	CloseServerStopping = "SERVER_STOPPING"
-	// CloseReplaced: the incarnation has opened a newer session.
+	// CloseReplaced means that the incarnation has opened a newer session.
 	CloseReplaced = "REPLACED"
-	// CloseProtocol: the node speaks a version of the session that this server does not know.
+	// CloseProtocol means that this server does not support the node's protocol version.
 	CloseProtocol = "PROTOCOL_UNKNOWN"
 )
 
 func notLeader(leader string) session.Close {
-	text := "this server does not lead; ask the other servers who does"
+	text := "this server is not the leader; try another server"
 	if leader != "" {
-		text = "this server does not lead; open the session at the leader, " + leader
+		text = "this server is not the leader; open the session at the leader, " + leader
 	}
 	return session.Close{Reason: CloseNotLeader, Text: text, Leader: leader}
 }
 
 func staleIncarnation(hello session.Hello, node fsm.Node, known bool) session.Close {
-	now := "the state does not know the node"
+	now := "the node is unknown"
 	switch {
 	case known && node.Incarnation != hello.Incarnation:
 		now = fmt.Sprintf("the node's newest incarnation is %v", node.Incarnation)
@@ -44,7 +44,7 @@ func staleIncarnation(hello session.Hello, node fsm.Node, known bool) session.Cl
 		now = "it is " + node.Status.String()
 	}
 	return session.Close{Reason: CloseStaleIncarnation, Text: fmt.Sprintf(
-		"incarnation %v of node %s has ended (%s); drop its work and register anew", hello.Incarnation, hello.Node, now)}
+		"incarnation %v of node %s has ended (%s); drop its dispatchers and register again", hello.Incarnation, hello.Node, now)}
 }
 
 func staleServer(what string, have, issued fmt.Stringer) session.Close {
@@ -55,7 +55,7 @@ func staleServer(what string, have, issued fmt.Stringer) session.Close {
 
 func generationTooOld(node, own fsm.Generation) session.Close {
 	return session.Close{Reason: CloseGenerationTooOld, Text: fmt.Sprintf(
-		"the node has seen generation %d and this server is of generation %d: its state is from before a restore; "+
+		"the node has seen generation %d and this server has generation %d: its state is from before a restore; "+
 			"find the servers of the newer generation, or recover this one", node, own)}
 }
 
@@ -74,5 +74,5 @@ func replaced() session.Close {
 }
 
 func serverStopping() session.Close {
-	return session.Close{Reason: CloseServerStopping, Text: "this server stops; open the session at another one"}
+	return session.Close{Reason: CloseServerStopping, Text: "this server is shutting down; connect to another one"}
 }

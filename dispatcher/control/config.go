@@ -14,23 +14,23 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Proposer puts commands into the log. Both methods return when the entry has been applied on this server, with one
-// verdict for each proposal, or with an error, after which the outcome may be unknown; they return soon after ctx ends.
+// Proposer appends commands to the Raft log. Both methods block until the entry is applied on this server, and return one
+// verdict per proposal. After an error the outcome may be unknown. Both return promptly when ctx is done.
 //
-// Every proposal carries the term in which it was thought of. A proposer never puts it into the log under another one.
+// Every proposal carries the leader term in which it was created, and must not be appended under another term.
 type Proposer interface {
 	Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error)
-	// ProposeTick goes ahead of everything that waits and is outside limits, since leases hang on it.
+	// ProposeTick bypasses the queue and its limits, because leases depend on ticks.
 	ProposeTick(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error)
 }
 
-// Viewer looks at the applied state of this server. It is cheap, never goes back, and contains whatever a Proposer has
-// answered.
+// Viewer returns this server's applied state. View must be cheap and monotonic, and must reflect every proposal for which
+// the Proposer has returned a verdict.
 type Viewer interface {
 	View() *fsm.View
 }
 
-// Config is what a Leader works with.
+// Config holds the dependencies and settings of a Leader.
 type Config struct {
 	Proposer Proposer
 	Viewer   Viewer
@@ -41,22 +41,21 @@ type Config struct {
 	Timing  fence.Timing
 	// Limits bound the scheduler; the zero value means scheduler.DefaultLimits.
 	Limits scheduler.Limits
-	// SplitKeys knows where a dispatcher's rows are best cut, as the scheduler asks for it; nil means that nothing is split.
-	// It is called from the loop and must return soon.
+	// SplitKeys returns the keys at which to split a dispatcher. Nil disables automatic splits. It is called from the
+	// scheduling loop and must return quickly.
 	SplitKeys func(fsm.Dispatcher) ([]string, bool)
-	// SharePercent of the live nodes may expire together without being slowed down; at least one may.
+	// SharePercent is the percentage of live nodes that may expire together before expiry is throttled. One node always may.
 	SharePercent int
-	// StepDown gives leadership up, for a reason in words. It is called from the loop and must not wait for Run to return.
+	// StepDown asks the server to step down. It is called from within Run and must not wait for Run to return.
 	StepDown func(reason string)
-	// LeaderAddress is the gRPC address of the present leader, for nodes whose session is closed; empty if unknown. Nil
-	// means never known.
+	// LeaderAddress returns the current leader's gRPC address, or "" if unknown, to redirect nodes. It may be nil.
 	LeaderAddress func() string
 	// WallMS is the wall clock in Unix milliseconds, for display.
 	WallMS func() int64
 	Logger hclog.Logger
 }
 
-// Validate returns what is missing or does not fit, all of it.
+// Validate returns an error that lists every missing or invalid field.
 func (c *Config) Validate() error {
 	var errs []error
 	for _, p := range []struct {
@@ -73,7 +72,7 @@ func (c *Config) Validate() error {
 		{"Logger", c.Logger != nil},
 	} {
 		if !p.set {
-			errs = append(errs, fmt.Errorf("control needs %s; set it", p.name))
+			errs = append(errs, fmt.Errorf("%s is required", p.name))
 		}
 	}
 	if c.SharePercent < 0 || c.SharePercent > 100 {
@@ -82,69 +81,67 @@ func (c *Config) Validate() error {
 	return errors.Join(append(errs, c.Timing.Validate(), c.Limits.Validate())...)
 }
 
-// Periods and bounds of the loop. None of them is part of the protocol.
+// Intervals and limits of the leader's loops. None is part of the protocol.
 const (
-	// lookEvery is how often the loop looks whether the state has moved on.
-	lookEvery = 20 * time.Millisecond
-	// repeatEvery is how often an order is repeated until the state changes.
-	repeatEvery = 500 * time.Millisecond
-	// idleShare: after a look that took t the loop rests for at least idleShare times t, so that huge backlogs of orders
-	// cost a bounded part of a core.
-	idleShare = 3
-	// ordersPerMessage bounds a message, ordersWindow how many orders one node has been sent and not carried out.
+	// reconcileEvery is how often the state is checked for new orders.
+	reconcileEvery = 20 * time.Millisecond
+	// retransmitEvery is the retransmission interval of outstanding orders.
+	retransmitEvery = 500 * time.Millisecond
+	// After a round that took t, the reconcile loop sleeps for at least idleFactor*t. This bounds its CPU use under a large
+	// backlog.
+	idleFactor = 3
+	// ordersPerMessage limits one message, and ordersWindow the outstanding orders per node.
 	ordersPerMessage = 500
 	ordersWindow     = 4_000
-	// planEvery is the scheduler's period, perProposal how many of its commands go into one call of the proposer.
+	// planEvery is the scheduler's period. perProposal limits the commands per Propose call.
 	planEvery   = 200 * time.Millisecond
 	perProposal = 256
-	// reportsPerEntry and reportBytes bound one entry of reports, reportsWaiting what waits of one node: what is beyond is
-	// dropped, since nodes repeat reports until they are acknowledged.
-	reportsPerEntry = 500
-	reportBytes     = 48 << 10
-	reportsWaiting  = 1 << 16
-	// barrierMessagesWaiting bounds the messages about events of one node that wait to be dealt with, to be answered, or to
-	// be asked; nodes repeat what is not answered.
-	barrierMessagesWaiting = 1_024
-	// barriersPerMessage bounds what one message says about events, barriersPerLook what one look has to say.
+	// reportsPerEntry and reportBytes limit one log entry. maxQueuedReports limits a node's inbox; the node retransmits
+	// reports that are dropped.
+	reportsPerEntry  = 500
+	reportBytes      = 48 << 10
+	maxQueuedReports = 1 << 16
+	// maxQueuedBarrierMessages limits each of a session's queues of barrier reports, responses and polls.
+	maxQueuedBarrierMessages = 1_024
+	// barriersPerMessage and barriersPerRound limit a session's barrier orders per message and per reconcile round.
 	barriersPerMessage = 16
-	barriersPerLook    = 256
-	// askMissingAfter is how long an event must have been open before those that it waits for are asked again, every
-	// askMissingEvery at most asksPerRound of them, each about one event not more often than each askAgainAfter.
-	askMissingAfter = 2 * time.Second
-	askMissingEvery = time.Second
-	askAgainAfter   = 5 * time.Second
-	asksPerRound    = 4_096
-	// checkpointEvery is the period of watermarks. One whose sets have changed on its way into the log is made anew at
-	// once, checkpointTries times in all.
+	barriersPerRound   = 256
+	// Every pollEvery, nodes are polled about barriers that have been open for pollAfter, at most once per repollAfter for
+	// each node and barrier. pollScanLimit limits the dispatchers scanned.
+	pollAfter     = 2 * time.Second
+	pollEvery     = time.Second
+	repollAfter   = 5 * time.Second
+	pollScanLimit = 4_096
+	// checkpointEvery is how often watermarks advance. A proposal that races with a change of the running sets is rebuilt
+	// immediately, for up to checkpointTries attempts.
 	checkpointEvery = time.Second
 	checkpointTries = 5
-	// marksKept bounds what is remembered of the sets of one changefeed on one node, additionsKept what has come into the
-	// sets of one node.
-	marksKept     = 64
-	additionsKept = 1 << 12
-	// drainsEvery is how often drains are looked at.
+	// maxSetVersions limits a node's setHistory per changefeed. maxAdditions is the size at which the history is pruned.
+	maxSetVersions = 64
+	maxAdditions   = 1 << 12
+	// drainsEvery is how often drains are checked for completion.
 	drainsEvery = 500 * time.Millisecond
-	// rateWindow is the time over which rows a second are counted; a rate is forgotten when nothing has been reported for
-	// rateStale. What a node has said nothing of is known to be idle once it has been heard for rateKnown.
+	// rateWindow is the window over which row rates are measured. A rate is discarded after rateStale without progress. Once
+	// a node has sent heartbeats for rateKnown, its dispatchers without progress count as idle.
 	rateWindow = 2 * time.Second
 	rateStale  = 10 * time.Second
 	rateKnown  = 10 * time.Second
-	// busiestKept is how many of a node's busiest placements the scheduler is told of.
-	busiestKept = 16
-	// acksWaiting bounds the acknowledged reports that wait to be sent to one node; a repeated report is answered again.
-	acksWaiting = 1 << 16
-	// strayLimit bounds the pairs of one node that must be stopped beside what the state orders; half of the window is left
-	// for the state's own. What is beyond is found again by the set hash.
-	strayLimit = ordersWindow / 2
-	// askAfter is how long set hashes must differ, with nothing ordered, before a node is asked for its list; askAfterBusy
-	// while orders are pending, when differences are usual but do not last.
-	askAfter     = time.Second
-	askAfterBusy = 5 * time.Second
-	// closeWithin bounds the sending of the message that closes a session.
+	// maxBusiest is how many of a node's busiest placements the scheduler sees.
+	maxBusiest = 16
+	// maxQueuedAcks limits a session's unsent report acks. A dropped ack is regenerated when the node retransmits.
+	maxQueuedAcks = 1 << 16
+	// maxOrphans limits a node's outstanding orphan stops, leaving half of the window for regular orders. The set hash
+	// reveals any remaining orphans later.
+	maxOrphans = ordersWindow / 2
+	// listAfter is how long set hashes must differ before the leader requests a node's placement list. listAfterBusy applies
+	// while orders are pending, when brief mismatches are normal.
+	listAfter     = time.Second
+	listAfterBusy = 5 * time.Second
+	// closeWithin is the timeout for sending a Close message.
 	closeWithin = 100 * time.Millisecond
-	// refusalMS and refusalMaxMS are the first and the longest wait before the scheduler's refused proposal is made again
-	// for a dispatcher that has not changed, in state-machine time; refusalsKept bounds how many are remembered.
-	refusalMS    = 1_000
-	refusalMaxMS = 30_000
-	refusalsKept = 1 << 16
+	// rejectionBackoffMS and maxRejectionBackoffMS bound the backoff, in state-machine time, before a rejected scheduler
+	// command is retried on an unchanged subject. maxRejections limits how many rejections are tracked.
+	rejectionBackoffMS    = 1_000
+	maxRejectionBackoffMS = 30_000
+	maxRejections         = 1 << 16
 )

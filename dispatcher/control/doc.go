@@ -1,36 +1,33 @@
-// Package control is the leader's loop: what a server does for the nodes while it leads, and only then.
+// Package control implements the loops with which the Raft leader manages nodes.
 //
-// It knows the applied state as views, the sessions of nodes, the server's half of the lease protocol, and the scheduler.
-// It must not know gRPC or Raft: proposing, reading and leading come in through small interfaces.
+// It combines views of the applied state, node sessions, the server's half of the lease protocol, and the scheduler. It
+// must not depend on gRPC or Raft, which it reaches through small interfaces.
 //
-// A [Leader] lives as long as its process; [Leader.Run] is one term. In a term
+// A [Leader] lasts as long as its process, and each call to [Leader.Run] serves one leader term. During a term the leader:
 //
-//   - a tick every period names exactly the incarnations whose heartbeats were heard, and releases their acks once it has
-//     been applied here and its verdict accepts the name;
-//   - orders are derived from the state, sent when they are new and repeated until the state changes; none is stored;
-//   - reports go into the log, one entry a node, unless they would change nothing;
-//   - words about events are counted in the log, one entry a node, unless the view shows what Apply would answer; whoever
-//     an event waits for is asked again;
-//   - watermarks are raised once a second, as far as the state and the nodes' minima allow;
-//   - what a node holds beside the state is found out and stopped, pair by pair;
-//   - incarnations whose lease is over, whatever their clocks say, are expired by compare-and-set;
-//   - a drain is confirmed when the state has nothing on the node and the node says so itself;
-//   - the scheduler plans where dispatchers go, and what is done about those that are stuck.
+//   - proposes periodic ticks with the incarnations that sent heartbeats, and then acknowledges those heartbeats;
+//   - derives orders from the state, without storing them, and retransmits them until the state changes;
+//   - proposes placement and barrier reports, batched per node, unless the view shows that they are no-ops;
+//   - polls the nodes that an overdue barrier is waiting for;
+//   - advances watermarks once per second, as far as the state and the nodes' minimum positions allow;
+//   - detects and stops orphans: placements that a node runs but the state does not assign to it;
+//   - expires, by compare-and-set, incarnations whose lease must have ended;
+//   - confirms a drain once both the state and the node show that the node is empty;
+//   - runs the scheduler, which places dispatchers and repairs stuck operators.
 //
 // # Invariants
 //
-//   - Everything of a term dies with it: trackers, timers, queues, progress. After Run has returned nothing of it sends
-//     or proposes; the only message that a session still gets is the one that closes it.
-//   - An ack goes out only after the tick that captured its heartbeat has been applied here and accepted the incarnation.
-//   - Orders carry the term and index of the view that they come from, and a session sends them in that order. A message
-//     that has not been sent when a newer state is looked at is derived anew.
-//   - Only a node says that something has stopped. What the state has and a node does not hold is ordered to stop, so that
-//     the node says so itself.
-//   - A word about an event is answered without an entry only if Apply would give that answer and change nothing.
-//   - A watermark is proposed only with a minimum for every set of the state, and none of them is above what has been
-//     written by anything in its set.
-//   - What Apply has refused is proposed again only when its subject has changed, or after a wait that doubles.
-//   - A pair or generation above what this server has issued proves the server stale: it orders nothing and closes the
-//     session.
-//   - No queue and no map grows without bound, and no session, however slow, delays another or the loop.
+//   - Trackers, timers, queues and progress are discarded with the term. After Run returns, the term proposes nothing
+//     and sends only Close messages.
+//   - An ack is sent only after the tick that captured its heartbeat is applied here and has accepted the incarnation.
+//   - Orders carry the term and index of their view, and a session sends them in that order. Unsent orders are derived
+//     again from a newer state.
+//   - Only a node reports a placement as stopped. If it lacks one that the state has, a stop order prompts the report.
+//   - A barrier report bypasses the log only if Apply would return the same result and change nothing.
+//   - A watermark is proposed only with a minimum for every running set, and no minimum exceeds the written position of
+//     any member of its set.
+//   - A rejected scheduler command is retried only after its subject changes, or with exponential backoff.
+//   - An epoch or generation that this server has not issued proves the server stale. It then closes the session
+//     without sending orders.
+//   - Every queue and map is bounded, and a slow session delays neither other sessions nor the loops.
 package control

@@ -9,10 +9,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// AwaitEffects is called when the process of an incarnation is known to have ended. It returns when what that process sent
-// last to sinks that check no tokens must have taken effect, with the time that has passed since this leader first got the
-// word, in real time at least. A caller that gives up and asks again does not start anew. Its error is ErrTermOver, or the
-// cause of the context's end.
+// AwaitEffects waits until the last writes of an exited process to unfenced sinks must have taken effect. It returns a lower
+// bound on the real time since this leader first learned of the exit, so a retry does not restart the wait. The error is
+// ErrTermOver or the context's cause.
 func (l *Leader) AwaitEffects(ctx context.Context, inc fsm.Incarnation) (time.Duration, error) {
 	r := l.current()
 	if r == nil {
@@ -21,9 +20,9 @@ func (l *Leader) AwaitEffects(ctx context.Context, inc fsm.Incarnation) (time.Du
 	return r.awaitEffects(ctx, inc)
 }
 
-func (r *reign) awaitEffects(ctx context.Context, inc fsm.Incarnation) (time.Duration, error) {
+func (r *leaderTerm) awaitEffects(ctx context.Context, inc fsm.Incarnation) (time.Duration, error) {
 	class := clock.ClassOf(r.cfg.Clock)
-	since := r.gone(inc)
+	since := r.recordExit(inc)
 	for {
 		longest := time.Duration(r.fresh().EffectMS(inc)) * time.Millisecond
 		waited := clock.MinElapsed(since, r.cfg.Clock.Now())
@@ -34,14 +33,14 @@ func (r *reign) awaitEffects(ctx context.Context, inc fsm.Incarnation) (time.Dur
 		if err := clock.Sleep(ctx, r.cfg.Timers, left); err != nil {
 			return 0, err
 		}
-		if r.isOver() {
+		if r.isClosed() {
 			return 0, ErrTermOver
 		}
 	}
 }
 
-// gone notes when this term first heard that the process of an incarnation has ended.
-func (r *reign) gone(inc fsm.Incarnation) clock.Reading {
+// recordExit returns when this term first learned that the incarnation's process had exited.
+func (r *leaderTerm) recordExit(inc fsm.Incarnation) clock.Reading {
 	view, now := r.fresh(), r.cfg.Clock.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -49,7 +48,7 @@ func (r *reign) gone(inc fsm.Incarnation) clock.Reading {
 	if known {
 		return since
 	}
-	for old := range r.exits { // those that have ended in the state, too
+	for old := range r.exits { // evict incarnations that have ended in the state
 		if n, ok := view.NodeOf(old); !ok || ended(n.Status) {
 			delete(r.exits, old)
 		}

@@ -10,10 +10,12 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// expiries looks each tick period for incarnations whose lease is over whatever their clocks say.
-func (r *reign) expiries(ctx context.Context) error { return r.every(ctx, r.cfg.Timing.Tick, r.expire) }
+// expiryLoop expires incarnations whose lease must have ended even under worst-case clock drift.
+func (r *leaderTerm) expiryLoop(ctx context.Context) error {
+	return r.every(ctx, r.cfg.Timing.Tick, r.expire)
+}
 
-func (r *reign) expire(ctx context.Context) error {
+func (r *leaderTerm) expire(ctx context.Context) error {
 	view := r.fresh()
 	if !r.owns(view) {
 		return nil
@@ -47,10 +49,10 @@ func leased(view *fsm.View) (nodes []fence.Node, live int) {
 
 func leaseOf(n fsm.Node) time.Duration { return time.Duration(n.LeaseMS) * time.Millisecond }
 
-// ended says whether an incarnation can never hold a lease again.
+// ended reports whether an incarnation can never hold a lease again.
 func ended(s fsm.NodeStatus) bool { return s != fsm.NodeStatusLive && s != fsm.NodeStatusFenced }
 
-func (r *reign) proposeExpiries(ctx context.Context, view *fsm.View, batch []fence.Expirable) {
+func (r *leaderTerm) proposeExpiries(ctx context.Context, view *fsm.View, batch []fence.Expirable) {
 	commands := make([]fsm.Command, 0, len(batch))
 	silent, margins := make([]time.Duration, 0, len(batch)), make([]time.Duration, 0, len(batch))
 	for _, e := range batch {
@@ -66,7 +68,7 @@ func (r *reign) proposeExpiries(ctx context.Context, view *fsm.View, batch []fen
 	}
 	verdicts, err := r.propose(ctx, byLeader, commands...)
 	if err != nil || len(verdicts) != len(commands) {
-		r.log.Debug("expiry not applied, it is tried again", "error", err)
+		r.log.Debug("expiry not applied; will retry", "error", err)
 		return
 	}
 	for i, v := range verdicts {

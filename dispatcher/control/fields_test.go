@@ -11,9 +11,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// B23: a node is asked to give work away, and its sinks take for ever to close. The deadline passes, and passes again: it
-// marks the operators and hands nothing over. The destination starts once the origin has confirmed, or once its lease is
-// over.
+// B23: dispatchers move off a node whose sinks hang in Close. Passing the deadline only marks the operators as stuck. The
+// destination starts once the origin confirms the stop or its lease expires.
 func TestField_B23_ADeadlineHandsNothingOver(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -24,7 +23,7 @@ func TestField_B23_ADeadlineHandsNothingOver(t *testing.T) {
 		n1 := h.join("n1")
 		h.pass(5 * time.Second)
 		require.Equal(t, 7, n1.holds(), "six spans and the trigger")
-		n1.with(func() { n1.deaf = true })
+		n1.with(func() { n1.ignoreOrders = true })
 		n2 := h.join("n2")
 		h.pass(500 * time.Millisecond)
 		var left []session.Pair
@@ -43,7 +42,7 @@ func TestField_B23_ADeadlineHandsNothingOver(t *testing.T) {
 		require.Equal(t, 7, stuck)
 		require.Empty(t, n2.ordered(), "no deadline hands work over")
 
-		n1.say(fsm.ReportStopped, left[0])
+		n1.sendReport(fsm.ReportStopped, left[0])
 		h.pass(500 * time.Millisecond)
 		require.Equal(t, 1, n2.holds(), "what has stopped goes on elsewhere")
 
@@ -62,13 +61,13 @@ func TestField_B23_ADeadlineHandsNothingOver(t *testing.T) {
 	})
 }
 
-// B42: a leader is on the small side of a partition, together with a node that it goes on answering: it takes heartbeats,
-// and nothing that it proposes is ever decided. It extends no lease.
+// B42: a leader and a node are in the minority of a partition. The leader receives heartbeats but cannot commit, so it
+// extends no lease.
 func TestField_B42_ALeaderWithoutAQuorumAcknowledgesNothing(t *testing.T) {
 	for name, cut := range map[string]hooks{
 		"what it proposes hangs":         {delay: func(fsm.Proposal) time.Duration { return time.Hour }},
 		"what it proposes may come true": {lose: func(fsm.Proposal) error { return errUnknown }},
-		"what it proposes is refused":    {refuse: func(fsm.Proposal) error { return errNotProposed }},
+		"what it proposes is refused":    {reject: func(fsm.Proposal) error { return errNotProposed }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(h *harness) {
@@ -86,9 +85,8 @@ func TestField_B42_ALeaderWithoutAQuorumAcknowledgesNothing(t *testing.T) {
 	}
 }
 
-// B44: a leader stands still, is deposed without noticing, and goes on by its own clock: all nodes have been silent for
-// it. Whoever carries its expiries on to the next leader, they are based on old ticks and take nothing away. A node that was
-// heard by the old leader alone has no lease from anybody.
+// B44: a leader is paused and deposed, and on resuming sees every node as silent. Even if its expiries are forwarded to the
+// new leader, they expect old ticks and have no effect. A node that reached only the old leader gets no lease.
 func TestField_B44_AStalledLeadersExpiriesTakeNothingAway(t *testing.T) {
 	const nodes = 20
 	inBubble(t, func(h *harness) {
@@ -100,20 +98,19 @@ func TestField_B44_AStalledLeadersExpiriesTakeNothingAway(t *testing.T) {
 		h.pass(time.Second)
 		loyal := all[0]
 		for _, n := range all[1:] {
-			n.with(func() { n.mute = true })
+			n.with(func() { n.noHeartbeats = true })
 		}
-		// The replica under the old leader applies no more, and nobody listens to it; its expiries alone are carried on, under
-		// the term that is there by then.
+		// The old leader's replica stops applying. Only its expiries are forwarded, under the current term.
 		h.log.freeze()
 		h.log.begin("s2")
-		h.log.hook(hooks{restamp: true, refuse: func(p fsm.Proposal) error {
+		h.log.hook(hooks{restamp: true, reject: func(p fsm.Proposal) error {
 			if _, expiry := p.Command.(*fsm.ExpireNode); expiry {
 				return nil
 			}
 			return errNotProposed
 		}})
 		loyal.forget()
-		bits := []byte{0xfe, 0xff, 0x0f} // all but the loyal one renew with the new leader
+		bits := []byte{0xfe, 0xff, 0x0f} // all nodes but one renew with the new leader
 		for range 3 * h.timing.Lease / h.timing.Tick {
 			v := h.log.do(&fsm.Tick{ElapsedMS: 100, Base: loyal.inc, Bits: bits})
 			require.Equal(t, fsm.Accepted, v.Reason)
@@ -135,8 +132,8 @@ func TestField_B44_AStalledLeadersExpiriesTakeNothingAway(t *testing.T) {
 	})
 }
 
-// B46: three times the duties of a leader cannot be begun: its server leads, and nothing commits. It gives up each time,
-// nothing of those terms is left, and no node is declared down by a timer of theirs.
+// B46: in three consecutive terms the server is the leader but nothing commits. It steps down each time, and no timer left
+// from those terms expires a node.
 func TestField_B46_ATermThatCannotBeginIsGivenUpWithItsTimers(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -145,7 +142,7 @@ func TestField_B46_ATermThatCannotBeginIsGivenUpWithItsTimers(t *testing.T) {
 		h.pass(time.Second)
 		require.ErrorIs(t, h.depose(), errCanceled)
 		for i := range 3 {
-			h.log.hook(hooks{refuse: func(fsm.Proposal) error { return errUnknown }})
+			h.log.hook(hooks{reject: func(fsm.Proposal) error { return errUnknown }})
 			h.lead(h.log.begin("s1"))
 			n.open()
 			h.pass(h.timing.LeaderGivesUpAfter() + 2*h.timing.Tick)

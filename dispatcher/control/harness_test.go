@@ -97,7 +97,7 @@ func (h *harness) finish() {
 	h.running.Wait()
 }
 
-// pass lets time go by.
+// pass advances fake time.
 func (h *harness) pass(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
@@ -109,7 +109,7 @@ func (h *harness) gaveUp() []time.Duration {
 	return h.stepDowns
 }
 
-// feed makes a changefeed with one table of so many spans.
+// feed creates a changefeed with one table of the given number of spans.
 func (h *harness) feed(name string, spans int) {
 	h.t.Helper()
 	v := h.log.do(&fsm.CreateChangefeed{
@@ -135,7 +135,7 @@ func (h *harness) dispatcher(id fsm.DispatcherID) fsm.Dispatcher {
 
 // noScheduler keeps the scheduler from placing anything.
 func noScheduler() hooks {
-	return hooks{refuse: func(p fsm.Proposal) error {
+	return hooks{reject: func(p fsm.Proposal) error {
 		if p.By == scheduler.By {
 			return errNotProposed
 		}
@@ -151,5 +151,5 @@ func (h *harness) place(id fsm.DispatcherID, node fsm.NodeName) session.Pair {
 	return session.Pair{Dispatcher: id, Epoch: v.Facts.Epoch}
 }
 
-// wait is W for the harness's nodes.
+// wait returns the expiry wait W of the harness's nodes.
 func (h *harness) wait() time.Duration { return h.timing.Wait(clock.BootRaw, clock.BootRaw) }

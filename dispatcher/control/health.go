@@ -45,7 +45,7 @@ func (l *Leader) Health(ctx context.Context, view *fsm.View, feed fsm.Changefeed
 		return health.Health{}, false
 	}
 	for r.awaitsNodes(view) {
-		if clock.Sleep(ctx, r.cfg.Timers, lookEvery) != nil {
+		if clock.Sleep(ctx, r.cfg.Timers, reconcileEvery) != nil {
 			return health.Health{}, false
 		}
 	}
@@ -62,14 +62,14 @@ func (l *Leader) AllHealth() map[string]health.Health {
 }
 
 // monitorHealth evaluates health periodically, so that changes are logged and dated even if no client asks.
-func (r *reign) monitorHealth(ctx context.Context) error {
+func (r *leaderTerm) monitorHealth(ctx context.Context) error {
 	return r.every(ctx, healthEvery, func(context.Context) error {
 		r.allHealth()
 		return nil
 	})
 }
 
-func (r *reign) allHealth() map[string]health.Health {
+func (r *leaderTerm) allHealth() map[string]health.Health {
 	view := r.fresh()
 	if r.awaitsNodes(view) {
 		return nil
@@ -88,7 +88,7 @@ func (r *reign) allHealth() map[string]health.Health {
 }
 
 // awaitsNodes reports whether the term is so young that a live node may not have found this leader yet.
-func (r *reign) awaitsNodes(view *fsm.View) bool {
+func (r *leaderTerm) awaitsNodes(view *fsm.View) bool {
 	now := r.cfg.Clock.Now()
 	if clock.MaxElapsed(r.began, now) >= reconnectWithin {
 		return false
@@ -102,16 +102,16 @@ func (r *reign) awaitsNodes(view *fsm.View) bool {
 	return false
 }
 
-func (r *reign) nodeStates(view *fsm.View, now clock.Reading) map[fsm.Incarnation]health.Node {
+func (r *leaderTerm) nodeStates(view *fsm.View, now clock.Reading) map[fsm.Incarnation]health.Node {
 	nodes := make(map[fsm.Incarnation]health.Node)
-	for _, c := range r.known() {
+	for _, c := range r.sortedPeers() {
 		n, _ := view.NodeOf(c.inc)
 		nodes[c.inc] = health.Node{Schemes: c.schemes.Load(), Reachable: c.heardWithin(now, leaseOf(n))}
 	}
 	return nodes
 }
 
-func (r *reign) healthOf(view *fsm.View, feed fsm.Changefeed) health.Health {
+func (r *leaderTerm) healthOf(view *fsm.View, feed fsm.Changefeed) health.Health {
 	next := healthResult{index: view.Meta().Index, statusAt: feed.StatusAt, at: r.cfg.Clock.Now()}
 	r.health.mu.Lock()
 	defer r.health.mu.Unlock()

@@ -11,16 +11,16 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Leader serves the nodes while its server leads. All methods are safe for concurrent use.
+// Leader serves node sessions while its server is the Raft leader. All methods are safe for concurrent use.
 type Leader struct {
 	cfg      Config
 	counters counters
 
-	mu    sync.Mutex
-	reign *reign // nil between terms
+	mu     sync.Mutex
+	active *leaderTerm // nil between terms
 }
 
-// New returns a Leader that does not lead. An error names every setting that is missing or wrong.
+// New returns a Leader that is inactive until Run. An error lists every missing or invalid setting.
 func New(cfg Config) (*Leader, error) {
 	if cfg.Limits == (scheduler.Limits{}) {
 		cfg.Limits = scheduler.DefaultLimits()
@@ -34,14 +34,14 @@ func New(cfg Config) (*Leader, error) {
 	return &Leader{cfg: cfg}, nil
 }
 
-// ErrTermOver ends a Run whose term has been succeeded by another one in the applied state.
-var ErrTermOver = errors.New("the applied state is of a newer term")
+// ErrTermOver reports that the leader term has ended.
+var ErrTermOver = errors.New("the applied state has a newer term")
 
-// Run leads in term until ctx ends, and returns its cause, or ErrTermOver when the applied state shows a newer term. Call
-// it once the term's own first entry has been applied, for one term at a time. When it has returned every goroutine of
-// the term is gone, but for those of sessions that wait for a stream to break; they do nothing any more.
+// Run serves one leader term. It returns the context's cause when ctx is done, or ErrTermOver when the applied state has a
+// newer term. Call it after the term's first entry is applied, for one term at a time. On return all of the term's
+// goroutines have exited, except those blocked on a session's stream, which have no further effect.
 func (l *Leader) Run(ctx context.Context, term uint64) error {
-	r, err := newReign(&l.cfg, &l.counters, term)
+	r, err := newLeaderTerm(&l.cfg, &l.counters, term)
 	if err != nil {
 		return fmt.Errorf("lead in term %d: %w", term, err)
 	}
@@ -50,62 +50,61 @@ func (l *Leader) Run(ctx context.Context, term uint64) error {
 	}
 	err = r.run(ctx)
 	l.mu.Lock()
-	l.reign = nil
+	l.active = nil
 	l.mu.Unlock()
 	r.end()
 	return err
 }
 
-func (l *Leader) begin(r *reign) error {
+func (l *Leader) begin(r *leaderTerm) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.reign != nil {
-		return fmt.Errorf("lead in term %d: term %d has not ended; wait for its Run to return", r.term, l.reign.term)
+	if l.active != nil {
+		return fmt.Errorf("lead in term %d: term %d has not ended; wait for its Run to return", r.term, l.active.term)
 	}
-	l.reign = r
+	l.active = r
 	l.counters.terms.Add(1)
 	return nil
 }
 
-func (l *Leader) current() *reign {
+func (l *Leader) current() *leaderTerm {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.reign
+	return l.active
 }
 
-// Serve handles one session until it ends: nil when a Close has been sent to the node, else the error that broke the
-// stream. Hello has been received already. The caller breaks the stream when Serve has returned: a Recv and perhaps a
-// Send that are under way end with that.
+// Serve handles one session whose Hello has already been received. It returns nil after sending a Close, and otherwise the
+// stream's error. The caller must then abort the stream, to unblock a pending Recv or Send.
 //
-// The end of ctx closes the session as SERVER_STOPPING.
+// Cancelling ctx closes the session with SERVER_STOPPING.
 func (l *Leader) Serve(ctx context.Context, stream session.LeaderStream, hello session.Hello) error {
 	r := l.current()
 	if r == nil {
-		return l.refuse(stream, l.notLeader())
+		return l.reject(stream, l.notLeader())
 	}
 	if c := r.admit(hello); c != nil {
-		return l.refuse(stream, *c)
+		return l.reject(stream, *c)
 	}
-	k := newLink(stream, hello)
-	if !r.join(k) {
-		return l.refuse(stream, l.notLeader())
+	k := newNodeSession(stream, hello)
+	if !r.addSession(k) {
+		return l.reject(stream, l.notLeader())
 	}
-	defer r.leave(k)
+	defer r.removeSession(k)
 	return r.serve(ctx, k)
 }
 
-func (l *Leader) refuse(stream session.LeaderStream, c session.Close) error {
+func (l *Leader) reject(stream session.LeaderStream, c session.Close) error {
 	l.counters.refusedSessions.Add(1)
 	if err := stream.Send(session.FromLeader{Close: &c}); err != nil {
-		return fmt.Errorf("refuse session as %s: %w", c.Reason, err)
+		return fmt.Errorf("reject session with %s: %w", c.Reason, err)
 	}
 	return nil
 }
 
 func (l *Leader) notLeader() session.Close { return notLeader(l.cfg.LeaderAddress()) }
 
-// Progress is the newest word of the owner about how far a dispatcher is under its current epoch; soft state of this
-// term. False: nothing is known, or this server does not lead.
+// Progress returns the latest progress reported in this term for a dispatcher's current epoch. It returns false if there is
+// none or this server is not the leader.
 func (l *Leader) Progress(id fsm.DispatcherID) (session.Progress, bool) {
 	r := l.current()
 	if r == nil {
@@ -122,7 +121,7 @@ func (l *Leader) Schemes(inc fsm.Incarnation) *session.Schemes {
 	return nil
 }
 
-// Leases describes every live or fenced node as this leader sees it, by name; nil when this server does not lead.
+// Leases describes every live or fenced node, sorted by name. It returns nil if this server is not the leader.
 func (l *Leader) Leases() []LeaseInfo {
 	r := l.current()
 	if r == nil {
@@ -131,5 +130,5 @@ func (l *Leader) Leases() []LeaseInfo {
 	return r.leases()
 }
 
-// Counters returns what this Leader has done since it was made, in all terms.
+// Counters returns the totals across all terms of this Leader.
 func (l *Leader) Counters() Counters { return l.counters.read() }

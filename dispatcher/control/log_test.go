@@ -17,19 +17,19 @@ var (
 	errUnknown     = errors.New("outcome unknown")
 )
 
-// hooks are what a test puts in the way of proposals; each is called with the first proposal of an entry.
+// hooks inject faults into proposals. Each is called with the first proposal of an entry.
 type hooks struct {
 	delay  func(fsm.Proposal) time.Duration       // before the entry is applied
-	refuse func(fsm.Proposal) error               // instead of applying it
+	reject func(fsm.Proposal) error               // instead of applying it
 	answer func(fsm.Proposal) (fsm.Verdict, bool) // instead of applying it
-	before func(fsm.Proposal)                     // right before it is applied: puts others ahead of it
-	lose   func(fsm.Proposal) error               // instead of answering, after it was applied
-	// restamp breaks the contract of a proposer: what comes late is put under the term that is there by then.
+	before func(fsm.Proposal)                     // just before applying, to insert other entries
+	lose   func(fsm.Proposal) error               // after applying, to drop the response
+	// restamp violates the Proposer contract by appending late proposals under the current term.
 	restamp bool
 }
 
-// fakeLog is a Raft log of one server: it applies what is proposed to a real state machine, after the delays and with the
-// losses that a test asks for. It applies under its own term, whatever a proposal says.
+// fakeLog is a single-server log that applies proposals to a real state machine, with injected delays and losses. It applies
+// under its own term, regardless of the proposal's.
 type fakeLog struct {
 	clk     clock.Clock
 	appends *fence.Appends
@@ -59,7 +59,7 @@ func (l *fakeLog) View() *fsm.View {
 	return l.s.View()
 }
 
-// freeze makes the views stand still, as on a server that applies no more.
+// freeze pins the view, as on a server that has stopped applying.
 func (l *fakeLog) freeze() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -72,7 +72,7 @@ func (l *fakeLog) thaw() {
 	l.frozen = nil
 }
 
-// do applies one command of somebody else.
+// do applies a command from outside the leader.
 func (l *fakeLog) do(c fsm.Command) fsm.Verdict {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -122,8 +122,8 @@ func (l *fakeLog) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm
 			return nil, err
 		}
 	}
-	if h.refuse != nil {
-		if err := h.refuse(first); err != nil {
+	if h.reject != nil {
+		if err := h.reject(first); err != nil {
 			return nil, err
 		}
 	}
@@ -165,7 +165,7 @@ func of[C fsm.Command](l *fakeLog) (out []C, at []uint64) {
 	return out, at
 }
 
-// names says which incarnations a tick names.
+// names returns the incarnations in a tick.
 func names(t *fsm.Tick) []fsm.Incarnation {
 	var out []fsm.Incarnation
 	for i := range len(t.Bits) * 8 {

@@ -53,7 +53,7 @@ type received struct {
 	session.FromLeader
 }
 
-// fakeNode speaks the node's side as a test wants it. By default it is sound: it beats, obeys orders and answers.
+// fakeNode is a scriptable node. By default it sends heartbeats, applies orders and reports.
 type fakeNode struct {
 	h     *harness
 	name  fsm.NodeName
@@ -63,27 +63,27 @@ type fakeNode struct {
 	done  chan error // of Serve
 	quit  chan struct{}
 
-	mu       sync.Mutex
-	seq      uint64
-	log      []received
-	held     map[session.Pair]bool
-	set      map[session.Pair]bool
-	index    uint64 // of the newest orders
-	acked    uint64
-	mute     bool // no heartbeats
-	deaf     bool // orders are not obeyed
-	hung     bool // and not even taken note of
-	shut     bool // the gate stays closed
-	stuck    bool // nothing is received
-	dumb     bool // no list is given
-	claims   fsm.Generation
-	progress []session.Progress
-	extraSet uint64 // added to the set hash
-	feeds    map[session.Pair]fsm.ChangefeedID
-	at       map[session.Pair]fsm.Position // the last checkpoint of what stands still or has stopped
-	ending   map[session.Pair]bool         // stopped, and that has not been acknowledged
-	flows    bool                          // what runs writes, up to the present
-	stands   *fsm.BarrierKey               // what runs waits at this event
+	mu           sync.Mutex
+	seq          uint64
+	log          []received
+	held         map[session.Pair]bool
+	set          map[session.Pair]bool
+	index        uint64 // of the newest orders
+	acked        uint64
+	noHeartbeats bool
+	ignoreOrders bool // orders have no effect
+	hung         bool // the order index does not advance either
+	shut         bool // the gate stays closed
+	stuck        bool // nothing is received
+	noList       bool // list requests are ignored
+	claims       fsm.Generation
+	progress     []session.Progress
+	extraSet     uint64 // added to the set hash
+	feeds        map[session.Pair]fsm.ChangefeedID
+	at           map[session.Pair]fsm.Position // last position of stalled or stopped placements
+	ending       map[session.Pair]bool         // stopped but unacknowledged
+	flows        bool                          // running placements keep up with the source
+	blockedAt    *fsm.BarrierKey               // running placements are blocked at this barrier
 }
 
 // register registers a node without opening a session.
@@ -111,7 +111,7 @@ func (n *fakeNode) hello() session.Hello {
 	return session.Hello{Cluster: "test", Node: n.name, Incarnation: n.inc, Protocol: session.Protocol}
 }
 
-// open opens a session and beats.
+// open opens a session and starts heartbeats.
 func (n *fakeNode) open() {
 	n.p = newPipe()
 	p := n.p
@@ -166,7 +166,7 @@ func (n *fakeNode) beat(p *pipe) {
 func (n *fakeNode) heartbeat() (session.Heartbeat, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.mute {
+	if n.noHeartbeats {
 		return session.Heartbeat{}, false
 	}
 	n.seq++
@@ -177,12 +177,12 @@ func (n *fakeNode) heartbeat() (session.Heartbeat, bool) {
 	return session.Heartbeat{
 		Seq: n.seq, GateOpen: n.acked > 0 && !n.shut, NewestAck: n.acked, OrdersIndex: n.index, SetHash: sum,
 		Dispatchers: uint32(len(n.set)), HighestGeneration: n.claims, Progress: slices.Clone(n.progress),
-		OrdersTerm: n.h.leads.Load(), Crews: n.crews(),
+		OrdersTerm: n.h.leads.Load(), Crews: n.runningSets(),
 	}, true
 }
 
-// crews says how far what is in the set has come.
-func (n *fakeNode) crews() (out []session.Crew) {
+// runningSets returns the running sets for a heartbeat.
+func (n *fakeNode) runningSets() (out []session.Crew) {
 	all := map[fsm.ChangefeedID]session.Crew{}
 	for p := range n.set {
 		c, known := all[n.feeds[p]]
@@ -204,13 +204,13 @@ func (n *fakeNode) checkpoint(p session.Pair) fsm.Position {
 		return n.at[p]
 	}
 	now := n.h.position()
-	if n.stands != nil && n.stands.Before().Less(now) {
-		now = n.stands.Before()
+	if n.blockedAt != nil && n.blockedAt.Before().Less(now) {
+		now = n.blockedAt.Before()
 	}
 	return now.Max(n.at[p])
 }
 
-// position is how far a source has come: a unit of ts is a millisecond.
+// position returns the source's position, which advances one ts per millisecond.
 func (h *harness) position() fsm.Position { return fsm.At(uint64(h.now().Milliseconds()) + 1) }
 
 func (n *fakeNode) receive(p *pipe) {
@@ -244,8 +244,8 @@ func (n *fakeNode) handle(p *pipe, m session.FromLeader) {
 		n.acked = max(n.acked, m.Ack.Seq)
 	case m.Orders != nil && !n.hung:
 		n.index = max(n.index, m.Orders.Index)
-		if !n.deaf && len(m.Orders.Orders) > 0 {
-			answers = append(answers, session.FromNode{Report: n.obey(m.Orders.Orders)})
+		if !n.ignoreOrders && len(m.Orders.Orders) > 0 {
+			answers = append(answers, session.FromNode{Report: n.applyOrders(m.Orders.Orders)})
 		}
 	case m.ReportAck != nil:
 		for _, r := range m.ReportAck.Pairs {
@@ -257,7 +257,7 @@ func (n *fakeNode) handle(p *pipe, m session.FromLeader) {
 				delete(n.ending, r.Pair)
 			}
 		}
-	case m.AskList != nil && !n.dumb:
+	case m.AskList != nil && !n.noList:
 		answers = append(answers, session.FromNode{List: n.list()})
 	}
 	n.mu.Unlock()
@@ -266,7 +266,7 @@ func (n *fakeNode) handle(p *pipe, m session.FromLeader) {
 	}
 }
 
-func (n *fakeNode) obey(orders []fsm.Order) *session.Report {
+func (n *fakeNode) applyOrders(orders []fsm.Order) *session.Report {
 	r := &session.Report{}
 	for _, o := range orders {
 		p := session.Pair{Dispatcher: o.Dispatcher, Epoch: o.Epoch}
@@ -301,8 +301,8 @@ func report(p session.Pair, what fsm.ReportKind) fsm.PlacementReport {
 	}
 }
 
-// say sends a report of the node.
-func (n *fakeNode) say(what fsm.ReportKind, pairs ...session.Pair) {
+// sendReport sends a placement report.
+func (n *fakeNode) sendReport(what fsm.ReportKind, pairs ...session.Pair) {
 	r := &session.Report{}
 	for _, p := range pairs {
 		r.Reports = append(r.Reports, report(p, what))
@@ -331,8 +331,8 @@ func isAnswer(m received) bool    { return m.Barrier != nil }
 
 func isQuestion(m received) bool { return m.AskBarriers != nil }
 
-// tell sends words about events and returns their number.
-func (n *fakeNode) tell(reports ...fsm.BarrierReport) uint64 {
+// sendBarrierReports returns the sequence number of the message.
+func (n *fakeNode) sendBarrierReports(reports ...fsm.BarrierReport) uint64 {
 	n.mu.Lock()
 	n.seq++ // any number will do
 	seq := n.seq
@@ -341,8 +341,8 @@ func (n *fakeNode) tell(reports ...fsm.BarrierReport) uint64 {
 	return seq
 }
 
-// answered returns the answers to a message; nil for none yet.
-func (n *fakeNode) answered(seq uint64) []fsm.Reason {
+// response returns the results for a message, or nil if there are none yet.
+func (n *fakeNode) response(seq uint64) []fsm.Reason {
 	for _, m := range n.got(isAnswer) {
 		if m.Barrier.Seq == seq {
 			return m.Barrier.Answers
@@ -351,8 +351,8 @@ func (n *fakeNode) answered(seq uint64) []fsm.Reason {
 	return nil
 }
 
-// told returns the orders about events, in the order in which they came.
-func (n *fakeNode) told() (out []fsm.BarrierOrder) {
+// barrierOrders returns the barrier orders in arrival order.
+func (n *fakeNode) barrierOrders() (out []fsm.BarrierOrder) {
 	for _, m := range n.got(isOrders) {
 		out = append(out, m.Orders.Barriers...)
 	}
@@ -387,7 +387,7 @@ func (n *fakeNode) row() fsm.Node {
 
 var _ session.LeaderStream = (*pipe)(nil)
 
-// serveOnce opens a session that the leader is expected to refuse, and returns why it did.
+// serveOnce opens a session that the leader should reject, and returns the Close message.
 func (h *harness) serveOnce(hello session.Hello) session.Close {
 	p := newPipe()
 	defer p.cut()

@@ -13,20 +13,20 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// looks derives orders whenever the state has moved on.
-func (r *reign) looks(ctx context.Context) error {
-	t := r.cfg.Timers.NewTimer(lookEvery)
+// reconcileLoop derives orders whenever the state changes.
+func (r *leaderTerm) reconcileLoop(ctx context.Context) error {
+	t := r.cfg.Timers.NewTimer(reconcileEvery)
 	defer t.Stop()
 	for {
 		began := r.cfg.Clock.Now()
-		if err := r.look(began); err != nil {
+		if err := r.reconcile(began); err != nil {
 			return err
 		}
-		rest := idleShare * clock.MaxElapsed(began, r.cfg.Clock.Now())
+		rest := idleFactor * clock.MaxElapsed(began, r.cfg.Clock.Now())
 		if rest > 0 && clock.Sleep(ctx, r.cfg.Timers, rest) != nil {
 			return nil
 		}
-		t.Reset(lookEvery)
+		t.Reset(reconcileEvery)
 		select {
 		case <-t.C():
 		case <-r.kicked:
@@ -36,8 +36,8 @@ func (r *reign) looks(ctx context.Context) error {
 	}
 }
 
-// look brings the sessions in line with the newest state.
-func (r *reign) look(now clock.Reading) error {
+// reconcile queues each session's orders, and closes the sessions of incarnations that have ended.
+func (r *leaderTerm) reconcile(now clock.Reading) error {
 	view := r.fresh()
 	switch term := view.Meta().Term; {
 	case term > r.term:
@@ -45,11 +45,11 @@ func (r *reign) look(now clock.Reading) error {
 	case term < r.term:
 		return errors.New("the view is older than the term; it must contain the term's first entry")
 	}
-	for _, c := range r.known() {
+	for _, c := range r.sortedPeers() {
 		k := c.connected()
 		node, ok := view.NodeOf(c.inc)
 		if !ok || ended(node.Status) {
-			r.forget(c.inc)
+			r.removePeer(c.inc)
 			if k != nil {
 				node, ok = view.Node(k.hello.Node)
 				k.close(staleIncarnation(k.hello, node, ok))
@@ -57,30 +57,30 @@ func (r *reign) look(now clock.Reading) error {
 			continue
 		}
 		if k != nil {
-			r.counters.orders.Add(uint64(k.order(view, now)))
+			r.counters.orders.Add(uint64(k.deriveOrders(view, now)))
 		}
 	}
 	return nil
 }
 
-// outgoing is what one session has been ordered. Of a state each order is sent once and then repeated at long intervals;
-// what the writer has not taken when a newer state is looked at is taken back and derived anew. At most ordersWindow
-// orders are out at a time: those behind them wait until the node has carried some out.
-type outgoing struct {
-	batch  []session.Orders // not yet taken by the writer; all of one state
-	sent   map[orderKey]mark
-	told   told
-	strays map[session.Pair]struct{}
-	due    uint64 // index of the newest batch, 0 when nothing is ordered
-	newest uint64 // index of the newest batch of the session
-	seen   uint64 // index of the view looked at last
-	dirty  bool   // strays were added
-	oldest mark   // the one that is to be repeated first; its round is 0 if there is none
-	round  uint64
+// orderQueue tracks the orders of one session. Each order is sent once, and then retransmitted for as long as the state
+// calls for it. Unsent orders are discarded and derived again when the state changes. At most ordersWindow orders are
+// outstanding.
+type orderQueue struct {
+	batch        []session.Orders // unsent messages, all from one state
+	sent         map[orderKey]sendRecord
+	sentBarriers sentBarriers
+	orphans      map[session.Pair]struct{}
+	due          uint64     // index of the latest batch; 0 if no order is outstanding
+	newest       uint64     // index of the latest batch; never reset
+	seen         uint64     // index of the last view processed
+	dirty        bool       // forces derive to run even if the state is unchanged
+	oldest       sendRecord // the next to be retransmitted; its round is 0 if there is none
+	round        uint64
 }
 
-func newOutgoing() outgoing {
-	return outgoing{sent: make(map[orderKey]mark), told: make(told), strays: make(map[session.Pair]struct{})}
+func newOrderQueue() orderQueue {
+	return orderQueue{sent: make(map[orderKey]sendRecord), sentBarriers: make(sentBarriers), orphans: make(map[session.Pair]struct{})}
 }
 
 type orderKey struct {
@@ -88,68 +88,67 @@ type orderKey struct {
 	pair session.Pair
 }
 
-type mark struct {
+type sendRecord struct {
 	at    clock.Reading
-	round uint64 // the newest look that still found the order
+	round uint64 // the latest round in which the state called for the order
 }
 
 func keyOf(o fsm.Order) orderKey {
 	return orderKey{o.Kind, session.Pair{Dispatcher: o.Dispatcher, Epoch: o.Epoch}}
 }
 
-func (g *outgoing) take() *session.Orders {
+func (g *orderQueue) take() *session.Orders {
 	first := g.batch[0]
 	g.batch = g.batch[1:]
 	return &first
 }
 
-// stray adds pairs to stop.
-func (g *outgoing) stray(pairs []session.Pair) (added int) {
+func (g *orderQueue) addOrphans(pairs []session.Pair) (added int) {
 	for _, p := range pairs {
-		if _, known := g.strays[p]; known || len(g.strays) >= strayLimit {
+		if _, known := g.orphans[p]; known || len(g.orphans) >= maxOrphans {
 			continue
 		}
-		g.strays[p] = struct{}{}
+		g.orphans[p] = struct{}{}
 		g.dirty = true
 		added++
 	}
 	return added
 }
 
-// derive replaces the batch by what must be sent now; it returns how many orders that is.
-func (g *outgoing) derive(view *fsm.View, inc fsm.Incarnation, now clock.Reading) int {
+// derive replaces the batch with the orders that are due, and returns their number.
+func (g *orderQueue) derive(view *fsm.View, inc fsm.Incarnation, now clock.Reading) int {
 	index := view.Meta().Index
-	repeat := g.oldest.round != 0 && clock.MinElapsed(g.oldest.at, now) >= repeatEvery
+	repeat := g.oldest.round != 0 && clock.MinElapsed(g.oldest.at, now) >= retransmitEvery
 	if index == g.seen && !g.dirty && !repeat {
 		return 0
 	}
-	g.takeBack()
-	g.seen, g.dirty, g.oldest = index, false, mark{}
+	g.discardUnsent()
+	g.seen, g.dirty, g.oldest = index, false, sendRecord{}
 	g.round++
-	say, events := g.barriers(view, inc, now)
-	g.packBarriers(view.Meta(), say)
-	if !view.HasPending(inc) && len(g.strays) == 0 {
+	barrierOrders, hasBarriers := g.barriers(view, inc, now)
+	g.packBarriers(view.Meta(), barrierOrders)
+	if !view.HasPending(inc) && len(g.orphans) == 0 {
 		clear(g.sent)
-		if !events {
+		if !hasBarriers {
 			g.due = 0
 		}
-		return g.seal(view.Meta(), len(say))
+		return g.seal(view.Meta(), len(barrierOrders))
 	}
 	p := picker{out: g, now: now}
 	for o := range g.wanted(view, inc) {
-		if p.found+len(p.first) >= ordersWindow {
+		if p.found+len(p.unsent) >= ordersWindow {
 			break
 		}
 		p.pick(o)
 	}
-	g.forget(p.found)
-	return g.seal(view.Meta(), len(say)+g.pack(view.Meta(), p.chosen(), now))
+	g.prune(p.found)
+	return g.seal(view.Meta(), len(barrierOrders)+g.pack(view.Meta(), p.chosen(), now))
 }
 
-// wanted yields the strays' stops and then the orders of the state.
-func (g *outgoing) wanted(view *fsm.View, inc fsm.Incarnation) iter.Seq[fsm.Order] {
+// wanted yields the stop orders for orphans, and then the state's orders.
+func (g *orderQueue) wanted(view *fsm.View, inc fsm.Incarnation) iter.Seq[fsm.Order] {
 	return func(yield func(fsm.Order) bool) {
-		for _, pair := range slices.SortedFunc(maps.Keys(g.strays), comparePairs) {
+		for _, pair := range slices.SortedFunc(maps.Keys(g.orphans), comparePairs) {
 			if !yield(fsm.Order{Kind: fsm.OrderStop, Dispatcher: pair.Dispatcher, Epoch: pair.Epoch}) {
 				return
 			}
@@ -162,52 +161,52 @@ func comparePairs(a, b session.Pair) int {
 	return cmp.Or(cmp.Compare(a.Dispatcher, b.Dispatcher), cmp.Compare(a.Epoch, b.Epoch))
 }
 
-// takeBack forgets that what has not been taken was to be sent.
-func (g *outgoing) takeBack() {
+// discardUnsent drops the batch, so that its orders count as never sent.
+func (g *orderQueue) discardUnsent() {
 	for _, m := range g.batch {
 		for _, o := range m.Orders {
 			delete(g.sent, keyOf(o))
 		}
 		for i := range m.Barriers {
-			delete(g.told, m.Barriers[i].Key)
+			delete(g.sentBarriers, m.Barriers[i].Key)
 		}
 	}
 	g.batch = nil
 }
 
-// forget drops the marks of orders that the state no longer has.
-func (g *outgoing) forget(found int) {
+// prune drops the records of orders that the state no longer calls for.
+func (g *orderQueue) prune(found int) {
 	if len(g.sent) <= found {
 		return
 	}
-	maps.DeleteFunc(g.sent, func(_ orderKey, m mark) bool { return m.round != g.round })
+	maps.DeleteFunc(g.sent, func(_ orderKey, m sendRecord) bool { return m.round != g.round })
 }
 
-// mark notes when an order was sent that is not sent now.
-func (g *outgoing) mark(key orderKey, m mark) {
+// record stores the send time of an order.
+func (g *orderQueue) record(key orderKey, m sendRecord) {
 	g.sent[key] = m
-	g.remind(m)
+	g.trackOldest(m)
 }
 
-// remind sees to it that what was sent at a mark is looked at again when it is to be repeated.
-func (g *outgoing) remind(m mark) {
+// trackOldest maintains the earliest send time, which determines the next retransmission.
+func (g *orderQueue) trackOldest(m sendRecord) {
 	if g.oldest.round == 0 || clock.MinElapsed(m.at, g.oldest.at) > 0 {
 		g.oldest = m
 	}
 }
 
-func (g *outgoing) pack(meta fsm.Meta, orders []fsm.Order, now clock.Reading) int {
+func (g *orderQueue) pack(meta fsm.Meta, orders []fsm.Order, now clock.Reading) int {
 	for part := range slices.Chunk(orders, ordersPerMessage) {
 		for _, o := range part {
-			g.mark(keyOf(o), mark{at: now, round: g.round})
+			g.record(keyOf(o), sendRecord{at: now, round: g.round})
 		}
 		g.batch = append(g.batch, session.Orders{Term: meta.Term, Index: meta.Index, Orders: part, More: true})
 	}
 	return len(orders)
 }
 
-// seal ends the batch; it returns how many orders are in it.
-func (g *outgoing) seal(meta fsm.Meta, orders int) int {
+// seal marks the last message of the batch, and returns orders unchanged.
+func (g *orderQueue) seal(meta fsm.Meta, orders int) int {
 	if n := len(g.batch); n > 0 {
 		g.batch[n-1].More = false
 		g.due, g.newest = meta.Index, meta.Index
@@ -215,29 +214,29 @@ func (g *outgoing) seal(meta fsm.Meta, orders int) int {
 	return orders
 }
 
-// picker chooses among the orders of a state: those never sent go before those to repeat.
+// picker selects the orders to send, new ones before retransmissions.
 type picker struct {
-	out          *outgoing
-	now          clock.Reading
-	first, again []fsm.Order
-	found        int // orders that had been sent before
+	out                *orderQueue
+	now                clock.Reading
+	unsent, retransmit []fsm.Order
+	found              int // orders that had been sent before
 }
 
 func (p *picker) pick(o fsm.Order) {
 	key := keyOf(o)
 	m, sent := p.out.sent[key]
 	if !sent {
-		p.first = append(p.first, o)
+		p.unsent = append(p.unsent, o)
 		return
 	}
 	p.found++
 	m.round = p.out.round
-	if clock.MinElapsed(m.at, p.now) >= repeatEvery {
-		p.again = append(p.again, o)
+	if clock.MinElapsed(m.at, p.now) >= retransmitEvery {
+		p.retransmit = append(p.retransmit, o)
 		p.out.sent[key] = m
 		return
 	}
-	p.out.mark(key, m)
+	p.out.record(key, m)
 }
 
-func (p *picker) chosen() []fsm.Order { return append(p.first, p.again...) }
+func (p *picker) chosen() []fsm.Order { return append(p.unsent, p.retransmit...) }

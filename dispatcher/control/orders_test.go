@@ -10,21 +10,21 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Orders are repeated until the state changes, and not after; what is new goes out at once.
+// Orders are retransmitted only until the state changes. New orders are sent immediately.
 func TestOrdersAreRepeatedUntilTheStateChanges(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
 		h.feed("a", 2)
 		n := h.join("n1")
-		n.with(func() { n.deaf = true })
+		n.with(func() { n.ignoreOrders = true })
 		h.pass(time.Second)
 		p := h.place(1, "n1")
 		placed := h.now()
 		start := orderKey{fsm.OrderStart, p}
 		h.pass(30 * time.Millisecond)
 		require.Equal(t, 1, n.ordered()[start])
-		require.Less(t, n.got(isOrders)[0].at-placed, lookEvery+time.Millisecond)
+		require.Less(t, n.got(isOrders)[0].at-placed, reconcileEvery+time.Millisecond)
 		h.pass(5 * time.Second)
 		require.InDelta(t, 11, n.ordered()[start], 1, "every half second")
 		orders := n.got(isOrders)
@@ -36,7 +36,7 @@ func TestOrdersAreRepeatedUntilTheStateChanges(t *testing.T) {
 			}
 		}
 		n.with(func() { n.held[p] = true })
-		n.say(fsm.ReportRunning, p)
+		n.sendReport(fsm.ReportRunning, p)
 		h.pass(50 * time.Millisecond)
 		n.forget()
 		h.pass(5 * time.Second)
@@ -44,14 +44,14 @@ func TestOrdersAreRepeatedUntilTheStateChanges(t *testing.T) {
 	})
 }
 
-// One new order must not repeat all the others.
+// A new order must not cause the others to be retransmitted.
 func TestANewOrderGoesOutAlone(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
 		h.feed("a", 50)
 		n := h.join("n1")
-		n.with(func() { n.deaf = true })
+		n.with(func() { n.ignoreOrders = true })
 		h.pass(time.Second)
 		for id := range fsm.DispatcherID(49) {
 			h.place(id+1, "n1")
@@ -64,8 +64,7 @@ func TestANewOrderGoesOutAlone(t *testing.T) {
 	})
 }
 
-// A message has a bound and says when more of the same state follow; so has what a node has been sent and not carried
-// out. What is behind that follows as the node gets on.
+// Messages are bounded and set More, and outstanding orders are limited by a window that advances as the node applies them.
 func TestOrdersOfALargeStateComeInBoundedMessages(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -73,7 +72,7 @@ func TestOrdersOfALargeStateComeInBoundedMessages(t *testing.T) {
 		const spans = ordersWindow + 1_200
 		h.feed("a", spans)
 		n := h.join("n1")
-		n.with(func() { n.deaf = true })
+		n.with(func() { n.ignoreOrders = true })
 		h.pass(time.Second)
 		var all []fsm.Proposal
 		for id := range fsm.DispatcherID(spans) {
@@ -93,14 +92,14 @@ func TestOrdersOfALargeStateComeInBoundedMessages(t *testing.T) {
 		}
 		h.pass(time.Second)
 		require.Len(t, n.ordered(), ordersWindow, "these are repeated")
-		n.with(func() { n.deaf = false })
+		n.with(func() { n.ignoreOrders = false })
 		h.pass(3 * time.Second)
 		require.Len(t, n.ordered(), spans)
 		require.False(t, h.log.View().HasPending(n.inc), "all of it runs")
 	})
 }
 
-// A node that does not read gets, once it reads again, what the newest state says and nothing older; it delays nobody.
+// A node that stops reading delays no other node, and gets only the latest orders when it resumes.
 func TestASlowSessionGetsTheNewestAndDelaysNobody(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -115,7 +114,7 @@ func TestASlowSessionGetsTheNewestAndDelaysNobody(t *testing.T) {
 			h.pass(50 * time.Millisecond)
 		}
 		for id := range fsm.DispatcherID(19) {
-			// All but the last are removed before the node has heard of them.
+			// All but the last are removed before the node receives them.
 			row := h.dispatcher(id + 1)
 			h.log.do(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: row.ID})
 		}
@@ -126,7 +125,7 @@ func TestASlowSessionGetsTheNewestAndDelaysNobody(t *testing.T) {
 
 		index := h.log.View().Meta().Index
 		slow.forget()
-		slow.with(func() { slow.stuck, slow.deaf = false, true })
+		slow.with(func() { slow.stuck, slow.ignoreOrders = false, true })
 		h.pass(100 * time.Millisecond)
 		older := 0
 		for _, m := range slow.got(isOrders) {
@@ -149,14 +148,14 @@ func TestASlowSessionGetsTheNewestAndDelaysNobody(t *testing.T) {
 	})
 }
 
-// A new session of the same incarnation takes over, with everything that is still to do.
+// A new session of the same incarnation takes over the outstanding orders.
 func TestANewSessionTakesOver(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
 		h.feed("a", 1)
 		n := h.join("n1")
-		n.with(func() { n.deaf = true })
+		n.with(func() { n.ignoreOrders = true })
 		h.pass(time.Second)
 		p := h.place(1, "n1")
 		h.pass(100 * time.Millisecond)
@@ -175,7 +174,7 @@ func TestANewSessionTakesOver(t *testing.T) {
 	})
 }
 
-// A session whose stream breaks ends, and its node is expired when its lease is over, not before.
+// A broken stream ends the session, but the node expires only after its lease.
 func TestABrokenSessionEnds(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -200,11 +199,11 @@ func TestReportsThatChangeNothingNeedNoEntry(t *testing.T) {
 		h.log.hook(noScheduler())
 		h.feed("a", 3)
 		n := h.join("n1")
-		n.with(func() { n.deaf = true })
+		n.with(func() { n.ignoreOrders = true })
 		h.pass(time.Second)
 		a, b := h.place(1, "n1"), h.place(2, "n1")
 		h.pass(100 * time.Millisecond)
-		n.say(fsm.ReportRunning, a, b, a)
+		n.sendReport(fsm.ReportRunning, a, b, a)
 		h.pass(100 * time.Millisecond)
 		entries, at := of[*fsm.ReportPlacements](h.log)
 		require.Len(t, entries, 1)
@@ -214,10 +213,10 @@ func TestReportsThatChangeNothingNeedNoEntry(t *testing.T) {
 		require.Equal(t, at[0], acks[0].ReportAck.Index)
 		require.Equal(t, []session.ReportedPair{{Pair: a, What: fsm.ReportRunning}, {Pair: b, What: fsm.ReportRunning}},
 			acks[0].ReportAck.Pairs)
-		// Again, and what does not fit a running placement: no entry, an ack all the same.
-		n.say(fsm.ReportRunning, a)
-		n.say(fsm.ReportStartFailed, b)
-		n.say(fsm.ReportStopped, session.Pair{Dispatcher: 3, Epoch: a.Epoch})
+		// Duplicate and inapplicable reports are acknowledged without an entry.
+		n.sendReport(fsm.ReportRunning, a)
+		n.sendReport(fsm.ReportStartFailed, b)
+		n.sendReport(fsm.ReportStopped, session.Pair{Dispatcher: 3, Epoch: a.Epoch})
 		h.pass(100 * time.Millisecond)
 		entries, _ = of[*fsm.ReportPlacements](h.log)
 		require.Len(t, entries, 1)
@@ -233,7 +232,7 @@ func TestReportsThatChangeNothingNeedNoEntry(t *testing.T) {
 	})
 }
 
-// Every report in every phase: what is found before the log is what Apply makes of it.
+// For every report in every phase, the view's result agrees with Apply.
 func TestFindAgreesWithApply(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t

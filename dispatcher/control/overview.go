@@ -7,7 +7,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Overview is what the leader works on and what it waits for, for people. Lists are bounded by overviewLimit.
+// Overview describes the leader's work in progress, for diagnostics. Each list has at most overviewLimit entries.
 type Overview struct {
 	Term       uint64
 	Watermarks []WatermarkInfo
@@ -16,40 +16,40 @@ type Overview struct {
 	Stuck      []StuckInfo
 }
 
-// WatermarkInfo says what holds a changefeed's watermark where it is.
+// WatermarkInfo describes a changefeed's watermark and what holds it back.
 type WatermarkInfo struct {
 	Changefeed string
 	ID         fsm.ChangefeedID
 	Watermark  fsm.Position
 	Holder     Holder
-	// For is how long it has been this holder, whatever its position.
+	// For is how long Holder has been the holder, at any position.
 	For time.Duration
-	// Still is how long ago this leader has last seen the watermark rise.
+	// Still is the time since this leader last saw the watermark advance.
 	Still time.Duration
 }
 
-// BarrierInfo is an open event and how far it is.
+// BarrierInfo describes the progress of an open barrier.
 type BarrierInfo struct {
 	Barrier fsm.Barrier
-	// Members are the dispatchers that it concerns, Behind those that have not reached it, Unpassed those that have not
-	// passed it. Missing are a few of those that it waits for now.
+	// Members counts the barrier's dispatchers, Behind those that have not reached it, and Unpassed those that have not
+	// passed it. Missing is a sample of the dispatchers that it is waiting for.
 	Members, Behind, Unpassed int
 	Missing                   []fsm.DispatcherID
 	// OpenMS is how long it has been open, in state-machine time.
 	OpenMS uint64
 }
 
-// DrainInfo is a drain and how far it is.
+// DrainInfo describes the progress of a drain.
 type DrainInfo struct {
 	Node        fsm.NodeName
 	Incarnation fsm.Incarnation
-	// From is how many placements the node had when the drain began, Left how many it has or gets, by the state.
+	// From is the node's placement count when the drain began. Left counts its current and incoming placements.
 	From, Left uint64
-	// Told is how many dispatchers the node named in its newest heartbeat.
+	// Told is the dispatcher count in the node's latest heartbeat.
 	Told uint64
-	// Done: the state has nothing there and the current incarnation has confirmed it.
+	// Done is true once the state has no placements on the node and its current incarnation has confirmed that.
 	Done bool
-	// Stays: no other node can take work, so that what runs stays where it is.
+	// Stays is true if no other node can take work, so the dispatchers keep running where they are.
 	Stays bool
 }
 
@@ -68,7 +68,7 @@ const (
 	missingShown  = 16
 )
 
-// Overview describes what the leader works on; false when this server does not lead.
+// Overview returns the leader's work in progress, or false if this server is not the leader.
 func (l *Leader) Overview() (Overview, bool) {
 	r := l.current()
 	if r == nil {
@@ -86,7 +86,7 @@ func (l *Leader) Overview() (Overview, bool) {
 	return o, true
 }
 
-// Watermarks are those of an Overview; nil when this server does not lead.
+// Watermarks returns Overview.Watermarks, or nil if this server is not the leader.
 func (l *Leader) Watermarks() []WatermarkInfo {
 	r := l.current()
 	if r == nil {
@@ -95,7 +95,7 @@ func (l *Leader) Watermarks() []WatermarkInfo {
 	return r.watermarks(r.recentOrFresh())
 }
 
-func (r *reign) watermarks(view *fsm.View) (out []WatermarkInfo) {
+func (r *leaderTerm) watermarks(view *fsm.View) (out []WatermarkInfo) {
 	for feed := range view.Changefeeds() {
 		if w, ok := r.watermark(feed); ok && len(out) < overviewLimit {
 			out = append(out, w)
@@ -104,7 +104,8 @@ func (r *reign) watermarks(view *fsm.View) (out []WatermarkInfo) {
 	return out
 }
 
-// Watermark says what holds a changefeed's watermark; false when that is not known, or this server does not lead.
+// Watermark describes one changefeed's watermark. It returns false if the holder is unknown or this server is not the
+// leader.
 func (l *Leader) Watermark(id fsm.ChangefeedID) (WatermarkInfo, bool) {
 	r := l.current()
 	if r == nil {
@@ -117,7 +118,7 @@ func (l *Leader) Watermark(id fsm.ChangefeedID) (WatermarkInfo, bool) {
 	return r.watermark(feed)
 }
 
-func (r *reign) watermark(feed fsm.Changefeed) (WatermarkInfo, bool) {
+func (r *leaderTerm) watermark(feed fsm.Changefeed) (WatermarkInfo, bool) {
 	h, ok := r.heldBy(feed.ID)
 	if !ok {
 		return WatermarkInfo{}, false
@@ -125,7 +126,7 @@ func (r *reign) watermark(feed fsm.Changefeed) (WatermarkInfo, bool) {
 	now := r.cfg.Clock.Now()
 	return WatermarkInfo{
 		Changefeed: feed.Name, ID: feed.ID, Watermark: feed.Watermark, Holder: h.Holder,
-		For: clock.MaxElapsed(h.since, now), Still: clock.MaxElapsed(h.risen, now),
+		For: clock.MaxElapsed(h.since, now), Still: clock.MaxElapsed(h.advancedAt, now),
 	}, true
 }
 
@@ -144,7 +145,7 @@ func barrierInfo(view *fsm.View, b fsm.Barrier) BarrierInfo {
 	return i
 }
 
-func (r *reign) drainInfos(view *fsm.View) (out []DrainInfo) {
+func (r *leaderTerm) drainInfos(view *fsm.View) (out []DrainInfo) {
 	stays := true
 	for n := range view.Nodes() {
 		stays = stays && (n.Draining || n.Status != fsm.NodeStatusLive)
@@ -156,9 +157,9 @@ func (r *reign) drainInfos(view *fsm.View) (out []DrainInfo) {
 		d := DrainInfo{
 			Node: n.Name, Incarnation: n.Incarnation, From: uint64(n.DrainFrom), Left: view.DrainLeft(n), Done: n.DrainedAt != 0, Stays: stays,
 		}
-		if c := r.contact(n.Incarnation); c != nil {
-			_, told := c.holdsNothing()
-			d.Told = uint64(told)
+		if c := r.peer(n.Incarnation); c != nil {
+			_, reported := c.drainState()
+			d.Told = uint64(reported)
 		}
 		out = append(out, d)
 	}
@@ -166,12 +167,12 @@ func (r *reign) drainInfos(view *fsm.View) (out []DrainInfo) {
 }
 
 func stuckInfos(view *fsm.View) (out []StuckInfo) {
-	looks := overviewLooks
+	budget := overviewScanLimit
 	for op := range view.Operators() {
-		if looks == 0 || len(out) == overviewLimit {
+		if budget == 0 || len(out) == overviewLimit {
 			break
 		}
-		looks--
+		budget--
 		if op.StuckAt == 0 {
 			continue
 		}
@@ -187,5 +188,5 @@ func stuckInfos(view *fsm.View) (out []StuckInfo) {
 	return out
 }
 
-// overviewLooks bounds the operators that are looked at for stuck ones; the oldest come first.
-const overviewLooks = 1 << 14
+// overviewScanLimit limits the operators scanned for stuck ones, oldest first.
+const overviewScanLimit = 1 << 14

@@ -10,27 +10,27 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// rates are how many rows a second the placements of one node write, as far as the node has said so lately.
+// rates estimates the rows per second that one node's placements write.
 type rates struct {
 	since  clock.Reading // first heartbeat of the term
 	meters map[fsm.DispatcherID]meter
-	survey survey
+	cached loadSummary
 }
 
 // meter measures one placement.
 type meter struct {
 	epoch fsm.Epoch
-	rows  uint64        // when the window began
-	began clock.Reading // of the window
-	at    clock.Reading // of the newest word
+	rows  uint64        // at the start of the window
+	began clock.Reading // start of the window
+	at    clock.Reading // time of the latest sample
 	rate  uint64
-	// measured: a window has ended.
+	// measured is true once a full window has elapsed.
 	measured bool
 }
 
-// survey is what the scheduler is told of a node; made anew once a window.
-type survey struct {
-	made    bool
+// loadSummary is a node's load as the scheduler sees it. It is recomputed once per rateWindow.
+type loadSummary struct {
+	valid   bool
 	at      clock.Reading
 	total   uint64
 	busiest []scheduler.Busy
@@ -38,8 +38,8 @@ type survey struct {
 
 func newRates() rates { return rates{meters: make(map[fsm.DispatcherID]meter)} }
 
-// note takes a word about a placement. A rate is the mean of the newest window's and the one before.
-func (r *rates) note(p *session.Progress, at clock.Reading) {
+// record adds a sample. The rate is an exponential moving average that gives the latest window a weight of one half.
+func (r *rates) record(p *session.Progress, at clock.Reading) {
 	m, known := r.meters[p.Dispatcher]
 	if !known || m.epoch != p.Epoch || p.Rows < m.rows {
 		r.meters[p.Dispatcher] = meter{epoch: p.Epoch, rows: p.Rows, began: at, at: at}
@@ -56,12 +56,12 @@ func (r *rates) note(p *session.Progress, at clock.Reading) {
 	r.meters[p.Dispatcher] = m
 }
 
-// look returns the survey of a node, and makes one if the last is too old.
-func (r *rates) look(view *fsm.View, inc fsm.Incarnation, now clock.Reading) survey {
-	if r.survey.made && clock.MinElapsed(r.survey.at, now) < rateWindow {
-		return r.survey
+// summary returns the node's load, from the cache if that is recent enough.
+func (r *rates) summary(view *fsm.View, inc fsm.Incarnation, now clock.Reading) loadSummary {
+	if r.cached.valid && clock.MinElapsed(r.cached.at, now) < rateWindow {
+		return r.cached
 	}
-	s := survey{made: true, at: now}
+	s := loadSummary{valid: true, at: now}
 	for id, m := range r.meters {
 		p := session.Pair{Dispatcher: id, Epoch: m.epoch}
 		if clock.MinElapsed(m.at, now) > rateStale || !view.IsCurrent(inc, p) {
@@ -76,64 +76,64 @@ func (r *rates) look(view *fsm.View, inc fsm.Incarnation, now clock.Reading) sur
 	slices.SortFunc(s.busiest, func(a, b scheduler.Busy) int {
 		return cmp.Or(cmp.Compare(b.Rate, a.Rate), cmp.Compare(a.Dispatcher, b.Dispatcher))
 	})
-	s.busiest = slices.Clone(s.busiest[:min(len(s.busiest), busiestKept)])
-	r.survey = s
+	s.busiest = slices.Clone(s.busiest[:min(len(s.busiest), maxBusiest)])
+	r.cached = s
 	return s
 }
 
-// loads is what the scheduler is told of rates for one plan.
+// loads implements scheduler.Loads for one plan.
 type loads struct {
-	r       *reign
-	view    *fsm.View
-	now     clock.Reading
-	surveys map[fsm.Incarnation]survey
-	known   map[fsm.Incarnation]bool
+	r         *leaderTerm
+	view      *fsm.View
+	now       clock.Reading
+	summaries map[fsm.Incarnation]loadSummary
+	known     map[fsm.Incarnation]bool
 }
 
-func (r *reign) loads(view *fsm.View, now clock.Reading) *loads {
-	return &loads{r: r, view: view, now: now, surveys: make(map[fsm.Incarnation]survey), known: make(map[fsm.Incarnation]bool)}
+func (r *leaderTerm) loads(view *fsm.View, now clock.Reading) *loads {
+	return &loads{r: r, view: view, now: now, summaries: make(map[fsm.Incarnation]loadSummary), known: make(map[fsm.Incarnation]bool)}
 }
 
-func (l *loads) survey(inc fsm.Incarnation) (survey, bool) {
-	if s, asked := l.surveys[inc]; asked {
+func (l *loads) summary(inc fsm.Incarnation) (loadSummary, bool) {
+	if s, cached := l.summaries[inc]; cached {
 		return s, l.known[inc]
 	}
-	c := l.r.contact(inc)
+	c := l.r.peer(inc)
 	if c == nil {
-		return survey{}, false
+		return loadSummary{}, false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l.surveys[inc] = c.rates.look(l.view, inc, l.now)
+	l.summaries[inc] = c.rates.summary(l.view, inc, l.now)
 	l.known[inc] = c.heard && clock.MinElapsed(c.rates.since, l.now) >= rateKnown
-	return l.surveys[inc], l.known[inc]
+	return l.summaries[inc], l.known[inc]
 }
 
 // Node implements scheduler.Loads.
 func (l *loads) Node(inc fsm.Incarnation) (uint64, bool) {
-	s, known := l.survey(inc)
+	s, known := l.summary(inc)
 	return s.total, known
 }
 
 // Busiest implements scheduler.Loads.
 func (l *loads) Busiest(inc fsm.Incarnation) []scheduler.Busy {
-	s, _ := l.survey(inc)
+	s, _ := l.summary(inc)
 	return s.busiest
 }
 
-// Rate implements scheduler.Loads. Nodes say nothing of what does not move: silence is idleness.
+// Rate implements scheduler.Loads. Nodes report only changes, so a dispatcher without recent progress is idle.
 func (l *loads) Rate(row fsm.Dispatcher) (uint64, bool) {
-	if _, known := l.survey(row.Incarnation); !known || row.Phase != fsm.Running {
+	if _, known := l.summary(row.Incarnation); !known || row.Phase != fsm.Running {
 		return 0, false
 	}
-	c := l.r.contact(row.Incarnation)
+	c := l.r.peer(row.Incarnation)
 	if c == nil {
 		return 0, false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	m, moves := c.rates.meters[row.ID]
-	if !moves || m.epoch != row.Epoch || clock.MinElapsed(m.at, l.now) > rateStale {
+	m, ok := c.rates.meters[row.ID]
+	if !ok || m.epoch != row.Epoch || clock.MinElapsed(m.at, l.now) > rateStale {
 		return 0, true
 	}
 	return m.rate, m.measured

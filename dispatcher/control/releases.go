@@ -5,21 +5,21 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// releases are the watermarks that one session is told, so that sources can let go of their logs.
+// releases queues the watermarks for one session, which let sources discard old log.
 type releases struct {
-	due  []session.Release
-	told map[fsm.ChangefeedID]session.Release
+	due    []session.Release
+	latest map[fsm.ChangefeedID]session.Release
 }
 
-// put has a watermark told, unless it was.
+// put queues a watermark, replacing an unsent one of the same changefeed. It returns false for a duplicate.
 func (s *releases) put(m session.Release) bool {
-	if s.told[m.Changefeed] == m {
+	if s.latest[m.Changefeed] == m {
 		return false
 	}
-	if s.told == nil {
-		s.told = make(map[fsm.ChangefeedID]session.Release)
+	if s.latest == nil {
+		s.latest = make(map[fsm.ChangefeedID]session.Release)
 	}
-	s.told[m.Changefeed] = m
+	s.latest[m.Changefeed] = m
 	for i := range s.due {
 		if s.due[i].Changefeed == m.Changefeed {
 			s.due[i] = m
@@ -36,23 +36,23 @@ func (s *releases) take() *session.Release {
 	return &first
 }
 
-// release leaves a watermark to be sent, after everything else.
-func (k *link) release(m session.Release) {
+// release queues a watermark at the lowest priority.
+func (k *nodeSession) release(m session.Release) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.last == nil && k.releases.put(m) {
+	if k.closeMsg == nil && k.releases.put(m) {
 		signal(k.wake)
 	}
 }
 
-// releaseLogs tells the nodes that run triggers how far their changefeeds have come, by what is committed.
-func (r *reign) releaseLogs(view *fsm.View) {
+// releaseLogs sends each running changefeed's committed watermark to the node that runs its trigger.
+func (r *leaderTerm) releaseLogs(view *fsm.View) {
 	for feed := range view.Changefeeds() {
 		row, ok := view.Dispatcher(feed.Trigger)
 		if !ok || row.Phase != fsm.Running || feed.Status != fsm.ChangefeedRunning {
 			continue
 		}
-		if c := r.contact(row.Incarnation); c != nil {
+		if c := r.peer(row.Incarnation); c != nil {
 			if k := c.connected(); k != nil {
 				k.release(session.Release{Changefeed: feed.ID, Run: feed.Run, Watermark: feed.Watermark})
 			}

@@ -11,8 +11,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// R39: a drain ends when the state has nothing on the node and its current incarnation says so itself, in a heartbeat
-// from after that; once. It outlives the process: the next incarnation gets nothing, and must say so again.
+// R39: a drain is confirmed once, when the state has no placements on the node and a later heartbeat agrees. The drain
+// outlives the process: the next incarnation gets no work and must confirm again.
 func TestReview_R39_ADrainEndsOnTheWordOfTheCurrentIncarnation(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -21,17 +21,17 @@ func TestReview_R39_ADrainEndsOnTheWordOfTheCurrentIncarnation(t *testing.T) {
 		h.pass(2 * time.Second)
 		require.NotZero(t, n1.holds())
 		require.Equal(t, fsm.Accepted, h.log.do(&fsm.StartDrain{Node: "n1"}).Reason)
-		n1.with(func() { n1.deaf = true })
+		n1.with(func() { n1.ignoreOrders = true })
 		h.pass(3 * time.Second)
 		o, _ := h.leader.Overview()
 		require.Len(t, o.Drains, 1)
 		require.Equal(t, DrainInfo{Node: "n1", Incarnation: n1.inc, From: 4, Left: 4, Told: 4}, o.Drains[0])
-		n1.with(func() { n1.deaf, n1.mute = false, true })
+		n1.with(func() { n1.ignoreOrders, n1.noHeartbeats = false, true })
 		h.pass(700 * time.Millisecond)
 		confirms, _ := of[*fsm.ConfirmDrain](h.log)
 		require.Empty(t, confirms, "the state has nothing there, but the node has not said so")
 		require.Zero(t, h.log.View().DrainLeft(n1.row()))
-		n1.with(func() { n1.mute = false })
+		n1.with(func() { n1.noHeartbeats = false })
 		h.pass(5 * time.Second)
 		confirms, _ = of[*fsm.ConfirmDrain](h.log)
 		require.Equal(t, []*fsm.ConfirmDrain{{Node: "n1", Incarnation: n1.inc}}, confirms, "once")
@@ -52,7 +52,7 @@ func TestReview_R39_ADrainEndsOnTheWordOfTheCurrentIncarnation(t *testing.T) {
 	})
 }
 
-// The last node that is left is told to drain: nothing moves and nothing stops, and that is shown.
+// Draining the last node moves and stops nothing, and the overview shows that.
 func TestADrainWithoutAnotherNodeMovesNothing(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -74,8 +74,8 @@ func TestADrainWithoutAnotherNodeMovesNothing(t *testing.T) {
 	})
 }
 
-// R18: a node that lives and never confirms a stop. The policy cancels the move once, and when that does not help fences
-// the node; its work goes on elsewhere. Until then the operator shows as stuck, with what it waits for.
+// R18: a live node never confirms a stop. The policy cancels the move once, then fences the node, and its work is
+// reassigned. Until then the operator is shown as stuck, with the placement that it waits for.
 func TestReview_R18_ThePolicyFencesWhoNeverConfirms(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -89,7 +89,7 @@ func TestReview_R18_ThePolicyFencesWhoNeverConfirms(t *testing.T) {
 		h.join("n2")
 		h.pass(time.Second)
 		require.Equal(t, 2, n.holds())
-		n.with(func() { n.deaf = true })
+		n.with(func() { n.ignoreOrders = true })
 		v := h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"})
 		require.Equal(t, fsm.Accepted, v.Reason)
 		h.pass(4500 * time.Millisecond)
@@ -117,7 +117,7 @@ func TestReview_R18_ThePolicyFencesWhoNeverConfirms(t *testing.T) {
 	})
 }
 
-// What is refused of moves, cancellations and fencing is made again after waits that double, as long as nothing changes.
+// Rejected moves, cancellations and fences are retried with exponential backoff while their subject is unchanged.
 func TestRefusedRepairsDoNotLoop(t *testing.T) {
 	for name, is := range map[string]func(fsm.Command) bool{
 		"cancel": func(c fsm.Command) bool { _, ok := c.(*fsm.CancelOperator); return ok },
@@ -136,7 +136,7 @@ func TestRefusedRepairsDoNotLoop(t *testing.T) {
 				h.pass(time.Second)
 				h.join("n2")
 				h.pass(time.Second)
-				n.with(func() { n.deaf = true })
+				n.with(func() { n.ignoreOrders = true })
 				var asked []time.Duration
 				h.log.hook(hooks{answer: func(p fsm.Proposal) (fsm.Verdict, bool) {
 					if p.By != scheduler.By || !is(p.Command) {
@@ -158,19 +158,19 @@ func TestRefusedRepairsDoNotLoop(t *testing.T) {
 	}
 }
 
-// R46: failures are a fact that the scheduler's back-off uses; admission ignores it, so a user need not wait.
+// R46: only the scheduler backs off after failures. Admission ignores them, so a user need not wait.
 func TestReview_R46_BackOffIsTheSchedulersAlone(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n := h.join("n1")
-		n.with(func() { n.deaf = true })
+		n.with(func() { n.ignoreOrders = true })
 		h.pass(time.Second)
 		h.feed("a", 1)
 		for range 6 {
 			h.pass(20 * time.Second)
 			row := h.dispatcher(1)
 			require.Equal(t, fsm.Starting, row.Phase)
-			n.say(fsm.ReportStartFailed, fsm.Pair{Dispatcher: 1, Epoch: row.Epoch})
+			n.sendReport(fsm.ReportStartFailed, fsm.Pair{Dispatcher: 1, Epoch: row.Epoch})
 			h.pass(100 * time.Millisecond)
 		}
 		require.Equal(t, uint32(6), h.dispatcher(1).Failures)
@@ -181,7 +181,7 @@ func TestReview_R46_BackOffIsTheSchedulersAlone(t *testing.T) {
 	})
 }
 
-// R36: fenced nodes do not count for the guard: they expire together.
+// R36: the expiry of fenced nodes is not throttled.
 func TestReview_R36_FencedNodesAreNotSlowedDown(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -199,7 +199,7 @@ func TestReview_R36_FencedNodesAreNotSlowedDown(t *testing.T) {
 	}, func(c *Config) { c.SharePercent = 0 })
 }
 
-// A node that comes late gets its share, one move at a time for each dispatcher, and then everything is left alone.
+// A new node gets its share, with one move at a time per dispatcher, and then balancing stops.
 func TestANodeThatComesLateGetsItsShare(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -218,7 +218,7 @@ func TestANodeThatComesLateGetsItsShare(t *testing.T) {
 	})
 }
 
-// What a node says of rows becomes a rate; silence becomes none.
+// Reported row counts yield a rate, which drops to zero without reports.
 func TestRatesAreWhatNodesSayLately(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t

@@ -7,8 +7,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// inbox holds reports of one node that wait to be dealt with. A report that waits already is dropped: nodes repeat what
-// has not been acknowledged.
+// inbox queues one node's placement reports, and deduplicates retransmissions of those already queued.
 type inbox struct {
 	queue  []fsm.PlacementReport
 	queued map[session.ReportedPair]struct{}
@@ -21,7 +20,7 @@ func reported(rep *fsm.PlacementReport) session.ReportedPair {
 func (b *inbox) put(reports []fsm.PlacementReport) {
 	for i := range reports {
 		key := reported(&reports[i])
-		if _, waits := b.queued[key]; waits || len(b.queue) >= reportsWaiting {
+		if _, waits := b.queued[key]; waits || len(b.queue) >= maxQueuedReports {
 			continue
 		}
 		b.queued[key] = struct{}{}
@@ -29,10 +28,10 @@ func (b *inbox) put(reports []fsm.PlacementReport) {
 	}
 }
 
-// reportOverhead is the size of a report without its texts, in bytes.
+// reportOverhead is the size of a report without its strings, in bytes.
 const reportOverhead = 64
 
-// take returns the oldest reports, as many as fit into one entry.
+// take dequeues as many reports as fit into one log entry.
 func (b *inbox) take() []fsm.PlacementReport {
 	n, size := 0, 0
 	for n < len(b.queue) && n < reportsPerEntry {
@@ -48,39 +47,39 @@ func (b *inbox) take() []fsm.PlacementReport {
 	return out
 }
 
-// reports deals with what a node reports until its session ends.
-func (r *reign) reports(ctx context.Context, k *link) {
+// reportLoop processes a node's reports until its session ends.
+func (r *leaderTerm) reportLoop(ctx context.Context, k *nodeSession) {
 	for ctx.Err() == nil {
-		if r.settleNext(ctx, k) {
+		if r.processNext(ctx, k) {
 			continue
 		}
 		select {
-		case <-k.told:
+		case <-k.reported:
 		case <-ctx.Done():
 		}
 	}
 }
 
-// settleNext deals with one entry's share of what waits; false: nothing did.
-func (r *reign) settleNext(ctx context.Context, k *link) bool {
-	// What runs comes first: words about events count only of what is known to run.
-	batch, words := k.collect(), k.collectBarriers()
+// processNext processes one batch from each inbox. It returns false if both are empty.
+func (r *leaderTerm) processNext(ctx context.Context, k *nodeSession) bool {
+	// Placement reports go first, because barrier reports count only for placements that are known to be running.
+	batch, barriers := k.dequeueReports(), k.dequeueBarriers()
 	if len(batch) > 0 {
-		r.settle(ctx, k, batch)
+		r.processReports(ctx, k, batch)
 	}
-	if len(words) > 0 {
-		r.settleBarriers(ctx, k, words)
+	if len(barriers) > 0 {
+		r.processBarrierReports(ctx, k, barriers)
 	}
-	return len(batch)+len(words) > 0
+	return len(batch)+len(barriers) > 0
 }
 
-// settle answers reports that change nothing from the view, and proposes the others in one entry.
-func (r *reign) settle(ctx context.Context, k *link, batch []fsm.PlacementReport) {
+// processReports acknowledges no-op reports from the view, and proposes the rest in one entry.
+func (r *leaderTerm) processReports(ctx context.Context, k *nodeSession, batch []fsm.PlacementReport) {
 	view := r.fresh()
 	if !r.owns(view) {
 		return
 	}
-	var counts []fsm.PlacementReport
+	var effective []fsm.PlacementReport
 	var inert []session.ReportedPair
 	for i := range batch {
 		rep := &batch[i]
@@ -88,71 +87,71 @@ func (r *reign) settle(ctx context.Context, k *link, batch []fsm.PlacementReport
 			k.close(staleServer("epoch", rep.Epoch, view.Meta().LastEpoch))
 			return
 		}
-		answer := view.ReportAnswer(k.inc, rep)
-		if answer == fsm.ReportCounted {
-			counts = append(counts, *rep)
+		result := view.ReportAnswer(k.inc, rep)
+		if result == fsm.ReportCounted {
+			effective = append(effective, *rep)
 			continue
 		}
-		if answer == fsm.ReportStale {
-			r.stray(k, reported(rep).Pair)
+		if result == fsm.ReportStale {
+			r.stopOrphans(k, reported(rep).Pair)
 		} else {
-			k.contact.sets.seen(rep, view.Meta().Index)
+			k.peer.history.confirmApplied(rep, view.Meta().Index)
 		}
 		inert = append(inert, reported(rep))
 	}
 	r.counters.reportsDeduplicated.Add(uint64(len(inert)))
-	r.answer(k, inert, view.Meta().Index)
-	if len(counts) > 0 {
-		r.proposeReports(ctx, k, view, counts)
+	r.ackReports(k, inert, view.Meta().Index)
+	if len(effective) > 0 {
+		r.proposeReports(ctx, k, view, effective)
 	}
 }
 
-func (r *reign) proposeReports(ctx context.Context, k *link, view *fsm.View, reports []fsm.PlacementReport) {
-	k.contact.sets.proposing(view, reports)
+func (r *leaderTerm) proposeReports(ctx context.Context, k *nodeSession, view *fsm.View, reports []fsm.PlacementReport) {
+	k.peer.history.proposing(view, reports)
 	verdicts, err := r.propose(ctx, byNode(k.hello.Node), &fsm.ReportPlacements{
 		Node: k.hello.Node, Incarnation: k.inc, Reports: reports,
 	})
 	if err != nil || len(verdicts) != 1 {
-		r.log.Debug("reports not applied, the node repeats them", "node", k.hello.Node, "error", err)
+		r.log.Debug("reports not applied; the node will retransmit", "node", k.hello.Node, "error", err)
 		return
 	}
 	v := verdicts[0]
 	if !v.OK() {
-		// A refusal that lasts is of an ended incarnation, whose session the next look closes.
-		r.log.Debug("reports refused", "node", k.hello.Node, "reason", v.Reason)
+		// A persistent rejection means that the incarnation has ended, and reconcile will close its session.
+		r.log.Debug("reports rejected", "node", k.hello.Node, "reason", v.Reason)
 		r.kick()
 		return
 	}
 	r.counters.reports.Add(uint64(len(reports)))
-	k.contact.sets.proposed(view, r.fresh(), k.inc, reports, v.Index)
+	k.peer.history.proposed(view, r.fresh(), k.inc, reports, v.Index)
 	done := make([]session.ReportedPair, len(reports))
 	for i := range reports {
 		done[i] = reported(&reports[i])
 		if i < len(v.Reports) && v.Reports[i] == fsm.ReportStale {
-			r.stray(k, done[i].Pair)
+			r.stopOrphans(k, done[i].Pair)
 		}
 	}
-	r.answer(k, done, v.Index)
+	r.ackReports(k, done, v.Index)
 	r.kick()
 }
 
 func byNode(n fsm.NodeName) string { return "node " + string(n) }
 
-// answer acknowledges reports as of index.
-func (r *reign) answer(k *link, pairs []session.ReportedPair, index uint64) {
+// ackReports acknowledges reports as of index.
+func (r *leaderTerm) ackReports(k *nodeSession, pairs []session.ReportedPair, index uint64) {
 	for _, p := range pairs {
 		if p.What != fsm.ReportRunning {
-			k.stopped(p.Pair)
+			k.removeOrphan(p.Pair)
 		}
 	}
 	k.acknowledgeReports(session.ReportAck{Term: r.term, Index: index, Pairs: pairs})
 }
 
-// stray orders a node to stop exactly this pair.
-func (r *reign) stray(k *link, pairs ...session.Pair) {
-	if n := k.stop(pairs...); n > 0 {
+// stopOrphans orders a node to stop exactly these (dispatcher, epoch) pairs.
+func (r *leaderTerm) stopOrphans(k *nodeSession, pairs ...session.Pair) {
+	if n := k.addOrphans(pairs...); n > 0 {
 		r.counters.strays.Add(uint64(n))
-		r.log.Info("node must stop what the state does not have there", "node", k.hello.Node, "pairs", n)
+		r.log.Info("stopping orphaned placements", "node", k.hello.Node, "pairs", n)
 		r.kick()
 	}
 }

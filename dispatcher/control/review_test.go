@@ -12,8 +12,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// R2: the node's expiry is ahead of the tick that names it in the log. Both commit; the tick's verdict refuses the name,
-// and no ack may follow.
+// R2: a node's expiry precedes its tick in the log. Both commit, the tick's verdict rejects the incarnation, and no ack may
+// follow.
 func TestReview_R02_AnAckIsNotReleasedByATickThatRefusedTheNode(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -27,7 +27,7 @@ func TestReview_R02_AnAckIsNotReleasedByATickThatRefusedTheNode(t *testing.T) {
 			}
 			at = h.now()
 			row := n.row()
-			h.log.freeze() // only the verdict tells: nothing else has looked at the state yet
+			h.log.freeze() // only the verdict reveals the expiry
 			v := h.log.do(&fsm.ExpireNode{Node: n.name, Incarnation: n.inc, ExpectTick: row.LastTick})
 			require.Equal(t, fsm.Accepted, v.Reason)
 		}})
@@ -42,8 +42,8 @@ func TestReview_R02_AnAckIsNotReleasedByATickThatRefusedTheNode(t *testing.T) {
 	})
 }
 
-// R3: ahead of a tick that names an incarnation, that incarnation expires and its node registers anew, as does another.
-// The name in the tick is a number that is never used again, so neither gets the tick nor the ack.
+// R3: before a tick is applied, its incarnation expires, and that node and another one register. Incarnations are never
+// reused, so neither gets the tick or the ack.
 func TestReview_R03_ATickNamesIncarnationsNeverSlots(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -91,8 +91,8 @@ func TestReview_R03_BitmapsNameExactlyWhatWasCaptured(t *testing.T) {
 	}
 }
 
-// R18: a node that lives but never confirms a stop is fenced by command: no tick names it any more, its acks end, and it
-// is expired once its lease is over, although its heartbeats go on.
+// R18: a live node that never confirms a stop is fenced by command. Ticks exclude it, its acks stop, and it expires after
+// its lease despite its heartbeats.
 func TestReview_R18_AFencedNodeIsExpiredWhileItsHeartbeatsGoOn(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -103,7 +103,7 @@ func TestReview_R18_AFencedNodeIsExpiredWhileItsHeartbeatsGoOn(t *testing.T) {
 		h.pass(time.Second)
 		h.place(1, "n1")
 		h.pass(time.Second)
-		n.with(func() { n.deaf = true })
+		n.with(func() { n.ignoreOrders = true })
 		require.Equal(t, fsm.Accepted, h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"}).Reason)
 		h.pass(10 * time.Second)
 		require.Equal(t, fsm.Stopping, h.dispatcher(1).Phase, "nobody hands work over without the owner's word")
@@ -128,8 +128,8 @@ func TestReview_R18_AFencedNodeIsExpiredWhileItsHeartbeatsGoOn(t *testing.T) {
 	})
 }
 
-// R19: heartbeats come, but the gate stays closed, or orders are due and are not even taken note of. After 2 L no tick
-// names the node any more, and W later it is expired.
+// R19: heartbeats arrive, but the gate stays closed or the order index does not advance. Ticks exclude the node after 2 L,
+// and it expires W later.
 func TestReview_R19_ANodeThatIsHeardButOfNoUseExpires(t *testing.T) {
 	for name, spoil := range map[string]func(*fakeNode){
 		"closed":         func(n *fakeNode) { n.shut = true },
@@ -162,15 +162,14 @@ func TestReview_R19_ANodeThatIsHeardButOfNoUseExpires(t *testing.T) {
 	}
 }
 
-// A node that carries out its orders is not standing still, however many come and however long they take to change the
-// state.
+// A node that applies its orders is not stalled, however many there are and however long they take to change the state.
 func TestReview_R19_ANodeThatTakesNoteOfItsOrdersIsNotStandingStill(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
 		h.feed("a", 1)
 		n := h.join("n1")
-		n.with(func() { n.deaf = true })
+		n.with(func() { n.ignoreOrders = true })
 		h.pass(time.Second)
 		h.place(1, "n1")
 		h.pass(20 * time.Second)
@@ -179,8 +178,7 @@ func TestReview_R19_ANodeThatTakesNoteOfItsOrdersIsNotStandingStill(t *testing.T
 	})
 }
 
-// R29 (a): a registration counts as the first tick. An incarnation that is never heard expires W after it, not at once
-// and not never.
+// R29 (a): a registration counts as the first tick, so an incarnation without heartbeats expires W after it.
 func TestReview_R29_AnIncarnationThatWasNeverHeardExpires(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -193,7 +191,7 @@ func TestReview_R29_AnIncarnationThatWasNeverHeardExpires(t *testing.T) {
 	})
 }
 
-// R29 (b): the entry that named a node is stored again later, after a truncation. The wait counts from then.
+// R29 (b): a node's last tick is stored again after a log truncation. The wait restarts then.
 func TestReview_R29_TheWaitCountsFromWhenTheEntryWasStoredAgain(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -210,7 +208,7 @@ func TestReview_R29_TheWaitCountsFromWhenTheEntryWasStoredAgain(t *testing.T) {
 	})
 }
 
-// R36: nodes that fall silent together are not expired together. Beyond the share one goes every two seconds.
+// R36: mass expiry is throttled. Beyond SharePercent, one node expires every two seconds.
 func TestReview_R36_MassExpiryIsSlowedDown(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -220,7 +218,7 @@ func TestReview_R36_MassExpiryIsSlowedDown(t *testing.T) {
 		}
 		h.pass(3 * time.Second)
 		for _, n := range nodes {
-			n.with(func() { n.mute = true })
+			n.with(func() { n.noHeartbeats = true })
 		}
 		h.pass(h.wait() + 500*time.Millisecond)
 		for left := 3; left >= 0; left-- {
@@ -242,12 +240,12 @@ func live(h *harness) (n int) {
 	return n
 }
 
-// R38: a node knows a pair above what this server has issued: the server's state is old. It must not order a stop; it
-// closes the session.
+// R38: a node has an epoch that this server has not issued, so the server is stale. It must close the session instead of
+// ordering a stop.
 func TestReview_R38_AServerThatIsProvenStaleOrdersNothing(t *testing.T) {
 	for name, say := range map[string]func(n *fakeNode, p session.Pair){
-		"report":  func(n *fakeNode, p session.Pair) { n.say(fsm.ReportRunning, p) },
-		"stopped": func(n *fakeNode, p session.Pair) { n.say(fsm.ReportStopped, p) },
+		"report":  func(n *fakeNode, p session.Pair) { n.sendReport(fsm.ReportRunning, p) },
+		"stopped": func(n *fakeNode, p session.Pair) { n.sendReport(fsm.ReportStopped, p) },
 		"list": func(n *fakeNode, p session.Pair) {
 			n.send(n.p, session.FromNode{List: &session.List{Pairs: []session.Pair{p}}})
 		},
@@ -291,12 +289,11 @@ func TestReview_R38_ANewerIncarnationOrGenerationProvesItToo(t *testing.T) {
 	})
 }
 
-// R40: ticks do not commit. After L/2 the leader gives up, not before and not later than a tick after; it asks again only
-// after another L/2.
+// R40: ticks do not commit. The leader steps down within one tick after L/2, and retries only after another L/2.
 func TestReview_R40_ALeaderWhoseTickDoesNotCommitGivesUp(t *testing.T) {
 	for name, spoil := range map[string]hooks{
 		"hanging":    {delay: func(fsm.Proposal) time.Duration { return time.Hour }},
-		"failing":    {refuse: func(fsm.Proposal) error { return errNotProposed }},
+		"failing":    {reject: func(fsm.Proposal) error { return errNotProposed }},
 		"unanswered": {lose: func(fsm.Proposal) error { return errUnknown }},
 		"refused": {answer: func(fsm.Proposal) (fsm.Verdict, bool) {
 			return fsm.Verdict{Reason: fsm.StaleTerm}, true
@@ -331,8 +328,8 @@ func TestReview_R40_SlowTicksAreNoReasonToGiveUp(t *testing.T) {
 	})
 }
 
-// R41: a node runs a pair that the state does not have there, and has no reason to report it. Its set hash gives it away:
-// the leader asks for the list and stops exactly that pair.
+// R41: a node runs an orphan and has no reason to report it. The set hash reveals it, so the leader requests the list and
+// stops exactly that pair.
 func TestReview_R41_AnOrphanThatReportsNothingIsFoundAndStopped(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -342,7 +339,7 @@ func TestReview_R41_AnOrphanThatReportsNothingIsFoundAndStopped(t *testing.T) {
 		h.pass(time.Second)
 		good, orphan := h.place(1, "n1"), h.place(2, "n1")
 		h.pass(time.Second)
-		// The node's report of the stop is believed, but it runs on: the state forgets what the node holds.
+		// The state records a stop, but the placement keeps running.
 		h.log.do(&fsm.ReportPlacements{
 			Node: "n1", Incarnation: n.inc, Reports: []fsm.PlacementReport{report(orphan, fsm.ReportStopped)},
 		})
@@ -362,8 +359,8 @@ func TestReview_R41_AnOrphanThatReportsNothingIsFoundAndStopped(t *testing.T) {
 	})
 }
 
-// R41: the state says Running and the node does not hold the pair. Nobody but the node may say that it has stopped: it is
-// ordered to stop the pair, answers so, and the dispatcher is free to be placed again.
+// R41: the state has a running placement that the node lacks. Only the node may report it as stopped, so it gets a stop
+// order, and its report frees the dispatcher.
 func TestReview_R41_WhatTheNodeDoesNotHoldIsOrderedToStop(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -373,21 +370,20 @@ func TestReview_R41_WhatTheNodeDoesNotHoldIsOrderedToStop(t *testing.T) {
 		h.pass(time.Second)
 		good, lost := h.place(1, "n1"), h.place(2, "n1")
 		h.pass(time.Second)
-		n.with(func() { delete(n.held, lost); delete(n.set, lost); n.deaf = true })
+		n.with(func() { delete(n.held, lost); delete(n.set, lost); n.ignoreOrders = true })
 		h.pass(3 * time.Second)
 		require.Len(t, n.got(isAsk), 1)
 		require.Equal(t, fsm.Running, h.dispatcher(2).Phase, "the leader reports nothing on its behalf")
 		require.Positive(t, n.ordered()[orderKey{fsm.OrderStop, lost}])
 		require.Zero(t, n.ordered()[orderKey{fsm.OrderStop, good}])
-		n.with(func() { n.deaf = false })
+		n.with(func() { n.ignoreOrders = false })
 		h.pass(2 * time.Second)
 		require.Equal(t, fsm.Absent, h.dispatcher(2).Phase)
 		require.Equal(t, fsm.Running, h.dispatcher(1).Phase)
 	})
 }
 
-// R41: between the question and the answer another dispatcher begins to run. The list does not have it, and it must not
-// be stopped.
+// R41: a dispatcher starts between the list request and the response. It is missing from the list, but must not be stopped.
 func TestReview_R41_WhatBeganToRunAfterTheQuestionIsLeftAlone(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -397,7 +393,7 @@ func TestReview_R41_WhatBeganToRunAfterTheQuestionIsLeftAlone(t *testing.T) {
 		h.pass(time.Second)
 		h.place(1, "n1")
 		h.pass(time.Second)
-		n.with(func() { n.extraSet, n.dumb = 99, true })
+		n.with(func() { n.extraSet, n.noList = 99, true })
 		h.pass(2 * time.Second)
 		require.Len(t, n.got(isAsk), 1)
 		var old *session.List
@@ -415,7 +411,7 @@ func TestReview_R41_WhatBeganToRunAfterTheQuestionIsLeftAlone(t *testing.T) {
 	})
 }
 
-// A stale "running" is answered by a stop for exactly that pair and an ack, without an entry.
+// A stale "running" report gets an ack and a stop order for exactly that pair, without a log entry.
 func TestAStaleRunningGetsAStopForExactlyThatPair(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -425,17 +421,17 @@ func TestAStaleRunningGetsAStopForExactlyThatPair(t *testing.T) {
 		h.pass(time.Second)
 		old := h.place(1, "n1")
 		h.pass(time.Second)
-		n.say(fsm.ReportStopped, old)
+		n.sendReport(fsm.ReportStopped, old)
 		h.pass(time.Second)
 		cur := h.place(1, "n1")
 		h.pass(time.Second)
 		before, _ := of[*fsm.ReportPlacements](h.log)
 		n.forget()
-		n.with(func() { n.deaf = true })
-		n.say(fsm.ReportRunning, old)
+		n.with(func() { n.ignoreOrders = true })
+		n.sendReport(fsm.ReportRunning, old)
 		h.pass(1200 * time.Millisecond)
 		require.Equal(t, map[orderKey]int{{fsm.OrderStop, old}: 3}, n.ordered(), "repeated until the node answers")
-		n.say(fsm.ReportStopped, old)
+		n.sendReport(fsm.ReportStopped, old)
 		h.pass(2 * time.Second)
 		require.Equal(t, 3, n.ordered()[orderKey{fsm.OrderStop, old}])
 		require.Len(t, n.got(isReportAck), 2)

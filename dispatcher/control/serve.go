@@ -10,8 +10,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// admit says why a session cannot be opened; nil if it can. A fenced incarnation may: its stops are worth knowing.
-func (r *reign) admit(hello session.Hello) *session.Close {
+// admit returns the reason to reject a session, or nil. A fenced incarnation is admitted, because its "stopped" reports are
+// still useful.
+func (r *leaderTerm) admit(hello session.Hello) *session.Close {
 	view := r.fresh()
 	meta := view.Meta()
 	var c session.Close
@@ -36,15 +37,15 @@ func (r *reign) admit(hello session.Hello) *session.Close {
 	return &c
 }
 
-// serve runs a session that has joined.
-func (r *reign) serve(ctx context.Context, k *link) error {
+// serve runs a session that addSession has registered.
+func (r *leaderTerm) serve(ctx context.Context, k *nodeSession) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	defer cancel()
-	defer close(k.gone)
-	workers.Go(func() { r.reports(ctx, k) })
-	// These two end with the stream, which the caller breaks: nothing may wait for them for long.
+	defer close(k.done)
+	workers.Go(func() { r.reportLoop(ctx, k) })
+	// These goroutines may block until the caller aborts the stream, so serve cannot wait for them to exit.
 	read, wrote := make(chan error, 1), make(chan error, 1)
 	go func() { read <- r.read(k) }()
 	go func() { wrote <- k.write() }()
@@ -57,19 +58,19 @@ func (r *reign) serve(ctx context.Context, k *link) error {
 	case <-ctx.Done():
 		k.close(serverStopping())
 	}
-	cancel() // no report is proposed while the last message waits
+	cancel() // stop proposing reports while the Close is being sent
 	t := r.cfg.Timers.NewTimer(closeWithin)
 	defer t.Stop()
 	select {
 	case err := <-wrote:
 		return err
 	case <-t.C():
-		return fmt.Errorf("close session of node %s: the node does not take the message", k.hello.Node)
+		return fmt.Errorf("close session of node %s: timed out sending the close message", k.hello.Node)
 	}
 }
 
-// read handles what the node sends until the stream breaks or the session has ended.
-func (r *reign) read(k *link) error {
+// read handles the node's messages until the stream fails or the session ends.
+func (r *leaderTerm) read(k *nodeSession) error {
 	for {
 		msg, err := k.stream.Recv()
 		if err != nil {
@@ -78,7 +79,7 @@ func (r *reign) read(k *link) error {
 		select {
 		case <-k.closing:
 			return nil
-		case <-k.gone:
+		case <-k.done:
 			return nil
 		default:
 			r.handle(k, msg)
@@ -86,35 +87,35 @@ func (r *reign) read(k *link) error {
 	}
 }
 
-func (r *reign) handle(k *link, msg session.FromNode) {
+func (r *leaderTerm) handle(k *nodeSession, msg session.FromNode) {
 	switch {
 	case msg.Heartbeat != nil:
 		r.heartbeat(k, msg.Heartbeat)
 	case msg.Report != nil:
-		k.leave(msg.Report.Reports)
+		k.enqueueReports(msg.Report.Reports)
 	case msg.Barrier != nil:
-		k.leaveBarriers(*msg.Barrier)
+		k.enqueueBarriers(*msg.Barrier)
 	case msg.List != nil:
-		r.list(k, msg.List.Pairs)
+		r.handleList(k, msg.List.Pairs)
 	}
 }
 
-// heartbeat takes a node's sign of life. It never waits for anything: what hangs on it is the lease.
-func (r *reign) heartbeat(k *link, hb *session.Heartbeat) {
+// heartbeat handles a heartbeat. It must not block, because the node's lease depends on it.
+func (r *leaderTerm) heartbeat(k *nodeSession, hb *session.Heartbeat) {
 	at := r.cfg.Clock.Now()
 	view := r.recent()
-	if r.provesStale(k, view, hb) {
+	if r.closeIfServerStale(k, view, hb) {
 		return
 	}
 	node, ok := view.NodeOf(k.inc)
 	if !ok || ended(node.Status) {
-		r.kick() // the next look closes the session
+		r.kick() // reconcile closes the session
 		return
 	}
 	setEqual := hb.SetHash == view.Load(k.inc).SetHash
-	empty := node.Draining && hb.Dispatchers == 0 && view.DrainLeft(node) == 0 && r.carriedOut(k, hb)
-	k.contact.advance(view, hb.Progress, at) // first, so that health never sees a reachable node without its reports
-	k.contact.note(hb, at, setEqual, empty)
+	empty := node.Draining && hb.Dispatchers == 0 && view.DrainLeft(node) == 0 && r.ordersApplied(k, hb)
+	k.peer.recordProgress(view, hb.Progress, at) // first, so that health never sees a reachable node without its reports
+	k.peer.recordHeartbeat(hb, at, setEqual, empty)
 	if node.Status == fsm.NodeStatusLive {
 		heard := r.tracker.Heard(fence.Heartbeat{
 			Incarnation: uint64(k.inc), Seq: hb.Seq, Open: hb.GateOpen, Done: hb.OrdersIndex, Due: k.due(), Lease: leaseOf(node),
@@ -126,17 +127,17 @@ func (r *reign) heartbeat(k *link, hb *session.Heartbeat) {
 	r.checkSet(k, view, setEqual, at)
 }
 
-// carriedOut says whether the node has carried out all that it was ordered in this session.
-func (r *reign) carriedOut(k *link, hb *session.Heartbeat) bool {
+// ordersApplied reports whether the heartbeat confirms every order sent on this session.
+func (r *leaderTerm) ordersApplied(k *nodeSession, hb *session.Heartbeat) bool {
 	index := hb.OrdersIndex
 	if hb.OrdersTerm != r.term {
 		index = 0
 	}
-	return k.carriedOut(index)
+	return k.ordersApplied(index)
 }
 
-// provesStale closes the session when the node knows of numbers above those that this server has issued.
-func (r *reign) provesStale(k *link, view *fsm.View, hb *session.Heartbeat) bool {
+// closeIfServerStale closes the session if the node has seen a generation or epoch that this server has not issued.
+func (r *leaderTerm) closeIfServerStale(k *nodeSession, view *fsm.View, hb *session.Heartbeat) bool {
 	generation, epoch := hb.HighestGeneration, fsm.Epoch(0)
 	for i := range hb.Progress {
 		epoch = max(epoch, hb.Progress[i].Epoch)

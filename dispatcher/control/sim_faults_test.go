@@ -6,13 +6,13 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// simFaults is what goes wrong in one schedule: one thing after the other, or many at once, or right after something that
-// matters has happened. What is broken is mended at the latest when the schedule calms down.
+// simFaults injects the faults of one schedule: sequentially, in bursts, or right after a critical step. All faults are
+// healed by the end of the fault phase.
 type simFaults struct {
-	style simStyle
-	stall bool // clocks may stand still, as in a paused virtual machine
-	plot  bool // a sequence is being played: chance keeps out of it
-	over  bool
+	style    simStyle
+	stall    bool // clocks may pause, as in a paused virtual machine
+	scripted bool // a scripted sequence is running, so random faults are off
+	over     bool
 }
 
 type simStyle uint8
@@ -23,7 +23,7 @@ const (
 	simTriggered
 )
 
-// simMoment is something after which a fault hurts most.
+// simMoment is a protocol step after which a fault is most likely to expose a bug.
 type simMoment uint8
 
 const (
@@ -31,7 +31,7 @@ const (
 	onWrite
 )
 
-// begin plays a plot in some schedules, and breaks things at random in the others and afterwards.
+// begin starts random faults, in some schedules after a scripted sequence.
 func (f *simFaults) begin(w *simWorld) {
 	d := time.Duration(0)
 	switch w.seed % 12 {
@@ -42,78 +42,78 @@ func (f *simFaults) begin(w *simWorld) {
 	case 2, 8, 10:
 		d = f.lateStart(w)
 	}
-	f.plot = d > 0
+	f.scripted = d > 0
 	w.after(d, func() {
-		f.plot = false
-		f.rage(w)
+		f.scripted = false
+		f.injectLoop(w)
 	})
 }
 
-// rage breaks things for as long as the schedule wants.
-func (f *simFaults) rage(w *simWorld) {
+// injectLoop injects random faults until the fault phase ends.
+func (f *simFaults) injectLoop(w *simWorld) {
 	if f.over {
 		return
 	}
 	switch f.style {
 	case simSingle:
 		d := w.between(200*time.Millisecond, 1800*time.Millisecond)
-		f.strike(w)
+		f.inject(w)
 		w.after(d, func() {
 			if !f.over {
 				w.heal()
 			}
 		})
-		w.after(d+w.upTo(400*time.Millisecond), func() { f.rage(w) })
+		w.after(d+w.upTo(400*time.Millisecond), func() { f.injectLoop(w) })
 	case simOverlapping, simTriggered:
-		f.strike(w)
+		f.inject(w)
 		if w.oneIn(3) {
 			w.heal()
 		}
-		w.after(w.upTo(900*time.Millisecond), func() { f.rage(w) })
+		w.after(w.upTo(900*time.Millisecond), func() { f.injectLoop(w) })
 	}
 }
 
-// chance lets a fault follow a moment closely.
-func (f *simFaults) chance(w *simWorld, m simMoment) {
-	if f.over || f.plot || f.style != simTriggered || !w.oneIn(3+2*int(m)) {
+// maybeInject may inject a fault shortly after a moment.
+func (f *simFaults) maybeInject(w *simWorld, m simMoment) {
+	if f.over || f.scripted || f.style != simTriggered || !w.oneIn(3+2*int(m)) {
 		return
 	}
 	w.after(w.upTo(60*time.Millisecond), func() {
-		if !f.over && !f.plot {
-			f.strike(w)
+		if !f.over && !f.scripted {
+			f.inject(w)
 		}
 	})
 }
 
-func (f *simFaults) strike(w *simWorld) {
-	w.judge.counts[countFaults]++
+func (f *simFaults) inject(w *simWorld) {
+	w.checker.counts[countFaults]++
 	s, n := w.servers[w.rand.IntN(simServers)], w.nodes[w.rand.IntN(len(w.nodes))]
 	for _, o := range w.servers {
 		if o.leads && w.oneIn(2) {
-			s = o // leaders are hit most
+			s = o // prefer leaders
 		}
 	}
 	switch w.rand.IntN(20) {
 	case 0, 1:
-		w.say("%s is cut off from every server", n)
-		w.cut(n.host, w.oneIn(2), w.oneIn(2), func(o int) bool { return o < simServers })
+		w.tracef("%s is cut off from every server", n)
+		w.partition(n.host, w.oneIn(2), w.oneIn(2), func(o int) bool { return o < simServers })
 	case 2:
-		w.say("%s is cut off from %s", n, s.name())
-		w.cut(n.host, true, true, func(o int) bool { return o == s.host })
+		w.tracef("%s is cut off from %s", n, s.name())
+		w.partition(n.host, true, true, func(o int) bool { return o == s.host })
 	case 3, 4:
-		w.say("%s is cut off from the other servers, and nodes reach it", s.name())
-		w.cut(s.host, true, true, func(o int) bool { return o < simServers })
+		w.tracef("%s is cut off from the other servers, and nodes reach it", s.name())
+		w.partition(s.host, true, true, func(o int) bool { return o < simServers })
 	case 5:
-		w.say("%s is cut off", s.name())
-		w.cut(s.host, w.oneIn(2), true, func(int) bool { return true })
+		w.tracef("%s is cut off", s.name())
+		w.partition(s.host, w.oneIn(2), true, func(int) bool { return true })
 	case 6:
 		d := w.between(100*time.Millisecond, 3*time.Second)
-		w.say("%s stands still for %v", s.name(), d)
-		s.standStill(d)
+		w.tracef("%s stands still for %v", s.name(), d)
+		s.pause(d)
 	case 7:
 		d := w.between(100*time.Millisecond, 3*w.timing.Lease)
-		w.say("%s stands still for %v", n, d)
-		n.standStill(d)
+		w.tracef("%s stands still for %v", n, d)
+		n.pause(d)
 	case 8:
 		f.restart(w, s)
 	case 9:
@@ -124,10 +124,10 @@ func (f *simFaults) strike(w *simWorld) {
 	case 10:
 		from, to := w.rand.IntN(simHosts), w.rand.IntN(simHosts)
 		w.links[from][to].slow = w.upTo(w.timing.Lease * 3 / 2)
-		w.say("messages from host %d to host %d take %v longer", from, to, w.links[from][to].slow)
+		w.tracef("messages from host %d to host %d take %v longer", from, to, w.links[from][to].slow)
 	case 11:
 		if f.stall && !n.down {
-			f.still(w, n)
+			f.pauseClock(w, n)
 		}
 	case 12:
 		w.second()
@@ -138,15 +138,15 @@ func (f *simFaults) strike(w *simWorld) {
 	}
 }
 
-// still stops a node's clock together with its process.
-func (f *simFaults) still(w *simWorld, n *simNode) {
+// pauseClock pauses a node's process and its clock.
+func (f *simFaults) pauseClock(w *simWorld, n *simNode) {
 	d := w.between(20*time.Millisecond, 3*w.timing.Lease)
-	w.say("%s and its clock stand still for %v", n, d)
-	for _, h := range w.judge.holders { // those of its former processes are measured with the same clock
+	w.tracef("%s and its clock stand still for %v", n, d)
+	for _, h := range w.checker.holders { // its earlier processes are measured with the same clock
 		h.unsound = h.unsound || h.node == n
 	}
 	n.clock.set(true)
-	n.standStill(d)
+	n.pause(d)
 	w.after(d, func() { n.clock.set(false) })
 }
 
@@ -160,7 +160,7 @@ func (f *simFaults) restart(w *simWorld, s *simServer) {
 
 func (w *simWorld) restore(s *simServer) {
 	if s.down {
-		w.say("%s starts again", s.name())
+		w.tracef("%s starts again", s.name())
 		s.boot()
 	}
 }
@@ -171,8 +171,8 @@ func (w *simWorld) revive(n *simNode) {
 	}
 }
 
-// cut breaks the links between a host and some others, in one direction or both.
-func (w *simWorld) cut(host int, from, to bool, others func(int) bool) {
+// partition breaks the links between a host and some others, in one direction or both.
+func (w *simWorld) partition(host int, from, to bool, others func(int) bool) {
 	for o := range simHosts {
 		if o != host && others(o) {
 			w.links[host][o].cut = w.links[host][o].cut || from || !to
@@ -184,23 +184,23 @@ func (w *simWorld) cut(host int, from, to bool, others func(int) bool) {
 // second starts another process under the first node's name.
 func (w *simWorld) second() {
 	if w.twin.down {
-		w.say("a second process comes under the name %s", w.twin.name)
+		w.tracef("a second process comes under the name %s", w.twin.name)
 		w.twin.boot()
 	}
 }
 
-// leader is the newest that works, nil for none.
+// leader returns the latest working leader, or nil.
 func (w *simWorld) leader() *simServer {
 	var s *simServer
 	for _, o := range w.servers {
-		if o.reign != nil && o.leads && !o.down && w.now >= o.until && (s == nil || o.term > s.term) {
+		if o.activeTerm != nil && o.leads && !o.down && w.now >= o.until && (s == nil || o.term > s.term) {
 			s = o
 		}
 	}
 	return s
 }
 
-// request makes a user's request, at whoever leads.
+// request sends a user request to the leader.
 func (w *simWorld) request(c fsm.Command) {
 	s := w.leader()
 	if s == nil || c == nil {
@@ -208,8 +208,8 @@ func (w *simWorld) request(c fsm.Command) {
 	}
 	s.request("user", c, func(v fsm.Verdict, err error) {
 		if err == nil && v.OK() {
-			w.judge.counts[countRequests]++
-			w.say("%v was admitted: %+v", c.Kind(), c)
+			w.checker.counts[countRequests]++
+			w.tracef("%v was admitted: %+v", c.Kind(), c)
 		}
 	})
 	s.idle()

@@ -5,29 +5,29 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weir-project/weir/dispatcher/internal/book"
+	"github.com/weir-project/weir/dispatcher/internal/placement"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 )
 
-// simNode is a node's process: the real lease and the real memory of orders; its dispatchers only start, write and stop.
+// simNode is a node process with the real lease and placement table. Its dispatchers only start, write and stop.
 type simNode struct {
 	simProcess
 	name  fsm.NodeName
-	lease time.Duration // that it registers with
+	lease time.Duration // requested at registration
 
-	// Of its incarnation.
-	inc     fsm.Incarnation // 0 between two
-	gate    *fence.Gate
-	book    *book.Book
-	workers []*simWorker
-	target  int
-	session *simSession
-	newest  uint64        // ack
-	since   clock.Reading // of the newest ack
-	holder  *simHolder    // as the judge knows it
+	// Per-incarnation state.
+	inc        fsm.Incarnation // 0 between incarnations
+	gate       *fence.Gate
+	placements *placement.Table
+	workers    []*simWorker
+	target     int
+	session    *simSession
+	newest     uint64        // ack
+	since      clock.Reading // of the newest ack
+	holder     *simHolder    // the checker's record
 }
 
 // simWorker is a placement on a node.
@@ -39,11 +39,11 @@ type simWorker struct {
 	work  fsm.Work
 	open  bool // it writes whenever the gate lets it
 	stops bool
-	late  bool // a plot says when it has been built
+	late  bool // a scripted sequence completes its startup
 	hangs bool // it never confirms that it has stopped
 }
 
-// mayWrite is the test that each write makes.
+// mayWrite is the check before each write.
 func (x *simWorker) mayWrite() bool { return x.open && x.gate.Allow(0) == nil }
 
 func (w *simWorld) newNode(host int, name string) *simNode {
@@ -64,15 +64,15 @@ func (n *simNode) boot() {
 	n.on(n.w.upTo(20*time.Millisecond), n.register)
 }
 
-// kill ends the process and everything that it writes.
+// kill ends the process and its writes.
 func (n *simNode) kill() {
-	n.w.say("%s is killed", n)
+	n.w.tracef("%s is killed", n)
 	n.drop()
 	n.down = true
 	n.life++
 }
 
-// drop lets go of everything of the incarnation.
+// drop discards the incarnation's state.
 func (n *simNode) drop() {
 	for _, x := range n.workers {
 		x.open, x.stops = false, true
@@ -87,7 +87,7 @@ func (n *simNode) drop() {
 
 func (n *simNode) String() string { return fmt.Sprintf("%s#%d(%v)", n.name, n.host, n.inc) }
 
-// register asks for an incarnation until it gets one.
+// register retries until it gets an incarnation.
 func (n *simNode) register() {
 	w, s, life := n.w, n.w.servers[n.target], n.life
 	asked := true
@@ -126,16 +126,15 @@ func (n *simNode) begin(v fsm.Verdict) {
 	if err != nil {
 		panic(err)
 	}
-	n.inc, n.gate, n.book, n.newest, n.since = v.Facts.Incarnation, gate, book.New(), 0, n.clock.Now()
-	n.w.judge.registered(n)
-	n.w.say("%s has registered", n)
+	n.inc, n.gate, n.placements, n.newest, n.since = v.Facts.Incarnation, gate, placement.NewTable(), 0, n.clock.Now()
+	n.w.checker.registered(n)
+	n.w.tracef("%s has registered", n)
 	n.open()
 	inc := n.inc
 	n.on(n.w.timing.Heartbeat, func() { n.beat(inc) })
 }
 
-// beat sends a heartbeat in each period, and looks after the session: one whose leader acknowledges nothing for half a lease
-// is given up.
+// beat sends periodic heartbeats, and drops a session after half a lease without an ack.
 func (n *simNode) beat(inc fsm.Incarnation) {
 	if n.inc != inc {
 		return
@@ -161,23 +160,23 @@ func (n *simNode) heartbeat() {
 	if n.session == nil {
 		return
 	}
-	n.session.tell(session.FromNode{Heartbeat: &session.Heartbeat{
-		Seq: seq, GateOpen: s.State == fence.Open, NewestAck: s.NewestAck, OrdersTerm: n.book.Carried.Term,
-		OrdersIndex: n.book.Carried.Index, SetHash: n.book.SetHash, Dispatchers: n.book.Counted, HighestGeneration: 7,
+	n.session.sendToLeader(session.FromNode{Heartbeat: &session.Heartbeat{
+		Seq: seq, GateOpen: s.State == fence.Open, NewestAck: s.NewestAck, OrdersTerm: n.placements.Applied.Term,
+		OrdersIndex: n.placements.Applied.Index, SetHash: n.placements.SetHash, Dispatchers: n.placements.Counted, HighestGeneration: 7,
 	}})
 	n.report()
 }
 
-// over ends an incarnation that is fenced; the next one follows.
+// over ends a fenced incarnation and starts the next.
 func (n *simNode) over() {
-	n.w.say("%s is over: %v", n, n.gate.State().Reason)
+	n.w.tracef("%s is over: %v", n, n.gate.State().Reason)
 	n.drop()
 	n.on(n.w.upTo(100*time.Millisecond), n.register)
 }
 
-// reconnect tries the next server, or the leader if it has heard who that is.
+// reconnect tries the next server, or the leader if it is known.
 func (n *simNode) reconnect() {
-	if s := n.w.leader(); s != nil && n.w.oneIn(2) { // another server has named it
+	if s := n.w.leader(); s != nil && n.w.oneIn(2) { // redirected by another server
 		n.connect(s.host)
 		return
 	}
@@ -193,7 +192,7 @@ func (n *simNode) connect(target int) {
 	inc := n.inc
 	n.on(n.w.upTo(60*time.Millisecond), func() {
 		if n.inc == inc && n.session == nil {
-			n.book.Resend()
+			n.placements.Resend()
 			n.open()
 		}
 	})
@@ -204,13 +203,13 @@ func (n *simNode) report() {
 	if n.session == nil {
 		return
 	}
-	if reports := n.book.Due(n.clock.Now().Boot, repeat, most); len(reports) > 0 {
-		n.session.tell(session.FromNode{Report: &session.Report{Reports: reports}})
+	if reports := n.placements.Due(n.clock.Now().Boot, repeat, most); len(reports) > 0 {
+		n.session.sendToLeader(session.FromNode{Report: &session.Report{Reports: reports}})
 	}
 }
 
-// hear takes a message of the leader.
-func (n *simNode) hear(x *simSession, m session.FromLeader) {
+// receive handles a message from the leader.
+func (n *simNode) receive(x *simSession, m session.FromLeader) {
 	if x != n.session || n.inc == 0 {
 		return
 	}
@@ -218,11 +217,11 @@ func (n *simNode) hear(x *simSession, m session.FromLeader) {
 	case m.Ack != nil:
 		n.acked(m.Ack)
 	case m.Orders != nil:
-		n.obey(m.Orders)
+		n.applyOrders(m.Orders)
 	case m.ReportAck != nil:
-		n.book.Acked(book.Mark{Term: m.ReportAck.Term, Index: m.ReportAck.Index}, m.ReportAck.Pairs)
+		n.placements.Acked(placement.Version{Term: m.ReportAck.Term, Index: m.ReportAck.Index}, m.ReportAck.Pairs)
 	case m.AskList != nil:
-		n.session.tell(session.FromNode{List: &session.List{Pairs: n.book.List()}})
+		n.session.sendToLeader(session.FromNode{List: &session.List{Pairs: n.placements.List()}})
 	case m.Close != nil && m.Close.Reason == CloseStaleIncarnation:
 		n.gate.Fence(fence.ReasonExpired)
 		n.over()
@@ -237,30 +236,30 @@ func (n *simNode) acked(a *session.Ack) {
 	})
 	switch result {
 	case fence.AckOpened, fence.AckExtended:
-		n.w.judge.extended(n, a)
+		n.w.checker.extended(n, a)
 	case fence.AckStalled:
-		n.w.judge.stalled(n)
+		n.w.checker.stalled(n)
 		n.over()
 	case fence.AckLate, fence.AckOld, fence.AckOldTerm, fence.AckForeign, fence.AckFenced:
 	}
 }
 
-// obey does what a life of the node runtime does with orders.
-func (n *simNode) obey(o *session.Orders) {
+// applyOrders mirrors the node runtime's handling of orders.
+func (n *simNode) applyOrders(o *session.Orders) {
 	n.gate.SawTerm(o.Term)
-	if n.gate.State().State == fence.Fenced || !n.book.Admit(book.Mark{Term: o.Term, Index: o.Index}) {
+	if n.gate.State().State == fence.Fenced || !n.placements.Admit(placement.Version{Term: o.Term, Index: o.Index}) {
 		return
 	}
 	for i := range o.Orders {
 		order := &o.Orders[i]
 		p := session.Pair{Dispatcher: order.Dispatcher, Epoch: order.Epoch}
 		if order.Kind == fsm.OrderStart {
-			if n.book.Start(p, &order.Work) {
+			if n.placements.Start(p, &order.Work) {
 				n.start(p, order.Work)
 			}
 			continue
 		}
-		if n.book.Stop(p) {
+		if n.placements.Stop(p) {
 			for _, x := range slices.Clone(n.workers) {
 				if x.pair == p {
 					n.stop(x)
@@ -269,17 +268,17 @@ func (n *simNode) obey(o *session.Orders) {
 		}
 	}
 	if !o.More {
-		n.book.Carried = book.Mark{Term: o.Term, Index: o.Index}
+		n.placements.Applied = placement.Version{Term: o.Term, Index: o.Index}
 	}
 	n.report()
 }
 
-// start builds a dispatcher, which takes its time and may fail.
+// start starts a dispatcher, which takes time and may fail.
 func (n *simNode) start(p session.Pair, work fsm.Work) {
 	x := &simWorker{node: n, inc: n.inc, gate: n.gate, pair: p, work: work}
 	for _, other := range n.workers {
 		if overlap(other, x) {
-			n.book.End(p, report(p, fsm.ReportStartFailed)) // CLOSING
+			n.placements.End(p, report(p, fsm.ReportStartFailed)) // CLOSING
 			return
 		}
 	}
@@ -288,7 +287,7 @@ func (n *simNode) start(p session.Pair, work fsm.Work) {
 	if n.w.oneIn(8) {
 		d, fails = n.w.between(80*time.Millisecond, time.Second), n.w.oneIn(2)
 	}
-	fails = fails && !n.w.faults.over // the scheduler waits longer than the schedule lasts after many failures in a row
+	fails = fails && !n.w.faults.over // after many failures the scheduler's backoff would outlast the schedule
 	n.on(d, func() {
 		switch {
 		case x.stops || x.late || n.inc != x.inc:
@@ -300,19 +299,18 @@ func (n *simNode) start(p session.Pair, work fsm.Work) {
 	})
 }
 
-// runs: a dispatcher has been built and writes from now on.
+// runs marks a dispatcher as started and writing.
 func (n *simNode) runs(x *simWorker) {
 	x.open = true
-	n.w.judge.counts[countStarts]++
-	n.w.say("%s runs %v", n, x.pair)
-	n.book.Running(x.pair)
+	n.w.checker.counts[countStarts]++
+	n.w.tracef("%s runs %v", n, x.pair)
+	n.placements.Running(x.pair)
 	n.report()
-	n.w.judge.writes(n)
-	n.w.faults.chance(n.w, onWrite)
+	n.w.checker.writes(n)
+	n.w.faults.maybeInject(n.w, onWrite)
 }
 
-// stop closes a dispatcher; until its sink has returned it may go on writing. Now and then that takes very long, or for
-// ever.
+// stop closes a dispatcher, which may write until its sink returns. Occasionally that is slow or never happens.
 func (n *simNode) stop(x *simWorker) {
 	if x.stops {
 		return
@@ -321,7 +319,7 @@ func (n *simNode) stop(x *simWorker) {
 	d := n.w.between(time.Millisecond, 60*time.Millisecond)
 	switch {
 	case x.hangs || n.w.oneIn(100):
-		n.w.say("%s never confirms that %v has stopped", n, x.pair)
+		n.w.tracef("%s never confirms that %v has stopped", n, x.pair)
 		return
 	case n.w.oneIn(30):
 		d = n.w.between(time.Second, 6*time.Second)
@@ -336,11 +334,11 @@ func (n *simNode) stop(x *simWorker) {
 func (n *simNode) ended(x *simWorker, how fsm.ReportKind) {
 	x.open = false
 	n.workers = slices.DeleteFunc(n.workers, func(o *simWorker) bool { return o == x })
-	n.book.End(x.pair, report(x.pair, how))
+	n.placements.End(x.pair, report(x.pair, how))
 	n.report()
 }
 
-// overlap says whether two dispatchers write a key in common.
+// overlap reports whether two dispatchers have a key in common.
 func overlap(a, b *simWorker) bool {
 	return a.work.Table == b.work.Table && a.work.Trigger == b.work.Trigger && a.work.Span.Overlaps(b.work.Span)
 }

@@ -15,8 +15,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// simServer is a server: a Raft replica that is made here, with the real state machine on it, and the real leader's loop
-// while it leads.
+// simServer is a simulated Raft replica with the real state machine and, while it is the leader, the real control loops.
 type simServer struct {
 	simProcess
 
@@ -28,24 +27,24 @@ type simServer struct {
 	// In memory.
 	commit, applied int
 	state           *fsm.State
-	view            *fsm.View // of the state, nil when it is older
+	view            *fsm.View // cached; nil if outdated
 	appends         *fence.Appends
-	heard           time.Duration // from a leader
-	patience        time.Duration // without one
+	heard           time.Duration // last contact with a leader
+	patience        time.Duration // election timeout
 	leads           bool
 	match           [simServers]int
 	pending         map[int]*simProposal
 
-	// Of the term that it leads in.
-	reign    *reign
-	ctx      context.Context //nolint:containedctx // of the term
-	cancel   context.CancelFunc
-	counters counters
-	cfg      Config
-	tasks    []*simTask
-	ready    []*simTask
-	running  *simTask
-	sessions []*simSession
+	// Leader state.
+	activeTerm *leaderTerm
+	ctx        context.Context //nolint:containedctx // of the term
+	cancel     context.CancelFunc
+	counters   counters
+	cfg        Config
+	tasks      []*simTask
+	ready      []*simTask
+	running    *simTask
+	sessions   []*simSession
 }
 
 // simEntry is a log entry, and when its leader appended it.
@@ -55,7 +54,7 @@ type simEntry struct {
 	proposals []fsm.Proposal
 }
 
-// simProposal waits for its entry to be applied. It is answered once.
+// simProposal waits for its entry to be applied. It gets one response.
 type simProposal struct {
 	answer func([]fsm.Verdict, error)
 }
@@ -77,7 +76,7 @@ func (w *simWorld) newServer(id int) *simServer {
 
 func (s *simServer) name() fsm.ServerID { return fsm.ServerID(fmt.Sprintf("s%d", s.host+1)) }
 
-// boot starts the process on what is on its disk.
+// boot starts the process from its disk.
 func (s *simServer) boot() {
 	s.down, s.until, s.held = false, 0, nil
 	s.state, s.view = s.disk.Fork(), nil
@@ -87,7 +86,7 @@ func (s *simServer) boot() {
 	if len(s.log) > 0 {
 		s.appends.Learn(uint64(len(s.log)), s.clock.Now())
 	}
-	s.leads, s.pending, s.heard, s.reign = false, nil, s.w.now, nil
+	s.leads, s.pending, s.heard, s.activeTerm = false, nil, s.w.now, nil
 	s.patience = s.w.between(300*time.Millisecond, 600*time.Millisecond)
 	s.cfg = Config{
 		Proposer: s, Viewer: s, Appends: s.appends, Clock: s.clock, Timers: simTimers{s}, Timing: s.w.timing,
@@ -97,20 +96,20 @@ func (s *simServer) boot() {
 	s.on(s.w.upTo(50*time.Millisecond), s.poll)
 }
 
-// crash ends the process; what it has told nobody is lost.
+// crash ends the process and loses its volatile state.
 func (s *simServer) crash() {
-	s.w.say("%s crashes", s.name())
+	s.w.tracef("%s crashes", s.name())
 	s.end()
 	s.disk = s.View()
 	s.down = true
 	s.life++
 }
 
-// end takes everything apart that belongs to this life of the process, without a word to anybody.
+// end tears down the process without notifying its peers.
 func (s *simServer) end() {
-	if s.reign != nil {
+	if s.activeTerm != nil {
 		s.cancel()
-		s.reign = nil
+		s.activeTerm = nil
 	}
 	for _, t := range s.tasks {
 		s.halt(t)
@@ -118,7 +117,7 @@ func (s *simServer) end() {
 	s.tasks, s.ready, s.sessions = nil, nil, nil
 }
 
-// settle lets everything go on that the last event has made possible.
+// settle runs everything that the last event has unblocked.
 func (s *simServer) settle() {
 	for busy := true; busy; {
 		busy = len(s.ready) > 0
@@ -127,11 +126,11 @@ func (s *simServer) settle() {
 			t := s.ready[i]
 			s.ready = slices.Delete(s.ready, i, i+1)
 			s.resume(t)
-			if s.w.oneIn(2) { // whoever sends may be as quick
+			if s.w.oneIn(2) { // the senders may run first
 				s.send()
 			}
 		}
-		if s.reign != nil && len(s.reign.kicked) > 0 {
+		if s.activeTerm != nil && len(s.activeTerm.kicked) > 0 {
 			for _, t := range s.tasks {
 				if t.byKick && t.waits && t.ctx == s.ctx {
 					t.wake()
@@ -143,7 +142,7 @@ func (s *simServer) settle() {
 	}
 }
 
-// send lets the sessions go on; it says whether there was anything to do.
+// send advances the sessions and reports whether any made progress.
 func (s *simServer) send() (did bool) {
 	for _, x := range s.sessions {
 		did = x.settle() || did
@@ -187,7 +186,7 @@ func (s *simServer) Propose(_ context.Context, proposals ...fsm.Proposal) (verdi
 	return verdicts, err
 }
 
-// append puts an entry into the log under the term in which it was thought of, or not at all.
+// append appends an entry only under the term in which it was proposed.
 func (s *simServer) append(p *simProposal, proposals []fsm.Proposal) bool {
 	if !s.leads || proposals[0].Term != s.term {
 		p.end(nil, errSimNotLeader)
@@ -200,9 +199,9 @@ func (s *simServer) append(p *simProposal, proposals []fsm.Proposal) bool {
 	return true
 }
 
-// request is what the API does with a command.
+// request mirrors the API's handling of a command.
 func (s *simServer) request(by string, c fsm.Command, answer func(fsm.Verdict, error)) {
-	if s.reign == nil || !s.leads {
+	if s.activeTerm == nil || !s.leads {
 		answer(fsm.Verdict{}, errSimNotLeader)
 		return
 	}
@@ -215,14 +214,14 @@ func (s *simServer) request(by string, c fsm.Command, answer func(fsm.Verdict, e
 	}}, []fsm.Proposal{{Term: s.term, By: by, Command: c}})
 }
 
-// store appends received entries and notes when, as a log store does.
+// store appends received entries and records the time, as the log store does.
 func (s *simServer) store(entries []simEntry) {
 	first := uint64(len(s.log) + 1)
 	s.log = append(s.log, entries...)
 	s.appends.NoteAppends(first, uint64(len(s.log)), s.clock.Now())
 }
 
-// post sends a message between replicas, late or not at all.
+// post sends a message between replicas, with delay and loss.
 func (s *simServer) post(to *simServer, do func()) {
 	w := s.w
 	if w.links[s.host][to.host].cut || w.oneIn(100) {
@@ -257,7 +256,7 @@ func (s *simServer) follow(from *simServer, term uint64, entries []simEntry, com
 	}
 	if i < len(entries) {
 		if i < len(s.log) {
-			s.log = append(make([]simEntry, 0, 2*len(entries)), s.log[:i]...) // messages on their way have the old one
+			s.log = append(make([]simEntry, 0, 2*len(entries)), s.log[:i]...) // messages in flight share the old slice
 		}
 		s.store(entries[i:])
 	}
@@ -287,18 +286,18 @@ func (s *simServer) apply() {
 		e := &s.log[s.applied-1]
 		verdicts := s.state.Apply(fsm.Entry{Index: uint64(s.applied), Term: e.term, Proposals: e.proposals})
 		s.view = nil
-		s.w.judge.applied(s, s.applied, e, verdicts)
+		s.w.checker.applied(s, s.applied, e, verdicts)
 		if p := s.pending[s.applied]; p != nil {
 			delete(s.pending, s.applied)
 			p.end(verdicts, nil)
 		}
 		if _, begins := e.proposals[0].Command.(*fsm.BeginTerm); begins && s.leads && e.term == s.term {
-			s.rule()
+			s.startTerm()
 		}
 	}
 	for _, t := range s.tasks {
 		if t.byKick && t.waits {
-			t.wakeIn(s.w.upTo(lookEvery), t.parks) // there is something to look at
+			t.wakeIn(s.w.upTo(reconcileEvery), t.parks) // the state has changed
 			break
 		}
 	}
@@ -312,8 +311,8 @@ func (s *simServer) newTerm(term uint64) {
 	}
 }
 
-// deposed: it does not lead any more, and what it had proposed may or may not have been committed. Its loop learns of that
-// a little later, and goes on until then.
+// deposed ends leadership, leaving the outcome of pending proposals unknown. The control loops keep running until they are
+// notified a little later.
 func (s *simServer) deposed() {
 	if !s.leads {
 		return
@@ -324,10 +323,10 @@ func (s *simServer) deposed() {
 		s.pending[index].end(nil, errSimUnknown)
 	}
 	s.pending = nil
-	r := s.reign
+	r := s.activeTerm
 	s.on(s.w.upTo(300*time.Millisecond), func() {
-		if s.reign == r {
-			s.abdicate()
+		if s.activeTerm == r {
+			s.endTerm()
 		}
 	})
 }
@@ -341,52 +340,52 @@ func sortedKeys[V any](m map[int]V) []int {
 	return keys
 }
 
-// rule begins the leader's loop when the term's first entry has been applied.
-func (s *simServer) rule() {
-	s.abdicate()
-	r, err := newReign(&s.cfg, &s.counters, s.term)
+// startTerm starts the control loops once the term's first entry is applied.
+func (s *simServer) startTerm() {
+	s.endTerm()
+	r, err := newLeaderTerm(&s.cfg, &s.counters, s.term)
 	if err != nil {
 		panic(err)
 	}
-	s.reign = r
+	s.activeTerm = r
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	r.fresh()
 	ctx := s.ctx
 	for _, loop := range r.loops() {
 		s.start(func() {
-			if err := loop(ctx); err != nil && s.reign == r {
-				s.on(0, s.abdicate)
+			if err := loop(ctx); err != nil && s.activeTerm == r {
+				s.on(0, s.endTerm)
 			}
 		})
 	}
-	s.w.say("%s leads in term %d", s.name(), s.term)
-	s.w.faults.chance(s.w, onTerm)
+	s.w.tracef("%s leads in term %d", s.name(), s.term)
+	s.w.faults.maybeInject(s.w, onTerm)
 }
 
-// abdicate ends the loop of a term: its sessions get a last message.
-func (s *simServer) abdicate() {
-	if s.reign == nil {
+// endTerm stops the control loops and closes the sessions.
+func (s *simServer) endTerm() {
+	if s.activeTerm == nil {
 		return
 	}
 	s.cancel()
-	s.reign.close()
+	s.activeTerm.close()
 	for _, t := range s.tasks {
 		t.wake()
 	}
 	s.settle()
-	s.reign, s.sessions = nil, nil
+	s.activeTerm, s.sessions = nil, nil
 }
 
 // stepDown is called by the loop when its ticks are not applied.
 func (s *simServer) stepDown(string) {
-	s.w.say("%s gives up", s.name())
+	s.w.tracef("%s gives up", s.name())
 	s.on(s.w.upTo(10*time.Millisecond), func() {
 		s.deposed()
 		s.patience = s.w.between(600*time.Millisecond, 900*time.Millisecond)
 	})
 }
 
-// poll looks for a leader from time to time, and leads if there is none and a majority wants it.
+// poll periodically checks for a leader, and campaigns if there is none.
 func (s *simServer) poll() {
 	s.on(50*time.Millisecond, s.poll)
 	if s.leads {
@@ -401,7 +400,7 @@ func (s *simServer) poll() {
 	s.campaign()
 }
 
-// campaign: votes are given at one instant, by those that it reaches, that hear no leader and whose log is not newer.
+// campaign collects votes instantly from reachable servers that have no leader and no newer log.
 func (s *simServer) campaign() {
 	voters, term := []*simServer{s}, s.term
 	for _, o := range s.w.servers {

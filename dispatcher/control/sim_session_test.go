@@ -4,19 +4,19 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 )
 
-// simSession is one session of a node: the real leader's end of it, and a stream in each direction.
+// simSession joins a simulated node to the real leader's end of a session, with a pipe in each direction.
 type simSession struct {
-	server *simServer
-	node   *simNode
-	up     *simPipe // to the leader
-	down   *simPipe // to the node
-	link   *link    // nil until it has been admitted
-	reign  *reign
-	busy   bool // reports are being settled
-	ended  bool // at the leader's end
+	server     *simServer
+	node       *simNode
+	up         *simPipe     // to the leader
+	down       *simPipe     // to the node
+	link       *nodeSession // nil until it has been admitted
+	activeTerm *leaderTerm
+	busy       bool // reports are being processed
+	ended      bool // at the leader's end
 }
 
-// open connects a node to a server that it takes for the leader.
+// open connects a node to the server that it believes is the leader.
 func (n *simNode) open() {
 	s := n.w.servers[n.target]
 	x := &simSession{server: s, node: n, up: newSimPipe(&n.simProcess, &s.simProcess), down: newSimPipe(&s.simProcess, &n.simProcess)}
@@ -26,52 +26,50 @@ func (n *simNode) open() {
 	n.heartbeat()
 }
 
-// admit does what Leader.Serve does before it serves.
+// admit mirrors the admission in Leader.Serve.
 func (s *simServer) admit(x *simSession, hello session.Hello) {
 	c := notLeader("")
-	if s.reign != nil {
-		if refusal := s.reign.admit(hello); refusal != nil {
+	if s.activeTerm != nil {
+		if refusal := s.activeTerm.admit(hello); refusal != nil {
 			c = *refusal
 		} else {
-			x.link, x.reign = newLink(nil, hello), s.reign
-			if s.reign.join(x.link) {
+			x.link, x.activeTerm = newNodeSession(nil, hello), s.activeTerm
+			if s.activeTerm.addSession(x.link) {
 				s.sessions = append(s.sessions, x)
 				return
 			}
 		}
 	}
-	x.say(session.FromLeader{Close: &c})
+	x.sendToNode(session.FromLeader{Close: &c})
 }
 
-// tell sends a message of the node.
-func (x *simSession) tell(m session.FromNode) {
+func (x *simSession) sendToLeader(m session.FromNode) {
 	x.up.send(func() {
-		if x.link == nil || x.ended || x.server.reign != x.reign {
+		if x.link == nil || x.ended || x.server.activeTerm != x.activeTerm {
 			return
 		}
 		if hb := m.Heartbeat; hb != nil {
-			x.server.w.judge.heard(x.server, x.link.inc, hb.Seq)
+			x.server.w.checker.heard(x.server, x.link.inc, hb.Seq)
 		}
-		x.reign.handle(x.link, m)
+		x.activeTerm.handle(x.link, m)
 	})
 }
 
-// say sends a message of the leader.
-func (x *simSession) say(m session.FromLeader) {
-	x.down.send(func() { x.node.hear(x, m) })
+func (x *simSession) sendToNode(m session.FromLeader) {
+	x.down.send(func() { x.node.receive(x, m) })
 }
 
-// settle sends what waits and lets reports be dealt with; it says whether there was anything to do.
+// settle sends queued messages and processes reports. It reports whether it made progress.
 func (x *simSession) settle() (did bool) {
 	if x.ended {
 		return false
 	}
-	if len(x.link.told) > 0 && !x.busy {
-		<-x.link.told
+	if len(x.link.reported) > 0 && !x.busy {
+		<-x.link.reported
 		x.busy, did = true, true
 		ctx := x.server.ctx
 		x.server.start(func() {
-			for ctx.Err() == nil && x.reign.settleNext(ctx, x.link) {
+			for ctx.Err() == nil && x.activeTerm.processNext(ctx, x.link) {
 			}
 			x.busy = false
 		})
@@ -86,9 +84,9 @@ func (x *simSession) settle() (did bool) {
 			return true
 		}
 		if m.Ack != nil {
-			x.server.w.judge.acknowledged(x.server, x.node, x.link.inc, m.Ack)
+			x.server.w.checker.acknowledged(x.server, x.node, x.link.inc, m.Ack)
 		}
-		x.say(m)
+		x.sendToNode(m)
 		if m.Close != nil {
 			x.end()
 			return true
@@ -96,17 +94,17 @@ func (x *simSession) settle() (did bool) {
 	}
 }
 
-// end takes the session out at the leader's end.
+// end removes the session at the leader.
 func (x *simSession) end() {
 	if x.link == nil || x.ended {
 		return
 	}
 	x.ended = true
-	close(x.link.gone)
-	x.reign.leave(x.link)
+	close(x.link.done)
+	x.activeTerm.removeSession(x.link)
 }
 
-// drop breaks the session at the node's end; the leader notices when the reset has come.
+// drop aborts the session at the node. The leader notices when the reset arrives.
 func (x *simSession) drop() {
 	x.down.broken = true
 	x.up.send(x.end)

@@ -8,25 +8,24 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// simTask is one of the leader's loops, or the settling of a node's reports, as a coroutine: where it would block, for a
-// timer or for a proposal, it hands back, and the simulation resumes it when that has come. So the loops are the shipped
-// ones, and only one thing ever runs.
+// simTask runs a control loop, or the processing of a node's reports, as a coroutine. It yields where it would block on a
+// timer or a proposal. This lets the simulation run the production loops one at a time.
 type simTask struct {
-	s     *simServer
-	ctx   context.Context //nolint:containedctx // of its term
-	reign *reign
-	next  func() (struct{}, bool)
-	stop  func()
-	yield func(struct{}) bool
-	parks int // how often it has waited: a wake-up is for one wait
-	waits bool
-	// kicked: it waits for a timer, and was woken because there is something to do before.
+	s          *simServer
+	ctx        context.Context //nolint:containedctx // of its term
+	activeTerm *leaderTerm
+	next       func() (struct{}, bool)
+	stop       func()
+	yield      func(struct{}) bool
+	parks      int // number of waits; each wake-up is valid for one
+	waits      bool
+	// kicked means that a kick woke the task before its timer fired.
 	byKick, kicked bool
 }
 
 // start makes a coroutine that runs as soon as the present event has been handled.
 func (s *simServer) start(f func()) {
-	t := &simTask{s: s, ctx: s.ctx, reign: s.reign}
+	t := &simTask{s: s, ctx: s.ctx, activeTerm: s.activeTerm}
 	t.next, t.stop = iter.Pull(func(yield func(struct{}) bool) {
 		t.yield = yield
 		f()
@@ -58,7 +57,7 @@ func (s *simServer) halt(t *simTask) {
 	s.running = nil
 }
 
-// wait hands back until wake is called. It is false when the simulation is over.
+// wait yields until wake is called. It returns false when the simulation has ended.
 func (t *simTask) wait() bool {
 	t.parks++
 	t.waits, t.kicked = true, false
@@ -103,28 +102,28 @@ func (x simTimers) NewTicker(d time.Duration) clock.Ticker {
 	return &simTicker{s: x.s, period: d, due: x.s.w.now + d}
 }
 
-// simTimer is the one of the loop that looks at the state, which is also woken by a kick.
+// simTimer is the reconcile loop's timer. A kick also wakes it.
 type simTimer struct {
 	s   *simServer
 	due time.Duration
 }
 
-// simIdle is how late the timer fires while the state does not change, which it may and which saves most looks.
+// simIdle delays the timer while the state is unchanged, which is legal and saves most reconcile rounds.
 const simIdle = 250 * time.Millisecond
 
 // C implements clock.Timer.
 func (t *simTimer) C() <-chan time.Time {
 	k := t.s.running
 	k.byKick = true
-	if k.ctx.Err() == nil && len(k.reign.kicked) == 0 {
+	if k.ctx.Err() == nil && len(k.activeTerm.kicked) == 0 {
 		k.wakeIn(t.due-t.s.w.now+simIdle, k.parks+1)
 		if k.wait() && k.ctx.Err() == nil && !k.kicked {
 			return simFired
 		}
 	}
-	if k.ctx.Err() != nil { // no two channels are ever ready at once: chance would choose
+	if k.ctx.Err() != nil { // only one channel may be ready, because select would choose at random
 		select {
-		case <-k.reign.kicked:
+		case <-k.activeTerm.kicked:
 		default:
 		}
 	}
@@ -142,7 +141,7 @@ type simTicker struct {
 	period, due time.Duration
 }
 
-// C implements clock.Ticker; ticks that nobody takes are dropped.
+// C implements clock.Ticker. Missed ticks are dropped.
 func (t *simTicker) C() <-chan time.Time {
 	k, w := t.s.running, t.s.w
 	if w.now < t.due && k.ctx.Err() == nil {

@@ -28,7 +28,7 @@ var (
 // simNear is how close at least one of many schedules must come to a violation.
 const simNear = 50 * time.Millisecond
 
-// simOutcome is what became of one schedule.
+// simOutcome is the result of one schedule.
 type simOutcome struct {
 	seed   uint64
 	wrong  string
@@ -41,10 +41,10 @@ type simOutcome struct {
 func simulate(seed uint64) simOutcome {
 	w := newSimWorld(seed, false)
 	calm := w.run()
-	return simOutcome{seed, w.judge.wrong, w.judge.worst, calm, w.print, w.judge.counts}
+	return simOutcome{seed, w.checker.wrong, w.checker.worst, calm, w.print, w.checker.counts}
 }
 
-// simTotal adds up.
+// simTotal aggregates outcomes.
 type simTotal struct {
 	simOutcome
 	done      uint64
@@ -75,7 +75,7 @@ func (t *simTotal) String() string {
 		t.done, len(t.failed), strings.Join(parts, ", "), t.worst, t.worstSeed, t.calm)
 }
 
-// simMany runs schedules on all cores until enough has failed, and says how far it is.
+// simMany runs schedules on all cores, reporting progress, and stops early after enough failures.
 func simMany(first, seeds uint64, enough int) *simTotal {
 	total := &simTotal{simOutcome: simOutcome{worst: math.MaxInt64}}
 	var mu sync.Mutex
@@ -115,7 +115,7 @@ func simMany(first, seeds uint64, enough int) *simTotal {
 	return total
 }
 
-// TestSimulation plays random schedules of the whole lease protocol; see simWorld.
+// TestSimulation runs random schedules of the whole lease protocol; see simWorld.
 func TestSimulation(t *testing.T) {
 	first := *simFirst
 	if first == 0 {
@@ -143,7 +143,7 @@ func TestSimulation(t *testing.T) {
 		t.Errorf("seed %d: %s\nagain: go test ./dispatcher/control -run '^TestSimulation$' -sim.first=%d -sim.seeds=1\n%s",
 			o.seed, o.wrong, o.seed, strings.Join(lines[max(0, len(lines)-*simTells):], "\n"))
 	}
-	if *simSeeds >= 1000 && !t.Failed() { // else there is no telling
+	if *simSeeds >= 1000 && !t.Failed() { // fewer seeds are not significant
 		require.Less(t, total.worst, simNear, "no schedule comes close to a violation: the search is too tame")
 		for i, name := range countNames() {
 			require.NotZero(t, total.counts[i], name)

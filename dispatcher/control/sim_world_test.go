@@ -13,12 +13,12 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// The simulation runs whole schedules of the lease protocol, each a function of its seed: the real state machine, the real
-// leader's loop, the real leases and the real memory of orders, over a Raft log, a network and clocks that are made here.
-// One goroutine handles one event after the other; the loops of a leader are coroutines that it resumes (see simTask). No
-// scheduler, no real clock and no map order has a say, so a seed is an exact replay.
+// simWorld is one schedule of a deterministic simulation of the lease protocol. It runs the real state machine, control
+// loops, leases and placement table over a simulated Raft log, network and clocks. One goroutine handles events in order,
+// and resumes the control loops as coroutines (see simTask). Nothing depends on the Go scheduler, a real clock or map order,
+// so a seed replays exactly.
 //
-// simWorld is one schedule. Its time is real time; no process can read it, each has a clock of its own that drifts.
+// The world's time stands for real time. Processes see only their own drifting clocks.
 type simWorld struct {
 	seed   uint64
 	rand   *rand.Rand
@@ -26,24 +26,24 @@ type simWorld struct {
 	now    time.Duration
 	queue  simQueue
 	seq    uint64
-	print  uint64 // fingerprint of all that has happened
+	print  uint64 // fingerprint of the history
 
 	servers [simServers]*simServer
 	nodes   []*simNode
 	twin    *simNode // the last of them: a second process under the name of the first
 	links   [simHosts][simHosts]simLink
-	pipes   []*simPipe // stalled by a cut
-	bad     int        // one message in so many is late by far
+	pipes   []*simPipe // stalled by a partition
+	bad     int        // one in this many messages is badly delayed
 
-	faults *simFaults
-	judge  *simJudge
-	trace  *simTrace // nil: nothing is written down
+	faults  *simFaults
+	checker *simChecker
+	trace   *simTrace // nil disables tracing
 }
 
 const (
 	simServers = 3
 	simNodes   = 3
-	// simHosts: servers, nodes, and the processes that come under a name that is taken.
+	// simHosts counts the servers, the nodes, and the process with a duplicate name.
 	simHosts = simServers + simNodes + 1
 )
 
@@ -100,7 +100,7 @@ func (w *simWorld) between(from, to time.Duration) time.Duration { return from +
 
 func (w *simWorld) oneIn(n int) bool { return w.rand.IntN(n) == 0 }
 
-// delay is how long a message takes that leaves now.
+// delay returns the latency of a message sent now.
 func (w *simWorld) delay(from, to int) time.Duration {
 	d := w.links[from][to].slow
 	switch {
@@ -113,20 +113,20 @@ func (w *simWorld) delay(from, to int) time.Duration {
 	}
 }
 
-// simProcess is one process after the other on one host.
+// simProcess is the current process on one host.
 type simProcess struct {
 	w     *simWorld
 	host  int
 	life  int
 	down  bool
-	until time.Duration // it stands still until then; its clock goes on
-	held  []func()      // what it does then
+	until time.Duration // paused until then; its clock keeps running
+	held  []func()      // deferred until the pause ends
 	clock *simClock
 	// idle is called after everything that the process does.
 	idle func()
 }
 
-// on lets the process do something when d has passed, unless it has ended by then. One that stands still does it later.
+// on runs do in the process after d, unless the process has ended. A pause defers it.
 func (p *simProcess) on(d time.Duration, do func()) {
 	life := p.life
 	p.w.after(d, func() { p.run(life, do) })
@@ -145,8 +145,8 @@ func (p *simProcess) run(life int, do func()) {
 	}
 }
 
-// standStill stops the process, as SIGSTOP does.
-func (p *simProcess) standStill(d time.Duration) {
+// pause suspends the process, like SIGSTOP.
+func (p *simProcess) pause(d time.Duration) {
 	p.until = max(p.until, p.w.now+d)
 	p.w.after(p.until-p.w.now, p.goOn)
 }
@@ -162,8 +162,8 @@ func (p *simProcess) goOn() {
 	}
 }
 
-// simClock is a pair of clocks that drift within their class. A stall is what a paused virtual machine has: both stand
-// still and never catch up.
+// simClock is a pair of clocks that drift within their class. During a stall, as in a paused virtual machine, both stop and
+// never catch up.
 type simClock struct {
 	w         *simWorld
 	class     clock.Class
@@ -211,8 +211,7 @@ func (c *simClock) Class() clock.Class { return c.class }
 
 func (c *simClock) set(stalled bool) { c.shown, c.from, c.stalled = c.Now(), c.w.now, stalled }
 
-// simPipe carries messages in order in one direction of a session, as a stream does: what meets a cut waits until the link
-// is whole again, and everything behind it too.
+// simPipe delivers one direction of a session in order. A partition holds back all messages until it heals.
 type simPipe struct {
 	from, to *simProcess
 	life     int // of the receiver
@@ -236,7 +235,7 @@ func (p *simPipe) send(do func()) {
 	w.after(p.last-w.now, p.arrive)
 }
 
-// arrive hands over what is due.
+// arrive delivers the messages that are due.
 func (p *simPipe) arrive() {
 	w := p.from.w
 	for !p.broken && !p.stalled && len(p.way) > 0 && p.way[0].at <= w.now {
@@ -255,7 +254,7 @@ func (p *simPipe) arrive() {
 	}
 }
 
-// heal makes all links whole and fast; what waited goes on.
+// heal removes all partitions and delays, and delivers the stalled messages.
 func (w *simWorld) heal() {
 	w.links = [simHosts][simHosts]simLink{}
 	w.whole()
@@ -270,11 +269,11 @@ func (w *simWorld) whole() {
 	}
 }
 
-// simTrace is what happened last, for people.
+// simTrace holds the latest trace lines.
 type simTrace struct{ lines []string }
 
-// say writes a line down if somebody wants to read it.
-func (w *simWorld) say(format string, args ...any) {
+// tracef adds a line to the trace, if tracing is on.
+func (w *simWorld) tracef(format string, args ...any) {
 	if w.trace != nil {
 		w.trace.lines = append(w.trace.lines, fmt.Sprintf("%9.3fs  ", w.now.Seconds())+fmt.Sprintf(format, args...))
 	}
@@ -283,7 +282,7 @@ func (w *simWorld) say(format string, args ...any) {
 // simTable is the only table; a changefeed's trigger has no rows.
 const simTable = "t"
 
-// simSetup is what a cluster begins with.
+// simSetup returns the commands that initialize a cluster.
 func simSetup(w *simWorld) []fsm.Command {
 	policy := fsm.DefaultPolicy()
 	policy.OperatorDeadlineMS, policy.CancelStuck, policy.FenceStuck, policy.FenceStuckMS = 1500, true, true, 1000
@@ -299,13 +298,13 @@ func simSetup(w *simWorld) []fsm.Command {
 	}
 }
 
-// newSimWorld is a cluster that has begun, whose servers have just started, and whose nodes do so now.
+// newSimWorld returns a bootstrapped cluster whose servers and nodes are starting.
 func newSimWorld(seed uint64, traced bool) *simWorld {
 	w := &simWorld{seed: seed, rand: rand.New(rand.NewPCG(seed, 0x5eed)), timing: fence.FastTiming(), print: 0xcbf29ce484222325}
 	if traced {
 		w.trace = &simTrace{}
 	}
-	w.judge = newSimJudge(w)
+	w.checker = newSimJudge(w)
 	w.faults = &simFaults{style: simStyle(seed % 3), stall: seed%8 == 7}
 	w.bad = []int{30, 200, 1000}[w.rand.IntN(3)]
 	state, log := fsm.New(), []simEntry(nil)
@@ -315,7 +314,7 @@ func newSimWorld(seed uint64, traced bool) *simWorld {
 		if v := state.Apply(fsm.Entry{Index: uint64(i + 1), Term: 1, Proposals: e.proposals}); !v[0].OK() {
 			panic(fmt.Sprintf("%v: %+v", c.Kind(), v))
 		}
-		w.judge.entries = append(w.judge.entries, simVerdict{term: 1})
+		w.checker.entries = append(w.checker.entries, simVerdict{term: 1})
 	}
 	for i := range w.servers {
 		s := w.newServer(i)
@@ -334,80 +333,80 @@ func newSimWorld(seed uint64, traced bool) *simWorld {
 }
 
 const (
-	// simRage is how long things break, simBound how long it may take after that until everything runs.
-	simRage  = 6 * time.Second
-	simBound = 30 * time.Second
+	// simFaultPhase is how long faults are injected, and simBound the deadline for converging afterwards.
+	simFaultPhase = 6 * time.Second
+	simBound      = 30 * time.Second
 )
 
-// run plays the schedule. Time after the faults, until everything ran, is returned.
+// run runs the schedule and returns the time to converge after the fault phase.
 func (w *simWorld) run() (calm time.Duration) {
 	defer w.close()
 	defer func() {
 		if p := recover(); p != nil {
-			w.judge.violation("nothing panics: %v\n%s", p, debug.Stack())
+			w.checker.violation("nothing panics: %v\n%s", p, debug.Stack())
 		}
 	}()
 	w.after(w.between(600*time.Millisecond, 1500*time.Millisecond), func() { w.faults.begin(w) })
-	w.until(simRage, nil)
-	w.say("everything is mended")
+	w.until(simFaultPhase, nil)
+	w.tracef("everything is mended")
 	w.faults.over = true
-	if w.restless() && w.judge.wrong == "" {
-		w.restlessLeaders()
+	if w.hasLeaderChurn() && w.checker.wrong == "" {
+		w.churnLeaders()
 	}
-	w.mend()
+	w.healAll()
 	began := w.now
 	why := "nothing has been looked at"
 	w.until(began+simBound, func() (ok bool) {
-		ok, why = w.judge.calm()
+		ok, why = w.checker.converged()
 		return ok
 	})
-	if w.judge.wrong == "" && why != "" {
-		w.judge.violation("everything runs again when the faults have stopped: after %v %s", simBound, why)
+	if w.checker.wrong == "" && why != "" {
+		w.checker.violation("everything runs again when the faults have stopped: after %v %s", simBound, why)
 	}
-	if calm = w.now - began; w.seed%7 == 3 && w.judge.wrong == "" {
-		w.stubborn()
+	if calm = w.now - began; w.seed%7 == 3 && w.checker.wrong == "" {
+		w.hungStop()
 	}
 	return calm
 }
 
-// stubborn: a node never confirms that it has stopped what is to move. The move ends nevertheless: the node is fenced, and
-// what it has is given away when its lease is over.
-func (w *simWorld) stubborn() {
+// hungStop moves a dispatcher off a node that never confirms the stop. The move must still finish: the node is fenced, and
+// its work is reassigned when its lease expires.
+func (w *simWorld) hungStop() {
 	n := w.nodes[w.rand.IntN(simNodes)]
 	if len(n.workers) == 0 {
 		return
 	}
 	x := n.workers[0]
 	x.hangs = true
-	w.say("%s will never confirm that %v has stopped", n, x.pair)
+	w.tracef("%s will never confirm that %v has stopped", n, x.pair)
 	to := w.nodes[(n.host-simServers+1)%simNodes].name
 	w.request(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: x.pair.Dispatcher, FromAny: true, To: to})
 	w.until(w.now+100*time.Millisecond, nil)
 	why := ""
 	w.until(w.now+simBound, func() (ok bool) {
-		ok, why = w.judge.calm()
+		ok, why = w.checker.converged()
 		return ok
 	})
-	if w.judge.wrong == "" && why != "" {
-		w.judge.violation("everything runs again when the faults have stopped: after %v %s", simBound, why)
+	if w.checker.wrong == "" && why != "" {
+		w.checker.violation("everything runs again when the faults have stopped: after %v %s", simBound, why)
 	}
 }
 
-// restless: in some schedules the leader goes on changing for a while although nothing else is broken.
-func (w *simWorld) restless() bool { return w.seed%5 == 4 }
+// hasLeaderChurn reports whether this schedule has a phase of leader changes without other faults.
+func (w *simWorld) hasLeaderChurn() bool { return w.seed%5 == 4 }
 
-// restlessLeaders: no term is as long as a lease, and a node is dead. It expires nevertheless: a new leader waits from its
-// own record of the node's last tick, and not from its election.
-func (w *simWorld) restlessLeaders() {
-	w.mend()
+// churnLeaders keeps every term shorter than a lease while a node is dead. The node must still expire, because a new leader
+// counts from its own record of the last tick, not from its election.
+func (w *simWorld) churnLeaders() {
+	w.healAll()
 	dead := w.nodes[w.rand.IntN(simNodes)]
 	w.until(w.now+2*time.Second, nil)
 	inc := dead.inc
-	if inc == 0 || dead.down || w.judge.wrong != "" {
+	if inc == 0 || dead.down || w.checker.wrong != "" {
 		return
 	}
 	dead.kill()
-	_, gone := w.judge.gone[inc]
+	_, gone := w.checker.gone[inc]
 	const terms = 10
 	for range terms {
 		for _, s := range w.servers {
@@ -417,16 +416,16 @@ func (w *simWorld) restlessLeaders() {
 		}
 		w.until(w.now+w.between(500*time.Millisecond, 900*time.Millisecond), nil)
 	}
-	if expired := w.judge.gone[inc]; !expired && !gone && w.judge.wrong == "" {
-		w.judge.violation("a dead node expires although leaders keep changing: %v of %s has not after %d terms", inc, dead.name, terms)
+	if expired := w.checker.gone[inc]; !expired && !gone && w.checker.wrong == "" {
+		w.checker.violation("a dead node expires although leaders keep changing: %v of %s has not after %d terms", inc, dead.name, terms)
 	}
 }
 
-// until goes on to a time, or to the first look at which done holds.
+// until runs until end, or until done returns true.
 func (w *simWorld) until(end time.Duration, done func() bool) {
 	const every = 100 * time.Millisecond
 	look := w.now + every
-	for w.judge.wrong == "" && w.queue[0].at <= end {
+	for w.checker.wrong == "" && w.queue[0].at <= end {
 		w.step()
 		if done != nil && w.now >= look {
 			if done() {
@@ -437,8 +436,8 @@ func (w *simWorld) until(end time.Duration, done func() bool) {
 	}
 }
 
-// mend starts everything again and makes every link whole.
-func (w *simWorld) mend() {
+// healAll restarts all processes and heals all links.
+func (w *simWorld) healAll() {
 	w.heal()
 	for _, s := range w.servers {
 		w.restore(s)

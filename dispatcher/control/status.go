@@ -11,30 +11,31 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// LeaseInfo is how the leader sees one live or fenced node.
+// LeaseInfo is the leader's view of one live or fenced node.
 type LeaseInfo struct {
 	Node        fsm.NodeName
 	Incarnation fsm.Incarnation
 	Status      fsm.NodeStatus
-	// LastTick is the log index of the last entry that named it.
+	// LastTick is the log index of the last entry that renewed the lease.
 	LastTick uint64
 	Lease    time.Duration
-	// ExpiresIn is the time after which it may be expired unless a tick names it; zero when that time has come.
+	// ExpiresIn is the time until the node may be expired, unless a tick renews its lease. It is never negative.
 	ExpiresIn time.Duration
-	// Connected: it has a session here. Heard: a heartbeat came in this term, HeardAge ago.
+	// Connected is true if the node has a session. Heard is true if a heartbeat arrived in this term, HeardAge ago.
 	Connected, Heard bool
 	HeardAge         time.Duration
-	// Named: a tick that named it was applied less than a lease ago in this term.
+	// Named is true if a tick of this term renewed the lease less than one lease duration ago.
 	Named bool
-	// Silenced: it is heard but no longer named, since it has been closed or has stood still for too long.
+	// Silenced is true if ticks exclude the node despite its heartbeats, because its gate has been closed or its orders
+	// stalled for too long.
 	Silenced bool
-	// GateOpen, GateReason and SetHashEqual are as of its newest heartbeat.
+	// GateOpen, GateReason and SetHashEqual are as of the latest heartbeat.
 	GateOpen     bool
 	GateReason   string
 	SetHashEqual bool
 }
 
-func (r *reign) leases() []LeaseInfo {
+func (r *leaderTerm) leases() []LeaseInfo {
 	view, now := r.fresh(), r.cfg.Clock.Now()
 	silenced := r.tracker.Silenced(now)
 	var out []LeaseInfo
@@ -47,7 +48,7 @@ func (r *reign) leases() []LeaseInfo {
 			ExpiresIn: r.expiresIn(n, now),
 		}
 		_, info.Silenced = slices.BinarySearch(silenced, uint64(n.Incarnation))
-		if c := r.contact(n.Incarnation); c != nil {
+		if c := r.peer(n.Incarnation); c != nil {
 			c.describe(&info, now)
 		}
 		out = append(out, info)
@@ -55,8 +56,8 @@ func (r *reign) leases() []LeaseInfo {
 	return out
 }
 
-// progressOf finds the owner's newest word about a dispatcher.
-func (r *reign) progressOf(id fsm.DispatcherID) (session.Progress, bool) {
+// progressOf returns the latest progress reported by a dispatcher's owner.
+func (r *leaderTerm) progressOf(id fsm.DispatcherID) (session.Progress, bool) {
 	row, ok := r.recentOrFresh().Dispatcher(id)
 	if !ok || row.Phase == fsm.Absent {
 		return session.Progress{}, false
@@ -64,25 +65,25 @@ func (r *reign) progressOf(id fsm.DispatcherID) (session.Progress, bool) {
 	return r.progressAt(row, r.cfg.Clock.Now())
 }
 
-func (r *reign) progressAt(row fsm.Dispatcher, now clock.Reading) (session.Progress, bool) {
-	c := r.contact(row.Incarnation)
+func (r *leaderTerm) progressAt(row fsm.Dispatcher, now clock.Reading) (session.Progress, bool) {
+	c := r.peer(row.Incarnation)
 	if c == nil {
 		return session.Progress{}, false
 	}
 	return c.progressOf(row, now)
 }
 
-func (r *reign) recentOrFresh() *fsm.View {
+func (r *leaderTerm) recentOrFresh() *fsm.View {
 	if v := r.recent(); v != nil {
 		return v
 	}
 	return r.fresh()
 }
 
-func (c *contact) describe(info *LeaseInfo, now clock.Reading) {
+func (c *peer) describe(info *LeaseInfo, now clock.Reading) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	info.Connected, info.Heard = c.link != nil, c.heard
+	info.Connected, info.Heard = c.session != nil, c.heard
 	info.GateOpen, info.GateReason, info.SetHashEqual = c.gateOpen, c.gateReason, c.setEqual
 	if c.heard {
 		info.HeardAge = clock.MaxElapsed(c.heardAt, now)
@@ -90,46 +91,47 @@ func (c *contact) describe(info *LeaseInfo, now clock.Reading) {
 	info.Named = c.acked && clock.MaxElapsed(c.ackedAt, now) < info.Lease
 }
 
-// expiresIn is the rest of the wait before an incarnation may be expired.
-func (r *reign) expiresIn(n fsm.Node, now clock.Reading) time.Duration {
+// expiresIn returns the time until an incarnation may be expired.
+func (r *leaderTerm) expiresIn(n fsm.Node, now clock.Reading) time.Duration {
 	since := r.cfg.Appends.LearnTick(uint64(n.Incarnation), n.LastTick, now)
 	wait := fence.Wait(leaseOf(n), clock.Class(n.ClockClass), clock.ClassOf(r.cfg.Clock))
 	return max(0, wait-clock.MinElapsed(since, now))
 }
 
-// Counters count what a Leader has done since it was made.
+// Counters holds a Leader's totals across all terms.
 type Counters struct {
-	// Terms were begun here: elections that this server has won.
+	// Terms counts the terms in which this server was the leader.
 	Terms uint64
-	// Ticks were applied, TicksLost were not, or are not known to have been.
+	// Ticks counts applied ticks. TicksLost counts those that failed or have an unknown outcome.
 	Ticks, TicksLost uint64
-	// Acks were released, RefusedNames were not, since a tick's verdict refused the incarnation.
+	// Acks counts heartbeat acks. RefusedNames counts those withheld because the tick's verdict rejected the incarnation.
 	Acks, RefusedNames uint64
-	// Silenced heartbeats were heard from nodes that are not named any more.
+	// Silenced counts heartbeats from silenced nodes; see LeaseInfo.
 	Silenced uint64
-	// StepDowns asked for because ticks did not commit.
+	// StepDowns counts requests to step down because ticks did not commit.
 	StepDowns uint64
-	// Sessions were served, RefusedSessions were closed at once.
+	// Sessions counts accepted sessions, and RefusedSessions rejected ones.
 	Sessions, RefusedSessions uint64
-	// Orders were sent, repetitions included; Strays of them were for pairs that the state does not have.
+	// Orders counts orders, including retransmissions. Strays counts orphans that were ordered to stop.
 	Orders, Strays uint64
-	// Reports went into the log, ReportsDeduplicated were answered without an entry.
+	// Reports counts applied placement reports, and ReportsDeduplicated those acknowledged without a log entry.
 	Reports, ReportsDeduplicated uint64
-	// ListsAsked because set hashes differed for too long.
+	// ListsAsked counts placement lists requested after a set hash mismatch.
 	ListsAsked uint64
-	// Expiries were applied, ExpiriesRefused lost against a newer tick. HeldExpiries is how many the guard holds back now.
+	// Expiries counts applied expiries, and ExpiriesRefused those that lost the race with a newer tick. HeldExpiries is the
+	// number currently throttled.
 	Expiries, ExpiriesRefused, HeldExpiries uint64
-	// SmallestExpiryMargin is the least time by which an expired node had been silent for longer than its lease, by this
-	// server's clock; zero before the first expiry.
+	// SmallestExpiryMargin is the minimum time by which an expired node's silence exceeded its lease, on this server's
+	// clock. It is zero before the first expiry.
 	SmallestExpiryMargin time.Duration
-	// Planned commands of the scheduler were accepted, PlansRefused were not.
+	// Planned counts accepted scheduler commands, and PlansRefused rejected ones.
 	Planned, PlansRefused uint64
-	// BarrierReports are words about events that went into the log, BarrierReportsDeduplicated were answered without an
-	// entry. BarriersAsked counts nodes asked again for whom an event waits.
+	// BarrierReports counts applied barrier reports, and BarrierReportsDeduplicated those handled without a log entry.
+	// BarriersAsked counts polls about overdue barriers.
 	BarrierReports, BarrierReportsDeduplicated, BarriersAsked uint64
-	// Checkpoints raised a watermark, CheckpointsRefused were overtaken on their way into the log.
+	// Checkpoints counts watermark advances, and CheckpointsRefused those rejected because the state had changed.
 	Checkpoints, CheckpointsRefused uint64
-	// Drained nodes were confirmed.
+	// Drained counts confirmed drains.
 	Drained uint64
 }
 
@@ -142,7 +144,7 @@ type counters struct {
 	expiryMargin                                                                         atomic.Int64 // zero: none yet
 }
 
-// expired notes by how much a node had been silent for longer than its lease.
+// expired counts an expiry. margin is the time by which the node's silence exceeded its lease.
 func (c *counters) expired(margin time.Duration) {
 	c.expiries.Add(1)
 	for {

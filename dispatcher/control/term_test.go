@@ -16,26 +16,26 @@ import (
 
 var errCanceled = context.Canceled
 
-// B08: leadership goes while proposals are queued, orders are due, a stop is being reported and a node is falling silent,
-// and the leader learns of it two seconds late. Nothing it does meanwhile may count, and nothing happens afterwards.
+// B08: leadership is lost with proposals queued, orders due, a stop being reported and a node going silent. The leader
+// notices two seconds late. Nothing that it does meanwhile may take effect, and it must do nothing afterwards.
 func TestField_B08_ALeaderOnItsWayOutChangesNothing(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.feed("a", 3)
 		n, silent := h.join("n1"), h.join("n2")
 		h.pass(2 * time.Second)
-		silent.with(func() { silent.mute = true })
-		n.with(func() { n.deaf = true })
+		silent.with(func() { silent.noHeartbeats = true })
+		n.with(func() { n.ignoreOrders = true })
 		h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: other(h, 1)})
 		h.pass(500 * time.Millisecond)
-		// Proposals are on their way when the next leader begins; this server applies no more until it learns of it.
+		// Proposals are in flight when the next term begins. This server applies nothing until it notices.
 		h.log.hook(hooks{delay: func(fsm.Proposal) time.Duration { return 50 * time.Millisecond }})
 		h.feed("b", 5)
 		h.pass(20 * time.Millisecond)
 		h.log.freeze()
 		term := h.log.begin("s2")
 		before := len(h.log.entries)
-		n.say(fsm.ReportStopped, session.Pair{Dispatcher: 1, Epoch: h.dispatcher(1).Epoch})
+		n.sendReport(fsm.ReportStopped, session.Pair{Dispatcher: 1, Epoch: h.dispatcher(1).Epoch})
 		at := h.now()
 		h.pass(2 * time.Second)
 		for _, e := range h.log.entries[before:] {
@@ -55,7 +55,7 @@ func TestField_B08_ALeaderOnItsWayOutChangesNothing(t *testing.T) {
 
 		entries := len(h.log.entries)
 		n.forget()
-		n.say(fsm.ReportRunning, session.Pair{Dispatcher: 2, Epoch: 1})
+		n.sendReport(fsm.ReportRunning, session.Pair{Dispatcher: 2, Epoch: 1})
 		h.pass(10 * time.Second)
 		require.Len(t, h.log.entries, entries, "nothing is proposed after the term")
 		require.Empty(t, n.got(func(received) bool { return true }), "nothing is sent after the term")
@@ -65,7 +65,7 @@ func TestField_B08_ALeaderOnItsWayOutChangesNothing(t *testing.T) {
 	})
 }
 
-// other is a node on which the dispatcher is not.
+// other returns a node that does not run the dispatcher.
 func other(h *harness, id fsm.DispatcherID) fsm.NodeName {
 	owner, _ := h.log.View().NodeOf(h.dispatcher(id).Incarnation)
 	if owner.Name == "n1" {
@@ -81,7 +81,7 @@ func rowsOf(h *harness) (rows []fsm.Dispatcher) {
 	return rows
 }
 
-// A term that is revoked ends at once, with proposals under way and nodes that read nothing.
+// A cancelled term ends immediately, even with proposals in flight and nodes that do not read.
 func TestATermEndsWithProposalsUnderWayAndNodesThatDoNotRead(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -95,12 +95,12 @@ func TestATermEndsWithProposalsUnderWayAndNodesThatDoNotRead(t *testing.T) {
 		require.ErrorIs(t, h.depose(), errCanceled)
 		require.LessOrEqual(t, h.now()-at, closeWithin)
 		require.NoError(t, <-n.done)
-		require.ErrorContains(t, <-stuck.done, "does not take the message")
+		require.ErrorContains(t, <-stuck.done, "timed out sending the close message")
 		require.Equal(t, CloseNotLeader, n.closed())
 	})
 }
 
-// Reports of a node that does not read still wait when the term ends; none of them is proposed any more.
+// Reports that are still queued when the term ends are not proposed.
 func TestReportsThatWaitAreNotProposedAfterTheTerm(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -108,7 +108,7 @@ func TestReportsThatWaitAreNotProposedAfterTheTerm(t *testing.T) {
 		const spans = 3 * reportsPerEntry
 		h.feed("a", spans)
 		n := h.join("n1")
-		n.with(func() { n.deaf = true })
+		n.with(func() { n.ignoreOrders = true })
 		h.pass(time.Second)
 		var pairs []session.Pair
 		for id := range fsm.DispatcherID(spans) {
@@ -118,7 +118,7 @@ func TestReportsThatWaitAreNotProposedAfterTheTerm(t *testing.T) {
 		n.with(func() { n.stuck = true })
 		h.pass(time.Second)
 		h.log.hook(hooks{delay: func(fsm.Proposal) time.Duration { return 30 * time.Millisecond }})
-		n.say(fsm.ReportRunning, pairs...)
+		n.sendReport(fsm.ReportRunning, pairs...)
 		h.pass(40 * time.Millisecond)
 		r := h.leader.current()
 		require.ErrorIs(t, h.depose(), errCanceled)
@@ -130,7 +130,7 @@ func TestReportsThatWaitAreNotProposedAfterTheTerm(t *testing.T) {
 	})
 }
 
-// Leaders follow each other in one process, each with nothing of the one before.
+// Consecutive terms in one process share no state.
 func TestTermsFollowEachOther(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -158,7 +158,7 @@ func TestTermsFollowEachOther(t *testing.T) {
 	})
 }
 
-// State-machine time goes with the leader's clock, and stands still without a leader.
+// State-machine time follows the leader's clock, and stops without a leader.
 func TestTicksCarryTheTimeBetweenThem(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -177,7 +177,7 @@ func TestTicksCarryTheTimeBetweenThem(t *testing.T) {
 	})
 }
 
-// An ack needs an answer: a tick whose outcome is unknown releases nothing, even if it was applied.
+// A tick with an unknown outcome releases no acks, even if it was applied.
 func TestATickWithoutAnAnswerReleasesNothing(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -193,8 +193,7 @@ func TestATickWithoutAnAnswerReleasesNothing(t *testing.T) {
 	})
 }
 
-// A tick that was put into the log under another term than the one it was thought of in is not this term's tick, even if
-// it was accepted.
+// A tick appended under another term than it was proposed in releases no acks, even if it was accepted.
 func TestATickOfAnotherTermReleasesNothing(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -214,8 +213,8 @@ func TestATickOfAnotherTermReleasesNothing(t *testing.T) {
 	})
 }
 
-// The time in an ack is that between the captures of two ticks, however long either took to be applied: only then does
-// the node's own time between sending and receiving enclose it.
+// An ack carries the time between the captures of two ticks, regardless of commit latency. Only that interval is enclosed by
+// the node's own send and receive times.
 func TestAcksCarryTheTimeBetweenCaptures(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -244,7 +243,7 @@ func TestAcksCarryTheTimeBetweenCaptures(t *testing.T) {
 	})
 }
 
-// A session is refused with the reason that says what to do.
+// Each rejected session gets the matching reason code.
 func TestSessionsThatCannotBeOpened(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -269,7 +268,7 @@ func TestSessionsThatCannotBeOpened(t *testing.T) {
 	})
 }
 
-// The end of the context that a session is served under closes it as SERVER_STOPPING.
+// Cancelling Serve's context closes the session with SERVER_STOPPING.
 func TestAServerThatStopsClosesItsSessions(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -282,8 +281,7 @@ func TestAServerThatStopsClosesItsSessions(t *testing.T) {
 	})
 }
 
-// What Apply refuses is not proposed over and over: again at once when the dispatcher has changed, else after waits that
-// double.
+// A rejected command is retried immediately if the dispatcher has changed, and otherwise with exponential backoff.
 func TestARefusedPlanDoesNotLoop(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -300,7 +298,7 @@ func TestARefusedPlanDoesNotLoop(t *testing.T) {
 		h.pass(40 * time.Second)
 		require.Len(t, asked, 6, "at 0, 1, 3, 7, 15 and 31 seconds: %v", asked)
 		require.Equal(t, uint64(12), h.leader.Counters().PlansRefused, "the table's dispatcher and the trigger")
-		// The dispatcher changes: somebody has placed it, and it has come back.
+		// Change the dispatcher: place it and let it become absent again.
 		p := h.place(1, "n1")
 		h.pass(time.Second)
 		v := h.log.do(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: p.Dispatcher})
@@ -325,7 +323,7 @@ func TestNoWorkForNodesThatCannotBeReached(t *testing.T) {
 	})
 }
 
-// Progress is the owner's word under the current epoch, and nobody else's.
+// Only the owner's progress under the current epoch counts.
 func TestProgressIsTheOwnersWord(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -346,7 +344,7 @@ func TestProgressIsTheOwnersWord(t *testing.T) {
 		got, ok := h.leader.Progress(1)
 		require.True(t, ok)
 		require.Equal(t, word, got)
-		require.Len(t, h.leader.current().contact(n1.inc).progress, 1, "only what it owns is kept")
+		require.Len(t, h.leader.current().peer(n1.inc).progress, 1, "only what it owns is kept")
 		h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"})
 		h.pass(time.Second)
 		require.Equal(t, n2.inc, h.dispatcher(1).Incarnation)

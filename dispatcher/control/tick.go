@@ -10,34 +10,33 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// byLeader signs what the loop proposes by itself.
+// byLeader is the Proposal.By of the leader's own commands.
 const byLeader = "leader"
 
-// tickBits is the widest bitmap of one tick. Incarnations that lie further apart go into ticks of their own in the same
-// entry.
+// tickBits limits the bitmap of one tick. Incarnations that are further apart get separate ticks in the same entry.
 const tickBits = 1 << 16
 
-// ticks proposes one tick after another, one at a time: when one takes longer than a period, the next one captures what
-// was heard meanwhile.
-func (r *reign) ticks(ctx context.Context) error {
+// tickLoop proposes ticks, with one in flight at a time. If a tick takes longer than a period, the next one covers all
+// heartbeats received meanwhile.
+func (r *leaderTerm) tickLoop(ctx context.Context) error {
 	begin := r.cfg.Clock.Now()
-	var told time.Duration // of the time since begin, what ticks have carried
+	var carried time.Duration // time since begin that earlier ticks have carried
 	return r.every(ctx, r.cfg.Timing.Tick, func(ctx context.Context) error {
 		now := r.cfg.Clock.Now()
 		since := clock.MinElapsed(begin, now).Truncate(time.Millisecond)
-		r.tick(ctx, now, since-told)
-		told = since
+		r.tick(ctx, now, since-carried)
+		carried = since
 		return nil
 	})
 }
 
-// tick captures what was heard, proposes it, and releases the acks of what the verdict accepted. The reading was taken
-// before the capture; acks carry the time between captures.
-func (r *reign) tick(ctx context.Context, now clock.Reading, elapsed time.Duration) {
+// tick proposes the heartbeats received so far, and acknowledges those that the verdict accepts. now must be read before the
+// capture, because acks carry the time between captures.
+func (r *leaderTerm) tick(ctx context.Context, now clock.Reading, elapsed time.Duration) {
 	batch := r.tracker.Capture()
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timing.LeaderGivesUpAfter())
 	defer cancel()
-	if r.isOver() {
+	if r.isClosed() {
 		return
 	}
 	verdicts, err := r.cfg.Proposer.ProposeTick(ctx, r.proposals(byLeader, tickCommands(batch.Incarnations(), elapsed))...)
@@ -51,26 +50,26 @@ func (r *reign) tick(ctx context.Context, now clock.Reading, elapsed time.Durati
 	}
 	r.counters.ticks.Add(1)
 	r.noteCommitted(now)
-	index, refused := verdicts[0].Index, refusedNames(verdicts)
-	if len(refused) > 0 {
-		r.counters.refusedNames.Add(uint64(len(refused)))
+	index, rejected := verdicts[0].Index, rejectedIncarnations(verdicts)
+	if len(rejected) > 0 {
+		r.counters.refusedNames.Add(uint64(len(rejected)))
 		r.kick()
 	}
-	// An accepted tick is of the term that the state was in. If that is still this one, so was the entry's.
+	// A tick is accepted only in the state's term. If the state is still in this term, the entry was too.
 	term := r.fresh().Meta().Term
-	r.release(r.tracker.Release(batch, term, refused, now), index, now)
+	r.release(r.tracker.Release(batch, term, rejected, now), index, now)
 }
 
-func (r *reign) release(acks []fence.Ack, index uint64, captured clock.Reading) {
+func (r *leaderTerm) release(acks []fence.Ack, index uint64, captured clock.Reading) {
 	for _, a := range acks {
-		c := r.contact(fsm.Incarnation(a.Incarnation))
+		c := r.peer(fsm.Incarnation(a.Incarnation))
 		if c != nil && c.acknowledge(a, index, captured) {
 			r.counters.acks.Add(1)
 		}
 	}
 }
 
-// tickCommands names the incarnations, ascending, in as few bitmaps as their distance allows; the first carries the time.
+// tickCommands packs sorted incarnations into as few bitmaps as possible. The first command carries the elapsed time.
 func tickCommands(incs []uint64, elapsed time.Duration) []fsm.Command {
 	first := &fsm.Tick{ElapsedMS: uint32(min(elapsed.Milliseconds(), fsm.MaxTickMS))}
 	commands := []fsm.Command{first}
@@ -94,17 +93,17 @@ func tickCommands(incs []uint64, elapsed time.Duration) []fsm.Command {
 
 func allAccepted(verdicts []fsm.Verdict) error {
 	if len(verdicts) == 0 {
-		return fmt.Errorf("the tick was answered without a verdict")
+		return fmt.Errorf("the tick returned no verdict")
 	}
 	for _, v := range verdicts {
 		if !v.OK() {
-			return fmt.Errorf("the tick was refused: %s", v.Reason)
+			return fmt.Errorf("the tick was rejected: %s", v.Reason)
 		}
 	}
 	return nil
 }
 
-func refusedNames(verdicts []fsm.Verdict) []uint64 {
+func rejectedIncarnations(verdicts []fsm.Verdict) []uint64 {
 	var out []uint64
 	for _, v := range verdicts {
 		for _, inc := range v.RefusedNames {
@@ -114,14 +113,14 @@ func refusedNames(verdicts []fsm.Verdict) []uint64 {
 	return out
 }
 
-func (r *reign) noteCommitted(at clock.Reading) {
+func (r *leaderTerm) noteCommitted(at clock.Reading) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.committed = at
 }
 
-// watch gives leadership up when no tick has been applied for half a lease, so that another leader has the other half.
-func (r *reign) watch(ctx context.Context) error {
+// stepDownLoop steps down when no tick has been applied for half a lease, which leaves a new leader the other half.
+func (r *leaderTerm) stepDownLoop(ctx context.Context) error {
 	return r.every(ctx, r.cfg.Timing.Tick, func(context.Context) error {
 		r.mu.Lock()
 		last := r.committed
@@ -131,10 +130,10 @@ func (r *reign) watch(ctx context.Context) error {
 		if stuck < limit {
 			return nil
 		}
-		r.noteCommitted(now) // ask again after another half lease
+		r.noteCommitted(now) // retry after another half lease
 		r.counters.stepDowns.Add(1)
 		reason := fmt.Sprintf("no tick of term %d has been applied here for %v, more than half a lease (%v): "+
-			"giving up leadership before the nodes' leases end", r.term, stuck, limit)
+			"stepping down before the nodes' leases expire", r.term, stuck, limit)
 		r.log.Warn(reason)
 		r.cfg.StepDown(reason)
 		return nil

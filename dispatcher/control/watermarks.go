@@ -8,24 +8,24 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// HolderKind says what kind of thing holds a watermark where it is.
+// HolderKind classifies what holds back a watermark.
 type HolderKind uint8
 
 // The kinds of holders.
 const (
-	// HolderDispatcher runs nowhere, or has not run yet: it counts with its stored position.
+	// HolderDispatcher is a dispatcher that is not running, and so counts with its stored position.
 	HolderDispatcher HolderKind = iota + 1
-	// HolderBarrier is an open event.
+	// HolderBarrier is an open barrier.
 	HolderBarrier
-	// HolderNode runs the dispatcher that has come least far.
+	// HolderNode is the node with the slowest dispatcher.
 	HolderNode
-	// HolderUnheard is a node that has not told in this term how far what it runs has come.
+	// HolderUnheard is a node that has not reported a minimum position in this term.
 	HolderUnheard
-	// HolderSet is a node whose word is about another set of dispatchers than the state's: reports are on their way.
+	// HolderSet is a node whose running set differs from the state's, as when reports are in flight.
 	HolderSet
 )
 
-// String is the kind's word.
+// String returns the name of the kind.
 func (k HolderKind) String() string {
 	switch k {
 	case HolderDispatcher:
@@ -43,42 +43,42 @@ func (k HolderKind) String() string {
 	}
 }
 
-// Holder is what holds a changefeed's watermark.
+// Holder identifies what holds back a changefeed's watermark.
 type Holder struct {
 	Kind HolderKind
-	// Dispatcher and Phase are set for a dispatcher, Barrier for an event, Node and Incarnation where one has to do with it.
+	// Dispatcher and Phase are set for a dispatcher, Barrier for a barrier, and Node and Incarnation if a node is involved.
 	Dispatcher  fsm.DispatcherID
 	Phase       fsm.Phase
 	Barrier     fsm.BarrierKey
 	Node        fsm.NodeName
 	Incarnation fsm.Incarnation
-	// At is how far it lets the watermark go; zero for a node that is not heard.
+	// At is the holder's bound on the watermark, or zero if the node has not reported one.
 	At fsm.Position
 }
 
-// holding is a holder and since when it has been that one, whatever the position.
-type holding struct {
+// holderRecord is a holder and the time at which it became the holder.
+type holderRecord struct {
 	Holder
 	since clock.Reading
-	// watermark is where it stood, and risen when it was first seen there.
-	watermark fsm.Position
-	risen     clock.Reading
+	// watermark is the last observed value, and advancedAt is when it was first observed.
+	watermark  fsm.Position
+	advancedAt clock.Reading
 }
 
-// checkpoints raises watermarks.
-func (r *reign) checkpoints(ctx context.Context) error {
+// watermarkLoop periodically advances the watermarks.
+func (r *leaderTerm) watermarkLoop(ctx context.Context) error {
 	return r.every(ctx, checkpointEvery, func(ctx context.Context) error {
-		var again []fsm.ChangefeedID
+		var retry []fsm.ChangefeedID
 		for try := range checkpointTries {
 			view := r.fresh()
-			if !r.owns(view) || r.isOver() {
+			if !r.owns(view) || r.isClosed() {
 				return nil
 			}
 			if try == 0 {
 				r.releaseLogs(view)
 			}
-			asks := r.advances(view, again, try == 0)
-			if again = r.advance(ctx, asks); len(again) == 0 {
+			commands := r.checkpointCommands(view, retry, try == 0)
+			if retry = r.proposeCheckpoints(ctx, commands); len(retry) == 0 {
 				return nil
 			}
 		}
@@ -86,49 +86,49 @@ func (r *reign) checkpoints(ctx context.Context) error {
 	})
 }
 
-// advances says how far the watermarks can be raised: of all changefeeds, or of those listed.
-func (r *reign) advances(view *fsm.View, only []fsm.ChangefeedID, all bool) []fsm.Command {
-	var asks []fsm.Command
-	now, holders := r.cfg.Clock.Now(), make(map[fsm.ChangefeedID]holding)
+// checkpointCommands returns the commands that advance the watermarks of all changefeeds, or only of the listed ones.
+func (r *leaderTerm) checkpointCommands(view *fsm.View, only []fsm.ChangefeedID, all bool) []fsm.Command {
+	var commands []fsm.Command
+	now, holders := r.cfg.Clock.Now(), make(map[fsm.ChangefeedID]holderRecord)
 	for feed := range view.Changefeeds() {
 		if feed.Status == fsm.ChangefeedIsRemoving || feed.Status == fsm.ChangefeedIsCreating || (!all && !slices.Contains(only, feed.ID)) {
 			continue
 		}
-		ask, holder := r.bound(view, feed)
-		holders[feed.ID] = holding{holder, now, feed.Watermark, now}
-		if ask != nil {
-			asks = append(asks, ask)
+		cmd, holder := r.bound(view, feed)
+		holders[feed.ID] = holderRecord{holder, now, feed.Watermark, now}
+		if cmd != nil {
+			commands = append(commands, cmd)
 		}
 	}
-	r.hold(holders, all)
-	return asks
+	r.recordHolders(holders, all)
+	return commands
 }
 
-// bound says how far the watermark of a changefeed can go, and what holds it there. The command is nil if it cannot go
-// on: Apply would refuse it.
-func (r *reign) bound(view *fsm.View, feed fsm.Changefeed) (*fsm.AdvanceCheckpoint, Holder) {
-	to, holder := stored(view, feed)
-	ask := &fsm.AdvanceCheckpoint{Changefeed: feed.ID, Run: feed.Run}
+// bound returns the command that advances a changefeed's watermark as far as possible, and the holder that limits it. The
+// command is nil if the watermark cannot advance.
+func (r *leaderTerm) bound(view *fsm.View, feed fsm.Changefeed) (*fsm.AdvanceCheckpoint, Holder) {
+	to, holder := storedBound(view, feed)
+	cmd := &fsm.AdvanceCheckpoint{Changefeed: feed.ID, Run: feed.Run}
 	for inc := range view.Crews(feed.ID) {
-		least, word := r.leastOf(view, feed.ID, inc)
-		if word.Kind != HolderNode {
-			return nil, word
+		least, node := r.nodeMinimum(view, feed.ID, inc)
+		if node.Kind != HolderNode {
+			return nil, node
 		}
 		_, hash := view.Crew(feed.ID, inc)
-		ask.Nodes = append(ask.Nodes, fsm.NodeMinimum{Incarnation: inc, SetHash: hash, Minimum: least})
+		cmd.Nodes = append(cmd.Nodes, fsm.NodeMinimum{Incarnation: inc, SetHash: hash, Minimum: least})
 		if holder.Kind == 0 || least.Less(to) {
-			to, holder = least, word
+			to, holder = least, node
 		}
 	}
 	if holder.Kind == 0 || !feed.Watermark.Less(to) {
 		return nil, holder
 	}
-	ask.To = to
-	return ask, holder
+	cmd.To = to
+	return cmd, holder
 }
 
-// stored says how far the state itself lets a watermark go; the holder's kind is zero if it sets no bound.
-func stored(view *fsm.View, feed fsm.Changefeed) (fsm.Position, Holder) {
+// storedBound returns the bound that the replicated state puts on a watermark. The holder's kind is zero if there is none.
+func storedBound(view *fsm.View, feed fsm.Changefeed) (fsm.Position, Holder) {
 	at, f := view.CheckpointBound(feed)
 	h := Holder{Dispatcher: f.Dispatcher, Node: f.Node, Incarnation: f.Incarnation, At: at}
 	if f.Dispatcher != 0 {
@@ -143,20 +143,20 @@ func stored(view *fsm.View, feed fsm.Changefeed) (fsm.Position, Holder) {
 	return at, h
 }
 
-// leastOf says how far what an incarnation runs of a changefeed has come, by its newest heartbeat.
-func (r *reign) leastOf(view *fsm.View, feed fsm.ChangefeedID, inc fsm.Incarnation) (fsm.Position, Holder) {
+// nodeMinimum returns the minimum position of a changefeed's running set on a node, as of its latest heartbeat.
+func (r *leaderTerm) nodeMinimum(view *fsm.View, feed fsm.ChangefeedID, inc fsm.Incarnation) (fsm.Position, Holder) {
 	n, _ := view.NodeOf(inc)
 	h := Holder{Kind: HolderUnheard, Node: n.Name, Incarnation: inc}
-	c := r.contact(inc)
+	c := r.peer(inc)
 	if c == nil {
 		return fsm.Position{}, h
 	}
-	c.sets.mark(view, feed, inc)
-	crew, heard := c.crew(feed)
+	c.history.record(view, feed, inc)
+	set, heard := c.runningSet(feed)
 	_, hash := view.Crew(feed, inc)
-	least, known := crew.Minimum, heard && crew.SetHash == hash
+	least, known := set.Minimum, heard && set.SetHash == hash
 	if heard && !known {
-		least, known = c.sets.now(crew)
+		least, known = c.history.currentMinimum(set)
 	}
 	switch {
 	case known:
@@ -167,12 +167,12 @@ func (r *reign) leastOf(view *fsm.View, feed fsm.ChangefeedID, inc fsm.Incarnati
 	return least, h
 }
 
-// advance proposes; it returns the changefeeds whose sets had changed by then.
-func (r *reign) advance(ctx context.Context, asks []fsm.Command) (again []fsm.ChangefeedID) {
-	for batch := range slices.Chunk(asks, perProposal) {
+// proposeCheckpoints returns the changefeeds to retry: those whose command was rejected because the state had changed.
+func (r *leaderTerm) proposeCheckpoints(ctx context.Context, commands []fsm.Command) (retry []fsm.ChangefeedID) {
+	for batch := range slices.Chunk(commands, perProposal) {
 		verdicts, err := r.propose(ctx, byLeader, batch...)
 		if err != nil || len(verdicts) != len(batch) {
-			r.log.Debug("watermarks not applied, the next ones follow", "error", err)
+			r.log.Debug("watermarks not applied; will retry", "error", err)
 			return nil
 		}
 		for i, v := range verdicts {
@@ -181,43 +181,43 @@ func (r *reign) advance(ctx context.Context, asks []fsm.Command) (again []fsm.Ch
 				continue
 			}
 			r.counters.checkpointsRefused.Add(1)
-			if ask, ok := batch[i].(*fsm.AdvanceCheckpoint); ok {
-				again = append(again, ask.Changefeed)
+			if cmd, ok := batch[i].(*fsm.AdvanceCheckpoint); ok {
+				retry = append(retry, cmd.Changefeed)
 			}
 		}
 	}
-	return again
+	return retry
 }
 
-// hold remembers what holds each watermark, and since when.
-func (r *reign) hold(news map[fsm.ChangefeedID]holding, all bool) {
+// recordHolders stores the holders, keeping the timestamps of unchanged holders and watermarks.
+func (r *leaderTerm) recordHolders(latest map[fsm.ChangefeedID]holderRecord, all bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for feed, h := range news {
+	for feed, h := range latest {
 		old, ok := r.holders[feed]
 		if ok && old.same(h) {
 			h.since = old.since
 		}
 		if ok && old.watermark == h.watermark {
-			h.risen = old.risen
+			h.advancedAt = old.advancedAt
 		}
-		news[feed] = h
+		latest[feed] = h
 		if !all {
 			r.holders[feed] = h
 		}
 	}
 	if all {
-		r.holders = news
+		r.holders = latest
 	}
 }
 
-// same says whether it is the same thing that holds the watermark.
-func (h holding) same(o holding) bool {
+// same reports whether both records have the same holder, ignoring its position.
+func (h holderRecord) same(o holderRecord) bool {
 	return h.Kind == o.Kind && h.Dispatcher == o.Dispatcher && h.Barrier == o.Barrier && h.Incarnation == o.Incarnation
 }
 
-// heldBy returns what holds a watermark.
-func (r *reign) heldBy(feed fsm.ChangefeedID) (holding, bool) {
+// heldBy returns the holder of a watermark, if known.
+func (r *leaderTerm) heldBy(feed fsm.ChangefeedID) (holderRecord, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h, ok := r.holders[feed]

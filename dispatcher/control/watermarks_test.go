@@ -25,7 +25,7 @@ func (h *harness) lag(name string) time.Duration {
 
 func (n *fakeNode) flow() { n.with(func() { n.flows = true }) }
 
-// Watermarks follow what nodes say, once a second, many changefeeds in few entries.
+// Watermarks follow the nodes' minima once per second, with many changefeeds per entry.
 func TestWatermarksFollowTheNodes(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -57,8 +57,7 @@ func TestWatermarksFollowTheNodes(t *testing.T) {
 	})
 }
 
-// What holds a watermark is known, and since when: whoever runs nowhere, has not been heard, names another set, is slow,
-// or an event.
+// The leader shows each kind of watermark holder, and for how long it has been the holder.
 func TestWhatHoldsAWatermarkIsShown(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -85,19 +84,19 @@ func TestWhatHoldsAWatermarkIsShown(t *testing.T) {
 		require.Equal(t, n.name, holder().Holder.Node)
 		require.Less(t, h.lag("a"), 1500*time.Millisecond)
 
-		n.with(func() { n.extraSet = 1 }) // the set hash of the whole is no matter here
+		n.with(func() { n.extraSet = 1 }) // the node-wide set hash is irrelevant here
 		h.pass(2 * time.Second)
 		require.Less(t, h.lag("a"), 1500*time.Millisecond)
 		n.with(func() { n.extraSet = 0 })
 
 		key := fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: fsm.Position{TS: h.position().TS + 100, Stage: fsm.StageDDL}}
-		n.with(func() { n.stands = &key })
+		n.with(func() { n.blockedAt = &key })
 		h.pass(2 * time.Second)
 		rep := word(key, fsm.SaidWaiting, pairs[0])
 		rep.Spec = fsm.BarrierSpec{Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{{Schema: "public", Name: "t"}}}
-		seq := n.tell(rep)
+		seq := n.sendBarrierReports(rep)
 		h.pass(3 * time.Second)
-		require.Equal(t, []fsm.Reason{fsm.ReportCounted}, n.answered(seq))
+		require.Equal(t, []fsm.Reason{fsm.ReportCounted}, n.response(seq))
 		require.Equal(t, HolderBarrier, holder().Holder.Kind)
 		require.Equal(t, key, holder().Holder.Barrier)
 		require.Equal(t, key.Before(), h.watermark("a"))
@@ -106,7 +105,7 @@ func TestWhatHoldsAWatermarkIsShown(t *testing.T) {
 	})
 }
 
-// R17: everybody stands at an event that nobody has been able to report. The watermark must not pass it.
+// R17: all dispatchers are blocked at a barrier that none has been able to report. The watermark must not pass it.
 func TestReview_R17_AnEventThatNobodyHasReportedHoldsTheWatermark(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -117,10 +116,10 @@ func TestReview_R17_AnEventThatNobodyHasReportedHoldsTheWatermark(t *testing.T) 
 		feed := h.syncFeed(3)
 		h.runAll(feed, n)
 		key := syncPoint(feed, (h.position().TS/10+100)*10)
-		n.with(func() { n.stands = &key })
+		n.with(func() { n.blockedAt = &key })
 		h.pass(10 * time.Second)
 		require.Equal(t, key.Before(), h.watermark("a"))
-		// The node dies; what it ran goes on before the event.
+		// The node crashes, and its dispatchers restart before the barrier.
 		row := n.row()
 		h.log.do(&fsm.ExpireNode{Node: "n1", Incarnation: n.inc, ExpectTick: row.LastTick})
 		h.pass(2 * time.Second)
@@ -133,7 +132,7 @@ func TestReview_R17_AnEventThatNobodyHasReportedHoldsTheWatermark(t *testing.T) 
 	})
 }
 
-// A node whose word is about another set than the state's holds the watermark, until both agree.
+// A node whose running set differs from the state's holds back the watermark until they agree.
 func TestAWordAboutAnotherSetRaisesNothing(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -144,7 +143,7 @@ func TestAWordAboutAnotherSetRaisesNothing(t *testing.T) {
 		feed := h.syncFeed(2)
 		pairs := h.runAll(feed, n)
 		h.pass(3 * time.Second)
-		n.with(func() { n.dumb = true; delete(n.set, pairs[0]) })
+		n.with(func() { n.noList = true; delete(n.set, pairs[0]) })
 		h.pass(time.Second)
 		before := h.watermark("a")
 		h.pass(5 * time.Second)
@@ -158,8 +157,8 @@ func TestAWordAboutAnotherSetRaisesNothing(t *testing.T) {
 	})
 }
 
-// R30: dispatchers move all the time, so that hardly any heartbeat is about the set that the state has. The watermark
-// advances all the same, and never beyond what anybody has written, wherever it runs.
+// R30: dispatchers move constantly, so few heartbeats match the state's running set. The watermark must still advance, and
+// never beyond any dispatcher's written position.
 func TestReview_R30_WatermarksAdvanceDuringADrain(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -170,7 +169,7 @@ func TestReview_R30_WatermarksAdvanceDuringADrain(t *testing.T) {
 		const spans = 600
 		nodes := []*fakeNode{h.join("n1"), h.join("n2"), h.join("n3")}
 		h.log.hook(hooks{
-			delay: func(p fsm.Proposal) time.Duration { // as a log on disks, and stops that take their time
+			delay: func(p fsm.Proposal) time.Duration { // simulate disk latency and slow stops
 				mu.Lock()
 				defer mu.Unlock()
 				if _, is := p.Command.(*fsm.ReportPlacements); is {
@@ -215,7 +214,7 @@ func TestReview_R30_WatermarksAdvanceDuringADrain(t *testing.T) {
 	}, func(c *Config) { c.Limits.BalanceMoves = 0 })
 }
 
-// checkWritten holds the watermark against what has really been written, everywhere.
+// checkWritten compares the watermark with the written positions on all nodes.
 func checkWritten(t *testing.T, h *harness, nodes []*fakeNode) {
 	t.Helper()
 	view := h.log.View()
@@ -236,8 +235,7 @@ func checkWritten(t *testing.T, h *harness, nodes []*fakeNode) {
 	}
 }
 
-// A minimum for the set of a moment ago becomes one for the set of now: never above where anything that has come since was
-// started, whatever is still under way.
+// A minimum for an older set is capped at the start position of every later addition, including those in flight.
 func TestMinimaAreCarriedOverToTheSetOfNow(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -247,69 +245,69 @@ func TestMinimaAreCarriedOverToTheSetOfNow(t *testing.T) {
 		feed := h.syncFeed(4)
 		a := h.place(1, "n1")
 		h.pass(time.Second)
-		s := newSets()
+		s := newSetHistory()
 		v0 := h.log.View()
 		_, hash := v0.Crew(feed.ID, n.inc)
 		crew := session.Crew{Changefeed: feed.ID, SetHash: hash, Minimum: fsm.At(100)}
-		_, known := s.now(crew)
+		_, known := s.currentMinimum(crew)
 		require.False(t, known, "nothing is known of the set")
-		s.mark(v0, feed.ID, n.inc)
-		least, known := s.now(crew)
+		s.record(v0, feed.ID, n.inc)
+		least, known := s.currentMinimum(crew)
 		require.True(t, known)
 		require.Equal(t, fsm.At(100), least)
 
-		// A second one is about to come: from the moment at which its report is proposed it counts.
-		n.with(func() { n.deaf = true })
+		// A second placement counts as soon as its report is proposed.
+		n.with(func() { n.ignoreOrders = true })
 		b := h.place(2, "n1")
 		rep := []fsm.PlacementReport{report(b, fsm.ReportRunning)}
 		s.proposing(h.log.View(), rep)
-		least, _ = s.now(crew)
+		least, _ = s.currentMinimum(crew)
 		require.Equal(t, h.dispatcher(2).Position, least)
 		v := h.log.do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: rep})
 		s.proposed(v0, h.log.View(), n.inc, rep, v.Index)
-		least, _ = s.now(crew)
+		least, _ = s.currentMinimum(crew)
 		require.Equal(t, h.dispatcher(2).Position, least, "it has come after the set that the word is about")
 
 		_, crew.SetHash = h.log.View().Crew(feed.ID, n.inc)
-		least, known = s.now(crew)
+		least, known = s.currentMinimum(crew)
 		require.True(t, known)
 		require.Equal(t, fsm.At(100), least, "this word is about both")
 
-		// What has gone lowers nothing.
+		// A removal does not lower the minimum.
 		h.log.do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: []fsm.PlacementReport{report(a, fsm.ReportStopped)}})
-		s.mark(h.log.View(), feed.ID, n.inc)
-		least, _ = s.now(crew)
+		s.record(h.log.View(), feed.ID, n.inc)
+		least, _ = s.currentMinimum(crew)
 		require.Equal(t, fsm.At(100), least)
 	})
 }
 
-// An unknown outcome keeps what may have come into the set from being forgotten, until it is known.
+// An addition with an unknown outcome is kept until the outcome is known.
 func TestWhatMayHaveComeIntoASetCounts(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
 		n := h.join("n1")
-		n.with(func() { n.deaf = true })
+		n.with(func() { n.ignoreOrders = true })
 		h.pass(time.Second)
 		feed := h.syncFeed(1)
-		s := newSets()
+		s := newSetHistory()
 		a := h.place(1, "n1")
 		rep := []fsm.PlacementReport{report(a, fsm.ReportRunning)}
 		s.proposing(h.log.View(), rep)
 		h.log.do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: rep})
 		after := h.log.View()
-		s.mark(after, feed.ID, n.inc)
+		s.record(after, feed.ID, n.inc)
 		_, hash := after.Crew(feed.ID, n.inc)
 		crew := session.Crew{Changefeed: feed.ID, SetHash: hash, Minimum: fsm.At(50)}
-		least, _ := s.now(crew)
+		least, _ := s.currentMinimum(crew)
 		require.Equal(t, h.dispatcher(1).Position, least)
-		s.seen(&rep[0], after.Meta().Index)
-		least, _ = s.now(crew)
+		s.confirmApplied(&rep[0], after.Meta().Index)
+		least, _ = s.currentMinimum(crew)
 		require.Equal(t, fsm.At(50), least)
 	})
 }
 
-// What is remembered has a bound, and forgetting raises nothing: a state from before what was forgotten is no mark.
+// The history is bounded, and pruning never raises a minimum: no version is recorded below the floor.
 func TestWhatIsRememberedOfSetsHasABound(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -319,11 +317,11 @@ func TestWhatIsRememberedOfSetsHasABound(t *testing.T) {
 		feed := h.syncFeed(1)
 		h.place(1, "n1")
 		h.pass(time.Second)
-		s := newSets()
+		s := newSetHistory()
 		old := h.log.View()
 		h.pass(time.Second)
 		rep := []fsm.PlacementReport{report(session.Pair{Dispatcher: 1}, fsm.ReportRunning)}
-		for i := range 3 * additionsKept {
+		for i := range 3 * maxAdditions {
 			view := h.log.View()
 			s.proposing(view, rep)
 			rep[0].Epoch = h.dispatcher(1).Epoch
@@ -332,15 +330,15 @@ func TestWhatIsRememberedOfSetsHasABound(t *testing.T) {
 				h.pass(200 * time.Millisecond)
 			}
 		}
-		require.LessOrEqual(t, len(s.added), additionsKept)
-		require.LessOrEqual(t, len(s.marks[feed.ID]), marksKept)
-		clear(s.marks)
-		s.mark(old, feed.ID, n.inc)
-		require.Empty(t, s.marks[feed.ID])
+		require.LessOrEqual(t, len(s.added), maxAdditions)
+		require.LessOrEqual(t, len(s.versions[feed.ID]), maxSetVersions)
+		clear(s.versions)
+		s.record(old, feed.ID, n.inc)
+		require.Empty(t, s.versions[feed.ID])
 	})
 }
 
-// TestTheNodeOfTheTriggerIsToldTheWatermark: once for each, and never beyond what is committed.
+// Each watermark is sent once, and only after it is committed.
 func TestTheNodeOfTheTriggerIsToldTheWatermark(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t

@@ -10,9 +10,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// B54: a node that fences nothing is cut off until its work is given away, and returns with it: in its old life it is refused,
-// and as a new one it is ordered to stop all that it still holds, also what does not exist any more. Nothing of what it says
-// gives it anything back, and it is counted.
+// B54: a node that does not fence itself is partitioned until its work is reassigned, and then returns. Its old incarnation
+// is rejected. Its new one is ordered to stop all orphans, even those of deleted dispatchers. No report restores its
+// ownership, and the orphans are counted.
 func TestField_B54_AReturningZombieKeepsNothing(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t

@@ -8,8 +8,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Plots are sequences that chance hardly finds, with chance in their times. Each was added for a broken rule that random
-// faults did not show.
+// These scripted fault sequences have random timing. Each one detects a mutant that random faults miss.
 
 // when waits for a condition, and gives up after limit.
 func (w *simWorld) when(limit time.Duration, condition func() bool, then func()) {
@@ -23,8 +22,8 @@ func (w *simWorld) when(limit time.Duration, condition func() bool, then func())
 	}
 }
 
-// edge cuts a node off until about when the leader has waited for its lease: its newest heartbeat and its expiry race. A
-// second process may wait for its name.
+// edge partitions a node until about the end of the leader's expiry wait, so that its heartbeat races with its expiry. A
+// second process may be waiting for its name.
 func (f *simFaults) edge(w *simWorld) {
 	n := w.nodes[0]
 	if w.oneIn(2) {
@@ -33,13 +32,13 @@ func (f *simFaults) edge(w *simWorld) {
 		n = w.nodes[w.rand.IntN(simNodes)]
 	}
 	d := fence.Wait(n.lease, n.clock.class, clock.BootRaw) + w.between(-350*time.Millisecond, 100*time.Millisecond)
-	w.say("nothing of %s reaches a server for %v", n, d)
-	w.cut(n.host, true, false, func(o int) bool { return o < simServers })
+	w.tracef("nothing of %s reaches a server for %v", n, d)
+	w.partition(n.host, true, false, func(o int) bool { return o < simServers })
 	w.after(d, func() {
 		if f.over {
 			return
 		}
-		if w.oneIn(2) { // the longer an entry takes, the more comes ahead of the next one
+		if w.oneIn(2) { // slower entries leave more room for reordering
 			for i := range simServers * simServers {
 				w.links[i/simServers][i%simServers].slow = w.upTo(100 * time.Millisecond)
 			}
@@ -51,17 +50,17 @@ func (f *simFaults) edge(w *simWorld) {
 	})
 }
 
-// race: a node falls silent, and its next heartbeat comes when the leader is about to expire it, or has already proposed to
-// and the entry is on its way. A second process waits for the name.
+// race silences a node, and delivers its next heartbeat just before its expiry is proposed or while that is in flight. A
+// second process is waiting for the name.
 func (f *simFaults) race(w *simWorld) time.Duration {
 	n := w.nodes[0]
 	if n.inc == 0 {
 		return 0
 	}
 	inc := n.inc
-	w.say("%s is heard again when it is about to expire", n)
+	w.tracef("%s is heard again when it is about to expire", n)
 	w.second()
-	w.cut(n.host, true, false, func(o int) bool { return o < simServers })
+	w.partition(n.host, true, false, func(o int) bool { return o < simServers })
 	var l *simServer
 	proposed := w.oneIn(5)
 	early := w.upTo(2 * w.timing.Tick)
@@ -78,7 +77,7 @@ func (f *simFaults) race(w *simWorld) time.Duration {
 		return left <= early && !proposed || l.expires(inc)
 	}
 	w.after(500*time.Millisecond, func() {
-		for i := range simServers * simServers { // the tick that names the node takes so long that the leader looks again before
+		for i := range simServers * simServers { // delay the tick past the leader's next expiry check
 			w.links[i/simServers][i%simServers].slow = w.between(40*time.Millisecond, 100*time.Millisecond)
 		}
 		w.when(2*time.Second, due, func() {
@@ -91,7 +90,7 @@ func (f *simFaults) race(w *simWorld) time.Duration {
 	return 2 * time.Second
 }
 
-// expires: an entry that expires the incarnation is in the log, and has not been applied.
+// expires reports whether the log has an unapplied expiry of the incarnation.
 func (s *simServer) expires(inc fsm.Incarnation) bool {
 	for _, e := range s.log[s.applied:] {
 		for _, p := range e.proposals {
@@ -103,15 +102,15 @@ func (s *simServer) expires(inc fsm.Incarnation) bool {
 	return false
 }
 
-// overwrite: a leader that is cut off goes on appending. Its entries are overwritten by those of the next one, the last of
-// them names a node that is silent from then on, and the old leader leads again.
+// overwrite lets a partitioned leader keep appending. The next leader overwrites those entries, the last one with a tick for
+// a node that then goes silent, and the old leader is elected again.
 func (f *simFaults) overwrite(w *simWorld) time.Duration {
 	a := w.leader()
 	if a == nil {
 		return 0
 	}
-	w.say("the log of %s is going to be overwritten", a.name())
-	w.cut(a.host, true, true, func(o int) bool { return o < simServers })
+	w.tracef("the log of %s is going to be overwritten", a.name())
+	w.partition(a.host, true, true, func(o int) bool { return o < simServers })
 	for i := range 12 { // one loop waits for one entry; users do not wait
 		w.after(time.Duration(i)*40*time.Millisecond, func() {
 			if a.leads {
@@ -123,8 +122,8 @@ func (f *simFaults) overwrite(w *simWorld) time.Duration {
 	w.when(2*time.Second, next, func() {
 		w.after(w.between(150*time.Millisecond, 600*time.Millisecond), func() {
 			n := w.nodes[w.rand.IntN(simNodes)]
-			w.say("%s falls silent", n)
-			w.cut(n.host, true, false, func(o int) bool { return o < simServers })
+			w.tracef("%s falls silent", n)
+			w.partition(n.host, true, false, func(o int) bool { return o < simServers })
 			w.after(w.between(20*time.Millisecond, 150*time.Millisecond), func() {
 				for _, o := range w.servers {
 					w.links[a.host][o.host].cut, w.links[o.host][a.host].cut = false, false
@@ -144,7 +143,7 @@ func (w *simWorld) newestTerm() (term uint64) {
 	return term
 }
 
-// handOver makes a server the leader, as a transfer does.
+// handOver simulates a leadership transfer.
 func (w *simWorld) handOver(to *simServer) {
 	for _, s := range w.servers {
 		s.deposed()
@@ -153,8 +152,8 @@ func (w *simWorld) handOver(to *simServer) {
 	to.on(w.upTo(5*time.Millisecond), to.campaign)
 }
 
-// lateStart: a leader orders a start and stands still. Under the next leader the placement ends, by itself or because it
-// is moved, and runs elsewhere. Then the first leader goes on, does not know better yet, and the node comes back to it.
+// lateStart pauses a leader after it orders a start. Under the next leader the placement fails or is moved, and the
+// dispatcher runs elsewhere. Then the old leader resumes, unaware of the new term, and the node reconnects to it.
 func (f *simFaults) lateStart(w *simWorld) time.Duration {
 	a := w.leader()
 	if a == nil {
@@ -170,7 +169,7 @@ func (f *simFaults) lateStart(w *simWorld) time.Duration {
 	if d == 0 {
 		return 0
 	}
-	w.say("the start of dispatcher %d on %s will come twice", d, n)
+	w.tracef("the start of dispatcher %d on %s will come twice", d, n)
 	w.request(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: d, FromAny: true, To: n.name})
 	var x *simWorker
 	started := func() bool {
@@ -185,13 +184,13 @@ func (f *simFaults) lateStart(w *simWorld) time.Duration {
 		x.late = true
 		how := []simEnding{simFailed, simMoved, simRanAndEnded, simRanAndEnded}[w.rand.IntN(4)]
 		if how == simRanAndEnded {
-			// The word that it runs reaches the other servers' logs, and the leader does not learn that it is committed.
+			// The "running" report reaches the followers' logs, but the leader does not learn that it is committed.
 			for _, o := range w.servers {
 				w.links[o.host][a.host].cut = o != a
 			}
 			w.after(5*time.Millisecond, func() { n.runs(x) })
 		}
-		w.after(w.between(30*time.Millisecond, 60*time.Millisecond), func() { a.standStill(simRage) })
+		w.after(w.between(30*time.Millisecond, 60*time.Millisecond), func() { a.pause(simFaultPhase) })
 		next := func() bool {
 			l := w.leader()
 			return l != nil && l != a && n.session != nil && n.session.server == l && n.mayWriteNow()
@@ -201,7 +200,7 @@ func (f *simFaults) lateStart(w *simWorld) time.Duration {
 	return 4 * time.Second
 }
 
-// simEnding is how a placement ends whose start comes again.
+// simEnding is how a placement ends before its start order is delivered again.
 type simEnding int
 
 const (
@@ -222,7 +221,7 @@ func (f *simFaults) endStart(w *simWorld, a *simServer, n, m *simNode, x *simWor
 	case simMoved:
 		n.runs(x)
 	case simRanAndEnded:
-		w.say("%v ends by itself on %s", x.pair, n)
+		w.tracef("%v ends by itself on %s", x.pair, n)
 		n.ended(x, fsm.ReportStopped)
 	}
 	d := x.pair.Dispatcher
@@ -250,10 +249,10 @@ func (f *simFaults) endStart(w *simWorld, a *simServer, n, m *simNode, x *simWor
 	})
 }
 
-// comeBack lets the node open a session with the leader that has stood still, and that one go on.
+// comeBack connects the node to the paused leader and resumes that leader.
 func (f *simFaults) comeBack(w *simWorld, a *simServer, n *simNode) {
-	w.say("%s goes on, and %s comes back to it", a.name(), n)
-	w.cut(a.host, true, true, func(o int) bool { return o < simServers })
+	w.tracef("%s goes on, and %s comes back to it", a.name(), n)
+	w.partition(a.host, true, true, func(o int) bool { return o < simServers })
 	n.connect(a.host)
 	w.after(60*time.Millisecond, func() {
 		a.until = w.now

@@ -10,17 +10,18 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// simJudge knows what no process does: real time, and every process's state. It shares no rule with what it judges.
-type simJudge struct {
+// simChecker checks invariants with global knowledge: real time and the state of every process. It shares no logic with the
+// code under test.
+type simChecker struct {
 	w     *simWorld
 	wrong string // the first violation; empty: none
 
-	entries []simVerdict                   // by index - 1: what has been committed
-	holders map[fsm.Incarnation]*simHolder // that know of their incarnation
+	entries []simVerdict                   // committed entries, by index - 1
+	holders map[fsm.Incarnation]*simHolder // processes that know their incarnation
 	issued  map[fsm.Incarnation]bool
 	gone    map[fsm.Incarnation]bool       // fenced or expired: false is fenced
 	heards  map[simHeartbeat]time.Duration // when it reached the server
-	worst   time.Duration                  // least time from the last possible write to the expiry
+	worst   time.Duration                  // minimum time from the last possible write to the expiry
 	counts  [countAll]int
 }
 
@@ -28,7 +29,7 @@ type simJudge struct {
 type simHolder struct {
 	node *simNode
 	gate *fence.Gate
-	// unsound: its clock stood still. No lease survives that; tokens do.
+	// unsound means that the clock was paused. Leases cannot tolerate that; fencing tokens can.
 	unsound bool
 }
 
@@ -38,15 +39,15 @@ type simHeartbeat struct {
 	seq    uint64
 }
 
-// simVerdict is what an entry has done.
+// simVerdict records the effects of an entry.
 type simVerdict struct {
 	term  uint64
 	at    time.Duration
-	named map[fsm.Incarnation]bool // ticks: accepted names
+	named map[fsm.Incarnation]bool // incarnations that its ticks accepted
 	hash  fsm.Digest
 }
 
-// What is counted, so that a search in which nothing happens is no success.
+// Coverage counters, so that a run in which nothing happens does not pass.
 const (
 	countExpired = iota
 	countTerms
@@ -65,22 +66,22 @@ func countNames() [countAll]string {
 	}
 }
 
-func newSimJudge(w *simWorld) *simJudge {
-	return &simJudge{
+func newSimJudge(w *simWorld) *simChecker {
+	return &simChecker{
 		w: w, holders: map[fsm.Incarnation]*simHolder{}, gone: map[fsm.Incarnation]bool{}, issued: map[fsm.Incarnation]bool{},
 		heards: map[simHeartbeat]time.Duration{}, worst: math.MaxInt64,
 	}
 }
 
-func (j *simJudge) violation(format string, args ...any) {
+func (j *simChecker) violation(format string, args ...any) {
 	if j.wrong == "" {
 		j.wrong = fmt.Sprintf(format, args...)
-		j.w.say("VIOLATION: %s", j.wrong)
+		j.w.tracef("VIOLATION: %s", j.wrong)
 	}
 }
 
-// applied looks at an entry that a server has applied; the first one to do so decides.
-func (j *simJudge) applied(s *simServer, index int, e *simEntry, verdicts []fsm.Verdict) {
+// applied checks an entry that a server has applied. The first server to apply it sets the reference.
+func (j *simChecker) applied(s *simServer, index int, e *simEntry, verdicts []fsm.Verdict) {
 	if index <= len(j.entries) {
 		if known := &j.entries[index-1]; known.hash != s.state.Hash() || known.term != e.term {
 			j.violation("equal prefix, equal state: %s has another state at index %d than the server that applied it first", s.name(), index)
@@ -104,7 +105,7 @@ func (j *simJudge) applied(s *simServer, index int, e *simEntry, verdicts []fsm.
 			j.expired(c)
 		case *fsm.FenceNode:
 			j.gone[v.Facts.Incarnation] = false
-			j.w.say("%s is fenced: %s", c.Node, c.Why)
+			j.w.tracef("%s is fenced: %s", c.Node, c.Why)
 		case *fsm.RegisterNode:
 			if j.issued[v.Facts.Incarnation] {
 				j.violation("incarnations are not used again: %v is issued to %s", v.Facts.Incarnation, c.Node)
@@ -117,8 +118,8 @@ func (j *simJudge) applied(s *simServer, index int, e *simEntry, verdicts []fsm.
 	j.entries = append(j.entries, done)
 }
 
-// ticked: an incarnation that has ended is never named again.
-func (j *simJudge) ticked(t *fsm.Tick, v *fsm.Verdict, named map[fsm.Incarnation]bool) {
+// ticked checks that no tick accepts an incarnation that has ended.
+func (j *simChecker) ticked(t *fsm.Tick, v *fsm.Verdict, named map[fsm.Incarnation]bool) {
 	for _, inc := range names(t) {
 		named[inc] = true
 	}
@@ -133,8 +134,8 @@ func (j *simJudge) ticked(t *fsm.Tick, v *fsm.Verdict, named map[fsm.Incarnation
 	}
 }
 
-// expired: when an incarnation expires the last write that its lease allows lies behind, whatever its clock says.
-func (j *simJudge) expired(c *fsm.ExpireNode) {
+// expired checks that the last write that the lease allows precedes the expiry in real time.
+func (j *simChecker) expired(c *fsm.ExpireNode) {
 	j.counts[countExpired]++
 	j.gone[c.Incarnation] = true
 	h := j.holders[c.Incarnation]
@@ -142,15 +143,15 @@ func (j *simJudge) expired(c *fsm.ExpireNode) {
 		return
 	}
 	margin := j.w.now - j.closing(h.gate)
-	j.w.say("%s is expired, its lease was over %v before", c.Node, margin)
+	j.w.tracef("%s is expired, its lease was over %v before", c.Node, margin)
 	j.worst = min(j.worst, margin)
 	if margin <= 0 {
 		j.violation("a lease is over before the work is given away: %v of %s may write for %v after its expiry", c.Incarnation, c.Node, -margin)
 	}
 }
 
-// closing is the real time at which the node's own test begins to refuse; the present if it does already.
-func (j *simJudge) closing(gate *fence.Gate) time.Duration {
+// closing returns the real time at which the node's lease check starts to fail, or now if it already does.
+func (j *simChecker) closing(gate *fence.Gate) time.Duration {
 	now := j.w.now
 	defer func() { j.w.now = now }()
 	open := func(t time.Duration) bool {
@@ -171,7 +172,7 @@ func (j *simJudge) closing(gate *fence.Gate) time.Duration {
 	return hi
 }
 
-func (j *simJudge) registered(n *simNode) {
+func (j *simChecker) registered(n *simNode) {
 	if h := j.holders[n.inc]; h != nil {
 		j.violation("incarnations are not used again: %v is that of %s and of another process", n.inc, n)
 	}
@@ -179,14 +180,14 @@ func (j *simJudge) registered(n *simNode) {
 	j.holders[n.inc] = n.holder
 }
 
-// heard notes when a heartbeat has reached a server.
-func (j *simJudge) heard(s *simServer, inc fsm.Incarnation, seq uint64) {
+// heard records when a heartbeat reached a server.
+func (j *simChecker) heard(s *simServer, inc fsm.Incarnation, seq uint64) {
 	j.heards[simHeartbeat{s.host, inc, seq}] = j.w.now
 }
 
-// acknowledged: an ack goes out only for a name that an applied tick of this term has accepted, and that was appended
-// after the heartbeat had arrived.
-func (j *simJudge) acknowledged(s *simServer, n *simNode, inc fsm.Incarnation, a *session.Ack) {
+// acknowledged checks that an ack follows an applied tick of this term that accepted the incarnation, and that was appended
+// after the heartbeat arrived.
+func (j *simChecker) acknowledged(s *simServer, n *simNode, inc fsm.Incarnation, a *session.Ack) {
 	if a.Index == 0 || a.Index > uint64(s.applied) {
 		j.violation("an ack follows an applied tick: %s acknowledges heartbeat %d of %s with index %d, and has applied %d", s.name(), a.Seq, n, a.Index, s.applied)
 		return
@@ -204,8 +205,8 @@ func (j *simJudge) acknowledged(s *simServer, n *simNode, inc fsm.Incarnation, a
 	}
 }
 
-// extended: nothing moves the deadline of an incarnation that has expired.
-func (j *simJudge) extended(n *simNode, a *session.Ack) {
+// extended checks that no ack extends the lease of an expired incarnation.
+func (j *simChecker) extended(n *simNode, a *session.Ack) {
 	j.counts[countAcks]++
 	if j.gone[n.inc] && !n.holder.unsound {
 		j.violation("no ack opens an expired lease: heartbeat %d of %s, acknowledged in term %d", a.Seq, n, a.Term)
@@ -213,9 +214,9 @@ func (j *simJudge) extended(n *simNode, a *session.Ack) {
 	j.writes(n)
 }
 
-// writes is called whenever a node may have begun to be allowed to write something: nobody else may write it now. Time
-// alone only closes gates, so every overlap begins here.
-func (j *simJudge) writes(n *simNode) {
+// writes checks mutual exclusion whenever a node may have gained the right to write. The passage of time only closes gates,
+// so every overlap begins here.
+func (j *simChecker) writes(n *simNode) {
 	for _, x := range n.workers {
 		if n.holder.unsound || !x.mayWrite() {
 			continue
@@ -230,18 +231,18 @@ func (j *simJudge) writes(n *simNode) {
 	}
 }
 
-func (j *simJudge) stalled(n *simNode) {
+func (j *simChecker) stalled(n *simNode) {
 	j.counts[countStalls]++
 	if !n.holder.unsound {
 		j.violation("no sound clock counts as stalled: %s", n)
 	}
 }
 
-// calm says whether everything runs as it is wanted: a leader, every dispatcher on a node that writes it, no operator left.
-func (j *simJudge) calm() (ok bool, why string) {
+// converged reports whether there is a leader, every dispatcher is writing, and no operator is running.
+func (j *simChecker) converged() (ok bool, why string) {
 	var s *simServer
 	for _, o := range j.w.servers {
-		if o.leads && o.reign != nil && (s == nil || o.term > s.term) {
+		if o.leads && o.activeTerm != nil && (s == nil || o.term > s.term) {
 			s = o
 		}
 	}

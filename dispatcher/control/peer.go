@@ -1,0 +1,192 @@
+package control
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence"
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+)
+
+func compare(a, b fsm.Incarnation) int { return cmp.Compare(a, b) }
+
+// peer holds the leader's soft state about one incarnation. It outlives sessions and is discarded with the term.
+type peer struct {
+	inc     fsm.Incarnation
+	schemes atomic.Pointer[session.Schemes] // of the newest session
+
+	mu          sync.Mutex
+	session     *nodeSession // nil while disconnected
+	heard       bool
+	heardAt     clock.Reading
+	acked       bool
+	ackedAt     clock.Reading // when a tick captured the latest acknowledged heartbeat
+	gateOpen    bool
+	gateReason  string
+	setEqual    bool
+	mismatch    hashMismatch
+	progress    map[fsm.DispatcherID]progressSample
+	rates       rates
+	runningSets []session.Crew // sorted by changefeed
+	dispatchers uint32         // size of the running set
+	empty       bool           // draining, with no placements according to both the heartbeat and the state
+
+	history *setHistory // has its own lock
+}
+
+// progressSample is a placement's latest progress and its arrival time.
+type progressSample struct {
+	session.Progress
+	at clock.Reading
+}
+
+func newPeer(inc fsm.Incarnation) *peer {
+	return &peer{inc: inc, progress: make(map[fsm.DispatcherID]progressSample), rates: newRates(), history: newSetHistory()}
+}
+
+// hashMismatch records since when the node's set hash has differed from the state's.
+type hashMismatch struct {
+	active bool
+	since  clock.Reading
+}
+
+// connect makes k the current session and returns the previous one, if any.
+func (c *peer) connect(k *nodeSession) (old *nodeSession) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.schemes.Store(k.hello.Schemes)
+	old, c.session = c.session, k
+	c.mismatch = hashMismatch{}
+	return old
+}
+
+func (c *peer) disconnect(k *nodeSession) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.session == k {
+		c.session = nil
+	}
+}
+
+func (c *peer) connected() *nodeSession {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.session
+}
+
+// acknowledge queues an ack on the current session, even if the heartbeat arrived on an earlier one. It returns false if the
+// node is disconnected.
+func (c *peer) acknowledge(a fence.Ack, index uint64, captured clock.Reading) bool {
+	c.mu.Lock()
+	k := c.session
+	c.acked, c.ackedAt = true, captured
+	c.mu.Unlock()
+	if k == nil {
+		return false
+	}
+	k.acknowledge(session.Ack{Seq: a.Seq, Term: a.Term, Index: index, ElapsedNS: uint64(a.Elapsed)})
+	return true
+}
+
+func (c *peer) recordHeartbeat(hb *session.Heartbeat, at clock.Reading, setEqual, empty bool) {
+	sets := hb.Crews
+	if !slices.IsSortedFunc(sets, compareRunningSets) {
+		sets = slices.SortedFunc(slices.Values(sets), compareRunningSets)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.heard {
+		c.rates.since = at
+	}
+	c.heard, c.heardAt = true, at
+	c.gateOpen, c.gateReason, c.setEqual = hb.GateOpen, hb.GateReason, setEqual
+	c.runningSets, c.dispatchers, c.empty = sets, hb.Dispatchers, empty
+}
+
+func compareRunningSets(a, b session.Crew) int { return cmp.Compare(a.Changefeed, b.Changefeed) }
+
+// runningSet returns a changefeed's running set as of the latest heartbeat.
+func (c *peer) runningSet(feed fsm.ChangefeedID) (session.Crew, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	i, ok := slices.BinarySearchFunc(c.runningSets, feed, func(w session.Crew, id fsm.ChangefeedID) int {
+		return cmp.Compare(w.Changefeed, id)
+	})
+	if !ok {
+		return session.Crew{}, false
+	}
+	return c.runningSets[i], true
+}
+
+// drainState returns whether the latest heartbeat showed a completed drain, and its dispatcher count.
+func (c *peer) drainState() (empty bool, dispatchers uint32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.empty, c.dispatchers
+}
+
+// trackMismatch records whether the set hashes differ, and returns how long they have differed.
+func (c *peer) trackMismatch(differs bool, at clock.Reading) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !differs {
+		c.mismatch = hashMismatch{}
+		return 0
+	}
+	if !c.mismatch.active {
+		c.mismatch = hashMismatch{active: true, since: at}
+	}
+	return clock.MinElapsed(c.mismatch.since, at)
+}
+
+// alive reports whether the node is connected and has sent a heartbeat within its lease.
+func (c *peer) alive(now clock.Reading, lease time.Duration) bool {
+	return c.connected() != nil && c.heardWithin(now, lease)
+}
+
+func (c *peer) heardWithin(now clock.Reading, lease time.Duration) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.heard && clock.MaxElapsed(c.heardAt, now) < lease
+}
+
+// recordProgress stores the progress of the incarnation's current placements. Stale entries are evicted once they outnumber
+// the current ones.
+func (c *peer) recordProgress(view *fsm.View, updates []session.Progress, at clock.Reading) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := range updates {
+		p := &updates[i]
+		if view.IsCurrent(c.inc, session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}) {
+			c.progress[p.Dispatcher] = progressSample{*p, at}
+			c.rates.record(p, at)
+		}
+	}
+	const slack = 256
+	if len(c.progress) <= 2*int(view.Load(c.inc).Placements)+slack {
+		return
+	}
+	for id, p := range c.progress {
+		if !view.IsCurrent(c.inc, session.Pair{Dispatcher: id, Epoch: p.Epoch}) {
+			delete(c.progress, id)
+		}
+	}
+}
+
+func (c *peer) progressOf(row fsm.Dispatcher, now clock.Reading) (session.Progress, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p, ok := c.progress[row.ID]
+	if !ok || p.Epoch != row.Epoch {
+		return session.Progress{}, false
+	}
+	if p.StateAgeMS > 0 { // zero: the node did not report it
+		p.StateAgeMS += clock.MinElapsed(p.at, now).Milliseconds()
+	}
+	return p.Progress, true
+}

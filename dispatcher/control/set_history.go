@@ -1,0 +1,177 @@
+package control
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fsm"
+)
+
+// setHistory records recent changes to a node's running sets, so that a minimum position reported for an older set yields a
+// lower bound for the current one. Without it, watermarks would stall while dispatchers move, because no heartbeat's hash
+// would match the state.
+//
+// A heartbeat's hash selects a recorded version of the set. Placements removed since then only make the minimum
+// conservative. Placements added since then are at or above their start positions. No addition is missed: each goes through
+// this term's proposals and is recorded before it is proposed.
+type setHistory struct {
+	mu       sync.Mutex
+	versions map[fsm.ChangefeedID][]setVersion // oldest first
+	added    []addition
+	floor    uint64 // no version is recorded below this index, because later additions may have been pruned
+}
+
+// setVersion is the hash of a running set at a log index.
+type setVersion struct{ hash, index uint64 }
+
+// addition is a placement that has joined a running set, or has been proposed to.
+type addition struct {
+	feed fsm.ChangefeedID
+	pair session.Pair
+	// from is the start position.
+	from fsm.Position
+	// index is a log index at which the placement was in the set, or inFlight if none is known yet.
+	index uint64
+}
+
+const inFlight = ^uint64(0)
+
+func newSetHistory() *setHistory {
+	return &setHistory{versions: make(map[fsm.ChangefeedID][]setVersion)}
+}
+
+// proposing records the additions of reports that are about to be proposed.
+func (s *setHistory) proposing(view *fsm.View, reports []fsm.PlacementReport) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range reports {
+		row, ok := view.Dispatcher(reports[i].Dispatcher)
+		if !ok || reports[i].What != fsm.ReportRunning {
+			continue
+		}
+		s.added = append(s.added, addition{
+			feed: feedOf(view, row), pair: session.Pair{Dispatcher: row.ID, Epoch: row.Epoch}, from: row.Position, index: inFlight,
+		})
+	}
+}
+
+func feedOf(view *fsm.View, row fsm.Dispatcher) fsm.ChangefeedID {
+	t, _ := view.Table(row.Table)
+	return t.Changefeed
+}
+
+// proposed records that the reports were applied at index, and adds a version for each set that they changed.
+func (s *setHistory) proposed(before, after *fsm.View, inc fsm.Incarnation, reports []fsm.PlacementReport, index uint64) {
+	touched := make(map[fsm.ChangefeedID]bool)
+	arrived := make(map[session.Pair]bool, len(reports))
+	for i := range reports {
+		arrived[session.Pair{Dispatcher: reports[i].Dispatcher, Epoch: reports[i].Epoch}] = true
+		if row, ok := before.Dispatcher(reports[i].Dispatcher); ok {
+			touched[feedOf(before, row)] = true
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range s.added {
+		if s.added[i].index == inFlight && arrived[s.added[i].pair] {
+			s.added[i].index = index
+		}
+	}
+	for feed := range touched {
+		s.recordLocked(after, feed, inc)
+	}
+	s.prune(after, inc)
+}
+
+// confirmApplied resolves an addition whose proposal had an unknown outcome.
+func (s *setHistory) confirmApplied(rep *fsm.PlacementReport, index uint64) {
+	if rep.What != fsm.ReportRunning {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range s.added {
+		a := &s.added[i]
+		if a.index == inFlight && a.pair.Dispatcher == rep.Dispatcher && a.pair.Epoch == rep.Epoch {
+			a.index = index
+		}
+	}
+}
+
+// record adds the view's version of a running set.
+func (s *setHistory) record(view *fsm.View, feed fsm.ChangefeedID, inc fsm.Incarnation) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.recordLocked(view, feed, inc)
+}
+
+func (s *setHistory) recordLocked(view *fsm.View, feed fsm.ChangefeedID, inc fsm.Incarnation) {
+	_, hash := view.Crew(feed, inc)
+	index, versions := view.Meta().Index, s.versions[feed]
+	if index < s.floor {
+		return
+	}
+	if n := len(versions); n > 0 {
+		if versions[n-1].index >= index {
+			return
+		}
+		if versions[n-1].hash == hash {
+			versions[n-1].index = index
+			return
+		}
+	}
+	if versions = append(versions, setVersion{hash, index}); len(versions) > maxSetVersions {
+		versions = append(versions[:0], versions[1:]...)
+	}
+	s.versions[feed] = versions
+}
+
+// currentMinimum converts a reported minimum into a lower bound for the current set. It returns false if the reported hash
+// is not in the history.
+func (s *setHistory) currentMinimum(set session.Crew) (fsm.Position, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	versions := s.versions[set.Changefeed]
+	for _, m := range slices.Backward(versions) {
+		if m.hash != set.SetHash {
+			continue
+		}
+		least := set.Minimum
+		for j := range s.added {
+			a := &s.added[j]
+			if a.feed == set.Changefeed && a.index > m.index && a.from.Less(least) {
+				least = a.from
+			}
+		}
+		return least, true
+	}
+	return fsm.Position{}, false
+}
+
+// prune shrinks a large history by evicting additions that precede every version or are no longer current. In-flight
+// additions are always kept. If that is not enough, it drops all versions, and the watermark waits until a heartbeat matches
+// the state again.
+func (s *setHistory) prune(view *fsm.View, inc fsm.Incarnation) {
+	if len(s.added) <= maxAdditions && len(s.versions) <= maxAdditions {
+		return
+	}
+	s.floor = view.Meta().Index
+	kept := s.added[:0]
+	for _, a := range s.added {
+		versions := s.versions[a.feed]
+		after := len(versions) > 0 && a.index > versions[0].index
+		if a.index == inFlight || (after && view.IsCurrent(inc, a.pair)) {
+			kept = append(kept, a)
+		}
+	}
+	s.added = kept
+	for feed := range s.versions {
+		if set, _ := view.Crew(feed, inc); set == 0 {
+			delete(s.versions, feed)
+		}
+	}
+	if len(s.added) > maxAdditions || len(s.versions) > maxAdditions {
+		clear(s.versions)
+	}
+}

@@ -1,0 +1,239 @@
+package control
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence"
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+)
+
+// leaderTerm holds the leader's in-memory state. It is discarded when leadership is lost.
+type leaderTerm struct {
+	cfg      *Config
+	counters *counters
+	term     uint64
+	log      hclog.Logger
+	tracker  *fence.Tracker
+	guard    *fence.Guard   // owned by expiryLoop
+	planning planning       // owned by scheduleLoop
+	kicked   chan struct{}  // wakes reconcileLoop
+	served   sync.WaitGroup // sessions
+	view     atomic.Pointer[fsm.View]
+	began    clock.Reading
+	health   healthResults
+
+	mu        sync.Mutex
+	closed    bool
+	peers     map[fsm.Incarnation]*peer
+	holders   map[fsm.ChangefeedID]holderRecord // what holds back each watermark
+	exits     map[fsm.Incarnation]clock.Reading // when each process exit became known
+	committed clock.Reading                     // capture time of the latest applied tick; initially the start of the term
+}
+
+func newLeaderTerm(cfg *Config, n *counters, term uint64) (*leaderTerm, error) {
+	tracker, err := fence.NewTracker(fence.TrackerConfig{Term: term, Class: clock.ClassOf(cfg.Clock), Appends: cfg.Appends})
+	if err != nil {
+		return nil, err
+	}
+	guard, err := fence.NewGuard(fence.GuardConfig{SharePercent: cfg.SharePercent})
+	if err != nil {
+		return nil, err
+	}
+	now := cfg.Clock.Now()
+	return &leaderTerm{
+		cfg: cfg, counters: n, term: term, log: cfg.Logger.With("term", term), tracker: tracker, guard: guard,
+		planning: planning{rejected: make(map[subject]rejection)}, kicked: make(chan struct{}, 1),
+		peers: make(map[fsm.Incarnation]*peer), holders: make(map[fsm.ChangefeedID]holderRecord),
+		exits: make(map[fsm.Incarnation]clock.Reading), committed: now, began: now,
+		health: healthResults{feeds: make(map[fsm.ChangefeedID]healthResult)},
+	}, nil
+}
+
+// run runs the background loops until ctx is done or one of them fails.
+func (r *leaderTerm) run(ctx context.Context) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	defer context.AfterFunc(ctx, r.close)()
+	r.fresh()
+	var loops sync.WaitGroup
+	for _, loop := range r.loops() {
+		loops.Go(func() {
+			if err := loop(ctx); err != nil {
+				stop(err)
+			}
+		})
+	}
+	loops.Wait()
+	return context.Cause(ctx)
+}
+
+func (r *leaderTerm) loops() []func(context.Context) error {
+	return []func(context.Context) error{
+		r.tickLoop, r.stepDownLoop, r.reconcileLoop, r.expiryLoop, r.scheduleLoop,
+		r.watermarkLoop, r.barrierPollLoop, r.drainLoop, r.monitorHealth,
+	}
+}
+
+// close closes every session. The term sends and proposes nothing afterwards.
+func (r *leaderTerm) close() {
+	c := notLeader(r.cfg.LeaderAddress())
+	r.mu.Lock()
+	r.closed = true
+	sessions := r.sessionsLocked()
+	r.mu.Unlock()
+	for _, k := range sessions {
+		k.close(c)
+	}
+}
+
+// end closes the term and waits for its sessions to finish.
+func (r *leaderTerm) end() {
+	r.close()
+	r.served.Wait()
+}
+
+func (r *leaderTerm) isClosed() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.closed
+}
+
+// addSession registers a session, replacing any older one of the same incarnation. It returns false if the term is closed.
+func (r *leaderTerm) addSession(k *nodeSession) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.closed {
+		return false
+	}
+	c := r.peers[k.inc]
+	if c == nil {
+		c = newPeer(k.inc)
+		r.peers[k.inc] = c
+	}
+	k.peer = c
+	if old := c.connect(k); old != nil {
+		old.close(replaced())
+	}
+	r.served.Add(1)
+	r.counters.sessions.Add(1)
+	r.kick()
+	return true
+}
+
+func (r *leaderTerm) removeSession(k *nodeSession) {
+	k.peer.disconnect(k)
+	r.served.Done()
+}
+
+// peer returns the soft state of an incarnation, or nil.
+func (r *leaderTerm) peer(inc fsm.Incarnation) *peer {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.peers[inc]
+}
+
+// schemes returns the URI schemes that an incarnation advertised in this term, or nil.
+func (r *leaderTerm) schemes(inc fsm.Incarnation) *session.Schemes {
+	if c := r.peer(inc); c != nil {
+		return c.schemes.Load()
+	}
+	return nil
+}
+
+// sortedPeers returns all peers in incarnation order.
+func (r *leaderTerm) sortedPeers() []*peer {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	out := make([]*peer, 0, len(r.peers))
+	for _, c := range r.peers {
+		out = append(out, c)
+	}
+	slices.SortFunc(out, func(a, b *peer) int { return compare(a.inc, b.inc) })
+	return out
+}
+
+func (r *leaderTerm) sessionsLocked() []*nodeSession {
+	var out []*nodeSession
+	for _, c := range r.peers {
+		if k := c.connected(); k != nil {
+			out = append(out, k)
+		}
+	}
+	return out
+}
+
+func (r *leaderTerm) removePeer(inc fsm.Incarnation) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.peers, inc)
+}
+
+// fresh returns the latest applied state and caches it for recent.
+func (r *leaderTerm) fresh() *fsm.View {
+	v := r.cfg.Viewer.View()
+	for {
+		old := r.view.Load()
+		if old != nil && old.Meta().Index >= v.Meta().Index {
+			return v
+		}
+		if r.view.CompareAndSwap(old, v) {
+			return v
+		}
+	}
+}
+
+// recent returns a cached view that is at most one reconcile round old, and no older than any order sent.
+func (r *leaderTerm) recent() *fsm.View { return r.view.Load() }
+
+// owns reports whether the view belongs to this term.
+func (r *leaderTerm) owns(v *fsm.View) bool { return v.Meta().Term == r.term }
+
+// propose proposes commands under this term. It returns ErrTermOver if the term is closed.
+func (r *leaderTerm) propose(ctx context.Context, by string, commands ...fsm.Command) ([]fsm.Verdict, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timing.LeaderGivesUpAfter())
+	defer cancel()
+	if r.isClosed() {
+		return nil, ErrTermOver
+	}
+	return r.cfg.Proposer.Propose(ctx, r.proposals(by, commands)...)
+}
+
+func (r *leaderTerm) proposals(by string, commands []fsm.Command) []fsm.Proposal {
+	wall := r.cfg.WallMS()
+	out := make([]fsm.Proposal, len(commands))
+	for i, c := range commands {
+		out[i] = fsm.Proposal{Term: r.term, WallMS: wall, By: by, Command: c}
+	}
+	return out
+}
+
+func (r *leaderTerm) kick() {
+	select {
+	case r.kicked <- struct{}{}:
+	default:
+	}
+}
+
+// every calls f immediately and then once per period, until ctx is done or f fails.
+func (r *leaderTerm) every(ctx context.Context, period time.Duration, f func(context.Context) error) error {
+	t := r.cfg.Timers.NewTicker(period)
+	defer t.Stop()
+	for {
+		if err := f(ctx); err != nil {
+			return err
+		}
+		select {
+		case <-t.C():
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
