@@ -45,7 +45,7 @@ func (s *stopwatch) elapsed(now time.Duration) time.Duration {
 // report anything itself. Times are readings of Node.elapsed.
 type activity struct {
 	mu     sync.Mutex
-	source SilenceReporter      // nil if the reader is none
+	source SilenceReporter      // nil if the reader does not implement it
 	table  MissingTableReporter // likewise
 
 	streaming stopwatch // since the last copy or stall

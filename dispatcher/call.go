@@ -10,60 +10,60 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// result says what to do after a call to the sink.
+// result is the action to take after a sink call.
 type result uint8
 
 const (
 	resultDone   result = iota + 1
-	resultPaused        // the gate is closed: wait for it, then claim anew
-	resultMargin        // too little of the lease is left for this sink: ask again soon
-	resultRetry         // an error that may heal: wait, then claim anew
+	resultPaused        // the gate is closed: wait for it, then claim again
+	resultMargin        // too little of the lease remains for an unfenced sink: retry soon
+	resultRetry         // transient error: back off, then claim again
 	resultEnd           // the placement ends with the error
 	resultHalted        // stopped or dropped
 )
 
-// attempt is one call to the sink as its allow function sees it.
+// attempt is the state of one sink call, shared with its allow callback.
 type attempt struct {
-	gate  *fence.Gate
-	clock clock.Clock
-	work  *worker
+	gate   *fence.Gate
+	clock  clock.Clock
+	worker *worker
 
-	mu      sync.Mutex
-	over    bool // the call has returned: whatever asks later is refused
-	call    SinkCall
-	refused error // the newest refusal
+	mu       sync.Mutex
+	returned bool // the call has returned, so allow fails from now on
+	call     SinkCall
+	denied   error // the last error that allow returned
 }
 
-// allow is what the sink asks as the last thing before each effect. Whether the dispatcher is over is asked first, so
-// that the test of the clocks is the last thing.
+// allow is called by the sink immediately before each side effect. The lease check comes last, to keep it as close to the
+// effect as possible.
 func (a *attempt) allow() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.over || a.work.over.Load() {
-		a.refused = errOver
-		return errOver
+	if a.returned || a.worker.writesDisabled.Load() {
+		a.denied = errWorkerStopped
+		return errWorkerStopped
 	}
 	at := a.clock.Now()
-	if err := a.gate.AllowIn(a.call.Opening, a.work.margin); err != nil {
-		a.refused = err
+	if err := a.gate.AllowIn(a.call.Opening, a.worker.margin); err != nil {
+		a.denied = err
 		return err
 	}
 	a.call.Allowed = at
 	return nil
 }
 
-// resume notes what a claim returned.
-func (a *attempt) resume(at fsm.Position) {
+// setResume records the position that a claim returned.
+func (a *attempt) setResume(at fsm.Position) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.call.Resume = at
 }
 
-// close ends the attempt and says how it went.
-func (a *attempt) close(err error) (call SinkCall, refused error) {
+// close ends the attempt and determines its outcome.
+func (a *attempt) close(err error) (call SinkCall, denied error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.over = true
+	a.returned = true
 	a.call.Returned = a.clock.Now()
 	a.call.Err = err
 	var fenced *FencedError
@@ -74,62 +74,61 @@ func (a *attempt) close(err error) (call SinkCall, refused error) {
 		a.call.Outcome = CallFenced
 	case allowed:
 		a.call.Outcome = CallUnknown
-	case a.refused != nil:
+	case a.denied != nil:
 		a.call.Outcome = CallRefused
 	default:
 		a.call.Outcome = CallFailed
 	}
-	return a.call, a.refused
+	return a.call, a.denied
 }
 
-// called is how a call to the sink went.
-type called struct {
+type callResult struct {
 	result  result
 	outcome CallOutcome
 	err     error
 }
 
-// call makes one call to the sink under the present opening of the gate. Its context ends when the gate closes. A write
-// needs a claim that was made under the same opening.
-func (w *worker) call(hard context.Context, c SinkCall, do func(ctx context.Context, a *attempt) error) called {
-	n := w.life.node
-	ctx, opening, release, err := w.life.gate.Bind(hard)
+// call makes one sink call, with a context that is cancelled when the gate closes. Calls other than claims require a claim
+// made under the gate's current opening.
+func (w *worker) call(hard context.Context, c SinkCall, do func(ctx context.Context, a *attempt) error) callResult {
+	n := w.inc.node
+	ctx, opening, release, err := w.inc.gate.Bind(hard)
 	if err != nil {
-		return called{resultPaused, CallRefused, err}
+		return callResult{resultPaused, CallRefused, err}
 	}
 	defer release()
 	if c.Kind != CallClaim && opening != w.opening {
-		return called{resultPaused, CallRefused, fence.ErrReopened}
+		return callResult{resultPaused, CallRefused, fence.ErrReopened}
 	}
-	c.Node, c.Incarnation, c.Dispatcher = n.cfg.Node, w.life.inc, w.pair.Dispatcher
+	c.Node, c.Incarnation, c.Dispatcher = n.cfg.Node, w.inc.id, w.pair.Dispatcher
 	c.Sink, c.Table, c.Span = w.order.Work.Sink, w.table().table, w.order.Work.Span
 	c.Token, c.Opening, c.Begun = Token{w.pair.Epoch, w.claimed}, opening, n.cfg.Clock.Now()
 	if n.cfg.Ledger != nil {
 		n.cfg.Ledger.Attempt(c)
 	}
-	a := &attempt{gate: w.life.gate, clock: n.cfg.Clock, work: w, call: c}
+	a := &attempt{gate: w.inc.gate, clock: n.cfg.Clock, worker: w, call: c}
 	unguard := w.guardCall(ctx)
 	err = do(ctx, a)
 	unguard()
-	c, refused := a.close(err)
+	c, denied := a.close(err)
 	if c.Kind == CallClaim && err == nil {
 		w.opening = opening
 	}
 	if n.cfg.Ledger != nil {
 		n.cfg.Ledger.Outcome(c)
 	}
-	w.tally(c)
-	return called{w.judge(hard, ctx, err, refused), c.Outcome, err}
+	w.countCall(c)
+	return callResult{w.classify(hard, ctx, err, denied), c.Outcome, err}
 }
 
-// guardCall calls for the end of the process when a call does not return although the gate has long been closed.
+// guardCall aborts the process if a call is still running Limits.CloseBound after the lease lapsed.
 func (w *worker) guardCall(ctx context.Context) (unguard func()) {
-	n := w.life.node
+	n := w.inc.node
 	returned, watched := make(chan struct{}), make(chan struct{})
 	cancel := context.AfterFunc(ctx, func() {
 		defer close(watched)
 		if !errors.Is(context.Cause(ctx), fence.ErrLapsed) {
-			return // the end of the incarnation and ordered stops have their own bounds
+			return // fencing and ordered stops have their own deadlines
 		}
 		timer := n.cfg.Timers.NewTimer(n.cfg.Limits.CloseBound)
 		defer timer.Stop()
@@ -148,20 +147,20 @@ func (w *worker) guardCall(ctx context.Context) (unguard func()) {
 	}
 }
 
-// tally counts the call, and notes when it may still take effect although it has returned.
-func (w *worker) tally(c SinkCall) {
-	w.life.node.count(func(s *Counters) { s.add(c) })
-	w.slack(&c)
+// countCall updates the counters, and records whether the call may still take effect after it has returned.
+func (w *worker) countCall(c SinkCall) {
+	w.inc.node.count(func(s *Counters) { s.add(c) })
+	w.recordSlack(&c)
 	if fenced, ok := errors.AsType[*FencedError](c.Err); ok {
-		w.life.node.seen(fenced.Found.Epoch.Generation())
+		w.inc.node.observeGeneration(fenced.Found.Epoch.Generation())
 	}
 	if c.Outcome == CallUnknown && w.margin > 0 {
-		w.unsure = &c.Returned
+		w.inDoubtSince = &c.Returned
 	}
 }
 
-// judge decides what follows from how a call ended.
-func (w *worker) judge(hard, bound context.Context, err, refused error) result {
+// classify maps the errors of a call to the next action.
+func (w *worker) classify(hard, bound context.Context, err, denied error) result {
 	var (
 		stop    *StopError
 		fenced  *FencedError
@@ -172,11 +171,11 @@ func (w *worker) judge(hard, bound context.Context, err, refused error) result {
 		return resultDone
 	case errors.As(err, &fenced), errors.As(err, &claimed), errors.As(err, &stop):
 		return resultEnd
-	case hard.Err() != nil, w.over.Load():
+	case hard.Err() != nil, w.writesDisabled.Load():
 		return resultHalted
-	case errors.Is(refused, fence.ErrMargin):
+	case errors.Is(denied, fence.ErrMargin):
 		return resultMargin
-	case refused != nil, bound.Err() != nil:
+	case denied != nil, bound.Err() != nil:
 		return resultPaused
 	default:
 		return resultRetry
@@ -206,11 +205,11 @@ func (c *Counters) add(call SinkCall) {
 	}
 }
 
-// claim writes the next token over the span, under an open gate, and takes over from the resume point that the sink
-// returns: only what the sink does not have yet stays pending.
-func (w *worker) claim(hard, soft context.Context) *ending {
+// claim waits for the gate, writes the next fencing token over the span, and resumes from the position that the sink
+// returns.
+func (w *worker) claim(hard, soft context.Context) *exitStatus {
 	for {
-		if _, err := w.life.gate.WaitOpen(soft); err != nil {
+		if _, err := w.inc.gate.WaitOpen(soft); err != nil {
 			return stopped()
 		}
 		if err := w.awaitEffect(soft); err != nil {
@@ -218,39 +217,39 @@ func (w *worker) claim(hard, soft context.Context) *ending {
 		}
 		w.claimed++
 		w.opening = 0
-		w.note(func(s *WorkerStatus) { s.Claim = w.claimed })
+		w.updateStatus(func(s *WorkerStatus) { s.Claim = w.claimed })
 		var resume fsm.Position
 		c := w.call(hard, SinkCall{Kind: CallClaim}, func(ctx context.Context, a *attempt) error {
 			var err error
 			resume, err = w.writer.Claim(ctx, Token{w.pair.Epoch, w.claimed}, w.order.Work.Start, a.allow)
-			a.resume(resume)
+			a.setResume(resume)
 			return err
 		})
 		if c.result == resultDone {
 			return w.resumeAt(soft, resume)
 		}
-		if end := w.after(soft, CallClaim, c); end != nil {
+		if end := w.handleFailure(soft, CallClaim, c); end != nil {
 			return end
 		}
 	}
 }
 
-// after does what follows from a call that did not succeed; nil: make it again.
-func (w *worker) after(soft context.Context, kind CallKind, c called) *ending {
+// handleFailure waits as a failed call requires. It returns nil if the caller should retry.
+func (w *worker) handleFailure(soft context.Context, kind CallKind, c callResult) *exitStatus {
 	switch c.result {
 	case resultPaused:
 		w.opening = 0
-		if _, err := w.life.gate.WaitOpen(soft); err != nil {
+		if _, err := w.inc.gate.WaitOpen(soft); err != nil {
 			return stopped()
 		}
 		return nil
 	case resultMargin:
-		return w.rest(soft)
+		return w.awaitRenewal(soft)
 	case resultRetry:
 		w.opening = 0
-		return w.failedOnce(soft, kind, c.err)
+		return w.backOff(soft, kind, c.err)
 	case resultEnd:
-		return endingOf(c.err, ReasonSink)
+		return exitStatusOf(c.err, ReasonSink)
 	case resultDone:
 		return nil
 	case resultHalted:

@@ -5,7 +5,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Value is one column value as the source gave it, without loss: numbers keep their decimal text.
+// Value is a lossless column value. Numbers keep their decimal text.
 type Value struct {
 	Kind Kind
 	// Text holds the value for KindNumber (decimal text as in the log), KindText (any other type in its text form) and
@@ -13,7 +13,7 @@ type Value struct {
 	Text string
 }
 
-// Kind says how Value.Text is meant.
+// Kind determines how Value.Text is interpreted.
 type Kind uint8
 
 // The kinds of values.
@@ -25,7 +25,7 @@ const (
 	KindBytes
 )
 
-// String is the kind's word.
+// String returns the name of the kind.
 func (k Kind) String() string {
 	switch k {
 	case KindNull:
@@ -52,7 +52,7 @@ type Column struct {
 // TableName is a table's name at the source or the sink.
 type TableName struct{ Schema, Name string }
 
-// Ref is the name as the state machine and schema changes have it; a table without schema is in public.
+// Ref converts the name to an fsm.TableRef. The schema defaults to public.
 func (t TableName) Ref() fsm.TableRef {
 	if t.Schema == "" {
 		return fsm.TableRef{Schema: "public", Name: t.Name}
@@ -60,7 +60,7 @@ func (t TableName) Ref() fsm.TableRef {
 	return fsm.TableRef(t)
 }
 
-// String prints schema.name.
+// String returns schema.name.
 func (t TableName) String() string {
 	if t.Schema == "" {
 		return t.Name
@@ -68,17 +68,17 @@ func (t TableName) String() string {
 	return t.Schema + "." + t.Name
 }
 
-// Op is what a Change does to a row.
+// Op is the operation of a Change.
 type Op uint8
 
-// The operations on rows. A change of a row's key arrives as OpDelete of the old key followed by OpUpsert of the new
-// one, each filtered by its own key, so that the two may belong to different spans.
+// Row operations. A primary key update arrives as an OpDelete of the old key followed by an OpUpsert of the new one. Each is
+// filtered by its own key, so the two may belong to different spans.
 const (
 	OpUpsert Op = iota + 1
 	OpDelete
 )
 
-// String is the operation's word.
+// String returns the name of the operation.
 func (o Op) String() string {
 	switch o {
 	case OpUpsert:
@@ -90,56 +90,54 @@ func (o Op) String() string {
 	}
 }
 
-// Change is the change of one row.
+// Change is a change to one row.
 type Change struct {
 	Op Op
 	// Table is the name at the source when the change was made.
 	Table TableName
-	// Key is the row's order-preserving key, by which spans own it.
+	// Key is the order-preserving encoding of the primary key. It determines which span owns the row.
 	Key string
-	// PK holds the primary-key columns, in key order, with the values that name the row downstream.
+	// PK holds the primary key columns, in key order, that identify the row downstream.
 	PK []Column
-	// Columns holds the columns that the change sets, the key's included; an upsert of an existing row leaves the
-	// others as they are. Empty for OpDelete.
+	// Columns holds the columns to set, including the key. An upsert leaves the other columns of an existing row unchanged.
+	// It is empty for OpDelete.
 	Columns []Column
 }
 
-// Transaction is what one span sees of a source transaction, or of a part of it: its rows, or one schema change. A source
-// transaction without schema changes is one Transaction, and its Position has the transaction's ts.
+// Transaction is one span's view of a source transaction, or of a part of one. It holds rows, one schema change, or neither
+// (progress only). Every change of the span up to Position is in this or an earlier Transaction.
 //
-// A source transaction with schema changes is cut behind each of them. Its parts are numbered downwards from the
-// transaction's ts, which the last part has, so that a schema change alone, or as the last thing, has the transaction's
-// own ts; every reader of the log numbers alike. Changes may be empty (progress only). Everything at or before Position
-// that belongs to the span is in this or an earlier Transaction.
+// A source transaction without schema changes becomes one Transaction at its ts. Otherwise it is split after each schema
+// change. The last part has the transaction's ts and the earlier parts count down from it. All readers of a log must number
+// the parts identically.
 type Transaction struct {
-	// Position is what is downstream once the transaction has been written: its ts with stage rows, or with stage ddl if
-	// it is an event.
+	// Position is the span's position once the transaction is written: its ts with stage rows, or with stage ddl for a
+	// schema change.
 	Position fsm.Position
-	// CommitTimeMS is the source's commit time in Unix milliseconds, 0 if the source does not tell; for lag figures only.
+	// CommitTimeMS is the source's commit time in Unix milliseconds, or 0 if unknown. It is used only to compute lag.
 	CommitTimeMS int64
 	Changes      []Change
-	// Event is set if this is a schema change; then there are no Changes. All rows before it came earlier, all after it
-	// come later.
+	// Event is set for a schema change, and Changes is then empty. Events and rows are delivered in source order.
 	Event *Event
-	// Copied: the changes are rows that were found in the table when reading began, a part of them. Position is where
-	// reading began, and stays so until all have been delivered: a reader that begins there again copies all of them again.
+	// Copied marks a chunk of the initial copy. Position stays at the start position until the copy is complete, so a reader
+	// that restarts there repeats the whole copy.
 	Copied bool
 	// FirstTS is the ts of the first part if the source transaction has several, else 0. A source that sets it must
 	// deliver the last part to the trigger, as progress if that part has no schema change.
 	FirstTS uint64
 }
 
-// missingAt says whether a sink that has everything up to a position needs the transaction.
+// missingAt reports whether a sink with the given resume position still needs the transaction.
 func (t *Transaction) missingAt(at fsm.Position) bool {
 	return at.Less(t.Position) || (t.Copied && at == t.Position)
 }
 
-// Event is a schema change. It is a function of the log alone: every reader that delivers it delivers the same.
+// Event is a DDL event of the source. It must depend only on the log, so that all readers deliver identical events.
 type Event struct {
-	// Statement is the event in words, as the source gave it.
+	// Statement is the DDL text from the source.
 	Statement string
-	// Change is what it does; never [schema.KindNothing].
+	// Change is the parsed statement. It is never [schema.KindNothing].
 	Change schema.Change
-	// Spec is what the state machine has to know of it.
+	// Spec describes the event's barrier to the state machine.
 	Spec fsm.BarrierSpec
 }

@@ -25,8 +25,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// smallCluster is the real state machine and the real leader's loop over a log without Raft, and real nodes: only the
-// streams, the sources and the sink are fakes.
+// smallCluster runs the real state machine, leader and nodes over a log without Raft. Streams, sources and the sink are
+// fakes.
 type smallCluster struct {
 	t       *testing.T
 	appends *fence.Appends
@@ -87,20 +87,20 @@ func (c *smallCluster) View() *fsm.View {
 	return c.state.View()
 }
 
-// cable is one node's way to the leader.
-type cable struct {
+// netLink is one node's network path to the leader.
+type netLink struct {
 	c    *smallCluster
 	mu   sync.Mutex
-	cut  bool // nothing goes through, in either direction, and nobody is told
-	deaf bool // what the leader sends is lost
-	loss int  // of a hundred messages about events, and of reports and their acknowledgements
+	cut  bool // silently drop messages in both directions
+	deaf bool // drop the leader's messages
+	loss int  // loss percentage for barrier messages, reports and their acks
 	rng  *rand.Rand
 }
 
-// ends are the two ends of a session over a cable that may be cut.
+// nodeEnd is the node's end of a session over a netLink.
 type nodeEnd struct {
 	*pipe
-	k *cable
+	k *netLink
 }
 
 func (e *nodeEnd) Send(m session.FromNode) error {
@@ -109,7 +109,7 @@ func (e *nodeEnd) Send(m session.FromNode) error {
 		case <-e.broken:
 			return errBroken
 		default:
-			return nil // into the void
+			return nil // dropped
 		}
 	}
 	if (m.Barrier != nil || m.Report != nil) && e.k.drops() {
@@ -120,7 +120,7 @@ func (e *nodeEnd) Send(m session.FromNode) error {
 
 type leaderEnd struct {
 	*pipe
-	k *cable
+	k *netLink
 }
 
 func (e *leaderEnd) Send(m session.FromLeader) error {
@@ -145,32 +145,32 @@ func (e *leaderEnd) Recv() (session.FromNode, error) {
 	}
 }
 
-func (k *cable) lost(fromLeader bool) bool {
+func (k *netLink) lost(fromLeader bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.cut || (fromLeader && k.deaf)
 }
 
-func (k *cable) set(cut, deaf bool) {
+func (k *netLink) set(cut, deaf bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.cut, k.deaf = cut, deaf
 }
 
-// lose has so many of a hundred messages lost that are repeated.
-func (k *cable) lose(percent int) {
+// lose sets the loss percentage for messages that are retransmitted.
+func (k *netLink) lose(percent int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.loss = percent
 }
 
-func (k *cable) drops() bool {
+func (k *netLink) drops() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.rng.IntN(100) < k.loss
 }
 
-func (k *cable) Register(ctx context.Context, r session.Registration) (session.Registered, error) {
+func (k *netLink) Register(ctx context.Context, r session.Registration) (session.Registered, error) {
 	if k.lost(true) {
 		<-ctx.Done()
 		return session.Registered{}, ctx.Err()
@@ -188,7 +188,7 @@ func (k *cable) Register(ctx context.Context, r session.Registration) (session.R
 	}, nil
 }
 
-func (k *cable) Open(ctx context.Context, h session.Hello) (session.NodeStream, error) {
+func (k *netLink) Open(ctx context.Context, h session.Hello) (session.NodeStream, error) {
 	if k.lost(true) {
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -214,7 +214,7 @@ func isBroken(p *pipe) bool {
 	}
 }
 
-func (k *cable) Goodbye(ctx context.Context, g fsm.Goodbye) error {
+func (k *netLink) Goodbye(ctx context.Context, g fsm.Goodbye) error {
 	if k.lost(true) {
 		<-ctx.Done()
 		return ctx.Err()
@@ -225,24 +225,24 @@ func (k *cable) Goodbye(ctx context.Context, g fsm.Goodbye) error {
 	return nil
 }
 
-// member is a node of the cluster, running.
+// member is a running node.
 type member struct {
-	name   fsm.NodeName
-	node   *Node
-	cable  *cable
-	ledger *memLedger
-	cancel context.CancelFunc
-	result chan error
+	name    fsm.NodeName
+	node    *Node
+	netLink *netLink
+	ledger  *memLedger
+	cancel  context.CancelFunc
+	result  chan error
 }
 
 func (c *smallCluster) join(name fsm.NodeName, w *world, tune func(*Config)) *member {
 	c.t.Helper()
 	m := &member{
-		name: name, cable: &cable{c: c, rng: rand.New(rand.NewPCG(1, uint64(len(name))))}, ledger: &memLedger{},
+		name: name, netLink: &netLink{c: c, rng: rand.New(rand.NewPCG(1, uint64(len(name))))}, ledger: &memLedger{},
 		result: make(chan error, 1),
 	}
 	cfg := Config{
-		Node: name, Dialer: m.cable,
+		Node: name, Dialer: m.netLink,
 		Sources: func(string) (Source, error) { return fakeSource{w}, nil },
 		Sinks:   func(string) (Sink, error) { return fakeSink{w}, nil },
 		Clock:   c.clk, Timers: clock.SystemTimers{}, Timing: fence.DefaultTiming(), Ledger: m.ledger,
@@ -284,7 +284,7 @@ func (c *smallCluster) feed(spans int) {
 	require.Equal(c.t, fsm.Accepted, v.Reason)
 }
 
-// owners says where each dispatcher runs; empty for one that does not.
+// owners returns each dispatcher's node, or "" if it is not running.
 func (c *smallCluster) owners() map[fsm.DispatcherID]fsm.NodeName {
 	view := c.View()
 	out := make(map[fsm.DispatcherID]fsm.NodeName)
@@ -306,7 +306,7 @@ func (c *smallCluster) allRun() bool {
 	return true
 }
 
-// stream is a long log: the source never ends while the test runs.
+// stream returns a log that is long enough to outlast the test.
 func stream(n int) []Transaction {
 	out := make([]Transaction, n)
 	for i := range out {
@@ -337,16 +337,16 @@ func TestAClusterPlacesMovesAndFailsOver(t *testing.T) {
 		pass(time.Second)
 		require.Equal(t, to, c.owners()[first])
 
-		members[to].cable.set(true, false) // cut off, and nobody is told
+		members[to].netLink.set(true, false) // silent partition
 		pass(6 * time.Second)
 		require.True(t, c.allRun())
 		require.NotContains(t, slices.Collect(maps.Values(c.owners())), to)
-		members[to].cable.set(false, false)
+		members[to].netLink.set(false, false)
 		pass(6 * time.Second)
 		require.Greater(t, members[to].node.Status().Incarnation, fsm.Incarnation(0))
 		require.Equal(t, fence.Open, members[to].node.Status().Lease.State, "back as a new incarnation")
 
-		// A planned stop hands the work over without waiting for a lease.
+		// A graceful shutdown hands the work over without waiting for the lease.
 		var leaver *member
 		for _, owner := range c.owners() {
 			leaver = members[owner]
@@ -368,9 +368,9 @@ func TestAClusterPlacesMovesAndFailsOver(t *testing.T) {
 	})
 }
 
-// noOverlap checks the histories: per range, no call under an older epoch was allowed after one under a newer epoch began,
-// and the sink never had to refuse a stale token. All nodes of these tests read one clock, so readings can be compared; a
-// handover by a stop may take no fake time at all.
+// noOverlap checks that, per range, no call under an older epoch was allowed after one under a newer epoch began, and that
+// the sink never had to reject a stale token. All nodes share one clock, so readings are comparable. A handover by a stop
+// may take zero fake time.
 func noOverlap(t *testing.T, members map[fsm.NodeName]*member) int {
 	t.Helper()
 	for _, m := range members {
@@ -461,11 +461,11 @@ func faultRound(t *testing.T, rng *rand.Rand) int {
 		m := members[names[rng.IntN(len(names))]]
 		switch rng.IntN(5) {
 		case 0:
-			m.cable.set(true, false)
+			m.netLink.set(true, false)
 		case 1:
-			m.cable.set(false, true)
+			m.netLink.set(false, true)
 		case 2:
-			m.cable.set(false, false)
+			m.netLink.set(false, false)
 		case 3:
 			ids := slices.Sorted(maps.Keys(c.owners()))
 			id := ids[rng.IntN(len(ids))]
@@ -476,7 +476,7 @@ func faultRound(t *testing.T, rng *rand.Rand) int {
 		pass(time.Duration(rng.IntN(1500)) * time.Millisecond)
 	}
 	for _, m := range members {
-		m.cable.set(false, false)
+		m.netLink.set(false, false)
 	}
 	for range 60 { // liveness once faults stop
 		if c.allRun() {
@@ -495,8 +495,8 @@ func faultRound(t *testing.T, rng *rand.Rand) int {
 	return noOverlap(t, members)
 }
 
-// trueTime notes the effects of a node whose clock lies by a clock that does not; no fake time passes between the test of
-// the lease and the return of these calls.
+// trueTime timestamps the calls of a node with a faulty clock by a correct one. No fake time passes between the lease check
+// and the return of these calls.
 type trueTime struct {
 	Ledger
 
@@ -510,8 +510,8 @@ func (l trueTime) Outcome(c SinkCall) {
 	l.Ledger.Outcome(c)
 }
 
-// The clock of one node runs at a fifth of its rate, beyond what any lease allows for: it goes on writing when its work
-// has been given away, which the histories show, and the sink lets none of it in.
+// One node's clock runs at a fifth of real time, far beyond the drift bound. The histories show that it keeps writing after
+// its work is reassigned, and the sink rejects all of those writes.
 func TestAClockThatLiesIsCaughtAtTheSink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(stream(100_000)...)
@@ -520,7 +520,7 @@ func TestAClockThatLiesIsCaughtAtTheSink(t *testing.T) {
 			return nil
 		})
 		w.hook(stageClaim, func(context.Context, func() error) error {
-			time.Sleep(7 * time.Millisecond) // longer than a write: the liar writes meanwhile
+			time.Sleep(7 * time.Millisecond) // longer than a write, so the faulty node writes meanwhile
 			return nil
 		})
 		c := newSmallCluster(t)
@@ -538,7 +538,7 @@ func TestAClockThatLiesIsCaughtAtTheSink(t *testing.T) {
 		members["n2"] = c.join("n2", w, small)
 		pass(time.Second)
 		liar.SetRate(-800_000)
-		members["n1"].cable.set(true, false)
+		members["n1"].netLink.set(true, false)
 		pass(4 * time.Second)
 		require.Equal(t, []fsm.NodeName{"n2", "n2", "n2"}, slices.Collect(maps.Values(c.owners())))
 		require.EqualValues(t, 2, members["n1"].node.Status().Counters.Fenced, "once for each that writes rows: it stops at the first refusal")
@@ -554,7 +554,7 @@ func TestAClockThatLiesIsCaughtAtTheSink(t *testing.T) {
 			}
 		}
 		w.mu.Unlock()
-		members["n1"].cable.set(false, false)
+		members["n1"].netLink.set(false, false)
 		for _, m := range members {
 			m.cancel()
 			require.NoError(t, <-m.result)

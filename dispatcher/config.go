@@ -17,38 +17,38 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Dialer reaches the leader. Each call finds it anew and returns when its context ends, whatever the servers do.
-// Implementations must be safe for concurrent use.
+// Dialer connects a node to the leader. Each call must locate the current leader, and must return when its context is done
+// even if no server responds. Implementations must be safe for concurrent use.
 type Dialer interface {
-	// Register asks for an incarnation. It may be called again after an error, also if its outcome is unknown.
+	// Register requests a new incarnation. It may be retried after any error, even if the outcome is unknown.
 	Register(ctx context.Context, r session.Registration) (session.Registered, error)
-	// Open starts a session and sends the Hello. The context limits the opening alone: the stream lives until its Close.
+	// Open starts a session and sends the Hello. The context bounds only the call; the stream lasts until it is closed.
 	Open(ctx context.Context, h session.Hello) (session.NodeStream, error)
-	// Goodbye ends an incarnation; it is called once a planned stop, and retries inside until the context ends.
+	// Goodbye ends an incarnation. It is called once per graceful shutdown, and retries until the context is done.
 	Goodbye(ctx context.Context, g fsm.Goodbye) error
 }
 
-// LockIdentity names the lock that a process holds until it exits: by it a later process proves that this one is gone.
-// Without an inode it proves nothing, as on a file system that is not local to the host.
+// LockIdentity identifies a file lock that a process holds until it exits. By acquiring the same lock, a successor proves
+// that the process has exited. Inode is zero if the lock proves nothing, as on a network file system.
 type LockIdentity struct {
 	BootID        string
 	Device, Inode uint64
 }
 
-// Proves says whether who holds the lock knows that nobody else does.
+// Proves reports whether holding the lock proves that no other process holds it.
 func (l LockIdentity) Proves() bool { return l.BootID != "" && l.Inode != 0 }
 
-// Config describes a node. Node, Dialer, Sources and Sinks are needed; every other field has a default, which suits a
-// worker on one machine.
+// Config configures a Node. Node, Dialer, Sources and Sinks are required. The other fields have defaults that suit a worker
+// on one machine.
 type Config struct {
 	Node fsm.NodeName
-	// Cluster is the id of the cluster to join; empty takes whatever the servers have.
+	// Cluster is the id of the cluster to join. Empty accepts any cluster.
 	Cluster string
-	// Address is shown to people.
+	// Address is for display only.
 	Address string
 	Lock    LockIdentity
 	Dialer  Dialer
-	// Sources and Sinks give the implementation for a URI. They are called for each dispatcher and must be safe for
+	// Sources and Sinks return the implementation for a URI. They are called for each dispatcher and must be safe for
 	// concurrent use.
 	Sources func(uri string) (Source, error)
 	Sinks   func(uri string) (Sink, error)
@@ -59,60 +59,60 @@ type Config struct {
 	// *StopError supplies the reason code, which is otherwise ReasonNotAllowed. It must be safe for concurrent use. Nil
 	// allows every URI.
 	Authorize func(uri string) error
-	// Clock and Timers are the system's by default.
+	// Clock and Timers default to the system clock.
 	Clock  clock.Clock
 	Timers clock.Timers
-	// Timing asks for a lease; the one that the registration's answer names is used. Default: fence.DefaultTiming.
+	// Timing holds the requested lease; the node uses the one granted at registration. Default: fence.DefaultTiming.
 	Timing fence.Timing
 	Limits Limits
-	Logger hclog.Logger // nil: silent
-	// Ledger hears of every edge of the gate and of every call to a sink; nil: nobody does.
+	Logger hclog.Logger // nil disables logging
+	// Ledger, if set, records every gate transition and sink call.
 	Ledger Ledger
-	// Wall is the wall clock in Unix milliseconds, for lag figures only. Default: the system's.
+	// Wall returns the wall clock in Unix milliseconds. It is used only to compute lag. Default: the system clock.
 	Wall func() int64
-	// Reason gives the stable code of a Dialer's error, empty if it has none. Default: what the error's method ReasonCode
-	// says, which those of api/client have.
+	// Reason returns the reason code of a Dialer error, or "" if it has none. The default calls the error's ReasonCode
+	// method, which the errors of api/client implement.
 	Reason func(error) string
-	// WaitForName is how long the first registration waits for a name that is live, as it is for a lease after a crash.
-	// Then it ends Run, and zero at once: another process has the name.
+	// WaitForName is how long the first registration retries while the name belongs to a live incarnation, as it does for
+	// one lease after a crash. After that, Run assumes that another process uses the name and fails. Zero fails immediately.
 	WaitForName time.Duration
-	// Abort is called when a write path does not return within Limits.CloseBound of the closing of the gate. It has to
-	// end the process. Nil: the dispatcher's range stays closed on this node until its sink returns.
+	// Abort is called when a sink has not returned within Limits.CloseBound after the gate closed. It must exit the process.
+	// If Abort is nil, the dispatcher's range stays locked on this node until the sink returns.
 	Abort func(reason string)
 }
 
-// Limits bounds what a node does at once. Zero fields take the value of DefaultLimits.
+// Limits holds a node's concurrency limits and timeouts. Zero fields take their value from DefaultLimits.
 type Limits struct {
-	// ConcurrentStarts is how many dispatchers are built at once; one that takes longer than StartPatience no longer
-	// counts, so that a hanging sink delays nobody for long.
+	// ConcurrentStarts limits how many dispatchers start concurrently. A start stops counting after StartPatience, so that a
+	// hung sink cannot block the others.
 	ConcurrentStarts int
 	StartPatience    time.Duration
-	// StartTimeout ends the building of a dispatcher.
+	// StartTimeout bounds the startup of a dispatcher.
 	StartTimeout time.Duration
-	// BatchRows and BatchDelay end the gathering of a batch, which always holds whole transactions. ProgressDelay does so
-	// for transactions without changes.
+	// A batch is flushed when it reaches BatchRows or after BatchDelay, or after ProgressDelay if it has no rows. It always
+	// holds whole transactions.
 	BatchRows     int
 	BatchDelay    time.Duration
 	ProgressDelay time.Duration
-	// Retries is how often a dispatcher repeats what its sink refuses with an error that may heal, before it stops.
+	// Retries is how many consecutive transient sink errors a dispatcher retries before it stops.
 	Retries int
-	// BackoffMin and BackoffMax bound the waits before what is repeated.
+	// BackoffMin and BackoffMax bound the delay between retries.
 	BackoffMin, BackoffMax time.Duration
-	// StopGrace is how long a call to a sink may go on after a stop was ordered before it is cancelled.
+	// StopGrace is how long a sink call may continue after a stop order before it is cancelled.
 	StopGrace time.Duration
-	// LastWord is how long a dispatcher that is over waits for the answer to what it said of an event that it was to write.
+	// LastWord is how long a stopping dispatcher waits for the acknowledgement of its report about a barrier write.
 	LastWord time.Duration
-	// StopDeadline is how long a planned stop waits for everything to be closed.
+	// StopDeadline is how long a graceful shutdown waits for dispatchers to close.
 	StopDeadline time.Duration
-	// CloseBound is how long after the closing of the gate a write path may take to return.
+	// CloseBound is how long a sink may take to return after the gate closes; see Config.Abort.
 	CloseBound time.Duration
 	// RegisterTimeout and GoodbyeTimeout limit those calls.
 	RegisterTimeout, GoodbyeTimeout time.Duration
-	// ReportRepeat is how long a report waits for its acknowledgement before it is sent again.
+	// ReportRepeat is the retransmission interval of unacknowledged reports.
 	ReportRepeat time.Duration
 }
 
-// DefaultLimits suits a node with up to some thousands of dispatchers.
+// DefaultLimits returns limits for a node with up to a few thousand dispatchers.
 func DefaultLimits() Limits {
 	return Limits{
 		ConcurrentStarts: 16, StartPatience: 2 * time.Second, StartTimeout: 30 * time.Second,
@@ -173,7 +173,7 @@ func (c *Config) schemes() *session.Schemes {
 	return session.NewSchemes(c.SourceSchemes, c.SinkSchemes)
 }
 
-// reasonCode is the code that an error gives itself.
+// reasonCode is the default of Config.Reason.
 func reasonCode(err error) string {
 	if e, ok := errors.AsType[interface {
 		error
@@ -184,19 +184,19 @@ func reasonCode(err error) string {
 	return ""
 }
 
-// validate names the first thing that is missing or out of range, and what to set.
+// validate returns an error for the first missing or invalid field.
 func (c *Config) validate() error {
 	for _, m := range []struct {
 		missing bool
 		what    string
 	}{
-		{c.Node == "", "Node, the lasting name of this worker"},
+		{c.Node == "", "Node"},
 		{c.Dialer == nil, "Dialer"},
 		{c.Sources == nil, "Sources"},
 		{c.Sinks == nil, "Sinks"},
 	} {
 		if m.missing {
-			return fmt.Errorf("configure node: %s is not set; set it", m.what)
+			return fmt.Errorf("configure node: %s is required", m.what)
 		}
 	}
 	for _, scheme := range slices.Concat(c.SourceSchemes, c.SinkSchemes) {

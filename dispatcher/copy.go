@@ -9,14 +9,14 @@ import (
 
 // startCopy records and logs the start of the span's initial copy, unless it is in progress.
 func (w *worker) startCopy() {
-	if w.activity.startCopy(w.life.node.elapsed()) {
+	if w.activity.startCopy(w.inc.node.elapsed()) {
 		w.logCopy("copy started")
 	}
 }
 
 // finishCopy ends the copy, if one is in progress. Call it once the sink has a transaction that follows the copy.
 func (w *worker) finishCopy() {
-	now := w.life.node.elapsed()
+	now := w.inc.node.elapsed()
 	if took, copying := w.activity.copyTime(now); copying {
 		w.activity.finishCopy(now)
 		w.logCopy("copy finished", "rows", w.copied, "duration", took.Round(time.Millisecond))
@@ -25,8 +25,8 @@ func (w *worker) finishCopy() {
 }
 
 // logInterruptedCopy logs a copy that ends with its placement.
-func (w *worker) logInterruptedCopy(end *ending) {
-	if took, copying := w.activity.copyTime(w.life.node.elapsed()); copying {
+func (w *worker) logInterruptedCopy(end *exitStatus) {
+	if took, copying := w.activity.copyTime(w.inc.node.elapsed()); copying {
 		w.logCopy("copy interrupted; it moves with the dispatcher and restarts from the first row",
 			"rows", w.copied, "duration", took.Round(time.Millisecond), "reason", cmp.Or(end.reason, "stopped"))
 	}

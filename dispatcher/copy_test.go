@@ -14,7 +14,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// copied are rows of a table as reading finds them at the beginning.
+// copied returns a chunk of the initial copy.
 func copied(keys ...string) Transaction {
 	t := Transaction{Copied: true}
 	for _, k := range keys {
@@ -32,7 +32,7 @@ func (w *world) keys() (keys []string) {
 	return keys
 }
 
-// TestACopyMovesNoPositionUntilItIsComplete: so whoever comes after a crash in the middle copies all of it again.
+// The position must not advance during a copy, so that a successor repeats all of it after a crash.
 func TestACopyMovesNoPositionUntilItIsComplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(copied("a", "b"), copied("c"))
@@ -58,7 +58,7 @@ func TestACopyMovesNoPositionUntilItIsComplete(t *testing.T) {
 		pass(time.Second)
 		require.EqualValues(t, 10, r.leader.reported(7, 51)[1].Position.TS)
 
-		// The state machine may not know yet what the sink has: then nothing is copied over it.
+		// The sink may be ahead of the state machine. The copy must then not be repeated.
 		r.leader.order(startOrder(7, 52))
 		pass(time.Second)
 		require.Len(t, w.keys(), 7)
@@ -67,7 +67,7 @@ func TestACopyMovesNoPositionUntilItIsComplete(t *testing.T) {
 	})
 }
 
-// TestCopiedRowsOutlastAClosedGate: rows that were read and not written stay pending over the claim that follows.
+// Unwritten rows of a copy stay pending across the next claim.
 func TestCopiedRowsOutlastAClosedGate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(copied("a"), copied("b"), tx(10, 0))
@@ -88,7 +88,7 @@ func TestCopiedRowsOutlastAClosedGate(t *testing.T) {
 	})
 }
 
-// releasing is a source that keeps its log until it is told.
+// releasing is a source whose readers implement Releaser.
 type releasing struct {
 	fakeSource
 	mu   sync.Mutex
@@ -112,7 +112,7 @@ func (r releasingReader) Release(_ context.Context, at fsm.Position) error {
 	return nil
 }
 
-// TestTheTriggersReaderIsToldTheWatermark: nobody else, and not that of another run.
+// Only the trigger's reader gets the watermark, and only that of its own run.
 func TestTheTriggersReaderIsToldTheWatermark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
@@ -124,7 +124,7 @@ func TestTheTriggersReaderIsToldTheWatermark(t *testing.T) {
 		for _, m := range []session.Release{
 			{Changefeed: 9, Run: 1, Watermark: rowsAt(10)}, {Changefeed: 9, Run: 2, Watermark: rowsAt(20)}, {Changefeed: 3, Run: 1, Watermark: rowsAt(30)},
 		} {
-			r.leader.say(session.FromLeader{Release: &m})
+			r.leader.send(session.FromLeader{Release: &m})
 			pass(time.Second)
 		}
 		source.mu.Lock()

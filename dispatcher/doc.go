@@ -1,28 +1,37 @@
-// Package dispatcher is the node runtime: it turns orders into running dispatchers and keeps every write inside the
-// lease.
+// Package dispatcher is the node runtime. It runs the dispatchers that the leader assigns to a worker process, and
+// allows writes only under a valid lease.
 //
-// It knows its session with the leader, the life of each dispatcher it was ordered to start, the write path with the
-// clock test, and the [Source] and [Sink] interfaces. It must not know Raft, or any driver: sinks and sources are
-// packages of their own below dispatcher/sink and dispatcher/source.
+// The package must not depend on Raft or on a database driver. Implementations of [Source] and [Sink] live under
+// dispatcher/source and dispatcher/sink.
 //
-// How it hangs together. A [Node] registers and lives one incarnation after the other. An incarnation (life) has a gate,
-// which is the lease; a session with the leader, opened again whenever it breaks; a book, the memory of orders and of
-// reports that wait for their acknowledgement; and a worker for each placement. A worker opens the sink, claims the
-// range, opens the source at the resume point of the claim, and moves batches. When the gate closes workers wait and keep
-// what they have read; when it opens again they claim anew before they write. When the gate is fenced the incarnation is
-// over: workers close by themselves, each in its own time, and hold their ranges until they have returned.
+// # Structure
 //
-// Events. A schema change that concerns a dispatcher, and each sync point, is a place at which it stands: it writes
-// everything before it and nothing beyond it, until its "written" or "passed" has been acknowledged and is so in the log.
-// The roll is the memory of who stands where and of every word about events that has not been answered; words about one
-// event leave the node together. Every event after the ordered start of a placement is met, whatever the sink has.
+// A [Node] runs one incarnation at a time. An incarnation has a gate, which enforces its lease; a session with the leader,
+// which reconnects on failure; a placement table, which deduplicates orders and tracks unacknowledged reports; and one
+// worker per placement.
 //
-// Locks are taken in the order life, then worker or node or gate; the gate's edges are heard with its lock held: they are
-// counted and leave a signal.
+// A worker opens the sink, claims its span, opens the source and writes batches. When the lease lapses, the gate closes and
+// workers pause, keeping their pending batches. When it reopens, they claim again before writing. Fencing the gate ends
+// the incarnation: its workers close independently, and each holds its key range until its sink has returned.
 //
-// What always holds: a (dispatcher, epoch) pair is started at most once in the life of an incarnation; a write starts
-// only while the lease is open by the clock read in the same call; "stopped" is reported only when no write can start
-// and the sink has returned; no row beyond an event is written, and no position beyond it is told, before the
-// acknowledgement; an event is written only under a permission for exactly this (event, dispatcher, epoch), and a holder
-// that ends says first how that went.
+// # Barriers
+//
+// A dispatcher blocks at every sync point and at every schema change that affects it. It writes everything before the
+// barrier, and nothing beyond it until the leader acknowledges its "written" or "passed" report. The barrier tracker
+// batches and retransmits these reports. Every barrier after a placement's start position is reported, even if the sink
+// is already past it.
+//
+// # Locking
+//
+// The incarnation's lock is taken before that of a worker, the node or the gate. The gate's transition callback runs under
+// the gate's lock, so it only records the transition and signals a channel.
+//
+// # Invariants
+//
+//   - An incarnation starts a (dispatcher, epoch) pair at most once.
+//   - A write starts only if the lease is valid according to a clock reading taken in the same call.
+//   - "Stopped" is reported only after the sink has returned and no write can start.
+//   - No row beyond a barrier is written, and no position beyond it is reported, before the acknowledgement.
+//   - A barrier is written only under a permission for that exact (barrier, dispatcher, epoch). A writer that stops
+//     reports the outcome of the write first.
 package dispatcher

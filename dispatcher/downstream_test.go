@@ -15,9 +15,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// downstream is a database that checks tokens by ranges and keeps records of events. It notes whatever must not happen:
-// a row that meets another layout than it was written under, an event that comes before a row that was written before
-// it, or behind one that was written after it.
+// downstream is a fake database that checks fencing tokens by range and records barriers. It detects two violations: a row
+// applied under the wrong schema version, and a barrier applied out of order with a row.
 type downstream struct {
 	up *upstream
 
@@ -27,8 +26,8 @@ type downstream struct {
 	rows       contents
 	layouts    map[string]uint64
 	claims     map[string][]claimedRange // by table; the trigger's under its own name
-	records    map[fsm.Position]int      // how often an event took effect
-	asked      int                       // calls about events that were recorded
+	records    map[fsm.Position]int      // how often each barrier took effect
+	asked      int                       // calls for barriers that were already recorded
 	violations []string
 }
 
@@ -49,7 +48,7 @@ func newDownstream(up *upstream, rng *rand.Rand, tables ...string) *downstream {
 	return d
 }
 
-// fail says whether calls fail from now on.
+// fail enables or disables fault injection.
 func (d *downstream) fail(yes bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -126,7 +125,7 @@ func (w *downstreamWriter) Claim(ctx context.Context, token Token, start fsm.Pos
 	return at, err
 }
 
-// claim cuts what the range overlaps. The resume point is the least of what is cut, if that covers the range.
+// claim trims overlapping claims. If they cover the range, the resume position is their minimum.
 func (d *downstream) claim(table string, span fsm.Span, token Token, start fsm.Position) (fsm.Position, error) {
 	var left, cut []claimedRange
 	for _, c := range d.claims[table] {
@@ -180,7 +179,7 @@ func leastOf(cut []claimedRange, span fsm.Span) (least fsm.Position, covered boo
 	return least, end == "" || (span.End != "" && end >= span.End)
 }
 
-// own returns the writer's claim, if it is still its own.
+// own returns the writer's claim, unless it has been fenced.
 func (w *downstreamWriter) own() (*claimedRange, error) {
 	list := w.d.claims[w.table]
 	for i := range list {
@@ -236,8 +235,7 @@ func (w *downstreamWriter) WriteDDL(ctx context.Context, ddl DDL, allow func() e
 	return done, err
 }
 
-// event makes the change, at an instant at which the replica must hold exactly what came before it, of every table that
-// it concerns.
+// event applies a barrier, and checks that every affected table holds exactly the rows before it.
 func (d *downstream) event(at fsm.Position, change *schema.Change) {
 	want := d.up.before(at)
 	for _, name := range slices.Sorted(maps.Keys(want)) {
@@ -254,7 +252,7 @@ func (d *downstream) event(at fsm.Position, change *schema.Change) {
 	lay(d.layouts, change, at.TS)
 }
 
-// holds checks that everything up to a position is there, but for what a later schema change has taken away.
+// holds checks that all rows up to a position are present, except those removed by a later schema change.
 func (d *downstream) holds(at fsm.Position) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

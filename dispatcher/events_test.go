@@ -56,7 +56,7 @@ func newEventWorld(t *testing.T, rng *rand.Rand, transactions int, every uint64)
 		members: map[fsm.NodeName]*member{},
 	}
 	keys := []string{"h", "q"}
-	if rng.IntN(2) == 0 { // enough for reports about all
+	if rng.IntN(2) == 0 { // enough for aggregate reports
 		for keys = nil; len(keys) < 25; {
 			keys = append(keys, string(rune('b'+len(keys))))
 		}
@@ -77,8 +77,7 @@ func newEventWorld(t *testing.T, rng *rand.Rand, transactions int, every uint64)
 	return x
 }
 
-// done says whether everything is downstream, by the watermark too, every event written and passed, and every placement
-// where it should be.
+// done reports whether the sink and the watermark have caught up, all barriers are passed, and all dispatchers are placed.
 func (x *eventWorld) done() bool {
 	view := x.c.View()
 	for feed := range view.Changefeeds() {
@@ -104,7 +103,7 @@ func (x *eventWorld) done() bool {
 	return idle == len(x.c.owners())
 }
 
-// settle waits for the end once faults have stopped. Whatever nobody can know is decided as an operator would.
+// settle waits for convergence after faults have stopped. It decides barriers with an unknown outcome as a user would.
 func (x *eventWorld) settle() {
 	x.t.Helper()
 	x.heal()
@@ -137,8 +136,8 @@ func (x *eventWorld) settle() {
 
 func (x *eventWorld) heal() {
 	for _, m := range x.members {
-		m.cable.set(false, false)
-		m.cable.lose(0)
+		m.netLink.set(false, false)
+		m.netLink.lose(0)
 	}
 	x.down.fail(false)
 }
@@ -157,7 +156,7 @@ func (x *eventWorld) decide() {
 	}
 }
 
-// check compares the replica with the upstream, and how often each event took effect.
+// check compares the replica with the upstream, and checks how often each barrier took effect.
 func (x *eventWorld) check() {
 	x.t.Helper()
 	x.down.mu.Lock()
@@ -181,17 +180,17 @@ func (x *eventWorld) finish() {
 	x.c.finish()
 }
 
-// fault does one thing that may happen to a cluster.
+// fault injects one random fault.
 func (x *eventWorld) fault() {
 	names := slices.Sorted(maps.Keys(x.members))
 	m := x.members[names[x.rng.IntN(len(names))]]
 	switch x.rng.IntN(12) {
 	case 0:
-		m.cable.set(true, false)
+		m.netLink.set(true, false)
 	case 1:
-		m.cable.set(false, true)
+		m.netLink.set(false, true)
 	case 2, 3:
-		m.cable.set(false, false)
+		m.netLink.set(false, false)
 	case 4, 5:
 		x.c.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: x.someDispatcher().ID, FromAny: true, To: m.name})
 	case 6:
@@ -203,13 +202,13 @@ func (x *eventWorld) fault() {
 	case 10:
 		x.c.do(&fsm.PauseChangefeed{Name: "feed"})
 	case 11:
-		m.cable.lose(x.rng.IntN(50))
+		m.netLink.lose(x.rng.IntN(50))
 	}
 	x.decide()
 	x.checkWatermark()
 }
 
-// checkWatermark: what the state machine says is downstream is, rows and events.
+// checkWatermark checks that the sink has all rows and barriers up to the watermark.
 func (x *eventWorld) checkWatermark() {
 	x.t.Helper()
 	feed, _ := x.c.View().Changefeed("feed")

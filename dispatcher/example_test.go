@@ -12,8 +12,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// A worker needs a name, a way to the servers, sources and sinks; everything else has a default. Against a real cluster the
-// Dialer is NodeDialer of package api/client; see examples/embed for a whole program.
+// A node needs a name, a Dialer, sources and sinks. With a real cluster, use NodeDialer from package api/client; see
+// examples/embed for a complete program.
 func ExampleNode() {
 	ctx, stop := context.WithCancel(context.Background())
 	node, err := dispatcher.New(dispatcher.Config{
@@ -26,7 +26,7 @@ func ExampleNode() {
 		fmt.Println(err)
 		return
 	}
-	fmt.Println("ended:", node.Run(ctx)) // until ctx ends, which is a planned stop
+	fmt.Println("ended:", node.Run(ctx)) // shuts down gracefully when ctx is done
 	// Output:
 	// claim public.t with token 0.7#1
 	// write 2 rows, up to 5/rows
@@ -34,7 +34,7 @@ func ExampleNode() {
 	// ended: <nil>
 }
 
-// printer is a sink that writes rows to the terminal, which cannot check tokens: it says how long a write may take at most.
+// printer is a sink that prints rows. It cannot check fencing tokens, so it declares a maximum write time.
 type printer struct{ written func() }
 
 func (printer) Properties() dispatcher.SinkProperties {
@@ -51,7 +51,7 @@ type printing struct {
 	table dispatcher.TableName
 }
 
-// Claim has nothing to tell old writers with. It returns where to go on: here, where it was ordered to start.
+// Claim cannot fence older writers. The sink stores no position, so it resumes at the ordered start.
 func (p *printing) Claim(_ context.Context, token dispatcher.Token, start fsm.Position, allow func() error) (fsm.Position, error) {
 	if err := allow(); err != nil {
 		return start, err
@@ -60,7 +60,7 @@ func (p *printing) Claim(_ context.Context, token dispatcher.Token, start fsm.Po
 	return start, nil
 }
 
-// Write asks whether the lease allows it as the last thing before the effect.
+// Write checks the lease immediately before its side effect.
 func (p *printing) Write(_ context.Context, b dispatcher.Batch, allow func() error) error {
 	if err := allow(); err != nil {
 		return err
@@ -91,7 +91,7 @@ func (r twoRows) Next(context.Context) (dispatcher.Transaction, error) {
 
 func (twoRows) Close() error { return nil }
 
-// exampleCluster stands for three servers: it acknowledges every heartbeat and orders one dispatcher.
+// exampleCluster is a fake cluster that acknowledges every heartbeat and starts one dispatcher.
 type exampleCluster struct {
 	down   chan session.FromLeader
 	closed chan struct{}

@@ -21,7 +21,7 @@ func (l FakeLeader) Order(orders ...fsm.Order) { l.order(orders...) }
 // Fence ends the incarnation.
 func (l FakeLeader) Fence() { l.fence() }
 
-// Acknowledge says whether heartbeats are acknowledged from now on.
+// Acknowledge enables or disables heartbeat acks.
 func (l FakeLeader) Acknowledge(yes bool) { l.set(func() { l.acks = yes }) }
 
 // Failures are the reports that give a reason.

@@ -20,35 +20,34 @@ import (
 type fenceKind uint8
 
 const (
-	lapse  fenceKind = iota // acks stay away for a while; the same incarnation goes on
-	expire                  // the cluster gave its work away; a new incarnation begins
-	stall                   // an ack shows that the node's clock stood still; a new incarnation begins
+	lapse  fenceKind = iota // acks stop for a while; the incarnation survives
+	expire                  // the cluster expires the incarnation; a new one begins
+	stall                   // an ack reveals a paused clock; a new incarnation begins
 	fenceKinds
 )
 
 func (k fenceKind) String() string { return [...]string{"lapse", "expire", "stall"}[k] }
 
-// fencing fences and un-fences one node again and again.
+// fencing repeatedly fences one node and lets it recover.
 type fencing struct {
 	*rig
-	rng       *rand.Rand
-	snares    *snares
-	epoch     fsm.Epoch
-	mandatory int // goroutines of a node that has nothing to do
+	rng         *rand.Rand
+	breakpoints *breakpoints
+	epoch       fsm.Epoch
+	mandatory   int // goroutines of an idle node
 }
 
-// TestAThousandFencesLeaveNothingBehind fences a node while each of its dispatchers is held at some moment of its life,
-// un-fences it, and looks for whatever must not be: an effect outside the lease or after the end of the incarnation, a
-// half-built writer that is used, a writer that is closed twice or never, a closer that waits for another one, a report
-// under an ended incarnation, a goroutine too many.
+// The node is fenced while each dispatcher is blocked at some point of its lifecycle. Violations are: a side effect outside
+// the lease or after the incarnation, use of a partly opened writer, a writer closed twice or never, a Close that waits for
+// another, a report from an ended incarnation, and a leaked goroutine.
 func TestAThousandFencesLeaveNothingBehind(t *testing.T) {
 	const cycles = 1000
 	rng := rand.New(rand.NewPCG(seeded(t), 0))
 	synctest.Test(t, func(t *testing.T) {
-		f := &fencing{rng: rng, snares: &snares{all: make(map[string]*snare)}, epoch: 50}
+		f := &fencing{rng: rng, breakpoints: &breakpoints{all: make(map[string]*breakpoint)}, epoch: 50}
 		f.rig = newRig(t, newWorld(), func(c *Config) {
-			c.Sinks, c.Sources = f.snares.sink, f.snares.source
-			c.Limits.CloseBound = time.Hour // what hangs here does so on purpose
+			c.Sinks, c.Sources = f.breakpoints.sink, f.breakpoints.source
+			c.Limits.CloseBound = time.Hour // the hangs in this test are deliberate
 		})
 		pass(time.Second)
 		f.mandatory, _ = inTheBubble()
@@ -62,13 +61,13 @@ func TestAThousandFencesLeaveNothingBehind(t *testing.T) {
 	})
 }
 
-// cycle fences the node once, with one dispatcher at the given moment, one whose closer hangs, and others anywhere.
+// cycle fences the node once, with one dispatcher at the given point, one whose Close hangs, and others at random points.
 func (f *fencing) cycle(kind fenceKind, at moment, deaf bool) {
 	f.t.Helper()
-	hanging := f.snare(1, inClose, true)
-	all := []*snare{hanging, f.snare(2, at, deaf)}
+	hanging := f.breakpoint(1, inClose, true)
+	all := []*breakpoint{hanging, f.breakpoint(2, at, deaf)}
 	for id := range fsm.DispatcherID(f.rng.IntN(3)) {
-		all = append(all, f.snare(3+id, beforeOpen+moment(f.rng.IntN(int(moments-beforeOpen))), f.rng.IntN(2) == 0))
+		all = append(all, f.breakpoint(3+id, beforeOpen+moment(f.rng.IntN(int(moments-beforeOpen))), f.rng.IntN(2) == 0))
 	}
 	f.place(all)
 	if kind == lapse {
@@ -88,15 +87,15 @@ func (f *fencing) cycle(kind fenceKind, at moment, deaf bool) {
 	f.noneLeft()
 }
 
-func (f *fencing) snare(id fsm.DispatcherID, at moment, deaf bool) *snare {
+func (f *fencing) breakpoint(id fsm.DispatcherID, at moment, deaf bool) *breakpoint {
 	f.epoch++
 	s := newSnare(id, f.epoch, at, deaf, f.leader.leaseEnd)
-	f.snares.set(s)
+	f.breakpoints.set(s)
 	return s
 }
 
-// place orders the dispatchers, and returns when each is where it is to be held.
-func (f *fencing) place(all []*snare) {
+// place starts the dispatchers and waits until each reaches its breakpoint.
+func (f *fencing) place(all []*breakpoint) {
 	f.t.Helper()
 	for _, s := range all {
 		if s.at != atGate {
@@ -115,8 +114,8 @@ func (f *fencing) place(all []*snare) {
 	}
 }
 
-// shut keeps acks away until the gate has closed, and orders what is to wait for it.
-func (f *fencing) shut(all []*snare) {
+// shut withholds acks until the gate closes, then orders the dispatchers that are to block at the gate.
+func (f *fencing) shut(all []*breakpoint) {
 	f.t.Helper()
 	f.leader.set(func() { f.leader.acks = false })
 	pass(testLease + 100*time.Millisecond)
@@ -129,8 +128,8 @@ func (f *fencing) shut(all []*snare) {
 	pass(time.Duration(f.rng.IntN(1000)) * time.Millisecond)
 }
 
-// insist repeats a start until a session takes it, as leaders do.
-func (f *fencing) insist(s *snare) {
+// insist retransmits a start order until a session delivers it.
+func (f *fencing) insist(s *breakpoint) {
 	f.t.Helper()
 	for range 100 {
 		f.leader.order(s.order())
@@ -143,8 +142,8 @@ func (f *fencing) insist(s *snare) {
 	require.Fail(f.t, "the order does not arrive")
 }
 
-// lapse pauses the node; everything must go on where it was.
-func (f *fencing) lapse(all []*snare) {
+// lapse lets the lease lapse. Every dispatcher must resume afterwards.
+func (f *fencing) lapse(all []*breakpoint) {
 	f.t.Helper()
 	inc := f.node.Status().Incarnation
 	f.shut(all)
@@ -175,23 +174,23 @@ func (f *fencing) lapse(all []*snare) {
 	}
 }
 
-// lose ends the incarnation; nothing of it may be heard of again.
-func (f *fencing) lose(kind fenceKind, all []*snare) {
+// lose ends the incarnation, which must have no further effect.
+func (f *fencing) lose(kind fenceKind, all []*breakpoint) {
 	f.t.Helper()
 	if all[1].at == atGate {
 		f.shut(all)
 	}
 	old := f.node.Status().Incarnation
-	first := f.node.life
+	first := f.node.current
 	f.end(kind)
 	before := f.reports(all)
 	for _, s := range all {
 		s.change(func() { s.over = true })
 	}
-	late := f.snare(9, running, false)
-	first.obey(session.Orders{Term: 99, Index: 1 << 40, Orders: []fsm.Order{late.order()}}) // out of a buffer
+	late := f.breakpoint(9, running, false)
+	first.applyOrders(session.Orders{Term: 99, Index: 1 << 40, Orders: []fsm.Order{late.order()}}) // a delayed message
 	first.mu.Lock()
-	require.NotContains(f.t, first.book.List(), pairOf(late.id, late.epoch), "nothing is registered any more")
+	require.NotContains(f.t, first.placements.List(), pairOf(late.id, late.epoch), "nothing is registered any more")
 	first.mu.Unlock()
 	f.leader.set(func() { f.leader.acks = true })
 	pass(400 * time.Millisecond)
@@ -204,10 +203,10 @@ func (f *fencing) lose(kind fenceKind, all []*snare) {
 	require.Zero(f.t, late.looked, "nor does it begin anything")
 }
 
-// end ends the incarnation. A word that meets a broken session is said again in the next one.
+// end ends the incarnation, retrying in the next session if the current one is broken.
 func (f *fencing) end(kind fenceKind) {
 	f.t.Helper()
-	gate := f.node.life.gate
+	gate := f.node.current.gate
 	if kind == stall {
 		f.leader.set(func() { f.leader.acks = false })
 		pass(250 * time.Millisecond)
@@ -215,7 +214,7 @@ func (f *fencing) end(kind fenceKind) {
 	for range 100 {
 		if kind == stall {
 			f.clock.Stall() // the virtual machine is paused together with its clock
-			f.leader.say(session.FromLeader{Ack: &session.Ack{
+			f.leader.send(session.FromLeader{Ack: &session.Ack{
 				Seq: f.leader.heartbeat().Seq, Term: f.leader.term, Index: 1, ElapsedNS: uint64(time.Hour),
 			}})
 			f.clock.Resume()
@@ -231,8 +230,8 @@ func (f *fencing) end(kind fenceKind) {
 	require.Fail(f.t, "the incarnation does not end")
 }
 
-// release lets one of n of the held dispatchers go, each at a time of its own, and returns the others.
-func (f *fencing) release(held []*snare, n int) (rest []*snare) {
+// release unblocks one in n of the held dispatchers, at different times, and returns the rest.
+func (f *fencing) release(held []*breakpoint, n int) (rest []*breakpoint) {
 	for _, s := range held {
 		if f.rng.IntN(n) != 0 {
 			rest = append(rest, s)
@@ -245,8 +244,8 @@ func (f *fencing) release(held []*snare, n int) (rest []*snare) {
 	return rest
 }
 
-// onlyOneHangs: every writer but the first dispatcher's has been closed; then that one may return as well.
-func (f *fencing) onlyOneHangs(all []*snare) {
+// onlyOneHangs checks that every writer but the first is closed, and then unblocks the first.
+func (f *fencing) onlyOneHangs(all []*breakpoint) {
 	f.t.Helper()
 	for i, s := range all {
 		s.change(func() {
@@ -262,21 +261,21 @@ func (f *fencing) onlyOneHangs(all []*snare) {
 	pass(100 * time.Millisecond)
 }
 
-func (f *fencing) reports(all []*snare) (out [][]fsm.ReportKind) {
+func (f *fencing) reports(all []*breakpoint) (out [][]fsm.ReportKind) {
 	for _, s := range all {
 		out = append(out, f.leader.kinds(s.id, s.epoch))
 	}
 	return out
 }
 
-// noneLeft: the node is back to the goroutines that it has without work.
+// noneLeft checks for leaked goroutines.
 func (f *fencing) noneLeft() {
 	f.t.Helper()
 	count, stacks := inTheBubble()
 	require.LessOrEqual(f.t, count, f.mandatory, "%s", stacks)
 }
 
-// inTheBubble counts the goroutines of the test by their stacks: what the runtime counts has some of its own now and then.
+// inTheBubble counts the test's goroutines by their stacks, because the runtime's count sometimes includes its own.
 func inTheBubble() (int, string) {
 	buf := make([]byte, 1<<20)
 	stacks := string(buf[:runtime.Stack(buf, true)])

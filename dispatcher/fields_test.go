@@ -16,14 +16,14 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// What was seen elsewhere, played on one node against a fake cluster.
+// These tests reproduce failures of similar systems on one node, against a fake cluster.
 
-// The sink fails while it is closed, or hangs after that. Nothing makes the dispatcher usable again but a new grant.
+// The sink fails or hangs in Close. Only a new placement may write again.
 func TestField_B24_AnErrorWhileClosingLiftsNoFence(t *testing.T) {
 	for _, hangs := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(tx(10, 1), tx(20, 1))
-			var queued func() error // a handler inside the sink that wakes up whenever it likes
+			var queued func() error // a handler inside the sink that may run at any time
 			w.hook(stageWrite, func(_ context.Context, allow func() error) error { queued = allow; return nil })
 			release := make(chan struct{})
 			w.hook(stageClose, func(context.Context, func() error) error {
@@ -37,7 +37,7 @@ func TestField_B24_AnErrorWhileClosingLiftsNoFence(t *testing.T) {
 			pass(time.Second)
 			r.leader.order(stopOrder(1, 50))
 			pass(5 * time.Second)
-			require.ErrorIs(t, queued(), errOver, "the lease is open, and the dispatcher is over")
+			require.ErrorIs(t, queued(), errWorkerStopped, "the lease is open, and the dispatcher is over")
 			r.leader.orderAt(at, startOrder(1, 50))
 			r.leader.order(startOrder(1, 51)) // its next owner is this node again
 			pass(time.Second)
@@ -52,14 +52,14 @@ func TestField_B24_AnErrorWhileClosingLiftsNoFence(t *testing.T) {
 			ended := r.leader.reported(1, 50)
 			require.Equal(t, ranStopped, r.leader.kinds(1, 50))
 			require.Contains(t, ended[1].Detail, "connection reset")
-			require.ErrorIs(t, queued(), errOver)
+			require.ErrorIs(t, queued(), errWorkerStopped)
 			require.NoError(t, r.stop())
 		})
 	}
 }
 
-// Actions about other events, for other placements or from an older leader reach a dispatcher that waits at an event.
-// None of them is answered as done.
+// A dispatcher blocked at a barrier receives orders for other barriers, for other placements and from an older leader. It
+// reports none of them as done.
 func TestField_B32_AnOutdatedActionIsNotAnsweredDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1), alter(20), tx(30, 1))
@@ -68,28 +68,28 @@ func TestField_B32_AnOutdatedActionIsNotAnsweredDone(t *testing.T) {
 		old := r.leader.order(startOrder(1, 50))
 		r.leader.order()
 		pass(time.Second)
-		require.Equal(t, []string{"waiting"}, steps(r.leader.heard()))
+		require.Equal(t, []string{"waiting"}, steps(r.leader.takeBarrierReports()))
 		late := session.Orders{Term: old.Term, Index: old.Index, Barriers: []fsm.BarrierOrder{passOrder(ddlAt(20), pairOf(1, 50))}}
-		r.leader.say(session.FromLeader{Orders: &late})
-		r.leader.event(passOrder(ddlAt(10), pairOf(1, 50)), passOrder(ddlAt(20), pairOf(1, 49)), passOrder(ddlAt(20), pairOf(2, 50)))
+		r.leader.send(session.FromLeader{Orders: &late})
+		r.leader.orderBarriers(passOrder(ddlAt(10), pairOf(1, 50)), passOrder(ddlAt(20), pairOf(1, 49)), passOrder(ddlAt(20), pairOf(2, 50)))
 		pass(time.Second)
-		require.Empty(t, r.leader.heard(), "nothing was done, so nothing is said")
-		r.leader.event(writeOrder(ddlAt(10), 3, pairOf(1, 50)), writeOrder(ddlAt(20), 4, pairOf(2, 50)))
+		require.Empty(t, r.leader.takeBarrierReports(), "nothing was done, so nothing is said")
+		r.leader.orderBarriers(writeOrder(ddlAt(10), 3, pairOf(1, 50)), writeOrder(ddlAt(20), 4, pairOf(2, 50)))
 		pass(time.Second)
-		require.Equal(t, []string{"not begun", "not begun"}, steps(r.leader.heard()), "whoever asks for a write is told that there is none")
+		require.Equal(t, []string{"not begun", "not begun"}, steps(r.leader.takeBarrierReports()), "both write orders are declined")
 		require.Equal(t, StandWaiting, r.standing(1).Standing)
 		require.Empty(t, w.events())
 		require.Equal(t, 1, rowsOf(w.writes()), "nothing beyond the event is written")
 
-		r.leader.event(passOrder(ddlAt(20), pairOf(1, 50)))
+		r.leader.orderBarriers(passOrder(ddlAt(20), pairOf(1, 50)))
 		pass(2 * time.Second)
 		require.Equal(t, 2, rowsOf(w.writes()), "the right one is obeyed")
 		require.NoError(t, r.stop())
 	})
 }
 
-// A node is cut off from every server while a batch hangs in its sink. Nothing waits for the batch: not the closing of the
-// write path, and not what comes out of a half-open connection.
+// A node is partitioned from every server while a batch hangs in its sink. Neither closing the gate nor handling messages
+// from a half-open connection waits for the batch.
 func TestField_B41_TheWritePathClosesAtTheDeadlineWhateverHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1), tx(20, 1), tx(30, 1))
@@ -98,7 +98,7 @@ func TestField_B41_TheWritePathClosesAtTheDeadlineWhateverHangs(t *testing.T) {
 				return err
 			}
 			if w.count(stageWrite) == 2 {
-				time.Sleep(20 * time.Second) // deaf to its context
+				time.Sleep(20 * time.Second) // ignores its context
 			}
 			return nil
 		})
@@ -106,11 +106,11 @@ func TestField_B41_TheWritePathClosesAtTheDeadlineWhateverHangs(t *testing.T) {
 		r.leader.order(startOrder(1, 50))
 		pass(300 * time.Millisecond)
 		require.Equal(t, 2, w.count(stageWrite), "the second batch hangs")
-		// The way to the servers is cut, the way back is not.
+		// One-way partition from the node to the servers.
 		r.leader.set(func() {
 			r.leader.acks, r.leader.ackReports, r.leader.openErr = false, false, errors.New("no route to host")
 		})
-		half := r.node.life
+		half := r.node.current
 		deadline := r.leader.leaseEnd()
 		time.Sleep(time.Until(deadline) - time.Nanosecond)
 		synctest.Wait()
@@ -118,7 +118,7 @@ func TestField_B41_TheWritePathClosesAtTheDeadlineWhateverHangs(t *testing.T) {
 		time.Sleep(time.Nanosecond)
 		synctest.Wait()
 		require.ErrorIs(t, half.gate.Allow(0), fence.ErrLapsed, "it closes at its deadline and waits for nobody")
-		half.obey(session.Orders{Term: 3, Index: 1 << 30, Orders: []fsm.Order{startOrder(2, 60)}})
+		half.applyOrders(session.Orders{Term: 3, Index: 1 << 30, Orders: []fsm.Order{startOrder(2, 60)}})
 		pass(30 * time.Second)
 		require.Equal(t, 1, w.count(stageSinkOpen), "nothing is begun under a closed gate")
 		for _, e := range w.writes() {
@@ -126,7 +126,7 @@ func TestField_B41_TheWritePathClosesAtTheDeadlineWhateverHangs(t *testing.T) {
 		}
 		require.Len(t, w.writes(), 1)
 
-		r.leader.set(func() { // the way is there again, and the incarnation has expired
+		r.leader.set(func() { // the partition heals after the incarnation has expired
 			r.leader.incarnation++
 			r.leader.acks, r.leader.ackReports, r.leader.openErr = true, true, nil
 		})
@@ -136,7 +136,7 @@ func TestField_B41_TheWritePathClosesAtTheDeadlineWhateverHangs(t *testing.T) {
 	})
 }
 
-// suspending is a clock of a machine that can sleep: CLOCK_BOOTTIME goes on meanwhile, CLOCK_MONOTONIC_RAW does not.
+// suspending is the clock of a machine that can suspend: CLOCK_BOOTTIME advances meanwhile, CLOCK_MONOTONIC_RAW does not.
 type suspending struct {
 	clock.Clock
 	slept atomic.Int64
@@ -150,8 +150,8 @@ func (s *suspending) Now() clock.Reading {
 	return r
 }
 
-// A machine sleeps for ten minutes with a batch ready. Timers of the process know nothing of it, and the first write after
-// the wake-up is refused. A wall clock that jumps changes nothing.
+// A machine suspends for ten minutes with a batch ready. No timer fires, yet the first write afterwards is rejected. A wall
+// clock jump has no effect.
 func TestField_B48_TheFirstWriteAfterASuspendIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1), tx(20, 1), tx(30, 1))
@@ -188,8 +188,8 @@ func TestField_B48_TheFirstWriteAfterASuspendIsRefused(t *testing.T) {
 	})
 }
 
-// A node stands still with a batch in its hands; its work goes to another node, which writes further and dies. The first
-// one wakes up and gets the work again: it starts from what is downstream, and its old batch is gone.
+// A node is paused with a pending batch. Its dispatcher is reassigned to a node that writes more and crashes. When the first
+// node gets the dispatcher back, it resumes from the sink's position and discards the old batch.
 func TestField_B51_TheLateWakerStartsFromWhatIsDownstream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(100, 1), tx(300, 1), tx(400, 1), tx(500, 1), tx(600, 1))
@@ -207,13 +207,13 @@ func TestField_B51_TheLateWakerStartsFromWhatIsDownstream(t *testing.T) {
 
 		r.leader.fence()
 		w.mu.Lock()
-		w.rows[spanOf(1)] = effect{token: Token{51, 1}, resume: rowsAt(500)} // the other node's, which is dead by now
+		w.rows[spanOf(1)] = effect{token: Token{51, 1}, resume: rowsAt(500)} // written by the crashed node
 		w.mu.Unlock()
 		r.clock.Shift(4 * testLease)
 		close(asleep)
 		pass(3 * time.Second)
 		again := startOrder(1, 52)
-		again.Work.Start = rowsAt(400) // what the state machine knows
+		again.Work.Start = rowsAt(400) // the state machine's position
 		r.leader.order(again)
 		pass(2 * time.Second)
 		require.Equal(t, []uint64{100, 600}, resumes(w.writes()))
@@ -222,7 +222,7 @@ func TestField_B51_TheLateWakerStartsFromWhatIsDownstream(t *testing.T) {
 	})
 }
 
-// blackHole is a connection of which nothing comes back, not even an error: Send and Recv hang once it is cut.
+// blackHole is a stream whose Send and Recv hang without an error once it is partitioned.
 type blackHole struct {
 	session.NodeStream
 	cut, closed chan struct{}
@@ -243,7 +243,7 @@ func (b *blackHole) Close() {
 	b.NodeStream.Close()
 }
 
-// holed makes the first session a black hole, and then lets calls to the old leader hang until they are given up.
+// holed makes the first session a black hole, and then hangs calls to the old leader until they time out.
 type holed struct {
 	*leader
 	cut   chan struct{}
@@ -264,9 +264,9 @@ func (h *holed) Open(ctx context.Context, hello session.Hello) (session.NodeStre
 	return s, err
 }
 
-// The connection to the leader becomes a black hole in the middle of a heartbeat, and the next call to it hangs as well. No
-// call outlives its limit: the node finds the new leader within its lease and never pauses. If it finds none, the gate
-// closes by its own timer while a call still hangs.
+// The connection to the leader becomes a black hole during a heartbeat, and the next call hangs too. Every call times out,
+// so the node finds the new leader within its lease and never pauses. Without a leader, the gate closes on time while a call
+// still hangs.
 func TestField_B53_ACallThatHangsHoldsNoLeaseAndNoSearch(t *testing.T) {
 	for _, hangs := range []int32{1, 1000} {
 		synctest.Test(t, func(t *testing.T) {

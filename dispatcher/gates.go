@@ -7,33 +7,32 @@ import (
 	"github.com/weir-project/weir/fence"
 )
 
-// GateCounters say what happened to the write gates of all incarnations since the start of the process.
+// GateCounters counts write gate transitions across all incarnations of the process.
 type GateCounters struct {
-	// Opened counts the beginnings of leases and their renewals after a pause, Lapsed the pauses: a deadline passed without
-	// a newer ack.
+	// Opened counts first leases and renewals after a lapse. Lapsed counts lease deadlines that passed without a newer ack.
 	Opened, Lapsed uint64
-	// PausedByLeaderChange counts dispatchers that stood still because the next leader's first ack came after the deadline.
+	// PausedByLeaderChange counts dispatchers that were paused because a new leader's first ack arrived after the deadline.
 	PausedByLeaderChange uint64
 	// Fenced counts incarnations that have ended, by reason.
 	Fenced map[fence.Reason]uint64
 }
 
-// Slack says how close calls to sinks came to the end of the lease: those that took effect, and those that may have.
+// Slack measures how close sink calls came to the lease deadline. It covers calls that took effect or may have.
 type Slack struct {
-	// Known: there was such a call. Least is the smallest time that was left of the lease when one returned, below zero if
-	// it returned after the deadline.
+	// Known is true once a call has been measured. Least is the minimum lease time remaining when a call returned; it is
+	// negative if the call returned after the deadline.
 	Known bool
 	Least time.Duration
-	// Late counts those that returned after the deadline. A sink that checks tokens refuses one whose range has been claimed
-	// since; at any other sink the promised longest write time was not kept, and two nodes may have written.
+	// Late counts calls that returned after the deadline. A fenced sink rejects such a call if the range has been claimed
+	// since. An unfenced sink has exceeded its maximum write time, and two nodes may have written concurrently.
 	Late uint64
 }
 
-// WriteSlack is the slack at sinks that check tokens, and at those that do not.
+// WriteSlack holds the Slack of sinks that check fencing tokens and of sinks that do not.
 type WriteSlack struct{ Fenced, Unfenced Slack }
 
-// passed counts an edge of a gate. It is called with that gate's lock held.
-func (n *Node) passed(e fence.Edge) {
+// countGateEdge counts a gate transition. It is called with the gate's lock held.
+func (n *Node) countGateEdge(e fence.Edge) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch e.Kind {
@@ -49,9 +48,9 @@ func (n *Node) passed(e fence.Edge) {
 	}
 }
 
-// ackedIn notes in which term a lease was extended. If it had run out since the ack of an earlier one, the change of leaders
-// has made the dispatchers wait. Only the session's receiver calls it.
-func (l *life) ackedIn(term uint64, opened bool) {
+// recordAckTerm records the leader term of an ack. If the ack reopened the gate in a new term, the pause is attributed to
+// the leader change. Only the session's receive goroutine calls it.
+func (l *incarnation) recordAckTerm(term uint64, opened bool) {
 	if opened && l.ackTerm != 0 && l.ackTerm != term {
 		l.mu.Lock()
 		paused := uint64(len(l.workers))
@@ -63,14 +62,14 @@ func (l *life) ackedIn(term uint64, opened bool) {
 	l.ackTerm = term
 }
 
-// slack notes how much of the lease was left when a call returned that took effect, or may have.
-func (w *worker) slack(c *SinkCall) {
+// recordSlack records the remaining lease time of a call that took effect or may have.
+func (w *worker) recordSlack(c *SinkCall) {
 	if c.Outcome != CallAccepted && c.Outcome != CallUnknown {
 		return
 	}
-	left := w.life.gate.Left(c.Returned)
-	renewed := w.life.gate.State().Opening != c.Opening // what was left then is not known any more
-	n := w.life.node
+	left := w.inc.gate.Left(c.Returned)
+	renewed := w.inc.gate.State().Opening != c.Opening // the deadline that applied to the call is no longer known
+	n := w.inc.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	s := &n.slack.Fenced

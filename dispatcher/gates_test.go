@@ -43,7 +43,7 @@ func TestPausesAndEndsOfLeasesAreCounted(t *testing.T) {
 	})
 }
 
-// A call that may have taken effect returns after the lease has run out, or after it has even been renewed.
+// An in-doubt call returns after the lease has lapsed, or after it has been renewed.
 func TestSlackTellsHowCloseWritesCameToTheEndOfTheLease(t *testing.T) {
 	for _, renewed := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -56,7 +56,7 @@ func TestSlackTellsHowCloseWritesCameToTheEndOfTheLease(t *testing.T) {
 				if err := allow(); err != nil {
 					return err
 				}
-				time.Sleep(4 * time.Second) // much longer than was promised
+				time.Sleep(4 * time.Second) // far beyond the maximum write time
 				return errors.New("the connection broke")
 			})
 			r := newRig(t, w, func(c *Config) { c.Limits.BatchRows = 1 })

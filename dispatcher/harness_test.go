@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/dispatcher/internal/book"
+	"github.com/weir-project/weir/dispatcher/internal/placement"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
@@ -24,7 +24,7 @@ import (
 
 var errBroken = errors.New("stream is broken")
 
-// pipe is an in-memory session: what the node sends, and what it receives.
+// pipe is an in-memory session stream.
 type pipe struct {
 	up     chan session.FromNode
 	down   chan session.FromLeader
@@ -63,12 +63,12 @@ func (p *pipe) Recv() (session.FromLeader, error) {
 
 func (p *pipe) Close() { p.once.Do(func() { close(p.broken) }) }
 
-// codeError is a refusal with a stable code.
+// codeError is a rejection with a reason code.
 type codeError string
 
 func (e codeError) Error() string { return string(e) + ": refused by the test" }
 
-// leader is a fake cluster: it registers, acknowledges and orders as the test tells it to.
+// leader is a fake cluster, scripted by the test.
 type leader struct {
 	t *testing.T
 
@@ -76,25 +76,25 @@ type leader struct {
 	incarnation   fsm.Incarnation
 	registrations []session.Registration
 	hellos        []session.Hello
-	refuse        func(attempt int) error // of registrations
+	reject        func(attempt int) error // of registrations
 	period        uint32                  // of heartbeats in milliseconds; 0: 250
 	openErr       error
 	current       *pipe
 	sessions      int
 	acks          bool      // heartbeats are acknowledged
-	beat          time.Time // when the newest acknowledged one came, which is when it was sent
+	beat          time.Time // arrival, and so send time, of the latest acknowledged heartbeat
 	ackReports    bool
 	term, index   uint64
 	heartbeats    []session.Heartbeat
 	reports       []fsm.PlacementReport // each kind of each pair once, in order of arrival
-	raw           int                   // report messages, repetitions included
+	raw           int                   // report messages, including retransmissions
 	lists         []session.List
 	goodbyes      []fsm.Goodbye
 	goodbyeErr    error
 	serving       sync.WaitGroup
-	// said is what was said of events, repetitions included; reply answers a report, nil for one that is lost.
-	said  []session.BarrierReport
-	reply func(r *fsm.BarrierReport) []fsm.Reason
+	// barrierReports includes retransmissions. reply returns the results for a report, or nil to drop it.
+	barrierReports []session.BarrierReport
+	reply          func(r *fsm.BarrierReport) []fsm.Reason
 }
 
 func newLeader(t *testing.T) *leader {
@@ -108,8 +108,8 @@ func (l *leader) Register(_ context.Context, r session.Registration) (session.Re
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.registrations = append(l.registrations, r)
-	if l.refuse != nil {
-		if err := l.refuse(len(l.registrations)); err != nil {
+	if l.reject != nil {
+		if err := l.reject(len(l.registrations)); err != nil {
 			return session.Registered{}, err
 		}
 	}
@@ -185,13 +185,13 @@ func (l *leader) take(p *pipe, m session.FromNode) {
 	case m.List != nil:
 		l.lists = append(l.lists, *m.List)
 	case m.Barrier != nil:
-		l.said = append(l.said, *m.Barrier)
-		l.answer(p, m.Barrier)
+		l.barrierReports = append(l.barrierReports, *m.Barrier)
+		l.respond(p, m.Barrier)
 	}
 }
 
-// answer answers a message about events, unless one of its reports is lost.
-func (l *leader) answer(p *pipe, m *session.BarrierReport) {
+// respond responds to a barrier message, unless one of its reports is dropped.
+func (l *leader) respond(p *pipe, m *session.BarrierReport) {
 	var answers []fsm.Reason
 	for i := range m.Reports {
 		var got []fsm.Reason
@@ -207,7 +207,7 @@ func (l *leader) answer(p *pipe, m *session.BarrierReport) {
 	p.down <- session.FromLeader{Barrier: &session.BarrierAnswer{Term: l.term, Index: l.index, Seq: m.Seq, Answers: answers}}
 }
 
-// always answers every placement alike.
+// always returns the same result for every placement.
 func always(answer fsm.Reason) func(r *fsm.BarrierReport) []fsm.Reason {
 	return func(r *fsm.BarrierReport) []fsm.Reason {
 		if r.All {
@@ -217,28 +217,28 @@ func always(answer fsm.Reason) func(r *fsm.BarrierReport) []fsm.Reason {
 	}
 }
 
-// heard returns what was said of events since the last call.
-func (l *leader) heard() []fsm.BarrierReport {
+// takeBarrierReports returns the barrier reports received since the last call.
+func (l *leader) takeBarrierReports() []fsm.BarrierReport {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []fsm.BarrierReport
-	for _, m := range l.said {
+	for _, m := range l.barrierReports {
 		out = append(out, m.Reports...)
 	}
-	l.said = nil
+	l.barrierReports = nil
 	return out
 }
 
-// event orders something about events, from a new state.
-func (l *leader) event(orders ...fsm.BarrierOrder) {
+// orderBarriers sends barrier orders from a new state.
+func (l *leader) orderBarriers(orders ...fsm.BarrierOrder) {
 	l.mu.Lock()
 	l.index++
 	o := &session.Orders{Term: l.term, Index: l.index, Barriers: orders}
 	l.mu.Unlock()
-	l.say(session.FromLeader{Orders: o})
+	l.send(session.FromLeader{Orders: o})
 }
 
-// leaseEnd is until when the node may write, by the leader's account.
+// leaseEnd returns the lease deadline that follows from the leader's acks.
 func (l *leader) leaseEnd() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -252,34 +252,34 @@ func (l *leader) set(change func()) {
 	change()
 }
 
-// say sends a message in the current session.
-func (l *leader) say(m session.FromLeader) {
+// send sends a message in the current session.
+func (l *leader) send(m session.FromLeader) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	require.NotNil(l.t, l.current, "no session")
 	l.current.down <- m
 }
 
-// order sends orders from a new state. Nothing of a newer one can overtake them.
-func (l *leader) order(orders ...fsm.Order) book.Mark {
+// order sends orders from a new state. No message from a newer state can overtake them.
+func (l *leader) order(orders ...fsm.Order) placement.Version {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	require.NotNil(l.t, l.current, "no session")
 	l.index++
-	at := book.Mark{Term: l.term, Index: l.index}
+	at := placement.Version{Term: l.term, Index: l.index}
 	l.current.down <- ordersOf(at, orders)
 	return at
 }
 
-func (l *leader) orderAt(at book.Mark, orders ...fsm.Order) { l.say(ordersOf(at, orders)) }
+func (l *leader) orderAt(at placement.Version, orders ...fsm.Order) { l.send(ordersOf(at, orders)) }
 
-func ordersOf(at book.Mark, orders []fsm.Order) session.FromLeader {
+func ordersOf(at placement.Version, orders []fsm.Order) session.FromLeader {
 	return session.FromLeader{Orders: &session.Orders{Term: at.Term, Index: at.Index, Orders: orders}}
 }
 
-// fence tells the node that its incarnation is over.
+// fence tells the node that its incarnation has ended.
 func (l *leader) fence() {
-	l.say(session.FromLeader{Close: &session.Close{Reason: codeStaleIncarnation, Text: "the incarnation has expired"}})
+	l.send(session.FromLeader{Close: &session.Close{Reason: codeStaleIncarnation, Text: "the incarnation has expired"}})
 }
 
 // reported returns the reports of a pair, in order.
@@ -325,7 +325,7 @@ const (
 	stageEventDone  stage = "event done" // after the effect
 )
 
-// effect is something that reached the fake sink.
+// effect is a side effect at the fake sink.
 type effect struct {
 	kind    CallKind
 	span    fsm.Span
@@ -335,11 +335,10 @@ type effect struct {
 	at      time.Time
 	changes []Change
 	event   DDL
-	done    bool // the record was there
+	done    bool // the barrier was already recorded
 }
 
-// world is the fake source and sink of a test. Hooks run at their stage, before the effect; what they return is what the
-// call returns.
+// world is the fake source and sink of a test. A hook runs at its stage, before the effect, and supplies the call's error.
 type world struct {
 	mu      sync.Mutex
 	props   SinkProperties
@@ -353,7 +352,7 @@ type world struct {
 	closes  int
 	readers int
 	starts  []fsm.Position // where the source was opened
-	written []fsm.Position // what it was told that the sink had then
+	written []fsm.Position // SourceSpec.Written of each open
 	records map[DDLKey]bool
 }
 
@@ -605,7 +604,7 @@ func (r *fakeReader) Close() error {
 	return nil
 }
 
-// book-keeping of a running node under test.
+// rig is a running node under test.
 type rig struct {
 	t      *testing.T
 	leader *leader
@@ -693,7 +692,7 @@ func newRig(t *testing.T, w *world, tune func(c *Config)) *rig {
 	return r
 }
 
-// stop ends the node as planned and returns what Run said.
+// stop shuts the node down gracefully and returns Run's error.
 func (r *rig) stop() error {
 	r.t.Helper()
 	r.cancel()
@@ -702,7 +701,7 @@ func (r *rig) stop() error {
 	return err
 }
 
-// pass lets fake time go by.
+// pass advances fake time.
 func pass(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
@@ -747,12 +746,12 @@ func pairOf(d fsm.DispatcherID, e fsm.Epoch) session.Pair {
 	return session.Pair{Dispatcher: d, Epoch: e}
 }
 
-// passOrder lets placements pass an event.
+// passOrder returns an order to pass a barrier.
 func passOrder(key fsm.BarrierKey, pairs ...session.Pair) fsm.BarrierOrder {
 	return fsm.BarrierOrder{Key: key, Action: fsm.ActionPass, Pairs: pairs}
 }
 
-// writeOrder gives a placement the permission to write an event.
+// writeOrder returns an order that grants a write permission.
 func writeOrder(key fsm.BarrierKey, permission uint64, p session.Pair) fsm.BarrierOrder {
 	return fsm.BarrierOrder{
 		Key: key, Action: fsm.ActionWrite, Permission: permission, Pairs: []session.Pair{p},

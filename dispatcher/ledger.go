@@ -6,31 +6,31 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Ledger receives the evidence by which others check that no two nodes write one range at one instant. Implementations
-// must be safe for concurrent use.
+// Ledger records a history from which a checker can verify that no two nodes wrote one range at the same time.
+// Implementations must be safe for concurrent use.
 type Ledger interface {
-	// Gate hears the edges of the gate, in order. It is called with the gate's lock held: it must return soon and must
-	// not call back.
+	// Gate records gate transitions, in order. It is called with the gate's lock held, so it must return quickly and must
+	// not call back into the node.
 	Gate(edge fence.Edge)
-	// Attempt hears of a call to a sink before it is made: if the process dies, it may have taken effect.
+	// Attempt records a sink call before it is made. If the process crashes, the call may have taken effect.
 	Attempt(call SinkCall)
-	// Outcome hears how the call ended.
+	// Outcome records the result of the call.
 	Outcome(call SinkCall)
-	// Event hears what a dispatcher does about an event.
+	// Event records a dispatcher's step at a barrier.
 	Event(note EventNote)
 }
 
-// EventKind says what a dispatcher did about an event.
+// EventKind is a step that a dispatcher takes at a barrier.
 type EventKind uint8
 
-// What is done about an event, in this order. Passed is noted before anything beyond the event is written.
+// The steps, in order. EventPassed is recorded before anything beyond the barrier is written.
 const (
-	EventWaiting EventKind = iota + 1 // everything before it is downstream, nothing beyond it is written
+	EventWaiting EventKind = iota + 1 // everything before the barrier is written, and nothing beyond it
 	EventWritten
 	EventPassed
 )
 
-// String is the kind's word.
+// String returns the name of the kind.
 func (k EventKind) String() string {
 	switch k {
 	case EventWaiting:
@@ -44,7 +44,7 @@ func (k EventKind) String() string {
 	}
 }
 
-// EventNote is one step of one dispatcher about one event.
+// EventNote records one step of one dispatcher at a barrier.
 type EventNote struct {
 	Kind        EventKind
 	Node        fsm.NodeName
@@ -53,25 +53,25 @@ type EventNote struct {
 	Epoch       fsm.Epoch
 	Changefeed  string
 	Key         fsm.BarrierKey
-	// Permission is that under which it was written; Recorded says that the sink had a record of it already, and did
-	// nothing.
+	// Permission is the write permission that was used. Recorded is true if the write was a no-op because the sink already
+	// had a record of the barrier.
 	Permission uint64
 	Recorded   bool
-	// At is read when the step is done.
+	// At is when the step completed.
 	At clock.Reading
 }
 
-// CallKind says what a call to a sink was for.
+// CallKind is the type of a sink call.
 type CallKind uint8
 
-// The calls.
+// The call kinds. CallEvent writes a barrier.
 const (
 	CallClaim CallKind = iota + 1
 	CallWrite
 	CallEvent
 )
 
-// String is the kind's word.
+// String returns the name of the kind.
 func (k CallKind) String() string {
 	switch k {
 	case CallClaim:
@@ -85,23 +85,23 @@ func (k CallKind) String() string {
 	}
 }
 
-// CallOutcome says how a call to a sink ended.
+// CallOutcome is the result of a sink call.
 type CallOutcome uint8
 
 // The outcomes. Only CallAccepted is known to have taken effect; CallUnknown may have.
 const (
 	CallAccepted CallOutcome = iota + 1
-	// CallRefused: nothing was sent, because the gate was closed by the clock read in the call itself.
+	// CallRefused means that nothing was sent, because the lease check inside the call failed.
 	CallRefused
-	// CallFenced: the sink refused the token.
+	// CallFenced means that the sink rejected the fencing token.
 	CallFenced
-	// CallUnknown: the call was allowed and ended with an error.
+	// CallUnknown means that the call passed a lease check and then failed.
 	CallUnknown
-	// CallFailed: the call ended with an error before it asked whether it may send anything.
+	// CallFailed means that the call failed before its first lease check.
 	CallFailed
 )
 
-// String is the outcome's word.
+// String returns the name of the outcome.
 func (o CallOutcome) String() string {
 	switch o {
 	case CallAccepted:
@@ -129,16 +129,16 @@ type SinkCall struct {
 	Sink        string
 	Table       TableName
 	Span        fsm.Span
-	// Opening is that of the gate under which the call was made.
+	// Opening identifies the period, between two lease lapses, in which the call was made.
 	Opening uint64
-	// Resume and Rows are those of a written batch; Resume is the answer for a claim.
+	// Resume and Rows describe the batch of a write. For a claim, Resume is the returned position.
 	Resume fsm.Position
 	Rows   int
-	// Event and Permission are those of an event that is written.
+	// Event and Permission are the barrier and write permission of a CallEvent.
 	Event      fsm.BarrierKey
 	Permission uint64
-	// Begun is read before the call, Allowed just before the newest granted test of the lease (zero: never granted), and
-	// Returned after the call: its effect, if any, lies between Allowed and Returned.
+	// Begun is read before the call, Allowed just before its last successful lease check (zero if none), and Returned after
+	// the call. Any effect lies between Allowed and Returned.
 	Begun, Allowed, Returned clock.Reading
 	// Outcome and Err are set when the call has ended.
 	Outcome CallOutcome

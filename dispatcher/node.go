@@ -14,24 +14,24 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Node is a worker process's part of the cluster: it registers, keeps a session with the leader, and runs the
-// dispatchers that it is ordered to run, incarnation after incarnation.
+// Node is the runtime of a worker process. It registers with the cluster, keeps a session with the leader, and runs the
+// dispatchers assigned to it. When an incarnation ends, it registers a new one.
 type Node struct {
 	cfg    Config
 	log    hclog.Logger
 	ranges *ranges
-	starts chan struct{} // one token for each dispatcher that may be built
+	starts chan struct{} // semaphore for Limits.ConcurrentStarts
 	work   sync.WaitGroup
 
 	mu         sync.Mutex
-	life       *life          // the newest incarnation; nil before the first
+	current    *incarnation   // nil before the first registration
 	generation fsm.Generation // the highest seen anywhere
 	counters   Counters
 	gates      GateCounters
 	slack      WriteSlack
 }
 
-// New returns a node that does nothing until Run.
+// New validates cfg and returns a node. Call Run to start it.
 func New(cfg Config) (*Node, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -43,13 +43,14 @@ func New(cfg Config) (*Node, error) {
 	}, nil
 }
 
-// Run keeps the node alive until ctx ends, which is a planned stop: nothing new is started, everything is closed within
-// Limits.StopDeadline, and a goodbye with all positions hands the work over without waiting for the lease. It returns
-// nil when the goodbye was accepted or nothing was left to say it for, and an error when the cluster refuses this node for a
-// reason that waiting does not heal, when a sink has not returned in time, or when the goodbye did not get through; the
-// work then moves when the lease is over.
+// Run runs the node until ctx is done, and then shuts down gracefully: it stops all dispatchers within Limits.StopDeadline
+// and sends their positions in a Goodbye, so that they can be reassigned without waiting for the lease.
+//
+// Run returns nil if the Goodbye was accepted or the incarnation had already ended. It returns an error if the cluster
+// rejects the node permanently, a sink does not return in time, or the Goodbye fails. The dispatchers are then reassigned
+// when the lease expires.
 func (n *Node) Run(ctx context.Context) error {
-	short := 0 // incarnations in a row that ended before their gate was ever open
+	short := 0 // consecutive incarnations whose gate never opened
 	for first := true; ; first = false {
 		reg, err := n.register(ctx, first, short)
 		if ctx.Err() != nil {
@@ -58,16 +59,16 @@ func (n *Node) Run(ctx context.Context) error {
 		if err != nil {
 			return errors.Join(err, n.await(nil))
 		}
-		l, err := newLife(n, reg)
+		l, err := newIncarnation(n, reg)
 		if err != nil {
 			return errors.Join(fmt.Errorf("start incarnation %v: %w", reg.Incarnation, err), n.await(nil))
 		}
 		n.mu.Lock()
-		n.life = l
+		n.current = l
 		n.mu.Unlock()
-		planned := l.run(ctx)
-		if planned {
-			return n.farewell(ctx, l)
+		graceful := l.run(ctx)
+		if graceful {
+			return n.sendGoodbye(ctx, l)
 		}
 		if ctx.Err() != nil {
 			return n.await(nil)
@@ -76,12 +77,12 @@ func (n *Node) Run(ctx context.Context) error {
 		if l.gate.State().Opening > 0 {
 			short = 0
 		}
-		n.log.Warn("incarnation ended; everything is dropped and the node registers anew",
+		n.log.Warn("incarnation ended; dropping all dispatchers and registering again",
 			"incarnation", reg.Incarnation.String(), "reason", l.gate.State().Reason.String())
 	}
 }
 
-// register asks for an incarnation until it gets one, the context ends, or the answer cannot change.
+// register retries until it gets an incarnation, ctx is done, or the error is permanent.
 func (n *Node) register(ctx context.Context, first bool, attempt int) (session.Registered, error) {
 	began := n.elapsed()
 	for {
@@ -96,7 +97,7 @@ func (n *Node) register(ctx context.Context, first bool, attempt int) (session.R
 		reg, err := n.cfg.Dialer.Register(call, n.registration())
 		cancel()
 		if err == nil {
-			n.seen(reg.Incarnation.Generation())
+			n.observeGeneration(reg.Incarnation.Generation())
 			return reg, nil
 		}
 		if ctx.Err() != nil {
@@ -105,24 +106,24 @@ func (n *Node) register(ctx context.Context, first bool, attempt int) (session.R
 		if n.permanent(err, first && n.elapsed()-began >= n.cfg.WaitForName) {
 			return session.Registered{}, fmt.Errorf("register node %s: %w", n.cfg.Node, err)
 		}
-		n.log.Warn("registration refused; trying again", "attempt", attempt, "error", err)
+		n.log.Warn("registration failed; retrying", "attempt", attempt, "error", err)
 	}
 }
 
-// registration says that whoever holds the name has ended only when nothing of an earlier incarnation is left in this
-// process: a closer that has not returned is as alive as another process.
+// registration builds the request. It sets Successor only if no earlier incarnation holds a range in this process, because a
+// writer that is still closing may still write.
 func (n *Node) registration() session.Registration {
 	r := session.Registration{
 		Cluster: n.cfg.Cluster, Node: n.cfg.Node, Address: n.cfg.Address,
 		LeaseMS: uint32(n.cfg.Timing.Lease.Milliseconds()), ClockClass: uint8(clock.ClassOf(n.cfg.Clock)),
-		Protocol: session.Protocol, HighestGeneration: n.highest(),
+		Protocol: session.Protocol, HighestGeneration: n.highestGeneration(),
 		BootID: n.cfg.Lock.BootID, LockDevice: n.cfg.Lock.Device, LockInode: n.cfg.Lock.Inode,
 	}
 	r.Successor = n.cfg.Lock.Proves() && n.ranges.len() == 0
 	return r
 }
 
-// Codes of refusals that the node knows. They are the state machine's and the session's.
+// Reason codes of the state machine and the session that the node handles.
 const (
 	codeStaleIncarnation = "STALE_INCARNATION"
 	codeNodeExpired      = "NODE_EXPIRED"
@@ -139,8 +140,8 @@ func (n *Node) reason(err error) string {
 	return n.cfg.Reason(err)
 }
 
-// permanent: waiting does not change the answer. A name that is live becomes free, unless another process holds it, which
-// is what a wait that was long enough shows.
+// permanent reports whether retrying a registration is pointless. NODE_LIVE is permanent only after Config.WaitForName, when
+// it shows that another process is renewing the lease.
 func (n *Node) permanent(err error, waited bool) bool {
 	switch n.reason(err) {
 	case codeWrongCluster, codeMalformed:
@@ -152,54 +153,54 @@ func (n *Node) permanent(err error, waited bool) bool {
 	}
 }
 
-// farewell says goodbye for an incarnation that has been stopped as planned, once nothing of it is left.
-func (n *Node) farewell(ctx context.Context, l *life) error {
-	held, left := l.remains()
+// sendGoodbye completes a graceful shutdown. It sends the Goodbye only if every worker has exited.
+func (n *Node) sendGoodbye(ctx context.Context, l *incarnation) error {
+	held, left := l.finalPositions()
 	if left > 0 {
 		return n.await(fmt.Errorf("stop node %s: the sinks of %d dispatchers have not returned within %v, so no goodbye is "+
-			"said; their work moves when the lease of incarnation %v is over", n.cfg.Node, left, n.cfg.Limits.StopDeadline, l.inc))
+			"sent; they are reassigned when the lease of incarnation %v expires", n.cfg.Node, left, n.cfg.Limits.StopDeadline, l.id))
 	}
 	call, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.cfg.Limits.GoodbyeTimeout)
 	defer cancel()
-	err := n.cfg.Dialer.Goodbye(call, fsm.Goodbye{Node: n.cfg.Node, Incarnation: l.inc, Stopped: held})
+	err := n.cfg.Dialer.Goodbye(call, fsm.Goodbye{Node: n.cfg.Node, Incarnation: l.id, Stopped: held})
 	switch code := n.reason(err); {
 	case err == nil:
 	case code == codeStaleIncarnation || code == codeNodeExpired:
-		n.log.Info("the incarnation had ended before its goodbye; its work has moved", "reason", code)
+		n.log.Info("the incarnation ended before its goodbye; its dispatchers are already released", "reason", code)
 		err = nil
 	default:
-		err = fmt.Errorf("say goodbye for node %s: %w; its work moves when the lease of incarnation %v is over",
-			n.cfg.Node, err, l.inc)
+		err = fmt.Errorf("send goodbye for node %s: %w; its dispatchers are reassigned when the lease of incarnation %v expires",
+			n.cfg.Node, err, l.id)
 	}
 	return n.await(err)
 }
 
-// await waits for every dispatcher of every incarnation to return, within the stop deadline.
+// await waits up to Limits.StopDeadline for the workers of all incarnations to exit.
 func (n *Node) await(err error) error {
-	gone := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
 		n.work.Wait()
-		close(gone)
+		close(done)
 	}()
 	timer := n.cfg.Timers.NewTimer(n.cfg.Limits.StopDeadline)
 	defer timer.Stop()
 	select {
-	case <-gone:
+	case <-done:
 		return err
 	case <-timer.C():
-		return errors.Join(err, fmt.Errorf("stop node %s: %d sinks have not returned; end the process to be rid of them",
+		return errors.Join(err, fmt.Errorf("stop node %s: %d sinks have not returned; exit the process to stop them",
 			n.cfg.Node, n.ranges.len()))
 	}
 }
 
-// seen notes a generation that some part of the cluster has reached.
-func (n *Node) seen(g fsm.Generation) {
+// observeGeneration tracks the highest generation seen.
+func (n *Node) observeGeneration(g fsm.Generation) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.generation = max(n.generation, g)
 }
 
-func (n *Node) highest() fsm.Generation {
+func (n *Node) highestGeneration() fsm.Generation {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.generation
@@ -211,9 +212,9 @@ func (n *Node) count(add func(c *Counters)) {
 	add(&n.counters)
 }
 
-// abort ends the process, if the wiring can.
+// abort logs a hung sink and calls Config.Abort, if set.
 func (n *Node) abort(reason string) {
-	n.log.Error("a write path does not return", "reason", reason)
+	n.log.Error("a sink call is hung", "reason", reason)
 	if n.cfg.Abort != nil {
 		n.cfg.Abort(reason)
 	}

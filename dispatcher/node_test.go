@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/dispatcher/internal/book"
+	"github.com/weir-project/weir/dispatcher/internal/placement"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
@@ -37,7 +37,7 @@ func TestADispatcherRunsFromOrderToStop(t *testing.T) {
 		require.True(t, hb.GateOpen)
 		require.Equal(t, fsm.PairHash(7, 50), hb.SetHash)
 		require.EqualValues(t, 1, hb.Dispatchers)
-		require.Equal(t, book.Mark{Term: hb.OrdersTerm, Index: hb.OrdersIndex}, at)
+		require.Equal(t, placement.Version{Term: hb.OrdersTerm, Index: hb.OrdersIndex}, at)
 
 		s := r.node.Status()
 		require.Len(t, s.Dispatchers, 1)
@@ -69,7 +69,7 @@ func TestPlannedStopSaysGoodbyeOnceWithEveryPosition(t *testing.T) {
 		r.leader.order(startOrder(1, 50), startOrder(2, 51))
 		pass(time.Second)
 		r.leader.set(func() { r.leader.ackReports = false })
-		r.leader.order(stopOrder(9, 44)) // remembered, and in the goodbye too
+		r.leader.order(stopOrder(9, 44)) // leaves a tombstone, which the goodbye includes
 		pass(100 * time.Millisecond)
 		require.NoError(t, r.stop())
 		require.Len(t, r.leader.goodbyes, 1)
@@ -106,7 +106,7 @@ func TestPlannedStopStartsNothingAndWaitsForWritesInFlight(t *testing.T) {
 		require.Equal(t, 1, w.count(stageSinkOpen))
 		require.Len(t, w.writes(), 1)
 		require.Len(t, r.leader.goodbyes, 1)
-		told := r.leader.goodbyes[0].Stopped // or in a report, or in both if its acknowledgement was still on the way
+		told := r.leader.goodbyes[0].Stopped // or in a report, or in both if the ack was in flight
 		for _, p := range r.leader.reported(1, 50) {
 			if p.What == fsm.ReportStopped {
 				told = append(told, p.PlacementPosition)
@@ -189,8 +189,7 @@ func TestALeaderThatAcknowledgesNothingIsLeft(t *testing.T) {
 	})
 }
 
-// TestASilentLeaderIsLeftWithinHalfALeaseAndAHeartbeat has the leader fall silent at every point of the period in which a
-// node could look: however that lies, half a lease must be left for the next session.
+// The leader goes silent at every phase of the node's check period. Half a lease must always remain for the next session.
 func TestASilentLeaderIsLeftWithinHalfALeaseAndAHeartbeat(t *testing.T) {
 	const heartbeat = 250 * time.Millisecond
 	for offset := time.Duration(0); offset < testLease/2; offset += 90 * time.Millisecond {
@@ -341,7 +340,7 @@ func TestRegistrationIsRepeatedUntilAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		l := newLeader(t)
-		l.refuse = func(attempt int) error {
+		l.reject = func(attempt int) error {
 			if attempt < 4 {
 				return codeError("NOT_LEADER")
 			}
@@ -360,7 +359,7 @@ func TestANameThatIsLiveIsWaitedForAsLongAsTold(t *testing.T) {
 	for _, wait := range []time.Duration{0, time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			l := newLeader(t)
-			l.refuse = func(attempt int) error {
+			l.reject = func(attempt int) error {
 				if attempt < 4 {
 					return codeError(codeNodeLive)
 				}
@@ -512,7 +511,7 @@ func TestAskListIsAnsweredWithEverythingHeld(t *testing.T) {
 		r := newRig(t, newWorld(tx(10, 1)), nil)
 		r.leader.order(startOrder(2, 51), startOrder(1, 50))
 		pass(time.Second)
-		r.leader.say(session.FromLeader{AskList: &session.AskList{}})
+		r.leader.send(session.FromLeader{AskList: &session.AskList{}})
 		pass(time.Second)
 		require.Equal(t, []session.List{{Pairs: []session.Pair{{Dispatcher: 1, Epoch: 50}, {Dispatcher: 2, Epoch: 51}}}}, r.leader.lists)
 		require.NoError(t, r.stop())
@@ -569,9 +568,9 @@ func TestAConfigurationIsRefusedWithWhatToSet(t *testing.T) {
 		good := newRig(t, newWorld(), nil)
 		require.NoError(t, good.stop())
 		for want, spoil := range map[string]func(c *Config){
-			"Node, the lasting name": func(c *Config) { c.Node = "" },
-			"Dialer is not set":      func(c *Config) { c.Dialer = nil },
-			"Sinks is not set":       func(c *Config) { c.Sinks = nil },
+			"Node is required":       func(c *Config) { c.Node = "" },
+			"Dialer is required":     func(c *Config) { c.Dialer = nil },
+			"Sinks is required":      func(c *Config) { c.Sinks = nil },
 			"LEASE_TOO_LONG":         func(c *Config) { c.Timing.Lease = time.Hour },
 			"Limits.BatchRows is -1": func(c *Config) { c.Limits.BatchRows = -1 },
 		} {
@@ -600,7 +599,7 @@ func TestBackoffGrowsIsBoundedAndSpreads(t *testing.T) {
 	require.NotEqual(t, backoff("n1", 7, least, most), backoff("n2", 7, least, most))
 }
 
-// The agent's settings are right alone, and so are the servers'; together a healthy node would pause.
+// The node's and the servers' settings are each valid, but together they would pause a healthy node.
 func TestALeaseThatDoesNotFitTheClustersPeriodsIsRefusedAtTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(), func(c *Config) { c.Dialer.(*leader).period = 1600 })

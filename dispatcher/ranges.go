@@ -9,13 +9,13 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// sinkTable names a downstream table in the whole process.
+// sinkTable identifies a downstream table across all sinks of the process.
 type sinkTable struct {
 	sink  string
 	table TableName
 }
 
-// sinkTableOf is what a placement writes. The events of a changefeed are no table, and have a range of their own.
+// sinkTableOf returns the table that a placement writes. A trigger gets one pseudo-table per changefeed.
 func sinkTableOf(work *fsm.Work) sinkTable {
 	if work.Trigger {
 		return sinkTable{work.Sink, TableName{Name: "events of " + work.Changefeed}}
@@ -23,12 +23,11 @@ func sinkTableOf(work *fsm.Work) sinkTable {
 	return sinkTable{work.Sink, TableName{work.Schema, work.Table}}
 }
 
-// ranges holds the key ranges that dispatchers of this process may still write, across incarnations: from the order to
-// the return of the closer. Two of them never overlap, so a range is not started while an older owner of any part of it
-// has not returned.
+// ranges is a lock table of the key ranges that this process may still write, across incarnations. A range is held from the
+// start order until its writer is closed, so no dispatcher starts while an overlapping predecessor is still closing.
 type ranges struct {
 	mu    sync.Mutex
-	held  map[sinkTable][]heldRange // by span start
+	held  map[sinkTable][]heldRange // sorted by span start
 	count int
 }
 
@@ -39,8 +38,8 @@ type heldRange struct {
 
 func newRanges() *ranges { return &ranges{held: make(map[sinkTable][]heldRange)} }
 
-// take holds the range for p, or says who holds part of it.
-func (r *ranges) take(t sinkTable, span fsm.Span, p session.Pair) (holder session.Pair, ok bool) {
+// acquire locks the range for p, or returns the holder of an overlapping range.
+func (r *ranges) acquire(t sinkTable, span fsm.Span, p session.Pair) (holder session.Pair, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	list := r.held[t]
@@ -55,7 +54,7 @@ func (r *ranges) take(t sinkTable, span fsm.Span, p session.Pair) (holder sessio
 	return session.Pair{}, true
 }
 
-// release gives the range back that p took.
+// release unlocks the range if p holds it.
 func (r *ranges) release(t sinkTable, span fsm.Span, p session.Pair) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

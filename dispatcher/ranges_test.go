@@ -14,7 +14,7 @@ func TestRangesNeverOverlap(t *testing.T) {
 	table := sinkTable{"s", TableName{"public", "t"}}
 	pair := func(d fsm.DispatcherID) session.Pair { return session.Pair{Dispatcher: d, Epoch: 1} }
 	take := func(table sinkTable, start, end string, d fsm.DispatcherID) bool {
-		_, ok := r.take(table, fsm.Span{Start: start, End: end}, pair(d))
+		_, ok := r.acquire(table, fsm.Span{Start: start, End: end}, pair(d))
 		return ok
 	}
 	require.True(t, take(table, "c", "e", 1))
@@ -27,8 +27,8 @@ func TestRangesNeverOverlap(t *testing.T) {
 	require.True(t, take(table, "g", "", 4))
 	require.True(t, take(sinkTable{"other", table.table}, "", "", 5), "another sink")
 	require.Equal(t, 5, r.len())
-	r.release(table, fsm.Span{Start: "c", End: "e"}, pair(9)) // not its own
-	holder, ok := r.take(table, fsm.Span{Start: "d", End: "e"}, pair(6))
+	r.release(table, fsm.Span{Start: "c", End: "e"}, pair(9)) // not the holder
+	holder, ok := r.acquire(table, fsm.Span{Start: "d", End: "e"}, pair(6))
 	require.False(t, ok)
 	require.Equal(t, pair(1), holder)
 	r.release(table, fsm.Span{Start: "c", End: "e"}, pair(1))

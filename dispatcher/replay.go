@@ -37,7 +37,7 @@ func tableBehind(work *fsm.Work, written fsm.Position, cause string) error {
 }
 
 // readHistory returns an empty history for a sink that keeps none.
-func (w *worker) readHistory(ctx context.Context, after fsm.Position) (History, *ending) {
+func (w *worker) readHistory(ctx context.Context, after fsm.Position) (History, *exitStatus) {
 	sink, ok := w.writer.(HistoryReader)
 	if !ok {
 		return History{}, nil
@@ -50,7 +50,7 @@ func (w *worker) readHistory(ctx context.Context, after fsm.Position) (History, 
 		if ctx.Err() != nil {
 			return History{}, stopped()
 		}
-		if end := w.failedOnce(ctx, CallClaim, fmt.Errorf("read the sink's history: %w", err)); end != nil {
+		if end := w.backOff(ctx, CallClaim, fmt.Errorf("read the sink's history: %w", err)); end != nil {
 			return History{}, end
 		}
 	}
@@ -135,12 +135,12 @@ func (emptyReader) Close() error                              { return nil }
 
 // checkUnclaimed stops the changefeed if its watermark has passed tables that no dispatcher has claimed since the restore.
 // It does so once: after a resume the trigger starts beyond their positions.
-func (w *worker) checkUnclaimed(ctx context.Context, watermark fsm.Position) *ending {
-	if !allBefore(w.feed.unclaimed, watermark) {
+func (w *worker) checkUnclaimed(ctx context.Context, watermark fsm.Position) *exitStatus {
+	if !allBefore(w.prefetch.unclaimed, watermark) {
 		return nil
 	}
 	history, end := w.readHistory(ctx, w.order.Work.Start)
-	if w.feed.unclaimed = history.Unclaimed; !allBefore(history.Unclaimed, watermark) {
+	if w.prefetch.unclaimed = history.Unclaimed; !allBefore(history.Unclaimed, watermark) {
 		return end
 	}
 	var names []string
@@ -148,7 +148,7 @@ func (w *worker) checkUnclaimed(ctx context.Context, watermark fsm.Position) *en
 		names = append(names, table.String())
 	}
 	slices.Sort(names)
-	return &ending{reason: ReasonTableNotInBackup, fatal: true, detail: "the restored changefeed lacks tables that it replicated " +
+	return &exitStatus{reason: ReasonTableNotInBackup, fatal: true, detail: "the restored changefeed lacks tables that it replicated " +
 		"before the restore; run weir changefeed resume, and for each table that you still need, drop it at the sink and run " +
 		"weir table add: " + strings.Join(names, ", ")}
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/dispatcher/internal/book"
+	"github.com/weir-project/weir/dispatcher/internal/placement"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
@@ -39,7 +39,7 @@ func TestReview_R01_ARepeatedStartNeverRevivesWhatFailed(t *testing.T) {
 		r := newRig(t, w, nil)
 		r.leader.set(func() { r.leader.ackReports = false })
 		at := r.leader.order(startOrder(1, 50))
-		r.leader.orderAt(at, startOrder(1, 50)) // orders are repeated until the state changes
+		r.leader.orderAt(at, startOrder(1, 50)) // orders are retransmitted until the state changes
 		pass(time.Second)
 		r.leader.orderAt(at, startOrder(1, 50))
 		pass(time.Second)
@@ -48,7 +48,7 @@ func TestReview_R01_ARepeatedStartNeverRevivesWhatFailed(t *testing.T) {
 
 		r.leader.set(func() { r.leader.ackReports = true })
 		pass(time.Second)
-		r.leader.orderAt(at, startOrder(1, 50)) // was in a buffer all the time
+		r.leader.orderAt(at, startOrder(1, 50)) // a delayed copy
 		pass(time.Second)
 		require.Equal(t, 1, w.count(stageSinkOpen), "refused as older than the acknowledgement")
 
@@ -59,7 +59,7 @@ func TestReview_R01_ARepeatedStartNeverRevivesWhatFailed(t *testing.T) {
 	})
 }
 
-// Two sessions: the order lies in the buffer of a deposed leader, to which the node comes back.
+// The order is buffered at a deposed leader, to which the node reconnects.
 func TestReview_R01_ALateStartOfADeposedLeaderNeverRevivesWhatStopped(t *testing.T) {
 	for _, forgetful := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -76,10 +76,10 @@ func TestReview_R01_ALateStartOfADeposedLeaderNeverRevivesWhatStopped(t *testing
 			require.Equal(t, ranStopped, r.leader.kinds(1, 50))
 			r.leader.current.Close() // and the one after it with the deposed one
 			pass(time.Second)
-			if forgetful { // the mutant: the memory goes with the acknowledgement, and nothing is left in its place
-				l := r.node.life
+			if forgetful { // the mutant: the ack removes the tombstone without raising the floor
+				l := r.node.current
 				l.mu.Lock()
-				l.book = book.New()
+				l.placements = placement.NewTable()
 				l.mu.Unlock()
 			}
 			r.leader.orderAt(old, startOrder(1, 50))
@@ -95,7 +95,7 @@ func TestReview_R01_ALateStartOfADeposedLeaderNeverRevivesWhatStopped(t *testing
 	}
 }
 
-// An ack that a leader releases although the tick refused the node must change nothing once the node has been told.
+// An ack sent although the tick rejected the node must have no effect once the node knows of the rejection.
 func TestReview_R02_AnAckAfterTheRefusalReopensNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
@@ -105,10 +105,10 @@ func TestReview_R02_AnAckAfterTheRefusalReopensNothing(t *testing.T) {
 		pass(time.Second)
 		r.leader.set(func() { r.leader.acks = false })
 		pass(300 * time.Millisecond)
-		first, p := r.node.life, r.leader.current
+		first, p := r.node.current, r.leader.current
 		last := r.leader.heartbeat().Seq
 		r.leader.set(func() { // no new incarnation for a while
-			r.leader.refuse = func(int) error { return codeError(codeNodeLive) }
+			r.leader.reject = func(int) error { return codeError(codeNodeLive) }
 		})
 		r.leader.fence()
 		p.down <- session.FromLeader{Ack: &session.Ack{Seq: last, Term: r.leader.term, Index: 999}}
@@ -119,7 +119,7 @@ func TestReview_R02_AnAckAfterTheRefusalReopensNothing(t *testing.T) {
 		open, closes, _ := w.openWriters()
 		require.Equal(t, [2]int{0, 1}, [2]int{open, closes}, "everything has been dropped")
 
-		r.leader.set(func() { r.leader.refuse, r.leader.acks = nil, true })
+		r.leader.set(func() { r.leader.reject, r.leader.acks = nil, true })
 		pass(3 * time.Second)
 		require.Equal(t, fsm.Incarnation(42), r.node.Status().Incarnation)
 		require.Empty(t, r.node.Status().Dispatchers, "a new incarnation owns nothing")
@@ -128,8 +128,8 @@ func TestReview_R02_AnAckAfterTheRefusalReopensNothing(t *testing.T) {
 	})
 }
 
-// The process stands still between the check that let it begin and the write itself, and the clock runs on: neither the
-// goroutine that closes the gate nor the context has noticed, but the write compares the clocks itself.
+// The process is paused between the initial check and the write, while the clock advances. Neither the gate's goroutine nor
+// the context has noticed, but the write checks the clock itself.
 func TestReview_R04_AWriteComparesTheClocksItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1))
@@ -164,7 +164,7 @@ func TestReview_R04_AWriteComparesTheClocksItself(t *testing.T) {
 	})
 }
 
-// Evidence for the checkers: whatever was accepted was allowed while the gate was open by the node's own clock.
+// The ledger shows that every accepted write was allowed while the gate was open by the node's clock.
 func TestReview_R04_EveryAcceptedWriteLiesInsideAnOpening(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var txs []Transaction
@@ -230,7 +230,7 @@ func TestReview_R22_ADispatcherThatDiesAloneIsReportedAndNeverRestartedUnderItsE
 		require.Equal(t, uint64(10), last.Position.TS)
 		require.Equal(t, 5, w.count(stageWrite), "one that succeeded, then one and three repetitions")
 		r.leader.orderAt(at, startOrder(1, 50))
-		r.leader.order(startOrder(1, 50)) // even from a state that should know better, as long as it is remembered
+		r.leader.order(startOrder(1, 50)) // the tombstone blocks even a start from a newer state
 		w.hook(stageWrite, nil)
 		pass(time.Second)
 		r.leader.order(startOrder(1, 60))
@@ -241,8 +241,8 @@ func TestReview_R22_ADispatcherThatDiesAloneIsReportedAndNeverRestartedUnderItsE
 	})
 }
 
-// A batch of an earlier opening may still be on its way: the claim is repeated with the next number, and a sink that
-// cannot check it is left alone for w.
+// A batch from an earlier opening may still be in flight. The node claims again with the next number, and waits out the
+// maximum write time of an unfenced sink.
 func TestReview_R31_AClaimIsRepeatedAndAnUnfencedSinkWaits(t *testing.T) {
 	for _, fenced := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -359,7 +359,7 @@ func TestReview_R41_AnOrphanShowsInTheSetHashAndIsStoppedByPair(t *testing.T) {
 		r.leader.order(startOrder(1, 50), startOrder(2, 51))
 		pass(time.Second)
 		require.Equal(t, fsm.PairHash(1, 50)+fsm.PairHash(2, 51), r.leader.heartbeat().SetHash)
-		r.leader.say(session.FromLeader{AskList: &session.AskList{}})
+		r.leader.send(session.FromLeader{AskList: &session.AskList{}})
 		pass(time.Second)
 		require.Len(t, r.leader.lists, 1)
 
@@ -369,7 +369,7 @@ func TestReview_R41_AnOrphanShowsInTheSetHashAndIsStoppedByPair(t *testing.T) {
 		require.Equal(t, ranStopped, r.leader.kinds(2, 51))
 		require.Equal(t, fsm.PairHash(1, 50), r.leader.heartbeat().SetHash)
 
-		// A pair that the node does not hold is answered as stopped, without a position, and remembered.
+		// An unknown pair is reported as stopped, without a position, and leaves a tombstone.
 		r.leader.set(func() { r.leader.ackReports = false })
 		at := r.leader.order(stopOrder(3, 52))
 		r.leader.orderAt(at, startOrder(3, 52))
@@ -383,18 +383,18 @@ func TestReview_R41_AnOrphanShowsInTheSetHashAndIsStoppedByPair(t *testing.T) {
 	})
 }
 
-// A destination is an incarnation: what was ordered of one that is over is never started by it or by the next.
+// Orders address an incarnation. Once it has ended, neither it nor its successor starts them.
 func TestReview_R43_OrdersOfALostIncarnationStartNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1))
 		r := newRig(t, w, nil)
 		pass(500 * time.Millisecond)
-		first := r.node.life
+		first := r.node.current
 		r.leader.fence()
-		r.leader.order(startOrder(1, 50)) // behind the refusal in the same session
+		r.leader.order(startOrder(1, 50)) // follows the rejection in the same session
 		pass(time.Second)
 		require.Equal(t, fsm.Incarnation(42), r.node.Status().Incarnation)
-		first.obey(session.Orders{Term: 99, Index: 9999, Orders: []fsm.Order{startOrder(2, 51)}}) // a receiver that is late
+		first.applyOrders(session.Orders{Term: 99, Index: 9999, Orders: []fsm.Order{startOrder(2, 51)}}) // a slow receive goroutine
 		pass(time.Second)
 		require.Zero(t, w.count(stageSinkOpen))
 		require.Zero(t, r.node.Status().Ranges)
@@ -441,13 +441,13 @@ func TestReview_R45_NoStartWhileAnOlderCloserOfTheRangeHangs(t *testing.T) {
 func TestField_B12_StoppedIsSaidOnlyWhenNoHandlerCanStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1), tx(20, 1))
-		var handlers []func() error // queued inside the sink, to run whenever it likes
+		var handlers []func() error // queued inside the sink; may run at any time
 		inWrite, release, closing := make(chan struct{}), make(chan struct{}), make(chan struct{})
 		w.hook(stageWrite, func(_ context.Context, allow func() error) error {
 			handlers = append(handlers, allow)
 			if len(handlers) == 2 {
 				close(inWrite)
-				<-release // deaf to the context
+				<-release // ignores the context
 			}
 			return nil
 		})
@@ -458,7 +458,7 @@ func TestField_B12_StoppedIsSaidOnlyWhenNoHandlerCanStart(t *testing.T) {
 		r.leader.order(stopOrder(1, 50))
 		pass(5 * time.Second)
 		require.Equal(t, justRunning, r.leader.kinds(1, 50), "a write has not returned")
-		require.ErrorIs(t, handlers[1](), errOver, "the gate is open, but this dispatcher is over")
+		require.ErrorIs(t, handlers[1](), errWorkerStopped, "the gate is open, but this dispatcher is over")
 		close(release)
 		pass(5 * time.Second)
 		require.Equal(t, justRunning, r.leader.kinds(1, 50), "the sink has not returned")
@@ -468,9 +468,9 @@ func TestField_B12_StoppedIsSaidOnlyWhenNoHandlerCanStart(t *testing.T) {
 		require.Equal(t, ranStopped, r.leader.kinds(1, 50))
 		require.Equal(t, uint64(10), r.leader.reported(1, 50)[1].Position.TS)
 		for _, allow := range handlers {
-			require.ErrorIs(t, allow(), errOver)
+			require.ErrorIs(t, allow(), errWorkerStopped)
 		}
-		require.NoError(t, r.node.life.gate.Allow(0), "all the while the lease was open")
+		require.NoError(t, r.node.current.gate.Allow(0), "all the while the lease was open")
 		require.NoError(t, r.stop())
 	})
 }
@@ -486,8 +486,8 @@ func TestFenceAtEveryStageLeavesNothingBehind(t *testing.T) {
 	}
 }
 
-// fenceCycles fences the node while a dispatcher is at a stage, again and again. A deaf stage does not hear its context
-// and ends only long after.
+// fenceCycles repeatedly fences the node while a dispatcher is at a stage. If deaf is set, the stage ignores its context and
+// returns much later.
 func fenceCycles(t *testing.T, s stage, deaf bool, cycles int) {
 	t.Helper()
 	w := newWorld(tx(10, 1), tx(20, 1))
@@ -532,7 +532,7 @@ func fenceCycles(t *testing.T, s stage, deaf bool, cycles int) {
 		open, _, readers := w.openWriters()
 		require.Equal(t, [2]int{0, 0}, [2]int{open, readers})
 
-		w.hook(s, nil) // and the node is as good as new
+		w.hook(s, nil) // the node must recover fully
 		epoch++
 		r.leader.order(startOrder(1, epoch))
 		pass(400 * time.Millisecond)
@@ -665,7 +665,7 @@ func TestAStalledClockEndsTheIncarnation(t *testing.T) {
 		r.leader.set(func() { r.leader.acks = false })
 		pass(250 * time.Millisecond)
 		r.clock.Stall() // the virtual machine is paused together with its clock
-		r.leader.say(session.FromLeader{Ack: &session.Ack{
+		r.leader.send(session.FromLeader{Ack: &session.Ack{
 			Seq: r.leader.heartbeat().Seq, Term: 3, Index: 500, ElapsedNS: uint64(20 * time.Second),
 		}})
 		r.clock.Resume()
@@ -682,7 +682,7 @@ func TestAStalledClockEndsTheIncarnation(t *testing.T) {
 	})
 }
 
-// The lease runs short between two effects of one write: what was sent before may still land, so the next write waits.
+// The lease runs short between two effects of one write. The first may still take effect, so the next write waits.
 func TestAWriteCutShortByTheMarginIsWaitedOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const maxWrite = 500 * time.Millisecond

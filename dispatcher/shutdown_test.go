@@ -13,17 +13,17 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// B52: the lease is gone while writes take long and closing hangs for a minute. The gate is one for all and closes first: no
-// hook has to run for it, none delays another, and a process that cannot get rid of its writers ends itself in time.
+// B52: the lease ends while writes are slow and Close hangs for a minute. The shared gate closes first, without any hook,
+// and no hook delays another. A process whose writers do not close aborts in time.
 func TestField_B52_TheGateClosesBeforeAnyHookRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1))
 		release := make(chan struct{})
 		var (
 			mu    sync.Mutex
-			tests []error // of the lease, by writers that go on afterwards
+			tests []error // lease checks by writers that continue afterwards
 		)
-		w.hook(stageWrite, func(_ context.Context, allow func() error) error { // deaf to its context
+		w.hook(stageWrite, func(_ context.Context, allow func() error) error { // ignores its context
 			<-release
 			err := allow()
 			mu.Lock()
@@ -38,7 +38,7 @@ func TestField_B52_TheGateClosesBeforeAnyHookRuns(t *testing.T) {
 		r := newRig(t, w, nil)
 		r.leader.order(startOrder(1, 50), startOrder(2, 51), startOrder(3, 52))
 		pass(time.Second)
-		first := r.node.life
+		first := r.node.current
 		r.leader.fence()
 		pass(20 * time.Millisecond)
 		require.ErrorIs(t, first.gate.Allow(0), fence.ErrFenced, "before anything has been closed")

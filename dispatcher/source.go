@@ -7,23 +7,23 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// SourceSpec says what one dispatcher reads.
+// SourceSpec describes the span that one dispatcher reads.
 type SourceSpec struct {
-	// URI names the source as the changefeed gives it, for example "wal2json:/var/log/shop.ndjson".
+	// URI is the changefeed's source URI, for example "wal2json:/var/log/shop.ndjson".
 	URI string
-	// Cluster and Changefeed say for whom the source is read, for sources that keep something for each changefeed.
+	// Cluster and Changefeed identify the consumer, for sources with per-changefeed state such as a replication slot.
 	Cluster, Changefeed string
 	// Table is the table's name at the source, Span its key range. Its reader delivers the rows of the span, and the
 	// schema changes that concern the table, under its old or its new name.
 	Table TableName
 	Span  fsm.Span
-	// Trigger: deliver the schema changes of all tables, and no rows. Table and Span are not used then.
+	// Trigger requests the schema changes of all tables, and no rows. Table and Span are then unused.
 	Trigger bool
-	// Start is where to begin: the first transaction delivered is the first one after it. Any position will do, also one
-	// between the rows and the schema change of one ts.
+	// Start is the exclusive start position. Any position is valid, including one between the rows and the schema change of
+	// one ts.
 	Start fsm.Position
-	// Written: the sink has all rows of the span up to it, which may lie beyond Start. They need not be delivered again;
-	// the schema changes must be.
+	// Written is the sink's resume position, which may be after Start. The reader may skip the rows up to it, but must
+	// deliver the schema changes.
 	Written fsm.Position
 	// Lease, unless nil, lets a source check that the dispatcher is still current before it creates anything lasting.
 	Lease Lease
@@ -37,28 +37,27 @@ type Lease interface {
 
 // Source opens readers of change streams. Implementations must be safe for concurrent use.
 type Source interface {
-	// Open starts reading at spec.Start. An error that is a *StopError says that the dispatcher cannot run with this
-	// input; any other error may heal and is retried through the scheduler.
+	// Open starts reading after spec.Start. A *StopError means that the dispatcher cannot run with this input. Any other
+	// error is treated as transient, and the scheduler places the dispatcher again.
 	Open(ctx context.Context, spec SourceSpec) (Reader, error)
 }
 
-// Reader delivers the transactions of one span in commit order, and its schema changes where they stand among them. It is used by one goroutine at a time.
+// Reader delivers the transactions and schema changes of one span in commit order. It is used by one goroutine at a time.
 type Reader interface {
-	// Next returns the next transaction. It blocks until there is one, and returns a Transaction without changes now and
-	// then so that progress is seen over silent spans. When a source with an end has reached it, Next returns io.EOF
-	// (every time), after a transaction that carries the last position; the dispatcher then stays, idle. A *StopError
-	// names data that this dispatcher cannot replicate: nothing of it has been skipped.
+	// Next blocks until the next transaction is available. It should periodically return an empty Transaction, so that idle
+	// spans advance. At the end of a finite source it returns a transaction with the final position, and then io.EOF on
+	// every call; the dispatcher stays idle. Data that cannot be replicated must cause a *StopError and must not be skipped.
 	Next(ctx context.Context) (Transaction, error)
-	// Close releases what the reader holds; no Next may be running.
+	// Close releases the reader's resources. It must not be called concurrently with Next.
 	Close() error
 }
 
-// Releaser is a [Reader] whose source keeps its log until it is told that nobody needs it. Only the reader of a
-// changefeed's trigger is told.
+// Releaser is a [Reader] whose source retains its log until it is released. Release is called only on the reader of a
+// changefeed's trigger.
 type Releaser interface {
-	// Release says that the whole changefeed is downstream up to a position, and will not be read again at or before it
-	// unless it is set back by force. Positions come in order, now and then, while Next may be running. An error is
-	// logged; the next call makes up for it.
+	// Release reports the changefeed's watermark. The log up to it will not be read again, except after a forced rewind.
+	// Calls are periodic, in position order, and may be concurrent with Next. An error is only logged, because the next call
+	// supersedes the failed one.
 	Release(ctx context.Context, at fsm.Position) error
 }
 
@@ -83,16 +82,16 @@ type MissingTableReporter interface {
 	TableMissing() bool
 }
 
-// StopError stops a dispatcher for a reason that repeating does not heal at once: a malformed line, a schema change that
-// cannot be expressed at the sink. It reaches users, so Reason is stable and Text says what, where, and what to do.
+// StopError stops a dispatcher for an error that an immediate retry cannot fix, such as a malformed log line or an
+// unsupported schema change. It is shown to users: Reason is a stable code, and Text gives the cause, location and remedy.
 type StopError struct {
 	Reason string
 	Text   string
-	// MayHeal: somebody may mend it while the changefeed goes on, so the dispatcher is placed again, after a while.
+	// MayHeal marks an error that can be fixed while the changefeed runs. The dispatcher is placed again after a backoff.
 	MayHeal bool
 }
 
-// Error is the text with its reason.
+// Error returns the reason code and the text.
 func (e *StopError) Error() string { return e.Reason + ": " + e.Text }
 
 // GapError is returned by [Source.Open] when the source has discarded its log at the start position. If the sink has

@@ -5,17 +5,17 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// WorkerPhase is where a dispatcher on this node stands.
+// WorkerPhase is the lifecycle phase of a dispatcher on this node.
 type WorkerPhase uint8
 
 // The phases.
 const (
-	PhaseStarting WorkerPhase = iota + 1 // being built
+	PhaseStarting WorkerPhase = iota + 1 // opening the sink and the source
 	PhaseRunning
-	PhaseClosing // over; its sink has not returned yet
+	PhaseClosing // stopping; the sink has not returned yet
 )
 
-// String is the phase's word.
+// String returns the name of the phase.
 func (p WorkerPhase) String() string {
 	switch p {
 	case PhaseStarting:
@@ -29,7 +29,7 @@ func (p WorkerPhase) String() string {
 	}
 }
 
-// WorkerStatus is one dispatcher on this node.
+// WorkerStatus describes one dispatcher on this node.
 type WorkerStatus struct {
 	Dispatcher fsm.DispatcherID
 	Epoch      fsm.Epoch
@@ -37,107 +37,106 @@ type WorkerStatus struct {
 	Changefeed string
 	Table      TableName
 	Span       fsm.Span
-	// Trigger: it reads the changefeed's events; Table is empty.
+	// Trigger is set for the changefeed's trigger dispatcher, whose Table is empty.
 	Trigger bool
 	Phase   WorkerPhase
-	// Position is up to where everything is known to be downstream and every event passed; Positioned says that the sink
-	// has told.
+	// Position is the position up to which all rows are written and all barriers passed. Positioned is true once a claim has
+	// succeeded.
 	Position   fsm.Position
 	Positioned bool
 	// LagMS is how far the sink is behind the source: 0 while the source is idle, the time spent so far during the
 	// initial copy, -1 if unknown. It grows while the dispatcher is blocked.
 	LagMS int64
 	Rows  uint64
-	// Idle: the source's end has been reached and everything is written.
+	// Idle is true when the source has ended and everything is written.
 	Idle bool
-	// LastError is the newest error of the sink since the last success, or why what it says of an event is not taken.
+	// LastError is the latest sink error since the last successful write, or the reason why a barrier report was rejected.
 	LastError string
-	// Standing says how it stands at an event, which has the key Event, the words Statement (none for a sync point), and
-	// the newest permission to write it; zero for a dispatcher that moves.
+	// Standing is the barrier wait state, Event the barrier, Statement its DDL (empty for a sync point), and Permission the
+	// latest write permission. All are zero unless the dispatcher is blocked at a barrier.
 	Standing   StandState
 	Event      fsm.BarrierKey
 	Statement  string
 	Permission uint64
 }
 
-// SessionStatus is how the session with the leader stands.
+// SessionStatus describes the session with the leader.
 type SessionStatus struct {
 	Connected bool
-	// LastError says how the session before ended, while there is none.
+	// LastError is the error that ended the previous session. It is empty while connected.
 	LastError string
 }
 
-// Counters count since the start of the process.
+// Counters holds totals since the start of the process.
 type Counters struct {
 	Sessions, Heartbeats, OrdersRefused uint64
-	// Claims, Writes and Events are calls to sinks; Rows are those of accepted writes.
+	// Claims, Writes and Events (barrier writes) count sink calls. Rows counts the rows of accepted writes.
 	Claims, Writes, Events, Rows uint64
-	// Refused calls met a closed gate, Fenced ones a newer token at the sink, Unknown ones may have taken effect, Failed
-	// ones did not.
+	// Refused, Fenced, Unknown and Failed count unsuccessful sink calls by [CallOutcome].
 	Refused, Fenced, Unknown, Failed uint64
 }
 
 // Status is a snapshot of a node.
 type Status struct {
 	Node fsm.NodeName
-	// Incarnation is the newest; zero before the first registration.
+	// Incarnation is the latest incarnation, or zero before the first registration.
 	Incarnation fsm.Incarnation
 	Lease       fence.Status
 	Session     SessionStatus
-	// Dispatchers are those of the newest incarnation, by id and epoch.
+	// Dispatchers lists that incarnation's dispatchers, sorted by id and epoch.
 	Dispatchers []WorkerStatus
-	// Ranges counts the key ranges that are held, those included that earlier incarnations are still closing.
+	// Ranges counts the locked key ranges, including those that earlier incarnations are still closing.
 	Ranges   int
 	Counters Counters
 	Gates    GateCounters
 	Slack    WriteSlack
 }
 
-// Incarnation is the newest, zero before the first registration. It takes the locks that orders and heartbeats take, so
-// that who asks again and again notices a node that stands still.
+// Incarnation returns the latest incarnation, or zero before the first registration. It takes the same locks as orders and
+// heartbeats, so a watchdog can poll it to detect a stalled node.
 func (n *Node) Incarnation() fsm.Incarnation {
 	n.mu.Lock()
-	l := n.life
+	l := n.current
 	n.mu.Unlock()
 	if l == nil {
 		return 0
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.inc
+	return l.id
 }
 
-// Status says how the node stands. It may be called at any time, also before and after Run.
+// Status returns a snapshot of the node. It may be called at any time, including before and after Run.
 func (n *Node) Status() Status {
 	n.mu.Lock()
-	l := n.life
+	l := n.current
 	s := Status{Node: n.cfg.Node, Counters: n.counters, Gates: n.gates.snapshot(), Slack: n.slack}
 	n.mu.Unlock()
 	s.Ranges = n.ranges.len()
 	if l == nil {
 		return s
 	}
-	s.Incarnation, s.Lease = l.inc, l.gate.State()
+	s.Incarnation, s.Lease = l.id, l.gate.State()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.Session = l.session
-	for _, w := range l.sorted() {
-		s.Dispatchers = append(s.Dispatchers, l.standingOf(w))
+	for _, w := range l.sortedWorkers() {
+		s.Dispatchers = append(s.Dispatchers, l.workerStatus(w))
 	}
 	return s
 }
 
-// standingOf is a dispatcher's status with what it waits for. It needs l.mu.
-func (l *life) standingOf(w *worker) WorkerStatus {
+// workerStatus adds the lag and the barrier wait to a worker's status. l.mu must be held.
+func (l *incarnation) workerStatus(w *worker) WorkerStatus {
 	s := w.status()
 	s.LagMS = w.activity.report(l.node.elapsed()).LagMS
-	st := l.roll.stands[w.pair]
-	if st == nil {
+	bw := l.barriers.waits[w.pair]
+	if bw == nil {
 		return s
 	}
-	s.Standing, s.Event, s.Statement, s.Permission = st.state, st.key, st.spec.Statement, st.permission.number
-	if st.trouble != 0 {
-		s.LastError = troubleText(st)
+	s.Standing, s.Event, s.Statement, s.Permission = bw.state, bw.key, bw.spec.Statement, bw.permission.number
+	if bw.rejection != 0 {
+		s.LastError = rejectionText(bw)
 	}
 	return s
 }
@@ -146,8 +145,8 @@ func (l *life) standingOf(w *worker) WorkerStatus {
 func (n *Node) Identity() (fsm.NodeName, fsm.Incarnation) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.life == nil {
+	if n.current == nil {
 		return n.cfg.Node, 0
 	}
-	return n.cfg.Node, n.life.inc
+	return n.cfg.Node, n.current.id
 }

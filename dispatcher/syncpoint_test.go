@@ -20,7 +20,7 @@ func TestASyncPointInsideATransactionIsNotRecorded(t *testing.T) {
 			o.Work.SyncPointEvery = 20
 			r.leader.order(o)
 			pass(time.Second)
-			r.leader.event(writeOrder(syncAt(20), 1, pairOf(2, 51)))
+			r.leader.orderBarriers(writeOrder(syncAt(20), 1, pairOf(2, 51)))
 			pass(time.Second)
 			require.Len(t, w.events(), records, "first part at %d", first)
 			require.Equal(t, rowsAt(22), r.standing(2).Position, "the barrier is passed either way")

@@ -14,12 +14,12 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// upstream is a database with a log: tables that rows are written to, and schema changes among them. Each row carries the
-// layout of its table: the ts of the newest schema change of the table.
+// upstream is a fake database with a log of rows and schema changes. Each row carries its table's layout: the ts of the
+// table's latest schema change.
 type upstream struct {
 	log    []Transaction
 	slow   time.Duration // between two transactions of a reader
-	began  []string      // the tables with which it began
+	began  []string      // the initial tables
 	tables map[string]uint64
 	rng    *rand.Rand
 	ts     uint64
@@ -103,7 +103,7 @@ func (u *upstream) change() {
 	}})
 }
 
-// free is a name that no table has, often one that a table had before.
+// free returns an unused table name, often one that was used before.
 func (u *upstream) free() string {
 	for {
 		if name := string(rune('p' + u.rng.IntN(8))); !slices.Contains(u.names(), name) {
@@ -131,13 +131,13 @@ func (u *upstream) events(every uint64) (ddl, sync []fsm.Position) {
 	return ddl, sync
 }
 
-// before is what a replica holds that has everything before a position, and nothing else.
+// before returns the expected contents of a replica just before a position.
 func (u *upstream) before(at fsm.Position) contents {
 	c, _ := u.replay(at)
 	return c
 }
 
-// replay returns what there is before a position, and the layout of each table.
+// replay returns the contents and table layouts just before a position.
 func (u *upstream) replay(at fsm.Position) (contents, map[string]uint64) {
 	c, layouts := contents{}, map[string]uint64{}
 	for _, name := range u.began {
@@ -159,7 +159,7 @@ func (u *upstream) replay(at fsm.Position) (contents, map[string]uint64) {
 	return c, layouts
 }
 
-// lay changes layouts as a schema change at a ts does.
+// lay applies a schema change to the layouts.
 func lay(layouts map[string]uint64, change *schema.Change, ts uint64) {
 	for _, t := range change.Tables {
 		switch change.Kind {

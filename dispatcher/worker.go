@@ -16,70 +16,70 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Why a dispatcher's contexts end.
+// Causes of a worker's cancellation.
 var (
-	errStopped = errors.New("a stop was ordered")
-	errDropped = errors.New("the incarnation has ended")
-	errOver    = errors.New("the dispatcher is over")
+	errStopped       = errors.New("a stop was ordered")
+	errDropped       = errors.New("the incarnation has ended")
+	errWorkerStopped = errors.New("the dispatcher has stopped")
 )
 
-// worker runs one placement, once: sink, claim, source, then batch after batch, until it is stopped, dropped, or fails.
-// One goroutine does all that; a second one closes the writer when the first must not be waited for.
+// worker runs one placement until it is stopped, is dropped or fails. One goroutine opens the sink, claims the span, opens
+// the source and writes batches. A second one, supervise, closes the writer to interrupt the first.
 type worker struct {
-	life   *life
+	inc    *incarnation
 	pair   session.Pair
 	order  fsm.Order
 	log    hclog.Logger
-	margin time.Duration // w of a sink that cannot check tokens, 0 otherwise
+	margin time.Duration // maximum write time of an unfenced sink; 0 for a fenced one
 
-	stop     func() // soft: what is in flight may finish within the grace
-	drop     func() // hard: everything is cancelled
+	stop     func() // cancels the soft context: a call in flight may finish within Limits.StopGrace
+	drop     func() // cancels both contexts
 	contexts func() (hard, soft context.Context)
 
-	closed chan struct{} // the writer's Close has returned, or there never was one
-	idle   chan struct{} // work has returned: no call to the sink is being made
-	gone   chan struct{} // nothing of it can reach the sink any more
+	closed chan struct{} // closed when closeWriter has finished
+	idle   chan struct{} // closed when work has returned
+	done   chan struct{} // closed when the writer and the reader are closed
 
-	// Of the working goroutine alone.
-	feed     *feed
-	pending  []Transaction  // read and not known to be downstream; nothing beyond the stop
-	held     *Transaction   // read, and beyond the stop
-	event    *stop          // an event that has been read up to and not passed
-	sunk     fsm.Position   // what the sink has
-	met      fsm.Position   // the ordered start, or the newest event that was passed: none up to it is met again
-	rows     int            // in pending
-	claimed  uint64         // claims made, the number of the newest
-	opening  uint64         // of the gate at the newest claim; 0: claim before writing
-	failures int            // in a row
-	unsure   *clock.Reading // when a call returned that may still take effect, on a sink that cannot check tokens
-	ran      bool           // "running" has been said
-	copied   int            // rows read by the initial copy
+	// Owned by the run goroutine.
+	prefetch     *prefetcher
+	pending      []Transaction  // the current batch; never extends beyond barrier
+	lookahead    *Transaction   // read, but beyond barrier
+	barrier      *barrier       // reached and not yet passed
+	sinkPos      fsm.Position   // the sink's resume position
+	lastBarrier  fsm.Position   // the last barrier passed, initially the ordered start; barriers up to it are skipped
+	rows         int            // in pending
+	claimed      uint64         // number of the latest claim
+	opening      uint64         // the gate's opening at that claim; 0 forces a new claim
+	failures     int            // consecutive sink errors
+	inDoubtSince *clock.Reading // return time of a call to an unfenced sink that may still take effect
+	ran          bool           // startup succeeded
+	copied       int            // rows read by the initial copy
 
 	activity activity
-	sent     session.Progress // the newest progress that a heartbeat carried; guarded by life.mu
+	sent     session.Progress // the progress last sent in a heartbeat; guarded by incarnation.mu
 
-	over atomic.Bool // no write may start any more
+	writesDisabled atomic.Bool
 
-	released chan fsm.Position // holds the newest watermark, for the source to let go of its log
+	released chan fsm.Position // the latest watermark, up to which the source may discard its log
 
 	mu       sync.Mutex
 	writer   SpanWriter
-	shutting bool // a writer that comes from now on is closed at once
+	closing  bool // setWriter closes any writer that arrives from now on
 	closeErr error
-	told     WorkerStatus
+	state    WorkerStatus
 }
 
-func newWorker(l *life, p session.Pair, o fsm.Order) *worker {
+func newWorker(l *incarnation, p session.Pair, o fsm.Order) *worker {
 	w := &worker{
-		life: l, pair: p, order: o,
+		inc: l, pair: p, order: o,
 		log:    l.log.With("dispatcher", uint64(p.Dispatcher), "epoch", p.Epoch.String()),
-		closed: make(chan struct{}), idle: make(chan struct{}), gone: make(chan struct{}), released: make(chan fsm.Position, 1),
-		told: WorkerStatus{
+		closed: make(chan struct{}), idle: make(chan struct{}), done: make(chan struct{}), released: make(chan fsm.Position, 1),
+		state: WorkerStatus{
 			Dispatcher: p.Dispatcher, Epoch: p.Epoch, Changefeed: o.Work.Changefeed,
 			Table: TableName{o.Work.Schema, o.Work.Table}, Span: o.Work.Span, Trigger: o.Work.Trigger,
 			Phase: PhaseStarting, Position: o.Work.Start,
 		},
-		met: o.Work.Start, sent: session.Progress{LagMS: -1},
+		lastBarrier: o.Work.Start, sent: session.Progress{LagMS: -1},
 	}
 	if !o.Work.SinkFenced {
 		w.margin = time.Duration(o.Work.SinkMaxWriteMS) * time.Millisecond
@@ -94,72 +94,72 @@ func newWorker(l *life, p session.Pair, o fsm.Order) *worker {
 
 func (w *worker) table() sinkTable { return sinkTableOf(&w.order.Work) }
 
-// ending is how a placement ends. A stop that was ordered has no reason.
-type ending struct {
+// exitStatus describes why a placement ended. The reason is empty for an ordered stop.
+type exitStatus struct {
 	reason, detail string
-	// fatal: placing the dispatcher anew does not help.
+	// fatal means that placing the dispatcher again would not help.
 	fatal bool
 }
 
-func stopped() *ending { return &ending{} }
+func stopped() *exitStatus { return &exitStatus{} }
 
-func failed(reason, detail string) *ending { return &ending{reason: reason, detail: detail} }
+func failed(reason, detail string) *exitStatus { return &exitStatus{reason: reason, detail: detail} }
 
-// run is the life of the placement. What it reports is the proof that nothing can write under the epoch any more.
+// run is the worker's main goroutine. The leader takes its final report as proof that nothing can write under the epoch any
+// more.
 func (w *worker) run() {
 	hard, soft := w.contexts()
-	var parts sync.WaitGroup
-	parts.Go(func() { w.supervise(hard, soft) })
+	var wg sync.WaitGroup
+	wg.Go(func() { w.supervise(hard, soft) })
 	end := w.work(hard, soft)
 	close(w.idle)
-	w.over.Store(true)
-	w.phase(PhaseClosing)
+	w.writesDisabled.Store(true)
+	w.setPhase(PhaseClosing)
 	w.drop()
-	w.shut()
-	if w.feed != nil {
-		w.feed.close()
+	w.closeWriter()
+	if w.prefetch != nil {
+		w.prefetch.close()
 	}
-	close(w.gone)
-	parts.Wait()
-	w.settle(end)
+	close(w.done)
+	wg.Wait()
+	w.quiesce(end)
 	w.logInterruptedCopy(end)
 	if end.reason != "" {
 		w.log.Warn("dispatcher ended", "reason", end.reason, "detail", end.detail)
 	} else {
 		w.log.Debug("dispatcher stopped")
 	}
-	w.life.lastWord(w.pair)
-	w.life.gone(w, w.report(end))
+	w.inc.awaitWriterAck(w.pair)
+	w.inc.workerExited(w, w.report(end))
 }
 
-// supervise sees to it that a call to the sink that must not go on does not: after an ordered stop when the grace is
-// over, after a drop at once.
+// supervise interrupts a sink call by closing the writer: Limits.StopGrace after a stop, or immediately after a drop.
 func (w *worker) supervise(hard, soft context.Context) {
-	cfg := &w.life.node.cfg
+	cfg := &w.inc.node.cfg
 	select {
 	case <-w.idle:
 		return
 	case <-soft.Done():
 	}
-	w.phase(PhaseClosing)
+	w.setPhase(PhaseClosing)
 	grace := cfg.Timers.NewTimer(cfg.Limits.StopGrace)
 	defer grace.Stop()
 	select {
 	case <-w.idle:
 		return
 	case <-grace.C():
-		w.over.Store(true)
+		w.writesDisabled.Store(true)
 		w.drop()
 	case <-hard.Done():
-		w.over.Store(true)
+		w.writesDisabled.Store(true)
 	}
-	w.shut()
+	w.closeWriter()
 }
 
-// hangs reports whether a writer is there that has not returned.
-func (w *worker) hangs() bool {
+// writerOpen reports whether the worker has opened a writer and has not finished closing.
+func (w *worker) writerOpen() bool {
 	select {
-	case <-w.gone:
+	case <-w.done:
 		return false
 	default:
 	}
@@ -169,14 +169,14 @@ func (w *worker) hangs() bool {
 }
 
 func (w *worker) overdue(since string) string {
-	return fmt.Sprintf("CLOSE_OVERDUE: the sink %s of dispatcher %d under epoch %v has not returned %v after %s; only the end "+
-		"of the process stops it", w.order.Work.Sink, w.pair.Dispatcher, w.pair.Epoch, w.life.node.cfg.Limits.CloseBound, since)
+	return fmt.Sprintf("CLOSE_OVERDUE: the sink %s of dispatcher %d under epoch %v has not returned %v after %s; only exiting "+
+		"the process stops it", w.order.Work.Sink, w.pair.Dispatcher, w.pair.Epoch, w.inc.node.cfg.Limits.CloseBound, since)
 }
 
-// adopt makes a writer the worker's own, or closes it if the worker is over: a sink that comes late is never used.
-func (w *worker) adopt(sw SpanWriter) bool {
+// setWriter installs the writer. If the worker is already closing, it closes the writer unused and returns false.
+func (w *worker) setWriter(sw SpanWriter) bool {
 	w.mu.Lock()
-	late := w.shutting
+	late := w.closing
 	if !late {
 		w.writer = sw
 	}
@@ -190,11 +190,11 @@ func (w *worker) adopt(sw SpanWriter) bool {
 	return !late
 }
 
-// shut closes the writer, once, and returns when that is done, whoever began it.
-func (w *worker) shut() {
+// closeWriter closes the writer once. Every caller blocks until Close has returned.
+func (w *worker) closeWriter() {
 	w.mu.Lock()
-	first, sw := !w.shutting, w.writer
-	w.shutting = true
+	first, sw := !w.closing, w.writer
+	w.closing = true
 	w.mu.Unlock()
 	if !first {
 		<-w.closed
@@ -209,8 +209,8 @@ func (w *worker) shut() {
 	close(w.closed)
 }
 
-// settle waits out w where the sink cannot check tokens and something may still be on its way.
-func (w *worker) settle(end *ending) {
+// quiesce waits until no write to an unfenced sink can still take effect. A failed Close counts as a write in doubt.
+func (w *worker) quiesce(end *exitStatus) {
 	w.mu.Lock()
 	err := w.closeErr
 	w.mu.Unlock()
@@ -220,24 +220,25 @@ func (w *worker) settle(end *ending) {
 			end.detail = "closing the sink: " + err.Error()
 		}
 		if w.margin > 0 {
-			now := w.life.node.cfg.Clock.Now()
-			w.unsure = &now
+			now := w.inc.node.cfg.Clock.Now()
+			w.inDoubtSince = &now
 		}
 	}
 	_ = w.awaitEffect(context.Background())
 }
 
-// awaitEffect returns when w has passed, by any clock, since a call returned that may still take effect.
+// awaitEffect waits until the sink's maximum write time has passed since an in-doubt call returned, allowing for clock
+// drift.
 func (w *worker) awaitEffect(ctx context.Context) error {
-	if w.unsure == nil {
+	if w.inDoubtSince == nil {
 		return nil
 	}
-	cfg := &w.life.node.cfg
+	cfg := &w.inc.node.cfg
 	whole := clock.ScaleUp(w.margin, clock.Million+clock.ClassOf(cfg.Clock).Drift(), clock.Million)
 	for {
-		left := whole - clock.MinElapsed(*w.unsure, cfg.Clock.Now())
+		left := whole - clock.MinElapsed(*w.inDoubtSince, cfg.Clock.Now())
 		if left <= 0 {
-			w.unsure = nil
+			w.inDoubtSince = nil
 			return nil
 		}
 		if err := clock.Sleep(ctx, cfg.Timers, left); err != nil {
@@ -246,44 +247,44 @@ func (w *worker) awaitEffect(ctx context.Context) error {
 	}
 }
 
-// report says how the placement ended: a start failed if it never ran and nobody asked it to stop.
-func (w *worker) report(end *ending) fsm.PlacementReport {
+// report builds the final report: "start failed" if the worker failed during startup, otherwise "stopped".
+func (w *worker) report(end *exitStatus) fsm.PlacementReport {
 	r := fsm.PlacementReport{
 		PlacementPosition: fsm.PlacementPosition{Dispatcher: w.pair.Dispatcher, Epoch: w.pair.Epoch},
-		What:              fsm.ReportStopped, Reason: end.reason, Detail: shorten(end.detail), Fatal: end.fatal,
+		What:              fsm.ReportStopped, Reason: end.reason, Detail: truncateDetail(end.detail), Fatal: end.fatal,
 	}
 	if !w.ran && end.reason != "" {
 		r.What = fsm.ReportStartFailed
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.told.Positioned {
-		r.HasPosition, r.Position = true, w.told.Position
+	if w.state.Positioned {
+		r.HasPosition, r.Position = true, w.state.Position
 	}
 	return r
 }
 
-func (w *worker) phase(p WorkerPhase) {
+func (w *worker) setPhase(p WorkerPhase) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.told.Phase = p
+	w.state.Phase = p
 }
 
-// note changes what is told about the worker.
-func (w *worker) note(change func(s *WorkerStatus)) {
+// updateStatus changes the worker's status and schedules it for the next heartbeat.
+func (w *worker) updateStatus(change func(s *WorkerStatus)) {
 	w.mu.Lock()
-	change(&w.told)
+	change(&w.state)
 	w.mu.Unlock()
-	w.life.progressed(w.pair)
+	w.inc.markProgress(w.pair)
 }
 
 func (w *worker) status() WorkerStatus {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.told
+	return w.state
 }
 
-// sessionName tells people at the sink who writes.
+// sessionName identifies this incarnation in the sink's fence rows.
 func (w *worker) sessionName() string {
-	return string(w.life.node.cfg.Node) + "/" + strconv.FormatUint(uint64(w.life.inc), 10)
+	return string(w.inc.node.cfg.Node) + "/" + strconv.FormatUint(uint64(w.inc.id), 10)
 }

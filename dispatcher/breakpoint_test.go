@@ -11,19 +11,19 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// moment is a place in the life of a dispatcher at which a test holds it.
+// moment is a point in a dispatcher's lifecycle at which a test can block it.
 type moment uint8
 
 const (
-	atGate       moment = iota // ordered while the gate is closed, so that nothing of it is begun
+	atGate       moment = iota // ordered while the gate is closed, so startup has not begun
 	beforeOpen                 // its sink is being looked up
 	inOpen                     // its sink is being opened
-	halfOpen                   // its writer exists, and nobody has it yet
-	inClaim                    // between the two tests of the lease in a claim
+	halfOpen                   // its writer exists, but Open has not returned
+	inClaim                    // between the two lease checks of a claim
 	beforeSource               // its source is being looked up
 	inSource                   // its source is being opened
 	running                    // everything is written, and it waits for more
-	inWrite                    // between the two tests of the lease in a write
+	inWrite                    // between the two lease checks of a write
 	inClose                    // its writer is being closed
 	moments
 )
@@ -34,20 +34,20 @@ func (m moment) String() string {
 	}[m]
 }
 
-// snare is the source and the sink of one placement. It holds the placement once at its moment, and notes what nobody may
-// do: use a writer that is closed or whose placement is over, close one twice, or write outside the lease.
-type snare struct {
+// breakpoint is the fake source and sink of one placement, and blocks it once at a given moment. It records violations:
+// using a writer after Close or after its placement has ended, closing it twice, and writing outside the lease.
+type breakpoint struct {
 	id     fsm.DispatcherID
 	epoch  fsm.Epoch
 	at     moment
-	deaf   bool             // it does not hear its context, and goes on only when it is let go
-	lease  func() time.Time // until when the leader's acknowledgements let the node write
+	deaf   bool             // ignore the context and block until released
+	lease  func() time.Time // the deadline that follows from the leader's acks
 	caught chan struct{}
 	free   chan struct{}
 
 	mu             sync.Mutex
-	held           bool // it has been caught
-	over           bool // its incarnation has ended: nothing may begin any more
+	held           bool // the breakpoint was hit
+	over           bool // the incarnation has ended, so no call may begin
 	looked         int  // how often its sink was looked up
 	opens, closes  int  // of writers
 	reads, readEnd int  // of readers
@@ -56,22 +56,24 @@ type snare struct {
 	wrongs         []string
 }
 
-func newSnare(id fsm.DispatcherID, e fsm.Epoch, at moment, deaf bool, lease func() time.Time) *snare {
-	return &snare{id: id, epoch: e, at: at, deaf: deaf, lease: lease, caught: make(chan struct{}), free: make(chan struct{})}
+func newSnare(id fsm.DispatcherID, e fsm.Epoch, at moment, deaf bool, lease func() time.Time) *breakpoint {
+	return &breakpoint{id: id, epoch: e, at: at, deaf: deaf, lease: lease, caught: make(chan struct{}), free: make(chan struct{})}
 }
 
-func (s *snare) String() string { return fmt.Sprintf("dispatcher held %v (deaf %v)", s.at, s.deaf) }
+func (s *breakpoint) String() string {
+	return fmt.Sprintf("dispatcher held %v (deaf %v)", s.at, s.deaf)
+}
 
-// order starts the placement on its snare.
-func (s *snare) order() fsm.Order {
+// order returns the start order for this placement.
+func (s *breakpoint) order() fsm.Order {
 	o := startOrder(s.id, s.epoch)
 	o.Work.Source = "snare:" + strconv.FormatUint(uint64(s.epoch), 10)
 	o.Work.Sink = o.Work.Source
 	return o
 }
 
-// hold catches whoever comes by at the moment of the snare, the first time.
-func (s *snare) hold(ctx context.Context, m moment) error {
+// hold blocks the first caller that reaches the breakpoint's moment.
+func (s *breakpoint) hold(ctx context.Context, m moment) error {
 	s.mu.Lock()
 	mine := m == s.at && !s.held
 	s.held = s.held || mine
@@ -80,7 +82,7 @@ func (s *snare) hold(ctx context.Context, m moment) error {
 		return nil
 	}
 	close(s.caught)
-	if s.deaf || m == inClose || m == beforeOpen || m == beforeSource { // the last three have no context to hear
+	if s.deaf || m == inClose || m == beforeOpen || m == beforeSource { // the last three have no context
 		<-s.free
 		return nil
 	}
@@ -92,18 +94,18 @@ func (s *snare) hold(ctx context.Context, m moment) error {
 	}
 }
 
-func (s *snare) change(f func()) {
+func (s *breakpoint) change(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f()
 }
 
-func (s *snare) wrong(format string, args ...any) {
+func (s *breakpoint) wrong(format string, args ...any) {
 	s.wrongs = append(s.wrongs, s.String()+": "+fmt.Sprintf(format, args...))
 }
 
-// effect is what reaches the sink. It needs s.mu.
-func (s *snare) effect(what string) {
+// effect records a side effect at the sink. s.mu must be held.
+func (s *breakpoint) effect(what string) {
 	if end := s.lease(); !time.Now().Before(end) {
 		s.wrong("%s took effect %v after the end of the lease", what, time.Since(end))
 	}
@@ -112,36 +114,36 @@ func (s *snare) effect(what string) {
 	}
 }
 
-// snares finds the snare that a URI names.
-type snares struct {
+// breakpoints maps URIs to breakpoints.
+type breakpoints struct {
 	mu  sync.Mutex
-	all map[string]*snare
+	all map[string]*breakpoint
 }
 
-func (f *snares) set(s *snare) {
+func (f *breakpoints) set(s *breakpoint) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.all[strconv.FormatUint(uint64(s.epoch), 10)] = s
 }
 
-func (f *snares) find(uri string) *snare {
+func (f *breakpoints) find(uri string) *breakpoint {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.all[strings.TrimPrefix(uri, "snare:")]
 }
 
-func (f *snares) sink(uri string) (Sink, error) {
+func (f *breakpoints) sink(uri string) (Sink, error) {
 	s := f.find(uri)
 	s.change(func() { s.looked++ })
 	return snareSink{s}, s.hold(context.Background(), beforeOpen)
 }
 
-func (f *snares) source(uri string) (Source, error) {
+func (f *breakpoints) source(uri string) (Source, error) {
 	s := f.find(uri)
 	return snareSource{s}, s.hold(context.Background(), beforeSource)
 }
 
-type snareSink struct{ s *snare }
+type snareSink struct{ s *breakpoint }
 
 func (snareSink) Properties() SinkProperties { return SinkProperties{Fenced: true} }
 
@@ -150,22 +152,22 @@ func (k snareSink) Open(ctx context.Context, _ SinkSpec) (SpanWriter, error) {
 		return nil, err
 	}
 	k.s.change(func() { k.s.opens++ })
-	w := &snareWriter{s: k.s}
+	w := &breakpointWriter{s: k.s}
 	if err := k.s.hold(ctx, halfOpen); err != nil {
-		_ = w.Close() // as a driver does that gives up half-way; nobody else has the writer
+		_ = w.Close() // like a driver that cleans up after a failed open
 		return nil, err
 	}
 	return w, nil
 }
 
-// snareWriter is one writer; its own fields are guarded by the snare's lock.
-type snareWriter struct {
-	s      *snare
+// breakpointWriter is guarded by its breakpoint's lock.
+type breakpointWriter struct {
+	s      *breakpoint
 	closed bool
 }
 
-// use notes a call that is begun.
-func (w *snareWriter) use(what string) {
+// use records the start of a call.
+func (w *breakpointWriter) use(what string) {
 	w.s.change(func() {
 		if w.closed {
 			w.s.wrong("%s by a writer that is closed", what)
@@ -176,7 +178,7 @@ func (w *snareWriter) use(what string) {
 	})
 }
 
-func (w *snareWriter) Claim(ctx context.Context, _ Token, start fsm.Position, allow func() error) (at fsm.Position, err error) {
+func (w *breakpointWriter) Claim(ctx context.Context, _ Token, start fsm.Position, allow func() error) (at fsm.Position, err error) {
 	w.use("claim")
 	if err := w.twice(ctx, inClaim, allow); err != nil {
 		return fsm.Position{}, err
@@ -188,7 +190,7 @@ func (w *snareWriter) Claim(ctx context.Context, _ Token, start fsm.Position, al
 	return at, nil
 }
 
-func (w *snareWriter) Write(ctx context.Context, b Batch, allow func() error) error {
+func (w *breakpointWriter) Write(ctx context.Context, b Batch, allow func() error) error {
 	w.use("write")
 	if err := w.twice(ctx, inWrite, allow); err != nil {
 		return err
@@ -201,8 +203,8 @@ func (w *snareWriter) Write(ctx context.Context, b Batch, allow func() error) er
 	return nil
 }
 
-// twice tests the lease before the statements and before the commit, and may be held in between.
-func (w *snareWriter) twice(ctx context.Context, m moment, allow func() error) error {
+// twice checks the lease before the statements and before the commit, and may block in between.
+func (w *breakpointWriter) twice(ctx context.Context, m moment, allow func() error) error {
 	if err := allow(); err != nil {
 		return err
 	}
@@ -212,13 +214,13 @@ func (w *snareWriter) twice(ctx context.Context, m moment, allow func() error) e
 	return allow()
 }
 
-func (*snareWriter) WriteDDL(context.Context, DDL, func() error) (bool, error) {
+func (*breakpointWriter) WriteDDL(context.Context, DDL, func() error) (bool, error) {
 	panic("the source has no schema changes")
 }
 
-func (*snareWriter) Delete(context.Context, func() error) error { panic("nobody deletes") }
+func (*breakpointWriter) Delete(context.Context, func() error) error { panic("nobody deletes") }
 
-func (w *snareWriter) Close() error {
+func (w *breakpointWriter) Close() error {
 	_ = w.s.hold(context.Background(), inClose)
 	w.s.change(func() {
 		if w.closed {
@@ -230,7 +232,7 @@ func (w *snareWriter) Close() error {
 	return nil
 }
 
-type snareSource struct{ s *snare }
+type snareSource struct{ s *breakpoint }
 
 func (k snareSource) Open(ctx context.Context, spec SourceSpec) (Reader, error) {
 	if err := k.s.hold(ctx, inSource); err != nil {
@@ -247,7 +249,7 @@ func (k snareSource) Open(ctx context.Context, spec SourceSpec) (Reader, error) 
 }
 
 type snareReader struct {
-	s    *snare
+	s    *breakpoint
 	left []Transaction
 }
 

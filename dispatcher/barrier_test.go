@@ -17,7 +17,7 @@ import (
 
 func rowsAt(ts uint64) fsm.Position { return fsm.Position{TS: ts, Stage: fsm.StageRows} }
 
-// steps are what was said, in words.
+// steps formats barrier reports for comparison.
 func steps(reports []fsm.BarrierReport) (out []string) {
 	words := map[fsm.BarrierSaid]string{
 		fsm.SaidWaiting: "waiting", fsm.SaidWritten: "written", fsm.SaidPassed: "passed", fsm.SaidNotBegun: "not begun",
@@ -29,7 +29,7 @@ func steps(reports []fsm.BarrierReport) (out []string) {
 	return out
 }
 
-// unique drops repetitions in a row.
+// unique drops consecutive duplicates.
 func unique(s []string) []string { return slices.Compact(slices.Clone(s)) }
 
 func (r *rig) standing(d fsm.DispatcherID) WorkerStatus {
@@ -67,20 +67,20 @@ func TestADispatcherStandsAtAnEventUntilItsPassedIsAcknowledged(t *testing.T) {
 		require.Equal(t, 3, rowsOf(r.world.writes()))
 		last := r.world.writes()[len(r.world.writes())-1]
 		require.Equal(t, rowsAt(30), last.resume, "everything before the event, and that there is nothing else")
-		said := r.leader.heard()
-		require.Len(t, said, 1, "what is counted is not repeated")
+		received := r.leader.takeBarrierReports()
+		require.Len(t, received, 1, "what is counted is not repeated")
 		require.Equal(t, fsm.BarrierReport{
 			Key: ddlAt(30), What: fsm.SaidWaiting, Pairs: []session.Pair{pairOf(1, 50)}, Spec: alter(30).Event.Spec,
-		}, said[0])
+		}, received[0])
 		s := r.standing(1)
 		require.Equal(t, StandWaiting, s.Standing)
 		require.Equal(t, ddlAt(30), s.Event)
 		require.Equal(t, rowsAt(30), s.Position)
 
 		r.leader.set(func() { r.leader.reply = nil }) // "passed" is lost
-		r.leader.event(passOrder(ddlAt(30), pairOf(1, 50)))
+		r.leader.orderBarriers(passOrder(ddlAt(30), pairOf(1, 50)))
 		pass(2 * time.Second)
-		require.Equal(t, []string{"passed"}, unique(steps(r.leader.heard())))
+		require.Equal(t, []string{"passed"}, unique(steps(r.leader.takeBarrierReports())))
 		require.Equal(t, StandPassing, r.standing(1).Standing)
 		require.Equal(t, 3, rowsOf(r.world.writes()), "nothing beyond the event is written before the acknowledgement")
 		require.Equal(t, rowsAt(30), r.crew().Minimum)
@@ -102,16 +102,16 @@ func rowsOf(effects []effect) (n int) {
 	return n
 }
 
-// holder runs a trigger up to an event and gives it the permission 1.
+// holder runs a trigger up to a barrier and grants it write permission 1.
 func holder(t *testing.T, w *world) *rig {
 	t.Helper()
 	r := newRig(t, w, nil)
 	r.leader.reply = always(fsm.ReportCounted)
 	r.leader.order(triggerOrder(2, 51))
 	pass(time.Second)
-	require.Equal(t, []string{"waiting"}, steps(r.leader.heard()))
+	require.Equal(t, []string{"waiting"}, steps(r.leader.takeBarrierReports()))
 	require.Empty(t, w.events(), "the acknowledgement of waiting releases nothing")
-	r.leader.event(writeOrder(ddlAt(30), 1, pairOf(2, 51)))
+	r.leader.orderBarriers(writeOrder(ddlAt(30), 1, pairOf(2, 51)))
 	return r
 }
 
@@ -125,9 +125,9 @@ func TestTheHolderWritesOnceAndGoesOnAfterTheAcknowledgement(t *testing.T) {
 		require.Equal(t, DDLKey{Changefeed: "feed", Run: 1, Position: ddlAt(30).At}, e.Key)
 		require.Equal(t, alter(30).Event.Change, e.Change)
 		require.Equal(t, []TableName{{"public", "t"}}, e.Tables)
-		said := r.leader.heard()
-		require.Equal(t, []string{"written"}, steps(said))
-		require.EqualValues(t, 1, said[0].Permission)
+		received := r.leader.takeBarrierReports()
+		require.Equal(t, []string{"written"}, steps(received))
+		require.EqualValues(t, 1, received[0].Permission)
 		require.Equal(t, rowsAt(40), r.standing(2).Position)
 		require.Equal(t, []string{"waiting 30/ddl", "written 30/ddl", "passed 30/ddl"}, r.ledger.steps(2))
 		require.NoError(t, r.stop())
@@ -146,24 +146,24 @@ func TestReview_R15_WrittenIsRepeatedUntilItIsAcknowledgedAndWhenAskedAgain(t *t
 		}
 		r.leader.order(triggerOrder(2, 51))
 		pass(time.Second)
-		r.leader.event(writeOrder(ddlAt(30), 1, pairOf(2, 51)))
+		r.leader.orderBarriers(writeOrder(ddlAt(30), 1, pairOf(2, 51)))
 		pass(100 * time.Millisecond)
-		r.leader.heard()
-		for range 3 { // the leader repeats its order: the same answer, at once
-			r.leader.event(writeOrder(ddlAt(30), 1, pairOf(2, 51)))
+		r.leader.takeBarrierReports()
+		for range 3 { // a duplicate order gets the same report immediately
+			r.leader.orderBarriers(writeOrder(ddlAt(30), 1, pairOf(2, 51)))
 			pass(time.Millisecond)
-			require.Equal(t, []string{"written"}, steps(r.leader.heard()))
+			require.Equal(t, []string{"written"}, steps(r.leader.takeBarrierReports()))
 		}
 		pass(2 * time.Second)
-		require.GreaterOrEqual(t, len(r.leader.heard()), 3, "and unasked")
+		require.GreaterOrEqual(t, len(r.leader.takeBarrierReports()), 3, "and unasked")
 		require.Len(t, w.events(), 1, "asking again writes nothing")
 		require.Equal(t, rowsAt(30), r.crew().Minimum)
 		require.Equal(t, StandWritten, r.standing(2).Standing)
 
-		// A new session repeats it at once.
+		// A new session retransmits it immediately.
 		r.leader.set(func() { r.leader.current.Close() })
 		pass(200 * time.Millisecond)
-		require.Contains(t, steps(r.leader.heard()), "written")
+		require.Contains(t, steps(r.leader.takeBarrierReports()), "written")
 		r.leader.set(func() { r.leader.reply = always(fsm.ReportCounted) })
 		pass(time.Second)
 		require.Zero(t, r.standing(2).Standing)
@@ -178,20 +178,20 @@ func TestReview_R15_PassedIsRepeatedWhenTheLeaderAsks(t *testing.T) {
 		r.leader.reply = always(fsm.ReportCounted)
 		r.leader.order(startOrder(1, 50))
 		pass(time.Second)
-		r.leader.heard()
-		r.leader.say(session.FromLeader{AskBarriers: &session.AskBarriers{Key: ddlAt(30)}})
+		r.leader.takeBarrierReports()
+		r.leader.send(session.FromLeader{AskBarriers: &session.AskBarriers{Key: ddlAt(30)}})
 		pass(time.Millisecond)
-		require.Equal(t, []string{"waiting"}, steps(r.leader.heard()), "also what had been counted")
-		r.leader.say(session.FromLeader{AskBarriers: &session.AskBarriers{Key: ddlAt(31)}})
+		require.Equal(t, []string{"waiting"}, steps(r.leader.takeBarrierReports()), "also what had been counted")
+		r.leader.send(session.FromLeader{AskBarriers: &session.AskBarriers{Key: ddlAt(31)}})
 		pass(time.Second)
-		require.Empty(t, r.leader.heard(), "of another event it has nothing to say")
+		require.Empty(t, r.leader.takeBarrierReports(), "of another event it has nothing to say")
 		r.leader.set(func() { r.leader.reply = nil })
-		r.leader.event(passOrder(ddlAt(30), pairOf(1, 50)))
+		r.leader.orderBarriers(passOrder(ddlAt(30), pairOf(1, 50)))
 		pass(50 * time.Millisecond)
-		require.Equal(t, []string{"passed"}, steps(r.leader.heard()))
-		r.leader.say(session.FromLeader{AskBarriers: &session.AskBarriers{Key: ddlAt(30)}})
+		require.Equal(t, []string{"passed"}, steps(r.leader.takeBarrierReports()))
+		r.leader.send(session.FromLeader{AskBarriers: &session.AskBarriers{Key: ddlAt(30)}})
 		pass(time.Millisecond)
-		require.Equal(t, []string{"passed"}, steps(r.leader.heard()))
+		require.Equal(t, []string{"passed"}, steps(r.leader.takeBarrierReports()))
 		require.NoError(t, r.stop())
 	})
 }
@@ -204,25 +204,25 @@ func TestReview_R12_TheTriggerNamesTheEventBeforeAndStaysAtTheFirstUntilItIsWrit
 		start.Work.Start = rowsAt(5)
 		r.leader.order(start) // its first reports are lost
 		pass(3 * time.Second)
-		said := r.leader.heard()
-		require.GreaterOrEqual(t, len(said), 3)
-		for _, s := range said {
+		received := r.leader.takeBarrierReports()
+		require.GreaterOrEqual(t, len(received), 3)
+		for _, s := range received {
 			require.Equal(t, ddlAt(30), s.Key, "the second event is not reported before the first is over")
 			require.Equal(t, rowsAt(5), s.Earlier, "not the sink's resume point")
 		}
 		r.leader.set(func() { r.leader.reply = always(fsm.ReportCounted) })
 		pass(time.Second)
-		r.leader.event(writeOrder(ddlAt(30), 1, pairOf(2, 51)))
+		r.leader.orderBarriers(writeOrder(ddlAt(30), 1, pairOf(2, 51)))
 		pass(time.Second)
-		said = r.leader.heard()
-		last := said[len(said)-1]
+		received = r.leader.takeBarrierReports()
+		last := received[len(received)-1]
 		require.Equal(t, ddlAt(50), last.Key)
 		require.Equal(t, ddlAt(30).At, last.Earlier)
 		require.NoError(t, r.stop())
 	})
 }
 
-// hang blocks a stage for a while, whatever its context says.
+// hang blocks a stage for d, ignoring its context.
 func hang(d time.Duration) func(context.Context, func() error) error {
 	return func(context.Context, func() error) error {
 		time.Sleep(d)
@@ -250,7 +250,7 @@ func TestReview_R13_AWriterThatIsStoppedWhileItWritesSaysWrittenFirst(t *testing
 		pass(800 * time.Millisecond)
 		require.Len(t, w.events(), 1)
 		require.Equal(t, []fsm.ReportKind{fsm.ReportRunning}, r.leader.kinds(2, 51), "stopped waits for the answer")
-		require.EqualValues(t, 51, r.crewEpoch(2), "and it stays in the crew")
+		require.EqualValues(t, 51, r.soleEpoch(2), "and it stays in the crew")
 		pass(2 * time.Second)
 		require.Equal(t, []string{"written", "written", "written"}, order)
 		require.Equal(t, []fsm.ReportKind{fsm.ReportRunning, fsm.ReportStopped}, r.leader.kinds(2, 51))
@@ -258,8 +258,8 @@ func TestReview_R13_AWriterThatIsStoppedWhileItWritesSaysWrittenFirst(t *testing
 	})
 }
 
-// crewEpoch is the epoch of a dispatcher if it alone is the crew of the newest heartbeat.
-func (r *rig) crewEpoch(d fsm.DispatcherID) fsm.Epoch {
+// soleEpoch returns a dispatcher's epoch if it is the only member of the running set in the latest heartbeat.
+func (r *rig) soleEpoch(d fsm.DispatcherID) fsm.Epoch {
 	c := r.crew()
 	for e := fsm.Epoch(50); e < 60; e++ {
 		if fsm.PairHash(d, e) == c.SetHash {
@@ -276,16 +276,16 @@ func TestReview_R13_APermissionThatWasNotBegunIsGivenBack(t *testing.T) {
 		r.leader.reply = always(fsm.ReportCounted)
 		r.leader.order(triggerOrder(2, 51))
 		pass(time.Second)
-		r.leader.heard()
+		r.leader.takeBarrierReports()
 		r.leader.set(func() { r.leader.acks = false })
 		pass(3 * time.Second) // the gate closes
-		r.leader.event(writeOrder(ddlAt(30), 1, pairOf(2, 51)))
+		r.leader.orderBarriers(writeOrder(ddlAt(30), 1, pairOf(2, 51)))
 		pass(time.Second)
 		require.Empty(t, w.events(), "nothing is written while the gate is closed")
-		require.Empty(t, r.leader.heard(), "while it waits for the gate the write is under way")
+		require.Empty(t, r.leader.takeBarrierReports(), "while it waits for the gate the write is under way")
 		r.leader.order(stopOrder(2, 51))
 		pass(100 * time.Millisecond)
-		require.Equal(t, []string{"not begun"}, steps(r.leader.heard()))
+		require.Equal(t, []string{"not begun"}, steps(r.leader.takeBarrierReports()))
 		require.Equal(t, []fsm.ReportKind{fsm.ReportRunning, fsm.ReportStopped}, r.leader.kinds(2, 51))
 		r.leader.set(func() { r.leader.acks = true })
 		pass(time.Second)
@@ -302,17 +302,17 @@ func TestAStopDuringAWriteOfUnknownOutcomeSaysSo(t *testing.T) {
 			if w.count(stageEvent) == 0 {
 				return nil
 			}
-			<-ctx.Done() // the sink does not come back
+			<-ctx.Done() // the sink hangs
 			return context.Cause(ctx)
 		})
 		r := holder(t, w)
 		pass(time.Second)
-		require.Empty(t, r.leader.heard(), "it is not known, and will be when the sink is back")
+		require.Empty(t, r.leader.takeBarrierReports(), "it is not known, and will be when the sink is back")
 		r.leader.order(stopOrder(2, 51))
 		pass(3 * time.Second)
-		said := r.leader.heard()
-		require.Equal(t, []string{"unknown"}, steps(said))
-		require.EqualValues(t, 1, said[0].Permission)
+		received := r.leader.takeBarrierReports()
+		require.Equal(t, []string{"unknown"}, steps(received))
+		require.EqualValues(t, 1, received[0].Permission)
 		require.Equal(t, []fsm.ReportKind{fsm.ReportRunning, fsm.ReportStopped}, r.leader.kinds(2, 51))
 		require.NoError(t, r.stop())
 	})
@@ -349,14 +349,14 @@ func TestAWriteThatTheGateCutsShortIsRepeatedAfterAClaim(t *testing.T) {
 		r.leader.set(func() { r.leader.acks = false })
 		pass(4 * time.Second)
 		require.Len(t, w.events(), 1)
-		require.Empty(t, r.leader.heard())
+		require.Empty(t, r.leader.takeBarrierReports())
 		claims := len(w.claims())
 		r.leader.set(func() { r.leader.acks = true })
 		pass(time.Second)
 		require.Len(t, w.claims(), claims+1)
 		require.Len(t, w.events(), 2)
 		require.True(t, w.events()[1].done, "the record tells how the first call went")
-		require.Equal(t, []string{"written"}, steps(r.leader.heard()))
+		require.Equal(t, []string{"written"}, steps(r.leader.takeBarrierReports()))
 		require.NoError(t, r.stop())
 	})
 }
@@ -366,7 +366,7 @@ func TestReview_R17_TheCrewsMinimumStaysBeforeTheEventUntilTheAcknowledgement(t 
 		r := newRig(t, newWorld(tx(10, 1), alter(30), tx(40, 1)), nil)
 		r.leader.reply = always(fsm.ReportCounted)
 		second := startOrder(3, 53)
-		second.Work.Start = ddlAt(30).At // added by the event: it does not meet it
+		second.Work.Start = ddlAt(30).At // added by the barrier, so not blocked by it
 		r.leader.order(startOrder(1, 50), second)
 		pass(2 * time.Second)
 		c := r.crew()
@@ -374,7 +374,7 @@ func TestReview_R17_TheCrewsMinimumStaysBeforeTheEventUntilTheAcknowledgement(t 
 		require.Equal(t, fsm.PairHash(1, 50)+fsm.PairHash(3, 53), c.SetHash)
 		require.Equal(t, rowsAt(30), c.Minimum)
 		require.Equal(t, rowsAt(40), r.standing(3).Position)
-		r.leader.event(passOrder(ddlAt(30), pairOf(1, 50)))
+		r.leader.orderBarriers(passOrder(ddlAt(30), pairOf(1, 50)))
 		pass(2 * time.Second)
 		require.Equal(t, rowsAt(40), r.crew().Minimum)
 		require.NoError(t, r.stop())
@@ -436,7 +436,7 @@ func TestReview_R42_NoSyncPointIsSkipped(t *testing.T) {
 			r.leader.order(o)
 			pass(2 * time.Second)
 			var keys []fsm.BarrierKey
-			for _, s := range r.leader.heard() {
+			for _, s := range r.leader.takeBarrierReports() {
 				if s.What == fsm.SaidWaiting {
 					require.Equal(t, fsm.SyncPointSpec(), s.Spec)
 					keys = append(keys, s.Key)
@@ -486,32 +486,32 @@ func TestOrdersThatDoNotFitDoNothing(t *testing.T) {
 		before := r.leader.order(triggerOrder(2, 51))
 		pass(time.Second)
 		r.leader.order()
-		r.leader.heard()
+		r.leader.takeBarrierReports()
 		otherRun := ddlAt(30)
 		otherRun.Run = 2
 		old := passOrder(ddlAt(30), pairOf(2, 51))
-		r.leader.say(session.FromLeader{Orders: &session.Orders{Term: before.Term, Index: before.Index, Barriers: []fsm.BarrierOrder{old}}})
-		r.leader.event(
+		r.leader.send(session.FromLeader{Orders: &session.Orders{Term: before.Term, Index: before.Index, Barriers: []fsm.BarrierOrder{old}}})
+		r.leader.orderBarriers(
 			passOrder(ddlAt(30), pairOf(2, 50)), passOrder(ddlAt(31), pairOf(2, 51)), passOrder(otherRun, pairOf(2, 51)),
 			fsm.BarrierOrder{Key: ddlAt(30), Action: fsm.ActionPass, All: true, SetHash: 1},
 		)
 		pass(time.Second)
-		require.Empty(t, r.leader.heard())
+		require.Empty(t, r.leader.takeBarrierReports())
 		require.Equal(t, StandWaiting, r.standing(2).Standing)
 
-		// What it cannot write it says it has not begun: another event, another run, another epoch.
-		r.leader.event(writeOrder(ddlAt(31), 4, pairOf(2, 51)))
+		// A permission for another barrier, run or epoch is reported as "not begun".
+		r.leader.orderBarriers(writeOrder(ddlAt(31), 4, pairOf(2, 51)))
 		pass(time.Millisecond)
-		r.leader.event(writeOrder(otherRun, 5, pairOf(2, 51)), writeOrder(ddlAt(30), 6, pairOf(2, 50)))
+		r.leader.orderBarriers(writeOrder(otherRun, 5, pairOf(2, 51)), writeOrder(ddlAt(30), 6, pairOf(2, 50)))
 		pass(time.Millisecond)
-		said := r.leader.heard()
-		require.Equal(t, []string{"not begun", "not begun", "not begun"}, steps(said))
-		require.ElementsMatch(t, []uint64{4, 5, 6}, []uint64{said[0].Permission, said[1].Permission, said[2].Permission})
+		received := r.leader.takeBarrierReports()
+		require.Equal(t, []string{"not begun", "not begun", "not begun"}, steps(received))
+		require.ElementsMatch(t, []uint64{4, 5, 6}, []uint64{received[0].Permission, received[1].Permission, received[2].Permission})
 		require.Empty(t, w.events())
 
-		r.leader.event(fsm.BarrierOrder{Key: ddlAt(30), Action: fsm.ActionPass, All: true, SetHash: fsm.PairHash(2, 51)})
+		r.leader.orderBarriers(fsm.BarrierOrder{Key: ddlAt(30), Action: fsm.ActionPass, All: true, SetHash: fsm.PairHash(2, 51)})
 		pass(time.Second)
-		require.Equal(t, []string{"passed"}, steps(r.leader.heard()), "the set is the one that was meant")
+		require.Equal(t, []string{"passed"}, steps(r.leader.takeBarrierReports()), "the set is the one that was meant")
 		require.NoError(t, r.stop())
 	})
 }
@@ -522,10 +522,10 @@ func TestARestartBetweenWrittenAndItsAcknowledgementMeetsTheEventAgain(t *testin
 		r := holder(t, w)
 		pass(time.Second)
 		require.Len(t, w.events(), 1)
-		r.leader.fence() // by the state's account nothing was written
+		r.leader.fence() // the state machine has not recorded the write
 		pass(3 * time.Second)
-		r.leader.heard()
-		// The sink has more than the state machine knows of.
+		r.leader.takeBarrierReports()
+		// The sink is ahead of the state machine.
 		w.mu.Lock()
 		row := w.rows[triggerPlace]
 		row.resume = rowsAt(45)
@@ -535,13 +535,13 @@ func TestARestartBetweenWrittenAndItsAcknowledgementMeetsTheEventAgain(t *testin
 		o.Work.Start = rowsAt(30)
 		r.leader.order(o)
 		pass(time.Second)
-		said := r.leader.heard()
-		require.Equal(t, []string{"waiting"}, steps(said))
-		require.Equal(t, rowsAt(30), said[0].Earlier)
+		received := r.leader.takeBarrierReports()
+		require.Equal(t, []string{"waiting"}, steps(received))
+		require.Equal(t, rowsAt(30), received[0].Earlier)
 		require.Equal(t, rowsAt(30), r.crew().Minimum, "not the sink's resume point")
-		r.leader.event(writeOrder(ddlAt(30), 2, pairOf(2, 71)))
+		r.leader.orderBarriers(writeOrder(ddlAt(30), 2, pairOf(2, 71)))
 		pass(2 * time.Second)
-		require.Equal(t, []string{"written"}, steps(r.leader.heard()))
+		require.Equal(t, []string{"written"}, steps(r.leader.takeBarrierReports()))
 		require.Len(t, w.events(), 2)
 		require.True(t, w.events()[1].done)
 		notes := r.ledger.notes
@@ -561,8 +561,8 @@ func TestRowsThatAreDownstreamAreNotWrittenAgainOnTheWayToAnEvent(t *testing.T) 
 		pass(time.Second)
 		require.Equal(t, []fsm.Position{{}}, w.starts, "the events between the ordered start and the resume point are seen")
 		require.Empty(t, w.writes())
-		require.Equal(t, []string{"waiting"}, steps(r.leader.heard()))
-		r.leader.event(passOrder(ddlAt(30), pairOf(1, 50)))
+		require.Equal(t, []string{"waiting"}, steps(r.leader.takeBarrierReports()))
+		r.leader.orderBarriers(passOrder(ddlAt(30), pairOf(1, 50)))
 		pass(2 * time.Second)
 		require.Equal(t, 8, rowsOf(w.writes()))
 		require.NoError(t, r.stop())
@@ -577,7 +577,7 @@ func TestAStopErrorIsFatalAndOthersAreNot(t *testing.T) {
 		})
 		r := holder(t, w)
 		pass(time.Second)
-		require.Equal(t, []string{"not begun"}, steps(r.leader.heard()))
+		require.Equal(t, []string{"not begun"}, steps(r.leader.takeBarrierReports()))
 		reports := r.leader.reported(2, 51)
 		require.Len(t, reports, 2)
 		require.Equal(t, ReasonDDLUnsupported, reports[1].Reason)
@@ -622,7 +622,7 @@ func TestAnEventOfNothingThatIsReplicatedLeavesARecordAlone(t *testing.T) {
 		pass(time.Second)
 		o := writeOrder(ddlAt(30), 1, pairOf(2, 51))
 		o.Tables = nil
-		r.leader.event(o)
+		r.leader.orderBarriers(o)
 		pass(time.Second)
 		require.Len(t, w.events(), 1)
 		require.Equal(t, schema.KindNothing, w.events()[0].event.Change.Kind)
@@ -631,8 +631,7 @@ func TestAnEventOfNothingThatIsReplicatedLeavesARecordAlone(t *testing.T) {
 	})
 }
 
-// TestATableThatCannotBeMadeIsNoNothing: nobody goes on without a table that the log creates, though none of it is
-// replicated yet.
+// An unsupported CREATE TABLE must not be skipped, although the table is not replicated yet.
 func TestATableThatCannotBeMadeIsNoNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tx := alter(30)
@@ -645,7 +644,7 @@ func TestATableThatCannotBeMadeIsNoNothing(t *testing.T) {
 		pass(time.Second)
 		o := writeOrder(ddlAt(30), 1, pairOf(2, 51))
 		o.Tables = nil
-		r.leader.event(o)
+		r.leader.orderBarriers(o)
 		pass(time.Second)
 		require.Len(t, w.events(), 1)
 		require.Equal(t, schema.KindUnsupported, w.events()[0].event.Change.Kind, "the sink is asked, and refuses it")
@@ -662,7 +661,7 @@ func TestASyncPointIsWrittenWithoutAStatement(t *testing.T) {
 		o.Work.SyncPointEvery = 20
 		r.leader.order(o)
 		pass(time.Second)
-		r.leader.event(writeOrder(syncAt(20), 1, pairOf(2, 51)))
+		r.leader.orderBarriers(writeOrder(syncAt(20), 1, pairOf(2, 51)))
 		pass(time.Second)
 		require.Equal(t, DDL{Key: DDLKey{"feed", 1, syncAt(20).At}}, w.events()[0].event)
 		require.NoError(t, r.stop())
@@ -678,8 +677,8 @@ func TestWhatCameTooEarlyIsSaidAgainSoonAndWhatIsWrongSlowly(t *testing.T) {
 		{fsm.BarrierRetry, 60, 101, ""},
 		{fsm.EarlierEventOpen, 15, 21, ""},
 		{fsm.BarrierUnwritten, 15, 21, ""},
-		{fsm.SpecMismatch, 2, 3, "SPEC_MISMATCH: the event at 30/ddl is not the event that others report there"},
-		{fsm.Malformed, 2, 3, "MALFORMED: the event at 30/ddl does not fit the changefeed"},
+		{fsm.SpecMismatch, 2, 3, "SPEC_MISMATCH: the barrier at 30/ddl differs from the one that other dispatchers report"},
+		{fsm.Malformed, 2, 3, "MALFORMED: the barrier at 30/ddl is invalid for the changefeed"},
 		{fsm.ReportStale, 2, 3, ""},
 		{fsm.ReportInert, 1, 1, ""},
 	} {
@@ -689,15 +688,15 @@ func TestWhatCameTooEarlyIsSaidAgainSoonAndWhatIsWrongSlowly(t *testing.T) {
 				r.leader.reply = always(c.answer)
 				r.leader.order(startOrder(1, 50))
 				pass(10 * time.Second)
-				n := len(r.leader.heard())
+				n := len(r.leader.takeBarrierReports())
 				require.GreaterOrEqual(t, n, c.least)
 				require.LessOrEqual(t, n, c.most)
 				require.Contains(t, r.standing(1).LastError, c.trouble)
 				require.Equal(t, c.trouble != "", r.standing(1).LastError != "")
 
-				// Whatever was answered, it goes on when it is told to.
+				// A pass order unblocks the dispatcher, whatever the earlier response was.
 				r.leader.set(func() { r.leader.reply = always(fsm.ReportCounted) })
-				r.leader.event(passOrder(ddlAt(30), pairOf(1, 50)))
+				r.leader.orderBarriers(passOrder(ddlAt(30), pairOf(1, 50)))
 				pass(2 * time.Second)
 				require.Equal(t, rowsAt(40), r.standing(1).Position)
 				require.Empty(t, r.standing(1).LastError)
@@ -718,7 +717,7 @@ func TestReview_R35_TenThousandThatWaitAreOneReport(t *testing.T) {
 			orders = append(orders, startOrder(d, 50))
 			hash += fsm.PairHash(d, 50)
 		}
-		// They begin before any of them is in the set: nobody speaks before that.
+		// The dispatchers start before they are in the running set, and must not report until they are.
 		gate := make(chan struct{})
 		r.world.hook(stageRead, func(ctx context.Context, _ func() error) error {
 			select {
@@ -736,21 +735,21 @@ func TestReview_R35_TenThousandThatWaitAreOneReport(t *testing.T) {
 		require.EqualValues(t, n+1, r.leader.heartbeat().Dispatchers)
 		close(gate)
 		pass(time.Second)
-		said := r.leader.heard()
-		require.Len(t, said, 2, "one for all, and the trigger's")
-		slices.SortFunc(said, func(x, y fsm.BarrierReport) int { return len(x.Pairs) - len(y.Pairs) })
+		received := r.leader.takeBarrierReports()
+		require.Len(t, received, 2, "one for all, and the trigger's")
+		slices.SortFunc(received, func(x, y fsm.BarrierReport) int { return len(x.Pairs) - len(y.Pairs) })
 		require.Equal(t, fsm.BarrierReport{
 			Key: syncAt(20), What: fsm.SaidWaiting, All: true, SetHash: hash, Spec: fsm.SyncPointSpec(),
-		}, said[0])
-		require.Equal(t, []session.Pair{pairOf(n+1, 51)}, said[1].Pairs)
+		}, received[0])
+		require.Equal(t, []session.Pair{pairOf(n+1, 51)}, received[1].Pairs)
 
-		r.leader.event(fsm.BarrierOrder{Key: syncAt(20), Action: fsm.ActionPass, All: true, SetHash: hash})
+		r.leader.orderBarriers(fsm.BarrierOrder{Key: syncAt(20), Action: fsm.ActionPass, All: true, SetHash: hash})
 		pass(time.Second)
-		said = r.leader.heard()
-		all := slices.IndexFunc(said, func(s fsm.BarrierReport) bool { return s.All })
+		received = r.leader.takeBarrierReports()
+		all := slices.IndexFunc(received, func(s fsm.BarrierReport) bool { return s.All })
 		require.GreaterOrEqual(t, all, 0)
-		require.Equal(t, fsm.SaidPassed, said[all].What)
-		require.Len(t, said, 2)
+		require.Equal(t, fsm.SaidPassed, received[all].What)
+		require.Len(t, received, 2)
 		pass(2 * time.Second)
 		require.Equal(t, rowsAt(25), r.crew().Minimum, "one answer lets all of them go on")
 		require.NoError(t, r.stop())
@@ -773,17 +772,17 @@ func TestReview_R35_WhenTheSetIsNotTheStatesThePairsAreListed(t *testing.T) {
 			o := startOrder(d, 50)
 			o.Work.SyncPointEvery = 20
 			if d <= 3 {
-				o.Work.Start = syncAt(20).At // these do not meet it
+				o.Work.Start = syncAt(20).At // these start after the barrier
 			}
 			orders = append(orders, o)
 		}
 		r.leader.order(orders...)
 		pass(5 * time.Second)
-		said := r.leader.heard()
-		require.True(t, said[0].All)
-		require.Equal(t, []fsm.DispatcherID{1, 2, 3}, said[0].Except)
+		received := r.leader.takeBarrierReports()
+		require.True(t, received[0].All)
+		require.Equal(t, []fsm.DispatcherID{1, 2, 3}, received[0].Except)
 		listed := map[session.Pair]bool{}
-		for _, s := range said[1:] {
+		for _, s := range received[1:] {
 			require.False(t, s.All)
 			require.LessOrEqual(t, len(s.Pairs), 500)
 			for _, p := range s.Pairs {
@@ -792,7 +791,7 @@ func TestReview_R35_WhenTheSetIsNotTheStatesThePairsAreListed(t *testing.T) {
 			}
 		}
 		require.Len(t, listed, n-3)
-		require.Len(t, said, 4)
+		require.Len(t, received, 4)
 		require.NoError(t, r.stop())
 	})
 }
@@ -812,14 +811,14 @@ func TestASinkThatWentBackTakesTheHolderBackToo(t *testing.T) {
 		w.rows[spanOf(1)] = row
 		w.mu.Unlock()
 		r.leader.set(func() { r.leader.acks = true })
-		r.leader.heard()
+		r.leader.takeBarrierReports()
 		written := rowsOf(w.writes())
-		r.leader.event(writeOrder(ddlAt(30), 1, pairOf(1, 50)))
+		r.leader.orderBarriers(writeOrder(ddlAt(30), 1, pairOf(1, 50)))
 		pass(time.Second)
-		require.Equal(t, []string{"not begun", "waiting"}, steps(r.leader.heard()), "it stands there again when it has written again")
+		require.Equal(t, []string{"not begun", "waiting"}, steps(r.leader.takeBarrierReports()), "blocks again after rewriting")
 		require.Equal(t, written+1, rowsOf(w.writes()))
 		require.Empty(t, w.events())
-		r.leader.event(writeOrder(ddlAt(30), 1, pairOf(1, 50)))
+		r.leader.orderBarriers(writeOrder(ddlAt(30), 1, pairOf(1, 50)))
 		pass(time.Second)
 		require.Len(t, w.events(), 1)
 		require.NoError(t, r.stop())

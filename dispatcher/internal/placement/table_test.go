@@ -1,4 +1,4 @@
-package book
+package placement
 
 import (
 	"testing"
@@ -19,52 +19,52 @@ func ackOf(p session.Pair, what fsm.ReportKind) []session.ReportedPair {
 }
 
 func TestBookRefusesWhateverFallsBehindInTermOrIndex(t *testing.T) {
-	b := New()
-	require.True(t, b.Admit(Mark{3, 100}))
-	require.True(t, b.Admit(Mark{3, 100}), "a state's orders come in several messages")
-	require.False(t, b.Admit(Mark{3, 99}))
-	require.False(t, b.Admit(Mark{2, 200}))
-	require.True(t, b.Admit(Mark{4, 101}))
-	require.False(t, b.Admit(Mark{5, 100}), "a newer term has the older ones' entries")
+	b := NewTable()
+	require.True(t, b.Admit(Version{3, 100}))
+	require.True(t, b.Admit(Version{3, 100}), "a state's orders come in several messages")
+	require.False(t, b.Admit(Version{3, 99}))
+	require.False(t, b.Admit(Version{2, 200}))
+	require.True(t, b.Admit(Version{4, 101}))
+	require.False(t, b.Admit(Version{5, 100}), "a newer term has the older ones' entries")
 }
 
 func TestBookCountsFromTheAckOfRunningToTheAckOfStopped(t *testing.T) {
-	b := New()
+	b := NewTable()
 	p := session.Pair{Dispatcher: 1, Epoch: 50}
 	require.True(t, b.Start(p, &fsm.Work{}))
 	b.Running(p)
 	require.Zero(t, b.SetHash)
-	b.Acked(Mark{3, 100}, ackOf(p, fsm.ReportRunning))
-	b.Acked(Mark{3, 101}, ackOf(p, fsm.ReportRunning)) // repeated
+	b.Acked(Version{3, 100}, ackOf(p, fsm.ReportRunning))
+	b.Acked(Version{3, 101}, ackOf(p, fsm.ReportRunning)) // repeated
 	require.Equal(t, fsm.PairHash(1, 50), b.SetHash)
 	require.EqualValues(t, 1, b.Counted)
 	b.End(p, stoppedReport)
 	require.Equal(t, fsm.PairHash(1, 50), b.SetHash)
-	b.Acked(Mark{3, 102}, ackOf(p, fsm.ReportStartFailed))
+	b.Acked(Version{3, 102}, ackOf(p, fsm.ReportStartFailed))
 	require.Len(t, b.pairs, 1, "the ack of another report ends nothing")
-	b.Acked(Mark{3, 103}, ackOf(p, fsm.ReportStopped))
+	b.Acked(Version{3, 103}, ackOf(p, fsm.ReportStopped))
 	require.Zero(t, b.SetHash)
 	require.Zero(t, b.Counted)
 	require.Empty(t, b.pairs)
 	require.Empty(t, b.outbox)
-	require.False(t, b.Admit(Mark{3, 102}))
+	require.False(t, b.Admit(Version{3, 102}))
 }
 
 func TestBookTakesALateAckOfRunningIntoTheSet(t *testing.T) {
-	b := New()
+	b := NewTable()
 	p := session.Pair{Dispatcher: 1, Epoch: 50}
 	b.Start(p, &fsm.Work{})
 	b.Running(p)
 	b.End(p, stoppedReport) // overtakes the ack
-	b.Acked(Mark{3, 100}, ackOf(p, fsm.ReportRunning))
+	b.Acked(Version{3, 100}, ackOf(p, fsm.ReportRunning))
 	require.Equal(t, fsm.PairHash(1, 50), b.SetHash, "the state machine counts it until the stop is applied")
 	require.Equal(t, []fsm.PlacementReport{stoppedReport}, b.Due(0, time.Second, 10))
-	b.Acked(Mark{3, 101}, ackOf(p, fsm.ReportStopped))
+	b.Acked(Version{3, 101}, ackOf(p, fsm.ReportStopped))
 	require.Zero(t, b.SetHash)
 }
 
 func TestBookRepeatsWhenAskedAndInItsOwnTime(t *testing.T) {
-	b := New()
+	b := NewTable()
 	p := session.Pair{Dispatcher: 1, Epoch: 50}
 	require.False(t, b.Stop(p), "unknown: answered, and remembered")
 	require.False(t, b.Start(p, &fsm.Work{}))

@@ -1,4 +1,4 @@
-package book
+package placement
 
 import (
 	"math/rand/v2"
@@ -13,17 +13,17 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// orderModel is a state machine with one dispatcher, two leaders, and a node that keeps a book.
+// orderModel models one dispatcher, two leaders, and a node with a placement table.
 type orderModel struct {
 	rng     *rand.Rand
 	index   uint64
 	term    uint64
 	epoch   fsm.Epoch
 	phase   fsm.Phase
-	ended   map[fsm.Epoch]bool // the state machine knows that nobody runs it any more
+	ended   map[fsm.Epoch]bool // epochs that the state machine considers ended
 	queues  [2][]session.FromLeader
 	reports []fsm.PlacementReport
-	book    *Book
+	table   *Table
 	runs    map[session.Pair]bool
 	now     time.Duration
 	mutant  string
@@ -38,29 +38,29 @@ func (m *orderModel) step() {
 			m.epoch++
 			m.phase = fsm.Starting
 		}
-	case 1: // somebody removes it from here
+	case 1: // the dispatcher is removed from the node
 		if m.phase == fsm.Starting || m.phase == fsm.Running {
 			m.index++
 			m.phase = fsm.Stopping
 		}
-	case 2: // the leader changes; what the old one has sent stays under way
+	case 2: // the leader changes, with the old one's messages still in flight
 		if m.term < 4 {
 			m.index++
 			m.term++
 		}
 	case 3, 4:
 		m.sendOrders()
-	case 5: // the node hears from either leader
+	case 5: // the node receives from either leader
 		q := m.rng.IntN(2)
 		if len(m.queues[q]) > 0 {
 			msg := m.queues[q][0]
 			m.queues[q] = m.queues[q][1:]
 			m.hear(msg)
 		}
-	case 6: // something happens to what runs
+	case 6: // a placement on the node changes state
 		m.happen()
 	case 7:
-		m.reports = append(m.reports, m.book.Due(m.now, 2*time.Second, 10)...)
+		m.reports = append(m.reports, m.placement.Due(m.now, 2*time.Second, 10)...)
 	case 8:
 		m.applyReport()
 	}
@@ -82,30 +82,30 @@ func (m *orderModel) sendOrders() {
 
 func (m *orderModel) hear(msg session.FromLeader) {
 	if a := msg.ReportAck; a != nil {
-		floor := m.book.floor
-		m.book.Acked(Mark{a.Term, a.Index}, a.Pairs)
+		floor := m.placement.floor
+		m.placement.Acked(Version{a.Term, a.Index}, a.Pairs)
 		if m.mutant == "no floor from acks" {
-			m.book.floor = floor
+			m.placement.floor = floor
 		}
 		return
 	}
-	if m.mutant != "no floor" && !m.book.Admit(Mark{msg.Orders.Term, msg.Orders.Index}) {
+	if m.mutant != "no floor" && !m.placement.Admit(Version{msg.Orders.Term, msg.Orders.Index}) {
 		return
 	}
 	for _, o := range msg.Orders.Orders {
 		p := session.Pair{Dispatcher: o.Dispatcher, Epoch: o.Epoch}
 		if o.Kind == fsm.OrderStart {
-			if m.book.Start(p, &fsm.Work{}) {
+			if m.placement.Start(p, &fsm.Work{}) {
 				m.runs[p] = true
 			}
-		} else if m.book.Stop(p) {
+		} else if m.placement.Stop(p) {
 			m.finish(p, fsm.ReportStopped)
 		}
 	}
 }
 
 func (m *orderModel) happen() {
-	for _, p := range m.book.List() {
+	for _, p := range m.placement.List() {
 		if !m.runs[p] {
 			continue
 		}
@@ -115,7 +115,7 @@ func (m *orderModel) happen() {
 		case 1:
 			m.finish(p, fsm.ReportStopped)
 		default:
-			m.book.Running(p)
+			m.placement.Running(p)
 		}
 	}
 }
@@ -123,11 +123,11 @@ func (m *orderModel) happen() {
 func (m *orderModel) finish(p session.Pair, what fsm.ReportKind) {
 	delete(m.runs, p)
 	r := fsm.PlacementReport{PlacementPosition: fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, What: what}
-	m.book.End(p, r)
+	m.placement.End(p, r)
 	if m.mutant == "forget at once" {
 		m.reports = append(m.reports, r)
-		delete(m.book.pairs, p)
-		m.book.outbox = nil
+		delete(m.placement.pairs, p)
+		m.placement.outbox = nil
 	}
 }
 
@@ -155,7 +155,7 @@ func (m *orderModel) applyReport() {
 	}})
 }
 
-// revived reports whether something runs of which the state machine knows that it has ended.
+// revived reports whether a placement is running that the state machine considers ended.
 func (m *orderModel) revived() bool {
 	for p := range m.runs {
 		if m.ended[p.Epoch] {
@@ -169,7 +169,7 @@ func searchOrders(seed uint64, schedules int, mutant string) (broken int) {
 	for i := range schedules {
 		m := &orderModel{
 			rng: rand.New(rand.NewPCG(seed, uint64(i))), index: 10, term: 1, epoch: 1, phase: fsm.Starting, mutant: mutant,
-			ended: map[fsm.Epoch]bool{}, book: New(), runs: map[session.Pair]bool{},
+			ended: map[fsm.Epoch]bool{}, table: NewTable(), runs: map[session.Pair]bool{},
 		}
 		for range 60 {
 			m.step()
@@ -189,7 +189,7 @@ func TestReview_R01_Search(t *testing.T) {
 		seed, err = strconv.ParseUint(s, 10, 64)
 		require.NoError(t, err)
 	}
-	t.Logf("seed %d; rerun: WEIR_SEED=%d go test ./dispatcher/internal/book -run TestReview_R01_Search", seed, seed)
+	t.Logf("seed %d; rerun: WEIR_SEED=%d go test ./dispatcher/internal/placement -run TestReview_R01_Search", seed, seed)
 	const schedules = 10_000
 	require.Zero(t, searchOrders(seed, schedules, ""))
 	for _, mutant := range []string{"forget at once", "no floor from acks", "no floor"} {

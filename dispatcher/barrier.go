@@ -1,0 +1,216 @@
+package dispatcher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/weir-project/weir/dispatcher/schema"
+	"github.com/weir-project/weir/fsm"
+)
+
+// barrier is a schema change or sync point that the worker has read up to. Nothing beyond it is written until it is passed.
+type barrier struct {
+	key   fsm.BarrierKey
+	event *Event // nil for a sync point
+	// midTransaction marks a sync point between two parts of one source transaction.
+	midTransaction bool
+}
+
+func (s *barrier) spec() fsm.BarrierSpec {
+	if s.event == nil {
+		return fsm.SyncPointSpec()
+	}
+	return s.event.Spec
+}
+
+func (w *worker) barrierKey(at fsm.Position) fsm.BarrierKey {
+	return fsm.BarrierKey{Changefeed: w.order.Work.ChangefeedID, Run: w.order.Work.Run, At: at}
+}
+
+// detectBarrier blocks the worker if tx is a schema change or follows a sync point. It returns true if it has consumed tx or
+// saved it as the lookahead.
+//
+// Every barrier after the ordered start position counts, even one before the sink's resume position, because the state
+// machine may not have seen it yet.
+func (w *worker) detectBarrier(tx *Transaction) bool {
+	work := &w.order.Work
+	if at, any := fsm.NextSyncPoint(work.SyncPointEvery, w.lastBarrier.Max(work.SyncPointAfter)); any && at.Less(tx.Position) {
+		w.lookahead = tx
+		w.blockAt(&barrier{key: w.barrierKey(at), midTransaction: tx.FirstTS != 0 && tx.FirstTS <= at.TS})
+		return true
+	}
+	if tx.Event == nil || !w.lastBarrier.Less(tx.Position) {
+		return false
+	}
+	w.blockAt(&barrier{key: w.barrierKey(tx.Position), event: tx.Event})
+	return true
+}
+
+// blockAt ends the batch at a barrier, with a resume position just before it.
+func (w *worker) blockAt(s *barrier) {
+	w.barrier = s
+	w.queueProgress(s.key.Before())
+}
+
+// queueProgress makes the next batch advance the sink's resume position at least to at.
+func (w *worker) queueProgress(at fsm.Position) {
+	if n := len(w.pending); w.sinkPos.Less(at) && (n == 0 || w.pending[n-1].Position.Less(at)) {
+		w.pending = append(w.pending, Transaction{Position: at})
+	}
+}
+
+// waitAtBarrier blocks until the barrier is written and the leader has acknowledged this dispatcher's report. It writes the
+// barrier if it is granted the permission.
+func (w *worker) waitAtBarrier(hard, soft context.Context) *exitStatus {
+	w.advancePosition(w.barrier.key.Before())
+	bw := w.inc.enterBarrier(w)
+	w.recordBarrier(EventWaiting, bw.key, 0, false)
+	for {
+		select {
+		case <-soft.Done():
+			return stopped()
+		case <-bw.changed:
+		}
+		state, p, ordered := w.inc.pollBarrier(bw)
+		switch {
+		case ordered:
+			if end := w.writeBarrier(hard, soft, bw, p); end != nil {
+				return end
+			}
+			if w.barrier == nil { // the source was reopened
+				w.inc.leaveBarrier(bw)
+				return nil
+			}
+		case state == StandPast:
+			w.inc.leaveBarrier(bw)
+			w.passBarrier(bw.key)
+			return nil
+		case state == StandForgotten:
+			return failed(ReasonForgotten, "the state machine has no barrier at "+bw.key.At.String()+" of changefeed "+
+				w.order.Work.Changefeed+" in this run; the dispatcher will restart from its current position")
+		}
+	}
+}
+
+// passBarrier unblocks the worker.
+func (w *worker) passBarrier(key fsm.BarrierKey) {
+	w.recordBarrier(EventPassed, key, 0, false)
+	w.lastBarrier, w.barrier = key.At, nil
+	w.advancePosition(key.At)
+	w.queueProgress(key.At)
+}
+
+// advancePosition raises the reported position. All rows up to it must be written and all barriers passed.
+func (w *worker) advancePosition(to fsm.Position) {
+	if w.position().Less(to) {
+		w.updateStatus(func(s *WorkerStatus) { s.Position = to })
+	}
+}
+
+// writeBarrier writes the current barrier and reports the outcome.
+func (w *worker) writeBarrier(hard, soft context.Context, bw *barrierWait, p permission) *exitStatus {
+	if w.barrier.midTransaction {
+		// The sink now holds a state that the source never exposed, so it must not be recorded as consistent.
+		w.log.Info("sync point falls inside a source transaction and is not recorded", "position", bw.key.At.String())
+		w.inc.reportWrite(bw, fsm.SaidWritten)
+		return nil
+	}
+	if w.barrier.event == nil && bw.key.At.Less(w.sinkPos) {
+		// Replayed after a restore. If the sync point has no record, it must not get one now that the sink is past it.
+		w.inc.reportWrite(bw, fsm.SaidWritten)
+		return nil
+	}
+	outcome, end := w.tryWriteBarrier(hard, soft, p)
+	w.inc.reportWrite(bw, outcome)
+	return end
+}
+
+// tryWriteBarrier retries WriteDDL until the outcome is known or the placement ends. Retrying after an unknown outcome is
+// safe, because the sink's record deduplicates the write.
+func (w *worker) tryWriteBarrier(hard, soft context.Context, p permission) (fsm.BarrierSaid, *exitStatus) {
+	outcome := fsm.SaidNotBegun
+	for {
+		if end := w.ensureClaim(hard, soft); end != nil || w.barrier == nil {
+			return outcome, end
+		}
+		ddl, recorded := w.ddl(p), false
+		c := w.call(hard, SinkCall{Kind: CallEvent, Event: w.barrier.key, Permission: p.number}, func(ctx context.Context, a *attempt) error {
+			var err error
+			recorded, err = w.writer.WriteDDL(ctx, ddl, a.allow)
+			return err
+		})
+		if c.result == resultDone {
+			w.failures = 0
+			w.recordBarrier(EventWritten, w.barrier.key, p.number, recorded)
+			return fsm.SaidWritten, nil
+		}
+		if c.outcome == CallUnknown {
+			outcome = fsm.SaidUnknown
+		}
+		if _, rejected := errors.AsType[*StopError](c.err); rejected {
+			outcome = fsm.SaidNotBegun
+		}
+		if end := w.handleFailure(soft, CallEvent, c); end != nil {
+			return outcome, end
+		}
+	}
+}
+
+// ensureClaim returns once the worker has a claim under the gate's current opening. If claiming reopens the source,
+// w.barrier is nil afterwards.
+func (w *worker) ensureClaim(hard, soft context.Context) *exitStatus {
+	for soft.Err() == nil && w.barrier != nil {
+		if w.opening != 0 && w.opening == w.inc.gate.State().Opening {
+			if w.awaitEffect(soft) == nil {
+				return nil
+			}
+			break
+		}
+		if end := w.claim(hard, soft); end != nil {
+			return end
+		}
+	}
+	if soft.Err() != nil {
+		return stopped()
+	}
+	return nil
+}
+
+// ddl builds the request to the sink. A schema change that affects no replicated table is only recorded.
+func (w *worker) ddl(p permission) DDL {
+	work := &w.order.Work
+	ddl := DDL{Key: DDLKey{Changefeed: work.Changefeed, Run: work.Run, Position: w.barrier.key.At}}
+	if w.barrier.event == nil {
+		return ddl
+	}
+	ddl.Change, ddl.Statement, ddl.Spec = w.barrier.event.Change, w.barrier.event.Statement, w.barrier.event.Spec
+	for _, ref := range p.tables {
+		ddl.Tables = append(ddl.Tables, TableName(ref))
+	}
+	if len(p.tables) == 0 && len(w.barrier.event.Spec.Add) == 0 && !ddl.Change.Creates {
+		ddl.Change = schema.Change{Kind: schema.KindNothing}
+	}
+	return ddl
+}
+
+// recordBarrier adds a step to the ledger, if there is one.
+func (w *worker) recordBarrier(kind EventKind, key fsm.BarrierKey, permission uint64, recorded bool) {
+	n := w.inc.node
+	if n.cfg.Ledger == nil {
+		return
+	}
+	n.cfg.Ledger.Event(EventNote{
+		Kind: kind, Node: n.cfg.Node, Incarnation: w.inc.id, Dispatcher: w.pair.Dispatcher, Epoch: w.pair.Epoch,
+		Changefeed: w.order.Work.Changefeed, Key: key, Permission: permission, Recorded: recorded, At: n.cfg.Clock.Now(),
+	})
+}
+
+// rejectionText explains a rejected barrier report to the user.
+func rejectionText(bw *barrierWait) string {
+	what := "is invalid for the changefeed: check the sync point interval and the DDL event in the source"
+	if bw.rejection == fsm.SpecMismatch {
+		what = "differs from the one that other dispatchers report: use the same build and the same source log on every node"
+	}
+	return fmt.Sprintf("%v: the barrier at %v %s", bw.rejection, bw.key.At, what)
+}

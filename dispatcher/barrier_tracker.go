@@ -1,0 +1,299 @@
+package dispatcher
+
+import (
+	"iter"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/weir-project/weir/dispatcher/internal/placement"
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fsm"
+)
+
+// StandState is the state of a dispatcher that is blocked at a barrier.
+type StandState uint8
+
+// The barrier wait states. A blocked dispatcher writes nothing beyond the barrier.
+const (
+	StandWaiting   StandState = iota + 1 // flushed up to the barrier; waiting for the other dispatchers
+	StandWriting                         // holds the write permission
+	StandWritten                         // wrote the barrier; waiting for the acknowledgement
+	StandPassing                         // the barrier is written; waiting for the acknowledgement of "passed"
+	StandPast                            // acknowledged; the dispatcher continues
+	StandForgotten                       // the barrier is unknown to the state machine
+)
+
+// String returns the name of the state.
+func (s StandState) String() string {
+	switch s {
+	case StandWaiting:
+		return "waiting"
+	case StandWriting:
+		return "writing"
+	case StandWritten:
+		return "written"
+	case StandPassing:
+		return "passing"
+	case StandPast:
+		return "past"
+	case StandForgotten:
+		return "forgotten"
+	default:
+		return "unset"
+	}
+}
+
+// barrierWait is the state of one dispatcher blocked at one barrier.
+type barrierWait struct {
+	pair    session.Pair
+	key     fsm.BarrierKey
+	spec    fsm.BarrierSpec
+	trigger bool
+	earlier fsm.Position  // for a trigger, the previous barrier or the start position
+	changed chan struct{} // signalled when the worker should check the fields below
+
+	state      StandState
+	permission permission // the latest one granted
+	begun      bool       // the worker has taken the permission
+	closed     bool       // the worker is stopping and must not begin a write
+	rejection  fsm.Reason // set if the report was rejected for a reason that needs manual intervention
+}
+
+// permission allows one dispatcher to write one barrier, once.
+type permission struct {
+	number uint64
+	tables []fsm.TableRef // the affected tables that the changefeed replicates
+}
+
+// barrierTracker records which barrier each local dispatcher is blocked at, and retransmits its reports until the leader
+// responds. A dispatcher stays blocked until its "written" or "passed" is acknowledged, and so known to be committed. The
+// tracker does no I/O and is guarded by incarnation.mu.
+type barrierTracker struct {
+	waits   map[session.Pair]*barrierWait
+	pending map[session.Pair][]*pendingReport
+	// waiters counts the dispatchers at each barrier. noAggregate marks barriers whose aggregate report was rejected.
+	waiters     map[fsm.BarrierKey]int
+	noAggregate map[fsm.BarrierKey]bool
+	// sent holds the messages that await a response, by sequence number from oldest to seq.
+	sent   map[uint64][]sentReport
+	oldest uint64
+	seq    uint64
+	next   time.Duration // no report is due before this time
+}
+
+// reportKey identifies a pending report. Per barrier, a dispatcher has at most one as a waiter and one as the writer.
+type reportKey struct {
+	pair   session.Pair
+	key    fsm.BarrierKey
+	writer bool
+}
+
+// pendingReport is an unacknowledged barrier report.
+type pendingReport struct {
+	reportKey
+	what       fsm.BarrierSaid
+	permission uint64
+	due        time.Duration
+}
+
+const (
+	// never is the next due time when no report is pending.
+	never = time.Duration(math.MaxInt64)
+	// coalesceDelay is how long a report is held back to share a message with others.
+	coalesceDelay = 20 * time.Millisecond
+	// fastRetryDelay applies to a report that arrived slightly too early. slowRetryFactor multiplies the retransmission
+	// interval of a report that is likely to be rejected again.
+	fastRetryDelay  = 100 * time.Millisecond
+	slowRetryFactor = 10
+)
+
+func newBarrierTracker() *barrierTracker {
+	return &barrierTracker{
+		waits: make(map[session.Pair]*barrierWait), pending: make(map[session.Pair][]*pendingReport), waiters: make(map[fsm.BarrierKey]int),
+		noAggregate: make(map[fsm.BarrierKey]bool), sent: make(map[uint64][]sentReport), oldest: 1, next: never,
+	}
+}
+
+// enter registers a wait and queues its "waiting" report.
+func (r *barrierTracker) enter(bw *barrierWait, now time.Duration) {
+	bw.state = StandWaiting
+	r.waits[bw.pair] = bw
+	r.waiters[bw.key]++
+	r.enqueue(bw.pair, bw.key, fsm.SaidWaiting, 0, now+coalesceDelay)
+}
+
+// leave removes a wait. Its writer report, if any, stays pending.
+func (r *barrierTracker) leave(bw *barrierWait) {
+	if r.waits[bw.pair] != bw {
+		return
+	}
+	delete(r.waits, bw.pair)
+	r.remove(reportKey{bw.pair, bw.key, false})
+	if r.waiters[bw.key]--; r.waiters[bw.key] == 0 {
+		delete(r.waiters, bw.key)
+		delete(r.noAggregate, bw.key)
+	}
+}
+
+// forget removes the wait and all reports of a placement that has ended.
+func (r *barrierTracker) forget(p session.Pair) {
+	if bw := r.waits[p]; bw != nil {
+		r.leave(bw)
+	}
+	delete(r.pending, p)
+}
+
+func isWriterReport(what fsm.BarrierSaid) bool {
+	return what == fsm.SaidWritten || what == fsm.SaidNotBegun || what == fsm.SaidUnknown
+}
+
+// enqueue adds a pending report, replacing any with the same key.
+func (r *barrierTracker) enqueue(p session.Pair, key fsm.BarrierKey, what fsm.BarrierSaid, permission uint64, due time.Duration) {
+	k := reportKey{p, key, isWriterReport(what)}
+	r.remove(k)
+	r.pending[p] = append(r.pending[p], &pendingReport{reportKey: k, what: what, permission: permission, due: due})
+	r.next = min(r.next, due)
+}
+
+// lookup returns a pending report, or nil.
+func (r *barrierTracker) lookup(k reportKey) *pendingReport {
+	for _, rep := range r.pending[k.pair] {
+		if rep.reportKey == k {
+			return rep
+		}
+	}
+	return nil
+}
+
+func (r *barrierTracker) remove(k reportKey) {
+	left := slices.DeleteFunc(r.pending[k.pair], func(rep *pendingReport) bool { return rep.reportKey == k })
+	if len(left) == 0 {
+		delete(r.pending, k.pair)
+		return
+	}
+	r.pending[k.pair] = left
+}
+
+// all yields every pending report.
+func (r *barrierTracker) all() iter.Seq[*pendingReport] {
+	return func(yield func(*pendingReport) bool) {
+		for _, reports := range r.pending {
+			for _, rep := range reports {
+				if !yield(rep) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// retransmit makes the reports about a barrier due now, and requeues "waiting" reports that were already acknowledged. The
+// zero key makes all pending reports due and requeues none.
+func (r *barrierTracker) retransmit(key fsm.BarrierKey, now time.Duration) {
+	for _, bw := range r.waits {
+		if bw.key != key || bw.state != StandWaiting {
+			continue
+		}
+		if r.lookup(reportKey{bw.pair, key, false}) == nil {
+			r.enqueue(bw.pair, key, fsm.SaidWaiting, 0, now)
+		}
+	}
+	for rep := range r.all() {
+		if rep.key == key || key == (fsm.BarrierKey{}) {
+			rep.due = min(rep.due, now)
+		}
+	}
+	r.next = min(r.next, now)
+}
+
+// resend prepares for a new session: it forgets the messages in flight and makes every report due.
+func (r *barrierTracker) resend(now time.Duration) {
+	clear(r.sent)
+	r.oldest = r.seq + 1
+	r.retransmit(fsm.BarrierKey{}, now)
+}
+
+// applyOrder applies a barrier order to the listed placements. An aggregate order applies only if its hash matches the local
+// running set.
+func (r *barrierTracker) applyOrder(o *fsm.BarrierOrder, placements *placement.Table, now time.Duration) {
+	switch {
+	case o.Action == fsm.ActionWrite:
+		for _, p := range o.Pairs {
+			r.permit(p, o, placements, now)
+		}
+	case o.Action == fsm.ActionPass && o.All:
+		if placements.RunningSet(o.Key.Changefeed).Hash != o.SetHash {
+			return
+		}
+		for _, bw := range r.waits {
+			r.pass(bw, o.Key, now)
+		}
+	case o.Action == fsm.ActionPass:
+		for _, p := range o.Pairs {
+			if bw := r.waits[p]; bw != nil {
+				r.pass(bw, o.Key, now)
+			}
+		}
+	}
+}
+
+// permit grants a write permission to a dispatcher that waits at the barrier. A duplicate order retransmits the outcome, or
+// is ignored during the write. A permission that cannot be used is reported as "not begun".
+func (r *barrierTracker) permit(p session.Pair, o *fsm.BarrierOrder, placements *placement.Table, now time.Duration) {
+	bw := r.waits[p]
+	atBarrier := bw != nil && bw.key == o.Key
+	switch rep := r.lookup(reportKey{p, o.Key, true}); {
+	case rep != nil && rep.permission == o.Permission:
+		rep.due, r.next = min(rep.due, now), min(r.next, now)
+	case atBarrier && bw.state == StandWaiting && !bw.closed && bw.permission.number <= o.Permission:
+		bw.state, bw.begun = StandWriting, false
+		bw.permission = permission{o.Permission, o.Tables}
+		r.remove(reportKey{p, o.Key, false}) // the permission implies that "waiting" was received
+		signal(bw.changed)
+	case atBarrier && (!bw.closed || bw.permission.number >= o.Permission), placements.Ended(p):
+		// The write is in progress or acknowledged, or the placement's final report will end the permission.
+	default:
+		r.enqueue(p, o.Key, fsm.SaidNotBegun, o.Permission, now)
+	}
+}
+
+// pass queues the "passed" report of a dispatcher that waits at the barrier.
+func (r *barrierTracker) pass(bw *barrierWait, key fsm.BarrierKey, now time.Duration) {
+	if bw.key != key || bw.state != StandWaiting || bw.closed {
+		return
+	}
+	bw.state, bw.rejection = StandPassing, 0
+	r.enqueue(bw.pair, key, fsm.SaidPassed, 0, now+coalesceDelay)
+	signal(bw.changed)
+}
+
+// takePermission hands a granted permission to the worker, at most once.
+func (r *barrierTracker) takePermission(bw *barrierWait) (p permission, ok bool) {
+	if bw.state != StandWriting || bw.begun || bw.closed {
+		return permission{}, false
+	}
+	bw.begun = true
+	return bw.permission, true
+}
+
+// reportWrite records the outcome of a barrier write and queues its report.
+func (r *barrierTracker) reportWrite(bw *barrierWait, outcome fsm.BarrierSaid, now time.Duration) {
+	bw.state = StandWaiting
+	if outcome == fsm.SaidWritten {
+		bw.state = StandWritten
+	}
+	r.enqueue(bw.pair, bw.key, outcome, bw.permission.number, now)
+}
+
+// close marks the wait of a stopping dispatcher. An unused permission is reported as "not begun".
+func (r *barrierTracker) close(bw *barrierWait, now time.Duration) {
+	bw.closed = true
+	if bw.state == StandWriting && !bw.begun {
+		r.reportWrite(bw, fsm.SaidNotBegun, now)
+	}
+}
+
+func (r *barrierTracker) writerReportPending(bw *barrierWait) bool {
+	return r.lookup(reportKey{bw.pair, bw.key, true}) != nil
+}

@@ -1,0 +1,266 @@
+// Package placement tracks a node's placements and their unacknowledged reports.
+//
+// It guarantees that an incarnation never starts a (dispatcher, epoch) pair that it has already started or stopped, even if
+// orders are delayed or duplicated. The package is pure: it must not depend on clocks, goroutines, sinks or streams.
+package placement
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fsm"
+)
+
+// Version identifies a leader's applied state by Raft term and index.
+type Version struct{ Term, Index uint64 }
+
+// atLeast reports whether m is at least as new as floor. Committed terms and indexes grow together, so a version that is
+// behind in either is stale.
+func (m Version) atLeast(floor Version) bool { return m.Term >= floor.Term && m.Index >= floor.Index }
+
+func (m Version) max(n Version) Version { return Version{max(m.Term, n.Term), max(m.Index, n.Index)} }
+
+// Entry tracks one placement from its first order until its final report is acknowledged.
+type Entry struct {
+	pair session.Pair
+	// feed is zero if the stop order arrived without a preceding start.
+	feed fsm.ChangefeedID
+	// Trigger is set for the changefeed's trigger dispatcher.
+	Trigger bool
+	// At is the final position, once the placement has ended.
+	At fsm.Position
+	// ended is true once the placement can no longer write.
+	ended bool
+	// counted is true once "running" is acknowledged, which adds the placement to the running set.
+	counted bool
+	// report is the unacknowledged report, if any.
+	report *fsm.PlacementReport
+	sent   bool
+	sentAt time.Duration
+}
+
+// Table holds the placements of one incarnation. It is not safe for concurrent use.
+//
+// A placement that has ended, or was stopped without being started, stays as a tombstone until its final report is
+// acknowledged. From then on, orders older than the acknowledgement are rejected. A delayed or duplicate start therefore
+// hits either the entry or the floor.
+type Table struct {
+	// Applied is the version of the latest completely applied orders. The caller maintains it.
+	Applied Version
+	// SetHash is the sum of fsm.PairHash over the running set (see InSet), and Counted is its size. RunningSets partitions
+	// it by changefeed.
+	SetHash     uint64
+	Counted     uint32
+	RunningSets map[fsm.ChangefeedID]*RunningSet
+
+	floor  Version // older orders are rejected
+	pairs  map[session.Pair]*Entry
+	outbox []*Entry // entries with an unacknowledged report, oldest first
+}
+
+// RunningSet is one changefeed's part of the running set.
+type RunningSet struct {
+	Hash    uint64
+	Members map[session.Pair]*Entry
+}
+
+// NewTable returns an empty table.
+func NewTable() *Table {
+	return &Table{pairs: make(map[session.Pair]*Entry), RunningSets: make(map[fsm.ChangefeedID]*RunningSet)}
+}
+
+// RunningSet returns the running set of a changefeed. The caller must not modify it.
+func (t *Table) RunningSet(feed fsm.ChangefeedID) *RunningSet {
+	if c := t.RunningSets[feed]; c != nil {
+		return c
+	}
+	return &RunningSet{}
+}
+
+// InSet reports whether the placement is in the running set: its "running" report is acknowledged and its final report is
+// not.
+func (t *Table) InSet(p session.Pair) bool {
+	e := t.pairs[p]
+	return e != nil && e.counted
+}
+
+// Ended reports whether the placement has ended and its final report is unacknowledged.
+func (t *Table) Ended(p session.Pair) bool {
+	e := t.pairs[p]
+	return e != nil && e.ended
+}
+
+// Admit reports whether orders of version m may be applied. If so, older orders are rejected from now on.
+func (t *Table) Admit(m Version) bool {
+	if !m.atLeast(t.floor) {
+		return false
+	}
+	t.floor = m
+	return true
+}
+
+// Start adds a placement. It returns false if the placement is already known.
+func (t *Table) Start(p session.Pair, work *fsm.Work) bool {
+	if _, known := t.pairs[p]; known {
+		return false
+	}
+	t.pairs[p] = &Entry{pair: p, feed: work.ChangefeedID, Trigger: work.Trigger, At: work.Start}
+	return true
+}
+
+// Stop reports whether the caller must stop the placement. An unknown placement is recorded as stopped, without a position.
+// For one that has ended, the final report is retransmitted.
+func (t *Table) Stop(p session.Pair) (held bool) {
+	e := t.pairs[p]
+	switch {
+	case e == nil:
+		t.pairs[p] = &Entry{pair: p}
+		t.End(p, fsm.PlacementReport{
+			PlacementPosition: fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, What: fsm.ReportStopped,
+		})
+		return false
+	case e.ended:
+		e.sent = false
+		return false
+	default:
+		return true
+	}
+}
+
+// Running queues a placement's "running" report.
+func (t *Table) Running(p session.Pair) {
+	e := t.pairs[p]
+	if e == nil || e.ended {
+		return
+	}
+	t.post(e, fsm.PlacementReport{
+		PlacementPosition: fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, What: fsm.ReportRunning,
+	})
+}
+
+// End marks a placement as ended and queues its final report.
+func (t *Table) End(p session.Pair, r fsm.PlacementReport) {
+	e := t.pairs[p]
+	if e == nil || e.ended {
+		return
+	}
+	e.ended = true
+	if r.HasPosition {
+		e.At = r.Position
+	}
+	t.post(e, r)
+}
+
+func (t *Table) post(e *Entry, r fsm.PlacementReport) {
+	if e.report == nil {
+		t.outbox = append(t.outbox, e)
+	}
+	e.report, e.sent = &r, false
+}
+
+// Acked handles the acknowledgement of reports that were applied, or found to be no-ops, at version m.
+func (t *Table) Acked(m Version, pairs []session.ReportedPair) {
+	for _, p := range pairs {
+		e := t.pairs[p.Pair]
+		if e == nil {
+			continue
+		}
+		if p.What == fsm.ReportRunning {
+			t.count(e)
+		}
+		if e.report == nil || e.report.What != p.What {
+			continue
+		}
+		e.report = nil
+		if e.ended {
+			t.forget(e, m)
+		}
+	}
+	t.outbox = slices.DeleteFunc(t.outbox, func(e *Entry) bool { return e.report == nil })
+}
+
+func (t *Table) count(e *Entry) {
+	if e.counted {
+		return
+	}
+	e.counted = true
+	t.Counted++
+	share := fsm.PairHash(e.pair.Dispatcher, e.pair.Epoch)
+	t.SetHash += share
+	c := t.RunningSets[e.feed]
+	if c == nil {
+		c = &RunningSet{Members: make(map[session.Pair]*Entry)}
+		t.RunningSets[e.feed] = c
+	}
+	c.Hash += share
+	c.Members[e.pair] = e
+}
+
+// forget removes a tombstone, and raises the floor above every order that could still start the placement.
+func (t *Table) forget(e *Entry, m Version) {
+	if e.counted {
+		share := fsm.PairHash(e.pair.Dispatcher, e.pair.Epoch)
+		t.Counted--
+		t.SetHash -= share
+		c := t.RunningSets[e.feed]
+		c.Hash -= share
+		if delete(c.Members, e.pair); len(c.Members) == 0 {
+			delete(t.RunningSets, e.feed)
+		}
+	}
+	delete(t.pairs, e.pair)
+	t.floor = t.floor.max(m)
+}
+
+// Due returns up to limit reports that are unsent or were sent at least repeat ago, and marks them sent.
+func (t *Table) Due(now, repeat time.Duration, limit int) []fsm.PlacementReport {
+	var out []fsm.PlacementReport
+	for _, e := range t.outbox {
+		if len(out) == limit {
+			break
+		}
+		if e.sent && now-e.sentAt < repeat {
+			continue
+		}
+		e.sent, e.sentAt = true, now
+		out = append(out, *e.report)
+	}
+	return out
+}
+
+// Resend makes every report due, because those sent in an earlier session may be lost.
+func (t *Table) Resend() {
+	for _, e := range t.outbox {
+		e.sent = false
+	}
+}
+
+// List returns all pairs in the table, sorted.
+func (t *Table) List() []session.Pair {
+	out := make([]session.Pair, 0, len(t.pairs))
+	for p := range t.pairs {
+		out = append(out, p)
+	}
+	slices.SortFunc(out, ComparePairs)
+	return out
+}
+
+// Positions returns all placements, sorted, with their final positions where known, for a Goodbye.
+func (t *Table) Positions() []fsm.PlacementPosition {
+	out := make([]fsm.PlacementPosition, 0, len(t.pairs))
+	for _, p := range t.List() {
+		at := fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch}
+		if e := t.pairs[p]; e.ended && e.report != nil {
+			at = e.report.PlacementPosition
+		}
+		out = append(out, at)
+	}
+	return out
+}
+
+// ComparePairs orders pairs by dispatcher, then epoch.
+func ComparePairs(x, y session.Pair) int {
+	return cmp.Or(cmp.Compare(x.Dispatcher, y.Dispatcher), cmp.Compare(x.Epoch, y.Epoch))
+}

@@ -1,0 +1,93 @@
+package dispatcher
+
+import (
+	"context"
+	"sync"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// prefetchDepth is how many transactions are read ahead.
+const prefetchDepth = 16
+
+// readResult is the result of one Reader.Next call.
+type readResult struct {
+	tx  Transaction
+	err error
+}
+
+// prefetcher reads the source in the background, so that the worker can flush a batch while Next blocks.
+type prefetcher struct {
+	out    chan readResult
+	cancel context.CancelFunc
+	done   sync.WaitGroup
+	reader Reader
+
+	// For the trigger's checkUnclaimed.
+	watermarks chan fsm.Position // holds the newest one
+	unclaimed  map[TableName]fsm.Position
+}
+
+// startPrefetcher delivers replay, then reads until ctx is done or the reader fails. An error is the last result. Positions
+// received from released are passed to the reader if it is a Releaser.
+func startPrefetcher(
+	ctx context.Context, replay []Transaction, reader Reader, released <-chan fsm.Position, log hclog.Logger,
+) *prefetcher {
+	ctx, cancel := context.WithCancel(ctx)
+	f := &prefetcher{out: make(chan readResult, prefetchDepth), cancel: cancel, reader: reader, watermarks: make(chan fsm.Position, 1)}
+	f.done.Go(func() { f.read(ctx, replay) })
+	f.done.Go(func() { f.release(ctx, released, log) })
+	return f
+}
+
+func (f *prefetcher) read(ctx context.Context, replay []Transaction) {
+	for _, tx := range replay {
+		select {
+		case f.out <- readResult{tx: tx}:
+		case <-ctx.Done():
+			return
+		}
+	}
+	for {
+		tx, err := f.reader.Next(ctx)
+		select {
+		case f.out <- readResult{tx, err}:
+		case <-ctx.Done():
+			return
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+func (f *prefetcher) release(ctx context.Context, released <-chan fsm.Position, log hclog.Logger) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case at := <-released:
+			select {
+			case <-f.watermarks:
+			default:
+			}
+			f.watermarks <- at
+			r, ok := f.reader.(Releaser)
+			if !ok {
+				continue
+			}
+			if err := r.Release(ctx, at); err != nil && ctx.Err() == nil {
+				log.Warn("failed to release the source's log", "watermark", at.String(), "error", err)
+			}
+		}
+	}
+}
+
+// close waits for the goroutines to exit and closes the reader.
+func (f *prefetcher) close() {
+	f.cancel()
+	f.done.Wait()
+	_ = f.reader.Close()
+}

@@ -1,0 +1,212 @@
+package dispatcher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence"
+)
+
+// Reason codes of placements that failed. A *StopError supplies its own.
+const (
+	ReasonClosing      = "CLOSING"               // a previous owner of the range on this node is still closing
+	ReasonFenced       = "FENCED"                // the sink rejected the token: a newer owner has claimed the range
+	ReasonClaimed      = "SINK_CLAIMED_BY_OTHER" // another cluster or changefeed holds the range
+	ReasonSink         = "SINK_ERROR"            // retries of a sink call are exhausted
+	ReasonSource       = "SOURCE_ERROR"          // the source failed
+	ReasonNotFenced    = "SINK_NOT_FENCED"       // the changefeed expects the sink to check tokens, but it does not
+	ReasonWriteTime    = "WRITE_TIME_TOO_LONG"   // an unfenced sink's maximum write time is too long
+	ReasonStartTimeout = "START_TIMEOUT"         // startup exceeded Limits.StartTimeout
+	ReasonForgotten    = "BARRIER_FORGOTTEN"     // the dispatcher is blocked at a barrier unknown to the state machine
+)
+
+// Reasons of a placement on a node that does not advertise the changefeed's schemes.
+const (
+	ReasonUnsupportedSource = "UNSUPPORTED_SOURCE"
+	ReasonUnsupportedSink   = "UNSUPPORTED_SINK"
+)
+
+var errStartTimeout = errors.New("start timed out")
+
+// start waits for the gate, opens the sink, claims the span and opens the source. The source comes last because it needs the
+// resume position that the claim returns.
+func (w *worker) start(hard, soft context.Context) *exitStatus {
+	cfg := &w.inc.node.cfg
+	if end := w.checkSchemes(); end != nil {
+		return end
+	}
+	if denied := cfg.authorize(w.order.Work.Source, w.order.Work.Sink); denied != nil {
+		return failed(denied.Reason, denied.Text)
+	}
+	if _, err := w.inc.gate.WaitOpen(soft); err != nil {
+		return stopped()
+	}
+	release, err := w.acquireStartSlot(soft)
+	if err != nil {
+		return stopped()
+	}
+	defer release()
+	timed, cancel := context.WithTimeoutCause(soft, cfg.Limits.StartTimeout, errStartTimeout)
+	defer cancel()
+	timedHard, cancelHard := context.WithTimeoutCause(hard, cfg.Limits.StartTimeout, errStartTimeout)
+	defer cancelHard()
+	end := w.openSink(timed)
+	if end == nil {
+		end = w.claim(timedHard, timed)
+	}
+	if end == nil {
+		end = w.openSource(timed, soft)
+	}
+	switch {
+	case end == nil:
+		return nil
+	case soft.Err() != nil: // attribute the error to the stop
+		return stopped()
+	case timed.Err() != nil || timedHard.Err() != nil: // attribute the error to the timeout
+		return failed(ReasonStartTimeout, fmt.Sprintf("the dispatcher was not ready within %v; check its source and its sink: %s",
+			cfg.Limits.StartTimeout, end.detail))
+	default:
+		return end
+	}
+}
+
+// checkSchemes rejects a placement that the node cannot run, before it claims anything. A manual operator or an older
+// server can order one. The failure is not fatal, because another node may support the changefeed.
+func (w *worker) checkSchemes() *exitStatus {
+	const format = "node %s does not support %s scheme %q, only %q; use a node that does"
+	cfg, work := &w.inc.node.cfg, &w.order.Work
+	switch schemes := cfg.schemes(); {
+	case !schemes.SupportsSource(work.Source):
+		return failed(ReasonUnsupportedSource, fmt.Sprintf(format, cfg.Node, "source", session.SchemeOf(work.Source), cfg.SourceSchemes))
+	case !schemes.SupportsSink(work.Sink):
+		return failed(ReasonUnsupportedSink, fmt.Sprintf(format, cfg.Node, "sink", session.SchemeOf(work.Sink), cfg.SinkSchemes))
+	default:
+		return nil
+	}
+}
+
+// acquireStartSlot enforces Limits.ConcurrentStarts. The slot is freed by release or after Limits.StartPatience, whichever
+// comes first.
+func (w *worker) acquireStartSlot(ctx context.Context) (release func(), err error) {
+	n := w.inc.node
+	select {
+	case n.starts <- struct{}{}:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	started := make(chan struct{})
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		timer := n.cfg.Timers.NewTimer(n.cfg.Limits.StartPatience)
+		defer timer.Stop()
+		select {
+		case <-started:
+		case <-timer.C():
+		}
+		<-n.starts
+	})
+	return func() { close(started); wg.Wait() }, nil
+}
+
+func (w *worker) openSink(ctx context.Context) *exitStatus {
+	work := &w.order.Work
+	sink, err := w.inc.node.cfg.Sinks(work.Sink)
+	if err != nil {
+		return exitStatusOf(err, ReasonSink)
+	}
+	if end := w.checkSinkProperties(sink.Properties()); end != nil {
+		return end
+	}
+	sw, err := sink.Open(ctx, SinkSpec{
+		URI: work.Sink, Cluster: w.inc.cluster, Changefeed: work.Changefeed, Run: work.Run,
+		Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger, Session: w.sessionName(),
+	})
+	if err != nil {
+		return exitStatusOf(fmt.Errorf("open sink %s: %w", work.Sink, err), ReasonSink)
+	}
+	if sw == nil {
+		return failed(ReasonSink, "sink "+work.Sink+" returned a nil writer and a nil error from Open; this is a bug in the sink")
+	}
+	if !w.setWriter(sw) {
+		return stopped()
+	}
+	return nil
+}
+
+// checkSinkProperties verifies that the sink has the properties recorded in the changefeed. The servers rely on them to
+// decide how long to wait before reassigning a span.
+func (w *worker) checkSinkProperties(p SinkProperties) *exitStatus {
+	if p.Fenced {
+		return nil
+	}
+	if w.order.Work.SinkFenced {
+		return failed(ReasonNotFenced, "the changefeed records that sink "+w.order.Work.Sink+
+			" checks tokens, and on this node it does not; use the same build everywhere, or recreate the changefeed")
+	}
+	if p.MaxWriteMS > w.order.Work.SinkMaxWriteMS {
+		return failed(ReasonWriteTime, fmt.Sprintf("the changefeed records that a write to sink %s takes at most %d ms, and on this "+
+			"node it may take %d ms; use the same build everywhere, or recreate the changefeed",
+			w.order.Work.Sink, w.order.Work.SinkMaxWriteMS, p.MaxWriteMS))
+	}
+	if err := w.inc.timing.CheckWriteTime(w.margin); err != nil {
+		if setting, ok := errors.AsType[*fence.SettingError](err); ok {
+			return failed(ReasonWriteTime, setting.Text)
+		}
+		return failed(ReasonWriteTime, err.Error())
+	}
+	return nil
+}
+
+// openSource starts reading at the worker's position. That may precede the sink's resume position, because the barriers in
+// between must still be reported. timed bounds opening, and soft bounds reading.
+func (w *worker) openSource(timed, soft context.Context) *exitStatus {
+	work := &w.order.Work
+	source, err := w.inc.node.cfg.Sources(work.Source)
+	if err != nil {
+		return exitStatusOf(err, ReasonSource)
+	}
+	start := w.position()
+	history, end := w.readHistory(timed, start.Max(w.lastBarrier))
+	if end != nil {
+		return end
+	}
+	reader, replay, err := w.openReader(timed, source, SourceSpec{
+		URI: work.Source, Cluster: w.inc.cluster, Changefeed: work.Changefeed, Lease: w.inc.gate,
+		Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger, Start: start, Written: w.sinkPos,
+	}, &history)
+	if err != nil {
+		return exitStatusOf(fmt.Errorf("open source %s at %v: %w", work.Source, start, err), ReasonSource)
+	}
+	if reader == nil {
+		return failed(ReasonSource, "source "+work.Source+" returned a nil reader and a nil error from Open; this is a bug in the source")
+	}
+	w.activity.opened(w.inc.node.elapsed(), reader)
+	if c, ok := reader.(Copier); ok && c.Copying() {
+		w.startCopy()
+	}
+	w.prefetch = startPrefetcher(soft, replay, reader, w.released, w.log)
+	w.prefetch.unclaimed = history.Unclaimed
+	return nil
+}
+
+// exitStatusOf maps an error to an exit status. reason is the default for errors without their own code.
+func exitStatusOf(err error, reason string) *exitStatus {
+	var (
+		stop    *StopError
+		fenced  *FencedError
+		claimed *ClaimedByOtherError
+	)
+	switch {
+	case errors.As(err, &stop):
+		return &exitStatus{reason: stop.Reason, detail: stop.Text, fatal: !stop.MayHeal}
+	case errors.As(err, &fenced):
+		return failed(ReasonFenced, fenced.Error())
+	case errors.As(err, &claimed):
+		return failed(ReasonClaimed, claimed.Error())
+	default:
+		return failed(reason, err.Error())
+	}
+}

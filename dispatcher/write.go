@@ -1,0 +1,270 @@
+package dispatcher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+)
+
+// work starts the worker and replicates batches until it is stopped or fails. After it returns, no claim or write is in
+// progress and none will start.
+func (w *worker) work(hard, soft context.Context) *exitStatus {
+	if end := w.start(hard, soft); end != nil {
+		return end
+	}
+	w.ran = true
+	w.setPhase(PhaseRunning)
+	w.inc.workerStarted(w)
+	for {
+		if end := w.step(hard, soft); end != nil {
+			return end
+		}
+	}
+}
+
+// step replicates one batch, and waits at the barrier that ends it, if any.
+func (w *worker) step(hard, soft context.Context) *exitStatus {
+	from := w.prefetch
+	end, readErr := w.fillBatch(soft)
+	if end == nil && len(w.pending) > 0 {
+		end = w.flush(hard, soft)
+	}
+	if end != nil || w.prefetch != from { // a new prefetcher means that the source was reopened
+		return end
+	}
+	switch {
+	case w.barrier != nil:
+		w.activity.wait(w.inc.node.elapsed())
+		if end = w.waitAtBarrier(hard, soft); end == nil {
+			w.activity.done(w.inc.node.elapsed())
+		}
+		return end
+	case readErr != nil:
+		return w.sourceEnded(soft, readErr)
+	default:
+		return nil
+	}
+}
+
+// fillBatch reads until the batch has enough rows, reaches a barrier, or its delay expires. An error from the source,
+// including io.EOF, also ends the batch and is returned as readErr.
+func (w *worker) fillBatch(soft context.Context) (end *exitStatus, readErr error) {
+	var (
+		timer clock.Timer
+		full  <-chan time.Time
+		rows  bool // the timer runs with BatchDelay, not ProgressDelay
+	)
+	for {
+		if w.addLookahead(); w.barrier != nil || w.rows >= w.inc.node.cfg.Limits.BatchRows {
+			return nil, nil
+		}
+		switch {
+		case len(w.pending) == 0:
+		case timer == nil:
+			timer = w.inc.node.cfg.Timers.NewTimer(w.delay())
+			defer timer.Stop()
+			full, rows = timer.C(), w.rows > 0
+		case !rows && w.rows > 0:
+			timer.Reset(w.delay())
+			rows = true
+		}
+		select {
+		case <-soft.Done():
+			return stopped(), nil
+		case d := <-w.prefetch.out:
+			if d.err != nil {
+				return nil, d.err
+			}
+			w.addTransaction(d.tx)
+		case at := <-w.prefetch.watermarks:
+			if end := w.checkUnclaimed(soft, at); end != nil {
+				return end, nil
+			}
+		case <-full:
+			return nil, nil
+		}
+	}
+}
+
+// addLookahead adds the transaction that was read beyond the barrier just passed.
+func (w *worker) addLookahead() {
+	for w.lookahead != nil && w.barrier == nil {
+		tx := *w.lookahead
+		w.lookahead = nil
+		w.addTransaction(tx)
+	}
+}
+
+// delay returns how long the batch may wait for more transactions.
+func (w *worker) delay() time.Duration {
+	if w.rows > 0 {
+		return w.inc.node.cfg.Limits.BatchDelay
+	}
+	return w.inc.node.cfg.Limits.ProgressDelay
+}
+
+// addTransaction appends tx to the batch, unless a barrier blocks it or the sink already has it.
+func (w *worker) addTransaction(tx Transaction) {
+	if w.detectBarrier(&tx) {
+		return
+	}
+	if !tx.missingAt(w.sinkPos) {
+		w.advancePosition(tx.Position)
+		return
+	}
+	if tx.Copied {
+		w.startCopy()
+		w.copied += len(tx.Changes)
+	}
+	if n := len(w.pending); n > 0 && len(tx.Changes) == 0 && len(w.pending[n-1].Changes) == 0 {
+		w.pending[n-1] = tx // coalesce consecutive progress-only transactions
+		return
+	}
+	w.pending = append(w.pending, tx)
+	w.rows += len(tx.Changes)
+}
+
+// flush writes the pending transactions and records the activity.
+func (w *worker) flush(hard, soft context.Context) *exitStatus {
+	n, from, copying := w.inc.node, w.prefetch, w.pending[len(w.pending)-1].Copied
+	w.activity.write(n.elapsed(), n.cfg.Wall(), w.pending)
+	if end := w.write(hard, soft); end != nil {
+		return end
+	}
+	w.activity.done(n.elapsed())
+	if !copying && w.prefetch == from { // a reopened source may have begun another copy
+		w.finishCopy()
+	}
+	return nil
+}
+
+// write writes the pending transactions. It claims the span again after every lease lapse or sink error.
+func (w *worker) write(hard, soft context.Context) *exitStatus {
+	for len(w.pending) > 0 {
+		if soft.Err() != nil {
+			return stopped()
+		}
+		if w.opening == 0 || w.opening != w.inc.gate.State().Opening {
+			if end := w.claim(hard, soft); end != nil {
+				return end
+			}
+			continue
+		}
+		if err := w.awaitEffect(soft); err != nil {
+			return stopped()
+		}
+		batch := w.batch()
+		c := w.call(hard, SinkCall{Kind: CallWrite, Resume: batch.Resume, Rows: len(batch.Changes)},
+			func(ctx context.Context, a *attempt) error { return w.writer.Write(ctx, batch, a.allow) })
+		if c.result == resultDone {
+			w.markWritten(batch)
+			continue
+		}
+		if end := w.handleFailure(soft, CallWrite, c); end != nil {
+			return end
+		}
+	}
+	return nil
+}
+
+func (w *worker) batch() Batch {
+	b := Batch{Changes: make([]Change, 0, w.rows)}
+	for i := range w.pending {
+		b.Changes = append(b.Changes, w.pending[i].Changes...)
+		b.Resume = w.pending[i].Position
+	}
+	return b
+}
+
+func (w *worker) markWritten(b Batch) {
+	w.pending, w.rows, w.failures, w.sinkPos = nil, 0, 0, b.Resume
+	w.updateStatus(func(s *WorkerStatus) {
+		s.Position, s.LastError, s.Idle = b.Resume, "", false
+		s.Rows += uint64(len(b.Changes))
+	})
+}
+
+// resumeAt continues from the sink's resume position, dropping pending transactions that the sink already has. If the sink
+// has lost writes, as after a restore from backup, it reopens the source at that position.
+func (w *worker) resumeAt(soft context.Context, resume fsm.Position) *exitStatus {
+	before := w.position()
+	if w.sinkPos.Less(before) {
+		before = w.sinkPos // the sink has not yet recorded the barrier that was just passed
+	}
+	w.sinkPos = resume
+	if w.prefetch != nil && resume.Less(before) {
+		w.log.Warn("the sink has lost writes; rereading the source", "sink has", resume.String(), "written", before.String())
+		w.updateStatus(func(s *WorkerStatus) { s.Position = resume })
+		w.prefetch.close()
+		w.prefetch, w.pending, w.rows, w.lookahead, w.barrier = nil, nil, 0, nil, nil
+		return w.openSource(soft, soft)
+	}
+	kept := w.pending[:0]
+	w.rows = 0
+	at := w.position()
+	for _, tx := range w.pending {
+		if tx.missingAt(resume) {
+			kept = append(kept, tx)
+			w.rows += len(tx.Changes)
+		} else {
+			at = at.Max(tx.Position)
+		}
+	}
+	w.pending = kept
+	w.updateStatus(func(s *WorkerStatus) { s.Position, s.Positioned = at, true })
+	return nil
+}
+
+// sourceEnded handles a read error once the preceding transactions are written. At io.EOF the dispatcher stays idle. Any
+// other error ends it.
+func (w *worker) sourceEnded(soft context.Context, err error) *exitStatus {
+	switch {
+	case soft.Err() != nil:
+		return stopped()
+	case errors.Is(err, io.EOF):
+		w.finishCopy()
+		w.updateStatus(func(s *WorkerStatus) { s.Idle = true })
+		for {
+			select {
+			case <-soft.Done():
+				return stopped()
+			case at := <-w.prefetch.watermarks:
+				if end := w.checkUnclaimed(soft, at); end != nil {
+					return end
+				}
+			}
+		}
+	default:
+		return exitStatusOf(fmt.Errorf("read source %s after %v: %w", w.order.Work.Source, w.position(), err), ReasonSource)
+	}
+}
+
+// backOff sleeps before a retry, or fails the placement if Limits.Retries is exceeded.
+func (w *worker) backOff(soft context.Context, kind CallKind, err error) *exitStatus {
+	limits := &w.inc.node.cfg.Limits
+	w.failures++
+	w.activity.fail(w.inc.node.elapsed(), truncateDetail(err.Error()))
+	w.updateStatus(func(s *WorkerStatus) { s.LastError = truncateDetail(err.Error()) })
+	if w.failures > limits.Retries {
+		return failed(ReasonSink, fmt.Sprintf("%v at sink %s failed %d times in a row: %v", kind, w.order.Work.Sink, w.failures, err))
+	}
+	w.log.Warn("sink call failed; retrying", "call", kind.String(), "failures", w.failures, "error", err)
+	key := w.pair.Epoch.String()
+	if clock.Sleep(soft, w.inc.node.cfg.Timers, backoff(key, w.failures, limits.BackoffMin, limits.BackoffMax)) != nil {
+		return stopped()
+	}
+	return nil
+}
+
+// awaitRenewal sleeps briefly when too little of the lease remains for a write to an unfenced sink.
+func (w *worker) awaitRenewal(soft context.Context) *exitStatus {
+	if clock.Sleep(soft, w.inc.node.cfg.Timers, max(w.inc.heartbeatPeriod/4, time.Millisecond)) != nil {
+		return stopped()
+	}
+	return nil
+}
