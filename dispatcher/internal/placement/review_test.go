@@ -60,7 +60,7 @@ func (m *orderModel) step() {
 	case 6: // a placement on the node changes state
 		m.happen()
 	case 7:
-		m.reports = append(m.reports, m.placement.Due(m.now, 2*time.Second, 10)...)
+		m.reports = append(m.reports, m.table.Due(m.now, 2*time.Second, 10)...)
 	case 8:
 		m.applyReport()
 	}
@@ -82,30 +82,30 @@ func (m *orderModel) sendOrders() {
 
 func (m *orderModel) hear(msg session.FromLeader) {
 	if a := msg.ReportAck; a != nil {
-		floor := m.placement.floor
-		m.placement.Acked(Version{a.Term, a.Index}, a.Pairs)
+		floor := m.table.floor
+		m.table.Acked(Version{a.Term, a.Index}, a.Pairs)
 		if m.mutant == "no floor from acks" {
-			m.placement.floor = floor
+			m.table.floor = floor
 		}
 		return
 	}
-	if m.mutant != "no floor" && !m.placement.Admit(Version{msg.Orders.Term, msg.Orders.Index}) {
+	if m.mutant != "no floor" && !m.table.Admit(Version{msg.Orders.Term, msg.Orders.Index}) {
 		return
 	}
 	for _, o := range msg.Orders.Orders {
 		p := session.Pair{Dispatcher: o.Dispatcher, Epoch: o.Epoch}
 		if o.Kind == fsm.OrderStart {
-			if m.placement.Start(p, &fsm.Work{}) {
+			if m.table.Start(p, &fsm.Work{}) {
 				m.runs[p] = true
 			}
-		} else if m.placement.Stop(p) {
+		} else if m.table.Stop(p) {
 			m.finish(p, fsm.ReportStopped)
 		}
 	}
 }
 
 func (m *orderModel) happen() {
-	for _, p := range m.placement.List() {
+	for _, p := range m.table.List() {
 		if !m.runs[p] {
 			continue
 		}
@@ -115,7 +115,7 @@ func (m *orderModel) happen() {
 		case 1:
 			m.finish(p, fsm.ReportStopped)
 		default:
-			m.placement.Running(p)
+			m.table.Running(p)
 		}
 	}
 }
@@ -123,11 +123,11 @@ func (m *orderModel) happen() {
 func (m *orderModel) finish(p session.Pair, what fsm.ReportKind) {
 	delete(m.runs, p)
 	r := fsm.PlacementReport{PlacementPosition: fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, What: what}
-	m.placement.End(p, r)
+	m.table.End(p, r)
 	if m.mutant == "forget at once" {
 		m.reports = append(m.reports, r)
-		delete(m.placement.pairs, p)
-		m.placement.outbox = nil
+		delete(m.table.pairs, p)
+		m.table.outbox = nil
 	}
 }
 
