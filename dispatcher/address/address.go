@@ -1,7 +1,7 @@
-// Package address reads the URIs by which sources and sinks name a database of a server.
+// Package address parses the database URIs of sources and sinks.
 //
-// URIs are kept in the replicated state and shown to people, so no password may stand in one: whoever takes a URI asks
-// [HoldsPassword] first, and whoever prints one that was refused prints [WithoutPassword].
+// URIs are stored in the replicated state and displayed, so they must not contain passwords. Check [HoldsPassword] before
+// accepting a URI, and use [WithoutPassword] to print a rejected one.
 package address
 
 import (
@@ -12,31 +12,31 @@ import (
 	"strings"
 )
 
-// Database is what a URI names: SCHEME://[USER@]HOST[:PORT][,HOST...]/DATABASE[?OPTION=VALUE&...].
+// Database is a parsed URI of the form SCHEME://[USER@]HOST[:PORT][,HOST...]/DATABASE[?OPTION=VALUE&...].
 type Database struct {
 	User string
-	// Hosts are one or more, each with its port if it has one, as they stand in the URI.
+	// Hosts is the URI's comma-separated list of HOST[:PORT], verbatim.
 	Hosts   string
 	Name    string
 	Options url.Values
 }
 
-// Form is how such a URI is written, for messages.
+// Form returns the URI syntax for use in error messages.
 func Form(scheme string) string { return scheme + "://USER@HOST:PORT/DATABASE" }
 
-// Parse reads a URI with the options that it may have. The error says in a few words what is wrong with it.
+// Parse parses a URI that may have only the given options. Its errors do not quote the URI.
 func Parse(uri, scheme string, options ...string) (Database, error) {
 	rest, ok := strings.CutPrefix(uri, scheme+"://")
 	if !ok {
 		return Database{}, errors.New("it does not begin with " + scheme + "://")
 	}
 	if HoldsPassword(uri) {
-		return Database{}, errors.New("it holds a password, and URIs are replicated and shown to people")
+		return Database{}, errors.New("it contains a password, and URIs are replicated and displayed")
 	}
 	place, query, _ := strings.Cut(rest, "?")
 	values, err := url.ParseQuery(query)
 	if err != nil {
-		return Database{}, errors.New("its options cannot be read")
+		return Database{}, errors.New("invalid query string")
 	}
 	for name := range values {
 		if !slices.Contains(options, name) {
@@ -53,16 +53,16 @@ func Parse(uri, scheme string, options ...string) (Database, error) {
 	d.Name, nameErr = url.PathUnescape(path)
 	switch {
 	case userErr != nil || nameErr != nil:
-		return Database{}, errors.New("its user or database cannot be read")
+		return Database{}, errors.New("invalid escape in the user or database name")
 	case d.Hosts == "":
-		return Database{}, errors.New("it names no host")
+		return Database{}, errors.New("missing host")
 	case d.Name == "" || strings.Contains(path, "/"):
-		return Database{}, errors.New("it names no database")
+		return Database{}, errors.New("missing database")
 	}
 	return d, nil
 }
 
-// HoldsPassword says whether a password stands in a URI of any kind.
+// HoldsPassword reports whether a URI of any scheme contains a password.
 func HoldsPassword(uri string) bool {
 	place, query, _ := strings.Cut(uri, "?")
 	if _, rest, ok := strings.Cut(place, "://"); ok {
@@ -86,7 +86,7 @@ func HoldsPassword(uri string) bool {
 	return false
 }
 
-// WithoutPassword is a URI as it may be shown: if it holds a password, that and all options are left out.
+// WithoutPassword redacts a URI for display. If the URI contains a password, the password and all options are removed.
 func WithoutPassword(uri string) string {
 	if !HoldsPassword(uri) {
 		return uri

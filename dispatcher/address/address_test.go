@@ -14,10 +14,10 @@ func TestParse(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, address.Database{User: "we@ir", Hosts: "db1:5432,db2", Name: "shop a", Options: url.Values{"sslmode": {"require"}}}, d)
 	for uri, why := range map[string]string{
-		"mysql://h/d": "does not begin with postgres://", "postgres:///d": "names no host", "postgres://u@/d": "names no host",
-		"postgres://h": "names no database", "postgres://h/": "names no database", "postgres://h/a/b": "names no database",
-		"postgres://h/d?speed=1": `option "speed" is unknown`, "postgres://h/d?%zz": "options cannot be read", "postgres://%zz@h/d": "cannot be read",
-		"postgres://u:secret@h/d": "it holds a password",
+		"mysql://h/d": "does not begin with postgres://", "postgres:///d": "missing host", "postgres://u@/d": "missing host",
+		"postgres://h": "missing database", "postgres://h/": "missing database", "postgres://h/a/b": "missing database",
+		"postgres://h/d?speed=1": `option "speed" is unknown`, "postgres://h/d?%zz": "invalid query string", "postgres://%zz@h/d": "invalid escape",
+		"postgres://u:secret@h/d": "it contains a password",
 	} {
 		_, err := address.Parse(uri, "postgres")
 		require.ErrorContains(t, err, why, uri)
