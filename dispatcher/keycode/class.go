@@ -15,7 +15,7 @@ const (
 	ClassBytes
 )
 
-// String is the class's word.
+// String returns the name of the class.
 func (c Class) String() string {
 	switch c {
 	case ClassBool:
@@ -35,8 +35,8 @@ func (c Class) String() string {
 	}
 }
 
-// ClassOf tells the class of a declared column type, such as "numeric(12,2)" or "character varying(20)". Letter case
-// and length modifiers do not matter; a type that is not known is text, arrays included.
+// ClassOf returns the class of a declared column type, such as "numeric(12,2)" or "character varying(20)". It ignores case
+// and length modifiers. Unknown types and arrays are text.
 func ClassOf(declared string) Class {
 	switch baseType(declared) {
 	case "boolean", "bool":
@@ -54,14 +54,14 @@ func ClassOf(declared string) Class {
 	}
 }
 
-// singlePrecision says whether a float type has 24 bits of mantissa: its text must be read as such, or two spellings
-// of one value would differ.
+// singlePrecision reports whether a float type has 32 bits. Its values must be parsed at that precision, or two spellings of
+// one value would encode differently.
 func singlePrecision(declared string) bool {
 	b := baseType(declared)
 	return b == "real" || b == "float4"
 }
 
-// baseType is the type in lower case without its modifier; what follows the modifier stays ("[]", "without time zone").
+// baseType returns the type in lower case without its modifier. It keeps suffixes such as "[]" and "without time zone".
 func baseType(declared string) string {
 	t := strings.ToLower(strings.TrimSpace(declared))
 	open := strings.IndexByte(t, '(')

@@ -13,10 +13,10 @@ import (
 //
 //	class    10 -Infinity   18 negative   20 zero   28 positive   30 +Infinity   38 NaN
 //	e        4 bytes, big endian, sign bit flipped
-//	digits   two a byte: 1 + their value (01..64), a last odd digit followed by 0
+//	digits   two per byte: 1 + their value (01..64), a last odd digit followed by 0
 //	end      00
 //
-// For negative numbers everything behind the class has its bits flipped, which reverses the order.
+// For negative numbers everything after the class has its bits flipped, which reverses the order.
 const (
 	decimalNegInf   = 0x10
 	decimalNegative = 0x18

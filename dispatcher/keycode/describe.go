@@ -10,8 +10,8 @@ import (
 
 var errNotAKey = errors.New("not a key")
 
-// Describe prints a key as a tuple, for example (17,"a b"). A key that stops after its first columns prints as the
-// shorter tuple, the empty key as (). Bytes that are no key print as invalid: and their hex form.
+// Describe formats a key as a tuple, for example (17,"a b"). A key prefix gives a shorter tuple and the empty key gives ().
+// A malformed key is printed in hex after "invalid:".
 func Describe(key string) string {
 	var parts []string
 	for rest := key; rest != ""; {
@@ -24,7 +24,7 @@ func Describe(key string) string {
 	return "(" + strings.Join(parts, ",") + ")"
 }
 
-// describeColumn prints the first column of key and returns what follows it.
+// describeColumn formats the first column of key and returns the remaining bytes.
 func describeColumn(key string) (text, rest string, err error) {
 	payload := key[1:]
 	switch key[0] {

@@ -1,10 +1,9 @@
-// Package keycode turns the primary key of a row into bytes whose order is the order of the keys.
+// Package keycode is an order-preserving (memcomparable) encoding of primary keys.
 //
-// It knows the encoding, how to print a key for people, and how to build one from what they type. It must not know
-// sources, sinks, or where keys are stored.
+// It encodes keys, formats them for display and parses them from user input. It must not depend on sources, sinks or storage.
 //
-// The format is pinned by testdata/golden.txt: spans, fence rows and stored positions hold such keys, so a byte that
-// means something else tomorrow would give rows to the wrong dispatcher. Each column is a tag and a payload:
+// testdata/golden.txt pins the format. Spans, fence rows and stored positions contain encoded keys, so any change would route
+// rows to the wrong dispatcher. Each column is a tag and a payload:
 //
 //	tag  column                     payload
 //	05   NULL                       none
@@ -15,11 +14,12 @@
 //	40   text and any other type    the text, 00 as 00 FF, then 00 01
 //	48   bytea and other binary     the bytes, 00 as 00 FF, then 00 01
 //
-// The tags 00 and FF are never used, so a key followed by FF is above every key that continues it.
+// The tags 00 and FF are unused, so a key followed by FF sorts after every key that extends it.
 //
-// What always holds: keys of one column list compare as the tuples do, column by column, NULL first; equal values have
-// equal keys (1.0 and 1.00, 0 and -0.0) and different values different ones; a key of the first columns is a prefix of,
-// and so sorts before, every key that continues it. Text compares by its bytes, which for UTF-8 is the order of code
-// points and not that of a collation. The tag is chosen by the declared type alone, so that a key that a user types and
-// the key of a row agree.
+// Invariants:
+//   - Keys of the same column types compare like their tuples, column by column, with NULL first.
+//   - Keys are equal exactly if their values are (1.0 and 1.00, 0 and -0.0).
+//   - The key of the leading columns is a prefix of, and sorts before, every key that extends it.
+//   - Text compares bytewise, which for UTF-8 is code point order and not a collation.
+//   - A value's tag depends only on its declared type, so a key from user input matches the row's key.
 package keycode

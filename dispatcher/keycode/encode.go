@@ -25,8 +25,8 @@ const (
 	signBit = 1 << 63
 )
 
-// Encode is the key of a row whose primary-key columns, in key order, are cols. The error names the column whose value
-// does not fit its declared type.
+// Encode returns the encoded key for the primary key columns, given in key order. It fails if a value is invalid for its
+// declared type.
 func Encode(cols []dispatcher.Column) (string, error) {
 	key := make([]byte, 0, 16*len(cols))
 	for _, c := range cols {
@@ -74,7 +74,7 @@ func appendBool(key []byte, text string) ([]byte, error) {
 func appendInteger(key []byte, c dispatcher.Column) ([]byte, error) {
 	v, err := strconv.ParseInt(c.Value.Text, 10, 64)
 	if err != nil {
-		return nil, fmt.Errorf("%q is not an integer of 64 bits, as type %s needs", c.Value.Text, c.Type)
+		return nil, fmt.Errorf("%q is not a 64-bit integer, as type %s requires", c.Value.Text, c.Type)
 	}
 	return binary.BigEndian.AppendUint64(append(key, tagInteger), uint64(v)^signBit), nil
 }

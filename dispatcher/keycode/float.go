@@ -7,12 +7,11 @@ import (
 	"strconv"
 )
 
-// canonicalNaN is the one NaN that keys hold. Its order value is above that of +Inf, as the databases that can hold a
-// NaN in a key sort it.
+// canonicalNaN represents every NaN in keys. It sorts above +Inf, as in the databases that allow NaN in a key.
 const canonicalNaN = 0x7FF8000000000001
 
-// appendFloat writes the IEEE bits so that bytes order as the numbers: a negative number has all bits flipped, the
-// others the sign bit. -0 is 0, since both are one value to a unique key; every NaN is one value above +Infinity.
+// appendFloat appends the IEEE 754 bits in an order-preserving form: it flips all bits of a negative number and the sign bit
+// of any other. -0 encodes as 0, because a unique key treats them as equal.
 func appendFloat(key []byte, text string, single bool) ([]byte, error) {
 	v, err := parseFloat(text, single)
 	if err != nil {
@@ -28,7 +27,7 @@ func parseFloat(text string, single bool) (float64, error) {
 	}
 	v, err := strconv.ParseFloat(text, bits)
 	if err != nil {
-		return 0, fmt.Errorf("%q is not a floating-point number of %d bits", text, bits)
+		return 0, fmt.Errorf("%q is not a %d-bit floating-point number", text, bits)
 	}
 	return v, nil
 }
@@ -39,7 +38,7 @@ func floatOrder(v float64) uint64 {
 		return canonicalNaN | signBit
 	case v < 0:
 		return ^math.Float64bits(v)
-	default: // -0, too, for it is not below 0: it gets its sign bit back and so the order of 0
+	default: // includes -0, whose sign bit is already set, so it encodes as 0
 		return math.Float64bits(v) | signBit
 	}
 }

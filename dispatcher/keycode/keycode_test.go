@@ -175,14 +175,14 @@ func TestParseRefusals(t *testing.T) {
 	types := []string{"bigint", "text"}
 	for text, reason := range map[string]string{
 		"":                    "value is empty",
-		"(1":                  "closing bracket is missing",
+		"(1":                  "closing parenthesis is missing",
 		"1,2,3":               "3 values for a primary key of 2 columns",
-		"x":                   "not an integer",
+		"x":                   "not a 64-bit integer",
 		`1,"a`:                "not closed",
 		`1,"a"b`:              "comma must follow value 2",
 		"1,":                  "value is empty",
 		"(1)(2)":              "comma",
-		"9999999999999999999": "not an integer of 64 bits",
+		"9999999999999999999": "not a 64-bit integer",
 	} {
 		_, err := Parse(text, types)
 		require.ErrorContains(t, err, reason, "%q", text)
@@ -292,8 +292,8 @@ func drawTuple(t *rapid.T, k []generated, like []string) []string {
 	return tuple
 }
 
-// TestOrderOfKeysIsOrderOfValues is the property that spans rest on: injective, order preserving, prefixes first.
-// rapid prints the seed of a failure and the flag that repeats it.
+// TestOrderOfKeysIsOrderOfValues checks the properties that spans rely on: the encoding is injective, preserves order, and
+// sorts prefixes first. On failure, rapid prints the seed and the flag to reproduce it.
 func TestOrderOfKeysIsOrderOfValues(t *testing.T) {
 	all := kinds()
 	rapid.Check(t, func(t *rapid.T) {

@@ -10,10 +10,9 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 )
 
-// Parse builds a key from what a user typed: 17, or a tuple such as (17,"a b"), in the form that [Describe] prints.
-// types are the declared types of the key columns in order; fewer values than types give the key that sorts just
-// before every row which begins so. Text may stand without quotes where it holds neither comma, quote nor bracket;
-// binary values are \x and hex digits.
+// Parse encodes a key from user input in the format of [Describe]: 17, or a tuple such as (17,"a b"). types are the declared
+// types of the key columns. With fewer values than types, the key sorts just before every row with that prefix. Text needs
+// quotes only if it contains a comma, quote or parenthesis. Binary values are \x followed by hex digits.
 func Parse(text string, types []string) (string, error) {
 	words, err := splitTuple(text)
 	if err != nil {
@@ -54,7 +53,7 @@ func (w word) value(declared string) (dispatcher.Value, error) {
 	case ClassBytes:
 		raw, err := hex.DecodeString(strings.TrimPrefix(w.text, `\x`))
 		if err != nil {
-			return dispatcher.Value{}, fmt.Errorf(`%q is not \x and hex digits, as type %s needs`, w.text, declared)
+			return dispatcher.Value{}, fmt.Errorf(`%q is not \x and hex digits, as type %s requires`, w.text, declared)
 		}
 		return dispatcher.Value{Kind: dispatcher.KindBytes, Text: string(raw)}, nil
 	case ClassText:
@@ -64,12 +63,12 @@ func (w word) value(declared string) (dispatcher.Value, error) {
 	}
 }
 
-// splitTuple cuts a tuple, with or without brackets, at its commas.
+// splitTuple splits a tuple at its commas. The parentheses are optional.
 func splitTuple(text string) ([]word, error) {
 	rest := strings.TrimSpace(text)
 	if strings.HasPrefix(rest, "(") {
 		if !strings.HasSuffix(rest, ")") {
-			return nil, errors.New("closing bracket is missing")
+			return nil, errors.New("closing parenthesis is missing")
 		}
 		rest = strings.TrimSpace(rest[1 : len(rest)-1])
 		if rest == "" {
@@ -98,7 +97,7 @@ func cutWord(text string) (w word, rest string, err error) {
 	if strings.HasPrefix(text, `"`) {
 		quoted, err := strconv.QuotedPrefix(text)
 		if err != nil {
-			return word{}, "", errors.New("a quoted value is not closed, or holds a bad escape")
+			return word{}, "", errors.New("a quoted value is not closed, or has an invalid escape")
 		}
 		plain, err := strconv.Unquote(quoted)
 		if err != nil {
