@@ -4,16 +4,18 @@ import "github.com/weir-project/weir/fsm"
 
 func parseAlter(c *cursor) (statement, error) {
 	switch {
-	case c.take("table"):
+	case c.accept("table"):
 		return parseAlterTable(c)
-	case c.take("schema"):
+	case c.accept("schema"):
 		if c.hasWord("rename") {
-			return statement{change: unsupported("it renames the schema of all its tables; rename the tables by statements of their own")}, nil
+			return statement{change: unsupported("it renames the schema of all its tables; rename the tables in separate statements")}, nil
 		}
 		return nothing(), nil
 	case c.peek(0).is("type"):
 		if c.hasWord("attribute") {
-			return statement{change: unsupported("it changes the fields of a type, and with them values of columns that the log does not carry")}, nil
+			return statement{
+				change: unsupported("it changes the fields of a type, and with them values of columns that the log does not carry"),
+			}, nil
 		}
 		return nothing(), nil
 	default:
@@ -23,10 +25,10 @@ func parseAlter(c *cursor) (statement, error) {
 
 func parseAlterTable(c *cursor) (statement, error) {
 	s := statement{change: Change{Kind: KindNothing}, tag: tagAlter}
-	if c.take("all", "in", "tablespace") {
+	if c.accept("all", "in", "tablespace") {
 		return s, nil
 	}
-	c.take("if", "exists")
+	c.accept("if", "exists")
 	ref, err := c.relation()
 	if err != nil {
 		return s, err
@@ -39,16 +41,16 @@ func parseAlterTable(c *cursor) (statement, error) {
 
 func parseAlterActions(c *cursor, ref fsm.TableRef) (Change, error) {
 	switch {
-	case c.take("rename"):
+	case c.accept("rename"):
 		return parseRename(c, ref)
-	case c.take("set", "schema"):
+	case c.accept("set", "schema"):
 		to, err := c.name("a schema name")
 		if err != nil {
 			return Change{}, err
 		}
 		return Change{Kind: KindRename, Tables: []fsm.TableRef{ref}, To: fsm.TableRef{Schema: to, Name: ref.Name}}, c.end()
-	case c.take("attach", "partition"), c.take("detach", "partition"):
-		return Change{Kind: KindNothing}, nil // rows go by the names of the partitions
+	case c.accept("attach", "partition"), c.accept("detach", "partition"):
+		return Change{Kind: KindNothing}, nil // the log reports rows under their partition's name
 	}
 	change := Change{Kind: KindAlter, Tables: []fsm.TableRef{ref}}
 	for _, part := range c.split() {
@@ -68,21 +70,21 @@ func parseAlterActions(c *cursor, ref fsm.TableRef) (Change, error) {
 func parseRename(c *cursor, ref fsm.TableRef) (Change, error) {
 	tables := []fsm.TableRef{ref}
 	switch {
-	case c.take("constraint"):
+	case c.accept("constraint"):
 		return Change{Kind: KindNothing}, nil
-	case c.take("to"):
+	case c.accept("to"):
 		to, err := c.name("the new table name")
 		if err != nil {
 			return Change{}, err
 		}
 		return Change{Kind: KindRename, Tables: tables, To: fsm.TableRef{Schema: ref.Schema, Name: to}}, c.end()
 	}
-	c.take("column")
+	c.accept("column")
 	from, err := c.name("a column name")
 	if err != nil {
 		return Change{}, err
 	}
-	if !c.take("to") {
+	if !c.accept("to") {
 		return Change{}, c.syntaxError("TO")
 	}
 	to, err := c.name("the new column name")
@@ -92,39 +94,40 @@ func parseRename(c *cursor, ref fsm.TableRef) (Change, error) {
 	return Change{Kind: KindAlter, Tables: tables, Actions: []Action{{Kind: ActionRenameColumn, Name: from, To: to}}}, c.end()
 }
 
-// alterAction reads one action and adds it to the change, if a replica has to do something about it.
+// alterAction parses one action, and appends it to change if it affects a replica.
 func (c *cursor) alterAction(change *Change) error {
-	refuse := func(why string) { *change = unsupported(why, change.Tables...) }
+	reject := func(why string) { *change = unsupported(why, change.Tables...) }
 	switch {
-	case c.take("add"):
+	case c.accept("add"):
 		return c.addAction(change)
-	case c.take("drop", "constraint"):
-		return nil // a primary key stays at the replica until another one takes its place
-	case c.take("drop"):
-		c.take("column")
-		c.take("if", "exists")
+	case c.accept("drop", "constraint"):
+		return nil // the replica keeps its primary key until a new one replaces it
+	case c.accept("drop"):
+		c.accept("column")
+		c.accept("if", "exists")
 		name, err := c.name("a column name")
 		change.Actions = append(change.Actions, Action{Kind: ActionDropColumn, Name: name})
 		return err
-	case c.take("alter", "constraint"):
+	case c.accept("alter", "constraint"):
 		return nil
-	case c.take("alter"):
+	case c.accept("alter"):
 		return c.alterColumn(change)
-	case c.take("set", "logged"), c.take("set", "unlogged"):
-		refuse("rows that were written while a table is unlogged are in no log")
+	case c.accept("set", "logged"), c.accept("set", "unlogged"):
+		reject("rows that were written while a table is unlogged are not in the WAL")
 		return nil
-	case c.take("replica", "identity", "nothing"):
-		refuse("updates and deletes of the table are in no log any more")
+	case c.accept("replica", "identity", "nothing"):
+		reject("updates and deletes of the table are no longer logged")
 		return nil
-	case c.take("replica", "identity", "using", "index"):
+	case c.accept("replica", "identity", "using", "index"):
 		if c.peek(0).text != change.Tables[0].Name+"_pkey" {
-			refuse("the log may no longer identify updated and deleted rows by their primary key; use REPLICA IDENTITY DEFAULT or FULL")
+			reject("the log may no longer identify updated and deleted rows by their primary key; use REPLICA IDENTITY DEFAULT or FULL")
 		}
 		return nil
-	case c.peek(0).is("set", "reset", "inherit", "no", "of", "not", "owner", "replica", "enable", "disable", "force", "cluster", "validate", "options"):
+	case c.peek(0).is("set", "reset", "inherit", "no", "of", "not", "owner", "replica", "enable", "disable",
+		"force", "cluster", "validate", "options"):
 		return nil
 	default:
-		refuse("this release does not know what it does")
+		reject("unrecognized ALTER TABLE action")
 		return nil
 	}
 }
@@ -132,7 +135,7 @@ func (c *cursor) alterAction(change *Change) error {
 func (c *cursor) addAction(change *Change) error {
 	if c.startsConstraint() {
 		if using := c.hasWord("using") && c.hasWord("primary"); using {
-			*change = unsupported("the columns of its primary key stand in an index; name them: ADD PRIMARY KEY (COLUMNS)", change.Tables...)
+			*change = unsupported("its primary key is defined by an index; list the columns: ADD PRIMARY KEY (COLUMNS)", change.Tables...)
 			return nil
 		}
 		key, err := c.tableConstraint()
@@ -141,8 +144,8 @@ func (c *cursor) addAction(change *Change) error {
 		}
 		return err
 	}
-	c.take("column")
-	c.take("if", "not", "exists")
+	c.accept("column")
+	c.accept("if", "not", "exists")
 	col, isKey, err := c.column()
 	if err != nil {
 		return err
@@ -155,33 +158,33 @@ func (c *cursor) addAction(change *Change) error {
 }
 
 func (c *cursor) alterColumn(change *Change) error {
-	c.take("column")
+	c.accept("column")
 	name, err := c.name("a column name")
 	if err != nil {
 		return err
 	}
 	switch {
-	case c.take("set", "data", "type"), c.take("type"):
-	case c.take("set", "expression"):
-		*change = unsupported("it computes the column anew in all rows, and the log does not carry the new values", change.Tables...)
+	case c.accept("set", "data", "type"), c.accept("type"):
+	case c.accept("set", "expression"):
+		*change = unsupported("it recomputes the column in all rows, and the log does not carry the new values", change.Tables...)
 		return nil
 	case c.peek(0).is("set", "drop", "reset", "add", "restart"):
 		return nil
 	default:
-		return c.syntaxError("what is to be done with column " + name)
+		return c.syntaxError("an action for column " + name)
 	}
 	declared, _, err := c.dataType()
 	if err != nil {
 		return err
 	}
-	if c.take("collate") {
+	if c.accept("collate") {
 		if _, err := c.qualified(); err != nil {
 			return err
 		}
 	}
 	action := Action{Kind: ActionAlterType, Column: Column{Name: name, Type: declared}}
-	if c.take("using") {
-		if action.Using = !castOf(c.tokens[c.at:], name); action.Using && !c.done() {
+	if c.accept("using") {
+		if action.Using = !isCastOf(c.tokens[c.at:], name); action.Using && !c.done() {
 			action.Expression = c.text[c.peek(0).start:c.tokens[len(c.tokens)-1].end]
 		}
 		c.at = len(c.tokens)
@@ -190,8 +193,8 @@ func (c *cursor) alterColumn(change *Change) error {
 	return c.end()
 }
 
-// castOf says whether an expression is the column, with casts and brackets around it.
-func castOf(tokens []token, column string) bool {
-	tokens = bare(tokens)
+// isCastOf reports whether an expression is just the column, ignoring casts and parentheses.
+func isCastOf(tokens []token, column string) bool {
+	tokens = unwrap(tokens)
 	return len(tokens) == 1 && tokens[0].kind == tokenWord && tokens[0].text == column
 }

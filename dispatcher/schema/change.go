@@ -6,24 +6,24 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Kind says what a Change does.
+// Kind is the type of a Change.
 type Kind uint8
 
 // The kinds of changes.
 const (
-	// KindNothing needs nothing at a replica: an index, a comment, a default.
+	// KindNothing does not affect a replica. Examples are changes to indexes, comments and defaults.
 	KindNothing Kind = iota + 1
 	KindCreate
 	KindDrop
-	// KindRename gives a table another name, schema, or both.
+	// KindRename changes a table's name, schema, or both.
 	KindRename
 	KindAlter
 	KindTruncate
-	// KindUnsupported cannot be replicated; Change.Why says why.
+	// KindUnsupported cannot be replicated; see Change.Why.
 	KindUnsupported
 )
 
-// String is the kind's word.
+// String returns the name of the kind.
 func (k Kind) String() string {
 	switch k {
 	case KindNothing:
@@ -45,27 +45,26 @@ func (k Kind) String() string {
 	}
 }
 
-// Change is what one schema change does to tables.
+// Change describes the effect of one schema change on tables.
 type Change struct {
 	Kind Kind
-	// Tables holds the tables that are changed: one for create and rename (the old name), at least one for drop and
-	// truncate, for alter the table and then its partitions or children, and for unsupported those known to be concerned.
+	// Tables lists the affected tables. Create and rename have one (the old name), and drop and truncate at least one. Alter
+	// has the table followed by its partitions or children. Unsupported has those known to be affected.
 	Tables []fsm.TableRef
 	// To is the new name, for rename.
 	To fsm.TableRef
-	// Columns and Key are the layout of a created table, Key its primary-key columns in key order, empty if it has none.
-	// IfNotExists: a table that exists is left as it is.
+	// Columns and Key define a created table. Key lists the primary key columns in order, if there are any. With IfNotExists
+	// an existing table is left unchanged.
 	Columns     []Column
 	Key         []string
 	IfNotExists bool
-	// Actions are what alter does, in order, at least one.
+	// Actions are the steps of an alter, in order. There is at least one.
 	Actions []Action
-	// Why says in words, for unsupported, what stands in the way.
+	// Why explains an unsupported change.
 	Why string
-	// Creates says, for unsupported, that the statement makes tables: whoever replicates what a log creates cannot go on
-	// without them.
+	// Creates marks an unsupported statement that creates tables. A changefeed that replicates new tables must stop at it.
 	Creates bool
-	// SchemaAssumed says, for rename, that SET SCHEMA did not name the table's old schema, and that public is assumed.
+	// SchemaAssumed marks a SET SCHEMA whose table name was unqualified. The old schema is assumed to be public.
 	SchemaAssumed bool
 }
 
@@ -76,16 +75,16 @@ type Column struct {
 	// that is not built in keeps its own name.
 	Type    string
 	NotNull bool
-	// Default is the constant that rows without a value get; nil: none that is constant. Computed: rows get a value that
-	// only the upstream can tell (a function, a sequence, a generated column).
+	// Default is the constant default, or nil. Computed is set if only the source can compute the values, from a function, a
+	// sequence or a generation expression.
 	Default  *Literal
 	Computed bool
 }
 
-// LiteralKind is the form in which a constant was written.
+// LiteralKind is the syntactic type of a Literal.
 type LiteralKind uint8
 
-// The forms of constants.
+// The kinds of literals.
 const (
 	LiteralNull LiteralKind = iota + 1
 	LiteralBool
@@ -93,13 +92,13 @@ const (
 	LiteralString
 )
 
-// Literal is a constant of a statement: "true" or "false", the digits of a number, or the characters of a string.
+// Literal is a SQL constant. Text is "true" or "false", the digits of a number, or the decoded string.
 type Literal struct {
 	Kind LiteralKind
 	Text string
 }
 
-// ActionKind says what an Action does to a table.
+// ActionKind is the type of an Action.
 type ActionKind uint8
 
 // The actions of ALTER TABLE that change a layout.
@@ -112,7 +111,7 @@ const (
 	ActionSetKey
 )
 
-// Action is one step of an alter.
+// Action is one subcommand of ALTER TABLE.
 type Action struct {
 	Kind ActionKind
 	// Column is the column added, or the one whose type changes, with its new type.
@@ -121,7 +120,7 @@ type Action struct {
 	Name, To string
 	// Key holds the columns of the new primary key, in key order.
 	Key []string
-	// Using: values are converted by an expression that is more than the cast to the new type; Expression is its text.
+	// Using is set if a USING clause does more than cast the column. Expression is its text.
 	Using      bool
 	Expression string
 }
@@ -129,8 +128,7 @@ type Action struct {
 // maxStatement bounds the statement in a spec, in bytes: specs are kept in the replicated state.
 const maxStatement = 1024
 
-// Spec is what the state machine must know of the change; statement is the event in words. A change that needs nothing
-// has no spec.
+// Spec returns the barrier spec of the change, whose SQL text is statement. It does not apply to [KindNothing].
 func (c *Change) Spec(statement string) fsm.BarrierSpec {
 	spec := fsm.BarrierSpec{
 		Influence: fsm.InfluenceTables, Tables: c.Influenced(), Trigger: true, Statement: clip(statement, maxStatement),
@@ -151,8 +149,8 @@ func (c *Change) Spec(statement string) fsm.BarrierSpec {
 	return spec
 }
 
-// Influenced names the tables that the change concerns, both names of a renamed one. None means every table, or, for a
-// change that needs nothing, none.
+// Influenced returns the affected tables, including both names of a renamed one. An empty result means all tables, except
+// for [KindNothing].
 func (c *Change) Influenced() []fsm.TableRef {
 	tables := slices.Clone(c.Tables)
 	if c.Kind == KindRename {
@@ -161,7 +159,7 @@ func (c *Change) Influenced() []fsm.TableRef {
 	return tables
 }
 
-// Concerns says whether a reader of table has to stop at the change.
+// Concerns reports whether the change is a barrier for the table's dispatchers.
 func (c *Change) Concerns(table fsm.TableRef) bool {
 	if c.Kind == KindUnsupported && len(c.Tables) == 0 {
 		return true
@@ -169,7 +167,7 @@ func (c *Change) Concerns(table fsm.TableRef) bool {
 	return c.Kind != KindNothing && slices.Contains(c.Influenced(), table)
 }
 
-// ColumnsAfter are the names of a table's columns after the change, given those before; nil: not known.
+// ColumnsAfter returns a table's column names after the change, given those before it. Nil means unknown.
 func (c *Change) ColumnsAfter(before []string) []string {
 	switch c.Kind {
 	case KindCreate:
@@ -216,7 +214,7 @@ func columnsAfter(before []string, actions []Action) []string {
 	return after
 }
 
-// Truncate is the change of a table that is emptied.
+// Truncate returns the change that truncates the tables.
 func Truncate(tables ...fsm.TableRef) Change { return Change{Kind: KindTruncate, Tables: tables} }
 
 func unsupported(why string, tables ...fsm.TableRef) Change {

@@ -2,10 +2,10 @@ package schema
 
 import "unicode/utf8"
 
-// constant reads an expression that is a constant, with signs, brackets and casts around it. A cast does not change the
-// value here: the column's type decides in the end.
+// constant parses a literal with an optional sign, parentheses and casts. It ignores the casts, because the column's type
+// determines the stored value.
 func constant(tokens []token) (Literal, bool) {
-	tokens = bare(tokens)
+	tokens = unwrap(tokens)
 	sign := ""
 	if len(tokens) == 2 && (tokens[0].punct("-") || tokens[0].punct("+")) && tokens[1].kind == tokenNumber {
 		if tokens[0].punct("-") {
@@ -33,16 +33,16 @@ func constant(tokens []token) (Literal, bool) {
 	}
 }
 
-// bare leaves off brackets and casts around an expression, of a depth that people write.
-func bare(tokens []token) []token {
+// unwrap strips the parentheses and casts around an expression, up to a fixed depth.
+func unwrap(tokens []token) []token {
 	tokens = withoutCasts(tokens)
-	for depth := 0; depth < 8 && len(tokens) > 2 && tokens[0].punct("(") && closes(tokens); depth++ {
+	for depth := 0; depth < 8 && len(tokens) > 2 && tokens[0].punct("(") && isParenthesized(tokens); depth++ {
 		tokens = withoutCasts(tokens[1 : len(tokens)-1])
 	}
 	return tokens
 }
 
-// withoutCasts leaves off ::type behind a constant.
+// withoutCasts strips trailing ::type casts.
 func withoutCasts(tokens []token) []token {
 	for at := len(tokens) - 1; at > 0; at-- {
 		if !tokens[at].punct("::") {
@@ -57,14 +57,15 @@ func withoutCasts(tokens []token) []token {
 	return tokens
 }
 
-// closes says whether the first bracket closes with the last token.
-func closes(tokens []token) bool {
+// isParenthesized reports whether the last token closes the opening parenthesis.
+func isParenthesized(tokens []token) bool {
 	c := cursor{tokens: tokens}
 	c.skipItem()
 	return c.done() && tokens[len(tokens)-1].punct(")")
 }
 
-// isDecimal says whether a number is digits with at most one point: other forms are left to the upstream.
+// isDecimal reports whether text consists of digits and at most one point. Other number formats are not treated as
+// constants.
 func isDecimal(text string) bool {
 	points, digits := 0, 0
 	for _, c := range []byte(text) {

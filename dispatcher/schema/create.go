@@ -3,25 +3,25 @@ package schema
 import "slices"
 
 func parseCreateTable(c *cursor) (Change, error) {
-	exists := c.take("if", "not", "exists")
+	exists := c.accept("if", "not", "exists")
 	ref, err := c.qualified()
 	if err != nil {
 		return Change{}, err
 	}
-	no := func(why string) (Change, error) {
+	reject := func(why string) (Change, error) {
 		change := unsupported(why, ref)
 		change.Creates = true
 		return change, nil
 	}
 	switch {
-	case c.take("partition", "of"):
-		return no("its columns stand in the table that it is a partition of")
-	case c.take("of"):
-		return no("its columns stand in the type that it is a table of")
+	case c.accept("partition", "of"):
+		return reject("its columns come from the partitioned table (PARTITION OF)")
+	case c.accept("of"):
+		return reject("its columns come from a composite type (OF)")
 	case !c.peek(0).punct("("):
-		return no("its columns and rows come from a query, and the log does not carry those rows as changes")
+		return reject("its columns and rows come from a query, and the log does not carry those rows as changes")
 	}
-	elements, err := c.brackets()
+	elements, err := c.parenthesized()
 	if err != nil {
 		return Change{}, err
 	}
@@ -29,9 +29,9 @@ func parseCreateTable(c *cursor) (Change, error) {
 	case c.peek(0).punct(")"):
 		return Change{}, c.syntaxError("the end of the statement")
 	case c.hasWord("as"):
-		return no("its rows come from a query, and the log does not carry them as changes")
+		return reject("its rows come from a query, and the log does not carry them as changes")
 	case c.hasWord("inherits"):
-		return no("part of its columns stand in the table that it inherits from")
+		return reject("some of its columns come from a parent table (INHERITS)")
 	}
 	change := Change{Kind: KindCreate, IfNotExists: exists}
 	change.Tables = append(change.Tables, ref)
@@ -40,7 +40,7 @@ func parseCreateTable(c *cursor) (Change, error) {
 	}
 	for _, element := range elements.split() {
 		if element.peek(0).is("like") {
-			return no("its columns stand in the table that it is made like")
+			return reject("its columns come from another table (LIKE)")
 		}
 		if err := element.tableElement(&change); err != nil {
 			return Change{}, err
@@ -48,13 +48,13 @@ func parseCreateTable(c *cursor) (Change, error) {
 	}
 	for _, key := range change.Key {
 		if !slices.ContainsFunc(change.Columns, func(col Column) bool { return col.Name == key }) {
-			return no("its primary key names column " + key + ", which it does not have")
+			return reject("its primary key names column " + key + ", which it does not have")
 		}
 	}
 	return change, nil
 }
 
-// tableElement reads a column or a constraint of a created table.
+// tableElement parses a column or table constraint of CREATE TABLE.
 func (c *cursor) tableElement(change *Change) error {
 	if c.startsConstraint() {
 		key, err := c.tableConstraint()
@@ -74,7 +74,8 @@ func (c *cursor) tableElement(change *Change) error {
 	return nil
 }
 
-// startsConstraint tells a table constraint from a column: most of its words cannot name a column without quotes.
+// startsConstraint reports whether a table constraint follows. Its keywords are reserved, except EXCLUDE, which can also
+// name a column.
 func (c *cursor) startsConstraint() bool {
 	t := c.peek(0)
 	return t.is("constraint", "primary", "unique", "check", "foreign", "not") ||
@@ -83,18 +84,18 @@ func (c *cursor) startsConstraint() bool {
 
 // tableConstraint returns the columns of a primary key, nil for any other constraint.
 func (c *cursor) tableConstraint() ([]string, error) {
-	if c.take("constraint") {
+	if c.accept("constraint") {
 		if _, err := c.name("a constraint name"); err != nil {
 			return nil, err
 		}
 	}
-	if !c.take("primary", "key") || c.peek(0).is("using") { // a key over an index is of columns not named here
+	if !c.accept("primary", "key") || c.peek(0).is("using") { // USING INDEX does not list the columns
 		return nil, nil
 	}
 	return c.names()
 }
 
-// column reads a column with its constraints, to the end of the element.
+// column parses a column definition with its constraints.
 func (c *cursor) column() (col Column, isKey bool, err error) {
 	if col.Name, err = c.name("a column name"); err != nil {
 		return Column{}, false, err
@@ -109,27 +110,27 @@ func (c *cursor) column() (col Column, isKey bool, err error) {
 	col.Computed, col.NotNull = serial, serial
 	for !c.done() {
 		switch {
-		case c.take("not", "null"):
+		case c.accept("not", "null"):
 			col.NotNull = true
-		case c.take("primary", "key"):
+		case c.accept("primary", "key"):
 			isKey, col.NotNull = true, true
-		case c.take("default"):
+		case c.accept("default"):
 			col.Default, col.Computed = nil, false
 			if value, ok := constant(c.expression()); ok {
 				col.Default = &value
 			} else {
 				col.Computed = true
 			}
-		case c.take("generated"):
+		case c.accept("generated"):
 			col.Computed = true
 		default:
-			c.skipItem() // of a constraint that a replica does not need
+			c.skipItem() // replicas do not need other constraints
 		}
 	}
 	return col, isKey, nil
 }
 
-// constraintWords begin what may follow the type of a column.
+// constraintWords returns the keywords that may follow a column's type.
 func constraintWords() []string {
 	return []string{
 		"constraint", "not", "null", "primary", "unique", "check", "references", "generated", "collate", "deferrable", "initially",
@@ -137,7 +138,7 @@ func constraintWords() []string {
 	}
 }
 
-// expression reads a default: everything up to a word that begins another constraint.
+// expression consumes a default expression, up to the keyword of the next constraint.
 func (c *cursor) expression() []token {
 	from := c.at
 	for first := true; !c.done(); first = false {

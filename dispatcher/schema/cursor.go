@@ -7,7 +7,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// cursor walks over the tokens of one statement.
+// cursor is a position in the tokens of one statement.
 type cursor struct {
 	text   string
 	tokens []token
@@ -16,7 +16,7 @@ type cursor struct {
 
 func (c *cursor) done() bool { return c.at >= len(c.tokens) }
 
-// peek is the token by places ahead; the zero token behind the end.
+// peek returns the token at the given lookahead, or the zero token past the end.
 func (c *cursor) peek(by int) token {
 	if c.at+by >= len(c.tokens) {
 		return token{}
@@ -30,8 +30,8 @@ func (t token) is(words ...string) bool {
 
 func (t token) punct(text string) bool { return t.kind == tokenPunct && t.text == text }
 
-// take moves on if the next tokens are these keywords.
-func (c *cursor) take(words ...string) bool {
+// accept consumes a sequence of keywords, and reports whether it was present.
+func (c *cursor) accept(words ...string) bool {
 	for i, w := range words {
 		if !c.peek(i).is(w) {
 			return false
@@ -41,8 +41,8 @@ func (c *cursor) take(words ...string) bool {
 	return true
 }
 
-// takeAny moves on over one of the keywords.
-func (c *cursor) takeAny(words ...string) bool {
+// acceptAny consumes one of the keywords, and reports whether one was present.
+func (c *cursor) acceptAny(words ...string) bool {
 	if !c.peek(0).is(words...) {
 		return false
 	}
@@ -50,7 +50,7 @@ func (c *cursor) takeAny(words ...string) bool {
 	return true
 }
 
-func (c *cursor) takePunct(text string) bool {
+func (c *cursor) acceptPunct(text string) bool {
 	if !c.peek(0).punct(text) {
 		return false
 	}
@@ -58,16 +58,16 @@ func (c *cursor) takePunct(text string) bool {
 	return true
 }
 
-// syntaxError says where reading ended.
+// syntaxError returns an error for the current token.
 func (c *cursor) syntaxError(want string) error {
 	if c.done() {
-		return fmt.Errorf("%s is expected at its end", want)
+		return fmt.Errorf("%s is expected at end of input", want)
 	}
 	t := c.peek(0)
-	return fmt.Errorf("%s is expected at %q", want, clip(c.text[min(t.start, len(c.text)):], 40)) // a part of a statement may come without its text
+	return fmt.Errorf("%s is expected at %q", want, clip(c.text[min(t.start, len(c.text)):], 40)) // a sub-cursor may have no text
 }
 
-// name reads one identifier.
+// name parses one identifier.
 func (c *cursor) name(what string) (string, error) {
 	t := c.peek(0)
 	if t.kind != tokenWord {
@@ -77,9 +77,9 @@ func (c *cursor) name(what string) (string, error) {
 	return t.text, nil
 }
 
-// names reads a list in brackets, of which each element begins with a name.
+// names parses a parenthesized list and returns the leading identifier of each element.
 func (c *cursor) names() ([]string, error) {
-	inner, err := c.brackets()
+	inner, err := c.parenthesized()
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func (c *cursor) names() ([]string, error) {
 	return names, nil
 }
 
-// qualified reads a table name; its schema is empty if there is none. A database name is left out.
+// qualified parses a table name. The schema is empty if it is omitted, and a database name is discarded.
 func (c *cursor) qualified() (fsm.TableRef, error) {
 	parts := make([]string, 0, 3)
 	for {
@@ -102,7 +102,7 @@ func (c *cursor) qualified() (fsm.TableRef, error) {
 		if err != nil {
 			return fsm.TableRef{}, err
 		}
-		if parts = append(parts, part); len(parts) == 3 || !c.takePunct(".") {
+		if parts = append(parts, part); len(parts) == 3 || !c.acceptPunct(".") {
 			break
 		}
 	}
@@ -113,20 +113,20 @@ func (c *cursor) qualified() (fsm.TableRef, error) {
 	return ref, nil
 }
 
-// brackets reads ( ... ) and returns what stands between.
-func (c *cursor) brackets() (*cursor, error) {
+// parenthesized consumes ( ... ) and returns a cursor over the contents.
+func (c *cursor) parenthesized() (*cursor, error) {
 	if !c.peek(0).punct("(") {
-		return nil, c.syntaxError("an opening bracket")
+		return nil, c.syntaxError("an opening parenthesis")
 	}
 	start := c.at + 1
 	c.skipItem()
 	if !c.tokens[c.at-1].punct(")") || c.at == start {
-		return nil, c.syntaxError("a closing bracket")
+		return nil, c.syntaxError("a closing parenthesis")
 	}
 	return &cursor{text: c.text, tokens: c.tokens[start : c.at-1]}, nil
 }
 
-// skipItem moves over one token, or over everything in brackets.
+// skipItem skips one token, or one balanced group in parentheses or brackets.
 func (c *cursor) skipItem() {
 	depth := 0
 	for !c.done() {
@@ -144,7 +144,7 @@ func (c *cursor) skipItem() {
 	}
 }
 
-// split cuts what is left at the commas outside of brackets.
+// split splits the remaining tokens at top-level commas.
 func (c *cursor) split() []*cursor {
 	var parts []*cursor
 	from := c.at
@@ -160,7 +160,7 @@ func (c *cursor) split() []*cursor {
 	return append(parts, &cursor{text: c.text, tokens: c.tokens[from:c.at]})
 }
 
-// hasWord says whether one of the keywords stands in what is left, outside of brackets.
+// hasWord reports whether the remaining top-level tokens include one of the keywords.
 func (c *cursor) hasWord(words ...string) bool {
 	probe := *c
 	for !probe.done() {

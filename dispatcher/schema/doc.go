@@ -1,17 +1,14 @@
-// Package schema reads PostgreSQL schema changes: from the statement, as a change log carries it, to what a replica has
-// to do about it.
+// Package schema parses the PostgreSQL DDL in a change log into the changes that a replica must apply.
 //
-// It knows the words of CREATE, ALTER, DROP TABLE and TRUNCATE, of the types and constant defaults in them, how names
-// are resolved, and which statements need nothing at a replica. It must not know logs, sinks, or how a sink declares a
-// type.
+// It covers CREATE, ALTER and DROP TABLE and TRUNCATE, with their types, constant defaults and name resolution, and it
+// recognizes statements that do not affect a replica. It must not depend on logs, sinks or a sink's types.
 //
-// It is a reader of its own, because PostgreSQL's grammar compiled to WebAssembly costs every process more than a second
-// and a quarter of a gigabyte when it meets its first statement. So it reads only what it can act on.
+// The parser is minimal and covers only what a sink can apply. PostgreSQL's own grammar, compiled to WebAssembly, would cost
+// each process over a second and a quarter of a gigabyte at its first statement.
 //
-// What always holds:
-//   - The result is a function of the message alone: every reader of one message comes to the same [Change] and the same
-//     [fsm.BarrierSpec].
-//   - A statement that is not understood, or whose effect on rows the log does not carry, is [KindUnsupported] and says
-//     why. It is never taken for one that needs nothing: those are listed.
-//   - Names are resolved: every table has a schema.
+// Invariants:
+//   - Parsing is deterministic: every reader of a message derives the same [Change] and [fsm.BarrierSpec].
+//   - A statement that is not understood, or whose effect on rows is not logged, is [KindUnsupported] with an explanation. It
+//     is never treated as harmless; harmless statements are listed explicitly.
+//   - Every table name in a result has a schema.
 package schema

@@ -7,7 +7,6 @@ import (
 	"unicode/utf8"
 )
 
-// tokenKind says what a token is.
 type tokenKind uint8
 
 const (
@@ -18,18 +17,18 @@ const (
 	tokenPunct // one character, or ::
 )
 
-// token is a word of a statement; start and end are its bytes in the text.
+// token is a lexical token. start and end are byte offsets in the text.
 type token struct {
 	kind       tokenKind
 	text       string
-	quoted     bool // of a word: it is no keyword
+	quoted     bool // a quoted identifier is never a keyword
 	start, end int
 }
 
-// maxIdentifier is the longest name in bytes; what is longer is cut, as the upstream does.
+// maxIdentifier is the length in bytes to which PostgreSQL truncates identifiers.
 const maxIdentifier = 63
 
-// lexer cuts a statement into tokens by PostgreSQL's rules, with standard_conforming_strings on.
+// lexer tokenizes SQL by PostgreSQL's rules, with standard_conforming_strings on.
 type lexer struct {
 	text string
 	at   int
@@ -146,7 +145,7 @@ func isWordStart(c byte) bool {
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
-// word reads an identifier; only ASCII letters are folded, as the upstream does in UTF-8.
+// word reads an identifier or keyword. Like PostgreSQL with UTF-8, it folds only ASCII letters.
 func (l *lexer) word() token {
 	rest := l.rest()
 	end := 0
@@ -160,10 +159,10 @@ func (l *lexer) word() token {
 			lower[i] = c + 'a' - 'A'
 		}
 	}
-	return token{kind: tokenWord, text: cutName(string(lower))}
+	return token{kind: tokenWord, text: truncateName(string(lower))}
 }
 
-func cutName(name string) string {
+func truncateName(name string) string {
 	if len(name) <= maxIdentifier {
 		return name
 	}
@@ -174,7 +173,7 @@ func cutName(name string) string {
 	return name[:end]
 }
 
-// number reads digits in any form: 1, 1.5, .5, 1e-3, 0x1F, 1_000.
+// number reads a numeric literal: 1, 1.5, .5, 1e-3, 0x1F, 1_000.
 func (l *lexer) number() token {
 	rest := l.rest()
 	end := 0
@@ -194,19 +193,19 @@ func (l *lexer) number() token {
 	return token{kind: tokenNumber, text: rest}
 }
 
-// enclosed reads what stands between two marks, the mark itself doubled inside.
-func (l *lexer) enclosed(mark byte) (string, error) {
+// enclosed reads the text between two delimiters. A doubled delimiter is an escape.
+func (l *lexer) enclosed(delim byte) (string, error) {
 	start := l.at
 	var b strings.Builder
 	for at := l.at + 1; ; {
-		end := strings.IndexByte(l.text[min(at, len(l.text)):], mark)
+		end := strings.IndexByte(l.text[min(at, len(l.text)):], delim)
 		if end < 0 {
-			return "", fmt.Errorf("the %c at byte %d is not closed", mark, start)
+			return "", fmt.Errorf("the %c at byte %d is not closed", delim, start)
 		}
 		b.WriteString(l.text[at : at+end])
 		at += end + 1
-		if at < len(l.text) && l.text[at] == mark {
-			b.WriteByte(mark)
+		if at < len(l.text) && l.text[at] == delim {
+			b.WriteByte(delim)
 			at++
 			continue
 		}
@@ -215,8 +214,8 @@ func (l *lexer) enclosed(mark byte) (string, error) {
 	}
 }
 
-func (l *lexer) quotedName(mark, escape byte) (token, error) {
-	text, err := l.enclosed(mark)
+func (l *lexer) quotedName(delim, escape byte) (token, error) {
+	text, err := l.enclosed(delim)
 	if err != nil {
 		return token{}, err
 	}
@@ -226,9 +225,9 @@ func (l *lexer) quotedName(mark, escape byte) (token, error) {
 		}
 	}
 	if text == "" || strings.IndexByte(text, 0) >= 0 {
-		return token{}, fmt.Errorf("the name at byte %d is empty or holds a zero byte", l.at)
+		return token{}, fmt.Errorf("the name at byte %d is empty or contains a zero byte", l.at)
 	}
-	return token{kind: tokenWord, text: cutName(text), quoted: true}, nil
+	return token{kind: tokenWord, text: truncateName(text), quoted: true}, nil
 }
 
 func (l *lexer) plainString() (token, error) {
@@ -238,9 +237,9 @@ func (l *lexer) plainString() (token, error) {
 
 // unicodeEscaped reads U&"..." and U&'...'.
 func (l *lexer) unicodeEscaped() (token, error) {
-	mark := l.text[l.at]
+	delim := l.text[l.at]
 	end := l.at
-	if _, err := l.enclosed(mark); err != nil {
+	if _, err := l.enclosed(delim); err != nil {
 		return token{}, err
 	}
 	after := l.at
@@ -256,12 +255,12 @@ func (l *lexer) unicodeEscaped() (token, error) {
 			escape, clause = r[1], probe.at+3
 		}
 	}
-	if mark == '"' {
-		t, err := l.quotedName(mark, escape)
+	if delim == '"' {
+		t, err := l.quotedName(delim, escape)
 		l.at = clause
 		return t, err
 	}
-	text, err := l.enclosed(mark)
+	text, err := l.enclosed(delim)
 	if err != nil {
 		return token{}, err
 	}
@@ -289,7 +288,7 @@ func decodeUnicode(text string, escape byte) (string, error) {
 			from, digits = from+1, 6
 		}
 		if from+digits > len(text) {
-			return "", fmt.Errorf("the unicode escape in %q is cut off", text)
+			return "", fmt.Errorf("the unicode escape in %q is incomplete", text)
 		}
 		code, err := strconv.ParseUint(text[from:from+digits], 16, 32)
 		if err != nil || code == 0 || !utf8.ValidRune(rune(code)) {
@@ -301,7 +300,7 @@ func decodeUnicode(text string, escape byte) (string, error) {
 	return b.String(), nil
 }
 
-// escapedString reads E'...' with its backslashes.
+// escapedString reads E'...' and decodes its backslash escapes.
 func (l *lexer) escapedString() (token, error) {
 	start := l.at
 	var b strings.Builder
@@ -328,9 +327,9 @@ func (l *lexer) escapedString() (token, error) {
 
 // appendEscape decodes what follows a backslash and returns its length.
 func appendEscape(b *strings.Builder, rest string) (int, error) {
-	number := func(from, most, base int) (int, error) {
+	number := func(from, maxDigits, base int) (int, error) {
 		end := from
-		for end < len(rest) && end < from+most {
+		for end < len(rest) && end < from+maxDigits {
 			if _, err := strconv.ParseUint(rest[end:end+1], base, 8); err != nil {
 				break
 			}
@@ -339,11 +338,11 @@ func appendEscape(b *strings.Builder, rest string) (int, error) {
 		code, err := strconv.ParseUint(rest[from:end], base, 32)
 		switch {
 		case err != nil || code == 0:
-			return 0, fmt.Errorf("the escape \\%s is no character", rest[:end])
-		case most <= 3:
+			return 0, fmt.Errorf("the escape \\%s is not a valid character", rest[:end])
+		case maxDigits <= 3:
 			b.WriteByte(byte(code))
 		case !utf8.ValidRune(rune(code)):
-			return 0, fmt.Errorf("the escape \\%s is no character", rest[:end])
+			return 0, fmt.Errorf("the escape \\%s is not a valid character", rest[:end])
 		default:
 			b.WriteRune(rune(code))
 		}
@@ -378,16 +377,16 @@ func (l *lexer) dollar() (token, error) {
 		l.at++
 		return token{kind: tokenPunct, text: "$"}, nil
 	}
-	mark := rest[:end+1]
-	body, _, closed := strings.Cut(rest[len(mark):], mark)
+	delim := rest[:end+1]
+	body, _, closed := strings.Cut(rest[len(delim):], delim)
 	if !closed {
-		return token{}, fmt.Errorf("the string %s at byte %d is not closed", mark, l.at)
+		return token{}, fmt.Errorf("the string %s at byte %d is not closed", delim, l.at)
 	}
-	l.at += 2*len(mark) + len(body)
+	l.at += 2*len(delim) + len(body)
 	return token{kind: tokenString, text: body}, nil
 }
 
-// clip cuts a text to at most n bytes.
+// clip truncates text to at most n bytes.
 func clip(text string, n int) string {
 	if len(text) <= n {
 		return text

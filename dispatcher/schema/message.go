@@ -12,18 +12,18 @@ import (
 
 const defaultSchema = "public"
 
-// Message is what a change log says of a schema change.
+// Message is the logical decoding message that announces a schema change.
 type Message struct {
-	// Tag is the command's tag, such as CREATE TABLE; empty if it is not told.
+	// Tag is the command tag, such as CREATE TABLE. It is optional.
 	Tag string `json:"tag"`
-	// Object is the name of what was changed, as it is called afterwards, with its schema: a table, or a column as
-	// SCHEMA.TABLE.COLUMN. It is empty if it is not told.
+	// Object is the qualified name of the object after the change: a table, or a column as SCHEMA.TABLE.COLUMN. It is
+	// optional.
 	Object string `json:"object"`
 	// SQL is the text that the client sent.
 	SQL string `json:"sql"`
 }
 
-// ParseMessage reads the content of a message: a JSON object, or else the bare statement.
+// ParseMessage parses a message's content, which is either a JSON object or a bare statement.
 func ParseMessage(content string) Message {
 	var m Message
 	if json.Unmarshal([]byte(content), &m) != nil || (m.SQL == "" && m.Object == "") {
@@ -32,7 +32,7 @@ func ParseMessage(content string) Message {
 	return m
 }
 
-// Text is the event in words, never empty.
+// Text returns the statement, or a substitute for display. It is never empty.
 func (m Message) Text() string {
 	for _, text := range []string{m.SQL, m.Tag + " " + m.Object} {
 		if text = strings.TrimSpace(text); text != "" {
@@ -42,14 +42,14 @@ func (m Message) Text() string {
 	return "(a message without a statement)"
 }
 
-// Change is what the message means. It never fails: what cannot be read is unsupported.
+// Change interprets the message. It never fails: an unparsable statement yields [KindUnsupported].
 func (m Message) Change() Change {
 	if harmlessTag(m.Tag) {
 		return Change{Kind: KindNothing}
 	}
 	list, err := parse(m.SQL)
 	if err != nil {
-		return m.orDropped(unsupported("it cannot be read: " + err.Error()))
+		return m.orDropped(unsupported("parse error: " + err.Error()))
 	}
 	s, why := m.choose(list)
 	if why != "" {
@@ -61,11 +61,11 @@ func (m Message) Change() Change {
 	return m.resolve(s.change)
 }
 
-// harmlessTag says whether a command tag belongs to a statement that needs nothing, whatever statement it came from: a
-// table with a sequence of its own is several commands, and the message of each carries the whole statement.
+// harmlessTag reports whether a command tag never affects a replica, whatever its statement is. One statement can run
+// several commands, such as CREATE TABLE with a serial column, and each command's message carries the whole statement.
 func harmlessTag(tag string) bool {
 	verb, object, _ := strings.Cut(strings.ToUpper(strings.TrimSpace(tag)), " ")
-	alike := []string{
+	harmless := []string{
 		"INDEX", "SEQUENCE", "VIEW", "MATERIALIZED VIEW", "FUNCTION", "PROCEDURE", "ROUTINE", "AGGREGATE", "TRIGGER", "RULE",
 		"POLICY", "OPERATOR", "OPERATOR CLASS", "OPERATOR FAMILY", "CAST", "STATISTICS", "PUBLICATION", "SUBSCRIPTION", "CONVERSION",
 		"TRANSFORM", "TEXT SEARCH CONFIGURATION", "TEXT SEARCH DICTIONARY", "TEXT SEARCH PARSER", "TEXT SEARCH TEMPLATE",
@@ -74,58 +74,60 @@ func harmlessTag(tag string) bool {
 	case "COMMENT", "GRANT", "REVOKE", "SECURITY", "REFRESH", "REINDEX":
 		return true
 	case "CREATE":
-		return slices.Contains(append(alike, "TYPE", "DOMAIN", "EXTENSION", "SERVER", "USER MAPPING", "COLLATION", "LANGUAGE", "FOREIGN DATA WRAPPER"), object)
+		return slices.Contains(append(harmless, "TYPE", "DOMAIN", "EXTENSION", "SERVER", "USER MAPPING",
+			"COLLATION", "LANGUAGE", "FOREIGN DATA WRAPPER"), object)
 	case "ALTER", "DROP":
-		return slices.Contains(alike, object)
+		return slices.Contains(harmless, object)
 	default:
 		return false
 	}
 }
 
-// choose finds the statement that the message is about; why says what is wrong if there is none.
+// choose returns the statement that produced the message, or why it cannot be identified.
 func (m Message) choose(list []statement) (s statement, why string) {
 	tag := strings.ToUpper(strings.TrimSpace(m.Tag))
-	about := slices.Contains([]string{tagCreate, tagAlter, tagDrop, tagTruncate}, tag)
+	isTableTag := slices.Contains([]string{tagCreate, tagAlter, tagDrop, tagTruncate}, tag)
 	if len(list) > 1 {
-		var fitting []statement
+		var candidates []statement
 		for _, one := range list {
-			if one.change.Kind != KindNothing && (!about || one.tag == tag) {
-				fitting = append(fitting, one)
+			if one.change.Kind != KindNothing && (!isTableTag || one.tag == tag) {
+				candidates = append(candidates, one)
 			}
 		}
-		if len(fitting) > 1 {
-			fitting = slices.DeleteFunc(fitting, func(one statement) bool { return !m.names(one.change) })
+		if len(candidates) > 1 {
+			candidates = slices.DeleteFunc(candidates, func(one statement) bool { return !m.matchesObject(one.change) })
 		}
 		switch {
-		case len(fitting) == 1:
-			return fitting[0], ""
-		case len(fitting) > 1:
-			return statement{}, "it is one of several statements that were sent together, and which one cannot be told; send them one by one"
-		case !about || slices.ContainsFunc(list, func(one statement) bool { return one.tag == tag }):
+		case len(candidates) == 1:
+			return candidates[0], ""
+		case len(candidates) > 1:
+			return statement{}, "several statements in the query match it; send them separately"
+		case !isTableTag || slices.ContainsFunc(list, func(one statement) bool { return one.tag == tag }):
 			return nothing(), ""
 		}
 		list = list[:1]
 	}
 	switch {
 	case len(list) == 0:
-		return statement{}, "it holds no statement"
-	case about && list[0].tag != tag:
-		return statement{}, fmt.Sprintf("the log says %s, but the statement is another one that did so inside; run it as a statement of its own", tag)
+		return statement{}, "the message contains no statement"
+	case isTableTag && list[0].tag != tag:
+		return statement{}, fmt.Sprintf("the command tag is %s, but the command ran inside another statement; run it as a separate statement",
+			tag)
 	default:
 		return list[0], ""
 	}
 }
 
-// aboutAnother says whether the message belongs to a harmless ALTER TABLE that was sent together with the chosen one,
-// which has a message of its own.
+// aboutAnother reports whether the message belongs to a harmless ALTER TABLE in the same query string as chosen, which has
+// its own message.
 func (m Message) aboutAnother(chosen statement, list []statement) bool {
 	object, known := m.object(chosen.change)
-	return known && object.Schema != "" && chosen.tag == tagAlter && !m.names(chosen.change) &&
+	return known && object.Schema != "" && chosen.tag == tagAlter && !m.matchesObject(chosen.change) &&
 		slices.ContainsFunc(list, func(s statement) bool { return s.harmlessTo == object.Name })
 }
 
-// names says whether the message's object is what the change leaves.
-func (m Message) names(c Change) bool {
+// matchesObject reports whether the message's object is a table of c, under its name after the change.
+func (m Message) matchesObject(c Change) bool {
 	object, ok := m.object(c)
 	if !ok {
 		return false
@@ -138,7 +140,7 @@ func (m Message) names(c Change) bool {
 	return false
 }
 
-// object reads the message's object, if it names one table or a column of the table that change alters.
+// object parses the message's object, which must be a table or a column of the table that change alters.
 func (m Message) object(change Change) (fsm.TableRef, bool) {
 	tokens, err := tokenize(m.Object)
 	if err != nil {
@@ -154,7 +156,8 @@ func (m Message) object(change Change) (fsm.TableRef, bool) {
 	return ref, err == nil && c.done()
 }
 
-// orDropped is the drop of the object if the message says that it was dropped: then its statement matters little.
+// orDropped returns a drop of the message's object if the tag is DROP TABLE, which needs no statement. Otherwise it returns
+// c.
 func (m Message) orDropped(c Change) Change {
 	object, ok := m.object(c)
 	if !ok || !strings.EqualFold(strings.TrimSpace(m.Tag), tagDrop) {
@@ -166,8 +169,8 @@ func (m Message) orDropped(c Change) Change {
 	return Change{Kind: KindDrop, Tables: []fsm.TableRef{object}}
 }
 
-// resolve gives every name its schema. The search path by which the object was found has found the other tables, too,
-// as far as can be told: it is not known to where some are written with a schema other than public.
+// resolve qualifies every table name. The search path is not logged, so unqualified tables are assumed to be in the object's
+// schema. That is unsafe if the statement qualifies some names and the object is outside public.
 func (m Message) resolve(c Change) Change {
 	object, known := m.object(c)
 	if known && object.Schema == "" {
@@ -182,19 +185,19 @@ func (m Message) resolve(c Change) Change {
 		t := &c.Tables[i]
 		switch {
 		case t.Schema != "":
-		case !known || moved: // the object tells only the schema to which a table was moved
+		case !known || moved: // the object has only the destination schema
 			t.Schema, c.SchemaAssumed = defaultSchema, moved
 		case t.Name == object.Name || onePath:
 			t.Schema = object.Schema
 		default:
-			return unsupported(fmt.Sprintf("in which schema table %s is cannot be told; write the schemas of all tables", t.Name))
+			return unsupported(fmt.Sprintf("the schema of table %s is ambiguous; qualify all table names", t.Name))
 		}
 	}
 	if c.Kind == KindRename && c.To.Schema == "" {
 		c.To.Schema = c.Tables[0].Schema
 	}
 	if c.Kind == KindDrop && known && !slices.Contains(c.Tables, object) && strings.EqualFold(strings.TrimSpace(m.Tag), tagDrop) {
-		c.Tables = append(c.Tables, object) // a partition, which goes with its table
+		c.Tables = append(c.Tables, object) // a partition, dropped with its parent
 	}
 	c.Tables = distinct(c.Tables)
 	return c
@@ -212,5 +215,5 @@ func distinct(tables []fsm.TableRef) []fsm.TableRef {
 	return once
 }
 
-// Same says whether two changes are the same.
+// Same reports whether two changes are equal.
 func (c *Change) Same(o *Change) bool { return reflect.DeepEqual(c, o) }

@@ -13,7 +13,7 @@ import (
 
 func TestMessages(t *testing.T) {
 	for _, c := range []struct{ tag, object, sql, want string }{
-		// names: the object is what the table is called afterwards
+		// name resolution: the object is the table's name after the change
 		{"ALTER TABLE", "public.lines", "alter table order_items rename to lines", "rename table public.order_items to public.lines"},
 		{"ALTER TABLE", "shop.lines", "alter table order_items rename to lines", "rename table shop.order_items to shop.lines"},
 		{"ALTER TABLE", "shop.lines", "alter table shop.order_items rename to lines", "rename table shop.order_items to shop.lines"},
@@ -25,7 +25,7 @@ func TestMessages(t *testing.T) {
 		{"DROP TABLE", "shop.a", "drop table a, b", "drop table shop.a, shop.b"},
 		{"DROP TABLE", "shop.b", "drop table a, b", "drop table shop.a, shop.b"},
 		{"DROP TABLE", "public.a", "drop table a, s.b", "drop table public.a, s.b"},
-		{"DROP TABLE", "s.b", "drop table a, s.b", "unsupported : in which schema table a is cannot be told; write the schemas of all tables"},
+		{"DROP TABLE", "s.b", "drop table a, s.b", "unsupported : the schema of table a is ambiguous; qualify all table names"},
 		{"DROP TABLE", "public.p1", "drop table p", "drop table public.p, public.p1"},
 		{"DROP TABLE", "p_check on public.p", "drop table p", "drop table public.p"},
 		{"", "", "drop table p", "drop table public.p"},
@@ -35,7 +35,7 @@ func TestMessages(t *testing.T) {
 		{"ALTER TABLE", "shop.t.t", "alter table t rename a to t", "alter table shop.t; rename a to t"},
 		{"ALTER TABLE", "shop.t.b", "alter table t rename a to b; alter table u rename c to b", "alter table shop.t; rename a to b"},
 		{"ALTER TABLE", "db.shop.t", "alter table t add x int", "alter table shop.t; add x integer"},
-		{"ALTER TABLE", "t.b", "alter table t rename a to b", "unsupported : in which schema table t is cannot be told; write the schemas of all tables"},
+		{"ALTER TABLE", "t.b", "alter table t rename a to b", "unsupported : the schema of table t is ambiguous; qualify all table names"},
 		{"ALTER TABLE", "shop.u", "alter table u owner to bob; alter table t drop a", "nothing "},
 		{"ALTER TABLE", "public.t", "alter table t replica identity using index t_pkey", "nothing "},
 		{
@@ -59,19 +59,19 @@ func TestMessages(t *testing.T) {
 		{"ALTER TABLE", "public.a", "begin; alter table a owner to bob; create table b(x int); commit", "nothing "},
 		{
 			"ALTER TABLE", "public.a", "alter table a add x int; alter table a add y int",
-			"unsupported : it is one of several statements that were sent together, and which one cannot be told; send them one by one",
+			"unsupported : several statements in the query match it; send them separately",
 		},
 		{"", "", "begin; alter table a add x int; commit", "alter table public.a; add x integer"},
-		// what ran inside of something else
-		{"CREATE TABLE", "public.p1", "select make_partition(1)", "unsupported : the log says CREATE TABLE, but the statement is another one that did so inside; run it as a statement of its own"},
-		{"ALTER TABLE", "public.p1", "do $$ begin execute 'alter table p1 add x int'; end $$", "unsupported : the log says ALTER TABLE, but the statement is another one that did so inside; run it as a statement of its own"},
-		{"ALTER TABLE", "public.p1", "create table x(y int)", "unsupported : the log says ALTER TABLE, but the statement is another one that did so inside; run it as a statement of its own"},
+		// DDL nested in another statement
+		{"CREATE TABLE", "public.p1", "select make_partition(1)", "unsupported : the command tag is CREATE TABLE, but the command ran inside another statement; run it as a separate statement"},
+		{"ALTER TABLE", "public.p1", "do $$ begin execute 'alter table p1 add x int'; end $$", "unsupported : the command tag is ALTER TABLE, but the command ran inside another statement; run it as a separate statement"},
+		{"ALTER TABLE", "public.p1", "create table x(y int)", "unsupported : the command tag is ALTER TABLE, but the command ran inside another statement; run it as a separate statement"},
 		{"DROP TABLE", "public.p1", "select drop_partition(1)", "drop table public.p1"},
 		{"DROP TABLE", `s."P 1"`, "", "drop table s.P 1"},
-		{"DROP TABLE", "", "select drop_partition(1)", "unsupported : the log says DROP TABLE, but the statement is another one that did so inside; run it as a statement of its own"},
+		{"DROP TABLE", "", "select drop_partition(1)", "unsupported : the command tag is DROP TABLE, but the command ran inside another statement; run it as a separate statement"},
 		{"CREATE TABLE AS", "public.t", "create table t as select 1", "unsupported public.t: its columns and rows come from a query, and the log does not carry those rows as changes"},
-		{"SELECT INTO", "public.t", "select 1 as x into t", "unsupported : what it does to tables cannot be told from its text"},
-		{"CREATE TABLE", "public.t", "", "unsupported : it holds no statement"},
+		{"SELECT INTO", "public.t", "select 1 as x into t", "unsupported : its effect on tables cannot be determined from its text"},
+		{"CREATE TABLE", "public.t", "", "unsupported : the message contains no statement"},
 	} {
 		content, err := json.Marshal(map[string]string{"tag": c.tag, "object": c.object, "sql": c.sql})
 		require.NoError(t, err)
@@ -84,7 +84,7 @@ func TestContentThatIsNoObjectIsTheStatement(t *testing.T) {
 		require.Equal(t, Message{SQL: content}, ParseMessage(content))
 	}
 	require.Equal(t, "DROP TABLE public.x", Message{Tag: "DROP TABLE", Object: "public.x"}.Text())
-	require.Equal(t, "(a message without a statement)", Message{SQL: " \n"}.Text(), "a refusal must name something")
+	require.Equal(t, "(a message without a statement)", Message{SQL: " \n"}.Text(), "an error needs text to quote")
 	require.Equal(t, "drop table x", Message{Tag: "DROP TABLE", Object: "public.x", SQL: "drop table x\n"}.Text())
 }
 
@@ -146,10 +146,10 @@ func TestColumnsAfterAChange(t *testing.T) {
 	}
 	require.Equal(t, []string{"a", "b"}, before)
 	unknown := Message{SQL: "alter table t add c int"}.Change()
-	require.Nil(t, unknown.ColumnsAfter(nil), "what is not known stays so")
+	require.Nil(t, unknown.ColumnsAfter(nil), "unknown columns stay unknown")
 }
 
-// TestDeepStatementsAreReadInTime: a statement is as deep as its author likes, and every reader reads it.
+// Every reader parses every statement, so arbitrary nesting must not make parsing slow.
 func TestDeepStatementsAreReadInTime(t *testing.T) {
 	const n = 50_000
 	for _, sql := range []string{
@@ -170,7 +170,7 @@ func TestDeepStatementsAreReadInTime(t *testing.T) {
 	}
 }
 
-// FuzzMessage: whatever a message holds, its change has the form that others rely on, and is the same every time.
+// FuzzMessage checks that any message yields a well-formed, deterministic Change.
 func FuzzMessage(f *testing.F) {
 	for _, s := range statements() {
 		f.Add("", "public.t", s[0])

@@ -4,7 +4,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// The statements that change tables, by their command tags.
+// Command tags of the statements that change tables.
 const (
 	tagCreate   = "CREATE TABLE"
 	tagAlter    = "ALTER TABLE"
@@ -12,16 +12,16 @@ const (
 	tagTruncate = "TRUNCATE TABLE"
 )
 
-// statement is one parsed statement; names in its change are as they are written, without schema where none is.
+// statement is one parsed statement. Its table names are not resolved and may lack a schema.
 type statement struct {
 	change Change
-	// tag is the command tag if the statement is one about tables, else empty.
+	// tag is the command tag of a table statement, and empty for any other.
 	tag string
-	// harmlessTo is the table of an ALTER TABLE that needs nothing at a replica.
+	// harmlessTo is the table of an ALTER TABLE that does not affect a replica.
 	harmlessTo string
 }
 
-// parse reads the statements of a text.
+// parse parses semicolon-separated statements.
 func parse(text string) ([]statement, error) {
 	tokens, err := tokenize(text)
 	if err != nil {
@@ -47,27 +47,27 @@ func parse(text string) ([]statement, error) {
 
 func parseOne(c *cursor) (statement, error) {
 	switch {
-	case c.take("create"):
+	case c.accept("create"):
 		return parseCreate(c)
-	case c.take("alter"):
+	case c.accept("alter"):
 		return parseAlter(c)
-	case c.take("drop"):
+	case c.accept("drop"):
 		return parseDrop(c)
-	case c.take("truncate"):
+	case c.accept("truncate"):
 		change, err := parseTruncate(c)
 		return statement{change: change, tag: tagTruncate}, err
-	case c.take("import", "foreign", "schema"):
+	case c.accept("import", "foreign", "schema"):
 		return nothing(), nil
 	case c.peek(0).is(harmlessVerbs()...):
 		return nothing(), nil
 	default:
-		return statement{change: unsupported("what it does to tables cannot be told from its text")}, nil
+		return statement{change: unsupported("its effect on tables cannot be determined from its text")}, nil
 	}
 }
 
 func nothing() statement { return statement{change: Change{Kind: KindNothing}} }
 
-// harmlessVerbs begin statements that change neither rows nor the layout of a table.
+// harmlessVerbs returns the first keywords of statements that change neither rows nor table layouts.
 func harmlessVerbs() []string {
 	return []string{
 		"comment", "grant", "revoke", "security", "reassign", "analyze", "analyse", "vacuum", "reindex", "cluster", "refresh",
@@ -77,20 +77,20 @@ func harmlessVerbs() []string {
 }
 
 func parseCreate(c *cursor) (statement, error) {
-	c.take("or", "replace")
-	c.takeAny("global", "local")
-	temporary := c.takeAny("temp", "temporary")
-	unlogged := c.take("unlogged")
+	c.accept("or", "replace")
+	c.acceptAny("global", "local")
+	temporary := c.acceptAny("temp", "temporary")
+	unlogged := c.accept("unlogged")
 	switch {
-	case c.take("table"):
+	case c.accept("table"):
 		change, err := parseCreateTable(c)
-		if temporary || unlogged { // their rows are in no log
+		if temporary || unlogged { // their rows are not in the WAL
 			change = Change{Kind: KindNothing}
 		}
 		return statement{change: change, tag: tagCreate}, err
-	case c.take("schema"):
+	case c.accept("schema"):
 		if c.hasWord("create") {
-			return statement{change: unsupported("it creates tables inside a CREATE SCHEMA; create them by statements of their own")}, nil
+			return statement{change: unsupported("it creates tables inside a CREATE SCHEMA; create them in separate statements")}, nil
 		}
 		return nothing(), nil
 	default:
@@ -100,13 +100,13 @@ func parseCreate(c *cursor) (statement, error) {
 
 func parseDrop(c *cursor) (statement, error) {
 	switch {
-	case c.take("table"):
+	case c.accept("table"):
 		change, err := parseDropTable(c)
 		return statement{change: change, tag: tagDrop}, err
 	case c.peek(0).is("schema", "type", "domain", "extension", "owned", "collation", "access", "server", "language"):
 		if c.hasWord("cascade") || c.peek(0).is("owned") {
-			return statement{change: unsupported("it drops all that depends on it, and which tables and columns that is cannot be told; " +
-				"drop those by statements of their own")}, nil
+			return statement{change: unsupported("it drops dependent objects, and the affected tables and columns are unknown; " +
+				"drop those in separate statements")}, nil
 		}
 		return nothing(), nil
 	default:
@@ -115,29 +115,29 @@ func parseDrop(c *cursor) (statement, error) {
 }
 
 func parseDropTable(c *cursor) (Change, error) {
-	c.take("if", "exists")
+	c.accept("if", "exists")
 	tables, err := c.tableList()
 	if err != nil {
 		return Change{}, err
 	}
-	c.takeAny("cascade", "restrict")
+	c.acceptAny("cascade", "restrict")
 	return Change{Kind: KindDrop, Tables: tables}, c.end()
 }
 
 func parseTruncate(c *cursor) (Change, error) {
-	c.take("table")
+	c.accept("table")
 	tables, err := c.tableList()
 	if err != nil {
 		return Change{}, err
 	}
-	if c.takeAny("restart", "continue") {
-		c.take("identity")
+	if c.acceptAny("restart", "continue") {
+		c.accept("identity")
 	}
-	c.takeAny("cascade", "restrict")
+	c.acceptAny("cascade", "restrict")
 	return Change{Kind: KindTruncate, Tables: tables}, c.end()
 }
 
-// tableList reads names between commas, each with ONLY or * as it may be.
+// tableList parses a comma-separated list of relations.
 func (c *cursor) tableList() ([]fsm.TableRef, error) {
 	var tables []fsm.TableRef
 	for {
@@ -146,23 +146,23 @@ func (c *cursor) tableList() ([]fsm.TableRef, error) {
 			return nil, err
 		}
 		tables = append(tables, ref)
-		if !c.takePunct(",") {
+		if !c.acceptPunct(",") {
 			return tables, nil
 		}
 	}
 }
 
-// relation reads [ONLY] name [*], or ONLY (name).
+// relation parses [ONLY] name [*], or ONLY (name).
 func (c *cursor) relation() (fsm.TableRef, error) {
-	bracketed := c.take("only") && c.takePunct("(")
+	bracketed := c.accept("only") && c.acceptPunct("(")
 	ref, err := c.qualified()
 	if err != nil {
 		return fsm.TableRef{}, err
 	}
-	if bracketed && !c.takePunct(")") {
-		return fsm.TableRef{}, c.syntaxError("a closing bracket")
+	if bracketed && !c.acceptPunct(")") {
+		return fsm.TableRef{}, c.syntaxError("a closing parenthesis")
 	}
-	c.takePunct("*")
+	c.acceptPunct("*")
 	return ref, nil
 }
 

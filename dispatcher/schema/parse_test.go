@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// statements are what real clients send, with what a replica has to do. A want that ends in "..." is a beginning.
+// statements returns realistic SQL and the expected changes. An expectation that ends in "..." is a prefix.
 func statements() [][2]string {
 	return [][2]string{
 		// create table
@@ -64,11 +64,11 @@ func statements() [][2]string {
 		{"create unlogged table t(id int)", "nothing"},
 		{"create table t as select 1", "unsupported public.t: its columns and rows come from a query..."},
 		{"create table t(a, b) as select 1, 2 with no data", "unsupported public.t: its rows come from a query..."},
-		{"create table t(like o including all)", "unsupported public.t: its columns stand in the table that it is made like"},
-		{"create table t(a int, like o)", "unsupported public.t: its columns stand in the table that it is made like"},
-		{"create table t partition of p for values from (1) to (2)", "unsupported public.t: its columns stand in the table that it is a partition of"},
-		{"create table t(a int) inherits (p)", "unsupported public.t: part of its columns..."},
-		{"create table t of address", "unsupported public.t: its columns stand in the type..."},
+		{"create table t(like o including all)", "unsupported public.t: its columns come from another table (LIKE)"},
+		{"create table t(a int, like o)", "unsupported public.t: its columns come from another table (LIKE)"},
+		{"create table t partition of p for values from (1) to (2)", "unsupported public.t: its columns come from the partitioned table (PARTITION OF)"},
+		{"create table t(a int) inherits (p)", "unsupported public.t: some of its columns..."},
+		{"create table t of address", "unsupported public.t: its columns come from a composite type..."},
 		// drop, rename, truncate
 		{"drop table lines", "drop table public.lines"},
 		{"DROP TABLE IF EXISTS a, \"B\", s.c CASCADE;", "drop table public.a, public.B, s.c"},
@@ -92,18 +92,18 @@ func statements() [][2]string {
 		{"alter table t rename a to \"B c\"", "alter table public.t; rename a to B c"},
 		{"alter table only public.t add constraint t_pkey primary key (a, b)", "alter table public.t; key(a,b)"},
 		{"alter table t add id bigserial primary key", "alter table public.t; add id bigint not null computed; key(id)"},
-		{"alter table t add primary key using index t_i", "unsupported public.t: the columns of its primary key stand in an index..."},
+		{"alter table t add primary key using index t_i", "unsupported public.t: its primary key is defined by an index..."},
 		{"alter table t add constraint x check (a > 0), alter a set not null, alter a drop default, alter b set default 5, owner to bob, replica identity full, enable row level security, set (fillfactor = 5), drop constraint y, validate constraint z, alter c set statistics 5, add unique (a)", "nothing"},
-		{"alter table t replica identity nothing", "unsupported public.t: updates and deletes of the table are in no log any more"},
+		{"alter table t replica identity nothing", "unsupported public.t: updates and deletes of the table are no longer logged"},
 		{"alter table t rename constraint a to b", "nothing"},
 		{"alter table p attach partition p1 for values in (1)", "nothing"},
 		{"alter table p detach partition p1 concurrently", "nothing"},
 		{"alter table t alter a set default 5, add b int", "alter table public.t; add b integer"},
 		{"alter table t set logged", "unsupported public.t: rows that were written while..."},
-		{"alter table t alter a set expression as (b * 2)", "unsupported public.t: it computes the column anew..."},
-		{"alter table t split partition p into (partition a, partition b)", "unsupported public.t: this release does not know what it does"},
+		{"alter table t alter a set expression as (b * 2)", "unsupported public.t: it recomputes the column..."},
+		{"alter table t split partition p into (partition a, partition b)", "unsupported public.t: unrecognized ALTER TABLE action"},
 		{"alter table all in tablespace a set tablespace b", "nothing"},
-		// the rest
+		// other statements
 		{"create unique index concurrently i on t(a)", "nothing"},
 		{"create or replace view v as select * from t", "nothing"},
 		{"create function f() returns trigger language plpgsql as $$ begin drop table t; end $$", "nothing"},
@@ -116,25 +116,25 @@ func statements() [][2]string {
 		{"create schema s", "nothing"},
 		{"create schema s create table t(a int)", "unsupported: it creates tables inside a CREATE SCHEMA..."},
 		{"drop schema s", "nothing"},
-		{"drop schema s cascade", "unsupported: it drops all that depends on it..."},
+		{"drop schema s cascade", "unsupported: it drops dependent objects..."},
 		{"alter schema s rename to r", "unsupported: it renames the schema of all its tables..."},
-		{"drop extension postgis cascade", "unsupported: it drops all that depends on it..."},
+		{"drop extension postgis cascade", "unsupported: it drops dependent objects..."},
 		{"drop index i", "nothing"},
 		{"import foreign schema s from server x into y", "nothing"},
-		{"do $$ begin create table t(a int); end $$", "unsupported: what it does to tables cannot be told from its text"},
-		{"select make_partitions()", "unsupported: what it does to tables cannot be told from its text"},
-		{"with x as (select 1) select * into t from x", "unsupported: what it does to tables cannot be told from its text"},
-		// what cannot be read
-		{"create table t(a int", "unsupported: it cannot be read: a closing bracket..."},
-		{"create table t(a int))", "unsupported: it cannot be read: the end of the statement is expected at..."},
-		{"create table t(a int big)", `unsupported: it cannot be read: a comma or a constraint of column a is expected at "big)"`},
-		{"create table", "unsupported: it cannot be read: a table name is expected at its end"},
-		{"alter table t rename a b", `unsupported: it cannot be read: TO is expected at "b"`},
-		{"drop table 'x'", `unsupported: it cannot be read: a table name is expected at "'x'"`},
-		{"drop table \"x", "unsupported: it cannot be read: the \" at byte 11 is not closed"},
-		{"/* drop table t", "unsupported: it cannot be read: the comment at byte 0 is not closed"},
-		{"", "unsupported: it holds no statement"},
-		{"drop table a b", `unsupported: it cannot be read: the end of the statement is expected at "b"`},
+		{"do $$ begin create table t(a int); end $$", "unsupported: its effect on tables cannot be determined from its text"},
+		{"select make_partitions()", "unsupported: its effect on tables cannot be determined from its text"},
+		{"with x as (select 1) select * into t from x", "unsupported: its effect on tables cannot be determined from its text"},
+		// syntax errors
+		{"create table t(a int", "unsupported: parse error: a closing parenthesis..."},
+		{"create table t(a int))", "unsupported: parse error: the end of the statement is expected at..."},
+		{"create table t(a int big)", `unsupported: parse error: a comma or a constraint of column a is expected at "big)"`},
+		{"create table", "unsupported: parse error: a table name is expected at end of input"},
+		{"alter table t rename a b", `unsupported: parse error: TO is expected at "b"`},
+		{"drop table 'x'", `unsupported: parse error: a table name is expected at "'x'"`},
+		{"drop table \"x", "unsupported: parse error: the \" at byte 11 is not closed"},
+		{"/* drop table t", "unsupported: parse error: the comment at byte 0 is not closed"},
+		{"", "unsupported: the message contains no statement"},
+		{"drop table a b", `unsupported: parse error: the end of the statement is expected at "b"`},
 	}
 }
 

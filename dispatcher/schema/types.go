@@ -5,17 +5,16 @@ import (
 	"strings"
 )
 
-// dataType reads a type and returns it as the catalog spells it; serial says that it is one of the integer types with a
-// sequence of their own.
+// dataType parses a type and returns its catalog name. serial is set for the serial pseudo-types.
 func (c *cursor) dataType() (name string, serial bool, err error) {
-	c.take("setof")
+	c.accept("setof")
 	if name, serial, err = c.baseType(); err != nil {
 		return "", false, err
 	}
 	array := false
 	for {
 		switch {
-		case c.take("array"):
+		case c.accept("array"):
 			array = true
 		case c.peek(0).punct("["):
 			c.skipItem()
@@ -30,14 +29,15 @@ func (c *cursor) dataType() (name string, serial bool, err error) {
 
 func (c *cursor) baseType() (name string, serial bool, err error) {
 	switch {
-	case c.take("double", "precision"):
+	case c.accept("double", "precision"):
 		return "double precision", false, nil
-	case c.take("bit", "varying"):
+	case c.accept("bit", "varying"):
 		return "bit varying" + c.modifier(), false, nil
-	case c.take("character", "varying"), c.take("char", "varying"), c.take("national", "character", "varying"), c.take("national", "char", "varying"),
-		c.take("nchar", "varying"):
+	case c.accept("character", "varying"), c.accept("char", "varying"), c.accept("national", "character", "varying"),
+		c.accept("national", "char", "varying"),
+		c.accept("nchar", "varying"):
 		return "character varying" + c.modifier(), false, nil
-	case c.take("national", "character"), c.take("national", "char"):
+	case c.accept("national", "character"), c.accept("national", "char"):
 		return c.character(), false, nil
 	}
 	first := c.peek(0)
@@ -59,7 +59,7 @@ func (c *cursor) baseType() (name string, serial bool, err error) {
 	return name, serial, nil
 }
 
-// builtIn spells a type without schema; what it does not know stays as it is.
+// builtIn returns the catalog name of an unqualified type. An unknown name is returned unchanged.
 func (c *cursor) builtIn(word string) (name string, serial bool) {
 	switch word {
 	case "serial", "serial4":
@@ -103,7 +103,7 @@ func (c *cursor) builtIn(word string) (name string, serial bool) {
 	}
 }
 
-// plainName spells a type that takes no modifier.
+// plainName resolves the alias of a type that takes no modifier.
 func plainName(word string) string {
 	switch word {
 	case "int2":
@@ -121,12 +121,12 @@ func plainName(word string) string {
 	}
 }
 
-// modifier reads (p) or (p,s), or any other list in brackets, if one follows.
+// modifier parses an optional type modifier, such as (p) or (p,s).
 func (c *cursor) modifier() string {
 	if !c.peek(0).punct("(") {
 		return ""
 	}
-	inner, err := c.brackets()
+	inner, err := c.parenthesized()
 	if err != nil {
 		return ""
 	}
@@ -163,23 +163,23 @@ func floatOf(modifier string) string {
 func (c *cursor) timeType(word string) string {
 	word += c.modifier()
 	switch {
-	case c.take("with", "time", "zone"):
+	case c.accept("with", "time", "zone"):
 		return word + " with time zone"
 	default:
-		c.take("without", "time", "zone")
+		c.accept("without", "time", "zone")
 		return word + " without time zone"
 	}
 }
 
-// interval skips the fields, which only limit what values may hold.
+// interval parses an interval type. It discards the field list, which only restricts values.
 func (c *cursor) interval() string {
-	for c.takeAny("year", "month", "day", "hour", "minute", "second", "to") {
+	for c.acceptAny("year", "month", "day", "hour", "minute", "second", "to") {
 		c.modifier()
 	}
 	return "interval" + c.modifier()
 }
 
-// quoteName quotes a name where it would not be read back without.
+// quoteName quotes an identifier if its characters require it.
 func quoteName(name string) string {
 	plain := name != "" && !isDigit(name[0]) && name[0] != '$'
 	for _, b := range []byte(name) {

@@ -10,17 +10,17 @@ import (
 	"github.com/weir-project/weir/dispatcher/keycode"
 )
 
-// Func converts one value that is not null.
+// Func converts one non-null value.
 type Func func(dispatcher.Value) (dispatcher.Value, error)
 
-// Between returns what a change of a column's type does to its values; nil if they are printed as before. The error says
-// in words that this is not known. A Func itself refuses values for which it is not known.
+// Between returns the conversion that PostgreSQL applies when a column's type changes, or nil if the values' text is
+// unchanged. It fails if the conversion is unsupported. The Func may also reject individual values.
 func Between(from, to string) (Func, error) {
 	f, t := typeOf(from), typeOf(to)
 	if f == t || (f.base == t.base && f.array && t.array && t.modifier == "") {
 		return nil, nil
 	}
-	unknown := fmt.Errorf("what becomes of values of type %s as %s is not known to this release", from, to)
+	unknown := fmt.Errorf("conversion from %s to %s is not supported", from, to)
 	if f.array || t.array {
 		return nil, unknown
 	}
@@ -36,13 +36,13 @@ func Between(from, to string) (Func, error) {
 	case keycode.ClassText:
 		return toText(f, t, unknown)
 	case keycode.ClassBytes:
-		return nil, unknown // there is one such type, and nothing becomes it by a cast alone
+		return nil, unknown // no other type has a plain cast to bytea
 	default:
 		return nil, unknown
 	}
 }
 
-// number makes a Func of a function over a value's text, whose result is a number.
+// number wraps a text conversion in a Func that returns a number.
 func number(convert func(string) (string, error)) Func {
 	return func(v dispatcher.Value) (dispatcher.Value, error) {
 		text, err := convert(v.Text)
@@ -60,7 +60,7 @@ func toInteger(f column, unknown error) (Func, error) {
 		return number(func(text string) (string, error) {
 			v, err := strconv.ParseFloat(text, 64)
 			if err != nil || math.Abs(v) >= 1<<63 {
-				return "", fmt.Errorf("%q is no integer", text)
+				return "", fmt.Errorf("%q is not an integer", text)
 			}
 			return strconv.FormatInt(int64(math.RoundToEven(v)), 10), nil
 		}), nil
@@ -86,7 +86,7 @@ func toDecimal(f, t column, unknown error) (Func, error) {
 	scale, bounded := t.scale()
 	switch {
 	case !exact && !f.isText():
-		return nil, unknown // of floats the upstream rounds away digits
+		return nil, unknown // PostgreSQL rounds floats in this cast
 	case exact && !bounded:
 		return nil, nil
 	case bounded:
@@ -106,7 +106,7 @@ func toFloat(f, t column, unknown error) (Func, error) {
 	return number(func(text string) (string, error) {
 		v, err := strconv.ParseFloat(strings.TrimSpace(text), from)
 		if err != nil {
-			return "", fmt.Errorf("%q is no floating-point number", text)
+			return "", fmt.Errorf("%q is not a floating-point number", text)
 		}
 		return strconv.FormatFloat(v, 'g', -1, to), nil
 	}), nil
@@ -138,19 +138,19 @@ func parseBool(text string) (bool, error) {
 	case "false", "f", "no", "n", "off", "0":
 		return false, nil
 	default:
-		return false, fmt.Errorf("%q is neither true nor false", text)
+		return false, fmt.Errorf("%q is not true or false", text)
 	}
 }
 
 func toText(f, t column, unknown error) (Func, error) {
 	prints := f.isText() || f.class == keycode.ClassInteger || f.class == keycode.ClassDecimal || f.class == keycode.ClassBool ||
-		(f.class == keycode.ClassText && (f.printsAlike() || !f.builtIn()))
+		(f.class == keycode.ClassText && (f.castsToLoggedText() || !f.builtIn()))
 	switch {
 	case t.isText() && prints:
 		return func(v dispatcher.Value) (dispatcher.Value, error) {
 			return dispatcher.Value{Kind: dispatcher.KindText, Text: t.fit(f.unpad(v.Text))}, nil
 		}, nil
-	case f.base == t.base && t.modifier == "": // more digits of seconds, say, than before
+	case f.base == t.base && t.modifier == "": // the limit is removed, for example on fractional seconds
 		return nil, nil
 	case t.base == "json" && f.isText(), !t.builtIn() && (f.isText() || (f.class == keycode.ClassText && !f.builtIn())):
 		return func(v dispatcher.Value) (dispatcher.Value, error) {

@@ -9,10 +9,10 @@ import (
 	"github.com/weir-project/weir/dispatcher/keycode"
 )
 
-// column is a column's type.
+// column is a parsed column type.
 type column struct {
 	base     string // without modifier and array
-	modifier string // what stands in brackets
+	modifier string // the text in parentheses
 	array    bool
 	class    keycode.Class
 }
@@ -42,27 +42,27 @@ func typeOf(declared string) column {
 	return c
 }
 
-// isText says whether the type holds text as people know it.
+// isText reports whether c is a character type.
 func (c column) isText() bool {
 	return !c.array && slices.Contains([]string{"text", "character varying", "character", "name", "citext"}, c.base)
 }
 
-// printsAlike says whether values of a type become the same text that the log prints.
-func (c column) printsAlike() bool {
+// castsToLoggedText reports whether a cast to text yields the same string that the log contains.
+func (c column) castsToLoggedText() bool {
 	return slices.Contains([]string{"uuid", "json", "jsonb", "date", "timestamp without time zone"}, c.base)
 }
 
-// builtIn says whether a type of class text has rules of its own for how it is written. The others are taken for enums,
-// and for domains over text.
+// builtIn reports whether c is a known type with its own text format. Other types are assumed to be enums or domains over
+// text.
 func (c column) builtIn() bool {
-	return c.class != keycode.ClassText || c.isText() || c.printsAlike() || slices.Contains([]string{
+	return c.class != keycode.ClassText || c.isText() || c.castsToLoggedText() || slices.Contains([]string{
 		"timestamp with time zone", "time with time zone", "time without time zone", "interval", "inet", "cidr", "macaddr", "macaddr8",
 		"money", "xml", "bit", "bit varying", "point", "line", "lseg", "box", "path", "polygon", "circle", "tsvector", "tsquery", "pg_lsn",
 		"int4range", "int8range", "numrange", "tsrange", "tstzrange", "daterange", "hstore", "geometry", "geography", "jsonpath", "regclass",
 	}, c.base)
 }
 
-// scale is the number of decimals that a numeric type prints, if it is bounded.
+// scale returns the scale of a numeric type, and whether it has one.
 func (c column) scale() (int, bool) {
 	_, text, both := strings.Cut(c.modifier, ",")
 	scale, err := strconv.Atoi(text)
@@ -76,7 +76,7 @@ func (c column) scale() (int, bool) {
 	}
 }
 
-// bits is the size of a floating-point type, 64 for all others.
+// bits returns the size of a floating-point type, or 64 for any other type.
 func (c column) bits() int {
 	if c.base == "real" || c.base == "float4" {
 		return 32
@@ -84,7 +84,7 @@ func (c column) bits() int {
 	return 64
 }
 
-// length is the number of characters that a text type holds, 0 if it is not bounded.
+// length returns the maximum number of characters of a text type, or 0 if it is unbounded.
 func (c column) length() int {
 	n, err := strconv.Atoi(c.modifier)
 	switch {
@@ -97,7 +97,7 @@ func (c column) length() int {
 	}
 }
 
-// fit cuts a text to the type's length, and pads it where the type does.
+// fit truncates text to the type's length, and pads it for character(n).
 func (c column) fit(text string) string {
 	n := c.length()
 	if n == 0 {
@@ -114,7 +114,7 @@ func (c column) fit(text string) string {
 	}
 }
 
-// unpad leaves off the blanks with which character(n) fills up.
+// unpad removes the padding of character(n).
 func (c column) unpad(text string) string {
 	if c.base == "character" {
 		return strings.TrimRight(text, " ")

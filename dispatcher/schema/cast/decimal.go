@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// rescale prints a decimal number with so many decimals, rounded half away from zero, as the upstream does.
+// rescale formats a number with the given decimal places, rounding half away from zero as PostgreSQL does.
 func rescale(text string, decimals int) (string, error) {
 	if text == "NaN" {
 		return text, nil
@@ -16,7 +16,7 @@ func rescale(text string, decimals int) (string, error) {
 		return "", err
 	}
 	if decimals < 0 {
-		return "", fmt.Errorf("a scale of %d is not known to this release", decimals)
+		return "", fmt.Errorf("a scale of %d is not supported", decimals)
 	}
 	digits, negative := strings.CutPrefix(plain, "-")
 	whole, fraction, _ := strings.Cut(digits, ".")
@@ -45,7 +45,7 @@ func rescale(text string, decimals int) (string, error) {
 	return out, nil
 }
 
-// plainDecimal prints a number as the upstream prints it: no plus, no needless zeros in front, a digit before the point.
+// plainDecimal formats a number as PostgreSQL does: no plus sign, no redundant leading zeros, and a digit before the point.
 func plainDecimal(text string) (string, error) {
 	digits, negative := strings.CutPrefix(text, "-")
 	if !negative {

@@ -1,9 +1,8 @@
-// Package cast says what PostgreSQL does to values that no row change tells about: the constant that existing rows get in
-// an added column, and the values of a column whose type changes.
+// Package cast computes the values that a PostgreSQL schema change writes without logging row changes: the default that
+// existing rows get in an added column, and the values of a column whose type changes.
 //
-// It knows how the upstream prints the values of its types, since that is how a replica holds them. It must not know how
-// a sink stores them.
+// It works on PostgreSQL's text format and must not depend on how a sink stores values.
 //
-// What always holds: a value that is returned is the one that the upstream would print; where that is not certain,
-// nothing is returned, and the caller has to refuse.
+// A returned value is exactly what PostgreSQL would output. If that is uncertain, the package returns an error and the
+// caller must reject the change.
 package cast

@@ -15,17 +15,18 @@ import (
 	"github.com/weir-project/weir/dispatcher/schema"
 )
 
-// Fill is the value that existing rows get in a column that is added. The error says in words why it is not known.
+// Fill returns the value that existing rows get in an added column, or an error that explains why it is unknown.
 func Fill(c schema.Column) (dispatcher.Value, error) {
 	switch {
 	case c.Computed:
-		return dispatcher.Value{}, errors.New("the upstream computed the value of column " + c.Name + " in each row that was there, and the log does not carry these values")
+		return dispatcher.Value{}, errors.New("the source computed the value of column " + c.Name + " in each existing row, " +
+			"and the log does not carry these values")
 	case c.Default == nil || c.Default.Kind == schema.LiteralNull:
 		return dispatcher.Value{Kind: dispatcher.KindNull}, nil
 	}
 	v, err := literal(typeOf(c.Type), *c.Default)
 	if err != nil {
-		return dispatcher.Value{}, fmt.Errorf("how the upstream stores the default %q of column %s of type %s is not known to this release", c.Default.Text, c.Name, c.Type)
+		return dispatcher.Value{}, fmt.Errorf("the default %q of column %s of type %s is not supported", c.Default.Text, c.Name, c.Type)
 	}
 	return v, nil
 }
