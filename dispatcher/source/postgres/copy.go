@@ -16,31 +16,31 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// copyRows is how many rows of a table are delivered together.
+// copyRows is the batch size of an initial copy.
 const copyRows = 500
 
-// tableCopy delivers the rows of a span as one snapshot sees them.
+// tableCopy is the initial copy of a span, read from one snapshot.
 type tableCopy struct {
 	upstream *upstream
 	spec     *dispatcher.SourceSpec
-	snapshot *export
+	snapshot *exportedSnapshot
 	conn     *pgconn.PgConn
 	table    *table
-	rows     *pgconn.ResultReader // nil: there is no table
-	limit    uint64               // no schema change can have come between the snapshot's table and this one
+	rows     *pgconn.ResultReader // nil if the table is missing or fully read
+	limit    uint64               // end of the WAL once the table was locked against DDL
 
 	out  chan copiedRows
 	stop context.CancelFunc
 	done chan struct{}
 }
 
-// copiedRows are some rows of a table, none at its end, or why there are no more.
+// copiedRows is a batch of rows or an error. An empty batch ends the copy.
 type copiedRows struct {
 	changes []dispatcher.Change
 	err     error
 }
 
-// startCopy begins to copy a table, until close.
+// startCopy starts a copy in the background. The caller must close it.
 func startCopy(u *upstream, spec *dispatcher.SourceSpec) *tableCopy {
 	ctx, stop := context.WithCancel(context.Background())
 	c := &tableCopy{upstream: u, spec: spec, out: make(chan copiedRows), stop: stop, done: make(chan struct{})}
@@ -48,7 +48,8 @@ func startCopy(u *upstream, spec *dispatcher.SourceSpec) *tableCopy {
 	return c
 }
 
-// run waits for its turn, takes a snapshot and reads the table; meanwhile its schema cannot be changed.
+// run waits until fewer than maxCopies are running, acquires a snapshot and reads the table. It blocks DDL on the table
+// meanwhile.
 func (c *tableCopy) run(ctx context.Context) {
 	defer close(c.done)
 	select {
@@ -78,7 +79,7 @@ func (c *tableCopy) run(ctx context.Context) {
 	}
 }
 
-// close ends the copy, wherever it is.
+// close cancels the copy and waits for it to stop.
 func (c *tableCopy) close() {
 	c.stop()
 	<-c.done
@@ -86,47 +87,47 @@ func (c *tableCopy) close() {
 
 func (c *tableCopy) release() {
 	if c.conn != nil {
-		hangUp(c.conn)
+		closeConn(c.conn)
 	}
 	if c.snapshot != nil {
-		c.upstream.exports.give(c.snapshot)
+		c.upstream.snapshots.release(c.snapshot)
 	}
 }
 
 func (c *tableCopy) start(ctx context.Context) (err error) {
 	loc := &c.upstream.loc
-	if c.snapshot, err = c.upstream.exports.take(ctx, c.spec.Start.TS); err != nil {
+	if c.snapshot, err = c.upstream.snapshots.acquire(ctx, c.spec.Start.TS); err != nil {
 		return err
 	}
 	if c.conn, err = loc.connect(ctx, false); err != nil {
 		return err
 	}
-	_, err = tell(ctx, c.conn, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT '"+c.snapshot.name+"'")
+	_, err = querySimple(ctx, c.conn, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT '"+c.snapshot.name+"'")
 	if err != nil {
-		return loc.explain("use a snapshot", err)
+		return loc.translateError("use a snapshot", err)
 	}
 	name := c.spec.Table.Ref()
-	there, err := c.lock(ctx, name)
+	exists, err := c.lock(ctx, name)
 	if err != nil {
-		return loc.explain(fmt.Sprintf("lock table %v against schema changes", name), err)
+		return loc.translateError(fmt.Sprintf("lock table %v against schema changes", name), err)
 	}
 	if c.limit, err = walEnd(ctx, c.conn); err != nil {
-		return loc.explain("ask for the end of the log", err)
+		return loc.translateError("get the current WAL position", err)
 	}
-	if !there {
+	if !exists {
 		return nil
 	}
 	return c.query(ctx, name)
 }
 
-// lock keeps the table as it is until the session ends; false: there is no such table.
-func (c *tableCopy) lock(ctx context.Context, name fsm.TableRef) (there bool, err error) {
-	if _, err := tell(ctx, c.conn, "SAVEPOINT before_lock"); err != nil {
+// lock blocks DDL on the table until the session ends, and reports whether the table exists.
+func (c *tableCopy) lock(ctx context.Context, name fsm.TableRef) (exists bool, err error) {
+	if _, err := querySimple(ctx, c.conn, "SAVEPOINT before_lock"); err != nil {
 		return false, err
 	}
-	_, err = tell(ctx, c.conn, "LOCK TABLE ONLY "+quoteTable(name)+" IN ACCESS SHARE MODE")
+	_, err = querySimple(ctx, c.conn, "LOCK TABLE ONLY "+quoteTable(name)+" IN ACCESS SHARE MODE")
 	if hasCode(err, "42P01") || hasCode(err, "3F000") { // undefined_table, invalid_schema_name
-		_, err = tell(ctx, c.conn, "ROLLBACK TO SAVEPOINT before_lock")
+		_, err = querySimple(ctx, c.conn, "ROLLBACK TO SAVEPOINT before_lock")
 		return false, err
 	}
 	return err == nil, err
@@ -136,21 +137,22 @@ func (c *tableCopy) query(ctx context.Context, name fsm.TableRef) error {
 	loc := &c.upstream.loc
 	var err error
 	if c.table, err = readTable(ctx, c.conn, name); err != nil {
-		return loc.explain("read the catalog", err)
+		return loc.translateError("read the catalog", err)
 	}
 	if c.table == nil {
-		return fmt.Errorf("%s: the catalog does not have table %v, which is locked", loc.place(), name)
+		return fmt.Errorf("%s: the catalog does not have table %v, which is locked", loc.describe(), name)
 	}
 	if p := c.table.checkCopy(); p != nil {
 		return loc.stopAt(p)
 	}
-	c.rows = c.conn.ExecParams(ctx, "SELECT "+c.table.selected()+" FROM ONLY "+quoteTable(name)+c.table.within(c.spec.Span), nil, nil, nil, nil)
+	c.rows = c.conn.ExecParams(ctx, "SELECT "+c.table.selectList()+" FROM ONLY "+quoteTable(name)+c.table.spanFilter(c.spec.Span),
+		nil, nil, nil, nil)
 	return nil
 }
 
-// within is a condition that leaves out rows that are outside of a span for certain, where the server orders the key's
-// first column as spans do. The rows that remain are looked at one by one.
-func (t *table) within(span fsm.Span) string {
+// spanFilter returns a WHERE clause that excludes rows known to be outside the span. It needs an integer as the first key
+// column, which the server sorts in span order. The caller must still check each row's key.
+func (t *table) spanFilter(span fsm.Span) string {
 	first := t.key()[0]
 	if keycode.ClassOf(first.declared) != keycode.ClassInteger {
 		return ""
@@ -169,7 +171,7 @@ func (t *table) within(span fsm.Span) string {
 	return " WHERE " + strings.Join(conditions, " AND ")
 }
 
-// next returns the next rows, none at the end.
+// next returns the next batch, which is empty at the end.
 func (c *tableCopy) next() ([]dispatcher.Change, error) {
 	var changes []dispatcher.Change
 	for c.rows != nil && len(changes) < copyRows {
@@ -177,7 +179,7 @@ func (c *tableCopy) next() ([]dispatcher.Change, error) {
 			_, err := c.rows.Close()
 			c.rows = nil
 			if err != nil {
-				return nil, c.upstream.loc.explain(fmt.Sprintf("copy table %v", c.table.name), err)
+				return nil, c.upstream.loc.translateError(fmt.Sprintf("copy table %v", c.table.name), err)
 			}
 			break
 		}
@@ -192,7 +194,7 @@ func (c *tableCopy) next() ([]dispatcher.Change, error) {
 	return changes, nil
 }
 
-// change is a row in the form in which the log would carry it.
+// change converts a row to the change that the log would carry for it.
 func (c *tableCopy) change(values [][]byte) (dispatcher.Change, *changelog.Problem) {
 	change := dispatcher.Change{Op: dispatcher.OpUpsert, Table: c.spec.Table, Columns: make([]dispatcher.Column, len(values))}
 	for i, raw := range values {
@@ -214,8 +216,8 @@ func (c *tableCopy) change(values [][]byte) (dispatcher.Change, *changelog.Probl
 	return change, p
 }
 
-// checkWindow reads the log from where the span begins to the snapshot for schema changes: the copied rows have the
-// layout of after them, and the replica would get them before.
+// checkWindow scans the WAL from the start position to limit for schema changes to the table. The copied rows would have the
+// layout after such a change, but reach the replica before it.
 func (c *tableCopy) checkWindow(ctx context.Context) error {
 	from, name := c.spec.Start, c.spec.Table.Ref()
 	cur, err := c.upstream.join(ctx, from, true)
@@ -224,7 +226,7 @@ func (c *tableCopy) checkWindow(ctx context.Context) error {
 	}
 	defer func() { c.upstream.leave(cur) }()
 	for {
-		t, end, news, err := cur.take()
+		t, end, notify, err := cur.poll()
 		switch {
 		case errors.Is(err, errBehind):
 			next, err := c.upstream.join(ctx, from, true)
@@ -235,11 +237,11 @@ func (c *tableCopy) checkWindow(ctx context.Context) error {
 			cur = next
 		case err != nil:
 			return err
-		case news != nil && end >= c.limit:
+		case notify != nil && end >= c.limit:
 			return nil
-		case news != nil:
+		case notify != nil:
 			select {
-			case <-news:
+			case <-notify:
 			case <-ctx.Done():
 				return context.Cause(ctx)
 			}
@@ -251,14 +253,15 @@ func (c *tableCopy) checkWindow(ctx context.Context) error {
 		default:
 			if change := changelog.SchemaChange(t.line); change != nil && outdates(&change.What, name) {
 				return c.upstream.loc.stopAt(&changelog.Problem{Reason: ReasonCopyOutdated, Text: fmt.Sprintf(
-					"table %v was changed after the changefeed had taken it in and before its rows were copied (%s); take it out and add it again: weir table drop, weir table add",
+					"table %v was altered after it was added to the changefeed and before its initial copy (%s); remove it and add it again: "+
+						"weir table drop, weir table add",
 					name, change.Event().Statement)})
 			}
 		}
 	}
 }
 
-// outdates says whether rows that were copied after a schema change do not fit a replica from before it.
+// outdates reports whether rows copied after a schema change are incompatible with the replica before it.
 func outdates(c *schema.Change, name fsm.TableRef) bool {
 	switch c.Kind {
 	case schema.KindAlter, schema.KindRename, schema.KindUnsupported:

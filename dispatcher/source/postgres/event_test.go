@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// TestSchemaChangesStandAmongTheRows: every reader finds an event at one position, and rows on their side of it.
+// All readers see a DDL event at the same position, correctly ordered among the rows.
 func TestSchemaChangesStandAmongTheRows(t *testing.T) {
 	s := newServer(t)
 	s.exec("CREATE TABLE t (id int PRIMARY KEY)", "CREATE SCHEMA other")

@@ -12,27 +12,27 @@ import (
 //go:embed ddl.sql
 var ddlScript string
 
-// InstallScript is the SQL that installs the event trigger, for psql.
+// InstallScript returns the SQL that installs the event trigger, for use with psql.
 func InstallScript() string { return ddlScript }
 
-// Install installs the event trigger that writes schema changes into the log, or replaces it. It needs the rights of an
-// administrator.
+// Install creates or replaces the event trigger that writes schema changes to the WAL. It requires administrator privileges.
 func Install(ctx context.Context, uri string) error {
 	loc, err := parseURI(uri)
 	if err != nil {
 		return err
 	}
-	return loc.with(ctx, "install the event trigger", func(conn *pgconn.PgConn) error {
-		_, err := tell(ctx, conn, ddlScript)
-		if hasCode(err, codeNoRight) {
-			return &dispatcher.StopError{Reason: ReasonNoRight, Text: loc.place() + ": " + err.Error() +
-				"; only administrators may install an event trigger: name one as the user, or hand the script to one: weir source install --print"}
+	return loc.withConn(ctx, "install the event trigger", func(conn *pgconn.PgConn) error {
+		_, err := querySimple(ctx, conn, ddlScript)
+		if hasCode(err, codeNoPrivilege) {
+			return &dispatcher.StopError{Reason: ReasonNoRight, Text: loc.describe() + ": " + err.Error() +
+				"; only administrators may install an event trigger: connect as one, or give one the script: weir source install --print"}
 		}
 		return err
 	})
 }
 
 func triggerInstalled(ctx context.Context, conn *pgconn.PgConn) (bool, error) {
-	row, err := one(ask(ctx, conn, "SELECT count(*) = 2 FROM pg_event_trigger WHERE evtname IN ('weir_ddl', 'weir_drop') AND evtenabled <> 'D'"))
+	row, err := singleRow(queryParams(ctx, conn,
+		"SELECT count(*) = 2 FROM pg_event_trigger WHERE evtname IN ('weir_ddl', 'weir_drop') AND evtenabled <> 'D'"))
 	return err == nil && row.at(0) == "t", err
 }

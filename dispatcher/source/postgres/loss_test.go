@@ -15,7 +15,7 @@ import (
 )
 
 // untilStop reads until the reader fails.
-func (r *reading) untilStop() *dispatcher.StopError {
+func (r *testReader) untilStop() *dispatcher.StopError {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), 20*time.Second)
 	defer cancel()
@@ -89,7 +89,7 @@ func TestReplicaIdentities(t *testing.T) {
 	s.open(s.spec("same", start)).until("delete 1")
 }
 
-// The catalog is in order again when the readers open, so only the stream can tell.
+// The primary keys are restored before the readers open, so only the stream reveals the loss.
 func TestOmittedChangesStopTheirTable(t *testing.T) {
 	s := newServer(t)
 	for _, name := range []string{"updated", "deleted", "fine"} {

@@ -58,7 +58,7 @@ func (s *server) slots() []Slot {
 	return slots
 }
 
-// begin makes the anchor and returns where a changefeed starts that is to copy its tables.
+// begin creates the anchor and returns the start position for an initial copy.
 func (s *server) begin() fsm.Position {
 	at, err := Begin(s.t.Context(), s.uri, "cluster", "feed")
 	require.NoError(s.t, err)
@@ -72,24 +72,24 @@ func (s *server) spec(table string, start fsm.Position) dispatcher.SourceSpec {
 	}
 }
 
-// reading is a reader that a test takes transactions from.
-type reading struct {
+// testReader wraps a reader and records its transactions.
+type testReader struct {
 	t *testing.T
 	dispatcher.Reader
 	seen []dispatcher.Transaction
 }
 
-func (s *server) open(spec dispatcher.SourceSpec) *reading {
+func (s *server) open(spec dispatcher.SourceSpec) *testReader {
 	s.t.Helper()
 	r, err := s.source.Open(s.t.Context(), spec)
 	require.NoError(s.t, err)
-	out := &reading{t: s.t, Reader: r}
+	out := &testReader{t: s.t, Reader: r}
 	s.t.Cleanup(func() { require.NoError(s.t, out.Close()) })
 	return out
 }
 
-// until reads until the changes seen so far, one a line, end with a line that begins so.
-func (r *reading) until(last string) {
+// until reads until the last of r.lines has the given prefix.
+func (r *testReader) until(last string) {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), 20*time.Second)
 	defer cancel()
@@ -104,8 +104,8 @@ func (r *reading) until(last string) {
 	}
 }
 
-// lines prints what was delivered: changes and events.
-func (r *reading) lines() (lines []string) {
+// lines formats the row changes and DDL events delivered so far.
+func (r *testReader) lines() (lines []string) {
 	for _, tx := range r.seen {
 		if tx.Event != nil {
 			lines = append(lines, "event "+tx.Event.Statement)
@@ -132,8 +132,8 @@ func printChange(c dispatcher.Change) string {
 	return fmt.Sprintf("%v %s", c.Op, strings.Join(values, ","))
 }
 
-// inOrder checks that positions never go back, and go on with everything that is not copied.
-func (r *reading) inOrder() {
+// inOrder checks that positions are constant during the copy and strictly increase afterwards.
+func (r *testReader) inOrder() {
 	r.t.Helper()
 	for i := 1; i < len(r.seen); i++ {
 		before, tx := &r.seen[i-1], &r.seen[i]
@@ -145,7 +145,7 @@ func (r *reading) inOrder() {
 	}
 }
 
-// closedReader takes the place of a reader that a test has closed itself.
+// closedReader replaces a reader that the test has already closed.
 type closedReader struct{ dispatcher.Reader }
 
 func (closedReader) Close() error { return nil }

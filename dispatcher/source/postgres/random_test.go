@@ -17,12 +17,12 @@ import (
 
 var seedFlag = flag.Uint64("postgres.seed", 0, "seed of the random schedule; 0: a new one")
 
-// replica is a span at a sink: its rows by key and column, and how far it is.
+// replica models a span at a sink: its rows, by key and column, and its resume position.
 type replica struct {
 	span fsm.Span
 	rows map[string]map[string]string
 	at   fsm.Position
-	read *reading
+	read *testReader
 }
 
 func (r *replica) apply(t *testing.T, tx *dispatcher.Transaction) {
@@ -46,9 +46,8 @@ func (r *replica) apply(t *testing.T, tx *dispatcher.Transaction) {
 	}
 }
 
-// TestReplicasOfSpansFollowWhateverHappens: rows are written all the time, also long ones that updates leave alone; every
-// now and then the reader of a span is closed, also in the middle of its copy, and another one goes on from what the
-// sink has. In the end the replica equals the table.
+// Rows, some with TOASTed values, change continuously while readers restart at random from their resume positions, even
+// mid-copy. The replicas must converge to the table.
 func TestReplicasOfSpansFollowWhateverHappens(t *testing.T) {
 	seed := cmp.Or(*seedFlag, rand.Uint64())
 	defer func() {
@@ -107,14 +106,14 @@ func (s *server) specOf(r *replica) dispatcher.SourceSpec {
 	return spec
 }
 
-// step takes a transaction if there is one; with wait it is waited for.
+// step applies the next transaction, if there is one. With wait set, there must be one.
 func (r *replica) step(t *testing.T, wait bool) {
 	t.Helper()
-	patience := 5 * time.Millisecond
+	timeout := 5 * time.Millisecond
 	if wait {
-		patience = time.Minute
+		timeout = time.Minute
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	tx, err := r.read.Next(ctx)
 	if err == nil {
@@ -123,7 +122,7 @@ func (r *replica) step(t *testing.T, wait bool) {
 	}
 	require.False(t, wait, "%v", err)
 	var stop *dispatcher.StopError
-	require.NotErrorAs(t, err, &stop) // all else is the end of the patience
+	require.NotErrorAs(t, err, &stop) // any other error is the timeout
 }
 
 func (r *replica) ended() bool {
@@ -157,7 +156,7 @@ func randomChange(rng *rand.Rand) string {
 func (s *server) rows() map[string]map[string]string {
 	rows, err := s.db.QueryContext(s.t.Context(), "SELECT id::text, v::text, long FROM t")
 	require.NoError(s.t, err)
-	defer rows.Close() //nolint:errcheck // Err tells
+	defer rows.Close() //nolint:errcheck // Err is checked
 	out := map[string]map[string]string{}
 	for rows.Next() {
 		var id, v, long string

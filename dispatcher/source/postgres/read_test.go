@@ -13,7 +13,7 @@ func TestRowsAreCopiedAndThenFollowed(t *testing.T) {
 	s := newServer(t)
 	s.exec("CREATE TABLE t (id int PRIMARY KEY, v text)", "INSERT INTO t SELECT n, 'old ' || n FROM generate_series(1, 1200) n")
 	start := s.begin()
-	s.exec("UPDATE t SET v = 'new' WHERE id = 2", "DELETE FROM t WHERE id = 3") // the copy has this, and the log, too
+	s.exec("UPDATE t SET v = 'new' WHERE id = 2", "DELETE FROM t WHERE id = 3") // in both the copy and the WAL
 	r := s.open(s.spec("t", start))
 	s.exec("INSERT INTO t VALUES (2000, 'last')")
 	r.until("upsert 2000,last")
@@ -33,7 +33,7 @@ func TestRowsAreCopiedAndThenFollowed(t *testing.T) {
 	require.Contains(t, r.lines(), "upsert 2,new")
 	require.NotContains(t, r.lines(), "upsert 2,old 2")
 
-	// Whoever goes on behind the copy does not copy again.
+	// A reader that resumes after the copy does not repeat it.
 	again := s.open(s.spec("t", fsm.Position{TS: start.TS, Stage: fsm.StageRows}))
 	again.until("upsert 2000,last")
 	require.Equal(t, []string{"upsert 2,new", "delete 3", "upsert 2000,last"}, again.lines())
@@ -44,7 +44,7 @@ func TestRowsAreCopiedAndThenFollowed(t *testing.T) {
 	require.Len(t, again.lines(), 3)
 }
 
-// TestCopiedValuesAreThoseOfTheLog: a row that was copied equals the same row as the log has it, whatever its types.
+// A copied row must equal the same row from the WAL, for all types.
 func TestCopiedValuesAreThoseOfTheLog(t *testing.T) {
 	s := newServer(t)
 	s.exec(

@@ -15,22 +15,22 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// linesPerLook is how many lines are read between two looks at the context.
-const linesPerLook = 256
+// linesPerContextCheck is the number of lines read between checks for cancellation.
+const linesPerContextCheck = 256
 
-// reader delivers one span, or the events of all tables; see [dispatcher.Reader].
+// reader delivers one span, or the DDL events of all tables; see [dispatcher.Reader].
 type reader struct {
 	source   *Source
 	upstream *upstream
 	spec     dispatcher.SourceSpec
 
-	copying bool       // the rows of the table have not been delivered
-	copy    *tableCopy // under way
-	cursor  *cursor
-	made    *changelog.Assembler
-	stopped error // why reading ended for good
-	marks   marks
-	missing atomic.Bool // the table was not in the catalog, and has had no change since
+	copying       bool       // the initial copy is not finished
+	copy          *tableCopy // the copy in progress
+	cursor        *cursor
+	assembler     *changelog.Assembler
+	stopped       error // sticky *StopError
+	releasePoints releasePoints
+	missing       atomic.Bool // the table was not in the catalog, and has had no change since
 }
 
 var _ dispatcher.Releaser = (*reader)(nil)
@@ -54,18 +54,18 @@ func (r *reader) next(ctx context.Context) (dispatcher.Transaction, error) {
 	if r.copying {
 		return r.nextCopied(ctx)
 	}
-	for n := 0; !r.made.Ready(); n++ {
-		if n%linesPerLook == 0 && ctx.Err() != nil {
+	for n := 0; !r.assembler.Ready(); n++ {
+		if n%linesPerContextCheck == 0 && ctx.Err() != nil {
 			return dispatcher.Transaction{}, context.Cause(ctx)
 		}
 		if err := r.step(ctx); err != nil {
 			return dispatcher.Transaction{}, err
 		}
 	}
-	return r.made.Deliver(), nil
+	return r.assembler.Deliver(), nil
 }
 
-// nextCopied delivers the rows that the table has, and in the end that they are all there.
+// nextCopied returns the next batch of the initial copy, and finally an empty transaction that advances the position.
 func (r *reader) nextCopied(ctx context.Context) (dispatcher.Transaction, error) {
 	if r.copy == nil {
 		r.copy = startCopy(r.upstream, &r.spec)
@@ -86,81 +86,81 @@ func (r *reader) nextCopied(ctx context.Context) (dispatcher.Transaction, error)
 	}
 	r.copy.close()
 	r.copy, r.copying = nil, false
-	r.made.Passed(r.spec.Start.TS)
-	r.made.TellProgress()
-	return r.made.Deliver(), nil
+	r.assembler.AdvanceTo(r.spec.Start.TS)
+	r.assembler.EmitProgress()
+	return r.assembler.Deliver(), nil
 }
 
-// step takes a line, or waits for one.
+// step processes one line, or waits for one.
 func (r *reader) step(ctx context.Context) error {
 	if r.cursor == nil {
-		c, err := r.upstream.join(ctx, r.made.Start(), r.begins())
+		c, err := r.upstream.join(ctx, r.assembler.Start(), r.allowsGap())
 		if err != nil {
 			return err
 		}
 		r.cursor = c
 	}
-	t, end, news, err := r.cursor.take()
+	t, end, notify, err := r.cursor.poll()
 	switch {
 	case errors.Is(err, errBehind):
-		r.again(nil)
+		r.switchCursor(nil)
 		return nil
 	case err != nil:
 		return err
-	case news == nil:
-		if err := r.made.Take(t.line, t.open); err != nil {
+	case notify == nil:
+		if err := r.assembler.Add(t.line, t.open); err != nil {
 			return err
 		}
 		if t.line.Action == "C" {
-			r.marks.add(t.open.TS)
+			r.releasePoints.add(t.open.TS)
 		}
 		return nil
 	}
-	r.made.Passed(end)
-	r.marks.add(end)
-	if r.made.TellProgress() {
+	r.assembler.AdvanceTo(end)
+	r.releasePoints.add(end)
+	if r.assembler.EmitProgress() {
 		return nil
 	}
-	if c := r.upstream.find(r.made.Again().Start(), r.cursor.stream); c != nil {
-		r.again(c) // what this one was needed for has been caught up with
+	if c := r.upstream.find(r.assembler.Restart().Start(), r.cursor.stream); c != nil {
+		r.switchCursor(c) // caught up with a stream that is further ahead
 		return nil
 	}
 	select {
-	case <-news:
+	case <-notify:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-// again goes on at another cursor, or at one that is to be found.
-func (r *reader) again(c *cursor) {
+// switchCursor continues from c. If c is nil, the next step joins a stream.
+func (r *reader) switchCursor(c *cursor) {
 	r.upstream.leave(r.cursor)
-	r.cursor, r.made = c, r.made.Again()
+	r.cursor, r.assembler = c, r.assembler.Restart()
 }
 
-// begins says whether the log before the anchor need not be there: the rows of the table were copied, or nothing has been
-// read yet.
-func (r *reader) begins() bool {
-	return fresh(&r.spec) && r.made.Start() == r.spec.Start
+// allowsGap reports whether the WAL before the anchor may be missing, which is so until the reader first moves past the
+// start of its initial copy.
+func (r *reader) allowsGap() bool {
+	return needsInitialCopy(&r.spec) && r.assembler.Start() == r.spec.Start
 }
 
-// Release lets the server forget what the whole changefeed has; see [dispatcher.Releaser].
+// Release advances the anchor towards the watermark so that the server can recycle WAL; see [dispatcher.Releaser].
 func (r *reader) Release(ctx context.Context, at fsm.Position) error {
-	to := r.marks.below(at.TS)
+	to := r.releasePoints.below(at.TS)
 	if to == 0 {
 		return nil
 	}
 	return r.upstream.release(ctx, to)
 }
 
-// Copying says whether the reader begins with a copy of the table; see [dispatcher.Copier].
+// Copying reports whether the reader begins with an initial copy; see [dispatcher.Copier].
 func (r *reader) Copying() bool { return r.copying }
 
 // TableMissing implements [dispatcher.MissingTableReporter].
 func (r *reader) TableMissing() bool { return r.missing.Load() }
 
-// Silence is how long the server has left status requests unanswered; see [dispatcher.SilenceReporter].
+// Silence returns how long the server has not responded to status requests; see [dispatcher.SilenceReporter].
 func (r *reader) Silence() time.Duration {
 	r.upstream.mu.Lock()
 	defer r.upstream.mu.Unlock()
@@ -168,10 +168,10 @@ func (r *reader) Silence() time.Duration {
 	for _, s := range r.upstream.streams {
 		most = max(most, s.unanswered.Load())
 	}
-	return time.Duration(most) * statusEvery
+	return time.Duration(most) * statusInterval
 }
 
-// Close ends the session, if no other reader uses it.
+// Close cancels any copy, and closes the stream unless another reader uses it.
 func (r *reader) Close() error {
 	if r.copy != nil {
 		r.copy.close()
@@ -179,36 +179,35 @@ func (r *reader) Close() error {
 	if r.cursor != nil {
 		r.upstream.leave(r.cursor)
 	}
-	r.source.leave(r.upstream)
+	r.source.releaseUpstream(r.upstream)
 	return nil
 }
 
 // Stop implements [changelog.Log].
 func (r *reader) Stop(p changelog.Problem) *dispatcher.StopError {
-	text := fmt.Sprintf("%s, after position %v: %s", r.upstream.loc.place(), r.made.Last(), p.Text)
-	if p.Anew {
+	text := fmt.Sprintf("%s, after position %v: %s", r.upstream.loc.describe(), r.assembler.Last(), p.Text)
+	if p.NeedsResync {
 		text += ", and copy the table again: weir table drop, weir table add"
 	}
 	return &dispatcher.StopError{Reason: p.Reason, Text: text}
 }
 
-// Offset implements [changelog.Log]; nobody looks back in a stream.
+// Offset implements [changelog.Log]. A stream is never reread by offset.
 func (r *reader) Offset() int64 { return 0 }
 
-// ColumnsBefore implements [changelog.Log]: only long values can be missing in a line, so the long columns that the
-// table has now are asked for. One that was added later than the line makes a stop where none is needed; none is
-// overlooked.
+// ColumnsBefore implements [changelog.Log]. A line can omit only TOASTed values, so it returns the table's current TOASTable
+// columns. A column added after the line can cause a needless stop, but none is missed.
 func (r *reader) ColumnsBefore(name fsm.TableRef) (known []string, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), dialPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
 	defer cancel()
-	err = r.upstream.loc.with(ctx, "read the catalog", func(conn *pgconn.PgConn) error {
+	err = r.upstream.loc.withConn(ctx, "read the catalog", func(conn *pgconn.PgConn) error {
 		t, err := readTable(ctx, conn, name)
 		if t == nil || err != nil {
 			return err
 		}
 		known = []string{}
 		for _, c := range t.columns {
-			if c.long {
+			if c.toastable {
 				known = append(known, c.name)
 			}
 		}
@@ -217,26 +216,26 @@ func (r *reader) ColumnsBefore(name fsm.TableRef) (known []string, err error) {
 	return known, err
 }
 
-// marks are positions between transactions, up to which the log can be let go of.
-type marks struct {
+// releasePoints holds the transaction boundaries to which the anchor can be advanced.
+type releasePoints struct {
 	mu   sync.Mutex
 	list []uint64
 }
 
-// markEvery is the least distance between two marks, in bytes of log.
-const markEvery = 64 << 10
+// releasePointSpacing is the minimum distance between release points, in bytes of WAL.
+const releasePointSpacing = 64 << 10
 
-func (m *marks) add(ts uint64) {
+func (m *releasePoints) add(ts uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if n := len(m.list); n == 0 || ts >= m.list[n-1]+markEvery {
+	if n := len(m.list); n == 0 || ts >= m.list[n-1]+releasePointSpacing {
 		m.list = append(m.list, ts)
 	}
 }
 
-// below takes the newest mark below a ts, and forgets those before it; 0: there is none. At the ts itself something may
-// be missing downstream: a watermark can stand inside a transaction.
-func (m *marks) below(ts uint64) uint64 {
+// below removes all points below ts and returns the highest, or 0 if there is none. It excludes ts itself, because a
+// watermark can lie inside a transaction.
+func (m *releasePoints) below(ts uint64) uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := 0

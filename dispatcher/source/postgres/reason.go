@@ -11,23 +11,23 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 )
 
-// The reasons for which a dispatcher stops, as they stand in [dispatcher.StopError].
+// Reason codes of this source, used in [dispatcher.StopError].
 const (
 	// ReasonInvalidSource: the URI cannot be used.
 	ReasonInvalidSource = "INVALID_SOURCE"
-	// ReasonWALLevel: the server does not write what logical decoding needs.
+	// ReasonWALLevel: wal_level is not logical.
 	ReasonWALLevel = "WAL_LEVEL"
 	// ReasonPluginMissing: wal2json is not installed at the server.
 	ReasonPluginMissing = "OUTPUT_PLUGIN_MISSING"
-	// ReasonPluginRefused: the server does not let wal2json decode.
+	// ReasonPluginRefused: the server does not allow wal2json as an output plugin.
 	ReasonPluginRefused = "OUTPUT_PLUGIN_REFUSED"
 	// ReasonSlotsFull: every replication slot of the server is in use.
 	ReasonSlotsFull = "REPLICATION_SLOTS_FULL"
-	// ReasonSendersFull: every connection for replication is in use.
+	// ReasonSendersFull: every WAL sender is in use.
 	ReasonSendersFull = "WAL_SENDERS_FULL"
-	// ReasonNoRight: the user lacks a right at the server.
+	// ReasonNoRight: authentication failed, or the user lacks a privilege.
 	ReasonNoRight = "SOURCE_ACCESS_DENIED"
-	// ReasonSlotLost: the log after a position is not there any more.
+	// ReasonSlotLost: the server no longer has the required WAL.
 	ReasonSlotLost = "SLOT_LOST"
 	// ReasonBeyondWAL: the position to read from lies beyond the end of the server's WAL.
 	ReasonBeyondWAL = "START_BEYOND_WAL"
@@ -35,54 +35,68 @@ const (
 	ReasonRowSecurity = "SOURCE_ROW_SECURITY"
 	// ReasonTable: the table cannot be replicated as it is.
 	ReasonTable = changelog.ReasonTable
-	// ReasonCopyOutdated: the table was changed before its rows could be copied.
+	// ReasonCopyOutdated: the table was altered before its initial copy.
 	ReasonCopyOutdated = "COPY_OUTDATED"
-	// ReasonNoEventTrigger: the server does not tell schema changes.
+	// ReasonNoEventTrigger: the event trigger that logs schema changes is missing or disabled.
 	ReasonNoEventTrigger = "NO_EVENT_TRIGGER"
 	// ReasonUnknownTable: there is no such table.
 	ReasonUnknownTable = "UNKNOWN_TABLE"
-	// ReasonTooFewKeys: a table cannot be split so often.
+	// ReasonTooFewKeys: the table has too few keys for the requested number of spans.
 	ReasonTooFewKeys = "TOO_FEW_KEYS"
 	// ReasonNoPrimaryKey: a table has no primary key.
 	ReasonNoPrimaryKey = changelog.ReasonNoPrimaryKey
 )
 
-// refusal is an answer of the server that somebody has to do something about.
-type refusal struct {
-	code   string // SQLSTATE
-	says   string // part of the message that is the same in all languages; empty: any
-	reason string
-	remedy string
-	lasts  bool // waiting does not heal it, whatever is done at the server
+// knownError maps a server error to a reason code and a remedy.
+type knownError struct {
+	code      string // SQLSTATE
+	substring string // locale-independent part of the message; empty matches any
+	reason    string
+	remedy    string
+	permanent bool // the dispatcher is not retried
 }
 
-// refusals are looked through in order.
-func refusals() []refusal {
-	return []refusal{
-		{"42501", "wal2json", ReasonPluginRefused, "an administrator has to add wal2json to the list: ALTER SYSTEM SET output_plugin_libraries = pgoutput, test_decoding, wal2json, without quotes, and SELECT pg_reload_conf()", false},
+// knownErrors returns the mappings. The first match wins.
+func knownErrors() []knownError {
+	return []knownError{
+		{
+			"42501", "wal2json", ReasonPluginRefused,
+			"an administrator has to add wal2json to the list: ALTER SYSTEM SET output_plugin_libraries = pgoutput, test_decoding, " +
+				"wal2json, without quotes, and SELECT pg_reload_conf()", false,
+		},
 		{"58P01", "wal2json", ReasonPluginMissing, "install wal2json at the server (in Debian the package postgresql-VERSION-wal2json)", false},
 		{"55000", "wal_level", ReasonWALLevel, "set wal_level = logical at the server and restart it", false},
-		{"53400", "", ReasonSlotsFull, "raise max_replication_slots and restart the server, or remove slots that nobody needs: weir source slots", false},
-		{"53300", "max_wal_senders", ReasonSendersFull, "raise max_wal_senders and restart the server; each agent needs one for each changefeed, and one for each table that is being copied", false},
-		{"42501", "", ReasonNoRight, "the user needs the right to replicate (ALTER ROLE USER REPLICATION) and to read the tables (GRANT SELECT ON TABLE TO USER)", false},
-		{"28P01", "", ReasonNoRight, "put the password into the password file of the user that runs the agents (~/.pgpass), or into their environment (PGPASSWORD)", false},
-		{"28000", "", ReasonNoRight, "look at the server's pg_hba.conf, which has to let the user in", false},
-		{"3D000", "", ReasonInvalidSource, "name a database that exists", true},
+		{"53400", "", ReasonSlotsFull, "raise max_replication_slots and restart the server, or remove unused slots: weir source slots", false},
+		{
+			"53300", "max_wal_senders", ReasonSendersFull,
+			"raise max_wal_senders and restart the server; each agent needs one for each changefeed, " +
+				"and one for each table that is being copied", false,
+		},
+		{
+			"42501", "", ReasonNoRight,
+			"the user needs privileges to replicate (ALTER ROLE USER REPLICATION) and to read the tables (GRANT SELECT ON TABLE TO USER)", false,
+		},
+		{
+			"28P01", "", ReasonNoRight, "put the password in the password file of the user that runs the agents (~/.pgpass), " +
+				"or in their environment (PGPASSWORD)", false,
+		},
+		{"28000", "", ReasonNoRight, "allow the user in the server's pg_hba.conf", false},
+		{"3D000", "", ReasonInvalidSource, "specify an existing database", true},
 	}
 }
 
-// explain gives an error of the server its reason and what to do; other errors get the place alone.
-func (l *location) explain(doing string, err error) error {
+// translateError adds the database and action to an error, and to a known one also its reason code and remedy.
+func (l *location) translateError(action string, err error) error {
 	if pg, ok := errors.AsType[*pgconn.PgError](err); ok {
-		for _, r := range refusals() {
-			if pg.Code == r.code && strings.Contains(pg.Message, r.says) {
+		for _, r := range knownErrors() {
+			if pg.Code == r.code && strings.Contains(pg.Message, r.substring) {
 				return &dispatcher.StopError{
-					Reason: r.reason, Text: fmt.Sprintf("%s, %s: %s; %s", l.place(), doing, pg.Message, r.remedy), MayHeal: !r.lasts,
+					Reason: r.reason, Text: fmt.Sprintf("%s, %s: %s; %s", l.describe(), action, pg.Message, r.remedy), MayHeal: !r.permanent,
 				}
 			}
 		}
 	}
-	return fmt.Errorf("%s, %s: %w", l.place(), doing, err)
+	return fmt.Errorf("%s, %s: %w", l.describe(), action, err)
 }
 
 func hasCode(err error, code string) bool {
@@ -90,9 +104,9 @@ func hasCode(err error, code string) bool {
 	return ok && pg.Code == code
 }
 
-// slotLost says that the log from a position on is not there any more.
+// slotLost returns a [ReasonSlotLost] error.
 func (l *location) slotLost(slot, how string) error {
 	return &dispatcher.StopError{Reason: ReasonSlotLost, Text: fmt.Sprintf(
-		"%s: replication slot %s %s, so changes are missing that no replica has; all tables have to be copied again: "+
-			"see the runbook, \"A replication slot is lost\"", l.place(), slot, how)}
+		"%s: replication slot %s %s, so unreplicated changes are lost; all tables must be copied again: "+
+			"see the runbook, \"A replication slot is lost\"", l.describe(), slot, how)}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 )
 
-// settings make every session print values alike: those that are copied and those of the log must not differ.
+// settings returns the parameters of every session. They ensure that copied and streamed values are formatted identically.
 func settings() map[string]string {
 	return map[string]string{
 		"application_name": "weir", "client_encoding": "UTF8", "datestyle": "ISO, MDY", "intervalstyle": "postgres", "timezone": "UTC",
@@ -23,7 +23,7 @@ func settings() map[string]string {
 	}
 }
 
-// connect opens a session; with replication it can also stream the log.
+// connect opens a session. With replication set, the session can also stream the WAL.
 func (l *location) connect(ctx context.Context, replication bool) (*pgconn.PgConn, error) {
 	config := l.config.Copy()
 	maps.Copy(config.RuntimeParams, settings())
@@ -32,44 +32,44 @@ func (l *location) connect(ctx context.Context, replication bool) (*pgconn.PgCon
 	}
 	conn, err := pgconn.ConnectConfig(ctx, config)
 	if err != nil {
-		return nil, l.explain("connect", err)
+		return nil, l.translateError("connect", err)
 	}
 	return conn, nil
 }
 
-// hangUp closes a session; the server ends whatever it was doing.
-func hangUp(conn *pgconn.PgConn) {
+// closeConn closes a session, which aborts its work at the server.
+func closeConn(conn *pgconn.PgConn) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	_ = conn.Close(ctx) // it is closed whatever this says
+	_ = conn.Close(ctx) // the socket is closed even on error
 }
 
-// text are the values of a row; nil is NULL.
-type text [][]byte
+// textRow is a result row in text format. A nil value is NULL.
+type textRow [][]byte
 
-func (t text) at(i int) string { return string(t[i]) }
+func (t textRow) at(i int) string { return string(t[i]) }
 
-// ask runs one statement with text parameters and returns its rows.
-func ask(ctx context.Context, conn *pgconn.PgConn, sql string, params ...string) ([]text, error) {
+// queryParams runs one statement with text parameters and returns its rows.
+func queryParams(ctx context.Context, conn *pgconn.PgConn, sql string, params ...string) ([]textRow, error) {
 	values := make([][]byte, len(params))
 	for i, p := range params {
 		values[i] = []byte(p)
 	}
 	result := conn.ExecParams(ctx, sql, values, nil, nil, nil).Read()
-	rows := make([]text, len(result.Rows))
+	rows := make([]textRow, len(result.Rows))
 	for i, r := range result.Rows {
 		rows[i] = r
 	}
 	return rows, result.Err
 }
 
-// tell runs statements without parameters, also in a session that streams.
-func tell(ctx context.Context, conn *pgconn.PgConn, sql string) ([]text, error) {
+// querySimple runs statements with the simple query protocol, which also works on replication connections.
+func querySimple(ctx context.Context, conn *pgconn.PgConn, sql string) ([]textRow, error) {
 	results, err := conn.Exec(ctx, sql).ReadAll()
 	if err != nil {
 		return nil, err
 	}
-	var rows []text
+	var rows []textRow
 	for _, result := range results {
 		for _, r := range result.Rows {
 			rows = append(rows, r)
@@ -78,26 +78,26 @@ func tell(ctx context.Context, conn *pgconn.PgConn, sql string) ([]text, error) 
 	return rows, nil
 }
 
-// with runs fn in a session of its own.
-func (l *location) with(ctx context.Context, doing string, fn func(*pgconn.PgConn) error) error {
+// withConn runs fn on a new connection and translates its error.
+func (l *location) withConn(ctx context.Context, action string, fn func(*pgconn.PgConn) error) error {
 	conn, err := l.connect(ctx, false)
 	if err != nil {
 		return err
 	}
-	defer hangUp(conn)
+	defer closeConn(conn)
 	err = fn(conn)
 	if _, explained := errors.AsType[*dispatcher.StopError](err); explained || err == nil {
 		return err
 	}
-	return l.explain(doing, err)
+	return l.translateError(action, err)
 }
 
-func one(rows []text, err error) (text, error) {
+func singleRow(rows []textRow, err error) (textRow, error) {
 	switch {
 	case err != nil:
 		return nil, err
 	case len(rows) != 1:
-		return nil, fmt.Errorf("%d rows instead of one", len(rows))
+		return nil, fmt.Errorf("expected one row, got %d", len(rows))
 	default:
 		return rows[0], nil
 	}

@@ -20,8 +20,7 @@ func (s *server) streams() (n int) {
 	return n
 }
 
-// TestReadersShareAStream: many readers, one session at the server; whoever falls far behind has one of its own until it
-// has caught up.
+// Readers share one session. A lagging reader uses its own until it catches up.
 func TestReadersShareAStream(t *testing.T) {
 	s := newServer(t)
 	var err error
@@ -31,12 +30,12 @@ func TestReadersShareAStream(t *testing.T) {
 	start := s.begin()
 	start.Stage = fsm.StageRows
 	s.exec("INSERT INTO t VALUES (0, '')")
-	var readers []*reading
+	var readers []*testReader
 	for range 5 {
 		readers = append(readers, s.open(s.spec("t", start)))
 		readers[len(readers)-1].until("upsert 0,")
 	}
-	s.meet(readers)
+	s.converge(readers)
 
 	slow := readers[0]
 	for n := 1; n <= 40; n++ {
@@ -46,7 +45,7 @@ func TestReadersShareAStream(t *testing.T) {
 	for _, r := range readers[1:] {
 		r.until("upsert 9999,last")
 	}
-	s.meet(readers[1:])
+	s.converge(readers[1:])
 	for len(slow.lines()) < 200 {
 		tx, err := slow.Next(t.Context())
 		require.NoError(t, err)
@@ -57,12 +56,12 @@ func TestReadersShareAStream(t *testing.T) {
 	slow.inOrder()
 	require.Equal(t, readers[1].lines(), slow.lines())
 
-	// At the end of the log it comes back to the others: it waits for news, which come there.
-	s.meet(readers)
+	// At the end of the WAL the slow reader rejoins the shared stream.
+	s.converge(readers)
 }
 
-// meet reads news until all readers share one stream: whoever was held up has one of its own until it has caught up.
-func (s *server) meet(readers []*reading) {
+// converge writes and reads until all readers have caught up and share one stream.
+func (s *server) converge(readers []*testReader) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	defer cancel()
@@ -76,7 +75,7 @@ func (s *server) meet(readers []*reading) {
 	}
 }
 
-// TestReleaseKeepsWhatIsNeeded: the server lets go of the log, and never of anything after the watermark.
+// Release advances the anchor, but never to the watermark.
 func TestReleaseKeepsWhatIsNeeded(t *testing.T) {
 	s := newServer(t)
 	s.exec("CREATE TABLE t (id int PRIMARY KEY, v text)")
@@ -107,9 +106,9 @@ func TestReleaseKeepsWhatIsNeeded(t *testing.T) {
 	}
 	require.Less(t, before.TS, anchor.Confirmed.TS)
 	require.Less(t, anchor.Confirmed.TS, watermark.TS)
-	release(start) // an older word changes nothing
+	release(start) // a stale watermark is ignored
 
-	for _, r := range []*reading{trigger, all} { // a new stream has to be opened
+	for _, r := range []*testReader{trigger, all} { // a new stream has to be opened
 		require.NoError(t, r.Close())
 		r.Reader = closedReader{}
 	}

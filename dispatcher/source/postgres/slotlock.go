@@ -48,14 +48,14 @@ func lockSlot(ctx context.Context, conn *pgconn.PgConn, name string, mode lockMo
 		tryLock = "SELECT pg_try_advisory_lock_shared($1::int, $2::int)"
 	}
 	for {
-		locked, err := one(ask(ctx, conn, tryLock, high, low))
+		locked, err := singleRow(queryParams(ctx, conn, tryLock, high, low))
 		if err == nil && confirm != nil {
 			err = confirm(ctx)
 		}
 		if err != nil || locked.at(0) == "t" {
 			return err
 		}
-		if _, err := ask(ctx, conn, evictLockHolders, high, low, string(mode)); err != nil {
+		if _, err := queryParams(ctx, conn, evictLockHolders, high, low, string(mode)); err != nil {
 			return err
 		}
 	}
@@ -70,17 +70,19 @@ func RemoveSlot(ctx context.Context, uri, name string, confirm Confirm) error {
 	if !strings.HasPrefix(name, slotname.Prefix) {
 		return invalid(uri, fmt.Sprintf("slot %q is not Weir's", name))
 	}
-	return loc.with(ctx, "remove slot "+name, func(conn *pgconn.PgConn) error {
+	return loc.withConn(ctx, "remove slot "+name, func(conn *pgconn.PgConn) error {
 		if err := lockSlot(ctx, conn, name, lockExclusive, confirm); err != nil {
 			return err
 		}
 		for {
 			// Selecting the slot first needs no privilege when there is none.
-			_, err := ask(ctx, conn, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE database = current_database() AND slot_name::text = $1", name)
+			_, err := queryParams(ctx, conn,
+				"SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE database = current_database() AND slot_name::text = $1",
+				name)
 			if err != nil && !hasCode(err, codeNoSlot) && !hasCode(err, codeBusy) {
 				return err
 			}
-			if left, err := one(ask(ctx, conn, evictSlotUsers, name)); err != nil || left.at(0) == "0" {
+			if left, err := singleRow(queryParams(ctx, conn, evictSlotUsers, name)); err != nil || left.at(0) == "0" {
 				return err
 			}
 		}

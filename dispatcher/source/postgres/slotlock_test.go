@@ -71,7 +71,7 @@ func TestRemoveSlotEndsCopiesAndUnfinishedCreations(t *testing.T) {
 func TestTableIsMissingUntilItIsCreated(t *testing.T) {
 	s := newServer(t)
 	start := Anchor{Start: s.begin()}.WithoutRows()
-	missing := func(r *reading) bool { return r.Reader.(dispatcher.MissingTableReporter).TableMissing() }
+	missing := func(r *testReader) bool { return r.Reader.(dispatcher.MissingTableReporter).TableMissing() }
 	r := s.open(s.spec("t", start))
 	require.True(t, missing(r))
 	s.exec("CREATE TABLE t (id int PRIMARY KEY)")

@@ -15,13 +15,12 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Config is what the source needs from outside.
+// Config configures a Source.
 type Config struct {
-	// Timers makes the timers of what is done now and then; [clock.SystemTimers] if nil.
+	// Timers creates the timers for periodic work; [clock.SystemTimers] if nil.
 	Timers clock.Timers
-	// KeepBytes bounds the newest changes that are kept in memory for the readers of one changefeed, so that they share one
-	// stream of the server; [DefaultKeepBytes] if zero. A reader that falls further behind the others gets a stream of its
-	// own until it has caught up.
+	// KeepBytes bounds the buffer of recent changes through which a changefeed's readers share a stream; [DefaultKeepBytes]
+	// if zero. A reader that falls behind the buffer uses another stream until it catches up.
 	KeepBytes int
 }
 
@@ -52,8 +51,8 @@ func New(cfg Config) (*Source, error) {
 	return &Source{cfg: cfg, upstreams: make(map[upstreamKey]*upstream)}, nil
 }
 
-// Open starts reading at spec.Start; see [dispatcher.Source]. A start of stage none begins with the rows that the table
-// has, unless the sink is beyond it.
+// Open starts reading at spec.Start; see [dispatcher.Source]. A start of stage none begins with an initial copy, unless the
+// sink is already past it.
 func (s *Source) Open(ctx context.Context, spec dispatcher.SourceSpec) (dispatcher.Reader, error) {
 	loc, err := parseURI(spec.URI)
 	if err != nil {
@@ -67,9 +66,9 @@ func (s *Source) Open(ctx context.Context, spec dispatcher.SourceSpec) (dispatch
 	if err != nil {
 		return nil, err
 	}
-	defer hangUp(conn)
+	defer closeConn(conn)
 	if err := lockSlot(ctx, conn, anchor, lockShared, leaseOf(spec.Lease)); err != nil {
-		return nil, loc.explain("lock replication slot "+anchor, err)
+		return nil, loc.translateError("lock replication slot "+anchor, err)
 	}
 	slot, err := prepare(ctx, conn, &loc, &spec, anchor)
 	if err != nil {
@@ -84,19 +83,19 @@ func (s *Source) Open(ctx context.Context, spec dispatcher.SourceSpec) (dispatch
 	if err != nil {
 		return nil, err
 	}
-	r := &reader{source: s, upstream: s.use(loc, anchor), spec: spec}
+	r := &reader{source: s, upstream: s.acquireUpstream(loc, anchor), spec: spec}
 	r.missing.Store(missing)
-	r.copying = !spec.Trigger && fresh(&spec)
-	r.made = changelog.NewAssembler(spec, r)
-	if fresh(&spec) && spec.Start.TS <= slot.Confirmed.TS {
+	r.copying = !spec.Trigger && needsInitialCopy(&spec)
+	r.assembler = changelog.NewAssembler(spec, r)
+	if needsInitialCopy(&spec) && spec.Start.TS <= slot.Confirmed.TS {
 		// The first position written must lie within the slot, or a restart would find a gap.
-		r.made.Passed(copyFrom(slot.Confirmed.TS).TS)
+		r.assembler.AdvanceTo(copyFrom(slot.Confirmed.TS).TS)
 	}
 	return r, nil
 }
 
-// fresh reports whether the reader starts with the initial copy, and so needs no log from before the anchor.
-func fresh(spec *dispatcher.SourceSpec) bool {
+// needsInitialCopy reports whether the reader starts with the initial copy, and so needs no WAL from before the anchor.
+func needsInitialCopy(spec *dispatcher.SourceSpec) bool {
 	return spec.Start.Stage == fsm.StageNone && !spec.Start.Less(spec.Written)
 }
 
@@ -113,59 +112,62 @@ func leaseOf(lease dispatcher.Lease) Confirm {
 
 // prepare checks that the anchor holds the WAL from the start on, and creates it for an initial copy.
 func prepare(ctx context.Context, conn *pgconn.PgConn, loc *location, spec *dispatcher.SourceSpec, anchor string) (Slot, error) {
-	slot, there, err := findSlot(ctx, conn, anchor)
-	if err == nil && (there || fresh(spec)) { // otherwise the lost slot is the cause to report
+	slot, exists, err := findSlot(ctx, conn, anchor)
+	if err == nil && (exists || needsInitialCopy(spec)) { // otherwise the lost slot is the cause to report
 		if err := loc.checkStart(ctx, conn, spec.Start.Max(spec.Written)); err != nil {
 			return Slot{}, err
 		}
 	}
-	if !there && err == nil && fresh(spec) {
+	if !exists && err == nil && needsInitialCopy(spec) {
 		slot, _, err = ensureAnchor(ctx, conn, anchor)
-		there = true
+		exists = true
 	}
 	switch {
 	case err != nil:
-		return slot, loc.explain("prepare replication slot "+anchor, err)
-	case !there:
-		return slot, loc.slotLost(anchor, "does not exist any more")
+		return slot, loc.translateError("prepare replication slot "+anchor, err)
+	case !exists:
+		return slot, loc.slotLost(anchor, "no longer exists")
 	case slot.Status == slotLost:
-		return slot, loc.slotLost(anchor, "has lost its log, which grew beyond max_slot_wal_keep_size")
-	case !fresh(spec) && spec.Start.Less(changelog.EventAt(slot.Confirmed.TS)):
+		return slot, loc.slotLost(anchor, "has lost its WAL, which grew beyond max_slot_wal_keep_size")
+	case !needsInitialCopy(spec) && spec.Start.Less(changelog.EventAt(slot.Confirmed.TS)):
 		return slot, &dispatcher.GapError{
 			Earliest: changelog.EventAt(slot.Confirmed.TS),
 			Err:      loc.slotLost(anchor, fmt.Sprintf("begins at %v, after position %v", slot.Confirmed, spec.Start.Max(spec.Written))),
 		}
 	case spec.Written.Stage == fsm.StageNone && spec.Start.Less(spec.Written):
 		return slot, loc.stopAt(&changelog.Problem{Reason: ReasonCopyOutdated, Text: fmt.Sprintf(
-			"the sink has an unfinished copy of table %v that began at %v, after position %v; run weir table drop, drop the table at the sink, and run weir table add",
+			"the sink has an unfinished copy of table %v that began at %v, after position %v; "+
+				"run weir table drop, drop the table at the sink, and run weir table add",
 			spec.Table, spec.Written, spec.Start)})
 	default:
 		return slot, nil
 	}
 }
 
-// checkTrigger refuses a database that does not tell its schema changes.
+// checkTrigger rejects a database without the event trigger, unless the URI has ddl=false.
 func (l *location) checkTrigger(ctx context.Context, conn *pgconn.PgConn) error {
 	if !l.ddl {
 		return nil
 	}
 	installed, err := triggerInstalled(ctx, conn)
 	if err != nil {
-		return l.explain("look for the event trigger", err)
+		return l.translateError("look for the event trigger", err)
 	}
 	if !installed {
-		return &dispatcher.StopError{Reason: ReasonNoEventTrigger, MayHeal: true, Text: l.place() +
-			" does not tell its schema changes, since the event trigger is missing or switched off: install it as an administrator with weir source install, " +
-			"or write ddl=false into the URI and change schemas at both sides by hand"}
+		return &dispatcher.StopError{Reason: ReasonNoEventTrigger, MayHeal: true, Text: l.describe() +
+			" does not log schema changes because the event trigger is missing or disabled: " +
+			"install it as an administrator with weir source install, " +
+			"or add ddl=false to the URI and apply schema changes to the sink manually"}
 	}
 	return nil
 }
 
-// checkTable refuses a table whose changes are not all in the log. One that is gone may still have some there.
+// checkTable rejects a table whose changes are not all logged. A missing table is accepted, because the WAL may still have
+// changes for it.
 func (l *location) checkTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (missing bool, err error) {
 	t, err := readTable(ctx, conn, name)
 	if err != nil {
-		return false, l.explain("read the catalog", err)
+		return false, l.translateError("read the catalog", err)
 	}
 	if t == nil {
 		return true, nil
@@ -176,8 +178,8 @@ func (l *location) checkTable(ctx context.Context, conn *pgconn.PgConn, name fsm
 	return false, nil
 }
 
-// use adds a reader to what is shared for its changefeed.
-func (s *Source) use(loc location, anchor string) *upstream {
+// acquireUpstream returns a reference to the state that a changefeed's readers share.
+func (s *Source) acquireUpstream(loc location, anchor string) *upstream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	key := upstreamKey{loc.uri, anchor}
@@ -190,7 +192,7 @@ func (s *Source) use(loc location, anchor string) *upstream {
 	return u
 }
 
-func (s *Source) leave(u *upstream) {
+func (s *Source) releaseUpstream(u *upstream) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if u.users--; u.users == 0 {

@@ -12,26 +12,30 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 )
 
-// sampleRows is about how many rows are looked at while a table is split.
+// sampleRows is the approximate number of rows sampled for a split.
 const sampleRows = 32 << 10
 
-// SplitKeys returns k-1 keys, in order, which cut a table into k spans with about the same number of rows. It looks at a
-// sample of them. It refuses, with the number there are, when the sample has fewer than k keys.
+// SplitKeys samples a table and returns k-1 sorted keys that split it into k spans with similar row counts. It fails if the
+// sample has fewer than k keys.
 func SplitKeys(ctx context.Context, uri string, name dispatcher.TableName, k int) ([]string, error) {
 	if k < 1 || k > changelog.MaxSplit {
-		return nil, &dispatcher.StopError{Reason: ReasonTooFewKeys, Text: fmt.Sprintf("cannot split %s into %d spans; choose 1 to %d", name, k, changelog.MaxSplit)}
+		return nil, &dispatcher.StopError{Reason: ReasonTooFewKeys, Text: fmt.Sprintf(
+			"cannot split %s into %d spans; choose 1 to %d", name, k, changelog.MaxSplit)}
 	}
 	loc, err := parseURI(uri)
 	if err != nil {
 		return nil, err
 	}
 	sample := changelog.NewSample()
-	err = loc.with(ctx, fmt.Sprintf("sample table %v", name), func(conn *pgconn.PgConn) error { return loc.sample(ctx, conn, name, sample) })
+	err = loc.withConn(ctx, fmt.Sprintf("sample table %v", name), func(conn *pgconn.PgConn) error {
+		return loc.sample(ctx, conn, name, sample)
+	})
 	if err != nil {
 		return nil, err
 	}
 	if sample.Len() < k {
-		return nil, &dispatcher.StopError{Reason: ReasonTooFewKeys, Text: fmt.Sprintf("table %s has %d rows, too few for %d spans; split it less", name, sample.Len(), k)}
+		return nil, &dispatcher.StopError{Reason: ReasonTooFewKeys, Text: fmt.Sprintf(
+			"table %s has %d rows, too few for %d spans; use fewer spans", name, sample.Len(), k)}
 	}
 	return sample.Quantiles(k), nil
 }
@@ -42,18 +46,20 @@ func (l *location) sample(ctx context.Context, conn *pgconn.PgConn, name dispatc
 		return err
 	}
 	if t == nil {
-		return &dispatcher.StopError{Reason: ReasonUnknownTable, Text: fmt.Sprintf("%s has no table %s; spell the name as SCHEMA.NAME", l.place(), name)}
+		return &dispatcher.StopError{Reason: ReasonUnknownTable, Text: fmt.Sprintf(
+			"%s has no table %s; give the name as SCHEMA.NAME", l.describe(), name)}
 	}
-	if p := cmp.Or(t.needKey(), t.needAllRows()); p != nil {
+	if p := cmp.Or(t.checkPrimaryKey(), t.checkRowSecurity()); p != nil {
 		return l.stopAt(p)
 	}
-	share, err := one(ask(ctx, conn, shareQuery, quoteTable(t.name), strconv.Itoa(sampleRows)))
+	percent, err := singleRow(queryParams(ctx, conn, samplePercentQuery, quoteTable(t.name), strconv.Itoa(sampleRows)))
 	if err != nil {
 		return err
 	}
 	t.columns = t.key()
 	c := tableCopy{upstream: &upstream{loc: *l}, spec: &dispatcher.SourceSpec{Table: name}, table: t}
-	c.rows = conn.ExecParams(ctx, "SELECT "+t.selected()+" FROM ONLY "+quoteTable(t.name)+" TABLESAMPLE SYSTEM ("+share.at(0)+")", nil, nil, nil, nil)
+	c.rows = conn.ExecParams(ctx, "SELECT "+t.selectList()+" FROM ONLY "+quoteTable(t.name)+" TABLESAMPLE SYSTEM ("+percent.at(0)+")",
+		nil, nil, nil, nil)
 	for {
 		changes, err := c.next()
 		if err != nil || len(changes) == 0 {
@@ -65,7 +71,7 @@ func (l *location) sample(ctx context.Context, conn *pgconn.PgConn, name dispatc
 	}
 }
 
-// shareQuery says how much of a table, in percent, has about so many rows. Blocks are sampled, so that a large table is
-// not read as a whole. A table that was never analysed is taken to have short rows.
-const shareQuery = `SELECT least(100, 100.0 * $2::int / greatest(1, CASE WHEN reltuples > 0 THEN reltuples ELSE pg_relation_size(oid) / 40 END))::numeric(10, 6)
+// samplePercentQuery computes the percentage of a table that holds about $2 rows. Sampling by block avoids a full scan. A
+// table without statistics is assumed to have short rows.
+const samplePercentQuery = `SELECT least(100, 100.0 * $2::int / greatest(1, CASE WHEN reltuples > 0 THEN reltuples ELSE pg_relation_size(oid) / 40 END))::numeric(10, 6)
 	FROM pg_class WHERE oid = $1::regclass`

@@ -19,20 +19,20 @@ import (
 )
 
 const (
-	// aheadShare is the part of what a stream keeps that it reads ahead of the fastest of its readers.
-	aheadShare = 8
-	// newsBytes is how much of a transaction readers are woken for.
-	newsBytes = 64 << 10
-	// lineOverhead is about what a decoded line takes besides its text.
+	// A stream reads at most 1/readAheadDivisor of its buffer ahead of its fastest reader.
+	readAheadDivisor = 8
+	// notifyBytes is how much of an open transaction is buffered before readers are woken.
+	notifyBytes = 64 << 10
+	// lineOverhead is the approximate memory of a decoded line, excluding its text.
 	lineOverhead = 400
 
-	// statusEvery is how often the server is told how far the stream has come, and asked for its own position.
-	statusEvery = time.Second
-	// silentFor is how many times a server may be asked without saying anything.
-	silentFor = 60
+	// statusInterval is the interval of standby status updates, each of which requests a reply.
+	statusInterval = time.Second
+	// maxUnanswered is the number of consecutive status updates without a reply after which the stream fails.
+	maxUnanswered = 60
 )
 
-// pluginOptions are those that the shared reading of lines needs.
+// pluginOptions returns the wal2json options that package changelog requires.
 func pluginOptions() []string {
 	return []string{
 		`"format-version" '2'`, `"include-lsn" 'true'`, `"include-xids" 'true'`, `"include-timestamp" 'true'`, `"include-types" 'true'`,
@@ -40,52 +40,52 @@ func pluginOptions() []string {
 	}
 }
 
-// taken is a line with the transaction in which it stands.
-type taken struct {
+// bufferedLine is a line and its transaction.
+type bufferedLine struct {
 	line *changelog.Line
 	open *changelog.Transaction
-	// size is about what it takes in memory, before that of all lines of the stream before it.
+	// size is the line's approximate memory use. before is the total size of the stream's earlier lines.
 	size, before uint64
 }
 
-// stream is one session that decodes the log, and its newest lines, for all readers of a changefeed in this process that
-// are about equally far.
+// stream is one logical decoding session and a buffer of its recent lines. It is shared by a changefeed's local readers
+// whose positions the buffer covers.
 type stream struct {
 	loc    *location
 	conn   *pgconn.PgConn
 	timers clock.Timers
-	keep   uint64 // bytes of lines
+	keep   uint64 // buffer capacity in bytes
 	stop   context.CancelFunc
-	done   chan struct{} // closed when nothing of it is left
+	done   chan struct{} // closed when run has returned
 
-	// Of the receiving goroutine.
-	order changelog.Sequence
+	// Owned by the receiving goroutine.
+	sequence changelog.Sequence
 
 	unanswered atomic.Int64 // status requests since the server's last message
 
-	mu      sync.Mutex
-	news    chan struct{} // closed, and replaced, when there is something new for readers
-	room    chan struct{} // holds one value when a reader has moved
-	first   uint64        // number of lines[0]
-	lines   []taken
-	total   uint64 // size of all lines that ever were
-	unseen  uint64 // size of those since the last news
-	floor   uint64 // lines of transactions at or below this ts may be missing
-	end     uint64 // nothing at or below this ts comes after lines
-	err     error  // why it ended
-	cursors map[*cursor]struct{}
+	mu       sync.Mutex
+	notify   chan struct{} // closed and replaced to wake readers
+	consumed chan struct{} // signaled when a reader advances
+	first    uint64        // sequence number of lines[0]
+	lines    []bufferedLine
+	total    uint64 // size of all lines received
+	unseen   uint64 // size of the lines since readers were last woken
+	floor    uint64 // lines of transactions at or below this ts may be missing
+	end      uint64 // all transactions up to this ts have been received
+	err      error  // why the stream ended
+	cursors  map[*cursor]struct{}
 }
 
-// cursor is how far one reader has come in a stream. It is used by one goroutine.
+// cursor is one reader's position in a stream. It is not safe for concurrent use.
 type cursor struct {
 	stream *stream
-	next   uint64 // number of the line
+	next   uint64 // sequence number of the next line
 }
 
-// errBehind says that the lines that a cursor needs next are gone.
+// errBehind means that a cursor's next line has been evicted from the buffer.
 var errBehind = errors.New("the reader has fallen behind the stream")
 
-// startStream copies the anchor and decodes from there on.
+// startStream starts logical decoding on a temporary copy of the anchor.
 func startStream(ctx context.Context, loc *location, anchor string, cfg Config) (*stream, error) {
 	conn, err := loc.connect(ctx, true)
 	if err != nil {
@@ -96,71 +96,73 @@ func startStream(ctx context.Context, loc *location, anchor string, cfg Config) 
 		err = pglogrepl.StartReplication(ctx, conn, floor.slot, 0, pglogrepl.StartReplicationOptions{PluginArgs: pluginOptions()})
 	}
 	if err != nil {
-		hangUp(conn)
+		closeConn(conn)
 		if hasCode(err, codeNoSlot) {
-			return nil, loc.slotLost(anchor, "does not exist any more")
+			return nil, loc.slotLost(anchor, "no longer exists")
 		}
-		return nil, loc.explain("read the log from slot "+anchor, err)
+		return nil, loc.translateError("read the log from slot "+anchor, err)
 	}
 	return &stream{
-		loc: loc, conn: conn, timers: cfg.Timers, keep: uint64(cfg.KeepBytes), done: make(chan struct{}), news: make(chan struct{}), room: make(chan struct{}, 1),
+		loc: loc, conn: conn, timers: cfg.Timers, keep: uint64(cfg.KeepBytes), done: make(chan struct{}),
+		notify: make(chan struct{}), consumed: make(chan struct{}, 1),
 		floor: floor.lsn, end: floor.lsn, cursors: make(map[*cursor]struct{}),
 	}, nil
 }
 
-// copied is a slot that ends with its session.
-type copied struct {
+// tempSlot is a temporary replication slot.
+type tempSlot struct {
 	slot string
 	lsn  uint64
 }
 
-// copyAnchor makes a temporary copy of the anchor. It is tried again when the anchor is moved meanwhile.
-func copyAnchor(ctx context.Context, conn *pgconn.PgConn, anchor string) (copied, error) {
+// copyAnchor creates a temporary copy of the anchor. It retries if the anchor is advanced concurrently.
+func copyAnchor(ctx context.Context, conn *pgconn.PgConn, anchor string) (tempSlot, error) {
 	const tries = 10
 	var err error
 	for range tries {
-		name := copyName(anchor)
-		var row text
-		row, err = one(tell(ctx, conn, fmt.Sprintf("SELECT lsn FROM pg_copy_logical_replication_slot('%s', '%s', true)", anchor, name)))
+		name := tempSlotName(anchor)
+		var row textRow
+		row, err = singleRow(querySimple(ctx, conn,
+			fmt.Sprintf("SELECT lsn FROM pg_copy_logical_replication_slot('%s', '%s', true)", anchor, name)))
 		if err == nil {
 			lsn, err := pglogrepl.ParseLSN(row.at(0))
-			return copied{name, uint64(lsn)}, err
+			return tempSlot{name, uint64(lsn)}, err
 		}
 		if !hasCode(err, codeState) && !hasCode(err, codeBusy) {
 			break
 		}
 	}
-	return copied{}, err
+	return tempSlot{}, err
 }
 
 // run receives until the context ends or the session breaks.
 func (s *stream) run(ctx context.Context) {
 	defer close(s.done)
-	defer hangUp(s.conn)
+	defer closeConn(s.conn)
 	err := s.receive(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.err = err
-	close(s.news)
+	close(s.notify)
 }
 
 func (s *stream) receive(ctx context.Context) error {
-	ticker := s.timers.NewTicker(statusEvery)
+	ticker := s.timers.NewTicker(statusInterval)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.C():
-			if s.unanswered.Add(1) > silentFor {
-				return fmt.Errorf("%s has said nothing for %v", s.loc.place(), silentFor*statusEvery)
+			if s.unanswered.Add(1) > maxUnanswered {
+				return fmt.Errorf("%s has not responded for %v", s.loc.describe(), maxUnanswered*statusInterval)
 			}
-			if err := s.tellStatus(ctx); err != nil {
+			if err := s.sendStatus(ctx); err != nil {
 				return err
 			}
 		default:
 		}
 		if s.tooFarAhead() {
 			s.unanswered.Store(0)
-			if err := s.awaitRoom(ctx, ticker.C()); err != nil {
+			if err := s.awaitConsumer(ctx, ticker.C()); err != nil {
 				return err
 			}
 			continue
@@ -173,15 +175,15 @@ func (s *stream) receive(ctx context.Context) error {
 			continue
 		}
 		s.unanswered.Store(0)
-		if err := s.take(m); err != nil {
+		if err := s.handleMessage(m); err != nil {
 			return err
 		}
 	}
 }
 
-// message returns the next message of the server, nil if none came for a while.
+// message returns the server's next message, or nil if none arrives within statusInterval.
 func (s *stream) message(ctx context.Context) (pgproto3.BackendMessage, error) {
-	wait, cancel := context.WithTimeout(ctx, statusEvery)
+	wait, cancel := context.WithTimeout(ctx, statusInterval)
 	defer cancel()
 	m, err := s.conn.ReceiveMessage(wait)
 	switch {
@@ -192,87 +194,89 @@ func (s *stream) message(ctx context.Context) (pgproto3.BackendMessage, error) {
 	case pgconn.Timeout(err):
 		return nil, nil
 	default:
-		return nil, s.loc.explain("read the log", err)
+		return nil, s.loc.translateError("read the log", err)
 	}
 }
 
-// tellStatus lets the server forget what has been received: the slot serves this session alone.
-func (s *stream) tellStatus(ctx context.Context) error {
+// sendStatus acknowledges all transactions received. That is safe before they are written, because it advances only this
+// session's temporary slot.
+func (s *stream) sendStatus(ctx context.Context) error {
 	s.mu.Lock()
 	at := pglogrepl.LSN(s.end)
 	s.mu.Unlock()
 	err := pglogrepl.SendStandbyStatusUpdate(ctx, s.conn, pglogrepl.StandbyStatusUpdate{WALWritePosition: at, ReplyRequested: true})
 	if err != nil {
-		return s.loc.explain("read the log", err)
+		return s.loc.translateError("read the log", err)
 	}
 	return nil
 }
 
-func (s *stream) take(m pgproto3.BackendMessage) error {
+func (s *stream) handleMessage(m pgproto3.BackendMessage) error {
 	switch m := m.(type) {
 	case *pgproto3.CopyData:
-		return s.takeData(m.Data)
+		return s.handleCopyData(m.Data)
 	case *pgproto3.ErrorResponse:
-		return s.loc.explain("read the log", pgconn.ErrorResponseToPgError(m))
+		return s.loc.translateError("read the log", pgconn.ErrorResponseToPgError(m))
 	case *pgproto3.CopyDone:
-		return fmt.Errorf("%s has ended the stream; it is stopping, or somebody has ended the session", s.loc.place())
+		return fmt.Errorf("%s closed the stream; it is shutting down, or the session was terminated", s.loc.describe())
 	case *pgproto3.NoticeResponse:
-		s.order.Next()
-		if l := changelog.Omitted(m.Message); l != nil && s.order.Open != nil {
-			s.put(taken{line: l, open: s.order.Open, size: lineOverhead})
+		s.sequence.Next()
+		if l := changelog.Omitted(m.Message); l != nil && s.sequence.Open != nil {
+			s.put(bufferedLine{line: l, open: s.sequence.Open, size: lineOverhead})
 		}
 		return nil
 	default:
-		return nil // settings
+		return nil // for example ParameterStatus
 	}
 }
 
-func (s *stream) takeData(data []byte) error {
+func (s *stream) handleCopyData(data []byte) error {
 	if len(data) == 0 {
-		return fmt.Errorf("%s has sent an empty message", s.loc.place())
+		return fmt.Errorf("%s has sent an empty message", s.loc.describe())
 	}
 	switch data[0] {
 	case pglogrepl.PrimaryKeepaliveMessageByteID:
 		k, err := pglogrepl.ParsePrimaryKeepaliveMessage(data[1:])
 		if err != nil {
-			return fmt.Errorf("%s: %w", s.loc.place(), err)
+			return fmt.Errorf("%s: %w", s.loc.describe(), err)
 		}
-		s.order.Next()
-		if s.order.Open == nil {
-			s.passed(uint64(k.ServerWALEnd))
+		s.sequence.Next()
+		if s.sequence.Open == nil {
+			s.advanceEnd(uint64(k.ServerWALEnd))
 		}
 		return nil
 	case pglogrepl.XLogDataByteID:
 		x, err := pglogrepl.ParseXLogData(data[1:])
 		if err != nil {
-			return fmt.Errorf("%s: %w", s.loc.place(), err)
+			return fmt.Errorf("%s: %w", s.loc.describe(), err)
 		}
-		return s.takeLine(x.WALData)
+		return s.handleLine(x.WALData)
 	default:
 		return nil
 	}
 }
 
-func (s *stream) takeLine(raw []byte) error {
-	s.order.Next()
+func (s *stream) handleLine(raw []byte) error {
+	s.sequence.Next()
 	l, err := changelog.Decode(raw)
 	if err != nil {
 		return s.malformed(err.Error())
 	}
-	if why := s.order.Place(l); why != "" {
+	if why := s.sequence.Accept(l); why != "" {
 		return s.malformed(why)
 	}
-	s.put(taken{line: l, open: s.order.Open, size: uint64(len(raw)) + lineOverhead})
+	s.put(bufferedLine{line: l, open: s.sequence.Open, size: uint64(len(raw)) + lineOverhead})
 	return nil
 }
 
 func (s *stream) malformed(why string) error {
 	return &dispatcher.StopError{Reason: changelog.ReasonMalformed, Text: fmt.Sprintf(
-		"%s, after transaction %d: a line of wal2json cannot be read: %s; use version 2.5 of the plug-in or a later one", s.loc.place(), s.order.LastTS, why)}
+		"%s, after transaction %d: invalid wal2json output: %s; use version 2.5 of the plug-in or a later one",
+		s.loc.describe(), s.sequence.LastTS, why)}
 }
 
-// put adds a line and drops the oldest ones beyond the bound.
-func (s *stream) put(t taken) {
+// put appends a line and evicts the oldest lines that exceed the capacity.
+func (s *stream) put(t bufferedLine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t.before = s.total
@@ -284,20 +288,20 @@ func (s *stream) put(t taken) {
 		if open := s.lines[drop].open; open != nil {
 			s.floor = max(s.floor, open.TS)
 		}
-		s.lines[drop] = taken{}
+		s.lines[drop] = bufferedLine{}
 		drop++
 	}
 	s.lines, s.first = s.lines[drop:], s.first+uint64(drop)
 	if t.line.Action == "C" {
 		s.end = t.open.TS
 	}
-	if t.line.Action == "C" || t.open == nil || s.unseen > newsBytes {
+	if t.line.Action == "C" || t.open == nil || s.unseen > notifyBytes {
 		s.wake()
 	}
 }
 
-// passed notes that the server has nothing up to a position that it has not sent.
-func (s *stream) passed(end uint64) {
+// advanceEnd records that the server has sent every transaction up to end.
+func (s *stream) advanceEnd(end uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.end < end {
@@ -306,14 +310,14 @@ func (s *stream) passed(end uint64) {
 	}
 }
 
-// wake needs s.mu.
+// wake wakes the waiting readers. s.mu must be held.
 func (s *stream) wake() {
 	s.unseen = 0
-	close(s.news)
-	s.news = make(chan struct{})
+	close(s.notify)
+	s.notify = make(chan struct{})
 }
 
-// tooFarAhead says whether no reader needs more lines now.
+// tooFarAhead reports whether the stream has reached its read-ahead limit, and if so wakes the readers.
 func (s *stream) tooFarAhead() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -322,38 +326,38 @@ func (s *stream) tooFarAhead() bool {
 		fastest = max(fastest, c.next)
 	}
 	at := fastest - s.first
-	if at >= uint64(len(s.lines)) || s.total-s.lines[at].before <= s.keep/aheadShare {
+	if at >= uint64(len(s.lines)) || s.total-s.lines[at].before <= s.keep/readAheadDivisor {
 		return false
 	}
 	s.wake()
 	return true
 }
 
-// awaitRoom waits until a reader has moved, or something else is to be done.
-func (s *stream) awaitRoom(ctx context.Context, ticks <-chan time.Time) error {
+// awaitConsumer waits until a reader advances or a status update is due.
+func (s *stream) awaitConsumer(ctx context.Context, ticks <-chan time.Time) error {
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-s.room:
+	case <-s.consumed:
 		return nil
 	case <-ticks:
-		return s.tellStatus(ctx)
+		return s.sendStatus(ctx)
 	}
 }
 
-// covers says whether everything after a position is in the stream or will be. It needs s.mu.
+// covers reports whether the stream can deliver everything after from. s.mu must be held.
 func (s *stream) covers(from fsm.Position) bool {
 	return s.err == nil && !from.Less(changelog.EventAt(s.floor))
 }
 
-// has says whether the stream covers a position, and from where on it has everything.
+// has returns the stream's floor and whether it covers from.
 func (s *stream) has(from fsm.Position) (floor uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.floor, s.covers(from)
 }
 
-// join adds a reader that needs everything after a position; nil if the stream does not have it.
+// join returns a cursor that delivers everything after from, or nil if the stream does not cover it.
 func (s *stream) join(from fsm.Position) *cursor {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -361,7 +365,7 @@ func (s *stream) join(from fsm.Position) *cursor {
 		return nil
 	}
 	c := &cursor{stream: s, next: s.first}
-	for i := range s.lines { // the rest of a transaction that has begun to be dropped is below the floor
+	for i := range s.lines { // skip a partly evicted transaction, which is at or below the floor
 		if s.lines[i].line.Action == "B" {
 			break
 		}
@@ -371,25 +375,25 @@ func (s *stream) join(from fsm.Position) *cursor {
 	return c
 }
 
-// take returns the next line. If there is none yet it returns a channel that is closed when there may be, and up to where
-// nothing is missing.
-func (c *cursor) take() (t taken, end uint64, news <-chan struct{}, err error) {
+// poll returns the next line. If there is none yet, it returns the ts up to which the stream is complete, and a channel that
+// is closed when polling may succeed.
+func (c *cursor) poll() (t bufferedLine, end uint64, notify <-chan struct{}, err error) {
 	s := c.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch at := c.next - s.first; {
 	case c.next < s.first:
-		return taken{}, 0, nil, errBehind
+		return bufferedLine{}, 0, nil, errBehind
 	case at < uint64(len(s.lines)):
 		c.next++
 		select {
-		case s.room <- struct{}{}:
+		case s.consumed <- struct{}{}:
 		default:
 		}
 		return s.lines[at], 0, nil, nil
 	case s.err != nil:
-		return taken{}, 0, nil, s.err
+		return bufferedLine{}, 0, nil, s.err
 	default:
-		return taken{}, s.end, s.news, nil
+		return bufferedLine{}, s.end, s.notify, nil
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// table is what the catalog says of a table now.
+// table is a table's current catalog entry.
 type table struct {
 	name     fsm.TableRef
 	kind     string // r: an ordinary table; p: a partitioned one
@@ -26,15 +26,15 @@ type table struct {
 	rowSecurity   bool // policies apply to this session's user
 }
 
-// column is a column of a table, in the order of its definition.
+// column is a column's catalog entry. A table lists them in definition order.
 type column struct {
 	name, declared string
 	key            bool
-	// long values of it may be stored outside of the row, and an update that leaves them alone does not log them.
-	long bool
+	// toastable is set if values may be stored out of line. An update does not log such a value unless it changes.
+	toastable bool
 }
 
-// key are the columns of the primary key in the order in which the log names them.
+// key returns the primary key columns in the order that wal2json uses.
 func (t *table) key() []column {
 	var key []column
 	for _, c := range t.columns {
@@ -52,28 +52,28 @@ const tableQuery = `SELECT c.relkind, c.relpersistence = 'p', c.relreplident,
 	LEFT JOIN pg_index r ON r.indrelid = c.oid AND r.indisreplident AND r.indisvalid
 	WHERE n.nspname = $1 AND c.relname = $2 AND c.relkind IN ('r', 'p', 'v', 'm', 'f')`
 
-// The type is spelt as the log spells it.
+// columnsQuery formats types as wal2json does.
 const columnsQuery = `SELECT a.attname, format_type(a.atttypid, a.atttypmod), coalesce(a.attnum = ANY (i.indkey[0:i.indnkeyatts - 1]), false), a.attlen = -1 AND a.attstorage <> 'p'
 	FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid JOIN pg_namespace n ON n.oid = c.relnamespace
 	LEFT JOIN pg_index i ON i.indrelid = c.oid AND i.indisprimary
 	WHERE n.nspname = $1 AND c.relname = $2 AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`
 
-// readTable looks a table up; nil: there is none.
+// readTable loads a table from the catalog. It returns nil if the table does not exist.
 func readTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (*table, error) {
-	rows, err := ask(ctx, conn, tableQuery, name.Schema, name.Name)
+	rows, err := queryParams(ctx, conn, tableQuery, name.Schema, name.Name)
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
 	t := &table{name: name, kind: rows[0].at(0), logged: rows[0].at(1) == "t", identity: rows[0].at(2)}
 	t.identityIsKey, t.deferrableKey, t.rowSecurity = rows[0].at(3) == "t", rows[0].at(4) == "t", rows[0].at(5) == "t"
-	columns, err := ask(ctx, conn, columnsQuery, name.Schema, name.Name)
+	columns, err := queryParams(ctx, conn, columnsQuery, name.Schema, name.Name)
 	for _, r := range columns {
-		t.columns = append(t.columns, column{name: r.at(0), declared: loggedType(r.at(1)), key: r.at(2) == "t", long: r.at(3) == "t"})
+		t.columns = append(t.columns, column{name: r.at(0), declared: loggedType(r.at(1)), key: r.at(2) == "t", toastable: r.at(3) == "t"})
 	}
 	return t, err
 }
 
-// loggedType is a type as the plug-in writes it: without the quotes of a quoted name.
+// loggedType strips the quotes from a quoted type name, as wal2json does.
 func loggedType(declared string) string {
 	if strings.HasPrefix(declared, `"`) && strings.HasSuffix(declared, `"`) {
 		return declared[1 : len(declared)-1]
@@ -81,38 +81,38 @@ func loggedType(declared string) string {
 	return declared
 }
 
-// check refuses tables whose changes are not all in the log.
+// check rejects a table whose changes are not all logged.
 func (t *table) check() *changelog.Problem {
-	refuse := func(format string, args ...any) *changelog.Problem {
+	reject := func(format string, args ...any) *changelog.Problem {
 		return &changelog.Problem{Reason: ReasonTable, Text: fmt.Sprintf("table %v ", t.name) + fmt.Sprintf(format, args...)}
 	}
 	switch {
 	case t.kind == "p":
-		return refuse("is partitioned, and the log names the partitions: replicate those")
+		return reject("is partitioned, and the log names the partitions: replicate those")
 	case t.kind != "r":
-		return refuse("is a view or a foreign table, whose changes are in no log")
+		return reject("is a view or a foreign table, whose changes are not in the WAL")
 	case !t.logged:
-		return refuse("is unlogged or temporary, so its changes are in no log: ALTER TABLE %s SET LOGGED", quoteTable(t.name))
+		return reject("is unlogged or temporary, so its changes are not in the WAL: ALTER TABLE %s SET LOGGED", quoteTable(t.name))
 	case t.identity == "n":
-		return refuse("has REPLICA IDENTITY NOTHING, so the log leaves out updates and deletes: ALTER TABLE %s REPLICA IDENTITY DEFAULT, "+
-			"and copy the table again, since what was left out stays so", quoteTable(t.name))
+		return reject("has REPLICA IDENTITY NOTHING, so the log omits updates and deletes: ALTER TABLE %s REPLICA IDENTITY DEFAULT, "+
+			"and copy the table again, because omitted changes cannot be recovered", quoteTable(t.name))
 	case t.deferrableKey:
-		return refuse("has a DEFERRABLE primary key, which cannot identify rows in the log: recreate the key as NOT DEFERRABLE")
+		return reject("has a DEFERRABLE primary key, which cannot identify rows in the log: recreate the key as NOT DEFERRABLE")
 	case t.identity == "i" && !t.identityIsKey && len(t.key()) > 0:
-		return refuse("has REPLICA IDENTITY USING INDEX with an index that was dropped or differs from the primary key, "+
+		return reject("has REPLICA IDENTITY USING INDEX with an index that was dropped or differs from the primary key, "+
 			"so the log does not identify updated and deleted rows by their key: ALTER TABLE %s REPLICA IDENTITY DEFAULT", quoteTable(t.name))
 	default:
 		return nil
 	}
 }
 
-// checkCopy rejects a table that cannot be copied and then followed.
+// checkCopy rejects a table that cannot be copied and then streamed.
 func (t *table) checkCopy() *changelog.Problem {
-	return cmp.Or(t.check(), t.needKey(), t.needAllRows())
+	return cmp.Or(t.check(), t.checkPrimaryKey(), t.checkRowSecurity())
 }
 
-// needAllRows rejects a table of which a query may see only some rows. Policies do not filter the log.
-func (t *table) needAllRows() *changelog.Problem {
+// checkRowSecurity rejects a table whose policies could hide rows from a query. Policies do not filter the WAL.
+func (t *table) checkRowSecurity() *changelog.Problem {
 	if !t.rowSecurity {
 		return nil
 	}
@@ -120,17 +120,18 @@ func (t *table) needAllRows() *changelog.Problem {
 		"table %v has row-level security that applies to the source's user, so a copy could miss rows: ALTER ROLE USER BYPASSRLS", t.name)}
 }
 
-// needKey refuses a table without a primary key.
-func (t *table) needKey() *changelog.Problem {
+// checkPrimaryKey rejects a table without a primary key.
+func (t *table) checkPrimaryKey() *changelog.Problem {
 	if len(t.key()) > 0 {
 		return nil
 	}
 	return &changelog.Problem{Reason: ReasonNoPrimaryKey, Text: fmt.Sprintf(
-		"table %v has no primary key, by which a replica tells its rows apart: ALTER TABLE %s ADD PRIMARY KEY (...), or leave the table out", t.name, quoteTable(t.name))}
+		"table %v has no primary key, which a replica needs to identify rows: ALTER TABLE %s ADD PRIMARY KEY (...), or exclude the table",
+		t.name, quoteTable(t.name))}
 }
 
-// selected lists the columns for a query.
-func (t *table) selected() string {
+// selectList returns the quoted column names for a SELECT.
+func (t *table) selectList() string {
 	names := make([]string, len(t.columns))
 	for i := range t.columns {
 		names[i] = quote(t.columns[i].name)
@@ -142,7 +143,7 @@ func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`
 
 func quoteTable(t fsm.TableRef) string { return quote(t.Schema) + "." + quote(t.Name) }
 
-// stopAt makes a problem with a table an error.
+// stopAt converts a problem to a [dispatcher.StopError] that names the database.
 func (l *location) stopAt(p *changelog.Problem) error {
-	return &dispatcher.StopError{Reason: p.Reason, Text: l.place() + ": " + p.Text}
+	return &dispatcher.StopError{Reason: p.Reason, Text: l.describe() + ": " + p.Text}
 }

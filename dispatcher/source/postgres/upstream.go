@@ -12,17 +12,17 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// upstream is what the readers of one changefeed share in this process: its streams, of which there is one as long as
-// nobody is far behind, and its snapshot.
+// upstream holds the streams and the snapshot that a changefeed's readers share in this process. There is one stream unless
+// a reader lags.
 type upstream struct {
-	loc     location
-	anchor  string
-	cfg     Config
-	opening chan struct{} // holds a value while a stream is being opened
-	copies  chan struct{} // holds one value for each table that is being copied
-	exports exports
+	loc       location
+	anchor    string
+	cfg       Config
+	opening   chan struct{} // serializes the opening of streams
+	copies    chan struct{} // limits concurrent copies to maxCopies
+	snapshots snapshotCache
 
-	users int // guarded by the source
+	users int // guarded by Source.mu
 
 	mu      sync.Mutex
 	streams []*stream
@@ -33,12 +33,12 @@ const maxCopies = 4
 
 func newUpstream(loc location, anchor string, cfg Config) *upstream {
 	u := &upstream{loc: loc, anchor: anchor, cfg: cfg, opening: make(chan struct{}, 1), copies: make(chan struct{}, maxCopies)}
-	u.exports = exports{upstream: u, busy: make(chan struct{}, 1)}
+	u.snapshots = snapshotCache{upstream: u, sem: make(chan struct{}, 1)}
 	return u
 }
 
-// join returns a cursor from which everything after a position can be read. With gap the position may lie before the
-// beginning of the log that is kept.
+// join returns a cursor that delivers everything after from, opening a stream if necessary. If gap is set, from may precede
+// the retained WAL.
 func (u *upstream) join(ctx context.Context, from fsm.Position, gap bool) (*cursor, error) {
 	if c := u.find(from, nil); c != nil {
 		return c, nil
@@ -49,7 +49,7 @@ func (u *upstream) join(ctx context.Context, from fsm.Position, gap bool) (*curs
 		return nil, context.Cause(ctx)
 	}
 	defer func() { <-u.opening }()
-	if c := u.find(from, nil); c != nil { // somebody else has opened it meanwhile
+	if c := u.find(from, nil); c != nil { // another reader may have opened a stream meanwhile
 		return c, nil
 	}
 	s, err := startStream(ctx, &u.loc, u.anchor, u.cfg)
@@ -61,7 +61,7 @@ func (u *upstream) join(ctx context.Context, from fsm.Position, gap bool) (*curs
 	}
 	c := s.join(from)
 	if c == nil {
-		hangUp(s.conn)
+		closeConn(s.conn)
 		return nil, u.loc.slotLost(u.anchor, fmt.Sprintf("begins at %d, after position %v", s.floor, from))
 	}
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -73,7 +73,7 @@ func (u *upstream) join(ctx context.Context, from fsm.Position, gap bool) (*curs
 	return c, nil
 }
 
-// find joins the stream that is furthest of those that have everything after a position; except is not considered.
+// find joins the most advanced stream that covers from. It returns nil if there is none, or if that stream is except.
 func (u *upstream) find(from fsm.Position, except *stream) *cursor {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -90,7 +90,7 @@ func (u *upstream) find(from fsm.Position, except *stream) *cursor {
 	return best.join(from)
 }
 
-// leave ends the use of a cursor. A stream without readers ends.
+// leave releases a cursor, and closes its stream if no other cursor remains.
 func (u *upstream) leave(c *cursor) {
 	s := c.stream
 	u.mu.Lock()
@@ -108,7 +108,7 @@ func (u *upstream) leave(c *cursor) {
 	}
 }
 
-// release lets the server forget the log up to a position.
+// release advances the anchor so that the server can recycle WAL.
 func (u *upstream) release(ctx context.Context, to uint64) error {
-	return u.loc.with(ctx, "let go of the log", func(conn *pgconn.PgConn) error { return advance(ctx, conn, u.anchor, to) })
+	return u.loc.withConn(ctx, "advance the replication slot", func(conn *pgconn.PgConn) error { return advance(ctx, conn, u.anchor, to) })
 }

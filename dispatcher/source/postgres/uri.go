@@ -13,56 +13,58 @@ import (
 	"github.com/weir-project/weir/dispatcher/address"
 )
 
-// Scheme is the first part of the URIs of this source.
+// Scheme is the URI scheme of this source.
 const Scheme = "postgres"
 
-// location is what a URI says.
+// location is a parsed URI.
 type location struct {
 	address.Database
 	uri    string
 	config *pgconn.Config
-	// ddl: schema changes are followed, for which the server needs the event trigger.
+	// ddl is set if schema changes are replicated, which requires the event trigger.
 	ddl bool
 }
 
-// CheckURI says what is wrong with a URI, without connecting.
+// CheckURI validates a URI without connecting.
 func CheckURI(uri string) error {
 	_, err := parseURI(uri)
 	return err
 }
 
-// parseURI reads postgres://USER@HOST:PORT/DATABASE?OPTIONS.
+// parseURI parses postgres://USER@HOST:PORT/DATABASE?OPTIONS.
 func parseURI(uri string) (location, error) {
-	d, err := address.Parse(uri, Scheme, "connect_timeout", "ddl", "krbsrvname", "passfile", "sslcert", "sslkey", "sslmode", "sslrootcert", "sslsni", "target_session_attrs")
+	d, err := address.Parse(uri, Scheme, "connect_timeout", "ddl", "krbsrvname", "passfile", "sslcert",
+		"sslkey", "sslmode", "sslrootcert", "sslsni", "target_session_attrs")
 	if err != nil {
 		why := err.Error()
 		if address.HoldsPassword(uri) {
-			why += "; leave it out, and put it into the password file of the user that runs the agents (~/.pgpass, or name one by passfile=PATH), or into their environment (PGPASSWORD)"
+			why += "; remove it and put it in the password file of the user that runs the agents (~/.pgpass, or set passfile=PATH), " +
+				"or in their environment (PGPASSWORD)"
 		}
 		return location{}, invalid(uri, why)
 	}
 	loc := location{uri: uri, ddl: true}
 	if d.Options.Has("ddl") {
 		if loc.ddl, err = strconv.ParseBool(d.Options.Get("ddl")); err != nil {
-			return location{}, invalid(uri, "ddl is neither true nor false")
+			return location{}, invalid(uri, "ddl must be true or false")
 		}
 		d.Options.Del("ddl")
 	}
 	loc.Database = d
-	if loc.config, err = pgconn.ParseConfig(loc.text()); err != nil {
+	if loc.config, err = pgconn.ParseConfig(loc.connString()); err != nil {
 		return location{}, invalid(uri, err.Error())
 	}
 	loc.config.DialFunc = (&net.Dialer{
-		Timeout:         dialPatience,
+		Timeout:         dialTimeout,
 		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 5},
 	}).DialContext
 	return loc, nil
 }
 
-const dialPatience = 5 * time.Second
+const dialTimeout = 5 * time.Second
 
-// text is the URI as the driver takes it.
-func (l *location) text() string {
+// connString returns the connection string for the driver.
+func (l *location) connString() string {
 	text := Scheme + "://"
 	if l.User != "" {
 		text += url.PathEscape(l.User) + "@"
@@ -70,12 +72,12 @@ func (l *location) text() string {
 	return text + l.Hosts + "/" + url.PathEscape(l.Name) + "?" + l.Options.Encode()
 }
 
-// place names the database for messages.
-func (l *location) place() string { return fmt.Sprintf("database %s at %s", l.Name, l.Hosts) }
+// describe identifies the database in error messages.
+func (l *location) describe() string { return fmt.Sprintf("database %s at %s", l.Name, l.Hosts) }
 
 func invalid(uri, why string) error {
 	return &dispatcher.StopError{
 		Reason: ReasonInvalidSource,
-		Text:   fmt.Sprintf("source %q: %s; write %s", address.WithoutPassword(uri), why, address.Form(Scheme)),
+		Text:   fmt.Sprintf("source %q: %s; expected %s", address.WithoutPassword(uri), why, address.Form(Scheme)),
 	}
 }

@@ -15,12 +15,11 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 )
 
-// TestBadInputStopsTheDispatcher: the good transactions before are delivered, the stop names the place, nothing behind
-// it is delivered.
+// Transactions before the bad line are delivered, the error gives its location, and nothing after it is delivered.
 func TestBadInputStopsTheDispatcher(t *testing.T) {
 	good := tx(1, insert(1, 1, "a"))
 	after := tx(9, insert(9, 9, "never"))
-	for name, c := range map[string]struct{ bad, reason, text, where string }{
+	for name, c := range map[string]struct{ bad, reason, text, position string }{
 		"no JSON":                  {"{\"action\":\n", ReasonMalformed, "not a JSON object", "line 4"},
 		"empty line":               {"\n", ReasonMalformed, "the line is empty", "line 4"},
 		"JSON of another kind":     {"[1]\n", ReasonMalformed, "not a JSON object", "line 4"},
@@ -29,15 +28,15 @@ func TestBadInputStopsTheDispatcher(t *testing.T) {
 		"invalid UTF-8":            {text(begin(2), insert(2, 2, "b")[:60]+"\xff"), ReasonMalformed, "UTF-8", "line 5"},
 		"unknown action":           {"{\"action\":\"X\"}\n", ReasonMalformed, `action "X" is unknown`, "line 4"},
 		"no action":                {"{}\n", ReasonMalformed, `action "" is unknown`, "line 4"},
-		"row without transaction":  {text(insert(2, 2, "b")), ReasonMalformed, "outside of a transaction", "line 4"},
-		"commit without begin":     {text(commit(2)), ReasonMalformed, "outside of a transaction", "line 4"},
+		"row without transaction":  {text(insert(2, 2, "b")), ReasonMalformed, "outside a transaction", "line 4"},
+		"commit without begin":     {text(commit(2)), ReasonMalformed, "outside a transaction", "line 4"},
 		"begin inside transaction": {text(begin(2), begin(3)), ReasonMalformed, "begins inside another one", "line 5"},
 		"row of another xid":       {text(begin(2), insert(3, 2, "b")), ReasonMalformed, "xid 3", "line 5"},
 		"commit of another xid":    {text(begin(2), strings.Replace(commit(2), `"xid":2`, `"xid":3`, 1)), ReasonMalformed, "xid 3", "line 5"},
-		"commit with other lsn":    {text(begin(2), strings.Replace(commit(2), `"nextlsn":"0/2"`, `"nextlsn":"0/3"`, 1)), ReasonMalformed, "is not that of its B line", "line 5"},
+		"commit with other lsn":    {text(begin(2), strings.Replace(commit(2), `"nextlsn":"0/2"`, `"nextlsn":"0/3"`, 1)), ReasonMalformed, "does not match its B line", "line 5"},
 		"no nextlsn":               {text(strings.Replace(begin(2), `"nextlsn":"0/2"`, `"x":1`, 1)), ReasonMalformed, "include-lsn", "line 4"},
-		"nextlsn without slash":    {text(strings.Replace(begin(2), `"nextlsn":"0/2"`, `"nextlsn":"02"`, 1)), ReasonMalformed, "no log position", "line 4"},
-		"nextlsn too long":         {text(strings.Replace(begin(2), `"nextlsn":"0/2"`, `"nextlsn":"0/100000000"`, 1)), ReasonMalformed, "no log position", "line 4"},
+		"nextlsn without slash":    {text(strings.Replace(begin(2), `"nextlsn":"0/2"`, `"nextlsn":"02"`, 1)), ReasonMalformed, "not an LSN", "line 4"},
+		"nextlsn too long":         {text(strings.Replace(begin(2), `"nextlsn":"0/2"`, `"nextlsn":"0/100000000"`, 1)), ReasonMalformed, "not an LSN", "line 4"},
 		"position repeats":         {tx(1, insert(1, 2, "b")), ReasonMalformed, "not above", "line 4"},
 		"row without table":        {text(begin(2), `{"action":"I","xid":2}`), ReasonMalformed, "names no table", "line 5"},
 		"columns not a list":       {text(begin(2), `{"action":"I","xid":2,"schema":"public","table":"t","columns":{},"pk":`+pkID+"}"), ReasonMalformed, "columns cannot be read", "line 5"},
@@ -47,7 +46,7 @@ func TestBadInputStopsTheDispatcher(t *testing.T) {
 		"value is an object":       {tx(2, rowLine("I", 2, "t", id(1)+","+col("v", "json", "{}"), "", pkID)), ReasonMalformed, "neither a string", "line 5"},
 		"bytea not hex":            {tx(2, rowLine("I", 2, "t", id(1)+","+col("v", "bytea", `"zz"`), "", pkID)), ReasonMalformed, "not hex", "line 5"},
 		"number as boolean":        {tx(2, rowLine("I", 2, "t", id(1)+","+col("v", "boolean", "1"), "", pkID)), ReasonMalformed, "does not fit", "line 5"},
-		"text as boolean":          {tx(2, rowLine("I", 2, "t", id(1)+","+col("v", "boolean", `"maybe"`), "", pkID)), ReasonMalformed, "neither true nor false", "line 5"},
+		"text as boolean":          {tx(2, rowLine("I", 2, "t", id(1)+","+col("v", "boolean", `"maybe"`), "", pkID)), ReasonMalformed, "true or false", "line 5"},
 		"half a surrogate pair":    {tx(2, rowLine("I", 2, "t", id(1)+","+col("v", "text", `"\ud800"`), "", pkID)), ReasonMalformed, "surrogate", "line 5"},
 		"pk not a list":            {tx(2, rowLine("I", 2, "t", id(1), "", "7")), ReasonMalformed, "pk cannot be read", "line 5"},
 		"pk without name":          {tx(2, rowLine("I", 2, "t", id(1), "", "[{}]")), ReasonMalformed, "pk column has no name", "line 5"},
@@ -57,8 +56,8 @@ func TestBadInputStopsTheDispatcher(t *testing.T) {
 		"update without identity":  {tx(2, rowLine("U", 2, "t", id(1), "", pkID)), ReasonNoPrimaryKey, "key column id", "line 5"},
 		"delete without identity":  {tx(2, rowLine("D", 2, "t", "", "", pkID)), ReasonNoPrimaryKey, "REPLICA IDENTITY", "line 5"},
 		"null in the key":          {tx(2, rowLine("I", 2, "t", col("id", "bigint", "null"), "", pkID)), ReasonBadKey, "is null", "line 5"},
-		"key out of range":         {tx(2, rowLine("I", 2, "t", col("id", "bigint", "9223372036854775808"), "", pkID)), ReasonBadKey, "not an integer of 64 bits", "line 5"},
-		"ddl outside transactions": {text(`{"action":"M","xid":2,"lsn":"0/2","transactional":false,"prefix":"ddl","content":"drop table t"}`), ReasonDDL, "stands outside of transactions", "line 4"},
+		"key out of range":         {tx(2, rowLine("I", 2, "t", col("id", "bigint", "9223372036854775808"), "", pkID)), ReasonBadKey, "not a 64-bit integer", "line 5"},
+		"ddl outside transactions": {text(`{"action":"M","xid":2,"lsn":"0/2","transactional":false,"prefix":"ddl","content":"drop table t"}`), ReasonDDL, "logged outside a transaction", "line 4"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := logFile(t, good+c.bad+after)
@@ -67,7 +66,7 @@ func TestBadInputStopsTheDispatcher(t *testing.T) {
 			stop := stopOf(t, err)
 			require.Equal(t, c.reason, stop.Reason, stop.Text)
 			require.Contains(t, stop.Text, c.text)
-			require.Contains(t, stop.Text, path+", "+c.where+" (byte offset ")
+			require.Contains(t, stop.Text, path+", "+c.position+" (byte offset ")
 			require.Contains(t, stop.Text, "last good position 1/rows")
 		})
 	}
@@ -135,9 +134,9 @@ func TestBadURIs(t *testing.T) {
 		"file:x":                   "does not begin with wal2json:",
 		"wal2json:":                "path is empty",
 		"wal2json:x?speed=9":       `option "speed" is unknown`,
-		"wal2json:x?follow=maybe":  "neither true nor false",
-		"wal2json:x?%zz":           "options cannot be read",
-		"wal2json:x.gz?follow=yes": "neither true nor false",
+		"wal2json:x?follow=maybe":  "true or false",
+		"wal2json:x?%zz":           "invalid query string",
+		"wal2json:x.gz?follow=yes": "true or false",
 		"wal2json:x.gz?follow=1":   "gzip file cannot be followed",
 		"wal2json:" + t.TempDir():  "not a regular file",
 	} {

@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 )
 
-// BenchmarkShopLog reads the whole log for one table; its lines are what a dispatcher pays for, wanted or not.
+// BenchmarkShopLog measures the cost per line of reading one table, including the lines of other tables.
 func BenchmarkShopLog(b *testing.B) {
 	source, err := New(Config{})
 	if err != nil {

@@ -8,12 +8,12 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// maxRenames bounds how many names of a table are followed back.
+// maxRenames bounds the chain of renames that columnsBefore follows.
 const maxRenames = 64
 
-// columnsBefore reads the first limit bytes of a log for what a whole row of the table has, so that a reader that began
-// in the middle judges a key change as one that read everything. It follows the table back through its names. nil: the
-// log does not tell.
+// columnsBefore returns a table's columns according to the first limit bytes of a log, or nil if they are unknown. It
+// follows renames backwards. This lets a reader that started mid-file validate a key change exactly like one that read the
+// whole log.
 func columnsBefore(loc location, limit int64, table fsm.TableRef) ([]string, error) {
 	var later []schema.Change
 	for range maxRenames {
@@ -41,7 +41,7 @@ func readColumns(loc location, limit int64, table fsm.TableRef) (k changelog.Col
 		return changelog.Columns{}, err
 	}
 	defer func() { err = errors.Join(err, g.close()) }()
-	for g.lines.where().end < limit {
+	for g.lines.position().end < limit {
 		l, err := g.next()
 		if err != nil {
 			return changelog.Columns{}, err

@@ -33,7 +33,7 @@ func read(t *testing.T, s dispatcher.SourceSpec) []string {
 	return got
 }
 
-// shopEvents are the positions of the shop log's schema changes, in the form that tests print.
+// shopEvents returns the shop log's schema changes in the format of printTx.
 func shopEvents() []string {
 	return []string{
 		"84433552/ddl; create table; create table orders(id bigint primary key, customer text not null, amount numeric(12,2) not null, state text not null, updated timestamptz default now())",
@@ -45,7 +45,7 @@ func shopEvents() []string {
 	}
 }
 
-// eventsOf are the events among transactions, printed.
+// eventsOf formats the DDL events among the transactions.
 func eventsOf(all []dispatcher.Transaction) (printed []string) {
 	for _, one := range all {
 		if one.Event != nil {
@@ -55,8 +55,7 @@ func eventsOf(all []dispatcher.Transaction) (printed []string) {
 	return printed
 }
 
-// TestShopEvents: the trigger sees all six and no row, each table's reader those of its table, at the same positions and
-// with the same meaning.
+// The trigger sees all six DDL events and no rows. Each table's reader sees identical events for its table.
 func TestShopEvents(t *testing.T) {
 	ref := func(name string) fsm.TableRef { return fsm.TableRef{Schema: "public", Name: name} }
 	e := shopEvents()
@@ -140,8 +139,7 @@ func withoutRows(lines []string) (rest []string) {
 	return append(rest, "400/rows")
 }
 
-// TestStartAnywhereAroundEvents: what is delivered after a start is what a reader from the beginning delivers after it,
-// for every position there is, at plain files and packed ones.
+// For any start position, in plain and gzip files, a reader delivers the matching suffix of a full read.
 func TestStartAnywhereAroundEvents(t *testing.T) {
 	plain, packed := logFile(t, mixed()), zipped(t, mixed())
 	for _, base := range []dispatcher.SourceSpec{spec(plain), trigger(plain), of("t2", trigger(plain)), of("u", trigger(plain)), spec(packed), trigger(packed)} {
@@ -217,7 +215,7 @@ func TestTooManySchemaChangesInOneTransaction(t *testing.T) {
 	require.Contains(t, stopOf(t, err).Text, "too few positions")
 }
 
-// TestBadRowBeforeTheStartStopsNobody: a start behind the bad row of a transaction, and before its schema change.
+// The start lies between a transaction's bad row and its schema change.
 func TestBadRowBeforeTheStartStopsNobody(t *testing.T) {
 	bad := rowLine("I", 100, "t", id(1), "", "")
 	path := logFile(t, tx(100, bad, ddl(100, "public.t", "truncate t"), insert(100, 2, "b")))
@@ -245,13 +243,13 @@ func TestOtherMessagesAreNoEvents(t *testing.T) {
 			`{"action":"M","xid":9,"lsn":"0/65","transactional":false,"prefix":"ddl","content":"drop table other"}`)
 	require.Equal(t, []string{"100/rows; upsert(1) id:number=1 v:text=a"}, read(t, spec(logFile(t, content))))
 	_, err := drain(t, open(t, trigger(logFile(t, content))))
-	require.Contains(t, stopOf(t, err).Text, "outside of transactions")
+	require.Contains(t, stopOf(t, err).Text, "outside a transaction")
 	s := trigger(logFile(t, content))
 	s.Start = changelog.RowsAt(0x65)
 	require.Empty(t, read(t, s), "what lies before the start is done")
 }
 
-// TestKeyChangeAfterSchemaChanges: what a whole row has is what the newest insert had, changed as the table was.
+// The expected columns are those of the latest insert, updated by later schema changes.
 func TestKeyChangeAfterSchemaChanges(t *testing.T) {
 	full := func(n int) string {
 		return rowLine("I", n, "t", id(1)+","+col("v", "text", `"a"`)+","+col("w", "text", `"b"`), "", pkID)
@@ -272,7 +270,7 @@ func TestKeyChangeAfterSchemaChanges(t *testing.T) {
 		"created by the log":            {tx(100, ddl(100, "", "create table t(id bigint primary key, v text, w text)")) + tx(300, move(300, "t", v)), "t", "does not carry w,"},
 		"dropped and created":           {tx(100, full(100)) + tx(200, ddl(200, "", "drop table t"), other(200), ddl(200, "", "create table t(id bigint primary key, v text)")) + tx(300, move(300, "t", v)), "t", ""},
 		"another table under that name": {tx(100, full(100)) + tx(200, ddl(200, "", "alter table t rename to t2"), ddl(200, "", "create table t(id bigint primary key, v text)")) + tx(300, move(300, "t", v)), "t", ""},
-		"nothing known":                 {tx(200, ddl(200, "", "alter table t add x int")) + tx(300, move(300, "t", v)), "t", "no insert of the log tells"},
+		"nothing known":                 {tx(200, ddl(200, "", "alter table t add x int")) + tx(300, move(300, "t", v)), "t", "no earlier insert lists"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := logFile(t, c.log)
@@ -292,7 +290,7 @@ func TestKeyChangeAfterSchemaChanges(t *testing.T) {
 	}
 }
 
-// TestSpanReadersFindEventsWhateverTheirKeys: an event concerns every span of its table.
+// A DDL event reaches every span of its table.
 func TestSpanReadersFindEventsWhateverTheirKeys(t *testing.T) {
 	cut, err := keycode.Parse("100", []string{"bigint"})
 	require.NoError(t, err)
@@ -318,7 +316,7 @@ func TestSurveyTellsWhichTablesTheLogCreates(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, fsm.Position{}, s.Tables[0].Created, "it was there")
 	require.Equal(t, changelog.EventAt(199), s.Tables[1].Created)
-	require.Len(t, s.Tables, 2, "a table without rows is none of the log's")
+	require.Len(t, s.Tables, 2, "tables without rows are not listed")
 }
 
 // Whatever the trigger reads next after a sync point tells it whether that sync point splits a transaction.

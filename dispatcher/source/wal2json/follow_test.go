@@ -14,9 +14,8 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 )
 
-// grower is a followed log under the control of a test: waiting says that the reader has looked and waits, tick lets it
-// look again.
-type grower struct {
+// growingLog is a followed log whose polling the test controls through ticks.
+type growingLog struct {
 	t       *testing.T
 	path    string
 	ticks   chan time.Time
@@ -24,9 +23,9 @@ type grower struct {
 	reader  dispatcher.Reader
 }
 
-func follow(t *testing.T, content string) *grower {
+func follow(t *testing.T, content string) *growingLog {
 	t.Helper()
-	g := &grower{t: t, path: logFile(t, content), ticks: make(chan time.Time)}
+	g := &growingLog{t: t, path: logFile(t, content), ticks: make(chan time.Time)}
 	source, err := New(Config{Poll: func() (<-chan time.Time, func()) { return g.ticks, func() { g.stopped = true } }})
 	require.NoError(t, err)
 	s := spec(g.path)
@@ -36,7 +35,7 @@ func follow(t *testing.T, content string) *grower {
 	return g
 }
 
-func (g *grower) append(content string) {
+func (g *growingLog) append(content string) {
 	g.t.Helper()
 	f, err := os.OpenFile(g.path, os.O_APPEND|os.O_WRONLY, 0)
 	require.NoError(g.t, err)
@@ -50,9 +49,9 @@ type outcome struct {
 	err error
 }
 
-// next starts a Next that is expected to wait; each change is made, then one tick lets the reader look. It returns what
-// Next gives after the last one.
-func (g *grower) next(changes ...func()) outcome {
+// next calls Next and returns its result. Before each change it checks that Next is blocked, and after each it triggers a
+// poll.
+func (g *growingLog) next(changes ...func()) outcome {
 	g.t.Helper()
 	result := make(chan outcome, 1)
 	go func() {
@@ -82,7 +81,7 @@ func TestFollowWaitsForWholeTransactions(t *testing.T) {
 		)
 		require.NoError(t, second.err)
 		require.Equal(t, "2/rows; upsert(2) id:number=2 v:text=b", printTx(second.tx))
-		require.Equal(t, "3/rows", printTx(g.next().tx), "progress is told before it waits")
+		require.Equal(t, "3/rows", printTx(g.next().tx), "progress is emitted before it waits")
 		require.NoError(t, g.reader.Close())
 		require.True(t, g.stopped)
 	})
@@ -104,8 +103,8 @@ func TestFollowStopsOnBadLines(t *testing.T) {
 func TestFollowedFileMustStayTheSame(t *testing.T) {
 	good := tx(1, insert(1, 1, "a"))
 	for how, change := range map[string]func(string) error{
-		"was shrunk":  func(path string) error { return os.Truncate(path, int64(len(good)-1)) },
-		"was removed": os.Remove,
+		"was truncated": func(path string) error { return os.Truncate(path, int64(len(good)-1)) },
+		"was removed":   os.Remove,
 		"was replaced": func(path string) error {
 			return errors.Join(os.WriteFile(path+".new", []byte(good+good), 0o600), os.Rename(path+".new", path))
 		},

@@ -15,32 +15,30 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// errIncomplete says that the file ends inside a line or a transaction.
+// errIncomplete means that the file ends inside a line or a transaction.
 var errIncomplete = errors.New("the log ends inside a transaction")
 
-// log reads a file line by line and checks that transactions follow each other as they must. It is at a line boundary
-// between two calls of next.
+// log reads a file line by line and validates the order of the lines. Between calls to next it is at a line boundary.
 type log struct {
-	loc    location
-	file   *os.File
-	info   os.FileInfo
-	unzip  *gzip.Reader
-	lines  lines
-	offset int64  // where reading began
-	books  *books // nil: nobody else reads what this one reads
-	book   *book
-	order  changelog.Sequence
-	wants  func(*changelog.Line) bool // says of a row line whether its columns matter; nil: they do
+	loc      location
+	file     *os.File
+	info     os.FileInfo
+	unzip    *gzip.Reader
+	lines    lines
+	offset   int64          // where reading began
+	caches   *cacheRegistry // nil for an uncached reader
+	cache    *fileCache
+	sequence changelog.Sequence
+	wants    func(*changelog.Line) bool // reports whether to decode a row line fully; nil means always
 }
 
-// openLog opens a log at the last transaction boundary that it can find at or before start without reading everything. books
-// are those that are read together; nil: this one is read alone.
-func openLog(loc location, start fsm.Position, books *books) (*log, error) {
+// openLog opens a log and seeks to a transaction boundary at or before start. If caches is nil, reads bypass the page cache.
+func openLog(loc location, start fsm.Position, caches *cacheRegistry) (*log, error) {
 	f, err := os.Open(loc.path)
 	if err != nil {
 		return nil, fmt.Errorf("open change log: %w", err)
 	}
-	g := &log{loc: loc, file: f, books: books, order: changelog.Sequence{LastGood: start}}
+	g := &log{loc: loc, file: f, caches: caches, sequence: changelog.Sequence{LastGood: start}}
 	if err := g.begin(start); err != nil {
 		if cerr := f.Close(); cerr != nil {
 			return nil, errors.Join(err, cerr)
@@ -56,30 +54,30 @@ func (g *log) begin(start fsm.Position) error {
 		return fmt.Errorf("open change log: %w", err)
 	}
 	if !g.info.Mode().IsRegular() {
-		return &dispatcher.StopError{Reason: ReasonInvalidSource, Text: fmt.Sprintf("change log %s is not a regular file; name a file", g.loc.path)}
+		return &dispatcher.StopError{Reason: ReasonInvalidSource, Text: fmt.Sprintf("change log %s is not a regular file", g.loc.path)}
 	}
 	if g.loc.zipped() {
 		if g.unzip, err = gzip.NewReader(bufio.NewReaderSize(g.file, readBuffer)); err != nil {
 			return g.damaged(err)
 		}
-		g.lines = alone{newScanner(g.unzip, 0)}
+		g.lines = uncachedLines{newScanner(g.unzip, 0)}
 		return nil
 	}
-	g.offset, g.order.LastTS = seek(g.file, g.info.Size(), start)
-	if g.books == nil {
-		g.lines = alone{newScanner(io.NewSectionReader(g.file, g.offset, math.MaxInt64-g.offset), g.offset)}
+	g.offset, g.sequence.LastTS = seek(g.file, g.info.Size(), start)
+	if g.caches == nil {
+		g.lines = uncachedLines{newScanner(io.NewSectionReader(g.file, g.offset, math.MaxInt64-g.offset), g.offset)}
 		return nil
 	}
-	if g.book, err = g.books.borrow(g.loc.path, g.file); err != nil {
+	if g.cache, err = g.caches.acquire(g.loc.path, g.file); err != nil {
 		return err
 	}
-	g.lines = &bookmark{book: g.book, file: g.file, place: place{start: g.offset, end: g.offset}}
+	g.lines = &cachedLines{cache: g.cache, file: g.file, pos: readPosition{start: g.offset, end: g.offset}}
 	return nil
 }
 
 func (g *log) close() error {
-	if g.book != nil {
-		g.books.giveBack(g.loc.path, g.book)
+	if g.cache != nil {
+		g.caches.release(g.loc.path, g.cache)
 	}
 	if err := g.file.Close(); err != nil {
 		return fmt.Errorf("close change log %s: %w", g.loc.path, err)
@@ -87,20 +85,19 @@ func (g *log) close() error {
 	return nil
 }
 
-// next returns the next line, whose place among the others has been checked. It returns io.EOF behind the last
-// transaction, errIncomplete where the file ends elsewhere, and a *dispatcher.StopError for a line that cannot stand
-// where it is.
+// next returns the next line. It returns io.EOF after the last transaction, errIncomplete if the file ends anywhere else,
+// and a *dispatcher.StopError for a malformed or out-of-order line.
 func (g *log) next() (*changelog.Line, error) {
-	g.order.Next()
+	g.sequence.Next()
 	text, err := g.lines.next()
 	if err != nil {
-		return nil, g.ended(err)
+		return nil, g.translateReadError(err)
 	}
 	l, err := g.decode(&text)
 	if err != nil {
 		return nil, g.malformed(err.Error())
 	}
-	if why := g.order.Place(l); why != "" {
+	if why := g.sequence.Accept(l); why != "" {
 		return nil, g.malformed(why)
 	}
 	return l, nil
@@ -108,16 +105,16 @@ func (g *log) next() (*changelog.Line, error) {
 
 func (g *log) decode(text *line) (*changelog.Line, error) {
 	if g.wants != nil {
-		if l, ok := text.beginning(); ok && (l.Table == "" || !g.wants(l)) {
+		if l, ok := text.parseHead(); ok && (l.Table == "" || !g.wants(l)) {
 			return l, nil
 		}
 	}
 	return changelog.Decode(text.text)
 }
 
-func (g *log) ended(err error) error {
+func (g *log) translateReadError(err error) error {
 	switch {
-	case errors.Is(err, io.EOF) && (g.lines.where().rest > 0 || g.order.Open != nil):
+	case errors.Is(err, io.EOF) && (g.lines.position().partial > 0 || g.sequence.Open != nil):
 		return errIncomplete
 	case errors.Is(err, io.EOF):
 		return io.EOF
@@ -130,15 +127,17 @@ func (g *log) ended(err error) error {
 	}
 }
 
-// malformed stops at the line that was read last.
+// malformed returns a [ReasonMalformed] error for the current line.
 func (g *log) malformed(why string) error {
-	return g.Stop(changelog.Problem{Reason: ReasonMalformed, Text: why + "; repair the log or take a fresh one, then start the dispatcher again"})
+	return g.Stop(changelog.Problem{
+		Reason: ReasonMalformed, Text: why + "; repair the log or capture a new one, then start the dispatcher again",
+	})
 }
 
-// truncated stops where a complete file ends too early.
+// truncated returns the error for a file that ends prematurely and is not being followed.
 func (g *log) truncated() error {
 	why := "the file ends inside a transaction, whose C line is missing"
-	if g.lines.where().rest > 0 {
+	if g.lines.position().partial > 0 {
 		why = "the file ends inside a line"
 	}
 	return g.malformed(why + " (truncated; a log that still grows needs ?follow=true)")
@@ -147,33 +146,33 @@ func (g *log) truncated() error {
 func (g *log) damaged(err error) error {
 	return &dispatcher.StopError{
 		Reason: ReasonMalformed,
-		Text: fmt.Sprintf("change log %s is damaged or truncated gzip data (%v) behind line %d, last good position %s; take a fresh copy",
-			g.loc.path, err, g.line(), g.order.LastGood),
+		Text: fmt.Sprintf("change log %s is damaged or truncated gzip data (%v) after line %d, last good position %s; take a fresh copy",
+			g.loc.path, err, g.line(), g.sequence.LastGood),
 	}
 }
 
-// Stop says where in the file a problem is.
+// Stop implements [changelog.Log]. It adds the file, line and offset to a problem.
 func (g *log) Stop(p changelog.Problem) *dispatcher.StopError {
 	text := p.Text
-	if p.Anew {
-		text += ", and take a new log"
+	if p.NeedsResync {
+		text += ", and capture a new log"
 	}
 	return &dispatcher.StopError{
 		Reason: p.Reason,
 		Text: fmt.Sprintf("change log %s, line %d (byte offset %d), last good position %s: %s",
-			g.loc.path, g.line(), g.lines.where().start, g.order.LastGood, text),
+			g.loc.path, g.line(), g.lines.position().start, g.sequence.LastGood, text),
 	}
 }
 
-// line is the number of the line read last, from 1; a line without an end counts. Lines before the place where reading
-// began are counted only here, when somebody asks.
+// line returns the 1-based number of the current line, which may be unterminated. It is slow after a seek, because it must
+// count the skipped lines.
 func (g *log) line() int64 {
 	if g.lines == nil {
 		return 0
 	}
-	at := g.lines.where()
+	at := g.lines.position()
 	n := at.lines
-	if at.rest > 0 {
+	if at.partial > 0 {
 		n++
 	}
 	if g.offset == 0 {
@@ -190,27 +189,27 @@ func (g *log) line() int64 {
 	}
 }
 
-// changed says how a followed file differs from the one that was opened, empty if it is the same and has not shrunk.
+// changed describes how a followed file was removed, replaced or truncated. It returns "" if it was not.
 func (g *log) changed() string {
 	now, err := os.Stat(g.loc.path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return "was removed"
 	case err != nil:
-		return "" // whether it is the same file cannot be told now; the next look decides
+		return "" // unknown; the next poll checks again
 	case !os.SameFile(g.info, now):
 		return "was replaced by another file"
-	case now.Size() < g.lines.where().end:
-		return fmt.Sprintf("was shrunk to %d bytes, of which %d were read", now.Size(), g.lines.where().end)
+	case now.Size() < g.lines.position().end:
+		return fmt.Sprintf("was truncated to %d bytes, of which %d were read", now.Size(), g.lines.position().end)
 	default:
 		return ""
 	}
 }
 
-// Offset is where the line read last begins.
-func (g *log) Offset() int64 { return g.lines.where().start }
+// Offset returns the byte offset of the current line.
+func (g *log) Offset() int64 { return g.lines.position().start }
 
-// ColumnsBefore reads the log from its beginning again.
+// ColumnsBefore implements [changelog.Log] by rereading the file from the start.
 func (g *log) ColumnsBefore(table fsm.TableRef) ([]string, error) {
 	return columnsBefore(g.loc, g.Offset(), table)
 }

@@ -24,7 +24,7 @@ const shopLog = "../../../cmd/weir/demo/shop.wal2json.ndjson.gz"
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// The words of a log. Transaction n has nextlsn 0/n in hex and xid n.
+// Builders for log lines. Transaction n has xid n and nextlsn 0/n in hex.
 
 func begin(n int) string {
 	return fmt.Sprintf(`{"action":"B","xid":%d,"timestamp":"2026-12-01 13:10:16.392576+00","lsn":"0/%X","nextlsn":"0/%X"}`, n, n, n)
@@ -75,7 +75,7 @@ func truncateLine(n int, table string) string {
 	return fmt.Sprintf(`{"action":"T","xid":%d,"schema":"public","table":%q}`, n, table)
 }
 
-// tx is a whole transaction.
+// tx wraps lines in a transaction.
 func tx(n int, lines ...string) string {
 	return text(append(append([]string{begin(n)}, lines...), commit(n))...)
 }
@@ -116,7 +116,7 @@ func open(t *testing.T, s dispatcher.SourceSpec) dispatcher.Reader {
 	return r
 }
 
-// drain reads to the end and returns what it read, one line a transaction, and how reading ended.
+// drain returns all transactions, formatted, and the final error unless it is io.EOF.
 func drain(t *testing.T, r dispatcher.Reader) ([]string, error) {
 	t.Helper()
 	var out []string
@@ -124,7 +124,7 @@ func drain(t *testing.T, r dispatcher.Reader) ([]string, error) {
 		tx, err := r.Next(context.Background())
 		if err != nil {
 			_, again := r.Next(context.Background())
-			require.Equal(t, err, again, "the end stays")
+			require.Equal(t, err, again, "the error is sticky")
 			if errors.Is(err, io.EOF) {
 				err = nil
 			}
@@ -152,7 +152,7 @@ func printTx(tx dispatcher.Transaction) string {
 func stopOf(t *testing.T, err error) *dispatcher.StopError {
 	t.Helper()
 	stop, ok := errors.AsType[*dispatcher.StopError](err)
-	require.True(t, ok, "%v is no StopError", err)
+	require.True(t, ok, "%v is not a StopError", err)
 	return stop
 }
 

@@ -34,7 +34,7 @@ type tableIndex struct {
 	tables map[fsm.TableRef]bool
 }
 
-// search extends the index by one step; done says whether found is final for the lines before offset. A line that
+// search extends the index by one step; done reports whether found is final for the lines before offset. A line that
 // cannot be read might mention the table.
 func (x *tableIndex) search(file io.ReaderAt, table fsm.TableRef, offset int64) (found, done bool) {
 	if x.tables == nil {
@@ -73,7 +73,7 @@ func (r *reader) checkMissing(ctx context.Context) {
 			r.missing.Store(true)
 			return
 		}
-		index := &r.log.book.index
+		index := &r.log.cache.index
 		if !r.log.loc.follow {
 			index.mu.Lock()
 		} else if !index.mu.TryLock() {

@@ -31,15 +31,14 @@ func TestTransactionsOfOneTableInOrder(t *testing.T) {
 	}
 }
 
-// A log is read once for each dispatcher: what rows of other tables hold is not looked at, else hundreds of dispatchers would
-// have no time for anything else.
+// Every dispatcher reads the whole log, so decoding other tables' rows would not scale to hundreds of dispatchers.
 func TestRowsOfOtherTablesAreNotDecoded(t *testing.T) {
 	unreadable := rowLine("I", 1, "u", "{oops}", "", pkID)
 	got, err := drain(t, open(t, spec(logFile(t, tx(1, unreadable, insert(1, 1, "a"))))))
 	require.NoError(t, err)
 	require.Equal(t, []string{"1/rows; upsert(1) id:number=1 v:text=a"}, got)
 
-	joined := other(1) + insert(1, 1, "a") // a line end is missing: nothing may be lost
+	joined := other(1) + insert(1, 1, "a") // a missing newline must not hide a row
 	_, err = drain(t, open(t, spec(logFile(t, tx(1, joined)))))
 	require.Equal(t, ReasonMalformed, stopOf(t, err).Reason)
 }
@@ -64,7 +63,7 @@ func TestStartIsExclusive(t *testing.T) {
 		{fsm.Position{TS: 1}, 3}, // nothing at 1 has happened yet
 		{rows(1), 2},
 		{fsm.At(1), 2},
-		{rows(2), 1}, // only the news that the end was reached
+		{rows(2), 1}, // only the final progress
 		{rows(3), 0},
 		{rows(99), 0},
 	} {
@@ -122,7 +121,7 @@ func TestKeyChangeNeedsTheWholeRow(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []string{"3/rows; delete(1); upsert(2) id:number=2 v:text=b big:text=toast"}, got)
 	})
-	t.Run("the insert says what is whole", func(t *testing.T) {
+	t.Run("an insert defines the columns", func(t *testing.T) {
 		got, err := drain(t, open(t, spec(logFile(t, tx(1, insertBig)+tx(3, whole)))))
 		require.NoError(t, err)
 		require.Len(t, got, 2)
@@ -132,7 +131,7 @@ func TestKeyChangeNeedsTheWholeRow(t *testing.T) {
 		require.Contains(t, stop.Text, "does not carry big")
 		require.Contains(t, stop.Text, "REPLICA IDENTITY FULL")
 	})
-	t.Run("a restart behind the insert judges alike", func(t *testing.T) {
+	t.Run("same result when starting after the insert", func(t *testing.T) {
 		s := spec(logFile(t, tx(1, insertBig)+tx(2, other(2))+tx(3, partial)))
 		s.Start = rows(1)
 		_, err := drain(t, open(t, s))
@@ -143,7 +142,7 @@ func TestKeyChangeNeedsTheWholeRow(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, got, 1)
 	})
-	t.Run("without an insert nobody knows", func(t *testing.T) {
+	t.Run("columns are unknown without an insert", func(t *testing.T) {
 		_, err := drain(t, open(t, spec(logFile(t, tx(3, whole)))))
 		require.Equal(t, ReasonKeyChange, stopOf(t, err).Reason)
 	})
@@ -187,8 +186,7 @@ func TestCancelledContextEndsNextAndLosesNothing(t *testing.T) {
 	require.Len(t, got, 1)
 }
 
-// TestResumeAtEveryPosition reads a log of several megabytes from every kind of place; what a reader delivers depends on
-// the start alone, and a plain file is not read from its beginning.
+// In a log of several megabytes, a reader seeks close to its start position and skips nothing after it.
 func TestResumeAtEveryPosition(t *testing.T) {
 	const last = 6000
 	var b strings.Builder

@@ -2,24 +2,24 @@ package wal2json
 
 import "github.com/weir-project/weir/dispatcher/source/internal/changelog"
 
-// The reasons for which a dispatcher stops, as they stand in [dispatcher.StopError].
+// Reason codes of this source, used in [dispatcher.StopError].
 const (
 	// ReasonInvalidSource: the URI cannot be used.
 	ReasonInvalidSource = "INVALID_SOURCE"
-	// ReasonMalformed: a line is damaged, truncated or out of place.
+	// ReasonMalformed: a line is corrupt, truncated or out of order.
 	ReasonMalformed = changelog.ReasonMalformed
-	// ReasonChanged: a file that is followed was shrunk, replaced or removed.
+	// ReasonChanged: a followed file was truncated, replaced or removed.
 	ReasonChanged = "LOG_CHANGED"
 	// ReasonNoPrimaryKey: a row has no usable primary key.
 	ReasonNoPrimaryKey = changelog.ReasonNoPrimaryKey
-	// ReasonBadKey: a primary key holds a value that has no key bytes.
+	// ReasonBadKey: a primary key value cannot be encoded.
 	ReasonBadKey = changelog.ReasonBadKey
 	// ReasonKeyChange: a key was changed by a line that does not carry the whole row.
 	ReasonKeyChange = changelog.ReasonKeyChange
-	// ReasonDDL: schema changes stand in the log in a way that gives them no position.
+	// ReasonDDL: a logged schema change cannot be assigned a position.
 	ReasonDDL = changelog.ReasonDDL
 	// ReasonUnknownTable: the log has no row of the table.
 	ReasonUnknownTable = "UNKNOWN_TABLE"
-	// ReasonTooFewKeys: a table cannot be split so often.
+	// ReasonTooFewKeys: the table has too few keys for the requested number of spans.
 	ReasonTooFewKeys = "TOO_FEW_KEYS"
 )

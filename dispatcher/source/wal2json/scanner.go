@@ -8,18 +8,18 @@ import (
 
 const (
 	readBuffer = 64 << 10
-	// maxLine is above the largest row that the upstream can hold.
+	// maxLine exceeds the largest row that the source can emit.
 	maxLine = 2 << 30
 )
 
 var errLineTooLong = errors.New("the line is longer than 2 GiB")
 
-// scanner cuts a stream into lines and knows where it is. A line that has no end yet is kept, so that a growing file
-// can be read on after io.EOF.
+// scanner splits a stream into lines and tracks their offsets. It keeps an unterminated line, so that reading a growing file
+// can resume after io.EOF.
 type scanner struct {
 	r     *bufio.Reader
 	buf   []byte
-	ended bool  // buf holds a complete line, handed out by the last next
+	ended bool  // buf holds the complete line that next last returned
 	start int64 // byte offset of the line in buf
 	lines int64 // complete lines read
 }
@@ -28,8 +28,8 @@ func newScanner(r io.Reader, offset int64) *scanner {
 	return &scanner{r: bufio.NewReaderSize(r, readBuffer), start: offset}
 }
 
-// next returns the next line without its end; it is valid until the following call. io.EOF says that no complete line
-// is there: see partial.
+// next returns the next line without its newline, or io.EOF if no complete line is available. The line is valid until the
+// next call.
 func (s *scanner) next() ([]byte, error) {
 	if s.ended {
 		s.start += int64(len(s.buf))
@@ -51,36 +51,36 @@ func (s *scanner) next() ([]byte, error) {
 	}
 }
 
-// end is the offset behind everything that was read into lines, complete or not.
+// end returns the offset after the current line, complete or not.
 func (s *scanner) end() int64 { return s.start + int64(len(s.buf)) }
 
-// lines hands out the lines of a log in order.
+// lines iterates over the lines of a log.
 type lines interface {
-	// next returns the next line. io.EOF says that no complete one is there: more may come.
+	// next returns the next line, or io.EOF if no complete line is available yet.
 	next() (line, error)
-	where() place
+	position() readPosition
 }
 
-// place is where reading is.
-type place struct {
-	start int64 // byte offset of the line read last, or of the next one, which has no end yet
-	end   int64 // offset behind everything that was read, complete or not
-	rest  int64 // bytes of a line that has no end yet
-	lines int64 // complete lines read
+// readPosition is a reader's position in a file.
+type readPosition struct {
+	start   int64 // byte offset of the current line, which may be unterminated
+	end     int64 // offset after the current line
+	partial int64 // length of the current line if it is unterminated
+	lines   int64 // complete lines read
 }
 
-// alone reads a stream for one reader. A line is valid until the next one.
-type alone struct{ *scanner }
+// uncachedLines reads lines directly from a scanner. A line is valid until the next call.
+type uncachedLines struct{ *scanner }
 
-func (a alone) next() (line, error) {
+func (a uncachedLines) next() (line, error) {
 	text, err := a.scanner.next()
 	return line{start: a.start, text: text}, err
 }
 
-func (a alone) where() place {
-	p := place{start: a.start, end: a.end(), lines: a.lines}
+func (a uncachedLines) position() readPosition {
+	p := readPosition{start: a.start, end: a.end(), lines: a.lines}
 	if !a.ended {
-		p.rest = int64(len(a.buf))
+		p.partial = int64(len(a.buf))
 	}
 	return p
 }

@@ -8,12 +8,12 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// seekWindow is the part of a file that is read line by line rather than halved again.
+// seekWindow is the size at which seek ends its binary search.
 const seekWindow = 256 << 10
 
-// seek finds the offset of a B line at or before which everything belongs to transactions that end at or before start,
-// by halving the file: positions grow with offsets. It returns 0 if there is none. before is a lower bound of the
-// positions that may follow. What it cannot read it leaves to the reader, which reports it if it lies behind start.
+// seek returns the offset of a B line whose transaction commits at or before start, or 0. It uses binary search, since
+// positions increase with offsets. before is a lower bound for the positions from there on. seek skips malformed lines; the
+// reader reports those that follow start.
 func seek(file io.ReaderAt, size int64, start fsm.Position) (offset int64, before uint64) {
 	low, high := int64(0), size
 	for high-low > seekWindow {

@@ -12,28 +12,27 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Config is what the source needs from outside.
+// Config configures a Source.
 type Config struct {
-	// Poll starts a ticker that says when to look at a followed file again, and returns its channel and what stops it.
-	// Required for URIs with follow=true only.
+	// Poll starts the ticker that paces polling of a followed file. It is required only for URIs with follow=true.
 	Poll func() (ticks <-chan time.Time, stop func())
 }
 
 // Source opens readers of wal2json files. It implements [dispatcher.Source] and is safe for concurrent use.
 type Source struct {
-	cfg   Config
-	books books
+	cfg    Config
+	caches cacheRegistry
 }
 
 var _ dispatcher.Source = (*Source)(nil)
 
 // New returns a source.
 func New(cfg Config) (*Source, error) {
-	return &Source{cfg: cfg, books: books{of: map[string]*book{}}}, nil
+	return &Source{cfg: cfg, caches: cacheRegistry{byPath: map[string]*fileCache{}}}, nil
 }
 
-// Open starts reading at spec.Start; see [dispatcher.Source]. A file that cannot be opened is an ordinary error, since
-// it may be there on another node, or later.
+// Open starts reading at spec.Start; see [dispatcher.Source]. Failure to open the file is retryable, because the file may
+// exist later or on another node.
 func (s *Source) Open(ctx context.Context, spec dispatcher.SourceSpec) (dispatcher.Reader, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -45,27 +44,27 @@ func (s *Source) Open(ctx context.Context, spec dispatcher.SourceSpec) (dispatch
 	if loc.follow && s.cfg.Poll == nil {
 		return nil, errors.New("wal2json: a followed file needs Config.Poll")
 	}
-	g, err := openLog(loc, spec.Start, &s.books)
+	g, err := openLog(loc, spec.Start, &s.caches)
 	if err != nil {
 		return nil, err
 	}
-	made := changelog.NewAssembler(spec, g)
-	g.wants = made.Wants
-	return &reader{log: g, made: made, poll: s.cfg.Poll, table: spec.Table.Ref(), seen: spec.Trigger}, nil
+	assembler := changelog.NewAssembler(spec, g)
+	g.wants = assembler.Wants
+	return &reader{log: g, assembler: assembler, poll: s.cfg.Poll, table: spec.Table.Ref(), seen: spec.Trigger}, nil
 }
 
-// linesPerLook is how many lines are read between two looks at the context.
-const linesPerLook = 256
+// linesPerContextCheck is the number of lines read between checks for cancellation.
+const linesPerContextCheck = 256
 
-// reader delivers one span, or the events of all tables; see [dispatcher.Reader].
+// reader delivers one span, or the DDL events of all tables; see [dispatcher.Reader].
 type reader struct {
-	log  *log
-	made *changelog.Assembler
-	poll func() (<-chan time.Time, func())
+	log       *log
+	assembler *changelog.Assembler
+	poll      func() (<-chan time.Time, func())
 
 	ticks    <-chan time.Time
 	stopPoll func()
-	stopped  error // why reading ended for good
+	stopped  error // sticky *StopError
 
 	table   fsm.TableRef
 	seen    bool // the log mentions the table
@@ -74,24 +73,24 @@ type reader struct {
 
 // Next returns the next transaction; see [dispatcher.Reader].
 func (r *reader) Next(ctx context.Context) (dispatcher.Transaction, error) {
-	for n := 0; r.stopped == nil || r.made.Ready(); n++ {
-		if n%linesPerLook == 0 {
+	for n := 0; r.stopped == nil || r.assembler.Ready(); n++ {
+		if n%linesPerContextCheck == 0 {
 			if err := ctx.Err(); err != nil {
 				return dispatcher.Transaction{}, err
 			}
 		}
-		if r.made.Ready() {
-			return r.made.Deliver(), nil
+		if r.assembler.Ready() {
+			return r.assembler.Deliver(), nil
 		}
 		err := r.step()
 		if err == nil {
 			continue
 		}
-		if r.made.TellProgress() {
-			r.keep(err)
+		if r.assembler.EmitProgress() {
+			r.recordStop(err)
 			continue
 		}
-		if err := r.halt(ctx, err); err != nil {
+		if err := r.handleReadError(ctx, err); err != nil {
 			return dispatcher.Transaction{}, err
 		}
 	}
@@ -107,19 +106,19 @@ func (r *reader) step() error {
 	if !r.seen {
 		tablesOf(l, r.noteTable)
 	}
-	return r.made.Take(l, r.log.order.Open)
+	return r.assembler.Add(l, r.log.sequence.Open)
 }
 
-// keep remembers a stop that was met while progress had to be told first.
-func (r *reader) keep(err error) {
+// recordStop saves a *StopError, which Next returns after delivering any pending progress.
+func (r *reader) recordStop(err error) {
 	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok {
 		r.stopped = stop
 	}
 }
 
-// halt decides what the end of the readable log means. It returns nil when reading may go on.
-func (r *reader) halt(ctx context.Context, err error) error {
-	r.keep(err)
+// handleReadError handles an error or the end of the file. It returns nil if reading can continue.
+func (r *reader) handleReadError(ctx context.Context, err error) error {
+	r.recordStop(err)
 	switch {
 	case r.stopped != nil:
 		return r.stopped
@@ -133,13 +132,12 @@ func (r *reader) halt(ctx context.Context, err error) error {
 	case errors.Is(err, io.EOF):
 		return io.EOF
 	default:
-		r.keep(r.log.truncated())
+		r.recordStop(r.log.truncated())
 		return r.stopped
 	}
 }
 
-// wait blocks until the followed file should be looked at again. The file is checked after the wait, right before it is
-// read on.
+// wait blocks until the next poll of a followed file. It checks for replacement after the wait, just before the next read.
 func (r *reader) wait(ctx context.Context) error {
 	if r.ticks == nil {
 		r.ticks, r.stopPoll = r.poll()
@@ -150,7 +148,9 @@ func (r *reader) wait(ctx context.Context) error {
 	case <-r.ticks:
 	}
 	if how := r.log.changed(); how != "" {
-		r.keep(r.log.Stop(changelog.Problem{Reason: ReasonChanged, Text: "the followed file " + how + "; create a changefeed over the new file"}))
+		r.recordStop(r.log.Stop(changelog.Problem{
+			Reason: ReasonChanged, Text: "the followed file " + how + "; create a changefeed over the new file",
+		}))
 		return r.stopped
 	}
 	return nil

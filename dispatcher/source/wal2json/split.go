@@ -9,15 +9,16 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// MaxSplit is the most spans that SplitKeys cuts a table into.
+// MaxSplit is the maximum number of spans that SplitKeys supports.
 const MaxSplit = changelog.MaxSplit
 
-// SplitKeys returns k-1 keys, in order, which cut a table into k spans with about the same number of distinct keys of
-// the log. The same log gives the same keys. It holds a bounded sample: the keys with the lowest hashes. It refuses,
-// with the number there are, when the log has fewer than k distinct keys.
+// SplitKeys returns k-1 sorted keys that split a table into k spans with similar numbers of distinct keys in the log. It
+// uses a bounded, deterministic sample, so the same log gives the same result. It fails if there are fewer than k distinct
+// keys.
 func SplitKeys(ctx context.Context, uri string, table dispatcher.TableName, k int) ([]string, error) {
 	if k < 1 || k > MaxSplit {
-		return nil, &dispatcher.StopError{Reason: ReasonTooFewKeys, Text: fmt.Sprintf("cannot split %s into %d spans; choose 1 to %d", table, k, MaxSplit)}
+		return nil, &dispatcher.StopError{Reason: ReasonTooFewKeys, Text: fmt.Sprintf(
+			"cannot split %s into %d spans; choose 1 to %d", table, k, MaxSplit)}
 	}
 	s := changelog.NewSample()
 	rows := 0
@@ -42,14 +43,16 @@ func SplitKeys(ctx context.Context, uri string, table dispatcher.TableName, k in
 	case err != nil:
 		return nil, err
 	case rows == 0:
-		return nil, &dispatcher.StopError{Reason: ReasonUnknownTable, Text: fmt.Sprintf("the log %s has no row of table %s; look at its tables and spell the name as SCHEMA.NAME", uri, table)}
+		return nil, &dispatcher.StopError{Reason: ReasonUnknownTable, Text: fmt.Sprintf(
+			"the log %s has no row of table %s; check the name and give it as SCHEMA.NAME", uri, table)}
 	case s.Len() < k:
-		return nil, &dispatcher.StopError{Reason: ReasonTooFewKeys, Text: fmt.Sprintf("table %s has %d distinct keys in the log, too few for %d spans; split it less", table, s.Len(), k)}
+		return nil, &dispatcher.StopError{Reason: ReasonTooFewKeys, Text: fmt.Sprintf(
+			"table %s has %d distinct keys in the log, too few for %d spans; use fewer spans", table, s.Len(), k)}
 	}
 	return s.Quantiles(k), nil
 }
 
-// Spans are the spans between the cuts of a table, in order.
+// Spans returns the spans that the sorted split keys delimit.
 func Spans(cuts []string) []fsm.Span {
 	spans := make([]fsm.Span, 0, len(cuts)+1)
 	start := ""

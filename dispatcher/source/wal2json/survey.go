@@ -17,32 +17,32 @@ import (
 // KeyColumn is a column of a primary key as the log declares it.
 type KeyColumn struct{ Name, Type string }
 
-// TableSurvey says what a log holds of one table.
+// TableSurvey summarizes one table in a log.
 type TableSurvey struct {
 	Table dispatcher.TableName
-	// Key holds the primary-key columns in key order, as the newest line of the table tells; empty if it has none.
+	// Key holds the primary key columns, if any, in key order as of the table's last line.
 	Key []KeyColumn
 	// Inserts, Updates, Deletes and Truncates count lines.
 	Inserts, Updates, Deletes, Truncates int64
 	// First and Last are the positions of the first and last transaction that changes the table.
 	First, Last fsm.Position
-	// Created is the position of the schema change that made the table, or gave it its name, if that is the first thing
-	// that the log says of it: then a replica need not have it before. Zero: it was there when the log began.
+	// Created is the position at which the table was created or renamed to this name, if the log does not mention it
+	// earlier. No replica is needed before then. It is zero if the table predates the log.
 	Created fsm.Position
 	// Columns are the column names of the first insert; empty if there is none.
 	Columns []string
 }
 
-// Survey says what a log holds.
+// Survey summarizes a log.
 type Survey struct {
 	// Tables is ordered by schema and name.
 	Tables []TableSurvey
-	// Transactions counts the complete ones; First and Last are the positions of the first and the last.
+	// Transactions counts the complete transactions. First and Last are the positions of the first and last.
 	Transactions int64
 	First, Last  fsm.Position
 }
 
-// Types are the declared types of the key columns, in key order.
+// Types returns the declared types of the key columns, in key order.
 func (t *TableSurvey) Types() []string {
 	types := make([]string, len(t.Key))
 	for i, c := range t.Key {
@@ -51,17 +51,17 @@ func (t *TableSurvey) Types() []string {
 	return types
 }
 
-// SurveyLog reads a whole log, given as URI, and says what it holds; memory grows with the number of tables only. A log
-// with follow=true is surveyed to its present end; any other one must be complete.
+// SurveyLog reads and summarizes the whole log at uri, in memory proportional to the number of tables. With follow=true it
+// reads to the current end; otherwise the log must be complete.
 func SurveyLog(ctx context.Context, uri string) (Survey, error) {
 	var s Survey
 	tables := make(map[dispatcher.TableName]*TableSurvey)
-	births := births{of: make(map[dispatcher.TableName]fsm.Position)}
+	creations := creationTracker{createdAt: make(map[dispatcher.TableName]fsm.Position)}
 	err := eachLine(ctx, uri, func(g *log, l *changelog.Line) error {
-		births.note(g, l, func(name dispatcher.TableName) bool { return tables[name] != nil })
+		creations.observe(g, l, func(name dispatcher.TableName) bool { return tables[name] != nil })
 		if l.Action == "C" {
 			s.Transactions++
-			s.Last = g.order.LastGood
+			s.Last = g.sequence.LastGood
 			if s.Transactions == 1 {
 				s.First = s.Last
 			}
@@ -72,10 +72,10 @@ func SurveyLog(ctx context.Context, uri string) (Survey, error) {
 		name := dispatcher.TableName{Schema: l.Schema, Name: l.Table}
 		t := tables[name]
 		if t == nil {
-			t = &TableSurvey{Table: name, First: g.order.Open.Position()}
+			t = &TableSurvey{Table: name, First: g.sequence.Open.Position()}
 			tables[name] = t
 		}
-		t.Last = g.order.Open.Position()
+		t.Last = g.sequence.Open.Position()
 		t.count(l)
 		return nil
 	})
@@ -86,33 +86,33 @@ func SurveyLog(ctx context.Context, uri string) (Survey, error) {
 		return cmp.Or(cmp.Compare(a.Schema, b.Schema), cmp.Compare(a.Name, b.Name))
 	}) {
 		t := tables[name]
-		t.Created = births.of[name]
+		t.Created = creations.createdAt[name]
 		s.Tables = append(s.Tables, *t)
 	}
 	return s, nil
 }
 
-// births finds the schema changes by which tables come.
-type births struct {
-	of    map[dispatcher.TableName]fsm.Position
-	parts changelog.Parts // of the open transaction
-	born  map[dispatcher.TableName]int
+// creationTracker finds the schema changes that create tables or give them new names.
+type creationTracker struct {
+	createdAt map[dispatcher.TableName]fsm.Position
+	parts     changelog.Parts // of the open transaction
+	pending   map[dispatcher.TableName]int
 }
 
-// note looks at a line; seen says whether the log had a line of a table before.
-func (b *births) note(g *log, l *changelog.Line, seen func(dispatcher.TableName) bool) {
+// observe processes a line. seen reports whether a table appeared earlier in the log.
+func (b *creationTracker) observe(g *log, l *changelog.Line, seen func(dispatcher.TableName) bool) {
 	switch l.Action {
 	case "B":
-		b.parts, b.born = nil, make(map[dispatcher.TableName]int)
+		b.parts, b.pending = nil, make(map[dispatcher.TableName]int)
 	case "I", "U", "D":
 		b.parts.Row()
 	case "C":
-		for name, i := range b.born {
-			b.of[name] = changelog.EventAt(b.parts.TS(i, g.order.Open.TS))
+		for name, i := range b.pending {
+			b.createdAt[name] = changelog.EventAt(b.parts.TS(i, g.sequence.Open.TS))
 		}
 	}
 	c := changelog.SchemaChange(l)
-	if c == nil || g.order.Open == nil || !l.InTransaction() {
+	if c == nil || g.sequence.Open == nil || !l.InTransaction() {
 		return
 	}
 	b.parts.Add(c)
@@ -123,9 +123,9 @@ func (b *births) note(g *log, l *changelog.Line, seen func(dispatcher.TableName)
 	if name.Name == "" {
 		return
 	}
-	_, known := b.of[name]
-	if _, open := b.born[name]; !known && !open && !seen(name) {
-		b.born[name] = len(b.parts) - 1
+	_, known := b.createdAt[name]
+	if _, open := b.pending[name]; !known && !open && !seen(name) {
+		b.pending[name] = len(b.parts) - 1
 	}
 }
 
@@ -146,7 +146,7 @@ func (t *TableSurvey) count(l *changelog.Line) {
 		t.Truncates++
 		return
 	}
-	if key, told := l.Key(); told { // else no key is known; a dispatcher of the table says so
+	if key, ok := l.Key(); ok { // the table's dispatcher reports a missing key
 		t.Key = t.Key[:0]
 		for _, c := range key {
 			t.Key = append(t.Key, KeyColumn(c))
@@ -166,7 +166,7 @@ func eachLine(ctx context.Context, uri string, visit func(*log, *changelog.Line)
 	}
 	defer func() { err = errors.Join(err, g.close()) }()
 	for n := 0; ; n++ {
-		if n%linesPerLook == 0 {
+		if n%linesPerContextCheck == 0 {
 			if err := ctx.Err(); err != nil {
 				return err
 			}

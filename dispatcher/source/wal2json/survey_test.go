@@ -98,5 +98,3 @@ func TestSplitOfATableThatIsTooSmall(t *testing.T) {
 	_, err = SplitKeys(t.Context(), "wal2json:"+logFile(t, tx(1, rowLine("I", 1, "t", id(1), "", ""))), table, 2)
 	require.Equal(t, ReasonNoPrimaryKey, stopOf(t, err).Reason)
 }
-
-// TestSampleIsBoundedAndUniform: far more keys than the sample holds, in order, still give even spans.

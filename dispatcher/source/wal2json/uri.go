@@ -9,18 +9,18 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 )
 
-// Scheme is the first part of the URIs of this source.
+// Scheme is the URI scheme of this source.
 const Scheme = "wal2json"
 
 const gzipSuffix = ".gz"
 
-// location is what a URI says.
+// location is a parsed URI.
 type location struct {
 	path   string
 	follow bool
 }
 
-// parseURI reads wal2json:PATH or wal2json:PATH?follow=true.
+// parseURI parses wal2json:PATH or wal2json:PATH?follow=true.
 func parseURI(uri string) (location, error) {
 	rest, ok := strings.CutPrefix(uri, Scheme+":")
 	if !ok {
@@ -32,7 +32,7 @@ func parseURI(uri string) (location, error) {
 	}
 	values, err := url.ParseQuery(query)
 	if err != nil {
-		return location{}, invalid(uri, "its options cannot be read")
+		return location{}, invalid(uri, "invalid query string")
 	}
 	loc := location{path: path}
 	for name := range values {
@@ -40,11 +40,11 @@ func parseURI(uri string) (location, error) {
 			return location{}, invalid(uri, fmt.Sprintf("option %q is unknown", name))
 		}
 		if loc.follow, err = strconv.ParseBool(values.Get(name)); err != nil {
-			return location{}, invalid(uri, "follow is neither true nor false")
+			return location{}, invalid(uri, "follow must be true or false")
 		}
 	}
 	if loc.follow && loc.zipped() {
-		return location{}, invalid(uri, "a gzip file cannot be followed; unpack it, or leave follow away")
+		return location{}, invalid(uri, "a gzip file cannot be followed; decompress it or remove the follow option")
 	}
 	return loc, nil
 }
@@ -54,6 +54,6 @@ func (l location) zipped() bool { return strings.HasSuffix(l.path, gzipSuffix) }
 func invalid(uri, why string) error {
 	return &dispatcher.StopError{
 		Reason: ReasonInvalidSource,
-		Text:   fmt.Sprintf("source %q: %s; write %s:PATH or %s:PATH?follow=true", uri, why, Scheme, Scheme),
+		Text:   fmt.Sprintf("source %q: %s; expected %s:PATH or %s:PATH?follow=true", uri, why, Scheme, Scheme),
 	}
 }

@@ -5,22 +5,22 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Log is what an [Assembler] asks of the log whose lines it takes.
+// Log is the input of an [Assembler]. The current line is the one last passed to [Assembler.Add].
 type Log interface {
-	// Stop says where a problem is: at the line taken last.
+	// Stop returns the error for a problem at the current line.
 	Stop(p Problem) *dispatcher.StopError
-	// Offset is where the line taken last stands, for Columns.Until.
+	// Offset returns the offset of the current line, for Columns.Until.
 	Offset() int64
-	// ColumnsBefore looks for what a whole row of a table has right before the line taken last; nil: nobody can tell.
+	// ColumnsBefore returns the table's columns just before the current line, or nil if they are unknown.
 	ColumnsBefore(table fsm.TableRef) ([]string, error)
 }
 
-// progressEvery is how many transactions without changes for the span pass before progress is told.
+// progressEvery is the number of consecutive transactions without changes for the span after which progress is emitted.
 const progressEvery = 1000
 
-// Assembler makes the transactions of one span, or the schema changes of all tables, from the lines of a log. Lines are
-// given to it in order, from a B line on that stands at or before the start; what has become ready is taken out before
-// the next line is given. Nothing of a transaction is ready before its C line was taken.
+// Assembler turns log lines into the transactions of one span, or the schema changes of all tables. The caller adds lines in
+// order, from a B line at or before the start position, and drains the ready transactions after each line. No part of a
+// transaction is ready before its C line.
 type Assembler struct {
 	spec  dispatcher.SourceSpec
 	table fsm.TableRef
@@ -28,14 +28,14 @@ type Assembler struct {
 
 	open      *Transaction
 	parts     Parts                    // of the open transaction
-	before    uint64                   // ts of the transaction before it, 0: not known
-	ready     []dispatcher.Transaction // not yet taken out
-	delivered fsm.Position             // of the last transaction that was taken out, or the start
+	prevTS    uint64                   // ts of the previous transaction; 0 if unknown
+	ready     []dispatcher.Transaction // not yet delivered
+	delivered fsm.Position             // of the last delivered transaction, or the start
 	last      fsm.Position             // of the newest complete transaction
-	newest    *Transaction             // that was complete; nil: none yet
-	silent    int                      // complete transactions since delivered
-	known     Columns                  // of a whole row
-	searched  bool                     // the log before the first key change was searched for known
+	newest    *Transaction             // the newest complete transaction, if any
+	emptyTxns int                      // complete transactions since the last delivery
+	known     Columns                  // the table's current columns
+	searched  bool                     // Log.ColumnsBefore was tried
 }
 
 // NewAssembler returns an assembler that begins at spec.Start.
@@ -45,27 +45,27 @@ func NewAssembler(spec dispatcher.SourceSpec, log Log) *Assembler {
 	}
 }
 
-// Ready says whether a transaction can be taken out.
+// Ready reports whether Deliver has a transaction to return.
 func (a *Assembler) Ready() bool { return len(a.ready) > 0 }
 
-// Deliver takes out the next transaction that is ready.
+// Deliver removes and returns the next ready transaction.
 func (a *Assembler) Deliver() dispatcher.Transaction {
 	tx := a.ready[0]
 	a.ready = a.ready[1:]
-	a.delivered, a.silent = tx.Position, 0
+	a.delivered, a.emptyTxns = tx.Position, 0
 	return tx
 }
 
-// Take takes a line of the open transaction, or one that stands outside of transactions.
-func (a *Assembler) Take(l *Line, open *Transaction) error {
+// Add processes a line. open is its transaction, or nil outside a transaction.
+func (a *Assembler) Add(l *Line, open *Transaction) error {
 	a.open = open
 	switch {
 	case l.Action == "B":
 		a.parts = nil
 		return nil
-	case a.passed(l):
+	case a.beforeStart(l):
 		if l.Action == "C" {
-			a.before = open.TS
+			a.prevTS = open.TS
 		}
 		return nil
 	case l.Action == "C":
@@ -74,14 +74,14 @@ func (a *Assembler) Take(l *Line, open *Transaction) error {
 		return a.log.Stop(omittedChange(l))
 	}
 	if c := SchemaChange(l); c != nil {
-		return a.takeChange(l, c)
+		return a.addSchemaChange(l, c)
 	}
-	return a.takeRow(l)
+	return a.addRow(l)
 }
 
-// passed says whether the line lies at or before the position where reading was to begin. Of a transaction in which that
-// position lies nothing has passed yet: which of its parts have is known at its end.
-func (a *Assembler) passed(l *Line) bool {
+// beforeStart reports whether the line is at or before the start position. It is false for all lines of a transaction that
+// contains the start, because the positions of its parts are known only at commit.
+func (a *Assembler) beforeStart(l *Line) bool {
 	if a.open != nil {
 		return !a.spec.Start.Less(EventAt(a.open.TS))
 	}
@@ -89,23 +89,23 @@ func (a *Assembler) passed(l *Line) bool {
 	return err == nil && ts <= a.spec.Start.TS
 }
 
-// inside says whether reading was to begin inside the open transaction, or may have been.
-func (a *Assembler) inside() bool {
+// mayContainStart reports whether the start position may lie inside the open transaction.
+func (a *Assembler) mayContainStart() bool {
 	return a.spec.Start != (fsm.Position{}) && a.open.TS-a.spec.Start.TS < MaxParts
 }
 
-// takeChange takes a schema change.
-func (a *Assembler) takeChange(l *Line, c *Change) error {
+// addSchemaChange ends the current part with c and updates the known columns.
+func (a *Assembler) addSchemaChange(l *Line, c *Change) error {
 	wanted := a.spec.Trigger || c.What.Concerns(a.table)
 	if l.Action == "M" && !l.InTransaction() {
 		if wanted {
-			return a.log.Stop(*outside(c, a.last.TS))
+			return a.log.Stop(*nonTransactionalDDL(c, a.last.TS))
 		}
 		return nil
 	}
 	a.parts.Add(c)
 	if !wanted && c.What.SchemaAssumed && c.What.Tables[0].Name == a.table.Name {
-		return a.reject(ambiguous(c, a.table), &a.parts[len(a.parts)-1])
+		return a.reject(ambiguousSchema(c, a.table), &a.parts[len(a.parts)-1])
 	}
 	if c.What.Concerns(a.table) {
 		a.known.Changed(&c.What, a.log.Offset())
@@ -114,11 +114,11 @@ func (a *Assembler) takeChange(l *Line, c *Change) error {
 	return nil
 }
 
-// Wants says whether the columns of a row line matter.
+// Wants reports whether the columns of a row line must be decoded.
 func (a *Assembler) Wants(l *Line) bool { return !a.spec.Trigger && l.IsOf(a.spec.Table) }
 
-// takeRow takes what a line changes in the span.
-func (a *Assembler) takeRow(l *Line) error {
+// addRow adds a row line's changes within the span to the current part.
+func (a *Assembler) addRow(l *Line) error {
 	switch l.Action {
 	case "I", "U", "D":
 	default:
@@ -138,7 +138,7 @@ func (a *Assembler) takeRow(l *Line) error {
 // reject stops the reader at a problem, or defers that to the commit if the part may lie before the start.
 func (a *Assembler) reject(p *Problem, part *part) error {
 	stop := a.log.Stop(*p)
-	if !a.inside() {
+	if !a.mayContainStart() {
 		return stop
 	}
 	if part.stop == nil {
@@ -180,21 +180,21 @@ func (a *Assembler) remove(into *part, k Key) {
 	}
 }
 
-// changeKey delivers an update that changed the key as a delete and an upsert. Both spans judge whether the row is
-// whole, so that the one that loses the row does not delete what the other one cannot write.
+// changeKey turns a primary key update into a delete and an upsert. Both spans check that the row is complete, so that the
+// old span does not delete a row that the new span cannot write.
 func (a *Assembler) changeKey(l *Line, decoded *Row, into *part) *Problem {
 	if !a.spec.Span.Contains(decoded.Old.Bytes) && !a.spec.Span.Contains(decoded.Now.Bytes) {
 		return nil
 	}
-	if a.known.Known == nil && !decoded.whole && !a.searched {
+	if a.known.Known == nil && !decoded.fullIdentity && !a.searched {
 		a.searched = true
 		known, err := a.log.ColumnsBefore(a.table)
 		if err != nil {
-			return &Problem{ReasonKeyChange, "an update changes the key, and what a whole row has cannot be looked up: " + err.Error(), false}
+			return &Problem{ReasonKeyChange, "an update changes the key, and the table's columns cannot be determined: " + err.Error(), false}
 		}
 		a.known = Columns{Table: a.table, Known: known}
 	}
-	columns, p := decoded.wholeRow(l, a.known.Known)
+	columns, p := decoded.fullRow(l, a.known.Known)
 	if p != nil {
 		return p
 	}
@@ -203,11 +203,10 @@ func (a *Assembler) changeKey(l *Line, decoded *Row, into *part) *Problem {
 	return nil
 }
 
-// commit ends the open transaction: its parts get their positions, and what of them is wanted and has not passed is to
-// be delivered.
+// commit assigns positions to the parts of the open transaction, and queues the relevant ones that follow the start.
 func (a *Assembler) commit() error {
 	open := a.open
-	if p := a.parts.check(open.TS, a.before); p != nil {
+	if p := a.parts.check(open.TS, a.prevTS); p != nil {
 		return a.log.Stop(*p)
 	}
 	for i := range a.parts {
@@ -218,16 +217,16 @@ func (a *Assembler) commit() error {
 	for i := range a.parts {
 		a.finish(&a.parts[i], a.parts.TS(i, open.TS))
 	}
-	a.last, a.newest, a.before, a.parts = open.Position(), open, open.TS, nil
+	a.last, a.newest, a.prevTS, a.parts = open.Position(), open, open.TS, nil
 	if len(a.ready) == 0 {
-		if a.silent++; a.silent >= progressEvery {
-			a.TellProgress()
+		if a.emptyTxns++; a.emptyTxns >= progressEvery {
+			a.EmitProgress()
 		}
 	}
 	return nil
 }
 
-// finish makes what is wanted of a part ready.
+// finish queues a part's rows and schema change, if this reader needs them.
 func (a *Assembler) finish(p *part, ts uint64) {
 	var first uint64
 	if len(a.parts) > 1 {
@@ -242,12 +241,14 @@ func (a *Assembler) finish(p *part, ts uint64) {
 		return
 	}
 	if a.spec.Trigger || p.ddl.What.Concerns(a.table) {
-		a.ready = append(a.ready, dispatcher.Transaction{Position: EventAt(ts), CommitTimeMS: a.open.CommitTimeMS(), Event: p.ddl.Event(), FirstTS: first})
+		a.ready = append(a.ready, dispatcher.Transaction{
+			Position: EventAt(ts), CommitTimeMS: a.open.CommitTimeMS(), Event: p.ddl.Event(), FirstTS: first,
+		})
 	}
 }
 
-// TellProgress makes a transaction without changes ready, if there is progress to tell.
-func (a *Assembler) TellProgress() bool {
+// EmitProgress queues an empty transaction if the position has advanced since the last delivery, and reports whether it did.
+func (a *Assembler) EmitProgress() bool {
 	if !a.delivered.Less(a.last) {
 		return false
 	}
@@ -255,27 +256,27 @@ func (a *Assembler) TellProgress() bool {
 	return true
 }
 
-// Passed notes that the log holds nothing up to a ts that was not taken.
-func (a *Assembler) Passed(ts uint64) {
+// AdvanceTo records that every line up to ts has been added.
+func (a *Assembler) AdvanceTo(ts uint64) {
 	if at := RowsAt(ts); a.last.Less(at) {
 		a.last = at
 	}
 }
 
-// Last is the position of the newest complete transaction, or where reading began.
+// Last returns the position of the newest complete transaction, or the start.
 func (a *Assembler) Last() fsm.Position { return a.last }
 
-// Again returns an assembler that goes on behind the newest complete transaction, when the lines after it have to be
-// given again. Nothing may be ready.
-func (a *Assembler) Again() *Assembler {
+// Restart returns an assembler that resumes after the newest complete transaction, for a caller that must reread the later
+// lines. The ready queue must be empty.
+func (a *Assembler) Restart() *Assembler {
 	spec := a.spec
 	if spec.Start.Less(a.last) {
 		spec.Start = EventAt(a.last.TS)
 	}
 	b := NewAssembler(spec, a.log)
-	b.delivered, b.last, b.newest, b.silent, b.known = a.delivered, a.last, a.newest, a.silent, a.known
+	b.delivered, b.last, b.newest, b.emptyTxns, b.known = a.delivered, a.last, a.newest, a.emptyTxns, a.known
 	return b
 }
 
-// Start is where the assembler began, or goes on.
+// Start returns the position at which the assembler started or restarted.
 func (a *Assembler) Start() fsm.Position { return a.spec.Start }

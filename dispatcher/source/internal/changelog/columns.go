@@ -6,24 +6,24 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Columns are what a whole row of a table has, by what was read of the log so far: the newest insert line tells it, and
-// schema changes behind it change it.
+// Columns tracks a table's column names through the log. Each insert line lists them all, and later schema changes update
+// them.
 type Columns struct {
 	Table fsm.TableRef
-	Known []string // nil: not known
-	// Where Known is nil: the schema changes since the table got its name, and, if it was renamed, what it was called
-	// before and how long.
+	Known []string // nil if unknown
+	// While Known is nil, Since holds the schema changes under the table's current name. If the table was renamed, From is
+	// its previous name and Until is the offset of the rename.
 	Since []schema.Change
 	From  *fsm.TableRef
 	Until int64
 }
 
-// Inserted notes an insert line.
+// Inserted records the columns of an insert line.
 func (k *Columns) Inserted(cols []dispatcher.Column) {
 	*k = Columns{Table: k.Table, Known: columnNames(cols)}
 }
 
-// Changed notes a schema change of the table that stands at an offset of the log.
+// Changed records a schema change at the given log offset.
 func (k *Columns) Changed(c *schema.Change, offset int64) {
 	switch {
 	case !c.Concerns(k.Table):

@@ -13,16 +13,16 @@ import (
 
 const ddlPrefix = "ddl"
 
-// Change is a schema change as a line of the log tells it.
+// Change is a schema change decoded from a log line.
 type Change struct {
 	What      schema.Change
 	statement string
 	sent      string // see details
-	// truncate: it comes from T lines, which the plug-in writes one by one for the tables of one statement.
+	// truncate marks a change built from T lines. wal2json writes one per table of a TRUNCATE statement.
 	truncate bool
 }
 
-// SchemaChange reads a line that is a schema change; nil for all others, and for one that needs nothing at a replica.
+// SchemaChange decodes the schema change in a line. It returns nil if there is none or it does not affect replicas.
 func SchemaChange(l *Line) *Change {
 	switch {
 	case l.Action == "T":
@@ -43,7 +43,7 @@ func SchemaChange(l *Line) *Change {
 
 // details are the optional fields that Weir's event trigger adds to a [schema.Message].
 type details struct {
-	// Sent tells a statement that ran twice from one that is reported twice.
+	// Sent is the statement timestamp. It distinguishes a statement that ran twice from one that is reported twice.
 	Sent string `json:"sent"`
 	// Children are the table's partitions or inheritance children, at any depth.
 	Children []struct {
@@ -63,14 +63,15 @@ func (d *details) withChildren(c schema.Change) schema.Change {
 	}
 	mayNotRecurse := func(a schema.Action) bool { return a.Kind == schema.ActionDropColumn || a.Kind == schema.ActionSetKey }
 	if !d.Children[0].Partition && slices.ContainsFunc(c.Actions, mayNotRecurse) {
-		return schema.Change{Kind: schema.KindUnsupported, Tables: c.Tables, Why: "the log does not say which of the inheriting tables it changes"}
+		return schema.Change{
+			Kind: schema.KindUnsupported, Tables: c.Tables, Why: "the log does not say which of the inheriting tables it changes",
+		}
 	}
 	return c
 }
 
-// absorb makes c stand for next, which follows it without a row between, if the two are one statement; it says whether
-// it did.
-func (c *Change) absorb(next *Change) bool {
+// coalesce merges next into c if both come from one statement, and reports whether it did. No row may lie between them.
+func (c *Change) coalesce(next *Change) bool {
 	if c.truncate && next.truncate {
 		for _, t := range next.What.Tables {
 			if !slices.Contains(c.What.Tables, t) {
@@ -82,7 +83,7 @@ func (c *Change) absorb(next *Change) bool {
 	return !c.truncate && !next.truncate && c.sent == next.sent && c.What.Same(&next.What)
 }
 
-// Event is the change as readers deliver it.
+// Event returns the DDL event that readers deliver.
 func (c *Change) Event() *dispatcher.Event {
 	statement := c.statement
 	if c.truncate {
@@ -95,17 +96,19 @@ func (c *Change) Event() *dispatcher.Event {
 	return &dispatcher.Event{Statement: statement, Change: c.What, Spec: c.What.Spec(statement)}
 }
 
-// outside is the problem of a schema change that belongs to no transaction: such a message is in the log at once,
-// whatever becomes of the change.
-func outside(c *Change, after uint64) *Problem {
+// nonTransactionalDDL returns the problem for a non-transactional DDL message, which is logged even if the change rolls
+// back.
+func nonTransactionalDDL(c *Change, after uint64) *Problem {
 	return &Problem{ReasonDDL, fmt.Sprintf(
-		"the schema change %q after position %d stands outside of transactions, so that nobody knows whether and when it took effect; let the event trigger emit transactional messages",
+		"the schema change %q after position %d was logged outside a transaction, so it is unknown whether and when it committed; "+
+			"make the event trigger emit transactional messages",
 		Clip(c.statement), after), true}
 }
 
-// ambiguous is the problem of a table that a schema change may or may not have moved.
-func ambiguous(c *Change, table fsm.TableRef) *Problem {
+// ambiguousSchema returns the problem for a SET SCHEMA that may or may not have moved the table.
+func ambiguousSchema(c *Change, table fsm.TableRef) *Problem {
 	return &Problem{ReasonDDL, fmt.Sprintf(
-		"the schema change %q may have moved table %v, but the log does not say which schema the search path chose; qualify the table name in SET SCHEMA",
+		"the schema change %q may have moved table %v, but the log does not say which schema the search path chose; "+
+			"qualify the table name in SET SCHEMA",
 		Clip(c.statement), table), true}
 }

@@ -1,10 +1,9 @@
-// Package changelog turns the lines of wal2json's format version 2 into the transactions of one key range, or into the
-// schema changes of all tables.
+// Package changelog turns wal2json output (format version 2) into the transactions of one key span, or into the schema
+// changes of all tables.
 //
-// It knows the lines, their order, and what a reader makes of them: see [Assembler]. It must not know where lines come
-// from (a file, a server) or where changes go.
+// It decodes lines, validates their order and assembles them; see [Assembler]. It must not depend on where lines come from
+// (a file or a server) or where changes go.
 //
-// How positions are given, and what the format forces, stands in the documentation of package
-// dispatcher/source/wal2json; every source that is built on this package follows it, so that the same transaction has the
-// same position whichever way it was read.
+// Package dispatcher/source/wal2json documents how positions are assigned and the limits of the format. All sources built on
+// this package share those rules, so a transaction has the same position in each.
 package changelog

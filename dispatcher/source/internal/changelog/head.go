@@ -5,20 +5,19 @@ import (
 	"encoding/json"
 )
 
-// Head reads a line that begins or ends a transaction, and a row line up to its columns, for readers that want other tables:
-// a log is read by one reader for each span, and most lines are for others. Columns, identity and pk are not there, and have
-// not been looked at. False: only [Decode] can tell, because the line is another one, is spelled in another way, or has no
-// end.
+// Head is a fast path that parses a B or C line, or a row line up to its table name. Every span has its own reader, so most
+// lines belong to other tables. Columns, Identity and PK are neither set nor validated. Head returns false for any other,
+// unusually formatted or incomplete line; use [Decode] then.
 func Head(raw []byte) (*Line, bool) {
 	text := bytes.TrimSpace(raw)
-	// Quotes inside strings are escaped, so that only a field is spelled like this. Two of them are two lines without an end
-	// between them, of which the second may be wanted.
+	// Quotes inside strings are escaped, so only a field name matches. Two matches mean that a newline is missing between
+	// two lines, and the reader may need the second.
 	if len(text) < 2 || text[0] != '{' || text[len(text)-1] != '}' || bytes.Count(text, []byte(`"action":`)) != 1 {
 		return nil, false
 	}
 	l := &Line{}
 	for text = text[1:]; ; text = text[1:] {
-		name, rest, ok := plain(text)
+		name, rest, ok := plainString(text)
 		if !ok || len(rest) == 0 || rest[0] != ':' {
 			return nil, false
 		}
@@ -36,7 +35,7 @@ func Head(raw []byte) (*Line, bool) {
 	}
 }
 
-// headField takes the value of a field that stands before the columns.
+// headField parses the value of a field that precedes the columns.
 func (l *Line) headField(name string, text []byte) (rest []byte, ok bool) {
 	if name == "xid" {
 		end := bytes.IndexByte(text, ',')
@@ -46,7 +45,7 @@ func (l *Line) headField(name string, text []byte) (rest []byte, ok bool) {
 		l.XID = json.RawMessage(bytes.Clone(text[:end]))
 		return text[end:], true
 	}
-	value, rest, ok := plain(text)
+	value, rest, ok := plainString(text)
 	switch name {
 	case "action":
 		l.Action = string(value)
@@ -66,8 +65,8 @@ func (l *Line) headField(name string, text []byte) (rest []byte, ok bool) {
 	return rest, ok
 }
 
-// plain reads a string in quotes that holds nothing but printable ASCII without escapes.
-func plain(text []byte) (value, rest []byte, ok bool) {
+// plainString parses a quoted string of printable ASCII without escapes.
+func plainString(text []byte) (value, rest []byte, ok bool) {
 	if len(text) == 0 || text[0] != '"' {
 		return nil, nil, false
 	}

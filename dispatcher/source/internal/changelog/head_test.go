@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Of every line of a real log that Head reads it says what Decode says.
+// Head must agree with Decode on every line of a real log that it accepts.
 func TestHeadIsTheBeginningOfTheLine(t *testing.T) {
 	file, err := os.Open("../../../../cmd/weir/demo/shop.wal2json.ndjson.gz")
 	require.NoError(t, err)
@@ -37,7 +37,7 @@ func TestHeadLeavesOtherSpellingsToDecode(t *testing.T) {
 	require.True(t, ok)
 	for _, line := range []string{
 		``, `{`, `{}`, `[1]`,
-		`{"action":"I","xid":7,"schema":"public","table":"a","columns":[`, // cut off
+		`{"action":"I","xid":7,"schema":"public","table":"a","columns":[`, // truncated
 		`{"action":"I","xid":7,"schema":"public","table":"\u0061","columns":[]}`,
 		`{"action":"I","xid":7,"schema":"public","table":"ä","columns":[]}`,
 		`{"action":"I","xid":{"a":1},"schema":"public","table":"a"}`,
@@ -46,7 +46,7 @@ func TestHeadLeavesOtherSpellingsToDecode(t *testing.T) {
 		`{"action":"T","xid":7,"schema":"public","table":"a"}`,
 		`{"action":"M","xid":7,"transactional":true,"prefix":"ddl","content":"{}"}`,
 		`{"action":"C","xid":7} {"action":"B"}`,
-		good + good, // the end of the line is missing
+		good + good, // missing newline
 	} {
 		_, ok := Head([]byte(line))
 		require.False(t, ok, line)

@@ -15,8 +15,8 @@ import (
 	"github.com/weir-project/weir/dispatcher/keycode"
 )
 
-// Line is one object of the log. Columns, identity and pk are kept raw: most lines are of tables that a reader does
-// not want.
+// Line is one JSON object of the log. Columns, Identity and PK are decoded lazily, because most lines belong to other
+// tables.
 type Line struct {
 	Action        string          `json:"action"`
 	XID           json.RawMessage `json:"xid"`
@@ -33,7 +33,7 @@ type Line struct {
 	Content       string          `json:"content"`
 }
 
-// Decode reads one line; it keeps nothing of raw.
+// Decode parses one line. It does not retain raw.
 func Decode(raw []byte) (*Line, error) {
 	if len(bytes.TrimSpace(raw)) == 0 {
 		return nil, errors.New("the line is empty")
@@ -43,12 +43,12 @@ func Decode(raw []byte) (*Line, error) {
 	}
 	var l Line
 	if err := json.Unmarshal(raw, &l); err != nil {
-		return nil, fmt.Errorf("it is not a JSON object of the format: %w", err)
+		return nil, fmt.Errorf("it is not a JSON object in wal2json format: %w", err)
 	}
 	return &l, nil
 }
 
-// IsOf says whether the line is about table; a table without schema means public.
+// IsOf reports whether the line belongs to table. An empty schema means public.
 func (l *Line) IsOf(table dispatcher.TableName) bool {
 	return l.Table == table.Name && l.Schema == schemaOf(table)
 }
@@ -60,10 +60,10 @@ func schemaOf(table dispatcher.TableName) string {
 	return table.Schema
 }
 
-// InTransaction says whether a message belongs to its transaction; messages without the field do.
+// InTransaction reports whether a message is transactional, which is the default.
 func (l *Line) InTransaction() bool { return l.Transactional == nil || *l.Transactional }
 
-// CommitTimeMS is the line's time stamp in Unix milliseconds, 0 where there is none that can be read.
+// CommitTimeMS returns the line's timestamp in Unix milliseconds, or 0 if it is missing or invalid.
 func (l *Line) CommitTimeMS() int64 {
 	for _, layout := range [...]string{"2006-01-02 15:04:05.999999-07", "2006-01-02 15:04:05.999999-07:00"} {
 		if t, err := time.Parse(layout, l.Timestamp); err == nil {
@@ -73,13 +73,13 @@ func (l *Line) CommitTimeMS() int64 {
 	return 0
 }
 
-// ParseLSN reads a log position such as 0/4EEE6C0.
+// ParseLSN parses an LSN such as 0/4EEE6C0.
 func ParseLSN(text string) (uint64, error) {
 	high, low, ok := strings.Cut(text, "/")
 	h, herr := strconv.ParseUint(high, 16, 32)
 	l, lerr := strconv.ParseUint(low, 16, 32)
 	if !ok || herr != nil || lerr != nil {
-		return 0, fmt.Errorf("%q is no log position of the form X/Y", text)
+		return 0, fmt.Errorf("%q is not an LSN of the form X/Y", text)
 	}
 	return h<<32 | l, nil
 }
@@ -87,7 +87,7 @@ func ParseLSN(text string) (uint64, error) {
 // KeyColumn is a column of a primary key as the log declares it.
 type KeyColumn struct{ Name, Type string }
 
-// Key reads which columns are the primary key; ok is false if the line does not tell.
+// Key returns the primary key columns. ok is false if the line has no valid pk field.
 func (l *Line) Key() (key []KeyColumn, ok bool) {
 	var pk []jsonColumn
 	if json.Unmarshal(l.PK, &pk) != nil {
@@ -106,7 +106,7 @@ type jsonColumn struct {
 	Value json.RawMessage `json:"value"`
 }
 
-// DecodeColumns reads columns or identity.
+// DecodeColumns decodes a line's columns or identity field.
 func DecodeColumns(raw json.RawMessage) ([]dispatcher.Column, error) {
 	if len(raw) == 0 {
 		return nil, nil
@@ -158,8 +158,8 @@ func decodeValue(declared string, raw json.RawMessage) (dispatcher.Value, error)
 	}
 }
 
-// PrintedValue is the value that a server prints as text, in the form in which the log would carry it: the plug-in writes
-// null for numbers that JSON does not have.
+// PrintedValue converts a value in PostgreSQL's text format to the value that the log would carry. Like wal2json, it turns
+// NaN and infinities into null.
 func PrintedValue(declared, text string) (dispatcher.Value, error) {
 	class := keycode.ClassOf(declared)
 	switch class {
@@ -189,7 +189,7 @@ func stringValue(class keycode.Class, text string) (dispatcher.Value, error) {
 		case "f", "false":
 			return dispatcher.Value{Kind: dispatcher.KindBool, Text: "false"}, nil
 		}
-		return dispatcher.Value{}, fmt.Errorf("%q is neither true nor false", Clip(text))
+		return dispatcher.Value{}, fmt.Errorf("%q is not true or false", Clip(text))
 	case keycode.ClassText:
 		return dispatcher.Value{Kind: dispatcher.KindText, Text: text}, nil
 	default:
@@ -197,7 +197,7 @@ func stringValue(class keycode.Class, text string) (dispatcher.Value, error) {
 	}
 }
 
-// unquote decodes a JSON string. The library replaces half a surrogate pair by U+FFFD; here that would be a silent loss.
+// unquote decodes a JSON string. It rejects unpaired surrogates, which encoding/json silently replaces with U+FFFD.
 func unquote(raw json.RawMessage) (string, error) {
 	var text string
 	if err := json.Unmarshal(raw, &text); err != nil {
@@ -207,18 +207,18 @@ func unquote(raw json.RawMessage) (string, error) {
 	if !strings.Contains(text, replacement) {
 		return text, nil
 	}
-	honest := strings.Count(string(raw), replacement) + strings.Count(strings.ToLower(string(raw)), `\ufffd`)
-	if strings.Count(text, replacement) > honest {
-		return "", errors.New("its string holds half a surrogate pair")
+	genuine := strings.Count(string(raw), replacement) + strings.Count(strings.ToLower(string(raw)), `\ufffd`)
+	if strings.Count(text, replacement) > genuine {
+		return "", errors.New("its string contains an unpaired surrogate")
 	}
 	return text, nil
 }
 
-// Clip shortens what a message quotes.
+// Clip truncates text for use in an error message.
 func Clip(text string) string {
-	const most = 40
-	if len(text) <= most {
+	const limit = 40
+	if len(text) <= limit {
 		return text
 	}
-	return strings.ToValidUTF8(text[:most], "") + "..."
+	return strings.ToValidUTF8(text[:limit], "") + "..."
 }

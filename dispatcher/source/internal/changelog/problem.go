@@ -2,25 +2,25 @@ package changelog
 
 import "github.com/weir-project/weir/dispatcher"
 
-// The reasons for which a dispatcher stops at a line, as they stand in [dispatcher.StopError].
+// Reason codes for a line that stops a dispatcher, used in [dispatcher.StopError].
 const (
-	// ReasonMalformed: a line is damaged, truncated or out of place.
+	// ReasonMalformed: a line is corrupt, truncated or out of order.
 	ReasonMalformed = "MALFORMED_LOG"
 	// ReasonNoPrimaryKey: a row has no usable primary key.
 	ReasonNoPrimaryKey = "NO_PRIMARY_KEY"
 	// ReasonTable: the log does not carry all changes of a table.
 	ReasonTable = "TABLE_NOT_REPLICABLE"
-	// ReasonBadKey: a primary key holds a value that has no key bytes.
+	// ReasonBadKey: a primary key value cannot be encoded.
 	ReasonBadKey = "BAD_KEY_VALUE"
 	// ReasonKeyChange: a key was changed by a line that does not carry the whole row.
 	ReasonKeyChange = "KEY_CHANGE_INCOMPLETE"
-	// ReasonDDL: schema changes stand in the log in a way that gives them no position.
+	// ReasonDDL: a logged schema change cannot be assigned a position.
 	ReasonDDL = dispatcher.ReasonDDLUnsupported
 )
 
-// Problem is a refusal before it knows its place in the log.
+// Problem is an error without a log location. [Log.Stop] adds the location.
 type Problem struct {
 	Reason, Text string
-	// Anew: the text tells what to mend upstream, and the lines that were written before that stay as they are.
-	Anew bool
+	// NeedsResync is set if Text names a fix at the source, which cannot repair the lines already logged.
+	NeedsResync bool
 }

@@ -16,18 +16,18 @@ type Row struct {
 	Columns []dispatcher.Column // of I and U
 	// Old is the key before a U or D, Now the key after an I or U.
 	Old, Now Key
-	// whole: the identity holds all columns of the old row (REPLICA IDENTITY FULL).
-	whole    bool
-	identity []dispatcher.Column
+	// fullIdentity is set if identity has all columns of the old row (REPLICA IDENTITY FULL).
+	fullIdentity bool
+	identity     []dispatcher.Column
 }
 
-// Key is a primary key: its columns with values, in the order of the log's pk, and its bytes.
+// Key is a primary key value: its columns, in the order of the line's pk field, and their encoding.
 type Key struct {
 	Columns []dispatcher.Column
 	Bytes   string
 }
 
-// DecodeRow reads the columns and keys of a line.
+// DecodeRow decodes the columns and keys of a line.
 func DecodeRow(l *Line) (Row, *Problem) {
 	names, p := keyNames(l)
 	if p != nil {
@@ -41,14 +41,14 @@ func DecodeRow(l *Line) (Row, *Problem) {
 	if err != nil {
 		return Row{}, &Problem{ReasonMalformed, "identity: " + err.Error(), false}
 	}
-	r := Row{Columns: columns, identity: identity, whole: len(identity) > len(names) && len(identity) >= len(columns)}
+	r := Row{Columns: columns, identity: identity, fullIdentity: len(identity) > len(names) && len(identity) >= len(columns)}
 	if l.Action != "I" {
 		if r.Old, p = makeKey(l, names, identity, nil); p != nil {
 			return Row{}, p
 		}
 	}
 	if l.Action != "D" {
-		// A key column that an update does not carry is an unchanged one.
+		// A key column that an update omits is unchanged.
 		if r.Now, p = makeKey(l, names, columns, identity); p != nil {
 			return Row{}, p
 		}
@@ -72,7 +72,7 @@ func keyNames(l *Line) ([]string, *Problem) {
 	}
 	if len(names) == 0 {
 		return nil, &Problem{ReasonNoPrimaryKey, fmt.Sprintf(
-			"table %s.%s has no primary key in the log; leave the table out, or add a primary key upstream (or include-pk to the plug-in)",
+			"table %s.%s has no primary key in the log; exclude the table, or add a primary key upstream (or include-pk to the plug-in)",
 			l.Schema, l.Table), true}
 	}
 	return names, nil
@@ -95,12 +95,12 @@ func makeKey(l *Line, names []string, first, second []dispatcher.Column) (Key, *
 	return KeyOf(fsm.TableRef{Schema: l.Schema, Name: l.Table}, k.Columns)
 }
 
-// KeyOf is the key of a row whose primary-key columns, in the order of the log's pk, are cols.
+// KeyOf encodes the primary key columns, given in the order of the log's pk field.
 func KeyOf(table fsm.TableRef, cols []dispatcher.Column) (Key, *Problem) {
 	for _, c := range cols {
 		if c.Value.Kind == dispatcher.KindNull {
 			return Key{}, &Problem{ReasonBadKey, fmt.Sprintf(
-				"key column %s of %v is null: the plug-in prints NaN and infinities so; delete or change that row upstream", c.Name, table), true}
+				"key column %s of %v is null: the plug-in logs NaN and infinities as null; delete or change that row upstream", c.Name, table), true}
 		}
 	}
 	bytes, err := keycode.Encode(cols)
@@ -118,13 +118,13 @@ func find(cols []dispatcher.Column, name string) (dispatcher.Column, bool) {
 	return cols[i], true
 }
 
-// same says whether two keys name the same row at the sink. Bytes alone do not decide: 1.0 and 1.00 have the same key
-// bytes, but are two texts.
+// same reports whether two keys identify the same row at the sink. Equal encodings are not enough: 1.0 and 1.00 encode
+// alike, but a sink may store them as different strings.
 func (k Key) same(o Key) bool {
 	return k.Bytes == o.Bytes && slices.EqualFunc(k.Columns, o.Columns, func(a, b dispatcher.Column) bool { return a.Value == b.Value })
 }
 
-// upsertColumns are the columns that an upsert under key now sets: those of the line, and its key.
+// upsertColumns returns the line's columns plus any key columns that it omits.
 func (r *Row) upsertColumns() []dispatcher.Column {
 	cols := r.Columns
 	for _, c := range r.Now.Columns {
@@ -135,11 +135,11 @@ func (r *Row) upsertColumns() []dispatcher.Column {
 	return cols
 }
 
-// wholeRow are all columns of the new row of an update that changed the key, given the names that the table is known to
-// have (nil: not known). The row is written anew, so a column that the line leaves out would be lost.
-func (r *Row) wholeRow(l *Line, known []string) ([]dispatcher.Column, *Problem) {
+// fullRow returns all columns of the new row of a primary key update. known lists the table's columns, or is nil if they are
+// unknown. The row is reinserted, so a column that the line omits would be lost.
+func (r *Row) fullRow(l *Line, known []string) ([]dispatcher.Column, *Problem) {
 	cols := r.upsertColumns()
-	if r.whole {
+	if r.fullIdentity {
 		for _, c := range r.identity {
 			if _, ok := find(cols, c.Name); !ok {
 				cols = append(slices.Clip(cols), c)
@@ -150,7 +150,7 @@ func (r *Row) wholeRow(l *Line, known []string) ([]dispatcher.Column, *Problem) 
 	const remedy = "; set REPLICA IDENTITY FULL on the table upstream"
 	if known == nil {
 		return nil, &Problem{ReasonKeyChange, fmt.Sprintf(
-			"an update of %s.%s changes the key, and no insert of the log tells which columns a whole row has%s", l.Schema, l.Table, remedy), true}
+			"an update of %s.%s changes the key, and no earlier insert lists the table's columns%s", l.Schema, l.Table, remedy), true}
 	}
 	var missing []string
 	for _, name := range known {

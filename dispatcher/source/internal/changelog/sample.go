@@ -7,18 +7,18 @@ import (
 )
 
 const (
-	// sampleKeys bounds the keys held while a table is split.
+	// sampleKeys is the capacity of a Sample.
 	sampleKeys = 32 << 10
-	// MaxSplit is the most spans that a table is cut into; far below the sample, so that quantiles mean something.
+	// MaxSplit is the maximum number of spans in a split. It is far below sampleKeys so that the quantiles are accurate.
 	MaxSplit = 1024
 )
 
-// Sample keeps the most keys with the lowest hashes: a uniform sample of the distinct keys, which depends on nothing but
-// them.
+// Sample is a bottom-k sample: it keeps the keys with the lowest hashes. It is uniform over the distinct keys and
+// independent of their order.
 type Sample struct {
-	most int
-	held map[string]struct{}
-	top  hashHeap // the same keys, highest hash first
+	capacity int
+	keys     map[string]struct{}
+	top      hashHeap // the same keys, highest hash first
 }
 
 type hashedKey struct {
@@ -29,27 +29,27 @@ type hashedKey struct {
 // NewSample returns an empty sample.
 func NewSample() *Sample { return newSample(sampleKeys) }
 
-func newSample(most int) *Sample { return &Sample{most: most, held: make(map[string]struct{})} }
+func newSample(limit int) *Sample { return &Sample{capacity: limit, keys: make(map[string]struct{})} }
 
-// Len is how many distinct keys it holds.
-func (s *Sample) Len() int { return len(s.held) }
+// Len returns the number of distinct keys in the sample.
+func (s *Sample) Len() int { return len(s.keys) }
 
-// Add looks at a key.
+// Add offers a key to the sample.
 func (s *Sample) Add(key string) {
-	if _, ok := s.held[key]; ok {
+	if _, ok := s.keys[key]; ok {
 		return
 	}
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(key)) // a hash never fails
 	item := hashedKey{mix(h.Sum64()), key}
-	if len(s.top) == s.most {
+	if len(s.top) == s.capacity {
 		if item.hash >= s.top[0].hash {
 			return
 		}
-		delete(s.held, s.top[0].key)
+		delete(s.keys, s.top[0].key)
 		heap.Pop(&s.top)
 	}
-	s.held[key] = struct{}{}
+	s.keys[key] = struct{}{}
 	heap.Push(&s.top, item)
 }
 
@@ -62,9 +62,9 @@ func mix(h uint64) uint64 {
 	return h ^ h>>33
 }
 
-// Quantiles are k-1 distinct keys at equal distances; there are at least k keys.
+// Quantiles returns k-1 distinct, evenly spaced keys. The sample must have at least k keys.
 func (s *Sample) Quantiles(k int) []string {
-	keys := make([]string, 0, len(s.held))
+	keys := make([]string, 0, len(s.keys))
 	for _, item := range s.top {
 		keys = append(keys, item.key)
 	}

@@ -9,13 +9,13 @@ import (
 )
 
 func TestSampleIsBoundedAndUniform(t *testing.T) {
-	const keys, most, k = 200_000, 4096, 8
-	s := newSample(most)
+	const keys, limit, k = 200_000, 4096, 8
+	s := newSample(limit)
 	for i := range keys {
 		s.Add(fmt.Sprintf("%08d", i))
 	}
-	require.Len(t, s.held, most)
-	require.Len(t, s.top, most)
+	require.Len(t, s.keys, limit)
+	require.Len(t, s.top, limit)
 	for i, cut := range s.Quantiles(k) {
 		var at int
 		_, err := fmt.Sscanf(strings.TrimLeft(cut, "0"), "%d", &at)

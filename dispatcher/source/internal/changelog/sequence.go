@@ -7,14 +7,14 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Transaction is what a B line says.
+// Transaction holds the data of a B line.
 type Transaction struct {
 	TS    uint64
 	begin *Line
 }
 
-// CommitTimeMS is when the transaction was committed, in Unix milliseconds; 0 where the log does not tell, or there is none.
-// It is read only when somebody asks, since most transactions are of tables that a reader does not want.
+// CommitTimeMS returns the commit time in Unix milliseconds, or 0 if it is unknown or t is nil. It is parsed lazily, because
+// readers skip most transactions.
 func (t *Transaction) CommitTimeMS() int64 {
 	if t == nil {
 		return 0
@@ -22,27 +22,26 @@ func (t *Transaction) CommitTimeMS() int64 {
 	return t.begin.CommitTimeMS()
 }
 
-// Position is where the transaction stands.
+// Position returns the transaction's commit position.
 func (t *Transaction) Position() fsm.Position { return RowsAt(t.TS) }
 
-// Sequence checks that the lines of a log follow each other as they must, and knows the transaction to which each
-// belongs.
+// Sequence validates the order of log lines and tracks the open transaction.
 type Sequence struct {
-	Open     *Transaction // whose B line was read; still set when its C line is handed out
-	ending   bool         // the C line of Open was handed out
-	LastTS   uint64       // of the newest B line
-	LastGood fsm.Position // of the newest complete transaction, at least where reading began
+	Open      *Transaction // set from the B line through the C line
+	committed bool         // the C line of Open has been accepted
+	LastTS    uint64       // of the newest B line
+	LastGood  fsm.Position // of the newest complete transaction, and at least the start
 }
 
-// Next forgets a transaction whose C line was handed out; it is called before the next line is read.
+// Next clears Open after its C line. Call it before reading each line.
 func (s *Sequence) Next() {
-	if s.ending {
-		s.Open, s.ending = nil, false
+	if s.committed {
+		s.Open, s.committed = nil, false
 	}
 }
 
-// Place takes the next line; it returns what is wrong with its place, empty if nothing is.
-func (s *Sequence) Place(l *Line) string {
+// Accept advances past a line. It returns why the line is out of order, or "" if it is valid.
+func (s *Sequence) Accept(l *Line) string {
 	switch l.Action {
 	case "B":
 		return s.begin(l)
@@ -52,12 +51,12 @@ func (s *Sequence) Place(l *Line) string {
 		if !l.InTransaction() {
 			return ""
 		}
-		return s.inside(l)
+		return s.checkInTransaction(l)
 	case "I", "U", "D", "T":
 		if l.Table == "" {
 			return "a row line names no table"
 		}
-		return s.inside(l)
+		return s.checkInTransaction(l)
 	default:
 		return fmt.Sprintf("its action %q is unknown", Clip(l.Action))
 	}
@@ -72,7 +71,7 @@ func (s *Sequence) begin(l *Line) string {
 		return "nextlsn " + err.Error() + " (the plug-in needs include-lsn)"
 	}
 	if ts <= s.LastTS {
-		return fmt.Sprintf("nextlsn %s is not above that of the transaction before (%d)", l.NextLSN, s.LastTS)
+		return fmt.Sprintf("nextlsn %s is not above that of the previous transaction (%d)", l.NextLSN, s.LastTS)
 	}
 	s.LastTS = ts
 	s.Open = &Transaction{TS: ts, begin: l}
@@ -80,22 +79,22 @@ func (s *Sequence) begin(l *Line) string {
 }
 
 func (s *Sequence) commit(l *Line) string {
-	if why := s.inside(l); why != "" {
+	if why := s.checkInTransaction(l); why != "" {
 		return why
 	}
 	if ts, err := ParseLSN(l.NextLSN); l.NextLSN != "" && (err != nil || ts != s.Open.TS) {
-		return fmt.Sprintf("nextlsn %q of the C line is not that of its B line (%d)", Clip(l.NextLSN), s.Open.TS)
+		return fmt.Sprintf("nextlsn %q of the C line does not match its B line (%d)", Clip(l.NextLSN), s.Open.TS)
 	}
-	s.LastGood, s.ending = s.LastGood.Max(s.Open.Position()), true
+	s.LastGood, s.committed = s.LastGood.Max(s.Open.Position()), true
 	return ""
 }
 
-func (s *Sequence) inside(l *Line) string {
+func (s *Sequence) checkInTransaction(l *Line) string {
 	if s.Open == nil {
-		return fmt.Sprintf("a %s line stands outside of a transaction (the plug-in needs include-transaction)", l.Action)
+		return fmt.Sprintf("a %s line is outside a transaction (the plug-in needs include-transaction)", l.Action)
 	}
 	if !bytes.Equal(l.XID, s.Open.begin.XID) {
-		return fmt.Sprintf("xid %s is not that of the open transaction (%s)", l.XID, s.Open.begin.XID)
+		return fmt.Sprintf("xid %s does not match the open transaction (%s)", l.XID, s.Open.begin.XID)
 	}
 	return ""
 }

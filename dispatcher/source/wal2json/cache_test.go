@@ -20,7 +20,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// TestManyReadersOfAGrowingLogEachReadAllOfIt has readers begin anywhere, while the log grows by pieces that end anywhere.
+// Readers start at different positions while the log grows in chunks of random size.
 func TestManyReadersOfAGrowingLogEachReadAllOfIt(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -59,7 +59,7 @@ func TestManyReadersOfAGrowingLogEachReadAllOfIt(t *testing.T) {
 			s.Start.TS-- // right before it
 		}
 		go func() { errs <- expect(t.Context(), source, s, left) }()
-		// The next one begins when a part more is there.
+		// Append more of the log before the next reader starts.
 		for begun, until := i*len(text)/readers, (i+1)*len(text)/readers; begun < until; {
 			n := min(until-begun, 1+r.IntN(20_000))
 			_, err := file.WriteString(text[begun : begun+n])
@@ -70,7 +70,7 @@ func TestManyReadersOfAGrowingLogEachReadAllOfIt(t *testing.T) {
 	for range readers {
 		require.NoError(t, <-errs)
 	}
-	require.Empty(t, source.books.of, "nobody reads it any more")
+	require.Empty(t, source.caches.byPath, "all readers have released the cache")
 }
 
 func positionOf(t *testing.T, printed string) fsm.Position {
@@ -81,7 +81,7 @@ func positionOf(t *testing.T, printed string) fsm.Position {
 	return rows(ts)
 }
 
-// expect reads until all transactions with changes have come that are wanted, and nothing else in between.
+// expect checks that a reader's non-empty transactions are want, in order.
 func expect(ctx context.Context, source *Source, s dispatcher.SourceSpec, want []string) (err error) {
 	reader, err := source.Open(ctx, s)
 	if err != nil {
@@ -111,7 +111,7 @@ func TestALogThatIsWrittenAnewIsReadAnew(t *testing.T) {
 	read := func() []string {
 		r, err := source.Open(t.Context(), spec(path))
 		require.NoError(t, err)
-		t.Cleanup(func() { require.NoError(t, r.Close()) }) // the first one still has the log open when it has shrunk
+		t.Cleanup(func() { require.NoError(t, r.Close()) }) // the first reader is still open when the file shrinks
 		got, err := drain(t, r)
 		require.NoError(t, err)
 		return got
@@ -169,9 +169,9 @@ func TestAPageGivesWhatIsAskedFor(t *testing.T) {
 		return append(list, fmt.Sprint(rest))
 	}
 	require.Equal(t, []string{"b", "0"}, texts("a\nb\n", 2))
-	require.Equal(t, []string{"d", "0"}, texts("a\nb\nc\nd\ne", 6), "others have not come so far yet")
+	require.Equal(t, []string{"d", "0"}, texts("a\nb\nc\nd\ne", 6), "beyond the cached lines")
 	require.Equal(t, []string{"1"}, texts("a\nb\nc\nd\ne", 8))
-	require.Equal(t, []string{"a", "b", "c", "d", "0"}, texts("a\nb\nc\nd\ne", 0), "nobody has begun so early yet")
+	require.Equal(t, []string{"a", "b", "c", "d", "0"}, texts("a\nb\nc\nd\ne", 0), "before the cached lines")
 }
 
 // torn reads four bytes and fails, once.
@@ -190,13 +190,13 @@ func (f *torn) ReadAt(p []byte, at int64) (int, error) {
 }
 
 func TestAReaderGoesOnWhereReadingFailed(t *testing.T) {
-	b := books{of: map[string]*book{}}
+	b := cacheRegistry{byPath: map[string]*fileCache{}}
 	file, err := os.Open(logFile(t, "abcdef\n"))
 	require.NoError(t, err)
 	defer func() { require.NoError(t, file.Close()) }()
-	k, err := b.borrow("log", file)
+	k, err := b.acquire("log", file)
 	require.NoError(t, err)
-	m := &bookmark{book: k, file: &torn{ReaderAt: file}}
+	m := &cachedLines{cache: k, file: &torn{ReaderAt: file}}
 	_, err = m.next()
 	require.ErrorContains(t, err, "input/output error")
 	l, err := m.next()

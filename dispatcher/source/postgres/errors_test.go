@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/jepsen/database"
 )
 
-// TestTablesThatAreNotInTheLog: whatever the log leaves out would be missing at the replica without a word.
+// Changes that the WAL omits would be lost silently, so these tables are rejected.
 func TestTablesThatAreNotInTheLog(t *testing.T) {
 	s := newServer(t)
 	s.exec("CREATE TABLE fine (id int PRIMARY KEY)", "CREATE TABLE keyless (v text)", "INSERT INTO keyless VALUES ('x')",
@@ -19,13 +19,13 @@ func TestTablesThatAreNotInTheLog(t *testing.T) {
 		"CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY RANGE (id)", "CREATE TABLE silent (id int PRIMARY KEY)", "ALTER TABLE silent REPLICA IDENTITY NOTHING",
 		"CREATE TABLE whole (id int PRIMARY KEY, v text)", "ALTER TABLE whole REPLICA IDENTITY FULL", "INSERT INTO whole VALUES (1, 'a')")
 	start := s.begin()
-	for name, want := range map[string]struct{ reason, says string }{
+	for name, want := range map[string]struct{ reason, text string }{
 		"unlogged": {ReasonTable, "SET LOGGED"}, "looks": {ReasonTable, "is a view"}, "parted": {ReasonTable, "replicate those"},
 		"silent": {ReasonTable, "REPLICA IDENTITY DEFAULT"},
 	} {
 		_, err := s.source.Open(t.Context(), s.spec(name, start))
 		require.Equal(t, want.reason, stopOf(t, err).Reason, name)
-		require.ErrorContains(t, err, want.says, name)
+		require.ErrorContains(t, err, want.text, name)
 	}
 	_, err := s.open(s.spec("keyless", start)).Next(t.Context())
 	require.Equal(t, ReasonNoPrimaryKey, stopOf(t, err).Reason)
@@ -51,24 +51,24 @@ func TestTablesThatAreNotInTheLog(t *testing.T) {
 	require.Equal(t, []int{6, 4}, []int{len(tables), troubles})
 }
 
-// TestServersThatCannotBeRead: each refusal says what to do, and whoever does it need not touch the changefeed.
+// Each error names a remedy and is retryable, so the changefeed recovers once the server is fixed.
 func TestServersThatCannotBeRead(t *testing.T) {
 	s := newServer(t)
-	refused := func(uri, reason, says string) {
+	rejected := func(uri, reason, text string) {
 		t.Helper()
 		_, err := Begin(t.Context(), uri, "cluster", "feed")
 		stop := stopOf(t, err)
 		require.Equal(t, reason, stop.Reason, stop.Text)
-		require.Contains(t, stop.Text, says)
+		require.Contains(t, stop.Text, text)
 		require.True(t, stop.MayHeal)
 	}
 	plain := database.New(t, database.PostgreSQL)
-	refused(plain.URL()+"&ddl=false", ReasonWALLevel, "wal_level = logical")
+	rejected(plain.URL()+"&ddl=false", ReasonWALLevel, "wal_level = logical")
 
 	s.exec("CREATE ROLE reader LOGIN")
 	t.Cleanup(func() { s.exec("DROP ROLE reader") })
 	reader := "postgres://reader@" + database.Database{Port: portOf(t, s.uri)}.Address() + "/" + nameOf(t, s.uri) + "?sslmode=disable"
-	refused(reader, ReasonNoRight, "ALTER ROLE")
+	rejected(reader, ReasonNoRight, "ALTER ROLE")
 	require.ErrorContains(t, Install(t.Context(), reader), "only administrators")
 }
 
@@ -98,22 +98,22 @@ func TestAnswersOfTheServer(t *testing.T) {
 		{"42501", "permission denied for table orders", ReasonNoRight},
 		{"28P01", `password authentication failed for user "weir"`, ReasonNoRight},
 	} {
-		stop := stopOf(t, loc.explain("read the log", &pgconn.PgError{Code: c.code, Message: c.message}))
+		stop := stopOf(t, loc.translateError("read the log", &pgconn.PgError{Code: c.code, Message: c.message}))
 		require.Equal(t, c.reason, stop.Reason)
 		require.Contains(t, stop.Text, "database shop at db:5433")
 		require.True(t, stop.MayHeal)
 	}
 	var stop *dispatcher.StopError
-	require.NotErrorAs(t, loc.explain("read the log", &pgconn.PgError{Code: "57P01"}), &stop, "a server that restarts is waited for")
+	require.NotErrorAs(t, loc.translateError("read the log", &pgconn.PgError{Code: "57P01"}), &stop, "a server that restarts is waited for")
 }
 
 func TestURIs(t *testing.T) {
-	for uri, says := range map[string]string{
-		"postgres://u:secret@h/d": "~/.pgpass", "postgres://h": "names no database", "postgres://h/d?ddl=maybe": "neither true nor false", "postgres://h/d?x=1": "unknown",
+	for uri, text := range map[string]string{
+		"postgres://u:secret@h/d": "~/.pgpass", "postgres://h": "missing database", "postgres://h/d?ddl=maybe": "true or false", "postgres://h/d?x=1": "unknown",
 	} {
 		err := CheckURI(uri)
 		require.Equal(t, ReasonInvalidSource, stopOf(t, err).Reason)
-		require.ErrorContains(t, err, says)
+		require.ErrorContains(t, err, text)
 		require.NotContains(t, err.Error(), "secret")
 	}
 	require.NoError(t, CheckURI("postgres://u@h:5433/d?sslmode=require&passfile=/etc/weir/pgpass"))
@@ -123,15 +123,15 @@ func TestSlotNames(t *testing.T) {
 	a, b := SlotName("775f37eac93e0000", "Shop feed with a long name"), SlotName("775f37eac93e0000", "shop feed with a long nome")
 	require.Regexp(t, "^weir_775f37eac93e_shop_feed_with_a_lon_[0-9a-f]{8}$", a)
 	require.NotEqual(t, a, b)
-	require.LessOrEqual(t, len(copyName(a)), 63)
-	s := Slot{Name: copyName(a), Temporary: true}
+	require.LessOrEqual(t, len(tempSlotName(a)), 63)
+	s := Slot{Name: tempSlotName(a), Temporary: true}
 	require.Equal(t, a, s.Anchor())
 	require.True(t, s.OfCluster("775f37eac93e0000"))
 	require.False(t, s.OfCluster("other"))
 }
 
 func TestMarks(t *testing.T) {
-	var m marks
+	var m releasePoints
 	for _, ts := range []uint64{100, 200, 100_000, 200_000} {
 		m.add(ts)
 	}
