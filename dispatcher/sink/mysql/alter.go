@@ -14,51 +14,50 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 )
 
-// columns implements [replica.Columns]. Each method changes a table in one statement, which the server makes wholly or not
-// at all, or in steps that can be gone through again.
+// columns implements [replica.Columns]. Each method uses either one atomic statement or steps that are safe to retry.
 type columns struct {
 	server *server
 	db     *replica.Database
 }
 
-func alterTable(ctx context.Context, e *replica.Event, at *replica.Layout, actions ...string) error {
-	return replica.Exec(ctx, e.Tx, "ALTER TABLE "+quote(at.Name)+" "+strings.Join(actions, ", "))
+func alterTable(ctx context.Context, e *replica.Event, tbl *replica.Layout, actions ...string) error {
+	return replica.Exec(ctx, e.Tx, "ALTER TABLE "+quote(tbl.Name)+" "+strings.Join(actions, ", "))
 }
 
-// definition is a column as an ALTER names it: without a default, and null unless it is in the key.
+// definition returns a column definition for ALTER TABLE. It has no default, and is nullable unless it is in the key.
 func definition(c *replica.Column, declared string, inKey bool) string {
 	null := " NULL"
 	if inKey {
 		null = " NOT NULL"
 	}
-	return quote(c.Name) + " " + declared + null + note(c.From())
+	return quote(c.Name) + " " + declared + null + typeComment(c.From())
 }
 
 // Add implements [replica.Columns].
-func (c columns) Add(ctx context.Context, e *replica.Event, at *replica.Layout, col *schema.Column, rows bool) error {
+func (c columns) Add(ctx context.Context, e *replica.Event, tbl *replica.Layout, col *schema.Column, rows bool) error {
 	added := &replica.Column{Name: col.Name, Source: col.Type}
 	plain := definition(added, declaredType(col.Type), false)
 	if !rows {
-		return alterTable(ctx, e, at, "ADD COLUMN "+plain)
+		return alterTable(ctx, e, tbl, "ADD COLUMN "+plain)
 	}
 	value, err := cast.Fill(*col)
 	if err != nil {
-		return replica.Refuse("%s", err)
+		return replica.Reject("%s", err)
 	}
 	if value.Kind == dispatcher.KindNull {
-		return alterTable(ctx, e, at, "ADD COLUMN "+plain)
+		return alterTable(ctx, e, tbl, "ADD COLUMN "+plain)
 	}
-	stored, err := bind(&dispatcher.Column{Name: col.Name, Type: col.Type, Value: value}, at)
+	stored, err := bind(&dispatcher.Column{Name: col.Name, Type: col.Type, Value: value}, tbl)
 	if err != nil {
 		return err
 	}
-	if err := alterTable(ctx, e, at, "ADD COLUMN "+plain+" DEFAULT ("+literal(stored)+")"); err != nil {
+	if err := alterTable(ctx, e, tbl, "ADD COLUMN "+plain+" DEFAULT ("+literal(stored)+")"); err != nil {
 		return err
 	}
-	return alterTable(ctx, e, at, "MODIFY COLUMN "+plain) // the default goes: rows that come bring their values along
+	return alterTable(ctx, e, tbl, "MODIFY COLUMN "+plain) // drop the default: replicated rows carry their own values
 }
 
-// literal writes a bound value into a statement.
+// literal formats a bound value as a SQL literal.
 func literal(v any) string {
 	switch v := v.(type) {
 	case bool:
@@ -70,28 +69,28 @@ func literal(v any) string {
 	}
 }
 
-// Note implements [replica.Columns].
-func (c columns) Note(ctx context.Context, e *replica.Event, at *replica.Layout, have *replica.Column, source string) error {
-	noted := *have
-	noted.Source = source
-	return alterTable(ctx, e, at, "MODIFY COLUMN "+definition(&noted, have.Declared, at.InKey(have.Name)))
+// RecordType implements [replica.Columns].
+func (c columns) RecordType(ctx context.Context, e *replica.Event, tbl *replica.Layout, have *replica.Column, source string) error {
+	annotated := *have
+	annotated.Source = source
+	return alterTable(ctx, e, tbl, "MODIFY COLUMN "+definition(&annotated, have.Declared, tbl.InKey(have.Name)))
 }
 
-// Drop implements [replica.Columns]. The columns that are left of the key may be null from then on.
-func (c columns) Drop(ctx context.Context, e *replica.Event, at *replica.Layout, have *replica.Column) error {
+// Drop implements [replica.Columns]. Dropping a key column makes the remaining key columns nullable.
+func (c columns) Drop(ctx context.Context, e *replica.Event, tbl *replica.Layout, have *replica.Column) error {
 	actions := []string{"DROP COLUMN " + quote(have.Name)}
-	if at.InKey(have.Name) {
-		actions = append([]string{"DROP PRIMARY KEY"}, append(actions, freed(at, []string{have.Name})...)...)
+	if tbl.InKey(have.Name) {
+		actions = append([]string{"DROP PRIMARY KEY"}, append(actions, demoteKeyColumns(tbl, []string{have.Name})...)...)
 	}
-	return alterTable(ctx, e, at, actions...)
+	return alterTable(ctx, e, tbl, actions...)
 }
 
-// freed makes key columns into others, except for some.
-func freed(at *replica.Layout, except []string) []string {
+// demoteKeyColumns returns the actions that redefine the key columns, apart from except, as ordinary nullable columns.
+func demoteKeyColumns(tbl *replica.Layout, except []string) []string {
 	var actions []string
-	for _, k := range at.Key {
+	for _, k := range tbl.Key {
 		if !slices.Contains(except, k) {
-			col := at.Find(k)
+			col := tbl.Find(k)
 			actions = append(actions, "MODIFY COLUMN "+definition(col, declaredType(col.From()), false))
 		}
 	}
@@ -99,40 +98,42 @@ func freed(at *replica.Layout, except []string) []string {
 }
 
 // Rename implements [replica.Columns].
-func (c columns) Rename(ctx context.Context, e *replica.Event, at *replica.Layout, have *replica.Column, to string) error {
-	return alterTable(ctx, e, at, "RENAME COLUMN "+quote(have.Name)+" TO "+quote(to))
+func (c columns) Rename(ctx context.Context, e *replica.Event, tbl *replica.Layout, have *replica.Column, to string) error {
+	return alterTable(ctx, e, tbl, "RENAME COLUMN "+quote(have.Name)+" TO "+quote(to))
 }
 
 // SetKey implements [replica.Columns].
-func (c columns) SetKey(ctx context.Context, e *replica.Event, at *replica.Layout, key []string) error {
+func (c columns) SetKey(ctx context.Context, e *replica.Event, tbl *replica.Layout, key []string) error {
 	var actions []string
-	if len(at.Key) > 0 {
+	if len(tbl.Key) > 0 {
 		actions = append(actions, "DROP PRIMARY KEY")
 	}
 	var kept []string
-	declared := keyDeclarations(at, key)
+	declared := keyDeclarations(tbl, key)
 	for _, k := range key {
-		col := at.Find(k)
+		col := tbl.Find(k)
 		kept = append(kept, col.Name)
 		actions = append(actions, "MODIFY COLUMN "+definition(col, declared[col.Name], true))
 	}
-	actions = append(actions, freed(at, kept)...)
-	return alterTable(ctx, e, at, append(actions, "ADD PRIMARY KEY ("+c.db.List(key)+")")...)
+	actions = append(actions, demoteKeyColumns(tbl, kept)...)
+	return alterTable(ctx, e, tbl, append(actions, "ADD PRIMARY KEY ("+c.db.List(key)+")")...)
 }
 
 // convertedColumn holds the new values of a column while they are computed.
 const convertedColumn = replica.ReservedPrefix + "converted"
 
 // Retype implements [replica.Columns].
-func (c columns) Retype(ctx context.Context, e *replica.Event, at *replica.Layout, have *replica.Column, a *schema.Action, rows bool) error {
+func (c columns) Retype(
+	ctx context.Context, e *replica.Event, tbl *replica.Layout, have *replica.Column, a *schema.Action, rows bool,
+) error {
 	expression := ""
 	if rows {
 		if a.Using {
-			return replica.Refuse("it computes new values of column %s by an expression, and the log does not carry them", have.Name)
+			return replica.Reject("it computes new values of column %s by an expression, and the log does not carry them", have.Name)
 		}
 		convert, err := cast.Between(have.From(), a.Column.Type)
 		if err != nil {
-			return replica.Refuse("%s", err)
+			return replica.Reject("%s", err)
 		}
 		if convert != nil {
 			if expression, err = conversion(have, a.Column.Type); err != nil {
@@ -140,12 +141,12 @@ func (c columns) Retype(ctx context.Context, e *replica.Event, at *replica.Layou
 			}
 		}
 	}
-	next := at.Without("")
+	next := tbl.Without("")
 	into := next.Find(have.Name)
 	into.Source = a.Column.Type
 	declared := declaredType(into.Source)
-	inKey := at.InKey(have.Name)
-	var others []string // of the key, which share its length
+	inKey := tbl.InKey(have.Name)
+	var others []string // the other key columns, which share the key length limit
 	if inKey {
 		all := keyDeclarations(&next, next.Key)
 		declared = all[into.Name]
@@ -156,46 +157,50 @@ func (c columns) Retype(ctx context.Context, e *replica.Event, at *replica.Layou
 		}
 	}
 	if expression == "" {
-		return alterTable(ctx, e, at, append(others, "MODIFY COLUMN "+definition(into, declared, inKey))...)
+		return alterTable(ctx, e, tbl, append(others, "MODIFY COLUMN "+definition(into, declared, inKey))...)
 	}
-	return c.convert(ctx, e, at, into, declared, expression, others)
+	return c.convert(ctx, e, tbl, into, declared, expression, others)
 }
 
-// convert computes a column's values anew, beside it, and then puts the new column into its place.
-func (c columns) convert(ctx context.Context, e *replica.Event, at *replica.Layout, into *replica.Column, declared, expression string, others []string) error {
-	if at.Find(convertedColumn) != nil { // an attempt that was cut off has left it
-		if err := alterTable(ctx, e, at, "DROP COLUMN "+convertedColumn); err != nil {
+// convert computes a column's new values in a temporary column, which then replaces the original.
+func (c columns) convert(
+	ctx context.Context, e *replica.Event, tbl *replica.Layout, into *replica.Column, declared, expression string, others []string,
+) error {
+	if tbl.Find(convertedColumn) != nil { // left by an interrupted attempt
+		if err := alterTable(ctx, e, tbl, "DROP COLUMN "+convertedColumn); err != nil {
 			return err
 		}
 	}
 	fresh := *into
 	fresh.Name = convertedColumn
-	if err := alterTable(ctx, e, at, "ADD COLUMN "+definition(&fresh, declared, false)+" AFTER "+quote(into.Name)); err != nil {
+	if err := alterTable(ctx, e, tbl, "ADD COLUMN "+definition(&fresh, declared, false)+" AFTER "+quote(into.Name)); err != nil {
 		return err
 	}
-	if err := replica.Exec(ctx, e.Tx, "UPDATE "+quote(at.Name)+" SET "+convertedColumn+" = "+expression); err != nil {
-		return errors.Join(err, alterTable(context.WithoutCancel(ctx), e, at, "DROP COLUMN "+convertedColumn))
+	if err := replica.Exec(ctx, e.Tx, "UPDATE "+quote(tbl.Name)+" SET "+convertedColumn+" = "+expression); err != nil {
+		return errors.Join(err, alterTable(context.WithoutCancel(ctx), e, tbl, "DROP COLUMN "+convertedColumn))
 	}
-	actions := []string{"DROP COLUMN " + quote(into.Name), "CHANGE COLUMN " + convertedColumn + " " + definition(into, declared, at.InKey(into.Name))}
-	if at.InKey(into.Name) {
-		actions = append([]string{"DROP PRIMARY KEY"}, append(append(actions, others...), "ADD PRIMARY KEY ("+c.db.List(at.Key)+")")...)
+	actions := []string{
+		"DROP COLUMN " + quote(into.Name), "CHANGE COLUMN " + convertedColumn + " " + definition(into, declared, tbl.InKey(into.Name)),
 	}
-	return alterTable(ctx, e, at, actions...)
+	if tbl.InKey(into.Name) {
+		actions = append([]string{"DROP PRIMARY KEY"}, append(append(actions, others...), "ADD PRIMARY KEY ("+c.db.List(tbl.Key)+")")...)
+	}
+	return alterTable(ctx, e, tbl, actions...)
 }
 
-// conversion is the expression by which the server computes what the upstream made of a column's values; empty: it does so
-// by itself when the column's type changes.
+// conversion returns an expression that converts a column's values as the source did, or "" if the server's implicit
+// conversion does so.
 func conversion(have *replica.Column, to string) (string, error) {
 	from := kindOf(have.From())
-	fromName, precision, _ := base(have.From())
-	toName, length, _ := base(to)
-	value, unknown := quote(have.Name), replica.Refuse("what becomes of values of type %s as %s is not known to this sink", have.From(), to)
+	fromName, precision, _ := parseType(have.From())
+	toName, length, _ := parseType(to)
+	value, unknown := quote(have.Name), replica.Reject("conversion from %s to %s is not supported by this sink", have.From(), to)
 	switch kindOf(to) {
 	case kindInteger, kindDecimal:
 		return "", nil
 	case kindFloat:
 		if fromName == "real" || toName == "real" {
-			return "", unknown // the server has no conversion that rounds as the upstream does
+			return "", unknown // no MySQL conversion rounds as the source does
 		}
 		return "", nil
 	case kindBool:
@@ -216,7 +221,7 @@ func conversion(have *replica.Column, to string) (string, error) {
 		value = "TRIM(TRAILING '.' FROM TRIM(TRAILING '0' FROM CAST(" + value + " AS CHAR)))"
 	case kindDecimal:
 		if precision == 0 {
-			return "", unknown // it is not noted with how many digits each was printed
+			return "", unknown // the original scale of each value is not stored
 		}
 		value = "CAST(" + value + " AS CHAR)"
 	case kindText, kindInteger, kindDate:

@@ -10,9 +10,9 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 )
 
-// bind is the column's value as the driver takes it. Numbers and times travel as text: the server reads them exactly, and
-// refuses what a column cannot hold, except for digits behind the point, which it would round.
-func bind(c *dispatcher.Column, at *replica.Layout) (any, error) {
+// bind converts a column's value to a driver argument. Numbers and times are sent as text, which the server parses exactly.
+// The server rejects out-of-range values but rounds excess decimal places, so bind checks for those.
+func bind(c *dispatcher.Column, tbl *replica.Layout) (any, error) {
 	v := &c.Value
 	if v.Kind == dispatcher.KindNull {
 		return nil, nil
@@ -24,11 +24,11 @@ func bind(c *dispatcher.Column, at *replica.Layout) (any, error) {
 		return v.Text == "true", nil
 	case kindDecimal:
 		scale := maxScale
-		if have := at.Find(c.Name); have != nil {
-			_, _, scale = base(have.Declared)
+		if have := tbl.Find(c.Name); have != nil {
+			_, _, scale = parseType(have.Declared)
 		}
 		if !isDecimal(v.Text, scale) {
-			return nil, replica.Unsupported(c, fmt.Sprintf("a number with at most %d digits behind the point", scale))
+			return nil, replica.Unsupported(c, fmt.Sprintf("a number with at most %d decimal places", scale))
 		}
 	case kindFloat:
 		if strings.ContainsAny(v.Text, "NnIi") { // NaN and Infinity
@@ -36,12 +36,12 @@ func bind(c *dispatcher.Column, at *replica.Layout) (any, error) {
 		}
 	case kindDate, kindTimestamp:
 		if v.Text == "" || !isDigit(v.Text[0]) || strings.HasSuffix(v.Text, "BC") || strings.IndexByte(v.Text, '-') != 4 {
-			return nil, replica.Unsupported(c, "a day of the years 1 to 9999")
+			return nil, replica.Unsupported(c, "a date in the years 1 to 9999")
 		}
 	case kindInstant:
 		utc, err := inUTC(v.Text)
 		if err != nil {
-			return nil, replica.Unsupported(c, "a time of the years 1 to 9999")
+			return nil, replica.Unsupported(c, "a timestamp in the years 1 to 9999")
 		}
 		return utc, nil
 	case kindText, kindInteger, kindTime:
@@ -51,7 +51,7 @@ func bind(c *dispatcher.Column, at *replica.Layout) (any, error) {
 
 func isDigit(b byte) bool { return b >= '0' && b <= '9' }
 
-// isDecimal says whether a text is a number with at most so many digits behind the point.
+// isDecimal reports whether text is a number with at most scale decimal places.
 func isDecimal(text string, scale int) bool {
 	text = strings.TrimLeft(text, "+-")
 	whole, fraction, _ := strings.Cut(text, ".")
@@ -65,7 +65,7 @@ func isDecimal(text string, scale int) bool {
 
 const utcForm = "2006-01-02 15:04:05.999999"
 
-// inUTC reads a time with its zone as the upstream prints it.
+// inUTC converts a PostgreSQL timestamp with time zone to UTC.
 func inUTC(text string) (string, error) {
 	var err error
 	for _, zone := range []string{"-07", "-07:00", "-07:00:00"} {
@@ -80,11 +80,11 @@ func inUTC(text string) (string, error) {
 	return "", err
 }
 
-// unbind is a value as the source would have given it, for the key columns of a row that is read back. A time with a zone
-// is printed in more than one way, so no key is told by it.
+// unbind converts a stored key value back to the source's representation. Callers must exclude timestamps with time zone,
+// which have more than one.
 func unbind(source string, stored any) (dispatcher.Value, error) {
 	var text string
-	switch v := stored.(type) { // the driver makes numbers of what is printed
+	switch v := stored.(type) { // the driver parses numeric columns
 	case []byte:
 		text = string(v)
 	case int64:
@@ -92,7 +92,7 @@ func unbind(source string, stored any) (dispatcher.Value, error) {
 	case float64:
 		text = strconv.FormatFloat(v, 'g', -1, 64)
 	default:
-		return dispatcher.Value{}, fmt.Errorf("a key is read as %T", stored)
+		return dispatcher.Value{}, fmt.Errorf("unexpected key type %T", stored)
 	}
 	switch kindOf(source) {
 	case kindBytes:
@@ -108,7 +108,7 @@ func unbind(source string, stored any) (dispatcher.Value, error) {
 	return dispatcher.Value{Kind: dispatcher.KindText, Text: text}, nil
 }
 
-// trimZeros leaves off the zeros at the end of the fraction of a second.
+// trimZeros removes trailing zeros from fractional seconds.
 func trimZeros(text string) string {
 	if !strings.Contains(text, ".") {
 		return text

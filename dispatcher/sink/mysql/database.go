@@ -15,38 +15,38 @@ const (
 	maxName = 64
 )
 
-// deleteAll begins a statement that may take longer than others. What stands in the comment is for MariaDB, which limits
-// all statements of a session; MySQL limits none that writes.
+// deleteAll starts a DELETE without a timeout. The executable comment is for MariaDB, whose session timeout covers all
+// statements; MySQL's does not cover writes.
 const deleteAll = "/*M! SET STATEMENT max_statement_time = 0 FOR */ DELETE FROM"
 
-// dialect says how MySQL and MariaDB differ from other databases.
+// dialect returns the [replica.Database] for MySQL and MariaDB.
 func (s *server) dialect() *replica.Database {
 	d := &replica.Database{
 		Name: "the server", Placeholder: func(int) string { return "?" }, Empty: deleteAll, Delete: deleteAll,
 		Table: sinkTable, QuoteTable: quote, Quote: quote, SameName: strings.EqualFold, FoldTable: s.foldTable, BadName: badName,
-		Declare: declaredType, Keeps: keeps, Refuses: refuses, BarriersUsable: barriersUsable,
+		Declare: declaredType, IsLossless: isLossless, IsPermanent: isPermanent, BarriersUsable: barriersUsable,
 	}
 	d.Tables, d.Columns, d.Rows = tables{s, d}, columns{s, d}, rows{d}
 	return d
 }
 
-// sinkTable is the name of a table at the sink.
+// sinkTable returns the sink's name for a source table.
 func sinkTable(t dispatcher.TableName) (string, error) {
 	name := t.Name
 	if t.Schema != "" && t.Schema != defaultSchema {
 		name = t.Schema + "." + t.Name
 	}
-	refuse := func(why string) (string, error) {
+	reject := func(why string) (string, error) {
 		return "", &dispatcher.StopError{Reason: replica.ReasonTableName, Text: fmt.Sprintf("table %q: %s", t, why)}
 	}
 	switch {
 	case t.Name == "":
-		return refuse("it has no name")
+		return reject("it has no name")
 	case strings.HasPrefix(strings.ToLower(name), replica.ReservedPrefix):
-		return refuse("names that begin with weir_ are reserved at the sink; leave the table out")
+		return reject("names that begin with weir_ are reserved at the sink; exclude the table")
 	}
 	if why := badName(name); why != "" {
-		return refuse(fmt.Sprintf("at the sink it would be %q, which %s; leave the table out", name, why))
+		return reject(fmt.Sprintf("at the sink it would be %q, which %s; exclude the table", name, why))
 	}
 	return name, nil
 }
@@ -54,7 +54,7 @@ func sinkTable(t dispatcher.TableName) (string, error) {
 func badName(name string) string {
 	switch {
 	case strings.HasSuffix(name, " "), strings.ContainsFunc(name, func(r rune) bool { return r == 0 || r > 0xFFFF }):
-		return "has a zero byte, a character above U+FFFF or a blank at the end, and MySQL allows none of these"
+		return "has a zero byte, a character above U+FFFF or a trailing space, and MySQL allows none of these"
 	case utf8.RuneCountInString(name) > maxName:
 		return fmt.Sprintf("is longer than the %d characters that MySQL allows", maxName)
 	default:

@@ -10,7 +10,7 @@ import (
 )
 
 func TestBarrierTableIsOptional(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	sinktest.BarrierTableIsOptional(t, p, func() (string, string) {
 		uri, err := url.Parse(p.URI)
 		require.NoError(t, err)

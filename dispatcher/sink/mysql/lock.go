@@ -12,51 +12,51 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 )
 
-// tablesLock is the lock of a server under which the tables of a changefeed are changed.
-type tablesLock struct {
+// ddlLock is the named server lock that serializes a changefeed's schema changes.
+type ddlLock struct {
 	link *replica.Link
 	name string
 }
 
-// lockName names the lock; such names are short, and those of the whole server.
+// lockName returns a hash that includes the database, because lock names are limited in length and global to the server.
 func lockName(database string, spec *dispatcher.SinkSpec) string {
 	sum := sha256.Sum256([]byte(database + "\x00" + spec.Cluster + "\x00" + spec.Changefeed))
 	return "weir/" + hex.EncodeToString(sum[:20])
 }
 
-// take implements [replica.Exclusive]. The lock belongs to the session, so whoever waits for it waits for all that its
-// holder has sent. A holder that is older than us and does not come to an end is ended.
-func (l *tablesLock) take(ctx context.Context, mine func(context.Context) error) (conn *sql.Conn, release func(), err error) {
-	if conn, err = l.link.Aside(ctx); err != nil {
+// acquire implements [replica.Exclusive]. The lock belongs to the session, so a waiter also waits for every statement that
+// the holder has sent. A stale holder that does not finish in time is killed.
+func (l *ddlLock) acquire(ctx context.Context, checkToken func(context.Context) error) (conn *sql.Conn, release func(), err error) {
+	if conn, err = l.link.Unpooled(ctx); err != nil {
 		return nil, nil, err
 	}
-	if err := l.wait(ctx, conn, mine); err != nil {
+	if err := l.wait(ctx, conn, checkToken); err != nil {
 		return nil, nil, errors.Join(err, conn.Close())
 	}
-	return conn, func() { _ = conn.Close() }, nil // the session ends, and the lock with it
+	return conn, func() { _ = conn.Close() }, nil // ending the session releases the lock
 }
 
-func (l *tablesLock) wait(ctx context.Context, conn *sql.Conn, mine func(context.Context) error) error {
+func (l *ddlLock) wait(ctx context.Context, conn *sql.Conn, checkToken func(context.Context) error) error {
 	for {
 		var got sql.NullInt64
-		if err := conn.QueryRowContext(ctx, "SELECT GET_LOCK(?, ?)", l.name, l.link.Patience().Seconds()).Scan(&got); err != nil {
-			return fmt.Errorf("wait for the lock of the changefeed's tables: %w", err)
+		if err := conn.QueryRowContext(ctx, "SELECT GET_LOCK(?, ?)", l.name, l.link.TerminateTimeout().Seconds()).Scan(&got); err != nil {
+			return fmt.Errorf("wait for the changefeed's DDL lock: %w", err)
 		}
 		if got.Int64 == 1 {
 			return nil
 		}
 		var holder sql.NullInt64
 		if err := conn.QueryRowContext(ctx, "SELECT IS_USED_LOCK(?)", l.name).Scan(&holder); err != nil {
-			return fmt.Errorf("look who holds the lock of the changefeed's tables: %w", err)
+			return fmt.Errorf("find the holder of the changefeed's DDL lock: %w", err)
 		}
 		if !holder.Valid {
 			continue
 		}
-		if err := mine(ctx); err != nil {
+		if err := checkToken(ctx); err != nil {
 			return err
 		}
-		if _, err := conn.ExecContext(ctx, fmt.Sprintf("KILL %d", holder.Int64)); err != nil && !isNumber(err, unknownThread) {
-			return fmt.Errorf("end session %d, which holds the lock of the changefeed's tables: %w", holder.Int64, err)
+		if _, err := conn.ExecContext(ctx, fmt.Sprintf("KILL %d", holder.Int64)); err != nil && !hasErrorNumber(err, unknownThread) {
+			return fmt.Errorf("kill session %d, which holds the changefeed's DDL lock: %w", holder.Int64, err)
 		}
 	}
 }

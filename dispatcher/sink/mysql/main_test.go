@@ -17,8 +17,8 @@ func TestMain(m *testing.M) {
 	sinktest.Main(m, func() (dispatcher.Sink, error) { return New(Config{}) }, nil)
 }
 
-// place is an empty database of a MariaDB server.
-func place(t testing.TB) *sinktest.Place {
+// newFixture creates an empty MariaDB database.
+func newFixture(t testing.TB) *sinktest.Fixture {
 	t.Helper()
 	d := database.New(t, database.MariaDB)
 	ask := func(t testing.TB, text string) []string { t.Helper(); return query(t, d, text) }
@@ -31,8 +31,8 @@ func place(t testing.TB) *sinktest.Place {
 		t.Helper()
 		return ask(t, "SELECT "+what+" FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() AND BINARY TABLE_NAME = "+literal(name)+" ORDER BY ORDINAL_POSITION")
 	}
-	return &sinktest.Place{
-		URI: d.URL(), Separator: "?", Anew: place,
+	return &sinktest.Fixture{
+		URI: d.URL(), Separator: "?", Fresh: newFixture,
 		New: func(h sinktest.Hooks) (dispatcher.Sink, error) {
 			return New(Config{Clock: h.Clock, OnWrite: h.OnWrite, OnRefused: h.OnRefused})
 		},
@@ -68,7 +68,7 @@ func place(t testing.TB) *sinktest.Place {
 	}
 }
 
-// query runs a statement through a connection of its own and prints each row as the server does.
+// query runs a statement on a separate connection and returns the rows in the server's text format.
 func query(t testing.TB, d database.Database, text string) []string {
 	t.Helper()
 	db, err := d.Open()
@@ -98,10 +98,10 @@ func query(t testing.TB, d database.Database, text string) []string {
 	return lines
 }
 
-func TestSink(t *testing.T) { sinktest.All(t, place) }
+func TestSink(t *testing.T) { sinktest.All(t, newFixture) }
 
-func TestField_B39_TruncateIsNotRepeated(t *testing.T) { sinktest.OneTruncate(t, place(t)) }
+func TestField_B39_TruncateIsNotRepeated(t *testing.T) { sinktest.OneTruncate(t, newFixture(t)) }
 
 func TestTriggersAreRejected(t *testing.T) {
-	sinktest.RejectsSideEffect(t, place(t), "CREATE TRIGGER touch BEFORE INSERT ON t FOR EACH ROW SET NEW.v = 'x'", "DROP TRIGGER touch")
+	sinktest.RejectsSideEffect(t, newFixture(t), "CREATE TRIGGER touch BEFORE INSERT ON t FOR EACH ROW SET NEW.v = 'x'", "DROP TRIGGER touch")
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
-// A statement has at most so many rows and about so many bytes; servers refuse large packets.
+// Limits per statement, because servers reject large packets. maxBytes is approximate.
 const (
 	maxRows  = 500
 	maxBytes = 1 << 20
@@ -21,15 +21,15 @@ const (
 type rows struct{ db *replica.Database }
 
 // Write implements [replica.Rows].
-func (r rows) Write(ctx context.Context, tx sqltoken.Tx, at *replica.Layout, changes []dispatcher.Change) error {
+func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, changes []dispatcher.Change) error {
 	net, err := replica.NetOf(changes)
 	if err != nil {
 		return err
 	}
 	if len(net.Deletes) > 0 {
-		one := equal(at, net.Deletes[0])
-		err := inParts(ctx, tx, at, net.Deletes, func(n int) string {
-			return "DELETE FROM " + quote(at.Name) + " WHERE " + strings.TrimSuffix(strings.Repeat("("+one+") OR ", n), " OR ")
+		one := equal(tbl, net.Deletes[0])
+		err := execChunked(ctx, tx, tbl, net.Deletes, func(n int) string {
+			return "DELETE FROM " + quote(tbl.Name) + " WHERE " + strings.TrimSuffix(strings.Repeat("("+one+") OR ", n), " OR ")
 		})
 		if err != nil {
 			return err
@@ -37,17 +37,18 @@ func (r rows) Write(ctx context.Context, tx sqltoken.Tx, at *replica.Layout, cha
 	}
 	for _, group := range net.Upserts {
 		names := replica.Names(group[0].Columns)
-		marks, sets := make([]string, len(names)), make([]string, len(names))
+		placeholders, sets := make([]string, len(names)), make([]string, len(names))
 		for i, name := range names {
-			marks[i], sets[i] = "?", quote(name)+" = VALUES("+quote(name)+")"
+			placeholders[i], sets[i] = "?", quote(name)+" = VALUES("+quote(name)+")"
 		}
-		one := "(" + strings.Join(marks, ", ") + ")"
+		one := "(" + strings.Join(placeholders, ", ") + ")"
 		values := make([][]dispatcher.Column, len(group))
 		for i := range group {
 			values[i] = group[i].Columns
 		}
-		err := inParts(ctx, tx, at, values, func(n int) string {
-			return "INSERT INTO " + quote(at.Name) + " (" + r.db.List(names) + ") VALUES " + strings.TrimSuffix(strings.Repeat(one+", ", n), ", ") +
+		err := execChunked(ctx, tx, tbl, values, func(n int) string {
+			return "INSERT INTO " + quote(tbl.Name) + " (" + r.db.List(names) + ") VALUES " +
+				strings.TrimSuffix(strings.Repeat(one+", ", n), ", ") +
 				" ON DUPLICATE KEY UPDATE " + strings.Join(sets, ", ")
 		})
 		if err != nil {
@@ -57,14 +58,16 @@ func (r rows) Write(ctx context.Context, tx sqltoken.Tx, at *replica.Layout, cha
 	return nil
 }
 
-// inParts runs statements over so many rows at a time as one takes.
-func inParts(ctx context.Context, tx sqltoken.Tx, at *replica.Layout, rows [][]dispatcher.Column, statement func(n int) string) error {
+// execChunked runs a statement for each chunk of rows within maxRows and maxBytes.
+func execChunked(
+	ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, rows [][]dispatcher.Column, statement func(n int) string,
+) error {
 	for len(rows) > 0 {
 		var args []any
 		n, size := 0, 0
 		for ; n < min(len(rows), maxRows) && size < maxBytes; n++ {
 			for i := range rows[n] {
-				value, err := bind(&rows[n][i], at)
+				value, err := bind(&rows[n][i], tbl)
 				if err != nil {
 					return err
 				}
@@ -80,20 +83,20 @@ func inParts(ctx context.Context, tx sqltoken.Tx, at *replica.Layout, rows [][]d
 	return nil
 }
 
-// equal is the condition that a row has a key.
-func equal(at *replica.Layout, key []dispatcher.Column) string {
+// equal returns the condition that matches a key.
+func equal(tbl *replica.Layout, key []dispatcher.Column) string {
 	conditions := make([]string, len(key))
 	for i := range key {
-		conditions[i] = quote(key[i].Name) + " = " + parameter(at, &key[i])
+		conditions[i] = quote(key[i].Name) + " = " + parameter(tbl, &key[i])
 	}
 	return strings.Join(conditions, " AND ")
 }
 
-// parameter is a value in a comparison. Without its type a decimal would be compared as a floating-point number.
-func parameter(at *replica.Layout, c *dispatcher.Column) string {
+// parameter returns a placeholder for a comparison. Without a cast, a decimal would be compared as a floating-point number.
+func parameter(tbl *replica.Layout, c *dispatcher.Column) string {
 	switch kindOf(c.Type) {
 	case kindDecimal:
-		_, precision, scale := base(at.Find(c.Name).Declared)
+		_, precision, scale := parseType(tbl.Find(c.Name).Declared)
 		return fmt.Sprintf("CAST(? AS DECIMAL(%d,%d))", precision, scale)
 	case kindInteger:
 		return "CAST(? AS SIGNED)"
@@ -105,45 +108,48 @@ func parameter(at *replica.Layout, c *dispatcher.Column) string {
 }
 
 // Keys implements [replica.Rows].
-func (r rows) Keys(ctx context.Context, tx sqltoken.Tx, at *replica.Layout, key []replica.KeyColumn, after []dispatcher.Column, limit int) ([][]dispatcher.Column, error) {
+func (r rows) Keys(
+	ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, key []replica.KeyColumn, after []dispatcher.Column, limit int,
+) ([][]dispatcher.Column, error) {
 	names := make([]string, len(key))
 	for i := range key {
 		if names[i] = key[i].Name; kindOf(key[i].Type) == kindInstant {
-			return nil, replica.Untold(at, &key[i])
+			return nil, replica.AmbiguousKey(tbl, &key[i])
 		}
 	}
-	where, args, err := beyond(at, after)
+	where, args, err := afterKey(tbl, after)
 	if err != nil {
 		return nil, err
 	}
 	columns := r.db.List(names)
-	found, err := tx.QueryContext(ctx, fmt.Sprintf("SELECT %s FROM %s%s ORDER BY %s LIMIT %d", columns, quote(at.Name), where, columns, limit), args...)
+	found, err := tx.QueryContext(ctx,
+		fmt.Sprintf("SELECT %s FROM %s%s ORDER BY %s LIMIT %d", columns, quote(tbl.Name), where, columns, limit), args...)
 	if err != nil {
 		return nil, err
 	}
 	return replica.ReadKeys(found, key, unbind)
 }
 
-// beyond is the condition that a row comes after a key, in a form for which the server uses the key's index.
-func beyond(at *replica.Layout, key []dispatcher.Column) (where string, args []any, err error) {
-	var ways []string
+// afterKey returns the WHERE clause for rows that sort after a key, expanded so that the server uses the primary index.
+func afterKey(tbl *replica.Layout, key []dispatcher.Column) (where string, args []any, err error) {
+	var disjuncts []string
 	for n := range key {
 		upTo := slices.Clone(key[:n+1])
-		way := quote(key[n].Name) + " > " + parameter(at, &key[n])
+		disjunct := quote(key[n].Name) + " > " + parameter(tbl, &key[n])
 		if n > 0 {
-			way = equal(at, key[:n]) + " AND " + way
+			disjunct = equal(tbl, key[:n]) + " AND " + disjunct
 		}
-		ways = append(ways, "("+way+")")
+		disjuncts = append(disjuncts, "("+disjunct+")")
 		for i := range upTo {
-			value, err := bind(&upTo[i], at)
+			value, err := bind(&upTo[i], tbl)
 			if err != nil {
 				return "", nil, err
 			}
 			args = append(args, value)
 		}
 	}
-	if len(ways) == 0 {
+	if len(disjuncts) == 0 {
 		return "", nil, nil
 	}
-	return " WHERE " + strings.Join(ways, " OR "), args, nil
+	return " WHERE " + strings.Join(disjuncts, " OR "), args, nil
 }

@@ -10,9 +10,9 @@ const eventKey = `
 
 const tableOptions = "\n) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE "
 
-// ownTables are the statements that make the sink's own tables. What stands in them compares by its bytes, and names of
-// tables as the server compares those.
-func ownTables(collation, names string, ledger bool) []string {
+// metadataTables returns the statements that create the metadata tables. Text uses a binary collation, except for table
+// names, which compare as they do on the server.
+func metadataTables(collation, names string, ledger bool) []string {
 	const written = `
 	epoch      BIGINT NOT NULL,
 	claim      BIGINT NOT NULL,`
@@ -40,8 +40,8 @@ func ownTables(collation, names string, ledger bool) []string {
 	return statements
 }
 
-// createLedger makes the ledger. Ids are given out before commits, so they tell the order of two writes only where one
-// waited for the other, as those of one key do.
+// createLedger creates the ledger. Ids are assigned before commit, so they order two writes only if one waited for the
+// other, as writes to the same key do.
 const createLedger = "CREATE TABLE IF NOT EXISTS " + replica.LedgerTable + ` (
 	id           BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY,
 	op           VARCHAR(20) NOT NULL,

@@ -19,16 +19,15 @@ import (
 	"github.com/weir-project/weir/jepsen/database"
 )
 
-// busy counts the sessions in a place's database that do something.
-func busy(t *testing.T, p *sinktest.Place) string {
+// busy counts the active sessions in the fixture's database.
+func busy(t *testing.T, p *sinktest.Fixture) string {
 	t.Helper()
 	return p.Query(t, "SELECT count(*) FROM information_schema.PROCESSLIST WHERE DB = DATABASE() AND COMMAND <> 'Sleep' AND ID <> CONNECTION_ID()")[0]
 }
 
-// TestCloseEndsWhatRunsAtTheServer: a write that waits there for a lock is over, also there, when Close has returned. The
-// server itself does not notice that nobody waits for its answer.
+// Close must terminate a write that is blocked on a lock, because the server does not notice that its client is gone.
 func TestCloseEndsWhatRunsAtTheServer(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
 	sinktest.Write(t, w, 1, sinktest.Put(1, "a"))
@@ -59,10 +58,10 @@ func mustParse(t *testing.T, uri string) location {
 	return loc
 }
 
-// TestReview_R14_SuccessorWaitsForTheStatementOfAStaleOwner: an owner is cut off while the server makes its change. Its
-// successor does not make the change beside it: it ends the old session, sees what is there, and goes on from that.
+// An owner is partitioned during a schema change. Its successor must not run the change concurrently: it kills the old
+// session and continues from the table's current state.
 func TestReview_R14_SuccessorWaitsForTheStatementOfAStaleOwner(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	f := sinktest.NewFeed(t, p, "shop")
 	f.Must(1, "create table t(id bigint primary key, n int)")
 	sinktest.Write(t, f.Table("t"), 2, sinktest.Rows([]string{"id bigint 1", "n integer 5"})...)
@@ -73,11 +72,11 @@ func TestReview_R14_SuccessorWaitsForTheStatementOfAStaleOwner(t *testing.T) {
 	through.URI = strings.Replace(p.URI, at.Host, proxy.Address(), 1)
 	old := through.Open(t, through.Sink(t, sinktest.Hooks{}), sinktest.Target{Trigger: true})
 	sinktest.Claim(t, old, 50, 1, fsm.Position{})
-	asked, ready := 0, make(chan struct{})
+	checks, ready := 0, make(chan struct{})
 	result := make(chan error, 1)
 	go func() {
 		_, err := old.WriteDDL(context.Background(), sinktest.DDL(10, "alter table t alter n type text"), func() error {
-			if asked++; asked == 4 { // it has begun, and now its answers do not come any more
+			if checks++; checks == 4 { // the change has begun; drop its traffic
 				proxy.Freeze(true)
 				close(ready)
 			}
@@ -94,12 +93,11 @@ func TestReview_R14_SuccessorWaitsForTheStatementOfAStaleOwner(t *testing.T) {
 	require.Equal(t, "id|bigint(20)|NO|source type: bigint, n|longtext|YES|source type: text", p.Layout(t, "t"))
 	require.Equal(t, []string{"1|5"}, p.Query(t, "SELECT id, n FROM t"))
 	require.Empty(t, p.Query(t, "SELECT * FROM weir_ddl_begun"))
-	require.ErrorContains(t, old.Close(), "cannot be ended")
+	require.ErrorContains(t, old.Close(), "could not be terminated")
 	require.Error(t, <-result)
 }
 
-// TestReview_R14_CutOffAtEveryStep: an owner ends after each of its steps in turn, with the change made or not. The next
-// one completes it, and the result is always the same.
+// An owner fails at each step of a change in turn. Its successor must always complete the change with the same result.
 func TestReview_R14_CutOffAtEveryStep(t *testing.T) {
 	for statement, want := range map[string]string{
 		"alter table t rename to u":                                    "|id|bigint(20)|NO|source type: bigint, n|int(11)|YES|source type: integer, s|longtext|YES|source type: text; 1|5|a",
@@ -111,32 +109,32 @@ func TestReview_R14_CutOffAtEveryStep(t *testing.T) {
 		t.Run(statement, func(t *testing.T) {
 			steps := 1
 			for cut := 1; cut <= steps; cut++ {
-				p := place(t)
+				p := newFixture(t)
 				f := sinktest.NewFeed(t, p, "shop")
 				f.Must(1, "create table t(id bigint primary key, n int, s text)")
 				sinktest.Write(t, f.Table("t"), 2, sinktest.Rows([]string{"id bigint 1", "n integer 5", "s text a"})...)
-				gone, asked := errors.New("gone"), 0
+				gone, checks := errors.New("gone"), 0
 				_, err := f.Trigger.WriteDDL(t.Context(), sinktest.DDL(10, statement), func() error {
-					if asked++; asked == cut {
+					if checks++; checks == cut {
 						return gone
 					}
 					return nil
 				})
-				if asked >= cut && err != nil {
+				if checks >= cut && err != nil {
 					require.ErrorIs(t, err, gone)
 					steps = cut + 1
 				}
 				f.OpenTrigger()
 				done, err := f.Try(10, statement)
-				require.NoError(t, err, "cut off at %d", cut)
-				require.Equal(t, cut == steps, done, "cut off at %d of %d", cut, steps)
+				require.NoError(t, err, "interrupted at %d", cut)
+				require.Equal(t, cut == steps, done, "interrupted at %d of %d", cut, steps)
 				rows := ""
 				for _, table := range []string{"t", "u"} {
 					if rows == "" && p.Layout(t, table) != "" {
 						rows = strings.Join(p.Query(t, "SELECT * FROM "+table), "; ")
 					}
 				}
-				require.Equal(t, want, p.Layout(t, "t")+"|"+p.Layout(t, "u")+"; "+rows, "cut off at %d", cut)
+				require.Equal(t, want, p.Layout(t, "t")+"|"+p.Layout(t, "u")+"; "+rows, "interrupted at %d", cut)
 				require.Empty(t, p.Query(t, "SELECT * FROM weir_ddl_begun"))
 			}
 			require.Greater(t, steps, 4)
@@ -144,14 +142,14 @@ func TestReview_R14_CutOffAtEveryStep(t *testing.T) {
 	}
 }
 
-// TestReview_R14_WhatCannotBeTold: somebody else has had a hand in it, so the event is left to a person.
+// If a manual change makes the outcome of a rename ambiguous, the barrier needs a manual decision.
 func TestReview_R14_WhatCannotBeTold(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	f := sinktest.NewFeed(t, p, "shop")
 	f.Must(1, "create table t(id bigint primary key)")
-	asked := 0
+	checks := 0
 	_, err := f.Trigger.WriteDDL(t.Context(), sinktest.DDL(10, "alter table t rename to u"), func() error {
-		if asked++; asked > 3 { // the renaming has been noted, and may have been made (before it the new name was freed)
+		if checks++; checks > 3 { // the target name is free and the rename is journaled, perhaps applied
 			return errors.New("gone")
 		}
 		return nil
@@ -162,28 +160,28 @@ func TestReview_R14_WhatCannotBeTold(t *testing.T) {
 	require.ErrorContains(t, err, replica.ReasonUndecided)
 	require.ErrorContains(t, err, "weir barrier decide shop 10/ddl --as written")
 	var stop *dispatcher.StopError
-	require.NotErrorAs(t, err, &stop, "the dispatcher answers that it does not know")
+	require.NotErrorAs(t, err, &stop, "the dispatcher must report an unknown outcome")
 }
 
-// TestHalfOfAChange: the first step of a statement cannot be undone when the second one is refused.
+// The first action of a statement cannot be rolled back when the second is rejected.
 func TestHalfOfAChange(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	f := sinktest.NewFeed(t, p, "shop")
 	f.Must(1, "create table t(id bigint primary key, s text)")
 	sinktest.Write(t, f.Table("t"), 2, sinktest.Rows([]string{"id bigint 1", "s text a"})...)
 	_, err := f.Try(3, "alter table t add x int, alter s type int using length(s)")
-	require.ErrorContains(t, err, "it computes new values of column s by an expression, and the log does not carry them (1 of its steps are made already: look at the table first)")
+	require.ErrorContains(t, err, "it computes new values of column s by an expression, and the log does not carry them (1 of its steps already committed; inspect the table first)")
 }
 
-// TestTableThatIsGone: rows do not go by without their position, since the statement that makes a table commits.
+// A write must not recreate a dropped table: the implicit commit would separate the rows from their resume position.
 func TestTableThatIsGone(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
 	sinktest.Write(t, w, 1, sinktest.Put(1, "a"))
 	p.Query(t, "DROP TABLE t")
 	err := w.Write(t.Context(), dispatcher.Batch{Changes: []dispatcher.Change{sinktest.Put(2, "b")}, Resume: sinktest.At(2)}, sinktest.Always)
-	require.ErrorContains(t, err, "table t is gone from the sink; it is made anew with the next claim")
+	require.ErrorContains(t, err, "table t is missing from the sink; it will be recreated after the next claim")
 	require.Equal(t, sinktest.At(1), sinktest.Claim(t, w, 1, 2, fsm.Position{}))
 	sinktest.Write(t, w, 2, sinktest.Put(2, "b"))
 	require.Equal(t, []string{"2|b"}, p.Query(t, "SELECT id, v FROM t"))
@@ -200,16 +198,16 @@ func TestServersThatRefuse(t *testing.T) {
 	}
 	t.Setenv("HOME", t.TempDir())
 	for uri, want := range map[string][2]string{
-		with(func(u *url.URL) { u.Host = "127.0.0.1:1" }):     {replica.ReasonUnreachable, "check that the server runs"},
-		with(func(u *url.URL) { u.Path = "/nothing" }):        {replica.ReasonInvalidSink, "is not there; create it"},
+		with(func(u *url.URL) { u.Host = "127.0.0.1:1" }):     {replica.ReasonUnreachable, "check that the server is running"},
+		with(func(u *url.URL) { u.Path = "/nothing" }):        {replica.ReasonInvalidSink, "does not exist; create it"},
 		with(func(u *url.URL) { u.User = url.User("guest") }): {replica.ReasonDenied, "Access denied for user"},
 		with(func(u *url.URL) { u.RawQuery = "tls=true" }):    {replica.ReasonUnreachable, "TLS"},
 	} {
 		s, err := New(Config{})
 		require.NoError(t, err)
-		p := sinktest.Place{URI: uri}
+		p := sinktest.Fixture{URI: uri}
 		w, err := s.Open(t.Context(), p.Spec(sinktest.Target{}))
-		require.NoError(t, err, "nothing is asked before the claim")
+		require.NoError(t, err, "Open does not connect")
 		_, err = w.Claim(t.Context(), dispatcher.Token{Epoch: 1, Claim: 1}, fsm.Position{}, sinktest.Always)
 		require.ErrorContains(t, err, want[0], uri)
 		require.ErrorContains(t, err, want[1], uri)
@@ -230,7 +228,7 @@ func TestServersThatRefuse(t *testing.T) {
 			}
 			s, err := New(Config{})
 			require.NoError(t, err)
-			p := sinktest.Place{URI: uri}
+			p := sinktest.Fixture{URI: uri}
 			sinktest.Claim(t, p.Open(t, s, sinktest.Target{}), 1, 1, fsm.Position{})
 		})
 	}
@@ -238,10 +236,10 @@ func TestServersThatRefuse(t *testing.T) {
 
 func TestURIs(t *testing.T) {
 	for uri, text := range map[string]string{
-		"sqlite:x": "does not begin with mysql://", "mysql://u@h": "names no database", "mysql://u@h/d?speed=1": `option "speed" is unknown`,
-		"mysql://u:secret@h/d": "it holds a password, and URIs are replicated and shown to people; leave it out, and put it into the option file",
-		"mysql://h/d":          "it names no user", "mysql://u@a,b/d": "more than one host", "mysql://u@h/d?tls=perhaps": "tls is none of",
-		"mysql://u@h/d?ledger=perhaps": "neither true nor false",
+		"sqlite:x": "does not begin with mysql://", "mysql://u@h": "missing database", "mysql://u@h/d?speed=1": `option "speed" is unknown`,
+		"mysql://u:secret@h/d": "it contains a password, and URIs are replicated and displayed; remove it and put it in the option file",
+		"mysql://h/d":          "missing user", "mysql://u@a,b/d": "more than one host", "mysql://u@h/d?tls=perhaps": "tls must be",
+		"mysql://u@h/d?ledger=perhaps": "true or false",
 	} {
 		err := CheckURI(uri)
 		require.Equal(t, replica.ReasonInvalidSink, sinktest.Stop(t, err).Reason, uri)

@@ -18,13 +18,13 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
-// server is what the sessions of one database have in common.
+// server holds the state that the sessions of one database share.
 type server struct {
 	config *mysql.Config
 
 	mu      sync.Mutex
 	mariadb bool
-	folds   bool // names of tables that differ only in the case of letters are one
+	folds   bool // table names are case-insensitive
 }
 
 // conn is a connection of the driver.
@@ -40,16 +40,17 @@ type session struct {
 	id      int64
 }
 
-// settings make a session one that stores exactly what it is given, and refuses the rest. Foreign keys are off: a key
-// change arrives as a delete and an insert, and ON DELETE CASCADE would remove rows that the source still has.
-const settings = "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION', time_zone = '+00:00', foreign_key_checks = 0"
+// settings makes a session reject values that it cannot store exactly. Foreign keys are off: a key change arrives as a
+// delete and an insert, and ON DELETE CASCADE would remove rows that the source still has.
+const settings = "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION', time_zone = '+00:00', " +
+	"foreign_key_checks = 0"
 
 func (s *server) connect(ctx context.Context) (*session, error) {
 	config := s.config.Clone()
-	made := &session{}
+	sess := &session{}
 	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := replica.Dialer().DialContext(ctx, network, address)
-		made.network = c
+		sess.network = c
 		return c, err
 	}
 	connector, err := mysql.NewConnector(config)
@@ -61,13 +62,13 @@ func (s *server) connect(ctx context.Context) (*session, error) {
 		return nil, err
 	}
 	var ok bool
-	if made.conn, ok = c.(conn); !ok {
+	if sess.conn, ok = c.(conn); !ok {
 		return nil, errors.Join(fmt.Errorf("connection of unknown type %T", c), c.Close())
 	}
-	if err := s.prepare(ctx, made); err != nil {
-		return nil, errors.Join(err, made.Close())
+	if err := s.prepare(ctx, sess); err != nil {
+		return nil, errors.Join(err, sess.Close())
 	}
-	return made, nil
+	return sess, nil
 }
 
 func (s *server) prepare(ctx context.Context, c *session) error {
@@ -89,8 +90,7 @@ func (s *server) prepare(ctx context.Context, c *session) error {
 	return nil
 }
 
-// collation is the one by which text compares as its bytes do, also where it ends in blanks; names is that of names of
-// tables.
+// collation returns the server's binary NO PAD collation, and the collation for table names.
 func (s *server) collation() (text, names string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,22 +104,22 @@ func (s *server) collation() (text, names string) {
 	return text, text
 }
 
-// install makes the guard's tables and the sink's own. Each statement commits, and does nothing if its table is there.
+// install creates the fence and metadata tables. Each statement commits implicitly and is idempotent.
 func (s *server) install(ctx context.Context, conn *sql.Conn, ledger bool) error {
 	text, names := s.collation()
-	for _, statement := range append(sqltoken.MySQL().Schema, ownTables(text, names, ledger)...) {
+	for _, statement := range append(sqltoken.MySQL().Schema, metadataTables(text, names, ledger)...) {
 		if err := replica.Exec(ctx, conn, statement); err != nil {
 			return err
 		}
 	}
 	const tableAccessDenied = 1142
-	if err := replica.Exec(ctx, conn, createBarriers+tableOptions+text); !isNumber(err, tableAccessDenied) {
+	if err := replica.Exec(ctx, conn, createBarriers+tableOptions+text); !hasErrorNumber(err, tableAccessDenied) {
 		return err
 	}
 	return nil // the table is optional
 }
 
-// row asks for one row of texts.
+// row runs a query and returns its single row as strings.
 func (s *session) row(ctx context.Context, query string) (texts []string, err error) {
 	rows, err := s.QueryContext(ctx, query, nil)
 	if err != nil {
@@ -148,21 +148,21 @@ func (s *session) String() string { return fmt.Sprintf("session %d", s.id) }
 // IsBroken implements [replica.Session].
 func (s *session) IsBroken() bool { return !s.IsValid() }
 
-// HangUp implements [replica.Session].
-func (s *session) HangUp() { _ = s.network.Close() } // the call gets the error
+// Disconnect implements [replica.Session].
+func (s *session) Disconnect() { _ = s.network.Close() } // the call gets the error
 
-// End implements [replica.Session].
-func (s *session) End(ctx context.Context, other replica.Session) (gone bool, err error) {
+// Terminate implements [replica.Session].
+func (s *session) Terminate(ctx context.Context, other replica.Session) (gone bool, err error) {
 	victim, ok := other.(*session)
 	if !ok {
-		return false, fmt.Errorf("%v is none of this server", other)
+		return false, fmt.Errorf("%v does not belong to this server", other)
 	}
 	return s.kill(ctx, victim.id)
 }
 
-// kill ends a session, and says whether it is gone. Its number is never used again while the server runs.
+// kill terminates a session and reports whether it is gone. A running server never reuses a session id.
 func (s *session) kill(ctx context.Context, id int64) (gone bool, err error) {
-	if _, err = s.ExecContext(ctx, "KILL "+strconv.FormatInt(id, 10), nil); isNumber(err, unknownThread) {
+	if _, err = s.ExecContext(ctx, "KILL "+strconv.FormatInt(id, 10), nil); hasErrorNumber(err, unknownThread) {
 		return true, nil
 	}
 	return false, err

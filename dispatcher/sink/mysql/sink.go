@@ -10,20 +10,20 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
-// LedgerTable is the table of accepted writes that ledger=true keeps.
+// LedgerTable is the log of accepted writes that ledger=true enables.
 const LedgerTable = replica.LedgerTable
 
 type (
-	// Config says how the sink behaves. The zero Config is usable. Its Patience is also how long a schema change waits for
-	// its predecessor before it ends that one's session.
+	// Config configures the sink. The zero value is usable. Patience is also how long a schema change waits for the DDL lock
+	// before it kills the holder's session.
 	Config = replica.SinkConfig
-	// Sink writes to databases of MySQL and MariaDB servers. It implements [dispatcher.Sink].
+	// Sink writes to MySQL and MariaDB databases. It implements [dispatcher.Sink].
 	Sink = replica.Sink
-	// WriteEvent tells about one write.
+	// WriteEvent describes one write.
 	WriteEvent = replica.WriteEvent
 )
 
-// New returns a sink. Connections are made with a database's first writer and closed with its last.
+// New returns a sink. A database's pool opens with its first writer and closes with its last.
 func New(cfg Config) (*Sink, error) {
 	return replica.NewSink(cfg, func(uri string) (*replica.Server, error) {
 		loc, err := parseURI(uri)
@@ -32,12 +32,13 @@ func New(cfg Config) (*Sink, error) {
 		}
 		s := &server{config: loc.config}
 		return &replica.Server{
-			Place: fmt.Sprintf("database %s at %s", loc.Name, loc.Hosts), Ledger: loc.ledger, Explain: explain, Database: s.dialect(), Dialect: sqltoken.MySQL(),
+			Description: fmt.Sprintf("database %s at %s", loc.Name, loc.Hosts), Ledger: loc.ledger,
+			TranslateError: translateError, Database: s.dialect(), Dialect: sqltoken.MySQL(),
 			Install: func(ctx context.Context, conn *sql.Conn) error { return s.install(ctx, conn, loc.ledger) },
-			GaveUp:  func(err error) bool { return isNumber(err, deadlock) },
+			GaveUp:  func(err error) bool { return hasErrorNumber(err, deadlock) },
 			Dial:    func(ctx context.Context) (replica.Session, error) { return s.connect(ctx) },
 			Exclusive: func(link *replica.Link, spec *dispatcher.SinkSpec) replica.Exclusive {
-				return (&tablesLock{link: link, name: lockName(loc.Name, spec)}).take
+				return (&ddlLock{link: link, name: lockName(loc.Name, spec)}).acquire
 			},
 		}, nil
 	})

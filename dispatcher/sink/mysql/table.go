@@ -17,43 +17,43 @@ type tables struct {
 	db     *replica.Database
 }
 
-// typeNote begins the comment that holds a column's type at the source.
-const typeNote = "source type: "
+// typeCommentPrefix starts the column comment that records the source type.
+const typeCommentPrefix = "source type: "
 
 // Layout implements [replica.Tables].
 func (t tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (*replica.Layout, error) {
 	l := &replica.Layout{Name: table}
 	exact, _ := t.server.collation()
-	err := each(ctx, tx, "SHOW FULL COLUMNS FROM "+quote(table), func(row map[string]string) {
-		col := replica.Column{Name: row["Field"], Declared: printed(row["Type"])}
+	err := eachRow(ctx, tx, "SHOW FULL COLUMNS FROM "+quote(table), func(row map[string]string) {
+		col := replica.Column{Name: row["Field"], Declared: normalizeType(row["Type"])}
 		if row["Key"] == "PRI" && row["Collation"] != "" && row["Collation"] != exact {
 			col.Declared += " collate " + row["Collation"]
 		}
-		noted := false
-		if col.Source, noted = strings.CutPrefix(row["Comment"], typeNote); !noted {
-			col.Source, col.Guess = "", guess(col.Declared)
+		annotated := false
+		if col.Source, annotated = strings.CutPrefix(row["Comment"], typeCommentPrefix); !annotated {
+			col.Source, col.Guess = "", guessSourceType(col.Declared)
 		}
 		l.Columns = append(l.Columns, col)
 	})
-	if isNumber(err, noSuchTable) {
+	if hasErrorNumber(err, noSuchTable) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	return l, each(ctx, tx, "SHOW INDEX FROM "+quote(table), func(row map[string]string) {
+	return l, eachRow(ctx, tx, "SHOW INDEX FROM "+quote(table), func(row map[string]string) {
 		switch {
 		case row["Key_name"] == "PRIMARY":
-			l.Key = append(l.Key, row["Column_name"]) // they come in key order
+			l.Key = append(l.Key, row["Column_name"]) // SHOW INDEX lists them in key order
 		case row["Non_unique"] == "0":
-			// A row that collides there would be written over another one, without an error.
+			// ON DUPLICATE KEY UPDATE would silently overwrite another row that conflicts on this index.
 			l.Problem = fmt.Sprintf("it has the unique index %s; a replica may have no constraint but its primary key, so drop it", row["Key_name"])
 		}
 	})
 }
 
-// each reads rows by the names of their columns; null is empty.
-func each(ctx context.Context, tx sqltoken.Tx, query string, do func(map[string]string)) (err error) {
+// eachRow calls do with each row of a query, keyed by column name. NULL becomes "".
+func eachRow(ctx context.Context, tx sqltoken.Tx, query string, do func(map[string]string)) (err error) {
 	rows, err := tx.QueryContext(ctx, query)
 	if err != nil {
 		return err
@@ -80,9 +80,9 @@ func each(ctx context.Context, tx sqltoken.Tx, query string, do func(map[string]
 	return rows.Err()
 }
 
-// guess is the source's type of a column of which none is noted.
-func guess(declared string) string {
-	name, _, _ := base(declared)
+// guessSourceType infers the source type of a column that has none recorded.
+func guessSourceType(declared string) string {
+	name, _, _ := parseType(declared)
 	if known, ok := map[string]string{
 		"smallint": "smallint", "int": "integer", "bigint": "bigint", "double": "double precision", "tinyint": "boolean",
 		"date": "date", "time": "time without time zone", "datetime": "timestamp without time zone", "longblob": "bytea", "varbinary": "bytea",
@@ -108,18 +108,18 @@ func (t tables) Create(ctx context.Context, tx sqltoken.Tx, want *replica.Layout
 	declared := keyDeclarations(want, want.Key)
 	statement := want.CreateSQL(want.Name, func(c *replica.Column) string {
 		if d, ok := declared[c.Name]; ok {
-			return d + note(c.Source)
+			return d + typeComment(c.Source)
 		}
-		return c.Declared + note(c.Source)
+		return c.Declared + typeComment(c.Source)
 	})
 	if len(want.Columns) == 0 {
-		return replica.Refuse("MySQL has no table without columns")
+		return replica.Reject("MySQL does not support tables without columns")
 	}
 	exact, _ := t.server.collation()
 	return replica.Exec(ctx, tx, statement+" ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE "+exact)
 }
 
-// keyDeclarations are the types of the columns of a primary key.
+// keyDeclarations returns the types of the primary key columns, by name.
 func keyDeclarations(l *replica.Layout, key []string) map[string]string {
 	sources := make([]string, len(key))
 	for i, k := range key {
@@ -132,8 +132,8 @@ func keyDeclarations(l *replica.Layout, key []string) map[string]string {
 	return declared
 }
 
-func note(source string) string {
-	return " COMMENT '" + strings.NewReplacer(`\`, `\\`, `'`, `''`).Replace(typeNote+source) + "'"
+func typeComment(source string) string {
+	return " COMMENT '" + strings.NewReplacer(`\`, `\\`, `'`, `''`).Replace(typeCommentPrefix+source) + "'"
 }
 
 // Drop implements [replica.Tables].
@@ -142,8 +142,8 @@ func (tables) Drop(ctx context.Context, tx sqltoken.Tx, table string) error {
 }
 
 // Rename implements [replica.Tables].
-func (t tables) Rename(ctx context.Context, tx sqltoken.Tx, from, to string, there bool) error {
-	if !there {
+func (t tables) Rename(ctx context.Context, tx sqltoken.Tx, from, to string, exists bool) error {
+	if !exists {
 		return nil
 	}
 	if err := replica.Exec(ctx, tx, t.db.RenameSQL(from, to)); err != nil {

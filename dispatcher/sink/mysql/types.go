@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/keycode"
 )
 
-// kind is how values of a source's type are kept.
+// kind is the storage class of a source type.
 type kind uint8
 
 const (
@@ -23,11 +23,11 @@ const (
 	kindDate
 	kindTime
 	kindTimestamp
-	kindInstant // a timestamp with its time zone
+	kindInstant // timestamp with time zone
 )
 
-// base is a type without its modifier and in lower case; precision and scale are those of a numeric type, 0 if it has none.
-func base(source string) (name string, precision, scale int) {
+// parseType splits a type into its lower-case name and its precision and scale, which are 0 if absent.
+func parseType(source string) (name string, precision, scale int) {
 	name = strings.ToLower(strings.TrimSpace(source))
 	head, rest, modified := strings.Cut(name, "(")
 	if !modified {
@@ -35,7 +35,7 @@ func base(source string) (name string, precision, scale int) {
 	}
 	modifier, tail, _ := strings.Cut(rest, ")")
 	first, second, _ := strings.Cut(modifier, ",")
-	precision, _ = strconv.Atoi(strings.TrimSpace(first)) // what is no number is no numeric type's
+	precision, _ = strconv.Atoi(strings.TrimSpace(first)) // a non-numeric modifier yields 0
 	scale, _ = strconv.Atoi(strings.TrimSpace(second))
 	return strings.TrimSpace(strings.TrimSpace(head) + tail), precision, scale
 }
@@ -54,7 +54,7 @@ func kindOf(source string) kind {
 		return kindBytes
 	case keycode.ClassText:
 	}
-	switch name, _, _ := base(source); name {
+	switch name, _, _ := parseType(source); name {
 	case "date":
 		return kindDate
 	case "time without time zone":
@@ -74,9 +74,9 @@ const (
 	maxScale  = 30
 )
 
-// declaredType is the type of a column that is in no key, as the server prints it.
+// declaredType returns the type of a non-key column, spelled as the server reports it.
 func declaredType(source string) string {
-	name, precision, scale := base(source)
+	name, precision, scale := parseType(source)
 	switch kindOf(source) {
 	case kindInteger:
 		switch name {
@@ -111,13 +111,13 @@ func declaredType(source string) string {
 	}
 }
 
-// maxKey is how many bytes a primary key may have.
+// maxKey is the maximum length of a primary key in bytes.
 const maxKey = 3072
 
-// keyTypes are the types of the columns of a primary key: text and bytes get a length there, and share what is left of the
-// key beside the others.
+// keyTypes returns the types of the primary key columns. Text and binary key columns need a length, so they share the bytes
+// that the fixed-width columns leave.
 func keyTypes(sources []string) []string {
-	const wide, charBytes = 32, 4 // more than any type of a fixed length has; of a character
+	const wide, charBytes = 32, 4 // upper bounds for a fixed-width column and for a character
 	open := 0
 	for _, s := range sources {
 		if k := kindOf(s); k == kindText || k == kindBytes {
@@ -139,20 +139,20 @@ func keyTypes(sources []string) []string {
 	return declared
 }
 
-// displayWidth is what older servers print behind integer types, and means nothing. That of tinyint(1) means a boolean.
+// displayWidth matches the meaningless width that older servers append to integer types. It excludes tinyint(1), a boolean.
 var displayWidth = regexp.MustCompile(`^(smallint|mediumint|int|bigint)\(\d+\)`)
 
-// printed is a type as all servers print it.
-func printed(declared string) string { return displayWidth.ReplaceAllString(declared, "$1") }
+// normalizeType removes the display width, so that types compare equal across servers.
+func normalizeType(declared string) string { return displayWidth.ReplaceAllString(declared, "$1") }
 
-// keeps says whether a column of a declared type stores values of a source's type unchanged, or refuses them. A collation
-// is named in the type only if it would take different keys for one.
-func keeps(declared, source string) bool {
+// isLossless reports whether a declared type never silently changes a value of a source type; it may reject one. declared
+// includes a collation only if that would treat distinct keys as equal.
+func isLossless(declared, source string) bool {
 	want := declaredType(source)
 	if declared == want {
 		return true
 	}
-	name, precision, scale := base(declared)
+	name, precision, scale := parseType(declared)
 	oneOf := func(names ...string) bool { return slices.Contains(names, name) }
 	switch kindOf(source) {
 	case kindText:
@@ -163,7 +163,7 @@ func keeps(declared, source string) bool {
 		sizes := []string{"smallint", "mediumint", "int", "bigint"}
 		return slices.Index(sizes, name) >= slices.Index(sizes, want)
 	case kindDecimal:
-		_, digits, decimals := base(want)
+		_, digits, decimals := parseType(want)
 		return name == "decimal" && scale >= decimals && precision-scale >= digits-decimals
 	case kindBool:
 		return oneOf("tinyint", "smallint", "int", "bigint")

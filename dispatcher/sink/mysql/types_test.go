@@ -12,9 +12,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// TestTypes: how a source's types are declared, and how the server prints their values.
+// TestTypes checks the declared type and the stored value for each source type.
 func TestTypes(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
 	long := strings.Repeat("x", 70_000)
@@ -61,7 +61,7 @@ func TestTypes(t *testing.T) {
 }
 
 func TestValuesThatDoNotFit(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
 	for i, c := range [][2]string{
@@ -85,10 +85,9 @@ func TestValuesThatDoNotFit(t *testing.T) {
 	}
 }
 
-// TestKeysCompareByTheirBytes: the server's usual collations take letters of both cases, with and without accents, and
-// text with blanks behind it, for one.
+// The server's default collations ignore case, accents and trailing spaces.
 func TestKeysCompareByTheirBytes(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
 	var rows []dispatcher.Change
@@ -117,18 +116,18 @@ func TestKeysOfManyColumns(t *testing.T) {
 	require.Equal(t, []string{"decimal(65,30)", "datetime(6)"}, keyTypes([]string{"numeric", "timestamp with time zone"}))
 }
 
-// TestTablesThatAreThere are taken if they keep the source's values.
+// An existing table is accepted if it stores the source's values losslessly.
 func TestTablesThatAreThere(t *testing.T) {
 	for columns, text := range map[string]string{
 		"id BIGINT PRIMARY KEY":                                               "no column v, which the source sends as text; add it at the sink: ALTER TABLE `t` ADD COLUMN `v` longtext",
 		"id BIGINT, v TEXT":                                                   "its primary key is (), the source's is (id)",
-		"id BIGINT PRIMARY KEY, v JSON":                                       "", // MariaDB's is text
+		"id BIGINT PRIMARY KEY, v JSON":                                       "", // JSON is a text type in MariaDB
 		"id INT PRIMARY KEY, v TEXT":                                          "column id is declared int",
 		"id BIGINT PRIMARY KEY, v INT":                                        "column v is declared int",
 		"id BIGINT PRIMARY KEY, v VARCHAR(5) UNIQUE":                          "it has the unique index v",
 		"ID BIGINT AUTO_INCREMENT PRIMARY KEY, V VARCHAR(5), x INT DEFAULT 7": "",
 	} {
-		p := place(t)
+		p := newFixture(t)
 		p.Query(t, "CREATE TABLE t ("+columns+")")
 		w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 		sinktest.Claim(t, w, 1, 1, fsm.Position{})
@@ -142,7 +141,7 @@ func TestTablesThatAreThere(t *testing.T) {
 		require.ErrorContains(t, err, text)
 		require.Equal(t, []string{"0"}, p.Query(t, "SELECT count(*) FROM t"))
 	}
-	p := place(t)
+	p := newFixture(t)
 	p.Query(t, "CREATE TABLE t (k VARCHAR(20) PRIMARY KEY)")
 	w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
@@ -159,7 +158,7 @@ func TestTableNames(t *testing.T) {
 		require.Equal(t, want, known)
 	}
 	for name, why := range map[dispatcher.TableName]string{
-		{Name: ""}: "has no name", {Name: "Weir_x"}: "are reserved", {Name: "a "}: "a blank at the end", {Name: "a\x00b"}: "zero byte", {Schema: "s", Name: strings.Repeat("ü", 63)}: "longer than the 64 characters",
+		{Name: ""}: "has no name", {Name: "Weir_x"}: "are reserved", {Name: "a "}: "a trailing space", {Name: "a\x00b"}: "zero byte", {Schema: "s", Name: strings.Repeat("ü", 63)}: "longer than the 64 characters",
 	} {
 		_, err := sinkTable(name)
 		require.Equal(t, "SINK_TABLE_NAME", sinktest.Stop(t, err).Reason)

@@ -13,19 +13,19 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 )
 
-// Scheme is the first part of the URIs of this sink.
+// Scheme is the URI scheme of this sink.
 const Scheme = "mysql"
 
 const defaultPort = "3306"
 
-// location is where a URI points.
+// location is a parsed URI.
 type location struct {
 	address.Database
 	config *driver.Config
 	ledger bool
 }
 
-// CheckURI says what is wrong with a URI, without connecting, and without looking for the password.
+// CheckURI validates a URI without connecting or loading the password.
 func CheckURI(uri string) error {
 	_, err := parse(uri)
 	return err
@@ -33,12 +33,13 @@ func CheckURI(uri string) error {
 
 func parse(uri string) (location, error) {
 	d, ledger, err := replica.ParseServer(uri, Scheme,
-		"put it into the option file of the user that runs the agents (~/.my.cnf, group client, or name one by option-file=PATH), or into their environment (MYSQL_PWD)",
+		"put it in the option file of the user that runs the agents (~/.my.cnf, group client, or set option-file=PATH), "+
+			"or in their environment (MYSQL_PWD)",
 		"option-file", "tls")
 	if err != nil {
 		return location{}, err
 	}
-	refuse := func(why string) (location, error) {
+	reject := func(why string) (location, error) {
 		return location{}, replica.Invalid(uri, why, address.Form(Scheme))
 	}
 	host, port, err := net.SplitHostPort(d.Hosts)
@@ -47,27 +48,27 @@ func parse(uri string) (location, error) {
 	}
 	switch {
 	case strings.Contains(d.Hosts, ","):
-		return refuse("it names more than one host")
+		return reject("more than one host is not supported")
 	case d.User == "":
-		return refuse("it names no user")
+		return reject("missing user")
 	}
 	c := driver.NewConfig()
 	c.Net, c.Addr, c.User, c.DBName = "tcp", net.JoinHostPort(host, port), d.User, d.Name
-	c.InterpolateParams, c.ClientFoundRows, c.Logger = true, true, &driver.NopLogger{} // errors are returned, too
+	c.InterpolateParams, c.ClientFoundRows, c.Logger = true, true, &driver.NopLogger{} // logged errors are also returned
 	switch d.Options.Get("tls") {
 	case "", "false":
 	case "true":
 		c.TLS = &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
 	case "skip-verify", "preferred":
-		c.TLS = &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12} //nolint:gosec // as the user says
+		c.TLS = &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12} //nolint:gosec // requested by the URI
 		c.AllowFallbackToPlaintext = d.Options.Get("tls") == "preferred"
 	default:
-		return refuse("tls is none of true, false, skip-verify and preferred")
+		return reject("tls must be true, false, skip-verify or preferred")
 	}
 	return location{d, c, ledger}, nil
 }
 
-// parseURI reads a URI, and the password from where it is kept.
+// parseURI parses a URI and loads the password from the environment or the option file.
 func parseURI(uri string) (location, error) {
 	loc, err := parse(uri)
 	if err != nil {
@@ -98,7 +99,7 @@ func parseURI(uri string) (location, error) {
 	return loc, nil
 }
 
-// passwordIn finds the password of the group client in an option file.
+// passwordIn returns the password in the [client] group of an option file.
 func passwordIn(text string) (password string, found bool) {
 	group := ""
 	for line := range strings.Lines(text) {
@@ -116,7 +117,7 @@ func passwordIn(text string) (password string, found bool) {
 	return password, found
 }
 
-// unquoted leaves off quotes around a value, and resolves its escapes as the server's own programs do.
+// unquoted strips quotes and resolves escapes as the MySQL client does.
 func unquoted(value string) string {
 	if n := len(value); n > 1 && (value[0] == '"' || value[0] == '\'') && value[n-1] == value[0] {
 		value = value[1 : n-1]

@@ -6,4 +6,4 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/sinktest"
 )
 
-func BenchmarkWrite(b *testing.B) { sinktest.Bench(b, place(b)) }
+func BenchmarkWrite(b *testing.B) { sinktest.Bench(b, newFixture(b)) }

@@ -10,36 +10,36 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 )
 
-// dialect says how PostgreSQL differs from other databases.
+// dialect returns the [replica.Database] for PostgreSQL.
 func dialect() *replica.Database {
 	same := func(a, b string) bool { return a == b }
 	d := &replica.Database{
 		Name: "PostgreSQL", Placeholder: func(n int) string { return "$" + strconv.Itoa(n) }, Empty: "TRUNCATE TABLE", Delete: "DELETE FROM",
-		Unhurried: "SELECT set_config('statement_timeout', '0', true), set_config('lock_timeout', '0', true)",
-		Table:     sinkTable, QuoteTable: quoteTable, Quote: quote, SameName: same, BadName: badName,
+		NoTimeouts: "SELECT set_config('statement_timeout', '0', true), set_config('lock_timeout', '0', true)",
+		Table:      sinkTable, QuoteTable: quoteTable, Quote: quote, SameName: same, BadName: badName,
 		FoldTable: func(name string) string { return name },
-		Declare:   declaredType, Keeps: keeps, Refuses: refuses, BarriersUsable: barriersUsable,
+		Declare:   declaredType, IsLossless: isLossless, IsPermanent: isPermanent, BarriersUsable: barriersUsable,
 	}
 	d.Tables, d.Columns, d.Rows = tables{}, columns{d}, rows{d}
 	return d
 }
 
-// sinkTable is the name of a table at the sink, SCHEMA.NAME, with quotes where the parts could not be told without.
+// sinkTable returns the sink's name for a source table: SCHEMA.NAME, quoted only where that would be ambiguous.
 func sinkTable(t dispatcher.TableName) (string, error) {
 	ref := t.Ref()
-	refuse := func(why string) (string, error) {
+	reject := func(why string) (string, error) {
 		return "", &dispatcher.StopError{Reason: replica.ReasonTableName, Text: fmt.Sprintf("table %q: %s", t, why)}
 	}
 	switch {
 	case ref.Name == "":
-		return refuse("it has no name")
+		return reject("it has no name")
 	case strings.HasPrefix(ref.Name, replica.ReservedPrefix):
-		return refuse("names that begin with weir_ are reserved at the sink; leave the table out")
+		return reject("names that begin with weir_ are reserved at the sink; exclude the table")
 	case strings.HasPrefix(ref.Schema, "pg_"), ref.Schema == "information_schema":
-		return refuse("the server keeps its own tables in that schema; leave the table out")
+		return reject("it is in a system schema; exclude the table")
 	}
 	if why := cmp.Or(badName(ref.Schema), badName(ref.Name)); why != "" {
-		return refuse("the name " + why + "; rename the table or leave it out")
+		return reject("the name " + why + "; rename or exclude the table")
 	}
 	return plainOrQuoted(ref.Schema) + "." + plainOrQuoted(ref.Name), nil
 }
@@ -50,7 +50,7 @@ const maxName = 63
 func badName(name string) string {
 	switch {
 	case strings.ContainsRune(name, 0):
-		return "holds a zero byte"
+		return "contains a zero byte"
 	case len(name) > maxName:
 		return fmt.Sprintf("is longer than the %d bytes that PostgreSQL keeps", maxName)
 	default:
@@ -68,7 +68,7 @@ func plainOrQuoted(name string) string {
 // quote quotes an identifier.
 func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
-// splitTable is the schema and the name of a table, both as they are.
+// splitTable returns the unquoted schema and name in a result of sinkTable.
 func splitTable(table string) (schema, name string) {
 	if !strings.HasPrefix(table, `"`) {
 		schema, name, _ = strings.Cut(table, ".")

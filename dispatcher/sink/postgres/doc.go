@@ -1,23 +1,21 @@
-// Package postgres is the PostgreSQL sink: it keeps replicas of tables in a database that many processes write to.
+// Package postgres is the PostgreSQL sink. It maintains table replicas in a database that many processes write to.
 //
-// It knows how to reach the server, how a source's types and names are kept there, and how changes become statements. It
-// must not know who owns what: ownership is decided by the token guard (package fence/sqltoken), in the same transaction
-// as every write.
+// The package handles connections, the mapping of types and names, and SQL generation. It does not decide ownership: package
+// fence/sqltoken checks the fencing token in the transaction of every write.
 //
-// URI: postgres://USER@HOST:PORT/DATABASE, with the options of PostgreSQL's own programs (sslmode, sslrootcert,
-// target_session_attrs, passfile, search_path and so on), and ledger=true, which also keeps a table of all accepted
-// writes for audits. URIs are replicated and shown to people, so a password in one is refused: it belongs into the
-// password file of the user that runs the agent (~/.pgpass, PGPASSFILE or passfile=), or into its environment (PGPASSWORD).
+// The URI is postgres://USER@HOST:PORT/DATABASE. It accepts libpq-style options (sslmode, sslrootcert, target_session_attrs,
+// passfile, search_path and others) and ledger=true, which logs all accepted writes for auditing. URIs are replicated and
+// displayed, so they must not contain a password. Use the password file of the agent's user (~/.pgpass, PGPASSFILE or
+// passfile=) or PGPASSWORD.
 //
-// What always holds: a batch, its resume position and (if kept) its ledger line commit together or not at all; so do a
-// schema change and its record. The lease is asked before the first statement and again right before the commit. Once
-// Close has returned without an error, nothing of the writer can reach the server: what was under way has been ended there.
+// A batch, its resume position and its ledger entry commit atomically, as do a schema change and its record. The lease is
+// checked before the first statement and again just before the commit. After Close returns nil, none of the writer's
+// statements is running at the server or can reach it.
 //
-// Tables keep their schemas and names, columns the source's types, as far as PostgreSQL brings them along; enums, domains
-// and types of extensions are text. Rows are written as the source's text, which the server reads as it would read it
-// upstream, many in one statement. Only key columns are NOT NULL, and nothing has a default.
+// Tables keep their schema and name, and columns keep built-in types. Enums, domains and extension types become text. Values
+// are sent in the source's text format, many rows per statement. Only key columns are NOT NULL, and no column has a default.
 //
-// Schema changes are made from what they do, not from the source's words, except for the expression by which an ALTER ...
-// TYPE computes new values: it is run if the server finds it immutable. What computes other values here than upstream (now(),
-// a sequence) is refused where there are rows.
+// DDL is generated from the parsed change, not copied from the source. The exception is the USING expression of ALTER ...
+// TYPE, which is run if it is immutable. A change that could compute different values than at the source (now(), a sequence)
+// is rejected unless the table is empty.
 package postgres

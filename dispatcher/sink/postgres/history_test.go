@@ -10,7 +10,7 @@ import (
 )
 
 func TestBarrierTableIsOptional(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	sinktest.BarrierTableIsOptional(t, p, func() (string, string) {
 		uri, err := url.Parse(p.URI)
 		require.NoError(t, err)
@@ -22,7 +22,7 @@ func TestBarrierTableIsOptional(t *testing.T) {
 }
 
 func TestUpgradeCreatesNoTableInASinkThatIsASource(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	require.NoError(t, sinktest.NewFeed(t, p, "before").Trigger.Close())
 	p.Query(t, `DROP TABLE weir_barriers;
 		CREATE FUNCTION log_ddl() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END';

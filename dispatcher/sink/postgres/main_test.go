@@ -18,8 +18,8 @@ func TestMain(m *testing.M) {
 	sinktest.Main(m, func() (dispatcher.Sink, error) { return New(Config{}) }, nil)
 }
 
-// place is an empty database.
-func place(t testing.TB) *sinktest.Place {
+// newFixture creates an empty database.
+func newFixture(t testing.TB) *sinktest.Fixture {
 	t.Helper()
 	d := database.New(t, database.PostgreSQL)
 	ask := func(t testing.TB, text string) []string { return query(t, d.URL(), text) }
@@ -28,8 +28,8 @@ func place(t testing.TB) *sinktest.Place {
 		require.NoError(t, err)
 		return quoteTable(known)
 	}
-	return &sinktest.Place{
-		URI: d.URL(), Separator: "&", Anew: place,
+	return &sinktest.Fixture{
+		URI: d.URL(), Separator: "&", Fresh: newFixture,
 		New: func(h sinktest.Hooks) (dispatcher.Sink, error) {
 			return New(Config{Clock: h.Clock, OnWrite: h.OnWrite, OnRefused: h.OnRefused})
 		},
@@ -61,7 +61,7 @@ func place(t testing.TB) *sinktest.Place {
 	}
 }
 
-// query runs statements through a connection of its own and prints each row as the server does.
+// query runs statements on a separate connection and returns the rows in the server's text format.
 func query(t testing.TB, url, text string) []string {
 	t.Helper()
 	conn, err := pgconn.Connect(t.Context(), url)
@@ -84,6 +84,6 @@ func query(t testing.TB, url, text string) []string {
 	return lines
 }
 
-func TestSink(t *testing.T) { sinktest.All(t, place) }
+func TestSink(t *testing.T) { sinktest.All(t, newFixture) }
 
-func TestField_B39_TruncateIsNotRepeated(t *testing.T) { sinktest.OneTruncate(t, place(t)) }
+func TestField_B39_TruncateIsNotRepeated(t *testing.T) { sinktest.OneTruncate(t, newFixture(t)) }

@@ -16,58 +16,57 @@ import (
 // rows implements [replica.Rows].
 type rows struct{ db *replica.Database }
 
-// Write implements [replica.Rows]. Values travel as arrays of text, one a column, so that a statement is the same for any
-// number of rows, and the server reads each value as it reads the same text upstream. The statement names the types, since
-// a session keeps its plans.
-func (r rows) Write(ctx context.Context, tx sqltoken.Tx, at *replica.Layout, changes []dispatcher.Change) error {
+// Write implements [replica.Rows]. Each column is sent as one text array, so the statement is the same for any number of
+// rows and the server parses values as the source would. The statement names the column types because sessions cache plans.
+func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, changes []dispatcher.Change) error {
 	net, err := replica.NetOf(changes)
 	if err != nil {
 		return err
 	}
 	if len(net.Deletes) > 0 {
-		list := unnest(at, net.Deletes)
-		query := "DELETE FROM " + quoteTable(at.Name) + " AS t USING " + list.from + " WHERE " + list.equal("t")
+		list := unnest(tbl, net.Deletes)
+		query := "DELETE FROM " + quoteTable(tbl.Name) + " AS t USING " + list.from + " WHERE " + list.equal("t")
 		if err := replica.Exec(ctx, tx, query, list.args...); err != nil {
 			return err
 		}
 	}
 	for _, group := range net.Upserts {
-		if err := r.upsert(ctx, tx, at, group); err != nil {
+		if err := r.upsert(ctx, tx, tbl, group); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r rows) upsert(ctx context.Context, tx sqltoken.Tx, at *replica.Layout, group []dispatcher.Change) error {
+func (r rows) upsert(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, group []dispatcher.Change) error {
 	values := make([][]dispatcher.Column, len(group))
 	for i := range group {
 		values[i] = group[i].Columns
 	}
-	list := unnest(at, values)
+	list := unnest(tbl, values)
 	names, key := replica.Names(group[0].Columns), replica.Names(group[0].PK)
 	action := "NOTHING"
 	if !slices.Equal(names, key) {
-		sets := make([]string, len(names)) // the key too: 1.0 and 1.00 are one
+		sets := make([]string, len(names)) // key columns too: 1.0 and 1.00 are the same key
 		for i, name := range names {
 			sets[i] = quote(name) + " = excluded." + quote(name)
 		}
 		action = "UPDATE SET " + strings.Join(sets, ", ")
 	}
-	return replica.Exec(ctx, tx, "INSERT INTO "+quoteTable(at.Name)+" ("+r.db.List(names)+") SELECT "+strings.Join(list.values, ", ")+
+	return replica.Exec(ctx, tx, "INSERT INTO "+quoteTable(tbl.Name)+" ("+r.db.List(names)+") SELECT "+strings.Join(list.values, ", ")+
 		" FROM "+list.from+" ON CONFLICT ("+r.db.List(key)+") DO "+action, list.args...)
 }
 
-// valueList is a list of values as a part of a statement.
+// valueList holds the SQL fragments and arguments for a list of rows.
 type valueList struct {
 	columns []dispatcher.Column
-	from    string   // the list as a table v
-	values  []string // its columns, each as its type
+	from    string   // FROM item with the alias v
+	values  []string // the columns of v, cast to their types
 	args    []any
 }
 
-// unnest makes a list of rows that have the same columns.
-func unnest(at *replica.Layout, rows [][]dispatcher.Column) valueList {
+// unnest builds a valueList from rows that have the same columns.
+func unnest(tbl *replica.Layout, rows [][]dispatcher.Column) valueList {
 	l := valueList{columns: rows[0]}
 	var params, names []string
 	for i := range l.columns {
@@ -79,13 +78,13 @@ func unnest(at *replica.Layout, rows [][]dispatcher.Column) valueList {
 			l.args = append(l.args, textsOf(rows, i))
 		}
 		params, names = append(params, "$"+strconv.Itoa(i+1)+"::"+kind+"[]"), append(names, name)
-		l.values = append(l.values, "v."+name+"::"+at.Find(l.columns[i].Name).Cast)
+		l.values = append(l.values, "v."+name+"::"+tbl.Find(l.columns[i].Name).Cast)
 	}
 	l.from = "unnest(" + strings.Join(params, ", ") + ") AS v (" + strings.Join(names, ", ") + ")"
 	return l
 }
 
-// equal is the condition that a row of a table is in the list.
+// equal returns the condition that joins table with the list.
 func (l *valueList) equal(table string) string {
 	conditions := make([]string, len(l.columns))
 	for i := range l.columns {
@@ -117,31 +116,34 @@ func bytesOf(rows [][]dispatcher.Column, at int) [][]byte {
 }
 
 // Keys implements [replica.Rows].
-func (r rows) Keys(ctx context.Context, tx sqltoken.Tx, at *replica.Layout, key []replica.KeyColumn, after []dispatcher.Column, limit int) ([][]dispatcher.Column, error) {
+func (r rows) Keys(
+	ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, key []replica.KeyColumn, after []dispatcher.Column, limit int,
+) ([][]dispatcher.Column, error) {
 	names, printed := make([]string, len(key)), make([]string, len(key))
 	for i := range key {
-		names[i] = "t." + quote(key[i].Name) // a bare name would order by what is printed
+		names[i] = "t." + quote(key[i].Name) // an unqualified name would sort by the text output column
 		printed[i] = names[i] + "::text"
 		switch typeOf(key[i].Type).base {
 		case "bytea":
 			printed[i] = names[i]
 		case "timestamp with time zone", "money":
-			return nil, replica.Untold(at, &key[i])
+			return nil, replica.AmbiguousKey(tbl, &key[i])
 		}
 	}
 	columns, where, args := strings.Join(names, ", "), "", []any(nil)
 	if after != nil {
-		v := unnest(at, [][]dispatcher.Column{after})
+		v := unnest(tbl, [][]dispatcher.Column{after})
 		where, args = " WHERE ("+columns+") > (SELECT "+strings.Join(v.values, ", ")+" FROM "+v.from+")", v.args
 	}
-	found, err := tx.QueryContext(ctx, fmt.Sprintf("SELECT %s FROM %s AS t%s ORDER BY %s LIMIT %d", strings.Join(printed, ", "), quoteTable(at.Name), where, columns, limit), args...)
+	found, err := tx.QueryContext(ctx, fmt.Sprintf("SELECT %s FROM %s AS t%s ORDER BY %s LIMIT %d",
+		strings.Join(printed, ", "), quoteTable(tbl.Name), where, columns, limit), args...)
 	if err != nil {
 		return nil, err
 	}
 	return replica.ReadKeys(found, key, printedValue)
 }
 
-// printedValue is a key's value as the server has printed it.
+// printedValue converts a key value that Keys selected.
 func printedValue(_ string, stored any) (dispatcher.Value, error) {
 	switch v := stored.(type) {
 	case string:
@@ -149,6 +151,6 @@ func printedValue(_ string, stored any) (dispatcher.Value, error) {
 	case []byte:
 		return dispatcher.Value{Kind: dispatcher.KindBytes, Text: string(v)}, nil
 	default:
-		return dispatcher.Value{}, fmt.Errorf("a key is printed as %T", stored)
+		return dispatcher.Value{}, fmt.Errorf("unexpected key type %T", stored)
 	}
 }

@@ -2,8 +2,8 @@ package postgres
 
 import "github.com/weir-project/weir/dispatcher/sink/internal/replica"
 
-// ownTables are the statements that make the sink's own tables.
-func ownTables() []string {
+// metadataTables returns the statements that create the metadata tables.
+func metadataTables() []string {
 	return []string{
 		"CREATE TABLE IF NOT EXISTS " + replica.TablesTable + ` (
 	name          text NOT NULL PRIMARY KEY,
@@ -34,8 +34,8 @@ func ownTables() []string {
 	}
 }
 
-// createLedger makes the ledger. Ids are given out before commits, so they tell the order of two writes only where one
-// waited for the other, as those of one key do.
+// createLedger creates the ledger. Ids are assigned before commit, so they order two writes only if one waited for the
+// other, as writes to the same key do.
 const createLedger = "CREATE TABLE IF NOT EXISTS " + replica.LedgerTable + ` (
 	id           bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
 	op           text NOT NULL,

@@ -18,14 +18,14 @@ import (
 )
 
 // sessions counts the sink's own sessions that are inside a transaction.
-func sessions(t *testing.T, p *sinktest.Place) string {
+func sessions(t *testing.T, p *sinktest.Fixture) string {
 	t.Helper()
 	return p.Query(t, "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'weir' AND datname = current_database() AND state <> 'idle'")[0]
 }
 
-// TestCloseEndsWhatRunsAtTheServer: a write that waits there for a lock is over, also there, when Close has returned.
+// When Close returns, a write that was blocked on a lock must have ended at the server too.
 func TestCloseEndsWhatRunsAtTheServer(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
 	sinktest.Write(t, w, 1, sinktest.Put(1, "a"))
@@ -47,12 +47,12 @@ func TestCloseEndsWhatRunsAtTheServer(t *testing.T) {
 	require.Equal(t, []string{"1|a"}, p.Query(t, "SELECT id, v FROM t"))
 }
 
-// TestReview_R14_CloseOverACutNetwork: the answer to a commit does not come. Close has the session ended through another
-// connection; if there is none, it returns in time all the same and says what may still happen.
+// A commit gets no response. Close terminates the session through another connection. If it cannot connect, it still returns
+// in time and reports that the commit may take effect.
 func TestReview_R14_CloseOverACutNetwork(t *testing.T) {
 	for name, all := range map[string]bool{"one connection": false, "the whole server": true} {
 		t.Run(name, func(t *testing.T) {
-			p := place(t)
+			p := newFixture(t)
 			at, err := url.Parse(p.URI)
 			require.NoError(t, err)
 			proxy := sinktest.NewProxy(t, at.Host)
@@ -63,11 +63,11 @@ func TestReview_R14_CloseOverACutNetwork(t *testing.T) {
 			require.NoError(t, err)
 			sinktest.Claim(t, w, 1, 1, fsm.Position{})
 			sinktest.Write(t, w, 1, sinktest.Put(1, "a"))
-			asked := 0
+			checks := 0
 			result, ready := make(chan error, 1), make(chan struct{})
 			go func() {
 				result <- w.Write(context.Background(), dispatcher.Batch{Changes: []dispatcher.Change{sinktest.Put(2, "b")}, Resume: sinktest.At(2)}, func() error {
-					if asked++; asked == 2 {
+					if checks++; checks == 2 {
 						proxy.Freeze(all) // before the commit is sent
 						close(ready)
 					}
@@ -80,7 +80,7 @@ func TestReview_R14_CloseOverACutNetwork(t *testing.T) {
 			require.Less(t, time.Since(started), 20*time.Second)
 			require.ErrorContains(t, <-result, replica.ReasonUnreachable)
 			if all {
-				require.ErrorContains(t, err, "may still take effect, and a newer owner waits for that")
+				require.ErrorContains(t, err, "may still take effect, and a newer owner will wait for it")
 				return
 			}
 			require.NoError(t, err)
@@ -102,18 +102,18 @@ func TestServersThatRefuse(t *testing.T) {
 		return u.String()
 	}
 	for uri, want := range map[string][2]string{
-		with(func(u *url.URL) { u.Host = "127.0.0.1:1" }):         {replica.ReasonUnreachable, "check that the server runs"},
-		with(func(u *url.URL) { u.Path = "/nothing" }):            {replica.ReasonInvalidSink, "is not there; create it"},
+		with(func(u *url.URL) { u.Host = "127.0.0.1:1" }):         {replica.ReasonUnreachable, "check that the server is running"},
+		with(func(u *url.URL) { u.Path = "/nothing" }):            {replica.ReasonInvalidSink, "does not exist; create it"},
 		with(func(u *url.URL) { u.User = url.User("nobody") }):    {replica.ReasonDenied, `role "nobody" does not exist`},
 		with(func(u *url.URL) { u.User = url.User("guest") }):     {replica.ReasonDenied, "no schema has been selected"},
-		with(func(u *url.URL) { u.User = url.User("reader") }):    {replica.ReasonUnwritable, "name the primary"},
+		with(func(u *url.URL) { u.User = url.User("reader") }):    {replica.ReasonUnwritable, "connect to the primary"},
 		with(func(u *url.URL) { u.RawQuery = "sslmode=require" }): {replica.ReasonUnreachable, "refused TLS"},
 	} {
 		s, err := New(Config{})
 		require.NoError(t, err)
-		p := sinktest.Place{URI: uri}
+		p := sinktest.Fixture{URI: uri}
 		w, err := s.Open(t.Context(), p.Spec(sinktest.Target{}))
-		require.NoError(t, err, "nothing is asked before the claim")
+		require.NoError(t, err, "Open does not connect")
 		_, err = w.Claim(t.Context(), dispatcher.Token{Epoch: 1, Claim: 1}, fsm.Position{}, sinktest.Always)
 		require.ErrorContains(t, err, want[0], uri)
 		require.ErrorContains(t, err, want[1], uri)
@@ -125,10 +125,10 @@ func TestServersThatRefuse(t *testing.T) {
 
 func TestURIs(t *testing.T) {
 	for uri, text := range map[string]string{
-		"sqlite:x": "does not begin with postgres://", "postgres://h": "names no database", "postgres://h/d?speed=1": `option "speed" is unknown`,
-		"postgres://u:secret@h/d":                  "it holds a password, and URIs are replicated and shown to people; leave it out, and put it into the password file",
+		"sqlite:x": "does not begin with postgres://", "postgres://h": "missing database", "postgres://h/d?speed=1": `option "speed" is unknown`,
+		"postgres://u:secret@h/d":                  "it contains a password, and URIs are replicated and displayed; remove it and put it in the password file",
 		"postgres://u@h/d?password=secret":         "PGPASSWORD",
-		"postgres://h/d?ledger=perhaps":            "neither true nor false",
+		"postgres://h/d?ledger=perhaps":            "true or false",
 		"postgres://h/d?sslmode=perhaps":           "sslmode",
 		"postgres://h/d?target_session_attrs=any2": "target_session_attrs",
 	} {

@@ -16,11 +16,11 @@ import (
 type session struct {
 	*stdlib.Conn
 	pid     uint32
-	started string // with the pid it names the session for good
+	started string // backend_start, which guards against pid reuse
 }
 
-// connect makes a session in which values are printed as upstream, and which ends when the agent is gone. A setting that
-// an older server does not know is left out.
+// connect opens a session that formats values like the source and ends when the agent disappears. It skips settings that an
+// older server lacks.
 func connect(ctx context.Context, config *pgx.ConnConfig) (*session, error) {
 	s := &session{}
 	prepare := func(ctx context.Context, conn *pgx.Conn) error {
@@ -60,16 +60,17 @@ func (s *session) String() string { return fmt.Sprintf("session %d", s.pid) }
 // IsBroken implements [replica.Session].
 func (s *session) IsBroken() bool { return s.Conn.Conn().IsClosed() }
 
-// HangUp implements [replica.Session].
-func (s *session) HangUp() { _ = s.Conn.Conn().PgConn().Conn().Close() } // the call gets the error
+// Disconnect implements [replica.Session].
+func (s *session) Disconnect() { _ = s.Conn.Conn().PgConn().Conn().Close() } // the call gets the error
 
-// End implements [replica.Session].
-func (s *session) End(ctx context.Context, other replica.Session) (gone bool, err error) {
+// Terminate implements [replica.Session].
+func (s *session) Terminate(ctx context.Context, other replica.Session) (gone bool, err error) {
 	victim, ok := other.(*session)
 	if !ok {
-		return false, fmt.Errorf("%v is none of this server", other)
+		return false, fmt.Errorf("%v does not belong to this server", other)
 	}
-	err = s.Conn.Conn().QueryRow(ctx, "SELECT count(pg_terminate_backend(pid)) = 0 FROM pg_stat_activity WHERE pid = $1 AND backend_start::text = $2",
+	err = s.Conn.Conn().QueryRow(ctx,
+		"SELECT count(pg_terminate_backend(pid)) = 0 FROM pg_stat_activity WHERE pid = $1 AND backend_start::text = $2",
 		int64(victim.pid), victim.started).Scan(&gone)
 	return gone, err
 }

@@ -15,9 +15,9 @@ import (
 // tables implements [replica.Tables].
 type tables struct{}
 
-// install makes the guard's tables and the sink's own.
+// install creates the fence and metadata tables.
 func install(ctx context.Context, conn *sql.Conn, ledger bool) error {
-	last, statements := replica.SyncPointTable, slices.Concat(sqltoken.PostgreSQL().Schema, ownTables(), []string{createBarriers})
+	last, statements := replica.SyncPointTable, slices.Concat(sqltoken.PostgreSQL().Schema, metadataTables(), []string{createBarriers})
 	if ledger {
 		last, statements = replica.LedgerTable, append(statements, createLedger)
 	}
@@ -39,9 +39,9 @@ func install(ctx context.Context, conn *sql.Conn, ledger bool) error {
 
 // createMissing runs the statements in one transaction, unless the given table exists.
 func createMissing(ctx context.Context, conn *sql.Conn, table string, statements ...string) (err error) {
-	var there bool
-	if err := conn.QueryRowContext(ctx, "SELECT to_regclass($1) IS NOT NULL", table).Scan(&there); err != nil || there {
-		return err // an account that may not create tables is welcome where they are there
+	var exists bool
+	if err := conn.QueryRowContext(ctx, "SELECT to_regclass($1) IS NOT NULL", table).Scan(&exists); err != nil || exists {
+		return err // existing tables need no CREATE privilege
 	}
 	tx, err := conn.BeginTx(ctx, nil)
 	if err != nil {
@@ -52,7 +52,7 @@ func createMissing(ctx context.Context, conn *sql.Conn, table string, statements
 			err = errors.Join(err, tx.Rollback())
 		}
 	}()
-	if err := alone(ctx, tx, "own tables"); err != nil {
+	if err := advisoryLock(ctx, tx, "own tables"); err != nil {
 		return err
 	}
 	for _, statement := range statements {
@@ -63,14 +63,14 @@ func createMissing(ctx context.Context, conn *sql.Conn, table string, statements
 	return tx.Commit()
 }
 
-// alone waits until nobody else makes a thing, and keeps others from it until the end of the transaction: two that create
-// a table at once both see that there is none, and one of them fails.
-func alone(ctx context.Context, tx sqltoken.Tx, thing string) error {
-	return replica.Exec(ctx, tx, "SELECT pg_advisory_xact_lock(hashtextextended('weir ' || $1, 0))", thing)
+// advisoryLock serializes the creation of an object until the transaction ends. Otherwise two sessions could both find the
+// object missing, and one CREATE would fail.
+func advisoryLock(ctx context.Context, tx sqltoken.Tx, object string) error {
+	return replica.Exec(ctx, tx, "SELECT pg_advisory_xact_lock(hashtextextended('weir ' || $1, 0))", object)
 }
 
-// oid finds a table by its schema and name. Functions that do so look into a cache of the session, which may not know yet
-// what others have just created.
+// oid looks up a table by schema and name. It avoids functions such as to_regclass, whose per-session cache can miss a table
+// that another session just created.
 const oid = "(SELECT c.oid FROM pg_class c JOIN pg_namespace s ON s.oid = c.relnamespace WHERE s.nspname = $1 AND c.relname = $2)"
 
 // Layout implements [replica.Tables].
@@ -108,28 +108,28 @@ WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.at
 	return found, nil
 }
 
-// Create implements [replica.Tables]. Several spans of a table may want to make it.
+// Create implements [replica.Tables]. The dispatchers of a table's spans may call it concurrently.
 func (tables) Create(ctx context.Context, tx sqltoken.Tx, want *replica.Layout) error {
-	if err := alone(ctx, tx, want.Name); err != nil {
+	if err := advisoryLock(ctx, tx, want.Name); err != nil {
 		return err
 	}
 	schema, name := splitTable(want.Name)
-	var there bool
-	if err := tx.QueryRowContext(ctx, "SELECT "+oid+" IS NOT NULL", schema, name).Scan(&there); err != nil || there {
+	var exists bool
+	if err := tx.QueryRowContext(ctx, "SELECT "+oid+" IS NOT NULL", schema, name).Scan(&exists); err != nil || exists {
 		return err
 	}
-	if err := needSchema(ctx, tx, schema); err != nil {
+	if err := ensureSchema(ctx, tx, schema); err != nil {
 		return err
 	}
 	return replica.Exec(ctx, tx, want.CreateSQL(want.Name, func(c *replica.Column) string { return c.Declared }))
 }
 
-func needSchema(ctx context.Context, tx sqltoken.Tx, schema string) error {
-	var there bool
-	if err := tx.QueryRowContext(ctx, "SELECT to_regnamespace($1) IS NOT NULL", quote(schema)).Scan(&there); err != nil || there {
+func ensureSchema(ctx context.Context, tx sqltoken.Tx, schema string) error {
+	var exists bool
+	if err := tx.QueryRowContext(ctx, "SELECT to_regnamespace($1) IS NOT NULL", quote(schema)).Scan(&exists); err != nil || exists {
 		return err
 	}
-	if err := alone(ctx, tx, "schema "+schema); err != nil {
+	if err := advisoryLock(ctx, tx, "schema "+schema); err != nil {
 		return err
 	}
 	return replica.Exec(ctx, tx, "CREATE SCHEMA IF NOT EXISTS "+quote(schema))
@@ -141,14 +141,14 @@ func (tables) Drop(ctx context.Context, tx sqltoken.Tx, table string) error {
 }
 
 // Rename implements [replica.Tables].
-func (tables) Rename(ctx context.Context, tx sqltoken.Tx, from, to string, there bool) error {
-	if !there {
+func (tables) Rename(ctx context.Context, tx sqltoken.Tx, from, to string, exists bool) error {
+	if !exists {
 		return nil
 	}
 	oldSchema, oldName := splitTable(from)
 	schema, name := splitTable(to)
 	if oldSchema != schema {
-		if err := needSchema(ctx, tx, schema); err != nil {
+		if err := ensureSchema(ctx, tx, schema); err != nil {
 			return err
 		}
 		if err := replica.Exec(ctx, tx, "ALTER TABLE "+quoteTable(from)+" SET SCHEMA "+quote(schema)); err != nil {

@@ -38,9 +38,11 @@ func (tables) SideEffect(ctx context.Context, tx sqltoken.Tx, table string) (obj
 	case err != nil:
 		return "", "", err
 	case kind == "policy":
-		return "row-level security", "run ALTER ROLE " + quote(name) + " BYPASSRLS, or ALTER TABLE " + quoteTable(table) + " DISABLE ROW LEVEL SECURITY", nil
+		return "row-level security", "run ALTER ROLE " + quote(name) + " BYPASSRLS, " +
+			"or ALTER TABLE " + quoteTable(table) + " DISABLE ROW LEVEL SECURITY", nil
 	case ordinary:
-		return kind + " " + quote(name), "drop it, or let the sink's user bypass it: GRANT SET ON PARAMETER session_replication_role TO USER", nil
+		return kind + " " + quote(name),
+			"drop it, or let the sink's user bypass it: GRANT SET ON PARAMETER session_replication_role TO USER", nil
 	default:
 		return kind + " " + quote(name), "it applies even with session_replication_role = replica, so drop it", nil
 	}

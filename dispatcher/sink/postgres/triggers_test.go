@@ -17,18 +17,18 @@ const (
 )
 
 func TestTriggersAndRulesDoNotFire(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	w := sinktest.NewFeed(t, p, "shop").Table("t")
 	sinktest.Write(t, w, 1, sinktest.Put(1, "a"))
 	p.Query(t, createTrigger+createRule+"CREATE RULE skip AS ON INSERT TO t DO INSTEAD NOTHING")
-	sinktest.Write(t, w, 2, sinktest.Gone(1), sinktest.Put(2, "b"))
+	sinktest.Write(t, w, 2, sinktest.Delete(1), sinktest.Put(2, "b"))
 	require.Equal(t, []string{"2|b"}, p.Query(t, "SELECT * FROM t"))
 }
 
 func TestTriggersThatFireOnReplicasAreRejected(t *testing.T) {
-	sinktest.RejectsSideEffect(t, place(t), createTrigger+"ALTER TABLE t ENABLE ALWAYS TRIGGER touch", "ALTER TABLE t DISABLE TRIGGER touch")
-	sinktest.RejectsSideEffect(t, place(t), "CREATE RULE keep AS ON UPDATE TO t DO INSTEAD NOTHING", "DROP RULE keep ON t")
-	p := place(t)
+	sinktest.RejectsSideEffect(t, newFixture(t), createTrigger+"ALTER TABLE t ENABLE ALWAYS TRIGGER touch", "ALTER TABLE t DISABLE TRIGGER touch")
+	sinktest.RejectsSideEffect(t, newFixture(t), "CREATE RULE keep AS ON UPDATE TO t DO INSTEAD NOTHING", "DROP RULE keep ON t")
+	p := newFixture(t)
 	p.Query(t, "CREATE TABLE t (id bigint PRIMARY KEY, v text) PARTITION BY RANGE (id); CREATE TABLE part PARTITION OF t DEFAULT")
 	sinktest.RejectsSideEffect(t, p, createTrigger+"ALTER TABLE part ENABLE REPLICA TRIGGER touch", dropTrigger)
 }
@@ -41,7 +41,7 @@ func TestTriggersAndPoliciesOfAnUnprivilegedUserAreRejected(t *testing.T) {
 		"policy":  {"ALTER TABLE t ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY", "ALTER TABLE t NO FORCE ROW LEVEL SECURITY"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := place(t)
+			p := newFixture(t)
 			uri, err := url.Parse(p.URI)
 			require.NoError(t, err)
 			user := "writer_" + uri.Path[1:] // roles are shared by all databases

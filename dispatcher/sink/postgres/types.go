@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// sourceType is a type as the catalog spells it, in parts.
+// sourceType is a parsed catalog type name.
 type sourceType struct {
 	base  string // without modifier
 	array bool
@@ -22,8 +22,8 @@ func typeOf(declared string) sourceType {
 	return sourceType{base: base, array: array, plain: !modified}
 }
 
-// builtIn says whether every server has the type, with values that mean the same everywhere. The types that name objects
-// of a database, such as regclass, are not among them.
+// builtIn reports whether the type exists, with the same meaning, on every server. That excludes object references such as
+// regclass.
 func (t sourceType) builtIn() bool {
 	return strings.HasPrefix(t.base, "interval") || slices.Contains([]string{
 		"smallint", "integer", "bigint", "numeric", "real", "double precision", "money", "boolean", "oid",
@@ -36,12 +36,12 @@ func (t sourceType) builtIn() bool {
 	}, t.base)
 }
 
-// isText says whether the type holds any text of its length.
+// isText reports whether the type stores text of any length.
 func (t sourceType) isText() bool {
 	return !t.array && (t.base == "text" || (t.base == "character varying" && t.plain))
 }
 
-// declaredType is the type of a column at the sink: the source's own, or text for what a server need not know.
+// declaredType returns the sink's column type: the source type if it is built in, and otherwise text.
 func declaredType(source string) string {
 	t := typeOf(source)
 	switch {
@@ -54,9 +54,9 @@ func declaredType(source string) string {
 	}
 }
 
-// keeps says whether a column of a declared type stores values of a source's type unchanged: as the same type, as one
-// without its limits, as a wider number, or as text.
-func keeps(declared, source string) bool {
+// isLossless reports whether a declared type stores values of a source type unchanged. It must be the same type, its
+// unbounded form, a wider numeric type, or text.
+func isLossless(declared, source string) bool {
 	if declared == source || declared == declaredType(source) {
 		return true
 	}
@@ -73,5 +73,5 @@ func keeps(declared, source string) bool {
 	numbers := []string{"smallint", "integer", "bigint", "numeric"}
 	from, to := slices.Index(numbers, want.base), slices.Index(numbers, have.base)
 	return have.base == want.base || (from >= 0 && to >= from) || (want.base == "real" && have.base == "double precision") ||
-		(!want.builtIn() && !have.builtIn()) // an enum, say, that somebody has created here too
+		(!want.builtIn() && !have.builtIn()) // for example an enum that was also created at the sink
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// values are types with values as an upstream has them.
+// values returns source types, each followed by sample values.
 func values() [][]string {
 	return [][]string{
 		{"smallint", "-32768"},
@@ -60,9 +60,9 @@ func values() [][]string {
 	}
 }
 
-// TestEveryTypeIsTheUpstreams: columns get the source's types, and the server prints each value as the upstream did.
+// Built-in types are preserved and their values round-trip.
 func TestEveryTypeIsTheUpstreams(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
 	var rows []dispatcher.Change
@@ -95,9 +95,9 @@ func TestEveryTypeIsTheUpstreams(t *testing.T) {
 	}
 }
 
-// TestTypesThatAServerNeedNotKnow are text: enums, domains, and what extensions bring.
+// Enums, domains and extension types are stored as text.
 func TestTypesThatAServerNeedNotKnow(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	f := sinktest.NewFeed(t, p, "shop")
 	f.Must(1, `create table t(id bigint primary key, mood app.mood default 'ok', moods mood[], at geometry(Point,4326), owner regclass)`)
 	require.Equal(t, "id|bigint|t, mood|text|f, moods|text[]|f, at|text|f, owner|text|f", p.Layout(t, "t"))
@@ -107,7 +107,7 @@ func TestTypesThatAServerNeedNotKnow(t *testing.T) {
 	require.Equal(t, []string{`1|sad|{sad,"so so"}|0101|ok`}, p.Query(t, "SELECT id, mood, moods, at, extra FROM t"))
 }
 
-// TestTablesThatAreThere are taken if they keep the source's values.
+// An existing table is accepted if it stores the source's values losslessly.
 func TestTablesThatAreThere(t *testing.T) {
 	for columns, text := range map[string]string{
 		"id bigint PRIMARY KEY":                                     `no column v, which the source sends as text; add it at the sink: ALTER TABLE "public"."t" ADD COLUMN "v" text`,
@@ -115,11 +115,11 @@ func TestTablesThatAreThere(t *testing.T) {
 		"id bigint PRIMARY KEY, v varchar(3)":                       "column v is declared character varying(3), which would change values of the source's type text; declare it text",
 		"id integer PRIMARY KEY, v text":                            "column id is declared integer",
 		"id numeric PRIMARY KEY, v varchar, extra int DEFAULT 7":    "",
-		"id bigint PRIMARY KEY, v text, CHECK (v <> 'a')":           `its constraint t_v_check refuses rows`,
+		"id bigint PRIMARY KEY, v text, CHECK (v <> 'a')":           `its constraint t_v_check rejects rows`,
 		"id bigint PRIMARY KEY, v text, extra int NOT NULL":         `constraint`,
 		"id bigint PRIMARY KEY, v text UNIQUE, w text DEFAULT 'ok'": "",
 	} {
-		p := place(t)
+		p := newFixture(t)
 		p.Query(t, "CREATE TABLE t ("+columns+")")
 		w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 		sinktest.Claim(t, w, 1, 1, fsm.Position{})
@@ -135,7 +135,7 @@ func TestTablesThatAreThere(t *testing.T) {
 }
 
 func TestValuesThatTheServerDoesNotTake(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
 	for declared, text := range map[string]string{"integer": "99999999999", "text": "a\x00b", "date": "2026-13-01", "jsonb": "{"} {
@@ -144,7 +144,7 @@ func TestValuesThatTheServerDoesNotTake(t *testing.T) {
 	}
 }
 
-// TestWhatOnlyPostgreSQLCanDo of schema changes: it computes defaults and new values as the upstream did.
+// Unlike the other sinks, PostgreSQL can evaluate defaults and USING expressions as the source did.
 func TestWhatOnlyPostgreSQLCanDo(t *testing.T) {
 	for i, c := range []struct{ statement, column, want string }{
 		{"alter table t alter s type int using length(s) * 2", "s", "4; <nil>"},
@@ -155,14 +155,14 @@ func TestWhatOnlyPostgreSQLCanDo(t *testing.T) {
 		{"alter table t add x timestamptz default '2026-12-01 13:00:00+02'", "x", "2026-12-01 11:00:00+00; 2026-12-01 11:00:00+00"},
 		{`alter table t add x text default 'it''s \ "x"'`, "x", `it's \ "x"; it's \ "x"`},
 		{"alter table t add x int default 1.5", "x", "2; 2"},
-		{"alter table t add x timestamptz default '2026-12-01 13:00:00'", "", "is not known to this release"},
-		{"alter table t add x date default 'today'", "", "is not known to this release"},
-		{"alter table t alter s type text using s || now()", "", "not sure that they would be the same here"},
-		{"alter table t alter s type text using s || random()", "", "not sure that they would be the same here"},
-		{"alter table t alter s type int using nothing(s)", "", "not sure that they would be the same here"},
+		{"alter table t add x timestamptz default '2026-12-01 13:00:00'", "", "is not supported"},
+		{"alter table t add x date default 'today'", "", "is not supported"},
+		{"alter table t alter s type text using s || now()", "", "may evaluate differently at the sink"},
+		{"alter table t alter s type text using s || random()", "", "may evaluate differently at the sink"},
+		{"alter table t alter s type int using nothing(s)", "", "may evaluate differently at the sink"},
 	} {
 		t.Run(c.statement, func(t *testing.T) {
-			p := place(t)
+			p := newFixture(t)
 			f := sinktest.NewFeed(t, p, "shop")
 			f.Must(1, "create table t(id bigint primary key, s text)")
 			sinktest.Write(t, f.Table("t"), 2, sinktest.Rows([]string{"id bigint 1", "s text ab"}, []string{"id bigint 2", "s text NULL"})...)
@@ -180,7 +180,7 @@ func TestWhatOnlyPostgreSQLCanDo(t *testing.T) {
 }
 
 func TestTableNames(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	s := p.Sink(t, sinktest.Hooks{})
 	for name, want := range map[dispatcher.TableName]string{
 		{Name: "orders"}: "public.orders", {Schema: "sales", Name: "orders"}: "sales.orders", {Schema: "public", Name: "sales.orders"}: `public."sales.orders"`,
@@ -197,7 +197,7 @@ func TestTableNames(t *testing.T) {
 		require.Equal(t, []string{"1"}, p.Query(t, "SELECT id FROM "+quote(name.Ref().Schema)+"."+quote(name.Name)))
 	}
 	for name, why := range map[dispatcher.TableName]string{
-		{Name: ""}: "has no name", {Name: "weir_x"}: "are reserved", {Schema: "pg_catalog", Name: "x"}: "its own tables", {Name: "a\x00b"}: "zero byte",
+		{Name: ""}: "has no name", {Name: "weir_x"}: "are reserved", {Schema: "pg_catalog", Name: "x"}: "system schema", {Name: "a\x00b"}: "zero byte",
 	} {
 		_, err := s.Open(t.Context(), dispatcher.SinkSpec{URI: p.URI, Cluster: "c", Changefeed: "f", Table: name})
 		require.Equal(t, "SINK_TABLE_NAME", sinktest.Stop(t, err).Reason)
@@ -205,9 +205,9 @@ func TestTableNames(t *testing.T) {
 	}
 }
 
-// TestKeysPrintedInMoreThanOneWay: which rows of a part of the table are those of a span cannot be told.
+// If a key type has several text representations, the rows of a partial span cannot be identified.
 func TestKeysPrintedInMoreThanOneWay(t *testing.T) {
-	p := place(t)
+	p := newFixture(t)
 	s := p.Sink(t, sinktest.Hooks{})
 	row := sinktest.Row(sinktest.Typed("k", "timestamp with time zone", "2026-12-01 13:10:18+02"))
 	whole := p.Open(t, s, sinktest.Target{})
@@ -215,7 +215,7 @@ func TestKeysPrintedInMoreThanOneWay(t *testing.T) {
 	sinktest.Write(t, whole, 1, row)
 	part := p.Open(t, s, sinktest.Target{Span: fsm.Span{Start: row.Key}})
 	sinktest.Claim(t, part, 2, 1, fsm.Position{})
-	require.ErrorContains(t, part.Delete(t.Context(), sinktest.Always), "delete them by hand, or the whole table")
+	require.ErrorContains(t, part.Delete(t.Context(), sinktest.Always), "delete them manually, or delete the whole table")
 	again := p.Open(t, s, sinktest.Target{})
 	sinktest.Claim(t, again, 3, 1, fsm.Position{})
 	require.NoError(t, again.Delete(t.Context(), sinktest.Always))

@@ -9,17 +9,17 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 )
 
-// Scheme is the first part of the URIs of this sink.
+// Scheme is the URI scheme of this sink.
 const Scheme = "postgres"
 
-// location is where a URI points.
+// location is a parsed URI.
 type location struct {
 	address.Database
 	config *pgx.ConnConfig
 	ledger bool
 }
 
-// CheckURI says what is wrong with a URI, without connecting.
+// CheckURI validates a URI without connecting.
 func CheckURI(uri string) error {
 	_, err := parseURI(uri)
 	return err
@@ -27,9 +27,9 @@ func CheckURI(uri string) error {
 
 func parseURI(uri string) (location, error) {
 	d, ledger, err := replica.ParseServer(uri, Scheme,
-		"put it into the password file of the user that runs the agents (~/.pgpass, or name one by passfile=PATH), or into their environment (PGPASSWORD)",
-		"application_name", "channel_binding", "connect_timeout", "krbsrvname", "passfile", "require_auth", "search_path", "sslcert", "sslcertmode",
-		"sslkey", "sslmode", "sslnegotiation", "sslrootcert", "sslsni", "target_session_attrs")
+		"put it in the password file of the user that runs the agents (~/.pgpass, or set passfile=PATH), or in their environment (PGPASSWORD)",
+		"application_name", "channel_binding", "connect_timeout", "krbsrvname", "passfile", "require_auth",
+		"search_path", "sslcert", "sslcertmode", "sslkey", "sslmode", "sslnegotiation", "sslrootcert", "sslsni", "target_session_attrs")
 	if err != nil {
 		return location{}, err
 	}

@@ -17,21 +17,21 @@ import (
 type rows struct{ db *replica.Database }
 
 // Write implements [replica.Rows].
-func (r rows) Write(ctx context.Context, tx sqltoken.Tx, at *replica.Layout, changes []dispatcher.Change) (err error) {
-	s := statements{db: r.db, tx: tx, table: at.Name, prepared: make(map[string]*sql.Stmt)}
+func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, changes []dispatcher.Change) (err error) {
+	s := statements{db: r.db, tx: tx, table: tbl.Name, prepared: make(map[string]*sql.Stmt)}
 	defer func() { err = errors.Join(err, s.close()) }()
 	for i := range changes {
-		if err := learn(ctx, tx, at, changes[i].Columns); err != nil {
+		if err := recordMissingTypes(ctx, tx, tbl, changes[i].Columns); err != nil {
 			return err
 		}
 		if err := s.run(ctx, &changes[i]); err != nil {
-			return fmt.Errorf("%s %s: %w", changes[i].Op, at.Name, err)
+			return fmt.Errorf("%s %s: %w", changes[i].Op, tbl.Name, err)
 		}
 	}
 	return nil
 }
 
-// statements prepares each kind of statement once in a batch.
+// statements caches the prepared statements of one batch.
 type statements struct {
 	db       *replica.Database
 	tx       sqltoken.Tx
@@ -78,7 +78,7 @@ func (s *statements) upsert(c *dispatcher.Change) string {
 	if len(sets) > 0 {
 		action = "UPDATE SET " + strings.Join(sets, ", ")
 	}
-	return "INSERT INTO " + quote(s.table) + " (" + s.db.List(replica.Names(c.Columns)) + ") VALUES (" + marks(len(c.Columns)) +
+	return "INSERT INTO " + quote(s.table) + " (" + s.db.List(replica.Names(c.Columns)) + ") VALUES (" + placeholders(len(c.Columns)) +
 		") ON CONFLICT (" + s.db.List(replica.Names(c.PK)) + ") DO " + action
 }
 
@@ -90,23 +90,26 @@ func (s *statements) delete(pk []dispatcher.Column) string {
 	return "DELETE FROM " + quote(s.table) + " WHERE " + strings.Join(conditions, " AND ")
 }
 
-func marks(n int) string { return strings.TrimSuffix(strings.Repeat("?, ", n), ", ") }
+func placeholders(n int) string { return strings.TrimSuffix(strings.Repeat("?, ", n), ", ") }
 
 // Keys implements [replica.Rows].
-func (r rows) Keys(ctx context.Context, tx sqltoken.Tx, at *replica.Layout, key []replica.KeyColumn, after []dispatcher.Column, limit int) ([][]dispatcher.Column, error) {
+func (r rows) Keys(
+	ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, key []replica.KeyColumn, after []dispatcher.Column, limit int,
+) ([][]dispatcher.Column, error) {
 	names := make([]string, len(key))
 	for i := range key {
 		names[i] = key[i].Name
 	}
 	columns, where := r.db.List(names), ""
 	if after != nil {
-		where = " WHERE (" + columns + ") > (" + marks(len(key)) + ")"
+		where = " WHERE (" + columns + ") > (" + placeholders(len(key)) + ")"
 	}
 	args, err := bindAll(after)
 	if err != nil {
 		return nil, err
 	}
-	found, err := tx.QueryContext(ctx, fmt.Sprintf("SELECT %s FROM %s%s ORDER BY %s LIMIT %d", columns, quote(at.Name), where, columns, limit), args...)
+	found, err := tx.QueryContext(ctx,
+		fmt.Sprintf("SELECT %s FROM %s%s ORDER BY %s LIMIT %d", columns, quote(tbl.Name), where, columns, limit), args...)
 	if err != nil {
 		return nil, err
 	}

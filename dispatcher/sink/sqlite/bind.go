@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 )
 
-// notANumber is how a NaN is kept; SQLite would turn the number into NULL.
+// notANumber is the stored form of NaN, which SQLite would otherwise turn into NULL.
 const notANumber = "NaN"
 
 func bindAll(cols []dispatcher.Column) (args []any, err error) {
@@ -23,7 +23,7 @@ func bindAll(cols []dispatcher.Column) (args []any, err error) {
 	return args, nil
 }
 
-// bind is the column's value as the driver takes it.
+// bind converts a column's value to a driver argument.
 func bind(c dispatcher.Column) (any, error) {
 	if c.Value.Kind == dispatcher.KindNull {
 		return nil, nil
@@ -32,13 +32,13 @@ func bind(c dispatcher.Column) (any, error) {
 	case keycode.ClassInteger:
 		v, err := strconv.ParseInt(c.Value.Text, 10, 64)
 		if err != nil {
-			return nil, replica.Unsupported(&c, "an integer of 64 bits")
+			return nil, replica.Unsupported(&c, "a 64-bit integer")
 		}
 		return v, nil
 	case keycode.ClassFloat:
 		v, err := strconv.ParseFloat(c.Value.Text, 64)
 		if err != nil {
-			return nil, replica.Unsupported(&c, "a floating-point number of 64 bits")
+			return nil, replica.Unsupported(&c, "a 64-bit floating-point number")
 		}
 		if math.IsNaN(v) {
 			return notANumber, nil
@@ -61,7 +61,7 @@ func bind(c dispatcher.Column) (any, error) {
 	}
 }
 
-// unbind is the value as the source would have given it, for the key columns of a row that is read back.
+// unbind converts a stored value back to the source's representation.
 func unbind(declared string, stored any) (dispatcher.Value, error) {
 	class := keycode.ClassOf(declared)
 	switch v := stored.(type) {

@@ -14,20 +14,20 @@ import (
 
 const defaultSchema = "public"
 
-// dialect says how SQLite differs from other databases.
+// dialect returns the [replica.Database] for SQLite.
 func dialect() *replica.Database {
 	d := &replica.Database{
 		Name: "SQLite", Placeholder: func(int) string { return "?" }, Empty: "DELETE FROM", Delete: "DELETE FROM",
 		Table: sinkTable, QuoteTable: quote, Quote: quote, SameName: sameName, FoldTable: fold, BadName: badName,
-		Declare: declaredType,
-		Keeps:   func(declared, source string) bool { return keeps(declared, keycode.ClassOf(source)) },
-		Refuses: refuses,
+		Declare:     declaredType,
+		IsLossless:  func(declared, source string) bool { return isLossless(declared, keycode.ClassOf(source)) },
+		IsPermanent: isPermanent,
 	}
 	d.Tables, d.Columns, d.Rows = tables{}, columns{d}, rows{d}
 	return d
 }
 
-// sinkTable is the name of a table at the sink.
+// sinkTable returns the sink's name for a source table.
 func sinkTable(t dispatcher.TableName) (string, error) {
 	name := t.Name
 	if t.Schema != "" && t.Schema != defaultSchema {
@@ -38,7 +38,8 @@ func sinkTable(t dispatcher.TableName) (string, error) {
 	case t.Name == "":
 		return "", &dispatcher.StopError{Reason: ReasonTableName, Text: "the table has no name"}
 	case strings.HasPrefix(lower, replica.ReservedPrefix), strings.HasPrefix(lower, "sqlite_"):
-		return "", &dispatcher.StopError{Reason: ReasonTableName, Text: fmt.Sprintf("table %s: names that begin with weir_ or sqlite_ are reserved at the sink; leave the table out", t)}
+		return "", &dispatcher.StopError{Reason: ReasonTableName, Text: fmt.Sprintf(
+			"table %s: names that begin with weir_ or sqlite_ are reserved at the sink; exclude the table", t)}
 	case badName(name) != "":
 		return "", &dispatcher.StopError{Reason: ReasonTableName, Text: fmt.Sprintf("table %q: the name %s", t, badName(name))}
 	}
@@ -47,7 +48,7 @@ func sinkTable(t dispatcher.TableName) (string, error) {
 
 func badName(name string) string {
 	if strings.ContainsRune(name, 0) {
-		return "holds a zero byte"
+		return "contains a zero byte"
 	}
 	return ""
 }
@@ -55,7 +56,7 @@ func badName(name string) string {
 // quote quotes an identifier.
 func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
-// sameName says whether SQLite takes two names for one: it folds ASCII letters, and those alone.
+// sameName reports whether SQLite treats two names as equal. It folds only ASCII letters.
 func sameName(a, b string) bool { return fold(a) == fold(b) }
 
 func fold(name string) string {
@@ -67,7 +68,7 @@ func fold(name string) string {
 	}, name)
 }
 
-// declaredType is the type of a column at the sink. No type may be one that the driver reads back as a time.
+// declaredType returns the sink's column type. It avoids type names that make the driver parse values as times.
 func declaredType(source string) string {
 	switch keycode.ClassOf(source) {
 	case keycode.ClassInteger:
@@ -87,8 +88,8 @@ func declaredType(source string) string {
 	}
 }
 
-// guess is the source's type of a column of which none is noted.
-func guess(declared string) string {
+// guessSourceType infers the source type of a column that has none recorded.
+func guessSourceType(declared string) string {
 	switch declared {
 	case "INTEGER":
 		return "bigint"
@@ -105,9 +106,8 @@ func guess(declared string) string {
 	}
 }
 
-// keeps says whether a column of a declared type stores values of a class unchanged, by the five affinity rules of
-// SQLite's documentation.
-func keeps(declared string, class keycode.Class) bool {
+// isLossless reports whether a declared type stores values of a class unchanged, under SQLite's five type affinity rules.
+func isLossless(declared string, class keycode.Class) bool {
 	upper := strings.ToUpper(declared)
 	has := func(words ...string) bool {
 		return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(upper, w) })
@@ -126,9 +126,9 @@ func keeps(declared string, class keycode.Class) bool {
 	}
 }
 
-// install makes the sink's own tables.
+// install creates the metadata tables.
 func install(ctx context.Context, tx sqltoken.Tx, ledger bool) error {
-	statements := ownTables()
+	statements := metadataTables()
 	if ledger {
 		statements = append(statements, createLedger)
 	}

@@ -21,14 +21,14 @@ func newFeed(t *testing.T, path string) *feed {
 	return &feed{sinktest.NewFeed(t, at(path), "shop"), path}
 }
 
-// layoutOf prints a table of the file: its columns, the key, and what is noted of it.
+// layoutOf formats a table's columns, types and primary key.
 func layoutOf(t testing.TB, path, table string) string {
 	t.Helper()
 	return strings.Join(query(t, path, fmt.Sprintf("SELECT name || ' ' || type || CASE WHEN pk > 0 THEN ' key' || pk ELSE '' END FROM pragma_table_info('%s') ORDER BY cid",
 		strings.ReplaceAll(table, "'", "''"))), ", ")
 }
 
-// changes are schema changes of a table t with two rows, and what the table is afterwards.
+// changes returns schema changes of a two-row table t, with the expected layout and rows.
 func changes() []struct{ statement, layout, rows string } {
 	const before = "id INTEGER key1, n INTEGER, d DECIMAL_TEXT, s TEXT, b BOOLEAN, c TEXT"
 	const rows = "1|5|1.50|a|1|x   ; 2|<nil>|-0.05|<nil>|0|<nil>"
@@ -54,7 +54,7 @@ func changes() []struct{ statement, layout, rows string } {
 	}
 }
 
-// withRows is a file in which t was created and has two rows.
+// withRows returns a changefeed whose table t has two rows.
 func withRows(t *testing.T) *feed {
 	t.Helper()
 	f := newFeed(t, dbPath(t))
@@ -70,8 +70,7 @@ func allRows(t *testing.T, path, table string) string {
 	return strings.Join(query(t, path, "SELECT * FROM "+quote(table)+" ORDER BY rowid"), "; ")
 }
 
-// TestChangesOfATable: each change alone, with an index and a view of the sink's users in the way, and then again under
-// another run.
+// Each change is applied to a table with a user's index and view, then replayed in a second run.
 func TestChangesOfATable(t *testing.T) {
 	for _, c := range changes() {
 		t.Run(c.statement, func(t *testing.T) {
@@ -125,7 +124,7 @@ func TestNamesOfTablesChange(t *testing.T) {
 	f.Must(10, "alter table a rename to c")
 	f.Must(11, "alter table a add x int")
 	f.Must(12, "truncate a")
-	require.Empty(t, tables(), "what is not there needs nothing")
+	require.Empty(t, tables(), "changes to missing tables are no-ops")
 }
 
 func TestCreateMeetsATable(t *testing.T) {
@@ -144,27 +143,27 @@ func TestCreateMeetsATable(t *testing.T) {
 		require.ErrorContains(t, err, why)
 	}
 	_, err := f.Try(4, `create table "FITS"(id bigint primary key, v text)`)
-	require.ErrorContains(t, err, "which is the replica of public.fits already")
+	require.ErrorContains(t, err, "which is already the replica of public.fits")
 }
 
-// TestChangesThatCannotBeMade name the statement, the place, why, and the way out; they leave nothing behind.
+// The error names the statement, position, cause and remedy, and the sink is unchanged.
 func TestChangesThatCannotBeMade(t *testing.T) {
 	for statement, why := range map[string]string{
 		"create table x as select 1":                                      "the log does not carry those rows as changes",
-		"do $$ begin end $$":                                              "what it does to tables cannot be told from its text",
-		"alter table t add x timestamptz default now()":                   "the upstream computed the value of column x in each row",
-		"alter table t add id2 bigserial":                                 "the upstream computed the value of column id2",
-		"alter table t add x inet default '10.0.0.1'":                     `how the upstream stores the default "10.0.0.1" of column x of type inet is not known`,
+		"do $$ begin end $$":                                              "its effect on tables cannot be determined from its text",
+		"alter table t add x timestamptz default now()":                   "the source computed the value of column x in each existing row",
+		"alter table t add id2 bigserial":                                 "the source computed the value of column id2",
+		"alter table t add x inet default '10.0.0.1'":                     `the default "10.0.0.1" of column x of type inet is not supported`,
 		"alter table t alter n type int using length(s)":                  "it computes new values of column n by an expression",
-		"alter table t alter s type inet using s::inet":                   "what becomes of values of type text as inet is not known",
+		"alter table t alter s type inet using s::inet":                   "conversion from text to inet is not supported",
 		"alter table t alter s type int using s::int":                     "value a of column s",
-		"alter table t add n text":                                        "column n is there and declared INTEGER",
-		"alter table t rename n to s":                                     "column s is there already",
-		"alter table t drop constraint t_pkey, add primary key (nothing)": "column nothing of the new primary key is not there",
-		"alter table t drop constraint t_pkey, add primary key (n)":       "rows without a value in the new primary key",
-		"alter table t drop constraint t_pkey, add primary key (c, b)":    "rows without a value",
-		"alter table t drop s":                                            "SQLite refuses it",
-		"alter table t rename to u":                                       `a table "u" is there already`,
+		"alter table t add n text":                                        "column n already exists as INTEGER",
+		"alter table t rename n to s":                                     "column s already exists",
+		"alter table t drop constraint t_pkey, add primary key (nothing)": "column nothing of the new primary key does not exist",
+		"alter table t drop constraint t_pkey, add primary key (n)":       "NULL values in the new primary key",
+		"alter table t drop constraint t_pkey, add primary key (c, b)":    "NULL values",
+		"alter table t drop s":                                            "SQLite rejected it",
+		"alter table t rename to u":                                       `table "u" already exists`,
 		"alter table t rename to weir_x":                                  "names that begin with weir_ or sqlite_ are reserved",
 		"create table weir_x(id int)":                                     "names that begin with weir_ or sqlite_ are reserved",
 		`create table x(a int, "A" int)`:                                  "SQLite cannot tell column A from a",
@@ -173,26 +172,26 @@ func TestChangesThatCannotBeMade(t *testing.T) {
 			f := withRows(t)
 			query(t, f.path, "CREATE TABLE u (id INTEGER)")
 			query(t, f.path, "CREATE INDEX users_index ON t(s)")
-			layout, rows, noted := layoutOf(t, f.path, "t"), allRows(t, f.path, "t"), query(t, f.path, "SELECT * FROM weir_columns, weir_tables")
+			layout, rows, metadata := layoutOf(t, f.path, "t"), allRows(t, f.path, "t"), query(t, f.path, "SELECT * FROM weir_columns, weir_tables")
 			_, err := f.Try(10, statement)
-			refusal := sinktest.Stop(t, err)
-			require.Equal(t, ReasonDDL, refusal.Reason)
-			require.Contains(t, refusal.Text, why)
-			require.Contains(t, refusal.Text, fmt.Sprintf("the schema change %q at position 10/ddl cannot be made at sqlite:%s", statement, f.path))
+			rejection := sinktest.Stop(t, err)
+			require.Equal(t, ReasonDDL, rejection.Reason)
+			require.Contains(t, rejection.Text, why)
+			require.Contains(t, rejection.Text, fmt.Sprintf("the schema change %q at position 10/ddl cannot be applied to sqlite:%s", statement, f.path))
 			require.Equal(t, layout, layoutOf(t, f.path, "t"))
 			require.Equal(t, rows, allRows(t, f.path, "t"))
-			require.Equal(t, noted, query(t, f.path, "SELECT * FROM weir_columns, weir_tables"))
-			_, remedy, found := strings.Cut(refusal.Text, "resume the changefeed: ")
+			require.Equal(t, metadata, query(t, f.path, "SELECT * FROM weir_columns, weir_tables"))
+			_, remedy, found := strings.Cut(rejection.Text, "resume the changefeed: ")
 			require.True(t, found)
 			query(t, f.path, remedy)
 			done, err := f.Try(10, statement)
 			require.NoError(t, err)
-			require.True(t, done, "said so by hand, it is passed")
+			require.True(t, done, "a manually recorded change is skipped")
 		})
 	}
 }
 
-// TestChangeOfManyValues: more different values than one page, and the transaction ends as it should when the lease does.
+// A conversion spans several pages of distinct values, and rolls back if the lease expires.
 func TestChangeOfManyValues(t *testing.T) {
 	f := newFeed(t, dbPath(t))
 	f.Must(1, "create table t(id bigint primary key, n int, s text)")
@@ -201,9 +200,9 @@ func TestChangeOfManyValues(t *testing.T) {
 		rows = append(rows, []string{fmt.Sprintf("id bigint %d", i), fmt.Sprintf("n integer %d", -i), "s text same"})
 	}
 	sinktest.Write(t, f.Table("t"), 2, sinktest.Rows(rows...)...)
-	asked := 0
+	checks := 0
 	_, err := f.Trigger.WriteDDL(t.Context(), sinktest.DDL(3, "alter table t alter n type numeric(9,1)"), func() error {
-		if asked++; asked == 2 {
+		if checks++; checks == 2 {
 			return ErrClosed
 		}
 		return nil

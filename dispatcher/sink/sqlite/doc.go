@@ -1,30 +1,35 @@
-// Package sqlite is the SQLite sink: it keeps replicas of tables in a database file that several processes may share.
+// Package sqlite is the SQLite sink. It maintains table replicas in a database file that several processes may share.
 //
-// It knows the file, how a source's types map to SQLite's, and how changes become statements. It must not know who owns
-// what: ownership is decided by the token guard (package fence/sqltoken), in the same transaction as every write.
+// The package handles the file, type mapping and SQL generation. It does not decide ownership: package fence/sqltoken checks
+// the fencing token in the transaction of every write.
 //
-// URI: sqlite:PATH, or sqlite:PATH?ledger=true, which also keeps a table of all accepted writes for audits.
+// The URI is sqlite:PATH. With ?ledger=true the sink also logs all accepted writes for auditing.
 //
-// What always holds: a batch, its resume position and (if kept) its ledger line commit together or not at all; nothing
-// is written unless the own fence row carries the own token; the lease is asked once the write lock is held and again
-// right before the commit; once Close has returned, nothing of the writer can reach the file.
+// A batch, its resume position and its ledger entry commit atomically, and only if the writer's fence row carries its token.
+// The lease is checked after taking the write lock and again just before the commit. After Close returns, the writer cannot
+// modify the file.
 //
-// Types: integers are INTEGER (64 bits, out of range is refused), decimals DECIMAL_TEXT (text affinity, so that 6.00
-// stays 6.00), floats REAL (the same 64 bits come back, but SQLite has one zero and no NaN: NaN is kept as text),
-// booleans 0 and 1, binary BLOB, everything else TEXT. Table public.x is x, table other.x is "other.x"; names that
-// SQLite cannot tell apart are refused.
+// # Types
 //
-// Schema changes are made from what they do, not from the source's words, in one transaction with their record in
-// weir_ddl. Only replicas of the changefeed are touched. Columns are nullable but for those of the primary key. An added
-// column gets the constant default in the rows that are there; where the upstream computed values that the log does not
-// carry, and there are rows, the change is refused. A column whose values are printed otherwise under its new type, and
-// a change of the primary key, make the table anew, with its indexes; the time and the space that takes grow
-// with the table. Fence rows belong to names and outlive their tables, so that a table that is created again under an old
-// name is not open to older tokens. The sink's own tables begin with weir_: weir_tables and weir_columns say what the
-// replicas are replicas of, weir_ddl and weir_syncpoints hold the events that were written.
+// Integers are INTEGER; values beyond 64 bits are rejected. Decimals are DECIMAL_TEXT, whose text affinity keeps 6.00 as
+// 6.00. Floats are REAL and round-trip exactly, except that SQLite has no negative zero and NaN is stored as text. Booleans
+// are 0 and 1, binary values are BLOB, and everything else is TEXT. Table public.x becomes x, and other.x becomes "other.x".
+// Names that SQLite cannot distinguish are rejected.
 //
-// Costs: SQLite has one writer at a time for the whole file, in all processes, so a span waits for the others of the
-// file (fsync included). Delete evaluates the key of every row of the table, in one transaction, unless the span is the
-// whole table. A process that is stopped inside a transaction holds the lock until it dies: run the agent under a
-// supervisor that kills a process whose heartbeat stands still.
+// # Schema changes
+//
+// DDL is generated from the parsed change and commits with its record in weir_ddl. It affects only the changefeed's
+// replicas. All non-key columns are nullable. An added column is backfilled with its constant default; a change whose values
+// the source computed without logging them is rejected unless the table is empty. Changing the primary key, or a type so
+// that values are formatted differently, rebuilds the table and its indexes, in time and space proportional to its size.
+//
+// Fence rows are keyed by name and outlive their tables, so a stale token cannot write to a recreated table. Metadata tables
+// have the prefix weir_: weir_tables and weir_columns describe the source of each replica, and weir_ddl and weir_syncpoints
+// record the barriers written.
+//
+// # Limits
+//
+// SQLite allows one writer per file across all processes, so spans wait for each other, including for fsync. Unless the span
+// is the whole table, Delete scans every key in one transaction. A process that is paused inside a transaction holds the
+// lock until it exits, so run the agent under a supervisor that kills it when its heartbeat stops.
 package sqlite

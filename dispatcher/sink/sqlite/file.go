@@ -13,27 +13,26 @@ import (
 	codes "modernc.org/sqlite/lib"
 )
 
-// file is one database file. Its pool has one connection: SQLite has one writer at a time anyhow, and spans of one
-// process that take turns here do not compete with each other by polling the file's lock.
+// file is one database file. It has a single connection: SQLite allows only one writer, and queueing in the process keeps
+// its dispatchers from polling the file lock against each other.
 type file struct {
-	path  string
-	db    *sql.DB
-	turn  chan struct{} // holds an element while a call uses the connection
-	queue queue
+	path      string
+	db        *sql.DB
+	sem       chan struct{} // held while a call uses the connection
+	writeLock writeLock
 
-	wal sync.Mutex // guards tried
-	// tried: the write-ahead log was switched on, or could not be for good.
-	tried bool
+	walMu      sync.Mutex // guards walEnabled
+	walEnabled bool
 }
 
-// openFile opens a file. It is created with the first claim.
+// openFile returns a handle for path. The first claim creates the file.
 func (s *Sink) openFile(path string) (*file, error) {
 	db, err := sql.Open(driverName, dsn(path, s.cfg.BusyTimeout))
 	if err != nil {
-		return nil, explain(path, err)
+		return nil, translateError(path, err)
 	}
 	db.SetMaxOpenConns(1)
-	return &file{path: path, db: db, turn: make(chan struct{}, 1), queue: queue{busy: s.cfg.BusyTimeout, timers: s.cfg.Timers}}, nil
+	return &file{path: path, db: db, sem: make(chan struct{}, 1), writeLock: writeLock{busy: s.cfg.BusyTimeout, timers: s.cfg.Timers}}, nil
 }
 
 // driverName is the name under which modernc.org/sqlite registers itself.
@@ -41,51 +40,51 @@ const driverName = "sqlite"
 
 func (f *file) close() error {
 	if err := f.db.Close(); err != nil {
-		return fmt.Errorf("close sink: %w", explain(f.path, err))
+		return fmt.Errorf("close sink: %w", translateError(f.path, err))
 	}
 	return nil
 }
 
-// enter waits for the turn of a call. Calls are served in the order in which they came, as Go serves those who wait for a
-// channel; the pool would give its connection to any of them.
-func (f *file) enter(ctx context.Context) (leave func(), err error) {
+// acquire waits for the connection. Channel waiters are served in FIFO order, which database/sql's pool does not guarantee.
+func (f *file) acquire(ctx context.Context) (release func(), err error) {
 	select {
-	case f.turn <- struct{}{}:
-		return func() { <-f.turn }, nil
+	case f.sem <- struct{}{}:
+		return func() { <-f.sem }, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-// check refuses a file that is there but is no database. It reads through SQLite only: a descriptor that this process
-// opened and closed by other means would take the locks of its connections along.
+// check rejects an existing file that is not a database. It reads only through SQLite, because closing any other descriptor
+// for the file would release the process's POSIX locks on it.
 func (f *file) check(ctx context.Context) error {
 	info, err := os.Stat(f.path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return nil // the first claim creates it
 	case err != nil:
-		return &Error{Reason: ReasonUnwritable, Text: fmt.Sprintf("sink file %s cannot be looked at (%v); check its path and permissions", f.path, err), Err: err}
+		return &Error{Reason: ReasonUnwritable, Text: fmt.Sprintf(
+			"sink file %s cannot be accessed (%v); check its path and permissions", f.path, err), Err: err}
 	case !info.Mode().IsRegular():
-		return invalid(Scheme+":"+f.path, "it names something that is not a file")
+		return invalid(Scheme+":"+f.path, "the path is not a regular file")
 	case info.Size() == 0:
 		return nil
 	}
-	leave, err := f.enter(ctx)
+	release, err := f.acquire(ctx)
 	if err != nil {
 		return err
 	}
-	defer leave()
+	defer release()
 	conn, err := f.db.Conn(ctx)
 	if err != nil {
-		return explain(f.path, err)
+		return translateError(f.path, err)
 	}
 	var tables int
 	err = conn.QueryRowContext(ctx, "SELECT count(*) FROM sqlite_schema").Scan(&tables)
-	return explain(f.path, errors.Join(err, conn.Close()))
+	return translateError(f.path, errors.Join(err, conn.Close()))
 }
 
-// Conn returns the connection, with the write-ahead log switched on if that is possible.
+// Conn returns the connection, in WAL mode if possible.
 func (f *file) Conn(ctx context.Context) (*sql.Conn, error) {
 	conn, err := f.db.Conn(ctx)
 	if err != nil {
@@ -98,21 +97,20 @@ func (f *file) Conn(ctx context.Context) (*sql.Conn, error) {
 }
 
 // begin starts a transaction with the file's write lock.
-func (f *file) begin(ctx context.Context, conn *sql.Conn) error { return f.queue.begin(ctx, conn) }
+func (f *file) begin(ctx context.Context, conn *sql.Conn) error { return f.writeLock.begin(ctx, conn) }
 
-// isBusy says whether another process had the lock.
+// isBusy reports whether another process held the lock.
 func isBusy(err error) bool {
 	e, ok := errors.AsType[*driver.Error](err)
 	return ok && e.Code()&0xFF == codes.SQLITE_BUSY
 }
 
-// switchToWAL is done once for a file. It is faster and lets readers read during writes; but two processes that switch
-// at the same time make each other busy at once, without a wait, and a file without it is as safe. So a busy file is
-// left as it is, and the next connection looks again.
+// switchToWAL enables WAL mode, which is faster and allows reads during writes. Two processes that switch concurrently get
+// SQLITE_BUSY without waiting. The rollback journal is equally safe, so that error is ignored and the next call retries.
 func (f *file) switchToWAL(ctx context.Context, conn *sql.Conn) error {
-	f.wal.Lock()
-	defer f.wal.Unlock()
-	if f.tried {
+	f.walMu.Lock()
+	defer f.walMu.Unlock()
+	if f.walEnabled {
 		return nil
 	}
 	var mode string
@@ -123,6 +121,6 @@ func (f *file) switchToWAL(ctx context.Context, conn *sql.Conn) error {
 	if err != nil {
 		return fmt.Errorf("switch to write-ahead log: %w", err)
 	}
-	f.tried = strings.EqualFold(mode, "wal")
+	f.walEnabled = strings.EqualFold(mode, "wal")
 	return nil
 }

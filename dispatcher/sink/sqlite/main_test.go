@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 	sinktest.Main(m, func() (dispatcher.Sink, error) { return New(Config{}) }, sinktest.Roles{roleHold: hold})
 }
 
-func hold(_ dispatcher.Sink, p *sinktest.Place) error {
+func hold(_ dispatcher.Sink, p *sinktest.Fixture) error {
 	db, err := sql.Open(driverName, dsn(strings.TrimPrefix(p.URI, "sqlite:"), time.Second))
 	if err != nil {
 		return err
@@ -39,7 +39,7 @@ func hold(_ dispatcher.Sink, p *sinktest.Place) error {
 	if _, err := conn.ExecContext(context.Background(), "UPDATE t SET v = 'never seen'"); err != nil {
 		return err
 	}
-	sinktest.Say("ready")
+	sinktest.Notify("ready")
 	return sinktest.UntilKilled()
 }
 
@@ -50,11 +50,11 @@ func newSink(t *testing.T, cfg Config) *Sink {
 	return s
 }
 
-// at is a database file as a place of tests.
-func at(path string) *sinktest.Place {
-	return &sinktest.Place{
+// at returns the fixture for a database file.
+func at(path string) *sinktest.Fixture {
+	return &sinktest.Fixture{
 		URI: "sqlite:" + path, Separator: "?",
-		Anew: func(t testing.TB) *sinktest.Place { t.Helper(); return at(dbPath(t)) },
+		Fresh: func(t testing.TB) *sinktest.Fixture { t.Helper(); return at(dbPath(t)) },
 		New: func(h sinktest.Hooks) (dispatcher.Sink, error) {
 			return New(Config{Clock: h.Clock, OnWrite: h.OnWrite, OnRefused: h.OnRefused})
 		},
@@ -93,7 +93,7 @@ func nameOf(name dispatcher.TableName) string {
 }
 
 func TestSink(t *testing.T) {
-	sinktest.All(t, func(t testing.TB) *sinktest.Place { t.Helper(); return at(dbPath(t)) })
+	sinktest.All(t, func(t testing.TB) *sinktest.Fixture { t.Helper(); return at(dbPath(t)) })
 }
 
 func dbPath(t testing.TB) string {
@@ -101,7 +101,7 @@ func dbPath(t testing.TB) string {
 	return filepath.Join(t.TempDir(), "replica.db")
 }
 
-// query reads the file through a connection of its own and prints each row.
+// query runs a statement on a separate connection and formats each row.
 func query(t testing.TB, path, text string) []string {
 	t.Helper()
 	db, err := sql.Open(driverName, dsn(path, 5*time.Second))

@@ -17,9 +17,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// TestReview_R20_HeldTransactionBlocksTheSuccessorUntilItsProcessDies: SQLite cannot end another process's transaction.
-// The successor's claim waits, no longer than the busy timeout or its context, says so, and works once a supervisor has
-// killed the owner; nothing of the owner's open transaction is seen.
+// SQLite cannot abort another process's transaction. The successor's claim fails at the busy timeout or its deadline, and
+// succeeds once a supervisor kills the owner. The owner's uncommitted writes are never visible.
 func TestReview_R20_HeldTransactionBlocksTheSuccessorUntilItsProcessDies(t *testing.T) {
 	path := dbPath(t)
 	owner := at(path).Open(t, newSink(t, Config{}), sinktest.Target{})
@@ -34,10 +33,10 @@ func TestReview_R20_HeldTransactionBlocksTheSuccessorUntilItsProcessDies(t *test
 	successor := at(path).Open(t, newSink(t, Config{BusyTimeout: busy}), sinktest.Target{Session: "n2/1"})
 	started := time.Now()
 	_, err := successor.Claim(t.Context(), dispatcher.Token{Epoch: 2, Claim: 1}, fsm.Position{}, sinktest.Always)
-	refusal, ok := errors.AsType[*Error](err)
+	rejection, ok := errors.AsType[*Error](err)
 	require.True(t, ok, err)
-	require.Equal(t, ReasonBusy, refusal.Reason)
-	require.Contains(t, refusal.Error(), path)
+	require.Equal(t, ReasonBusy, rejection.Reason)
+	require.Contains(t, rejection.Error(), path)
 	require.GreaterOrEqual(t, time.Since(started), busy, "it waited")
 	require.Less(t, time.Since(started), 20*busy, "and no longer than it was told")
 
@@ -91,13 +90,13 @@ func TestCloseEndsACallThatWaitsForTheLock(t *testing.T) {
 	require.ErrorIs(t, w.Close(), ErrClosed)
 }
 
-// TestBusyWritersShareTheFile: three pools that write as fast as they can, as three processes would. When the first one
-// is through, nobody has been left standing; SQLite's own wait lets one writer starve for seconds.
+// Three sinks write at full speed, as three processes would. None may starve, which happens for seconds with SQLite's own
+// busy handler.
 func TestBusyWritersShareTheFile(t *testing.T) {
 	const enough, fair = 120, 12
 	path := dbPath(t)
 	var written [3]atomic.Int64
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(len(written))) // processes do not wait for each other's turn
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(len(written))) // separate processes would not share a Go scheduler
 	var over atomic.Bool
 	var all sync.WaitGroup
 	for i := range written {

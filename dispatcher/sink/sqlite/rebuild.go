@@ -15,24 +15,23 @@ import (
 const (
 	rebuiltTable = replica.ReservedPrefix + "rebuilt"
 	castTable    = replica.ReservedPrefix + "cast"
-	// castPage is how many values are converted between two looks; it bounds memory.
+	// castPage is the number of values converted at a time. It bounds memory.
 	castPage = 1000
 )
 
-// conversion is what becomes of a column's values; a nil convert keeps what is printed.
+// conversion describes a column's type change. A nil convert leaves the values' text unchanged.
 type conversion struct {
 	column, from, to string
 	convert          cast.Func
 }
 
-// rebuilder makes tables anew.
+// rebuilder applies the layout changes that SQLite's ALTER TABLE does not support.
 type rebuilder struct{ tx sqltoken.Tx }
 
-// run gives a table a layout that SQLite cannot change it to in place: a new one is made, filled, and takes its
-// place, with the indexes that somebody made. Foreign keys are not enforced on these connections, and views
-// must not be looked at while the table is away.
+// run copies a table into one with the new layout, swaps the two, and recreates the indexes. These connections do not
+// enforce foreign keys, and legacy_alter_table keeps SQLite from validating views while the table is missing.
 func (r rebuilder) run(ctx context.Context, old, next *replica.Layout, c *conversion) (err error) {
-	extras, err := r.extras(ctx, old.Name)
+	indexes, err := r.indexDefinitions(ctx, old.Name)
 	if err != nil {
 		return err
 	}
@@ -48,14 +47,14 @@ func (r rebuilder) run(ctx context.Context, old, next *replica.Layout, c *conver
 	if err := replica.Exec(ctx, r.tx, "PRAGMA legacy_alter_table = ON"); err != nil {
 		return err
 	}
-	// the connection is used again, also when this transaction is rolled back
+	// The connection is reused, and a rollback does not reset the pragma.
 	defer func() {
 		err = errors.Join(err, replica.Exec(context.WithoutCancel(ctx), r.tx, "PRAGMA legacy_alter_table = OFF"))
 	}()
 	if err := replica.Exec(ctx, r.tx, "ALTER TABLE "+rebuiltTable+" RENAME TO "+quote(old.Name)); err != nil {
 		return err
 	}
-	for _, statement := range extras {
+	for _, statement := range indexes {
 		if err := replica.Exec(ctx, r.tx, statement); err != nil {
 			return err
 		}
@@ -63,12 +62,13 @@ func (r rebuilder) run(ctx context.Context, old, next *replica.Layout, c *conver
 	return nil
 }
 
-// extras are the statements of the indexes of a table.
-func (r rebuilder) extras(ctx context.Context, name string) (list []string, err error) {
-	return texts(ctx, r.tx, "SELECT sql FROM sqlite_schema WHERE tbl_name = ? COLLATE NOCASE AND type = 'index' AND sql IS NOT NULL ORDER BY rowid", name)
+// indexDefinitions returns the CREATE INDEX statements of a table.
+func (r rebuilder) indexDefinitions(ctx context.Context, name string) (list []string, err error) {
+	return queryStrings(ctx, r.tx,
+		"SELECT sql FROM sqlite_schema WHERE tbl_name = ? COLLATE NOCASE AND type = 'index' AND sql IS NOT NULL ORDER BY rowid", name)
 }
 
-func texts(ctx context.Context, tx sqltoken.Tx, query string, args ...any) (list []string, err error) {
+func queryStrings(ctx context.Context, tx sqltoken.Tx, query string, args ...any) (list []string, err error) {
 	rows, err := tx.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", replica.Clip(query), err)
@@ -84,7 +84,7 @@ func texts(ctx context.Context, tx sqltoken.Tx, query string, args ...any) (list
 	return list, rows.Err()
 }
 
-// copyRows fills the new table. Values that change are converted once each, in a table of their own.
+// copyRows fills the new table. Each distinct value is converted once, through a temporary lookup table.
 func (r rebuilder) copyRows(ctx context.Context, old, next *replica.Layout, c *conversion) error {
 	into, from := "", ""
 	for i, col := range next.Columns {
@@ -112,7 +112,7 @@ func (r rebuilder) copyRows(ctx context.Context, old, next *replica.Layout, c *c
 	return nil
 }
 
-// convertValues makes the table of the column's different values, old and new.
+// convertValues builds the lookup table from the column's distinct values to their converted values.
 func (r rebuilder) convertValues(ctx context.Context, old *replica.Layout, c *conversion) error {
 	declared := old.Find(c.column).Declared
 	column := quote(c.column)
@@ -132,7 +132,7 @@ func (r rebuilder) convertValues(ctx context.Context, old *replica.Layout, c *co
 		for _, stored := range page {
 			value, err := c.stored(stored)
 			if err != nil {
-				return replica.Refuse("value %v of column %s: %s", stored, c.column, err)
+				return replica.Reject("value %v of column %s: %s", stored, c.column, err)
 			}
 			if err := replica.Exec(ctx, r.tx, "UPDATE "+castTable+" SET new = ? WHERE old = ?", value, stored); err != nil {
 				return err
@@ -165,7 +165,7 @@ func (r rebuilder) valuesAfter(ctx context.Context, after []any) (page []any, er
 	return page, rows.Err()
 }
 
-// stored is a value in the form in which the new column keeps it.
+// stored converts a stored value of the old column to one of the new column.
 func (c *conversion) stored(old any) (any, error) {
 	value, err := unbind(c.from, old)
 	if err != nil {

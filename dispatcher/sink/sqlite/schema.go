@@ -2,15 +2,15 @@ package sqlite
 
 import "github.com/weir-project/weir/dispatcher/sink/internal/replica"
 
-// LedgerTable is the table of accepted writes that ledger=true keeps, in the order of their commits.
+// LedgerTable is the log of accepted writes, in commit order, that ledger=true enables.
 const LedgerTable = replica.LedgerTable
 
-// columnsTable holds the source's types of the columns of replicas: the declared type of a column at the sink says less,
-// and what a change of the type does to values depends on it.
+// columnsTable records the source type of each column. A type change needs it to convert values, and SQLite's declared types
+// are too coarse.
 const columnsTable = replica.ReservedPrefix + "columns"
 
-// ownTables are the statements that make the sink's own tables.
-func ownTables() []string {
+// metadataTables returns the statements that create the metadata tables.
+func metadataTables() []string {
 	return []string{
 		"CREATE TABLE IF NOT EXISTS " + replica.TablesTable + ` (
 	name          TEXT NOT NULL COLLATE NOCASE PRIMARY KEY,

@@ -16,22 +16,22 @@ import (
 // DefaultBusyTimeout is how long a write waits for other processes by default.
 const DefaultBusyTimeout = 5 * time.Second
 
-// Config says how the sink behaves. The zero Config is usable.
+// Config configures the sink. The zero value is usable.
 type Config struct {
-	// BusyTimeout bounds the wait for the write lock that another process holds; DefaultBusyTimeout if zero. A wait ends
-	// with its context, too.
+	// BusyTimeout bounds the wait for another process's write lock; DefaultBusyTimeout if zero. Cancellation also ends the
+	// wait.
 	BusyTimeout time.Duration
-	// Timers makes the timers of that wait; [clock.SystemTimers] if nil.
+	// Timers creates the timers for that wait; [clock.SystemTimers] if nil.
 	Timers clock.Timers
 	// Clock reads CLOCK_BOOTTIME in nanoseconds, for the ledger; required for URIs with ledger=true only.
 	Clock func() int64
-	// OnWrite is told about every write, DDL and delete, accepted or not; optional, must not block.
+	// OnWrite, if set, is called after every write, DDL and delete, successful or not. It must not block.
 	OnWrite func(WriteEvent)
-	// OnRefused is told about every claim and write that the fence refused; optional, must not block.
+	// OnRefused, if set, is called for every claim and write that fencing rejects. It must not block.
 	OnRefused func(sqltoken.Refusal)
 }
 
-// WriteEvent tells about one write.
+// WriteEvent describes one write.
 type WriteEvent = replica.WriteEvent
 
 // The operations of a WriteEvent.
@@ -39,7 +39,7 @@ const (
 	OpWrite    = replica.OpWrite
 	OpDDL      = replica.OpDDL // a schema change or a sync point took effect
 	OpDelete   = replica.OpDelete
-	OpDDLKnown = replica.OpDDLKnown // it had taken effect before: its record was there
+	OpDDLKnown = replica.OpDDLKnown // the barrier was already recorded
 )
 
 // Sink writes to SQLite files. It implements [dispatcher.Sink].
@@ -64,10 +64,10 @@ func New(cfg Config) (*Sink, error) {
 	return &Sink{cfg: cfg}, nil
 }
 
-// Properties says that the sink is fenced.
+// Properties reports that the sink checks fencing tokens.
 func (s *Sink) Properties() dispatcher.SinkProperties { return dispatcher.SinkProperties{Fenced: true} }
 
-// Open prepares a writer; see [dispatcher.Sink]. It refuses a file that is no database.
+// Open prepares a writer; see [dispatcher.Sink]. It rejects a file that is not a database.
 func (s *Sink) Open(ctx context.Context, spec dispatcher.SinkSpec) (dispatcher.SpanWriter, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -84,11 +84,11 @@ func (s *Sink) Open(ctx context.Context, spec dispatcher.SinkSpec) (dispatcher.S
 		return nil, errors.Join(err, release())
 	}
 	w, err := replica.NewWriter(replica.Config{
-		Database: dialect(), Spec: spec, Connector: f, Enter: f.enter, Begin: f.begin, Dialect: sqltoken.SQLite(),
+		Database: dialect(), Spec: spec, Connector: f, Acquire: f.acquire, Begin: f.begin, Dialect: sqltoken.SQLite(),
 		Ledger: loc.ledger, Clock: s.cfg.Clock, OnWrite: s.cfg.OnWrite, OnRefused: s.cfg.OnRefused,
-		Install: func(ctx context.Context, tx sqltoken.Tx) error { return install(ctx, tx, loc.ledger) },
-		Explain: func(err error) error { return explain(f.path, err) },
-		// SQLite writes in this process, so when no call runs, nothing can reach the file.
+		Install:        func(ctx context.Context, tx sqltoken.Tx) error { return install(ctx, tx, loc.ledger) },
+		TranslateError: func(err error) error { return translateError(f.path, err) },
+		// SQLite runs in-process, so there is no session to terminate once the last call has returned.
 		Release: release,
 	})
 	if err != nil {
@@ -99,7 +99,9 @@ func (s *Sink) Open(ctx context.Context, spec dispatcher.SinkSpec) (dispatcher.S
 
 // CheckTables returns a [dispatcher.StopError] if a writer would reject one of the added tables, which are given with
 // their column names; existing are the changefeed's other tables. If the file cannot be read, only names are checked.
-func (s *Sink) CheckTables(ctx context.Context, uri string, added map[dispatcher.TableName][]string, existing []dispatcher.TableName) error {
+func (s *Sink) CheckTables(
+	ctx context.Context, uri string, added map[dispatcher.TableName][]string, existing []dispatcher.TableName,
+) error {
 	loc, err := parseURI(uri)
 	if err != nil {
 		return err

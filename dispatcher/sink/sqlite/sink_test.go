@@ -45,8 +45,8 @@ func TestDeleteWithEveryKindOfKey(t *testing.T) {
 }
 
 func TestBadFiles(t *testing.T) {
-	folder := t.TempDir()
-	text := filepath.Join(folder, "text.db")
+	dir := t.TempDir()
+	text := filepath.Join(dir, "text.db")
 	require.NoError(t, os.WriteFile(text, []byte(strings.Repeat("this is no database. ", 100)), 0o600))
 	damaged := dbPath(t)
 	w := at(damaged).Open(t, newSink(t, Config{}), sinktest.Target{})
@@ -60,10 +60,10 @@ func TestBadFiles(t *testing.T) {
 	}
 	require.NoError(t, os.WriteFile(damaged, content, 0o600))
 	for path, want := range map[string]struct{ reason, text string }{
-		text:                                     {ReasonCorrupt, "is not a SQLite database"},
-		damaged:                                  {ReasonCorrupt, "is damaged"},
-		folder:                                   {ReasonInvalidSink, "something that is not a file"},
-		filepath.Join(folder, "missing", "x.db"): {ReasonUnwritable, "check that its folder exists"},
+		text:                                  {ReasonCorrupt, "is not a SQLite database"},
+		damaged:                               {ReasonCorrupt, "is damaged"},
+		dir:                                   {ReasonInvalidSink, "not a regular file"},
+		filepath.Join(dir, "missing", "x.db"): {ReasonUnwritable, "check that its directory exists"},
 		filepath.Join(text, "below-a-file", "db"): {ReasonUnwritable, "check its path"},
 	} {
 		s := newSink(t, Config{})
@@ -83,8 +83,8 @@ func TestBadFiles(t *testing.T) {
 func TestBadURIs(t *testing.T) {
 	s := newSink(t, Config{})
 	for uri, text := range map[string]string{
-		"mysql:x": "does not begin with sqlite:", "sqlite:": "names no file", "sqlite::memory:": "names no file",
-		"sqlite:x?speed=1": `option "speed" is unknown`, "sqlite:x?ledger=perhaps": "neither true nor false", "sqlite:x?%zz": "cannot be read",
+		"mysql:x": "does not begin with sqlite:", "sqlite:": "missing file path", "sqlite::memory:": "missing file path",
+		"sqlite:x?speed=1": `option "speed" is unknown`, "sqlite:x?ledger=perhaps": "true or false", "sqlite:x?%zz": "invalid query string",
 	} {
 		spec := at("x").Spec(sinktest.Target{})
 		spec.URI = uri

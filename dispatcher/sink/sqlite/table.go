@@ -29,7 +29,7 @@ func (tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (l *repl
 		if err := rows.Scan(&col.Name, &col.Declared, &pk, &col.Source); err != nil {
 			return nil, err
 		}
-		col.Guess = guess(col.Declared)
+		col.Guess = guessSourceType(col.Declared)
 		found.Columns = append(found.Columns, col)
 		if pk > 0 {
 			key[pk] = col.Name
@@ -47,7 +47,8 @@ func (tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (l *repl
 // SideEffect implements [replica.Tables].
 func (tables) SideEffect(ctx context.Context, tx sqltoken.Tx, table string) (object, remedy string, err error) {
 	var name string
-	err = tx.QueryRowContext(ctx, "SELECT name FROM sqlite_schema WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE LIMIT 1", table).Scan(&name)
+	err = tx.QueryRowContext(ctx, "SELECT name FROM sqlite_schema WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE LIMIT 1",
+		table).Scan(&name)
 	return "trigger " + quote(name), "remove it: DROP TRIGGER " + quote(name), err
 }
 
@@ -57,14 +58,14 @@ func (tables) Create(ctx context.Context, tx sqltoken.Tx, want *replica.Layout) 
 		return err
 	}
 	for i := range want.Columns {
-		if err := noteType(ctx, tx, want.Name, want.Columns[i].Name, want.Columns[i].Source); err != nil {
+		if err := recordType(ctx, tx, want.Name, want.Columns[i].Name, want.Columns[i].Source); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// createAs makes a table of a layout under a name.
+// createAs creates a table with the given layout and name.
 func createAs(ctx context.Context, tx sqltoken.Tx, l *replica.Layout, name string) error {
 	if err := replica.Exec(ctx, tx, l.CreateSQL(name, func(c *replica.Column) string { return c.Declared })); err != nil {
 		return fmt.Errorf("create table %s: %w", name, err)
@@ -80,16 +81,15 @@ func (tables) Drop(ctx context.Context, tx sqltoken.Tx, table string) error {
 	return replica.Exec(ctx, tx, "DELETE FROM "+columnsTable+" WHERE table_name = ?", table)
 }
 
-// Rename implements [replica.Tables]. SQLite refuses a name that differs in the case of letters only, so that one goes by
-// way of another.
-func (tables) Rename(ctx context.Context, tx sqltoken.Tx, from, to string, there bool) error {
+// Rename implements [replica.Tables]. SQLite rejects a rename that changes only case, so that goes through a temporary name.
+func (tables) Rename(ctx context.Context, tx sqltoken.Tx, from, to string, exists bool) error {
 	steps := []string{to}
 	if sameName(from, to) {
 		steps = []string{replica.ReservedPrefix + "renamed", to}
-	} else if err := replica.Exec(ctx, tx, "DELETE FROM "+columnsTable+" WHERE table_name = ?", to); err != nil { // of a table that somebody has dropped
+	} else if err := replica.Exec(ctx, tx, "DELETE FROM "+columnsTable+" WHERE table_name = ?", to); err != nil { // stale metadata
 		return err
 	}
-	for old, i := from, 0; there && i < len(steps); i++ {
+	for old, i := from, 0; exists && i < len(steps); i++ {
 		if err := replica.Exec(ctx, tx, "ALTER TABLE "+quote(old)+" RENAME TO "+quote(steps[i])); err != nil {
 			return err
 		}
@@ -98,8 +98,8 @@ func (tables) Rename(ctx context.Context, tx sqltoken.Tx, from, to string, there
 	return replica.Exec(ctx, tx, "UPDATE "+columnsTable+" SET table_name = ? WHERE table_name = ?", to, from)
 }
 
-// noteType records the source's type of a column.
-func noteType(ctx context.Context, tx sqltoken.Tx, table, column, source string) error {
+// recordType records a column's source type.
+func recordType(ctx context.Context, tx sqltoken.Tx, table, column, source string) error {
 	if source == "" {
 		return nil
 	}
@@ -107,14 +107,14 @@ func noteType(ctx context.Context, tx sqltoken.Tx, table, column, source string)
 		"ON CONFLICT (table_name, name) DO UPDATE SET name = excluded.name, source_type = excluded.source_type", table, column, source)
 }
 
-// learn notes the types of columns of which none is known yet.
-func learn(ctx context.Context, tx sqltoken.Tx, l *replica.Layout, cols []dispatcher.Column) error {
+// recordMissingTypes records the source types of the columns that have none.
+func recordMissingTypes(ctx context.Context, tx sqltoken.Tx, l *replica.Layout, cols []dispatcher.Column) error {
 	for i := range cols {
 		col := l.Find(cols[i].Name)
 		if col == nil || col.Source != "" {
 			continue
 		}
-		if err := noteType(ctx, tx, l.Name, col.Name, cols[i].Type); err != nil {
+		if err := recordType(ctx, tx, l.Name, col.Name, cols[i].Type); err != nil {
 			return err
 		}
 		col.Source = cols[i].Type

@@ -17,7 +17,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// TestValuesRoundTripExactly: what is read back from the file is the source's value, bit for bit.
+// Values read back from the file must equal the source's, bit for bit.
 func TestValuesRoundTripExactly(t *testing.T) {
 	path := dbPath(t)
 	w := at(path).Open(t, newSink(t, Config{}), sinktest.Target{})
@@ -172,8 +172,8 @@ func TestTableNames(t *testing.T) {
 	require.NoError(t, at("", "orders"), "no schema is public")
 	require.NoError(t, at("sales", "orders"))
 	for _, c := range []struct{ schema, name, text string }{
-		{"public", "sales.orders", `would be "sales.orders" at the sink, which is the replica of sales.orders already`},
-		{"public", "Orders", "which is the replica of public.orders already"},
+		{"public", "sales.orders", `would be "sales.orders" at the sink, which is already the replica of sales.orders`},
+		{"public", "Orders", "which is already the replica of public.orders"},
 		{"public", "weir_fence", "reserved"},
 		{"public", "SQLite_x", "reserved"},
 		{"public", "", "has no name"},

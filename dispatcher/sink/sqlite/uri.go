@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 )
 
-// Scheme is the first part of the URIs of this sink.
+// Scheme is the URI scheme of this sink.
 const Scheme = "sqlite"
 
 type location struct {
@@ -26,11 +26,11 @@ func parseURI(uri string) (location, error) {
 	}
 	path, query, _ := strings.Cut(rest, "?")
 	if path == "" || path == ":memory:" {
-		return location{}, invalid(uri, "it names no file")
+		return location{}, invalid(uri, "missing file path")
 	}
 	values, err := url.ParseQuery(query)
 	if err != nil {
-		return location{}, invalid(uri, "its options cannot be read")
+		return location{}, invalid(uri, "invalid query string")
 	}
 	absolute, err := filepath.Abs(path)
 	if err != nil {
@@ -42,7 +42,7 @@ func parseURI(uri string) (location, error) {
 			return location{}, invalid(uri, fmt.Sprintf("option %q is unknown", name))
 		}
 		if loc.ledger, err = strconv.ParseBool(values.Get(name)); err != nil {
-			return location{}, invalid(uri, "ledger is neither true nor false")
+			return location{}, invalid(uri, "ledger must be true or false")
 		}
 	}
 	return loc, nil
@@ -50,10 +50,10 @@ func parseURI(uri string) (location, error) {
 
 func invalid(uri, why string) error { return replica.Invalid(uri, why, Scheme+":PATH") }
 
-// dsn is the data source name of the driver for a file.
+// dsn returns the driver's data source name for a file.
 func dsn(path string, busy time.Duration) string {
 	u := url.URL{Scheme: "file", Path: path}
-	// FULL: a commit that was reported survives a power cut, also of the write-ahead log.
+	// synchronous(FULL) makes an acknowledged commit survive a power failure, even in WAL mode.
 	u.RawQuery = url.Values{"_pragma": {fmt.Sprintf("busy_timeout(%d)", busy.Milliseconds()), "synchronous(FULL)"}}.Encode()
 	return u.String()
 }

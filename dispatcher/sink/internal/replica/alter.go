@@ -9,128 +9,129 @@ import (
 	"github.com/weir-project/weir/dispatcher/schema"
 )
 
-// alter changes the layout of a replica. A table that is not there yet is made from its first rows, which have the new
-// layout.
+// alter applies ALTER TABLE actions to a replica. A missing table is skipped: it will be created from its first rows, which
+// have the new layout.
 func (e *Event) alter(ctx context.Context, name string, actions []schema.Action) error {
 	if err := e.db.checkSideEffects(ctx, e.Tx, name); err != nil {
 		return err
 	}
 	for i := range actions {
-		at, err := e.db.layout(ctx, e.Tx, name)
-		if err != nil || at == nil {
+		tbl, err := e.db.layout(ctx, e.Tx, name)
+		if err != nil || tbl == nil {
 			return err
 		}
-		if err := e.act(ctx, at, &actions[i]); err != nil {
+		if err := e.applyAction(ctx, tbl, &actions[i]); err != nil {
 			return err
 		}
 	}
-	at, err := e.db.layout(ctx, e.Tx, name)
-	if err != nil || at == nil {
+	tbl, err := e.db.layout(ctx, e.Tx, name)
+	if err != nil || tbl == nil {
 		return err
 	}
-	return e.db.storeKey(ctx, e.Tx, name, at.key())
+	return e.db.storeKey(ctx, e.Tx, name, tbl.key())
 }
 
-func (e *Event) act(ctx context.Context, at *Layout, a *schema.Action) error {
-	_, rows, err := e.db.exists(ctx, e.Tx, at.Name)
+func (e *Event) applyAction(ctx context.Context, tbl *Layout, a *schema.Action) error {
+	_, rows, err := e.db.exists(ctx, e.Tx, tbl.Name)
 	if err != nil {
 		return err
 	}
 	switch a.Kind {
 	case schema.ActionAddColumn:
-		return e.addColumn(ctx, at, &a.Column, rows)
+		return e.addColumn(ctx, tbl, &a.Column, rows)
 	case schema.ActionDropColumn:
-		return e.dropColumn(ctx, at, a.Name)
+		return e.dropColumn(ctx, tbl, a.Name)
 	case schema.ActionRenameColumn:
-		return e.renameColumn(ctx, at, a.Name, a.To)
+		return e.renameColumn(ctx, tbl, a.Name, a.To)
 	case schema.ActionAlterType:
-		return e.alterType(ctx, at, a, rows)
+		return e.alterType(ctx, tbl, a, rows)
 	case schema.ActionSetKey:
-		return e.setKey(ctx, at, a.Key)
+		return e.setKey(ctx, tbl, a.Key)
 	default:
 		return fmt.Errorf("alter action of unknown kind %d", a.Kind)
 	}
 }
 
-func (e *Event) addColumn(ctx context.Context, at *Layout, col *schema.Column, rows bool) error {
-	have := at.Find(col.Name)
+func (e *Event) addColumn(ctx context.Context, tbl *Layout, col *schema.Column, rows bool) error {
+	have := tbl.Find(col.Name)
 	switch {
 	case have == nil:
-		return e.db.Columns.Add(ctx, e, at, col, rows)
-	case have.Name != col.Name && !e.Again: // an earlier run may have gone on to change the name's case
-		return e.db.checkColumns(at.Name, []string{have.Name, col.Name})
-	case !e.db.Keeps(have.Declared, col.Type):
-		return Refuse("column %s is there and declared %s, which cannot hold values of type %s", have.Name, have.Declared, col.Type)
+		return e.db.Columns.Add(ctx, e, tbl, col, rows)
+	case have.Name != col.Name && !e.Replayed: // an earlier run may have gone on to change the name's case
+		return e.db.checkColumns(tbl.Name, []string{have.Name, col.Name})
+	case !e.db.IsLossless(have.Declared, col.Type):
+		return Reject("column %s already exists as %s, which cannot store values of type %s", have.Name, have.Declared, col.Type)
 	default:
-		return e.db.Columns.Note(ctx, e, at, have, col.Type)
+		return e.db.Columns.RecordType(ctx, e, tbl, have, col.Type)
 	}
 }
 
-func (e *Event) dropColumn(ctx context.Context, at *Layout, name string) error {
-	have := at.Find(name)
+func (e *Event) dropColumn(ctx context.Context, tbl *Layout, name string) error {
+	have := tbl.Find(name)
 	if have == nil {
 		return nil
 	}
-	return e.db.Columns.Drop(ctx, e, at, have)
+	return e.db.Columns.Drop(ctx, e, tbl, have)
 }
 
-func (e *Event) renameColumn(ctx context.Context, at *Layout, from, to string) error {
-	have, taken := at.Find(from), at.Find(to)
+func (e *Event) renameColumn(ctx context.Context, tbl *Layout, from, to string) error {
+	have, taken := tbl.Find(from), tbl.Find(to)
 	switch {
 	case have == nil:
-		return nil // it has its new name, or rows with it will say what it is
-	case taken != nil && taken != have && e.Again:
-		return nil // an earlier run made it, and rows of this one the old one
+		return nil // already renamed, or later rows will define the column
+	case taken != nil && taken != have && e.Replayed:
+		return nil // an earlier run renamed it, and this run recreated the old column
 	case taken != nil && taken != have:
-		return Refuse("column %s is there already", taken.Name)
+		return Reject("column %s already exists", taken.Name)
 	default:
-		return e.db.Columns.Rename(ctx, e, at, have, to)
+		return e.db.Columns.Rename(ctx, e, tbl, have, to)
 	}
 }
 
-func (e *Event) setKey(ctx context.Context, at *Layout, key []string) error {
-	if at.hasKey(key) {
+func (e *Event) setKey(ctx context.Context, tbl *Layout, key []string) error {
+	if tbl.hasKey(key) {
 		return nil
 	}
 	missing := make([]string, len(key))
 	for i, k := range key {
-		if at.Find(k) == nil {
-			return Refuse("column %s of the new primary key is not there", k)
+		if tbl.Find(k) == nil {
+			return Reject("column %s of the new primary key does not exist", k)
 		}
 		missing[i] = e.db.Quote(k) + " IS NULL"
 	}
-	if err := e.needsOneSpan(ctx, at.Name); err != nil {
+	if err := e.checkSingleSpan(ctx, tbl.Name); err != nil {
 		return err
 	}
 	nulls := false
-	query := "SELECT EXISTS (SELECT 1 FROM " + e.db.QuoteTable(at.Name) + " WHERE " + strings.Join(missing, " OR ") + ")"
+	query := "SELECT EXISTS (SELECT 1 FROM " + e.db.QuoteTable(tbl.Name) + " WHERE " + strings.Join(missing, " OR ") + ")"
 	if err := e.Tx.QueryRowContext(ctx, query).Scan(&nulls); err != nil {
-		return fmt.Errorf("look for rows without a key in table %s: %w", at.Name, err)
+		return fmt.Errorf("look for rows without a key in table %s: %w", tbl.Name, err)
 	}
 	if nulls {
-		return Refuse("table %s has rows without a value in the new primary key", at.Name)
+		return Reject("table %s has NULL values in the new primary key", tbl.Name)
 	}
-	return e.db.Columns.SetKey(ctx, e, at, key)
+	return e.db.Columns.SetKey(ctx, e, tbl, key)
 }
 
-// needsOneSpan refuses what changes the keys of a table that is split: the keys by which it is would mean other rows.
-func (e *Event) needsOneSpan(ctx context.Context, name string) error {
-	spans, err := e.fences(ctx, name, "0 = 0")
+// checkSingleSpan rejects a primary key change on a split table, because the span boundaries would then select different
+// rows.
+func (e *Event) checkSingleSpan(ctx context.Context, name string) error {
+	spans, err := e.countFenceRows(ctx, name, "0 = 0")
 	if err == nil && spans > 1 {
-		return Refuse("it changes the primary key of table %s, which is split into %d spans by its keys; merge the spans, and try again", name, spans)
+		return Reject("it changes the primary key of table %s, which is split into %d spans; merge the spans and retry", name, spans)
 	}
 	return err
 }
 
-func (e *Event) alterType(ctx context.Context, at *Layout, a *schema.Action, rows bool) error {
-	have := at.Find(a.Column.Name)
-	if have == nil || (have.Source == a.Column.Type && (!a.Using || e.Again)) {
+func (e *Event) alterType(ctx context.Context, tbl *Layout, a *schema.Action, rows bool) error {
+	have := tbl.Find(a.Column.Name)
+	if have == nil || (have.Source == a.Column.Type && (!a.Using || e.Replayed)) {
 		return nil
 	}
-	if at.InKey(have.Name) && keycode.ClassOf(have.From()) != keycode.ClassOf(a.Column.Type) {
-		if err := e.needsOneSpan(ctx, at.Name); err != nil {
+	if tbl.InKey(have.Name) && keycode.ClassOf(have.From()) != keycode.ClassOf(a.Column.Type) {
+		if err := e.checkSingleSpan(ctx, tbl.Name); err != nil {
 			return err
 		}
 	}
-	return e.db.Columns.Retype(ctx, e, at, have, a, rows)
+	return e.db.Columns.Retype(ctx, e, tbl, have, a, rows)
 }

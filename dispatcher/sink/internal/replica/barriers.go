@@ -129,17 +129,18 @@ func (w *Writer) barriers(ctx context.Context, tx sqltoken.Tx, after fsm.Positio
 	// ts is decimal text, so numeric order is by length first.
 	query += " WHERE cluster = ? AND changefeed = ? AND run = ? AND (length(ts), ts) >= (?, ?)"
 	from := strconv.FormatUint(after.TS, 10)
-	err = d.eachRow(ctx, tx, query, []any{spec.Cluster, spec.Changefeed, int64(spec.Run), int64(len(from)), from}, func(rows *sql.Rows) error {
-		var ts uint64
-		var document []byte
-		if err := rows.Scan(&ts, &document); err != nil {
-			return err
-		}
-		if b := decodeBarrier(ts, document); after.Less(b.Position) {
-			list = append(list, b)
-		}
-		return nil
-	})
+	err = d.eachRow(ctx, tx, query, []any{spec.Cluster, spec.Changefeed, int64(spec.Run), int64(len(from)), from},
+		func(rows *sql.Rows) error {
+			var ts uint64
+			var document []byte
+			if err := rows.Scan(&ts, &document); err != nil {
+				return err
+			}
+			if b := decodeBarrier(ts, document); after.Less(b.Position) {
+				list = append(list, b)
+			}
+			return nil
+		})
 	slices.SortFunc(list, func(a, b dispatcher.RecordedBarrier) int { return a.Position.Compare(b.Position) })
 	return list, err
 }

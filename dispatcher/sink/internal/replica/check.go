@@ -17,19 +17,22 @@ import (
 // CheckTables returns a [dispatcher.StopError] if a writer would reject one of the added tables, which are given with
 // their column names; existing are the changefeed's other tables. It writes nothing. If the database cannot be queried,
 // only names are checked: the caller may lack the agents' credentials, and writers repeat every check.
-func (s *Sink) CheckTables(ctx context.Context, uri string, added map[dispatcher.TableName][]string, existing []dispatcher.TableName) error {
-	server, err := s.find(uri)
+func (s *Sink) CheckTables(
+	ctx context.Context, uri string, added map[dispatcher.TableName][]string, existing []dispatcher.TableName,
+) error {
+	server, err := s.resolve(uri)
 	if err != nil {
 		return err
 	}
 	pool := newPool(server, &s.cfg)
 	defer func() { _ = pool.Close() }() // nothing was written
-	return server.Database.CheckTables(ctx, pool.aside.Conn, added, existing)
+	return server.Database.CheckTables(ctx, pool.unpooled.Conn, added, existing)
 }
 
 // CheckTables implements [Sink.CheckTables] for any database.
 func (d *Database) CheckTables(
-	ctx context.Context, connect func(context.Context) (*sql.Conn, error), added map[dispatcher.TableName][]string, existing []dispatcher.TableName,
+	ctx context.Context, connect func(context.Context) (*sql.Conn, error), added map[dispatcher.TableName][]string,
+	existing []dispatcher.TableName,
 ) error {
 	// Connect first: whether MySQL folds table names is a server setting.
 	conn, err := connect(ctx)
@@ -42,7 +45,9 @@ func (d *Database) CheckTables(
 			taken[d.FoldTable(name)] = table.Ref()
 		}
 	}
-	for _, table := range slices.SortedFunc(maps.Keys(added), func(a, b dispatcher.TableName) int { return strings.Compare(a.String(), b.String()) }) {
+	for _, table := range slices.SortedFunc(maps.Keys(added), func(a, b dispatcher.TableName) int {
+		return strings.Compare(a.String(), b.String())
+	}) {
 		name, err := d.Table(table)
 		if err != nil {
 			return err
@@ -57,7 +62,7 @@ func (d *Database) CheckTables(
 		if conn == nil {
 			continue
 		}
-		_, err = d.belongs(ctx, conn, name, table.Ref()) // a new sink has no registry to read yet
+		_, err = d.checkRegistered(ctx, conn, name, table.Ref()) // a new sink has no registry to read yet
 		if stop, ok := errors.AsType[*dispatcher.StopError](errors.Join(err, d.checkSideEffects(ctx, conn, name))); ok {
 			return stop
 		}
@@ -67,7 +72,7 @@ func (d *Database) CheckTables(
 
 func tableCollision(name string, table, other fsm.TableRef) error {
 	return &dispatcher.StopError{Reason: ReasonTableName, Text: fmt.Sprintf(
-		"table %s would be %q at the sink, which is the replica of %s already; use another sink for one of them", table, name, other)}
+		"table %s would be %q at the sink, which is already the replica of %s; use another sink for one of them", table, name, other)}
 }
 
 // checkColumns rejects column names that the database cannot store, or cannot tell apart.

@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// silence is how long a connection may be without an answer from the other machine before it counts as broken. It bounds
-// how long a commit, which is never cancelled, can be waited for when the network is cut.
-const silence = 5 * time.Second
+// networkTimeout is how long a peer may be unresponsive before its connection counts as broken. Commits are never cancelled,
+// so this also bounds the wait for a commit during a network partition.
+const networkTimeout = 5 * time.Second
 
-// Dialer makes connections to a server that end when its machine no longer answers. A server that is busy, but whose
-// machine answers, is waited for.
+// Dialer returns a dialer whose connections fail when the server's host stops responding at the TCP level. A slow server on
+// a reachable host does not time out.
 func Dialer() *net.Dialer {
 	const probes = 5
 	return &net.Dialer{
-		Timeout:         silence,
-		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: silence / probes, Interval: silence / probes, Count: probes - 1},
-		Control:         func(_, _ string, c syscall.RawConn) error { return limitUnanswered(c, silence) },
+		Timeout:         networkTimeout,
+		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: networkTimeout / probes, Interval: networkTimeout / probes, Count: probes - 1},
+		Control:         func(_, _ string, c syscall.RawConn) error { return setUserTimeout(c, networkTimeout) },
 	}
 }

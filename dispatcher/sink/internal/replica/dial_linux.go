@@ -8,15 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// limitUnanswered bounds how long sent data may stay without an acknowledgement; by default Linux tries for a quarter of
-// an hour.
-func limitUnanswered(c syscall.RawConn, limit time.Duration) error {
-	var refused error
+// setUserTimeout bounds how long sent data may remain unacknowledged. By default Linux retransmits for about 15 minutes.
+func setUserTimeout(c syscall.RawConn, limit time.Duration) error {
+	var sockErr error
 	err := c.Control(func(fd uintptr) {
-		refused = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(limit.Milliseconds()))
+		sockErr = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(limit.Milliseconds()))
 	})
-	if errors.Is(refused, unix.ENOPROTOOPT) || errors.Is(refused, unix.EOPNOTSUPP) {
-		return err // not TCP: a socket of the same machine
+	if errors.Is(sockErr, unix.ENOPROTOOPT) || errors.Is(sockErr, unix.EOPNOTSUPP) {
+		return err // a Unix socket
 	}
-	return errors.Join(err, refused)
+	return errors.Join(err, sockErr)
 }

@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// limitUnanswered is for Linux; elsewhere the system's own limit is waited for.
-func limitUnanswered(syscall.RawConn, time.Duration) error { return nil }
+// setUserTimeout is a no-op outside Linux, where the system's retransmission timeout applies.
+func setUserTimeout(syscall.RawConn, time.Duration) error { return nil }

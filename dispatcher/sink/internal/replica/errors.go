@@ -7,29 +7,29 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 )
 
-// The reasons that SQL sinks give, as Reason of [Error] or [dispatcher.StopError].
+// Reason codes of SQL sinks, used in [Error] and [dispatcher.StopError].
 const (
 	// ReasonInvalidSink: the URI cannot be used.
 	ReasonInvalidSink = "INVALID_SINK"
-	// ReasonBusy: others held locks, or all connections, for too long.
+	// ReasonBusy: a wait for a lock or a connection timed out.
 	ReasonBusy = "SINK_BUSY"
-	// ReasonUnwritable: the file or database takes no writes.
+	// ReasonUnwritable: the file or database is not writable.
 	ReasonUnwritable = "SINK_UNWRITABLE"
 	// ReasonFull: the disk is full.
 	ReasonFull = "SINK_FULL"
-	// ReasonIO: what the sink is on failed to read or write.
+	// ReasonIO: the sink's storage failed.
 	ReasonIO = "SINK_IO_ERROR"
-	// ReasonUnreachable: the server does not answer.
+	// ReasonUnreachable: the server does not respond.
 	ReasonUnreachable = "SINK_UNREACHABLE"
-	// ReasonDenied: the server knows the agent's user not, or does not let it do what it must.
+	// ReasonDenied: authentication failed, or the agent's user lacks a privilege.
 	ReasonDenied = "SINK_DENIED"
-	// ReasonUnfit: the server does not protect rows from stale owners.
+	// ReasonUnfit: the server does not fence stale writers.
 	ReasonUnfit = "SINK_UNFIT"
-	// ReasonUndecided: whether a schema change was made cannot be told.
+	// ReasonUndecided: it is unknown whether a schema change was applied.
 	ReasonUndecided = "SINK_UNDECIDED"
-	// ReasonMismatch: the table at the sink does not fit the rows.
+	// ReasonMismatch: the sink's table is incompatible with the rows.
 	ReasonMismatch = "SCHEMA_MISMATCH"
-	// ReasonValue: the database cannot hold a value.
+	// ReasonValue: the database cannot store a value.
 	ReasonValue = "VALUE_UNSUPPORTED"
 	// ReasonTableName: the table's name cannot be used at the sink.
 	ReasonTableName = "SINK_TABLE_NAME"
@@ -42,35 +42,38 @@ const (
 // ErrClosed is returned by calls on a writer that was closed, or is being closed.
 var ErrClosed = errors.New("the writer is closed")
 
-// Error is a refusal of the database that may heal: the write can be tried again.
+// Error is a retryable database error.
 type Error struct {
-	// Reason is stable; Text says what happened and what to do.
+	// Reason is a stable code. Text gives the cause and the remedy.
 	Reason, Text string
 	Err          error
 }
 
-// Error is the reason and the text.
+// Error returns the reason code and the text.
 func (e *Error) Error() string { return e.Reason + ": " + e.Text }
 
-// Unwrap is the driver's error.
+// Unwrap returns the driver's error.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Unsupported says that the database cannot hold a value.
+// Unsupported returns the error for a value that the database cannot store.
 func Unsupported(c *dispatcher.Column, want string) error {
-	return &dispatcher.StopError{Reason: ReasonValue, Text: fmt.Sprintf("column %s of type %s: %q is not %s, which is what the sink can hold", c.Name, c.Type, c.Value.Text, want)}
-}
-
-// Untold refuses to tell the rows of a span from others where the source prints a key in more than one way.
-func Untold(at *Layout, key *KeyColumn) error {
 	return &dispatcher.StopError{Reason: ReasonValue, Text: fmt.Sprintf(
-		"the rows of a part of table %s cannot be told from the others, since values of its key column %s (%s) are printed in more than one way; delete them by hand, or the whole table",
-		at.Name, key.Name, key.Type)}
+		"column %s of type %s: the sink cannot store %q; it must be %s", c.Name, c.Type, c.Value.Text, want)}
 }
 
-// refusedError carries why a schema change cannot be made.
-type refusedError struct{ why string }
+// AmbiguousKey returns the error for a span whose rows cannot be identified, because a key column's type has more than one
+// text representation.
+func AmbiguousKey(tbl *Layout, key *KeyColumn) error {
+	return &dispatcher.StopError{Reason: ReasonValue, Text: fmt.Sprintf(
+		"cannot identify the span's rows in table %s: key column %s (%s) has more than one text representation; "+
+			"delete them manually, or delete the whole table",
+		tbl.Name, key.Name, key.Type)}
+}
 
-func (e refusedError) Error() string { return e.why }
+// rejectedError explains why a schema change cannot be applied.
+type rejectedError struct{ why string }
 
-// Refuse says why a schema change cannot be made.
-func Refuse(format string, args ...any) error { return refusedError{fmt.Sprintf(format, args...)} }
+func (e rejectedError) Error() string { return e.why }
+
+// Reject returns the error for a schema change that cannot be applied.
+func Reject(format string, args ...any) error { return rejectedError{fmt.Sprintf(format, args...)} }

@@ -13,24 +13,25 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Event is an event that is being written. What it does and its record commit together, where the database can do that.
+// Event is a DDL event or sync point that is being written. With transactional DDL, its effect and its record commit
+// atomically.
 type Event struct {
 	Tx    sqltoken.Tx
 	Spec  *dispatcher.SinkSpec
 	Token sqltoken.Token
 	DDL   *dispatcher.DDL
-	// Again: an earlier run has made this very change. What the sink holds is then that state, or a later one, and rows
-	// that follow in the log bring it there again.
-	Again bool
+	// Replayed is set if an earlier run applied this change. The sink is then in the resulting state or a later one, and
+	// converges as the rest of the log is replayed.
+	Replayed bool
 
 	db *Database
-	// resumed: an earlier attempt was begun and not recorded; step is the statement that it sent last.
-	resumed bool
-	step    string
-	made    int // statements that have changed tables, and cannot be undone
+	// resumed is set if an earlier attempt was interrupted. step is the last statement that it sent.
+	resumed        bool
+	step           string
+	committedSteps int // DDL statements that committed implicitly and cannot be rolled back
 }
 
-// run makes the event and leaves its record, unless the record is there: then done is true.
+// run applies and records the event. If it is already recorded, run returns true without applying it.
 func (e *Event) run(ctx context.Context) (done bool, err error) {
 	switch e.DDL.Key.Position.Stage {
 	case fsm.StageDDL:
@@ -39,7 +40,7 @@ func (e *Event) run(ctx context.Context) (done bool, err error) {
 		return e.syncPoint(ctx)
 	case fsm.StageNone, fsm.StageRows:
 	}
-	return false, fmt.Errorf("an event cannot stand at %s", e.DDL.Key.Position)
+	return false, fmt.Errorf("invalid barrier position %s", e.DDL.Key.Position)
 }
 
 func (e *Event) schemaChange(ctx context.Context) (done bool, err error) {
@@ -49,7 +50,7 @@ func (e *Event) schemaChange(ctx context.Context) (done bool, err error) {
 	if done {
 		return true, e.recordSpec(ctx)
 	}
-	if err := e.db.unhurried(ctx, e.Tx); err != nil {
+	if err := e.db.disableTimeouts(ctx, e.Tx); err != nil {
 		return false, err
 	}
 	if err := e.change(ctx); err != nil {
@@ -58,21 +59,21 @@ func (e *Event) schemaChange(ctx context.Context) (done bool, err error) {
 	return false, e.record(ctx)
 }
 
-// recorded says whether the event's record is there, and notes whether one of another run is.
+// recorded reports whether this run has recorded the event. It sets Replayed if any run has.
 func (e *Event) recorded(ctx context.Context, table string) (done bool, err error) {
 	key := &e.DDL.Key
 	rows, err := e.Tx.QueryContext(ctx, e.db.sql("SELECT run FROM "+table+" WHERE cluster = ? AND changefeed = ? AND ts = ?"),
 		e.Spec.Cluster, key.Changefeed, strconv.FormatUint(key.Position.TS, 10))
 	if err != nil {
-		return false, fmt.Errorf("read record of event: %w", err)
+		return false, fmt.Errorf("read barrier record: %w", err)
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
 	for rows.Next() {
 		var run int64
 		if err := rows.Scan(&run); err != nil {
-			return false, fmt.Errorf("read record of event: %w", err)
+			return false, fmt.Errorf("read barrier record: %w", err)
 		}
-		e.Again = true
+		e.Replayed = true
 		done = done || uint64(run) == key.Run
 	}
 	return done, rows.Err()
@@ -83,7 +84,8 @@ func (e *Event) record(ctx context.Context) error {
 		return err
 	}
 	key := &e.DDL.Key
-	return e.db.exec(ctx, e.Tx, "INSERT INTO "+DDLTable+" (cluster, changefeed, run, ts, stage, statement, epoch, claim) VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
+	return e.db.exec(ctx, e.Tx, "INSERT INTO "+DDLTable+" (cluster, changefeed, run, ts, stage, statement, epoch, claim) "+
+		"VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
 		e.Spec.Cluster, key.Changefeed, int64(key.Run), strconv.FormatUint(key.Position.TS, 10), int64(key.Position.Stage), e.DDL.Statement,
 		int64(e.Token.Epoch), int64(e.Token.Claim))
 }
@@ -93,11 +95,12 @@ func (e *Event) syncPoint(ctx context.Context) (done bool, err error) {
 		return done, err
 	}
 	key := &e.DDL.Key
-	return false, e.db.exec(ctx, e.Tx, "INSERT INTO "+SyncPointTable+" (cluster, changefeed, run, ts, epoch, claim) VALUES (?, ?, ?, ?, ?, ?)",
+	return false, e.db.exec(ctx, e.Tx,
+		"INSERT INTO "+SyncPointTable+" (cluster, changefeed, run, ts, epoch, claim) VALUES (?, ?, ?, ?, ?, ?)",
 		e.Spec.Cluster, key.Changefeed, int64(key.Run), strconv.FormatUint(key.Position.TS, 10), int64(e.Token.Epoch), int64(e.Token.Claim))
 }
 
-// deleteRecords forgets the events of a changefeed.
+// deleteRecords deletes a changefeed's barrier records.
 func (d *Database) deleteRecords(ctx context.Context, tx sqltoken.Tx, spec *dispatcher.SinkSpec) error {
 	usable, err := d.barriersUsable(ctx, tx)
 	if err != nil {
@@ -115,23 +118,23 @@ func (d *Database) deleteRecords(ctx context.Context, tx sqltoken.Tx, spec *disp
 	return nil
 }
 
-// change makes the change. What the database itself refuses, because of an index, say, that somebody made at the sink,
-// is refused like what it cannot express: trying again would not help.
+// change applies the schema change. A permanent database error, caused for example by an index added at the sink, is
+// reported as an unsupported change, because a retry would not help.
 func (e *Event) change(ctx context.Context) error {
-	err := e.make(ctx)
+	err := e.applyChange(ctx)
 	if err == nil {
 		return nil
 	}
 	why := ""
-	if refused, ok := errors.AsType[refusedError](err); ok {
-		why = refused.why
+	if rejected, ok := errors.AsType[rejectedError](err); ok {
+		why = rejected.why
 	} else if stop, ok := errors.AsType[*dispatcher.StopError](err); ok {
 		if stop.Reason == ReasonSideEffect {
 			return stop // the change itself is supported
 		}
 		why = stop.Text
-	} else if e.db.Refuses(err) {
-		why = e.db.Name + " refuses it: " + err.Error()
+	} else if e.db.IsPermanent(err) {
+		why = e.db.Name + " rejected it: " + err.Error()
 	} else {
 		return err
 	}
@@ -139,19 +142,21 @@ func (e *Event) change(ctx context.Context) error {
 }
 
 func (e *Event) unsupported(why string) error {
-	if e.made > 0 {
-		why += fmt.Sprintf(" (%d of its steps are made already: look at the table first)", e.made)
+	if e.committedSteps > 0 {
+		why += fmt.Sprintf(" (%d of its steps already committed; inspect the table first)", e.committedSteps)
 	}
 	key := &e.DDL.Key
 	literal := func(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
 	return &dispatcher.StopError{Reason: dispatcher.ReasonDDLUnsupported, Text: fmt.Sprintf(
-		"the schema change %q at position %s cannot be made at %s: %s. Make it at the sink by hand, so that the sink is as the source was then, "+
-			"and say so there, then resume the changefeed: INSERT INTO %s (cluster, changefeed, run, ts, stage, statement, epoch, claim) VALUES (%s, %s, %d, '%d', %d, 'by hand', 0, 0)",
+		"the schema change %q at position %s cannot be applied to %s: %s. "+
+			"Apply it manually so that the sink matches the source at that position, "+
+			"record it at the sink with this statement, then resume the changefeed: "+
+			"INSERT INTO %s (cluster, changefeed, run, ts, stage, statement, epoch, claim) VALUES (%s, %s, %d, '%d', %d, 'by hand', 0, 0)",
 		e.DDL.Statement, key.Position, e.Spec.URI, why,
 		DDLTable, literal(e.Spec.Cluster), literal(key.Changefeed), key.Run, key.Position.TS, key.Position.Stage)}
 }
 
-func (e *Event) make(ctx context.Context) error {
+func (e *Event) applyChange(ctx context.Context) error {
 	c := &e.DDL.Change
 	switch c.Kind {
 	case schema.KindNothing:
@@ -167,7 +172,7 @@ func (e *Event) make(ctx context.Context) error {
 	case schema.KindAlter:
 		return e.eachReplica(ctx, c.Tables, func(ctx context.Context, name string) error { return e.alter(ctx, name, c.Actions) })
 	case schema.KindUnsupported:
-		return Refuse("%s", c.Why)
+		return Reject("%s", c.Why)
 	default:
 		return fmt.Errorf("schema change of unknown kind %d", c.Kind)
 	}

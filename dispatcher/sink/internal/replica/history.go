@@ -20,14 +20,14 @@ func (w *Writer) History(ctx context.Context, after fsm.Position) (dispatcher.Hi
 		return dispatcher.History{}, err
 	}
 	defer end()
-	leave, err := w.enter(call)
+	release, err := w.acquire(call)
 	if err != nil {
 		return dispatcher.History{}, err
 	}
-	defer leave()
+	defer release()
 	history, err := w.history(call, after)
 	if err != nil {
-		return dispatcher.History{}, w.refuse(call, err)
+		return dispatcher.History{}, w.translateError(call, err)
 	}
 	return history, nil
 }

@@ -13,32 +13,32 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
-// Some databases commit by themselves before and after each statement that changes a table, so that a schema change and
-// its record cannot be one transaction, nor be made conditional on a token. There a lock of the server takes the
-// transaction's place: it belongs to the very session that makes the change, so a successor waits until what its
-// predecessor has sent is over. Under the lock the token is checked and the change noted as begun; then it is made; then
-// it is recorded. What is found begun and not recorded is gone through again: each step looks first at what is there.
+// Some databases commit implicitly around each DDL statement, so a schema change can neither commit with its record nor be
+// conditional on a fencing token. A session-level lock replaces the transaction. The session that runs the DDL holds the
+// lock, so a successor waits for every statement that its predecessor sent. Under the lock, the writer checks its token,
+// journals the change, applies it and records it. A change that is journaled but not recorded is retried; each step inspects
+// the current state first.
 
-// Exclusive takes the lock under which the tables of a changefeed are changed, for databases that commit by themselves.
-// The connection is the one that holds it. Mine is asked before the session of another holder is ended.
-type Exclusive func(ctx context.Context, mine func(context.Context) error) (conn *sql.Conn, release func(), err error)
+// Exclusive acquires a changefeed's DDL lock on a database without transactional DDL, and returns the connection that holds
+// it. It calls checkToken before it terminates another holder's session.
+type Exclusive func(ctx context.Context, checkToken func(context.Context) error) (conn *sql.Conn, release func(), err error)
 
-// BegunTable holds the schema changes that were begun and are not recorded yet, each with the statement that was sent last.
+// BegunTable is the journal: it holds each schema change in progress, with the last statement sent for it.
 const BegunTable = "weir_ddl_begun"
 
-// journal passes the statements of a change on, one after the other.
+// journal is a connection that records each DDL statement before running it.
 type journal struct {
 	*sql.Conn
 	event *Event
 	allow func() error
 }
 
-// ExecContext implements sqltoken.Tx. Before a statement changes a table it is noted, and the lease is asked.
+// ExecContext implements sqltoken.Tx. It journals DDL statements, and checks the lease before every statement.
 func (j journal) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
 	verb, _, _ := strings.Cut(query, " ")
 	changes := slices.Contains([]string{"CREATE", "ALTER", "DROP", "RENAME"}, verb)
 	if changes {
-		if err := j.event.note(ctx, j.Conn, query); err != nil {
+		if err := j.event.recordStep(ctx, j.Conn, query); err != nil {
 			return nil, err
 		}
 	}
@@ -47,7 +47,7 @@ func (j journal) ExecContext(ctx context.Context, query string, args ...any) (sq
 	}
 	result, err := j.Conn.ExecContext(ctx, query, args...)
 	if changes && err == nil {
-		j.event.made++
+		j.event.committedSteps++
 	}
 	return result, err
 }
@@ -59,18 +59,19 @@ func (e *Event) keyArgs() []any {
 
 const whereEvent = " WHERE cluster = ? AND changefeed = ? AND run = ? AND ts = ?"
 
-func (e *Event) note(ctx context.Context, tx sqltoken.Tx, statement string) error {
+func (e *Event) recordStep(ctx context.Context, tx sqltoken.Tx, statement string) error {
 	return e.db.exec(ctx, tx, "UPDATE "+BegunTable+" SET step = ?"+whereEvent, append([]any{statement}, e.keyArgs()...)...)
 }
 
-// begin notes that the event is begun, and reads how far an earlier attempt has come.
+// begin adds the event to the journal, or loads the progress of an earlier attempt.
 func (e *Event) begin(ctx context.Context) error {
 	err := e.Tx.QueryRowContext(ctx, e.db.sql("SELECT step FROM "+BegunTable+whereEvent), e.keyArgs()...).Scan(&e.step)
 	if !errors.Is(err, sql.ErrNoRows) {
 		e.resumed = true
 		return err
 	}
-	return e.db.exec(ctx, e.Tx, "INSERT INTO "+BegunTable+" (cluster, changefeed, run, ts, statement, epoch, claim, step) VALUES (?, ?, ?, ?, ?, ?, ?, '')",
+	return e.db.exec(ctx, e.Tx, "INSERT INTO "+BegunTable+" (cluster, changefeed, run, ts, statement, epoch, claim, step) "+
+		"VALUES (?, ?, ?, ?, ?, ?, ?, '')",
 		append(e.keyArgs(), e.DDL.Statement, int64(e.Token.Epoch), int64(e.Token.Claim))...)
 }
 
@@ -78,9 +79,9 @@ func (e *Event) end(ctx context.Context, tx sqltoken.Tx) error {
 	return e.db.exec(ctx, tx, "DELETE FROM "+BegunTable+whereEvent, e.keyArgs()...)
 }
 
-// inSteps makes a schema change where the database commits by itself.
-func (w *Writer) inSteps(ctx context.Context, e *Event, told *WriteEvent, allow func() error) (done bool, err error) {
-	conn, release, err := w.cfg.Exclusive(ctx, w.stillMine)
+// applyJournaled applies a schema change on a database without transactional DDL.
+func (w *Writer) applyJournaled(ctx context.Context, e *Event, event *WriteEvent, allow func() error) (done bool, err error) {
+	conn, release, err := w.cfg.Exclusive(ctx, w.checkToken)
 	if err != nil {
 		return false, err
 	}
@@ -91,8 +92,8 @@ func (w *Writer) inSteps(ctx context.Context, e *Event, told *WriteEvent, allow 
 			return sqltoken.Effect{}, err
 		}
 		if done {
-			told.Op = OpDDLKnown
-			return sqltoken.Effect{}, errors.Join(e.recordSpec(ctx), w.enterLedger(ctx, tx, told))
+			event.Op = OpDDLKnown
+			return sqltoken.Effect{}, errors.Join(e.recordSpec(ctx), w.appendLedger(ctx, tx, event))
 		}
 		return sqltoken.Effect{}, e.begin(ctx)
 	})
@@ -101,50 +102,52 @@ func (w *Writer) inSteps(ctx context.Context, e *Event, told *WriteEvent, allow 
 	}
 	e.Tx = journal{conn, e, allow}
 	if err := e.change(ctx); err != nil {
-		if _, refused := errors.AsType[*dispatcher.StopError](err); refused {
+		if _, rejected := errors.AsType[*dispatcher.StopError](err); rejected {
 			err = errors.Join(err, e.end(ctx, conn))
 		}
 		return false, err
 	}
 	return false, w.guard.Guarded(ctx, allow, func(ctx context.Context, tx sqltoken.Tx) (sqltoken.Effect, error) {
 		e.Tx = tx
-		return sqltoken.Effect{}, errors.Join(e.record(ctx), e.end(ctx, tx), w.enterLedger(ctx, tx, told))
+		return sqltoken.Effect{}, errors.Join(e.record(ctx), e.end(ctx, tx), w.appendLedger(ctx, tx, event))
 	})
 }
 
-// stillMine says whether the writer's token is still the newest.
-func (w *Writer) stillMine(ctx context.Context) error {
-	return w.guard.Guarded(ctx, func() error { return nil }, func(context.Context, sqltoken.Tx) (sqltoken.Effect, error) { return sqltoken.Effect{}, nil })
+// checkToken returns an error unless the writer's fencing token is still the newest.
+func (w *Writer) checkToken(ctx context.Context) error {
+	return w.guard.Guarded(ctx, func() error { return nil }, func(context.Context, sqltoken.Tx) (sqltoken.Effect, error) {
+		return sqltoken.Effect{}, nil
+	})
 }
 
-// needTable makes the table of the first rows where a transaction that writes rows cannot.
-func (w *Writer) needTable(ctx context.Context, changes []dispatcher.Change, allow func() error) error {
-	if w.there || !slices.ContainsFunc(changes, func(c dispatcher.Change) bool { return c.Op == dispatcher.OpUpsert }) {
+// ensureTable creates the table for the first rows, on a database that cannot do so in the write transaction.
+func (w *Writer) ensureTable(ctx context.Context, changes []dispatcher.Change, allow func() error) error {
+	if w.tableExists || !slices.ContainsFunc(changes, func(c dispatcher.Change) bool { return c.Op == dispatcher.OpUpsert }) {
 		return nil
 	}
-	conn, release, err := w.cfg.Exclusive(ctx, w.stillMine)
+	conn, release, err := w.cfg.Exclusive(ctx, w.checkToken)
 	if err != nil {
 		return err
 	}
 	defer release()
 	d := w.cfg.Database
-	at, err := d.layout(ctx, conn, w.table)
-	if err == nil && at == nil {
-		if err = errors.Join(w.stillMine(ctx), allow()); err == nil {
+	tbl, err := d.layout(ctx, conn, w.table)
+	if err == nil && tbl == nil {
+		if err = errors.Join(w.checkToken(ctx), allow()); err == nil {
 			err = d.createFor(ctx, conn, w.table, changes)
 		}
 	}
-	w.there = err == nil
+	w.tableExists = err == nil
 	return err
 }
 
-// RenameSQL is the statement that renames a table where it is a step of its own.
+// RenameSQL returns the statement that renames a table on a database without transactional DDL.
 func (d *Database) RenameSQL(from, to string) string {
 	return "RENAME TABLE " + d.QuoteTable(from) + " TO " + d.QuoteTable(to)
 }
 
-// renamed says whether an earlier attempt has given a table its new name, and was cut off before it was noted so.
-func (e *Event) renamed(ctx context.Context, old, target string) (bool, error) {
+// alreadyRenamed reports whether an earlier attempt renamed the table but was interrupted before recording that.
+func (e *Event) alreadyRenamed(ctx context.Context, old, target string) (bool, error) {
 	if !e.resumed || e.step != e.db.RenameSQL(old, target) {
 		return false, nil
 	}
@@ -160,7 +163,8 @@ func (e *Event) renamed(ctx context.Context, old, target string) (bool, error) {
 		return after, nil
 	default:
 		return false, &Error{Reason: ReasonUndecided, Text: fmt.Sprintf(
-			"the schema change %q at position %s was begun at %s by another session, and whether table %s has become %s cannot be told from what is there now; "+
-				"make it so by hand, and then say so: weir barrier decide %s %s --as written", e.DDL.Statement, e.DDL.Key.Position, e.Spec.URI, old, target, e.DDL.Key.Changefeed, e.DDL.Key.Position)}
+			"the schema change %q at position %s was started at %s by another session, and it is unknown whether table %s was renamed to %s; "+
+				"complete the rename manually, then run: weir barrier decide %s %s --as written", e.DDL.Statement,
+			e.DDL.Key.Position, e.Spec.URI, old, target, e.DDL.Key.Changefeed, e.DDL.Key.Position)}
 	}
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
-// Layout is a table as it stands at the sink. It is read anew in every transaction, so that a change made by another
-// writer, in this process or not, is never missed.
+// Layout is the definition of a table at the sink. Every transaction reloads it, because another writer or process may have
+// altered the table.
 type Layout struct {
 	Name    string
 	Columns []Column
 	Key     []string // names of the primary-key columns, in key order
-	// Problem says why no rows can be written; empty: they can.
+	// Problem, if not empty, is why rows cannot be written to the table.
 	Problem string
 
 	db *Database
@@ -25,13 +25,13 @@ type Layout struct {
 // Column is a column of a table at the sink.
 type Column struct {
 	Name, Declared string
-	// Source is its type at the source, as far as that is noted; Guess is what it may have been if not.
+	// Source is the recorded source type. If there is none, Guess is inferred from Declared.
 	Source, Guess string
-	// Cast names the declared type where values are converted to it, if the database needs that.
+	// Cast is the type name to use in casts, for databases that need them.
 	Cast string
 }
 
-// From is the source's type as far as it is known.
+// From returns the recorded source type, or else the inferred one.
 func (c *Column) From() string {
 	if c.Source != "" {
 		return c.Source
@@ -48,21 +48,21 @@ func (l *Layout) Find(name string) *Column {
 	return &l.Columns[i]
 }
 
-// InKey says whether a column belongs to the primary key.
+// InKey reports whether a column is part of the primary key.
 func (l *Layout) InKey(name string) bool {
 	return slices.ContainsFunc(l.Key, func(k string) bool { return l.db.SameName(k, name) })
 }
 
 func (l *Layout) hasKey(key []string) bool { return slices.EqualFunc(l.Key, key, l.db.SameName) }
 
-// Without is the layout without a column.
+// Without returns a copy of the layout without the given column.
 func (l *Layout) Without(column string) Layout {
 	next := *l
 	next.Columns = slices.DeleteFunc(slices.Clone(l.Columns), func(c Column) bool { return c.Name == column })
 	return next
 }
 
-// CreateSQL is the statement that makes a table of this layout under a name; each says what follows on a column's name.
+// CreateSQL returns the CREATE TABLE statement for the layout. each returns the definition that follows a column's name.
 func (l *Layout) CreateSQL(name string, each func(*Column) string) string {
 	var b strings.Builder
 	b.WriteString("CREATE TABLE " + l.db.QuoteTable(name) + " (")
@@ -86,7 +86,7 @@ func (l *Layout) CreateSQL(name string, each func(*Column) string) string {
 	return b.String()
 }
 
-// List quotes names of columns and puts commas between them.
+// List returns a comma-separated list of quoted column names.
 func (d *Database) List(names []string) string {
 	quoted := make([]string, len(names))
 	for i, n := range names {
@@ -95,7 +95,7 @@ func (d *Database) List(names []string) string {
 	return strings.Join(quoted, ", ")
 }
 
-// Names are the names of columns.
+// Names returns the names of the columns.
 func Names(cols []dispatcher.Column) []string {
 	names := make([]string, len(cols))
 	for i := range cols {
@@ -104,7 +104,7 @@ func Names(cols []dispatcher.Column) []string {
 	return names
 }
 
-// createFor creates the table that holds the rows of a batch.
+// createFor creates a table with the columns of a batch.
 func (d *Database) createFor(ctx context.Context, tx sqltoken.Tx, table string, changes []dispatcher.Change) error {
 	l := &Layout{Name: table, db: d}
 	for i := range changes {
@@ -123,15 +123,15 @@ func (d *Database) createFor(ctx context.Context, tx sqltoken.Tx, table string, 
 	return d.Tables.Create(ctx, tx, l)
 }
 
-// add adds a column for values of a source's type, unless it is there.
+// add appends a column of the given source type, unless it exists.
 func (l *Layout) add(name, source string) {
 	if l.Find(name) == nil {
 		l.Columns = append(l.Columns, Column{Name: name, Declared: l.db.Declare(source), Source: source})
 	}
 }
 
-// accept refuses a change that does not fit the table.
-func (l *Layout) accept(c *dispatcher.Change) error {
+// checkChange rejects a change that is incompatible with the table.
+func (l *Layout) checkChange(c *dispatcher.Change) error {
 	if l.Problem != "" {
 		return l.mismatch("%s", l.Problem)
 	}
@@ -146,7 +146,7 @@ func (l *Layout) accept(c *dispatcher.Change) error {
 		fits = fits && l.InKey(c.PK[i].Name)
 	}
 	if !fits {
-		return l.mismatch("its primary key is (%s), the source's is (%s); create it with the source's key, or drop it so that it is created anew",
+		return l.mismatch("its primary key is (%s), the source's is (%s); create it with the source's key, or drop it so that it is recreated",
 			strings.Join(l.Key, ", "), strings.Join(Names(c.PK), ", "))
 	}
 	for i := range c.Columns {
@@ -156,7 +156,7 @@ func (l *Layout) accept(c *dispatcher.Change) error {
 			return l.mismatch("it has no column %s, which the source sends as %s; add it at the sink: ALTER TABLE %s ADD COLUMN %s %s",
 				col.Name, col.Type, l.db.QuoteTable(l.Name), l.db.Quote(col.Name), want)
 		}
-		if !l.db.Keeps(have.Declared, col.Type) {
+		if !l.db.IsLossless(have.Declared, col.Type) {
 			return l.mismatch("column %s is declared %s, which would change values of the source's type %s; declare it %s",
 				col.Name, have.Declared, col.Type, want)
 		}
@@ -168,8 +168,8 @@ func (l *Layout) mismatch(format string, args ...any) error {
 	return &dispatcher.StopError{Reason: ReasonMismatch, Text: "table " + l.Name + " at the sink: " + fmt.Sprintf(format, args...)}
 }
 
-// holds says what keeps a table from holding the rows of another layout; empty: nothing does. More columns do no harm.
-func (l *Layout) holds(want *Layout) string {
+// incompatibility returns why the table cannot store rows of another layout, or "" if it can. Extra columns are allowed.
+func (l *Layout) incompatibility(want *Layout) string {
 	if len(want.Key) > 0 && !l.hasKey(want.Key) {
 		return fmt.Sprintf("its primary key is (%s), not (%s)", strings.Join(l.Key, ", "), strings.Join(want.Key, ", "))
 	}
@@ -179,14 +179,14 @@ func (l *Layout) holds(want *Layout) string {
 		if have == nil {
 			return "it has no column " + col.Name
 		}
-		if !l.db.Keeps(have.Declared, col.Source) {
+		if !l.db.IsLossless(have.Declared, col.Source) {
 			return fmt.Sprintf("its column %s is declared %s, not %s", col.Name, have.Declared, col.Declared)
 		}
 	}
 	return ""
 }
 
-// key are the key columns with their types at the source, as they are recorded.
+// key returns the key columns with their recorded source types.
 func (l *Layout) key() []KeyColumn {
 	key := make([]KeyColumn, len(l.Key))
 	for i, k := range l.Key {

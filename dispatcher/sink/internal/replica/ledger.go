@@ -9,23 +9,23 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// The sink's own tables, beside the fence rows.
+// The sink's metadata tables, apart from the fence table.
 const (
-	// ReservedPrefix begins their names.
+	// ReservedPrefix is the prefix of all metadata tables.
 	ReservedPrefix = "weir_"
-	// TablesTable says what the replicas are replicas of, and what their keys are.
+	// TablesTable holds the source table and primary key of each replica.
 	TablesTable = "weir_tables"
-	// DDLTable holds the schema changes that were made.
+	// DDLTable records the applied schema changes.
 	DDLTable = "weir_ddl"
-	// SyncPointTable holds a row for each sync point: when it was written, everything of the changefeed up to its ts was
-	// at the sink, and nothing later.
+	// SyncPointTable has a row per sync point. When the row was written, the sink had exactly the changefeed's changes up to
+	// its ts.
 	SyncPointTable = "weir_syncpoints"
-	// LedgerTable is the table of accepted writes that ledger=true keeps. Lines are only ever added; boot_ns is the
-	// writer's CLOCK_BOOTTIME in nanoseconds, read inside the transaction after its statements.
+	// LedgerTable is the append-only log of accepted writes that ledger=true enables. boot_ns is the writer's CLOCK_BOOTTIME
+	// in nanoseconds, read inside the transaction after its statements.
 	LedgerTable = "weir_ledger"
 )
 
-// Op is what a WriteEvent did.
+// Op is the operation of a WriteEvent.
 type Op uint8
 
 // The operations.
@@ -33,10 +33,10 @@ const (
 	OpWrite Op = iota + 1
 	OpDDL      // a schema change or a sync point took effect
 	OpDelete
-	OpDDLKnown // it had taken effect before: its record was there
+	OpDDLKnown // the barrier was already recorded
 )
 
-// String is the operation's word; the ledger holds it.
+// String returns the name that the ledger stores.
 func (o Op) String() string {
 	switch o {
 	case OpWrite:
@@ -52,7 +52,7 @@ func (o Op) String() string {
 	}
 }
 
-// WriteEvent tells about one write.
+// WriteEvent describes one write.
 type WriteEvent struct {
 	Op    Op
 	Table dispatcher.TableName
@@ -60,14 +60,14 @@ type WriteEvent struct {
 	Token dispatcher.Token
 	// Rows counts the changes of an accepted batch, or the rows that were deleted.
 	Rows int
-	// Resume is the position that was stored; zero for DDL and delete.
+	// Resume is the resume position of a batch or the position of a barrier. It is zero for a delete.
 	Resume fsm.Position
 	// Err is nil if the write was committed.
 	Err error
 }
 
-// enterLedger adds a line to the ledger, if one is kept.
-func (w *Writer) enterLedger(ctx context.Context, tx sqltoken.Tx, e *WriteEvent) error {
+// appendLedger adds an entry to the ledger, if it is enabled.
+func (w *Writer) appendLedger(ctx context.Context, tx sqltoken.Tx, e *WriteEvent) error {
 	if !w.cfg.Ledger {
 		return nil
 	}
@@ -77,7 +77,8 @@ func (w *Writer) enterLedger(ctx context.Context, tx sqltoken.Tx, e *WriteEvent)
 	}
 	token := w.guard.Token()
 	return w.cfg.Database.exec(ctx, tx, "INSERT INTO "+LedgerTable+
-		" (op, table_name, start_key, end_key, epoch, claim, resume_ts, resume_stage, row_count, session, boot_ns) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+		" (op, table_name, start_key, end_key, epoch, claim, resume_ts, resume_stage, row_count, session, boot_ns) "+
+		"VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
 		e.Op.String(), w.table, []byte(w.cfg.Spec.Span.Start), end, int64(token.Epoch), int64(token.Claim),
 		strconv.FormatUint(e.Resume.TS, 10), int64(e.Resume.Stage), int64(e.Rows), w.cfg.Spec.Session, w.cfg.Clock())
 }

@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// endedEvery is how often it is looked whether a session has ended.
-	endedEvery = 10 * time.Millisecond
-	// proofs is how often a server may fail to show that it fences before it counts as one that does not.
-	proofs = 3
+	// terminationPollInterval is how often the pool checks whether a terminated session is gone.
+	terminationPollInterval = 10 * time.Millisecond
+	// maxProofAttempts is how many fencing self-tests must fail before a server is rejected.
+	maxProofAttempts = 3
 )
 
-// Driver is what the connections of a driver can do.
+// Driver is the set of interfaces that a driver's connection must implement.
 type Driver interface {
 	driver.Conn
 	driver.ConnBeginTx
@@ -32,67 +32,67 @@ type Driver interface {
 	driver.SessionResetter
 }
 
-// Session is a connection to a server, with what is needed to be sure of its end.
+// Session is a connection whose server-side session can be terminated from another connection.
 type Session interface {
 	Driver
 
-	// IsBroken says whether the connection was given up: the server may not know yet, and go on.
+	// IsBroken reports whether the client abandoned the connection. The server may still be executing its statements.
 	IsBroken() bool
-	// HangUp makes a call return that waits for an answer.
-	HangUp()
-	// End ends another session at the server, and says whether it is gone.
-	End(ctx context.Context, other Session) (gone bool, err error)
-	// String is what people at the server know the session by.
+	// Disconnect closes the socket, which unblocks a call that is waiting for a response.
+	Disconnect()
+	// Terminate kills another session and reports whether it is gone.
+	Terminate(ctx context.Context, other Session) (gone bool, err error)
+	// String returns the server's identifier for the session.
 	String() string
 }
 
-// Pool is the connections of this process to one database of a server, which all its writers share. A session whose
-// connection was given up is ended at the server before it is forgotten, so that nothing goes on there in secret.
+// Pool holds the connections to one database that all writers in the process share. It terminates the session of a broken
+// connection at the server, so that an abandoned statement cannot keep running.
 type Pool struct {
-	server  *Server
-	cfg     *SinkConfig
-	db      *sql.DB
-	aside   *sql.DB       // for connections that are held while others are needed
-	turns   chan struct{} // holds one element for each call under way
-	looking chan struct{} // holds an element while somebody looks at what follows
-	proven  bool          // the server has the sink's tables, and has shown that it fences
+	server   *Server
+	cfg      *SinkConfig
+	db       *sql.DB
+	unpooled *sql.DB       // for connections that are held while acquiring others
+	callSem  chan struct{} // limits concurrent calls
+	initSem  chan struct{} // cancellable mutex that guards proven
+	proven   bool          // the metadata tables exist and the fencing self-test has passed
 }
 
 func newPool(server *Server, cfg *SinkConfig) *Pool {
-	p := &Pool{server: server, cfg: cfg, turns: make(chan struct{}, cfg.Connections), looking: make(chan struct{}, 1)}
+	p := &Pool{server: server, cfg: cfg, callSem: make(chan struct{}, cfg.Connections), initSem: make(chan struct{}, 1)}
 	p.db = sql.OpenDB(server.Dialect.Connector(connector{p}, cfg.Lease))
 	p.db.SetMaxIdleConns(cfg.Connections)
 	p.db.SetConnMaxIdleTime(time.Minute)
-	p.aside = sql.OpenDB(connector{p})
-	p.aside.SetMaxIdleConns(0)
+	p.unpooled = sql.OpenDB(connector{p})
+	p.unpooled.SetMaxIdleConns(0)
 	return p
 }
 
-// ready makes the sink's tables, and has the server show that it fences, once each.
+// ready creates the metadata tables and runs the fencing self-test, unless both have succeeded before.
 func (p *Pool) ready(ctx context.Context, cfg sqltoken.Config, allow func() error) error {
 	select {
-	case p.looking <- struct{}{}:
+	case p.initSem <- struct{}{}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	defer func() { <-p.looking }()
+	defer func() { <-p.initSem }()
 	if p.proven {
 		return nil
 	}
 	if err := allow(); err != nil {
 		return err
 	}
-	conn, err := p.aside.Conn(ctx)
+	conn, err := p.unpooled.Conn(ctx)
 	if err != nil {
 		return err
 	}
 	err = p.server.Install(ctx, conn)
-	_ = conn.Close() // it was for this alone
+	_ = conn.Close() // Install has finished with it
 	if err != nil {
-		return fmt.Errorf("create the sink's own tables: %w", err)
+		return fmt.Errorf("create metadata tables: %w", err)
 	}
-	// A machine that is very busy may end the proof's sessions by its own limits before their turn has come.
-	for range proofs {
+	// On an overloaded machine, server timeouts can end the self-test's sessions prematurely.
+	for range maxProofAttempts {
 		err = sqltoken.Prove(ctx, cfg)
 		if _, unfit := errors.AsType[*sqltoken.UnfitError](err); !unfit {
 			break
@@ -102,17 +102,19 @@ func (p *Pool) ready(ctx context.Context, cfg sqltoken.Config, allow func() erro
 	return err
 }
 
-func (p *Pool) explain(err error) error { return p.server.Explain(p.server.Place, err) }
+func (p *Pool) translateError(err error) error {
+	return p.server.TranslateError(p.server.Description, err)
+}
 
 // Close closes the connections.
 func (p *Pool) Close() error {
-	if err := errors.Join(p.db.Close(), p.aside.Close()); err != nil {
-		return fmt.Errorf("close sink: %w", p.explain(err))
+	if err := errors.Join(p.db.Close(), p.unpooled.Close()); err != nil {
+		return fmt.Errorf("close sink: %w", p.translateError(err))
 	}
 	return nil
 }
 
-// connector makes the connections of a pool.
+// connector opens the connections of a pool.
 type connector struct{ pool *Pool }
 
 // Connect implements [driver.Connector].
@@ -121,100 +123,99 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &tracked{Session: s, pool: c.pool}, nil
+	return &trackedSession{Session: s, pool: c.pool}, nil
 }
 
 // Driver implements [driver.Connector].
 func (c connector) Driver() driver.Driver { return c }
 
-// Open implements [driver.Driver]; nobody opens connections by a name.
+// Open implements [driver.Driver]. It is never called, because the pool uses Connect.
 func (c connector) Open(string) (driver.Conn, error) { return nil, errors.ErrUnsupported }
 
-// tracked is a session of a pool.
-type tracked struct {
+// trackedSession is a Session that is terminated at the server if it is closed while broken.
+type trackedSession struct {
 	Session
 	pool *Pool
 
-	mu      sync.Mutex
-	unended error // why it is not known that the session has ended
+	mu           sync.Mutex
+	terminateErr error // why termination could not be confirmed
 }
 
 // IsValid implements [driver.Validator].
-func (t *tracked) IsValid() bool { return !t.IsBroken() }
+func (t *trackedSession) IsValid() bool { return !t.IsBroken() }
 
 // Close implements [driver.Conn].
-func (t *tracked) Close() error {
+func (t *trackedSession) Close() error {
 	broken := t.IsBroken()
 	err := t.Session.Close()
 	if !broken {
 		return err
 	}
-	ended := t.end()
+	ended := t.terminate()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.unended = ended
+	t.terminateErr = ended
 	return nil
 }
 
-func (t *tracked) whyUnended() error {
+func (t *trackedSession) terminationError() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.unended
+	return t.terminateErr
 }
 
-// end returns when the session is gone at the server. It needs a connection of its own: those of the pool may all be
-// broken.
-func (t *tracked) end() (err error) {
+// terminate kills the session and waits until it is gone. It dials a new connection, because all pooled ones may be broken.
+func (t *trackedSession) terminate() (err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), t.pool.cfg.Patience)
 	defer cancel()
 	s, err := t.pool.server.Dial(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = s.Close() }() // it has done its work
+	defer func() { _ = s.Close() }() // a close error does not affect the result
 	for {
-		gone, err := s.End(ctx, t.Session)
+		gone, err := s.Terminate(ctx, t.Session)
 		if err != nil || gone {
 			return err
 		}
-		if err := clock.Sleep(ctx, t.pool.cfg.Timers, endedEvery); err != nil {
+		if err := clock.Sleep(ctx, t.pool.cfg.Timers, terminationPollInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// Link is one writer's use of a pool.
+// Link is one writer's handle on a Pool.
 type Link struct {
 	pool *Pool
 
-	mu      sync.Mutex
-	used    []*tracked // by the newest call
-	unended []error
+	mu            sync.Mutex
+	used          []*trackedSession // sessions of the latest call
+	terminateErrs []error
 }
 
 func (p *Pool) link() *Link { return &Link{pool: p} }
 
-// enter waits for the turn of a call.
-func (l *Link) enter(ctx context.Context) (leave func(), err error) {
+// acquire waits until the pool admits another call.
+func (l *Link) acquire(ctx context.Context) (release func(), err error) {
 	select {
-	case l.pool.turns <- struct{}{}:
+	case l.pool.callSem <- struct{}{}:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.used = nil
-	return func() { <-l.pool.turns }, nil
+	return func() { <-l.pool.callSem }, nil
 }
 
 // Conn implements [sqltoken.Connector].
 func (l *Link) Conn(ctx context.Context) (*sql.Conn, error) { return l.conn(ctx, l.pool.db) }
 
-// Aside is a connection that may be held while others are asked for. It ends when it is given back.
-func (l *Link) Aside(ctx context.Context) (*sql.Conn, error) { return l.conn(ctx, l.pool.aside) }
+// Unpooled returns a connection that may be held while acquiring others. Closing it ends its session.
+func (l *Link) Unpooled(ctx context.Context) (*sql.Conn, error) { return l.conn(ctx, l.pool.unpooled) }
 
-// Patience is how long the server may take to end what was given up.
-func (l *Link) Patience() time.Duration { return l.pool.cfg.Patience }
+// TerminateTimeout returns how long the server may take to end an abandoned statement or session.
+func (l *Link) TerminateTimeout() time.Duration { return l.pool.cfg.Patience }
 
 func (l *Link) conn(ctx context.Context, from *sql.DB) (*sql.Conn, error) {
 	conn, err := from.Conn(ctx)
@@ -222,7 +223,7 @@ func (l *Link) conn(ctx context.Context, from *sql.DB) (*sql.Conn, error) {
 		return nil, err
 	}
 	err = conn.Raw(func(c any) error {
-		s, ok := c.(*tracked)
+		s, ok := c.(*trackedSession)
 		if !ok {
 			return fmt.Errorf("connection of unknown type %T", c)
 		}
@@ -237,21 +238,22 @@ func (l *Link) conn(ctx context.Context, from *sql.DB) (*sql.Conn, error) {
 	return conn, nil
 }
 
-// explain turns the error of a call into a sentence. It notes which of the call's sessions may still be there.
-func (l *Link) explain(err error) error {
+// translateError translates a call's error, and records which of the call's sessions could not be terminated.
+func (l *Link) translateError(err error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.used {
-		if why := s.whyUnended(); why != nil {
-			l.unended = append(l.unended, fmt.Errorf("%v of %s cannot be ended (%w); what it was committing may still take effect, and a newer owner waits for that",
-				s, l.pool.server.Place, l.pool.explain(why)))
+		if why := s.terminationError(); why != nil {
+			l.terminateErrs = append(l.terminateErrs,
+				fmt.Errorf("%v of %s could not be terminated (%w); its commit may still take effect, and a newer owner will wait for it",
+					s, l.pool.server.Description, l.pool.translateError(why)))
 		}
 	}
 	l.used = nil
-	return l.pool.explain(err)
+	return l.pool.translateError(err)
 }
 
-// interrupt hangs up on a server that does not answer to a call that was cancelled; done is closed when the call is over.
+// interrupt closes the sockets of a cancelled call unless it returns in time. done is closed when the call returns.
 func (l *Link) interrupt(done <-chan struct{}) {
 	timer := l.pool.cfg.Timers.NewTimer(l.pool.cfg.Patience)
 	defer timer.Stop()
@@ -263,13 +265,13 @@ func (l *Link) interrupt(done <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.used {
-		s.HangUp()
+		s.Disconnect()
 	}
 }
 
-// errors says which sessions of the writer may still be there.
+// errors reports the writer's sessions that could not be terminated.
 func (l *Link) errors() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return errors.Join(l.unended...)
+	return errors.Join(l.terminateErrs...)
 }

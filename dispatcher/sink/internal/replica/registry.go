@@ -19,49 +19,50 @@ type KeyColumn struct {
 	Type string `json:"type"`
 }
 
-// entry is what is noted of a replica: the table of the source that it belongs to, and its key columns, which are needed
-// to tell the key bytes of a row from the row alone; none if nothing was ever written.
-type entry struct {
+// registration is a replica's row in TablesTable. key is needed to compute the encoded key of a stored row; it is empty if
+// nothing has been written.
+type registration struct {
 	source fsm.TableRef
 	key    []KeyColumn
 }
 
-// registered returns the zero entry if there is no replica of that name.
-func (d *Database) registered(ctx context.Context, tx sqltoken.Tx, table string) (entry, error) {
-	var e entry
+// registered returns the zero registration if there is no replica of that name.
+func (d *Database) registered(ctx context.Context, tx sqltoken.Tx, table string) (registration, error) {
+	var e registration
 	var text string
 	err := tx.QueryRowContext(ctx, d.sql("SELECT source_schema, source_table, key_columns FROM "+TablesTable+" WHERE name = ?"), table).
 		Scan(&e.source.Schema, &e.source.Name, &text)
 	if errors.Is(err, sql.ErrNoRows) {
-		return entry{}, nil
+		return registration{}, nil
 	}
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &e.key)
 	}
 	if err != nil {
-		return entry{}, fmt.Errorf("read registration of table %s: %w", table, err)
+		return registration{}, fmt.Errorf("read registration of table %s: %w", table, err)
 	}
 	return e, nil
 }
 
-// register notes which source table the replica belongs to, and refuses a second one under the same name.
+// register records the replica's source table. It rejects a second source table for the same name.
 func (d *Database) register(ctx context.Context, tx sqltoken.Tx, table string, source fsm.TableRef) error {
-	if noted, err := d.belongs(ctx, tx, table, source); err != nil || noted {
+	if registered, err := d.checkRegistered(ctx, tx, table, source); err != nil || registered {
 		return err
 	}
-	return d.exec(ctx, tx, "INSERT INTO "+TablesTable+" (name, source_schema, source_table, key_columns) VALUES (?, ?, ?, '[]')", table, source.Schema, source.Name)
+	return d.exec(ctx, tx, "INSERT INTO "+TablesTable+" (name, source_schema, source_table, key_columns) VALUES (?, ?, ?, '[]')",
+		table, source.Schema, source.Name)
 }
 
-// belongs says whether the replica is noted as that of a source table. It refuses one that is that of another.
-func (d *Database) belongs(ctx context.Context, tx sqltoken.Tx, table string, source fsm.TableRef) (noted bool, err error) {
-	there, err := d.registered(ctx, tx, table)
-	if err == nil && there.source != source && there.source != (fsm.TableRef{}) {
-		err = tableCollision(table, source, there.source)
+// checkRegistered reports whether the replica is registered for source. It fails if it is registered for another table.
+func (d *Database) checkRegistered(ctx context.Context, tx sqltoken.Tx, table string, source fsm.TableRef) (registered bool, err error) {
+	reg, err := d.registered(ctx, tx, table)
+	if err == nil && reg.source != source && reg.source != (fsm.TableRef{}) {
+		err = tableCollision(table, source, reg.source)
 	}
-	return there.source == source, err
+	return reg.source == source, err
 }
 
-// recordKey notes the key columns of the table if they differ from what is noted.
+// recordKey updates the table's recorded key columns if they have changed.
 func (d *Database) recordKey(ctx context.Context, tx sqltoken.Tx, table string, pk []dispatcher.Column) error {
 	have, err := d.registered(ctx, tx, table)
 	if err != nil {

@@ -13,43 +13,43 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// write applies changes. A table that is missing is created, if that can be part of the transaction.
+// write applies changes. If create is set, it creates a missing table in the same transaction.
 func (d *Database) write(ctx context.Context, tx sqltoken.Tx, table string, changes []dispatcher.Change, create bool) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	at, err := d.layout(ctx, tx, table)
+	tbl, err := d.layout(ctx, tx, table)
 	if err != nil {
 		return err
 	}
-	if at == nil {
+	if tbl == nil {
 		if !slices.ContainsFunc(changes, func(c dispatcher.Change) bool { return c.Op == dispatcher.OpUpsert }) {
-			return nil // nothing was ever written, so nothing is to be deleted
+			return nil // there is nothing to delete from
 		}
 		if !create {
-			return fmt.Errorf("table %s is gone from the sink; it is made anew with the next claim", table)
+			return fmt.Errorf("table %s is missing from the sink; it will be recreated after the next claim", table)
 		}
 		if err := d.createFor(ctx, tx, table, changes); err != nil {
 			return err
 		}
-		if at, err = d.layout(ctx, tx, table); err != nil {
+		if tbl, err = d.layout(ctx, tx, table); err != nil {
 			return err
 		}
 	}
 	if err := d.checkSideEffects(ctx, tx, table); err != nil {
 		return err
 	}
-	if err := at.acceptAll(changes); err != nil {
+	if err := tbl.checkChanges(changes); err != nil {
 		return err
 	}
 	if err := d.recordKey(ctx, tx, table, changes[0].PK); err != nil {
 		return err
 	}
-	return d.Rows.Write(ctx, tx, at, changes)
+	return d.Rows.Write(ctx, tx, tbl, changes)
 }
 
-// acceptAll refuses changes that do not fit the table.
-func (l *Layout) acceptAll(changes []dispatcher.Change) error {
+// checkChanges rejects changes that are incompatible with the table.
+func (l *Layout) checkChanges(changes []dispatcher.Change) error {
 	for i := range changes {
 		if op := changes[i].Op; op != dispatcher.OpUpsert && op != dispatcher.OpDelete {
 			return fmt.Errorf("table %s: change of unknown kind %d", l.Name, op)
@@ -57,34 +57,34 @@ func (l *Layout) acceptAll(changes []dispatcher.Change) error {
 		if i > 0 && sameShape(&changes[i-1], &changes[i]) {
 			continue
 		}
-		if err := l.accept(&changes[i]); err != nil {
+		if err := l.checkChange(&changes[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// sameShape says whether two changes have the same columns, with the same types, and the same key: if one fits a table, so
-// does the other.
+// sameShape reports whether two changes have the same operation, columns, types and key columns, so that one compatibility
+// check covers both.
 func sameShape(a, b *dispatcher.Change) bool {
 	same := func(x, y dispatcher.Column) bool { return x.Name == y.Name && x.Type == y.Type }
 	return a.Op == b.Op && slices.EqualFunc(a.PK, b.PK, same) && slices.EqualFunc(a.Columns, b.Columns, same)
 }
 
-// deletePage is how many keys are looked at before the rows of the span among them are deleted; it bounds memory.
+// deletePage is the number of keys that deleteByKey reads at a time. It bounds memory.
 const deletePage = 1000
 
-// deleteSpan deletes the rows whose key lies in span and returns their number. Which those are, only their key bytes
-// tell: no database sorts as they do.
+// deleteSpan deletes the rows in span and returns their count. A partial span needs a scan, because no database sorts rows
+// in the order of their encoded keys.
 func (d *Database) deleteSpan(ctx context.Context, tx sqltoken.Tx, table string, span fsm.Span) (int, error) {
-	at, err := d.layout(ctx, tx, table)
-	if err != nil || at == nil {
+	tbl, err := d.layout(ctx, tx, table)
+	if err != nil || tbl == nil {
 		return 0, err
 	}
 	if err := d.checkSideEffects(ctx, tx, table); err != nil {
 		return 0, err
 	}
-	if err := d.unhurried(ctx, tx); err != nil {
+	if err := d.disableTimeouts(ctx, tx); err != nil {
 		return 0, err
 	}
 	if span == fsm.WholeTable() {
@@ -95,19 +95,19 @@ func (d *Database) deleteSpan(ctx context.Context, tx sqltoken.Tx, table string,
 		n, err := result.RowsAffected()
 		return int(n), err
 	}
-	return d.deleteByKey(ctx, tx, at, span)
+	return d.deleteByKey(ctx, tx, tbl, span)
 }
 
 // deleteByKey scans a table's keys page by page and deletes those in span.
-func (d *Database) deleteByKey(ctx context.Context, tx sqltoken.Tx, at *Layout, span fsm.Span) (int, error) {
-	table := at.Name
-	noted, err := d.registered(ctx, tx, table)
-	if err != nil || len(noted.key) == 0 {
+func (d *Database) deleteByKey(ctx context.Context, tx sqltoken.Tx, tbl *Layout, span fsm.Span) (int, error) {
+	table := tbl.Name
+	registered, err := d.registered(ctx, tx, table)
+	if err != nil || len(registered.key) == 0 {
 		return 0, err // without a recorded key no row was ever written
 	}
 	deleted := 0
 	for after := []dispatcher.Column(nil); ; {
-		page, err := d.Rows.Keys(ctx, tx, at, noted.key, after, deletePage)
+		page, err := d.Rows.Keys(ctx, tx, tbl, registered.key, after, deletePage)
 		if err != nil {
 			return 0, fmt.Errorf("read keys of %s: %w", table, err)
 		}
@@ -115,7 +115,7 @@ func (d *Database) deleteByKey(ctx context.Context, tx sqltoken.Tx, at *Layout, 
 		if err != nil {
 			return 0, fmt.Errorf("read keys of %s: %w", table, err)
 		}
-		if err := d.Rows.Write(ctx, tx, at, victims); err != nil {
+		if err := d.Rows.Write(ctx, tx, tbl, victims); err != nil {
 			return 0, err
 		}
 		if deleted += len(victims); len(page) < deletePage {
@@ -125,14 +125,14 @@ func (d *Database) deleteByKey(ctx context.Context, tx sqltoken.Tx, at *Layout, 
 	}
 }
 
-func (d *Database) unhurried(ctx context.Context, tx sqltoken.Tx) error {
-	if d.Unhurried == "" {
+func (d *Database) disableTimeouts(ctx context.Context, tx sqltoken.Tx) error {
+	if d.NoTimeouts == "" {
 		return nil
 	}
-	return Exec(ctx, tx, d.Unhurried)
+	return Exec(ctx, tx, d.NoTimeouts)
 }
 
-// deletions deletes those of some primary keys that lie in a span.
+// deletions returns a delete for each key that lies in span.
 func deletions(keys [][]dispatcher.Column, span fsm.Span) ([]dispatcher.Change, error) {
 	var list []dispatcher.Change
 	for _, pk := range keys {
@@ -147,8 +147,10 @@ func deletions(keys [][]dispatcher.Column, span fsm.Span) ([]dispatcher.Change, 
 	return list, nil
 }
 
-// ReadKeys reads primary keys that a query has found; value is a stored value as the source would have given it.
-func ReadKeys(found *sql.Rows, key []KeyColumn, value func(source string, stored any) (dispatcher.Value, error)) (list [][]dispatcher.Column, err error) {
+// ReadKeys scans primary keys from a result set and closes it. value converts a stored value to the source's representation.
+func ReadKeys(
+	found *sql.Rows, key []KeyColumn, value func(source string, stored any) (dispatcher.Value, error),
+) (list [][]dispatcher.Column, err error) {
 	defer func() { err = errors.Join(err, found.Close()) }()
 	stored, into := make([]any, len(key)), make([]any, len(key))
 	for i := range stored {

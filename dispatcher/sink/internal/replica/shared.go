@@ -2,51 +2,50 @@ package replica
 
 import "sync"
 
-// Shared holds things that writers share, such as open files, each for as long as somebody uses it.
+// Shared is a set of named, reference-counted resources, such as open files.
 type Shared[T any] struct {
 	mu   sync.Mutex
-	open map[string]*use[T]
+	open map[string]*sharedEntry[T]
 }
 
-type use[T any] struct {
-	thing T
-	users int
+type sharedEntry[T any] struct {
+	value T
+	refs  int
 }
 
-// Acquire returns the thing of a name, which is opened if nobody uses it yet, and what gives it back. That closes it
-// after its last user.
-func (s *Shared[T]) Acquire(name string, open func() (T, error), closing func(T) error) (thing T, release func() error, err error) {
+// Acquire returns the named resource, opening it on first use. Releasing the last reference closes it.
+func (s *Shared[T]) Acquire(name string, open func() (T, error), closeValue func(T) error) (value T, release func() error, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	u, ok := s.open[name]
 	if !ok {
 		opened, err := open()
 		if err != nil {
-			return thing, nil, err
+			return value, nil, err
 		}
-		u = &use[T]{thing: opened}
+		u = &sharedEntry[T]{value: opened}
 		if s.open == nil {
-			s.open = make(map[string]*use[T])
+			s.open = make(map[string]*sharedEntry[T])
 		}
 		s.open[name] = u
 	}
-	u.users++
-	return u.thing, func() error {
+	u.refs++
+	return u.value, func() error {
 		s.mu.Lock()
-		u.users--
-		last := u.users == 0
+		u.refs--
+		last := u.refs == 0
 		if last {
 			delete(s.open, name)
 		}
 		s.mu.Unlock()
 		if last {
-			return closing(u.thing)
+			return closeValue(u.value)
 		}
 		return nil
 	}, nil
 }
 
-// Len is the number of things that are open.
+// Len returns the number of open resources.
 func (s *Shared[T]) Len() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,58 +19,59 @@ const (
 	DefaultLease       = 2 * time.Second
 )
 
-// SinkConfig says how a sink behaves that writes to servers. The zero SinkConfig is usable.
+// SinkConfig configures a sink that writes to database servers. The zero value is usable.
 type SinkConfig struct {
-	// Connections is how many calls this process makes to one database at a time; DefaultConnections if zero. Each has one
-	// connection, and for moments a second one.
+	// Connections limits the process's concurrent calls per database; DefaultConnections if zero. Each call uses one
+	// connection, and briefly a second.
 	Connections int
-	// Lease is that of the nodes that write to the sink; DefaultLease if zero. A session that stands still longer is ended
-	// by the server, and one that is in the way of a newer owner after a quarter of it.
+	// Lease is the lease duration of the nodes that write to the sink; DefaultLease if zero. The server terminates a session
+	// that stalls for longer. A session that blocks a newer owner is terminated after a quarter of the lease.
 	Lease time.Duration
-	// Patience is how long a server may take to end what was given up; DefaultPatience if zero.
+	// Patience is the timeout for the server to end an abandoned statement or session; DefaultPatience if zero.
 	Patience time.Duration
-	// Timers makes the timers of such waits; [clock.SystemTimers] if nil.
+	// Timers creates the timers for these waits; [clock.SystemTimers] if nil.
 	Timers clock.Timers
 	// Clock reads CLOCK_BOOTTIME in nanoseconds, for the ledger; required for URIs with ledger=true only.
 	Clock func() int64
-	// OnWrite is told about every write, DDL and delete, accepted or not; optional, must not block.
+	// OnWrite, if set, is called after every write, DDL and delete, successful or not. It must not block.
 	OnWrite func(WriteEvent)
-	// OnRefused is told about every claim and write that the fence refused; optional, must not block.
+	// OnRefused, if set, is called for every claim and write that fencing rejects. It must not block.
 	OnRefused func(sqltoken.Refusal)
 }
 
-// Server is a database of a server, as a sink's package knows it.
+// Server describes one database on a server. Each driver package builds it from a URI.
 type Server struct {
-	// Place names it in sentences.
-	Place string
-	// Ledger keeps a table of all accepted writes.
+	// Description identifies the database in error messages.
+	Description string
+	// Ledger enables [LedgerTable].
 	Ledger bool
-	// Install makes the guard's tables and the sink's own unless they are there. Others may do so at the same time.
+	// Install creates any missing fence and metadata tables. Other processes may run it concurrently.
 	Install func(context.Context, *sql.Conn) error
 	Dial    func(ctx context.Context) (Session, error)
-	// Explain turns the driver's errors into sentences.
-	Explain  func(place string, err error) error
-	Database *Database
-	Dialect  sqltoken.Dialect
-	// GaveUp says whether an error means that the server has undone a whole transaction for the sake of another one.
+	// TranslateError adds a reason code and a remedy to a driver error.
+	TranslateError func(dbName string, err error) error
+	Database       *Database
+	Dialect        sqltoken.Dialect
+	// GaveUp reports whether the server rolled back the whole transaction in favor of another, as in a deadlock.
 	GaveUp func(error) bool
-	// Exclusive is set where the server commits by itself around statements that change tables.
+	// Exclusive is set for servers without transactional DDL.
 	Exclusive func(*Link, *dispatcher.SinkSpec) Exclusive
 }
 
-// Sink writes to databases of servers. It implements [dispatcher.Sink].
+// Sink writes to database servers. It implements [dispatcher.Sink].
 type Sink struct {
-	cfg   SinkConfig
-	find  func(uri string) (*Server, error)
-	pools Shared[*Pool]
+	cfg     SinkConfig
+	resolve func(uri string) (*Server, error)
+	pools   Shared[*Pool]
 }
 
 var _ dispatcher.Sink = (*Sink)(nil)
 
-// NewSink returns a sink; find reads a URI. Connections are made with a database's first writer and closed with its last.
-func NewSink(cfg SinkConfig, find func(uri string) (*Server, error)) (*Sink, error) {
+// NewSink returns a sink that parses URIs with resolve. A database's pool opens with its first writer and closes with its
+// last.
+func NewSink(cfg SinkConfig, resolve func(uri string) (*Server, error)) (*Sink, error) {
 	if cfg.Connections < 0 || cfg.Patience < 0 || cfg.Lease < 0 {
-		return nil, errors.New("the connections, patience and lease of a sink cannot be negative")
+		return nil, errors.New("sink config: Connections, Patience and Lease must not be negative")
 	}
 	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
 	cfg.Connections = cmp.Or(cfg.Connections, DefaultConnections)
@@ -78,10 +79,10 @@ func NewSink(cfg SinkConfig, find func(uri string) (*Server, error)) (*Sink, err
 	if cfg.Timers == nil {
 		cfg.Timers = clock.SystemTimers{}
 	}
-	return &Sink{cfg: cfg, find: find}, nil
+	return &Sink{cfg: cfg, resolve: resolve}, nil
 }
 
-// Properties says that the sink is fenced.
+// Properties reports that the sink checks fencing tokens.
 func (*Sink) Properties() dispatcher.SinkProperties { return dispatcher.SinkProperties{Fenced: true} }
 
 // Open prepares a writer; see [dispatcher.Sink].
@@ -89,7 +90,7 @@ func (s *Sink) Open(ctx context.Context, spec dispatcher.SinkSpec) (dispatcher.S
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	server, err := s.find(spec.URI)
+	server, err := s.resolve(spec.URI)
 	if err != nil {
 		return nil, err
 	}
@@ -97,12 +98,13 @@ func (s *Sink) Open(ctx context.Context, spec dispatcher.SinkSpec) (dispatcher.S
 	if err != nil {
 		return nil, err
 	}
-	server = pool.server // of the first writer
+	server = pool.server // all writers share the first writer's Server
 	link := pool.link()
 	cfg := Config{
 		Database: server.Database, Spec: spec, Connector: link, Dialect: server.Dialect, Lease: s.cfg.Lease, GaveUp: server.GaveUp,
 		Ledger: server.Ledger, Clock: s.cfg.Clock, OnWrite: s.cfg.OnWrite, OnRefused: s.cfg.OnRefused,
-		Enter: link.enter, Ready: pool.ready, Explain: link.explain, Interrupt: link.interrupt, Release: func() error { return errors.Join(link.errors(), release()) },
+		Acquire: link.acquire, Ready: pool.ready, TranslateError: link.translateError, Interrupt: link.interrupt,
+		Release: func() error { return errors.Join(link.errors(), release()) },
 	}
 	if server.Exclusive != nil {
 		cfg.Exclusive = server.Exclusive(link, &spec)
@@ -114,5 +116,5 @@ func (s *Sink) Open(ctx context.Context, spec dispatcher.SinkSpec) (dispatcher.S
 	return w, nil
 }
 
-// Databases is the number of databases that are open.
+// Databases returns the number of open databases.
 func (s *Sink) Databases() int { return s.pools.Len() }

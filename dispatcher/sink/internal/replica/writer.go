@@ -13,65 +13,66 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// triggerPrefix begins the names under which triggers claim. No table may have one that begins so.
+// triggerPrefix starts the pseudo-table names that trigger dispatchers claim. It is reserved, so no replica collides with
+// them.
 const triggerPrefix = ReservedPrefix + "trigger/"
 
 func triggerName(spec *dispatcher.SinkSpec) string {
 	return triggerPrefix + spec.Cluster + "/" + spec.Changefeed
 }
 
-// Config is what a writer needs.
+// Config configures a Writer.
 type Config struct {
 	Database *Database
 	Spec     dispatcher.SinkSpec
-	// Connector, Begin, Dialect, Lease and GaveUp are the guard's.
+	// Connector, Begin, Dialect, Lease and GaveUp are passed to the [sqltoken.Guard].
 	Connector sqltoken.Connector
 	Begin     func(context.Context, *sql.Conn) error
 	Dialect   sqltoken.Dialect
 	Lease     time.Duration
 	GaveUp    func(error) bool
-	// Enter is called when a call begins, and waits for its turn; leave when it is over. Optional.
-	Enter func(context.Context) (leave func(), err error)
-	// Ready is called before each claim: it may make what the sink needs, and refuse a database that does not fence. It asks
-	// whether it may write. Optional.
+	// Acquire, if set, blocks until a call may start. release is called when the call ends.
+	Acquire func(context.Context) (release func(), err error)
+	// Ready, if set, is called before each claim. It may create metadata tables, after calling allow, and reject a database
+	// that does not fence.
 	Ready func(ctx context.Context, guard sqltoken.Config, allow func() error) error
-	// Install makes the sink's own tables in the transaction of a claim, where that can be; optional.
+	// Install, if set, creates the metadata tables in the claim's transaction.
 	Install func(ctx context.Context, tx sqltoken.Tx) error
-	// Exclusive is set for databases that commit by themselves around statements that change tables.
+	// Exclusive is set for databases without transactional DDL.
 	Exclusive Exclusive
-	// Ledger keeps a table of all accepted writes; it needs Clock, which reads CLOCK_BOOTTIME in nanoseconds.
+	// Ledger enables [LedgerTable]. It requires Clock, which reads CLOCK_BOOTTIME in nanoseconds.
 	Ledger bool
 	Clock  func() int64
-	// OnWrite is told about every write, DDL and delete, accepted or not; OnRefused about every claim and write that the
-	// fence refused. Both are optional and must not block.
+	// OnWrite is called after every write, DDL and delete, successful or not. OnRefused is called for every claim and write
+	// that fencing rejects. Both are optional and must not block.
 	OnWrite   func(WriteEvent)
 	OnRefused func(sqltoken.Refusal)
-	// Explain turns the driver's errors into sentences.
-	Explain func(error) error
-	// Interrupt is called by Close while a call is under way whose context has ended. It returns when done is closed, or
-	// when it has made the call end; optional.
+	// TranslateError adds a reason code and a remedy to a driver error.
+	TranslateError func(error) error
+	// Interrupt, if set, is called by Close after it cancels the call in flight. It returns once done is closed or it has
+	// forced the call to fail.
 	Interrupt func(done <-chan struct{})
-	// Release gives back what the writer was opened with. It is called once, when no call runs any more.
+	// Release frees the writer's resources. It is called once, after the last call has returned.
 	Release func() error
 }
 
 // Writer writes one span; see [dispatcher.SpanWriter].
 type Writer struct {
-	cfg   Config
-	table string // name at the sink
-	guard *sqltoken.Guard
-	fence sqltoken.Config // the guard's
-	there bool            // the table is known to be there; asked only where a transaction cannot create it
+	cfg         Config
+	table       string // name at the sink
+	guard       *sqltoken.Guard
+	fence       sqltoken.Config // the configuration of guard
+	tableExists bool            // cached; used only without transactional DDL
 
-	// Of the newest claim.
+	// The arguments of the latest claim.
 	epoch fsm.Epoch
 	start fsm.Position
 
-	running sync.WaitGroup // the call that is under way
+	running sync.WaitGroup // tracks the call in flight
 
 	mu     sync.Mutex
 	closed bool
-	cancel context.CancelFunc // of the call that is under way
+	cancel context.CancelFunc // cancels the call in flight
 }
 
 var _ dispatcher.SpanWriter = (*Writer)(nil)
@@ -112,7 +113,7 @@ func NewWriter(cfg Config) (*Writer, error) {
 	return w, err
 }
 
-// begin starts a call; end must be called when it is over.
+// begin registers a call so that Close can cancel it. The caller must call end afterwards.
 func (w *Writer) begin(ctx context.Context) (call context.Context, end func(), err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -125,15 +126,15 @@ func (w *Writer) begin(ctx context.Context) (call context.Context, end func(), e
 	return call, func() { cancel(); w.running.Done() }, nil
 }
 
-// enter waits for the call's turn.
-func (w *Writer) enter(ctx context.Context) (leave func(), err error) {
-	if w.cfg.Enter == nil {
+// acquire blocks until the call may start.
+func (w *Writer) acquire(ctx context.Context) (release func(), err error) {
+	if w.cfg.Acquire == nil {
 		return func() {}, nil
 	}
-	return w.cfg.Enter(ctx)
+	return w.cfg.Acquire(ctx)
 }
 
-// Close makes a running call return, waits for it, and gives back what the writer was opened with.
+// Close cancels the call in flight, waits for it, and releases the writer's resources.
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	if w.closed {
@@ -159,7 +160,7 @@ func (w *Writer) Close() error {
 func (w *Writer) prepare(ctx context.Context, tx sqltoken.Tx) error {
 	if w.cfg.Install != nil {
 		if err := w.cfg.Install(ctx, tx); err != nil {
-			return fmt.Errorf("create the sink's own tables: %w", err)
+			return fmt.Errorf("create metadata tables: %w", err)
 		}
 	}
 	if err := w.checkRestored(ctx, tx); err != nil || w.cfg.Spec.Trigger {
@@ -168,27 +169,27 @@ func (w *Writer) prepare(ctx context.Context, tx sqltoken.Tx) error {
 	return w.registerTable(ctx, tx)
 }
 
-// Claim takes the span; see [dispatcher.SpanWriter].
+// Claim claims the span; see [dispatcher.SpanWriter].
 func (w *Writer) Claim(ctx context.Context, token dispatcher.Token, start fsm.Position, allow func() error) (fsm.Position, error) {
 	call, end, err := w.begin(ctx)
 	if err != nil {
 		return fsm.Position{}, err
 	}
 	defer end()
-	leave, err := w.enter(call)
+	release, err := w.acquire(call)
 	if err != nil {
 		return fsm.Position{}, err
 	}
-	defer leave()
-	w.there, w.epoch, w.start = false, token.Epoch, start
+	defer release()
+	w.tableExists, w.epoch, w.start = false, token.Epoch, start
 	if w.cfg.Ready != nil {
 		if err := w.cfg.Ready(call, w.fence, allow); err != nil {
-			return fsm.Position{}, w.refuse(call, err)
+			return fsm.Position{}, w.translateError(call, err)
 		}
 	}
 	resume, err := w.guard.Claim(call, sqltoken.Token{Epoch: uint64(token.Epoch), Claim: token.Claim}, toGuard(start), allow)
 	if err != nil {
-		return fsm.Position{}, w.refuse(call, err)
+		return fsm.Position{}, w.translateError(call, err)
 	}
 	return fromGuard(resume), nil
 }
@@ -201,7 +202,7 @@ func (w *Writer) Write(ctx context.Context, batch dispatcher.Batch, allow func()
 	}
 	return w.call(ctx, &event, func(ctx context.Context) error {
 		if w.cfg.Exclusive != nil {
-			if err := w.needTable(ctx, batch.Changes, allow); err != nil {
+			if err := w.ensureTable(ctx, batch.Changes, allow); err != nil {
 				return err
 			}
 		}
@@ -212,13 +213,13 @@ func (w *Writer) Write(ctx context.Context, batch dispatcher.Batch, allow func()
 	})
 }
 
-// WriteDDL makes a schema change, or records a sync point, once; see [dispatcher.SpanWriter].
+// WriteDDL applies a schema change or records a sync point, at most once; see [dispatcher.SpanWriter].
 func (w *Writer) WriteDDL(ctx context.Context, ddl dispatcher.DDL, allow func() error) (done bool, err error) {
 	event := WriteEvent{Op: OpDDL, Resume: ddl.Key.Position}
 	err = w.call(ctx, &event, func(ctx context.Context) (err error) {
 		e := Event{Spec: &w.cfg.Spec, Token: w.guard.Token(), DDL: &ddl, db: w.cfg.Database}
 		if w.cfg.Exclusive != nil && ddl.Key.Position.Stage == fsm.StageDDL {
-			done, err = w.inSteps(ctx, &e, &event, allow)
+			done, err = w.applyJournaled(ctx, &e, &event, allow)
 			return err
 		}
 		return w.guarded(ctx, &event, allow, func(ctx context.Context, tx sqltoken.Tx) (sqltoken.Effect, error) {
@@ -232,8 +233,8 @@ func (w *Writer) WriteDDL(ctx context.Context, ddl dispatcher.DDL, allow func() 
 	return done && err == nil, err
 }
 
-// Delete removes the rows of the span and gives the span up; see [dispatcher.SpanWriter]. A trigger's are the records of
-// its changefeed's events.
+// Delete removes the span's rows and releases its claim; see [dispatcher.SpanWriter]. For a trigger dispatcher it removes
+// the changefeed's barrier records.
 func (w *Writer) Delete(ctx context.Context, allow func() error) error {
 	event := WriteEvent{Op: OpDelete}
 	return w.call(ctx, &event, func(ctx context.Context) error {
@@ -248,20 +249,20 @@ func (w *Writer) Delete(ctx context.Context, allow func() error) error {
 	})
 }
 
-// call runs one call, and tells about it.
+// call runs one write operation and reports it to OnWrite.
 func (w *Writer) call(ctx context.Context, event *WriteEvent, run func(context.Context) error) error {
 	call, end, err := w.begin(ctx)
 	if err != nil {
 		return err
 	}
 	defer end()
-	leave, err := w.enter(call)
+	release, err := w.acquire(call)
 	if err == nil {
 		err = run(call)
-		leave()
+		release()
 	}
 	if err != nil {
-		err = w.refuse(call, err)
+		err = w.translateError(call, err)
 	}
 	if w.cfg.OnWrite != nil {
 		event.Table, event.Span, event.Token, event.Err = w.cfg.Spec.Table, w.cfg.Spec.Span, fromToken(w.guard.Token()), err
@@ -270,19 +271,21 @@ func (w *Writer) call(ctx context.Context, event *WriteEvent, run func(context.C
 	return err
 }
 
-// guarded runs fn under the guard, with its line in the ledger.
-func (w *Writer) guarded(ctx context.Context, event *WriteEvent, allow func() error, fn func(context.Context, sqltoken.Tx) (sqltoken.Effect, error)) error {
+// guarded runs fn and appends its ledger entry in one fenced transaction.
+func (w *Writer) guarded(
+	ctx context.Context, event *WriteEvent, allow func() error, fn func(context.Context, sqltoken.Tx) (sqltoken.Effect, error),
+) error {
 	return w.guard.Guarded(ctx, allow, func(ctx context.Context, tx sqltoken.Tx) (sqltoken.Effect, error) {
 		effect, err := fn(ctx, tx)
 		if err != nil {
 			return sqltoken.Effect{}, err
 		}
-		return effect, w.enterLedger(ctx, tx, event)
+		return effect, w.appendLedger(ctx, tx, event)
 	})
 }
 
-// refuse translates the guard's and the driver's errors.
-func (w *Writer) refuse(call context.Context, err error) error {
+// translateError converts fencing and driver errors to the errors of [dispatcher.SpanWriter].
+func (w *Writer) translateError(call context.Context, err error) error {
 	spec := &w.cfg.Spec
 	if e, ok := errors.AsType[*sqltoken.StaleError](err); ok {
 		return &dispatcher.FencedError{Own: fromToken(e.Own), Found: fromToken(e.Found), Table: spec.Table, Holder: e.Holder}
@@ -294,14 +297,14 @@ func (w *Writer) refuse(call context.Context, err error) error {
 		return stop
 	}
 	if e, ok := errors.AsType[*sqltoken.UnfitError](err); ok {
-		err = &Error{Reason: ReasonUnfit, Text: e.Error(), Err: w.cfg.Explain(err)}
+		err = &Error{Reason: ReasonUnfit, Text: e.Error(), Err: w.cfg.TranslateError(err)}
 	} else if e, ok := errors.AsType[*sqltoken.BlockedError](err); ok {
-		err = &Error{Reason: ReasonDenied, Text: e.Error(), Err: w.cfg.Explain(err)}
+		err = &Error{Reason: ReasonDenied, Text: e.Error(), Err: w.cfg.TranslateError(err)}
 	} else {
-		err = w.cfg.Explain(err)
+		err = w.cfg.TranslateError(err)
 	}
 	if ended := call.Err(); ended != nil && !errors.Is(err, ended) {
-		return fmt.Errorf("%w: %w", ended, err) // the database says in its own words that it was interrupted
+		return fmt.Errorf("%w: %w", ended, err) // the driver reported the cancellation as its own error
 	}
 	return err
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Bench measures batches of upserts of the size that a node writes at most.
-func Bench(b *testing.B, p *Place) {
+// Bench measures upserts, singly and at a node's default batch size.
+func Bench(b *testing.B, p *Fixture) {
 	for _, size := range []int{1, 500} {
 		b.Run(fmt.Sprintf("%d rows", size), func(b *testing.B) {
 			w := p.Open(b, p.Sink(b, Hooks{}), Target{Table: fmt.Sprintf("b%d", size), Run: uint64(b.N)})

@@ -12,10 +12,10 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Feed is a changefeed that writes to a place: its trigger, and what claims its tables.
+// Feed simulates a changefeed: it holds the trigger's writer and opens writers for tables.
 type Feed struct {
 	t       testing.TB
-	place   *Place
+	fixture *Fixture
 	Sink    dispatcher.Sink
 	Trigger dispatcher.SpanWriter
 	name    string
@@ -24,18 +24,18 @@ type Feed struct {
 }
 
 // NewFeed opens a changefeed with its trigger.
-func NewFeed(t testing.TB, p *Place, name string) *Feed {
+func NewFeed(t testing.TB, p *Fixture, name string) *Feed {
 	t.Helper()
-	f := &Feed{t: t, place: p, name: name, Run: 1, Sink: p.Sink(t, Hooks{})}
+	f := &Feed{t: t, fixture: p, name: name, Run: 1, Sink: p.Sink(t, Hooks{})}
 	f.OpenTrigger()
 	return f
 }
 
-// OpenTrigger gives the changefeed a new trigger.
+// OpenTrigger replaces the trigger's writer with one under the next epoch.
 func (f *Feed) OpenTrigger() {
 	f.t.Helper()
 	f.Epoch++
-	f.Trigger = f.place.Open(f.t, f.Sink, Target{Changefeed: f.name, Trigger: true, Run: f.Run})
+	f.Trigger = f.fixture.Open(f.t, f.Sink, Target{Changefeed: f.name, Trigger: true, Run: f.Run})
 	Claim(f.t, f.Trigger, f.Epoch, 1, fsm.Position{})
 }
 
@@ -43,19 +43,19 @@ func (f *Feed) OpenTrigger() {
 func (f *Feed) Table(name string) dispatcher.SpanWriter {
 	f.t.Helper()
 	f.Epoch++
-	w := f.place.Open(f.t, f.Sink, Target{Changefeed: f.name, Table: name, Run: f.Run})
+	w := f.fixture.Open(f.t, f.Sink, Target{Changefeed: f.name, Table: name, Run: f.Run})
 	Claim(f.t, w, f.Epoch, 1, fsm.Position{})
 	return w
 }
 
-// Try writes the event that a statement is.
+// Try applies a DDL statement at ts, and reports whether it was already recorded.
 func (f *Feed) Try(ts uint64, statement string) (done bool, err error) {
 	event := DDL(ts, statement)
 	event.Key.Changefeed, event.Key.Run = f.name, f.Run
 	return f.Trigger.WriteDDL(f.t.Context(), event, Always)
 }
 
-// Must writes an event that was not written before.
+// Must applies a DDL statement that must not be recorded yet.
 func (f *Feed) Must(ts uint64, statement string) {
 	f.t.Helper()
 	done, err := f.Try(ts, statement)
@@ -63,12 +63,12 @@ func (f *Feed) Must(ts uint64, statement string) {
 	require.False(f.t, done, statement)
 }
 
-func (p *Place) columns(t testing.TB, name string) string {
+func (p *Fixture) columns(t testing.TB, name string) string {
 	t.Helper()
 	return strings.Join(p.Columns(t, dispatcher.TableName{Schema: "public", Name: name}), ", ")
 }
 
-func (p *Place) rows(t testing.TB, table string, columns ...string) string {
+func (p *Fixture) rows(t testing.TB, table string, columns ...string) string {
 	t.Helper()
 	for i := range columns {
 		columns[i] = p.Quote(columns[i])
@@ -78,7 +78,7 @@ func (p *Place) rows(t testing.TB, table string, columns ...string) string {
 	return strings.Join(rows, "; ")
 }
 
-func eventOnce(t *testing.T, p *Place) {
+func eventOnce(t *testing.T, p *Fixture) {
 	f := NewFeed(t, p, "shop")
 	f.Must(5, "create table t(id bigint primary key, v text)")
 	f.Must(6, "alter table t add note text default 'x'")
@@ -93,15 +93,15 @@ func eventOnce(t *testing.T, p *Place) {
 	require.Equal(t, "id key, v, note", p.columns(t, "t"))
 	require.Equal(t, []string{"5|2|1", "6|2|1"}, p.Query(t, "SELECT ts, stage, epoch FROM weir_ddl ORDER BY ts"))
 	_, err = f.Trigger.WriteDDL(t.Context(), dispatcher.DDL{Key: dispatcher.DDLKey{Position: At(9)}}, Always)
-	require.ErrorContains(t, err, "an event cannot stand at 9/rows")
+	require.ErrorContains(t, err, "invalid barrier position 9/rows")
 	require.ErrorContains(t, f.Trigger.Write(t.Context(), dispatcher.Batch{Changes: []dispatcher.Change{Put(1, "a")}}, Always), "writes no rows")
 	Write(t, f.Trigger, 10)
 	require.Equal(t, At(10), Claim(t, f.Trigger, f.Epoch, 2, fsm.Position{}), "a trigger stores its progress")
 }
 
-// OneTruncate tests that a truncate takes effect once: an owner empties a table, and is gone before anybody hears of it. The next one does not do so again, and
-// what was written since stays.
-func OneTruncate(t *testing.T, p *Place) {
+// OneTruncate tests that a truncate takes effect once. Its writer dies before reporting it; the successor must not repeat it
+// and lose later rows.
+func OneTruncate(t *testing.T, p *Fixture) {
 	t.Helper()
 	f := NewFeed(t, p, "shop")
 	f.Must(1, "create table t(id bigint primary key, v text)")
@@ -116,18 +116,18 @@ func OneTruncate(t *testing.T, p *Place) {
 	require.Equal(t, "2|after", p.rows(t, "t", "id", "v"))
 }
 
-func triggers(t *testing.T, p *Place) {
+func triggers(t *testing.T, p *Fixture) {
 	shop, other := NewFeed(t, p, "shop"), NewFeed(t, p, "other")
 	shop.Must(1, "create table a(id bigint primary key)")
 	other.Must(1, "create table b(id bigint primary key)")
 	require.Equal(t, []string{"weir_trigger/c1/other", "weir_trigger/c1/shop"}, p.Query(t, "SELECT table_name FROM weir_fence ORDER BY table_name"))
 	_, err := shop.Sink.Open(t.Context(), p.Spec(Target{Table: "weir_trigger/c1/shop"}))
-	require.Equal(t, "SINK_TABLE_NAME", Stop(t, err).Reason, "no table is called so")
+	require.Equal(t, "SINK_TABLE_NAME", Stop(t, err).Reason, "the name is reserved")
 	require.NoError(t, shop.Trigger.Delete(t.Context(), Always))
 	require.Equal(t, []string{"other"}, p.Query(t, "SELECT changefeed FROM weir_ddl"), "its records are gone, and no others")
 }
 
-func syncPoint(t *testing.T, p *Place) {
+func syncPoint(t *testing.T, p *Fixture) {
 	f := NewFeed(t, p, "shop")
 	event := dispatcher.DDL{Key: dispatcher.DDLKey{Changefeed: "shop", Run: 1, Position: fsm.Position{TS: 40, Stage: fsm.StageSyncPoint}}}
 	for _, want := range []bool{false, true} {
@@ -140,10 +140,11 @@ func syncPoint(t *testing.T, p *Place) {
 	event.Key.Run = 2
 	done, err := f.Trigger.WriteDDL(t.Context(), event, Always)
 	require.NoError(t, err)
-	require.False(t, done, "another run's is another one")
+	require.False(t, done, "each run has its own record")
 }
 
-// column is one of a table with two rows: "NAME TYPE VALUE;VALUE", with _ for blanks in the type; a key's name ends in *.
+// column is a column of a two-row table, written "NAME TYPE VALUE;VALUE". An underscore is a space, and a trailing * in the
+// name marks a key column.
 type column struct {
 	name, declared string
 	values         []string
@@ -154,12 +155,12 @@ func columnOf(text string) column {
 	return column{strings.ReplaceAll(f[0], "_", " "), strings.ReplaceAll(f[1], "_", " "), strings.Split(f[2], ";")}
 }
 
-// before are the columns of the table that is changed.
+// before returns the table's initial columns.
 func before() []string {
 	return []string{"id* bigint 1;2", "n integer 5;NULL", "d numeric(6,2) 1.50;-0.05", "s text a;NULL", "b boolean true;false", "c character(4) x   ;NULL"}
 }
 
-// edit changes a list of columns: -NAME takes one away, NAME>COLUMN replaces one, and everything else is added.
+// edit modifies a column list: -NAME removes a column, NAME>COLUMN replaces one, and anything else is appended.
 func edit(columns []string, edits ...string) []string {
 	for _, e := range edits {
 		at := func(name string) int {
@@ -176,8 +177,8 @@ func edit(columns []string, edits ...string) []string {
 	return columns
 }
 
-// changesOfATable: each change alone, and then again under another run.
-func changesOfATable(t *testing.T, p *Place) {
+// changesOfATable applies each change, then replays it in a second run.
+func changesOfATable(t *testing.T, p *Fixture) {
 	p.keep(t)
 	for i, c := range []struct {
 		statement string
@@ -226,8 +227,8 @@ func changesOfATable(t *testing.T, p *Place) {
 	}
 }
 
-// check compares a table of two rows with what it must be.
-func (p *Place) check(t *testing.T, table string, want []string) {
+// check compares a two-row table with the expected columns.
+func (p *Fixture) check(t *testing.T, table string, want []string) {
 	t.Helper()
 	var names, quoted []string
 	rows := make([][]dispatcher.Column, 2)
@@ -251,8 +252,8 @@ func (p *Place) check(t *testing.T, table string, want []string) {
 	require.ElementsMatch(t, []string{p.printRow(rows[0]), p.printRow(rows[1])}, p.Query(t, "SELECT "+strings.Join(quoted, ", ")+" FROM "+table))
 }
 
-// rowsAfterAChange: writers that were there before, in the same process, write the new layout at once.
-func rowsAfterAChange(t *testing.T, p *Place) {
+// rowsAfterAChange tests that open writers see a new layout immediately.
+func rowsAfterAChange(t *testing.T, p *Fixture) {
 	f := NewFeed(t, p, "shop")
 	f.Must(1, "create table t(id bigint primary key, n int)")
 	w := f.Table("t")
@@ -268,9 +269,8 @@ func rowsAfterAChange(t *testing.T, p *Place) {
 	require.Empty(t, p.rows(t, "t", "key"), "the key is known by its new name")
 }
 
-// createdAgain: a table that is created again under an old name starts clean: neither rows nor resume positions of the old
-// one count.
-func createdAgain(t *testing.T, p *Place) {
+// createdAgain tests that a recreated table inherits neither the rows nor the resume position of the old one.
+func createdAgain(t *testing.T, p *Fixture) {
 	for i, away := range []string{"drop table %s", "alter table %s rename to t2"} {
 		name := fmt.Sprintf("again%d", i)
 		f := NewFeed(t, p, name)
@@ -291,7 +291,7 @@ func createdAgain(t *testing.T, p *Place) {
 	}
 }
 
-func tablesOfOthers(t *testing.T, p *Place) {
+func tablesOfOthers(t *testing.T, p *Fixture) {
 	p.Query(t, "CREATE TABLE mine (id BIGINT PRIMARY KEY, v VARCHAR(20))")
 	other := NewFeed(t, p, "other")
 	other.Must(1, "create table theirs(id bigint primary key, v text)")
@@ -305,12 +305,12 @@ func tablesOfOthers(t *testing.T, p *Place) {
 	}
 	require.Equal(t, "1|a", p.rows(t, "theirs", "id", "v"))
 	other.Must(9, "drop table theirs")
-	require.Empty(t, p.columns(t, "theirs"), "their own trigger does")
+	require.Empty(t, p.columns(t, "theirs"), "the owning changefeed can drop it")
 }
 
-// runBeforeRename: rows of the old name make a table of that name again; the table with the new name, in which all that
-// came later is, stays.
-func runBeforeRename(t *testing.T, p *Place) {
+// runBeforeRename rewinds to before a rename. Replayed rows recreate the old table, and the renamed table with its later
+// changes must survive.
+func runBeforeRename(t *testing.T, p *Fixture) {
 	f := NewFeed(t, p, "shop")
 	f.Must(1, "create table a(id bigint primary key, v text)")
 	Write(t, f.Table("a"), 5, Put(1, "first"))
@@ -332,8 +332,8 @@ func runBeforeRename(t *testing.T, p *Place) {
 	require.Equal(t, "1|first|<nil>; 2|second|1", p.rows(t, "b", "id", "v", "x"))
 }
 
-// runBeforeCreate: the table has another layout by now, and is made anew, empty as it then was.
-func runBeforeCreate(t *testing.T, p *Place) {
+// runBeforeCreate rewinds to before a CREATE TABLE. The table has been altered since, so it must be recreated empty.
+func runBeforeCreate(t *testing.T, p *Fixture) {
 	f := NewFeed(t, p, "shop")
 	f.Must(1, "create table a(id bigint primary key, v text)")
 	Write(t, f.Table("a"), 5, Put(1, "first"))
@@ -347,7 +347,7 @@ func runBeforeCreate(t *testing.T, p *Place) {
 	require.Equal(t, "1", p.rows(t, "a", "id"))
 }
 
-func keyOfASplitTable(t *testing.T, p *Place) {
+func keyOfASplitTable(t *testing.T, p *Fixture) {
 	f := NewFeed(t, p, "shop")
 	f.Must(1, "create table t(id bigint primary key, n int)")
 	for i, span := range []fsm.Span{Between(0, 10), Between(10, 0)} {
@@ -355,53 +355,53 @@ func keyOfASplitTable(t *testing.T, p *Place) {
 	}
 	for _, statement := range []string{"alter table t drop constraint t_pkey, add primary key (n)", "alter table t alter id type text"} {
 		_, err := f.Try(5, statement)
-		require.ErrorContains(t, err, "which is split into 2 spans by its keys; merge the spans")
+		require.ErrorContains(t, err, "which is split into 2 spans; merge the spans")
 	}
 	f.Must(6, "alter table t alter id type int")
 }
 
-// changeThatCannotBeMade names the statement, the place, why, and the way out; it leaves nothing behind.
-func changeThatCannotBeMade(t *testing.T, p *Place) {
+// unsupportedChange tests that the error names the statement, position, cause and remedy, and that the sink is unchanged.
+func unsupportedChange(t *testing.T, p *Fixture) {
 	f := NewFeed(t, p, "shop")
 	f.Must(1, "create table t(id bigint primary key, n int, s text)")
 	Write(t, f.Table("t"), 2, Rows([]string{"id bigint 1", "n integer NULL", "s text a"})...)
 	p.Query(t, "CREATE TABLE u (id INTEGER)")
 	defer func() {
 		f.Must(99, "drop table u")
-		require.Equal(t, "id", p.columns(t, "u"), "it is nobody's replica")
+		require.Equal(t, "id", p.columns(t, "u"), "it is not a replica")
 	}()
 	ts := uint64(10)
 	for statement, why := range map[string]string{
 		"create table x as select 1":                                      "the log does not carry those rows as changes",
-		"do $$ begin end $$":                                              "what it does to tables cannot be told from its text",
-		"alter table t add x timestamptz default now()":                   "the upstream computed the value of column x in each row",
-		"alter table t add id2 bigserial":                                 "the upstream computed the value of column id2",
-		"alter table t alter s type int using s::int":                     "s", // whatever the database or the sink says of that value
-		"alter table t rename n to s":                                     "column s is there already",
-		"alter table t drop constraint t_pkey, add primary key (nothing)": "column nothing of the new primary key is not there",
-		"alter table t drop constraint t_pkey, add primary key (n)":       "rows without a value in the new primary key",
-		"alter table t rename to u":                                       "is there already",
+		"do $$ begin end $$":                                              "its effect on tables cannot be determined from its text",
+		"alter table t add x timestamptz default now()":                   "the source computed the value of column x in each existing row",
+		"alter table t add id2 bigserial":                                 "the source computed the value of column id2",
+		"alter table t alter s type int using s::int":                     "s", // the message depends on the database
+		"alter table t rename n to s":                                     "column s already exists",
+		"alter table t drop constraint t_pkey, add primary key (nothing)": "column nothing of the new primary key does not exist",
+		"alter table t drop constraint t_pkey, add primary key (n)":       "NULL values in the new primary key",
+		"alter table t rename to u":                                       "already exists",
 		"alter table t rename to weir_x":                                  "names that begin with weir_",
 		"create table weir_x(id int)":                                     "names that begin with weir_",
-		"create table u(a text primary key)":                              "that cannot hold the rows",
+		"create table u(a text primary key)":                              "is incompatible",
 	} {
 		t.Run(statement, func(t *testing.T) {
 			ts++
-			layout, rows, noted := p.columns(t, "t"), p.rows(t, "t", "id", "n", "s"), p.Query(t, "SELECT * FROM weir_tables")
+			layout, rows, metadata := p.columns(t, "t"), p.rows(t, "t", "id", "n", "s"), p.Query(t, "SELECT * FROM weir_tables")
 			_, err := f.Try(ts, statement)
-			refusal := Stop(t, err)
-			require.Equal(t, dispatcher.ReasonDDLUnsupported, refusal.Reason)
-			require.Contains(t, refusal.Text, why)
-			require.Contains(t, refusal.Text, fmt.Sprintf("the schema change %q at position %d/ddl cannot be made at %s", statement, ts, p.URI))
+			rejection := Stop(t, err)
+			require.Equal(t, dispatcher.ReasonDDLUnsupported, rejection.Reason)
+			require.Contains(t, rejection.Text, why)
+			require.Contains(t, rejection.Text, fmt.Sprintf("the schema change %q at position %d/ddl cannot be applied to %s", statement, ts, p.URI))
 			require.Equal(t, layout, p.columns(t, "t"))
 			require.Equal(t, rows, p.rows(t, "t", "id", "n", "s"))
-			require.Equal(t, noted, p.Query(t, "SELECT * FROM weir_tables"))
-			_, remedy, found := strings.Cut(refusal.Text, "resume the changefeed: ")
+			require.Equal(t, metadata, p.Query(t, "SELECT * FROM weir_tables"))
+			_, remedy, found := strings.Cut(rejection.Text, "resume the changefeed: ")
 			require.True(t, found)
 			p.Query(t, remedy)
 			done, err := f.Try(ts, statement)
 			require.NoError(t, err)
-			require.True(t, done, "said so by hand, it is passed")
+			require.True(t, done, "a manually recorded change is skipped")
 		})
 	}
 }

@@ -17,7 +17,7 @@ func public(name string) dispatcher.TableName {
 	return dispatcher.TableName{Schema: "public", Name: name}
 }
 
-func (p *Place) checkTables(t *testing.T, added tableColumns, existing ...dispatcher.TableName) error {
+func (p *Fixture) checkTables(t *testing.T, added tableColumns, existing ...dispatcher.TableName) error {
 	t.Helper()
 	sink, ok := p.Sink(t, Hooks{}).(interface {
 		CheckTables(context.Context, string, tableColumns, []dispatcher.TableName) error
@@ -33,7 +33,7 @@ func tryWrite(t *testing.T, w dispatcher.SpanWriter, ts uint64, changes ...dispa
 
 // RejectsSideEffect tests that nothing changes table t between the statements create and remove, which add something
 // like a trigger to it and take it away.
-func RejectsSideEffect(t *testing.T, p *Place, create, remove string) {
+func RejectsSideEffect(t *testing.T, p *Fixture, create, remove string) {
 	t.Helper()
 	f := NewFeed(t, p, "shop")
 	w := f.Table("t")
@@ -51,7 +51,7 @@ func RejectsSideEffect(t *testing.T, p *Place, create, remove string) {
 }
 
 // similarColumns: two columns keep their own values, or are rejected both up front and by the writer.
-func similarColumns(t *testing.T, p *Place) {
+func similarColumns(t *testing.T, p *Fixture) {
 	f := NewFeed(t, p, "shop")
 	long := strings.Repeat("c", 64)
 	for table, names := range map[string][]string{"ascii": {"v", "V"}, "unicode": {"ä", "Ä"}, "accent": {"e", "é"}, "cut": {long + "1", long + "2"}} {
@@ -81,7 +81,7 @@ func similarColumns(t *testing.T, p *Place) {
 }
 
 // similarTables: two tables keep their own rows, or are rejected both up front and by the writer.
-func similarTables(t *testing.T, p *Place) {
+func similarTables(t *testing.T, p *Fixture) {
 	p.keep(t)
 	write := func(table dispatcher.TableName, id int) error {
 		w, err := p.Sink(t, Hooks{}).Open(t.Context(), p.Spec(Target{Schema: table.Schema, Table: table.Name}))
@@ -118,12 +118,12 @@ func similarTables(t *testing.T, p *Place) {
 }
 
 // keepsReferencingRows tests that a replicated delete does not cascade: what cascaded at the source is in the log.
-func keepsReferencingRows(t *testing.T, p *Place) {
+func keepsReferencingRows(t *testing.T, p *Fixture) {
 	t.Helper()
 	w := NewFeed(t, p, "shop").Table("t")
 	Write(t, w, 1, Put(1, "a"))
 	p.Query(t, "CREATE TABLE child (id bigint PRIMARY KEY, FOREIGN KEY (id) REFERENCES t (id) ON DELETE CASCADE)")
 	p.Query(t, "INSERT INTO child VALUES (1)")
-	Write(t, w, 2, Gone(1))
+	Write(t, w, 2, Delete(1))
 	require.Equal(t, "1", p.rows(t, "child", "id"))
 }

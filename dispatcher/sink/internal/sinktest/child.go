@@ -20,20 +20,20 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// A test binary runs again as another process on the same database; what it does there stands in the environment.
+// Tests re-execute their binary as a second process on the same database. The environment selects its role.
 const (
 	childRole = "WEIR_SINK_CHILD"
 	childURI  = "WEIR_SINK_URI"
 
-	roleWrite = "write" // claims and writes one row a batch until it is killed; says each batch before its commit
-	roleDDL   = "ddl"   // claims and writes one schema change after the other until it is killed; says each before its commit
-	roleFirst = "first" // and a number: claims and writes that id once, beside others that do so, too
+	roleWrite = "write" // writes batches until killed, and prints each number before the commit
+	roleDDL   = "ddl"   // applies schema changes until killed, and prints each number before the commit
+	roleFirst = "first" // followed by an id, which it claims and writes once
 )
 
-// Roles are what such a process can do, by their names.
-type Roles map[string]func(s dispatcher.Sink, p *Place) error
+// Roles maps role names to the functions that a child process runs.
+type Roles map[string]func(s dispatcher.Sink, p *Fixture) error
 
-// Main runs the tests of a package, or, in a process that a test has started, what that test wants done.
+// Main runs a package's tests or, in a child process, the requested role.
 func Main(m *testing.M, sink func() (dispatcher.Sink, error), more Roles) {
 	role := os.Getenv(childRole)
 	if role == "" {
@@ -48,24 +48,26 @@ func Main(m *testing.M, sink func() (dispatcher.Sink, error), more Roles) {
 	case role == roleDDL:
 		do = childDDL
 	case strings.HasPrefix(role, roleFirst):
-		do = func(s dispatcher.Sink, p *Place) error { return childFirst(s, p, strings.TrimPrefix(role, roleFirst)) }
+		do = func(s dispatcher.Sink, p *Fixture) error {
+			return childFirst(s, p, strings.TrimPrefix(role, roleFirst))
+		}
 	default:
-		do = func(dispatcher.Sink, *Place) error { return errors.New("unknown role " + role) }
+		do = func(dispatcher.Sink, *Fixture) error { return errors.New("unknown role " + role) }
 	}
 	s, err := sink()
 	if err == nil {
-		err = do(s, &Place{URI: os.Getenv(childURI)})
+		err = do(s, &Fixture{URI: os.Getenv(childURI)})
 	}
 	if err != nil {
-		Say("error: " + err.Error())
+		Notify("error: " + err.Error())
 		os.Exit(1)
 	}
 	os.Exit(0)
 }
 
-// Say tells the test something.
-func Say(what string) {
-	_, _ = fmt.Fprintln(os.Stdout, what) // without a reader there is no test
+// Notify sends a line from a child process to the test.
+func Notify(what string) {
+	_, _ = fmt.Fprintln(os.Stdout, what) // fails only if the test has exited
 }
 
 // UntilKilled blocks; the test never writes to the pipe. It ends when the test's process dies.
@@ -83,28 +85,28 @@ func childClaimed(s dispatcher.Sink, spec dispatcher.SinkSpec) (dispatcher.SpanW
 	return w, err
 }
 
-// sayAtCommit allows everything, and says a number right before the commit.
-func sayAtCommit(n uint64) func() error {
-	asked := 0
+// notifyAtCommit returns a lease check that always passes, and prints n just before the commit.
+func notifyAtCommit(n uint64) func() error {
+	checks := 0
 	return func() error {
-		if asked++; asked == 2 {
-			Say(strconv.FormatUint(n, 10))
+		if checks++; checks == 2 {
+			Notify(strconv.FormatUint(n, 10))
 		}
 		return nil
 	}
 }
 
-func childWrite(s dispatcher.Sink, p *Place) error {
+func childWrite(s dispatcher.Sink, p *Fixture) error {
 	w, err := childClaimed(s, p.Spec(Target{}))
 	for ts := uint64(1); err == nil; ts++ {
 		batch := dispatcher.Batch{Changes: []dispatcher.Change{Put(int(ts), "x"), Put(0, fmt.Sprint(ts))}, Resume: At(ts)}
-		err = w.Write(background(), batch, sayAtCommit(ts))
+		err = w.Write(background(), batch, notifyAtCommit(ts))
 	}
 	return err
 }
 
-// childStatement is the n-th event of such a process: the table is created, then columns are added, change their type,
-// and are dropped.
+// childStatement returns the n-th statement of roleDDL. It creates a table, then repeatedly adds, retypes and drops a
+// column.
 func childStatement(n int) string {
 	switch column := (n - 2) / 3; {
 	case n == 1:
@@ -118,15 +120,15 @@ func childStatement(n int) string {
 	}
 }
 
-func childDDL(s dispatcher.Sink, p *Place) error {
+func childDDL(s dispatcher.Sink, p *Fixture) error {
 	w, err := childClaimed(s, p.Spec(Target{Trigger: true}))
 	for n := 1; err == nil; n++ {
-		_, err = w.WriteDDL(background(), DDL(uint64(n), childStatement(n)), sayAtCommit(uint64(n)))
+		_, err = w.WriteDDL(background(), DDL(uint64(n), childStatement(n)), notifyAtCommit(uint64(n)))
 	}
 	return err
 }
 
-func childFirst(s dispatcher.Sink, p *Place, number string) error {
+func childFirst(s dispatcher.Sink, p *Fixture, number string) error {
 	id, err := strconv.Atoi(number)
 	if err != nil {
 		return err
@@ -146,8 +148,8 @@ type Child struct {
 	stdin io.Closer
 }
 
-// StartChild starts a process that does what a role says.
-func (p *Place) StartChild(t testing.TB, role string) *Child {
+// StartChild starts a child process with the given role.
+func (p *Fixture) StartChild(t testing.TB, role string) *Child {
 	t.Helper()
 	exe, err := os.Executable()
 	require.NoError(t, err)
@@ -163,34 +165,34 @@ func (p *Place) StartChild(t testing.TB, role string) *Child {
 	return c
 }
 
-// Next is the next line that the child says.
+// Next returns the child's next line of output.
 func (c *Child) Next() string {
 	c.t.Helper()
 	require.True(c.t, c.lines.Scan(), "the child ended: %v", c.lines.Err())
 	return c.lines.Text()
 }
 
-// Kill is kill -9; it returns when the process is gone.
+// Kill sends SIGKILL and waits for the process to exit.
 func (c *Child) Kill() {
 	if c.Cmd.ProcessState != nil {
 		return
 	}
-	_ = c.Cmd.Process.Kill() // it may have ended by itself
+	_ = c.Cmd.Process.Kill() // it may have exited already
 	_ = c.Cmd.Wait()         // "signal: killed" is what we want
 	_ = c.stdin.Close()
 }
 
-// Join waits for the child's own end and returns what it said.
+// Join waits for the child to exit and returns its output.
 func (c *Child) Join() (string, error) {
-	var said []string
+	var output []string
 	for c.lines.Scan() {
-		said = append(said, c.lines.Text())
+		output = append(output, c.lines.Text())
 	}
-	return strings.Join(said, "\n"), c.Cmd.Wait()
+	return strings.Join(output, "\n"), c.Cmd.Wait()
 }
 
-// killedAfter starts a child and kills it when it has said so many lines.
-func killedAfter(t *testing.T, p *Place, role string, lines int) {
+// killedAfter starts a child and kills it after the given number of output lines.
+func killedAfter(t *testing.T, p *Fixture, role string, lines int) {
 	t.Helper()
 	c := p.StartChild(t, role)
 	for i := range lines {
@@ -199,40 +201,40 @@ func killedAfter(t *testing.T, p *Place, role string, lines int) {
 	c.Kill()
 }
 
-// killedWhileItWrites: kill -9 at a random batch, right before its commit. Rows and resume position always agree, and
-// nothing that was committed before is lost.
-func killedWhileItWrites(t *testing.T, p *Place) {
-	random := rand.New(rand.NewPCG(Seed(t), 0)) // the moment of the kill is the kernel's
+// killedWhileItWrites kills a writer around the commit of a random batch. The rows must match the resume position, and no
+// committed batch may be lost.
+func killedWhileItWrites(t *testing.T, p *Fixture) {
+	random := rand.New(rand.NewPCG(Seed(t), 0)) // the exact moment of the kill is not reproducible
 	for range 6 {
-		p := p.Anew(t)
+		p := p.Fresh(t)
 		stop := 1 + random.IntN(40)
 		killedAfter(t, p, roleWrite, stop)
 		w := p.Open(t, p.Sink(t, Hooks{}), Target{})
 		last := Claim(t, w, 2, 1, fsm.Position{}).TS
-		require.GreaterOrEqual(t, last, uint64(stop-1), "what was committed before is there")
+		require.GreaterOrEqual(t, last, uint64(stop-1), "committed writes survive")
 		if last > 0 {
 			require.Equal(t, []string{fmt.Sprintf("%d|%d|%d", last, last+1, last)}, p.Query(t, "SELECT max(id), count(*), (SELECT v FROM t WHERE id = 0) FROM t"))
 		}
 	}
 }
 
-// killedWhileItChanges: kill -9 at a random event, before or after its commit. What was changed and the records always
-// agree; the successor finds the written ones done and makes the others.
-func killedWhileItChanges(t *testing.T, p *Place) {
+// killedWhileItChanges kills a writer around the commit of a random schema change. The successor must skip the recorded
+// changes and apply the rest.
+func killedWhileItChanges(t *testing.T, p *Fixture) {
 	random := rand.New(rand.NewPCG(Seed(t), 0))
 	whole := NewFeed(t, p, "shop")
-	layouts := []string{p.Layout(t, "t")} // after so many events
+	layouts := []string{p.Layout(t, "t")} // indexed by the number of changes applied
 	for range 6 {
-		p := p.Anew(t)
+		p := p.Fresh(t)
 		stop := 1 + random.IntN(20)
 		killedAfter(t, p, roleDDL, stop)
 		successor := NewFeed(t, p, "shop")
-		records := len(p.Query(t, "SELECT ts FROM weir_ddl")) // it may have come further than it was heard
+		records := len(p.Query(t, "SELECT ts FROM weir_ddl")) // may exceed the lines read
 		for n := len(layouts); n <= records+3; n++ {
 			whole.Must(uint64(n), childStatement(n))
-			layouts = append(layouts, whole.place.Layout(t, "t"))
+			layouts = append(layouts, whole.fixture.Layout(t, "t"))
 		}
-		require.GreaterOrEqual(t, records, stop-1, "what was committed before is there")
+		require.GreaterOrEqual(t, records, stop-1, "committed writes survive")
 		successor.Epoch = 10
 		successor.OpenTrigger()
 		for n := 1; n <= records+3; n++ {
@@ -244,15 +246,15 @@ func killedWhileItChanges(t *testing.T, p *Place) {
 	}
 }
 
-// firstTogether: of processes that find an empty database together none fails because another one is first.
-func firstTogether(t *testing.T, p *Place) {
+// concurrentInit tests that processes can initialize an empty database concurrently.
+func concurrentInit(t *testing.T, p *Fixture) {
 	var children []*Child
 	for i := 1; i <= 6; i++ {
 		children = append(children, p.StartChild(t, roleFirst+strconv.Itoa(i)))
 	}
 	for _, c := range children {
-		said, err := c.Join()
-		require.NoError(t, err, said)
+		output, err := c.Join()
+		require.NoError(t, err, output)
 	}
 	require.Equal(t, []string{"1", "2", "3", "4", "5", "6"}, p.Query(t, "SELECT id FROM t ORDER BY id"))
 	require.Equal(t, []string{"6"}, p.Query(t, "SELECT count(*) FROM weir_fence"))

@@ -1,6 +1,5 @@
-// Package sinktest is what every SQL sink is tested for: the contract of [dispatcher.SpanWriter], schema changes, and
-// replicas of whole change logs. It is for tests alone.
+// Package sinktest is the conformance suite for SQL sinks. It covers the [dispatcher.SpanWriter] contract, schema changes,
+// and the replication of whole change logs. Only tests may import it.
 //
-// A sink's package tells by a [Place] how to make an empty database, how to ask it, and how it prints values, and calls
-// [All].
+// A sink's tests call [All] with a [Fixture], which creates an empty database, queries it and formats its values.
 package sinktest

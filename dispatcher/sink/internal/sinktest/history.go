@@ -18,7 +18,7 @@ func (f *Feed) history(after fsm.Position) dispatcher.History {
 	return h
 }
 
-func historyListsBarriers(t *testing.T, p *Place) {
+func historyListsBarriers(t *testing.T, p *Fixture) {
 	f := NewFeed(t, p, "shop")
 	NewFeed(t, p, "other").Must(50, "truncate x")
 	create := DDL(9, "create table t(id bigint primary key) -- 'é' ?")
@@ -47,7 +47,7 @@ func historyListsBarriers(t *testing.T, p *Place) {
 	require.Empty(t, f.history(At(0)).Barriers)
 }
 
-func claimsAfterRestore(t *testing.T, p *Place) {
+func claimsAfterRestore(t *testing.T, p *Fixture) {
 	f := NewFeed(t, p, "shop")
 	f.Run = 2
 	f.OpenTrigger()
@@ -78,12 +78,12 @@ func claimsAfterRestore(t *testing.T, p *Place) {
 
 // BarrierTableIsOptional tests a sink from before weir_barriers with an account that is limited to the tables of that
 // time. restrict creates the account and returns its URI; grant is the statement that lets it use weir_barriers.
-func BarrierTableIsOptional(t *testing.T, p *Place, restrict func() (uri, grant string)) {
+func BarrierTableIsOptional(t *testing.T, p *Fixture, restrict func() (uri, grant string)) {
 	t.Helper()
 	connect := func(uri string, epoch uint64) *Feed {
 		fresh := *p
 		fresh.URI, fresh.common = uri, nil
-		f := &Feed{t: t, place: &fresh, name: "shop", Run: 1, Epoch: epoch, Sink: fresh.Sink(t, Hooks{})}
+		f := &Feed{t: t, fixture: &fresh, name: "shop", Run: 1, Epoch: epoch, Sink: fresh.Sink(t, Hooks{})}
 		f.OpenTrigger()
 		return f
 	}

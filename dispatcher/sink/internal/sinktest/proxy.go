@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Proxy stands between a sink and its server, and can stop passing anything on without closing a connection, as a network
-// that is cut does.
+// Proxy is a TCP proxy between a sink and its server. It simulates a network partition by dropping traffic without closing
+// connections.
 type Proxy struct {
 	listener net.Listener
 	server   string
@@ -25,12 +25,12 @@ type Proxy struct {
 // pair is one connection through the proxy.
 type pair struct {
 	client, server net.Conn
-	held           chan struct{} // closed at the end, when what was held back is let go into closed connections
+	held           chan struct{} // closed at cleanup to release frozen goroutines
 	mu             sync.Mutex
 	frozen         bool
 }
 
-// NewProxy listens at a port of its own until the test ends.
+// NewProxy listens on a free port until the test ends.
 func NewProxy(t testing.TB, server string) *Proxy {
 	t.Helper()
 	var config net.ListenConfig
@@ -51,7 +51,7 @@ func NewProxy(t testing.TB, server string) *Proxy {
 	return p
 }
 
-// Address is where the proxy listens.
+// Address returns the proxy's listen address.
 func (p *Proxy) Address() string { return p.listener.Addr().String() }
 
 func (p *Proxy) accept() {
@@ -93,7 +93,7 @@ func (c *pair) pass(to io.WriteCloser, from io.Reader) {
 	}
 }
 
-// Freeze holds back everything on the connections that are there; with all, on those that come later too.
+// Freeze stops forwarding on existing connections and, if all is set, on future ones.
 func (p *Proxy) Freeze(all bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

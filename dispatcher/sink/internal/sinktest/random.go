@@ -15,14 +15,13 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 )
 
-// randomLogs: logs of random rows and schema changes: tables and columns created, renamed, dropped and created again
-// under old names, types changed, tables truncated, keys of one or two columns that change; arrays, JSON, unicode, NULLs
-// and floats; many changes in one transaction. Owners change on the way. The replica equals the upstream, column by
-// column.
-func randomLogs(t *testing.T, p *Place) {
-	// Once a null became 'false' when the type of its boolean column was changed to text.
+// randomLogs replays random logs with ownership changes and compares the replica with the model, column by column. The logs
+// create, rename, drop and recreate tables and columns, change types, truncate, and update single and composite keys,
+// several per transaction. Values include arrays, JSON, Unicode, NULLs and floats.
+func randomLogs(t *testing.T, p *Fixture) {
+	// Regression: changing a boolean column to text turned NULL into 'false'.
 	t.Run("null through a change of type", func(t *testing.T) {
-		replayRandom(t, p.Anew(t), rand.New(rand.NewPCG(1797496991937675639, 0)))
+		replayRandom(t, p.Fresh(t), rand.New(rand.NewPCG(1797496991937675639, 0)))
 	})
 	seed, logs := Seed(t), 4
 	if n, err := strconv.Atoi(os.Getenv("LOGS")); err == nil {
@@ -32,12 +31,12 @@ func randomLogs(t *testing.T, p *Place) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			each := seed + uint64(i)
 			t.Logf("seed %d; rerun it alone with SEED=%d LOGS=1", each, each)
-			replayRandom(t, p.Anew(t), rand.New(rand.NewPCG(each, 0)))
+			replayRandom(t, p.Fresh(t), rand.New(rand.NewPCG(each, 0)))
 		})
 	}
 }
 
-func replayRandom(t *testing.T, p *Place, random *rand.Rand) {
+func replayRandom(t *testing.T, p *Fixture, random *rand.Rand) {
 	t.Helper()
 	u := &upstream{random: random}
 	for range 60 {

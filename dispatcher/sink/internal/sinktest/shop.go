@@ -19,13 +19,13 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// The demo's change log and the upstream's tables after it, from the folder of a sink's package.
+// The demo's change log and the source's final tables, relative to a sink's package directory.
 const (
 	shopLog   = "../../../cmd/weir/demo/shop.wal2json.ndjson.gz"
 	shopFinal = "../../../cmd/weir/demo/shop.final.tar.gz"
 )
 
-// replay is one dispatcher's work in a replay.
+// replay is one simulated dispatcher.
 type replay struct {
 	reader dispatcher.Reader
 	writer dispatcher.SpanWriter
@@ -53,11 +53,11 @@ func (r *replay) step(t *testing.T) {
 	}
 }
 
-// shop replays a log with its schema changes, one step at a time in one goroutine: a model of what barriers make many
-// processes do. Each table's dispatchers stop at an event that concerns them until the trigger has written it.
+// shop replays a log with its schema changes, modelling the barrier protocol in one goroutine. A table's dispatchers block
+// at each barrier that affects them until the trigger has written it.
 type shop struct {
 	t       *testing.T
-	place   *Place
+	fixture *Fixture
 	source  *wal2json.Source
 	sink    dispatcher.Sink
 	uri     string
@@ -68,11 +68,11 @@ type shop struct {
 	random  *rand.Rand // if set, owners change at random moments
 }
 
-func newShop(t *testing.T, p *Place, log string) *shop {
+func newShop(t *testing.T, p *Fixture, log string) *shop {
 	t.Helper()
 	source, err := wal2json.New(wal2json.Config{})
 	require.NoError(t, err)
-	s := &shop{t: t, place: p, source: source, sink: p.Sink(t, Hooks{}), uri: "wal2json:" + log, tables: make(map[fsm.TableRef][]*replay)}
+	s := &shop{t: t, fixture: p, source: source, sink: p.Sink(t, Hooks{}), uri: "wal2json:" + log, tables: make(map[fsm.TableRef][]*replay)}
 	s.trigger = s.start(dispatcher.SourceSpec{Trigger: true}, Target{Trigger: true})
 	return s
 }
@@ -81,7 +81,7 @@ func (s *shop) start(from dispatcher.SourceSpec, to Target) *replay {
 	s.t.Helper()
 	s.epoch++
 	from.URI = s.uri
-	writer := s.place.Open(s.t, s.sink, to)
+	writer := s.fixture.Open(s.t, s.sink, to)
 	from.Start = Claim(s.t, writer, s.epoch, 1, from.Start)
 	reader, err := s.source.Open(s.t.Context(), from)
 	require.NoError(s.t, err)
@@ -91,7 +91,7 @@ func (s *shop) start(from dispatcher.SourceSpec, to Target) *replay {
 
 func (s *shop) chance(of int) bool { return s.random != nil && s.random.IntN(of) == 0 }
 
-// restart gives a dispatcher's work to another one, which is ordered to start where the first one was.
+// restart replaces a dispatcher with one that starts at r.from, and checks that the old one is fenced.
 func (s *shop) restart(r *replay) *replay {
 	s.t.Helper()
 	next := s.start(r.from, r.to)
@@ -104,7 +104,7 @@ func (s *shop) restart(r *replay) *replay {
 // add starts the dispatchers of a table.
 func (s *shop) add(ref fsm.TableRef, start fsm.Position, spans ...fsm.Span) {
 	s.t.Helper()
-	require.Empty(s.t, s.tables[ref], "%s is there already", ref)
+	require.Empty(s.t, s.tables[ref], "%s already exists", ref)
 	for _, span := range spans {
 		s.tables[ref] = append(s.tables[ref], s.start(
 			dispatcher.SourceSpec{Table: dispatcher.TableName(ref), Span: span, Start: start}, Target{Schema: ref.Schema, Table: ref.Name, Span: span}))
@@ -123,7 +123,7 @@ func (s *shop) replay() {
 			for i, r := range s.tables[ref] {
 				own := r.toEvent(s.t)
 				require.Equal(s.t, event, own, "%s stops at the same event", ref)
-				if s.chance(4) { // its position is that of its word, just before the event
+				if s.chance(4) { // restart from the reported position, just before the barrier
 					r.from.Start = fsm.Position{TS: event.Position.TS, Stage: fsm.StageRows}
 					r = s.restart(r)
 					s.tables[ref][i] = r
@@ -140,7 +140,7 @@ func (s *shop) replay() {
 	}
 }
 
-// write makes the event and its effects.
+// write applies a schema change, and adds or removes the dispatchers of the affected tables.
 func (s *shop) write(tx *dispatcher.Transaction) {
 	s.t.Helper()
 	s.events = append(s.events, tx.Event.Change.Kind.String())
@@ -154,7 +154,7 @@ func (s *shop) write(tx *dispatcher.Transaction) {
 	if s.chance(3) {
 		s.trigger.from.Start = fsm.Position{TS: tx.Position.TS, Stage: fsm.StageRows}
 		s.trigger = s.restart(s.trigger)
-		require.Equal(s.t, tx, s.trigger.toEvent(s.t), "a new trigger meets the event that nobody said was written")
+		require.Equal(s.t, tx, s.trigger.toEvent(s.t), "a new trigger reaches the unacknowledged barrier")
 		done, err := s.trigger.writer.WriteDDL(s.t.Context(), event, Always)
 		require.NoError(s.t, err)
 		require.True(s.t, done)
@@ -174,7 +174,7 @@ func (s *shop) write(tx *dispatcher.Transaction) {
 	}
 }
 
-// toEvent writes rows up to the next event, which it returns, or to the end of the log.
+// toEvent writes rows up to the next DDL event and returns it. It returns nil at the end of the log.
 func (r *replay) toEvent(t *testing.T) *dispatcher.Transaction {
 	t.Helper()
 	const most = 64
@@ -204,7 +204,7 @@ func (r *replay) toEvent(t *testing.T) *dispatcher.Transaction {
 	}
 }
 
-// finals are the upstream's final tables, each with its columns and their types as the log has them.
+// finals returns the columns and logged types of the source's final tables.
 func finals() map[string][]string {
 	return map[string][]string{
 		"pgbench_accounts": {"aid integer", "bid integer", "abalance integer"},
@@ -216,7 +216,7 @@ func finals() map[string][]string {
 }
 
 // equalsFinal compares a replica with the upstream's final table, row by row.
-func (p *Place) equalsFinal(t *testing.T, table string) {
+func (p *Fixture) equalsFinal(t *testing.T, table string) {
 	t.Helper()
 	var names, types []string
 	for _, c := range finals()[table] {
@@ -227,7 +227,7 @@ func (p *Place) equalsFinal(t *testing.T, table string) {
 	for _, record := range finalTable(t, table) {
 		for i := range record {
 			if record[i] == "" {
-				record[i] = "<nil>" // no text of the shop is empty
+				record[i] = "<nil>" // the data has no empty strings
 			} else {
 				record[i] = p.Print(types[i], record[i])
 			}
@@ -240,7 +240,7 @@ func (p *Place) equalsFinal(t *testing.T, table string) {
 
 // wholeShop replays the whole change log with its six schema changes: all five tables equal the upstream's, and lines,
 // which was order_items, is gone.
-func wholeShop(t *testing.T, p *Place) {
+func wholeShop(t *testing.T, p *Fixture) {
 	s := newShop(t, p, shopLog)
 	survey, err := wal2json.SurveyLog(t.Context(), s.uri)
 	require.NoError(t, err)
@@ -248,7 +248,7 @@ func wholeShop(t *testing.T, p *Place) {
 	require.NoError(t, err)
 	for _, table := range survey.Tables {
 		switch {
-		case table.Created != (fsm.Position{}): // its event adds it
+		case table.Created != (fsm.Position{}): // added by its DDL event
 		case table.Table.Name == "pgbench_accounts":
 			s.add(table.Table.Ref(), fsm.Position{}, wal2json.Spans(cuts)...)
 		default:
@@ -266,23 +266,23 @@ func wholeShop(t *testing.T, p *Place) {
 	require.Len(t, p.Query(t, "SELECT DISTINCT resume_ts FROM weir_fence WHERE table_name NOT LIKE '%order_items' AND table_name NOT LIKE '%lines'"), 1, "every span has seen the end of the log")
 }
 
-// handover is a span that changes its owner again and again; each new owner is ordered to start at the very beginning
-// and relies on the resume position that its claim returns.
+// handover repeatedly reassigns a span. Each new owner starts from position zero and relies on the resume position that its
+// claim returns.
 type handover struct {
-	t      *testing.T
-	place  *Place
-	source *wal2json.Source
-	sink   dispatcher.Sink
-	x      Target
-	uri    string
-	epoch  uint64
+	t       *testing.T
+	fixture *Fixture
+	source  *wal2json.Source
+	sink    dispatcher.Sink
+	x       Target
+	uri     string
+	epoch   uint64
 }
 
-// take claims the span and opens the source where the claim says.
+// take claims the span and opens the source at the resume position.
 func (h *handover) take() *replay {
 	h.t.Helper()
 	h.epoch++
-	writer := h.place.Open(h.t, h.sink, h.x)
+	writer := h.fixture.Open(h.t, h.sink, h.x)
 	from := Claim(h.t, writer, h.epoch, 1, fsm.Position{})
 	reader, err := h.source.Open(h.t.Context(), dispatcher.SourceSpec{
 		URI: h.uri, Table: dispatcher.TableName{Name: h.x.Table}, Span: h.x.Span, Start: from,
@@ -292,13 +292,13 @@ func (h *handover) take() *replay {
 	return &replay{reader: reader, writer: writer}
 }
 
-// shopHandovers: owners change at random moments, the old one always tries to go on, spans are split and merged on the
-// way; no balance is applied over a newer one, none is lost.
-func shopHandovers(t *testing.T, p *Place) {
+// shopHandovers moves, splits and merges spans at random moments while the old owners keep trying to write. No update may be
+// lost or overwrite a newer one.
+func shopHandovers(t *testing.T, p *Fixture) {
 	random := rand.New(rand.NewPCG(Seed(t), 0))
 	source, err := wal2json.New(wal2json.Config{})
 	require.NoError(t, err)
-	h := &handover{t: t, place: p, source: source, sink: p.Sink(t, Hooks{}), uri: "wal2json:" + unzip(t, shopLog), x: Target{Table: "pgbench_tellers"}}
+	h := &handover{t: t, fixture: p, source: source, sink: p.Sink(t, Hooks{}), uri: "wal2json:" + unzip(t, shopLog), x: Target{Table: "pgbench_tellers"}}
 	cuts, err := wal2json.SplitKeys(t.Context(), h.uri, dispatcher.TableName{Name: h.x.Table}, 4)
 	require.NoError(t, err)
 	tilings := [][]fsm.Span{{fsm.WholeTable()}, wal2json.Spans(cuts[1:2]), wal2json.Spans(cuts), wal2json.Spans(cuts[:1])}
@@ -323,11 +323,11 @@ func shopHandovers(t *testing.T, p *Place) {
 			done = done && r.done
 		}
 	}
-	require.Greater(t, fenced, 5, "stale owners were met")
+	require.Greater(t, fenced, 5, "stale owners were fenced")
 	p.equalsFinal(t, "pgbench_tellers")
 }
 
-// mustBeFenced lets an owner whose span was taken write its next transaction, if it has one.
+// mustBeFenced checks that a stale owner's next write is rejected. It returns the number of writes tried, 0 or 1.
 func (r *replay) mustBeFenced(t *testing.T) int {
 	t.Helper()
 	if r.done {
@@ -344,7 +344,7 @@ func (r *replay) mustBeFenced(t *testing.T) int {
 	return 1
 }
 
-// unzip unpacks a file, so that a source can begin in its middle.
+// unzip decompresses a log so that readers can seek in it.
 func unzip(t *testing.T, path string) string {
 	t.Helper()
 	f, err := os.Open(path)

@@ -17,7 +17,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Seed is that of a random test: a new one, or the one that SEED says.
+// Seed returns and logs the seed for a randomized test. The SEED environment variable overrides it.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
 	seed := uint64(time.Now().UnixNano())
@@ -30,9 +30,9 @@ func Seed(t testing.TB) uint64 {
 	return seed
 }
 
-// tokensNeverDecrease: two owners with connections of their own claim and write one span, and parts of it, without any
-// coordination; the ledger must show per key what the fence promises.
-func tokensNeverDecrease(t *testing.T, p *Place) {
+// tokensNeverDecrease races two uncoordinated owners over overlapping spans. For each key, the ledger's tokens must never
+// decrease.
+func tokensNeverDecrease(t *testing.T, p *Fixture) {
 	seed := Seed(t)
 	spans := []fsm.Span{fsm.WholeTable(), Between(0, 50), Between(50, 0), Between(20, 70)}
 	var ticks int64
@@ -40,7 +40,7 @@ func tokensNeverDecrease(t *testing.T, p *Place) {
 	hooks := Hooks{Clock: func() int64 { clock.Lock(); defer clock.Unlock(); ticks++; return ticks }}
 	sinks := []dispatcher.Sink{p.Sink(t, hooks), p.Sink(t, hooks)}
 	var all sync.WaitGroup
-	var accepted, refused [2]int
+	var accepted, rejected [2]int
 	for owner := range 2 {
 		random := rand.New(rand.NewPCG(seed, uint64(owner)))
 		all.Go(func() {
@@ -51,7 +51,7 @@ func tokensNeverDecrease(t *testing.T, p *Place) {
 					t.Error(err)
 					return
 				}
-				// the second owner's epochs are the higher ones, but it starts each of them at a random time
+				// In each round the second owner has the higher epoch, but the rounds are not synchronized.
 				token := dispatcher.Token{Epoch: fsm.Epoch(2*round + owner), Claim: 1}
 				_, err = w.Claim(background(), token, fsm.Position{}, Always)
 				for n := 0; err == nil && n < 1+random.IntN(6); n++ {
@@ -67,7 +67,7 @@ func tokensNeverDecrease(t *testing.T, p *Place) {
 				var fenced *dispatcher.FencedError
 				switch {
 				case errors.As(err, &fenced):
-					refused[owner]++
+					rejected[owner]++
 				case err != nil && !strings.Contains(err.Error(), "would go back"):
 					t.Error(err)
 				}
@@ -78,14 +78,14 @@ func tokensNeverDecrease(t *testing.T, p *Place) {
 		})
 	}
 	all.Wait()
-	t.Logf("accepted %v, refused %v", accepted, refused)
+	t.Logf("accepted %v, rejected %v", accepted, rejected)
 	require.Positive(t, accepted[0]*accepted[1], "both owners wrote")
-	require.Positive(t, refused[0]+refused[1], "stale owners were met")
+	require.Positive(t, rejected[0]+rejected[1], "stale owners were fenced")
 	checkLedger(t, p, accepted[0]+accepted[1])
 }
 
-// checkLedger replays the ledger: over each key the epochs never fall.
-func checkLedger(t *testing.T, p *Place, lines int) {
+// checkLedger checks that the ledger's epochs never decrease for any key.
+func checkLedger(t *testing.T, p *Fixture, lines int) {
 	t.Helper()
 	newest := make(map[int]int)
 	entries := p.Query(t, "SELECT epoch, "+p.Hex("start_key")+", coalesce("+p.Hex("end_key")+", '') FROM weir_ledger ORDER BY id")

@@ -12,15 +12,15 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// upstream is a database in which random transactions change rows and tables, and which writes the log of it. It knows
-// what each value must be at the end, by rules of its own.
+// upstream is a model of a source database. It runs random transactions, writes their wal2json log, and computes the
+// expected final values independently of the sinks.
 type upstream struct {
 	random *rand.Rand
 	log    strings.Builder
 	lines  []string // of the open transaction
 	xid    int
 	tables []*upTable
-	serial int // of rows and names
+	serial int // makes values unique
 }
 
 type upTable struct {
@@ -36,7 +36,7 @@ func val(text string, kind dispatcher.Kind) dispatcher.Value {
 	return dispatcher.Value{Kind: kind, Text: text}
 }
 
-// value draws a value of a type; values of key columns are never null and never twice the same.
+// value generates a value for a column. Key values are unique and never null.
 func (u *upstream) value(c upColumn, inKey bool) dispatcher.Value {
 	u.serial++
 	n := u.serial
@@ -119,7 +119,7 @@ func (u *upstream) ddl(tag string, object fsm.TableRef, statement string) {
 	u.lines = append(u.lines, fmt.Sprintf(`{"action":"M","xid":%d,"transactional":true,"prefix":"ddl","content":%s}`, u.xid, quoteJSON(content)))
 }
 
-// fresh is a name that no table, or no column, has now; names come again.
+// fresh returns an unused name. The pool is small, so that dropped names are reused.
 func (u *upstream) fresh(taken func(string) bool, names ...string) string {
 	for {
 		name := names[u.random.IntN(len(names))]
@@ -166,7 +166,7 @@ func (u *upstream) create() {
 	u.ddl("CREATE TABLE", t.name, fmt.Sprintf("create table %s (%s, primary key (%s))", u.spell(t.name), strings.Join(parts, ", "), quotedList(t.key)))
 }
 
-// spell writes a table's name, with its schema or, if that needs no telling, without.
+// spell formats a table name, and sometimes omits the schema public.
 func (u *upstream) spell(ref fsm.TableRef) string {
 	if ref.Schema == "public" && u.random.IntN(2) == 0 {
 		return quote(ref.Name)
@@ -211,7 +211,7 @@ func (u *upstream) change() {
 }
 
 func (u *upstream) addColumn(t *upTable) {
-	constants := map[string][2]string{ // what is written, what rows get
+	constants := map[string][2]string{ // the clause, and the value that existing rows get
 		"integer": {"default -7", "-7"}, "numeric(12,2)": {"default 1.5 not null", "1.50"}, "text": {"default 'it''s é'::text", "it's é"},
 		"boolean": {"not null default true", "true"}, "double precision": {"default 0.1", "0.1"}, "jsonb": {"default '{}'", "{}"},
 	}
@@ -309,7 +309,7 @@ func (u *upstream) row() {
 		return
 	}
 	newKey := u.random.IntN(4) == 0
-	left := make(map[string]bool) // out, as unchanged large values are
+	left := make(map[string]bool) // omitted, like unchanged TOAST values
 	for _, c := range t.columns {
 		switch {
 		case t.isKey(c.name):
@@ -340,8 +340,8 @@ func (u *upstream) transaction() {
 		u.xid, lsn, lsn, strings.Join(append(u.lines, fmt.Sprintf(`{"action":"M","xid":%d,"prefix":"audit","content":"x"}`, u.xid)), "\n"), u.xid, lsn)
 }
 
-// want is what a replica must hold of a table, in any order; columns in the order of names.
-func (t *upTable) want(p *Place) (columns, rows []string) {
+// want returns the table's sorted column names and its expected rows, in any order.
+func (t *upTable) want(p *Fixture) (columns, rows []string) {
 	for _, c := range t.columns {
 		columns = append(columns, c.name)
 	}
@@ -357,7 +357,7 @@ func (t *upTable) want(p *Place) (columns, rows []string) {
 	return columns, rows
 }
 
-// quote writes a name as the upstream does.
+// quote quotes a PostgreSQL identifier.
 func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
 func quotedList(names []string) string {

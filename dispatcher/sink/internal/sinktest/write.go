@@ -14,12 +14,12 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-func rowsAndPosition(t *testing.T, p *Place) {
+func rowsAndPosition(t *testing.T, p *Fixture) {
 	var events []replica.WriteEvent
 	s := p.Sink(t, Hooks{OnWrite: func(e replica.WriteEvent) { events = append(events, e) }})
 	w := p.Open(t, s, Target{})
 	require.Equal(t, fsm.At(5), Claim(t, w, 1, 1, fsm.At(5)))
-	Write(t, w, 10, Put(1, "a"), Put(2, "b"), Put(1, "c"), Gone(2))
+	Write(t, w, 10, Put(1, "a"), Put(2, "b"), Put(1, "c"), Delete(2))
 	require.Equal(t, []string{"1|c"}, p.Query(t, "SELECT id, v FROM t"))
 	Write(t, w, 11)
 	require.Equal(t, At(11), Claim(t, w, 1, 2, fsm.At(5)))
@@ -30,7 +30,7 @@ func rowsAndPosition(t *testing.T, p *Place) {
 	require.True(t, s.Properties().Fenced)
 }
 
-func otherColumns(t *testing.T, p *Place) {
+func otherColumns(t *testing.T, p *Fixture) {
 	w := p.Open(t, p.Sink(t, Hooks{}), Target{})
 	Claim(t, w, 1, 1, fsm.Position{})
 	Write(t, w, 1, Row(ID(1), Text("v", "a"), Text("big", "toast")))
@@ -39,25 +39,25 @@ func otherColumns(t *testing.T, p *Place) {
 	require.Equal(t, []string{"1|b|toast"}, p.Query(t, "SELECT id, v, big FROM t"))
 }
 
-// manyChangesOfARow: whatever a batch does to a row, in whichever order, only what it comes to counts.
-func manyChangesOfARow(t *testing.T, p *Place) {
+// manyChangesOfARow tests the net effect of several changes to one row in one batch.
+func manyChangesOfARow(t *testing.T, p *Fixture) {
 	w := p.Open(t, p.Sink(t, Hooks{}), Target{})
 	Claim(t, w, 1, 1, fsm.Position{})
 	full := func(id int, v, big string) dispatcher.Change { return Row(ID(id), Text("v", v), Text("big", big)) }
 	Write(t, w, 1, full(1, "a", "one"), full(2, "a", "two"), full(3, "a", "three"), full(4, "a", "four"), full(5, "a", "five"))
 	Write(t, w, 2,
-		Put(1, "b"), Row(ID(1), Text("big", "ONE")), // both
-		Gone(2), Put(2, "b"), // what it had is gone
-		Put(3, "b"), Gone(3),
-		Gone(4), Put(4, "b"), Gone(4), full(4, "c", "FOUR"), Put(4, "d"),
-		Put(6, "a"), Gone(6), Put(6, "b"), Gone(7))
+		Put(1, "b"), Row(ID(1), Text("big", "ONE")), // merged
+		Delete(2), Put(2, "b"), // discards the old values
+		Put(3, "b"), Delete(3),
+		Delete(4), Put(4, "b"), Delete(4), full(4, "c", "FOUR"), Put(4, "d"),
+		Put(6, "a"), Delete(6), Put(6, "b"), Delete(7))
 	require.Equal(t, []string{"1|b|ONE", "2|b|<nil>", "4|d|FOUR", "5|a|five", "6|b|<nil>"}, p.Query(t, "SELECT id, v, big FROM t ORDER BY id"))
 }
 
-func staleOwner(t *testing.T, p *Place) {
-	var refused []sqltoken.Refusal
+func staleOwner(t *testing.T, p *Fixture) {
+	var rejected []sqltoken.Refusal
 	var events []replica.WriteEvent
-	s := p.Sink(t, Hooks{OnRefused: func(r sqltoken.Refusal) { refused = append(refused, r) }, OnWrite: func(e replica.WriteEvent) { events = append(events, e) }})
+	s := p.Sink(t, Hooks{OnRefused: func(r sqltoken.Refusal) { rejected = append(rejected, r) }, OnWrite: func(e replica.WriteEvent) { events = append(events, e) }})
 	old, now := p.Open(t, s, Target{Session: "n1/1"}), p.Open(t, s, Target{Session: "n2/4"})
 	Claim(t, old, 1, 1, fsm.Position{})
 	Write(t, old, 10, Put(1, "a"))
@@ -72,13 +72,13 @@ func staleOwner(t *testing.T, p *Place) {
 	require.ErrorAs(t, err, &fenced)
 	_, err = old.Claim(t.Context(), dispatcher.Token{Epoch: 1, Claim: 2}, fsm.Position{}, Always)
 	require.ErrorAs(t, err, &fenced)
-	require.Len(t, refused, 4)
+	require.Len(t, rejected, 4)
 	require.Len(t, events, 4)
 	require.Error(t, events[3].Err)
 	require.Equal(t, []string{"1|a"}, p.Query(t, "SELECT id, v FROM t"))
 }
 
-func otherChangefeed(t *testing.T, p *Place) {
+func otherChangefeed(t *testing.T, p *Fixture) {
 	s := p.Sink(t, Hooks{})
 	Claim(t, p.Open(t, s, Target{}), 1, 1, fsm.Position{})
 	_, err := p.Open(t, s, Target{Changefeed: "other"}).Claim(t.Context(), dispatcher.Token{Epoch: 9, Claim: 1}, fsm.Position{}, Always)
@@ -88,8 +88,8 @@ func otherChangefeed(t *testing.T, p *Place) {
 	require.Contains(t, err.Error(), "SINK_CLAIMED_BY_OTHER")
 }
 
-// olderRun: a changefeed that was resumed below its watermark writes its rows again.
-func olderRun(t *testing.T, p *Place) {
+// olderRun tests that a rewound changefeed writes its rows again.
+func olderRun(t *testing.T, p *Fixture) {
 	s := p.Sink(t, Hooks{})
 	w := p.Open(t, s, Target{})
 	Claim(t, w, 1, 1, fsm.Position{})
@@ -100,7 +100,7 @@ func olderRun(t *testing.T, p *Place) {
 	require.Equal(t, At(30), Claim(t, again, 3, 1, At(20)))
 }
 
-func leaseIsAsked(t *testing.T, p *Place) {
+func leaseIsChecked(t *testing.T, p *Fixture) {
 	w := p.Open(t, p.Sink(t, Hooks{}), Target{})
 	Claim(t, w, 1, 1, fsm.Position{})
 	Write(t, w, 1, Put(1, "a"))
@@ -120,29 +120,30 @@ func leaseIsAsked(t *testing.T, p *Place) {
 				return err
 			},
 		} {
-			asked := 0
+			checks := 0
 			require.ErrorIs(t, call(func() error {
-				if asked++; asked == denyAt {
+				if checks++; checks == denyAt {
 					return closed
 				}
 				return nil
 			}), closed, name)
-			require.Equal(t, denyAt, asked, name)
+			require.Equal(t, denyAt, checks, name)
 		}
 	}
 	require.Equal(t, []string{"1|a"}, p.Query(t, "SELECT id, v FROM t"))
 	Write(t, w, 2, Put(1, "still the owner"))
 }
 
-// closeWaits: once Close has returned nothing reaches the sink, so it may not overtake a write that is about to commit.
-func closeWaits(t *testing.T, p *Place) {
+// closeWaits tests that Close waits for a write that is about to commit, because nothing may reach the sink after it
+// returns.
+func closeWaits(t *testing.T, p *Fixture) {
 	w := p.Open(t, p.Sink(t, Hooks{}), Target{})
 	Claim(t, w, 1, 1, fsm.Position{})
 	Write(t, w, 1, Put(1, "a"))
 	closed := make(chan error, 1)
-	asked := 0
+	checks := 0
 	err := w.Write(t.Context(), dispatcher.Batch{Changes: []dispatcher.Change{Put(1, "b")}, Resume: At(2)}, func() error {
-		if asked++; asked < 2 {
+		if checks++; checks < 2 {
 			return nil
 		}
 		go func() { closed <- w.Close() }()
@@ -160,7 +161,7 @@ func closeWaits(t *testing.T, p *Place) {
 	require.ErrorIs(t, w.Close(), replica.ErrClosed)
 }
 
-func deletion(t *testing.T, p *Place) {
+func deletion(t *testing.T, p *Fixture) {
 	s := p.Sink(t, Hooks{})
 	left, right := p.Open(t, s, Target{Span: Between(0, 2000)}), p.Open(t, s, Target{Span: Between(2000, 0)})
 	Claim(t, left, 1, 1, fsm.Position{})
@@ -174,15 +175,15 @@ func deletion(t *testing.T, p *Place) {
 	require.NoError(t, left.Delete(t.Context(), Always))
 	require.Equal(t, []string{"2000", "2001"}, p.Query(t, "SELECT id FROM t ORDER BY id"))
 	Write(t, right, 11, Put(2002, "right"))
-	require.Error(t, left.Write(t.Context(), dispatcher.Batch{Resume: At(11)}, Always), "a span that was given up is not written")
+	require.Error(t, left.Write(t.Context(), dispatcher.Batch{Resume: At(11)}, Always), "a released span cannot be written")
 	require.Equal(t, fsm.Position{}, Claim(t, p.Open(t, s, Target{Span: Between(0, 2000), Changefeed: "next"}), 3, 1, fsm.Position{}),
 		"another changefeed may take it, from its own start")
 	whole := p.Open(t, s, Target{Table: "gone"})
 	Claim(t, whole, 1, 1, fsm.Position{})
-	require.NoError(t, whole.Delete(t.Context(), Always), "a table that never was has no rows")
+	require.NoError(t, whole.Delete(t.Context(), Always), "deleting from a missing table succeeds")
 }
 
-func deletionByKey(t *testing.T, p *Place) {
+func deletionByKey(t *testing.T, p *Fixture) {
 	p.keep(t)
 	epoch := uint64(0)
 	for declared, values := range map[string][]string{
@@ -218,7 +219,7 @@ func deletionByKey(t *testing.T, p *Place) {
 	}
 }
 
-func ledgerTells(t *testing.T, p *Place) {
+func ledgerRecords(t *testing.T, p *Fixture) {
 	now := int64(100)
 	w := p.Open(t, p.Sink(t, Hooks{Clock: func() int64 { now++; return now }}), Target{Ledger: true, Span: Between(5, 9), Session: "n3/7"})
 	Claim(t, w, 4, 2, fsm.Position{})

@@ -14,8 +14,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// TestClaimsAreServedInTheirOrder: of those who wait for one file in a process, each is served before whoever came later,
-// and one who has given up holds up nobody. Otherwise the slowest move of a drain takes many times as long as the others.
+// Calls for one file are served in FIFO order, and a cancelled call delays no other. Otherwise the slowest move of a drain
+// takes many times longer than the rest.
 func TestClaimsAreServedInTheirOrder(t *testing.T) {
 	path := dbPath(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -26,13 +26,13 @@ func TestClaimsAreServedInTheirOrder(t *testing.T) {
 		}
 		hurried, giveUp := context.WithCancel(t.Context())
 		free := make(chan struct{})
-		var served, want []int // served belongs to who holds the file's lock
+		var served, want []int // served is guarded by the file's lock
 		for i, w := range writers {
 			ctx, wanted := t.Context(), error(nil)
 			if i%3 == 1 {
 				ctx, wanted = hurried, context.Canceled
 			} else {
-				want = append(want, i, i) // the lease is asked twice
+				want = append(want, i, i) // the lease is checked twice
 			}
 			go func() {
 				_, err := w.Claim(ctx, dispatcher.Token{Epoch: 1, Claim: 1}, fsm.Position{}, func() error {
@@ -42,7 +42,7 @@ func TestClaimsAreServedInTheirOrder(t *testing.T) {
 				})
 				assert.ErrorIs(t, err, wanted)
 			}()
-			synctest.Wait() // it waits
+			synctest.Wait() // the claim is now blocked
 		}
 		giveUp()
 		synctest.Wait()

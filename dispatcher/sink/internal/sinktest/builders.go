@@ -10,13 +10,13 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Always allows every call.
+// Always is a lease check that always passes.
 func Always() error { return nil }
 
-// At is the position right after the rows of a ts.
+// At returns the position just after the rows of ts.
 func At(ts uint64) fsm.Position { return fsm.Position{TS: ts, Stage: fsm.StageRows} }
 
-// Typed is a column as the source would give it.
+// Typed returns a column as a source would deliver it.
 func Typed(name, declared, text string) dispatcher.Column {
 	kind := dispatcher.KindText
 	switch keycode.ClassOf(declared) {
@@ -31,13 +31,13 @@ func Typed(name, declared, text string) dispatcher.Column {
 	return dispatcher.Column{Name: name, Type: declared, Value: dispatcher.Value{Kind: kind, Text: text}}
 }
 
-// ID is the key column of the table of most tests, Text another one.
+// ID returns the key column of the default test table.
 func ID(v int) dispatcher.Column { return Typed("id", "bigint", fmt.Sprint(v)) }
 
-// Text is a column of text.
+// Text returns a text column.
 func Text(name, v string) dispatcher.Column { return Typed(name, "text", v) }
 
-// Key is the key bytes of a row.
+// Key returns an encoded primary key.
 func Key(pk ...dispatcher.Column) string {
 	key, err := keycode.Encode(pk)
 	if err != nil {
@@ -46,7 +46,7 @@ func Key(pk ...dispatcher.Column) string {
 	return key
 }
 
-// Between is the span of ids from one to another; 0 is no bound.
+// Between returns the span of ids in [from, to). Zero means unbounded.
 func Between(from, to int) fsm.Span {
 	s := fsm.Span{}
 	if from > 0 {
@@ -58,12 +58,12 @@ func Between(from, to int) fsm.Span {
 	return s
 }
 
-// Row is an upsert; the first column is the key.
+// Row returns an upsert whose first column is the key.
 func Row(columns ...dispatcher.Column) dispatcher.Change {
 	return dispatcher.Change{Op: dispatcher.OpUpsert, Key: Key(columns[0]), PK: columns[:1], Columns: columns}
 }
 
-// Rows are upserts of rows with columns given as "NAME TYPE VALUE", with _ for blanks in the type; the first is the key.
+// Rows returns upserts. Each column is "NAME TYPE VALUE", with _ for a space in the type. The first column is the key.
 func Rows(rows ...[]string) []dispatcher.Change {
 	changes := make([]dispatcher.Change, len(rows))
 	for i, row := range rows {
@@ -81,16 +81,16 @@ func Rows(rows ...[]string) []dispatcher.Change {
 	return changes
 }
 
-// Put writes a row of the table of most tests, Gone deletes one.
+// Put returns an upsert for the default test table.
 func Put(id int, v string) dispatcher.Change { return Row(ID(id), Text("v", v)) }
 
-// Gone deletes a row.
-func Gone(id int) dispatcher.Change {
+// Delete returns a delete for the default test table.
+func Delete(id int) dispatcher.Change {
 	pk := []dispatcher.Column{ID(id)}
 	return dispatcher.Change{Op: dispatcher.OpDelete, Key: Key(pk...), PK: pk}
 }
 
-// DDL is the event that a statement is at a ts, of run 1.
+// DDL returns the schema change for a statement at ts in run 1.
 func DDL(ts uint64, statement string) dispatcher.DDL {
 	change := schema.Message{SQL: statement}.Change()
 	return dispatcher.DDL{

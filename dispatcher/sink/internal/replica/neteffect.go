@@ -8,24 +8,24 @@ import (
 	"github.com/weir-project/weir/dispatcher/keycode"
 )
 
-// Net is what a batch comes to: the rows that are deleted, and after that, in groups that set the same columns, the rows
-// that are written. No row is in it twice, but one that was deleted may be written again: then what it had is gone. It
-// leaves the same rows as the batch, so a database can be given many of them in one statement.
+// Net is the net effect of a batch: deletes, followed by upserts grouped by the columns that they set. A row appears at most
+// once in each list, so many rows can share a statement. A row that is deleted and reinserted appears in both, which
+// discards its old values.
 type Net struct {
 	Deletes [][]dispatcher.Column // primary keys
 	Upserts [][]dispatcher.Change // groups
 }
 
-// ending is what becomes of one row.
-type ending struct {
-	pk     []dispatcher.Column
-	gone   bool
-	upsert dispatcher.Change // without columns: none
+// rowOutcome is the net effect of a batch on one row.
+type rowOutcome struct {
+	pk      []dispatcher.Column
+	deleted bool
+	upsert  dispatcher.Change // Columns is nil if there is no upsert
 }
 
-// NetOf adds a batch up.
+// NetOf computes the net effect of a batch.
 func NetOf(changes []dispatcher.Change) (Net, error) {
-	rows := make([]ending, 0, len(changes))
+	rows := make([]rowOutcome, 0, len(changes))
 	at := make(map[string]int, len(changes))
 	for i := range changes {
 		c := &changes[i]
@@ -39,7 +39,7 @@ func NetOf(changes []dispatcher.Change) (Net, error) {
 		n, seen := at[key]
 		if !seen {
 			n = len(rows)
-			at[key], rows = n, append(rows, ending{pk: c.PK})
+			at[key], rows = n, append(rows, rowOutcome{pk: c.PK})
 		}
 		rows[n].add(c)
 	}
@@ -47,7 +47,7 @@ func NetOf(changes []dispatcher.Change) (Net, error) {
 	groups := make(map[string]int)
 	for i := range rows {
 		r := &rows[i]
-		if r.gone {
+		if r.deleted {
 			net.Deletes = append(net.Deletes, r.pk)
 		}
 		if r.upsert.Columns == nil {
@@ -64,20 +64,20 @@ func NetOf(changes []dispatcher.Change) (Net, error) {
 	return net, nil
 }
 
-func (e *ending) add(c *dispatcher.Change) {
+func (e *rowOutcome) add(c *dispatcher.Change) {
 	switch {
 	case c.Op == dispatcher.OpDelete:
-		*e = ending{pk: c.PK, gone: true}
+		*e = rowOutcome{pk: c.PK, deleted: true}
 	case e.upsert.Columns == nil:
 		e.upsert = *c
 	default:
-		e.upsert.Columns = merged(e.upsert.Columns, c.Columns)
+		e.upsert.Columns = mergeColumns(e.upsert.Columns, c.Columns)
 		e.upsert.PK = c.PK
 	}
 }
 
-// merged are the columns of a row that was written twice: the second one leaves those alone that it does not set.
-func merged(first, second []dispatcher.Column) []dispatcher.Column {
+// mergeColumns combines two upserts of one row. Columns that the second omits keep their values from the first.
+func mergeColumns(first, second []dispatcher.Column) []dispatcher.Column {
 	if slices.EqualFunc(first, second, func(a, b dispatcher.Column) bool { return a.Name == b.Name }) {
 		return second
 	}

@@ -14,40 +14,39 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Hooks are what a test gives a sink.
+// Hooks are the callbacks that a test installs in a sink.
 type Hooks struct {
 	Clock     func() int64
 	OnWrite   func(replica.WriteEvent)
 	OnRefused func(sqltoken.Refusal)
 }
 
-// Place is an empty database of one test.
-type Place struct {
-	// URI names it, without options of our own; Separator is what comes before those.
+// Fixture is an empty database for one test.
+type Fixture struct {
+	// URI is the sink URI. Separator precedes any option that is appended to it.
 	URI, Separator string
-	// Anew is another empty database like this one.
-	Anew func(testing.TB) *Place
-	// New makes a sink with connections of its own, as another process would have.
+	// Fresh returns another empty database of the same kind.
+	Fresh func(testing.TB) *Fixture
+	// New creates a sink with its own connections, as another process would.
 	New func(Hooks) (dispatcher.Sink, error)
-	// Query runs a statement through a connection of the test's own and prints each row: columns with | between, null as
-	// <nil>.
+	// Query runs a statement on a separate connection and formats each row, with | between columns and <nil> for NULL.
 	Query func(t testing.TB, text string) []string
-	// Columns are the names of a table's columns, in any order; none if it is not there.
+	// Columns returns a table's column names in any order, or none if the table does not exist.
 	Columns func(t testing.TB, table dispatcher.TableName) []string
-	// Layout prints the columns of a table of schema public with their types; empty: it is not there.
+	// Layout formats the columns and types of a table in schema public, or returns "" if the table does not exist.
 	Layout func(t testing.TB, table string) string
-	// Table and Quote are names as queries have them.
+	// Table and Quote quote table and column names for queries.
 	Table func(dispatcher.TableName) string
 	Quote func(string) string
-	// Hex is the expression that prints a column of bytes in hexadecimal.
+	// Hex returns the expression that formats a binary column in hexadecimal.
 	Hex func(column string) string
-	// Print is how Query prints a value of a source's type.
+	// Print formats a value of a source type as Query would.
 	Print func(declared, text string) string
 
 	common dispatcher.Sink
 }
 
-// Target is what a writer of a test writes. Empty fields have defaults: table public.t of changefeed shop, run 1.
+// Target selects a writer's table and span. The defaults are table public.t, changefeed shop and run 1.
 type Target struct {
 	Schema, Table, Changefeed, Session string
 	Span                               fsm.Span
@@ -55,8 +54,8 @@ type Target struct {
 	Run                                uint64
 }
 
-// Spec is the writer's.
-func (p *Place) Spec(x Target) dispatcher.SinkSpec {
+// Spec returns the SinkSpec for a target.
+func (p *Fixture) Spec(x Target) dispatcher.SinkSpec {
 	orElse := func(s, other string) string {
 		if s == "" {
 			return other
@@ -73,8 +72,8 @@ func (p *Place) Spec(x Target) dispatcher.SinkSpec {
 	}
 }
 
-// Sink is a sink of a place: one of its own for a test with hooks, else one that is used again.
-func (p *Place) Sink(t testing.TB, h Hooks) dispatcher.Sink {
+// Sink returns the fixture's shared sink, or a new one if any hook is set.
+func (p *Fixture) Sink(t testing.TB, h Hooks) dispatcher.Sink {
 	t.Helper()
 	own := h.Clock != nil || h.OnWrite != nil || h.OnRefused != nil
 	if !own && p.common != nil {
@@ -88,14 +87,14 @@ func (p *Place) Sink(t testing.TB, h Hooks) dispatcher.Sink {
 	return s
 }
 
-// keep keeps the connections of the common sink for the parts of a test.
-func (p *Place) keep(t testing.TB) {
+// keep holds the shared sink's pool open across subtests.
+func (p *Fixture) keep(t testing.TB) {
 	t.Helper()
 	p.Open(t, p.Sink(t, Hooks{}), Target{})
 }
 
 // Open opens a writer that is closed after the test.
-func (p *Place) Open(t testing.TB, s dispatcher.Sink, x Target) dispatcher.SpanWriter {
+func (p *Fixture) Open(t testing.TB, s dispatcher.Sink, x Target) dispatcher.SpanWriter {
 	t.Helper()
 	w, err := s.Open(t.Context(), p.Spec(x))
 	require.NoError(t, err)
@@ -107,8 +106,8 @@ func (p *Place) Open(t testing.TB, s dispatcher.Sink, x Target) dispatcher.SpanW
 	return w
 }
 
-// Print rows of values, each as "TYPE VALUE" is printed by queries.
-func (p *Place) printRow(row []dispatcher.Column) string {
+// printRow formats a row as Query would.
+func (p *Fixture) printRow(row []dispatcher.Column) string {
 	cells := make([]string, len(row))
 	for i := range row {
 		cells[i] = "<nil>"
@@ -119,7 +118,7 @@ func (p *Place) printRow(row []dispatcher.Column) string {
 	return strings.Join(cells, "|")
 }
 
-// Claim claims, and returns the resume position.
+// Claim claims the writer's span and returns the resume position.
 func Claim(t testing.TB, w dispatcher.SpanWriter, epoch, number uint64, start fsm.Position) fsm.Position {
 	t.Helper()
 	p, err := w.Claim(t.Context(), dispatcher.Token{Epoch: fsm.Epoch(epoch), Claim: number}, start, Always)
@@ -127,17 +126,17 @@ func Claim(t testing.TB, w dispatcher.SpanWriter, epoch, number uint64, start fs
 	return p
 }
 
-// Write writes a batch up to a ts.
+// Write writes a batch whose resume position is ts.
 func Write(t testing.TB, w dispatcher.SpanWriter, ts uint64, changes ...dispatcher.Change) {
 	t.Helper()
 	require.NoError(t, w.Write(t.Context(), dispatcher.Batch{Changes: changes, Resume: At(ts)}, Always))
 }
 
-// Stop is the error as one that ends a dispatcher.
+// Stop asserts that err is a [dispatcher.StopError] and returns it.
 func Stop(t testing.TB, err error) *dispatcher.StopError {
 	t.Helper()
 	e, ok := errors.AsType[*dispatcher.StopError](err)
-	require.True(t, ok, "%v is no StopError", err)
+	require.True(t, ok, "%v is not a StopError", err)
 	return e
 }
 
