@@ -232,13 +232,13 @@ func expiryMutants() []leaseMutant {
 
 // orderMutants let something run again that has ended.
 func orderMutants() []leaseMutant {
-	const file = "dispatcher/internal/book/book.go"
+	const file = "dispatcher/internal/placement/table.go"
 	return []leaseMutant{
 		{
 			mutant: mutant{
 				id: "order-of-any-age", rules: []string{"R01"},
 				breaks: "a node obeys orders older than the newest it has obeyed",
-				file:   file, old: "if !m.within(b.floor) {", new: "if false {",
+				file:   file, old: "if !m.atLeast(t.floor) {", new: "if false {",
 			},
 			shown: bySimulation(oneWriter),
 		},
@@ -246,7 +246,7 @@ func orderMutants() []leaseMutant {
 			mutant: mutant{
 				id: "memory-ends-with-the-ack", rules: []string{"R01"},
 				breaks: "a node forgets an ended placement, and does not refuse the orders from before that",
-				file:   file, old: "b.floor = b.floor.max(m)", new: "_ = m",
+				file:   file, old: "t.floor = t.floor.max(m)", new: "_ = m",
 			},
 			shown: bySimulation(oneWriter),
 		},
@@ -254,7 +254,7 @@ func orderMutants() []leaseMutant {
 			mutant: mutant{
 				id: "start-repeated", rules: []string{"R01"},
 				breaks: "a start that is repeated starts again what has ended meanwhile",
-				file:   file, old: "if _, known := b.pairs[p]; known {", new: "if e := b.pairs[p]; e != nil && !e.ended {",
+				file:   file, old: "if _, known := t.pairs[p]; known {", new: "if e := t.pairs[p]; e != nil && !e.ended {",
 			},
 			shown: bySimulation(oneWriter),
 		},
@@ -269,8 +269,8 @@ func tokenMutants() []leaseMutant {
 				id: "token-by-id", rules: []string{"R05"},
 				breaks: "only a claim of the very same range fences an owner, as rows by dispatcher do",
 				file:   "fence/sqltoken/guard.go",
-				old:    "if there && own.token == g.token && own.span == g.cfg.Range {",
-				new:    "if !there || own.span != g.cfg.Range || own.token == g.token {",
+				old:    "if exists && own.token == g.token && own.span == g.cfg.Range {",
+				new:    "if !exists || own.span != g.cfg.Range || own.token == g.token {",
 			},
 			shown: byTestOf("./fence/sqltoken", "TestReview_R05_ZombieParentIsRefused"),
 		},
@@ -299,8 +299,8 @@ func tokenMutants() []leaseMutant {
 				id: "claim-number-ignored", rules: []string{"R31"},
 				breaks: "a write under an older claim of the same epoch is let in",
 				file:   "fence/sqltoken/guard.go",
-				old:    "if there && own.token == g.token && own.span == g.cfg.Range {",
-				new:    "if there && own.token.Epoch == g.token.Epoch && own.span == g.cfg.Range {",
+				old:    "if exists && own.token == g.token && own.span == g.cfg.Range {",
+				new:    "if exists && own.token.Epoch == g.token.Epoch && own.span == g.cfg.Range {",
 			},
 			shown: byTestOf("./fence/sqltoken", "TestReview_R31_ClaimNumberFencesTheOwnLateWrite"),
 		},

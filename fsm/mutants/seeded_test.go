@@ -80,8 +80,8 @@ func replicaBugs() []seededBug {
 			mutant: mutant{
 				id: "unknown-told-as-not-proposed", breaks: "a command that may be in the log is said not to have been proposed",
 				file: "raftnode/call.go",
-				old:  "c.blame(contextError(ctx, ClassUnknownOutcome, \"the entry was not known to be committed when the time was over\"))",
-				new:  "c.blame(contextError(ctx, ClassOverloaded, \"the entry was not known to be committed when the time was over\"))",
+				old:  "c.recordError(contextError(ctx, ClassUnknownOutcome, \"timed out waiting for the entry to commit\"))",
+				new:  "c.recordError(contextError(ctx, ClassOverloaded, \"timed out waiting for the entry to commit\"))",
 			},
 			workload: "commands", fault: "the caller gives up while the entry is on its way",
 			show: byCluster(replicas, "TestPropose_with_a_context_that_ends_says_whether_it_was_proposed"),
@@ -90,8 +90,8 @@ func replicaBugs() []seededBug {
 			mutant: mutant{
 				id: "leader-that-cannot-commit-stays", breaks: "a leader whose entries do not commit never gives up",
 				file: "raftnode/leadership.go",
-				old:  "age > limit && l.now.Load() != nil",
-				new:  "age > limit && l.now.Load() == nil",
+				old:  "age > limit && l.current.Load() != nil",
+				new:  "age > limit && l.current.Load() == nil",
 			},
 			workload: "commands", fault: "the leader's state machine hangs",
 			show: byCluster(replicas, "TestWatchdog_a_leader_whose_state_machine_hangs_gives_up_leadership"),
@@ -110,7 +110,7 @@ func replicaBugs() []seededBug {
 			mutant: mutant{
 				id: "broken-disk-forgiven", breaks: "a server whose disk fails or hangs refuses to write, and stays: as a leader it is never replaced",
 				file: "raftnode/diskguard.go",
-				old:  "f := g.latch.report(&FaultError{\n\t\tCause: FaultStore, What: what, Err: err,\n\t\tAdvice: \"check the disk and its free space, then start the server again; the data folder has what was acknowledged\",\n\t})",
+				old:  "f := g.latch.report(&FaultError{\n\t\tCause: FaultStore, What: what, Err: err,\n\t\tAdvice: \"check the disk and its free space, then restart the server; acknowledged writes are in the data directory\",\n\t})",
 				new:  "f := &FaultError{Cause: FaultStore, What: what, Err: err}",
 			},
 			workload: "commands", fault: "the leader's disk hangs",
@@ -240,9 +240,9 @@ func nodeBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "stopped-while-it-writes", breaks: "a node says that a dispatcher has stopped when it has been told to stop",
-				file: "dispatcher/life.go",
-				old:  "if l.book.Stop(p) {\n\t\t\treturn l.workers[p]",
-				new: "if l.book.Stop(p) {\n\t\t\tl.book.End(p, fsm.PlacementReport{\n\t\t\t\tPlacementPosition: fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, What: fsm.ReportStopped,\n\t\t\t})\n" +
+				file: "dispatcher/incarnation.go",
+				old:  "if l.placements.Stop(p) {\n\t\t\treturn l.workers[p]",
+				new: "if l.placements.Stop(p) {\n\t\t\tl.placements.End(p, fsm.PlacementReport{\n\t\t\t\tPlacementPosition: fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, What: fsm.ReportStopped,\n\t\t\t})\n" +
 					"\t\t\treturn l.workers[p]",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("ledger"),
@@ -250,9 +250,9 @@ func nodeBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "position-before-the-write", breaks: "a dispatcher reports what it has read as if it were downstream",
-				file: "dispatcher/pump.go",
+				file: "dispatcher/write.go",
 				old:  "w.pending = append(w.pending, tx)\n",
-				new:  "w.pending = append(w.pending, tx)\n\tw.walked(tx.Position)\n",
+				new:  "w.pending = append(w.pending, tx)\n\tw.advancePosition(tx.Position)\n",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("delivery"),
 		},
@@ -268,16 +268,16 @@ func nodeBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "events-in-passing", breaks: "a dispatcher does not stand at schema changes",
-				file: "dispatcher/stand.go",
-				old:  "if tx.Event == nil || !w.met.Less(tx.Position) {",
-				new:  "if tx.Event == nil || !w.met.Less(tx.Position) || !work.Trigger {",
+				file: "dispatcher/barrier.go",
+				old:  "if tx.Event == nil || !w.lastBarrier.Less(tx.Position) {",
+				new:  "if tx.Event == nil || !w.lastBarrier.Less(tx.Position) || !work.Trigger {",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("downstream", "events"),
 		},
 		{
 			mutant: mutant{
 				id: "sync-points-without-rows-skipped", breaks: "a dispatcher that has nothing to write skips sync points",
-				file: "dispatcher/stand.go",
+				file: "dispatcher/barrier.go",
 				old:  "any && at.Less(tx.Position) {",
 				new:  "any && at.Less(tx.Position) && len(tx.Changes) > 0 {",
 			},
@@ -286,18 +286,18 @@ func nodeBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "events-behind-the-sink-missed", breaks: "a dispatcher reads on from what the sink has, beyond events that it has not passed",
-				file: "dispatcher/build.go",
+				file: "dispatcher/start.go",
 				old:  "start := w.position()",
-				new:  "start := w.position().Max(w.sunk)",
+				new:  "start := w.position().Max(w.sinkPos)",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("downstream", "events"),
 		},
 		{
 			mutant: mutant{
 				id: "fastest-counts", breaks: "a node tells the leader how far its fastest dispatcher is, not its slowest",
-				file: "dispatcher/crew.go",
-				old:  "if first || at.Less(told.Minimum) {",
-				new:  "if first || told.Minimum.Less(at) {",
+				file: "dispatcher/incarnation_barriers.go",
+				old:  "if first || at.Less(set.Minimum) {",
+				new:  "if first || set.Minimum.Less(at) {",
 			},
 			workload: "a stream with an event", fault: "an acknowledgement is late",
 			show: byCluster(nodes, "TestReview_R17_TheCrewsMinimumStaysBeforeTheEventUntilTheAcknowledgement"),
@@ -306,8 +306,8 @@ func nodeBugs() []seededBug {
 			mutant: mutant{
 				id: "late-sink-stays", breaks: "a sink that opens after the dispatcher has been dropped is never closed",
 				file: "dispatcher/worker.go",
-				old:  "late := w.shutting\n",
-				new:  "late := w.shutting && w.over.Load() && w.writer != nil\n",
+				old:  "late := w.closing\n",
+				new:  "late := w.closing && w.writesDisabled.Load() && w.writer != nil\n",
 			},
 			workload: "starts", fault: "the lease ends in every stage of a start",
 			show: byCluster(nodes, "TestFenceAtEveryStageLeavesNothingBehind"),
@@ -357,8 +357,8 @@ func processBugs() []seededBug {
 			mutant: mutant{
 				id: "loser-is-not-told", breaks: "a refusal does not name the operator in the way",
 				file: "fsm/admission.go",
-				old:  "return refused(OperatorExists, inTheWay)",
-				new:  "return refused(OperatorExists, Facts{Dispatcher: inSlot.Dispatcher})",
+				old:  "return rejected(OperatorExists, conflict)",
+				new:  "return rejected(OperatorExists, Facts{Dispatcher: inSlot.Dispatcher})",
 			},
 			workload: racing, fault: blows, show: byRun(owners, "one operator a dispatcher"),
 		},
@@ -392,9 +392,9 @@ func processBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "ended-and-started-again", breaks: "a start that is repeated starts again what has ended meanwhile",
-				file: "dispatcher/internal/book/book.go",
-				old:  "if _, known := b.pairs[p]; known {",
-				new:  "if e := b.pairs[p]; e != nil && !e.ended {",
+				file: "dispatcher/internal/placement/table.go",
+				old:  "if _, known := t.pairs[p]; known {",
+				new:  "if e := t.pairs[p]; e != nil && !e.ended {",
 			},
 			workload: "rows into SQLite without checks", fault: "agents that can open no file and are heard late",
 			show: byRun("case start-ordered-again --time 60s", "a start is obeyed at most once"),

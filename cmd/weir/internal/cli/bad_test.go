@@ -59,7 +59,7 @@ func TestBadInput(t *testing.T) {
 		{"nothing to update", "changefeed update shop", ExitUsage, "nothing to update"},
 		{"bad from", "changefeed resume shop --from x", ExitUsage, "--from"},
 		{"no folder to show", "log show", ExitUsage, "--data-dir is missing"},
-		{"no server's folder", "log replay --data-dir /", ExitFailed, "is no data folder of a server"},
+		{"no server's folder", "log replay --data-dir /", ExitFailed, "is not a server's data directory"},
 		{"unknown changefeed", "changefeed get x", ExitRejected, "UNKNOWN_CHANGEFEED: no changefeed is named x; list them with: weir changefeed list"},
 		{"unknown dispatcher", "dispatcher get 99", ExitRejected, "UNKNOWN_DISPATCHER"},
 		{"unknown operator", "operator get 29.99", ExitRejected, "NO_SUCH_OPERATOR"},

@@ -108,7 +108,7 @@ func TestThreeServersWithAgentsReplicateALog(t *testing.T) {
 	stops[2]()
 	for _, e := range ended[1:] {
 		if err := <-e; err != nil { // no quorum is left to deregister with
-			require.ErrorContains(t, err, "say goodbye")
+			require.ErrorContains(t, err, "send goodbye")
 		}
 	}
 	for _, p := range peers {
