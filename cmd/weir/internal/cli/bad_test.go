@@ -73,6 +73,7 @@ func TestBadInput(t *testing.T) {
 		{"damaged log", "changefeed create s --sink sqlite:/db --source wal2json:" + damaged + " --table t", ExitUsage, "MALFORMED_LOG"},
 		{"bad source option", "changefeed create s --sink sqlite:/db --source wal2json:" + log + "?x=1 --table t", ExitUsage, "INVALID_SOURCE"},
 		{"bad start", create + "--table accounts --start x", ExitUsage, "--start"},
+		{"table added from now", "table add shop --table accounts --start now", ExitUsage, "--start"},
 		{"unknown table", create + "--table nosuch", ExitUsage, "it holds public.accounts, public.names"},
 		{"unknown table split", create + "--table nosuch,split=2 --unseen", ExitUsage, "once the log holds rows"},
 		{"no table name", create + "--table ,split=2", ExitUsage, "the name is missing"},

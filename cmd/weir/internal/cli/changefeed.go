@@ -37,7 +37,11 @@ type changefeedCreate struct {
 
 // Run creates a changefeed.
 func (c *changefeedCreate) Run(x *call) error {
-	tables, err := parseTables(c.Table, c.Start, c.Unseen)
+	start := c.Start
+	if start == startNow {
+		start = "0"
+	}
+	tables, err := parseTables(c.Table, start, c.Unseen)
 	if err != nil {
 		return err
 	}

@@ -15,9 +15,6 @@ const startNow = "now"
 
 // parseTables reads the flags that changefeed create and table add share.
 func parseTables(texts []string, startText string, unseen bool) (*weirv1.AddTablesRequest, error) {
-	if startText == startNow {
-		startText = "0"
-	}
 	start, err := fsm.ParsePosition(startText)
 	if err != nil {
 		return nil, usage("--start: %v", err)
