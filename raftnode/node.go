@@ -242,6 +242,9 @@ func newRaft(rc *raft.Config, n *Node, logs raft.LogStore) (r *raft.Raft, err er
 		return r, nil
 	}
 	if f := n.latch.get(); f != nil {
+		if f.Cause == FaultStore { // the data is intact, so the advice to replace the server would be wrong
+			return nil, f
+		}
 		return nil, &unreadableSnapshotError{fault: f}
 	}
 	return nil, fmt.Errorf("start Raft: %w", err)
