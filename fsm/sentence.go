@@ -9,7 +9,8 @@ func (v Verdict) Sentence() string {
 		return v.Facts.Detail
 	}
 	for _, table := range []map[Reason]func(Facts) string{
-		commonSentences(), serverSentences(), nodeSentences(), changefeedSentences(), operatorSentences(), barrierSentences(),
+		commonSentences(), serverSentences(), nodeSentences(), changefeedSentences(), operatorSentences(),
+		spanSentences(), barrierSentences(),
 	} {
 		if format, ok := table[v.Reason]; ok {
 			return format(v.Facts)
@@ -284,20 +285,6 @@ func operatorSentences() map[Reason]func(Facts) string {
 			return fmt.Sprintf("dispatcher %d runs on node %s under epoch %s, not on the origin named; name that node",
 				f.Dispatcher, f.Node, f.Epoch)
 		},
-		NotRunning: func(f Facts) string {
-			return fmt.Sprintf("dispatcher %d runs nowhere, and only a running one can be split; add it first", f.Dispatcher)
-		},
-		SpansDoNotTile: func(f Facts) string {
-			return fmt.Sprintf("the spans do not cover %s of dispatcher %d exactly, in key order and at least two of them; "+
-				"take its span from: weir dispatcher get %d",
-				f.Detail, f.Dispatcher, f.Dispatcher)
-		},
-		NotAdjacent: func(f Facts) string {
-			return fmt.Sprintf("dispatchers %d and %d are not neighbours in one table; merge only what touches", f.Have, f.Dispatcher)
-		},
-		OtherChangefeed: func(f Facts) string {
-			return fmt.Sprintf("dispatcher %d belongs to another changefeed than the others; merge within one table", f.Dispatcher)
-		},
 		TriggerDispatcher: func(f Facts) string {
 			return fmt.Sprintf("dispatcher %d reads the events of changefeed %s and leaves only with it; "+
 				"it can be added and moved, not split, merged or removed",
@@ -327,6 +314,25 @@ func operatorSentences() map[Reason]func(Facts) string {
 		NotCancellable: func(f Facts) string {
 			return fmt.Sprintf("%s %s cannot be cancelled: it ends by itself once dispatcher %d has stopped%s",
 				f.OperatorKind, f.Operator, f.Dispatcher, prefixed(" on node ", string(f.Node)))
+		},
+	}
+}
+
+func spanSentences() map[Reason]func(Facts) string {
+	return map[Reason]func(Facts) string{
+		NotRunning: func(f Facts) string {
+			return fmt.Sprintf("dispatcher %d runs nowhere, and only a running one can be split; add it first", f.Dispatcher)
+		},
+		SpansDoNotTile: func(f Facts) string {
+			return fmt.Sprintf("the spans do not cover %s of dispatcher %d exactly, in key order and at least two of them; "+
+				"take its span from: weir dispatcher get %d",
+				f.Detail, f.Dispatcher, f.Dispatcher)
+		},
+		NotAdjacent: func(f Facts) string {
+			return fmt.Sprintf("dispatchers %d and %d are not neighbours in one table; merge only what touches", f.Have, f.Dispatcher)
+		},
+		OtherChangefeed: func(f Facts) string {
+			return fmt.Sprintf("dispatcher %d belongs to another changefeed than the others; merge within one table", f.Dispatcher)
 		},
 	}
 }

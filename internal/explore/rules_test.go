@@ -26,17 +26,17 @@ func changes() []change {
 			new: "	if !ok || holder == row.ID || mutant == \"R06\" { // a range is free while a removal holds it",
 		},
 		{
-			id: "R08", file: "checkpoint.go", world: "event of listed tables", rule: "positions never go back",
+			id: "R08", file: "watermark.go", world: "event of listed tables", rule: "positions never go back",
 			old: "	return row.Position.Max(feed.Watermark)",
 			new: "	if mutant == \"R08\" { // a counted waiting is forgotten with its placement\n		return feed.Watermark\n	}\n	return row.Position.Max(feed.Watermark)",
 		},
 		{
-			id: "R13", file: "barrier.go", world: "event of unknown outcome", rule: "work in progress can finish",
+			id: "R13", file: "barrier_report.go", world: "event of unknown outcome", rule: "work in progress can finish",
 			old: "	case SaidWritten, SaidNotBegun, SaidUnknown:\n",
 			new: "	case SaidWritten, SaidNotBegun, SaidUnknown:\n		if mutant == \"R13\" && row.Phase != Running { // a holder that stops is not heard\n			return ReportInert\n		}\n",
 		},
 		{
-			id: "R16", file: "event.go", world: "schema change and sync point at one ts", rule: "a table added by a barrier starts at that barrier",
+			id: "R16", file: "barrier_effects.go", world: "schema change and sync point at one ts", rule: "a table added by a barrier starts at that barrier",
 			old: "		s.addTable(feed, spec, b.Key.At, x)",
 			new: "		at := b.Key.At\n		if mutant == \"R16\" { // a table that an event adds starts after everything at its ts\n			at = At(at.TS)\n		}\n		s.addTable(feed, spec, at, x)",
 		},
