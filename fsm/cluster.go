@@ -5,7 +5,7 @@ package fsm
 const (
 	// Level1 is the level of an empty state.
 	Level1 = 1
-	// Level2 corrects rules of level 1; docs/architecture.md lists the differences.
+	// Level2 corrects rules of level 1; docs/design.md lists the differences.
 	Level2 = 2
 	// Level3 adds membership changes and source cleanup.
 	Level3 = 3

@@ -94,7 +94,7 @@ func TestRaftWAL040CannotRestartAfterATailTruncation(t *testing.T) {
 	require.Equal(t, uint64(entries), last, "without a truncation it can")
 	_, err = restart(t, "raft-wal", true)
 	t.Logf("start after a tail truncation: %v", err)
-	require.Error(t, err, "this version can do it: the choice of the log store may be made anew, see docs/architecture.md")
+	require.Error(t, err, "this version can do it: the choice of the log store may be made anew, see docs/verification.md")
 }
 
 // The store that servers use.
