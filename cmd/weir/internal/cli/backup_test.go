@@ -42,7 +42,7 @@ func TestBackupAndRestore(t *testing.T) {
 		return run(t, &fakePlane{}, append([]string{"server", "restore", "-o", "json", "--id", "s1", "--data", filepath.Join(dir, into)}, args...)...)
 	}
 	want := described(r.run("backup create -o json " + file))
-	require.Equal(t, r.view().Hash().String(), want.StateHash)
+	require.Equal(t, want.StateHash, r.view().Hash().String())
 
 	r.wrap = func(p plane.Plane) plane.Plane { return halfBackup{p} }
 	require.Contains(t, r.run("backup create "+file).stderr, "BACKUP_INVALID")
