@@ -10,8 +10,8 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// DoBatch asks for many operators in one call and records each as an operation of its own, since each has a verdict and a
-// request id of its own, by which it can be asked for alone.
+// DoBatch submits several operators in one RPC. Each has its own verdict and request id and can be retried alone, so each is
+// recorded as a separate operation.
 func (c *Caller) DoBatch(ctx context.Context, r Request, specs []history.Spec) []*history.Operation {
 	ops := make([]*history.Operation, len(specs))
 	for i, spec := range specs {
@@ -21,7 +21,7 @@ func (c *Caller) DoBatch(ctx context.Context, r Request, specs []history.Spec) [
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Total)
 	defer cancel()
-	for i, answer := range c.untilBatch(ctx, r, ops) {
+	for i, answer := range c.retryBatch(ctx, r, ops) {
 		c.Recorder.End(ops[i], answer)
 	}
 	return ops
@@ -30,28 +30,28 @@ func (c *Caller) DoBatch(ctx context.Context, r Request, specs []history.Spec) [
 // ItemID is the request id of an item of a batch.
 func ItemID(batch string, item int) string { return fmt.Sprintf("%s#%d", batch, item) }
 
-// untilBatch tries until every item has a verdict or the time is over.
-func (c *Caller) untilBatch(ctx context.Context, r Request, ops []*history.Operation) []history.Answer {
-	at, lingers := c.first(), false
+// retryBatch retries until every item has a verdict or ctx is done.
+func (c *Caller) retryBatch(ctx context.Context, r Request, ops []*history.Operation) []history.Answer {
+	at, ambiguous := c.first(), false
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		for _, op := range ops {
 			c.Recorder.Try(op, c.Links.Server(at).ID)
 		}
-		answers, whole, hint := c.askBatch(ctx, at, r, ops)
-		if i := slices.IndexFunc(answers, func(a history.Answer) bool { return a.Outcome == history.NotProposed }); i >= 0 && lingers {
+		answers, whole, hint := c.attemptBatch(ctx, at, r, ops)
+		if i := slices.IndexFunc(answers, func(a history.Answer) bool { return a.Outcome == history.NotProposed }); i >= 0 && ambiguous {
 			whole = answers[i] // an earlier try may have proposed that item
 		} else if answers != nil {
 			return answers
 		}
 		if whole.Outcome == history.Unknown {
-			lingers = true
+			ambiguous = true
 			for _, op := range ops {
 				c.Recorder.Linger(op)
 			}
 		}
 		at = c.next(at, hint)
 		if whole.Outcome == history.Rejected || !sleep(ctx, pause) {
-			if lingers {
+			if ambiguous {
 				whole.Outcome = history.Unknown
 			}
 			answers = make([]history.Answer, len(ops))
@@ -63,8 +63,8 @@ func (c *Caller) untilBatch(ctx context.Context, r Request, ops []*history.Opera
 	}
 }
 
-// askBatch sends one try to one server. Without answers, whole is what the call as a whole was told.
-func (c *Caller) askBatch(
+// attemptBatch sends one attempt to one server. If answers is nil, whole is the outcome of the entire RPC.
+func (c *Caller) attemptBatch(
 	ctx context.Context, at int, r Request, ops []*history.Operation,
 ) (answers []history.Answer, whole history.Answer, hint int) {
 	ctx, cancel := context.WithTimeout(ctx, c.Try)
@@ -80,7 +80,7 @@ func (c *Caller) askBatch(
 	resp, err := weirv1.NewOperatorsClient(c.Links.Conn(at)).AdmitBatch(ctx, req)
 	if err != nil {
 		c.Links.learn(logTime(err))
-		return nil, refusedAnswer(err, server.ID), c.hint(err)
+		return nil, errorAnswer(err, server.ID), c.hint(err)
 	}
 	c.Links.learn(resp.GetHeader().GetLogTimeMs())
 	if len(resp.GetVerdicts()) != len(ops) {

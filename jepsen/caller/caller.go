@@ -17,57 +17,56 @@ type Caller struct {
 	Name string
 	// Links are the connections it uses.
 	Links *Links
-	// Pinned is the only server that it asks; -1: it roams.
+	// Pinned is the index of the only server to contact, or -1 for any server.
 	Pinned int
-	// Recorder takes the operations.
+	// Recorder records the operations.
 	Recorder *history.Recorder
 	// Rand chooses servers.
 	Rand *rand.Rand
-	// Try is how long one server is given to connect and to answer, Total how long an operation is tried.
+	// Try is the timeout of one attempt, including connecting. Total is the timeout of all attempts.
 	Try, Total time.Duration
 }
 
-// Request names an operation for all its tries, by whatever client.
+// Request identifies an operation across retries and clients.
 type Request struct {
 	ID     string
 	TimeMS uint64
 	Twin   bool
 }
 
-// Do carries an operation out and records it. A refusal that can pass by itself is tried again at once, elsewhere if the
-// client roams.
+// Do executes and records an operation. It retries transient errors, on another server unless the client is pinned.
 func (c *Caller) Do(ctx context.Context, r Request, spec history.Spec) *history.Operation {
 	op := c.Recorder.Begin(history.Operation{
 		Client: c.Name, Spec: spec, Request: r.ID, RequestTimeMS: r.TimeMS, Twin: r.Twin,
 	})
 	ctx, cancel := context.WithTimeout(ctx, c.Total)
 	defer cancel()
-	c.Recorder.End(op, c.until(ctx, op))
+	c.Recorder.End(op, c.retry(ctx, op))
 	return op
 }
 
-// until tries until a verdict comes or the time is over.
-func (c *Caller) until(ctx context.Context, op *history.Operation) history.Answer {
-	at, lingers := c.first(), false
+// retry sends the request until it gets a verdict or ctx is done.
+func (c *Caller) retry(ctx context.Context, op *history.Operation) history.Answer {
+	at, ambiguous := c.first(), false
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		c.Recorder.Try(op, c.Links.Server(at).ID)
-		a, hint := c.ask(ctx, at, op.Request, op.RequestTimeMS, &op.Spec)
+		a, hint := c.attempt(ctx, at, op.Request, op.RequestTimeMS, &op.Spec)
 		if a.Outcome == history.Unknown {
-			lingers = true
+			ambiguous = true
 			c.Recorder.Linger(op)
 		}
 		switch {
 		case a.Outcome == history.OK:
 			return a
-		case a.Outcome == history.Rejected && lingers && forgotten(a.Reason):
-			a.Outcome = history.Unknown // the answer to the earlier try may be what was forgotten
+		case a.Outcome == history.Rejected && ambiguous && forgotten(a.Reason):
+			a.Outcome = history.Unknown // the verdict of an earlier attempt may have been evicted
 			return a
 		case a.Outcome == history.Rejected:
 			return a
 		}
 		at = c.next(at, hint)
 		if !sleep(ctx, pause) {
-			if lingers {
+			if ambiguous {
 				a.Outcome = history.Unknown
 			}
 			return a
@@ -95,14 +94,14 @@ func (c *Caller) next(at, hint int) int {
 	}
 }
 
-// Once asks one server once, without recording anything: to hear an old verdict again.
+// Once sends one unrecorded attempt to one server. It is used to fetch an earlier verdict.
 func (c *Caller) Once(ctx context.Context, at int, r Request, spec *history.Spec) history.Answer {
-	a, _ := c.ask(ctx, at, r.ID, r.TimeMS, spec)
+	a, _ := c.attempt(ctx, at, r.ID, r.TimeMS, spec)
 	return a
 }
 
-// ask sends one try to one server. The hint is the leader that a refusal names, -1 if it names none.
-func (c *Caller) ask(ctx context.Context, at int, id string, timeMS uint64, spec *history.Spec) (history.Answer, int) {
+// attempt sends the request once. It also returns the index of the hinted leader, or -1.
+func (c *Caller) attempt(ctx context.Context, at int, id string, timeMS uint64, spec *history.Spec) (history.Answer, int) {
 	ctx, cancel := context.WithTimeout(ctx, c.Try)
 	defer cancel()
 	server := c.Links.Server(at)
@@ -113,7 +112,7 @@ func (c *Caller) ask(ctx context.Context, at int, id string, timeMS uint64, spec
 	a, told, err := c.send(ctx, at, h, spec)
 	if err != nil {
 		c.Links.learn(logTime(err))
-		return refusedAnswer(err, server.ID), c.hint(err)
+		return errorAnswer(err, server.ID), c.hint(err)
 	}
 	c.Links.learn(told.GetLogTimeMs())
 	return a, -1
@@ -129,7 +128,7 @@ func (c *Caller) hint(err error) int {
 	return -1
 }
 
-// send makes the call that the spec stands for.
+// send issues the RPC for spec.
 func (c *Caller) send(
 	ctx context.Context, at int, h *weirv1.RequestHeader, spec *history.Spec,
 ) (history.Answer, *weirv1.ResponseHeader, error) {
@@ -183,7 +182,7 @@ func operator(spec *history.Spec) *weirv1.OperatorSpec {
 	return out
 }
 
-// Clock makes sure that a log time is known, and returns it.
+// Clock returns the latest known log time, fetching one if necessary.
 func (c *Caller) Clock(ctx context.Context) (uint64, error) {
 	for c.Links.LogTime() == 0 {
 		at := c.first()

@@ -24,7 +24,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// operators answers one admission after the other from a list; the last answer stays.
+// operators is a fake service that returns scripted responses and repeats the last one.
 type operators struct {
 	weirv1.UnimplementedOperatorsServer
 	mu      sync.Mutex
@@ -67,7 +67,7 @@ func broken() (*weirv1.AdmitOperatorResponse, error) {
 	return nil, status.Error(codes.Unavailable, "connection reset")
 }
 
-// do asks a server that gives these answers, and returns what was recorded.
+// do runs an operation against scripted responses and returns its record.
 func do(t *testing.T, answers ...func() (*weirv1.AdmitOperatorResponse, error)) (*history.Operation, *operators) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -172,7 +172,7 @@ func TestTheShippedClientIsTakenAtItsWord(t *testing.T) {
 	require.Equal(t, history.Unknown, ops[1].Answer.Outcome)
 }
 
-// batches answers every item of a batch, after one broken call.
+// batches is a fake service that fails one RPC and then responds to every item of a batch.
 type batches struct {
 	weirv1.UnimplementedOperatorsServer
 	calls int

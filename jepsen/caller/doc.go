@@ -1,9 +1,8 @@
-// Package caller is a client that tells the truth: every operation ends as ok, rejected, not proposed or unknown, and is
-// recorded with its times.
+// Package caller is the recording client of the Jepsen harness. Every operation ends as ok, rejected, not proposed or
+// unknown.
 //
-// It speaks weir.v1 by the generated stubs and classifies answers itself, so that a mistake of the product's own client
-// shows. It knows neither what an answer should be nor who is killed meanwhile.
+// It uses the generated weir.v1 stubs and classifies responses itself, so that bugs in Weir's Go client cannot hide.
 //
-// Invariants: every try of an operation carries the same request id and time. A try that was sent and brought no verdict
-// makes the operation linger: it is never called not proposed afterwards, whatever later tries say.
+// All attempts of an operation carry the same request id and time. Once an attempt was sent and returned no verdict, the
+// operation is never reported as not proposed.
 package caller

@@ -18,19 +18,19 @@ import (
 // Server is one server of the cluster.
 type Server struct{ ID, Address string }
 
-// Links are the connections of one client to every server, and the log time that their answers told.
+// Links holds one client's connections to all servers, and the latest log time seen in a response.
 type Links struct {
 	servers []Server
 	conns   []*grpc.ClientConn
 	logTime atomic.Uint64
 }
 
-// Dial prepares connections; they stand when they are first used.
+// Dial creates connections, which are established on first use.
 func Dial(servers []Server) (*Links, error) {
 	return DialFrom(servers, (&net.Dialer{}).DialContext)
 }
 
-// DialFrom is Dial over connections that somebody else makes.
+// DialFrom is Dial with a custom dialer.
 func DialFrom(servers []Server, dial func(ctx context.Context, network, address string) (net.Conn, error)) (*Links, error) {
 	return DialWith(servers, nil, dial)
 }
@@ -71,13 +71,13 @@ func (l *Links) Close() error {
 // Count is the number of servers.
 func (l *Links) Count() int { return len(l.servers) }
 
-// Server is one of them.
+// Server returns server i.
 func (l *Links) Server(i int) Server { return l.servers[i] }
 
-// Conn is the connection to one of them.
+// Conn returns the connection to server i.
 func (l *Links) Conn(i int) *grpc.ClientConn { return l.conns[i] }
 
-// ready waits until the connection stands. If it does not, nothing was sent: that is certain, since nothing was called.
+// ready waits until connection i is established. If it returns false, no request was sent.
 func (l *Links) ready(ctx context.Context, i int) bool {
 	cc := l.conns[i]
 	for {
@@ -97,7 +97,7 @@ func (l *Links) ready(ctx context.Context, i int) bool {
 	}
 }
 
-// LogTime is the newest log time that an answer told.
+// LogTime returns the latest log time seen in a response.
 func (l *Links) LogTime() uint64 { return l.logTime.Load() }
 
 func (l *Links) learn(ms uint64) {

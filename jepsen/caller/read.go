@@ -12,13 +12,13 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// read asks for what the spec names. Everything that is compared later goes into Seen.
+// read executes a read and stores the fields that checkers compare in Seen.
 func read(ctx context.Context, cc *grpc.ClientConn, spec *history.Spec) (history.Answer, *weirv1.ResponseHeader, error) {
 	options := &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_LINEARIZABLE}
 	if spec.Stale {
 		options.Consistency = weirv1.Consistency_CONSISTENCY_STALE
 	}
-	switch spec.Kind { //nolint:exhaustive // the rest are no reads, and there is one more that is
+	switch spec.Kind { //nolint:exhaustive // the default case is ReadBarrier; other kinds are not reads
 	case history.ReadDispatcher:
 		resp, err := weirv1.NewDispatchersClient(cc).GetDispatcher(ctx, &weirv1.GetDispatcherRequest{Read: options, Dispatcher: spec.Dispatcher})
 		d := resp.GetDispatcher()

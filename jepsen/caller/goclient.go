@@ -10,31 +10,31 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// Shipped asks through the product's own client, which finds the leader and repeats by itself. What it says of an outcome
-// is taken at its word, so that a wrong word shows.
+// Shipped sends operations through Weir's Go client, which finds the leader and retries. Outcomes are recorded as the client
+// reports them, so that checkers detect a misclassification.
 type Shipped struct {
 	// Name is the client's name in the history.
 	Name string
-	// Client is the product's.
+	// Client is the client under test.
 	Client *client.Client
-	// Recorder takes the operations.
+	// Recorder records the operations.
 	Recorder *history.Recorder
-	// Total is how long an operation is tried.
+	// Total is the timeout of an operation, including retries.
 	Total time.Duration
 }
 
-// Do carries an operation out and records it. It knows no cancels: the product's client makes their request ids itself.
+// Do executes and records an operation. Cancel is unsupported, because the client generates its request id.
 func (s *Shipped) Do(ctx context.Context, r Request, spec history.Spec) *history.Operation {
 	op := s.Recorder.Begin(history.Operation{
 		Client: s.Name, Spec: spec, Request: r.ID, RequestTimeMS: r.TimeMS, Twin: r.Twin,
 	})
 	ctx, cancel := context.WithTimeout(ctx, s.Total)
 	defer cancel()
-	s.Recorder.End(op, s.ask(ctx, r, &op.Spec))
+	s.Recorder.End(op, s.attempt(ctx, r, &op.Spec))
 	return op
 }
 
-func (s *Shipped) ask(ctx context.Context, r Request, spec *history.Spec) history.Answer {
+func (s *Shipped) attempt(ctx context.Context, r Request, spec *history.Spec) history.Answer {
 	h := &weirv1.RequestHeader{RequestId: r.ID, RequestTimeMs: r.TimeMS, By: s.Name}
 	var admission *weirv1.Admission
 	var header *weirv1.ResponseHeader

@@ -11,12 +11,11 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// domain marks the product's own errors.
+// domain is the ErrorInfo domain of Weir's errors.
 const domain = "weir"
 
-// refusedAnswer reads the error of a call that reached a server. An error without the product's own details says
-// nothing about what the server did.
-func refusedAnswer(err error, server string) history.Answer {
+// errorAnswer classifies an RPC error. Without Weir's error details the outcome is unknown.
+func errorAnswer(err error, server string) history.Answer {
 	st := status.Convert(err)
 	for _, d := range st.Details() {
 		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetDomain() == domain {
@@ -29,13 +28,13 @@ func refusedAnswer(err error, server string) history.Answer {
 func infoAnswer(info *errdetails.ErrorInfo, message, server string) history.Answer {
 	a := factsAnswer(info.GetReason(), message, info.GetMetadata())
 	a.Server = server
-	if a.Outcome == 0 { // a class that is not known here: anything may have happened
+	if a.Outcome == 0 { // unrecognized error class
 		a.Outcome = history.Unknown
 	}
 	return a
 }
 
-// factsAnswer reads the facts of an error; the outcome is left unset if they have no class.
+// factsAnswer classifies an error by its metadata. The outcome is unset if the metadata has no class.
 func factsAnswer(reason, message string, told map[string]string) history.Answer {
 	facts := maps.Clone(told)
 	a := history.Answer{Reason: reason, Message: message}
@@ -45,7 +44,7 @@ func factsAnswer(reason, message string, told map[string]string) history.Answer 
 	case "not_proposed":
 		a.Outcome = history.NotProposed
 	case "":
-	default: // a fault: anything may have happened
+	default: // the request may have been applied
 		a.Outcome = history.Unknown
 	}
 	if reason == "DISK_SPACE_LOW" { // decided before the log and not remembered, so it says nothing about other tries
@@ -56,7 +55,7 @@ func factsAnswer(reason, message string, told map[string]string) history.Answer 
 	if a.Outcome == history.Rejected {
 		a.Operator, a.Dispatcher, a.Epoch = number(facts, "operator"), number(facts, "dispatcher"), number(facts, "epoch")
 	}
-	// What is left of the facts belongs to the verdict.
+	// The remaining facts are part of the verdict.
 	for _, name := range []string{"class", "replayed", "index", "server", "log_time_ms", "retry_after_ms", "leader", "leader_address"} {
 		delete(facts, name)
 	}
@@ -74,7 +73,7 @@ func number(facts map[string]string, name string) uint64 {
 	return v
 }
 
-// logTime is the log time that an error tells, 0 if it tells none.
+// logTime returns the log time in an error's metadata, or 0.
 func logTime(err error) uint64 {
 	for _, d := range status.Convert(err).Details() {
 		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetDomain() == domain {
@@ -93,7 +92,7 @@ func okAnswer(h *weirv1.ResponseHeader, admission *weirv1.Admission) history.Ans
 	return a
 }
 
-// leaderOf is the leader that an error names, "" if it names none.
+// leaderOf returns the leader hint in an error's metadata, or "".
 func leaderOf(err error) string {
 	for _, d := range status.Convert(err).Details() {
 		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetDomain() == domain {
