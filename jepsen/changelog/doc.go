@@ -1,8 +1,6 @@
-// Package changelog makes change logs in wal2json's second format, and works out from such a file alone what a replica of
-// it must hold.
+// Package changelog generates change logs in wal2json format 2 and computes the expected contents of their replicas. It
+// shares no code with Weir's reader.
 //
-// It knows the format and its own tables. It shares no code with the product's reader, whose mistakes it is to show.
-//
-// Invariants: nextlsn grows from transaction to transaction. A flush may end anywhere, also inside a line, as that of a
-// real writer does; what is complete is never changed.
+// nextlsn increases with each transaction. As with a real writer, a flush may end in the middle of a line. The file is
+// append-only.
 package changelog

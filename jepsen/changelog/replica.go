@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// Replica is what a replica of a log must hold.
+// Replica is the expected result of replicating a log.
 type Replica struct {
 	// Tables are the rows by table, then by key; each row is its columns by name, in canonical text.
 	Tables map[string]map[string]map[string]string
@@ -20,7 +20,7 @@ type Replica struct {
 	// Keys names the key columns by table, Types the type of each column.
 	Keys  map[string][]string
 	Types map[string]map[string]string
-	// Transactions is how many there are, LastTS the ts of the last one.
+	// Transactions is the number of transactions. LastTS is the ts of the last one.
 	Transactions int64
 	LastTS       uint64
 	// Truncates are the positions at which each table was emptied.
@@ -31,7 +31,7 @@ type Replica struct {
 	gaps map[string][]Gap
 }
 
-// Gap is a part of a log: what was committed after From, up to and including To.
+// Gap is the range (From, To] of commit positions.
 type Gap struct{ From, To uint64 }
 
 // Null is the canonical text of NULL; no value has it.
@@ -175,7 +175,7 @@ func keyOf(pk, columns []readColumn) (string, error) {
 	return RowKey(parts), nil
 }
 
-// RowKey names a row by the canonical texts of its key columns.
+// RowKey builds a row's map key from the canonical text of its key columns.
 func RowKey(parts []string) string { return strings.Join(parts, "\x1f") }
 
 func canonical(c readColumn) (string, error) {

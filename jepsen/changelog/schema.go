@@ -32,7 +32,7 @@ type Table struct {
 	Name string
 	// Key are the key columns, Rest the others without seq.
 	Key, Rest []Column
-	// Keys is how many different keys there are.
+	// Keys is the number of distinct keys.
 	Keys int
 	// Full: updates and deletes carry the whole old row, and some updates change the key.
 	Full bool
@@ -84,7 +84,7 @@ func keyValue(c Column, n int) any {
 	case BigInt:
 		return int64(n) * 3
 	case Text:
-		// Quotes, backslashes, zero-width and multi-byte letters belong into keys too.
+		// Exercise escaping and multi-byte characters in keys.
 		odd := []string{"a", "Ä", "x\"y", `b\c`, "日", "'", " "}
 		return odd[n%len(odd)] + strconv.Itoa(n)
 	case Numeric, Boolean, Bytes:
@@ -102,7 +102,7 @@ func randomValue(c Column, r *rand.Rand) any {
 	case Integer:
 		return int64(int32(r.Uint32()))
 	case BigInt:
-		return int64(r.Uint64()) // beyond 2^53: a reader that goes through a float shows
+		return int64(r.Uint64()) // exceeds 2^53, to catch a reader that parses it as a float
 	case Text:
 		return []string{"", "plain", "naïve", "quote\"d", "back\\slash", "tab\tnew\nline", "日本"}[r.IntN(7)] + strconv.Itoa(r.IntN(1000))
 	case Numeric:
@@ -126,7 +126,7 @@ func IntegerKey(n int64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{0x20}, uint64(n)^1<<63)
 }
 
-// AccountSplits cut accounts into spans of about equal size.
+// AccountSplits returns split keys that divide the accounts table into roughly equal spans.
 func AccountSplits(spans int) [][]byte {
 	var keys [][]byte
 	accounts := MainTables()[0]

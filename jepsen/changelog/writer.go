@@ -59,7 +59,7 @@ func (w *Writer) Rows() int64 { return w.rows.Load() }
 // Position is the ts of the newest complete transaction.
 func (w *Writer) Position() uint64 { return w.last.Load() }
 
-// Append writes transactions with at least so many rows in all.
+// Append writes transactions that total at least the given number of rows.
 func (w *Writer) Append(rows int) error {
 	var last uint64
 	for done := 0; done < rows; {
@@ -100,7 +100,7 @@ func (w *Writer) Close() error {
 	return w.err
 }
 
-// flush writes what is buffered, now and then in two parts that meet inside a line.
+// flush writes the buffer, occasionally in two writes to produce a partial line.
 func (w *Writer) flush(last uint64) error {
 	raw := w.buffer.Bytes()
 	if len(raw) > 1 && w.rand.IntN(8) == 0 {
@@ -126,7 +126,7 @@ func (w *Writer) write(raw []byte) {
 	}
 }
 
-// header is what every line of a transaction has.
+// header holds the fields common to all lines of a transaction.
 type header struct {
 	xid       int
 	stamp     string
@@ -246,7 +246,7 @@ func (w *Writer) identity(table *Table, key int, values []any) []cell {
 	return row(table, key, nil)
 }
 
-// row spells the columns of a row; without values, the key alone.
+// row returns the cells of a row, or only the key cells if values is nil.
 func row(table *Table, key int, values []any) []cell {
 	var cells []cell
 	for i, c := range table.columns() {
