@@ -12,17 +12,19 @@ import (
 	"github.com/weir-project/weir/jepsen/model"
 )
 
-// Admissions checks every answer against the log: an independent model plays it entry by entry, and each acknowledged
-// answer must be the model's at the entry that it names. Reads must have shown what was there at the entry whose state
-// they claim to have read. What was called not proposed is not in the log; what is unknown is resolved by it. It returns the
-// operations with those resolved, open until the end of time, for the checks that follow.
+// Admissions checks every response against an independent model that replays the Raft log. An acknowledged response must
+// match the model's verdict, a read must match the model's state at the read's index, and a request reported as not proposed
+// must be absent from the log.
+//
+// It returns the operations for further checks, with unknown outcomes resolved from the log and given an infinite return
+// time.
 func Admissions(ops []*history.Operation, entries iter.Seq2[*model.Entry, error]) (*Report, []*history.Operation) {
 	r := &Report{Check: "every answer is what the log says"}
 	reads := readsByIndex(ops)
 	played, err := model.Play(entries, func(m *model.Model) {
 		for ; len(reads) > 0 && reads[0].Answer.Index <= m.Index; reads = reads[1:] {
 			r.Looked++
-			sawTruth(r, reads[0], m)
+			checkRead(r, reads[0], m)
 		}
 	})
 	if err != nil {
@@ -42,7 +44,7 @@ func Admissions(ops []*history.Operation, entries iter.Seq2[*model.Entry, error]
 	for _, op := range ops {
 		if !op.Spec.Kind.Reads() {
 			r.Looked++
-			op = told(r, op, played, mayLinger[op.Request], counts)
+			op = checkResponse(r, op, played, mayLinger[op.Request], counts)
 		}
 		resolved = append(resolved, op)
 	}
@@ -54,8 +56,8 @@ func Admissions(ops []*history.Operation, entries iter.Seq2[*model.Entry, error]
 	return r, resolved
 }
 
-// told compares what a client was told with the model's verdict. It returns the operation, resolved if it was unknown.
-func told(r *Report, op *history.Operation, m *model.Model, mayLinger bool, counts map[string]int64) *history.Operation {
+// checkResponse compares a response with the model's verdict. It returns the operation, resolved if its outcome was unknown.
+func checkResponse(r *Report, op *history.Operation, m *model.Model, mayLinger bool, counts map[string]int64) *history.Operation {
 	v, decided := m.Verdicts[op.Request]
 	switch {
 	case op.Answer.Outcome.Acknowledged() && op.Answer.Index == 0:
@@ -64,7 +66,7 @@ func told(r *Report, op *history.Operation, m *model.Model, mayLinger bool, coun
 		r.violateAt(op.Return, "request %s (%s by %s) was told %s, and the log does not hold it", op.Request, op.Spec.Kind, op.Client, op.Answer.Brief())
 	case op.Answer.Outcome.Acknowledged():
 		counts["answers compared"]++
-		if !says(&op.Answer, op.Spec.Kind, &v) {
+		if !matchesVerdict(&op.Answer, op.Spec.Kind, &v) {
 			r.violateAt(op.Return, "request %s (%s of dispatcher %d by %s) was told %s epoch %d, and by the log it is %s at entry %d operator %d epoch %d",
 				op.Request, op.Spec.Kind, op.Spec.Dispatcher, op.Client, op.Answer.Brief(), op.Answer.Epoch,
 				cmp.Or(v.Reason, "ok"), v.Index, v.Operator, v.Epoch)
@@ -80,8 +82,8 @@ func told(r *Report, op *history.Operation, m *model.Model, mayLinger bool, coun
 	return op
 }
 
-// says compares what belongs to the verdict: the entry, the reason, what was made or who stands in the way.
-func says(a *history.Answer, kind history.Kind, v *model.Verdict) bool {
+// matchesVerdict compares the index, the reason, and the admitted or conflicting operator.
+func matchesVerdict(a *history.Answer, kind history.Kind, v *model.Verdict) bool {
 	if a.Index != v.Index || a.Reason != v.Reason || (a.Outcome == history.OK) != (v.Reason == "") {
 		return false
 	}
@@ -98,7 +100,7 @@ func says(a *history.Answer, kind history.Kind, v *model.Verdict) bool {
 	}
 }
 
-// resolve is an operation of unknown outcome with the verdict that the log gave it. Nobody heard it: it has no end.
+// resolve returns a copy of op with the verdict from the log. The client never received it, so the return time is infinite.
 func resolve(op *history.Operation, v *model.Verdict) *history.Operation {
 	known := *op
 	known.Return = math.MaxInt64
@@ -120,8 +122,8 @@ func readsByIndex(ops []*history.Operation) []*history.Operation {
 	return reads
 }
 
-// sawTruth compares a read with the model right after the entry that it names.
-func sawTruth(r *Report, op *history.Operation, m *model.Model) {
+// checkRead compares a read with the model's state at the read's index.
+func checkRead(r *Report, op *history.Operation, m *model.Model) {
 	a := &op.Answer
 	if op.Spec.Kind == history.ReadOperator {
 		runs, aborting := m.Operator(op.Spec.Operator)

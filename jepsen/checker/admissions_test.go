@@ -51,7 +51,7 @@ func lost(change ...func(*history.Operation)) *history.Operation {
 	return o
 }
 
-// sawRunning is a read of dispatcher 1 that shows what is there after entry 5.
+// sawRunning returns a read of dispatcher 1 that shows the state after entry 5.
 func sawRunning(index uint64, call, end int64) *history.Operation {
 	return &history.Operation{Client: "r", Call: call, Return: end, Spec: history.Spec{Kind: history.ReadDispatcher, Dispatcher: 1}, Answer: history.Answer{
 		Outcome: history.OK, Index: index, Dispatcher: 1, Operator: gen + 1, Epoch: gen + 2, Seen: map[string]string{"phase": "starting", "node": "n1"},

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// Reign is who led from an instant on; nobody if Leader is empty.
+// Reign records a change of leader at time At. Leader is empty if there is none.
 type Reign struct {
 	At     int64
 	Leader string
 }
 
-// Hold is the time in which a dispatcher had an owner; Ended is 0 for the present one.
+// Hold is an interval during which a dispatcher had an owner. Ended is 0 for the current owner.
 type Hold struct {
 	Dispatcher   uint64
 	Began, Ended int64
@@ -22,28 +22,28 @@ type Hold struct {
 // a busy machine on which every process has just been started again.
 const LeaderBound = 15 * time.Second
 
-// Availability measures how long there was no leader and how long dispatchers had no owner. After the last fault somebody
-// must lead within [LeaderBound].
-func Availability(reigns []Reign, holds []Hold, mended int64) *Report {
+// Availability measures the time without a leader and the time that dispatchers had no owner. A leader must be elected
+// within [LeaderBound] of the last fault.
+func Availability(changes []Reign, holds []Hold, healed int64) *Report {
 	r := &Report{Check: "somebody leads soon after the last fault", Spreads: map[string]Spread{}, Timely: true}
 	without, longest := Spread{}, int64(0)
 	back := int64(-1)
-	for i, reign := range reigns {
+	for i, change := range changes {
 		r.Looked++
-		if reign.Leader != "" && back < 0 && (i+1 == len(reigns) || reigns[i+1].At > mended) {
-			back = max(0, reign.At-mended)
+		if change.Leader != "" && back < 0 && (i+1 == len(changes) || changes[i+1].At > healed) {
+			back = max(0, change.At-healed)
 		}
-		if reign.Leader == "" && i+1 < len(reigns) && reigns[i+1].Leader != "" {
-			gone := reigns[i+1].At - sinceWhen(reigns, i)
+		if change.Leader == "" && i+1 < len(changes) && changes[i+1].Leader != "" {
+			gone := changes[i+1].At - leaderlessSince(changes, i)
 			without.Add(gone)
 			longest = max(longest, gone)
 		}
 	}
 	switch {
 	case back < 0:
-		r.violateAt(mended, "nobody led after the last fault was over")
+		r.violateAt(healed, "nobody led after the last fault was over")
 	case back > int64(LeaderBound):
-		r.violateAt(mended, "somebody led again %v after the last fault was over; %v is the bound", time.Duration(back), LeaderBound)
+		r.violateAt(healed, "somebody led again %v after the last fault was over; %v is the bound", time.Duration(back), LeaderBound)
 	}
 	r.Spreads["without a leader ns"] = without
 	r.Spreads["dispatcher without an owner ns"] = unowned(holds)
@@ -52,12 +52,12 @@ func Availability(reigns []Reign, holds []Hold, mended int64) *Report {
 	return r
 }
 
-// sinceWhen is when the time without a leader began that the reign belongs to.
-func sinceWhen(reigns []Reign, i int) int64 {
-	for i > 0 && reigns[i-1].Leader == "" {
+// leaderlessSince returns the start of the leaderless period that contains element i.
+func leaderlessSince(changes []Reign, i int) int64 {
+	for i > 0 && changes[i-1].Leader == "" {
 		i--
 	}
-	return reigns[i].At
+	return changes[i].At
 }
 
 func unowned(holds []Hold) Spread {

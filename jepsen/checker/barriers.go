@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// Event is a barrier that has ended, as the cluster remembers it: log indexes.
+// Event is a finished barrier as reported by the cluster, with the log index of each transition.
 type Event struct {
 	TS          uint64 `json:"ts"`
 	Stage       string `json:"stage"`
@@ -21,21 +21,21 @@ type Event struct {
 	Permissions uint64 `json:"permissions"`
 }
 
-// EventLog is which events a log has: a sync point at each multiple of Every between two positions, the second excluded, and
-// the truncates of each table.
+// EventLog describes the barriers of a change log: a sync point at each multiple of Every in (From, To), and each table's
+// truncates.
 type EventLog struct {
 	Every, From, To uint64
 	Truncates       map[string][]uint64
 }
 
-// Barriers checks the events of one changefeed by what its sink accepted, by what the agents noted, and by what the cluster
-// remembers. Each takes effect once, with every row before it in the sink and none behind it, of the tables that it
-// concerns; whoever goes on beyond it does so after it was written; none is missing and none is left open.
+// Barriers checks a changefeed's barriers against the sink ledger, the agent ledgers and the cluster's records. Each barrier
+// must be written once, after all earlier rows of the affected tables and before any later row. No dispatcher may pass an
+// unwritten barrier, and no barrier may be missing or left open.
 func Barriers(feed string, events []Event, operators []Operator, entries []evidence.Entry, steps []evidence.Step, log *EventLog) *Report {
 	r := &Report{Check: "an event is written once, between what is before it and what is after it"}
 	written := map[position]bool{}
-	var last position                                                // the newest event
-	newest, furthest := map[string]position{}, map[string]position{} // the newest event of each table, and what it has come to
+	var last position                                                // the latest barrier
+	newest, furthest := map[string]position{}, map[string]position{} // per table: latest barrier, highest write
 	for i := range entries {
 		e := &entries[i]
 		at := position{e.TS, e.Stage}
@@ -68,7 +68,7 @@ func Barriers(feed string, events []Event, operators []Operator, entries []evide
 	return r
 }
 
-// concerned yields the tables that an event is about: those that it empties, or all that have been written.
+// concerned yields the tables that a barrier affects: those it truncates, or else all tables written so far.
 func (l *EventLog) concerned(at position, all map[string]position) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		some := false
@@ -88,7 +88,7 @@ func (l *EventLog) concerned(at position, all map[string]position) iter.Seq[stri
 	}
 }
 
-// stageDDL is the stage of schema changes, as sinks note it.
+// stageDDL is the stage of schema changes in the sink ledger.
 const stageDDL = 2
 
 func latest(a, b position) position {
@@ -98,7 +98,7 @@ func latest(a, b position) position {
 	return a
 }
 
-// complete checks that each event of the log was written, and that the cluster remembers it as such.
+// complete checks that every expected barrier was written and that the cluster recorded it as written.
 func complete(r *Report, feed string, events []Event, written map[position]bool, log *EventLog) {
 	told := map[uint64]Event{}
 	for _, e := range events {
@@ -135,7 +135,7 @@ func complete(r *Report, feed string, events []Event, written map[position]bool,
 	r.figure("events due", int64(len(due)))
 }
 
-// overlaps counts the events during which a dispatcher was moved, split or merged: without them nothing is proved.
+// overlaps counts the barriers that overlapped a move, split or merge, which is the race under test.
 func overlaps(r *Report, events []Event, operators []Operator) {
 	var during, again int64
 	for _, e := range events {

@@ -6,19 +6,19 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// Trouble is a time in which something was broken on purpose.
+// Trouble is an interval during which a fault was active.
 type Trouble struct{ Begun, Mended int64 }
 
-// Budget checks that requests which met no fault were answered within a client's patience: planned operations are not to be
-// seen. Requests that were open during a fault, or within the patience after one, do not count.
-func Budget(ops []*history.Operation, faults []Trouble, patience time.Duration) *Report {
+// Budget checks that planned operations cause no client timeouts. It ignores requests that were in flight during a fault or
+// within one timeout after it.
+func Budget(ops []*history.Operation, faults []Trouble, timeout time.Duration) *Report {
 	r := &Report{Check: "planned operations cost no client its answer"}
 	took := Spread{}
 	spared := int64(0)
 	for _, op := range ops {
 		met := false
 		for _, f := range faults {
-			met = met || (op.Call <= f.Mended+int64(patience) && op.Return >= f.Begun)
+			met = met || (op.Call <= f.Mended+int64(timeout) && op.Return >= f.Begun)
 		}
 		if met {
 			spared++

@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// op is an admitted Add between two instants.
+// op returns an admitted Add with the given call and return times.
 func op(request string, call, end int64, index uint64, change ...func(*history.Operation)) *history.Operation {
 	o := &history.Operation{
 		Client: "c", Request: request, Call: call, Return: end, Spec: history.Spec{Kind: history.Add, Dispatcher: 1, To: "n1"},
@@ -163,7 +163,7 @@ func TestGates(t *testing.T) {
 	broken(t, gates(died, call("n2", 2, 55, 56, 57)), "could still write")
 	clean(t, gates(died, call("n2", 2, 61, 62, 63)))
 
-	late := call("n1", 1, 30, 0, 34) // it woke up after its lease, and was refused leave
+	late := call("n1", 1, 30, 0, 34) // resumed after its lease expired, so the gate denied the write
 	late.Outcome = "failed"
 	clean(t, gates(call("n1", 1, 10, 12, 14), late, call("n2", 2, 20, 22, 24)))
 	late.Outcome = "accepted"

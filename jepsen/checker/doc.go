@@ -1,7 +1,5 @@
-// Package checker decides whether a run kept the promises: from histories, ledgers, sinks and state hashes alone.
+// Package checker verifies Weir's guarantees from the histories, ledgers, sink contents and state hashes of a run. It shares
+// no code with Weir and performs no I/O.
 //
-// It knows what must hold. It shares no code with the product, and none of its functions talks to anything.
-//
-// Invariants: a check that looked at nothing says so by its count, so that an empty run cannot pass for a clean one.
-// Unknown outcomes are never guessed.
+// Each checker reports how many items it examined, so that an empty run cannot pass. Unknown outcomes are never guessed.
 package checker

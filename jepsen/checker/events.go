@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// position is a point of a log as sinks note it.
+// position is a change log position in the sink ledger.
 type position struct {
 	ts    uint64
 	stage int64
@@ -18,10 +18,9 @@ func (p position) compare(q position) int {
 	return cmp.Or(cmp.Compare(p.ts, q.ts), cmp.Compare(p.stage, q.stage))
 }
 
-// Events checks the events of one changefeed by what its sink accepted and by what the agents noted: each takes effect
-// once and in the order of the log, with every row before it in the sink and none behind it, and whoever goes on beyond
-// it does so after it was written. Every is the distance of its sync points between two positions of its log, the end
-// excluded: none of them is missing.
+// Events checks a changefeed's barriers against the sink and agent ledgers. Each barrier must be written once, in log order,
+// after all earlier rows and before any later row, and before any dispatcher passes it. A sync point is expected at each
+// multiple of every in (from, to).
 func Events(feed string, entries []evidence.Entry, steps []evidence.Step, every, from, to uint64) *Report {
 	r := &Report{Check: "an event is written once, between what is before it and what is after it"}
 	written := effects(r, feed, entries)
@@ -37,10 +36,10 @@ func Events(feed string, entries []evidence.Entry, steps []evidence.Step, every,
 	return r
 }
 
-// effects returns the events that took effect, in that order. Entries are in the order of their commits.
+// effects returns the written barriers in order. The entries must be in commit order.
 func effects(r *Report, feed string, entries []evidence.Entry) []position {
 	var written []position
-	furthest := position{} // of what has been written
+	furthest := position{} // highest position written
 	for _, e := range entries {
 		at := position{e.TS, e.Stage}
 		newest := position{}
@@ -77,7 +76,7 @@ func known(entries []evidence.Entry) (n int64) {
 	return n
 }
 
-// passes checks that nobody went on beyond an event before an agent had noted that it was written.
+// passes checks that no dispatcher passed a barrier before an agent recorded it as written.
 func passes(r *Report, feed string, steps []evidence.Step) {
 	type event struct {
 		run uint64

@@ -10,14 +10,14 @@ import (
 // Outage is a placement that was ended by a fault, or by a planned change.
 type Outage struct {
 	Dispatcher uint64
-	// Epoch is that of the placement which ended.
+	// Epoch identifies the placement that ended.
 	Epoch evidence.Epoch
-	// At is when it was hit, on CLOCK_BOOTTIME.
+	// At is the CLOCK_BOOTTIME at which the outage began.
 	At int64
 }
 
-// Lasted finds how long each outage lasted: until the first call of the kind that the sink accepted from a successor, as the
-// agents' ledgers tell. One without a successor counts as missing.
+// Lasted returns the sorted outage durations. An outage ends when the sink first accepts a call of the given kind from a
+// successor. Outages without a successor count as missing.
 func Lasted(agents *evidence.Agents, kind string, outages []Outage) (lasted []time.Duration, missing int) {
 	calls := map[uint64][]evidence.Call{}
 	for _, c := range agents.Calls {
@@ -42,16 +42,15 @@ func Lasted(agents *evidence.Agents, kind string, outages []Outage) (lasted []ti
 	return lasted, missing
 }
 
-// Band is what outages of one kind may last by the protocol's own times.
+// Band is the range of outage durations that the protocol's timing allows.
 type Band struct {
-	// Least is what none may fall below: sooner would be before the old owner must have stopped. Most is what they take at
-	// most on a machine that does nothing else.
+	// Least is the time before which the old owner may still write. Most is the upper bound on an idle machine.
 	Least, Most time.Duration
-	// Noise is what a busy machine may add to Most.
+	// Noise is added to Most to allow for machine load.
 	Noise time.Duration
 }
 
-// Beyond counts those outside of the band.
+// Beyond counts the durations below and above the band.
 func (b Band) Beyond(lasted []time.Duration) (soon, late int) {
 	for _, d := range lasted {
 		if d < b.Least {

@@ -25,7 +25,7 @@ func TestProgress(t *testing.T) {
 	broken(t, checker.Progress(&rest), "has come to 5 of 9")
 }
 
-// brought is an entry of the sink's ledger.
+// brought returns a sink ledger entry.
 func brought(id int64, table string, ts uint64, rows, at int64) evidence.Entry {
 	return evidence.Entry{ID: id, Op: "write", Table: table, TS: ts, Stage: 1, Rows: rows, At: at}
 }

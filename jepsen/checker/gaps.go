@@ -9,23 +9,21 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// stint is what one dispatcher of a table did under one token.
-type stint struct {
+// ownership is the part of a table's log that one dispatcher covered under one fencing token.
+type ownership struct {
 	dispatcher uint64
 	epoch      evidence.Epoch
 	claim      uint64
-	began, end uint64 // ts up to which all had arrived
+	began, end uint64 // resume ts at the claim and after the last write
 }
 
-// Gaps are the changes of each table that nobody was to deliver, because the table was out of the changefeed when they were
-// made: behind what its last dispatcher wrote before the table was dropped, up to where the first one after that began. Tables
-// that are added begin at the watermark, which has no regard for a table that is not there.
-//
-// A dispatcher that begins behind what it had written itself has no such excuse. Tables must not have been split.
+// Gaps returns, per table, the changes that need not be delivered because the table was not in the changefeed: from the last
+// write before a drop to the start of the next dispatcher. An added table starts at the watermark, which ignores dropped
+// tables. Changes skipped between two placements of the same dispatcher are not a gap. Tables must not have been split.
 func Gaps(entries []evidence.Entry, agents *evidence.Agents) map[string][]changelog.Gap {
 	gaps := map[string][]changelog.Gap{}
-	for table, list := range stintsOf(entries, agents) {
-		slices.SortFunc(list, func(a, b stint) int { return cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.claim, b.claim)) })
+	for table, list := range ownershipsOf(entries, agents) {
+		slices.SortFunc(list, func(a, b ownership) int { return cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.claim, b.claim)) })
 		last := list[0]
 		for _, t := range list[1:] {
 			if t.dispatcher != last.dispatcher && t.began > last.end {
@@ -38,7 +36,7 @@ func Gaps(entries []evidence.Entry, agents *evidence.Agents) map[string][]change
 	return gaps
 }
 
-func stintsOf(entries []evidence.Entry, agents *evidence.Agents) map[string][]stint {
+func ownershipsOf(entries []evidence.Entry, agents *evidence.Agents) map[string][]ownership {
 	type token struct {
 		table string
 		epoch evidence.Epoch
@@ -50,14 +48,14 @@ func stintsOf(entries []evidence.Entry, agents *evidence.Agents) map[string][]st
 			wrote[token{e.Table, e.Epoch, e.Claim}] = e.TS
 		}
 	}
-	all := map[string][]stint{}
+	all := map[string][]ownership{}
 	for i := range agents.Calls {
 		c := &agents.Calls[i]
 		if c.Kind != "claim" || c.Outcome != "accepted" {
 			continue
 		}
 		table := strings.TrimPrefix(c.Table, "public.")
-		all[table] = append(all[table], stint{c.Dispatcher, c.Epoch, c.Claim, c.Arrived, max(c.Arrived, wrote[token{table, c.Epoch, c.Claim}])})
+		all[table] = append(all[table], ownership{c.Dispatcher, c.Epoch, c.Claim, c.Arrived, max(c.Arrived, wrote[token{table, c.Epoch, c.Claim}])})
 	}
 	return all
 }

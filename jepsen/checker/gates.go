@@ -13,15 +13,14 @@ import (
 // Overlaps is the figure of [Gates] that counts owners who could still write when the next one had begun.
 const Overlaps = "overlaps of owners"
 
-// LongestOverlap is the figure of [Gates] that says for how long at most.
+// LongestOverlap is the figure of [Gates] that holds the duration of the longest overlap.
 const LongestOverlap = "longest overlap ns"
 
-// Margins is the spread of [Gates] of the times between the end of one owner and the beginning of the next, in nanoseconds;
-// of owners who overlap it is negative.
+// Margins names the histogram of nanoseconds between consecutive owners in [Gates]. Overlaps are negative.
 const Margins = "margin ns"
 
-// Gates checks that no two owners could write one range at one instant, and that nobody was let write outside the time of
-// its gate. A killed process could write until it was gone.
+// Gates checks that no two owners could write a range at the same time, and that writes were permitted only while the gate
+// was open. A killed process is assumed able to write until it exited.
 func Gates(agents *evidence.Agents, lives []cluster.Life) *Report {
 	r := &Report{Check: "one open gate a range"}
 	m := margins{all: Spread{}}
@@ -49,7 +48,7 @@ type margins struct {
 	all      Spread
 }
 
-// follow compares an owner with all that were before it.
+// follow compares an owner with all its predecessors.
 func (m *margins) follow(r *Report, earlier []*Tenure, next *Tenure) {
 	apart, least := int64(math.MaxInt64), int64(math.MaxInt64)
 	for _, before := range earlier {
@@ -83,7 +82,7 @@ type opening struct {
 	number            uint64
 }
 
-// insideGates checks each grant against the edges of its gate.
+// insideGates checks that each permitted call falls between its gate's opening and closing.
 func insideGates(r *Report, agents *evidence.Agents) {
 	opened, closed := map[opening]evidence.Edge{}, map[opening]evidence.Edge{}
 	for _, e := range agents.Edges {
@@ -117,7 +116,7 @@ func insideGates(r *Report, agents *evidence.Agents) {
 	r.figure("edges of gates", int64(len(agents.Edges)))
 }
 
-// spread notes the least, the median and the number of values.
+// spread records the count, minimum and median of values.
 func spread(r *Report, name string, values []int64) {
 	r.figure("pairs with a "+name, int64(len(values)))
 	if len(values) == 0 {
@@ -128,8 +127,8 @@ func spread(r *Report, name string, values []int64) {
 	r.figure("median "+name, values[len(values)/2])
 }
 
-// Starts checks that each start was obeyed at most once, and only starts that were ordered: known maps the epochs that the
-// cluster gave a dispatcher to their nodes.
+// Starts checks that each start order was executed at most once and that no dispatcher started without one. known maps each
+// dispatcher's epochs to their assigned nodes.
 func Starts(agents *evidence.Agents, dispatchers []uint64, known map[uint64]map[evidence.Epoch]string) *Report {
 	r := &Report{Check: "a start is obeyed at most once"}
 	type start struct {

@@ -15,10 +15,10 @@ type Hash struct {
 	At     int64  `json:"at"`
 }
 
-// AcrossRestarts is the figure of [Hashes] that counts indexes at which a server told the same hash in two of its lives.
+// AcrossRestarts is the figure of [Hashes] that counts the indexes compared across a server restart.
 const AcrossRestarts = "indexes compared across a restart"
 
-// Hashes checks that the state hash at an index is the same on every server and in every life.
+// Hashes checks that the state hash at an index is the same on all servers and across restarts.
 func Hashes(samples []Hash) *Report {
 	r := &Report{Check: "equal log, equal state"}
 	sorted := slices.Clone(samples)

@@ -19,8 +19,8 @@ type Operator struct {
 	Result     string `json:"result,omitempty"`
 }
 
-// OneOperator checks that no dispatcher was ever in two operators, that every admission shows as an operator of its
-// dispatcher, and that every refusal for an operator in the way names one that was there at that entry.
+// OneOperator checks that a dispatcher's operators never overlap, that every admission matches a listed operator, and that
+// every OPERATOR_EXISTS rejection names an operator that was running at that index.
 func OneOperator(ops []*history.Operation, listed []Operator) *Report {
 	r := &Report{Check: "one operator a dispatcher"}
 	byID := map[uint64]Operator{}
@@ -36,10 +36,10 @@ func OneOperator(ops []*history.Operation, listed []Operator) *Report {
 			continue
 		case op.Answer.Outcome == history.OK && op.Answer.Operator != 0:
 			admitted++
-			known = shown(r, op, byID)
+			known = checkAdmitted(r, op, byID)
 		case op.Answer.Reason == "OPERATOR_EXISTS":
 			refused++
-			known = named(r, op, byID)
+			known = checkConflict(r, op, byID)
 		default:
 			continue
 		}
@@ -65,7 +65,7 @@ func disjoint(r *Report, byID map[uint64]Operator) {
 		for i := 1; i < len(list); i++ {
 			r.Looked++
 			before := list[i-1]
-			if before.Kind == "merge" { // one that is cancelled lets its sources go one by one
+			if before.Kind == "merge" { // a canceled merge releases its sources one at a time
 				continue
 			}
 			if before.Ended == 0 || before.Ended > list[i].Since {
@@ -76,8 +76,8 @@ func disjoint(r *Report, byID map[uint64]Operator) {
 	}
 }
 
-// shown checks an admission's operator; it returns false if the cluster does not remember it.
-func shown(r *Report, op *history.Operation, byID map[uint64]Operator) bool {
+// checkAdmitted checks an admission against the listed operator. It returns false if the operator was evicted.
+func checkAdmitted(r *Report, op *history.Operation, byID map[uint64]Operator) bool {
 	o, ok := byID[op.Answer.Operator]
 	if ok && (o.Dispatcher != op.Answer.Dispatcher || (o.Since != op.Answer.Index && op.Spec.Kind != history.Remove)) {
 		r.violate("request %s was admitted as operator %d of dispatcher %d at entry %d; the cluster lists it for dispatcher %d since entry %d",
@@ -86,8 +86,8 @@ func shown(r *Report, op *history.Operation, byID map[uint64]Operator) bool {
 	return ok
 }
 
-// named checks a refusal's winner; it returns false if the cluster does not remember that operator.
-func named(r *Report, op *history.Operation, byID map[uint64]Operator) bool {
+// checkConflict checks the operator that a rejection names. It returns false if the operator was evicted.
+func checkConflict(r *Report, op *history.Operation, byID map[uint64]Operator) bool {
 	if op.Answer.Operator == 0 {
 		r.violate("request %s was refused with OPERATOR_EXISTS, which names no operator", op.Request)
 		return true
@@ -97,7 +97,7 @@ func named(r *Report, op *history.Operation, byID map[uint64]Operator) bool {
 		return false
 	}
 	at := op.Answer.Index
-	about := o.Dispatcher == op.Spec.Dispatcher || o.Kind == "merge" || op.Spec.Kind == history.Merge // which have several
+	about := o.Dispatcher == op.Spec.Dispatcher || o.Kind == "merge" || op.Spec.Kind == history.Merge // several sources
 	if !about || o.Since > at || (o.Ended != 0 && o.Ended < at) {
 		r.violate("request %s for dispatcher %d was refused at entry %d in favour of operator %d, which was in dispatcher %d from entry %d to %d (0: still)",
 			op.Request, op.Spec.Dispatcher, at, o.ID, o.Dispatcher, o.Since, o.Ended)
@@ -111,14 +111,13 @@ type Race struct {
 	Operations []*history.Operation
 	// LeaderLost: the leader was killed while the operations were open.
 	LeaderLost bool
-	// Outside is the operator of somebody else (the scheduler) that was there first, nil for none; Epoch is the one that it
-	// was given.
+	// Outside is the scheduler's operator if it won the race, else nil. OutsideEpoch is its epoch.
 	Outside      *Operator
 	OutsideEpoch uint64
 }
 
-// Races checks that of the contenders exactly one was admitted, and that each loser was told the winner: its operator, or,
-// when that had ended already, the epoch that it was given.
+// Races checks that exactly one contender was admitted and that each rejection names the winner: by operator, or by epoch if
+// the operator had finished.
 func Races(races []Race) *Report {
 	r := &Report{Check: "one winner a race, whom every loser is told"}
 	var lost, outside int64
@@ -137,7 +136,7 @@ func Races(races []Race) *Report {
 			continue
 		}
 		for _, op := range race.Operations {
-			if op.Answer.Outcome != history.OK && !tells(&op.Answer, winner, epoch) {
+			if op.Answer.Outcome != history.OK && !namesWinner(&op.Answer, winner, epoch) {
 				r.violate("race for dispatcher %d: operator %d won, and request %s (%s) was told %s %s",
 					race.Dispatcher, winner, op.Request, op.Spec.Kind, op.Answer.Brief(), op.Answer.Message)
 			}
@@ -148,7 +147,7 @@ func Races(races []Race) *Report {
 	return r
 }
 
-// winner is the operator that was admitted, its epoch, and how many were.
+// winner returns the admitted operator, its epoch and the number of admissions.
 func (race *Race) winner() (operator, epoch uint64, admitted int) {
 	for _, op := range race.Operations {
 		if op.Answer.Outcome == history.OK {
@@ -161,7 +160,7 @@ func (race *Race) winner() (operator, epoch uint64, admitted int) {
 	return operator, epoch, admitted
 }
 
-// tells says whether a refusal names the winner.
-func tells(a *history.Answer, operator, epoch uint64) bool {
+// namesWinner reports whether a is a rejection that names the winner.
+func namesWinner(a *history.Answer, operator, epoch uint64) bool {
 	return a.Outcome == history.Rejected && (a.Operator == operator || (a.Reason == "ALREADY_OWNED" && a.Epoch == epoch))
 }

@@ -2,28 +2,28 @@ package checker
 
 import "time"
 
-// Rest is how a cluster came to rest after the last fault. Times are CLOCK_BOOTTIME in nanoseconds.
+// Rest records how the cluster converged after the last fault. Times are CLOCK_BOOTTIME in nanoseconds.
 type Rest struct {
 	Begun int64 `json:"begun"`
-	// Ended is when everything ran and had arrived, or when nobody waited any longer.
+	// Ended is when the cluster converged or the wait timed out.
 	Ended int64 `json:"ended"`
-	// Bound is how long it may take.
+	// Bound is the time allowed.
 	Bound int64 `json:"bound"`
-	// Left is what was not at rest then.
+	// Left lists the work still pending at Ended.
 	Left []Left `json:"left,omitempty"`
 }
 
-// Left is something that did not end.
+// Left is an unfinished piece of work.
 type Left struct {
 	What string `json:"what"`
-	// Why is what the cluster says that it waits for.
+	// Why is the cause that the cluster reports.
 	Why string `json:"why"`
-	// Running: it goes on and is only late, for which there is no reason to name.
+	// Running is set if the work is only lagging, so no cause is required.
 	Running bool `json:"running,omitempty"`
 }
 
-// Progress checks that everything that was begun ended, that everything wanted ran and that checkpoints moved, within a
-// bound after the last fault. What is stuck must at least say why.
+// Progress checks liveness: within a bound after the last fault, operators and barriers finish, dispatchers run and
+// checkpoints catch up. Stuck work must also report a cause.
 func Progress(rest *Rest) *Report {
 	r := &Report{Check: "after the faults everything ends and arrives", Looked: 1, Timely: true}
 	for _, left := range rest.Left {

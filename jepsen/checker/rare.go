@@ -7,16 +7,15 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// Rare is a state that a run may or may not come to, and how often it did. Of many runs together each must have been seen:
-// what never happened was never tested.
+// Rare counts the occurrences of a rare state. A single run may miss it, but a soak must reach it.
 type Rare struct {
 	What  string
 	Times int
 }
 
-// RareStates counts them in what every run leaves behind. That a sink refuses a stale owner is not among them: leases leave
-// nearly nothing for it to refuse, and fence-faults opens the gates to see it.
-func RareStates(ops []*history.Operation, operators []Operator, agents *evidence.Agents, reigns []Reign) []Rare {
+// RareStates counts the rare states of a run. A sink rejecting a stale owner is not included: leases almost always prevent
+// it, so fence-faults disables the gates to test it.
+func RareStates(ops []*history.Operation, operators []Operator, agents *evidence.Agents, changes []Reign) []Rare {
 	closed, reopened := 0, 0
 	for _, e := range agents.Edges {
 		switch {
@@ -41,7 +40,7 @@ func RareStates(ops []*history.Operation, operators []Operator, agents *evidence
 	return []Rare{
 		{"a gate closed because acks were missing", closed},
 		{"a gate opened again in the same life of its node", reopened},
-		{"the leader changed while requests were open", changedUnder(ops, reigns)},
+		{"the leader changed while requests were open", changedUnder(ops, changes)},
 		{"an operator lost its destination", lost},
 		{"an operator was cancelled", aborted},
 		{"a removal took the place of an operator", replaced},
@@ -50,7 +49,7 @@ func RareStates(ops []*history.Operation, operators []Operator, agents *evidence
 	}
 }
 
-// repeated counts answers that were given before, and those of them whose first one nobody heard.
+// repeated counts the deduplicated responses, and those among them whose original response was lost.
 func repeated(ops []*history.Operation) (again, late int) {
 	heard := map[string]bool{}
 	for _, op := range ops {
@@ -67,17 +66,17 @@ func repeated(ops []*history.Operation) (again, late int) {
 	return again, late
 }
 
-// changedUnder counts the changes of leader at which a request was open.
-func changedUnder(ops []*history.Operation, reigns []Reign) (n int) {
+// changedUnder counts the leader changes that occurred with a request in flight.
+func changedUnder(ops []*history.Operation, changes []Reign) (n int) {
 	leader := ""
-	for _, reign := range reigns {
-		if reign.Leader == "" || reign.Leader == leader {
+	for _, change := range changes {
+		if change.Leader == "" || change.Leader == leader {
 			continue
 		}
-		if leader != "" && slices.ContainsFunc(ops, func(op *history.Operation) bool { return op.Call < reign.At && op.Return > reign.At }) {
+		if leader != "" && slices.ContainsFunc(ops, func(op *history.Operation) bool { return op.Call < change.At && op.Return > change.At }) {
 			n++
 		}
-		leader = reign.Leader
+		leader = change.Leader
 	}
 	return n
 }

@@ -7,14 +7,14 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// instant is a request that the log decided: when one of its ends was, and its entry.
+// instant is the call or return time of a decided operation.
 type instant struct {
 	at int64
 	op *history.Operation
 }
 
-// Reads checks when linearizable reads took place: each shows a state that holds whatever was answered before it was asked,
-// reads included, and nothing that was asked for only after it had been answered.
+// Reads checks that a linearizable read reflects every operation that returned before its call, including reads, and no
+// request issued after its return.
 func Reads(ops []*history.Operation) *Report {
 	r := &Report{Check: "reads see what was answered before them"}
 	var answered, called []instant
@@ -35,7 +35,7 @@ func Reads(ops []*history.Operation) *Report {
 	var beside int64
 	for _, op := range reads {
 		r.Looked++
-		// The last that was answered before the call, and the first that was called after the answer.
+		// Compare with the operations that returned before the call, and with those called after the return.
 		before, _ := slices.BinarySearchFunc(answered, op.Call, func(i instant, at int64) int { return cmp.Or(cmp.Compare(i.at, at), 1) })
 		if w := newest[before]; w != nil && w.Answer.Index > op.Answer.Index {
 			r.violateAt(op.Return, "%s asked %v at %d and was shown entry %d, though %s had been told of entry %d at %d",
@@ -54,7 +54,7 @@ func Reads(ops []*history.Operation) *Report {
 	return r
 }
 
-// newestUntil gives, for each number of instants, the one of the highest entry among so many first ones.
+// newestUntil returns, for each i, the operation with the highest log index in list[:i].
 func newestUntil(list []instant) []*history.Operation {
 	out := make([]*history.Operation, len(list)+1)
 	for i, one := range list {
@@ -65,7 +65,7 @@ func newestUntil(list []instant) []*history.Operation {
 	return out
 }
 
-// oldestFrom gives, for each position, the one of the lowest entry from there on.
+// oldestFrom returns, for each i, the operation with the lowest log index in list[i:].
 func oldestFrom(list []instant) []*history.Operation {
 	out := make([]*history.Operation, len(list)+1)
 	for i, one := range slices.Backward(list) {

@@ -2,22 +2,22 @@ package checker
 
 import "fmt"
 
-// Report is what one check found.
+// Report is the result of one checker.
 type Report struct {
 	// Check is the check's name.
 	Check string `json:"check"`
-	// Looked is how many things it compared.
+	// Looked is the number of items examined.
 	Looked int `json:"looked"`
-	// Violations are the broken promises, in full sentences; at most maxViolations are kept, all are counted.
+	// Violations describes the first maxViolations violations. Count includes all of them.
 	Violations []string `json:"violations,omitempty"`
 	Count      int      `json:"count"`
-	// Instants are when each of Violations broke its promise, on CLOCK_BOOTTIME in nanoseconds; 0: not known.
+	// Instants holds the CLOCK_BOOTTIME of each violation in nanoseconds, or 0 if unknown.
 	Instants []int64 `json:"instants,omitempty"`
-	// Figures are what it measured on the way, by name.
+	// Figures are named measurements.
 	Figures map[string]int64 `json:"figures,omitempty"`
-	// Spreads say how what it measured is distributed, by name.
+	// Spreads are named histograms.
 	Spreads map[string]Spread `json:"spreads,omitempty"`
-	// Timely checks judge how long things took. What they find can be the fault of a machine that had too much to do.
+	// Timely marks a timing check, which an overloaded machine can fail.
 	Timely bool `json:"timely,omitempty"`
 }
 
@@ -25,7 +25,7 @@ const maxViolations = 20
 
 func (r *Report) violate(format string, args ...any) { r.violateAt(0, format, args...) }
 
-// violateAt notes a broken promise and the instant at which it broke, where a reader will look first.
+// violateAt records a violation and its time.
 func (r *Report) violateAt(at int64, format string, args ...any) {
 	r.Count++
 	if len(r.Violations) < maxViolations {

@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// written is what a sink has accepted for one span so far.
+// written is the latest accepted entry of a span.
 type written struct {
 	span        evidence.Span
 	epoch       evidence.Epoch
@@ -26,8 +26,8 @@ type written struct {
 // SinkOrderName is the name of the check [SinkOrder].
 const SinkOrderName = "tokens at the sink never go back"
 
-// SinkOrder checks the sink's own ledger: tokens never go back where ranges overlap, an epoch has one writer, the resume
-// position of a range never goes back.
+// SinkOrder checks the sink ledger: fencing tokens never decrease on overlapping ranges, each epoch has one writer, and a
+// range's resume position never decreases.
 func SinkOrder(sink string, entries []evidence.Entry) *Report {
 	r := &Report{Check: SinkOrderName}
 	tables := map[string][]*written{}
@@ -72,7 +72,7 @@ func afterOther(r *Report, sink string, w *written, e *evidence.Entry, gaps []in
 	return gaps
 }
 
-// Delivery checks that the sink was given each change exactly once: as many effects as the log has.
+// Delivery checks exactly-once delivery by comparing the change counts of the sink and the log.
 func Delivery(sink string, entries []evidence.Entry, want *changelog.Replica) *Report {
 	r := &Report{Check: "each change is delivered once"}
 	got := map[string]int64{}
@@ -96,8 +96,8 @@ func Delivery(sink string, entries []evidence.Entry, want *changelog.Replica) *R
 	return r
 }
 
-// Arrival checks that the sink was given each change. Whoever follows a merge starts where the slowest of its sources stood,
-// and brings again what the others had brought already: that is counted, and shows in nothing else.
+// Arrival checks at-least-once delivery. A merged dispatcher resumes from its slowest source and redelivers changes of the
+// others. Such duplicates are only counted.
 func Arrival(sink string, entries []evidence.Entry, want *changelog.Replica) *Report {
 	r := &Report{Check: "each change is delivered, merged ranges may repeat some"}
 	got := map[string]int64{}

@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// Owner is a placement at a sink, as its node noted it.
+// Owner identifies a placement in an agent's ledger.
 type Owner struct {
 	Sink, Table       string
 	Node, Incarnation string
@@ -19,12 +19,11 @@ type Owner struct {
 	Span              evidence.Span
 }
 
-// Tenure is the time in which an owner could write: from its first call to a sink to the last instant at which it may
-// have had leave to write.
+// Tenure is the interval from an owner's first sink call to the last time that it may have been permitted to write.
 type Tenure struct {
 	Owner
 	From, To int64
-	// Killed: it ended with its process inside a call.
+	// Killed is set if the process died during a call.
 	Killed bool
 }
 
@@ -36,12 +35,12 @@ func (t *Tenure) String() string {
 // place is a table at a sink.
 type place struct{ sink, table string }
 
-// Tenures are those of all owners, by epoch.
+// Tenures returns the tenures of all owners, sorted by epoch.
 func Tenures(agents *evidence.Agents, lives []cluster.Life) []*Tenure {
 	all := map[Owner]*Tenure{}
 	for i := range agents.Calls {
 		c := &agents.Calls[i]
-		until, could := leave(c, lives)
+		until, could := lastPermitted(c, lives)
 		if !could {
 			continue
 		}
@@ -58,21 +57,21 @@ func Tenures(agents *evidence.Agents, lives []cluster.Life) []*Tenure {
 	})
 }
 
-// leave is the last instant at which a call may have had leave to write; could is false if it never had any: a node that wakes up
-// after its lease begins a call, and finds out before it writes.
-func leave(c *evidence.Call, lives []cluster.Life) (until int64, could bool) {
+// lastPermitted returns the last time at which the gate may have permitted a call. could is false if it never did, as when a
+// paused node resumes after its lease expired.
+func lastPermitted(c *evidence.Call, lives []cluster.Life) (until int64, could bool) {
 	switch {
 	case c.Unfinished():
 		return goneAfter(lives, c.Node, c.Begun), true
 	case c.Allowed != 0:
 		return c.Allowed, true
-	default: // what was written without leave was written all the same
+	default: // an accepted write counts even if the gate did not permit it
 		return c.Returned, c.Outcome == "accepted"
 	}
 }
 
-// goneAfter is when the life that was running at an instant was known to be gone, or to stand still until then; the
-// instant itself if it never ended.
+// goneAfter returns when the process that ran at the given time exited, or when it was paused if it never resumed. It
+// returns at if the process never exited.
 func goneAfter(lives []cluster.Life, node string, at int64) int64 {
 	for _, life := range lives {
 		if life.Process == node && life.Started <= at && life.Gone >= at {

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Sighting is a placement that ended, as a watcher was shown it. Seq numbers those of the whole cluster.
+// Sighting is a watcher's observation of an ended placement. Seq is a cluster-wide sequence number.
 type Sighting struct {
 	Watcher    string `json:"watcher"`
 	At         int64  `json:"at"`
@@ -19,13 +19,12 @@ type Sighting struct {
 	Reason     string `json:"reason,omitempty"`
 }
 
-// sameChange says whether two sightings are of one placement, whoever saw it.
+// sameChange reports whether both observations describe the same placement.
 func (s *Sighting) sameChange(o *Sighting) bool {
 	return s.Seq == o.Seq && s.Epoch == o.Epoch && s.Node == o.Node && s.Ended == o.Ended && s.Reason == o.Reason
 }
 
-// Watches checks that every watcher of a dispatcher was shown each change of owner, once and in order: those that the cluster
-// remembers in the end.
+// Watches checks that every watcher saw each ownership change in the cluster's final history exactly once and in order.
 func Watches(seen, truth []Sighting) *Report {
 	r := &Report{Check: "every watcher sees every change, once and in order"}
 	type follower struct {
@@ -66,7 +65,7 @@ func Watches(seen, truth []Sighting) *Report {
 	return r
 }
 
-// compareWatch compares what one watcher saw of one dispatcher with what happened; one difference is told.
+// compareWatch reports the first difference between a watcher's observations and a dispatcher's history.
 func compareWatch(r *Report, watcher string, d uint64, got, want []Sighting) {
 	for i := range max(len(got), len(want)) {
 		switch {

@@ -4,14 +4,13 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// Mark is a watermark that the cluster told: everything up to TS was downstream at that instant.
+// Mark is a watermark TS, read at time At.
 type Mark struct {
 	At int64  `json:"at"`
 	TS uint64 `json:"ts"`
 }
 
-// Watermark checks that what the cluster called delivered had been: after a watermark was told, the sink accepts no rows
-// from before it. It never goes back, whoever tells it.
+// Watermark checks that the watermark never decreases, and that the sink accepts no rows below a watermark already reported.
 func Watermark(feed string, marks []Mark, entries []evidence.Entry) *Report {
 	r := &Report{Check: "the watermark passes nothing that is not delivered"}
 	lag := Spread{}

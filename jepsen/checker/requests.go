@@ -8,8 +8,8 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// RealTime checks the order of the log against that of the clients: an operation that was called after another one had
-// been answered cannot stand before it in the log. Operations of one entry have no order among them.
+// RealTime checks that log order respects real time: an operation called after another returned must not precede it in the
+// log. Operations in the same entry are unordered.
 func RealTime(ops []*history.Operation) *Report {
 	r := &Report{Check: "log order is real-time order"}
 	decided := requestsOf(ops)
@@ -37,8 +37,8 @@ func RealTime(ops []*history.Operation) *Report {
 	return r
 }
 
-// requestsOf joins the operations of each request into one: it was called when the first of them was, and answered when
-// the first of them was. Only those that the log decided are returned.
+// requestsOf merges the operations of each request into one, with the earliest call and return times. It omits requests that
+// the log did not decide.
 func requestsOf(ops []*history.Operation) []*history.Operation {
 	joined := map[string]*history.Operation{}
 	var decided []*history.Operation
@@ -65,8 +65,8 @@ func requestsOf(ops []*history.Operation) []*history.Operation {
 	return decided
 }
 
-// UniqueEffects checks that each request took effect once: twins have one verdict, and no two requests were given the
-// same operator or the same new epoch. Removals of one dispatcher share their operator by design.
+// UniqueEffects checks that each request took effect once: duplicates get the same verdict, and no two requests get the same
+// operator or new epoch. Removals of one dispatcher share an operator by design.
 func UniqueEffects(ops []*history.Operation) *Report {
 	r := &Report{Check: "each request takes effect once"}
 	first := map[string]*history.Operation{}
@@ -110,9 +110,8 @@ func claimNumber(r *Report, taken map[uint64]string, what string, number uint64,
 	taken[number] = request
 }
 
-// Replays checks the answers that the same requests got when they were sent again after the run. An acknowledged verdict
-// must come back as it was, marked as replayed. A request that was called not proposed must not have been answered before.
-// One of unknown outcome may be either, and is resolved by this.
+// Replays checks the responses to requests resent after the run. An acknowledged verdict must be unchanged and marked as
+// replayed. A request reported as not proposed must have no earlier verdict. An unknown outcome may resolve either way.
 func Replays(ops []*history.Operation, again map[string]history.Answer) *Report {
 	r := &Report{Check: "acknowledged verdicts stand"}
 	verdicts := map[string]*history.Operation{}

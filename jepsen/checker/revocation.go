@@ -10,13 +10,13 @@ import (
 type Loss struct {
 	Dispatcher uint64
 	Epoch      evidence.Epoch
-	// Ended is when the entry that ended it was first seen applied, which is later than it was.
+	// Ended is when the ending entry was first observed as applied, an upper bound on the actual time.
 	Ended  int64
 	Reason string
 }
 
-// Surrenders checks that nobody was let write when the cluster had taken the work away, whether somebody else had begun or
-// not: two owners at once are what it leads to when the next one is quick.
+// Surrenders checks that no write was permitted after its placement ended, even if no successor had started. With a faster
+// successor such a write would overlap.
 func Surrenders(agents *evidence.Agents, losses []Loss) *Report {
 	r := &Report{Check: "nobody may write what was taken away"}
 	type placement struct {

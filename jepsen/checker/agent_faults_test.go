@@ -51,10 +51,10 @@ func TestACutThatWasNone(t *testing.T) {
 func TestTakeovers(t *testing.T) {
 	agents := &evidence.Agents{Calls: []evidence.Call{
 		write("n1", 1, 1, 10, 20, "accepted"), write("n2", 1, 5, 200, 210, "unknown"), write("n2", 1, 5, 220, 230, "accepted"),
-		write("n1", 2, 2, 10, 20, "accepted"),                                        // nobody came
+		write("n1", 2, 2, 10, 20, "accepted"),                                        // no successor
 		write("n1", 3, 3, 10, 20, "accepted"), write("n3", 3, 4, 30, 40, "accepted"), // it was not the owner any more
 	}}
-	claim := write("n1", 4, 1, 10, 20, "accepted") // of one that has nothing to write
+	claim := write("n1", 4, 1, 10, 20, "accepted") // a dispatcher without rows
 	claim.Kind = "claim"
 	agents.Calls = append(agents.Calls, claim)
 	after, left := checker.Takeovers(agents, "n1", "s", 100)

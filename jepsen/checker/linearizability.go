@@ -15,16 +15,16 @@ import (
 // searched is the name of the check.
 const searched = "the history of each dispatcher is linearizable"
 
-// Bounds of a partition: beyond them a search may take for ever, and a run whose history cannot be searched has failed.
+// Size limits of a history partition. A larger one may be infeasible to search, and fails the run.
 const (
 	MostOperations = 2000
 	MostOpen       = 10
 )
 
-// Linear searches, for each dispatcher on its own, an order in which its operations can have happened one after the other:
-// an opinion that owes nothing to log indexes. All that it goes by is that epochs and operators are numbered in one
-// sequence, so that whoever holds a dispatcher does so for one stretch of time and never again. Operations of unknown outcome
-// are to be resolved before, or stay open and may have had any effect.
+// Linear checks that each dispatcher's history is linearizable, without using log indexes. It assumes only that epochs and
+// operator ids come from one increasing sequence, so that each holds a dispatcher for a single interval.
+//
+// Unknown outcomes should be resolved first. Otherwise they stay open and may have had any effect.
 func Linear(ops []*history.Operation, bound time.Duration) *Report {
 	r := &Report{Check: searched}
 	var largest, open int64
@@ -52,46 +52,46 @@ func Linear(ops []*history.Operation, bound time.Duration) *Report {
 	return r
 }
 
-// hold is who has a dispatcher, as far as answers tell.
+// hold is a dispatcher's ownership state, as inferred from responses.
 type hold uint8
 
 const (
-	nobody   hold = iota // or whoever had the number, and does not come back
-	operated             // it is in the operator of that number
-	owned                // a node runs it under the epoch of that number, and it is in no operator
-	removed              // there is no such dispatcher any more
+	nobody   hold = iota // free; earlier holders never return
+	operated             // held by the operator with that number
+	owned                // running under that epoch, with no operator
+	removed              // deleted
 )
 
-// sight is what an answer shows of a dispatcher. Numbers only grow.
-type sight struct {
+// observation is the dispatcher state that one response reveals.
+type observation struct {
 	hold   hold
 	number uint64
-	// begins: this very operation put the operator there.
+	// begins is set if this operation admitted the operator.
 	begins bool
-	// over: the operator of that number has ended.
+	// over is set if the operator has finished.
 	over bool
 
-	// What follows is looked up beforehand, so that the search does not run into orders that cannot be completed: after is
-	// the last admission that must have taken place, again how many more answers show the same holder.
+	// Precomputed to prune the search: after is the latest admission that must precede this operation, and again is the
+	// number of other responses that show the same holder.
 	after uint64
 	again int
 }
 
-// slot is what is known of a dispatcher between two operations.
+// slot is the model state of one dispatcher.
 type slot struct {
 	hold   hold
 	number uint64
-	// left is how many answers still have to show this holder before it can be gone.
+	// left is the number of responses that must be linearized before the holder can change.
 	left int
 }
 
-// slotModel is a dispatcher's slot: what is seen there follows from what was seen before by numbers that grow.
+// slotModel is the sequential specification of a dispatcher: its holders have increasing numbers.
 func slotModel() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return slot{} },
 		Step: func(state, input, _ any) (bool, any) {
 			was, _ := state.(slot)
-			saw, _ := input.(sight)
+			saw, _ := input.(observation)
 			return follows(was, saw)
 		},
 		Hash: func(state any) uint64 {
@@ -101,7 +101,7 @@ func slotModel() porcupine.Model {
 	}
 }
 
-func follows(was slot, saw sight) (bool, slot) {
+func follows(was slot, saw observation) (bool, slot) {
 	same := was.hold == saw.hold && was.number == saw.number && !saw.over
 	next := slot{hold: saw.hold, number: saw.number, left: saw.again}
 	switch {
@@ -118,7 +118,7 @@ func follows(was slot, saw sight) (bool, slot) {
 		return false, was
 	case saw.over:
 		return true, slot{number: saw.number}
-	case saw.number == 0 && saw.hold != removed: // free, and run by nobody
+	case saw.number == 0 && saw.hold != removed: // no owner and no operator
 		return true, slot{number: was.number}
 	case saw.hold == removed:
 		return true, slot{hold: removed}
@@ -127,7 +127,7 @@ func follows(was slot, saw sight) (bool, slot) {
 	}
 }
 
-// prepared looks up what the search needs to know of what is to come.
+// prepared fills in the after and again fields of each observation.
 func prepared(part []porcupine.Operation) {
 	type holder struct {
 		hold   hold
@@ -135,14 +135,14 @@ func prepared(part []porcupine.Operation) {
 	}
 	shown := map[holder]int{}
 	var admitted []uint64
-	each := func(f func(*sight)) {
+	each := func(f func(*observation)) {
 		for i := range part {
-			s, _ := part[i].Input.(sight)
+			s, _ := part[i].Input.(observation)
 			f(&s)
 			part[i].Input = s
 		}
 	}
-	each(func(s *sight) {
+	each(func(s *observation) {
 		if s.begins {
 			admitted = append(admitted, s.number)
 		}
@@ -151,7 +151,7 @@ func prepared(part []porcupine.Operation) {
 		}
 	})
 	slices.Sort(admitted)
-	each(func(s *sight) {
+	each(func(s *observation) {
 		before, found := slices.BinarySearch(admitted, s.number)
 		switch {
 		case s.hold == removed && len(admitted) > 0:
@@ -165,13 +165,13 @@ func prepared(part []porcupine.Operation) {
 	})
 }
 
-// partitionsOf sorts requests and reads by dispatcher, and counts those of each that have no end.
+// partitionsOf groups operations by dispatcher and counts the open ones in each group.
 func partitionsOf(ops []*history.Operation) (parts map[uint64][]porcupine.Operation, open map[uint64]int) {
 	parts, open = map[uint64][]porcupine.Operation{}, map[uint64]int{}
 	requests := requestsOf(ops)
-	home := homesOf(requests)
+	home := indexOperators(requests)
 	add := func(op *history.Operation, end int64) {
-		saw, shows := sightOf(op)
+		saw, shows := observationOf(op)
 		for _, d := range home.of(op) {
 			if end == math.MaxInt64 {
 				open[d]++
@@ -202,11 +202,11 @@ func partitionsOf(ops []*history.Operation) (parts map[uint64][]porcupine.Operat
 	return parts, open
 }
 
-// homes are the dispatchers of each operator that was admitted.
-type homes map[uint64][]uint64
+// operatorDispatchers maps each admitted operator to its dispatchers.
+type operatorDispatchers map[uint64][]uint64
 
-func homesOf(requests []*history.Operation) homes {
-	h := homes{}
+func indexOperators(requests []*history.Operation) operatorDispatchers {
+	h := operatorDispatchers{}
 	for _, op := range requests {
 		if op.Answer.Outcome == history.OK && op.Answer.Operator != 0 {
 			h[op.Answer.Operator] = dispatchersOf(op)
@@ -215,9 +215,9 @@ func homesOf(requests []*history.Operation) homes {
 	return h
 }
 
-// of lists the dispatchers that an operation is about; a cancel is about those of its operator. A merge that is cancelled
-// lets its sources go one after the other, so that only its end says something of each.
-func (h homes) of(op *history.Operation) []uint64 {
+// of returns the dispatchers that an operation concerns; for a cancel, those of its operator. A canceled merge releases its
+// sources one at a time, so only its completion is informative.
+func (h operatorDispatchers) of(op *history.Operation) []uint64 {
 	if op.Spec.Kind != history.Cancel {
 		return dispatchersOf(op)
 	}
@@ -228,8 +228,7 @@ func (h homes) of(op *history.Operation) []uint64 {
 	return list
 }
 
-// dispatchersOf lists those whose slots an operation is about. A refused merge does not say which of its sources was in the
-// way.
+// dispatchersOf returns the dispatchers that op observes. A rejected merge does not identify the conflicting source.
 func dispatchersOf(op *history.Operation) []uint64 {
 	switch {
 	case op.Spec.Kind == history.Merge && op.Answer.Outcome == history.OK:
@@ -241,41 +240,41 @@ func dispatchersOf(op *history.Operation) []uint64 {
 	}
 }
 
-// sightOf reads an answer; false: it shows nothing of the dispatcher, or is not known.
-func sightOf(op *history.Operation) (s sight, shows bool) {
+// observationOf interprets a response. It returns false if the outcome is unknown or reveals nothing about the dispatcher.
+func observationOf(op *history.Operation) (s observation, shows bool) {
 	a := &op.Answer
 	switch {
 	case !a.Outcome.Acknowledged():
-		return sight{}, false
+		return observation{}, false
 	case a.Reason == "UNKNOWN_DISPATCHER":
-		return sight{hold: removed}, true
+		return observation{hold: removed}, true
 	case op.Spec.Kind == history.Cancel && a.Reason == "OPERATOR_FINISHED":
-		return sight{number: op.Spec.Operator, over: true}, true
+		return observation{number: op.Spec.Operator, over: true}, true
 	case op.Spec.Kind == history.Cancel:
-		return sight{hold: operated, number: op.Spec.Operator}, true
+		return observation{hold: operated, number: op.Spec.Operator}, true
 	case op.Spec.Kind == history.ReadDispatcher && a.Operator == 0:
 		return ownerOf(a), true
 	case op.Spec.Kind == history.ReadDispatcher:
-		return sight{hold: operated, number: a.Operator}, true
-	case a.Outcome == history.OK: // a second removal is the first
-		return sight{hold: operated, number: a.Operator, begins: op.Spec.Kind != history.Remove}, true
+		return observation{hold: operated, number: a.Operator}, true
+	case a.Outcome == history.OK: // repeated removals share one operator
+		return observation{hold: operated, number: a.Operator, begins: op.Spec.Kind != history.Remove}, true
 	case a.Reason == "OPERATOR_EXISTS":
-		return sight{hold: operated, number: a.Operator}, true
+		return observation{hold: operated, number: a.Operator}, true
 	case a.Reason == "ALREADY_OWNED", a.Reason == "NOT_OWNER", a.Reason == "SAME_NODE", a.Reason == "NOT_RUNNING":
 		return ownerOf(a), true
-	default: // about nodes and ranges
-		return sight{}, false
+	default: // rejections that concern nodes or ranges
+		return observation{}, false
 	}
 }
 
-func ownerOf(a *history.Answer) sight {
+func ownerOf(a *history.Answer) observation {
 	if a.Epoch == 0 {
-		return sight{}
+		return observation{}
 	}
-	return sight{hold: owned, number: a.Epoch}
+	return observation{hold: owned, number: a.Epoch}
 }
 
-// Unsearched is the report of a search that did not come to an end.
+// Unsearched returns the failing report for a search that did not complete.
 func Unsearched(err error) *Report {
 	r := &Report{Check: searched}
 	r.violate("the histories were not searched to the end: %v", err)

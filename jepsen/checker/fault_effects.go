@@ -7,19 +7,19 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// Blow is a fault, as far as its effect shows in what the processes leave behind. Times are CLOCK_BOOTTIME in nanoseconds.
+// Blow is the expected effect of a fault on one process. Times are CLOCK_BOOTTIME in nanoseconds.
 type Blow struct {
 	N      int
 	Kind   string
 	Target string
 	Begun  int64
 	Mended int64
-	// Silences: the target is an agent whose heartbeats are not acknowledged meanwhile. Kills: the target is dead after it.
+	// Silences is set if the target agent's heartbeats go unacknowledged. Kills is set if the target must die.
 	Silences, Kills bool
 }
 
-// Blows checks that faults had the effect that they are for: a killed process is gone, and an agent without acknowledgements is
-// let write no longer than its lease. A harness whose faults do nothing would call everything clean.
+// Blows checks that faults took effect: a killed process exited, and a partitioned agent stopped writing when its lease
+// expired. With ineffective faults every run would pass.
 func Blows(blows []Blow, agents *evidence.Agents, lives []cluster.Life, lease time.Duration) *Report {
 	r := &Report{Check: "faults do what they are for"}
 	for i := range blows {
@@ -37,7 +37,7 @@ func Blows(blows []Blow, agents *evidence.Agents, lives []cluster.Life, lease ti
 	return r
 }
 
-// died says whether a life of the target ended by a signal in the time of the fault.
+// died reports whether a signal terminated the target during the fault.
 func died(b *Blow, lives []cluster.Life) bool {
 	for i := range lives {
 		if l := &lives[i]; l.Process == b.Target && l.Signalled != 0 && l.Signalled >= b.Begun && l.Signalled <= b.Mended && l.Gone != 0 {
@@ -47,7 +47,7 @@ func died(b *Blow, lives []cluster.Life) bool {
 	return false
 }
 
-// silenced finds a call that was let through after the lease that the agent had when the fault began. Clocks may err by a tenth.
+// silenced checks that the gate permitted no call after the agent's lease expired, allowing 10% for clock error.
 func silenced(r *Report, b *Blow, agents *evidence.Agents, lease time.Duration) {
 	over := b.Begun + int64(lease)*11/10
 	for i := range agents.Calls {

@@ -6,17 +6,17 @@ import (
 	"slices"
 )
 
-// Spread counts values by size: in steps that grow by a fifth each, below zero as above. Spreads of several runs add up
-// exactly, whatever their number of values.
+// Spread is a logarithmic histogram, symmetric around zero, whose buckets (steps) grow by about 20%. Histograms merge
+// without loss.
 type Spread map[int]int64
 
-// stepsAnOctave is how many steps a doubling has.
+// stepsAnOctave is the number of buckets per doubling.
 const stepsAnOctave = 4
 
 // Add counts a value.
 func (s Spread) Add(value int64) { s[stepOf(value)]++ }
 
-// Plus is the sum of two; either may be nil.
+// Plus returns the sum of two histograms. Either may be nil.
 func (s Spread) Plus(o Spread) Spread {
 	sum := Spread{}
 	for _, one := range []Spread{s, o} {
@@ -27,10 +27,10 @@ func (s Spread) Plus(o Spread) Spread {
 	return sum
 }
 
-// Steps are those with values, the smallest first.
+// Steps returns the non-empty buckets in ascending order.
 func (s Spread) Steps() []int { return slices.Sorted(maps.Keys(s)) }
 
-// StepFrom is the smallest value of a step, by its size: that of a negative step is nearest to zero.
+// StepFrom returns the bound of a bucket that is closest to zero.
 func StepFrom(step int) int64 {
 	switch {
 	case step < 0:

@@ -13,7 +13,7 @@ func TestSurrenders(t *testing.T) {
 	agents := &evidence.Agents{Calls: []evidence.Call{
 		{Dispatcher: 7, Epoch: 3, Node: "n1", Allowed: 100},
 		{Dispatcher: 7, Epoch: 3, Node: "n1", Allowed: 40},
-		{Dispatcher: 8, Epoch: 4, Node: "n1"}, // never let write
+		{Dispatcher: 8, Epoch: 4, Node: "n1"}, // never permitted to write
 	}}
 	for ended, violations := range map[int64]int{99: 1, 100: 0, 0: 0} {
 		r := checker.Surrenders(agents, []checker.Loss{

@@ -17,7 +17,7 @@ func InFlight(agents *evidence.Agents, node string, at int64) int {
 	return n
 }
 
-// NearLeaseEnd says whether an instant is so near to the end of a lease that the node did not renew.
+// NearLeaseEnd reports whether at is within distance of a lease expiry on the node.
 func NearLeaseEnd(agents *evidence.Agents, node string, at int64, distance time.Duration) bool {
 	for _, e := range agents.Edges {
 		if e.Node == node && e.Kind != "opened" && e.Deadline != 0 && max(at-e.Deadline, e.Deadline-at) <= int64(distance) {
@@ -27,8 +27,8 @@ func NearLeaseEnd(agents *evidence.Agents, node string, at int64, distance time.
 	return false
 }
 
-// OpenThroughout says whether a node could write all the time between two instants. That is a cut that was none, if they are
-// further apart than a lease.
+// OpenThroughout reports whether a node's gate stayed open for the whole interval. If that is longer than a lease, the node
+// was not effectively partitioned.
 func OpenThroughout(agents *evidence.Agents, node string, from, until int64) bool {
 	open := false
 	for _, e := range agents.Edges {
@@ -43,7 +43,7 @@ func OpenThroughout(agents *evidence.Agents, node string, from, until int64) boo
 	return open
 }
 
-// Refused counts the calls that a sink refused because a newer token was there.
+// Refused counts the calls that a sink rejected for a stale fencing token.
 func Refused(agents *evidence.Agents, sink string) int {
 	n := 0
 	for i := range agents.Calls {
@@ -54,15 +54,15 @@ func Refused(agents *evidence.Agents, sink string) int {
 	return n
 }
 
-// Takeovers returns how long after an instant somebody else had written each range that a node was writing then: an
-// accepted write under the next epoch. Ranges that nobody else has written until the end are counted as left.
+// Takeovers returns, for each range that the node owned at the given time, the delay until the first accepted write under a
+// later epoch. left counts the ranges without such a write.
 func Takeovers(agents *evidence.Agents, node, sink string, at int64) (after []time.Duration, left int) {
 	type tenant struct {
 		epoch evidence.Epoch
 		node  string
 	}
 	owners, next := map[uint64]tenant{}, map[uint64]int64{}
-	written := map[uint64]bool{} // the dispatcher of a changefeed's events writes no rows
+	written := map[uint64]bool{} // the trigger dispatcher writes no rows
 	for i := range agents.Calls {
 		c := &agents.Calls[i]
 		if c.Sink != sink || c.Begun > at {
