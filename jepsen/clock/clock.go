@@ -25,10 +25,10 @@ var code []byte
 const (
 	blockSize = 64
 	dataSize  = 8 + 2*blockSize // the selector and two blocks
-	unit      = 1 << 32         // the rate of a true clock
+	unit      = 1 << 32         // rate 1 in fixed point
 )
 
-// Missing is why clocks cannot be changed here, "" if they can.
+// Missing returns why clock faults are unavailable, or "".
 func Missing() string {
 	switch {
 	case runtime.GOARCH != "amd64":
@@ -40,11 +40,11 @@ func Missing() string {
 	}
 }
 
-// Clock is that of a process. Its fields are where the parameters stand.
+// Clock controls the clocks of one process.
 type Clock struct {
 	pid      int
 	low, end uint64 // the vDSO
-	at       uint64 // of its clock_gettime
+	at       uint64 // address of clock_gettime
 }
 
 // Of finds the clock of a running process.
@@ -98,8 +98,8 @@ func (c *Clock) access(do func(mem *os.File) error) error {
 	return nil
 }
 
-// Set lets the wall clock differ from the true one by an offset from now on, and both clocks run at a rate, 1 being true.
-// An offset of 0 with rate 1 mends the clock; what the monotonic one has gained or lost by then stays.
+// Set offsets the wall clock and sets the rate of the wall and monotonic clocks. Set(0, 1) heals the fault, but the
+// monotonic clock keeps its accumulated drift.
 func (c *Clock) Set(offset time.Duration, rate float64) error {
 	if err := c.halt(); err != nil {
 		return errors.Join(err, syscall.Kill(c.pid, syscall.SIGCONT))
@@ -140,7 +140,7 @@ func (c *Clock) write(mem *os.File, offset time.Duration, rate float64) error {
 	return err
 }
 
-// virtual is what a process reads from a clock at a true time.
+// virtual converts a real time to the time that the process reads.
 func virtual(block []byte, clock int, now int64) int64 {
 	base, begun := binary.LittleEndian.Uint64(block[16*clock:]), binary.LittleEndian.Uint64(block[16*clock+8:])
 	high, low := bits.Mul64(uint64(now)-base, binary.LittleEndian.Uint64(block[32:]))
@@ -154,30 +154,30 @@ func (c *Clock) halt() error {
 		if err := syscall.Kill(c.pid, syscall.SIGSTOP); err != nil {
 			return fmt.Errorf("stop process %d: %w", c.pid, err)
 		}
-		for wait := 0; wait < 100 && !c.stands(); wait++ {
+		for wait := 0; wait < 100 && !c.stopped(); wait++ {
 			time.Sleep(50 * time.Microsecond)
 		}
-		if c.stands() && !c.reads() {
+		if c.stopped() && !c.inVDSO() {
 			return nil
 		}
 		if err := syscall.Kill(c.pid, syscall.SIGCONT); err != nil {
-			return fmt.Errorf("let process %d go on: %w", c.pid, err)
+			return fmt.Errorf("resume process %d: %w", c.pid, err)
 		}
 		time.Sleep(time.Millisecond)
 	}
-	return fmt.Errorf("process %d did not stand still outside its clock for %v", c.pid, patience)
+	return fmt.Errorf("process %d could not be paused outside the vDSO within %v", c.pid, patience)
 }
 
-// stands says whether every thread has stopped.
-func (c *Clock) stands() bool {
+// stopped reports whether every thread has stopped.
+func (c *Clock) stopped() bool {
 	return c.threads("stat", func(text string) bool {
 		at := strings.LastIndexByte(text, ')')
 		return at >= 0 && len(text) > at+2 && (text[at+2] == 'T' || text[at+2] == 'Z')
 	})
 }
 
-// reads says whether a thread is inside the vDSO.
-func (c *Clock) reads() bool {
+// inVDSO reports whether any thread is executing in the vDSO.
+func (c *Clock) inVDSO() bool {
 	return !c.threads("syscall", func(text string) bool {
 		fields := strings.Fields(text)
 		if len(fields) == 0 {

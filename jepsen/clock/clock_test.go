@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestMain is also the process whose clocks are changed: it tells the time whenever it is asked.
+// TestMain doubles as the target process, which prints the time on request.
 func TestMain(m *testing.M) {
 	if os.Getenv("JEPSEN_TEST_CLOCK") == "" {
 		os.Exit(m.Run())

@@ -1,9 +1,7 @@
-// Package clock makes the wall clock of one running process jump, and its clocks run fast or slow.
+// Package clock injects clock jumps and drift into a running process.
 //
-// Go programs read time through the vDSO, a page of code that the kernel maps into every process. This package writes over
-// the copy of one process; nobody else's clock changes. CLOCK_BOOTTIME stays true, so that evidence can be put in order.
-// Timers are the kernel's and know nothing of it.
+// Go programs read the time through the vDSO, and this package patches one process's copy of it. Kernel timers are
+// unaffected, as is CLOCK_BOOTTIME, which orders the evidence.
 //
-// Invariants: a process never reads a monotonic clock that goes back; it stands still for the change, mostly for less than
-// two milliseconds.
+// The monotonic clock never goes backward. A change pauses the process, usually for less than 2 ms.
 package clock
