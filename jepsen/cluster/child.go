@@ -12,13 +12,13 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// KillChild sends SIGKILL to the process that the present life has started, as a supervisor does its agent. It returns the
-// time just before.
+// KillChild sends SIGKILL to the child of the process, such as a supervised agent. It returns the time just before the
+// signal.
 func (p *Process) KillChild() (int64, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.cmd == nil {
-		return 0, fmt.Errorf("kill the child of %s: it does not run", p.Name)
+		return 0, fmt.Errorf("kill the child of %s: not running", p.Name)
 	}
 	child, err := childOf(p.cmd.Process.Pid)
 	if err != nil {
@@ -31,22 +31,22 @@ func (p *Process) KillChild() (int64, error) {
 	return at, nil
 }
 
-// childOf finds the process whose parent it is.
+// childOf returns the pid of a live child of parent.
 func childOf(parent int) (int, error) {
 	paths, err := filepath.Glob("/proc/[0-9]*/stat")
 	if err != nil {
-		return 0, fmt.Errorf("look at processes: %w", err)
+		return 0, fmt.Errorf("list processes: %w", err)
 	}
 	for _, path := range paths {
 		raw, err := os.ReadFile(path)
 		if err != nil {
-			continue // it has ended
+			continue // the process has exited
 		}
-		// The name in brackets may hold anything; state and parent follow its end.
+		// The command name may contain any character, so parse from its closing parenthesis.
 		fields := bytes.Fields(raw[bytes.LastIndexByte(raw, ')')+1:])
 		if len(fields) > 1 && string(fields[0]) != "Z" && string(fields[1]) == strconv.Itoa(parent) {
 			return strconv.Atoi(filepath.Base(filepath.Dir(path)))
 		}
 	}
-	return 0, errors.New("it has none")
+	return 0, errors.New("no child process")
 }

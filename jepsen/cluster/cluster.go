@@ -21,27 +21,27 @@ import (
 
 // Config describes a cluster.
 type Config struct {
-	// Dir keeps everything: data, logs, ledgers.
+	// Dir holds data directories, logs and ledgers.
 	Dir string
 	// Binary is the program under test.
 	Binary string
-	// Servers and Agents are how many of each.
+	// Servers and Agents are process counts.
 	Servers, Agents int
 	// SnapshotThreshold, SnapshotInterval and TrailingLogs tune the servers' snapshots; zero: the program's defaults.
 	SnapshotThreshold int
 	SnapshotInterval  time.Duration
 	TrailingLogs      int
-	// Supervise has every agent run as the child of a supervisor: Process is the supervisor then.
+	// Supervise runs each agent under a supervisor. Its Process is then the supervisor.
 	Supervise bool
-	// LogLevel is the program's; empty: its default.
+	// LogLevel overrides the default log level.
 	LogLevel string
 	// Profile is the timing of servers and agents; empty: the program's default.
 	Profile string
-	// Cuttable puts a network between agents and servers that can cut single agents off.
+	// Cuttable routes agent connections through a proxy that can partition individual agents.
 	Cuttable bool
-	// Hosts give each process a network of its own; nil: all share the harness's, with a loopback address for each server.
+	// Hosts gives each process a network namespace. If nil, each server gets a loopback address.
 	Hosts Hosts
-	// Disks gives each server a file system of its own, see FreezeDisk; ask CanMount before.
+	// Disks gives each server its own file system for FreezeDisk. It requires CanMount.
 	Disks bool
 	// Env is added to the environment of every process.
 	Env []string
@@ -54,15 +54,15 @@ type Config struct {
 	AllowHost string
 }
 
-// Hosts are machines as far as the network goes.
+// Hosts provides a network namespace for each process.
 type Hosts interface {
-	// Address is that of the host of a process.
+	// Address returns the IP address of a process.
 	Address(process string) string
-	// On runs something with the network of that host.
+	// On calls do in the network namespace of a process.
 	On(process string, do func() error) error
 }
 
-// Names are those of the processes, servers first.
+// Names returns the process names, servers first.
 func (c *Config) Names() []string {
 	var list []string
 	for i := range c.Servers {
@@ -99,7 +99,7 @@ type Cluster struct {
 	addresses []address // in the order of Machines
 }
 
-// address is where a server listens, and what it tells others to call.
+// address holds a server's listen and advertised addresses.
 type address struct {
 	id, raft, grpc, advertised string
 	// former are earlier values of grpc.
@@ -119,7 +119,7 @@ func (c *Cluster) members() []address {
 	return slices.Clone(c.addresses[:c.config.Servers])
 }
 
-// Build compiles the program under test into dir and returns its path. Tags choose a build with a planted fault.
+// Build compiles weir into dir and returns its path. Build tags select a seeded bug.
 func Build(ctx context.Context, dir string, tags ...string) (string, error) {
 	path := filepath.Join(dir, strings.Join(append([]string{"weir"}, tags...), "-"))
 	cmd := exec.CommandContext(ctx, "go", "build", "-tags", strings.Join(tags, ","), "-o", path, "github.com/weir-project/weir/cmd/weir")
@@ -157,15 +157,15 @@ func New(cfg Config) (*Cluster, error) {
 	for _, name := range cfg.Names()[cfg.Servers:] {
 		c.Agents = append(c.Agents, c.process(AgentRole, name, c.agentArgs(name)))
 	}
-	if err := c.surround(); err != nil {
+	if err := c.setUpEnvironment(); err != nil {
 		c.starts.close()
 		return nil, err
 	}
 	return c, nil
 }
 
-// surround makes certificates, disks and network, if they are wanted.
-func (c *Cluster) surround() error {
+// setUpEnvironment creates the configured certificates, disks and proxy.
+func (c *Cluster) setUpEnvironment() error {
 	if c.TLS() {
 		if err := c.setUpTLS(context.Background()); err != nil {
 			return fmt.Errorf("set up TLS: %w", err)
@@ -184,7 +184,7 @@ func (c *Cluster) surround() error {
 	return nil
 }
 
-// connect puts the network before the servers.
+// connect starts the proxy in front of the servers.
 func (c *Cluster) connect() error {
 	c.Network = network.New(func(conn net.Conn) string {
 		names, pids := map[int]string{}, []int(nil)
@@ -237,7 +237,7 @@ func (c *Config) machines() ([]string, error) {
 	return list, err
 }
 
-// freePrefix finds a loopback network nobody listens on: by the process's id first, so that two harnesses do not meet.
+// freePrefix finds an unused loopback subnet. The search starts from the pid, so that concurrent harnesses do not collide.
 func freePrefix(servers int) (string, error) {
 	for try := range 64 {
 		n := os.Getpid() + try*251
@@ -264,7 +264,7 @@ func free(prefix string, servers int) bool {
 	return true
 }
 
-// Addresses are those of the servers' API, in the order of Servers.
+// Addresses returns the API addresses in the order of Servers.
 func (c *Cluster) Addresses() []string {
 	var list []string
 	for _, a := range c.members() {
@@ -276,7 +276,7 @@ func (c *Cluster) Addresses() []string {
 // Binary is the program under test.
 func (c *Cluster) Binary() string { return c.config.Binary }
 
-// Ledger is the file of an agent's evidence.
+// Ledger returns the path of an agent's ledger.
 func (c *Cluster) Ledger(agent string) string {
 	return filepath.Join(c.config.Dir, agent+".ledger.jsonl")
 }
@@ -287,12 +287,12 @@ func (c *Cluster) DataDir(name string) string { return c.config.DataDir(name) }
 // DataDir is where a process will keep its data.
 func (c *Config) DataDir(name string) string { return filepath.Join(c.Dir, name+".data") }
 
-// Processes are all, servers first.
+// Processes returns the servers followed by the agents.
 func (c *Cluster) Processes() []*Process {
 	return append(append([]*Process(nil), c.Servers...), c.Agents...)
 }
 
-// Start starts what does not run.
+// Start starts every process that is not running.
 func (c *Cluster) Start() error {
 	for _, p := range c.Processes() {
 		if err := p.Start(); err != nil && !errors.Is(err, ErrRunning) {
@@ -302,32 +302,31 @@ func (c *Cluster) Start() error {
 	return nil
 }
 
-// Stop ends every process, agents first, and waits for them. It returns the names of those that did not end by
-// themselves when asked.
-func (c *Cluster) Stop(patience time.Duration) []string {
+// Stop shuts down all processes, agents first. It returns the names of those that had to be killed.
+func (c *Cluster) Stop(timeout time.Duration) []string {
 	var late []string
 	c.stop.Do(func() {
 		for _, group := range [][]*Process{c.Agents, c.Machines()} {
-			late = append(late, stopAll(group, patience)...)
+			late = append(late, stopAll(group, timeout)...)
 		}
 		if c.Network != nil {
-			_ = c.Network.Close() // nobody is left to use it
+			_ = c.Network.Close() // all processes have exited
 		}
 		c.starts.close()
 		for _, d := range c.disks {
-			_ = d.open.Close() // nobody is left to use it
+			_ = d.open.Close() // all processes have exited
 		}
 	})
 	return late
 }
 
-func stopAll(group []*Process, patience time.Duration) []string {
+func stopAll(group []*Process, timeout time.Duration) []string {
 	var mu sync.Mutex
 	var late []string
 	var wait sync.WaitGroup
 	for _, p := range group {
 		wait.Go(func() {
-			if p.Runs() && !p.Stop(patience) {
+			if p.Runs() && !p.Stop(timeout) {
 				mu.Lock()
 				defer mu.Unlock()
 				late = append(late, p.Name)
@@ -338,7 +337,7 @@ func stopAll(group []*Process, patience time.Duration) []string {
 	return late
 }
 
-// Crashed returns the lives that ended without a signal from here, at most one for each process.
+// Crashed describes the first unexpected exit of each process.
 func (c *Cluster) Crashed() []string {
 	var list []string
 	for _, p := range c.WithSpares() {

@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// beHarness starts a process that lives long, tells its id, and waits to be killed.
+// beHarness starts a long-lived child, prints its pid, and waits to be killed.
 func beHarness(dir string) {
 	p := sleeper(dir, newStarter())
 	if err := p.Start(); err != nil {
@@ -35,7 +35,7 @@ func beHarness(dir string) {
 	select {}
 }
 
-// sleeper is a process that does nothing for long.
+// sleeper returns a process that only sleeps.
 func sleeper(dir string, s *starter) *Process {
 	return &Process{Name: "sleeper", Role: AgentRole, LogFile: filepath.Join(dir, "log"), binary: "/bin/sleep", args: []string{"600"}, dir: dir, starts: s}
 }
@@ -96,7 +96,7 @@ func TestChildrenDieWithAKilledHarness(t *testing.T) {
 	require.Eventually(t, func() bool { return !sleeps(pid) }, 10*time.Second, 5*time.Millisecond)
 }
 
-// sleeps says whether the id is that of a sleeper that lives.
+// sleeps reports whether the pid belongs to a running sleeper.
 func sleeps(pid int) bool {
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err == nil && strings.Contains(string(raw), "(sleep)") && !strings.Contains(string(raw), ") Z ")

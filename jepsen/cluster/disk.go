@@ -14,42 +14,41 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// diskScript mounts a file system for one process alone: the mount goes with it. Without barriers its writes do not wait
-// for the machine's disk, whose load is no fault of this harness's making. A disk that hangs cannot be mounted until it is
-// thawed.
+// diskScript mounts a file system in a process's private mount namespace. Write barriers are off, so that load on the host's
+// disk does not stall writes. It retries because a frozen disk cannot be mounted.
 const diskScript = `disk=$1 folder=$2; shift 2; mkdir -p "$folder" || exit 1
 for try in $(seq 200); do mount -o barrier=0 "$disk" "$folder" && exec "$@"; sleep 0.1; done; exit 1`
 
-// CanMount says whether processes here can have file systems of their own: it takes root and loop devices.
+// CanMount reports whether processes can have private file systems, which requires root and loop devices.
 func CanMount(ctx context.Context, dir string) bool {
 	disk, err := makeDisk(ctx, filepath.Join(dir, "probe"))
 	if err != nil {
 		return false
 	}
-	defer os.Remove(filepath.Join(dir, "probe"+diskSuffix)) //nolint:errcheck // only space is lost
-	defer disk.open.Close()                                 //nolint:errcheck // it is free in any case
-	folder := filepath.Join(dir, "probe.mount")
-	defer os.Remove(folder) //nolint:errcheck // it is empty
-	return exec.CommandContext(ctx, "unshare", "--mount", "sh", "-c", diskScript, "sh", disk.device, folder, "true").Run() == nil
+	defer os.Remove(filepath.Join(dir, "probe"+diskSuffix)) //nolint:errcheck // best-effort cleanup
+	defer disk.open.Close()                                 //nolint:errcheck // best-effort cleanup
+	mountPoint := filepath.Join(dir, "probe.mount")
+	defer os.Remove(mountPoint) //nolint:errcheck // it is empty
+	return exec.CommandContext(ctx, "unshare", "--mount", "sh", "-c", diskScript, "sh", disk.device, mountPoint, "true").Run() == nil
 }
 
 const diskSuffix = ".ext4"
 
-// disk is a file that is a device as long as somebody has it open or mounted, also when this process is killed.
+// disk is a loop device. The kernel releases it on last close or unmount, even if the harness is killed.
 type disk struct {
 	device string
 	open   *os.File
 }
 
-// makeDisk makes a disk with an empty file system. One device for all lives of a process matters: the mount of a process
-// that hangs goes on after its end, and two devices over one file would destroy what is on it.
+// makeDisk creates a disk with an empty file system. The device must be reused across restarts: a frozen mount outlives its
+// process, and two devices over one file would corrupt it.
 func makeDisk(ctx context.Context, path string) (*disk, error) {
 	path += diskSuffix
 	file, err := os.Create(path)
 	if err != nil {
 		return nil, fmt.Errorf("make disk: %w", err)
 	}
-	defer file.Close()     //nolint:errcheck // the device has it
+	defer file.Close()     //nolint:errcheck // the loop device keeps a reference
 	const size = 512 << 20 // it is sparse
 	if err := file.Truncate(size); err != nil {
 		return nil, fmt.Errorf("make disk: %w", err)
@@ -64,7 +63,7 @@ func makeDisk(ctx context.Context, path string) (*disk, error) {
 	return &disk{device: device.Name(), open: device}, nil
 }
 
-// attach makes a device of a file. It is free again when nobody has it open or mounted any more.
+// attach attaches file to an auto-clearing loop device.
 func attach(file *os.File) (*os.File, error) {
 	control, err := os.OpenFile("/dev/loop-control", os.O_RDWR, 0)
 	if err != nil {
@@ -86,13 +85,13 @@ func attach(file *os.File) (*os.File, error) {
 		if err == nil {
 			return device, nil
 		}
-		if err = errors.Join(err, device.Close()); !errors.Is(err, unix.EBUSY) { // somebody else was faster
+		if err = errors.Join(err, device.Close()); !errors.Is(err, unix.EBUSY) { // EBUSY: lost a race for the device
 			return nil, fmt.Errorf("set up loop device %d: %w", n, err)
 		}
 	}
 }
 
-// onDisk gives a process's data folder a file system of its own.
+// onDisk puts a process's data directory on its own file system.
 func (c *Cluster) onDisk(ctx context.Context, p *Process) error {
 	d, err := makeDisk(ctx, filepath.Join(c.config.Dir, p.Name))
 	if err != nil {
@@ -104,8 +103,8 @@ func (c *Cluster) onDisk(ctx context.Context, p *Process) error {
 	return nil
 }
 
-// FreezeDisk lets nothing reach the disk of a server for a while, and returns after that. The thaw comes even if this
-// process is killed meanwhile: it is another one's.
+// FreezeDisk blocks a server's disk writes for d and then returns. A separate process thaws the disk, even if the harness is
+// killed.
 func (c *Cluster) FreezeDisk(ctx context.Context, p *Process, d time.Duration) error {
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), "nsenter", "--mount", "--target", strconv.Itoa(p.PID()), "sh", "-c",
 		`fsfreeze -f "$1" && { sleep "$2"; fsfreeze -u "$1"; }`, "sh", c.DataDir(p.Name), fmt.Sprintf("%.3f", d.Seconds()))

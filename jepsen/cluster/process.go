@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// Role says what a process is.
+// Role distinguishes servers from agents.
 type Role string
 
 // The roles.
@@ -22,19 +22,19 @@ const (
 	AgentRole  Role = "agent"
 )
 
-// Life is one run of a process.
+// Life is one incarnation of a process, from start to exit.
 type Life struct {
 	Process string `json:"process"`
 	PID     int    `json:"pid"`
 	Started int64  `json:"started"`
-	// Signalled is just before the signal that ended it, 0 if none was sent; Gone is when it was known to be gone.
+	// Signalled is the time just before the terminating signal, or 0. Gone is when the exit was observed.
 	Signalled int64 `json:"signalled,omitempty"`
 	Gone      int64 `json:"gone,omitempty"`
-	// Status is how it ended.
+	// Status is the exit status.
 	Status string `json:"status,omitempty"`
-	// Frozen is from when on it stood still, 0 if it does not: a process that is killed so has done nothing since.
+	// Frozen is when the process was paused, or 0 if it is not paused.
 	Frozen int64 `json:"frozen,omitempty"`
-	// Excused: it ended by itself, as it should.
+	// Excused marks an expected exit that the harness did not cause.
 	Excused bool `json:"excused,omitempty"`
 }
 
@@ -49,11 +49,11 @@ func FailStop(status string) bool {
 	return err == nil && code >= firstCode && status != StatusRemoved
 }
 
-// Process is a server or an agent through all its lives.
+// Process is a restartable server or agent.
 type Process struct {
 	Name string
 	Role Role
-	// LogFile keeps the output of every life.
+	// LogFile collects the output of all incarnations.
 	LogFile string
 
 	binary string
@@ -61,33 +61,33 @@ type Process struct {
 	dir    string
 	env    []string
 	starts *starter
-	// on starts it with the network of its host; nil: with that of the harness.
+	// on runs start in the process's network namespace. If nil, the harness's namespace is used.
 	on func(start func() error) error
 
 	mu    sync.Mutex
 	cmd   *exec.Cmd
 	gone  chan struct{}
 	lives []Life
-	// without: it has no power, and cannot start.
-	without bool
+	// unplugged makes Start fail.
+	unplugged bool
 }
 
 // ErrRunning is returned by Start for a process that is already running.
-var ErrRunning = errors.New("it runs already")
+var ErrRunning = errors.New("already running")
 
-// errNoPower says that a process cannot start now.
-var errNoPower = errors.New("it has no power")
+// errNoPower is returned by Start after Unplug.
+var errNoPower = errors.New("powered off")
 
-// Unplug keeps the process from being started, by whomever, until Plug.
+// Unplug makes Start fail until Plug is called.
 func (p *Process) Unplug() { p.power(false) }
 
-// Plug lets it be started again.
+// Plug undoes Unplug.
 func (p *Process) Plug() { p.power(true) }
 
 func (p *Process) power(on bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.without = !on
+	p.unplugged = !on
 }
 
 // Binary returns the program that the next start runs.
@@ -110,14 +110,14 @@ func (p *Process) setArgs(args []string) {
 	p.args = args
 }
 
-// Start begins a life.
+// Start starts a new incarnation.
 func (p *Process) Start() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.cmd != nil {
 		return fmt.Errorf("start %s: %w", p.Name, ErrRunning)
 	}
-	if p.without {
+	if p.unplugged {
 		return fmt.Errorf("start %s: %w", p.Name, errNoPower)
 	}
 	out, err := os.OpenFile(p.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600) //nolint:gosec // the harness names its own files
@@ -125,13 +125,13 @@ func (p *Process) Start() error {
 		return fmt.Errorf("open log of %s: %w", p.Name, err)
 	}
 	defer out.Close()                                                     //nolint:errcheck // the child has its own descriptor, and nothing was written here but the line below
-	cmd := exec.CommandContext(context.Background(), p.binary, p.args...) //nolint:gosec // starting the named program is the job
+	cmd := exec.CommandContext(context.Background(), p.binary, p.args...) //nolint:gosec // runs the binary under test
 	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, out, out
 	cmd.Env = append(os.Environ(), p.env...)
 	if _, err := fmt.Fprintf(out, "==== %s starts at %d: %v\n", p.Name, history.Now(), cmd.Args); err != nil {
 		return fmt.Errorf("write log of %s: %w", p.Name, err)
 	}
-	// Nothing is ever written to the pipe: its end tells a child that the harness is gone, where the kernel does not.
+	// EOF on stdin tells the child that the harness has exited, as a fallback for Pdeathsig.
 	if _, err := cmd.StdinPipe(); err != nil {
 		return fmt.Errorf("start %s: %w", p.Name, err)
 	}
@@ -157,12 +157,12 @@ func (p *Process) reap(cmd *exec.Cmd, gone chan struct{}) {
 	close(gone)
 }
 
-// signal sends a signal to the present life, and returns what closes when it is gone.
+// signal signals the process and returns a channel that is closed on its exit.
 func (p *Process) signal(s syscall.Signal) (<-chan struct{}, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.cmd == nil {
-		return nil, fmt.Errorf("signal %s: it does not run", p.Name)
+		return nil, fmt.Errorf("signal %s: not running", p.Name)
 	}
 	life := &p.lives[len(p.lives)-1]
 	if life.Signalled == 0 {
@@ -174,14 +174,14 @@ func (p *Process) signal(s syscall.Signal) (<-chan struct{}, error) {
 	return p.gone, nil
 }
 
-// Excuse says that the last life was right to end by itself.
+// Excuse marks the latest exit as expected.
 func (p *Process) Excuse() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.lives[len(p.lives)-1].Excused = true
 }
 
-// PID is that of the present life, 0 if there is none.
+// PID returns the process id, or 0 if the process is not running.
 func (p *Process) PID() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -191,7 +191,7 @@ func (p *Process) PID() int {
 	return p.cmd.Process.Pid
 }
 
-// Freeze sends SIGSTOP: the process stands still, wherever it is, until Thaw.
+// Freeze pauses the process with SIGSTOP until Thaw.
 func (p *Process) Freeze() error { return p.hold(syscall.SIGSTOP) }
 
 // Thaw sends SIGCONT.
@@ -201,7 +201,7 @@ func (p *Process) hold(s syscall.Signal) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.cmd == nil {
-		return fmt.Errorf("signal %s: it does not run", p.Name)
+		return fmt.Errorf("signal %s: not running", p.Name)
 	}
 	if err := p.cmd.Process.Signal(s); err != nil {
 		return fmt.Errorf("signal %s: %w", p.Name, err)
@@ -224,8 +224,8 @@ func (p *Process) Kill() (Life, error) {
 	return lives[len(lives)-1], nil
 }
 
-// Stop sends SIGTERM, and SIGKILL when that took too long; it reports whether the process ended by itself.
-func (p *Process) Stop(patience time.Duration) bool {
+// Stop sends SIGTERM, then SIGKILL after the timeout. It reports whether the process exited in time.
+func (p *Process) Stop(timeout time.Duration) bool {
 	gone, err := p.signal(syscall.SIGTERM)
 	if err != nil {
 		return true
@@ -233,7 +233,7 @@ func (p *Process) Stop(patience time.Duration) bool {
 	select {
 	case <-gone:
 		return true
-	case <-time.After(patience):
+	case <-time.After(timeout):
 	}
 	if gone, err = p.signal(syscall.SIGKILL); err == nil {
 		<-gone
@@ -241,27 +241,27 @@ func (p *Process) Stop(patience time.Duration) bool {
 	return false
 }
 
-// Runs says whether the process lives.
+// Runs reports whether the process is running.
 func (p *Process) Runs() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.cmd != nil
 }
 
-// Lives returns every life so far.
+// Lives returns all incarnations so far.
 func (p *Process) Lives() []Life {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return append([]Life(nil), p.lives...)
 }
 
-// Pause stops the process for a time, as when its machine stands still, and lets it go on.
+// Pause suspends the process for d.
 func (p *Process) Pause(ctx context.Context, d time.Duration) error {
 	p.mu.Lock()
 	cmd := p.cmd
 	p.mu.Unlock()
 	if cmd == nil {
-		return fmt.Errorf("pause %s: it does not run", p.Name)
+		return fmt.Errorf("pause %s: not running", p.Name)
 	}
 	if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		return fmt.Errorf("pause %s: %w", p.Name, err)
@@ -273,7 +273,7 @@ func (p *Process) Pause(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 	}
 	if err := cmd.Process.Signal(syscall.SIGCONT); err != nil {
-		return fmt.Errorf("let %s go on: %w", p.Name, err)
+		return fmt.Errorf("resume %s: %w", p.Name, err)
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ type starter struct {
 
 type startRequest struct {
 	cmd  *exec.Cmd
-	on   func(start func() error) error // nil: here
+	on   func(start func() error) error // nil: the harness's namespace
 	done chan error
 }
 
@@ -32,12 +32,12 @@ func newStarter() *starter {
 }
 
 func (s *starter) start(cmd *exec.Cmd, on func(start func() error) error) error {
-	// A group of its own keeps a Ctrl-C at the terminal from reaching the child before the harness has decided.
+	// A separate process group keeps Ctrl-C from reaching the child directly.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	r := startRequest{cmd: cmd, on: on, done: make(chan error, 1)}
 	s.requests <- r
 	return <-r.done
 }
 
-// close ends the thread, and with it every child that still lives.
+// close terminates the thread, which kills any remaining children.
 func (s *starter) close() { close(s.requests) }
