@@ -26,10 +26,10 @@ var (
 	seed   = flag.Uint64("killed.seed", 0, "decides when it is killed; 0: a new one")
 )
 
-// mark is the variable by which everything is found that a harness of this test has started.
+// mark is the environment variable that tags every process started by this test's harness.
 const mark = "JEPSEN_TEST_MARK"
 
-// TestMain is the harness, too.
+// TestMain doubles as the harness.
 func TestMain(m *testing.M) {
 	if os.Getenv(mark) != "" {
 		os.Exit(start(os.Args[1:]))
@@ -57,11 +57,11 @@ func TestAKilledHarnessLeavesNothing(t *testing.T) {
 	}
 }
 
-// killOnce starts a harness that breaks whatever it can, kills it or one of its inner processes, and looks for what is left.
+// killOnce starts a harness with faults, kills it or one of its inner processes, and checks for leaked resources.
 func killOnce(t *testing.T, r *rand.Rand, n int, binary string) {
 	t.Helper()
-	folder, name := t.TempDir(), fmt.Sprintf("%d-%d", os.Getpid(), n)
-	harness := exec.CommandContext(t.Context(), "/proc/self/exe", "run", "--time", "60s", "--binary", binary, "--dir", folder, "--seed", strconv.Itoa(n+1))
+	dir, name := t.TempDir(), fmt.Sprintf("%d-%d", os.Getpid(), n)
+	harness := exec.CommandContext(t.Context(), "/proc/self/exe", "run", "--time", "60s", "--binary", binary, "--dir", dir, "--seed", strconv.Itoa(n+1))
 	harness.Env = append(os.Environ(), mark+"="+name)
 	var out bytes.Buffer
 	harness.Stdout, harness.Stderr = &out, io.Discard
@@ -83,7 +83,7 @@ func killOnce(t *testing.T, r *rand.Rand, n int, binary string) {
 	require.NoError(t, killed.Kill())
 	_ = harness.Wait() // it was killed; its output is complete now
 	t.Logf("kill %d: after %v, one of %d processes; it had last said: %s", n+1, after.Round(time.Millisecond), len(all), lastLine(out.String()))
-	left := func() []string { return leftovers(name, folder, harness.Process.Pid) }
+	left := func() []string { return leftovers(name, dir, harness.Process.Pid) }
 	require.Eventually(t, func() bool { return len(left()) == 0 }, 20*time.Second, 50*time.Millisecond, "left behind: %v", left())
 }
 
@@ -92,7 +92,7 @@ func lastLine(text string) string {
 	return lines[len(lines)-1]
 }
 
-// marked are the processes that a harness has started, and itself.
+// marked returns the harness and its descendants.
 func marked(name string) map[int]string {
 	found := map[int]string{}
 	paths, _ := filepath.Glob("/proc/[0-9]*/environ")
@@ -109,17 +109,17 @@ func marked(name string) map[int]string {
 }
 
 // leftovers lists processes, mounts, loop devices and control groups of a harness. Its networks are those of its processes.
-func leftovers(name, folder string, pid int) (list []string) {
+func leftovers(name, dir string, pid int) (list []string) {
 	for pid, command := range marked(name) {
 		list = append(list, fmt.Sprintf("process %d (%s)", pid, command))
 	}
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
-	if err != nil || bytes.Contains(mounts, []byte(folder)) {
+	if err != nil || bytes.Contains(mounts, []byte(dir)) {
 		list = append(list, "a mount")
 	}
 	devices, _ := filepath.Glob("/sys/block/loop*/loop/backing_file")
 	for _, device := range devices {
-		if file, err := os.ReadFile(device); err == nil && bytes.Contains(file, []byte(folder)) {
+		if file, err := os.ReadFile(device); err == nil && bytes.Contains(file, []byte(dir)) {
 			list = append(list, device)
 		}
 	}

@@ -1,4 +1,4 @@
-// Jepsen runs the shipped program as real processes, kills them under load, and checks that every promise was kept.
+// Jepsen runs Weir as real processes, injects faults under load, and checks its guarantees.
 package main
 
 import (
@@ -20,11 +20,11 @@ import (
 
 // flags are common to all runs.
 type flags struct {
-	Seed   uint64 `help:"Chooses what is asked for and who is killed when. Default: a new one, printed."`
-	Short  bool   `help:"The share of a continuous build: fewer faults, lower floors."`
-	Binary string `type:"path" placeholder:"FILE" help:"The program under test. Default: it is built."`
-	Keep   bool   `help:"Keep the run's folder although all was well; a failed run is always kept."`
-	Dir    string `type:"path" default:"jepsen/store" help:"Where run folders are made."`
+	Seed   uint64 `help:"Seed for requests and faults. Default: random, and printed."`
+	Short  bool   `help:"Use fewer faults and lower minimum counts, as in CI."`
+	Binary string `type:"path" placeholder:"FILE" help:"The weir binary to test. Default: build it from source."`
+	Keep   bool   `help:"Keep the directory of a successful run. Failed runs are always kept."`
+	Dir    string `type:"path" default:"jepsen/store" help:"Parent of the run directories."`
 
 	Plaintext bool `help:"Turn mutual TLS off in run, case and soak, and use loopback addresses."`
 }
@@ -33,48 +33,47 @@ type program struct {
 	flags
 
 	Run struct {
-		Workload string        `default:"ownership" help:"What goes on while things break; see list."`
-		Faults   []string      `placeholder:"KIND,..." help:"What breaks; see list. Default: all that works here, except upgrades and restores. none: nothing."`
-		Time     time.Duration `default:"2m" help:"How long faults come."`
-		Require  []string      `placeholder:"KIND,..." help:"Further kinds of faults, each of which must come at least once."`
+		Workload string        `default:"ownership" help:"Workload to run; see list."`
+		Faults   []string      `placeholder:"KIND,..." help:"Faults to inject, or none; see list. Default: all available, except upgrades and restores."`
+		Time     time.Duration `default:"2m" help:"Duration of fault injection."`
+		Require  []string      `placeholder:"KIND,..." help:"Additional faults, each injected at least once."`
 		Aged     bool          `help:"Age the cluster first, so that agents and clients have outlived the request retention."`
-	} `cmd:"" help:"A workload under faults of any kinds."`
+	} `cmd:"" help:"Run a workload under faults."`
 	Case struct {
-		Name string        `arg:"" help:"Which one; see list."`
-		Time time.Duration `help:"How long faults come. Default: 1m."`
-	} `cmd:"" help:"What has happened to others: a workload and the faults that it took."`
-	List struct{} `cmd:"" help:"Name the workloads and the kinds of faults."`
+		Name string        `arg:"" help:"Name of the case; see list."`
+		Time time.Duration `help:"Duration of fault injection. Default: 1m."`
+	} `cmd:"" help:"Run the workload and faults of a reported incident."`
+	List struct{} `cmd:"" help:"List workloads, cases and faults."`
 
-	Soak   soakCommand   `cmd:"" help:"One run after the other, with changing workloads, faults and seeds. Goes on where it was interrupted."`
-	Report reportCommand `cmd:"" help:"Draw a run's folder, or a folder of runs, as a page that stands alone."`
-	Rerun  rerunCommand  `cmd:"" help:"Do the run of a folder again, with its seed."`
+	Soak   soakCommand   `cmd:"" help:"Run repeatedly with varying workloads, faults and seeds. Resumes after an interruption."`
+	Report reportCommand `cmd:"" help:"Write a self-contained HTML report of one or more runs."`
+	Rerun  rerunCommand  `cmd:"" help:"Repeat a run with the same seed."`
 	Check  struct {
-		Folder string `arg:"" type:"existingdir" help:"Of a run that was kept."`
-	} `cmd:"" help:"Judge a kept run again, from its files alone."`
-	// Search is what the checks start as a process of its own.
+		Folder string `arg:"" type:"existingdir" help:"A run directory."`
+	} `cmd:"" help:"Rerun the checkers on a run directory."`
+	// Search is the subprocess of the linearizability checker.
 	Search struct {
 		Folder string `arg:"" type:"existingdir"`
 	} `cmd:"" hidden:""`
 
-	Kills     struct{} `cmd:"" help:"kill -9 of leaders, followers and owners under admissions and writes."`
-	AdmitRace struct{} `cmd:"" help:"Add against Move for one absent dispatcher through two servers."`
+	Kills     struct{} `cmd:"" help:"Kill leaders, followers and owners under admission and write load."`
+	AdmitRace struct{} `cmd:"" help:"Race Add against Move for one absent dispatcher through two servers."`
 	Failover  struct {
-		Trials int `help:"How often an owner is hit in each way. Default: 50, short 3."`
-	} `cmd:"" help:"How long work stands still when its owner is lost, moved or drained."`
-	PgE2e  struct{} `cmd:"" name:"pg-e2e" help:"pgbench from one PostgreSQL to another, through kills, pauses and cuts."`
-	Replay struct{} `cmd:"" help:"Equal logs give equal states, also through snapshots and restarts."`
-	// kong makes fence-faults of it.
-	FenceFaults struct{} `cmd:"" help:"Agents cut off and stopped around the end of their leases, into every kind of database."`
+		Trials int `help:"Trials per failure mode. Default: 50, or 3 with --short."`
+	} `cmd:"" help:"Measure replication stalls after an owner failure, a move or a drain."`
+	PgE2e       struct{} `cmd:"" name:"pg-e2e" help:"Replicate pgbench under kills, pauses and partitions."`
+	Replay      struct{} `cmd:"" help:"Compare state hashes across servers, snapshots and restarts."`
+	FenceFaults struct{} `cmd:"" help:"Partition and pause agents around lease expiry, with each kind of sink database."`
 }
 
-// playCase is the command `case NAME`.
-const playCase = "case <name>"
+// caseCommand is the command `case NAME`.
+const caseCommand = "case <name>"
 
 func main() { os.Exit(start(os.Args[1:])) }
 
 func start(args []string) int {
 	var p program
-	parser, err := kong.New(&p, kong.Name("jepsen"), kong.Description("Checks Weir's promises on real processes."))
+	parser, err := kong.New(&p, kong.Name("jepsen"), kong.Description("Checks Weir's guarantees on real processes under injected faults."))
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "jepsen:", err)
 		return 2
@@ -87,7 +86,7 @@ func start(args []string) int {
 	if p.Seed == 0 {
 		p.Seed = rand.Uint64N(1<<32) + 1
 	}
-	if c := parsed.Command(); c == "run" || c == "list" || c == playCase {
+	if c := parsed.Command(); c == "run" || c == "list" || c == caseCommand {
 		if code, done := isolate(); done {
 			return code
 		}
@@ -107,7 +106,7 @@ func start(args []string) int {
 		return 1
 	default:
 		command := parsed.Command()
-		if command == playCase {
+		if command == caseCommand {
 			command = "run"
 		}
 		fmt.Fprintf(os.Stderr, "jepsen: %v\nseed %d\nrerun: %s\n", err, p.Seed, options.Rerun(command))
@@ -115,14 +114,14 @@ func start(args []string) int {
 	}
 }
 
-// perform does what a command says.
+// perform executes a subcommand.
 func (p *program) perform(ctx context.Context, command string, options *run.Options) error {
 	switch command {
 	case "run":
 		options.Workload, options.Faults, options.Time = p.Run.Workload, p.Run.Faults, p.Run.Time
 		options.Aged, options.Require = p.Run.Aged, p.Run.Require
 		return run.Compose(ctx, options)
-	case playCase:
+	case caseCommand:
 		options.Time = p.Case.Time
 		if err := options.Play(p.Case.Name); err != nil {
 			return err
@@ -149,7 +148,7 @@ func (p *program) perform(ctx context.Context, command string, options *run.Opti
 	play, known := named[command]
 	switch {
 	case !known:
-		return fmt.Errorf("command %q has nothing to do", command)
+		return fmt.Errorf("command %q is not implemented", command)
 	case options.Short:
 		return run.Share(ctx, options, play)
 	default:
@@ -157,7 +156,8 @@ func (p *program) perform(ctx context.Context, command string, options *run.Opti
 	}
 }
 
-// isolate goes on in namespaces of our own, where that can be; done is false in the process that shall do the work.
+// isolate re-executes the harness in private namespaces if possible. done is false in the process that should run the
+// command.
 func isolate() (code int, done bool) {
 	code, done, why := hosts.Isolate()
 	if !done && why != "" {

@@ -23,12 +23,12 @@ import (
 )
 
 type reportCommand struct {
-	Folder string `arg:"" type:"existingdir" help:"A run's folder, or one with the folders of several runs."`
+	Folder string `arg:"" type:"existingdir" help:"A run directory, or the parent of several."`
 }
 
-// page draws a folder and says where.
-func page(folder string) error {
-	path, err := report.Page(folder)
+// page writes the HTML report of a directory and prints its path.
+func page(dir string) error {
+	path, err := report.Page(dir)
 	if err == nil {
 		_, err = fmt.Fprintln(os.Stdout, "report:", path)
 	}
@@ -36,10 +36,10 @@ func page(folder string) error {
 }
 
 type rerunCommand struct {
-	Folder string `arg:"" type:"existingdir" help:"The folder of a run."`
+	Folder string `arg:"" type:"existingdir" help:"A run directory."`
 }
 
-// run reads the line that did the run and does it again. Another program under test may be named.
+// run repeats a run from its recorded command line, optionally with another binary.
 func (c *rerunCommand) run(binary string) error {
 	s, err := run.ReadSummary(c.Folder)
 	if err != nil {
@@ -47,7 +47,7 @@ func (c *rerunCommand) run(binary string) error {
 	}
 	_, line, found := strings.Cut(s.Rerun, "cmd/jepsen ")
 	if !found {
-		return fmt.Errorf("%s does not say how its run was started: %q", c.Folder, s.Rerun)
+		return fmt.Errorf("%s has no valid rerun command: %q", c.Folder, s.Rerun)
 	}
 	if binary != "" {
 		line, _, _ = strings.Cut(line, " --binary ")
@@ -63,11 +63,11 @@ func (c *rerunCommand) run(binary string) error {
 }
 
 type soakCommand struct {
-	Hours     float64       `default:"4" help:"How long all runs together take; those of an interrupted soak count."`
-	Each      time.Duration `default:"2m" help:"How long faults come in one run."`
-	Workloads []string      `placeholder:"NAME,..." help:"Those that take turns. Default: all."`
+	Hours     float64       `default:"4" help:"Total duration of all runs, including those before an interruption."`
+	Each      time.Duration `default:"2m" help:"Duration of fault injection per run."`
+	Workloads []string      `placeholder:"NAME,..." help:"Workloads to rotate through. Default: all."`
 	MinRuns   int           `placeholder:"N" help:"Continue beyond --hours until each workload has run N times."`
-	Clusters  int           `placeholder:"N" help:"How many runs go on side by side. Default: one for every two processors."`
+	Clusters  int           `placeholder:"N" help:"Number of concurrent runs. Default: one per two CPUs."`
 }
 
 func (c *soakCommand) run(ctx context.Context, o *run.Options) error {
@@ -87,12 +87,12 @@ func (c *soakCommand) run(ctx context.Context, o *run.Options) error {
 	building.Go(func() { _, _ = release.Build(ctx) })
 	return soak.Run(ctx, &soak.Config{
 		Folder: filepath.Join(o.Dir, "soak"), Total: time.Duration(c.Hours * float64(time.Hour)), Each: c.Each, Workloads: c.Workloads,
-		MinRuns: c.MinRuns, Clusters: c.Clusters, Seed: o.Seed, Binary: o.Binary, Plaintext: o.Plaintext, Play: apart, Out: o.Out,
+		MinRuns: c.MinRuns, Clusters: c.Clusters, Seed: o.Seed, Binary: o.Binary, Plaintext: o.Plaintext, Play: runInSubprocess, Out: o.Out,
 	})
 }
 
-// apart plays a run as a process of its own, which ends with this one: what breaks the harness ends one run, not the soak.
-func apart(ctx context.Context, o *run.Options) error {
+// runInSubprocess executes a run in a child process, so that a harness crash aborts only that run of a soak.
+func runInSubprocess(ctx context.Context, o *run.Options) error {
 	args := []string{
 		"run", "--keep", "--seed", strconv.FormatUint(o.Seed, 10), "--workload", o.Workload, "--time", o.Time.String(), "--binary", o.Binary, "--dir", o.Dir,
 	}
@@ -108,7 +108,7 @@ func apart(ctx context.Context, o *run.Options) error {
 	if o.Aged {
 		args = append(args, "--aged")
 	}
-	runtime.LockOSThread() // the child gets its signal when this thread ends
+	runtime.LockOSThread() // Pdeathsig is tied to this thread
 	defer runtime.UnlockOSThread()
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", args...)
 	cmd.Stdout, cmd.Stderr = o.Out, os.Stderr
@@ -118,13 +118,13 @@ func apart(ctx context.Context, o *run.Options) error {
 	ended := cmd.Run()
 	folders, err := filepath.Glob(filepath.Join(o.Dir, fmt.Sprintf("*-seed%d", o.Seed)))
 	if err != nil {
-		return fmt.Errorf("find the folder of the run: %w", err)
+		return fmt.Errorf("find run directory: %w", err)
 	}
-	for _, folder := range slices.Backward(folders) { // the newest one: a run may be played twice
-		if _, err := os.Stat(filepath.Join(folder, run.SummaryFile)); err != nil {
+	for _, dir := range slices.Backward(folders) { // newest first: a run may have been retried
+		if _, err := os.Stat(filepath.Join(dir, run.SummaryFile)); err != nil {
 			continue
 		}
-		if err := o.Kept(folder); err != nil {
+		if err := o.Kept(dir); err != nil {
 			return err
 		}
 		if ended != nil {
@@ -132,5 +132,5 @@ func apart(ctx context.Context, o *run.Options) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("the run left no summary: %w", cmp.Or(ended, errors.New("nobody knows why")))
+	return fmt.Errorf("the run left no summary: %w", cmp.Or(ended, errors.New("unknown cause")))
 }
