@@ -37,7 +37,7 @@ func (d Database) URL() string {
 	return u.String()
 }
 
-// Open returns a pool of connections. PostgreSQL is reached by the driver of pgx, MariaDB by that of go-sql-driver.
+// Open returns a connection pool, using pgx for PostgreSQL and go-sql-driver for MariaDB.
 func (d Database) Open() (*sql.DB, error) {
 	if d.Kind != MariaDB {
 		return sql.Open("pgx", d.URL())
@@ -64,7 +64,7 @@ func (s *Server) Create(ctx context.Context, name string) (Database, error) {
 	return Database{Kind: s.Kind, Port: s.Port, Name: name, User: account}, nil
 }
 
-// admin runs fn with a connection to a database that is always there.
+// admin calls fn with a connection to the system database.
 func (s *Server) admin(ctx context.Context, fn func(*sql.DB) error) (err error) {
 	d := Database{Kind: s.Kind, Port: s.Port, Name: "postgres", User: account}
 	if s.Kind == MariaDB {

@@ -16,7 +16,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// childKind makes the test binary start a server of that kind, say where it is, and wait to be killed.
+// childKind makes the test binary start a server of that kind, print its location, and wait to be killed.
 const childKind = "WEIR_DATABASE_CHILD"
 
 func TestMain(m *testing.M) {
@@ -100,18 +100,18 @@ func TestLogCanBeDecodedOnRequest(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func gone(t *testing.T, port int, folder string) {
+func gone(t *testing.T, port int, dir string) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		_, err := os.Stat(folder)
+		_, err := os.Stat(dir)
 		return errors.Is(err, fs.ErrNotExist)
-	}, time.Minute, 10*time.Millisecond, "%s is still there", folder)
+	}, time.Minute, 10*time.Millisecond, "%s is still there", dir)
 	d := Database{Kind: PostgreSQL, Port: port, Name: "postgres", User: account}
 	require.ErrorContains(t, open(t, d).PingContext(t.Context()), "connection refused")
 }
 
 func TestStopRemovesTheServer(t *testing.T) {
-	New(t, PostgreSQL) // skips where there is none
+	New(t, PostgreSQL) // skips the test if PostgreSQL is not installed
 	s, err := Start(t.Context(), PostgreSQL)
 	require.NoError(t, err)
 	require.NoError(t, s.Stop())
@@ -132,18 +132,18 @@ func TestServerEndsWithAKilledTest(t *testing.T) {
 			line, err := bufio.NewReader(out).ReadString('\n')
 			require.NoError(t, err)
 			var port int
-			var folder string
-			_, err = fmt.Sscan(line, &port, &folder)
+			var dir string
+			_, err = fmt.Sscan(line, &port, &dir)
 			require.NoError(t, err, line)
-			require.DirExists(t, folder)
+			require.DirExists(t, dir)
 			require.NoError(t, child.Process.Kill())
 			require.Error(t, child.Wait())
-			gone(t, port, folder)
+			gone(t, port, dir)
 		})
 	}
 }
 
-// verdict is a test that records how it was ended.
+// verdict is a fake test that records whether it was skipped or failed.
 type verdict struct {
 	testing.TB
 	skipped, failed bool

@@ -1,12 +1,11 @@
-// Package database starts PostgreSQL and MariaDB servers for tests, from the packages of the operating system.
+// Package database starts PostgreSQL and MariaDB servers for tests, using the operating system's packages.
 //
-// A server belongs to the process that started it: it listens on a port of its own on 127.0.0.1, keeps everything in a
-// temporary folder, and is stopped and removed when that process ends, also if it is killed. Nothing of a server that
-// runs on the machine anyway is used or touched.
+// Each server has its own port on 127.0.0.1 and a temporary directory. It is stopped and removed when the starting process
+// exits or is killed. Other servers on the machine are not touched.
 //
-// The servers keep the meaning of transactions, locks and isolation levels, and what was committed survives the end of a
-// server process. They save what only a power cut could tell: nothing is forced to the disk.
+// fsync is disabled, so commits survive a server crash but not a power failure. Transactions, locks and isolation levels
+// behave normally.
 //
-// Tests call [New], which gives each test an empty database of a server that all tests of a package share. Programs call
-// [Start]. The package knows nothing of the product, and tests of every package may import it.
+// Tests call [New] for an empty database on a shared server. Programs call [Start]. The package does not depend on the rest
+// of Weir, so any test may import it.
 package database

@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// Freeze stops every process of the server where it is: it accepts connections and never answers. Thaw lets it go on.
+// Freeze pauses all server processes. Connections are accepted but get no response until Thaw.
 func (s *Server) Freeze() error { return s.signal(syscall.SIGSTOP) }
 
 // Thaw ends Freeze.
@@ -36,7 +36,7 @@ func (s *Server) signal(what syscall.Signal) error {
 		}
 	}
 	if !found {
-		errs = append(errs, errors.New("it does not run"))
+		errs = append(errs, errors.New("not running"))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("signal %s: %w", s.Kind, err)
@@ -54,7 +54,7 @@ func processes() (parents map[int]int, names map[int]string, err error) {
 	for _, file := range files {
 		raw, err := os.ReadFile(file)
 		if err != nil {
-			continue // it has ended
+			continue // the process has exited
 		}
 		head, tail, _ := strings.Cut(string(raw), " (")
 		end := strings.LastIndex(tail, ") ")

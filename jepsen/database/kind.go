@@ -8,10 +8,10 @@ import (
 	"slices"
 )
 
-// Kind is a database product, as it is set up.
+// Kind is a database product and configuration.
 type Kind int
 
-// The kinds. Logical is PostgreSQL whose log can be decoded, with room for replication slots.
+// The kinds. Logical is PostgreSQL with logical decoding and replication slots.
 const (
 	PostgreSQL Kind = iota + 1
 	Logical
@@ -30,13 +30,13 @@ func (k Kind) String() string {
 	}
 }
 
-// ErrMissing says that the machine has no programs for a kind.
+// ErrMissing reports that the database is not installed.
 var ErrMissing = errors.New("is not installed; `make databases` installs it")
 
 // Program finds a program that comes with a kind, for example pgbench.
 func (k Kind) Program(name string) (string, error) { return k.program(name) }
 
-// program finds a program of a kind: the newest version that Debian's packages have put aside, else by PATH.
+// program finds an executable, preferring Debian's newest versioned directory to PATH.
 func (k Kind) program(name string) (string, error) {
 	if k != MariaDB {
 		found, err := filepath.Glob("/usr/lib/postgresql/*/bin/" + name)
@@ -55,8 +55,7 @@ func (k Kind) program(name string) (string, error) {
 	return path, nil
 }
 
-// user is the account that the packages made for the product. Servers run under it where the caller is root, which
-// both products refuse.
+// user returns the system account to use when the caller is root. Neither database runs as root.
 func (k Kind) user() string {
 	if k == MariaDB {
 		return "mysql"

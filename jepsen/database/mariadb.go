@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// mariadbInstall creates the data folder.
+// mariadbInstall returns the arguments that initialize the data directory.
 func mariadbInstall(data string) []string {
 	return []string{
 		"--no-defaults", "--datadir=" + data, "--auth-root-authentication-method=normal", "--skip-test-db",
@@ -32,7 +32,7 @@ func mariadbRun(data, accounts string, port int) []string {
 		"--innodb-buffer-pool-size=64M",
 		"--innodb-log-file-size=16M",
 		"--innodb-flush-method=nosync",
-		"--innodb-flush-log-at-trx-commit=2", // written at each commit, so the end of the process loses nothing
+		"--innodb-flush-log-at-trx-commit=2", // commits survive a process crash
 		"--innodb-doublewrite=OFF",
 		"--innodb-fast-shutdown=2",
 	}

@@ -2,5 +2,5 @@
 
 package database
 
-// parent is where servers keep their data: the usual folder for temporary files.
+// parent returns "", which selects the default temporary directory.
 func parent() string { return "" }

@@ -12,7 +12,7 @@ import (
 // releases beside it. Servers before them allow any library, and do not start when given a setting that they do not know.
 const pluginList = "output_plugin_libraries"
 
-// postgresInstall creates the data folder.
+// postgresInstall returns the arguments that initialize the data directory.
 func postgresInstall(data string) []string {
 	return []string{"-D", data, "-U", account, "--auth=trust", "--no-sync", "--no-instructions", "--encoding=UTF8", "--locale=C"}
 }

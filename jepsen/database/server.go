@@ -22,7 +22,7 @@ const (
 	// account is the administrator of every server; it needs no password.
 	account = "weir"
 
-	startPatience = 2 * time.Minute
+	startTimeout  = 2 * time.Minute
 	startAttempts = 3
 )
 
@@ -33,24 +33,24 @@ var keeper string
 type Server struct {
 	Kind Kind
 	Port int
-	// Folder holds all it has, and its log. It goes with the server.
+	// Folder holds the data and the log. It is removed when the server stops.
 	Folder string
 
 	keeper *exec.Cmd
 	alive  *os.File // the keeper stops the server when this is closed
 }
 
-// Start installs and starts a server, and returns when it answers. The error is [ErrMissing] if the machine has no
-// programs for it.
+// Start initializes and starts a server and waits until it is ready. It returns [ErrMissing] if the database is not
+// installed.
 func Start(ctx context.Context, kind Kind) (*Server, error) {
-	ctx, cancel := context.WithTimeout(ctx, startPatience)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for attempt := 1; ; attempt++ {
 		s, err := start(ctx, kind)
 		if err == nil {
 			return s, nil
 		}
-		// Somebody else may take the port between the look for a free one and the server's start.
+		// Retry, because another process may take the port before the server binds it.
 		if attempt == startAttempts || ctx.Err() != nil || errors.Is(err, ErrMissing) {
 			return nil, fmt.Errorf("start %s: %w", kind, err)
 		}
@@ -62,13 +62,13 @@ func start(ctx context.Context, kind Kind) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	folder, err := os.MkdirTemp(parent(), "weir-"+strings.ToLower(kind.String())+"-")
+	dir, err := os.MkdirTemp(parent(), "weir-"+strings.ToLower(kind.String())+"-")
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{Kind: kind, Folder: folder}
+	s := &Server{Kind: kind, Folder: dir}
 	if err := s.launch(ctx, install, run); err != nil {
-		return nil, errors.Join(err, os.RemoveAll(folder))
+		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
 	if err := s.awaitReady(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w; the end of its log:\n%s", err, s.logTail()), s.Stop())
@@ -76,7 +76,7 @@ func start(ctx context.Context, kind Kind) (*Server, error) {
 	return s, nil
 }
 
-// programs finds what installs a kind and what runs it.
+// programs finds the initialization and server executables.
 func programs(kind Kind) (install, run string, err error) {
 	names := [2]string{"initdb", "postgres"}
 	if kind == MariaDB {
@@ -120,8 +120,8 @@ func (s *Server) arguments(ctx context.Context, program, data string) (install, 
 	return mariadbInstall(data), mariadbRun(data, accounts, s.Port), err
 }
 
-// handOver gives the folder to the account that will run the server, and returns what runs a program under it. The
-// program gets SIGKILL when its keeper ends.
+// handOver chowns the directory to the server's account and returns a command prefix that switches to that account. The
+// command is killed when its keeper exits.
 func (s *Server) handOver() ([]string, error) {
 	as := []string{"setpriv", "--pdeathsig=KILL"}
 	if os.Getuid() != 0 {
@@ -150,7 +150,7 @@ func freePort(ctx context.Context) (int, error) {
 	return port, l.Close()
 }
 
-// keep starts the keeper. No goroutine of this process is needed for it, so that tests may look for leaked ones.
+// keep starts the keeper script. It uses no goroutine, which would trip leak detectors.
 func (s *Server) keep(server []string) error {
 	stdin, alive, err := os.Pipe()
 	if err != nil {
@@ -160,7 +160,7 @@ func (s *Server) keep(server []string) error {
 	args := slices.Concat([]string{"-c", keeper, "keeper.sh", s.Folder}, server)
 	s.keeper = exec.CommandContext(context.Background(), "/bin/sh", args...)
 	s.keeper.Stdin = stdin
-	// A group of its own keeps a Ctrl-C at the terminal from ending the keeper before it has cleaned up.
+	// A separate process group keeps Ctrl-C from killing the keeper before it cleans up.
 	s.keeper.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := s.keeper.Start(); err != nil {
 		return errors.Join(err, alive.Close())
@@ -169,7 +169,7 @@ func (s *Server) keep(server []string) error {
 	return nil
 }
 
-// Stop ends the server at once, as a crash would, and removes its folder.
+// Stop kills the server and removes its directory.
 func (s *Server) Stop() error {
 	err := errors.Join(s.alive.Close(), s.keeper.Wait())
 	if err != nil {
@@ -178,7 +178,7 @@ func (s *Server) Stop() error {
 	return nil
 }
 
-// awaitReady returns when the server answers, or when it has ended.
+// awaitReady waits until the server responds or exits.
 func (s *Server) awaitReady(ctx context.Context) error {
 	for {
 		err := s.ping(ctx)
@@ -202,13 +202,13 @@ func (s *Server) ping(ctx context.Context) error {
 	if s.Kind == MariaDB {
 		query = "SELECT @@datadir"
 	}
-	var folder string
-	err := s.admin(ctx, func(db *sql.DB) error { return db.QueryRowContext(ctx, query).Scan(&folder) })
+	var dir string
+	err := s.admin(ctx, func(db *sql.DB) error { return db.QueryRowContext(ctx, query).Scan(&dir) })
 	if err != nil {
 		return err
 	}
-	if filepath.Clean(folder) != filepath.Join(s.Folder, "data") {
-		return fmt.Errorf("the server at port %d is not ours: its data is in %s", s.Port, folder)
+	if filepath.Clean(dir) != filepath.Join(s.Folder, "data") {
+		return fmt.Errorf("the server at port %d is not ours: its data is in %s", s.Port, dir)
 	}
 	return nil
 }

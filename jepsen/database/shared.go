@@ -19,9 +19,8 @@ var shared = map[Kind]func() (*Server, error){
 
 var created atomic.Int64
 
-// New returns an empty database for the test. Its server is started by the first test that needs the kind, serves all
-// tests of the process, and is gone after them. Where the product is not installed the test is skipped, but fails if the
-// environment says CI=true: there nobody would notice.
+// New returns an empty database on a lazily started server that all tests of the process share. If the database is not
+// installed, the test is skipped, or fails if CI=true.
 func New(t testing.TB, kind Kind) Database {
 	t.Helper()
 	server, err := shared[kind]()
