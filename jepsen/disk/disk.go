@@ -13,16 +13,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// size is that of a disk; the file behind it is sparse. XFS wants 300 MB at least.
+// size is the size of the sparse image. XFS requires at least 300 MB.
 const size = 320 << 20
 
-// Disk is the file system of one folder. It is not safe for concurrent use.
+// Disk is a file system mounted on one directory. It is not safe for concurrent use.
 type Disk struct {
-	folder, image string
-	frozen        bool
+	dir, image string
+	frozen     bool
 }
 
-// Missing is why there are no disks here, "" if there are. Mounts must be the harness's own: own says so.
+// Missing returns why disk faults are unavailable, or "". own is whether the harness has a private mount namespace.
 func Missing(own bool) string {
 	if !own {
 		return "disk faults need the harness's namespaces: root, /dev/net/tun and ip"
@@ -33,9 +33,9 @@ func Missing(own bool) string {
 	return ""
 }
 
-// Make puts a new disk at a folder.
-func Make(ctx context.Context, folder string) (*Disk, error) {
-	d := &Disk{folder: folder, image: folder + ".xfs"}
+// Make mounts a new disk on dir.
+func Make(ctx context.Context, dir string) (*Disk, error) {
+	d := &Disk{dir: dir, image: dir + ".xfs"}
 	file, err := os.Create(d.image)
 	if err != nil {
 		return nil, fmt.Errorf("make disk: %w", err)
@@ -46,7 +46,7 @@ func Make(ctx context.Context, folder string) (*Disk, error) {
 	if err := run(ctx, "mkfs.xfs", "-q", d.image); err != nil {
 		return nil, fmt.Errorf("make disk: %w", err)
 	}
-	if err := os.MkdirAll(folder, 0o750); err != nil {
+	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return nil, fmt.Errorf("make disk: %w", err)
 	}
 	return d, d.mount(ctx)
@@ -60,39 +60,39 @@ func run(ctx context.Context, program string, args ...string) error {
 }
 
 func (d *Disk) mount(ctx context.Context) error {
-	return run(ctx, "mount", "-o", "loop", d.image, d.folder)
+	return run(ctx, "mount", "-o", "loop", d.image, d.dir)
 }
 
-// Close unmounts the disk. What was on it stays in the folder. Nobody may use it any more; it may be called again.
+// Close unmounts the disk and leaves a copy of its contents in the directory. The disk must be unused. Close is idempotent.
 func (d *Disk) Close(ctx context.Context) error {
 	if d.image == "" {
 		return nil
 	}
-	kept := d.folder + ".kept"
-	if err := errors.Join(d.Mend(), run(ctx, "cp", "-a", d.folder, kept)); err != nil {
+	kept := d.dir + ".kept"
+	if err := errors.Join(d.Mend(), run(ctx, "cp", "-a", d.dir, kept)); err != nil {
 		return errors.Join(err, d.unmount())
 	}
-	if err := errors.Join(d.unmount(), os.Remove(d.image), os.Remove(d.folder)); err != nil {
+	if err := errors.Join(d.unmount(), os.Remove(d.image), os.Remove(d.dir)); err != nil {
 		return fmt.Errorf("close disk: %w", err)
 	}
 	d.image = ""
-	return os.Rename(kept, d.folder)
+	return os.Rename(kept, d.dir)
 }
 
-// unmount waits for processes that were just killed to let go.
+// unmount retries while recently killed processes still hold the mount.
 func (d *Disk) unmount() error {
 	for end := time.Now().Add(10 * time.Second); ; time.Sleep(2 * time.Millisecond) {
-		err := unix.Unmount(d.folder, 0)
+		err := unix.Unmount(d.dir, 0)
 		if err == nil {
 			return nil
 		}
 		if !errors.Is(err, unix.EBUSY) || time.Now().After(end) {
-			return fmt.Errorf("unmount %s: %w", d.folder, err)
+			return fmt.Errorf("unmount %s: %w", d.dir, err)
 		}
 	}
 }
 
-// CutPower loses at this instant all that was not synced, and lets every access fail until [Disk.Restore].
+// CutPower discards all unsynced writes and fails every access until [Disk.Restore].
 func (d *Disk) CutPower() error {
 	const (
 		shutDown = 0x8004587d // XFS_IOC_GOINGDOWN
@@ -100,12 +100,12 @@ func (d *Disk) CutPower() error {
 	)
 	how := uint32(noFlush)
 	if err := d.control(shutDown, uintptr(unsafe.Pointer(&how))); err != nil { //nolint:gosec // the call takes a pointer
-		return fmt.Errorf("cut the power of %s: %w", d.folder, err)
+		return fmt.Errorf("cut the power of %s: %w", d.dir, err)
 	}
 	return nil
 }
 
-// Restore makes a disk whose power was cut usable again. Whoever used it must be gone.
+// Restore remounts the disk after CutPower. All processes that used it must have exited.
 func (d *Disk) Restore(ctx context.Context) error {
 	if err := d.unmount(); err != nil {
 		return err
@@ -118,22 +118,22 @@ const (
 	thaw   = 0xc0045878 // FITHAW
 )
 
-// Freeze lets every write hang until [Disk.Mend].
+// Freeze blocks all writes until [Disk.Mend].
 func (d *Disk) Freeze() error {
 	if err := d.control(freeze, 0); err != nil {
-		return fmt.Errorf("freeze %s: %w", d.folder, err)
+		return fmt.Errorf("freeze %s: %w", d.dir, err)
 	}
 	d.frozen = true
 	return nil
 }
 
-func (d *Disk) filler() string { return filepath.Join(d.folder, "filler") }
+func (d *Disk) filler() string { return filepath.Join(d.dir, "filler") }
 
-// Fill leaves no space, until [Disk.Mend].
+// Fill consumes all free space until [Disk.Mend].
 func (d *Disk) Fill() error {
 	file, err := os.Create(d.filler())
 	if err != nil {
-		return fmt.Errorf("fill %s: %w", d.folder, err)
+		return fmt.Errorf("fill %s: %w", d.dir, err)
 	}
 	// Large pieces first, then what is left.
 	at := int64(0)
@@ -144,33 +144,33 @@ func (d *Disk) Fill() error {
 		case errors.Is(err, unix.ENOSPC):
 			piece /= 2
 		case !errors.Is(err, unix.EINTR):
-			return errors.Join(fmt.Errorf("fill %s: %w", d.folder, err), file.Close())
+			return errors.Join(fmt.Errorf("fill %s: %w", d.dir, err), file.Close())
 		}
 	}
 	return file.Close()
 }
 
-// Mend lets writes go on and gives the space back.
+// Mend undoes Freeze and Fill.
 func (d *Disk) Mend() error {
 	if d.frozen {
 		if err := d.control(thaw, 0); err != nil {
-			return fmt.Errorf("thaw %s: %w", d.folder, err)
+			return fmt.Errorf("thaw %s: %w", d.dir, err)
 		}
 		d.frozen = false
 	}
 	if err := os.Remove(d.filler()); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("give the space of %s back: %w", d.folder, err)
+		return fmt.Errorf("free space on %s: %w", d.dir, err)
 	}
 	return nil
 }
 
 func (d *Disk) control(request, argument uintptr) error {
-	folder, err := os.Open(d.folder)
+	dir, err := os.Open(d.dir)
 	if err != nil {
 		return err
 	}
-	_, _, code := unix.Syscall(unix.SYS_IOCTL, folder.Fd(), request, argument)
-	if err := folder.Close(); err != nil {
+	_, _, code := unix.Syscall(unix.SYS_IOCTL, dir.Fd(), request, argument)
+	if err := dir.Close(); err != nil {
 		return err
 	}
 	if code != 0 {

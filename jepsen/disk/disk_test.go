@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/jepsen/hosts"
 )
 
-// TestMain runs the tests in namespaces of their own, with which the mounts end.
+// TestMain runs the tests in private namespaces, so that no mount leaks.
 func TestMain(m *testing.M) {
 	if code, done, _ := hosts.Isolate(); done {
 		os.Exit(code)
@@ -34,7 +34,7 @@ func newDisk(t *testing.T) *Disk {
 
 func TestAPowerCutLosesWhatWasNotSynced(t *testing.T) {
 	d := newDisk(t)
-	synced, lost := filepath.Join(d.folder, "synced"), filepath.Join(d.folder, "lost")
+	synced, lost := filepath.Join(d.dir, "synced"), filepath.Join(d.dir, "lost")
 	file, err := os.Create(synced)
 	require.NoError(t, err)
 	_, err = file.WriteString("kept")
@@ -62,16 +62,16 @@ func TestAFullDiskRefusesWritesUntilItIsMended(t *testing.T) {
 	d := newDisk(t)
 	require.NoError(t, d.Fill())
 	large := make([]byte, 1<<20)
-	require.ErrorIs(t, os.WriteFile(filepath.Join(d.folder, "x"), large, 0o600), unix.ENOSPC)
+	require.ErrorIs(t, os.WriteFile(filepath.Join(d.dir, "x"), large, 0o600), unix.ENOSPC)
 	require.NoError(t, d.Mend())
-	require.NoError(t, os.WriteFile(filepath.Join(d.folder, "x"), large, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(d.dir, "x"), large, 0o600))
 }
 
 func TestAFrozenDiskHangsUntilItIsMended(t *testing.T) {
 	d := newDisk(t)
 	require.NoError(t, d.Freeze())
 	written := make(chan error, 1)
-	go func() { written <- os.WriteFile(filepath.Join(d.folder, "x"), []byte("x"), 0o600) }()
+	go func() { written <- os.WriteFile(filepath.Join(d.dir, "x"), []byte("x"), 0o600) }()
 	select {
 	case err := <-written:
 		t.Fatalf("the write went through: %v", err)
