@@ -1,5 +1,3 @@
-// Package evidence reads what the agents and the sinks noted while a run went on: the edges of write gates, the calls to
-// sinks, the sink's own ledger, and the rows that it holds in the end.
-//
-// It knows the formats. It does not know which of it is wrong.
+// Package evidence parses the records of a run for the checkers: gate transitions and sink calls from agent ledgers, and the
+// ledger and final rows of each sink.
 package evidence

@@ -58,37 +58,36 @@ type Call struct {
 	Sink, Table       string
 	Span              Span
 	Begun             int64
-	// Allowed is the newest granted test of the lease, 0 if there was none or it is not known; Returned is 0 for a call
-	// that never ended: its process died inside it.
+	// Allowed is the time of the last successful lease check, or 0 if none is known. Returned is 0 if the process died
+	// during the call.
 	Allowed, Returned int64
 	Outcome           string
 	Error             string
-	// Arrived is the ts up to which the call left all rows at the sink; of a claim, what it found there or was told to take
-	// for arrived.
+	// Arrived is the ts through which all rows are in the sink after the call. For a claim it is the resume position.
 	Arrived uint64
 }
 
-// Unfinished says that the process died inside the call.
+// Unfinished reports whether the process died during the call.
 func (c *Call) Unfinished() bool { return c.Returned == 0 }
 
-// Step is what a dispatcher noted about an event of its changefeed.
+// Step records a dispatcher's progress through a barrier.
 type Step struct {
 	Node, Incarnation string
 	Dispatcher        uint64
 	Epoch             Epoch
 	Changefeed        string
 	Run               uint64
-	// Key is the event's position, as the agent prints it.
+	// Key is the barrier's position, as the agent prints it.
 	Key string
-	// Kind is "waiting" (everything before the event is downstream), "written" or "passed" (it goes on beyond it).
+	// Kind is "waiting" (all earlier rows are flushed), "written" or "passed".
 	Kind       string
 	Permission uint64
-	// Recorded: the sink had a record of the event already, so that nothing was done.
+	// Recorded is set if the sink already had the barrier, so the write was skipped.
 	Recorded bool
 	At       int64
 }
 
-// Edge is one edge of an agent's gate.
+// Edge is a state transition of an agent's gate.
 type Edge struct {
 	Node, Incarnation string
 	Opening           uint64
@@ -101,20 +100,20 @@ type Edge struct {
 // Span is a key range; keys are hexadecimal, an empty To has no end.
 type Span struct{ From, To string }
 
-// Overlaps says whether the ranges have a key in common.
+// Overlaps reports whether the ranges have a key in common.
 func (s Span) Overlaps(o Span) bool {
 	return (s.To == "" || o.From < s.To) && (o.To == "" || s.From < o.To)
 }
 
-// Covers says whether every key of o is in s.
+// Covers reports whether every key of o is in s.
 func (s Span) Covers(o Span) bool {
 	return s.From <= o.From && (s.To == "" || (o.To != "" && o.To <= s.To))
 }
 
-// Epoch is an epoch in its order.
+// Epoch is a placement epoch. Epochs compare numerically.
 type Epoch uint64
 
-// String is how the product prints it: GENERATION.SEQUENCE, or a plain number in generation 0.
+// String formats the epoch as GENERATION.SEQUENCE, or as a plain number in generation 0.
 func (e Epoch) String() string {
 	if e.Generation() != 0 {
 		return fmt.Sprintf("%d.%d", e.Generation(), e.Sequence())
@@ -122,7 +121,7 @@ func (e Epoch) String() string {
 	return strconv.FormatUint(uint64(e), 10)
 }
 
-// Generation is how often the cluster had been made or restored.
+// Generation returns the cluster generation, which increases with each restore.
 func (e Epoch) Generation() uint64 { return uint64(e) >> sequenceBits }
 
 // Sequence is the epoch without its generation.
@@ -149,15 +148,14 @@ func ParseEpoch(text string) (Epoch, error) {
 // sequenceBits is how many low bits of a token are its sequence number, as the API documents.
 const sequenceBits = 36
 
-// Agents is what the agents noted.
+// Agents holds the contents of all agent ledgers.
 type Agents struct {
 	Calls []Call
 	Edges []Edge
 	Steps []Step
 }
 
-// ReadLedgers reads the ledgers of all agents, in the order of their lines. A last line without an end is that of a
-// process that was killed while it wrote.
+// ReadLedgers reads agent ledgers in line order. It ignores a torn last line, which a killed process may leave.
 func ReadLedgers(paths []string) (*Agents, error) {
 	a := &Agents{}
 	for _, path := range paths {
@@ -208,8 +206,7 @@ func (a *Agents) parse(raw []byte) error {
 	return nil
 }
 
-// unmarshal reads a line. A process killed inside its write leaves a part of a line, and its next life goes on right
-// behind it.
+// unmarshal parses a line. It skips a torn record, to which a restarted process appends without a newline.
 func unmarshal(raw []byte, l *Line) error {
 	err := json.Unmarshal(raw, l)
 	if at := bytes.LastIndex(raw, []byte(`{"event":`)); err != nil && at > 0 {
@@ -271,9 +268,9 @@ func (a *Agents) addCall(l *Line, epoch Epoch, open map[callKey]int) error {
 	return nil
 }
 
-// arrivedAt reads a position, TS or TS/STAGE: the last ts whose rows are before it.
+// arrivedAt parses TS or TS/STAGE and returns the last ts whose rows precede that position.
 func arrivedAt(position string) (uint64, error) {
-	if position == "" { // calls about events have none
+	if position == "" { // barrier calls have no position
 		return 0, nil
 	}
 	text, stage, _ := strings.Cut(position, "/")

@@ -15,7 +15,7 @@ import (
 	"github.com/weir-project/weir/jepsen/changelog"
 )
 
-// Entry is a line of the sink's own ledger: something that it accepted. Entries are in the order of their commits.
+// Entry is an accepted call in the sink ledger. Entries are in commit order.
 type Entry struct {
 	ID      int64
 	Op      string
@@ -43,7 +43,7 @@ func OpenSink(path string) (*Sink, error) {
 	return &Sink{db: db}, nil
 }
 
-// SinkOf is a sink whose database is open already; closing it closes db.
+// SinkOf wraps an open database. Closing the Sink closes db.
 func SinkOf(db *sql.DB) *Sink { return &Sink{db: db} }
 
 // Close closes the database.

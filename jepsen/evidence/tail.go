@@ -21,7 +21,7 @@ func tail(path string, most int64) (raw []byte, err error) {
 	defer func() { err = errors.Join(err, file.Close()) }()
 	info, err := file.Stat()
 	if err != nil {
-		return nil, fmt.Errorf("look at ledger: %w", err)
+		return nil, fmt.Errorf("stat ledger: %w", err)
 	}
 	from := max(0, info.Size()-most)
 	raw, err = io.ReadAll(io.NewSectionReader(file, from, most))
@@ -34,7 +34,7 @@ func tail(path string, most int64) (raw []byte, err error) {
 	return raw, nil
 }
 
-// LastIsAttempt says whether the newest line of an agent's ledger is a call that has begun and not ended.
+// LastIsAttempt reports whether an agent's ledger ends with a call in flight.
 func LastIsAttempt(path string) (bool, error) {
 	raw, err := tail(path, 4<<10)
 	if err != nil {
@@ -44,7 +44,7 @@ func LastIsAttempt(path string) (bool, error) {
 	return bytes.HasPrefix(raw[bytes.LastIndexByte(raw, '\n')+1:], []byte(`{"event":"attempt"`)), nil
 }
 
-// CutOff counts the calls since an instant that an agent's ledger shows as begun and not ended.
+// CutOff counts the unfinished calls in an agent's ledger since the given time.
 func CutOff(path string, since int64) (int, error) {
 	raw, err := tail(path, 1<<20)
 	if err != nil {
@@ -69,7 +69,7 @@ func CutOff(path string, since int64) (int, error) {
 	return n, nil
 }
 
-// LastAttempt is the sink of the newest line of an agent's ledger, if that is a call that has begun and not ended.
+// LastAttempt returns the sink of the in-flight write at the end of an agent's ledger, or "".
 func LastAttempt(path string) (sink string, err error) {
 	raw, err := tail(path, 4<<10)
 	if err != nil {
@@ -77,20 +77,20 @@ func LastAttempt(path string) (sink string, err error) {
 	}
 	raw = bytes.TrimSuffix(raw, []byte("\n"))
 	var l Line
-	// A line that cannot be read is being written.
+	// An unparsable line is still being written.
 	if unmarshal(raw[bytes.LastIndexByte(raw, '\n')+1:], &l) == nil && l.Event == "attempt" && l.Call == "write" {
 		sink = l.Sink
 	}
 	return sink, nil
 }
 
-// InFlightAt counts the calls to sinks that an agent had open at an instant, which must be no longer ago than some seconds.
+// InFlightAt counts an agent's sink calls in flight at the given time, which must be within the last few seconds.
 func InFlightAt(path string, at int64) (int, error) {
 	raw, err := tail(path, 8<<20)
 	if err != nil {
 		return 0, err
 	}
-	open := map[int64]int{} // by when they began; two that began at once are counted as two
+	open := map[int64]int{} // number of calls by start time
 	for line := range bytes.Lines(raw) {
 		if !bytes.HasPrefix(line, []byte(`{"event":"attempt"`)) && !bytes.HasPrefix(line, []byte(`{"event":"outcome"`)) {
 			continue
@@ -113,7 +113,7 @@ func InFlightAt(path string, at int64) (int, error) {
 	return n, nil
 }
 
-// Newest is when the newest line was noted that is of some kind, as far as the last few lines tell; 0: none of them is.
+// Newest returns the time of the latest matching line near the end of a ledger, or 0.
 func Newest(path string, is func(*Line) bool) (int64, error) {
 	raw, err := tail(path, 4<<10)
 	if err != nil {
