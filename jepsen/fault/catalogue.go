@@ -2,10 +2,10 @@ package fault
 
 import "slices"
 
-// Catalogue is all kinds, by family.
+// Catalogue returns all fault kinds, grouped by family.
 func Catalogue() []*Kind {
 	return slices.Concat(
-		killKinds(), pauseKinds(), []*Kind{unheardFailures(), snapshotRejoin()}, networkKinds(), clockKinds(), diskKinds(), workKinds(),
+		killKinds(), pauseKinds(), []*Kind{delayedStartFailures(), snapshotRejoin()}, networkKinds(), clockKinds(), diskKinds(), workKinds(),
 		membershipKinds(), certificateKinds(), versionKinds(), recoveryKinds(), absentKinds(),
 	)
 }

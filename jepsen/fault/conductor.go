@@ -16,38 +16,37 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// Conductor plays faults by seed until its context ends.
+// Conductor is the nemesis: it injects and heals faults on a seeded schedule.
 type Conductor struct {
 	Scene *Scene
 	Kinds []*Kind
 	Seed  uint64
-	// Required are those of Kinds that must come at least once. They fall due in order, Spacing apart.
+	// Required lists the Kinds that must be injected at least once. They fall due in order, Spacing apart.
 	Required []*Kind
 	Spacing  time.Duration
 	// Recorder knows the requests in flight.
 	Recorder *history.Recorder
-	// Events are what faults can wait for, by name: each returns true when it has just happened, false when the context
-	// ended before. May be empty.
+	// Events are optional named triggers. Each blocks until its event occurs, or returns false when ctx is done.
 	Events map[string]func(ctx context.Context) bool
 	// EventTimeout, if set, shortens the wait for an event, which would otherwise use up a short run.
 	EventTimeout time.Duration
-	// LogFile takes a line for each fault.
+	// LogFile receives one JSON line per fault.
 	LogFile string
-	// Tell hears of each fault when it has begun and, with Mended set, when it is over; may be nil.
+	// Tell is an optional callback, called on injection and again, with Mended set, after healing.
 	Tell func(Record)
 
-	mended sync.WaitGroup
+	healing sync.WaitGroup
 
 	mu      sync.Mutex
-	active  []*injury
+	active  []*activeFault
 	records []Record
 	errs    []error
 	log     *os.File
 	changed chan struct{} // closed when a fault ends
 }
 
-// injury is an active fault.
-type injury struct {
+// activeFault is a fault that has been injected and not yet healed.
+type activeFault struct {
 	Injury
 	kind    *Kind
 	since   time.Time
@@ -56,7 +55,7 @@ type injury struct {
 	open    []history.Operation // requests that it may have hit
 }
 
-// Run plays until the context ends, and returns when all is mended.
+// Run injects faults until ctx is done, and returns once all are healed.
 func (c *Conductor) Run(ctx context.Context) ([]Record, error) {
 	if len(c.Kinds) == 0 {
 		return nil, nil
@@ -66,9 +65,9 @@ func (c *Conductor) Run(ctx context.Context) ([]Record, error) {
 		return nil, fmt.Errorf("write faults: %w", err)
 	}
 	c.changed = make(chan struct{})
-	score := newScore(c.Kinds, c.Events, c.Seed)
+	sched := newSchedule(c.Kinds, c.Events, c.Seed)
 	for n, started := 1, time.Now(); ctx.Err() == nil && !c.failed(); {
-		next, ok := c.adjust(score.next(), time.Since(started))
+		next, ok := c.adjust(sched.next(), time.Since(started))
 		if !ok {
 			sleep(ctx, 10*time.Millisecond)
 			continue
@@ -86,7 +85,7 @@ func (c *Conductor) Run(ctx context.Context) ([]Record, error) {
 			n++
 		}
 	}
-	c.mended.Wait()
+	c.healing.Wait()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.records, errors.Join(append(c.errs, c.log.Close())...)
@@ -98,28 +97,28 @@ func (c *Conductor) failed() bool {
 	return len(c.errs) > 0
 }
 
-// await returns when it is time for a fault, with what triggered it.
-func (c *Conductor) await(ctx context.Context, next cue) (trigger string) {
+// await waits until a fault is due and returns its trigger, if any.
+func (c *Conductor) await(ctx context.Context, next plannedFault) (trigger string) {
 	if next.alone {
 		c.quiet(ctx)
 	}
 	if next.kind.Procedure && next.kind.Takes == Majority {
-		c.mended.Wait() // also for half-begun faults: a restore must not bring back a drain that was being cleared
+		c.healing.Wait() // also for half-begun faults: a restore must not bring back a drain that was being cleared
 	}
 	sleep(ctx, next.pause)
 	if next.trigger == "" {
 		return ""
 	}
-	patience := 5 * time.Second
+	timeout := 5 * time.Second
 	if c.EventTimeout > 0 {
-		patience = min(patience, c.EventTimeout)
+		timeout = min(timeout, c.EventTimeout)
 	}
-	bounded, cancel := context.WithTimeout(ctx, patience)
+	bounded, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if c.Events[next.trigger](bounded) {
 		return next.trigger
 	}
-	return "" // it did not come: the fault comes by time
+	return "" // timed out: inject without a trigger
 }
 
 // quiet returns when no fault is active.
@@ -139,36 +138,36 @@ func (c *Conductor) quiet(ctx context.Context) {
 	}
 }
 
-// begin injects a fault if there is somebody whom it can hit now, and has it mended after its time.
-func (c *Conductor) begin(ctx context.Context, n int, next cue, trigger string) (bool, error) {
+// begin injects a fault if it has an eligible target, and schedules its healing.
+func (c *Conductor) begin(ctx context.Context, n int, next plannedFault, trigger string) (bool, error) {
 	k, r := next.kind, rand.New(rand.NewPCG(c.Seed, next.seed))
 	free := c.free(k)
 	if free == nil {
 		return false, nil
 	}
 	targets := k.Aim(ctx, c.Scene, free, r)
-	if len(targets) == 0 || !c.spares(k, targets) {
+	if len(targets) == 0 || !c.keepsQuorum(k, targets) {
 		return false, nil
 	}
-	in := &injury{kind: k, targets: targets, since: time.Now()}
+	in := &activeFault{kind: k, targets: targets, since: time.Now()}
 	in.record = Record{N: n, Kind: k.Name, Family: k.Family, Trigger: trigger, Majority: k.Takes == Majority}
 	for _, p := range targets {
 		in.record.Targets = append(in.record.Targets, p.Name)
 	}
-	c.moment(ctx, in, trigger)
+	c.awaitInFlight(ctx, in, trigger)
 	in.open = c.aimedAt(ctx, in.record.Targets)
 	in.record.Begun = history.Now()
 	var err error
 	in.Injury, err = k.Begin(ctx, c.Scene, targets, r)
-	cutShort := err != nil && ctx.Err() != nil // the run's time was over meanwhile
+	cutShort := err != nil && ctx.Err() != nil // the run ended during injection
 	if cutShort || errors.Is(err, errNotNow) {
-		if in.Mend != nil { // nobody knows whether it has begun
-			c.mended.Go(func() { c.fail(in.Mend(context.WithoutCancel(ctx))) })
+		if in.Mend != nil { // the fault may have taken effect
+			c.healing.Go(func() { c.fail(in.Mend(context.WithoutCancel(ctx))) })
 		}
 		return false, nil
 	} else if err != nil {
 		err = fmt.Errorf("begin fault %d, %s: %w", n, k.Name, err)
-		if in.Mend != nil { // a part of it may have happened
+		if in.Mend != nil { // undo a partial injection
 			err = errors.Join(err, in.Mend(context.WithoutCancel(ctx)))
 		}
 		return false, err
@@ -179,8 +178,8 @@ func (c *Conductor) begin(ctx context.Context, n int, next cue, trigger string) 
 	in.record.Overlaps = len(c.active)
 	c.active = append(c.active, in)
 	c.mu.Unlock()
-	c.tell(in.record)
-	c.mended.Go(func() {
+	c.notify(in.record)
+	c.healing.Go(func() {
 		ends := time.Now().Add(next.lasts)
 		if in.Proof != nil {
 			if err := in.Proof(ctx); err != nil && ctx.Err() == nil {
@@ -188,20 +187,20 @@ func (c *Conductor) begin(ctx context.Context, n int, next cue, trigger string) 
 			}
 		}
 		sleep(ctx, time.Until(ends))
-		c.mend(context.WithoutCancel(ctx), in)
+		c.heal(context.WithoutCancel(ctx), in)
 	})
 	return true, nil
 }
 
-// moment waits a little until the fault would hit something in flight.
-func (c *Conductor) moment(ctx context.Context, in *injury, trigger string) {
-	patience := 300 * time.Millisecond
+// awaitInFlight waits briefly until a target has work in flight.
+func (c *Conductor) awaitInFlight(ctx context.Context, in *activeFault, trigger string) {
+	timeout := 300 * time.Millisecond
 	if trigger != "" {
-		patience = 5 * time.Millisecond // else the event would be over
+		timeout = 5 * time.Millisecond // a longer wait would miss the event
 	} else if c.rarelyHits() {
-		patience = 2 * time.Second
+		timeout = 2 * time.Second
 	}
-	for end := time.Now().Add(patience); ctx.Err() == nil && time.Now().Before(end); time.Sleep(200 * time.Microsecond) {
+	for end := time.Now().Add(timeout); ctx.Err() == nil && time.Now().Before(end); time.Sleep(200 * time.Microsecond) {
 		for _, p := range in.targets {
 			if p.Role == cluster.AgentRole {
 				if open, err := evidence.LastIsAttempt(c.Scene.Cluster.Ledger(p.Name)); open || err != nil {
@@ -215,8 +214,8 @@ func (c *Conductor) moment(ctx context.Context, in *injury, trigger string) {
 	}
 }
 
-// Explains says whether a fault may have made a process end by itself: one is active, or was until lately. With mine, only
-// those count that aimed at the process.
+// Explains reports whether an active or recent fault may have caused a process to exit. If mine is set, only faults that
+// target the process count.
 func (c *Conductor) Explains(process string, mine bool) bool {
 	const lately = int64(15 * time.Second)
 	c.mu.Lock()
@@ -230,8 +229,8 @@ func (c *Conductor) Explains(process string, mine bool) bool {
 	return slices.ContainsFunc(c.records, func(r Record) bool { return explains(&r) && history.Now()-r.Mended < lately })
 }
 
-// mend ends a fault and writes its record.
-func (c *Conductor) mend(ctx context.Context, in *injury) {
+// heal ends a fault and writes its record.
+func (c *Conductor) heal(ctx context.Context, in *activeFault) {
 	err := in.Mend(ctx)
 	if err != nil {
 		err = fmt.Errorf("mend fault %d, %s: %w", in.record.N, in.Detail, err)
@@ -251,14 +250,14 @@ func (c *Conductor) mend(ctx context.Context, in *injury) {
 		}
 	}
 	c.mu.Lock()
-	c.active = slices.DeleteFunc(c.active, func(o *injury) bool { return o == in })
+	c.active = slices.DeleteFunc(c.active, func(o *activeFault) bool { return o == in })
 	c.records = append(c.records, in.record)
 	err = errors.Join(err, json.NewEncoder(c.log).Encode(&in.record))
 	close(c.changed)
 	c.changed = make(chan struct{})
 	c.mu.Unlock()
 	c.fail(err)
-	c.tell(in.record)
+	c.notify(in.record)
 }
 
 func (c *Conductor) fail(err error) {
@@ -270,33 +269,33 @@ func (c *Conductor) fail(err error) {
 	c.errs = append(c.errs, err)
 }
 
-func (c *Conductor) tell(r Record) {
+func (c *Conductor) notify(r Record) {
 	if c.Tell != nil {
 		c.Tell(r)
 	}
 }
 
-// free returns the processes that no active fault of the same family has; nil while a majority is lost.
+// free returns the processes that no conflicting fault targets, or nil while quorum is lost.
 func (c *Conductor) free(k *Kind) []*cluster.Process {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var list []*cluster.Process
 	for _, p := range c.Scene.Cluster.Processes() {
-		taken := slices.ContainsFunc(c.active, func(in *injury) bool {
+		taken := slices.ContainsFunc(c.active, func(in *activeFault) bool {
 			return in.kind.hold() == k.hold() && slices.Contains(in.targets, p)
 		})
 		if !taken {
 			list = append(list, p)
 		}
 	}
-	if slices.ContainsFunc(c.active, func(in *injury) bool { return in.kind.Takes == Majority }) {
+	if slices.ContainsFunc(c.active, func(in *activeFault) bool { return in.kind.Takes == Majority }) {
 		return nil
 	}
 	return list
 }
 
-// spares says whether the servers that would be left can still decide, or need not.
-func (c *Conductor) spares(k *Kind, targets []*cluster.Process) bool {
+// keepsQuorum reports whether a quorum would survive the fault. A Majority fault instead requires that no server is down.
+func (c *Conductor) keepsQuorum(k *Kind, targets []*cluster.Process) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	lost := map[string]bool{}
@@ -331,8 +330,8 @@ func (c *Conductor) aimedAt(ctx context.Context, targets []string) []history.Ope
 	})
 }
 
-// stillOpen counts the requests that had not been answered when the fault began.
-func (c *Conductor) stillOpen(in *injury) int {
+// stillOpen counts the requests that were still in flight at injection.
+func (c *Conductor) stillOpen(in *activeFault) int {
 	n := 0
 	for _, op := range in.open {
 		if end := c.Recorder.Returned(op.ID); end == 0 || end > in.record.Begun {

@@ -19,8 +19,8 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// paper is a conductor of a cluster that does not run.
-func paper(t *testing.T, seed uint64, kinds ...*Kind) *Conductor {
+// offlineConductor returns a conductor whose cluster is never started.
+func offlineConductor(t *testing.T, seed uint64, kinds ...*Kind) *Conductor {
 	t.Helper()
 	c := &cluster.Cluster{}
 	for _, name := range []string{"s1", "s2", "s3"} {
@@ -42,15 +42,15 @@ func paper(t *testing.T, seed uint64, kinds ...*Kind) *Conductor {
 	}
 }
 
-// stage keeps what is broken at every moment.
-type stage struct {
+// faultTracker tracks the active faults.
+type faultTracker struct {
 	t      *testing.T
 	mu     sync.Mutex
 	lost   []string
 	broken int
 }
 
-func (s *stage) kind(name string, takes Takes, aim aim) *Kind {
+func (s *faultTracker) kind(name string, takes Takes, aim targetSelector) *Kind {
 	return &Kind{
 		Name: name, Family: Processes, Takes: takes, Aim: aim, Least: time.Second, Most: 5 * time.Second,
 		Begin: func(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
@@ -82,8 +82,8 @@ func (s *stage) kind(name string, takes Takes, aim aim) *Kind {
 func TestFaultsLeaveAMajorityAndAreMended(t *testing.T) {
 	for seed := range uint64(4) {
 		synctest.Test(t, func(t *testing.T) {
-			s := &stage{t: t}
-			c := paper(t, seed, s.kind("leader", ItsTargets, leader), s.kind("follower", ItsTargets, follower), s.kind("anyone", ItsTargets, anyone),
+			s := &faultTracker{t: t}
+			c := offlineConductor(t, seed, s.kind("leader", ItsTargets, leader), s.kind("follower", ItsTargets, follower), s.kind("anyone", ItsTargets, anyone),
 				s.kind("agent", Nothing, agent), s.kind("all", Majority, allServers))
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 			defer cancel()
@@ -109,7 +109,7 @@ func TestFaultsLeaveAMajorityAndAreMended(t *testing.T) {
 
 func TestAFaultThatIsNotThereIsSaidSo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := paper(t, 1, &Kind{
+		c := offlineConductor(t, 1, &Kind{
 			Name: "idle", Aim: agent, Most: time.Second,
 			Begin: func(context.Context, *Scene, []*cluster.Process, *rand.Rand) (Injury, error) {
 				return Injury{Mend: nothing, Proof: func(context.Context) error { return errors.New("all goes on as before") }}, nil
@@ -128,7 +128,7 @@ func TestAHalfBegunFaultIsMended(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mended atomic.Int64
 		results := []error{errNotNow, errors.New("no space")}
-		c := paper(t, 1, &Kind{
+		c := offlineConductor(t, 1, &Kind{
 			Name: "half", Aim: agent, Most: time.Second,
 			Begin: func(context.Context, *Scene, []*cluster.Process, *rand.Rand) (Injury, error) {
 				err := results[0]
@@ -146,7 +146,7 @@ func TestAHalfBegunFaultIsMended(t *testing.T) {
 func TestAFaultThatTheEndOfTheRunCutsShortIsMended(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mended := 0
-		c := paper(t, 1, &Kind{
+		c := offlineConductor(t, 1, &Kind{
 			Name: "slow", Aim: agent, Most: time.Second,
 			Begin: func(ctx context.Context, _ *Scene, _ []*cluster.Process, _ *rand.Rand) (Injury, error) {
 				<-ctx.Done()

@@ -1,8 +1,8 @@
-// Package fault is the catalogue of what the harness can break, and the conductor that breaks it.
+// Package fault defines the faults that the harness injects, and schedules them.
 //
-// A [Kind] says what it does, what it needs, how it is injected and how it is mended. The [Conductor] plays kinds by seed:
-// alone, overlapping, or when something happens that makes them worse.
+// A [Kind] describes a fault's requirements and how to inject and heal it. The [Conductor] follows a seeded schedule in
+// which faults run alone, overlap, or are triggered by cluster events.
 //
-// Invariants: every fault that began is mended before [Conductor.Run] returns, whatever ended the run; each leaves one
-// [Record]; never are more servers lost than leave a majority, unless the kind says so.
+// Every injected fault is healed before [Conductor.Run] returns and produces one [Record]. Quorum is preserved unless the
+// kind takes a [Majority].
 package fault

@@ -25,7 +25,7 @@ const (
 	Network   Family = "network"
 	Clocks    Family = "clock"
 	Disks     Family = "disk"
-	// Work: commands of the product that disturb what is going on.
+	// Work faults are Weir commands that disrupt running work.
 	Work Family = "work"
 	// The remaining families are procedures of an operator.
 	Membership   Family = "membership"
@@ -44,7 +44,7 @@ const (
 	Rewinds
 )
 
-// hold names what a fault has of its targets: two faults that hold the same cannot have one target.
+// hold names the resource that a fault occupies on its targets. Faults that occupy the same resource cannot share a target.
 func (k *Kind) hold() string {
 	switch k.Family {
 	case Network:
@@ -60,26 +60,26 @@ func (k *Kind) hold() string {
 	return "process"
 }
 
-// Takes says what a fault takes away from the servers while it lasts.
+// Takes is a fault's effect on the Raft quorum.
 type Takes uint8
 
-// What can be taken.
+// The effects on the quorum.
 const (
-	// Nothing: every server still works with the others.
+	// Nothing leaves all servers available.
 	Nothing Takes = iota
-	// ItsTargets: the servers among the targets are lost to the others.
+	// ItsTargets makes the targeted servers unavailable.
 	ItsTargets
-	// Majority: nobody can decide anything meanwhile, and that is as it should be.
+	// Majority deliberately loses quorum.
 	Majority
 )
 
-// Kind is one way to break something.
+// Kind is a type of fault.
 type Kind struct {
 	Name   string
 	Family Family
-	// Does is one sentence for people; How says how it is injected and mended.
+	// Does summarizes the fault. How describes its injection and healing.
 	Does, How string
-	// Missing is why it cannot be done with this cluster, "" if it can; nil: it always can.
+	// Missing returns why the fault is unavailable, or "". If nil, it is always available.
 	Missing func(s *Scene) string
 	Takes   Takes
 	Needs   Needs
@@ -88,42 +88,40 @@ type Kind struct {
 	Procedure bool
 	// OptIn kinds change the whole run, and come only if they are named.
 	OptIn bool
-	// Least and Most bound how long it lasts.
+	// Least and Most bound the duration.
 	Least, Most time.Duration
-	// Aim chooses targets among those that are free; none: not now.
-	Aim aim
-	// Begin breaks it and returns how to mend it.
+	// Aim chooses the targets.
+	Aim targetSelector
+	// Begin injects the fault.
 	Begin func(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error)
 }
 
-// Injury is a fault that has begun.
+// Injury is an injected fault.
 type Injury struct {
-	// Detail says what was done to whom, for the record.
+	// Detail describes the fault and its targets.
 	Detail string
-	// Mend ends it. It must work whatever state the targets are in.
+	// Mend heals the fault. It must work in any state of the targets.
 	Mend func(ctx context.Context) error
-	// Instants are those within the fault at which something decisive was done, on CLOCK_BOOTTIME; asked for when it is
-	// mended. May be nil.
+	// Instants optionally returns the CLOCK_BOOTTIME of the fault's key steps. It is called after Mend.
 	Instants func() []int64
-	// Proof looks from outside, soon after the beginning, whether it is really there; an error says what speaks against it.
-	// Nil: that it began without an error is proof enough.
+	// Proof optionally verifies, soon after injection, that the fault is in effect.
 	Proof func(ctx context.Context) error
 }
 
-// Scene is what faults act on.
+// Scene is the environment that faults act on.
 type Scene struct {
 	Cluster *cluster.Cluster
-	// Net joins the processes' hosts; nil: they have none.
+	// Net is the virtual network, or nil without namespaces.
 	Net *hosts.Net
-	// Disks are those of the servers, by name; none: they have none of their own.
+	// Disks holds the servers' dedicated disks by name, if they have any.
 	Disks map[string]*disk.Disk
-	// Admin sends commands of the product, by a way that no fault of the network reaches.
+	// Admin is a client that network faults do not affect.
 	Admin *client.Client
-	// InContact says whether a server hears a leader, or leads.
+	// InContact reports whether a server is the leader or in contact with it.
 	InContact func(ctx context.Context, server string) bool
-	// Leader names the server that leads now, "" if none is known to.
+	// Leader returns the current leader, or "".
 	Leader func(ctx context.Context) string
-	// Lease is how long an agent may write without hearing from a leader, Heartbeat how often it asks.
+	// Lease and Heartbeat are the agents' lease duration and heartbeat interval.
 	Lease, Heartbeat time.Duration
 	// KeepsLog is set if the servers never compact their Raft logs.
 	KeepsLog bool
@@ -169,11 +167,11 @@ func Find(names []string) ([]*Kind, error) {
 	return list, nil
 }
 
-// none says whether nothing is to break.
+// none reports whether names disables all faults.
 func none(names []string) bool { return len(names) == 1 && names[0] == "none" }
 
-// Choose returns those of the kinds of these names that work here, and says of each other one why it does not. If names are
-// given, there must be one.
+// Choose returns the named kinds that are available, and a reason for each that is not. It fails if kinds were named and
+// none is available.
 func Choose(s *Scene, names []string) (can []*Kind, left []string, err error) {
 	list, err := Find(names)
 	for _, k := range list {

@@ -11,25 +11,25 @@ import (
 	"github.com/weir-project/weir/jepsen/hosts"
 )
 
-// plan is what a network fault does: rules for the switch, and how to see from outside that they are in force.
+// plan holds the switch rules of a network fault and the probe that verifies them.
 type plan struct {
 	detail string
 	rules  []hosts.Rule
-	look   look
+	probe  probeSpec
 }
 
-// look sends probes from one host to another, and judges what became of them.
-type look struct {
+// probeSpec describes probes between two hosts and their expected result.
+type probeSpec struct {
 	from, to string
 	port     uint16
 	count    int
 	wait     time.Duration
-	// real says whether that is what the fault does.
+	// real reports whether the result shows the fault.
 	real func(e hosts.Echo) bool
 }
 
-// cables makes a kind that changes what the switch does.
-func cables(name, does string, takes Takes, aim aim, draw func(s *Scene, target string, r *rand.Rand) plan) *Kind {
+// switchFault returns a kind that applies switch rules.
+func switchFault(name, does string, takes Takes, aim targetSelector, draw func(s *Scene, target string, r *rand.Rand) plan) *Kind {
 	return &Kind{
 		Name: name, Family: Network, Does: does, How: "rules of the switch between the hosts", Missing: withoutHosts, Takes: takes,
 		Least: 200 * time.Millisecond, Most: 5 * time.Second, Aim: aim,
@@ -39,13 +39,13 @@ func cables(name, does string, takes Takes, aim aim, draw func(s *Scene, target 
 			return Injury{
 				Detail: p.detail,
 				Mend:   func(context.Context) error { lift(); return nil },
-				Proof:  func(context.Context) error { return p.look.prove(s.Net) },
+				Proof:  func(context.Context) error { return p.probe.prove(s.Net) },
 			}, nil
 		},
 	}
 }
 
-func (l *look) prove(n *hosts.Net) error {
+func (l *probeSpec) prove(n *hosts.Net) error {
 	e, err := n.Probe(l.from, l.to, l.port, l.count, l.wait)
 	if err != nil {
 		return err
@@ -57,9 +57,9 @@ func (l *look) prove(n *hosts.Net) error {
 	return nil
 }
 
-// silence is what a cut looks like.
-func silence(from, to string, port uint16) look {
-	return look{from: from, to: to, port: port, count: 5, wait: 10 * time.Millisecond, real: func(e hosts.Echo) bool { return e.Arrived == 0 }}
+// expectNoDelivery returns a probe that verifies a partition.
+func expectNoDelivery(from, to string, port uint16) probeSpec {
+	return probeSpec{from: from, to: to, port: port, count: 5, wait: 10 * time.Millisecond, real: func(e hosts.Echo) bool { return e.Arrived == 0 }}
 }
 
 func withoutHosts(s *Scene) string {
@@ -69,88 +69,88 @@ func withoutHosts(s *Scene) string {
 	return ""
 }
 
-// wall cuts two groups off from each other.
-func wall(a, b []string) []hosts.Rule {
+// partition returns rules that drop all packets between two groups.
+func partition(a, b []string) []hosts.Rule {
 	return []hosts.Rule{{From: a, To: b, Cut: true}, {From: b, To: a, Cut: true}}
 }
 
-// networkKinds cut and slow connections.
+// networkKinds returns all network faults.
 func networkKinds() []*Kind {
-	return slices.Concat(cutKinds(), partitionKinds(), lineKinds(), []*Kind{severKind(), lateWords(), relayKind()})
+	return slices.Concat(cutKinds(), partitionKinds(), degradedLinkKinds(), []*Kind{severKind(), delayedHeartbeats(), relayKind()})
 }
 
-// cutKinds take one host from the others.
+// cutKinds returns the faults that isolate one host.
 func cutKinds() []*Kind {
-	isolate := func(s *Scene, who string, r *rand.Rand) plan {
-		others, detail := s.others(who), who+" is cut off from every process"
+	isolate := func(s *Scene, target string, r *rand.Rand) plan {
+		others, detail := s.others(target), target+" is cut off from every process"
 		if r.IntN(2) == 0 {
-			others, detail = append(others, hosts.Own), who+" is cut off from every process and client"
+			others, detail = append(others, hosts.Own), target+" is cut off from every process and client"
 		}
-		return plan{detail, wall([]string{who}, others), silence(who, others[0], 0)}
+		return plan{detail, partition([]string{target}, others), expectNoDelivery(target, others[0], 0)}
 	}
 	return []*Kind{
-		cables("isolate-leader", "cuts the server that leads off from everybody", ItsTargets, leader, isolate),
-		cables("isolate-follower", "cuts a server that follows off from everybody", ItsTargets, follower, isolate),
-		cables("isolate-agent", "cuts an agent off from everybody", Nothing, agent, isolate),
-		cables("agent-off-leader", "cuts an agent off from the server that leads, and from no other", Nothing, agent,
-			func(s *Scene, who string, _ *rand.Rand) plan {
+		switchFault("isolate-leader", "cuts the server that leads off from everybody", ItsTargets, leader, isolate),
+		switchFault("isolate-follower", "cuts a server that follows off from everybody", ItsTargets, follower, isolate),
+		switchFault("isolate-agent", "cuts an agent off from everybody", Nothing, agent, isolate),
+		switchFault("agent-off-leader", "cuts an agent off from the server that leads, and from no other", Nothing, agent,
+			func(s *Scene, target string, _ *rand.Rand) plan {
 				leads := s.leader()
-				return plan{who + " cannot reach " + leads, wall([]string{who}, []string{leads}), silence(who, leads, 0)}
+				return plan{target + " cannot reach " + leads, partition([]string{target}, []string{leads}), expectNoDelivery(target, leads, 0)}
 			}),
-		cables("one-way-in", "lets a server hear nobody, while all hear it", ItsTargets, server,
-			func(s *Scene, who string, _ *rand.Rand) plan {
-				return plan{who + " hears nobody", []hosts.Rule{{From: s.others(who), To: []string{who}, Cut: true}}, silence(s.others(who)[0], who, 0)}
+		switchFault("one-way-in", "lets a server hear nobody, while all hear it", ItsTargets, server,
+			func(s *Scene, target string, _ *rand.Rand) plan {
+				return plan{target + " hears nobody", []hosts.Rule{{From: s.others(target), To: []string{target}, Cut: true}}, expectNoDelivery(s.others(target)[0], target, 0)}
 			}),
-		cables("one-way-out", "lets nobody hear a server, while it hears all", ItsTargets, server,
-			func(s *Scene, who string, _ *rand.Rand) plan {
-				return plan{"nobody hears " + who, []hosts.Rule{{From: []string{who}, To: s.others(who), Cut: true}}, silence(who, s.others(who)[0], 0)}
+		switchFault("one-way-out", "lets nobody hear a server, while it hears all", ItsTargets, server,
+			func(s *Scene, target string, _ *rand.Rand) plan {
+				return plan{"nobody hears " + target, []hosts.Rule{{From: []string{target}, To: s.others(target), Cut: true}}, expectNoDelivery(target, s.others(target)[0], 0)}
 			}),
-		cables("one-way-agent", "lets an agent hear no server, or no server hear it", Nothing, agent, oneWay),
+		switchFault("one-way-agent", "lets an agent hear no server, or no server hear it", Nothing, agent, oneWay),
 	}
 }
 
-func oneWay(s *Scene, who string, r *rand.Rand) plan {
+func oneWay(s *Scene, target string, r *rand.Rand) plan {
 	servers := s.servers()
 	if r.IntN(2) == 0 {
-		return plan{who + " hears no server", []hosts.Rule{{From: servers, To: []string{who}, Cut: true}}, silence(servers[0], who, 0)}
+		return plan{target + " hears no server", []hosts.Rule{{From: servers, To: []string{target}, Cut: true}}, expectNoDelivery(servers[0], target, 0)}
 	}
-	return plan{"no server hears " + who, []hosts.Rule{{From: []string{who}, To: servers, Cut: true}}, silence(who, servers[0], 0)}
+	return plan{"no server hears " + target, []hosts.Rule{{From: []string{target}, To: servers, Cut: true}}, expectNoDelivery(target, servers[0], 0)}
 }
 
 // partitionKinds split the cluster, or one kind of its connections.
 func partitionKinds() []*Kind {
 	return []*Kind{
-		cables("halves", "splits servers, agents and clients into two halves, one with a majority of servers", ItsTargets, server, halves),
-		cables("ring", "lets each server hear only the one before it, so that nobody can lead", Majority, server, ring),
-		cables("bridge", "cuts two servers off from each other, while a third one has contact with both", ItsTargets, server,
-			func(s *Scene, who string, r *rand.Rand) plan {
-				other := s.anotherServer(who, r)
-				return plan{who + " and " + other + " cannot hear each other", wall([]string{who}, []string{other}), silence(who, other, 0)}
+		switchFault("halves", "splits servers, agents and clients into two halves, one with a majority of servers", ItsTargets, server, halves),
+		switchFault("ring", "lets each server hear only the one before it, so that nobody can lead", Majority, server, ring),
+		switchFault("bridge", "cuts two servers off from each other, while a third one has contact with both", ItsTargets, server,
+			func(s *Scene, target string, r *rand.Rand) plan {
+				other := s.anotherServer(target, r)
+				return plan{target + " and " + other + " cannot hear each other", partition([]string{target}, []string{other}), expectNoDelivery(target, other, 0)}
 			}),
-		cables("raft-port", "blocks what servers say to each other for one of them, while callers reach it", ItsTargets, server,
-			func(s *Scene, who string, r *rand.Rand) plan {
-				rules := wall([]string{who}, s.servers())
+		switchFault("raft-port", "blocks what servers say to each other for one of them, while callers reach it", ItsTargets, server,
+			func(s *Scene, target string, r *rand.Rand) plan {
+				rules := partition([]string{target}, s.servers())
 				for i := range rules {
 					rules[i].Port = cluster.RaftPort
 				}
-				other := s.anotherServer(who, r)
-				return plan{who + " is cut off from Raft", rules, silence(other, who, cluster.RaftPort)}
+				other := s.anotherServer(target, r)
+				return plan{target + " is cut off from Raft", rules, expectNoDelivery(other, target, cluster.RaftPort)}
 			}),
-		cables("session-port", "blocks calls of agents and clients to a server, while it takes part in Raft", Nothing, server,
-			func(s *Scene, who string, _ *rand.Rand) plan {
+		switchFault("session-port", "blocks calls of agents and clients to a server, while it takes part in Raft", Nothing, server,
+			func(s *Scene, target string, _ *rand.Rand) plan {
 				return plan{
-					"nobody can call " + who,
-					[]hosts.Rule{{To: []string{who}, Port: cluster.GRPCPort, Cut: true}, {From: []string{who}, Port: cluster.GRPCPort, Cut: true}},
-					silence(s.agents()[0], who, cluster.GRPCPort),
+					"nobody can call " + target,
+					[]hosts.Rule{{To: []string{target}, Port: cluster.GRPCPort, Cut: true}, {From: []string{target}, Port: cluster.GRPCPort, Cut: true}},
+					expectNoDelivery(s.agents()[0], target, cluster.GRPCPort),
 				}
 			}),
 	}
 }
 
 // halves puts one server, half of the agents and, by chance, the clients on one side.
-func halves(s *Scene, who string, r *rand.Rand) plan {
-	few, many := []string{who}, s.servers()
-	many = slices.DeleteFunc(many, func(name string) bool { return name == who })
+func halves(s *Scene, target string, r *rand.Rand) plan {
+	few, many := []string{target}, s.servers()
+	many = slices.DeleteFunc(many, func(name string) bool { return name == target })
 	for i, name := range append(s.agents(), hosts.Own) {
 		if i%2 == r.IntN(2) {
 			few = append(few, name)
@@ -158,12 +158,12 @@ func halves(s *Scene, who string, r *rand.Rand) plan {
 			many = append(many, name)
 		}
 	}
-	return plan{fmt.Sprintf("%v and %v are two halves", few, many), wall(few, many), silence(who, many[0], 0)}
+	return plan{fmt.Sprintf("%v and %v are two halves", few, many), partition(few, many), expectNoDelivery(target, many[0], 0)}
 }
 
 func ring(s *Scene, _ string, _ *rand.Rand) plan {
 	servers := s.servers()
-	p := plan{detail: fmt.Sprintf("each of %v hears only the one before it", servers), look: silence(servers[0], servers[len(servers)-1], 0)}
+	p := plan{detail: fmt.Sprintf("each of %v hears only the one before it", servers), probe: expectNoDelivery(servers[0], servers[len(servers)-1], 0)}
 	for i, from := range servers {
 		for j, to := range servers {
 			if i != j && (i+1)%len(servers) != j {

@@ -18,7 +18,7 @@ import (
 	"github.com/weir-project/weir/jepsen/hosts"
 )
 
-// pauseKinds let processes live on, but not as they like.
+// pauseKinds returns the faults that pause a process or limit its resources.
 func pauseKinds() []*Kind {
 	const (
 		stopped = "SIGSTOP; SIGCONT"
@@ -88,7 +88,7 @@ func thaw(targets []*cluster.Process) func(context.Context) error {
 	}
 }
 
-// edge waits until a heartbeat has been answered and the next one has not been sent, cuts, and stops around the lease's end.
+// edge partitions an agent between two heartbeats, and pauses or resumes it as its lease expires.
 func edge(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
 	p := targets[0]
 	if !p.Runs() {
@@ -117,7 +117,7 @@ func edge(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Ran
 		return w.stop()
 	}, func(ctx context.Context) error {
 		err := w.resume()
-		sleep(ctx, time.Duration(r.Int64N(int64(s.Lease/4)))) // it goes on without contact
+		sleep(ctx, time.Duration(r.Int64N(int64(s.Lease/4)))) // let it run while still partitioned
 		heal()
 		return err
 	})
@@ -125,7 +125,7 @@ func edge(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Ran
 	return in, nil
 }
 
-// watchedStop notes when a process was stopped and went on.
+// watchedStop records when a process was paused and resumed.
 type watchedStop struct {
 	process  *cluster.Process
 	instants []int64
@@ -133,7 +133,7 @@ type watchedStop struct {
 
 func (w *watchedStop) stop() error {
 	if !w.process.Runs() {
-		return nil // it has ended by itself
+		return nil // it has exited
 	}
 	err := w.process.Freeze()
 	w.instants = append(w.instants, history.Now())
@@ -148,21 +148,21 @@ func (w *watchedStop) resume() error {
 	return w.process.Thaw()
 }
 
-// starve gives a process little of a processor.
+// starve limits a process to 1-5% of a CPU.
 func starve(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
 	const period = 100_000 // microseconds
 	quota := period / 100 * (1 + r.IntN(5))
-	return grouped(targets[0], "cpu", "cpu.cfs_quota_us", strconv.Itoa(quota), "-1",
+	return withCgroup(targets[0], "cpu", "cpu.cfs_quota_us", strconv.Itoa(quota), "-1",
 		fmt.Sprintf("%s has %d %% of a processor", targets[0].Name, quota*100/period))
 }
 
 func freeze(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
-	return grouped(targets[0], "freezer", "freezer.state", "FROZEN", "THAWED", targets[0].Name+" is frozen")
+	return withCgroup(targets[0], "freezer", "freezer.state", "FROZEN", "THAWED", targets[0].Name+" is frozen")
 }
 
-// grouped puts a process into a control group, changes it, and takes the change back.
-func grouped(p *cluster.Process, controller, file, bad, good, detail string) (Injury, error) {
-	folder, err := hosts.Group(controller, p.Name)
+// withCgroup moves a process into a cgroup and sets a control file to bad. Healing sets it to good.
+func withCgroup(p *cluster.Process, controller, file, bad, good, detail string) (Injury, error) {
+	dir, err := hosts.Group(controller, p.Name)
 	if err != nil {
 		return Injury{}, err
 	}
@@ -171,7 +171,7 @@ func grouped(p *cluster.Process, controller, file, bad, good, detail string) (In
 		return Injury{}, errNotNow
 	}
 	set := func(file, value string) error {
-		if err := os.WriteFile(filepath.Join(folder, file), []byte(value), 0); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, file), []byte(value), 0); err != nil {
 			return fmt.Errorf("control group of %s: %w", p.Name, err)
 		}
 		return nil
@@ -183,11 +183,11 @@ func grouped(p *cluster.Process, controller, file, bad, good, detail string) (In
 		Detail: detail,
 		Mend:   func(context.Context) error { return set(file, good) },
 		Proof: func(context.Context) error {
-			state, err := os.ReadFile(filepath.Join(folder, file))
+			state, err := os.ReadFile(filepath.Join(dir, file))
 			if err != nil {
 				return err
 			}
-			members, err := os.ReadFile(filepath.Join(folder, "cgroup.procs"))
+			members, err := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
 			if now := strings.TrimSpace(string(state)); err != nil || len(members) == 0 || (now != bad && now != "FREEZING") {
 				return errors.Join(fmt.Errorf("%s is %s, and its group has %d members", file, now, len(strings.Fields(string(members)))), err)
 			}
@@ -196,7 +196,7 @@ func grouped(p *cluster.Process, controller, file, bad, good, detail string) (In
 	}, set(file, bad)
 }
 
-// descriptors leaves a process no more files than it has open: one for each that it closes.
+// descriptors limits a process to its current number of open files.
 func descriptors(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
 	p := targets[0]
 	open, err := os.ReadDir(filepath.Join("/proc", strconv.Itoa(p.PID()), "fd"))
@@ -206,7 +206,7 @@ func descriptors(_ context.Context, _ *Scene, targets []*cluster.Process, _ *ran
 	return limitFiles(p, uint64(len(open)), fmt.Sprintf("%s can open no more than its %d files", p.Name, len(open)))
 }
 
-// limitFiles refuses a process every descriptor from a number on.
+// limitFiles lowers a process's RLIMIT_NOFILE.
 func limitFiles(p *cluster.Process, limit uint64, detail string) (Injury, error) {
 	pid := p.PID()
 	if pid == 0 {
@@ -224,7 +224,7 @@ func limitFiles(p *cluster.Process, limit uint64, detail string) (Injury, error)
 		Detail: detail,
 		Mend: func(context.Context) error {
 			if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, &old, nil); err != nil && !errors.Is(err, unix.ESRCH) {
-				return fmt.Errorf("give %s its files back: %w", p.Name, err)
+				return fmt.Errorf("restore the file limit of %s: %w", p.Name, err)
 			}
 			return nil
 		},

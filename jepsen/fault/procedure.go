@@ -47,7 +47,7 @@ func eventually(ctx context.Context, what string, try func(context.Context) erro
 
 // status is a linearizable read of the cluster's status.
 func (s *Scene) status(ctx context.Context, probe bool) (*weirv1.GetStatusResponse, error) {
-	return ask(ctx, func(ctx context.Context) (*weirv1.GetStatusResponse, error) { return s.Admin.Status(ctx, probe, nil) })
+	return withTimeout(ctx, func(ctx context.Context) (*weirv1.GetStatusResponse, error) { return s.Admin.Status(ctx, probe, nil) })
 }
 
 // member returns the leader's view of a server, or nil if it is not a member.
@@ -73,7 +73,7 @@ func (s *Scene) awaitMember(ctx context.Context, server *cluster.Process, what s
 }
 
 func (s *Scene) live(ctx context.Context, agent *cluster.Process) (bool, error) {
-	node, err := ask(ctx, func(ctx context.Context) (*weirv1.Node, error) { return s.Admin.Node(ctx, agent.Name, nil) })
+	node, err := withTimeout(ctx, func(ctx context.Context) (*weirv1.Node, error) { return s.Admin.Node(ctx, agent.Name, nil) })
 	return node.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE, err
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/jepsen/cluster"
 )
 
-// killKinds end processes and start them again.
+// killKinds returns the faults that stop and restart processes.
 func killKinds() []*Kind {
 	const (
 		soon   = 20 * time.Millisecond
@@ -36,10 +36,10 @@ func killKinds() []*Kind {
 	return kinds
 }
 
-// errNotNow says that the targets are not in a state to be hit: they may have ended by themselves.
+// errNotNow skips a fault whose targets are not eligible, for example because they have exited.
 var errNotNow = errors.New("not now")
 
-// each does something to every target. One that does not run ends it.
+// each calls do for every target. It returns errNotNow if any target is not running.
 func each(targets []*cluster.Process, do func(p *cluster.Process) error) error {
 	for _, p := range targets {
 		if !p.Runs() {
@@ -53,7 +53,7 @@ func each(targets []*cluster.Process, do func(p *cluster.Process) error) error {
 	return errors.Join(errs...)
 }
 
-// start lets every target run that does not.
+// start returns a function that starts the stopped targets.
 func start(targets []*cluster.Process) func(context.Context) error {
 	return func(context.Context) error {
 		var errs []error
@@ -75,17 +75,17 @@ func kill(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand)
 }
 
 func terminate(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
-	const patience = 15 * time.Second
+	const timeout = 15 * time.Second
 	err := each(targets, func(p *cluster.Process) error {
-		if !p.Stop(patience) {
-			return fmt.Errorf("%s did not stop within %v of SIGTERM", p.Name, patience)
+		if !p.Stop(timeout) {
+			return fmt.Errorf("%s did not stop within %v of SIGTERM", p.Name, timeout)
 		}
 		return nil
 	})
 	return Injury{Detail: names(targets) + " asked to stop", Mend: start(targets)}, err
 }
 
-// during does something in the background until the fault is mended; after is done then, whatever came of it.
+// during runs do in the background until the fault is healed, then calls after even if do failed.
 func during(detail string, do, after func(ctx context.Context) error) Injury {
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan error, 1)

@@ -1,31 +1,31 @@
 package fault
 
-// Record is what became of one fault: a line of faults.jsonl. Times are CLOCK_BOOTTIME in nanoseconds.
+// Record is a line of faults.jsonl. Times are CLOCK_BOOTTIME in nanoseconds.
 type Record struct {
 	N       int      `json:"n"`
 	Kind    string   `json:"kind"`
 	Family  Family   `json:"family"`
 	Targets []string `json:"targets"`
-	// Detail says what was done to whom.
+	// Detail describes the fault and its targets.
 	Detail string `json:"detail"`
-	// Trigger is what the fault waited for, "" if it came by time alone.
+	// Trigger is the event that triggered the fault, if any.
 	Trigger string `json:"trigger,omitempty"`
 	Begun   int64  `json:"begun"`
 	Mended  int64  `json:"mended"`
-	// Instants are when a process was stopped and went on within the fault, where that is what matters.
+	// Instants are the pause and resume times, for faults whose timing matters.
 	Instants []int64 `json:"instants,omitempty"`
-	// Operations are the requests in flight that it hit, Calls the calls to sinks.
+	// Operations and Calls count the requests and sink calls in flight at injection.
 	Operations int `json:"operations"`
 	Calls      int `json:"calls"`
 	// Overlaps is how many other faults were active when it began.
 	Overlaps int `json:"overlaps"`
-	// Majority: no server could decide anything meanwhile, as planned, so that nobody can be blamed for being slow.
+	// Majority is set if the fault deliberately lost quorum, so unavailability is expected.
 	Majority bool `json:"majority,omitempty"`
-	// Unreal is what speaks against the fault having been there, "" if nothing does.
+	// Unreal explains why the fault could not be verified. It is empty on success.
 	Unreal string `json:"unreal,omitempty"`
 }
 
-// Hit says whether it hit anything in flight.
+// Hit reports whether the fault affected work in flight.
 func (r *Record) Hit() bool { return r.Operations+r.Calls > 0 }
 
 // Completed counts the faults of a kind that really happened.

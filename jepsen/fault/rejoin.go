@@ -96,7 +96,7 @@ func (s *Scene) compactWithout(ctx context.Context, down *cluster.Process, outpu
 			return fmt.Errorf("%s did not compact its log past entry %d within %v", others[0].Name, committed+margin, recoveryTimeout)
 		}
 		// No such operator exists: the request takes a log entry and changes no placement.
-		_, _ = ask(ctx, func(ctx context.Context) (any, error) { return s.Admin.CancelOperator(ctx, math.MaxInt64) })
+		_, _ = withTimeout(ctx, func(ctx context.Context) (any, error) { return s.Admin.CancelOperator(ctx, math.MaxInt64) })
 		lines, err := output[others[0]].next()
 		if err != nil {
 			return err

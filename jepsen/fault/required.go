@@ -10,8 +10,8 @@ import (
 // the procedure the calm that it may need to finish.
 const overlapWindow = 4 * time.Second
 
-// adjust fits a cue to the required kinds and to the running procedure. It returns false for a cue to skip.
-func (c *Conductor) adjust(next cue, elapsed time.Duration) (cue, bool) {
+// adjust adapts a planned fault to the required kinds and the running procedure. It returns false to skip the fault.
+func (c *Conductor) adjust(next plannedFault, elapsed time.Duration) (plannedFault, bool) {
 	if c.rarelyHits() {
 		next.trigger = ""
 	}
@@ -27,7 +27,7 @@ func (c *Conductor) adjust(next cue, elapsed time.Duration) (cue, bool) {
 		case elapsed < time.Duration(i+1)*c.Spacing:
 			return next, !next.kind.Procedure
 		default:
-			return cue{kind: k, alone: true, pause: 100 * time.Millisecond, lasts: k.Most, seed: next.seed}, true
+			return plannedFault{kind: k, alone: true, pause: 100 * time.Millisecond, lasts: k.Most, seed: next.seed}, true
 		}
 	}
 	if c.rarelyOverlaps() {
@@ -91,10 +91,10 @@ func (c *Conductor) pending() bool {
 func (c *Conductor) hasBegun(k *Kind) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.ContainsFunc(c.active, func(in *injury) bool { return in.kind == k }) || Completed(c.records, k.Name) > 0
+	return slices.ContainsFunc(c.active, func(in *activeFault) bool { return in.kind == k }) || Completed(c.records, k.Name) > 0
 }
 
-func (c *Conductor) runningProcedure() *injury {
+func (c *Conductor) runningProcedure() *activeFault {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, in := range c.active {

@@ -18,7 +18,7 @@ import (
 func TestProceduresAreSerialAndOverlapOtherFaults(t *testing.T) {
 	for seed := range uint64(2) {
 		synctest.Test(t, func(t *testing.T) {
-			s := &stage{t: t}
+			s := &faultTracker{t: t}
 			broken := func() int {
 				s.mu.Lock()
 				defer s.mu.Unlock()
@@ -43,7 +43,7 @@ func TestProceduresAreSerialAndOverlapOtherFaults(t *testing.T) {
 			}
 			restore := timed(&Kind{Name: "restore", Family: Recovery, Needs: Rewinds, Takes: Majority, Aim: allServers})
 			rotate := timed(&Kind{Name: "rotate", Family: Certificates, Aim: server})
-			c := paper(t, seed, restore, rotate, s.kind("anyone", ItsTargets, anyone), s.kind("agent", Nothing, agent))
+			c := offlineConductor(t, seed, restore, rotate, s.kind("anyone", ItsTargets, anyone), s.kind("agent", Nothing, agent))
 			c.Required, c.Spacing = []*Kind{restore, rotate}, 10*time.Second
 			require.True(t, c.pending())
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -61,7 +61,7 @@ func TestProceduresAreSerialAndOverlapOtherFaults(t *testing.T) {
 
 func TestAProcedureWithoutEffectEndsTheRunAndDoesNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := paper(t, 1, procedure(&Kind{Name: "idle", Aim: agent}, func(ctx context.Context, _ *Scene, _ []*cluster.Process, _ *rand.Rand) error {
+		c := offlineConductor(t, 1, procedure(&Kind{Name: "idle", Aim: agent}, func(ctx context.Context, _ *Scene, _ []*cluster.Process, _ *rand.Rand) error {
 			return eventually(ctx, "an effect", func(context.Context) error { return errors.New("nothing changed") })
 		}))
 		records, err := c.Run(t.Context())

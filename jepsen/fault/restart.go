@@ -53,7 +53,7 @@ func CatchUp(ctx context.Context, admin *client.Client, c *cluster.Cluster, serv
 			return errors.Join(fmt.Errorf("%w: %s did not catch up within %v of its start", ErrUnanswered, server.Name, recoveryTimeout), err)
 		}
 		var status *weirv1.GetServerStatusResponse
-		status, err = ask(ctx, func(ctx context.Context) (*weirv1.GetServerStatusResponse, error) {
+		status, err = withTimeout(ctx, func(ctx context.Context) (*weirv1.GetServerStatusResponse, error) {
 			return admin.ServerStatus(ctx, c.Address(server))
 		})
 		if status.GetInContact() && status.GetAppliedIndex() >= committed {
@@ -65,7 +65,7 @@ func CatchUp(ctx context.Context, admin *client.Client, c *cluster.Cluster, serv
 // commitIndex returns the index of a linearizable read. It retries until the context ends.
 func commitIndex(ctx context.Context, admin *client.Client) (uint64, error) {
 	for ; ; sleep(ctx, 20*time.Millisecond) {
-		status, err := ask(ctx, func(ctx context.Context) (*weirv1.GetStatusResponse, error) { return admin.Status(ctx, false, nil) })
+		status, err := withTimeout(ctx, func(ctx context.Context) (*weirv1.GetStatusResponse, error) { return admin.Status(ctx, false, nil) })
 		if err == nil || ctx.Err() != nil {
 			return status.GetHeader().GetIndex(), err
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/jepsen/cluster"
 )
 
-// diskKinds let disks of servers fail.
+// diskKinds returns the server disk faults.
 func diskKinds() []*Kind {
 	kinds := []*Kind{
 		{Name: "disk-full", Does: "fills the disk of a server", Takes: ItsTargets, Aim: server, Begin: full, Missing: withoutDisks, How: "a file that takes all space of its file system; it is removed"},
@@ -58,12 +58,11 @@ func hang(_ context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand)
 	return Injury{Detail: "the disk of " + targets[0].Name + " hangs", Mend: func(context.Context) error { return d.Mend() }}, d.Freeze()
 }
 
-// power loses what the targets had not synced, and the targets with it.
+// power simulates a power failure: it discards unsynced writes and kills the targets.
 func power(_ context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
-	for _, p := range targets { // who ends by itself before it is killed must not be started on a dead disk
+	for _, p := range targets { // a target that exits early must not be restarted on the dead disk
 		p.Unplug()
-		// Without power it sees nothing of the end of its disk, which would be an error of its memory. One that does not run
-		// needs no stop.
+		// Pause first, or the process would see the disk shutdown as a memory fault. Freeze fails if it has already exited.
 		_ = p.Freeze()
 	}
 	plug := func() {
@@ -101,7 +100,7 @@ func failSync(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.R
 	return inject(targets[0], "each fsync of "+targets[0].Name+" fails", "error=EIO")
 }
 
-// inject has strace change the syncs of a process.
+// inject uses strace to tamper with a process's fsync calls.
 func inject(p *cluster.Process, detail, what string) (Injury, error) {
 	pid := p.PID()
 	if pid == 0 {
@@ -115,21 +114,21 @@ func inject(p *cluster.Process, detail, what string) (Injury, error) {
 	}
 	done := make(chan struct{})
 	go func() {
-		_ = cmd.Wait() // it says nothing that matters: that it traced is seen in /proc
+		_ = cmd.Wait() // Proof verifies the tracing through /proc
 		close(done)
 	}()
 	return Injury{
 		Detail: detail,
 		Mend: func(context.Context) error {
-			_ = cmd.Process.Signal(syscall.SIGTERM) // it ends with the process, too
+			_ = cmd.Process.Signal(syscall.SIGTERM) // strace may have exited with its tracee
 			select {
 			case <-done:
 			case <-time.After(5 * time.Second):
-				_ = cmd.Process.Kill() // the kernel lets the traced process go on
+				_ = cmd.Process.Kill() // the kernel resumes the tracee
 				<-done
 			}
 			return nil
 		},
-		Proof: func(ctx context.Context) error { return followed(ctx, p, pid) },
+		Proof: func(ctx context.Context) error { return awaitTraced(ctx, p, pid) },
 	}, nil
 }

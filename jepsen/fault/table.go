@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/jepsen/network"
 )
 
-// Here is a scene without a cluster, as this machine would give it: it tells which kinds work.
+// Here returns a Scene without processes, for finding out which kinds this machine supports.
 func Here() *Scene {
 	s := &Scene{Cluster: &cluster.Cluster{}, Level: membershipLevel, TLS: hosts.Isolated()}
 	if err := release.Check(context.Background()); err != nil {
@@ -29,10 +29,10 @@ func Here() *Scene {
 	return s
 }
 
-// Lacks says why a kind cannot be made in a scene, "" if it can.
+// Lacks returns why the kind is unavailable in s, or "".
 func (k *Kind) Lacks(s *Scene) string { return k.missing(s) }
 
-// Table is the catalogue for the manual.
+// Table renders the catalogue as a Markdown table.
 func Table() string {
 	var b strings.Builder
 	b.WriteString("| kind | family | what it does | how it is done and mended |\n|---|---|---|---|\n")

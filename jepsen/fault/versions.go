@@ -29,7 +29,7 @@ func versionKinds() []*Kind {
 }
 
 // running aims at a server that runs the release, or at one that does not.
-func running(released bool) aim {
+func running(released bool) targetSelector {
 	return func(_ context.Context, s *Scene, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
 		return one(free, r, func(p *cluster.Process) bool {
 			return p.Role == cluster.ServerRole && (p.Binary() == s.Release) == released

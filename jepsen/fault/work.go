@@ -15,7 +15,7 @@ import (
 	"github.com/weir-project/weir/jepsen/cluster"
 )
 
-// workKinds are commands of the product that disturb work in progress.
+// workKinds returns the faults that disrupt work through Weir's API.
 func workKinds() []*Kind {
 	kinds := []*Kind{
 		{Name: "drain", Does: "drains an agent", How: "StartDrain; ClearDrain", Aim: agent, Begin: drain},
@@ -29,67 +29,67 @@ func workKinds() []*Kind {
 	return kinds
 }
 
-// ask gives a command its time. While other faults last there may be no answer.
-func ask[T any](ctx context.Context, do func(ctx context.Context) (T, error)) (T, error) {
+// withTimeout bounds a request, which may get no response during other faults.
+func withTimeout[T any](ctx context.Context, do func(ctx context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	return do(ctx)
 }
 
-// ErrUnanswered says that the cluster did not carry out what would have mended a fault.
+// ErrUnanswered reports that the cluster did not respond or recover in time.
 var ErrUnanswered = errors.New("the cluster does not answer")
 
-// insist repeats a command that mends something until it is carried out. over is how it is refused when that has happened
-// already: by an earlier try without an answer, or by the end of another fault.
-func insist(ctx context.Context, what, over string, do func(ctx context.Context) error) error {
-	const patience = 60 * time.Second
-	for end := time.Now().Add(patience); ; sleep(ctx, 200*time.Millisecond) {
-		_, err := ask(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, do(ctx) })
+// retryUntilApplied retries a request that heals a fault. over is the rejection reason which means that an earlier attempt,
+// or the healing of another fault, has already done so.
+func retryUntilApplied(ctx context.Context, what, over string, do func(ctx context.Context) error) error {
+	const timeout = 60 * time.Second
+	for end := time.Now().Add(timeout); ; sleep(ctx, 200*time.Millisecond) {
+		_, err := withTimeout(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, do(ctx) })
 		if err == nil || client.Reason(err) == over {
 			return nil
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("%s, for %v: %w: %w", what, patience, ErrUnanswered, err)
+			return fmt.Errorf("%s, for %v: %w: %w", what, timeout, ErrUnanswered, err)
 		}
 	}
 }
 
 func drain(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
-	who := targets[0].Name
-	mend := func(ctx context.Context) error {
-		return insist(ctx, "clear the drain of "+who, "NODE_NOT_DRAINING", func(ctx context.Context) error {
-			_, err := s.Admin.ClearDrain(ctx, who)
+	target := targets[0].Name
+	heal := func(ctx context.Context) error {
+		return retryUntilApplied(ctx, "clear the drain of "+target, "NODE_NOT_DRAINING", func(ctx context.Context) error {
+			_, err := s.Admin.ClearDrain(ctx, target)
 			return err
 		})
 	}
-	_, err := ask(ctx, func(ctx context.Context) (any, error) { return s.Admin.StartDrain(ctx, who) })
-	if err != nil { // it may have been carried out all the same
-		return Injury{Mend: mend}, errors.Join(errNotNow, err)
+	_, err := withTimeout(ctx, func(ctx context.Context) (any, error) { return s.Admin.StartDrain(ctx, target) })
+	if err != nil { // the request may still have been applied
+		return Injury{Mend: heal}, errors.Join(errNotNow, err)
 	}
-	return Injury{Detail: who + " is drained", Mend: mend}, nil
+	return Injury{Detail: target + " is drained", Mend: heal}, nil
 }
 
 func pauseFeed(ctx context.Context, s *Scene, _ []*cluster.Process, r *rand.Rand) (Injury, error) {
-	feeds, err := ask(ctx, func(ctx context.Context) ([]*weirv1.Changefeed, error) { return s.Admin.Changefeeds(ctx, nil) })
+	feeds, err := withTimeout(ctx, func(ctx context.Context) ([]*weirv1.Changefeed, error) { return s.Admin.Changefeeds(ctx, nil) })
 	if err != nil || len(feeds) == 0 {
 		return Injury{}, errors.Join(errNotNow, err)
 	}
 	name := feeds[r.IntN(len(feeds))].GetName()
-	mend := func(ctx context.Context) error {
-		return insist(ctx, "resume changefeed "+name, "CHANGEFEED_NOT_PAUSED", func(ctx context.Context) error {
+	heal := func(ctx context.Context) error {
+		return retryUntilApplied(ctx, "resume changefeed "+name, "CHANGEFEED_NOT_PAUSED", func(ctx context.Context) error {
 			_, err := s.Admin.ResumeChangefeed(ctx, name)
 			return err
 		})
 	}
-	if _, err := ask(ctx, func(ctx context.Context) (any, error) { return s.Admin.PauseChangefeed(ctx, name) }); err != nil {
-		return Injury{Mend: mend}, errors.Join(errNotNow, err)
+	if _, err := withTimeout(ctx, func(ctx context.Context) (any, error) { return s.Admin.PauseChangefeed(ctx, name) }); err != nil {
+		return Injury{Mend: heal}, errors.Join(errNotNow, err)
 	}
-	return Injury{Detail: "changefeed " + name + " is paused", Mend: mend}, nil
+	return Injury{Detail: "changefeed " + name + " is paused", Mend: heal}, nil
 }
 
-// dispatchers lists those that have a table.
+// dispatchers lists all dispatchers except triggers.
 func (s *Scene) dispatchers(ctx context.Context) []*weirv1.Dispatcher {
-	list, _ := ask(ctx, func(ctx context.Context) (list []*weirv1.Dispatcher, err error) {
+	list, _ := withTimeout(ctx, func(ctx context.Context) (list []*weirv1.Dispatcher, err error) {
 		for d, err := range s.Admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{PageSize: 500}) {
 			if err != nil {
 				return list, err
@@ -105,7 +105,7 @@ func (s *Scene) dispatchers(ctx context.Context) []*weirv1.Dispatcher {
 
 func nothing(context.Context) error { return nil }
 
-// repeated has commands sent until the fault is over. That some are refused is nothing: much is under way.
+// repeated sends requests periodically until the fault is healed. Rejections are expected.
 func repeated(detail string, every time.Duration, some func(ctx context.Context)) Injury {
 	return during(detail, func(ctx context.Context) error {
 		for ctx.Err() == nil {
@@ -122,7 +122,7 @@ func massMoves(_ context.Context, s *Scene, _ []*cluster.Process, r *rand.Rand) 
 	return repeated("every dispatcher moves from agent to agent", time.Second, func(ctx context.Context) {
 		at++
 		for _, d := range s.dispatchers(ctx) {
-			_, _ = ask(ctx, func(ctx context.Context) (any, error) {
+			_, _ = withTimeout(ctx, func(ctx context.Context) (any, error) {
 				return s.Admin.AdmitOperator(ctx, &weirv1.OperatorSpec{
 					Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: d.GetId(), FromAny: true, To: agents[at%len(agents)],
 				})
@@ -131,7 +131,7 @@ func massMoves(_ context.Context, s *Scene, _ []*cluster.Process, r *rand.Rand) 
 	}), nil
 }
 
-// reshape splits one, or merges two neighbours of a table that is in many pieces.
+// reshape repeatedly splits a dispatcher, or merges two adjacent ones if their table has many spans.
 func reshape(_ context.Context, s *Scene, _ []*cluster.Process, r *rand.Rand) (Injury, error) {
 	const many = 4
 	return repeated("dispatchers are split and merged", 50*time.Millisecond, func(ctx context.Context) {
@@ -157,6 +157,6 @@ func reshape(_ context.Context, s *Scene, _ []*cluster.Process, r *rand.Rand) (I
 				Kind: weirv1.OperatorKind_OPERATOR_KIND_MERGE, Sources: []uint64{pieces[at-1].GetId(), pieces[at].GetId()},
 			}
 		}
-		_, _ = ask(ctx, func(ctx context.Context) (any, error) { return s.Admin.AdmitOperator(ctx, spec) })
+		_, _ = withTimeout(ctx, func(ctx context.Context) (any, error) { return s.Admin.AdmitOperator(ctx, spec) })
 	}), nil
 }

@@ -20,10 +20,10 @@ func TestWhatIsMendedAlreadyIsMended(t *testing.T) {
 				return &client.Error{Reason: reasons[min(tries, len(reasons))-1]}
 			}
 		}
-		err := insist(t.Context(), "resume", "NOT_PAUSED", refusedAs("OUTCOME_UNKNOWN", "NOT_PAUSED"))
+		err := retryUntilApplied(t.Context(), "resume", "NOT_PAUSED", refusedAs("OUTCOME_UNKNOWN", "NOT_PAUSED"))
 		require.NoError(t, err, "the try without an answer was carried out")
 		require.Equal(t, 2, tries)
-		err = insist(t.Context(), "resume", "NOT_PAUSED", refusedAs("NO_LEADER"))
+		err = retryUntilApplied(t.Context(), "resume", "NOT_PAUSED", refusedAs("NO_LEADER"))
 		require.ErrorIs(t, err, ErrUnanswered)
 		require.ErrorContains(t, err, "NO_LEADER")
 	})

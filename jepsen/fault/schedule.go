@@ -8,39 +8,39 @@ import (
 	"time"
 )
 
-// score decides by seed which fault comes when. What it decides does not depend on what happens.
-type score struct {
+// schedule generates a sequence of faults that depends only on the seed.
+type schedule struct {
 	kinds  []*Kind
 	events []string
 	rand   *rand.Rand
-	// left are the kinds that have not had their turn in this round, so that each comes equally often.
+	// left holds the kinds remaining in this round. Rounds make all kinds equally frequent.
 	left []*Kind
 }
 
-// cue is the next fault.
-type cue struct {
+// plannedFault is one element of a schedule.
+type plannedFault struct {
 	kind *Kind
-	// alone: it waits until nothing else is broken; otherwise it may overlap.
+	// alone makes the fault wait until no other is active.
 	alone bool
 	// trigger is the event that it waits for, "" for none.
 	trigger string
-	// pause is before it, lasts how long it is active.
+	// pause is the delay before injection, and lasts is the duration.
 	pause, lasts time.Duration
-	// seed is that of the choices that the kind makes.
+	// seed drives the kind's random choices.
 	seed uint64
 }
 
-func newScore(kinds []*Kind, events map[string]func(context.Context) bool, seed uint64) *score {
-	return &score{kinds: kinds, events: slices.Sorted(maps.Keys(events)), rand: rand.New(rand.NewPCG(seed, 0xfa017))}
+func newSchedule(kinds []*Kind, events map[string]func(context.Context) bool, seed uint64) *schedule {
+	return &schedule{kinds: kinds, events: slices.Sorted(maps.Keys(events)), rand: rand.New(rand.NewPCG(seed, 0xfa017))}
 }
 
-// next decides on one more fault. Of ten, three come alone, four while others last, three when something happens.
-func (s *score) next() cue {
+// next plans a fault: 30% run alone, 40% may overlap, and 30% wait for a trigger.
+func (s *schedule) next() plannedFault {
 	if len(s.left) == 0 {
 		s.left = slices.Clone(s.kinds)
 		s.rand.Shuffle(len(s.left), func(i, j int) { s.left[i], s.left[j] = s.left[j], s.left[i] })
 	}
-	c := cue{kind: s.left[0], seed: s.rand.Uint64()}
+	c := plannedFault{kind: s.left[0], seed: s.rand.Uint64()}
 	s.left = s.left[1:]
 	c.lasts = between(s.rand, c.kind.Least, c.kind.Most)
 	switch dice := s.rand.IntN(10); {

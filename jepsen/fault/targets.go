@@ -12,10 +12,10 @@ import (
 	"github.com/weir-project/weir/jepsen/network"
 )
 
-// aim chooses targets among those that are free; none: not now.
-type aim func(ctx context.Context, s *Scene, free []*cluster.Process, r *rand.Rand) []*cluster.Process
+// targetSelector chooses targets among the free processes. An empty result skips the fault.
+type targetSelector func(ctx context.Context, s *Scene, free []*cluster.Process, r *rand.Rand) []*cluster.Process
 
-// anyone aims at one process of any role, at agents as often as at servers.
+// anyone selects an agent or a server with equal probability.
 func anyone(ctx context.Context, s *Scene, free []*cluster.Process, r *rand.Rand) []*cluster.Process {
 	if r.IntN(2) == 0 {
 		return agent(ctx, s, free, r)
@@ -41,7 +41,7 @@ func follower(ctx context.Context, s *Scene, free []*cluster.Process, r *rand.Ra
 	return one(free, r, func(p *cluster.Process) bool { return p.Role == cluster.ServerRole && name != "" && p.Name != name })
 }
 
-// allServers aims at every server, if all are free.
+// allServers selects every server, if all are free.
 func allServers(_ context.Context, s *Scene, free []*cluster.Process, _ *rand.Rand) []*cluster.Process {
 	for _, p := range s.Cluster.Servers {
 		if !slices.Contains(free, p) {
@@ -59,7 +59,7 @@ func one(free []*cluster.Process, r *rand.Rand, fits func(*cluster.Process) bool
 	return []*cluster.Process{list[r.IntN(len(list))]}
 }
 
-// leader names a server that leads, or any: a network fault that aims at nobody in particular still needs one.
+// leader returns the leader, or the first server if no leader is known.
 func (s *Scene) leader() string {
 	if name := s.Leader(context.Background()); name != "" {
 		return name
@@ -67,7 +67,7 @@ func (s *Scene) leader() string {
 	return s.Cluster.Servers[0].Name
 }
 
-// beat is when an agent sent its newest heartbeat.
+// beat returns the time of an agent's latest heartbeat.
 func (s *Scene) beat(agent string) (time.Time, bool) {
 	if s.Net != nil {
 		return s.Net.Beat(agent, s.Heartbeat)
@@ -75,10 +75,10 @@ func (s *Scene) beat(agent string) (time.Time, bool) {
 	return s.Cluster.Network.Beat(agent, s.Heartbeat)
 }
 
-// afterBeat waits until a heartbeat of an agent has been answered and the next one has not been sent, and says when that
-// was; false: nobody acknowledges its heartbeats.
+// afterBeat waits until an agent is between an acknowledged heartbeat and the next, and returns the time of the former. It
+// returns false if there are no regular heartbeats.
 func (s *Scene) afterBeat(ctx context.Context, agent string) (at time.Time, ok bool) {
-	for patience := time.Now().Add(s.Lease); ctx.Err() == nil && time.Now().Before(patience); sleep(ctx, time.Millisecond) {
+	for timeout := time.Now().Add(s.Lease); ctx.Err() == nil && time.Now().Before(timeout); sleep(ctx, time.Millisecond) {
 		beat, known := s.beat(agent)
 		if since := time.Since(beat); known && since > s.Heartbeat*7/10 && since < s.Heartbeat*9/10 {
 			return beat, true
@@ -87,10 +87,10 @@ func (s *Scene) afterBeat(ctx context.Context, agent string) (at time.Time, ok b
 	return time.Time{}, false
 }
 
-// cut lets nothing pass between an agent and the servers until it is healed.
+// cut partitions an agent from the servers until heal is called.
 func (s *Scene) cut(agent string) (heal func()) {
 	if s.Net != nil {
-		lift := s.Net.Apply(wall([]string{agent}, s.servers())...)
+		lift := s.Net.Apply(partition([]string{agent}, s.servers())...)
 		return func() { lift() }
 	}
 	s.Cluster.Network.Cut(agent, network.Both)
@@ -102,12 +102,12 @@ func (s *Scene) servers() []string { return processNames(s.Cluster.Machines()) }
 func (s *Scene) agents() []string  { return processNames(s.Cluster.Agents) }
 
 // others are all processes but one.
-func (s *Scene) others(who string) []string {
-	return slices.DeleteFunc(processNames(s.Cluster.WithSpares()), func(name string) bool { return name == who })
+func (s *Scene) others(target string) []string {
+	return slices.DeleteFunc(processNames(s.Cluster.WithSpares()), func(name string) bool { return name == target })
 }
 
-func (s *Scene) anotherServer(who string, r *rand.Rand) string {
-	list := slices.DeleteFunc(processNames(s.Cluster.Servers), func(name string) bool { return name == who })
+func (s *Scene) anotherServer(target string, r *rand.Rand) string {
+	list := slices.DeleteFunc(processNames(s.Cluster.Servers), func(name string) bool { return name == target })
 	return list[r.IntN(len(list))]
 }
 

@@ -1,6 +1,6 @@
 package fault
 
-// absentKinds are faults that a cluster like this one should be put through, and that the program has no command for yet.
+// absentKinds lists faults that are not implemented yet.
 func absentKinds() []*Kind {
 	why := func(text string) func(*Scene) string { return func(*Scene) string { return text } }
 	return []*Kind{

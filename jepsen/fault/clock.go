@@ -14,7 +14,7 @@ import (
 	"github.com/weir-project/weir/jepsen/cluster"
 )
 
-// clockKinds change what time it is for one process.
+// clockKinds returns the clock faults.
 func clockKinds() []*Kind {
 	const how = "its copy of the vDSO is written over; the true time comes back the same way"
 	kinds := []*Kind{
@@ -29,8 +29,8 @@ func clockKinds() []*Kind {
 	return kinds
 }
 
-// tick sets the clock of a process. One that has ended since has a true clock again.
-func tick(p *cluster.Process, pid int, offset time.Duration, rate float64) error {
+// setClock skews a process's clock. It returns errNotNow if the process has exited or restarted.
+func setClock(p *cluster.Process, pid int, offset time.Duration, rate float64) error {
 	if pid == 0 || p.PID() != pid {
 		return errNotNow
 	}
@@ -38,21 +38,21 @@ func tick(p *cluster.Process, pid int, offset time.Duration, rate float64) error
 	if err == nil {
 		err = c.Set(offset, rate)
 	}
-	// It may have ended without anybody having been told yet.
+	// The process may have exited without being reaped yet.
 	if err != nil && (p.PID() != pid || errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ESRCH)) {
 		return errNotNow
 	}
 	return err
 }
 
-// skewed sets a clock and mends it.
+// skewed injects a constant clock offset and rate.
 func skewed(p *cluster.Process, detail string, offset time.Duration, rate float64) (Injury, error) {
 	pid := p.PID()
-	return Injury{Detail: detail, Mend: func(context.Context) error { return trueTime(p, pid) }}, tick(p, pid, offset, rate)
+	return Injury{Detail: detail, Mend: func(context.Context) error { return trueTime(p, pid) }}, setClock(p, pid, offset, rate)
 }
 
 func trueTime(p *cluster.Process, pid int) error {
-	if err := tick(p, pid, 0, 1); !errors.Is(err, errNotNow) {
+	if err := setClock(p, pid, 0, 1); !errors.Is(err, errNotNow) {
 		return err
 	}
 	return nil
@@ -74,7 +74,7 @@ func rate(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Rand)
 func strobe(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
 	p, pid, every := targets[0], targets[0].PID(), millis(r, 20*time.Millisecond, 100*time.Millisecond)
 	by := time.Duration(r.Int64N(int64(5 * time.Minute)))
-	if err := tick(p, pid, by, 1); err != nil {
+	if err := setClock(p, pid, by, 1); err != nil {
 		return Injury{}, err
 	}
 	return during(fmt.Sprintf("the wall clock of %s jumps to and fro every %v", p.Name, every), func(ctx context.Context) error {
@@ -84,7 +84,7 @@ func strobe(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Ran
 			if on {
 				offset = by
 			}
-			if err := tick(p, pid, offset, 1); err != nil {
+			if err := setClock(p, pid, offset, 1); err != nil {
 				if errors.Is(err, errNotNow) {
 					return nil
 				}

@@ -9,12 +9,12 @@ import (
 
 func TestAScoreFollowsFromItsSeed(t *testing.T) {
 	events := map[string]func(context.Context) bool{"new term": nil}
-	first, again, other := newScore(Catalogue(), events, 7), newScore(Catalogue(), events, 7), newScore(Catalogue(), events, 8)
+	first, again, other := newSchedule(Catalogue(), events, 7), newSchedule(Catalogue(), events, 7), newSchedule(Catalogue(), events, 8)
 	differ := 0
 	for range 100 {
 		a := first.next()
 		b, c := again.next(), other.next()
-		a.kind, b.kind = nil, nil // they are made anew each time
+		a.kind, b.kind = nil, nil // the pointers differ between catalogues
 		require.Equal(t, a, b)
 		if a.seed != c.seed {
 			differ++
@@ -25,7 +25,7 @@ func TestAScoreFollowsFromItsSeed(t *testing.T) {
 
 func TestEachKindComesEquallyOften(t *testing.T) {
 	kinds := Catalogue()
-	s, seen, together := newScore(kinds, map[string]func(context.Context) bool{"new term": nil}, 1), map[*Kind]int{}, 0
+	s, seen, together := newSchedule(kinds, map[string]func(context.Context) bool{"new term": nil}, 1), map[*Kind]int{}, 0
 	for range 100 * len(kinds) {
 		c := s.next()
 		seen[c.kind]++

@@ -13,66 +13,66 @@ import (
 	"github.com/weir-project/weir/jepsen/network"
 )
 
-// lineKinds let packets through, but not as they should be.
-func lineKinds() []*Kind {
-	many := func(who, to string, real func(e hosts.Echo) bool) look {
-		return look{from: who, to: to, count: 40, wait: 20 * time.Millisecond, real: real}
+// degradedLinkKinds returns the faults that degrade links.
+func degradedLinkKinds() []*Kind {
+	many := func(target, to string, real func(e hosts.Echo) bool) probeSpec {
+		return probeSpec{from: target, to: to, count: 40, wait: 20 * time.Millisecond, real: real}
 	}
-	// both makes rules for what a host sends and for what it hears.
-	both := func(who string, r hosts.Rule) []hosts.Rule {
+	// both applies a rule to a host's inbound and outbound packets.
+	both := func(target string, r hosts.Rule) []hosts.Rule {
 		in, out := r, r
-		in.To, out.From = []string{who}, []string{who}
+		in.To, out.From = []string{target}, []string{target}
 		return []hosts.Rule{in, out}
 	}
 	return []*Kind{
-		cables("flapping", "cuts and mends the connections of a process 2 to 50 times a second", ItsTargets, anyone,
-			func(s *Scene, who string, r *rand.Rand) plan {
+		switchFault("flapping", "cuts and mends the connections of a process 2 to 50 times a second", ItsTargets, anyone,
+			func(s *Scene, target string, r *rand.Rand) plan {
 				every := millis(r, 10*time.Millisecond, 250*time.Millisecond)
-				l := many(who, s.others(who)[0], func(e hosts.Echo) bool { return e.Arrived < e.Sent })
+				l := many(target, s.others(target)[0], func(e hosts.Echo) bool { return e.Arrived < e.Sent })
 				l.count = int(2*every/time.Millisecond) + 5
-				return plan{fmt.Sprintf("the line of %s flaps every %v", who, every), both(who, hosts.Rule{Flap: every}), l}
+				return plan{fmt.Sprintf("the line of %s flaps every %v", target, every), both(target, hosts.Rule{Flap: every}), l}
 			}),
-		cables("delay", "delays all packets of the cluster by 5 to 150 ms, with as much jitter", Nothing, server,
-			func(s *Scene, who string, r *rand.Rand) plan {
+		switchFault("delay", "delays all packets of the cluster by 5 to 150 ms, with as much jitter", Nothing, server,
+			func(s *Scene, target string, r *rand.Rand) plan {
 				delay := millis(r, 5*time.Millisecond, 150*time.Millisecond)
-				l := many(who, s.anotherServer(who, r), orCut(func(e hosts.Echo) bool { return e.Median >= delay }))
+				l := many(target, s.anotherServer(target, r), orCut(func(e hosts.Echo) bool { return e.Median >= delay }))
 				l.count, l.wait = 5, 3*delay+20*time.Millisecond
 				return plan{fmt.Sprintf("all packets are %v to %v late", delay, 2*delay), []hosts.Rule{{Delay: delay, Jitter: delay}}, l}
 			}),
-		cables("loss", "loses 10 to 40 of 100 packets of a process", Nothing, anyone,
-			func(s *Scene, who string, r *rand.Rand) plan {
+		switchFault("loss", "loses 10 to 40 of 100 packets of a process", Nothing, anyone,
+			func(s *Scene, target string, r *rand.Rand) plan {
 				share := 0.1 + 0.3*r.Float64()
-				l := many(who, s.others(who)[0], func(e hosts.Echo) bool { return e.Arrived < e.Sent })
+				l := many(target, s.others(target)[0], func(e hosts.Echo) bool { return e.Arrived < e.Sent })
 				l.count = 120
-				return plan{fmt.Sprintf("%.0f %% of the packets of %s are lost", share*100, who), both(who, hosts.Rule{Loss: share}), l}
+				return plan{fmt.Sprintf("%.0f %% of the packets of %s are lost", share*100, target), both(target, hosts.Rule{Loss: share}), l}
 			}),
-		cables("duplication", "doubles 20 to 60 of 100 packets of the cluster", Nothing, server,
-			func(s *Scene, who string, r *rand.Rand) plan {
+		switchFault("duplication", "doubles 20 to 60 of 100 packets of the cluster", Nothing, server,
+			func(s *Scene, target string, r *rand.Rand) plan {
 				share := 0.2 + 0.4*r.Float64()
-				l := many(who, s.anotherServer(who, r), orCut(func(e hosts.Echo) bool { return e.Doubled > 0 }))
+				l := many(target, s.anotherServer(target, r), orCut(func(e hosts.Echo) bool { return e.Doubled > 0 }))
 				l.count = 80
 				return plan{fmt.Sprintf("%.0f %% of all packets come twice", share*100), []hosts.Rule{{Double: share}}, l}
 			}),
-		cables("reordering", "lets 20 to 60 of 100 packets of the cluster be overtaken", Nothing, server,
-			func(s *Scene, who string, r *rand.Rand) plan {
+		switchFault("reordering", "lets 20 to 60 of 100 packets of the cluster be overtaken", Nothing, server,
+			func(s *Scene, target string, r *rand.Rand) plan {
 				share := 0.2 + 0.4*r.Float64()
-				l := many(who, s.anotherServer(who, r), orCut(func(e hosts.Echo) bool { return e.Longest >= hosts.Overtaken }))
+				l := many(target, s.anotherServer(target, r), orCut(func(e hosts.Echo) bool { return e.Longest >= hosts.Overtaken }))
 				l.count = 80
 				return plan{fmt.Sprintf("%.0f %% of all packets are overtaken", share*100), []hosts.Rule{{Reorder: share}}, l}
 			}),
-		cables("slow-line", "gives a process a line of 20 to 200 kB a second", Nothing, anyone,
-			func(s *Scene, who string, r *rand.Rand) plan {
+		switchFault("slow-line", "gives a process a line of 20 to 200 kB a second", Nothing, anyone,
+			func(s *Scene, target string, r *rand.Rand) plan {
 				rate := 20_000 + r.IntN(180_000)
-				l := many(who, s.others(who)[0], func(e hosts.Echo) bool {
+				l := many(target, s.others(target)[0], func(e hosts.Echo) bool {
 					return e.Longest >= 40*time.Second/time.Duration(rate) || e.Arrived < e.Sent
 				})
 				l.wait = 300 * time.Millisecond
-				return plan{fmt.Sprintf("the line of %s carries %d kB a second", who, rate/1000), both(who, hosts.Rule{Rate: rate}), l}
+				return plan{fmt.Sprintf("the line of %s carries %d kB a second", target, rate/1000), both(target, hosts.Rule{Rate: rate}), l}
 			}),
 	}
 }
 
-// orCut does not ask how packets arrive while another fault lets none through.
+// orCut also accepts total loss, which an overlapping partition may cause.
 func orCut(real func(e hosts.Echo) bool) func(e hosts.Echo) bool {
 	return func(e hosts.Echo) bool { return e.Arrived == 0 || real(e) }
 }
@@ -81,20 +81,20 @@ func millis(r *rand.Rand, low, high time.Duration) time.Duration {
 	return between(r, low, high).Round(time.Millisecond)
 }
 
-// severKind is the opposite of a cut: everybody is told at once.
+// severKind resets connections. Unlike with a partition, both ends notice immediately.
 func severKind() *Kind {
 	return &Kind{
 		Name: "connections", Family: Network, Does: "breaks all TCP connections of a process, so that both ends are told at once",
 		How: "the kernel closes the sockets (ss --kill); there is nothing to mend", Missing: withoutHosts, Aim: anyone,
 		Least: 50 * time.Millisecond, Most: 200 * time.Millisecond,
 		Begin: func(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
-			who := targets[0].Name
-			closed, err := s.sever(ctx, who)
+			target := targets[0].Name
+			closed, err := s.sever(ctx, target)
 			if err == nil && closed == 0 {
-				return Injury{}, errNotNow // it is cut off, or has just begun
+				return Injury{}, errNotNow // partitioned or just started
 			}
 			return Injury{
-				Detail: fmt.Sprintf("%d connections of %s are broken", closed, who),
+				Detail: fmt.Sprintf("%d connections of %s are broken", closed, target),
 				Mend:   func(context.Context) error { return nil },
 			}, err
 		},
@@ -102,34 +102,34 @@ func severKind() *Kind {
 }
 
 // sever closes all TCP connections of a host and counts them.
-func (s *Scene) sever(ctx context.Context, who string) (closed int, err error) {
-	err = s.Net.On(who, func() error {
+func (s *Scene) sever(ctx context.Context, target string) (closed int, err error) {
+	err = s.Net.On(target, func() error {
 		out, err := exec.CommandContext(ctx, "ss", "--kill", "--tcp", "--no-header", "state", "established").CombinedOutput()
 		closed = strings.Count(string(out), "\n")
 		if err != nil {
-			return fmt.Errorf("close the sockets of %s: %w: %s", who, err, out)
+			return fmt.Errorf("close the sockets of %s: %w: %s", target, err, out)
 		}
 		return nil
 	})
 	return closed, err
 }
 
-// lateWords keeps back what an agent says until the cluster gives it up, which is a lease and up to two ticks after its last
-// word. Entries take a while to commit then, so that the agent is heard while the one that gives it up is on its way.
-func lateWords() *Kind {
+// delayedHeartbeats holds an agent's packets until it is about to expire, a lease plus up to two ticks after its last
+// heartbeat. It then slows Raft, so that heartbeats arrive while the expiry is being committed.
+func delayedHeartbeats() *Kind {
 	return &Kind{
 		Name: "late-words", Family: Network, Does: "keeps back what an agent says until the cluster is just giving it up",
 		How: "rules of the switch between the hosts, timed by the agent's last heartbeat", Missing: withoutHosts, Aim: agent,
 		Least: 1500 * time.Millisecond, Most: 2500 * time.Millisecond,
 		Begin: func(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
-			who := targets[0].Name
-			beat, known := s.afterBeat(ctx, who)
+			target := targets[0].Name
+			beat, known := s.afterBeat(ctx, target)
 			if !known {
 				return Injury{}, errNotNow
 			}
-			free := s.Net.Apply(hosts.Rule{From: []string{who}, To: s.servers(), Hold: true})
+			free := s.Net.Apply(hosts.Rule{From: []string{target}, To: s.servers(), Hold: true})
 			until := beat.Add(s.Lease + millis(r, s.Lease/25, s.Lease/5))
-			in := during(who+" is heard when it is given up", func(ctx context.Context) error {
+			in := during(target+" is heard when it is given up", func(ctx context.Context) error {
 				sleep(ctx, time.Until(until)-s.Lease/10)
 				slow := s.Net.Apply(hosts.Rule{From: s.servers(), To: s.servers(), Delay: s.Lease / 30})
 				sleep(ctx, time.Until(until))
@@ -138,24 +138,24 @@ func lateWords() *Kind {
 				slow()
 				return nil
 			}, func(context.Context) error { free(); return nil })
-			l := silence(who, s.servers()[0], 0)
+			l := expectNoDelivery(target, s.servers()[0], 0)
 			in.Proof = func(context.Context) error { return l.prove(s.Net) }
 			return in, nil
 		},
 	}
 }
 
-// relayKind is what is left of network faults without hosts.
+// relayKind is the only network fault available without namespaces.
 func relayKind() *Kind {
 	return &Kind{
 		Name: "relay-cut", Family: Network, Does: "lets an agent hear no server, or no server hear it, or both",
 		How: "the relay between agents and servers holds back what it should carry", Missing: withoutRelay,
 		Least: 100 * time.Millisecond, Most: 3 * time.Second, Aim: agent,
 		Begin: func(_ context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
-			who, way := targets[0].Name, []network.Way{network.ToServers, network.ToAgent, network.Both}[r.IntN(3)]
-			s.Cluster.Network.Cut(who, way)
-			return Injury{Detail: fmt.Sprintf("the relay of %s is cut %s", who, way), Mend: func(context.Context) error {
-				s.Cluster.Network.Heal(who)
+			target, way := targets[0].Name, []network.Way{network.ToServers, network.ToAgent, network.Both}[r.IntN(3)]
+			s.Cluster.Network.Cut(target, way)
+			return Injury{Detail: fmt.Sprintf("the relay of %s is cut %s", target, way), Mend: func(context.Context) error {
+				s.Cluster.Network.Heal(target)
 				return nil
 			}}, nil
 		},
