@@ -1,8 +1,5 @@
-// Package history keeps what clients asked of a cluster and what they were told, as lines of JSON.
+// Package history records client requests and responses as JSON lines.
 //
-// It knows operations, their outcomes and the clock. It knows nothing of how they were sent or what they should have
-// answered.
-//
-// Invariants: all times are CLOCK_BOOTTIME in nanoseconds, one clock for every process of a machine. An operation of
-// unknown outcome has no end of its own: it may take effect at any later time. Nothing unknown is ever called refused.
+// All times are CLOCK_BOOTTIME in nanoseconds, which all processes of a machine share. An operation with an unknown outcome
+// may take effect at any later time and is never reported as rejected.
 package history

@@ -6,18 +6,18 @@ import (
 	"maps"
 )
 
-// Outcome says what a client knows of an operation.
+// Outcome is the result of an operation as known to its client.
 type Outcome uint8
 
 // The outcomes.
 const (
-	// OK: it was carried out.
+	// OK means that the request was applied.
 	OK Outcome = iota + 1
-	// Rejected: the answer was no, with a reason.
+	// Rejected means that the request was rejected with a reason.
 	Rejected
-	// NotProposed: it was not carried out, and never will be.
+	// NotProposed means that the request was not applied and never will be.
 	NotProposed
-	// Unknown: it may have been carried out, or still be.
+	// Unknown means that the request may have been applied, or may be later.
 	Unknown
 )
 
@@ -25,7 +25,7 @@ func outcomeNames() []string {
 	return []string{OK: "ok", Rejected: "rejected", NotProposed: "not-proposed", Unknown: "unknown"}
 }
 
-// String is the outcome's word.
+// String returns the outcome's name.
 func (o Outcome) String() string {
 	if names := outcomeNames(); o != 0 && int(o) < len(names) {
 		return names[o]
@@ -33,13 +33,13 @@ func (o Outcome) String() string {
 	return "unset"
 }
 
-// Acknowledged says whether the client was told a verdict, which must stand.
+// Acknowledged reports whether the client received a verdict, which must be durable.
 func (o Outcome) Acknowledged() bool { return o == OK || o == Rejected }
 
-// MarshalJSON writes the word.
+// MarshalJSON encodes the outcome by name.
 func (o Outcome) MarshalJSON() ([]byte, error) { return json.Marshal(o.String()) }
 
-// UnmarshalJSON reads the word.
+// UnmarshalJSON decodes an outcome's name.
 func (o *Outcome) UnmarshalJSON(raw []byte) error {
 	var word string
 	if err := json.Unmarshal(raw, &word); err != nil {
@@ -51,10 +51,10 @@ func (o *Outcome) UnmarshalJSON(raw []byte) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("read outcome: %q is none", word)
+	return fmt.Errorf("read outcome: invalid value %q", word)
 }
 
-// Kind says what an operation asks for.
+// Kind is the type of an operation.
 type Kind string
 
 // The kinds.
@@ -75,15 +75,14 @@ const (
 	ReadBarrier    Kind = "read-barrier"
 )
 
-// Reads says whether the kind changes nothing. Reads have no request id, and their answer's index is that of the state
-// that was read.
+// Reads reports whether the kind is read-only. A read has no request id, and its response has the index of the state read.
 func (k Kind) Reads() bool { return k == ReadDispatcher || k == ReadOperator || k == ReadBarrier }
 
-// Spec is what an operation asks for. It holds all that is needed to send the very same request again.
+// Spec holds the parameters needed to send or resend a request.
 type Spec struct {
 	Kind       Kind   `json:"kind"`
 	Dispatcher uint64 `json:"dispatcher,omitempty"`
-	// From is the owner that a move expects; "" with FromAny unset: nobody.
+	// From is the owner that a move expects. If it is empty and FromAny is unset, the move expects no owner.
 	From    string `json:"from,omitempty"`
 	FromAny bool   `json:"from_any,omitempty"`
 	To      string `json:"to,omitempty"`
@@ -91,39 +90,39 @@ type Spec struct {
 	Keys []string `json:"keys,omitempty"`
 	// Sources, of a merge, are adjacent dispatchers of one table.
 	Sources []uint64 `json:"sources,omitempty"`
-	// Operator is what a cancel or a read names.
+	// Operator is the target of a cancel or read.
 	Operator uint64 `json:"operator,omitempty"`
-	// Changefeed and Table are what table changes name.
+	// Changefeed and Table identify the table to add or drop.
 	Changefeed string `json:"changefeed,omitempty"`
 	Table      string `json:"table,omitempty"`
-	// TS is where the barrier stands that a read names.
+	// TS is the position of the barrier to read.
 	TS uint64 `json:"ts,omitempty"`
-	// Stale: the read may be answered from whatever the asked server has.
+	// Stale allows a read from the server's local state.
 	Stale bool `json:"stale,omitempty"`
 }
 
-// Answer is what a client was told.
+// Answer is the response that a client received.
 type Answer struct {
 	Outcome Outcome `json:"outcome"`
-	// Reason is the stable code of a refusal or an error.
+	// Reason is the reason code of a rejection or error.
 	Reason  string `json:"reason,omitempty"`
 	Message string `json:"message,omitempty"`
-	// Index is the log entry that decided; 0 if nothing did.
+	// Index is the log index of the verdict, or 0.
 	Index uint64 `json:"index,omitempty"`
-	// Operator, Dispatcher and Epoch are those of an admission; Operator of a refusal is the one in the way.
+	// Operator, Dispatcher and Epoch describe an admission. In a rejection, Operator is the conflicting operator.
 	Operator   uint64 `json:"operator,omitempty"`
 	Dispatcher uint64 `json:"dispatcher,omitempty"`
 	Epoch      uint64 `json:"epoch,omitempty"`
-	// Facts are those of a refusal that belong to the verdict, not to the server that told it.
+	// Facts is a rejection's metadata, without server-specific keys.
 	Facts map[string]string `json:"facts,omitempty"`
-	// Seen is what a read showed, by name.
+	// Seen holds the fields that a read returned.
 	Seen map[string]string `json:"seen,omitempty"`
-	// Replayed: the request had been answered before.
+	// Replayed is set if the request was deduplicated.
 	Replayed bool   `json:"replayed,omitempty"`
 	Server   string `json:"server,omitempty"`
 }
 
-// SameVerdict says whether two answers to one request are the same verdict, whoever told them and however often.
+// SameVerdict reports whether two responses carry the same verdict, regardless of server and deduplication.
 func (a *Answer) SameVerdict(b *Answer) bool {
 	return a.Outcome == b.Outcome && a.Reason == b.Reason && a.Index == b.Index && a.Operator == b.Operator &&
 		a.Dispatcher == b.Dispatcher && a.Epoch == b.Epoch && maps.Equal(a.Facts, b.Facts)
@@ -144,13 +143,13 @@ func (a *Answer) Brief() string {
 	return text
 }
 
-// Operation is one request of one client, with all its tries.
+// Operation is one request of one client, including retries.
 type Operation struct {
 	// ID orders operations by their calls.
 	ID     int    `json:"id"`
 	Client string `json:"client"`
 	Spec   Spec   `json:"spec"`
-	// Request and RequestTimeMS name the request; every try carries them.
+	// Request and RequestTimeMS identify the request in every attempt.
 	Request       string `json:"request"`
 	RequestTimeMS uint64 `json:"request_time_ms"`
 	// Twin: the request was deliberately sent by two clients.
@@ -158,9 +157,9 @@ type Operation struct {
 	// Call is just before the first try, Return just after the last; Return is 0 while the operation is open.
 	Call   int64 `json:"call"`
 	Return int64 `json:"return,omitempty"`
-	// Tries names the servers that were asked, in order.
+	// Tries lists the server of each attempt.
 	Tries []string `json:"tries,omitempty"`
-	// MayLinger: a try ended without a verdict, so that it may have been carried out whatever came after.
+	// MayLinger is set if an attempt returned no verdict, and so may be applied regardless of later attempts.
 	MayLinger bool `json:"may_linger,omitempty"`
 	// Answer is the outcome.
 	Answer Answer `json:"answer"`

@@ -33,7 +33,7 @@ func NewRecorder(path string) (*Recorder, error) {
 	return &Recorder{open: map[int]*Operation{}, returned: map[int]int64{}, outcomes: map[Outcome]int{}, file: file, encoder: json.NewEncoder(file)}, nil
 }
 
-// Begin notes the call of an operation, of which Client, Spec, Request and the like are set.
+// Begin records the invocation of an operation and assigns its ID and call time.
 func (r *Recorder) Begin(op Operation) *Operation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -44,21 +44,21 @@ func (r *Recorder) Begin(op Operation) *Operation {
 	return &op
 }
 
-// Try notes that a server is asked next.
+// Try records an attempt on a server.
 func (r *Recorder) Try(op *Operation, server string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	op.Tries = append(op.Tries, server)
 }
 
-// Linger notes that a try ended without a verdict.
+// Linger records that an attempt returned no verdict.
 func (r *Recorder) Linger(op *Operation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	op.MayLinger = true
 }
 
-// End notes the return of an operation.
+// End records the completion of an operation.
 func (r *Recorder) End(op *Operation, answer Answer) {
 	at := Now()
 	r.mu.Lock()
