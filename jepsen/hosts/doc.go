@@ -1,11 +1,9 @@
-// Package hosts gives every process of a cluster a machine of its own, as far as the network goes: a network namespace with
-// an address, joined to the others by a switch of ours that can cut, delay, lose, double, reorder and slow down what passes.
+// Package hosts gives each process a network namespace, and connects them through a userspace switch that can drop, delay,
+// duplicate, reorder and rate-limit packets.
 //
-// It knows packets and namespaces, and nothing of what runs on the hosts.
+// [New] routes addresses in 127.0.0.0/8, because weir serves only loopback addresses without TLS. [NewPrivate] uses private
+// addresses.
 //
-// [New] routes addresses of 127.0.0.0/8 between the hosts, because weir serves only loopback addresses without TLS.
-// [NewPrivate] uses private addresses.
-//
-// Invariants: all of it lives in namespaces of the harness (see [Isolate]), so that nothing is left of it when the harness
-// is killed; a packet is let through, late or not, only if no rule that covers it cuts it.
+// All resources live in the harness's namespaces (see [Isolate]) and are released even if it is killed. A packet is
+// delivered only if no matching rule drops it.
 package hosts

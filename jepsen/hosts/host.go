@@ -14,13 +14,13 @@ import (
 
 const tunDevice = "/dev/net/tun"
 
-// host is one of them.
+// host is a network namespace attached to the switch.
 type host struct {
 	name            string
 	address, second netip.Addr
-	// space is its network namespace; nil: that of this process.
+	// space is the namespace, or nil for the harness's own.
 	space *os.File
-	port  *os.File // what the switch reads from it and writes to it
+	port  *os.File // the switch's end of the TUN device
 	probe *prober
 }
 
@@ -28,14 +28,14 @@ type host struct {
 const device = "tun0"
 
 const (
-	// onlyMe leaves a new namespace only 127.0.0.1 for itself: the rest of 127.0.0.0/8 is elsewhere.
+	// onlyMe restricts lo to 127.0.0.1, so that the rest of 127.0.0.0/8 can be routed.
 	onlyMe = "link set lo up\naddr del 127.0.0.1/8 dev lo\naddr add 127.0.0.1/32 dev lo\n"
-	// toOthers gives it an address and the way to the others.
+	// toOthers assigns an address to the TUN device and brings it up.
 	toOthers = "addr add %s/24 dev tun0\nlink set tun0 mtu 9000 txqueuelen 10000 up\n"
 	second   = "addr add %s/24 dev tun0\n"
 )
 
-// configure runs commands of ip in the network of this thread.
+// configure runs ip(8) commands in the calling thread's namespace.
 func configure(commands string) error {
 	cmd := exec.Command("ip", "-batch", "-") //nolint:noctx // it ends at once
 	cmd.Stdin = strings.NewReader(commands)
@@ -47,7 +47,7 @@ func configure(commands string) error {
 
 // open makes the host's namespace, device and address.
 func (h *host) open(ports []uint16) error {
-	return apart(func() error {
+	return onDisposableThread(func() error {
 		if h.name != Own {
 			if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 				return fmt.Errorf("make its namespace: %w", err)
@@ -60,12 +60,12 @@ func (h *host) open(ports []uint16) error {
 		if err := h.plug(); err != nil {
 			return err
 		}
-		// Addresses of loopback are let out of the machine only when asked for.
+		// Loopback addresses are not routed by default.
 		if err := os.WriteFile("/proc/sys/net/ipv4/conf/all/route_localnet", []byte("1"), 0); err != nil {
 			return err
 		}
 		commands := fmt.Sprintf(toOthers+second, h.address, h.second)
-		if h.name != Own { // whose network is that of the process, see beInit
+		if h.name != Own { // runInit has configured the harness's namespace
 			commands = onlyMe + commands
 		}
 		if err := configure(commands); err != nil {
@@ -77,7 +77,7 @@ func (h *host) open(ports []uint16) error {
 	})
 }
 
-// plug makes the device and keeps its other end.
+// plug creates the TUN device.
 func (h *host) plug() error {
 	fd, err := unix.Open(tunDevice, unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -108,8 +108,8 @@ func (h *host) close() error {
 	return errors.Join(errs...)
 }
 
-// apart runs something on a thread that nobody uses afterwards.
-func apart(do func() error) error {
+// onDisposableThread calls do on an OS thread that exits afterwards.
+func onDisposableThread(do func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with this goroutine

@@ -13,27 +13,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stage is the variable that tells a re-executed harness where it is.
+// stage is the environment variable that gives a re-executed harness its role.
 const (
 	stage   = "JEPSEN_NAMESPACES"
 	asInit  = "init"
 	inside  = "inside"
-	without = "without" // set by people who want none
+	without = "without" // set by the user to disable namespaces
 )
 
-// Isolated says whether this process runs in namespaces of its own.
+// Isolated reports whether this process runs in namespaces of its own.
 func Isolated() bool { return os.Getenv(stage) == inside }
 
-// Isolate runs this very program again, with the same arguments, in PID, mount and network namespaces of its own: whoever
-// kills it, or this process, ends everything that it started, mounted and connected. It returns the other one's exit code.
-// Done is false in the process that shall do the work: the inner one, or this one when there is no isolation to be had; why
-// says what it lacks.
+// Isolate re-executes the program in new PID, mount and network namespaces and returns its exit code. Killing either process
+// releases all child processes, mounts and networks.
+//
+// done is false in the process that should do the work: the inner one, or the caller if isolation is unavailable, in which
+// case why gives the reason.
 func Isolate() (code int, done bool, why string) {
 	switch os.Getenv(stage) {
 	case inside:
 		return 0, false, ""
 	case asInit:
-		code, err := beInit()
+		code, err := runInit()
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "jepsen: start in namespaces:", err)
 			return 2, true, ""
@@ -56,9 +57,9 @@ func Isolate() (code int, done bool, why string) {
 		return 0, false, err.Error()
 	}
 	defer sweeper()
-	// The child gets its signal when the thread ends that started it: this one must not end before the process.
+	// Pdeathsig is tied to the parent thread, which must therefore live as long as the process.
 	runtime.LockOSThread()
-	cmd := again(asInit)
+	cmd := reexec(asInit)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return 0, false, err.Error()
@@ -75,9 +76,9 @@ func Isolate() (code int, done bool, why string) {
 	return 0, true, ""
 }
 
-// again is this program with its arguments.
-func again(as string) *exec.Cmd {
-	cmd := exec.Command("/proc/self/exe", os.Args[1:]...) //nolint:noctx,gosec // it ends with this process, and is the same program with the same arguments
+// reexec returns a command that runs this program with the same arguments at the given stage.
+func reexec(as string) *exec.Cmd {
+	cmd := exec.Command("/proc/self/exe", os.Args[1:]...) //nolint:noctx,gosec // re-executes this program, and dies with it
 	cmd.Args[0] = os.Args[0]
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	for _, v := range os.Environ() {
@@ -89,7 +90,7 @@ func again(as string) *exec.Cmd {
 	return cmd
 }
 
-// relay hands a request to stop on to a process. A Ctrl-C reaches it by itself.
+// relay forwards SIGTERM to pid. Ctrl-C reaches it through the process group.
 func relay(pid int) (stop func()) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt)
@@ -103,10 +104,10 @@ func relay(pid int) (stop func()) {
 	return func() { signal.Stop(signals); close(signals) }
 }
 
-// beInit is the first process of the namespaces: it starts the harness, buries whoever is left behind, and ends with it.
-func beInit() (int, error) {
+// runInit acts as PID 1: it starts the harness and reaps orphans until the harness exits.
+func runInit() (int, error) {
 	runtime.LockOSThread()
-	// What is mounted from here on is nobody else's.
+	// Keep later mounts from propagating to the host.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return 0, fmt.Errorf("keep mounts private: %w", err)
 	}
@@ -116,7 +117,7 @@ func beInit() (int, error) {
 	if err := configure(onlyMe); err != nil {
 		return 0, err
 	}
-	cmd := again(inside)
+	cmd := reexec(inside)
 	pid, err := syscall.ForkExec("/proc/self/exe", cmd.Args, &syscall.ProcAttr{
 		Env: cmd.Env, Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL},
 	})

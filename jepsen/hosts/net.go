@@ -15,8 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Own is the host of this process, where clients and databases are; Control is another address of it, over which the
-// harness looks at the cluster whatever is cut.
+// Own is the harness's host, where clients and databases run. Control is its second address, which no rule affects.
 const (
 	Own     = "clients"
 	Control = "control"
@@ -32,7 +31,7 @@ const (
 // Net is some hosts and the switch between them. It is safe for concurrent use.
 type Net struct {
 	hosts     []*host
-	byAddress map[netip.Addr]seat
+	byAddress map[netip.Addr]endpoint
 	seed      uint64
 	running   sync.WaitGroup
 	passed    atomic.Int64
@@ -40,7 +39,7 @@ type Net struct {
 	mu     sync.Mutex
 	rules  []*rule
 	dice   map[direction]*rand.Rand
-	late   late
+	late   delayQueue
 	order  uint64
 	pulses map[string]*Pulse
 	wake   chan struct{}
@@ -51,14 +50,14 @@ type Net struct {
 	nextSeries uint64
 }
 
-// seat is who has an address.
-type seat struct {
+// endpoint is the owner of an address.
+type endpoint struct {
 	name string
 	host *host
 }
 
-// New makes hosts of these names, beside those of this process. The seed decides which packets are lost and the like. Ports
-// are those that [Net.Probe] can be asked for.
+// New creates the named hosts in addition to [Own]. The seed drives random rules such as packet loss. ports lists the ports
+// available to [Net.Probe].
 func New(names []string, ports []uint16, seed uint64) (*Net, error) {
 	return newNet(127, names, ports, seed)
 }
@@ -71,27 +70,27 @@ func NewPrivate(names []string, ports []uint16, seed uint64) (*Net, error) {
 func newNet(firstByte byte, names []string, ports []uint16, seed uint64) (*Net, error) {
 	address := func(last int) netip.Addr { return netip.AddrFrom4([4]byte{firstByte, 77, 0, byte(last)}) }
 	if !Isolated() {
-		return nil, errors.New("hosts are made only in namespaces of our own: call Isolate before")
+		return nil, errors.New("hosts require private namespaces: call Isolate first")
 	}
 	n := &Net{
-		seed: seed, byAddress: map[netip.Addr]seat{}, dice: map[direction]*rand.Rand{}, pulses: map[string]*Pulse{},
+		seed: seed, byAddress: map[netip.Addr]endpoint{}, dice: map[direction]*rand.Rand{}, pulses: map[string]*Pulse{},
 		wake: make(chan struct{}, 1), series: map[uint64]*series{},
 	}
 	for i, name := range append([]string{Own}, names...) {
 		h := &host{name: name, address: address(i), second: address(i + secondOffset)}
 		if i == 0 {
 			h.address, h.second = address(ownByte), address(controlByte)
-			n.byAddress[h.second] = seat{Control, h}
+			n.byAddress[h.second] = endpoint{Control, h}
 		} else {
-			n.byAddress[h.second] = seat{name, h}
+			n.byAddress[h.second] = endpoint{name, h}
 		}
-		n.hosts, n.byAddress[h.address] = append(n.hosts, h), seat{name, h}
+		n.hosts, n.byAddress[h.address] = append(n.hosts, h), endpoint{name, h}
 		if err := h.open(ports); err != nil {
 			return nil, errors.Join(fmt.Errorf("make host %s: %w", name, err), n.Close())
 		}
 	}
 	for _, h := range n.hosts {
-		h.probe.hear(n.heard)
+		h.probe.receive(n.heard)
 		n.running.Go(func() { n.carry(h) })
 	}
 	n.running.Go(n.deliverLate)
@@ -103,7 +102,7 @@ func (n *Net) Close() error {
 	n.mu.Lock()
 	n.closed = true
 	n.mu.Unlock()
-	n.rouse()
+	n.wakeDelivery()
 	var errs []error
 	for _, h := range n.hosts {
 		errs = append(errs, h.close())
@@ -112,7 +111,7 @@ func (n *Net) Close() error {
 	return errors.Join(errs...)
 }
 
-// Address is that of a host.
+// Address returns a host's IP address.
 func (n *Net) Address(name string) string {
 	if name == Control {
 		return n.SecondAddress(Own)
@@ -134,8 +133,8 @@ func (n *Net) host(name string) *host {
 	return n.hosts[at]
 }
 
-// On runs something with the network of a host: sockets that it makes and processes that it starts are there. It must run
-// on one thread.
+// On calls do in a host's network namespace, which its sockets and child processes inherit. do must stay on the calling
+// goroutine.
 func (n *Net) On(name string, do func() error) error {
 	h := n.host(name)
 	if h == nil {
@@ -148,22 +147,22 @@ func (n *Net) On(name string, do func() error) error {
 	home, err := unix.Open("/proc/thread-self/ns/net", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		runtime.UnlockOSThread()
-		return fmt.Errorf("remember the network of this process: %w", err)
+		return fmt.Errorf("open the current network namespace: %w", err)
 	}
-	defer unix.Close(home) //nolint:errcheck // it was only used
+	defer unix.Close(home) //nolint:errcheck // read-only descriptor
 	if err := unix.Setns(int(h.space.Fd()), unix.CLONE_NEWNET); err != nil {
 		runtime.UnlockOSThread()
-		return fmt.Errorf("go to host %s: %w", name, err)
+		return fmt.Errorf("enter host %s: %w", name, err)
 	}
 	err = do()
 	if back := unix.Setns(home, unix.CLONE_NEWNET); back != nil {
-		return errors.Join(err, fmt.Errorf("come back from host %s: %w", name, back)) // the thread stays locked, and ends
+		return errors.Join(err, fmt.Errorf("leave host %s: %w", name, back)) // the thread stays locked, and ends
 	}
 	runtime.UnlockOSThread()
 	return err
 }
 
-// Apply puts rules in force, all at one instant. Lift ends them, and says how many packets each covered.
+// Apply installs rules atomically. lift removes them and returns the number of packets that each matched.
 func (n *Net) Apply(rules ...Rule) (lift func() []int64) {
 	now := time.Now()
 	var mine []*rule
@@ -178,7 +177,7 @@ func (n *Net) Apply(rules ...Rule) (lift func() []int64) {
 		defer n.mu.Unlock()
 		n.rules = slices.DeleteFunc(n.rules, func(r *rule) bool { return slices.Contains(mine, r) })
 		n.late.free(mine)
-		n.rouse()
+		n.wakeDelivery()
 		hits := make([]int64, len(mine))
 		for i, r := range mine {
 			hits[i] = r.hits.Load()
@@ -190,7 +189,7 @@ func (n *Net) Apply(rules ...Rule) (lift func() []int64) {
 // Passed counts the packets that were delivered.
 func (n *Net) Passed() int64 { return n.passed.Load() }
 
-// carry takes packets from a host.
+// carry forwards a host's outbound packets.
 func (n *Net) carry(from *host) {
 	buffer := make([]byte, 1<<16)
 	for {
@@ -207,7 +206,7 @@ func (n *Net) carry(from *host) {
 	}
 }
 
-// forward decides what becomes of a packet. One that is not late is written at once.
+// forward applies the rules to a packet, then drops, delivers or queues it.
 func (n *Net) forward(d direction, to *host, p *packet, raw []byte) {
 	f, copies := n.decide(d, p, len(raw), time.Now()), 1
 	if f.double {
@@ -229,10 +228,10 @@ func (n *Net) forward(d direction, to *host, p *packet, raw []byte) {
 	n.mu.Lock()
 	for range copies {
 		n.order++
-		heap.Push(&n.late, lagging{time.Now().Add(f.after), n.order, to, raw, f.held})
+		heap.Push(&n.late, delayedPacket{time.Now().Add(f.after), n.order, to, raw, f.held})
 	}
 	n.mu.Unlock()
-	n.rouse()
+	n.wakeDelivery()
 }
 
 func (n *Net) decide(d direction, p *packet, size int, now time.Time) (f fate) {
@@ -256,5 +255,5 @@ func (n *Net) decide(d direction, p *packet, size int, now time.Time) (f fate) {
 
 func (n *Net) write(to *host, raw []byte) {
 	n.passed.Add(1)
-	_, _ = to.port.Write(raw) // a full queue loses packets, as others do
+	_, _ = to.port.Write(raw) // a full queue drops packets, as in a real switch
 }

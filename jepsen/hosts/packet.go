@@ -5,14 +5,14 @@ import (
 	"net/netip"
 )
 
-// packet is what the switch needs to know of one.
+// packet holds the header fields that the switch uses.
 type packet struct {
 	from, to       netip.Addr
 	source, target uint16 // ports, 0 if it has none
-	payload        int    // bytes that it carries for a program
+	payload        int    // TCP payload size
 }
 
-// read looks into an IPv4 packet; ok is false for anything else.
+// read parses an IPv4 packet. ok is false for anything else.
 func read(raw []byte) (p packet, ok bool) {
 	const header, tcp, udp = 20, 6, 17
 	if len(raw) < header || raw[0]>>4 != 4 {

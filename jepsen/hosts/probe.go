@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// probePort is where every host hears probes; beside it on ports that programs use over TCP.
+// probePort is the default UDP port for probes. Hosts also listen on the port numbers passed to New.
 const probePort = 7300
 
-// prober sends and hears datagrams on a host, to show what really gets through: it knows nothing of rules.
+// prober sends and receives datagrams to measure connectivity independently of the rules.
 type prober struct {
 	sockets map[uint16]*net.UDPConn
 	running sync.WaitGroup
@@ -32,8 +32,8 @@ func newProber(address netip.Addr, ports []uint16) (*prober, error) {
 	return p, nil
 }
 
-// hear tells of every probe that arrives.
-func (p *prober) hear(tell func(series uint64, n uint32)) {
+// receive calls tell for every incoming probe.
+func (p *prober) receive(tell func(series uint64, n uint32)) {
 	for _, c := range p.sockets {
 		p.running.Go(func() {
 			buffer := make([]byte, 64)
@@ -61,24 +61,23 @@ func (p *prober) close() error {
 	return errors.Join(errs...)
 }
 
-// Echo is what became of some probes.
+// Echo summarizes a series of probes.
 type Echo struct {
 	Sent, Arrived int
-	// Doubled arrived twice, Overtaken after a later one.
+	// Doubled counts duplicates, and Overtaken counts reordered probes.
 	Doubled, Overtaken int
-	// Median and Longest are how long those that arrived took.
+	// Median and Longest are one-way latencies.
 	Median, Longest time.Duration
 }
 
-// series is a number of probes on their way.
+// series tracks the datagrams of one Probe call.
 type series struct {
 	sent  []time.Time
 	heard []uint32
 	took  []time.Duration
 }
 
-// Probe sends datagrams from one host to another, a millisecond between them, waits for them, and says what got through.
-// Port 0 is one that no program uses.
+// Probe sends datagrams 1 ms apart between two hosts and reports their delivery. Port 0 selects a dedicated probe port.
 func (n *Net) Probe(from, to string, port uint16, count int, wait time.Duration) (Echo, error) {
 	a, b := n.host(from), n.host(to)
 	if a == nil || b == nil {

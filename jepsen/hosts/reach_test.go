@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/jepsen/link"
 )
 
-// A database of the harness listens on 127.0.0.1, which on another host is somebody else.
+// The harness's databases listen on 127.0.0.1, which other namespaces cannot reach directly.
 func TestAHostReachesAServerOfTheHarnessByARelay(t *testing.T) {
 	if !hosts.Isolated() {
 		t.Skip("network namespaces need root, /dev/net/tun and ip (package iproute2)")

@@ -12,26 +12,26 @@ type Rule struct {
 	From, To []string
 	// Port, if set, is one that the packet comes from or goes to.
 	Port uint16
-	// Cut lets nothing through.
+	// Cut drops all packets.
 	Cut bool
-	// Hold keeps everything back until the rule is lifted; then it all arrives at once, in order.
+	// Hold queues packets until the rule is lifted, then delivers them in order.
 	Hold bool
-	// Flap cuts and mends again and again, each for so long.
+	// Flap alternates between dropping and delivering at this interval.
 	Flap time.Duration
-	// Delay is for every packet, Jitter up to so much more for each; packets overtake each other by it.
+	// Delay is fixed latency. Jitter is the maximum random extra latency, which can reorder packets.
 	Delay, Jitter time.Duration
-	// Loss, Double and Reorder are shares of packets, 0 to 1. A reordered packet is overtaken by the next ones.
+	// Loss, Double and Reorder are the probabilities of dropping, duplicating and reordering a packet.
 	Loss, Double, Reorder float64
-	// Rate is in bytes a second; what does not fit into a queue of a quarter of a second is lost.
+	// Rate limits bytes per second. Packets that would queue for over 250 ms are dropped.
 	Rate int
 }
 
-// rule is one that is in force.
+// rule is an installed Rule.
 type rule struct {
 	Rule
 	since time.Time
 	hits  atomic.Int64
-	busy  map[direction]time.Time // until when its slow line is in use
+	busy  map[direction]time.Time // when the rate-limited link becomes idle
 }
 
 type direction struct{ from, to string }
@@ -44,7 +44,7 @@ func (r *rule) covers(d direction, p *packet) bool {
 		(r.Port == 0 || r.Port == p.source || r.Port == p.target)
 }
 
-// fate is what becomes of a packet: when each copy arrives, none for a lost one.
+// fate is the combined effect of the rules on a packet.
 type fate struct {
 	lost   bool
 	double bool
@@ -52,10 +52,10 @@ type fate struct {
 	held   *rule // until this one is lifted
 }
 
-// Overtaken is how far a reordered packet falls behind.
+// Overtaken is the extra delay of a reordered packet.
 const Overtaken = 5 * time.Millisecond
 
-// apply adds what the rule does to the packet's fate. Dice gives numbers from 0 to 1.
+// apply adds the rule's effect to f. dice returns random numbers in [0, 1).
 func (r *rule) apply(f *fate, d direction, size int, now time.Time, dice func() float64) {
 	r.hits.Add(1)
 	flapped := r.Flap > 0 && now.Sub(r.since)/r.Flap%2 == 0
@@ -79,7 +79,7 @@ func (r *rule) apply(f *fate, d direction, size int, now time.Time, dice func() 
 	}
 }
 
-// queue sends the packet over a slow line.
+// queue applies the rate limit.
 func (r *rule) queue(f *fate, d direction, size int, now time.Time) {
 	const longest = 250 * time.Millisecond
 	free := r.busy[d]

@@ -14,14 +14,14 @@ import (
 // groupName is the variable with the name of the harness's control groups.
 const groupName = "JEPSEN_CGROUP"
 
-// The controllers that faults use, where version 1 of control groups keeps them.
+// The is where cgroup v1 controllers are mounted.
 const cgroupRoot = "/sys/fs/cgroup"
 
 //go:embed sweep.sh
 var sweepScript string
 
-// sweep starts the one process that outlives a killed harness, for a moment: it thaws and removes the harness's control
-// groups, which no namespace takes with it.
+// sweep starts a process that thaws and removes the harness's cgroups after it exits or is killed. Namespaces do not clean
+// up cgroups.
 func sweep() (stop func(), err error) {
 	name := "weir-jepsen-" + strconv.Itoa(os.Getpid())
 	if err := os.Setenv(groupName, name); err != nil {
@@ -36,18 +36,18 @@ func sweep() (stop func(), err error) {
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start sweeper: %w", err)
 	}
-	return func() { _ = errors.Join(alive.Close(), cmd.Wait()) }, nil // it has done what it could
+	return func() { _ = errors.Join(alive.Close(), cmd.Wait()) }, nil // best-effort cleanup
 }
 
-// Group makes a control group of a controller ("cpu", "freezer") for one process of the harness and returns its folder.
+// Group creates a cgroup for a process under a controller ("cpu", "freezer") and returns its directory.
 func Group(controller, process string) (string, error) {
 	name := os.Getenv(groupName)
 	if name == "" {
-		return "", errors.New("control groups are used only in namespaces of our own, where they are swept up")
+		return "", errors.New("cgroups require private namespaces: call Isolate first")
 	}
-	folder := filepath.Join(cgroupRoot, controller, name, process)
-	if err := os.MkdirAll(folder, 0o750); err != nil { //nolint:gosec // the name is of our own making
+	dir := filepath.Join(cgroupRoot, controller, name, process)
+	if err := os.MkdirAll(dir, 0o750); err != nil { //nolint:gosec // the name is of our own making
 		return "", fmt.Errorf("make control group: %w", err)
 	}
-	return folder, nil
+	return dir, nil
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// lagging is a packet that arrives later.
-type lagging struct {
+// delayedPacket is a packet queued for later delivery.
+type delayedPacket struct {
 	at    time.Time
 	order uint64
 	to    *host
@@ -16,11 +16,11 @@ type lagging struct {
 	held  *rule
 }
 
-// held is how long a packet is kept that only the end of a rule sets free.
+// held is the effectively infinite delay of a packet under a Hold rule.
 const held = 24 * time.Hour
 
-// free has everything that the rules hold arrive now.
-func (l *late) free(rules []*rule) {
+// free makes the packets held by the given rules due now.
+func (l *delayQueue) free(rules []*rule) {
 	now := time.Now()
 	for i := range *l {
 		if p := &(*l)[i]; p.held != nil && slices.Contains(rules, p.held) {
@@ -30,25 +30,25 @@ func (l *late) free(rules []*rule) {
 	heap.Init(l)
 }
 
-// late is a heap, the next one first.
-type late []lagging
+// delayQueue is a min-heap ordered by delivery time.
+type delayQueue []delayedPacket
 
-func (l late) Len() int { return len(l) }
-func (l late) Less(i, j int) bool {
+func (l delayQueue) Len() int { return len(l) }
+func (l delayQueue) Less(i, j int) bool {
 	if l[i].at.Equal(l[j].at) {
 		return l[i].order < l[j].order
 	}
 	return l[i].at.Before(l[j].at)
 }
-func (l late) Swap(i, j int) { l[i], l[j] = l[j], l[i] }
-func (l *late) Push(x any)   { *l = append(*l, x.(lagging)) } //nolint:forcetypeassert // only this package pushes
-func (l *late) Pop() any {
+func (l delayQueue) Swap(i, j int) { l[i], l[j] = l[j], l[i] }
+func (l *delayQueue) Push(x any)   { *l = append(*l, x.(delayedPacket)) } //nolint:forcetypeassert // only this package pushes
+func (l *delayQueue) Pop() any {
 	last := (*l)[len(*l)-1]
 	*l = (*l)[:len(*l)-1]
 	return last
 }
 
-// deliverLate writes each packet when its time has come.
+// deliverLate delivers delayed packets as they fall due.
 func (n *Net) deliverLate() {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -68,12 +68,12 @@ func (n *Net) deliverLate() {
 	}
 }
 
-// due takes what must be delivered now, and says how long the next packet has.
-func (n *Net) due(now time.Time) (list []lagging, next time.Duration, closed bool) {
+// due pops the packets that are due and returns the time until the next one.
+func (n *Net) due(now time.Time) (list []delayedPacket, next time.Duration, closed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for len(n.late) > 0 && !n.late[0].at.After(now) {
-		list = append(list, heap.Pop(&n.late).(lagging)) //nolint:forcetypeassert // only this package pushes
+		list = append(list, heap.Pop(&n.late).(delayedPacket)) //nolint:forcetypeassert // only this package pushes
 	}
 	next = time.Hour
 	if len(n.late) > 0 {
@@ -82,8 +82,8 @@ func (n *Net) due(now time.Time) (list []lagging, next time.Duration, closed boo
 	return list, next, n.closed
 }
 
-// rouse has the late packets looked at again.
-func (n *Net) rouse() {
+// wakeDelivery makes deliverLate recheck the queue.
+func (n *Net) wakeDelivery() {
 	select {
 	case n.wake <- struct{}{}:
 	default:

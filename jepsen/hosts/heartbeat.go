@@ -2,7 +2,7 @@ package hosts
 
 import "time"
 
-// Pulse knows when a host sends heartbeats.
+// Pulse records a host's send times, from which heartbeats are inferred.
 type Pulse struct {
 	port uint16
 	sent []time.Time
@@ -15,15 +15,15 @@ func (p *Pulse) note(now time.Time) {
 	p.sent = p.sent[max(0, len(p.sent)-remembered):]
 }
 
-// Feel begins to note when a host sends something to a port.
+// Feel starts recording when a host sends data to a port.
 func (n *Net) Feel(host string, port uint16) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.pulses[host] = &Pulse{port: port}
 }
 
-// Beat is when a host sent its newest heartbeat, as far as that can be told from outside: the newest message that came one
-// period after another one. Ok is false if there is none.
+// Beat estimates the time of a host's latest heartbeat as the latest packet sent one period after another. ok is false if
+// there is none.
 func (n *Net) Beat(host string, period time.Duration) (at time.Time, ok bool) {
 	const tolerance = 4 * time.Millisecond
 	n.mu.Lock()
