@@ -9,8 +9,8 @@ import (
 	"sync"
 )
 
-// Link is a relay to one address. While it is cut nothing passes in either direction, as when a cable is pulled:
-// connections stay, and so do new ones, and nobody is told.
+// Link relays connections to one address. While partitioned it accepts connections and keeps them open, but forwards
+// nothing.
 type Link struct {
 	listener net.Listener
 	target   string
@@ -43,10 +43,10 @@ func Listen(address, target string) (*Link, error) {
 // Address is where the relay listens.
 func (k *Link) Address() string { return k.listener.Addr().String() }
 
-// Port is that of its address.
+// Port returns the listening port.
 func (k *Link) Port() int { return k.listener.Addr().(*net.TCPAddr).Port }
 
-// Cut stops everything.
+// Cut stops forwarding in both directions.
 func (k *Link) Cut() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -57,8 +57,8 @@ func (k *Link) Cut() {
 	}
 }
 
-// Mend lets bytes pass again, the ones that were held up first. With reset the connections of before are closed, as they
-// are when a firewall has forgotten them.
+// Mend resumes forwarding, starting with buffered data. With reset it closes existing connections, like a firewall that has
+// lost its state.
 func (k *Link) Mend(reset bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -96,7 +96,7 @@ func (k *Link) accept() {
 }
 
 func (k *Link) relay(from net.Conn) {
-	defer from.Close() //nolint:errcheck // it has done its work, or was closed
+	defer from.Close() //nolint:errcheck // may already be closed
 	if !k.hold(from) {
 		return
 	}
@@ -117,7 +117,7 @@ func (k *Link) relay(from net.Conn) {
 	both.Wait()
 }
 
-// pass copies one direction; at its end both directions end.
+// pass copies one direction and then closes both connections.
 func (k *Link) pass(to, from net.Conn) {
 	buffer := make([]byte, 32<<10)
 	for {
@@ -130,7 +130,7 @@ func (k *Link) pass(to, from net.Conn) {
 		}
 		if err != nil {
 			if !errors.Is(err, io.EOF) || n == 0 {
-				k.await() // an end is news, too
+				k.await() // a partition also delays the close
 			}
 			_, _ = to.Close(), from.Close()
 			return
@@ -138,7 +138,7 @@ func (k *Link) pass(to, from net.Conn) {
 	}
 }
 
-// await returns when bytes may pass.
+// await blocks while the link is partitioned.
 func (k *Link) await() {
 	k.mu.Lock()
 	open := k.open
