@@ -5,19 +5,19 @@ import (
 	"slices"
 )
 
-// admit decides who gets the dispatcher.
+// admit decides an AdmitOperator command.
 func (m *Model) admit(f value) Verdict {
 	if f.str("op") == "merge" {
 		return m.merge(f)
 	}
 	d := m.all[f.num("dispatcher")]
 	if d == nil {
-		return no("UNKNOWN_DISPATCHER")
+		return reject("UNKNOWN_DISPATCHER")
 	}
 	names := append([]value{f.get("from"), f.get("to")}, f.all("targets")...)
 	for _, name := range names {
 		if name.word != "" && m.nodes[name.word] == nil {
-			return no("UNKNOWN_NODE")
+			return reject("UNKNOWN_NODE")
 		}
 	}
 	kind, expect := f.str("op"), f.num("expect_epoch")
@@ -25,16 +25,16 @@ func (m *Model) admit(f value) Verdict {
 	case expect != 0 && expect != d.epoch:
 		return m.owned("EPOCH_MISMATCH", d)
 	case d.table.feed.paused && kind != "remove":
-		return no("CHANGEFEED_PAUSED")
+		return reject("CHANGEFEED_PAUSED")
 	case d.table.trigger && kind != "add" && kind != "move":
-		return no("TRIGGER_DISPATCHER")
+		return reject("TRIGGER_DISPATCHER")
 	case kind == "remove":
 		return m.remove(d)
 	}
-	if v := m.inTheWay(d); v.Reason != "" {
+	if v := m.conflict(d); v.Reason != "" {
 		return v
 	}
-	var to *life
+	var to *incarnation
 	if name := f.str("to"); name != "" {
 		to = m.nodes[name].newest
 	}
@@ -55,8 +55,8 @@ func (m *Model) admit(f value) Verdict {
 	}
 }
 
-// inTheWay refuses a dispatcher that is in an operator, or whose range a removal still holds.
-func (m *Model) inTheWay(d *dispatcher) Verdict {
+// conflict rejects a dispatcher that has an operator, or whose range is still being removed.
+func (m *Model) conflict(d *dispatcher) Verdict {
 	if d.in != nil {
 		return Verdict{Reason: "OPERATOR_EXISTS", Operator: d.in.id}
 	}
@@ -79,20 +79,20 @@ func (m *Model) owned(reason string, d *dispatcher) Verdict {
 	return Verdict{Reason: reason, Dispatcher: d.id, Epoch: d.epoch}
 }
 
-func canTakeWork(l *life) Verdict {
+func canTakeWork(l *incarnation) Verdict {
 	switch {
 	case l.state == fenced:
-		return no("NODE_FENCED")
+		return reject("NODE_FENCED")
 	case l.state == ended:
-		return no("NODE_EXPIRED")
+		return reject("NODE_EXPIRED")
 	case l.node.draining:
-		return no("NODE_DRAINING")
+		return reject("NODE_DRAINING")
 	default:
 		return Verdict{}
 	}
 }
 
-func (m *Model) open(kind string, d *dispatcher, to *life) *operator {
+func (m *Model) open(kind string, d *dispatcher, to *incarnation) *operator {
 	op := &operator{id: m.next(), kind: kind, dispatcher: d, to: to, epoch: d.epoch}
 	m.operators[op.id], d.in = op, op
 	return op
@@ -102,13 +102,13 @@ func (op *operator) admitted() Verdict {
 	return Verdict{Operator: op.id, Dispatcher: op.dispatcher.id, Epoch: op.epoch}
 }
 
-func (m *Model) start(d *dispatcher, to *life) Verdict {
+func (m *Model) start(d *dispatcher, to *incarnation) Verdict {
 	op := m.open("add", d, to)
 	m.place(d, op)
 	return op.admitted()
 }
 
-func (m *Model) move(d *dispatcher, f value, to *life) Verdict {
+func (m *Model) move(d *dispatcher, f value, to *incarnation) Verdict {
 	switch from := f.str("from"); {
 	case d.phase == absent:
 		return m.owned("NOT_OWNER", d)
@@ -133,7 +133,7 @@ func (m *Model) split(d *dispatcher, f value) Verdict {
 	var cuts []string
 	for _, key := range f.all("split_keys") {
 		if key.word <= last || (d.to != "" && key.word >= d.to) {
-			return no("SPANS_DO_NOT_TILE")
+			return reject("SPANS_DO_NOT_TILE")
 		}
 		last = key.word
 		cuts = append(cuts, last)
@@ -155,7 +155,7 @@ func (m *Model) merge(f value) Verdict {
 	for _, id := range f.all("sources") {
 		d := m.all[id.number()]
 		if d == nil {
-			return no("UNKNOWN_DISPATCHER")
+			return reject("UNKNOWN_DISPATCHER")
 		}
 		list = append(list, d)
 	}
@@ -165,17 +165,17 @@ func (m *Model) merge(f value) Verdict {
 	}
 	for _, d := range list {
 		if d.table.feed.paused {
-			return no("CHANGEFEED_PAUSED")
+			return reject("CHANGEFEED_PAUSED")
 		}
 	}
 	for _, d := range list {
-		if v := m.inTheWay(d); v.Reason != "" {
+		if v := m.conflict(d); v.Reason != "" {
 			return v
 		}
 	}
 	for i, d := range list[1:] {
 		if before := list[i]; d.table != before.table || before.to == "" || before.to != d.from {
-			return no("NOT_ADJACENT")
+			return reject("NOT_ADJACENT")
 		}
 	}
 	op := m.open("merge", list[0], nil)
@@ -186,11 +186,11 @@ func (m *Model) merge(f value) Verdict {
 		}
 	}
 	v := op.admitted()
-	m.join(op)
+	m.finishMerge(op)
 	return v
 }
 
-// remove is never refused: it takes the place of whatever runs, and a second one is the first.
+// remove always succeeds. It replaces any other operator, and a repeated removal returns the existing one.
 func (m *Model) remove(d *dispatcher) Verdict {
 	old := d.in
 	if old != nil && old.kind == "remove" {
@@ -209,7 +209,7 @@ func (m *Model) remove(d *dispatcher) Verdict {
 	case old.kind != "merge":
 		m.finish(old)
 	case old.aborting:
-		m.leave(old)
+		m.releaseSources(old)
 	default:
 		m.abort(old)
 	}
@@ -231,11 +231,11 @@ func (m *Model) cancel(f value) Verdict {
 	return Verdict{}
 }
 
-// abort makes an operator end without an owner, once nothing of it can run any more.
+// abort makes an operator finish without an owner once its placements have stopped.
 func (m *Model) abort(op *operator) {
 	op.aborting = true
 	if op.kind == "merge" {
-		m.leave(op)
+		m.releaseSources(op)
 		return
 	}
 	if op.dispatcher.phase == starting {

@@ -1,9 +1,7 @@
-// Package model says what each request of a cluster's log had to be answered: it plays the log again by rules of its own.
+// Package model is an independent reference implementation of admission. It replays a cluster's Raft log, in order, and
+// computes the expected verdict of each request.
 //
-// It knows who may be given what, from the project's description of admissions, and shares nothing with the program that
-// it judges but the text of the log as `weir log show` prints it. It keeps what an answer depends on: nodes, dispatchers
-// with their one placement, operators. Positions, events and watermarks are beyond it, and a command that it does not
-// know stops it: what it cannot judge it does not pass.
-//
-// Invariants: plain maps and searches, nothing is derived and stored. An entry is played once, in the order of the log.
+// It follows the documented rules and shares only the output format of `weir log show` with Weir. It tracks nodes,
+// dispatchers, placements and operators, but not positions, barriers or watermarks. An unsupported command is an error. For
+// simplicity it uses plain maps and linear searches.
 package model

@@ -18,7 +18,7 @@ type Entry struct {
 	Commands []Command `json:"commands,omitempty"`
 }
 
-// Command is one of its commands.
+// Command is one command of an Entry.
 type Command struct {
 	Kind      string   `json:"kind"`
 	Fields    []string `json:"fields,omitempty"`
@@ -26,11 +26,11 @@ type Command struct {
 	RequestID string   `json:"request_id,omitempty"`
 	// RequestTimeMS is the log time that the client stamped the request with.
 	RequestTimeMS uint64 `json:"request_time_ms,omitempty"`
-	// StampedTerm is that of the server which proposed it, if it is not the entry's.
+	// StampedTerm is the proposer's term, if it differs from the entry's.
 	StampedTerm uint64 `json:"stamped_term,omitempty"`
 }
 
-// Condense copies the program's one document into one line an entry.
+// Condense converts the JSON document of `weir log show` to one line per entry.
 func Condense(document io.Reader, lines io.Writer) error {
 	in, out := json.NewDecoder(bufio.NewReaderSize(document, 1<<20)), bufio.NewWriterSize(lines, 1<<20)
 	for _, want := range []json.Token{json.Delim('{'), "entries", json.Delim('[')} {
@@ -54,7 +54,7 @@ func Condense(document io.Reader, lines io.Writer) error {
 	return nil
 }
 
-// Read yields the entries of a file of such lines. It ends at the first error, which it yields.
+// Read yields the entries of a file written by Condense. It stops after yielding an error.
 func Read(path string) iter.Seq2[*Entry, error] {
 	return func(yield func(*Entry, error) bool) {
 		file, err := os.Open(path)

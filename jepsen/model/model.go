@@ -8,63 +8,62 @@ import (
 	"slices"
 )
 
-// Verdict is what a request had to be answered.
+// Verdict is the expected result of a request.
 type Verdict struct {
-	// Reason is that of a refusal; empty: it was carried out.
+	// Reason is the rejection's reason code, or "" if the request was applied.
 	Reason string
-	// Operator, Dispatcher and Epoch are those of an admission; of a refusal Operator is the one in the way, and Epoch that
-	// of the owner, where there is one.
+	// Operator, Dispatcher and Epoch describe an admission. In a rejection they identify the conflicting operator or owner.
 	Operator, Dispatcher, Epoch uint64
 	// Index is the entry that decided it.
 	Index uint64
 }
 
-func no(reason string) Verdict { return Verdict{Reason: reason} }
+func reject(reason string) Verdict { return Verdict{Reason: reason} }
 
-// Model is what the log has made so far.
+// Model is the state built from the entries applied so far.
 type Model struct {
-	// Index is the last entry that was played.
+	// Index is the last applied index.
 	Index uint64
-	// Verdicts are those of all requests, by their ids.
+	// Verdicts is keyed by request id.
 	Verdicts map[string]Verdict
-	// Asks counts the commands of each kind that were decided, Repeats those that came again.
+	// Asks counts the decided commands by kind. Repeats counts the duplicates.
 	Asks    map[string]int
 	Repeats int
-	// Rare counts what seldom happens, by what it is; all of them are there, also those that never did.
+	// Rare counts rare states by name, including those that never occurred.
 	Rare map[string]int
 
-	term       uint64 // that of the leader who has begun
-	lastNumber uint64 // of epochs and operators
-	lastLife   uint64
-	lastID     uint64 // of dispatchers
-	lastTable  int
-	feeds      map[string]*feed
-	nodes      map[string]*node
-	lives      map[uint64]*life
-	all        map[uint64]*dispatcher
-	byTable    map[string][]*dispatcher // by sink and name, also of tables that are gone
-	operators  map[uint64]*operator
-	rules      map[string]rule
+	term            uint64 // term of the last begin-term command
+	lastNumber      uint64 // of epochs and operators
+	lastIncarnation uint64
+	lastID          uint64 // of dispatchers
+	lastTable       int
+	feeds           map[string]*feed
+	nodes           map[string]*node
+	incarnations    map[uint64]*incarnation
+	all             map[uint64]*dispatcher
+	byTable         map[string][]*dispatcher // by sink and table name, including dropped tables
+	operators       map[uint64]*operator
+	rules           map[string]rule
 }
 
-// rule decides a command of one kind; an error says that the model does not reach so far.
+// rule decides one kind of command. It returns an error for a case that the model does not support.
 type rule func(fields value) (Verdict, error)
 
-// New is an empty cluster.
+// New returns the model of an empty cluster.
 func New() *Model {
 	m := &Model{
-		Verdicts: map[string]Verdict{}, Asks: map[string]int{}, feeds: map[string]*feed{}, nodes: map[string]*node{}, lives: map[uint64]*life{},
+		Verdicts: map[string]Verdict{}, Asks: map[string]int{}, feeds: map[string]*feed{}, nodes: map[string]*node{}, incarnations: map[uint64]*incarnation{},
 		all: map[uint64]*dispatcher{}, byTable: map[string][]*dispatcher{}, operators: map[uint64]*operator{},
 		Rare: map[string]int{NamedTooLate: 0, StartFailed: 0},
 	}
-	m.rules = m.book()
+	m.rules = m.commandRules()
 	return m
 }
 
 type feed struct {
 	name, sink string
 	fenced     bool
-	longest    uint64 // write, in ms, if it is not fenced
+	longest    uint64 // sink_max_write_ms of an unfenced sink
 	paused     bool
 	tables     map[string]*table
 }
@@ -77,12 +76,12 @@ type table struct {
 	dropping bool
 }
 
-// at names the table at its sink, which is what ranges belong to.
+// at returns the sink and table name, within which ranges must not overlap.
 func (t *table) at() string { return t.feed.sink + " " + t.name }
 
-// node is a name; draining belongs to it, whoever bears it.
+// node holds the state of a node name. A drain outlasts incarnations.
 type node struct {
-	newest   *life
+	newest   *incarnation
 	draining bool
 }
 
@@ -94,8 +93,8 @@ const (
 	ended
 )
 
-// life is an incarnation.
-type life struct {
+// incarnation is one registration of a node.
+type incarnation struct {
 	node                *node
 	name                string
 	number              uint64
@@ -118,7 +117,7 @@ type dispatcher struct {
 	table    *table
 	from, to string // keys; an empty to has no end
 	phase    phase
-	on       *life
+	on       *incarnation
 	epoch    uint64
 	in       *operator
 	failures int
@@ -131,17 +130,17 @@ func (d *dispatcher) overlaps(o *dispatcher) bool {
 type operator struct {
 	id         uint64
 	kind       string
-	dispatcher *dispatcher // of a merge the first source
-	to         *life
+	dispatcher *dispatcher // for a merge, the first source
+	to         *incarnation
 	epoch      uint64
 	aborting   bool
 	ended      bool
-	cuts       []string // of a split
-	targets    []*life  // of its children; nil: none
+	cuts       []string       // split keys
+	targets    []*incarnation // destinations of the split's children; nil for none
 	sources    []*dispatcher
 }
 
-// Apply plays an entry.
+// Apply applies the next log entry.
 func (m *Model) Apply(e *Entry) error {
 	if m.Index != 0 && e.Index != m.Index+1 {
 		return fmt.Errorf("the log goes from entry %d to %d", m.Index, e.Index)
@@ -156,7 +155,7 @@ func (m *Model) Apply(e *Entry) error {
 	return nil
 }
 
-// command decides a command, unless its request has been answered or its proposer does not lead any more.
+// command decides a command, unless it is a duplicate or was proposed in another term.
 func (m *Model) command(e *Entry, c *Command) error {
 	if _, known := m.Verdicts[c.RequestID]; known && c.RequestID != "" {
 		m.Repeats++
@@ -167,7 +166,7 @@ func (m *Model) command(e *Entry, c *Command) error {
 		return nil
 	}
 	if m.term != e.Term || (c.StampedTerm != 0 && c.StampedTerm != e.Term) {
-		return nil // refused, and not remembered
+		return nil // rejected without a stored verdict
 	}
 	f, err := fieldsOf(c)
 	if err != nil {
@@ -188,7 +187,7 @@ func (m *Model) command(e *Entry, c *Command) error {
 	return nil
 }
 
-func (m *Model) book() map[string]rule {
+func (m *Model) commandRules() map[string]rule {
 	sure := func(f func(value) Verdict) rule {
 		return func(v value) (Verdict, error) { return f(v), nil }
 	}
@@ -212,9 +211,9 @@ func recorded(f value) Verdict {
 	case "ACCEPTED":
 		return Verdict{}
 	case "MALFORMED":
-		return no(cmp.Or(f.get("facts").str("limit"), reason))
+		return reject(cmp.Or(f.get("facts").str("limit"), reason))
 	default:
-		return no(reason)
+		return reject(reason)
 	}
 }
 
@@ -235,15 +234,15 @@ func (m *Model) beginGeneration(f value) (Verdict, error) {
 		return Verdict{}, fmt.Errorf("a generation that begins by %s is beyond the model", why)
 	}
 	m.lastNumber = f.num("generation") << generationShift
-	m.lastLife = m.lastNumber
+	m.lastIncarnation = m.lastNumber
 	return Verdict{}, nil
 }
 
-// What is counted in Model.Rare.
+// The keys of Model.Rare.
 const (
-	// NamedTooLate: a node was heard while the entry that gives it up was on its way; its heartbeat must not be acknowledged.
+	// NamedTooLate counts heartbeats that raced with the node's expiry. They must not be acknowledged.
 	NamedTooLate = "a tick named a node that had just been given up"
-	// StartFailed: a node was ordered to start something, and could not.
+	// StartFailed counts reports of failed starts.
 	StartFailed = "the start of a dispatcher failed"
 )
 
@@ -253,7 +252,7 @@ func (m *Model) tick(f value) (Verdict, error) {
 		return Verdict{}, err
 	}
 	for i := range len(bits) * 8 {
-		l := m.lives[f.num("base")+uint64(i)]
+		l := m.incarnations[f.num("base")+uint64(i)]
 		switch {
 		case bits[i/8]>>(i%8)&1 == 0 || l == nil:
 		case l.state == live:
@@ -268,11 +267,11 @@ func (m *Model) tick(f value) (Verdict, error) {
 func (m *Model) create(f value) Verdict {
 	name := f.str("name")
 	if m.feeds[name] != nil {
-		return no("CHANGEFEED_EXISTS")
+		return reject("CHANGEFEED_EXISTS")
 	}
 	to := &feed{name: name, sink: f.str("sink"), fenced: f.is("sink_fenced"), longest: f.num("sink_max_write_ms"), tables: map[string]*table{}}
 	if m.taken(to.sink, f.all("tables")) {
-		return no("TABLE_EXISTS")
+		return reject("TABLE_EXISTS")
 	}
 	m.feeds[name] = to
 	m.newTables(to, f.all("tables"))
@@ -285,9 +284,9 @@ func (m *Model) addTables(f value) Verdict {
 	to := m.feeds[f.str("changefeed")]
 	switch {
 	case to == nil:
-		return no("UNKNOWN_CHANGEFEED")
+		return reject("UNKNOWN_CHANGEFEED")
 	case m.taken(to.sink, f.all("tables")):
-		return no("TABLE_EXISTS")
+		return reject("TABLE_EXISTS")
 	}
 	m.newTables(to, f.all("tables"))
 	return Verdict{}
@@ -295,7 +294,7 @@ func (m *Model) addTables(f value) Verdict {
 
 func nameOf(spec value) string { return spec.str("schema") + "." + spec.str("name") }
 
-// taken says whether a changefeed has one of the tables at this sink.
+// taken reports whether a changefeed has one of the tables at this sink.
 func (m *Model) taken(sink string, specs []value) bool {
 	for _, spec := range specs {
 		for _, f := range m.feeds {
@@ -343,14 +342,14 @@ func byPlace(a, b *dispatcher) int {
 	return cmp.Or(cmp.Compare(a.table.id, b.table.id), cmp.Compare(a.from, b.from), cmp.Compare(a.id, b.id))
 }
 
-// pause stops everything of a changefeed; what is on its way somewhere ends absent.
+// pause stops a changefeed's dispatchers and aborts their operators.
 func (m *Model) pause(f value) Verdict {
 	to := m.feeds[f.str("name")]
 	switch {
 	case to == nil:
-		return no("UNKNOWN_CHANGEFEED")
+		return reject("UNKNOWN_CHANGEFEED")
 	case to.paused:
-		return no("CHANGEFEED_PAUSED")
+		return reject("CHANGEFEED_PAUSED")
 	}
 	to.paused = true
 	var list []*dispatcher
@@ -376,11 +375,11 @@ func (m *Model) resume(f value) (Verdict, error) {
 	to := m.feeds[f.str("name")]
 	switch {
 	case f.is("has_from"):
-		return Verdict{}, errors.New("a changefeed that is set back is beyond the model")
+		return Verdict{}, errors.New("a rewound changefeed is beyond the model")
 	case to == nil:
-		return no("UNKNOWN_CHANGEFEED"), nil
+		return reject("UNKNOWN_CHANGEFEED"), nil
 	case !to.paused:
-		return no("CHANGEFEED_NOT_PAUSED"), nil
+		return reject("CHANGEFEED_NOT_PAUSED"), nil
 	}
 	to.paused = false
 	return Verdict{}, nil
@@ -390,11 +389,11 @@ func (m *Model) resume(f value) (Verdict, error) {
 func (m *Model) dropTables(f value) Verdict {
 	from := m.feeds[f.str("changefeed")]
 	if from == nil {
-		return no("UNKNOWN_CHANGEFEED")
+		return reject("UNKNOWN_CHANGEFEED")
 	}
 	for _, ref := range f.all("tables") {
 		if from.tables[ref.word] == nil {
-			return no("UNKNOWN_TABLE")
+			return reject("UNKNOWN_TABLE")
 		}
 	}
 	for _, ref := range f.all("tables") {

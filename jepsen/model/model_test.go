@@ -38,7 +38,7 @@ func (s *script) do(request, kind string, fields ...string) model.Verdict {
 	return s.m.Verdicts[request]
 }
 
-// want asks and compares reason, operator and epoch; numbers are those after the generation's first.
+// want applies a request and checks its reason, operator and epoch. Numbers are relative to the start of the generation.
 func (s *script) want(reason string, operator, epoch uint64, kind string, fields ...string) {
 	s.t.Helper()
 	v := s.do(fmt.Sprintf("r%d", s.m.Index), kind, fields...)

@@ -18,23 +18,23 @@ func (m *Model) register(f value) Verdict {
 		proven := gone.num("incarnation") == old.number && f.str("boot_id") != "" && f.num("lock_inode") != 0 &&
 			f.str("boot_id") == old.boot && f.str("lock_device") == old.device && f.str("lock_inode") == old.inode
 		if !proven {
-			return no("NODE_LIVE")
+			return reject("NODE_LIVE")
 		}
-		if gone.num("waited_ms") < m.stillLanding(old) {
-			return no("EXIT_TOO_RECENT")
+		if gone.num("waited_ms") < m.maxWriteDelay(old) {
+			return reject("EXIT_TOO_RECENT")
 		}
 		m.end(old)
 	}
-	m.lastLife++
-	n.newest = &life{
-		node: n, name: name, number: m.lastLife, lastTick: m.Index, boot: f.str("boot_id"), device: f.str("lock_device"), inode: f.str("lock_inode"),
+	m.lastIncarnation++
+	n.newest = &incarnation{
+		node: n, name: name, number: m.lastIncarnation, lastTick: m.Index, boot: f.str("boot_id"), device: f.str("lock_device"), inode: f.str("lock_inode"),
 	}
-	m.nodes[name], m.lives[m.lastLife] = n, n.newest
+	m.nodes[name], m.incarnations[m.lastIncarnation] = n, n.newest
 	return Verdict{}
 }
 
-// stillLanding is for how long after its end a process may still be heard of at a sink that checks no tokens, in ms.
-func (m *Model) stillLanding(l *life) uint64 {
+// maxWriteDelay returns how many milliseconds after an incarnation's exit its writes may still reach an unfenced sink.
+func (m *Model) maxWriteDelay(l *incarnation) uint64 {
 	longest := uint64(0)
 	for _, d := range m.all {
 		if d.on == l && !d.table.feed.fenced {
@@ -44,16 +44,16 @@ func (m *Model) stillLanding(l *life) uint64 {
 	return longest
 }
 
-// current finds the life that a message is from, if it counts still.
-func (m *Model) current(f value, number uint64) (*life, Verdict) {
+// current returns the sender's incarnation, or a rejection if it is unknown, stale or expired.
+func (m *Model) current(f value, number uint64) (*incarnation, Verdict) {
 	n := m.nodes[f.str("node")]
 	switch {
 	case n == nil:
-		return nil, no("UNKNOWN_NODE")
+		return nil, reject("UNKNOWN_NODE")
 	case n.newest.number != number:
-		return nil, no("STALE_INCARNATION")
+		return nil, reject("STALE_INCARNATION")
 	case n.newest.state == ended:
-		return nil, no("NODE_EXPIRED")
+		return nil, reject("NODE_EXPIRED")
 	default:
 		return n.newest, Verdict{}
 	}
@@ -77,7 +77,7 @@ func (m *Model) fence(f value) Verdict {
 	case l == nil:
 		return v
 	case l.state == fenced:
-		return no("NODE_FENCED")
+		return reject("NODE_FENCED")
 	}
 	l.state = fenced
 	return Verdict{}
@@ -89,7 +89,7 @@ func (m *Model) expire(f value) Verdict {
 	case l == nil:
 		return v
 	case l.lastTick != f.num("expect_tick"):
-		return no("STALE_EXPIRE")
+		return reject("STALE_EXPIRE")
 	}
 	m.end(l)
 	return Verdict{}
@@ -102,9 +102,9 @@ func (m *Model) exit(f value) Verdict {
 	case l == nil:
 		return v
 	case f.str("boot_id") == "" || f.str("boot_id") != l.boot:
-		return no("NODE_LIVE")
-	case gone.num("waited_ms") < m.stillLanding(l):
-		return no("EXIT_TOO_RECENT")
+		return reject("NODE_LIVE")
+	case gone.num("waited_ms") < m.maxWriteDelay(l):
+		return reject("EXIT_TOO_RECENT")
 	}
 	m.end(l)
 	return Verdict{}
@@ -114,9 +114,9 @@ func (m *Model) startDrain(f value) Verdict {
 	n := m.nodes[f.str("node")]
 	switch {
 	case n == nil:
-		return no("UNKNOWN_NODE")
+		return reject("UNKNOWN_NODE")
 	case n.draining:
-		return no("NODE_DRAINING")
+		return reject("NODE_DRAINING")
 	}
 	n.draining = true
 	return Verdict{}
@@ -126,16 +126,16 @@ func (m *Model) clearDrain(f value) Verdict {
 	n := m.nodes[f.str("node")]
 	switch {
 	case n == nil:
-		return no("UNKNOWN_NODE")
+		return reject("UNKNOWN_NODE")
 	case !n.draining:
-		return no("NODE_NOT_DRAINING")
+		return reject("NODE_NOT_DRAINING")
 	}
 	n.draining = false
 	return Verdict{}
 }
 
-// end takes everything from a life: what ran there has stopped, and what was on its way there has lost its destination.
-func (m *Model) end(l *life) {
+// end terminates an incarnation: it stops its placements and aborts the operators that target it.
+func (m *Model) end(l *incarnation) {
 	l.state = ended
 	var placed []*dispatcher
 	for _, d := range m.all {
@@ -156,7 +156,7 @@ func (m *Model) end(l *life) {
 	}
 }
 
-// report counts what a node says of its placements, each only if it is the present one.
+// report applies a node's placement reports, ignoring stale ones.
 func (m *Model) report(f value) (Verdict, error) {
 	l, v := m.current(f, f.num("incarnation"))
 	if l == nil {
@@ -178,7 +178,7 @@ func (m *Model) report(f value) (Verdict, error) {
 			if d.failures++; d.phase == stopping {
 				d.failures = 0
 			}
-			if r.is("fatal") || d.failures >= mostFailures {
+			if r.is("fatal") || d.failures >= maxFailures {
 				return v, fmt.Errorf("dispatcher %d fails its changefeed (%s: %s), which is beyond the model", d.id, r.str("reason"), r.str("detail"))
 			}
 			m.stopped(d)
@@ -196,10 +196,10 @@ func failed(what string) int {
 	return 0
 }
 
-// mostFailures in a row fail a changefeed by the default policy.
-const mostFailures = 100
+// maxFailures is the number of consecutive failures that fails a changefeed under the default policy.
+const maxFailures = 100
 
-// stopped says that nothing runs under the dispatcher's epoch any more, and does what waited for that.
+// stopped ends a dispatcher's placement and advances its operator.
 func (m *Model) stopped(d *dispatcher) {
 	was, op := d.phase, d.in
 	d.phase, d.on, d.epoch = absent, nil, 0
@@ -213,16 +213,16 @@ func (m *Model) stopped(d *dispatcher) {
 		m.finish(op)
 		m.deleteDispatcher(d)
 	case op.kind == "merge" && op.aborting:
-		m.leave(op)
+		m.releaseSources(op)
 	case op.kind == "merge":
-		m.join(op)
+		m.finishMerge(op)
 	case op.aborting, op.kind == "stop", op.kind == "move" && op.to.state != live:
 		d.in = nil
 		m.finish(op)
 	case op.kind == "move":
 		m.place(d, op)
 	case op.kind == "split":
-		m.cut(d, op)
+		m.finishSplit(d, op)
 	}
 }
 
@@ -232,8 +232,8 @@ func (m *Model) place(d *dispatcher, op *operator) {
 	op.epoch = d.epoch
 }
 
-// cut replaces a dispatcher by the parts that a split asked for. One that has a destination is born on its way there.
-func (m *Model) cut(d *dispatcher, op *operator) {
+// finishSplit replaces a dispatcher with its children, and starts those that have a usable destination.
+func (m *Model) finishSplit(d *dispatcher, op *operator) {
 	m.deleteDispatcher(d)
 	from := d.from
 	for i := range len(op.cuts) + 1 {
@@ -249,8 +249,8 @@ func (m *Model) cut(d *dispatcher, op *operator) {
 	m.finish(op)
 }
 
-// join makes one dispatcher of a merge's sources when none of them runs any more.
-func (m *Model) join(op *operator) {
+// finishMerge replaces a merge's sources with one dispatcher once all have stopped.
+func (m *Model) finishMerge(op *operator) {
 	for _, d := range op.sources {
 		if d.phase != absent {
 			return
@@ -264,8 +264,8 @@ func (m *Model) join(op *operator) {
 	m.finish(op)
 }
 
-// leave lets the sources of an aborting merge go that do not run any more; the last one ends it.
-func (m *Model) leave(op *operator) {
+// releaseSources releases the stopped sources of an aborting merge, and finishes it when none remain.
+func (m *Model) releaseSources(op *operator) {
 	left := 0
 	for _, d := range op.sources {
 		switch {

@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// value is the value of a field: a word, a list, or fields of its own.
+// value is a parsed field value: a scalar, a list or a struct.
 type value struct {
 	word   string
 	list   []value
@@ -75,7 +75,7 @@ func (p *parser) value() (value, error) {
 	}
 }
 
-// until reads parts with spaces between them up to the closing mark.
+// until parses space-separated elements up to the closing delimiter.
 func (p *parser) until(closing byte, part func() error) error {
 	p.text = p.text[1:]
 	for p.text != "" && p.text[0] != closing {

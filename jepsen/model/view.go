@@ -2,11 +2,11 @@ package model
 
 import "iter"
 
-// Placement is what is known of a dispatcher.
+// Placement is the model's state of a dispatcher.
 type Placement struct {
 	// Phase is absent, starting, running or stopping.
 	Phase string
-	// Node and Epoch are those of its placement, Operator the one that it is in.
+	// Node and Epoch identify the placement. Operator is the running operator, if any.
 	Node            string
 	Epoch, Operator uint64
 }
@@ -27,13 +27,13 @@ func (m *Model) Placement(id uint64) (Placement, bool) {
 	return p, true
 }
 
-// Operator says whether an operator runs, and whether it is going to end without an owner.
+// Operator reports whether an operator is running and whether it is aborting.
 func (m *Model) Operator(id uint64) (runs, aborting bool) {
 	op := m.operators[id]
 	return op != nil, op != nil && op.aborting
 }
 
-// Play plays entries until one cannot be judged, and calls look after each of them.
+// Play applies entries to a new model until the first error. It calls look, if not nil, after each entry.
 func Play(entries iter.Seq2[*Entry, error], look func(*Model)) (*Model, error) {
 	m := New()
 	for e, err := range entries {
