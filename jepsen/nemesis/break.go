@@ -13,20 +13,20 @@ import (
 	"github.com/weir-project/weir/jepsen/link"
 )
 
-// Faults of whole runs, beside those of [Classes].
+// Additional fault classes of [Breaker].
 const (
 	Pause     Class = "pause"
 	SourceCut Class = "source cut"
 	SinkCut   Class = "sink cut"
 )
 
-// Fault is one thing that was broken and mended.
+// Fault records a fault that was injected and healed.
 type Fault struct {
 	Class  Class
 	Victim string
 	// For is how long it lasted.
 	For time.Duration
-	// Calls is how many calls to the sink were in flight when it came.
+	// Calls is the number of sink calls in flight at injection.
 	Calls int
 }
 
@@ -34,27 +34,27 @@ func (f Fault) String() string {
 	return fmt.Sprintf("%s of %s for %v, %d writes in flight", f.Class, f.Victim, f.For.Round(time.Millisecond), f.Calls)
 }
 
-// Breaker breaks one thing after the other, each at a moment at which a write to a sink is in flight.
+// Breaker injects one fault at a time, each while a sink write is in flight.
 type Breaker struct {
 	Cluster *cluster.Cluster
-	// Leader names the server that leads now, "" if none is known to.
+	// Leader returns the current leader, or "".
 	Leader func(ctx context.Context) string
 	Rand   *rand.Rand
-	// Want is how many faults of each class should come; then they come at random.
+	// Want is the minimum count per class. Once it is met, classes are chosen at random.
 	Want  map[Class]int
 	Links map[Class]*link.Link
-	// Tell hears of each fault when it is over.
+	// Tell is called after each fault is healed.
 	Tell func(Fault)
 }
 
-// Run breaks things until the context ends, and returns when all is mended.
+// Run injects faults until ctx is done, and returns once the last is healed.
 func (b *Breaker) Run(ctx context.Context) (found []Fault, err error) {
 	had := map[Class]int{}
 	for ctx.Err() == nil {
 		pause(ctx, time.Duration(300+b.Rand.IntN(1200))*time.Millisecond)
 		class := b.choose(had)
 		victim := b.victim(ctx, class)
-		calls, err := b.moment(ctx, victim)
+		calls, err := b.awaitInFlight(ctx, victim)
 		if err != nil {
 			return found, err
 		}
@@ -62,7 +62,7 @@ func (b *Breaker) Run(ctx context.Context) (found []Fault, err error) {
 			continue
 		}
 		begun := time.Now()
-		if err := b.strike(ctx, class, victim); err != nil {
+		if err := b.inject(ctx, class, victim); err != nil {
 			return found, err
 		}
 		f := Fault{Class: class, Victim: victim, For: time.Since(begun), Calls: calls}
@@ -73,7 +73,7 @@ func (b *Breaker) Run(ctx context.Context) (found []Fault, err error) {
 	return found, nil
 }
 
-// choose takes what lacks most, so that the floors are reached early; later anything.
+// choose returns the class furthest below its minimum count, breaking ties at random.
 func (b *Breaker) choose(had map[Class]int) Class {
 	classes := []Class{Owner, Leader, Pause, SourceCut, SinkCut}
 	b.Rand.Shuffle(len(classes), func(i, j int) { classes[i], classes[j] = classes[j], classes[i] })
@@ -90,16 +90,16 @@ func (b *Breaker) victim(ctx context.Context, class Class) string {
 	return b.Cluster.Agents[b.Rand.IntN(len(b.Cluster.Agents))].Name
 }
 
-// moment waits until a write is in flight that the fault hits: one of the victim, or of any agent if it hits all. It
-// returns how many there are.
-func (b *Breaker) moment(ctx context.Context, victim string) (calls int, err error) {
+// awaitInFlight waits for sink calls in flight and returns their number. It watches the victim if that is an agent, and
+// otherwise all agents.
+func (b *Breaker) awaitInFlight(ctx context.Context, victim string) (calls int, err error) {
 	var ledgers []string
 	for _, a := range b.Cluster.Agents {
 		if a.Name == victim || !slices.ContainsFunc(b.Cluster.Agents, func(o *cluster.Process) bool { return o.Name == victim }) {
 			ledgers = append(ledgers, b.Cluster.Ledger(a.Name))
 		}
 	}
-	for deadline := time.Now().Add(patience); victim != "" && ctx.Err() == nil && time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
+	for deadline := time.Now().Add(inFlightTimeout); victim != "" && ctx.Err() == nil && time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
 		for _, ledger := range ledgers {
 			open, err := evidence.LastIsAttempt(ledger)
 			if err != nil {
@@ -116,8 +116,8 @@ func (b *Breaker) moment(ctx context.Context, victim string) (calls int, err err
 	return 0, nil
 }
 
-// strike breaks something, and mends it.
-func (b *Breaker) strike(ctx context.Context, class Class, victim string) error {
+// inject injects and heals one fault.
+func (b *Breaker) inject(ctx context.Context, class Class, victim string) error {
 	if k := b.Links[class]; k != nil {
 		k.Cut()
 		pause(ctx, time.Duration(500+b.Rand.IntN(4000))*time.Millisecond)
@@ -129,7 +129,7 @@ func (b *Breaker) strike(ctx context.Context, class Class, victim string) error 
 		return nil
 	}
 	p := b.Cluster.Processes()[at]
-	if class == Pause { // mostly longer than a lease: the work is somewhere else when it goes on
+	if class == Pause { // usually longer than a lease, so the work is reassigned
 		return p.Pause(ctx, time.Duration(500+b.Rand.IntN(6000))*time.Millisecond)
 	}
 	if _, err := p.Kill(); err != nil {

@@ -1,6 +1,5 @@
-// Package nemesis kills processes at moments that matter, and restarts them.
+// Package nemesis injects the kills, pauses and partitions of the fixed test runs. It times them with the history and the
+// agent ledgers, so that they interrupt work in flight.
 //
-// It knows what is in flight by the history and by the agents' ledgers, and logs each fault with its times.
-//
-// Invariants: a kill that hit nothing in flight is logged and does not count. At most one server is down at a time.
+// A kill that interrupts nothing is logged but not counted. At most one server is down at a time.
 package nemesis

@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// Class says what a killed process was.
+// Class is the role of a killed process, or another type of fault.
 type Class string
 
 // The classes.
@@ -22,7 +22,7 @@ const (
 	Owner    Class = "owner"
 )
 
-// Classes are all of them.
+// Classes returns the classes that [Killer] uses.
 func Classes() []Class { return []Class{Leader, Follower, Owner} }
 
 // Kill is one kill -9.
@@ -30,32 +30,32 @@ type Kill struct {
 	N      int    `json:"n"`
 	Class  Class  `json:"class"`
 	Victim string `json:"victim"`
-	// Signalled is just before the signal; Gone is when the process was known to be gone.
+	// Signalled is the time just before the signal. Gone is when the exit was observed.
 	Signalled int64 `json:"signalled"`
 	Gone      int64 `json:"gone"`
-	// Operations are the requests in flight that it cut into, Calls the sink calls that it cut off.
+	// Operations and Calls count the interrupted requests and sink calls.
 	Operations int `json:"operations"`
 	Calls      int `json:"calls"`
-	// Hit: it counts.
+	// Hit is set if the kill interrupted work in flight.
 	Hit bool `json:"hit"`
 	// Restarted is when the victim was started again.
 	Restarted int64 `json:"restarted,omitempty"`
 }
 
-// Killer kills until enough kills of each class have hit.
+// Killer kills and restarts processes until enough kills of each class have interrupted work.
 type Killer struct {
 	Cluster  *cluster.Cluster
 	Recorder *history.Recorder
-	// Leader names the server that leads now, "" if none is known to.
+	// Leader returns the current leader, or "".
 	Leader func(ctx context.Context) string
 	Rand   *rand.Rand
 	// Want is how many kills of each class must hit.
 	Want map[Class]int
 	// PauseMin and PauseMax bound the time between two kills, DownMax the time that a victim stays down.
 	PauseMin, PauseMax, DownMax time.Duration
-	// LogFile takes a line for each kill.
+	// LogFile receives one JSON line per kill.
 	LogFile string
-	// Tell hears of each kill; may be nil.
+	// Tell is an optional callback for each kill.
 	Tell func(Kill)
 
 	mu    sync.Mutex
@@ -63,7 +63,7 @@ type Killer struct {
 	errs  []error
 }
 
-// Run kills until every class has had its share, or the context ends, and returns when every victim runs again.
+// Run kills until Want is met or ctx is done. It returns after restarting every victim.
 func (k *Killer) Run(ctx context.Context) ([]Kill, error) {
 	var restarts sync.WaitGroup
 	for n := 1; ctx.Err() == nil; n++ {
@@ -103,7 +103,7 @@ func (k *Killer) done(restarts *sync.WaitGroup, err error) ([]Kill, error) {
 	return k.kills, err
 }
 
-// choose picks a class that has not had its share, by how much it lacks.
+// choose picks a class, weighted by its remaining count.
 func (k *Killer) choose() (Class, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -136,7 +136,7 @@ func (k *Killer) victim(ctx context.Context, class Class) *cluster.Process {
 	}
 	for _, p := range k.Cluster.Servers {
 		if !p.Runs() {
-			return nil // without this one more the cluster would have no quorum
+			return nil // a second kill would lose quorum
 		}
 	}
 	leader := k.Leader(ctx)
@@ -159,13 +159,13 @@ func (k *Killer) pick(from []*cluster.Process, fits func(*cluster.Process) bool)
 	return list[k.Rand.IntN(len(list))]
 }
 
-// patience is how long a kill waits for something to be in flight.
-const patience = 2 * time.Second
+// inFlightTimeout is how long a kill waits for something to be in flight.
+const inFlightTimeout = 2 * time.Second
 
-// kill waits for the moment and kills. The kill is empty if the moment did not come.
+// kill kills the victim once it has work in flight. It returns the zero Kill on a timeout.
 func (k *Killer) kill(ctx context.Context, n int, class Class, victim *cluster.Process) (Kill, error) {
 	ledger := k.Cluster.Ledger(victim.Name)
-	open, come, err := k.moment(ctx, class, victim.Name, ledger)
+	open, come, err := k.awaitInFlight(ctx, class, victim.Name, ledger)
 	if err != nil || !come {
 		return Kill{}, err
 	}
@@ -184,9 +184,9 @@ func (k *Killer) kill(ctx context.Context, n int, class Class, victim *cluster.P
 	return kill, nil
 }
 
-// moment waits until something is in flight that the kill would cut into; it reports whether that came.
-func (k *Killer) moment(ctx context.Context, class Class, victim, ledger string) (open []history.Operation, come bool, err error) {
-	for deadline := time.Now().Add(patience); ctx.Err() == nil && time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
+// awaitInFlight waits until the victim has work in flight, and reports whether it did in time.
+func (k *Killer) awaitInFlight(ctx context.Context, class Class, victim, ledger string) (open []history.Operation, come bool, err error) {
+	for deadline := time.Now().Add(inFlightTimeout); ctx.Err() == nil && time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
 		if class == Owner {
 			if come, err = evidence.LastIsAttempt(ledger); come || err != nil {
 				return nil, come, err
@@ -200,8 +200,7 @@ func (k *Killer) moment(ctx context.Context, class Class, victim, ledger string)
 	return nil, false, nil
 }
 
-// inFlight returns the operations that a server works on: every one of them needs the leader; a follower, those that ask
-// it.
+// inFlight returns the open operations that depend on a server: all for the leader, and otherwise those sent to it.
 func (k *Killer) inFlight(class Class, server string) []history.Operation {
 	var list []history.Operation
 	for _, op := range k.Recorder.InFlight() {
@@ -212,7 +211,7 @@ func (k *Killer) inFlight(class Class, server string) []history.Operation {
 	return list
 }
 
-// stillOpen counts those that had not been answered when the signal was sent.
+// stillOpen counts the operations still in flight when the signal was sent.
 func (k *Killer) stillOpen(ops []history.Operation, signalled int64) int {
 	n := 0
 	for _, op := range ops {

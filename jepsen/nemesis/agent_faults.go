@@ -16,20 +16,20 @@ import (
 	"github.com/weir-project/weir/jepsen/network"
 )
 
-// Kind says what happens to an agent that lives on.
+// Kind is a type of non-fatal agent fault.
 type Kind string
 
 // The kinds.
 const (
-	// Cut: its connections to the servers become a black hole, in one direction or both.
+	// Cut partitions the agent from the servers in one or both directions.
 	Cut Kind = "cut"
-	// Stop: it stands still in the middle of a write, by SIGSTOP.
+	// Stop pauses the agent with SIGSTOP during a write.
 	Stop Kind = "stop"
-	// Edge: it is cut off, and a stop begins or ends within milliseconds of its lease.
+	// Edge partitions the agent, and pauses or resumes it within milliseconds of its lease expiry.
 	Edge Kind = "edge"
 )
 
-// Trouble is what happened to an agent. Times are CLOCK_BOOTTIME, 0 for what did not happen.
+// Trouble records an agent fault. Times are CLOCK_BOOTTIME, or 0 for steps that did not occur.
 type Trouble struct {
 	N       int    `json:"n"`
 	Kind    Kind   `json:"kind"`
@@ -41,7 +41,7 @@ type Trouble struct {
 	Resumed int64  `json:"resumed,omitempty"`
 }
 
-// Begun is when it began.
+// Begun returns the injection time.
 func (t *Trouble) Begun() int64 {
 	if t.Cut != 0 {
 		return t.Cut
@@ -49,21 +49,21 @@ func (t *Trouble) Begun() int64 {
 	return t.Stopped
 }
 
-// Troubler makes trouble for agents, for several at a time.
+// Troubler partitions and pauses several agents concurrently.
 type Troubler struct {
 	Cluster *cluster.Cluster
 	Seed    uint64
 	// Want is how often each kind happens.
 	Want map[Kind]int
-	// Together is how many agents are in trouble at once.
+	// Together is the number of concurrent faults.
 	Together int
 	// Lease and Heartbeat are those of the agents.
 	Lease, Heartbeat time.Duration
-	// Ready says whether an agent is back and has work.
+	// Ready reports whether an agent is back and has work.
 	Ready func(ctx context.Context, agent string) bool
-	// LogFile takes a line for each trouble.
+	// LogFile receives one JSON line per fault.
 	LogFile string
-	// Tell hears of each; may be nil.
+	// Tell is an optional callback for each fault.
 	Tell func(Trouble)
 
 	mu       sync.Mutex
@@ -72,8 +72,7 @@ type Troubler struct {
 	troubles []Trouble
 }
 
-// Run returns all troubles so far when what is wanted has happened, or the context ends. It may be called again with more
-// in Want.
+// Run injects the faults in Want until ctx is done, and returns all faults so far. It may be called again with a new Want.
 func (t *Troubler) Run(ctx context.Context) ([]Trouble, error) {
 	t.busy = map[string]bool{}
 	var all sync.WaitGroup
@@ -96,7 +95,7 @@ func (t *Troubler) Run(ctx context.Context) ([]Trouble, error) {
 	return t.troubles, errors.Join(append(errs, ctx.Err(), writeLines(t.LogFile, t.troubles))...)
 }
 
-// next chooses what happens and to whom; the kind is empty when all has happened.
+// next picks a fault and a victim. kind is empty when Want is exhausted.
 func (t *Troubler) next(r *rand.Rand) (n int, kind Kind, victim *cluster.Process) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -123,16 +122,16 @@ func (t *Troubler) next(r *rand.Rand) (n int, kind Kind, victim *cluster.Process
 	return t.begun, kind, victim
 }
 
-// comeBack is how long an agent may take to be back at work.
-const comeBack = 60 * time.Second
+// recoveryTimeout is how long an agent may take to get work again.
+const recoveryTimeout = 60 * time.Second
 
 func (t *Troubler) trouble(ctx context.Context, r *rand.Rand, n int, kind Kind, victim *cluster.Process) error {
-	for deadline := time.Now().Add(comeBack); !t.Ready(ctx, victim.Name); pause(ctx, 50*time.Millisecond) {
+	for deadline := time.Now().Add(recoveryTimeout); !t.Ready(ctx, victim.Name); pause(ctx, 50*time.Millisecond) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("agent %s is not back at work after %v", victim.Name, comeBack)
+			return fmt.Errorf("agent %s is not back at work after %v", victim.Name, recoveryTimeout)
 		}
 	}
 	what := Trouble{N: n, Kind: kind, Victim: victim.Name}
@@ -156,7 +155,7 @@ func (t *Troubler) trouble(ctx context.Context, r *rand.Rand, n int, kind Kind, 
 	return err
 }
 
-// length is between 0.1 and 3 leases.
+// length returns a random duration of 0.1 to 3 leases.
 func (t *Troubler) length(r *rand.Rand) time.Duration {
 	return t.Lease/10 + time.Duration(r.Int64N(int64(t.Lease*29/10)))
 }
@@ -175,7 +174,7 @@ func (t *Troubler) heal(what *Trouble) {
 	t.Cluster.Network.Heal(what.Victim)
 }
 
-// stop stops the victim until an instant.
+// stop pauses the victim until the given time.
 func (t *Troubler) stop(ctx context.Context, victim *cluster.Process, what *Trouble, until time.Time) error {
 	if err := victim.Freeze(); err != nil {
 		return err
@@ -186,8 +185,7 @@ func (t *Troubler) stop(ctx context.Context, victim *cluster.Process, what *Trou
 	return victim.Thaw()
 }
 
-// edge cuts the agent off when a heartbeat has been acknowledged and the next one has not been sent, so that the end of
-// its lease is known, and lets a stop begin or end there.
+// edge partitions the agent between two heartbeats, which fixes its lease expiry, and pauses or resumes it at that time.
 func (t *Troubler) edge(ctx context.Context, r *rand.Rand, victim *cluster.Process, what *Trouble) error {
 	beat, ok := time.Time{}, false
 	for patience := time.Now().Add(t.Lease); ctx.Err() == nil && time.Now().Before(patience); pause(ctx, time.Millisecond) {
@@ -196,7 +194,7 @@ func (t *Troubler) edge(ctx context.Context, r *rand.Rand, victim *cluster.Proce
 			break
 		}
 	}
-	if !ok { // without a leader there is no regular heartbeat, and the lease ends at some time
+	if !ok { // no regular heartbeat without a leader, so the expiry is unknown
 		beat = time.Now()
 	}
 	what.Way, what.Cut = network.Both.String(), history.Now()
