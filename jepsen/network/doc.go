@@ -1,8 +1,6 @@
-// Package network stands between agents and servers, and cuts single agents off.
+// Package network is a TCP proxy that partitions individual agents from the servers.
 //
-// Servers advertise the addresses of this network as theirs, so that every connection of an agent comes through here,
-// also one to a leader that it was told of. Whose connection it is the kernel's table of sockets tells.
-//
-// A cut is a black hole: connections stay open, new ones are accepted, nothing arrives, and nobody is told. Once it is
-// healed, what was sent meanwhile arrives late, as TCP has it.
+// Servers advertise the proxy's addresses, so even connections that follow a leader hint pass through it. The kernel's
+// socket table identifies the agent behind a connection. During a partition, connections are accepted and stay open but
+// carry nothing. Buffered data is delivered after healing.
 package network

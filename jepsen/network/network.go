@@ -13,14 +13,14 @@ import (
 // Way is a direction, or both.
 type Way uint8
 
-// The ways.
+// The directions.
 const (
 	ToServers Way = 1 << iota
 	ToAgent
 	Both = ToServers | ToAgent
 )
 
-// String is the way's word.
+// String describes the direction.
 func (w Way) String() string {
 	switch w {
 	case ToServers:
@@ -46,8 +46,8 @@ type Network struct {
 	closed bool
 	conns  map[net.Conn]struct{}
 	cuts   map[string]Way
-	healed map[string]chan struct{} // closed when a cut changes
-	sent   map[string][]time.Time   // when each agent sent something lately
+	healed map[string]chan struct{} // closed when the agent's partition changes
+	sent   map[string][]time.Time   // recent send times by agent
 }
 
 // New returns a network that forwards nothing yet.
@@ -86,7 +86,7 @@ func (n *Network) Close() error {
 	n.mu.Lock()
 	n.closed = true
 	for conn := range n.conns {
-		_ = conn.Close() // its ends notice
+		_ = conn.Close() // both peers see the close
 	}
 	for agent := range n.cuts {
 		n.set(agent, 0)
@@ -96,7 +96,7 @@ func (n *Network) Close() error {
 	return errors.Join(errs...)
 }
 
-// Cut stops what an agent's connections carry, from now on.
+// Cut blocks an agent's traffic in the given direction.
 func (n *Network) Cut(agent string, way Way) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -114,7 +114,7 @@ func (n *Network) set(agent string, way Way) {
 	n.healed[agent] = make(chan struct{})
 }
 
-// keep notes a connection; it reports whether the network is still open.
+// keep tracks connections and reports whether the network is still open.
 func (n *Network) keep(conns ...net.Conn) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -139,7 +139,7 @@ func (n *Network) carry(client net.Conn, to string) {
 		return
 	}
 	agent := n.owner(client)
-	if agent == "" { // it could never be cut
+	if agent == "" { // an unidentified connection would escape partitions
 		n.forget(client)
 		return
 	}
@@ -157,7 +157,7 @@ func (n *Network) carry(client net.Conn, to string) {
 	both.Wait()
 }
 
-// owner asks more than once: the kernel's table of connections changes while it is read, so that one can be missed.
+// owner retries the lookup, because reading the kernel's socket table is not atomic.
 func (n *Network) owner(conn net.Conn) string {
 	for range 20 {
 		if name := n.Owner(conn); name != "" {
@@ -168,7 +168,7 @@ func (n *Network) owner(conn net.Conn) string {
 	return ""
 }
 
-// pump carries one direction; its end ends the other one.
+// pump copies one direction and then closes both connections.
 func (n *Network) pump(agent string, way Way, to io.Writer, from io.Reader) {
 	defer func() {
 		for _, end := range []any{to, from} {
@@ -195,7 +195,7 @@ func (n *Network) pump(agent string, way Way, to io.Writer, from io.Reader) {
 	}
 }
 
-// pass waits for the end of a cut.
+// pass blocks while the direction is partitioned.
 func (n *Network) pass(agent string, way Way) {
 	for {
 		n.mu.Lock()
@@ -217,8 +217,8 @@ func (n *Network) note(agent string) {
 	n.sent[agent] = n.sent[agent][max(0, len(n.sent[agent])-remembered):]
 }
 
-// Beat is when the agent sent its newest heartbeat, as far as that can be told from outside: the newest message that came
-// one period after another one. Ok is false if there is none.
+// Beat estimates the time of an agent's latest heartbeat as the latest message sent one period after another. ok is false if
+// there is none.
 func (n *Network) Beat(agent string, period time.Duration) (at time.Time, ok bool) {
 	const tolerance = 4 * time.Millisecond
 	n.mu.Lock()

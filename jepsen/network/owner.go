@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// Holder is which of some processes has the other end of a connection over IPv4 on this machine; 0 if none has.
+// Holder returns the pid that owns the other end of a local IPv4 connection, or 0.
 func Holder(conn net.Conn, pids []int) int {
 	inode := inodeOf(conn.RemoteAddr(), conn.LocalAddr())
 	if inode == "" {
@@ -29,7 +29,7 @@ func holds(pid int, socket string) bool {
 	folder := filepath.Join("/proc", strconv.Itoa(pid), "fd")
 	entries, err := os.ReadDir(folder)
 	if err != nil {
-		return false // it has ended
+		return false // the process has exited
 	}
 	for _, e := range entries {
 		if target, err := os.Readlink(filepath.Join(folder, e.Name())); err == nil && target == socket {
