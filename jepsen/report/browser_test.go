@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// browser finds one that needs no screen.
+// browser finds a headless browser.
 func browser(t testing.TB) string {
 	t.Helper()
 	for _, name := range []string{"chromium-headless-shell", "chromium", "google-chrome", "chrome"} {
@@ -72,7 +72,7 @@ func painted(picture image.Image, r, g, b int) int {
 	return n
 }
 
-// The colours of page.css: the first three nodes, faults, a broken promise.
+// The colours of page.css for the first three nodes, faults and violations.
 func TestABrowserShowsTheTimeLineOfTenMinutes(t *testing.T) {
 	browser(t)
 	page := written(t, longRun())
@@ -94,7 +94,7 @@ func TestABrowserShowsWhereItBroke(t *testing.T) {
 	require.Greater(t, painted(photograph(t, written(t, broken.build()), "1280,1800"), red, green, blue), before+2000)
 }
 
-// everything is what a reader may do, and a note of what went wrong.
+// everything is a script that exercises the page's interactions and records errors.
 const everything = `<script>
 const wrong = [];
 window.addEventListener("error", (e) => wrong.push(e.message));

@@ -9,13 +9,13 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// dispatcherRow is who wrote for a dispatcher, who should have, and what was done to it.
+// dispatcherRow is a dispatcher's timeline row: its writers, placements and operators.
 type dispatcherRow struct {
 	ID    uint64 `json:"id"`
 	Table string `json:"table"`
-	// Owners has rows of from, to, node, epoch: who could write, by the agents' notes.
+	// Owners holds (from, to, node, epoch) tuples from the agent ledgers.
 	Owners []int64 `json:"owners"`
-	// Placed has the same, by the cluster's word.
+	// Placed holds the same tuples from the cluster's placement history.
 	Placed []int64 `json:"placed,omitempty"`
 	// Calls has rows of from, to, node, number of calls to the sink.
 	Calls []int64 `json:"calls"`
@@ -28,8 +28,8 @@ type dispatcherRow struct {
 	Kinds     []string `json:"kinds,omitempty"`
 }
 
-// mostCalls is how many rows of calls a page takes. Beyond it, calls that follow each other closely are drawn as one.
-const mostCalls = 60_000
+// maxCallRows limits the call rows of a page. Beyond it, adjacent calls are coalesced.
+const maxCallRows = 60_000
 
 func (d *drawer) dispatchers() []dispatcherRow {
 	rows := map[uint64]*dispatcherRow{}
@@ -72,7 +72,7 @@ func (d *drawer) dispatchers() []dispatcherRow {
 	})
 }
 
-// interest puts first those that broke a promise, or that a break names.
+// interest ranks dispatchers with overlapping owners highest, then those named in a violation.
 func (d *drawer) interest(r *dispatcherRow) int {
 	switch {
 	case len(r.Overlaps) > 0:
@@ -119,8 +119,7 @@ func overlaps(tenures []*checker.Tenure) []pair {
 	return list
 }
 
-// calls adds the calls to sinks: those that follow each other within a distance become one row, and the distance grows
-// until the page takes them.
+// calls adds the sink calls, doubling the coalescing distance until they fit in maxCallRows.
 func (d *drawer) calls(rows map[uint64]*dispatcherRow) {
 	order := make([]*evidence.Call, len(d.run.Agents.Calls))
 	for i := range order {
@@ -137,7 +136,7 @@ func (d *drawer) calls(rows map[uint64]*dispatcherRow) {
 		for _, c := range order {
 			n += d.call(rows[c.Dispatcher], c, distance/1000)
 		}
-		if n <= mostCalls || distance > d.run.End-d.run.Begin {
+		if n <= maxCallRows || distance > d.run.End-d.run.Begin {
 			return
 		}
 	}
@@ -160,7 +159,7 @@ func (d *drawer) call(r *dispatcherRow, c *evidence.Call, distance int64) int {
 	return 1
 }
 
-// oddOutcomes are those that a reader looks for. The script knows them by their places.
+// oddOutcomes lists the highlighted call outcomes. page.js depends on their order.
 func oddOutcomes() []string { return []string{"fenced", "failed", "unfinished"} }
 
 func outcomeOf(c *evidence.Call) string {

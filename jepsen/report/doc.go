@@ -1,9 +1,6 @@
-// Package report draws what a run's folder holds: a page for one run, a page that sets runs beside each other, and a page over
-// many runs. Pages stand alone: no network, no other files.
+// Package report renders run directories as self-contained HTML pages: one run, a comparison of runs, or the summary of a
+// soak. It displays the checkers' results and checks nothing itself.
 //
-// It knows the files of a folder and how people read time lines. It judges nothing: verdicts are those of the checks.
-//
-// Invariants: what a page shows comes from the folder. What is too fine to be seen is added up, never left out, except in
-// the time around a break, where every call and operation is kept. Whatever the length of a run, its page stays a few
-// megabytes.
+// Fine detail is aggregated rather than dropped, which keeps a page to a few megabytes. Around a violation, every call and
+// operation is kept.
 package report

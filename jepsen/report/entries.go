@@ -5,8 +5,7 @@ import (
 	"slices"
 )
 
-// entries tells when an entry of the log was decided, as nearly as clients and observer could see: the earliest instant
-// at which anybody knew of it or of a later one.
+// entries estimates commit times: the earliest time at which a client or the observer saw an index or a later one.
 type entries struct {
 	index []uint64
 	known []int64
@@ -39,7 +38,7 @@ func newEntries(r *Run) *entries {
 	return e
 }
 
-// at is when an entry was decided, 0 if nobody has seen it or a later one.
+// at returns the estimated commit time of an index, or 0 if unknown.
 func (e *entries) at(index uint64) int64 {
 	if index == 0 {
 		return 0

@@ -11,11 +11,11 @@ import (
 	"github.com/weir-project/weir/jepsen/nemesis"
 )
 
-// struck says whether a fault was really there and hit something in flight.
-func struck(f *fault.Record) bool { return f.Unreal == "" && f.Hit() }
+// effective reports whether a fault was verified and affected work in flight.
+func effective(f *fault.Record) bool { return f.Unreal == "" && f.Hit() }
 
-// tellFault says in one line what was done to whom, and what it hit.
-func tellFault(f *fault.Record) string {
+// describeFault returns a one-line description of a fault and its impact.
+func describeFault(f *fault.Record) string {
 	text := f.Detail
 	if text == "" {
 		text = f.Kind + " " + strings.Join(f.Targets, ", ")
@@ -23,7 +23,7 @@ func tellFault(f *fault.Record) string {
 	if f.Trigger != "" {
 		text += "; it waited for: " + f.Trigger
 	}
-	if struck(f) {
+	if effective(f) {
 		text += fmt.Sprintf("; hit %d operations and %d calls to sinks in flight", f.Operations, f.Calls)
 	}
 	if f.Unreal != "" {
@@ -32,7 +32,7 @@ func tellFault(f *fault.Record) string {
 	return text
 }
 
-// readFaults reads faults.jsonl, or the nemesis.jsonl of the runs that have a plan of their own.
+// readFaults reads faults.jsonl of a composed run, or nemesis.jsonl of a fixed run.
 func (r *Run) readFaults() error {
 	if err := readLines(r.path("faults.jsonl"), &r.Faults); err != nil {
 		return err
@@ -66,7 +66,7 @@ func (r *Run) kill(k *nemesis.Kill) {
 	}
 }
 
-// ofKills marks lives that are known by their ends alone.
+// ofKills marks incarnations reconstructed from kill records, whose start time is unknown.
 const ofKills = "killed"
 
 func (r *Run) trouble(t *nemesis.Trouble) {

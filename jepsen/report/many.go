@@ -18,16 +18,15 @@ import (
 	"github.com/weir-project/weir/jepsen/run"
 )
 
-// PageName is the file that a run's page, or that over many runs, is written to.
+// PageName is the file name of an HTML report.
 const PageName = "report.html"
 
-// Page writes the page of a run's folder into it, or of a folder of runs the page over all of them. It returns the page's
-// path.
-func Page(folder string) (string, error) {
-	path := filepath.Join(folder, PageName)
+// Page writes the report of a run directory, or of a directory of runs, and returns its path.
+func Page(dir string) (string, error) {
+	path := filepath.Join(dir, PageName)
 	var page strings.Builder
-	if _, err := os.Stat(filepath.Join(folder, run.SummaryFile)); err == nil {
-		r, err := Read(folder)
+	if _, err := os.Stat(filepath.Join(dir, run.SummaryFile)); err == nil {
+		r, err := Read(dir)
 		if err != nil {
 			return "", err
 		}
@@ -35,7 +34,7 @@ func Page(folder string) (string, error) {
 			return "", err
 		}
 	} else {
-		runs, err := ReadMany(folder)
+		runs, err := ReadMany(dir)
 		if err != nil {
 			return "", err
 		}
@@ -49,31 +48,30 @@ func Page(folder string) (string, error) {
 	return path, nil
 }
 
-// Brief is a run in a line.
+// Brief summarizes one run.
 type Brief struct {
 	Folder  string
 	Summary *run.Summary
 	Setting run.Setting
 	Faults  []fault.Record
-	// Page says whether the run has a page of its own.
+	// Page reports whether the run has a page of its own.
 	Page bool
 }
 
-// Many is what the runs below a folder were, in the order of their names, which is that of their times.
+// Many holds the runs of a directory in chronological order.
 type Many struct {
 	Folder string
 	Runs   []*Brief
-	// Repeated runs were doubtful, see [run.Summary.Doubtful], and all right when they were played again. Nothing of them
-	// counts.
+	// Repeated holds inconclusive runs (see [run.Summary.Doubtful]) that passed on retry. Totals exclude them.
 	Repeated []*Brief
-	// Unended are folders without a summary: their runs were interrupted, or are going on.
+	// Unended lists the directories without a summary, whose runs were interrupted or are in progress.
 	Unended []string
 }
 
-// ReadMany reads the summaries of all runs that have their folders in one.
-func ReadMany(folder string) (*Many, error) {
-	m := &Many{Folder: folder}
-	entries, err := os.ReadDir(folder)
+// ReadMany reads the summaries of all runs in a directory.
+func ReadMany(dir string) (*Many, error) {
+	m := &Many{Folder: dir}
+	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("list runs: %w", err)
 	}
@@ -81,7 +79,7 @@ func ReadMany(folder string) (*Many, error) {
 		if !e.IsDir() {
 			continue
 		}
-		b, err := readBrief(filepath.Join(folder, e.Name()))
+		b, err := readBrief(filepath.Join(dir, e.Name()))
 		switch {
 		case errors.Is(err, os.ErrNotExist):
 			m.Unended = append(m.Unended, e.Name())
@@ -94,30 +92,30 @@ func ReadMany(folder string) (*Many, error) {
 		}
 	}
 	if len(m.Runs)+len(m.Repeated) == 0 {
-		return nil, fmt.Errorf("neither %s nor a folder in it holds a run's %s", folder, run.SummaryFile)
+		return nil, fmt.Errorf("neither %s nor any subdirectory contains %s", dir, run.SummaryFile)
 	}
 	return m, nil
 }
 
-func readBrief(folder string) (*Brief, error) {
-	r := &Run{Folder: folder}
+func readBrief(dir string) (*Brief, error) {
+	r := &Run{Folder: dir}
 	var err error
-	if r.Summary, err = run.ReadSummary(folder); err != nil {
+	if r.Summary, err = run.ReadSummary(dir); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(readJSON(r.path("run.json"), &r.Setting), r.readFaults()); err != nil {
 		return nil, err
 	}
 	_, err = os.Stat(r.path(PageName))
-	return &Brief{Folder: filepath.Base(folder), Summary: r.Summary, Setting: r.Setting, Faults: r.Faults, Page: err == nil}, nil
+	return &Brief{Folder: filepath.Base(dir), Summary: r.Summary, Setting: r.Setting, Faults: r.Faults, Page: err == nil}, nil
 }
 
-// Total adds up what many runs did and found. Reports of one check become one.
+// Total merges the summaries of all runs.
 func (m *Many) Total() *run.Summary {
 	sum := &run.Summary{Run: "all", Outcomes: map[string]int{}}
 	for _, b := range m.Runs {
 		for _, report := range b.Summary.Reports {
-			own := *report // what is added to must not be a run's own
+			own := *report // copy, because Add mutates the report
 			own.Figures, own.Violations, own.Instants = maps.Clone(report.Figures), slices.Clone(report.Violations), slices.Clone(report.Instants)
 			own.Spreads = maps.Clone(report.Spreads)
 			sum.Add(&own)
@@ -130,7 +128,7 @@ func (m *Many) Total() *run.Summary {
 	return sum
 }
 
-// Faults are those of all runs.
+// Faults returns the faults of all runs.
 func (m *Many) Faults() []fault.Record {
 	var all []fault.Record
 	for _, b := range m.Runs {
@@ -139,7 +137,7 @@ func (m *Many) Faults() []fault.Record {
 	return all
 }
 
-// manyView is what many.html is filled with.
+// manyView is the template data of many.html.
 type manyView struct {
 	Title, Class, Headline string
 	Style                  template.CSS
@@ -170,7 +168,7 @@ func (m *Many) write(page *strings.Builder) error {
 		Title: "Many runs", Style: template.CSS(asset("page.css")), //nolint:gosec // it is embedded
 		Faults: kinds(faults), Outcomes: outcomes(sum), Unended: m.Unended,
 	}
-	m.judge(v, sum, faults)
+	m.summarize(v, sum, faults)
 	for _, report := range sum.Reports {
 		v.Checks = append(v.Checks, checkView(report))
 	}
@@ -186,10 +184,10 @@ func (m *Many) write(page *strings.Builder) error {
 	return render(page, "many", v)
 }
 
-// enough is how long runs must have gone on together before each rare state must have been seen.
+// enough is the total run time after which every rare state must have occurred.
 const enough = time.Hour
 
-// Unseen are the rare states that no run came to, once there was time enough: what never happened was never tested.
+// Unseen returns the rare states that no run reached. It returns nil until the runs total an hour.
 func (m *Many) Unseen() (list []string) {
 	seen, clock := map[string]float64{}, time.Duration(0)
 	for _, b := range m.Runs {
@@ -208,13 +206,13 @@ func (m *Many) Unseen() (list []string) {
 	return list
 }
 
-// listed are the runs that people see.
+// listed returns the runs to display.
 func (m *Many) listed() []*Brief { return slices.Concat(m.Runs, m.Repeated) }
 
-// rank puts first what needs a reader.
+// rank sorts failures first.
 func rank(sign string) int { return slices.Index([]string{"bad", "warn", "good"}, sign) }
 
-func (m *Many) judge(v *manyView, sum *run.Summary, faults []fault.Record) {
+func (m *Many) summarize(v *manyView, sum *run.Summary, faults []fault.Record) {
 	short, clock := 0, int64(0)
 	for _, b := range m.Runs {
 		if len(b.Summary.Lacks()) > 0 {
@@ -234,7 +232,7 @@ func (m *Many) judge(v *manyView, sum *run.Summary, faults []fault.Record) {
 	}
 	hit, joined, operations := 0, 0, 0
 	for i := range faults {
-		if struck(&faults[i]) {
+		if effective(&faults[i]) {
 			hit++
 		}
 		if faults[i].Overlaps > 0 || faults[i].Trigger != "" {
@@ -269,7 +267,7 @@ func (m *Many) cells(kinds []string) []cellRow {
 			hits[name] = map[string]int{}
 		}
 		for i := range b.Faults {
-			if struck(&b.Faults[i]) {
+			if effective(&b.Faults[i]) {
 				hits[name][b.Faults[i].Kind]++
 			}
 		}
@@ -320,11 +318,11 @@ func (b *Brief) row() briefRow {
 	return row
 }
 
-// Print says in lines of text what the page over many runs says.
+// Print writes the summary as plain text.
 func (m *Many) Print(out io.Writer) {
 	sum := m.Total()
 	v := &manyView{Faults: kinds(m.Faults())}
-	m.judge(v, sum, m.Faults())
+	m.summarize(v, sum, m.Faults())
 	p := func(format string, args ...any) { _, _ = fmt.Fprintf(out, format+"\n", args...) }
 	p("\n%s", v.Headline)
 	for _, f := range v.Facts {

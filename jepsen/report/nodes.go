@@ -7,14 +7,14 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// nodeRow is an agent: its gate, and how much it asked of sinks.
+// nodeRow is an agent's timeline row: its gate states and sink call rate.
 type nodeRow struct {
 	Name string `json:"name"`
 	// Gate has rows of from, to, state.
 	Gate []int64 `json:"gate"`
-	// Why says why each of them began.
+	// Why holds the reason for each gate transition.
 	Why []string `json:"why"`
-	// Load is the number of calls to sinks in each of equal parts of the run.
+	// Load is the number of sink calls per time bucket.
 	Load []int `json:"load"`
 }
 
@@ -25,7 +25,7 @@ const (
 	gateFenced
 )
 
-// parts is how many equal parts of a run are counted for a plot: more cannot be seen at once.
+// parts is the number of time buckets in a plot, about one per pixel.
 const parts = 1200
 
 func (d *drawer) nodeRows() []nodeRow {
@@ -43,8 +43,7 @@ func (d *drawer) nodeRows() []nodeRow {
 	return rows
 }
 
-// gate draws the times of a node's gate. A closed gate counts from its deadline: the node may notice later, but lets nobody
-// write.
+// gate fills in a node's gate intervals. A gate is closed from its deadline on, even if the node notices later.
 func (d *drawer) gate(row *nodeRow) {
 	var edges []evidence.Edge
 	for _, e := range d.run.Agents.Edges {
@@ -80,7 +79,7 @@ func since(e *evidence.Edge) int64 {
 	return e.NoticedAt
 }
 
-// goneAfter is when the process that ran at an instant was gone, 0 if that is not known.
+// goneAfter returns the exit time of the process that ran at the given time, or 0 if unknown.
 func (d *drawer) goneAfter(node string, at int64) int64 {
 	for _, life := range d.run.Setting.Lives {
 		if life.Process == node && life.Started <= at && life.Gone >= at {
@@ -90,7 +89,7 @@ func (d *drawer) goneAfter(node string, at int64) int64 {
 	return 0
 }
 
-// barrierRow is the events of a changefeed.
+// barrierRow is the timeline row of a changefeed's barriers.
 type barrierRow struct {
 	Changefeed string `json:"changefeed"`
 	// Events has rows of first waiting, written, last passed; 0 for what was not seen.

@@ -12,31 +12,30 @@ import (
 //go:embed page.html many.html page.css page.js
 var files embed.FS
 
-// page is what page.html is filled with.
+// page is the template data of page.html.
 type page struct {
 	Title  string
 	Style  template.CSS
 	Script template.JS
 	Runs   []*view
-	// Words, and Beside with the Names of its columns, stand above several runs.
+	// Words, Names and Beside are the introduction, column names and rows of a comparison.
 	Words  []string
 	Names  []string
 	Beside []beside
 }
 
-// beside is a run among others.
+// beside is one run's row in a comparison.
 type beside struct {
 	Run     *view
 	Values  []string
 	Margins template.HTML
 }
 
-// Write writes the page of one run, or of several that are set beside each other under a title, with words about how they
-// compare.
+// Write renders one run, or a comparison of several with a title and introductory text.
 func Write(w io.Writer, title string, words []string, runs ...*Run) error {
 	p := &page{Title: title, Words: words, Style: template.CSS(asset("page.css")), Script: template.JS(asset("page.js"))} //nolint:gosec // both are embedded
 	for i, r := range runs {
-		p.Runs = append(p.Runs, look(r, fmt.Sprintf("run%d", i+1)))
+		p.Runs = append(p.Runs, newView(r, fmt.Sprintf("run%d", i+1)))
 	}
 	if len(runs) > 1 {
 		p.compare()
@@ -59,7 +58,7 @@ func render(w io.Writer, name string, p any) error {
 	return nil
 }
 
-// asset is an embedded file, which is as safe as this program.
+// asset returns an embedded, and therefore trusted, file.
 func asset(name string) string {
 	raw, err := files.ReadFile(name)
 	if err != nil {

@@ -8,12 +8,12 @@ import (
 	"github.com/weir-project/weir/jepsen/run"
 )
 
-// plot counts operations in equal parts of a time: how they ended, and how long they took.
+// plot holds operation outcomes and latencies per time bucket.
 type plot struct {
 	From int64 `json:"from"`
-	// Step is the length of a part in microseconds.
+	// Step is the bucket width in microseconds.
 	Step int64 `json:"step"`
-	// OK, Rejected, NotProposed and Unknown count the operations that returned in each part.
+	// OK, Rejected, NotProposed and Unknown count the operations that returned in each bucket.
 	OK          []int `json:"ok"`
 	Rejected    []int `json:"rejected"`
 	NotProposed []int `json:"notProposed"`
@@ -22,11 +22,11 @@ type plot struct {
 	Median  []int64 `json:"median"`
 	Most99  []int64 `json:"most99"`
 	Longest []int64 `json:"longest"`
-	// Idle is how many dispatchers stood between two owners; nil if the run's folder does not tell.
+	// Idle counts the dispatchers without an owner. It is nil if the run has no placement history.
 	Idle []int `json:"idle,omitempty"`
 }
 
-// plots are one of the whole run and one of each sharp time, finer.
+// plots returns a plot of the whole run and a finer one for each detail window.
 func (d *drawer) plots() []plot {
 	ops := slices.Clone(d.run.Operations)
 	slices.SortFunc(ops, func(a, b *history.Operation) int { return cmp.Compare(a.Return, b.Return) })
@@ -79,7 +79,7 @@ func (p *plot) count(part int, ops []*history.Operation) {
 	p.Median[part], p.Most99[part], p.Longest[part] = took[len(took)/2], took[len(took)*99/100], took[len(took)-1]
 }
 
-// idle counts the dispatchers that stood between two owners in each part.
+// idle counts the dispatchers between two owners in each bucket.
 func (d *drawer) idle(from, step int64, n int) []int {
 	if len(d.run.Tenancies) == 0 {
 		return nil

@@ -19,7 +19,7 @@ import (
 	"github.com/weir-project/weir/jepsen/run"
 )
 
-// written is the page of a run, or of several. WEIR_PAGES names a folder where one can look at it.
+// written renders one or more runs. Set WEIR_PAGES to a directory to keep the pages.
 func written(t testing.TB, runs ...*report.Run) string {
 	t.Helper()
 	var page bytes.Buffer
@@ -30,7 +30,7 @@ func written(t testing.TB, runs ...*report.Run) string {
 	return page.String()
 }
 
-// drawn is what a page gives its script to draw.
+// drawn is the timeline data embedded in a page.
 type drawn struct {
 	From, To int64
 	Marks    []struct {

@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/jepsen/run"
 )
 
-// save writes a run's folder as a real run does.
+// save writes a run directory as a real run does.
 func save(t testing.TB, r *report.Run) (folder string) {
 	t.Helper()
 	folder = t.TempDir()

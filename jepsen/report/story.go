@@ -11,26 +11,26 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// event is a line of a story.
+// event is one line of a violation's context.
 type event struct {
 	at int64
-	// Offset is the distance from the break.
+	// Offset is the time relative to the violation.
 	Offset string
-	// Who did it: a node, a server, a client, a fault.
+	// Who is the node, server, client or fault that acted.
 	Who string
 	// Kind is gate, call, operation, fault or leader.
 	Kind string
 	Text string
-	// Near marks the first line at or after the break.
+	// Near marks the first event at or after the violation.
 	Near bool
 }
 
-// mostOfAKind is how many calls, and how many operations, a story tells: those nearest to the break.
-const mostOfAKind = 24
+// maxEventsPerKind limits the events of each kind to those nearest the violation.
+const maxEventsPerKind = 24
 
-// tell collects what happened to those whom a break is about, around its instant.
-func tell(r *Run, b *brk, requests map[string][]*history.Operation) []event {
-	s := &story{run: r, brk: b, window: span{b.At - 2*before, b.At + 2*after}}
+// eventsAround collects the events that concern a violation's subjects around its time.
+func eventsAround(r *Run, b *violation, requests map[string][]*history.Operation) []event {
+	s := &story{run: r, violation: b, window: span{b.At - 2*before, b.At + 2*after}}
 	s.calls()
 	s.operations(requests)
 	s.gates()
@@ -38,7 +38,7 @@ func tell(r *Run, b *brk, requests map[string][]*history.Operation) []event {
 	s.leaders()
 	slices.SortStableFunc(s.events, func(x, y event) int { return cmp.Compare(distance(x.at, b.At), distance(y.at, b.At)) })
 	told := map[string]int{}
-	s.events = slices.DeleteFunc(s.events, func(e event) bool { told[e.Kind]++; return told[e.Kind] > mostOfAKind })
+	s.events = slices.DeleteFunc(s.events, func(e event) bool { told[e.Kind]++; return told[e.Kind] > maxEventsPerKind })
 	slices.SortStableFunc(s.events, func(x, y event) int { return cmp.Compare(x.at, y.at) })
 	marked := false
 	for i := range s.events {
@@ -53,10 +53,10 @@ func tell(r *Run, b *brk, requests map[string][]*history.Operation) []event {
 func distance(a, b int64) int64 { return max(a-b, b-a) }
 
 type story struct {
-	run    *Run
-	brk    *brk
-	window span
-	events []event
+	run       *Run
+	violation *violation
+	window    span
+	events    []event
 }
 
 func (s *story) add(at int64, who, kind, format string, args ...any) {
@@ -67,13 +67,13 @@ func (s *story) add(at int64, who, kind, format string, args ...any) {
 
 func (s *story) calls() {
 	for i := range s.run.Agents.Calls {
-		if c := &s.run.Agents.Calls[i]; slices.Contains(s.brk.dispatchers, c.Dispatcher) {
+		if c := &s.run.Agents.Calls[i]; slices.Contains(s.violation.dispatchers, c.Dispatcher) {
 			s.add(c.Begun, c.Node, "call", "%s", describe(c))
 		}
 	}
 }
 
-// describe tells a call to a sink in one sentence.
+// describe formats a sink call.
 func describe(c *evidence.Call) string {
 	text := "writes " + c.Table
 	if c.Kind == "claim" {
@@ -96,23 +96,23 @@ func describe(c *evidence.Call) string {
 
 func (s *story) operations(requests map[string][]*history.Operation) {
 	told := func(op *history.Operation) {
-		s.add(op.Call, op.Client, "operation", "asks: %s (request %s); told after %s: %s", ask(&op.Spec), op.Request, duration(op.Return-op.Call), op.Answer.Brief())
+		s.add(op.Call, op.Client, "operation", "asks: %s (request %s); told after %s: %s", describeRequest(&op.Spec), op.Request, duration(op.Return-op.Call), op.Answer.Brief())
 	}
-	for _, id := range s.brk.requests {
+	for _, id := range s.violation.requests {
 		for _, op := range requests[id] {
 			told(op)
 		}
 	}
 	for _, op := range s.run.Operations {
 		id := max(op.Spec.Dispatcher, op.Answer.Dispatcher)
-		if id != 0 && slices.Contains(s.brk.dispatchers, id) && !slices.Contains(s.brk.requests, op.Request) {
+		if id != 0 && slices.Contains(s.violation.dispatchers, id) && !slices.Contains(s.violation.requests, op.Request) {
 			told(op)
 		}
 	}
 }
 
-// ask says what an operation asks for.
-func ask(spec *history.Spec) string {
+// describeRequest formats an operation's parameters.
+func describeRequest(spec *history.Spec) string {
 	text := string(spec.Kind)
 	if spec.Dispatcher != 0 {
 		text += fmt.Sprintf(" dispatcher %d", spec.Dispatcher)
@@ -141,7 +141,7 @@ func ask(spec *history.Spec) string {
 
 func (s *story) gates() {
 	for _, e := range s.run.Agents.Edges {
-		if !slices.Contains(s.brk.nodes, e.Node) {
+		if !slices.Contains(s.violation.nodes, e.Node) {
 			continue
 		}
 		switch late := e.NoticedAt - e.Deadline; {
@@ -159,14 +159,14 @@ func (s *story) faults() {
 	for i := range s.run.Faults {
 		f := &s.run.Faults[i]
 		concerns := slices.ContainsFunc(f.Targets, func(name string) bool {
-			return slices.Contains(s.brk.nodes, name) || !slices.Contains(s.run.Nodes(), name)
+			return slices.Contains(s.violation.nodes, name) || !slices.Contains(s.run.Nodes(), name)
 		})
 		if !concerns {
 			continue
 		}
-		s.add(f.Begun, "fault", "fault", "%s", tellFault(f))
+		s.add(f.Begun, "fault", "fault", "%s", describeFault(f))
 		if f.Mended != 0 {
-			s.add(f.Mended, "fault", "fault", "over: %s", tellFault(f))
+			s.add(f.Mended, "fault", "fault", "over: %s", describeFault(f))
 		}
 	}
 }
@@ -185,10 +185,10 @@ func (s *story) leaders() {
 	}
 }
 
-// offset is a signed distance in milliseconds, as a column.
+// offset formats a signed duration in milliseconds.
 func offset(ns int64) string { return fmt.Sprintf("%+.1f ms", float64(ns)/1e6) }
 
-// duration is a time with three digits.
+// duration formats a duration with three significant digits.
 func duration(ns int64) string {
 	d := time.Duration(ns)
 	switch {

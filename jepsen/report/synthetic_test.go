@@ -15,31 +15,31 @@ import (
 	"github.com/weir-project/weir/jepsen/run"
 )
 
-// made describes a run that never was, as a cluster under faults would have left it.
+// made describes a synthetic run under faults.
 type made struct {
 	length              time.Duration
 	nodes, dispatchers  int
 	operations          int
 	calls               time.Duration // between two calls of a dispatcher to its sink
 	faults              time.Duration // between two faults
-	overlapping, silent bool          // an old owner goes on for 700 ms; the summary does not tell instants
+	overlapping, silent bool          // an old owner writes 700 ms too long; violations have no times
 }
 
 const start = int64(5_000_000_000_000)
 
-// tenMinutes is as much as a run leaves that goes on for so long.
+// tenMinutes describes a run with ten minutes of data.
 func tenMinutes() made {
 	return made{length: 10 * time.Minute, nodes: 6, dispatchers: 1000, operations: 300_000, calls: 1500 * time.Millisecond, faults: 1200 * time.Millisecond}
 }
 
-// longRun is such a run, made once: it takes some seconds.
+// longRun caches that run, which takes seconds to build.
 var longRun = sync.OnceValue(func() *report.Run { return tenMinutes().build() })
 
 func twentySeconds() made {
 	return made{length: 20 * time.Second, nodes: 3, dispatchers: 12, operations: 4000, calls: 40 * time.Millisecond, faults: 2 * time.Second}
 }
 
-// build makes the run, and has the real checks judge it.
+// build generates the run and applies the real checkers.
 func (m made) build() *report.Run {
 	r := rand.New(rand.NewPCG(1, 2))
 	end := start + int64(m.length)
@@ -108,7 +108,7 @@ func (m made) gate(made *report.Run, node string) []evidence.Edge {
 	return edges
 }
 
-// opening is the number of a node's gate at an instant, 0 if it is shut.
+// opening returns the opening number of a node's gate at a given time, or 0 if it is closed.
 func opening(edges []evidence.Edge, node string, at int64) uint64 {
 	open := uint64(0)
 	for i := range edges {

@@ -7,15 +7,15 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// timeline is what the page's script draws. All times are microseconds since the beginning of the run; lists of numbers
-// are rows of a fixed width, one behind the other, because there are many.
+// timeline is the input of page.js. Times are microseconds since the start of the run. Tuples are flattened into number
+// lists to save space.
 type timeline struct {
 	Title string `json:"title"`
-	// Length is how long the run was, From and To the part that the page opens with.
+	// Length is the run's duration. From and To are the initial viewport.
 	Length int64 `json:"length"`
 	From   int64 `json:"from"`
 	To     int64 `json:"to"`
-	// Epochs is what every epoch begins with; rows have the rest.
+	// Epochs is the generation prefix common to all epochs, which rows omit.
 	Epochs      string          `json:"epochs"`
 	Nodes       []nodeRow       `json:"nodes"`
 	Servers     []string        `json:"servers"`
@@ -27,11 +27,11 @@ type timeline struct {
 	Marks       []mark          `json:"marks"`
 }
 
-// mark is an instant that one can go to.
+// mark is a bookmark on the timeline.
 type mark struct {
 	At   int64  `json:"at"`
 	Text string `json:"text"`
-	// Broken: a promise broke there.
+	// Broken is set for a violation.
 	Broken bool `json:"broken"`
 }
 
@@ -55,9 +55,9 @@ type leaderBar struct {
 type drawer struct {
 	run   *Run
 	nodes []string
-	// sharp are the times in which nothing is added up.
+	// sharp lists the detail windows, in which nothing is aggregated.
 	sharp []span
-	// named are the dispatchers that breaks are about.
+	// named lists the dispatchers named in violations.
 	named []uint64
 }
 
@@ -65,15 +65,15 @@ type span struct{ from, to int64 }
 
 func (s span) holds(at int64) bool { return s.from <= at && at <= s.to }
 
-// at is an instant as the script wants it.
+// at converts a CLOCK_BOOTTIME value to timeline time.
 func (d *drawer) at(instant int64) int64 {
 	return (min(max(instant, d.run.Begin), d.run.End) - d.run.Begin) / 1000
 }
 
-// node is a node's place in the list.
+// node returns a node's index.
 func (d *drawer) node(name string) int64 { return int64(slices.Index(d.nodes, name)) }
 
-func draw(r *Run, breaks []*brk) *timeline {
+func draw(r *Run, breaks []*violation) *timeline {
 	d := &drawer{run: r, nodes: r.Nodes()}
 	t := &timeline{Title: r.Summary.Run, Length: d.at(r.End), To: d.at(r.End), Servers: r.Servers(), Epochs: generation(r.Agents)}
 	for _, b := range breaks {
@@ -83,7 +83,7 @@ func draw(r *Run, breaks []*brk) *timeline {
 		}
 		t.Marks = append(t.Marks, mark{At: d.at(b.At), Text: b.Text, Broken: true})
 		seen := slices.ContainsFunc(d.sharp, func(s span) bool { return s.holds(b.At) })
-		if !seen && len(d.sharp) < mostSharp {
+		if !seen && len(d.sharp) < maxDetailWindows {
 			d.sharp = append(d.sharp, span{b.At - before, b.At + after})
 		}
 	}
@@ -100,13 +100,13 @@ func draw(r *Run, breaks []*brk) *timeline {
 	return t
 }
 
-// before and after are what a reader sees of the time around a break.
+// before and after bound the detail window around a violation.
 const before, after = 2_500_000_000, 1_500_000_000
 
-// mostSharp is how many such times keep every call.
-const mostSharp = 5
+// maxDetailWindows limits the windows that keep every call.
+const maxDetailWindows = 5
 
-// generation is what all epochs have in common, "" if they have nothing.
+// generation returns the generation prefix common to all epochs, or "".
 func generation(agents *evidence.Agents) string {
 	if len(agents.Calls) == 0 {
 		return ""
@@ -131,12 +131,12 @@ func (d *drawer) faults() []faultBar {
 		if end == 0 {
 			end = d.run.End
 		}
-		list = append(list, faultBar{d.at(f.Begun), d.at(end), f.Kind, string(f.Family), f.Targets, tellFault(f)})
+		list = append(list, faultBar{d.at(f.Begun), d.at(end), f.Kind, string(f.Family), f.Targets, describeFault(f)})
 	}
 	return list
 }
 
-// leaders joins what was seen into times with one leader; a time without one has no name.
+// leaders merges status samples into one bar per leader term. Leaderless bars have no server.
 func (d *drawer) leaders() []leaderBar {
 	list := []leaderBar{}
 	for _, s := range d.run.States {

@@ -14,17 +14,17 @@ import (
 	"github.com/weir-project/weir/jepsen/run"
 )
 
-// view is a run in the words of its page.
+// view is the template data of one run.
 type view struct {
 	ID, Name    string
 	Class, Sign string
-	// Broke stands above the first break.
+	// Broke is the heading of the first violation.
 	Broke            string
 	Headline, Judged string
 	Lacks            []string
 	Facts            []Fact
 	Rerun, Folder    string
-	// First is where a reader begins, More what else broke, by check.
+	// First is the earliest violation. More groups the others by checker.
 	First    *breakView
 	More     []*moreBreaks
 	Timeline *timeline
@@ -37,22 +37,22 @@ type view struct {
 	spread   checker.Spread
 }
 
-// goTo leads to an instant of a time line.
+// goTo links to a time on a timeline.
 type goTo struct {
 	For, Text string
 	Go        int64
 }
 
 type breakView struct {
-	*brk
+	*violation
 	Known bool
 	Clock string
-	// For and Go lead to it.
+	// For and Go are the timeline and time to link to.
 	For string
 	Go  int64
 }
 
-// moreBreaks are those of one check; Unkept ones were counted and no more.
+// moreBreaks holds one checker's violations. Unkept counts those whose text was dropped.
 type moreBreaks struct {
 	Check  string
 	Breaks []*breakView
@@ -83,9 +83,9 @@ type spreadView struct {
 
 type countRow struct{ Name, Sign, Verdict, Have, Floor string }
 
-func look(r *Run, id string) *view {
+func newView(r *Run, id string) *view {
 	s := r.Summary
-	broken := breaks(r)
+	broken := violations(r)
 	v := &view{
 		ID: id, Name: s.Run, Rerun: s.Rerun, Folder: s.Folder, Notes: s.Notes, Lacks: s.Lacks(), Timeline: draw(r, broken),
 		Outcomes: outcomes(s), Faults: kinds(r.Faults),
@@ -93,8 +93,8 @@ func look(r *Run, id string) *view {
 	if r.Setting.Workload != "" {
 		v.Name += " " + r.Setting.Workload
 	}
-	v.judge(r)
-	v.tellBreaks(r, broken)
+	v.summarize(r)
+	v.addViolations(r, broken)
 	if marks := v.Timeline.Marks; len(broken) == 0 && len(marks) == 1 {
 		v.Closest = &goTo{For: id + "-time", Text: "closest hand-over", Go: marks[0].At}
 	}
@@ -114,10 +114,10 @@ func look(r *Run, id string) *view {
 	return v
 }
 
-// tellBreaks leads with the first break and puts the others below their checks.
-func (v *view) tellBreaks(r *Run, broken []*brk) {
+// addViolations fills in First and More.
+func (v *view) addViolations(r *Run, broken []*violation) {
 	for i, b := range broken {
-		one := &breakView{brk: b, Known: b.At != 0, For: v.ID + "-time"}
+		one := &breakView{violation: b, Known: b.At != 0, For: v.ID + "-time"}
 		if one.Known {
 			one.Go = (b.At - r.Begin) / 1000
 			one.Clock = fmt.Sprintf("%.3f s", float64(one.Go)/1e6)
@@ -142,8 +142,8 @@ func (v *view) tellBreaks(r *Run, broken []*brk) {
 	}
 }
 
-// judge says in one line what became of the run, and in figures how much that says.
-func (v *view) judge(r *Run) {
+// summarize sets the headline and key figures.
+func (v *view) summarize(r *Run) {
 	s := r.Summary
 	switch n := s.Broken(); {
 	case n == 1:
@@ -171,7 +171,7 @@ func (v *view) judge(r *Run) {
 	v.Facts = Facts(r)
 }
 
-// measure says what was found where nobody had promised anything.
+// measure sets the headline of a benchmark run.
 func (v *view) measure(r *Run) {
 	v.Name, v.Broke, v.Lacks = r.Setting.Workload, "Where two owners met", nil
 	v.Headline, v.Class, v.Sign = "At no time could two owners write one range", "kept", "good"
@@ -185,10 +185,10 @@ func (v *view) measure(r *Run) {
 	}
 }
 
-// Fact is a figure that says how much a run did or found.
+// Fact is a labeled key figure.
 type Fact struct{ Value, Name string }
 
-// Facts are those of a run that its page begins with.
+// Facts returns the key figures at the top of a run's page.
 func Facts(r *Run) []Fact {
 	facts := []Fact{{duration(r.End - r.Begin), "on the clock"}}
 	add := func(n int, name string) {
@@ -201,7 +201,7 @@ func Facts(r *Run) []Fact {
 	add(len(r.Faults), "faults")
 	hit := 0
 	for i := range r.Faults {
-		if struck(&r.Faults[i]) {
+		if effective(&r.Faults[i]) {
 			hit++
 		}
 	}
@@ -226,7 +226,7 @@ func Facts(r *Run) []Fact {
 	return append(facts, staleFacts(r)...)
 }
 
-// staleFacts tell what sinks did with the writes of owners who were no longer.
+// staleFacts counts the stale writes that sinks accepted and rejected.
 func staleFacts(r *Run) []Fact {
 	if !r.Measured {
 		return nil
@@ -314,7 +314,7 @@ func kinds(faults []fault.Record) []*kindRow {
 			byKind[f.Kind] = row
 		}
 		row.Count++
-		if struck(f) {
+		if effective(f) {
 			row.Hit++
 		}
 		if f.Overlaps > 0 || f.Trigger != "" {

@@ -9,11 +9,11 @@ import (
 	"github.com/weir-project/weir/jepsen/checker"
 )
 
-// nearZero is the shortest time that a drawing of a spread tells apart from none.
+// nearZero is the smallest duration that a histogram distinguishes from zero.
 const nearZero = 1_000_000
 
-// drawSpread draws how times are distributed: longer ones to the right, each bar a fifth longer than the one before; times
-// below zero, which are overlaps, to the left. It is at least as wide as from low to high.
+// drawSpread renders a logarithmic histogram as SVG, with negative values (overlaps) on the left. It covers at least columns
+// low to high.
 func drawSpread(s checker.Spread, low, high int) template.HTML {
 	const height, top, bottom = 96, 14, 20
 	columns := map[int]int64{}
@@ -54,7 +54,7 @@ func drawSpread(s checker.Spread, low, high int) template.HTML {
 	return template.HTML(b.String()) //nolint:gosec // it consists of numbers and fixed words
 }
 
-// reach widens a range of columns to that of a spread.
+// reach widens a column range to cover a histogram.
 func reach(s checker.Spread, low, high int) (int, int) {
 	for _, step := range s.Steps() {
 		at := column(checker.StepFrom(step))
@@ -63,7 +63,7 @@ func reach(s checker.Spread, low, high int) (int, int) {
 	return low, high
 }
 
-// column is the place of a time in the drawing: four a doubling, counted from nearZero; zero begins the first one.
+// column maps a duration to a column, with four columns per doubling from nearZero.
 func column(ns int64) int {
 	switch {
 	case ns <= -nearZero:
@@ -76,7 +76,7 @@ func column(ns int64) int {
 	return 1 + int(math.Floor(4*math.Log2(float64(ns)/nearZero)+1e-9))
 }
 
-// tickOf says whether a column is the first one of a power of ten.
+// tickOf reports whether a column is the first one of a power of ten.
 func tickOf(at int) (text string, tick bool) {
 	if at == 0 {
 		return "0", true

@@ -19,7 +19,7 @@ import (
 	"github.com/weir-project/weir/jepsen/run"
 )
 
-// State is what the servers said of themselves when it changed.
+// State is a sample of the servers' status, recorded on each change.
 type State struct {
 	At      int64             `json:"at"`
 	Leader  string            `json:"leader"`
@@ -27,7 +27,7 @@ type State struct {
 	Applied map[string]uint64 `json:"applied"`
 }
 
-// Run is what a folder holds. Files that a run did not write are empty lists.
+// Run is the contents of a run directory. Missing files yield empty lists.
 type Run struct {
 	Folder     string
 	Summary    *run.Summary
@@ -38,19 +38,20 @@ type Run struct {
 	States     []State
 	Tenancies  []run.Tenancy
 	Operators  []checker.Operator
-	// Begin and End are the first and the last instant that anything tells of.
+	// Begin and End are the earliest and latest recorded times.
 	Begin, End int64
-	// Measured: nobody had promised what was checked. The page says what was found and calls nothing broken.
+	// Measured marks a benchmark of a system that does not claim the checked guarantees. Findings are not shown as
+	// violations.
 	Measured bool
 
 	nodes []string
 }
 
-// Read reads a run's folder. Only its summary.json must be there.
-func Read(folder string) (*Run, error) {
-	r := &Run{Folder: folder}
+// Read reads a run directory. Only summary.json is required.
+func Read(dir string) (*Run, error) {
+	r := &Run{Folder: dir}
 	var err error
-	if r.Summary, err = run.ReadSummary(folder); err != nil {
+	if r.Summary, err = run.ReadSummary(dir); err != nil {
 		return nil, err
 	}
 	steps := []error{
@@ -77,7 +78,7 @@ func Read(folder string) (*Run, error) {
 
 func (r *Run) path(name string) string { return filepath.Join(r.Folder, name) }
 
-// bound finds the first and the last instant.
+// bound sets Begin and End.
 func (r *Run) bound() {
 	r.Begin, r.End = math.MaxInt64, 0
 	see := func(instants ...int64) {
@@ -108,7 +109,7 @@ func (r *Run) bound() {
 	}
 }
 
-// Nodes are the agents that the run's files name, in their order.
+// Nodes returns the sorted names of the run's agents.
 func (r *Run) Nodes() []string {
 	if r.nodes != nil {
 		return r.nodes
@@ -127,7 +128,7 @@ func (r *Run) Nodes() []string {
 	return r.nodes
 }
 
-// Servers are those that the run's files name.
+// Servers returns the sorted names of the run's servers.
 func (r *Run) Servers() []string {
 	seen := map[string]bool{}
 	for _, s := range r.States {
@@ -176,7 +177,7 @@ func readLines[T any](path string, into *[]T) (err error) {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("read run folder: %w", err)
+		return fmt.Errorf("read run directory: %w", err)
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
 	for decoder := json.NewDecoder(bufio.NewReader(file)); ; {

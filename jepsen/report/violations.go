@@ -11,12 +11,12 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// brk is a broken promise, with what happened around it.
-type brk struct {
+// violation is a checker's finding with its context.
+type violation struct {
 	Check, Text string
-	// At is the instant where it broke, 0 if nothing tells it.
+	// At is the time of the violation, or 0 if unknown.
 	At int64
-	// Story is what happened around it, to those whom the text names.
+	// Story lists nearby events of the dispatchers, requests and nodes that Text names.
 	Story []event
 
 	dispatchers []uint64
@@ -24,15 +24,15 @@ type brk struct {
 	nodes       []string
 }
 
-// mostTold is how many breaks come with their story. The others are listed.
-const mostTold = 10
+// maxDetailed is the number of violations shown with their events.
+const maxDetailed = 10
 
-// breaks are the violations that the checks kept, those whose instants are known first, in the order of their times.
-func breaks(r *Run) []*brk {
-	var list []*brk
+// violations returns a run's violations in time order, with those of unknown time last.
+func violations(r *Run) []*violation {
+	var list []*violation
 	for _, report := range r.Summary.Reports {
 		for i, text := range report.Violations {
-			b := &brk{Check: report.Check, Text: text}
+			b := &violation{Check: report.Check, Text: text}
 			if i < len(report.Instants) {
 				b.At = report.Instants[i]
 			}
@@ -40,26 +40,26 @@ func breaks(r *Run) []*brk {
 		}
 	}
 	for _, text := range r.Summary.Violations {
-		list = append(list, &brk{Check: "the run itself", Text: text})
+		list = append(list, &violation{Check: "the run itself", Text: text})
 	}
 	requests := byRequest(r.Operations)
 	for _, b := range list {
-		b.whom(r)
+		b.parseSubjects(r)
 		if b.At == 0 {
 			b.find(requests)
 		}
 	}
-	slices.SortStableFunc(list, func(a, b *brk) int {
+	slices.SortStableFunc(list, func(a, b *violation) int {
 		if (a.At == 0) != (b.At == 0) {
 			return cmp.Compare(b.At, a.At)
 		}
 		return cmp.Compare(a.At, b.At)
 	})
 	for i, b := range list {
-		if i < mostTold && b.At != 0 {
-			b.Story = tell(r, b, requests)
+		if i < maxDetailed && b.At != 0 {
+			b.Story = eventsAround(r, b, requests)
 		}
-		b.Text = onTheClock(r, b.Text)
+		b.Text = relativeTimes(r, b.Text)
 	}
 	return list
 }
@@ -80,8 +80,8 @@ var (
 	words           = regexp.MustCompile(`[A-Za-z0-9_.-]+`)
 )
 
-// whom reads from the text of a break who it is about: checks name them all in the same words.
-func (b *brk) whom(r *Run) {
+// parseSubjects extracts dispatchers, requests and nodes from the text. All checkers name them the same way.
+func (b *violation) parseSubjects(r *Run) {
 	for _, m := range namesDispatcher.FindAllStringSubmatch(b.Text, -1) {
 		if id, err := strconv.ParseUint(m[1], 10, 64); err == nil && !slices.Contains(b.dispatchers, id) {
 			b.dispatchers = append(b.dispatchers, id)
@@ -100,8 +100,8 @@ func (b *brk) whom(r *Run) {
 	}
 }
 
-// onTheClock writes the instants of a text as times since the beginning of the run, and rounds its durations.
-func onTheClock(r *Run, text string) string {
+// relativeTimes rewrites timestamps in text as offsets from the start of the run, and shortens durations.
+func relativeTimes(r *Run, text string) string {
 	text = durations.ReplaceAllString(text, "$1 $2")
 	return instants.ReplaceAllStringFunc(text, func(digits string) string {
 		at, err := strconv.ParseInt(digits, 10, 64)
@@ -112,8 +112,8 @@ func onTheClock(r *Run, text string) string {
 	})
 }
 
-// find takes the latest answer to a request that the break names as its instant.
-func (b *brk) find(requests map[string][]*history.Operation) {
+// find sets At to the latest return time of the requests that the violation names.
+func (b *violation) find(requests map[string][]*history.Operation) {
 	for _, id := range b.requests {
 		for _, op := range requests[id] {
 			b.At = max(b.At, op.Return)

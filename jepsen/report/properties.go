@@ -1,6 +1,6 @@
 package report
 
-// Must says what has to hold for a check, in the words of jepsen/README.md.
+// Must maps each checker's name to the property that it verifies.
 func Must() map[string]string {
 	return map[string]string{
 		"log order is real-time order":                                             "A request that was called after another one had been answered does not stand before it in the log.",
