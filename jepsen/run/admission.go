@@ -20,11 +20,11 @@ import (
 
 const contestFeed = "contest"
 
-// contest has clients race for few dispatchers, which are replaced when they have been asked for often enough.
+// contest is a workload in which clients race for a few dispatchers, each of which is replaced after a number of requests.
 type contest struct {
 	*Stage
 	rate    int
-	readers int // of each server, and as many that roam
+	readers int // pinned readers per server; as many again are unpinned
 	clients []*workload.Client
 	watch   []*caller.Caller
 	race    *workload.Contest
@@ -47,16 +47,15 @@ func reads() *Workload {
 	}
 }
 
-// keepLog has servers keep their whole log, from which everything is judged; they make snapshots all the same.
+// keepLog disables log compaction, so that checkers can replay the whole log. Servers still take snapshots.
 func keepLog(c *cluster.Config) { c.TrailingLogs = wholeLogLength }
 
 // wholeLogLength is more entries than any run writes.
 const wholeLogLength = 1 << 30
 
-// Prepare makes the changefeed and the clients. The cluster is to remember every answer: what it has forgotten, the model
-// could not know.
+// Prepare creates the changefeed and clients. It raises the retention limits, because the model does not simulate eviction.
 func (w *contest) Prepare(ctx context.Context) error {
-	err := w.limits(ctx, func(p *weirv1.Policy) {
+	err := w.updatePolicy(ctx, func(p *weirv1.Policy) {
 		p.KeepRequests, p.KeepOperators, p.KeepRequestsMs = 4_000_000, 1_000_000, 1000*3_600_000
 	})
 	if err != nil {
@@ -70,10 +69,10 @@ func (w *contest) Prepare(ctx context.Context) error {
 	if err := errors.Join(log.Touch(), log.Close(), w.create(ctx, f)); err != nil {
 		return err
 	}
-	if w.clients, err = w.rivals(crowd{Roaming: 18, Batching: 6, Pinned: 2}); err != nil {
+	if w.clients, err = w.newClients(clientMix{Roaming: 18, Batching: 6, Pinned: 2}); err != nil {
 		return err
 	}
-	if w.insist, err = w.patient(); err != nil {
+	if w.insist, err = w.retryingCallers(); err != nil {
 		return err
 	}
 	keeper, _, err := w.pair("keeper", -1, rand.New(rand.NewPCG(w.Seed, 77)))
@@ -81,15 +80,15 @@ func (w *contest) Prepare(ctx context.Context) error {
 		return err
 	}
 	w.race = &workload.Contest{
-		Changefeed: contestFeed, Tables: 10, Most: 1200, Removals: 1, Board: w.Board, Look: w.prizes(contestFeed), Nodes: w.agents(),
+		Changefeed: contestFeed, Tables: 10, Most: 1200, Removals: 1, Board: w.Board, Look: w.targetLister(contestFeed), Nodes: w.agents(),
 		Keeper: &workload.Client{Name: "keeper", Doer: keeper, Clock: keeper.Clock, Rand: keeper.Rand},
 		Key:    func(n int64) string { return hex.EncodeToString(changelog.IntegerKey(n)) },
 	}
 	return w.makeReaders()
 }
 
-// glance is how long a reader waits for an answer: less than an election takes.
-const glance = 150 * time.Millisecond
+// readTimeout is shorter than an election.
+const readTimeout = 150 * time.Millisecond
 
 func (w *contest) makeReaders() error {
 	for i := range 2 * w.readers * len(w.servers) {
@@ -102,32 +101,32 @@ func (w *contest) makeReaders() error {
 		if err != nil {
 			return err
 		}
-		// What a deposed leader answers proves something only if the call began after somebody else had been elected and had
-		// written. So calls are short, and one that was not answered is not tried again.
-		one.Try = glance
+		// A stale read from a deposed leader is detectable only if it began after the new leader's first write. Reads
+		// therefore time out quickly and are not retried.
+		one.Try = readTimeout
 		one.Total = one.Try
 		w.watch = append(w.watch, one)
 	}
 	return nil
 }
 
-// limits changes some of the cluster's limits.
-func (s *Stage) limits(ctx context.Context, change func(*weirv1.Policy)) error {
+// updatePolicy applies a change to the cluster's policy.
+func (s *Stage) updatePolicy(ctx context.Context, change func(*weirv1.Policy)) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 	policy, err := s.admin.Policy(ctx, nil)
 	if err != nil {
-		return fmt.Errorf("read the cluster's limits: %w", err)
+		return fmt.Errorf("read the cluster's policy: %w", err)
 	}
 	change(policy)
 	if _, err := s.admin.SetPolicy(ctx, &weirv1.SetPolicyRequest{Policy: policy}); err != nil {
-		return fmt.Errorf("change the cluster's limits: %w", err)
+		return fmt.Errorf("change the cluster's policy: %w", err)
 	}
 	return nil
 }
 
-// prizes lists the dispatchers of a changefeed that are wanted.
-func (s *Stage) prizes(changefeed string) func(context.Context) ([]workload.Prize, error) {
+// targetLister returns a function that lists a changefeed's table dispatchers, except those being removed.
+func (s *Stage) targetLister(changefeed string) func(context.Context) ([]workload.Prize, error) {
 	return func(ctx context.Context) ([]workload.Prize, error) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
@@ -147,7 +146,7 @@ func (s *Stage) prizes(changefeed string) func(context.Context) ([]workload.Priz
 	}
 }
 
-// Load races, and reads if that is wanted.
+// Load runs the racing clients and any readers.
 func (w *contest) Load(ctx context.Context) error {
 	var wait sync.WaitGroup
 	var keeping, asking error
@@ -165,7 +164,7 @@ func (w *contest) Load(ctx context.Context) error {
 	return errors.Join(keeping, asking)
 }
 
-// read looks at what the others fight for, as fast as answers come but for a breath.
+// read reads the contested dispatchers and operators in a loop.
 func (w *contest) read(ctx context.Context, reader *caller.Caller) {
 	for ctx.Err() == nil {
 		spec, ok := w.race.Glance(reader.Rand)
@@ -178,7 +177,7 @@ func (w *contest) read(ctx context.Context, reader *caller.Caller) {
 		} else {
 			pause(ctx, 20*time.Millisecond)
 		}
-		if reader.Pinned < 0 { // those at one server never rest: they are there when it stops leading
+		if reader.Pinned < 0 { // pinned readers never sleep, so that they catch their server stepping down
 			pause(ctx, time.Duration(2+reader.Rand.IntN(20))*time.Millisecond)
 		}
 	}
@@ -186,8 +185,8 @@ func (w *contest) read(ctx context.Context, reader *caller.Caller) {
 
 // Settle waits until no operator runs.
 func (w *contest) Settle(ctx context.Context) error {
-	if err := w.serving(ctx, 30*time.Second); err != nil {
-		w.summary.overdue(fmt.Errorf("for 30 s: %w", err))
+	if err := w.awaitServing(ctx, 30*time.Second); err != nil {
+		w.summary.recordTimeout(fmt.Errorf("for 30 s: %w", err))
 	}
 	return w.settled(ctx, nil)
 }

@@ -18,22 +18,22 @@ import (
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
-// admitRace is the run of the same name.
+// admitRace holds the state of [AdmitRace].
 type admitRace struct {
-	*bench
+	*harness
 	rand     *rand.Rand
 	observer *observer
 	clock    *caller.Caller
-	pinned   [2][]*caller.Caller // of each contender, one for each server
+	pinned   [2][]*caller.Caller // by contender, then by server
 	races    []checker.Race
-	// epochs are those that the cluster gave each dispatcher, with the node.
+	// epochs maps each dispatcher's epochs to their nodes.
 	epochs map[uint64]map[evidence.Epoch]string
 }
 
 // AdmitRace lets an Add and a Move from nowhere race for an absent dispatcher through two servers at once, and kills the
 // leader meanwhile in a third of the races.
 func AdmitRace(ctx context.Context, o *Options) (err error) {
-	b, err := newBench(ctx, o, "admit-race", nil)
+	b, err := newHarness(ctx, o, "admit-race", nil)
 	if err != nil {
 		return err
 	}
@@ -42,12 +42,12 @@ func AdmitRace(ctx context.Context, o *Options) (err error) {
 	if o.Short {
 		races = 10
 	}
-	r := &admitRace{bench: b, rand: rand.New(rand.NewPCG(o.Seed, 0xace)), epochs: map[uint64]map[evidence.Epoch]string{}}
+	r := &admitRace{harness: b, rand: rand.New(rand.NewPCG(o.Seed, 0xace)), epochs: map[uint64]map[evidence.Epoch]string{}}
 	if err := r.prepare(ctx); err != nil {
 		return err
 	}
-	// The scheduler may place the dispatcher first: such a race is checked, and another one is run instead. A kill may come
-	// when both requests have been answered: then further races follow, with a kill in each, until enough have hit.
+	// A race that the scheduler wins is checked but not counted. If too few kills interrupt a request, extra races follow,
+	// each with a kill.
 	fair, lost := 0, 0
 	for n := 1; (fair < races || lost < races/4) && n <= 3*races; n++ {
 		race, err := r.race(ctx, n, fair%3 == 2 || fair >= races)
@@ -61,7 +61,7 @@ func AdmitRace(ctx context.Context, o *Options) (err error) {
 		if race.LeaderLost {
 			lost++
 		}
-		o.say("race %d: %s", n, describe(&race))
+		o.printf("race %d: %s", n, describe(&race))
 	}
 	if err := r.check(ctx, races, fair); err != nil {
 		return err
@@ -100,7 +100,7 @@ func (r *admitRace) prepare(ctx context.Context) error {
 	}); err != nil {
 		return fmt.Errorf("create changefeed: %w", err)
 	}
-	if r.observer, err = newObserver(r.bench, workload.NewBoard([]string{"n1", "n2", "n3"}), nil); err != nil {
+	if r.observer, err = newObserver(r.harness, workload.NewBoard([]string{"n1", "n2", "n3"}), nil); err != nil {
 		return err
 	}
 	for contender := range r.pinned {
@@ -118,7 +118,7 @@ func (r *admitRace) prepare(ctx context.Context) error {
 
 // race adds a table and races for its dispatcher before the scheduler has seen it.
 func (r *admitRace) race(ctx context.Context, n int, loseLeader bool) (checker.Race, error) {
-	if err := r.serving(ctx, 60*time.Second); err != nil {
+	if err := r.awaitServing(ctx, 60*time.Second); err != nil {
 		return checker.Race{}, err
 	}
 	leader := r.awaitLeader(ctx)
@@ -203,7 +203,7 @@ func (r *admitRace) dispatcherOf(ctx context.Context, table string) (uint64, err
 	return 0, fmt.Errorf("table %s has no dispatcher", table)
 }
 
-// finishRace waits until the dispatcher runs, notes who was given it, and drops the table, which makes it absent for good.
+// finishRace waits until the dispatcher runs, records its placements, and drops the table.
 func (r *admitRace) finishRace(ctx context.Context, race *checker.Race, table string) error {
 	ctx, cancel := context.WithTimeout(ctx, 60*time.Second)
 	defer cancel()
@@ -240,7 +240,7 @@ func (r *admitRace) noteEpochs(dispatcher uint64, h *weirv1.GetHistoryResponse) 
 	r.epochs[dispatcher] = known
 }
 
-// outsider finds out whether somebody else's operator was first.
+// outsider records whether an operator other than the contenders' won the race.
 func (r *admitRace) outsider(ctx context.Context, race *checker.Race) error {
 	ours := map[uint64]bool{}
 	for _, op := range race.Operations {
@@ -268,7 +268,7 @@ func (r *admitRace) check(ctx context.Context, races, fair int) error {
 	if err != nil {
 		return err
 	}
-	again, err := askAgain(ctx, r.bench, ops)
+	again, err := resendAll(ctx, r.harness, ops)
 	if err != nil {
 		return err
 	}

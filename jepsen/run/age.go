@@ -32,7 +32,7 @@ func (c *composed) age(ctx context.Context) (err error) {
 		return err
 	}
 	var retentionMS uint64
-	if err := c.limits(ctx, func(p *weirv1.Policy) { retentionMS, p.KeepRequestsMs = p.GetKeepRequestsMs(), shortRetentionMS }); err != nil {
+	if err := c.updatePolicy(ctx, func(p *weirv1.Policy) { retentionMS, p.KeepRequestsMs = p.GetKeepRequestsMs(), shortRetentionMS }); err != nil {
 		return err
 	}
 	old, err := c.idle.NewRequest(ctx)
@@ -42,7 +42,7 @@ func (c *composed) age(ctx context.Context) (err error) {
 	if _, err := c.awaitTooOld(ctx, old.GetRequestTimeMs()); err != nil {
 		return err
 	}
-	if err := c.limits(ctx, func(p *weirv1.Policy) { p.KeepRequestsMs = retentionMS }); err != nil {
+	if err := c.updatePolicy(ctx, func(p *weirv1.Policy) { p.KeepRequestsMs = retentionMS }); err != nil {
 		return err
 	}
 	// The window could move until the retention was restored.
@@ -87,7 +87,7 @@ func (c *composed) checkIdleClient(ctx context.Context) {
 		err = probe(ctx, c.idle, header)
 	}
 	if err != nil {
-		c.summary.overdue(fmt.Errorf("the request of an idle client failed: %w", err))
+		c.summary.recordTimeout(fmt.Errorf("the request of an idle client failed: %w", err))
 	}
 }
 
@@ -99,7 +99,7 @@ func (c *composed) checkAgentExits() {
 	for _, agent := range c.cluster.Agents {
 		lives := agent.Lives()
 		if status := lives[len(lives)-1].Status; status != "exit status 0" {
-			c.summary.overdue(fmt.Errorf("the graceful shutdown of %s ended with %s; see %s", agent.Name, status, agent.LogFile))
+			c.summary.recordTimeout(fmt.Errorf("the graceful shutdown of %s ended with %s; see %s", agent.Name, status, agent.LogFile))
 		}
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// lateness is how late this process gets its turn. On a machine that has too much else to do servers lose contact without any
-// fault, and what they are blamed for may be the machine's.
+// lateness measures the harness's scheduling delay. On an overloaded machine, servers lose contact without any injected
+// fault.
 type lateness struct {
 	looks, late int
 	worst       time.Duration
@@ -34,7 +34,7 @@ func (l *lateness) add(by time.Duration) {
 	}
 }
 
-// String says it for the summary.
+// String formats the measurement for the summary.
 func (l *lateness) String() string {
 	text := fmt.Sprintf("the harness got its turn up to %v late, %d of %d times by more than %v", l.worst.Round(time.Millisecond), l.late, l.looks, tooLate)
 	if l.late*100 > l.looks {

@@ -9,21 +9,20 @@ import (
 	"github.com/weir-project/weir/jepsen/model"
 )
 
-// Case is a run with a name: something that has happened to people who run such pipelines, put together from a workload and
-// what broke.
+// Case is a named combination of a workload and faults that reproduces a reported incident.
 type Case struct {
 	Name string
 	// Story is what happened, in one sentence.
 	Story string
-	// Reports are the field reports that it repeats, by id.
+	// Reports lists the ids of the field reports that the case reproduces.
 	Reports  []string
 	Workload string
 	Faults   []string
-	// Needs are rare states that must have been seen, since nothing else is like what happened.
+	// Needs lists the rare states that the run must reach to reproduce the incident.
 	Needs []string
 }
 
-// Cases are all of them.
+// Cases returns all cases.
 func Cases() []*Case {
 	return []*Case{
 		{
@@ -81,10 +80,10 @@ func Cases() []*Case {
 	}
 }
 
-// caseTime is how long faults come, if nothing else is asked for.
+// caseTime is the default duration of fault injection.
 const caseTime = time.Minute
 
-// Play makes options those of a case.
+// Play configures o for the named case.
 func (o *Options) Play(name string) error {
 	all := Cases()
 	at := slices.IndexFunc(all, func(c *Case) bool { return c.Name == name })
@@ -96,6 +95,6 @@ func (o *Options) Play(name string) error {
 	if o.Time == 0 {
 		o.Time = caseTime
 	}
-	o.say("%s: %s (%s)", c.Name, c.Story, strings.Join(c.Reports, ", "))
+	o.printf("%s: %s (%s)", c.Name, c.Story, strings.Join(c.Reports, ", "))
 	return nil
 }

@@ -17,12 +17,12 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// Setting is what a composed run was: its run.json. Times are CLOCK_BOOTTIME in nanoseconds.
+// Setting describes a composed run and is stored as run.json. Times are CLOCK_BOOTTIME in nanoseconds.
 type Setting struct {
 	Workload string   `json:"workload"`
 	Faults   []string `json:"faults"`
 	Seed     uint64   `json:"seed"`
-	// Needs are rare states without which the run proves nothing.
+	// Needs lists the rare states that the run must reach.
 	Needs []string `json:"needs,omitempty"`
 	// Aged is set if the cluster was aged before the first fault.
 	Aged *Aging `json:"aged,omitempty"`
@@ -34,9 +34,9 @@ type Setting struct {
 	Release string `json:"release,omitempty"`
 	// Restores are the points at which the log was rewound.
 	Restores history.Restores `json:"restores,omitempty"`
-	// Seconds is how long faults came.
+	// Seconds is the duration of fault injection.
 	Seconds float64 `json:"seconds"`
-	// Binary is the program under test, Build the revision that it was built from, if it says so.
+	// Binary is the binary under test. Build is its revision, if known.
 	Binary  string `json:"binary"`
 	Build   string `json:"build,omitempty"`
 	Profile string `json:"profile"`
@@ -46,12 +46,12 @@ type Setting struct {
 	Mended    int64  `json:"mended"`
 	Ended     int64  `json:"ended"`
 	Processes []Seat `json:"processes"`
-	// Lives are those of all processes.
+	// Lives lists the incarnations of all processes.
 	Lives []cluster.Life `json:"lives"`
 	Rerun string         `json:"rerun"`
 }
 
-// Seat is where a process runs.
+// Seat is a process's name, role and address.
 type Seat struct {
 	Name    string       `json:"name"`
 	Role    cluster.Role `json:"role"`
@@ -61,19 +61,19 @@ type Seat struct {
 // composed is a run that is put together from a workload and kinds of faults.
 type composed struct {
 	*Stage
-	workload *Workload
-	deployed *deployment
-	play     Play
-	kinds    []*fault.Kind
-	watch    *watch
-	scene    *fault.Scene
-	setting  Setting
-	progress *progress
-	busy     lateness
-	dismiss  func()
+	workload     *Workload
+	deployed     *deployment
+	play         Play
+	kinds        []*fault.Kind
+	watch        *watch
+	scene        *fault.Scene
+	setting      Setting
+	progress     *progress
+	busy         lateness
+	stopMonitors func()
 }
 
-// Compose plays a workload while faults come and go, mends everything, and judges what is left in the run's folder.
+// Compose runs a workload under faults, heals them, and runs the checkers on the run directory.
 func Compose(ctx context.Context, o *Options) (err error) {
 	w, err := workloadNamed(o.Workload)
 	if err != nil {
@@ -84,17 +84,17 @@ func Compose(ctx context.Context, o *Options) (err error) {
 	}
 	d := &deployment{disks: storage{}}
 	defer func() { err = errors.Join(err, d.close(ctx)) }()
-	b, err := startBench(ctx, o, "run", func(cfg *cluster.Config) error { return d.configure(ctx, o, w, cfg) })
+	b, err := startHarness(ctx, o, "run", func(cfg *cluster.Config) error { return d.configure(ctx, o, w, cfg) })
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.close()) }()
-	c := &composed{workload: w, deployed: d, dismiss: func() {}}
-	defer func() { c.dismiss() }()
+	c := &composed{workload: w, deployed: d, stopMonitors: func() {}}
+	defer func() { c.stopMonitors() }()
 	if c.Stage, err = newStage(b, d.net); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, c.leave()) }()
+	defer func() { err = errors.Join(err, c.closeRelays()) }()
 	if err := c.prepare(ctx); err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func Compose(ctx context.Context, o *Options) (err error) {
 	if err := c.end(ctx); err != nil {
 		return c.summary.explain(err)
 	}
-	if err := judge(ctx, w, c.summary); err != nil {
+	if err := runChecks(ctx, w, c.summary); err != nil {
 		return err
 	}
 	b.remove()
@@ -118,7 +118,7 @@ func (c *composed) chooseFaults(ctx context.Context) error {
 		return fmt.Errorf("read the feature level: %w", err)
 	}
 	c.watch = newWatch(c.Observer)
-	c.watch.look(ctx)
+	c.watch.poll(ctx)
 	c.scene = &fault.Scene{
 		Cluster: c.cluster, Net: c.net, Disks: c.deployed.disks, Admin: c.admin, Leader: c.watch.leader, InContact: c.watch.inContact,
 		Lease: c.Lease, Heartbeat: c.Heartbeat, KeepsLog: c.deployed.keepsLog, Forbids: c.workload.Forbids, Level: status.GetLevel(),
@@ -194,7 +194,7 @@ func (c *composed) save() error {
 // overtime is how long a run is extended at most for required faults that have not begun.
 const overtime = 3 * time.Minute
 
-// perform runs load and faults together, and settles when all is mended.
+// perform runs the workload under faults, then waits for the cluster to converge.
 func (c *composed) perform(ctx context.Context) error {
 	work, stop := context.WithCancel(ctx)
 	defer stop()
@@ -212,7 +212,7 @@ func (c *composed) perform(ctx context.Context) error {
 	bounded, cancel := context.WithDeadline(work, ends.Add(overtime))
 	defer cancel()
 	conductor := &fault.Conductor{
-		Scene: c.scene, Kinds: c.kinds, Seed: c.Seed, Recorder: c.recorder, LogFile: c.path("faults.jsonl"), Tell: c.progress.tell,
+		Scene: c.scene, Kinds: c.kinds, Seed: c.Seed, Recorder: c.recorder, LogFile: c.path("faults.jsonl"), Tell: c.progress.onFault,
 		Events: c.events(), EventTimeout: c.options.Time / 15,
 	}
 	for _, name := range c.setting.Required {
@@ -226,7 +226,7 @@ func (c *composed) perform(ctx context.Context) error {
 		conductor.Extend(bounded)
 		cancel()
 	})
-	c.attend(ctx, conductor)
+	c.startMonitors(ctx, conductor)
 	_, err := conductor.Run(bounded)
 	if err = c.recordRecovery(err); err == nil {
 		<-bounded.Done() // without faults the time still has to pass
@@ -239,42 +239,42 @@ func (c *composed) perform(ctx context.Context) error {
 	if err := errors.Join(err, <-errs, ctx.Err()); err != nil {
 		return err
 	}
-	c.options.say("all is mended; everything must come to rest")
+	c.options.printf("all is mended; everything must come to rest")
 	if err := c.play.Settle(ctx); err != nil {
 		return fmt.Errorf("settle workload %s: %w", c.workload.Name, err)
 	}
 	return nil
 }
 
-// attend watches the cluster and starts again who ends by itself, until dismiss.
-func (c *composed) attend(ctx context.Context, conductor *fault.Conductor) {
+// startMonitors observes the cluster and restarts exited processes until stopMonitors is called.
+func (c *composed) startMonitors(ctx context.Context, conductor *fault.Conductor) {
 	ctx, stop := context.WithCancel(ctx)
 	var all sync.WaitGroup
 	for _, do := range []func(context.Context){
-		c.watch.run, c.Observer.run, c.busy.run, func(ctx context.Context) { c.keep(ctx, conductor) },
+		c.watch.run, c.Observer.run, c.busy.run, func(ctx context.Context) { c.supervise(ctx, conductor) },
 	} {
 		all.Go(func() { do(ctx) })
 	}
-	c.dismiss = sync.OnceFunc(func() { stop(); all.Wait() })
+	c.stopMonitors = sync.OnceFunc(func() { stop(); all.Wait() })
 }
 
-// end writes down what only the live cluster knows, and stops it.
+// end collects evidence from the live cluster and stops it.
 func (c *composed) end(ctx context.Context) error {
 	if err := c.Observer.last(ctx); err != nil {
-		c.summary.overdue(err)
+		c.summary.recordTimeout(err)
 	}
 	if err := c.play.Collect(ctx); err != nil {
 		return fmt.Errorf("collect from workload %s: %w", c.workload.Name, err)
 	}
 	owners, err := c.owners(ctx)
 	if err != nil {
-		c.summary.overdue(err)
+		c.summary.recordTimeout(err)
 	}
 	if err := c.restartServers(ctx); err != nil {
 		return err
 	}
 	c.checkIdleClient(ctx)
-	c.dismiss()
+	c.stopMonitors()
 	c.summary.note("%s", c.busy.String())
 	c.stop()
 	c.checkAgentExits()
@@ -291,7 +291,7 @@ func (c *composed) end(ctx context.Context) error {
 	)
 }
 
-// revision is what the program's build says it was made from, "" if nothing.
+// revision returns a binary's VCS revision or module version, or "".
 func revision(binary string) string {
 	info, err := buildinfo.ReadFile(binary)
 	if err != nil {
@@ -305,7 +305,7 @@ func revision(binary string) string {
 	return info.Main.Version
 }
 
-// composedRerun adds what a composed run was asked for.
+// composedRerun returns the flags that reproduce a composed run.
 func (o *Options) composedRerun() string {
 	line := fmt.Sprintf(" --workload %s --time %v", o.Workload, o.Time)
 	if len(o.Faults) > 0 {

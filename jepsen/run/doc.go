@@ -1,7 +1,5 @@
-// Package run puts clusters, clients, faults and checkers together into the runs that the program offers.
+// Package run combines clusters, workloads, faults and checkers into the test runs of the jepsen command.
 //
-// It knows what each run must have done at least. A run that did too little has failed, however clean it was.
-//
-// Invariants: each run has a folder that holds everything it saw, and ends by printing the seed, what it did, and the one
-// line that does it again. Nothing is left running.
+// A run fails on a violation, or if it misses a minimum count of the work that it should exercise. It stores its evidence in
+// a directory, prints its seed, a summary and a command that repeats it, and leaves no process running.
 package run

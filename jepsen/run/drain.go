@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// drained is what a drain did: every move of it, and how long all of it took.
+// drained holds the outages of a drain and its total duration.
 type drained struct {
 	outages []checker.Outage
 	took    time.Duration
@@ -21,22 +21,22 @@ type drained struct {
 
 const drainFeed = "drained"
 
-// drain puts so many dispatchers on one node, by letting the others take nothing, and drains it.
+// drain places many dispatchers on one node by draining the others, then drains that node.
 func (f *failover) drain(ctx context.Context, many int) error {
-	if _, err := f.writing(ctx, 0); err != nil {
+	if _, err := f.awaitWrites(ctx, 0); err != nil {
 		return err
 	}
 	full, others := f.cluster.Agents[0].Name, f.cluster.Agents[1:]
 	for _, a := range others {
 		if _, err := f.admin.StartDrain(ctx, a.Name); err != nil {
-			return fmt.Errorf("keep work from %s: %w", a.Name, err)
+			return fmt.Errorf("drain %s: %w", a.Name, err)
 		}
 	}
 	ids, err := f.fill(ctx, many, full)
 	if err != nil {
 		return err
 	}
-	f.options.say("%s has %d dispatchers and is drained", full, len(ids))
+	f.options.printf("%s has %d dispatchers and is drained", full, len(ids))
 	if _, err := f.admin.StartDrain(ctx, full); err != nil {
 		return fmt.Errorf("drain %s: %w", full, err)
 	}
@@ -44,7 +44,7 @@ func (f *failover) drain(ctx context.Context, many int) error {
 	wall, began := time.Now().UnixNano(), history.Now()
 	for _, a := range others {
 		if _, err := f.admin.ClearDrain(ctx, a.Name); err != nil {
-			return fmt.Errorf("let %s work: %w", a.Name, err)
+			return fmt.Errorf("clear the drain of %s: %w", a.Name, err)
 		}
 	}
 	if err := f.until(ctx, func(d *weirv1.Dispatcher) bool {
@@ -71,7 +71,7 @@ func (f *failover) drain(ctx context.Context, many int) error {
 	return nil
 }
 
-// fill makes a changefeed of so many small tables, all of which run on the one node that takes work.
+// fill creates a changefeed of many small tables and waits until all run on node.
 func (f *failover) fill(ctx context.Context, many int, node string) (ids []uint64, err error) {
 	tables := changelog.SmallTables("d", many)
 	log, err := changelog.Create(f.path(drainFeed+".wal2json"), tables, f.options.Seed)
@@ -106,7 +106,7 @@ func (f *failover) fill(ctx context.Context, many int, node string) (ids []uint6
 	return ids, err
 }
 
-// until waits until every dispatcher is as wanted.
+// until waits until every dispatcher satisfies wanted.
 func (f *failover) until(ctx context.Context, wanted func(*weirv1.Dispatcher) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()

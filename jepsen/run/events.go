@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-// events are what faults wait for.
+// events returns the fault triggers.
 func (c *composed) events() map[string]func(context.Context) bool {
 	return map[string]func(context.Context) bool{
 		"new term":         c.watch.newTerm,
@@ -20,10 +20,10 @@ func (c *composed) events() map[string]func(context.Context) bool {
 	}
 }
 
-// often is how long lies between two looks.
-const often = 3 * time.Millisecond
+// pollInterval is the polling period of the triggers.
+const pollInterval = 3 * time.Millisecond
 
-// ledgerEvent waits until an agent notes something.
+// ledgerEvent returns a trigger that waits for a new matching line in any agent ledger.
 func (c *composed) ledgerEvent(is func(*evidence.Line) bool) func(context.Context) bool {
 	return func(ctx context.Context) bool {
 		begun := make([]int64, len(c.cluster.Agents))
@@ -36,7 +36,7 @@ func (c *composed) ledgerEvent(is func(*evidence.Line) bool) func(context.Contex
 					}
 				}
 			}
-			pause(ctx, often)
+			pause(ctx, pollInterval)
 		}
 		return false
 	}
@@ -44,11 +44,11 @@ func (c *composed) ledgerEvent(is func(*evidence.Line) bool) func(context.Contex
 
 // snapshotBegun waits until a server writes a snapshot.
 func (c *composed) snapshotBegun(ctx context.Context) bool {
-	for ; ctx.Err() == nil; pause(ctx, often) {
+	for ; ctx.Err() == nil; pause(ctx, pollInterval) {
 		for _, s := range c.cluster.Servers {
 			entries, err := os.ReadDir(filepath.Join(c.cluster.DataDir(s.Name), "snapshots"))
 			if err != nil {
-				continue // there is none yet, or its disk is away
+				continue // no snapshot yet, or the disk is unavailable
 			}
 			for _, e := range entries {
 				if strings.HasSuffix(e.Name(), ".tmp") {

@@ -16,9 +16,9 @@ import (
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
-// failover is the run of the same name.
+// failover holds the state of [Failover].
 type failover struct {
-	*bench
+	*harness
 	observer *observer
 	times    times
 	// dispatcher replicates the one table that is written all the time.
@@ -27,21 +27,20 @@ type failover struct {
 	drained    drained
 }
 
-// way is a way in which work changes hands.
-type way struct {
+// failureMode is a way in which a dispatcher loses its owner.
+type failureMode struct {
 	name string
-	// trial says what one is.
+	// trial describes one trial.
 	trial string
 	band  func(times) checker.Band
-	// hit ends the placement of the busy dispatcher on its owner, and says when.
+	// hit ends the busy dispatcher's placement and returns the time.
 	hit func(ctx context.Context, f *failover, owner *cluster.Process) (at int64, err error)
-	// fresh: the owner's supervisor is replaced afterwards. It would wait longer and longer before it starts an agent that
-	// ends again and again.
+	// fresh restarts the owner's supervisor after each trial, to reset its restart backoff.
 	fresh bool
 }
 
-func ways() []way {
-	return []way{
+func failureModes() []failureMode {
+	return []failureMode{
 		{
 			name: "owner killed", trial: "kill -9 of the owner's supervisor and agent, as by the loss of its machine",
 			band: times.lease,
@@ -73,7 +72,7 @@ func killBoth(ctx context.Context, f *failover, owner *cluster.Process) (int64, 
 		life, err := owner.Kill()
 		return life.Signalled, errors.Join(err, <-both)
 	}
-	return 0, errors.New("no server leads")
+	return 0, errors.New("no leader")
 }
 
 func move(ctx context.Context, f *failover, owner *cluster.Process) (int64, error) {
@@ -91,10 +90,10 @@ func move(ctx context.Context, f *failover, owner *cluster.Process) (int64, erro
 	return at, nil
 }
 
-// Failover measures how long a table stands still when its owner is lost in one way or another, is moved, or is drained, and
-// holds the figures against what the protocol's own times allow.
+// Failover measures how long replication stalls after an owner failure, a move or a drain, and compares the results with the
+// protocol's bounds.
 func Failover(ctx context.Context, o *Options) (err error) {
-	b, err := newBench(ctx, o, "failover", func(c *cluster.Config) { c.Supervise = true })
+	b, err := newHarness(ctx, o, "failover", func(c *cluster.Config) { c.Supervise = true })
 	if err != nil {
 		return err
 	}
@@ -104,7 +103,7 @@ func Failover(ctx context.Context, o *Options) (err error) {
 		trials, many = 3, 60
 	}
 	trials = cmp.Or(o.Trials, trials)
-	f := &failover{bench: b, outages: map[string][]checker.Outage{}}
+	f := &failover{harness: b, outages: map[string][]checker.Outage{}}
 	log, err := f.prepare(ctx)
 	if err != nil {
 		return err
@@ -113,13 +112,13 @@ func Failover(ctx context.Context, o *Options) (err error) {
 	defer stop()
 	fed := make(chan error, 1)
 	go func() { fed <- workload.Feed(feeding, log, 100) }()
-	for _, w := range ways() {
+	for _, w := range failureModes() {
 		for n := range trials {
 			if err := f.try(ctx, &w); err != nil {
 				return fmt.Errorf("%s, trial %d: %w", w.name, n+1, err)
 			}
 		}
-		o.say("%s: %d trials done", w.name, trials)
+		o.printf("%s: %d trials done", w.name, trials)
 	}
 	if err := f.drain(ctx, many); err != nil {
 		return err
@@ -128,7 +127,7 @@ func Failover(ctx context.Context, o *Options) (err error) {
 	if err := errors.Join(<-fed, log.Close()); err != nil {
 		return err
 	}
-	return f.judge(ctx, trials, many)
+	return f.checkResults(ctx, trials, many)
 }
 
 const failoverFeed = "failover"
@@ -141,7 +140,7 @@ func (f *failover) prepare(ctx context.Context) (*changelog.Writer, error) {
 	if err := log.Touch(); err != nil {
 		return nil, err
 	}
-	if f.observer, err = newObserver(f.bench, workload.NewBoard(nil), nil); err != nil {
+	if f.observer, err = newObserver(f.harness, workload.NewBoard(nil), nil); err != nil {
 		return nil, err
 	}
 	if f.times, err = f.timesInForce(ctx); err != nil {
@@ -163,9 +162,9 @@ func (f *failover) prepare(ctx context.Context) (*changelog.Writer, error) {
 	return log, nil
 }
 
-// try hits the owner once, when everything stands and the table is being written.
-func (f *failover) try(ctx context.Context, w *way) error {
-	before, err := f.writing(ctx, 0)
+// try runs one trial, once the cluster is healthy and the table is being written.
+func (f *failover) try(ctx context.Context, w *failureMode) error {
+	before, err := f.awaitWrites(ctx, 0)
 	if err != nil {
 		return err
 	}
@@ -178,17 +177,17 @@ func (f *failover) try(ctx context.Context, w *way) error {
 			return err
 		}
 		f.outages[w.name] = append(f.outages[w.name], checker.Outage{Dispatcher: f.dispatcher, Epoch: evidence.Epoch(before.GetEpoch()), At: at})
-		if _, err = f.writing(ctx, before.GetEpoch()); err == nil && w.fresh && !a.Stop(stopPatience) {
-			err = fmt.Errorf("%s did not stop within %v of SIGTERM", a.Name, stopPatience)
+		if _, err = f.awaitWrites(ctx, before.GetEpoch()); err == nil && w.fresh && !a.Stop(stopTimeout) {
+			err = fmt.Errorf("%s did not stop within %v of SIGTERM", a.Name, stopTimeout)
 		}
 		return err
 	}
 	return fmt.Errorf("owner %q is none of the agents", before.GetNode())
 }
 
-// standing starts whoever was killed, or has ended itself, and waits until every agent is live. A server that a busy machine
-// has starved ends itself: that spoils no trial, and counts as a violation in the end.
-func (f *failover) standing(ctx context.Context) error {
+// awaitCluster restarts stopped processes and waits until every agent is live. A server starved by machine load may exit.
+// That does not invalidate a trial, but is reported as a violation.
+func (f *failover) awaitCluster(ctx context.Context) error {
 	for {
 		if err := f.cluster.Start(); err != nil {
 			return err
@@ -205,13 +204,13 @@ func (f *failover) standing(ctx context.Context) error {
 	}
 }
 
-// writing waits until the table is written under a later epoch than the one given. For the first look of a trial (no epoch)
-// every process must stand, too.
-func (f *failover) writing(ctx context.Context, after uint64) (*weirv1.Dispatcher, error) {
+// awaitWrites waits until the table is written under an epoch greater than after. If after is 0, it also waits for every
+// process.
+func (f *failover) awaitWrites(ctx context.Context, after uint64) (*weirv1.Dispatcher, error) {
 	ctx, cancel := context.WithTimeout(ctx, 60*time.Second)
 	defer cancel()
 	if after == 0 {
-		if err := f.standing(ctx); err != nil {
+		if err := f.awaitCluster(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -231,8 +230,8 @@ func (f *failover) writing(ctx context.Context, after uint64) (*weirv1.Dispatche
 	}
 }
 
-// judge stops the cluster, reads the evidence and prints the table.
-func (f *failover) judge(ctx context.Context, trials, many int) error {
+// checkResults stops the cluster, reads the evidence and prints the table.
+func (f *failover) checkResults(ctx context.Context, trials, many int) error {
 	f.stop()
 	ops, err := f.recorder.Close()
 	if err != nil {
@@ -251,14 +250,14 @@ func (f *failover) judge(ctx context.Context, trials, many int) error {
 	s.note("lease %v, heartbeat %v, tick %v as the servers tell; a busy machine may add %v to each bound", f.times.lasts, f.times.heartbeat, f.times.tick, noise)
 	s.note("%-24s %6s %9s %9s %9s %9s %9s", "from the fault to the", "trials", "least", "median", "most", "no sooner", "bound")
 	s.note("successor's first write")
-	for _, w := range ways() {
+	for _, w := range failureModes() {
 		lasted, missing := checker.Lasted(agents, "write", f.outages[w.name])
 		f.row(w.name, w.band(f.times), lasted, missing, trials)
 	}
 	lasted, missing := checker.Lasted(agents, "claim", f.drained.outages)
 	f.row("move of a drain", f.times.drained(), lasted, missing, many)
 	s.note("drain: %d moves in %.1f s", len(f.drained.outages), f.drained.took.Seconds())
-	for _, w := range ways() {
+	for _, w := range failureModes() {
 		s.note("%s: %s", w.name, w.trial)
 	}
 	s.note("move of a drain: from the entry that confirms the stop to the successor's first claim; %d dispatchers, %d at once", many, atOnce)
@@ -294,7 +293,7 @@ func (f *failover) row(name string, band checker.Band, lasted []time.Duration, m
 	}
 }
 
-// epochs are those under which the sink has accepted writes.
+// epochs is the set of epochs under which the sink accepted writes.
 type epochs map[evidence.Epoch]bool
 
 func (e epochs) after(o evidence.Epoch) bool {

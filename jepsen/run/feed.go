@@ -17,18 +17,18 @@ type feed struct {
 	group  workload.Group
 	tables []changelog.Table
 	rate   int // rows a second
-	// every is the distance of its sync points; 0: none.
+	// every is the sync point interval, or 0 for none.
 	every uint64
 	log   *changelog.Writer
-	// bare: the changefeed is recorded as one whose sink checks no tokens, so that leases alone keep owners apart. The
-	// sink checks them all the same, and what it refuses shows.
+	// bare declares the sink unfenced, so that only leases separate owners. The sink still checks tokens, which exposes
+	// stale writes.
 	bare bool
 }
 
 func (f *feed) logFile() string  { return f.name + ".wal2json" }
 func (f *feed) sinkFile() string { return f.name + ".db" }
 
-// maxWriteMS is the longest write that is promised where no tokens are checked.
+// maxWriteMS returns the changefeed's sink_max_write_ms.
 func (f *feed) maxWriteMS() uint32 {
 	if f.bare {
 		return 150
@@ -37,7 +37,7 @@ func (f *feed) maxWriteMS() uint32 {
 }
 
 // create makes the changefeed of a log.
-func (b *bench) create(ctx context.Context, f *feed) error {
+func (b *harness) create(ctx context.Context, f *feed) error {
 	var tables []*weirv1.TableSpec
 	for _, t := range f.tables {
 		spec := &weirv1.TableSpec{Schema: "public", Name: t.Name}
@@ -58,8 +58,8 @@ func (b *bench) create(ctx context.Context, f *feed) error {
 	return nil
 }
 
-// arrive waits until no operator runs and every dispatcher runs at the end of its log.
-func (o *observer) arrive(ctx context.Context, feeds []*feed, bound time.Duration) error {
+// awaitCaughtUp waits until no operator runs and every dispatcher runs at the end of its log.
+func (o *observer) awaitCaughtUp(ctx context.Context, feeds []*feed, bound time.Duration) error {
 	deadline := time.Now().Add(bound)
 	for {
 		waits, err := o.waitsFor(ctx, feeds)
@@ -76,7 +76,7 @@ func (o *observer) arrive(ctx context.Context, feeds []*feed, bound time.Duratio
 	}
 }
 
-// waitsFor lists what does not run or has not arrived; at most a few of them.
+// waitsFor describes the first few dispatchers that are not running or not caught up.
 func (o *observer) waitsFor(ctx context.Context, feeds []*feed) ([]string, error) {
 	list, err := o.dispatchers(ctx)
 	if err != nil {
@@ -100,7 +100,7 @@ func (o *observer) waitsFor(ctx context.Context, feeds []*feed) ([]string, error
 		if d.GetPhase() != weirv1.Phase_PHASE_RUNNING || d.GetOperator() != 0 || d.GetProgress().GetEpoch() != d.GetEpoch() ||
 			d.GetProgress().GetPosition().GetTs() < want[d.GetChangefeed()] {
 			waits = append(waits, fmt.Sprintf("dispatcher %d (%s.%s) is %s on %q, operator %d, position %d of %d, failures %d",
-				d.GetId(), d.GetChangefeed(), d.GetTable(), word(d.GetPhase().String(), "PHASE_"), d.GetNode(), d.GetOperator(),
+				d.GetId(), d.GetChangefeed(), d.GetTable(), enumName(d.GetPhase().String(), "PHASE_"), d.GetNode(), d.GetOperator(),
 				d.GetProgress().GetPosition().GetTs(), want[d.GetChangefeed()], d.GetFailures()))
 		}
 	}

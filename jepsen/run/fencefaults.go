@@ -26,34 +26,34 @@ const (
 	// fenceLease and fenceHeartbeat are those of the profile "fast".
 	fenceLease     = time.Second
 	fenceHeartbeat = 250 * time.Millisecond
-	// nearby is what counts as the very end of a lease.
+	// nearby is the tolerance for a fault to count as hitting a lease expiry.
 	nearby = 5 * time.Millisecond
 )
 
-// fencePlan is what a part of the run does, and the least that it must have done.
+// fencePlan holds the parameters and minimum counts of one phase.
 type fencePlan struct {
-	cuts, stops int // that hit a write in flight
-	edges       int // are both
+	cuts, stops int // partitions and pauses that hit a write in flight
+	edges       int // faults that combine both
 	together    int
 	longest     time.Duration
 	scenes      bool
 }
 
-// fenceFaults is one cluster of the run: the shipped program, or the one whose gate stays open.
+// fenceFaults is one phase of [FenceFaults], with either the normal build or the one whose gate stays open.
 type fenceFaults struct {
-	*bench
+	*harness
 	plan    fencePlan
 	targets []*target
 	open    bool // the gate stays open
-	disks   bool // each server has one of its own
+	disks   bool // each server has its own file system
 	still   atomic.Bool
-	scenes  []scene
-	ended   []string // who ended itself; of the supervising goroutine until underLoad returns
+	scenes  []scenario
+	ended   []string // exits; owned by the supervising goroutine until underLoad returns
 }
 
-// FenceFaults cuts agents off and stops them around the end of their leases while they write into every kind of database,
-// and checks that no two could write one range, and that no database took a stale write. Then it does so again with a
-// build whose gate stays open: now owners must overlap, and the databases alone must hold.
+// FenceFaults partitions and pauses agents around their lease expiry while they write to each kind of database. It checks
+// that owners never overlap and that no database accepts a stale write. It then repeats with a build whose gate stays open:
+// owners must overlap, and fencing tokens alone must protect the databases.
 func FenceFaults(ctx context.Context, o *Options) (err error) {
 	servers, err := startDatabases(ctx, o)
 	if err != nil {
@@ -81,7 +81,7 @@ func FenceFaults(ctx context.Context, o *Options) (err error) {
 	return errors.Join(first, fencePart(ctx, &without, "fence-faults-open", o.Rerun("fence-faults"), servers, open, true))
 }
 
-// brokenBuild is the program whose gate stays open: the one beside the given program under test, or a new one.
+// brokenBuild returns the binary whose gate stays open. It looks next to the binary under test before building one.
 func brokenBuild(ctx context.Context, o *Options) (string, error) {
 	const tag = "weirfault"
 	if o.Binary != "" {
@@ -90,16 +90,16 @@ func brokenBuild(ctx context.Context, o *Options) (string, error) {
 		}
 	}
 	if err := os.MkdirAll(o.Dir, 0o750); err != nil {
-		return "", fmt.Errorf("make run folder: %w", err)
+		return "", fmt.Errorf("make run directory: %w", err)
 	}
-	o.say("building the program with its gate left open")
+	o.printf("building the program with its gate left open")
 	return cluster.Build(ctx, o.Dir, tag)
 }
 
 func startDatabases(ctx context.Context, o *Options) (map[database.Kind]*database.Server, error) {
 	servers := map[database.Kind]*database.Server{}
 	for _, kind := range []database.Kind{database.PostgreSQL, database.MariaDB} {
-		o.say("starting %s", kind)
+		o.printf("starting %s", kind)
 		s, err := database.Start(ctx, kind)
 		if err != nil {
 			for _, started := range servers {
@@ -114,7 +114,7 @@ func startDatabases(ctx context.Context, o *Options) (map[database.Kind]*databas
 
 func fencePart(ctx context.Context, o *Options, name, rerun string, servers map[database.Kind]*database.Server, plan fencePlan, open bool) (err error) {
 	disks := false
-	b, err := newBench(ctx, o, name, func(c *cluster.Config) {
+	b, err := newHarness(ctx, o, name, func(c *cluster.Config) {
 		c.Agents, c.Cuttable, c.Profile = 6, true, "fast"
 		disks = cluster.CanMount(ctx, c.Dir)
 		c.Disks = disks
@@ -127,7 +127,7 @@ func fencePart(ctx context.Context, o *Options, name, rerun string, servers map[
 	}
 	defer func() { err = errors.Join(err, b.close()) }()
 	b.summary.Rerun = rerun
-	f := &fenceFaults{bench: b, plan: plan, open: open, disks: disks}
+	f := &fenceFaults{harness: b, plan: plan, open: open, disks: disks}
 	if f.targets, err = makeTargets(ctx, b, servers); err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func fencePart(ctx context.Context, o *Options, name, rerun string, servers map[
 // prepare makes the changefeeds and waits until every agent works.
 func (f *fenceFaults) prepare(ctx context.Context) error {
 	for _, t := range f.targets {
-		if err := t.create(ctx, f.bench); err != nil {
+		if err := t.create(ctx, f.harness); err != nil {
 			return err
 		}
 	}
@@ -166,7 +166,7 @@ func (f *fenceFaults) prepare(ctx context.Context) error {
 	return nil
 }
 
-// working says whether an agent is live and owns something.
+// working reports whether an agent is live and owns something.
 func (f *fenceFaults) working(ctx context.Context, agent string) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -174,7 +174,7 @@ func (f *fenceFaults) working(ctx context.Context, agent string) bool {
 	return err == nil && node.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE && node.GetPlacements() > 0
 }
 
-// underLoad makes the trouble while rows arrive all the time.
+// underLoad injects the faults under continuous write load.
 func (f *fenceFaults) underLoad(ctx context.Context) ([]nemesis.Trouble, error) {
 	work, stop := context.WithCancel(ctx)
 	defer stop()
@@ -202,7 +202,7 @@ func (f *fenceFaults) underLoad(ctx context.Context) ([]nemesis.Trouble, error) 
 	troubler := &nemesis.Troubler{
 		Cluster: f.cluster, Seed: f.options.Seed, Together: f.plan.together, Lease: fenceLease, Heartbeat: fenceHeartbeat,
 		Want:  map[nemesis.Kind]int{nemesis.Cut: f.plan.cuts - f.plan.edges, nemesis.Stop: f.plan.stops - f.plan.edges, nemesis.Edge: f.plan.edges},
-		Ready: f.working, LogFile: f.path("nemesis.jsonl"), Tell: f.tell,
+		Ready: f.working, LogFile: f.path("nemesis.jsonl"), Tell: f.onFault,
 	}
 	troubles, err := troubler.Run(bounded)
 	for err == nil {
@@ -216,7 +216,7 @@ func (f *fenceFaults) underLoad(ctx context.Context) ([]nemesis.Trouble, error) 
 	}
 	f.summary.note("3 servers, 6 agents with a lease of %v; %d troubles in %.0f s, up to %d at once", fenceLease, len(troubles), time.Since(begun).Seconds(), f.plan.together)
 	if err == nil && f.plan.scenes {
-		err = f.playScenes(work)
+		err = f.runScenarios(work)
 	}
 	stop()
 	wait.Wait()
@@ -227,13 +227,13 @@ func (f *fenceFaults) underLoad(ctx context.Context) ([]nemesis.Trouble, error) 
 	return troubles, err
 }
 
-// missing is what must happen still, since a trouble that hit no write does not count, and since an owner whose session was
-// ended before its write came is refused by nobody.
+// missing returns the faults still needed. A fault that hit no write does not count, and a stale owner causes no rejection
+// if its database session was terminated first.
 func (f *fenceFaults) missing(troubles []nemesis.Trouble) map[nemesis.Kind]int {
 	want := map[nemesis.Kind]int{}
 	agents, err := f.ledgers()
 	if err != nil {
-		return want // it shows again in the end
+		return want // the final check reports the error
 	}
 	had := hits(troubles, agents)
 	if n := f.plan.cuts - had.cuts; n > 0 {
@@ -250,13 +250,13 @@ func (f *fenceFaults) missing(troubles []nemesis.Trouble) map[nemesis.Kind]int {
 	return want
 }
 
-func (f *fenceFaults) tell(t nemesis.Trouble) {
+func (f *fenceFaults) onFault(t nemesis.Trouble) {
 	if t.N%10 == 0 || f.options.Short {
-		f.options.say("trouble %d: %s of %s", t.N, t.Kind, t.Victim)
+		f.options.printf("trouble %d: %s of %s", t.N, t.Kind, t.Victim)
 	}
 }
 
-// spread moves dispatchers to whoever has the fewest, so that an agent that comes back has work soon.
+// spread moves dispatchers to the least loaded agent, so that a recovered agent soon has work.
 func (f *fenceFaults) spread(ctx context.Context) {
 	r := rand.New(rand.NewPCG(f.options.Seed, 0x5b4ead))
 	for ctx.Err() == nil {
@@ -301,14 +301,14 @@ func (f *fenceFaults) spreadOne(ctx context.Context, r *rand.Rand) {
 			owned = append(owned, d.GetId())
 		}
 	}
-	if len(owned) > 0 { // a refusal means that somebody was faster
+	if len(owned) > 0 { // a rejection only means a lost race
 		_, _ = f.admin.AdmitOperator(ctx, &weirv1.OperatorSpec{
 			Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: owned[r.IntN(len(owned))], From: most.GetName(), To: least.GetName(),
 		})
 	}
 }
 
-// check looks at what agents and databases have noted.
+// check runs the checkers on the agent and sink ledgers.
 func (f *fenceFaults) check(ctx context.Context, troubles []nemesis.Trouble) error {
 	for _, t := range f.targets {
 		if err := t.log.Close(); err != nil {
@@ -333,7 +333,7 @@ func (f *fenceFaults) check(ctx context.Context, troubles []nemesis.Trouble) err
 		}
 	}
 	f.countTroubles(troubles, agents)
-	f.judgeScenes(agents)
+	f.checkScenarios(agents)
 	return nil
 }
 
@@ -356,7 +356,7 @@ func (f *fenceFaults) checkTarget(ctx context.Context, t *target, agents *eviden
 	return nil
 }
 
-// hit is how many troubles hit something.
+// hit counts the faults that hit a write in flight or a lease expiry.
 type hit struct{ cuts, stops, near int }
 
 func hits(troubles []nemesis.Trouble, agents *evidence.Agents) (h hit) {
@@ -377,7 +377,7 @@ func hits(troubles []nemesis.Trouble, agents *evidence.Agents) (h hit) {
 	return h
 }
 
-// countTroubles counts what hit a write, and looks whether each cut was one.
+// countTroubles records the hit counts and verifies that long partitions closed the gate.
 func (f *fenceFaults) countTroubles(troubles []nemesis.Trouble, agents *evidence.Agents) {
 	for _, t := range troubles {
 		lasted := time.Duration(t.Healed - t.Cut)
@@ -407,7 +407,7 @@ type target struct {
 }
 
 // makeTargets names a database of each kind.
-func makeTargets(ctx context.Context, b *bench, servers map[database.Kind]*database.Server) ([]*target, error) {
+func makeTargets(ctx context.Context, b *harness, servers map[database.Kind]*database.Server) ([]*target, error) {
 	file := b.path("sqlite.db")
 	list := []*target{{name: "SQLite", uri: b.sinkURI("sqlite.db"), file: file, read: func() (*evidence.Sink, error) { return evidence.OpenSink(file) }}}
 	for _, kind := range []database.Kind{database.PostgreSQL, database.MariaDB} {
@@ -434,8 +434,7 @@ func makeTargets(ctx context.Context, b *bench, servers map[database.Kind]*datab
 	return list, nil
 }
 
-// holds says whether somebody stands still at the database with a transaction open. It takes longer than any of a healthy
-// agent's steps.
+// holds reports whether a transaction has been idle at the database for longer than any step of a healthy agent.
 func (t *target) holds(ctx context.Context) (bool, error) {
 	if t.server == nil {
 		return locked(ctx, t.file)
@@ -445,7 +444,7 @@ func (t *target) holds(ctx context.Context) (bool, error) {
 		return false, fmt.Errorf("look at %s: %w", t.name, err)
 	}
 	defer db.Close() //nolint:errcheck // it was only read
-	time.Sleep(standing)
+	time.Sleep(stallThreshold)
 	query := "SELECT count(*) > 0 FROM pg_stat_activity WHERE state = 'idle in transaction' AND state_change < clock_timestamp() - interval '90 ms' AND datname = current_database()"
 	if t.server.Kind == database.MariaDB {
 		query = "SELECT count(*) > 0 FROM information_schema.innodb_trx t JOIN information_schema.processlist p ON p.id = t.trx_mysql_thread_id " +
@@ -458,9 +457,9 @@ func (t *target) holds(ctx context.Context) (bool, error) {
 	return held, nil
 }
 
-const standing = 100 * time.Millisecond
+const stallThreshold = 100 * time.Millisecond
 
-// locked says whether a file stays locked for as long.
+// locked reports whether a SQLite file stays locked for stallThreshold.
 func locked(ctx context.Context, file string) (bool, error) {
 	db, err := sql.Open("sqlite", "file:"+file+"?_pragma=busy_timeout(0)")
 	if err != nil {
@@ -468,7 +467,7 @@ func locked(ctx context.Context, file string) (bool, error) {
 	}
 	defer db.Close() //nolint:errcheck // nothing was written
 	db.SetMaxOpenConns(1)
-	for end := time.Now().Add(standing); time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(stallThreshold); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		if _, err := db.ExecContext(ctx, "BEGIN IMMEDIATE"); err == nil {
 			_, err = db.ExecContext(ctx, "ROLLBACK")
 			return false, err
@@ -477,7 +476,7 @@ func locked(ctx context.Context, file string) (bool, error) {
 	return true, nil
 }
 
-func (t *target) create(ctx context.Context, b *bench) (err error) {
+func (t *target) create(ctx context.Context, b *harness) (err error) {
 	file := strings.ToLower(t.name) + ".wal2json"
 	if t.log, err = changelog.Create(b.path(file), t.tables, b.options.Seed); err != nil {
 		return err

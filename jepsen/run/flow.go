@@ -24,13 +24,13 @@ import (
 type flow struct {
 	*Stage
 	feed *feed
-	// rate is how many operators a second are asked for.
+	// rate is the number of operator requests per second.
 	rate int
-	// truncate: now and then a table is emptied, which is an event of all its spans.
+	// truncate is the mean interval between truncates, each a barrier for all spans of a table. Zero disables them.
 	truncate time.Duration
-	// merge: ranges are merged too, after which some changes come again.
+	// merge enables merges, which may redeliver changes.
 	merge bool
-	// blackout: in the end every process is killed at once, and started again.
+	// blackout kills and restarts all processes at the end.
 	blackout bool
 
 	clients []*workload.Client
@@ -40,7 +40,7 @@ type flow struct {
 
 const (
 	flowFeed = "flow"
-	// barrierDistance is that of sync points, in units of ts.
+	// barrierDistance is the sync point interval in ts units.
 	barrierDistance = 60_000
 )
 
@@ -94,11 +94,11 @@ func (w *flow) Prepare(ctx context.Context) error {
 	if err := errors.Join(w.feed.log.Touch(), w.keepBarriers(ctx), w.create(ctx, w.feed)); err != nil {
 		return err
 	}
-	if w.clients, err = w.rivals(crowd{Roaming: 6, Pinned: 1}); err != nil {
+	if w.clients, err = w.newClients(clientMix{Roaming: 6, Pinned: 1}); err != nil {
 		return err
 	}
-	w.race = &workload.Contest{Board: w.Board, Look: w.prizes(flowFeed), Tables: 1, Most: 1 << 30, Key: integerKey, Nodes: w.agents(), NoMerges: !w.merge}
-	return w.Observer.arrive(ctx, []*feed{w.feed}, 60*time.Second)
+	w.race = &workload.Contest{Board: w.Board, Look: w.targetLister(flowFeed), Tables: 1, Most: 1 << 30, Key: integerKey, Nodes: w.agents(), NoMerges: !w.merge}
+	return w.Observer.awaitCaughtUp(ctx, []*feed{w.feed}, 60*time.Second)
 }
 
 func integerKey(n int64) string { return hex.EncodeToString(changelog.IntegerKey(n % 12_000)) }
@@ -110,15 +110,15 @@ func (s *Stage) agents() (names []string) {
 	return names
 }
 
-// keepBarriers has the cluster remember every event of the run, by which it is judged.
+// keepBarriers makes the cluster retain every barrier for the checkers.
 func (w *flow) keepBarriers(ctx context.Context) error {
 	if w.feed.every == 0 {
 		return nil
 	}
-	return w.limits(ctx, func(p *weirv1.Policy) { p.KeepBarriers = 100_000 })
+	return w.updatePolicy(ctx, func(p *weirv1.Policy) { p.KeepBarriers = 100_000 })
 }
 
-// Load writes the log and fights for its dispatchers.
+// Load appends to the change log while clients race for its dispatchers.
 func (w *flow) Load(ctx context.Context) error {
 	var wait sync.WaitGroup
 	var feeding, keeping, asking error
@@ -152,7 +152,7 @@ func (w *flow) awaitBacklog(ctx context.Context) {
 	}
 }
 
-// write appends rows, and empties tables now and then. Only one writes the log at a time.
+// write appends rows and occasional truncates. It is the log's only writer.
 func (w *flow) write(ctx context.Context) error {
 	r := rand.New(rand.NewPCG(w.Seed, 0xe3a))
 	for ctx.Err() == nil {
@@ -172,7 +172,7 @@ func (w *flow) write(ctx context.Context) error {
 	return nil
 }
 
-// lookAtWatermark notes what the cluster says has been delivered.
+// lookAtWatermark samples the watermark until ctx is done.
 func (w *flow) lookAtWatermark(ctx context.Context) {
 	for ctx.Err() == nil {
 		w.mark(ctx)
@@ -188,7 +188,7 @@ func (w *flow) mark(ctx context.Context) {
 	}
 }
 
-// Settle ends the log and waits until all of it has arrived.
+// Settle closes the change log and waits until it is fully replicated.
 func (w *flow) Settle(ctx context.Context) error {
 	if err := errors.Join(w.feed.log.Touch(), w.feed.log.Close()); err != nil {
 		return err
@@ -199,8 +199,8 @@ func (w *flow) Settle(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := w.serving(ctx, 60*time.Second); err != nil {
-		w.summary.overdue(fmt.Errorf("for 60 s: %w", err))
+	if err := w.awaitServing(ctx, 60*time.Second); err != nil {
+		w.summary.recordTimeout(fmt.Errorf("for 60 s: %w", err))
 	}
 	if err := w.settled(ctx, []*feed{w.feed}); err != nil {
 		return err
@@ -213,13 +213,13 @@ func (w *flow) Settle(ctx context.Context) error {
 func (s *Stage) killAll() error {
 	var wait sync.WaitGroup
 	for _, p := range s.cluster.Processes() {
-		wait.Go(func() { _, _ = p.Kill() }) // who does not run needs none
+		wait.Go(func() { _, _ = p.Kill() }) // fails only if the process is already down
 	}
 	wait.Wait()
 	return s.cluster.Start()
 }
 
-// Collect writes down the watermarks and the events that the cluster remembers.
+// Collect saves the watermark samples and the finished barriers.
 func (w *flow) Collect(ctx context.Context) error {
 	if err := writeLines(w.path(marksFile), w.marks); err != nil {
 		return err
@@ -242,10 +242,10 @@ func (w *flow) events(ctx context.Context) ([]checker.Event, error) {
 	var list []checker.Event
 	for b, err := range w.admin.Barriers(ctx, &weirv1.ListBarriersRequest{Changefeed: flowFeed, Ended: true, PageSize: 500}) {
 		if err != nil {
-			return nil, fmt.Errorf("list ended events: %w", err)
+			return nil, fmt.Errorf("list finished barriers: %w", err)
 		}
 		list = append(list, checker.Event{
-			TS: b.GetAt().GetTs(), Stage: word(b.GetAt().GetStage().String(), "STAGE_"), Result: word(b.GetResult().String(), "BARRIER_RESULT_"),
+			TS: b.GetAt().GetTs(), Stage: enumName(b.GetAt().GetStage().String(), "STAGE_"), Result: enumName(b.GetResult().String(), "BARRIER_RESULT_"),
 			Statement: b.GetSpec().GetStatement(), Opened: b.GetOpenedAt(), Granted: b.GetGrantedAt(), Written: b.GetWrittenAt(),
 			Ended: b.GetEndedAt(), Permissions: b.GetPermission(),
 		})
@@ -271,8 +271,7 @@ func sinkOf(ctx context.Context, folder string, look func(*evidence.Sink, []evid
 	return look(sink, entries, want)
 }
 
-// checkFlow compares the sink with the log: the number of changes and every row. Where ranges were merged, by the workload or
-// by a fault, some changes may have come again.
+// checkFlow compares the sink's change counts and rows with the change log. It allows duplicates if any ranges were merged.
 func checkFlow(ctx context.Context, folder string, s *Summary) error {
 	var operators []checker.Operator
 	if err := readJSON(filepath.Join(folder, "operators.json"), &operators); err != nil {
@@ -292,7 +291,7 @@ func checkFlow(ctx context.Context, folder string, s *Summary) error {
 	}
 	return sinkOf(ctx, folder, func(sink *evidence.Sink, entries []evidence.Entry, want *changelog.Replica) error {
 		s.add(checker.SinkOrder(flowFeed, entries))
-		if len(rest.Left) > 0 { // which is a violation already; that rows are missing says nothing more
+		if len(rest.Left) > 0 { // already a violation, which explains any missing rows
 			return nil
 		}
 		if len(setting.Restores) > 0 && checker.Widened(entries) { // a restore that undoes a split acts as a merge

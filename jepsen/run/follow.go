@@ -21,18 +21,18 @@ const (
 	changesFile   = "changes.jsonl"
 )
 
-// watching has watchers follow the owners of a few dispatchers while clients move them about.
+// watching is a workload in which watchers follow placement histories while clients move the dispatchers.
 type watching struct {
 	*flow
 	followers []*follower
 	follow    []uint64
 }
 
-// follower reads on from where it has come to. It takes the word of whatever server it asks, if that has come as far.
+// follower is a watcher. It uses stale reads with a minimum index, so any server that has caught up may respond.
 type follower struct {
 	name  string
 	links *caller.Links
-	// pinned is the only server that it asks; -1: the next one each time.
+	// pinned is the index of the only server to read from, or -1 for round robin.
 	pinned, next int
 	index        uint64
 	last         map[uint64]uint64 // by dispatcher: the last change seen
@@ -50,14 +50,14 @@ func watches() *Workload {
 	}
 }
 
-// Prepare has the cluster remember every change, and makes watchers: two at each server, and two that go around.
+// Prepare raises the history retention and creates two watchers per server and two round-robin ones.
 func (w *watching) Prepare(ctx context.Context) error {
-	err := errors.Join(w.limits(ctx, func(p *weirv1.Policy) { p.KeepHistoryEach, p.KeepHistory = 100_000, 1_000_000 }), w.flow.Prepare(ctx))
+	err := errors.Join(w.updatePolicy(ctx, func(p *weirv1.Policy) { p.KeepHistoryEach, p.KeepHistory = 100_000, 1_000_000 }), w.flow.Prepare(ctx))
 	if err != nil {
 		return err
 	}
 	w.race.Still = true
-	list, err := w.prizes(flowFeed)(ctx)
+	list, err := w.targetLister(flowFeed)(ctx)
 	if err != nil {
 		return err
 	}
@@ -79,13 +79,13 @@ func (w *watching) Prepare(ctx context.Context) error {
 	return nil
 }
 
-// Load has them watch while everything goes on.
+// Load runs the watchers alongside the workload.
 func (w *watching) Load(ctx context.Context) error {
 	var wait sync.WaitGroup
 	for _, f := range w.followers {
 		wait.Go(func() {
 			for ctx.Err() == nil {
-				_ = f.look(ctx, w.follow) // a server that does not answer is asked again
+				_ = f.poll(ctx, w.follow) // retried in the next iteration
 				pause(ctx, 60*time.Millisecond)
 			}
 		})
@@ -95,19 +95,19 @@ func (w *watching) Load(ctx context.Context) error {
 	return err
 }
 
-// Collect has every watcher look once more, and asks for the truth.
+// Collect reads the final history and lets every watcher catch up with it.
 func (w *watching) Collect(ctx context.Context) error {
 	truth := &follower{name: "truth", links: w.followers[0].links, pinned: -1, last: map[uint64]uint64{}}
 	var seen []checker.Sighting
 	for _, f := range append([]*follower{truth}, w.followers...) {
 		f.index = max(f.index, truth.index)
 		for try := 0; ; try++ {
-			err := f.look(ctx, w.follow)
+			err := f.poll(ctx, w.follow)
 			if err == nil {
 				break
 			}
 			if try == 50 {
-				return fmt.Errorf("%s cannot look any more: %w", f.name, err)
+				return fmt.Errorf("final read of %s: %w", f.name, err)
 			}
 			pause(ctx, 100*time.Millisecond)
 		}
@@ -118,8 +118,8 @@ func (w *watching) Collect(ctx context.Context) error {
 	return errors.Join(w.flow.Collect(ctx), writeLines(w.path(sightingsFile), seen), writeLines(w.path(changesFile), truth.seen))
 }
 
-// look reads what is new about each dispatcher. Whatever server answers must have come as far as the watcher has.
-func (f *follower) look(ctx context.Context, dispatchers []uint64) error {
+// poll reads each dispatcher's new history records, at no lower an index than the watcher has seen.
+func (f *follower) poll(ctx context.Context, dispatchers []uint64) error {
 	at := f.pinned
 	if at < 0 {
 		f.next++

@@ -18,24 +18,24 @@ import (
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
-// kills is the run of the same name.
+// kills holds the state of [Kills].
 type kills struct {
-	*bench
+	*harness
 	feeds    []*feed
 	board    *workload.Board
 	observer *observer
 	clients  []*workload.Client
 	churner  *workload.Client
 	plan     killPlan
-	// arrived: everything ran and had been delivered in the end.
+	// arrived is set if all dispatchers caught up after the faults.
 	arrived bool
 }
 
-// killPlan is what the run must have done.
+// killPlan holds the run's parameters and minimum counts.
 type killPlan struct {
 	want               map[nemesis.Class]int
 	admissions, rows   float64
-	events             float64 // written between the rows of the busy log
+	events             float64 // barriers of the busy log
 	pauseMin, pauseMax time.Duration
 	longest            time.Duration
 }
@@ -52,15 +52,15 @@ func planOf(short bool) killPlan {
 	return p
 }
 
-// Kills kills leaders, followers and owners under load, and checks that nothing acknowledged is lost, no range is
-// written by two, and everything is delivered.
+// Kills kills leaders, followers and owners under load. It checks that acknowledged requests are durable, owners never
+// overlap, and all changes are delivered.
 func Kills(ctx context.Context, o *Options) (err error) {
-	b, err := newBench(ctx, o, "kills", nil)
+	b, err := newHarness(ctx, o, "kills", nil)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.close()) }()
-	k := &kills{bench: b, plan: planOf(o.Short), board: workload.NewBoard([]string{"n1", "n2", "n3"})}
+	k := &kills{harness: b, plan: planOf(o.Short), board: workload.NewBoard([]string{"n1", "n2", "n3"})}
 	k.feeds = []*feed{
 		{name: "busy", group: workload.Busy, tables: changelog.MainTables(), rate: 1250, every: 150_000},
 		{name: "small", group: workload.Small, tables: changelog.SmallTables("s", 40), rate: 60},
@@ -73,7 +73,7 @@ func Kills(ctx context.Context, o *Options) (err error) {
 	if err != nil {
 		return err
 	}
-	o.say("faults over; asking every request again, waiting for everything to run and arrive")
+	o.printf("faults over; asking every request again, waiting for everything to run and arrive")
 	ops, err := k.settle(ctx)
 	if err != nil {
 		return err
@@ -104,16 +104,16 @@ func (k *kills) prepare(ctx context.Context) error {
 		}
 	}
 	var err error
-	if k.observer, err = newObserver(k.bench, k.board, groups); err != nil {
+	if k.observer, err = newObserver(k.harness, k.board, groups); err != nil {
 		return err
 	}
 	if err := k.makeClients(); err != nil {
 		return err
 	}
-	return k.observer.arrive(ctx, k.feeds, 60*time.Second)
+	return k.observer.awaitCaughtUp(ctx, k.feeds, 60*time.Second)
 }
 
-// makeClients makes those that roam, some of them with the product's own client, and those pinned to each server.
+// makeClients creates unpinned clients, some using Weir's Go client, and clients pinned to each server.
 func (k *kills) makeClients() error {
 	const roaming, shipped, batching, pins = 24, 6, 4, 2
 	pinnedClients := pins * len(k.servers)
@@ -137,7 +137,7 @@ func (k *kills) makeClients() error {
 		}
 		total := 15 * time.Second
 		if impatient := i%4 == 1 && i < roaming; impatient {
-			// Gives up in the middle of a leader change, so that some outcomes stay unknown until the end.
+			// Time out during elections, to produce unknown outcomes.
 			total = 400 * time.Millisecond
 			mine.Total = total
 		}
@@ -159,7 +159,7 @@ func (k *kills) makeClients() error {
 }
 
 // pair makes a caller and its twin, each with connections of its own.
-func (b *bench) pair(name string, pinned int, r *rand.Rand) (*caller.Caller, *caller.Caller, error) {
+func (b *harness) pair(name string, pinned int, r *rand.Rand) (*caller.Caller, *caller.Caller, error) {
 	var both [2]*caller.Caller
 	for i := range both {
 		links, err := b.dial()
@@ -175,7 +175,7 @@ func (b *bench) pair(name string, pinned int, r *rand.Rand) (*caller.Caller, *ca
 	return both[0], both[1], nil
 }
 
-// underLoad runs clients, feeders and faults together until the faults have had their share.
+// underLoad runs clients, log writers and kills until the minimum kill counts are met.
 func (k *kills) underLoad(ctx context.Context) (found []nemesis.Kill, elapsed time.Duration, rows int64, err error) {
 	work, stop := context.WithCancel(ctx)
 	defer stop()
@@ -226,13 +226,13 @@ func (k *kills) killer() *nemesis.Killer {
 		Rand:     rand.New(rand.NewPCG(k.options.Seed, 0xdead)),
 		PauseMin: k.plan.pauseMin, PauseMax: k.plan.pauseMax, DownMax: 3 * time.Second, LogFile: k.path("nemesis.jsonl"),
 		Tell: func(kill nemesis.Kill) {
-			k.options.say("kill %d: %s %s, %d operations and %d sink calls in flight",
+			k.options.printf("kill %d: %s %s, %d operations and %d sink calls in flight",
 				kill.N, kill.Class, kill.Victim, kill.Operations, kill.Calls)
 		},
 	}
 }
 
-// progress tells every ten seconds how far things are.
+// progress prints a status line every ten seconds.
 func (k *kills) progress(ctx context.Context) {
 	for start := time.Now(); ; {
 		select {
@@ -240,12 +240,12 @@ func (k *kills) progress(ctx context.Context) {
 			return
 		case <-time.After(10 * time.Second):
 		}
-		k.options.say("%3.0f s: %d operations, %d in flight, %d rows in the busy log, %d hashes",
+		k.options.printf("%3.0f s: %d operations, %d in flight, %d rows in the busy log, %d hashes",
 			time.Since(start).Seconds(), k.recorder.Count(), len(k.recorder.InFlight()), k.feeds[0].log.Rows(), len(k.observer.samples()))
 	}
 }
 
-// counts sets what the run did against what it must have done.
+// counts records the run's counts and their minimums.
 func (k *kills) counts(found []nemesis.Kill, ops []*history.Operation, elapsed time.Duration, rows int64) {
 	s := k.summary
 	missed := k.countKills(found)
@@ -260,7 +260,7 @@ func (k *kills) counts(found []nemesis.Kill, ops []*history.Operation, elapsed t
 	s.outcomes(ops)
 }
 
-// countKills counts those that hit, by class, and returns how many did not.
+// countKills records the kills that hit work in flight, by class, and returns the number that missed.
 func (k *kills) countKills(found []nemesis.Kill) (missed int) {
 	hits := map[nemesis.Class]int{}
 	for _, kill := range found {

@@ -20,13 +20,12 @@ import (
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
-// observer looks at the cluster all the time: who leads, who owns what, which operators have ended, what the state
-// hashes are.
+// observer polls the cluster for its leader, placements, finished operators and state hashes.
 type observer struct {
-	bench *bench
+	bench *harness
 	links *caller.Links
 	board *workload.Board
-	// groups says what may be done to the dispatchers of a changefeed.
+	// groups maps changefeeds to their workload groups.
 	groups map[string]workload.Group
 
 	mu        sync.Mutex
@@ -52,8 +51,8 @@ func (o *observer) timeline() history.Restores {
 // position maps a log index that was just observed to its position.
 func (o *observer) position(index uint64) uint64 { return o.timeline().Position(history.Now(), index) }
 
-func newObserver(b *bench, board *workload.Board, groups map[string]workload.Group) (*observer, error) {
-	links, err := b.watchpost()
+func newObserver(b *harness, board *workload.Board, groups map[string]workload.Group) (*observer, error) {
+	links, err := b.controlLinks()
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +62,7 @@ func newObserver(b *bench, board *workload.Board, groups map[string]workload.Gro
 	}, nil
 }
 
-// run observes until the context ends. What cannot be seen right now is seen later.
+// run polls until ctx is done. Errors are ignored, because the next poll retries.
 func (o *observer) run(ctx context.Context) {
 	var wait sync.WaitGroup
 	every := func(d time.Duration, look func(context.Context)) {
@@ -83,7 +82,7 @@ func (o *observer) run(ctx context.Context) {
 	wait.Wait()
 }
 
-// dispatchers reads all of them.
+// dispatchers lists all dispatchers.
 func (o *observer) dispatchers(ctx context.Context) ([]*weirv1.Dispatcher, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -110,7 +109,8 @@ func (o *observer) seeDispatchers(ctx context.Context) error {
 	return nil
 }
 
-// seeOperators reads the operators of a state; of finished ones, the newest first until one is known.
+// seeOperators records the operators in a state. Finished ones are read newest first, until they overlap those already
+// known.
 func (o *observer) seeOperators(ctx context.Context, state weirv1.OperatorState) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -130,7 +130,7 @@ func (o *observer) seeOperators(ctx context.Context, state weirv1.OperatorState)
 	return nil
 }
 
-// noteOperator keeps an operator; it reports whether its end was known.
+// noteOperator records an operator and reports whether it was already known to have finished.
 func (o *observer) noteOperator(op *weirv1.Operator) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -140,16 +140,16 @@ func (o *observer) noteOperator(op *weirv1.Operator) bool {
 		return true
 	}
 	o.operators[op.GetId()] = checker.Operator{
-		ID: op.GetId(), Kind: word(op.GetKind().String(), "OPERATOR_KIND_"), Dispatcher: op.GetDispatcher(), To: op.GetTo(), By: op.GetBy(),
+		ID: op.GetId(), Kind: enumName(op.GetKind().String(), "OPERATOR_KIND_"), Dispatcher: op.GetDispatcher(), To: op.GetTo(), By: op.GetBy(),
 		Since: o.restores.Position(now, op.GetSince()), Ended: o.restores.Position(now, op.GetEnded()),
-		Result: word(op.GetResult().String(), "OPERATOR_RESULT_"),
+		Result: enumName(op.GetResult().String(), "OPERATOR_RESULT_"),
 	}
 	return there && old.Ended != 0
 }
 
-func word(name, prefix string) string { return strings.ToLower(strings.TrimPrefix(name, prefix)) }
+func enumName(name, prefix string) string { return strings.ToLower(strings.TrimPrefix(name, prefix)) }
 
-// each asks every server at once, each for at most so long.
+// each calls ask for all servers concurrently, with a short timeout.
 func (o *observer) each(ctx context.Context, ask func(ctx context.Context, i int, cc *grpc.ClientConn)) {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
@@ -160,11 +160,11 @@ func (o *observer) each(ctx context.Context, ask func(ctx context.Context, i int
 	wait.Wait()
 }
 
-// applied asks each server for the last entry that it has applied, and for who leads.
+// applied returns each server's applied index, and the leader.
 func (o *observer) applied(ctx context.Context) (applied map[int]uint64, leader string) {
 	var mu sync.Mutex
 	applied = map[int]uint64{}
-	var newest uint64 // of two that think they lead, the one that has applied more is right
+	var newest uint64 // if two servers claim leadership, the higher applied index wins
 	o.each(ctx, func(ctx context.Context, i int, cc *grpc.ClientConn) {
 		s, err := weirv1.NewClusterClient(cc).GetServerStatus(ctx, &weirv1.GetServerStatusRequest{})
 		if err != nil {
@@ -180,7 +180,7 @@ func (o *observer) applied(ctx context.Context) (applied map[int]uint64, leader 
 	return applied, leader
 }
 
-// leader names the server that leads, "" if none is known to.
+// leader returns the current leader, or "".
 func (o *observer) leader(ctx context.Context) string {
 	_, leader := o.applied(ctx)
 	return leader
@@ -231,7 +231,7 @@ func (o *observer) listed() []checker.Operator {
 	return slices.Collect(maps.Values(o.operators))
 }
 
-// last looks at all that will not change any more.
+// last takes the final sample of operators and hashes.
 func (o *observer) last(ctx context.Context) error {
 	for _, state := range []weirv1.OperatorState{weirv1.OperatorState_OPERATOR_STATE_FINISHED, weirv1.OperatorState_OPERATOR_STATE_RUNNING} {
 		if err := o.seeOperators(ctx, state); err != nil {
@@ -242,7 +242,7 @@ func (o *observer) last(ctx context.Context) error {
 	return nil
 }
 
-// save writes what was seen into the run's folder.
+// save writes the observations to the run directory.
 func (o *observer) save() error {
 	for name, list := range map[string]any{"operators.json": o.listed(), "hashes.json": o.samples()} {
 		raw, err := json.Marshal(list)

@@ -16,13 +16,13 @@ import (
 
 // Options are common to all runs.
 type Options struct {
-	// Seed decides what is asked for and who is killed when.
+	// Seed determines the requests and the fault schedule.
 	Seed uint64
-	// Short is the share of a continuous build.
+	// Short selects the reduced run for CI.
 	Short bool
-	// Trials is how often failover hits an owner in each way; zero: its own number.
+	// Trials is the number of failover trials per failure mode. Zero selects the default.
 	Trials int
-	// Workload, Faults and Time are what `run` puts together; no faults: all that work here.
+	// Workload, Faults and Time configure a composed run. Empty Faults selects all available kinds that are not opt-in.
 	Workload string
 	Faults   []string
 	Time     time.Duration
@@ -32,17 +32,17 @@ type Options struct {
 	Plaintext bool
 	// Aged makes agents and clients outlive the request retention before the first fault.
 	Aged bool
-	// needs are the rare states that a case is made for.
+	// needs lists the rare states that a case must reach.
 	needs []string
 	// Binary is the program under test; empty: it is built.
 	Binary string
-	// Dir is where run folders are made.
+	// Dir is the parent of the run directories.
 	Dir string
-	// Keep keeps the run's folder although all was well.
+	// Keep retains the directory of a successful run.
 	Keep bool
-	// Kept is called with the folder of a run that is kept, when all is written; may be nil.
+	// Kept is an optional callback that receives a retained run directory once it is complete.
 	Kept func(folder string) error
-	// Out is what people read.
+	// Out receives progress messages and the summary.
 	Out io.Writer
 }
 
@@ -76,23 +76,23 @@ func kindNames(patterns []string) (names []string) {
 	return names
 }
 
-// say prints a line for people; that it cannot be printed is no reason to end a run.
-func (o *Options) say(format string, args ...any) { _, _ = fmt.Fprintf(o.Out, format+"\n", args...) }
+// printf prints a line to Out, ignoring write errors.
+func (o *Options) printf(format string, args ...any) { _, _ = fmt.Fprintf(o.Out, format+"\n", args...) }
 
-// ErrFailed says that a run found a violation or did too little.
+// ErrFailed reports that a run found a violation or missed a minimum count.
 var ErrFailed = errors.New("the run failed")
 
-// folder makes the run's folder and the program under test.
+// folder creates the run directory and locates or builds the binary under test.
 func (o *Options) folder(ctx context.Context, name string) (dir, binary string, err error) {
 	dir, err = filepath.Abs(filepath.Join(o.Dir, fmt.Sprintf("%s-%s-seed%d", time.Now().Format("20060102-150405"), name, o.Seed)))
 	if err != nil {
-		return "", "", fmt.Errorf("name run folder: %w", err)
+		return "", "", fmt.Errorf("name run directory: %w", err)
 	}
 	if err := os.MkdirAll(o.Dir, 0o750); err != nil {
-		return "", "", fmt.Errorf("make run folder: %w", err)
+		return "", "", fmt.Errorf("make run directory: %w", err)
 	}
 	if err := os.Mkdir(dir, 0o750); err != nil {
-		return "", "", fmt.Errorf("make run folder: %w; the same run was started in this second", err)
+		return "", "", fmt.Errorf("make run directory: %w; the same run was started in this second", err)
 	}
 	if o.Binary != "" {
 		binary, err = filepath.Abs(o.Binary)
@@ -104,12 +104,12 @@ func (o *Options) folder(ctx context.Context, name string) (dir, binary string, 
 		}
 		return dir, binary, nil
 	}
-	o.say("building the program under test")
+	o.printf("building the program under test")
 	binary, err = cluster.Build(ctx, dir)
 	return dir, binary, err
 }
 
-// Rerun is the line that does the run of that name again.
+// Rerun returns the command line that repeats the named run.
 func (o *Options) Rerun(name string) string {
 	line := fmt.Sprintf("go run ./jepsen/cmd/jepsen %s --seed %d", name, o.Seed)
 	if o.Workload != "" {

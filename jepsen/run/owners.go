@@ -8,8 +8,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// Tenancy is the time of a dispatcher on a node: a line of owners.jsonl. Times are when the observer first saw the log
-// entry applied.
+// Tenancy is a placement, stored as a line of owners.jsonl. Times are when the observer first saw the log entry applied.
 type Tenancy struct {
 	Dispatcher uint64 `json:"dispatcher"`
 	Changefeed string `json:"changefeed"`
@@ -25,7 +24,7 @@ type Tenancy struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-// owners asks for what is remembered of every dispatcher's placements.
+// owners fetches the retained placement history of every dispatcher.
 func (c *composed) owners(ctx context.Context) ([]Tenancy, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()

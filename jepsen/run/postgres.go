@@ -17,12 +17,12 @@ import (
 	"github.com/weir-project/weir/jepsen/nemesis"
 )
 
-// postgres is the run pg-e2e: a server under pgbench is replicated to another one through faults.
+// postgres holds the state of [Postgres].
 type postgres struct {
-	*bench
+	*harness
 	plan postgresPlan
-	// upstream and downstream are the two servers. The agents reach them through links that can be cut; the harness does
-	// not.
+	// upstream and downstream are the source and sink. Agents connect through relays that can be partitioned, and the
+	// harness connects directly.
 	upstream, downstream *side
 	lag                  *lag
 }
@@ -35,9 +35,9 @@ type side struct {
 	link   *link.Link
 }
 
-// postgresPlan is what the run must have done.
+// postgresPlan holds the run's parameters and minimum counts.
 type postgresPlan struct {
-	// load lasts at least so long, and goes on until every floor is reached, but not for longer than most.
+	// load and most bound the duration. In between, the load stops once all minimum counts are met.
 	load, most time.Duration
 	faults     map[nemesis.Class]int // that hit a write in flight
 	moves      int
@@ -62,14 +62,14 @@ func postgresPlanOf(short bool) postgresPlan {
 
 const benchFeed = "bench"
 
-// Postgres replicates pgbench from one PostgreSQL server to another under kills, pauses, cuts, moves and splits, and
-// checks that every table is equal in the end and that no stale owner has written.
+// Postgres replicates pgbench between two PostgreSQL servers under kills, pauses, partitions, moves and splits. It checks
+// that the tables end up equal and that no stale owner wrote.
 func Postgres(ctx context.Context, o *Options) (err error) {
-	b, err := newBench(ctx, o, "pg-e2e", nil)
+	b, err := newHarness(ctx, o, "pg-e2e", nil)
 	if err != nil {
 		return err
 	}
-	p := &postgres{bench: b, plan: postgresPlanOf(o.Short)}
+	p := &postgres{harness: b, plan: postgresPlanOf(o.Short)}
 	defer func() { err = errors.Join(err, b.close(), p.close()) }()
 	if err := p.prepare(ctx); err != nil {
 		return err
@@ -78,7 +78,7 @@ func Postgres(ctx context.Context, o *Options) (err error) {
 	if err != nil {
 		return err
 	}
-	o.say("load and faults are over; waiting for everything to run and arrive")
+	o.printf("load and faults are over; waiting for everything to run and arrive")
 	if err := p.settle(ctx, found); err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (p *postgres) close() error {
 	return err
 }
 
-// prepare starts both servers, fills the one, and has the other one follow.
+// prepare starts both databases, initializes pgbench and creates the changefeed.
 func (p *postgres) prepare(ctx context.Context) (err error) {
 	if p.upstream, err = startSide(ctx, database.Logical); err != nil {
 		return err
@@ -146,7 +146,7 @@ func (p *postgres) prepare(ctx context.Context) (err error) {
 	if err := p.pgbench(ctx, "-i", "-q", "-s", strconv.Itoa(p.plan.branches)); err != nil {
 		return err
 	}
-	// Without a key nobody could tell the rows of the history apart.
+	// Replication needs a primary key, which pgbench_history lacks.
 	if _, err := p.upstream.db.ExecContext(ctx, "ALTER TABLE pgbench_history ADD COLUMN id bigserial PRIMARY KEY"); err != nil {
 		return fmt.Errorf("give the history a key: %w", err)
 	}
@@ -155,7 +155,7 @@ func (p *postgres) prepare(ctx context.Context) (err error) {
 	}
 	said, err := p.weir(ctx, "changefeed", "create", benchFeed, "--source", p.upstream.uri(), "--sink", p.downstream.uri()+"&ledger=true",
 		"--table", "pgbench_accounts,split=4", "--table", "pgbench_branches", "--table", "pgbench_tellers", "--table", "pgbench_history", "--timeout", "60s")
-	p.options.say("%s", said)
+	p.options.printf("%s", said)
 	return err
 }
 
@@ -209,9 +209,9 @@ func (p *postgres) underLoad(ctx context.Context) ([]nemesis.Fault, error) {
 		return p.pgbench(ctx, "-n", "-c", "8", "-j", "2", "-R", "300", "-T", seconds, "--random-seed", strconv.FormatUint(p.options.Seed, 10))
 	})
 	background(func(ctx context.Context) error { p.watch(ctx); return nil })
-	shuffler := &shuffler{bench: p.bench, rand: rand.New(rand.NewPCG(p.options.Seed, 1)), accounts: 100_000 * p.plan.branches}
+	shuffler := &shuffler{harness: p.harness, rand: rand.New(rand.NewPCG(p.options.Seed, 1)), accounts: 100_000 * p.plan.branches}
 	background(func(ctx context.Context) error {
-		// Whoever copies a range begins anew when it is moved: what is moved every few seconds is never copied.
+		// A move restarts the initial copy, so frequent moves would keep it from finishing.
 		for end := time.Now().Add(p.plan.load); !p.lag.hasCopied() && time.Now().Before(end) && ctx.Err() == nil; {
 			time.Sleep(100 * time.Millisecond)
 		}
@@ -225,7 +225,7 @@ func (p *postgres) underLoad(ctx context.Context) ([]nemesis.Fault, error) {
 		Cluster: p.cluster, Leader: p.leader, Rand: rand.New(rand.NewPCG(p.options.Seed, 2)), Want: p.plan.faults,
 		Links: map[nemesis.Class]*link.Link{nemesis.SourceCut: p.upstream.link, nemesis.SinkCut: p.downstream.link},
 		Tell: func(f nemesis.Fault) {
-			p.options.say("%v", f)
+			p.options.printf("%v", f)
 			had[f.Class]++
 			if time.Since(begun) > p.plan.load && p.fulfilled(ctx, had, shuffler) {
 				stop()
@@ -242,7 +242,7 @@ func (p *postgres) underLoad(ctx context.Context) ([]nemesis.Fault, error) {
 	return found, errors.Join(err, <-errs)
 }
 
-// fulfilled says whether all has happened that the plan asks for.
+// fulfilled reports whether all minimum counts are met.
 func (p *postgres) fulfilled(ctx context.Context, had map[nemesis.Class]int, s *shuffler) bool {
 	for class, want := range p.plan.faults {
 		if had[class] < want {
@@ -262,7 +262,7 @@ func (p *postgres) commits(ctx context.Context) (n int64, err error) {
 	return n, nil
 }
 
-// leader names the server that leads, "" if none is known to.
+// leader returns the current leader, or "".
 func (p *postgres) leader(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -273,7 +273,7 @@ func (p *postgres) leader(ctx context.Context) string {
 	return status.GetLeader()
 }
 
-// changeSchemas changes tables while everything else goes on.
+// changeSchemas periodically executes DDL on the source.
 func (p *postgres) changeSchemas(ctx context.Context) error {
 	for n := 1; ; n++ {
 		select {

@@ -16,14 +16,13 @@ import (
 	"github.com/weir-project/weir/jepsen/nemesis"
 )
 
-// lag is how far the watermark lies behind the upstream, in time: when the upstream's log had the watermark's position is
-// known from looking at it now and then.
+// lag measures the watermark's lag in time, using samples of the source's WAL position.
 type lag struct {
 	mu      sync.Mutex
 	begun   time.Time
 	start   uint64    // the watermark while the tables are copied
 	copied  time.Time // when it moved first
-	passed  []moment  // ends of the log, in order
+	passed  []moment  // WAL position samples, oldest first
 	figures []time.Duration
 }
 
@@ -77,14 +76,14 @@ func (l *lag) add(now time.Time, end, watermark uint64) {
 	l.passed = l.passed[at:]
 }
 
-// hasCopied says whether the first copies are complete: the watermark has moved.
+// hasCopied reports whether the first copies are complete: the watermark has moved.
 func (l *lag) hasCopied() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return !l.copied.IsZero()
 }
 
-// text is the lag in words.
+// text formats the lag statistics.
 func (l *lag) text() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -144,7 +143,7 @@ func (p *postgres) settle(ctx context.Context, found []nemesis.Fault) error {
 	}
 }
 
-// waitsFor says what does not run at or behind a position, empty if everything does.
+// waitsFor describes the dispatchers that are not running or have not reached end. It returns "" if there are none.
 func (p *postgres) waitsFor(ctx context.Context, end uint64) string {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -155,7 +154,7 @@ func (p *postgres) waitsFor(ctx context.Context, end uint64) string {
 		}
 		if d.GetPhase() != weirv1.Phase_PHASE_RUNNING || d.GetOperator() != 0 || d.GetProgress().GetEpoch() != d.GetEpoch() || d.GetProgress().GetPosition().GetTs() < end {
 			waits = append(waits, fmt.Sprintf("dispatcher %d of %s is %s on %q at %d of %d", d.GetId(), d.GetTable(),
-				word(d.GetPhase().String(), "PHASE_"), d.GetNode(), d.GetProgress().GetPosition().GetTs(), end))
+				enumName(d.GetPhase().String(), "PHASE_"), d.GetNode(), d.GetProgress().GetPosition().GetTs(), end))
 		}
 	}
 	if feed, err := p.admin.Changefeed(ctx, benchFeed, nil); err == nil && feed.GetReason() != "" {
@@ -164,7 +163,7 @@ func (p *postgres) waitsFor(ctx context.Context, end uint64) string {
 	return strings.Join(waits, "; ")
 }
 
-// check compares the databases and looks at what the sink and the agents noted.
+// check compares the databases and checks the sink and agent ledgers.
 func (p *postgres) check(ctx context.Context) error {
 	tables, err := tablesOf(ctx, p.upstream.db)
 	if err != nil {
@@ -197,7 +196,7 @@ func (p *postgres) check(ctx context.Context) error {
 
 // leftSlots checks that killed agents have left no replication slot behind.
 func (p *postgres) leftSlots(ctx context.Context) error {
-	const patience = 30 * time.Second
+	const timeout = 30 * time.Second
 	for begun := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		var n int
 		if err := p.upstream.db.QueryRowContext(ctx, "SELECT count(*) FROM pg_replication_slots").Scan(&n); err != nil {
@@ -206,7 +205,7 @@ func (p *postgres) leftSlots(ctx context.Context) error {
 		if n == 1 {
 			return nil
 		}
-		if time.Since(begun) > patience {
+		if time.Since(begun) > timeout {
 			p.summary.violate("%d replication slots are left at the upstream, not the changefeed's one", n)
 			return nil
 		}

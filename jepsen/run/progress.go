@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// progress tells people how far a composed run is.
+// progress prints the status of a composed run.
 type progress struct {
 	of   *composed
 	ends time.Time
@@ -31,12 +31,12 @@ func (p *progress) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		pause(ctx, 10*time.Second)
 		if ctx.Err() == nil {
-			p.of.options.say("%s", p.line(ctx))
+			p.of.options.printf("%s", p.line(ctx))
 		}
 	}
 }
 
-// line is how things stand now.
+// line formats the current status.
 func (p *progress) line(ctx context.Context) string {
 	outcomes := p.of.recorder.Outcomes()
 	leader := p.of.watch.leader(ctx)
@@ -58,8 +58,8 @@ func (p *progress) line(ctx context.Context) string {
 		outcomes[history.Unknown], p.over, p.hit, active, leader, p.of.summary.violations()+checker.Hashes(p.of.Observer.samples()).Count)
 }
 
-// tell hears of faults as they begin and end.
-func (p *progress) tell(r fault.Record) {
+// onFault is called when a fault is injected and when it is healed.
+func (p *progress) onFault(r fault.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r.Mended == 0 {
@@ -79,5 +79,5 @@ func (p *progress) tell(r fault.Record) {
 	if r.Overlaps > 0 {
 		text += fmt.Sprintf(", beside %d others", r.Overlaps)
 	}
-	p.of.options.say("%s", text)
+	p.of.options.printf("%s", text)
 }

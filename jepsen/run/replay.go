@@ -21,30 +21,30 @@ import (
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
-// replay is the run of the same name.
+// replay holds the state of [Replay].
 type replay struct {
-	*bench
+	*harness
 	rand      *rand.Rand
 	observer  *observer
 	board     *workload.Board
 	clients   []*workload.Client
-	snapshots int // restarts that found one
+	snapshots int // restarts that had a snapshot
 	restarts  int
 }
 
-// replayPlan is what the run must have done.
+// replayPlan holds the run's minimum counts.
 type replayPlan struct{ commands, restarts int }
 
-// operations is how many it takes for so many commands: some are sent twice.
+// operations returns the number of operations needed, allowing for duplicate requests.
 func (p replayPlan) operations() int { return p.commands * 4 / 3 }
 
-// compared is at how many indexes servers must come to the same hash after a restart as before.
+// compared returns the minimum number of indexes to compare across restarts.
 func (p replayPlan) compared() int { return 10 * p.restarts }
 
 // Replay makes a few thousand commands while servers are killed and restart from snapshot and log, and compares their
 // state hashes at many indexes, before and after.
 func Replay(ctx context.Context, o *Options) (err error) {
-	b, err := newBench(ctx, o, "replay", func(c *cluster.Config) {
+	b, err := newHarness(ctx, o, "replay", func(c *cluster.Config) {
 		c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = 200, time.Second, 100
 	})
 	if err != nil {
@@ -55,7 +55,7 @@ func Replay(ctx context.Context, o *Options) (err error) {
 	if o.Short {
 		plan = replayPlan{commands: 1000, restarts: 3}
 	}
-	r := &replay{bench: b, rand: rand.New(rand.NewPCG(o.Seed, 0x5eed)), board: workload.NewBoard([]string{"n1", "n2", "n3"})}
+	r := &replay{harness: b, rand: rand.New(rand.NewPCG(o.Seed, 0x5eed)), board: workload.NewBoard([]string{"n1", "n2", "n3"})}
 	if err := r.prepare(ctx); err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (r *replay) prepare(ctx context.Context) error {
 	}); err != nil {
 		return fmt.Errorf("create changefeed: %w", err)
 	}
-	if r.observer, err = newObserver(r.bench, r.board, map[string]workload.Group{replayFeed: workload.Small}); err != nil {
+	if r.observer, err = newObserver(r.harness, r.board, map[string]workload.Group{replayFeed: workload.Small}); err != nil {
 		return err
 	}
 	for i := range 6 {
@@ -99,7 +99,7 @@ func (r *replay) prepare(ctx context.Context) error {
 	return nil
 }
 
-// drive makes commands and restarts servers until both have had their share.
+// drive sends commands and restarts servers until both minimum counts are met.
 func (r *replay) drive(ctx context.Context, plan replayPlan) error {
 	work, stop := context.WithCancel(ctx)
 	defer stop()
@@ -144,8 +144,8 @@ func (r *replay) compare(ctx context.Context) {
 	}
 }
 
-// restartAll kills and restarts one server after the other, and asks each at which it is back for the hashes that were
-// noted before. A server may have made a snapshot of them just before it was killed; then further restarts make up for it.
+// restartAll kills and restarts the servers in turn, and reads the recorded hashes again after each restart. It adds
+// restarts if too few indexes were compared, as when a server took a snapshot just before the kill.
 func (r *replay) restartAll(ctx context.Context, plan replayPlan) error {
 	each := plan.operations() / (plan.restarts + 1)
 	for n := 0; n < plan.restarts || r.compared() < plan.compared() && n < 5*plan.restarts; n++ {
@@ -171,7 +171,7 @@ func (r *replay) restartAll(ctx context.Context, plan replayPlan) error {
 			return err
 		}
 		r.restarts++
-		r.options.say("restart %d: %s (pid %d killed), %d snapshots in its folder, %d commands so far",
+		r.options.printf("restart %d: %s (pid %d killed), %d snapshots in its folder, %d commands so far",
 			n+1, server.Name, life.PID, found, r.recorder.Count())
 		if err := r.back(ctx, n%len(r.servers)); err != nil {
 			if ctx.Err() != nil {
@@ -200,12 +200,12 @@ func (r *replay) awaitSnapshot(ctx context.Context, server string) {
 	}
 }
 
-// tail is how many entries behind its newest snapshot a server is to have when it is killed, and room for how long the
-// noting of their hashes takes: the next snapshot comes 200 entries after the last.
+// tail is the number of entries that a server should have after its latest snapshot when killed. tailRoom is the tolerance,
+// which leaves time to record their hashes before the next snapshot at 200 entries.
 const tail, tailRoom = 50, 60
 
-// awaitTail waits until a server has enough of its log behind its newest snapshot, and notes the hashes there: after the
-// restart it must come to the same ones from the snapshot and this part of the log.
+// awaitTail waits until a server has enough entries after its latest snapshot, and records their hashes. Replay after the
+// restart must reproduce them.
 func (r *replay) awaitTail(ctx context.Context, server int, name string) {
 	for range 400 {
 		applied, _ := r.observer.applied(ctx)
@@ -220,7 +220,7 @@ func (r *replay) awaitTail(ctx context.Context, server int, name string) {
 	}
 }
 
-// newestSnapshot is the index of a server's newest snapshot, as its folder's name says it: term-index-time.
+// newestSnapshot returns the index of a server's latest snapshot, whose directory is named term-index-time.
 func (r *replay) newestSnapshot(server string) uint64 {
 	newest := uint64(0)
 	for _, pattern := range []string{"snapshots/*-*-*", "*/snapshots/*-*-*"} {
@@ -238,7 +238,7 @@ func (r *replay) newestSnapshot(server string) uint64 {
 	return newest
 }
 
-// snapshotsOf counts complete snapshots in a server's folder.
+// snapshotsOf counts complete snapshots in a server's data directory.
 func (r *replay) snapshotsOf(server string) int {
 	found := 0
 	for _, pattern := range []string{"snapshots/*/meta.json", "*/snapshots/*/meta.json"} {
@@ -269,7 +269,7 @@ func (r *replay) back(ctx context.Context, server int) error {
 	}
 }
 
-// again asks every server anew for the newest hashes noted so far: a restarted one has them from snapshot and log.
+// again rereads the most recently recorded hashes, which a restarted server has recomputed from its snapshot and log.
 func (r *replay) again(ctx context.Context) {
 	const newest = 60
 	seen := map[uint64]bool{}
@@ -290,10 +290,10 @@ func (r *replay) finish(ctx context.Context, plan replayPlan) error {
 	if err != nil {
 		return err
 	}
-	if err := r.serving(ctx, 30*time.Second); err != nil {
+	if err := r.awaitServing(ctx, 30*time.Second); err != nil {
 		r.summary.violate("after the last restart: %v", err)
 	}
-	again, err := askAgain(ctx, r.bench, ops)
+	again, err := resendAll(ctx, r.harness, ops)
 	if err != nil {
 		return err
 	}

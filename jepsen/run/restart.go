@@ -32,7 +32,7 @@ func (c *composed) recordRecovery(err error) error {
 	case errors.Is(err, fault.ErrRestartFailed), errors.Is(err, fault.ErrViolation):
 		c.summary.violate("%v", err)
 	case errors.Is(err, fault.ErrUnanswered):
-		c.summary.overdue(err)
+		c.summary.recordTimeout(err)
 	default:
 		return err
 	}

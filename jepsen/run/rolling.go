@@ -17,21 +17,22 @@ import (
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
-// clientPatience is how long a client waits during planned operations.
-const clientPatience = 5 * time.Second
+// clientTimeout is how long a client waits during planned operations.
+const clientTimeout = 5 * time.Second
 
 const rollsFile = "rolls.jsonl"
 
-// roll is a process that was restarted as planned.
+// roll records a planned restart.
 type roll struct {
 	Process string `json:"process"`
 	Begun   int64  `json:"begun"`
 	Ended   int64  `json:"ended"`
-	// Drained: it had nothing left when it was stopped.
+	// Drained is set if the agent's drain completed before it was stopped.
 	Drained bool `json:"drained,omitempty"`
 }
 
-// rolling restarts one process after the other, agents after a drain, while clients with little patience ask for operators.
+// rolling is a workload that restarts each process in turn, draining agents first, while clients with short timeouts submit
+// operators.
 type rolling struct {
 	*flow
 	rolls []roll
@@ -48,7 +49,7 @@ func rollingOperations() *Workload {
 	}
 }
 
-// Prepare makes the clients impatient.
+// Prepare also shortens the client timeouts.
 func (w *rolling) Prepare(ctx context.Context) error {
 	if err := w.flow.Prepare(ctx); err != nil {
 		return err
@@ -56,13 +57,13 @@ func (w *rolling) Prepare(ctx context.Context) error {
 	w.race.NoMerges = true
 	for _, c := range w.clients {
 		for _, one := range []workload.Doer{c.Doer, c.Twin} {
-			budget(one, clientPatience)
+			budget(one, clientTimeout)
 		}
 	}
 	return nil
 }
 
-// Load restarts beside everything else. If faults have held the restarts up, it goes on until there were enough.
+// Load runs the restarts alongside the workload. If faults delayed them, it continues until the minimum count is met.
 func (w *rolling) Load(ctx context.Context) error {
 	const grace = 30 * time.Second
 	load, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -88,7 +89,7 @@ func (w *rolling) enough() bool {
 	return len(w.rolls) >= minimumRolls && slices.ContainsFunc(w.rolls, func(r roll) bool { return r.Drained })
 }
 
-// restart stops a process as planned and waits until it serves again. Faults may come in between: then it is as it is.
+// restart gracefully restarts a process and waits until it serves. If a fault prevents that, the restart is not counted.
 func (w *rolling) restart(ctx context.Context, p *cluster.Process) {
 	if !p.Runs() {
 		return
@@ -101,9 +102,9 @@ func (w *rolling) restart(ctx context.Context, p *cluster.Process) {
 	if ctx.Err() != nil {
 		return
 	}
-	p.Stop(stopPatience)
-	_ = p.Start() // somebody else may have been faster
-	up := w.serving(ctx, 20*time.Second)
+	p.Stop(stopTimeout)
+	_ = p.Start() // it may already have been restarted
+	up := w.awaitServing(ctx, 20*time.Second)
 	if p.Role == cluster.ServerRole && up == nil {
 		up = fault.CatchUp(ctx, w.admin, w.cluster, p)
 	}
@@ -112,7 +113,7 @@ func (w *rolling) restart(ctx context.Context, p *cluster.Process) {
 	}
 }
 
-// drain takes an agent's work away and says whether that came to an end.
+// drain drains an agent and reports whether the drain completed.
 func (w *rolling) drain(ctx context.Context, node string) bool {
 	if _, err := w.admin.StartDrain(ctx, node); err != nil {
 		return false
@@ -132,7 +133,7 @@ func (w *rolling) undrain(ctx context.Context, node string) {
 	_, _ = w.admin.ClearDrain(ctx, node) // Settle does it again
 }
 
-// Settle ends every drain and starts who does not run.
+// Settle clears all drains and starts any stopped process.
 func (w *rolling) Settle(ctx context.Context) error {
 	for _, a := range w.cluster.Agents {
 		w.undrain(ctx, a.Name)
@@ -140,7 +141,7 @@ func (w *rolling) Settle(ctx context.Context) error {
 	return errors.Join(w.cluster.Start(), w.flow.Settle(ctx))
 }
 
-// Collect writes the restarts down.
+// Collect saves the restart records.
 func (w *rolling) Collect(ctx context.Context) error {
 	return errors.Join(w.flow.Collect(ctx), writeLines(w.path(rollsFile), w.rolls))
 }
@@ -154,11 +155,11 @@ func checkRolling(_ context.Context, folder string, s *Summary) error {
 	if err != nil {
 		return err
 	}
-	troubles, err := troublesOf(folder)
+	troubles, err := faultIntervals(folder)
 	if err != nil {
 		return err
 	}
-	if calm := checker.Budget(ops, troubles, clientPatience); calm.Looked > 0 || len(troubles) == 0 {
+	if calm := checker.Budget(ops, troubles, clientTimeout); calm.Looked > 0 || len(troubles) == 0 {
 		s.add(calm)
 	} else {
 		s.note("every request met a fault: what planned operations cost clients cannot be told")
@@ -174,10 +175,10 @@ func checkRolling(_ context.Context, folder string, s *Summary) error {
 	return nil
 }
 
-// troublesOf are the times of a run's faults.
-func troublesOf(folder string) (list []checker.Trouble, err error) {
+// faultIntervals returns the interval of each fault of a run.
+func faultIntervals(folder string) (list []checker.Trouble, err error) {
 	records, err := readLines[fault.Record](filepath.Join(folder, "faults.jsonl"))
-	if errors.Is(err, os.ErrNotExist) { // nothing was to break
+	if errors.Is(err, os.ErrNotExist) { // a run without faults
 		return nil, nil
 	}
 	for i := range records {

@@ -15,10 +15,10 @@ import (
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
-// arriveBound is how long after the faults everything may take to run and to arrive.
-const arriveBound = 90 * time.Second
+// settleTimeout is the time allowed for convergence after the last fault.
+const settleTimeout = 90 * time.Second
 
-// settle ends the run: the history is closed, every request is asked again, and everything comes to rest.
+// settle closes the history, resends every request and waits for the cluster to converge.
 func (k *kills) settle(ctx context.Context) ([]*history.Operation, error) {
 	for _, f := range k.feeds {
 		if err := f.log.Touch(); err != nil {
@@ -33,10 +33,10 @@ func (k *kills) settle(ctx context.Context) ([]*history.Operation, error) {
 		return nil, err
 	}
 	healed := time.Now()
-	if err := k.serving(ctx, 30*time.Second); err != nil {
+	if err := k.awaitServing(ctx, 30*time.Second); err != nil {
 		k.summary.violate("30 s after the faults: %v", err)
 	}
-	again, err := askAgain(ctx, k.bench, ops)
+	again, err := resendAll(ctx, k.harness, ops)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func (k *kills) settle(ctx context.Context) ([]*history.Operation, error) {
 	if err := k.renew(ctx); err != nil {
 		return nil, err
 	}
-	if err := k.observer.arrive(ctx, k.feeds, arriveBound); err != nil {
+	if err := k.observer.awaitCaughtUp(ctx, k.feeds, settleTimeout); err != nil {
 		k.summary.violate("%v", err)
 		return ops, nil
 	}
@@ -53,8 +53,7 @@ func (k *kills) settle(ctx context.Context) ([]*history.Operation, error) {
 	return ops, nil
 }
 
-// renew adds the tables whose dispatchers are gone: a removal that was never carried out in the run was when it was asked
-// for again.
+// renew re-adds tables that have no dispatcher. Resending can apply a removal that was not applied during the run.
 func (k *kills) renew(ctx context.Context) error {
 	list, err := k.observer.dispatchers(ctx)
 	if err != nil {
@@ -72,7 +71,7 @@ func (k *kills) renew(ctx context.Context) error {
 			if there[f.name+"."+t.Name] {
 				continue
 			}
-			// The table may be there without a dispatcher, or not: the drop is refused then, which is as good.
+			// The table may still exist without a dispatcher. If it does not, the rejection is harmless.
 			_, _ = k.admin.DropTables(ctx, &weirv1.DropTablesRequest{Changefeed: f.name, Tables: []*weirv1.TableRef{{Schema: "public", Name: t.Name}}})
 			_, err := k.admin.AddTables(ctx, &weirv1.AddTablesRequest{Changefeed: f.name, Tables: []*weirv1.TableSpec{{Schema: "public", Name: t.Name}}})
 			if err != nil {
@@ -83,8 +82,8 @@ func (k *kills) renew(ctx context.Context) error {
 	return nil
 }
 
-// askAgain sends every request once more under its id, by several connections, and returns the answers.
-func askAgain(ctx context.Context, b *bench, ops []*history.Operation) (map[string]history.Answer, error) {
+// resendAll resends every request under its original id and returns the responses.
+func resendAll(ctx context.Context, b *harness, ops []*history.Operation) (map[string]history.Answer, error) {
 	const workers = 8
 	first := map[string]*history.Operation{}
 	var order []string
@@ -117,7 +116,8 @@ func askAgain(ctx context.Context, b *bench, ops []*history.Operation) (map[stri
 	return answers, nil
 }
 
-// verdict asks until a verdict comes, for some seconds. A try that ends without one may be what a later one is told of.
+// verdict retries a request for a few seconds. An attempt with an unknown outcome sets MayLinger, because a later attempt
+// may replay its verdict.
 func verdict(ctx context.Context, c *caller.Caller, at int, op *history.Operation) history.Answer {
 	r := caller.Request{ID: op.Request, TimeMS: op.RequestTimeMS}
 	var a history.Answer
@@ -132,7 +132,7 @@ func verdict(ctx context.Context, c *caller.Caller, at int, op *history.Operatio
 	return a
 }
 
-// check looks at everything that the run left behind.
+// check stops the cluster and runs the checkers.
 func (k *kills) check(ctx context.Context, ops []*history.Operation) error {
 	if err := k.observer.last(ctx); err != nil {
 		k.summary.violate("after the faults: %v", err)
@@ -173,7 +173,7 @@ func (k *kills) checkSink(ctx context.Context, f *feed, agents *evidence.Agents)
 		return err
 	}
 	k.summary.add(checker.SinkOrder(f.name, entries))
-	if !k.arrived { // which is a violation already; that rows are missing says nothing more
+	if !k.arrived { // already a violation, which explains any missing rows
 		return nil
 	}
 	var gaps map[string][]changelog.Gap

@@ -12,12 +12,12 @@ import (
 	"github.com/weir-project/weir/jepsen/changelog"
 )
 
-// shuffler moves dispatchers about, and splits and merges those of the accounts.
+// shuffler moves random dispatchers, and splits and merges those of pgbench_accounts.
 type shuffler struct {
-	*bench
+	*harness
 	rand     *rand.Rand
 	accounts int
-	// moves and reshaped are what was admitted: moves, and splits and merges.
+	// moves counts admitted moves, and reshaped counts admitted splits and merges.
 	moves, reshaped atomic.Int64
 }
 
@@ -34,7 +34,7 @@ func (s *shuffler) run(ctx context.Context) {
 	}
 }
 
-// once asks for one operator. That it is refused is nothing: much is under way.
+// once submits one operator. Rejections are expected.
 func (s *shuffler) once(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()

@@ -11,15 +11,14 @@ import (
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
-// Stage is a running cluster with all that a workload plays with: what a bench has, an observer, and the times that the
-// cluster lives by.
+// Stage is a workload's environment: the running cluster, an observer and the lease timing.
 type Stage struct {
-	*bench
-	// Seed is that of the run.
+	*harness
+	// Seed is the run's seed.
 	Seed uint64
-	// Observer looks at the cluster all the time.
+	// Observer polls the cluster.
 	Observer *observer
-	// Board is what clients know of the cluster; [Stage.Groups] says what may be done to whom.
+	// Board is the clients' shared view of the cluster.
 	Board *workload.Board
 	// Lease and Heartbeat are those of the agents.
 	Lease, Heartbeat time.Duration
@@ -28,23 +27,23 @@ type Stage struct {
 	relays []*link.Link
 }
 
-// newStage puts an observer onto a bench.
-func newStage(b *bench, net *hosts.Net) (*Stage, error) {
+// newStage wraps a harness and creates its observer.
+func newStage(b *harness, net *hosts.Net) (*Stage, error) {
 	var nodes []string
 	for _, a := range b.cluster.Agents {
 		nodes = append(nodes, a.Name)
 	}
-	s := &Stage{bench: b, Seed: b.options.Seed, Board: workload.NewBoard(nodes), Lease: fenceLease, Heartbeat: fenceHeartbeat, net: net}
+	s := &Stage{harness: b, Seed: b.options.Seed, Board: workload.NewBoard(nodes), Lease: fenceLease, Heartbeat: fenceHeartbeat, net: net}
 	var err error
 	s.Observer, err = newObserver(b, s.Board, map[string]workload.Group{})
 	return s, err
 }
 
-// Group says what clients may do to the dispatchers of a changefeed. It must be called before the load begins.
+// Group assigns a changefeed to a workload group. It must be called before the load begins.
 func (s *Stage) Group(changefeed string, g workload.Group) { s.Observer.groups[changefeed] = g }
 
-// Reach gives the agents a way to a server of the harness, mostly a database: it takes the server's URL and returns the one
-// that agents are to be given. What goes there passes the network between the hosts, and can be cut off with it.
+// Reach exposes a server of the harness, usually a database, to the agents and returns the URL for them. That traffic
+// crosses the virtual network and is subject to its faults.
 func (s *Stage) Reach(raw string) (string, error) {
 	if s.net == nil {
 		return raw, nil
@@ -62,8 +61,8 @@ func (s *Stage) Reach(raw string) (string, error) {
 	return u.String(), nil
 }
 
-// leave ends what the stage has opened.
-func (s *Stage) leave() error {
+// closeRelays closes the relays opened by Reach.
+func (s *Stage) closeRelays() error {
 	var errs []error
 	for _, r := range s.relays {
 		errs = append(errs, r.Close())

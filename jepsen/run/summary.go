@@ -12,14 +12,14 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// Count is a figure with the least that it must be.
+// Count is a measured value and its required minimum.
 type Count struct {
 	Name  string  `json:"name"`
 	Have  float64 `json:"have"`
 	Floor float64 `json:"floor"`
 }
 
-// Summary is what a run did and found.
+// Summary is the result of a run.
 type Summary struct {
 	Run      string            `json:"run"`
 	Seed     uint64            `json:"seed"`
@@ -29,15 +29,14 @@ type Summary struct {
 	Outcomes map[string]int    `json:"outcomes"`
 	Counts   []Count           `json:"counts"`
 	Reports  []*checker.Report `json:"reports"`
-	// Violations are those that no report has.
+	// Violations holds the violations found outside the checkers.
 	Violations []string `json:"violations,omitempty"`
-	// Late counts those of Violations that say only that the cluster gave no answer in time.
+	// Late counts the Violations that are only timeouts.
 	Late int `json:"late,omitempty"`
-	// Again is the folder of the same run played once more, which was all right: this one had found nothing that a busy
-	// machine cannot be blamed for.
+	// Again is the directory of the successful retry of an inconclusive run.
 	Again string `json:"again,omitempty"`
 
-	mu sync.Mutex // of Violations while a run goes on: others look at how many there are
+	mu sync.Mutex // guards Violations during the run
 }
 
 func (s *Summary) note(format string, args ...any) {
@@ -54,8 +53,8 @@ func (s *Summary) violate(format string, args ...any) {
 	s.Violations = append(s.Violations, fmt.Sprintf(format, args...))
 }
 
-// overdue notes that the cluster did not answer in time, although nothing was broken any more.
-func (s *Summary) overdue(err error) {
+// recordTimeout records a timeout that occurred after all faults were healed.
+func (s *Summary) recordTimeout(err error) {
 	s.violate("after the faults: %v", err)
 	s.Late++
 }
@@ -68,7 +67,7 @@ func (s *Summary) explain(err error) error {
 	return err
 }
 
-// add takes reports; those of one check become one.
+// add adds reports, merging those of the same checker.
 func (s *Summary) add(reports ...*checker.Report) {
 	for _, r := range reports {
 		at := slices.IndexFunc(s.Reports, func(o *checker.Report) bool { return o.Check == r.Check })
@@ -80,7 +79,8 @@ func (s *Summary) add(reports ...*checker.Report) {
 	}
 }
 
-// merge adds up; least figures stay the least, of medians and longest ones the larger is kept.
+// merge adds r to into. Figures are summed, except that "least" keeps the minimum, and "median" and "longest" keep the
+// maximum.
 func merge(into, r *checker.Report) {
 	into.Looked += r.Looked
 	into.Count += r.Count
@@ -110,7 +110,7 @@ func merge(into, r *checker.Report) {
 	}
 }
 
-// outcomes counts operations by kind and outcome.
+// outcomes counts operations by outcome and reason.
 func (s *Summary) outcomes(ops []*history.Operation) {
 	s.Outcomes = map[string]int{}
 	for _, op := range ops {
@@ -122,7 +122,7 @@ func (s *Summary) outcomes(ops []*history.Operation) {
 	}
 }
 
-// violations is how many there are in all.
+// violations returns the total number of violations.
 func (s *Summary) violations() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,7 +133,7 @@ func (s *Summary) violations() int {
 	return n
 }
 
-// short returns what is under its floor, checks that looked at nothing included.
+// short describes the missed minimum counts and the checkers that examined nothing.
 func (s *Summary) short() []string {
 	var list []string
 	for _, c := range s.Counts {
@@ -149,8 +149,8 @@ func (s *Summary) short() []string {
 	return list
 }
 
-// finish prints the summary, writes it into the folder, and returns ErrFailed if the run failed. A clean folder that
-// nobody wants to keep is removed.
+// finish saves and prints the summary, and returns ErrFailed if the run failed. It removes a successful run's directory
+// unless Keep is set.
 func (s *Summary) finish(o *Options) error {
 	if err := s.write(s.Folder); err != nil {
 		return err
@@ -159,7 +159,7 @@ func (s *Summary) finish(o *Options) error {
 	s.print(o, short)
 	if kept := o.Keep || s.violations() > 0 || len(short) > 0; kept && o.Kept != nil {
 		if err := o.Kept(s.Folder); err != nil {
-			o.say("the run's folder is complete, but: %v", err)
+			o.printf("the run's folder is complete, but: %v", err)
 		}
 	}
 	if s.violations() > 0 || len(short) > 0 {
@@ -167,14 +167,14 @@ func (s *Summary) finish(o *Options) error {
 	}
 	if !o.Keep {
 		if err := os.RemoveAll(s.Folder); err != nil {
-			return fmt.Errorf("remove run folder: %w", err)
+			return fmt.Errorf("remove run directory: %w", err)
 		}
 	}
 	return nil
 }
 
 func (s *Summary) print(o *Options, short []string) {
-	p := o.say
+	p := o.printf
 	p("")
 	p("%s, seed %d", s.Run, s.Seed)
 	for _, n := range s.Notes {

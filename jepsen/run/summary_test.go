@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/jepsen/checker"
 )
 
-// ended finishes a run that saw what the change says.
+// ended finishes a run after applying a change to its summary.
 func ended(t *testing.T, change func(*Summary)) (out, folder string, err error) {
 	t.Helper()
 	folder = filepath.Join(t.TempDir(), "run")
@@ -92,7 +92,7 @@ func TestReportsOfOneCheckAddUp(t *testing.T) {
 
 func TestOnlyWhatTookTooLongIsDoubtful(t *testing.T) {
 	late := &Summary{}
-	late.overdue(errors.New("a server gave no answer"))
+	late.recordTimeout(errors.New("a server gave no answer"))
 	late.add(&checker.Report{Check: "it ends", Looked: 1, Count: 1, Timely: true})
 	require.True(t, late.Doubtful())
 	require.Equal(t, 2, late.Broken(), "until it has been played again it counts")

@@ -11,10 +11,10 @@ import (
 	"github.com/weir-project/weir/jepsen/checker"
 )
 
-// SummaryFile is what a run did and found, in its folder.
+// SummaryFile is the name of the [Summary] in a run directory.
 const SummaryFile = "summary.json"
 
-// ReadSummary reads the summary of a kept run's folder.
+// ReadSummary reads the summary of a run directory.
 func ReadSummary(folder string) (*Summary, error) {
 	raw, err := os.ReadFile(filepath.Join(folder, SummaryFile))
 	if err != nil {
@@ -27,14 +27,14 @@ func ReadSummary(folder string) (*Summary, error) {
 	return s, nil
 }
 
-// Broken is how many violations there are in all.
+// Broken returns the total number of violations.
 func (s *Summary) Broken() int { return s.violations() }
 
-// Lacks says what the run did too little of; a run that lacks anything proves nothing.
+// Lacks describes the minimum counts that the run missed.
 func (s *Summary) Lacks() []string { return s.short() }
 
-// Doubtful says that the run failed, but that a machine with too much to do may be the whole reason: it did too little, or
-// something took too long. No promise about ownership or data is ever among it.
+// Doubtful reports whether a failed run is inconclusive: it only missed minimum counts or deadlines, which machine load can
+// cause. A safety violation is never inconclusive.
 func (s *Summary) Doubtful() bool {
 	broken := s.violations() - s.Late
 	for _, r := range s.Reports {
@@ -45,7 +45,7 @@ func (s *Summary) Doubtful() bool {
 	return broken == 0 && (s.violations() > 0 || len(s.short()) > 0)
 }
 
-// Share plays a run of the share of a continuous build, and once more if a busy machine may be the whole reason why it failed.
+// Share executes a short CI run and retries it once if it is inconclusive.
 func Share(ctx context.Context, o *Options, play func(context.Context, *Options) error) error {
 	first, folder := *o, ""
 	first.Kept = func(in string) error {
@@ -63,11 +63,11 @@ func Share(ctx context.Context, o *Options, play func(context.Context, *Options)
 	if rerr != nil || !s.Doubtful() {
 		return errors.Join(err, rerr)
 	}
-	o.say("it did too little or took too long, for which a busy machine can be the reason: once more")
+	o.printf("it did too little or took too long, for which a busy machine can be the reason: once more")
 	return play(ctx, o)
 }
 
-// Excuse writes into the summary of a doubtful run's folder that the same run, played again, was all right.
+// Excuse records in an inconclusive run's summary that its retry passed.
 func Excuse(folder, again string) error {
 	s, err := ReadSummary(folder)
 	if err != nil {
@@ -93,5 +93,5 @@ func (s *Summary) write(folder string) error {
 	return nil
 }
 
-// Add takes reports; those of one check become one.
+// Add adds reports, merging those of the same checker.
 func (s *Summary) Add(reports ...*checker.Report) { s.add(reports...) }

@@ -15,7 +15,7 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// state is what the servers say of themselves: a line of states.jsonl.
+// state is a sample of the servers' status, stored as a line of states.jsonl.
 type state struct {
 	At     int64             `json:"at"`
 	Leader string            `json:"leader"`
@@ -24,23 +24,23 @@ type state struct {
 	Last   map[string]uint64 `json:"applied"`
 }
 
-// watch notes who leads and who has applied what, and tells of new terms.
+// watch tracks the leader and the applied indexes, and signals new terms.
 type watch struct {
 	observer *observer
 
 	mu      sync.Mutex
 	now     state
-	contact map[string]bool // who hears a leader, or leads
+	contact map[string]bool // servers that are, or are in contact with, the leader
 	changed chan struct{}   // closed at a new term
 	states  []state
 }
 
 func newWatch(o *observer) *watch { return &watch{observer: o, changed: make(chan struct{})} }
 
-// run looks until the context ends.
+// run polls until ctx is done.
 func (w *watch) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		w.look(ctx)
+		w.poll(ctx)
 		select {
 		case <-ctx.Done():
 		case <-time.After(50 * time.Millisecond):
@@ -48,8 +48,8 @@ func (w *watch) run(ctx context.Context) {
 	}
 }
 
-// look asks every server; of two that think they lead, the one of the later term is right.
-func (w *watch) look(ctx context.Context) {
+// poll samples every server. If two claim leadership, the higher term wins.
+func (w *watch) poll(ctx context.Context) {
 	var mu sync.Mutex
 	s, contact := state{Last: map[string]uint64{}}, map[string]bool{}
 	w.observer.each(ctx, func(ctx context.Context, i int, cc *grpc.ClientConn) {
@@ -69,7 +69,7 @@ func (w *watch) look(ctx context.Context) {
 	w.note(s, contact)
 }
 
-// inContact says whether a server heard a leader when last looked, or led.
+// inContact reports whether a server was the leader or in contact with it at the last poll.
 func (w *watch) inContact(_ context.Context, server string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -92,14 +92,14 @@ func (w *watch) note(s state, contact map[string]bool) {
 	w.states = append(w.states, s)
 }
 
-// leader names the server that led when last looked, "" if none did.
+// leader returns the leader at the last poll, or "".
 func (w *watch) leader(context.Context) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.now.Leader
 }
 
-// newTerm waits for one.
+// newTerm waits for a new term. It returns false if ctx is done first.
 func (w *watch) newTerm(ctx context.Context) bool {
 	w.mu.Lock()
 	changed := w.changed
@@ -127,7 +127,7 @@ func (w *watch) at(index uint64) int64 {
 	return 0
 }
 
-// save writes what was seen.
+// save writes the samples to path.
 func (w *watch) save(path string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -9,39 +9,39 @@ import (
 	"github.com/weir-project/weir/jepsen/fault"
 )
 
-// Workload is what goes on while things break, and how it is judged.
+// Workload defines the load of a composed run and its checkers.
 type Workload struct {
-	// Name is what --workload takes, Does one sentence for people.
+	// Name is the value for --workload. Does is a one-line description.
 	Name, Does string
-	// Tune changes the cluster that it needs; may be nil.
+	// Tune optionally adjusts the cluster configuration.
 	Tune func(*cluster.Config)
 	New  func(*Stage) (Play, error)
-	// Checks judge a run of it, beside those that every run is judged by.
+	// Checks run in addition to the common checkers.
 	Checks []Check
-	// Forbids excludes the kinds of faults that it cannot run with, or that its checkers cannot judge.
+	// Forbids excludes the fault kinds that the workload or its checkers cannot handle.
 	Forbids fault.Needs
 }
 
 // Allows reports whether the workload can run with a kind of fault.
 func (w *Workload) Allows(k *fault.Kind) bool { return k.Needs&w.Forbids == 0 }
 
-// Play is one performance of a workload.
+// Play is one execution of a workload.
 type Play interface {
-	// Prepare makes changefeeds and clients; nothing is broken yet.
+	// Prepare creates changefeeds and clients before the first fault.
 	Prepare(ctx context.Context) error
-	// Load goes on until the context ends. Whatever breaks is no error of its own.
+	// Load generates load until ctx is done. Failures caused by faults are not errors.
 	Load(ctx context.Context) error
-	// Settle is called when everything is mended: within a bound all must run, arrive and be answered. What does not is a
-	// violation, for which the stage has a summary; an error is a fault of the harness.
+	// Settle waits for convergence after all faults are healed. Failing to converge is recorded as a violation. An error
+	// means that the harness failed.
 	Settle(ctx context.Context) error
-	// Collect writes what the checks need and only the live cluster can tell into the run's folder.
+	// Collect saves evidence from the live cluster to the run directory.
 	Collect(ctx context.Context) error
 }
 
-// Check judges from the files of a run's folder alone, so that a kept run can be judged again.
+// Check is a checker. It reads only the run directory, so that a retained run can be checked again.
 type Check func(ctx context.Context, folder string, s *Summary) error
 
-// Workloads are all that `run` can play.
+// Workloads returns all workloads.
 func Workloads() []*Workload {
 	return []*Workload{
 		ownership(), ownershipBare(), admission(), reads(), delivery(), barriers(), watches(), rollingOperations(),
@@ -58,7 +58,7 @@ func workloadNamed(name string) (*Workload, error) {
 	return all[at], nil
 }
 
-// commonChecks judge every run.
+// commonChecks returns the checkers of every composed run.
 func commonChecks() []Check {
 	return []Check{checkHistory, checkHashes, checkLedgers, checkFaults, checkHarness, checkAvailability, checkRare}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// checkHarness looks for a harness that does not do its work: faults that break nothing or are mended at once, clients that
-// ask one server, evidence by another clock. Such a run would call everything clean.
+// checkHarness detects harness bugs that would let every run pass: faults that have no effect or heal at once, clients that
+// use only one server, and ledgers on a different clock.
 func checkHarness(_ context.Context, folder string, s *Summary) error {
 	setting, err := ReadSetting(folder)
 	if err != nil {
@@ -44,8 +44,8 @@ func checkHarness(_ context.Context, folder string, s *Summary) error {
 	if err != nil {
 		return err
 	}
-	blows, whole := blowsOf(records)
-	// Those that last when the time is over are mended early.
+	blows, whole := expectedEffects(records)
+	// Faults still active at the end of the run are healed early.
 	s.count("faults that lasted as long as they should", float64(whole), float64(len(records))/2)
 	if len(blows) > 0 {
 		s.add(checker.Blows(blows, agents, setting.Lives, time.Duration(setting.LeaseMS)*time.Millisecond))
@@ -53,7 +53,7 @@ func checkHarness(_ context.Context, folder string, s *Summary) error {
 	return nil
 }
 
-// count is how many processes of a role there are.
+// count returns the number of processes with a role.
 func (s *Setting) count(role cluster.Role) (n int) {
 	for _, p := range s.Processes {
 		if p.Role == role {
@@ -78,8 +78,9 @@ func sameClock(s *Summary, setting *Setting, agents *evidence.Agents) {
 	}
 }
 
-// blowsOf says what each fault should have done, as far as that shows, and how many lasted their time.
-func blowsOf(records []fault.Record) (blows []checker.Blow, whole int) {
+// expectedEffects returns the observable effects that the faults should have had, and how many faults lasted their minimum
+// duration.
+func expectedEffects(records []fault.Record) (blows []checker.Blow, whole int) {
 	kinds := fault.Catalogue()
 	for i := range records {
 		f := &records[i]

@@ -18,8 +18,8 @@ import (
 	"github.com/weir-project/weir/jepsen/hosts"
 )
 
-// bench is a cluster with what every run needs around it.
-type bench struct {
+// harness holds a cluster and the clients, recorder and summary that every run needs.
+type harness struct {
 	options  *Options
 	summary  *Summary
 	cluster  *cluster.Cluster
@@ -29,18 +29,18 @@ type bench struct {
 	links    []*caller.Links
 	// idle is a Go client that makes no call between aging and the end of the run.
 	idle *client.Client
-	// control connects the harness where no fault reaches.
+	// control dials from an address that network faults do not affect.
 	control net.Dialer
 }
 
-// stopPatience is how long a process may take to stop when it is asked.
-const stopPatience = 20 * time.Second
+// stopTimeout bounds a graceful shutdown.
+const stopTimeout = 20 * time.Second
 
 func defaultCluster() cluster.Config { return cluster.Config{Servers: 3, Agents: 3} }
 
-// newBench builds the program, starts the cluster and waits until it serves.
-func newBench(ctx context.Context, o *Options, name string, tune func(*cluster.Config)) (*bench, error) {
-	return startBench(ctx, o, name, func(cfg *cluster.Config) error {
+// newHarness builds the program, starts the cluster and waits until it serves.
+func newHarness(ctx context.Context, o *Options, name string, tune func(*cluster.Config)) (*harness, error) {
+	return startHarness(ctx, o, name, func(cfg *cluster.Config) error {
 		if tune != nil {
 			tune(cfg)
 		}
@@ -48,16 +48,16 @@ func newBench(ctx context.Context, o *Options, name string, tune func(*cluster.C
 	})
 }
 
-// startBench is newBench with a configuration step that can fail.
-func startBench(ctx context.Context, o *Options, name string, configure func(*cluster.Config) error) (*bench, error) {
+// startHarness is newHarness with a configuration step that can fail.
+func startHarness(ctx context.Context, o *Options, name string, configure func(*cluster.Config) error) (*harness, error) {
 	dir, binary, err := o.folder(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	b := &bench{options: o, summary: &Summary{
+	b := &harness{options: o, summary: &Summary{
 		Run: name, Seed: o.Seed, Folder: dir, Rerun: o.Rerun(name),
 	}}
-	o.say("%s: seed %d, folder %s", name, o.Seed, dir)
+	o.printf("%s: seed %d, folder %s", name, o.Seed, dir)
 	cfg := defaultCluster()
 	cfg.Dir, cfg.Binary = dir, binary
 	if err := configure(&cfg); err != nil {
@@ -81,19 +81,19 @@ func startBench(ctx context.Context, o *Options, name string, configure func(*cl
 	if err := b.cluster.Start(); err != nil {
 		return nil, errors.Join(err, b.close())
 	}
-	if err := b.serving(ctx, 60*time.Second); err != nil {
+	if err := b.awaitServing(ctx, 60*time.Second); err != nil {
 		return nil, errors.Join(err, b.close())
 	}
 	return b, nil
 }
 
 // newClient returns a Go client that no network fault reaches.
-func (b *bench) newClient(by string) (*client.Client, error) {
+func (b *harness) newClient(by string) (*client.Client, error) {
 	return client.New(client.Config{Addresses: b.cluster.Addresses(), By: by, Dial: b.dialControl, Credentials: b.cluster.Credentials()})
 }
 
 // resolving makes a dialer follow servers to their current addresses.
-func (b *bench) resolving(d *net.Dialer) func(ctx context.Context, network, address string) (net.Conn, error) {
+func (b *harness) resolving(d *net.Dialer) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		address, err := b.cluster.Resolve(address)
 		if err != nil {
@@ -103,12 +103,12 @@ func (b *bench) resolving(d *net.Dialer) func(ctx context.Context, network, addr
 	}
 }
 
-func (b *bench) dialControl(ctx context.Context, address string) (net.Conn, error) {
+func (b *harness) dialControl(ctx context.Context, address string) (net.Conn, error) {
 	return b.resolving(&b.control)(ctx, "tcp", address)
 }
 
-// watchpost makes connections that no fault reaches, to the spare machines too.
-func (b *bench) watchpost() (*caller.Links, error) {
+// controlLinks connects to all servers and spares, unaffected by network faults.
+func (b *harness) controlLinks() (*caller.Links, error) {
 	var servers []caller.Server
 	for _, p := range b.cluster.Machines() {
 		servers = append(servers, caller.Server{ID: p.Name, Address: b.cluster.Address(p)})
@@ -122,7 +122,7 @@ func (b *bench) watchpost() (*caller.Links, error) {
 }
 
 // dial makes the connections of one more client.
-func (b *bench) dial() (*caller.Links, error) {
+func (b *harness) dial() (*caller.Links, error) {
 	l, err := caller.DialWith(b.servers, b.cluster.Credentials(), b.resolving(&net.Dialer{}))
 	if err != nil {
 		return nil, err
@@ -131,8 +131,8 @@ func (b *bench) dial() (*caller.Links, error) {
 	return l, nil
 }
 
-// serving waits until a leader serves and every agent is registered and live.
-func (b *bench) serving(ctx context.Context, bound time.Duration) error {
+// awaitServing waits until a leader serves and every agent is registered and live.
+func (b *harness) awaitServing(ctx context.Context, bound time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, bound)
 	defer cancel()
 	for {
@@ -151,7 +151,7 @@ func (b *bench) serving(ctx context.Context, bound time.Duration) error {
 	}
 }
 
-func (b *bench) liveNodes(ctx context.Context) (int, error) {
+func (b *harness) liveNodes(ctx context.Context) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	nodes, err := b.admin.Nodes(ctx, nil)
@@ -165,16 +165,16 @@ func (b *bench) liveNodes(ctx context.Context) (int, error) {
 }
 
 // path names a file of the run.
-func (b *bench) path(name string) string { return filepath.Join(b.summary.Folder, name) }
+func (b *harness) path(name string) string { return filepath.Join(b.summary.Folder, name) }
 
 // sinkURI names a SQLite file of the run with a ledger.
-func (b *bench) sinkURI(name string) string { return "sqlite:" + b.path(name) + "?ledger=true" }
+func (b *harness) sinkURI(name string) string { return "sqlite:" + b.path(name) + "?ledger=true" }
 
 // sourceURI names a growing change log of the run.
-func (b *bench) sourceURI(name string) string { return "wal2json:" + b.path(name) + "?follow=true" }
+func (b *harness) sourceURI(name string) string { return "wal2json:" + b.path(name) + "?follow=true" }
 
-// ledgers reads what the agents noted. The cluster must have been stopped.
-func (b *bench) ledgers() (*evidence.Agents, error) {
+// ledgers reads the agent ledgers. They are complete only after the cluster has stopped.
+func (b *harness) ledgers() (*evidence.Agents, error) {
 	var paths []string
 	for _, a := range b.cluster.Agents {
 		paths = append(paths, b.cluster.Ledger(a.Name))
@@ -182,8 +182,8 @@ func (b *bench) ledgers() (*evidence.Agents, error) {
 	return evidence.ReadLedgers(paths)
 }
 
-// lives are those of all processes.
-func (b *bench) lives() []cluster.Life {
+// lives returns the incarnations of all processes.
+func (b *harness) lives() []cluster.Life {
 	var all []cluster.Life
 	for _, p := range b.cluster.WithSpares() {
 		all = append(all, p.Lives()...)
@@ -191,18 +191,18 @@ func (b *bench) lives() []cluster.Life {
 	return all
 }
 
-// stop ends the cluster as planned; whoever does not stop in time, or ended by itself before, is a violation.
-func (b *bench) stop() {
-	for _, name := range b.cluster.Stop(stopPatience) {
-		b.summary.violate("%s did not stop within %v of SIGTERM", name, stopPatience)
+// stop shuts the cluster down gracefully. Timeouts and earlier crashes are violations.
+func (b *harness) stop() {
+	for _, name := range b.cluster.Stop(stopTimeout) {
+		b.summary.violate("%s did not stop within %v of SIGTERM", name, stopTimeout)
 	}
 	for _, text := range b.cluster.Crashed() {
 		b.summary.violate("%s", text)
 	}
 }
 
-// close ends everything, whatever state it is in.
-func (b *bench) close() error {
+// close releases all resources. It is safe in any state.
+func (b *harness) close() error {
 	var errs []error
 	if b.cluster != nil {
 		b.cluster.Stop(2 * time.Second)
@@ -220,9 +220,9 @@ func (b *bench) close() error {
 	return errors.Join(errs...)
 }
 
-// remove deletes the program under test from the folder, which is large and can be built again.
-func (b *bench) remove() {
+// remove deletes the built binary from the run directory to save space.
+func (b *harness) remove() {
 	if b.options.Binary == "" {
-		_ = os.Remove(b.path("weir")) // only space is lost
+		_ = os.Remove(b.path("weir")) // best-effort cleanup
 	}
 }

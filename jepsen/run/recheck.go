@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 )
 
-// Again judges the folder of a composed run that was kept, from its files alone.
+// Again reruns the checkers on the directory of a composed run.
 func Again(ctx context.Context, o *Options, folder string) error {
 	folder, err := filepath.Abs(folder)
 	if err != nil {
@@ -15,7 +15,7 @@ func Again(ctx context.Context, o *Options, folder string) error {
 	}
 	setting, err := ReadSetting(folder)
 	if errors.Is(err, os.ErrNotExist) {
-		return errors.New("there is no run.json in " + folder + ": only folders that `jepsen run` has kept can be judged again")
+		return errors.New("there is no run.json in " + folder + ": only directories kept by `jepsen run` can be checked")
 	}
 	if err != nil {
 		return err
@@ -28,11 +28,11 @@ func Again(ctx context.Context, o *Options, folder string) error {
 	if err := readJSON(filepath.Join(folder, "summary.json"), &before); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	// What only the living run could see stands in its summary.
+	// Keep the findings that required the live cluster.
 	s := &Summary{
 		Run: "run", Seed: setting.Seed, Folder: folder, Rerun: setting.Rerun, Notes: before.Notes, Violations: before.Violations, Late: before.Late,
 	}
-	if err := judge(ctx, w, s); err != nil {
+	if err := runChecks(ctx, w, s); err != nil {
 		return err
 	}
 	kept := *o

@@ -9,16 +9,16 @@ import (
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
-// crowd is how many clients of each kind there are.
-type crowd struct {
-	// Roaming clients ask whichever server; the last Batching of them ask for eight operators in one call.
+// clientMix is the number of clients of each type.
+type clientMix struct {
+	// Roaming clients use any server. The last Batching of them send eight operators per RPC.
 	Roaming, Batching int
-	// Pinned are those of each server.
+	// Pinned is the number of clients pinned to each server.
 	Pinned int
 }
 
-// rivals makes clients. One roaming client in four gives up while a leader is being replaced, so that outcomes stay unknown.
-func (s *Stage) rivals(n crowd) ([]*workload.Client, error) {
+// newClients creates the clients. One in four roaming clients times out during elections, to produce unknown outcomes.
+func (s *Stage) newClients(n clientMix) ([]*workload.Client, error) {
 	var list []*workload.Client
 	for i := range n.Roaming + n.Pinned*len(s.servers) {
 		name, pinned := fmt.Sprintf("roam%d", i+1), -1
@@ -43,8 +43,8 @@ func (s *Stage) rivals(n crowd) ([]*workload.Client, error) {
 	return list, nil
 }
 
-// patient makes callers who ask again until they are told.
-func (s *Stage) patient() (func() workload.Doer, error) {
+// retryingCallers returns a factory of callers with a long timeout, for resolving unknown outcomes.
+func (s *Stage) retryingCallers() (func() workload.Doer, error) {
 	links, err := s.dial()
 	if err != nil {
 		return nil, err
@@ -59,9 +59,9 @@ func (s *Stage) patient() (func() workload.Doer, error) {
 	}, nil
 }
 
-// budget bounds how long a client tries.
-func budget(d workload.Doer, patience time.Duration) {
+// budget sets a caller's total timeout.
+func budget(d workload.Doer, timeout time.Duration) {
 	if c, ok := d.(*caller.Caller); ok {
-		c.Total = patience
+		c.Total = timeout
 	}
 }

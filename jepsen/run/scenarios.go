@@ -16,19 +16,19 @@ import (
 	"github.com/weir-project/weir/jepsen/network"
 )
 
-// takeOverBound is how long after an owner fell silent somebody else has written all its ranges: a lease until it may
-// be expired, a quarter of one until its session at the sink is ended, and the rest for a busy machine.
+// takeOverBound is the time allowed for successors to write all ranges of an unresponsive owner: one lease until expiry, a
+// quarter lease until its sink session is terminated, and slack for machine load.
 const takeOverBound = 5 * fenceLease
 
-// scene is a fault that is arranged rather than drawn, and whose work must be taken over in time.
-type scene struct {
+// scenario is a scripted fault whose victim's ranges must be taken over in time.
+type scenario struct {
 	name, victim string
 	at           int64
-	sinks        []*target // whose ranges count
+	sinks        []*target // the sinks to check
 }
 
-// scenes plays all of them, one after the other, while rows arrive.
-func (f *fenceFaults) playScenes(ctx context.Context) error {
+// runScenarios runs the scripted faults in sequence, under load.
+func (f *fenceFaults) runScenarios(ctx context.Context) error {
 	for _, t := range f.targets {
 		if err := f.stopInTransaction(ctx, t); err != nil {
 			return err
@@ -58,8 +58,8 @@ func (f *fenceFaults) settled(ctx context.Context) error {
 	}
 }
 
-// stopInTransaction stops an agent that has a transaction open at the sink, and keeps it so for long. A SQLite file is
-// locked until the process is gone, so that is killed after two leases, as a supervisor does.
+// stopInTransaction pauses an agent that has an open sink transaction. A SQLite file stays locked until the process exits,
+// so in that case the agent is killed after two leases, as a supervisor would do.
 func (f *fenceFaults) stopInTransaction(ctx context.Context, t *target) error {
 	if err := f.settled(ctx); err != nil {
 		return err
@@ -80,8 +80,8 @@ func (f *fenceFaults) stopInTransaction(ctx context.Context, t *target) error {
 			}
 			continue
 		}
-		f.options.say("%s stands still with a transaction open in %s", victim.Name, t.name)
-		f.scenes = append(f.scenes, scene{name: "owner stopped inside a transaction of " + t.name, victim: victim.Name, at: at, sinks: []*target{t}})
+		f.options.printf("%s stands still with a transaction open in %s", victim.Name, t.name)
+		f.scenes = append(f.scenes, scenario{name: "owner stopped inside a transaction of " + t.name, victim: victim.Name, at: at, sinks: []*target{t}})
 		if t.name != "SQLite" {
 			time.Sleep(6 * fenceLease)
 			return victim.Thaw()
@@ -95,7 +95,7 @@ func (f *fenceFaults) stopInTransaction(ctx context.Context, t *target) error {
 	return errors.Join(fmt.Errorf("no agent could be stopped inside a transaction of %s within a minute", t.name), ctx.Err())
 }
 
-// freezeDisk lets the leader's disk hang. Another server must lead; agents pause at most.
+// freezeDisk stalls the leader's disk, which must cause a leader change and at most a pause of the agents.
 func (f *fenceFaults) freezeDisk(ctx context.Context) error {
 	if err := f.settled(ctx); err != nil {
 		return err
@@ -110,10 +110,10 @@ func (f *fenceFaults) freezeDisk(ctx context.Context) error {
 	}
 	leader := f.cluster.Servers[at]
 	if f.disks {
-		f.options.say("the disk of leader %s hangs", leader.Name)
+		f.options.printf("the disk of leader %s hangs", leader.Name)
 		return f.cluster.FreezeDisk(ctx, leader, 3*fenceLease)
 	}
-	f.options.say("leader %s stands still, since it has no disk of its own here", leader.Name)
+	f.options.printf("leader %s stands still, since it has no disk of its own here", leader.Name)
 	if err := leader.Freeze(); err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (f *fenceFaults) freezeDisk(ctx context.Context) error {
 	return leader.Thaw()
 }
 
-// hangSink lets a database server accept and never answer, and cuts off an agent that writes there.
+// hangSink pauses a database server and partitions an agent that writes to it.
 func (f *fenceFaults) hangSink(ctx context.Context) error {
 	if err := f.settled(ctx); err != nil {
 		return err
@@ -135,7 +135,7 @@ func (f *fenceFaults) hangSink(ctx context.Context) error {
 		if t.server == nil || t.name != "MariaDB" {
 			continue
 		}
-		f.options.say("%s answers nobody for %v, and %s is cut off", t.name, hang, victim)
+		f.options.printf("%s answers nobody for %v, and %s is cut off", t.name, hang, victim)
 		if err := t.server.Freeze(); err != nil {
 			return err
 		}
@@ -150,8 +150,7 @@ func (f *fenceFaults) hangSink(ctx context.Context) error {
 	return nil
 }
 
-// supervise starts again who ends by itself because it must not go on, as a supervisor does: an agent whose write does not
-// return, a server whose disk hangs.
+// supervise restarts processes that exit on their own, such as an agent with a hung write or a server with a stalled disk.
 func (f *fenceFaults) supervise(ctx context.Context) error {
 	for over := false; ; {
 		for _, p := range f.cluster.Processes() {
@@ -170,13 +169,13 @@ func (f *fenceFaults) supervise(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			over = true // after one last look
+			over = true // after one more pass
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }
 
-// manyAtOnce gives one agent hundreds of dispatchers and cuts it off, so that all of them are due at one tick.
+// manyAtOnce partitions an agent with hundreds of dispatchers, so that all of them expire in one tick.
 func (f *fenceFaults) manyAtOnce(ctx context.Context) error {
 	if err := f.settled(ctx); err != nil {
 		return err
@@ -185,7 +184,7 @@ func (f *fenceFaults) manyAtOnce(ctx context.Context) error {
 	if f.options.Short {
 		most = 50
 	}
-	f.still.Store(true) // nothing is to be moved away
+	f.still.Store(true) // suspend rebalancing
 	defer f.still.Store(false)
 	victim := f.cluster.Agents[1].Name
 	for _, a := range f.cluster.Agents {
@@ -197,7 +196,7 @@ func (f *fenceFaults) manyAtOnce(ctx context.Context) error {
 	}
 	crowd := &target{name: "crowd", uri: f.sinkURI("crowd.db"), tables: changelog.SmallTables("crowd", most)}
 	crowd.read = func() (*evidence.Sink, error) { return evidence.OpenSink(f.path("crowd.db")) }
-	if err := crowd.create(ctx, f.bench); err != nil {
+	if err := crowd.create(ctx, f.harness); err != nil {
 		return err
 	}
 	f.targets = append(f.targets, crowd)
@@ -211,8 +210,8 @@ func (f *fenceFaults) manyAtOnce(ctx context.Context) error {
 			}
 		}
 	}
-	f.options.say("%s, with more than %d dispatchers, is cut off", victim, most)
-	f.scenes = append(f.scenes, scene{name: fmt.Sprintf("%d dispatchers due at one tick", most), victim: victim, at: history.Now(), sinks: []*target{crowd}})
+	f.options.printf("%s, with more than %d dispatchers, is cut off", victim, most)
+	f.scenes = append(f.scenes, scenario{name: fmt.Sprintf("%d dispatchers due at one tick", most), victim: victim, at: history.Now(), sinks: []*target{crowd}})
 	f.cluster.Network.Cut(victim, network.Both)
 	defer f.cluster.Network.Heal(victim)
 	if err := f.allRun(ctx, victim, 2*time.Minute); err != nil {
@@ -243,7 +242,7 @@ func (f *fenceFaults) deliver(ctx context.Context, t *target, tables int) error 
 	return errors.Join(fmt.Errorf("not every table of %s was written within a minute by its new owner", t.name), ctx.Err())
 }
 
-// owns waits until an agent has so many placements.
+// owns waits until an agent has at least the given number of placements.
 func (f *fenceFaults) owns(ctx context.Context, agent string, least int) error {
 	for end := time.Now().Add(3 * time.Minute); time.Now().Before(end) && ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
 		if node, err := f.admin.Node(ctx, agent, nil); err == nil && int(node.GetPlacements()) >= least && node.GetPending() == 0 {
@@ -253,10 +252,10 @@ func (f *fenceFaults) owns(ctx context.Context, agent string, least int) error {
 	return errors.Join(fmt.Errorf("agent %s was not given %d dispatchers within 3 minutes", agent, least), ctx.Err())
 }
 
-// allRun waits until every dispatcher runs, and none on the node that is cut off.
-func (f *fenceFaults) allRun(ctx context.Context, without string, patience time.Duration) error {
+// allRun waits until every dispatcher runs, and none on the partitioned node.
+func (f *fenceFaults) allRun(ctx context.Context, without string, timeout time.Duration) error {
 	begun := time.Now()
-	for end := begun.Add(patience); time.Now().Before(end) && ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+	for end := begun.Add(timeout); time.Now().Before(end) && ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
 		left := 0
 		for d, err := range f.admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{PageSize: 500}) {
 			if err != nil || d.GetPhase() != weirv1.Phase_PHASE_RUNNING || d.GetNode() == without {
@@ -268,11 +267,11 @@ func (f *fenceFaults) allRun(ctx context.Context, without string, patience time.
 			return nil
 		}
 	}
-	return errors.Join(fmt.Errorf("not every dispatcher of %s runs elsewhere after %v", without, patience), ctx.Err())
+	return errors.Join(fmt.Errorf("not every dispatcher of %s runs elsewhere after %v", without, timeout), ctx.Err())
 }
 
-// judgeScenes checks that the work of each victim was taken over in time.
-func (f *fenceFaults) judgeScenes(agents *evidence.Agents) {
+// checkScenarios checks that the work of each victim was taken over in time.
+func (f *fenceFaults) checkScenarios(agents *evidence.Agents) {
 	for _, s := range f.scenes {
 		for _, t := range s.sinks {
 			after, left := checker.Takeovers(agents, s.victim, t.uri, s.at)

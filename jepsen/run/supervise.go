@@ -10,8 +10,8 @@ import (
 	"github.com/weir-project/weir/jepsen/fault"
 )
 
-// keep starts again who ended by itself, as a supervisor does.
-func (c *composed) keep(ctx context.Context, conductor *fault.Conductor) {
+// supervise restarts processes that exit on their own.
+func (c *composed) supervise(ctx context.Context, conductor *fault.Conductor) {
 	for ; ctx.Err() == nil; pause(ctx, 50*time.Millisecond) {
 		for _, p := range c.cluster.WithSpares() {
 			lives := p.Lives()
@@ -25,16 +25,15 @@ func (c *composed) keep(ctx context.Context, conductor *fault.Conductor) {
 			if excused(last.Status, func(mine bool) bool { return conductor.Explains(p.Name, mine) }) {
 				p.Excuse()
 			}
-			if err := p.Start(); err == nil { // else it is tried again
-				c.options.say("%s ended by itself (%s) and was started again", p.Name, last.Status)
+			if err := p.Start(); err == nil { // on failure the next iteration retries
+				c.options.printf("%s ended by itself (%s) and was started again", p.Name, last.Status)
 			}
 		}
 	}
 }
 
-// excused says whether a process was right to end by itself. It may do so with one of the codes by which the program says
-// that it must not go on, while something is broken; with another one only if that is broken which it works with. A panic
-// has no excuse.
+// excused reports whether an exit is expected. A fail-stop exit is expected during any fault, another exit code only if a
+// fault targeted the process, and a panic never.
 func excused(status string, broken func(mine bool) bool) bool {
 	const panicked = 2
 	code, err := strconv.Atoi(strings.TrimPrefix(status, "exit status "))

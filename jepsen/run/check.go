@@ -19,8 +19,8 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// judge has every check look at a run's folder.
-func judge(ctx context.Context, w *Workload, s *Summary) error {
+// runChecks runs the common and the workload's checkers on a run directory.
+func runChecks(ctx context.Context, w *Workload, s *Summary) error {
 	for _, check := range append(commonChecks(), w.Checks...) {
 		if err := check(ctx, s.Folder, s); err != nil {
 			return fmt.Errorf("check %s: %w", s.Folder, err)
@@ -87,7 +87,7 @@ func ledgersOf(folder string) (*evidence.Agents, error) {
 	return evidence.ReadLedgers(paths)
 }
 
-// checkFaults counts what the faults hit: those that hit nothing have proved nothing.
+// checkFaults checks the minimum counts of faults, including those that hit work in flight.
 func checkFaults(_ context.Context, folder string, s *Summary) error {
 	setting, err := ReadSetting(folder)
 	if err != nil {
@@ -121,11 +121,11 @@ func checkFaults(_ context.Context, folder string, s *Summary) error {
 			s.count("required fault "+kind, float64(fault.Completed(records, kind)), 1)
 		}
 	}
-	const enough = 20 // of fewer faults the shares are a matter of luck
+	const enough = 20 // smaller samples are too noisy
 	n := float64(len(records) - missedDuringHold(records, setting.Restores))
 	hits, least := n/5, 0.0
 	if n >= enough {
-		hits, least = n/2, n/5 // of many runs together it is nearly half
+		hits, least = n/2, n/5 // the long-run average is nearly half
 	}
 	s.count("faults that hit something in flight", float64(hit), hits)
 	s.count("faults that overlapped or were triggered", float64(together), least)
@@ -160,7 +160,7 @@ func minimumFaults(seconds float64, records []fault.Record) float64 {
 	return max(0, math.Floor(seconds/period))
 }
 
-// countEdges counts the stops that began or ended at the very end of a lease, which is what they are for.
+// countEdges counts the pauses that began or ended at a lease expiry, as intended.
 func countEdges(folder string, records []fault.Record, s *Summary) error {
 	agents, err := ledgersOf(folder)
 	if err != nil {
@@ -182,7 +182,7 @@ func countEdges(folder string, records []fault.Record, s *Summary) error {
 	return nil
 }
 
-// ReadSetting reads what a run was.
+// ReadSetting reads run.json from a run directory.
 func ReadSetting(folder string) (*Setting, error) {
 	s := &Setting{}
 	return s, readJSON(filepath.Join(folder, "run.json"), s)

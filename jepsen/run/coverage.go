@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/jepsen/model"
 )
 
-// Sometimes begins the names of counts that may be zero in a run, and must not be in many runs together.
+// Sometimes prefixes the counts that may be zero in one run but not over a whole soak.
 const Sometimes = "sometimes "
 
 // checkAvailability measures for how long there was no leader and no owner.
@@ -20,7 +20,7 @@ func checkAvailability(_ context.Context, folder string, s *Summary) error {
 	if err != nil {
 		return err
 	}
-	reigns, err := reignsOf(folder)
+	leaders, err := leaderChanges(folder)
 	if err != nil {
 		return err
 	}
@@ -32,11 +32,11 @@ func checkAvailability(_ context.Context, folder string, s *Summary) error {
 	for _, o := range owners {
 		holds = append(holds, checker.Hold{Dispatcher: o.Dispatcher, Began: o.Began, Ended: o.Ended})
 	}
-	s.add(checker.Availability(reigns, holds, setting.Mended))
+	s.add(checker.Availability(leaders, holds, setting.Mended))
 	return nil
 }
 
-func reignsOf(folder string) (list []checker.Reign, err error) {
+func leaderChanges(folder string) (list []checker.Reign, err error) {
 	states, err := readLines[state](filepath.Join(folder, "states.jsonl"))
 	for _, one := range states {
 		list = append(list, checker.Reign{At: one.At, Leader: one.Leader})
@@ -44,7 +44,7 @@ func reignsOf(folder string) (list []checker.Reign, err error) {
 	return list, err
 }
 
-// checkRare counts the rare states that the run came to.
+// checkRare counts the rare states that the run reached.
 func checkRare(_ context.Context, folder string, s *Summary) error {
 	ops, err := history.Read(filepath.Join(folder, "history.jsonl"))
 	if err != nil {
@@ -58,7 +58,7 @@ func checkRare(_ context.Context, folder string, s *Summary) error {
 	if err != nil {
 		return err
 	}
-	reigns, err := reignsOf(folder)
+	leaders, err := leaderChanges(folder)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func checkRare(_ context.Context, folder string, s *Summary) error {
 	if err != nil {
 		return err
 	}
-	for _, rare := range checker.RareStates(ops, operators, agents, reigns) {
+	for _, rare := range checker.RareStates(ops, operators, agents, leaders) {
 		setting.rare(s, rare.What, rare.Times)
 	}
 	return nil
@@ -96,7 +96,7 @@ func checkRareEntries(ctx context.Context, folder string, s *Summary) error {
 	return nil
 }
 
-// rare counts a state that must have been seen only if the run was made for it.
+// rare records the count of a rare state, with a minimum of 1 if the run requires it.
 func (s *Setting) rare(into *Summary, what string, times int) {
 	floor := 0.0
 	if slices.Contains(s.Needs, what) {

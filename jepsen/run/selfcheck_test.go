@@ -17,9 +17,9 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// evening is all that a small run leaves behind: requests through three servers, a cut that costs n1 its lease, after which
-// n2 takes over, and a server that is killed.
-type evening struct {
+// fakeRun is the evidence of a small run: requests through three servers, a partition that expires n1's lease so that n2
+// takes over, and a server kill.
+type fakeRun struct {
 	setting   Setting
 	ops       []history.Operation
 	operators []checker.Operator
@@ -28,11 +28,11 @@ type evening struct {
 	faults    []fault.Record
 }
 
-// second is a time of the evening.
+// second returns a timestamp within the run.
 func second(s float64) int64 { return int64(1000*time.Second) + int64(s*float64(time.Second)) }
 
-func newEvening() *evening {
-	e := &evening{
+func newFakeRun() *fakeRun {
+	e := &fakeRun{
 		setting: Setting{Workload: "none", Faults: []string{"one-way-agent", "kill-leader"}, Seconds: 20, LeaseMS: 1000, Begun: second(0), Mended: second(22), Ended: second(30)},
 		hashes:  []checker.Hash{{Server: "s1", Life: 1, Index: 9, A: 1}, {Server: "s2", Life: 1, Index: 9, A: 1}},
 		faults: []fault.Record{
@@ -66,8 +66,8 @@ func newEvening() *evening {
 	return e
 }
 
-// owns has a node write one range: its gate opens and closes, and its calls are let through at the times given.
-func (e *evening) owns(node, epoch string, opened, closed float64, calls ...float64) {
+// owns records a node's ownership of a range: its gate transitions, and permitted calls at the given times.
+func (e *fakeRun) owns(node, epoch string, opened, closed float64, calls ...float64) {
 	line := evidence.Line{Node: node, Incarnation: "1." + node, Opening: 1}
 	gate := func(edge string, at float64) {
 		l := line
@@ -86,8 +86,8 @@ func (e *evening) owns(node, epoch string, opened, closed float64, calls ...floa
 	gate("closed", closed)
 }
 
-// verdict writes the folder and has it judged as any run is.
-func (e *evening) verdict(t *testing.T) (string, error) {
+// verdict writes the run directory and runs the checkers on it.
+func (e *fakeRun) verdict(t *testing.T) (string, error) {
 	t.Helper()
 	folder := t.TempDir()
 	whole := func(name string, v any) {
@@ -109,40 +109,40 @@ func (e *evening) verdict(t *testing.T) (string, error) {
 	}
 	var out bytes.Buffer
 	s := &Summary{Run: "run", Folder: folder}
-	require.NoError(t, judge(t.Context(), &Workload{Name: "none"}, s))
+	require.NoError(t, runChecks(t.Context(), &Workload{Name: "none"}, s))
 	err := s.finish(&Options{Out: &out, Keep: true})
 	return out.String(), err
 }
 
-// A harness that does not do its work turns a run red that would otherwise be clean. That unknown outcomes are not called
-// refused is a matter of the callers, and that a seed decides of the conductor; both have tests of their own.
+// A harness bug must fail an otherwise clean run. The classification of unknown outcomes and the determinism of seeds are
+// tested in packages caller and fault.
 func TestABrokenHarnessTurnsARunRed(t *testing.T) {
-	out, err := newEvening().verdict(t)
+	out, err := newFakeRun().verdict(t)
 	require.NoError(t, err, "the run is clean as it is\n%s", out)
 	for name, tc := range map[string]struct {
-		breaks func(*evening)
+		breaks func(*fakeRun)
 		says   string
 	}{
-		"cuts are not installed": {func(e *evening) { e.owns("n1", "1.1", 1, 12.8, 2, 10.5, 12) }, "either nothing was cut"},
-		"faults are mended at once": {func(e *evening) {
+		"cuts are not installed": {func(e *fakeRun) { e.owns("n1", "1.1", 1, 12.8, 2, 10.5, 12) }, "either nothing was cut"},
+		"faults are mended at once": {func(e *fakeRun) {
 			for i := range e.faults {
 				e.faults[i].Mended = e.faults[i].Begun + 1000
 			}
 		}, "faults that lasted as long as they should: 0"},
-		"killed processes live on": {func(e *evening) { e.setting.Lives = e.setting.Lives[1:] }, "nothing was killed"},
-		"the conductor is dead":    {func(e *evening) { e.faults = nil }, "faults: 0"},
-		"faults hit nothing": {func(e *evening) {
+		"killed processes live on": {func(e *fakeRun) { e.setting.Lives = e.setting.Lives[1:] }, "nothing was killed"},
+		"the conductor is dead":    {func(e *fakeRun) { e.faults = nil }, "faults: 0"},
+		"faults hit nothing": {func(e *fakeRun) {
 			for i := range e.faults {
 				e.faults[i].Calls, e.faults[i].Operations = 0, 0
 			}
 		}, "faults that hit something in flight: 0"},
-		"all clients ask one server": {func(e *evening) {
+		"all clients ask one server": {func(e *fakeRun) {
 			for i := range e.ops {
 				e.ops[i].Tries = []string{"s1"}
 			}
 		}, "servers whose answers decided requests: 1"},
-		"the checks get an empty history": {func(e *evening) { e.ops = nil }, "looked at nothing"},
-		"ledgers have another clock": {func(e *evening) {
+		"the checks get an empty history": {func(e *fakeRun) { e.ops = nil }, "looked at nothing"},
+		"ledgers have another clock": {func(e *fakeRun) {
 			for i := range e.ledgers["n1"] {
 				l := &e.ledgers["n1"][i]
 				for _, at := range []*int64{&l.Begun, &l.Allowed, &l.Returned, &l.NoticedAt, &l.Deadline} {
@@ -150,10 +150,10 @@ func TestABrokenHarnessTurnsARunRed(t *testing.T) {
 				}
 			}
 		}, "its times are not those of CLOCK_BOOTTIME"},
-		"ledgers are not written": {func(e *evening) { clear(e.ledgers) }, "looked at nothing"},
+		"ledgers are not written": {func(e *fakeRun) { clear(e.ledgers) }, "looked at nothing"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			e := newEvening()
+			e := newFakeRun()
 			tc.breaks(e)
 			out, err := e.verdict(t)
 			require.ErrorIs(t, err, ErrFailed)

@@ -13,13 +13,13 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// restFile keeps how the cluster came to rest.
+// restFile stores the [checker.Rest] of a run.
 const restFile = "rest.json"
 
-// settled waits until everything runs and has arrived, and writes down how long that took, or what is left and why. With
-// feeds, their dispatchers must have come to the end of their logs, and their watermarks too.
+// settled waits for the cluster to converge, and saves the time taken or the pending work. The dispatchers and watermarks of
+// feeds must reach the end of their logs.
 func (s *Stage) settled(ctx context.Context, feeds []*feed) error {
-	rest := checker.Rest{Begun: history.Now(), Bound: int64(arriveBound)}
+	rest := checker.Rest{Begun: history.Now(), Bound: int64(settleTimeout)}
 	for {
 		left, err := s.left(ctx, feeds)
 		if err != nil {
@@ -41,7 +41,7 @@ func (s *Stage) settled(ctx context.Context, feeds []*feed) error {
 	return nil
 }
 
-// left lists what is not at rest, each with the reason that the cluster itself names.
+// left lists the pending work, with the causes that the cluster reports.
 func (s *Stage) left(ctx context.Context, feeds []*feed) ([]checker.Left, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -54,7 +54,7 @@ func (s *Stage) left(ctx context.Context, feeds []*feed) ([]checker.Left, error)
 	}
 	for b, err := range s.admin.Barriers(ctx, &weirv1.ListBarriersRequest{}) {
 		if err != nil {
-			return nil, fmt.Errorf("list events: %w", err)
+			return nil, fmt.Errorf("list barriers: %w", err)
 		}
 		left = append(left, checker.Left{What: fmt.Sprintf("the event of %s at %d is open", b.GetChangefeed(), b.GetAt().GetTs()), Why: b.GetWaitsFor()})
 	}
@@ -83,7 +83,7 @@ func (s *Stage) left(ctx context.Context, feeds []*feed) ([]checker.Left, error)
 	return left, nil
 }
 
-// dispatcherLeft says whether a dispatcher is not where it should be in the end.
+// dispatcherLeft reports whether a dispatcher is not running or has not reached end.
 func (s *Stage) dispatcherLeft(ctx context.Context, d *weirv1.Dispatcher, end uint64) (checker.Left, bool) {
 	name := fmt.Sprintf("dispatcher %d (%s.%s)", d.GetId(), d.GetChangefeed(), d.GetTable())
 	if d.GetPhase() != weirv1.Phase_PHASE_RUNNING {
@@ -91,7 +91,7 @@ func (s *Stage) dispatcherLeft(ctx context.Context, d *weirv1.Dispatcher, end ui
 		if e, err := s.admin.ExplainDispatcher(ctx, d.GetId(), nil); err == nil && len(e.GetLines()) > 0 {
 			why = e.GetLines()[len(e.GetLines())-1].GetText()
 		}
-		return checker.Left{What: name + " is " + word(d.GetPhase().String(), "PHASE_"), Why: why}, true
+		return checker.Left{What: name + " is " + enumName(d.GetPhase().String(), "PHASE_"), Why: why}, true
 	}
 	if d.GetProgress().GetEpoch() != d.GetEpoch() || d.GetProgress().GetPosition().GetTs() < end {
 		what := fmt.Sprintf("%s on %s has come to %d of %d", name, d.GetNode(), d.GetProgress().GetPosition().GetTs(), end)
@@ -100,7 +100,7 @@ func (s *Stage) dispatcherLeft(ctx context.Context, d *weirv1.Dispatcher, end ui
 	return checker.Left{}, false
 }
 
-// checkRest judges what a workload's end was written down as.
+// checkRest checks that the cluster converged in time.
 func checkRest(_ context.Context, folder string, s *Summary) error {
 	var rest checker.Rest
 	if err := readJSON(filepath.Join(folder, restFile), &rest); err != nil {

@@ -24,8 +24,8 @@ const (
 	resolvedFile = "resolved.jsonl"
 )
 
-// logOf has the program under test print the log of a server that has stopped, once for each run, and returns the file. A
-// server that was given a snapshot may have lost the beginning: the next one is asked then.
+// logOf dumps a stopped server's Raft log, once per run, and returns the file's path. It skips servers whose log is
+// incomplete because they installed a snapshot.
 func logOf(ctx context.Context, folder string, setting *Setting) (string, error) {
 	path := filepath.Join(folder, logFile)
 	if _, err := os.Stat(path); err == nil {
@@ -79,8 +79,7 @@ func wholeLog(path string) error {
 	return errors.New("it is empty")
 }
 
-// checkAdmissions compares every answer with what the log makes of its request, and has a process of its own search the
-// history of each dispatcher.
+// checkAdmissions checks every response against the model, and each dispatcher's history for linearizability.
 func checkAdmissions(ctx context.Context, folder string, s *Summary) error {
 	setting, err := ReadSetting(folder)
 	if err != nil {
@@ -100,7 +99,7 @@ func checkAdmissions(ctx context.Context, folder string, s *Summary) error {
 	if err := writeLines(filepath.Join(folder, resolvedFile), resolved); err != nil {
 		return err
 	}
-	linear, err := searchApart(ctx, folder)
+	linear, err := searchInSubprocess(ctx, folder)
 	if err != nil {
 		return err
 	}
@@ -125,9 +124,9 @@ const (
 	searchTime   = time.Minute
 )
 
-// searchApart runs [Search] in a process of its own, so that a search that eats all memory takes nothing with it. A search
-// that does not end well is a violation: what was not searched is not known to be right.
-func searchApart(ctx context.Context, folder string) (*checker.Report, error) {
+// searchInSubprocess runs [Search] in a child process, so that running out of memory does not kill the harness. An
+// incomplete search is a violation.
+func searchInSubprocess(ctx context.Context, folder string) (*checker.Report, error) {
 	me, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("find the harness's own program: %w", err)
@@ -135,7 +134,7 @@ func searchApart(ctx context.Context, folder string) (*checker.Report, error) {
 	cmd := exec.CommandContext(ctx, me, "search", folder)
 	cmd.Stderr = os.Stderr
 	raw, err := cmd.Output()
-	if ctx.Err() != nil { // somebody stopped the harness, which says nothing about the histories
+	if ctx.Err() != nil { // an interrupt is not a violation
 		return nil, fmt.Errorf("search histories: %w", ctx.Err())
 	}
 	r := &checker.Report{}
@@ -148,7 +147,7 @@ func searchApart(ctx context.Context, folder string) (*checker.Report, error) {
 	return r, nil
 }
 
-// Search searches the resolved history of a run's folder with bounded memory and prints the report.
+// Search checks a run's resolved history for linearizability under a memory limit, and prints the report.
 func Search(folder string, out io.Writer) error {
 	if err := unix.Setrlimit(unix.RLIMIT_AS, &unix.Rlimit{Cur: searchMemory, Max: searchMemory}); err != nil {
 		return fmt.Errorf("bound the memory of the search: %w", err)
