@@ -11,25 +11,25 @@ import (
 	"time"
 )
 
-// clusters play runs side by side, each one run after the other.
+// clusters hands out runs to concurrent workers.
 type clusters struct {
 	*Config
 	mu sync.Mutex
-	// fresh is the least number that no run has had.
+	// fresh is the next unused run number.
 	fresh   int
-	playing map[int]plan
+	running map[int]plan
 	failed  []error
 }
 
-// mostFailed is how many runs may fail to come to an end before the soak gives up. None of them is forgotten.
-const mostFailed = 5
+// maxAborted is the number of aborted runs that stops the soak. All are reported.
+const maxAborted = 5
 
-// playAll goes on until all runs together have taken their time. It returns why those did not end that did not.
-func (c *Config) playAll(ctx context.Context) error {
+// runAll executes runs until their total duration is reached, and returns the errors of aborted runs.
+func (c *Config) runAll(ctx context.Context) error {
 	if c.Clusters > 1 {
-		c.Out = &shared{to: c.Out}
+		c.Out = &lockedWriter{to: c.Out}
 	}
-	all := &clusters{Config: c, playing: map[int]plan{}}
+	all := &clusters{Config: c, running: map[int]plan{}}
 	var wait sync.WaitGroup
 	for range max(1, c.Clusters) {
 		wait.Go(func() {
@@ -38,7 +38,7 @@ func (c *Config) playAll(ctx context.Context) error {
 				if !ok {
 					return
 				}
-				all.leave(p, c.playTwice(ctx, p))
+				all.leave(p, c.runWithRetry(ctx, p))
 			}
 		})
 	}
@@ -46,11 +46,11 @@ func (c *Config) playAll(ctx context.Context) error {
 	return errors.Join(all.failed...)
 }
 
-// take chooses the next run; ok is false when there is none, since the time is over or nothing works.
+// take plans the next run. ok is false when the soak is complete or must stop.
 func (c *clusters) take(ctx context.Context) (p plan, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if ctx.Err() != nil || len(c.failed) >= mostFailed {
+	if ctx.Err() != nil || len(c.failed) >= maxAborted {
 		return p, false
 	}
 	past, err := c.past()
@@ -60,7 +60,7 @@ func (c *clusters) take(ctx context.Context) (p plan, ok bool) {
 	}
 	past.runs = max(past.runs, c.fresh)
 	done := past.clock
-	for _, other := range c.playing {
+	for _, other := range c.running {
 		past.clock += c.Each
 		past.count(other.workload, other.required)
 	}
@@ -68,44 +68,44 @@ func (c *clusters) take(ctx context.Context) (p plan, ok bool) {
 	if past.clock >= c.Total && !pending {
 		return p, false
 	}
-	c.say("soak: run %d, %v of %v done, %d violations so far", past.runs+1, done.Round(time.Second), c.Total, past.violations)
+	c.printf("soak: run %d, %v of %v done, %d violations so far", past.runs+1, done.Round(time.Second), c.Total, past.violations)
 	p = c.next(past)
 	c.fresh = p.number + 1
-	c.playing[p.number] = p
+	c.running[p.number] = p
 	return p, true
 }
 
-// leave notes that a run is over, and why it did not come to its end.
+// leave records the end of a run, and its error if it aborted.
 func (c *clusters) leave(p plan, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.playing, p.number)
+	delete(c.running, p.number)
 	if err != nil {
-		c.say("%v", err)
+		c.printf("%v", err)
 		c.failed = append(c.failed, err)
 	}
 }
 
-// shared lets several runs write to one place.
-type shared struct {
+// lockedWriter serializes the output of concurrent runs.
+type lockedWriter struct {
 	mu sync.Mutex
 	to io.Writer
 }
 
-func (s *shared) Write(text []byte) (int, error) {
+func (s *lockedWriter) Write(text []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.to.Write(text) //nolint:wrapcheck // it stands for that writer
+	return s.to.Write(text) //nolint:wrapcheck // transparent wrapper
 }
 
-// titled puts the run's seed before each of its lines, so that those of several runs can be told apart.
-type titled struct {
+// prefixWriter prefixes each line with the run's seed.
+type prefixWriter struct {
 	to   io.Writer
 	seed uint64
 	rest []byte
 }
 
-func (t *titled) Write(text []byte) (int, error) {
+func (t *prefixWriter) Write(text []byte) (int, error) {
 	t.rest = append(t.rest, text...)
 	for {
 		line, rest, whole := bytes.Cut(t.rest, []byte("\n"))
@@ -113,7 +113,7 @@ func (t *titled) Write(text []byte) (int, error) {
 			return len(text), nil
 		}
 		if _, err := fmt.Fprintf(t.to, "[%d] %s\n", t.seed, line); err != nil {
-			return 0, fmt.Errorf("print what a run says: %w", err)
+			return 0, fmt.Errorf("write run output: %w", err)
 		}
 		t.rest = rest
 	}

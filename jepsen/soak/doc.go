@@ -1,7 +1,5 @@
-// Package soak plays one composed run after the other for hours, so that every kind of fault meets every workload.
+// Package soak executes composed runs for hours, so that every fault kind meets every workload.
 //
-// It knows what has been played, from the folders of the runs alone: a soak that was interrupted goes on where it was.
-//
-// Invariants: a run that found something keeps its whole folder, a clean one its summary, its faults and its page. The
-// soak itself never decides that a run was good.
+// Its only state is the run directories, so an interrupted soak resumes. A failed run keeps its whole directory. A
+// successful one keeps its settings, summary, fault log and report. Only a run's own checkers decide whether it passed.
 package soak

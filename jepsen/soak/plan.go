@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/jepsen/run"
 )
 
-// plan is what the next run is.
+// plan holds the parameters of one run.
 type plan struct {
 	// number counts the runs from 0.
 	number   int
@@ -23,9 +23,9 @@ type plan struct {
 	aged     bool
 }
 
-// past is what the runs so far have been.
+// past aggregates the runs so far.
 type past struct {
-	// runs counts those without an end, too: the next one must be another one.
+	// runs includes unfinished runs, so that no seed is reused.
 	runs, violations int
 	clock            time.Duration
 	// played counts the runs of each workload.
@@ -89,11 +89,11 @@ func (p *past) provoking(workload string) []string {
 	return nil
 }
 
-// fewest and most say how many kinds of faults a run has: not all, so that each comes often.
+// fewest and most bound the number of fault kinds per run, so that each kind occurs often.
 const fewest, most = 4, 8
 
-// next chooses the workload that was played least, and the kinds of faults that have hit it least. The first run of a
-// workload has all kinds, which tells which of them work with it.
+// next chooses the workload with the fewest runs and the fault kinds that have hit it least. A workload's first run enables
+// all kinds, to find out which are compatible.
 func (c *Config) next(p *past) plan {
 	r := rand.New(rand.NewPCG(c.Seed, uint64(p.runs)))
 	next := plan{number: p.runs, seed: c.Seed + uint64(p.runs)}

@@ -75,7 +75,7 @@ func (c *Config) reportProcedures(all *report.Many) bool {
 		}
 	}
 	enough, minimum := true, int(clock/max(time.Hour, 30*c.Each))
-	c.say("procedures completed and verified (minimum %d)", minimum)
+	c.printf("procedures completed and verified (minimum %d)", minimum)
 	for _, kind := range slices.Concat(procedureSets(0)...) {
 		remark := ""
 		if !possible[kind] {
@@ -83,7 +83,7 @@ func (c *Config) reportProcedures(all *report.Many) bool {
 		} else if done[kind] < minimum {
 			enough, remark = false, ": TOO LITTLE"
 		}
-		c.say("  %6d  %s%s", done[kind], kind, remark)
+		c.printf("  %6d  %s%s", done[kind], kind, remark)
 	}
 	return enough
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/weir-project/weir/jepsen/soak"
 )
 
-// stage plays runs that only leave their files.
+// stage simulates runs by writing only their files.
 type stage struct {
 	t      testing.TB
 	played []run.Options
@@ -30,7 +30,7 @@ type stage struct {
 	broken, stuck []int
 	// late names the runs that find that something took too long.
 	late []int
-	// rare is how often each run comes to a rare state.
+	// rare is the count of a rare state in each run.
 	rare float64
 }
 
@@ -175,7 +175,7 @@ func TestRunsGoOnSideBySide(t *testing.T) {
 	const all = 3
 	s, folder := &stage{t: t, rare: 1, broken: []int{4}}, t.TempDir()
 	var out strings.Builder
-	var one sync.Mutex // the stage plays no two runs at once; that they are begun at once is what counts here
+	var one sync.Mutex // the fake is not concurrency-safe; only concurrent starts matter here
 	var begun sync.WaitGroup
 	begun.Add(all)
 	first := make(chan struct{}, all)
@@ -186,7 +186,7 @@ func TestRunsGoOnSideBySide(t *testing.T) {
 			select {
 			case first <- struct{}{}:
 				begun.Done()
-				begun.Wait() // for ever, if there are not as many at once
+				begun.Wait() // blocks forever unless the runs are concurrent
 			default:
 			}
 			one.Lock()
