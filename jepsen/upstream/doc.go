@@ -1,9 +1,6 @@
-// Package upstream keeps real faults of libraries as runs, so that one sees that the kind of test which the project relies on
-// would have found them, and how the project is kept from them.
+// Package upstream reproduces known bugs in third-party libraries, to show that Weir's testing methods detect them and how
+// Weir avoids them. Run it with `make upstream-bugs`.
 //
-// It is a module of its own: nothing of it, nor of the versions that it pins, is in the program. The faults of
-// hashicorp/raft itself stand beside the code that guards against them, in raftnode/divergence_test.go and
-// raftnode/upstream_test.go.
-//
-//	make upstream-bugs
+// It is a separate module, so its pinned versions are not linked into Weir. Bugs of hashicorp/raft itself are reproduced
+// next to their guards, in the tests of package raftnode.
 package upstream

@@ -17,7 +17,7 @@ import (
 const (
 	entries, kept, newer = 200, 150, 5
 
-	// What the process that writes is told: the store, the folder, and whether the tail is cut.
+	// Parameters of the writer process: the store, its directory, and whether to truncate the tail.
 	kindVariable, dirVariable, cutVariable = "UPSTREAM_STORE", "UPSTREAM_DIR", "UPSTREAM_CUT"
 )
 
@@ -28,7 +28,7 @@ func open(kind, dir string) (raft.LogStore, error) {
 	return boltdb.NewBoltStore(filepath.Join(dir, "raft.db"))
 }
 
-// TestMain is also the process that writes a log and ends without a word.
+// TestMain doubles as the writer process, which exits abruptly.
 func TestMain(m *testing.M) {
 	if kind := os.Getenv(kindVariable); kind != "" {
 		if err := write(kind, os.Getenv(dirVariable), os.Getenv(cutVariable) != ""); err != nil {
@@ -40,8 +40,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// write does what becomes of a follower's log: entries are stored, and with cut a new leader overwrites the newest ones with
-// fewer of its own.
+// write simulates a follower's log. With cut, a new leader replaces the latest entries with fewer of its own.
 func write(kind, dir string, cut bool) error {
 	logs, err := open(kind, dir)
 	if err != nil {
@@ -60,8 +59,7 @@ func write(kind, dir string, cut bool) error {
 	return err
 }
 
-// restart lets another process write, and does what a server does when it starts on that: it reads the log to its end. It
-// returns the last index.
+// restart runs the writer process, then reads the whole log as a starting server does. It returns the last index.
 func restart(t *testing.T, kind string, cut bool) (last uint64, err error) {
 	t.Helper()
 	dir := t.TempDir()
@@ -87,7 +85,7 @@ func restart(t *testing.T, kind string, cut bool) (last uint64, err error) {
 	return last, nil
 }
 
-// hashicorp/raft-wal #31: version 0.4.0, which `go get` picks, cannot start again after its tail was cut.
+// hashicorp/raft-wal #31: version 0.4.0, which `go get` picks, cannot restart after a tail truncation.
 func TestRaftWAL040CannotRestartAfterATailTruncation(t *testing.T) {
 	last, err := restart(t, "raft-wal", false)
 	require.NoError(t, err)
