@@ -11,12 +11,12 @@ import (
 	"github.com/weir-project/weir/jepsen/history"
 )
 
-// Doer carries an operation out and records it.
+// Doer executes and records an operation.
 type Doer interface {
 	Do(ctx context.Context, r caller.Request, spec history.Spec) *history.Operation
 }
 
-// BatchDoer carries many admissions out in one call.
+// BatchDoer executes several admissions in one RPC.
 type BatchDoer interface {
 	DoBatch(ctx context.Context, r caller.Request, specs []history.Spec) []*history.Operation
 }
@@ -27,11 +27,11 @@ type Client struct {
 	Doer Doer
 	// Twin sends some of the requests a second time, through other connections.
 	Twin Doer
-	// Clock tells the log time that requests carry.
+	// Clock returns the log time to stamp on requests.
 	Clock func(context.Context) (uint64, error)
 	// NoCancel: this client cannot cancel.
 	NoCancel bool
-	// Batch, if more than 1, is how many operators it asks for in one call, through Doer and Twin as BatchDoers.
+	// Batch is the number of operators per RPC. Above 1, Doer and Twin must be BatchDoers.
 	Batch int
 	Rand  *rand.Rand
 }
@@ -40,16 +40,16 @@ type Client struct {
 type Admissions struct {
 	Clients []*Client
 	Board   *Board
-	// Rate is how many new requests a second all clients make together, at most.
+	// Rate limits the new requests per second across all clients.
 	Rate int
-	// TwinShare of 100 requests are sent twice on purpose.
+	// TwinShare is the percentage of requests that are sent twice.
 	TwinShare int
-	// Most is how many requests are made at most; 0: no bound. A cluster remembers a bounded number of answers, and all
-	// of them are asked for again after the run.
+	// Most limits the number of requests, if nonzero. All are resent after the run, so they must fit in the cluster's
+	// deduplication table.
 	Most int
-	// Choose picks what a client asks for; nil: moves and adds of what the board knows.
+	// Choose generates a request. The default is mostly moves and adds of the Board's dispatchers.
 	Choose func(*Client) (history.Spec, bool)
-	// Insist, if set, makes somebody patient who sends a request again whose outcome its client does not know.
+	// Insist optionally returns a Doer that resends a request whose outcome is unknown.
 	Insist func() Doer
 
 	insisting sync.WaitGroup
@@ -57,7 +57,7 @@ type Admissions struct {
 	count     int
 }
 
-// Run asks until the context ends and returns when every client has had its last answer.
+// Run sends requests until ctx is done, and waits for those in flight.
 func (a *Admissions) Run(ctx context.Context) error {
 	pace := NewPace(a.Rate)
 	var wait sync.WaitGroup
@@ -82,7 +82,7 @@ func (a *Admissions) Run(ctx context.Context) error {
 	return <-errs
 }
 
-// one makes one request. It is not cut off when the run ends: an answer that nobody waits for proves nothing.
+// one sends one request. The end of the run does not cancel it, which would lose its outcome.
 func (a *Admissions) one(ctx context.Context, c *Client) error {
 	spec, ok := a.choose(c)
 	if !ok {
@@ -104,7 +104,7 @@ func (a *Admissions) many(ctx context.Context, c *Client) error {
 	mine, can := c.Doer.(BatchDoer)
 	twin, twinCan := c.Twin.(BatchDoer)
 	if !can || !twinCan {
-		return fmt.Errorf("client %s cannot ask for batches", c.Name)
+		return fmt.Errorf("client %s does not support batches", c.Name)
 	}
 	var specs []history.Spec
 	for range c.Batch {
@@ -128,7 +128,7 @@ func (a *Admissions) many(ctx context.Context, c *Client) error {
 	return nil
 }
 
-// request names a request, which stands for n.
+// request allocates a request id and counts n requests.
 func (a *Admissions) request(ctx context.Context, c *Client, n int) (caller.Request, error) {
 	now, err := c.Clock(ctx)
 	if err != nil {
@@ -140,7 +140,7 @@ func (a *Admissions) request(ctx context.Context, c *Client, n int) (caller.Requ
 	return caller.Request{ID: fmt.Sprintf("%s-%d", c.Name, a.count), TimeMS: now, Twin: c.Rand.IntN(100) < a.TwinShare}, nil
 }
 
-// twin sends the request a second time, a little later, if it is one of those; wait returns when it has been answered.
+// twin sends a duplicate after a short delay if r.Twin is set. wait blocks until it completes.
 func (a *Admissions) twin(c *Client, r caller.Request, send func()) (wait func()) {
 	var twin sync.WaitGroup
 	if r.Twin {
@@ -169,7 +169,7 @@ func (a *Admissions) enough() bool {
 	return a.Most > 0 && a.count >= a.Most
 }
 
-// choose picks what to ask for: mostly moves and adds of the small dispatchers, which all clients race for.
+// choose generates a request, usually a move or add of a Small dispatcher.
 func (a *Admissions) choose(c *Client) (history.Spec, bool) {
 	if a.Choose != nil {
 		return a.Choose(c)
@@ -200,19 +200,19 @@ func (a *Admissions) choose(c *Client) (history.Spec, bool) {
 	return spec, true
 }
 
-// Pace hands out turns at a rate; turns that were missed while nothing went are made up for, within a bound.
+// Pace is a rate limiter that allows a bounded burst after a stall.
 type Pace struct {
 	mu     sync.Mutex
 	period time.Duration
 	next   time.Time
 }
 
-// NewPace hands out so many turns a second.
+// NewPace returns a limiter of rate tokens per second.
 func NewPace(rate int) *Pace {
 	return &Pace{period: time.Second / time.Duration(rate), next: time.Now()}
 }
 
-// Turns takes some turns and returns at the last of them; false when the context ends first.
+// Turns waits for n tokens. It returns false if ctx is done first.
 func (p *Pace) Turns(ctx context.Context, n int) bool {
 	const behind = 4 * time.Second
 	p.mu.Lock()

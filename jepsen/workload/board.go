@@ -6,14 +6,14 @@ import (
 	"sync"
 )
 
-// Group says what may be done to a dispatcher.
+// Group determines which operations clients apply to a dispatcher.
 type Group string
 
 // The groups.
 const (
 	// Busy dispatchers replicate the busy log: they are moved now and then.
 	Busy Group = "busy"
-	// Small ones are raced for all the time.
+	// Small dispatchers are under constant contention.
 	Small Group = "small"
 	// Churn ones are removed, and their tables added again.
 	Churn Group = "churn"
@@ -28,7 +28,7 @@ type Known struct {
 	Owner string
 }
 
-// Board is what all clients know of the cluster. It is safe for concurrent use.
+// Board is the clients' shared view of the cluster. It is safe for concurrent use.
 type Board struct {
 	mu          sync.Mutex
 	dispatchers []Known
@@ -39,14 +39,14 @@ type Board struct {
 // NewBoard starts with the nodes' names.
 func NewBoard(nodes []string) *Board { return &Board{nodes: nodes} }
 
-// See replaces what is known of the dispatchers.
+// See replaces the list of dispatchers.
 func (b *Board) See(list []Known) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.dispatchers = slices.Clone(list)
 }
 
-// Admitted notes an operator that somebody may want to cancel.
+// Admitted records an operator as a candidate for cancellation.
 func (b *Board) Admitted(operator uint64) {
 	const keep = 16
 	b.mu.Lock()

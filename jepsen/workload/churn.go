@@ -22,7 +22,7 @@ type Churner struct {
 	count int
 }
 
-// Run goes on until the context ends. It leaves every table there.
+// Run churns until ctx is done. It leaves every table in the changefeed.
 func (c *Churner) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		table := c.Tables[c.Client.Rand.IntN(len(c.Tables))]
@@ -39,7 +39,7 @@ func (c *Churner) Run(ctx context.Context) error {
 	return nil
 }
 
-// remove starts something in the dispatcher's slot, most of the time, and removes it while that runs.
+// remove removes a dispatcher, usually while a move is in progress.
 func (c *Churner) remove(ctx context.Context, d Known) error {
 	r := c.Client.Rand
 	if r.IntN(3) > 0 {
@@ -57,20 +57,20 @@ func (c *Churner) remove(ctx context.Context, d Known) error {
 	return err
 }
 
-// renew drops the table and adds it again, however often that takes.
+// renew drops a table and adds it again.
 func (c *Churner) renew(ctx context.Context, table string) error {
-	if err := c.insist(ctx, history.DropTable, table); err != nil {
+	if err := c.changeTable(ctx, history.DropTable, table); err != nil {
 		return err
 	}
 	if c.Client.Rand.IntN(4) == 0 {
 		wait(ctx, c.Away)
 	}
-	return c.insist(ctx, history.AddTable, table)
+	return c.changeTable(ctx, history.AddTable, table)
 }
 
-// insist drops or adds a table. "No such table" and "table exists" are as good: an earlier try of unknown outcome was
-// carried out.
-func (c *Churner) insist(ctx context.Context, kind history.Kind, table string) error {
+// changeTable retries a drop or add until it gets a verdict. A rejection means that an earlier attempt with an unknown outcome
+// was applied.
+func (c *Churner) changeTable(ctx context.Context, kind history.Kind, table string) error {
 	for {
 		op, err := c.do(ctx, history.Spec{Kind: kind, Changefeed: c.Changefeed, Table: table})
 		if err != nil || op.Answer.Outcome.Acknowledged() {
@@ -79,7 +79,7 @@ func (c *Churner) insist(ctx context.Context, kind history.Kind, table string) e
 	}
 }
 
-// do makes one request, which is not cut off when the run ends.
+// do sends one request, which the end of the run does not cancel.
 func (c *Churner) do(ctx context.Context, spec history.Spec) (*history.Operation, error) {
 	ctx = context.WithoutCancel(ctx)
 	now, err := c.Client.Clock(ctx)

@@ -23,40 +23,40 @@ type Prize struct {
 	Owner    string
 }
 
-// Contest keeps few dispatchers that everybody races for, with every kind of operator. One that has been asked for often
-// enough makes room for a fresh one, so that the history of each stays short enough to be searched.
+// Contest maintains a few dispatchers that clients race for with every kind of operator. Each is replaced after Most
+// requests, which keeps its history small enough for the linearizability checker.
 type Contest struct {
 	Changefeed string
 	Nodes      []string
 	// Keeper adds tables to the changefeed and drops those that are done; nil: the tables stay as they are.
 	Keeper *Client
-	// Look lists the dispatchers of the changefeed that are wanted.
+	// Look lists the changefeed's dispatchers, except those being removed.
 	Look func(context.Context) ([]Prize, error)
-	// Tables is how many tables are raced for at a time, Most how often one dispatcher is asked for.
+	// Tables is the number of contested tables. Most is the request limit per dispatcher.
 	Tables, Most int
-	// Key makes a key of a number, in hexadecimal and in the order of the numbers.
+	// Key encodes a number as an order-preserving hexadecimal key.
 	Key func(int64) string
-	// Removals of 1000 requests remove the dispatcher that they are about.
+	// Removals is the number of removals per 1000 requests.
 	Removals int
-	// NoMerges: nothing is merged. Still: nothing is split either, so that the dispatchers stay the same.
+	// NoMerges disables merges. Still disables both splits and merges.
 	NoMerges, Still bool
 
-	// Board knows the operators that were admitted lately.
+	// Board supplies recently admitted operators.
 	Board *Board
 
-	mu     sync.Mutex
-	prizes []Prize
-	asked  map[uint64]int
+	mu      sync.Mutex
+	targets []Prize
+	asked   map[uint64]int
 }
 
-// Asked is how many dispatchers have been asked for so far.
+// Asked returns the number of dispatchers that have received requests.
 func (c *Contest) Asked() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.asked)
 }
 
-// Run keeps the tables until the context ends.
+// Run replaces exhausted tables until ctx is done.
 func (c *Contest) Run(ctx context.Context) error {
 	dropped, added := map[string]bool{}, 0
 	keeper := &Churner{Client: c.Keeper, Changefeed: c.Changefeed}
@@ -69,12 +69,12 @@ func (c *Contest) Run(ctx context.Context) error {
 		for _, table := range c.see(list) {
 			if !dropped[table] && c.Keeper != nil {
 				dropped[table] = true
-				err = errors.Join(err, keeper.insist(ctx, history.DropTable, table))
+				err = errors.Join(err, keeper.changeTable(ctx, history.DropTable, table))
 			}
 		}
 		for range c.missing(list) {
 			added++
-			err = errors.Join(err, keeper.insist(ctx, history.AddTable, fmt.Sprintf("prize%05d", added)))
+			err = errors.Join(err, keeper.changeTable(ctx, history.AddTable, fmt.Sprintf("prize%05d", added)))
 		}
 		if err != nil {
 			return err
@@ -84,22 +84,22 @@ func (c *Contest) Run(ctx context.Context) error {
 	return nil
 }
 
-// see takes the new list and returns the tables whose dispatchers are all done.
+// see updates the dispatcher list and returns the tables whose dispatchers have all reached the request limit.
 func (c *Contest) see(list []Prize) (done []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.asked == nil {
 		c.asked = map[uint64]int{}
 	}
-	c.prizes = c.prizes[:0]
+	c.targets = c.targets[:0]
 	open, all := map[string]bool{}, map[string]bool{}
 	for _, p := range list {
 		if all[p.Table] = true; c.asked[p.ID] < c.Most {
 			open[p.Table] = true
-			c.prizes = append(c.prizes, p)
+			c.targets = append(c.targets, p)
 		}
 	}
-	slices.SortFunc(c.prizes, func(a, b Prize) int { return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.From, b.From)) })
+	slices.SortFunc(c.targets, func(a, b Prize) int { return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.From, b.From)) })
 	for table := range all {
 		if !open[table] {
 			done = append(done, table)
@@ -125,12 +125,12 @@ func (c *Contest) missing(list []Prize) int {
 	return max(0, c.Tables-len(open))
 }
 
-// Choose picks what a client asks for.
+// Choose generates a client's next request.
 func (c *Contest) Choose(client *Client) (history.Spec, bool) {
 	r := client.Rand
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	open := slices.DeleteFunc(slices.Clone(c.prizes), func(p Prize) bool { return c.asked[p.ID] >= c.Most })
+	open := slices.DeleteFunc(slices.Clone(c.targets), func(p Prize) bool { return c.asked[p.ID] >= c.Most })
 	if len(open) == 0 || c.tablesOf(open) < c.Tables/2 { // too many would race for one
 		return history.Spec{}, false
 	}
@@ -163,14 +163,14 @@ func (c *Contest) Choose(client *Client) (history.Spec, bool) {
 	return spec, true
 }
 
-// Glance picks a dispatcher to look at: any that is raced for. It counts as asking for it.
+// Glance generates a read of a contested dispatcher. It counts toward the request limit.
 func (c *Contest) Glance(r *rand.Rand) (history.Spec, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.prizes) == 0 {
+	if len(c.targets) == 0 {
 		return history.Spec{}, false
 	}
-	p := c.prizes[r.IntN(len(c.prizes))]
+	p := c.targets[r.IntN(len(c.targets))]
 	if c.asked[p.ID] >= c.Most {
 		return history.Spec{}, false
 	}
@@ -187,7 +187,7 @@ func (c *Contest) tablesOf(list []Prize) int {
 }
 
 func (c *Contest) partsOf(table string) (n int) {
-	for _, p := range c.prizes {
+	for _, p := range c.targets {
 		if p.Table == table {
 			n++
 		}

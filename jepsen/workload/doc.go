@@ -1,7 +1,5 @@
-// Package workload asks for changes to who owns what, from many clients at once, and feeds the logs meanwhile.
+// Package workload generates concurrent scheduling requests and change log traffic. It does not check responses.
 //
-// It knows what it asks for. Whether the answers are right is not its business.
-//
-// Invariants: what it asks for follows from the seed and from what the cluster showed it, so that a rerun asks alike
-// though not the same. A request that is sent twice carries the same id and body both times.
+// Requests depend on the seed and on the observed cluster state, so a rerun is similar but not identical. A duplicate
+// request has the same id and body as the original.
 package workload
