@@ -1,4 +1,4 @@
-# Lint rules of the project. `make lint` runs them, `make lint-proof` shows that every import rule really fires.
+# `make lint` runs these rules. `make lint-proof` checks that each import rule detects a violation.
 version: "2"
 
 run:
@@ -39,14 +39,14 @@ linters:
     - usetesting
 
   settings:
-    thelper: # helpers that take a testing.TB may call it t, as everybody else does
+    thelper: # allow the conventional name t for a testing.TB
       test: {first: true, name: true, begin: false}
       tb: {first: true, name: false, begin: false}
       fuzz: {first: true, name: true, begin: false}
       benchmark: {first: true, name: true, begin: false}
-    # Who may import what. Three traps of depguard shape these lists:
-    #   - `dir/**/*.go` does not match files directly in dir, so every rule for a folder and its subfolders names both;
-    #     a pattern that matches nothing makes its rule silently idle.
+    # Import rules. The lists work around three depguard pitfalls:
+    #   - `dir/**/*.go` does not match files directly in dir, so a rule for a directory tree needs both patterns.
+    #     A pattern that matches nothing silently disables its rule.
     #   - An entry is a prefix of the import path unless it ends in `$`: a bare `math` would let math/rand in.
     #   - Only the nearest entry in sort order is compared. An entry that is a prefix of another one of the same list
     #     therefore opens a hole, and no list here has such a pair.
@@ -236,7 +236,7 @@ linters:
             - time$
             - github.com/weir-project/weir/fence$
             - github.com/weir-project/weir/fence/sqltoken/
-        core-knows-nothing-above: # the tests of the pure packages too
+        core-knows-nothing-above: # includes the tests of the pure packages
           list-mode: lax
           files:
             - "${base-path}/fsm/*.go"
@@ -268,7 +268,7 @@ linters:
             - {pkg: google.golang.org/grpc, desc: raftnode does not know gRPC}
             - {pkg: github.com/weir-project/weir/api, desc: the adapters do not import each other}
             - {pkg: github.com/weir-project/weir/dispatcher, desc: raftnode does not know what a dispatcher is}
-        dispatcher-knows-no-raft: # the tests too
+        dispatcher-knows-no-raft: # includes tests
           list-mode: lax
           files:
             - "${base-path}/dispatcher/*.go"
@@ -292,7 +292,7 @@ linters:
             - {pkg: github.com/weir-project/weir/dispatcher/sink, desc: sinks import dispatcher and never the reverse}
             - {pkg: github.com/weir-project/weir/dispatcher/source, desc: sources import dispatcher and never the reverse}
             - {pkg: github.com/weir-project/weir/fence/sqltoken, desc: only SQL sinks know the token guard}
-        control-knows-no-transport: # raft is refused by dispatcher-knows-no-raft
+        control-knows-no-transport: # dispatcher-knows-no-raft already denies raft
           list-mode: lax
           files:
             - "${base-path}/dispatcher/control/*.go"
@@ -330,7 +330,7 @@ linters:
           deny:
             - {pkg: github.com/hashicorp/raft, desc: the API does not know Raft's internals}
             - {pkg: go.etcd.io/bbolt, desc: the API does not know Raft's store}
-        black-box-jepsen: # the tests too
+        black-box-jepsen: # includes tests
           list-mode: lax
           files:
             - "${base-path}/jepsen/*.go"
@@ -390,7 +390,7 @@ linters:
     gosec:
       excludes:
         - G115 # it cannot see a bound checked elsewhere and fires on nearly every length and id conversion
-        - G304 # opening the files that flags and changefeeds name is the job
+        - G304 # opening paths from flags and changefeeds is intended
         - G602 # it does not follow a length checked before the loop, and the runtime checks every index anyway
 
     govet:
@@ -427,19 +427,19 @@ linters:
         linters: [exhaustive, funlen, gocognit, gochecknoglobals, gosec, forbidigo, noctx]
       - path: ^(bench|cmd|jepsen|examples)/
         linters: [forbidigo, gochecknoglobals]
-      - path: ^fence/clock/ # the one place of the product that reads clocks and makes timers
+      - path: ^fence/clock/ # the only production package that reads clocks and creates timers
         linters: [forbidigo]
         text: take a clock or a ticker
-      - path: ^(bench|cmd|jepsen)/ # they start the product's processes; the harness draws from seeds that can be replayed
+      - path: ^(bench|cmd|jepsen)/ # these start subprocesses and use seeded, reproducible randomness
         linters: [gosec]
         text: G(204|404)
-      - linters: [revive] # a constant needs a comment, but one of an enum may say the meaning without its name
+      - linters: [revive] # the comment of an enum constant need not start with its name
         text: comment on exported const \w+ should be of the form
 
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0
-  # One finding a line would let a remark on style hide a broken import rule.
+  # With one finding per line, a style finding could hide an import violation.
   uniq-by-line: false
 
 formatters:

@@ -10,7 +10,7 @@ TOOL := go tool -modfile=tools.mod
 ARGS ?=
 # Packages of `make test` and `make lint`.
 PKGS ?= ./...
-# What `make breaking` compares the API with.
+# The baseline of `make breaking`.
 AGAINST ?= .git\#branch=main
 
 GENERATED := api/weirv1
@@ -27,15 +27,15 @@ help: ## list the targets
 ##@ Use
 
 .PHONY: run
-run: ## three servers, three agents and the shop demo on this machine (needs only Go and make)
+run: ## start three servers, three agents and the shop demo locally (needs only Go and make)
 	go run ./cmd/weir dev --demo shop $(ARGS)
 
 .PHONY: demo
-demo: ## the shop demo to its end, five times in a row
+demo: ## run the shop demo to completion five times
 	for i in 1 2 3 4 5; do echo "== demo run $$i of 5"; go run ./cmd/weir dev --demo shop --exit $(ARGS); done
 
 .PHONY: demo-soak
-demo-soak: ## the whole shop log ten times, its faults from random seeds: tables equal, each event effective once
+demo-soak: ## run the shop demo ten times with random faults; check that tables match and each barrier is written once
 	mkdir -p $(SOAK) && go build -o $(SOAK)/weir ./cmd/weir
 	for i in 1 2 3 4 5 6 7 8 9 10; do \
 		echo "== demo run $$i of 10"; \
@@ -44,13 +44,13 @@ demo-soak: ## the whole shop log ten times, its faults from random seeds: tables
 	done
 
 .PHONY: build
-build: ## bin/weir, static
+build: ## build a static bin/weir
 	CGO_ENABLED=0 go build -trimpath -o bin/weir ./cmd/weir
 
 ##@ Check
 
-# Continuous integration runs a test that fails once more, and says so: some of them drive real databases and processes on
-# a machine whose other work nobody knows. A test that fails twice fails.
+# CI retries a failed test once and reports the retry, because some tests drive real databases and processes on a
+# shared machine. A second failure is final.
 RERUN := $(if $(CI),--rerun-fails=1 --rerun-fails-max-failures=10)
 
 # The race detector needs a C compiler and the C library's headers. `make ci` requires it; `make test RACE=` turns it off.
@@ -67,12 +67,12 @@ test: ## run all tests, with the race detector if gcc is installed; ends with wh
 databases: ## install PostgreSQL and MariaDB, which some tests start and are skipped without (Debian or Ubuntu, as root)
 	.ci/databases
 
-# Races in a simulated cluster, and how many of them must lose the leader between the two decisions.
+# The number of simulated races, and how many of them must lose the leader between the two verdicts.
 RACES ?= 1000
 LOST ?= 300
 
 .PHONY: admit-race
-admit-race: ## Add against Move for one dispatcher: exactly one is admitted (simulated cluster, then real processes)
+admit-race: ## race Add against Move and check that exactly one is admitted (simulated cluster, then real processes)
 	go test ./cmd/weir/internal/bubble -count=1 -v -timeout 30m -run '^TestField_B01_TwoRacingAdmissions$$' -bubble.races=$(RACES) -bubble.lost=$(LOST)
 	go run ./jepsen/cmd/jepsen admit-race $(ARGS)
 
@@ -87,11 +87,11 @@ jepsen: ## run the short Jepsen suite: each workload under faults and operator p
 	go run ./jepsen/cmd/jepsen soak --hours $(JEPSEN_HOURS) --min-runs 1 --each 20s --seed $(JEPSEN_SEED) --dir jepsen/store/share $(ARGS)
 
 .PHONY: jepsen-long
-jepsen-long: ## the same for LONG_HOURS=4 hours; goes on where it was interrupted
+jepsen-long: ## run the Jepsen suite for LONG_HOURS=4 hours; resumes after an interruption
 	go run ./jepsen/cmd/jepsen soak --hours $(LONG_HOURS) --seed $(JEPSEN_SEED) --dir jepsen/store/long $(ARGS)
 
 .PHONY: jepsen-killed
-jepsen-killed: ## kill the harness at 20 random moments: no process, mount, network, device or control group may be left
+jepsen-killed: ## kill the harness at 20 random times and check that no process, mount, network, device or cgroup leaks
 	go test ./jepsen/cmd/jepsen -count=1 -v -timeout 20m -run '^TestAKilledHarnessLeavesNothing$$' -killed.tries 20 -killed.within 20s
 
 # Operating procedures on real processes, as root and after `make databases`. `make test` skips these tests. Those with
@@ -140,48 +140,48 @@ operations-page: ## run the commands of docs/operations.md verbatim in network n
 	$(OPERATE) $(OPERATIONS) -run '^Test(OperationsPage|EveryCommandBlockHasAScenario)$$'
 
 .PHONY: kills
-kills: ## kill -9 of leaders, followers and owners under load: nothing acknowledged is lost
+kills: ## kill -9 leaders, followers and owners under load and check that acknowledged requests are durable
 	go run ./jepsen/cmd/jepsen kills $(ARGS)
 
-# The short share takes 3 trials of each kind and a drain of 60 dispatchers.
+# ARGS=--short runs 3 trials of each kind and drains 60 dispatchers.
 .PHONY: failover
-failover: ## how long work stands still when its owner is killed, alone or with the leader, moved or drained; against what the protocol allows
+failover: ## measure replication stalls after kills, moves and drains against the protocol's bounds
 	go run ./jepsen/cmd/jepsen failover $(ARGS)
 
 .PHONY: fence-faults
-fence-faults: ## 200 network cuts and 200 stops of agents around the end of their leases: no overlap, no stale write (needs `make databases`)
+fence-faults: ## check for overlapping owners and stale writes under 200 partitions and 200 pauses (needs `make databases`)
 	go run ./jepsen/cmd/jepsen fence-faults $(ARGS)
 
 .PHONY: replay
-replay: ## equal prefix, equal state hash: snapshot and restore at every index, then real servers through restarts
+replay: ## check state hash determinism: snapshot and restore at every index, then restart real servers
 	WEIR_REPLAY=full go test ./fsm/scenario -count=1 -v -timeout 20m -run '^TestReplayFromEverySnapshot$$'
 	go run ./jepsen/cmd/jepsen replay $(ARGS)
 
 .PHONY: pg-e2e
-pg-e2e: ## pgbench from one PostgreSQL to another through kills, pauses, cuts, moves and splits (ARGS=--short: a share)
+pg-e2e: ## replicate pgbench under kills, pauses, partitions, moves and splits (ARGS=--short: reduced run)
 	go run ./jepsen/cmd/jepsen pg-e2e $(ARGS)
 
 .PHONY: compare-etcd
-compare-etcd: ## Weir beside a program over etcd's elections, under the same faults: how often two owners could write (as root, 12 minutes)
+compare-etcd: ## count overlapping owners for Weir and for etcd elections under the same faults (as root, 12 minutes)
 	cd bench && go test -count=1 ./election && go run ./election $(ARGS)
 
 .PHONY: bench-apply
-bench-apply: ## instructions, allocations, time and heap of the state machine at 1,000 to 1,000,000 dispatchers (needs valgrind; ARGS=-short: a share)
+bench-apply: ## benchmark the state machine at 1,000 to 1,000,000 dispatchers (needs valgrind; ARGS=-short: reduced run)
 	command -v valgrind >/dev/null || { apt-get update -qq && apt-get install -y -qq --no-install-recommends valgrind; }
 	cd bench && go test -count=1 ./apply && go run ./apply $(ARGS)
 
-# Which mutants: all, sample, or words of their ids or rules with commas between them. All of them write the table.
+# The mutants to run: all, sample, or comma-separated words from their ids or rules. `all` also rewrites the table.
 MUTANTS ?= all
 
 .PHONY: mutants
-mutants: ## break the state machine's rules one at a time: a test that names the rule must fail (MUTANTS=sample: five)
+mutants: ## run mutation tests of the state machine: a test that names the mutated rule must fail (MUTANTS=sample: five)
 	go test ./fsm/mutants -count=1 -v -timeout 120m -args -mutants.run=$(MUTANTS) $(if $(filter all,$(MUTANTS)),-mutants.write) $(ARGS)
 
-# Statements of package fsm that its tests reach, in percent.
+# Minimum statement coverage of package fsm, in percent.
 COVERED ?= 95.0
 
 .PHONY: coverage
-coverage: ## statements of package fsm; every reason and every cell of the admission table reached by a script
+coverage: ## check statement coverage of fsm, and that scripts reach every reason code and admission table cell
 	go test ./fsm -count=1 -v -run '^(TestEveryReasonIsReached|TestAdmissionTableIsVisited)$$'
 	go test ./fsm ./fsm/scenario -count=1 -short -coverpkg=./fsm -coverprofile=coverage.fsm
 	go tool cover -func=coverage.fsm | awk -v least=$(COVERED) ' \
@@ -190,52 +190,52 @@ coverage: ## statements of package fsm; every reason and every cell of the admis
 		END { printf "fsm: %s %% of statements, %s %% needed\n", total, least; exit total + 0 < least + 0 }'
 
 .PHONY: explore
-explore: ## every state of small worlds: the real state machine, and what nodes may do with its orders (25 million, about 20 minutes)
+explore: ## run bounded model checking of the state machine and its nodes (25 million states, about 20 minutes)
 	go run ./internal/explore/cmd/explore $(ARGS)
 
-# The share of CI: 2 million states.
+# The reduced run for CI: 2 million states.
 .PHONY: explore-short
 explore-short:
 	go test ./internal/explore -count=1
 	go run ./internal/explore/cmd/explore -short $(ARGS)
 
-# Seeds of `make sim`: FIRST=20001 goes on where a run has ended, FIRST=5 SCHEDULES=1 plays one again.
+# Seeds of `make sim`: FIRST=20001 continues an earlier run, and FIRST=5 SCHEDULES=1 replays one seed.
 FIRST ?= 1
 SCHEDULES ?= 100000
 CLUSTERS ?= 2500
 LEASES ?= all
 
 .PHONY: sim
-sim: sim-schedules sim-clusters ## simulated proof of leases and fencing: 100,000 schedules of the protocol, 2,500 whole clusters, 2,000 of them aged
+sim: sim-schedules sim-clusters ## simulate leases and fencing: 100,000 protocol schedules and 2,500 clusters (2,000 aged)
 
 .PHONY: sim-schedules
-sim-schedules: ## schedules of the lease protocol, each an exact replay of its seed (FIRST=, SCHEDULES=)
+sim-schedules: ## simulate the lease protocol deterministically (FIRST=, SCHEDULES=)
 	GOGC=400 GODEBUG=asyncpreemptoff=1 go test ./dispatcher/control -count=1 -v -timeout 0 -run '^TestSimulation$$' -sim.first=$(FIRST) -sim.seeds=$(SCHEDULES)
 
 .PHONY: sim-clusters
-sim-clusters: ## whole clusters under a runtime whose choices follow from the seed (FIRST=, CLUSTERS=; ARGS=-h lists more)
+sim-clusters: ## simulate whole clusters on a seeded Go runtime (FIRST=, CLUSTERS=; ARGS=-h lists more)
 	go run ./cmd/weir/internal/simulate -first $(FIRST) -seeds $(CLUSTERS) $(ARGS)
 
 .PHONY: sim-mutants
-sim-mutants: ## break the rules of leases, orders and tokens one at a time: the simulation, or a test that names the rule, must show it
+sim-mutants: ## mutate the lease, order and fencing rules: the simulation or a test that names the rule must fail
 	go test ./fsm/mutants -count=1 -v -timeout 120m -run '^TestLeaseMutantsAreCaught$$' -args -mutants.leases=$(LEASES) $(if $(filter all,$(LEASES)),-mutants.write) $(ARGS)
 
 .PHONY: upstream-bugs
-upstream-bugs: ## faults of libraries that are open, each beside the test of what keeps the project from it
+upstream-bugs: ## reproduce open bugs in dependencies and test Weir's guards against them
 	go test ./raftnode -count=1 -v -run '^(TestTrap|TestStore_that_hangs)'
 	cd jepsen/upstream && go vet ./... && go test -count=1 -v ./...
 
-# Which seeded bugs: all, sample, or words of their ids or levels. What a run has found is kept in RESULTS, so that one that was
-# stopped goes on where it was; delete the file to begin anew.
+# The seeded bugs to run: all, sample, or words from their ids or levels. RESULTS records progress, so that an interrupted
+# run resumes. Delete the file to start over.
 BUGS ?= all
 RESULTS ?= jepsen/store/seeded.json
 
 .PHONY: seeded-bugs
-seeded-bugs: ## plant mistakes that take clusters or real processes, and see each found; then a clean build (BUGS=processes: some)
+seeded-bugs: ## check that cluster and process tests detect seeded bugs and pass a clean build (BUGS=processes: a subset)
 	go test ./fsm/mutants -count=1 -v -timeout 240m -run '^TestSeededBugsAreFound$$' -args \
 		-mutants.seeded='$(BUGS)' -mutants.results=$(RESULTS) -mutants.write $(ARGS)
 
-# The share of CI, about 2 minutes on 2 idle cores. The clusters run on the runtime as it is, which needs no second build of
+# The reduced run for CI, about 2 minutes on 2 idle cores. It uses the unmodified Go runtime, to avoid rebuilding
 # the standard library.
 .PHONY: sim-short
 sim-short:
@@ -257,7 +257,7 @@ lint-python: ## lint and type-check examples/python (needs its packages, flake8 
 	cd examples/python && ./generate && flake8 && mypy
 
 .PHONY: lint-proof
-lint-proof: ## plant a violation of every import rule and see the linter find it
+lint-proof: ## check that the linter detects a violation of each import rule
 	.ci/depguard-proof
 
 .PHONY: breaking
@@ -269,12 +269,12 @@ compatibility: ## compare the Go API, the protobuf API and the CLI with the last
 	.ci/compatibility
 
 .PHONY: tidy-check
-tidy-check: ## go.mod and go.sum are tidy and the modules unaltered
+tidy-check: ## check that go.mod and go.sum are tidy and verify the modules
 	go mod tidy -diff
 	go mod verify
 
 .PHONY: check-generate
-check-generate: ## the generated code is what the protobuf files generate; changes nothing
+check-generate: ## check that the generated code is up to date, without changing it
 	rm -rf $(SCRATCH)
 	$(TOOL) buf generate --output $(SCRATCH)
 	diff -ru --exclude=doc.go $(GENERATED) $(SCRATCH)/$(GENERATED) || { echo "$(GENERATED) is not what api/proto generates: run make generate and commit"; exit 1; }
@@ -283,7 +283,7 @@ check-generate: ## the generated code is what the protobuf files generate; chang
 # The tools are built on first use: about 3 minutes on 2 cores, see .ci/run.
 .PHONY: ci
 ci: RACE := -race
-ci: tidy-check check-generate lint-proof ci-operations ci-jepsen test ## everything a change must pass
+ci: tidy-check check-generate lint-proof ci-operations ci-jepsen test ## run all checks that a change must pass
 
 # The operations tests spend minutes waiting for leases to expire. Checks that do not depend on timing use that time.
 # `make test` includes the certificate tests.
@@ -303,13 +303,13 @@ ci-jepsen:
 ##@ Change
 
 .PHONY: fmt
-fmt: ## gofumpt, goimports and buf format
+fmt: ## run gofumpt, goimports and buf format
 	$(TOOL) golangci-lint fmt
 	$(TOOL) buf format --write
 
-# Into a scratch folder first, so that a failure leaves the old code and a removed file does not stay behind.
+# Generate into a scratch directory first, so that a failure keeps the old code and obsolete files are removed.
 .PHONY: generate
-generate: ## Go code of the protobuf files
+generate: ## generate Go code from the protobuf files
 	rm -rf $(SCRATCH)
 	$(TOOL) buf generate --output $(SCRATCH)
 	mkdir -p $(GENERATED)
@@ -317,5 +317,5 @@ generate: ## Go code of the protobuf files
 	cp $(SCRATCH)/$(GENERATED)/*.pb.go $(GENERATED)/
 
 .PHONY: clean
-clean: ## remove what the targets made
+clean: ## remove build and test output
 	rm -rf bin tmp jepsen/store coverage.*
