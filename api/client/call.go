@@ -99,9 +99,7 @@ func (k *call) run(ctx context.Context) *Error {
 			find.restart()
 			continue
 		}
-		if e.Reason == outcome.ReasonGenerationTooOld { // the next call may find a server of the restored cluster
-			k.client.finder.failed(address)
-		}
+		k.client.finder.demoteIfOutdated(address, e)
 		if decided := k.finalError(e); decided != nil {
 			return decided
 		}

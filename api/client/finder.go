@@ -50,6 +50,13 @@ func (f *finder) failed(address string) {
 	}
 }
 
+// demoteIfOutdated moves a server from before a restore to the end, so that the next call may find the restored cluster.
+func (f *finder) demoteIfOutdated(address string, e *Error) {
+	if e.Reason == outcome.ReasonGenerationTooOld {
+		f.failed(address)
+	}
+}
+
 func (f *finder) first() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -161,9 +161,7 @@ func (c *Client) findServer(ctx context.Context, open func(address string) *Erro
 			c.recordSuccess(address)
 			return nil
 		}
-		if e.Reason == outcome.ReasonGenerationTooOld {
-			c.finder.failed(address)
-		}
+		c.finder.demoteIfOutdated(address, e)
 		if e.Class != NotProposed {
 			return e
 		}

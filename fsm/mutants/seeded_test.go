@@ -177,9 +177,9 @@ func serverBugs() []seededBug {
 			mutant: mutant{
 				id: "another-name-for-each-try", breaks: "a client that tries again gives its request a new id",
 				file: "api/client/call.go",
-				old:  "k.client.finder.failed(address)",
+				old:  "find.failed(address, e)",
 				new: "if k.header != nil {\n\t\t\tk.stamp(&weirv1.RequestHeader{RequestId: k.client.config.NewID(), RequestTimeMs: k.header.GetRequestTimeMs(), By: k.header.GetBy()})\n\t\t}\n" +
-					"\t\tk.client.finder.failed(address)",
+					"\t\tfind.failed(address, e)",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("the request was answered with"),
 		},

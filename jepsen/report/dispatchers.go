@@ -134,7 +134,9 @@ func (d *drawer) calls(rows map[uint64]*dispatcherRow) {
 		}
 		n := 0
 		for _, c := range order {
-			n += d.call(rows[c.Dispatcher], c, distance/1000)
+			if r := rows[c.Dispatcher]; r != nil { // a dispatcher whose calls were all denied may have no row
+				n += d.call(r, c, distance/1000)
+			}
 		}
 		if n <= maxCallRows || distance > d.run.End-d.run.Begin {
 			return

@@ -111,6 +111,11 @@ func TestTheProtocolPagesVectorsAreRight(t *testing.T) {
 func TestTheProtocolPageNamesWhatIsThere(t *testing.T) {
 	page := protocolPage(t)
 	known := map[string]bool{"Message.field": true, "ErrorInfo": true, "Math.unsignedMultiplyHigh": true, "System.nanoTime": true, "NodeSession.Register": true, "NodeSession.Session": true, "NodeSession.Goodbye": true, "NodeSession.ReportExit": true}
+	tasks := weirv1.File_weir_v1_tasks_proto.Services().Get(0)
+	known[string(tasks.Name())] = true
+	for i := range tasks.Methods().Len() {
+		known[string(tasks.Methods().Get(i).Name())] = true
+	}
 	for _, file := range []protoreflect.FileDescriptor{
 		weirv1.File_weir_v1_session_proto, weirv1.File_weir_v1_common_proto, weirv1.File_weir_v1_barriers_proto,
 	} {
