@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -140,6 +141,9 @@ func boltError(path, dir string, err error) error {
 	}
 	if errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("the log file %s cannot be opened: %w; grant this user read and write permission", path, err)
+	}
+	if _, ok := errors.AsType[syscall.Errno](err); ok {
+		return fmt.Errorf("the log file %s cannot be opened: %w; check the disk and resource limits, then restart the server", path, err)
 	}
 	return fmt.Errorf("the log file %s is damaged (%w): %s", path, err, repairRejoin)
 }
