@@ -39,8 +39,12 @@ func Blows(blows []Blow, agents *evidence.Agents, lives []cluster.Life, lease ti
 
 // died reports whether a signal terminated the target during the fault.
 func died(b *Blow, lives []cluster.Life) bool {
+	during := func(at int64) bool { return at != 0 && at >= b.Begun && at <= b.Mended }
 	for i := range lives {
-		if l := &lives[i]; l.Process == b.Target && l.Signalled != 0 && l.Signalled >= b.Begun && l.Signalled <= b.Mended && l.Gone != 0 {
+		l := &lives[i]
+		// Signalled records only the first signal, which may be the SIGTERM of a restart that the fault interrupted.
+		killedWhileStopping := l.Signalled != 0 && l.Status == "signal: killed" && during(l.Gone)
+		if l.Process == b.Target && l.Gone != 0 && (during(l.Signalled) || killedWhileStopping) {
 			return true
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/evidence"
@@ -20,4 +22,12 @@ func TestBlows(t *testing.T) {
 	clean(t, blows(killed, 101))
 	broken(t, blows(killed, 0), "nothing was killed")
 	broken(t, blows(killed, 99), "nothing was killed")
+}
+
+func TestAKillCountsIfItInterruptsAGracefulShutdown(t *testing.T) {
+	kill := []checker.Blow{{Target: "s2", Begun: 100, Mended: 200, Kills: true}}
+	for status, violations := range map[string]int{"signal: killed": 0, "exit status 0": 1} {
+		lives := []cluster.Life{{Process: "s2", Signalled: 90, Gone: 110, Status: status}}
+		require.Len(t, checker.Blows(kill, nil, lives, time.Second).Violations, violations, status)
+	}
 }
