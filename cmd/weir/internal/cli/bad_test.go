@@ -82,7 +82,7 @@ func TestBadInput(t *testing.T) {
 		{"split too often", create + "--table accounts,split=7", ExitUsage, "TOO_FEW_KEYS"},
 		{"split and at", create + "--table accounts,split=2,at=3", ExitUsage, "not both"},
 		{"unknown option", create + "--table accounts,into=2", ExitUsage, "unknown option"},
-		{"bad key", create + "--table accounts,at=x", ExitUsage, "not an integer"},
+		{"bad key", create + "--table accounts,at=x", ExitUsage, "not a 64-bit integer"},
 		{"keys out of order", create + "--table accounts,at=5:3", ExitUsage, "write the keys in order"},
 		{"too many columns", create + "--table accounts,at=(1,2)", ExitUsage, "primary key of 1 columns"},
 		{"no script", "scenario run /nonexistent", ExitUsage, "does not exist"},
