@@ -54,11 +54,7 @@ func (c *Caller) retryBatch(ctx context.Context, r Request, ops []*history.Opera
 			if ambiguous {
 				whole.Outcome = history.Unknown
 			}
-			answers = make([]history.Answer, len(ops))
-			for i := range answers {
-				answers[i] = whole
-			}
-			return answers
+			return slices.Repeat([]history.Answer{whole}, len(ops))
 		}
 	}
 }

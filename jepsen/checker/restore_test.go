@@ -37,7 +37,8 @@ func TestHistoriesAreCheckedAcrossRestores(t *testing.T) {
 	} {
 		ops := []*history.Operation{ok("kept", 10, 10, 1), ok("lost", 20, 20, 2), ok("second", 110, 11, 3), ok("third", 210, 13, 4), tc.last}
 		restores.Rebase(ops)
-		found := append(checker.RealTime(ops).Violations, checker.UniqueEffects(ops).Violations...)
+		found := checker.RealTime(ops).Violations
+		found = append(found, checker.UniqueEffects(ops).Violations...)
 		require.Equal(t, tc.legal, len(found) == 0, "%s: %v", name, found)
 	}
 }

@@ -77,7 +77,7 @@ func isolated(t *testing.T, test func(*testing.T), env ...string) {
 		return
 	}
 	skipUnlessEnabled(t)
-	dir, err := os.MkdirTemp("", "weir-operations-")
+	dir, err := os.MkdirTemp("", "weir-operations-") //nolint:usetesting // kept after a failure
 	require.NoError(t, err)
 	output, err := os.Create(filepath.Join(dir, "test.out"))
 	require.NoError(t, err)
