@@ -33,6 +33,8 @@ type Model struct {
 	Rare map[string]int
 
 	term            uint64 // term of the last begin-term command
+	tickedTerm      uint64 // term of the last tick
+	timeMS          uint64 // log time
 	lastNumber      uint64 // of epochs and operators
 	lastIncarnation uint64
 	lastID          uint64 // of dispatchers
@@ -168,6 +170,9 @@ func (m *Model) command(e *Entry, c *Command) error {
 	if m.term != e.Term || (c.StampedTerm != 0 && c.StampedTerm != e.Term) {
 		return nil // rejected without a stored verdict
 	}
+	if c.RequestID != "" && c.RequestTimeMS > m.timeMS {
+		return nil // REQUEST_TOO_NEW is not stored either
+	}
 	f, err := fieldsOf(c)
 	if err != nil {
 		return err
@@ -247,6 +252,11 @@ const (
 )
 
 func (m *Model) tick(f value) (Verdict, error) {
+	const maxTickMS = 1000
+	if m.tickedTerm == m.term {
+		m.timeMS += min(f.num("elapsed_ms"), maxTickMS)
+	}
+	m.tickedTerm = m.term
 	bits, err := hex.DecodeString(f.str("bits"))
 	if err != nil {
 		return Verdict{}, err

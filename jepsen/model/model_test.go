@@ -185,3 +185,17 @@ func TestMembershipAndRecordedVerdictsChangeNoPlacement(t *testing.T) {
 	s.want("NO_SUCH_TABLE", 0, 0, "record-verdict", "reason=MALFORMED", "facts={limit=NO_SUCH_TABLE}")
 	s.want("", 1, 2, "admit-operator", "op=add", "dispatcher=1", "to=n1")
 }
+
+func TestARequestAheadOfLogTimeIsDecidedOnlyAtItsRetry(t *testing.T) {
+	s := play(t)
+	decided := func() bool {
+		c := model.Command{Kind: "register-node", Fields: []string{"node=n4"}, RequestID: "early", RequestTimeMS: 100}
+		require.NoError(t, s.m.Apply(&model.Entry{Index: s.m.Index + 1, Term: 1, Commands: []model.Command{c}}))
+		_, ok := s.m.Verdicts["early"]
+		return ok
+	}
+	s.do("", "tick", "elapsed_ms=100")
+	require.False(t, decided(), "a term's first tick does not advance log time")
+	s.do("", "tick", "elapsed_ms=100")
+	require.True(t, decided())
+}
