@@ -19,18 +19,7 @@ const restFile = "rest.json"
 // settled waits for the cluster to converge, and saves the time taken or the pending work. The dispatchers and watermarks of
 // feeds must reach the end of their logs.
 func (s *Stage) settled(ctx context.Context, feeds []*feed) error {
-	rest := checker.Rest{Begun: history.Now(), Bound: int64(settleTimeout)}
-	for {
-		left, err := s.left(ctx, feeds)
-		if err != nil {
-			left = []checker.Left{{What: "the cluster does not say how it is", Why: err.Error()}}
-		}
-		rest.Ended, rest.Left = history.Now(), left
-		if len(left) == 0 || rest.Ended-rest.Begun > rest.Bound || ctx.Err() != nil {
-			break
-		}
-		pause(ctx, 100*time.Millisecond)
-	}
+	rest := converge(ctx, history.Now, func() ([]checker.Left, uint64, error) { return s.left(ctx, feeds) })
 	raw, err := json.MarshalIndent(&rest, "", "  ")
 	if err == nil {
 		err = os.WriteFile(s.path(restFile), raw, 0o600)
@@ -41,20 +30,39 @@ func (s *Stage) settled(ctx context.Context, feeds []*feed) error {
 	return nil
 }
 
-// left lists the pending work, with the causes that the cluster reports.
-func (s *Stage) left(ctx context.Context, feeds []*feed) ([]checker.Left, error) {
+// converge polls until no work is left, or until the watermarks have not advanced for settleTimeout. A cluster that drains its
+// backlog slowly is therefore reported as late, and the safety checkers do not mistake its backlog for lost work.
+func converge(ctx context.Context, now func() int64, poll func() ([]checker.Left, uint64, error)) checker.Rest {
+	rest := checker.Rest{Begun: now(), Bound: int64(settleTimeout)}
+	advanced, highest := rest.Begun, uint64(0)
+	for ; ; pause(ctx, 100*time.Millisecond) {
+		left, watermarks, err := poll()
+		if err != nil {
+			left = []checker.Left{{What: "the cluster's state cannot be read", Why: err.Error()}}
+		}
+		rest.Ended, rest.Left = now(), left
+		if watermarks > highest {
+			advanced, highest = rest.Ended, watermarks
+		}
+		if len(left) == 0 || rest.Ended-advanced > rest.Bound || ctx.Err() != nil {
+			return rest
+		}
+	}
+}
+
+// left lists the pending work, with the causes that the cluster reports. It also returns the sum of the watermarks of feeds.
+func (s *Stage) left(ctx context.Context, feeds []*feed) (left []checker.Left, watermarks uint64, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	var left []checker.Left
 	for op, err := range s.admin.Operators(ctx, &weirv1.ListOperatorsRequest{State: weirv1.OperatorState_OPERATOR_STATE_RUNNING}) {
 		if err != nil {
-			return nil, fmt.Errorf("list operators: %w", err)
+			return nil, 0, fmt.Errorf("list operators: %w", err)
 		}
 		left = append(left, checker.Left{What: fmt.Sprintf("operator %d of dispatcher %d runs", op.GetId(), op.GetDispatcher()), Why: op.GetWaitsFor()})
 	}
 	for b, err := range s.admin.Barriers(ctx, &weirv1.ListBarriersRequest{}) {
 		if err != nil {
-			return nil, fmt.Errorf("list barriers: %w", err)
+			return nil, 0, fmt.Errorf("list barriers: %w", err)
 		}
 		left = append(left, checker.Left{What: fmt.Sprintf("the event of %s at %d is open", b.GetChangefeed(), b.GetAt().GetTs()), Why: b.GetWaitsFor()})
 	}
@@ -63,9 +71,11 @@ func (s *Stage) left(ctx context.Context, feeds []*feed) ([]checker.Left, error)
 		ends[f.name] = f.log.Position()
 		c, err := s.admin.Changefeed(ctx, f.name, nil)
 		if err != nil {
-			return nil, fmt.Errorf("look at changefeed %s: %w", f.name, err)
+			return nil, 0, fmt.Errorf("look at changefeed %s: %w", f.name, err)
 		}
-		if at := c.GetWatermark().GetTs(); at < f.log.Position() {
+		at := c.GetWatermark().GetTs()
+		watermarks += min(at, f.log.Position())
+		if at < f.log.Position() {
 			left = append(left, checker.Left{
 				What: fmt.Sprintf("the watermark of %s stands at %d of %d", f.name, at, f.log.Position()), Why: c.GetHold().GetText(), Running: true,
 			})
@@ -73,14 +83,14 @@ func (s *Stage) left(ctx context.Context, feeds []*feed) ([]checker.Left, error)
 	}
 	list, err := s.Observer.dispatchers(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("list dispatchers: %w", err)
+		return nil, 0, fmt.Errorf("list dispatchers: %w", err)
 	}
 	for _, d := range list {
 		if one, ok := s.dispatcherLeft(ctx, d, ends[d.GetChangefeed()]); ok {
 			left = append(left, one)
 		}
 	}
-	return left, nil
+	return left, watermarks, nil
 }
 
 // dispatcherLeft reports whether a dispatcher is not running or has not reached end.
