@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
@@ -111,17 +112,31 @@ func Compose(ctx context.Context, o *Options) (err error) {
 	return c.summary.finish(o)
 }
 
+// initialLevel returns the feature level, which a new cluster raises shortly after it starts to serve. An older build never
+// reaches the highest level, so the wait is bounded.
+func (c *composed) initialLevel(ctx context.Context) (uint32, error) {
+	for deadline := time.Now().Add(10 * time.Second); ; pause(ctx, 50*time.Millisecond) {
+		status, err := c.admin.Status(ctx, false, nil)
+		if err != nil {
+			return 0, fmt.Errorf("read the feature level: %w", err)
+		}
+		if status.GetLevel() >= fsm.HighestLevel || c.deployed.release != "" || time.Now().After(deadline) {
+			return status.GetLevel(), nil
+		}
+	}
+}
+
 // chooseFaults builds the scene and selects the kinds that work in it.
 func (c *composed) chooseFaults(ctx context.Context) error {
-	status, err := c.admin.Status(ctx, false, nil)
+	level, err := c.initialLevel(ctx)
 	if err != nil {
-		return fmt.Errorf("read the feature level: %w", err)
+		return err
 	}
 	c.watch = newWatch(c.Observer)
 	c.watch.poll(ctx)
 	c.scene = &fault.Scene{
 		Cluster: c.cluster, Net: c.net, Disks: c.deployed.disks, Admin: c.admin, Leader: c.watch.leader, InContact: c.watch.inContact,
-		Lease: c.Lease, Heartbeat: c.Heartbeat, KeepsLog: c.deployed.keepsLog, Forbids: c.workload.Forbids, Level: status.GetLevel(),
+		Lease: c.Lease, Heartbeat: c.Heartbeat, KeepsLog: c.deployed.keepsLog, Forbids: c.workload.Forbids, Level: level,
 		TLS: c.cluster.TLS(), Release: c.deployed.release, NoRelease: c.deployed.noRelease, Dial: c.dialControl, Restored: c.Observer.restored,
 	}
 	if c.net != nil {
