@@ -243,7 +243,7 @@ func TestCLINeedsNoDatabaseAccess(t *testing.T) {
 		"--table acounts --request-id one":   "UNKNOWN_TABLE",
 		"--table acounts --dry-run":          "UNKNOWN_TABLE",
 		"--table names,split=3":              "TOO_FEW_KEYS",
-		"--table accounts,at=x":              "not an integer",
+		"--table accounts,at=x":              "not a 64-bit integer",
 		"--table names --start 999999999999": "START_BEYOND_WAL",
 		"--table names --sink sqlite:x.db":   "NOT_ALLOWED",
 	} {

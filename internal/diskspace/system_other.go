@@ -9,7 +9,7 @@ import (
 )
 
 func usage(s *syscall.Statfs_t) Usage {
-	block := int64(s.Bsize)
+	block := int64(s.Bsize) //nolint:unconvert // the field's type depends on the platform
 	return Usage{Free: int64(s.Bavail) * block, Total: int64(s.Blocks) * block}
 }
 
