@@ -94,9 +94,8 @@ func (r *leaderTerm) processReports(ctx context.Context, k *nodeSession, batch [
 		}
 		if result == fsm.ReportStale {
 			r.stopOrphans(k, reported(rep).Pair)
-		} else {
-			k.peer.history.confirmApplied(rep, view.Meta().Index)
 		}
+		k.peer.history.confirmApplied(rep, view.Meta().Index)
 		inert = append(inert, reported(rep))
 	}
 	r.counters.reportsDeduplicated.Add(uint64(len(inert)))

@@ -84,11 +84,9 @@ func (s *setHistory) proposed(before, after *fsm.View, inc fsm.Incarnation, repo
 	s.prune(after, inc)
 }
 
-// confirmApplied resolves an addition whose proposal had an unknown outcome.
+// confirmApplied resolves an addition whose proposal had an unknown outcome. Any report that has no effect at index shows
+// that its placement is no longer starting, and so cannot join the set later.
 func (s *setHistory) confirmApplied(rep *fsm.PlacementReport, index uint64) {
-	if rep.What != fsm.ReportRunning {
-		return
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.added {
