@@ -244,11 +244,11 @@ linters:
             - "${base-path}/fence/*.go"
             - "${base-path}/fence/**/*.go"
           deny:
-            - {pkg: github.com/hashicorp/raft, desc: fsm and fence stand below the adapters}
-            - {pkg: google.golang.org/grpc, desc: fsm and fence stand below the adapters}
-            - {pkg: github.com/weir-project/weir/api, desc: fsm and fence stand below the adapters}
-            - {pkg: github.com/weir-project/weir/dispatcher, desc: fsm and fence stand below the adapters}
-            - {pkg: github.com/weir-project/weir/raftnode, desc: fsm and fence stand below the adapters}
+            - {pkg: github.com/hashicorp/raft, desc: fsm and fence must not depend on the adapters}
+            - {pkg: google.golang.org/grpc, desc: fsm and fence must not depend on the adapters}
+            - {pkg: github.com/weir-project/weir/api, desc: fsm and fence must not depend on the adapters}
+            - {pkg: github.com/weir-project/weir/dispatcher, desc: fsm and fence must not depend on the adapters}
+            - {pkg: github.com/weir-project/weir/raftnode, desc: fsm and fence must not depend on the adapters}
         raft-only-in-raftnode:
           list-mode: lax
           files:

@@ -49,17 +49,13 @@ build: ## build a static bin/weir
 
 ##@ Check
 
-# CI retries a failed test once and reports the retry, because some tests drive real databases and processes on a
-# shared machine. A second failure is final.
-RERUN := $(if $(CI),--rerun-fails=1 --rerun-fails-max-failures=10)
-
 # The race detector needs a C compiler and the C library's headers. `make ci` requires it; `make test RACE=` turns it off.
 RACE ?= $(shell $$(go env CC) -E -include stdlib.h - </dev/null >/dev/null 2>&1 && echo -race)
 
 # With -exec, all tests that build weir share one build without cgo.
 .PHONY: test
 test: ## run all tests, with the race detector if gcc is installed; ends with what was skipped and the totals
-	CGO_ENABLED=$(if $(RACE),1,0) "$$($(TOOL) -n gotestsum)" --no-color --format pkgname $(RERUN) --packages='$(PKGS)' -- \
+	CGO_ENABLED=$(if $(RACE),1,0) "$$($(TOOL) -n gotestsum)" --no-color --format pkgname --packages='$(PKGS)' -- \
 		$(RACE) -exec='env CGO_ENABLED=0' -shuffle=on -count=1 -timeout 9m $(ARGS) | \
 		.ci/summarize-skips $(if $(RACE),,'the race detector, which needs a C compiler (packages gcc and libc6-dev)')
 
@@ -112,11 +108,11 @@ grpc-client: ## manage a PostgreSQL changefeed from a generated Python client (p
 	$(OPERATE) ./cmd/weir -run '^Test(PythonClientLeavesNoSlot|CLINeedsNoDatabaseAccess)$$'
 
 .PHONY: rolling-upgrade
-rolling-upgrade: ## upgrade the previous release, roll back and upgrade again under 500 admission requests/s
+rolling-upgrade: ## upgrade the previous release, roll back and upgrade again under 500 admissions/s
 	$(OPERATE) $(OPERATIONS) -run '^TestRollingUpgrade$$'
 
 .PHONY: membership
-membership: ## go from 3 to 5 to 3 servers and replace each one under 500 admission requests/s
+membership: ## go from 3 to 5 to 3 servers and replace each one under 500 admissions/s
 	$(OPERATE) $(OPERATIONS) -run '^TestMembership$$'
 
 .PHONY: backup-restore
