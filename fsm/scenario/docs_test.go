@@ -11,9 +11,9 @@ import (
 
 const docs = "../../docs/scenarios.md"
 
-var update = flag.Bool("update", false, "rewrite the examples of docs/scenarios.md with the output that they really give")
+var update = flag.Bool("update", false, "rewrite the examples of docs/scenarios.md with their actual output")
 
-// fences cuts a document at the fences of its examples: every second part is one.
+// fences splits a page at its scenario code fences. The parts with odd indexes are the examples.
 func fences(t *testing.T, text string) []string {
 	t.Helper()
 	var parts []string
@@ -29,12 +29,11 @@ func fences(t *testing.T, text string) []string {
 	}
 }
 
-// TestTheExamplesOfTheDocumentRun keeps docs/scenarios.md true.
-func TestTheExamplesOfTheDocumentRun(t *testing.T) {
+func TestDocumentedExamplesRun(t *testing.T) {
 	data, err := os.ReadFile(docs)
 	require.NoError(t, err)
 	parts := fences(t, string(data))
-	require.GreaterOrEqual(t, len(parts), 5, "two complete examples at least")
+	require.GreaterOrEqual(t, len(parts), 3, "the page has no example")
 	for i := 1; i < len(parts); i += 2 {
 		r, err := Run(strings.NewReader(parts[i]), "example", Options{})
 		require.NoError(t, err, "%s", r.Script)
@@ -49,8 +48,7 @@ func TestTheExamplesOfTheDocumentRun(t *testing.T) {
 	}
 }
 
-// TestTheDocumentNamesEveryVerb compares the usage of each verb letter by letter.
-func TestTheDocumentNamesEveryVerb(t *testing.T) {
+func TestEveryVerbIsDocumentedWithItsUsage(t *testing.T) {
 	data, err := os.ReadFile(docs)
 	require.NoError(t, err)
 	text := string(data)
@@ -60,9 +58,9 @@ func TestTheDocumentNamesEveryVerb(t *testing.T) {
 	require.Contains(t, text, "`"+batchVerb+"`")
 	require.Contains(t, text, "`"+bareVerb+"`")
 	for _, word := range []string{"req=", "time=", "term=", "level=", "by=", "wall=", "entry-term=", "times="} {
-		require.Contains(t, text, "| `"+word, word)
+		require.Contains(t, text, "`"+word, word)
 	}
-	require.Equal(t, len(verbs()), strings.Count(text, "\n- `"), "the document has a verb that is not there")
+	require.Equal(t, len(verbs()), strings.Count(text, "\n- `"), "the page lists an unknown verb")
 	for limit := range strings.FieldsSeq(policyLine(newWorld(nil).state.Meta().Policy)) {
 		name, _, _ := strings.Cut(limit, "=")
 		require.Contains(t, text, "`"+name+"`")

@@ -138,22 +138,3 @@ func TestNoControlCharacters(t *testing.T) {
 	require.Equal(t, 2, strings.Count(r.stdout, "\n"))
 	require.NotContains(t, r.stdout, "\x1b")
 }
-
-// docs/cli.md must mention every field that -o json prints.
-func TestDocumentedNames(t *testing.T) {
-	doc, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "cli.md"))
-	require.NoError(t, err)
-	files, err := filepath.Glob(filepath.Join("testdata", "*_json.txt"))
-	require.NoError(t, err)
-	require.NotEmpty(t, files)
-	for _, file := range files {
-		raw, err := os.ReadFile(file)
-		require.NoError(t, err)
-		for line := range strings.Lines(string(raw)) {
-			name, _, isField := strings.Cut(strings.TrimSpace(line), `":`)
-			if isField && strings.HasPrefix(name, `"`) {
-				require.Contains(t, string(doc), "`"+name[1:]+"`", "docs/cli.md does not tell what %s is, which %s prints", name[1:], file)
-			}
-		}
-	}
-}

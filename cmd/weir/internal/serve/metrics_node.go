@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/fence"
 )
 
-// nodeMetrics lists a node's metrics. Each is documented in docs/runbook.md.
+// nodeMetrics lists a node's metrics. docs/runbook.md suggests alerts.
 func nodeMetrics() []family[dispatcher.Status] {
 	return slices.Concat(nodeLeaseMetrics(), nodeWorkMetrics())
 }

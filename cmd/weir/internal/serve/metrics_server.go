@@ -38,7 +38,7 @@ func (p *Plane) status() serverStatus {
 	return s
 }
 
-// serverMetrics lists a server's metrics. Each is documented in docs/runbook.md.
+// serverMetrics lists a server's metrics. docs/runbook.md suggests alerts.
 func serverMetrics() []family[serverStatus] {
 	return slices.Concat(replicaMetrics(), diskMetrics(), followerMetrics(), leaderLeaseMetrics(), leaderWorkMetrics(), leaderViewMetrics(), healthMetrics())
 }

@@ -77,22 +77,21 @@ func gathered(t *testing.T) map[string][]string {
 	return out
 }
 
-// TestEveryMetricIsDocumented compares the metrics with the table of the runbook: nothing is missing on either side.
-func TestEveryMetricIsDocumented(t *testing.T) {
+// The help text documents each metric, and the runbook lists those to alert on.
+func TestRunbookAlertsNameExistingMetrics(t *testing.T) {
 	page, err := os.ReadFile("../../../../docs/runbook.md")
 	require.NoError(t, err)
-	var documented []string
-	for _, row := range regexp.MustCompile("(?m)^\\| `(weir_[a-z_]+)` \\|").FindAllStringSubmatch(string(page), -1) {
-		documented = append(documented, row[1])
-	}
-	slices.Sort(documented)
-	require.Equal(t, documented, slices.Compact(slices.Clone(documented)), "a metric has two rows")
-	require.Equal(t, slices.Sorted(maps.Keys(gathered(t))), documented)
-	for _, name := range regexp.MustCompile(`weir_[a-z_]+`).FindAllString(string(page), -1) {
-		if strings.Contains(name, "_seconds") || strings.HasSuffix(name, "_total") {
-			require.Contains(t, documented, name)
-		}
-	}
+	_, alerts, _ := strings.Cut(string(page), "\n## Metrics\n")
+	names := regexp.MustCompile(`weir_[a-z_]+`).FindAllString(alerts, -1)
+	require.NotEmpty(t, names)
+	require.Subset(t, slices.Sorted(maps.Keys(gathered(t))), names)
+}
+
+// Metric names are API, so none may be renamed or removed.
+func TestMetricNamesAreStable(t *testing.T) {
+	names, err := os.ReadFile("testdata/metrics.txt")
+	require.NoError(t, err)
+	require.Equal(t, strings.Fields(string(names)), slices.Sorted(maps.Keys(gathered(t))))
 }
 
 func TestMetricsAreReadFromTheStatus(t *testing.T) {

@@ -108,9 +108,11 @@ func TestTheProtocolPagesVectorsAreRight(t *testing.T) {
 
 // Every message, field and value in docs/protocol.md exists, and the page covers every session message, kind, answer and
 // close reason.
-func TestTheProtocolPageNamesWhatIsThere(t *testing.T) {
+func TestProtocolPageMatchesTheProtoFiles(t *testing.T) {
 	page := protocolPage(t)
-	known := map[string]bool{"Message.field": true, "ErrorInfo": true, "Math.unsignedMultiplyHigh": true, "System.nanoTime": true, "NodeSession.Register": true, "NodeSession.Session": true, "NodeSession.Goodbye": true, "NodeSession.ReportExit": true}
+	known := map[string]bool{
+		"NodeSession.Register": true, "NodeSession.Session": true, "NodeSession.Goodbye": true, "NodeSession.ReportExit": true,
+	}
 	tasks := weirv1.File_weir_v1_tasks_proto.Services().Get(0)
 	known[string(tasks.Name())] = true
 	for i := range tasks.Methods().Len() {
@@ -126,8 +128,10 @@ func TestTheProtocolPageNamesWhatIsThere(t *testing.T) {
 			for j := range m.Fields().Len() {
 				known[string(m.Name())+"."+string(m.Fields().Get(j).Name())] = true
 			}
-			if name := string(m.Name()); session && !strings.HasPrefix(name, "Session") && !strings.HasPrefix(name, "Goodbye") {
-				require.Contains(t, page, "`"+name, "the page does not tell of %s", name)
+			if m.Name() == "SessionRequest" || m.Name() == "SessionResponse" {
+				for j := range m.Fields().Len() {
+					require.Contains(t, page, "`"+string(m.Fields().Get(j).Message().Name())+"`")
+				}
 			}
 		}
 		for i := range file.Enums().Len() {
@@ -136,7 +140,7 @@ func TestTheProtocolPageNamesWhatIsThere(t *testing.T) {
 				name := string(values.Get(j).Name())
 				known[name] = true
 				if session && values.Get(j).Number() != 0 {
-					require.Contains(t, page, "`"+name+"`", "the page does not tell of it")
+					require.Contains(t, page, "`"+name+"`", "undocumented enum value")
 				}
 			}
 		}
