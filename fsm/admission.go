@@ -288,7 +288,8 @@ func (m *AdmitOperator) classify() (Ask, Verdict) {
 		return ReqMerge, accepted(Facts{})
 	default:
 		return 0, malformed("an add names a destination; a move names a destination and a named, any or no origin; a split names " +
-			"at most 256 spans, or the keys between them, and a target for each or for none; a merge names its sources alone; a remove names only the dispatcher")
+			"at most 256 spans, or the keys between them, and a target for each or for none; " +
+			"a merge names its sources alone; a remove names only the dispatcher")
 	}
 }
 

@@ -65,7 +65,7 @@ func (d *data) ExplainDispatcherIn(n Notation, id DispatcherID) (e Explanation, 
 			r.Epoch, r.Node, r.PlacedAt, r.Reason, prefixed(", ", r.Detail), r.Position)
 	}
 	if !found && past > 0 {
-		e.addf(0, "", "it does not exist any more: it was removed, split or merged")
+		e.addf(0, "", "the dispatcher no longer exists: it was removed, split or merged")
 	}
 	return e, found || past > 0
 }
@@ -74,7 +74,7 @@ func (d *data) explainWork(e *Explanation, row Dispatcher) {
 	t, _ := d.Table(row.Table)
 	feed, _ := d.ChangefeedByID(t.Changefeed)
 	if t.Trigger {
-		e.addf(t.CreatedAt, "", "it reads the events of changefeed %s, from %s on", feed.Name, row.Position)
+		e.addf(t.CreatedAt, "", "it is the trigger of changefeed %s, from %s on", feed.Name, row.Position)
 		return
 	}
 	e.addf(t.CreatedAt, "", "it replicates %s of table %s for changefeed %s, from %s on",
@@ -86,7 +86,7 @@ func (d *data) explainPlacement(e *Explanation, row Dispatcher) {
 		e.addf(op.Since, op.By, "%s", d.operatorText(op))
 	}
 	if row.Phase == Absent {
-		e.addf(row.PhaseAt, "", "it runs nowhere")
+		e.addf(row.PhaseAt, "", "it is not placed")
 		return
 	}
 	n, _ := d.NodeOf(row.Incarnation)
@@ -105,7 +105,7 @@ func (d *data) explainAbsence(e *Explanation, row Dispatcher) {
 		e.addf(op.Since, op.By, "removal %s still holds a part of its range, waiting for node %s", op.ID, op.From)
 	}
 	if row.Failures > 0 {
-		e.addf(0, "", "its placements have failed %d times in a row, last at log time %d ms; the scheduler waits longer each time",
+		e.addf(0, "", "its placements have failed %d times in a row, last at log time %d ms; the scheduler retries with backoff",
 			row.Failures, row.FailedMS)
 	}
 	if row.Phase != Absent {
@@ -121,7 +121,7 @@ func (d *data) explainAbsence(e *Explanation, row Dispatcher) {
 		}
 	}
 	if candidates == 0 {
-		e.addf(0, "", "no node can take it: none is live without being fenced or drained")
+		e.addf(0, "", "no node is available: all are down, fenced or draining")
 	}
 }
 
@@ -134,11 +134,11 @@ func (d *data) explainWaiting(e *Explanation, row Dispatcher) {
 		}
 		switch {
 		case row.Waits && row.Position == b.Key.Before():
-			e.addf(b.OpenedAt, "", "it waits at the event at %s, which is %s", b.Key.At, b.Status)
+			e.addf(b.OpenedAt, "", "it is blocked at the barrier at %s, which is %s", b.Key.At, b.Status)
 		case row.Position.Less(b.Key.Before()):
-			e.addf(b.OpenedAt, "", "the event at %s waits for it: it has reached %s", b.Key.At, row.Position)
+			e.addf(b.OpenedAt, "", "the barrier at %s waits for it: it has reached %s", b.Key.At, row.Position)
 		default:
-			e.addf(b.OpenedAt, "", "it has reached the event at %s, which is %s, and must pass it", b.Key.At, b.Status)
+			e.addf(b.OpenedAt, "", "it has reached the barrier at %s, which is %s, and must pass it", b.Key.At, b.Status)
 		}
 	}
 	if bound, holder := d.CheckpointBound(feed); holder.Dispatcher == row.ID {
@@ -184,7 +184,7 @@ func (d *data) ExplainOperator(id OpID) (e Explanation, ok bool) {
 	}
 	e.addf(at, "", "%s", d.operatorText(op))
 	if len(op.Made) > 0 {
-		e.addf(op.Ended, "", "it has made dispatchers %v", op.Made)
+		e.addf(op.Ended, "", "it created dispatchers %v", op.Made)
 	}
 	if op.StuckAt != 0 {
 		e.addf(op.StuckAt, "", "its deadline has passed: it counts as stuck; "+
@@ -192,7 +192,7 @@ func (d *data) ExplainOperator(id OpID) (e Explanation, ok bool) {
 			op.ID)
 	}
 	if op.ReplacedBy != 0 {
-		e.addf(op.Ended, "", "removal %s took its place", op.ReplacedBy)
+		e.addf(op.Ended, "", "removal %s replaced it", op.ReplacedBy)
 	}
 	return e, true
 }
@@ -212,11 +212,11 @@ func (d *data) ExplainBarrierIn(n Notation, key BarrierKey) (e Explanation, ok b
 		}
 	}
 	feed, _ := d.ChangefeedByID(key.Changefeed)
-	e.Subject = n.sprintf("event of changefeed %s at %s", feed.Name, key.At)
-	e.addf(b.OpenedAt, "", "first reported by dispatcher %d; it concerns %s%s",
+	e.Subject = n.sprintf("barrier of changefeed %s at %s", feed.Name, key.At)
+	e.addf(b.OpenedAt, "", "first reported by dispatcher %d; it affects %s%s",
 		b.OpenedBy, b.Spec.Influence, prefixed(": ", b.Spec.Statement))
 	if b.Permission > 0 {
-		e.addf(b.GrantedAt, "", "permission %d to write went to dispatcher %d under epoch %s", b.Permission, b.Writer, b.WriterEpoch)
+		e.addf(b.GrantedAt, "", "permission %d to write was granted to dispatcher %d under epoch %s", b.Permission, b.Writer, b.WriterEpoch)
 	}
 	if b.WrittenAt != 0 {
 		e.addf(b.WrittenAt, "", "%s%s", b.Result, prefixed("; ", b.Notes))
@@ -239,7 +239,7 @@ func (d *data) explainOpen(e *Explanation, b Barrier, feed Changefeed) {
 	members, behind, unpassed := d.BarrierProgress(b.Key)
 	switch {
 	case b.Status == BarrierUndecided:
-		e.addf(0, "", "the last holder ended without knowing whether it wrote: compare the sink, then decide with: "+
+		e.addf(0, "", "the outcome of the last write is unknown: inspect the sink, then decide with: "+
 			"weir barrier decide %s %s",
 			feed.Name, b.Key.At.String())
 		return
@@ -251,11 +251,11 @@ func (d *data) explainOpen(e *Explanation, b Barrier, feed Changefeed) {
 	case behind > 0:
 		e.addf(b.OpenedAt, "", "%d of %d dispatchers have not reached it", behind, members)
 	case b.Spec.TriggerTakesPart() && !b.TriggerSaid:
-		e.addf(b.OpenedAt, "", "everybody has reached it but the trigger, dispatcher %d, which reports the events in order", feed.Trigger)
+		e.addf(b.OpenedAt, "", "all dispatchers have reached it except the trigger, dispatcher %d, which reports barriers in order", feed.Trigger)
 	case feed.Status != ChangefeedRunning:
-		e.addf(feed.StatusAt, feed.StatusBy, "everybody has reached it; it is not written while changefeed %s is %s", feed.Name, feed.Status)
+		e.addf(feed.StatusAt, feed.StatusBy, "all dispatchers have reached it; it is not written while changefeed %s is %s", feed.Name, feed.Status)
 	default:
-		e.addf(b.OpenedAt, "", "everybody has reached it; it waits for a dispatcher that runs, is in no operator, and stands at it, to write it")
+		e.addf(b.OpenedAt, "", "all dispatchers have reached it; it needs a writer that is running, blocked at it and free of operators")
 	}
 	n := 0
 	for row := range d.BarrierMissing(b) {

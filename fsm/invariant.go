@@ -309,7 +309,7 @@ func (d *data) checkBarriers() error {
 	for b := range d.barriers.all() {
 		feed, ok := d.ChangefeedByID(b.Key.Changefeed)
 		if !ok || feed.Run != b.Key.Run {
-			return violated("no orphans", "barrier %s is of a changefeed or a run that is over", b.Key)
+			return violated("no orphans", "barrier %s belongs to a removed changefeed or an earlier run", b.Key)
 		}
 		if err := d.checkBarrier(b); err != nil {
 			return err
@@ -324,15 +324,16 @@ func (d *data) checkBarrier(b Barrier) error {
 	writing, passing := b.Status == BarrierInWriting, b.Status == BarrierPassing
 	switch {
 	case writing && (!found || !b.heldBy(row) || row.Phase == Absent || row.Phase == Starting):
-		return violated("a permission ends with its holder", "barrier %s: dispatcher %d under epoch %s is over", b.Key, b.Writer, b.WriterEpoch)
+		return violated("a permission ends with its holder", "barrier %s: dispatcher %d under epoch %s has ended",
+			b.Key, b.Writer, b.WriterEpoch)
 	case writing && sum.behind > 0:
-		return violated("a permission needs everybody at the event", "barrier %s: %d are behind", b.Key, sum.behind)
+		return violated("a permission needs all participants at the barrier", "barrier %s: %d are behind", b.Key, sum.behind)
 	case passing && b.Result != BarrierWritten && b.Result != BarrierSkipped:
-		return violated("nobody passes before the event is written", "barrier %s", b.Key)
+		return violated("no dispatcher passes an unwritten barrier", "barrier %s", b.Key)
 	case passing && sum.unpassed == 0:
-		return violated("barriers end", "everybody has passed %s, which is open", b.Key)
+		return violated("barriers end", "all participants have passed %s, which is open", b.Key)
 	case !writing && !passing && sum.members == 0:
-		return violated("barriers end", "nobody is left for %s, which is open", b.Key)
+		return violated("barriers end", "open barrier %s has no participants", b.Key)
 	case b.Status < BarrierCollecting || b.Status >= BarrierEnded:
 		return violated("barriers end", "barrier %s is %s and open", b.Key, b.Status)
 	default:
@@ -348,7 +349,7 @@ func (d *data) checkBarrierOrder() error {
 			continue
 		}
 		if other, duplicate := unwritten[b.Key.Changefeed]; duplicate && b.TriggerSaid {
-			return violated("events are written in order", "the trigger has reported %s before %s was written", b.Key, other)
+			return violated("barriers are written in order", "the trigger has reported %s before %s was written", b.Key, other)
 		}
 		if b.TriggerSaid {
 			unwritten[b.Key.Changefeed] = b.Key
@@ -368,7 +369,8 @@ func (d *data) checkWatermarks() error {
 		row, _ := d.Dispatcher(DispatcherID(k.b))
 		feed, _ := d.ChangefeedByID(ChangefeedID(d.feedOf(row)))
 		if row.Phase == Starting && row.Position.Less(feed.Watermark) {
-			return violated("a start is not below the watermark", "dispatcher %d starts at %s, %s is at %s", row.ID, row.Position, feed.Name, feed.Watermark)
+			return violated("a start is not below the watermark", "dispatcher %d starts at %s, %s is at %s",
+				row.ID, row.Position, feed.Name, feed.Watermark)
 		}
 	}
 	return nil

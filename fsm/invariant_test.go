@@ -161,13 +161,13 @@ func violations() map[string]map[string]func(s *State) {
 				changeEvent(s, func(b *Barrier) { b.Status, b.Writer, b.WriterEpoch = BarrierInWriting, 1, 1 })
 			},
 		},
-		"a permission needs everybody at the event": {
+		"a permission needs all participants at the barrier": {
 			"one is behind": func(s *State) {
 				row, _ := s.Dispatcher(1)
 				changeEvent(s, func(b *Barrier) { b.Status, b.Writer, b.WriterEpoch = BarrierInWriting, 1, row.Epoch })
 			},
 		},
-		"nobody passes before the event is written": {
+		"no dispatcher passes an unwritten barrier": {
 			"without a result": func(s *State) { changeEvent(s, func(b *Barrier) { b.Status = BarrierPassing }) },
 		},
 		"barriers end": {
@@ -184,7 +184,7 @@ func violations() map[string]map[string]func(s *State) {
 			},
 			"ended and open": func(s *State) { changeEvent(s, func(b *Barrier) { b.Status = BarrierEnded }) },
 		},
-		"events are written in order": {
+		"barriers are written in order": {
 			"two at once": func(s *State) {
 				changeEvent(s, func(b *Barrier) { b.TriggerSaid = true })
 				changeEvent(s, func(b *Barrier) { b.Key.At.TS++ })

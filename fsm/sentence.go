@@ -16,7 +16,7 @@ func (v Verdict) Sentence() string {
 			return format(v.Facts)
 		}
 	}
-	return "the reason " + v.Reason.String() + " is not known to this version"
+	return "the reason " + v.Reason.String() + " is unknown to this version"
 }
 
 // Sentence returns the message that the item would get as a single request.
@@ -32,7 +32,7 @@ func (v Verdict) ItemOutcome(i int) (Item, string) {
 	f := item.Facts
 	lasting := Facts{Dispatcher: f.Dispatcher, Changefeed: f.Changefeed, Table: f.Table}
 	if item.Reason == Accepted {
-		return Item{ItemRefused, lasting}, fmt.Sprintf("not admitted, since item %d was refused", v.Facts.Have+1)
+		return Item{ItemRefused, lasting}, fmt.Sprintf("not admitted because item %d was rejected", v.Facts.Have+1)
 	}
 	for j, earlier := range v.Items[:i] {
 		if earlier.Reason == Accepted && (earlier.Facts.Operator == f.Operator || earlier.Facts.Dispatcher == f.Dispatcher) {
@@ -48,7 +48,8 @@ func (f Facts) acceptedSentence() string {
 	case f.At.Stage != 0 && f.Permission != 0:
 		return fmt.Sprintf("the barrier of changefeed %s at %s is decided", f.Changefeed, f.At)
 	case f.Operator != 0 && f.Result != 0:
-		return fmt.Sprintf("%s %s of dispatcher %d is being stopped; it ends %s, with the dispatcher absent, once what may run has stopped: weir operator wait %s",
+		return fmt.Sprintf("%s %s of dispatcher %d is aborting and will end as %s, leaving the dispatcher absent; "+
+			"wait for it with: weir operator wait %s",
 			f.OperatorKind, f.Operator, f.Dispatcher, f.Result, f.Operator)
 	case f.Operator != 0:
 		return fmt.Sprintf("%s %s of dispatcher %d is admitted; wait for it with: weir operator wait %s",
@@ -76,12 +77,12 @@ func commonSentences() map[Reason]func(Facts) string {
 		ReportInert:   singleReport,
 		ReportStale:   singleReport,
 		ItemRefused: func(f Facts) string {
-			return fmt.Sprintf("item %d of %d was refused (%s), so none was admitted; correct it, or ask without all-or-nothing",
+			return fmt.Sprintf("item %d of %d was rejected (%s), so none was admitted; correct it, or retry without all-or-nothing",
 				f.Have+1, f.Want, f.Detail)
 		},
 		StaleTerm: func(f Facts) string {
-			return fmt.Sprintf("the server that proposed this does not lead in the term that counts, %d%s; "+
-				"ask again with the same request id",
+			return fmt.Sprintf("the proposing server is not the leader of the current term %d%s; "+
+				"retry with the same request id",
 				f.Term, prefixed(" of server ", string(f.Server)))
 		},
 		FeatureLevel: func(f Facts) string {
@@ -89,23 +90,23 @@ func commonSentences() map[Reason]func(Facts) string {
 				f.Want, f.Limit, f.Have, prefixed(" of ", string(f.Server)))
 		},
 		NotBootstrapped: func(f Facts) string {
-			return "the cluster has no generation yet; wait for its first leader, which starts it"
+			return "the cluster has no generation yet; wait until its first leader has bootstrapped it"
 		},
 		RequestTooOld: func(f Facts) string {
-			return fmt.Sprintf("the request was built at log time %d ms, and answers before %d ms may have been forgotten: "+
-				"it may have been carried out already; look, then ask with a new request id",
+			return fmt.Sprintf("the request was built at log time %d ms, and results from before %d ms may have been evicted: "+
+				"it may have been applied already; check the state, then retry with a new request id",
 				f.Have, f.Want)
 		},
 		RequestTooNew: func(f Facts) string {
-			return fmt.Sprintf("the request says that it was built at log time %d ms, which is %d ms only now; "+
-				"build it again with the time of a fresh answer",
+			return fmt.Sprintf("the request's timestamp is in the future: %d ms, but log time is %d ms; "+
+				"retry with the time from a recent response",
 				f.Have, f.Want)
 		},
 		RequestIDReused: func(f Facts) string {
-			return fmt.Sprintf("the request id was used for another request, answered at entry %d; use a new id", f.Have)
+			return fmt.Sprintf("the request id was used for a different request at log entry %d; use a new id", f.Have)
 		},
 		LimitReached: func(f Facts) string {
-			return fmt.Sprintf("the limit of %s%s is reached: %d of %d; free some, or raise the limit by policy",
+			return fmt.Sprintf("the limit of %s%s is reached: %d of %d; reduce usage, or raise the limit with: weir policy set",
 				f.Limit, prefixed(" for node ", string(f.Node)), f.Have, f.Want)
 		},
 		AlreadyBootstrapped: func(f Facts) string {
@@ -113,21 +114,21 @@ func commonSentences() map[Reason]func(Facts) string {
 		},
 		GenerationNotNew: func(f Facts) string {
 			return fmt.Sprintf("the cluster %s has generation %d already, so %d cannot begin; "+
-				"generations are minutes of the wall clock: set the clock right, or begin again in a minute",
+				"generations are minutes of the wall clock: correct the clock, or retry in a minute",
 				f.Detail, f.Have, f.Want)
 		},
 		OldNodesMayWrite: func(f Facts) string {
 			return fmt.Sprintf("generation %d began by %s, and nodes of an earlier one may still write: nothing is placed "+
-				"for another %d s; the scheduler places everything then, or ask again with a new request",
+				"for another %d s; the scheduler places everything then, or retry with a new request",
 				f.Want, f.Detail, (f.Have+999)/1000)
 		},
 		Malformed: func(f Facts) string {
-			return "the request is malformed: " + f.Detail + "; correct it and ask again"
+			return "the request is malformed: " + f.Detail
 		},
 	}
 }
 
-func singleReport(Facts) string { return "this answers a single report, not a command" }
+func singleReport(Facts) string { return "this reason applies to a single report, not a command" }
 
 func serverSentences() map[Reason]func(Facts) string {
 	return map[Reason]func(Facts) string{
@@ -139,7 +140,8 @@ func serverSentences() map[Reason]func(Facts) string {
 				"and if that directory is lost, first run: weir cluster remove " + string(f.Server)
 		},
 		ServerRemoved: func(f Facts) string {
-			return "server " + string(f.Server) + " was removed from the cluster; to add the machine again, use --join with a new id and an empty data directory"
+			return "server " + string(f.Server) + " was removed from the cluster; to add the machine again, " +
+				"use --join with a new id and an empty data directory"
 		},
 	}
 }
@@ -150,8 +152,8 @@ func nodeSentences() map[Reason]func(Facts) string {
 			return fmt.Sprintf("no node is named %s; list them with: weir node list", f.Node)
 		},
 		NodeLive: func(f Facts) string {
-			return fmt.Sprintf("node %s still holds its name as incarnation %s; "+
-				"stop that process, or wait until its lease of %d ms is over",
+			return fmt.Sprintf("node %s is still registered as incarnation %s; "+
+				"stop that process, or wait until its lease of %d ms has expired",
 				f.Node, f.Incarnation, f.LeaseMS)
 		},
 		NodeFenced: func(f Facts) string {
@@ -163,7 +165,7 @@ func nodeSentences() map[Reason]func(Facts) string {
 				f.Incarnation, f.Node)
 		},
 		StaleIncarnation: func(f Facts) string {
-			return fmt.Sprintf("node %s is incarnation %s by now; an older one can do nothing any more and must register again",
+			return fmt.Sprintf("node %s is incarnation %s; a process with an older incarnation must register again",
 				f.Node, f.Incarnation)
 		},
 		NodeDraining: func(f Facts) string {
@@ -175,16 +177,16 @@ func nodeSentences() map[Reason]func(Facts) string {
 			return fmt.Sprintf("node %s is not being drained; nothing was changed", f.Node)
 		},
 		NotDrained: func(f Facts) string {
-			return fmt.Sprintf("node %s still has %d dispatchers on it or on their way; wait for them with: weir node get %s",
+			return fmt.Sprintf("node %s still has %d dispatchers placed on it or moving to it; wait for them with: weir node get %s",
 				f.Node, f.Have, f.Node)
 		},
 		ExitTooRecent: func(f Facts) string {
-			return fmt.Sprintf("the process of node %s, incarnation %s, has ended, but what it sent last to a sink that "+
-				"checks no tokens may take effect for %d ms more; ask again then",
+			return fmt.Sprintf("the process of node %s, incarnation %s, has exited, but its last write to an "+
+				"unfenced sink may take effect for %d ms more; retry after that",
 				f.Node, f.Incarnation, f.Want-f.Have)
 		},
 		StaleExpire: func(f Facts) string {
-			return fmt.Sprintf("node %s was heard again at entry %d, so it is not expired", f.Node, f.Have)
+			return fmt.Sprintf("node %s renewed its lease at entry %d, so it is not expired", f.Node, f.Have)
 		},
 	}
 }
@@ -201,21 +203,21 @@ func changefeedSentences() map[Reason]func(Facts) string {
 			return fmt.Sprintf("changefeed %s is paused; resume it with: weir changefeed resume %s", f.Changefeed, f.Changefeed)
 		},
 		ChangefeedNotPaused: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s is running; pause it first if it is to be changed or set back", f.Changefeed)
+			return fmt.Sprintf("changefeed %s is running; pause it before updating or rewinding it", f.Changefeed)
 		},
 		ChangefeedFailed: func(f Facts) string {
 			return fmt.Sprintf("changefeed %s has failed: %s: %s (dispatcher %d); "+
-				"mend the cause, then resume it with: weir changefeed resume %s",
+				"fix the cause, then resume it with: weir changefeed resume %s",
 				f.Changefeed, f.Limit, f.Detail, f.Dispatcher, f.Changefeed)
 		},
 		ChangefeedStopping: func(f Facts) string {
 			return fmt.Sprintf("%s %s of changefeed %s has not ended: dispatcher %d is still being stopped on node %s; "+
-				"ask again when it has: weir operator wait %s",
+				"wait for it, then retry: weir operator wait %s",
 				f.OperatorKind, f.Operator, f.Changefeed, f.Dispatcher, f.Node, f.Operator)
 		},
 		StartTooOld: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s has everything up to %s downstream; "+
-				"start there or later, or set the whole changefeed back with: weir changefeed resume %s --from POSITION --force",
+			return fmt.Sprintf("changefeed %s has already written up to %s downstream; "+
+				"start there or later, or rewind the whole changefeed with: weir changefeed resume %s --from POSITION --force",
 				f.Changefeed, f.At, f.Changefeed)
 		},
 		RewindAcrossDDL: func(f Facts) string {
@@ -228,12 +230,12 @@ func changefeedSentences() map[Reason]func(Facts) string {
 				f.Changefeed, f.At, cause)
 		},
 		StaleCheckpoint: func(f Facts) string {
-			return fmt.Sprintf("the checkpoint is not about what changefeed %s runs by now (run %d, at %s%s); "+
-				"it is made anew within a second",
+			return fmt.Sprintf("the checkpoint of changefeed %s is stale (run %d, at %s%s); "+
+				"the leader recomputes it within a second",
 				f.Changefeed, f.Run, f.At, prefixed(", node ", string(f.Node)))
 		},
 		CheckpointTooFar: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s cannot be further than %s%s%s",
+			return fmt.Sprintf("changefeed %s cannot advance beyond %s%s%s",
 				f.Changefeed, f.At, prefixed(", where it is held by ", f.Detail), prefixed(" on node ", string(f.Node)))
 		},
 		ChangefeedRemoving: func(f Facts) string {
@@ -253,18 +255,18 @@ func changefeedSentences() map[Reason]func(Facts) string {
 func operatorSentences() map[Reason]func(Facts) string {
 	return map[Reason]func(Facts) string{
 		UnknownDispatcher: func(f Facts) string {
-			return fmt.Sprintf("no dispatcher has number %d; list them with: weir dispatcher list", f.Dispatcher)
+			return fmt.Sprintf("no dispatcher has id %d; list them with: weir dispatcher list", f.Dispatcher)
 		},
 		EpochMismatch: func(f Facts) string {
 			if f.Epoch == 0 {
-				return fmt.Sprintf("dispatcher %d runs nowhere by now, so it has not the epoch expected; look again before asking", f.Dispatcher)
+				return fmt.Sprintf("dispatcher %d is not placed, so the expected epoch is stale; read its current state and retry", f.Dispatcher)
 			}
-			return fmt.Sprintf("dispatcher %d has epoch %s on node %s by now, not the one expected; look again before asking",
+			return fmt.Sprintf("dispatcher %d has epoch %s on node %s, not the expected epoch; read its current state and retry",
 				f.Dispatcher, f.Epoch, f.Node)
 		},
 		OperatorExists: func(f Facts) string {
 			if f.OperatorKind == OpRemove || f.OperatorKind == OpStop {
-				return fmt.Sprintf("%s %s was first and holds dispatcher %d until node %s has stopped it; "+
+				return fmt.Sprintf("%s %s already holds dispatcher %d until node %s has stopped it; "+
 					"wait for it with: weir operator wait %s",
 					f.OperatorKind, f.Operator, f.Dispatcher, f.Node, f.Operator)
 			}
@@ -272,7 +274,7 @@ func operatorSentences() map[Reason]func(Facts) string {
 			if f.OperatorKind == OpAdd || f.OperatorKind == OpMove {
 				to = prefixed(" to node ", string(f.Node))
 			}
-			return fmt.Sprintf("%s %s%s was first and holds dispatcher %d; wait for it with: weir operator wait %s, or cancel it",
+			return fmt.Sprintf("%s %s%s already holds dispatcher %d; wait for it with: weir operator wait %s, or cancel it",
 				f.OperatorKind, f.Operator, to, f.Dispatcher, f.Operator)
 		},
 		AlreadyOwned: func(f Facts) string {
@@ -282,17 +284,17 @@ func operatorSentences() map[Reason]func(Facts) string {
 			if f.Node == "" {
 				return fmt.Sprintf("no node owns dispatcher %d; use an add, or a move without an origin", f.Dispatcher)
 			}
-			return fmt.Sprintf("dispatcher %d runs on node %s under epoch %s, not on the origin named; name that node",
+			return fmt.Sprintf("dispatcher %d runs on node %s under epoch %s, not on the given origin; move it from that node",
 				f.Dispatcher, f.Node, f.Epoch)
 		},
 		TriggerDispatcher: func(f Facts) string {
-			return fmt.Sprintf("dispatcher %d reads the events of changefeed %s and leaves only with it; "+
+			return fmt.Sprintf("dispatcher %d is the trigger of changefeed %s and is removed only with it; "+
 				"it can be added and moved, not split, merged or removed",
 				f.Dispatcher, f.Changefeed)
 		},
 		BarrierWriting: func(f Facts) string {
-			return fmt.Sprintf("dispatcher %d on node %s may be writing the event of changefeed %s at %s (permission %d); "+
-				"ask again when it is written: weir barrier get %s %s",
+			return fmt.Sprintf("dispatcher %d on node %s may be writing the barrier of changefeed %s at %s (permission %d); "+
+				"retry when it is written: weir barrier get %s %s",
 				f.Dispatcher, f.Node, f.Changefeed, f.At, f.Permission, f.Changefeed, f.At)
 		},
 		SameNode: func(f Facts) string {
@@ -304,15 +306,15 @@ func operatorSentences() map[Reason]func(Facts) string {
 				f.Operator, f.Dispatcher, prefixed(", waiting for node ", string(f.Node)), f.Operator)
 		},
 		NoSuchOperator: func(f Facts) string {
-			return fmt.Sprintf("no operator has number %s, or it ended too long ago to be remembered; list them with: weir operator list",
+			return fmt.Sprintf("no operator has id %s, or its record was evicted; list them with: weir operator list",
 				f.Operator)
 		},
 		OperatorFinished: func(f Facts) string {
-			return fmt.Sprintf("%s %s has ended already: %s%s; nothing was changed",
+			return fmt.Sprintf("%s %s has already finished: %s%s; nothing was changed",
 				f.OperatorKind, f.Operator, f.Result, prefixed(", ", f.Detail))
 		},
 		NotCancellable: func(f Facts) string {
-			return fmt.Sprintf("%s %s cannot be cancelled: it ends by itself once dispatcher %d has stopped%s",
+			return fmt.Sprintf("%s %s cannot be cancelled: it finishes once dispatcher %d has stopped%s",
 				f.OperatorKind, f.Operator, f.Dispatcher, prefixed(" on node ", string(f.Node)))
 		},
 	}
@@ -321,18 +323,18 @@ func operatorSentences() map[Reason]func(Facts) string {
 func spanSentences() map[Reason]func(Facts) string {
 	return map[Reason]func(Facts) string{
 		NotRunning: func(f Facts) string {
-			return fmt.Sprintf("dispatcher %d runs nowhere, and only a running one can be split; add it first", f.Dispatcher)
+			return fmt.Sprintf("dispatcher %d is not placed, and only a running dispatcher can be split; add it first", f.Dispatcher)
 		},
 		SpansDoNotTile: func(f Facts) string {
-			return fmt.Sprintf("the spans do not cover %s of dispatcher %d exactly, in key order and at least two of them; "+
+			return fmt.Sprintf("the spans do not cover %s of dispatcher %d exactly; give at least two, in key order, and "+
 				"take its span from: weir dispatcher get %d",
 				f.Detail, f.Dispatcher, f.Dispatcher)
 		},
 		NotAdjacent: func(f Facts) string {
-			return fmt.Sprintf("dispatchers %d and %d are not neighbours in one table; merge only what touches", f.Have, f.Dispatcher)
+			return fmt.Sprintf("dispatchers %d and %d are not adjacent; merge only adjacent spans of one table", f.Have, f.Dispatcher)
 		},
 		OtherChangefeed: func(f Facts) string {
-			return fmt.Sprintf("dispatcher %d belongs to another changefeed than the others; merge within one table", f.Dispatcher)
+			return fmt.Sprintf("dispatcher %d belongs to a different changefeed; merge within one table", f.Dispatcher)
 		},
 	}
 }
@@ -340,15 +342,15 @@ func spanSentences() map[Reason]func(Facts) string {
 func barrierSentences() map[Reason]func(Facts) string {
 	return map[Reason]func(Facts) string{
 		UnknownBarrier: func(f Facts) string {
-			return fmt.Sprintf("changefeed %s has no open event at %s in run %d; list them with: weir barrier list", f.Changefeed, f.At, f.Run)
+			return fmt.Sprintf("changefeed %s has no open barrier at %s in run %d; list them with: weir barrier list", f.Changefeed, f.At, f.Run)
 		},
 		StalePermission: func(f Facts) string {
-			return fmt.Sprintf("the event of changefeed %s at %s has permission %d by now; "+
-				"look at it again before deciding: weir barrier get %s %s",
+			return fmt.Sprintf("the barrier of changefeed %s at %s has permission %d now; "+
+				"check its current state before deciding: weir barrier get %s %s",
 				f.Changefeed, f.At, f.Permission, f.Changefeed, f.At)
 		},
 		NotUndecided: func(f Facts) string {
-			return fmt.Sprintf("the event of changefeed %s at %s is %s and needs no such decision; nothing was changed",
+			return fmt.Sprintf("the barrier of changefeed %s at %s is %s and needs no such decision; nothing was changed",
 				f.Changefeed, f.At, f.Detail)
 		},
 		BarrierPass: singleReport, BarrierRetry: singleReport, BarrierForget: singleReport, BarrierUnwritten: singleReport,

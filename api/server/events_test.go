@@ -130,7 +130,7 @@ func TestManyOperatorsAreAdmittedInChunks(t *testing.T) {
 	_, err = cl.AdmitMany(ctx, all)
 	e := asError(t, err)
 	require.Equal(t, "ITEM_REFUSED", e.Reason)
-	require.Contains(t, e.Message, "item 2 of 2 was refused")
+	require.Contains(t, e.Message, "item 2 of 2 was rejected")
 	require.Contains(t, e.Message, "dispatcher 1 runs on node n1", "with the winner")
 	d, err := cl.Dispatcher(ctx, 2, nil)
 	require.NoError(t, err)
@@ -302,7 +302,7 @@ func TestADryRunGivesTheVerdictWithoutAnEntry(t *testing.T) {
 
 	now := try(0).GetVerdict()
 	require.Equal(t, "OPERATOR_EXISTS", now.GetReason())
-	require.Contains(t, now.GetMessage(), "was first")
+	require.Contains(t, now.GetMessage(), "already holds")
 	require.True(t, try(free).GetVerdict().GetAccepted(), "then it would have been admitted")
 	c.Log.Cut(free)
 	for reason, at := range map[string]uint64{"INDEX_TOO_OLD": free - 1, "INDEX_NOT_YET": 10_000} {

@@ -118,7 +118,8 @@ func readSnapshot(in *checksumReader) (*fsm.State, error) {
 		return nil, err
 	}
 	if header.Level > fsm.HighestLevel {
-		return nil, fmt.Errorf("%w: it has feature level %d, this version understands %d: run a newer version", ErrSnapshot, header.Level, fsm.HighestLevel)
+		return nil, fmt.Errorf("%w: it has feature level %d, this version understands %d: run a newer version",
+			ErrSnapshot, header.Level, fsm.HighestLevel)
 	}
 	b := fsm.NewBuilder()
 	rows := uint64(0)

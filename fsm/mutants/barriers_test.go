@@ -39,7 +39,7 @@ func barrierMutants() []mutant {
 			file:   file,
 			old:    "case b.Status == BarrierCollecting && sum.behind == 0:",
 			new:    "case b.Status == BarrierCollecting && sum.behind <= 1:",
-			tells:  []catcher{invariant("a permission needs everybody at the event"), test("TestField_B28")},
+			tells:  []catcher{invariant("a permission needs all participants at the barrier"), test("TestField_B28")},
 		},
 		{
 			id: "event-before-the-last-rows", rules: []string{"B40"},
@@ -111,7 +111,7 @@ func barrierMutants() []mutant {
 			file:   file,
 			old:    "\tb.Status = BarrierCollecting\n\tif b.Unknown {",
 			new:    "\tb.Status = BarrierPassing\n\tif b.Unknown {",
-			tells:  []catcher{invariant("nobody passes before the event is written"), test("TestField_B34")},
+			tells:  []catcher{invariant("no dispatcher passes an unwritten barrier"), test("TestField_B34")},
 		},
 		{
 			id: "unknown-forgotten", rules: []string{"R14"},

@@ -139,7 +139,8 @@ func (l *RandomLog) ddlAt(ts uint64) fsm.BarrierSpec {
 	case 0:
 		spec = fsm.BarrierSpec{Influence: fsm.InfluenceSchema, Schema: "public"}
 	case 1:
-		spec = fsm.BarrierSpec{Influence: fsm.InfluenceTables, Add: []fsm.TableSpec{{Schema: "public", Name: name(n / 8).Name, SplitKeys: []string{"k"}}}}
+		added := fsm.TableSpec{Schema: "public", Name: name(n / 8).Name, SplitKeys: []string{"k"}}
+		spec = fsm.BarrierSpec{Influence: fsm.InfluenceTables, Add: []fsm.TableSpec{added}}
 	case 3:
 		spec.Rename = []fsm.TableRename{{From: name(n), To: name(n + 1)}}
 	case 5:

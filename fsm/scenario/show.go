@@ -39,7 +39,8 @@ func showState(w *world, a *args, p *printer) error {
 
 func showAll(p *printer, v *fsm.View) {
 	m := v.Meta()
-	p.line("state index=%d term=%d leader=%s generation=%d level=%d time=%d", m.Index, m.Term, quote(string(m.Leader)), m.Generation, m.Level, m.TimeMS)
+	p.line("state index=%d term=%d leader=%s generation=%d level=%d time=%d",
+		m.Index, m.Term, quote(string(m.Leader)), m.Generation, m.Level, m.TimeMS)
 	if v.HoldLeftMS() > 0 {
 		p.line("nothing is placed before time=%d", m.HoldUntilMS)
 	}

@@ -35,7 +35,8 @@ func verbs() []verb {
 		{name: "policy", usage: "LIMIT=NUMBER...", build: buildPolicy},
 		{name: "tick", usage: "[MILLISECONDS] [NODE,...|*] [base=INCARNATION bits=01...]", build: buildTick},
 		// Nodes.
-		{name: "register", usage: "NODE [address=] [lease=] [class=] [protocol=] [boot=] [device=] [inode=] [gone=INCARNATION] [waited=MILLISECONDS]", build: buildRegister},
+		{name: "register", usage: "NODE [address=] [lease=] [class=] [protocol=] [boot=] [device=] [inode=] " +
+			"[gone=INCARNATION] [waited=MILLISECONDS]", build: buildRegister},
 		{name: "goodbye", usage: "NODE [PLACEMENT...]", build: buildGoodbye},
 		{name: "exited", usage: "NODE [boot=] [waited=MILLISECONDS]", build: buildExited},
 		{name: "fence", usage: "NODE [why=TEXT]", build: buildFence},
@@ -43,9 +44,11 @@ func verbs() []verb {
 		{name: "start-drain", usage: "NODE", build: buildStartDrain},
 		{name: "clear-drain", usage: "NODE", build: buildClearDrain},
 		{name: "confirm-drain", usage: "NODE", build: buildConfirmDrain},
-		{name: "report", usage: "NODE (running|stopped|start-failed PLACEMENT...)... [reason=CODE] [detail=TEXT] [fatal=true]", build: buildReport},
+		{name: "report", usage: "NODE (running|stopped|start-failed PLACEMENT...)... " +
+			"[reason=CODE] [detail=TEXT] [fatal=true]", build: buildReport},
 		// Changefeeds and tables.
-		{name: "create-changefeed", usage: "NAME [source=] [sink=] [fenced=] [max-write=] [start=] [sync-points=DISTANCE] (table=SCHEMA.NAME [split=KEY,...])...", build: buildCreateChangefeed},
+		{name: "create-changefeed", usage: "NAME [source=] [sink=] [fenced=] [max-write=] [start=] " +
+			"[sync-points=DISTANCE] (table=SCHEMA.NAME [split=KEY,...])...", build: buildCreateChangefeed},
 		{name: "pause", usage: "CHANGEFEED", build: buildPause},
 		{name: "resume", usage: "CHANGEFEED [from=POSITION] [force=true]", build: buildResume},
 		{name: "update-changefeed", usage: "CHANGEFEED [source=] [sync-points=DISTANCE]", build: buildUpdateChangefeed},
@@ -62,7 +65,9 @@ func verbs() []verb {
 		{name: "admit-many", usage: "[all]", build: buildAdmitMany, nests: true},
 		{name: "cancel", usage: "OPERATOR", build: buildCancel},
 		// Barriers and watermarks.
-		{name: "say", usage: "NODE waiting|written|passed|not-begun|unknown CHANGEFEED ddl@TS|sync@TS (PLACEMENT...|all [except=DISPATCHER,...] [hash=wrong]) [run=RUN] [perm=PERMISSION] [earlier=POSITION] [SPEC]", build: buildSay},
+		{name: "say", usage: "NODE waiting|written|passed|not-begun|unknown CHANGEFEED ddl@TS|sync@TS " +
+			"(PLACEMENT...|all [except=DISPATCHER,...] [hash=wrong]) " +
+			"[run=RUN] [perm=PERMISSION] [earlier=POSITION] [SPEC]", build: buildSay},
 		{name: "decide", usage: "CHANGEFEED ddl@TS|sync@TS written|write-again|skip [run=RUN] [perm=PERMISSION]", build: buildDecide},
 		{name: "checkpoint", usage: "CHANGEFEED to=POSITION [NODE|*=POSITION]... [wrong=NODE,...] [run=RUN]", build: buildCheckpoint},
 		// Inspection and snapshots.
