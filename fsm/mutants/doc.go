@@ -10,7 +10,7 @@
 //
 // It contains only tests and must not be imported:
 //
-//	make mutants                        all of them, and the table of docs/verification.md
-//	make mutants MUTANTS=sample         five, the same ones each time; changes no file
+//	make mutants                        all of them
+//	make mutants MUTANTS=sample         five, the same ones each time
 //	make mutants MUTANTS=held,reports   those whose id or rule contains one of the words
 package mutants

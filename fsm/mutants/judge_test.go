@@ -220,26 +220,13 @@ var v = 1
 	}
 }
 
-// TestTheTableStandsBetweenItsMarkers writes one and writes it again.
-func TestTheTableStandsBetweenItsMarkers(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "doc.md")
-	require.ErrorContains(t, writeTable(path, ruleMarks(), "x"), "no such file")
-	require.NoError(t, os.WriteFile(path, []byte("before\n"), 0o600))
-	require.ErrorContains(t, writeTable(path, ruleMarks(), "x"), "no markers")
-	require.NoError(t, os.WriteFile(path, []byte("before\n"+ruleMarks().begin+"\nold\n"+ruleMarks().end+"\nafter\n"), 0o600))
+func TestTableEscapesItsCells(t *testing.T) {
 	text := table([]outcome{{
 		mutant: &mutant{id: "held-add", rules: []string{"row held", "R06"}, breaks: "a | b", file: "fsm/admission.go"},
 		caught: caught{by: invariant("barriers end"), test: "TestX", message: "came `x`\n\tand | y"}, ok: true, seconds: 3.6,
 	}})
-	for range 2 {
-		require.NoError(t, writeTable(path, ruleMarks(), text))
-		data, err := os.ReadFile(path)
-		require.NoError(t, err)
-		require.Equal(t, "before\n"+ruleMarks().begin+"\n\nCaught 1 of 1.\n\n"+
-			"| mutant | rules | what it breaks | file | caught by | what was said first | s |\n|---|---|---|---|---|---|---|\n"+
-			"| held-add | row held, R06 | a \\| b | admission.go | invariant \"barriers end\" in `TestX` | `came 'x' and \\| y` | 4 |\n\n"+
-			ruleMarks().end+"\nafter\n", string(data))
-	}
+	require.Contains(t, text,
+		"| held-add | row held, R06 | a \\| b | admission.go | invariant \"barriers end\" in `TestX` | `came 'x' and \\| y` | 4 |\n")
 }
 
 // TestTheSampleIsFiveOfAll and words choose what they name.

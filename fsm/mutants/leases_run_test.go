@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -81,10 +80,7 @@ func TestLeaseMutantsAreCaught(t *testing.T) {
 			t.Errorf("mutant %s survives: %s\n  %s of %s: %s", m.id, m.breaks, m.shown.test, m.shown.pkg, f.Why)
 		}
 	}
-	if *writeFlag { // survivors too: a hole that is written down gets closed
-		require.Equal(t, "all", *leasesFlag, "the table lists all mutants")
-		require.NoError(t, writeTable(filepath.Join(root, document), leaseMarks(), leaseTable(results)))
-	}
+	t.Log("\n" + leaseTable(results))
 }
 
 // digestOf names a mutant for its results.
@@ -152,10 +148,6 @@ func (f *found) times() string {
 	return fmt.Sprintf("schedule %d, %.1f %%", f.First, f.share())
 }
 
-func leaseMarks() marks {
-	return marks{"<!-- lease mutants: written by make sim-mutants -->", "<!-- lease mutants: end -->"}
-}
-
 func leaseTable(results []found) string {
 	var b strings.Builder
 	shown := 0
@@ -164,7 +156,6 @@ func leaseTable(results []found) string {
 			shown++
 		}
 	}
-	fmt.Fprintf(&b, "Shown %d of %d; the simulation played %d schedules with each mutant that it is to show.\n\n", shown, len(results), *schedulesFlag)
 	b.WriteString("| mutant | rules | what it breaks | file | shown by | first schedule | share of schedules | what was said first |\n|---|---|---|---|---|---|---|---|\n")
 	for i := range results {
 		f := &results[i]
@@ -175,6 +166,7 @@ func leaseTable(results []found) string {
 		fmt.Fprintf(&b, "| %s | %s | %s | %s | `%s` | %s | %s | %s |\n",
 			f.mutant.id, strings.Join(f.mutant.rules, ", "), cell(f.mutant.breaks), f.mutant.file, f.mutant.shown.test, first, share, quoted(strings.TrimSpace(f.Said+" "+f.Why)))
 	}
+	fmt.Fprintf(&b, "\ncaught %d of %d mutants, with %d schedules per simulation", shown, len(results), *schedulesFlag)
 	return b.String()
 }
 

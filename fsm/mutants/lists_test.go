@@ -31,7 +31,7 @@ func mutants() []mutant {
 // minMutants is how many rules must be broken at the very least.
 const minMutants = 40
 
-// invariants are those that the state machine keeps alone, by their numbers in docs/verification.md. Writes in real time
+// invariants are those that the state machine keeps alone, by their numbers in docs/testing.md. Writes in real time
 // are a matter of histories, not of the state machine.
 func invariants() []string {
 	var all []string

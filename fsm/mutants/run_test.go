@@ -21,7 +21,6 @@ import (
 
 var (
 	runFlag      = flag.String("mutants.run", "", "all, sample, or words of ids or rules with commas between them; empty: only the lists are checked")
-	writeFlag    = flag.Bool("mutants.write", false, "write the table of docs/verification.md; only with all of them")
 	discoverFlag = flag.Bool("mutants.discover", false, "print everything that fails for each mutant, in every stage")
 	dirFlag      = flag.String("mutants.dir", "", "where the binaries with all mutants in them are made and stay; empty: in a temporary folder")
 )
@@ -80,11 +79,7 @@ func TestMutantsAreCaught(t *testing.T) {
 			t.Errorf("mutant %s survives: %s\n  %s\n  %s", o.mutant.id, o.mutant.breaks, strings.Join(names(o.mutant.tells), ", "), o.why)
 		}
 	}
-	t.Logf("caught %d of %d", len(outcomes)-survivors, len(outcomes))
-	if *writeFlag && !t.Failed() {
-		require.Equal(t, "all", *runFlag, "the table lists all mutants")
-		require.NoError(t, writeTable(filepath.Join(root, document), ruleMarks(), table(outcomes)))
-	}
+	t.Logf("\n%s\ncaught %d of %d mutants", table(outcomes), len(outcomes)-survivors, len(outcomes))
 }
 
 // choose picks mutants: all, a sample spread evenly over the lists, or those with one of the words.

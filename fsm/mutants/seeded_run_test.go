@@ -41,12 +41,9 @@ func TestSeededBugsAreFound(t *testing.T) {
 		known[l.digest(b)] = s
 		require.NoError(t, writeResults(*keepFlag, known))
 	}
-	if *writeFlag { // survivors too: a hole that is written down gets closed
-		release := "No whole run has been made of this table, which ends with a release build that must be clean: `make seeded-bugs`."
-		if *seededFlag == "all" {
-			release = l.release()
-		}
-		require.NoError(t, writeTable(filepath.Join(root, harnessDocument), seededMarks(), l.seededTable(all, known)+"\n"+release+"\n"))
+	t.Log("\n" + l.seededTable(chosen, known))
+	if *seededFlag == "all" {
+		t.Log(l.release())
 	}
 }
 
@@ -120,31 +117,18 @@ func violationsLine(out string) string {
 	return "no word of violations"
 }
 
-// harnessDocument holds the table.
-const harnessDocument = "jepsen/README.md"
-
-func seededMarks() marks {
-	return marks{"<!-- seeded bugs: written by make seeded-bugs -->", "<!-- seeded bugs: end -->"}
-}
-
-func (l *lab) seededTable(all []seededBug, known map[string]sighting) string {
+func (l *lab) seededTable(bugs []*seededBug, known map[string]sighting) string {
 	l.t.Helper()
 	var b strings.Builder
 	found := 0
-	for i := range all {
-		if s := known[l.digest(&all[i])]; s.By != "" && s.Why == "" {
-			found++
-		}
-	}
-	fmt.Fprintf(&b, "Found %d of %d.\n\n| bug | what is wrong | level | workload | fault | found by | first schedule | s |\n|---|---|---|---|---|---|---|---|\n", found, len(all))
-	for i := range all {
-		bug, s := &all[i], known[l.digest(&all[i])]
+	b.WriteString("| bug | description | level | workload | fault | found by | first schedule | s |\n|---|---|---|---|---|---|---|---|\n")
+	for _, bug := range bugs {
+		s := known[l.digest(bug)]
 		by, seed := s.By, "-"
-		switch {
-		case s.Why != "":
-			by = "**nobody**: " + s.Why
-		case by == "":
-			by = "not looked for yet"
+		if s.Why == "" {
+			found++
+		} else {
+			by = "**survived**: " + s.Why
 		}
 		if by = cell(by); s.Said != "" {
 			by += ": " + quoted(s.Said)
@@ -155,5 +139,6 @@ func (l *lab) seededTable(all []seededBug, known map[string]sighting) string {
 		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s | %.0f |\n",
 			bug.id, cell(bug.breaks), bug.show.level(), cell(bug.workload), cell(bug.fault), by, seed, s.Seconds)
 	}
+	fmt.Fprintf(&b, "\nfound %d of %d seeded bugs", found, len(bugs))
 	return b.String()
 }

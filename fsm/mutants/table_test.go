@@ -2,24 +2,13 @@ package mutants
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 )
 
-// document holds the tables, each between its marks.
-const document = "docs/verification.md"
-
-type marks struct{ begin, end string }
-
-func ruleMarks() marks {
-	return marks{"<!-- mutants: written by make mutants -->", "<!-- mutants: end -->"}
-}
-
 // table is the report, one line a mutant.
 func table(outcomes []outcome) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "Caught %d of %d.\n\n", len(outcomes), len(outcomes))
 	b.WriteString("| mutant | rules | what it breaks | file | caught by | what was said first | s |\n|---|---|---|---|---|---|---|\n")
 	for _, o := range outcomes {
 		m := o.mutant
@@ -49,18 +38,4 @@ func quoted(message string) string {
 		message = message[:longest] + "..."
 	}
 	return "`" + cell(message) + "`"
-}
-
-// writeTable puts a table between its marks in the document.
-func writeTable(path string, m marks, text string) error {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return fmt.Errorf("read the document of the mutants: %w", err)
-	}
-	before, rest, begins := strings.Cut(string(data), m.begin)
-	_, after, ends := strings.Cut(rest, m.end)
-	if !begins || !ends {
-		return fmt.Errorf("%s has no markers %q and %q", path, m.begin, m.end)
-	}
-	return os.WriteFile(path, []byte(before+m.begin+"\n\n"+text+"\n"+m.end+after), 0o600)
 }
