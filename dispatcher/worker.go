@@ -56,6 +56,7 @@ type worker struct {
 	copied       int            // rows read by the initial copy
 
 	activity activity
+	splits   splitFinder
 	sent     session.Progress // the progress last sent in a heartbeat; guarded by incarnation.mu
 
 	writesDisabled atomic.Bool

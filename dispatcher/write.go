@@ -183,6 +183,7 @@ func (w *worker) batch() Batch {
 
 func (w *worker) markWritten(b Batch) {
 	w.pending, w.rows, w.failures, w.sinkPos = nil, 0, 0, b.Resume
+	w.splits.observe(w.inc.node.elapsed(), b.Changes)
 	w.updateStatus(func(s *WorkerStatus) {
 		s.Position, s.LastError, s.Idle = b.Resume, "", false
 		s.Rows += uint64(len(b.Changes))

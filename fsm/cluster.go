@@ -7,7 +7,7 @@ const (
 	Level1 = 1
 	// Level2 corrects rules of level 1; docs/design.md lists the differences.
 	Level2 = 2
-	// Level3 adds membership changes and source cleanup.
+	// Level3 adds membership changes, source cleanup and the span policy.
 	Level3 = 3
 	// HighestLevel is the feature level up to which this version understands the log.
 	HighestLevel = Level3

@@ -26,7 +26,10 @@ func (m *AnnounceServer) Code(c *wire.Coder) {
 func (m *SetFeatureLevel) Code(c *wire.Coder) { wire.Uint32(c, &m.Level) }
 
 // Code implements [Command].
-func (m *SetPolicy) Code(c *wire.Coder) { m.Policy.code(c) }
+func (m *SetPolicy) Code(c *wire.Coder) {
+	m.Policy.code(c)
+	wire.Trailing(c, &m.Policy.Spans, (*SpanPolicy).code)
+}
 
 // Code implements [Command].
 func (m *Tick) Code(c *wire.Coder) {

@@ -180,6 +180,7 @@ func (r *PlacementRecord) code(c *wire.Coder) {
 	c.Uint64(&r.Seq)
 }
 
+// code omits Spans, which trails the enclosing row or command.
 func (p *Policy) code(c *wire.Coder) {
 	c.Uint64(&p.MaxDispatchers)
 	wire.Uint32(c, &p.MaxPlacementsPerNode)
@@ -199,6 +200,12 @@ func (p *Policy) code(c *wire.Coder) {
 	c.Uint64(&p.FenceStuckMS)
 	wire.Uint32(c, &p.FailAfter)
 	wire.Uint32(c, &p.DrainAtOnce)
+}
+
+func (p *SpanPolicy) code(c *wire.Coder) {
+	wire.Uint32(c, &p.SplitRate)
+	wire.Uint32(c, &p.MergeRate)
+	wire.Uint32(c, &p.WindowMS)
 }
 
 func (m *Meta) code(c *wire.Coder) {
@@ -226,6 +233,7 @@ func (m *Meta) code(c *wire.Coder) {
 	c.Uint64(&m.LastRun)
 	c.Uint64(&m.RequestBaseMS)
 	c.Uint64(&m.RequestFloorMS)
+	wire.Trailing(c, &m.Policy.Spans, (*SpanPolicy).code)
 }
 
 func (m *Membership) code(c *wire.Coder) {

@@ -28,6 +28,40 @@ type Policy struct {
 	FailAfter uint32
 	// DrainAtOnce bounds the concurrent moves of one drain.
 	DrainAtOnce uint32
+	// Spans must be zero below [Level3]: older servers cannot decode it.
+	Spans SpanPolicy
+}
+
+// SpanPolicy configures the scheduler's automatic splits and merges. The zero value disables both.
+type SpanPolicy struct {
+	// SplitRate is the rate, in rows per second, at which a span is split; zero means never.
+	SplitRate uint32
+	// MergeRate is the combined rate up to which adjacent spans are merged; zero means never.
+	MergeRate uint32
+	// WindowMS is the period over which rates are averaged; zero means DefaultLoadWindowMS.
+	WindowMS uint32
+}
+
+const (
+	// SplitOverMerge is the minimum ratio of SplitRate to MergeRate. This hysteresis keeps a merged span from being split
+	// again.
+	SplitOverMerge = 4
+	// DefaultLoadWindowMS is the default of SpanPolicy.WindowMS.
+	DefaultLoadWindowMS = 60_000
+	minLoadWindowMS     = 10_000
+)
+
+func (d *data) checkSpanPolicy(p SpanPolicy) Verdict {
+	switch level := d.RequireLevel(Level3); {
+	case p != SpanPolicy{} && !level.OK():
+		return level
+	case p.SplitRate > 0 && p.SplitRate/SplitOverMerge < p.MergeRate:
+		return malformed("split_rows_per_second must be at least 4 times merge_rows_per_second, or merged spans would be split again")
+	case p.WindowMS > 0 && p.WindowMS < minLoadWindowMS:
+		return malformed("load_window_ms must be at least 10000, or 0 for the default")
+	default:
+		return accepted(Facts{})
+	}
 }
 
 // DefaultPolicy returns the policy of a new cluster.
@@ -58,6 +92,9 @@ func (m *SetPolicy) apply(s *State, _ entryContext) Verdict {
 		p.KeepRequests == 0 || p.KeepRequestsMS == 0 || p.KeepOperators == 0 || p.KeepHistory == 0 || p.KeepHistoryEach == 0 ||
 		p.KeepBarriers == 0 || p.OperatorDeadlineMS == 0 || p.BarrierDeadlineMS == 0 || p.FenceStuckMS == 0 || p.DrainAtOnce == 0 {
 		return malformed("a limit of the policy is zero")
+	}
+	if v := s.checkSpanPolicy(p.Spans); !v.OK() {
+		return v
 	}
 	s.meta.Policy = p
 	return accepted(Facts{})
@@ -117,6 +154,9 @@ func (p *Policy) fields() map[string]any {
 		"fence_stuck_ms":          &p.FenceStuckMS,
 		"fail_after":              &p.FailAfter,
 		"drain_at_once":           &p.DrainAtOnce,
+		"split_rows_per_second":   &p.Spans.SplitRate,
+		"merge_rows_per_second":   &p.Spans.MergeRate,
+		"load_window_ms":          &p.Spans.WindowMS,
 	}
 }
 

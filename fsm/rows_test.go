@@ -79,12 +79,12 @@ func checkRow[R any](t *testing.T, section Section, code func(*R, *wire.Coder)) 
 			require.NotEqual(t, full, digest(&row), "the state hash does not see %s", path)
 			var c wire.Coder
 			code(&row, &c)
-			var rewinding R
+			var decoded R
 			d := wire.NewDecoder(c.Bytes())
-			code(&rewinding, &d)
+			code(&decoded, &d)
 			require.NoError(t, d.Finish(), path)
 			var again wire.Coder
-			code(&rewinding, &again)
+			code(&decoded, &again)
 			require.Equal(t, c.Bytes(), again.Bytes(), "%s does not come back", path)
 		})
 	})
@@ -137,11 +137,11 @@ func TestEveryFieldOfEveryCommandIsInTheLog(t *testing.T) {
 				return append([]byte(nil), w.Bytes()...)
 			}
 			full := encode(cmd)
-			rewinding, _ := NewCommand(kind)
+			decoded, _ := NewCommand(kind)
 			d := wire.NewDecoder(full)
-			rewinding.Code(&d)
+			decoded.Code(&d)
 			require.NoError(t, d.Finish())
-			require.Equal(t, cmd, rewinding)
+			require.Equal(t, cmd, decoded)
 			leaves(t, v, kind.String(), func(path string) {
 				require.NotEqual(t, full, encode(cmd), "%s is not in the log", path)
 			})

@@ -43,6 +43,9 @@ func (s *Server) changePolicy(ctx context.Context, req *weirv1.SetPolicyRequest)
 	if err != nil {
 		return fsm.Verdict{}, err
 	}
+	if level := view.RequireLevel(fsm.Level3); !level.OK() && setsSpanPolicy(command) {
+		return fsm.Verdict{}, s.rejection(level)
+	}
 	h := req.GetHeader()
 	first, repeated := view.Request(fsm.RequestID(h.GetRequestId()))
 	receipt := s.policyReceipt(req)
@@ -66,6 +69,22 @@ func (s *Server) changePolicy(ctx context.Context, req *weirv1.SetPolicyRequest)
 		return fsm.Verdict{}, err
 	}
 	return verdicts[0], s.rejection(verdicts[0])
+}
+
+// setsSpanPolicy reports whether the command gives a field of fsm.SpanPolicy a value other than zero.
+func setsSpanPolicy(command fsm.Command) bool {
+	switch c := command.(type) {
+	case *fsm.SetPolicy:
+		return c.Policy.Spans != fsm.SpanPolicy{}
+	case *fsm.UpdatePolicy:
+		return slices.ContainsFunc(c.Settings, func(s fsm.PolicySetting) bool { return isSpanSetting(s) && s.Value != 0 })
+	default:
+		return false
+	}
+}
+
+func isSpanSetting(s fsm.PolicySetting) bool {
+	return s.Name == "split_rows_per_second" || s.Name == "merge_rows_per_second" || s.Name == "load_window_ms"
 }
 
 // policyReceipt is a no-op whose request id records which settings a request asked for. The merged command of level 1
@@ -100,6 +119,9 @@ func updatePolicy(view *fsm.View, req *weirv1.SetPolicyRequest) (fsm.Command, er
 	if err != nil {
 		return nil, err
 	}
+	if view.Meta().Level < fsm.Level3 { // these are zero already, and an older server would reject their names
+		settings = slices.DeleteFunc(settings, func(s fsm.PolicySetting) bool { return isSpanSetting(s) && s.Value == 0 })
+	}
 	update := &fsm.UpdatePolicy{Settings: settings}
 	if view.Meta().Level >= fsm.Level2 {
 		return update, nil
@@ -122,6 +144,7 @@ func setPolicy(view *fsm.View, req *weirv1.SetPolicyRequest) (fsm.Command, error
 		HealthyMS: p.GetHealthyMs(), KeepBarriers: p.GetKeepBarriers(), OperatorDeadlineMS: p.GetOperatorDeadlineMs(),
 		BarrierDeadlineMS: p.GetBarrierDeadlineMs(), CancelStuck: p.GetCancelStuck(), FenceStuck: p.GetFenceStuck(),
 		FenceStuckMS: p.GetFenceStuckMs(), FailAfter: p.GetFailAfter(), DrainAtOnce: p.GetDrainAtOnce(),
+		Spans: fsm.SpanPolicy{SplitRate: p.GetSplitRowsPerSecond(), MergeRate: p.GetMergeRowsPerSecond(), WindowMS: p.GetLoadWindowMs()},
 	}}, nil
 }
 
@@ -132,5 +155,6 @@ func policyToProto(p fsm.Policy) *weirv1.Policy {
 		KeepHistory: p.KeepHistory, KeepHistoryEach: p.KeepHistoryEach, HealthyMs: p.HealthyMS, KeepBarriers: p.KeepBarriers,
 		OperatorDeadlineMs: p.OperatorDeadlineMS, BarrierDeadlineMs: p.BarrierDeadlineMS, CancelStuck: p.CancelStuck,
 		FenceStuck: p.FenceStuck, FenceStuckMs: p.FenceStuckMS, FailAfter: p.FailAfter, DrainAtOnce: p.DrainAtOnce,
+		SplitRowsPerSecond: &p.Spans.SplitRate, MergeRowsPerSecond: &p.Spans.MergeRate, LoadWindowMs: &p.Spans.WindowMS,
 	}
 }

@@ -39,6 +39,10 @@ func TestConcurrentPolicyUpdatesAllTakeEffect(t *testing.T) {
 		var callers sync.WaitGroup
 		for i := range fields.Len() {
 			f, one := fields.Get(i), &weirv1.Policy{}
+			if f.HasPresence() { // the span policy, which needs level 3
+				want.ProtoReflect().Set(f, f.Default())
+				continue
+			}
 			value := protoreflect.ValueOf(map[protoreflect.Kind]any{
 				protoreflect.BoolKind: true, protoreflect.Uint32Kind: uint32(2000 + i), protoreflect.Uint64Kind: uint64(2000 + i),
 			}[f.Kind()])
@@ -79,5 +83,33 @@ func TestARepeatedPolicyUpdateReturnsItsFirstResponse(t *testing.T) {
 		require.Equal(t, uint32(6), c.Log.View().Meta().Policy.MaxNodes)
 		_, err = set("c", 1, "nope")
 		require.Equal(t, "MALFORMED", asError(t, err).Reason)
+	})
+}
+
+func TestSpanPolicyIsNotProposedBelowLevel3(t *testing.T) {
+	atEachLevel(t, func(t *testing.T, c *apitest.Cluster, cl *client.Client) {
+		ctx := within(t, soonEnough)
+		policy, err := cl.Policy(ctx, nil)
+		require.NoError(t, err)
+		names := []string{"split_rows_per_second", "merge_rows_per_second", "load_window_ms"}
+		for _, fields := range [][]string{names, nil} {
+			*policy.SplitRowsPerSecond, *policy.MergeRowsPerSecond, *policy.LoadWindowMs = 0, 0, 0
+			_, err = cl.SetPolicy(ctx, &weirv1.SetPolicyRequest{Policy: policy, UpdateFields: fields})
+			require.NoError(t, err, "zero is valid at every level")
+
+			before := c.Log.View().Meta()
+			*policy.SplitRowsPerSecond, *policy.MergeRowsPerSecond, *policy.LoadWindowMs = 400, 100, 20_000
+			_, err = cl.SetPolicy(ctx, &weirv1.SetPolicyRequest{Policy: policy, UpdateFields: fields})
+			if before.Level < fsm.Level3 {
+				require.Equal(t, "FEATURE_LEVEL", asError(t, err).Reason)
+				require.Equal(t, before.Index, c.Log.View().Meta().Index)
+				continue
+			}
+			require.NoError(t, err)
+			require.Equal(t, fsm.SpanPolicy{SplitRate: 400, MergeRate: 100, WindowMS: 20_000}, c.Log.View().Meta().Policy.Spans)
+			got, err := cl.Policy(ctx, nil)
+			require.NoError(t, err)
+			require.Equal(t, policy.String(), got.String())
+		}
 	})
 }

@@ -944,7 +944,15 @@ type Policy struct {
 	// Number of consecutive failures of one dispatcher after which its changefeed fails; 0 means no limit.
 	FailAfter uint32 `protobuf:"varint,17,opt,name=fail_after,json=failAfter,proto3" json:"fail_after,omitempty"`
 	// Maximum number of concurrent moves per drain.
-	DrainAtOnce   uint32 `protobuf:"varint,18,opt,name=drain_at_once,json=drainAtOnce,proto3" json:"drain_at_once,omitempty"`
+	DrainAtOnce uint32 `protobuf:"varint,18,opt,name=drain_at_once,json=drainAtOnce,proto3" json:"drain_at_once,omitempty"`
+	// Split a span whose average rate reaches this value; 0 disables. This field and the next two need feature level 3.
+	// A server that supports them always sets them in responses.
+	SplitRowsPerSecond *uint32 `protobuf:"varint,19,opt,name=split_rows_per_second,json=splitRowsPerSecond,proto3,oneof" json:"split_rows_per_second,omitempty"`
+	// Merge adjacent spans whose combined average rate is at most this value; 0 disables. If splitting is enabled, it must
+	// not exceed a quarter of split_rows_per_second.
+	MergeRowsPerSecond *uint32 `protobuf:"varint,20,opt,name=merge_rows_per_second,json=mergeRowsPerSecond,proto3,oneof" json:"merge_rows_per_second,omitempty"`
+	// The period over which those rates are averaged: at least 10000, or 0 for 60000.
+	LoadWindowMs  *uint32 `protobuf:"varint,21,opt,name=load_window_ms,json=loadWindowMs,proto3,oneof" json:"load_window_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1101,6 +1109,27 @@ func (x *Policy) GetFailAfter() uint32 {
 func (x *Policy) GetDrainAtOnce() uint32 {
 	if x != nil {
 		return x.DrainAtOnce
+	}
+	return 0
+}
+
+func (x *Policy) GetSplitRowsPerSecond() uint32 {
+	if x != nil && x.SplitRowsPerSecond != nil {
+		return *x.SplitRowsPerSecond
+	}
+	return 0
+}
+
+func (x *Policy) GetMergeRowsPerSecond() uint32 {
+	if x != nil && x.MergeRowsPerSecond != nil {
+		return *x.MergeRowsPerSecond
+	}
+	return 0
+}
+
+func (x *Policy) GetLoadWindowMs() uint32 {
+	if x != nil && x.LoadWindowMs != nil {
+		return *x.LoadWindowMs
 	}
 	return 0
 }
@@ -1488,7 +1517,7 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12#\n" +
 	"\rhighest_level\x18\x04 \x01(\rR\fhighestLevel\"I\n" +
 	"\x16AnnounceServerResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xc2\x05\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xa4\a\n" +
 	"\x06Policy\x12'\n" +
 	"\x0fmax_dispatchers\x18\x01 \x01(\x04R\x0emaxDispatchers\x125\n" +
 	"\x17max_placements_per_node\x18\x02 \x01(\rR\x14maxPlacementsPerNode\x12#\n" +
@@ -1511,7 +1540,13 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\x0efence_stuck_ms\x18\x10 \x01(\x04R\ffenceStuckMs\x12\x1d\n" +
 	"\n" +
 	"fail_after\x18\x11 \x01(\rR\tfailAfter\x12\"\n" +
-	"\rdrain_at_once\x18\x12 \x01(\rR\vdrainAtOnce\"<\n" +
+	"\rdrain_at_once\x18\x12 \x01(\rR\vdrainAtOnce\x126\n" +
+	"\x15split_rows_per_second\x18\x13 \x01(\rH\x00R\x12splitRowsPerSecond\x88\x01\x01\x126\n" +
+	"\x15merge_rows_per_second\x18\x14 \x01(\rH\x01R\x12mergeRowsPerSecond\x88\x01\x01\x12)\n" +
+	"\x0eload_window_ms\x18\x15 \x01(\rH\x02R\floadWindowMs\x88\x01\x01B\x18\n" +
+	"\x16_split_rows_per_secondB\x18\n" +
+	"\x16_merge_rows_per_secondB\x11\n" +
+	"\x0f_load_window_ms\"<\n" +
 	"\x10GetPolicyRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\"m\n" +
 	"\x11GetPolicyResponse\x12/\n" +
@@ -1637,6 +1672,7 @@ func file_weir_v1_cluster_proto_init() {
 		return
 	}
 	file_weir_v1_common_proto_init()
+	file_weir_v1_cluster_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

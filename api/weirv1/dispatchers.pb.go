@@ -318,7 +318,9 @@ type Progress struct {
 	StallReason string `protobuf:"bytes,8,opt,name=stall_reason,json=stallReason,proto3" json:"stall_reason,omitempty"`
 	StallDetail string `protobuf:"bytes,9,opt,name=stall_detail,json=stallDetail,proto3" json:"stall_detail,omitempty"`
 	// How long the dispatcher has been stalled, else copying, else streaming; 0 if not reported.
-	StateAgeMs    int64 `protobuf:"varint,10,opt,name=state_age_ms,json=stateAgeMs,proto3" json:"state_age_ms,omitempty"`
+	StateAgeMs int64 `protobuf:"varint,10,opt,name=state_age_ms,json=stateAgeMs,proto3" json:"state_age_ms,omitempty"`
+	// A key that divides the span's recent writes about evenly; empty if there is none. Set only in heartbeats.
+	SplitKey      []byte `protobuf:"bytes,11,opt,name=split_key,json=splitKey,proto3" json:"split_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -421,6 +423,13 @@ func (x *Progress) GetStateAgeMs() int64 {
 		return x.StateAgeMs
 	}
 	return 0
+}
+
+func (x *Progress) GetSplitKey() []byte {
+	if x != nil {
+		return x.SplitKey
+	}
+	return nil
 }
 
 // PlacementRecord is an ended placement in a dispatcher's ownership history.
@@ -986,7 +995,7 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\bprogress\x18\x12 \x01(\v2\x11.weir.v1.ProgressR\bprogress\x12\x18\n" +
 	"\atrigger\x18\x13 \x01(\bR\atrigger\x12\x14\n" +
 	"\x05waits\x18\x14 \x01(\bR\x05waits\x12\x18\n" +
-	"\aleaving\x18\x15 \x01(\bR\aleaving\"\xb0\x02\n" +
+	"\aleaving\x18\x15 \x01(\bR\aleaving\"\xcd\x02\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x01 \x01(\x04R\n" +
@@ -1001,7 +1010,8 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\fstall_detail\x18\t \x01(\tR\vstallDetail\x12 \n" +
 	"\fstate_age_ms\x18\n" +
 	" \x01(\x03R\n" +
-	"stateAgeMs\"\xd3\x02\n" +
+	"stateAgeMs\x12\x1b\n" +
+	"\tsplit_key\x18\v \x01(\fR\bsplitKey\"\xd3\x02\n" +
 	"\x0fPlacementRecord\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +

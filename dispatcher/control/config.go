@@ -41,8 +41,8 @@ type Config struct {
 	Timing  fence.Timing
 	// Limits bound the scheduler; the zero value means scheduler.DefaultLimits.
 	Limits scheduler.Limits
-	// SplitKeys returns the keys at which to split a dispatcher. Nil disables automatic splits. It is called from the
-	// scheduling loop and must return quickly.
+	// SplitKeys returns the keys at which to split a dispatcher. Nil selects the key that its node reports, if the
+	// replicated policy enables splits. It is called from the scheduling loop and must return quickly.
 	SplitKeys func(fsm.Dispatcher) ([]string, bool)
 	// SharePercent is the percentage of live nodes that may expire together before expiry is throttled. One node always may.
 	SharePercent int

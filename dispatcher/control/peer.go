@@ -185,8 +185,25 @@ func (c *peer) progressOf(row fsm.Dispatcher, now clock.Reading) (session.Progre
 	if !ok || p.Epoch != row.Epoch {
 		return session.Progress{}, false
 	}
+	p.SplitKey = "" // row data, which status readers must not see
+	return p.asOf(now), true
+}
+
+// allProgress returns the latest progress of the incarnation's current placements.
+func (c *peer) allProgress(view *fsm.View, now clock.Reading) (all []session.Progress) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for id, p := range c.progress {
+		if view.IsCurrent(c.inc, session.Pair{Dispatcher: id, Epoch: p.Epoch}) {
+			all = append(all, p.asOf(now))
+		}
+	}
+	return all
+}
+
+func (p progressSample) asOf(now clock.Reading) session.Progress {
 	if p.StateAgeMS > 0 { // zero: the node did not report it
 		p.StateAgeMS += clock.MinElapsed(p.at, now).Milliseconds()
 	}
-	return p.Progress, true
+	return p.Progress
 }

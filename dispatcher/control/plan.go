@@ -13,6 +13,7 @@ import (
 type planning struct {
 	next     scheduler.Cursor
 	rejected map[subject]rejection
+	averages *averages // nil while the policy disables splits and merges
 }
 
 // subject is the target of a scheduler command. Exactly one field is set.
@@ -120,7 +121,7 @@ func (r *leaderTerm) plan(ctx context.Context) error {
 
 func (r *leaderTerm) input(view *fsm.View) scheduler.Input {
 	nowMS := view.Meta().TimeMS
-	return scheduler.Input{
+	in := scheduler.Input{
 		View: view, Limits: r.cfg.Limits, From: r.planning.next, Usable: r.usable(),
 		// A node is usable only after its Hello in this term, so a new leader never takes unknown schemes for none.
 		Supports: func(inc fsm.Incarnation, f fsm.Changefeed) bool { return r.schemes(inc).Supports(f.Source, f.Sink) },
@@ -133,6 +134,13 @@ func (r *leaderTerm) input(view *fsm.View) scheduler.Input {
 		},
 		Loads: r.loads(view, r.cfg.Clock.Now()), SplitKeys: r.cfg.SplitKeys,
 	}
+	if a := r.updateAverages(view); a != nil {
+		in.Averages = a
+		if in.SplitKeys == nil {
+			in.SplitKeys = a.splitKeys
+		}
+	}
+	return in
 }
 
 // skipFence reports whether fencing the node that op waits for was rejected and is backing off.

@@ -73,12 +73,17 @@ func (r *rates) summary(view *fsm.View, inc fsm.Incarnation, now clock.Reading) 
 			s.busiest = append(s.busiest, scheduler.Busy{Pair: p, Rate: m.rate})
 		}
 	}
-	slices.SortFunc(s.busiest, func(a, b scheduler.Busy) int {
-		return cmp.Or(cmp.Compare(b.Rate, a.Rate), cmp.Compare(a.Dispatcher, b.Dispatcher))
-	})
-	s.busiest = slices.Clone(s.busiest[:min(len(s.busiest), maxBusiest)])
+	s.busiest = topBusiest(s.busiest)
 	r.cached = s
 	return s
+}
+
+// topBusiest sorts the placements by descending rate and returns the first maxBusiest.
+func topBusiest(all []scheduler.Busy) []scheduler.Busy {
+	slices.SortFunc(all, func(a, b scheduler.Busy) int {
+		return cmp.Or(cmp.Compare(b.Rate, a.Rate), cmp.Compare(a.Dispatcher, b.Dispatcher))
+	})
+	return slices.Clone(all[:min(len(all), maxBusiest)])
 }
 
 // loads implements scheduler.Loads for one plan.

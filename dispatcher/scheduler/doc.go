@@ -10,8 +10,8 @@
 //	place    starts absent dispatchers on the least loaded nodes, spreading each table
 //	drain    moves dispatchers off draining nodes
 //	balance  evens out dispatcher counts, then row rates
-//	split    splits busy dispatchers; needs Limits.SplitRate and Input.SplitKeys
-//	merge    merges adjacent idle dispatchers; needs Limits.MergeAtOnce
+//	split    splits busy dispatchers at Input.SplitKeys, if fsm.SpanPolicy or Limits enables it
+//	merge    merges adjacent idle dispatchers, likewise
 //
 // # Invariants
 //

@@ -21,6 +21,8 @@ type Input struct {
 	SkipOperator func(fsm.Operator) bool
 	// Loads provides row rates. Nil disables the policies that need them.
 	Loads Loads
+	// Averages provides the long-term rates that decide splits and merges. Nil selects Loads.
+	Averages Rates
 	// SplitKeys returns the ascending keys at which to split a dispatcher, or false if there are none. Nil disables
 	// splitting, because the scheduler does not know a table's key distribution.
 	SplitKeys func(fsm.Dispatcher) ([]string, bool)
@@ -34,6 +36,12 @@ type Loads interface {
 	// Rate returns the rate of a dispatcher's current placement.
 	Rate(row fsm.Dispatcher) (rate uint64, known bool)
 	// Busiest lists a few of the busiest placements of an incarnation, the busiest first.
+	Busiest(inc fsm.Incarnation) []Busy
+}
+
+// Rates is the part of Loads that splits and merges need.
+type Rates interface {
+	Rate(row fsm.Dispatcher) (rate uint64, known bool)
 	Busiest(inc fsm.Incarnation) []Busy
 }
 

@@ -1,8 +1,11 @@
 package scheduler
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+
+	"github.com/weir-project/weir/fsm"
 )
 
 // Limits bounds the work of one plan and enables policies.
@@ -47,7 +50,7 @@ type Limits struct {
 }
 
 // DefaultLimits returns limits that place about 5,000 dispatchers per second at five plans per second. Splitting and merging
-// are disabled.
+// are left to fsm.SpanPolicy.
 func DefaultLimits() Limits {
 	return Limits{
 		Round:          1_024,
@@ -70,9 +73,19 @@ func DefaultLimits() Limits {
 	}
 }
 
-// splitOverMerge is the minimum ratio of SplitRate to MergeRate. This hysteresis keeps a merged dispatcher from being split
-// again.
-const splitOverMerge = 4
+// mergesAtOnce limits concurrent merges if the policy enables them and MergeAtOnce is zero.
+const mergesAtOnce = 4
+
+// withPolicy overrides the limits with the thresholds that the replicated policy sets.
+func (l Limits) withPolicy(p fsm.SpanPolicy) Limits {
+	if p.SplitRate > 0 {
+		l.SplitRate = uint64(p.SplitRate)
+	}
+	if p.MergeRate > 0 {
+		l.MergeRate, l.MergeAtOnce = uint64(p.MergeRate), cmp.Or(l.MergeAtOnce, mergesAtOnce)
+	}
+	return l
+}
 
 // Validate returns an error that lists every limit that would prevent placement or make policies oscillate.
 func (l Limits) Validate() error {
@@ -95,9 +108,9 @@ func (l Limits) Validate() error {
 	if l.MergeAtOnce > 0 && l.MergeSources < 2 {
 		errs = append(errs, fmt.Errorf("scheduler limit MergeSources is %d; set it to 2 or more, or MergeAtOnce to 0", l.MergeSources))
 	}
-	if l.MergeAtOnce > 0 && l.SplitRate > 0 && l.SplitRate < splitOverMerge*l.MergeRate {
+	if l.MergeAtOnce > 0 && l.SplitRate > 0 && l.SplitRate < fsm.SplitOverMerge*l.MergeRate {
 		errs = append(errs, fmt.Errorf("scheduler limit SplitRate is %d, below %d times MergeRate %d: merged dispatchers would be "+
-			"split again; set it to %d or more", l.SplitRate, splitOverMerge, l.MergeRate, splitOverMerge*l.MergeRate))
+			"split again; set it to %d or more", l.SplitRate, fsm.SplitOverMerge, l.MergeRate, fsm.SplitOverMerge*l.MergeRate))
 	}
 	return errors.Join(errs...)
 }

@@ -6,7 +6,7 @@ import "github.com/weir-project/weir/fsm"
 // bounded number of dispatchers, continuing from the cursor.
 func (p *planner) merge() {
 	l := p.in.Limits
-	if p.in.Loads == nil || l.MergeAtOnce <= p.ops.merges || p.room() == 0 {
+	if p.in.Averages == nil || l.MergeAtOnce <= p.ops.merges || p.room() == 0 {
 		return
 	}
 	m := &merger{planner: p, budget: l.Scan, from: p.in.From.Merge}
@@ -76,7 +76,7 @@ func (m *merger) resume(row fsm.Dispatcher) string {
 
 // consider adds a dispatcher to the group, or ends the group before it.
 func (m *merger) consider(row fsm.Dispatcher) {
-	rate, known := m.in.Loads.Rate(row)
+	rate, known := m.in.Averages.Rate(row)
 	if !known || rate > m.in.Limits.MergeRate || !m.movable(row) || !m.cooledDown(row) {
 		m.flush()
 		return

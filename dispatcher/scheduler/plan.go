@@ -52,6 +52,10 @@ type planner struct {
 
 func newPlanner(in Input) *planner {
 	meta := in.View.Meta()
+	in.Limits = in.Limits.withPolicy(meta.Policy.Spans)
+	if in.Averages == nil {
+		in.Averages = in.Loads
+	}
 	p := &planner{
 		in: in, meta: meta, nowMS: meta.TimeMS, left: in.Limits.Round,
 		slots: max(0, int(meta.Policy.MaxOperators)-in.View.OperatorCount()), next: in.From,

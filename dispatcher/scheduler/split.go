@@ -9,12 +9,12 @@ const keyLookupsPerPlan = 16
 // absent dispatchers.
 func (p *planner) split() {
 	l := p.in.Limits
-	if l.SplitRate == 0 || p.in.SplitKeys == nil || p.in.Loads == nil {
+	if l.SplitRate == 0 || p.in.SplitKeys == nil || p.in.Averages == nil {
 		return
 	}
 	asked := 0
 	for _, n := range p.nodes {
-		for _, b := range p.in.Loads.Busiest(n.incarnation) {
+		for _, b := range p.in.Averages.Busiest(n.incarnation) {
 			if b.Rate < l.SplitRate || asked == keyLookupsPerPlan || p.room() == 0 || p.ops.splits >= l.SplitAtOnce {
 				break
 			}

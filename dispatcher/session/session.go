@@ -71,6 +71,8 @@ type Progress struct {
 	StallReason, StallDetail string
 	// StateAgeMS is how long the dispatcher has been stalled, else copying, else streaming.
 	StateAgeMS int64
+	// SplitKey divides the span's recent writes about evenly. It is empty if no key does.
+	SplitKey string
 }
 
 // Report carries state changes of placements. Each is retransmitted until it is acknowledged.

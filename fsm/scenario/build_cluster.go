@@ -128,6 +128,9 @@ func buildPolicy(a *args) fsm.Command {
 	number("fence-stuck-ms", 64)
 	number("fail-after", 32)
 	number("drain-at-once", 32)
+	number("split-rows-per-second", 32)
+	number("merge-rows-per-second", 32)
+	number("load-window-ms", 32)
 	if a.world.rulesInForce() >= fsm.Level2 {
 		return update
 	}

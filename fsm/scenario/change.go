@@ -73,6 +73,9 @@ func policyLine(o fsm.Policy) string {
 	line.add("fence-stuck-ms=%d", o.FenceStuckMS)
 	line.add("fail-after=%d", o.FailAfter)
 	line.add("drain-at-once=%d", o.DrainAtOnce)
+	line.addIf(o.Spans.SplitRate != 0, "split-rows-per-second=%d", o.Spans.SplitRate)
+	line.addIf(o.Spans.MergeRate != 0, "merge-rows-per-second=%d", o.Spans.MergeRate)
+	line.addIf(o.Spans.WindowMS != 0, "load-window-ms=%d", o.Spans.WindowMS)
 	return line.String()
 }
 

@@ -54,7 +54,7 @@ func FromProgress(p session.Progress) *weirv1.Progress {
 	return &weirv1.Progress{
 		Dispatcher: uint64(p.Dispatcher), Epoch: uint64(p.Epoch), Position: FromPosition(p.Position), LagMs: p.LagMS,
 		Rows: p.Rows, Idle: p.Idle, Copying: p.Copying, StallReason: p.StallReason, StallDetail: p.StallDetail,
-		StateAgeMs: p.StateAgeMS,
+		StateAgeMs: p.StateAgeMS, SplitKey: []byte(p.SplitKey),
 	}
 }
 
@@ -63,7 +63,7 @@ func toProgress(p *weirv1.Progress) (session.Progress, error) {
 	return session.Progress{
 		Dispatcher: fsm.DispatcherID(p.GetDispatcher()), Epoch: fsm.Epoch(p.GetEpoch()), Position: at, LagMS: p.GetLagMs(),
 		Rows: p.GetRows(), Idle: p.GetIdle(), Copying: p.GetCopying(), StallReason: p.GetStallReason(),
-		StallDetail: p.GetStallDetail(), StateAgeMS: p.GetStateAgeMs(),
+		StallDetail: p.GetStallDetail(), StateAgeMS: p.GetStateAgeMs(), SplitKey: string(p.GetSplitKey()),
 	}, err
 }
 

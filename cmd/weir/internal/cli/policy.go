@@ -74,7 +74,10 @@ func (c *policySet) Run(x *call) error {
 		if err != nil {
 			return err
 		}
-		for _, setting := range c.Setting {
+		for i, setting := range c.Setting {
+			if !supportsSetting(policy, names[i]) {
+				return usage("the cluster does not support %s; upgrade every server, then run: weir cluster upgrade", names[i])
+			}
 			if err := setPolicy(policy, setting); err != nil {
 				return err
 			}
@@ -88,6 +91,13 @@ func (c *policySet) Run(x *call) error {
 			return x.printDone(h, Done{}, "%s set: %s", count(len(c.Setting), "limit"), strings.Join(c.Setting, ", "))
 		})
 	})
+}
+
+// supportsSetting reports whether the server that returned the policy knows a setting. An older one would ignore it.
+func supportsSetting(policy *weirv1.Policy, name string) bool {
+	m := policy.ProtoReflect()
+	f := m.Descriptor().Fields().ByName(protoreflect.Name(name))
+	return !f.HasPresence() || m.Has(f)
 }
 
 func setPolicy(policy *weirv1.Policy, setting string) error {

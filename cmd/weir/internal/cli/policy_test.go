@@ -17,3 +17,9 @@ func TestPolicySetNamesTheLimitsThatItChanges(t *testing.T) {
 	require.Equal(t, []string{"fail_after", "cancel_stuck"}, req.GetUpdateFields())
 	require.NotZero(t, req.GetPolicy().GetMaxDispatchers(), "an older server replaces every limit")
 }
+
+func TestPolicySetRejectsASettingThatTheServerWouldIgnore(t *testing.T) {
+	r := run(t, shop(), "policy", "set", "split_rows_per_second=1000")
+	require.Equal(t, ExitUsage, r.code)
+	require.Contains(t, r.stderr, "weir cluster upgrade")
+}

@@ -1,0 +1,84 @@
+package control
+
+import (
+	"cmp"
+
+	"github.com/weir-project/weir/dispatcher/scheduler"
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+)
+
+// averages holds each placement's row rate over the last complete load window. Splits and merges interrupt replication, so
+// they follow these rates instead of the short-term ones that balancing uses.
+type averages struct {
+	end     clock.Reading
+	spans   map[session.Pair]average
+	busiest map[fsm.Incarnation][]scheduler.Busy // only placements that can be split
+}
+
+type average struct {
+	rows uint64 // the placement's counter at the end of the window
+	rate uint64
+	// keptUp means that the rate is known and reflects the source's load, not a slow sink or a long barrier.
+	keptUp   bool
+	splitKey string
+}
+
+func newAverages(end clock.Reading) *averages {
+	return &averages{end: end, spans: make(map[session.Pair]average), busiest: make(map[fsm.Incarnation][]scheduler.Busy)}
+}
+
+// updateAverages ends the load window if it is due. It returns nil if the policy disables splits and merges.
+func (r *leaderTerm) updateAverages(view *fsm.View) *averages {
+	policy, last, now := view.Meta().Policy.Spans, r.planning.averages, r.cfg.Clock.Now()
+	switch {
+	case policy.SplitRate == 0 && policy.MergeRate == 0:
+		r.planning.averages = nil
+		return nil
+	case last == nil:
+		last = newAverages(now)
+	case clock.MinElapsed(last.end, now).Milliseconds() < int64(cmp.Or(policy.WindowMS, fsm.DefaultLoadWindowMS)):
+		return last
+	}
+	next, windowMS := newAverages(now), clock.MinElapsed(last.end, now).Milliseconds()
+	for n := range view.Nodes() {
+		if c := r.peer(n.Incarnation); c != nil && c.alive(now, leaseOf(n)) {
+			next.busiest[n.Incarnation] = next.measure(last, windowMS, c.allProgress(view, now), r.cfg.SplitKeys == nil)
+		}
+	}
+	r.planning.averages = next
+	return next
+}
+
+// measure records one node's placements and returns the busiest candidates for a split. Only a placement that streamed
+// throughout the window has a rate: a stalled one is not idle, and a split would restart an initial copy.
+func (a *averages) measure(last *averages, windowMS int64, progress []session.Progress, needKey bool) []scheduler.Busy {
+	var busy []scheduler.Busy
+	for _, p := range progress {
+		pair, span := session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, average{rows: p.Rows, splitKey: p.SplitKey}
+		streamed := !p.Copying && p.StallReason == "" && p.StateAgeMS >= windowMS
+		if before, ok := last.spans[pair]; ok && streamed && p.Rows >= before.rows {
+			span.rate, span.keptUp = (p.Rows-before.rows)*1_000/uint64(windowMS), p.LagMS < windowMS/2
+		}
+		if span.rate > 0 && (p.SplitKey != "" || !needKey) {
+			busy = append(busy, scheduler.Busy{Pair: pair, Rate: span.rate})
+		}
+		a.spans[pair] = span
+	}
+	return topBusiest(busy)
+}
+
+// Rate implements scheduler.Rates.
+func (a *averages) Rate(row fsm.Dispatcher) (uint64, bool) {
+	span := a.spans[session.Pair{Dispatcher: row.ID, Epoch: row.Epoch}]
+	return span.rate, span.keptUp
+}
+
+// Busiest implements scheduler.Rates.
+func (a *averages) Busiest(inc fsm.Incarnation) []scheduler.Busy { return a.busiest[inc] }
+
+func (a *averages) splitKeys(row fsm.Dispatcher) ([]string, bool) {
+	key := a.spans[session.Pair{Dispatcher: row.ID, Epoch: row.Epoch}].splitKey
+	return []string{key}, key != ""
+}
