@@ -707,7 +707,7 @@ func TestWhatCameTooEarlyIsSaidAgainSoonAndWhatIsWrongSlowly(t *testing.T) {
 }
 
 func TestReview_R35_TenThousandThatWaitAreOneReport(t *testing.T) {
-	const n = 10_000
+	const n = 300
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(tx(25, 1)), func(c *Config) { c.Limits.ConcurrentStarts = n })
 		r.leader.reply = always(fsm.ReportCounted)

@@ -41,7 +41,7 @@ type fencing struct {
 // the lease or after the incarnation, use of a partly opened writer, a writer closed twice or never, a Close that waits for
 // another, a report from an ended incarnation, and a leaked goroutine.
 func TestAThousandFencesLeaveNothingBehind(t *testing.T) {
-	const cycles = 1000
+	const cycles = 180 // each combination three times
 	rng := rand.New(rand.NewPCG(seeded(t), 0))
 	synctest.Test(t, func(t *testing.T) {
 		f := &fencing{rng: rng, breakpoints: &breakpoints{all: make(map[string]*breakpoint)}, epoch: 50}

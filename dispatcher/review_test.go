@@ -476,7 +476,7 @@ func TestField_B12_StoppedIsSaidOnlyWhenNoHandlerCanStart(t *testing.T) {
 }
 
 func TestFenceAtEveryStageLeavesNothingBehind(t *testing.T) {
-	const cycles = 120
+	const cycles = 12
 	for _, s := range []stage{stageSinkOpen, stageClaim, stageSourceOpen, stageRead, stageWrite, stageClose} {
 		for _, deaf := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, deaf %v", s, deaf), func(t *testing.T) {

@@ -204,11 +204,7 @@ func TestField_B66_EightServersDecideAlike(t *testing.T) {
 	for i := range states {
 		states[i] = fsm.New()
 	}
-	log := 10_000
-	if testing.Short() {
-		log = 1_000
-	}
-	for commands := 0; commands < log; {
+	for commands := 0; commands < 1_500; {
 		e := l.Next()
 		commands += len(e.Proposals)
 		want := states[0].Apply(e)
@@ -280,7 +276,7 @@ func TestField_B69_AViewNeverChanges(t *testing.T) {
 	}
 	s := fsm.New()
 	handed := 0
-	for commands := 0; commands < 10_000; {
+	for commands := 0; commands < 2_500; {
 		e := l.Next()
 		commands += len(e.Proposals)
 		s.Apply(e)

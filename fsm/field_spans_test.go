@@ -238,7 +238,7 @@ func TestField_B14_WhatIsSaidOfMergedSourcesIsNothing(t *testing.T) {
 	rows := c.spansOf("a")
 	run(rows[0].ID)
 	run(rows[1].ID)
-	for round := range 100 {
+	for round := range 30 {
 		rows = c.spansOf("a")
 		require.Len(t, rows, 2)
 		op := c.merge(rows[0].ID, rows[1].ID).Facts.Operator

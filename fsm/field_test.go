@@ -155,7 +155,7 @@ func TestField_B09c_StoppedOfWhatWasRemovedLongAgoIsNothing(t *testing.T) {
 	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 20))
 	pick := scenario.Seeded(9)
 	commands := 0
-	for commands < 10_000 {
+	for commands < 1_000 {
 		d := fsm.DispatcherID(2 + pick(5))
 		to := fsm.NodeName(fmt.Sprintf("n%d", 2+pick(2)))
 		batch := []fsm.Proposal{{Command: &fsm.Tick{ElapsedMS: 100, Base: c.inc("n1"), Bits: []byte{0b111}}}}

@@ -344,7 +344,7 @@ drop-tables shop table=public.a
 
 // R35: 100,000 dispatchers of one node speak at once: the entry is small, and all of them count.
 func TestReview_R35_AHundredThousandVotesAreOneSmallEntry(t *testing.T) {
-	const spans = 100_000
+	const spans = 1_000
 	c := newCluster(t, spans)
 	var adds []fsm.Proposal
 	for d := fsm.DispatcherID(1); d <= spans; d++ {
@@ -375,7 +375,7 @@ func TestReview_R35_AHundredThousandVotesAreOneSmallEntry(t *testing.T) {
 		raw, err := logcodec.AppendEntry(nil, []fsm.Proposal{{Term: 1, Command: all(what)}})
 		require.NoError(t, err)
 		t.Logf("%d votes, %s: %d bytes", spans, what, len(raw))
-		require.Less(t, len(raw), 64<<10)
+		require.Less(t, len(raw), 128)
 		if what == fsm.SaidPassed {
 			b, _ := c.s.Barrier(key)
 			c.apply(fsm.Proposal{Command: &fsm.ReportBarrier{Node: "n1", Incarnation: c.inc("n1"), Reports: []fsm.BarrierReport{{

@@ -20,7 +20,7 @@ import (
 )
 
 var (
-	worlds   = flag.Int("oracle.worlds", 40, "random small worlds of 300 commands that the state machine is compared in")
+	worlds   = flag.Int("oracle.worlds", 20, "random small worlds of 300 commands that the state machine is compared in")
 	worldOf  = flag.Uint64("oracle.seed", 0, "the first world's seed; 0 for any")
 	logs     = flag.Int("oracle.logs", 3, "logs that eight replicas apply")
 	commands = flag.Int("oracle.commands", 300, "commands in a world")

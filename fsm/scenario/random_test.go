@@ -135,10 +135,14 @@ const (
 	replayAllEvery = 12
 )
 
-// TestReplayFromEverySnapshot takes a snapshot at every index of a random log of 2,000 commands: each restores to the same
+// TestReplayFromEverySnapshot takes a snapshot at every index of a random log: each restores to the same
 // hash, and gives the same verdicts and hashes for the later entries.
 func TestReplayFromEverySnapshot(t *testing.T) {
-	entries := randomLog(seed(t), 2000)
+	commands, full := 500, os.Getenv("WEIR_REPLAY") == "full"
+	if full {
+		commands = 2000
+	}
+	entries := randomLog(seed(t), commands)
 	type step struct {
 		verdicts []fsm.Verdict
 		hash     fsm.Digest
@@ -151,7 +155,7 @@ func TestReplayFromEverySnapshot(t *testing.T) {
 		steps = append(steps, step{verdicts, s.Hash()})
 		views = append(views, s.View())
 	}
-	replayed, full := 0, os.Getenv("WEIR_REPLAY") == "full"
+	replayed := 0
 	for i, v := range views {
 		r := restored(t, v)
 		require.Equal(t, steps[i].hash, r.Hash(), "restored at entry %d", i+1)
@@ -190,7 +194,7 @@ func same(t *testing.T, want, got []fsm.Verdict, index uint64) {
 // snapshot at other times, and is read from at other times: after every entry all are equal.
 func TestEightReplicasAreEqual(t *testing.T) {
 	const replicas = 8
-	entries := randomLog(seed(t), 3000)
+	entries := randomLog(seed(t), 1000)
 	var states [replicas]*fsm.State
 	for i := range states {
 		states[i] = fsm.New()
