@@ -32,7 +32,7 @@ func steps(reports []fsm.BarrierReport) (out []string) {
 // unique drops consecutive duplicates.
 func unique(s []string) []string { return slices.Compact(slices.Clone(s)) }
 
-func (r *rig) standing(d fsm.DispatcherID) WorkerStatus {
+func (r *rig) waitState(d fsm.DispatcherID) WorkerStatus {
 	for _, s := range r.node.Status().Dispatchers {
 		if s.Dispatcher == d {
 			return s
@@ -41,7 +41,7 @@ func (r *rig) standing(d fsm.DispatcherID) WorkerStatus {
 	return WorkerStatus{}
 }
 
-func (r *rig) crew() session.Crew {
+func (r *rig) reportedSet() session.Crew {
 	crews := r.leader.heartbeat().Crews
 	require.Len(r.t, crews, 1)
 	return crews[0]
@@ -58,7 +58,7 @@ func (m *memLedger) steps(d fsm.DispatcherID) (out []string) {
 	return out
 }
 
-func TestADispatcherStandsAtAnEventUntilItsPassedIsAcknowledged(t *testing.T) {
+func TestDispatcherBlocksUntilItsPassedReportIsAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(tx(10, 2), tx(20, 1), alter(30), tx(40, 3)), nil)
 		r.leader.reply = always(fsm.ReportCounted)
@@ -66,13 +66,13 @@ func TestADispatcherStandsAtAnEventUntilItsPassedIsAcknowledged(t *testing.T) {
 		pass(time.Second)
 		require.Equal(t, 3, rowsOf(r.world.writes()))
 		last := r.world.writes()[len(r.world.writes())-1]
-		require.Equal(t, rowsAt(30), last.resume, "everything before the event, and that there is nothing else")
+		require.Equal(t, rowsAt(30), last.resume, "all rows and progress before the barrier are written")
 		received := r.leader.takeBarrierReports()
-		require.Len(t, received, 1, "what is counted is not repeated")
+		require.Len(t, received, 1, "an acknowledged report is not retransmitted")
 		require.Equal(t, fsm.BarrierReport{
 			Key: ddlAt(30), What: fsm.SaidWaiting, Pairs: []session.Pair{pairOf(1, 50)}, Spec: alter(30).Event.Spec,
 		}, received[0])
-		s := r.standing(1)
+		s := r.waitState(1)
 		require.Equal(t, StandWaiting, s.Standing)
 		require.Equal(t, ddlAt(30), s.Event)
 		require.Equal(t, rowsAt(30), s.Position)
@@ -81,15 +81,15 @@ func TestADispatcherStandsAtAnEventUntilItsPassedIsAcknowledged(t *testing.T) {
 		r.leader.orderBarriers(passOrder(ddlAt(30), pairOf(1, 50)))
 		pass(2 * time.Second)
 		require.Equal(t, []string{"passed"}, unique(steps(r.leader.takeBarrierReports())))
-		require.Equal(t, StandPassing, r.standing(1).Standing)
+		require.Equal(t, StandPassing, r.waitState(1).Standing)
 		require.Equal(t, 3, rowsOf(r.world.writes()), "nothing beyond the event is written before the acknowledgement")
-		require.Equal(t, rowsAt(30), r.crew().Minimum)
+		require.Equal(t, rowsAt(30), r.reportedSet().Minimum)
 
 		r.leader.set(func() { r.leader.reply = always(fsm.ReportCounted) })
 		pass(time.Second)
 		require.Equal(t, 6, rowsOf(r.world.writes()))
-		require.Equal(t, rowsAt(40), r.standing(1).Position)
-		require.Zero(t, r.standing(1).Standing)
+		require.Equal(t, rowsAt(40), r.waitState(1).Position)
+		require.Zero(t, r.waitState(1).Standing)
 		require.Equal(t, []string{"waiting 30/ddl", "passed 30/ddl"}, r.ledger.steps(1))
 		require.NoError(t, r.stop())
 	})
@@ -115,7 +115,7 @@ func holder(t *testing.T, w *world) *rig {
 	return r
 }
 
-func TestTheHolderWritesOnceAndGoesOnAfterTheAcknowledgement(t *testing.T) {
+func TestHolderWritesOnceAndContinuesAfterTheAck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 2), alter(30), tx(40, 3))
 		r := holder(t, w)
@@ -128,13 +128,13 @@ func TestTheHolderWritesOnceAndGoesOnAfterTheAcknowledgement(t *testing.T) {
 		received := r.leader.takeBarrierReports()
 		require.Equal(t, []string{"written"}, steps(received))
 		require.EqualValues(t, 1, received[0].Permission)
-		require.Equal(t, rowsAt(40), r.standing(2).Position)
+		require.Equal(t, rowsAt(40), r.waitState(2).Position)
 		require.Equal(t, []string{"waiting 30/ddl", "written 30/ddl", "passed 30/ddl"}, r.ledger.steps(2))
 		require.NoError(t, r.stop())
 	})
 }
 
-func TestReview_R15_WrittenIsRepeatedUntilItIsAcknowledgedAndWhenAskedAgain(t *testing.T) {
+func TestHazard_WrittenIsRetransmittedUntilAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(alter(30), tx(40, 3))
 		r := newRig(t, w, nil)
@@ -156,9 +156,9 @@ func TestReview_R15_WrittenIsRepeatedUntilItIsAcknowledgedAndWhenAskedAgain(t *t
 		}
 		pass(2 * time.Second)
 		require.GreaterOrEqual(t, len(r.leader.takeBarrierReports()), 3, "and unasked")
-		require.Len(t, w.events(), 1, "asking again writes nothing")
-		require.Equal(t, rowsAt(30), r.crew().Minimum)
-		require.Equal(t, StandWritten, r.standing(2).Standing)
+		require.Len(t, w.events(), 1, "a duplicate order writes nothing")
+		require.Equal(t, rowsAt(30), r.reportedSet().Minimum)
+		require.Equal(t, StandWritten, r.waitState(2).Standing)
 
 		// A new session retransmits it immediately.
 		r.leader.set(func() { r.leader.current.Close() })
@@ -166,13 +166,13 @@ func TestReview_R15_WrittenIsRepeatedUntilItIsAcknowledgedAndWhenAskedAgain(t *t
 		require.Contains(t, steps(r.leader.takeBarrierReports()), "written")
 		r.leader.set(func() { r.leader.reply = always(fsm.ReportCounted) })
 		pass(time.Second)
-		require.Zero(t, r.standing(2).Standing)
-		require.Equal(t, rowsAt(40), r.standing(2).Position)
+		require.Zero(t, r.waitState(2).Standing)
+		require.Equal(t, rowsAt(40), r.waitState(2).Position)
 		require.NoError(t, r.stop())
 	})
 }
 
-func TestReview_R15_PassedIsRepeatedWhenTheLeaderAsks(t *testing.T) {
+func TestHazard_PassedIsRetransmittedWhenTheLeaderPolls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(alter(30), tx(40, 3)), nil)
 		r.leader.reply = always(fsm.ReportCounted)
@@ -181,10 +181,10 @@ func TestReview_R15_PassedIsRepeatedWhenTheLeaderAsks(t *testing.T) {
 		r.leader.takeBarrierReports()
 		r.leader.send(session.FromLeader{AskBarriers: &session.AskBarriers{Key: ddlAt(30)}})
 		pass(time.Millisecond)
-		require.Equal(t, []string{"waiting"}, steps(r.leader.takeBarrierReports()), "also what had been counted")
+		require.Equal(t, []string{"waiting"}, steps(r.leader.takeBarrierReports()), "acknowledged reports are sent too")
 		r.leader.send(session.FromLeader{AskBarriers: &session.AskBarriers{Key: ddlAt(31)}})
 		pass(time.Second)
-		require.Empty(t, r.leader.takeBarrierReports(), "of another event it has nothing to say")
+		require.Empty(t, r.leader.takeBarrierReports(), "a poll for another barrier gets no report")
 		r.leader.set(func() { r.leader.reply = nil })
 		r.leader.orderBarriers(passOrder(ddlAt(30), pairOf(1, 50)))
 		pass(50 * time.Millisecond)
@@ -196,7 +196,7 @@ func TestReview_R15_PassedIsRepeatedWhenTheLeaderAsks(t *testing.T) {
 	})
 }
 
-func TestReview_R12_TheTriggerNamesTheEventBeforeAndStaysAtTheFirstUntilItIsWritten(t *testing.T) {
+func TestHazard_TriggerReportsBarriersInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1), alter(30), tx(35, 1), alter(50), tx(60, 1))
 		r := newRig(t, w, nil)
@@ -230,7 +230,7 @@ func hang(d time.Duration) func(context.Context, func() error) error {
 	}
 }
 
-func TestReview_R13_AWriterThatIsStoppedWhileItWritesSaysWrittenFirst(t *testing.T) {
+func TestHazard_WriterStoppedDuringTheWriteReportsWrittenFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(alter(30), tx(40, 3))
 		w.hook(stageEvent, hang(500*time.Millisecond))
@@ -249,8 +249,8 @@ func TestReview_R13_AWriterThatIsStoppedWhileItWritesSaysWrittenFirst(t *testing
 		r.leader.order(stopOrder(2, 51))
 		pass(800 * time.Millisecond)
 		require.Len(t, w.events(), 1)
-		require.Equal(t, []fsm.ReportKind{fsm.ReportRunning}, r.leader.kinds(2, 51), "stopped waits for the answer")
-		require.EqualValues(t, 51, r.soleEpoch(2), "and it stays in the crew")
+		require.Equal(t, []fsm.ReportKind{fsm.ReportRunning}, r.leader.kinds(2, 51), "the stopped report waits for the response")
+		require.EqualValues(t, 51, r.soleEpoch(2), "the dispatcher stays in the running set")
 		pass(2 * time.Second)
 		require.Equal(t, []string{"written", "written", "written"}, order)
 		require.Equal(t, []fsm.ReportKind{fsm.ReportRunning, fsm.ReportStopped}, r.leader.kinds(2, 51))
@@ -260,7 +260,7 @@ func TestReview_R13_AWriterThatIsStoppedWhileItWritesSaysWrittenFirst(t *testing
 
 // soleEpoch returns a dispatcher's epoch if it is the only member of the running set in the latest heartbeat.
 func (r *rig) soleEpoch(d fsm.DispatcherID) fsm.Epoch {
-	c := r.crew()
+	c := r.reportedSet()
 	for e := fsm.Epoch(50); e < 60; e++ {
 		if fsm.PairHash(d, e) == c.SetHash {
 			return e
@@ -269,7 +269,7 @@ func (r *rig) soleEpoch(d fsm.DispatcherID) fsm.Epoch {
 	return 0
 }
 
-func TestReview_R13_APermissionThatWasNotBegunIsGivenBack(t *testing.T) {
+func TestHazard_UnusedPermissionIsReturned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(alter(30), tx(40, 3))
 		r := newRig(t, w, nil)
@@ -282,7 +282,7 @@ func TestReview_R13_APermissionThatWasNotBegunIsGivenBack(t *testing.T) {
 		r.leader.orderBarriers(writeOrder(ddlAt(30), 1, pairOf(2, 51)))
 		pass(time.Second)
 		require.Empty(t, w.events(), "nothing is written while the gate is closed")
-		require.Empty(t, r.leader.takeBarrierReports(), "while it waits for the gate the write is under way")
+		require.Empty(t, r.leader.takeBarrierReports(), "a write that waits for the gate is still in progress")
 		r.leader.order(stopOrder(2, 51))
 		pass(100 * time.Millisecond)
 		require.Equal(t, []string{"not begun"}, steps(r.leader.takeBarrierReports()))
@@ -293,7 +293,7 @@ func TestReview_R13_APermissionThatWasNotBegunIsGivenBack(t *testing.T) {
 	})
 }
 
-func TestAStopDuringAWriteOfUnknownOutcomeSaysSo(t *testing.T) {
+func TestStopDuringAnInDoubtWriteReportsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(alter(30), tx(40, 3))
 		lost := errors.New("connection lost")
@@ -307,7 +307,7 @@ func TestAStopDuringAWriteOfUnknownOutcomeSaysSo(t *testing.T) {
 		})
 		r := holder(t, w)
 		pass(time.Second)
-		require.Empty(t, r.leader.takeBarrierReports(), "it is not known, and will be when the sink is back")
+		require.Empty(t, r.leader.takeBarrierReports(), "the outcome is unknown until the sink recovers")
 		r.leader.order(stopOrder(2, 51))
 		pass(3 * time.Second)
 		received := r.leader.takeBarrierReports()
@@ -318,7 +318,7 @@ func TestAStopDuringAWriteOfUnknownOutcomeSaysSo(t *testing.T) {
 	})
 }
 
-func TestTheLastWordIsWaitedForInTime(t *testing.T) {
+func TestWaitForTheFinalBarrierAckIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(alter(30))
 		r := holder(t, w)
@@ -333,7 +333,7 @@ func TestTheLastWordIsWaitedForInTime(t *testing.T) {
 	})
 }
 
-func TestAWriteThatTheGateCutsShortIsRepeatedAfterAClaim(t *testing.T) {
+func TestWriteInterruptedByTheGateIsRetriedAfterAClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(alter(30), tx(40, 3))
 		// The first call takes effect and returns with the error of its context.
@@ -355,13 +355,13 @@ func TestAWriteThatTheGateCutsShortIsRepeatedAfterAClaim(t *testing.T) {
 		pass(time.Second)
 		require.Len(t, w.claims(), claims+1)
 		require.Len(t, w.events(), 2)
-		require.True(t, w.events()[1].done, "the record tells how the first call went")
+		require.True(t, w.events()[1].done, "the sink's record reveals the first call's outcome")
 		require.Equal(t, []string{"written"}, steps(r.leader.takeBarrierReports()))
 		require.NoError(t, r.stop())
 	})
 }
 
-func TestReview_R17_TheCrewsMinimumStaysBeforeTheEventUntilTheAcknowledgement(t *testing.T) {
+func TestHazard_MinimumStaysBeforeTheBarrierUntilTheAck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(tx(10, 1), alter(30), tx(40, 1)), nil)
 		r.leader.reply = always(fsm.ReportCounted)
@@ -369,34 +369,34 @@ func TestReview_R17_TheCrewsMinimumStaysBeforeTheEventUntilTheAcknowledgement(t 
 		second.Work.Start = ddlAt(30).At // added by the barrier, so not blocked by it
 		r.leader.order(startOrder(1, 50), second)
 		pass(2 * time.Second)
-		c := r.crew()
+		c := r.reportedSet()
 		require.EqualValues(t, 9, c.Changefeed)
 		require.Equal(t, fsm.PairHash(1, 50)+fsm.PairHash(3, 53), c.SetHash)
 		require.Equal(t, rowsAt(30), c.Minimum)
-		require.Equal(t, rowsAt(40), r.standing(3).Position)
+		require.Equal(t, rowsAt(40), r.waitState(3).Position)
 		r.leader.orderBarriers(passOrder(ddlAt(30), pairOf(1, 50)))
 		pass(2 * time.Second)
-		require.Equal(t, rowsAt(40), r.crew().Minimum)
+		require.Equal(t, rowsAt(40), r.reportedSet().Minimum)
 		require.NoError(t, r.stop())
 	})
 }
 
-func TestReview_R30_WhatIsStoppingStaysInTheCrewWithItsLastCheckpoint(t *testing.T) {
+func TestHazard_StoppingDispatcherStaysInTheRunningSet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1), tx(40, 1))
 		r := newRig(t, w, nil)
 		r.leader.order(startOrder(1, 50))
 		pass(2 * time.Second)
-		require.Equal(t, rowsAt(40), r.crew().Minimum)
+		require.Equal(t, rowsAt(40), r.reportedSet().Minimum)
 		release := make(chan struct{})
 		w.hook(stageClose, func(context.Context, func() error) error { <-release; return nil })
 		r.leader.order(stopOrder(1, 50))
 		pass(time.Second)
-		require.Equal(t, session.Crew{Changefeed: 9, SetHash: fsm.PairHash(1, 50), Minimum: rowsAt(40)}, r.crew(), "closing")
+		require.Equal(t, session.Crew{Changefeed: 9, SetHash: fsm.PairHash(1, 50), Minimum: rowsAt(40)}, r.reportedSet(), "closing")
 		r.leader.set(func() { r.leader.ackReports = false })
 		close(release)
 		pass(time.Second)
-		require.Equal(t, session.Crew{Changefeed: 9, SetHash: fsm.PairHash(1, 50), Minimum: rowsAt(40)}, r.crew(), "closed")
+		require.Equal(t, session.Crew{Changefeed: 9, SetHash: fsm.PairHash(1, 50), Minimum: rowsAt(40)}, r.reportedSet(), "closed")
 		r.leader.set(func() { r.leader.ackReports = true })
 		pass(time.Second)
 		require.Empty(t, r.leader.heartbeat().Crews, "acknowledged")
@@ -413,12 +413,12 @@ func TestAPlacementWithoutAPositionCountsWithItsStart(t *testing.T) {
 		o.Work.Start = rowsAt(17)
 		r.leader.order(o)
 		pass(time.Second)
-		require.Equal(t, rowsAt(17), r.crew().Minimum)
+		require.Equal(t, rowsAt(17), r.reportedSet().Minimum)
 		require.NoError(t, r.stop())
 	})
 }
 
-func TestReview_R42_NoSyncPointIsSkipped(t *testing.T) {
+func TestHazard_NoSyncPointIsSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, trigger := range []bool{false, true} {
 			r := newRig(t, newWorld(tx(7, 1), tx(10, 1), tx(35, 2), tx(41, 1)), nil)
@@ -443,7 +443,7 @@ func TestReview_R42_NoSyncPointIsSkipped(t *testing.T) {
 				}
 			}
 			require.Equal(t, []fsm.BarrierKey{syncAt(10), syncAt(20), syncAt(30), syncAt(40)}, keys, "none at 0, none beyond the end")
-			require.Equal(t, rowsAt(41), r.standing(1).Position)
+			require.Equal(t, rowsAt(41), r.waitState(1).Position)
 			if !trigger {
 				require.Equal(t, 5, rowsOf(r.world.writes()))
 			}
@@ -452,7 +452,7 @@ func TestReview_R42_NoSyncPointIsSkipped(t *testing.T) {
 	})
 }
 
-func TestReview_R16_TheSchemaChangeOfATsComesBeforeItsSyncPoint(t *testing.T) {
+func TestHazard_TheSchemaChangeOfATsComesBeforeItsSyncPoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(tx(20, 1), alter(20), tx(21, 1)), nil)
 		r.leader.reply = func(rep *fsm.BarrierReport) []fsm.Reason {
@@ -469,16 +469,16 @@ func TestReview_R16_TheSchemaChangeOfATsComesBeforeItsSyncPoint(t *testing.T) {
 		}
 		pass(2 * time.Second)
 		require.Equal(t, []string{"waiting 20/ddl", "passed 20/ddl", "waiting 20", "passed 20"}, r.ledger.steps(1))
-		require.Equal(t, []string{"waiting 20", "passed 20"}, r.ledger.steps(3), "it starts behind the schema change")
-		require.Empty(t, r.ledger.steps(4), "it starts behind both")
+		require.Equal(t, []string{"waiting 20", "passed 20"}, r.ledger.steps(3), "it starts after the schema change")
+		require.Empty(t, r.ledger.steps(4), "it starts after both")
 		for _, d := range []fsm.DispatcherID{1, 3, 4} {
-			require.Equal(t, rowsAt(21), r.standing(d).Position)
+			require.Equal(t, rowsAt(21), r.waitState(d).Position)
 		}
 		require.NoError(t, r.stop())
 	})
 }
 
-func TestOrdersThatDoNotFitDoNothing(t *testing.T) {
+func TestMismatchedBarrierOrdersAreIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(alter(30), tx(40, 3))
 		r := newRig(t, w, nil)
@@ -497,7 +497,7 @@ func TestOrdersThatDoNotFitDoNothing(t *testing.T) {
 		)
 		pass(time.Second)
 		require.Empty(t, r.leader.takeBarrierReports())
-		require.Equal(t, StandWaiting, r.standing(2).Standing)
+		require.Equal(t, StandWaiting, r.waitState(2).Standing)
 
 		// A permission for another barrier, run or epoch is reported as "not begun".
 		r.leader.orderBarriers(writeOrder(ddlAt(31), 4, pairOf(2, 51)))
@@ -511,12 +511,12 @@ func TestOrdersThatDoNotFitDoNothing(t *testing.T) {
 
 		r.leader.orderBarriers(fsm.BarrierOrder{Key: ddlAt(30), Action: fsm.ActionPass, All: true, SetHash: fsm.PairHash(2, 51)})
 		pass(time.Second)
-		require.Equal(t, []string{"passed"}, steps(r.leader.takeBarrierReports()), "the set is the one that was meant")
+		require.Equal(t, []string{"passed"}, steps(r.leader.takeBarrierReports()), "the set hash matches")
 		require.NoError(t, r.stop())
 	})
 }
 
-func TestARestartBetweenWrittenAndItsAcknowledgementMeetsTheEventAgain(t *testing.T) {
+func TestRestartBeforeWrittenIsAcknowledgedBlocksAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1), alter(30), tx(40, 3), tx(50, 1))
 		r := holder(t, w)
@@ -538,7 +538,7 @@ func TestARestartBetweenWrittenAndItsAcknowledgementMeetsTheEventAgain(t *testin
 		received := r.leader.takeBarrierReports()
 		require.Equal(t, []string{"waiting"}, steps(received))
 		require.Equal(t, rowsAt(30), received[0].Earlier)
-		require.Equal(t, rowsAt(30), r.crew().Minimum, "not the sink's resume point")
+		require.Equal(t, rowsAt(30), r.reportedSet().Minimum, "not the sink's resume point")
 		r.leader.orderBarriers(writeOrder(ddlAt(30), 2, pairOf(2, 71)))
 		pass(2 * time.Second)
 		require.Equal(t, []string{"written"}, steps(r.leader.takeBarrierReports()))
@@ -546,12 +546,12 @@ func TestARestartBetweenWrittenAndItsAcknowledgementMeetsTheEventAgain(t *testin
 		require.True(t, w.events()[1].done)
 		notes := r.ledger.notes
 		require.True(t, notes[len(notes)-2].Recorded)
-		require.Equal(t, rowsAt(50), r.standing(2).Position)
+		require.Equal(t, rowsAt(50), r.waitState(2).Position)
 		require.NoError(t, r.stop())
 	})
 }
 
-func TestRowsThatAreDownstreamAreNotWrittenAgainOnTheWayToAnEvent(t *testing.T) {
+func TestRowsAtTheSinkAreNotRewrittenBeforeABarrier(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1), tx(20, 2), alter(30), tx(40, 4), tx(50, 8))
 		w.rows[spanOf(1)] = effect{resume: rowsAt(40)}
@@ -573,7 +573,9 @@ func TestAStopErrorIsFatalAndOthersAreNot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(alter(30), tx(40, 3))
 		w.hook(stageEvent, func(context.Context, func() error) error {
-			return &StopError{Reason: ReasonDDLUnsupported, Text: "alter table t ... at 30/ddl cannot be expressed; drop the table from the changefeed"}
+			return &StopError{
+				Reason: ReasonDDLUnsupported, Text: "alter table t ... at 30/ddl cannot be expressed; drop the table from the changefeed",
+			}
 		})
 		r := holder(t, w)
 		pass(time.Second)
@@ -599,7 +601,7 @@ func TestAStopErrorIsFatalAndOthersAreNot(t *testing.T) {
 	})
 }
 
-func TestAnEventThatTheStateMachineDoesNotKnowEndsThePlacement(t *testing.T) {
+func TestUnknownBarrierEndsThePlacement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(alter(30), tx(40, 3)), nil)
 		r.leader.reply = always(fsm.BarrierForget)
@@ -613,7 +615,7 @@ func TestAnEventThatTheStateMachineDoesNotKnowEndsThePlacement(t *testing.T) {
 	})
 }
 
-func TestAnEventOfNothingThatIsReplicatedLeavesARecordAlone(t *testing.T) {
+func TestBarrierOfUnreplicatedTablesIsOnlyRecorded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(alter(30))
 		r := newRig(t, w, nil)
@@ -632,7 +634,7 @@ func TestAnEventOfNothingThatIsReplicatedLeavesARecordAlone(t *testing.T) {
 }
 
 // An unsupported CREATE TABLE must not be skipped, although the table is not replicated yet.
-func TestATableThatCannotBeMadeIsNoNothing(t *testing.T) {
+func TestUnsupportedCreateTableIsNotSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tx := alter(30)
 		tx.Event.Change = schema.ParseMessage(`{"tag":"CREATE TABLE AS","object":"public.t","sql":"create table t as select 1"}`).Change()
@@ -647,7 +649,7 @@ func TestATableThatCannotBeMadeIsNoNothing(t *testing.T) {
 		r.leader.orderBarriers(o)
 		pass(time.Second)
 		require.Len(t, w.events(), 1)
-		require.Equal(t, schema.KindUnsupported, w.events()[0].event.Change.Kind, "the sink is asked, and refuses it")
+		require.Equal(t, schema.KindUnsupported, w.events()[0].event.Change.Kind, "the sink is called and rejects it")
 		require.NoError(t, r.stop())
 	})
 }
@@ -668,7 +670,7 @@ func TestASyncPointIsWrittenWithoutAStatement(t *testing.T) {
 	})
 }
 
-func TestWhatCameTooEarlyIsSaidAgainSoonAndWhatIsWrongSlowly(t *testing.T) {
+func TestEarlyReportsRetryQuicklyAndInvalidOnesSlowly(t *testing.T) {
 	for _, c := range []struct {
 		answer      fsm.Reason
 		least, most int // messages in 10 s
@@ -691,22 +693,22 @@ func TestWhatCameTooEarlyIsSaidAgainSoonAndWhatIsWrongSlowly(t *testing.T) {
 				n := len(r.leader.takeBarrierReports())
 				require.GreaterOrEqual(t, n, c.least)
 				require.LessOrEqual(t, n, c.most)
-				require.Contains(t, r.standing(1).LastError, c.trouble)
-				require.Equal(t, c.trouble != "", r.standing(1).LastError != "")
+				require.Contains(t, r.waitState(1).LastError, c.trouble)
+				require.Equal(t, c.trouble != "", r.waitState(1).LastError != "")
 
 				// A pass order unblocks the dispatcher, whatever the earlier response was.
 				r.leader.set(func() { r.leader.reply = always(fsm.ReportCounted) })
 				r.leader.orderBarriers(passOrder(ddlAt(30), pairOf(1, 50)))
 				pass(2 * time.Second)
-				require.Equal(t, rowsAt(40), r.standing(1).Position)
-				require.Empty(t, r.standing(1).LastError)
+				require.Equal(t, rowsAt(40), r.waitState(1).Position)
+				require.Empty(t, r.waitState(1).LastError)
 				require.NoError(t, r.stop())
 			})
 		})
 	}
 }
 
-func TestReview_R35_TenThousandThatWaitAreOneReport(t *testing.T) {
+func TestHazard_BlockedDispatchersShareOneReport(t *testing.T) {
 	const n = 300
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(tx(25, 1)), func(c *Config) { c.Limits.ConcurrentStarts = n })
@@ -736,7 +738,7 @@ func TestReview_R35_TenThousandThatWaitAreOneReport(t *testing.T) {
 		close(gate)
 		pass(time.Second)
 		received := r.leader.takeBarrierReports()
-		require.Len(t, received, 2, "one for all, and the trigger's")
+		require.Len(t, received, 2, "one aggregate report and the trigger's")
 		slices.SortFunc(received, func(x, y fsm.BarrierReport) int { return len(x.Pairs) - len(y.Pairs) })
 		require.Equal(t, fsm.BarrierReport{
 			Key: syncAt(20), What: fsm.SaidWaiting, All: true, SetHash: hash, Spec: fsm.SyncPointSpec(),
@@ -751,12 +753,12 @@ func TestReview_R35_TenThousandThatWaitAreOneReport(t *testing.T) {
 		require.Equal(t, fsm.SaidPassed, received[all].What)
 		require.Len(t, received, 2)
 		pass(2 * time.Second)
-		require.Equal(t, rowsAt(25), r.crew().Minimum, "one answer lets all of them go on")
+		require.Equal(t, rowsAt(25), r.reportedSet().Minimum, "one response unblocks all of them")
 		require.NoError(t, r.stop())
 	})
 }
 
-func TestReview_R35_WhenTheSetIsNotTheStatesThePairsAreListed(t *testing.T) {
+func TestHazard_SetMismatchFallsBackToListingPairs(t *testing.T) {
 	const n = 1200
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(tx(25, 1)), func(c *Config) { c.Limits.ConcurrentStarts = n })
@@ -796,7 +798,7 @@ func TestReview_R35_WhenTheSetIsNotTheStatesThePairsAreListed(t *testing.T) {
 	})
 }
 
-func TestASinkThatWentBackTakesTheHolderBackToo(t *testing.T) {
+func TestSinkThatLostWritesRewindsTheHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 2), tx(20, 1), alter(30), tx(40, 3))
 		r := newRig(t, w, nil)

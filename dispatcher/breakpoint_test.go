@@ -37,13 +37,13 @@ func (m moment) String() string {
 // breakpoint is the fake source and sink of one placement, and blocks it once at a given moment. It records violations:
 // using a writer after Close or after its placement has ended, closing it twice, and writing outside the lease.
 type breakpoint struct {
-	id     fsm.DispatcherID
-	epoch  fsm.Epoch
-	at     moment
-	deaf   bool             // ignore the context and block until released
-	lease  func() time.Time // the deadline that follows from the leader's acks
-	caught chan struct{}
-	free   chan struct{}
+	id             fsm.DispatcherID
+	epoch          fsm.Epoch
+	at             moment
+	ignoresContext bool             // ignore the context and block until released
+	lease          func() time.Time // the deadline that follows from the leader's acks
+	caught         chan struct{}
+	free           chan struct{}
 
 	mu             sync.Mutex
 	held           bool // the breakpoint was hit
@@ -56,12 +56,14 @@ type breakpoint struct {
 	wrongs         []string
 }
 
-func newSnare(id fsm.DispatcherID, e fsm.Epoch, at moment, deaf bool, lease func() time.Time) *breakpoint {
-	return &breakpoint{id: id, epoch: e, at: at, deaf: deaf, lease: lease, caught: make(chan struct{}), free: make(chan struct{})}
+func newBreakpoint(id fsm.DispatcherID, e fsm.Epoch, at moment, ignoresContext bool, lease func() time.Time) *breakpoint {
+	return &breakpoint{
+		id: id, epoch: e, at: at, ignoresContext: ignoresContext, lease: lease, caught: make(chan struct{}), free: make(chan struct{}),
+	}
 }
 
 func (s *breakpoint) String() string {
-	return fmt.Sprintf("dispatcher held %v (deaf %v)", s.at, s.deaf)
+	return fmt.Sprintf("dispatcher held %v (ignores its context: %v)", s.at, s.ignoresContext)
 }
 
 // order returns the start order for this placement.
@@ -82,7 +84,7 @@ func (s *breakpoint) hold(ctx context.Context, m moment) error {
 		return nil
 	}
 	close(s.caught)
-	if s.deaf || m == inClose || m == beforeOpen || m == beforeSource { // the last three have no context
+	if s.ignoresContext || m == inClose || m == beforeOpen || m == beforeSource { // the last three have no context
 		<-s.free
 		return nil
 	}
@@ -135,19 +137,19 @@ func (f *breakpoints) find(uri string) *breakpoint {
 func (f *breakpoints) sink(uri string) (Sink, error) {
 	s := f.find(uri)
 	s.change(func() { s.looked++ })
-	return snareSink{s}, s.hold(context.Background(), beforeOpen)
+	return breakpointSink{s}, s.hold(context.Background(), beforeOpen)
 }
 
 func (f *breakpoints) source(uri string) (Source, error) {
 	s := f.find(uri)
-	return snareSource{s}, s.hold(context.Background(), beforeSource)
+	return breakpointSource{s}, s.hold(context.Background(), beforeSource)
 }
 
-type snareSink struct{ s *breakpoint }
+type breakpointSink struct{ s *breakpoint }
 
-func (snareSink) Properties() SinkProperties { return SinkProperties{Fenced: true} }
+func (breakpointSink) Properties() SinkProperties { return SinkProperties{Fenced: true} }
 
-func (k snareSink) Open(ctx context.Context, _ SinkSpec) (SpanWriter, error) {
+func (k breakpointSink) Open(ctx context.Context, _ SinkSpec) (SpanWriter, error) {
 	if err := k.s.hold(ctx, inOpen); err != nil {
 		return nil, err
 	}
@@ -232,14 +234,14 @@ func (w *breakpointWriter) Close() error {
 	return nil
 }
 
-type snareSource struct{ s *breakpoint }
+type breakpointSource struct{ s *breakpoint }
 
-func (k snareSource) Open(ctx context.Context, spec SourceSpec) (Reader, error) {
+func (k breakpointSource) Open(ctx context.Context, spec SourceSpec) (Reader, error) {
 	if err := k.s.hold(ctx, inSource); err != nil {
 		return nil, err
 	}
 	k.s.change(func() { k.s.reads++ })
-	r := &snareReader{s: k.s}
+	r := &breakpointReader{s: k.s}
 	for _, t := range []Transaction{tx(10, 1), tx(20, 1)} {
 		if spec.Start.Less(t.Position) {
 			r.left = append(r.left, t)
@@ -248,12 +250,12 @@ func (k snareSource) Open(ctx context.Context, spec SourceSpec) (Reader, error) 
 	return r, nil
 }
 
-type snareReader struct {
+type breakpointReader struct {
 	s    *breakpoint
 	left []Transaction
 }
 
-func (r *snareReader) Next(ctx context.Context) (Transaction, error) {
+func (r *breakpointReader) Next(ctx context.Context) (Transaction, error) {
 	if len(r.left) > 0 {
 		t := r.left[0]
 		r.left = r.left[1:]
@@ -266,7 +268,7 @@ func (r *snareReader) Next(ctx context.Context) (Transaction, error) {
 	return Transaction{}, context.Cause(ctx)
 }
 
-func (r *snareReader) Close() error {
+func (r *breakpointReader) Close() error {
 	r.s.change(func() { r.s.readEnd++ })
 	return nil
 }

@@ -89,12 +89,12 @@ func (c *smallCluster) View() *fsm.View {
 
 // netLink is one node's network path to the leader.
 type netLink struct {
-	c    *smallCluster
-	mu   sync.Mutex
-	cut  bool // silently drop messages in both directions
-	deaf bool // drop the leader's messages
-	loss int  // loss percentage for barrier messages, reports and their acks
-	rng  *rand.Rand
+	c              *smallCluster
+	mu             sync.Mutex
+	cut            bool // silently drop messages in both directions
+	ignoresContext bool // drop the leader's messages
+	loss           int  // loss percentage for barrier messages, reports and their acks
+	rng            *rand.Rand
 }
 
 // nodeEnd is the node's end of a session over a netLink.
@@ -148,13 +148,13 @@ func (e *leaderEnd) Recv() (session.FromNode, error) {
 func (k *netLink) lost(fromLeader bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.cut || (fromLeader && k.deaf)
+	return k.cut || (fromLeader && k.ignoresContext)
 }
 
-func (k *netLink) set(cut, deaf bool) {
+func (k *netLink) set(cut, ignoresContext bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.cut, k.deaf = cut, deaf
+	k.cut, k.ignoresContext = cut, ignoresContext
 }
 
 // lose sets the loss percentage for messages that are retransmitted.
@@ -374,7 +374,7 @@ func TestAClusterPlacesMovesAndFailsOver(t *testing.T) {
 func noOverlap(t *testing.T, members map[fsm.NodeName]*member) int {
 	t.Helper()
 	for _, m := range members {
-		require.Zero(t, m.node.Status().Counters.Fenced, "the leases alone keep nodes apart while clocks are sound")
+		require.Zero(t, m.node.Status().Counters.Fenced, "with correct clocks, leases alone prevent overlap")
 	}
 	handovers, overlaps := overlap(allowedCalls(members))
 	require.Empty(t, overlaps)
@@ -512,7 +512,7 @@ func (l trueTime) Outcome(c SinkCall) {
 
 // One node's clock runs at a fifth of real time, far beyond the drift bound. The histories show that it keeps writing after
 // its work is reassigned, and the sink rejects all of those writes.
-func TestAClockThatLiesIsCaughtAtTheSink(t *testing.T) {
+func TestSinkFencesANodeWithAFaultyClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(stream(100_000)...)
 		w.hook(stageWrite, func(context.Context, func() error) error {
@@ -541,7 +541,7 @@ func TestAClockThatLiesIsCaughtAtTheSink(t *testing.T) {
 		members["n1"].netLink.set(true, false)
 		pass(4 * time.Second)
 		require.Equal(t, []fsm.NodeName{"n2", "n2", "n2"}, slices.Collect(maps.Values(c.owners())))
-		require.EqualValues(t, 2, members["n1"].node.Status().Counters.Fenced, "once for each that writes rows: it stops at the first refusal")
+		require.EqualValues(t, 2, members["n1"].node.Status().Counters.Fenced, "one per writing dispatcher, which stops at its first rejection")
 
 		w.mu.Lock()
 		newest, resume := map[fsm.Span]Token{}, map[fsm.Span]uint64{}
@@ -561,6 +561,6 @@ func TestAClockThatLiesIsCaughtAtTheSink(t *testing.T) {
 		}
 		c.finish()
 		_, overlaps := overlap(allowedCalls(members))
-		require.NotEmpty(t, overlaps, "the check of the histories sees what the sink had to refuse")
+		require.NotEmpty(t, overlaps, "the history checker detects the overlap")
 	})
 }

@@ -113,7 +113,7 @@ func (r releasingReader) Release(_ context.Context, at fsm.Position) error {
 }
 
 // Only the trigger's reader gets the watermark, and only that of its own run.
-func TestTheTriggersReaderIsToldTheWatermark(t *testing.T) {
+func TestTriggersReaderReceivesTheWatermark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		w.atEnd = nil
@@ -122,7 +122,8 @@ func TestTheTriggersReaderIsToldTheWatermark(t *testing.T) {
 		r.leader.order(startOrder(7, 50), triggerOrder(8, 51))
 		pass(time.Second)
 		for _, m := range []session.Release{
-			{Changefeed: 9, Run: 1, Watermark: rowsAt(10)}, {Changefeed: 9, Run: 2, Watermark: rowsAt(20)}, {Changefeed: 3, Run: 1, Watermark: rowsAt(30)},
+			{Changefeed: 9, Run: 1, Watermark: rowsAt(10)}, {Changefeed: 9, Run: 2, Watermark: rowsAt(20)},
+			{Changefeed: 3, Run: 1, Watermark: rowsAt(30)},
 		} {
 			r.leader.send(session.FromLeader{Release: &m})
 			pass(time.Second)

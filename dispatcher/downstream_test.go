@@ -209,7 +209,8 @@ func (d *downstream) upsert(c *Change, resume fsm.Position) {
 	layout, _ := strconv.ParseUint(c.Columns[0].Value.Text, 10, 64)
 	have, there := d.layouts[c.Table.Name]
 	if !there || have != layout {
-		d.violated("a row of %s written under layout %d meets layout %d (there: %v) in the batch up to %v", c.Table.Name, layout, have, there, resume)
+		d.violated("a row of %s written under layout %d meets layout %d (there: %v) in the batch up to %v",
+			c.Table.Name, layout, have, there, resume)
 		return
 	}
 	ts, _ := strconv.ParseUint(c.Columns[1].Value.Text, 10, 64)

@@ -107,7 +107,9 @@ func (*exampleCluster) Register(context.Context, session.Registration) (session.
 }
 
 func (c *exampleCluster) Open(context.Context, session.Hello) (session.NodeStream, error) {
-	work := fsm.Work{Changefeed: "f", ChangefeedID: 1, Source: "two:rows", Sink: "terminal:", SinkMaxWriteMS: 100, Schema: "public", Table: "t"}
+	work := fsm.Work{
+		Changefeed: "f", ChangefeedID: 1, Source: "two:rows", Sink: "terminal:", SinkMaxWriteMS: 100, Schema: "public", Table: "t",
+	}
 	c.down <- session.FromLeader{Orders: &session.Orders{Term: 1, Index: 2, Orders: []fsm.Order{
 		{Kind: fsm.OrderStart, Dispatcher: 1, Epoch: 7, Work: work},
 	}}}

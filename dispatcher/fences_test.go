@@ -31,16 +31,16 @@ func (k fenceKind) String() string { return [...]string{"lapse", "expire", "stal
 // fencing repeatedly fences one node and lets it recover.
 type fencing struct {
 	*rig
-	rng         *rand.Rand
-	breakpoints *breakpoints
-	epoch       fsm.Epoch
-	mandatory   int // goroutines of an idle node
+	rng            *rand.Rand
+	breakpoints    *breakpoints
+	epoch          fsm.Epoch
+	idleGoroutines int // goroutines of an idle node
 }
 
 // The node is fenced while each dispatcher is blocked at some point of its lifecycle. Violations are: a side effect outside
 // the lease or after the incarnation, use of a partly opened writer, a writer closed twice or never, a Close that waits for
 // another, a report from an ended incarnation, and a leaked goroutine.
-func TestAThousandFencesLeaveNothingBehind(t *testing.T) {
+func TestRepeatedFencingLeaksNothing(t *testing.T) {
 	const cycles = 180 // each combination three times
 	rng := rand.New(rand.NewPCG(seeded(t), 0))
 	synctest.Test(t, func(t *testing.T) {
@@ -50,11 +50,11 @@ func TestAThousandFencesLeaveNothingBehind(t *testing.T) {
 			c.Limits.CloseBound = time.Hour // the hangs in this test are deliberate
 		})
 		pass(time.Second)
-		f.mandatory, _ = inTheBubble()
+		f.idleGoroutines, _ = bubbleGoroutines()
 		for i := range cycles {
-			kind, at, deaf := fenceKind(i%int(fenceKinds)), moment(i/int(fenceKinds)%int(moments)), i/30%2 == 1
-			f.cycle(kind, at, deaf)
-			require.False(t, t.Failed(), "cycle %d: %v, %v, deaf %v", i, kind, at, deaf)
+			kind, at, ignoresContext := fenceKind(i%int(fenceKinds)), moment(i/int(fenceKinds)%int(moments)), i/30%2 == 1
+			f.cycle(kind, at, ignoresContext)
+			require.False(t, t.Failed(), "cycle %d: %v, %v, ignores context %v", i, kind, at, ignoresContext)
 		}
 		require.NoError(t, f.stop())
 		require.Empty(t, f.aborted())
@@ -62,10 +62,10 @@ func TestAThousandFencesLeaveNothingBehind(t *testing.T) {
 }
 
 // cycle fences the node once, with one dispatcher at the given point, one whose Close hangs, and others at random points.
-func (f *fencing) cycle(kind fenceKind, at moment, deaf bool) {
+func (f *fencing) cycle(kind fenceKind, at moment, ignoresContext bool) {
 	f.t.Helper()
 	hanging := f.breakpoint(1, inClose, true)
-	all := []*breakpoint{hanging, f.breakpoint(2, at, deaf)}
+	all := []*breakpoint{hanging, f.breakpoint(2, at, ignoresContext)}
 	for id := range fsm.DispatcherID(f.rng.IntN(3)) {
 		all = append(all, f.breakpoint(3+id, beforeOpen+moment(f.rng.IntN(int(moments-beforeOpen))), f.rng.IntN(2) == 0))
 	}
@@ -84,12 +84,12 @@ func (f *fencing) cycle(kind fenceKind, at moment, deaf bool) {
 	}
 	require.Zero(f.t, f.node.Status().Ranges)
 	require.Empty(f.t, f.node.Status().Dispatchers)
-	f.noneLeft()
+	f.checkLeaks()
 }
 
-func (f *fencing) breakpoint(id fsm.DispatcherID, at moment, deaf bool) *breakpoint {
+func (f *fencing) breakpoint(id fsm.DispatcherID, at moment, ignoresContext bool) *breakpoint {
 	f.epoch++
-	s := newSnare(id, f.epoch, at, deaf, f.leader.leaseEnd)
+	s := newBreakpoint(id, f.epoch, at, ignoresContext, f.leader.leaseEnd)
 	f.breakpoints.set(s)
 	return s
 }
@@ -110,7 +110,7 @@ func (f *fencing) place(all []*breakpoint) {
 	}
 	pass(100 * time.Millisecond)
 	for _, s := range all[1:] {
-		s.change(func() { require.Equal(f.t, s.at != atGate, s.held, "%v is not where it should be", s) })
+		s.change(func() { require.Equal(f.t, s.at != atGate, s.held, "%v has not reached its breakpoint", s) })
 	}
 }
 
@@ -122,14 +122,14 @@ func (f *fencing) shut(all []*breakpoint) {
 	require.Equal(f.t, fence.Closed, f.node.Status().Lease.State)
 	for _, s := range all {
 		if s.at == atGate {
-			f.insist(s)
+			f.orderUntilDelivered(s)
 		}
 	}
 	pass(time.Duration(f.rng.IntN(1000)) * time.Millisecond)
 }
 
-// insist retransmits a start order until a session delivers it.
-func (f *fencing) insist(s *breakpoint) {
+// orderUntilDelivered retransmits a start order until a session delivers it.
+func (f *fencing) orderUntilDelivered(s *breakpoint) {
 	f.t.Helper()
 	for range 100 {
 		f.leader.order(s.order())
@@ -152,7 +152,7 @@ func (f *fencing) lapse(all []*breakpoint) {
 	pass(time.Second)
 	f.release(late, 1)
 	pass(time.Second)
-	require.Equal(f.t, inc, f.node.Status().Incarnation, "a pause is no end")
+	require.Equal(f.t, inc, f.node.Status().Incarnation, "a lapse does not end the incarnation")
 	for _, s := range all {
 		if s.at == inClose && s != all[0] {
 			continue // it was stopped before
@@ -194,13 +194,13 @@ func (f *fencing) lose(kind fenceKind, all []*breakpoint) {
 	first.mu.Unlock()
 	f.leader.set(func() { f.leader.acks = true })
 	pass(400 * time.Millisecond)
-	require.Greater(f.t, f.node.Status().Incarnation, old, "nothing holds the next incarnation up")
+	require.Greater(f.t, f.node.Status().Incarnation, old, "nothing delays the next incarnation")
 	require.Empty(f.t, f.node.Status().Dispatchers, "it owns nothing")
 	f.release(f.release(all[1:], 2), 1)
 	pass(100 * time.Millisecond)
 	f.onlyOneHangs(all)
 	require.Equal(f.t, before, f.reports(all), "an ended incarnation reports nothing")
-	require.Zero(f.t, late.looked, "nor does it begin anything")
+	require.Zero(f.t, late.looked, "an ended incarnation starts nothing")
 }
 
 // end ends the incarnation, retrying in the next session if the current one is broken.
@@ -268,15 +268,15 @@ func (f *fencing) reports(all []*breakpoint) (out [][]fsm.ReportKind) {
 	return out
 }
 
-// noneLeft checks for leaked goroutines.
-func (f *fencing) noneLeft() {
+// checkLeaks checks for leaked goroutines.
+func (f *fencing) checkLeaks() {
 	f.t.Helper()
-	count, stacks := inTheBubble()
-	require.LessOrEqual(f.t, count, f.mandatory, "%s", stacks)
+	count, stacks := bubbleGoroutines()
+	require.LessOrEqual(f.t, count, f.idleGoroutines, "%s", stacks)
 }
 
-// inTheBubble counts the test's goroutines by their stacks, because the runtime's count sometimes includes its own.
-func inTheBubble() (int, string) {
+// bubbleGoroutines counts the test's goroutines by their stacks, because the runtime's count sometimes includes its own.
+func bubbleGoroutines() (int, string) {
 	buf := make([]byte, 1<<20)
 	stacks := string(buf[:runtime.Stack(buf, true)])
 	return strings.Count(stacks, "synctest bubble"), stacks

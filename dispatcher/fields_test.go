@@ -37,7 +37,7 @@ func TestField_B24_AnErrorWhileClosingLiftsNoFence(t *testing.T) {
 			pass(time.Second)
 			r.leader.order(stopOrder(1, 50))
 			pass(5 * time.Second)
-			require.ErrorIs(t, queued(), errWorkerStopped, "the lease is open, and the dispatcher is over")
+			require.ErrorIs(t, queued(), errWorkerStopped, "the lease is valid, but the dispatcher has ended")
 			r.leader.orderAt(at, startOrder(1, 50))
 			r.leader.order(startOrder(1, 51)) // its next owner is this node again
 			pass(time.Second)
@@ -45,7 +45,7 @@ func TestField_B24_AnErrorWhileClosingLiftsNoFence(t *testing.T) {
 				require.Equal(t, justRunning, r.leader.kinds(1, 50), "the sink has not returned")
 				require.Equal(t, ReasonClosing, r.leader.reported(1, 51)[0].Reason)
 			} else {
-				require.Equal(t, justRunning, r.leader.kinds(1, 51), "a new grant is what makes it work again")
+				require.Equal(t, justRunning, r.leader.kinds(1, 51), "only a new placement may write again")
 			}
 			close(release)
 			pass(time.Second)
@@ -60,7 +60,7 @@ func TestField_B24_AnErrorWhileClosingLiftsNoFence(t *testing.T) {
 
 // A dispatcher blocked at a barrier receives orders for other barriers, for other placements and from an older leader. It
 // reports none of them as done.
-func TestField_B32_AnOutdatedActionIsNotAnsweredDone(t *testing.T) {
+func TestField_B32_StaleBarrierOrderIsNotReportedAsDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1), alter(20), tx(30, 1))
 		r := newRig(t, w, nil)
@@ -73,17 +73,17 @@ func TestField_B32_AnOutdatedActionIsNotAnsweredDone(t *testing.T) {
 		r.leader.send(session.FromLeader{Orders: &late})
 		r.leader.orderBarriers(passOrder(ddlAt(10), pairOf(1, 50)), passOrder(ddlAt(20), pairOf(1, 49)), passOrder(ddlAt(20), pairOf(2, 50)))
 		pass(time.Second)
-		require.Empty(t, r.leader.takeBarrierReports(), "nothing was done, so nothing is said")
+		require.Empty(t, r.leader.takeBarrierReports(), "ignored orders are not reported")
 		r.leader.orderBarriers(writeOrder(ddlAt(10), 3, pairOf(1, 50)), writeOrder(ddlAt(20), 4, pairOf(2, 50)))
 		pass(time.Second)
 		require.Equal(t, []string{"not begun", "not begun"}, steps(r.leader.takeBarrierReports()), "both write orders are declined")
-		require.Equal(t, StandWaiting, r.standing(1).Standing)
+		require.Equal(t, StandWaiting, r.waitState(1).Standing)
 		require.Empty(t, w.events())
 		require.Equal(t, 1, rowsOf(w.writes()), "nothing beyond the event is written")
 
 		r.leader.orderBarriers(passOrder(ddlAt(20), pairOf(1, 50)))
 		pass(2 * time.Second)
-		require.Equal(t, 2, rowsOf(w.writes()), "the right one is obeyed")
+		require.Equal(t, 2, rowsOf(w.writes()), "the matching order is applied")
 		require.NoError(t, r.stop())
 	})
 }
@@ -117,10 +117,10 @@ func TestField_B41_TheWritePathClosesAtTheDeadlineWhateverHangs(t *testing.T) {
 		require.NoError(t, half.gate.Allow(0))
 		time.Sleep(time.Nanosecond)
 		synctest.Wait()
-		require.ErrorIs(t, half.gate.Allow(0), fence.ErrLapsed, "it closes at its deadline and waits for nobody")
+		require.ErrorIs(t, half.gate.Allow(0), fence.ErrLapsed, "the gate closes at its deadline without waiting")
 		half.applyOrders(session.Orders{Term: 3, Index: 1 << 30, Orders: []fsm.Order{startOrder(2, 60)}})
 		pass(30 * time.Second)
-		require.Equal(t, 1, w.count(stageSinkOpen), "nothing is begun under a closed gate")
+		require.Equal(t, 1, w.count(stageSinkOpen), "no call starts while the gate is closed")
 		for _, e := range w.writes() {
 			require.True(t, e.at.Before(deadline), "a write took effect %v after the deadline", e.at.Sub(deadline))
 		}
@@ -152,7 +152,7 @@ func (s *suspending) Now() clock.Reading {
 
 // A machine suspends for ten minutes with a batch ready. No timer fires, yet the first write afterwards is rejected. A wall
 // clock jump has no effect.
-func TestField_B48_TheFirstWriteAfterASuspendIsRefused(t *testing.T) {
+func TestField_B48_TheFirstWriteAfterASuspendIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1), tx(20, 1), tx(30, 1))
 		var machine *suspending
@@ -174,7 +174,7 @@ func TestField_B48_TheFirstWriteAfterASuspendIsRefused(t *testing.T) {
 		require.Len(t, w.writes(), 1)
 
 		pass(2 * time.Second)
-		require.Equal(t, []uint64{10, 20, 30}, resumes(w.writes()), "an ack to a later heartbeat lets it go on")
+		require.Equal(t, []uint64{10, 20, 30}, resumes(w.writes()), "the ack of a later heartbeat resumes writes")
 		require.Greater(t, w.writes()[1].token.Claim, w.writes()[0].token.Claim, "under a new claim")
 		before := r.node.Status().Lease
 		for _, jump := range []time.Duration{time.Hour, -2 * time.Hour} {
@@ -190,7 +190,7 @@ func TestField_B48_TheFirstWriteAfterASuspendIsRefused(t *testing.T) {
 
 // A node is paused with a pending batch. Its dispatcher is reassigned to a node that writes more and crashes. When the first
 // node gets the dispatcher back, it resumes from the sink's position and discards the old batch.
-func TestField_B51_TheLateWakerStartsFromWhatIsDownstream(t *testing.T) {
+func TestField_B51_ResumedNodeStartsFromTheSinksPosition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(100, 1), tx(300, 1), tx(400, 1), tx(500, 1), tx(600, 1))
 		asleep := make(chan struct{})
@@ -203,7 +203,7 @@ func TestField_B51_TheLateWakerStartsFromWhatIsDownstream(t *testing.T) {
 		r := newRig(t, w, func(c *Config) { c.Limits.BatchRows = 1 })
 		r.leader.order(startOrder(1, 50))
 		pass(time.Second)
-		require.Equal(t, []uint64{100}, resumes(w.writes()), "the batch at 300 is in its hands")
+		require.Equal(t, []uint64{100}, resumes(w.writes()), "the batch at 300 is pending")
 
 		r.leader.fence()
 		w.mu.Lock()
@@ -267,7 +267,7 @@ func (h *holed) Open(ctx context.Context, hello session.Hello) (session.NodeStre
 // The connection to the leader becomes a black hole during a heartbeat, and the next call hangs too. Every call times out,
 // so the node finds the new leader within its lease and never pauses. Without a leader, the gate closes on time while a call
 // still hangs.
-func TestField_B53_ACallThatHangsHoldsNoLeaseAndNoSearch(t *testing.T) {
+func TestField_B53_HungCallBlocksNeitherTheGateNorLeaderDiscovery(t *testing.T) {
 	for _, hangs := range []int32{1, 1000} {
 		synctest.Test(t, func(t *testing.T) {
 			h := &holed{cut: make(chan struct{}), hangs: hangs}
@@ -288,7 +288,7 @@ func TestField_B53_ACallThatHangsHoldsNoLeaseAndNoSearch(t *testing.T) {
 				require.EqualValues(t, 3, h.opens.Load())
 			} else {
 				require.Equal(t, fence.Closed, r.node.Status().Lease.State)
-				require.Greater(t, h.opens.Load(), int32(2), "no call is waited for until the end")
+				require.Greater(t, h.opens.Load(), int32(2), "every call times out")
 				last := r.ledger.edges[len(r.ledger.edges)-1]
 				require.Equal(t, fence.EdgeClosed, last.Kind)
 				require.Equal(t, last.Deadline, last.At, "the timer is the gate's own")

@@ -44,7 +44,7 @@ func TestPausesAndEndsOfLeasesAreCounted(t *testing.T) {
 }
 
 // An in-doubt call returns after the lease has lapsed, or after it has been renewed.
-func TestSlackTellsHowCloseWritesCameToTheEndOfTheLease(t *testing.T) {
+func TestSlackMeasuresTheLeaseRemainingAtAWrite(t *testing.T) {
 	for _, renewed := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(tx(10, 1), tx(20, 1))

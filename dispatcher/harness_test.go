@@ -207,7 +207,7 @@ func (l *leader) respond(p *pipe, m *session.BarrierReport) {
 	p.down <- session.FromLeader{Barrier: &session.BarrierAnswer{Term: l.term, Index: l.index, Seq: m.Seq, Answers: answers}}
 }
 
-// always returns the same result for every placement.
+// always returns the same result forevery placement.
 func always(answer fsm.Reason) func(r *fsm.BarrierReport) []fsm.Reason {
 	return func(r *fsm.BarrierReport) []fsm.Reason {
 		if r.All {
@@ -768,7 +768,8 @@ func triggerOrder(d fsm.DispatcherID, e fsm.Epoch) fsm.Order {
 
 func startOrder(d fsm.DispatcherID, e fsm.Epoch) fsm.Order {
 	return fsm.Order{Kind: fsm.OrderStart, Dispatcher: d, Epoch: e, Work: fsm.Work{
-		Changefeed: "feed", ChangefeedID: 9, Run: 1, Source: "fake:src", Sink: "fake:sink", SinkFenced: true, Schema: "public", Table: "t", TableID: 1,
+		Changefeed: "feed", ChangefeedID: 9, Run: 1, Source: "fake:src", Sink: "fake:sink", SinkFenced: true,
+		Schema: "public", Table: "t", TableID: 1,
 		Span: spanOf(d),
 	}}
 }

@@ -62,7 +62,7 @@ func TestADispatcherRunsFromOrderToStop(t *testing.T) {
 	})
 }
 
-func TestPlannedStopSaysGoodbyeOnceWithEveryPosition(t *testing.T) {
+func TestGracefulShutdownSendsOneGoodbyeWithAllPositions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1), tx(20, 1))
 		r := newRig(t, w, nil)
@@ -86,7 +86,7 @@ func TestPlannedStopSaysGoodbyeOnceWithEveryPosition(t *testing.T) {
 	})
 }
 
-func TestPlannedStopStartsNothingAndWaitsForWritesInFlight(t *testing.T) {
+func TestGracefulShutdownStartsNothingAndWaitsForWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1))
 		w.hook(stageWrite, func(context.Context, func() error) error {
@@ -138,7 +138,7 @@ func TestNoGoodbyeWhileASinkHangs(t *testing.T) {
 	})
 }
 
-func TestWhatReturnsWhenItIsDroppedStillMakesTheGoodbye(t *testing.T) {
+func TestGoodbyeFollowsAWriteThatReturnsOnCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1))
 		w.hook(stageWrite, func(ctx context.Context, _ func() error) error { <-ctx.Done(); return ctx.Err() })
@@ -151,7 +151,7 @@ func TestWhatReturnsWhenItIsDroppedStillMakesTheGoodbye(t *testing.T) {
 	})
 }
 
-func TestAFailedGoodbyeIsSaidToTheCaller(t *testing.T) {
+func TestFailedGoodbyeIsReturnedToTheCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(), nil)
 		r.leader.set(func() { r.leader.goodbyeErr = errors.New("nobody answers") })
@@ -176,7 +176,7 @@ func TestHeartbeatsKeepTheirNumbersAcrossSessions(t *testing.T) {
 	})
 }
 
-func TestALeaderThatAcknowledgesNothingIsLeft(t *testing.T) {
+func TestNodeLeavesALeaderThatSendsNoAcks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(), nil)
 		pass(500 * time.Millisecond)
@@ -247,12 +247,12 @@ func TestTheGatePausesAndAckReopensWithoutLossOrRepetition(t *testing.T) {
 		for _, e := range w.writes() {
 			require.Equal(t, Token{50, 2}, e.token)
 		}
-		require.Equal(t, justRunning, r.leader.kinds(1, 50), "a pause is no end")
+		require.Equal(t, justRunning, r.leader.kinds(1, 50), "a lapse does not end the incarnation")
 		require.NoError(t, r.stop())
 	})
 }
 
-func TestAWriteThatLandedAlthoughItWasCancelledIsNotRepeated(t *testing.T) {
+func TestCommittedButCancelledWriteIsNotRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1), tx(20, 1))
 		first := true
@@ -304,7 +304,7 @@ func TestASinkThatLostRowsIsFilledAgain(t *testing.T) {
 	})
 }
 
-func TestAStopErrorEndsTheDispatcherAfterWhatCameBefore(t *testing.T) {
+func TestStopErrorEndsTheDispatcherAfterEarlierRows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1), tx(20, 1))
 		w.atEnd = &StopError{Reason: "MALFORMED_LOG", Text: "line 3 of x.ndjson is no JSON"}
@@ -336,7 +336,7 @@ func TestANewerTokenAtTheSinkEndsTheDispatcher(t *testing.T) {
 	})
 }
 
-func TestRegistrationIsRepeatedUntilAccepted(t *testing.T) {
+func TestRegistrationIsRetriedUntilAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		l := newLeader(t)
@@ -355,7 +355,7 @@ func TestRegistrationIsRepeatedUntilAccepted(t *testing.T) {
 	})
 }
 
-func TestANameThatIsLiveIsWaitedForAsLongAsTold(t *testing.T) {
+func TestWaitForALiveNameIsBounded(t *testing.T) {
 	for _, wait := range []time.Duration{0, time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			l := newLeader(t)
@@ -379,7 +379,7 @@ func TestANameThatIsLiveIsWaitedForAsLongAsTold(t *testing.T) {
 	}
 }
 
-func TestProgressIsBoundedAndReachesEverybody(t *testing.T) {
+func TestProgressIsBoundedAndCoversEveryDispatcher(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n = 700
 		w := newWorld(tx(10, 1))
@@ -421,7 +421,7 @@ func TestProgressIsBoundedAndReachesEverybody(t *testing.T) {
 	})
 }
 
-func TestReportsAreRepeatedUntilAcknowledgedAlsoInTheNextSession(t *testing.T) {
+func TestReportsAreRetransmittedAcrossSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1))
 		r := newRig(t, w, nil)
@@ -448,7 +448,7 @@ func TestReportsAreRepeatedUntilAcknowledgedAlsoInTheNextSession(t *testing.T) {
 	})
 }
 
-func TestANewSessionRepeatsAtOnceWhatTheOldOneMayHaveLost(t *testing.T) {
+func TestNewSessionRetransmitsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(tx(10, 1)), func(c *Config) { c.Limits.ReportRepeat = time.Hour })
 		r.leader.set(func() { r.leader.ackReports = false })
@@ -506,7 +506,7 @@ func TestAStartHasATimeLimit(t *testing.T) {
 	})
 }
 
-func TestAskListIsAnsweredWithEverythingHeld(t *testing.T) {
+func TestAskListReturnsAllPlacements(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(tx(10, 1)), nil)
 		r.leader.order(startOrder(2, 51), startOrder(1, 50))
@@ -534,7 +534,7 @@ func resumes(es []effect) []uint64 {
 	return out
 }
 
-func TestAGoodbyeForWhatHasEndedIsNoFailure(t *testing.T) {
+func TestGoodbyeOfAnEndedIncarnationSucceeds(t *testing.T) {
 	for _, code := range []string{codeStaleIncarnation, codeNodeExpired} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, newWorld(), nil)
@@ -563,7 +563,7 @@ func TestAnOrderBeforeTheGateIsOpenWaitsForIt(t *testing.T) {
 	})
 }
 
-func TestAConfigurationIsRefusedWithWhatToSet(t *testing.T) {
+func TestInvalidConfigurationNamesTheField(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		good := newRig(t, newWorld(), nil)
 		require.NoError(t, good.stop())
@@ -600,7 +600,7 @@ func TestBackoffGrowsIsBoundedAndSpreads(t *testing.T) {
 }
 
 // The node's and the servers' settings are each valid, but together they would pause a healthy node.
-func TestALeaseThatDoesNotFitTheClustersPeriodsIsRefusedAtTheStart(t *testing.T) {
+func TestLeaseTooShortForTheClustersPeriodsIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(), func(c *Config) { c.Dialer.(*leader).period = 1600 })
 		var setting *fence.SettingError

@@ -30,7 +30,7 @@ const (
 
 // Two tables of the shop log go through a real node into a real database while the lease lapses and the incarnation is
 // lost again and again; at the end the replica equals the upstream.
-func TestTheShopReplicaIsRightAfterPausesAndLostIncarnations(t *testing.T) {
+func TestShopReplicaMatchesAfterLapsesAndLostIncarnations(t *testing.T) {
 	dir := t.TempDir()
 	source, err := wal2json.New(wal2json.Config{})
 	require.NoError(t, err)
@@ -114,7 +114,7 @@ func TestTheShopReplicaIsRightAfterPausesAndLostIncarnations(t *testing.T) {
 func until(t *testing.T, what string, fact func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(3 * time.Minute); !fact(); time.Sleep(5 * time.Millisecond) {
-		require.True(t, time.Now().Before(deadline), "not in time: %s", what)
+		require.True(t, time.Now().Before(deadline), "timed out: %s", what)
 	}
 }
 

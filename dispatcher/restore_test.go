@@ -131,7 +131,9 @@ func (r *restoreRig) feed() fsm.Changefeed {
 func (r *restoreRig) create(tables ...string) *fsm.View {
 	anchor, err := postgres.Begin(r.t.Context(), r.uri, "c1", r.name)
 	require.NoError(r.t, err)
-	c := &fsm.CreateChangefeed{Name: r.name, Source: r.uri, Sink: "sqlite:" + r.sinkFile, SinkFenced: true, Start: anchor.Start, SyncPointEvery: r.syncEvery}
+	c := &fsm.CreateChangefeed{
+		Name: r.name, Source: r.uri, Sink: "sqlite:" + r.sinkFile, SinkFenced: true, Start: anchor.Start, SyncPointEvery: r.syncEvery,
+	}
 	if r.file != "" {
 		c.Source = "wal2json:" + r.file + "?follow=true"
 	}
@@ -233,7 +235,8 @@ func restoreAcrossBarriers(r *restoreRig) {
 	})
 	until(r.t, "a schema change is in progress", func() bool {
 		atBarrier = r.View()
-		return slices.ContainsFunc(slices.Collect(atBarrier.Barriers(r.feed().ID)), func(b fsm.Barrier) bool { return b.Key.At.Stage == fsm.StageDDL })
+		return slices.ContainsFunc(slices.Collect(atBarrier.Barriers(r.feed().ID)),
+			func(b fsm.Barrier) bool { return b.Key.At.Stage == fsm.StageDDL })
 	})
 	writing.Wait()
 	key, err := keycode.Parse("5", []string{"integer"})

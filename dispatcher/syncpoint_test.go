@@ -23,7 +23,7 @@ func TestASyncPointInsideATransactionIsNotRecorded(t *testing.T) {
 			r.leader.orderBarriers(writeOrder(syncAt(20), 1, pairOf(2, 51)))
 			pass(time.Second)
 			require.Len(t, w.events(), records, "first part at %d", first)
-			require.Equal(t, rowsAt(22), r.standing(2).Position, "the barrier is passed either way")
+			require.Equal(t, rowsAt(22), r.waitState(2).Position, "the barrier is passed either way")
 			require.NoError(t, r.stop())
 		})
 	}

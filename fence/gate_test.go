@@ -76,7 +76,7 @@ type stoppedTimer struct{ clock.Timer }
 
 func (stoppedTimer) Reset(time.Duration) {}
 
-func TestGateCancelsWhatIsInFlightAtTheDeadline(t *testing.T) {
+func TestGateCancelsCallsInFlightAtTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newGateWorld(t, clock.SystemTimers{})
 		defer w.stop()
@@ -105,7 +105,7 @@ func TestGateCancelsWhatIsInFlightAtTheDeadline(t *testing.T) {
 		defer releaseAgain()
 		require.EqualValues(t, 2, opening)
 		require.NoError(t, again.Err())
-		require.Error(t, ctx.Err(), "the earlier opening stays over")
+		require.Error(t, ctx.Err(), "the earlier opening stays closed")
 		require.Equal(t, []fence.EdgeKind{fence.EdgeOpened, fence.EdgeClosed, fence.EdgeOpened}, w.kinds())
 		closed := (*w.edges)[1]
 		require.Equal(t, fence.ReasonLapsed, closed.Reason)
@@ -115,7 +115,7 @@ func TestGateCancelsWhatIsInFlightAtTheDeadline(t *testing.T) {
 }
 
 // The process is paused while its clock runs. On resume, a writer is scheduled before Run closes the gate.
-func TestReview_R04_TheWriteItselfComparesTheClock(t *testing.T) {
+func TestHazard_TheWriteItselfComparesTheClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newGateWorld(t, neverFires{})
 		defer w.stop()
@@ -126,14 +126,14 @@ func TestReview_R04_TheWriteItselfComparesTheClock(t *testing.T) {
 		require.NoError(t, w.Allow(0))
 
 		w.clock.Shift(testLease) // nothing of this process has run in between
-		require.NoError(t, ctx.Err(), "nobody has noticed yet")
+		require.NoError(t, ctx.Err(), "the gate has not noticed yet")
 		require.ErrorIs(t, w.Allow(0), fence.ErrLapsed)
 		require.ErrorIs(t, w.AllowIn(opening, 0), fence.ErrLapsed)
 	})
 }
 
 // An ack may be processed before the gate has detected that the lease lapsed.
-func TestReview_R04_ALapseThatNobodyNoticedStillEndsTheOpening(t *testing.T) {
+func TestHazard_UnnoticedLapseStillEndsTheOpening(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newGateWorld(t, neverFires{})
 		defer w.stop()
@@ -153,7 +153,7 @@ func TestReview_R04_ALapseThatNobodyNoticedStillEndsTheOpening(t *testing.T) {
 }
 
 // The machine is paused together with its clock. The first ack after it resumes reveals the stall.
-func TestN3_AStalledClockFencesAtTheFirstAckAfterIt(t *testing.T) {
+func TestAStalledClockFencesAtTheFirstAckAfterIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newGateWorld(t, clock.SystemTimers{})
 		defer w.stop()
@@ -286,7 +286,7 @@ func TestGateReleaseEndsOnlyItsOwnWork(t *testing.T) {
 	})
 }
 
-func TestGateRefusesAClockWorseThanItsRegistration(t *testing.T) {
+func TestGateRejectsAClockWorseThanItsRegistration(t *testing.T) {
 	cfg := fence.GateConfig{
 		Lease:  fence.LeaseConfig{Incarnation: 1, Lease: time.Second, Class: clock.BootRaw},
 		Clock:  unclassed{},

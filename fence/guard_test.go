@@ -24,12 +24,12 @@ func newGuard(t *testing.T, share int) *fence.Guard {
 	return g
 }
 
-func TestReview_R36_GuardLetsTheShareGoThenOneEveryInterval(t *testing.T) {
+func TestHazard_GuardThrottlesExpiriesBeyondItsShare(t *testing.T) {
 	g := newGuard(t, 20)
 	due := silent(3, 1, 4, 5, 9)
 	require.Equal(t, []uint64{3, 1}, incarnations(g.Admit(at(0), due, 10)), "20 % of 10, longest silent first")
 	require.Equal(t, 3, g.Held(due))
-	require.Equal(t, []uint64{3, 1}, incarnations(g.Admit(at(time.Second), due, 10)), "asked again, no more")
+	require.Equal(t, []uint64{3, 1}, incarnations(g.Admit(at(time.Second), due, 10)), "a second call allows no more")
 	require.Equal(t, []uint64{3, 1}, incarnations(g.Admit(at(fence.GuardInterval-1), due, 10)))
 	require.Equal(t, []uint64{3, 1, 4}, incarnations(g.Admit(at(fence.GuardInterval), due, 10)))
 	due = silent(5, 9) // the others have been expired
@@ -37,13 +37,13 @@ func TestReview_R36_GuardLetsTheShareGoThenOneEveryInterval(t *testing.T) {
 	require.Equal(t, []uint64{5}, incarnations(g.Admit(at(2*fence.GuardInterval), due, 7)))
 }
 
-func TestReview_R36_GuardLetsOneOfTwoGo(t *testing.T) {
+func TestHazard_GuardAllowsOneOfTwoExpiries(t *testing.T) {
 	require.Equal(t, []uint64{2}, incarnations(newGuard(t, 20).Admit(at(0), silent(2, 1), 2)))
 	require.Equal(t, []uint64{2}, incarnations(newGuard(t, 0).Admit(at(0), silent(2, 1), 1000)))
 	require.Equal(t, []uint64{2, 1}, incarnations(newGuard(t, 100).Admit(at(0), silent(2, 1), 2)))
 }
 
-func TestReview_R36_FencedNodesDoNotCount(t *testing.T) {
+func TestHazard_GuardIgnoresFencedNodes(t *testing.T) {
 	g := newGuard(t, 0)
 	due := silent(1, 2, 3, 4)
 	due[1].Fenced, due[3].Fenced = true, true
@@ -51,7 +51,7 @@ func TestReview_R36_FencedNodesDoNotCount(t *testing.T) {
 	require.Equal(t, 1, g.Held(due))
 }
 
-func TestGuardIsWholeAgainAfterQuiet(t *testing.T) {
+func TestGuardResetsAfterAQuietPeriod(t *testing.T) {
 	g := newGuard(t, 50)
 	require.Len(t, g.Admit(at(0), silent(1, 2, 3), 4), 2)
 	require.Empty(t, g.Admit(at(time.Second), nil, 2))
@@ -66,7 +66,7 @@ func TestGuardCountsANodeAgainThatCameBackAndFellSilent(t *testing.T) {
 	require.Empty(t, g.Admit(at(1), again, 5))
 }
 
-func TestGuardRefusesABadShare(t *testing.T) {
+func TestGuardRejectsABadShare(t *testing.T) {
 	for _, share := range []int{-1, 101} {
 		_, err := fence.NewGuard(fence.GuardConfig{SharePercent: share})
 		var setting *fence.SettingError

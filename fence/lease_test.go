@@ -56,16 +56,16 @@ func TestLeaseStartsClosed(t *testing.T) {
 	require.Equal(t, fence.ReasonNotYetOpen, s.Reason)
 }
 
-func TestN1_DeadlineCountsFromTheSend(t *testing.T) {
+func TestDeadlineCountsFromTheSend(t *testing.T) {
 	l := newLease(t)
 	seq := send(t, l, 0)
 	require.Equal(t, fence.AckOpened, l.Acked(ack(seq, 1), at(1900*time.Millisecond)), "a slow ack still opens")
 	require.NoError(t, l.Check(at(testLease-1), 0))
-	require.ErrorIs(t, l.Check(at(testLease), 0), fence.ErrLapsed, "at the deadline itself it is over")
+	require.ErrorIs(t, l.Check(at(testLease), 0), fence.ErrLapsed, "the lease has expired at the deadline itself")
 	require.Equal(t, 100*time.Millisecond, l.Remaining(at(1900*time.Millisecond)))
 }
 
-func TestN1_TheLargerElapsedTimeOfTheTwoClocksCounts(t *testing.T) {
+func TestTheLargerElapsedTimeOfTheTwoClocksCounts(t *testing.T) {
 	l := opened(t)
 	suspended := at(time.Second)
 	suspended.Boot += time.Second
@@ -75,7 +75,7 @@ func TestN1_TheLargerElapsedTimeOfTheTwoClocksCounts(t *testing.T) {
 	require.ErrorIs(t, l.Check(slewed, 0), fence.ErrLapsed, "a boot clock slewed down leaves the raw one")
 }
 
-func TestN1_AcksThatDoNotCount(t *testing.T) {
+func TestStaleAcksAreIgnored(t *testing.T) {
 	for name, c := range map[string]struct {
 		ack  func(newest uint64) fence.Ack
 		want fence.AckResult
@@ -106,7 +106,7 @@ func TestN1_AcksThatDoNotCount(t *testing.T) {
 	}
 }
 
-func TestN1_SawTermRefusesAcksOfOlderLeaders(t *testing.T) {
+func TestSawTermRejectsAcksOfOlderLeaders(t *testing.T) {
 	l := opened(t)
 	l.SawTerm(9)
 	l.SawTerm(4)
@@ -115,18 +115,18 @@ func TestN1_SawTermRefusesAcksOfOlderLeaders(t *testing.T) {
 	require.Equal(t, fence.AckExtended, l.Acked(ack(seq, 9), at(1020*time.Millisecond)))
 }
 
-func TestN2_WritesStopTheirOwnLengthEarly(t *testing.T) {
+func TestUnfencedWritesStopEarlyByTheirWriteTime(t *testing.T) {
 	l := opened(t)
 	w := 300 * time.Millisecond
 	require.NoError(t, l.Check(at(testLease-w-1), w))
 	require.ErrorIs(t, l.Check(at(testLease-w), w), fence.ErrMargin)
-	require.NoError(t, l.Check(at(testLease-w), 0), "a sink that checks tokens may go on")
+	require.NoError(t, l.Check(at(testLease-w), 0), "a fenced sink may continue")
 	require.ErrorIs(t, l.Check(at(testLease), w), fence.ErrLapsed)
 	require.ErrorIs(t, l.Check(at(0), math.MaxInt64), fence.ErrMargin, "no overflow opens the gate")
 	require.ErrorIs(t, l.Check(at(testLease), -time.Hour), fence.ErrLapsed, "a negative length gives nothing")
 }
 
-func TestN3_LeaderTimeThatTheNodeDidNotSeeMeansAStalledClock(t *testing.T) {
+func TestLeaderTimeThatTheNodeDidNotSeeMeansAStalledClock(t *testing.T) {
 	l := opened(t)
 	seq := send(t, l, 250*time.Millisecond)
 	a := ack(seq, 1)
@@ -138,20 +138,20 @@ func TestN3_LeaderTimeThatTheNodeDidNotSeeMeansAStalledClock(t *testing.T) {
 	require.ErrorIs(t, err, fence.ErrFenced)
 }
 
-func TestN3_StallDetectionIgnoresDelaysOfTheNetwork(t *testing.T) {
+func TestStallDetectionIgnoresDelaysOfTheNetwork(t *testing.T) {
 	for name, c := range map[string]struct {
 		elapsed time.Duration
 		term    uint64
 		class   clock.Class
 		want    fence.AckResult
 	}{
-		"within own time":                        {250 * time.Millisecond, 1, clock.BootRaw, fence.AckExtended},
-		"up to receipt, from the earlier send":   {505 * time.Millisecond, 1, clock.BootRaw, fence.AckExtended},
-		"beyond the allowance":                   {530 * time.Millisecond, 1, clock.BootRaw, fence.AckStalled},
-		"a leader with a slewed clock runs fast": {530 * time.Millisecond, 1, clock.Monotonic, fence.AckExtended},
-		"of unknown class is taken for that":     {530 * time.Millisecond, 1, 0, fence.AckExtended},
-		"another leader measures from its own":   {time.Minute, 2, clock.BootRaw, fence.AckExtended},
-		"first ack of a leader carries nothing":  {0, 1, clock.BootRaw, fence.AckExtended},
+		"within own time":                              {250 * time.Millisecond, 1, clock.BootRaw, fence.AckExtended},
+		"up to receipt, from the earlier send":         {505 * time.Millisecond, 1, clock.BootRaw, fence.AckExtended},
+		"beyond the allowance":                         {530 * time.Millisecond, 1, clock.BootRaw, fence.AckStalled},
+		"a leader with a slewed clock runs fast":       {530 * time.Millisecond, 1, clock.Monotonic, fence.AckExtended},
+		"an unknown class is treated as slewed":        {530 * time.Millisecond, 1, 0, fence.AckExtended},
+		"a new leader measures from its own first ack": {time.Minute, 2, clock.BootRaw, fence.AckExtended},
+		"first ack of a leader carries nothing":        {0, 1, clock.BootRaw, fence.AckExtended},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := opened(t)
@@ -162,7 +162,7 @@ func TestN3_StallDetectionIgnoresDelaysOfTheNetwork(t *testing.T) {
 	}
 }
 
-func TestN3_AClockThatGoesBackFences(t *testing.T) {
+func TestAClockThatGoesBackFences(t *testing.T) {
 	l := opened(t)
 	back := at(time.Second)
 	back.Raw = at(0).Raw - 1
@@ -171,7 +171,7 @@ func TestN3_AClockThatGoesBackFences(t *testing.T) {
 	require.Equal(t, fence.ReasonClockBack, l.State(at(time.Second)).Reason)
 }
 
-func TestN4_AckOfALaterHeartbeatReopens(t *testing.T) {
+func TestAckOfALaterHeartbeatReopens(t *testing.T) {
 	l := opened(t)
 	seq := send(t, l, testLease+time.Second)
 	require.Equal(t, fence.Closed, l.State(at(testLease+time.Second)).State)
@@ -180,15 +180,15 @@ func TestN4_AckOfALaterHeartbeatReopens(t *testing.T) {
 	require.Equal(t, fence.AckOpened, l.Acked(ack(seq, 1), at(testLease+1010*time.Millisecond)))
 	now := at(testLease + 1011*time.Millisecond)
 	require.NoError(t, l.Check(now, 0))
-	require.ErrorIs(t, l.CheckIn(first, now, 0), fence.ErrReopened, "the claim of before the pause is not good any more")
+	require.ErrorIs(t, l.CheckIn(first, now, 0), fence.ErrReopened, "a claim from before the lapse is invalid")
 	require.NoError(t, l.CheckIn(l.Opening(), now, 0))
 }
 
-func TestN4_AnAckWhoseLeaseIsOverReopensNothing(t *testing.T) {
+func TestAckOfAnExpiredHeartbeatReopensNothing(t *testing.T) {
 	for name, received := range map[string]time.Duration{
-		"at its deadline":              250*time.Millisecond + testLease,
-		"long after":                   time.Minute,
-		"when it is not kept any more": time.Minute + time.Second,
+		"at its deadline":    250*time.Millisecond + testLease,
+		"long after":         time.Minute,
+		"after its eviction": time.Minute + time.Second,
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := opened(t)
@@ -223,11 +223,11 @@ func TestLeaseKeepsABoundedNumberOfHeartbeats(t *testing.T) {
 	for range many {
 		send(t, l, 0) // the clock is stalled, so none expires
 	}
-	require.Equal(t, fence.AckLate, l.Acked(ack(1, 1), at(1)), "the oldest has given way")
+	require.Equal(t, fence.AckLate, l.Acked(ack(1, 1), at(1)), "the oldest was evicted")
 	require.Equal(t, fence.AckOpened, l.Acked(ack(many, 1), at(2)))
 }
 
-func TestLeaseRefusesABadRegistration(t *testing.T) {
+func TestLeaseRejectsABadRegistration(t *testing.T) {
 	good := fence.LeaseConfig{Incarnation: 1, Lease: time.Second, Class: clock.BootRaw}
 	for name, c := range map[string]struct {
 		change func(*fence.LeaseConfig)

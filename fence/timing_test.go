@@ -28,7 +28,7 @@ func TestWaitCoversASlowNodeAndAFastServer(t *testing.T) {
 		})
 	}
 	require.Equal(t, 36_666_666_667*time.Nanosecond, fence.MaxWait())
-	require.Greater(t, fence.Wait(-1, clock.BootRaw, clock.BootRaw), time.Hour*24*365, "nonsense is never waited out")
+	require.Greater(t, fence.Wait(-1, clock.BootRaw, clock.BootRaw), time.Hour*24*365, "an invalid lease never expires")
 }
 
 func TestDefaultTimingHolds(t *testing.T) {
@@ -44,11 +44,11 @@ func TestDefaultTimingHolds(t *testing.T) {
 	fast := fence.FastTiming()
 	require.NoError(t, fast.Validate())
 	require.Equal(t, time.Second, fast.Lease)
-	require.True(t, fast.PausesAtLeaderChange(), "to be said at start")
+	require.True(t, fast.PausesAtLeaderChange(), "reported at startup")
 	require.Less(t, fast.FailoverWithin(clock.BootRaw, clock.BootRaw), d.FailoverWithin(clock.BootRaw, clock.BootRaw))
 }
 
-func TestOverlapIsZeroWhileClocksErrAsStated(t *testing.T) {
+func TestOverlapIsZeroWithinTheDriftBound(t *testing.T) {
 	for _, timing := range []fence.Timing{fence.DefaultTiming(), fence.FastTiming()} {
 		for _, node := range []clock.Class{clock.BootRaw, clock.Monotonic} {
 			for _, server := range []clock.Class{clock.BootRaw, clock.Monotonic} {
@@ -61,7 +61,7 @@ func TestOverlapIsZeroWhileClocksErrAsStated(t *testing.T) {
 	require.InDelta(t, 400, d.Overlap(clock.BootRaw, clock.BootRaw, clock.WorstDrift).Milliseconds(), 1, "2.222 s - 1.822 s")
 }
 
-func TestTimingRefusesWhatBreaksTheProtocol(t *testing.T) {
+func TestUnsafeTimingIsRejected(t *testing.T) {
 	for name, c := range map[string]struct {
 		change        func(*fence.Timing)
 		code, setting string
@@ -86,7 +86,7 @@ func TestTimingRefusesWhatBreaksTheProtocol(t *testing.T) {
 	}
 	edge := fence.DefaultTiming()
 	edge.Commit = 1400 * time.Millisecond
-	require.NoError(t, edge.Validate(), "exactly what is needed is enough")
+	require.NoError(t, edge.Validate(), "the exact minimum is enough")
 }
 
 func TestWriteTimeOfAnUnfencedSinkMustFitIntoTheLease(t *testing.T) {
@@ -101,17 +101,17 @@ func TestWriteTimeOfAnUnfencedSinkMustFitIntoTheLease(t *testing.T) {
 	}
 }
 
-func TestWhatAnEndedProcessSentIsWaitedForOnAFastClock(t *testing.T) {
+func TestWaitAfterAnExitAllowsForAFastClock(t *testing.T) {
 	require.Zero(t, fence.EffectWait(0, clock.BootRaw))
 	require.Equal(t, 1001*time.Millisecond, fence.EffectWait(time.Second, clock.BootRaw))
 	require.Equal(t, 1100*time.Millisecond, fence.EffectWait(time.Second, clock.Monotonic))
 }
 
 // A stalled process is killed only after its lease has lapsed, and before a successor may start.
-func TestAStandingProcessIsKilledBetweenItsLeaseAndItsSuccessor(t *testing.T) {
+func TestStalledProcessIsKilledBetweenItsLeaseAndItsSuccessor(t *testing.T) {
 	for _, timing := range []fence.Timing{fence.DefaultTiming(), fence.FastTiming()} {
 		require.GreaterOrEqual(t, timing.StandstillAfter(), timing.Lease)
 		require.LessOrEqual(t, timing.StandstillAfter(), timing.Wait(clock.BootRaw, clock.BootRaw))
-		require.Less(t, 2*timing.SignOfLife(), timing.StandstillAfter(), "one sign may be late")
+		require.Less(t, 2*timing.SignOfLife(), timing.StandstillAfter(), "one liveness signal may be late")
 	}
 }

@@ -45,7 +45,7 @@ func seqs(acks []fence.Ack) map[uint64]uint64 {
 	return out
 }
 
-func TestC1_AcksAreOfExactlyTheHeartbeatsCaptured(t *testing.T) {
+func TestAcksAreOfExactlyTheHeartbeatsCaptured(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
 	tr.Heard(beat(9, 1), at(0))
 	tr.Heard(beat(5, 1), at(0))
@@ -58,12 +58,12 @@ func TestC1_AcksAreOfExactlyTheHeartbeatsCaptured(t *testing.T) {
 	require.Empty(t, tr.Release(first, testTerm, nil, at(21*time.Millisecond)), "each ack goes out once")
 
 	second := tr.Capture()
-	require.Equal(t, []uint64{5}, second.Incarnations(), "one not heard since is not named")
+	require.Equal(t, []uint64{5}, second.Incarnations(), "a node without a new heartbeat is not listed")
 	require.Equal(t, map[uint64]uint64{5: 3}, seqs(tr.Release(second, testTerm, nil, at(30*time.Millisecond))))
 	require.Empty(t, tr.Capture().Incarnations())
 }
 
-func TestC1_AnEntryOfAnotherTermAtTheSameIndexReleasesNothing(t *testing.T) {
+func TestAnEntryOfAnotherTermAtTheSameIndexReleasesNothing(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
 	tr.Heard(beat(5, 1), at(0))
 	b := tr.Capture()
@@ -71,7 +71,7 @@ func TestC1_AnEntryOfAnotherTermAtTheSameIndexReleasesNothing(t *testing.T) {
 	require.Len(t, tr.Release(b, testTerm, nil, at(2)), 1)
 }
 
-func TestC1_AcksCarryTermClassAndTimeSinceTheLast(t *testing.T) {
+func TestAcksCarryTermClassAndTimeSinceTheLast(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
 	for i, want := range []time.Duration{0, 300 * time.Millisecond, 200 * time.Millisecond} {
 		tr.Heard(beat(5, uint64(i+1)), at(0))
@@ -84,7 +84,7 @@ func TestC1_AcksCarryTermClassAndTimeSinceTheLast(t *testing.T) {
 }
 
 // The leader is stopped for 3 s between reading its clock and capturing; meanwhile the node sends a heartbeat.
-func TestN3_APauseOfTheLeaderIsNoStallOfTheNode(t *testing.T) {
+func TestLeaderPauseIsNotANodeStall(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
 	l := newLease(t)
 	seq := send(t, l, 2900*time.Millisecond)
@@ -100,7 +100,7 @@ func TestN3_APauseOfTheLeaderIsNoStallOfTheNode(t *testing.T) {
 	require.Equal(t, fence.AckExtended, l.Acked(acks[0], at(3210*time.Millisecond)))
 }
 
-func TestC1_TicksAppliedOutOfOrderNeverAckBackwards(t *testing.T) {
+func TestTicksAppliedOutOfOrderNeverAckBackwards(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
 	tr.Heard(beat(5, 1), at(0))
 	older := tr.Capture()
@@ -110,7 +110,7 @@ func TestC1_TicksAppliedOutOfOrderNeverAckBackwards(t *testing.T) {
 	require.Empty(t, tr.Release(older, testTerm, nil, at(2)))
 }
 
-func TestReview_R02_AnAppliedTickAcksOnlyWhomItsVerdictAccepts(t *testing.T) {
+func TestHazard_TickAcksOnlyAcceptedIncarnations(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
 	tr.Heard(beat(5, 1), at(0))
 	tr.Heard(beat(6, 1), at(0))
@@ -118,12 +118,12 @@ func TestReview_R02_AnAppliedTickAcksOnlyWhomItsVerdictAccepts(t *testing.T) {
 	tr.Heard(beat(5, 2), at(1))
 	inFlight := tr.Capture()
 	require.Equal(t, map[uint64]uint64{6: 1}, seqs(tr.Release(b, testTerm, []uint64{5}, at(2))))
-	require.Empty(t, tr.Release(inFlight, testTerm, nil, at(3)), "a later tick on its way acks it neither")
+	require.Empty(t, tr.Release(inFlight, testTerm, nil, at(3)), "nor does a later tick in flight acknowledge it")
 	require.Equal(t, fence.HeardRefused, tr.Heard(beat(5, 3), at(4)))
 	require.Empty(t, tr.Capture().Incarnations(), "it is not named again")
 }
 
-func TestC2_DueExactlyWhenTheWaitHasPassedSinceTheAppend(t *testing.T) {
+func TestDueExactlyWhenTheWaitHasPassedSinceTheAppend(t *testing.T) {
 	a := fence.NewAppends()
 	a.NoteAppend(10, at(0))
 	tr := newTracker(t, a)
@@ -136,7 +136,7 @@ func TestC2_DueExactlyWhenTheWaitHasPassedSinceTheAppend(t *testing.T) {
 	require.Empty(t, tr.Due(slow, []fence.Node{node(5, 10)}), "the smaller elapsed time counts here")
 }
 
-func TestC2_EachNodeIsWaitedForByItsOwnRecord(t *testing.T) {
+func TestEachNodeHasItsOwnExpiryWait(t *testing.T) {
 	a := fence.NewAppends()
 	a.NoteAppend(10, at(0))
 	short, slewed, long := node(1, 10), node(2, 10), node(3, 10)
@@ -153,7 +153,7 @@ func TestC2_EachNodeIsWaitedForByItsOwnRecord(t *testing.T) {
 	require.Empty(t, other.Due(at(testWait), nodes), "a server with a slewed clock waits longer")
 }
 
-func TestC2_LongestSilentFirst(t *testing.T) {
+func TestLongestSilentFirst(t *testing.T) {
 	a := fence.NewAppends()
 	a.NoteAppend(10, at(0))
 	a.NoteAppend(11, at(time.Second))
@@ -161,7 +161,7 @@ func TestC2_LongestSilentFirst(t *testing.T) {
 	require.Equal(t, []uint64{2, 1, 3}, incarnations(tr.Due(at(time.Minute), []fence.Node{node(3, 11), node(1, 11), node(2, 10)})))
 }
 
-func TestC2_OneThatWaitsForTheNextTickIsLeftToIt(t *testing.T) {
+func TestNodeWithAPendingHeartbeatIsNotDue(t *testing.T) {
 	a := fence.NewAppends()
 	a.NoteAppend(10, at(0))
 	tr := newTracker(t, a)
@@ -169,10 +169,10 @@ func TestC2_OneThatWaitsForTheNextTickIsLeftToIt(t *testing.T) {
 	require.Empty(t, tr.Due(at(testWait), []fence.Node{node(5, 10)}))
 	fenced := node(5, 10)
 	fenced.Fenced = true
-	require.Len(t, tr.Due(at(testWait), []fence.Node{fenced}), 1, "but a fenced one goes, however often it is heard")
+	require.Len(t, tr.Due(at(testWait), []fence.Node{fenced}), 1, "a fenced node expires despite its heartbeats")
 }
 
-func TestC3_AnUnknownAppendTimeCountsFromWhenItWasLearnt(t *testing.T) {
+func TestAnUnknownAppendTimeCountsFromWhenItWasLearnt(t *testing.T) {
 	a := fence.NewAppends()
 	tr := newTracker(t, a)
 	nodes := []fence.Node{node(5, 10)}
@@ -181,7 +181,7 @@ func TestC3_AnUnknownAppendTimeCountsFromWhenItWasLearnt(t *testing.T) {
 	require.Len(t, newTracker(t, a).Due(at(time.Hour+testWait), nodes), 1, "also for the next term's tracker")
 }
 
-func TestC3_ARestartLearnsItsLogAtItsStart(t *testing.T) {
+func TestARestartLearnsItsLogAtItsStart(t *testing.T) {
 	a := fence.NewAppends()
 	a.Learn(100, at(0))
 	require.Equal(t, at(0), a.LearnTick(5, 100, at(time.Minute)))
@@ -189,23 +189,23 @@ func TestC3_ARestartLearnsItsLogAtItsStart(t *testing.T) {
 	require.Equal(t, at(time.Minute), a.LearnTick(7, 101, at(time.Minute)))
 }
 
-func TestReview_R29_RegistrationIsTheFirstTickOfAnIncarnation(t *testing.T) {
+func TestHazard_RegistrationIsTheFirstTickOfAnIncarnation(t *testing.T) {
 	a := fence.NewAppends()
 	a.NoteAppend(10, at(time.Hour))
 	tr := newTracker(t, a)
 	require.Empty(t, tr.Due(at(time.Hour+testWait-1), []fence.Node{node(5, 10)}), "not expired at once")
-	require.Len(t, tr.Due(at(time.Hour+testWait), []fence.Node{node(5, 10)}), 1, "and not never")
+	require.Len(t, tr.Due(at(time.Hour+testWait), []fence.Node{node(5, 10)}), 1, "but expired eventually")
 	require.Empty(t, tr.Due(at(time.Hour+testWait), []fence.Node{node(6, 0)}), "no tick at all is not a tick at time zero")
 }
 
-func TestReview_R29_AnIndexStoredAgainGetsItsNewTime(t *testing.T) {
+func TestHazard_AnIndexStoredAgainGetsItsNewTime(t *testing.T) {
 	const later = 10 * time.Second
 	a := fence.NewAppends()
 	a.NoteAppends(1, 10, at(0))
 	a.NoteAppend(8, at(later)) // truncated at 8, another entry stored
 	require.Equal(t, at(0), a.LearnTick(1, 7, at(time.Hour)))
 	require.Equal(t, at(later), a.LearnTick(2, 8, at(time.Hour)))
-	require.Equal(t, at(time.Hour), a.LearnTick(3, 9, at(time.Hour)), "what was above it has gone with it")
+	require.Equal(t, at(time.Hour), a.LearnTick(3, 9, at(time.Hour)), "later entries were truncated too")
 
 	a.NoteAppends(9, 10, at(2*later))
 	tr := newTracker(t, a)
@@ -213,7 +213,7 @@ func TestReview_R29_AnIndexStoredAgainGetsItsNewTime(t *testing.T) {
 	require.Len(t, tr.Due(at(later+testWait), []fence.Node{node(4, 8)}), 1)
 }
 
-func TestReview_R29_ALearntIndexStoredAgainGetsItsNewTime(t *testing.T) {
+func TestHazard_ALearntIndexStoredAgainGetsItsNewTime(t *testing.T) {
 	a := fence.NewAppends()
 	a.Learn(100, at(0)) // restart with 100 entries, the last ones not committed
 	a.NoteAppends(95, 97, at(time.Second))
@@ -222,29 +222,29 @@ func TestReview_R29_ALearntIndexStoredAgainGetsItsNewTime(t *testing.T) {
 	require.Equal(t, at(time.Hour), a.LearnTick(3, 98, at(time.Hour)))
 }
 
-func TestASnapshotVoidsTheTimesOfWhatItReplaces(t *testing.T) {
+func TestSnapshotResetsTheAppendTimesThatItCovers(t *testing.T) {
 	a := fence.NewAppends()
 	a.NoteAppends(1, 20, at(0))
 	require.Equal(t, at(0), a.LearnTick(1, 9, at(time.Minute)))
 	a.Learn(10, at(time.Second))
-	require.Equal(t, at(time.Second), a.LearnTick(1, 9, at(time.Minute)), "also what was remembered")
+	require.Equal(t, at(time.Second), a.LearnTick(1, 9, at(time.Minute)), "including cached times")
 	require.Equal(t, at(time.Second), a.LearnTick(2, 10, at(time.Minute)))
 	require.Equal(t, at(0), a.LearnTick(3, 11, at(time.Minute)))
 	a.Learn(50, at(2*time.Second))
 	require.Equal(t, at(2*time.Second), a.LearnTick(4, 20, at(time.Minute)))
 	a.NoteAppend(60, at(3*time.Second))
-	require.Equal(t, at(3*time.Second), a.LearnTick(5, 55, at(time.Minute)), "a gap takes the time of what follows it")
+	require.Equal(t, at(3*time.Second), a.LearnTick(5, 55, at(time.Minute)), "a gap takes the time of the next entry")
 }
 
-func TestAppendTimesOlderThanKeptGetALaterOneAndKeepIt(t *testing.T) {
+func TestEvictedAppendTimesGetAStableLaterTime(t *testing.T) {
 	a := fence.NewAppendsKeeping(4)
 	for i := uint64(1); i <= 10; i++ {
 		a.NoteAppend(i, at(time.Duration(i)*time.Second))
 	}
 	require.Equal(t, at(7*time.Second), a.LearnTick(1, 7, at(time.Hour)), "the oldest kept")
-	require.Equal(t, at(7*time.Second), a.LearnTick(2, 2, at(time.Hour)), "stands for all before it")
+	require.Equal(t, at(7*time.Second), a.LearnTick(2, 2, at(time.Hour)), "covers all earlier entries")
 	a.NoteAppends(11, 1000, at(20*time.Second))
-	require.Equal(t, at(7*time.Second), a.LearnTick(2, 2, at(time.Hour)), "a wait that has begun is not begun again")
+	require.Equal(t, at(7*time.Second), a.LearnTick(2, 2, at(time.Hour)), "a wait in progress does not restart")
 	a.Forget(func(incarnation uint64) bool { return incarnation != 2 })
 	require.Equal(t, at(20*time.Second), a.LearnTick(2, 2, at(time.Hour)))
 	require.Equal(t, at(7*time.Second), a.LearnTick(1, 7, at(time.Hour)))
@@ -263,7 +263,7 @@ func TestAppendTimesAfterATruncationBelowAllThatIsKept(t *testing.T) {
 	}
 }
 
-func TestAppendTimesInAGapAreThoseOfWhatFollows(t *testing.T) {
+func TestAppendTimesInAGapAreThoseOfTheNextEntry(t *testing.T) {
 	a := fence.NewAppendsKeeping(64)
 	a.NoteAppends(1, 20, at(0))
 	a.NoteAppend(60, at(3*time.Second))
@@ -272,14 +272,14 @@ func TestAppendTimesInAGapAreThoseOfWhatFollows(t *testing.T) {
 	require.Equal(t, at(3*time.Second), a.LearnTick(3, 60, at(time.Hour)))
 }
 
-func TestNoteAppendsIgnoresNonsense(t *testing.T) {
+func TestNoteAppendsIgnoresInvalidRanges(t *testing.T) {
 	a := fence.NewAppendsKeeping(4)
 	a.NoteAppends(3, 2, at(time.Second))
 	a.NoteAppends(0, 2, at(time.Second))
 	require.Equal(t, at(time.Hour), a.LearnTick(1, 2, at(time.Hour)))
 }
 
-func TestReview_R19_HeardButClosedIsNotNamedForEver(t *testing.T) {
+func TestHazard_TicksOmitANodeWhoseGateStaysClosed(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
 	closed := func(seq uint64) fence.Heartbeat { hb := beat(5, seq); hb.Open = false; return hb }
 	require.Equal(t, fence.HeardCounted, tr.Heard(closed(1), at(0)))
@@ -288,11 +288,11 @@ func TestReview_R19_HeardButClosedIsNotNamedForEver(t *testing.T) {
 	require.Equal(t, fence.HeardSilenced, tr.Heard(closed(3), at(2*testLease+1)))
 	require.Empty(t, tr.Capture().Incarnations())
 	require.Equal(t, []uint64{5}, tr.Silenced(at(2*testLease+1)))
-	require.Equal(t, fence.HeardCounted, tr.Heard(beat(5, 4), at(2*testLease+2)), "an ack on its way has opened it")
+	require.Equal(t, fence.HeardCounted, tr.Heard(beat(5, 4), at(2*testLease+2)), "an ack in flight has opened the gate")
 	require.Empty(t, tr.Silenced(at(2*testLease+2)))
 }
 
-func TestReview_R19_SilencedWhileItWaitsForATick(t *testing.T) {
+func TestHazard_SilencedWhileItWaitsForATick(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
 	hb := beat(5, 1)
 	hb.Open = false
@@ -302,7 +302,7 @@ func TestReview_R19_SilencedWhileItWaitsForATick(t *testing.T) {
 	require.Empty(t, tr.Capture().Incarnations())
 }
 
-func TestReview_R19_StandingStillWithOrdersDueIsNotNamedForEver(t *testing.T) {
+func TestHazard_TicksOmitANodeThatIgnoresItsOrders(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
 	orders := func(seq, done, due uint64) fence.Heartbeat {
 		hb := beat(5, seq)
@@ -310,12 +310,12 @@ func TestReview_R19_StandingStillWithOrdersDueIsNotNamedForEver(t *testing.T) {
 		return hb
 	}
 	require.Equal(t, fence.HeardCounted, tr.Heard(orders(1, 10, 10), at(0)))
-	require.Equal(t, fence.HeardCounted, tr.Heard(orders(2, 10, 10), at(time.Hour)), "nothing is due: it may stand for ever")
+	require.Equal(t, fence.HeardCounted, tr.Heard(orders(2, 10, 10), at(time.Hour)), "a node without orders may stay idle")
 	require.Equal(t, fence.HeardCounted, tr.Heard(orders(3, 10, 20), at(time.Hour)))
 	require.Equal(t, fence.HeardCounted, tr.Heard(orders(4, 12, 20), at(time.Hour+2*testLease)), "slow progress is progress")
 	require.Equal(t, fence.HeardCounted, tr.Heard(orders(5, 12, 20), at(time.Hour+4*testLease)))
 	require.Equal(t, fence.HeardSilenced, tr.Heard(orders(6, 12, 25), at(time.Hour+4*testLease+1)))
-	require.Equal(t, fence.HeardCounted, tr.Heard(orders(7, 20, 25), at(time.Hour+5*testLease)), "it moves again")
+	require.Equal(t, fence.HeardCounted, tr.Heard(orders(7, 20, 25), at(time.Hour+5*testLease)), "the node makes progress again")
 }
 
 func TestHeardCountsOnlyNewHeartbeats(t *testing.T) {
@@ -335,10 +335,10 @@ func TestDueForgetsIncarnationsThatAreGone(t *testing.T) {
 	tr.Heard(beat(6, 8), at(0))
 	tr.Due(at(0), nil)
 	require.Equal(t, fence.HeardCounted, tr.Heard(beat(5, 7), at(1)), "5 is unknown again")
-	require.Equal(t, fence.HeardOld, tr.Heard(beat(6, 8), at(1)), "6 has just been heard: the state read may be the older one")
+	require.Equal(t, fence.HeardOld, tr.Heard(beat(6, 8), at(1)), "6 has just sent a heartbeat, so the state may be stale")
 }
 
-func TestDueForgetsSinceWhenAGoneIncarnationWasWaitedFor(t *testing.T) {
+func TestDueForgetsTheWaitOfAnEndedIncarnation(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
 	nodes := []fence.Node{node(5, 10)}
 	require.Empty(t, tr.Due(at(0), nodes))
@@ -347,7 +347,7 @@ func TestDueForgetsSinceWhenAGoneIncarnationWasWaitedFor(t *testing.T) {
 	require.Len(t, tr.Due(at(2*testWait), nodes), 1)
 }
 
-func TestTrackerRefusesABadConfig(t *testing.T) {
+func TestTrackerRejectsABadConfig(t *testing.T) {
 	for name, c := range map[string]fence.TrackerConfig{
 		fence.CodeNoTerm:       {Class: clock.BootRaw, Appends: fence.NewAppends()},
 		fence.CodeNoAppends:    {Term: 1, Class: clock.BootRaw},

@@ -45,8 +45,8 @@ func bigState(b testing.TB, n int) (*State, *uint64) {
 	return s, index
 }
 
-// TestADispatcherStaysSmall tells early what bench/apply would tell late: there are a million of them, sixteen to an
-// allocation, and allocations come in steps.
+// Catches early what bench/apply would catch late: dispatchers are allocated sixteen at a time, so a few more bytes can
+// reach the next size class.
 func TestADispatcherStaysSmall(t *testing.T) {
 	require.LessOrEqual(t, int(reflect.TypeFor[Dispatcher]().Size()), 136)
 }
@@ -74,22 +74,30 @@ func BenchmarkMove(b *testing.B) {
 					continue
 				}
 				*index++
-				e := Entry{Index: *index, Term: 1, Proposals: []Proposal{{Term: 1, Command: &AdmitOperator{Op: OpMove, Dispatcher: id, FromAny: true, To: to}}}}
+				e := Entry{
+					Index: *index, Term: 1, Proposals: []Proposal{{Term: 1, Command: &AdmitOperator{Op: OpMove, Dispatcher: id, FromAny: true, To: to}}},
+				}
 				if v := s.Apply(e)[0]; !v.OK() {
 					b.Fatal(v.Sentence())
 				}
-				e.Proposals[0].Command = &ReportPlacements{Node: from.Name, Incarnation: from.Incarnation, Reports: []PlacementReport{{PlacementPosition: PlacementPosition{Dispatcher: id, Epoch: row.Epoch}, What: ReportStopped}}}
+				e.Proposals[0].Command = &ReportPlacements{
+					Node: from.Name, Incarnation: from.Incarnation,
+					Reports: []PlacementReport{{PlacementPosition: PlacementPosition{Dispatcher: id, Epoch: row.Epoch}, What: ReportStopped}},
+				}
 				s.Apply(e)
 				row, _ = s.Dispatcher(id)
 				dest, _ := s.NodeOf(row.Incarnation)
-				e.Proposals[0].Command = &ReportPlacements{Node: dest.Name, Incarnation: dest.Incarnation, Reports: []PlacementReport{{PlacementPosition: PlacementPosition{Dispatcher: id, Epoch: row.Epoch}, What: ReportRunning}}}
+				e.Proposals[0].Command = &ReportPlacements{
+					Node: dest.Name, Incarnation: dest.Incarnation,
+					Reports: []PlacementReport{{PlacementPosition: PlacementPosition{Dispatcher: id, Epoch: row.Epoch}, What: ReportRunning}},
+				}
 				s.Apply(e)
 			}
 		})
 	}
 }
 
-// BenchmarkView is what a reader costs.
+// BenchmarkView measures the cost of a view.
 func BenchmarkView(b *testing.B) {
 	s, _ := bigState(b, 100_000)
 	b.ReportAllocs()

@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-// cluster is a state machine in a test, with words for what tests do to it.
+// cluster wraps a state machine with test helpers.
 type cluster struct {
 	t     testing.TB
 	s     *fsm.State
@@ -19,7 +19,7 @@ type cluster struct {
 	term  uint64
 }
 
-// newCluster has nodes n1 to n3 and a changefeed "shop" with one table "public.a" of so many spans.
+// newCluster has nodes n1 to n3 and a changefeed "shop" whose table "public.a" has the given number of spans.
 func newCluster(tb testing.TB, spans int) *cluster {
 	tb.Helper()
 	c := &cluster{t: tb, s: fsm.New(), term: 1}
@@ -32,11 +32,13 @@ func newCluster(tb testing.TB, spans int) *cluster {
 	for i := 1; i < spans; i++ {
 		table.SplitKeys = append(table.SplitKeys, fmt.Sprintf("%06d", i))
 	}
-	c.ok(&fsm.CreateChangefeed{Name: "shop", Source: "x:src", Sink: "x:dst", SinkFenced: true, Start: fsm.At(10), Tables: []fsm.TableSpec{table}})
+	c.ok(&fsm.CreateChangefeed{
+		Name: "shop", Source: "x:src", Sink: "x:dst", SinkFenced: true, Start: fsm.At(10), Tables: []fsm.TableSpec{table},
+	})
 	return c
 }
 
-// entry applies commands as one entry, through its bytes, and checks the invariants.
+// entry encodes, decodes and applies commands as one entry, and checks the invariants.
 func (c *cluster) entry(proposals ...fsm.Proposal) []fsm.Verdict {
 	c.t.Helper()
 	verdicts := c.apply(proposals...)
@@ -107,13 +109,13 @@ func (c *cluster) add(d fsm.DispatcherID, to fsm.NodeName) fsm.Verdict {
 	return c.ok(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: d, To: to})
 }
 
-// move asks to move dispatcher 1.
+// move requests a move of dispatcher 1.
 func (c *cluster) move(from, to fsm.NodeName) fsm.Verdict {
 	c.t.Helper()
 	return c.ok(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, From: from, To: to})
 }
 
-// report says something about (d, e); a position of zero is none.
+// report sends a report about (d, e). A zero position is omitted.
 func (c *cluster) report(n fsm.NodeName, what fsm.ReportKind, d fsm.DispatcherID, e fsm.Epoch, ts uint64) fsm.Reason {
 	c.t.Helper()
 	v := c.ok(&fsm.ReportPlacements{Node: n, Incarnation: c.inc(n), Reports: []fsm.PlacementReport{{
@@ -123,8 +125,8 @@ func (c *cluster) report(n fsm.NodeName, what fsm.ReportKind, d fsm.DispatcherID
 	return v.Reports[0]
 }
 
-// says is a report of the owner about the current placement.
-func (c *cluster) says(what fsm.ReportKind, d fsm.DispatcherID, ts uint64) fsm.Reason {
+// ownerReports sends the owner's report about the current placement.
+func (c *cluster) ownerReports(what fsm.ReportKind, d fsm.DispatcherID, ts uint64) fsm.Reason {
 	c.t.Helper()
 	row := c.row(d)
 	owner, ok := c.s.NodeOf(row.Incarnation)
@@ -149,11 +151,11 @@ func (c *cluster) trigger() fsm.DispatcherID {
 	return feed.Trigger
 }
 
-// runs puts d to work on n.
+// runs places d on n and reports it running.
 func (c *cluster) runs(d fsm.DispatcherID, n fsm.NodeName) fsm.Epoch {
 	c.t.Helper()
 	e := c.add(d, n).Facts.Epoch
-	require.Equal(c.t, fsm.ReportCounted, c.says(fsm.ReportRunning, d, 0))
+	require.Equal(c.t, fsm.ReportCounted, c.ownerReports(fsm.ReportRunning, d, 0))
 	return e
 }
 
@@ -165,7 +167,7 @@ func (c *cluster) orders(n fsm.NodeName) []fsm.Order {
 	return orders
 }
 
-// pair is what an order is about.
+// pair identifies an order.
 type pair struct {
 	kind  fsm.OrderKind
 	d     fsm.DispatcherID
@@ -180,7 +182,7 @@ func (c *cluster) pairs(n fsm.NodeName) []pair {
 	return pairs
 }
 
-// rows is everything but the counters of the last entry: equal rows mean that nothing has changed.
+// rows returns the state without the last entry's counters, for detecting changes.
 func (c *cluster) rows() []string {
 	var rows []string
 	for section, row := range c.s.View().Rows() {
@@ -199,7 +201,7 @@ func (c *cluster) unchanged(f func()) {
 	require.Equal(c.t, before, c.rows())
 }
 
-// restart goes on with the state as it comes back from a snapshot.
+// restart replaces the state with one restored from its snapshot.
 func (c *cluster) restart() {
 	c.t.Helper()
 	c.s = restoredFrom(c.t, c.s.View())

@@ -8,9 +8,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// B49: a grant waits behind a slow stop for longer than the lease of the node that it is for. That node is back under a new
-// incarnation when the stop comes, and gets nothing that was promised to the old one. A renewal that was under way when the
-// node went down renews nothing.
+// A move waits for a slow stop for longer than its destination's lease. The destination returns as a new incarnation, which
+// inherits nothing from the old one. A renewal that was in flight at the expiry has no effect.
 func TestField_B49_AGrantThatWaitedIsNotForTheNextIncarnation(t *testing.T) {
 	c := newCluster(t, 1)
 	c.runs(1, "n1")
@@ -28,12 +27,12 @@ func TestField_B49_AGrantThatWaitedIsNotForTheNextIncarnation(t *testing.T) {
 	next := c.register("n2")
 	require.Greater(t, next, old)
 	require.Equal(t, late, c.row(1), "the origin has not stopped")
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 30))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 30))
 	require.Equal(t, fsm.Absent, c.row(1).Phase)
 	require.Empty(t, c.orders("n2"), "the grant named the incarnation that is gone")
 	row, _ := c.s.Operator(op)
 	require.Equal(t, fsm.DestinationLost, row.Reason)
 	c.unchanged(func() {
-		require.Equal(t, fsm.ReportStale, c.report("n2", fsm.ReportRunning, 1, late.Epoch+1, 0), "nor does it help to claim it")
+		require.Equal(t, fsm.ReportStale, c.report("n2", fsm.ReportRunning, 1, late.Epoch+1, 0), "a report cannot claim it either")
 	})
 }

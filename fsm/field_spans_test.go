@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/fsm/scenario"
 )
 
-// pieces cuts the span of newCluster's table into so many.
+// pieces divides the key space into the given number of spans.
 func pieces(n int) []fsm.Span {
 	spans := []fsm.Span{{}}
 	for i := 1; i < n; i++ {
@@ -31,7 +31,7 @@ func (c *cluster) merge(sources ...fsm.DispatcherID) fsm.Verdict {
 	return c.do(&fsm.AdmitOperator{Op: fsm.OpMerge, Sources: sources})
 }
 
-// made is what a split or a merge has made.
+// made returns the dispatchers that a split or merge created.
 func (c *cluster) made(op fsm.OpID) []fsm.DispatcherID {
 	c.t.Helper()
 	row, ok := c.s.Operator(op)
@@ -53,9 +53,8 @@ func (c *cluster) spansOf(name string) []fsm.Dispatcher {
 	return rows
 }
 
-// B03: the number of children and the number of targets differ. That is refused at admission; with as many targets as
-// children each child gets one Add, from the Split or from the scheduler that proposes its own at the same time, and no
-// hint that has become wrong pins anything.
+// A Split with different numbers of children and targets is rejected. Otherwise each child gets exactly one Add, from the
+// Split or from the racing scheduler, and a stale target blocks nothing.
 func TestField_B03_EveryChildOfASplitGetsOneAdd(t *testing.T) {
 	c := newCluster(t, 1)
 	c.register("n4")
@@ -65,7 +64,7 @@ func TestField_B03_EveryChildOfASplitGetsOneAdd(t *testing.T) {
 		for _, children := range []int{1, 3, 5} {
 			require.Equal(t, fsm.Malformed, c.split(1, pieces(children), targets...).Reason, "%d children, 4 targets", children)
 		}
-		require.Equal(t, fsm.SpansDoNotTile, c.split(1, pieces(1)).Reason, "a split into one is none")
+		require.Equal(t, fsm.SpansDoNotTile, c.split(1, pieces(1)).Reason, "a split needs two children")
 		require.Equal(t, fsm.SpansDoNotTile, c.split(1, pieces(5)[1:]).Reason)
 	})
 	require.Equal(t, e, c.row(1).Epoch)
@@ -74,7 +73,7 @@ func TestField_B03_EveryChildOfASplitGetsOneAdd(t *testing.T) {
 	op := c.split(1, pieces(4), targets...).Facts.Operator
 	c.ok(&fsm.StartDrain{Node: "n3"})
 	c.expire("n4")
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 70))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 70))
 	children := c.made(op)
 	require.Len(t, children, 4)
 	// The scheduler proposes its own Adds for all that it believes absent: the targeted ones are in a slot by now.
@@ -92,7 +91,7 @@ func TestField_B03_EveryChildOfASplitGetsOneAdd(t *testing.T) {
 	}
 	for _, child := range children {
 		require.Equal(t, 1, starts[child], "starts ordered of dispatcher %d", child)
-		require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportRunning, child, 0))
+		require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportRunning, child, 0))
 	}
 	c.runs(2, "n1") // the trigger
 	feed, _ := c.s.Changefeed("shop")
@@ -114,7 +113,7 @@ func TestField_B06_ALostNodeDoesNotWaitForAMerge(t *testing.T) {
 				require.Equal(t, fsm.Absent, c.row(1).Phase)
 				require.Equal(t, op, c.row(1).Slot, "stopped, and waiting for the other")
 				require.Equal(t, fsm.OperatorExists, c.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n3"}).Reason)
-				require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 2, 60))
+				require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 2, 60))
 			}
 			merged := c.made(op)[0]
 			require.Equal(t, fsm.At(10), c.row(merged).Position, "the lost source's position, which is the lowest")
@@ -122,7 +121,7 @@ func TestField_B06_ALostNodeDoesNotWaitForAMerge(t *testing.T) {
 			c.runs(merged, "n3")
 			require.Len(t, c.spansOf("a"), 1)
 
-			// What a lost node has left absent can be merged before it is placed again: nothing has to stop.
+			// Dispatchers that a lost node left absent can be merged immediately, since none has to stop.
 			op = c.split(merged, []fsm.Span{{End: "000001"}, {Start: "000001"}}).Facts.Operator
 			c.expire("n3")
 			both := c.made(op)
@@ -179,7 +178,7 @@ func TestField_B07_ADropTakesEverySpanWithIt(t *testing.T) {
 				for _, step := range order {
 					steps[step](c, e)
 				}
-				for _, n := range []fsm.NodeName{"n2", "n3"} { // what was started meanwhile stops as well
+				for _, n := range []fsm.NodeName{"n2", "n3"} { // placements started meanwhile stop too
 					for _, o := range c.orders(n) {
 						require.Equal(t, fsm.OrderStop, o.Kind, "nothing of a dropped table is started")
 						require.Equal(t, fsm.ReportCounted, c.report(n, fsm.ReportStopped, o.Dispatcher, o.Epoch, 0))
@@ -205,9 +204,9 @@ func TestField_B07_ADropTakesEverySpanWithIt(t *testing.T) {
 	}
 }
 
-// B14: the switch from the sources to the merged dispatcher is one apply. Whatever is said of a source later, in a hundred
-// merges and splits, revives nobody and pins no watermark.
-func TestField_B14_WhatIsSaidOfMergedSourcesIsNothing(t *testing.T) {
+// The merged dispatcher replaces its sources atomically. Later reports about a source neither revive it nor hold the
+// watermark.
+func TestField_B14_ReportsAboutMergedSourcesAreIgnored(t *testing.T) {
 	c := newCluster(t, 2)
 	feed, _ := c.s.Changefeed("shop")
 	c.runs(feed.Trigger, "n3")
@@ -225,7 +224,7 @@ func TestField_B14_WhatIsSaidOfMergedSourcesIsNothing(t *testing.T) {
 			}
 			g := over[pick(len(over))]
 			if c.row(g.d).Epoch == g.e {
-				continue // not over yet
+				continue // not finished yet
 			}
 			what := []fsm.ReportKind{fsm.ReportRunning, fsm.ReportStopped, fsm.ReportStartFailed}[pick(3)]
 			require.NotEqual(t, fsm.ReportCounted, c.report(g.n, what, g.d, g.e, uint64(1+pick(500))))
@@ -243,18 +242,18 @@ func TestField_B14_WhatIsSaidOfMergedSourcesIsNothing(t *testing.T) {
 		require.Len(t, rows, 2)
 		op := c.merge(rows[0].ID, rows[1].ID).Facts.Operator
 		late()
-		c.says(fsm.ReportStopped, rows[pick(2)].ID, uint64(100+round))
+		c.ownerReports(fsm.ReportStopped, rows[pick(2)].ID, uint64(100+round))
 		late()
 		for _, row := range rows {
 			if now := c.row(row.ID); now.Phase == fsm.Stopping {
-				c.says(fsm.ReportStopped, row.ID, uint64(100+round))
+				c.ownerReports(fsm.ReportStopped, row.ID, uint64(100+round))
 			}
 		}
 		merged := c.made(op)[0]
 		c.unchanged(func() { late() })
 		run(merged)
 		op = c.split(merged, []fsm.Span{{End: "000001"}, {Start: "000001"}}).Facts.Operator
-		c.says(fsm.ReportStopped, merged, 0)
+		c.ownerReports(fsm.ReportStopped, merged, 0)
 		c.unchanged(func() { late() })
 		for _, child := range c.made(op) {
 			run(child)
@@ -263,7 +262,7 @@ func TestField_B14_WhatIsSaidOfMergedSourcesIsNothing(t *testing.T) {
 	}
 	feed, _ = c.s.Changefeed("shop")
 	bound, _ := c.s.CheckpointBound(feed)
-	require.True(t, fsm.At(1<<60).Less(bound), "nobody is left who pins the watermark")
+	require.True(t, fsm.At(1<<60).Less(bound), "no dispatcher holds the watermark")
 	require.Equal(t, 3, c.s.DispatcherCount())
 }
 
@@ -273,9 +272,9 @@ func TestField_B26_ASplitParentDoesNotComeBack(t *testing.T) {
 	c := newCluster(t, 1)
 	e := c.runs(1, "n1")
 	op := c.split(1, pieces(2), "n1", "n1").Facts.Operator
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 33))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 33))
 	children := c.made(op)
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportRunning, children[0], 0))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportRunning, children[0], 0))
 	c.restart()
 	c.term = 2
 	c.ok(&fsm.BeginTerm{Server: "s2"})
@@ -291,7 +290,7 @@ func TestField_B26_ASplitParentDoesNotComeBack(t *testing.T) {
 	require.False(t, there)
 	c.register("n1")
 	c.unchanged(func() {
-		require.Equal(t, fsm.ReportStale, c.report("n1", fsm.ReportRunning, 1, e, 0), "told to stop what it still runs")
+		require.Equal(t, fsm.ReportStale, c.report("n1", fsm.ReportRunning, 1, e, 0), "the node must stop the orphan")
 		require.Equal(t, fsm.UnknownDispatcher, c.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n2"}).Reason)
 	})
 	for _, child := range children {
@@ -300,38 +299,39 @@ func TestField_B26_ASplitParentDoesNotComeBack(t *testing.T) {
 	}
 }
 
-// B56: only draining nodes are left. What runs there goes on, nothing new is placed there, and the drain is not over until
-// the state has nothing on the node and its current incarnation itself has said so.
-func TestField_B56_ADrainIsNotOverTooEarly(t *testing.T) {
+// Only draining nodes remain. Their dispatchers keep running and no new ones are placed. A drain completes only when the
+// state has nothing on the node and its current incarnation confirms that.
+func TestField_B56_DrainDoesNotCompleteEarly(t *testing.T) {
 	c := newCluster(t, 3)
 	c.runs(1, "n1")
 	c.runs(2, "n2")
 	back := c.ok(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 2, From: "n2", To: "n1"}).Facts.Operator
 	c.ok(&fsm.StartDrain{Node: "n1"})
 	require.Equal(t, fsm.NodeDraining, c.do(&fsm.StartDrain{Node: "n1"}).Reason)
-	require.Equal(t, fsm.NodeDraining, c.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 3, To: "n1"}).Reason, "no new work after the drain's index")
+	require.Equal(t, fsm.NodeDraining, c.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 3, To: "n1"}).Reason,
+		"no new work after the drain's index")
 	confirm := func(inc fsm.Incarnation) fsm.Verdict { return c.do(&fsm.ConfirmDrain{Node: "n1", Incarnation: inc}) }
 	v := confirm(c.inc("n1"))
 	require.Equal(t, fsm.NotDrained, v.Reason)
-	require.Equal(t, uint64(2), v.Facts.Have, "one placement, and one on its way, admitted before the drain")
+	require.Equal(t, uint64(2), v.Facts.Have, "one placement and one incoming move, admitted before the drain")
 
 	// n2 and n3 die: the Move back counts as stopped at its origin and goes on, since n1 was admitted before it drained.
 	c.expire("n2")
 	c.expire("n3")
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportRunning, 2, 0))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportRunning, 2, 0))
 	op, _ := c.s.Operator(back)
 	require.Equal(t, fsm.OpDone, op.Result)
-	require.Equal(t, fsm.Running, c.row(1).Phase, "what has nowhere else to go stays where it runs")
+	require.Equal(t, fsm.Running, c.row(1).Phase, "a dispatcher without a destination stays where it is")
 	require.Equal(t, fsm.NotDrained, confirm(c.inc("n1")).Reason)
 
-	// n1 restarts in the middle. The drain belongs to its name; what its former incarnation says late is refused.
+	// n1 restarts. The drain applies to its name, and a late confirmation by its former incarnation is rejected.
 	old := c.inc("n1")
 	c.expire("n1")
 	require.Equal(t, fsm.NodeExpired, confirm(old).Reason)
 	inc := c.register("n1")
 	node, _ := c.s.Node("n1")
 	require.True(t, node.Draining)
-	require.Equal(t, fsm.StaleIncarnation, confirm(old).Reason, "0 left, said by a process that is gone")
+	require.Equal(t, fsm.StaleIncarnation, confirm(old).Reason, "confirmed by an ended incarnation")
 	require.Equal(t, fsm.NodeDraining, c.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"}).Reason)
 	node, _ = c.s.Node("n1")
 	require.Zero(t, node.DrainedAt, "zero placements in the state are not enough")

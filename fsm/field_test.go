@@ -47,7 +47,7 @@ func TestField_B01_OneOfTwoRacingOperatorsWins(t *testing.T) {
 		require.ElementsMatch(t, want, append(c.pairs("n1"), c.pairs("n2")...))
 		require.Equal(t, 1, c.s.OperatorCount())
 
-		// Both clients ask again with their ids: the same answers, and nothing new.
+		// Both clients retry with their request ids and get the same verdicts.
 		c.unchanged(func() {
 			for i, v := range []fsm.Verdict{first, second} {
 				again := c.entry(race[i])[0]
@@ -56,7 +56,7 @@ func TestField_B01_OneOfTwoRacingOperatorsWins(t *testing.T) {
 				require.Equal(t, v.Reason, again.Reason)
 			}
 		})
-		// The loser's node has nothing to say.
+		// Reports from the loser's node are stale.
 		loser := fsm.NodeName("n1")
 		if first.Facts.Node == "n1" {
 			loser = "n2"
@@ -65,7 +65,7 @@ func TestField_B01_OneOfTwoRacingOperatorsWins(t *testing.T) {
 			require.Equal(t, fsm.ReportStale, c.report(loser, fsm.ReportRunning, 1, first.Facts.Epoch, 0))
 			require.Equal(t, fsm.ReportInert, c.report(loser, fsm.ReportStopped, 1, first.Facts.Epoch, 0))
 		})
-		require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportRunning, 1, 0))
+		require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportRunning, 1, 0))
 		require.Equal(t, fsm.Running, c.row(1).Phase)
 	}
 }
@@ -75,7 +75,7 @@ func TestField_B05_AnOperatorsOwnStepDoesNotCancelIt(t *testing.T) {
 	c := newCluster(t, 1)
 	e1 := c.runs(1, "n1")
 	v := c.ok(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, From: "n1", To: "n2", ExpectEpoch: e1})
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 0))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 0))
 	e2 := c.row(1).Epoch
 	require.Greater(t, e2, e1)
 	require.Equal(t, v.Facts.Operator, c.row(1).Slot, "still in its slot under its own new epoch")
@@ -84,7 +84,7 @@ func TestField_B05_AnOperatorsOwnStepDoesNotCancelIt(t *testing.T) {
 	require.Equal(t, fsm.OpDone, op.Result)
 	require.Equal(t, e2, op.Epoch)
 
-	// A foreign change: n2 is lost while the next Move waits for it, and somebody acts on what was.
+	// An external change: n2 is lost while the next Move waits for it, and a client acts on the old state.
 	v = c.ok(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, From: "n2", To: "n3", ExpectEpoch: e2})
 	c.expire("n2")
 	e3 := c.row(1).Epoch
@@ -102,21 +102,21 @@ func TestField_B05_AnOperatorsOwnStepDoesNotCancelIt(t *testing.T) {
 	})
 }
 
-// forgetful keeps next to nothing, so that what happened is soon forgotten.
-func forgetful(c *cluster) {
+// minimizeRetention sets minimal retention, so that records are evicted quickly.
+func minimizeRetention(c *cluster) {
 	p := fsm.DefaultPolicy()
 	p.KeepOperators, p.KeepHistory, p.KeepHistoryEach, p.KeepRequests = 2, 2, 1, 2
 	p.FailAfter = 0
 	c.ok(&fsm.SetPolicy{Policy: p})
 }
 
-// B09 (a): a removal is complete and forgotten; its "stopped" comes once more. Nothing happens, since D is not wanted.
-func TestField_B09a_StoppedOfWhatWasRemovedIsNothing(t *testing.T) {
+// A duplicate "stopped" arrives after the removal has finished and its record was evicted. It has no effect.
+func TestField_B09a_StopOfARemovedDispatcherIsIgnored(t *testing.T) {
 	c := newCluster(t, 5)
-	forgetful(c)
+	minimizeRetention(c)
 	e := c.runs(1, "n1")
 	op := c.ok(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: 1}).Facts.Operator
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 20))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 20))
 	for d := range fsm.DispatcherID(4) {
 		c.runs(d+2, "n2")
 	}
@@ -127,16 +127,16 @@ func TestField_B09a_StoppedOfWhatWasRemovedIsNothing(t *testing.T) {
 		require.Equal(t, fsm.ReportInert, c.report("n1", fsm.ReportStopped, 1, e, 0))
 	})
 	for row := range c.s.AbsentDispatchers(1) {
-		require.Equal(t, c.trigger(), row.ID, "it came back")
+		require.Equal(t, c.trigger(), row.ID, "the dispatcher was revived")
 	}
 }
 
-// B09 (b): D is wanted, its node stops it because of an old Stop, and no operator is there. The state wants it, so it is
-// absent and will be placed.
-func TestField_B09b_StoppedOfWhatIsWantedIsPlacedAgain(t *testing.T) {
+// A node stops a dispatcher because of an old Stop order. The dispatcher still exists, so it becomes absent and is placed
+// again.
+func TestField_B09b_UnexpectedlyStoppedDispatcherIsPlacedAgain(t *testing.T) {
 	c := newCluster(t, 1)
 	c.runs(1, "n1")
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 30))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 30))
 	var absent []fsm.DispatcherID
 	for row := range c.s.AbsentDispatchers(1) {
 		absent = append(absent, row.ID)
@@ -146,13 +146,13 @@ func TestField_B09b_StoppedOfWhatIsWantedIsPlacedAgain(t *testing.T) {
 	c.runs(1, "n2")
 }
 
-// B09 (c): as (a), but 10,000 commands and a snapshot later.
-func TestField_B09c_StoppedOfWhatWasRemovedLongAgoIsNothing(t *testing.T) {
+// Like B09a, but many commands and a snapshot later.
+func TestField_B09c_StopLongAfterARemovalIsIgnored(t *testing.T) {
 	c := newCluster(t, 6)
-	forgetful(c)
+	minimizeRetention(c)
 	e := c.runs(1, "n1")
 	c.ok(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: 1})
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 20))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 20))
 	pick := scenario.Seeded(9)
 	commands := 0
 	for commands < 1_000 {
@@ -177,20 +177,20 @@ func TestField_B09c_StoppedOfWhatWasRemovedLongAgoIsNothing(t *testing.T) {
 	c.unchanged(func() {
 		require.Equal(t, fsm.ReportInert, c.report("n1", fsm.ReportStopped, 1, e, 20))
 		require.Equal(t, fsm.ReportInert, c.report("n1", fsm.ReportStartFailed, 1, e, 0))
-		require.Equal(t, fsm.ReportStale, c.report("n1", fsm.ReportRunning, 1, e, 0), "and what still runs is told to stop")
+		require.Equal(t, fsm.ReportStale, c.report("n1", fsm.ReportRunning, 1, e, 0), "the node must stop the orphan")
 	})
 	require.Equal(t, 5, c.spans())
 }
 
-// B11: the recovery of n1 acts on a list that is one entry old. Its proposal carries what it was based on.
-func TestField_B11_ADecisionFromAnOldListIsRefused(t *testing.T) {
+// The recovery of n1 acts on a list that is one entry old. Its proposal carries the expected epoch.
+func TestField_B11_ADecisionFromAnOldListIsRejected(t *testing.T) {
 	c := newCluster(t, 1)
 	e1 := c.runs(1, "n1")
-	list := c.row(1) // what the recovery loop has read
+	list := c.row(1) // the recovery loop's stale read
 	require.Equal(t, e1, list.Epoch)
 	c.move("n1", "n2")
 	c.expire("n1")
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportRunning, 1, 0))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportRunning, 1, 0))
 	owner := c.row(1)
 	c.unchanged(func() {
 		v := c.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n3", ExpectEpoch: list.Epoch})
@@ -214,7 +214,7 @@ func TestField_B22_TheLossOfAFormerOwnerTouchesNothing(t *testing.T) {
 	c := newCluster(t, 2)
 	c.runs(1, "n1")
 	c.ok(&fsm.PauseChangefeed{Name: "shop"})
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 20))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 20))
 	c.ok(&fsm.ResumeChangefeed{Name: "shop"})
 	c.runs(1, "n2")
 	before := c.row(1)
@@ -227,8 +227,8 @@ func TestField_B22_TheLossOfAFormerOwnerTouchesNothing(t *testing.T) {
 	}
 }
 
-// B22, the kind of fault: every secondary index equals the one derived from the rows, after every entry and every restore.
-// CheckInvariants makes the recomputation; what reads through the indexes is compared here with a pass over all rows.
+// Every secondary index must match the rows after every entry and restore. CheckInvariants recomputes the indexes; this test
+// compares indexed reads with a full scan.
 func TestField_B22_IndexesEqualARecomputation(t *testing.T) {
 	for seed := range uint64(4) {
 		l := scenario.NewRandomLog(scenario.Seeded(seed))
@@ -285,11 +285,10 @@ func requireReadsFit(t *testing.T, s *fsm.State) {
 	}
 }
 
-// phases are the steps of every operator, each as a way to get there. The dispatcher is 1; what it runs on is n1 unless
-// its name says n2; a move goes from n1 to n2.
+// phases lists functions that bring dispatcher 1 into each step of each operator. It runs on n1, and moves go to n2.
 func phases() map[string]func(c *cluster) {
 	moving := func(c *cluster) { c.runs(1, "n1"); c.move("n1", "n2") }
-	arriving := func(c *cluster) { moving(c); c.says(fsm.ReportStopped, 1, 0) }
+	arriving := func(c *cluster) { moving(c); c.ownerReports(fsm.ReportStopped, 1, 0) }
 	cancel := func(c *cluster) { c.ok(&fsm.CancelOperator{Op: c.row(1).Slot}) }
 	return map[string]func(c *cluster){
 		"absent":                     func(*cluster) {},
@@ -305,12 +304,12 @@ func phases() map[string]func(c *cluster) {
 	}
 }
 
-// events are what can happen to a placement from outside.
+// events lists the external events that can affect a placement.
 func events() map[string]func(c *cluster) {
 	say := func(what fsm.ReportKind) func(c *cluster) {
 		return func(c *cluster) {
 			if row := c.row(1); row.Phase != fsm.Absent && row.Phase != 0 {
-				c.says(what, 1, 0)
+				c.ownerReports(what, 1, 0)
 			} else {
 				c.report("n1", what, 1, 2, 0)
 			}
@@ -342,8 +341,8 @@ func events() map[string]func(c *cluster) {
 	}
 }
 
-// stands says where dispatcher 1 is, in few words.
-func (c *cluster) stands() string {
+// placementSummary summarizes the placement of dispatcher 1.
+func (c *cluster) placementSummary() string {
 	row, there := c.s.Dispatcher(1)
 	if !there {
 		return "gone"
@@ -362,7 +361,7 @@ func (c *cluster) stands() string {
 	return text
 }
 
-// B25: every event in every phase has a defined result, a node that is lost between the two phases of an add among them.
+// Every event has a defined result in every phase, including the loss of a node between the two phases of an add.
 func TestField_B25_EveryEventInEveryPhaseIsDefined(t *testing.T) {
 	const (
 		absent   = "absent"
@@ -406,31 +405,31 @@ func TestField_B25_EveryEventInEveryPhaseIsDefined(t *testing.T) {
 				happen := events()[event]
 				require.NotNil(t, happen)
 				happen(c)
-				require.Equal(t, table[phase][i], c.stands())
-				// An operator whose dispatcher has left its slot has ended, and says how.
+				require.Equal(t, table[phase][i], c.placementSummary())
+				// An operator that has left its slot has a result.
 				if slot != 0 && c.row(1).Slot != slot {
 					op, known := c.s.Operator(slot)
 					require.True(t, known)
 					require.NotZero(t, op.Result)
 				}
-				// Whatever happened, the dispatcher can be brought to work, or is gone.
+				// In every case the dispatcher can run again, or was removed.
 				settle(c)
 			})
 		}
 	}
 }
 
-// settle lets every node confirm what it must, and then puts the dispatcher to work.
+// settle confirms all outstanding orders, and then runs the dispatcher.
 func settle(c *cluster) {
 	c.t.Helper()
 	for range 3 {
 		if row := c.row(1); row.Phase == fsm.Stopping {
-			c.says(fsm.ReportStopped, 1, 0)
+			c.ownerReports(fsm.ReportStopped, 1, 0)
 		} else if row.Phase == fsm.Starting {
-			c.says(fsm.ReportRunning, 1, 0)
+			c.ownerReports(fsm.ReportRunning, 1, 0)
 		}
 	}
-	if c.stands() == "gone" {
+	if c.placementSummary() == "gone" {
 		return
 	}
 	if feed, _ := c.s.Changefeed("shop"); feed.Status == fsm.ChangefeedIsPaused {

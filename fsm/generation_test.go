@@ -8,8 +8,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// newLife goes on from a backup in a new generation.
-func (c *cluster) newLife(backup *fsm.View, g fsm.Generation, why fsm.GenerationWhy) {
+// restoreBackup restores a backup into a new generation.
+func (c *cluster) restoreBackup(backup *fsm.View, g fsm.Generation, why fsm.GenerationWhy) {
 	c.t.Helper()
 	c.s = restoredFrom(c.t, backup)
 	c.index = c.s.Meta().Index
@@ -18,8 +18,8 @@ func (c *cluster) newLife(backup *fsm.View, g fsm.Generation, why fsm.Generation
 	c.ok(&fsm.BeginGeneration{Generation: g, Cluster: "test", Why: why})
 }
 
-// waitsOut lets state-machine time go on until things may be placed again.
-func (c *cluster) waitsOut() {
+// waitOutHold advances log time past the hold on placements.
+func (c *cluster) waitOutHold() {
 	c.t.Helper()
 	for range 60 {
 		if c.s.HoldLeftMS() == 0 {
@@ -30,8 +30,8 @@ func (c *cluster) waitsOut() {
 	require.Fail(c.t, "the wait does not end")
 }
 
-// One backup, restored twice: whatever two lives issue is different, and what a later one issues is higher.
-func TestReview_R07_NoNumberIsIssuedInTwoLives(t *testing.T) {
+// One backup is restored twice. The later generation must issue higher numbers.
+func TestHazard_NoNumberIsIssuedInTwoGenerations(t *testing.T) {
 	c := newCluster(t, 2)
 	c.runs(1, "n1")
 	backup := c.s.View()
@@ -44,7 +44,7 @@ func TestReview_R07_NoNumberIsIssuedInTwoLives(t *testing.T) {
 	lives := func() {
 		c.expireIfLive("n2")
 		inc := c.register("n2")
-		c.waitsOut()
+		c.waitOutHold()
 		op := c.add(2, "n2").Facts
 		run := c.ok(&fsm.CreateChangefeed{
 			Name: "other", Source: "x:src", Sink: "x:other", SinkFenced: true, Start: fsm.At(10),
@@ -58,9 +58,9 @@ func TestReview_R07_NoNumberIsIssuedInTwoLives(t *testing.T) {
 		use("run", feed.Run|1<<62)
 	}
 	lives()
-	c.newLife(backup, 2, fsm.GenerationRestore)
+	c.restoreBackup(backup, 2, fsm.GenerationRestore)
 	lives()
-	c.newLife(backup, 3, fsm.GenerationRestore)
+	c.restoreBackup(backup, 3, fsm.GenerationRestore)
 	lives()
 }
 
@@ -72,13 +72,13 @@ func (c *cluster) expireIfLive(n fsm.NodeName) {
 }
 
 // Processes that registered after the backup hold leases of which the restored state knows nothing.
-func TestReview_R07_NothingIsPlacedUntilUnknownNodesMustHaveStopped(t *testing.T) {
+func TestHazard_NothingIsPlacedUntilUnknownNodesMustHaveStopped(t *testing.T) {
 	for why := fsm.GenerationRestore; why <= fsm.GenerationRecover; why++ {
 		t.Run(why.String(), func(t *testing.T) {
 			c := newCluster(t, 2)
 			c.runs(1, "n1")
 			backup := c.s.View()
-			c.newLife(backup, 2, why)
+			c.restoreBackup(backup, 2, why)
 			c.register("n1")
 			began := c.s.Meta().TimeMS
 			for c.s.HoldLeftMS() > 0 {
@@ -96,8 +96,8 @@ func TestReview_R07_NothingIsPlacedUntilUnknownNodesMustHaveStopped(t *testing.T
 	}
 }
 
-// Everything that the backup was in the middle of has ended, and none of it has gone from one expired node to another.
-func TestReview_R07_EveryOperatorOfTheBackupHasEnded(t *testing.T) {
+// A restore ends every running operator, without moving work between expired nodes.
+func TestHazard_EveryOperatorOfTheBackupHasEnded(t *testing.T) {
 	c := newCluster(t, 4)
 	for d := fsm.DispatcherID(1); d <= 3; d++ {
 		c.runs(d, "n1")
@@ -109,7 +109,7 @@ func TestReview_R07_EveryOperatorOfTheBackupHasEnded(t *testing.T) {
 	}).Facts.Operator
 	remove := c.ok(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: 3}).Facts.Operator
 	add := c.add(4, "n3").Facts.Operator
-	c.newLife(c.s.View(), 2, fsm.GenerationRestore)
+	c.restoreBackup(c.s.View(), 2, fsm.GenerationRestore)
 	require.Zero(t, c.s.OperatorCount())
 	for id, want := range map[fsm.OpID]fsm.OpResult{move: fsm.OpFailed, split: fsm.OpDone, remove: fsm.OpDone, add: fsm.OpFailed} {
 		op, _ := c.s.Operator(id)
@@ -121,26 +121,26 @@ func TestReview_R07_EveryOperatorOfTheBackupHasEnded(t *testing.T) {
 	}
 }
 
-// The holder of a write permission is gone with its life. Whoever comes next asks the sink whether the event was written.
-func TestReview_R07_APermissionEndsWithTheLifeOfItsHolder(t *testing.T) {
-	e := newEventful(t, 1)
+// A restore ends the write permission. The next holder learns from the sink whether the barrier was written.
+func TestHazard_PermissionEndsWithItsGeneration(t *testing.T) {
+	e := newBarrierCluster(t, 1)
 	key := e.ddl(100)
 	require.Equal(t, fsm.ReportCounted, e.waits(e.trigger, key, alter()))
 	require.Equal(t, fsm.ReportCounted, e.waits(1, key, alter()))
 	b, _ := e.s.Barrier(key)
 	require.Equal(t, fsm.BarrierInWriting, b.Status)
-	e.newLife(e.s.View(), 2, fsm.GenerationRestore)
+	e.restoreBackup(e.s.View(), 2, fsm.GenerationRestore)
 	b, open := e.s.Barrier(key)
 	require.True(t, open)
 	require.Equal(t, fsm.BarrierCollecting, b.Status)
 	e.register("n1")
 	for range e.s.BarrierOrders(e.inc("n1")) {
-		require.Fail(t, "nobody may write yet")
+		require.Fail(t, "no dispatcher may write yet")
 	}
 }
 
-// A request that took effect after the backup may come again. Nobody knows what became of it, so it is not carried out.
-func TestReview_R07_ARequestOfALostLifeIsNotCarriedOutAgain(t *testing.T) {
+// A request that took effect after the backup may be retried. Its outcome is unknown, so it is rejected.
+func TestHazard_RequestOfALostGenerationIsNotAppliedAgain(t *testing.T) {
 	c := newCluster(t, 2)
 	for range 3 {
 		c.ok(&fsm.Tick{ElapsedMS: 1000})
@@ -157,30 +157,30 @@ func TestReview_R07_ARequestOfALostLifeIsNotCarriedOutAgain(t *testing.T) {
 		}
 		built := c.s.RequestTimeMS()
 		require.True(t, ask("lost", built, 2).OK())
-		c.newLife(backup, g, fsm.GenerationRestore)
+		c.restoreBackup(backup, g, fsm.GenerationRestore)
 		require.Equal(t, fsm.RequestTooOld, ask("lost", built, 2).Reason)
 		again := ask("known", 1000, 1)
 		require.True(t, again.Replayed)
 		require.Equal(t, known.Facts, again.Facts)
-		c.waitsOut()
-		require.Equal(t, fsm.RequestTooOld, ask("lost", built, 2).Reason, "also when time has gone on")
+		c.waitOutHold()
+		require.Equal(t, fsm.RequestTooOld, ask("lost", built, 2).Reason, "also after time has advanced")
 	}
 	require.True(t, ask("new", c.s.RequestTimeMS(), 2).OK())
 }
 
-// The servers of the backup may be gone: they would be in the way of every upgrade, and be named to those who ask for one.
-func TestReview_R07_ServersAnnounceThemselvesAgain(t *testing.T) {
+// The backup's servers may no longer exist. Keeping their rows would block upgrades and misdirect clients.
+func TestHazard_ServersAnnounceThemselvesAgain(t *testing.T) {
 	c := newCluster(t, 1)
 	c.ok(&fsm.AnnounceServer{Server: "s1", Address: "a:1", HighestLevel: 1})
-	c.newLife(c.s.View(), 2, fsm.GenerationRecover)
+	c.restoreBackup(c.s.View(), 2, fsm.GenerationRecover)
 	_, known := c.s.Server("s1")
 	require.False(t, known)
 }
 
-// A generation that does not follow is refused, and one for a cluster that never was.
-func TestReview_R07_AGenerationIsAboveEveryEarlierOne(t *testing.T) {
+// A generation must exceed the previous one, and a restore needs a bootstrapped cluster.
+func TestHazard_AGenerationIsAboveEveryEarlierOne(t *testing.T) {
 	c := newCluster(t, 1)
-	c.newLife(c.s.View(), 5, fsm.GenerationRestore)
+	c.restoreBackup(c.s.View(), 5, fsm.GenerationRestore)
 	c.unchanged(func() {
 		for g := fsm.Generation(1); g <= 5; g++ {
 			v := c.do(&fsm.BeginGeneration{Generation: g, Cluster: "test", Why: fsm.GenerationRestore})

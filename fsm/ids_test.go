@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// TestGoldenTokens holds the layout of epochs, op ids and incarnations: they stand in sinks, logs and snapshots.
+// Pins the layout of epochs, operator ids and incarnations, which are stored in sinks, logs and snapshots.
 func TestGoldenTokens(t *testing.T) {
 	for text, want := range map[string]uint64{
 		"0.0": 0, "0.1": 1, "1.0": 1 << 36, "7.5": 7<<36 | 5, "29935651.14": 29935651<<36 | 14,
@@ -33,7 +33,7 @@ func TestGoldenTokens(t *testing.T) {
 	}
 }
 
-// TestGoldenPositions holds the order of stages and how positions are written.
+// Pins the order of stages and the text form of positions.
 func TestGoldenPositions(t *testing.T) {
 	inOrder := []string{"0", "5/none", "5/rows", "5/ddl", "5", "6/none", "6"}
 	var last fsm.Position
@@ -59,7 +59,7 @@ func TestGoldenPositions(t *testing.T) {
 	}
 }
 
-// TestSpansAgreeWithTheirKeys compares spans with what they mean for every key of a small alphabet.
+// Compares span operations with set operations on the keys of a small alphabet.
 func TestSpansAgreeWithTheirKeys(t *testing.T) {
 	keys := []string{"", "a", "aa", "ab", "b", "ba", "c"}
 	key := rapid.SampledFrom(keys)

@@ -8,10 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// planted is a small healthy state in which rules can be broken: nodes n1 and n2; a changefeed whose table t has
-// dispatchers 1, running on n1, and 2, stopping on n1 for a Move to n2; its trigger is 3, running on n1. Dispatcher 1
-// waits at an open event at 100 of table t, which has been granted to nobody.
-func planted(t *testing.T) *State {
+// validState is a small valid state for seeding violations. Dispatcher 1 runs on n1 and waits at an ungranted barrier at
+// 100. Dispatcher 2 is stopping on n1 for a Move to n2. The trigger, 3, runs on n1.
+func validState(t *testing.T) *State {
 	t.Helper()
 	s := New()
 	index := uint64(0)
@@ -26,7 +25,9 @@ func planted(t *testing.T) *State {
 	do(&BeginGeneration{Generation: 7, Cluster: "c", Why: GenerationBootstrap})
 	n1 := do(&RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: 1, Protocol: 1}).Facts.Incarnation
 	do(&RegisterNode{Node: "n2", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
-	do(&CreateChangefeed{Name: "f", Source: "a:b", Sink: "c:d", SinkFenced: true, Start: At(10), Tables: []TableSpec{{Name: "t", SplitKeys: []string{"m"}}}})
+	do(&CreateChangefeed{
+		Name: "f", Source: "a:b", Sink: "c:d", SinkFenced: true, Start: At(10), Tables: []TableSpec{{Name: "t", SplitKeys: []string{"m"}}},
+	})
 	for d := DispatcherID(1); d <= 3; d++ {
 		epoch := do(&AdmitOperator{Op: OpAdd, Dispatcher: d, To: "n1"}).Facts.Epoch
 		do(&ReportPlacements{Node: "n1", Incarnation: n1, Reports: []PlacementReport{{
@@ -57,7 +58,7 @@ func changeFeed(s *State, f func(feed *Changefeed)) {
 	s.setChangefeed(feed)
 }
 
-func changeEvent(s *State, f func(b *Barrier)) {
+func changeBarrier(s *State, f func(b *Barrier)) {
 	for b := range s.barriers.all() {
 		f(&b)
 		s.setBarrier(b)
@@ -98,7 +99,7 @@ func violations() map[string]map[string]func(s *State) {
 			"another's":              func(s *State) { change(s, 1, func(d *Dispatcher) { d.Slot = 1 << 40 }) },
 			"in a phase without it":  func(s *State) { change(s, 2, func(d *Dispatcher) { d.Phase = Running }) },
 			"an operator in no slot": func(s *State) { s.setOperator(Operator{ID: 5, Kind: OpAdd, Dispatcher: 1}) },
-			"an operator that is over": func(s *State) {
+			"a finished operator": func(s *State) {
 				for op := range s.operators.all() {
 					op.Result = OpDone
 					s.setOperator(op)
@@ -122,7 +123,7 @@ func violations() map[string]map[string]func(s *State) {
 			"one is left": func(s *State) { changeFeed(s, func(f *Changefeed) { f.Status = ChangefeedIsRemoving }) },
 		},
 		"after a drop nothing is started": {
-			"a Move goes on": func(s *State) {
+			"a Move continues": func(s *State) {
 				table, _ := s.Table(1)
 				table.Dropping = true
 				s.setTable(table)
@@ -155,39 +156,39 @@ func violations() map[string]map[string]func(s *State) {
 		},
 		"a permission ends with its holder": {
 			"nobody": func(s *State) {
-				changeEvent(s, func(b *Barrier) { b.Status, b.Writer = BarrierInWriting, 99 })
+				changeBarrier(s, func(b *Barrier) { b.Status, b.Writer = BarrierInWriting, 99 })
 			},
 			"another placement": func(s *State) {
-				changeEvent(s, func(b *Barrier) { b.Status, b.Writer, b.WriterEpoch = BarrierInWriting, 1, 1 })
+				changeBarrier(s, func(b *Barrier) { b.Status, b.Writer, b.WriterEpoch = BarrierInWriting, 1, 1 })
 			},
 		},
 		"a permission needs all participants at the barrier": {
 			"one is behind": func(s *State) {
 				row, _ := s.Dispatcher(1)
-				changeEvent(s, func(b *Barrier) { b.Status, b.Writer, b.WriterEpoch = BarrierInWriting, 1, row.Epoch })
+				changeBarrier(s, func(b *Barrier) { b.Status, b.Writer, b.WriterEpoch = BarrierInWriting, 1, row.Epoch })
 			},
 		},
 		"no dispatcher passes an unwritten barrier": {
-			"without a result": func(s *State) { changeEvent(s, func(b *Barrier) { b.Status = BarrierPassing }) },
+			"without a result": func(s *State) { changeBarrier(s, func(b *Barrier) { b.Status = BarrierPassing }) },
 		},
 		"barriers end": {
-			"everybody has passed": func(s *State) {
-				changeEvent(s, func(b *Barrier) { b.Status, b.Result = BarrierPassing, BarrierWritten })
+			"all have passed": func(s *State) {
+				changeBarrier(s, func(b *Barrier) { b.Status, b.Result = BarrierPassing, BarrierWritten })
 				for _, id := range []DispatcherID{1, 2} {
 					change(s, id, func(d *Dispatcher) { d.Position = At(100) })
 				}
 			},
-			"nobody is left": func(s *State) {
+			"no participants": func(s *State) {
 				for _, id := range []DispatcherID{1, 2} {
 					change(s, id, func(d *Dispatcher) { d.Leaving = true })
 				}
 			},
-			"ended and open": func(s *State) { changeEvent(s, func(b *Barrier) { b.Status = BarrierEnded }) },
+			"ended and open": func(s *State) { changeBarrier(s, func(b *Barrier) { b.Status = BarrierEnded }) },
 		},
 		"barriers are written in order": {
 			"two at once": func(s *State) {
-				changeEvent(s, func(b *Barrier) { b.TriggerSaid = true })
-				changeEvent(s, func(b *Barrier) { b.Key.At.TS++ })
+				changeBarrier(s, func(b *Barrier) { b.TriggerSaid = true })
+				changeBarrier(s, func(b *Barrier) { b.Key.At.TS++ })
 			},
 		},
 		"the watermark waits for open barriers": {
@@ -208,7 +209,7 @@ func TestEveryInvariantCanBeBroken(t *testing.T) {
 	for rule, ways := range violations() {
 		for way, spoil := range ways {
 			t.Run(rule+": "+way, func(t *testing.T) {
-				s := planted(t)
+				s := validState(t)
 				spoil(s)
 				s.sealMeta()
 				err := s.CheckInvariants()
@@ -219,7 +220,7 @@ func TestEveryInvariantCanBeBroken(t *testing.T) {
 	}
 }
 
-// TestEveryInvariantIsInTheList fails on an invariant that is added and never seen to be broken.
+// Every invariant needs a case in violations.
 func TestEveryInvariantIsInTheList(t *testing.T) {
 	source, err := os.ReadFile("invariant.go")
 	require.NoError(t, err)

@@ -43,6 +43,6 @@ func TestLevel1KeepsTheRulesThatLevel2Corrects(t *testing.T) {
 	} {
 		script, err := os.ReadFile("testdata/" + name + ".txt")
 		require.NoError(t, err)
-		told(t, play(t, "rules 1\n\n"+string(script)+"\nhash\n"), "hash "+hash)
+		requireOutput(t, runText(t, "rules 1\n\n"+string(script)+"\nhash\n"), "hash "+hash)
 	}
 }

@@ -8,8 +8,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// TestMovesOnTheirWayCountAgainstTheDestinationsLimit: else a crowd of Moves would be admitted one by one past a limit that
-// none of them has reached yet.
+// Otherwise many concurrent Moves could together exceed the limit.
 func TestMovesOnTheirWayCountAgainstTheDestinationsLimit(t *testing.T) {
 	c := newCluster(t, 3)
 	for d := fsm.DispatcherID(1); d <= 3; d++ {
@@ -29,8 +28,8 @@ func TestMovesOnTheirWayCountAgainstTheDestinationsLimit(t *testing.T) {
 	require.Equal(t, fsm.NodeName("n2"), refused.Facts.Node)
 	require.Equal(t, uint64(2), refused.Facts.Have)
 
-	// A placed Move counts once, a cancelled one no more.
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 20))
+	// A placed Move counts once, and a cancelled one not at all.
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 20))
 	require.Equal(t, fsm.LimitReached, move(3).Reason)
 	c.ok(&fsm.CancelOperator{Op: second.Facts.Operator})
 	require.True(t, move(3).OK())

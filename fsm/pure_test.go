@@ -17,26 +17,26 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// pureImports is all that the state machine may know of the world.
+// pureImports lists the imports allowed in the state machine.
 var pureImports = []string{
 	"bufio", "bytes", "cmp", "encoding/binary", "encoding/hex", "errors", "fmt", "hash", "hash/crc64", "io", "iter", "maps", "math",
 	"math/bits", "slices", "strconv", "strings", "text/tabwriter", "unicode", "unicode/utf8",
 }
 
-// TestTheStateMachineIsPure looks for what linters cannot see (goroutines, channels, select, maps that are walked) and
-// for imports of anything that has a clock, I/O, randomness, a lock or a log.
+// Rejects goroutines, channels, select and map iteration, which linters do not check, and imports of clocks, I/O,
+// randomness, locks and logging.
 func TestTheStateMachineIsPure(t *testing.T) {
 	fset := token.NewFileSet()
 	imp := importer.ForCompiler(fset, "source", nil)
-	for _, dir := range foldersWithCode(t) {
+	for _, dir := range packageDirs(t) {
 		for _, complaint := range impurities(t, fset, imp, dir) {
 			t.Error(complaint)
 		}
 	}
 }
 
-// foldersWithCode lists this package and all below it, so that none is pure by being left out.
-func foldersWithCode(t *testing.T) []string {
+// packageDirs lists this package and all below it, so that new ones are checked too.
+func packageDirs(t *testing.T) []string {
 	t.Helper()
 	var dirs []string
 	require.NoError(t, filepath.WalkDir(".", func(path string, e fs.DirEntry, err error) error {
@@ -51,10 +51,9 @@ func foldersWithCode(t *testing.T) []string {
 	return dirs
 }
 
-// TestThePurityTestBites plants one of each.
-func TestThePurityTestBites(t *testing.T) {
+func TestPurityCheckDetectsEachViolation(t *testing.T) {
 	dir := t.TempDir()
-	planted := `package planted
+	validState := `package planted
 
 import ("math/rand"; "sync"; "time")
 
@@ -68,7 +67,7 @@ func bad(m map[string]int) (sum int) {
 	_ = time.Now()
 	return sum
 }`
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "planted.go"), []byte(planted), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "planted.go"), []byte(validState), 0o600))
 	fset := token.NewFileSet()
 	found := strings.Join(impurities(t, fset, importer.ForCompiler(fset, "source", nil), dir), "\n")
 	for _, want := range []string{`imports "math/rand"`, `imports "sync"`, `imports "time"`, "goroutine", "channel", "select", "walks a map"} {

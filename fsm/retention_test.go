@@ -64,7 +64,7 @@ func TestRetentionShrinksToALoweredLimit(t *testing.T) {
 				c.limit(name, limit)
 				for range 12 {
 					c.runs(1, "n1")
-					c.says(fsm.ReportStopped, 1, 0)
+					c.ownerReports(fsm.ReportStopped, 1, 0)
 				}
 				return c.count(section)
 			}
@@ -89,7 +89,7 @@ func TestAStalledChangefeedDoesNotStopBarrierEviction(t *testing.T) {
 			for _, r := range []fsm.BarrierReport{waiting, written} {
 				c.ok(&fsm.ReportBarrier{Node: "n1", Incarnation: c.inc("n1"), Reports: []fsm.BarrierReport{r}})
 			}
-			c.says(fsm.ReportStopped, feed.Trigger, 0)
+			c.ownerReports(fsm.ReportStopped, feed.Trigger, 0)
 			return waiting.Key
 		}
 		aboveWatermark := write("shop")

@@ -34,20 +34,20 @@ func TestRewindAcrossSchemaChanges(t *testing.T) {
 	} {
 		for _, retention := range []string{"keep-barriers=1000", "keep-barriers=1"} {
 			t.Run(spec+" "+retention, func(t *testing.T) {
-				out := play(t, "policy "+retention+"\n"+afterDDL(spec)+`snapshot
+				out := runText(t, "policy "+retention+"\n"+afterDDL(spec)+`snapshot
 dry-run resume shop from=50/rows force=true
 resume shop from=50/ddl force=true
 pause shop
 resume shop from=20 force=true
 `)
-				told(t, out, "dry-run resume: "+want, "run 1 -> 2", "resume: "+want)
+				requireOutput(t, out, "dry-run resume: "+want, "run 1 -> 2", "resume: "+want)
 			})
 		}
 	}
 }
 
 func TestRewindFloorSurvivesEvictionDuringARewind(t *testing.T) {
-	out := play(t, "policy keep-barriers=4\n"+afterDDL("drop=public.a")+`resume shop
+	out := runText(t, "policy keep-barriers=4\n"+afterDDL("drop=public.a")+`resume shop
 add d1 n1
 report n1 running d1
 say n1 waiting shop sync@400 d1
@@ -58,16 +58,16 @@ pause shop
 resume shop from=20 force=true
 explain
 `)
-	told(t, out, "run 1 -> 2", "REWIND_ACROSS_DDL", "may have changed")
+	requireOutput(t, out, "run 1 -> 2", "REWIND_ACROSS_DDL", "may have changed")
 }
 
 func TestUpgradeBoundsRecordsEvictedAtLevel1(t *testing.T) {
 	for retention, floor := range map[string]string{"keep-barriers=1000": "50/ddl", "keep-barriers=3": "200", "keep-barriers=1": "300"} {
-		out := play(t, "rules 1\npolicy "+retention+"\n"+afterDDL("drop=public.a")+`announce s1 a:1 level=2
+		out := runText(t, "rules 1\npolicy "+retention+"\n"+afterDDL("drop=public.a")+`announce s1 a:1 level=2
 level 2
 snapshot
 resume shop from=20 force=true
 `)
-		told(t, out, "REWIND_ACROSS_DDL changefeed=shop changefeed-id=1 at="+floor+"\n")
+		requireOutput(t, out, "REWIND_ACROSS_DDL changefeed=shop changefeed-id=1 at="+floor+"\n")
 	}
 }

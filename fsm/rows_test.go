@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/fsm/internal/wire"
 )
 
-// fill gives every field below v another value than zero, counting n up.
+// fill sets every field of v to a non-zero value, incrementing n.
 func fill(v reflect.Value, n *uint64) {
 	*n++
 	switch v.Kind() {
@@ -38,7 +38,7 @@ func fill(v reflect.Value, n *uint64) {
 	}
 }
 
-// leaves calls f with a copy of the filled row in which one field has been set back to zero, for each field.
+// leaves zeroes each field in turn and calls f.
 func leaves(t *testing.T, v reflect.Value, path string, f func(path string)) {
 	t.Helper()
 	if v.Kind() == reflect.Struct {
@@ -54,8 +54,8 @@ func leaves(t *testing.T, v reflect.Value, path string, f func(path string)) {
 	v.Set(old)
 }
 
-// notRemembered are the parts of a verdict that answer the moment and are not kept.
-var notRemembered = map[string]bool{
+// notStored lists the verdict fields that are not stored.
+var notStored = map[string]bool{
 	"Request.Verdict.Replayed": true, "Request.Verdict.RefusedNames": true, "Request.Verdict.Reports": true,
 }
 
@@ -72,11 +72,11 @@ func checkRow[R any](t *testing.T, section Section, code func(*R, *wire.Coder)) 
 		}
 		full := digest(&row)
 		leaves(t, v, v.Type().Name(), func(path string) {
-			if notRemembered[path] {
-				require.Equal(t, full, digest(&row), "%s is said not to be kept", path)
+			if notStored[path] {
+				require.Equal(t, full, digest(&row), "%s must not be stored", path)
 				return
 			}
-			require.NotEqual(t, full, digest(&row), "the state hash does not see %s", path)
+			require.NotEqual(t, full, digest(&row), "the state hash does not cover %s", path)
 			var c wire.Coder
 			code(&row, &c)
 			var decoded R
@@ -85,7 +85,7 @@ func checkRow[R any](t *testing.T, section Section, code func(*R, *wire.Coder)) 
 			require.NoError(t, d.Finish(), path)
 			var again wire.Coder
 			code(&decoded, &again)
-			require.Equal(t, c.Bytes(), again.Bytes(), "%s does not come back", path)
+			require.Equal(t, c.Bytes(), again.Bytes(), "%s does not round-trip", path)
 		})
 	})
 }
@@ -121,7 +121,6 @@ func TestEveryRowTypeOfTheStateIsASection(t *testing.T) {
 	require.Contains(t, Section(rows+1).String(), "unknown")
 }
 
-// TestEveryFieldOfEveryCommandIsInTheLog does for commands what the test above does for rows.
 func TestEveryFieldOfEveryCommandIsInTheLog(t *testing.T) {
 	for kind := KindBeginTerm; kind <= KindRecordVerdict; kind++ {
 		cmd, ok := NewCommand(kind)

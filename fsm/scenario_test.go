@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/fsm/scenario"
 )
 
-var update = flag.Bool("update", false, "rewrite testdata/*.txt with the output that the scripts really give")
+var update = flag.Bool("update", false, "rewrite testdata/*.txt with the actual output")
 
 // runScript runs a script and compares its output with what it expects, or rewrites it.
 func runScript(t *testing.T, path string, o scenario.Options) scenario.Result {
@@ -28,7 +28,7 @@ func runScript(t *testing.T, path string, o scenario.Options) scenario.Result {
 	}
 	require.NoError(t, err, "%s", result.Script)
 	for _, m := range result.Mismatches {
-		t.Errorf("%s\nafter a change that is right: go test ./fsm -run Scenario -update", m)
+		t.Errorf("%s\nif the change is intended: go test ./fsm -run Scenario -update", m)
 	}
 	return result
 }
@@ -71,14 +71,13 @@ func TestEveryReasonIsReached(t *testing.T) {
 
 func requireAllCellsVisited(t *testing.T, visited map[fsm.Cell]int) {
 	t.Helper()
-	// A dispatcher is held from its birth, since its table's name was free only after the drop that holds it. Until the
-	// hold ends it takes no operator but a removal, with which it goes: so no operator of it can be cancelled.
+	// A dispatcher is held only from its creation, and admits no operator until the hold ends, so there is none to cancel.
 	unreachable := fsm.Cell{Slot: fsm.SlotHeld, Ask: fsm.ReqCancel}
 	require.Contains(t, fsm.AdmissionCells(), unreachable)
 	for _, cell := range fsm.AdmissionCells() {
 		switch {
 		case cell == unreachable && visited[cell] != 0:
-			t.Errorf("a script visits %s, which was thought to be out of reach: expect it like the others", cell)
+			t.Errorf("a script visits %s, which is listed as unreachable", cell)
 		case cell != unreachable && visited[cell] == 0:
 			t.Errorf("no script of testdata visits %s", cell)
 		}

@@ -6,8 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestTheFirstMoveOfAllMoves walks one dispatcher through Add and Move and back to absent.
-func TestTheFirstMoveOfAllMoves(t *testing.T) {
+func TestDispatcherIsAddedMovedAndUnplaced(t *testing.T) {
 	s := New()
 	index := uint64(0)
 	do := func(c Command) Verdict {

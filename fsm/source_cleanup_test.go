@@ -70,7 +70,9 @@ func TestSlotLifecycle(t *testing.T) {
 	do(late, fsm.UnknownChangefeed)
 	id := do(reserve, fsm.Accepted)
 	do(late, fsm.ChangefeedExists)
-	commit := fsm.Proposal{Level: fsm.Level3, Request: "r", Fingerprint: fsm.Digest{A: 1}, Command: &fsm.CommitChangefeed{ID: id, Create: create}}
+	commit := fsm.Proposal{
+		Level: fsm.Level3, Request: "r", Fingerprint: fsm.Digest{A: 1}, Command: &fsm.CommitChangefeed{ID: id, Create: create},
+	}
 	propose(commit, fsm.Accepted)
 	do(&fsm.AdvanceCleanup{ID: id, Step: fsm.CleanupAbort}, fsm.ChangefeedExists)
 

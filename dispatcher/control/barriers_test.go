@@ -53,7 +53,7 @@ func (h *harness) runAll(feed fsm.Changefeed, n *fakeNode) (pairs []fsm.Pair) {
 
 // A sync point from first report to completion. Each report is applied once, the writer is ordered to write and the others
 // to pass, and retransmissions need no log entry.
-func TestASyncPointGoesThrough(t *testing.T) {
+func TestSyncPointCompletes(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -76,9 +76,9 @@ func TestASyncPointGoesThrough(t *testing.T) {
 		h.pass(1900 * time.Millisecond)
 		require.Equal(t, []fsm.Reason{fsm.ReportInert, fsm.ReportInert, fsm.ReportInert}, n1.response(seq))
 		entries, _ = of[*fsm.ReportBarrier](h.log)
-		require.Len(t, entries, 1, "said again, answered from the view")
+		require.Len(t, entries, 1, "a retransmission is answered from the view")
 		write := n1.barrierOrders()
-		require.InDelta(t, 4, len(write), 1, "told at once, then every half second")
+		require.InDelta(t, 4, len(write), 1, "sent immediately, then every half second")
 		for _, o := range write {
 			require.Equal(t, fsm.ActionWrite, o.Action)
 			require.Equal(t, []fsm.Pair{trigger}, o.Pairs)
@@ -98,7 +98,7 @@ func TestASyncPointGoesThrough(t *testing.T) {
 		n1.forget()
 		n1.sendBarrierReports(word(key, fsm.SaidPassed, spans[0]))
 		h.pass(100 * time.Millisecond)
-		require.Empty(t, n1.barrierOrders(), "those that are left have been told")
+		require.Empty(t, n1.barrierOrders(), "the remaining dispatchers have their orders")
 		seq = n1.sendBarrierReports(word(key, fsm.SaidPassed, spans...))
 		h.pass(100 * time.Millisecond)
 		require.Equal(t, []fsm.Reason{fsm.ReportInert, fsm.ReportCounted, fsm.ReportCounted}, n1.response(seq))
@@ -108,14 +108,14 @@ func TestASyncPointGoesThrough(t *testing.T) {
 		seq = n1.sendBarrierReports(word(key, fsm.SaidWaiting, spans[1]))
 		h.pass(2 * time.Second)
 		require.Equal(t, []fsm.Reason{fsm.BarrierPass}, n1.response(seq))
-		require.Empty(t, n1.barrierOrders(), "nothing is left to be done")
+		require.Empty(t, n1.barrierOrders(), "no orders remain")
 		require.Zero(t, h.leader.current().peer(n1.inc).connected().due())
 		require.NoError(t, h.log.View().CheckInvariants())
 	})
 }
 
-// R35: an aggregate report needs one entry and one result for a node's whole running set. A retransmission needs no entry.
-func TestReview_R35_OneWordForEverythingOfANode(t *testing.T) {
+// An aggregate report needs one entry and one result for a node's whole running set. A retransmission needs no entry.
+func TestHazard_AggregateReportCoversANode(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -144,7 +144,7 @@ func TestReview_R35_OneWordForEverythingOfANode(t *testing.T) {
 }
 
 // Reports with many placements are split into commands that each fit into an entry, and their results stay in order.
-func TestWordsThatDoNotFitIntoOneEntryAreCut(t *testing.T) {
+func TestLargeBarrierReportsAreSplitAcrossEntries(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -179,12 +179,12 @@ func TestWordsThatDoNotFitIntoOneEntryAreCut(t *testing.T) {
 			require.NoError(t, err)
 			require.LessOrEqual(t, len(data), 64<<10)
 		}
-		require.Equal(t, 1, n.ordered()[orderKey{fsm.OrderStop, pairs[17]}], "what is not current must stop")
+		require.Equal(t, 1, n.ordered()[orderKey{fsm.OrderStop, pairs[17]}], "a stale placement must stop")
 	})
 }
 
 // A report with an unknown outcome gets no response, so the node retransmits it.
-func TestAWordWithAnUnknownOutcomeIsNotAnswered(t *testing.T) {
+func TestBarrierReportWithAnUnknownOutcomeGetsNoResponse(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -208,8 +208,8 @@ func TestAWordWithAnUnknownOutcomeIsNotAnswered(t *testing.T) {
 	})
 }
 
-// R38 for barrier reports: an epoch that this server has not issued proves the server stale.
-func TestReview_R38_AWordOfAnUnissuedEpochClosesTheSession(t *testing.T) {
+// An epoch that this server has not issued proves the server stale.
+func TestHazard_BarrierReportOfAnUnissuedEpochClosesTheSession(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n := h.join("n1")
@@ -224,7 +224,7 @@ func TestReview_R38_AWordOfAnUnissuedEpochClosesTheSession(t *testing.T) {
 
 // Only the nodes that an open barrier is waiting for are polled. R44: past its deadline, the barrier is shown as stuck, with
 // the missing dispatchers.
-func TestReview_R44_AnEventThatWaitsAsksAndShows(t *testing.T) {
+func TestHazard_OpenBarrierPollsMissingNodesAndShowsAsStuck(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -243,14 +243,14 @@ func TestReview_R44_AnEventThatWaitsAsksAndShows(t *testing.T) {
 		h.pass(15 * time.Second)
 		require.InDelta(t, 3, len(n2.got(isQuestion)), 1, "after two seconds, then every five")
 		require.Equal(t, key, n2.got(isQuestion)[0].AskBarriers.Key)
-		require.Empty(t, n1.got(isQuestion), "its word has been counted")
+		require.Empty(t, n1.got(isQuestion), "its report was accepted")
 		h.pass(10 * time.Second)
 		o, leads := h.leader.Overview()
 		require.True(t, leads)
 		require.Len(t, o.Barriers, 1)
 		shown := o.Barriers[0]
 		require.NotZero(t, shown.Barrier.StuckAt)
-		require.Equal(t, []fsm.DispatcherID{b.Dispatcher, 3, 4}, shown.Missing, "2 does not answer, 3 and the trigger run nowhere")
+		require.Equal(t, []fsm.DispatcherID{b.Dispatcher, 3, 4}, shown.Missing, "2 does not respond; 3 and the trigger are not placed")
 		require.Equal(t, []int{4, 3, 4}, []int{shown.Members, shown.Behind, shown.Unpassed})
 		require.Greater(t, shown.OpenMS, uint64(25_000))
 
@@ -270,7 +270,7 @@ func TestReview_R44_AnEventThatWaitsAsksAndShows(t *testing.T) {
 
 // For any report and state, a result from the view equals the result of Apply, and Apply changes nothing. A failure prints
 // its seed and the command to rerun it.
-func TestFindBarrierAgreesWithApply(t *testing.T) {
+func TestBarrierResultsFromTheViewAgreeWithApply(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newBarrierWorld(t)
 		for range rapid.IntRange(5, 60).Draw(t, "steps") {
@@ -306,7 +306,9 @@ func (w *barrierWorld) step() {
 	t := w.t
 	row := rapid.SampledFrom(slices.Collect(w.log.View().Dispatchers())).Draw(t, "dispatcher")
 	id := row.ID
-	switch rapid.SampledFrom([]string{"place", "report", "report", "move", "remove", "table", "advance", "word", "word", "word", "word", "all"}).Draw(t, "step") {
+	switch rapid.SampledFrom([]string{
+		"place", "report", "report", "move", "remove", "table", "advance", "word", "word", "word", "word", "all",
+	}).Draw(t, "step") {
 	case "place":
 		w.log.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: id, To: rapid.SampledFrom([]fsm.NodeName{"n1", "n2"}).Draw(t, "to")})
 	case "report":
@@ -389,7 +391,7 @@ func (w *barrierWorld) compare(inc fsm.Incarnation, rep fsm.BarrierReport) {
 	}
 	require.Equal(w.t, v.Reports[0], got, "%v of %v", rep.What, rep.Key)
 	after := w.log.View()
-	require.Equal(w.t, everything(before), everything(after), "an answer without an entry must not have needed one")
+	require.Equal(w.t, everything(before), everything(after), "a report answered from the view must not change the state")
 }
 
 func everything(v *fsm.View) (out []any) {

@@ -13,7 +13,7 @@ import (
 
 // B23: dispatchers move off a node whose sinks hang in Close. Passing the deadline only marks the operators as stuck. The
 // destination starts once the origin confirms the stop or its lease expires.
-func TestField_B23_ADeadlineHandsNothingOver(t *testing.T) {
+func TestField_B23_DeadlineDoesNotReassignWork(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		policy := fsm.DefaultPolicy()
@@ -40,11 +40,11 @@ func TestField_B23_ADeadlineHandsNothingOver(t *testing.T) {
 			stuck++
 		}
 		require.Equal(t, 7, stuck)
-		require.Empty(t, n2.ordered(), "no deadline hands work over")
+		require.Empty(t, n2.ordered(), "a deadline must not reassign work")
 
 		n1.sendReport(fsm.ReportStopped, left[0])
 		h.pass(500 * time.Millisecond)
-		require.Equal(t, 1, n2.holds(), "what has stopped goes on elsewhere")
+		require.Equal(t, 1, n2.holds(), "stopped dispatchers continue elsewhere")
 
 		n2.forget()
 		require.Equal(t, fsm.Accepted, h.log.do(&fsm.FenceNode{Node: "n1", Why: "its sinks do not close"}).Reason)
@@ -56,7 +56,7 @@ func TestField_B23_ADeadlineHandsNothingOver(t *testing.T) {
 		acks := n1.got(isAck)
 		over := acks[len(acks)-1].at - h.timing.Tick + h.timing.Lease // the ack came at most a tick after its heartbeat
 		for _, m := range n2.got(func(m received) bool { return isOrders(m) && len(m.Orders.Orders) > 0 }) {
-			require.GreaterOrEqual(t, m.at, over, "the lease of the old owner is not over")
+			require.GreaterOrEqual(t, m.at, over, "the old owner's lease has not expired")
 		}
 	})
 }
@@ -65,9 +65,9 @@ func TestField_B23_ADeadlineHandsNothingOver(t *testing.T) {
 // extends no lease.
 func TestField_B42_ALeaderWithoutAQuorumAcknowledgesNothing(t *testing.T) {
 	for name, cut := range map[string]hooks{
-		"what it proposes hangs":         {delay: func(fsm.Proposal) time.Duration { return time.Hour }},
-		"what it proposes may come true": {lose: func(fsm.Proposal) error { return errUnknown }},
-		"what it proposes is refused":    {reject: func(fsm.Proposal) error { return errNotProposed }},
+		"proposals hang":                    {delay: func(fsm.Proposal) time.Duration { return time.Hour }},
+		"proposals have an unknown outcome": {lose: func(fsm.Proposal) error { return errUnknown }},
+		"proposals are rejected":            {reject: func(fsm.Proposal) error { return errNotProposed }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(h *harness) {
@@ -79,7 +79,7 @@ func TestField_B42_ALeaderWithoutAQuorumAcknowledgesNothing(t *testing.T) {
 				n.forget()
 				h.pass(3 * h.timing.Lease)
 				require.Empty(h.t, n.got(isAck), "an ack without a quorum")
-				require.NotEmpty(h.t, h.gaveUp(), "nor does it go on like that")
+				require.NotEmpty(h.t, h.gaveUp(), "the leader steps down")
 			})
 		})
 	}
@@ -87,7 +87,7 @@ func TestField_B42_ALeaderWithoutAQuorumAcknowledgesNothing(t *testing.T) {
 
 // B44: a leader is paused and deposed, and on resuming sees every node as silent. Even if its expiries are forwarded to the
 // new leader, they expect old ticks and have no effect. A node that reached only the old leader gets no lease.
-func TestField_B44_AStalledLeadersExpiriesTakeNothingAway(t *testing.T) {
+func TestField_B44_StalledLeaderCannotExpireNodes(t *testing.T) {
 	const nodes = 20
 	inBubble(t, func(h *harness) {
 		t := h.t
@@ -114,11 +114,11 @@ func TestField_B44_AStalledLeadersExpiriesTakeNothingAway(t *testing.T) {
 		for range 3 * h.timing.Lease / h.timing.Tick {
 			v := h.log.do(&fsm.Tick{ElapsedMS: 100, Base: loyal.inc, Bits: bits})
 			require.Equal(t, fsm.Accepted, v.Reason)
-			require.Empty(t, v.RefusedNames, "an expiry took a lease away that is renewed")
+			require.Empty(t, v.RefusedNames, "a renewed lease was expired")
 			h.pass(h.timing.Tick)
 		}
 		require.GreaterOrEqual(t, h.leader.Counters().ExpiriesRefused, uint64(nodes-1), "the old leader tried")
-		require.Empty(t, loyal.got(isAck), "nobody extends a lease whose tick is not in the log")
+		require.Empty(t, loyal.got(isAck), "a lease is extended only by a committed tick")
 		h.log.mu.Lock()
 		view := h.log.s.View()
 		h.log.mu.Unlock()
@@ -134,7 +134,7 @@ func TestField_B44_AStalledLeadersExpiriesTakeNothingAway(t *testing.T) {
 
 // B46: in three consecutive terms the server is the leader but nothing commits. It steps down each time, and no timer left
 // from those terms expires a node.
-func TestField_B46_ATermThatCannotBeginIsGivenUpWithItsTimers(t *testing.T) {
+func TestField_B46_FailedTermLeavesNoTimers(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.feed("a", 3)
@@ -146,13 +146,13 @@ func TestField_B46_ATermThatCannotBeginIsGivenUpWithItsTimers(t *testing.T) {
 			h.lead(h.log.begin("s1"))
 			n.open()
 			h.pass(h.timing.LeaderGivesUpAfter() + 2*h.timing.Tick)
-			require.GreaterOrEqual(t, len(h.gaveUp()), i+1, "a leader whose ticks do not commit gives up")
+			require.GreaterOrEqual(t, len(h.gaveUp()), i+1, "a leader whose ticks do not commit steps down")
 			require.ErrorIs(t, h.depose(), errCanceled)
 			entries := len(h.log.entries)
 			h.log.hook(hooks{})
 			h.pass(200 * time.Millisecond)
 			require.Len(t, h.log.entries, entries, "a timer of an ended term has proposed something")
-			require.Nil(t, h.leader.Leases(), "nobody leads here")
+			require.Nil(t, h.leader.Leases(), "this server is not the leader")
 		}
 		last, _ := of[*fsm.ExpireNode](h.log)
 		require.Empty(t, last)

@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-func TestASoundNodeIsAcknowledgedAndPlaced(t *testing.T) {
+func TestHealthyNodeIsAcknowledgedAndGetsWork(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.feed("a", 4)

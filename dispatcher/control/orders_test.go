@@ -11,7 +11,7 @@ import (
 )
 
 // Orders are retransmitted only until the state changes. New orders are sent immediately.
-func TestOrdersAreRepeatedUntilTheStateChanges(t *testing.T) {
+func TestOrdersAreRetransmittedUntilTheStateChanges(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -32,7 +32,7 @@ func TestOrdersAreRepeatedUntilTheStateChanges(t *testing.T) {
 			require.Equal(t, uint64(1), m.Orders.Term)
 			require.Equal(t, start, keyOf(m.Orders.Orders[0]))
 			if i > 0 {
-				require.Greater(t, m.Orders.Index, orders[i-1].Orders.Index, "a repetition comes from the newest state")
+				require.Greater(t, m.Orders.Index, orders[i-1].Orders.Index, "a retransmission comes from the newest state")
 			}
 		}
 		n.with(func() { n.held[p] = true })
@@ -45,7 +45,7 @@ func TestOrdersAreRepeatedUntilTheStateChanges(t *testing.T) {
 }
 
 // A new order must not cause the others to be retransmitted.
-func TestANewOrderGoesOutAlone(t *testing.T) {
+func TestNewOrderIsSentAlone(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -91,16 +91,16 @@ func TestOrdersOfALargeStateComeInBoundedMessages(t *testing.T) {
 			require.Equal(t, i < len(messages)-1, m.Orders.More)
 		}
 		h.pass(time.Second)
-		require.Len(t, n.ordered(), ordersWindow, "these are repeated")
+		require.Len(t, n.ordered(), ordersWindow, "these are retransmitted")
 		n.with(func() { n.ignoreOrders = false })
 		h.pass(3 * time.Second)
 		require.Len(t, n.ordered(), spans)
-		require.False(t, h.log.View().HasPending(n.inc), "all of it runs")
+		require.False(t, h.log.View().HasPending(n.inc), "all dispatchers run")
 	})
 }
 
 // A node that stops reading delays no other node, and gets only the latest orders when it resumes.
-func TestASlowSessionGetsTheNewestAndDelaysNobody(t *testing.T) {
+func TestSlowSessionGetsTheLatestOrdersAndDelaysNoOther(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -133,7 +133,7 @@ func TestASlowSessionGetsTheNewestAndDelaysNobody(t *testing.T) {
 				older++
 			}
 		}
-		require.LessOrEqual(t, older, 1, "at most the message that was on its way")
+		require.LessOrEqual(t, older, 1, "at most the message in flight")
 		starts := 0
 		for _, m := range slow.got(isOrders)[older:] {
 			for _, o := range m.Orders.Orders {
@@ -144,7 +144,7 @@ func TestASlowSessionGetsTheNewestAndDelaysNobody(t *testing.T) {
 			}
 		}
 		require.Equal(t, 1, starts)
-		require.LessOrEqual(t, len(slow.got(isAck)), 3, "one was on its way; then only the newest")
+		require.LessOrEqual(t, len(slow.got(isAck)), 3, "the message in flight, then only the latest")
 	})
 }
 
@@ -233,7 +233,7 @@ func TestReportsThatChangeNothingNeedNoEntry(t *testing.T) {
 }
 
 // For every report in every phase, the view's result agrees with Apply.
-func TestFindAgreesWithApply(t *testing.T) {
+func TestReportResultsFromTheViewAgreeWithApply(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		require.ErrorIs(t, h.depose(), errCanceled)

@@ -11,9 +11,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// R39: a drain is confirmed once, when the state has no placements on the node and a later heartbeat agrees. The drain
-// outlives the process: the next incarnation gets no work and must confirm again.
-func TestReview_R39_ADrainEndsOnTheWordOfTheCurrentIncarnation(t *testing.T) {
+// A drain is confirmed once, when the state has no placements on the node and a later heartbeat agrees. The drain outlives
+// the process: the next incarnation gets no work and must confirm again.
+func TestHazard_DrainIsConfirmedByTheCurrentIncarnation(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.feed("a", 6)
@@ -29,7 +29,7 @@ func TestReview_R39_ADrainEndsOnTheWordOfTheCurrentIncarnation(t *testing.T) {
 		n1.with(func() { n1.ignoreOrders, n1.noHeartbeats = false, true })
 		h.pass(700 * time.Millisecond)
 		confirms, _ := of[*fsm.ConfirmDrain](h.log)
-		require.Empty(t, confirms, "the state has nothing there, but the node has not said so")
+		require.Empty(t, confirms, "the node has not yet reported that it is empty")
 		require.Zero(t, h.log.View().DrainLeft(n1.row()))
 		n1.with(func() { n1.noHeartbeats = false })
 		h.pass(5 * time.Second)
@@ -63,7 +63,7 @@ func TestADrainWithoutAnotherNodeMovesNothing(t *testing.T) {
 		h.feed("b", 2)
 		h.pass(10 * time.Second)
 		require.Equal(t, 4, n.holds())
-		require.Equal(t, fsm.Absent, h.dispatcher(5).Phase, "what is absent stays absent")
+		require.Equal(t, fsm.Absent, h.dispatcher(5).Phase, "absent dispatchers stay absent")
 		o, _ := h.leader.Overview()
 		require.True(t, o.Drains[0].Stays)
 		require.False(t, o.Drains[0].Done)
@@ -74,9 +74,9 @@ func TestADrainWithoutAnotherNodeMovesNothing(t *testing.T) {
 	})
 }
 
-// R18: a live node never confirms a stop. The policy cancels the move once, then fences the node, and its work is
-// reassigned. Until then the operator is shown as stuck, with the placement that it waits for.
-func TestReview_R18_ThePolicyFencesWhoNeverConfirms(t *testing.T) {
+// A live node never confirms a stop. The policy cancels the move once, then fences the node, and its work is reassigned.
+// Until then the operator is shown as stuck, with the placement that it waits for.
+func TestHazard_PolicyFencesANodeThatNeverConfirmsAStop(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		policy := fsm.DefaultPolicy()
@@ -118,7 +118,7 @@ func TestReview_R18_ThePolicyFencesWhoNeverConfirms(t *testing.T) {
 }
 
 // Rejected moves, cancellations and fences are retried with exponential backoff while their subject is unchanged.
-func TestRefusedRepairsDoNotLoop(t *testing.T) {
+func TestRejectedRepairsBackOff(t *testing.T) {
 	for name, is := range map[string]func(fsm.Command) bool{
 		"cancel": func(c fsm.Command) bool { _, ok := c.(*fsm.CancelOperator); return ok },
 		"fence":  func(c fsm.Command) bool { _, ok := c.(*fsm.FenceNode); return ok },
@@ -158,8 +158,8 @@ func TestRefusedRepairsDoNotLoop(t *testing.T) {
 	}
 }
 
-// R46: only the scheduler backs off after failures. Admission ignores them, so a user need not wait.
-func TestReview_R46_BackOffIsTheSchedulersAlone(t *testing.T) {
+// Only the scheduler backs off after failures. Admission ignores them, so a user need not wait.
+func TestHazard_OnlyTheSchedulerBacksOff(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n := h.join("n1")
@@ -181,8 +181,8 @@ func TestReview_R46_BackOffIsTheSchedulersAlone(t *testing.T) {
 	})
 }
 
-// R36: the expiry of fenced nodes is not throttled.
-func TestReview_R36_FencedNodesAreNotSlowedDown(t *testing.T) {
+// The expiry of fenced nodes is not throttled.
+func TestHazard_ExpiryOfFencedNodesIsNotThrottled(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		for _, name := range []fsm.NodeName{"n1", "n2", "n3"} {
@@ -200,7 +200,7 @@ func TestReview_R36_FencedNodesAreNotSlowedDown(t *testing.T) {
 }
 
 // A new node gets its share, with one move at a time per dispatcher, and then balancing stops.
-func TestANodeThatComesLateGetsItsShare(t *testing.T) {
+func TestNewNodeGetsItsShare(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.feed("a", 11)
@@ -208,7 +208,7 @@ func TestANodeThatComesLateGetsItsShare(t *testing.T) {
 		h.pass(40 * time.Second)
 		n2 := h.join("n2")
 		h.pass(9 * time.Second)
-		require.Zero(t, n2.holds(), "it might go again at once")
+		require.Zero(t, n2.holds(), "a new node might leave again immediately")
 		h.pass(10 * time.Second)
 		require.Equal(t, 7, n1.holds())
 		require.Equal(t, 5, n2.holds())
@@ -219,7 +219,7 @@ func TestANodeThatComesLateGetsItsShare(t *testing.T) {
 }
 
 // Reported row counts yield a rate, which drops to zero without reports.
-func TestRatesAreWhatNodesSayLately(t *testing.T) {
+func TestRatesFollowRecentProgress(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())

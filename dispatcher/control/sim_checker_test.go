@@ -62,7 +62,8 @@ const (
 
 func countNames() [countAll]string {
 	return [countAll]string{
-		"expiries", "terms", "acks that counted", "starts of dispatchers", "names refused by ticks", "stalled clocks found", "faults", "requests admitted",
+		"expiries", "terms", "accepted acks", "starts of dispatchers", "incarnations rejected by ticks",
+		"stalled clocks found", "faults", "requests admitted",
 	}
 }
 
@@ -143,7 +144,7 @@ func (j *simChecker) expired(c *fsm.ExpireNode) {
 		return
 	}
 	margin := j.w.now - j.closing(h.gate)
-	j.w.tracef("%s is expired, its lease was over %v before", c.Node, margin)
+	j.w.tracef("%s is expired, %v after its lease ended", c.Node, margin)
 	j.worst = min(j.worst, margin)
 	if margin <= 0 {
 		j.violation("a lease is over before the work is given away: %v of %s may write for %v after its expiry", c.Incarnation, c.Node, -margin)
@@ -189,7 +190,8 @@ func (j *simChecker) heard(s *simServer, inc fsm.Incarnation, seq uint64) {
 // after the heartbeat arrived.
 func (j *simChecker) acknowledged(s *simServer, n *simNode, inc fsm.Incarnation, a *session.Ack) {
 	if a.Index == 0 || a.Index > uint64(s.applied) {
-		j.violation("an ack follows an applied tick: %s acknowledges heartbeat %d of %s with index %d, and has applied %d", s.name(), a.Seq, n, a.Index, s.applied)
+		j.violation("an ack follows an applied tick: %s acknowledges heartbeat %d of %s with index %d, and has applied %d",
+			s.name(), a.Seq, n, a.Index, s.applied)
 		return
 	}
 	e := &j.entries[a.Index-1]
@@ -198,9 +200,11 @@ func (j *simChecker) acknowledged(s *simServer, n *simNode, inc fsm.Incarnation,
 	case !arrived:
 		j.violation("an ack follows a heartbeat: %s acknowledges heartbeat %d of %v, which has not come", s.name(), a.Seq, inc)
 	case e.term != a.Term || !e.named[inc]:
-		j.violation("an ack follows a tick that accepted the name: %s acknowledges heartbeat %d of %s with entry %d, which did not", s.name(), a.Seq, n, a.Index)
+		j.violation("an ack follows a tick that accepted the name: %s acknowledges heartbeat %d of %s with entry %d, which did not",
+			s.name(), a.Seq, n, a.Index)
 	case e.at < at:
-		j.violation("an ack follows an entry that is younger than the heartbeat: %s acknowledges heartbeat %d of %s, which came %v after entry %d was appended",
+		j.violation("an ack follows an entry that is younger than the heartbeat: %s acknowledges heartbeat %d of %s, which came "+
+			"%v after entry %d was appended",
 			s.name(), a.Seq, n, at-e.at, a.Index)
 	}
 }

@@ -108,11 +108,11 @@ func (f *simFaults) inject(w *simWorld) {
 		w.partition(s.host, w.oneIn(2), true, func(int) bool { return true })
 	case 6:
 		d := w.between(100*time.Millisecond, 3*time.Second)
-		w.tracef("%s stands still for %v", s.name(), d)
+		w.tracef("%s is paused for %v", s.name(), d)
 		s.pause(d)
 	case 7:
 		d := w.between(100*time.Millisecond, 3*w.timing.Lease)
-		w.tracef("%s stands still for %v", n, d)
+		w.tracef("%s is paused for %v", n, d)
 		n.pause(d)
 	case 8:
 		f.restart(w, s)
@@ -141,7 +141,7 @@ func (f *simFaults) inject(w *simWorld) {
 // pauseClock pauses a node's process and its clock.
 func (f *simFaults) pauseClock(w *simWorld, n *simNode) {
 	d := w.between(20*time.Millisecond, 3*w.timing.Lease)
-	w.tracef("%s and its clock stand still for %v", n, d)
+	w.tracef("%s and its clock are paused for %v", n, d)
 	for _, h := range w.checker.holders { // its earlier processes are measured with the same clock
 		h.unsound = h.unsound || h.node == n
 	}
@@ -184,7 +184,7 @@ func (w *simWorld) partition(host int, from, to bool, others func(int) bool) {
 // second starts another process under the first node's name.
 func (w *simWorld) second() {
 	if w.twin.down {
-		w.tracef("a second process comes under the name %s", w.twin.name)
+		w.tracef("a second process starts under the name %s", w.twin.name)
 		w.twin.boot()
 	}
 }
@@ -240,7 +240,9 @@ func (w *simWorld) command(v *fsm.View) fsm.Command {
 		if row.Span.End != "" && row.Span.End <= key {
 			return nil
 		}
-		return &fsm.AdmitOperator{Op: fsm.OpSplit, Dispatcher: row.ID, Spans: []fsm.Span{{Start: row.Span.Start, End: key}, {Start: key, End: row.Span.End}}}
+		return &fsm.AdmitOperator{
+			Op: fsm.OpSplit, Dispatcher: row.ID, Spans: []fsm.Span{{Start: row.Span.Start, End: key}, {Start: key, End: row.Span.End}},
+		}
 	case 5:
 		for _, next := range rows {
 			if next.Table == row.Table && row.Span.End != "" && next.Span.Start == row.Span.End {
@@ -249,7 +251,7 @@ func (w *simWorld) command(v *fsm.View) fsm.Command {
 		}
 		return nil
 	case 6:
-		return &fsm.FenceNode{Node: to, Why: "somebody wants it"}
+		return &fsm.FenceNode{Node: to, Why: "user request"}
 	case 7:
 		for op := range v.Operators() {
 			return &fsm.CancelOperator{Op: op.ID}

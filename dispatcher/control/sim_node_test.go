@@ -101,7 +101,9 @@ func (n *simNode) register() {
 	n.on(500*time.Millisecond, again)
 	up, down := newSimPipe(&n.simProcess, &s.simProcess), newSimPipe(&s.simProcess, &n.simProcess)
 	up.send(func() {
-		c := &fsm.RegisterNode{Node: n.name, LeaseMS: uint32(n.lease.Milliseconds()), ClockClass: uint8(n.clock.class), Protocol: session.Protocol}
+		c := &fsm.RegisterNode{
+			Node: n.name, LeaseMS: uint32(n.lease.Milliseconds()), ClockClass: uint8(n.clock.class), Protocol: session.Protocol,
+		}
 		s.request("node", c, func(v fsm.Verdict, err error) {
 			down.send(func() {
 				if !asked || n.life != life || err != nil || !v.OK() {
@@ -169,7 +171,7 @@ func (n *simNode) heartbeat() {
 
 // over ends a fenced incarnation and starts the next.
 func (n *simNode) over() {
-	n.w.tracef("%s is over: %v", n, n.gate.State().Reason)
+	n.w.tracef("the incarnation of %s has ended: %v", n, n.gate.State().Reason)
 	n.drop()
 	n.on(n.w.upTo(100*time.Millisecond), n.register)
 }

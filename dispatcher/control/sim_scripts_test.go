@@ -32,7 +32,7 @@ func (f *simFaults) edge(w *simWorld) {
 		n = w.nodes[w.rand.IntN(simNodes)]
 	}
 	d := fence.Wait(n.lease, n.clock.class, clock.BootRaw) + w.between(-350*time.Millisecond, 100*time.Millisecond)
-	w.tracef("nothing of %s reaches a server for %v", n, d)
+	w.tracef("%s cannot reach any server for %v", n, d)
 	w.partition(n.host, true, false, func(o int) bool { return o < simServers })
 	w.after(d, func() {
 		if f.over {
@@ -58,7 +58,7 @@ func (f *simFaults) race(w *simWorld) time.Duration {
 		return 0
 	}
 	inc := n.inc
-	w.tracef("%s is heard again when it is about to expire", n)
+	w.tracef("a heartbeat of %s arrives just before its expiry", n)
 	w.second()
 	w.partition(n.host, true, false, func(o int) bool { return o < simServers })
 	var l *simServer
@@ -169,7 +169,7 @@ func (f *simFaults) lateStart(w *simWorld) time.Duration {
 	if d == 0 {
 		return 0
 	}
-	w.tracef("the start of dispatcher %d on %s will come twice", d, n)
+	w.tracef("the start order of dispatcher %d on %s will be delivered twice", d, n)
 	w.request(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: d, FromAny: true, To: n.name})
 	var x *simWorker
 	started := func() bool {
@@ -221,7 +221,7 @@ func (f *simFaults) endStart(w *simWorld, a *simServer, n, m *simNode, x *simWor
 	case simMoved:
 		n.runs(x)
 	case simRanAndEnded:
-		w.tracef("%v ends by itself on %s", x.pair, n)
+		w.tracef("%v fails on %s", x.pair, n)
 		n.ended(x, fsm.ReportStopped)
 	}
 	d := x.pair.Dispatcher
@@ -251,7 +251,7 @@ func (f *simFaults) endStart(w *simWorld, a *simServer, n, m *simNode, x *simWor
 
 // comeBack connects the node to the paused leader and resumes that leader.
 func (f *simFaults) comeBack(w *simWorld, a *simServer, n *simNode) {
-	w.tracef("%s goes on, and %s comes back to it", a.name(), n)
+	w.tracef("%s resumes, and %s reconnects to it", a.name(), n)
 	w.partition(a.host, true, true, func(o int) bool { return o < simServers })
 	n.connect(a.host)
 	w.after(60*time.Millisecond, func() {

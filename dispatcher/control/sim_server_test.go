@@ -378,7 +378,7 @@ func (s *simServer) endTerm() {
 
 // stepDown is called by the loop when its ticks are not applied.
 func (s *simServer) stepDown(string) {
-	s.w.tracef("%s gives up", s.name())
+	s.w.tracef("%s steps down", s.name())
 	s.on(s.w.upTo(10*time.Millisecond), func() {
 		s.deposed()
 		s.patience = s.w.between(600*time.Millisecond, 900*time.Millisecond)

@@ -17,12 +17,12 @@ import (
 )
 
 var (
-	simFirst = flag.Uint64("sim.first", 0, "seed of the first schedule; 0: one is drawn")
-	simSeeds = flag.Uint64("sim.seeds", 100, "number of schedules")
-	simTwice = flag.Uint64("sim.twice", 100, "one schedule in so many runs twice and must do the same")
-	simStop  = flag.Int("sim.stop", 3, "stop after so many violations; 0: never")
-	simTells = flag.Int("sim.trace", 60, "how many of the last events a failure shows")
-	simShows = flag.Bool("sim.show", false, "show all that happens in the first schedule")
+	simFirst      = flag.Uint64("sim.first", 0, "seed of the first schedule; 0: random")
+	simSeeds      = flag.Uint64("sim.seeds", 100, "number of schedules")
+	simTwice      = flag.Uint64("sim.twice", 100, "run every Nth schedule twice to check determinism")
+	simStop       = flag.Int("sim.stop", 3, "stop after this many violations; 0: never")
+	simTraceLines = flag.Int("sim.trace", 60, "how many of the last events a failure shows")
+	simShows      = flag.Bool("sim.show", false, "trace the whole first schedule")
 )
 
 // simNear is how close at least one of many schedules must come to a violation.
@@ -71,7 +71,8 @@ func (t *simTotal) String() string {
 	for i, name := range countNames() {
 		parts = append(parts, fmt.Sprintf("%d %s", t.counts[i], name))
 	}
-	return fmt.Sprintf("%d schedules, %d violations; %s; least time from a node's last possible write to its expiry %v (seed %d); all ran again after at most %v",
+	return fmt.Sprintf("%d schedules, %d violations; %s; least time from a node's last possible write to its expiry %v (seed "+
+		"%d); all ran again after at most %v",
 		t.done, len(t.failed), strings.Join(parts, ", "), t.worst, t.worstSeed, t.calm)
 }
 
@@ -141,10 +142,10 @@ func TestSimulation(t *testing.T) {
 		w.run()
 		lines := w.trace.lines
 		t.Errorf("seed %d: %s\nagain: go test ./dispatcher/control -run '^TestSimulation$' -sim.first=%d -sim.seeds=1\n%s",
-			o.seed, o.wrong, o.seed, strings.Join(lines[max(0, len(lines)-*simTells):], "\n"))
+			o.seed, o.wrong, o.seed, strings.Join(lines[max(0, len(lines)-*simTraceLines):], "\n"))
 	}
 	if *simSeeds >= 1000 && !t.Failed() { // fewer seeds are not significant
-		require.Less(t, total.worst, simNear, "no schedule comes close to a violation: the search is too tame")
+		require.Less(t, total.worst, simNear, "no schedule comes close to a violation: the faults are too weak")
 		for i, name := range countNames() {
 			require.NotZero(t, total.counts[i], name)
 		}

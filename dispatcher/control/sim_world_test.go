@@ -348,14 +348,14 @@ func (w *simWorld) run() (calm time.Duration) {
 	}()
 	w.after(w.between(600*time.Millisecond, 1500*time.Millisecond), func() { w.faults.begin(w) })
 	w.until(simFaultPhase, nil)
-	w.tracef("everything is mended")
+	w.tracef("all faults are healed")
 	w.faults.over = true
 	if w.hasLeaderChurn() && w.checker.wrong == "" {
 		w.churnLeaders()
 	}
 	w.healAll()
 	began := w.now
-	why := "nothing has been looked at"
+	why := "nothing was checked"
 	w.until(began+simBound, func() (ok bool) {
 		ok, why = w.checker.converged()
 		return ok

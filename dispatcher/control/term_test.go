@@ -18,7 +18,7 @@ var errCanceled = context.Canceled
 
 // B08: leadership is lost with proposals queued, orders due, a stop being reported and a node going silent. The leader
 // notices two seconds late. Nothing that it does meanwhile may take effect, and it must do nothing afterwards.
-func TestField_B08_ALeaderOnItsWayOutChangesNothing(t *testing.T) {
+func TestField_B08_DeposedLeaderChangesNothing(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.feed("a", 3)
@@ -41,7 +41,7 @@ func TestField_B08_ALeaderOnItsWayOutChangesNothing(t *testing.T) {
 		for _, e := range h.log.entries[before:] {
 			require.Equal(t, term, e.Term)
 			for _, p := range e.Proposals {
-				require.Equal(t, uint64(1), p.Term, "what is proposed late carries the term that it was thought of in")
+				require.Equal(t, uint64(1), p.Term, "a late proposal carries its original term")
 			}
 		}
 		require.Empty(t, n.got(func(m received) bool { return isAck(m) && m.at > at }), "no tick of the new term was its own")
@@ -82,7 +82,7 @@ func rowsOf(h *harness) (rows []fsm.Dispatcher) {
 }
 
 // A cancelled term ends immediately, even with proposals in flight and nodes that do not read.
-func TestATermEndsWithProposalsUnderWayAndNodesThatDoNotRead(t *testing.T) {
+func TestTermEndsDespitePendingProposalsAndBlockedSessions(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n, stuck := h.join("n1"), h.join("n2")
@@ -101,7 +101,7 @@ func TestATermEndsWithProposalsUnderWayAndNodesThatDoNotRead(t *testing.T) {
 }
 
 // Reports that are still queued when the term ends are not proposed.
-func TestReportsThatWaitAreNotProposedAfterTheTerm(t *testing.T) {
+func TestQueuedReportsAreNotProposedAfterTheTerm(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -124,14 +124,14 @@ func TestReportsThatWaitAreNotProposedAfterTheTerm(t *testing.T) {
 		require.ErrorIs(t, h.depose(), errCanceled)
 		h.pass(time.Second)
 		entries, _ := of[*fsm.ReportPlacements](h.log)
-		require.Len(t, entries, 1, "the one that was on its way")
+		require.Len(t, entries, 1, "only the one in flight")
 		_, err := r.propose(h.ctx, byLeader, &fsm.Tick{})
 		require.ErrorIs(t, err, ErrTermOver)
 	})
 }
 
 // Consecutive terms in one process share no state.
-func TestTermsFollowEachOther(t *testing.T) {
+func TestConsecutiveTermsShareNoState(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.feed("a", 2)
@@ -150,9 +150,9 @@ func TestTermsFollowEachOther(t *testing.T) {
 			acks := n.got(isAck)
 			require.NotEmpty(t, acks)
 			require.Equal(t, term, acks[0].Ack.Term)
-			require.Zero(t, acks[0].Ack.ElapsedNS, "times between acks are of one term")
+			require.Zero(t, acks[0].Ack.ElapsedNS, "elapsed times do not span terms")
 		}
-		require.Equal(t, fsm.NodeStatusLive, n.row().Status, "a change of leaders expires nobody")
+		require.Equal(t, fsm.NodeStatusLive, n.row().Status, "a leader change expires no node")
 		require.ErrorContains(t, h.leader.Run(h.ctx, 99), "has not ended")
 		require.EqualValues(t, 5, h.leader.Counters().Terms)
 	})
@@ -178,7 +178,7 @@ func TestTicksCarryTheTimeBetweenThem(t *testing.T) {
 }
 
 // A tick with an unknown outcome releases no acks, even if it was applied.
-func TestATickWithoutAnAnswerReleasesNothing(t *testing.T) {
+func TestTickWithAnUnknownOutcomeReleasesNoAcks(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n := h.join("n1")
@@ -244,7 +244,7 @@ func TestAcksCarryTheTimeBetweenCaptures(t *testing.T) {
 }
 
 // Each rejected session gets the matching reason code.
-func TestSessionsThatCannotBeOpened(t *testing.T) {
+func TestRejectedSessionsGetAReasonCode(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n := h.register("n1")
@@ -282,7 +282,7 @@ func TestAServerThatStopsClosesItsSessions(t *testing.T) {
 }
 
 // A rejected command is retried immediately if the dispatcher has changed, and otherwise with exponential backoff.
-func TestARefusedPlanDoesNotLoop(t *testing.T) {
+func TestRejectedPlanBacksOff(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.feed("a", 1)
@@ -324,7 +324,7 @@ func TestNoWorkForNodesThatCannotBeReached(t *testing.T) {
 }
 
 // Only the owner's progress under the current epoch counts.
-func TestProgressIsTheOwnersWord(t *testing.T) {
+func TestOnlyTheOwnersProgressCounts(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -344,12 +344,12 @@ func TestProgressIsTheOwnersWord(t *testing.T) {
 		got, ok := h.leader.Progress(1)
 		require.True(t, ok)
 		require.Equal(t, word, got)
-		require.Len(t, h.leader.current().peer(n1.inc).progress, 1, "only what it owns is kept")
+		require.Len(t, h.leader.current().peer(n1.inc).progress, 1, "only progress of the node's own placements is kept")
 		h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"})
 		h.pass(time.Second)
 		require.Equal(t, n2.inc, h.dispatcher(1).Incarnation)
 		_, ok = h.leader.Progress(1)
-		require.False(t, ok, "the new owner has not said anything yet")
+		require.False(t, ok, "the new owner has not reported yet")
 	})
 }
 
@@ -371,7 +371,7 @@ func TestLeasesDescribeTheNodes(t *testing.T) {
 	})
 }
 
-func TestSettingsThatAreMissingAreNamed(t *testing.T) {
+func TestValidateListsMissingSettings(t *testing.T) {
 	_, err := New(Config{})
 	for _, name := range []string{"Proposer", "Viewer", "Appends", "Clock", "Timers", "StepDown", "WallMS", "Logger", "Lease"} {
 		require.ErrorContains(t, err, name)

@@ -58,7 +58,7 @@ func TestWatermarksFollowTheNodes(t *testing.T) {
 }
 
 // The leader shows each kind of watermark holder, and for how long it has been the holder.
-func TestWhatHoldsAWatermarkIsShown(t *testing.T) {
+func TestWatermarkHolderIsShown(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -105,8 +105,8 @@ func TestWhatHoldsAWatermarkIsShown(t *testing.T) {
 	})
 }
 
-// R17: all dispatchers are blocked at a barrier that none has been able to report. The watermark must not pass it.
-func TestReview_R17_AnEventThatNobodyHasReportedHoldsTheWatermark(t *testing.T) {
+// All dispatchers are blocked at a barrier that none has been able to report. The watermark must not pass it.
+func TestHazard_UnreportedBarrierHoldsTheWatermark(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -133,7 +133,7 @@ func TestReview_R17_AnEventThatNobodyHasReportedHoldsTheWatermark(t *testing.T) 
 }
 
 // A node whose running set differs from the state's holds back the watermark until they agree.
-func TestAWordAboutAnotherSetRaisesNothing(t *testing.T) {
+func TestMinimumOfAnotherSetDoesNotAdvanceTheWatermark(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -150,16 +150,16 @@ func TestAWordAboutAnotherSetRaisesNothing(t *testing.T) {
 		require.Equal(t, before, h.watermark("a"))
 		w, _ := h.leader.Watermark(feed.ID)
 		require.Equal(t, HolderSet, w.Holder.Kind)
-		require.Zero(t, h.leader.Counters().CheckpointsRefused, "what Apply would refuse is not proposed")
+		require.Zero(t, h.leader.Counters().CheckpointsRefused, "a checkpoint that Apply would reject is not proposed")
 		n.with(func() { n.set[pairs[0]] = true })
 		h.pass(2 * time.Second)
 		require.Less(t, h.lag("a"), 1500*time.Millisecond)
 	})
 }
 
-// R30: dispatchers move constantly, so few heartbeats match the state's running set. The watermark must still advance, and
-// never beyond any dispatcher's written position.
-func TestReview_R30_WatermarksAdvanceDuringADrain(t *testing.T) {
+// Dispatchers move constantly, so few heartbeats match the state's running set. The watermark must still advance, and never
+// beyond any dispatcher's written position.
+func TestHazard_WatermarksAdvanceDuringADrain(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		seed := rand.Uint64()
@@ -236,7 +236,7 @@ func checkWritten(t *testing.T, h *harness, nodes []*fakeNode) {
 }
 
 // A minimum for an older set is capped at the start position of every later addition, including those in flight.
-func TestMinimaAreCarriedOverToTheSetOfNow(t *testing.T) {
+func TestMinimumOfAnOlderSetIsCappedByLaterAdditions(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -250,7 +250,7 @@ func TestMinimaAreCarriedOverToTheSetOfNow(t *testing.T) {
 		_, hash := v0.Crew(feed.ID, n.inc)
 		crew := session.Crew{Changefeed: feed.ID, SetHash: hash, Minimum: fsm.At(100)}
 		_, known := s.currentMinimum(crew)
-		require.False(t, known, "nothing is known of the set")
+		require.False(t, known, "the set is unknown")
 		s.record(v0, feed.ID, n.inc)
 		least, known := s.currentMinimum(crew)
 		require.True(t, known)
@@ -266,12 +266,12 @@ func TestMinimaAreCarriedOverToTheSetOfNow(t *testing.T) {
 		v := h.log.do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: rep})
 		s.proposed(v0, h.log.View(), n.inc, rep, v.Index)
 		least, _ = s.currentMinimum(crew)
-		require.Equal(t, h.dispatcher(2).Position, least, "it has come after the set that the word is about")
+		require.Equal(t, h.dispatcher(2).Position, least, "the placement was added after the reported set")
 
 		_, crew.SetHash = h.log.View().Crew(feed.ID, n.inc)
 		least, known = s.currentMinimum(crew)
 		require.True(t, known)
-		require.Equal(t, fsm.At(100), least, "this word is about both")
+		require.Equal(t, fsm.At(100), least, "this report covers both")
 
 		// A removal does not lower the minimum.
 		h.log.do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: []fsm.PlacementReport{report(a, fsm.ReportStopped)}})
@@ -282,7 +282,7 @@ func TestMinimaAreCarriedOverToTheSetOfNow(t *testing.T) {
 }
 
 // An addition with an unknown outcome is kept until the outcome is known.
-func TestWhatMayHaveComeIntoASetCounts(t *testing.T) {
+func TestAdditionWithAnUnknownOutcomeCounts(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -308,7 +308,7 @@ func TestWhatMayHaveComeIntoASetCounts(t *testing.T) {
 }
 
 // The history is bounded, and pruning never raises a minimum: no version is recorded below the floor.
-func TestWhatIsRememberedOfSetsHasABound(t *testing.T) {
+func TestSetHistoryIsBounded(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -339,7 +339,7 @@ func TestWhatIsRememberedOfSetsHasABound(t *testing.T) {
 }
 
 // Each watermark is sent once, and only after it is committed.
-func TestTheNodeOfTheTriggerIsToldTheWatermark(t *testing.T) {
+func TestTriggersNodeReceivesTheWatermark(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n1, n2 := h.join("n1"), h.join("n2")

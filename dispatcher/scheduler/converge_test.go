@@ -14,7 +14,7 @@ import (
 // From any state, a cluster of healthy nodes converges: all dispatchers run, draining nodes are empty, counts are within the
 // slack, and plans are empty. Each dispatcher moves a bounded number of times, never twice within the cooldown. A failure
 // prints its seed and the command to rerun it.
-func TestClustersBecomeCalm(t *testing.T) {
+func TestClustersConverge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := newCalming(t)
 		for range rapid.IntRange(1, 3).Draw(t, "upheavals") {
@@ -79,7 +79,7 @@ func (c *convergence) becomeCalm() {
 	quiet := 0
 	rows := c.w.s.DispatcherCount()
 	for round := 0; quiet < 20; round++ { // twenty rounds are as long as the cool-down
-		require.Less(c.t, round, 40*rows+200, "the cluster must become calm")
+		require.Less(c.t, round, 40*rows+200, "the cluster must converge")
 		if c.plan() == 0 {
 			quiet++
 		} else {
@@ -141,7 +141,7 @@ func (c *convergence) checkCalm() {
 }
 
 // Under randomly changing rates, no dispatcher moves twice within the cooldown, or moves back while rates are constant.
-func TestRatesBecomeEvenWithoutPingPong(t *testing.T) {
+func TestRatesBalanceWithoutOscillation(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
 		nodes, rows := rapid.IntRange(2, 4).Draw(t, "nodes"), rapid.IntRange(2, 24).Draw(t, "dispatchers")
@@ -163,7 +163,8 @@ func TestRatesBecomeEvenWithoutPingPong(t *testing.T) {
 				a := p.Command.(*fsm.AdmitOperator)
 				moves++
 				from[fmt.Sprint(a.Dispatcher, a.From)] = true
-				require.False(t, from[fmt.Sprint(a.Dispatcher, a.To)] && nodes == 2, "dispatcher %d goes back to %s in round %d", a.Dispatcher, a.To, round)
+				require.False(t, from[fmt.Sprint(a.Dispatcher, a.To)] && nodes == 2, "dispatcher %d goes back to %s in round %d",
+					a.Dispatcher, a.To, round)
 				w.must(p.Command)
 			}
 			for n := range w.s.Nodes() {

@@ -114,12 +114,12 @@ func TestPlace(t *testing.T) {
 			w.feed("a", 2)
 			return scheduler.Input{Usable: func(n fsm.Node) bool { return n.Name == "n2" }}
 		}, []string{"1->n2", "2->n2"}},
-		{"what is skipped is left out", func(w *world) scheduler.Input {
+		{"skipped dispatchers are not placed", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.feed("a", 2)
 			return scheduler.Input{Skip: func(d fsm.Dispatcher) bool { return d.ID == 1 }}
 		}, []string{"2->n1"}},
-		{"a node has only so many starts under way", func(w *world) scheduler.Input {
+		{"pending starts per node are limited", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.feed("a", 4)
 			w.must(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"})
@@ -191,19 +191,19 @@ func TestPlaceLooksPastThoseThatCannotBePlaced(t *testing.T) {
 }
 
 // A completed scan resets the cursor.
-func TestPlaceStartsAnewAfterAWholeRound(t *testing.T) {
+func TestPlaceRestartsAfterAFullScan(t *testing.T) {
 	w := newWorld(t)
 	w.node("n1")
 	w.feed("a", 3)
 	plan := w.place(scheduler.Input{
 		From: scheduler.Cursor{Changefeed: 1, Dispatcher: 2}, Limits: limits(func(l *scheduler.Limits) { l.Round = 2 }),
 	})
-	require.Equal(t, []string{"3->n1", "1->n1"}, shown(plan), "it goes on behind the cursor and wraps around")
+	require.Equal(t, []string{"3->n1", "1->n1"}, shown(plan), "the scan continues after the cursor and wraps around")
 	require.Equal(t, scheduler.Cursor{Changefeed: 1, Dispatcher: 1}, plan.Next)
 	require.Equal(t, scheduler.Cursor{}, w.place(scheduler.Input{From: plan.Next}).Next)
 }
 
-func TestLimitsUnderWhichNothingIsPlacedAreRefused(t *testing.T) {
+func TestLimitsUnderWhichNothingIsPlacedAreRejected(t *testing.T) {
 	require.NoError(t, scheduler.DefaultLimits().Validate())
 	for name, change := range map[string]func(*scheduler.Limits){
 		"Round":        func(l *scheduler.Limits) { l.Round = 0 },

@@ -163,7 +163,7 @@ func TestPolicies(t *testing.T) {
 			w.cool()
 			return scheduler.Input{}
 		}, []string{"1:n1->n2", "2:n1->n2", "3:n1->n2"}},
-		{"balance prefers what spreads a table", func(w *world) scheduler.Input {
+		{"balance prefers moves that spread a table", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.node("n2")
 			w.feed("a", 2) // 1, 2
@@ -173,7 +173,7 @@ func TestPolicies(t *testing.T) {
 			w.cool()
 			return scheduler.Input{}
 		}, []string{"4:n1->n2"}},
-		{"what has just begun to run is left alone", func(w *world) scheduler.Input {
+		{"a dispatcher in its cooldown is not moved", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.node("n2")
 			w.wait(20_000)
@@ -182,7 +182,7 @@ func TestPolicies(t *testing.T) {
 			w.wait(29_999)
 			return scheduler.Input{}
 		}, nil},
-		{"a node that has just come gets nothing for balance", func(w *world) scheduler.Input {
+		{"a node that has just joined gets no balancing moves", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.feed("a", 7)
 			w.run("n1", ids(1, 7)...)
@@ -191,7 +191,7 @@ func TestPolicies(t *testing.T) {
 			w.wait(9_999)
 			return scheduler.Input{}
 		}, nil},
-		{"what has failed is left alone until it has run for long", func(w *world) scheduler.Input {
+		{"a failed dispatcher is not moved until it is healthy", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.node("n2")
 			w.feed("a", 4)
@@ -209,7 +209,7 @@ func TestPolicies(t *testing.T) {
 			w.must(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 7, FromAny: true, To: "n2"})
 			return scheduler.Input{}
 		}, []string{"1:n1->n2", "2:n1->n2"}},
-		{"no more than so many moves for balance run together", func(w *world) scheduler.Input {
+		{"concurrent balancing moves are limited", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.node("n2")
 			w.feed("a", 9)
@@ -244,7 +244,7 @@ func TestPolicies(t *testing.T) {
 			w.cool()
 			return scheduler.Input{Loads: w.rates(map[fsm.DispatcherID]uint64{1: 5_000, 2: 1_000, 3: 1_000})}
 		}, nil},
-		{"one that would only carry the load over is left alone", func(w *world) scheduler.Input {
+		{"a move that would only shift the imbalance is skipped", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.node("n2")
 			w.feed("a", 2)
@@ -282,7 +282,7 @@ func TestPolicies(t *testing.T) {
 			w.cool()
 			return scheduler.Input{Loads: w.rates(map[fsm.DispatcherID]uint64{1: 99_000}), SplitKeys: keys("m")}
 		}, nil},
-		{"a busy dispatcher is split at the keys that its reader knows, over the nodes", func(w *world) scheduler.Input {
+		{"a busy dispatcher is split across the nodes", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.feed("a", 2)
 			w.run("n1", 1, 2)
@@ -292,7 +292,7 @@ func TestPolicies(t *testing.T) {
 				Limits: splitting(), Loads: w.rates(map[fsm.DispatcherID]uint64{1: 20_000, 2: 9_999}), SplitKeys: keys("00000000"),
 			}
 		}, []string{`split 1 into [["","00000000") ["00000000","00000001")] at [n2 n2]`}},
-		{"nor is one whose reader knows no keys split", func(w *world) scheduler.Input {
+		{"no split without keys", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.feed("a", 1)
 			w.run("n1", 1)
@@ -302,21 +302,21 @@ func TestPolicies(t *testing.T) {
 				SplitKeys: func(fsm.Dispatcher) ([]string, bool) { return nil, false },
 			}
 		}, nil},
-		{"nor at keys that do not lie in its span", func(w *world) scheduler.Input {
+		{"no split at keys outside the span", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.feed("a", 2)
 			w.run("n1", 1, 2)
 			w.cool()
 			return scheduler.Input{Limits: splitting(), Loads: w.rates(map[fsm.DispatcherID]uint64{1: 20_000}), SplitKeys: keys("00000005")}
 		}, nil},
-		{"merging is off unless asked for", func(w *world) scheduler.Input {
+		{"merging is off by default", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.feed("a", 4)
 			w.run("n1", ids(1, 4)...)
 			w.cool()
 			return scheduler.Input{Loads: w.rates(map[fsm.DispatcherID]uint64{1: 0, 2: 0, 3: 0, 4: 0})}
 		}, nil},
-		{"neighbours that write little together are joined", func(w *world) scheduler.Input {
+		{"adjacent idle spans are merged", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.feed("a", 8)
 			w.run("n1", ids(1, 8)...)
@@ -325,7 +325,7 @@ func TestPolicies(t *testing.T) {
 				1: 0, 2: 40, 3: 40, 4: 40, 5: 500, 6: 0, 8: 0, // the rate of 7 is unknown
 			})}
 		}, []string{"merge [1 2 3]"}},
-		{"no more than so many merges run together", func(w *world) scheduler.Input {
+		{"concurrent merges are limited", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.feed("a", 10)
 			w.run("n1", ids(1, 10)...)
@@ -379,9 +379,9 @@ func (w *world) grant(inc fsm.Incarnation, trigger fsm.DispatcherID) {
 	require.Equal(w.t, fsm.BarrierInWriting, b.Status)
 }
 
-// R18, R44: a stuck operator is cancelled once. If it stays stuck, the node that it waits for is fenced, one node at a time.
-// The replicated policy must enable each step.
-func TestReview_R18_WhatIsStuckIsCancelledThenItsNodeFenced(t *testing.T) {
+// A stuck operator is cancelled once. If it stays stuck, the node that it waits for is fenced, one node at a time. The
+// replicated policy must enable each step.
+func TestHazard_StuckOperatorIsCancelledThenItsNodeFenced(t *testing.T) {
 	w := newWorld(t)
 	w.node("n1")
 	w.node("n2")
@@ -394,7 +394,7 @@ func TestReview_R18_WhatIsStuckIsCancelledThenItsNodeFenced(t *testing.T) {
 	}
 	policy := w.s.Meta().Policy
 	w.wait(int(policy.OperatorDeadlineMS))
-	require.Empty(t, shown(w.place(scheduler.Input{})), "a deadline hands nothing over by itself")
+	require.Empty(t, shown(w.place(scheduler.Input{})), "a deadline alone reassigns nothing")
 
 	w.policy(func(p *fsm.Policy) { p.CancelStuck, p.FenceStuck = true, true })
 	var ops []fsm.OpID
@@ -410,20 +410,20 @@ func TestReview_R18_WhatIsStuckIsCancelledThenItsNodeFenced(t *testing.T) {
 
 	w.wait(int(policy.FenceStuckMS))
 	plan = w.place(scheduler.Input{})
-	require.Equal(t, []string{"fence n1"}, shown(plan), "of two nodes one")
+	require.Equal(t, []string{"fence n1"}, shown(plan), "one node at a time")
 	require.Contains(t, plan.Proposals[0].Command.(*fsm.FenceNode).Why, "STUCK: move")
 	w.must(plan.Proposals[0].Command)
-	require.Empty(t, shown(w.place(scheduler.Input{})), "the other one only when the first is out")
+	require.Empty(t, shown(w.place(scheduler.Input{})), "the second is fenced only after the first has expired")
 	n, _ := w.s.Node("n1")
 	w.must(&fsm.ExpireNode{Node: "n1", Incarnation: n.Incarnation, ExpectTick: n.LastTick})
 	plan = w.place(scheduler.Input{})
-	require.Equal(t, []string{"fence n2", "1->n3"}, shown(plan), "the work of the first goes on elsewhere")
+	require.Equal(t, []string{"fence n2", "1->n3"}, shown(plan), "the first node's work is reassigned")
 	skipped := w.place(scheduler.Input{SkipOperator: func(fsm.Operator) bool { return true }})
 	require.Equal(t, []string{"1->n3"}, shown(skipped))
 }
 
 // A removal cannot be cancelled, but its node is still fenced.
-func TestReview_R18_AStuckRemovalGetsItsNodeFenced(t *testing.T) {
+func TestHazard_AStuckRemovalGetsItsNodeFenced(t *testing.T) {
 	w := newWorld(t)
 	w.policy(func(p *fsm.Policy) { p.CancelStuck, p.FenceStuck = true, true })
 	w.node("n1")
@@ -438,8 +438,8 @@ func TestReview_R18_AStuckRemovalGetsItsNodeFenced(t *testing.T) {
 	require.Equal(t, []string{"fence n1"}, shown(w.place(scheduler.Input{})))
 }
 
-// R39: draining belongs to the node's name. A new incarnation of it gets nothing either.
-func TestReview_R39_ANewIncarnationOfADrainingNodeGetsNothing(t *testing.T) {
+// Draining belongs to the node's name. A new incarnation of it gets nothing either.
+func TestHazard_ANewIncarnationOfADrainingNodeGetsNothing(t *testing.T) {
 	w := newWorld(t)
 	inc := w.node("n1")
 	w.feed("a", 2)
@@ -475,7 +475,7 @@ func TestMergeGoesThroughAllTables(t *testing.T) {
 	require.Contains(t, all, "merge [13 14]")
 }
 
-func TestLimitsUnderWhichPoliciesWouldUndoEachOtherAreRefused(t *testing.T) {
+func TestOscillatingLimitsAreRejected(t *testing.T) {
 	for name, change := range map[string]func(*scheduler.Limits){
 		"BalanceSlack": func(l *scheduler.Limits) { l.BalanceSlack = 0 },
 		"MergeSources": func(l *scheduler.Limits) { l.MergeAtOnce, l.MergeSources = 1, 1 },

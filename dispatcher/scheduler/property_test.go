@@ -149,7 +149,7 @@ func (g *chaos) settle(in scheduler.Input) {
 		w.wait(100)
 		in.From = g.planOnce(in)
 	}
-	require.True(g.t, allRun(w), "every dispatcher must come to run")
+	require.True(g.t, allRun(w), "every dispatcher must eventually run")
 }
 
 func allRun(w *world) bool {

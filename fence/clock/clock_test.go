@@ -16,18 +16,18 @@ import (
 	_ "github.com/weir-project/weir/internal/oneprocessor"
 )
 
-func TestElapsedTakesTheSideThatIsSafe(t *testing.T) {
+func TestElapsedErrsOnTheSafeSide(t *testing.T) {
 	from := clock.Reading{Boot: 100, Raw: 1000}
 	for name, c := range map[string]struct {
 		to       clock.Reading
 		max, min time.Duration
 	}{
-		"both alike":           {clock.Reading{Boot: 107, Raw: 1007}, 7, 7},
-		"suspended":            {clock.Reading{Boot: 150, Raw: 1007}, 50, 7},
-		"slewed down":          {clock.Reading{Boot: 105, Raw: 1007}, 7, 5},
-		"no time":              {from, 0, 0},
-		"one went back":        {clock.Reading{Boot: 90, Raw: 1007}, 7, 0},
-		"read before the from": {clock.Reading{Boot: 90, Raw: 990}, -10, 0},
+		"both alike":               {clock.Reading{Boot: 107, Raw: 1007}, 7, 7},
+		"suspended":                {clock.Reading{Boot: 150, Raw: 1007}, 50, 7},
+		"slewed down":              {clock.Reading{Boot: 105, Raw: 1007}, 7, 5},
+		"no time":                  {from, 0, 0},
+		"one clock regressed":      {clock.Reading{Boot: 90, Raw: 1007}, 7, 0},
+		"reading before the start": {clock.Reading{Boot: 90, Raw: 990}, -10, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			require.Equal(t, c.max, clock.MaxElapsed(from, c.to))
@@ -57,7 +57,7 @@ func TestClasses(t *testing.T) {
 	require.True(t, clock.BootRaw.Valid())
 	require.False(t, clock.Class(0).Valid())
 	require.Equal(t, "class(9)", clock.Class(9).String())
-	require.Equal(t, clock.Monotonic, clock.ClassOf(bare{}), "who does not say is taken for the worst")
+	require.Equal(t, clock.Monotonic, clock.ClassOf(bare{}), "an undeclared class is treated as the worst")
 	require.Equal(t, clock.BootRaw, clock.ClassOf(clock.NewSkewed(&clock.Manual{})))
 }
 
@@ -108,7 +108,7 @@ func TestBubbleFollowsFakeTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := clock.NewBubble()
 		from := b.Now()
-		require.Positive(t, from.Boot, "zero stays free for never")
+		require.Positive(t, from.Boot, "a reading is never zero, which means unset")
 		time.Sleep(3 * time.Second)
 		require.Equal(t, from.Add(3*time.Second), b.Now())
 	})
@@ -118,7 +118,7 @@ func TestSkewedClock(t *testing.T) {
 	base := &clock.Manual{}
 	base.Advance(time.Hour)
 	s := clock.NewSkewed(base)
-	require.Equal(t, base.Now(), s.Now(), "sound until told otherwise")
+	require.Equal(t, base.Now(), s.Now(), "accurate by default")
 
 	s.SetRate(100_000)
 	base.Advance(10 * time.Second)
@@ -132,7 +132,7 @@ func TestSkewedClock(t *testing.T) {
 	s.SetRate(0)
 	s.Stall()
 	base.Advance(time.Minute)
-	require.Equal(t, fast.Add(5*time.Second), s.Now(), "it stands still")
+	require.Equal(t, fast.Add(5*time.Second), s.Now(), "the clock is stalled")
 	s.Resume()
 	base.Advance(time.Second)
 	require.Equal(t, fast.Add(6*time.Second), s.Now(), "and never catches up")

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "write the golden file anew")
+var update = flag.Bool("update", false, "rewrite the golden file")
 
 // TestGoldenSchema pins the schema of fence rows, which persist across upgrades.
 func TestGoldenSchema(t *testing.T) {

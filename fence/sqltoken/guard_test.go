@@ -9,7 +9,7 @@ import (
 )
 
 // An expired parent keeps writing after one or both of its children have claimed, in either order.
-func TestReview_R05_ZombieParentIsRefused(t *testing.T) {
+func TestHazard_ZombieParentIsRejected(t *testing.T) {
 	eachProduct(t, func(t *testing.T, p product) {
 		for name, order := range map[string][]int{"left first": {0, 1}, "right first": {1, 0}, "left only": {0}, "right only": {1}} {
 			t.Run(name, func(t *testing.T) {
@@ -34,8 +34,8 @@ func TestReview_R05_ZombieParentIsRefused(t *testing.T) {
 	})
 }
 
-// TestReview_R05_SiblingsDoNotFenceEachOther: the claim of a moved child leaves its sibling alone.
-func TestReview_R05_SiblingsDoNotFenceEachOther(t *testing.T) {
+// The claim of a moved child does not affect its sibling.
+func TestHazard_SiblingsDoNotFenceEachOther(t *testing.T) {
 	eachProduct(t, func(t *testing.T, p product) {
 		d := p.database(t)
 		claimed(t, d.guard("", ""), 1, Position{})
@@ -50,8 +50,8 @@ func TestReview_R05_SiblingsDoNotFenceEachOther(t *testing.T) {
 	})
 }
 
-// TestReview_R05_GrandchildOfAChildThatNeverClaimed: no lineage is needed to fence the parent.
-func TestReview_R05_GrandchildOfAChildThatNeverClaimed(t *testing.T) {
+// No lineage is needed to fence the parent.
+func TestHazard_GrandchildOfAChildThatNeverClaimed(t *testing.T) {
 	eachProduct(t, func(t *testing.T, p product) {
 		d := p.database(t)
 		parent := d.guard("", "")
@@ -71,9 +71,9 @@ func TestReview_R05_GrandchildOfAChildThatNeverClaimed(t *testing.T) {
 }
 
 // The dispatcher of a dropped table keeps writing. The re-added table's dispatcher has a new id and no ancestor.
-func TestReview_R05_DroppedAndAddedAgain(t *testing.T) {
+func TestHazard_WriterOfADroppedTableIsFencedAfterItIsAddedAgain(t *testing.T) {
 	eachProduct(t, func(t *testing.T, p product) {
-		for name, release := range map[string]bool{"old row left behind": false, "range given up": true} {
+		for name, release := range map[string]bool{"old row left behind": false, "range released": true} {
 			t.Run(name, func(t *testing.T) {
 				d := p.database(t)
 				zombie, cleaner := d.guard("", ""), d.guard("", "")
@@ -87,13 +87,13 @@ func TestReview_R05_DroppedAndAddedAgain(t *testing.T) {
 					}))
 					refusedAsStale(t, d.put(zombie, "a", 51))
 					_, err := zombie.Claim(t.Context(), Token{1, 9}, Position{}, always)
-					require.Equal(t, Token{2, 1}, stale(t, err).Found, "no older token comes back over a released range")
+					require.Equal(t, Token{2, 1}, stale(t, err).Found, "an older token cannot claim a released range")
 					require.True(t, stale(t, d.put(cleaner, "a", 51)).Released)
 				}
 				again := d.guard("", "")
 				resume := claimed(t, again, 3, pos(20))
 				if release {
-					require.Equal(t, pos(20), resume, "the old progress went with the rows")
+					require.Equal(t, pos(20), resume, "the old resume position was deleted with the rows")
 				}
 				refusedAsStale(t, d.put(zombie, "a", 52))
 				require.NoError(t, d.put(again, "a", 60))
@@ -103,7 +103,7 @@ func TestReview_R05_DroppedAndAddedAgain(t *testing.T) {
 }
 
 // An owner claims again after a pause, which fences its own delayed batch.
-func TestReview_R31_ClaimNumberFencesTheOwnLateWrite(t *testing.T) {
+func TestHazard_ClaimNumberFencesTheOwnLateWrite(t *testing.T) {
 	eachProduct(t, func(t *testing.T, p product) {
 		d := p.database(t)
 		late, now := d.guard("", ""), d.guard("", "")
@@ -128,7 +128,7 @@ func TestEqualTokenIsTheOwnClaim(t *testing.T) {
 	})
 }
 
-func TestWriteBeforeAClaimIsRefused(t *testing.T) {
+func TestWriteBeforeAClaimIsRejected(t *testing.T) {
 	eachProduct(t, func(t *testing.T, p product) {
 		d := p.database(t)
 		require.ErrorIs(t, d.put(d.guard("", ""), "a", 1), ErrNotClaimed)
@@ -183,7 +183,7 @@ func TestFailedOrDisallowedTransactionsLeaveNothing(t *testing.T) {
 				return Effect{Resume: &Position{TS: 6}}, err
 			})
 			require.ErrorIs(t, err, closed)
-			require.Equal(t, denyAt == 2, ran, "no statement runs before the first question")
+			require.Equal(t, denyAt == 2, ran, "no statement runs before the first lease check")
 			asked = 0
 			_, err = d.guard("", "").Claim(t.Context(), Token{2, 1}, Position{}, allow)
 			require.ErrorIs(t, err, closed)
@@ -227,7 +227,7 @@ func TestResumeIsReadUnderTheClaim(t *testing.T) {
 		require.Equal(t, pos(20), got)
 		require.NotEqual(t, early.resume, got, "the schedule separates the two orders")
 		refusedAsStale(t, d.put(old, "a", 30))
-		require.Equal(t, pos(20), claimed(t, successor, 2, Position{}), "what was refused is not in the position either")
+		require.Equal(t, pos(20), claimed(t, successor, 2, Position{}), "a rejected write does not advance the position")
 	})
 }
 

@@ -20,19 +20,19 @@ func TestResumePositionOfAClaim(t *testing.T) {
 		rows []row
 		want uint64
 	}{
-		"no rows":                         {nil, 20},
-		"one row that covers":             {[]row{fenceRow("", "", 1, 1, 50)}, 50},
-		"exactly the range":               {[]row{fenceRow("b", "y", 1, 1, 50)}, 50},
-		"earlier than the start":          {[]row{fenceRow("b", "y", 1, 1, 5)}, 20},
-		"two rows, the least counts":      {[]row{fenceRow("a", "m", 1, 1, 50), fenceRow("m", "z", 2, 1, 40)}, 40},
-		"gap in the middle":               {[]row{fenceRow("a", "m", 1, 1, 50), fenceRow("n", "z", 2, 1, 40)}, 20},
-		"gap at the start":                {[]row{fenceRow("c", "z", 1, 1, 50)}, 20},
-		"gap at the end":                  {[]row{fenceRow("a", "x", 1, 1, 50)}, 20},
-		"older run":                       {[]row{fenceRow("a", "z", 1, 0, 50)}, 20},
-		"part of an older run":            {[]row{fenceRow("a", "m", 1, 1, 50), fenceRow("m", "z", 2, 0, 60)}, 20},
-		"newer run":                       {[]row{fenceRow("a", "z", 1, 2, 50)}, 20},
-		"released":                        {[]row{released}, 20},
-		"one of the rows never got ahead": {[]row{fenceRow("a", "m", 1, 1, 0), fenceRow("m", "z", 2, 1, 60)}, 20},
+		"no rows":                      {nil, 20},
+		"one row that covers":          {[]row{fenceRow("", "", 1, 1, 50)}, 50},
+		"exactly the range":            {[]row{fenceRow("b", "y", 1, 1, 50)}, 50},
+		"earlier than the start":       {[]row{fenceRow("b", "y", 1, 1, 5)}, 20},
+		"two rows yield their minimum": {[]row{fenceRow("a", "m", 1, 1, 50), fenceRow("m", "z", 2, 1, 40)}, 40},
+		"gap in the middle":            {[]row{fenceRow("a", "m", 1, 1, 50), fenceRow("n", "z", 2, 1, 40)}, 20},
+		"gap at the start":             {[]row{fenceRow("c", "z", 1, 1, 50)}, 20},
+		"gap at the end":               {[]row{fenceRow("a", "x", 1, 1, 50)}, 20},
+		"older run":                    {[]row{fenceRow("a", "z", 1, 0, 50)}, 20},
+		"part of an older run":         {[]row{fenceRow("a", "m", 1, 1, 50), fenceRow("m", "z", 2, 0, 60)}, 20},
+		"newer run":                    {[]row{fenceRow("a", "z", 1, 2, 50)}, 20},
+		"released":                     {[]row{released}, 20},
+		"one row never advanced":       {[]row{fenceRow("a", "m", 1, 1, 0), fenceRow("m", "z", 2, 1, 60)}, 20},
 	} {
 		own := fenceRow("b", "y", 9, 1, 20)
 		p, err := planClaim("t", own, c.rows)
@@ -44,8 +44,9 @@ func TestResumePositionOfAClaim(t *testing.T) {
 	require.Equal(t, pos(20), p.resume, "an open end is not covered by a closed one")
 }
 
-func TestCutRowsKeepTheirTokenAndPosition(t *testing.T) {
-	p, err := planClaim("t", fenceRow("f", "k", 9, 1, 0), []row{fenceRow("a", "g", 1, 1, 10), fenceRow("g", "h", 2, 1, 11), fenceRow("h", "", 3, 1, 12)})
+func TestTrimmedRowsKeepTheirTokenAndPosition(t *testing.T) {
+	p, err := planClaim("t", fenceRow("f", "k", 9, 1, 0),
+		[]row{fenceRow("a", "g", 1, 1, 10), fenceRow("g", "h", 2, 1, 11), fenceRow("h", "", 3, 1, 12)})
 	require.NoError(t, err)
 	require.Equal(t, "[a,f) 1#1 @10; [k,) 3#1 @12; [f,k) 9#1 @10", printRows(p.insert))
 }
@@ -60,7 +61,8 @@ func TestRowsNeverOverlapAndTokensNeverFall(t *testing.T) {
 		for range rapid.IntRange(1, 25).Draw(t, "claims") {
 			from := rapid.IntRange(0, len(keys)-1).Draw(t, "from")
 			to := rapid.IntRange(from+1, len(keys)).Draw(t, "to")
-			own := fenceRow("", "", rapid.Uint64Range(1, 6).Draw(t, "epoch"), rapid.Uint64Range(1, 2).Draw(t, "run"), rapid.Uint64Range(0, 9).Draw(t, "ts"))
+			own := fenceRow("", "", rapid.Uint64Range(1, 6).Draw(t, "epoch"), rapid.Uint64Range(1, 2).Draw(t, "run"),
+				rapid.Uint64Range(0, 9).Draw(t, "ts"))
 			own.token.Claim = rapid.Uint64Range(1, 2).Draw(t, "claim")
 			if from > 0 {
 				own.span.Start = keys[from : from+1]

@@ -167,8 +167,8 @@ func (r *race) check(t *testing.T) {
 	}
 	t.Logf("%d claims, %d of them of ranges that had been written, %d epochs wrote, %d stale claims and writes refused",
 		len(r.claims), overtaken, len(reached), r.refused)
-	require.Greater(t, overtaken, 10, "the race shows nothing")
-	require.Greater(t, r.refused, 10, "the race shows nothing")
+	require.Greater(t, overtaken, 10, "the race exercised nothing")
+	require.Greater(t, r.refused, 10, "the race exercised nothing")
 }
 
 func raceSeed() string { return os.Getenv("WEIR_RACE_SEED") }

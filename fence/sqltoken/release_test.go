@@ -30,8 +30,8 @@ func TestOperatorReleasesAChangefeed(t *testing.T) {
 		require.NoError(t, err)
 		require.EqualValues(t, 2, ranges)
 
-		require.True(t, stale(t, d.put(gone[0], "a", 51)).Released, "a process that was not gone writes no more")
-		require.Equal(t, pos(7), claimed(t, heir, 9, pos(7)), "the progress of others means nothing here")
+		require.True(t, stale(t, d.put(gone[0], "a", 51)).Released, "a surviving process can no longer write")
+		require.Equal(t, pos(7), claimed(t, heir, 9, pos(7)), "another cluster's resume position is ignored")
 		refusedAsStale(t, d.put(gone[0], "a", 51))
 	})
 }

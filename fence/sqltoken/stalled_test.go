@@ -34,7 +34,7 @@ func (d *database) unlimited() Config {
 
 // The owner stalls in a transaction that has no timeout. The successor terminates that session, claims and writes; the
 // owner's write fails when it resumes.
-func TestReview_R20_StalledOwnerIsOvertaken(t *testing.T) {
+func TestHazard_StalledOwnerIsOvertaken(t *testing.T) {
 	eachServer(t, func(t *testing.T, p product) {
 		d := p.database(t)
 		owner, cfg := d.make(d.unlimited()), d.config()
@@ -56,7 +56,7 @@ func TestReview_R20_StalledOwnerIsOvertaken(t *testing.T) {
 }
 
 // No claim terminates the session, but its timeouts do.
-func TestReview_R20_ServerEndsAStalledTransaction(t *testing.T) {
+func TestHazard_ServerEndsAStalledTransaction(t *testing.T) {
 	eachServer(t, func(t *testing.T, p product) {
 		d := p.database(t)
 		owner, cfg := d.guard("", ""), d.config()
@@ -73,7 +73,7 @@ func TestReview_R20_ServerEndsAStalledTransaction(t *testing.T) {
 }
 
 // A batch is stuck in a proxy with its transaction open when its owner reconnects.
-func TestReview_R31_OwnLateWriteIsOvertaken(t *testing.T) {
+func TestHazard_OwnLateWriteIsOvertaken(t *testing.T) {
 	eachServer(t, func(t *testing.T, p product) {
 		d := p.database(t)
 		late, now := d.make(d.unlimited()), d.guard("", "")
@@ -118,7 +118,7 @@ func TestField_B55_FormerOwnerCleansUp(t *testing.T) {
 }
 
 // A stale claim is rejected immediately, even while the current owner has an open transaction.
-func TestStaleClaimEndsNobody(t *testing.T) {
+func TestStaleClaimTerminatesNoSession(t *testing.T) {
 	eachServer(t, func(t *testing.T, p product) {
 		d := p.database(t)
 		owner, stray := d.guard("", ""), d.guard("", "m")
@@ -193,7 +193,7 @@ func TestProofPassesAndLeavesNothing(t *testing.T) {
 }
 
 // Prove detects ignored locking clauses, missing session timeouts and too small a pool.
-func TestProofFindsWhatDoesNotFence(t *testing.T) {
+func TestProofDetectsBrokenFencing(t *testing.T) {
 	eachServer(t, func(t *testing.T, p product) {
 		d := p.database(t)
 		cfg := d.config()
@@ -235,7 +235,7 @@ func (d *database) account(name string) server.Database {
 	return at
 }
 
-// TestMissingRightsAreNamed: the stalled owner used another account, and the successor's may not end its session.
+// The stalled owner used another account, and the successor's may not end its session.
 func TestMissingRightsAreNamed(t *testing.T) {
 	eachServer(t, func(t *testing.T, p product) {
 		d := p.database(t)
@@ -248,10 +248,11 @@ func TestMissingRightsAreNamed(t *testing.T) {
 			_, err := successor.Claim(t.Context(), Token{2, 1}, Position{}, always)
 			var blocked *BlockedError
 			require.ErrorAs(t, err, &blocked)
-			require.Contains(t, blocked.Error(), "GRANT "+map[string]string{"PostgreSQL": "pg_signal_backend", "MariaDB": "CONNECTION ADMIN"}[p.name])
+			require.Contains(t, blocked.Error(),
+				"GRANT "+map[string]string{"PostgreSQL": "pg_signal_backend", "MariaDB": "CONNECTION ADMIN"}[p.name])
 		}))
 		claimed(t, successor, 2, Position{})
-		require.NoError(t, d.put(successor, "a", 1<<41), "it needs no right to create tables where they are there")
+		require.NoError(t, d.put(successor, "a", 1<<41), "existing tables need no CREATE privilege")
 	})
 }
 
@@ -261,7 +262,8 @@ func TestLimitsHoldOnEverySession(t *testing.T) {
 		query := "SELECT setting FROM pg_settings WHERE name IN ('statement_timeout', 'lock_timeout', 'idle_in_transaction_session_timeout')"
 		want := []int64{2000, 2000, 2000}
 		if p.kind == server.MariaDB {
-			query = "SELECT @@innodb_lock_wait_timeout UNION ALL SELECT @@lock_wait_timeout UNION ALL SELECT @@idle_transaction_timeout UNION ALL SELECT CAST(@@max_statement_time AS INT)"
+			query = "SELECT @@innodb_lock_wait_timeout UNION ALL SELECT @@lock_wait_timeout UNION ALL SELECT " +
+				"@@idle_transaction_timeout UNION ALL SELECT CAST(@@max_statement_time AS INT)"
 			want = []int64{2, 2, 2, 2}
 		}
 		db := d.open(d.at, 2*time.Second)

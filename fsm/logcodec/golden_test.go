@@ -18,9 +18,9 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-var update = flag.Bool("update", false, "write the golden files of this version anew")
+var update = flag.Bool("update", false, "rewrite the golden files of this version")
 
-// fill gives every field below v a value that follows from n alone.
+// fill sets every field of v to a value derived from n.
 func fill(v reflect.Value, n *uint64) {
 	*n++
 	switch v.Kind() {
@@ -73,7 +73,7 @@ func proposalOf(cmd fsm.Command) fsm.Proposal {
 	}
 }
 
-// TestGoldenEntries holds the bytes of every command, so that none changes unnoticed.
+// Pins the encoding of every command.
 func TestGoldenEntries(t *testing.T) {
 	file := filepath.Join("testdata", "v2", "entries.txt")
 	var out strings.Builder
@@ -88,7 +88,8 @@ func TestGoldenEntries(t *testing.T) {
 	}
 	want, err := os.ReadFile(file)
 	require.NoError(t, err)
-	require.Equal(t, digestOf(string(want)), digestOf(out.String()), "the entries differ from their golden file: the format may only grow with a new version")
+	require.Equal(t, digestOf(string(want)), digestOf(out.String()),
+		"the entries differ from their golden file: the format may only grow with a new version")
 	lines := strings.Split(strings.TrimSpace(string(want)), "\n")
 	for i, cmd := range everyCommand() {
 		_, text, _ := strings.Cut(lines[i], " ")
@@ -100,7 +101,7 @@ func TestGoldenEntries(t *testing.T) {
 	}
 }
 
-// goldenState is a state in which every kind of row stands.
+// goldenState contains every kind of row.
 func goldenState(t *testing.T) *fsm.State {
 	t.Helper()
 	s := fsm.New()
@@ -144,18 +145,20 @@ func goldenState(t *testing.T) *fsm.State {
 	}
 	first, second := fsm.Position{TS: 12, Stage: fsm.StageDDL}, fsm.Position{TS: 20, Stage: fsm.StageDDL}
 	create := fsm.BarrierSpec{
-		Influence: fsm.InfluenceTables, Add: []fsm.TableSpec{{Schema: "public", Name: "c", SplitKeys: []string{"\x20k"}}}, Statement: "CREATE TABLE c (k int)",
+		Influence: fsm.InfluenceTables, Add: []fsm.TableSpec{{Schema: "public", Name: "c", SplitKeys: []string{"\x20k"}}},
+		Statement: "CREATE TABLE c (k int)",
 	}
 	said(fsm.SaidWaiting, 0, first, fsm.At(10), create)
 	said(fsm.SaidWritten, 1, first, fsm.Position{}, fsm.BarrierSpec{})
 	b := fsm.TableRef{Name: "b"}
 	said(fsm.SaidWaiting, 0, second, first, fsm.BarrierSpec{
-		Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{b}, Rename: []fsm.TableRename{{From: b, To: fsm.TableRef{Name: "d"}}}, Statement: "ALTER TABLE b RENAME TO d",
+		Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{b}, Rename: []fsm.TableRename{{From: b, To: fsm.TableRef{Name: "d"}}},
+		Statement: "ALTER TABLE b RENAME TO d",
 	})
 	return s
 }
 
-// TestGoldenSnapshot holds the bytes of a snapshot, the state hash included.
+// Pins the encoding of a snapshot, including the state hash.
 func TestGoldenSnapshot(t *testing.T) {
 	file := filepath.Join("testdata", "v2", "snapshot.hex")
 	s := goldenState(t)
@@ -171,7 +174,8 @@ func TestGoldenSnapshot(t *testing.T) {
 	}
 	want, err := os.ReadFile(file)
 	require.NoError(t, err)
-	require.Equal(t, digestOf(string(want)), digestOf(hex.Dump(raw.Bytes())), "the snapshot differs from its golden file: the format may only grow with a new version")
+	require.Equal(t, digestOf(string(want)), digestOf(hex.Dump(raw.Bytes())),
+		"the snapshot differs from its golden file: the format may only grow with a new version")
 	back, err := logcodec.ReadSnapshot(bytes.NewReader(raw.Bytes()))
 	require.NoError(t, err)
 	require.Equal(t, s.Hash(), back.Hash())
@@ -181,8 +185,8 @@ func TestGoldenSnapshot(t *testing.T) {
 	require.Equal(t, logcodec.Header{Cluster: "golden", Index: 15, Term: 1, Level: 1, Dispatchers: 7}, h)
 }
 
-// TestADamagedSnapshotIsRefused changes and cuts every byte.
-func TestADamagedSnapshotIsRefused(t *testing.T) {
+// Corrupts, and truncates at, every byte.
+func TestADamagedSnapshotIsRejected(t *testing.T) {
 	var raw bytes.Buffer
 	require.NoError(t, logcodec.WriteSnapshot(&raw, goldenState(t).View()))
 	for i := range raw.Len() {
@@ -197,8 +201,8 @@ func TestADamagedSnapshotIsRefused(t *testing.T) {
 	require.ErrorIs(t, err, logcodec.ErrSnapshot, "a byte after the end")
 }
 
-// TestASnapshotOfALevelThatThisVersionDoesNotUnderstandIsRefused: its rows may mean more than this version reads in them.
-func TestASnapshotOfALevelThatThisVersionDoesNotUnderstandIsRefused(t *testing.T) {
+// The rows of a newer feature level may have meanings that this version does not know.
+func TestSnapshotOfANewerLevelIsRejected(t *testing.T) {
 	s := goldenState(t)
 	last := s.Meta().Index
 	verdicts := s.Apply(fsm.Entry{Index: last + 1, Term: 1, Proposals: []fsm.Proposal{
@@ -213,8 +217,8 @@ func TestASnapshotOfALevelThatThisVersionDoesNotUnderstandIsRefused(t *testing.T
 	require.ErrorContains(t, err, "run a newer version")
 }
 
-// TestReview_R47_AnEntryIsReadCompletelyBeforeAnythingIsApplied has the unknown command behind known ones.
-func TestReview_R47_AnEntryIsReadCompletelyBeforeAnythingIsApplied(t *testing.T) {
+// The unknown command follows known ones.
+func TestHazard_AnEntryIsReadCompletelyBeforeAnythingIsApplied(t *testing.T) {
 	first, second := proposalOf(&fsm.BeginTerm{Server: "a"}), proposalOf(&fsm.Tick{})
 	alone, err := logcodec.AppendEntry(nil, []fsm.Proposal{first})
 	require.NoError(t, err)
@@ -230,11 +234,12 @@ func TestReview_R47_AnEntryIsReadCompletelyBeforeAnythingIsApplied(t *testing.T)
 	require.Less(t, len(e.Proposals), 2)
 }
 
-func TestEntriesOfOtherVersionsAreRefused(t *testing.T) {
+func TestEntriesOfOtherVersionsAreRejected(t *testing.T) {
 	raw, err := logcodec.AppendEntry(nil, []fsm.Proposal{proposalOf(&fsm.Tick{})})
 	require.NoError(t, err)
 	for version, want := range map[byte]string{
-		1: "log entry cannot be decoded: entry 7 was written by a pre-release build (format version 1), which is not supported: start with an empty data directory",
+		1: "log entry cannot be decoded: entry 7 was written by a pre-release build (format version 1), which is not supported: " +
+			"start with an empty data directory",
 		3: "log entry cannot be decoded: entry 7 has format version 3, this version reads 2: run a newer version",
 	} {
 		other := bytes.Clone(raw)
@@ -249,7 +254,7 @@ func TestEntriesOfOtherVersionsAreRefused(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestSnapshotsOfOtherVersionsAreRefused(t *testing.T) {
+func TestSnapshotsOfOtherVersionsAreRejected(t *testing.T) {
 	var raw bytes.Buffer
 	require.NoError(t, logcodec.WriteSnapshot(&raw, fsm.New().View()))
 	at := len("WEIRSNAP")

@@ -6,7 +6,7 @@
 // output format does not count, and neither does a panic.
 //
 // The package also verifies that each snippet occurs exactly once in its file; that every admission table row, invariant
-// and review sequence of the state machine has a mutant; and that all listed checks exist and pass without a mutant.
+// and hazard of the state machine has a mutant; and that all listed checks exist and pass without a mutant.
 //
 // It contains only tests and must not be imported:
 //

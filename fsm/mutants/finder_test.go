@@ -17,15 +17,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// finder is how a seeded bug is looked for: in random schedules of whole clusters, by one test, or by a run of real
-// processes. Only what it names counts: any of its texts, in what a test says first or in the name of a check.
+// finder describes how to detect a seeded bug: by random cluster schedules, one test, or a run of real processes. A failure
+// counts only if its first message or its checker's name contains one of the expected texts.
 type finder struct {
 	pkg, test string
 	run       string
-	tells     []string
+	catchers  []string
 }
 
-// The packages whose tests run many parts at once under fake time: whole clusters, servers with the real Raft library, nodes.
+// Packages with integration tests under fake time: whole clusters, Raft servers, and nodes.
 const (
 	clusters = "./cmd/weir/internal/bubble"
 	replicas = "./raftnode"
@@ -34,18 +34,18 @@ const (
 	oneSchedule = "TestOneSchedule"
 )
 
-// bySchedules plays random schedules until one of them tells.
-func bySchedules(tells ...string) finder {
-	return finder{pkg: clusters, test: oneSchedule, tells: tells}
+// bySchedules runs random schedules until one fails.
+func bySchedules(catchers ...string) finder {
+	return finder{pkg: clusters, test: oneSchedule, catchers: catchers}
 }
 
-// byCluster is one test of clusters or of nodes, which names the rule.
+// byCluster runs one cluster or node test.
 func byCluster(pkg, test string) finder { return finder{pkg: pkg, test: test} }
 
-// byRun is a run of the jepsen program against real processes, as one writes it on its command line.
-func byRun(run string, tells ...string) finder { return finder{run: run, tells: tells} }
+// byRun runs the jepsen program with the given arguments.
+func byRun(run string, catchers ...string) finder { return finder{run: run, catchers: catchers} }
 
-// level is where the bug is found.
+// level names the kind of test that detects the bug.
 func (f *finder) level() string {
 	switch {
 	case f.run != "":
@@ -61,25 +61,25 @@ func (f *finder) level() string {
 	}
 }
 
-// sighting is what became of the search for a seeded bug.
-type sighting struct {
-	// By is the test or check that found it, Said what it said first.
+// detection is the result of searching for a seeded bug.
+type detection struct {
+	// By is the test or checker that detected the bug, and Said is its first message.
 	By   string `json:"by"`
 	Said string `json:"said"`
-	// Seed is the schedule that shows it, counted from 1.
+	// Seed is the failing schedule, counted from 1.
 	Seed    int     `json:"seed,omitempty"`
 	Seconds float64 `json:"seconds"`
 	// Why says why it was not found; empty if it was.
 	Why string `json:"why,omitempty"`
 }
 
-// mostSchedules is how many are played in search of one bug: what fewer show is a hole.
-const mostSchedules = 100
+// maxSchedules limits the search for one bug. A bug that needs more reveals a gap in the tests.
+const maxSchedules = 100
 
-// find looks for a seeded bug in its own way.
-func (l *lab) find(b *seededBug) sighting {
+// find runs a seeded bug's finder.
+func (l *runner) find(b *seededBug) detection {
 	began := time.Now()
-	var s sighting
+	var s detection
 	switch {
 	case b.show.run != "":
 		s = l.process(b)
@@ -90,34 +90,34 @@ func (l *lab) find(b *seededBug) sighting {
 	}
 	s.Seconds = time.Since(began).Seconds()
 	if s.Why == "" && s.Seconds > b.within().Seconds() {
-		s.Why = fmt.Sprintf("found after %.0f s only, and %v are allowed", s.Seconds, b.within())
+		s.Why = fmt.Sprintf("found after %.0f s; the limit is %v", s.Seconds, b.within())
 	}
 	return s
 }
 
-// schedules plays one random schedule after another. One that fails must pass without the bug.
-func (l *lab) schedules(b *seededBug) sighting {
-	for seed := 1; seed <= mostSchedules; seed++ {
-		said, err := l.play(seed, b.number)
+// schedules runs random schedules in turn. A failing one must pass without the bug.
+func (l *runner) schedules(b *seededBug) detection {
+	for seed := 1; seed <= maxSchedules; seed++ {
+		msg, err := l.runSchedule(seed, b.number)
 		switch {
 		case err != nil:
-			return sighting{Seed: seed, Why: err.Error()}
-		case said == "":
+			return detection{Seed: seed, Why: err.Error()}
+		case msg == "":
 			continue
 		}
-		if clean, err := l.play(seed, 0); err != nil || clean != "" {
-			return sighting{Seed: seed, Why: fmt.Sprintf("schedule %d fails without the bug, too: %s (%v)", seed, clean, err)}
+		if clean, err := l.runSchedule(seed, 0); err != nil || clean != "" {
+			return detection{Seed: seed, Why: fmt.Sprintf("schedule %d fails without the bug, too: %s (%v)", seed, clean, err)}
 		}
-		if !b.show.told(said) {
-			return sighting{Seed: seed, Said: said, Why: "something else was said first than what names the bug"}
+		if !b.show.expects(msg) {
+			return detection{Seed: seed, Said: msg, Why: "the first failure is unrelated to the bug"}
 		}
-		return sighting{By: "random schedules", Said: said, Seed: seed}
+		return detection{By: "random schedules", Said: msg, Seed: seed}
 	}
-	return sighting{Why: fmt.Sprintf("%d schedules do not show it", mostSchedules)}
+	return detection{Why: fmt.Sprintf("not detected in %d schedules", maxSchedules)}
 }
 
-// play plays the schedule of a seed and returns what it says if it fails.
-func (l *lab) play(seed, number int) (string, error) {
+// runSchedule runs one seed and returns its failure message, if any.
+func (l *runner) runSchedule(seed, number int) (string, error) {
 	run, err := l.run(stage{pkg: clusters, args: []string{
 		"-test.run=^" + oneSchedule + "$", "-bubble.one", "-bubble.seed=" + strconv.Itoa(seed),
 	}}, number)
@@ -125,9 +125,9 @@ func (l *lab) play(seed, number int) (string, error) {
 	case err != nil:
 		return "", err
 	case len(run.failures) > 0:
-		return saidBy(&run.failures[0]), nil
+		return failureMessage(&run.failures[0]), nil
 	case run.passed == 0:
-		return "", errors.New("no schedule was played")
+		return "", errors.New("no schedule was run")
 	default:
 		return "", nil
 	}
@@ -135,8 +135,8 @@ func (l *lab) play(seed, number int) (string, error) {
 
 var plainly = regexp.MustCompile(`_test\.go:\d+: (\S.*)`)
 
-// saidBy is what a failure says first, also when it says it without an assertion.
-func saidBy(f *failure) string {
+// failureMessage returns a failure's first message, even if it is not from an assertion.
+func failureMessage(f *failure) string {
 	text := firstMessage(f.output)
 	if m := plainly.FindStringSubmatch(f.output); m != nil && !strings.Contains(text, ": ") {
 		text += ": " + m[1]
@@ -144,29 +144,29 @@ func saidBy(f *failure) string {
 	return text
 }
 
-func (f *finder) told(said string) bool {
-	return slices.ContainsFunc(f.tells, func(text string) bool { return strings.Contains(said, text) })
+func (f *finder) expects(msg string) bool {
+	return slices.ContainsFunc(f.catchers, func(text string) bool { return strings.Contains(msg, text) })
 }
 
 // single runs the one test that names the bug's rule: it fails with the bug, and passes without it.
-func (l *lab) single(b *seededBug) sighting {
+func (l *runner) single(b *seededBug) detection {
 	s := stage{pkg: b.show.pkg, args: []string{"-test.run=^" + b.show.test + "$"}}
 	clean, err := l.run(s, 0)
 	if err != nil || clean.panicked || len(clean.failures) > 0 || clean.passed == 0 {
-		return sighting{Why: fmt.Sprintf("the test does not pass without the bug: %v %v", err, clean.failures)}
+		return detection{Why: fmt.Sprintf("the test does not pass without the bug: %v %v", err, clean.failures)}
 	}
 	run, err := l.run(s, b.number)
 	switch {
 	case err != nil:
-		return sighting{Why: err.Error()}
+		return detection{Why: err.Error()}
 	case len(run.failures) == 0:
-		return sighting{Why: "the test passes"}
+		return detection{Why: "the test passes"}
 	default:
-		return sighting{By: "`" + b.show.test + "`", Said: saidBy(&run.failures[0])}
+		return detection{By: "`" + b.show.test + "`", Said: failureMessage(&run.failures[0])}
 	}
 }
 
-// summary is the part of a run's summary that tells what was found.
+// summary is the part of a run's summary that lists violations.
 type summary struct {
 	Reports []struct {
 		Check      string   `json:"check"`
@@ -176,57 +176,57 @@ type summary struct {
 	Violations []string `json:"violations"`
 }
 
-// verdicts are the checks that were violated, each with its first violation; what no check has stands under "the run".
-func (s *summary) verdicts() (checks, said []string) {
+// verdicts returns the first violation of each failed checker, and the runner's own failures.
+func (s *summary) verdicts() (checks, msg []string) {
 	for _, r := range s.Reports {
 		if r.Count > 0 {
-			checks, said = append(checks, r.Check), append(said, strings.Join(r.Violations[:min(1, len(r.Violations))], ""))
+			checks, msg = append(checks, r.Check), append(msg, strings.Join(r.Violations[:min(1, len(r.Violations))], ""))
 		}
 	}
 	if len(s.Violations) > 0 {
-		checks, said = append(checks, theRun), append(said, s.Violations[0])
+		checks, msg = append(checks, runnerCheck), append(msg, s.Violations[0])
 	}
-	return checks, said
+	return checks, msg
 }
 
-// theRun stands for what a run finds by itself: a process that ends, something that does not arrive.
-const theRun = "the run itself"
+// runnerCheck labels failures that the runner detects, such as an exit or a timeout.
+const runnerCheck = "the run itself"
 
 // process runs the jepsen program with a build that has the bug.
-func (l *lab) process(b *seededBug) sighting {
+func (l *runner) process(b *seededBug) detection {
 	out, err := l.jepsen(b.number, b.within(), l.program, b.show.run)
 	found, readErr := readSummary(out)
 	switch {
 	case err == nil:
-		return sighting{Why: "the run is clean"}
+		return detection{Why: "the run is clean"}
 	case readErr != nil:
-		return sighting{Why: fmt.Sprintf("the run broke off: %v: %s", err, whyItBroke(out))}
+		return detection{Why: fmt.Sprintf("the run aborted: %v: %s", err, abortReason(out))}
 	}
-	checks, said := found.verdicts()
+	checks, msg := found.verdicts()
 	for i, check := range checks {
-		if b.show.told(check) {
-			return sighting{By: check, Said: said[i]}
+		if b.show.expects(check) {
+			return detection{By: check, Said: msg[i]}
 		}
 	}
-	return sighting{Why: fmt.Sprintf("the run fails, and not by what names the bug: %v %v", checks, said)}
+	return detection{Why: fmt.Sprintf("the run fails for an unrelated reason: %v %v", checks, msg)}
 }
 
-// jepsen has the harness run against a program; the number reaches the processes that it starts.
-func (l *lab) jepsen(number int, limit time.Duration, program, run string) (out string, err error) {
+// jepsen runs the harness against a binary, whose processes inherit the mutant number.
+func (l *runner) jepsen(number int, limit time.Duration, program, run string) (out string, err error) {
 	ctx, cancel := context.WithTimeout(l.t.Context(), limit)
 	defer cancel()
 	args := append(strings.Fields(run), "--seed", "1", "--binary", program, "--dir", filepath.Join(l.dir, "runs"))
 	cmd := exec.CommandContext(ctx, l.harness, args...)
 	cmd.Dir = l.root
-	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", chosenBy, number))
+	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", mutantEnv, number))
 	text, err := cmd.CombinedOutput()
 	return string(text), err
 }
 
-var folderLine = regexp.MustCompile(`(?m)^folder: (/.*)$`)
+var dirLine = regexp.MustCompile(`(?m)^folder: (/.*)$`)
 
-// whyItBroke is what the harness said when it could not go on.
-func whyItBroke(out string) string {
+// abortReason extracts the harness's fatal error.
+func abortReason(out string) string {
 	for line := range strings.Lines(out) {
 		if why, found := strings.CutPrefix(line, "jepsen: "); found {
 			return strings.TrimSpace(why)
@@ -235,18 +235,18 @@ func whyItBroke(out string) string {
 	return lastLine(out)
 }
 
-// readSummary finds the folder that a failed run has kept.
+// readSummary reads the summary from a failed run's directory.
 func readSummary(out string) (s summary, err error) {
-	m := folderLine.FindStringSubmatch(out)
+	m := dirLine.FindStringSubmatch(out)
 	if m == nil {
-		return s, errors.New("the run names no folder")
+		return s, errors.New("the output names no run directory")
 	}
 	data, err := os.ReadFile(filepath.Join(m[1], "summary.json"))
 	if err != nil {
-		return s, fmt.Errorf("read what the run found: %w", err)
+		return s, fmt.Errorf("read the run's summary: %w", err)
 	}
 	if err := json.Unmarshal(data, &s); err != nil {
-		return s, fmt.Errorf("read what the run found: %w", err)
+		return s, fmt.Errorf("read the run's summary: %w", err)
 	}
 	return s, nil
 }
@@ -256,17 +256,17 @@ func lastLine(text string) string {
 	return lines[len(lines)-1]
 }
 
-// programs builds the program with all bugs in it, of what has been compiled for the tests, and the harness, which has none.
-func (l *lab) programs(overlay string) {
+// programs builds weir with all seeded bugs, and the harness without any.
+func (l *runner) programs(overlay string) {
 	l.t.Helper()
 	l.program, l.harness = filepath.Join(l.dir, "weir-with-bugs"), filepath.Join(l.dir, "jepsen")
 	l.compile("build", "-overlay", overlay, "-o", l.program, "./cmd/weir")
 	l.compile("build", "-o", l.harness, "./jepsen/cmd/jepsen")
 }
 
-func (l *lab) compile(args ...string) {
+func (l *runner) compile(args ...string) {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.t.Context(), perBuild)
+	ctx, cancel := context.WithTimeout(l.t.Context(), buildTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = l.root

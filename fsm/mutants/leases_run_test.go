@@ -16,27 +16,26 @@ import (
 
 var (
 	leasesFlag    = flag.String("mutants.leases", "", "as -mutants.run, for the rules of leases, orders and tokens")
-	schedulesFlag = flag.Int("mutants.schedules", 500, "schedules that the simulation plays with each mutant, from seed 1 on")
+	schedulesFlag = flag.Int("mutants.schedules", 500, "schedules to simulate per mutant, starting at seed 1")
 )
 
-// leastShare is how many of a hundred schedules must show a mutant. One that shows in fewer is a hole: a schedule is
+// minDetectionPercent is the percentage of schedules that must detect a mutant. Fewer means that a fault sequence is
 // missing.
-const leastShare = 1
+const minDetectionPercent = 1
 
-// found is what became of a lease mutant.
+// found is the result for a lease mutant.
 type found struct {
 	mutant *leaseMutant
-	// First is the number of the first schedule that shows it, of so many that show it among all; zero for a plain test.
+	// First is the first failing schedule, and Showing of All fail. They are zero for a plain test.
 	First, Showing, All int
 	Said                string
-	Why                 string // of one that was not caught
+	Why                 string // set if the mutant survived
 	Seconds             float64
 }
 
-// share is how many of a hundred schedules show the mutant.
-func (f *found) share() float64 { return 100 * float64(f.Showing) / float64(f.All) }
+// detectionPercent returns the percentage of schedules that detect the mutant.
+func (f *found) detectionPercent() float64 { return 100 * float64(f.Showing) / float64(f.All) }
 
-// TestLeaseMutantsAreCaught runs the mutants that the flag asks for.
 func TestLeaseMutantsAreCaught(t *testing.T) {
 	if *leasesFlag == "" {
 		t.Skip("pass -mutants.leases=all, sample or words: make sim-mutants")
@@ -44,7 +43,7 @@ func TestLeaseMutantsAreCaught(t *testing.T) {
 	all := leaseMutants()
 	chosen := chooseFrom(*leasesFlag, plain(all))
 	require.NotEmpty(t, chosen, "no mutant has %s in its id or rules", *leasesFlag)
-	l := newLab(t)
+	l := newRunner(t)
 	known, err := readResults[found](*keepFlag)
 	require.NoError(t, err)
 	var tried []*leaseMutant
@@ -68,8 +67,8 @@ func TestLeaseMutantsAreCaught(t *testing.T) {
 			continue
 		}
 		began := time.Now()
-		unharmed := l.show(m, 0)
-		require.NotEmpty(t, unharmed.Why, "%s fails without any mutant: %s", m.shown.test, unharmed.Said)
+		baseline := l.show(m, 0)
+		require.NotEmpty(t, baseline.Why, "%s fails without any mutant: %s", m.shown.test, baseline.Said)
 		f := l.show(m, m.number)
 		f.Seconds = time.Since(began).Seconds()
 		results = append(results, f)
@@ -83,8 +82,8 @@ func TestLeaseMutantsAreCaught(t *testing.T) {
 	t.Log("\n" + leaseTable(results))
 }
 
-// digestOf names a mutant for its results.
-func (l *lab) digestOf(m *leaseMutant) string {
+// digestOf returns a mutant's key in the results file.
+func (l *runner) digestOf(m *leaseMutant) string {
 	l.t.Helper()
 	return l.named(&m.mutant, fmt.Sprintf("%+v %d", m.shown, *schedulesFlag))
 }
@@ -92,7 +91,7 @@ func (l *lab) digestOf(m *leaseMutant) string {
 var showing = regexp.MustCompile(`simulation: (\d+) of (\d+) schedules are violated, the first is number (\d+): (.*)`)
 
 // show runs the test that must fail with a mutant, or without one for zero.
-func (l *lab) show(m *leaseMutant, number int) (f found) {
+func (l *runner) show(m *leaseMutant, number int) (f found) {
 	f.mutant = m
 	s := stage{pkg: m.shown.pkg, args: []string{"-test.run=^" + m.shown.test + "$"}}
 	if m.shown.test == simulation {
@@ -115,13 +114,13 @@ func (l *lab) show(m *leaseMutant, number int) (f found) {
 	case m.shown.test != simulation:
 		f.Said = firstMessage(run.failures[0].output)
 	default:
-		f.judge(run.failures[0].output)
+		f.evaluate(run.failures[0].output)
 	}
 	return f
 }
 
-// judge reads what the simulation says: only rules that the mutant names count.
-func (f *found) judge(output string) {
+// evaluate parses the simulation's output. Only violations of the mutant's own rules count.
+func (f *found) evaluate(output string) {
 	m := showing.FindStringSubmatch(output)
 	if m == nil {
 		f.Why = "the simulation fails, and shows no violation"
@@ -134,18 +133,18 @@ func (f *found) judge(output string) {
 	rule, _, _ := strings.Cut(m[4], ":")
 	switch {
 	case !slices.Contains(f.mutant.shown.rules, rule):
-		f.Why = "another rule than its own was violated first: " + rule
-	case f.share() < leastShare:
+		f.Why = "an unrelated rule was violated first: " + rule
+	case f.detectionPercent() < minDetectionPercent:
 		f.Why = fmt.Sprintf("only %d of %d schedules show it: add the one that does", f.Showing, f.All)
 	}
 }
 
-// times says how often and how soon the simulation showed the mutant.
+// times formats the first failing schedule and the detection rate.
 func (f *found) times() string {
 	if f.All == 0 {
 		return ""
 	}
-	return fmt.Sprintf("schedule %d, %.1f %%", f.First, f.share())
+	return fmt.Sprintf("schedule %d, %.1f %%", f.First, f.detectionPercent())
 }
 
 func leaseTable(results []found) string {
@@ -156,31 +155,33 @@ func leaseTable(results []found) string {
 			shown++
 		}
 	}
-	b.WriteString("| mutant | rules | what it breaks | file | shown by | first schedule | share of schedules | what was said first |\n|---|---|---|---|---|---|---|---|\n")
+	b.WriteString("| mutant | rules | description | file | caught by | first schedule | detection rate | first message |\n" +
+		"|---|---|---|---|---|---|---|---|\n")
 	for i := range results {
 		f := &results[i]
-		first, share := "-", "-"
+		first, detectionPercent := "-", "-"
 		if f.All > 0 {
-			first, share = strconv.Itoa(f.First), fmt.Sprintf("%.1f %%", f.share())
+			first, detectionPercent = strconv.Itoa(f.First), fmt.Sprintf("%.1f %%", f.detectionPercent())
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s | %s | `%s` | %s | %s | %s |\n",
-			f.mutant.id, strings.Join(f.mutant.rules, ", "), cell(f.mutant.breaks), f.mutant.file, f.mutant.shown.test, first, share, quoted(strings.TrimSpace(f.Said+" "+f.Why)))
+			f.mutant.id, strings.Join(f.mutant.rules, ", "), cell(f.mutant.breaks), f.mutant.file, f.mutant.shown.test,
+			first, detectionPercent, quoted(strings.TrimSpace(f.Said+" "+f.Why)))
 	}
 	fmt.Fprintf(&b, "\ncaught %d of %d mutants, with %d schedules per simulation", shown, len(results), *schedulesFlag)
 	return b.String()
 }
 
-// A number that the simulation prints is read as it is printed, and a mutant that hardly shows is a hole.
-func TestSharesOfTheSimulationAreRead(t *testing.T) {
+// A mutant that is rarely detected counts as a survivor.
+func TestDetectionRateIsParsed(t *testing.T) {
 	m := &leaseMutant{shown: bySimulation(oneWriter)}
 	for text, why := range map[string]string{
 		"    sim_test.go:9: simulation: 20 of 1000 schedules are violated, the first is number 7: " + oneWriter + ": a and b\n": "",
 		"simulation: 9 of 1000 schedules are violated, the first is number 7: " + oneWriter + ": a and b":                       "only 9 of 1000 schedules show it: add the one that does",
-		"simulation: 20 of 1000 schedules are violated, the first is number 7: " + runsAgain + ": a and b":                      "another rule than its own was violated first: " + runsAgain,
+		"simulation: 20 of 1000 schedules are violated, the first is number 7: " + runsAgain + ": a and b":                      "an unrelated rule was violated first: " + runsAgain,
 		"something else": "the simulation fails, and shows no violation",
 	} {
 		f := found{mutant: m}
-		f.judge(text)
+		f.evaluate(text)
 		require.Equal(t, why, f.Why, text)
 		require.Equal(t, 7, cmp.Or(f.First, 7))
 	}

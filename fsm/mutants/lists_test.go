@@ -16,7 +16,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// mutants are all of them, by subject.
+// mutants returns all state machine mutants.
 func mutants() []mutant {
 	all := slices.Concat(
 		admissionMutants(), nodeMutants(), requestMutants(), placementMutants(), spanMutants(), barrierMutants(), workMutants(),
@@ -28,11 +28,10 @@ func mutants() []mutant {
 	return all
 }
 
-// minMutants is how many rules must be broken at the very least.
 const minMutants = 40
 
-// invariants are those that the state machine keeps alone, by their numbers in docs/testing.md. Writes in real time
-// are a matter of histories, not of the state machine.
+// invariants lists the state machine's invariants by their numbers in docs/testing.md. Those about writes in real time are
+// checked on histories instead.
 func invariants() []string {
 	var all []string
 	for n := range 16 {
@@ -41,9 +40,12 @@ func invariants() []string {
 	return all
 }
 
-// sequences are the review sequences that are the state machine's matter.
-func sequences() []string {
-	return strings.Fields("R01 R02 R03 R06 R07 R08 R09 R11 R12 R13 R14 R15 R16 R17 R21 R22 R24 R25 R26 R27 R28 R29 R30 R33 R34 R35 R38 R39 R41 R42 R43 R44 R46 R47")
+// hazards lists the state machine's hazards: failure sequences that each need a mutant.
+func hazards() []string {
+	return strings.Fields("duplicate-start rejected-tick tick-incarnation held-range restore lost-participant exit-proof " +
+		"batched-ids barrier-order permission-lifetime unknown-outcome duplicate-report passed-barrier barrier-watermark " +
+		"pause-resume unordered-stop late-retry table-start merge-removal trigger split-targets first-tick drain-watermark " +
+		"slot-states barrier-spec aggregate-report stale-server drain orphan sync-points lost-destination deadline backoff unknown-command")
 }
 
 func TestThereAreEnoughMutants(t *testing.T) {
@@ -54,13 +56,12 @@ func TestThereAreEnoughMutants(t *testing.T) {
 		require.Regexp(t, `^[a-z0-9-]+$`, m.id)
 		require.NotEmpty(t, m.rules, m.id)
 		require.NotEmpty(t, m.breaks, m.id)
-		require.NotEmpty(t, m.tells, m.id)
+		require.NotEmpty(t, m.catchers, m.id)
 	}
 	require.GreaterOrEqual(t, len(ids), minMutants)
 }
 
-// TestEveryRuleIsBroken fails on a row of the admission table, an invariant or a review sequence that no mutant breaks.
-func TestEveryRuleIsBroken(t *testing.T) {
+func TestEveryRuleHasAMutant(t *testing.T) {
 	broken := map[string]int{}
 	for _, m := range mutants() {
 		for _, rule := range m.rules {
@@ -71,7 +72,7 @@ func TestEveryRuleIsBroken(t *testing.T) {
 	for _, cell := range fsm.AdmissionCells() {
 		rules = append(rules, "row "+cell.Slot.String())
 	}
-	rules = append(append(rules, invariants()...), sequences()...)
+	rules = append(append(rules, invariants()...), hazards()...)
 	for _, rule := range slices.Compact(rules) {
 		if broken[rule] == 0 {
 			t.Errorf("no mutant breaks %s", rule)
@@ -101,15 +102,15 @@ func TestMutantsFitTheSource(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// genericTests are tests that notice nearly anything, and name no rule.
+// genericTests fail on almost any change, so they cannot serve as catchers.
 var genericTests = []string{"TestGolden", "TestEightReplicas", "TestReplay", "TestEqualSeeds", "TestTheExamples", "TestScenarios"}
 
-// TestCatchersExist fails when a mutant names a catcher that is not there, or one that names no rule.
+// Each catcher must exist and be specific to a rule.
 func TestCatchersExist(t *testing.T) {
 	functions := testFunctions(t)
 	checks := invariantNames(t)
 	for _, m := range mutants() {
-		for _, c := range m.tells {
+		for _, c := range m.catchers {
 			switch c.kind {
 			case byScript:
 				data, err := os.ReadFile(filepath.Join(root, "fsm", "testdata", c.name+".txt"))
@@ -117,7 +118,8 @@ func TestCatchersExist(t *testing.T) {
 				require.True(t, strings.HasPrefix(string(data), "# "), "%s names no rule: it has no comment at its head", c)
 			case byTest:
 				require.False(t, slices.ContainsFunc(genericTests, func(p string) bool { return strings.HasPrefix(c.name, p) }), "%s: %s", m.id, c)
-				require.True(t, slices.ContainsFunc(functions, func(f string) bool { return strings.HasPrefix(f, c.name) }), "%s: there is no %s", m.id, c)
+				require.True(t, slices.ContainsFunc(functions, func(f string) bool { return strings.HasPrefix(f, c.name) }),
+					"%s: there is no %s", m.id, c)
 			case byInvariant:
 				require.NotContains(t, c.name, "state hash", m.id)
 				require.Contains(t, checks, c.name, m.id)
@@ -149,7 +151,7 @@ func testFunctions(t *testing.T) []string {
 	return found
 }
 
-// invariantNames are the strings of the files that check invariants: the names of rules are among them.
+// invariantNames returns the string literals of the invariant checks, which include the rule names.
 func invariantNames(t *testing.T) []string {
 	t.Helper()
 	var found []string

@@ -9,25 +9,24 @@ import (
 	"strings"
 )
 
-// root is the project's folder, seen from this package.
+// root is the repository root, relative to this package.
 const root = "../.."
 
-// mutant is one rule of the state machine, broken.
+// mutant breaks one rule of the state machine.
 type mutant struct {
-	// id names it for ever; number is its place in the list, from 1.
+	// id is a stable name. number is the position in the list, from 1.
 	id     string
 	number int
-	// rules are what it breaks: "row held", "invariant 5", "R06", "B22"; see the lists of rules.
+	// rules lists the admission rows, invariants, hazards and field reports that the mutant violates.
 	rules []string
-	// breaks says in a few words what goes wrong.
+	// breaks describes the bug.
 	breaks string
-	// file holds old exactly once; new stands there instead.
+	// file contains old exactly once, and new replaces it.
 	file, old, new string
-	// tells are the catchers that name the rule. One of them must fail.
-	tells []catcher
+	// catchers lists the checks for this rule. One of them must fail.
+	catchers []catcher
 }
 
-// catcherKind says what kind of thing caught a mutant.
 type catcherKind uint8
 
 const (
@@ -36,7 +35,7 @@ const (
 	byInvariant
 )
 
-// catcher is something that names a rule and fails when it is broken.
+// catcher is a check that fails when a specific rule is broken.
 type catcher struct {
 	kind catcherKind
 	name string
@@ -51,7 +50,7 @@ func test(name string) catcher { return catcher{byTest, name} }
 // invariant is the name under which CheckInvariants reports a violation.
 func invariant(name string) catcher { return catcher{byInvariant, name} }
 
-// String is how the table names it.
+// String formats the catcher for the report.
 func (c catcher) String() string {
 	switch c.kind {
 	case byScript:
@@ -73,7 +72,7 @@ func (m *mutant) mutated(projectRoot string) (string, error) {
 	}
 	text := string(data)
 	if n := strings.Count(text, m.old); n != 1 {
-		return "", fmt.Errorf("mutant %s: its old text stands in %s %d times, should be once: the rule has been rewritten, so rewrite the mutant\n%s", m.id, m.file, n, m.old)
+		return "", fmt.Errorf("mutant %s: its old text occurs in %s %d times, want once; update the mutant\n%s", m.id, m.file, n, m.old)
 	}
 	if m.old == m.new {
 		return "", fmt.Errorf("mutant %s changes nothing", m.id)

@@ -15,21 +15,21 @@ type event struct {
 	Output string
 }
 
-// failure is a test that failed, with what it printed.
+// failure is a failed test and its output.
 type failure struct {
 	test   string
 	output string
 }
 
-// testRun is what one process of tests said.
+// testRun is the result of one test process.
 type testRun struct {
 	failures []failure
 	passed   int
-	// panicked: the process of a test ended by itself, so what its tests would have said is not known.
+	// panicked means that the process crashed, so its results are incomplete.
 	panicked bool
 }
 
-// readEvents takes the output of go tool test2json apart. A test with failing subtests is left out: they say what failed.
+// readEvents parses the output of go tool test2json. A test with failing subtests is represented by those subtests.
 func readEvents(r io.Reader) (testRun, error) {
 	var run testRun
 	var order []string

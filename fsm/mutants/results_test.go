@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var keepFlag = flag.String("mutants.results", "", "file with what earlier runs have found, which is not looked for again; new results are added")
+var keepFlag = flag.String("mutants.results", "", "results file: mutants that it lists as caught are skipped, and new results are added")
 
-// named names a mutant and the way it is looked for, in the file that it is planted in: a result about another text is none.
-func (l *lab) named(m *mutant, how string) string {
+// named returns a results key that changes with the mutated file and the detection method.
+func (l *runner) named(m *mutant, how string) string {
 	l.t.Helper()
 	text, err := m.mutated(l.root)
 	require.NoError(l.t, err)
@@ -25,7 +25,7 @@ func (l *lab) named(m *mutant, how string) string {
 	return m.id + " " + hex.EncodeToString(sum[:6])
 }
 
-// readResults returns what earlier runs have found; without a file that is nothing.
+// readResults returns the results of earlier runs, or none if the file is missing.
 func readResults[T any](path string) (map[string]T, error) {
 	known := map[string]T{}
 	if path == "" {

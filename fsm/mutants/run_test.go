@@ -20,55 +20,55 @@ import (
 )
 
 var (
-	runFlag      = flag.String("mutants.run", "", "all, sample, or words of ids or rules with commas between them; empty: only the lists are checked")
+	runFlag      = flag.String("mutants.run", "", "all, sample, or comma-separated words from ids or rules; empty: only check the lists")
 	discoverFlag = flag.Bool("mutants.discover", false, "print everything that fails for each mutant, in every stage")
-	dirFlag      = flag.String("mutants.dir", "", "where the binaries with all mutants in them are made and stay; empty: in a temporary folder")
+	dirFlag      = flag.String("mutants.dir", "", "directory in which to build and keep the mutated binaries; empty: a temporary one")
 )
 
-// stage is a package whose tests may tell.
+// stage is a package and the tests to run in it.
 type stage struct {
 	pkg  string
 	args []string
 }
 
-// stages are the packages with the tests of each that may tell, the cheap ones first. Seeds are fixed, so that the same
-// mutant has the same end.
+// stages lists the stages, cheapest first. Seeds are fixed, so results are reproducible.
 func stages() []stage {
 	return []stage{
-		{pkg: "./fsm", args: []string{"-test.run=^(TestScenarios|TestField_|TestReview_|TestMovesOnTheirWay)"}},
-		{pkg: "./fsm/scenario", args: []string{"-test.run=^(TestRandomLogsKeepTheInvariants|TestALongRandomLogKeepsTheInvariants)$", "-rapid.seed=1"}},
+		{pkg: "./fsm", args: []string{"-test.run=^(TestScenarios|TestField_|TestHazard_|TestMovesOnTheirWay)"}},
+		{
+			pkg: "./fsm/scenario", args: []string{
+				"-test.run=^(TestRandomLogsKeepTheInvariants|TestALongRandomLogKeepsTheInvariants)$", "-rapid.seed=1",
+			},
+		},
 	}
 }
 
 const (
-	// perBuild and perRun bound the compiler and one process of tests. On two idle cores the one takes a minute, the
-	// others seconds.
-	perBuild = 15 * time.Minute
-	perRun   = 5 * time.Minute
-	// atOnce is how many mutants are tested side by side.
-	atOnce = 2
+	// Timeouts for the build and for one test process.
+	buildTimeout = 15 * time.Minute
+	runTimeout   = 5 * time.Minute
+	// parallelism is the number of mutants tested concurrently.
+	parallelism = 2
 	// sampleSize is how many mutants the short run takes.
 	sampleSize = 5
 )
 
-// outcome is what became of a mutant.
+// outcome is the result for one mutant.
 type outcome struct {
 	mutant  *mutant
 	caught  caught
 	ok      bool
-	why     string // of one that was not caught
+	why     string // set if the mutant survived
 	seconds float64
 }
 
-// TestMutantsAreCaught runs the mutants that the flag asks for. Without it the lists alone are checked, see the tests of
-// the lists.
 func TestMutantsAreCaught(t *testing.T) {
 	if *runFlag == "" {
 		t.Skip("pass -mutants.run=all, sample or words: make mutants")
 	}
 	chosen := choose(*runFlag)
 	require.NotEmpty(t, chosen, "no mutant has %s in its id or rules", *runFlag)
-	l := newLab(t)
+	l := newRunner(t)
 	l.build(mutants(), stages())
 	l.control()
 	outcomes := l.all(chosen)
@@ -76,7 +76,7 @@ func TestMutantsAreCaught(t *testing.T) {
 	for _, o := range outcomes {
 		if !o.ok {
 			survivors++
-			t.Errorf("mutant %s survives: %s\n  %s\n  %s", o.mutant.id, o.mutant.breaks, strings.Join(names(o.mutant.tells), ", "), o.why)
+			t.Errorf("mutant %s survives: %s\n  %s\n  %s", o.mutant.id, o.mutant.breaks, strings.Join(names(o.mutant.catchers), ", "), o.why)
 		}
 	}
 	t.Logf("\n%s\ncaught %d of %d mutants", table(outcomes), len(outcomes)-survivors, len(outcomes))
@@ -108,16 +108,16 @@ func chooseFrom(which string, every []mutant) []*mutant {
 	return chosen
 }
 
-func names(tells []catcher) []string {
+func names(catchers []catcher) []string {
 	var all []string
-	for _, c := range tells {
+	for _, c := range catchers {
 		all = append(all, c.String())
 	}
 	return all
 }
 
-// lab holds the test binaries.
-type lab struct {
+// runner holds the test binaries.
+type runner struct {
 	t        *testing.T
 	root     string
 	dir      string
@@ -126,7 +126,7 @@ type lab struct {
 	program, harness string
 }
 
-func newLab(t *testing.T) *lab {
+func newRunner(t *testing.T) *runner {
 	t.Helper()
 	abs, err := filepath.Abs(root)
 	require.NoError(t, err)
@@ -135,11 +135,11 @@ func newLab(t *testing.T) *lab {
 		dir = t.TempDir()
 	}
 	require.NoError(t, os.MkdirAll(dir, 0o750))
-	return &lab{t: t, root: abs, dir: dir, binaries: map[string]string{}}
+	return &runner{t: t, root: abs, dir: dir, binaries: map[string]string{}}
 }
 
 // overlay writes the files with all mutants in them, and returns the file that go build -overlay takes.
-func (l *lab) overlay(all []mutant) string {
+func (l *runner) overlay(all []mutant) string {
 	l.t.Helper()
 	files, err := variants(l.root, all)
 	require.NoError(l.t, err)
@@ -157,10 +157,10 @@ func (l *lab) overlay(all []mutant) string {
 }
 
 // build compiles the tests of the stages with all mutants in them.
-func (l *lab) build(all []mutant, stages []stage) {
+func (l *runner) build(all []mutant, stages []stage) {
 	l.t.Helper()
 	overlay := l.overlay(all)
-	ctx, cancel := context.WithTimeout(l.t.Context(), perBuild)
+	ctx, cancel := context.WithTimeout(l.t.Context(), buildTimeout)
 	defer cancel()
 	for _, s := range stages {
 		binary := filepath.Join(l.dir, filepath.Base(s.pkg)+".test")
@@ -172,8 +172,8 @@ func (l *lab) build(all []mutant, stages []stage) {
 	}
 }
 
-// control makes sure that everything passes without a mutant: else a catcher that always fails would catch them all.
-func (l *lab) control() {
+// control checks that all tests pass without a mutant, since an always-failing test would catch every one.
+func (l *runner) control() {
 	l.t.Helper()
 	for _, s := range stages() {
 		run, err := l.run(s, 0)
@@ -184,11 +184,11 @@ func (l *lab) control() {
 	}
 }
 
-func (l *lab) all(chosen []*mutant) []outcome {
+func (l *runner) all(chosen []*mutant) []outcome {
 	outcomes := make([]outcome, len(chosen))
 	work := make(chan int)
 	var workers sync.WaitGroup
-	for range atOnce {
+	for range parallelism {
 		workers.Go(func() {
 			for i := range work {
 				outcomes[i] = l.try(chosen[i])
@@ -206,14 +206,14 @@ func (l *lab) all(chosen []*mutant) []outcome {
 }
 
 // try runs a mutant through the stages until one of its catchers fails.
-func (l *lab) try(m *mutant) outcome {
+func (l *runner) try(m *mutant) outcome {
 	start := time.Now()
-	o := l.judge(m)
+	o := l.evaluate(m)
 	o.mutant, o.seconds = m, time.Since(start).Seconds()
 	return o
 }
 
-func (l *lab) judge(m *mutant) (o outcome) {
+func (l *runner) evaluate(m *mutant) (o outcome) {
 	others := map[string]bool{}
 	for _, s := range append([]stage{named(m)}, stages()...) {
 		run, err := l.run(s, m.number)
@@ -239,10 +239,10 @@ func (l *lab) judge(m *mutant) (o outcome) {
 	return o
 }
 
-// named is what is run first: the scripts, and the tests that the mutant names.
+// named returns the first stage: the scripts and the mutant's own tests.
 func named(m *mutant) stage {
 	run := []string{"TestScenarios$"}
-	for _, c := range m.tells {
+	for _, c := range m.catchers {
 		if c.kind == byTest {
 			run = append(run, c.name)
 		}
@@ -250,27 +250,29 @@ func named(m *mutant) stage {
 	return stage{pkg: stages()[0].pkg, args: []string{"-test.run=^(" + strings.Join(run, "|") + ")"}}
 }
 
-func (l *lab) discover(m *mutant, run testRun) {
+func (l *runner) discover(m *mutant, run testRun) {
 	for _, f := range run.failures {
-		for _, c := range whatFailed(f) {
+		for _, c := range failedCatchers(f) {
 			l.t.Logf("  %s: %s in %s: %s", m.id, c.by, f.test, c.message)
 		}
 	}
 }
 
 // run executes the tests of a stage in a process that has one mutant, or none for zero.
-func (l *lab) run(s stage, number int) (testRun, error) {
-	ctx, cancel := context.WithTimeout(l.t.Context(), perRun)
+func (l *runner) run(s stage, number int) (testRun, error) {
+	ctx, cancel := context.WithTimeout(l.t.Context(), runTimeout)
 	defer cancel()
-	args := append([]string{"tool", "test2json", "-t", l.binaries[s.pkg], "-test.v=test2json", "-test.short", "-test.timeout=" + perRun.String()}, s.args...)
+	args := append([]string{
+		"tool", "test2json", "-t", l.binaries[s.pkg], "-test.v=test2json", "-test.short", "-test.timeout=" + runTimeout.String(),
+	}, s.args...)
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = filepath.Join(l.root, s.pkg)
-	cmd.Env = append(os.Environ(), "WEIR_SEED=1", fmt.Sprintf("%s=%d", chosenBy, number))
+	cmd.Env = append(os.Environ(), "WEIR_SEED=1", fmt.Sprintf("%s=%d", mutantEnv, number))
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if ctx.Err() != nil {
-		return testRun{}, fmt.Errorf("the tests of %s have not ended after %s", s.pkg, perRun)
+		return testRun{}, fmt.Errorf("the tests of %s have not ended after %s", s.pkg, runTimeout)
 	}
 	run, readErr := readEvents(bytes.NewReader(out))
 	if readErr != nil {

@@ -14,9 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var seededFlag = flag.String("mutants.seeded", "", "as -mutants.run, for the bugs that take clusters or processes; their levels are words, too")
+var seededFlag = flag.String("mutants.seeded", "", "as -mutants.run, for seeded bugs; a word may also be a level")
 
-// TestSeededBugsAreFound looks for the bugs that the flag asks for.
 func TestSeededBugsAreFound(t *testing.T) {
 	if *seededFlag == "" {
 		t.Skip("pass -mutants.seeded=all, sample or words: make seeded-bugs")
@@ -24,8 +23,8 @@ func TestSeededBugsAreFound(t *testing.T) {
 	all := seededBugs()
 	chosen := chooseSeeded(*seededFlag, all)
 	require.NotEmpty(t, chosen, "no seeded bug has %s in its id or level", *seededFlag)
-	l := newLab(t)
-	known, err := readResults[sighting](*keepFlag)
+	l := newRunner(t)
+	known, err := readResults[detection](*keepFlag)
 	require.NoError(t, err)
 	missing := slices.DeleteFunc(slices.Clone(chosen), func(b *seededBug) bool { return known[l.digest(b)].By != "" })
 	t.Logf("%d seeded bugs, %d of them found in earlier runs", len(chosen), len(chosen)-len(missing))
@@ -59,8 +58,8 @@ func chooseSeeded(which string, all []seededBug) []*seededBug {
 	return chosen
 }
 
-// prepare builds what the bugs are looked for with.
-func (l *lab) prepare(all []seededBug, missing []*seededBug) {
+// prepare builds the binaries that the finders need.
+func (l *runner) prepare(all []seededBug, missing []*seededBug) {
 	l.t.Helper()
 	mutants := make([]mutant, len(all))
 	for i := range all {
@@ -80,14 +79,14 @@ func (l *lab) prepare(all []seededBug, missing []*seededBug) {
 	}
 }
 
-// digest names a bug for its results.
-func (l *lab) digest(b *seededBug) string {
+// digest returns a bug's key in the results file.
+func (l *runner) digest(b *seededBug) string {
 	l.t.Helper()
 	return l.named(&b.mutant, fmt.Sprintf("%+v", b.show))
 }
 
-// release builds the program without any bug, makes sure that nothing of them is in it, and has it pass a run.
-func (l *lab) release() string {
+// release checks that a normal build contains no mutant switch and passes a run.
+func (l *runner) release() string {
 	l.t.Helper()
 	program, harness := filepath.Join(l.dir, "weir"), filepath.Join(l.dir, "jepsen")
 	l.compile("build", "-o", program, "./cmd/weir")
@@ -95,7 +94,7 @@ func (l *lab) release() string {
 	l.harness = harness
 	data, err := os.ReadFile(program)
 	require.NoError(l.t, err)
-	require.False(l.t, bytes.Contains(data, []byte(chosenBy)), "a release build knows of mutants")
+	require.False(l.t, bytes.Contains(data, []byte(mutantEnv)), "a release build knows of mutants")
 	out, err := l.jepsen(0, releaseWithin, program, releaseRun)
 	require.NoError(l.t, err, "the release build fails the run that finds the bugs\n%s", out)
 	return "A release build of the same tree was run right after (`" + releaseRun + " --seed 1`): " + violationsLine(out) + "."
@@ -107,17 +106,17 @@ const (
 	releaseWithin = 10 * time.Minute
 )
 
-// violationsLine is how a run counts its violations.
+// violationsLine extracts a run's violation count.
 func violationsLine(out string) string {
 	for line := range strings.Lines(out) {
 		if strings.HasPrefix(line, "violations: ") {
 			return strings.TrimSpace(line)
 		}
 	}
-	return "no word of violations"
+	return "no violation count"
 }
 
-func (l *lab) seededTable(bugs []*seededBug, known map[string]sighting) string {
+func (l *runner) seededTable(bugs []*seededBug, known map[string]detection) string {
 	l.t.Helper()
 	var b strings.Builder
 	found := 0

@@ -5,17 +5,14 @@ import (
 	"time"
 )
 
-// seededBug is a mistake in the program that rules alone do not show: it takes whole clusters in one process, or real
-// processes, with load and faults.
+// seededBug is a bug that only a simulated cluster or real processes expose, under load and faults.
 type seededBug struct {
 	mutant
-	// workload and fault say what the bug needs, in words.
+	// workload and fault describe the conditions that trigger the bug.
 	workload, fault string
-	// show finds it.
-	show finder
+	show            finder
 }
 
-// seededBugs are all of them.
 func seededBugs() []seededBug {
 	all := slices.Concat(replicaBugs(), serverBugs(), nodeBugs(), processBugs())
 	for i := range all {
@@ -24,22 +21,23 @@ func seededBugs() []seededBug {
 	return all
 }
 
-// replicaBugs are mistakes around Raft.
+// replicaBugs are bugs in the Raft layer.
 func replicaBugs() []seededBug {
 	return []seededBug{
 		{
 			mutant: mutant{
-				id: "two-votes-a-term", breaks: "a vote is not stored, so that a server that starts again gives a second one in the same term",
+				id: "two-votes-a-term", breaks: "a vote is not persisted, so a restarted server votes twice in one term",
 				file: "raftnode/logstore.go",
 				old:  "return s.write(key, func() error { return s.StableStore.SetUint64(key, value) })",
-				new:  "if string(key) == \"LastVoteTerm\" {\n\t\treturn nil\n\t}\n\treturn s.write(key, func() error { return s.StableStore.SetUint64(key, value) })",
+				new: "if string(key) == \"LastVoteTerm\" {\n\t\treturn nil\n\t}\n\treturn s.write(key, func() error { return " +
+					"s.StableStore.SetUint64(key, value) })",
 			},
 			workload: "elections", fault: "crash between two candidates of a term",
 			show: byCluster(replicas, "TestAVoteOutlastsACrash"),
 		},
 		{
 			mutant: mutant{
-				id: "own-clock-in-apply", breaks: "a server puts its own time into what it applies",
+				id: "own-clock-in-apply", breaks: "a server applies entries with its own wall clock",
 				file: "raftnode/machine.go",
 				old:  "verdicts = m.state.Apply(e)",
 				new:  "for i := range e.Proposals {\n\t\te.Proposals[i].WallMS = int64(m.clock.Now().Boot)\n\t}\n\tverdicts = m.state.Apply(e)",
@@ -58,37 +56,38 @@ func replicaBugs() []seededBug {
 		},
 		{
 			mutant: mutant{
-				id: "read-without-a-barrier", breaks: "a leader answers reads without asking whether it still leads",
+				id: "read-without-a-barrier", breaks: "a leader serves reads without confirming its leadership",
 				file: "raftnode/readgate.go",
 				old:  "if err := g.wait(ctx); err != nil {",
-				new:  "if err := ctx.Err(); err != nil {\n\t\treturn nil, classError(ClassShuttingDown, \"\")\n\t}\n\tif err := (*Error)(nil); err != nil {",
+				new: "if err := ctx.Err(); err != nil {\n\t\treturn nil, classError(ClassShuttingDown, \"\")\n\t}\n\tif err := " +
+					"(*Error)(nil); err != nil {",
 			},
-			workload: "reads beside writes", fault: "answers come late to a leader that has been deposed",
+			workload: "concurrent reads and writes", fault: "delayed responses reach a deposed leader",
 			show: byCluster(replicas, "TestTrap_T2_the_read_gate_refuses_where_VerifyLeader_passes"),
 		},
 		{
 			mutant: mutant{
-				id: "queued-for-the-next-term", breaks: "what a leader has decided in one term is proposed in the next one",
+				id: "queued-for-the-next-term", breaks: "a command from one term is proposed in the next",
 				file: "raftnode/propose.go",
 				old:  "if leading && item.term == term {",
 				new:  "if leading {",
 			},
-			workload: "commands that wait", fault: "leadership is lost and won again",
+			workload: "queued commands", fault: "leadership is lost and won again",
 			show: byCluster(replicas, "TestField_B08_nothing_queued_by_an_old_leader_commits_in_another_term"),
 		},
 		{
 			mutant: mutant{
-				id: "unknown-told-as-not-proposed", breaks: "a command that may be in the log is said not to have been proposed",
+				id: "unknown-told-as-not-proposed", breaks: "a command that may be in the log is reported as not proposed",
 				file: "raftnode/call.go",
 				old:  "c.recordError(contextError(ctx, ClassUnknownOutcome, \"timed out waiting for the entry to commit\"))",
 				new:  "c.recordError(contextError(ctx, ClassOverloaded, \"timed out waiting for the entry to commit\"))",
 			},
-			workload: "commands", fault: "the caller gives up while the entry is on its way",
+			workload: "commands", fault: "the caller cancels while the entry is in flight",
 			show: byCluster(replicas, "TestPropose_with_a_context_that_ends_says_whether_it_was_proposed"),
 		},
 		{
 			mutant: mutant{
-				id: "leader-that-cannot-commit-stays", breaks: "a leader whose entries do not commit never gives up",
+				id: "leader-that-cannot-commit-stays", breaks: "a leader whose entries do not commit never steps down",
 				file: "raftnode/leadership.go",
 				old:  "age > limit && l.current.Load() != nil",
 				new:  "age > limit && l.current.Load() == nil",
@@ -98,7 +97,7 @@ func replicaBugs() []seededBug {
 		},
 		{
 			mutant: mutant{
-				id: "failed-write-ignored", breaks: "a server goes on after its disk has refused a write",
+				id: "failed-write-ignored", breaks: "a server continues after a failed disk write",
 				file: "raftnode/diskguard.go",
 				old:  "if err != nil {\n\t\t\treturn g.fail(what+\" failed\", err)\n\t\t}\n\t\tg.observe(",
 				new:  "_ = err\n\t\tg.observe(",
@@ -108,22 +107,23 @@ func replicaBugs() []seededBug {
 		},
 		{
 			mutant: mutant{
-				id: "broken-disk-forgiven", breaks: "a server whose disk fails or hangs refuses to write, and stays: as a leader it is never replaced",
+				id: "broken-disk-forgiven", breaks: "a server with a failed or hung disk keeps running, and is never replaced as leader",
 				file: "raftnode/diskguard.go",
-				old:  "f := g.latch.report(&FaultError{\n\t\tCause: FaultStore, What: what, Err: err,\n\t\tAdvice: \"check the disk and its free space, then restart the server; acknowledged writes are in the data directory\",\n\t})",
-				new:  "f := &FaultError{Cause: FaultStore, What: what, Err: err}",
+				old: "f := g.latch.report(&FaultError{\n\t\tCause: FaultStore, What: what, Err: err,\n\t\tAdvice: \"check the disk " +
+					"and its free space, then restart the server; acknowledged writes are in the data directory\",\n\t})",
+				new: "f := &FaultError{Cause: FaultStore, What: what, Err: err}",
 			},
 			workload: "commands", fault: "the leader's disk hangs",
 			show: byCluster(replicas, "TestStore_that_hangs_ends_the_leader_so_that_another_takes_over"),
 		},
 		{
 			mutant: mutant{
-				id: "snapshot-beside-the-old-state", breaks: "a server that gets a snapshot keeps the state that it had",
+				id: "snapshot-beside-the-old-state", breaks: "a server ignores an installed snapshot",
 				file: "raftnode/machine.go",
 				old:  "m.state, m.hashes = state, newHashRing()",
 				new:  "if m.state.Meta().Index == 0 {\n\t\tm.state = state\n\t}\n\tm.hashes = newHashRing()",
 			},
-			workload: "commands", fault: "a follower is away until the log has been cut",
+			workload: "commands", fault: "a follower is down until the log is compacted",
 			show: byCluster(replicas, "TestFollower_that_was_away_for_long_is_sent_a_snapshot"),
 		},
 		{
@@ -138,23 +138,23 @@ func replicaBugs() []seededBug {
 		},
 		{
 			mutant: mutant{
-				id: "contact-for-ever", breaks: "a server that is cut off believes that it has contact",
+				id: "contact-for-ever", breaks: "a partitioned server believes that it has contact",
 				file: "raftnode/run.go",
 				old:  "return age <= n.cfg.ContactTimeout, age",
 				new:  "return true, age",
 			},
-			workload: "reads, sessions", fault: "a server is cut off",
+			workload: "reads, sessions", fault: "a server is partitioned",
 			show: byCluster(replicas, "TestContact_is_lost_by_both_sides_of_a_cut_and_comes_back"),
 		},
 	}
 }
 
-// serverBugs are mistakes of the API and of the leader's loop.
+// serverBugs are bugs in the API and the leader loop.
 func serverBugs() []seededBug {
 	return []seededBug{
 		{
 			mutant: mutant{
-				id: "refusal-told-as-success", breaks: "a handler looks at the error of a proposal, and not at the verdict",
+				id: "refusal-told-as-success", breaks: "a handler checks a proposal's error but not its verdict",
 				file: "api/server/propose.go",
 				old:  "return verdicts[0], s.rejection(verdicts[0])",
 				new:  "return verdicts[0], nil",
@@ -164,38 +164,40 @@ func serverBugs() []seededBug {
 		},
 		{
 			mutant: mutant{
-				id: "answered-before-it-commits", breaks: "a request is answered with what its command would do, before it stands in the log",
+				id: "answered-before-it-commits", breaks: "a request gets its predicted verdict before it is committed",
 				file: "api/server/propose.go",
 				old:  "verdicts, err := s.config.Proposer.Propose(ctx, proposals...)",
 				new: "if view, _, ok := s.config.Reader.Local(); ok && len(proposals) == 1 {\n\t\tif v := s.dryRun(view, proposals[0]); v.OK() {\n" +
-					"\t\t\tgo func() { _, _ = s.config.Proposer.Propose(context.WithoutCancel(ctx), proposals...) }()\n\t\t\treturn []fsm.Verdict{v}, nil\n\t\t}\n\t}\n" +
+					"\t\t\tgo func() { _, _ = s.config.Proposer.Propose(context.WithoutCancel(ctx), proposals...) }()\n\t\t\treturn " +
+					"[]fsm.Verdict{v}, nil\n\t\t}\n\t}\n" +
 					"\tverdicts, err := s.config.Proposer.Propose(ctx, proposals...)",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("the request was answered with"),
 		},
 		{
 			mutant: mutant{
-				id: "another-name-for-each-try", breaks: "a client that tries again gives its request a new id",
+				id: "another-name-for-each-try", breaks: "a client retries with a new request id",
 				file: "api/client/call.go",
 				old:  "find.failed(address, e)",
-				new: "if k.header != nil {\n\t\t\tk.stamp(&weirv1.RequestHeader{RequestId: k.client.config.NewID(), RequestTimeMs: k.header.GetRequestTimeMs(), By: k.header.GetBy()})\n\t\t}\n" +
+				new: "if k.header != nil {\n\t\t\tk.stamp(&weirv1.RequestHeader{RequestId: k.client.config.NewID(), RequestTimeMs: " +
+					"k.header.GetRequestTimeMs(), By: k.header.GetBy()})\n\t\t}\n" +
 					"\t\tfind.failed(address, e)",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("the request was answered with"),
 		},
 		{
 			mutant: mutant{
-				id: "broken-call-told-as-not-sent", breaks: "a request whose call to the leader broke is said not to have been proposed",
+				id: "broken-call-told-as-not-sent", breaks: "a request whose forwarding failed is reported as not proposed",
 				file: "api/server/forward.go",
 				old:  "if _, mutates := req.(mutation); mutates {",
 				new:  "if _, mutates := req.(mutation); mutates && err == nil {",
 			},
-			workload: "requests through a server that does not lead", fault: "the leader is lost with the request",
+			workload: "requests through a follower", fault: "the leader is lost with the request",
 			show: byCluster("./api/server", "TestALeaderThatIsLostWhileItHasAForwardedRequestLeavesItUnknown"),
 		},
 		{
 			mutant: mutant{
-				id: "passed-to-and-fro", breaks: "a server sends a request on that another one has sent on to it",
+				id: "passed-to-and-fro", breaks: "a server forwards an already forwarded request",
 				file: "api/server/forward.go",
 				old:  "if forwarded(ctx) {",
 				new:  "if forwarded(ctx) && method == \"\" {",
@@ -205,7 +207,7 @@ func serverBugs() []seededBug {
 		},
 		{
 			mutant: mutant{
-				id: "half-a-wait", breaks: "a leader gives a silent node's work away after half of its lease",
+				id: "half-a-wait", breaks: "a leader reassigns a silent node's work after half of its lease",
 				file: "fence/tracker.go",
 				old:  "if silent < Wait(n.Lease, n.Class, t.cfg.Class) {",
 				new:  "if silent < Wait(n.Lease, n.Class, t.cfg.Class)/2 {",
@@ -225,12 +227,12 @@ func serverBugs() []seededBug {
 	}
 }
 
-// nodeBugs are mistakes of the node runtime.
+// nodeBugs are bugs in the node runtime.
 func nodeBugs() []seededBug {
 	return []seededBug{
 		{
 			mutant: mutant{
-				id: "no-self-fence", breaks: "a node writes on when its lease is over",
+				id: "no-self-fence", breaks: "a node keeps writing after its lease expires",
 				file: "fence/lease.go",
 				old:  "return min(w.deadline.Boot-now.Boot, w.deadline.Raw-now.Raw)",
 				new:  "return time.Hour + min(w.deadline.Boot-now.Boot, w.deadline.Raw-now.Raw)",
@@ -239,17 +241,18 @@ func nodeBugs() []seededBug {
 		},
 		{
 			mutant: mutant{
-				id: "stopped-while-it-writes", breaks: "a node says that a dispatcher has stopped when it has been told to stop",
+				id: "stopped-while-it-writes", breaks: "a node reports a dispatcher as stopped on receiving the stop order",
 				file: "dispatcher/incarnation.go",
 				old:  "if l.placements.Stop(p) {\n\t\t\treturn l.workers[p]",
-				new: "if l.placements.Stop(p) {\n\t\t\tl.placements.End(p, fsm.PlacementReport{\n\t\t\t\tPlacementPosition: fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, What: fsm.ReportStopped,\n\t\t\t})\n" +
+				new: "if l.placements.Stop(p) {\n\t\t\tl.placements.End(p, fsm.PlacementReport{\n\t\t\t\tPlacementPosition: " +
+					"fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, What: fsm.ReportStopped,\n\t\t\t})\n" +
 					"\t\t\treturn l.workers[p]",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("ledger"),
 		},
 		{
 			mutant: mutant{
-				id: "position-before-the-write", breaks: "a dispatcher reports what it has read as if it were downstream",
+				id: "position-before-the-write", breaks: "a dispatcher reports its read position as written",
 				file: "dispatcher/write.go",
 				old:  "w.pending = append(w.pending, tx)\n",
 				new:  "w.pending = append(w.pending, tx)\n\tw.advancePosition(tx.Position)\n",
@@ -258,7 +261,7 @@ func nodeBugs() []seededBug {
 		},
 		{
 			mutant: mutant{
-				id: "resume-point-ignored", breaks: "a dispatcher begins where it was ordered to, whatever the sink has",
+				id: "resume-point-ignored", breaks: "a dispatcher ignores the sink's resume position",
 				file: "dispatcher/call.go",
 				old:  "return w.resumeAt(soft, resume)",
 				new:  "return w.resumeAt(soft, w.order.Work.Start)",
@@ -267,7 +270,7 @@ func nodeBugs() []seededBug {
 		},
 		{
 			mutant: mutant{
-				id: "events-in-passing", breaks: "a dispatcher does not stand at schema changes",
+				id: "events-in-passing", breaks: "a dispatcher does not block at schema changes",
 				file: "dispatcher/barrier.go",
 				old:  "if tx.Event == nil || !w.lastBarrier.Less(tx.Position) {",
 				new:  "if tx.Event == nil || !w.lastBarrier.Less(tx.Position) || !work.Trigger {",
@@ -285,7 +288,7 @@ func nodeBugs() []seededBug {
 		},
 		{
 			mutant: mutant{
-				id: "events-behind-the-sink-missed", breaks: "a dispatcher reads on from what the sink has, beyond events that it has not passed",
+				id: "events-behind-the-sink-missed", breaks: "a dispatcher resumes from the sink's position, skipping barriers that it has not passed",
 				file: "dispatcher/start.go",
 				old:  "start := w.position()",
 				new:  "start := w.position().Max(w.sinkPos)",
@@ -294,13 +297,13 @@ func nodeBugs() []seededBug {
 		},
 		{
 			mutant: mutant{
-				id: "fastest-counts", breaks: "a node tells the leader how far its fastest dispatcher is, not its slowest",
+				id: "fastest-counts", breaks: "a node reports its maximum position instead of its minimum",
 				file: "dispatcher/incarnation_barriers.go",
 				old:  "if first || at.Less(set.Minimum) {",
 				new:  "if first || set.Minimum.Less(at) {",
 			},
-			workload: "a stream with an event", fault: "an acknowledgement is late",
-			show: byCluster(nodes, "TestReview_R17_TheCrewsMinimumStaysBeforeTheEventUntilTheAcknowledgement"),
+			workload: "a stream with a barrier", fault: "an acknowledgement is late",
+			show: byCluster(nodes, "TestHazard_MinimumStaysBeforeTheBarrierUntilTheAck"),
 		},
 		{
 			mutant: mutant{
@@ -320,7 +323,7 @@ func nodeBugs() []seededBug {
 				new:  "if near >= 0 && near < len(list) && list[near].pair == p {",
 			},
 			workload: "starts", fault: "a sink hangs while it closes",
-			show: byCluster(nodes, "TestReview_R45_NoStartWhileAnOlderCloserOfTheRangeHangs"),
+			show: byCluster(nodes, "TestHazard_NoStartWhileAnOlderCloserOfTheRangeHangs"),
 		},
 		{
 			mutant: mutant{
@@ -329,24 +332,24 @@ func nodeBugs() []seededBug {
 				old:  "if left > 0 {\n\t\treturn n.await(fmt",
 				new:  "if left < 0 {\n\t\treturn n.await(fmt",
 			},
-			workload: "a planned stop", fault: "a sink hangs",
+			workload: "a graceful shutdown", fault: "a sink hangs",
 			show: byCluster(nodes, "TestNoGoodbyeWhileASinkHangs"),
 		},
 	}
 }
 
-// processBugs are found with real processes: some need what only these have, others show that the harness finds by itself
-// what clusters under fake time find.
+// processBugs are detected with real processes. Some need them; the others check that the harness finds the same bugs as the
+// simulation.
 func processBugs() []seededBug {
 	const (
 		owners = "run --workload ownership --faults kill,pause,one-way --time 20s"
 		racing = "admissions, some sent twice, rows into SQLite"
-		blows  = "kill -9, SIGSTOP, one-way cuts"
+		blows  = "kill -9, SIGSTOP, one-way partitions"
 	)
 	return []seededBug{
 		{
 			mutant: mutant{
-				id: "requests-are-forgotten", breaks: "the answers to requests are not remembered",
+				id: "requests-are-forgotten", breaks: "verdicts are not cached",
 				file: "fsm/request.go",
 				old:  "if p.Request == \"\" {\n\t\treturn\n\t}\n\ts.meta.LastRequest++",
 				new:  "if p != nil {\n\t\treturn\n\t}\n\ts.meta.LastRequest++",
@@ -355,7 +358,7 @@ func processBugs() []seededBug {
 		},
 		{
 			mutant: mutant{
-				id: "loser-is-not-told", breaks: "a refusal does not name the operator in the way",
+				id: "loser-is-not-told", breaks: "a rejection does not name the conflicting operator",
 				file: "fsm/admission.go",
 				old:  "return rejected(OperatorExists, conflict)",
 				new:  "return rejected(OperatorExists, Facts{Dispatcher: inSlot.Dispatcher})",
@@ -364,7 +367,7 @@ func processBugs() []seededBug {
 		},
 		{
 			mutant: mutant{
-				id: "update-is-an-insert", breaks: "the sink leaves a row alone that is there already",
+				id: "update-is-an-insert", breaks: "the sink does not update an existing row",
 				file: "dispatcher/sink/sqlite/apply.go",
 				old:  "if len(sets) > 0 {",
 				new:  "if len(sets) < 0 {",
@@ -373,16 +376,16 @@ func processBugs() []seededBug {
 		},
 		{
 			mutant: mutant{
-				id: "claim-forgets-what-is-there", breaks: "a claim at a SQL sink returns the ordered start, not what has been written since",
+				id: "claim-forgets-what-is-there", breaks: "a claim at a SQL sink returns the ordered start instead of the resume position",
 				file: "fence/sqltoken/guard.go",
 				old:  "return p.resume, apply(ctx, s, p)",
 				new:  "return start, apply(ctx, s, p)",
 			},
-			workload: racing, fault: blows, show: byRun(owners, "each change is delivered once", theRun),
+			workload: racing, fault: blows, show: byRun(owners, "each change is delivered once", runnerCheck),
 		},
 		{
 			mutant: mutant{
-				id: "lease-without-an-end", breaks: "a node writes on when its lease is over",
+				id: "lease-without-an-end", breaks: "a node keeps writing after its lease expires",
 				file: "fence/lease.go",
 				old:  "return min(w.deadline.Boot-now.Boot, w.deadline.Raw-now.Raw)",
 				new:  "return min(w.deadline.Boot-now.Boot, w.deadline.Raw-now.Raw) + time.Hour",
@@ -391,31 +394,31 @@ func processBugs() []seededBug {
 		},
 		{
 			mutant: mutant{
-				id: "ended-and-started-again", breaks: "a start that is repeated starts again what has ended meanwhile",
+				id: "ended-and-started-again", breaks: "a duplicate start order revives an ended placement",
 				file: "dispatcher/internal/placement/table.go",
 				old:  "if _, known := t.pairs[p]; known {",
 				new:  "if e := t.pairs[p]; e != nil && !e.ended {",
 			},
-			workload: "rows into SQLite without checks", fault: "agents that can open no file and are heard late",
+			workload: "rows into SQLite without checks", fault: "agents that cannot open files and whose messages are delayed",
 			show: byRun("case start-ordered-again --time 60s", "a start is obeyed at most once"),
 		},
 		{
 			mutant: mutant{
-				id: "snapshot-without-answers", breaks: "the answers to requests are left out of snapshots",
+				id: "snapshot-without-answers", breaks: "cached verdicts are omitted from snapshots",
 				file: "fsm/snapshot.go",
 				old:  "emit(&v.requests, yield) && emit(&v.history, yield) &&",
 				new:  "emit(&v.history, yield) &&",
 			},
 			workload: "admissions", fault: "servers are killed and start from snapshots",
-			show: byRun("replay --short", theRun, "equal log, equal state", "acknowledged verdicts stand"),
+			show: byRun("replay --short", runnerCheck, "equal log, equal state", "acknowledged verdicts stand"),
 		},
 	}
 }
 
-// What the random schedules do.
+// The workload and faults of the random schedules.
 const (
 	everything = "moves, splits, merges, tables, events, rows"
-	anyFault   = "crashes, cuts, delays, in any order"
+	anyFault   = "crashes, partitions and delays in any order"
 )
 
 // within bounds the search for a bug.

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// table is the report, one line a mutant.
+// table formats the report, with one row per mutant.
 func table(outcomes []outcome) string {
 	var b strings.Builder
-	b.WriteString("| mutant | rules | what it breaks | file | caught by | what was said first | s |\n|---|---|---|---|---|---|---|\n")
+	b.WriteString("| mutant | rules | description | file | caught by | first message | s |\n|---|---|---|---|---|---|---|\n")
 	for _, o := range outcomes {
 		m := o.mutant
 		by := o.caught.by.String()
@@ -22,20 +22,20 @@ func table(outcomes []outcome) string {
 	return b.String()
 }
 
-// cell keeps text inside its column.
+// cell escapes text for a Markdown table.
 func cell(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
 
-// longest is how much of a message the table shows.
-const longest = 160
+// maxMessage limits the length of a message in the table.
+const maxMessage = 160
 
-// runFolder is where a run was made, which says nothing to those who read the table.
-var runFolder = regexp.MustCompile(`(/[^ /]+)+/runs/[^ /]+/`)
+// runDir matches a run's directory, which the table omits.
+var runDir = regexp.MustCompile(`(/[^ /]+)+/runs/[^ /]+/`)
 
 func quoted(message string) string {
-	message = runFolder.ReplaceAllString(message, "FOLDER/")
+	message = runDir.ReplaceAllString(message, "FOLDER/")
 	message = strings.Join(strings.Fields(strings.ReplaceAll(message, "`", "'")), " ")
-	if len(message) > longest {
-		message = message[:longest] + "..."
+	if len(message) > maxMessage {
+		message = message[:maxMessage] + "..."
 	}
 	return "`" + cell(message) + "`"
 }

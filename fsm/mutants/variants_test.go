@@ -11,9 +11,8 @@ import (
 	"strings"
 )
 
-// All mutants are compiled into one test binary, so that a rule costs the time of its tests and not that of a compiler.
-// Each function that a mutant changes is there several times: as it is, and once for each mutant that changes it. Under
-// its own name stands a function that calls one of them:
+// All mutants are compiled into one test binary, to avoid a build per mutant. Each mutated function is emitted once unchanged
+// and once per mutant, and its name is given to a function that selects among them:
 //
 //	func (s *State) heard(a0 Incarnation, a1 uint64) bool {
 //		switch chosenMutant {
@@ -23,12 +22,12 @@ import (
 //		return s.heard__0(a0, a1)
 //	}
 //
-// A process runs with one mutant or with none, as its environment says when it starts.
+// An environment variable selects at most one mutant per process.
 
-// chosenBy is the variable of the environment that holds the mutant's number, counted from 1.
-const chosenBy = "WEIR_MUTANT"
+// mutantEnv is the environment variable that holds the mutant's number, counted from 1.
+const mutantEnv = "WEIR_MUTANT"
 
-// chooser is the file that each changed package gets.
+// chooser is the file added to each mutated package.
 const chooser = `package %s
 
 import (
@@ -37,18 +36,18 @@ import (
 )
 
 var chosenMutant = func() int {
-	n, _ := strconv.Atoi(os.Getenv("` + chosenBy + `"))
+	n, _ := strconv.Atoi(os.Getenv("` + mutantEnv + `"))
 	return n
 }()
 `
 
-// edit is one text in place of another.
+// edit is a text replacement.
 type edit struct {
 	from, to int
 	text     string
 }
 
-// variants are the files of the project with all mutants in them, and new ones, by their paths from the root.
+// variants returns the mutated and added files, by repository path.
 func variants(projectRoot string, all []mutant) (map[string]string, error) {
 	byFile := map[string][]int{}
 	for i := range all {
@@ -88,7 +87,7 @@ func withVariants(f *ast.File, src string, all []mutant, numbers []int) (string,
 	}
 	var edits []edit
 	for fn, numbers := range changed {
-		edits = append(edits, edit{int(fn.Pos()) - 1, int(fn.End()) - 1, manyOf(fn, src, all, numbers)})
+		edits = append(edits, edit{int(fn.Pos()) - 1, int(fn.End()) - 1, emitVariants(fn, src, all, numbers)})
 	}
 	slices.SortFunc(edits, func(a, b edit) int { return b.from - a.from })
 	for _, e := range edits {
@@ -120,8 +119,8 @@ func generic(receiver ast.Expr) bool {
 	return !plain
 }
 
-// manyOf writes a function as it is, as each mutant has it, and one that chooses.
-func manyOf(fn *ast.FuncDecl, src string, all []mutant, numbers []int) string {
+// emitVariants emits the original function, one copy per mutant, and a function that selects among them.
+func emitVariants(fn *ast.FuncDecl, src string, all []mutant, numbers []int) string {
 	text := func(n ast.Node) string { return src[n.Pos()-1 : n.End()-1] }
 	whole, nameAt := text(fn), int(fn.Name.Pos()-fn.Pos())
 	named := func(body string, number int) string {
@@ -151,7 +150,7 @@ func manyOf(fn *ast.FuncDecl, src string, all []mutant, numbers []int) string {
 	return b.String()
 }
 
-// parameters are the function's with names of our own, and the arguments that pass them on.
+// parameters returns the function's parameters under generated names, and the matching arguments.
 func parameters(fn *ast.FuncDecl, text func(ast.Node) string) (params, args string) {
 	var p, a []string
 	for _, field := range fn.Type.Params.List {

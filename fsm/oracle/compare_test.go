@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// The visible state of the state machine, in the model's words.
+// This file converts the state machine's visible state to the model's types and compares the two.
 
 func nodeRow(n fsm.Node) node {
 	return node{
@@ -49,8 +49,8 @@ func operatorRow(o fsm.Operator) operator {
 	return row
 }
 
-func eventRow(b fsm.Barrier) event {
-	return event{
+func barrierRow(b fsm.Barrier) barrier {
+	return barrier{
 		key: b.Key, spec: b.Spec, status: b.Status, result: b.Result, triggerSaid: b.TriggerSaid, permission: b.Permission,
 		writer: b.Writer, writerEpoch: b.WriterEpoch, notBegun: b.NotBegun, unknown: b.Unknown, stuck: b.StuckAt != 0,
 		deadline: b.DeadlineMS,
@@ -62,7 +62,7 @@ func differ[K comparable, R any](what string, want map[K]*R, have map[K]R) error
 	for k, w := range want {
 		h, ok := have[k]
 		if !ok {
-			return fmt.Errorf("%s %v is not there: want %+v", what, k, *w)
+			return fmt.Errorf("%s %v is missing: want %+v", what, k, *w)
 		}
 		if !reflect.DeepEqual(*w, h) {
 			return fmt.Errorf("%s %v:\nhave %+v\nwant %+v", what, k, h, *w)
@@ -70,16 +70,16 @@ func differ[K comparable, R any](what string, want map[K]*R, have map[K]R) error
 	}
 	for k, h := range have {
 		if _, ok := want[k]; !ok {
-			return fmt.Errorf("%s %v should not be there: %+v", what, k, h)
+			return fmt.Errorf("%s %v is unexpected: %+v", what, k, h)
 		}
 	}
 	return nil
 }
 
-// compare says where the state machine is not where the model is.
+// compare returns the differences between the state machine and the model.
 func (m *model) compare(s *fsm.State) error {
 	nodes, feeds, tables := map[fsm.NodeName]node{}, map[fsm.ChangefeedID]feed{}, map[fsm.TableID]table{}
-	events := map[fsm.BarrierKey]event{}
+	barriers := map[fsm.BarrierKey]barrier{}
 	for n := range s.Nodes() {
 		nodes[n.Name] = nodeRow(n)
 	}
@@ -89,7 +89,7 @@ func (m *model) compare(s *fsm.State) error {
 			tables[t.ID] = tableRow(t)
 		}
 		for b := range s.Barriers(f.ID) {
-			events[b.Key] = eventRow(b)
+			barriers[b.Key] = barrierRow(b)
 		}
 	}
 	dispatchers, running, finished := map[fsm.DispatcherID]dispatcher{}, map[fsm.OpID]operator{}, map[fsm.OpID]operator{}
@@ -105,7 +105,7 @@ func (m *model) compare(s *fsm.State) error {
 	for _, err := range []error{
 		differ("node", m.nodes, nodes), differ("changefeed", m.feeds, feeds), differ("table", m.tables, tables),
 		differ("dispatcher", m.dispatchers, dispatchers), differ("running operator", m.operators, running),
-		differ("finished operator", m.finished, finished), differ("open event", m.events, events),
+		differ("finished operator", m.finished, finished), differ("open event", m.barriers, barriers),
 		m.compareRecords(s), m.compareNumbers(s), m.compareDerived(s),
 	} {
 		if err != nil {
@@ -115,12 +115,12 @@ func (m *model) compare(s *fsm.State) error {
 	return nil
 }
 
-// compareRecords follows what the state machine forgets of ended events, if it may: too many are remembered, and nobody
-// can ask about this one any more, since it is not above the watermark of its run, or its run is over.
+// compareRecords checks evictions of ended barriers. One is allowed only above the retention limit, for a barrier at or
+// below the watermark or from an earlier run.
 func (m *model) compareRecords(s *fsm.State) error {
-	records := map[fsm.BarrierKey]event{}
+	records := map[fsm.BarrierKey]barrier{}
 	for b := range s.BarrierRecords() {
-		records[b.Key] = eventRow(b)
+		records[b.Key] = barrierRow(b)
 	}
 	for _, key := range slices.Collect(maps.Keys(m.records)) {
 		if _, kept := records[key]; kept {
@@ -163,21 +163,21 @@ func (m *model) compareNumbers(s *fsm.State) error {
 	}
 	for _, r := range m.requests {
 		kept, ok := s.Request(r.id)
-		if !ok || kept.TimeMS != r.timeMS || kept.KeptMS != r.kept || kept.Verdict.Reason != r.answer.reason {
+		if !ok || kept.TimeMS != r.timeMS || kept.KeptMS != r.kept || kept.Verdict.Reason != r.modelVerdict.reason {
 			return fmt.Errorf("request %q: have %+v, want %+v", r.id, kept, r)
 		}
 	}
 	return nil
 }
 
-// compareDerived looks at what follows from rows: orders, who is missing at an event, set hashes, held ranges.
+// compareDerived checks derived data: orders, missing participants, set hashes and held ranges.
 func (m *model) compareDerived(s *fsm.State) error {
 	for _, n := range m.nodes {
 		if err := m.compareOrders(s, n); err != nil {
 			return err
 		}
 	}
-	for _, b := range m.events {
+	for _, b := range m.barriers {
 		var missing, want []fsm.DispatcherID
 		late := m.behind(b)
 		if b.status == fsm.BarrierPassing {
@@ -233,11 +233,12 @@ func (m *model) compareOrders(s *fsm.State, n *node) error {
 			return fmt.Errorf("set of %s: have %d %x, want %d %x", n.name, set, hash, count, sum)
 		}
 	}
-	return m.compareEventOrders(s, n)
+	return m.compareBarrierOrders(s, n)
 }
 
-// compareEventOrders: the holder of a live permission writes, and what waits at a written event passes.
-func (m *model) compareEventOrders(s *fsm.State, n *node) error {
+// compareBarrierOrders checks that the permission holder has a write order, and that dispatchers at a written barrier have
+// pass orders.
+func (m *model) compareBarrierOrders(s *fsm.State, n *node) error {
 	type todo struct {
 		key    fsm.BarrierKey
 		action fsm.BarrierAction
@@ -250,7 +251,7 @@ func (m *model) compareEventOrders(s *fsm.State, n *node) error {
 			have[todo{o.Key, o.Action, p, o.Permission}] = true
 		}
 	}
-	for _, b := range m.events {
+	for _, b := range m.barriers {
 		for _, d := range m.dispatchersOf(b.key.Changefeed) {
 			switch pair := (fsm.Pair{Dispatcher: d.id, Epoch: d.epoch}); {
 			case d.phase == fsm.Absent || d.inc != n.inc:
@@ -262,20 +263,20 @@ func (m *model) compareEventOrders(s *fsm.State, n *node) error {
 		}
 	}
 	if !maps.Equal(have, want) {
-		return fmt.Errorf("event orders of %s:\nhave %v\nwant %v", n.name, have, want)
+		return fmt.Errorf("barrier orders of %s:\nhave %v\nwant %v", n.name, have, want)
 	}
 	return nil
 }
 
-// sameAnswer compares a verdict with the model's.
-func sameAnswer(v fsm.Verdict, a answer) error {
+// matchesModel compares a verdict with the model's.
+func matchesModel(v fsm.Verdict, a modelVerdict) error {
 	switch {
 	case v.Reason != a.reason:
 		return fmt.Errorf("have %s (%+v), want %s", v.Reason, v.Facts, a.reason)
 	case v.Index != a.index || v.Replayed != a.replayed:
 		return fmt.Errorf("have entry %d replayed %t, want %d %t", v.Index, v.Replayed, a.index, a.replayed)
 	case !slices.Equal(v.RefusedNames, a.refused):
-		return fmt.Errorf("refused names: have %v, want %v", v.RefusedNames, a.refused)
+		return fmt.Errorf("rejected names: have %v, want %v", v.RefusedNames, a.refused)
 	case !slices.Equal(v.Reports, a.reports):
 		return fmt.Errorf("reports: have %v, want %v", v.Reports, a.reports)
 	case len(v.Items) != len(a.items):
@@ -295,8 +296,8 @@ func sameAnswer(v fsm.Verdict, a answer) error {
 	return nil
 }
 
-// sameFacts: whoever was admitted or stands in the way is named.
-func sameFacts(f fsm.Facts, a answer) error {
+// sameFacts checks that the verdict names the admitted or conflicting operator and the owner.
+func sameFacts(f fsm.Facts, a modelVerdict) error {
 	switch {
 	case a.operator != 0 && f.Operator != a.operator:
 		return fmt.Errorf("operator in the facts: have %s, want %s", f.Operator, a.operator)

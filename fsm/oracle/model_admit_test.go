@@ -7,8 +7,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// malformedAsk says whether an operator is asked for in a way that means nothing.
-func malformedAsk(c *fsm.AdmitOperator) bool {
+// malformedRequest reports whether an operator request is malformed.
+func malformedRequest(c *fsm.AdmitOperator) bool {
 	nodes := c.From != "" || c.FromAny || c.To != ""
 	several := len(c.Sources) > 0
 	cuts := len(c.Spans) > 0 || len(c.SplitKeys) > 0 || len(c.Targets) > 0
@@ -29,7 +29,7 @@ func malformedAsk(c *fsm.AdmitOperator) bool {
 	}
 }
 
-// childrenOf is how many pieces a Split asks for.
+// childrenOf returns the number of children of a Split.
 func childrenOf(c *fsm.AdmitOperator) int {
 	if len(c.SplitKeys) > 0 {
 		return len(c.SplitKeys) + 1
@@ -37,20 +37,20 @@ func childrenOf(c *fsm.AdmitOperator) int {
 	return len(c.Spans)
 }
 
-func (m *model) admit(c *fsm.AdmitOperator) answer {
-	if malformedAsk(c) {
-		return no(fsm.Malformed)
+func (m *model) admit(c *fsm.AdmitOperator) modelVerdict {
+	if malformedRequest(c) {
+		return reject(fsm.Malformed)
 	}
 	if c.Op == fsm.OpMerge {
 		return m.admitMerge(c)
 	}
 	d := m.dispatchers[c.Dispatcher]
 	if d == nil {
-		return no(fsm.UnknownDispatcher)
+		return reject(fsm.UnknownDispatcher)
 	}
 	for _, name := range append([]fsm.NodeName{c.From, c.To}, c.Targets...) {
 		if name != "" && m.nodes[name] == nil {
-			return no(fsm.UnknownNode)
+			return reject(fsm.UnknownNode)
 		}
 	}
 	if c.ExpectEpoch != 0 && c.ExpectEpoch != d.epoch {
@@ -69,37 +69,37 @@ func (m *model) admit(c *fsm.AdmitOperator) answer {
 }
 
 // feedAllows: nothing is started in a changefeed that is stopped or removed, and a trigger can only be placed.
-func (m *model) feedAllows(d *dispatcher, kind fsm.OperatorKind) answer {
+func (m *model) feedAllows(d *dispatcher, kind fsm.OperatorKind) modelVerdict {
 	f := m.feedOf(d)
 	switch {
 	case kind != fsm.OpRemove && f.stopped():
-		return no(m.stoppedReason(f))
+		return reject(m.stoppedReason(f))
 	case kind != fsm.OpRemove && f.status == fsm.ChangefeedIsRemoving:
-		return no(fsm.ChangefeedRemoving)
+		return reject(fsm.ChangefeedRemoving)
 	case d.id == f.trigger && kind != fsm.OpAdd && kind != fsm.OpMove:
-		return no(fsm.TriggerDispatcher)
+		return reject(fsm.TriggerDispatcher)
 	default:
-		return yes()
+		return accept()
 	}
 }
 
-// owned names the owner in a refusal.
-func (m *model) owned(r fsm.Reason, d *dispatcher) answer {
-	return answer{reason: r, owner: m.nameOf(d.inc), epoch: d.epoch}
+// owned names the owner in a rejection.
+func (m *model) owned(r fsm.Reason, d *dispatcher) modelVerdict {
+	return modelVerdict{reason: r, owner: m.nameOf(d.inc), epoch: d.epoch}
 }
 
-// free: an operator in the slot refuses everything but a removal, and so does a removal that holds the range.
-func (m *model) free(d *dispatcher) answer {
+// free checks the slot and held ranges. Either rejects everything but a removal.
+func (m *model) free(d *dispatcher) modelVerdict {
 	if d.slot != 0 {
-		return answer{reason: fsm.OperatorExists, operator: d.slot}
+		return modelVerdict{reason: fsm.OperatorExists, operator: d.slot}
 	}
 	if m.held(d) {
-		return no(fsm.RangeRemoving)
+		return reject(fsm.RangeRemoving)
 	}
-	return yes()
+	return accept()
 }
 
-// held: something that runs nowhere, where a removal still has to stop what writes the same rows.
+// held reports whether an unplaced dispatcher overlaps a running removal.
 func (m *model) held(d *dispatcher) bool {
 	t := m.tables[d.table]
 	if t.trigger || d.phase != fsm.Absent || d.slot != 0 {
@@ -117,17 +117,17 @@ func (m *model) held(d *dispatcher) bool {
 	return false
 }
 
-// admitFree is about a dispatcher in no operator: absent or running.
-func (m *model) admitFree(d *dispatcher, c *fsm.AdmitOperator) answer {
+// admitFree decides a request for a dispatcher with a free slot.
+func (m *model) admitFree(d *dispatcher, c *fsm.AdmitOperator) modelVerdict {
 	runs := d.phase == fsm.Running
 	switch {
 	case c.Op == fsm.OpSplit && !runs:
-		return no(fsm.NotRunning)
+		return reject(fsm.NotRunning)
 	case c.Op == fsm.OpSplit:
 		return m.startSplit(d, c)
 	case c.Op == fsm.OpMove && (c.From != "" || c.FromAny):
 		if !runs {
-			return no(fsm.NotOwner)
+			return reject(fsm.NotOwner)
 		}
 		return m.startMove(d, c)
 	case runs: // an Add, or a Move from nowhere
@@ -144,34 +144,34 @@ func (m *model) open(op *operator) *operator {
 	return op
 }
 
-// takes says whether a node can be given one more.
-func (m *model) takes(n *node) answer {
+// takes checks whether a node can take another placement.
+func (m *model) takes(n *node) modelVerdict {
 	switch {
 	case m.timeMS < m.holdMS:
-		return no(fsm.OldNodesMayWrite)
+		return reject(fsm.OldNodesMayWrite)
 	case n.status == fsm.NodeStatusFenced:
-		return no(fsm.NodeFenced)
+		return reject(fsm.NodeFenced)
 	case n.ended():
-		return no(fsm.NodeExpired)
+		return reject(fsm.NodeExpired)
 	case n.draining:
-		return no(fsm.NodeDraining)
-	case m.carries(n.inc) >= int(m.policy.MaxPlacementsPerNode), len(m.operators) >= int(m.policy.MaxOperators):
-		return no(fsm.LimitReached)
+		return reject(fsm.NodeDraining)
+	case m.loadOf(n.inc) >= int(m.policy.MaxPlacementsPerNode), len(m.operators) >= int(m.policy.MaxOperators):
+		return reject(fsm.LimitReached)
 	default:
-		return yes()
+		return accept()
 	}
 }
 
-func (m *model) startAdd(d *dispatcher, n *node, kind fsm.OperatorKind) answer {
+func (m *model) startAdd(d *dispatcher, n *node, kind fsm.OperatorKind) modelVerdict {
 	if a := m.takes(n); a.reason != fsm.Accepted {
 		return a
 	}
 	op := m.open(&operator{kind: kind, dispatcher: d.id, to: n.inc})
 	m.place(d, n.inc, op.id)
-	return answer{reason: fsm.Accepted, operator: op.id, epoch: d.epoch}
+	return modelVerdict{reason: fsm.Accepted, operator: op.id, epoch: d.epoch}
 }
 
-func (m *model) startMove(d *dispatcher, c *fsm.AdmitOperator) answer {
+func (m *model) startMove(d *dispatcher, c *fsm.AdmitOperator) modelVerdict {
 	owner := m.nameOf(d.inc)
 	switch {
 	case !c.FromAny && c.From != owner:
@@ -179,7 +179,7 @@ func (m *model) startMove(d *dispatcher, c *fsm.AdmitOperator) answer {
 	case c.To == owner:
 		return m.owned(fsm.SameNode, d)
 	case m.writes(d):
-		return no(fsm.BarrierWriting)
+		return reject(fsm.BarrierWriting)
 	}
 	n := m.nodes[c.To]
 	if a := m.takes(n); a.reason != fsm.Accepted {
@@ -188,7 +188,7 @@ func (m *model) startMove(d *dispatcher, c *fsm.AdmitOperator) answer {
 	op := m.open(&operator{kind: fsm.OpMove, dispatcher: d.id, to: n.inc})
 	d.slot = op.id
 	m.enter(d, fsm.Stopping)
-	return answer{reason: fsm.Accepted, operator: op.id}
+	return modelVerdict{reason: fsm.Accepted, operator: op.id}
 }
 
 func (m *model) withinLimit(more int) bool {
@@ -205,12 +205,12 @@ func (m *model) withinLimit(more int) bool {
 	return len(m.dispatchers)+more <= int(m.policy.MaxDispatchers)
 }
 
-// room checks the limits of what a Split or a Merge makes.
+// room checks the limits for a Split or Merge.
 func (m *model) room(more int) bool {
 	return m.withinLimit(more) && len(m.operators) < int(m.policy.MaxOperators)
 }
 
-func (m *model) startSplit(d *dispatcher, c *fsm.AdmitOperator) answer {
+func (m *model) startSplit(d *dispatcher, c *fsm.AdmitOperator) modelVerdict {
 	spans := slices.Clone(c.Spans)
 	for i := range c.SplitKeys {
 		spans = append(spans, fsm.Span{Start: append([]string{d.span.Start}, c.SplitKeys...)[i], End: c.SplitKeys[i]})
@@ -220,11 +220,11 @@ func (m *model) startSplit(d *dispatcher, c *fsm.AdmitOperator) answer {
 	}
 	switch {
 	case len(spans) < 2 || !tiles(d.span, spans):
-		return no(fsm.SpansDoNotTile)
+		return reject(fsm.SpansDoNotTile)
 	case m.writes(d):
-		return no(fsm.BarrierWriting)
+		return reject(fsm.BarrierWriting)
 	case !m.room(len(spans) - 1):
-		return no(fsm.LimitReached)
+		return reject(fsm.LimitReached)
 	}
 	op := m.open(&operator{kind: fsm.OpSplit, dispatcher: d.id, spans: spans})
 	for _, name := range c.Targets {
@@ -236,17 +236,17 @@ func (m *model) startSplit(d *dispatcher, c *fsm.AdmitOperator) answer {
 	}
 	d.slot = op.id
 	m.enter(d, fsm.Stopping)
-	return answer{reason: fsm.Accepted, operator: op.id}
+	return modelVerdict{reason: fsm.Accepted, operator: op.id}
 }
 
-func (m *model) admitMerge(c *fsm.AdmitOperator) answer {
+func (m *model) admitMerge(c *fsm.AdmitOperator) modelVerdict {
 	if len(c.Sources) < 2 || len(c.Sources) > 256 {
-		return no(fsm.Malformed)
+		return reject(fsm.Malformed)
 	}
 	var rows []*dispatcher
 	for _, id := range c.Sources {
 		if m.dispatchers[id] == nil {
-			return no(fsm.UnknownDispatcher)
+			return reject(fsm.UnknownDispatcher)
 		}
 		rows = append(rows, m.dispatchers[id])
 	}
@@ -254,13 +254,13 @@ func (m *model) admitMerge(c *fsm.AdmitOperator) answer {
 		return cmp.Or(cmp.Compare(a.table, b.table), cmp.Compare(a.span.Start, b.span.Start), cmp.Compare(a.id, b.id))
 	})
 	if len(slices.Compact(slices.Clone(rows))) < len(rows) {
-		return no(fsm.Malformed)
+		return reject(fsm.Malformed)
 	}
 	if c.ExpectEpoch != 0 && c.ExpectEpoch != rows[0].epoch {
 		return m.owned(fsm.EpochMismatch, rows[0])
 	}
-	for _, check := range []func(*dispatcher) answer{
-		func(d *dispatcher) answer { return m.feedAllows(d, fsm.OpMerge) }, m.free,
+	for _, check := range []func(*dispatcher) modelVerdict{
+		func(d *dispatcher) modelVerdict { return m.feedAllows(d, fsm.OpMerge) }, m.free,
 	} {
 		for _, d := range rows {
 			if a := check(d); a.reason != fsm.Accepted {
@@ -274,28 +274,28 @@ func (m *model) admitMerge(c *fsm.AdmitOperator) answer {
 	return m.startMerge(rows)
 }
 
-func (m *model) mergeFits(rows []*dispatcher) answer {
+func (m *model) mergeFits(rows []*dispatcher) modelVerdict {
 	for i, d := range rows {
 		if i > 0 {
 			left := rows[i-1]
 			switch {
 			case m.feedOf(left) != m.feedOf(d):
-				return no(fsm.OtherChangefeed)
+				return reject(fsm.OtherChangefeed)
 			case left.table != d.table || left.span.End == "" || left.span.End != d.span.Start:
-				return no(fsm.NotAdjacent)
+				return reject(fsm.NotAdjacent)
 			}
 		}
 		if m.writes(d) {
-			return no(fsm.BarrierWriting)
+			return reject(fsm.BarrierWriting)
 		}
 	}
 	if !m.room(0) {
-		return no(fsm.LimitReached)
+		return reject(fsm.LimitReached)
 	}
-	return yes()
+	return accept()
 }
 
-func (m *model) startMerge(rows []*dispatcher) answer {
+func (m *model) startMerge(rows []*dispatcher) modelVerdict {
 	op := m.open(&operator{kind: fsm.OpMerge, dispatcher: rows[0].id})
 	for _, d := range rows {
 		op.sources = append(op.sources, d.id)
@@ -305,14 +305,14 @@ func (m *model) startMerge(rows []*dispatcher) answer {
 		}
 	}
 	m.mergeIfStopped(op)
-	return answer{reason: fsm.Accepted, operator: op.id}
+	return modelVerdict{reason: fsm.Accepted, operator: op.id}
 }
 
-func (m *model) admitMany(c *fsm.AdmitMany) answer {
+func (m *model) admitMany(c *fsm.AdmitMany) modelVerdict {
 	if len(c.Items) == 0 || len(c.Items) > 256 {
-		return no(fsm.LimitReached)
+		return reject(fsm.LimitReached)
 	}
-	saved, a := m.clone(), yes()
+	saved, a := m.clone(), accept()
 	for i := range c.Items {
 		item := m.admit(&c.Items[i])
 		m.settle()
@@ -327,17 +327,17 @@ func (m *model) admitMany(c *fsm.AdmitMany) answer {
 	return a
 }
 
-func (m *model) cancel(c *fsm.CancelOperator) answer {
+func (m *model) cancel(c *fsm.CancelOperator) modelVerdict {
 	op := m.operators[c.Op]
 	switch {
 	case op == nil && m.finished[c.Op] != nil:
-		return no(fsm.OperatorFinished)
+		return reject(fsm.OperatorFinished)
 	case op == nil:
-		return no(fsm.NoSuchOperator)
+		return reject(fsm.NoSuchOperator)
 	case op.kind == fsm.OpRemove, op.kind == fsm.OpStop && !op.aborting:
-		return no(fsm.NotCancellable)
+		return reject(fsm.NotCancellable)
 	case !op.aborting:
 		m.abort(op, fsm.OpCanceled)
 	}
-	return answer{reason: fsm.Accepted, operator: op.id}
+	return modelVerdict{reason: fsm.Accepted, operator: op.id}
 }

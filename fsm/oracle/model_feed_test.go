@@ -17,15 +17,15 @@ func (m *model) feedNamed(name string) *feed {
 }
 
 // wanted finds a changefeed that is not being removed.
-func (m *model) wanted(name string) (*feed, answer) {
+func (m *model) wanted(name string) (*feed, modelVerdict) {
 	f := m.feedNamed(name)
 	switch {
 	case f == nil:
-		return nil, no(fsm.UnknownChangefeed)
+		return nil, reject(fsm.UnknownChangefeed)
 	case f.status == fsm.ChangefeedIsRemoving:
-		return nil, no(fsm.ChangefeedRemoving)
+		return nil, reject(fsm.ChangefeedRemoving)
 	default:
-		return f, yes()
+		return f, accept()
 	}
 }
 
@@ -68,15 +68,15 @@ func (m *model) dispatchersOf(id fsm.ChangefeedID) []*dispatcher {
 
 func (m *model) feedOf(d *dispatcher) *feed { return m.feeds[m.tables[d.table].feed] }
 
-func (m *model) create(c *fsm.CreateChangefeed) answer {
+func (m *model) create(c *fsm.CreateChangefeed) modelVerdict {
 	if c.Name == "" || c.Source == "" || c.Sink == "" || (!c.SinkFenced && c.SinkMaxWriteMS == 0) || !known(c.Start) {
-		return no(fsm.Malformed)
+		return reject(fsm.Malformed)
 	}
 	if old := m.feedNamed(c.Name); old != nil {
 		if old.status == fsm.ChangefeedIsRemoving {
-			return no(fsm.ChangefeedRemoving)
+			return reject(fsm.ChangefeedRemoving)
 		}
-		return no(fsm.ChangefeedExists)
+		return reject(fsm.ChangefeedExists)
 	}
 	if a := m.mayAdd(c.Sink, c.Tables, true); a.reason != fsm.Accepted {
 		return a
@@ -93,12 +93,12 @@ func (m *model) create(c *fsm.CreateChangefeed) answer {
 	}
 	m.lastTable++
 	m.tables[m.lastTable] = &table{id: m.lastTable, feed: f.id, trigger: true}
-	f.trigger = m.born(m.lastTable, fsm.Span{}, c.Start).id
-	return yes()
+	f.trigger = m.newDispatcher(m.lastTable, fsm.Span{}, c.Start).id
+	return accept()
 }
 
-// born creates an absent dispatcher.
-func (m *model) born(t fsm.TableID, span fsm.Span, at fsm.Position) *dispatcher {
+// newDispatcher creates an absent dispatcher.
+func (m *model) newDispatcher(t fsm.TableID, span fsm.Span, at fsm.Position) *dispatcher {
 	m.lastDispatcher++
 	d := &dispatcher{id: m.lastDispatcher, table: t, span: span, at: at, phase: fsm.Absent, phaseMS: m.timeMS}
 	m.dispatchers[d.id] = d
@@ -110,7 +110,7 @@ func (m *model) addTable(f *feed, spec fsm.TableSpec, at fsm.Position) {
 	m.tables[m.lastTable] = &table{id: m.lastTable, feed: f.id, ref: fsm.TableRef{Schema: spec.Schema, Name: spec.Name}}
 	bounds := append(append([]string{""}, spec.SplitKeys...), "")
 	for i := range len(bounds) - 1 {
-		m.born(m.lastTable, fsm.Span{Start: bounds[i], End: bounds[i+1]}, at)
+		m.newDispatcher(m.lastTable, fsm.Span{Start: bounds[i], End: bounds[i+1]}, at)
 	}
 }
 
@@ -147,29 +147,29 @@ func wellFormed(specs []fsm.TableSpec, i int) bool {
 	return spec.Name != ""
 }
 
-func (m *model) mayAdd(sink string, specs []fsm.TableSpec, trigger bool) answer {
+func (m *model) mayAdd(sink string, specs []fsm.TableSpec, trigger bool) modelVerdict {
 	count := 0
 	if trigger && m.level >= fsm.Level2 {
 		count++
 	}
 	for i, spec := range specs {
 		if !wellFormed(specs, i) {
-			return no(fsm.Malformed)
+			return reject(fsm.Malformed)
 		}
 		if m.target(sink, fsm.TableRef{Schema: spec.Schema, Name: spec.Name}) != nil {
-			return no(fsm.TableExists)
+			return reject(fsm.TableExists)
 		}
 		count += 1 + len(spec.SplitKeys)
 	}
 	if !m.withinLimit(count) {
-		return no(fsm.LimitReached)
+		return reject(fsm.LimitReached)
 	}
-	return yes()
+	return accept()
 }
 
-func (m *model) addTables(c *fsm.AddTables) answer {
+func (m *model) addTables(c *fsm.AddTables) modelVerdict {
 	if len(c.Tables) == 0 || !known(c.Start) {
-		return no(fsm.Malformed)
+		return reject(fsm.Malformed)
 	}
 	f, a := m.wanted(c.Changefeed)
 	if f == nil {
@@ -180,7 +180,7 @@ func (m *model) addTables(c *fsm.AddTables) answer {
 	}
 	earliest := later(f.watermark, f.granted)
 	if c.Start != (fsm.Position{}) && before(c.Start, earliest) {
-		return no(fsm.StartTooOld)
+		return reject(fsm.StartTooOld)
 	}
 	for _, spec := range c.Tables {
 		m.addTable(f, spec, later(c.Start, earliest))
@@ -188,9 +188,9 @@ func (m *model) addTables(c *fsm.AddTables) answer {
 	return a
 }
 
-func (m *model) dropTables(c *fsm.DropTables) answer {
+func (m *model) dropTables(c *fsm.DropTables) modelVerdict {
 	if len(c.Tables) == 0 {
-		return no(fsm.Malformed)
+		return reject(fsm.Malformed)
 	}
 	f, a := m.wanted(c.Changefeed)
 	if f == nil {
@@ -198,7 +198,7 @@ func (m *model) dropTables(c *fsm.DropTables) answer {
 	}
 	for _, ref := range c.Tables {
 		if m.live(f, ref) == nil {
-			return no(fsm.UnknownTable)
+			return reject(fsm.UnknownTable)
 		}
 	}
 	for _, ref := range c.Tables {
@@ -209,7 +209,7 @@ func (m *model) dropTables(c *fsm.DropTables) answer {
 	return a
 }
 
-// drop takes a table away: what runs nowhere at once, everything else by a removal.
+// drop deletes a table's unplaced dispatchers, and starts removals of the others.
 func (m *model) drop(t *table) {
 	t.dropping = true
 	for _, d := range m.spansOf(t.id) {
@@ -220,7 +220,7 @@ func (m *model) drop(t *table) {
 	m.sweep(t.id)
 }
 
-// sweep deletes a table that has lost its last dispatcher to a drop, and what was only kept by it.
+// sweep deletes a dropped table after its last dispatcher, and continues its changefeed's removal.
 func (m *model) sweep(id fsm.TableID) {
 	t := m.tables[id]
 	if t == nil || !t.dropping || len(m.spansOf(id)) > 0 {
@@ -232,7 +232,7 @@ func (m *model) sweep(id fsm.TableID) {
 	}
 }
 
-// removeRest lets the trigger go when no table is left, and the changefeed after it.
+// removeRest removes the trigger after the last table, and then the changefeed.
 func (m *model) removeRest(f *feed) {
 	switch left := m.tablesOf(f.id); {
 	case len(left) == 0:
@@ -242,7 +242,7 @@ func (m *model) removeRest(f *feed) {
 	}
 }
 
-func (m *model) remove(c *fsm.RemoveChangefeed) answer {
+func (m *model) remove(c *fsm.RemoveChangefeed) modelVerdict {
 	f, a := m.wanted(c.Name)
 	if f == nil {
 		return a
@@ -257,20 +257,20 @@ func (m *model) remove(c *fsm.RemoveChangefeed) answer {
 	return a
 }
 
-func (m *model) pause(c *fsm.PauseChangefeed) answer {
+func (m *model) pause(c *fsm.PauseChangefeed) modelVerdict {
 	f, a := m.wanted(c.Name)
 	switch {
 	case f == nil:
 		return a
 	case f.stopped():
-		return no(m.stoppedReason(f))
+		return reject(m.stoppedReason(f))
 	}
 	f.status = fsm.ChangefeedIsPaused
 	m.stopAll(f)
 	return a
 }
 
-// stopAll stops what runs and cancels what is under way; removals go on.
+// stopAll stops all dispatchers and cancels all operators except removals.
 func (m *model) stopAll(f *feed) {
 	for _, d := range m.dispatchersOf(f.id) {
 		d = m.dispatchers[d.id]
@@ -289,7 +289,7 @@ func (m *model) stopAll(f *feed) {
 	}
 }
 
-// fail stops a changefeed that runs, because going on makes no sense.
+// fail marks a running changefeed as failed and stops it.
 func (m *model) fail(f *feed, by fsm.DispatcherID) {
 	if f.status == fsm.ChangefeedRunning {
 		f.status, f.failedBy = fsm.ChangefeedIsFailed, by
@@ -306,29 +306,29 @@ func (m *model) allAbsent(f *feed) bool {
 	return true
 }
 
-func (m *model) resume(c *fsm.ResumeChangefeed) answer {
+func (m *model) resume(c *fsm.ResumeChangefeed) modelVerdict {
 	f, a := m.wanted(c.Name)
 	switch {
 	case f == nil:
 		return a
 	case !f.stopped():
-		return no(fsm.ChangefeedNotPaused)
+		return reject(fsm.ChangefeedNotPaused)
 	case c.HasFrom && (!known(c.From) || before(f.watermark, c.From)):
-		return no(fsm.Malformed)
+		return reject(fsm.Malformed)
 	}
 	if c.HasFrom && before(c.From, f.watermark) {
 		switch {
 		case !c.Force:
-			return no(fsm.StartTooOld)
+			return reject(fsm.StartTooOld)
 		case !m.allAbsent(f):
-			return no(fsm.ChangefeedStopping)
+			return reject(fsm.ChangefeedStopping)
 		}
 		for _, key := range m.altered {
 			if m.level >= fsm.Level2 && key.Changefeed == f.id && before(c.From, key.At) {
-				return no(fsm.RewindAcrossDDL)
+				return reject(fsm.RewindAcrossDDL)
 			}
 		}
-		m.setBack(f, c.From)
+		m.rewindFeed(f, c.From)
 	}
 	if d := m.dispatchers[f.failedBy]; d != nil {
 		d.failures = 0
@@ -337,10 +337,10 @@ func (m *model) resume(c *fsm.ResumeChangefeed) answer {
 	return a
 }
 
-// setBack starts a new run.
-func (m *model) setBack(f *feed, from fsm.Position) {
-	for _, b := range m.eventsOf(f.id) {
-		m.endEvent(b, fsm.BarrierVoid)
+// rewindFeed starts a new run.
+func (m *model) rewindFeed(f *feed, from fsm.Position) {
+	for _, b := range m.barriersOf(f.id) {
+		m.endBarrier(b, fsm.BarrierVoid)
 	}
 	for _, d := range m.dispatchersOf(f.id) {
 		d.at = from
@@ -350,15 +350,15 @@ func (m *model) setBack(f *feed, from fsm.Position) {
 	f.chain, f.granted = fsm.Position{}, fsm.Position{}
 }
 
-func (m *model) update(c *fsm.UpdateChangefeed) answer {
+func (m *model) update(c *fsm.UpdateChangefeed) modelVerdict {
 	f, a := m.wanted(c.Name)
 	switch {
 	case f == nil:
 		return a
 	case !f.stopped():
-		return no(fsm.ChangefeedNotPaused)
+		return reject(fsm.ChangefeedNotPaused)
 	case !m.allAbsent(f):
-		return no(fsm.ChangefeedStopping)
+		return reject(fsm.ChangefeedStopping)
 	}
 	if c.Source != "" {
 		f.source = c.Source
@@ -366,9 +366,9 @@ func (m *model) update(c *fsm.UpdateChangefeed) answer {
 	if !c.HasSyncPoints || c.SyncPointEvery == f.every {
 		return a
 	}
-	for _, b := range m.eventsOf(f.id) {
+	for _, b := range m.barriersOf(f.id) {
 		if b.key.At.Stage == fsm.StageSyncPoint {
-			m.endEvent(b, cmp.Or(b.result, fsm.BarrierVoid))
+			m.endBarrier(b, cmp.Or(b.result, fsm.BarrierVoid))
 		}
 	}
 	if t := m.dispatchers[f.trigger]; before(t.at, f.chain) {

@@ -2,12 +2,12 @@ package oracle
 
 import "github.com/weir-project/weir/fsm"
 
-func (m *model) tick(c *fsm.Tick, e fsm.Entry) answer {
+func (m *model) tick(c *fsm.Tick, e fsm.Entry) modelVerdict {
 	if m.tickedTerm == e.Term {
 		m.timeMS += min(uint64(c.ElapsedMS), 1000)
 	}
 	m.tickedTerm = e.Term
-	a := yes()
+	a := accept()
 	for i := range len(c.Bits) * 8 {
 		if c.Bits[i/8]&(1<<(i%8)) == 0 {
 			continue
@@ -19,17 +19,17 @@ func (m *model) tick(c *fsm.Tick, e fsm.Entry) answer {
 		}
 		n.lastTick = m.index
 	}
-	m.forgetRequests()
+	m.evictRequests()
 	for _, op := range m.operators {
 		op.stuck = op.stuck || op.deadline <= m.timeMS
 	}
-	for _, b := range m.events {
+	for _, b := range m.barriers {
 		b.stuck = b.stuck || (b.deadline <= m.timeMS && m.feeds[b.key.Changefeed].status == fsm.ChangefeedRunning)
 	}
 	return a
 }
 
-// nodeOf finds the node whose newest incarnation it is.
+// nodeOf finds a node by its current incarnation.
 func (m *model) nodeOf(inc fsm.Incarnation) *node {
 	for _, n := range m.nodes {
 		if n.inc == inc {
@@ -46,16 +46,16 @@ func (m *model) nameOf(inc fsm.Incarnation) fsm.NodeName {
 	return ""
 }
 
-func (m *model) register(c *fsm.RegisterNode) answer {
+func (m *model) register(c *fsm.RegisterNode) modelVerdict {
 	badClock := c.ClockClass != fsm.ClockBootRaw && c.ClockClass != fsm.ClockMonotonic
 	if c.Node == "" || c.LeaseMS < 200 || c.LeaseMS > 30_000 || badClock || c.Protocol == 0 {
-		return no(fsm.Malformed)
+		return reject(fsm.Malformed)
 	}
 	old := m.nodes[c.Node]
 	own := lock{c.BootID, c.LockDevice, c.LockInode}
 	if old != nil && !old.ended() {
 		if c.Gone.Incarnation != old.inc || own.boot == "" || own.inode == 0 || own != old.lock {
-			return no(fsm.NodeLive)
+			return reject(fsm.NodeLive)
 		}
 		if a := m.exit(old, c.Gone.WaitedMS); a.reason != fsm.Accepted {
 			return a
@@ -69,7 +69,7 @@ func (m *model) register(c *fsm.RegisterNode) answer {
 			}
 		}
 		if oldest == nil {
-			return no(fsm.LimitReached)
+			return reject(fsm.LimitReached)
 		}
 		delete(m.nodes, oldest.name)
 	}
@@ -77,25 +77,25 @@ func (m *model) register(c *fsm.RegisterNode) answer {
 	n := &node{name: c.Node, inc: m.incarnation, status: fsm.NodeStatusLive, lastTick: m.index, lock: own}
 	n.draining = old != nil && old.draining
 	m.nodes[c.Node] = n
-	return yes()
+	return accept()
 }
 
-// current checks that a node speaks for its newest incarnation, and that this has not ended.
-func (m *model) current(name fsm.NodeName, inc fsm.Incarnation) (*node, answer) {
+// current checks that the incarnation is the node's newest and has not ended.
+func (m *model) current(name fsm.NodeName, inc fsm.Incarnation) (*node, modelVerdict) {
 	n := m.nodes[name]
 	switch {
 	case n == nil:
-		return nil, no(fsm.UnknownNode)
+		return nil, reject(fsm.UnknownNode)
 	case n.inc != inc:
-		return nil, no(fsm.StaleIncarnation)
+		return nil, reject(fsm.StaleIncarnation)
 	case n.ended():
-		return nil, no(fsm.NodeExpired)
+		return nil, reject(fsm.NodeExpired)
 	default:
-		return n, yes()
+		return n, accept()
 	}
 }
 
-func (m *model) fence(c *fsm.FenceNode) answer {
+func (m *model) fence(c *fsm.FenceNode) modelVerdict {
 	inc := c.Incarnation
 	if n := m.nodes[c.Node]; n != nil && inc == 0 {
 		inc = n.inc
@@ -105,25 +105,25 @@ func (m *model) fence(c *fsm.FenceNode) answer {
 		return a
 	}
 	if n.status == fsm.NodeStatusFenced {
-		return no(fsm.NodeFenced)
+		return reject(fsm.NodeFenced)
 	}
 	n.status = fsm.NodeStatusFenced
 	return a
 }
 
-func (m *model) expire(c *fsm.ExpireNode) answer {
+func (m *model) expire(c *fsm.ExpireNode) modelVerdict {
 	n, a := m.current(c.Node, c.Incarnation)
 	if n == nil {
 		return a
 	}
 	if n.lastTick != c.ExpectTick {
-		return no(fsm.StaleExpire)
+		return reject(fsm.StaleExpire)
 	}
 	m.end(n, fsm.NodeStatusExpired)
 	return a
 }
 
-func (m *model) goodbye(c *fsm.Goodbye) answer {
+func (m *model) goodbye(c *fsm.Goodbye) modelVerdict {
 	n, a := m.current(c.Node, c.Incarnation)
 	if n == nil {
 		return a
@@ -137,29 +137,29 @@ func (m *model) goodbye(c *fsm.Goodbye) answer {
 	return a
 }
 
-func (m *model) exited(c *fsm.ReportExit) answer {
+func (m *model) exited(c *fsm.ReportExit) modelVerdict {
 	n, a := m.current(c.Node, c.Exit.Incarnation)
 	switch {
 	case n == nil:
 		return a
 	case c.BootID == "" || c.BootID != n.lock.boot:
-		return no(fsm.NodeLive)
+		return reject(fsm.NodeLive)
 	}
 	return m.exit(n, c.Exit.WaitedMS)
 }
 
-// exit ends the incarnation of a process that has ended, when all that it has sent has taken effect.
-func (m *model) exit(n *node, waited uint32) answer {
+// exit ends an exited process's incarnation once its in-flight writes must have taken effect.
+func (m *model) exit(n *node, waited uint32) modelVerdict {
 	for _, d := range m.dispatchers {
 		if f := m.feedOf(d); d.phase != fsm.Absent && d.inc == n.inc && !f.fenced && f.maxWrite > waited {
-			return no(fsm.ExitTooRecent)
+			return reject(fsm.ExitTooRecent)
 		}
 	}
 	m.end(n, fsm.NodeStatusExited)
-	return yes()
+	return accept()
 }
 
-// end takes everything from an incarnation. What waited for it goes on; what was going to it comes back.
+// end ends an incarnation's placements. Operators that waited for it continue, and moves to it abort.
 func (m *model) end(n *node, status fsm.NodeStatus) {
 	n.status = status
 	var going []fsm.OpID
@@ -180,46 +180,46 @@ func (m *model) end(n *node, status fsm.NodeStatus) {
 	}
 }
 
-func (m *model) startDrain(c *fsm.StartDrain) answer {
+func (m *model) startDrain(c *fsm.StartDrain) modelVerdict {
 	n := m.nodes[c.Node]
 	switch {
 	case n == nil:
-		return no(fsm.UnknownNode)
+		return reject(fsm.UnknownNode)
 	case n.draining:
-		return no(fsm.NodeDraining)
+		return reject(fsm.NodeDraining)
 	}
 	n.draining, n.confirmed = true, false
-	return yes()
+	return accept()
 }
 
-func (m *model) clearDrain(c *fsm.ClearDrain) answer {
+func (m *model) clearDrain(c *fsm.ClearDrain) modelVerdict {
 	n := m.nodes[c.Node]
 	switch {
 	case n == nil:
-		return no(fsm.UnknownNode)
+		return reject(fsm.UnknownNode)
 	case !n.draining:
-		return no(fsm.NodeNotDraining)
+		return reject(fsm.NodeNotDraining)
 	}
 	n.draining, n.confirmed = false, false
-	return yes()
+	return accept()
 }
 
-func (m *model) confirmDrain(c *fsm.ConfirmDrain) answer {
+func (m *model) confirmDrain(c *fsm.ConfirmDrain) modelVerdict {
 	n, a := m.current(c.Node, c.Incarnation)
 	switch {
 	case n == nil:
 		return a
 	case !n.draining:
-		return no(fsm.NodeNotDraining)
-	case m.carries(n.inc) > 0:
-		return no(fsm.NotDrained)
+		return reject(fsm.NodeNotDraining)
+	case m.loadOf(n.inc) > 0:
+		return reject(fsm.NotDrained)
 	}
 	n.confirmed = true
 	return a
 }
 
-// carries counts what an incarnation has, in any phase, and what is on its way to it.
-func (m *model) carries(inc fsm.Incarnation) int {
+// loadOf counts an incarnation's placements and incoming moves.
+func (m *model) loadOf(inc fsm.Incarnation) int {
 	count := 0
 	for _, d := range m.dispatchers {
 		if d.phase != fsm.Absent && d.inc == inc {

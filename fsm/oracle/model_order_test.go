@@ -2,7 +2,7 @@ package oracle
 
 import "github.com/weir-project/weir/fsm"
 
-// Positions and spans, by the words of the design.
+// Positions and spans, implemented independently of package fsm.
 
 func before(p, q fsm.Position) bool {
 	return p.TS < q.TS || (p.TS == q.TS && p.Stage < q.Stage)
@@ -17,22 +17,22 @@ func later(p, q fsm.Position) fsm.Position {
 
 func known(p fsm.Position) bool { return p.Stage <= fsm.StageSyncPoint }
 
-// reached is where a span stands that has reached an event and not passed it.
+// reached returns the position of a span that is blocked at the barrier.
 func reached(k fsm.BarrierKey) fsm.Position { return fsm.Position{TS: k.At.TS, Stage: k.At.Stage - 1} }
 
-// endOfTime is above everything.
+// endOfTime is the maximum position.
 func endOfTime() fsm.Position { return fsm.Position{TS: 1<<64 - 1, Stage: fsm.StageSyncPoint} }
 
-// overlap says whether two ranges share a key.
+// overlap reports whether two ranges share a key.
 func overlap(a, b fsm.Span) bool {
 	aFirst := a.End != "" && a.End <= b.Start
 	bFirst := b.End != "" && b.End <= a.Start
 	return !aFirst && !bFirst
 }
 
-// tiles says whether the spans, one after the other, are exactly the range.
+// tiles reports whether the spans, in order, cover exactly the range.
 func tiles(whole fsm.Span, spans []fsm.Span) bool {
-	at, open := whole.Start, false // up to which key, or the end, they reach
+	at, open := whole.Start, false // the end of the covered prefix
 	for _, s := range spans {
 		if open || s.Start != at || (s.End != "" && s.End <= s.Start) {
 			return false

@@ -8,10 +8,10 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// end is what is said of why a placement ends.
+// end is the cause of a placement's end.
 type end struct{ failure, fatal bool }
 
-// placed is the dispatcher whose current placement is meant.
+// placed finds a dispatcher by its current placement.
 func (m *model) placed(id fsm.DispatcherID, inc fsm.Incarnation, epoch fsm.Epoch) *dispatcher {
 	d := m.dispatchers[id]
 	if d == nil || d.phase == fsm.Absent || d.inc != inc || d.epoch != epoch {
@@ -22,7 +22,7 @@ func (m *model) placed(id fsm.DispatcherID, inc fsm.Incarnation, epoch fsm.Epoch
 
 func (m *model) enter(d *dispatcher, p fsm.Phase) { d.phase, d.phaseMS = p, m.timeMS }
 
-// startsAt: what is below the watermark is downstream.
+// startsAt returns the start position, which is never below the watermark.
 func (m *model) startsAt(d *dispatcher) fsm.Position { return later(d.at, m.feedOf(d).watermark) }
 
 func (m *model) place(d *dispatcher, inc fsm.Incarnation, op fsm.OpID) {
@@ -52,7 +52,7 @@ func (m *model) finish(op *operator, result fsm.OpResult) {
 	}
 }
 
-func (m *model) reportPlacements(c *fsm.ReportPlacements) answer {
+func (m *model) reportPlacements(c *fsm.ReportPlacements) modelVerdict {
 	n, a := m.current(c.Node, c.Incarnation)
 	if n == nil {
 		return a
@@ -86,20 +86,20 @@ func (m *model) report(n *node, r *fsm.PlacementReport) fsm.Reason {
 	return fsm.ReportCounted
 }
 
-// stoppedAt: nobody is past an event that has not been written.
-func (m *model) stoppedAt(d *dispatcher, said fsm.Position) fsm.Position {
-	for _, b := range m.eventsOf(m.feedOf(d).id) {
-		if b.status != fsm.BarrierPassing && m.concerns(b, d) && before(d.at, b.key.At) && before(reached(b.key), said) {
-			said = reached(b.key)
+// stoppedAt caps a reported position before the first unwritten barrier.
+func (m *model) stoppedAt(d *dispatcher, barrierReport fsm.Position) fsm.Position {
+	for _, b := range m.barriersOf(m.feedOf(d).id) {
+		if b.status != fsm.BarrierPassing && m.concerns(b, d) && before(d.at, b.key.At) && before(reached(b.key), barrierReport) {
+			barrierReport = reached(b.key)
 		}
 	}
-	return later(d.at, said)
+	return later(d.at, barrierReport)
 }
 
-// placementEnded: a confirmed stop, a failed start, an expiry.
+// placementEnded handles a confirmed stop, a failed start or an expiry.
 func (m *model) placementEnded(d *dispatcher, why end) {
 	phase, op := d.phase, m.operators[d.slot]
-	for _, b := range m.events {
+	for _, b := range m.barriers {
 		if b.heldBy(d) {
 			b.status = fsm.BarrierCollecting
 			if b.unknown {
@@ -128,7 +128,7 @@ func (m *model) placementEnded(d *dispatcher, why end) {
 	}
 }
 
-// stopConfirmed is what an operator does when what it stops has stopped.
+// stopConfirmed advances an operator after its dispatcher has stopped.
 func (m *model) stopConfirmed(d *dispatcher, op *operator) {
 	switch {
 	case op.kind == fsm.OpRemove:
@@ -167,7 +167,7 @@ func (m *model) splitUp(d *dispatcher, op *operator) {
 	at := m.startsAt(d)
 	delete(m.dispatchers, d.id)
 	for i, span := range op.spans {
-		child := m.born(d.table, span, at)
+		child := m.newDispatcher(d.table, span, at)
 		op.made = append(op.made, child.id)
 		if len(op.targets) == 0 {
 			continue
@@ -204,7 +204,7 @@ func (m *model) mergeIfStopped(op *operator) {
 		delete(m.dispatchers, d.id)
 	}
 	span := fsm.Span{Start: rows[0].span.Start, End: rows[len(rows)-1].span.End}
-	op.made = []fsm.DispatcherID{m.born(rows[0].table, span, at).id}
+	op.made = []fsm.DispatcherID{m.newDispatcher(rows[0].table, span, at).id}
 	m.finish(op, fsm.OpDone)
 }
 
@@ -220,7 +220,7 @@ func (m *model) leaveMerge(op *operator) {
 	}
 }
 
-// abort makes an operator end with its dispatcher absent, when what may run has stopped.
+// abort ends an operator once its placement has stopped, leaving the dispatcher absent.
 func (m *model) abort(op *operator, result fsm.OpResult) {
 	op.aborting, op.abortResult = true, result
 	if op.kind == fsm.OpMerge {
@@ -232,12 +232,12 @@ func (m *model) abort(op *operator, result fsm.OpResult) {
 	}
 }
 
-// removal takes a dispatcher out of the wanted set, whatever it is in.
-func (m *model) removal(d *dispatcher, drop bool) answer {
+// removal removes a dispatcher, replacing any operator.
+func (m *model) removal(d *dispatcher, drop bool) modelVerdict {
 	old := m.operators[d.slot]
 	if old != nil && old.kind == fsm.OpRemove {
 		old.drop = old.drop || drop
-		return answer{reason: fsm.Accepted, operator: old.id}
+		return modelVerdict{reason: fsm.Accepted, operator: old.id}
 	}
 	op := m.open(&operator{kind: fsm.OpRemove, dispatcher: d.id, drop: drop})
 	if d.phase == fsm.Absent {
@@ -263,5 +263,5 @@ func (m *model) removal(d *dispatcher, drop bool) answer {
 			m.abort(old, fsm.OpReplaced)
 		}
 	}
-	return answer{reason: fsm.Accepted, operator: op.id}
+	return modelVerdict{reason: fsm.Accepted, operator: op.id}
 }

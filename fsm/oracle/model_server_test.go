@@ -56,6 +56,7 @@ func (w *world) membershipCommand() fsm.Command {
 		return &fsm.RemoveServer{Server: id, Done: !w.one(4)}
 	}
 	return &fsm.JoinServer{
-		Server: id, Address: "api", RaftAddress: "raft", Directory: []string{"a", "b"}[w.pick(2)], HighestLevel: fsm.HighestLevel, Member: w.one(2),
+		Server: id, Address: "api", RaftAddress: "raft", Directory: []string{"a", "b"}[w.pick(2)],
+		HighestLevel: fsm.HighestLevel, Member: w.one(2),
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// The model's rows. They name each other by number, so that a copy of the maps is a copy of the model.
+// The model's rows refer to each other by id, so copying the maps copies the model.
 
 type node struct {
 	name                fsm.NodeName
@@ -21,7 +21,7 @@ type node struct {
 	lock                lock
 }
 
-// lock is what a process holds until its exit: a file of a host since that booted.
+// lock identifies the lock file that a process holds until it exits.
 type lock struct {
 	boot          string
 	device, inode uint64
@@ -84,7 +84,7 @@ type operator struct {
 	sources, made   []fsm.DispatcherID
 }
 
-type event struct {
+type barrier struct {
 	key               fsm.BarrierKey
 	spec              fsm.BarrierSpec
 	status            fsm.BarrierStatus
@@ -102,27 +102,27 @@ type request struct {
 	id           fsm.RequestID
 	command      fsm.Command
 	timeMS, kept uint64
-	answer       answer
+	modelVerdict modelVerdict
 }
 
-// answer is what the model says of a command. Facts that it has no opinion about are zero.
-type answer struct {
+// modelVerdict is the model's verdict. Facts that it does not predict are zero.
+type modelVerdict struct {
 	reason   fsm.Reason
 	index    uint64
 	replayed bool
-	operator fsm.OpID          // admitted, or in the way
+	operator fsm.OpID          // admitted or conflicting
 	epoch    fsm.Epoch         // issued, or the owner's
-	owner    fsm.NodeName      // who stands in the way
+	owner    fsm.NodeName      // the conflicting node
 	refused  []fsm.Incarnation // of a tick
 	reports  []fsm.Reason
-	items    []answer
+	items    []modelVerdict
 }
 
-func yes() answer { return answer{reason: fsm.Accepted} }
+func accept() modelVerdict { return modelVerdict{reason: fsm.Accepted} }
 
-func no(r fsm.Reason) answer { return answer{reason: r} }
+func reject(r fsm.Reason) modelVerdict { return modelVerdict{reason: r} }
 
-// model is the whole state, as somebody would write it who never heard of performance.
+// model is a naive implementation of the whole state.
 type model struct {
 	// altered lists the irreversible schema changes that a dispatcher was allowed to write. It is never evicted.
 	altered []fsm.BarrierKey
@@ -133,8 +133,8 @@ type model struct {
 	dispatchers map[fsm.DispatcherID]*dispatcher
 	operators   map[fsm.OpID]*operator
 	finished    map[fsm.OpID]*operator
-	events      map[fsm.BarrierKey]*event
-	records     map[fsm.BarrierKey]*event
+	barriers    map[fsm.BarrierKey]*barrier
+	records     map[fsm.BarrierKey]*barrier
 	requests    []request // oldest first
 	servers     map[fsm.ServerID]server
 
@@ -142,7 +142,7 @@ type model struct {
 	level                                    uint32
 	generation                               fsm.Generation
 	index, term, tickedTerm, timeMS, floorMS uint64
-	holdMS, aheadMS                          uint64 // until when nothing is placed; what request times are ahead of time
+	holdMS, aheadMS                          uint64 // end of the hold on placements; offset of request time
 
 	epoch          uint64 // the last epoch or operator id
 	incarnation    fsm.Incarnation
@@ -156,7 +156,7 @@ func newModel() *model {
 	return &model{
 		nodes: map[fsm.NodeName]*node{}, feeds: map[fsm.ChangefeedID]*feed{}, tables: map[fsm.TableID]*table{},
 		dispatchers: map[fsm.DispatcherID]*dispatcher{}, operators: map[fsm.OpID]*operator{},
-		finished: map[fsm.OpID]*operator{}, events: map[fsm.BarrierKey]*event{}, records: map[fsm.BarrierKey]*event{},
+		finished: map[fsm.OpID]*operator{}, barriers: map[fsm.BarrierKey]*barrier{}, records: map[fsm.BarrierKey]*barrier{},
 		servers: map[fsm.ServerID]server{}, policy: fsm.DefaultPolicy(), level: 1,
 	}
 }
@@ -175,7 +175,7 @@ func (m *model) clone() *model {
 	c := *m
 	c.nodes, c.feeds, c.tables = copied(m.nodes), copied(m.feeds), copied(m.tables)
 	c.dispatchers, c.operators, c.finished = copied(m.dispatchers), copied(m.operators), copied(m.finished)
-	c.events, c.records = copied(m.events), copied(m.records)
+	c.barriers, c.records = copied(m.barriers), copied(m.records)
 	c.requests, c.servers = slices.Clone(m.requests), maps.Clone(m.servers)
 	return &c
 }
@@ -189,22 +189,22 @@ func inOrder[K cmp.Ordered, R any](rows map[K]*R) []*R {
 	return out
 }
 
-// apply is one entry.
-func (m *model) apply(e fsm.Entry) []answer {
+// apply applies one entry.
+func (m *model) apply(e fsm.Entry) []modelVerdict {
 	m.index = e.Index
-	answers := make([]answer, len(e.Proposals))
+	answers := make([]modelVerdict, len(e.Proposals))
 	for i := range e.Proposals {
 		answers[i] = m.proposal(e, &e.Proposals[i])
 	}
 	return answers
 }
 
-func (m *model) proposal(e fsm.Entry, p *fsm.Proposal) answer {
+func (m *model) proposal(e fsm.Entry, p *fsm.Proposal) modelVerdict {
 	if a, stands := m.requested(p); stands {
 		return a
 	}
 	_, begins := p.Command.(*fsm.BeginTerm)
-	a := answer{}
+	a := modelVerdict{}
 	switch {
 	case p.Term != e.Term, !begins && p.Term != m.term:
 		a.reason = fsm.StaleTerm
@@ -226,40 +226,40 @@ func (m *model) proposal(e fsm.Entry, p *fsm.Proposal) answer {
 		kept := a
 		kept.refused, kept.reports = nil, nil
 		m.requests = append(m.requests, request{p.Request, p.Command, p.RequestTimeMS, m.timeMS, kept})
-		m.forgetRequests()
+		m.evictRequests()
 	}
 	return a
 }
 
-// requested answers what has been answered before, or may have been.
-func (m *model) requested(p *fsm.Proposal) (answer, bool) {
+// requested handles retries, including those whose verdict may have been evicted.
+func (m *model) requested(p *fsm.Proposal) (modelVerdict, bool) {
 	if p.Request == "" {
-		return answer{}, false
+		return modelVerdict{}, false
 	}
 	for _, r := range m.requests {
 		switch {
 		case r.id != p.Request:
-		case !reflect.DeepEqual(asked(r.command), asked(p.Command)):
-			return answer{reason: fsm.RequestIDReused, index: m.index}, true
+		case !reflect.DeepEqual(withoutWait(r.command), withoutWait(p.Command)):
+			return modelVerdict{reason: fsm.RequestIDReused, index: m.index}, true
 		default:
-			a := r.answer
+			a := r.modelVerdict
 			a.replayed = true
 			return a, true
 		}
 	}
 	switch {
 	case len(p.Request) > 64:
-		return answer{reason: fsm.Malformed, index: m.index}, true
+		return modelVerdict{reason: fsm.Malformed, index: m.index}, true
 	case p.RequestTimeMS < m.floorMS:
-		return answer{reason: fsm.RequestTooOld, index: m.index}, true
+		return modelVerdict{reason: fsm.RequestTooOld, index: m.index}, true
 	case p.RequestTimeMS > m.timeMS+m.aheadMS:
-		return answer{reason: fsm.RequestTooNew, index: m.index}, true
+		return modelVerdict{reason: fsm.RequestTooNew, index: m.index}, true
 	}
-	return answer{}, false
+	return modelVerdict{}, false
 }
 
-// asked is a command without what the server that proposed it has put in: how long it had waited.
-func asked(c fsm.Command) fsm.Command {
+// withoutWait returns a command without the wait time that the proposing server added.
+func withoutWait(c fsm.Command) fsm.Command {
 	switch c := c.(type) {
 	case *fsm.RegisterNode:
 		same := *c
@@ -274,7 +274,7 @@ func asked(c fsm.Command) fsm.Command {
 	}
 }
 
-func (m *model) forgetRequests() {
+func (m *model) evictRequests() {
 	for range 4 {
 		if len(m.requests) == 0 {
 			return
@@ -288,16 +288,16 @@ func (m *model) forgetRequests() {
 	}
 }
 
-func (m *model) command(c fsm.Command, e fsm.Entry) answer {
+func (m *model) command(c fsm.Command, e fsm.Entry) modelVerdict {
 	switch c := c.(type) {
 	case *fsm.BeginTerm:
 		m.term = e.Term
-		return yes()
+		return accept()
 	case *fsm.BeginGeneration:
 		return m.beginGeneration(c)
 	case *fsm.AnnounceServer:
 		if c.Server == "" || c.HighestLevel == 0 {
-			return no(fsm.Malformed)
+			return reject(fsm.Malformed)
 		}
 		return m.announce(c.Server, c.HighestLevel, m.servers[c.Server].directory)
 	case *fsm.JoinServer:
@@ -333,7 +333,7 @@ func (m *model) command(c fsm.Command, e fsm.Entry) answer {
 	}
 }
 
-func (m *model) work(c fsm.Command) answer {
+func (m *model) work(c fsm.Command) modelVerdict {
 	switch c := c.(type) {
 	case *fsm.CreateChangefeed:
 		return m.create(c)
@@ -368,29 +368,29 @@ func (m *model) work(c fsm.Command) answer {
 	}
 }
 
-func (m *model) beginGeneration(c *fsm.BeginGeneration) answer {
+func (m *model) beginGeneration(c *fsm.BeginGeneration) modelVerdict {
 	switch {
 	case c.Why == 0 || c.Why > fsm.GenerationRecover || c.Generation == 0 || c.Generation > 1<<27-1 || c.Cluster == "":
-		return no(fsm.Malformed)
+		return reject(fsm.Malformed)
 	case c.Why == fsm.GenerationBootstrap && m.generation != 0:
-		return no(fsm.AlreadyBootstrapped)
+		return reject(fsm.AlreadyBootstrapped)
 	case c.Why != fsm.GenerationBootstrap && m.generation == 0:
-		return no(fsm.NotBootstrapped)
+		return reject(fsm.NotBootstrapped)
 	case c.Generation <= m.generation:
-		return no(fsm.GenerationNotNew)
+		return reject(fsm.GenerationNotNew)
 	}
 	m.generation = c.Generation
 	m.epoch = uint64(c.Generation) << 36
 	m.incarnation = fsm.Incarnation(c.Generation) << 36
 	if c.Why != fsm.GenerationBootstrap {
-		m.newLife()
+		m.newGeneration()
 	}
-	return yes()
+	return accept()
 }
 
-// newLife: the nodes that are known have ended, and so has all that they did; for the longest wait and the time that one
-// tick can carry there may be others. Request times go on above all that earlier lives can have told.
-func (m *model) newLife() {
+// newGeneration ends all known nodes and their work, and holds placements until unknown nodes must have stopped. Request
+// time continues above that of all earlier generations.
+func (m *model) newGeneration() {
 	m.holdMS = m.timeMS + 36_667 + 1000
 	m.lastRun = m.epoch
 	m.floorMS = max(m.timeMS+m.aheadMS, uint64(m.generation)*180_000)
@@ -408,37 +408,37 @@ func (m *model) newLife() {
 	}
 }
 
-func (m *model) setLevel(c *fsm.SetFeatureLevel) answer {
+func (m *model) setLevel(c *fsm.SetFeatureLevel) modelVerdict {
 	if c.Level < m.level {
-		return no(fsm.Malformed)
+		return reject(fsm.Malformed)
 	}
 	for _, s := range m.servers {
 		if !s.removed && s.level < c.Level {
-			return no(fsm.FeatureLevel)
+			return reject(fsm.FeatureLevel)
 		}
 	}
 	if m.serverCount() == 0 {
-		return no(fsm.FeatureLevel)
+		return reject(fsm.FeatureLevel)
 	}
 	m.level = c.Level
-	return yes()
+	return accept()
 }
 
-// setPolicy refuses a limit of zero; some settings say "never" by a zero.
-func (m *model) setPolicy(c *fsm.SetPolicy) answer {
+// setPolicy rejects a zero limit, except where zero means never.
+func (m *model) setPolicy(c *fsm.SetPolicy) modelVerdict {
 	p := reflect.ValueOf(c.Policy)
 	for i := range p.NumField() {
 		if p.Type().Field(i).Name != "HealthyMS" && p.Type().Field(i).Name != "FailAfter" && p.Field(i).CanUint() && p.Field(i).IsZero() {
-			return no(fsm.Malformed)
+			return reject(fsm.Malformed)
 		}
 	}
 	m.policy = c.Policy
-	return yes()
+	return accept()
 }
 
-func (m *model) updatePolicy(c *fsm.UpdatePolicy) answer {
+func (m *model) updatePolicy(c *fsm.UpdatePolicy) modelVerdict {
 	if m.level < fsm.Level2 {
-		return no(fsm.FeatureLevel)
+		return reject(fsm.FeatureLevel)
 	}
 	p := m.policy
 	for _, s := range c.Settings {

@@ -20,13 +20,13 @@ import (
 )
 
 var (
-	worlds   = flag.Int("oracle.worlds", 20, "random small worlds of 300 commands that the state machine is compared in")
+	worlds   = flag.Int("oracle.worlds", 20, "number of random logs to compare")
 	worldOf  = flag.Uint64("oracle.seed", 0, "the first world's seed; 0 for any")
 	logs     = flag.Int("oracle.logs", 3, "logs that eight replicas apply")
 	commands = flag.Int("oracle.commands", 300, "commands in a world")
 )
 
-// each runs a test n times, every time with a seed of its own, and prints with a failure the one line that runs it again.
+// each runs a test with n seeds. A failure prints the command to reproduce it.
 func each(t *testing.T, n int, run func(t *testing.T, seed uint64)) {
 	t.Helper()
 	first := *worldOf
@@ -51,23 +51,23 @@ func each(t *testing.T, n int, run func(t *testing.T, seed uint64)) {
 	}
 }
 
-// told is one command in a failure's text.
-func told(e fsm.Entry, i int) string {
+// describe formats a command for a failure message.
+func describe(e fsm.Entry, i int) string {
 	return fmt.Sprintf("entry %d, command %d: %s %+v", e.Index, i, e.Proposals[i].Command.Kind(), e.Proposals[i].Command)
 }
 
-// pair is a state machine and the model beside it, and who watches.
+// pair is a state machine, its model and the history checker.
 type pair struct {
 	s *fsm.State
 	w *world
-	witness
+	historyChecker
 }
 
 func newPair(pick func(n int) int) *pair {
-	return &pair{s: fsm.New(), w: newWorld(pick), witness: newWitness()}
+	return &pair{s: fsm.New(), w: newWorld(pick), historyChecker: newHistoryChecker()}
 }
 
-// step makes an entry of one command, tries it, applies it, and compares everything.
+// step dry-runs and applies one command, and compares the results.
 func (p *pair) step() error {
 	e := p.w.entry(1)
 	last := len(e.Proposals) - 1
@@ -75,24 +75,24 @@ func (p *pair) step() error {
 	tried := p.s.View().DryRun(e.Proposals[last])
 	verdicts, answers := p.s.Apply(e), p.w.m.apply(e)
 	for i := range verdicts {
-		if err := sameAnswer(verdicts[i], answers[i]); err != nil {
-			return fmt.Errorf("%s: %w", told(e, i), err)
+		if err := matchesModel(verdicts[i], answers[i]); err != nil {
+			return fmt.Errorf("%s: %w", describe(e, i), err)
 		}
 	}
-	// The dry run is of the term that the state holds, whatever the proposal says.
+	// A dry run uses the state's term, not the proposal's.
 	if dry := verdicts[last]; e.Index > 1 && e.Proposals[last].Term == before.Meta().Term && e.Term == before.Meta().Term {
 		if err := sameVerdict(tried, dry); err != nil {
-			return fmt.Errorf("dry run of %s: %w", told(e, last), err)
+			return fmt.Errorf("dry run of %s: %w", describe(e, last), err)
 		}
 	}
 	if err := p.w.m.compare(p.s); err != nil {
-		return fmt.Errorf("after %s: %w", told(e, last), err)
+		return fmt.Errorf("after %s: %w", describe(e, last), err)
 	}
 	if err := p.s.CheckInvariants(); err != nil {
-		return fmt.Errorf("after %s: %w", told(e, last), err)
+		return fmt.Errorf("after %s: %w", describe(e, last), err)
 	}
-	if err := p.see(before, p.s.View(), e, verdicts); err != nil {
-		return fmt.Errorf("the witness, after %s: %w", told(e, last), err)
+	if err := p.observe(before, p.s.View(), e, verdicts); err != nil {
+		return fmt.Errorf("history check after %s: %w", describe(e, last), err)
 	}
 	return nil
 }
@@ -118,8 +118,8 @@ func TestTheModelAgrees(t *testing.T) {
 	})
 }
 
-// TestTheModelAgreesForLong goes deeper than rapid's short logs.
-func TestTheModelAgreesForLong(t *testing.T) {
+// TestModelAgreesOnLongLogs goes deeper than rapid's short logs.
+func TestModelAgreesOnLongLogs(t *testing.T) {
 	each(t, *worlds, func(t *testing.T, seed uint64) {
 		p := newPair(scenario.Seeded(seed))
 		for range *commands {
@@ -128,8 +128,7 @@ func TestTheModelAgreesForLong(t *testing.T) {
 	})
 }
 
-// TestTheModelAgreesOnLargerWorlds compares on logs that somebody else makes: more nodes, changefeeds and sinks, entries of
-// several commands.
+// Uses the logs of package scenario, which have more nodes, changefeeds and sinks, and batched entries.
 func TestTheModelAgreesOnLargerWorlds(t *testing.T) {
 	each(t, *worlds/10, func(t *testing.T, seed uint64) {
 		l, s, m := scenario.NewRandomLog(scenario.Seeded(seed)), fsm.New(), newModel()
@@ -137,14 +136,14 @@ func TestTheModelAgreesOnLargerWorlds(t *testing.T) {
 			e := l.Next()
 			verdicts, answers := s.Apply(e), m.apply(e)
 			for i := range verdicts {
-				require.NoError(t, sameAnswer(verdicts[i], answers[i]), told(e, i))
+				require.NoError(t, matchesModel(verdicts[i], answers[i]), describe(e, i))
 			}
 			require.NoError(t, m.compare(s), "entry %d", e.Index)
 		}
 	})
 }
 
-// decoded is the entry as a server reads it from its log: it shares nothing with the one that was made.
+// decoded returns a copy of the entry by encoding and decoding it.
 func decoded(t require.TestingT, e fsm.Entry) fsm.Entry {
 	data, err := logcodec.AppendEntry(nil, e.Proposals)
 	require.NoError(t, err)
@@ -162,9 +161,8 @@ func restored(t require.TestingT, s *fsm.State) *fsm.State {
 	return r
 }
 
-// TestEightReplicasOfOneLog: one replica applies what was made, the others what they read of it; each but the first is now
-// and then thrown away and restored from its snapshot. After every entry all have the same hash, verdicts, and the model's
-// state.
+// One replica applies the original entries. The others apply decoded copies, and are occasionally restored from snapshots.
+// Hashes, verdicts and the model must agree after every entry.
 func TestEightReplicasOfOneLog(t *testing.T) {
 	const replicas = 8
 	each(t, *logs, func(t *testing.T, seed uint64) {
@@ -180,7 +178,7 @@ func TestEightReplicasOfOneLog(t *testing.T) {
 			for r := 1; r < replicas; r++ {
 				verdicts := states[r].Apply(decoded(t, e))
 				for v := range verdicts {
-					require.NoError(t, sameVerdict(verdicts[v], first[v]), "replica %d: %s", r, told(e, v))
+					require.NoError(t, sameVerdict(verdicts[v], first[v]), "replica %d: %s", r, describe(e, v))
 				}
 				require.Equal(t, states[0].Hash(), states[r].Hash(), "entry %d, replica %d", e.Index, r)
 				if when(10+3*r) == 0 {
@@ -197,7 +195,7 @@ func TestEightReplicasOfOneLog(t *testing.T) {
 	})
 }
 
-// TestADryRunLeavesNoTrace: neither the state nor the view notices that something was tried on it.
+// A dry run changes neither the state nor the view.
 func TestADryRunLeavesNoTrace(t *testing.T) {
 	each(t, *logs, func(t *testing.T, seed uint64) { dryRuns(t, newWorld(scenario.Seeded(seed))) })
 }
@@ -222,9 +220,9 @@ func dryRuns(t *testing.T, w *world) {
 	}
 }
 
-// TestSmallWorldsReachWhatTheyShould keeps the worlds from becoming harmless: every cell of the admission table, every
-// reason, every result, and every kind of command accepted and refused.
-func TestSmallWorldsReachWhatTheyShould(t *testing.T) {
+// The generator must reach every admission cell, reason and result, and get every kind of command both accepted and
+// rejected.
+func TestGeneratorCoversAllOutcomes(t *testing.T) {
 	cells, reasons, reached := map[fsm.Cell]int{}, map[fsm.Reason]int{}, map[string]int{}
 	for seed := range uint64(120) {
 		w, s := newWorld(scenario.Seeded(seed)), fsm.New()

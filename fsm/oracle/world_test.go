@@ -8,18 +8,17 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// world makes the log of a small world: three nodes, two changefeeds on one sink, four tables, at most twelve
-// dispatchers, so that everything collides. About seven commands in ten make sense where the model stands; the others are
-// stale, unknown, repeated or out of order.
+// world generates a log for three nodes, two changefeeds on one sink, four tables and at most twelve dispatchers, so that
+// conflicts are frequent. About 70% of the commands are valid; the others are stale, unknown, duplicated or reordered.
 type world struct {
 	pick func(n int) int // 0 to n-1; equal picks give equal logs
 	m    *model
 	term uint64
-	sent []fsm.Proposal // of late, to be sent again
+	sent []fsm.Proposal // recent proposals, for retries
 }
 
 const (
-	spread     = 10 // distance of the source's events
+	spread     = 10 // interval between DDL events
 	keepSent   = 16
 	worldSink  = "sink"
 	syncPoints = 20
@@ -27,7 +26,7 @@ const (
 
 func newWorld(pick func(n int) int) *world { return &world{pick: pick, m: newModel(), term: 1} }
 
-// smallPolicy has limits that are met, and forgets soon.
+// smallPolicy has low limits and short retention.
 func smallPolicy() fsm.Policy {
 	p := fsm.DefaultPolicy()
 	p.MaxDispatchers, p.MaxPlacementsPerNode, p.MaxOperators, p.MaxNodes = 12, 7, 7, 3
@@ -52,7 +51,7 @@ func (w *world) opening() []fsm.Command {
 	return append(cmds, w.createFeed())
 }
 
-// entry is the next one, of n proposals. The caller applies it to the world's model before it asks for another.
+// entry returns the next entry, with n proposals. The caller must apply it to the model before the next call.
 func (w *world) entry(n int) fsm.Entry {
 	e := fsm.Entry{Index: w.m.index + 1}
 	if e.Index == 1 {
@@ -74,7 +73,7 @@ func (w *world) proposal() fsm.Proposal {
 		return w.sent[w.pick(len(w.sent))]
 	}
 	p := fsm.Proposal{By: "u", Command: w.command()}
-	if p.Command.Kind() == fsm.KindBeginTerm { // always good: without a term everything is refused
+	if p.Command.Kind() == fsm.KindBeginTerm { // always valid, since every command needs a term
 		w.term++
 		p.Term = w.term
 		return p
@@ -101,8 +100,8 @@ func (w *world) proposal() fsm.Proposal {
 	return p
 }
 
-// weighted picks one of the makers by weight.
-func (w *world) weighted(makers []maker) fsm.Command {
+// weighted picks a generator by weight.
+func (w *world) weighted(makers []generator) fsm.Command {
 	total := 0
 	for _, k := range makers {
 		total += k.weight
@@ -116,18 +115,18 @@ func (w *world) weighted(makers []maker) fsm.Command {
 	return w.tick()
 }
 
-type maker struct {
+type generator struct {
 	weight int
 	make   func() fsm.Command
 }
 
 func (w *world) command() fsm.Command {
-	if w.m.timeMS < w.m.holdMS && !w.one(3) { // else little else would happen for long
+	if w.m.timeMS < w.m.holdMS && !w.one(3) { // otherwise the log would stall
 		return &fsm.Tick{ElapsedMS: 1000}
 	}
-	makers := []maker{
+	makers := []generator{
 		{26, w.report},
-		{26, w.say},
+		{26, w.barrierCommand},
 		{22, func() fsm.Command { return w.operator() }},
 		{8, w.tick},
 		{5, w.checkpoint},
@@ -141,7 +140,7 @@ func (w *world) command() fsm.Command {
 		{2, w.drain},
 		{1, w.clusterCommand},
 	}
-	for _, name := range w.nodeNames() { // a world in which nobody can work is dull
+	for _, name := range w.nodeNames() { // keep a node available
 		n := w.m.nodes[name]
 		if (n == nil || n.ended()) && w.one(8) {
 			return registerAs(name)
@@ -170,12 +169,12 @@ func (w *world) command() fsm.Command {
 			return w.addTables()
 		}
 	}
-	for _, b := range w.openEvents() { // who writes is a good moment for trouble
-		if b.status == fsm.BarrierInWriting && w.one(20*len(w.m.events)) {
-			return w.trouble(w.m.feeds[b.key.Changefeed], w.m.dispatchers[b.writer])
+	for _, b := range w.openBarriers() { // inject faults during barrier writes
+		if b.status == fsm.BarrierInWriting && w.one(20*len(w.m.barriers)) {
+			return w.injectFault(w.m.feeds[b.key.Changefeed], w.m.dispatchers[b.writer])
 		}
 	}
-	for _, op := range inOrder(w.m.operators) { // so is the time between two nodes
+	for _, op := range inOrder(w.m.operators) { // and during moves
 		if n := w.m.nodeOf(op.to); op.kind == fsm.OpMove && !op.moved && n != nil && w.one(20) {
 			return &fsm.FenceNode{Node: n.name, Why: "it was to be given work"}
 		}
@@ -183,8 +182,8 @@ func (w *world) command() fsm.Command {
 	return w.weighted(makers)
 }
 
-// trouble hits a changefeed while one of its dispatchers writes an event.
-func (w *world) trouble(f *feed, writer *dispatcher) fsm.Command {
+// injectFault injects a fault while a dispatcher writes a barrier.
+func (w *world) injectFault(f *feed, writer *dispatcher) fsm.Command {
 	name := w.m.nameOf(writer.inc)
 	if writer.id == f.trigger && w.one(4) {
 		return &fsm.RemoveChangefeed{Name: f.name}
@@ -212,7 +211,7 @@ func nodeNamed(i int) fsm.NodeName { return fsm.NodeName(fmt.Sprintf("n%d", i+1)
 
 func (w *world) nodeNames() []fsm.NodeName { return []fsm.NodeName{"n1", "n2", "n3"} }
 
-// nodeName is rarely one that nobody knows.
+// nodeName occasionally returns an unknown name.
 func (w *world) nodeName() fsm.NodeName {
 	if w.one(40) {
 		return "n4"
@@ -253,7 +252,7 @@ func (w *world) incOf(name fsm.NodeName) fsm.Incarnation {
 	return n.inc
 }
 
-// some is a dispatcher that fits, if there is one and the dice are kind, else anyone, or one that is not there.
+// some usually returns a matching dispatcher, and otherwise an arbitrary or unknown one.
 func (w *world) some(fits func(d *dispatcher) bool) *dispatcher {
 	var found []*dispatcher
 	for _, d := range inOrder(w.m.dispatchers) {
@@ -276,7 +275,7 @@ func registerAs(name fsm.NodeName) fsm.Command {
 	}
 }
 
-// successor registers over a process that it says has ended. Some hold another lock, or have not waited.
+// successor registers with a proof of exit, sometimes with the wrong lock or too early.
 func (w *world) successor(name fsm.NodeName) fsm.Command {
 	m := registerAs(name).(*fsm.RegisterNode) //nolint:forcetypeassert // it is one
 	m.Gone = w.exit(name)
@@ -353,8 +352,8 @@ func (w *world) drain() fsm.Command {
 	}
 }
 
-// newLife is a restore or a recovery; some come too early.
-func (w *world) newLife() fsm.Command {
+// newGeneration is a restore or a recovery; some come too early.
+func (w *world) newGeneration() fsm.Command {
 	why := fsm.GenerationRestore + fsm.GenerationWhy(w.pick(2))
 	return &fsm.BeginGeneration{Generation: w.m.generation + fsm.Generation(min(w.pick(6), 3)), Cluster: "small", Why: why}
 }
@@ -364,7 +363,7 @@ func (w *world) clusterCommand() fsm.Command {
 	case 7, 8, 9:
 		return w.membershipCommand()
 	case 6:
-		return w.newLife()
+		return w.newGeneration()
 	case 0:
 		return &fsm.BeginTerm{Server: "s1"}
 	case 1:
@@ -453,7 +452,7 @@ func (w *world) addTables() fsm.Command {
 	if w.one(3) {
 		m.Start = fsm.At(uint64(w.pick(40)))
 	}
-	for _, t := range inOrder(w.m.tables) { // what is being dropped is soon added again
+	for _, t := range inOrder(w.m.tables) { // add a table again while it is being dropped
 		if t.dropping && !t.trigger && w.one(2) {
 			m.Tables = m.Tables[:1]
 			m.Tables[0].Schema, m.Tables[0].Name = t.ref.Schema, t.ref.Name
@@ -475,9 +474,9 @@ func (w *world) dropTables() fsm.Command {
 }
 
 func (w *world) operator() *fsm.AdmitOperator {
-	m := w.sensible()
+	m := w.validRequest()
 	if d := w.rare(); d != nil && w.one(3) {
-		m = w.anything(d)
+		m = w.anyRequest(d)
 	}
 	switch {
 	case w.one(10):
@@ -493,8 +492,7 @@ func (w *world) operator() *fsm.AdmitOperator {
 	return m
 }
 
-// rare is a dispatcher that stands where few do: in a Stop above all, in another operator that stops it, in a Merge, or
-// held.
+// rare picks a dispatcher in an uncommon state: stopping, merging or held.
 func (w *world) rare() *dispatcher {
 	var found []*dispatcher
 	for _, d := range inOrder(w.m.dispatchers) {
@@ -512,8 +510,8 @@ func (w *world) rare() *dispatcher {
 	return found[w.pick(len(found))]
 }
 
-// anything is whatever can be asked of a dispatcher.
-func (w *world) anything(d *dispatcher) *fsm.AdmitOperator {
+// anyRequest returns an arbitrary request for a dispatcher.
+func (w *world) anyRequest(d *dispatcher) *fsm.AdmitOperator {
 	switch w.pick(6) {
 	case 0:
 		return &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: d.id, To: w.nodeName()}
@@ -530,8 +528,8 @@ func (w *world) anything(d *dispatcher) *fsm.AdmitOperator {
 	}
 }
 
-// sensible is mostly what fits where a dispatcher stands.
-func (w *world) sensible() *fsm.AdmitOperator {
+// validRequest usually returns a request that is valid in the dispatcher's state.
+func (w *world) validRequest() *fsm.AdmitOperator {
 	absent := w.some(func(d *dispatcher) bool { return d.phase == fsm.Absent && d.slot == 0 })
 	running := w.some(func(d *dispatcher) bool { return d.phase == fsm.Running })
 	rows := func(d *dispatcher) bool { return !w.m.tables[d.table].trigger }
@@ -550,7 +548,9 @@ func (w *world) sensible() *fsm.AdmitOperator {
 	case 8:
 		return w.merge(w.some(func(d *dispatcher) bool { return rows(d) && (d.slot == 0 || w.one(3)) && d.span.End != "" }))
 	default:
-		return &fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: w.some(func(d *dispatcher) bool { return rows(d) && (d.slot != 0 || w.one(3)) }).id}
+		return &fsm.AdmitOperator{
+			Op: fsm.OpRemove, Dispatcher: w.some(func(d *dispatcher) bool { return rows(d) && (d.slot != 0 || w.one(3)) }).id,
+		}
 	}
 }
 
@@ -564,7 +564,7 @@ func (w *world) split(d *dispatcher) *fsm.AdmitOperator {
 		}
 	}
 	m.Spans = append(m.Spans, fsm.Span{Start: at, End: d.span.End})
-	if w.one(2) && len(m.Spans) > 1 { // the same in other words
+	if w.one(2) && len(m.Spans) > 1 { // the equivalent split keys
 		for _, span := range m.Spans[1:] {
 			m.SplitKeys = append(m.SplitKeys, span.Start)
 		}
@@ -619,7 +619,7 @@ func (w *world) reached(d *dispatcher, epoch fsm.Epoch) fsm.PlacementPosition {
 	}
 }
 
-// report is mostly what the owner has to say, in one of ten about an epoch that is over.
+// report usually returns the owner's expected report, and one in ten times a stale one.
 func (w *world) report() fsm.Command {
 	due := func(d *dispatcher) bool { return d.phase == fsm.Starting || d.phase == fsm.Stopping }
 	if !slices.ContainsFunc(inOrder(w.m.dispatchers), due) && !w.one(4) {
@@ -630,16 +630,16 @@ func (w *world) report() fsm.Command {
 	if owner == "" || w.one(15) {
 		owner = w.nodeName()
 	}
-	m := &fsm.ReportPlacements{Node: owner, Incarnation: w.incOf(owner), Reports: []fsm.PlacementReport{w.word(d)}}
+	m := &fsm.ReportPlacements{Node: owner, Incarnation: w.incOf(owner), Reports: []fsm.PlacementReport{w.placementReport(d)}}
 	for _, other := range inOrder(w.m.dispatchers) {
 		if other != d && other.inc == d.inc && other.phase != fsm.Running && other.inc != 0 && w.one(2) {
-			m.Reports = append(m.Reports, w.word(other))
+			m.Reports = append(m.Reports, w.placementReport(other))
 		}
 	}
 	return m
 }
 
-func (w *world) word(d *dispatcher) fsm.PlacementReport {
+func (w *world) placementReport(d *dispatcher) fsm.PlacementReport {
 	epoch := d.epoch
 	if w.one(12) {
 		epoch = fsm.Epoch(w.m.epoch) - fsm.Epoch(w.pick(9))
@@ -654,7 +654,7 @@ func (w *world) word(d *dispatcher) fsm.PlacementReport {
 	return r
 }
 
-// source is the event at a ts: what it is follows from the ts, so that everybody reports the same.
+// source derives a barrier's spec from its ts, so that all reports agree.
 func source(ts uint64) fsm.BarrierSpec {
 	n := int(ts / spread)
 	ref := tableNamed(n % 4)
@@ -678,8 +678,8 @@ func source(ts uint64) fsm.BarrierSpec {
 	return spec
 }
 
-// nextEvent is the first one after the dispatcher's position that concerns it.
-func (w *world) nextEvent(d *dispatcher) (key fsm.BarrierKey, spec fsm.BarrierSpec) {
+// nextBarrier returns the next barrier that affects the dispatcher.
+func (w *world) nextBarrier(d *dispatcher) (key fsm.BarrierKey, spec fsm.BarrierSpec) {
 	t := w.m.tables[d.table]
 	f := w.m.feeds[t.feed]
 	at := later(d.at, f.watermark)
@@ -697,19 +697,19 @@ func (w *world) nextEvent(d *dispatcher) (key fsm.BarrierKey, spec fsm.BarrierSp
 	return key, fsm.SyncPointSpec()
 }
 
-func (w *world) openEvents() []*event {
-	var all []*event
+func (w *world) openBarriers() []*barrier {
+	var all []*barrier
 	for _, f := range inOrder(w.m.feeds) {
-		all = append(all, w.m.eventsOf(f.id)...)
+		all = append(all, w.m.barriersOf(f.id)...)
 	}
 	return all
 }
 
-// say is mostly the word of an owner about the next event of its dispatcher, and of others on the same node.
-func (w *world) say() fsm.Command {
+// barrierCommand usually returns an owner's report about the next barrier of its dispatchers.
+func (w *world) barrierCommand() fsm.Command {
 	var wanted []*dispatcher
 	for _, f := range inOrder(w.m.feeds) {
-		for _, b := range w.m.eventsOf(f.id) {
+		for _, b := range w.m.barriersOf(f.id) {
 			for _, d := range w.m.members(b) {
 				if before(d.at, b.key.At) && d.phase == fsm.Running {
 					wanted = append(wanted, d)
@@ -736,21 +736,21 @@ func (w *world) say() fsm.Command {
 	if w.m.tables[d.table] == nil {
 		return m
 	}
-	m.Reports = append(m.Reports, w.sayOf(d))
+	m.Reports = append(m.Reports, w.reportOf(d))
 	for _, other := range inOrder(w.m.dispatchers) {
 		if other != d && other.inc == d.inc && other.phase == fsm.Running && w.one(2) {
-			m.Reports = append(m.Reports, w.sayOf(other))
+			m.Reports = append(m.Reports, w.reportOf(other))
 		}
 	}
 	if w.one(6) {
-		m.Reports = append(m.Reports, w.sayOfAll(d, m.Incarnation))
+		m.Reports = append(m.Reports, w.aggregateOf(d, m.Incarnation))
 	}
 	return m
 }
 
-func (w *world) sayOf(d *dispatcher) fsm.BarrierReport {
+func (w *world) reportOf(d *dispatcher) fsm.BarrierReport {
 	r := fsm.BarrierReport{What: fsm.SaidWaiting, Pairs: []fsm.Pair{{Dispatcher: d.id, Epoch: d.epoch}}}
-	r.Key, r.Spec = w.nextEvent(d)
+	r.Key, r.Spec = w.nextBarrier(d)
 	f := w.m.feedOf(d)
 	if d.id == f.trigger {
 		r.Earlier = later(d.at, f.chain)
@@ -758,7 +758,7 @@ func (w *world) sayOf(d *dispatcher) fsm.BarrierReport {
 			r.Earlier = d.at
 		}
 	}
-	for _, b := range w.m.eventsOf(f.id) {
+	for _, b := range w.m.barriersOf(f.id) {
 		if b.heldBy(d) || (b.key == r.Key && b.status == fsm.BarrierPassing) {
 			r.Key, r.Spec, r.Permission, r.What = b.key, b.spec, b.permission, fsm.SaidPassed
 			if b.heldBy(d) {
@@ -767,11 +767,11 @@ func (w *world) sayOf(d *dispatcher) fsm.BarrierReport {
 			break
 		}
 	}
-	return w.spoiled(r)
+	return w.corrupted(r)
 }
 
-// spoiled is, in one of six, a report out of time or place.
-func (w *world) spoiled(r fsm.BarrierReport) fsm.BarrierReport {
+// corrupted corrupts one in six reports.
+func (w *world) corrupted(r fsm.BarrierReport) fsm.BarrierReport {
 	if !w.one(6) {
 		return r
 	}
@@ -801,8 +801,8 @@ func (w *world) spoiled(r fsm.BarrierReport) fsm.BarrierReport {
 	return r
 }
 
-func (w *world) sayOfAll(d *dispatcher, inc fsm.Incarnation) fsm.BarrierReport {
-	r := w.sayOf(d)
+func (w *world) aggregateOf(d *dispatcher, inc fsm.Incarnation) fsm.BarrierReport {
+	r := w.reportOf(d)
 	r.Pairs, r.All = nil, true
 	_, r.SetHash = w.m.setHash(r.Key.Changefeed, inc)
 	r.SetHash += uint64(w.pick(9) / 8)
@@ -816,12 +816,12 @@ func (w *world) sayOfAll(d *dispatcher, inc fsm.Incarnation) fsm.BarrierReport {
 
 func (w *world) decide() fsm.Command {
 	c := &fsm.DecideBarrier{Decision: fsm.BarrierDecision(1 + w.pick(3))}
-	if len(w.m.events) == 0 && !w.one(5) {
-		return w.say()
+	if len(w.m.barriers) == 0 && !w.one(5) {
+		return w.barrierCommand()
 	}
 	f := w.someFeed()
 	c.Key = fsm.BarrierKey{Changefeed: f.id, Run: f.run, At: f.chain}
-	for _, b := range w.m.eventsOf(f.id) {
+	for _, b := range w.m.barriersOf(f.id) {
 		c.Key, c.Permission = b.key, b.permission
 		if b.status == fsm.BarrierUndecided || w.one(3) {
 			break
@@ -833,7 +833,7 @@ func (w *world) decide() fsm.Command {
 	return c
 }
 
-// checkpoint asks mostly for as much as it will get.
+// checkpoint usually proposes the highest valid watermark.
 func (w *world) checkpoint() fsm.Command {
 	f := w.someFeed()
 	c := &fsm.AdvanceCheckpoint{Changefeed: f.id, Run: f.run, To: fsm.At(f.watermark.TS + uint64(w.pick(12)))}
@@ -843,7 +843,7 @@ func (w *world) checkpoint() fsm.Command {
 			c.To = d.at
 		}
 	}
-	for _, b := range w.m.eventsOf(f.id) {
+	for _, b := range w.m.barriersOf(f.id) {
 		if before(reached(b.key), c.To) && !w.one(9) {
 			c.To = reached(b.key)
 		}

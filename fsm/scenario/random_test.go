@@ -18,7 +18,7 @@ import (
 	"github.com/weir-project/weir/fsm/scenario"
 )
 
-// seed is printed with one line that runs the same test again; WEIR_SEED sets it.
+// seed returns WEIR_SEED or a random seed, and logs the command to reproduce the test.
 func seed(t *testing.T) uint64 {
 	t.Helper()
 	s := rand.Uint64()
@@ -31,7 +31,7 @@ func seed(t *testing.T) uint64 {
 	return s
 }
 
-// randomLog makes entries until they hold so many commands.
+// randomLog generates entries with the given total of commands.
 func randomLog(seed uint64, commands int) []fsm.Entry {
 	l := scenario.NewRandomLog(scenario.Seeded(seed))
 	var entries []fsm.Entry
@@ -43,7 +43,7 @@ func randomLog(seed uint64, commands int) []fsm.Entry {
 	return entries
 }
 
-// decoded is the entry as a server reads it from its log: it shares nothing with the one that was made.
+// decoded returns a copy of the entry by encoding and decoding it.
 func decoded(t require.TestingT, e fsm.Entry) fsm.Entry {
 	data, err := logcodec.AppendEntry(nil, e.Proposals)
 	require.NoError(t, err)
@@ -76,8 +76,7 @@ func TestALongRandomLogKeepsTheInvariants(t *testing.T) {
 	}
 }
 
-// TestRandomLogsReachWhatTheyShould keeps the generator from becoming harmless.
-func TestRandomLogsReachWhatTheyShould(t *testing.T) {
+func TestRandomLogsCoverAllOutcomes(t *testing.T) {
 	cells, reasons, verdicts, results := map[fsm.Cell]int{}, map[fsm.Reason]int{}, map[string]int{}, map[fsm.OpResult]int{}
 	for n := range uint64(60) {
 		s := fsm.New()
@@ -101,7 +100,7 @@ func TestRandomLogsReachWhatTheyShould(t *testing.T) {
 			assert.NotZero(t, cells[c], "%s", c)
 		}
 	}
-	// What no random log can reach: everything is begun in its first entry, and its level is the only one.
+	// Unreachable reasons: a random log bootstraps in its first entry and never changes its level.
 	never := map[fsm.Reason]bool{
 		fsm.NotBootstrapped: true, fsm.FeatureLevel: true, fsm.RewindAcrossDDL: true,
 		fsm.UnknownServer: true, fsm.ServerExists: true, fsm.ServerRemoved: true,
@@ -129,7 +128,8 @@ func restored(t *testing.T, v *fsm.View) *fsm.State {
 	return s
 }
 
-// How many later entries are replayed on a snapshot; every so often, and always with WEIR_REPLAY=full, all of them.
+// The number of entries replayed on each snapshot. Some snapshots, and all with WEIR_REPLAY=full, replay the rest of the
+// log.
 const (
 	replayNear     = 40
 	replayAllEvery = 12
@@ -219,7 +219,6 @@ func TestEightReplicasAreEqual(t *testing.T) {
 	}
 }
 
-// TestEqualSeedsGiveEqualLogs is what makes a printed seed worth something.
 func TestEqualSeedsGiveEqualLogs(t *testing.T) {
 	first, again, other := randomLog(7, 500), randomLog(7, 500), randomLog(8, 500)
 	require.Equal(t, first, again)

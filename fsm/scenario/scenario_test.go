@@ -26,7 +26,7 @@ func TestAScriptWithoutExpectationsJustPrints(t *testing.T) {
 	require.EqualValues(t, 2, r.Entries)
 }
 
-func TestWhatARunPrintsIsAScriptThatExpectsIt(t *testing.T) {
+func TestOutputIsAPassingScript(t *testing.T) {
 	first, err := run(t, "# why\n"+opening+"# in between\nadd d1 n1\n\n\n# next\nbatch\n  tick *\n  remove d1\nstate\n")
 	require.NoError(t, err)
 	again, err := run(t, first.Script)
@@ -36,7 +36,8 @@ func TestWhatARunPrintsIsAScriptThatExpectsIt(t *testing.T) {
 }
 
 func TestADifferenceIsShownLineByLine(t *testing.T) {
-	r, err := run(t, "register n1\nregister n2\n----\n2 register: ACCEPTED node=n1#1 lease=2000 have=2\nnonsense\n  n1#1: live lease=2000\n\nstate n1\n----\nwrong\n")
+	r, err := run(t, "register n1\nregister n2\n----\n2 register: ACCEPTED node=n1#1 lease=2000 have=2\nnonsense\n  n1#1: "+
+		"live lease=2000\n\nstate n1\n----\nwrong\n")
 	require.NoError(t, err)
 	require.Len(t, r.Mismatches, 2)
 	require.Equal(t, `test.txt:1: the output is not the expected one (- expected, + came)
@@ -61,7 +62,7 @@ func TestAMissingOutputIsADifference(t *testing.T) {
 	require.Equal(t, 1, r.Mismatches[0].Line)
 }
 
-func TestMistakesNameFileLineAndWhatWasExpected(t *testing.T) {
+func TestErrorsNameFileLineAndExpectation(t *testing.T) {
 	for script, want := range map[string]string{
 		"register n1\nregistr n2\n": `test.txt:2: registr is not a verb: want one of begin-term, `,
 		"\n\nadd\n":                 `test.txt:3: want a dispatcher, d1 or $NAME here; usage: add DISPATCHER NODE [epoch=EPOCH]`,
@@ -130,13 +131,13 @@ func TestMistakesNameFileLineAndWhatWasExpected(t *testing.T) {
 	}
 }
 
-func TestOutputBeforeAMistakeIsKept(t *testing.T) {
+func TestOutputBeforeAnErrorIsKept(t *testing.T) {
 	r, err := run(t, "register n1\nnonsense\n\nregister n2\n")
 	require.Error(t, err)
 	require.Equal(t, "register n1\nnonsense\n----\n2 register: ACCEPTED node=n1#1 lease=2000 have=2\n  n1#1: live lease=2000\n", r.Script)
 }
 
-func TestNamesMeanWhatTheirUseNeeds(t *testing.T) {
+func TestNamesResolveByContext(t *testing.T) {
 	r, err := run(t, opening+`register n2
 $t = add-tables f table=s.u split=k
 $add = add $t.2 n1
@@ -182,16 +183,17 @@ func TestTimesRepeatsACommand(t *testing.T) {
 	require.Contains(t, r.Script, "\n4-33 tick: ACCEPTED time=30000\nnode n1#1 live lease=2000 tick=33 placements=0\n")
 }
 
-func TestASnapshotGoesOnWithTheRestoredState(t *testing.T) {
+func TestSnapshotContinuesWithTheRestoredState(t *testing.T) {
 	cells := 0
-	r, err := Run(strings.NewReader(opening+"add d1 n1\nsnapshot\nadd d1 n1\ncheck\nhash\n"), "test.txt", Options{Cell: func(fsm.Cell) { cells++ }})
+	r, err := Run(strings.NewReader(opening+"add d1 n1\nsnapshot\nadd d1 n1\ncheck\nhash\n"), "test.txt",
+		Options{Cell: func(fsm.Cell) { cells++ }})
 	require.NoError(t, err)
 	require.Contains(t, r.Script, "snapshot: restored, same hash\n5 add: OPERATOR_EXISTS op=1")
 	require.Contains(t, r.Script, "all invariants hold\nhash ")
 	require.Equal(t, 2, cells, "the restored state is traced too")
 }
 
-// TestABrokenInvariantEndsTheScript plants a checker that finds fault with the fifth entry.
+// A fake checker reports a violation at the fifth entry.
 func TestABrokenInvariantEndsTheScript(t *testing.T) {
 	broken := fmt.Errorf("%w: planted", fsm.ErrInvariant)
 	for _, fifth := range []string{"tick", "batch\n  tick\n  tick"} {
@@ -213,7 +215,7 @@ func TestABrokenInvariantEndsTheScript(t *testing.T) {
 	}
 }
 
-func TestALongLineIsRefused(t *testing.T) {
+func TestALongLineIsRejected(t *testing.T) {
 	_, err := run(t, "tick\n"+strings.Repeat("x", maxLine+1))
 	require.ErrorContains(t, err, "test.txt: read line 2: ")
 	_, err = Run(failing{}, "test.txt", Options{})

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// check fails unless m's nodes are what the package promises.
+// check verifies the tree's structural invariants.
 func check(t require.TestingT, m *Map[int, string]) {
 	if m.root == nil {
 		require.Zero(t, m.n)
@@ -25,7 +25,7 @@ func check(t require.TestingT, m *Map[int, string]) {
 		require.LessOrEqual(t, len(nd.keys), cap(nd.keys))
 		for i, k := range nd.keys {
 			if (low != nil && k < *low) || (high != nil && k >= *high) || (i > 0 && nd.keys[i-1] >= k) {
-				require.Failf(t, "a key stands wrong", "%d among %v", k, nd.keys)
+				require.Failf(t, "a key is out of order", "%d among %v", k, nd.keys)
 			}
 		}
 		if nd.isLeaf() {
@@ -41,7 +41,7 @@ func check(t require.TestingT, m *Map[int, string]) {
 				next = &nd.keys[i+1]
 			}
 			h := walk(child, &nd.keys[i], next)
-			require.False(t, height >= 0 && h != height, "leaves stand on one level")
+			require.False(t, height >= 0 && h != height, "all leaves have the same depth")
 			height = h
 		}
 		return height + 1
@@ -51,7 +51,7 @@ func check(t require.TestingT, m *Map[int, string]) {
 	require.False(t, !m.root.isLeaf() && len(m.root.children) < 2, "a root above leaves has two children")
 }
 
-// equal compares all that can be read of m with a Go map.
+// equal compares every read operation of m with a Go map.
 func equal(t require.TestingT, m *Map[int, string], want map[int]string, probe int) {
 	check(t, m)
 	require.Equal(t, len(want), m.Len())
@@ -102,7 +102,7 @@ func equal(t require.TestingT, m *Map[int, string], want map[int]string, probe i
 	}
 }
 
-// version is a map and what it must hold.
+// version is a map and its expected contents.
 type version struct {
 	tree Map[int, string]
 	want map[int]string
@@ -177,7 +177,7 @@ func TestOrderedKeysFillTheirNodes(t *testing.T) {
 	require.LessOrEqual(t, leaves, 10_000/capacity+1)
 }
 
-func TestAQueueNeedsAnAllocationALeaf(t *testing.T) {
+func TestQueueAllocatesOncePerLeaf(t *testing.T) {
 	m := New[int, string](cmp.Compare[int])
 	for k := range 10_000 {
 		m.Set(k, "")
@@ -220,12 +220,12 @@ func TestManyDeletionsLeaveFewNodes(t *testing.T) {
 	require.LessOrEqual(t, leaves, 4*(n/20)/capacity, "a quarter full on average or better")
 }
 
-func TestCloningOfWhatIsNotWrittenOnlyReads(t *testing.T) {
+func TestConcurrentClonesOfAReadOnlyMapDoNotRace(t *testing.T) {
 	m := New[int, string](cmp.Compare[int])
 	m.Set(1, "one")
 	view := m.Clone()
 	done := make(chan struct{})
-	for i := range 2 { // the race detector looks
+	for i := range 2 { // checked by the race detector
 		go func() {
 			c := view.Clone()
 			c.Set(1, fmt.Sprint(i))

@@ -69,12 +69,12 @@ func TestAnEmptiedTrieHoldsNoNodes(t *testing.T) {
 	require.Zero(t, tr.Len())
 }
 
-func TestCloningOfWhatIsNotWrittenOnlyReads(t *testing.T) {
+func TestConcurrentClonesOfAReadOnlyTrieDoNotRace(t *testing.T) {
 	var tr Trie[string]
 	tr.Set(1, "one")
 	view := tr.Clone()
 	done := make(chan Trie[string])
-	for _, word := range []string{"a", "b"} { // the race detector looks
+	for _, word := range []string{"a", "b"} { // checked by the race detector
 		go func() {
 			c := view.Clone()
 			c.Set(1, word)

@@ -30,7 +30,7 @@ func (s *sample) code(c *Coder) {
 	Slice(c, &s.h, Str[string])
 }
 
-func TestEveryValueComesBackAndEveryOtherEncodingIsRefused(t *testing.T) {
+func TestValuesRoundTripAndEncodingIsCanonical(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := sample{
 			a: rapid.Uint64().Draw(t, "a"), b: rapid.Uint32().Draw(t, "b"), c: rapid.Uint8().Draw(t, "c"),
@@ -53,7 +53,7 @@ func TestEveryValueComesBackAndEveryOtherEncodingIsRefused(t *testing.T) {
 		require.NoError(t, dec.Finish())
 		require.Equal(t, in, out)
 
-		// Whatever else decodes must encode back to the very bytes that it came from.
+		// Any input that decodes must encode back to the same bytes.
 		mutated := append([]byte(nil), raw...)
 		mutated[rapid.IntRange(0, len(mutated)-1).Draw(t, "at")] = rapid.Byte().Draw(t, "to")
 		var other sample
@@ -67,21 +67,25 @@ func TestEveryValueComesBackAndEveryOtherEncodingIsRefused(t *testing.T) {
 	})
 }
 
-func TestBadBytesAreNamed(t *testing.T) {
+func TestInvalidInputErrors(t *testing.T) {
 	for name, tc := range map[string]struct {
 		raw  []byte
 		read func(*Coder)
 		want error
 	}{
-		"uvarint cut off":        {[]byte{0x80}, func(c *Coder) { c.Uint64(new(uint64)) }, ErrTruncated},
-		"uvarint with padding":   {[]byte{0x80, 0x00}, func(c *Coder) { c.Uint64(new(uint64)) }, ErrNotCanonical},
-		"uvarint over 64 bits":   {[]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1}, func(c *Coder) { c.Uint64(new(uint64)) }, ErrTooLarge},
-		"33 bits in a uint32":    {[]byte{0x80, 0x80, 0x80, 0x80, 0x10}, func(c *Coder) { Uint32(c, new(uint32)) }, ErrTooLarge},
-		"bool of two":            {[]byte{2}, func(c *Coder) { c.Bool(new(bool)) }, ErrNotCanonical},
-		"string longer than it":  {[]byte{3, 'a'}, func(c *Coder) { Str(c, new(string)) }, ErrTruncated},
-		"count beyond the bytes": {[]byte{0xff, 0xff, 0xff, 0xff, 0x0f}, func(c *Coder) { Slice(c, new([]string), Str[string]) }, ErrTruncated},
-		"bytes left over":        {[]byte{1, 1}, func(c *Coder) { c.Uint64(new(uint64)) }, ErrTrailing},
-		"nothing":                {nil, func(c *Coder) { Uint8(c, new(uint8)) }, ErrTruncated},
+		"truncated uvarint":    {[]byte{0x80}, func(c *Coder) { c.Uint64(new(uint64)) }, ErrTruncated},
+		"uvarint with padding": {[]byte{0x80, 0x00}, func(c *Coder) { c.Uint64(new(uint64)) }, ErrNotCanonical},
+		"uvarint over 64 bits": {
+			[]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1}, func(c *Coder) { c.Uint64(new(uint64)) }, ErrTooLarge,
+		},
+		"33 bits in a uint32":          {[]byte{0x80, 0x80, 0x80, 0x80, 0x10}, func(c *Coder) { Uint32(c, new(uint32)) }, ErrTooLarge},
+		"bool of two":                  {[]byte{2}, func(c *Coder) { c.Bool(new(bool)) }, ErrNotCanonical},
+		"string longer than the input": {[]byte{3, 'a'}, func(c *Coder) { Str(c, new(string)) }, ErrTruncated},
+		"count beyond the bytes": {
+			[]byte{0xff, 0xff, 0xff, 0xff, 0x0f}, func(c *Coder) { Slice(c, new([]string), Str[string]) }, ErrTruncated,
+		},
+		"bytes left over": {[]byte{1, 1}, func(c *Coder) { c.Uint64(new(uint64)) }, ErrTrailing},
+		"nothing":         {nil, func(c *Coder) { Uint8(c, new(uint8)) }, ErrTruncated},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dec := NewDecoder(tc.raw)
@@ -91,8 +95,8 @@ func TestBadBytesAreNamed(t *testing.T) {
 	}
 }
 
-// TestEncodingOnlyReads: views share the rows of a state, so a snapshot encodes what is being applied to meanwhile. The
-// race detector sees a write, also one of the same value.
+// Views share rows with the state, so encoding a snapshot must not write to them. The race detector reports even a write of
+// the same value.
 func TestEncodingOnlyReads(t *testing.T) {
 	one := sample{a: 1, b: 2, c: 3, d: true, e: -5, f: "f", g: []byte("g"), h: []string{"h"}}
 	shared := []sample{one, one}

@@ -20,8 +20,8 @@ func scriptOutput(diff ...string) string {
 	return text + "        \n        after a change that is right: go test ./fsm -run Scenario -update\n"
 }
 
-// TestOnlyWhatARuleDecidesCounts: a script that differs in how something is told has noticed nothing.
-func TestOnlyWhatARuleDecidesCounts(t *testing.T) {
+// A script that differs only in prose or hashes has not caught the mutant.
+func TestOnlyStructuredDifferencesCount(t *testing.T) {
 	for name, output := range map[string]string{
 		"a state hash": scriptOutput("- hash ebccf331a842bd68a0cf73f43e24b8cc", "+ hash 00ccf331a842bd68a0cf73f43e24b8cc"),
 		"a detail": scriptOutput(
@@ -32,7 +32,7 @@ func TestOnlyWhatARuleDecidesCounts(t *testing.T) {
 			"+ the removal 1.3 holds keys of dispatcher 2's range; wait for it"),
 		"nothing": scriptOutput("  9 add: ACCEPTED op=3"),
 	} {
-		_, counts := tellingLine(output)
+		_, counts := firstDifference(output)
 		require.False(t, counts, name)
 	}
 	for want, diff := range map[string][2]string{
@@ -43,20 +43,19 @@ func TestOnlyWhatARuleDecidesCounts(t *testing.T) {
 		"a status":      {"  changefeed shop: running", "  changefeed shop: paused"},
 		"what is left ": {"  table 1: gone", "  table 1: dropping"},
 	} {
-		line, counts := tellingLine(scriptOutput("- "+diff[0], "+ "+diff[1], "- hash 1", "+ hash 2"))
+		line, counts := firstDifference(scriptOutput("- "+diff[0], "+ "+diff[1], "- hash 1", "+ hash 2"))
 		require.True(t, counts, want)
 		require.Equal(t, "held.txt:48: "+strings.TrimSpace(diff[0])+" came as "+strings.TrimSpace(diff[1]), line)
 	}
-	line, counts := tellingLine(scriptOutput("- hash 1", "+ hash 2") + scriptOutput("+ op 3: done"))
+	line, counts := firstDifference(scriptOutput("- hash 1", "+ hash 2") + scriptOutput("+ op 3: done"))
 	require.True(t, counts, "the second block")
 	require.Equal(t, "held.txt:48: came op 3: done", line)
 }
 
-// TestWhatIsEvidence says what a failing test stands for.
-func TestWhatIsEvidence(t *testing.T) {
+func TestFailuresMapToCatchers(t *testing.T) {
 	kinds := func(test, output string) []string {
 		var all []string
-		for _, c := range whatFailed(failure{test, output}) {
+		for _, c := range failedCatchers(failure{test, output}) {
 			all = append(all, c.by.String())
 		}
 		return all
@@ -69,9 +68,9 @@ func TestWhatIsEvidence(t *testing.T) {
 	require.Empty(t, kinds("TestScenarios/held.txt", scriptOutput("- hash 1", "+ hash 2")))
 }
 
-// TestOnlyANamedCatcherCounts: some other test that fails as well is not evidence.
+// A failure of an unlisted test does not count.
 func TestOnlyANamedCatcherCounts(t *testing.T) {
-	m := &mutant{id: "x", tells: []catcher{test("TestReview_R06"), script("held"), invariant("barriers end")}}
+	m := &mutant{id: "x", catchers: []catcher{test("TestHazard_Held"), script("held"), invariant("barriers end")}}
 	says := func(failures ...failure) string {
 		c, ok := countsFor(m, testRun{failures: failures})
 		if !ok {
@@ -82,18 +81,19 @@ func TestOnlyANamedCatcherCounts(t *testing.T) {
 	verdict := scriptOutput("- 9 add: RANGE_REMOVING op=3", "+ 9 add: ACCEPTED op=4")
 	other := failure{"TestField_B01_X", "field_test.go:9: Error: bad"}
 	require.Empty(t, says(other, failure{"TestScenarios/other.txt", verdict}, failure{"TestX", "invariant violated: no orphans: x"}))
-	require.Equal(t, "`TestReview_R06_Y` review_test.go:7: Not equal: expected 1, actual 2 (nobody)",
-		says(other, failure{"TestReview_R06_Y", "review_test.go:7: \n Error:  Not equal: \n expected: 1\n actual  : 2\n Messages: nobody\n"}))
-	require.Equal(t, "`TestReview_R06_Y` review_test.go:7: Received unexpected error: invariant violated: no orphans: x",
-		says(failure{"TestReview_R06_Y", "review_test.go:7: \n Error:  Received unexpected error:\n   invariant violated: no orphans: x\n"}))
-	require.Equal(t, "script `held.txt` held.txt:48: 9 add: RANGE_REMOVING op=3 came as 9 add: ACCEPTED op=4", says(other, failure{"TestScenarios/held.txt", verdict}))
-	require.Equal(t, `invariant "barriers end" nobody is left`, says(failure{"TestZ", "an invariant is broken: invariant violated: barriers end: nobody is left\n"}))
-	_, ok := countsFor(m, testRun{failures: []failure{{"TestReview_R06_Y", ""}}, panicked: true})
-	require.False(t, ok, "a panic is no catcher")
+	require.Equal(t, "`TestHazard_Held_Y` review_test.go:7: Not equal: expected 1, actual 2 (nobody)",
+		says(other, failure{"TestHazard_Held_Y", "review_test.go:7: \n Error:  Not equal: \n expected: 1\n actual  : 2\n Messages: nobody\n"}))
+	require.Equal(t, "`TestHazard_Held_Y` review_test.go:7: Received unexpected error: invariant violated: no orphans: x",
+		says(failure{"TestHazard_Held_Y", "review_test.go:7: \n Error:  Received unexpected error:\n   invariant violated: no orphans: x\n"}))
+	require.Equal(t, "script `held.txt` held.txt:48: 9 add: RANGE_REMOVING op=3 came as 9 add: ACCEPTED op=4",
+		says(other, failure{"TestScenarios/held.txt", verdict}))
+	require.Equal(t, `invariant "barriers end" nobody is left`,
+		says(failure{"TestZ", "an invariant is broken: invariant violated: barriers end: nobody is left\n"}))
+	_, ok := countsFor(m, testRun{failures: []failure{{"TestHazard_Held_Y", ""}}, panicked: true})
+	require.False(t, ok, "a panic does not count")
 }
 
-// TestTheOutputOfGoTestIsReadAsItIsWritten goes through events as test2json writes them.
-func TestTheOutputOfGoTestIsReadAsItIsWritten(t *testing.T) {
+func TestTest2JSONOutputIsParsed(t *testing.T) {
 	var b strings.Builder
 	say := func(action, name, output string) {
 		line, err := json.Marshal(event{Action: action, Test: name, Output: output})
@@ -119,13 +119,12 @@ func TestTheOutputOfGoTestIsReadAsItIsWritten(t *testing.T) {
 	require.ErrorContains(t, err, "flag provided")
 }
 
-// TestAMutantThatDoesNotFitIsAnError covers what makes a mutant worthless.
 func TestAMutantThatDoesNotFitIsAnError(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "x.go"), []byte("package x\n\nvar a, b = 1, 1\n"), 0o600))
 	for want, m := range map[string]mutant{
-		"stands in x.go 0 times": {old: "c = 1", new: "c = 2"},
-		"stands in x.go 2 times": {old: "1", new: "2"},
+		"occurs in x.go 0 times": {old: "c = 1", new: "c = 2"},
+		"occurs in x.go 2 times": {old: "1", new: "2"},
 		"changes nothing":        {old: "a, b", new: "a, b"},
 		"expected":               {old: "a, b =", new: "a, b = ="},
 	} {
@@ -139,8 +138,8 @@ func TestAMutantThatDoesNotFitIsAnError(t *testing.T) {
 	require.Equal(t, "package x\n\nvar a, b = 1, 2\n", text)
 }
 
-// TestVariantsStandBesideEachOther looks at a function with a receiver, one without results, and one that is variadic.
-func TestVariantsStandBesideEachOther(t *testing.T) {
+// Covers a method, a function without results, and a variadic function.
+func TestVariantsCoexistInOneFile(t *testing.T) {
 	dir := t.TempDir()
 	src := `package x
 
@@ -222,15 +221,14 @@ var v = 1
 
 func TestTableEscapesItsCells(t *testing.T) {
 	text := table([]outcome{{
-		mutant: &mutant{id: "held-add", rules: []string{"row held", "R06"}, breaks: "a | b", file: "fsm/admission.go"},
+		mutant: &mutant{id: "held-add", rules: []string{"row held", "held-range"}, breaks: "a | b", file: "fsm/admission.go"},
 		caught: caught{by: invariant("barriers end"), test: "TestX", message: "came `x`\n\tand | y"}, ok: true, seconds: 3.6,
 	}})
 	require.Contains(t, text,
-		"| held-add | row held, R06 | a \\| b | admission.go | invariant \"barriers end\" in `TestX` | `came 'x' and \\| y` | 4 |\n")
+		"| held-add | row held, held-range | a \\| b | admission.go | invariant \"barriers end\" in `TestX` | `came 'x' and \\| y` | 4 |\n")
 }
 
-// TestTheSampleIsFiveOfAll and words choose what they name.
-func TestTheSampleIsFiveOfAll(t *testing.T) {
+func TestMutantsAreSelectedBySampleOrKeyword(t *testing.T) {
 	require.Len(t, choose("all"), len(mutants()))
 	require.Len(t, choose("sample"), sampleSize)
 	held := choose("row held,no such rule")

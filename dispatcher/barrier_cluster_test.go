@@ -16,8 +16,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// eventWorld is a cluster that replicates an upstream with schema changes and sync points.
-type eventWorld struct {
+// barrierWorld is a cluster that replicates an upstream with schema changes and sync points.
+type barrierWorld struct {
 	t       *testing.T
 	rng     *rand.Rand
 	c       *smallCluster
@@ -40,7 +40,7 @@ func seeded(t *testing.T) uint64 {
 	return seed
 }
 
-func newEventWorld(t *testing.T, rng *rand.Rand, transactions int, every uint64) *eventWorld {
+func newBarrierWorld(t *testing.T, rng *rand.Rand, transactions int, every uint64) *barrierWorld {
 	t.Helper()
 	up := newUpstream(rng, "p", "q")
 	for range transactions {
@@ -51,7 +51,7 @@ func newEventWorld(t *testing.T, rng *rand.Rand, transactions int, every uint64)
 	}
 	up.end()
 	up.slow = 20 * time.Millisecond
-	x := &eventWorld{
+	x := &barrierWorld{
 		t: t, rng: rng, c: newSmallCluster(t), up: up, down: newDownstream(up, rand.New(rand.NewPCG(rng.Uint64(), 1)), "p", "q"), every: every,
 		members: map[fsm.NodeName]*member{},
 	}
@@ -78,7 +78,7 @@ func newEventWorld(t *testing.T, rng *rand.Rand, transactions int, every uint64)
 }
 
 // done reports whether the sink and the watermark have caught up, all barriers are passed, and all dispatchers are placed.
-func (x *eventWorld) done() bool {
+func (x *barrierWorld) done() bool {
 	view := x.c.View()
 	for feed := range view.Changefeeds() {
 		for range view.Barriers(feed.ID) {
@@ -104,7 +104,7 @@ func (x *eventWorld) done() bool {
 }
 
 // settle waits for convergence after faults have stopped. It decides barriers with an unknown outcome as a user would.
-func (x *eventWorld) settle() {
+func (x *barrierWorld) settle() {
 	x.t.Helper()
 	x.heal()
 	for range 600 {
@@ -134,7 +134,7 @@ func (x *eventWorld) settle() {
 	require.FailNow(x.t, "the events did not end", "owners %v", x.c.owners())
 }
 
-func (x *eventWorld) heal() {
+func (x *barrierWorld) heal() {
 	for _, m := range x.members {
 		m.netLink.set(false, false)
 		m.netLink.lose(0)
@@ -142,7 +142,7 @@ func (x *eventWorld) heal() {
 	x.down.fail(false)
 }
 
-func (x *eventWorld) decide() {
+func (x *barrierWorld) decide() {
 	view := x.c.View()
 	for feed := range view.Changefeeds() {
 		if feed.Status != fsm.ChangefeedRunning {
@@ -157,7 +157,7 @@ func (x *eventWorld) decide() {
 }
 
 // check compares the replica with the upstream, and checks how often each barrier took effect.
-func (x *eventWorld) check() {
+func (x *barrierWorld) check() {
 	x.t.Helper()
 	x.down.mu.Lock()
 	defer x.down.mu.Unlock()
@@ -171,7 +171,7 @@ func (x *eventWorld) check() {
 	require.Equal(x.t, x.up.before(fsm.At(x.up.ts)), x.down.rows)
 }
 
-func (x *eventWorld) finish() {
+func (x *barrierWorld) finish() {
 	x.t.Helper()
 	for name, m := range x.members {
 		m.cancel()
@@ -181,7 +181,7 @@ func (x *eventWorld) finish() {
 }
 
 // fault injects one random fault.
-func (x *eventWorld) fault() {
+func (x *barrierWorld) fault() {
 	names := slices.Sorted(maps.Keys(x.members))
 	m := x.members[names[x.rng.IntN(len(names))]]
 	switch x.rng.IntN(12) {
@@ -209,7 +209,7 @@ func (x *eventWorld) fault() {
 }
 
 // checkWatermark checks that the sink has all rows and barriers up to the watermark.
-func (x *eventWorld) checkWatermark() {
+func (x *barrierWorld) checkWatermark() {
 	x.t.Helper()
 	feed, _ := x.c.View().Changefeed("feed")
 	x.down.holds(feed.Watermark)
@@ -224,12 +224,12 @@ func (x *eventWorld) checkWatermark() {
 	require.Empty(x.t, x.down.violations)
 }
 
-func (x *eventWorld) someDispatcher() fsm.Dispatcher {
+func (x *barrierWorld) someDispatcher() fsm.Dispatcher {
 	rows := slices.Collect(x.c.View().Dispatchers())
 	return rows[x.rng.IntN(len(rows))]
 }
 
-func (x *eventWorld) split() {
+func (x *barrierWorld) split() {
 	row := x.someDispatcher()
 	at := string(rune('b' + x.rng.IntN(24)))
 	if row.Span.Start < at && (row.Span.End == "" || at < row.Span.End) {
@@ -239,7 +239,7 @@ func (x *eventWorld) split() {
 	}
 }
 
-func (x *eventWorld) merge() {
+func (x *barrierWorld) merge() {
 	view := x.c.View()
 	row := x.someDispatcher()
 	for next := range view.DispatchersOfTable(row.Table) {
@@ -250,27 +250,27 @@ func (x *eventWorld) merge() {
 	}
 }
 
-func TestEventsGoThroughAClusterWithoutFaults(t *testing.T) {
+func TestBarriersCompleteWithoutFaults(t *testing.T) {
 	seed := seeded(t)
 	for round := range 3 {
 		synctest.Test(t, func(t *testing.T) {
-			x := newEventWorld(t, rand.New(rand.NewPCG(seed, uint64(round))), 120, 50)
+			x := newBarrierWorld(t, rand.New(rand.NewPCG(seed, uint64(round))), 120, 50)
 			x.settle()
 			x.check()
-			require.Zero(t, x.down.asked, "nobody is told twice to write")
+			require.Zero(t, x.down.asked, "no barrier is written twice")
 			x.finish()
 			noOverlap(t, x.members)
 		})
 	}
 }
 
-func TestEachEventTakesEffectOnceAtItsInstantUnderRandomFaults(t *testing.T) {
+func TestBarriersTakeEffectOnceAndInOrderUnderRandomFaults(t *testing.T) {
 	seed := seeded(t)
 	asked, handovers := 0, 0
 	for round := range 6 {
 		synctest.Test(t, func(t *testing.T) {
 			t.Logf("round %d", round)
-			x := newEventWorld(t, rand.New(rand.NewPCG(seed, uint64(round))), 250, 60)
+			x := newBarrierWorld(t, rand.New(rand.NewPCG(seed, uint64(round))), 250, 60)
 			x.down.fail(true)
 			pass(time.Second)
 			for range 40 {
@@ -284,6 +284,6 @@ func TestEachEventTakesEffectOnceAtItsInstantUnderRandomFaults(t *testing.T) {
 			asked += x.down.asked
 		})
 	}
-	t.Logf("%d handovers, %d writes of events that a record answered", handovers, asked)
+	t.Logf("%d handovers, %d barrier writes deduplicated", handovers, asked)
 	require.Greater(t, handovers, 20)
 }

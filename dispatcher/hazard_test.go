@@ -32,7 +32,7 @@ func failOnce(w *world, s stage) {
 	})
 }
 
-func TestReview_R01_ARepeatedStartNeverRevivesWhatFailed(t *testing.T) {
+func TestHazard_DuplicateStartNeverRevivesAFailedPlacement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1))
 		failOnce(w, stageSinkOpen)
@@ -60,7 +60,7 @@ func TestReview_R01_ARepeatedStartNeverRevivesWhatFailed(t *testing.T) {
 }
 
 // The order is buffered at a deposed leader, to which the node reconnects.
-func TestReview_R01_ALateStartOfADeposedLeaderNeverRevivesWhatStopped(t *testing.T) {
+func TestHazard_LateStartOfADeposedLeaderNeverRevivesAPlacement(t *testing.T) {
 	for _, forgetful := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(tx(10, 1))
@@ -96,7 +96,7 @@ func TestReview_R01_ALateStartOfADeposedLeaderNeverRevivesWhatStopped(t *testing
 }
 
 // An ack sent although the tick rejected the node must have no effect once the node knows of the rejection.
-func TestReview_R02_AnAckAfterTheRefusalReopensNothing(t *testing.T) {
+func TestHazard_AnAckAfterTheRejectionReopensNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
 		w.atEnd = nil
@@ -130,7 +130,7 @@ func TestReview_R02_AnAckAfterTheRefusalReopensNothing(t *testing.T) {
 
 // The process is paused between the initial check and the write, while the clock advances. Neither the gate's goroutine nor
 // the context has noticed, but the write checks the clock itself.
-func TestReview_R04_AWriteComparesTheClocksItself(t *testing.T) {
+func TestHazard_AWriteComparesTheClocksItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1))
 		var r *rig
@@ -147,7 +147,7 @@ func TestReview_R04_AWriteComparesTheClocksItself(t *testing.T) {
 		r.leader.order(startOrder(1, 50))
 		pass(100 * time.Millisecond)
 		require.True(t, stood)
-		require.False(t, noticed, "whoever relies on the context would have written")
+		require.False(t, noticed, "a writer that relied on the context would have written")
 		require.Empty(t, w.writes())
 		var outcomes []CallOutcome
 		for _, c := range r.ledger.calls() {
@@ -159,13 +159,13 @@ func TestReview_R04_AWriteComparesTheClocksItself(t *testing.T) {
 
 		pass(2 * time.Second)
 		require.Len(t, w.writes(), 1)
-		require.Equal(t, Token{50, 2}, w.writes()[0].token, "claimed anew after the gate re-opened")
+		require.Equal(t, Token{50, 2}, w.writes()[0].token, "claimed again after the gate reopened")
 		require.NoError(t, r.stop())
 	})
 }
 
 // The ledger shows that every accepted write was allowed while the gate was open by the node's clock.
-func TestReview_R04_EveryAcceptedWriteLiesInsideAnOpening(t *testing.T) {
+func TestHazard_EveryAcceptedWriteLiesInsideAnOpening(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var txs []Transaction
 		for i := range 2000 {
@@ -206,7 +206,7 @@ func insideOpening(edges []fence.Edge, c SinkCall) bool {
 	return false
 }
 
-func TestReview_R22_ADispatcherThatDiesAloneIsReportedAndNeverRestartedUnderItsEpoch(t *testing.T) {
+func TestHazard_FailedDispatcherIsReportedAndNotRestartedUnderItsEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1), tx(20, 1))
 		broken := false
@@ -228,7 +228,7 @@ func TestReview_R22_ADispatcherThatDiesAloneIsReportedAndNeverRestartedUnderItsE
 		require.Equal(t, ReasonSink, last.Reason)
 		require.Contains(t, last.Detail, "disk full")
 		require.Equal(t, uint64(10), last.Position.TS)
-		require.Equal(t, 5, w.count(stageWrite), "one that succeeded, then one and three repetitions")
+		require.Equal(t, 5, w.count(stageWrite), "one success, one failure and three retries")
 		r.leader.orderAt(at, startOrder(1, 50))
 		r.leader.order(startOrder(1, 50)) // the tombstone blocks even a start from a newer state
 		w.hook(stageWrite, nil)
@@ -243,7 +243,7 @@ func TestReview_R22_ADispatcherThatDiesAloneIsReportedAndNeverRestartedUnderItsE
 
 // A batch from an earlier opening may still be in flight. The node claims again with the next number, and waits out the
 // maximum write time of an unfenced sink.
-func TestReview_R31_AClaimIsRepeatedAndAnUnfencedSinkWaits(t *testing.T) {
+func TestHazard_AClaimIsRepeatedAndAnUnfencedSinkWaits(t *testing.T) {
 	for _, fenced := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			const maxWrite = 600 * time.Millisecond
@@ -329,14 +329,14 @@ func TestAnUnfencedSinkIsStoppedOnlyWhenItsLastWriteHasEnded(t *testing.T) {
 		open, _, _ := w.openWriters()
 		require.Zero(t, open, "the sink has returned")
 		pass(600 * time.Millisecond)
-		require.Equal(t, justRunning, r.leader.kinds(1, 50), "w is not over")
+		require.Equal(t, justRunning, r.leader.kinds(1, 50), "the maximum write time has not passed")
 		pass(300 * time.Millisecond)
 		require.Equal(t, ranStopped, r.leader.kinds(1, 50))
 		require.NoError(t, r.stop())
 	})
 }
 
-func TestASinkIsHeldToWhatTheChangefeedRecords(t *testing.T) {
+func TestSinkPropertiesMustMatchTheChangefeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1))
 		w.props = SinkProperties{MaxWriteMS: 1000}
@@ -353,7 +353,7 @@ func TestASinkIsHeldToWhatTheChangefeedRecords(t *testing.T) {
 	})
 }
 
-func TestReview_R41_AnOrphanShowsInTheSetHashAndIsStoppedByPair(t *testing.T) {
+func TestHazard_AnOrphanShowsInTheSetHashAndIsStoppedByPair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(tx(10, 1)), nil)
 		r.leader.order(startOrder(1, 50), startOrder(2, 51))
@@ -384,7 +384,7 @@ func TestReview_R41_AnOrphanShowsInTheSetHashAndIsStoppedByPair(t *testing.T) {
 }
 
 // Orders address an incarnation. Once it has ended, neither it nor its successor starts them.
-func TestReview_R43_OrdersOfALostIncarnationStartNothing(t *testing.T) {
+func TestHazard_OrdersOfALostIncarnationStartNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1))
 		r := newRig(t, w, nil)
@@ -403,7 +403,7 @@ func TestReview_R43_OrdersOfALostIncarnationStartNothing(t *testing.T) {
 	})
 }
 
-func TestReview_R45_NoStartWhileAnOlderCloserOfTheRangeHangs(t *testing.T) {
+func TestHazard_NoStartWhileAnOlderCloserOfTheRangeHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1))
 		release := make(chan struct{})
@@ -415,7 +415,7 @@ func TestReview_R45_NoStartWhileAnOlderCloserOfTheRangeHangs(t *testing.T) {
 		pass(time.Second)
 		require.Equal(t, fsm.Incarnation(42), r.node.Status().Incarnation, "a hanging sink does not hold up the new incarnation")
 		last := r.leader.registrations[len(r.leader.registrations)-1]
-		require.False(t, last.Successor, "nothing is proved about an old incarnation that has not returned")
+		require.False(t, last.Successor, "no proof of exit is given while an old writer is open")
 		require.Equal(t, "boot", last.BootID, "its own successor will need it")
 
 		whole := startOrder(2, 52)
@@ -425,7 +425,7 @@ func TestReview_R45_NoStartWhileAnOlderCloserOfTheRangeHangs(t *testing.T) {
 		require.Equal(t, startFailedOnly, r.leader.kinds(1, 51))
 		require.Equal(t, ReasonClosing, r.leader.reported(1, 51)[0].Reason)
 		require.Equal(t, ReasonClosing, r.leader.reported(2, 52)[0].Reason)
-		require.Equal(t, justRunning, r.leader.kinds(3, 53), "another range is not concerned")
+		require.Equal(t, justRunning, r.leader.kinds(3, 53), "another range is not affected")
 
 		close(release)
 		pass(time.Second)
@@ -438,7 +438,7 @@ func TestReview_R45_NoStartWhileAnOlderCloserOfTheRangeHangs(t *testing.T) {
 
 // The node pauses between its test that nothing is pending and its reply, and a batch that was queued inside the sink
 // runs in the gap.
-func TestField_B12_StoppedIsSaidOnlyWhenNoHandlerCanStart(t *testing.T) {
+func TestField_B12_StoppedIsReportedOnlyWhenNoHandlerCanStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1), tx(20, 1))
 		var handlers []func() error // queued inside the sink; may run at any time
@@ -458,11 +458,11 @@ func TestField_B12_StoppedIsSaidOnlyWhenNoHandlerCanStart(t *testing.T) {
 		r.leader.order(stopOrder(1, 50))
 		pass(5 * time.Second)
 		require.Equal(t, justRunning, r.leader.kinds(1, 50), "a write has not returned")
-		require.ErrorIs(t, handlers[1](), errWorkerStopped, "the gate is open, but this dispatcher is over")
+		require.ErrorIs(t, handlers[1](), errWorkerStopped, "the gate is open, but this dispatcher has ended")
 		close(release)
 		pass(5 * time.Second)
 		require.Equal(t, justRunning, r.leader.kinds(1, 50), "the sink has not returned")
-		require.Len(t, w.writes(), 1, "the write that came back late found itself refused")
+		require.Len(t, w.writes(), 1, "the late write was rejected")
 		close(closing)
 		pass(time.Second)
 		require.Equal(t, ranStopped, r.leader.kinds(1, 50))
@@ -470,7 +470,7 @@ func TestField_B12_StoppedIsSaidOnlyWhenNoHandlerCanStart(t *testing.T) {
 		for _, allow := range handlers {
 			require.ErrorIs(t, allow(), errWorkerStopped)
 		}
-		require.NoError(t, r.node.current.gate.Allow(0), "all the while the lease was open")
+		require.NoError(t, r.node.current.gate.Allow(0), "the lease was valid throughout")
 		require.NoError(t, r.stop())
 	})
 }
@@ -478,9 +478,9 @@ func TestField_B12_StoppedIsSaidOnlyWhenNoHandlerCanStart(t *testing.T) {
 func TestFenceAtEveryStageLeavesNothingBehind(t *testing.T) {
 	const cycles = 12
 	for _, s := range []stage{stageSinkOpen, stageClaim, stageSourceOpen, stageRead, stageWrite, stageClose} {
-		for _, deaf := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s, deaf %v", s, deaf), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { fenceCycles(t, s, deaf, cycles) })
+		for _, ignoresContext := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, ignores context %v", s, ignoresContext), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { fenceCycles(t, s, ignoresContext, cycles) })
 			})
 		}
 	}
@@ -488,12 +488,12 @@ func TestFenceAtEveryStageLeavesNothingBehind(t *testing.T) {
 
 // fenceCycles repeatedly fences the node while a dispatcher is at a stage. If deaf is set, the stage ignores its context and
 // returns much later.
-func fenceCycles(t *testing.T, s stage, deaf bool, cycles int) {
+func fenceCycles(t *testing.T, s stage, ignoresContext bool, cycles int) {
 	t.Helper()
 	w := newWorld(tx(10, 1), tx(20, 1))
 	release := make(chan struct{})
 	hang := func(ctx context.Context, _ func() error) error {
-		if deaf || s == stageClose {
+		if ignoresContext || s == stageClose {
 			<-release
 			return nil
 		}
@@ -519,7 +519,7 @@ func fenceCycles(t *testing.T, s stage, deaf bool, cycles int) {
 		reports := len(r.leader.kinds(1, epoch))
 		r.leader.fence()
 		pass(400 * time.Millisecond)
-		require.Greater(t, r.node.Status().Incarnation, inc, "the node has come back at once")
+		require.Greater(t, r.node.Status().Incarnation, inc, "the node has registered again immediately")
 		require.Empty(t, r.node.Status().Dispatchers)
 		fencedAt := time.Now()
 		close(release)
@@ -548,13 +548,13 @@ func fenceCycles(t *testing.T, s stage, deaf bool, cycles int) {
 
 func TestStopAtEveryStageOfConstruction(t *testing.T) {
 	for _, s := range []stage{stageSinkOpen, stageClaim, stageSourceOpen, stageRead, stageWrite} {
-		for _, deaf := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s, deaf %v", s, deaf), func(t *testing.T) {
+		for _, ignoresContext := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, ignores context %v", s, ignoresContext), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					w := newWorld(tx(10, 1))
 					release := make(chan struct{})
 					w.hook(s, func(ctx context.Context, _ func() error) error {
-						if deaf {
+						if ignoresContext {
 							<-release
 							return nil
 						}
@@ -566,14 +566,14 @@ func TestStopAtEveryStageOfConstruction(t *testing.T) {
 					pass(400 * time.Millisecond)
 					r.leader.order(stopOrder(1, 50))
 					pass(3 * time.Second)
-					require.Equal(t, !deaf, slices.Contains(r.leader.kinds(1, 50), fsm.ReportStopped))
+					require.Equal(t, !ignoresContext, slices.Contains(r.leader.kinds(1, 50), fsm.ReportStopped))
 					close(release)
 					pass(400 * time.Millisecond)
 					require.Contains(t, r.leader.kinds(1, 50), fsm.ReportStopped)
 					require.NotContains(t, r.leader.kinds(1, 50), fsm.ReportStartFailed)
 					reports := r.leader.reported(1, 50)
 					require.Equal(t, s != stageSinkOpen && s != stageClaim, reports[len(reports)-1].HasPosition,
-						"only a sink that was asked tells a position")
+						"a position is reported only after a claim")
 					require.Empty(t, w.writes())
 					open, _, readers := w.openWriters()
 					require.Equal(t, [2]int{0, 0}, [2]int{open, readers})
@@ -613,7 +613,7 @@ func TestOneHangingCloserDelaysNoOther(t *testing.T) {
 	})
 }
 
-func TestAWritePathThatDoesNotReturnEndsTheProcess(t *testing.T) {
+func TestHungWritePathAbortsTheProcess(t *testing.T) {
 	t.Run("after the end of the incarnation", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(tx(10, 1))
@@ -683,7 +683,7 @@ func TestAStalledClockEndsTheIncarnation(t *testing.T) {
 }
 
 // The lease runs short between two effects of one write. The first may still take effect, so the next write waits.
-func TestAWriteCutShortByTheMarginIsWaitedOut(t *testing.T) {
+func TestWriteInterruptedByTheMarginDelaysTheNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const maxWrite = 500 * time.Millisecond
 		w := newWorld(tx(10, 1))
@@ -710,7 +710,7 @@ func TestAWriteCutShortByTheMarginIsWaitedOut(t *testing.T) {
 		for pass(5 * time.Millisecond); cut.Load() == nil || time.Since(*cut.Load()) < 20*time.Millisecond; {
 			pass(5 * time.Millisecond)
 		}
-		require.Equal(t, fence.Open, r.node.Status().Lease.State, "only the margin is over")
+		require.Equal(t, fence.Open, r.node.Status().Lease.State, "only the margin is used up")
 		r.leader.set(func() { r.leader.acks = true })
 		pass(2 * time.Second)
 		require.Len(t, w.writes(), 1)

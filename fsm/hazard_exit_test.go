@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// holder is a process of node w1 that holds the lock of its folder.
+// holder is a process of node w1 that holds its directory's lock.
 func holder(gone fsm.Incarnation, waitedMS uint32) *fsm.RegisterNode {
 	return &fsm.RegisterNode{
 		Node: "w1", LeaseMS: 2000, ClockClass: 1, Protocol: 1, BootID: "boot", LockDevice: 8, LockInode: 77,
@@ -16,18 +16,18 @@ func holder(gone fsm.Incarnation, waitedMS uint32) *fsm.RegisterNode {
 	}
 }
 
-// R9: who proves that a process has ended must hold the very lock that it held, and a word that comes late ends nobody else.
-func TestReview_R09_OnlyTheLocksNextHolderProvesAnExit(t *testing.T) {
+// A proof of exit needs the lock that the exited process held, and a late proof ends no other incarnation.
+func TestHazard_OnlyTheLocksNextHolderProvesAnExit(t *testing.T) {
 	c := newCluster(t, 1)
 	first := c.ok(holder(0, 0)).Facts.Incarnation
 	c.runs(1, "w1")
 	for name, change := range map[string]func(*fsm.RegisterNode){
-		"says nothing of it":             func(m *fsm.RegisterNode) { m.Gone = fsm.Exit{} },
-		"means an earlier one":           func(m *fsm.RegisterNode) { m.Gone.Incarnation-- },
-		"on a clone that has booted":     func(m *fsm.RegisterNode) { m.BootID = "clone" },
-		"in a copy on another volume":    func(m *fsm.RegisterNode) { m.LockDevice++ },
-		"in a copy of the folder":        func(m *fsm.RegisterNode) { m.LockInode++ },
-		"with a lock that proves little": func(m *fsm.RegisterNode) { m.LockInode = 0 },
+		"claims no exit":               func(m *fsm.RegisterNode) { m.Gone = fsm.Exit{} },
+		"names an earlier incarnation": func(m *fsm.RegisterNode) { m.Gone.Incarnation-- },
+		"on a clone that has booted":   func(m *fsm.RegisterNode) { m.BootID = "clone" },
+		"in a copy on another volume":  func(m *fsm.RegisterNode) { m.LockDevice++ },
+		"in a copy of the directory":   func(m *fsm.RegisterNode) { m.LockInode++ },
+		"with an unreliable lock":      func(m *fsm.RegisterNode) { m.LockInode = 0 },
 	} {
 		m := holder(first, 0)
 		change(m)
@@ -37,7 +37,7 @@ func TestReview_R09_OnlyTheLocksNextHolderProvesAnExit(t *testing.T) {
 	second := c.ok(holder(first, 0)).Facts.Incarnation
 	require.Equal(t, fsm.Absent, c.row(1).Phase)
 	c.runs(1, "w1")
-	c.unchanged(func() { // the same words again, as from a server that had held them back
+	c.unchanged(func() { // delayed duplicates
 		require.Equal(t, fsm.NodeLive, c.do(holder(first, 0)).Reason)
 		v := c.do(&fsm.ReportExit{Node: "w1", BootID: "boot", Exit: fsm.Exit{Incarnation: first}})
 		require.Equal(t, fsm.StaleIncarnation, v.Reason)
@@ -51,7 +51,7 @@ func TestReview_R09_OnlyTheLocksNextHolderProvesAnExit(t *testing.T) {
 	c.ok(&fsm.ReportExit{Node: "w1", BootID: "boot", Exit: fsm.Exit{Incarnation: second}})
 	require.Equal(t, fsm.Absent, c.row(1).Phase)
 
-	// Locks on file systems that prove nothing are all alike, and still prove nothing.
+	// Locks on unsupported file systems all have the same identity, which is no proof.
 	unlocked := func(gone fsm.Incarnation) *fsm.RegisterNode {
 		m := holder(gone, 0)
 		m.LockDevice, m.LockInode = 0, 0
@@ -61,8 +61,8 @@ func TestReview_R09_OnlyTheLocksNextHolderProvesAnExit(t *testing.T) {
 	c.unchanged(func() { require.Equal(t, fsm.NodeLive, c.do(unlocked(third)).Reason) })
 }
 
-// R9 d: a process has ended, and its last request is still on its way to a sink that checks no tokens.
-func TestReview_R09_WhatAnEndedProcessHasSentIsWaitedFor(t *testing.T) {
+// A process has exited while its last write to an unfenced sink is still in flight.
+func TestHazard_InFlightWritesOfAnExitedProcessAreWaitedFor(t *testing.T) {
 	c := newCluster(t, 1)
 	for _, feed := range []struct {
 		name    string
@@ -89,7 +89,7 @@ func TestReview_R09_WhatAnEndedProcessHasSentIsWaitedFor(t *testing.T) {
 		require.Equal(t, fsm.ExitTooRecent, v.Reason)
 	})
 
-	// A leader that was asked first has waited so long, the next one so: it is one request, and gets one answer.
+	// A retry through another leader carries a different wait time, but is the same request.
 	ask := func(waited uint32) fsm.Verdict {
 		return c.entry(fsm.Proposal{Request: "r", Command: holder(inc, waited)})[0]
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// R6: a table is dropped and added again while its old dispatcher still runs, by the same changefeed and by another one
-// of the same sink. The new dispatcher is held: it is there, absent, and no command starts it before the old one has been
-// confirmed stopped or its node has expired. A changefeed's name is held likewise.
-func TestReview_R06_WhatARemovalHoldsIsNotStarted(t *testing.T) {
+// A table is dropped and added again while its old dispatcher still runs, by the same changefeed and by another one of the
+// same sink. The new dispatcher is held: it is there, absent, and no command starts it before the old one has been confirmed
+// stopped or its node has expired. A changefeed's name is held likewise.
+func TestHazard_HeldDispatcherIsNotStarted(t *testing.T) {
 	for _, ends := range []string{"stopped", "expired"} {
 		t.Run(ends, func(t *testing.T) {
 			c := newCluster(t, 1)
@@ -35,8 +35,8 @@ func TestReview_R06_WhatARemovalHoldsIsNotStarted(t *testing.T) {
 					} {
 						v := c.do(ask)
 						require.Equal(t, fsm.RangeRemoving, v.Reason, "%s", ask.Op)
-						require.Equal(t, removal, v.Facts.Operator, "and says which removal")
-						require.Equal(t, fsm.NodeName("n1"), v.Facts.Node, "and where it waits")
+						require.Equal(t, removal, v.Facts.Operator, "the verdict names the removal")
+						require.Equal(t, fsm.NodeName("n1"), v.Facts.Node, "the verdict names the node")
 					}
 				}
 				require.Equal(t, fsm.RangeRemoving, c.merge(rows[0].ID, rows[1].ID).Reason)
@@ -63,7 +63,7 @@ func TestReview_R06_WhatARemovalHoldsIsNotStarted(t *testing.T) {
 			c.unchanged(func() { refused(held) })
 
 			if ends == "stopped" {
-				require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 0))
+				require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 0))
 			} else {
 				c.expire("n1")
 			}

@@ -8,59 +8,58 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// witness remembers what one state cannot show: which placements may still run, by what the log proves; which epochs have
-// been used; what was written. It knows no rule of the state machine and asks the model nothing.
-type witness struct {
+// historyChecker checks properties of the history: which placements may still run, which epochs were used, and which
+// barriers were written. It is independent of both the state machine and the model.
+type historyChecker struct {
 	epochs  map[fsm.Epoch]bool
 	newest  map[fsm.DispatcherID]fsm.Epoch
-	alive   map[fsm.Pair]life                   // placements that may run: ordered to start, not proved to be over
-	gone    map[fsm.DispatcherID]bool           // not wanted any more: leaving, or deleted
-	removed map[fsm.TableID][]fsm.Span          // taken out on purpose
-	waited  map[said]bool                       // counted words of "waiting"
-	written map[fsm.BarrierKey]int              // times that an event was written, skipped or decided to be
-	granted map[fsm.ChangefeedID]fsm.BarrierKey // the newest event that a trigger was allowed to write
+	alive   map[fsm.Pair]liveRange              // ordered to start, and not proven to have ended
+	gone    map[fsm.DispatcherID]bool           // leaving or deleted
+	removed map[fsm.TableID][]fsm.Span          // removed by request
+	waited  map[barrierReport]bool              // accepted "waiting" reports
+	written map[fsm.BarrierKey]int              // times that a barrier was written, skipped or decided to be
+	granted map[fsm.ChangefeedID]fsm.BarrierKey // the newest barrier that a trigger was allowed to write
 	seen    map[fsm.OpID]bool                   // operators that have been seen
 }
 
-// life is what a placement may be writing.
-type life struct {
+// liveRange is the range that a placement may be writing.
+type liveRange struct {
 	inc  fsm.Incarnation
 	sink string
 	ref  fsm.TableRef
 	span fsm.Span
 }
 
-type said struct {
+type barrierReport struct {
 	key  fsm.BarrierKey
 	pair fsm.Pair
 }
 
-func newWitness() witness {
-	return witness{
-		epochs: map[fsm.Epoch]bool{}, newest: map[fsm.DispatcherID]fsm.Epoch{}, alive: map[fsm.Pair]life{},
-		gone: map[fsm.DispatcherID]bool{}, removed: map[fsm.TableID][]fsm.Span{}, waited: map[said]bool{},
+func newHistoryChecker() historyChecker {
+	return historyChecker{
+		epochs: map[fsm.Epoch]bool{}, newest: map[fsm.DispatcherID]fsm.Epoch{}, alive: map[fsm.Pair]liveRange{},
+		gone: map[fsm.DispatcherID]bool{}, removed: map[fsm.TableID][]fsm.Span{}, waited: map[barrierReport]bool{},
 		written: map[fsm.BarrierKey]int{}, granted: map[fsm.ChangefeedID]fsm.BarrierKey{}, seen: map[fsm.OpID]bool{},
 	}
 }
 
-// see checks one entry, of which at most the last command may have taken part in what the rules are about: either the
-// entry holds one command, or it is the first.
-func (w *witness) see(before, after *fsm.View, e fsm.Entry, verdicts []fsm.Verdict) error {
+// observe checks one entry by its last command. Only the first entry may have several.
+func (w *historyChecker) observe(before, after *fsm.View, e fsm.Entry, verdicts []fsm.Verdict) error {
 	last := len(verdicts) - 1
 	c, v := e.Proposals[last].Command, verdicts[last]
 	if v.Replayed {
-		c = nil // whatever it asks for has been done
+		c = nil // the command was applied earlier
 	}
 	w.prove(c, v)
 	for _, check := range []func() error{
-		func() error { return w.seeStarts(before, after) },
-		func() error { return w.seeGone(before, after) },
-		func() error { return w.seeSpans(before, after) },
-		func() error { return w.seePositions(before, after, c) },
-		func() error { return w.seeEvents(before, after, c, v) },
-		func() error { return w.seeWatermarks(before, after) },
-		func() error { return w.seeDestinations(before, after) },
-		func() error { return seeChildren(before, after, c) },
+		func() error { return w.checkStarts(before, after) },
+		func() error { return w.checkRemoved(before, after) },
+		func() error { return w.checkSpans(before, after) },
+		func() error { return w.checkPositions(before, after, c) },
+		func() error { return w.checkBarriers(before, after, c, v) },
+		func() error { return w.checkWatermarks(before, after) },
+		func() error { return w.checkDestinations(before, after) },
+		func() error { return checkChildren(before, after, c) },
 	} {
 		if err := check(); err != nil {
 			return err
@@ -69,9 +68,8 @@ func (w *witness) see(before, after *fsm.View, e fsm.Entry, verdicts []fsm.Verdi
 	return nil
 }
 
-// prove takes out of the living what the command proves to be over. The proof is the node's own word about its own pair,
-// or the end of the incarnation.
-func (w *witness) prove(c fsm.Command, v fsm.Verdict) {
+// prove removes the placements that the command proves to have ended, by their node's report or the end of its incarnation.
+func (w *historyChecker) prove(c fsm.Command, v fsm.Verdict) {
 	if !v.OK() {
 		return
 	}
@@ -91,12 +89,12 @@ func (w *witness) prove(c fsm.Command, v fsm.Verdict) {
 		w.lose(c.Exit.Incarnation)
 	case *fsm.RegisterNode:
 		w.lose(c.Gone.Incarnation)
-	case *fsm.BeginGeneration: // nobody is left when it lets anything start
+	case *fsm.BeginGeneration: // all old nodes have stopped when the hold ends
 		clear(w.alive)
 	}
 }
 
-func (w *witness) lose(inc fsm.Incarnation) {
+func (w *historyChecker) lose(inc fsm.Incarnation) {
 	for p, l := range w.alive {
 		if l.inc == inc {
 			delete(w.alive, p)
@@ -104,8 +102,8 @@ func (w *witness) lose(inc fsm.Incarnation) {
 	}
 }
 
-// seeStarts: epochs are new and grow, and nothing may be started where anything may still run.
-func (w *witness) seeStarts(before, after *fsm.View) error {
+// checkStarts checks that epochs increase, and that no start overlaps a placement that may still run.
+func (w *historyChecker) checkStarts(before, after *fsm.View) error {
 	for d := range after.Dispatchers() {
 		old, _ := before.Dispatcher(d.ID)
 		if d.Phase == fsm.Absent || d.Epoch == old.Epoch {
@@ -117,7 +115,7 @@ func (w *witness) seeStarts(before, after *fsm.View) error {
 		w.epochs[d.Epoch], w.newest[d.ID] = true, d.Epoch
 		t, _ := after.Table(d.Table)
 		f, _ := after.ChangefeedByID(t.Changefeed)
-		l := life{inc: d.Incarnation, sink: f.Sink, ref: fsm.TableRef{Schema: t.Schema, Name: t.Name}, span: d.Span}
+		l := liveRange{inc: d.Incarnation, sink: f.Sink, ref: fsm.TableRef{Schema: t.Schema, Name: t.Name}, span: d.Span}
 		if t.Trigger {
 			l.sink, l.ref.Name = "", fmt.Sprintf("trigger %d", t.ID)
 		}
@@ -132,8 +130,8 @@ func (w *witness) seeStarts(before, after *fsm.View) error {
 	return nil
 }
 
-// seeGone: what was removed or dropped is never ordered to start again, nor comes back; its placements are stopped.
-func (w *witness) seeGone(before, after *fsm.View) error {
+// checkRemoved checks that a removed dispatcher is stopped and never started again.
+func (w *historyChecker) checkRemoved(before, after *fsm.View) error {
 	for d := range after.Dispatchers() {
 		if w.gone[d.ID] && (d.Phase != fsm.Stopping || !d.Leaving) {
 			return fmt.Errorf("dispatcher %d was removed, and is %s", d.ID, d.Phase)
@@ -157,8 +155,8 @@ func (w *witness) seeGone(before, after *fsm.View) error {
 	return nil
 }
 
-// seeSpans: the dispatchers of a table tile it, but for what was removed on purpose.
-func (w *witness) seeSpans(before, after *fsm.View) error {
+// checkSpans checks that a table's dispatchers tile it, except for removed spans.
+func (w *historyChecker) checkSpans(before, after *fsm.View) error {
 	made := map[fsm.DispatcherID]bool{} // replaced by others
 	for op := range after.FinishedOperators() {
 		if op.Result == fsm.OpDone && (op.Kind == fsm.OpSplit || op.Kind == fsm.OpMerge) {
@@ -192,7 +190,7 @@ func (w *witness) seeSpans(before, after *fsm.View) error {
 }
 
 // inheritGaps carries the spans that were removed, or being removed, over to the table that a rename has just created.
-func (w *witness) inheritGaps(before, after *fsm.View) {
+func (w *historyChecker) inheritGaps(before, after *fsm.View) {
 	for f := range before.Changefeeds() {
 		for b := range before.Barriers(f.ID) {
 			if now, open := after.Barrier(b.Key); b.Status == fsm.BarrierPassing || open && now.Status != fsm.BarrierPassing {
@@ -209,7 +207,7 @@ func (w *witness) inheritGaps(before, after *fsm.View) {
 	}
 }
 
-func (w *witness) gaps(view *fsm.View, table fsm.TableID) []fsm.Span {
+func (w *historyChecker) gaps(view *fsm.View, table fsm.TableID) []fsm.Span {
 	spans := slices.Clone(w.removed[table])
 	for d := range view.DispatchersOfTable(table) {
 		if d.Leaving {
@@ -219,9 +217,9 @@ func (w *witness) gaps(view *fsm.View, table fsm.TableID) []fsm.Span {
 	return spans
 }
 
-// seePositions: a position is raised by a word of the placement that was current, or to the watermark by a new placement,
-// and goes back only with a new run.
-func (w *witness) seePositions(before, after *fsm.View, c fsm.Command) error {
+// checkPositions checks that a position advances only by the current placement's report or to the watermark, and regresses
+// only in a new run.
+func (w *historyChecker) checkPositions(before, after *fsm.View, c fsm.Command) error {
 	for d := range after.Dispatchers() {
 		old, had := before.Dispatcher(d.ID)
 		if !had || old.Position == d.Position {
@@ -241,13 +239,13 @@ func (w *witness) seePositions(before, after *fsm.View, c fsm.Command) error {
 			allowed = later(allowed, p)
 		}
 		if allowed.Less(d.Position) || (d.Position.Less(old.Position) && feed.Run == oldFeed.Run) {
-			return fmt.Errorf("dispatcher %d went from %s to %s; its placement's word and the watermark allow %s", d.ID, old.Position, d.Position, allowed)
+			return fmt.Errorf("dispatcher %d went from %s to %s; its report and the watermark allow %s", d.ID, old.Position, d.Position, allowed)
 		}
 	}
 	return nil
 }
 
-// proven is the furthest that the command says of the placement that the row names, from its own node.
+// proven returns the highest position that the owner reports for the row's placement.
 func proven(row fsm.Dispatcher, c fsm.Command) (p fsm.Position, ok bool) {
 	raise := func(inc fsm.Incarnation, id fsm.DispatcherID, e fsm.Epoch, at fsm.Position) {
 		if row.Phase != fsm.Absent && row.Incarnation == inc && row.ID == id && row.Epoch == e {
@@ -284,10 +282,10 @@ func proven(row fsm.Dispatcher, c fsm.Command) (p fsm.Position, ok bool) {
 	return p, ok
 }
 
-// seeEvents: a permission needs everybody at the event by their own words and a writer who waits there himself, at most
-// one lives, the trigger's events are granted in order, each is written once, and nobody passes before.
-func (w *witness) seeEvents(before, after *fsm.View, c fsm.Command, v fsm.Verdict) error {
-	if err := w.hear(c, v, before, after); err != nil {
+// checkBarriers checks that a permission follows the reports of all participants and of the writer, that at most one exists,
+// and that barriers are granted in order, written once and not passed earlier.
+func (w *historyChecker) checkBarriers(before, after *fsm.View, c fsm.Command, v fsm.Verdict) error {
+	if err := w.recordReports(c, v, before, after); err != nil {
 		return err
 	}
 	for f := range after.Changefeeds() {
@@ -297,47 +295,47 @@ func (w *witness) seeEvents(before, after *fsm.View, c fsm.Command, v fsm.Verdic
 				old, _ = before.BarrierRecord(b.Key)
 			}
 			if b.Permission != old.Permission {
-				if err := w.seeGrant(before, after, c, old, b); err != nil {
+				if err := w.checkGrant(before, after, c, old, b); err != nil {
 					return err
 				}
 			}
 			if b.Status == fsm.BarrierPassing && w.written[b.Key] == 0 {
-				return fmt.Errorf("event %s passes, and nobody has written it", b.Key)
+				return fmt.Errorf("barrier %s is passing but unwritten", b.Key)
 			}
 		}
 	}
 	for n := range after.Nodes() {
 		for o := range after.BarrierOrders(n.Incarnation) {
 			if o.Action == fsm.ActionPass && w.written[o.Key] == 0 {
-				return fmt.Errorf("%s is to pass %s, which nobody has written", n.Name, o.Key)
+				return fmt.Errorf("%s is ordered to pass unwritten barrier %s", n.Name, o.Key)
 			}
 		}
 	}
 	return nil
 }
 
-// hear counts the words that count.
-func (w *witness) hear(c fsm.Command, v fsm.Verdict, before, after *fsm.View) error {
+// recordReports records the accepted barrier reports.
+func (w *historyChecker) recordReports(c fsm.Command, v fsm.Verdict, before, after *fsm.View) error {
 	switch c := c.(type) {
 	case *fsm.ReportBarrier:
 		i := 0
 		for _, r := range c.Reports {
 			if r.All {
-				w.hearAll(r, c.Incarnation, after)
+				w.recordAggregate(r, c.Incarnation, after)
 				i++
 				continue
 			}
 			for _, p := range r.Pairs {
 				if i >= len(v.Reports) {
-					return nil // refused as a whole
+					return nil // rejected as a whole
 				}
-				counted, told := v.Reports[i] == fsm.ReportCounted, v.Reports[i] == fsm.BarrierPass
+				counted, describe := v.Reports[i] == fsm.ReportCounted, v.Reports[i] == fsm.BarrierPass
 				i++
-				if err := w.hearPass(r, p, told, counted, before, after); err != nil {
+				if err := w.checkPass(r, p, describe, counted, before, after); err != nil {
 					return err
 				}
 				if counted && r.What == fsm.SaidWaiting {
-					w.waited[said{r.Key, p}] = true
+					w.waited[barrierReport{r.Key, p}] = true
 				}
 				if b, _ := before.Barrier(r.Key); counted && r.What == fsm.SaidWritten {
 					w.written[r.Key]++
@@ -354,39 +352,38 @@ func (w *witness) hear(c fsm.Command, v fsm.Verdict, before, after *fsm.View) er
 	}
 	for key, times := range w.written {
 		if times > 1 {
-			return fmt.Errorf("event %s was written %d times", key, times)
+			return fmt.Errorf("barrier %s was written %d times", key, times)
 		}
 	}
 	return nil
 }
 
-// hearPass: who is told to pass, or counts as past an event, has one before it that was written, or that is below what is
-// stored and the watermark.
-func (w *witness) hearPass(r fsm.BarrierReport, p fsm.Pair, told, counted bool, before, after *fsm.View) error {
+// checkPass checks that a passed barrier was written, or lies below the stored position and the watermark.
+func (w *historyChecker) checkPass(r fsm.BarrierReport, p fsm.Pair, describe, counted bool, before, after *fsm.View) error {
 	if w.written[r.Key] > 0 {
 		return nil
 	}
 	if counted && r.What == fsm.SaidPassed {
-		return fmt.Errorf("%v counts as past %s, which nobody has written", p, r.Key)
+		return fmt.Errorf("%v counts as past unwritten barrier %s", p, r.Key)
 	}
 	row, _ := after.Dispatcher(p.Dispatcher)
 	feed, _ := before.ChangefeedByID(r.Key.Changefeed)
-	if told && row.Position.Less(r.Key.At) && feed.Watermark.Less(r.Key.At) {
-		return fmt.Errorf("%v is told to pass %s, which nobody has written", p, r.Key)
+	if describe && row.Position.Less(r.Key.At) && feed.Watermark.Less(r.Key.At) {
+		return fmt.Errorf("%v is ordered to pass unwritten barrier %s", p, r.Key)
 	}
 	return nil
 }
 
-// hearAll notes a "waiting" of everything that a node runs: whom it moved is what the state says of it afterwards.
-func (w *witness) hearAll(r fsm.BarrierReport, inc fsm.Incarnation, after *fsm.View) {
+// recordAggregate records an aggregate "waiting" report, taking its members from the resulting state.
+func (w *historyChecker) recordAggregate(r fsm.BarrierReport, inc fsm.Incarnation, after *fsm.View) {
 	for d := range after.DispatchersOn(inc) {
 		if r.What == fsm.SaidWaiting && d.Waits && d.HasRun && d.Position == r.Key.Before() && !slices.Contains(r.Except, d.ID) {
-			w.waited[said{r.Key, fsm.Pair{Dispatcher: d.ID, Epoch: d.Epoch}}] = true
+			w.waited[barrierReport{r.Key, fsm.Pair{Dispatcher: d.ID, Epoch: d.Epoch}}] = true
 		}
 	}
 }
 
-func (w *witness) seeGrant(before, after *fsm.View, c fsm.Command, old, b fsm.Barrier) error {
+func (w *historyChecker) checkGrant(before, after *fsm.View, c fsm.Command, old, b fsm.Barrier) error {
 	f, _ := after.ChangefeedByID(b.Key.Changefeed)
 	writer := fsm.Pair{Dispatcher: b.Writer, Epoch: b.WriterEpoch}
 	row, _ := after.Dispatcher(b.Writer)
@@ -395,25 +392,25 @@ func (w *witness) seeGrant(before, after *fsm.View, c fsm.Command, old, b fsm.Ba
 	}
 	switch {
 	case b.Permission != old.Permission+1 || b.Status != fsm.BarrierInWriting:
-		return fmt.Errorf("event %s: permission %d after %d, %s", b.Key, b.Permission, old.Permission, b.Status)
+		return fmt.Errorf("barrier %s: permission %d after %d, %s", b.Key, b.Permission, old.Permission, b.Status)
 	case old.Status == fsm.BarrierInWriting && row.Epoch == old.WriterEpoch && row.ID == old.Writer:
-		return fmt.Errorf("event %s: a second permission while the first one lives", b.Key)
+		return fmt.Errorf("barrier %s: a second permission while the first is valid", b.Key)
 	case w.written[b.Key] > 0:
-		return fmt.Errorf("event %s is to be written again", b.Key)
-	case row.Phase != fsm.Running || row.Epoch != b.WriterEpoch || !w.waited[said{b.Key, writer}]:
-		return fmt.Errorf("event %s: the writer %v is %s, and has not said that it waits", b.Key, writer, row.Phase)
+		return fmt.Errorf("barrier %s is to be written again", b.Key)
+	case row.Phase != fsm.Running || row.Epoch != b.WriterEpoch || !w.waited[barrierReport{b.Key, writer}]:
+		return fmt.Errorf("barrier %s: the writer %v is %s, and has not reported waiting", b.Key, writer, row.Phase)
 	}
 	for d := range after.Dispatchers() {
 		t, _ := after.Table(d.Table)
 		if t.Changefeed == f.ID && specConcerns(&b.Spec, tableOf(t)) && d.Position.Less(b.Key.Before()) {
-			return fmt.Errorf("event %s was granted, and dispatcher %d is at %s", b.Key, d.ID, d.Position)
+			return fmt.Errorf("barrier %s was granted, and dispatcher %d is at %s", b.Key, d.ID, d.Position)
 		}
 	}
 	if b.Writer != f.Trigger {
 		return nil
 	}
 	if last := w.granted[f.ID]; last.Run == b.Key.Run && b.Key.At.Less(last.At) {
-		return fmt.Errorf("event %s was granted after %s", b.Key, last)
+		return fmt.Errorf("barrier %s was granted after %s", b.Key, last)
 	}
 	w.granted[f.ID] = b.Key
 	return nil
@@ -424,8 +421,9 @@ func tableOf(t fsm.Table) *table {
 	return &row
 }
 
-// seeWatermarks: within a run they never go back, and stand before what is open and what does not run.
-func (w *witness) seeWatermarks(before, after *fsm.View) error {
+// checkWatermarks checks that a watermark never regresses within a run, or passes an open barrier or a dispatcher that is
+// not running.
+func (w *historyChecker) checkWatermarks(before, after *fsm.View) error {
 	for f := range after.Changefeeds() {
 		old, had := before.ChangefeedByID(f.ID)
 		if !had || old.Watermark == f.Watermark {
@@ -447,15 +445,15 @@ func (w *witness) seeWatermarks(before, after *fsm.View) error {
 		}
 		for b := range before.Barriers(f.ID) {
 			if !f.Watermark.Less(b.Key.At) {
-				return fmt.Errorf("the watermark of %s is at %s, event %s is open", f.Name, f.Watermark, b.Key)
+				return fmt.Errorf("the watermark of %s is at %s, barrier %s is open", f.Name, f.Watermark, b.Key)
 			}
 		}
 	}
 	return nil
 }
 
-// seeDestinations: nobody who is draining, fenced or over is given work by a new operator.
-func (w *witness) seeDestinations(before, after *fsm.View) error {
+// checkDestinations checks that no new operator targets a draining, fenced or ended node.
+func (w *historyChecker) checkDestinations(before, after *fsm.View) error {
 	for op := range after.Operators() {
 		if w.seen[op.ID] {
 			continue
@@ -472,8 +470,8 @@ func (w *witness) seeDestinations(before, after *fsm.View) error {
 	return nil
 }
 
-// seeChildren: what replaces others starts no later than they had come, by what was stored and by their last words.
-func seeChildren(before, after *fsm.View, c fsm.Command) error {
+// checkChildren checks that a split or merge result starts no later than its sources' stored or reported positions.
+func checkChildren(before, after *fsm.View, c fsm.Command) error {
 	for op := range after.FinishedOperators() {
 		if _, knew := before.Dispatcher(op.Dispatcher); len(op.Made) == 0 || !knew {
 			continue
@@ -493,7 +491,7 @@ func seeChildren(before, after *fsm.View, c fsm.Command) error {
 					from = later(from, p)
 				}
 				if from.Less(child.Position) {
-					return fmt.Errorf("dispatcher %d starts at %s, dispatcher %d had come to %s", id, child.Position, source, from)
+					return fmt.Errorf("dispatcher %d starts at %s, dispatcher %d had reached %s", id, child.Position, source, from)
 				}
 			}
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/fsm/scenario"
 )
 
-// rowsOf is every row of a view, the counters too.
+// rowsOf returns all rows of a view, including the counters.
 func rowsOf(v *fsm.View) []string {
 	var rows []string
 	for section, row := range v.Rows() {
@@ -22,9 +22,9 @@ func rowsOf(v *fsm.View) []string {
 	return rows
 }
 
-// B10: resuming what runs is refused with a reason of its own and changes nothing: no epoch, no dispatcher. Of two that
-// resume at once one does; pause and resume that race end as the log says.
-func TestField_B10_ResumingWhatRunsChangesNothing(t *testing.T) {
+// Resuming a running changefeed is rejected and changes nothing. One of two concurrent resumes succeeds, and a race of pause
+// and resume follows log order.
+func TestField_B10_ResumingARunningChangefeedChangesNothing(t *testing.T) {
 	c := newCluster(t, 2)
 	e := c.runs(1, "n1")
 	last := c.s.Meta().LastEpoch
@@ -42,9 +42,9 @@ func TestField_B10_ResumingWhatRunsChangesNothing(t *testing.T) {
 	c.ok(pause)
 	vs := c.all(resume, resume)
 	require.Equal(t, []fsm.Reason{fsm.Accepted, fsm.ChangefeedNotPaused}, []fsm.Reason{vs[0].Reason, vs[1].Reason})
-	require.Equal(t, fsm.Stopping, c.row(1).Phase, "resuming takes no stop back")
+	require.Equal(t, fsm.Stopping, c.row(1).Phase, "a resume does not cancel a stop")
 	require.Equal(t, fsm.OperatorExists, c.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n2"}).Reason)
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 20))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 20))
 	e2 := c.runs(1, "n2")
 	require.Greater(t, e2, e)
 
@@ -57,15 +57,14 @@ func TestField_B10_ResumingWhatRunsChangesNothing(t *testing.T) {
 	require.Equal(t, []pair{{fsm.OrderStop, 1, e2}}, c.pairs("n2"))
 }
 
-// B17: the final report of a Move's origin carries the old epoch, and it is exactly the one that is waited for; nobody
-// else's word about that epoch counts.
-func TestField_B17_TheOriginsLastWordCountsAndNobodyElses(t *testing.T) {
+// The final report of a Move's origin carries the old epoch. It must be accepted from the origin, and from no other node.
+func TestField_B17_OnlyTheOriginsFinalReportCounts(t *testing.T) {
 	c := newCluster(t, 1)
 	old := c.runs(1, "n1")
 	c.move("n1", "n2")
 	c.unchanged(func() {
 		require.Equal(t, fsm.ReportInert, c.report("n3", fsm.ReportStopped, 1, old, 900), "forged by n3")
-		require.Equal(t, fsm.ReportInert, c.report("n2", fsm.ReportStopped, 1, old, 900), "not the destination's to say")
+		require.Equal(t, fsm.ReportInert, c.report("n2", fsm.ReportStopped, 1, old, 900), "sent by the destination")
 		require.Equal(t, fsm.ReportInert, c.report("n1", fsm.ReportStopped, 1, old+1, 900), "an epoch that n1 never had")
 	})
 	require.Equal(t, fsm.ReportCounted, c.report("n1", fsm.ReportStopped, 1, old, 200))
@@ -74,20 +73,20 @@ func TestField_B17_TheOriginsLastWordCountsAndNobodyElses(t *testing.T) {
 	c.unchanged(func() {
 		require.Equal(t, fsm.ReportInert, c.report("n1", fsm.ReportStopped, 1, old, 300), "once")
 	})
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportRunning, 1, 0))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportRunning, 1, 0))
 	require.Equal(t, fsm.At(200), c.row(1).Position)
 }
 
-// B21: the start of a dispatcher is on its way when its table is dropped. Whatever the node makes of the start, it ends
-// gone; what it says later is stale, and it is told so.
-func TestField_B21_ADropDiscardsAStartOnItsWay(t *testing.T) {
+// A table is dropped while its dispatcher's start order is in flight. The dispatcher is removed whatever the start's
+// outcome, and later reports are stale.
+func TestField_B21_DropDiscardsAStartInFlight(t *testing.T) {
 	for _, what := range []fsm.ReportKind{fsm.ReportStopped, fsm.ReportStartFailed} {
 		for _, ran := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, started first %t", what, ran), func(t *testing.T) {
 				c := newCluster(t, 1)
 				e := c.add(1, "n1").Facts.Epoch
 				c.ok(&fsm.DropTables{Changefeed: "shop", Tables: []fsm.TableRef{{Schema: "public", Name: "a"}}})
-				require.Equal(t, []pair{{fsm.OrderStop, 1, e}}, c.pairs("n1"), "the start is taken back")
+				require.Equal(t, []pair{{fsm.OrderStop, 1, e}}, c.pairs("n1"), "the start order is withdrawn")
 				if ran {
 					c.unchanged(func() {
 						require.Equal(t, fsm.ReportInert, c.report("n1", fsm.ReportRunning, 1, e, 0), "it finished the start just then")
@@ -99,7 +98,7 @@ func TestField_B21_ADropDiscardsAStartOnItsWay(t *testing.T) {
 				_, there = c.s.Table(1)
 				require.False(t, there)
 				c.unchanged(func() {
-					require.Equal(t, fsm.ReportStale, c.report("n1", fsm.ReportRunning, 1, e, 0), "it must stop that")
+					require.Equal(t, fsm.ReportStale, c.report("n1", fsm.ReportRunning, 1, e, 0), "the node must stop the orphan")
 					require.Equal(t, fsm.UnknownDispatcher, c.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"}).Reason)
 				})
 				require.Empty(t, c.orders("n1"))
@@ -108,9 +107,9 @@ func TestField_B21_ADropDiscardsAStartOnItsWay(t *testing.T) {
 	}
 }
 
-// B57: time is the sum of what ticks say has passed. No leader's clock can stop it, turn it back or make it jump, and it
-// goes on from a snapshot.
-func TestField_B57_TimeGoesOnUnderEveryLeadersClock(t *testing.T) {
+// Log time is the sum of the ticks' elapsed times. No leader's clock can stop it, reverse it or make it jump, and it
+// survives a snapshot.
+func TestField_B57_TimeAdvancesUnderEveryLeadersClock(t *testing.T) {
 	c := newCluster(t, 1)
 	tick := func(elapsed uint32) uint64 {
 		before := c.s.Meta().TimeMS
@@ -129,16 +128,16 @@ func TestField_B57_TimeGoesOnUnderEveryLeadersClock(t *testing.T) {
 	require.Equal(t, uint64(100), tick(100))
 	require.Equal(t, uint64(300), tick(300), "a lost tick's time comes with the next one")
 	lead("s2", 2)
-	require.Zero(t, tick(fiveMinutes), "nothing is filled in for the time without a leader")
+	require.Zero(t, tick(fiveMinutes), "time without a leader does not count")
 	require.Equal(t, uint64(fsm.MaxTickMS), tick(fiveMinutes), "a clock that is ahead")
-	require.Zero(t, tick(0), "a clock that stands still")
-	require.Equal(t, uint64(100), tick(100), "and goes on")
+	require.Zero(t, tick(0), "a stalled clock")
+	require.Equal(t, uint64(100), tick(100), "the clock resumes")
 	old := c.s.View()
 	lead("s1", 3)
 	require.Zero(t, tick(100))
 	require.Equal(t, uint64(100), tick(100))
 
-	// A state restored from before goes on from its own time, also in a term that is lower than its own.
+	// A restored state continues from its own time, even in a lower term.
 	before := old.Meta().TimeMS
 	c.s, c.index = restoredFrom(t, old), old.Meta().Index
 	require.Equal(t, before, c.s.Meta().TimeMS)
@@ -148,7 +147,7 @@ func TestField_B57_TimeGoesOnUnderEveryLeadersClock(t *testing.T) {
 	require.Equal(t, before+100, c.s.Meta().TimeMS)
 }
 
-// B65: nothing outside the command and the state decides: not who is traced, not who reads, not who was restarted.
+// Verdicts depend only on the command and the state, not on tracing, reads or restarts.
 func TestField_B65_WatchingAServerDoesNotChangeIt(t *testing.T) {
 	for seed := range uint64(4) {
 		l := scenario.NewRandomLog(scenario.Seeded(seed))
@@ -159,7 +158,7 @@ func TestField_B65_WatchingAServerDoesNotChangeIt(t *testing.T) {
 			e := l.Next()
 			want := plain.Apply(e)
 			require.Equal(t, want, traced.Apply(e), "seed %d, entry %d, traced", seed, i+1)
-			readHalf(read)
+			readPartially(read)
 			require.Equal(t, want, read.Apply(e), "seed %d, entry %d, read", seed, i+1)
 			if i%40 == 0 {
 				rows := rowsOf(plain.View())
@@ -171,8 +170,8 @@ func TestField_B65_WatchingAServerDoesNotChangeIt(t *testing.T) {
 	}
 }
 
-// readHalf starts every kind of read and leaves it in the middle.
-func readHalf(s *fsm.State) {
+// readPartially starts every kind of iteration and abandons it midway.
+func readPartially(s *fsm.State) {
 	view := s.View()
 	for range view.Dispatchers() {
 		break
@@ -195,8 +194,7 @@ func readHalf(s *fsm.State) {
 	}
 }
 
-// B66: one log of 10,000 commands on eight servers, which restart from snapshots at different times: each gives the same
-// verdict to every command, and has the same rows.
+// Eight servers apply one log and restart from snapshots at different times. Their verdicts and rows must be equal.
 func TestField_B66_EightServersDecideAlike(t *testing.T) {
 	const servers = 8
 	l := scenario.NewRandomLog(scenario.Seeded(66))
@@ -223,9 +221,8 @@ func TestField_B66_EightServersDecideAlike(t *testing.T) {
 	}
 }
 
-// B68: a restore gives nothing a new number: epochs, incarnations and log indexes are what they were, the node that works
-// under an epoch is still the owner, and the next number is the next one.
-func TestField_B68_ARestoreNumbersNothingAnew(t *testing.T) {
+// Restoring a snapshot preserves epochs, incarnations, log indexes, owners and counters.
+func TestField_B68_RestoreRenumbersNothing(t *testing.T) {
 	c := newCluster(t, 3)
 	e1 := c.runs(1, "n1")
 	c.runs(2, "n2")
@@ -244,8 +241,7 @@ func TestField_B68_ARestoreNumbersNothingAnew(t *testing.T) {
 	require.Equal(t, before.LastIncarnation+1, c.register("n4"))
 }
 
-// B69: sixteen readers walk views while 10,000 commands are applied, under the race detector in `make test`. What a reader
-// holds never changes.
+// Readers iterate over views while commands are applied, under the race detector in `make test`. A view must never change.
 func TestField_B69_AViewNeverChanges(t *testing.T) {
 	const readers, each = 16, 8
 	l := scenario.NewRandomLog(scenario.Seeded(69))

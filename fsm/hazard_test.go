@@ -10,9 +10,8 @@ import (
 	"github.com/weir-project/weir/fsm/logcodec"
 )
 
-// The state machine's half of R1: a placement that was reported stopped or failed never comes back, whatever is said of
-// it later, and no start for it is ever ordered again.
-func TestReview_R01_ARepeatedOrLateStartNeverRevivesAPlacement(t *testing.T) {
+// A placement that was reported stopped or failed is never revived by a later report, or ordered to start again.
+func TestHazard_ARepeatedOrLateStartNeverRevivesAPlacement(t *testing.T) {
 	for _, end := range []fsm.ReportKind{fsm.ReportStartFailed, fsm.ReportStopped} {
 		t.Run(end.String(), func(t *testing.T) {
 			c := newCluster(t, 1)
@@ -25,7 +24,7 @@ func TestReview_R01_ARepeatedOrLateStartNeverRevivesAPlacement(t *testing.T) {
 				require.Empty(t, c.pairs("n1"))
 			}
 			never()
-			// The repeated start arrived, and was obeyed by a node that had forgotten.
+			// A node without a tombstone has applied the duplicate start order.
 			c.unchanged(func() { require.Equal(t, fsm.ReportStale, c.report("n1", fsm.ReportRunning, 1, e1, 0)) })
 			never()
 			e2 := c.add(1, "n2").Facts.Epoch
@@ -37,7 +36,7 @@ func TestReview_R01_ARepeatedOrLateStartNeverRevivesAPlacement(t *testing.T) {
 			})
 			never()
 			require.Equal(t, fsm.ReportCounted, c.report("n2", fsm.ReportRunning, 1, e2, 0))
-			// The epoch of n2 in the mouth of n1 does not count either.
+			// n1 cannot report n2's epoch either.
 			c.unchanged(func() { require.Equal(t, fsm.ReportInert, c.report("n1", fsm.ReportStopped, 1, e2, 99)) })
 			never()
 			require.Equal(t, fsm.At(10), c.row(1).Position)
@@ -45,8 +44,8 @@ func TestReview_R01_ARepeatedOrLateStartNeverRevivesAPlacement(t *testing.T) {
 	}
 }
 
-// R2: a tick is refused per name, so that the ack of a refused incarnation is not released although its tick committed.
-func TestReview_R02_ATickRefusesPerName(t *testing.T) {
+// A tick rejects individual incarnations, which get no ack although the tick commits.
+func TestHazard_TickRejectsIndividualIncarnations(t *testing.T) {
 	c := newCluster(t, 1)
 	n1, n2, n3 := c.inc("n1"), c.inc("n2"), c.inc("n3")
 	tick := &fsm.Tick{ElapsedMS: 100, Base: n1, Bits: []byte{0b111}}
@@ -58,7 +57,7 @@ func TestReview_R02_ATickRefusesPerName(t *testing.T) {
 	last := func(n fsm.NodeName) uint64 { node, _ := c.s.Node(n); return node.LastTick }
 	require.Equal(t, []uint64{heard.Index, v.Index, v.Index}, []uint64{last("n1"), last("n2"), last("n3")})
 
-	// The same within one entry, and for a fence. Names of nobody are refused too.
+	// The same holds within one entry, for a fence, and for unknown incarnations.
 	both := c.all(&fsm.ExpireNode{Node: "n2", Incarnation: n2, ExpectTick: v.Index}, tick, &fsm.FenceNode{Node: "n3", Incarnation: n3}, tick,
 		&fsm.Tick{Base: n3 + 1, Bits: []byte{1}})
 	require.Equal(t, fsm.Accepted, both[0].Reason)
@@ -68,7 +67,7 @@ func TestReview_R02_ATickRefusesPerName(t *testing.T) {
 	require.Equal(t, v.Index, last("n2"))
 	require.Equal(t, both[1].Index, last("n3"))
 
-	// The other order: the tick comes first, so the expiry that expects an older one is refused.
+	// The other order: the tick comes first, so the expiry that expects an older one is rejected.
 	c = newCluster(t, 1)
 	first := c.ok(tick)
 	both = c.all(tick, &fsm.ExpireNode{Node: "n1", Incarnation: n1, ExpectTick: first.Index})
@@ -77,9 +76,8 @@ func TestReview_R02_ATickRefusesPerName(t *testing.T) {
 	require.Equal(t, both[0].Index, both[1].Facts.Have)
 }
 
-// R3: ticks name incarnations. A name that is taken over by a new incarnation ahead of the tick in the log does not get
-// the old one's tick.
-func TestReview_R03_ATickNamesIncarnationsNotSlots(t *testing.T) {
+// A new incarnation that registers ahead of its predecessor's tick is not renewed by that tick.
+func TestHazard_ATickNamesIncarnationsNotSlots(t *testing.T) {
 	c := newCluster(t, 1)
 	old := c.inc("n1")
 	tick := &fsm.Tick{ElapsedMS: 100, Base: old, Bits: []byte{1}}
@@ -92,9 +90,9 @@ func TestReview_R03_ATickNamesIncarnationsNotSlots(t *testing.T) {
 	registered := vs[1].Index
 	require.Equal(t, []fsm.Incarnation{old}, c.ok(tick).RefusedNames)
 	node, _ = c.s.Node("n1")
-	require.Equal(t, registered, node.LastTick, "the new incarnation was not heard")
+	require.Equal(t, registered, node.LastTick, "the new incarnation was not renewed")
 
-	// Numbers are dense and never come back, however often names do.
+	// Incarnations are dense and never reused, even when names are.
 	seen := map[fsm.Incarnation]bool{}
 	last := c.s.Meta().LastIncarnation
 	for i := range 300 {
@@ -104,7 +102,7 @@ func TestReview_R03_ATickNamesIncarnationsNotSlots(t *testing.T) {
 		seen[inc] = true
 		require.Equal(t, last+fsm.Incarnation(i)+1, inc)
 	}
-	// A bitmap over all of them finds the one that lives.
+	// A bitmap of all of them renews only the live one.
 	wide := &fsm.Tick{Base: last + 1, Bits: make([]byte, 300/8+1)}
 	for i := range wide.Bits {
 		wide.Bits[i] = 0xff
@@ -114,8 +112,8 @@ func TestReview_R03_ATickNamesIncarnationsNotSlots(t *testing.T) {
 	require.NotContains(t, v.RefusedNames, c.inc("n1"))
 }
 
-// R11: epochs, op ids and incarnations come from sequences, never from the log index: an entry is a batch.
-func TestReview_R11_OneEntryIssuesDistinctNumbers(t *testing.T) {
+// Epochs, op ids and incarnations come from sequences, never from the log index: an entry is a batch.
+func TestHazard_OneEntryIssuesDistinctNumbers(t *testing.T) {
 	c := newCluster(t, 1)
 	n1, _ := c.s.Node("n1")
 	vs := c.all(
@@ -138,15 +136,15 @@ func TestReview_R11_OneEntryIssuesDistinctNumbers(t *testing.T) {
 	require.Equal(t, vs[3].Facts.Incarnation+1, vs[4].Facts.Incarnation)
 	require.Equal(t, vs[2].Facts.Epoch, c.row(1).Epoch)
 	require.Equal(t, fsm.Epoch(numbers[3]), c.s.Meta().LastEpoch)
-	// The first placement's word does not count for the second.
+	// The first placement's report does not count for the second.
 	c.unchanged(func() {
 		require.Equal(t, fsm.ReportInert, c.report("n2", fsm.ReportStopped, 1, vs[0].Facts.Epoch, 50))
 	})
 }
 
-// R22: a dispatcher that dies alone becomes absent, with its reason kept, and can be placed again; what does not fit is
-// inert. Each cell of the table of reports, with and without a position.
-func TestReview_R22_EveryReportHasADefinedEffect(t *testing.T) {
+// A dispatcher that stops without an order becomes absent, keeps its reason, and can be placed again. Other unexpected
+// reports are inert. Every combination is tested with and without a position.
+func TestHazard_EveryReportHasADefinedEffect(t *testing.T) {
 	type effect struct {
 		answer fsm.Reason
 		phase  fsm.Phase
@@ -177,7 +175,7 @@ func TestReview_R22_EveryReportHasADefinedEffect(t *testing.T) {
 					setup(c)
 					require.Equal(t, phase, c.row(1).Phase)
 					slot := c.row(1).Slot
-					require.Equal(t, want.answer, c.says(what, 1, ts))
+					require.Equal(t, want.answer, c.ownerReports(what, 1, ts))
 					require.Equal(t, want.phase, c.row(1).Phase)
 					if want.phase != fsm.Absent {
 						return
@@ -205,16 +203,16 @@ func TestReview_R22_EveryReportHasADefinedEffect(t *testing.T) {
 	}
 }
 
-// R22 and invariant 14: a position is raised by a stop of the then-current placement, and by nothing else.
-func TestReview_R22_OnlyAStopRaisesThePosition(t *testing.T) {
+// Only a stop of the current placement advances the position.
+func TestHazard_OnlyAStopRaisesThePosition(t *testing.T) {
 	c := newCluster(t, 1)
 	c.add(1, "n1")
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportRunning, 1, 90))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportRunning, 1, 90))
 	require.Equal(t, fsm.At(10), c.row(1).Position)
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 20))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 20))
 	require.Equal(t, fsm.At(20), c.row(1).Position)
 	c.add(1, "n1")
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStartFailed, 1, 90))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStartFailed, 1, 90))
 	require.Equal(t, fsm.At(20), c.row(1).Position, "a start that failed has written nothing")
 }
 
@@ -222,8 +220,8 @@ func request(id fsm.RequestID, timeMS uint64, cmd fsm.Command) fsm.Proposal {
 	return fsm.Proposal{Request: id, RequestTimeMS: timeMS, Command: cmd}
 }
 
-// R24 (a): a retry that comes after its answer was forgotten does not take effect a second time.
-func TestReview_R24_ALateRetryIsRefusedNotRepeated(t *testing.T) {
+// A retry after its verdict was evicted must not take effect again.
+func TestHazard_ALateRetryIsRejectedNotRepeated(t *testing.T) {
 	c := newCluster(t, 2)
 	policy := fsm.DefaultPolicy()
 	policy.KeepRequests, policy.KeepRequestsMS = 3, 5000
@@ -233,7 +231,7 @@ func TestReview_R24_ALateRetryIsRefusedNotRepeated(t *testing.T) {
 	first := request("late", 900, &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"})
 	v := c.entry(first)[0]
 	require.Equal(t, fsm.Accepted, v.Reason)
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 0))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 0))
 
 	// By count.
 	for i := range 3 {
@@ -250,11 +248,11 @@ func TestReview_R24_ALateRetryIsRefusedNotRepeated(t *testing.T) {
 	c.restart()
 	require.Equal(t, fsm.RequestTooOld, c.entry(first)[0].Reason)
 
-	// By age, also when a leader's clock runs fast: its ticks are bounded, and the floor rises with what is forgotten.
+	// By age, even with a fast leader clock: ticks are bounded, and evictions raise the floor.
 	aged := request("aged", 1000, &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 2, To: "n1"})
 	require.Equal(t, fsm.Accepted, c.entry(aged)[0].Reason)
 	require.True(t, c.entry(aged)[0].Replayed)
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 2, 0))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 2, 0))
 	for range 6 {
 		c.ok(&fsm.Tick{ElapsedMS: 1 << 30})
 	}
@@ -263,8 +261,8 @@ func TestReview_R24_ALateRetryIsRefusedNotRepeated(t *testing.T) {
 	require.Equal(t, fsm.Absent, c.row(2).Phase)
 }
 
-// R24 (b): STALE_TERM and an unknown level are not answers, so they do not burn the id. Everything else is.
-func TestReview_R24_AStaleTermDoesNotBurnTheRequest(t *testing.T) {
+// STALE_TERM and FEATURE_LEVEL are not cached, so the request id stays usable. All other verdicts are.
+func TestHazard_StaleTermDoesNotConsumeTheRequestID(t *testing.T) {
 	c := newCluster(t, 1)
 	c.ok(&fsm.BeginTerm{Server: "s1"})
 	add := request("r", 0, &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"})
@@ -277,7 +275,7 @@ func TestReview_R24_AStaleTermDoesNotBurnTheRequest(t *testing.T) {
 	v := c.entry(add)[0]
 	require.Equal(t, fsm.Accepted, v.Reason)
 
-	// The first answer, for good: after a failover, a snapshot, with whatever term.
+	// The first verdict survives a failover and a snapshot.
 	c.restart()
 	c.term = 9
 	c.ok(&fsm.BeginTerm{Server: "s2"})
@@ -290,7 +288,7 @@ func TestReview_R24_AStaleTermDoesNotBurnTheRequest(t *testing.T) {
 	refused := request("no", 0, &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n2"})
 	no := c.entry(refused)[0]
 	require.Equal(t, fsm.OperatorExists, no.Reason)
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 0))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 0))
 	c.unchanged(func() {
 		again = c.entry(refused)[0]
 		require.True(t, again.Replayed)
@@ -298,8 +296,8 @@ func TestReview_R24_AStaleTermDoesNotBurnTheRequest(t *testing.T) {
 	})
 }
 
-// R24 (c): an id names one request.
-func TestReview_R24_AnIDWithAnotherBodyIsRefused(t *testing.T) {
+// An id names one request.
+func TestHazard_AnIDWithAnotherBodyIsRejected(t *testing.T) {
 	c := newCluster(t, 2)
 	require.Equal(t, fsm.Accepted, c.entry(request("r", 0, &fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"}))[0].Reason)
 	c.unchanged(func() {
@@ -317,9 +315,8 @@ func TestReview_R24_AnIDWithAnotherBodyIsRefused(t *testing.T) {
 	})
 }
 
-// R29, the state machine's half: the registration counts as the first tick, so a node that was never heard can expire, and
-// not at once by someone who expects nothing.
-func TestReview_R29_RegistrationIsTheFirstTick(t *testing.T) {
+// A registration counts as the first tick, so a node without heartbeats can expire, but only with the right expected index.
+func TestHazard_RegistrationIsTheFirstTick(t *testing.T) {
 	c := newCluster(t, 1)
 	v := c.ok(&fsm.RegisterNode{Node: "n9", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
 	node, _ := c.s.Node("n9")
@@ -330,15 +327,14 @@ func TestReview_R29_RegistrationIsTheFirstTick(t *testing.T) {
 	require.Equal(t, fsm.StaleExpire, expire(0))
 	require.Equal(t, fsm.StaleExpire, expire(v.Index+1))
 	require.Equal(t, fsm.Accepted, expire(v.Index))
-	// A new incarnation begins anew: the old expectation does not fit it.
+	// The old expected index does not match a new incarnation.
 	inc := c.register("n9")
 	require.Equal(t, fsm.StaleIncarnation, expire(v.Index))
 	require.Equal(t, fsm.StaleExpire, c.do(&fsm.ExpireNode{Node: "n9", Incarnation: inc, ExpectTick: v.Index}).Reason)
 }
 
-// R38, the state machine's half: the last issued number is known exactly, also after a restart, so that a server can see
-// that a pair above it proves itself stale; and such a pair changes nothing.
-func TestReview_R38_APairAboveTheLastNumberChangesNothing(t *testing.T) {
+// The last issued epoch survives a restart, so a higher one proves the server stale. Such a report changes nothing.
+func TestHazard_APairAboveTheLastNumberChangesNothing(t *testing.T) {
 	c := newCluster(t, 2)
 	highest := c.runs(1, "n1")
 	require.Equal(t, highest, c.s.Meta().LastEpoch)
@@ -355,8 +351,8 @@ func TestReview_R38_APairAboveTheLastNumberChangesNothing(t *testing.T) {
 	require.Equal(t, fsm.OpID(highest)+1, op)
 }
 
-// R41: the state knows which set of pairs a node must hold, so that a heartbeat that names another set shows an orphan.
-func TestReview_R41_TheSetHashNamesWhatANodeHolds(t *testing.T) {
+// The state tracks each node's running set, so a heartbeat with another hash reveals an orphan.
+func TestHazard_SetHashCoversANodesRunningSet(t *testing.T) {
 	c := newCluster(t, 4)
 	n1, n2 := c.inc("n1"), c.inc("n2")
 	require.Zero(t, c.s.Load(n1))
@@ -374,18 +370,18 @@ func TestReview_R41_TheSetHashNamesWhatANodeHolds(t *testing.T) {
 	// Starting does not count: the node names a pair from the ack of running to the ack of stopped.
 	e3 := c.add(3, "n1").Facts.Epoch
 	require.Equal(t, fsm.Load{Placements: 3, Set: 2, SetHash: both}, c.s.Load(n1))
-	// Stopping that has run does, until the stop is counted; stopping that never ran does not.
+	// A stopping placement counts until its stop is applied, unless it never ran.
 	c.move("n1", "n2")
 	c.ok(&fsm.CancelOperator{Op: c.row(3).Slot})
 	require.Equal(t, fsm.Load{Placements: 3, Set: 2, SetHash: both}, c.s.Load(n1))
 	require.Equal(t, fsm.ReportCounted, c.report("n1", fsm.ReportStopped, 3, e3, 0))
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 0))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 0))
 	require.Equal(t, fsm.Load{Placements: 1, Set: 1, SetHash: held(pair{d: 2, epoch: e2})}, c.s.Load(n1))
 	require.Equal(t, fsm.Load{Placements: 1}, c.s.Load(n2))
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportRunning, 1, 0))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportRunning, 1, 0))
 	require.Equal(t, held(pair{d: 1, epoch: c.row(1).Epoch}), c.s.Load(n2).SetHash)
 
-	// An orphan: n1 still holds (1, e1). Its heartbeat cannot be taken for right, whatever else it holds.
+	// n1 still runs the orphan (1, e1), so its hash cannot match.
 	require.NotEqual(t, c.s.Load(n1).SetHash, both)
 	c.restart()
 	require.Equal(t, held(pair{d: 2, epoch: e2}), c.s.Load(n1).SetHash)
@@ -393,8 +389,8 @@ func TestReview_R41_TheSetHashNamesWhatANodeHolds(t *testing.T) {
 	require.Zero(t, c.s.Load(n1))
 }
 
-// R43: a destination is bound to its incarnation at admission.
-func TestReview_R43_ALostIncarnationIsALostDestination(t *testing.T) {
+// A destination is bound to its incarnation at admission.
+func TestHazard_ALostIncarnationIsALostDestination(t *testing.T) {
 	c := newCluster(t, 1)
 	c.runs(1, "n1")
 	op := c.move("n1", "n2").Facts.Operator
@@ -403,8 +399,9 @@ func TestReview_R43_ALostIncarnationIsALostDestination(t *testing.T) {
 	require.True(t, row.Aborting)
 	c.register("n2")
 	require.Equal(t, fsm.Stopping, c.row(1).Phase)
-	require.Equal(t, fsm.OperatorExists, c.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n2"}).Reason, "nobody may start until the origin confirms")
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 30))
+	require.Equal(t, fsm.OperatorExists, c.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n2"}).Reason,
+		"no start until the origin confirms")
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 30))
 	require.Equal(t, fsm.Absent, c.row(1).Phase)
 	require.Empty(t, c.orders("n2"))
 	row, _ = c.s.Operator(op)
@@ -415,13 +412,13 @@ func TestReview_R43_ALostIncarnationIsALostDestination(t *testing.T) {
 	// Also when the destination only said goodbye, or was fenced and has not expired yet.
 	c.move("n2", "n3")
 	c.ok(&fsm.FenceNode{Node: "n3"})
-	require.Equal(t, fsm.ReportCounted, c.says(fsm.ReportStopped, 1, 31))
+	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 31))
 	require.Equal(t, fsm.Absent, c.row(1).Phase)
 	require.Empty(t, c.orders("n3"))
 }
 
-// R47: an entry is decoded as a whole before anything of it is applied.
-func TestReview_R47_AnUnknownCommandStopsTheEntryBeforeItBegins(t *testing.T) {
+// An entry is decoded as a whole before anything of it is applied.
+func TestHazard_AnUnknownCommandStopsTheEntryBeforeItBegins(t *testing.T) {
 	c := newCluster(t, 9)
 	var proposals []fsm.Proposal
 	for d := range fsm.DispatcherID(8) {
@@ -441,7 +438,7 @@ func TestReview_R47_AnUnknownCommandStopsTheEntryBeforeItBegins(t *testing.T) {
 	require.ErrorIs(t, err, logcodec.ErrEntry)
 	require.ErrorContains(t, err, "nothing of the entry was applied")
 	require.Equal(t, before, c.s.Hash())
-	// Every cut and every trailing byte is noticed as well.
+	// Truncation and trailing bytes are detected too.
 	data[len(four)] = byte(fsm.KindAdmitOperator)
 	for n := range data {
 		_, err := logcodec.DecodeEntry(c.index+1, c.term, data[:n])

@@ -8,21 +8,21 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// eventsOf lists the open events of a changefeed, in key order.
-func (m *model) eventsOf(id fsm.ChangefeedID) []*event {
-	var out []*event
-	for _, b := range m.events {
+// barriersOf lists the open barriers of a changefeed, in key order.
+func (m *model) barriersOf(id fsm.ChangefeedID) []*barrier {
+	var out []*barrier
+	for _, b := range m.barriers {
 		if b.key.Changefeed == id {
 			out = append(out, b)
 		}
 	}
-	slices.SortFunc(out, func(a, b *event) int {
+	slices.SortFunc(out, func(a, b *barrier) int {
 		return cmp.Or(cmp.Compare(a.key.At.TS, b.key.At.TS), cmp.Compare(a.key.At.Stage, b.key.At.Stage))
 	})
 	return out
 }
 
-// withTrigger: what changes the schedule, or concerns more than listed tables.
+// withTrigger reports whether the barrier changes the table set or affects more than listed tables.
 func withTrigger(s *fsm.BarrierSpec) bool {
 	return s.Trigger || len(s.Drop) > 0 || len(s.Add) > 0 || len(s.Rename) > 0 || s.Influence != fsm.InfluenceTables
 }
@@ -40,11 +40,11 @@ func specConcerns(s *fsm.BarrierSpec, t *table) bool {
 	}
 }
 
-func (m *model) concerns(b *event, d *dispatcher) bool {
+func (m *model) concerns(b *barrier, d *dispatcher) bool {
 	return specConcerns(&b.spec, m.tables[d.table])
 }
 
-// sameSpec compares as if there were no difference between no list and an empty one.
+// sameSpec treats nil and empty lists as equal.
 func sameSpec(a, b fsm.BarrierSpec) bool {
 	for _, s := range []*fsm.BarrierSpec{&a, &b} {
 		if len(s.Tables) == 0 {
@@ -63,7 +63,7 @@ func sameSpec(a, b fsm.BarrierSpec) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-// badSpec says whether nobody could mean such an event.
+// badSpec reports whether the spec is malformed.
 func badSpec(r *fsm.BarrierReport) bool {
 	s := &r.Spec
 	if r.Key.At.Stage == fsm.StageSyncPoint && !sameSpec(*s, fsm.BarrierSpec{Influence: fsm.InfluenceAll}) {
@@ -89,13 +89,13 @@ func badSpec(r *fsm.BarrierReport) bool {
 	return false
 }
 
-func (b *event) heldBy(d *dispatcher) bool {
+func (b *barrier) heldBy(d *dispatcher) bool {
 	return b.status == fsm.BarrierInWriting && b.writer == d.id && b.writerEpoch == d.epoch
 }
 
 // writes: the dispatcher's placement holds a live write permission.
 func (m *model) writes(d *dispatcher) bool {
-	for _, b := range m.events {
+	for _, b := range m.barriers {
 		if b.heldBy(d) {
 			return true
 		}
@@ -103,7 +103,7 @@ func (m *model) writes(d *dispatcher) bool {
 	return false
 }
 
-func (m *model) reportBarrier(c *fsm.ReportBarrier) answer {
+func (m *model) reportBarrier(c *fsm.ReportBarrier) modelVerdict {
 	n, a := m.current(c.Node, c.Incarnation)
 	if n == nil {
 		return a
@@ -111,17 +111,17 @@ func (m *model) reportBarrier(c *fsm.ReportBarrier) answer {
 	for i := range c.Reports {
 		r := &c.Reports[i]
 		if r.All {
-			a.reports = append(a.reports, m.saidByAll(n, r))
+			a.reports = append(a.reports, m.aggregateReport(n, r))
 			continue
 		}
 		for _, p := range r.Pairs {
-			a.reports = append(a.reports, m.said(m.placed(p.Dispatcher, n.inc, p.Epoch), r))
+			a.reports = append(a.reports, m.barrierReport(m.placed(p.Dispatcher, n.inc, p.Epoch), r))
 		}
 	}
 	return a
 }
 
-// setHash is what a node's heartbeat names: it is taken over what has been running there.
+// setHash returns the hash of a node's running set.
 func (m *model) setHash(f fsm.ChangefeedID, inc fsm.Incarnation) (count int, sum uint64) {
 	for _, d := range m.dispatchersOf(f) {
 		if d.hasRun && d.inc == inc {
@@ -132,7 +132,7 @@ func (m *model) setHash(f fsm.ChangefeedID, inc fsm.Incarnation) (count int, sum
 	return count, sum
 }
 
-func (m *model) saidByAll(n *node, r *fsm.BarrierReport) fsm.Reason {
+func (m *model) aggregateReport(n *node, r *fsm.BarrierReport) fsm.Reason {
 	f := m.feeds[r.Key.Changefeed]
 	if f == nil || (r.What != fsm.SaidWaiting && r.What != fsm.SaidPassed) {
 		return fsm.BarrierForget
@@ -141,26 +141,26 @@ func (m *model) saidByAll(n *node, r *fsm.BarrierReport) fsm.Reason {
 		return fsm.SetMismatch
 	}
 	spec := &r.Spec
-	if b := cmp.Or(m.events[r.Key], m.overWith(r.Key)); b != nil {
+	if b := cmp.Or(m.barriers[r.Key], m.completed(r.Key)); b != nil {
 		spec = &b.spec
 	}
-	answer := fsm.ReportInert
+	modelVerdict := fsm.ReportInert
 	for _, d := range inOrder(m.dispatchers) {
 		meant := d.hasRun && d.inc == n.inc && m.feedOf(d) == f && d.id != f.trigger && !slices.Contains(r.Except, d.id)
 		if !meant || !specConcerns(spec, m.tables[d.table]) {
 			continue
 		}
-		// Of several answers the last one that asks for something, then that it counted.
-		switch got := m.said(d, r); {
+		// The last result that requires an action takes precedence, then REPORT_COUNTED.
+		switch got := m.barrierReport(d, r); {
 		case got == fsm.ReportInert:
-		case got != fsm.ReportCounted || answer == fsm.ReportInert:
-			answer = got
+		case got != fsm.ReportCounted || modelVerdict == fsm.ReportInert:
+			modelVerdict = got
 		}
 	}
-	return answer
+	return modelVerdict
 }
 
-func (m *model) said(d *dispatcher, r *fsm.BarrierReport) fsm.Reason {
+func (m *model) barrierReport(d *dispatcher, r *fsm.BarrierReport) fsm.Reason {
 	if d == nil {
 		return fsm.ReportStale
 	}
@@ -177,41 +177,41 @@ func (m *model) said(d *dispatcher, r *fsm.BarrierReport) fsm.Reason {
 	}
 	switch r.What {
 	case fsm.SaidWaiting:
-		return m.saidWaiting(f, d, r)
+		return m.reportWaiting(f, d, r)
 	case fsm.SaidPassed:
-		return m.saidPassed(d, r)
+		return m.reportPassed(d, r)
 	case fsm.SaidWritten, fsm.SaidNotBegun, fsm.SaidUnknown:
-		return m.saidByHolder(d, r)
+		return m.reportByHolder(d, r)
 	default:
 		return fsm.Malformed
 	}
 }
 
-func (m *model) saidWaiting(f *feed, d *dispatcher, r *fsm.BarrierReport) fsm.Reason {
-	key, b := r.Key, m.events[r.Key]
+func (m *model) reportWaiting(f *feed, d *dispatcher, r *fsm.BarrierReport) fsm.Reason {
+	key, b := r.Key, m.barriers[r.Key]
 	switch {
 	case d.phase == fsm.Starting:
 		return fsm.BarrierRetry
 	case d.phase == fsm.Stopping:
 		return fsm.ReportInert
-	case !before(d.at, key.At), m.overWith(key) != nil, !before(f.watermark, key.At):
+	case !before(d.at, key.At), m.completed(key) != nil, !before(f.watermark, key.At):
 		return fsm.BarrierPass
 	case b != nil && !sameSpec(b.spec, r.Spec):
 		return fsm.SpecMismatch
 	case b == nil && badSpec(r), !specConcerns(&r.Spec, m.tables[d.table]):
 		return fsm.Malformed
-	case m.leftOut(f, d, r, b):
+	case m.skipsEarlier(f, d, r, b):
 		return fsm.EarlierEventOpen
 	case b != nil && d.waits && d.at == reached(key):
 		return fsm.ReportInert
 	}
 	if b == nil {
-		b = &event{key: key, spec: r.Spec, status: fsm.BarrierCollecting, deadline: m.timeMS + m.policy.BarrierDeadlineMS}
-		if void := m.records[key]; void != nil { // it begins again
+		b = &barrier{key: key, spec: r.Spec, status: fsm.BarrierCollecting, deadline: m.timeMS + m.policy.BarrierDeadlineMS}
+		if void := m.records[key]; void != nil { // the barrier reopens
 			b.permission = void.permission
 			delete(m.records, key)
 		}
-		m.events[key] = b
+		m.barriers[key] = b
 	}
 	if d.id == f.trigger {
 		b.triggerSaid = true
@@ -221,10 +221,10 @@ func (m *model) saidWaiting(f *feed, d *dispatcher, r *fsm.BarrierReport) fsm.Re
 	return fsm.ReportCounted
 }
 
-// leftOut: an earlier event has to be over for the dispatcher, sync points that nobody has opened included; and the
-// trigger tells of its events one after the other.
-func (m *model) leftOut(f *feed, d *dispatcher, r *fsm.BarrierReport, b *event) bool {
-	for _, other := range m.eventsOf(f.id) {
+// skipsEarlier checks that the dispatcher has passed all earlier barriers, including unopened sync points, and that the
+// trigger reports in order.
+func (m *model) skipsEarlier(f *feed, d *dispatcher, r *fsm.BarrierReport, b *barrier) bool {
+	for _, other := range m.barriersOf(f.id) {
 		if before(other.key.At, r.Key.At) && m.concerns(other, d) && before(d.at, other.key.At) {
 			return true
 		}
@@ -238,8 +238,8 @@ func (m *model) leftOut(f *feed, d *dispatcher, r *fsm.BarrierReport, b *event) 
 	return before(r.Earlier, f.chain) || before(d.at, r.Earlier) || !before(f.chain, r.Key.At)
 }
 
-func (m *model) saidPassed(d *dispatcher, r *fsm.BarrierReport) fsm.Reason {
-	b := cmp.Or(m.events[r.Key], m.overWith(r.Key))
+func (m *model) reportPassed(d *dispatcher, r *fsm.BarrierReport) fsm.Reason {
+	b := cmp.Or(m.barriers[r.Key], m.completed(r.Key))
 	switch {
 	case !before(d.at, r.Key.At):
 		return fsm.ReportInert
@@ -254,8 +254,8 @@ func (m *model) saidPassed(d *dispatcher, r *fsm.BarrierReport) fsm.Reason {
 	return fsm.ReportCounted
 }
 
-func (m *model) saidByHolder(d *dispatcher, r *fsm.BarrierReport) fsm.Reason {
-	b := m.events[r.Key]
+func (m *model) reportByHolder(d *dispatcher, r *fsm.BarrierReport) fsm.Reason {
+	b := m.barriers[r.Key]
 	switch {
 	case m.records[r.Key] != nil, b != nil && b.status == fsm.BarrierPassing:
 		return fsm.ReportInert
@@ -272,14 +272,14 @@ func (m *model) saidByHolder(d *dispatcher, r *fsm.BarrierReport) fsm.Reason {
 	return fsm.ReportCounted
 }
 
-func (m *model) written(b *event, result fsm.BarrierResult) {
+func (m *model) written(b *barrier, result fsm.BarrierResult) {
 	b.status, b.result = fsm.BarrierPassing, result
 	if result != fsm.BarrierWritten {
 		return
 	}
 	f := m.feeds[b.key.Changefeed]
 	if f.status == fsm.ChangefeedIsRemoving {
-		return // everything goes: nothing is to be added any more
+		return // the changefeed is being removed, so no table is added
 	}
 	for _, ref := range b.spec.Drop {
 		if t := m.live(f, ref); t != nil {
@@ -312,7 +312,7 @@ func (m *model) written(b *event, result fsm.BarrierResult) {
 			m.lastTable++
 			m.tables[m.lastTable] = &table{id: m.lastTable, feed: f.id, ref: ref}
 			for _, span := range kept[i] {
-				m.born(m.lastTable, span, b.key.At)
+				m.newDispatcher(m.lastTable, span, b.key.At)
 			}
 		default:
 			m.addTable(f, spec, b.key.At)
@@ -320,8 +320,8 @@ func (m *model) written(b *event, result fsm.BarrierResult) {
 	}
 }
 
-// members are those whom an event concerns.
-func (m *model) members(b *event) []*dispatcher {
+// members returns a barrier's participants.
+func (m *model) members(b *barrier) []*dispatcher {
 	var out []*dispatcher
 	for _, d := range m.dispatchersOf(b.key.Changefeed) {
 		if !d.leaving && m.concerns(b, d) {
@@ -331,40 +331,40 @@ func (m *model) members(b *event) []*dispatcher {
 	return out
 }
 
-// behind are those who may still write rows from before the event, whether they are to go on or are being removed.
-func (m *model) behind(b *event) []*dispatcher {
+// behind returns the dispatchers that may still write rows from before the barrier, including those being removed.
+func (m *model) behind(b *barrier) []*dispatcher {
 	return slices.DeleteFunc(m.dispatchersOf(b.key.Changefeed), func(d *dispatcher) bool {
 		return !m.concerns(b, d) || !before(d.at, reached(b.key))
 	})
 }
 
-// overWith is an event that was written or skipped; what ended void was neither.
-func (m *model) overWith(key fsm.BarrierKey) *event {
+// completed finds a barrier that was written or skipped. A void one was neither.
+func (m *model) completed(key fsm.BarrierKey) *barrier {
 	if b := m.records[key]; b != nil && b.result != fsm.BarrierVoid {
 		return b
 	}
 	return nil
 }
 
-func (m *model) endEvent(b *event, result fsm.BarrierResult) {
+func (m *model) endBarrier(b *barrier, result fsm.BarrierResult) {
 	b.status, b.result = fsm.BarrierEnded, result
-	delete(m.events, b.key)
+	delete(m.barriers, b.key)
 	m.records[b.key] = b
 }
 
-// settle looks at every event until none moves on.
+// settle advances all barriers to a fixed point.
 func (m *model) settle() {
 	for moved := true; moved; {
 		moved = false
 		for id := fsm.ChangefeedID(1); id <= m.lastFeed; id++ {
-			for _, b := range m.eventsOf(id) {
-				moved = m.moveOn(b) || moved
+			for _, b := range m.barriersOf(id) {
+				moved = m.stepBarrier(b) || moved
 			}
 		}
 	}
 }
 
-func (m *model) moveOn(b *event) bool {
+func (m *model) stepBarrier(b *barrier) bool {
 	members := m.members(b)
 	passed := !slices.ContainsFunc(members, func(d *dispatcher) bool { return before(d.at, b.key.At) })
 	switch {
@@ -374,9 +374,9 @@ func (m *model) moveOn(b *event) bool {
 		if !passed {
 			return false
 		}
-		m.endEvent(b, b.result)
+		m.endBarrier(b, b.result)
 	case len(members) == 0:
-		m.endEvent(b, fsm.BarrierVoid)
+		m.endBarrier(b, fsm.BarrierVoid)
 	case b.status == fsm.BarrierCollecting && len(m.behind(b)) == 0:
 		return m.grant(b, members)
 	default:
@@ -386,7 +386,7 @@ func (m *model) moveOn(b *event) bool {
 }
 
 // grant gives the permission to the trigger if it takes part, else to the lowest dispatcher that can write.
-func (m *model) grant(b *event, members []*dispatcher) bool {
+func (m *model) grant(b *barrier, members []*dispatcher) bool {
 	f := m.feeds[b.key.Changefeed]
 	if f.status != fsm.ChangefeedRunning {
 		return false
@@ -410,20 +410,20 @@ func (m *model) grant(b *event, members []*dispatcher) bool {
 	return false
 }
 
-func (m *model) decide(c *fsm.DecideBarrier) answer {
-	b := m.events[c.Key]
+func (m *model) decide(c *fsm.DecideBarrier) modelVerdict {
+	b := m.barriers[c.Key]
 	skip := c.Decision == fsm.DecideSkip
 	switch {
 	case b == nil:
-		return no(fsm.UnknownBarrier)
+		return reject(fsm.UnknownBarrier)
 	case c.Decision < fsm.DecideWritten || c.Decision > fsm.DecideSkip, skip && c.Key.At.Stage != fsm.StageSyncPoint:
-		return no(fsm.Malformed)
+		return reject(fsm.Malformed)
 	case b.status == fsm.BarrierInWriting:
-		return no(fsm.BarrierWriting)
+		return reject(fsm.BarrierWriting)
 	case c.Permission != b.permission:
-		return no(fsm.StalePermission)
+		return reject(fsm.StalePermission)
 	case b.status != fsm.BarrierUndecided && (!skip || b.status != fsm.BarrierCollecting):
-		return no(fsm.NotUndecided)
+		return reject(fsm.NotUndecided)
 	case skip:
 		m.written(b, fsm.BarrierSkipped)
 	case c.Decision == fsm.DecideWritten:
@@ -431,18 +431,18 @@ func (m *model) decide(c *fsm.DecideBarrier) answer {
 	default:
 		b.status, b.unknown = fsm.BarrierCollecting, false
 	}
-	return yes()
+	return accept()
 }
 
-func (m *model) advance(c *fsm.AdvanceCheckpoint) answer {
+func (m *model) advance(c *fsm.AdvanceCheckpoint) modelVerdict {
 	f := m.feeds[c.Changefeed]
 	switch {
 	case f == nil || f.run != c.Run || f.status == fsm.ChangefeedIsRemoving:
-		return no(fsm.StaleCheckpoint)
+		return reject(fsm.StaleCheckpoint)
 	case !known(c.To):
-		return no(fsm.Malformed)
+		return reject(fsm.Malformed)
 	case !before(f.watermark, c.To):
-		return no(fsm.StaleCheckpoint)
+		return reject(fsm.StaleCheckpoint)
 	}
 	crew := map[fsm.Incarnation]*dispatcher{}
 	for _, d := range m.dispatchersOf(f.id) {
@@ -455,21 +455,21 @@ func (m *model) advance(c *fsm.AdvanceCheckpoint) answer {
 		i := slices.IndexFunc(c.Nodes, func(n fsm.NodeMinimum) bool { return n.Incarnation == d.inc })
 		switch {
 		case i < 0 || c.Nodes[i].SetHash != sum:
-			return no(fsm.StaleCheckpoint)
+			return reject(fsm.StaleCheckpoint)
 		case before(c.Nodes[i].Minimum, c.To):
-			return no(fsm.CheckpointTooFar)
+			return reject(fsm.CheckpointTooFar)
 		}
 	}
 	for _, d := range m.dispatchersOf(f.id) {
 		if !d.hasRun && before(d.at, c.To) {
-			return no(fsm.CheckpointTooFar)
+			return reject(fsm.CheckpointTooFar)
 		}
 	}
-	for _, b := range m.eventsOf(f.id) {
+	for _, b := range m.barriersOf(f.id) {
 		if before(reached(b.key), c.To) {
-			return no(fsm.CheckpointTooFar)
+			return reject(fsm.CheckpointTooFar)
 		}
 	}
 	f.watermark = c.To
-	return yes()
+	return accept()
 }

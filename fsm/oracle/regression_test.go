@@ -9,12 +9,14 @@ import (
 	"github.com/weir-project/weir/fsm/scenario"
 )
 
-// What the random worlds have found, as scripts.
+// Regression scripts for counterexamples from the random tests.
 
-// TestATableThatAnEventAddsDoesNotKeepARemovedChangefeed: the trigger held a write permission when its changefeed was
-// removed, and wrote: the table that the event added was never dropped, so the changefeed and its name stayed for ever.
-func TestATableThatAnEventAddsDoesNotKeepARemovedChangefeed(t *testing.T) {
-	for _, written := range []string{"report n1 stopped d1\nsay n1 written shop ddl@50 d2 perm=1\n", "say n1 written shop ddl@50 d2 perm=1\nreport n1 stopped d1\n"} {
+// The trigger writes a barrier while its changefeed is being removed. A table added then would never be dropped, and would
+// block the removal.
+func TestTableAddedByABarrierDoesNotBlockARemoval(t *testing.T) {
+	for _, written := range []string{
+		"report n1 stopped d1\nsay n1 written shop ddl@50 d2 perm=1\n", "say n1 written shop ddl@50 d2 perm=1\nreport n1 stopped d1\n",
+	} {
 		result, err := scenario.Run(strings.NewReader(`register n1
 create-changefeed shop start=10 table=public.a
 batch

@@ -12,9 +12,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// R2: a node's expiry precedes its tick in the log. Both commit, the tick's verdict rejects the incarnation, and no ack may
+// A node's expiry precedes its tick in the log. Both commit, the tick's verdict rejects the incarnation, and no ack may
 // follow.
-func TestReview_R02_AnAckIsNotReleasedByATickThatRefusedTheNode(t *testing.T) {
+func TestHazard_AnAckIsNotReleasedByATickThatRejectedTheNode(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n, other := h.join("n1"), h.join("n2")
@@ -32,19 +32,19 @@ func TestReview_R02_AnAckIsNotReleasedByATickThatRefusedTheNode(t *testing.T) {
 			require.Equal(t, fsm.Accepted, v.Reason)
 		}})
 		h.pass(2 * time.Second)
-		require.NotZero(t, at, "a tick named the node behind its expiry")
+		require.NotZero(t, at, "a tick listed the node after its expiry")
 		h.log.thaw()
 		h.pass(100 * time.Millisecond)
 		require.Empty(t, n.got(func(m received) bool { return isAck(m) && m.at >= at }))
 		require.Equal(t, CloseStaleIncarnation, n.closed())
-		require.Equal(t, uint64(1), h.leader.Counters().RefusedNames, "refused once, it is not named again")
+		require.Equal(t, uint64(1), h.leader.Counters().RefusedNames, "a rejected node is not listed again")
 		require.NotEmpty(t, other.got(func(m received) bool { return isAck(m) && m.at > at }), "the tick counts for others")
 	})
 }
 
-// R3: before a tick is applied, its incarnation expires, and that node and another one register. Incarnations are never
-// reused, so neither gets the tick or the ack.
-func TestReview_R03_ATickNamesIncarnationsNeverSlots(t *testing.T) {
+// Before a tick is applied, its incarnation expires, and that node and another one register. Incarnations are never reused,
+// so neither gets the tick or the ack.
+func TestHazard_ATickNamesIncarnationsNeverSlots(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n := h.join("n1")
@@ -73,7 +73,7 @@ func TestReview_R03_ATickNamesIncarnationsNeverSlots(t *testing.T) {
 	})
 }
 
-func TestReview_R03_BitmapsNameExactlyWhatWasCaptured(t *testing.T) {
+func TestHazard_BitmapsNameExactlyWhatWasCaptured(t *testing.T) {
 	for _, incs := range [][]uint64{
 		nil, {1}, {7, 8, 9}, {1, 64, 65}, {1 << 36, 1<<36 + 1}, {5, tickBits + 4}, {5, tickBits + 5}, {1, 7<<36 + 1, 7<<36 + 90_000},
 	} {
@@ -91,9 +91,9 @@ func TestReview_R03_BitmapsNameExactlyWhatWasCaptured(t *testing.T) {
 	}
 }
 
-// R18: a live node that never confirms a stop is fenced by command. Ticks exclude it, its acks stop, and it expires after
-// its lease despite its heartbeats.
-func TestReview_R18_AFencedNodeIsExpiredWhileItsHeartbeatsGoOn(t *testing.T) {
+// A live node that never confirms a stop is fenced by command. Ticks exclude it, its acks stop, and it expires after its
+// lease despite its heartbeats.
+func TestHazard_FencedNodeExpiresDespiteItsHeartbeats(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -106,7 +106,7 @@ func TestReview_R18_AFencedNodeIsExpiredWhileItsHeartbeatsGoOn(t *testing.T) {
 		n.with(func() { n.ignoreOrders = true })
 		require.Equal(t, fsm.Accepted, h.log.do(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"}).Reason)
 		h.pass(10 * time.Second)
-		require.Equal(t, fsm.Stopping, h.dispatcher(1).Phase, "nobody hands work over without the owner's word")
+		require.Equal(t, fsm.Stopping, h.dispatcher(1).Phase, "work is not reassigned without the owner's report")
 
 		fencedAt, fence := h.now(), h.log.do(&fsm.FenceNode{Node: "n1", Why: "does not stop"})
 		require.Equal(t, fsm.Accepted, fence.Reason)
@@ -128,9 +128,9 @@ func TestReview_R18_AFencedNodeIsExpiredWhileItsHeartbeatsGoOn(t *testing.T) {
 	})
 }
 
-// R19: heartbeats arrive, but the gate stays closed or the order index does not advance. Ticks exclude the node after 2 L,
-// and it expires W later.
-func TestReview_R19_ANodeThatIsHeardButOfNoUseExpires(t *testing.T) {
+// Heartbeats arrive, but the gate stays closed or the order index does not advance. Ticks exclude the node after 2 L, and it
+// expires W later.
+func TestHazard_StalledNodeExpiresDespiteItsHeartbeats(t *testing.T) {
 	for name, spoil := range map[string]func(*fakeNode){
 		"closed":         func(n *fakeNode) { n.shut = true },
 		"standing still": func(n *fakeNode) { n.hung = true },
@@ -163,7 +163,7 @@ func TestReview_R19_ANodeThatIsHeardButOfNoUseExpires(t *testing.T) {
 }
 
 // A node that applies its orders is not stalled, however many there are and however long they take to change the state.
-func TestReview_R19_ANodeThatTakesNoteOfItsOrdersIsNotStandingStill(t *testing.T) {
+func TestHazard_NodeThatAppliesItsOrdersIsNotStalled(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -178,8 +178,8 @@ func TestReview_R19_ANodeThatTakesNoteOfItsOrdersIsNotStandingStill(t *testing.T
 	})
 }
 
-// R29 (a): a registration counts as the first tick, so an incarnation without heartbeats expires W after it.
-func TestReview_R29_AnIncarnationThatWasNeverHeardExpires(t *testing.T) {
+// A registration counts as the first tick, so an incarnation without heartbeats expires W after it.
+func TestHazard_IncarnationWithoutHeartbeatsExpires(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.pass(10 * time.Second)
@@ -191,8 +191,8 @@ func TestReview_R29_AnIncarnationThatWasNeverHeardExpires(t *testing.T) {
 	})
 }
 
-// R29 (b): a node's last tick is stored again after a log truncation. The wait restarts then.
-func TestReview_R29_TheWaitCountsFromWhenTheEntryWasStoredAgain(t *testing.T) {
+// A node's last tick is stored again after a log truncation. The wait restarts then.
+func TestHazard_TheWaitCountsFromWhenTheEntryWasStoredAgain(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n := h.register("n1")
@@ -202,14 +202,14 @@ func TestReview_R29_TheWaitCountsFromWhenTheEntryWasStoredAgain(t *testing.T) {
 		h.log.appends.NoteAppends(first, h.log.index, h.clk.Now())
 		h.lead(h.log.begin("s1"))
 		h.pass(2 * time.Second)
-		require.Equal(t, fsm.NodeStatusLive, n.row().Status, "the old time would be over by now")
+		require.Equal(t, fsm.NodeStatusLive, n.row().Status, "the original wait would have ended")
 		h.pass(h.wait() - time.Second)
 		require.Equal(t, fsm.NodeStatusExpired, n.row().Status)
 	})
 }
 
-// R36: mass expiry is throttled. Beyond SharePercent, one node expires every two seconds.
-func TestReview_R36_MassExpiryIsSlowedDown(t *testing.T) {
+// Mass expiry is throttled. Beyond SharePercent, one node expires every two seconds.
+func TestHazard_MassExpiryIsThrottled(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		var nodes []*fakeNode
@@ -240,9 +240,9 @@ func live(h *harness) (n int) {
 	return n
 }
 
-// R38: a node has an epoch that this server has not issued, so the server is stale. It must close the session instead of
-// ordering a stop.
-func TestReview_R38_AServerThatIsProvenStaleOrdersNothing(t *testing.T) {
+// A node has an epoch that this server has not issued, so the server is stale. It must close the session instead of ordering
+// a stop.
+func TestHazard_AServerThatIsProvenStaleOrdersNothing(t *testing.T) {
 	for name, say := range map[string]func(n *fakeNode, p session.Pair){
 		"report":  func(n *fakeNode, p session.Pair) { n.sendReport(fsm.ReportRunning, p) },
 		"stopped": func(n *fakeNode, p session.Pair) { n.sendReport(fsm.ReportStopped, p) },
@@ -264,7 +264,7 @@ func TestReview_R38_AServerThatIsProvenStaleOrdersNothing(t *testing.T) {
 				h.pass(time.Second)
 				require.Equal(t, CloseStaleServer, n.closed())
 				require.Empty(t, n.ordered())
-				require.Empty(t, n.got(isReportAck), "the report is not dealt with here")
+				require.Empty(t, n.got(isReportAck), "a stale server does not process the report")
 				reports, _ := of[*fsm.ReportPlacements](h.log)
 				require.Empty(t, reports)
 			})
@@ -272,7 +272,7 @@ func TestReview_R38_AServerThatIsProvenStaleOrdersNothing(t *testing.T) {
 	}
 }
 
-func TestReview_R38_ANewerIncarnationOrGenerationProvesItToo(t *testing.T) {
+func TestHazard_NewerIncarnationOrGenerationProvesAServerStale(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n := h.join("n1")
@@ -289,8 +289,8 @@ func TestReview_R38_ANewerIncarnationOrGenerationProvesItToo(t *testing.T) {
 	})
 }
 
-// R40: ticks do not commit. The leader steps down within one tick after L/2, and retries only after another L/2.
-func TestReview_R40_ALeaderWhoseTickDoesNotCommitGivesUp(t *testing.T) {
+// Ticks do not commit. The leader steps down within one tick after L/2, and retries only after another L/2.
+func TestHazard_LeaderStepsDownWhenTicksDoNotCommit(t *testing.T) {
 	for name, spoil := range map[string]hooks{
 		"hanging":    {delay: func(fsm.Proposal) time.Duration { return time.Hour }},
 		"failing":    {reject: func(fsm.Proposal) error { return errNotProposed }},
@@ -316,7 +316,7 @@ func TestReview_R40_ALeaderWhoseTickDoesNotCommitGivesUp(t *testing.T) {
 	}
 }
 
-func TestReview_R40_SlowTicksAreNoReasonToGiveUp(t *testing.T) {
+func TestHazard_SlowTicksCauseNoStepDown(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		n := h.join("n1")
@@ -328,9 +328,9 @@ func TestReview_R40_SlowTicksAreNoReasonToGiveUp(t *testing.T) {
 	})
 }
 
-// R41: a node runs an orphan and has no reason to report it. The set hash reveals it, so the leader requests the list and
-// stops exactly that pair.
-func TestReview_R41_AnOrphanThatReportsNothingIsFoundAndStopped(t *testing.T) {
+// A node runs an orphan and has no reason to report it. The set hash reveals it, so the leader requests the list and stops
+// exactly that pair.
+func TestHazard_AnOrphanThatReportsNothingIsFoundAndStopped(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -344,7 +344,7 @@ func TestReview_R41_AnOrphanThatReportsNothingIsFoundAndStopped(t *testing.T) {
 			Node: "n1", Incarnation: n.inc, Reports: []fsm.PlacementReport{report(orphan, fsm.ReportStopped)},
 		})
 		h.pass(700 * time.Millisecond)
-		require.Empty(t, n.got(isAsk), "differences are usual for a moment")
+		require.Empty(t, n.got(isAsk), "brief mismatches are normal")
 		h.pass(time.Second)
 		require.Len(t, n.got(isAsk), 1)
 		stop := orderKey{fsm.OrderStop, orphan}
@@ -359,9 +359,9 @@ func TestReview_R41_AnOrphanThatReportsNothingIsFoundAndStopped(t *testing.T) {
 	})
 }
 
-// R41: the state has a running placement that the node lacks. Only the node may report it as stopped, so it gets a stop
-// order, and its report frees the dispatcher.
-func TestReview_R41_WhatTheNodeDoesNotHoldIsOrderedToStop(t *testing.T) {
+// The state has a running placement that the node lacks. Only the node may report it as stopped, so it gets a stop order,
+// and its report frees the dispatcher.
+func TestHazard_PlacementMissingOnItsNodeIsOrderedToStop(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -383,8 +383,8 @@ func TestReview_R41_WhatTheNodeDoesNotHoldIsOrderedToStop(t *testing.T) {
 	})
 }
 
-// R41: a dispatcher starts between the list request and the response. It is missing from the list, but must not be stopped.
-func TestReview_R41_WhatBeganToRunAfterTheQuestionIsLeftAlone(t *testing.T) {
+// A dispatcher starts between the list request and the response. It is missing from the list, but must not be stopped.
+func TestHazard_PlacementStartedAfterAListRequestIsNotStopped(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
 		h.log.hook(noScheduler())
@@ -405,7 +405,7 @@ func TestReview_R41_WhatBeganToRunAfterTheQuestionIsLeftAlone(t *testing.T) {
 		h.pass(time.Second)
 		require.Zero(t, n.ordered()[orderKey{fsm.OrderStop, young}])
 		require.Equal(t, fsm.Running, h.dispatcher(2).Phase)
-		require.Len(t, n.got(isAsk), 1, "the difference counts anew after an answer")
+		require.Len(t, n.got(isAsk), 1, "a response resets the mismatch timer")
 		h.pass(time.Second)
 		require.Len(t, n.got(isAsk), 2)
 	})
@@ -430,7 +430,7 @@ func TestAStaleRunningGetsAStopForExactlyThatPair(t *testing.T) {
 		n.with(func() { n.ignoreOrders = true })
 		n.sendReport(fsm.ReportRunning, old)
 		h.pass(1200 * time.Millisecond)
-		require.Equal(t, map[orderKey]int{{fsm.OrderStop, old}: 3}, n.ordered(), "repeated until the node answers")
+		require.Equal(t, map[orderKey]int{{fsm.OrderStop, old}: 3}, n.ordered(), "retransmitted until the node responds")
 		n.sendReport(fsm.ReportStopped, old)
 		h.pass(2 * time.Second)
 		require.Equal(t, 3, n.ordered()[orderKey{fsm.OrderStop, old}])

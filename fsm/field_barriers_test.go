@@ -10,16 +10,16 @@ import (
 	"github.com/weir-project/weir/fsm/scenario"
 )
 
-// eventful is a cluster whose changefeed is at work, trigger included, with words for events.
-type eventful struct {
+// barrierCluster is a cluster with a running changefeed and helpers for barriers.
+type barrierCluster struct {
 	*cluster
 	trigger fsm.DispatcherID
 }
 
-// newEventful runs the trigger on n3 and so many spans of table public.a on n1 and n2 by turns, from position 10.
-func newEventful(tb testing.TB, spans int) *eventful {
+// newBarrierCluster runs the trigger on n3 and the spans of public.a alternately on n1 and n2, from position 10.
+func newBarrierCluster(tb testing.TB, spans int) *barrierCluster {
 	tb.Helper()
-	e := &eventful{cluster: newCluster(tb, spans)}
+	e := &barrierCluster{cluster: newCluster(tb, spans)}
 	e.trigger = e.feed().Trigger
 	e.runs(e.trigger, "n3")
 	for d := range fsm.DispatcherID(spans) {
@@ -28,30 +28,32 @@ func newEventful(tb testing.TB, spans int) *eventful {
 	return e
 }
 
-func (e *eventful) feed() fsm.Changefeed {
+func (e *barrierCluster) feed() fsm.Changefeed {
 	feed, _ := e.s.Changefeed("shop")
 	return feed
 }
 
-func (e *eventful) ddl(ts uint64) fsm.BarrierKey {
+func (e *barrierCluster) ddl(ts uint64) fsm.BarrierKey {
 	return fsm.BarrierKey{Changefeed: e.feed().ID, Run: e.feed().Run, At: fsm.Position{TS: ts, Stage: fsm.StageDDL}}
 }
 
-func (e *eventful) sync(ts uint64) fsm.BarrierKey {
+func (e *barrierCluster) sync(ts uint64) fsm.BarrierKey {
 	return fsm.BarrierKey{Changefeed: e.feed().ID, Run: e.feed().Run, At: fsm.At(ts)}
 }
 
 // alter is a change of public.a that the trigger writes; truncating is the same without the trigger.
 func alter() fsm.BarrierSpec {
-	return fsm.BarrierSpec{Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{{Schema: "public", Name: "a"}}, Trigger: true, Statement: "alter"}
+	return fsm.BarrierSpec{
+		Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{{Schema: "public", Name: "a"}}, Trigger: true, Statement: "alter",
+	}
 }
 
 func truncating() fsm.BarrierSpec {
 	return fsm.BarrierSpec{Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{{Schema: "public", Name: "a"}}, Statement: "truncate"}
 }
 
-// reports is one report of a node about one of its placements.
-func (e *eventful) reports(n fsm.NodeName, p fsm.Pair, r fsm.BarrierReport) fsm.Reason {
+// reports sends a node's barrier report about one placement.
+func (e *barrierCluster) reports(n fsm.NodeName, p fsm.Pair, r fsm.BarrierReport) fsm.Reason {
 	e.t.Helper()
 	r.Pairs = []fsm.Pair{p}
 	v := e.ok(&fsm.ReportBarrier{Node: n, Incarnation: e.inc(n), Reports: []fsm.BarrierReport{r}})
@@ -59,8 +61,8 @@ func (e *eventful) reports(n fsm.NodeName, p fsm.Pair, r fsm.BarrierReport) fsm.
 	return v.Reports[0]
 }
 
-// tells is a report by the owner about its current placement.
-func (e *eventful) tells(d fsm.DispatcherID, r fsm.BarrierReport) fsm.Reason {
+// reportAsOwner sends the owner's barrier report about its current placement.
+func (e *barrierCluster) reportAsOwner(d fsm.DispatcherID, r fsm.BarrierReport) fsm.Reason {
 	e.t.Helper()
 	row := e.row(d)
 	owner, ok := e.s.NodeOf(row.Incarnation)
@@ -68,7 +70,7 @@ func (e *eventful) tells(d fsm.DispatcherID, r fsm.BarrierReport) fsm.Reason {
 	return e.reports(owner.Name, fsm.Pair{Dispatcher: d, Epoch: row.Epoch}, r)
 }
 
-func (e *eventful) waits(d fsm.DispatcherID, key fsm.BarrierKey, spec fsm.BarrierSpec) fsm.Reason {
+func (e *barrierCluster) waits(d fsm.DispatcherID, key fsm.BarrierKey, spec fsm.BarrierSpec) fsm.Reason {
 	e.t.Helper()
 	r := fsm.BarrierReport{Key: key, What: fsm.SaidWaiting, Spec: spec}
 	if d == e.trigger {
@@ -77,31 +79,31 @@ func (e *eventful) waits(d fsm.DispatcherID, key fsm.BarrierKey, spec fsm.Barrie
 			r.Earlier = e.row(d).Position
 		}
 	}
-	return e.tells(d, r)
+	return e.reportAsOwner(d, r)
 }
 
-func (e *eventful) passes(d fsm.DispatcherID, key fsm.BarrierKey) fsm.Reason {
+func (e *barrierCluster) passes(d fsm.DispatcherID, key fsm.BarrierKey) fsm.Reason {
 	e.t.Helper()
-	return e.tells(d, fsm.BarrierReport{Key: key, What: fsm.SaidPassed})
+	return e.reportAsOwner(d, fsm.BarrierReport{Key: key, What: fsm.SaidPassed})
 }
 
-// writes is "written" by the holder of the permission.
-func (e *eventful) writes(key fsm.BarrierKey) fsm.Reason {
+// writes reports "written" from the permission holder.
+func (e *barrierCluster) writes(key fsm.BarrierKey) fsm.Reason {
 	e.t.Helper()
 	b, open := e.s.Barrier(key)
 	require.True(e.t, open)
 	require.Equal(e.t, fsm.BarrierInWriting, b.Status)
-	return e.tells(b.Writer, fsm.BarrierReport{Key: key, What: fsm.SaidWritten, Permission: b.Permission})
+	return e.reportAsOwner(b.Writer, fsm.BarrierReport{Key: key, What: fsm.SaidWritten, Permission: b.Permission})
 }
 
-// status is where the barrier stands, zero if it is not open.
-func (e *eventful) status(key fsm.BarrierKey) fsm.BarrierStatus {
+// status returns the barrier's status, or zero if it is not open.
+func (e *barrierCluster) status(key fsm.BarrierKey) fsm.BarrierStatus {
 	b, _ := e.s.Barrier(key)
 	return b.Status
 }
 
-// writeOrders counts the nodes that are told to write.
-func (e *eventful) writeOrders(key fsm.BarrierKey) int {
+// writeOrders counts the write orders.
+func (e *barrierCluster) writeOrders(key fsm.BarrierKey) int {
 	writers := 0
 	for n := range e.s.Nodes() {
 		for o := range e.s.BarrierOrders(n.Incarnation) {
@@ -113,8 +115,8 @@ func (e *eventful) writeOrders(key fsm.BarrierKey) int {
 	return writers
 }
 
-// passOrders lists who is told to pass.
-func (e *eventful) passOrders(key fsm.BarrierKey) []fsm.DispatcherID {
+// passOrders lists the placements with a pass order.
+func (e *barrierCluster) passOrders(key fsm.BarrierKey) []fsm.DispatcherID {
 	var ids []fsm.DispatcherID
 	for n := range e.s.Nodes() {
 		for o := range e.s.BarrierOrders(n.Incarnation) {
@@ -128,8 +130,8 @@ func (e *eventful) passOrders(key fsm.BarrierKey) []fsm.DispatcherID {
 	return ids
 }
 
-// everybodyPasses ends the barrier: all that are told to pass do.
-func (e *eventful) everybodyPasses(key fsm.BarrierKey) {
+// passAll ends the barrier by reporting "passed" forevery pass order.
+func (e *barrierCluster) passAll(key fsm.BarrierKey) {
 	e.t.Helper()
 	for _, d := range e.passOrders(key) {
 		require.Equal(e.t, fsm.ReportCounted, e.passes(d, key))
@@ -141,13 +143,13 @@ func (e *eventful) everybodyPasses(key fsm.BarrierKey) {
 }
 
 // advance proposes a watermark with minima of every node, as the leader does.
-func (e *eventful) advance(to fsm.Position, minimum func(fsm.NodeName) fsm.Position) fsm.Verdict {
+func (e *barrierCluster) advance(to fsm.Position, minimum func(fsm.NodeName) fsm.Position) fsm.Verdict {
 	e.t.Helper()
 	m := &fsm.AdvanceCheckpoint{Changefeed: e.feed().ID, Run: e.feed().Run, To: to, Nodes: e.minima(minimum)}
 	return e.do(m)
 }
 
-func (e *eventful) minima(minimum func(fsm.NodeName) fsm.Position) []fsm.NodeMinimum {
+func (e *barrierCluster) minima(minimum func(fsm.NodeName) fsm.Position) []fsm.NodeMinimum {
 	var nodes []fsm.NodeMinimum
 	for inc := range e.s.Crews(e.feed().ID) {
 		n, _ := e.s.NodeOf(inc)
@@ -161,9 +163,9 @@ func everywhere(at fsm.Position) func(fsm.NodeName) fsm.Position {
 	return func(fsm.NodeName) fsm.Position { return at }
 }
 
-// B16: a heartbeat that was made before a dispatcher existed, or about another set, does not let the watermark pass it.
-func TestField_B16_TheWatermarkDoesNotPassWhatWasJustCreated(t *testing.T) {
-	e := newEventful(t, 2)
+// A heartbeat that predates a dispatcher, or covers another set, must not advance the watermark past that dispatcher.
+func TestField_B16_WatermarkDoesNotPassANewDispatcher(t *testing.T) {
+	e := newBarrierCluster(t, 2)
 	require.True(t, e.advance(fsm.At(100), everywhere(fsm.At(120))).OK())
 	old := e.minima(everywhere(fsm.At(200)))
 	e.ok(&fsm.AddTables{Changefeed: "shop", Start: fsm.At(150), Tables: []fsm.TableSpec{{Schema: "public", Name: "b"}}})
@@ -172,30 +174,30 @@ func TestField_B16_TheWatermarkDoesNotPassWhatWasJustCreated(t *testing.T) {
 	for range 2 {
 		v := e.do(late)
 		require.Equal(t, fsm.CheckpointTooFar, v.Reason, "it exists from the moment it is admitted")
-		require.Equal(t, added, v.Facts.Dispatcher, "and is named")
+		require.Equal(t, added, v.Facts.Dispatcher, "the verdict names the dispatcher")
 		require.Equal(t, fsm.At(150), v.Facts.At)
 		e.restart()
 	}
 	require.True(t, e.advance(fsm.At(150), everywhere(fsm.At(200))).OK())
 	e.add(added, "n1")
 	require.Equal(t, fsm.CheckpointTooFar, e.do(late).Reason, "starting")
-	require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportRunning, added, 0))
+	require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportRunning, added, 0))
 	require.Equal(t, fsm.StaleCheckpoint, e.do(late).Reason, "the minimum of n1 is about a set without it")
 
 	// A Move in flight: its origin is covered by its node until it has stopped, then its stored position counts.
 	e.ok(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: added, From: "n1", To: "n2"})
 	require.True(t, e.advance(fsm.At(160), everywhere(fsm.At(160))).OK())
 	before := e.minima(everywhere(fsm.At(300)))
-	require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportStopped, added, 170))
+	require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportStopped, added, 170))
 	v := e.do(&fsm.AdvanceCheckpoint{Changefeed: e.feed().ID, Run: e.feed().Run, To: fsm.At(300), Nodes: before})
 	require.Equal(t, fsm.StaleCheckpoint, v.Reason, "n1 does not have it any more")
 	v = e.advance(fsm.At(300), everywhere(fsm.At(300)))
 	require.Equal(t, fsm.CheckpointTooFar, v.Reason)
 	require.Equal(t, fsm.At(170), v.Facts.At)
 	require.True(t, e.advance(fsm.At(170), everywhere(fsm.At(300))).OK())
-	require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportRunning, added, 0))
+	require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportRunning, added, 0))
 
-	// The heartbeats of two nodes swapped: the sets do not fit.
+	// With the heartbeats of two nodes swapped, the set hashes do not match.
 	swapped := e.minima(everywhere(fsm.At(400)))
 	swapped[0].SetHash, swapped[1].SetHash = swapped[1].SetHash, swapped[0].SetHash
 	v = e.do(&fsm.AdvanceCheckpoint{Changefeed: e.feed().ID, Run: e.feed().Run, To: fsm.At(400), Nodes: swapped})
@@ -207,30 +209,29 @@ func TestField_B16_TheWatermarkDoesNotPassWhatWasJustCreated(t *testing.T) {
 		return fsm.At(400)
 	}).Reason)
 	require.Equal(t, fsm.At(170), e.feed().Watermark)
-	require.Equal(t, fsm.StaleCheckpoint, e.advance(fsm.At(160), everywhere(fsm.At(400))).Reason, "it never goes back")
+	require.Equal(t, fsm.StaleCheckpoint, e.advance(fsm.At(160), everywhere(fsm.At(400))).Reason, "the watermark never regresses")
 
-	// What ran is stored where it was placed, far below: its next placement starts at the watermark, not there.
+	// A running dispatcher's stored position is stale, so its next placement starts at the watermark.
 	require.Equal(t, fsm.At(10), e.row(1).Position)
 	e.expire("n1")
 	e.add(1, "n2")
 	require.Equal(t, fsm.At(170), e.orders("n2")[0].Work.Start)
 }
 
-// B17, the barrier: what its owner completed before it stopped is never below where the next owner starts, though the
-// final report brings no position.
-func TestField_B17_TheNextOwnerStartsBehindACompletedBarrier(t *testing.T) {
-	e := newEventful(t, 1)
+// The next owner starts after a barrier that its predecessor completed, even if the final report has no position.
+func TestField_B17_NextOwnerStartsAfterACompletedBarrier(t *testing.T) {
+	e := newBarrierCluster(t, 1)
 	key := e.ddl(150)
 	require.Equal(t, fsm.ReportCounted, e.waits(1, key, alter()))
 	require.Equal(t, fsm.ReportCounted, e.waits(e.trigger, key, alter()))
 	require.Equal(t, fsm.ReportCounted, e.writes(key))
-	e.everybodyPasses(key)
+	e.passAll(key)
 	e.move("n1", "n2")
-	require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportStopped, 1, 0))
+	require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportStopped, 1, 0))
 	require.Equal(t, key.At, e.orders("n2")[0].Work.Start)
 }
 
-// cells are eight parts of a table's keys; B28 counts which have reached an event.
+// cells are eight parts of a table's keys; B28 counts which have reached a barrier.
 const cells = 8
 
 func cellSpan(from, to int) fsm.Span {
@@ -244,13 +245,12 @@ func cellSpan(from, to int) fsm.Span {
 	return s
 }
 
-// B28: dispatchers that had reported are split and merged away. Only the word of a placement that was current when it was
-// said counts, and the event is written when every part of the table has reached it, neither earlier nor never: a thousand
-// random orders of splits, merges, losses and reports, old placements' reports among them, against a model that knows
-// which parts of the table have reached the event.
+// Dispatchers are split and merged after they report. Only reports of current placements count, and the barrier is granted
+// exactly when the whole table has reached it. Random sequences of splits, merges, losses and reports, including stale ones,
+// are compared with a model.
 func TestField_B28_OnlyCurrentOwnersCompleteTheCover(t *testing.T) {
 	for seed := range uint64(150) {
-		m := &cover{eventful: newEventful(t, 1), pick: scenario.Seeded(seed), seed: seed}
+		m := &cover{barrierCluster: newBarrierCluster(t, 1), pick: scenario.Seeded(seed), seed: seed}
 		m.key = m.ddl(100)
 		m.spans = map[fsm.DispatcherID][2]int{1: {0, cells}}
 		require.Equal(t, fsm.ReportCounted, m.waits(m.trigger, m.key, alter()))
@@ -266,11 +266,11 @@ func TestField_B28_OnlyCurrentOwnersCompleteTheCover(t *testing.T) {
 
 // cover is the model of B28.
 type cover struct {
-	*eventful
+	*barrierCluster
 	pick    func(int) int
 	seed    uint64
 	key     fsm.BarrierKey
-	spans   map[fsm.DispatcherID][2]int // living dispatchers and their cells
+	spans   map[fsm.DispatcherID][2]int // current dispatchers and their cells
 	reached [cells]bool
 	over    []fsm.Pair // placements that have ended
 }
@@ -284,7 +284,7 @@ func (m *cover) done() bool {
 	return true
 }
 
-// some is a living dispatcher of the table.
+// some returns a random dispatcher of the table.
 func (m *cover) some() fsm.DispatcherID {
 	rows := m.spansOf("a")
 	return rows[m.pick(len(rows))].ID
@@ -301,16 +301,16 @@ func (m *cover) step() {
 	case 2:
 		m.loses(d)
 	case 3:
-		m.lies()
+		m.reportStale()
 	default:
 		if m.row(d).Phase == fsm.Running {
-			m.reportsTruly(d)
+			m.reportCurrent(d)
 		}
 	}
 	m.check()
 }
 
-// check compares the barrier with the model: granted exactly when all of the table has reached the event.
+// check compares the barrier with the model: granted exactly when all of the table has reached the barrier.
 func (m *cover) check() {
 	m.t.Helper()
 	want := fsm.BarrierCollecting
@@ -327,7 +327,7 @@ func (m *cover) check() {
 	}
 }
 
-func (m *cover) reportsTruly(d fsm.DispatcherID) {
+func (m *cover) reportCurrent(d fsm.DispatcherID) {
 	m.t.Helper()
 	got := m.waits(d, m.key, alter())
 	at := m.spans[d]
@@ -337,8 +337,8 @@ func (m *cover) reportsTruly(d fsm.DispatcherID) {
 	}
 }
 
-// lies is a report about a placement that is over, by the node that had it.
-func (m *cover) lies() {
+// reportStale sends a report about an ended placement from its former node.
+func (m *cover) reportStale() {
 	m.t.Helper()
 	if len(m.over) == 0 {
 		return
@@ -351,12 +351,12 @@ func (m *cover) lies() {
 	})
 }
 
-// stops ends a placement, by the word of its node or by the node's loss.
+// stops ends a placement by a report or by the loss of its node.
 func (m *cover) stops(d fsm.DispatcherID) {
 	m.t.Helper()
 	row := m.row(d)
 	m.over = append(m.over, fsm.Pair{Dispatcher: d, Epoch: row.Epoch})
-	require.Equal(m.t, fsm.ReportCounted, m.says(fsm.ReportStopped, d, 0))
+	require.Equal(m.t, fsm.ReportCounted, m.ownerReports(fsm.ReportStopped, d, 0))
 }
 
 func (m *cover) splits(d fsm.DispatcherID) {
@@ -377,8 +377,7 @@ func (m *cover) splits(d fsm.DispatcherID) {
 	}
 }
 
-// merges joins two neighbours. What only one of them had reached, the merged dispatcher has not: it starts at the lower
-// position.
+// merges joins two adjacent spans. The result starts at the lower position, so it has reached the barrier only if both had.
 func (m *cover) merges() {
 	m.t.Helper()
 	rows := m.spansOf("a")
@@ -409,7 +408,7 @@ func (m *cover) merges() {
 	m.runs(merged, fsm.NodeName(fmt.Sprintf("n%d", 1+m.pick(2))))
 }
 
-// loses ends the placement of one dispatcher by itself and places it again.
+// loses fails one placement and places the dispatcher again.
 func (m *cover) loses(d fsm.DispatcherID) {
 	m.t.Helper()
 	if m.row(d).Phase != fsm.Running {
@@ -420,67 +419,67 @@ func (m *cover) loses(d fsm.DispatcherID) {
 	m.runs(d, fsm.NodeName(fmt.Sprintf("n%d", 1+m.pick(2))))
 }
 
-// finish lets everybody report, and the event ends.
+// finish sends all remaining reports and ends the barrier.
 func (m *cover) finish() {
 	m.t.Helper()
 	for _, row := range m.spansOf("a") {
 		if row.Position.Less(m.key.Before()) {
-			m.reportsTruly(row.ID)
+			m.reportCurrent(row.ID)
 			m.check()
 		}
 	}
 	require.Equal(m.t, fsm.ReportCounted, m.writes(m.key))
-	for _, row := range m.spansOf("a") { // who has come since the event was reached reports it again, and is told to pass
+	for _, row := range m.spansOf("a") { // a new placement reports the barrier again and gets a pass order
 		if row.Position.Less(m.key.At) {
 			require.Contains(m.t, []fsm.Reason{fsm.ReportCounted, fsm.ReportInert}, m.waits(row.ID, m.key, alter()), "again: seed %d", m.seed)
 		}
 	}
-	m.everybodyPasses(m.key)
+	m.passAll(m.key)
 }
 
-// B32: "written" for an event that is not there, for one that is over, from somebody who was not chosen, and under another
-// permission: each is answered with its reason and changes nothing.
-func TestField_B32_OnlyTheHolderSaysWritten(t *testing.T) {
-	e := newEventful(t, 2)
+// A "written" report is rejected without effect if the barrier is unknown or ended, the sender is not the holder, or the
+// permission differs.
+func TestField_B32_OnlyTheHolderCanReportWritten(t *testing.T) {
+	e := newBarrierCluster(t, 2)
 	first, second := e.ddl(20), e.ddl(30)
 	written := func(key fsm.BarrierKey, permission uint64) fsm.BarrierReport {
 		return fsm.BarrierReport{Key: key, What: fsm.SaidWritten, Permission: permission}
 	}
-	require.Equal(t, fsm.BarrierForget, e.tells(e.trigger, written(first, 1)), "an event that nobody has reported")
+	require.Equal(t, fsm.BarrierForget, e.reportAsOwner(e.trigger, written(first, 1)), "an unreported barrier")
 	for _, d := range []fsm.DispatcherID{1, 2, e.trigger} {
 		require.Equal(t, fsm.ReportCounted, e.waits(d, first, alter()))
-		require.Equal(t, fsm.StalePermission, e.tells(1, written(first, 1)), "1 is not chosen, whoever waits")
+		require.Equal(t, fsm.StalePermission, e.reportAsOwner(1, written(first, 1)), "1 is not the holder")
 	}
 	require.Equal(t, fsm.BarrierInWriting, e.status(first))
 	e.unchanged(func() {
-		require.Equal(t, fsm.StalePermission, e.tells(e.trigger, written(first, 2)), "a permission that was never given")
-		require.Equal(t, fsm.StalePermission, e.tells(1, written(first, 1)), "chosen to pass")
+		require.Equal(t, fsm.StalePermission, e.reportAsOwner(e.trigger, written(first, 2)), "a permission that was never given")
+		require.Equal(t, fsm.StalePermission, e.reportAsOwner(1, written(first, 1)), "chosen to pass")
 		row := e.row(e.trigger)
 		require.Equal(t, fsm.ReportStale, e.reports("n2", fsm.Pair{Dispatcher: row.ID, Epoch: row.Epoch}, written(first, 1)), "not its owner")
 		require.Equal(t, fsm.ReportStale, e.reports("n3", fsm.Pair{Dispatcher: row.ID, Epoch: row.Epoch + 9}, written(first, 1)), "another epoch")
-		require.Equal(t, fsm.BarrierUnwritten, e.passes(1, first), "nobody passes before it is written")
+		require.Equal(t, fsm.BarrierUnwritten, e.passes(1, first), "no dispatcher passes an unwritten barrier")
 	})
 	require.Equal(t, fsm.ReportCounted, e.writes(first))
 	e.unchanged(func() {
-		require.Equal(t, fsm.ReportInert, e.tells(e.trigger, written(first, 1)), "said twice")
+		require.Equal(t, fsm.ReportInert, e.reportAsOwner(e.trigger, written(first, 1)), "said twice")
 	})
-	e.everybodyPasses(first)
+	e.passAll(first)
 	require.Equal(t, fsm.ReportCounted, e.waits(1, second, alter()))
 	e.unchanged(func() {
-		require.Equal(t, fsm.ReportInert, e.tells(e.trigger, written(first, 1)), "over")
-		require.Equal(t, fsm.StalePermission, e.tells(e.trigger, written(second, 1)), "the permission of another event")
+		require.Equal(t, fsm.ReportInert, e.reportAsOwner(e.trigger, written(first, 1)), "over")
+		require.Equal(t, fsm.StalePermission, e.reportAsOwner(e.trigger, written(second, 1)), "the permission of another event")
 		require.Equal(t, fsm.ReportInert, e.passes(1, first), "passed twice")
-		require.Equal(t, fsm.BarrierForget, e.passes(1, e.ddl(35)), "an event that was never there")
+		require.Equal(t, fsm.BarrierForget, e.passes(1, e.ddl(35)), "an unknown barrier")
 	})
 }
 
-// B33: a table is created at 20 and a sync point stands at 21. It is not written without the new table, however early
-// everybody else reports it; and effects are applied in the order of their events.
+// A table is created at 20, and there is a sync point at 21. The sync point waits for the new table, however early the
+// others report it, and effects are applied in barrier order.
 func TestField_B33_ASyncPointIncludesATableUnderCreation(t *testing.T) {
-	e := newEventful(t, 1)
+	e := newBarrierCluster(t, 1)
 	e.ok(&fsm.PauseChangefeed{Name: "shop"})
 	for _, d := range []fsm.DispatcherID{1, e.trigger} {
-		e.says(fsm.ReportStopped, d, 0)
+		e.ownerReports(fsm.ReportStopped, d, 0)
 	}
 	e.ok(&fsm.UpdateChangefeed{Name: "shop", SyncPointEvery: 7, HasSyncPoints: true})
 	e.ok(&fsm.ResumeChangefeed{Name: "shop"})
@@ -495,10 +494,10 @@ func TestField_B33_ASyncPointIncludesATableUnderCreation(t *testing.T) {
 	require.Equal(t, fsm.ReportCounted, e.waits(1, early, point))
 	require.Equal(t, fsm.ReportCounted, e.waits(e.trigger, early, point))
 	require.Equal(t, fsm.ReportCounted, e.writes(early))
-	e.everybodyPasses(early)
+	e.passAll(early)
 
 	require.Equal(t, fsm.ReportCounted, e.waits(1, late, point), "it does not read b, and has nothing to wait for before 21")
-	require.Equal(t, fsm.EarlierEventOpen, e.tells(e.trigger, fsm.BarrierReport{
+	require.Equal(t, fsm.EarlierEventOpen, e.reportAsOwner(e.trigger, fsm.BarrierReport{
 		Key: late, What: fsm.SaidWaiting, Spec: point, Earlier: fsm.Position{TS: 20, Stage: fsm.StageDDL},
 	}), "an event in between that was never reported")
 	require.Equal(t, fsm.ReportCounted, e.waits(e.trigger, born, create))
@@ -506,31 +505,31 @@ func TestField_B33_ASyncPointIncludesATableUnderCreation(t *testing.T) {
 	require.Equal(t, fsm.EarlierEventOpen, e.waits(e.trigger, late, point))
 	require.Equal(t, fsm.ReportCounted, e.writes(born))
 	added := e.spansOf("b")
-	require.Len(t, added, 1, "in the apply that learns of it")
+	require.Len(t, added, 1, "applied together with the report")
 	require.Equal(t, born.At, added[0].Position)
 	require.Equal(t, fsm.ReportCounted, e.waits(e.trigger, late, point))
 	require.Equal(t, fsm.BarrierCollecting, e.status(late), "b has not reached 21")
 	for d := range e.s.BarrierMissing(mustOpen(t, e, late)) {
-		require.Equal(t, added[0].ID, d.ID, "and is named")
+		require.Equal(t, added[0].ID, d.ID, "the verdict names the dispatcher")
 	}
 	e.runs(added[0].ID, "n2")
 	require.Equal(t, fsm.BarrierCollecting, e.status(late))
 	require.Equal(t, fsm.ReportCounted, e.waits(added[0].ID, late, point))
 	require.Equal(t, fsm.ReportCounted, e.writes(late))
-	e.everybodyPasses(late)
+	e.passAll(late)
 }
 
-func mustOpen(tb testing.TB, e *eventful, key fsm.BarrierKey) fsm.Barrier {
+func mustOpen(tb testing.TB, e *barrierCluster, key fsm.BarrierKey) fsm.Barrier {
 	tb.Helper()
 	b, open := e.s.Barrier(key)
 	require.True(tb, open)
 	return b
 }
 
-// B34: participants are merged and moved while the event is collected and after the writer has been chosen. Nobody passes
-// without a word of "written", a writer cannot be merged away, and one that is removed is replaced by another.
-func TestField_B34_NobodyPassesWhatNobodyWrote(t *testing.T) {
-	e := newEventful(t, 4)
+// Participants are merged and moved before and after the writer is chosen. None passes before "written", the writer cannot
+// be merged, and a removed writer is replaced.
+func TestField_B34_UnwrittenBarrierIsNeverPassed(t *testing.T) {
+	e := newBarrierCluster(t, 4)
 	key := e.ddl(20)
 	require.Equal(t, fsm.ReportCounted, e.waits(1, key, truncating()))
 	merged := e.merge(3, 4).Facts.Operator
@@ -538,22 +537,22 @@ func TestField_B34_NobodyPassesWhatNobodyWrote(t *testing.T) {
 	require.Equal(t, fsm.ReportInert, e.waits(1, key, truncating()), "said again")
 	for _, d := range []fsm.DispatcherID{2, 3, 4} {
 		require.Equal(t, fsm.ReportInert, e.waits(d, key, truncating()), "it is stopping")
-		require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportStopped, d, 15))
+		require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportStopped, d, 15))
 		require.Equal(t, fsm.BarrierCollecting, e.status(key))
 		require.Empty(t, e.passOrders(key))
 	}
 	require.Equal(t, fsm.BarrierRetry, e.waits(2, key, truncating()), "its destination does not run yet")
-	require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportRunning, 2, 0))
+	require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportRunning, 2, 0))
 	m := e.made(merged)[0]
 	e.runs(m, "n1")
 	require.Equal(t, fsm.ReportCounted, e.waits(m, key, truncating()))
 	require.Equal(t, fsm.BarrierCollecting, e.status(key))
 	require.Equal(t, fsm.ReportCounted, e.waits(2, key, truncating()))
 	require.Equal(t, fsm.BarrierInWriting, e.status(key))
-	require.Equal(t, fsm.DispatcherID(1), mustOpen(t, e, key).Writer, "the lowest that can")
+	require.Equal(t, fsm.DispatcherID(1), mustOpen(t, e, key).Writer, "the lowest eligible id")
 	require.Equal(t, 1, e.writeOrders(key))
 
-	// The writer is to be merged, split, moved: refused, with the barrier's name. Others may go.
+	// A merge, split or move of the writer is rejected, naming the barrier. Other participants may move.
 	e.unchanged(func() {
 		for _, v := range []fsm.Verdict{
 			e.merge(1, 2), e.split(1, []fsm.Span{{End: "0"}, {Start: "0", End: "000001"}}),
@@ -565,20 +564,20 @@ func TestField_B34_NobodyPassesWhatNobodyWrote(t *testing.T) {
 	})
 	both := e.merge(2, m).Facts.Operator
 
-	// It is removed: never refused for a barrier. When it has stopped without a word, nobody can write until one that
-	// stands at the event is there; then that one gets a permission of its own.
+	// A removal is never rejected for a barrier. If the writer stops without reporting, the next dispatcher to block at the
+	// barrier gets a new permission.
 	e.ok(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: 1})
-	require.Equal(t, fsm.BarrierInWriting, e.status(key), "the permission lives until its holder has stopped")
+	require.Equal(t, fsm.BarrierInWriting, e.status(key), "the permission is valid until its holder has stopped")
 	require.Empty(t, e.passOrders(key))
-	require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportStopped, 1, 0))
+	require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportStopped, 1, 0))
 	require.Equal(t, fsm.BarrierCollecting, e.status(key))
 	for _, d := range []fsm.DispatcherID{2, m} {
-		require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportStopped, d, 0))
+		require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportStopped, d, 0))
 	}
 	last := e.made(both)[0]
 	require.Equal(t, key.Before(), e.row(last).Position, "both had reached it")
 	e.runs(last, "n2")
-	require.Equal(t, fsm.BarrierCollecting, e.status(key), "it has not said that it stands there")
+	require.Equal(t, fsm.BarrierCollecting, e.status(key), "it has not reported that it is waiting")
 	require.Equal(t, fsm.ReportCounted, e.waits(last, key, truncating()))
 	b := mustOpen(t, e, key)
 	require.Equal(t, last, b.Writer)
@@ -596,7 +595,7 @@ func TestField_B37_NoSyncPointIsSkipped(t *testing.T) {
 		Tables: []fsm.TableSpec{{Schema: "public", Name: "a", SplitKeys: []string{"m"}}},
 	})
 	feed, _ := c.s.Changefeed("points")
-	e := &eventful{cluster: c, trigger: feed.Trigger}
+	e := &barrierCluster{cluster: c, trigger: feed.Trigger}
 	a, b := feed.Trigger-2, feed.Trigger-1
 	for _, d := range []fsm.DispatcherID{a, b, e.trigger} {
 		e.runs(d, "n1")
@@ -607,9 +606,9 @@ func TestField_B37_NoSyncPointIsSkipped(t *testing.T) {
 	change := fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: fsm.Position{TS: 20, Stage: fsm.StageDDL}}
 	point := fsm.SyncPointSpec()
 	wait := func(d fsm.DispatcherID, k fsm.BarrierKey, spec fsm.BarrierSpec, earlier fsm.Position) fsm.Reason {
-		return e.tells(d, fsm.BarrierReport{Key: k, What: fsm.SaidWaiting, Spec: spec, Earlier: earlier})
+		return e.reportAsOwner(d, fsm.BarrierReport{Key: k, What: fsm.SaidWaiting, Spec: spec, Earlier: earlier})
 	}
-	require.Equal(t, fsm.Malformed, wait(a, key(12), point, fsm.Position{}), "no sync point stands there")
+	require.Equal(t, fsm.Malformed, wait(a, key(12), point, fsm.Position{}), "there is no sync point at that position")
 	require.Equal(t, fsm.ReportCounted, wait(b, key(10), point, fsm.Position{}))
 	for _, ts := range []uint64{15, 20, 25} {
 		require.Equal(t, fsm.EarlierEventOpen, wait(b, key(ts), point, fsm.Position{}), "the rest of the longer batch")
@@ -630,39 +629,39 @@ func TestField_B37_NoSyncPointIsSkipped(t *testing.T) {
 		if k == change {
 			require.Equal(t, fsm.EarlierEventOpen, wait(b, key(20), point, fsm.Position{}), "the schema change at the same ts comes first")
 		}
-		if k == key(20) { // a stops and comes back in the middle, and would rather go on at 25
-			e.says(fsm.ReportStopped, a, 0)
+		if k == key(20) { // a restarts midway and tries to continue at 25
+			e.ownerReports(fsm.ReportStopped, a, 0)
 			e.runs(a, "n2")
 			require.Equal(t, fsm.EarlierEventOpen, wait(a, key(25), point, fsm.Position{}))
 			require.Equal(t, fsm.ReportCounted, wait(a, k, spec, fsm.Position{}))
 		}
 		require.Equal(t, fsm.ReportCounted, wait(e.trigger, k, spec, earlier))
 		require.Equal(t, 1, e.writeOrders(k))
-		require.Equal(t, fsm.ReportCounted, e.tells(e.trigger, fsm.BarrierReport{Key: k, What: fsm.SaidWritten, Permission: 1}))
+		require.Equal(t, fsm.ReportCounted, e.reportAsOwner(e.trigger, fsm.BarrierReport{Key: k, What: fsm.SaidWritten, Permission: 1}))
 		writes[k.At]++
-		e.everybodyPasses(k)
-		require.Equal(t, fsm.BarrierPass, wait(a, k, spec, fsm.Position{}), "it is over, and never opens again")
+		e.passAll(k)
+		require.Equal(t, fsm.BarrierPass, wait(a, k, spec, fsm.Position{}), "an ended barrier never reopens")
 		earlier = k.At
 	}
 	require.Len(t, writes, 5)
 }
 
-// B38: every server is lost between any two steps of an event. The watermark is below the event until it has been written,
-// and it is written once.
+// B38: every server is lost between any two steps of a barrier. The watermark is below the barrier until it has been
+// written, and it is written once.
 func TestField_B38_TheWatermarkWaitsForTheWrite(t *testing.T) {
-	key := func(e *eventful) fsm.BarrierKey { return e.ddl(100) }
-	steps := []func(e *eventful){
-		func(e *eventful) { require.Equal(e.t, fsm.ReportCounted, e.waits(1, key(e), alter())) },
-		func(e *eventful) { require.Equal(e.t, fsm.ReportCounted, e.waits(2, key(e), alter())) },
-		func(e *eventful) { require.Equal(e.t, fsm.ReportCounted, e.waits(e.trigger, key(e), alter())) },
-		func(e *eventful) { require.Equal(e.t, fsm.ReportCounted, e.writes(key(e))) },
-		func(e *eventful) { require.Equal(e.t, fsm.ReportCounted, e.passes(1, key(e))) },
-		func(e *eventful) { require.Equal(e.t, fsm.ReportCounted, e.passes(2, key(e))) },
+	key := func(e *barrierCluster) fsm.BarrierKey { return e.ddl(100) }
+	steps := []func(e *barrierCluster){
+		func(e *barrierCluster) { require.Equal(e.t, fsm.ReportCounted, e.waits(1, key(e), alter())) },
+		func(e *barrierCluster) { require.Equal(e.t, fsm.ReportCounted, e.waits(2, key(e), alter())) },
+		func(e *barrierCluster) { require.Equal(e.t, fsm.ReportCounted, e.waits(e.trigger, key(e), alter())) },
+		func(e *barrierCluster) { require.Equal(e.t, fsm.ReportCounted, e.writes(key(e))) },
+		func(e *barrierCluster) { require.Equal(e.t, fsm.ReportCounted, e.passes(1, key(e))) },
+		func(e *barrierCluster) { require.Equal(e.t, fsm.ReportCounted, e.passes(2, key(e))) },
 	}
 	const writing = 3
 	for crash := range len(steps) + 1 {
 		t.Run(fmt.Sprintf("after step %d", crash), func(t *testing.T) {
-			e := newEventful(t, 2)
+			e := newBarrierCluster(t, 2)
 			grants := 0
 			for i, step := range steps {
 				if i == crash {
@@ -678,7 +677,7 @@ func TestField_B38_TheWatermarkWaitsForTheWrite(t *testing.T) {
 				step(e)
 				v := e.advance(fsm.At(100), everywhere(fsm.At(100)))
 				if i < len(steps)-1 {
-					require.Equal(t, fsm.CheckpointTooFar, v.Reason, "the event is open, whatever the nodes say")
+					require.Equal(t, fsm.CheckpointTooFar, v.Reason, "the barrier is open, regardless of the nodes' minima")
 					require.Equal(t, key(e).Before(), v.Facts.At)
 					require.LessOrEqual(t, e.feed().Watermark.TS, uint64(100))
 				} else {
@@ -692,10 +691,10 @@ func TestField_B38_TheWatermarkWaitsForTheWrite(t *testing.T) {
 	}
 }
 
-// B40: a table is dropped and added again while an event waits for its owner: what the owner writes until it has stopped lies
-// before the event, so that the event must not take effect sooner. A TRUNCATE would leave those rows behind.
-func TestField_B40_AnEventComesAfterTheLastRowsOfARemovedOwner(t *testing.T) {
-	e := newEventful(t, 3)
+// A table is dropped and added again while a barrier waits for its owner. The owner may write earlier rows until it stops,
+// so the barrier must wait: a TRUNCATE would otherwise leave those rows behind.
+func TestField_B40_ABarrierComesAfterTheLastRowsOfARemovedOwner(t *testing.T) {
+	e := newBarrierCluster(t, 3)
 	key := e.ddl(20)
 	for _, d := range []fsm.DispatcherID{1, 3, e.trigger} {
 		require.Equal(t, fsm.ReportCounted, e.waits(d, key, alter()))
@@ -708,46 +707,46 @@ func TestField_B40_AnEventComesAfterTheLastRowsOfARemovedOwner(t *testing.T) {
 		missing = append(missing, row.ID)
 	}
 	require.Equal(t, []fsm.DispatcherID{2}, missing)
-	require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportStopped, 2, 0))
+	require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportStopped, 2, 0))
 	require.Equal(t, fsm.BarrierInWriting, e.status(key))
 	require.Equal(t, fsm.ReportCounted, e.writes(key))
-	e.everybodyPasses(key)
+	e.passAll(key)
 }
 
 // B40: a participant waits in a barrier and is removed, or moved. Its stop counts although the barrier is open, and both
 // the first and the next barrier end.
 func TestField_B40_AParticipantLeavesWhileItWaits(t *testing.T) {
-	e := newEventful(t, 3)
+	e := newBarrierCluster(t, 3)
 	key := e.ddl(20)
 	require.Equal(t, fsm.ReportCounted, e.waits(1, key, alter()))
 	require.Equal(t, fsm.ReportCounted, e.waits(2, key, alter()))
 	remove := e.ok(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: 1}).Facts.Operator
 	move := e.ok(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 2, FromAny: true, To: "n3"}).Facts.Operator
-	require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportStopped, 1, 0))
-	require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportStopped, 2, 99), "which claims to be past an event that nobody has written")
+	require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportStopped, 1, 0))
+	require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportStopped, 2, 99), "the report claims a position past an unwritten barrier")
 	for _, op := range []fsm.OpID{remove, move} {
 		row, _ := e.s.Operator(op)
 		if op == remove {
 			require.Equal(t, fsm.OpDone, row.Result)
 		}
 	}
-	require.Equal(t, key.Before(), e.row(2).Position, "what it had said is a fact about its span")
-	require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportRunning, 2, 0))
+	require.Equal(t, key.Before(), e.row(2).Position, "its earlier report still holds for the span")
+	require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportRunning, 2, 0))
 	require.Equal(t, fsm.ReportCounted, e.waits(e.trigger, key, alter()))
-	require.Equal(t, fsm.BarrierCollecting, e.status(key), "dispatcher 3 is missing, nobody else")
+	require.Equal(t, fsm.BarrierCollecting, e.status(key), "only dispatcher 3 is missing")
 	require.Equal(t, fsm.ReportCounted, e.waits(3, key, alter()))
 	require.Equal(t, fsm.ReportCounted, e.writes(key))
-	require.Equal(t, fsm.ReportCounted, e.waits(2, key, alter()), "it has come to the event again")
-	e.everybodyPasses(key)
+	require.Equal(t, fsm.ReportCounted, e.waits(2, key, alter()), "it has reached the barrier again")
+	e.passAll(key)
 
 	next := e.ddl(30)
 	for _, d := range []fsm.DispatcherID{2, 3, e.trigger} {
 		require.Equal(t, fsm.ReportCounted, e.waits(d, next, alter()))
 	}
 	require.Equal(t, fsm.ReportCounted, e.writes(next))
-	e.everybodyPasses(next)
+	e.passAll(next)
 
-	// Everybody leaves: an event that nobody writes and nobody is left for ends unwritten.
+	// A barrier whose participants have all left ends unwritten.
 	last := e.ddl(40)
 	require.Equal(t, fsm.ReportCounted, e.waits(2, last, truncating()))
 	e.ok(&fsm.DropTables{Changefeed: "shop", Tables: []fsm.TableRef{{Schema: "public", Name: "a"}}})
@@ -756,10 +755,10 @@ func TestField_B40_AParticipantLeavesWhileItWaits(t *testing.T) {
 	require.True(t, known)
 	require.Equal(t, fsm.BarrierVoid, record.Result)
 	for _, d := range []fsm.DispatcherID{2, 3} {
-		require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportStopped, d, 0))
+		require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportStopped, d, 0))
 	}
 
-	// The table comes back below it: nobody has written the event, so nobody passes it before it is.
+	// The table is added again below the barrier, which must still be written before it is passed.
 	e.ok(&fsm.AddTables{Changefeed: "shop", Tables: []fsm.TableSpec{{Schema: "public", Name: "a"}}})
 	again := e.spansOf("a")[0].ID
 	e.runs(again, "n1")
@@ -769,9 +768,10 @@ func TestField_B40_AParticipantLeavesWhileItWaits(t *testing.T) {
 	record, _ = e.s.BarrierRecord(last)
 	require.Equal(t, fsm.BarrierWritten, record.Result)
 	e.ok(&fsm.DropTables{Changefeed: "shop", Tables: []fsm.TableRef{{Schema: "public", Name: "a"}}})
-	require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportStopped, again, 0))
+	require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportStopped, again, 0))
 
-	// The whole changefeed is removed, its trigger last: what that still reports is written by nobody, and ends with it.
+	// The changefeed is removed, its trigger last. A barrier that the trigger still reports is not written, and ends with
+	// the changefeed.
 	e.ok(&fsm.AddTables{Changefeed: "shop", Tables: []fsm.TableSpec{{Schema: "public", Name: "b"}}})
 	b := e.spansOf("b")[0].ID
 	e.runs(b, "n1")
@@ -782,10 +782,10 @@ func TestField_B40_AParticipantLeavesWhileItWaits(t *testing.T) {
 		Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{{Schema: "public", Name: "c"}},
 		Add: []fsm.TableSpec{{Schema: "public", Name: "c"}}, Statement: "create table c",
 	}))
-	require.Equal(t, fsm.BarrierCollecting, e.status(never), "no permission while the changefeed goes")
-	require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportStopped, b, 0))
+	require.Equal(t, fsm.BarrierCollecting, e.status(never), "no permission during a removal")
+	require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportStopped, b, 0))
 	require.Zero(t, e.status(never))
-	require.Equal(t, fsm.ReportCounted, e.says(fsm.ReportStopped, e.trigger, 0))
+	require.Equal(t, fsm.ReportCounted, e.ownerReports(fsm.ReportStopped, e.trigger, 0))
 	_, there := e.s.ChangefeedByID(feed.ID)
 	require.False(t, there)
 }
