@@ -119,3 +119,8 @@ func checkRows(t require.TestingT, keys string, before, after []row, own row) {
 		}
 	}
 }
+
+// overlaps reports whether the ranges share a key.
+func (r Range) overlaps(o Range) bool {
+	return (r.End == "" || o.Start < r.End) && (o.End == "" || r.Start < o.End)
+}

@@ -32,11 +32,6 @@ func (p Position) Compare(q Position) int {
 // Range is the key range [Start, End); an empty End has no upper bound.
 type Range struct{ Start, End string }
 
-// overlaps reports whether the ranges share a key.
-func (r Range) overlaps(o Range) bool {
-	return (r.End == "" || o.Start < r.End) && (o.End == "" || r.Start < o.End)
-}
-
 // Owner identifies a claimant. Rows of another cluster or changefeed can be claimed only once released, and resume positions
 // of another run are ignored. Session is informational.
 type Owner struct {
