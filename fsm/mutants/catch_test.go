@@ -94,7 +94,8 @@ var (
 	// detail matches the prose within a line.
 	detail = regexp.MustCompile(` detail=("(\\.|[^"\\])*"|\S+)`)
 	// structured matches lines with facts, a reason or a phase, as opposed to prose.
-	structured = regexp.MustCompile(`(^|[ (])[a-z-]+=\S|: [A-Z][A-Z_]{3,}\b| -> |^\s*(start|stop|changefeed|table|node|op|barrier|write|pass|forget|running|orders|d\d+)\b`)
+	structured = regexp.MustCompile(`(^|[ (])[a-z-]+=\S|: [A-Z][A-Z_]{3,}\b| -> |` +
+		`^\s*(start|stop|changefeed|table|node|op|barrier|write|pass|forget|running|orders|d\d+)\b`)
 )
 
 // appendStructured appends the structured part of a line.

@@ -344,7 +344,7 @@ func processBugs() []seededBug {
 	const (
 		owners = "run --workload ownership --faults kill,pause,one-way --time 20s"
 		racing = "admissions, some sent twice, rows into SQLite"
-		blows  = "kill -9, SIGSTOP, one-way partitions"
+		faults = "kill -9, SIGSTOP, one-way partitions"
 	)
 	return []seededBug{
 		{
@@ -354,7 +354,7 @@ func processBugs() []seededBug {
 				old:  "if p.Request == \"\" {\n\t\treturn\n\t}\n\ts.meta.LastRequest++",
 				new:  "if p != nil {\n\t\treturn\n\t}\n\ts.meta.LastRequest++",
 			},
-			workload: racing, fault: blows, show: byRun(owners, "each request takes effect once"),
+			workload: racing, fault: faults, show: byRun(owners, "each request takes effect once"),
 		},
 		{
 			mutant: mutant{
@@ -363,7 +363,7 @@ func processBugs() []seededBug {
 				old:  "return rejected(OperatorExists, conflict)",
 				new:  "return rejected(OperatorExists, Facts{Dispatcher: inSlot.Dispatcher})",
 			},
-			workload: racing, fault: blows, show: byRun(owners, "one operator a dispatcher"),
+			workload: racing, fault: faults, show: byRun(owners, "one operator a dispatcher"),
 		},
 		{
 			mutant: mutant{
@@ -372,7 +372,7 @@ func processBugs() []seededBug {
 				old:  "if len(sets) > 0 {",
 				new:  "if len(sets) < 0 {",
 			},
-			workload: racing, fault: blows, show: byRun(owners, "the sink holds what the log says"),
+			workload: racing, fault: faults, show: byRun(owners, "the sink holds what the log says"),
 		},
 		{
 			mutant: mutant{
@@ -381,7 +381,7 @@ func processBugs() []seededBug {
 				old:  "return p.resume, apply(ctx, s, p)",
 				new:  "return start, apply(ctx, s, p)",
 			},
-			workload: racing, fault: blows, show: byRun(owners, "each change is delivered once", runnerCheck),
+			workload: racing, fault: faults, show: byRun(owners, "each change is delivered once", runnerCheck),
 		},
 		{
 			mutant: mutant{
@@ -390,7 +390,7 @@ func processBugs() []seededBug {
 				old:  "return min(w.deadline.Boot-now.Boot, w.deadline.Raw-now.Raw)",
 				new:  "return min(w.deadline.Boot-now.Boot, w.deadline.Raw-now.Raw) + time.Hour",
 			},
-			workload: racing, fault: blows, show: byRun(owners, "one open gate a range", "faults do what they are for"),
+			workload: racing, fault: faults, show: byRun(owners, "one open gate a range", "faults do what they are for"),
 		},
 		{
 			mutant: mutant{

@@ -105,7 +105,7 @@ func (m *model) compare(s *fsm.State) error {
 	for _, err := range []error{
 		differ("node", m.nodes, nodes), differ("changefeed", m.feeds, feeds), differ("table", m.tables, tables),
 		differ("dispatcher", m.dispatchers, dispatchers), differ("running operator", m.operators, running),
-		differ("finished operator", m.finished, finished), differ("open event", m.barriers, barriers),
+		differ("finished operator", m.finished, finished), differ("open barrier", m.barriers, barriers),
 		m.compareRecords(s), m.compareNumbers(s), m.compareDerived(s),
 	} {
 		if err != nil {
