@@ -4,6 +4,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -57,15 +58,17 @@ func TestScenarios(t *testing.T) {
 
 // TestEveryReasonIsReached fails on a reason that no script shows.
 func TestEveryReasonIsReached(t *testing.T) {
-	var all strings.Builder
+	shown, comment := map[string]bool{}, regexp.MustCompile(`# .*`)
 	for _, path := range scripts(t) {
 		data, err := os.ReadFile(path)
 		require.NoError(t, err)
-		all.Write(data)
+		for word := range strings.FieldsFuncSeq(comment.ReplaceAllString(string(data), ""), func(r rune) bool { return r != '_' && (r < 'A' || r > 'Z') }) {
+			shown[word] = true
+		}
 	}
 	require.NotEmpty(t, fsm.Reasons())
 	for _, r := range fsm.Reasons() {
-		require.Regexp(t, `[:=,] ?`+r.String()+`\b`, all.String(), "no script of testdata shows %s", r)
+		require.True(t, shown[r.String()], "no script of testdata shows %s", r)
 	}
 }
 

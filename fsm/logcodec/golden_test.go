@@ -52,16 +52,20 @@ func fill(v reflect.Value, n *uint64) {
 func digestOf(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
 
 func everyCommand() []fsm.Command {
-	var all []fsm.Command
+	var all, extended []fsm.Command
 	for kind := fsm.KindBeginTerm; ; kind++ {
 		cmd, ok := fsm.NewCommand(kind)
 		if !ok {
-			return all
+			return append(all, extended...)
 		}
 		n := uint64(kind) * 100
 		fill(reflect.ValueOf(cmd).Elem(), &n)
 		if level, ok := cmd.(*fsm.SetFeatureLevel); ok {
 			level.Level = 1
+		}
+		if set, ok := cmd.(*fsm.SetPolicy); ok { // with and without the trailing fields of level 3
+			extended = append(extended, &fsm.SetPolicy{Policy: set.Policy})
+			set.Policy.Spans = fsm.SpanPolicy{}
 		}
 		all = append(all, cmd)
 	}

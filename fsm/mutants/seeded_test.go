@@ -363,7 +363,7 @@ func processBugs() []seededBug {
 				old:  "return rejected(OperatorExists, conflict)",
 				new:  "return rejected(OperatorExists, Facts{Dispatcher: inSlot.Dispatcher})",
 			},
-			workload: racing, fault: faults, show: byRun(owners, "one operator a dispatcher"),
+			workload: racing, fault: faults, show: byRun(owners, "one operator per dispatcher"),
 		},
 		{
 			mutant: mutant{
@@ -372,7 +372,7 @@ func processBugs() []seededBug {
 				old:  "if len(sets) > 0 {",
 				new:  "if len(sets) < 0 {",
 			},
-			workload: racing, fault: faults, show: byRun(owners, "the sink holds what the log says"),
+			workload: racing, fault: faults, show: byRun(owners, "sink rows match the change log"),
 		},
 		{
 			mutant: mutant{
@@ -390,7 +390,7 @@ func processBugs() []seededBug {
 				old:  "return min(w.deadline.Boot-now.Boot, w.deadline.Raw-now.Raw)",
 				new:  "return min(w.deadline.Boot-now.Boot, w.deadline.Raw-now.Raw) + time.Hour",
 			},
-			workload: racing, fault: faults, show: byRun(owners, "one open gate a range", "faults do what they are for"),
+			workload: racing, fault: faults, show: byRun(owners, "one writer per range", "faults take effect"),
 		},
 		{
 			mutant: mutant{
@@ -400,7 +400,7 @@ func processBugs() []seededBug {
 				new:  "if e := t.pairs[p]; e != nil && !e.ended {",
 			},
 			workload: "rows into SQLite without checks", fault: "agents that cannot open files and whose messages are delayed",
-			show: byRun("case start-ordered-again --time 60s", "a start is obeyed at most once"),
+			show: byRun("case start-ordered-again --time 60s", "each epoch starts at most once"),
 		},
 		{
 			mutant: mutant{
@@ -410,7 +410,7 @@ func processBugs() []seededBug {
 				new:  "emit(&v.history, yield) &&",
 			},
 			workload: "admissions", fault: "servers are killed and start from snapshots",
-			show: byRun("replay --short", runnerCheck, "equal log, equal state", "acknowledged verdicts stand"),
+			show: byRun("replay --short", runnerCheck, "state hashes match", "acknowledged verdicts are durable"),
 		},
 	}
 }

@@ -17,37 +17,37 @@ func (m *model) serverCount() (n int) {
 	return n
 }
 
-func (m *model) announce(id fsm.ServerID, level uint32, directory string) answer {
+func (m *model) announce(id fsm.ServerID, level uint32, directory string) modelVerdict {
 	if m.servers[id].removed {
-		return no(fsm.ServerRemoved)
+		return reject(fsm.ServerRemoved)
 	}
 	m.servers[id] = server{level: level, directory: directory}
-	return yes()
+	return accept()
 }
 
-func (m *model) joinServer(c *fsm.JoinServer) answer {
+func (m *model) joinServer(c *fsm.JoinServer) modelVerdict {
 	if m.level < fsm.Level3 {
-		return no(fsm.FeatureLevel)
+		return reject(fsm.FeatureLevel)
 	}
 	if s, ok := m.servers[c.Server]; ok && !s.removed && s.directory != c.Directory && (s.directory != "" || !c.Member) {
-		return no(fsm.ServerExists)
+		return reject(fsm.ServerExists)
 	}
 	return m.announce(c.Server, c.HighestLevel, c.Directory)
 }
 
-func (m *model) removeServer(c *fsm.RemoveServer) answer {
+func (m *model) removeServer(c *fsm.RemoveServer) modelVerdict {
 	if m.level < fsm.Level3 {
-		return no(fsm.FeatureLevel)
+		return reject(fsm.FeatureLevel)
 	}
 	s, ok := m.servers[c.Server]
 	if !ok {
-		return no(fsm.UnknownServer)
+		return reject(fsm.UnknownServer)
 	}
 	if c.Done {
 		s.removed = true
 	}
 	m.servers[c.Server] = s
-	return yes()
+	return accept()
 }
 
 func (w *world) membershipCommand() fsm.Command {

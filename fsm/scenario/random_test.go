@@ -89,9 +89,9 @@ func TestRandomLogsCoverAllOutcomes(t *testing.T) {
 				}
 				verdicts[fmt.Sprintf("%s %v", e.Proposals[i].Command.Kind(), v.OK())]++
 			}
-			for op := range s.FinishedOperators() {
-				results[op.Result]++
-			}
+		}
+		for op := range s.FinishedOperators() {
+			results[op.Result]++
 		}
 	}
 	t.Logf("cells %v, reasons %v, results %v", cells, reasons, results)
