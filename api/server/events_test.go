@@ -391,6 +391,8 @@ func TestPoliciesAreReadAndReplaced(t *testing.T) {
 			m.Set(f, protoreflect.ValueOfUint64(uint64(1000+i)))
 		}
 	}
+	setLevel(t, c, fsm.Level3)
+	*p.SplitRowsPerSecond, *p.LoadWindowMs = 8000, 20_000
 	_, err = cl.SetPolicy(ctx, &weirv1.SetPolicyRequest{Policy: p})
 	require.NoError(t, err)
 	back, err := cl.Policy(ctx, nil)
