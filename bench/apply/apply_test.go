@@ -25,7 +25,7 @@ func TestWavesKeepInvariantsAndTheNumberOfDispatchers(t *testing.T) {
 		require.Equal(t, count, w.state.DispatcherCount())
 	}
 	for d := range w.state.Dispatchers() {
-		require.Zero(t, d.Slot, "every story has ended")
+		require.Zero(t, d.Slot, "every operator has finished")
 	}
 	for _, kind := range []fsm.CommandKind{
 		fsm.KindAdmitOperator, fsm.KindReportPlacements, fsm.KindCancelOperator, fsm.KindDropTables, fsm.KindAddTables, fsm.KindTick,
@@ -34,7 +34,7 @@ func TestWavesKeepInvariantsAndTheNumberOfDispatchers(t *testing.T) {
 	}
 }
 
-func TestEqualSeedsPlayEqualCommands(t *testing.T) {
+func TestEqualSeedsProduceEqualCommands(t *testing.T) {
 	a, b := newWorld(400, 3), newWorld(400, 3)
 	a.setPolicy(func(*fsm.Policy) {})
 	b.setPolicy(func(*fsm.Policy) {})
@@ -57,7 +57,7 @@ func TestViewsChangeNothingButTheCost(t *testing.T) {
 	require.Greater(t, with.Allocations, without.Allocations)
 }
 
-func TestWarmingFillsThePast(t *testing.T) {
+func TestWarmUpFillsTheHistory(t *testing.T) {
 	w := newWorld(300, 1)
 	w.warm(20_000)
 	p := w.state.Meta().Policy
@@ -68,12 +68,12 @@ func TestWarmingFillsThePast(t *testing.T) {
 	require.Equal(t, int(p.KeepOperators), finished)
 }
 
-func TestBoundsNameWhatIsBroken(t *testing.T) {
+func TestExceededBoundsAreReported(t *testing.T) {
 	b := fullBounds()
 	first := row{dispatchers: 1000, instructions: 1000, nanoseconds: 1000, allocations: 1, heap: heap{Built: 9000, Restored: 9000}}
 	last := row{dispatchers: 1_000_000, instructions: 1300, nanoseconds: 3000, allocations: 2, heap: heap{Built: 250, Restored: 250}}
 	lines, ok := b.verdicts([]row{first, last})
-	require.True(t, ok, "what equals its bound holds: %q", lines)
+	require.True(t, ok, "a value equal to its bound passes: %q", lines)
 	require.Len(t, lines, 5)
 	for name, spoil := range map[string]func(*row){
 		"instructions": func(r *row) { r.instructions = 1301 },
@@ -105,9 +105,10 @@ func TestOutsideOfValgrindRequestsDoNothing(t *testing.T) {
 	tool.stop()
 }
 
-func TestArgumentsThatMakeNoSense(t *testing.T) {
+func TestInvalidArgumentsAreRejected(t *testing.T) {
 	for _, args := range [][]string{
-		{"-sizes", "1000,1000"}, {"-sizes", "10"}, {"-sizes", "many"}, {"-batch", "0"}, {"-waves", "0"}, {"-rounds", "0"}, {"-history", "0"}, {"-views", "-1"},
+		{"-sizes", "1000,1000"}, {"-sizes", "10"}, {"-sizes", "many"}, {"-batch", "0"}, {"-waves", "0"},
+		{"-rounds", "0"}, {"-history", "0"}, {"-views", "-1"},
 	} {
 		_, err := parse(args)
 		require.Error(t, err, "%q", args)

@@ -16,7 +16,8 @@ func TestParse(t *testing.T) {
 	for uri, why := range map[string]string{
 		"mysql://h/d": "does not begin with postgres://", "postgres:///d": "missing host", "postgres://u@/d": "missing host",
 		"postgres://h": "missing database", "postgres://h/": "missing database", "postgres://h/a/b": "missing database",
-		"postgres://h/d?speed=1": `option "speed" is unknown`, "postgres://h/d?%zz": "invalid query string", "postgres://%zz@h/d": "invalid escape",
+		"postgres://h/d?speed=1": `option "speed" is unknown`, "postgres://h/d?%zz": "invalid query string",
+		"postgres://%zz@h/d":      "invalid escape",
 		"postgres://u:secret@h/d": "it contains a password",
 	} {
 		_, err := address.Parse(uri, "postgres")
@@ -40,7 +41,8 @@ func TestPasswords(t *testing.T) {
 		require.Equal(t, shown, address.WithoutPassword(uri))
 	}
 	for _, uri := range []string{
-		"sqlite:/a/b:c@d.db?ledger=true", "wal2json:C:/x@y", "postgres://u@h:5432/d?passfile=/home/weir/.pgpass", "postgres://h:5432/d", "postgres://[::1]:5432/d", "",
+		"sqlite:/a/b:c@d.db?ledger=true", "wal2json:C:/x@y", "postgres://u@h:5432/d?passfile=/home/weir/.pgpass",
+		"postgres://h:5432/d", "postgres://[::1]:5432/d", "",
 	} {
 		require.False(t, address.HoldsPassword(uri), uri)
 		require.Equal(t, uri, address.WithoutPassword(uri))

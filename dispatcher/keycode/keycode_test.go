@@ -115,14 +115,21 @@ func TestEqualNumbersHaveEqualKeys(t *testing.T) {
 	}
 	require.Equal(t, encode(t, []string{"double precision"}, []string{"-0"}), encode(t, []string{"double precision"}, []string{"0"}))
 	require.Equal(t, encode(t, []string{"real"}, []string{"0.1"}), encode(t, []string{"real"}, []string{"0.10000000149011612"}))
-	require.NotEqual(t, encode(t, []string{"double precision"}, []string{"0.1"}), encode(t, []string{"double precision"}, []string{"0.10000000149011612"}))
+	require.NotEqual(t, encode(t, []string{"double precision"}, []string{"0.1"}),
+		encode(t, []string{"double precision"}, []string{"0.10000000149011612"}))
 }
 
 func TestOrderByTable(t *testing.T) {
 	for declared, ordered := range map[string][]string{
-		"boolean":          {null, "false", "true"},
-		"bigint":           {null, "-9223372036854775808", "-9007199254740993", "-9007199254740992", "-1", "0", "1", "9007199254740992", "9007199254740993", "9223372036854775807"},
-		"numeric":          {null, "-Infinity", "-1e400", "-100", "-99.99", "-10.01", "-10", "-0.1", "-0.09", "-1e-300", "0", "1e-300", "0.09", "0.1", "0.101", "0.11", "1", "9.99", "10", "99", "100", "100.5", "1e400", "Infinity", "NaN"},
+		"boolean": {null, "false", "true"},
+		"bigint": {
+			null, "-9223372036854775808", "-9007199254740993", "-9007199254740992", "-1", "0", "1", "9007199254740992",
+			"9007199254740993", "9223372036854775807",
+		},
+		"numeric": {
+			null, "-Infinity", "-1e400", "-100", "-99.99", "-10.01", "-10", "-0.1", "-0.09", "-1e-300", "0", "1e-300",
+			"0.09", "0.1", "0.101", "0.11", "1", "9.99", "10", "99", "100", "100.5", "1e400", "Infinity", "NaN",
+		},
 		"double precision": {null, "-Infinity", "-1e308", "-1.5", "-5e-324", "0", "5e-324", "0.1", "1.5", "1e308", "Infinity", "NaN"},
 		"text":             {null, "", "\x00", "\x00\x00", "\x00a", "\x01", "a", "a\x00", "a\x00b", "a\x01", "ab", "b", "é", "\U0001F600"},
 		"bytea":            {null, "", "\x00", "\x00\x01", "\x01", "\xff", "\xff\xff"},
@@ -134,7 +141,7 @@ func TestOrderByTable(t *testing.T) {
 	}
 }
 
-func TestValuesThatDoNotFitTheirTypeAreRefused(t *testing.T) {
+func TestValuesThatDoNotFitTheirTypeAreRejected(t *testing.T) {
 	for declared, bad := range map[string][]string{
 		"boolean": {"t", "", "TRUE"},
 		"integer": {"", "1.5", "9223372036854775808", "1e3", "x", " 1"},
@@ -171,7 +178,7 @@ func TestParse(t *testing.T) {
 	require.Less(t, lowest, word)
 }
 
-func TestParseRefusals(t *testing.T) {
+func TestParseRejections(t *testing.T) {
 	types := []string{"bigint", "text"}
 	for text, reason := range map[string]string{
 		"":                    "value is empty",
@@ -192,8 +199,10 @@ func TestParseRefusals(t *testing.T) {
 	require.ErrorContains(t, err, "hex digits")
 }
 
-func TestDescribeOfBytesThatAreNoKey(t *testing.T) {
-	for _, key := range []string{"\x00", "\x20abc", "\x40abc", "\x40a\x00\x07", "\x28", "\x28\x28\x80", "\x28\x28\x80\x00\x00\x01\xff\x00", "\x10\x02", "\x30", "\xff"} {
+func TestDescribeInvalidKeys(t *testing.T) {
+	for _, key := range []string{
+		"\x00", "\x20abc", "\x40abc", "\x40a\x00\x07", "\x28", "\x28\x28\x80", "\x28\x28\x80\x00\x00\x01\xff\x00", "\x10\x02", "\x30", "\xff",
+	} {
 		require.Equal(t, "invalid:"+hex.EncodeToString([]byte(key)), Describe(key))
 	}
 }
@@ -243,7 +252,10 @@ func genDecimal(t *rapid.T) string {
 func kinds() []generated {
 	alphabet := rapid.StringOfN(rapid.SampledFrom([]rune{0, 1, 'a', 'b', 0xFF, 0x10FFFF}), 0, 5, -1)
 	return []generated{
-		{"bigint", func(t *rapid.T) string { return strconv.FormatInt(rapid.Int64().Draw(t, "int"), 10) }, func(a, b string) int { return rat(a).Cmp(rat(b)) }},
+		{
+			"bigint", func(t *rapid.T) string { return strconv.FormatInt(rapid.Int64().Draw(t, "int"), 10) },
+			func(a, b string) int { return rat(a).Cmp(rat(b)) },
+		},
 		{"numeric", genDecimal, func(a, b string) int { return rat(a).Cmp(rat(b)) }},
 		{"double precision", func(t *rapid.T) string {
 			bits := rapid.Uint64().Draw(t, "bits")
@@ -326,7 +338,7 @@ func sign(v int) int {
 	}
 }
 
-func TestWhatIsDescribedParsesBack(t *testing.T) {
+func TestDescribeAndParseRoundTrip(t *testing.T) {
 	all := kinds()
 	rapid.Check(t, func(t *rapid.T) {
 		k := make([]generated, rapid.IntRange(1, 4).Draw(t, "arity"))

@@ -40,7 +40,8 @@ func TestMessages(t *testing.T) {
 		{"ALTER TABLE", "public.t", "alter table t replica identity using index t_pkey", "nothing "},
 		{
 			"ALTER TABLE", "public.t", "alter table t replica identity using index by_mail",
-			"unsupported public.t: the log may no longer identify updated and deleted rows by their primary key; use REPLICA IDENTITY DEFAULT or FULL",
+			"unsupported public.t: the log may no longer identify updated and deleted rows by their primary key; use REPLICA " +
+				"IDENTITY DEFAULT or FULL",
 		},
 		// one statement, several commands
 		{"CREATE SEQUENCE", "public.t_id_seq", "create table t(id serial primary key)", "nothing "},
@@ -63,13 +64,28 @@ func TestMessages(t *testing.T) {
 		},
 		{"", "", "begin; alter table a add x int; commit", "alter table public.a; add x integer"},
 		// DDL nested in another statement
-		{"CREATE TABLE", "public.p1", "select make_partition(1)", "unsupported : the command tag is CREATE TABLE, but the command ran inside another statement; run it as a separate statement"},
-		{"ALTER TABLE", "public.p1", "do $$ begin execute 'alter table p1 add x int'; end $$", "unsupported : the command tag is ALTER TABLE, but the command ran inside another statement; run it as a separate statement"},
-		{"ALTER TABLE", "public.p1", "create table x(y int)", "unsupported : the command tag is ALTER TABLE, but the command ran inside another statement; run it as a separate statement"},
+		{
+			"CREATE TABLE", "public.p1", "select make_partition(1)",
+			"unsupported : the command tag is CREATE TABLE, but the command ran inside another statement; run it as a separate statement",
+		},
+		{
+			"ALTER TABLE", "public.p1", "do $$ begin execute 'alter table p1 add x int'; end $$",
+			"unsupported : the command tag is ALTER TABLE, but the command ran inside another statement; run it as a separate statement",
+		},
+		{
+			"ALTER TABLE", "public.p1", "create table x(y int)",
+			"unsupported : the command tag is ALTER TABLE, but the command ran inside another statement; run it as a separate statement",
+		},
 		{"DROP TABLE", "public.p1", "select drop_partition(1)", "drop table public.p1"},
 		{"DROP TABLE", `s."P 1"`, "", "drop table s.P 1"},
-		{"DROP TABLE", "", "select drop_partition(1)", "unsupported : the command tag is DROP TABLE, but the command ran inside another statement; run it as a separate statement"},
-		{"CREATE TABLE AS", "public.t", "create table t as select 1", "unsupported public.t: its columns and rows come from a query, and the log does not carry those rows as changes"},
+		{
+			"DROP TABLE", "", "select drop_partition(1)",
+			"unsupported : the command tag is DROP TABLE, but the command ran inside another statement; run it as a separate statement",
+		},
+		{
+			"CREATE TABLE AS", "public.t", "create table t as select 1",
+			"unsupported public.t: its columns and rows come from a query, and the log does not carry those rows as changes",
+		},
 		{"SELECT INTO", "public.t", "select 1 as x into t", "unsupported : its effect on tables cannot be determined from its text"},
 		{"CREATE TABLE", "public.t", "", "unsupported : the message contains no statement"},
 	} {
@@ -79,7 +95,7 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-func TestContentThatIsNoObjectIsTheStatement(t *testing.T) {
+func TestPlainTextContentIsTheStatement(t *testing.T) {
 	for _, content := range []string{"drop table a", `{"other":1}`, "[]", "", `"x"`} {
 		require.Equal(t, Message{SQL: content}, ParseMessage(content))
 	}
@@ -88,15 +104,31 @@ func TestContentThatIsNoObjectIsTheStatement(t *testing.T) {
 	require.Equal(t, "drop table x", Message{Tag: "DROP TABLE", Object: "public.x", SQL: "drop table x\n"}.Text())
 }
 
-func TestSpecsSayWhatTheStateMachineMustKnow(t *testing.T) {
+func TestBarrierSpecsOfChanges(t *testing.T) {
 	for _, c := range []struct {
 		sql  string
 		want fsm.BarrierSpec
 	}{
-		{"create table a(x int primary key)", fsm.BarrierSpec{Tables: []fsm.TableRef{ref("public", "a")}, Add: []fsm.TableSpec{{Schema: "public", Name: "a"}}}},
-		{"drop table a, s.b", fsm.BarrierSpec{Tables: []fsm.TableRef{ref("public", "a"), ref("s", "b")}, Drop: []fsm.TableRef{ref("public", "a"), ref("s", "b")}}},
-		{"alter table a rename to b", fsm.BarrierSpec{Tables: []fsm.TableRef{ref("public", "a"), ref("public", "b")}, Rename: []fsm.TableRename{{From: ref("public", "a"), To: ref("public", "b")}}}},
-		{"alter table a set schema s", fsm.BarrierSpec{Tables: []fsm.TableRef{ref("public", "a"), ref("s", "a")}, Rename: []fsm.TableRename{{From: ref("public", "a"), To: ref("s", "a")}}}},
+		{
+			"create table a(x int primary key)",
+			fsm.BarrierSpec{Tables: []fsm.TableRef{ref("public", "a")}, Add: []fsm.TableSpec{{Schema: "public", Name: "a"}}},
+		},
+		{
+			"drop table a, s.b", fsm.BarrierSpec{
+				Tables: []fsm.TableRef{ref("public", "a"), ref("s", "b")}, Drop: []fsm.TableRef{ref("public", "a"), ref("s", "b")},
+			},
+		},
+		{
+			"alter table a rename to b", fsm.BarrierSpec{
+				Tables: []fsm.TableRef{ref("public", "a"), ref("public", "b")},
+				Rename: []fsm.TableRename{{From: ref("public", "a"), To: ref("public", "b")}},
+			},
+		},
+		{
+			"alter table a set schema s", fsm.BarrierSpec{
+				Tables: []fsm.TableRef{ref("public", "a"), ref("s", "a")}, Rename: []fsm.TableRename{{From: ref("public", "a"), To: ref("s", "a")}},
+			},
+		},
 		{"alter table a add x int", fsm.BarrierSpec{Tables: []fsm.TableRef{ref("public", "a")}}},
 		{"truncate a, b", fsm.BarrierSpec{Tables: []fsm.TableRef{ref("public", "a"), ref("public", "b")}}},
 		{"create table a as select 1", fsm.BarrierSpec{Tables: []fsm.TableRef{ref("public", "a")}}},
@@ -150,7 +182,7 @@ func TestColumnsAfterAChange(t *testing.T) {
 }
 
 // Every reader parses every statement, so arbitrary nesting must not make parsing slow.
-func TestDeepStatementsAreReadInTime(t *testing.T) {
+func TestDeeplyNestedStatementsParse(t *testing.T) {
 	const n = 50_000
 	for _, sql := range []string{
 		"create table t(a int default " + strings.Repeat("(", n) + strings.Repeat(")", n) + ")",

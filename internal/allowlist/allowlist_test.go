@@ -65,7 +65,9 @@ func TestFiles(t *testing.T) {
 		for _, path := range []string{"ok/x", root + "/ok//x", "alias/new/new/x", "ok/a/../x", "ok/pending", "later/x", "ok/..x"} {
 			cases[prefix+path] = ""
 		}
-		for _, path := range []string{"x", "ok", "later", "ok2/x", "ok/../out/file", "ok/exit/x", "ok/file", "ok/dangling", "ok/dangling/x", "ok/loop", "ok/spiral"} {
+		for _, path := range []string{
+			"x", "ok", "later", "ok2/x", "ok/../out/file", "ok/exit/x", "ok/file", "ok/dangling", "ok/dangling/x", "ok/loop", "ok/spiral",
+		} {
 			cases[prefix+path] = denied
 		}
 	}

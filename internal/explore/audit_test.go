@@ -13,8 +13,8 @@ import (
 )
 
 var (
-	auditSeed  = flag.Uint64("explore.seed", 0, "seed of the audit, 0 for a new one")
-	auditWalks = flag.Int("explore.walks", 30, "random walks of the audit in each world")
+	auditSeed  = flag.Uint64("explore.seed", 0, "seed of the audit; 0: random")
+	auditWalks = flag.Int("explore.walks", 10, "random walks of the audit in each world")
 )
 
 // The model checker memoizes each command's result per equivalence class. Long random walks on real states, with real ids

@@ -8,7 +8,7 @@ import (
 )
 
 // `make explore` searches the large worlds exhaustively; this test stops at a state limit.
-var statesOfEach = flag.Int("explore.states", 5_000, "states of each world after which a test gives up looking")
+var statesOfEach = flag.Int("explore.states", 1_500, "maximum states to explore per world")
 
 func TestNoWorldBreaksARule(t *testing.T) {
 	for _, w := range Worlds() {

@@ -10,7 +10,7 @@ import (
 )
 
 // Each NodeRules bug is seeded in a world where it matters, and the model checker must find a counterexample.
-func TestReview_DutiesOfNodesThatAreLeftOutAreFound(t *testing.T) {
+func TestHazard_SeededNodeBugsAreFound(t *testing.T) {
 	if raceDetector {
 		t.Skip("these searches run without the race detector, in make explore-short: with it they take many minutes")
 	}
@@ -20,13 +20,13 @@ func TestReview_DutiesOfNodesThatAreLeftOutAreFound(t *testing.T) {
 		rules NodeRules
 		rule  string
 	}{
-		{"R01 forgets when it reports", smallWorld, NodeRules{ForgetsOnReport: true}, "one writer per key"},
-		{"R01 forgets the mark", smallWorld, NodeRules{ForgetsMark: true}, "one writer per key"},
-		{"R02 ack of a tick that refused", leaseWorld, NodeRules{AckRefused: true}, "one writer per key"},
-		{"R09 the copy of a lock", leaseWorld, NodeRules{FalseProof: true}, "one writer per key"},
+		{"drops the tombstone on reporting", smallWorld, NodeRules{ForgetsOnReport: true}, "one writer per key"},
+		{"drops the order floor", smallWorld, NodeRules{ForgetsMark: true}, "one writer per key"},
+		{"ack of a rejecting tick", leaseWorld, NodeRules{AckRefused: true}, "one writer per key"},
+		{"copied lock", leaseWorld, NodeRules{FalseProof: true}, "one writer per key"},
 		{"expired before it has paused", leaseWorld, NodeRules{LateFence: true}, "one writer per key"},
-		{"R15 forgets the event when it has spoken", smallEventWorld, NodeRules{ForgetsEvent: true}, "work in progress can finish"},
-		{"R17 waiting counts as past", syncWorld, NodeRules{WaitsBeyond: true}, "the watermark is never ahead of the sink"},
+		{"forgets the barrier after reporting", smallEventWorld, NodeRules{ForgetsEvent: true}, "work in progress can finish"},
+		{"waiting counts as passed", syncWorld, NodeRules{WaitsBeyond: true}, "the watermark is never ahead of the sink"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := c.world()

@@ -28,17 +28,21 @@ func changes() []change {
 		{
 			id: "R08", file: "watermark.go", world: "event of listed tables", rule: "positions never go back",
 			old: "	return row.Position.Max(feed.Watermark)",
-			new: "	if mutant == \"R08\" { // a counted waiting is forgotten with its placement\n		return feed.Watermark\n	}\n	return row.Position.Max(feed.Watermark)",
+			new: "	if mutant == \"R08\" { // a counted waiting is forgotten with its placement\n		return feed.Watermark\n	}\n" +
+				"	return row.Position.Max(feed.Watermark)",
 		},
 		{
 			id: "R13", file: "barrier_report.go", world: "event of unknown outcome", rule: "work in progress can finish",
 			old: "	case SaidWritten, SaidNotBegun, SaidUnknown:\n",
-			new: "	case SaidWritten, SaidNotBegun, SaidUnknown:\n		if mutant == \"R13\" && row.Phase != Running { // a holder that stops is not heard\n			return ReportInert\n		}\n",
+			new: "	case SaidWritten, SaidNotBegun, SaidUnknown:\n		if mutant == \"R13\" && row.Phase != Running { // a holder that " +
+				"stops is not heard\n			return ReportInert\n		}\n",
 		},
 		{
-			id: "R16", file: "barrier_effects.go", world: "schema change and sync point at one ts", rule: "a table added by a barrier starts at that barrier",
-			old: "		s.addTable(feed, spec, b.Key.At, x)",
-			new: "		at := b.Key.At\n		if mutant == \"R16\" { // a table that an event adds starts after everything at its ts\n			at = At(at.TS)\n		}\n		s.addTable(feed, spec, at, x)",
+			id: "R16", file: "barrier_effects.go", world: "schema change and sync point at one ts",
+			rule: "a table added by a barrier starts at that barrier",
+			old:  "		s.addTable(feed, spec, b.Key.At, x)",
+			new: "		at := b.Key.At\n		if mutant == \"R16\" { // a table that an event adds starts after everything at its ts\n" +
+				"			at = At(at.TS)\n		}\n		s.addTable(feed, spec, at, x)",
 		},
 		{
 			id: "I11", file: "barrier.go", world: "event of listed tables", rule: "a barrier is written only after all dispatchers reach it",
@@ -53,7 +57,8 @@ func changes() []change {
 		{
 			id: "R07 numbers", file: "generation.go", world: "restore twice", rule: "no number is issued in two generations",
 			old: "	s.meta.LastIncarnation = Incarnation(token(m.Generation, 0))",
-			new: "	if mutant != \"R07 numbers\" || m.Why == GenerationBootstrap { // incarnations go on from those of the backup\n		s.meta.LastIncarnation = Incarnation(token(m.Generation, 0))\n	}",
+			new: "	if mutant != \"R07 numbers\" || m.Why == GenerationBootstrap { // incarnations go on from those of the backup\n" +
+				"		s.meta.LastIncarnation = Incarnation(token(m.Generation, 0))\n	}",
 		},
 		{
 			id: "CAS", file: "node.go", world: "leases and registrations", rule: "stale input changes nothing",
@@ -70,9 +75,9 @@ func changes() []change {
 
 // Each seeded state machine bug must produce the expected violation and a script. The state machine's own invariants, which
 // would catch some of them first, are disabled.
-func TestReview_BrokenRulesOfTheStateMachineAreFound(t *testing.T) {
+func TestHazard_SeededStateMachineBugsAreFound(t *testing.T) {
 	if testing.Short() || raceDetector {
-		t.Skip("builds the explorer anew and searches with it: make explore-short")
+		t.Skip("rebuilds and runs the model checker: make explore-short")
 	}
 	binary := brokenExplorer(t)
 	for _, c := range changes() {
@@ -106,7 +111,7 @@ func brokenExplorer(t *testing.T) string {
 			require.NoError(t, err)
 			texts[c.file] = string(source)
 		}
-		require.Equal(t, 1, strings.Count(texts[c.file], c.old), "%s: %s must stand once in %s", c.id, c.old, c.file)
+		require.Equal(t, 1, strings.Count(texts[c.file], c.old), "%s: %s must occur once in %s", c.id, c.old, c.file)
 		texts[c.file] = strings.Replace(texts[c.file], c.old, c.new, 1)
 	}
 	for file, text := range texts {

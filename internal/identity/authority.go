@@ -39,7 +39,8 @@ type Authority struct {
 // CreateAuthority writes a new CA to dir. It never replaces an existing one.
 func CreateAuthority(dir string, now time.Time) (*Authority, error) {
 	files := Files{Cert: filepath.Join(dir, CACert), Key: filepath.Join(dir, CAKey)}
-	if err := files.checkAbsent("a CA is never overwritten: issue certificates from it with `weir tls issue`, or choose another --out"); err != nil {
+	const remedy = "a CA is never overwritten: issue certificates from it with `weir tls issue`, or choose another --out"
+	if err := files.checkAbsent(remedy); err != nil {
 		return nil, err
 	}
 	cert, key, err := generate(&x509.Certificate{
@@ -90,7 +91,8 @@ func (a *Authority) Issue(dir string, now time.Time, validFor time.Duration, rep
 	}
 	for _, id := range ids {
 		if _, ok := Parse(id.String()); !ok {
-			return errorf(ReasonWrongName, "%q cannot be part of a DNS name; use up to %d ASCII letters, digits, hyphens, underscores and inner dots", id.Name, maxName)
+			return errorf(ReasonWrongName, "%q cannot be part of a DNS name; use up to %d ASCII letters, digits, hyphens, "+
+				"underscores and inner dots", id.Name, maxName)
 		}
 		if err := id.FilesIn(dir).checkAbsent("add --force to renew the certificate"); err != nil && !replace {
 			return err
@@ -154,8 +156,10 @@ func WriteBundle(out string, inputs ...string) (int, error) {
 	if _, err := readBundle(out); err != nil && exists(out) {
 		return 0, errorf(ReasonFileExists, "%s exists and is not a CA bundle; choose another --out", out)
 	}
-	if a, err := LoadAuthority(filepath.Dir(out)); err == nil && filepath.Base(out) == CACert && !slices.ContainsFunc(bundle, a.bundle[0].Equal) {
-		return 0, errorf(ReasonFileExists, "%s belongs to the %s beside it, and a CA is never overwritten; move that key away or choose another --out", out, CAKey)
+	if a, err := LoadAuthority(filepath.Dir(out)); err == nil && filepath.Base(out) == CACert &&
+		!slices.ContainsFunc(bundle, a.bundle[0].Equal) {
+		return 0, errorf(ReasonFileExists,
+			"%s belongs to the %s beside it, and a CA is never overwritten; move that key away or choose another --out", out, CAKey)
 	}
 	return len(bundle), writeFile(out, encodeCertificates(bundle...), 0o644, true)
 }

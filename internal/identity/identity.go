@@ -58,7 +58,8 @@ func (id Identity) Require(name string, roles ...Role) error {
 	case id.Name == name:
 		return nil
 	}
-	return errorf(reason, "certificate %s cannot act as %s %q; use the certificate from: weir tls issue %s %s", id, roles[0], name, roles[0], name)
+	return errorf(reason, "certificate %s cannot act as %s %q; use the certificate from: weir tls issue %s %s",
+		id, roles[0], name, roles[0], name)
 }
 
 // identities returns the distinct identities among a certificate's DNS names. A usable certificate has exactly one.

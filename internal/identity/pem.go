@@ -30,7 +30,8 @@ func readFile(flag, path string) (file, error) {
 		_ = r.Close()
 	}
 	if err != nil {
-		return f, f.invalid("cannot be read (" + err.Error() + "); check the path and its permissions, or create it with `weir tls ca` and `weir tls issue`")
+		return f, f.invalid("cannot be read (" + err.Error() + "); check the path and its permissions, or create it with `weir " +
+			"tls ca` and `weir tls issue`")
 	}
 	f.data = string(data)
 	return f, nil
@@ -138,7 +139,8 @@ func keyPair(certFile, keyFile file) ([]*x509.Certificate, crypto.Signer, error)
 		return ok && public.Equal(key.Public())
 	})
 	if i < 0 {
-		return nil, nil, keyFile.invalid("is not the key of " + describe(certs[0]) + " in " + certFile.name + "; use the two files that were issued together")
+		return nil, nil, keyFile.invalid("is not the key of " + describe(certs[0]) + " in " + certFile.name +
+			"; use the two files that were issued together")
 	}
 	certs[0], certs[i] = certs[i], certs[0]
 	return certs, key, nil

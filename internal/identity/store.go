@@ -219,7 +219,8 @@ func (s *Store) warnOfExpiry() {
 	if set.expiry.Before(leaf.NotAfter) {
 		remedy = replaceCA
 	}
-	s.log.Warn("certificate expires soon", "certificate", set.id.String(), "file", s.files.Cert, "expires", timestamp(set.expiry), "remedy", remedy)
+	s.log.Warn("certificate expires soon", "certificate", set.id.String(), "file", s.files.Cert, "expires",
+		timestamp(set.expiry), "remedy", remedy)
 }
 
 // closeUntrusted is needed because TLS verifies a peer only once, and Raft connections and sessions last for months.

@@ -78,7 +78,8 @@ func (t *trust) explain(chain []*x509.Certificate, now time.Time, err error) err
 		}
 	}
 	return errorf(ReasonUntrusted, "%s, issued by %.80q, is not trusted by %s (%v); use the cluster's CA bundle as --tls-ca, append any "+
-		"intermediate CA to the certificate file, or reissue it from the cluster's CA with: %s", describe(leaf), leaf.Issuer, t.path, err, issueCommand(leaf))
+		"intermediate CA to the certificate file, or reissue it from the cluster's CA with: %s", describe(leaf),
+		leaf.Issuer, t.path, err, issueCommand(leaf))
 }
 
 const replaceCA = "create a new CA with `weir tls ca --out DIR` and reissue every certificate"
@@ -88,7 +89,8 @@ func checkDates(cert *x509.Certificate, what, remedy string, now time.Time) erro
 	case now.After(cert.NotAfter):
 		return errorf(ReasonExpired, "%s expired at %s; %s", what, timestamp(cert.NotAfter), remedy)
 	case now.Before(cert.NotBefore):
-		return errorf(ReasonNotYetValid, "%s is not valid until %s; correct this machine's clock, or the issuer's and %s", what, timestamp(cert.NotBefore), remedy)
+		return errorf(ReasonNotYetValid, "%s is not valid until %s; correct this machine's clock, or the issuer's and %s",
+			what, timestamp(cert.NotBefore), remedy)
 	default:
 		return nil
 	}

@@ -99,7 +99,9 @@ func Resolve(ctx context.Context, run Runner, req proto.Message, target Target) 
 		spec, table := r.GetOperator(), target.Tables[0]
 		result, err = run(ctx, &weirv1.Task{
 			Kind: weirv1.TaskKind_TASK_KIND_PLAN_TABLES, Source: target.Source,
-			Tables: []*weirv1.TableSpec{{Schema: table.GetSchema(), Name: table.GetName(), SplitKeys: spec.GetSplitKeys(), SplitAt: spec.GetSplitAt()}},
+			Tables: []*weirv1.TableSpec{
+				{Schema: table.GetSchema(), Name: table.GetName(), SplitKeys: spec.GetSplitKeys(), SplitAt: spec.GetSplitAt()},
+			},
 		})
 		for _, planned := range result.GetTables() {
 			spec.SplitKeys, spec.SplitAt = planned.GetSplitKeys(), nil

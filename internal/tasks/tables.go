@@ -179,7 +179,8 @@ func encodeKeys(at []*weirv1.Key, table *weirv1.SourceTable, checkOrder bool) (k
 			return nil, malformed("table %s: %v", nameOf(table), err)
 		}
 		if checkOrder && key <= previous {
-			return nil, malformed("table %s: key %s does not come after the one before it; write the keys in order", nameOf(table), keycode.Describe(key))
+			return nil, malformed("table %s: key %s does not come after the one before it; write the keys in order",
+				nameOf(table), keycode.Describe(key))
 		}
 		keys, previous = append(keys, key), key
 	}

@@ -160,7 +160,9 @@ func (w *Worker) execute(ctx context.Context, node string, task *weirv1.Task) *w
 func failureOf(task *weirv1.Task, err error) *weirv1.TaskFailure {
 	stop, ok := errors.AsType[*dispatcher.StopError](err)
 	if !ok {
-		stop = &dispatcher.StopError{Reason: planning.ReasonSourceError, Text: strings.Join(strings.Fields(err.Error()), " ")} // drivers use several lines
+		stop = &dispatcher.StopError{
+			Reason: planning.ReasonSourceError, Text: strings.Join(strings.Fields(err.Error()), " "),
+		} // drivers use several lines
 	}
 	f := &weirv1.TaskFailure{Reason: stop.Reason, Detail: strings.ToValidUTF8(stop.Text, "?")}
 	switch stop.Reason {

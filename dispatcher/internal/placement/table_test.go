@@ -18,7 +18,7 @@ func ackOf(p session.Pair, what fsm.ReportKind) []session.ReportedPair {
 	return []session.ReportedPair{{Pair: p, What: what}}
 }
 
-func TestBookRefusesWhateverFallsBehindInTermOrIndex(t *testing.T) {
+func TestTableRejectsOrdersWithAnOlderTermOrIndex(t *testing.T) {
 	b := NewTable()
 	require.True(t, b.Admit(Version{3, 100}))
 	require.True(t, b.Admit(Version{3, 100}), "a state's orders come in several messages")
@@ -28,7 +28,7 @@ func TestBookRefusesWhateverFallsBehindInTermOrIndex(t *testing.T) {
 	require.False(t, b.Admit(Version{5, 100}), "a newer term has the older ones' entries")
 }
 
-func TestBookCountsFromTheAckOfRunningToTheAckOfStopped(t *testing.T) {
+func TestRunningSetSpansFromTheAckOfRunningToTheAckOfStopped(t *testing.T) {
 	b := NewTable()
 	p := session.Pair{Dispatcher: 1, Epoch: 50}
 	require.True(t, b.Start(p, &fsm.Work{}))
@@ -50,7 +50,7 @@ func TestBookCountsFromTheAckOfRunningToTheAckOfStopped(t *testing.T) {
 	require.False(t, b.Admit(Version{3, 102}))
 }
 
-func TestBookTakesALateAckOfRunningIntoTheSet(t *testing.T) {
+func TestLateAckOfRunningJoinsTheSet(t *testing.T) {
 	b := NewTable()
 	p := session.Pair{Dispatcher: 1, Epoch: 50}
 	b.Start(p, &fsm.Work{})
@@ -63,10 +63,10 @@ func TestBookTakesALateAckOfRunningIntoTheSet(t *testing.T) {
 	require.Zero(t, b.SetHash)
 }
 
-func TestBookRepeatsWhenAskedAndInItsOwnTime(t *testing.T) {
+func TestReportsAreRetransmittedOnRequestAndPeriodically(t *testing.T) {
 	b := NewTable()
 	p := session.Pair{Dispatcher: 1, Epoch: 50}
-	require.False(t, b.Stop(p), "unknown: answered, and remembered")
+	require.False(t, b.Stop(p), "an unknown pair is reported and leaves a tombstone")
 	require.False(t, b.Start(p, &fsm.Work{}))
 	want := []fsm.PlacementReport{stoppedReport}
 	require.Equal(t, want, b.Due(0, time.Second, 10))

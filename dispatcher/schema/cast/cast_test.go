@@ -88,7 +88,7 @@ func TestBetween(t *testing.T) {
 				return "(error)"
 			}
 			_, err = keycode.Encode([]dispatcher.Column{{Name: "c", Type: c.to, Value: v}})
-			require.NoError(t, err, "what is returned is a value of the type")
+			require.NoError(t, err, "the result is a value of the type")
 			return v.Text
 		}()
 		require.Equal(t, c.want, got, "%s to %s: %s", c.from, c.to, c.value)
@@ -144,7 +144,9 @@ func TestFill(t *testing.T) {
 		require.NoError(t, err, "%s %s", c.declared, c.text)
 		require.Equal(t, c.want, v.Text, "%s %s", c.declared, c.text)
 	}
-	for _, c := range []schema.Column{{Name: "c", Type: "text"}, {Name: "c", Type: "text", Default: &schema.Literal{Kind: schema.LiteralNull}}} {
+	for _, c := range []schema.Column{
+		{Name: "c", Type: "text"}, {Name: "c", Type: "text", Default: &schema.Literal{Kind: schema.LiteralNull}},
+	} {
 		v, err := Fill(c)
 		require.NoError(t, err)
 		require.Equal(t, dispatcher.KindNull, v.Kind)

@@ -29,7 +29,8 @@ func newFixture(t testing.TB) *sinktest.Fixture {
 	}
 	columns := func(t testing.TB, name, what string) []string {
 		t.Helper()
-		return ask(t, "SELECT "+what+" FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() AND BINARY TABLE_NAME = "+literal(name)+" ORDER BY ORDINAL_POSITION")
+		return ask(t, "SELECT "+what+" FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() "+
+			"AND BINARY TABLE_NAME = "+literal(name)+" ORDER BY ORDINAL_POSITION")
 	}
 	return &sinktest.Fixture{
 		URI: d.URL(), Separator: "?", Fresh: newFixture,

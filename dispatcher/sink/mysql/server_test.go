@@ -22,11 +22,12 @@ import (
 // busy counts the active sessions in the fixture's database.
 func busy(t *testing.T, p *sinktest.Fixture) string {
 	t.Helper()
-	return p.Query(t, "SELECT count(*) FROM information_schema.PROCESSLIST WHERE DB = DATABASE() AND COMMAND <> 'Sleep' AND ID <> CONNECTION_ID()")[0]
+	return p.Query(t, "SELECT count(*) FROM information_schema.PROCESSLIST WHERE DB = DATABASE() AND COMMAND <> 'Sleep' AND "+
+		"ID <> CONNECTION_ID()")[0]
 }
 
 // Close must terminate a write that is blocked on a lock, because the server does not notice that its client is gone.
-func TestCloseEndsWhatRunsAtTheServer(t *testing.T) {
+func TestCloseTerminatesTheServerSession(t *testing.T) {
 	p := newFixture(t)
 	w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
@@ -40,7 +41,8 @@ func TestCloseEndsWhatRunsAtTheServer(t *testing.T) {
 	require.NoError(t, err)
 	result := make(chan error, 1)
 	go func() {
-		result <- w.Write(context.Background(), dispatcher.Batch{Changes: []dispatcher.Change{sinktest.Put(1, "b")}, Resume: sinktest.At(2)}, sinktest.Always)
+		result <- w.Write(context.Background(),
+			dispatcher.Batch{Changes: []dispatcher.Change{sinktest.Put(1, "b")}, Resume: sinktest.At(2)}, sinktest.Always)
 	}()
 	require.Eventually(t, func() bool { return busy(t, p) == "1" }, time.Minute, 10*time.Millisecond)
 	require.NoError(t, w.Close())
@@ -60,7 +62,7 @@ func mustParse(t *testing.T, uri string) location {
 
 // An owner is partitioned during a schema change. Its successor must not run the change concurrently: it kills the old
 // session and continues from the table's current state.
-func TestReview_R14_SuccessorWaitsForTheStatementOfAStaleOwner(t *testing.T) {
+func TestHazard_SuccessorWaitsForTheStatementOfAStaleOwner(t *testing.T) {
 	p := newFixture(t)
 	f := sinktest.NewFeed(t, p, "shop")
 	f.Must(1, "create table t(id bigint primary key, n int)")
@@ -98,13 +100,18 @@ func TestReview_R14_SuccessorWaitsForTheStatementOfAStaleOwner(t *testing.T) {
 }
 
 // An owner fails at each step of a change in turn. Its successor must always complete the change with the same result.
-func TestReview_R14_CutOffAtEveryStep(t *testing.T) {
+func TestHazard_SchemaChangeInterruptedAtEveryStepIsCompleted(t *testing.T) {
 	for statement, want := range map[string]string{
-		"alter table t rename to u":                                    "|id|bigint(20)|NO|source type: bigint, n|int(11)|YES|source type: integer, s|longtext|YES|source type: text; 1|5|a",
-		"alter table t add x text default 'it''s', drop n":             "id|bigint(20)|NO|source type: bigint, s|longtext|YES|source type: text, x|longtext|YES|source type: text|; 1|a|it's",
-		"alter table t alter n type text, alter s type varchar(3)":     "id|bigint(20)|NO|source type: bigint, n|longtext|YES|source type: text, s|longtext|YES|source type: character varying(3)|; 1|5|a",
-		"alter table t alter id type text":                             "id|varchar(768)|NO|source type: text, n|int(11)|YES|source type: integer, s|longtext|YES|source type: text|; 1|5|a",
-		"alter table t drop constraint t_pkey, add primary key (s, n)": "id|bigint(20)|YES|source type: bigint, n|int(11)|NO|source type: integer, s|varchar(760)|NO|source type: text|; 1|5|a",
+		"alter table t rename to u": "|id|bigint(20)|NO|source type: bigint, " +
+			"n|int(11)|YES|source type: integer, s|longtext|YES|source type: text; 1|5|a",
+		"alter table t add x text default 'it''s', drop n": "id|bigint(20)|NO|source type: bigint, " +
+			"s|longtext|YES|source type: text, x|longtext|YES|source type: text|; 1|a|it's",
+		"alter table t alter n type text, alter s type varchar(3)": "id|bigint(20)|NO|source type: bigint, " +
+			"n|longtext|YES|source type: text, s|longtext|YES|source type: character varying(3)|; 1|5|a",
+		"alter table t alter id type text": "id|varchar(768)|NO|source type: text, " +
+			"n|int(11)|YES|source type: integer, s|longtext|YES|source type: text|; 1|5|a",
+		"alter table t drop constraint t_pkey, add primary key (s, n)": "id|bigint(20)|YES|source type: bigint, " +
+			"n|int(11)|NO|source type: integer, s|varchar(760)|NO|source type: text|; 1|5|a",
 	} {
 		t.Run(statement, func(t *testing.T) {
 			steps := 1
@@ -143,7 +150,7 @@ func TestReview_R14_CutOffAtEveryStep(t *testing.T) {
 }
 
 // If a manual change makes the outcome of a rename ambiguous, the barrier needs a manual decision.
-func TestReview_R14_WhatCannotBeTold(t *testing.T) {
+func TestHazard_AmbiguousRenameNeedsADecision(t *testing.T) {
 	p := newFixture(t)
 	f := sinktest.NewFeed(t, p, "shop")
 	f.Must(1, "create table t(id bigint primary key)")
@@ -164,17 +171,18 @@ func TestReview_R14_WhatCannotBeTold(t *testing.T) {
 }
 
 // The first action of a statement cannot be rolled back when the second is rejected.
-func TestHalfOfAChange(t *testing.T) {
+func TestPartlyAppliedSchemaChange(t *testing.T) {
 	p := newFixture(t)
 	f := sinktest.NewFeed(t, p, "shop")
 	f.Must(1, "create table t(id bigint primary key, s text)")
 	sinktest.Write(t, f.Table("t"), 2, sinktest.Rows([]string{"id bigint 1", "s text a"})...)
 	_, err := f.Try(3, "alter table t add x int, alter s type int using length(s)")
-	require.ErrorContains(t, err, "it computes new values of column s by an expression, and the log does not carry them (1 of its steps already committed; inspect the table first)")
+	require.ErrorContains(t, err, "it computes new values of column s by an expression, and the log does not carry them (1 "+
+		"of its steps already committed; inspect the table first)")
 }
 
 // A write must not recreate a dropped table: the implicit commit would separate the rows from their resume position.
-func TestTableThatIsGone(t *testing.T) {
+func TestWriteDoesNotRecreateADroppedTable(t *testing.T) {
 	p := newFixture(t)
 	w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
@@ -187,7 +195,7 @@ func TestTableThatIsGone(t *testing.T) {
 	require.Equal(t, []string{"2|b"}, p.Query(t, "SELECT id, v FROM t"))
 }
 
-func TestServersThatRefuse(t *testing.T) {
+func TestConnectionErrorsNameARemedy(t *testing.T) {
 	d := database.New(t, database.MariaDB)
 	query(t, d, "CREATE USER guest@'127.0.0.1' IDENTIFIED BY 'se\\\\cret'")
 	with := func(change func(*url.URL)) string {
@@ -217,7 +225,8 @@ func TestServersThatRefuse(t *testing.T) {
 	}
 	query(t, d, "GRANT ALL ON "+d.Name+".* TO guest@'127.0.0.1'")
 	file := filepath.Join(t.TempDir(), "weir.cnf")
-	require.NoError(t, os.WriteFile(file, []byte("[mysqld]\npassword=no\n# the agent's\n[client]\nuser = x\npassword = \"se\\\\cret\"\n"), 0o600))
+	require.NoError(t, os.WriteFile(file,
+		[]byte("[mysqld]\npassword=no\n# the agent's\n[client]\nuser = x\npassword = \"se\\\\cret\"\n"), 0o600))
 	for name, uri := range map[string]string{
 		"option file": with(func(u *url.URL) { u.User, u.RawQuery = url.User("guest"), "option-file="+file }),
 		"environment": with(func(u *url.URL) { u.User = url.User("guest") }),
@@ -246,7 +255,9 @@ func TestURIs(t *testing.T) {
 		require.ErrorContains(t, err, text)
 		require.NotContains(t, err.Error(), "secret")
 	}
-	for uri, address := range map[string]string{"mysql://u@h/d": "h:3306", "mysql://u@h:1/d": "h:1", "mysql://u@[::1]/d": "[::1]:3306", "mysql://u@[::1]:2/d?option-file=/x": "[::1]:2"} {
+	for uri, address := range map[string]string{
+		"mysql://u@h/d": "h:3306", "mysql://u@h:1/d": "h:1", "mysql://u@[::1]/d": "[::1]:3306", "mysql://u@[::1]:2/d?option-file=/x": "[::1]:2",
+	} {
 		loc, err := parse(uri)
 		require.NoError(t, err)
 		require.Equal(t, address, loc.config.Addr)

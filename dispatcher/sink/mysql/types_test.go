@@ -25,7 +25,10 @@ func TestTypes(t *testing.T) {
 		{"integer", "int(11)", "2147483647", "2147483647"},
 		{"bigint", "bigint(20)", "-9223372036854775808", "-9223372036854775808"},
 		{"numeric(12,2)", "decimal(12,2)", "6.00", "6.00"},
-		{"numeric(65,30)", "decimal(65,30)", "-12345678901234567890123456789012345.123456789012345678901234567890", "-12345678901234567890123456789012345.123456789012345678901234567890"},
+		{
+			"numeric(65,30)", "decimal(65,30)", "-12345678901234567890123456789012345.123456789012345678901234567890",
+			"-12345678901234567890123456789012345.123456789012345678901234567890",
+		},
 		{"numeric", "decimal(65,30)", "1.5", "1.500000000000000000000000000000"},
 		{"numeric(70,2)", "decimal(65,30)", "2.50", "2.500000000000000000000000000000"},
 		{"real", "double", "0.1", "0.1"},
@@ -101,7 +104,9 @@ func TestKeysCompareByTheirBytes(t *testing.T) {
 	sinktest.Write(t, w, 2, gone)
 	require.Equal(t, []string{"a"}, p.Query(t, "SELECT k FROM t WHERE BINARY k IN ('a', 'A')"))
 	for _, long := range []string{strings.Repeat("ü", 768), strings.Repeat("ü", 769)} {
-		err := w.Write(t.Context(), dispatcher.Batch{Changes: []dispatcher.Change{sinktest.Row(sinktest.Text("k", long))}, Resume: sinktest.At(3)}, sinktest.Always)
+		err := w.Write(t.Context(), dispatcher.Batch{
+			Changes: []dispatcher.Change{sinktest.Row(sinktest.Text("k", long))}, Resume: sinktest.At(3),
+		}, sinktest.Always)
 		if len(long) == 2*768 {
 			require.NoError(t, err)
 			continue
@@ -117,9 +122,10 @@ func TestKeysOfManyColumns(t *testing.T) {
 }
 
 // An existing table is accepted if it stores the source's values losslessly.
-func TestTablesThatAreThere(t *testing.T) {
+func TestExistingTables(t *testing.T) {
 	for columns, text := range map[string]string{
-		"id BIGINT PRIMARY KEY":                                               "no column v, which the source sends as text; add it at the sink: ALTER TABLE `t` ADD COLUMN `v` longtext",
+		"id BIGINT PRIMARY KEY": "no column v, which the source sends as text; " +
+			"add it at the sink: ALTER TABLE `t` ADD COLUMN `v` longtext",
 		"id BIGINT, v TEXT":                                                   "its primary key is (), the source's is (id)",
 		"id BIGINT PRIMARY KEY, v JSON":                                       "", // JSON is a text type in MariaDB
 		"id INT PRIMARY KEY, v TEXT":                                          "column id is declared int",
@@ -145,20 +151,24 @@ func TestTablesThatAreThere(t *testing.T) {
 	p.Query(t, "CREATE TABLE t (k VARCHAR(20) PRIMARY KEY)")
 	w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
-	err := w.Write(t.Context(), dispatcher.Batch{Changes: []dispatcher.Change{sinktest.Row(sinktest.Text("k", "a"))}, Resume: sinktest.At(1)}, sinktest.Always)
+	err := w.Write(t.Context(), dispatcher.Batch{
+		Changes: []dispatcher.Change{sinktest.Row(sinktest.Text("k", "a"))}, Resume: sinktest.At(1),
+	}, sinktest.Always)
 	require.ErrorContains(t, err, "column k is declared varchar(20) collate utf8mb4_general_ci, which would change values")
 }
 
 func TestTableNames(t *testing.T) {
 	for name, want := range map[dispatcher.TableName]string{
-		{Name: "orders"}: "orders", {Schema: "public", Name: "Orders"}: "Orders", {Schema: "sales", Name: "orders"}: "sales.orders", {Name: "a`b"}: "a`b",
+		{Name: "orders"}: "orders", {Schema: "public", Name: "Orders"}: "Orders", {Schema: "sales", Name: "orders"}: "sales.orders",
+		{Name: "a`b"}: "a`b",
 	} {
 		known, err := sinkTable(name)
 		require.NoError(t, err)
 		require.Equal(t, want, known)
 	}
 	for name, why := range map[dispatcher.TableName]string{
-		{Name: ""}: "has no name", {Name: "Weir_x"}: "are reserved", {Name: "a "}: "a trailing space", {Name: "a\x00b"}: "zero byte", {Schema: "s", Name: strings.Repeat("ü", 63)}: "longer than the 64 characters",
+		{Name: ""}: "has no name", {Name: "Weir_x"}: "are reserved", {Name: "a "}: "a trailing space",
+		{Name: "a\x00b"}: "zero byte", {Schema: "s", Name: strings.Repeat("ü", 63)}: "longer than the 64 characters",
 	} {
 		_, err := sinkTable(name)
 		require.Equal(t, "SINK_TABLE_NAME", sinktest.Stop(t, err).Reason)

@@ -37,10 +37,12 @@ func newFixture(t testing.TB) *sinktest.Fixture {
 		Columns: func(t testing.TB, name dispatcher.TableName) []string {
 			return ask(t, `SELECT a.attname || CASE WHEN a.attnum = ANY (i.indkey) THEN ' key' ELSE '' END FROM pg_attribute a
 				LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary
-				WHERE a.attrelid = to_regclass('`+strings.ReplaceAll(table(name), "'", "''")+`') AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`)
+				WHERE a.attrelid = to_regclass('`+strings.ReplaceAll(table(name), "'", "''")+`')
+				AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`)
 		},
 		Layout: func(t testing.TB, table string) string {
-			return strings.Join(ask(t, "SELECT attname, format_type(atttypid, atttypmod), attnotnull FROM pg_attribute WHERE attrelid = to_regclass('"+table+"') AND attnum > 0 AND NOT attisdropped ORDER BY attnum"), ", ")
+			return strings.Join(ask(t, "SELECT attname, format_type(atttypid, atttypmod), attnotnull FROM pg_attribute WHERE "+
+				"attrelid = to_regclass('"+table+"') AND attnum > 0 AND NOT attisdropped ORDER BY attnum"), ", ")
 		},
 		Hex: func(column string) string { return "encode(" + column + ", 'hex')" },
 		Print: func(declared, text string) string {

@@ -20,11 +20,12 @@ import (
 // sessions counts the sink's own sessions that are inside a transaction.
 func sessions(t *testing.T, p *sinktest.Fixture) string {
 	t.Helper()
-	return p.Query(t, "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'weir' AND datname = current_database() AND state <> 'idle'")[0]
+	return p.Query(t, "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'weir' AND datname = "+
+		"current_database() AND state <> 'idle'")[0]
 }
 
 // When Close returns, a write that was blocked on a lock must have ended at the server too.
-func TestCloseEndsWhatRunsAtTheServer(t *testing.T) {
+func TestCloseTerminatesTheServerSession(t *testing.T) {
 	p := newFixture(t)
 	w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
@@ -36,7 +37,8 @@ func TestCloseEndsWhatRunsAtTheServer(t *testing.T) {
 	require.NoError(t, err)
 	result := make(chan error, 1)
 	go func() {
-		result <- w.Write(context.Background(), dispatcher.Batch{Changes: []dispatcher.Change{sinktest.Put(2, "b")}, Resume: sinktest.At(2)}, sinktest.Always)
+		result <- w.Write(context.Background(),
+			dispatcher.Batch{Changes: []dispatcher.Change{sinktest.Put(2, "b")}, Resume: sinktest.At(2)}, sinktest.Always)
 	}()
 	require.Eventually(t, func() bool { return sessions(t, p) == "1" }, time.Minute, 10*time.Millisecond)
 	require.NoError(t, w.Close())
@@ -49,7 +51,7 @@ func TestCloseEndsWhatRunsAtTheServer(t *testing.T) {
 
 // A commit gets no response. Close terminates the session through another connection. If it cannot connect, it still returns
 // in time and reports that the commit may take effect.
-func TestReview_R14_CloseOverACutNetwork(t *testing.T) {
+func TestHazard_CloseDuringAPartition(t *testing.T) {
 	for name, all := range map[string]bool{"one connection": false, "the whole server": true} {
 		t.Run(name, func(t *testing.T) {
 			p := newFixture(t)
@@ -66,13 +68,14 @@ func TestReview_R14_CloseOverACutNetwork(t *testing.T) {
 			checks := 0
 			result, ready := make(chan error, 1), make(chan struct{})
 			go func() {
-				result <- w.Write(context.Background(), dispatcher.Batch{Changes: []dispatcher.Change{sinktest.Put(2, "b")}, Resume: sinktest.At(2)}, func() error {
-					if checks++; checks == 2 {
-						proxy.Freeze(all) // before the commit is sent
-						close(ready)
-					}
-					return nil
-				})
+				result <- w.Write(context.Background(),
+					dispatcher.Batch{Changes: []dispatcher.Change{sinktest.Put(2, "b")}, Resume: sinktest.At(2)}, func() error {
+						if checks++; checks == 2 {
+							proxy.Freeze(all) // before the commit is sent
+							close(ready)
+						}
+						return nil
+					})
 			}()
 			<-ready
 			started := time.Now()
@@ -92,9 +95,10 @@ func TestReview_R14_CloseOverACutNetwork(t *testing.T) {
 	}
 }
 
-func TestServersThatRefuse(t *testing.T) {
+func TestConnectionErrorsNameARemedy(t *testing.T) {
 	d := database.New(t, database.PostgreSQL)
-	query(t, d.URL(), "CREATE ROLE guest LOGIN; REVOKE ALL ON SCHEMA public FROM PUBLIC; CREATE ROLE reader LOGIN; ALTER ROLE reader SET default_transaction_read_only = on; GRANT ALL ON SCHEMA public TO reader")
+	query(t, d.URL(), "CREATE ROLE guest LOGIN; REVOKE ALL ON SCHEMA public FROM PUBLIC; CREATE ROLE reader LOGIN; ALTER "+
+		"ROLE reader SET default_transaction_read_only = on; GRANT ALL ON SCHEMA public TO reader")
 	with := func(change func(*url.URL)) string {
 		u, err := url.Parse(d.URL())
 		require.NoError(t, err)
@@ -126,7 +130,8 @@ func TestServersThatRefuse(t *testing.T) {
 func TestURIs(t *testing.T) {
 	for uri, text := range map[string]string{
 		"sqlite:x": "does not begin with postgres://", "postgres://h": "missing database", "postgres://h/d?speed=1": `option "speed" is unknown`,
-		"postgres://u:secret@h/d":                  "it contains a password, and URIs are replicated and displayed; remove it and put it in the password file",
+		"postgres://u:secret@h/d": "it contains a password, and URIs are replicated and displayed; remove it " +
+			"and put it in the password file",
 		"postgres://u@h/d?password=secret":         "PGPASSWORD",
 		"postgres://h/d?ledger=perhaps":            "true or false",
 		"postgres://h/d?sslmode=perhaps":           "sslmode",

@@ -26,7 +26,8 @@ func TestTriggersAndRulesDoNotFire(t *testing.T) {
 }
 
 func TestTriggersThatFireOnReplicasAreRejected(t *testing.T) {
-	sinktest.RejectsSideEffect(t, newFixture(t), createTrigger+"ALTER TABLE t ENABLE ALWAYS TRIGGER touch", "ALTER TABLE t DISABLE TRIGGER touch")
+	sinktest.RejectsSideEffect(t, newFixture(t), createTrigger+"ALTER TABLE t ENABLE ALWAYS TRIGGER touch",
+		"ALTER TABLE t DISABLE TRIGGER touch")
 	sinktest.RejectsSideEffect(t, newFixture(t), "CREATE RULE keep AS ON UPDATE TO t DO INSTEAD NOTHING", "DROP RULE keep ON t")
 	p := newFixture(t)
 	p.Query(t, "CREATE TABLE t (id bigint PRIMARY KEY, v text) PARTITION BY RANGE (id); CREATE TABLE part PARTITION OF t DEFAULT")

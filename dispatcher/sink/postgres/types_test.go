@@ -61,7 +61,7 @@ func values() [][]string {
 }
 
 // Built-in types are preserved and their values round-trip.
-func TestEveryTypeIsTheUpstreams(t *testing.T) {
+func TestBuiltInTypesArePreserved(t *testing.T) {
 	p := newFixture(t)
 	w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
@@ -96,23 +96,25 @@ func TestEveryTypeIsTheUpstreams(t *testing.T) {
 }
 
 // Enums, domains and extension types are stored as text.
-func TestTypesThatAServerNeedNotKnow(t *testing.T) {
+func TestCustomTypesAreStoredAsText(t *testing.T) {
 	p := newFixture(t)
 	f := sinktest.NewFeed(t, p, "shop")
 	f.Must(1, `create table t(id bigint primary key, mood app.mood default 'ok', moods mood[], at geometry(Point,4326), owner regclass)`)
 	require.Equal(t, "id|bigint|t, mood|text|f, moods|text[]|f, at|text|f, owner|text|f", p.Layout(t, "t"))
 	w := f.Table("t")
-	sinktest.Write(t, w, 2, sinktest.Row(sinktest.ID(1), sinktest.Typed("mood", "app.mood", "sad"), sinktest.Typed("moods", "mood[]", `{sad,"so so"}`), sinktest.Typed("at", "geometry(Point,4326)", "0101")))
+	sinktest.Write(t, w, 2, sinktest.Row(sinktest.ID(1), sinktest.Typed("mood", "app.mood", "sad"),
+		sinktest.Typed("moods", "mood[]", `{sad,"so so"}`), sinktest.Typed("at", "geometry(Point,4326)", "0101")))
 	f.Must(3, "alter table t alter mood type mood2 using mood::text::mood2, add extra mood default 'ok'")
 	require.Equal(t, []string{`1|sad|{sad,"so so"}|0101|ok`}, p.Query(t, "SELECT id, mood, moods, at, extra FROM t"))
 }
 
 // An existing table is accepted if it stores the source's values losslessly.
-func TestTablesThatAreThere(t *testing.T) {
+func TestExistingTables(t *testing.T) {
 	for columns, text := range map[string]string{
-		"id bigint PRIMARY KEY":                                     `no column v, which the source sends as text; add it at the sink: ALTER TABLE "public"."t" ADD COLUMN "v" text`,
-		"id bigint, v text":                                         "its primary key is (), the source's is (id)",
-		"id bigint PRIMARY KEY, v varchar(3)":                       "column v is declared character varying(3), which would change values of the source's type text; declare it text",
+		"id bigint PRIMARY KEY": `no column v, which the source sends as text; add it at the sink: ALTER TABLE "public"."t" ADD COLUMN "v" text`,
+		"id bigint, v text":     "its primary key is (), the source's is (id)",
+		"id bigint PRIMARY KEY, v varchar(3)": "column v is declared character varying(3), which would " +
+			"change values of the source's type text; declare it text",
 		"id integer PRIMARY KEY, v text":                            "column id is declared integer",
 		"id numeric PRIMARY KEY, v varchar, extra int DEFAULT 7":    "",
 		"id bigint PRIMARY KEY, v text, CHECK (v <> 'a')":           `its constraint t_v_check rejects rows`,
@@ -134,18 +136,20 @@ func TestTablesThatAreThere(t *testing.T) {
 	}
 }
 
-func TestValuesThatTheServerDoesNotTake(t *testing.T) {
+func TestValuesThatTheServerRejects(t *testing.T) {
 	p := newFixture(t)
 	w := p.Open(t, p.Sink(t, sinktest.Hooks{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
 	for declared, text := range map[string]string{"integer": "99999999999", "text": "a\x00b", "date": "2026-13-01", "jsonb": "{"} {
-		err := w.Write(t.Context(), dispatcher.Batch{Changes: []dispatcher.Change{sinktest.Row(sinktest.ID(1), sinktest.Typed("v", declared, text))}, Resume: sinktest.At(1)}, sinktest.Always)
+		err := w.Write(t.Context(), dispatcher.Batch{
+			Changes: []dispatcher.Change{sinktest.Row(sinktest.ID(1), sinktest.Typed("v", declared, text))}, Resume: sinktest.At(1),
+		}, sinktest.Always)
 		require.Equal(t, "VALUE_UNSUPPORTED", sinktest.Stop(t, err).Reason, declared)
 	}
 }
 
 // Unlike the other sinks, PostgreSQL can evaluate defaults and USING expressions as the source did.
-func TestWhatOnlyPostgreSQLCanDo(t *testing.T) {
+func TestDefaultsAndUsingExpressionsAreEvaluated(t *testing.T) {
 	for i, c := range []struct{ statement, column, want string }{
 		{"alter table t alter s type int using length(s) * 2", "s", "4; <nil>"},
 		{"alter table t alter s type jsonb using ('[' || length(s) || ']')::jsonb", "s", "[2]; <nil>"},
@@ -183,8 +187,10 @@ func TestTableNames(t *testing.T) {
 	p := newFixture(t)
 	s := p.Sink(t, sinktest.Hooks{})
 	for name, want := range map[dispatcher.TableName]string{
-		{Name: "orders"}: "public.orders", {Schema: "sales", Name: "orders"}: "sales.orders", {Schema: "public", Name: "sales.orders"}: `public."sales.orders"`,
-		{Schema: "a.b", Name: `c"d`}: `"a.b"."c""d"`, {Schema: "order", Name: "select"}: "order.select", {Schema: "Ü b", Name: "X y"}: "Ü b.X y",
+		{Name: "orders"}: "public.orders", {Schema: "sales", Name: "orders"}: "sales.orders",
+		{Schema: "public", Name: "sales.orders"}: `public."sales.orders"`,
+		{Schema: "a.b", Name: `c"d`}:             `"a.b"."c""d"`, {Schema: "order", Name: "select"}: "order.select",
+		{Schema: "Ü b", Name: "X y"}: "Ü b.X y",
 	} {
 		w, err := s.Open(t.Context(), p.Spec(sinktest.Target{Schema: name.Schema, Table: name.Name}))
 		require.NoError(t, err)
@@ -197,7 +203,8 @@ func TestTableNames(t *testing.T) {
 		require.Equal(t, []string{"1"}, p.Query(t, "SELECT id FROM "+quote(name.Ref().Schema)+"."+quote(name.Name)))
 	}
 	for name, why := range map[dispatcher.TableName]string{
-		{Name: ""}: "has no name", {Name: "weir_x"}: "are reserved", {Schema: "pg_catalog", Name: "x"}: "system schema", {Name: "a\x00b"}: "zero byte",
+		{Name: ""}: "has no name", {Name: "weir_x"}: "are reserved", {Schema: "pg_catalog", Name: "x"}: "system schema",
+		{Name: "a\x00b"}: "zero byte",
 	} {
 		_, err := s.Open(t.Context(), dispatcher.SinkSpec{URI: p.URI, Cluster: "c", Changefeed: "f", Table: name})
 		require.Equal(t, "SINK_TABLE_NAME", sinktest.Stop(t, err).Reason)

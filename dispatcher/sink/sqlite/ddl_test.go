@@ -24,7 +24,8 @@ func newFeed(t *testing.T, path string) *feed {
 // layoutOf formats a table's columns, types and primary key.
 func layoutOf(t testing.TB, path, table string) string {
 	t.Helper()
-	return strings.Join(query(t, path, fmt.Sprintf("SELECT name || ' ' || type || CASE WHEN pk > 0 THEN ' key' || pk ELSE '' END FROM pragma_table_info('%s') ORDER BY cid",
+	return strings.Join(query(t, path, fmt.Sprintf("SELECT name || ' ' || type || CASE WHEN pk > 0 THEN ' key' || pk ELSE '' "+
+		"END FROM pragma_table_info('%s') ORDER BY cid",
 		strings.ReplaceAll(table, "'", "''"))), ", ")
 }
 
@@ -35,21 +36,39 @@ func changes() []struct{ statement, layout, rows string } {
 	return []struct{ statement, layout, rows string }{
 		{"truncate t", before, ""},
 		{"alter table t add note text", before + ", note TEXT", "1|5|1.50|a|1|x   |<nil>; 2|<nil>|-0.05|<nil>|0|<nil>|<nil>"},
-		{`alter table t add "größe ""x""" numeric(6,2) not null default 7`, before + `, größe "x" DECIMAL_TEXT`, "1|5|1.50|a|1|x   |7.00; 2|<nil>|-0.05|<nil>|0|<nil>|7.00"},
-		{"alter table t add ok bool default true, add n2 int default -1, drop n", "id INTEGER key1, d DECIMAL_TEXT, s TEXT, b BOOLEAN, c TEXT, ok BOOLEAN, n2 INTEGER", "1|1.50|a|1|x   |1|-1; 2|-0.05|<nil>|0|<nil>|1|-1"},
-		{"alter table t drop column n, drop column if exists nothing", "id INTEGER key1, d DECIMAL_TEXT, s TEXT, b BOOLEAN, c TEXT", "1|1.50|a|1|x   ; 2|-0.05|<nil>|0|<nil>"},
+		{
+			`alter table t add "größe ""x""" numeric(6,2) not null default 7`, before + `, größe "x" DECIMAL_TEXT`,
+			"1|5|1.50|a|1|x   |7.00; 2|<nil>|-0.05|<nil>|0|<nil>|7.00",
+		},
+		{
+			"alter table t add ok bool default true, add n2 int default -1, drop n",
+			"id INTEGER key1, d DECIMAL_TEXT, s TEXT, b BOOLEAN, c TEXT, ok BOOLEAN, n2 INTEGER", "1|1.50|a|1|x   |1|-1; 2|-0.05|<nil>|0|<nil>|1|-1",
+		},
+		{
+			"alter table t drop column n, drop column if exists nothing", "id INTEGER key1, d DECIMAL_TEXT, s TEXT, b BOOLEAN, c TEXT",
+			"1|1.50|a|1|x   ; 2|-0.05|<nil>|0|<nil>",
+		},
 		{"alter table t rename n to \"N 2\"", "id INTEGER key1, N 2 INTEGER, d DECIMAL_TEXT, s TEXT, b BOOLEAN, c TEXT", rows},
 		{"alter table t rename n to \"N\"", "id INTEGER key1, N INTEGER, d DECIMAL_TEXT, s TEXT, b BOOLEAN, c TEXT", rows},
 		{"alter table t rename id to key", "key INTEGER key1, n INTEGER, d DECIMAL_TEXT, s TEXT, b BOOLEAN, c TEXT", rows},
 		{"alter table t alter n type bigint", before, rows},
 		{"alter table t alter s type varchar(20)", before, rows},
 		{"alter table t alter n type text", "id INTEGER key1, n TEXT, d DECIMAL_TEXT, s TEXT, b BOOLEAN, c TEXT", rows},
-		{"alter table t alter n type numeric(8,3), alter d type numeric(8,1)", "id INTEGER key1, n DECIMAL_TEXT, d DECIMAL_TEXT, s TEXT, b BOOLEAN, c TEXT", "1|5.000|1.5|a|1|x   ; 2|<nil>|-0.1|<nil>|0|<nil>"},
-		{"alter table t alter d type int, alter b type text", "id INTEGER key1, n INTEGER, d INTEGER, s TEXT, b TEXT, c TEXT", "1|5|2|a|true|x   ; 2|<nil>|0|<nil>|false|<nil>"},
+		{
+			"alter table t alter n type numeric(8,3), alter d type numeric(8,1)",
+			"id INTEGER key1, n DECIMAL_TEXT, d DECIMAL_TEXT, s TEXT, b BOOLEAN, c TEXT", "1|5.000|1.5|a|1|x   ; 2|<nil>|-0.1|<nil>|0|<nil>",
+		},
+		{
+			"alter table t alter d type int, alter b type text", "id INTEGER key1, n INTEGER, d INTEGER, s TEXT, b TEXT, c TEXT",
+			"1|5|2|a|true|x   ; 2|<nil>|0|<nil>|false|<nil>",
+		},
 		{"alter table t alter n type double precision", "id INTEGER key1, n REAL, d DECIMAL_TEXT, s TEXT, b BOOLEAN, c TEXT", rows},
 		{"alter table t alter c type text", before, "1|5|1.50|a|1|x; 2|<nil>|-0.05|<nil>|0|<nil>"},
 		{"alter table t alter id type text", "id TEXT key1, n INTEGER, d DECIMAL_TEXT, s TEXT, b BOOLEAN, c TEXT", rows},
-		{"alter table t drop constraint t_pkey, add primary key (d, id)", "id INTEGER key2, n INTEGER, d DECIMAL_TEXT key1, s TEXT, b BOOLEAN, c TEXT", rows},
+		{
+			"alter table t drop constraint t_pkey, add primary key (d, id)",
+			"id INTEGER key2, n INTEGER, d DECIMAL_TEXT key1, s TEXT, b BOOLEAN, c TEXT", rows,
+		},
 		{"alter table t drop id", "n INTEGER, d DECIMAL_TEXT, s TEXT, b BOOLEAN, c TEXT", "5|1.50|a|1|x   ; <nil>|-0.05|<nil>|0|<nil>"},
 	}
 }
@@ -91,19 +110,22 @@ func TestChangesOfATable(t *testing.T) {
 			require.Equal(t, c.rows, allRows(t, f.path, "t"), "again under another run")
 			require.Empty(t, query(t, f.path, "SELECT name FROM sqlite_schema WHERE name LIKE 'weir_re%' OR name LIKE 'weir_cast%'"))
 			if !strings.Contains(c.statement, "drop id") {
-				require.Equal(t, []string{"users_index", "users_view"}, query(t, f.path, "SELECT name FROM sqlite_schema WHERE name LIKE 'users%' ORDER BY name"))
+				require.Equal(t, []string{"users_index", "users_view"},
+					query(t, f.path, "SELECT name FROM sqlite_schema WHERE name LIKE 'users%' ORDER BY name"))
 			}
 		})
 	}
 }
 
-func TestNamesOfTablesChange(t *testing.T) {
+func TestTableRenames(t *testing.T) {
 	f := newFeed(t, dbPath(t))
 	create := func(ts uint64, name string) {
 		f.Must(ts, "create table "+name+"(id bigint primary key, v text)")
 	}
 	tables := func() string {
-		return strings.Join(query(t, f.path, "SELECT s.name || '=' || r.source_schema || '.' || r.source_table FROM sqlite_schema s LEFT JOIN weir_tables r ON r.name = s.name COLLATE BINARY WHERE s.type = 'table' AND s.name NOT LIKE 'weir_%' ORDER BY s.name"), " ")
+		return strings.Join(query(t, f.path, "SELECT s.name || '=' || r.source_schema || '.' || r.source_table FROM "+
+			"sqlite_schema s LEFT JOIN weir_tables r ON r.name = s.name COLLATE BINARY WHERE s.type = 'table' AND s.name NOT LIKE "+
+			"'weir_%' ORDER BY s.name"), " ")
 	}
 	create(1, "a")
 	create(2, `s."Größe ""x"""`)
@@ -114,7 +136,8 @@ func TestNamesOfTablesChange(t *testing.T) {
 	f.Must(5, "alter table b rename to \"B\"")
 	f.Must(6, `alter table s."Größe ""x""" set schema public`)
 	require.Equal(t, `B=public.B Größe "x"=public.Größe "x"`, tables())
-	require.Equal(t, []string{"B|id", "B|v", `Größe "x"|id`, `Größe "x"|v`}, query(t, f.path, "SELECT table_name, name FROM weir_columns ORDER BY table_name, name"))
+	require.Equal(t, []string{"B|id", "B|v", `Größe "x"|id`, `Größe "x"|v`},
+		query(t, f.path, "SELECT table_name, name FROM weir_columns ORDER BY table_name, name"))
 	create(7, "a")
 	f.Must(8, `drop table a, "B", "Größe ""x""", unknown`)
 	require.Empty(t, tables())
@@ -127,7 +150,7 @@ func TestNamesOfTablesChange(t *testing.T) {
 	require.Empty(t, tables(), "changes to missing tables are no-ops")
 }
 
-func TestCreateMeetsATable(t *testing.T) {
+func TestCreateOfAnExistingTable(t *testing.T) {
 	path := dbPath(t)
 	query(t, path, "CREATE TABLE fits (id INTEGER PRIMARY KEY, v TEXT, more TEXT)")
 	query(t, path, "CREATE TABLE short (id INTEGER PRIMARY KEY)")
@@ -137,7 +160,9 @@ func TestCreateMeetsATable(t *testing.T) {
 	f.Must(1, "create table fits(id bigint primary key, v text)")
 	require.Equal(t, "id INTEGER key1, v TEXT, more TEXT", layoutOf(t, path, "fits"))
 	f.Must(2, "create table if not exists short(id bigint primary key, v text)")
-	for table, why := range map[string]string{"short": "it has no column v", "typed": "its column v is declared INTEGER, not TEXT", "keyed": "its primary key is (v), not (id)"} {
+	for table, why := range map[string]string{
+		"short": "it has no column v", "typed": "its column v is declared INTEGER, not TEXT", "keyed": "its primary key is (v), not (id)",
+	} {
 		_, err := f.Try(3, "create table "+table+"(id bigint primary key, v text)")
 		require.Equal(t, ReasonDDL, sinktest.Stop(t, err).Reason)
 		require.ErrorContains(t, err, why)
@@ -147,7 +172,7 @@ func TestCreateMeetsATable(t *testing.T) {
 }
 
 // The error names the statement, position, cause and remedy, and the sink is unchanged.
-func TestChangesThatCannotBeMade(t *testing.T) {
+func TestUnsupportedChangesLeaveTheSinkUnchanged(t *testing.T) {
 	for statement, why := range map[string]string{
 		"create table x as select 1":                                      "the log does not carry those rows as changes",
 		"do $$ begin end $$":                                              "its effect on tables cannot be determined from its text",
@@ -177,7 +202,8 @@ func TestChangesThatCannotBeMade(t *testing.T) {
 			rejection := sinktest.Stop(t, err)
 			require.Equal(t, ReasonDDL, rejection.Reason)
 			require.Contains(t, rejection.Text, why)
-			require.Contains(t, rejection.Text, fmt.Sprintf("the schema change %q at position 10/ddl cannot be applied to sqlite:%s", statement, f.path))
+			require.Contains(t, rejection.Text,
+				fmt.Sprintf("the schema change %q at position 10/ddl cannot be applied to sqlite:%s", statement, f.path))
 			require.Equal(t, layout, layoutOf(t, f.path, "t"))
 			require.Equal(t, rows, allRows(t, f.path, "t"))
 			require.Equal(t, metadata, query(t, f.path, "SELECT * FROM weir_columns, weir_tables"))
@@ -210,5 +236,6 @@ func TestChangeOfManyValues(t *testing.T) {
 	require.ErrorIs(t, err, ErrClosed)
 	require.Equal(t, []string{"0"}, query(t, f.path, "SELECT max(n) FROM t"))
 	f.Must(3, "alter table t alter n type numeric(9,1)")
-	require.Equal(t, []string{fmt.Sprintf("%d|%d", len(rows), len(rows))}, query(t, f.path, "SELECT count(*), sum(n = -id || '.0' OR (id = 0 AND n = '0.0')) FROM t"))
+	require.Equal(t, []string{fmt.Sprintf("%d|%d", len(rows), len(rows))},
+		query(t, f.path, "SELECT count(*), sum(n = -id || '.0' OR (id = 0 AND n = '0.0')) FROM t"))
 }

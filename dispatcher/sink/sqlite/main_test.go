@@ -63,7 +63,8 @@ func at(path string) *sinktest.Fixture {
 		Table: func(name dispatcher.TableName) string { return quote(nameOf(name)) },
 		Columns: func(t testing.TB, name dispatcher.TableName) []string {
 			t.Helper()
-			return query(t, path, "SELECT name || CASE WHEN pk > 0 THEN ' key' ELSE '' END FROM pragma_table_info('"+strings.ReplaceAll(nameOf(name), "'", "''")+"') ORDER BY cid")
+			return query(t, path, "SELECT name || CASE WHEN pk > 0 THEN ' key' ELSE '' END "+
+				"FROM pragma_table_info('"+strings.ReplaceAll(nameOf(name), "'", "''")+"') ORDER BY cid")
 		},
 		Layout: func(t testing.TB, table string) string { t.Helper(); return layoutOf(t, path, table) },
 		Hex:    func(column string) string { return "hex(" + column + ")" },
@@ -135,5 +136,6 @@ func query(t testing.TB, path, text string) []string {
 func TestField_B39_TruncateIsNotRepeated(t *testing.T) { sinktest.OneTruncate(t, at(dbPath(t))) }
 
 func TestTriggersAreRejected(t *testing.T) {
-	sinktest.RejectsSideEffect(t, at(dbPath(t)), "CREATE TRIGGER touch AFTER INSERT ON T BEGIN UPDATE t SET v = 'x'; END", "DROP TRIGGER touch")
+	sinktest.RejectsSideEffect(t, at(dbPath(t)), "CREATE TRIGGER touch AFTER INSERT ON T BEGIN UPDATE t SET v = 'x'; END",
+		"DROP TRIGGER touch")
 }

@@ -18,7 +18,8 @@ func TestDeleteWithEveryKindOfKey(t *testing.T) {
 	for declared, values := range map[string][]string{
 		"bigint": {"-9223372036854775808", "-1", "0", "9007199254740993"}, "numeric(20,4)": {"-10.5000", "-9", "2.50", "10.00"},
 		"double precision": {"-1e300", "-0.1", "0", "1.5", "NaN"}, "real": {"-2.5", "0.1", "16777216"}, "text": {"", "a", "a b", "é", "😀"},
-		"boolean": {"false", "true"}, "bytea": {"", "\x00", "\x00\x01", "\xff"}, "timestamp with time zone": {"2026-12-01 13:10:18+00", "2026-12-02 00:00:00+00"},
+		"boolean": {"false", "true"}, "bytea": {"", "\x00", "\x00\x01", "\xff"},
+		"timestamp with time zone": {"2026-12-01 13:10:18+00", "2026-12-02 00:00:00+00"},
 	} {
 		t.Run(declared, func(t *testing.T) {
 			for cut := 1; cut < len(values); cut++ {

@@ -30,8 +30,10 @@ func TestValuesRoundTripExactly(t *testing.T) {
 		ts++
 		pk := sinktest.ID(1)
 		change := dispatcher.Change{Op: dispatcher.OpUpsert, Key: sinktest.Key(sinktest.ID(1)), PK: []dispatcher.Column{pk}, Columns: []dispatcher.Column{
-			pk, sinktest.Typed("i", "bigint", integer), sinktest.Typed("d", "numeric(40,10)", decimal), sinktest.Typed("f", "double precision", float),
-			sinktest.Typed("s", "timestamp with time zone", text), sinktest.Typed("b", "bytea", raw), sinktest.Typed("o", "boolean", strconv.FormatBool(flag)),
+			pk, sinktest.Typed("i", "bigint", integer), sinktest.Typed("d", "numeric(40,10)", decimal),
+			sinktest.Typed("f", "double precision", float),
+			sinktest.Typed("s", "timestamp with time zone", text), sinktest.Typed("b", "bytea", raw),
+			sinktest.Typed("o", "boolean", strconv.FormatBool(flag)),
 			{Name: "n", Type: "text", Value: dispatcher.Value{Kind: dispatcher.KindNull}},
 		}}
 		err := w.Write(background(), dispatcher.Batch{Changes: []dispatcher.Change{change}, Resume: sinktest.At(ts)}, sinktest.Always)
@@ -87,7 +89,9 @@ func TestValuesThatDoNotFit(t *testing.T) {
 	w := at(dbPath(t)).Open(t, newSink(t, Config{}), sinktest.Target{})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
 	sinktest.Write(t, w, 1, sinktest.Put(1, "a"))
-	for declared, text := range map[string]string{"bigint": "9223372036854775808", "integer": "1.5", "double precision": "1e999", "real": "x", "boolean": "maybe"} {
+	for declared, text := range map[string]string{
+		"bigint": "9223372036854775808", "integer": "1.5", "double precision": "1e999", "real": "x", "boolean": "maybe",
+	} {
 		_, err := bind(sinktest.Typed("c", declared, text))
 		require.Equal(t, ReasonValue, sinktest.Stop(t, err).Reason)
 		require.ErrorContains(t, err, "column c of type "+declared)
@@ -96,10 +100,11 @@ func TestValuesThatDoNotFit(t *testing.T) {
 
 func TestTablesThatDoNotFit(t *testing.T) {
 	for schema, text := range map[string]string{
-		"id INTEGER PRIMARY KEY":                             `no column v, which the source sends as text; add it at the sink: ALTER TABLE "t" ADD COLUMN "v" TEXT`,
-		"id INTEGER, v TEXT":                                 "its primary key is (), the source's is (id)",
-		"id INTEGER, v TEXT, PRIMARY KEY (id, v)":            "its primary key is (id, v)",
-		"id INTEGER PRIMARY KEY, v NUMERIC":                  "column v is declared NUMERIC, which would change values of the source's type text; declare it TEXT",
+		"id INTEGER PRIMARY KEY":                  `no column v, which the source sends as text; add it at the sink: ALTER TABLE "t" ADD COLUMN "v" TEXT`,
+		"id INTEGER, v TEXT":                      "its primary key is (), the source's is (id)",
+		"id INTEGER, v TEXT, PRIMARY KEY (id, v)": "its primary key is (id, v)",
+		"id INTEGER PRIMARY KEY, v NUMERIC": "column v is declared NUMERIC, which would change values of the " +
+			"source's type text; declare it TEXT",
 		"id TEXT PRIMARY KEY, v TEXT":                        "column id is declared TEXT",
 		"id INTEGER PRIMARY KEY, v TIMESTAMP":                "column v is declared TIMESTAMP",
 		"id INTEGER PRIMARY KEY, v TEXT, a TEXT NOT NULL":    "",
@@ -145,11 +150,15 @@ func TestCreatedTableHasTheSourcesTypes(t *testing.T) {
 	w := at(path).Open(t, newSink(t, Config{}), sinktest.Target{Table: `odd "name`})
 	sinktest.Claim(t, w, 1, 1, fsm.Position{})
 	pk := []dispatcher.Column{sinktest.Typed("order", "bigint", "1"), sinktest.Typed("line no", "integer", "2")}
-	cols := append(slices.Clone(pk), sinktest.Typed("amount", "numeric(12,2)", "6.00"), sinktest.Typed("f", "real", "1.5"), sinktest.Typed("b", "bytea", "x"), sinktest.Typed("o", "boolean", "true"), sinktest.Typed("at", "timestamp", "now"))
+	cols := append(slices.Clone(pk), sinktest.Typed("amount", "numeric(12,2)", "6.00"), sinktest.Typed("f", "real", "1.5"),
+		sinktest.Typed("b", "bytea", "x"), sinktest.Typed("o", "boolean", "true"), sinktest.Typed("at", "timestamp", "now"))
 	sinktest.Write(t, w, 1, dispatcher.Change{Op: dispatcher.OpDelete, PK: pk})
 	require.Empty(t, query(t, path, `SELECT name FROM pragma_table_info('odd "name')`), "a delete creates nothing")
-	sinktest.Write(t, w, 2, dispatcher.Change{Op: dispatcher.OpUpsert, PK: pk, Columns: pk}, dispatcher.Change{Op: dispatcher.OpUpsert, PK: pk, Columns: cols})
-	require.Equal(t, []string{"order|INTEGER|1|1", "line no|INTEGER|1|2", "amount|DECIMAL_TEXT|0|0", "f|REAL|0|0", "b|BLOB|0|0", "o|BOOLEAN|0|0", "at|TEXT|0|0"},
+	sinktest.Write(t, w, 2, dispatcher.Change{Op: dispatcher.OpUpsert, PK: pk, Columns: pk},
+		dispatcher.Change{Op: dispatcher.OpUpsert, PK: pk, Columns: cols})
+	require.Equal(t, []string{
+		"order|INTEGER|1|1", "line no|INTEGER|1|2", "amount|DECIMAL_TEXT|0|0", "f|REAL|0|0", "b|BLOB|0|0", "o|BOOLEAN|0|0", "at|TEXT|0|0",
+	},
 		query(t, path, `SELECT name, type, "notnull", pk FROM pragma_table_info('odd "name')`))
 	require.Equal(t, []string{"1|2|6.00"}, query(t, path, `SELECT "order", "line no", amount FROM "odd ""name"`))
 }
@@ -183,7 +192,8 @@ func TestTableNames(t *testing.T) {
 		require.Equal(t, ReasonTableName, sinktest.Stop(t, err).Reason)
 		require.ErrorContains(t, err, c.text)
 	}
-	require.Equal(t, []string{"orders|public|orders", "sales.orders|sales|orders"}, query(t, path, "SELECT name, source_schema, source_table FROM weir_tables ORDER BY name"))
+	require.Equal(t, []string{"orders|public|orders", "sales.orders|sales|orders"},
+		query(t, path, "SELECT name, source_schema, source_table FROM weir_tables ORDER BY name"))
 }
 
 func background() context.Context { return context.Background() }

@@ -16,7 +16,8 @@ func TestTablesThatAreNotInTheLog(t *testing.T) {
 	s := newServer(t)
 	s.exec("CREATE TABLE fine (id int PRIMARY KEY)", "CREATE TABLE keyless (v text)", "INSERT INTO keyless VALUES ('x')",
 		"CREATE UNLOGGED TABLE unlogged (id int PRIMARY KEY)", "CREATE VIEW looks AS SELECT * FROM fine",
-		"CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY RANGE (id)", "CREATE TABLE silent (id int PRIMARY KEY)", "ALTER TABLE silent REPLICA IDENTITY NOTHING",
+		"CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY RANGE (id)", "CREATE TABLE silent (id int PRIMARY KEY)",
+		"ALTER TABLE silent REPLICA IDENTITY NOTHING",
 		"CREATE TABLE whole (id int PRIMARY KEY, v text)", "ALTER TABLE whole REPLICA IDENTITY FULL", "INSERT INTO whole VALUES (1, 'a')")
 	start := s.begin()
 	for name, want := range map[string]struct{ reason, text string }{
@@ -86,7 +87,7 @@ func nameOf(t *testing.T, uri string) string {
 	return loc.Name
 }
 
-func TestAnswersOfTheServer(t *testing.T) {
+func TestServerErrorsAreClassified(t *testing.T) {
 	loc, err := parseURI("postgres://weir@db:5433/shop")
 	require.NoError(t, err)
 	for _, c := range []struct{ code, message, reason string }{
@@ -109,7 +110,8 @@ func TestAnswersOfTheServer(t *testing.T) {
 
 func TestURIs(t *testing.T) {
 	for uri, text := range map[string]string{
-		"postgres://u:secret@h/d": "~/.pgpass", "postgres://h": "missing database", "postgres://h/d?ddl=maybe": "true or false", "postgres://h/d?x=1": "unknown",
+		"postgres://u:secret@h/d": "~/.pgpass", "postgres://h": "missing database", "postgres://h/d?ddl=maybe": "true or false",
+		"postgres://h/d?x=1": "unknown",
 	} {
 		err := CheckURI(uri)
 		require.Equal(t, ReasonInvalidSource, stopOf(t, err).Reason)

@@ -11,13 +11,15 @@ import (
 )
 
 // All readers see a DDL event at the same position, correctly ordered among the rows.
-func TestSchemaChangesStandAmongTheRows(t *testing.T) {
+func TestSchemaChangesAreOrderedAmongRows(t *testing.T) {
 	s := newServer(t)
 	s.exec("CREATE TABLE t (id int PRIMARY KEY)", "CREATE SCHEMA other")
 	start := s.begin()
 	s.exec(
-		"BEGIN; INSERT INTO t VALUES (1); ALTER TABLE t ADD COLUMN v text; INSERT INTO t VALUES (2, 'b'); CREATE TABLE other.u (id int PRIMARY KEY, r int REFERENCES t); COMMIT",
-		"CREATE TEMP TABLE hidden (id int)", "CREATE INDEX ON t (v)", "TRUNCATE t CASCADE", "ALTER TABLE t RENAME COLUMN v TO w", "INSERT INTO t VALUES (3, 'c')",
+		"BEGIN; INSERT INTO t VALUES (1); ALTER TABLE t ADD COLUMN v text; INSERT INTO t VALUES (2, 'b'); CREATE TABLE other.u "+
+			"(id int PRIMARY KEY, r int REFERENCES t); COMMIT",
+		"CREATE TEMP TABLE hidden (id int)", "CREATE INDEX ON t (v)", "TRUNCATE t CASCADE", "ALTER TABLE t RENAME COLUMN v TO w",
+		"INSERT INTO t VALUES (3, 'c')",
 		"DROP TABLE t CASCADE", "CREATE TABLE last (id int PRIMARY KEY)",
 	)
 	table := s.open(s.spec("t", fsm.Position{TS: start.TS, Stage: fsm.StageRows}))
@@ -48,7 +50,7 @@ func TestSchemaChangesStandAmongTheRows(t *testing.T) {
 	}
 }
 
-func TestNoEventTriggerIsRefused(t *testing.T) {
+func TestMissingEventTriggerIsRejected(t *testing.T) {
 	s := newServer(t)
 	s.exec("ALTER EVENT TRIGGER weir_drop DISABLE")
 	_, err := Begin(t.Context(), s.uri, "cluster", "feed")
@@ -58,10 +60,11 @@ func TestNoEventTriggerIsRefused(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// TestTableChangedBeforeItsCopy: the replica would get rows of the new layout before the schema change.
+// The replica would get rows of the new layout before the schema change.
 func TestTableChangedBeforeItsCopy(t *testing.T) {
 	s := newServer(t)
-	s.exec("CREATE TABLE t (id int PRIMARY KEY)", "INSERT INTO t VALUES (1)", "CREATE TABLE gone (id int PRIMARY KEY)", "CREATE TABLE emptied (id int PRIMARY KEY)")
+	s.exec("CREATE TABLE t (id int PRIMARY KEY)", "INSERT INTO t VALUES (1)", "CREATE TABLE gone (id int PRIMARY KEY)",
+		"CREATE TABLE emptied (id int PRIMARY KEY)")
 	start := s.begin()
 	s.exec("ALTER TABLE t ADD COLUMN v text", "DROP TABLE gone", "TRUNCATE emptied", "INSERT INTO emptied VALUES (7)")
 	_, err := s.open(s.spec("t", start)).Next(t.Context())

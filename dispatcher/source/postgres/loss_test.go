@@ -106,7 +106,8 @@ func TestOmittedChangesStopTheirTable(t *testing.T) {
 
 func TestSchemaChangesReachEveryTableTheyChange(t *testing.T) {
 	s := newServer(t)
-	s.exec("CREATE TABLE root (id int PRIMARY KEY, v int) PARTITION BY RANGE (id)", "CREATE TABLE mid PARTITION OF root DEFAULT PARTITION BY RANGE (id)",
+	s.exec("CREATE TABLE root (id int PRIMARY KEY, v int) PARTITION BY RANGE (id)",
+		"CREATE TABLE mid PARTITION OF root DEFAULT PARTITION BY RANGE (id)",
 		"CREATE TABLE leaf PARTITION OF mid DEFAULT", "CREATE TABLE base (v int)", "CREATE TABLE heir (id int PRIMARY KEY) INHERITS (base)",
 		"CREATE TABLE twice (id int PRIMARY KEY, v int)", "CREATE SCHEMA shop", "CREATE TABLE shop.moved (id int PRIMARY KEY)")
 	start := changelog.RowsAt(s.begin().TS)
@@ -121,7 +122,8 @@ func TestSchemaChangesReachEveryTableTheyChange(t *testing.T) {
 	require.NoError(t, tx.Commit())
 
 	for table, want := range map[string][]schema.Kind{
-		"leaf": {schema.KindAlter, schema.KindAlter}, "heir": {schema.KindAlter, schema.KindUnsupported}, "twice": {schema.KindAlter, schema.KindAlter},
+		"leaf": {schema.KindAlter, schema.KindAlter}, "heir": {schema.KindAlter, schema.KindUnsupported},
+		"twice": {schema.KindAlter, schema.KindAlter},
 	} {
 		s.exec("INSERT INTO " + table + " (id) VALUES (1)")
 		r := s.open(s.spec(table, start))

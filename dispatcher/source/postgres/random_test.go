@@ -48,7 +48,7 @@ func (r *replica) apply(t *testing.T, tx *dispatcher.Transaction) {
 
 // Rows, some with TOASTed values, change continuously while readers restart at random from their resume positions, even
 // mid-copy. The replicas must converge to the table.
-func TestReplicasOfSpansFollowWhateverHappens(t *testing.T) {
+func TestSpanReplicasConvergeUnderRandomRestarts(t *testing.T) {
 	seed := cmp.Or(*seedFlag, rand.Uint64())
 	defer func() {
 		if t.Failed() {
@@ -57,7 +57,8 @@ func TestReplicasOfSpansFollowWhateverHappens(t *testing.T) {
 	}()
 	rng := rand.New(rand.NewPCG(seed, 0))
 	s := newServer(t)
-	s.exec("CREATE TABLE t (id int PRIMARY KEY, v int, long text)", "ALTER TABLE t ALTER long SET STORAGE EXTERNAL", "ALTER TABLE t REPLICA IDENTITY FULL",
+	s.exec("CREATE TABLE t (id int PRIMARY KEY, v int, long text)", "ALTER TABLE t ALTER long SET STORAGE EXTERNAL",
+		"ALTER TABLE t REPLICA IDENTITY FULL",
 		"INSERT INTO t SELECT n, 0, repeat(n::text, 1000) FROM generate_series(1, 3000) n")
 	start := s.begin()
 	cuts, err := SplitKeys(t.Context(), s.uri, dispatcher.TableName{Name: "t"}, 2)
@@ -144,7 +145,8 @@ func randomChange(rng *rand.Rand) string {
 	case 2:
 		return fmt.Sprintf("UPDATE t SET id = %d WHERE id = %d AND NOT EXISTS (SELECT FROM t WHERE id = %d)", other, id, other)
 	case 3:
-		return fmt.Sprintf("BEGIN; UPDATE t SET v = v + 1 WHERE id = %d; DELETE FROM t WHERE id = %d; INSERT INTO t VALUES (%d, 5, 'x'); COMMIT", id, other, other)
+		return fmt.Sprintf("BEGIN; UPDATE t SET v = v + 1 WHERE id = %d; DELETE FROM t WHERE id = %d; INSERT INTO t VALUES "+
+			"(%d, 5, 'x'); COMMIT", id, other, other)
 	case 4:
 		return fmt.Sprintf("BEGIN; UPDATE t SET v = -1; DELETE FROM t WHERE id > %d; ROLLBACK", id)
 	default:

@@ -48,7 +48,8 @@ func TestRowsAreCopiedAndThenFollowed(t *testing.T) {
 func TestCopiedValuesAreThoseOfTheLog(t *testing.T) {
 	s := newServer(t)
 	s.exec(
-		"CREATE TYPE mood AS ENUM ('fine', 'Not so')", `CREATE TYPE "Odd Name" AS (a int, b text)`, "CREATE DOMAIN small AS int CHECK (value < 100)",
+		"CREATE TYPE mood AS ENUM ('fine', 'Not so')", `CREATE TYPE "Odd Name" AS (a int, b text)`,
+		"CREATE DOMAIN small AS int CHECK (value < 100)",
 		`CREATE TABLE t (b int, a bigint, n numeric(12,2), u numeric, f real, d double precision, flag boolean, raw bytea, txt text, vc varchar(20), c char(5),
 			at timestamptz, local timestamp, day date, clock time, span interval, j json, jb jsonb, id uuid, ints int[], texts text[], m mood, odd "Odd Name", dom small,
 			ip inet, bits bit(3), range int4range, point point, "ch" "char", o oid, money money, "Quoted, Name" text, twice int GENERATED ALWAYS AS (b * 2) STORED, xml text,

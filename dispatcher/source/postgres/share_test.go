@@ -76,7 +76,7 @@ func (s *server) converge(readers []*testReader) {
 }
 
 // Release advances the anchor, but never to the watermark.
-func TestReleaseKeepsWhatIsNeeded(t *testing.T) {
+func TestReleaseKeepsTheAnchorBelowTheWatermark(t *testing.T) {
 	s := newServer(t)
 	s.exec("CREATE TABLE t (id int PRIMARY KEY, v text)")
 	start := s.begin()

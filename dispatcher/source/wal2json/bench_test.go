@@ -16,7 +16,8 @@ func BenchmarkShopLog(b *testing.B) {
 	}
 	const lines = 43_996
 	for b.Loop() {
-		r, err := source.Open(b.Context(), dispatcher.SourceSpec{URI: "wal2json:" + shopLog, Table: dispatcher.TableName{Name: "pgbench_tellers"}})
+		r, err := source.Open(b.Context(),
+			dispatcher.SourceSpec{URI: "wal2json:" + shopLog, Table: dispatcher.TableName{Name: "pgbench_tellers"}})
 		if err != nil {
 			b.Fatal(err)
 		}

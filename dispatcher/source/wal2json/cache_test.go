@@ -97,14 +97,14 @@ func expect(ctx context.Context, source *Source, s dispatcher.SourceSpec, want [
 			continue
 		}
 		if printTx(got) != want[0] {
-			return fmt.Errorf("from %v: %.80s came, not %.80s", s.Start, printTx(got), want[0])
+			return fmt.Errorf("from %v: got %.80s, want %.80s", s.Start, printTx(got), want[0])
 		}
 		want = want[1:]
 	}
 	return nil
 }
 
-func TestALogThatIsWrittenAnewIsReadAnew(t *testing.T) {
+func TestRewrittenLogIsReread(t *testing.T) {
 	path := logFile(t, tx(1, insert(1, 1, "a"))+tx(2, insert(2, 2, "b")))
 	source, err := New(Config{})
 	require.NoError(t, err)
@@ -157,7 +157,7 @@ func BenchmarkManyReaders(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/readers/transactions/5, "ns/line")
 }
 
-func TestAPageGivesWhatIsAskedFor(t *testing.T) {
+func TestPageReturnsTheRequestedLines(t *testing.T) {
 	p := &page{until: pageSize}
 	texts := func(log string, at int64) (list []string) {
 		lines, rest, err := p.from(strings.NewReader(log), at)
@@ -189,7 +189,7 @@ func (f *torn) ReadAt(p []byte, at int64) (int, error) {
 	return n, errors.New("input/output error")
 }
 
-func TestAReaderGoesOnWhereReadingFailed(t *testing.T) {
+func TestReaderResumesAfterAReadError(t *testing.T) {
 	b := cacheRegistry{byPath: map[string]*fileCache{}}
 	file, err := os.Open(logFile(t, "abcdef\n"))
 	require.NoError(t, err)

@@ -36,7 +36,8 @@ func read(t *testing.T, s dispatcher.SourceSpec) []string {
 // shopEvents returns the shop log's schema changes in the format of printTx.
 func shopEvents() []string {
 	return []string{
-		"84433552/ddl; create table; create table orders(id bigint primary key, customer text not null, amount numeric(12,2) not null, state text not null, updated timestamptz default now())",
+		"84433552/ddl; create table; create table orders(id bigint primary key, customer text not null, amount numeric(12,2) " +
+			"not null, state text not null, updated timestamptz default now())",
 		"84457208/ddl; create table; create table order_items(order_id bigint, line int, sku text, qty int, primary key(order_id,line))",
 		"85429816/ddl; alter table; alter table orders add column note text",
 		"86116800/ddl; truncate; TRUNCATE public.pgbench_history",
@@ -75,7 +76,8 @@ func TestShopEvents(t *testing.T) {
 	require.Equal(t, "numeric(12,2)", found[0].Change.Columns[2].Type)
 	require.Equal(t, []fsm.TableSpec{{Schema: "public", Name: "order_items"}}, found[1].Spec.Add)
 	require.False(t, found[2].Spec.HasEffects())
-	require.Equal(t, []schema.Action{{Kind: schema.ActionAddColumn, Column: schema.Column{Name: "note", Type: "text"}}}, found[2].Change.Actions)
+	require.Equal(t, []schema.Action{{Kind: schema.ActionAddColumn, Column: schema.Column{Name: "note", Type: "text"}}},
+		found[2].Change.Actions)
 	require.False(t, found[3].Spec.HasEffects())
 	require.Equal(t, []fsm.TableRef{ref("pgbench_history")}, found[3].Spec.Tables)
 	require.Equal(t, []fsm.TableRename{{From: ref("order_items"), To: ref("lines")}}, found[4].Spec.Rename)
@@ -142,9 +144,13 @@ func withoutRows(lines []string) (rest []string) {
 // For any start position, in plain and gzip files, a reader delivers the matching suffix of a full read.
 func TestStartAnywhereAroundEvents(t *testing.T) {
 	plain, packed := logFile(t, mixed()), zipped(t, mixed())
-	for _, base := range []dispatcher.SourceSpec{spec(plain), trigger(plain), of("t2", trigger(plain)), of("u", trigger(plain)), spec(packed), trigger(packed)} {
+	for _, base := range []dispatcher.SourceSpec{
+		spec(plain), trigger(plain), of("t2", trigger(plain)), of("u", trigger(plain)), spec(packed), trigger(packed),
+	} {
 		all := transactions(t, base)
-		for _, ts := range []uint64{1, 75, 76, 77, 99, 100, 101, 150, 175, 176, 177, 194, 195, 196, 197, 198, 199, 200, 201, 224, 276, 277, 299, 300, 301, 399, 400, 401} {
+		for _, ts := range []uint64{
+			1, 75, 76, 77, 99, 100, 101, 150, 175, 176, 177, 194, 195, 196, 197, 198, 199, 200, 201, 224, 276, 277, 299, 300, 301, 399, 400, 401,
+		} {
 			for stage := fsm.StageNone; stage <= fsm.StageSyncPoint; stage++ {
 				s := base
 				s.Start = fsm.Position{TS: ts, Stage: stage}
@@ -187,7 +193,7 @@ func transactions(t *testing.T, s dispatcher.SourceSpec) (all []dispatcher.Trans
 	}
 }
 
-func TestMessagesThatRepeatEachOtherAreOneEvent(t *testing.T) {
+func TestDuplicateMessagesAreOneEvent(t *testing.T) {
 	drop := "drop table a, b"
 	path := logFile(t, tx(100, ddl(100, "public.a", drop), ddl(100, "public.b", drop), other(100), ddl(100, "public.a", drop)))
 	require.Equal(t, []string{"99/ddl; drop table; drop table a, b", "100/ddl; drop table; drop table a, b"}, read(t, trigger(path)))
@@ -202,7 +208,9 @@ func TestTooManySchemaChangesInOneTransaction(t *testing.T) {
 		return tx(100, lines...)
 	}
 	require.Len(t, read(t, trigger(logFile(t, many(changelog.MaxParts)))), changelog.MaxParts)
-	for _, s := range []dispatcher.SourceSpec{trigger(logFile(t, many(changelog.MaxParts+1))), of("other", trigger(logFile(t, many(changelog.MaxParts+1))))} {
+	for _, s := range []dispatcher.SourceSpec{
+		trigger(logFile(t, many(changelog.MaxParts+1))), of("other", trigger(logFile(t, many(changelog.MaxParts+1)))),
+	} {
 		_, err := drain(t, open(t, s))
 		stop := stopOf(t, err)
 		require.Equal(t, ReasonDDL, stop.Reason)
@@ -216,7 +224,7 @@ func TestTooManySchemaChangesInOneTransaction(t *testing.T) {
 }
 
 // The start lies between a transaction's bad row and its schema change.
-func TestBadRowBeforeTheStartStopsNobody(t *testing.T) {
+func TestBadRowBeforeTheStartIsIgnored(t *testing.T) {
 	bad := rowLine("I", 100, "t", id(1), "", "")
 	path := logFile(t, tx(100, bad, ddl(100, "public.t", "truncate t"), insert(100, 2, "b")))
 	s := spec(path)
@@ -236,7 +244,7 @@ func TestUnsupportedChangesAreEventsOfTheTablesTheyConcern(t *testing.T) {
 	require.Equal(t, want[1:], read(t, of("u", trigger(path))))
 }
 
-func TestOtherMessagesAreNoEvents(t *testing.T) {
+func TestOtherMessagesAreIgnored(t *testing.T) {
 	content := tx(100, `{"action":"M","xid":100,"transactional":true,"prefix":"audit","content":"drop table t"}`,
 		ddl(100, "public.t", "comment on table t is 'x'"), insert(100, 1, "a")) +
 		text(`{"action":"M","xid":9,"lsn":"0/1","transactional":false,"prefix":"note","content":"x"}`,
@@ -246,7 +254,7 @@ func TestOtherMessagesAreNoEvents(t *testing.T) {
 	require.Contains(t, stopOf(t, err).Text, "outside a transaction")
 	s := trigger(logFile(t, content))
 	s.Start = changelog.RowsAt(0x65)
-	require.Empty(t, read(t, s), "what lies before the start is done")
+	require.Empty(t, read(t, s), "messages before the start are skipped")
 }
 
 // The expected columns are those of the latest insert, updated by later schema changes.
@@ -259,22 +267,52 @@ func TestKeyChangeAfterSchemaChanges(t *testing.T) {
 	}
 	v, w, x := col("v", "text", `"a"`), col("w", "text", `"b"`), col("x", "integer", "1")
 	for name, c := range map[string]struct{ log, table, missing string }{
-		"column added, row whole":       {tx(100, full(100)) + tx(200, ddl(200, "", "alter table t add x int")) + tx(300, move(300, "t", v, w, x)), "t", ""},
-		"column added, row without":     {tx(100, full(100)) + tx(200, ddl(200, "", "alter table t add x int")) + tx(300, move(300, "t", v, w)), "t", "does not carry x,"},
-		"column dropped":                {tx(100, full(100)) + tx(200, ddl(200, "", "alter table t drop w")) + tx(300, move(300, "t", v)), "t", ""},
-		"column renamed, row whole":     {tx(100, full(100)) + tx(200, ddl(200, "", "alter table t rename w to x")) + tx(300, move(300, "t", v, x)), "t", ""},
-		"column renamed, row without":   {tx(100, full(100)) + tx(200, ddl(200, "", "alter table t rename w to x")) + tx(300, move(300, "t", v)), "t", "does not carry x,"},
-		"table renamed, row whole":      {tx(100, full(100)) + tx(200, ddl(200, "", "alter table t rename to t2")) + tx(300, move(300, "t2", v, w)), "t2", ""},
-		"table renamed, row without":    {tx(100, full(100)) + tx(200, ddl(200, "", "alter table t rename to t2")) + tx(300, move(300, "t2", v)), "t2", "does not carry w,"},
-		"renamed twice and changed":     {tx(100, full(100)) + tx(200, ddl(200, "", "alter table t drop w"), other(200), ddl(200, "", "alter table t rename to t1"), ddl(200, "", "alter table t1 add x int"), ddl(200, "", "alter table t1 rename to t2")) + tx(300, move(300, "t2", v)), "t2", "does not carry x,"},
-		"created by the log":            {tx(100, ddl(100, "", "create table t(id bigint primary key, v text, w text)")) + tx(300, move(300, "t", v)), "t", "does not carry w,"},
-		"dropped and created":           {tx(100, full(100)) + tx(200, ddl(200, "", "drop table t"), other(200), ddl(200, "", "create table t(id bigint primary key, v text)")) + tx(300, move(300, "t", v)), "t", ""},
-		"another table under that name": {tx(100, full(100)) + tx(200, ddl(200, "", "alter table t rename to t2"), ddl(200, "", "create table t(id bigint primary key, v text)")) + tx(300, move(300, "t", v)), "t", ""},
-		"nothing known":                 {tx(200, ddl(200, "", "alter table t add x int")) + tx(300, move(300, "t", v)), "t", "no earlier insert lists"},
+		"column added, row whole": {
+			tx(100, full(100)) + tx(200, ddl(200, "", "alter table t add x int")) + tx(300, move(300, "t", v, w, x)), "t", "",
+		},
+		"column added, row without": {
+			tx(100, full(100)) + tx(200, ddl(200, "", "alter table t add x int")) + tx(300, move(300, "t", v, w)), "t", "does not carry x,",
+		},
+		"column dropped": {
+			tx(100, full(100)) + tx(200, ddl(200, "", "alter table t drop w")) + tx(300, move(300, "t", v)), "t", "",
+		},
+		"column renamed, row whole": {
+			tx(100, full(100)) + tx(200, ddl(200, "", "alter table t rename w to x")) + tx(300, move(300, "t", v, x)), "t", "",
+		},
+		"column renamed, row without": {
+			tx(100, full(100)) + tx(200, ddl(200, "", "alter table t rename w to x")) + tx(300, move(300, "t", v)), "t", "does not carry x,",
+		},
+		"table renamed, row whole": {
+			tx(100, full(100)) + tx(200, ddl(200, "", "alter table t rename to t2")) + tx(300, move(300, "t2", v, w)), "t2", "",
+		},
+		"table renamed, row without": {
+			tx(100, full(100)) + tx(200, ddl(200, "", "alter table t rename to t2")) + tx(300, move(300, "t2", v)), "t2", "does not carry w,",
+		},
+		"renamed twice and changed": {
+			tx(100, full(100)) + tx(200, ddl(200, "", "alter table t drop w"), other(200), ddl(200, "", "alter table t rename to t1"),
+				ddl(200, "", "alter table t1 add x int"), ddl(200, "", "alter table t1 rename to t2")) + tx(300,
+				move(300, "t2", v)), "t2", "does not carry x,",
+		},
+		"created by the log": {
+			tx(100, ddl(100, "", "create table t(id bigint primary key, v text, w text)")) + tx(300, move(300, "t", v)), "t", "does not carry w,",
+		},
+		"dropped and created": {
+			tx(100, full(100)) + tx(200, ddl(200, "", "drop table t"), other(200),
+				ddl(200, "", "create table t(id bigint primary key, v text)")) + tx(300, move(300, "t", v)), "t", "",
+		},
+		"another table under that name": {
+			tx(100, full(100)) + tx(200, ddl(200, "", "alter table t rename to t2"),
+				ddl(200, "", "create table t(id bigint primary key, v text)")) + tx(300, move(300, "t", v)), "t", "",
+		},
+		"nothing known": {
+			tx(200, ddl(200, "", "alter table t add x int")) + tx(300, move(300, "t", v)), "t", "no earlier insert lists",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := logFile(t, c.log)
-			for _, start := range []fsm.Position{{}, changelog.RowsAt(100), changelog.EventAt(100), changelog.RowsAt(199), changelog.RowsAt(200), changelog.EventAt(200), fsm.At(299)} {
+			for _, start := range []fsm.Position{
+				{}, changelog.RowsAt(100), changelog.EventAt(100), changelog.RowsAt(199), changelog.RowsAt(200), changelog.EventAt(200), fsm.At(299),
+			} {
 				s := of(c.table, spec(path))
 				s.Start = start
 				got, err := drain(t, open(t, s))

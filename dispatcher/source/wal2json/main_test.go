@@ -68,7 +68,8 @@ func remove(n, v int) string { return rowLine("D", n, "t", "", id(v), pkID) }
 func other(n int) string { return rowLine("I", n, "u", id(n), "", pkID) }
 
 func ddl(n int, object, sql string) string {
-	return fmt.Sprintf(`{"action":"M","xid":%d,"transactional":true,"prefix":"ddl","content":%q}`, n, fmt.Sprintf(`{"tag":"X","object":%q,"sql":%q}`, object, sql))
+	return fmt.Sprintf(`{"action":"M","xid":%d,"transactional":true,"prefix":"ddl","content":%q}`, n,
+		fmt.Sprintf(`{"tag":"X","object":%q,"sql":%q}`, object, sql))
 }
 
 func truncateLine(n int, table string) string {

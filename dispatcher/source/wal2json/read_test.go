@@ -17,7 +17,8 @@ import (
 )
 
 func TestTransactionsOfOneTableInOrder(t *testing.T) {
-	content := tx(1, insert(1, 1, "a"), other(1)) + tx(2, other(2)) + tx(3, update(3, 1, 1, "b"), insert(3, 2, "c")) + tx(4, remove(4, 1)) + tx(5, other(5))
+	content := tx(1, insert(1, 1, "a"), other(1)) + tx(2, other(2)) + tx(3, update(3, 1, 1, "b"),
+		insert(3, 2, "c")) + tx(4, remove(4, 1)) + tx(5, other(5))
 	want := []string{
 		"1/rows; upsert(1) id:number=1 v:text=a",
 		"3/rows; upsert(1) id:number=1 v:text=b; upsert(2) id:number=2 v:text=c",
@@ -48,7 +49,9 @@ func TestCommitTimeIsKept(t *testing.T) {
 	got, err := r.Next(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, int64(1796130616392), got.CommitTimeMS)
-	for stamp, want := range map[string]int64{"2026-12-01 18:40:16.39+05:30": 1796130616390, "2026-12-01 13:10:16+00": 1796130616000, "yesterday": 0, "": 0} {
+	for stamp, want := range map[string]int64{
+		"2026-12-01 18:40:16.39+05:30": 1796130616390, "2026-12-01 13:10:16+00": 1796130616000, "yesterday": 0, "": 0,
+	} {
 		require.Equal(t, want, (&changelog.Line{Timestamp: stamp}).CommitTimeMS(), stamp)
 	}
 }
@@ -93,7 +96,7 @@ func TestSpanAndKeyChange(t *testing.T) {
 	}, got)
 }
 
-func TestKeyThatChangesItsTextOnlyIsDeletedAndWrittenAnew(t *testing.T) {
+func TestKeyWithNewTextIsDeletedAndReinserted(t *testing.T) {
 	pk := `[{"name":"k","type":"numeric"}]`
 	content := tx(1, rowLine("I", 1, "t", col("k", "numeric", "1.0"), "", pk)) +
 		tx(2, rowLine("U", 2, "t", col("k", "numeric", "1.00"), col("k", "numeric", "1.0"), pk))
@@ -202,7 +205,7 @@ func TestResumeAtEveryPosition(t *testing.T) {
 		s.Start = rows(ts)
 		r := open(t, s)
 		at := r.(*reader).log.offset
-		require.LessOrEqual(t, at, offsets[min(ts+1, last)], "nothing is jumped over")
+		require.LessOrEqual(t, at, offsets[min(ts+1, last)], "nothing is skipped")
 		require.Less(t, offsets[min(ts+1, last)]-at, int64(seekWindow), "little is read twice")
 		if ts == last {
 			continue
@@ -230,7 +233,7 @@ func TestLineNumbersAreRightAfterAResume(t *testing.T) {
 	require.Contains(t, stop.Text, fmt.Sprintf("line %d (byte offset %d), last good position 5000/rows", lines+2, size+len(begin(5001))+1))
 }
 
-func TestMissingFileIsNoStop(t *testing.T) {
+func TestMissingFileIsRetryable(t *testing.T) {
 	source, err := New(Config{})
 	require.NoError(t, err)
 	_, err = source.Open(t.Context(), spec("/does/not/exist"))

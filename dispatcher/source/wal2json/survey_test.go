@@ -27,7 +27,9 @@ func TestSurveyOfTheShopLog(t *testing.T) {
 		require.False(t, s.Last.Less(table.Last))
 	}
 	require.Equal(t, []int64{9889, 16947, 340, 1}, []int64{inserts, updates, deletes, truncates})
-	require.Equal(t, []string{"lines", "order_items", "orders", "pgbench_accounts", "pgbench_branches", "pgbench_history", "pgbench_tellers"}, names)
+	require.Equal(t, []string{
+		"lines", "order_items", "orders", "pgbench_accounts", "pgbench_branches", "pgbench_history", "pgbench_tellers",
+	}, names)
 	items, accounts := tables["order_items"], tables["pgbench_accounts"]
 	require.Equal(t, []KeyColumn{{"order_id", "bigint"}, {"line", "integer"}}, items.Key)
 	require.Equal(t, []string{"integer"}, accounts.Types())

@@ -18,7 +18,8 @@ func Bench(b *testing.B, p *Fixture) {
 				changes := make([]dispatcher.Change, size)
 				for j := range changes {
 					id := ID((i*size + j) % 20_000)
-					changes[j] = Row(id, Typed("amount", "numeric(12,2)", "6.00"), Text("note", "some words of text"), Typed("at", "timestamp without time zone", "2026-12-01 13:10:18.351343"))
+					changes[j] = Row(id, Typed("amount", "numeric(12,2)", "6.00"), Text("note", "some words of text"),
+						Typed("at", "timestamp without time zone", "2026-12-01 13:10:18.351343"))
 				}
 				Write(b, w, uint64(i+1), changes...)
 			}

@@ -94,7 +94,8 @@ func eventOnce(t *testing.T, p *Fixture) {
 	require.Equal(t, []string{"5|2|1", "6|2|1"}, p.Query(t, "SELECT ts, stage, epoch FROM weir_ddl ORDER BY ts"))
 	_, err = f.Trigger.WriteDDL(t.Context(), dispatcher.DDL{Key: dispatcher.DDLKey{Position: At(9)}}, Always)
 	require.ErrorContains(t, err, "invalid barrier position 9/rows")
-	require.ErrorContains(t, f.Trigger.Write(t.Context(), dispatcher.Batch{Changes: []dispatcher.Change{Put(1, "a")}}, Always), "writes no rows")
+	require.ErrorContains(t, f.Trigger.Write(t.Context(), dispatcher.Batch{Changes: []dispatcher.Change{Put(1, "a")}}, Always),
+		"writes no rows")
 	Write(t, f.Trigger, 10)
 	require.Equal(t, At(10), Claim(t, f.Trigger, f.Epoch, 2, fsm.Position{}), "a trigger stores its progress")
 }
@@ -120,7 +121,8 @@ func triggers(t *testing.T, p *Fixture) {
 	shop, other := NewFeed(t, p, "shop"), NewFeed(t, p, "other")
 	shop.Must(1, "create table a(id bigint primary key)")
 	other.Must(1, "create table b(id bigint primary key)")
-	require.Equal(t, []string{"weir_trigger/c1/other", "weir_trigger/c1/shop"}, p.Query(t, "SELECT table_name FROM weir_fence ORDER BY table_name"))
+	require.Equal(t, []string{"weir_trigger/c1/other", "weir_trigger/c1/shop"},
+		p.Query(t, "SELECT table_name FROM weir_fence ORDER BY table_name"))
 	_, err := shop.Sink.Open(t.Context(), p.Spec(Target{Table: "weir_trigger/c1/shop"}))
 	require.Equal(t, "SINK_TABLE_NAME", Stop(t, err).Reason, "the name is reserved")
 	require.NoError(t, shop.Trigger.Delete(t.Context(), Always))
@@ -157,7 +159,9 @@ func columnOf(text string) column {
 
 // before returns the table's initial columns.
 func before() []string {
-	return []string{"id* bigint 1;2", "n integer 5;NULL", "d numeric(6,2) 1.50;-0.05", "s text a;NULL", "b boolean true;false", "c character(4) x   ;NULL"}
+	return []string{
+		"id* bigint 1;2", "n integer 5;NULL", "d numeric(6,2) 1.50;-0.05", "s text a;NULL", "b boolean true;false", "c character(4) x   ;NULL",
+	}
 }
 
 // edit modifies a column list: -NAME removes a column, NAME>COLUMN replaces one, and anything else is appended.
@@ -187,14 +191,20 @@ func changesOfATable(t *testing.T, p *Fixture) {
 		{"alter table t add note text", []string{"note text NULL;NULL"}},
 		{`alter table t add "größe" numeric(6,2) not null default 7`, []string{"größe numeric(6,2) 7.00;7.00"}},
 		{"alter table t add ok bool default true, add n2 int default -1, drop n", []string{"ok boolean true;true", "n2 integer -1;-1", "-n"}},
-		{"alter table t add j jsonb default '{}', add x bytea, add d2 date default '2026-02-03'", []string{"j jsonb {};{}", "x bytea NULL;NULL", "d2 date 2026-02-03;2026-02-03"}},
+		{
+			"alter table t add j jsonb default '{}', add x bytea, add d2 date default '2026-02-03'",
+			[]string{"j jsonb {};{}", "x bytea NULL;NULL", "d2 date 2026-02-03;2026-02-03"},
+		},
 		{"alter table t drop column n, drop column if exists nothing", []string{"-n"}},
 		{`alter table t rename n to "N 2"`, []string{"n>N_2 integer 5;NULL"}},
 		{"alter table t rename id to key", []string{"id*>key* bigint 1;2"}},
 		{"alter table t alter n type bigint", []string{"n>n bigint 5;NULL"}},
 		{"alter table t alter s type varchar(20)", []string{"s>s character_varying(20) a;NULL"}},
 		{"alter table t alter n type text", []string{"n>n text 5;NULL"}},
-		{"alter table t alter n type numeric(8,3), alter d type numeric(8,1)", []string{"n>n numeric(8,3) 5.000;NULL", "d>d numeric(8,1) 1.5;-0.1"}},
+		{
+			"alter table t alter n type numeric(8,3), alter d type numeric(8,1)",
+			[]string{"n>n numeric(8,3) 5.000;NULL", "d>d numeric(8,1) 1.5;-0.1"},
+		},
 		{"alter table t alter d type int, alter b type text", []string{"d>d integer 2;0", "b>b text true;false"}},
 		{"alter table t alter n type double precision", []string{"n>n double_precision 5;NULL"}},
 		{"alter table t alter c type text", []string{"c>c text x;NULL"}},
@@ -249,7 +259,8 @@ func (p *Fixture) check(t *testing.T, table string, want []string) {
 		}
 	}
 	require.ElementsMatch(t, names, p.Columns(t, dispatcher.TableName{Schema: "public", Name: table}))
-	require.ElementsMatch(t, []string{p.printRow(rows[0]), p.printRow(rows[1])}, p.Query(t, "SELECT "+strings.Join(quoted, ", ")+" FROM "+table))
+	require.ElementsMatch(t, []string{p.printRow(rows[0]), p.printRow(rows[1])},
+		p.Query(t, "SELECT "+strings.Join(quoted, ", ")+" FROM "+table))
 }
 
 // rowsAfterAChange tests that open writers see a new layout immediately.
@@ -284,7 +295,8 @@ func createdAgain(t *testing.T, p *Fixture) {
 		start := fsm.Position{TS: 30, Stage: fsm.StageDDL}
 		require.Equal(t, start, Claim(t, again, f.Epoch, 1, start), "the old one's resume position is before")
 		var fenced *dispatcher.FencedError
-		require.ErrorAs(t, old.Write(t.Context(), dispatcher.Batch{Changes: []dispatcher.Change{Put(2, "zombie")}, Resume: At(40)}, Always), &fenced)
+		require.ErrorAs(t, old.Write(t.Context(), dispatcher.Batch{Changes: []dispatcher.Change{Put(2, "zombie")}, Resume: At(40)}, Always),
+			&fenced)
 		Write(t, again, 31, Rows([]string{"id text new"})...)
 		require.Equal(t, "new", p.rows(t, name, "id"))
 		require.Equal(t, At(31), Claim(t, again, f.Epoch, 2, start))

@@ -41,7 +41,9 @@ func RejectsSideEffect(t *testing.T, p *Fixture, create, remove string) {
 	p.Query(t, create)
 	_, truncate := f.Try(2, "truncate t")
 	_, alter := f.Try(2, "alter table t drop v")
-	for _, err := range []error{truncate, alter, tryWrite(t, w, 3, Put(2, "b")), w.Delete(t.Context(), Always), p.checkTables(t, tableColumns{public("t"): nil})} {
+	for _, err := range []error{
+		truncate, alter, tryWrite(t, w, 3, Put(2, "b")), w.Delete(t.Context(), Always), p.checkTables(t, tableColumns{public("t"): nil}),
+	} {
 		require.Equal(t, replica.ReasonSideEffect, Stop(t, err).Reason)
 	}
 	require.NoError(t, p.checkTables(t, tableColumns{public("other"): nil}))
@@ -54,7 +56,9 @@ func RejectsSideEffect(t *testing.T, p *Fixture, create, remove string) {
 func similarColumns(t *testing.T, p *Fixture) {
 	f := NewFeed(t, p, "shop")
 	long := strings.Repeat("c", 64)
-	for table, names := range map[string][]string{"ascii": {"v", "V"}, "unicode": {"ä", "Ä"}, "accent": {"e", "é"}, "cut": {long + "1", long + "2"}} {
+	for table, names := range map[string][]string{
+		"ascii": {"v", "V"}, "unicode": {"ä", "Ä"}, "accent": {"e", "é"}, "cut": {long + "1", long + "2"},
+	} {
 		upFront := p.checkTables(t, tableColumns{public(table): names})
 		err := tryWrite(t, f.Table(table), 1, Row(ID(1), Text(names[0], "a"), Text(names[1], "b")))
 		if err == nil {

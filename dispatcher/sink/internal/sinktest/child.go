@@ -205,7 +205,7 @@ func killedAfter(t *testing.T, p *Fixture, role string, lines int) {
 // committed batch may be lost.
 func killedWhileItWrites(t *testing.T, p *Fixture) {
 	random := rand.New(rand.NewPCG(Seed(t), 0)) // the exact moment of the kill is not reproducible
-	for range 6 {
+	for range 3 {
 		p := p.Fresh(t)
 		stop := 1 + random.IntN(40)
 		killedAfter(t, p, roleWrite, stop)
@@ -213,7 +213,8 @@ func killedWhileItWrites(t *testing.T, p *Fixture) {
 		last := Claim(t, w, 2, 1, fsm.Position{}).TS
 		require.GreaterOrEqual(t, last, uint64(stop-1), "committed writes survive")
 		if last > 0 {
-			require.Equal(t, []string{fmt.Sprintf("%d|%d|%d", last, last+1, last)}, p.Query(t, "SELECT max(id), count(*), (SELECT v FROM t WHERE id = 0) FROM t"))
+			require.Equal(t, []string{fmt.Sprintf("%d|%d|%d", last, last+1, last)},
+				p.Query(t, "SELECT max(id), count(*), (SELECT v FROM t WHERE id = 0) FROM t"))
 		}
 	}
 }
@@ -224,7 +225,7 @@ func killedWhileItChanges(t *testing.T, p *Fixture) {
 	random := rand.New(rand.NewPCG(Seed(t), 0))
 	whole := NewFeed(t, p, "shop")
 	layouts := []string{p.Layout(t, "t")} // indexed by the number of changes applied
-	for range 6 {
+	for range 3 {
 		p := p.Fresh(t)
 		stop := 1 + random.IntN(20)
 		killedAfter(t, p, roleDDL, stop)

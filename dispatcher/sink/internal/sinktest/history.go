@@ -62,7 +62,8 @@ func claimsAfterRestore(t *testing.T, p *Fixture) {
 
 	f.Epoch = 1 << fsm.SequenceBits
 	for target, cause := range map[Target]string{
-		{Run: 1, Table: "kept"}: "rewound", {Run: 1, Table: "new"}: "rewound", {Run: 1, Trigger: true}: "rewound", {Run: 2, Trigger: true}: "older than the backup",
+		{Run: 1, Table: "kept"}: "rewound", {Run: 1, Table: "new"}: "rewound", {Run: 1, Trigger: true}: "rewound",
+		{Run: 2, Trigger: true}: "older than the backup",
 	} {
 		_, err := p.Open(t, f.Sink, target).Claim(t.Context(), dispatcher.Token{Epoch: fsm.Epoch(f.Epoch), Claim: 1}, At(9), Always)
 		require.Equal(t, dispatcher.ReasonSinkDiverged, Stop(t, err).Reason)

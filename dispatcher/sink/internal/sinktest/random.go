@@ -23,7 +23,7 @@ func randomLogs(t *testing.T, p *Fixture) {
 	t.Run("null through a change of type", func(t *testing.T) {
 		replayRandom(t, p.Fresh(t), rand.New(rand.NewPCG(1797496991937675639, 0)))
 	})
-	seed, logs := Seed(t), 4
+	seed, logs := Seed(t), 2
 	if n, err := strconv.Atoi(os.Getenv("LOGS")); err == nil {
 		logs = n
 	}

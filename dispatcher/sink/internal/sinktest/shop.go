@@ -107,7 +107,8 @@ func (s *shop) add(ref fsm.TableRef, start fsm.Position, spans ...fsm.Span) {
 	require.Empty(s.t, s.tables[ref], "%s already exists", ref)
 	for _, span := range spans {
 		s.tables[ref] = append(s.tables[ref], s.start(
-			dispatcher.SourceSpec{Table: dispatcher.TableName(ref), Span: span, Start: start}, Target{Schema: ref.Schema, Table: ref.Name, Span: span}))
+			dispatcher.SourceSpec{Table: dispatcher.TableName(ref), Span: span, Start: start},
+			Target{Schema: ref.Schema, Table: ref.Name, Span: span}))
 	}
 }
 
@@ -263,7 +264,8 @@ func wholeShop(t *testing.T, p *Fixture) {
 	require.Empty(t, p.columns(t, "lines"))
 	require.Empty(t, p.columns(t, "order_items"))
 	require.Equal(t, []string{"6"}, p.Query(t, "SELECT count(*) FROM weir_ddl"))
-	require.Len(t, p.Query(t, "SELECT DISTINCT resume_ts FROM weir_fence WHERE table_name NOT LIKE '%order_items' AND table_name NOT LIKE '%lines'"), 1, "every span has seen the end of the log")
+	require.Len(t, p.Query(t, "SELECT DISTINCT resume_ts FROM weir_fence WHERE table_name NOT LIKE '%order_items' AND "+
+		"table_name NOT LIKE '%lines'"), 1, "every span has seen the end of the log")
 }
 
 // handover repeatedly reassigns a span. Each new owner starts from position zero and relies on the resume position that its
@@ -298,7 +300,9 @@ func shopHandovers(t *testing.T, p *Fixture) {
 	random := rand.New(rand.NewPCG(Seed(t), 0))
 	source, err := wal2json.New(wal2json.Config{})
 	require.NoError(t, err)
-	h := &handover{t: t, fixture: p, source: source, sink: p.Sink(t, Hooks{}), uri: "wal2json:" + unzip(t, shopLog), x: Target{Table: "pgbench_tellers"}}
+	h := &handover{
+		t: t, fixture: p, source: source, sink: p.Sink(t, Hooks{}), uri: "wal2json:" + unzip(t, shopLog), x: Target{Table: "pgbench_tellers"},
+	}
 	cuts, err := wal2json.SplitKeys(t.Context(), h.uri, dispatcher.TableName{Name: h.x.Table}, 4)
 	require.NoError(t, err)
 	tilings := [][]fsm.Span{{fsm.WholeTable()}, wal2json.Spans(cuts[1:2]), wal2json.Spans(cuts), wal2json.Spans(cuts[:1])}

@@ -59,7 +59,9 @@ func tokensNeverDecrease(t *testing.T, p *Fixture) {
 					for !span.Contains(Key(ID(id))) {
 						id = 1 + random.IntN(100)
 					}
-					err = w.Write(background(), dispatcher.Batch{Changes: []dispatcher.Change{Put(id, token.String())}, Resume: At(uint64(1000 + round*10 + n))}, Always)
+					err = w.Write(background(), dispatcher.Batch{
+						Changes: []dispatcher.Change{Put(id, token.String())}, Resume: At(uint64(1000 + round*10 + n)),
+					}, Always)
 					if err == nil {
 						accepted[owner]++
 					}

@@ -66,7 +66,9 @@ func (u *upstream) value(c upColumn, inKey bool) dispatcher.Value {
 }
 
 func (u *upstream) types() []string {
-	return []string{"integer", "bigint", "numeric(12,2)", "double precision", "boolean", "text", "integer[]", "jsonb", "timestamp with time zone"}
+	return []string{
+		"integer", "bigint", "numeric(12,2)", "double precision", "boolean", "text", "integer[]", "jsonb", "timestamp with time zone",
+	}
 }
 
 func raw(v dispatcher.Value) string {
@@ -103,7 +105,8 @@ func (u *upstream) rowLine(action string, t *upTable, columns, identity string) 
 		i := slices.IndexFunc(t.columns, func(c upColumn) bool { return c.name == k })
 		pk = append(pk, fmt.Sprintf(`{"name":%s,"type":%q}`, quoteJSON(k), t.columns[i].declared))
 	}
-	line := fmt.Sprintf(`{"action":%q,"xid":%d,"schema":%s,"table":%s,"pk":[%s]`, action, u.xid, quoteJSON(t.name.Schema), quoteJSON(t.name.Name), strings.Join(pk, ","))
+	line := fmt.Sprintf(`{"action":%q,"xid":%d,"schema":%s,"table":%s,"pk":[%s]`, action, u.xid,
+		quoteJSON(t.name.Schema), quoteJSON(t.name.Name), strings.Join(pk, ","))
 	if columns != "" {
 		line += `,"columns":` + columns
 	}
@@ -116,7 +119,8 @@ func (u *upstream) rowLine(action string, t *upTable, columns, identity string) 
 func (u *upstream) ddl(tag string, object fsm.TableRef, statement string) {
 	name := quote(object.Schema) + "." + quote(object.Name)
 	content := fmt.Sprintf(`{"tag":%q,"object":%s,"sql":%s}`, tag, quoteJSON(name), quoteJSON(statement))
-	u.lines = append(u.lines, fmt.Sprintf(`{"action":"M","xid":%d,"transactional":true,"prefix":"ddl","content":%s}`, u.xid, quoteJSON(content)))
+	u.lines = append(u.lines, fmt.Sprintf(`{"action":"M","xid":%d,"transactional":true,"prefix":"ddl","content":%s}`,
+		u.xid, quoteJSON(content)))
 }
 
 // fresh returns an unused name. The pool is small, so that dropped names are reused.
@@ -163,7 +167,8 @@ func (u *upstream) create() {
 		parts = append(parts, quote(c.name)+" "+c.declared)
 	}
 	u.tables = append(u.tables, t)
-	u.ddl("CREATE TABLE", t.name, fmt.Sprintf("create table %s (%s, primary key (%s))", u.spell(t.name), strings.Join(parts, ", "), quotedList(t.key)))
+	u.ddl("CREATE TABLE", t.name, fmt.Sprintf("create table %s (%s, primary key (%s))", u.spell(t.name),
+		strings.Join(parts, ", "), quotedList(t.key)))
 }
 
 // spell formats a table name, and sometimes omits the schema public.
@@ -197,7 +202,8 @@ func (u *upstream) change() {
 	case 2:
 		for _, x := range []*upTable{t, u.pick()} {
 			x.rows = nil
-			u.lines = append(u.lines, fmt.Sprintf(`{"action":"T","xid":%d,"schema":%s,"table":%s}`, u.xid, quoteJSON(x.name.Schema), quoteJSON(x.name.Name)))
+			u.lines = append(u.lines, fmt.Sprintf(`{"action":"T","xid":%d,"schema":%s,"table":%s}`, u.xid,
+				quoteJSON(x.name.Schema), quoteJSON(x.name.Name)))
 		}
 	case 3, 4:
 		u.addColumn(t)
@@ -337,7 +343,8 @@ func (u *upstream) transaction() {
 	}
 	lsn := fmt.Sprintf("0/%X", 64*u.xid)
 	fmt.Fprintf(&u.log, `{"action":"B","xid":%d,"lsn":%q,"nextlsn":%q}`+"\n%s\n"+`{"action":"C","xid":%d,"nextlsn":%q}`+"\n",
-		u.xid, lsn, lsn, strings.Join(append(u.lines, fmt.Sprintf(`{"action":"M","xid":%d,"prefix":"audit","content":"x"}`, u.xid)), "\n"), u.xid, lsn)
+		u.xid, lsn, lsn, strings.Join(append(u.lines, fmt.Sprintf(`{"action":"M","xid":%d,"prefix":"audit","content":"x"}`, u.xid)), "\n"),
+		u.xid, lsn)
 }
 
 // want returns the table's sorted column names and its expected rows, in any order.

@@ -57,7 +57,10 @@ func manyChangesOfARow(t *testing.T, p *Fixture) {
 func staleOwner(t *testing.T, p *Fixture) {
 	var rejected []sqltoken.Refusal
 	var events []replica.WriteEvent
-	s := p.Sink(t, Hooks{OnRefused: func(r sqltoken.Refusal) { rejected = append(rejected, r) }, OnWrite: func(e replica.WriteEvent) { events = append(events, e) }})
+	s := p.Sink(t, Hooks{
+		OnRefused: func(r sqltoken.Refusal) { rejected = append(rejected, r) },
+		OnWrite:   func(e replica.WriteEvent) { events = append(events, e) },
+	})
 	old, now := p.Open(t, s, Target{Session: "n1/1"}), p.Open(t, s, Target{Session: "n2/4"})
 	Claim(t, old, 1, 1, fsm.Position{})
 	Write(t, old, 10, Put(1, "a"))
@@ -231,7 +234,9 @@ func ledgerRecords(t *testing.T, p *Fixture) {
 	}
 	require.NoError(t, w.Delete(t.Context(), Always))
 	lines := p.Query(t, "SELECT op, epoch, claim, resume_ts, row_count, session, boot_ns FROM weir_ledger ORDER BY id")
-	require.Equal(t, []string{"write|4|2|10|2|n3/7|101", "ddl|4|2|20|0|n3/7|102", "ddl-known|4|2|20|0|n3/7|103", "delete|4|2|0|2|n3/7|104"}, lines)
+	require.Equal(t, []string{
+		"write|4|2|10|2|n3/7|101", "ddl|4|2|20|0|n3/7|102", "ddl-known|4|2|20|0|n3/7|103", "delete|4|2|0|2|n3/7|104",
+	}, lines)
 	_, err := p.Sink(t, Hooks{}).Open(t.Context(), p.Spec(Target{Ledger: true}))
 	require.ErrorContains(t, err, "Config.Clock")
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // Head must agree with Decode on every line of a real log that it accepts.
-func TestHeadIsTheBeginningOfTheLine(t *testing.T) {
+func TestHeadAgreesWithDecode(t *testing.T) {
 	file, err := os.Open("../../../../cmd/weir/demo/shop.wal2json.ndjson.gz")
 	require.NoError(t, err)
 	defer file.Close() //nolint:errcheck // it was only read

@@ -18,7 +18,9 @@ func TestValuesArriveWithoutLoss(t *testing.T) {
 		{"bigint", "9007199254740993", dispatcher.Value{Kind: dispatcher.KindNumber, Text: "9007199254740993"}},
 		{"bigint", "-9223372036854775808", dispatcher.Value{Kind: dispatcher.KindNumber, Text: "-9223372036854775808"}},
 		{"numeric(12,2)", "6.00", dispatcher.Value{Kind: dispatcher.KindNumber, Text: "6.00"}},
-		{"numeric", "123456789012345678901234567890.10", dispatcher.Value{Kind: dispatcher.KindNumber, Text: "123456789012345678901234567890.10"}},
+		{
+			"numeric", "123456789012345678901234567890.10", dispatcher.Value{Kind: dispatcher.KindNumber, Text: "123456789012345678901234567890.10"},
+		},
 		{"numeric", `"6.00"`, dispatcher.Value{Kind: dispatcher.KindNumber, Text: "6.00"}},
 		{"double precision", "1e-300", dispatcher.Value{Kind: dispatcher.KindNumber, Text: "1e-300"}},
 		{"text", `"a\"\\\n\u00e9\ud83d\ude00"`, dispatcher.Value{Kind: dispatcher.KindText, Text: "a\"\\\né😀"}},
@@ -29,7 +31,10 @@ func TestValuesArriveWithoutLoss(t *testing.T) {
 		{"boolean", `"f"`, dispatcher.Value{Kind: dispatcher.KindBool, Text: "false"}},
 		{"bytea", `"\\xcafe00"`, dispatcher.Value{Kind: dispatcher.KindBytes, Text: "\xca\xfe\x00"}},
 		{"bytea", `"cafe00"`, dispatcher.Value{Kind: dispatcher.KindBytes, Text: "\xca\xfe\x00"}},
-		{"timestamp with time zone", `"2026-12-01 13:10:18.349895+00"`, dispatcher.Value{Kind: dispatcher.KindText, Text: "2026-12-01 13:10:18.349895+00"}},
+		{
+			"timestamp with time zone", `"2026-12-01 13:10:18.349895+00"`,
+			dispatcher.Value{Kind: dispatcher.KindText, Text: "2026-12-01 13:10:18.349895+00"},
+		},
 		{"integer[]", `"{1,2}"`, dispatcher.Value{Kind: dispatcher.KindText, Text: "{1,2}"}},
 		{"jsonb", `"{\"a\": 1.0}"`, dispatcher.Value{Kind: dispatcher.KindText, Text: `{"a": 1.0}`}},
 	} {

@@ -182,14 +182,15 @@ func searchOrders(seed uint64, schedules int, mutant string) (broken int) {
 	return broken
 }
 
-func TestReview_R01_Search(t *testing.T) {
+func TestHazard_DelayedOrdersNeverReviveAPlacement(t *testing.T) {
 	seed := uint64(20250117)
 	if s := os.Getenv("WEIR_SEED"); s != "" {
 		var err error
 		seed, err = strconv.ParseUint(s, 10, 64)
 		require.NoError(t, err)
 	}
-	t.Logf("seed %d; rerun: WEIR_SEED=%d go test ./dispatcher/internal/placement -run TestReview_R01_Search", seed, seed)
+	t.Logf("seed %d; rerun: WEIR_SEED=%d go test ./dispatcher/internal/placement -run TestHazard_DelayedOrdersNeverReviveAPlacement",
+		seed, seed)
 	const schedules = 10_000
 	require.Zero(t, searchOrders(seed, schedules, ""))
 	for _, mutant := range []string{"forget at once", "no floor from acks", "no floor"} {
