@@ -182,3 +182,7 @@ func (c *cachedLines) next() (line, error) {
 }
 
 func (c *cachedLines) position() readPosition { return c.pos }
+
+func (c *cachedLines) unterminated() ([]byte, error) {
+	return io.ReadAll(io.NewSectionReader(c.file, c.pos.start, c.pos.partial))
+}

@@ -18,8 +18,8 @@
 //   - No part of a transaction is delivered before its C line is read, and positions strictly increase.
 //   - The changes delivered after a position do not depend on where the reader started.
 //   - Values are lossless; numbers keep their decimal text.
-//   - Nothing is skipped. A malformed or unsupported line stops the dispatcher with the file, line, byte offset and last good
-//     position.
+//   - Only blank lines and transactions resent after a reconnect are skipped. A malformed or unsupported line stops the
+//     dispatcher with the file, line, byte offset and last good position.
 //
 // # Limits of the format
 //

@@ -3,7 +3,9 @@ package wal2json
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/gzip"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -29,6 +31,8 @@ type log struct {
 	caches   *cacheRegistry // nil for an uncached reader
 	cache    *fileCache
 	sequence changelog.Sequence
+	resends  resendFilter
+	finished bool                       // the unterminated last line has been read
 	wants    func(*changelog.Line) bool // reports whether to decode a row line fully; nil means always
 }
 
@@ -89,19 +93,56 @@ func (g *log) close() error {
 // and a *dispatcher.StopError for a malformed or out-of-order line.
 func (g *log) next() (*changelog.Line, error) {
 	g.sequence.Next()
-	text, err := g.lines.next()
-	if err != nil {
-		return nil, g.translateReadError(err)
+	for {
+		text, err := g.nextLine()
+		if err != nil {
+			return nil, g.translateReadError(err)
+		}
+		if text.text = trim(text.text); len(text.text) == 0 {
+			continue
+		}
+		l, err := g.decode(&text)
+		if err != nil || l.Action == "" {
+			err = cmp.Or(otherFormat(text.text), err)
+		}
+		resent := false
+		if err == nil {
+			resent, err = g.resends.skip(l, text.text)
+		}
+		if err != nil {
+			return nil, g.malformed(err.Error())
+		}
+		if resent {
+			continue
+		}
+		if why := g.sequence.Accept(l); why != "" {
+			return nil, g.malformed(why)
+		}
+		return l, nil
 	}
-	l, err := g.decode(&text)
-	if err != nil {
-		return nil, g.malformed(err.Error())
-	}
-	if why := g.sequence.Accept(l); why != "" {
-		return nil, g.malformed(why)
-	}
-	return l, nil
 }
+
+// nextLine also returns a complete last line that lacks its newline, unless the file is followed and may still get one.
+func (g *log) nextLine() (line, error) {
+	if g.finished {
+		return line{}, io.EOF
+	}
+	text, err := g.lines.next()
+	if !errors.Is(err, io.EOF) || g.loc.follow || g.lines.position().partial == 0 {
+		return text, err
+	}
+	rest, err := g.lines.unterminated()
+	if err != nil {
+		return line{}, err
+	}
+	if rest = trim(rest); len(rest) > 0 && !json.Valid(rest) {
+		return line{}, io.EOF
+	}
+	g.finished = true
+	return line{start: g.Offset(), text: rest}, nil
+}
+
+func (g *log) endsInsideLine() bool { return g.lines.position().partial > 0 && !g.finished }
 
 func (g *log) decode(text *line) (*changelog.Line, error) {
 	if g.wants != nil {
@@ -114,7 +155,7 @@ func (g *log) decode(text *line) (*changelog.Line, error) {
 
 func (g *log) translateReadError(err error) error {
 	switch {
-	case errors.Is(err, io.EOF) && (g.lines.position().partial > 0 || g.sequence.Open != nil):
+	case errors.Is(err, io.EOF) && (g.endsInsideLine() || g.sequence.Open != nil || g.resends.active):
 		return errIncomplete
 	case errors.Is(err, io.EOF):
 		return io.EOF
@@ -137,8 +178,11 @@ func (g *log) malformed(why string) error {
 // truncated returns the error for a file that ends prematurely and is not being followed.
 func (g *log) truncated() error {
 	why := "the file ends inside a transaction, whose C line is missing"
-	if g.lines.position().partial > 0 {
+	switch {
+	case g.endsInsideLine():
 		why = "the file ends inside a line"
+	case g.resends.active:
+		why = g.resends.notAResend().Error()
 	}
 	return g.malformed(why + " (truncated; a log that still grows needs ?follow=true)")
 }

@@ -59,6 +59,8 @@ type lines interface {
 	// next returns the next line, or io.EOF if no complete line is available yet.
 	next() (line, error)
 	position() readPosition
+	// unterminated returns the text after the last newline, once next has returned io.EOF.
+	unterminated() ([]byte, error)
 }
 
 // readPosition is a reader's position in a file.
@@ -84,3 +86,5 @@ func (a uncachedLines) position() readPosition {
 	}
 	return p
 }
+
+func (a uncachedLines) unterminated() ([]byte, error) { return a.buf, nil }

@@ -12,7 +12,8 @@ import (
 const seekWindow = 256 << 10
 
 // seek returns the offset of a B line whose transaction commits at or before start, or 0. It uses binary search, since
-// positions increase with offsets. before is a lower bound for the positions from there on. seek skips malformed lines; the
+// positions increase with offsets except at a resend, which repeats all later transactions.
+// before is a lower bound for the positions from there on. seek skips malformed lines; the
 // reader reports those that follow start.
 func seek(file io.ReaderAt, size int64, start fsm.Position) (offset int64, before uint64) {
 	low, high := int64(0), size

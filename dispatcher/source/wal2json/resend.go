@@ -1,0 +1,62 @@
+package wal2json
+
+import (
+	"fmt"
+	"hash/crc32"
+
+	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
+)
+
+// resendFilter drops the lines that the server sends again after a reconnect. The server restarts at its slot's confirmed
+// position, so a resend always runs through the newest transaction in the file, which may be incomplete. The filter requires
+// an exact copy of that transaction. This distinguishes a resend from misordered logs in constant memory, and lets seek
+// start a reader inside a resend.
+type resendFilter struct {
+	newest, resent fingerprint
+	active         bool // inside a resend
+}
+
+// fingerprint identifies the lines of a transaction that have been read so far.
+type fingerprint struct {
+	ts    uint64
+	lines int
+	crc   uint32
+}
+
+func (f *fingerprint) add(text []byte) {
+	f.lines++
+	f.crc = crc32.Update(f.crc, crc32.IEEETable, text)
+}
+
+// skip reports whether a line is part of a resend.
+func (r *resendFilter) skip(l *changelog.Line, text []byte) (bool, error) {
+	if l.Action == "M" && !l.InTransaction() {
+		return r.active, nil
+	}
+	if l.Action == "B" {
+		switch ts, _ := changelog.ParseLSN(l.NextLSN); { // changelog.Sequence reports an invalid LSN
+		case ts != 0 && ts <= r.newest.ts:
+			r.active, r.resent = true, fingerprint{ts: ts}
+		case r.active:
+			return false, r.notAResend()
+		default:
+			r.newest = fingerprint{ts: ts}
+		}
+	}
+	if !r.active {
+		r.newest.add(text)
+		return false, nil
+	}
+	if r.resent.add(text); r.resent.ts == r.newest.ts && r.resent.lines == r.newest.lines {
+		if r.resent.crc != r.newest.crc {
+			return false, r.notAResend()
+		}
+		r.active = false
+	}
+	return true, nil
+}
+
+func (r *resendFilter) notAResend() error {
+	return fmt.Errorf("the position of transaction %d is not above that of an earlier one (%d), "+
+		"and no identical copy of the earlier one follows as it would after a reconnect", r.resent.ts, r.newest.ts)
+}
