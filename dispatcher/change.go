@@ -102,6 +102,8 @@ type Change struct {
 	// Columns holds the columns to set, including the key. An upsert leaves the other columns of an existing row unchanged.
 	// It is empty for OpDelete.
 	Columns []Column
+	// Update marks an upsert of a row that already existed at the source, which may omit unchanged columns.
+	Update bool
 }
 
 // Transaction is one span's view of a source transaction, or of a part of one. It holds rows, one schema change, or neither

@@ -22,7 +22,7 @@ type rows struct{ db *replica.Database }
 
 // Write implements [replica.Rows].
 func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, changes []dispatcher.Change) error {
-	net, err := replica.NetOf(changes)
+	net, err := replica.NetOf(tbl, changes)
 	if err != nil {
 		return err
 	}
@@ -36,22 +36,44 @@ func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, ch
 		}
 	}
 	for _, group := range net.Upserts {
-		names := replica.Names(group[0].Columns)
-		placeholders, sets := make([]string, len(names)), make([]string, len(names))
-		for i, name := range names {
-			placeholders[i], sets[i] = "?", quote(name)+" = VALUES("+quote(name)+")"
+		write := r.upsert
+		if tbl.NeedsUpdate(&group[0]) {
+			write = update
 		}
-		one := "(" + strings.Join(placeholders, ", ") + ")"
-		values := make([][]dispatcher.Column, len(group))
-		for i := range group {
-			values[i] = group[i].Columns
+		if err := write(ctx, tx, tbl, group); err != nil {
+			return err
 		}
-		err := execChunked(ctx, tx, tbl, values, func(n int) string {
-			return "INSERT INTO " + quote(tbl.Name) + " (" + r.db.List(names) + ") VALUES " +
-				strings.TrimSuffix(strings.Repeat(one+", ", n), ", ") +
-				" ON DUPLICATE KEY UPDATE " + strings.Join(sets, ", ")
-		})
-		if err != nil {
+	}
+	return nil
+}
+
+func (r rows) upsert(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, group []dispatcher.Change) error {
+	names := replica.Names(group[0].Columns)
+	placeholders, sets := make([]string, len(names)), make([]string, len(names))
+	for i, name := range names {
+		placeholders[i], sets[i] = "?", quote(name)+" = VALUES("+quote(name)+")"
+	}
+	one := "(" + strings.Join(placeholders, ", ") + ")"
+	values := make([][]dispatcher.Column, len(group))
+	for i := range group {
+		values[i] = group[i].Columns
+	}
+	return execChunked(ctx, tx, tbl, values, func(n int) string {
+		return "INSERT INTO " + quote(tbl.Name) + " (" + r.db.List(names) + ") VALUES " +
+			strings.TrimSuffix(strings.Repeat(one+", ", n), ", ") +
+			" ON DUPLICATE KEY UPDATE " + strings.Join(sets, ", ")
+	})
+}
+
+func update(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, group []dispatcher.Change) error {
+	sets := replica.Names(group[0].Columns)
+	for i, name := range sets {
+		sets[i] = quote(name) + " = ?"
+	}
+	query := "UPDATE " + quote(tbl.Name) + " SET " + strings.Join(sets, ", ") + " WHERE " + equal(tbl, group[0].PK)
+	for i := range group {
+		row := [][]dispatcher.Column{slices.Concat(group[i].Columns, group[i].PK)}
+		if err := execChunked(ctx, tx, tbl, row, func(int) string { return query }); err != nil {
 			return err
 		}
 	}

@@ -29,6 +29,9 @@ func (t tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (*repl
 		if row["Key"] == "PRI" && row["Collation"] != "" && row["Collation"] != exact {
 			col.Declared += " collate " + row["Collation"]
 		}
+		col.Generated = strings.Contains(row["Extra"], " GENERATED") // VIRTUAL or STORED, but not DEFAULT_GENERATED
+		_, hasDefault := row["Default"]
+		col.Required = row["Null"] == "NO" && !hasDefault && row["Extra"] == ""
 		annotated := false
 		if col.Source, annotated = strings.CutPrefix(row["Comment"], typeCommentPrefix); !annotated {
 			col.Source, col.Guess = "", guessSourceType(col.Declared)
@@ -52,7 +55,7 @@ func (t tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (*repl
 	})
 }
 
-// eachRow calls do with each row of a query, keyed by column name. NULL becomes "".
+// eachRow calls do with each row of a query, keyed by column name. NULLs are left out.
 func eachRow(ctx context.Context, tx sqltoken.Tx, query string, do func(map[string]string)) (err error) {
 	rows, err := tx.QueryContext(ctx, query)
 	if err != nil {
@@ -73,7 +76,9 @@ func eachRow(ctx context.Context, tx sqltoken.Tx, query string, do func(map[stri
 		}
 		row := make(map[string]string, len(names))
 		for i, name := range names {
-			row[name] = values[i].String
+			if values[i].Valid {
+				row[name] = values[i].String
+			}
 		}
 		do(row)
 	}

@@ -18,7 +18,7 @@ func dialect() *replica.Database {
 		NoTimeouts: "SELECT set_config('statement_timeout', '0', true), set_config('lock_timeout', '0', true)",
 		Table:      sinkTable, QuoteTable: quoteTable, Quote: quote, SameName: same, BadName: badName,
 		FoldTable: func(name string) string { return name },
-		Declare:   declaredType, IsLossless: isLossless, IsPermanent: isPermanent, BarriersUsable: barriersUsable,
+		Declare:   declaredType, IsLossless: isLossless, IsPermanent: isPermanent, BarriersUsable: barriersUsable, RetryLocks: retryLocks,
 	}
 	d.Tables, d.Columns, d.Rows = tables{}, columns{d}, rows{d}
 	return d

@@ -69,14 +69,32 @@ func translateServerError(dbName string, e *pgconn.PgError, err error) error {
 		return retryable(replica.ReasonUnreachable, dbName, "closed the connection: "+message+"; check that the server is running", err)
 	case class == "58", class == "XX":
 		return retryable(replica.ReasonIO, dbName, "reported an internal error: "+message+"; check the server log", err)
-	case class == "22":
+	case class == "22", class == "54": // invalid data, or a limit such as the size of an index entry
 		return &dispatcher.StopError{Reason: replica.ReasonValue, Text: "the " + dbName + " cannot store a value: " + message}
+	case isTableMismatch(e):
+		return &dispatcher.StopError{Reason: replica.ReasonMismatch, Text: "a table at the " + dbName + " rejects rows: " + message +
+			"; correct its definition at the sink, and resume the changefeed"}
 	case class == "23" && !own:
 		return &dispatcher.StopError{Reason: replica.ReasonMismatch, Text: fmt.Sprintf(
 			"table %s at the %s: its constraint %s rejects rows (%s); a replica may have no constraint but its primary key, so drop it",
 			e.TableName, dbName, e.ConstraintName, message)}
 	default:
 		return fmt.Errorf("%s: %w", dbName, err)
+	}
+}
+
+// isTableMismatch reports whether a table's definition makes a write fail on every attempt. Missing tables and columns do not
+// count, because a retry reloads the layout.
+func isTableMismatch(e *pgconn.PgError) bool {
+	switch e.Code {
+	case "21000", // two source keys are equal at the sink
+		"23502",                   // NOT NULL
+		"42804", "42846", "42883", // no cast or operator for a type
+		"42P10", "55000", // a key that ON CONFLICT cannot use, such as a deferrable one
+		"P0001": // an exception in a CHECK or index function
+		return e.SeverityUnlocalized == "ERROR" // a rejected connection is FATAL
+	default:
+		return false
 	}
 }
 

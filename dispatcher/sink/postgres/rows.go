@@ -19,19 +19,23 @@ type rows struct{ db *replica.Database }
 // Write implements [replica.Rows]. Each column is sent as one text array, so the statement is the same for any number of
 // rows and the server parses values as the source would. The statement names the column types because sessions cache plans.
 func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, changes []dispatcher.Change) error {
-	net, err := replica.NetOf(changes)
+	net, err := replica.NetOf(tbl, changes)
 	if err != nil {
 		return err
 	}
 	if len(net.Deletes) > 0 {
 		list := unnest(tbl, net.Deletes)
-		query := "DELETE FROM " + quoteTable(tbl.Name) + " AS t USING " + list.from + " WHERE " + list.equal("t")
+		query := "DELETE FROM " + quoteTable(tbl.Name) + " AS t USING " + list.from + " WHERE " + list.matches(len(list.columns))
 		if err := replica.Exec(ctx, tx, query, list.args...); err != nil {
 			return err
 		}
 	}
 	for _, group := range net.Upserts {
-		if err := r.upsert(ctx, tx, tbl, group); err != nil {
+		write := r.upsert
+		if tbl.NeedsUpdate(&group[0]) {
+			write = update
+		}
+		if err := write(ctx, tx, tbl, group); err != nil {
 			return err
 		}
 	}
@@ -45,16 +49,37 @@ func (r rows) upsert(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, g
 	}
 	list := unnest(tbl, values)
 	names, key := replica.Names(group[0].Columns), replica.Names(group[0].PK)
-	action := "NOTHING"
-	if !slices.Equal(names, key) {
-		sets := make([]string, len(names)) // key columns too: 1.0 and 1.00 are the same key
-		for i, name := range names {
-			sets[i] = quote(name) + " = excluded." + quote(name)
+	var sets []string // key columns too: 1.0 and 1.00 are the same key
+	for _, name := range names {
+		if !tbl.Find(name).Identity {
+			sets = append(sets, quote(name)+" = excluded."+quote(name))
 		}
+	}
+	action := "NOTHING"
+	if len(sets) > 0 && !slices.Equal(names, key) {
 		action = "UPDATE SET " + strings.Join(sets, ", ")
 	}
-	return replica.Exec(ctx, tx, "INSERT INTO "+quoteTable(tbl.Name)+" ("+r.db.List(names)+") SELECT "+strings.Join(list.values, ", ")+
-		" FROM "+list.from+" ON CONFLICT ("+r.db.List(key)+") DO "+action, list.args...)
+	return replica.Exec(ctx, tx, "INSERT INTO "+quoteTable(tbl.Name)+" ("+r.db.List(names)+") OVERRIDING SYSTEM VALUE SELECT "+
+		strings.Join(list.values, ", ")+" FROM "+list.from+" ON CONFLICT ("+r.db.List(key)+") DO "+action, list.args...)
+}
+
+func update(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, group []dispatcher.Change) error {
+	values := make([][]dispatcher.Column, len(group))
+	for i := range group {
+		values[i] = slices.Concat(group[i].PK, group[i].Columns)
+	}
+	list, keys := unnest(tbl, values), len(group[0].PK)
+	var sets []string
+	for i := keys; i < len(list.columns); i++ {
+		if name := list.columns[i].Name; !tbl.Find(name).Identity {
+			sets = append(sets, quote(name)+" = "+list.values[i])
+		}
+	}
+	if len(sets) == 0 {
+		return nil
+	}
+	return replica.Exec(ctx, tx, "UPDATE "+quoteTable(tbl.Name)+" AS t SET "+strings.Join(sets, ", ")+
+		" FROM "+list.from+" WHERE "+list.matches(keys), list.args...)
 }
 
 // valueList holds the SQL fragments and arguments for a list of rows.
@@ -84,11 +109,11 @@ func unnest(tbl *replica.Layout, rows [][]dispatcher.Column) valueList {
 	return l
 }
 
-// equal returns the condition that joins table with the list.
-func (l *valueList) equal(table string) string {
-	conditions := make([]string, len(l.columns))
-	for i := range l.columns {
-		conditions[i] = table + "." + quote(l.columns[i].Name) + " = " + l.values[i]
+// matches returns the condition that joins the table t with the first n columns of the list.
+func (l *valueList) matches(n int) string {
+	conditions := make([]string, n)
+	for i := range conditions {
+		conditions[i] = "t." + quote(l.columns[i].Name) + " = " + l.values[i]
 	}
 	return strings.Join(conditions, " AND ")
 }

@@ -77,7 +77,9 @@ const oid = "(SELECT c.oid FROM pg_class c JOIN pg_namespace s ON s.oid = c.reln
 func (tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (l *replica.Layout, err error) {
 	schema, name := splitTable(table)
 	rows, err := tx.QueryContext(ctx, `SELECT a.attname, format_type(a.atttypid, a.atttypmod), quote_ident(n.nspname) || '.' || quote_ident(t.typname),
-	coalesce(array_position(i.indkey::int2[], a.attnum), -1)
+	coalesce(array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum) - 1, -1),
+	(a.attnotnull OR t.typnotnull) AND NOT a.atthasdef AND t.typdefault IS NULL AND a.attidentity = '',
+	a.attgenerated <> '', a.attidentity = 'a'
 FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid JOIN pg_namespace n ON n.oid = t.typnamespace
 	LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary
 WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, schema, name)
@@ -90,7 +92,7 @@ WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.at
 	for rows.Next() {
 		var col replica.Column
 		var place int
-		if err := rows.Scan(&col.Name, &col.Declared, &col.Cast, &place); err != nil {
+		if err := rows.Scan(&col.Name, &col.Declared, &col.Cast, &place, &col.Required, &col.Generated, &col.Identity); err != nil {
 			return nil, err
 		}
 		col.Source = col.Declared

@@ -44,6 +44,7 @@ func parseURI(uri string) (location, error) {
 	if err != nil {
 		return location{}, replica.Invalid(uri, err.Error(), address.Form(Scheme))
 	}
+	config.RuntimeParams["client_encoding"] = "UTF8" // the default is the database's encoding
 	config.DialFunc = replica.Dialer().DialContext
 	return location{d, config, ledger}, nil
 }

@@ -24,7 +24,7 @@ func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, ch
 		if err := recordMissingTypes(ctx, tx, tbl, changes[i].Columns); err != nil {
 			return err
 		}
-		if err := s.run(ctx, &changes[i]); err != nil {
+		if err := s.run(ctx, tbl, &changes[i]); err != nil {
 			return fmt.Errorf("%s %s: %w", changes[i].Op, tbl.Name, err)
 		}
 	}
@@ -39,10 +39,17 @@ type statements struct {
 	prepared map[string]*sql.Stmt
 }
 
-func (s *statements) run(ctx context.Context, c *dispatcher.Change) error {
-	query, cols := s.upsert(c), c.Columns
-	if c.Op == dispatcher.OpDelete {
-		query, cols = s.delete(c.PK), c.PK
+func (s *statements) run(ctx context.Context, tbl *replica.Layout, c *dispatcher.Change) error {
+	var query string
+	var cols []dispatcher.Column
+	switch {
+	case c.Op == dispatcher.OpDelete:
+		query, cols = "DELETE FROM "+quote(s.table)+" WHERE "+equalParameters(c.PK, " AND "), c.PK
+	case tbl.NeedsUpdate(c):
+		query = "UPDATE " + quote(s.table) + " SET " + equalParameters(c.Columns, ", ") + " WHERE " + equalParameters(c.PK, " AND ")
+		cols = slices.Concat(c.Columns, c.PK)
+	default:
+		query, cols = s.upsert(c), c.Columns
 	}
 	args, err := bindAll(cols)
 	if err != nil {
@@ -82,12 +89,13 @@ func (s *statements) upsert(c *dispatcher.Change) string {
 		") ON CONFLICT (" + s.db.List(replica.Names(c.PK)) + ") DO " + action
 }
 
-func (s *statements) delete(pk []dispatcher.Column) string {
-	conditions := make([]string, len(pk))
-	for i := range pk {
-		conditions[i] = quote(pk[i].Name) + " = ?"
+// equalParameters returns "NAME = ?" for each column.
+func equalParameters(cols []dispatcher.Column, separator string) string {
+	terms := make([]string, len(cols))
+	for i := range cols {
+		terms[i] = quote(cols[i].Name) + " = ?"
 	}
-	return "DELETE FROM " + quote(s.table) + " WHERE " + strings.Join(conditions, " AND ")
+	return strings.Join(terms, separator)
 }
 
 func placeholders(n int) string { return strings.TrimSuffix(strings.Repeat("?, ", n), ", ") }

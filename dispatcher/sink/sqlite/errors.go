@@ -64,6 +64,9 @@ func translateError(path string, err error) error {
 		return retryable(ReasonFull, "cannot grow: the disk is full; free up space")
 	case codes.SQLITE_IOERR:
 		return retryable(ReasonIO, fmt.Sprintf("cannot be read or written (%v); check the disk", e))
+	case codes.SQLITE_CONSTRAINT, codes.SQLITE_MISMATCH:
+		return &dispatcher.StopError{Reason: ReasonMismatch, Text: fmt.Sprintf(
+			"a table in sink file %s rejects rows (%v); correct its definition at the sink, and resume the changefeed", path, e)}
 	case codes.SQLITE_NOTADB:
 		return corrupt(path, "is not a SQLite database")
 	case codes.SQLITE_CORRUPT:

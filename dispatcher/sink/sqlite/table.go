@@ -15,7 +15,8 @@ type tables struct{}
 
 // Layout implements [replica.Tables].
 func (tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (l *replica.Layout, err error) {
-	rows, err := tx.QueryContext(ctx, `SELECT p.name, p.type, p.pk, coalesce(c.source_type, '') FROM pragma_table_info(?) p
+	rows, err := tx.QueryContext(ctx, `SELECT p.name, p.type, p.pk, coalesce(c.source_type, ''), p."notnull" AND p.dflt_value IS NULL
+		FROM pragma_table_info(?) p
 		LEFT JOIN `+columnsTable+` c ON c.table_name = ? AND c.name = p.name ORDER BY p.cid`, table, table)
 	if err != nil {
 		return nil, err
@@ -26,7 +27,7 @@ func (tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (l *repl
 	for rows.Next() {
 		var col replica.Column
 		var pk int
-		if err := rows.Scan(&col.Name, &col.Declared, &pk, &col.Source); err != nil {
+		if err := rows.Scan(&col.Name, &col.Declared, &pk, &col.Source, &col.Required); err != nil {
 			return nil, err
 		}
 		col.Guess = guessSourceType(col.Declared)

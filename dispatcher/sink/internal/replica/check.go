@@ -63,11 +63,26 @@ func (d *Database) CheckTables(
 			continue
 		}
 		_, err = d.checkRegistered(ctx, conn, name, table.Ref()) // a new sink has no registry to read yet
-		if stop, ok := errors.AsType[*dispatcher.StopError](errors.Join(err, d.checkSideEffects(ctx, conn, name))); ok {
+		err = errors.Join(err, d.checkSideEffects(ctx, conn, name), d.checkExisting(ctx, conn, name, added[table]))
+		if stop, ok := errors.AsType[*dispatcher.StopError](err); ok {
 			return stop
 		}
 	}
 	return nil
+}
+
+// checkExisting rejects a table at the sink in which one of the source's columns is not writable.
+func (d *Database) checkExisting(ctx context.Context, tx sqltoken.Tx, table string, columns []string) error {
+	tbl, err := d.layout(ctx, tx, table)
+	if tbl == nil {
+		return err
+	}
+	for _, name := range columns {
+		if col := tbl.Find(name); col != nil {
+			err = errors.Join(err, tbl.checkWritable(col))
+		}
+	}
+	return err
 }
 
 func tableCollision(name string, table, other fsm.TableRef) error {

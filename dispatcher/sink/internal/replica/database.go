@@ -34,6 +34,8 @@ type Database struct {
 	IsLossless func(declared, source string) bool
 	// NoTimeouts is a statement that disables timeouts for the rest of the transaction. It is empty if none is needed.
 	NoTimeouts string
+	// RetryLocks, if set, runs a schema change so that its lock waits do not block readers.
+	RetryLocks func(ctx context.Context, tx sqltoken.Tx, ddl func(context.Context) error) error
 	// BarriersUsable queries whether [BarrierTable] exists and allows SELECT and INSERT. If empty, it always does.
 	BarriersUsable string
 	// IsPermanent reports whether an error is a rejection of the statement that a retry cannot fix.

@@ -53,7 +53,12 @@ func (e *Event) schemaChange(ctx context.Context) (done bool, err error) {
 	if err := e.db.disableTimeouts(ctx, e.Tx); err != nil {
 		return false, err
 	}
-	if err := e.change(ctx); err != nil {
+	if e.db.RetryLocks != nil {
+		err = e.db.RetryLocks(ctx, e.Tx, e.change)
+	} else {
+		err = e.change(ctx)
+	}
+	if err != nil {
 		return false, err
 	}
 	return false, e.record(ctx)

@@ -13,7 +13,7 @@ import (
 // discards its old values.
 type Net struct {
 	Deletes [][]dispatcher.Column // primary keys
-	Upserts [][]dispatcher.Change // groups
+	Upserts [][]dispatcher.Change // groups, whose changes agree on [Layout.NeedsUpdate]
 }
 
 // rowOutcome is the net effect of a batch on one row.
@@ -24,7 +24,7 @@ type rowOutcome struct {
 }
 
 // NetOf computes the net effect of a batch.
-func NetOf(changes []dispatcher.Change) (Net, error) {
+func NetOf(tbl *Layout, changes []dispatcher.Change) (Net, error) {
 	rows := make([]rowOutcome, 0, len(changes))
 	at := make(map[string]int, len(changes))
 	for i := range changes {
@@ -54,6 +54,9 @@ func NetOf(changes []dispatcher.Change) (Net, error) {
 			continue
 		}
 		shape := strings.Join(Names(r.upsert.Columns), "\x00")
+		if tbl.NeedsUpdate(&r.upsert) {
+			shape += "\x00"
+		}
 		n, seen := groups[shape]
 		if !seen {
 			n = len(net.Upserts)

@@ -14,7 +14,9 @@ import (
 )
 
 // write applies changes. If create is set, it creates a missing table in the same transaction.
-func (d *Database) write(ctx context.Context, tx sqltoken.Tx, table string, changes []dispatcher.Change, create bool) error {
+func (d *Database) write(
+	ctx context.Context, tx sqltoken.Tx, table string, changes []dispatcher.Change, create bool, allow func() error,
+) error {
 	if len(changes) == 0 {
 		return nil
 	}
@@ -45,7 +47,7 @@ func (d *Database) write(ctx context.Context, tx sqltoken.Tx, table string, chan
 	if err := d.recordKey(ctx, tx, table, changes[0].PK); err != nil {
 		return err
 	}
-	return d.Rows.Write(ctx, tx, tbl, changes)
+	return d.writeChunks(ctx, tx, tbl, changes, allow)
 }
 
 // checkChanges rejects changes that are incompatible with the table.

@@ -208,7 +208,7 @@ func (w *Writer) Write(ctx context.Context, batch dispatcher.Batch, allow func()
 		}
 		return w.guarded(ctx, &event, allow, func(ctx context.Context, tx sqltoken.Tx) (sqltoken.Effect, error) {
 			resume := toGuard(batch.Resume)
-			return sqltoken.Effect{Resume: &resume}, w.cfg.Database.write(ctx, tx, w.table, batch.Changes, w.cfg.Exclusive == nil)
+			return sqltoken.Effect{Resume: &resume}, w.cfg.Database.write(ctx, tx, w.table, batch.Changes, w.cfg.Exclusive == nil, allow)
 		})
 	})
 }

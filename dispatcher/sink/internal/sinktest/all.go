@@ -11,6 +11,8 @@ func All(t *testing.T, fixture func(testing.TB) *Fixture) {
 	}{
 		{"rows and position commit together", rowsAndPosition},
 		{"an upsert leaves other columns alone", otherColumns},
+		{"an update may omit a required column", requiredColumns},
+		{"a large transaction is atomic", largeTransaction},
 		{"a batch with many changes of one row", manyChangesOfARow},
 		{"a stale owner is rejected and counted", staleOwner},
 		{"a claim of another changefeed is rejected", otherChangefeed},

@@ -155,21 +155,21 @@ func (a *Assembler) decode(l *Line, into *part) *Problem {
 	switch {
 	case l.Action == "I":
 		a.known.Inserted(decoded.Columns)
-		a.upsert(into, decoded.Now, decoded.Columns)
+		a.upsert(into, decoded.Now, decoded.Columns, false)
 	case l.Action == "D":
 		a.remove(into, decoded.Old)
 	case decoded.Old.same(decoded.Now):
-		a.upsert(into, decoded.Now, decoded.upsertColumns())
+		a.upsert(into, decoded.Now, decoded.upsertColumns(), true)
 	default:
 		return a.changeKey(l, &decoded, into)
 	}
 	return nil
 }
 
-func (a *Assembler) upsert(into *part, k Key, columns []dispatcher.Column) {
+func (a *Assembler) upsert(into *part, k Key, columns []dispatcher.Column, update bool) {
 	if a.spec.Span.Contains(k.Bytes) {
 		into.changes = append(into.changes, dispatcher.Change{
-			Op: dispatcher.OpUpsert, Table: a.spec.Table, Key: k.Bytes, PK: k.Columns, Columns: columns,
+			Op: dispatcher.OpUpsert, Table: a.spec.Table, Key: k.Bytes, PK: k.Columns, Columns: columns, Update: update,
 		})
 	}
 }
@@ -199,7 +199,7 @@ func (a *Assembler) changeKey(l *Line, decoded *Row, into *part) *Problem {
 		return p
 	}
 	a.remove(into, decoded.Old)
-	a.upsert(into, decoded.Now, columns)
+	a.upsert(into, decoded.Now, columns, false)
 	return nil
 }
 

@@ -1,0 +1,60 @@
+package replica
+
+import (
+	"context"
+	"slices"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/fence/sqltoken"
+)
+
+// A server aborts any statement that outlasts the lease, so a large transaction is written in chunks. A chunk ends with the
+// row that reaches a limit.
+const (
+	chunkRows  = 2000
+	chunkBytes = 2 << 20
+)
+
+// writeChunks applies changes in order, and checks the lease between chunks.
+func (d *Database) writeChunks(ctx context.Context, tx sqltoken.Tx, tbl *Layout, changes []dispatcher.Change, allow func() error) error {
+	for {
+		rows, size := nextChunk(changes)
+		if size > 2*chunkBytes { // a large row cannot be divided
+			if err := d.disableTimeouts(ctx, tx); err != nil {
+				return err
+			}
+		}
+		if err := d.Rows.Write(ctx, tx, tbl, tbl.withoutGenerated(changes[:rows])); err != nil {
+			return err
+		}
+		if changes = changes[rows:]; len(changes) == 0 {
+			return nil
+		}
+		if err := allow(); err != nil {
+			return err
+		}
+	}
+}
+
+func nextChunk(changes []dispatcher.Change) (rows, size int) {
+	for ; rows < min(len(changes), chunkRows) && size < chunkBytes; rows++ {
+		for _, col := range changes[rows].Columns {
+			size += len(col.Value.Text)
+		}
+	}
+	return rows, size
+}
+
+// withoutGenerated returns the changes without the columns that the sink computes.
+func (l *Layout) withoutGenerated(changes []dispatcher.Change) []dispatcher.Change {
+	if !slices.ContainsFunc(l.Columns, func(c Column) bool { return c.Generated }) {
+		return changes
+	}
+	changes = slices.Clone(changes)
+	for i := range changes {
+		changes[i].Columns = slices.DeleteFunc(slices.Clone(changes[i].Columns), func(c dispatcher.Column) bool {
+			return l.Find(c.Name).Generated
+		})
+	}
+	return changes
+}
