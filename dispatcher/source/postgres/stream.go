@@ -279,6 +279,7 @@ func (s *stream) malformed(why string) error {
 func (s *stream) put(t bufferedLine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	t.size = min(t.size, s.keep/2) // a larger line would evict lines that no reader has seen, on every attempt
 	t.before = s.total
 	s.total += t.size
 	s.unseen += t.size
