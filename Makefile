@@ -52,11 +52,11 @@ build: ## build a static bin/weir
 # The race detector needs a C compiler and the C library's headers. `make ci` requires it; `make test RACE=` turns it off.
 RACE ?= $(shell $$(go env CC) -E -include stdlib.h - </dev/null >/dev/null 2>&1 && echo -race)
 
-# With -exec, all tests that build weir share one build without cgo.
+# With -exec, all tests that build weir share one build without cgo, and child processes exit without a delay.
 .PHONY: test
 test: ## run all tests, with the race detector if gcc is installed; ends with what was skipped and the totals
 	CGO_ENABLED=$(if $(RACE),1,0) "$$($(TOOL) -n gotestsum)" --no-color --format pkgname --packages='$(PKGS)' -- \
-		$(RACE) -exec='env CGO_ENABLED=0' -shuffle=on -count=1 -timeout 9m $(ARGS) | \
+		$(RACE) -exec='env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0' -shuffle=on -count=1 -timeout 9m $(ARGS) | \
 		.ci/summarize-skips $(if $(RACE),,'the race detector, which needs a C compiler (packages gcc and libc6-dev)')
 
 .PHONY: databases
@@ -166,19 +166,19 @@ bench-apply: ## benchmark the state machine at 1,000 to 1,000,000 dispatchers (n
 	command -v valgrind >/dev/null || { apt-get update -qq && apt-get install -y -qq --no-install-recommends valgrind; }
 	cd bench && go test -count=1 ./apply && go run ./apply $(ARGS)
 
-# The mutants to run: all, sample, or comma-separated words from their ids or rules. `all` also rewrites the table.
+# The mutants to run: all, sample, or comma-separated words from their ids or rules.
 MUTANTS ?= all
 
 .PHONY: mutants
 mutants: ## run mutation tests of the state machine: a test that names the mutated rule must fail (MUTANTS=sample: five)
-	go test ./fsm/mutants -count=1 -v -timeout 120m -args -mutants.run=$(MUTANTS) $(if $(filter all,$(MUTANTS)),-mutants.write) $(ARGS)
+	go test ./fsm/mutants -count=1 -v -timeout 120m -args -mutants.run=$(MUTANTS) $(ARGS)
 
 # Minimum statement coverage of package fsm, in percent.
 COVERED ?= 95.0
 
 .PHONY: coverage
 coverage: ## check statement coverage of fsm, and that scripts reach every reason code and admission table cell
-	go test ./fsm -count=1 -v -run '^(TestEveryReasonIsReached|TestAdmissionTableIsVisited)$$'
+	go test ./fsm -count=1 -v -run '^(TestEveryReasonIsReached|TestScenarios)$$'
 	go test ./fsm ./fsm/scenario -count=1 -short -coverpkg=./fsm -coverprofile=coverage.fsm
 	go tool cover -func=coverage.fsm | awk -v least=$(COVERED) ' \
 		$$1 == "total:" { sub("%", "", $$3); total = $$3; next } \
@@ -214,7 +214,7 @@ sim-clusters: ## simulate whole clusters on a seeded Go runtime (FIRST=, CLUSTER
 
 .PHONY: sim-mutants
 sim-mutants: ## mutate the lease, order and fencing rules: the simulation or a test that names the rule must fail
-	go test ./fsm/mutants -count=1 -v -timeout 120m -run '^TestLeaseMutantsAreCaught$$' -args -mutants.leases=$(LEASES) $(if $(filter all,$(LEASES)),-mutants.write) $(ARGS)
+	go test ./fsm/mutants -count=1 -v -timeout 120m -run '^TestLeaseMutantsAreCaught$$' -args -mutants.leases=$(LEASES) $(ARGS)
 
 .PHONY: upstream-bugs
 upstream-bugs: ## reproduce open bugs in dependencies and test Weir's guards against them
@@ -229,7 +229,7 @@ RESULTS ?= jepsen/store/seeded.json
 .PHONY: seeded-bugs
 seeded-bugs: ## check that cluster and process tests detect seeded bugs and pass a clean build (BUGS=processes: a subset)
 	go test ./fsm/mutants -count=1 -v -timeout 240m -run '^TestSeededBugsAreFound$$' -args \
-		-mutants.seeded='$(BUGS)' -mutants.results=$(RESULTS) -mutants.write $(ARGS)
+		-mutants.seeded='$(BUGS)' -mutants.results=$(RESULTS) $(ARGS)
 
 # The reduced run for CI, about 2 minutes on 2 idle cores. It uses the unmodified Go runtime, to avoid rebuilding
 # the standard library.
@@ -305,12 +305,13 @@ fmt: ## run gofumpt, goimports and buf format
 
 # Generate into a scratch directory first, so that a failure keeps the old code and obsolete files are removed.
 .PHONY: generate
-generate: ## generate Go code from the protobuf files
+generate: ## generate Go code from the protobuf files, and docs/errors.md
 	rm -rf $(SCRATCH)
 	$(TOOL) buf generate --output $(SCRATCH)
 	mkdir -p $(GENERATED)
 	rm -f $(GENERATED)/*.pb.go
 	cp $(SCRATCH)/$(GENERATED)/*.pb.go $(GENERATED)/
+	go run ./internal/errorcodes
 
 .PHONY: clean
 clean: ## remove build and test output
