@@ -153,18 +153,10 @@ func (n *Node) Fault() <-chan struct{} { return n.latch.done }
 
 // Snapshot takes a snapshot now, unless there is nothing new to snapshot. It fails during a membership change.
 func (n *Node) Snapshot(ctx context.Context) error {
-	got := make(chan error, 1)
-	n.proposer.routines.Go(func() { got <- n.raft.Snapshot().Error() })
-	select {
-	case err := <-got:
-		if errors.Is(err, raft.ErrNothingNewToSnapshot) {
-			return nil
-		}
-		if err != nil {
+	return n.proposer.routines.await(ctx, func() error {
+		if err := n.raft.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			return errors.New("take a snapshot: " + err.Error()) // not wrapped, to hide the library's sentinels
 		}
 		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	})
 }

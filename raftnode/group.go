@@ -1,6 +1,9 @@
 package raftnode
 
-import "sync"
+import (
+	"context"
+	"sync"
+)
 
 // group tracks goroutines. Unlike sync.WaitGroup, it supports waiting with a timeout and while goroutines are being added.
 type group struct {
@@ -18,6 +21,18 @@ func (g *group) Go(f func()) {
 		defer g.end()
 		f()
 	}()
+}
+
+// await runs a call that cannot be canceled in a goroutine of the group, and returns early if the context ends.
+func (g *group) await(ctx context.Context, call func() error) error {
+	got := make(chan error, 1)
+	g.Go(func() { got <- call() })
+	select {
+	case err := <-got:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
 
 func (g *group) end() {

@@ -108,20 +108,14 @@ func (n *Node) probePeers(ctx context.Context) {
 }
 
 func (n *Node) probePeer(ctx context.Context, address raft.ServerAddress) error {
-	got := make(chan error, 1)
-	go func() { // a dial cannot be canceled, and must not delay a shutdown
+	var detached group // shutdown must not wait for a dial
+	return detached.await(ctx, func() error {
 		conn, err := n.conns.Dial(address, handshakeTimeout)
-		if err == nil {
-			err = conn.Close()
+		if err != nil {
+			return err
 		}
-		got <- err
-	}()
-	select {
-	case err := <-got:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+		return conn.Close()
+	})
 }
 
 // checkJoin rejects Config.Join where it cannot have the intended effect, and its absence where it is needed.

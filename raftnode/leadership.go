@@ -189,21 +189,13 @@ func (l *leadership) proposeDirectly(ctx context.Context, term uint64, command f
 		return fmt.Errorf("encode %s: %w", command.Kind(), err)
 	}
 	future := l.n.raft.Apply(data, l.n.cfg.CommitTimeout/2)
-	got := make(chan error, 1)
-	l.n.proposer.routines.Go(func() {
+	return l.n.proposer.routines.await(ctx, func() error {
 		verdicts, err := unwrap(future, 1)
 		if err != nil {
-			got <- err
-			return
+			return err
 		}
-		got <- Outcome(verdicts, nil)
+		return Outcome(verdicts, nil)
 	})
-	select {
-	case err := <-got:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }
 
 // beginGeneration begins the first generation of a new cluster. It generates a cluster id if none is configured.

@@ -109,22 +109,10 @@ func (r *reconciler) mayPromote(members []Member) bool {
 }
 
 func (r *reconciler) await(ctx context.Context, change raft.IndexFuture, done string, m Member) error {
-	if err := r.n.await(ctx, change.Error); err != nil {
+	if err := r.n.proposer.routines.await(ctx, change.Error); err != nil {
 		return err
 	}
 	r.changed = change.Index()
 	r.n.log.Info(done, "server", m.ID, "index", r.changed)
 	return nil
-}
-
-// await runs a blocking library call and returns early if the context ends.
-func (n *Node) await(ctx context.Context, call func() error) error {
-	got := make(chan error, 1)
-	n.proposer.routines.Go(func() { got <- call() })
-	select {
-	case err := <-got:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -33,23 +33,20 @@ func (n *Node) transferTo(ctx context.Context, id fsm.ServerID, limit time.Durat
 	if err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)
 	}
-	got := make(chan error, 1)
-	n.proposer.routines.Go(func() {
+	err = n.proposer.routines.await(ctx, func() error {
 		err := n.raft.LeadershipTransferToServer(target.ID, target.Address).Error()
 		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			n.lead.transferred.Store(new(n.cfg.Clock.Now()))
 		}
-		got <- err
-	})
-	select {
-	case err := <-got:
 		if err != nil {
-			return fmt.Errorf("transfer leadership to %s: %s", target.ID, err.Error())
+			return errors.New(err.Error()) // not wrapped, to hide the library's sentinels
 		}
 		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("transfer leadership to %s: %w", target.ID, ctx.Err())
+	})
+	if err != nil {
+		return fmt.Errorf("transfer leadership to %s: %w", target.ID, err)
 	}
+	return nil
 }
 
 // awaitTarget waits for a caught-up voter to accept an AppendEntries request, which a live one does every few commit
