@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +12,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Class classifies a failed proposal or read, chiefly by whether anything was proposed.
+// Class is the cause of a failed proposal or read. Other layers see only its reason code; see [Error.Reason].
 type Class uint8
 
 // The classes of errors.
@@ -34,41 +35,35 @@ const (
 	ClassDiskSpaceLow
 )
 
-// String is the stable code of the class.
-func (c Class) String() string {
-	switch c {
-	case ClassNotLeader:
-		return "NOT_LEADER"
-	case ClassOverloaded:
-		return "OVERLOADED"
-	case ClassTransferring:
-		return "TRANSFER_IN_PROGRESS"
-	case ClassUnknownOutcome:
-		return "OUTCOME_UNKNOWN"
-	case ClassShuttingDown:
-		return "SHUTTING_DOWN"
-	case ClassFenced:
-		return "SERVER_FENCED"
-	case ClassTooLarge:
-		return "TOO_LARGE"
-	case ClassDiskSpaceLow:
-		return "DISK_SPACE_LOW"
-	default:
-		return "CLASS_" + strconv.Itoa(int(c))
-	}
+// classInfo describes a Class. Its name differs from its reason code in two cases, and both spellings are stable.
+type classInfo struct {
+	name, reason string
+	sentinel     error
+	advice       string
 }
 
-// MaybeProposed reports whether the failed command may be in the log. It is true for an unknown class.
-func (c Class) MaybeProposed() bool {
-	switch c {
-	case ClassNotLeader, ClassOverloaded, ClassTransferring, ClassShuttingDown, ClassFenced, ClassTooLarge, ClassDiskSpaceLow:
-		return false
-	case ClassUnknownOutcome:
-		return true
-	default:
-		return true
-	}
+var classes = map[Class]classInfo{ //nolint:gochecknoglobals // a constant table
+	ClassNotLeader:      {"NOT_LEADER", "NOT_LEADER", ErrNotLeader, "try again"},
+	ClassOverloaded:     {"OVERLOADED", "OVERLOADED", ErrOverloaded, "try again"},
+	ClassTransferring:   {"TRANSFER_IN_PROGRESS", "TRANSFERRING", ErrTransferring, "try again"},
+	ClassUnknownOutcome: {"OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN", ErrUnknownOutcome, "retry with the same request id only"},
+	ClassShuttingDown:   {"SHUTTING_DOWN", "SHUTTING_DOWN", ErrShuttingDown, "call another server"},
+	ClassFenced:         {"SERVER_FENCED", "SERVER_FENCED", ErrFenced, "call another server"},
+	ClassTooLarge:       {"TOO_LARGE", "COMMAND_TOO_LARGE", ErrTooLarge, "split it"},
+	ClassDiskSpaceLow: {
+		"DISK_SPACE_LOW", "DISK_SPACE_LOW", ErrDiskSpaceLow,
+		"free space for the data directory (weir cluster status shows how much), then retry; no restart is needed",
+	},
 }
+
+// info treats an undefined class as an unknown outcome.
+func (c Class) info() classInfo { return cmp.Or(classes[c], classes[ClassUnknownOutcome]) }
+
+// String returns the stable name of the class.
+func (c Class) String() string { return cmp.Or(classes[c].name, "CLASS_"+strconv.Itoa(int(c))) }
+
+// MaybeProposed reports whether the failed command may be in the log. It is true for an undefined class.
+func (c Class) MaybeProposed() bool { return c.info() == classes[ClassUnknownOutcome] }
 
 // Sentinels for errors.Is, one per class; every error that [Node.Propose] and [Node.Read] return is an [*Error] that
 // matches exactly one of them.
@@ -91,29 +86,6 @@ var (
 	ErrDiskSpaceLow = errors.New("new work is rejected")
 )
 
-func (c Class) sentinel() error {
-	switch c {
-	case ClassNotLeader:
-		return ErrNotLeader
-	case ClassOverloaded:
-		return ErrOverloaded
-	case ClassTransferring:
-		return ErrTransferring
-	case ClassUnknownOutcome:
-		return ErrUnknownOutcome
-	case ClassShuttingDown:
-		return ErrShuttingDown
-	case ClassFenced:
-		return ErrFenced
-	case ClassTooLarge:
-		return ErrTooLarge
-	case ClassDiskSpaceLow:
-		return ErrDiskSpaceLow
-	default:
-		return nil
-	}
-}
-
 // LeaderHint identifies the last known leader. It may briefly name a dead server, and is empty if no leader is known.
 type LeaderHint struct {
 	ID          fsm.ServerID
@@ -133,36 +105,25 @@ type Error struct {
 
 // Error describes the failure and the remedy.
 func (e *Error) Error() string {
-	s := ErrUnknownOutcome.Error()
-	if base := e.Class.sentinel(); base != nil {
-		s = base.Error()
-	}
+	info := e.Class.info()
+	s := info.sentinel.Error()
 	if e.Detail != "" {
 		s += ": " + e.Detail
 	}
-	switch e.Class {
-	case ClassNotLeader:
+	if e.Class == ClassNotLeader {
 		if e.Leader.ID != "" {
 			return s + fmt.Sprintf(" (the leader is %s); call the leader", e.Leader.ID)
 		}
-		return s + " (no leader is known); try again"
-	case ClassUnknownOutcome:
-		return s + "; retry with the same request id only"
-	case ClassOverloaded, ClassTransferring:
-		return s + "; try again"
-	case ClassShuttingDown, ClassFenced:
-		return s + "; call another server"
-	case ClassTooLarge:
-		return s + "; split it"
-	case ClassDiskSpaceLow:
-		return s + "; free space for the data directory (weir cluster status shows how much), then retry; no restart is needed"
-	default:
-		return s
+		s += " (no leader is known)"
 	}
+	return s + "; " + info.advice
 }
 
+// Reason returns the reason code that API clients see.
+func (e *Error) Reason() string { return e.Class.info().reason }
+
 // Is matches the sentinel of the error's class.
-func (e *Error) Is(target error) bool { return target != nil && target == e.Class.sentinel() }
+func (e *Error) Is(target error) bool { return target != nil && target == classes[e.Class].sentinel }
 
 // Unwrap returns the context's error if the context ended the wait.
 func (e *Error) Unwrap() error { return e.cause }

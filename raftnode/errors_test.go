@@ -57,7 +57,7 @@ func TestTranslate_every_sentinel_of_the_library(t *testing.T) {
 			got := translate(err)
 			require.Equal(t, row.class, got.Class, name)
 			require.NotErrorIs(t, got, row.err, "%s leaves the package", name)
-			require.ErrorIs(t, got, row.class.sentinel(), name)
+			require.ErrorIs(t, got, row.class.info().sentinel, name)
 			require.NotEmpty(t, got.Error())
 		}
 	}
@@ -94,14 +94,14 @@ func librarySentinels(t *testing.T) []string {
 
 func TestClass_each_has_a_code_a_sentinel_and_an_answer_to_was_it_proposed(t *testing.T) {
 	seen := map[string]bool{}
-	for c := ClassNotLeader; c <= ClassTooLarge; c++ {
+	for c := ClassNotLeader; c <= ClassDiskSpaceLow; c++ {
 		require.NotContains(t, c.String(), "CLASS_")
 		require.False(t, seen[c.String()])
 		seen[c.String()] = true
-		require.Error(t, c.sentinel())
+		require.Error(t, c.info().sentinel)
 		require.Equal(t, c == ClassUnknownOutcome, c.MaybeProposed(), c.String())
-		for o := ClassNotLeader; o <= ClassTooLarge; o++ {
-			require.Equal(t, o == c, errors.Is(classError(c, "x"), o.sentinel()))
+		for o := ClassNotLeader; o <= ClassDiskSpaceLow; o++ {
+			require.Equal(t, o == c, errors.Is(classError(c, "x"), o.info().sentinel))
 		}
 	}
 	require.True(t, Class(99).MaybeProposed())

@@ -4,30 +4,12 @@ import (
 	"context"
 	"iter"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/internal/planning"
 )
 
 // Barriers yields the matching barriers, page by page. Iteration stops after yielding an error.
 func (c *Client) Barriers(ctx context.Context, filter *weirv1.ListBarriersRequest) iter.Seq2[*weirv1.Barrier, error] {
-	return func(yield func(*weirv1.Barrier, error) bool) {
-		req := proto.CloneOf(filter)
-		for more := true; more; more = req.GetPageToken() != "" {
-			page, err := c.barriers.ListBarriers(ctx, req)
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			for _, b := range page.GetBarriers() {
-				if !yield(b, nil) {
-					return
-				}
-			}
-			req.PageToken = page.GetNextPageToken()
-		}
-	}
+	return paginate(ctx, c.barriers.ListBarriers, filter, (*weirv1.ListBarriersResponse).GetBarriers)
 }
 
 // Barrier returns one barrier and the dispatchers that it is waiting for.
@@ -67,10 +49,6 @@ func (c *Client) ExplainRequest(ctx context.Context, id string, read *weirv1.Rea
 
 // DryRun returns the verdict that a request would get; nothing is changed.
 func (c *Client) DryRun(ctx context.Context, req *weirv1.DryRunRequest) (*weirv1.DryRunResponse, error) {
-	m := req.ProtoReflect()
-	if set := m.WhichOneof(m.Descriptor().Oneofs().ByName("request")); set != nil && planning.Needed(m.Get(set).Message().Interface()) {
-		return weirv1.NewExplainClient(slowCaller{caller{client: c}, agentAttemptTimeout}).DryRun(ctx, req)
-	}
 	return c.explain.DryRun(ctx, req)
 }
 

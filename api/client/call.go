@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -12,36 +13,57 @@ import (
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/internal/planning"
 )
-
-// caller is the grpc.ClientConnInterface behind the generated clients. It adds server selection and retries.
-type caller struct{ client *Client }
 
 // errNoStream is returned by NewStream. NodeDialer and Backup open their streams directly.
 var errNoStream = errors.New("this connection supports only unary calls")
 
-// NewStream implements grpc.ClientConnInterface.
-func (caller) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+// NewStream implements grpc.ClientConnInterface. It always fails.
+func (*Client) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
 	return nil, errNoStream
 }
 
-// Invoke implements grpc.ClientConnInterface.
-func (c caller) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
+// Invoke implements grpc.ClientConnInterface, with server selection and retries. It completes the header of a mutation, and
+// ignores call options.
+func (c *Client) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
 	req, isMessage := args.(proto.Message)
 	resp, replyIsMessage := reply.(proto.Message)
 	if !isMessage || !replyIsMessage {
 		return &Error{Class: Fault, Reason: outcome.ReasonInternal, Message: fmt.Sprintf("%T is not a protobuf message", args)}
 	}
-	ctx, cancel := c.client.withCallTimeout(ctx)
+	ctx, cancel := c.withCallTimeout(ctx)
 	defer cancel()
-	k := &call{client: c.client, method: method, req: req, resp: resp, attemptTimeout: c.client.config.Try}
-	if w, waits := req.(*weirv1.WaitOperatorRequest); waits {
-		k.attemptTimeout += time.Duration(w.GetWaitMs()) * time.Millisecond
-	}
+	k := &call{client: c, method: method, req: req, resp: resp, attemptTimeout: c.attemptTimeout(method, req)}
 	if e := k.run(ctx); e != nil {
 		return e
 	}
 	return nil
+}
+
+// attemptTimeout is Config.Try, except for calls that block at the server.
+func (c *Client) attemptTimeout(method string, req proto.Message) time.Duration {
+	const (
+		agentWork = 5 * time.Minute // a retry would start the work over
+		taskPoll  = 2 * time.Second // twice as long as the leader holds a poll
+	)
+	switch r := req.(type) {
+	case *weirv1.WaitOperatorRequest:
+		return c.config.Try + time.Duration(r.GetWaitMs())*time.Millisecond
+	case *weirv1.DryRunRequest:
+		m := r.ProtoReflect()
+		if set := m.WhichOneof(m.Descriptor().Oneofs().ByName("request")); set != nil && planning.Needed(m.Get(set).Message().Interface()) {
+			return agentWork
+		}
+	}
+	switch service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/"); service {
+	case weirv1.Sources_ServiceDesc.ServiceName:
+		return agentWork
+	case weirv1.NodeTasks_ServiceDesc.ServiceName:
+		return taskPoll
+	default:
+		return c.config.Try
+	}
 }
 
 func (c *Client) withCallTimeout(ctx context.Context) (context.Context, context.CancelFunc) {

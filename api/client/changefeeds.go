@@ -15,15 +15,8 @@ func (c *Client) CreateChangefeed(
 
 // Changefeeds lists every changefeed, oldest first.
 func (c *Client) Changefeeds(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv1.Changefeed, error) {
-	var all []*weirv1.Changefeed
-	for token, more := "", true; more; more = token != "" {
-		page, err := c.changefeeds.ListChangefeeds(ctx, &weirv1.ListChangefeedsRequest{Read: read, PageToken: token})
-		if err != nil {
-			return nil, err
-		}
-		all, token = append(all, page.GetChangefeeds()...), page.GetNextPageToken()
-	}
-	return all, nil
+	req := &weirv1.ListChangefeedsRequest{Read: read}
+	return collect(paginate(ctx, c.changefeeds.ListChangefeeds, req, (*weirv1.ListChangefeedsResponse).GetChangefeeds))
 }
 
 // Changefeed returns one changefeed by name.
@@ -62,15 +55,8 @@ func (c *Client) DropTables(ctx context.Context, req *weirv1.DropTablesRequest) 
 
 // Tables lists the tables of a changefeed, oldest first.
 func (c *Client) Tables(ctx context.Context, changefeed string, read *weirv1.ReadOptions) ([]*weirv1.Table, error) {
-	var all []*weirv1.Table
-	for token, more := "", true; more; more = token != "" {
-		page, err := c.tables.ListTables(ctx, &weirv1.ListTablesRequest{Read: read, Changefeed: changefeed, PageToken: token})
-		if err != nil {
-			return nil, err
-		}
-		all, token = append(all, page.GetTables()...), page.GetNextPageToken()
-	}
-	return all, nil
+	req := &weirv1.ListTablesRequest{Read: read, Changefeed: changefeed}
+	return collect(paginate(ctx, c.tables.ListTables, req, (*weirv1.ListTablesResponse).GetTables))
 }
 
 // UpdateChangefeed changes settings of a paused or failed changefeed. The header is optional.

@@ -87,6 +87,11 @@ func (c *Config) Validate() error {
 
 // Client calls the servers of one cluster. It is safe for concurrent use.
 //
+// A Client is a grpc.ClientConnInterface, so the generated clients of package weirv1 can make any unary call through it. Its other
+// methods are shorthands for common calls.
+//
+//	resp, err := weirv1.NewNodesClient(c).StartDrain(ctx, &weirv1.StartDrainRequest{Header: header, Name: "n1"})
+//
 // A failed call returns an *[Error], whose Class says whether the request may have been applied.
 type Client struct {
 	config  Config
@@ -131,17 +136,16 @@ func New(config Config) (*Client, error) {
 		config: config, tls: store, finder: newFinder(config.Addresses), retries: &retryLimit{slots: make(chan struct{}, retrySlots)},
 		conns: conns.New(conns.Config{Credentials: config.Credentials, Dial: config.Dial}),
 	}
-	caller := caller{client: c}
-	c.changefeeds = weirv1.NewChangefeedsClient(caller)
-	c.tables = weirv1.NewTablesClient(caller)
-	c.dispatchers = weirv1.NewDispatchersClient(caller)
-	c.operators = weirv1.NewOperatorsClient(caller)
-	c.nodes = weirv1.NewNodesClient(caller)
-	c.cluster = weirv1.NewClusterClient(caller)
-	c.barriers = weirv1.NewBarriersClient(caller)
-	c.members = weirv1.NewMembersClient(caller)
-	c.explain = weirv1.NewExplainClient(caller)
-	c.sessions = weirv1.NewNodeSessionClient(caller)
+	c.changefeeds = weirv1.NewChangefeedsClient(c)
+	c.tables = weirv1.NewTablesClient(c)
+	c.dispatchers = weirv1.NewDispatchersClient(c)
+	c.operators = weirv1.NewOperatorsClient(c)
+	c.nodes = weirv1.NewNodesClient(c)
+	c.cluster = weirv1.NewClusterClient(c)
+	c.barriers = weirv1.NewBarriersClient(c)
+	c.members = weirv1.NewMembersClient(c)
+	c.explain = weirv1.NewExplainClient(c)
+	c.sessions = weirv1.NewNodeSessionClient(c)
 	return c, nil
 }
 

@@ -9,15 +9,8 @@ import (
 
 // Nodes lists the nodes by name.
 func (c *Client) Nodes(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv1.Node, error) {
-	var all []*weirv1.Node
-	for token, more := "", true; more; more = token != "" {
-		page, err := c.nodes.ListNodes(ctx, &weirv1.ListNodesRequest{Read: read, PageToken: token})
-		if err != nil {
-			return nil, err
-		}
-		all, token = append(all, page.GetNodes()...), page.GetNextPageToken()
-	}
-	return all, nil
+	req := &weirv1.ListNodesRequest{Read: read}
+	return collect(paginate(ctx, c.nodes.ListNodes, req, (*weirv1.ListNodesResponse).GetNodes))
 }
 
 // Node returns one node.

@@ -4,8 +4,6 @@ import (
 	"context"
 	"iter"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/weir-project/weir/api/weirv1"
 )
 
@@ -13,22 +11,7 @@ import (
 func (c *Client) Dispatchers(
 	ctx context.Context, filter *weirv1.ListDispatchersRequest,
 ) iter.Seq2[*weirv1.Dispatcher, error] {
-	return func(yield func(*weirv1.Dispatcher, error) bool) {
-		req := proto.CloneOf(filter)
-		for more := true; more; more = req.GetPageToken() != "" {
-			page, err := c.dispatchers.ListDispatchers(ctx, req)
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			for _, d := range page.GetDispatchers() {
-				if !yield(d, nil) {
-					return
-				}
-			}
-			req.PageToken = page.GetNextPageToken()
-		}
-	}
+	return paginate(ctx, c.dispatchers.ListDispatchers, filter, (*weirv1.ListDispatchersResponse).GetDispatchers)
 }
 
 // Dispatcher returns one dispatcher.

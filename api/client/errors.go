@@ -48,8 +48,13 @@ type Error struct {
 	Err error
 }
 
-// Error returns the reason code and the message.
-func (e *Error) Error() string { return e.Reason + ": " + e.Message }
+// Error returns the reason code, if any, and the message.
+func (e *Error) Error() string {
+	if e.Reason == "" {
+		return e.Message
+	}
+	return e.Reason + ": " + e.Message
+}
 
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }

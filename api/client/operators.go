@@ -5,8 +5,6 @@ import (
 	"iter"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fence/clock"
 )
@@ -78,22 +76,7 @@ func (c *Client) Operator(ctx context.Context, id uint64, read *weirv1.ReadOptio
 func (c *Client) Operators(
 	ctx context.Context, filter *weirv1.ListOperatorsRequest,
 ) iter.Seq2[*weirv1.Operator, error] {
-	return func(yield func(*weirv1.Operator, error) bool) {
-		req := proto.CloneOf(filter)
-		for more := true; more; more = req.GetPageToken() != "" {
-			page, err := c.operators.ListOperators(ctx, req)
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			for _, o := range page.GetOperators() {
-				if !yield(o, nil) {
-					return
-				}
-			}
-			req.PageToken = page.GetNextPageToken()
-		}
-	}
+	return paginate(ctx, c.operators.ListOperators, filter, (*weirv1.ListOperatorsResponse).GetOperators)
 }
 
 // waitStepMS bounds each long poll, so that a server failure is detected quickly.

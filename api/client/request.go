@@ -27,6 +27,8 @@ type headerKey struct{}
 
 // WithRequest returns a context whose mutating call uses h, a header from [Client.NewRequest]. It lets callers set and reuse
 // the request id of methods that take no request message. Use the context for one request only.
+//
+// Deprecated: Put the header in the request message and send it with a generated client; see [Client].
 func WithRequest(ctx context.Context, h *weirv1.RequestHeader) context.Context {
 	return context.WithValue(ctx, headerKey{}, h)
 }

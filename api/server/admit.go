@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 	"strconv"
 
 	"github.com/weir-project/weir/api/internal/nodewire"
@@ -102,8 +101,7 @@ func (s *Server) AdmitBatch(ctx context.Context, req *weirv1.AdmitBatchRequest) 
 
 // partialFailure turns err into an unknown outcome if part of the request has already been decided.
 func partialFailure(err error, decided int) error {
-	var apiErr *Error
-	if decided == 0 || errors.As(err, &apiErr) && apiErr.Kind == UnknownOutcome {
+	if e := asError(err); decided == 0 || e != nil && e.Kind == UnknownOutcome {
 		return err
 	}
 	return &Error{
@@ -151,7 +149,7 @@ func (s *Server) itemVerdict(v fsm.Verdict) *weirv1.AdmitVerdict {
 	if err == nil {
 		return &weirv1.AdmitVerdict{Verdict: &weirv1.AdmitVerdict_Admission{Admission: admission(v)}}
 	}
-	r := toWireError(err, true)
+	r := s.toWireError(err, true)
 	r.facts[outcome.FactClass] = r.class.String()
 	return &weirv1.AdmitVerdict{Verdict: &weirv1.AdmitVerdict_Refusal{Refusal: &weirv1.Refusal{
 		Reason: r.reason, Message: r.message, Facts: r.facts, Code: int32(r.code),

@@ -76,7 +76,7 @@ func (w *slotFixture) register(name fsm.NodeName) fsm.Facts {
 func (w *slotFixture) agent(name fsm.NodeName, denial error) (kill func()) {
 	node := taskNode{w.register(name), denial}
 	ctx, cancel := context.WithCancel(w.t.Context())
-	go (&tasks.Worker{Node: node, Leader: w.Client().NodeTasks(), Run: w.run, Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger()}).Serve(ctx)
+	go (&tasks.Worker{Node: node, Leader: weirv1.NewNodeTasksClient(w.Client()), Run: w.run, Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger()}).Serve(ctx)
 	synctest.Wait()
 	return func() {
 		cancel()
@@ -197,7 +197,7 @@ func TestRemovalStaysVisibleUntilTheSlotIsGone(t *testing.T) {
 		kill := w.agent("n1", nil)
 		require.NoError(t, w.create("", sourceA))
 		drop := &weirv1.DropSlotRequest{Source: sourceA, Slot: slotname.Of(apitest.ClusterID, "shop")}
-		_, err := w.api.Sources().DropSlot(t.Context(), drop)
+		_, err := weirv1.NewSourcesClient(w.api).DropSlot(t.Context(), drop)
 		require.Equal(t, "SLOT_IN_USE", client.Reason(err))
 		kill()
 		w.Log.MustApply(t, &fsm.RemoveChangefeed{Name: "shop"})
@@ -207,13 +207,13 @@ func TestRemovalStaysVisibleUntilTheSlotIsGone(t *testing.T) {
 		w.requireStuck("connection refused")
 		require.Equal(t, "CHANGEFEED_REMOVING", client.Reason(w.create("", sourceA)))
 
-		_, err = w.api.AbandonChangefeed(t.Context(), "shop", 0)
+		_, err = weirv1.NewChangefeedsClient(w.api).RemoveChangefeed(t.Context(), &weirv1.RemoveChangefeedRequest{Name: "shop", KeepSlot: true})
 		require.NoError(t, err)
 		w.failing(dropSlot, nil)
-		list, err := w.api.Sources().ListSlots(t.Context(), &weirv1.ListSlotsRequest{Source: sourceA})
+		list, err := weirv1.NewSourcesClient(w.api).ListSlots(t.Context(), &weirv1.ListSlotsRequest{Source: sourceA})
 		require.NoError(t, err)
 		require.Equal(t, weirv1.SlotState_SLOT_STATE_LEAKED, list.GetSlots()[0].GetState())
-		_, err = w.api.Sources().DropSlot(t.Context(), drop)
+		_, err = weirv1.NewSourcesClient(w.api).DropSlot(t.Context(), drop)
 		require.NoError(t, err)
 		w.requireGone()
 	})
@@ -239,7 +239,7 @@ func TestRestoredRemovalDropsNoSlot(t *testing.T) {
 		w.Log.MustApply(t, &fsm.BeginGeneration{Generation: 8, Cluster: apitest.ClusterID, Why: fsm.GenerationRestore})
 		w.agent("n1", nil)
 		w.requireStuck("predates a restore")
-		_, err := w.api.Sources().DropSlot(t.Context(), &weirv1.DropSlotRequest{Source: sourceA, Slot: slotname.Of(apitest.ClusterID, "shop"), Force: true})
+		_, err := weirv1.NewSourcesClient(w.api).DropSlot(t.Context(), &weirv1.DropSlotRequest{Source: sourceA, Slot: slotname.Of(apitest.ClusterID, "shop"), Force: true})
 		require.NoError(t, err)
 		w.requireGone()
 	})

@@ -13,7 +13,7 @@ import (
 // AnnounceServer and JoinServer; other commands come from API callers with their own request ids. Both are idempotent, so
 // the caller retries until it succeeds. A nil error implies an accepted verdict.
 func (s *Server) Forward(ctx context.Context, p fsm.Proposal) (fsm.Verdict, error) {
-	view, _, ok := s.config.Reader.Local()
+	view, _, ok := s.replica.Local()
 	if !ok {
 		return fsm.Verdict{}, &Error{Kind: NotReady}
 	}

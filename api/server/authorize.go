@@ -131,7 +131,7 @@ func (s *Server) removed(id identity.Identity) bool {
 	if id.Role != identity.Server {
 		return false
 	}
-	view, _, ok := s.config.Reader.Local()
+	view, _, ok := s.replica.Local()
 	return ok && view.ServerRemoved(fsm.ServerID(id.Name))
 }
 

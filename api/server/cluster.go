@@ -15,7 +15,7 @@ import (
 // probeTimeout bounds each of a probe's two rounds of RPCs.
 const probeTimeout = 300 * time.Millisecond
 
-// Watchdog is an optional interface of a [Replica] that adds disk state and follower lag to the status.
+// Watchdog is an optional interface of a [Backend] that adds disk state and follower lag to the status.
 type Watchdog interface {
 	// Disk describes this server's disk. It must not block.
 	Disk() *weirv1.DiskStatus
@@ -29,7 +29,7 @@ func (s *Server) GetStatus(ctx context.Context, req *weirv1.GetStatusRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	m, lead := view.Meta(), s.config.Leader.Leadership()
+	m, lead := view.Meta(), s.replica.Leadership()
 	resp := &weirv1.GetStatusResponse{
 		Header: header, Cluster: m.Cluster, Leader: string(lead.Leader), LeaderAddress: s.addressOf(lead.Leader),
 		Term: m.Term, Generation: uint64(m.Generation), Level: m.Level, Dispatchers: uint64(view.DispatcherCount()),
@@ -41,7 +41,7 @@ func (s *Server) GetStatus(ctx context.Context, req *weirv1.GetStatusRequest) (*
 	for range view.Nodes() {
 		resp.Nodes++
 	}
-	if w, ok := s.config.Replica.(Watchdog); ok {
+	if w, ok := s.replica.(Watchdog); ok {
 		for _, member := range resp.GetMembers() {
 			member.EntriesBehind, member.Lagging = w.Lag(fsm.ServerID(member.GetId()))
 		}
@@ -55,7 +55,7 @@ func (s *Server) GetStatus(ctx context.Context, req *weirv1.GetStatusRequest) (*
 // members joins the Raft configuration with the servers' announcements. Servers outside the configuration are omitted.
 func (s *Server) members(view *fsm.View) []*weirv1.Member {
 	var out []*weirv1.Member
-	for _, r := range s.config.Replica.Members() {
+	for _, r := range s.replica.Members() {
 		announced, _ := view.Server(r.ID)
 		out = append(out, &weirv1.Member{
 			Id: string(r.ID), Address: announced.Address, RaftAddress: r.Address, Voter: r.Voter,
@@ -168,16 +168,16 @@ func (s *Server) peer(ctx context.Context, m *weirv1.Member) (weirv1.ClusterClie
 func (s *Server) GetServerStatus(
 	context.Context, *weirv1.GetServerStatusRequest,
 ) (*weirv1.GetServerStatusResponse, error) {
-	contact, age := s.config.Contact.Contact()
-	lead := s.config.Leader.Leadership()
+	contact, age := s.replica.Contact()
+	lead := s.replica.Leadership()
 	resp := &weirv1.GetServerStatusResponse{
-		Header: s.localHeader(), AppliedIndex: s.config.Replica.AppliedIndex(), InContact: contact,
+		Header: s.localHeader(), AppliedIndex: s.replica.AppliedIndex(), InContact: contact,
 		ContactAgeMs: uint64(max(age, 0).Milliseconds()),
 	}
-	if view, _, ok := s.config.Reader.Local(); ok {
+	if view, _, ok := s.replica.Local(); ok {
 		resp.Cluster = view.Meta().Cluster
 	}
-	if w, ok := s.config.Replica.(Watchdog); ok {
+	if w, ok := s.replica.(Watchdog); ok {
 		resp.Disk = w.Disk()
 	}
 	switch {
@@ -191,16 +191,16 @@ func (s *Server) GetServerStatus(
 
 // HashAt implements weir.v1.
 func (s *Server) HashAt(_ context.Context, req *weirv1.HashAtRequest) (*weirv1.HashAtResponse, error) {
-	hash, ok := s.config.Replica.HashAt(req.GetIndex())
+	hash, ok := s.replica.HashAt(req.GetIndex())
 	if !ok {
-		return nil, &Error{Kind: HashNotKept, Have: s.config.Replica.AppliedIndex(), Want: req.GetIndex()}
+		return nil, &Error{Kind: HashNotKept, Have: s.replica.AppliedIndex(), Want: req.GetIndex()}
 	}
 	return &weirv1.HashAtResponse{Header: s.localHeader(), Hash: digestToProto(hash)}, nil
 }
 
 // localHeader returns the header of a response based on this server's local state.
 func (s *Server) localHeader() *weirv1.ResponseHeader {
-	view, age, ok := s.config.Reader.Local()
+	view, age, ok := s.replica.Local()
 	if !ok {
 		return &weirv1.ResponseHeader{Server: string(s.config.ID), Stale: true}
 	}

@@ -15,7 +15,7 @@ func (s *Server) mutate(ctx context.Context, req mutation) (fsm.Verdict, error) 
 	if planning.Needed(req) {
 		return s.mutatePlanned(ctx, req)
 	}
-	view, _, ok := s.config.Reader.Local()
+	view, _, ok := s.replica.Local()
 	if !ok {
 		return fsm.Verdict{}, &Error{Kind: NotReady}
 	}

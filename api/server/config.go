@@ -13,27 +13,19 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Config configures a Server. Fields without a documented default are required.
+// Config configures a Server. A field is required unless it is optional, deprecated or has a default.
 type Config struct {
 	// ID is this server's persistent id.
 	ID fsm.ServerID
 	// Listener accepts gRPC connections. The server closes it.
 	Listener net.Listener
 
-	Proposer Proposer
-	Reader   Reader
-	Leader   Leader
-	Contact  Contact
-	Replica  Replica
+	Backend  Backend
 	Sessions Sessions
 	// Exits is optional. Without it exit reports are proposed immediately, and may be rejected with EXIT_TOO_RECENT.
 	Exits Exits
 	// Soft is optional. Without it responses omit progress and lease state.
 	Soft SoftState
-	// History is optional. Without it only the current state can be queried.
-	History History
-	// Membership is optional. Without it server removals and leadership transfers are rejected.
-	Membership Membership
 
 	Timers clock.Timers
 	Logger hclog.Logger
@@ -52,6 +44,19 @@ type Config struct {
 	Tick, Heartbeat time.Duration
 	// Limits bound request sizes and durations. Zero fields take their defaults.
 	Limits Limits
+
+	// Deprecated: Set Backend.
+	Proposer Proposer
+	// Deprecated: Set Backend.
+	Reader Reader
+	// Deprecated: Set Backend.
+	Leader Leader
+	// Deprecated: Set Backend.
+	Contact Contact
+	// Deprecated: Set Backend.
+	Replica Replica
+	// Deprecated: Set Backend.
+	History History
 }
 
 // Limits bound request sizes and durations.
@@ -112,11 +117,7 @@ func (c *Config) Validate() error {
 	}{
 		{c.ID != "", "ID"},
 		{c.Listener != nil, "Listener"},
-		{c.Proposer != nil, "Proposer"},
-		{c.Reader != nil, "Reader"},
-		{c.Leader != nil, "Leader"},
-		{c.Contact != nil, "Contact"},
-		{c.Replica != nil, "Replica"},
+		{c.backend() != nil, "Backend"},
 		{c.Sessions != nil, "Sessions"},
 		{c.Timers != nil, "Timers"},
 		{c.Logger != nil, "Logger"},

@@ -79,10 +79,8 @@ func (s *Server) viewAt(ctx context.Context, q query, index uint64) (*fsm.View, 
 		return view, header, nil
 	case index > now:
 		return nil, nil, &Error{Kind: IndexNotYet, Have: now, Want: index}
-	case s.config.History == nil:
-		return nil, nil, &Error{Kind: IndexTooOld, Have: now, Want: index}
 	}
-	view, err = s.config.History.StateAt(ctx, index)
+	view, err = s.replica.StateAt(ctx, index)
 	return view, header, err
 }
 

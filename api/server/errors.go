@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"strconv"
 	"time"
 
@@ -77,122 +78,106 @@ type kindInfo struct {
 // transientRetryDelay is the retry delay suggested for transient errors.
 const transientRetryDelay = 100 * time.Millisecond
 
-// kinds returns the table of API errors, except for those in readKinds. For verdicts, see reasonCode.
-func kinds() map[Kind]kindInfo {
-	return map[Kind]kindInfo{
-		NotLeader: {
-			outcome.ReasonNotLeader, codes.FailedPrecondition, outcome.NotProposed, 0,
-			"this server is not the leader; retry at the leader",
-		},
-		NoLeader: {
-			outcome.ReasonNoLeader, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
-			"no leader is elected; if this persists, quorum is lost: restore a majority of the servers",
-		},
-		LeaderUnreachable: {
-			outcome.ReasonLeaderUnreachable, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
-			"this server cannot reach the leader; try another server",
-		},
-		Overloaded: {
-			outcome.ReasonOverloaded, codes.ResourceExhausted, outcome.NotProposed, transientRetryDelay,
-			"too many requests are waiting; try again in a moment",
-		},
-		Transferring: {
-			outcome.ReasonTransferring, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
-			"a leadership transfer is in progress; try again in a moment",
-		},
-		UnknownOutcome: {
-			outcome.ReasonOutcomeUnknown, codes.Unavailable, outcome.Unknown, 0,
-			"the outcome is unknown; retry with the same request id to get the result",
-		},
-		ShuttingDown: {
-			outcome.ReasonShuttingDown, codes.Unavailable, outcome.NotProposed, 0,
-			"this server is shutting down; try another server",
-		},
-		Fenced: {
-			outcome.ReasonServerFenced, codes.Unavailable, outcome.NotProposed, 0,
-			"this server has no contact with a leader and serves only stale reads; " +
-				"if the other servers report the same or are down, quorum is lost: restore a majority of the servers",
-		},
-		NotReady: {
-			outcome.ReasonNotReady, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
-			"this server is still starting; try again in a moment",
-		},
-		BadRequest: {
-			outcome.ReasonMalformed, codes.InvalidArgument, outcome.Invalid, 0,
-			"the request is malformed",
-		},
-		TooLarge: {
-			outcome.ReasonTooLarge, codes.InvalidArgument, outcome.Invalid, 0,
-			"the request exceeds the command size limit; split it",
-		},
-		WrongCluster: {
-			outcome.ReasonWrongCluster, codes.FailedPrecondition, outcome.Rejected, 0,
-			"the caller belongs to another cluster; check the addresses",
-		},
-		GenerationTooOld: {
-			outcome.ReasonGenerationTooOld, codes.FailedPrecondition, outcome.Rejected, 0,
-			"the caller has seen a newer cluster generation; this server's data is out of date",
-		},
-		PermissionDenied: {
-			outcome.ReasonPermissionDenied, codes.PermissionDenied, outcome.Rejected, 0,
-			"the caller's certificate does not permit this call",
-		},
-		DiskSpaceLow: {
-			outcome.ReasonDiskSpaceLow, codes.ResourceExhausted, outcome.Rejected, 0,
-			"too many servers are low on disk space; free space on them",
-		},
-		Internal: {
-			outcome.ReasonInternal, codes.Internal, outcome.Fault, 0,
-			"internal error; see the server's log",
-		},
-	}
-}
-
-// readKinds returns the table of errors specific to reads and membership changes.
-func readKinds() map[Kind]kindInfo {
-	return map[Kind]kindInfo{
-		IndexNotReached: {
-			outcome.ReasonIndexNotReached, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
-			"the server has not applied the requested index yet; retry, or try another server",
-		},
-		HashNotKept: {
-			outcome.ReasonHashNotKept, codes.NotFound, outcome.Rejected, 0,
-			"the state hash at that index is not retained; use a newer index",
-		},
-		IndexTooOld: {
-			outcome.ReasonIndexTooOld, codes.OutOfRange, outcome.Rejected, 0,
-			"the state at that index is no longer retained; use a newer index",
-		},
-		IndexNotYet: {
-			outcome.ReasonIndexNotYet, codes.OutOfRange, outcome.Rejected, 0,
-			"the log has not reached that index; use an earlier index",
-		},
-		UnknownRequest: {
-			outcome.ReasonUnknownRequest, codes.NotFound, outcome.Rejected, 0,
-			"no response is cached for that request id",
-		},
-		QuorumAtRisk: {
-			outcome.ReasonQuorumAtRisk, codes.FailedPrecondition, outcome.Rejected, 0,
-			"the removal would put quorum at risk; restart or remove the servers that are down first",
-		},
-		TransferFailed: {
-			outcome.ReasonTransferFailed, codes.FailedPrecondition, outcome.Rejected, 0,
-			"leadership was not transferred; check the servers with: weir cluster members",
-		},
-		Deadline: {
-			outcome.ReasonDeadline, codes.DeadlineExceeded, outcome.NotProposed, 0,
-			"the request timed out; try again",
-		},
-	}
-}
-
-// kindOf looks k up in both tables.
-func kindOf(k Kind) (kindInfo, bool) {
-	if row, ok := kinds()[k]; ok {
-		return row, true
-	}
-	row, ok := readKinds()[k]
-	return row, ok
+// kinds assigns each reason code its outcome class, which decides the client's retries and the CLI's exit code. For the reason
+// codes of verdicts, see reasonCode and reasonClass.
+var kinds = map[Kind]kindInfo{ //nolint:gochecknoglobals // a constant table
+	NotLeader: {
+		outcome.ReasonNotLeader, codes.FailedPrecondition, outcome.NotProposed, 0,
+		"this server is not the leader; retry at the leader",
+	},
+	NoLeader: {
+		outcome.ReasonNoLeader, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
+		"no leader is elected; if this persists, quorum is lost: restore a majority of the servers",
+	},
+	LeaderUnreachable: {
+		outcome.ReasonLeaderUnreachable, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
+		"this server cannot reach the leader; try another server",
+	},
+	Overloaded: {
+		outcome.ReasonOverloaded, codes.ResourceExhausted, outcome.NotProposed, transientRetryDelay,
+		"too many requests are waiting; try again in a moment",
+	},
+	Transferring: {
+		outcome.ReasonTransferring, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
+		"a leadership transfer is in progress; try again in a moment",
+	},
+	UnknownOutcome: {
+		outcome.ReasonOutcomeUnknown, codes.Unavailable, outcome.Unknown, 0,
+		"the outcome is unknown; retry with the same request id to get the result",
+	},
+	ShuttingDown: {
+		outcome.ReasonShuttingDown, codes.Unavailable, outcome.NotProposed, 0,
+		"this server is shutting down; try another server",
+	},
+	Fenced: {
+		outcome.ReasonServerFenced, codes.Unavailable, outcome.NotProposed, 0,
+		"this server has no contact with a leader and serves only stale reads; " +
+			"if the other servers report the same or are down, quorum is lost: restore a majority of the servers",
+	},
+	NotReady: {
+		outcome.ReasonNotReady, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
+		"this server is still starting; try again in a moment",
+	},
+	BadRequest: {
+		outcome.ReasonMalformed, codes.InvalidArgument, outcome.Invalid, 0,
+		"the request is malformed",
+	},
+	TooLarge: {
+		outcome.ReasonTooLarge, codes.InvalidArgument, outcome.Invalid, 0,
+		"the request exceeds the command size limit; split it",
+	},
+	WrongCluster: {
+		outcome.ReasonWrongCluster, codes.FailedPrecondition, outcome.Rejected, 0,
+		"the caller belongs to another cluster; check the addresses",
+	},
+	GenerationTooOld: {
+		outcome.ReasonGenerationTooOld, codes.FailedPrecondition, outcome.Rejected, 0,
+		"the caller has seen a newer cluster generation; this server's data is out of date",
+	},
+	PermissionDenied: {
+		outcome.ReasonPermissionDenied, codes.PermissionDenied, outcome.Rejected, 0,
+		"the caller's certificate does not permit this call",
+	},
+	DiskSpaceLow: {
+		outcome.ReasonDiskSpaceLow, codes.ResourceExhausted, outcome.Rejected, 0,
+		"too many servers are low on disk space; free space on them",
+	},
+	Internal: {
+		outcome.ReasonInternal, codes.Internal, outcome.Fault, 0,
+		"internal error; see the server's log",
+	},
+	IndexNotReached: {
+		outcome.ReasonIndexNotReached, codes.Unavailable, outcome.NotProposed, transientRetryDelay,
+		"the server has not applied the requested index yet; retry, or try another server",
+	},
+	HashNotKept: {
+		outcome.ReasonHashNotKept, codes.NotFound, outcome.Rejected, 0,
+		"the state hash at that index is not retained; use a newer index",
+	},
+	IndexTooOld: {
+		outcome.ReasonIndexTooOld, codes.OutOfRange, outcome.Rejected, 0,
+		"the state at that index is no longer retained; use a newer index",
+	},
+	IndexNotYet: {
+		outcome.ReasonIndexNotYet, codes.OutOfRange, outcome.Rejected, 0,
+		"the log has not reached that index; use an earlier index",
+	},
+	UnknownRequest: {
+		outcome.ReasonUnknownRequest, codes.NotFound, outcome.Rejected, 0,
+		"no response is cached for that request id",
+	},
+	QuorumAtRisk: {
+		outcome.ReasonQuorumAtRisk, codes.FailedPrecondition, outcome.Rejected, 0,
+		"the removal would put quorum at risk; restart or remove the servers that are down first",
+	},
+	TransferFailed: {
+		outcome.ReasonTransferFailed, codes.FailedPrecondition, outcome.Rejected, 0,
+		"leadership was not transferred; check the servers with: weir cluster members",
+	},
+	Deadline: {
+		outcome.ReasonDeadline, codes.DeadlineExceeded, outcome.NotProposed, 0,
+		"the request timed out; try again",
+	},
 }
 
 // Error is an error of the API layer, as opposed to a verdict. All fields but Kind are optional.
@@ -218,7 +203,7 @@ func (e *Error) Error() string {
 	if e.Text != "" {
 		return e.Text
 	}
-	if row, ok := kindOf(e.Kind); ok {
+	if row, ok := kinds[e.Kind]; ok {
 		return row.text
 	}
 	return "error of unknown kind " + strconv.Itoa(int(e.Kind))
@@ -226,6 +211,33 @@ func (e *Error) Error() string {
 
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
+
+// reasonError is an error of the [Backend] that carries a reason code.
+type reasonError interface {
+	error
+	Reason() string
+}
+
+// asError returns the *Error in err's chain, or the one for its reason code, or nil.
+func asError(err error) *Error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e
+	}
+	cause, ok := errors.AsType[reasonError](err)
+	if !ok {
+		return nil
+	}
+	for kind, row := range kinds {
+		switch {
+		case row.reason != cause.Reason():
+		case row.class == outcome.Rejected || row.class == outcome.Invalid: // the message names the limit and the remedy
+			return &Error{Kind: kind, Text: cause.Error(), Err: err}
+		default:
+			return &Error{Kind: kind, Err: err}
+		}
+	}
+	return nil
+}
 
 // malformed returns a BadRequest error for one field.
 func malformed(field, text string) error {

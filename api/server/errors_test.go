@@ -278,3 +278,25 @@ func TestAConfigurationSaysWhatIsMissing(t *testing.T) {
 	_, err = server.New(server.Config{ID: "s1"})
 	require.ErrorContains(t, err, "Listener is not set")
 }
+
+//nolint:staticcheck // tests the deprecated fields
+func TestDeprecatedConfigFieldsStillServe(t *testing.T) {
+	for _, history := range []bool{false, true} {
+		c := apitest.New(t, 2, func(c *server.Config) {
+			b := c.Backend
+			c.Backend, c.Proposer, c.Reader, c.Leader, c.Contact, c.Replica = nil, b, b, b, b, b
+			if history {
+				c.History = b
+			}
+		})
+		c.Log.Seed(t)
+		cl := c.Client("s2")
+		h, err := cl.StartDrain(t.Context(), "n1")
+		require.NoError(t, err)
+		if _, err = cl.StateAt(t.Context(), h.GetIndex()-1, nil); history {
+			require.NoError(t, err)
+		} else {
+			require.Equal(t, "INDEX_TOO_OLD", client.Reason(err))
+		}
+	}
+}

@@ -59,7 +59,7 @@ func (s *Server) proposeExit(
 
 // wouldAccept reports whether the state machine would accept the command once the wait is complete.
 func (s *Server) wouldAccept(command fsm.Command, exit *fsm.Exit) bool {
-	view, _, ok := s.config.Reader.Local()
+	view, _, ok := s.replica.Local()
 	if !ok {
 		return false
 	}

@@ -40,10 +40,8 @@ func (s *Server) forward(ctx context.Context, req any, method string, lead Leade
 		return nil, s.notLeader(lead)
 	}
 	switch {
-	case lead.Leader == "":
-		return nil, &Error{Kind: NoLeader}
-	case lead.Leader == s.config.ID:
-		return nil, &Error{Kind: NoLeader, Text: termNotBegun}
+	case lead.Leader == "" || lead.Leader == s.config.ID:
+		return nil, s.notLeader(lead)
 	case address == "":
 		return nil, &Error{
 			Kind: NoLeader, Leader: lead.Leader,
@@ -85,10 +83,10 @@ func forwardingError(err error, req any, lead Leadership, address string) error 
 
 // notLeader returns a NotLeader error with a leader hint, or NoLeader if no other server is known to be the leader.
 func (s *Server) notLeader(lead Leadership) *Error {
-	if lead.Leader == s.config.ID {
+	if lead.Leader == s.config.ID && !lead.Leading {
 		return &Error{Kind: NoLeader, Text: termNotBegun}
 	}
-	if lead.Leader == "" {
+	if lead.Leader == "" || lead.Leader == s.config.ID {
 		return &Error{Kind: NoLeader}
 	}
 	address := s.addressOf(lead.Leader)
@@ -109,7 +107,7 @@ func (s *Server) outOfContact(lead Leadership) *Error {
 
 // addressOf returns a server's announced API address, or "" if it has none.
 func (s *Server) addressOf(id fsm.ServerID) string {
-	view, _, ok := s.config.Reader.Local()
+	view, _, ok := s.replica.Local()
 	if !ok {
 		return ""
 	}

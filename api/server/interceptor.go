@@ -58,9 +58,9 @@ func (s *Server) toStatus(err error, mutates bool) *status.Status {
 	if relayed, ok := errors.AsType[*relayedError](err); ok {
 		return relayed.status
 	}
-	r := toWireError(err, mutates)
+	r := s.toWireError(err, mutates)
 	r.facts[outcome.FactServer] = string(s.config.ID)
-	if view, _, ok := s.config.Reader.Local(); ok {
+	if view, _, ok := s.replica.Local(); ok {
 		putNumber(r.facts, outcome.FactLogTime, view.RequestTimeMS())
 	}
 	return r.status()
@@ -81,8 +81,8 @@ func (s *Server) route(ctx context.Context, req any, method string, handler grpc
 	if !mutates && (!reads || q.GetRead().GetConsistency() == weirv1.Consistency_CONSISTENCY_STALE) {
 		return handler(ctx, req)
 	}
-	lead := s.config.Leader.Leadership()
-	if ok, _ := s.config.Contact.Contact(); !ok {
+	lead := s.replica.Leadership()
+	if ok, _ := s.replica.Contact(); !ok {
 		return nil, s.outOfContact(lead)
 	}
 	if lead.Leading {

@@ -8,20 +8,29 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Proposer appends commands to the replicated log.
-type Proposer interface {
-	// Propose stamps the term and returns one verdict per proposal, in order. Errors should be or wrap an *Error; any other
-	// error is treated as an unknown outcome.
+// Backend is this server's Raft replica. It may also implement [Membership] and [Watchdog].
+//
+// Its errors should wrap an *[Error], or an error whose method Reason() string returns the reason code of a [Kind]. Any other
+// error is an unknown outcome for a mutation, and an internal error for a read.
+type Backend interface {
+	// Propose stamps the term, appends the commands to the log and returns one verdict per proposal, in order.
 	Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error)
-}
-
-// Reader provides views of the state.
-type Reader interface {
 	// Read performs a linearizable read. It succeeds only on the leader.
 	Read(ctx context.Context) (*fsm.View, error)
 	// Local returns this server's applied state and the time since it was last known to be current. ok is false until a
 	// state is available.
 	Local() (view *fsm.View, age time.Duration, ok bool)
+	// StateAt returns the state right after the log entry at index. It fails with IndexTooOld, with the oldest retained index
+	// in Have, or with IndexNotYet, with the newest.
+	StateAt(ctx context.Context, index uint64) (*fsm.View, error)
+	// HashAt returns the state hash after the entry at index; ok is false if the index is outside the retained range.
+	HashAt(index uint64) (hash fsm.Digest, ok bool)
+	// Contact reports whether the server hears from the leader, or is the leader and has a quorum. age is the time since the
+	// last contact. A server without contact serves only stale reads and its own status.
+	Contact() (ok bool, age time.Duration)
+	Leadership() Leadership
+	AppliedIndex() uint64
+	Members() []RaftMember
 }
 
 // Leadership is this server's view of the current term and leader.
@@ -33,38 +42,11 @@ type Leadership struct {
 	Leader fsm.ServerID
 }
 
-// Leader reports the current leadership.
-type Leader interface {
-	Leadership() Leadership
-}
-
-// Contact reports leader contact. A server without it serves only stale reads and its own status.
-type Contact interface {
-	// Contact reports whether the server hears from the leader, or is the leader and has a quorum. age is the time since the
-	// last contact.
-	Contact() (ok bool, age time.Duration)
-}
-
 // RaftMember is a server of the Raft configuration.
 type RaftMember struct {
 	ID      fsm.ServerID
 	Address string
 	Voter   bool
-}
-
-// Replica describes this server's Raft replica.
-type Replica interface {
-	AppliedIndex() uint64
-	// HashAt returns the state hash after the entry at index; ok is false if the index is outside the retained range.
-	HashAt(index uint64) (hash fsm.Digest, ok bool)
-	Members() []RaftMember
-}
-
-// History rebuilds earlier states.
-type History interface {
-	// StateAt returns the state right after the log entry at index. Errors should be, or wrap, an *Error of kind
-	// IndexTooOld, with the oldest index that is kept in Have, or IndexNotYet, with the newest.
-	StateAt(ctx context.Context, index uint64) (*fsm.View, error)
 }
 
 // Sessions serves node sessions while this server is the leader.

@@ -146,9 +146,9 @@ func (s *Server) runJob(ctx context.Context, req mutation, decide decider) (fsm.
 
 // decide stores rejections too. Otherwise a delayed duplicate could succeed after the caller was told of a failure.
 func (s *Server) decide(ctx context.Context, req mutation, decide decider) (fsm.Verdict, error) {
-	view, err := s.config.Reader.Read(ctx)
+	view, err := s.replica.Read(ctx)
 	if err != nil {
-		return fsm.Verdict{}, s.withLeader(err)
+		return fsm.Verdict{}, err
 	}
 	verdict, done := s.immediateVerdict(view, req)
 	if done {

@@ -8,10 +8,10 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Membership inspects and changes the Raft configuration. Errors should be an *Error.
+// Membership is an optional interface of a [Backend] that inspects and changes the Raft configuration.
 type Membership interface {
-	// Members returns the servers by id. The caller fills in Address and Leader.
-	Members() []*weirv1.MemberState
+	// MemberStates returns the servers by id. The caller fills in Address and Leader.
+	MemberStates() []*weirv1.MemberState
 	// CheckRemoval rejects a removal that would put quorum at risk.
 	CheckRemoval(ctx context.Context, id fsm.ServerID) error
 	// TransferLeadership returns the new leader. An empty id selects any caught-up voter.
@@ -26,7 +26,7 @@ func (s *Server) ListMembers(ctx context.Context, req *weirv1.ListMembersRequest
 	if err != nil {
 		return nil, err
 	}
-	members, leader := s.membership().Members(), s.config.Leader.Leadership().Leader
+	members, leader := s.membership().MemberStates(), s.replica.Leadership().Leader
 	for _, m := range members {
 		row, _ := view.Server(fsm.ServerID(m.GetId()))
 		m.Address, m.Leader = row.Address, m.GetId() == string(leader)
@@ -66,7 +66,7 @@ func (s *Server) RemoveServer(ctx context.Context, req *weirv1.RemoveServerReque
 	defer s.removing.Unlock()
 	id := fsm.ServerID(req.GetId())
 	if err := s.membership().CheckRemoval(ctx, id); err != nil {
-		return nil, s.withLeader(err)
+		return nil, err
 	}
 	v, err := s.propose(ctx, req.GetHeader(), &fsm.RemoveServer{Server: id})
 	if err != nil {
@@ -81,14 +81,14 @@ func (s *Server) TransferLeadership(
 ) (*weirv1.TransferLeadershipResponse, error) {
 	leader, err := s.membership().TransferLeadership(ctx, fsm.ServerID(req.GetId()))
 	if err != nil {
-		return nil, s.withLeader(err)
+		return nil, err
 	}
 	return &weirv1.TransferLeadershipResponse{Header: s.localHeader(), Leader: string(leader)}, nil
 }
 
 // membershipView returns the leader's state if every server can decode membership commands.
 func (s *Server) membershipView() (*fsm.View, error) {
-	view, _, ok := s.config.Reader.Local()
+	view, _, ok := s.replica.Local()
 	if !ok {
 		return nil, &Error{Kind: NotReady}
 	}
@@ -96,16 +96,16 @@ func (s *Server) membershipView() (*fsm.View, error) {
 }
 
 func (s *Server) membership() Membership {
-	if s.config.Membership == nil {
-		return fixedMembership{s.config.Replica}
+	if m, ok := s.replica.(Membership); ok {
+		return m
 	}
-	return s.config.Membership
+	return fixedMembership{s.replica}
 }
 
-// fixedMembership serves a Config without Membership.
-type fixedMembership struct{ replica Replica }
+// fixedMembership serves a Backend that does not implement Membership.
+type fixedMembership struct{ replica Backend }
 
-func (f fixedMembership) Members() []*weirv1.MemberState {
+func (f fixedMembership) MemberStates() []*weirv1.MemberState {
 	var members []*weirv1.MemberState
 	for _, m := range f.replica.Members() {
 		members = append(members, &weirv1.MemberState{Id: string(m.ID), RaftAddress: m.Address, Voter: m.Voter})

@@ -25,7 +25,7 @@ func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*we
 	if err != nil {
 		return nil, err
 	}
-	view, _, ok := s.config.Reader.Local()
+	view, _, ok := s.replica.Local()
 	if !ok {
 		return nil, &Error{Kind: NotReady}
 	}
@@ -43,7 +43,7 @@ func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*we
 	if err != nil {
 		return nil, err
 	}
-	if now, _, ok := s.config.Reader.Local(); ok { // the earlier view may predate the cluster id
+	if now, _, ok := s.replica.Local(); ok { // the earlier view may predate the cluster id
 		view = now
 	}
 	return &weirv1.RegisterResponse{
@@ -94,7 +94,7 @@ func (s *Server) endSessions(ends func(term uint64) bool) {
 func (s *Server) Session(
 	stream grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse],
 ) error {
-	lead := s.config.Leader.Leadership()
+	lead := s.replica.Leadership()
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	handle := &sessionHandle{term: lead.Term, cancel: cancel}
@@ -176,7 +176,7 @@ func (s *Server) sessionRejection(lead Leadership, hello session.Hello) *session
 	if s.stopping.Load() {
 		return &session.Close{Reason: "SERVER_STOPPING", Text: "this server is shutting down; try another server"}
 	}
-	if contact, _ := s.config.Contact.Contact(); !contact {
+	if contact, _ := s.replica.Contact(); !contact {
 		e := s.outOfContact(lead)
 		return &session.Close{Reason: outcome.ReasonNotLeader, Text: e.Error()}
 	}
@@ -184,7 +184,7 @@ func (s *Server) sessionRejection(lead Leadership, hello session.Hello) *session
 		e := s.notLeader(lead)
 		return &session.Close{Reason: outcome.ReasonNotLeader, Text: e.Error(), Leader: e.Address}
 	}
-	view, _, ok := s.config.Reader.Local()
+	view, _, ok := s.replica.Local()
 	if !ok {
 		return &session.Close{Reason: outcome.ReasonNotLeader, Text: (&Error{Kind: NotReady}).Error()}
 	}

@@ -175,10 +175,10 @@ func (s *Server) withResponseMargin(ctx context.Context) (context.Context, conte
 func (s *Server) refreshView(
 	view *fsm.View, header *weirv1.ResponseHeader,
 ) (*fsm.View, *weirv1.ResponseHeader, error) {
-	if ok, _ := s.config.Contact.Contact(); !ok && !header.GetStale() {
+	if ok, _ := s.replica.Contact(); !ok && !header.GetStale() {
 		return nil, nil, &Error{Kind: Fenced}
 	}
-	now, age, ok := s.config.Reader.Local()
+	now, age, ok := s.replica.Local()
 	if !ok || now.Meta().Index <= view.Meta().Index {
 		return view, header, nil
 	}

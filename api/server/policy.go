@@ -35,9 +35,9 @@ func (s *Server) SetPolicy(ctx context.Context, req *weirv1.SetPolicyRequest) (*
 func (s *Server) changePolicy(ctx context.Context, req *weirv1.SetPolicyRequest) (fsm.Verdict, error) {
 	s.settingPolicy.Lock()
 	defer s.settingPolicy.Unlock()
-	view, err := s.config.Reader.Read(ctx)
+	view, err := s.replica.Read(ctx)
 	if err != nil {
-		return fsm.Verdict{}, s.withLeader(err)
+		return fsm.Verdict{}, err
 	}
 	command, err := setPolicy(view, req)
 	if err != nil {

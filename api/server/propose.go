@@ -63,7 +63,7 @@ func (s *Server) proposeAll(ctx context.Context, proposals ...fsm.Proposal) ([]f
 
 // belowWindow reports whether the deduplication window has moved past a timestamp.
 func (s *Server) belowWindow(ms uint64) bool {
-	view, _, ok := s.config.Reader.Local()
+	view, _, ok := s.replica.Local()
 	return ok && ms < view.Meta().RequestFloorMS
 }
 
@@ -76,7 +76,7 @@ func (s *Server) stamped(proposals []fsm.Proposal) []fsm.Proposal {
 		case outcome.RequestTimeOrigin:
 			p.RequestTimeMS = 0
 		case 0:
-			if view, _, ok := s.config.Reader.Local(); ok {
+			if view, _, ok := s.replica.Local(); ok {
 				p.RequestTimeMS = view.RequestTimeMS()
 			}
 		}
@@ -86,9 +86,9 @@ func (s *Server) stamped(proposals []fsm.Proposal) []fsm.Proposal {
 
 // replicate appends the proposals to the log and waits for their verdicts.
 func (s *Server) replicate(ctx context.Context, proposals []fsm.Proposal) ([]fsm.Verdict, error) {
-	verdicts, err := s.config.Proposer.Propose(ctx, proposals...)
+	verdicts, err := s.replica.Propose(ctx, proposals...)
 	if err != nil {
-		return nil, s.withLeader(err)
+		return nil, err
 	}
 	if len(verdicts) != len(proposals) {
 		return nil, &Error{
@@ -118,7 +118,7 @@ func (s *Server) rejection(v fsm.Verdict) error {
 // verdictHeader returns the response header for a verdict.
 func (s *Server) verdictHeader(v fsm.Verdict) *weirv1.ResponseHeader {
 	h := &weirv1.ResponseHeader{Index: v.Index, Server: string(s.config.ID), Replayed: v.Replayed}
-	if view, _, ok := s.config.Reader.Local(); ok {
+	if view, _, ok := s.replica.Local(); ok {
 		m := view.Meta()
 		h.Term, h.LogTimeMs = m.Term, view.RequestTimeMS()
 	}

@@ -23,9 +23,9 @@ func (s *Server) view(ctx context.Context, q query) (*fsm.View, *weirv1.Response
 		return nil, nil, malformed("read.consistency", "is not known")
 	}
 	for {
-		view, err := s.config.Reader.Read(ctx)
+		view, err := s.replica.Read(ctx)
 		if err != nil {
-			return nil, nil, s.withLeader(err)
+			return nil, nil, err
 		}
 		if view.Meta().Index >= read.GetMinIndex() {
 			return view, s.header(view), nil
@@ -38,7 +38,7 @@ func (s *Server) view(ctx context.Context, q query) (*fsm.View, *weirv1.Response
 
 func (s *Server) staleView(ctx context.Context, minIndex uint64) (*fsm.View, *weirv1.ResponseHeader, error) {
 	for {
-		view, age, ok := s.config.Reader.Local()
+		view, age, ok := s.replica.Local()
 		if !ok {
 			return nil, nil, &Error{Kind: NotReady}
 		}
@@ -59,21 +59,6 @@ func notReached(err error, view *fsm.View, minIndex uint64) error {
 		return apiErr
 	}
 	return &Error{Kind: IndexNotReached, Have: view.Meta().Index, Want: minIndex, Err: err}
-}
-
-// withLeader adds the leader hint to a NotLeader error that lacks an address.
-func (s *Server) withLeader(err error) error {
-	var apiErr *Error
-	if !errors.As(err, &apiErr) || apiErr.Kind != NotLeader || apiErr.Address != "" {
-		return err
-	}
-	lead := s.config.Leader.Leadership()
-	if apiErr.Leader != "" {
-		lead.Leader = apiErr.Leader
-	}
-	named := s.notLeader(lead)
-	named.Err = err
-	return named
 }
 
 func (s *Server) header(view *fsm.View) *weirv1.ResponseHeader {

@@ -44,6 +44,7 @@ type Server struct {
 	agentWork
 
 	config        Config
+	replica       Backend
 	limits        Limits
 	peers         *conns.Pool
 	responseTypes map[string]protoreflect.MessageType // by full method name
@@ -70,7 +71,8 @@ func New(config Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		config: config, limits: config.Limits.withDefaults(), health: health.NewServer(), stopped: make(chan struct{}),
+		config: config, replica: config.backend(), limits: config.Limits.withDefaults(),
+		health: health.NewServer(), stopped: make(chan struct{}),
 		peers:    conns.New(conns.Config{Credentials: config.PeerCredentials, Dial: config.PeerDial}),
 		sessions: map[*sessionHandle]struct{}{},
 	}
@@ -189,8 +191,8 @@ const (
 )
 
 func (s *Server) syncWithLeadership() {
-	lead := s.config.Leader.Leadership()
-	contact, _ := s.config.Contact.Contact()
+	lead := s.replica.Leadership()
+	contact, _ := s.replica.Contact()
 	s.setHealth(HealthReady, contact && (lead.Leading || (lead.Leader != "" && lead.Leader != s.config.ID)))
 	s.setHealth(HealthLeader, contact && lead.Leading)
 	s.endSessions(func(term uint64) bool { return !contact || !lead.Leading || lead.Term != term })

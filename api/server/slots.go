@@ -30,9 +30,9 @@ func (s *Server) createWithSlot(
 	}
 	// After a rejection the caller should find the name free. If this fails, the sweep takes over.
 	defer func() { _ = s.cleanUp(ctx, create.Name) }()
-	view, err := s.config.Reader.Read(ctx)
+	view, err := s.replica.Read(ctx)
 	if err != nil {
-		return s.withLeader(err)
+		return err
 	}
 	id := reserved.Facts.ChangefeedID
 	result, err := s.runTaskIf(ctx, planning.SlotTask(view.Meta().Cluster, req), hasStatus(id, fsm.ChangefeedIsCreating))
@@ -144,7 +144,7 @@ func (s *Server) onlyTasklessNodes(view *fsm.View) bool {
 
 // cleanUp drops the slots of a changefeed that is removed or only reserved, and then deletes it. It needs the name's lock.
 func (s *Server) cleanUp(ctx context.Context, name string) error {
-	view, err := s.config.Reader.Read(ctx)
+	view, err := s.replica.Read(ctx)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -30,19 +31,22 @@ type wireError struct {
 
 // toWireError classifies an error. If the request mutates, an unclassified error may have occurred after the command was
 // applied, so it becomes an unknown outcome.
-func toWireError(err error, mutates bool) wireError {
+func (s *Server) toWireError(err error, mutates bool) wireError {
 	var rejected *RejectedError
-	var apiErr *Error
 	var task *taskError
-	switch {
+	switch apiErr := asError(err); {
 	case errors.As(err, &task):
 		record := task.record()
 		return verdictToWireError(&RejectedError{Verdict: fsm.Verdict{Reason: record.Reason, Facts: record.Facts}})
 	case errors.As(err, &rejected):
 		return verdictToWireError(rejected)
-	case errors.As(err, &apiErr) && apiErr.Kind == UnknownOutcome && !mutates: // a read has no side effects
+	case apiErr != nil && apiErr.Kind == UnknownOutcome && !mutates: // a read has no side effects
 		return kindToWireError(&Error{Kind: Deadline, Leader: apiErr.Leader, Address: apiErr.Address, Err: err})
-	case errors.As(err, &apiErr):
+	case apiErr != nil && apiErr.Kind == NotLeader && apiErr.Address == "":
+		lead := s.replica.Leadership()
+		lead.Leader = cmp.Or(apiErr.Leader, lead.Leader)
+		return kindToWireError(s.notLeader(lead))
+	case apiErr != nil:
 		return kindToWireError(apiErr)
 	case mutates:
 		return kindToWireError(&Error{Kind: UnknownOutcome, Err: err})
@@ -54,10 +58,7 @@ func toWireError(err error, mutates bool) wireError {
 }
 
 func kindToWireError(e *Error) wireError {
-	row, ok := kindOf(e.Kind)
-	if !ok {
-		row = kinds()[Internal]
-	}
+	row := cmp.Or(kinds[e.Kind], kinds[Internal])
 	r := wireError{
 		code: row.code, class: row.class, reason: row.reason, message: e.Error(), facts: map[string]string{},
 		retry: row.retry, field: e.Field,
@@ -80,7 +81,7 @@ func verdictToWireError(e *RejectedError) wireError {
 		r.code, r.class = codes.Internal, outcome.Fault
 	}
 	if v.Reason == fsm.NotBootstrapped || v.Reason == fsm.StaleTerm {
-		r.retry = kinds()[NoLeader].retry
+		r.retry = transientRetryDelay
 	}
 	return r
 }

@@ -151,10 +151,10 @@ func (s *Server) leaderView() (*fsm.View, error) {
 	if s.stopping.Load() {
 		return nil, &Error{Kind: ShuttingDown}
 	}
-	if lead := s.config.Leader.Leadership(); !lead.Leading {
+	if lead := s.replica.Leadership(); !lead.Leading {
 		return nil, s.notLeader(lead)
 	}
-	view, _, ok := s.config.Reader.Local()
+	view, _, ok := s.replica.Local()
 	if !ok {
 		return nil, &Error{Kind: NotReady}
 	}
@@ -277,9 +277,9 @@ func (s *Server) PollTasks(ctx context.Context, req *weirv1.PollTasksRequest) (*
 
 // ConfirmTask implements weir.v1.
 func (s *Server) ConfirmTask(ctx context.Context, req *weirv1.ConfirmTaskRequest) (*weirv1.ConfirmTaskResponse, error) {
-	view, err := s.config.Reader.Read(ctx)
+	view, err := s.replica.Read(ctx)
 	if err != nil {
-		return nil, s.withLeader(err)
+		return nil, err
 	}
 	a, ok := s.tasks.find(req.GetNode(), req.GetTask())
 	return &weirv1.ConfirmTaskResponse{Current: ok && a.allowed(view)}, nil

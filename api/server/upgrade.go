@@ -11,7 +11,7 @@ import (
 
 // UpgradeCluster implements weir.v1.
 func (s *Server) UpgradeCluster(ctx context.Context, req *weirv1.UpgradeClusterRequest) (*weirv1.UpgradeClusterResponse, error) {
-	view, _, ok := s.config.Reader.Local()
+	view, _, ok := s.replica.Local()
 	if !ok {
 		return nil, &Error{Kind: NotReady}
 	}
@@ -31,7 +31,7 @@ func (s *Server) UpgradeCluster(ctx context.Context, req *weirv1.UpgradeClusterR
 
 func (s *Server) supportedLevel(view *fsm.View) (level uint32, limitedBy fsm.ServerID) {
 	var voters []fsm.ServerID
-	for _, m := range s.config.Replica.Members() {
+	for _, m := range s.replica.Members() {
 		if m.Voter {
 			voters = append(voters, m.ID)
 		}

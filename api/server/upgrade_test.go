@@ -14,14 +14,14 @@ import (
 )
 
 // extraVoter adds a voter that has never run.
-type extraVoter struct{ server.Replica }
+type extraVoter struct{ server.Backend }
 
 func (r extraVoter) Members() []server.RaftMember {
-	return append(r.Replica.Members(), server.RaftMember{ID: "s3", Voter: true})
+	return append(r.Backend.Members(), server.RaftMember{ID: "s3", Voter: true})
 }
 
 func TestUpgradeRequiresEveryVoter(t *testing.T) {
-	c := apitest.New(t, 2, func(cfg *server.Config) { cfg.Replica = extraVoter{cfg.Replica} })
+	c := apitest.New(t, 2, func(cfg *server.Config) { cfg.Backend = extraVoter{cfg.Backend} })
 	cl, ctx := c.Client("s2"), within(t, 20*time.Second)
 	announce := func(id fsm.ServerID, level uint32) {
 		c.Log.MustApply(t, &fsm.AnnounceServer{Server: id, Address: apitest.Address(id), HighestLevel: level})

@@ -11,9 +11,9 @@ import (
 
 	"github.com/mattn/go-isatty"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/cli"
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/fence"
 )
@@ -34,7 +34,7 @@ func run() int {
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	return cli.Run(ctx, cli.Env{
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Terminal: terminal(), User: userName(), Getenv: os.Getenv,
-		Connect: plane.Connect, Server: serve.ServerWaitingForSpace, Agent: serve.Agent, Supervise: serve.Supervise, Dev: dev.Run,
+		Connect: client.New, Server: serve.ServerWaitingForSpace, Agent: serve.Agent, Supervise: serve.Supervise, Dev: dev.Run,
 	}, os.Args[1:])
 }
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/cmd/weir/internal/cli"
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -75,7 +75,7 @@ func TestSystemdNotifications(t *testing.T) {
 }
 
 func TestSystemdRestartsOnlyTransientFaults(t *testing.T) {
-	permanent := []string{strconv.Itoa(cli.ExitUsage)}
+	permanent := []string{strconv.Itoa((&client.Error{Class: client.Invalid}).ExitCode())}
 	for cause := raftnode.FaultEntry; !strings.HasPrefix(cause.String(), "FAULT_"); cause++ {
 		if cause != raftnode.FaultStore && cause != raftnode.FaultLeadership {
 			permanent = append(permanent, strconv.Itoa((&raftnode.FaultError{Cause: cause}).ExitCode()))

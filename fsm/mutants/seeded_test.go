@@ -166,11 +166,11 @@ func serverBugs() []seededBug {
 			mutant: mutant{
 				id: "answered-before-it-commits", breaks: "a request gets its predicted verdict before it is committed",
 				file: "api/server/propose.go",
-				old:  "verdicts, err := s.config.Proposer.Propose(ctx, proposals...)",
-				new: "if view, _, ok := s.config.Reader.Local(); ok && len(proposals) == 1 {\n\t\tif v := s.dryRun(view, proposals[0]); v.OK() {\n" +
-					"\t\t\tgo func() { _, _ = s.config.Proposer.Propose(context.WithoutCancel(ctx), proposals...) }()\n\t\t\treturn " +
+				old:  "verdicts, err := s.replica.Propose(ctx, proposals...)",
+				new: "if view, _, ok := s.replica.Local(); ok && len(proposals) == 1 {\n\t\tif v := s.dryRun(view, proposals[0]); v.OK() {\n" +
+					"\t\t\tgo func() { _, _ = s.replica.Propose(context.WithoutCancel(ctx), proposals...) }()\n\t\t\treturn " +
 					"[]fsm.Verdict{v}, nil\n\t\t}\n\t}\n" +
-					"\tverdicts, err := s.config.Proposer.Propose(ctx, proposals...)",
+					"\tverdicts, err := s.replica.Propose(ctx, proposals...)",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("the request was answered with"),
 		},

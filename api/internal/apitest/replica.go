@@ -79,7 +79,7 @@ func (r *Replica) hooksAndLeader() (Hooks, fsm.ServerID) {
 	return r.hooks, r.leader
 }
 
-// Propose implements server.Proposer.
+// Propose implements server.Backend.
 func (r *Replica) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error) {
 	hooks, leader := r.hooksAndLeader()
 	if leader != r.id {
@@ -105,7 +105,7 @@ func (r *Replica) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm
 	return verdicts, nil
 }
 
-// Read implements server.Reader.
+// Read implements server.Backend.
 func (r *Replica) Read(ctx context.Context) (*fsm.View, error) {
 	hooks, leader := r.hooksAndLeader()
 	if leader != r.id {
@@ -119,7 +119,7 @@ func (r *Replica) Read(ctx context.Context) (*fsm.View, error) {
 	return r.log.View(), nil
 }
 
-// Local implements server.Reader.
+// Local implements server.Backend.
 func (r *Replica) Local() (*fsm.View, time.Duration, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -132,20 +132,20 @@ func (r *Replica) Local() (*fsm.View, time.Duration, bool) {
 	return r.log.View(), 0, true
 }
 
-// Leadership implements server.Leader.
+// Leadership implements server.Backend.
 func (r *Replica) Leadership() server.Leadership {
 	_, leader := r.hooksAndLeader()
 	return server.Leadership{Term: r.log.Term(), Leading: leader == r.id, Leader: leader}
 }
 
-// Contact implements server.Contact.
+// Contact implements server.Backend.
 func (r *Replica) Contact() (bool, time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.contact, 0
 }
 
-// AppliedIndex implements server.Replica.
+// AppliedIndex implements server.Backend.
 func (r *Replica) AppliedIndex() uint64 {
 	view, _, ok := r.Local()
 	if !ok {
@@ -154,7 +154,7 @@ func (r *Replica) AppliedIndex() uint64 {
 	return view.Meta().Index
 }
 
-// HashAt implements server.Replica.
+// HashAt implements server.Backend.
 func (r *Replica) HashAt(index uint64) (fsm.Digest, bool) {
 	r.log.mu.Lock()
 	defer r.log.mu.Unlock()
@@ -162,7 +162,7 @@ func (r *Replica) HashAt(index uint64) (fsm.Digest, bool) {
 	return hash, ok
 }
 
-// StateAt implements server.History.
+// StateAt implements server.Backend.
 func (r *Replica) StateAt(_ context.Context, index uint64) (*fsm.View, error) {
 	view, oldest, ok := r.log.StateAt(index)
 	if !ok {
@@ -171,7 +171,7 @@ func (r *Replica) StateAt(_ context.Context, index uint64) (*fsm.View, error) {
 	return view, nil
 }
 
-// Members implements server.Replica.
+// Members implements server.Backend.
 func (r *Replica) Members() []server.RaftMember {
 	var out []server.RaftMember
 	for _, id := range r.members {

@@ -21,21 +21,21 @@ func TestCreateChangefeed(t *testing.T) {
 	r := run(t, f, "changefeed", "create", "shop", "--source", "wal2json:log.ndjson?follow=true", "--sink", "sqlite:replica.db?ledger=true",
 		"--table", "accounts,split=3", "--table", `public.names,at=("a,b:c"):z`, "--table", "later", "--unseen", "--start", "7/rows")
 	require.Equal(t, ExitOK, r.code, r.stderr)
-	asked, ok := f.asked.(*weirv1.CreateChangefeedRequest)
+	req, ok := f.request.(*weirv1.CreateChangefeedRequest)
 	require.True(t, ok)
-	require.Equal(t, "wal2json:"+log+"?follow=true", asked.GetSource(), "agents run in other folders")
-	require.Equal(t, "sqlite:"+filepath.Join(filepath.Dir(log), "replica.db")+"?ledger=true", asked.GetSink())
-	require.True(t, asked.GetSinkFenced())
-	require.Equal(t, uint64(7), asked.GetStart().GetTs())
-	require.Equal(t, weirv1.Stage_STAGE_ROWS, asked.GetStart().GetStage())
-	tables := asked.GetTables()
+	require.Equal(t, "wal2json:"+log+"?follow=true", req.GetSource(), "agents run in other folders")
+	require.Equal(t, "sqlite:"+filepath.Join(filepath.Dir(log), "replica.db")+"?ledger=true", req.GetSink())
+	require.True(t, req.GetSinkFenced())
+	require.Equal(t, uint64(7), req.GetStart().GetTs())
+	require.Equal(t, weirv1.Stage_STAGE_ROWS, req.GetStart().GetStage())
+	tables := req.GetTables()
 	require.Len(t, tables, 3)
 	require.Equal(t, [][]byte{key(3), key(5)}, tables[0].GetSplitKeys())
 	require.Equal(t, "public", tables[1].GetSchema())
 	require.Equal(t, [][]byte{[]byte("\x40a,b:c\x00\x01"), []byte("\x40z\x00\x01")}, tables[1].GetSplitKeys())
 	require.Equal(t, "later", tables[2].GetName())
-	require.Equal(t, "ann", asked.GetHeader().GetBy())
-	require.NotEmpty(t, asked.GetHeader().GetRequestId())
+	require.Equal(t, "ann", req.GetHeader().GetBy())
+	require.NotEmpty(t, req.GetHeader().GetRequestId())
 }
 
 // Each invocation gets a new request id unless one is given.
@@ -66,7 +66,7 @@ func TestOperatorSpecs(t *testing.T) {
 			f := shop()
 			r := run(t, f, strings.Fields(line)...)
 			require.Equal(t, ExitOK, r.code, r.stderr)
-			require.Equal(t, want.String(), f.asked.(*weirv1.OperatorSpec).String()) //nolint:forcetypeassert // the test fails
+			require.Equal(t, want.String(), f.request.(*weirv1.AdmitOperatorRequest).GetOperator().String()) //nolint:forcetypeassert // the test fails
 		})
 	}
 }
@@ -79,7 +79,7 @@ func TestFilters(t *testing.T) {
 		Read:       &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE},
 		Changefeed: "shop", Schema: "audit", Table: "log", Node: "n1", Phase: weirv1.Phase_PHASE_ABSENT,
 	}
-	require.Equal(t, want.String(), f.asked.(*weirv1.ListDispatchersRequest).String()) //nolint:forcetypeassert // the test fails
+	require.Equal(t, want.String(), f.request.(*weirv1.ListDispatchersRequest).String()) //nolint:forcetypeassert // the test fails
 }
 
 // --servers takes precedence over --dir, and --dir over the default ports.
@@ -100,7 +100,7 @@ func TestAddresses(t *testing.T) {
 }
 
 func TestServerFlags(t *testing.T) {
-	r := run(t, shop(), "server", "--id", "s2", "--data", "/d", "--peer", "s1=h:11=h:1,s2=h:12=h:2", "--peer", "s3=h:13=h:3",
+	r := runIn(t.Context(), shop(), "server", "--id", "s2", "--data", "/d", "--peer", "s1=h:11=h:1,s2=h:12=h:2", "--peer", "s3=h:13=h:3",
 		"--agent", "--profile", "fast", "--log-level", "warn")
 	require.Equal(t, ExitOK, r.code, r.stderr)
 	require.Equal(t, "h:12", r.server.RaftAddress)
@@ -113,7 +113,7 @@ func TestServerFlags(t *testing.T) {
 }
 
 func TestAgentFlags(t *testing.T) {
-	r := run(t, shop(), "agent", "--node", "n1", "--data", "/d", "--servers", "h:1,h:2", "--ledger", "/l")
+	r := runIn(t.Context(), shop(), "agent", "--node", "n1", "--data", "/d", "--servers", "h:1,h:2", "--ledger", "/l")
 	require.Equal(t, ExitOK, r.code, r.stderr)
 	require.Equal(t, []string{"h:1", "h:2"}, r.agent.Servers)
 	require.Equal(t, "/l", r.agent.LedgerFile)
@@ -126,7 +126,7 @@ func TestDevFlags(t *testing.T) {
 	require.Equal(t, int64(5), r.dev.Seed)
 	require.Equal(t, dev.DefaultPort, r.dev.FirstPort)
 	require.True(t, r.dev.Exit)
-	r = run(t, shop(), "dev")
+	r = runIn(t.Context(), shop(), "dev")
 	require.NotZero(t, r.dev.Seed, "a run without a seed makes one")
 }
 

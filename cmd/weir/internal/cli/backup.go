@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
@@ -29,7 +29,7 @@ func (c *backupCreate) Run(x *call) error {
 	if info, err := os.Stat(c.File); c.File == "-" || (err == nil && !info.Mode().IsRegular()) {
 		return usage("%s is not a regular file: name the file to write", c.File)
 	}
-	p, err := x.connect()
+	api, err := x.connect()
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (c *backupCreate) Run(x *call) error {
 	}
 	defer func() { _ = os.Remove(f.Name()) }() // gone after the rename
 	stop := x.whileWorking("downloading the backup")
-	err = errors.Join(p.Backup(x, f, x.read()), f.Sync(), f.Close())
+	err = errors.Join(api.Backup(x, f, x.read()), f.Sync(), f.Close())
 	stop()
 	if err != nil {
 		return err
@@ -92,7 +92,7 @@ func (x *call) readBackup(path string) (*fsm.View, error) {
 	defer x.whileWorking("verifying the backup")()
 	state, err := logcodec.ReadSnapshot(f)
 	if err != nil {
-		return nil, &plane.Error{Class: plane.Failed, Reason: "BACKUP_INVALID", Err: err, Text: fmt.Sprintf(
+		return nil, &client.Error{Class: client.Fault, Reason: "BACKUP_INVALID", Err: err, Message: fmt.Sprintf(
 			"%s is truncated, corrupt or not a backup (%v); decompress it if it is compressed, or use another copy", path, err)}
 	}
 	return state.View(), nil

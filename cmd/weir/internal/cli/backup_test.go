@@ -2,31 +2,15 @@ package cli
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
-	"io"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/fsm"
 )
-
-// halfBackup ends the stream early without an error.
-type halfBackup struct{ plane.Plane }
-
-func (p halfBackup) Backup(ctx context.Context, w io.Writer, read *weirv1.ReadOptions) error {
-	var whole bytes.Buffer
-	if err := p.Plane.Backup(ctx, &whole, read); err != nil {
-		return err
-	}
-	_, err := w.Write(whole.Bytes()[:whole.Len()/2])
-	return err
-}
 
 func TestBackupAndRestore(t *testing.T) {
 	r, dir := newRig(t), t.TempDir()
@@ -39,14 +23,15 @@ func TestBackupAndRestore(t *testing.T) {
 		return row
 	}
 	restore := func(into string, args ...string) result {
-		return run(t, &fakePlane{}, append([]string{"server", "restore", "-o", "json", "--id", "s1", "--data", filepath.Join(dir, into)}, args...)...)
+		return run(t, &fakeServer{}, append([]string{"server", "restore", "-o", "json", "--id", "s1", "--data", filepath.Join(dir, into)}, args...)...)
 	}
 	want := described(r.run("backup create -o json " + file))
 	require.Equal(t, want.StateHash, r.view().Hash().String())
 
-	r.wrap = func(p plane.Plane) plane.Plane { return halfBackup{p} }
-	require.Contains(t, r.run("backup create "+file).stderr, "BACKUP_INVALID")
-	require.Equal(t, want, described(run(t, &fakePlane{}, "backup", "verify", "-o", "json", file)), "the previous backup survives")
+	whole, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.Contains(t, run(t, &fakeServer{backup: whole[:len(whole)/2]}, "backup", "create", file).stderr, "BACKUP_INVALID")
+	require.Equal(t, want, described(run(t, &fakeServer{}, "backup", "verify", "-o", "json", file)), "the previous backup survives")
 	require.Equal(t, want, described(restore("first", file, "--dry-run")))
 	entries, err := os.ReadDir(dir)
 	require.NoError(t, err)
@@ -57,8 +42,6 @@ func TestBackupAndRestore(t *testing.T) {
 	require.Equal(t, want, described(restore("second", "--from", filepath.Join(dir, "first"))))
 	require.Equal(t, ExitUsage, restore("third").code)
 
-	whole, err := os.ReadFile(file)
-	require.NoError(t, err)
 	for at := 0; at < len(whole); at += 13 {
 		flipped := bytes.Clone(whole)
 		flipped[at] ^= 0x10

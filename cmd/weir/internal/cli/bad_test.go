@@ -8,11 +8,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/api/client"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/raftnode"
 )
 
 // Bad input yields one error and its exit code, and sends no mutation.
@@ -60,10 +62,10 @@ func TestBadInput(t *testing.T) {
 		{"bad from", "changefeed resume shop --from x", ExitUsage, "--from"},
 		{"no folder to show", "log show", ExitUsage, "--data-dir is missing"},
 		{"no server's folder", "log replay --data-dir /", ExitFailed, "is not a server's data directory"},
-		{"unknown changefeed", "changefeed get x", ExitRejected, "UNKNOWN_CHANGEFEED: no changefeed is named x; list them with: weir changefeed list"},
+		{"unknown changefeed", "changefeed get x", ExitRejected, "UNKNOWN_CHANGEFEED: x does not exist"},
 		{"unknown dispatcher", "dispatcher get 99", ExitRejected, "UNKNOWN_DISPATCHER"},
 		{"unknown operator", "operator get 29.99", ExitRejected, "NO_SUCH_OPERATOR"},
-		{"unknown node", "node get n9", ExitRejected, "UNKNOWN_NODE: no node is named n9"},
+		{"unknown node", "node get n9", ExitRejected, "UNKNOWN_NODE: n9 does not exist"},
 		{"unknown source", "changefeed create s --sink sqlite:/db --source mysql:/x --table t", ExitUsage, "want wal2json:PATH"},
 		{"password in a source", "changefeed create s --sink sqlite:/db --source postgres://u:secret@h/d --table t", ExitUsage, "~/.pgpass"},
 		{"trigger for nobody", "source install", ExitUsage, "--print"},
@@ -134,9 +136,9 @@ func TestExitCodes(t *testing.T) {
 		},
 		{"not proposed", notReached(), ExitNotReached, "not_reached", []string{"NO_LEADER"}},
 		{
-			"unknown", &client.Error{Class: client.Unknown, Reason: "OUTCOME_UNKNOWN", Message: "it is not known", RequestTimeMS: 77},
+			"unknown", &client.Error{Class: client.Unknown, Reason: "OUTCOME_UNKNOWN", Message: "it is not known"},
 			ExitUnknown, "unknown",
-			[]string{"run the same command with: --request-id r1@77\n"},
+			[]string{"run the same command with: --request-id r1@61000\n"},
 		},
 		{"invalid", &client.Error{Class: client.Invalid, Reason: "MALFORMED", Message: "name is empty"}, ExitUsage, "usage", []string{"MALFORMED"}},
 		{"fault", &client.Error{Class: client.Fault, Reason: "INTERNAL", Message: "the server failed"}, ExitFailed, "failed", []string{"INTERNAL"}},
@@ -152,7 +154,6 @@ func TestExitCodes(t *testing.T) {
 			for _, s := range c.says {
 				require.Contains(t, r.stderr, s)
 			}
-			require.True(t, f.closed)
 
 			f = shop()
 			f.err = c.err
@@ -171,7 +172,7 @@ func TestExitCodes(t *testing.T) {
 func TestWaitThatFails(t *testing.T) {
 	f := shop()
 	o := ended(f.operators[0], 3)
-	f.waits = []waitAnswer{{operator: o}}
+	f.waits = []waitResponse{{operator: o}}
 	r := run(t, f, "operator", "wait", "29.13")
 	require.Equal(t, ExitFailed, r.code)
 	require.Contains(t, r.stdout, "has ended: canceled")
@@ -209,13 +210,29 @@ func TestInterrupted(t *testing.T) {
 	require.Contains(t, r.stderr, "interrupted")
 }
 
-// Every class has a distinct name.
-func TestClasses(t *testing.T) {
-	words := map[string]bool{}
-	for c := plane.Failed; c <= plane.Unknown; c++ {
-		words[c.String()] = true
-		require.NotEqual(t, "unset", c.String())
+func TestRaftErrorKeepsItsReasonUpToTheExitCode(t *testing.T) {
+	for class, want := range map[raftnode.Class]struct {
+		code int
+		text string
+	}{
+		raftnode.ClassNotLeader:        {ExitNotReached, "NO_LEADER: "}, // the rig knows no other server
+		raftnode.ClassOverloaded:       {ExitNotReached, "OVERLOADED: "},
+		raftnode.ClassTransferring:     {ExitNotReached, "TRANSFERRING: "},
+		raftnode.ClassUnknownOutcome:   {ExitUnknown, "OUTCOME_UNKNOWN: "},
+		raftnode.ClassShuttingDown:     {ExitNotReached, "SHUTTING_DOWN: "},
+		raftnode.ClassFenced:           {ExitNotReached, "SERVER_FENCED: "},
+		raftnode.ClassTooLarge:         {ExitUsage, "COMMAND_TOO_LARGE: .*the detail"},
+		raftnode.ClassDiskSpaceLow:     {ExitRejected, "DISK_SPACE_LOW: .*the detail"},
+		raftnode.ClassDiskSpaceLow + 1: {ExitUnknown, "OUTCOME_UNKNOWN: "},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			r.timeout = "1s"
+			r.intercept.Store(new(func(fsm.Command) error { return &raftnode.Error{Class: class, Detail: "the detail"} }))
+			got := r.run("changefeed pause shop")
+			require.Regexp(t, "^weir: "+want.text, got.stderr)
+			require.Equal(t, want.code, got.code, got.stderr)
+			require.Equal(t, class.MaybeProposed(), got.code == ExitUnknown, got.stderr)
+		})
 	}
-	require.Len(t, words, 5)
-	require.Equal(t, "unset", plane.Class(0).String())
 }

@@ -5,8 +5,10 @@ import (
 	"context"
 	"fmt"
 
+	"google.golang.org/grpc"
+
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
 )
@@ -32,8 +34,8 @@ func (c *barrierList) Run(x *call) error {
 	if c.Ended {
 		none = "no ended events are remembered"
 	}
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		all, more, err := collect(p.Barriers(ctx, &weirv1.ListBarriersRequest{Read: x.read(), Changefeed: c.Changefeed, Ended: c.Ended}), c.Limit)
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		all, more, err := collect(api.Barriers(ctx, &weirv1.ListBarriersRequest{Read: x.read(), Changefeed: c.Changefeed, Ended: c.Ended}), c.Limit)
 		if err != nil {
 			return err
 		}
@@ -82,8 +84,8 @@ func (c *barrierGet) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		b, err := p.Barrier(ctx, &weirv1.GetBarrierRequest{Read: x.read(), Changefeed: c.Changefeed, Run: c.InRun, At: at, Missing: c.Missing})
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		b, err := api.Barrier(ctx, &weirv1.GetBarrierRequest{Read: x.read(), Changefeed: c.Changefeed, Run: c.InRun, At: at, Missing: c.Missing})
 		if err != nil {
 			return err
 		}
@@ -161,8 +163,8 @@ func (c *barrierExplain) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	return x.printExplanation(func(ctx context.Context, p plane.Plane) (*weirv1.Explanation, error) {
-		return p.ExplainBarrier(ctx, &weirv1.ExplainBarrierRequest{Read: x.read(), Changefeed: c.Changefeed, Run: c.InRun, At: at})
+	return x.printExplanation(func(ctx context.Context, api *client.Client) (*weirv1.Explanation, error) {
+		return api.ExplainBarrier(ctx, &weirv1.ExplainBarrierRequest{Read: x.read(), Changefeed: c.Changefeed, Run: c.InRun, At: at})
 	})
 }
 
@@ -192,24 +194,24 @@ func (c *barrierDecide) Run(x *call) error {
 		"written": weirv1.BarrierDecision_BARRIER_DECISION_WRITTEN, "write-again": weirv1.BarrierDecision_BARRIER_DECISION_WRITE_AGAIN,
 		"skip": weirv1.BarrierDecision_BARRIER_DECISION_SKIP,
 	}[c.As]
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
 		req := &weirv1.DecideBarrierRequest{
 			Header: header, Changefeed: c.Changefeed, Run: c.InRun, At: at, Permission: c.Permission, Decision: decision,
 		}
 		// The read also precedes an explicit --permission: the server rejects an unknown changefeed without storing a verdict.
 		if !x.sent.repeated() && (c.Permission == 0 || !c.DryRun) {
-			b, err := p.Barrier(ctx, &weirv1.GetBarrierRequest{Read: x.read(), Changefeed: c.Changefeed, Run: c.InRun, At: at, Missing: 1})
+			b, err := api.Barrier(ctx, &weirv1.GetBarrierRequest{Read: x.read(), Changefeed: c.Changefeed, Run: c.InRun, At: at, Missing: 1})
 			if err != nil {
 				return err
 			}
 			req.Permission = cmp.Or(c.Permission, b.GetPermission())
 		}
-		return x.mutateWith(ctx, p, c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
-			h, err := p.DecideBarrier(ctx, req)
+		return x.mutateWith(ctx, api, c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+			r, err := weirv1.NewBarriersClient(conn).DecideBarrier(ctx, req)
 			if err != nil {
 				return err
 			}
-			return x.printDone(h, Done{Changefeed: c.Changefeed}, "the event of changefeed %s at %s is decided: %s; see how it goes on with: weir barrier get %s %s",
+			return x.printDone(r.GetHeader(), Done{Changefeed: c.Changefeed}, "the event of changefeed %s at %s is decided: %s; see how it goes on with: weir barrier get %s %s",
 				c.Changefeed, c.Position, c.As, c.Changefeed, c.Position)
 		})
 	})

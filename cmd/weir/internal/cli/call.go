@@ -14,7 +14,6 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
@@ -32,7 +31,7 @@ type Env struct {
 	// Getenv reads the environment.
 	Getenv func(string) string
 	// Connect opens a client to the servers.
-	Connect func(addresses []string, by string, timeout time.Duration, tls client.TLSFiles) (plane.Plane, error)
+	Connect func(client.Config) (*client.Client, error)
 	// Server and Agent run until their context is canceled.
 	Server func(ctx context.Context, c serve.ServerConfig) error
 	Agent  func(ctx context.Context, c serve.AgentConfig) error
@@ -76,7 +75,7 @@ type call struct {
 	args  []string // the command line
 	line  *kong.Context
 	flags *Connection
-	plane plane.Plane
+	api   *client.Client
 	sent  request
 	// deadline is when --timeout expires, counted from the first call to the cluster.
 	deadline time.Time
@@ -93,20 +92,19 @@ func (x *call) read() *weirv1.ReadOptions {
 }
 
 // connect opens the client, once.
-func (x *call) connect() (plane.Plane, error) {
-	if x.plane != nil {
-		return x.plane, nil
+func (x *call) connect() (*client.Client, error) {
+	if x.api != nil {
+		return x.api, nil
 	}
 	addresses, err := x.flags.addresses()
 	if err != nil {
 		return nil, err
 	}
-	p, err := x.env.Connect(addresses, x.env.User, x.flags.Timeout, client.TLSFiles(x.flags.files()))
-	if err != nil {
-		return nil, err
-	}
-	x.plane = p
-	return p, nil
+	x.api, err = x.env.Connect(client.Config{
+		Addresses: addresses, By: x.env.User, TLS: client.TLSFiles(x.flags.files()),
+		Call: x.flags.Timeout, Try: min(time.Second, x.flags.Timeout/3),
+	})
+	return x.api, err
 }
 
 // addresses returns the servers from --servers, else from --dir, else the defaults of weir dev.
@@ -138,14 +136,14 @@ func (x *call) withDeadline() (context.Context, context.CancelFunc) {
 }
 
 // withClient connects and calls do under the command's deadline.
-func (x *call) withClient(do func(ctx context.Context, p plane.Plane) error) error {
-	p, err := x.connect()
+func (x *call) withClient(do func(ctx context.Context, api *client.Client) error) error {
+	api, err := x.connect()
 	if err != nil {
 		return err
 	}
 	ctx, cancel := x.withDeadline()
 	defer cancel()
-	return x.sent.buildFailed(ctx, p, do(ctx, p))
+	return x.sent.buildFailed(ctx, api, do(ctx, api))
 }
 
 // json prints one document.

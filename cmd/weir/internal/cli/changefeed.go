@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"strconv"
 
+	"google.golang.org/grpc"
+
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
 )
@@ -65,8 +67,8 @@ func (c *changefeedCreate) Run(x *call) error {
 	if c.Start == startNow {
 		req.StartMode = weirv1.StartMode_START_MODE_NOW
 	}
-	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
-		r, err := p.CreateChangefeed(ctx, req)
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewChangefeedsClient(conn).CreateChangefeed(ctx, req)
 		if err != nil {
 			return err
 		}
@@ -86,8 +88,8 @@ type changefeedList struct{}
 
 // Run lists changefeeds.
 func (c *changefeedList) Run(x *call) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		all, err := p.Changefeeds(ctx, x.read())
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		all, err := api.Changefeeds(ctx, x.read())
 		if err != nil {
 			return err
 		}
@@ -112,8 +114,8 @@ type changefeedGet struct {
 
 // Run shows one changefeed.
 func (c *changefeedGet) Run(x *call) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		feed, err := p.Changefeed(ctx, c.Name, x.read())
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		feed, err := api.Changefeed(ctx, c.Name, x.read())
 		if err != nil {
 			return err
 		}
@@ -198,12 +200,12 @@ func (c *changefeedPause) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.PauseChangefeedRequest{Header: header, Name: c.Name}
-	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
-		h, err := p.Pause(ctx, header, c.Name)
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewChangefeedsClient(conn).PauseChangefeed(ctx, req)
 		if err != nil {
 			return err
 		}
-		return x.printDone(h, Done{Changefeed: c.Name},
+		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name},
 			"changefeed %s is paused; its dispatchers stop as these operators end: weir operator list --changefeed %s", c.Name, c.Name)
 	})
 }
@@ -231,12 +233,12 @@ func (c *changefeedUpdate) Run(x *call) error {
 	if req.Header, err = x.header(c.Mutation); err != nil {
 		return err
 	}
-	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
-		h, err := p.UpdateChangefeed(ctx, req)
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewChangefeedsClient(conn).UpdateChangefeed(ctx, req)
 		if err != nil {
 			return err
 		}
-		return x.printDone(h, Done{Changefeed: c.Name}, "changefeed %s is changed; go on with: weir changefeed resume %s", c.Name, c.Name)
+		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name}, "changefeed %s is changed; go on with: weir changefeed resume %s", c.Name, c.Name)
 	})
 }
 
@@ -262,8 +264,8 @@ func (c *changefeedResume) Run(x *call) error {
 		}
 		req.From = show.FromPosition(from)
 	}
-	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
-		r, err := p.ResumeFrom(ctx, req)
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewChangefeedsClient(conn).ResumeChangefeed(ctx, req)
 		if err != nil {
 			return err
 		}

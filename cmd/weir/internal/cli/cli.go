@@ -10,8 +10,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 )
 
 // commands is the root of the kong grammar.
@@ -73,16 +73,17 @@ func Run(ctx context.Context, env Env, args []string) int {
 	}
 	x := &call{Context: ctx, env: env, args: args}
 	err := x.run(args)
-	if x.plane != nil {
-		x.plane.Close()
+	if x.api != nil {
+		x.api.Close()
 	}
 	if done, ok := errors.AsType[exited](err); ok {
 		return done.code
 	}
 	if err != nil {
 		x.printError(err)
+		return exitCode(err)
 	}
-	return Code(err)
+	return 0
 }
 
 func (x *call) run(args []string) (err error) {
@@ -109,7 +110,7 @@ func (x *call) run(args []string) (err error) {
 
 // parseError turns a kong error into a usage error that points to the relevant help.
 func parseError(err error) error {
-	if _, ok := errors.AsType[*plane.Error](err); ok {
+	if _, ok := errors.AsType[*client.Error](err); ok {
 		return err
 	}
 	help := "weir --help"
@@ -118,7 +119,7 @@ func parseError(err error) error {
 			help = node.FullPath() + " --help"
 		}
 	}
-	return &plane.Error{Class: plane.Usage, Text: err.Error() + "; see: " + help} // not wrapped: it has an exit code of its own
+	return usage("%v; see: %s", err, help)
 }
 
 type versionFlag bool
@@ -128,7 +129,7 @@ func (versionFlag) BeforeReset(x *call, parser *kong.Kong) error {
 	if err := (&versionCmd{}).Run(x); err != nil {
 		return err
 	}
-	parser.Exit(ExitOK)
+	parser.Exit(0)
 	return nil
 }
 

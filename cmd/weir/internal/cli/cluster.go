@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 )
 
@@ -28,8 +28,8 @@ type clusterStatus struct{}
 
 // Run shows the cluster's status. It fails if the servers' state hashes differ.
 func (c *clusterStatus) Run(x *call) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		r, err := p.Status(ctx, true, x.read())
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		r, err := api.Status(ctx, true, x.read())
 		if err != nil {
 			return err
 		}
@@ -42,7 +42,7 @@ func (c *clusterStatus) Run(x *call) error {
 		if err != nil || !row.Differ() {
 			return err
 		}
-		return &plane.Error{Class: plane.Failed, Reason: "STATE_DIFFERS", Text: fmt.Sprintf(
+		return &client.Error{Class: client.Fault, Reason: "STATE_DIFFERS", Message: fmt.Sprintf(
 			"the servers' states differ at entry %d: stop the server with the odd hash, keep its data directory, and report a bug", row.CommonIndex)}
 	})
 }

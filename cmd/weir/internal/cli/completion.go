@@ -9,8 +9,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 )
@@ -81,7 +81,7 @@ type cursor struct {
 func complete(ctx context.Context, env Env, words []string) int {
 	parser, err := newParser(&commands{}, io.Discard, io.Discard, &call{})
 	if err != nil || len(words) == 0 {
-		return ExitFailed
+		return 1
 	}
 	current := words[len(words)-1]
 	at := cursor{node: parser.Model.Node, values: map[string]string{}}
@@ -94,7 +94,7 @@ func complete(ctx context.Context, env Env, words []string) int {
 			_, _ = fmt.Fprintln(env.Stdout, candidate)
 		}
 	}
-	return ExitOK
+	return 0
 }
 
 func (c *cursor) take(word string) {
@@ -185,12 +185,12 @@ func (c *cursor) names(ctx context.Context, env Env, what string) []string {
 	}
 	x := &call{Context: ctx, env: env, flags: flags}
 	var found []string
-	err := x.withClient(func(ctx context.Context, p plane.Plane) (err error) {
-		found, err = namesOf(ctx, p, what)
+	err := x.withClient(func(ctx context.Context, api *client.Client) (err error) {
+		found, err = namesOf(ctx, api, what)
 		return err
 	})
-	if x.plane != nil {
-		x.plane.Close()
+	if x.api != nil {
+		x.api.Close()
 	}
 	if err != nil {
 		return nil
@@ -198,29 +198,29 @@ func (c *cursor) names(ctx context.Context, env Env, what string) []string {
 	return found
 }
 
-func namesOf(ctx context.Context, p plane.Plane, what string) (names []string, err error) {
+func namesOf(ctx context.Context, api *client.Client, what string) (names []string, err error) {
 	read := &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE}
 	switch what {
 	case "changefeed":
-		all, err := p.Changefeeds(ctx, read)
+		all, err := api.Changefeeds(ctx, read)
 		for _, f := range all {
 			names = append(names, f.GetName())
 		}
 		return names, err
 	case "dispatcher":
-		all, _, err := collect(p.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Read: read}), maxCompletions)
+		all, _, err := collect(api.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Read: read}), maxCompletions)
 		for _, d := range all {
 			names = append(names, number(d.GetId()))
 		}
 		return names, err
 	case "operator":
-		all, _, err := collect(p.Operators(ctx, &weirv1.ListOperatorsRequest{Read: read, State: weirv1.OperatorState_OPERATOR_STATE_RUNNING}), maxCompletions)
+		all, _, err := collect(api.Operators(ctx, &weirv1.ListOperatorsRequest{Read: read, State: weirv1.OperatorState_OPERATOR_STATE_RUNNING}), maxCompletions)
 		for _, o := range all {
 			names = append(names, show.Token(o.GetId()))
 		}
 		return names, err
 	default:
-		all, err := p.Nodes(ctx, read)
+		all, err := api.Nodes(ctx, read)
 		for _, n := range all {
 			names = append(names, n.GetName())
 		}

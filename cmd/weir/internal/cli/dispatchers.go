@@ -6,8 +6,8 @@ import (
 	"iter"
 	"strconv"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/internal/planning"
 )
@@ -39,9 +39,9 @@ func (c *dispatcherList) Run(x *call) error {
 		table := planning.Qualify(c.Table)
 		filters.Schema, filters.Table = table.GetSchema(), table.GetName()
 	}
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
 		filters.Read = x.read()
-		all, more, err := collect(p.Dispatchers(ctx, filters), c.Limit)
+		all, more, err := collect(api.Dispatchers(ctx, filters), c.Limit)
 		if err != nil {
 			return err
 		}
@@ -106,8 +106,8 @@ type dispatcherGet struct {
 
 // Run shows one dispatcher.
 func (c *dispatcherGet) Run(x *call) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		d, err := p.Dispatcher(ctx, c.Dispatcher, x.read())
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		d, err := api.Dispatcher(ctx, c.Dispatcher, x.read())
 		if err != nil {
 			return err
 		}
@@ -147,8 +147,8 @@ type dispatcherHistory struct {
 
 // Run shows a dispatcher's placement history.
 func (c *dispatcherHistory) Run(x *call) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		r, err := p.History(ctx, c.Dispatcher, x.read())
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		r, err := api.History(ctx, c.Dispatcher, x.read())
 		if err != nil {
 			return err
 		}

@@ -1,8 +1,8 @@
 // Package cli implements the weir command line: flags, output and exit codes.
 //
-// It reaches the cluster through package plane and contains no scheduling rules. The state machine accepts or rejects each
+// It reaches the cluster through package client and contains no scheduling rules. The state machine accepts or rejects each
 // request, and the CLI prints its verdict.
 //
-// A failed command prints one error on standard error and exits with the code of the error's class (see [Code]). With -o
+// A failed command prints one error on standard error and exits with the code of the error's class. With -o
 // json, standard output is a single JSON document. Without a terminal, all output is plain lines.
 package cli

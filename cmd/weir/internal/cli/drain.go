@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/grpc"
+
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 )
 
@@ -24,19 +26,20 @@ func (c *nodeDrain) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	err = x.mutate(c.Mutation, &weirv1.StartDrainRequest{Header: header, Name: c.Name}, func(ctx context.Context, p plane.Plane) error {
-		h, err := p.StartDrain(ctx, header, c.Name)
+	req := &weirv1.StartDrainRequest{Header: header, Name: c.Name}
+	err = x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewNodesClient(conn).StartDrain(ctx, req)
 		if err != nil && (!c.Wait || classify(err).Reason != "NODE_DRAINING") {
 			return err
 		}
-		if c.Wait && x.sent.decided() && drainCleared(ctx, p, c.Name) {
+		if c.Wait && x.sent.decided() && drainCleared(ctx, x.api, c.Name) {
 			x.note("weir: the drain has been cleared since, so there is nothing to wait for")
 			c.Wait = false
 		}
 		if c.Wait {
 			return nil
 		}
-		return x.printDone(h, Done{Node: c.Name},
+		return x.printDone(r.GetHeader(), Done{Node: c.Name},
 			"node %s is being drained: its work moves away, and it gets no new work; see how far it is with: weir node get %s", c.Name, c.Name)
 	})
 	if err != nil || !c.Wait || c.DryRun {
@@ -46,8 +49,8 @@ func (c *nodeDrain) Run(x *call) error {
 }
 
 // drainCleared reports whether the node is known not to be draining.
-func drainCleared(ctx context.Context, p plane.Plane, name string) bool {
-	node, err := drainOnce(ctx, p, name)
+func drainCleared(ctx context.Context, api *client.Client, name string) bool {
+	node, err := drainOnce(ctx, api, name)
 	return isRejected(err) || err == nil && node.Drain == nil
 }
 
@@ -56,7 +59,7 @@ const drainPoll = 500 * time.Millisecond
 
 // waitDrained waits until the node confirms that it has no dispatchers. It prints progress on standard error.
 func waitDrained(x *call, name string, limit time.Duration) error {
-	p, err := x.connect()
+	api, err := x.connect()
 	if err != nil {
 		return err
 	}
@@ -66,7 +69,7 @@ func waitDrained(x *call, name string, limit time.Duration) error {
 	defer ticker.Stop()
 	printed, last := "", ""
 	for {
-		row, err := drainOnce(ctx, p, name)
+		row, err := drainOnce(ctx, api, name)
 		switch {
 		case err == nil && row.Drain == nil:
 			return failed("the drain of node %s was cleared; restart it with: weir node drain %s", name, name)
@@ -76,7 +79,7 @@ func waitDrained(x *call, name string, limit time.Duration) error {
 			last = row.Drain.Summary()
 			x.progress(&printed, fmt.Sprintf("node %s: %s", name, last))
 		case ctx.Err() != nil:
-		case classify(err).Class == plane.NotReached:
+		case classify(err).Class == client.NotProposed:
 			x.progress(&printed, "cluster unavailable: "+classify(err).Error())
 		default:
 			return err
@@ -92,10 +95,10 @@ func waitDrained(x *call, name string, limit time.Duration) error {
 	}
 }
 
-func drainOnce(ctx context.Context, p plane.Plane, name string) (*show.Node, error) {
+func drainOnce(ctx context.Context, api *client.Client, name string) (*show.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, waitPoll)
 	defer cancel()
-	n, err := p.Node(ctx, name, &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_LINEARIZABLE})
+	n, err := api.Node(ctx, name, &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_LINEARIZABLE})
 	if err != nil {
 		return nil, err
 	}
@@ -123,11 +126,12 @@ func (c *nodeClear) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	return x.mutate(c.Mutation, &weirv1.ClearDrainRequest{Header: header, Name: c.Name}, func(ctx context.Context, p plane.Plane) error {
-		h, err := p.ClearDrain(ctx, header, c.Name)
+	req := &weirv1.ClearDrainRequest{Header: header, Name: c.Name}
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewNodesClient(conn).ClearDrain(ctx, req)
 		if err != nil {
 			return err
 		}
-		return x.printDone(h, Done{Node: c.Name}, "node %s may be given work again", c.Name)
+		return x.printDone(r.GetHeader(), Done{Node: c.Name}, "node %s may be given work again", c.Name)
 	})
 }

@@ -4,37 +4,39 @@ import (
 	"context"
 	"fmt"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/internal/planning"
 )
 
+// sendFunc sends a mutation over conn and prints the response. For a repeated command, conn is a [replay].
+type sendFunc func(ctx context.Context, conn grpc.ClientConnInterface) error
+
 // mutate sends a request through do or, with --dry-run, prints the verdict that it would get.
-func (x *call) mutate(m Mutation, req proto.Message, do func(ctx context.Context, p plane.Plane) error) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
+func (x *call) mutate(m Mutation, req proto.Message, do sendFunc) error {
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
 		if planning.Needed(req) {
-			return x.mutatePlanned(ctx, p, m, req, do)
+			return x.mutatePlanned(ctx, api, m, req, do)
 		}
-		return x.mutateWith(ctx, p, m, req, do)
+		return x.mutateWith(ctx, api, m, req, do)
 	})
 }
 
-func (x *call) mutateWith(
-	ctx context.Context, p plane.Plane, m Mutation, req proto.Message, do func(ctx context.Context, p plane.Plane) error,
-) error {
+func (x *call) mutateWith(ctx context.Context, api *client.Client, m Mutation, req proto.Message, do sendFunc) error {
 	if !m.DryRun {
-		return x.sent.send(ctx, p, do)
+		return x.sent.send(ctx, api, do)
 	}
 	dry, err := dryRun(req)
 	if err != nil {
 		return err
 	}
 	dry.Read, dry.AtIndex = x.read(), m.At
-	r, err := x.sent.via(p).DryRun(ctx, dry)
+	r, err := weirv1.NewExplainClient(x.sent.via(api)).DryRun(ctx, dry)
 	if err != nil {
 		return err
 	}
@@ -59,9 +61,9 @@ func dryRun(req proto.Message) (*weirv1.DryRunRequest, error) {
 func (x *call) printDryRun(r *weirv1.DryRunResponse) error {
 	v := show.VerdictRow(r.GetVerdict(), factValue)
 	if !v.Accepted {
-		return &plane.Error{
-			Class: classOf(verdictClass(r.GetVerdict())), Reason: v.Reason, Facts: r.GetVerdict().GetFacts(),
-			Text: fmt.Sprintf("on the state at entry %d this would be rejected: %s", r.GetAtIndex(), v.Message),
+		return &client.Error{
+			Class: verdictClass(r.GetVerdict()), Reason: v.Reason, Facts: r.GetVerdict().GetFacts(),
+			Message: fmt.Sprintf("on the state at entry %d this would be rejected: %s", r.GetAtIndex(), v.Message),
 		}
 	}
 	if x.asJSON() {

@@ -25,7 +25,7 @@ func TestDryRunOfEveryChange(t *testing.T) {
 			require.Equal(t, ExitOK, r.code, r.stderr)
 			require.Contains(t, r.stdout, "on the state at entry 42 this would be accepted; nothing was changed")
 			require.Nil(t, f.header, "nothing may be asked to change")
-			dry, ok := f.asked.(*weirv1.DryRunRequest)
+			dry, ok := f.request.(*weirv1.DryRunRequest)
 			require.True(t, ok)
 			require.Equal(t, uint64(40), dry.GetAtIndex())
 			require.NotNil(t, dry.GetRequest(), "the request is in its field")
@@ -68,7 +68,7 @@ func TestBatches(t *testing.T) {
 	f := shop()
 	r := run(t, f, "operator", "admit-many", "--all-or-nothing")
 	require.Equal(t, ExitRejected, r.code)
-	req, ok := f.asked.(*weirv1.AdmitManyRequest)
+	req, ok := f.request.(*weirv1.AdmitManyRequest)
 	require.True(t, ok)
 	require.True(t, req.GetAllOrNothing())
 	move := weirv1.OperatorKind_OPERATOR_KIND_MOVE

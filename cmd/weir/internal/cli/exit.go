@@ -7,106 +7,54 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/api/client"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/raftnode"
 )
 
-// Exit codes of the process, by class of error. They never change.
-const (
-	ExitOK         = 0
-	ExitFailed     = 1 // an error or a failed check
-	ExitUsage      = 2 // invalid command line
-	ExitRejected   = 3 // request rejected; nothing was changed
-	ExitNotReached = 4 // cluster unavailable; nothing was proposed
-	ExitUnknown    = 5 // the request may have been applied
-)
-
-// minFatalCode is the base of the exit codes for a server's fatal conditions, one per cause.
-const minFatalCode = 70
-
-type exitCoder interface {
-	error
-	ExitCode() int
+// exitCode returns the exit code of err's outcome class, or that of a server's fatal condition.
+func exitCode(err error) int {
+	if fatal, ok := errors.AsType[*raftnode.FaultError](err); ok {
+		return fatal.ExitCode()
+	}
+	return classify(err).ExitCode()
 }
 
-// Code returns the exit code for err, or 0 for nil.
-func Code(err error) int {
-	if err == nil {
-		return ExitOK
-	}
-	if e, ok := errors.AsType[exitCoder](err); ok && e.ExitCode() >= minFatalCode {
-		return e.ExitCode()
-	}
-	switch classify(err).Class {
-	case plane.Usage:
-		return ExitUsage
-	case plane.Rejected:
-		return ExitRejected
-	case plane.NotReached:
-		return ExitNotReached
-	case plane.Unknown:
-		return ExitUnknown
-	case plane.Failed:
-		return ExitFailed
-	default:
-		return ExitFailed
-	}
+// classNames are the outcome classes as JSON output spells them.
+var classNames = map[client.Class]string{
+	client.Fault: "failed", client.Invalid: "usage", client.Rejected: "rejected", client.NotProposed: "not_reached", client.Unknown: "unknown",
 }
 
-// usage returns an error of class Usage.
+// usage returns an error of class Invalid.
 func usage(format string, args ...any) error {
-	return &plane.Error{Class: plane.Usage, Text: fmt.Sprintf(format, args...)}
+	return &client.Error{Class: client.Invalid, Message: fmt.Sprintf(format, args...)}
 }
 
-// failed returns an error of class Failed.
+// failed returns an error of class Fault.
 func failed(format string, args ...any) error {
-	return &plane.Error{Class: plane.Failed, Text: fmt.Sprintf(format, args...)}
+	return &client.Error{Class: client.Fault, Message: fmt.Sprintf(format, args...)}
 }
 
-// classify converts any error to a plane.Error.
-func classify(err error) *plane.Error {
-	if e, ok := errors.AsType[*plane.Error](err); ok {
+// classify gives the command's own errors the form of the cluster's, whose class it leaves unchanged.
+func classify(err error) *client.Error {
+	if e, ok := errors.AsType[*client.Error](err); ok {
 		return e
 	}
-	if e, ok := errors.AsType[*client.Error](err); ok {
-		return &plane.Error{
-			Class: classOf(e.Class), Reason: e.Reason, Text: show.Message(e.Reason, e.Message, e.Facts), Facts: e.Facts, RequestTimeMS: e.RequestTimeMS, Err: err,
-		}
-	}
 	if e, ok := errors.AsType[*identity.Error](err); ok {
-		return &plane.Error{Class: plane.Failed, Reason: e.Reason, Text: e.Text, Err: err}
+		return &client.Error{Class: client.Fault, Reason: e.Reason, Message: e.Text, Err: err}
 	}
 	if e, ok := errors.AsType[*dispatcher.StopError](err); ok {
-		return &plane.Error{Class: plane.Usage, Reason: e.Reason, Text: e.Text, Err: err}
+		return &client.Error{Class: client.Invalid, Reason: e.Reason, Message: e.Text, Err: err}
 	}
 	switch {
 	case errors.Is(err, context.Canceled):
-		return &plane.Error{Class: plane.Failed, Text: "interrupted", Err: err}
+		return &client.Error{Class: client.Fault, Message: "interrupted", Err: err}
 	case errors.Is(err, context.DeadlineExceeded):
-		return &plane.Error{Class: plane.NotReached, Reason: "DEADLINE", Text: "request timed out; retry, or raise --timeout", Err: err}
+		return &client.Error{Class: client.NotProposed, Reason: "DEADLINE", Message: "request timed out; retry, or raise --timeout", Err: err}
 	default:
-		return &plane.Error{Class: plane.Failed, Text: err.Error(), Err: err}
-	}
-}
-
-// classOf maps the client's error class to the CLI's.
-func classOf(c client.Class) plane.Class {
-	switch c {
-	case client.Rejected:
-		return plane.Rejected
-	case client.NotProposed:
-		return plane.NotReached
-	case client.Unknown:
-		return plane.Unknown
-	case client.Invalid:
-		return plane.Usage
-	case client.Fault:
-		return plane.Failed
-	default:
-		return plane.Failed
+		return &client.Error{Class: client.Fault, Message: err.Error(), Err: err}
 	}
 }
 
@@ -119,38 +67,39 @@ func (x *call) printError(err error) {
 		for name, value := range e.Facts {
 			facts[name] = factValue(name, value)
 		}
-		row := errorRow{Class: e.Class.String(), Code: Code(err), Reason: e.Reason, Message: e.Text, Facts: facts, RequestID: again}
+		row := errorRow{Class: classNames[e.Class], Code: exitCode(err), Reason: e.Reason, Message: e.Message, Facts: facts, RequestID: again}
 		_ = printJSON(x.env.Stderr, map[string]errorRow{"error": row}, "") // there is nowhere to report a failure
 		return
 	}
-	if e.Class == plane.Failed && e.Reason == "" { // joined errors and quoted logs have several lines
-		x.note("weir: %s", terminal.Lines(terminal.EscapeRecord(strings.ReplaceAll(e.Text, "\n", "\n  "))))
+	if e.Class == client.Fault && e.Reason == "" { // joined errors and quoted logs have several lines
+		x.note("weir: %s", terminal.Lines(terminal.EscapeRecord(strings.ReplaceAll(e.Message, "\n", "\n  "))))
 	} else {
 		x.note("weir: %s", e)
 	}
 	if facts := formatFacts(e.Facts); facts != "" {
 		x.note("  %s", facts)
 	}
-	if e.Class == plane.Unknown && again != "" {
+	if e.Class == client.Unknown && again != "" {
 		x.note("  to learn the outcome, run the same command with: --request-id %s", again)
 	}
 }
 
 // withAdvice replaces a single server's advice to try again or elsewhere. By the time a command fails, the client has
 // done both until the timeout.
-func withAdvice(e *plane.Error) *plane.Error {
+func withAdvice(e *client.Error) *client.Error {
 	advised := *e
+	advised.Message = show.Message(e.Reason, e.Message, e.Facts)
 	switch e.Reason {
 	case "SERVER_FENCED", "NO_LEADER", "LEADER_UNREACHABLE":
 		if leader := e.Facts["leader"]; leader != "" && leader == e.Facts["server"] {
 			break // it has won an election, so quorum is not lost
 		}
-		advised.Text = "no server that responded has a leader, so quorum is probably lost; restart or reconnect servers until a majority is up, " +
+		advised.Message = "no server that responded has a leader, so quorum is probably lost; restart or reconnect servers until a majority is up, " +
 			"and keep their data directories; see which are down or have a full disk with: weir cluster status --stale"
 	case "NOT_READY":
-		advised.Text += "; if this persists, check that a majority of the servers is up"
+		advised.Message += "; if this persists, check that a majority of the servers is up"
 	case "UNREACHABLE":
-		advised.Text += "; no server responded: check --servers or WEIR_SERVERS, and that the servers are running"
+		advised.Message += "; no server responded: check --servers or WEIR_SERVERS, and that the servers are running"
 	}
 	return &advised
 }

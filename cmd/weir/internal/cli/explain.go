@@ -3,15 +3,15 @@ package cli
 import (
 	"context"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 )
 
 // printExplanation fetches and prints an explanation.
-func (x *call) printExplanation(fetch func(ctx context.Context, p plane.Plane) (*weirv1.Explanation, error)) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		e, err := fetch(ctx, p)
+func (x *call) printExplanation(fetch func(ctx context.Context, api *client.Client) (*weirv1.Explanation, error)) error {
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		e, err := fetch(ctx, api)
 		if err != nil {
 			return err
 		}
@@ -29,8 +29,8 @@ type dispatcherExplain struct {
 
 // Run explains a dispatcher.
 func (c *dispatcherExplain) Run(x *call) error {
-	return x.printExplanation(func(ctx context.Context, p plane.Plane) (*weirv1.Explanation, error) {
-		return p.ExplainDispatcher(ctx, c.Dispatcher, x.read())
+	return x.printExplanation(func(ctx context.Context, api *client.Client) (*weirv1.Explanation, error) {
+		return api.ExplainDispatcher(ctx, c.Dispatcher, x.read())
 	})
 }
 
@@ -44,8 +44,8 @@ func (c *operatorExplain) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	return x.printExplanation(func(ctx context.Context, p plane.Plane) (*weirv1.Explanation, error) {
-		return p.ExplainOperator(ctx, id, x.read())
+	return x.printExplanation(func(ctx context.Context, api *client.Client) (*weirv1.Explanation, error) {
+		return api.ExplainOperator(ctx, id, x.read())
 	})
 }
 
@@ -61,8 +61,8 @@ type requestExplain struct {
 
 // Run shows a request's cached verdict.
 func (c *requestExplain) Run(x *call) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		r, err := p.ExplainRequest(ctx, withoutTime(c.Request), x.read())
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		r, err := api.ExplainRequest(ctx, withoutTime(c.Request), x.read())
 		if err != nil {
 			return err
 		}

@@ -2,20 +2,29 @@ package cli
 
 import (
 	"context"
-	"iter"
-	"slices"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"strings"
+	"sync"
+	"time"
 
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 )
 
-// fakePlane serves preset rows and records requests. It fails with err if that is set.
-type fakePlane struct {
-	plane.Servers
-
+// fakeServer serves preset rows to the real client, and records its requests.
+type fakeServer struct {
 	feeds       []*weirv1.Changefeed
 	tables      []*weirv1.Table
 	dispatchers []*weirv1.Dispatcher
@@ -29,266 +38,180 @@ type fakePlane struct {
 	verdict     *weirv1.Verdict
 	verdicts    []*weirv1.AdmitVerdict
 	state       *weirv1.StateSummary
-	drains      []*weirv1.Node // successive responses of Node, used before nodes
+	drains      []*weirv1.Node // successive responses of GetNode, used before nodes
 	admission   *weirv1.Admission
-	waits       []waitAnswer
-	err         error
+	waits       []waitResponse // one for each waitPoll; the last one stays
+	backup      []byte
+	err         error // a *client.Error is the response to the command's request; any other error fails Connect
 
-	asked     proto.Message
-	header    *weirv1.RequestHeader
-	read      *weirv1.ReadOptions
+	mu        sync.Mutex
+	connected time.Time
 	addresses []string
-	closed    bool
+	request   proto.Message         // the last request
+	header    *weirv1.RequestHeader // of the last mutation
 }
 
-type waitAnswer struct {
+type waitResponse struct {
 	operator *weirv1.Operator
 	err      error
 }
 
-var _ plane.Plane = (*fakePlane)(nil)
-
-const answeredAt = 42
-
-func answer() *weirv1.ResponseHeader { return &weirv1.ResponseHeader{Index: answeredAt, Term: 3} }
-
-func (f *fakePlane) CreateChangefeed(_ context.Context, r *weirv1.CreateChangefeedRequest) (*weirv1.CreateChangefeedResponse, error) {
-	f.asked, f.header = r, r.GetHeader()
-	return &weirv1.CreateChangefeedResponse{Header: answer(), ChangefeedId: 7}, f.err
+// connectTo returns a client whose every address leads to the listener.
+func connectTo(listener *bufconn.Listener, config client.Config) (*client.Client, error) {
+	config.Dial = func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
+	return client.New(config)
 }
 
-func (f *fakePlane) Changefeeds(_ context.Context, read *weirv1.ReadOptions) ([]*weirv1.Changefeed, error) {
-	f.read = read
-	return f.feeds, f.err
+// start serves until stop is called.
+func (f *fakeServer) start() (connect func(client.Config) (*client.Client, error), stop func()) {
+	listener, server := bufconn.Listen(1<<12), grpc.NewServer(grpc.UnknownServiceHandler(f.handle), grpc.WaitForHandlers(true))
+	go func() { _ = server.Serve(listener) }()
+	return func(config client.Config) (*client.Client, error) {
+		if f.err != nil && client.Reason(f.err) == "" {
+			return nil, f.err
+		}
+		f.addresses, f.connected = config.Addresses, time.Now()
+		return connectTo(listener, config)
+	}, server.Stop
 }
 
-func (f *fakePlane) Changefeed(_ context.Context, name string, read *weirv1.ReadOptions) (*weirv1.Changefeed, error) {
-	f.read = read
-	at := slices.IndexFunc(f.feeds, func(c *weirv1.Changefeed) bool { return c.GetName() == name })
-	if f.err == nil && at < 0 {
-		return nil, rejection("UNKNOWN_CHANGEFEED", "no changefeed is named "+name+"; list them with: weir changefeed list", map[string]string{"changefeed": name})
+func (f *fakeServer) handle(_ any, stream grpc.ServerStream) error {
+	method, _ := grpc.MethodFromServerStream(stream)
+	name := "weir.v1." + method[strings.LastIndex(method, "/")+1:] + "Request"
+	kind, err := protoregistry.GlobalTypes.FindMessageByName(protoreflect.FullName(name))
+	if err != nil {
+		return err
 	}
-	if f.err != nil {
+	req := kind.New().Interface()
+	if err := stream.RecvMsg(req); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	resp, err := f.respond(req)
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		facts := map[string]string{"class": e.Class.String()}
+		maps.Copy(facts, e.Facts)
+		st, _ := status.New(codes.Unknown, e.Message).WithDetails(&errdetails.ErrorInfo{Domain: "weir", Reason: e.Reason, Metadata: facts})
+		return st.Err()
+	}
+	if err != nil {
+		return err
+	}
+	return stream.SendMsg(resp)
+}
+
+func (f *fakeServer) respond(req proto.Message) (proto.Message, error) {
+	switch r := req.(type) { // the calls that precede a mutation are neither recorded nor failed
+	case *weirv1.GetStatusRequest:
+		return f.status, nil
+	case *weirv1.ExplainRequestRequest:
+		if r.GetRead() == nil {
+			return nil, rejection("UNKNOWN_REQUEST", "no response is stored", nil)
+		}
+	case *weirv1.ClearDrainRequest:
+		if strings.HasPrefix(r.GetName(), recordPrefix) {
+			return nil, rejection("UNKNOWN_NODE", "no such node", nil)
+		}
+	}
+	if f.request = req; f.err != nil {
 		return nil, f.err
 	}
-	return f.feeds[at], nil
+	if m, ok := req.(interface{ GetHeader() *weirv1.RequestHeader }); ok {
+		f.header = m.GetHeader()
+		return f.mutate(req), nil
+	}
+	return f.read(req)
 }
 
-func (f *fakePlane) AddTables(_ context.Context, r *weirv1.AddTablesRequest) (*weirv1.AddTablesResponse, error) {
-	f.asked, f.header = r, r.GetHeader()
-	return &weirv1.AddTablesResponse{Header: answer(), Start: &weirv1.Position{Ts: 130}}, f.err
+const fakeIndex = 42
+
+func (f *fakeServer) mutate(req proto.Message) proto.Message {
+	h := &weirv1.ResponseHeader{Index: fakeIndex, Term: 3}
+	switch r := req.(type) {
+	case *weirv1.CreateChangefeedRequest:
+		return &weirv1.CreateChangefeedResponse{Header: h, ChangefeedId: 7}
+	case *weirv1.ResumeChangefeedRequest:
+		return &weirv1.ResumeChangefeedResponse{Header: h, Run: 2}
+	case *weirv1.AddTablesRequest:
+		return &weirv1.AddTablesResponse{Header: h, Start: &weirv1.Position{Ts: 130}}
+	case *weirv1.DropTablesRequest:
+		return &weirv1.DropTablesResponse{Header: h, Watermark: &weirv1.Position{Ts: 120}}
+	case *weirv1.AdmitOperatorRequest:
+		return &weirv1.AdmitOperatorResponse{Header: h, Admission: f.admission}
+	case *weirv1.AdmitManyRequest:
+		return &weirv1.AdmitManyResponse{Header: h, Verdicts: f.verdicts}
+	case *weirv1.FenceNodeRequest:
+		return &weirv1.FenceNodeResponse{Header: h, Incarnation: r.GetIncarnation()}
+	case *weirv1.UpgradeClusterRequest:
+		return &weirv1.UpgradeClusterResponse{Header: h, Level: 2}
+	default:
+		return &weirv1.PauseChangefeedResponse{Header: h} // all responses with only a header are equal on the wire
+	}
 }
 
-func (f *fakePlane) DropTables(_ context.Context, r *weirv1.DropTablesRequest) (*weirv1.DropTablesResponse, error) {
-	f.asked, f.header = r, r.GetHeader()
-	return &weirv1.DropTablesResponse{Header: answer(), Watermark: &weirv1.Position{Ts: 120}}, f.err
-}
-
-func (f *fakePlane) Tables(context.Context, string, *weirv1.ReadOptions) ([]*weirv1.Table, error) {
-	return f.tables, f.err
-}
-
-func (f *fakePlane) Dispatchers(_ context.Context, filter *weirv1.ListDispatchersRequest) iter.Seq2[*weirv1.Dispatcher, error] {
-	f.asked, f.read = filter, filter.GetRead()
-	return rows(f.dispatchers, f.err)
-}
-
-func rows[T any](all []T, err error) iter.Seq2[T, error] {
-	return func(yield func(T, error) bool) {
-		var none T
-		if err != nil {
-			yield(none, err)
-			return
+func (f *fakeServer) read(req proto.Message) (proto.Message, error) {
+	switch r := req.(type) {
+	case *weirv1.ListChangefeedsRequest:
+		return &weirv1.ListChangefeedsResponse{Changefeeds: f.feeds}, nil
+	case *weirv1.ListTablesRequest:
+		return &weirv1.ListTablesResponse{Tables: f.tables}, nil
+	case *weirv1.ListDispatchersRequest:
+		return &weirv1.ListDispatchersResponse{Dispatchers: f.dispatchers}, nil
+	case *weirv1.ListOperatorsRequest:
+		return &weirv1.ListOperatorsResponse{Operators: f.operators}, nil
+	case *weirv1.ListNodesRequest:
+		return &weirv1.ListNodesResponse{Nodes: f.nodes}, nil
+	case *weirv1.ListBarriersRequest:
+		return &weirv1.ListBarriersResponse{Barriers: f.barriers}, nil
+	case *weirv1.GetChangefeedRequest:
+		row, err := find(f.feeds, (*weirv1.Changefeed).GetName, r.GetName(), "UNKNOWN_CHANGEFEED")
+		return &weirv1.GetChangefeedResponse{Changefeed: row}, err
+	case *weirv1.GetDispatcherRequest:
+		row, err := find(f.dispatchers, (*weirv1.Dispatcher).GetId, r.GetDispatcher(), "UNKNOWN_DISPATCHER")
+		return &weirv1.GetDispatcherResponse{Dispatcher: row}, err
+	case *weirv1.GetOperatorRequest:
+		row, err := find(f.operators, (*weirv1.Operator).GetId, r.GetOpId(), "NO_SUCH_OPERATOR")
+		return &weirv1.GetOperatorResponse{Operator: row}, err
+	case *weirv1.GetBarrierRequest:
+		row, err := find(f.barriers, func(b *weirv1.Barrier) uint64 { return b.GetAt().GetTs() }, r.GetAt().GetTs(), "UNKNOWN_BARRIER")
+		return &weirv1.GetBarrierResponse{Barrier: row}, err
+	case *weirv1.GetNodeRequest:
+		row, err := find(f.nodes, (*weirv1.Node).GetName, r.GetName(), "UNKNOWN_NODE")
+		if len(f.drains) > 0 {
+			row, f.drains = f.drains[0], f.drains[1:]
 		}
-		for _, row := range all {
-			if !yield(row, nil) {
-				return
-			}
-		}
+		return &weirv1.GetNodeResponse{Node: row}, err
+	case *weirv1.WaitOperatorRequest:
+		w := f.waits[min(int(time.Since(f.connected)/waitPoll), len(f.waits)-1)]
+		return &weirv1.WaitOperatorResponse{Operator: w.operator, Ended: w.operator.GetEnded() != 0}, w.err
+	case *weirv1.GetHistoryRequest:
+		return f.history, nil
+	case *weirv1.GetPolicyRequest:
+		return &weirv1.GetPolicyResponse{Policy: f.policy}, nil
+	case *weirv1.ExplainDispatcherRequest, *weirv1.ExplainOperatorRequest, *weirv1.ExplainBarrierRequest:
+		return &weirv1.ExplainDispatcherResponse{Explanation: f.explained}, nil
+	case *weirv1.ExplainRequestRequest:
+		return &weirv1.ExplainRequestResponse{Verdict: f.verdict, RequestTimeMs: 900, AnsweredMs: 1000}, nil
+	case *weirv1.DryRunRequest:
+		return &weirv1.DryRunResponse{AtIndex: fakeIndex, Verdict: f.verdict}, nil
+	case *weirv1.GetStateAtRequest:
+		return &weirv1.GetStateAtResponse{State: f.state}, nil
+	case *weirv1.CreateBackupRequest:
+		return &weirv1.CreateBackupResponse{Data: f.backup}, nil
+	default:
+		return nil, status.Errorf(codes.Unimplemented, "%T", req)
 	}
 }
 
-func (f *fakePlane) Dispatcher(_ context.Context, id uint64, _ *weirv1.ReadOptions) (*weirv1.Dispatcher, error) {
-	for _, d := range f.dispatchers {
-		if d.GetId() == id {
-			return d, f.err
-		}
-	}
-	return nil, rejection("UNKNOWN_DISPATCHER", "no dispatcher has that number; list them with: weir dispatcher list", nil)
-}
-
-func (f *fakePlane) History(context.Context, uint64, *weirv1.ReadOptions) (*weirv1.GetHistoryResponse, error) {
-	return f.history, f.err
-}
-
-func (f *fakePlane) Admit(_ context.Context, r *weirv1.AdmitOperatorRequest) (*weirv1.Admission, error) {
-	f.asked, f.header = r.GetOperator(), r.GetHeader()
-	return f.admission, f.err
-}
-
-func (f *fakePlane) Operator(_ context.Context, id uint64, _ *weirv1.ReadOptions) (*weirv1.Operator, error) {
-	for _, o := range f.operators {
-		if o.GetId() == id {
-			return o, f.err
-		}
-	}
-	return nil, rejection("NO_SUCH_OPERATOR", "no operator has that number; list them with: weir operator list", nil)
-}
-
-func (f *fakePlane) Operators(_ context.Context, filter *weirv1.ListOperatorsRequest) iter.Seq2[*weirv1.Operator, error] {
-	f.asked = filter
-	return rows(f.operators, f.err)
-}
-
-func (f *fakePlane) WaitOperator(ctx context.Context, _ uint64) (*weirv1.Operator, error) {
-	if len(f.waits) == 0 {
-		<-ctx.Done()
-		return nil, &client.Error{Class: client.NotProposed, Reason: client.ReasonStillRunning, Err: ctx.Err()}
-	}
-	a := f.waits[0]
-	f.waits = f.waits[1:]
-	return a.operator, a.err
-}
-
-func (f *fakePlane) Nodes(_ context.Context, read *weirv1.ReadOptions) ([]*weirv1.Node, error) {
-	f.read = read
-	return f.nodes, f.err
-}
-
-func (f *fakePlane) Node(_ context.Context, name string, _ *weirv1.ReadOptions) (*weirv1.Node, error) {
-	if len(f.drains) > 0 {
-		n := f.drains[0]
-		f.drains = f.drains[1:]
-		return n, f.err
-	}
-	for _, n := range f.nodes {
-		if n.GetName() == name {
-			return n, f.err
+func find[Row any, Key comparable](rows []*Row, key func(*Row) Key, want Key, reason string) (*Row, error) {
+	for _, row := range rows {
+		if key(row) == want {
+			return row, nil
 		}
 	}
-	return nil, rejection("UNKNOWN_NODE", "no node is named "+name+"; list them with: weir node list", map[string]string{"node": name})
+	return nil, rejection(reason, fmt.Sprint(want, " does not exist"), nil)
 }
-
-func (f *fakePlane) Status(context.Context, bool, *weirv1.ReadOptions) (*weirv1.GetStatusResponse, error) {
-	return f.status, f.err
-}
-
-func (f *fakePlane) UpgradeCluster(_ context.Context, r *weirv1.UpgradeClusterRequest) (*weirv1.UpgradeClusterResponse, error) {
-	f.asked, f.header = r, r.GetHeader()
-	return &weirv1.UpgradeClusterResponse{Level: 2}, f.err
-}
-
-func (f *fakePlane) named(h *weirv1.RequestHeader) (*weirv1.ResponseHeader, error) {
-	f.header = h
-	return answer(), f.err
-}
-
-func (f *fakePlane) Pause(_ context.Context, h *weirv1.RequestHeader, _ string) (*weirv1.ResponseHeader, error) {
-	return f.named(h)
-}
-
-func (f *fakePlane) ResumeFrom(_ context.Context, r *weirv1.ResumeChangefeedRequest) (*weirv1.ResumeChangefeedResponse, error) {
-	f.asked, f.header = r, r.GetHeader()
-	return &weirv1.ResumeChangefeedResponse{Header: answer(), Run: 2}, f.err
-}
-
-func (f *fakePlane) UpdateChangefeed(_ context.Context, r *weirv1.UpdateChangefeedRequest) (*weirv1.ResponseHeader, error) {
-	f.asked, f.header = r, r.GetHeader()
-	return answer(), f.err
-}
-
-func (f *fakePlane) StartDrain(_ context.Context, h *weirv1.RequestHeader, _ string) (*weirv1.ResponseHeader, error) {
-	return f.named(h)
-}
-
-func (f *fakePlane) ClearDrain(_ context.Context, h *weirv1.RequestHeader, _ string) (*weirv1.ResponseHeader, error) {
-	return f.named(h)
-}
-
-func (f *fakePlane) AdmitMany(_ context.Context, r *weirv1.AdmitManyRequest) ([]*weirv1.AdmitVerdict, error) {
-	f.asked, f.header = r, r.GetHeader()
-	return f.verdicts, f.err
-}
-
-func (f *fakePlane) Policy(context.Context, *weirv1.ReadOptions) (*weirv1.Policy, error) {
-	return proto.CloneOf(f.policy), f.err
-}
-
-func (f *fakePlane) SetPolicy(_ context.Context, r *weirv1.SetPolicyRequest) (*weirv1.ResponseHeader, error) {
-	f.asked, f.header = r, r.GetHeader()
-	return answer(), f.err
-}
-
-func (f *fakePlane) Barriers(_ context.Context, filter *weirv1.ListBarriersRequest) iter.Seq2[*weirv1.Barrier, error] {
-	f.asked = filter
-	return rows(f.barriers, f.err)
-}
-
-func (f *fakePlane) Barrier(_ context.Context, r *weirv1.GetBarrierRequest) (*weirv1.Barrier, error) {
-	f.asked = r
-	for _, b := range f.barriers {
-		if b.GetAt().GetTs() == r.GetAt().GetTs() {
-			return b, f.err
-		}
-	}
-	return nil, rejection("UNKNOWN_BARRIER", "changefeed shop has no open event there; list them with: weir barrier list", nil)
-}
-
-func (f *fakePlane) DecideBarrier(_ context.Context, r *weirv1.DecideBarrierRequest) (*weirv1.ResponseHeader, error) {
-	f.asked, f.header = r, r.GetHeader()
-	return answer(), f.err
-}
-
-func (f *fakePlane) ExplainDispatcher(context.Context, uint64, *weirv1.ReadOptions) (*weirv1.Explanation, error) {
-	return f.explained, f.err
-}
-
-func (f *fakePlane) ExplainOperator(context.Context, uint64, *weirv1.ReadOptions) (*weirv1.Explanation, error) {
-	return f.explained, f.err
-}
-
-func (f *fakePlane) ExplainBarrier(_ context.Context, r *weirv1.ExplainBarrierRequest) (*weirv1.Explanation, error) {
-	f.asked = r
-	return f.explained, f.err
-}
-
-func (f *fakePlane) PutRecord(context.Context, *weirv1.RequestHeader, plane.Record) error { return nil }
-
-func (f *fakePlane) Record(context.Context, string) (plane.Record, error) { return plane.Record{}, nil }
-
-func (f *fakePlane) ExplainRequest(_ context.Context, _ string, read *weirv1.ReadOptions) (*weirv1.ExplainRequestResponse, error) {
-	if read == nil { // the lookup before a mutation
-		return nil, rejection("UNKNOWN_REQUEST", "no response is stored", nil)
-	}
-	return &weirv1.ExplainRequestResponse{Header: answer(), Verdict: f.verdict, RequestTimeMs: 900, AnsweredMs: 1000}, f.err
-}
-
-func (f *fakePlane) DryRun(_ context.Context, r *weirv1.DryRunRequest) (*weirv1.DryRunResponse, error) {
-	f.asked = r
-	return &weirv1.DryRunResponse{Header: answer(), AtIndex: answeredAt, Verdict: f.verdict}, f.err
-}
-
-func (f *fakePlane) StateAt(context.Context, uint64, *weirv1.ReadOptions) (*weirv1.StateSummary, error) {
-	return f.state, f.err
-}
-
-func (f *fakePlane) Remove(_ context.Context, h *weirv1.RequestHeader, _ string) (*weirv1.ResponseHeader, error) {
-	return f.named(h)
-}
-
-func (f *fakePlane) Cancel(_ context.Context, h *weirv1.RequestHeader, _ uint64) (*weirv1.ResponseHeader, error) {
-	return f.named(h)
-}
-
-func (f *fakePlane) Fence(_ context.Context, h *weirv1.RequestHeader, _ string, incarnation uint64, _ string) (uint64, error) {
-	_, err := f.named(h)
-	if incarnation == 0 {
-		incarnation = tok(4)
-	}
-	return incarnation, err
-}
-
-func (f *fakePlane) Close() { f.closed = true }
 
 // rejection builds the error of a rejected request.
 func rejection(reason, text string, facts map[string]string) error {

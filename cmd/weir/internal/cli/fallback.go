@@ -8,7 +8,6 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/dispatcher/address"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/planning"
@@ -30,18 +29,25 @@ func needsFallback(err error) bool {
 	return err != nil && (classify(err).Reason == planning.ReasonNoAgent || classify(err).Reason == fsm.FeatureLevel.String())
 }
 
-// changePlanned sends a request that needs planning.
-func (x *call) mutatePlanned(ctx context.Context, p plane.Plane, m Mutation, req proto.Message, do func(context.Context, plane.Plane) error) error {
-	send := func() error { return x.mutateWith(ctx, p, m, req, do) }
+// agentsRunTasks reports whether the cluster is at feature level 3. A command has to check, because older servers ignore unknown
+// fields.
+func agentsRunTasks(ctx context.Context, api *client.Client, read *weirv1.ReadOptions) (bool, error) {
+	status, err := api.Status(ctx, false, read)
+	return status.GetLevel() >= fsm.Level3, err
+}
+
+// mutatePlanned sends a request that needs planning.
+func (x *call) mutatePlanned(ctx context.Context, api *client.Client, m Mutation, req proto.Message, do sendFunc) error {
+	send := func() error { return x.mutateWith(ctx, api, m, req, do) }
 	if x.sent.repeated() {
 		return send()
 	}
-	agents, err := plane.AgentsOf(ctx, p, x.read())
+	agents, err := agentsRunTasks(ctx, api, x.read())
 	if err != nil {
 		return err
 	}
-	if agents != nil && (!m.DryRun || !x.flags.Stale) { // only the leader reaches agents
-		if err = x.checkFirst(ctx, p, m, req); err == nil {
+	if agents && (!m.DryRun || !x.flags.Stale) { // only the leader reaches agents
+		if err = x.checkFirst(ctx, api, m, req); err == nil {
 			err = send()
 		}
 		if !needsFallback(err) {
@@ -49,13 +55,13 @@ func (x *call) mutatePlanned(ctx context.Context, p plane.Plane, m Mutation, req
 		}
 	}
 	unresolved, _ := proto.Clone(req).(*weirv1.CreateChangefeedRequest)
-	target, err := x.targetOf(ctx, p, req)
+	target, err := x.targetOf(ctx, api, req)
 	if err != nil {
 		return err
 	}
 	if err := planning.Resolve(ctx, runLocally, req, target); err != nil {
-		if e := *classify(err); agents != nil {
-			e.Text += " (checked from this machine, because no agent could be used)"
+		if e := *classify(err); agents {
+			e.Message += " (checked from this machine, because no agent could be used)"
 			return &e
 		}
 		return err
@@ -64,14 +70,14 @@ func (x *call) mutatePlanned(ctx context.Context, p plane.Plane, m Mutation, req
 	if !ok || !planning.NeedsSlot(unresolved) || m.DryRun || x.sent.decided() {
 		return send()
 	}
-	return x.withLocalSlot(ctx, p, unresolved, func(start *weirv1.Position) error {
+	return x.withLocalSlot(ctx, api, unresolved, func(start *weirv1.Position) error {
 		create.Start = start
 		return send()
 	})
 }
 
 // checkFirst tries a request whose id the user chose, so that a failed check leaves the id unused like any usage error.
-func (x *call) checkFirst(ctx context.Context, p plane.Plane, m Mutation, req proto.Message) error {
+func (x *call) checkFirst(ctx context.Context, api *client.Client, m Mutation, req proto.Message) error {
 	if m.DryRun || x.sent.bound || x.sent.decided() {
 		return nil
 	}
@@ -79,7 +85,7 @@ func (x *call) checkFirst(ctx context.Context, p plane.Plane, m Mutation, req pr
 	if err != nil {
 		return err
 	}
-	resp, err := p.DryRun(ctx, dry)
+	resp, err := api.DryRun(ctx, dry)
 	if v := resp.GetVerdict(); v.GetFacts()["class"] != "" {
 		return &client.Error{Class: verdictClass(v), Reason: v.GetReason(), Message: v.GetMessage(), Facts: map[string]string{"node": v.GetFacts()["node"]}}
 	}
@@ -87,8 +93,8 @@ func (x *call) checkFirst(ctx context.Context, p plane.Plane, m Mutation, req pr
 }
 
 // withLocalSlot creates a changefeed's slot for send, and drops it again if the changefeed is certainly not created.
-func (x *call) withLocalSlot(ctx context.Context, p plane.Plane, req *weirv1.CreateChangefeedRequest, send func(*weirv1.Position) error) error {
-	status, err := p.Status(ctx, false, nil)
+func (x *call) withLocalSlot(ctx context.Context, api *client.Client, req *weirv1.CreateChangefeedRequest, send func(*weirv1.Position) error) error {
+	status, err := api.Status(ctx, false, nil)
 	if err != nil {
 		return err
 	}
@@ -97,22 +103,22 @@ func (x *call) withLocalSlot(ctx context.Context, p plane.Plane, req *weirv1.Cre
 		err = send(result.GetStart())
 	}
 	if isRejected(err) {
-		x.dropSlotLocally(ctx, p, req.GetSource(), req.GetName())
+		x.dropSlotLocally(ctx, api, req.GetSource(), req.GetName())
 	}
 	return err
 }
 
 // isRejected reports whether a command has certainly changed nothing.
 func isRejected(err error) bool {
-	return err != nil && (classify(err).Class == plane.Rejected || classify(err).Class == plane.Usage)
+	return err != nil && (classify(err).Class == client.Rejected || classify(err).Class == client.Invalid)
 }
 
 // dropSlotLocally drops a changefeed's slot, unless a concurrent create has won the name and needs it.
-func (x *call) dropSlotLocally(ctx context.Context, p plane.Plane, source, changefeed string) (dropped bool) {
-	status, err := p.Status(ctx, false, nil)
+func (x *call) dropSlotLocally(ctx context.Context, api *client.Client, source, changefeed string) (dropped bool) {
+	status, err := api.Status(ctx, false, nil)
 	if err == nil {
 		_, err = tasks.Run(ctx, planning.DropTask(source, slotname.Of(status.GetCluster(), changefeed)), func(ctx context.Context) error {
-			switch feed, err := p.Changefeed(ctx, changefeed, nil); {
+			switch feed, err := api.Changefeed(ctx, changefeed, nil); {
 			case client.Reason(err) == fsm.UnknownChangefeed.String():
 				return nil
 			case fsm.HasSlot(feed.GetSource()) && feed.GetStatus() != weirv1.ChangefeedStatus_CHANGEFEED_STATUS_REMOVING:
@@ -128,22 +134,22 @@ func (x *call) dropSlotLocally(ctx context.Context, p plane.Plane, source, chang
 	return err == nil
 }
 
-func (x *call) targetOf(ctx context.Context, p plane.Plane, req proto.Message) (target planning.Target, err error) {
+func (x *call) targetOf(ctx context.Context, api *client.Client, req proto.Message) (target planning.Target, err error) {
 	var name string
 	switch r := req.(type) {
 	case *weirv1.ResumeChangefeedRequest:
-		feed, _ := p.Changefeed(ctx, r.GetName(), x.read()) // the request itself reports a missing changefeed
+		feed, _ := api.Changefeed(ctx, r.GetName(), x.read()) // the request itself reports a missing changefeed
 		return planning.Target{Source: feed.GetSource()}, nil
 	case *weirv1.AddTablesRequest:
 		var tables []*weirv1.Table
 		name = r.GetChangefeed()
-		tables, err = p.Tables(ctx, name, x.read())
+		tables, err = api.Tables(ctx, name, x.read())
 		for _, t := range tables {
 			target.Tables = append(target.Tables, &weirv1.TableRef{Schema: t.GetSchema(), Name: t.GetName()})
 		}
 	case *weirv1.AdmitOperatorRequest:
 		var table string
-		name, table, err = tableOfDispatcher(ctx, x, p, r.GetOperator().GetDispatcher())
+		name, table, err = tableOfDispatcher(ctx, x, api, r.GetOperator().GetDispatcher())
 		target.Tables = []*weirv1.TableRef{{Name: table}}
 	default:
 		return target, nil
@@ -151,22 +157,22 @@ func (x *call) targetOf(ctx context.Context, p plane.Plane, req proto.Message) (
 	if err != nil {
 		return target, err
 	}
-	feed, err := p.Changefeed(ctx, name, x.read())
+	feed, err := api.Changefeed(ctx, name, x.read())
 	target.Source, target.Sink = feed.GetSource(), feed.GetSink()
 	return target, err
 }
 
 // slotsLocally is Sources.ListSlots without an agent.
-func slotsLocally(ctx context.Context, p plane.Plane, source string, read *weirv1.ReadOptions) ([]*weirv1.Slot, error) {
+func slotsLocally(ctx context.Context, api *client.Client, source string, read *weirv1.ReadOptions) ([]*weirv1.Slot, error) {
 	result, err := runLocally(ctx, &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_LIST_SLOTS, Source: source})
 	if err != nil {
 		return nil, err
 	}
-	status, err := p.Status(ctx, false, read)
+	status, err := api.Status(ctx, false, read)
 	if err != nil {
 		return nil, err
 	}
-	feeds, err := p.Changefeeds(ctx, read)
+	feeds, err := api.Changefeeds(ctx, read)
 	var names []string
 	for _, feed := range feeds {
 		if fsm.HasSlot(feed.GetSource()) {
@@ -179,17 +185,17 @@ func slotsLocally(ctx context.Context, p plane.Plane, source string, read *weirv
 
 // administer runs a source command through an agent. Unlike changefeed commands it also falls back when there is no
 // cluster yet, or when the agents fail: the URI may name an administrator whose password only the user has.
-func (x *call) administer(ctx context.Context, p plane.Plane, source string, remote func(weirv1.SourcesClient) error, local func() error) error {
+func (x *call) administer(ctx context.Context, api *client.Client, source string, remote func(weirv1.SourcesClient) error, local func() error) error {
 	if !fsm.HasSlot(source) || address.HoldsPassword(source) {
 		return local() // rejects the URI without sending it anywhere
 	}
 	probe, cancel := context.WithTimeout(ctx, x.flags.Timeout/5)
 	defer cancel()
-	agents, _ := plane.AgentsOf(probe, p, nil)
-	if agents == nil {
+	agents, _ := agentsRunTasks(probe, api, nil)
+	if !agents {
 		return local()
 	}
-	err := remote(agents.Sources())
+	err := remote(weirv1.NewSourcesClient(api))
 	switch {
 	case needsFallback(err):
 		return local()
@@ -202,8 +208,8 @@ func (x *call) administer(ctx context.Context, p plane.Plane, source string, rem
 
 // tableOfDispatcher finds what a dispatcher replicates, or did before it was split: a dry run on an earlier state
 // needs that.
-func tableOfDispatcher(ctx context.Context, x *call, p plane.Plane, id uint64) (changefeed, table string, err error) {
-	d, err := p.Dispatcher(ctx, id, x.read())
+func tableOfDispatcher(ctx context.Context, x *call, api *client.Client, id uint64) (changefeed, table string, err error) {
+	d, err := api.Dispatcher(ctx, id, x.read())
 	if err == nil {
 		return d.GetChangefeed(), d.GetSchema() + "." + d.GetTable(), nil
 	}
@@ -211,7 +217,7 @@ func tableOfDispatcher(ctx context.Context, x *call, p plane.Plane, id uint64) (
 		return "", "", err
 	}
 	past := &weirv1.ListOperatorsRequest{Read: x.read(), State: weirv1.OperatorState_OPERATOR_STATE_FINISHED, Dispatcher: id}
-	for o, pastErr := range p.Operators(ctx, past) {
+	for o, pastErr := range api.Operators(ctx, past) {
 		if pastErr == nil && o.GetKind() == weirv1.OperatorKind_OPERATOR_KIND_SPLIT {
 			return o.GetChangefeed(), o.GetTable(), nil
 		}

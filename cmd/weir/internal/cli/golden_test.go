@@ -17,10 +17,6 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-func stillRunning() error {
-	return &client.Error{Class: client.NotProposed, Reason: client.ReasonStillRunning, Message: "the operator has not ended yet"}
-}
-
 func notReached() error {
 	return &client.Error{Class: client.NotProposed, Reason: "NO_LEADER", Message: "no leader is known right now; try again in a moment"}
 }
@@ -122,7 +118,7 @@ func TestEmptyLists(t *testing.T) {
 		"barrier list --ended":     "no ended events",
 	} {
 		t.Run(line, func(t *testing.T) {
-			r := run(t, &fakePlane{}, strings.Fields(line)...)
+			r := run(t, &fakeServer{}, strings.Fields(line)...)
 			require.Equal(t, ExitOK, r.code, r.stderr)
 			require.Contains(t, r.stdout, want)
 			require.Equal(t, 1, strings.Count(r.stdout, "\n"))
@@ -132,7 +128,7 @@ func TestEmptyLists(t *testing.T) {
 
 // Untrusted text in a cell must not move the cursor or break a line.
 func TestNoControlCharacters(t *testing.T) {
-	f := &fakePlane{feeds: []*weirv1.Changefeed{{Name: "a\x1b[2Jb\nc", Source: "wal2json:/x\ty"}}}
+	f := &fakeServer{feeds: []*weirv1.Changefeed{{Name: "a\x1b[2Jb\nc", Source: "wal2json:/x\ty"}}}
 	r := run(t, f, "changefeed", "list")
 	require.Equal(t, ExitOK, r.code)
 	require.Equal(t, 2, strings.Count(r.stdout, "\n"))

@@ -7,8 +7,8 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/raftnode"
 )
@@ -35,8 +35,8 @@ type logReplay struct {
 // Run summarizes the state at a log index.
 func (c *logReplay) Run(x *call) error {
 	if c.DataDir == "" {
-		return x.withClient(func(ctx context.Context, p plane.Plane) error {
-			s, err := p.StateAt(ctx, c.To, x.read())
+		return x.withClient(func(ctx context.Context, api *client.Client) error {
+			s, err := api.StateAt(ctx, c.To, x.read())
 			if err != nil {
 				return err
 			}
@@ -78,7 +78,7 @@ func (x *call) offline(dir string, do func(ctx context.Context, o *raftnode.Offl
 	defer func() { err = errors.Join(err, o.Close()) }()
 	err = do(x.Context, o)
 	if e, ok := errors.AsType[*raftnode.IndexError](err); ok {
-		return &plane.Error{Class: plane.Rejected, Reason: e.Code.String(), Text: e.Error(), Facts: map[string]string{}, Err: err}
+		return &client.Error{Class: client.Rejected, Reason: e.Code.String(), Message: e.Error(), Facts: map[string]string{}, Err: err}
 	}
 	return err
 }

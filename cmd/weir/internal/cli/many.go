@@ -13,8 +13,10 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/grpc"
+
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 )
 
@@ -54,8 +56,8 @@ func (c *operatorAdmitMany) Run(x *call) error {
 		return x.sent.reused()
 	}
 	req := &weirv1.AdmitManyRequest{Header: header, Operators: specs, AllOrNothing: c.AllOrNothing}
-	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
-		verdicts, err := p.AdmitMany(ctx, req)
+	return x.mutate(c.Mutation, req, func(ctx context.Context, _ grpc.ClientConnInterface) error {
+		verdicts, err := x.api.AdmitMany(ctx, req)
 		if printErr := x.printVerdicts(ops[:len(verdicts)], verdicts, err); printErr != nil {
 			return printErr
 		}
@@ -279,9 +281,9 @@ func (x *call) printVerdicts(ops []operatorLine, verdicts []*weirv1.AdmitVerdict
 	if err != nil || failed != nil || rejected == 0 {
 		return err
 	}
-	return &plane.Error{
-		Class: plane.Rejected, Reason: "ITEMS_REFUSED", Facts: map[string]string{},
-		Text: fmt.Sprintf("%d of %d operators were rejected for the reasons listed; the others were admitted", rejected, len(verdicts)),
+	return &client.Error{
+		Class: client.Rejected, Reason: "ITEMS_REFUSED", Facts: map[string]string{},
+		Message: fmt.Sprintf("%d of %d operators were rejected for the reasons listed; the others were admitted", rejected, len(verdicts)),
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
@@ -32,12 +32,12 @@ type memberRow struct {
 
 // Run lists the members.
 func (c *clusterMembers) Run(x *call) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) (err error) {
+	return x.withClient(func(ctx context.Context, api *client.Client) (err error) {
 		var members []*weirv1.MemberState
 		if c.Wait || c.Voters > 0 {
-			members, err = x.awaitMembers(ctx, p, c.pending)
+			members, err = x.awaitMembers(ctx, api, c.pending)
 		} else {
-			members, err = p.Members(ctx, x.read())
+			members, err = api.Members(ctx, x.read())
 		}
 		if err != nil {
 			return err
@@ -96,13 +96,13 @@ func (c *clusterMembers) pending(members []*weirv1.MemberState) string {
 }
 
 // awaitMembers polls the leader until pending names nothing to wait for, and reports each change on standard error.
-func (x *call) awaitMembers(ctx context.Context, p plane.Plane, pending func([]*weirv1.MemberState) string) ([]*weirv1.MemberState, error) {
+func (x *call) awaitMembers(ctx context.Context, api *client.Client, pending func([]*weirv1.MemberState) string) ([]*weirv1.MemberState, error) {
 	for waiting := ""; ; {
-		members, err := p.Members(ctx, nil)
+		members, err := api.Members(ctx, nil)
 		if err != nil && waiting != "" && ctx.Err() != nil {
-			return nil, &plane.Error{
-				Class: plane.NotReached, Reason: "DEADLINE", Err: err,
-				Text: "timed out while " + waiting + "; check the servers' logs, or wait longer with --timeout",
+			return nil, &client.Error{
+				Class: client.NotProposed, Reason: "DEADLINE", Err: err,
+				Message: "timed out while " + waiting + "; check the servers' logs, or wait longer with --timeout",
 			}
 		}
 		if err != nil {
@@ -134,14 +134,14 @@ type clusterRemove struct {
 
 // Run removes a server and waits until it is out of the Raft configuration.
 func (c *clusterRemove) Run(x *call) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		if _, err := p.Members(ctx, nil); err != nil { // --servers may name only the server that is about to exit
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		if _, err := api.Members(ctx, nil); err != nil { // --servers may name only the server that is about to exit
 			return err
 		}
-		if _, err := p.RemoveServer(ctx, &weirv1.RemoveServerRequest{Id: c.ID}); err != nil {
+		if _, err := api.RemoveServer(ctx, &weirv1.RemoveServerRequest{Id: c.ID}); err != nil {
 			return err
 		}
-		members, err := x.awaitMembers(ctx, p, func(members []*weirv1.MemberState) string {
+		members, err := x.awaitMembers(ctx, api, func(members []*weirv1.MemberState) string {
 			if findMember(members, c.ID) != nil {
 				return c.ID + " is leaving"
 			}
@@ -166,24 +166,24 @@ type clusterTransfer struct {
 
 // Run transfers leadership and waits for the new leader.
 func (c *clusterTransfer) Run(x *call) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		members, err := p.Members(ctx, nil)
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		members, err := api.Members(ctx, nil)
 		if err != nil {
 			return err
 		}
 		if c.ID != "" && findMember(members, c.ID) == nil {
 			unknown := fsm.Verdict{Reason: fsm.UnknownServer, Facts: fsm.Facts{Server: fsm.ServerID(c.ID)}}
-			return &plane.Error{Class: plane.Rejected, Reason: unknown.Reason.String(), Text: unknown.Sentence()}
+			return &client.Error{Class: client.Rejected, Reason: unknown.Reason.String(), Message: unknown.Sentence()}
 		}
-		target, err := p.TransferLeadership(ctx, c.ID)
+		target, err := api.TransferLeadership(ctx, c.ID)
 		if err != nil {
 			return err
 		}
-		if members, err = p.Members(ctx, nil); err != nil {
+		if members, err = api.Members(ctx, nil); err != nil {
 			return err
 		}
 		if !findMember(members, target).GetLeader() {
-			return &plane.Error{Class: plane.Rejected, Reason: "TRANSFER_FAILED", Text: "server " + target + " lost the election; run the command again"}
+			return &client.Error{Class: client.Rejected, Reason: "TRANSFER_FAILED", Message: "server " + target + " lost the election; run the command again"}
 		}
 		if x.asJSON() {
 			return x.json(map[string]string{"leader": target})

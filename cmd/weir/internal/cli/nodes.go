@@ -6,8 +6,10 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/grpc"
+
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 )
 
@@ -25,8 +27,8 @@ type nodeList struct{}
 
 // Run lists nodes.
 func (c *nodeList) Run(x *call) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		all, err := p.Nodes(ctx, x.read())
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		all, err := api.Nodes(ctx, x.read())
 		if err != nil {
 			return err
 		}
@@ -66,8 +68,8 @@ type nodeGet struct {
 
 // Run shows one node.
 func (c *nodeGet) Run(x *call) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		n, err := p.Node(ctx, c.Name, x.read())
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		n, err := api.Node(ctx, c.Name, x.read())
 		if err != nil {
 			return err
 		}
@@ -125,12 +127,13 @@ func (c *nodeFence) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.FenceNodeRequest{Header: header, Name: c.Name, Incarnation: incarnation, Why: c.Why}
-	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
-		fenced, err := p.Fence(ctx, header, c.Name, incarnation, c.Why)
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewNodesClient(conn).FenceNode(ctx, req)
 		if err != nil {
 			return err
 		}
-		return x.printDone(nil, Done{Node: c.Name, Incarnation: show.Token(fenced)},
-			"node %s, incarnation %s, is fenced; its work is given away when its lease must be over: weir node get %s", c.Name, show.Token(fenced), c.Name)
+		fenced := show.Token(r.GetIncarnation())
+		return x.printDone(r.GetHeader(), Done{Node: c.Name, Incarnation: fenced},
+			"node %s, incarnation %s, is fenced; its work is given away when its lease must be over: weir node get %s", c.Name, fenced, c.Name)
 	})
 }

@@ -7,9 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 )
 
@@ -64,8 +65,9 @@ func (a *admission) prepare(x *call, spec *weirv1.OperatorSpec) (*weirv1.Request
 func (a *admission) send(x *call, header *weirv1.RequestHeader, spec *weirv1.OperatorSpec) error {
 	var admitted *weirv1.Admission
 	req := &weirv1.AdmitOperatorRequest{Header: header, Operator: spec}
-	err := x.mutate(a.Mutation, req, func(ctx context.Context, p plane.Plane) (err error) {
-		admitted, err = p.Admit(ctx, req)
+	err := x.mutate(a.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewOperatorsClient(conn).AdmitOperator(ctx, req)
+		admitted = r.GetAdmission()
 		return err
 	})
 	if err != nil || a.DryRun {
@@ -147,12 +149,12 @@ func (c *operatorCancel) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.CancelOperatorRequest{Header: header, OpId: id}
-	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
-		h, err := p.Cancel(ctx, header, id)
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewOperatorsClient(conn).CancelOperator(ctx, req)
 		if err != nil {
 			return err
 		}
-		return x.printDone(h, Done{Operator: show.Token(id)},
+		return x.printDone(r.GetHeader(), Done{Operator: show.Token(id)},
 			"operator %s is cancelled; it ends when what may run has stopped: weir operator wait %s", show.Token(id), show.Token(id))
 	})
 }
@@ -174,9 +176,9 @@ func (c *operatorList) Run(x *call) error {
 	if c.Finished {
 		filters.State, none = weirv1.OperatorState_OPERATOR_STATE_FINISHED, "no ended operators are remembered"
 	}
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
 		filters.Read = x.read()
-		all, more, err := collect(p.Operators(ctx, filters), c.Limit)
+		all, more, err := collect(api.Operators(ctx, filters), c.Limit)
 		if err != nil {
 			return err
 		}
@@ -227,8 +229,8 @@ func (c *operatorGet) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		o, err := p.Operator(ctx, id, x.read())
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		o, err := api.Operator(ctx, id, x.read())
 		if err != nil {
 			return err
 		}
@@ -302,7 +304,7 @@ const waitPoll = 2 * time.Second
 // waitFor waits for an operator to finish and prints progress on standard error. It keeps waiting while the cluster is
 // unavailable.
 func waitFor(x *call, id uint64, limit time.Duration) error {
-	p, err := x.connect()
+	api, err := x.connect()
 	if err != nil {
 		return err
 	}
@@ -310,7 +312,7 @@ func waitFor(x *call, id uint64, limit time.Duration) error {
 	defer cancel()
 	printed, last := "", show.Operator{ID: show.Token(id)}
 	for ctx.Err() == nil {
-		o, err := waitOnce(ctx, p, id)
+		o, err := waitOnce(ctx, api, id)
 		if o != nil {
 			last = show.OperatorRow(o)
 		}
@@ -320,7 +322,7 @@ func waitFor(x *call, id uint64, limit time.Duration) error {
 		switch e := classify(err); {
 		case ctx.Err() != nil, e.Reason == client.ReasonStillRunning:
 			x.progress(&printed, fmt.Sprintf("%s %s of dispatcher %d: %s", last.Kind, last.ID, last.Dispatcher, stateOf(&last)))
-		case e.Class == plane.NotReached:
+		case e.Class == client.NotProposed:
 			x.progress(&printed, "cluster unavailable: "+e.Error())
 		default:
 			return err
@@ -332,10 +334,10 @@ func waitFor(x *call, id uint64, limit time.Duration) error {
 	return waitTimeoutError(&last, limit)
 }
 
-func waitOnce(ctx context.Context, p plane.Plane, id uint64) (*weirv1.Operator, error) {
+func waitOnce(ctx context.Context, api *client.Client, id uint64) (*weirv1.Operator, error) {
 	ctx, cancel := context.WithTimeout(ctx, waitPoll)
 	defer cancel()
-	return p.WaitOperator(ctx, id)
+	return api.WaitOperator(ctx, id)
 }
 
 func waitTimeoutError(o *show.Operator, limit time.Duration) error {
@@ -369,8 +371,8 @@ func (x *call) printResult(o *show.Operator) error {
 	if reason == "" {
 		reason = "OPERATOR_" + strings.ToUpper(o.Result)
 	}
-	return &plane.Error{
-		Class: plane.Failed, Reason: reason,
-		Text: fmt.Sprintf("operator %s did not succeed; check dispatcher %d with: weir dispatcher history %d", o.ID, o.Dispatcher, o.Dispatcher),
+	return &client.Error{
+		Class: client.Fault, Reason: reason,
+		Message: fmt.Sprintf("operator %s did not succeed; check dispatcher %d with: weir dispatcher history %d", o.ID, o.Dispatcher, o.Dispatcher),
 	}
 }

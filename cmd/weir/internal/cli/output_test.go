@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-const controls = "\x1b[2J\r\a\x7f\u009b\u202e\xff\nforged"
+const controls = "\x1b[2J\r\a\x7f\u009b\u202e\nforged"
 
 // taint appends control characters to every string of the messages, except for the names that the commands look up.
 func taint[M proto.Message](messages ...M) {
@@ -63,10 +63,11 @@ func TestEveryCommandEscapesItsOutput(t *testing.T) {
 }
 
 func TestArgumentsAndErrorsAreEscaped(t *testing.T) {
-	for _, err := range []error{nil, errors.New(controls), rejection("UNKNOWN_NODE", controls, map[string]string{"node": controls})} {
+	for _, err := range []error{nil, errors.New(controls + "\xff"), rejection("UNKNOWN_NODE", controls, map[string]string{"node": controls})} {
 		for _, line := range []string{"", "changefeed pause", "changefeed pause -o json", "node get", "table list", "scenario run"} {
-			r := run(t, &fakePlane{err: err}, append(strings.Fields(line), controls)...)
+			r := run(t, &fakeServer{err: err}, append(strings.Fields(line), controls)...)
 			requireEscaped(t, r)
+			requireEscaped(t, run(t, &fakeServer{err: err}, append(strings.Fields(line), "\xff")...))
 			require.Contains(t, r.stdout+r.stderr, `\u202e`, line)
 		}
 	}
@@ -80,7 +81,7 @@ func TestRejectedSplitShowsDecodedKeys(t *testing.T) {
 	const key = "\x20\x80\x00\x00\x00\x00\x00\x00\x46"
 	for want, span := range map[string]fsm.Span{"[-inf, (70))": {End: key}, "[(70), +inf)": {Start: key}} {
 		v := fsm.Verdict{Reason: fsm.SpansDoNotTile, Facts: fsm.Facts{Detail: span.String()}}
-		f := &fakePlane{err: rejection(v.Reason.String(), v.Sentence(), map[string]string{"detail": v.Facts.Detail})}
+		f := &fakeServer{err: rejection(v.Reason.String(), v.Sentence(), map[string]string{"detail": v.Facts.Detail})}
 		require.Contains(t, run(t, f, "operator", "split", "1", "--key", "x:00").stderr, want)
 	}
 }
@@ -91,7 +92,7 @@ func TestVersionFlag(t *testing.T) {
 
 func TestQuorumLossAdvice(t *testing.T) {
 	for _, reason := range []string{"SERVER_FENCED", "NO_LEADER"} {
-		r := run(t, &fakePlane{err: &client.Error{Class: client.NotProposed, Reason: reason, Message: "ask another one"}}, "node", "list")
+		r := run(t, &fakeServer{err: &client.Error{Class: client.NotProposed, Reason: reason, Message: "ask another one"}}, "node", "list")
 		require.Equal(t, ExitNotReached, r.code)
 		require.Regexp(t, reason+": .*quorum.*majority.*--stale", r.stderr)
 		require.NotContains(t, r.stderr, "another")

@@ -5,10 +5,11 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 )
 
@@ -23,8 +24,8 @@ type policyGet struct{}
 
 // Run shows the policy.
 func (c *policyGet) Run(x *call) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		policy, err := p.Policy(ctx, x.read())
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		policy, err := api.Policy(ctx, x.read())
 		if err != nil {
 			return err
 		}
@@ -69,8 +70,8 @@ func (c *policySet) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		policy, err := p.Policy(ctx, x.read())
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		policy, err := api.Policy(ctx, x.read())
 		if err != nil {
 			return err
 		}
@@ -83,12 +84,12 @@ func (c *policySet) Run(x *call) error {
 			}
 		}
 		req := &weirv1.SetPolicyRequest{Header: header, Policy: policy, UpdateFields: names}
-		return x.mutateWith(ctx, p, c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
-			h, err := p.SetPolicy(ctx, req)
+		return x.mutateWith(ctx, api, c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+			r, err := weirv1.NewClusterClient(conn).SetPolicy(ctx, req)
 			if err != nil {
 				return err
 			}
-			return x.printDone(h, Done{}, "%s set: %s", count(len(c.Setting), "limit"), strings.Join(c.Setting, ", "))
+			return x.printDone(r.GetHeader(), Done{}, "%s set: %s", count(len(c.Setting), "limit"), strings.Join(c.Setting, ", "))
 		})
 	})
 }

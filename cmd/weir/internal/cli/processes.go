@@ -181,7 +181,7 @@ func (c *agentCmd) supervise(x *call, cfg serve.AgentConfig) error {
 	code, err := x.env.Supervise(serve.SuperviseConfig{
 		Agent: cfg, Program: program, Args: x.args, Stdin: x.env.Stdin, Stdout: x.env.Stdout, Signals: signals,
 	})
-	if err != nil || code == ExitOK {
+	if err != nil || code == 0 {
 		return err
 	}
 	return exited{code}

@@ -4,9 +4,10 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/health"
 	"github.com/weir-project/weir/internal/planning"
@@ -28,52 +29,50 @@ func (c *changefeedRemove) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.RemoveChangefeedRequest{Header: header, Name: c.Name, KeepSlot: c.KeepSlot}
-	return x.mutate(c.Mutation, req, func(ctx context.Context, _ plane.Plane) error {
-		h, err := c.remove(ctx, x, header)
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		agents, err := agentsRunTasks(ctx, x.api, nil)
 		if err != nil {
 			return err
 		}
-		return x.printDone(h, Done{Changefeed: c.Name},
+		req.KeepSlot = c.KeepSlot && agents           // below level 3 only this command drops slots
+		feed, _ := x.api.Changefeed(ctx, c.Name, nil) // the request itself reports a missing changefeed
+		r, err := weirv1.NewChangefeedsClient(conn).RemoveChangefeed(ctx, req)
+		if err != nil {
+			return err
+		}
+		// A changefeed created after the removal was applied only shares the name.
+		if !c.KeepSlot && fsm.HasSlot(feed.GetSource()) && feed.GetCreatedAt() < r.GetHeader().GetIndex() {
+			x.cleanUp(ctx, feed, agents)
+		}
+		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name},
 			"changefeed %s is being removed; its name is free when these operators have ended: weir operator list --changefeed %s", c.Name, c.Name)
 	})
 }
 
-func (c *changefeedRemove) remove(ctx context.Context, x *call, header *weirv1.RequestHeader) (*weirv1.ResponseHeader, error) {
-	p := x.plane
-	agents, err := plane.AgentsOf(ctx, p, nil)
-	if err != nil {
-		return nil, err
+// cleanUp waits for an agent to drop a removed changefeed's slot, or drops it if no agent can.
+func (x *call) cleanUp(ctx context.Context, feed *weirv1.Changefeed, agents bool) {
+	name := feed.GetName()
+	if !agents {
+		x.dropSlotLocally(ctx, x.api, feed.GetSource(), name)
+		return
 	}
-	if c.KeepSlot && agents != nil {
-		return agents.AbandonChangefeed(client.WithRequest(ctx, header), c.Name, 0)
-	}
-	feed, _ := p.Changefeed(ctx, c.Name, nil) // the request itself reports a missing changefeed
-	h, err := p.Remove(ctx, header, c.Name)
-	// A changefeed created after the removal was applied only shares the name.
-	if err != nil || c.KeepSlot || !fsm.HasSlot(feed.GetSource()) || feed.GetCreatedAt() >= h.GetIndex() {
-		return h, err
-	}
-	if agents == nil {
-		x.dropSlotLocally(ctx, p, feed.GetSource(), c.Name)
-		return h, nil
-	}
-	left := awaitCleanup(ctx, p, feed)
-	if left.GetReason() == planning.ReasonNoAgent && x.dropSlotLocally(ctx, p, feed.GetSource(), c.Name) {
-		if _, err := agents.AbandonChangefeed(ctx, c.Name, feed.GetId()); err == nil {
-			left = nil
+	left := awaitCleanup(ctx, x.api, feed)
+	if left.GetReason() == planning.ReasonNoAgent && x.dropSlotLocally(ctx, x.api, feed.GetSource(), name) {
+		abandon := &weirv1.RemoveChangefeedRequest{Name: name, KeepSlot: true, ExpectId: feed.GetId()}
+		if _, err := weirv1.NewChangefeedsClient(x.api).RemoveChangefeed(ctx, abandon); err == nil {
+			return
 		}
 	}
 	if left != nil {
-		x.note("weir: the replication slot has not been dropped yet, and the cluster keeps trying; see: weir changefeed get %s", c.Name)
+		x.note("weir: the replication slot has not been dropped yet, and the cluster keeps trying; see: weir changefeed get %s", name)
 	}
-	return h, nil
 }
 
 // awaitCleanup waits until the changefeed is gone, so that a script can go on to drop the database. After a failed
 // attempt or the timeout it returns the changefeed.
-func awaitCleanup(ctx context.Context, p plane.Plane, feed *weirv1.Changefeed) *weirv1.Changefeed {
+func awaitCleanup(ctx context.Context, api *client.Client, feed *weirv1.Changefeed) *weirv1.Changefeed {
 	for {
-		switch now, err := p.Changefeed(ctx, feed.GetName(), nil); {
+		switch now, err := api.Changefeed(ctx, feed.GetName(), nil); {
 		case err != nil && client.Reason(err) != fsm.UnknownChangefeed.String():
 			return feed
 		case now.GetId() != feed.GetId():

@@ -6,11 +6,11 @@ import (
 	"maps"
 	"strconv"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
 )
@@ -18,13 +18,9 @@ import (
 // replay answers a repeated command from its stored verdict and ignores the request's content. It overrides the requests
 // that have derived content; the others are identical on every attempt, so the state machine replays them.
 type replay struct {
-	plane.Plane
+	grpc.ClientConnInterface
 
 	first *weirv1.ExplainRequestResponse
-}
-
-func (r replay) header() *weirv1.ResponseHeader {
-	return &weirv1.ResponseHeader{Index: r.first.GetVerdict().GetIndex(), Replayed: true}
 }
 
 // number returns a numeric fact. The server omits facts that are zero.
@@ -57,39 +53,35 @@ func (r replay) err() error {
 	return &client.Error{Class: class, Reason: v.GetReason(), Message: v.GetMessage(), Facts: facts, RequestTimeMS: r.first.GetRequestTimeMs()}
 }
 
-func (r replay) CreateChangefeed(context.Context, *weirv1.CreateChangefeedRequest) (*weirv1.CreateChangefeedResponse, error) {
-	return &weirv1.CreateChangefeedResponse{Header: r.header(), ChangefeedId: r.number("changefeed_id")}, r.err()
-}
-
-func (r replay) UpdateChangefeed(context.Context, *weirv1.UpdateChangefeedRequest) (*weirv1.ResponseHeader, error) {
-	return r.header(), r.err()
-}
-
-func (r replay) ResumeFrom(context.Context, *weirv1.ResumeChangefeedRequest) (*weirv1.ResumeChangefeedResponse, error) {
-	return &weirv1.ResumeChangefeedResponse{Header: r.header(), Run: r.number("run")}, r.err()
-}
-
-func (r replay) AddTables(context.Context, *weirv1.AddTablesRequest) (*weirv1.AddTablesResponse, error) {
-	start, err := fsm.ParsePosition(cmp.Or(r.first.GetVerdict().GetFacts()["at"], "0"))
-	return &weirv1.AddTablesResponse{Header: r.header(), Start: show.FromPosition(start)}, cmp.Or(r.err(), err)
-}
-
-func (r replay) Admit(context.Context, *weirv1.AdmitOperatorRequest) (*weirv1.Admission, error) {
-	return &weirv1.Admission{
-		OpId: r.number("operator"), Dispatcher: r.number("dispatcher"), Epoch: r.number("epoch"), Index: r.header().GetIndex(), Replayed: true,
-	}, r.err()
-}
-
-func (r replay) DecideBarrier(context.Context, *weirv1.DecideBarrierRequest) (*weirv1.ResponseHeader, error) {
-	return r.header(), r.err()
-}
-
-func (r replay) SetPolicy(context.Context, *weirv1.SetPolicyRequest) (*weirv1.ResponseHeader, error) {
-	return r.header(), r.err()
-}
-
-func (r replay) DryRun(context.Context, *weirv1.DryRunRequest) (*weirv1.DryRunResponse, error) {
-	v := proto.CloneOf(r.first.GetVerdict())
-	v.Replayed = true
-	return &weirv1.DryRunResponse{AtIndex: r.first.GetHeader().GetIndex(), Verdict: v}, nil
+// Invoke implements grpc.ClientConnInterface.
+func (r replay) Invoke(ctx context.Context, method string, req, reply any, opts ...grpc.CallOption) error {
+	v := r.first.GetVerdict()
+	header := &weirv1.ResponseHeader{Index: v.GetIndex(), Replayed: true}
+	switch resp := reply.(type) {
+	case *weirv1.CreateChangefeedResponse:
+		resp.Header, resp.ChangefeedId = header, r.number("changefeed_id")
+	case *weirv1.UpdateChangefeedResponse:
+		resp.Header = header
+	case *weirv1.ResumeChangefeedResponse:
+		resp.Header, resp.Run = header, r.number("run")
+	case *weirv1.AddTablesResponse:
+		start, err := fsm.ParsePosition(cmp.Or(v.GetFacts()["at"], "0"))
+		resp.Header, resp.Start = header, show.FromPosition(start)
+		return cmp.Or(r.err(), err)
+	case *weirv1.AdmitOperatorResponse:
+		resp.Admission = &weirv1.Admission{
+			OpId: r.number("operator"), Dispatcher: r.number("dispatcher"), Epoch: r.number("epoch"), Index: v.GetIndex(), Replayed: true,
+		}
+	case *weirv1.DecideBarrierResponse:
+		resp.Header = header
+	case *weirv1.SetPolicyResponse:
+		resp.Header = header
+	case *weirv1.DryRunResponse:
+		resp.AtIndex, resp.Verdict = r.first.GetHeader().GetIndex(), proto.CloneOf(v)
+		resp.Verdict.Replayed = true
+		return nil
+	default:
+		return r.ClientConnInterface.Invoke(ctx, method, req, reply, opts...)
+	}
+	return r.err()
 }

@@ -11,9 +11,10 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/grpc"
+
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -22,7 +23,7 @@ import (
 // The state machine deduplicates by request content, but a command derives that content from things that change: split
 // keys, WAL positions, permission numbers. So the CLI binds each request id to a fingerprint of the command line, and
 // answers a repeated command from the stored verdict without deriving anything. A generated id ends in the fingerprint; an
-// id that the user chose gets a plane.Record before the request is sent.
+// id that the user chose gets a requestRecord before the request is sent.
 type request struct {
 	id          string
 	time        uint64
@@ -48,7 +49,7 @@ func (r *request) decided() bool { return r.first != nil }
 func (r *request) repeated() bool { return r.decided() && r.bound }
 
 // retryID returns the --request-id value that repeats the request, or "" if the command has no id.
-func (r *request) retryID(e *plane.Error) string {
+func (r *request) retryID(e *client.Error) string {
 	if r.id == "" {
 		return ""
 	}
@@ -129,15 +130,15 @@ func (x *call) fingerprint(input []any) (string, error) {
 
 // lookUp reads what the cluster has stored for the id. The reads are linearizable even with --stale, and the verdict is
 // read first because the record is written first.
-func (r *request) lookUp(ctx context.Context, p plane.Plane) error {
-	first, err := p.ExplainRequest(ctx, r.id, nil)
+func (r *request) lookUp(ctx context.Context, api *client.Client) error {
+	first, err := api.ExplainRequest(ctx, r.id, nil)
 	if client.Reason(err) == "UNKNOWN_REQUEST" {
 		first, err = nil, nil
 	}
 	if err != nil {
 		return err
 	}
-	record, err := p.Record(ctx, r.id)
+	record, err := getRecord(ctx, api, r.id)
 	if err != nil {
 		return err
 	}
@@ -152,7 +153,7 @@ func (r *request) lookUp(ctx context.Context, p plane.Plane) error {
 	case record.Fingerprint != "" && !r.bound:
 		return r.reused()
 	case record.Rejection != nil:
-		return &plane.Error{Class: plane.Rejected, Reason: record.Rejection.Reason, Text: record.Rejection.Text, Facts: record.Rejection.Facts}
+		return &client.Error{Class: client.Rejected, Reason: record.Rejection.Reason, Message: record.Rejection.Message, Facts: record.Rejection.Facts}
 	case record.RequestTimeMS != 0:
 		r.time = record.RequestTimeMS
 	}
@@ -160,54 +161,54 @@ func (r *request) lookUp(ctx context.Context, p plane.Plane) error {
 }
 
 func (r *request) reused() error {
-	return &plane.Error{Class: plane.Rejected, Reason: reasonReused, Text: "request id " + r.id + " was used for a different command; use a new id"}
+	return &client.Error{Class: client.Rejected, Reason: reasonReused, Message: "request id " + r.id + " was used for a different command; use a new id"}
 }
 
 // send binds the id to the command line and runs do, which sends the request and prints the response.
-func (r *request) send(ctx context.Context, p plane.Plane, do func(context.Context, plane.Plane) error) error {
+func (r *request) send(ctx context.Context, api *client.Client, do sendFunc) error {
 	r.built = true
 	if !r.bound && !r.decided() {
-		if err := p.PutRecord(ctx, r.header, plane.Record{Fingerprint: r.fingerprint}); err != nil {
+		if err := putRecord(ctx, api, r.header, requestRecord{Fingerprint: r.fingerprint}); err != nil {
 			return err
 		}
-		if err := r.lookUp(ctx, p); err != nil {
+		if err := r.lookUp(ctx, api); err != nil {
 			return err
 		}
 		r.header.RequestTimeMs = r.time
 	}
-	err := do(ctx, r.via(p))
+	err := do(ctx, r.via(api))
 	if r.decided() || client.Reason(err) != reasonReused {
 		return err
 	}
 	// An earlier attempt was still in flight during the lookup, and had derived different content.
-	if err := r.lookUp(ctx, p); err != nil {
+	if err := r.lookUp(ctx, api); err != nil {
 		return err
 	}
-	return do(ctx, r.via(p))
+	return do(ctx, r.via(api))
 }
 
-// via returns the plane that answers the request.
-func (r *request) via(p plane.Plane) plane.Plane {
+// via returns the connection that serves the request.
+func (r *request) via(api *client.Client) grpc.ClientConnInterface {
 	if r.repeated() {
-		return replay{Plane: p, first: r.first}
+		return replay{ClientConnInterface: api, first: r.first}
 	}
-	return p
+	return api
 }
 
 // buildFailed handles an error that a mutating command met before it had a request, which the state machine therefore
 // neither deduplicates nor stores. Any other error is returned unchanged.
-func (r *request) buildFailed(ctx context.Context, p plane.Plane, err error) error {
+func (r *request) buildFailed(ctx context.Context, api *client.Client, err error) error {
 	if err == nil || r.header == nil || r.built {
 		return err
 	}
 	switch e := classify(err); {
-	case e.Class == plane.NotReached || r.repeated():
+	case e.Class == client.NotProposed || r.repeated():
 	case r.decided():
 		return r.reused()
-	case e.Class == plane.Rejected:
+	case e.Class == client.Rejected:
 		// Best effort: the rejection is true either way, and nothing was changed.
-		_ = p.PutRecord(ctx, r.header, plane.Record{
-			Fingerprint: r.fingerprint, Rejection: &plane.Rejection{Reason: e.Reason, Text: e.Text, Facts: e.Facts},
+		_ = putRecord(ctx, api, r.header, requestRecord{
+			Fingerprint: r.fingerprint, Rejection: &storedRejection{Reason: e.Reason, Message: e.Message, Facts: e.Facts},
 		})
 	}
 	return err

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -14,8 +13,6 @@ import (
 	"github.com/alecthomas/kong"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/jepsen/database"
@@ -117,7 +114,7 @@ func TestEveryMutationReturnsItsFirstResponse(t *testing.T) {
 	require.Equal(t, before, r.contents())
 	require.EqualValues(t, 1, r.view().Meta().Level)
 
-	r.apply(&fsm.AnnounceServer{Server: "s1", Address: r.address, HighestLevel: fsm.HighestLevel})
+	r.apply(&fsm.AnnounceServer{Server: "s1", Address: "s1:1", HighestLevel: fsm.HighestLevel})
 	do(ExitOK, "cluster upgrade")
 	repeatAll()
 
@@ -163,20 +160,15 @@ func TestRepeatedWaitAfterClearedDrain(t *testing.T) {
 	require.Equal(t, first.stdout, r.must("node drain n1 --request-id r --wait").stdout)
 }
 
-// overtaken lets something else reach the cluster just before a create.
-type overtaken struct {
-	plane.Plane
-
-	before func()
-}
-
-func (o overtaken) CreateChangefeed(ctx context.Context, req *weirv1.CreateChangefeedRequest) (*weirv1.CreateChangefeedResponse, error) {
-	o.before()
-	return o.Plane.CreateChangefeed(ctx, req)
-}
-
+// overtake calls a function just before the next create is applied.
 func (r *rig) overtake(before func()) {
-	r.wrap = func(p plane.Plane) plane.Plane { return overtaken{p, before} }
+	r.intercept.Store(new(func(c fsm.Command) error {
+		if _, ok := c.(*fsm.CreateChangefeed); ok {
+			r.intercept.Store(nil)
+			before()
+		}
+		return nil
+	}))
 }
 
 func TestConcurrentAttemptsWithDifferentContent(t *testing.T) {

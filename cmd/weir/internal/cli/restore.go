@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/raftnode"
 )
@@ -39,7 +39,7 @@ func (c *serverRestore) restore(x *call, id, dir string) (err error) {
 		err = raftnode.Restore(cfg)
 	}
 	if errors.Is(err, raftnode.ErrNotEmpty) {
-		return &plane.Error{Class: plane.Usage, Reason: "DATA_DIR_NOT_EMPTY", Text: err.Error(), Err: err}
+		return &client.Error{Class: client.Invalid, Reason: "DATA_DIR_NOT_EMPTY", Message: err.Error(), Err: err}
 	}
 	if err != nil {
 		return err

@@ -3,19 +3,19 @@ package cli
 import (
 	"bytes"
 	"context"
-	"net"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/server"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 )
@@ -23,12 +23,14 @@ import (
 // rig runs commands through the real client, API server and state machine, at feature level 1. The test stands in for
 // Raft and the agents.
 type rig struct {
+	server.Backend // for the methods that no test calls
 	server.Sessions
 
-	t       *testing.T
-	address string
-	// wrap, if set, intercepts the next command's calls.
-	wrap func(plane.Plane) plane.Plane
+	t        *testing.T
+	listener *bufconn.Listener
+	timeout  string
+	// intercept, if set, runs before each command is applied, and can fail it.
+	intercept atomic.Pointer[func(fsm.Command) error]
 
 	mu    sync.Mutex // guards state
 	state *fsm.State
@@ -36,14 +38,12 @@ type rig struct {
 
 func newRig(t *testing.T) *rig {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	r := &rig{t: t, address: listener.Addr().String(), state: fsm.New()}
+	r := &rig{t: t, timeout: "1m", listener: bufconn.Listen(1 << 16), state: fsm.New()}
 	r.apply(&fsm.BeginTerm{Server: "s1"})
 	r.apply(&fsm.BeginGeneration{Generation: 7, Cluster: "test", Why: fsm.GenerationBootstrap})
 	r.apply(&fsm.Tick{})
 	s, err := server.New(server.Config{
-		ID: "s1", Listener: listener, Proposer: r, Reader: r, Leader: r, Contact: r, Replica: r, Sessions: r,
+		ID: "s1", Listener: r.listener, Backend: r, Sessions: r,
 		Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger(), Wall: func() int64 { return 0 }, Tick: time.Second, Heartbeat: time.Second,
 	})
 	require.NoError(t, err)
@@ -54,6 +54,11 @@ func newRig(t *testing.T) *rig {
 }
 
 func (r *rig) Propose(_ context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error) {
+	if intercept := r.intercept.Load(); intercept != nil {
+		if err := (*intercept)(proposals[0].Command); err != nil {
+			return nil, err
+		}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := range proposals {
@@ -116,14 +121,11 @@ func (r *rig) run(line string) result {
 	var stdout, stderr bytes.Buffer
 	code := Run(r.t.Context(), Env{
 		Stdin: strings.NewReader("op dispatcher to\nadd 2 n1\nadd 3 n1\n"), Stdout: &stdout, Stderr: &stderr,
-		Connect: func(addresses []string, by string, timeout time.Duration, tls client.TLSFiles) (plane.Plane, error) {
-			p, err := plane.Connect(addresses, by, timeout, tls)
-			if r.wrap != nil {
-				p, r.wrap = r.wrap(p), nil
-			}
-			return p, err
+		Connect: func(config client.Config) (*client.Client, error) {
+			config.Try = config.Call // no retry while a test holds the request
+			return connectTo(r.listener, config)
 		},
-	}, append(strings.Fields(line), "--servers", r.address, "--timeout", "1m"))
+	}, append(strings.Fields(line), "--timeout", r.timeout))
 	return result{code: code, stdout: stdout.String(), stderr: stderr.String()}
 }
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 	"github.com/weir-project/weir/fsm/scenario"
 )
@@ -47,7 +47,7 @@ func (c *scenarioRun) Run(x *call) error {
 		return first
 	}
 	if len(mismatched) > 0 {
-		return &plane.Error{Class: plane.Failed, Reason: "SCENARIO_DIFFERS", Text: "unexpected output: " + strings.Join(mismatched, ", ")}
+		return &client.Error{Class: client.Fault, Reason: "SCENARIO_DIFFERS", Message: "unexpected output: " + strings.Join(mismatched, ", ")}
 	}
 	return nil
 }

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/internal/planning"
@@ -34,8 +34,8 @@ func (c *sourceInstall) Run(x *call) error {
 	if c.Source == "" {
 		return usage("want a database URI or --print")
 	}
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		if err := x.administer(ctx, p, c.Source, func(sources weirv1.SourcesClient) error {
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		if err := x.administer(ctx, api, c.Source, func(sources weirv1.SourcesClient) error {
 			_, err := sources.InstallEventTrigger(ctx, &weirv1.InstallEventTriggerRequest{Source: c.Source})
 			return err
 		}, func() error {
@@ -72,11 +72,11 @@ const slotLeaked = "leaked"
 
 // Run drops the selected slots and lists the rest.
 func (c *sourceSlots) Run(x *call) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		if err := c.drop(ctx, x, p); err != nil {
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		if err := c.drop(ctx, x, api); err != nil {
 			return err
 		}
-		rows, err := x.slots(ctx, p, c.Source)
+		rows, err := x.slots(ctx, api, c.Source)
 		if err != nil {
 			return err
 		}
@@ -92,10 +92,10 @@ func (c *sourceSlots) Run(x *call) error {
 }
 
 // drop drops the slots that --drop and --leaked select.
-func (c *sourceSlots) drop(ctx context.Context, x *call, p plane.Plane) error {
+func (c *sourceSlots) drop(ctx context.Context, x *call, api *client.Client) error {
 	names := c.Drop
 	if c.Leaked {
-		rows, err := x.slots(ctx, p, c.Source)
+		rows, err := x.slots(ctx, api, c.Source)
 		if err != nil {
 			return err
 		}
@@ -106,7 +106,7 @@ func (c *sourceSlots) drop(ctx context.Context, x *call, p plane.Plane) error {
 		}
 	}
 	for i, name := range names {
-		if err := x.administer(ctx, p, c.Source, func(sources weirv1.SourcesClient) error {
+		if err := x.administer(ctx, api, c.Source, func(sources weirv1.SourcesClient) error {
 			_, err := sources.DropSlot(ctx, &weirv1.DropSlotRequest{Source: c.Source, Slot: name, Force: i < len(c.Drop)})
 			return err
 		}, func() error {
@@ -120,14 +120,14 @@ func (c *sourceSlots) drop(ctx context.Context, x *call, p plane.Plane) error {
 	return nil
 }
 
-func (x *call) slots(ctx context.Context, p plane.Plane, source string) ([]SlotRow, error) {
+func (x *call) slots(ctx context.Context, api *client.Client, source string) ([]SlotRow, error) {
 	var slots []*weirv1.Slot
-	err := x.administer(ctx, p, source, func(sources weirv1.SourcesClient) error {
+	err := x.administer(ctx, api, source, func(sources weirv1.SourcesClient) error {
 		resp, err := sources.ListSlots(ctx, &weirv1.ListSlotsRequest{Source: source})
 		slots = resp.GetSlots()
 		return err
 	}, func() (err error) {
-		slots, err = slotsLocally(ctx, p, source, x.read())
+		slots, err = slotsLocally(ctx, api, source, x.read())
 		return err
 	})
 	rows := make([]SlotRow, len(slots))

@@ -5,8 +5,10 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/grpc"
+
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/internal/planning"
 )
@@ -38,8 +40,8 @@ func (c *tableAdd) Run(x *call) error {
 	if req.Header, err = x.header(c.Mutation); err != nil {
 		return err
 	}
-	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
-		r, err := p.AddTables(ctx, req)
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewTablesClient(conn).AddTables(ctx, req)
 		if err != nil {
 			return err
 		}
@@ -67,8 +69,8 @@ func (c *tableDrop) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.DropTablesRequest{Header: header, Changefeed: c.Changefeed, Tables: refs}
-	return x.mutate(c.Mutation, req, func(ctx context.Context, p plane.Plane) error {
-		r, err := p.DropTables(ctx, req)
+	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewTablesClient(conn).DropTables(ctx, req)
 		if err != nil {
 			return err
 		}
@@ -85,8 +87,8 @@ type tableList struct {
 
 // Run lists a changefeed's tables.
 func (c *tableList) Run(x *call) error {
-	return x.withClient(func(ctx context.Context, p plane.Plane) error {
-		all, err := p.Tables(ctx, c.Changefeed, x.read())
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		all, err := api.Tables(ctx, c.Changefeed, x.read())
 		if err != nil {
 			return err
 		}

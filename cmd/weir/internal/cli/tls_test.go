@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 )
 
@@ -35,7 +35,7 @@ func TestTLSCommands(t *testing.T) {
 		{"node list -o json --tls-ca tls/ca.crt --tls-cert tls/r.reader.crt --tls-key tls/r.reader.key", ExitFailed, `"reason":"TLS_CERT_UNTRUSTED"`},
 	} {
 		var out strings.Builder
-		code := Run(t.Context(), Env{Stdout: &out, Stderr: &out, Server: serve.Server, Connect: plane.Connect}, strings.Fields(step.line))
+		code := Run(t.Context(), Env{Stdout: &out, Stderr: &out, Server: serve.Server, Connect: client.New}, strings.Fields(step.line))
 		require.Contains(t, out.String(), step.want, step.line)
 		require.Equal(t, step.code, code, step.line)
 	}

@@ -4,11 +4,12 @@ import (
 	"context"
 	"fmt"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -25,10 +26,10 @@ func (c *clusterUpgrade) Run(x *call) error {
 		return err
 	}
 	req := &weirv1.UpgradeClusterRequest{Header: header}
-	return x.mutate(m, req, func(ctx context.Context, p plane.Plane) error {
-		r, err := p.UpgradeCluster(ctx, req)
+	return x.mutate(m, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewClusterClient(conn).UpgradeCluster(ctx, req)
 		if status.Code(err) == codes.Unimplemented {
-			return outdatedServer(ctx, p, err)
+			return outdatedServer(ctx, x.api, err)
 		}
 		if err != nil {
 			return err
@@ -38,14 +39,14 @@ func (c *clusterUpgrade) Run(x *call) error {
 }
 
 // outdatedServer builds the rejection that a server too old to know UpgradeCluster cannot send.
-func outdatedServer(ctx context.Context, p plane.Plane, cause error) error {
-	s, err := p.Status(ctx, false, nil)
+func outdatedServer(ctx context.Context, api *client.Client, cause error) error {
+	s, err := api.Status(ctx, false, nil)
 	if err != nil {
 		return err
 	}
 	for _, m := range s.GetMembers() {
 		if m.GetVoter() && m.GetHighestLevel() < fsm.HighestLevel {
-			return &plane.Error{Class: plane.Rejected, Reason: fsm.FeatureLevel.String(), Text: fmt.Sprintf(
+			return &client.Error{Class: client.Rejected, Reason: fsm.FeatureLevel.String(), Message: fmt.Sprintf(
 				"server %s has not announced feature level %d; upgrade every server first", m.GetId(), fsm.HighestLevel)}
 		}
 	}

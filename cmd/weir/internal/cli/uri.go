@@ -47,7 +47,7 @@ func checkDatabaseURI(flag, uri string, check func(string) error) error {
 		return nil
 	}
 	if err := check(uri); err != nil {
-		return usage("%s: %s", flag, classify(err).Text)
+		return usage("%s: %s", flag, classify(err).Message)
 	}
 	return nil
 }

@@ -7,14 +7,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
-	"github.com/weir-project/weir/cmd/weir/internal/plane"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 )
 
@@ -22,14 +20,14 @@ import (
 func key(n byte) []byte { return []byte{0x20, 0x80, 0, 0, 0, 0, 0, 0, n} }
 
 // shop returns a fake cluster with work in progress.
-func shop() *fakePlane {
+func shop() *fakeServer {
 	rowsAt := func(ts uint64) *weirv1.Position { return &weirv1.Position{Ts: ts, Stage: weirv1.Stage_STAGE_ROWS} }
 	moving := &weirv1.Operator{
 		Id: tok(13), Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: 1, Changefeed: "shop", Table: "public.accounts",
 		From: "n1", FromIncarnation: tok(1), To: "n2", ToIncarnation: tok(2), By: "ann", Since: 30, SinceMs: 4000,
 		WaitsFor: "node n1 to stop dispatcher 1 under epoch 29.2",
 	}
-	return &fakePlane{
+	return &fakeServer{
 		feeds: []*weirv1.Changefeed{{
 			Id: 7, Name: "shop",
 			Health: &weirv1.ChangefeedHealth{
@@ -163,13 +161,23 @@ func shop() *fakePlane {
 			Barriers: 2, StuckBarriers: 1, UndecidedBarriers: 1, Nodes: 3, LiveNodes: 1,
 		},
 		admission: &weirv1.Admission{OpId: tok(15), Dispatcher: 1, Epoch: tok(16), Index: 43},
-		waits: []waitAnswer{
-			{operator: moving, err: stillRunning()},
+		waits: []waitResponse{
+			{operator: moving},
 			{err: notReached()},
 			{operator: ended(moving, weirv1.OperatorResult_OPERATOR_RESULT_DONE)},
 		},
 	}
 }
+
+// The documented exit codes.
+const (
+	ExitOK         = 0
+	ExitFailed     = 1
+	ExitUsage      = 2
+	ExitRejected   = 3
+	ExitNotReached = 4
+	ExitUnknown    = 5
+)
 
 // result is the outcome of one invocation.
 type result struct {
@@ -180,27 +188,28 @@ type result struct {
 	dev            *dev.Config
 }
 
-// run runs a command line against a plane.
-func run(t *testing.T, f *fakePlane, args ...string) result {
+// run runs a command line against a fake server, under fake time.
+func run(t *testing.T, f *fakeServer, args ...string) (r result) {
 	t.Helper()
-	return runIn(t.Context(), f, args...)
+	synctest.Test(t, func(t *testing.T) { r = runIn(t.Context(), f, args...) })
+	return r
 }
 
 // manyLines is the commands' standard input.
 const manyLines = "# two moves\nop dispatcher from to epoch\nmove 1 n1 n2 29.2\n{\"op\":\"move\",\"dispatcher\":2,\"to\":\"n1\"}\n"
 
-func runIn(ctx context.Context, f *fakePlane, args ...string) result {
+// runIn is run in real time, for commands that install signal handlers or seed from the clock.
+func runIn(ctx context.Context, f *fakeServer, args ...string) result {
 	var r result
 	var stdout, stderr bytes.Buffer
+	connect, stop := f.start()
+	defer stop()
 	r.code = Run(ctx, Env{
 		Stdin: strings.NewReader(manyLines), Stdout: &stdout, Stderr: &stderr, User: "ann", Getenv: func(string) string { return "" },
-		Connect: func(addresses []string, _ string, _ time.Duration, _ client.TLSFiles) (plane.Plane, error) {
-			f.addresses = addresses
-			return f, nil
-		},
-		Server: func(_ context.Context, c serve.ServerConfig) error { r.server = &c; return nil },
-		Agent:  func(_ context.Context, c serve.AgentConfig) error { r.agent = &c; return nil },
-		Dev:    func(_ context.Context, c dev.Config) error { r.dev = &c; return nil },
+		Connect: connect,
+		Server:  func(_ context.Context, c serve.ServerConfig) error { r.server = &c; return nil },
+		Agent:   func(_ context.Context, c serve.AgentConfig) error { r.agent = &c; return nil },
+		Dev:     func(_ context.Context, c dev.Config) error { r.dev = &c; return nil },
 	}, args)
 	r.stdout, r.stderr = stdout.String(), stderr.String()
 	return r

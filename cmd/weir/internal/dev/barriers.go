@@ -16,7 +16,7 @@ import (
 // barriers lists the demo's ended and open barriers in position order.
 func (d *demo) barriers(ctx context.Context) (all []*weirv1.Barrier, err error) {
 	for _, ended := range []bool{true, false} {
-		for b, err := range d.plane.Barriers(ctx, &weirv1.ListBarriersRequest{Changefeed: feedName, Ended: ended}) {
+		for b, err := range d.api.Barriers(ctx, &weirv1.ListBarriersRequest{Changefeed: feedName, Ended: ended}) {
 			if err != nil {
 				return nil, err
 			}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	data "github.com/weir-project/weir/cmd/weir/demo"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
@@ -48,7 +49,7 @@ const settleLimit = 120 * time.Second
 type demo struct {
 	cfg   *Config
 	fleet *fleet
-	plane workPlane
+	api   *client.Client
 	out   *screen
 	plan  plan
 	feed  *feeder
@@ -60,10 +61,10 @@ type demo struct {
 }
 
 // newDemo unpacks the data.
-func newDemo(ctx context.Context, cfg *Config, f *fleet, p workPlane, out *screen) (*demo, error) {
+func newDemo(ctx context.Context, cfg *Config, f *fleet, p *client.Client, out *screen) (*demo, error) {
 	dir := filepath.Join(f.dir, feedName)
 	d := &demo{
-		cfg: cfg, fleet: f, plane: p, out: out, plan: newPlan(cfg.Seed), dir: dir, began: time.Now(),
+		cfg: cfg, fleet: f, api: p, out: out, plan: newPlan(cfg.Seed), dir: dir, began: time.Now(),
 		log: filepath.Join(dir, "upstream.ndjson"), growing: filepath.Join(dir, "feed.ndjson"), replica: filepath.Join(dir, "replica.db"),
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -189,7 +190,7 @@ func (d *demo) create(ctx context.Context) error {
 		}
 		tables = append(tables, spec)
 	}
-	_, err := d.plane.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
+	_, err := d.api.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
 		Name: feedName, Source: wal2json.Scheme + ":" + d.growing + "?follow=true", Sink: sqlite.Scheme + ":" + d.replica + "?ledger=true",
 		SinkFenced: true, Start: show.FromPosition(d.feed.start()), Tables: tables, SyncPointEvery: syncEvery,
 	})
@@ -198,7 +199,7 @@ func (d *demo) create(ctx context.Context) error {
 
 // dispatchers lists the demo's dispatchers in id order.
 func (d *demo) dispatchers(ctx context.Context) (all []*weirv1.Dispatcher, err error) {
-	for one, err := range d.plane.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Changefeed: feedName}) {
+	for one, err := range d.api.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Changefeed: feedName}) {
 		if err != nil {
 			return nil, err
 		}
@@ -292,7 +293,7 @@ func (d *demo) evidence(e *Evidence, rejected Rejections, faults faultResults) (
 }
 
 func (d *demo) history(ctx context.Context, id uint64) error {
-	h, err := d.plane.History(ctx, id, nil)
+	h, err := d.api.History(ctx, id, nil)
 	if err != nil {
 		return fmt.Errorf("history of dispatcher %d: %w", id, err)
 	}

@@ -165,7 +165,7 @@ func (d *demo) move(ctx context.Context, r *faultResults) error {
 		return err
 	}
 	began := time.Now()
-	admitted, err := d.plane.AdmitOperator(ctx, &weirv1.OperatorSpec{
+	admitted, err := d.api.AdmitOperator(ctx, &weirv1.OperatorSpec{
 		Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: chosen.GetId(), From: chosen.GetNode(), To: to, ExpectEpoch: chosen.GetEpoch(),
 	})
 	if err != nil {
@@ -174,7 +174,7 @@ func (d *demo) move(ctx context.Context, r *faultResults) error {
 	d.logf("moving dispatcher %d, keys %s, from %s to %s (operator %s)", chosen.GetId(), show.Keys(chosen.GetSpan()), chosen.GetNode(), to, show.Token(admitted.GetOpId()))
 	waited, cancel := context.WithTimeout(ctx, faultLimit)
 	defer cancel()
-	o, err := d.plane.WaitOperator(waited, admitted.GetOpId())
+	o, err := d.api.WaitOperator(waited, admitted.GetOpId())
 	if err != nil {
 		return err
 	}
@@ -202,7 +202,7 @@ func (d *demo) chooseFrom(ctx context.Context, wanted func(*weirv1.Dispatcher) b
 	all = slices.DeleteFunc(all, func(one *weirv1.Dispatcher) bool {
 		return !wanted(one) || one.GetPhase() != weirv1.Phase_PHASE_RUNNING || one.GetOperator() != 0
 	})
-	nodes, err := d.plane.Nodes(ctx, nil)
+	nodes, err := d.api.Nodes(ctx, nil)
 	if err != nil || len(all) == 0 {
 		return nil, "", err
 	}
@@ -291,7 +291,7 @@ func (d *demo) admit(ctx context.Context, r *faultResults, what string, make fun
 		if err != nil || spec == nil {
 			return false, err
 		}
-		admitted, err = d.plane.AdmitOperator(ctx, spec)
+		admitted, err = d.api.AdmitOperator(ctx, spec)
 		return err == nil, err
 	})
 	if err != nil {
@@ -300,7 +300,7 @@ func (d *demo) admit(ctx context.Context, r *faultResults, what string, make fun
 	d.logf("%s: operator %s is admitted", what, show.Token(admitted.GetOpId()))
 	waited, cancel := context.WithTimeout(ctx, faultLimit)
 	defer cancel()
-	o, err := d.plane.WaitOperator(waited, admitted.GetOpId())
+	o, err := d.api.WaitOperator(waited, admitted.GetOpId())
 	if err != nil {
 		return err
 	}
@@ -361,7 +361,7 @@ func (d *demo) killNode(ctx context.Context, r *faultResults, choose func([]*wei
 	r.words = append(r.words, text)
 	d.logf("%s", text)
 	return d.restart(ctx, victim, func(ctx context.Context) (bool, error) {
-		nodes, err := d.plane.Nodes(ctx, nil)
+		nodes, err := d.api.Nodes(ctx, nil)
 		return slices.ContainsFunc(nodes, func(n *weirv1.Node) bool {
 			return n.GetName() == victim.name && n.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE && n.GetLease().GetGateOpen()
 		}), err
@@ -415,7 +415,7 @@ func (d *demo) killLeader(ctx context.Context, r *faultResults) error {
 	var victim *child
 	var term uint64
 	err := d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
-		status, err := d.plane.Status(ctx, false, nil)
+		status, err := d.api.Status(ctx, false, nil)
 		victim, term = d.fleet.byName(status.GetLeader()), status.GetTerm()
 		return victim != nil && victim.running(), err
 	})
@@ -430,7 +430,7 @@ func (d *demo) killLeader(ctx context.Context, r *faultResults) error {
 	var next *weirv1.GetStatusResponse
 	err = d.until(ctx, faultLimit, func(ctx context.Context) (bool, error) {
 		var err error
-		next, err = d.plane.Status(ctx, false, nil)
+		next, err = d.api.Status(ctx, false, nil)
 		return next.GetTerm() > term && next.GetLeader() != "" && next.GetLeader() != victim.name, err
 	})
 	if err != nil {
@@ -440,7 +440,7 @@ func (d *demo) killLeader(ctx context.Context, r *faultResults) error {
 	r.words = append(r.words, text)
 	d.logf("%s", text)
 	return d.restart(ctx, victim, func(ctx context.Context) (bool, error) {
-		status, err := d.plane.Status(ctx, true, nil)
+		status, err := d.api.Status(ctx, true, nil)
 		return slices.ContainsFunc(status.GetMembers(), func(m *weirv1.Member) bool {
 			return m.GetId() == victim.name && m.GetReachable() && m.GetInContact()
 		}), err

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/cmd/weir/internal/spawn"
@@ -195,7 +196,7 @@ const healthLimit = 60 * time.Second
 var errExited = errors.New("a process exited")
 
 // awaitHealthy waits until the cluster has a leader, every server responds, and every agent holds a lease.
-func (f *fleet) awaitHealthy(ctx context.Context, p plane) error {
+func (f *fleet) awaitHealthy(ctx context.Context, p *client.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, healthLimit)
 	defer cancel()
 	for {
@@ -218,7 +219,7 @@ func (f *fleet) awaitHealthy(ctx context.Context, p plane) error {
 }
 
 // missing describes why the cluster is not healthy yet, or returns "".
-func (f *fleet) missing(ctx context.Context, p plane) string {
+func (f *fleet) missing(ctx context.Context, p *client.Client) string {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	status, err := p.Status(ctx, true, nil)

@@ -58,7 +58,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 }
 
 // live supervises the children during the demo and afterwards, until ctx is canceled.
-func (f *fleet) live(ctx context.Context, cfg *Config, c workPlane, out *screen) error {
+func (f *fleet) live(ctx context.Context, cfg *Config, c *client.Client, out *screen) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()

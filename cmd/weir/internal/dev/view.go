@@ -54,7 +54,7 @@ func (d *demo) refresh(ctx context.Context, before viewState) viewState {
 }
 
 func (d *demo) fetchStatus(ctx context.Context) (s viewState, err error) {
-	status, err := d.plane.Status(ctx, false, nil)
+	status, err := d.api.Status(ctx, false, nil)
 	if err != nil {
 		return s, err
 	}
@@ -66,19 +66,19 @@ func (d *demo) fetchStatus(ctx context.Context) (s viewState, err error) {
 	for _, one := range all {
 		s.dispatchers = append(s.dispatchers, d.row(one))
 	}
-	for o, err := range d.plane.Operators(ctx, &weirv1.ListOperatorsRequest{State: weirv1.OperatorState_OPERATOR_STATE_RUNNING}) {
+	for o, err := range d.api.Operators(ctx, &weirv1.ListOperatorsRequest{State: weirv1.OperatorState_OPERATOR_STATE_RUNNING}) {
 		if err != nil {
 			return s, err
 		}
 		s.operators = append(s.operators, show.OperatorRow(o))
 	}
-	for b, err := range d.plane.Barriers(ctx, &weirv1.ListBarriersRequest{Changefeed: feedName}) {
+	for b, err := range d.api.Barriers(ctx, &weirv1.ListBarriersRequest{Changefeed: feedName}) {
 		if err != nil {
 			return s, err
 		}
 		s.barriers = append(s.barriers, show.BarrierRow(b))
 	}
-	nodes, err := d.plane.Nodes(ctx, nil)
+	nodes, err := d.api.Nodes(ctx, nil)
 	for _, n := range nodes {
 		s.nodes = append(s.nodes, show.NodeRow(n))
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 )
 
@@ -21,7 +22,7 @@ const startGrace = 10 * time.Second
 
 // watch kills stalled agents and logs unexpected exits until ctx is canceled. SQLite cannot abort another process's
 // transaction, so a stalled agent would keep the sink locked indefinitely.
-func (f *fleet) watch(ctx context.Context, p plane, logf func(format string, args ...any)) {
+func (f *fleet) watch(ctx context.Context, p *client.Client, logf func(format string, args ...any)) {
 	w := watcher{seen: map[string]observation{}}
 	reported := map[string]int{}
 	for sleep(ctx, watchPeriod) == nil {

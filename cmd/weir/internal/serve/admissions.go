@@ -1,33 +1,23 @@
 package serve
 
 import (
-	"context"
-
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/fsm"
 )
 
-// admissionLogger logs admitted operators and administrative requests with their requester. It wraps the proposer that
-// the API and the scheduler share, so neither can bypass it.
-type admissionLogger struct {
-	control.Proposer
-	log hclog.Logger
-}
+// admissionLogger logs admitted operators and administrative requests with their requester.
+type admissionLogger struct{ log hclog.Logger }
 
-// Propose implements control.Proposer and server.Proposer.
-func (a admissionLogger) Propose(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error) {
-	verdicts, err := a.Proposer.Propose(ctx, proposals...)
-	if err != nil || !a.log.IsInfo() {
-		return verdicts, err
+func (a admissionLogger) record(proposals []fsm.Proposal, verdicts []fsm.Verdict) {
+	if !a.log.IsInfo() {
+		return
 	}
 	for i := range min(len(proposals), len(verdicts)) {
 		if verdicts[i].OK() {
 			a.accepted(&proposals[i], &verdicts[i])
 		}
 	}
-	return verdicts, nil
 }
 
 func (a admissionLogger) accepted(p *fsm.Proposal, v *fsm.Verdict) {

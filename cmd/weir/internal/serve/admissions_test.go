@@ -1,34 +1,22 @@
 package serve
 
 import (
-	"context"
 	"strings"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/fsm"
 )
 
-// directProposer applies proposals without a log.
-type directProposer struct {
-	control.Proposer
-	state *fsm.State
-}
-
-func (d directProposer) Propose(_ context.Context, p ...fsm.Proposal) ([]fsm.Verdict, error) {
-	return d.state.Apply(fsm.Entry{Index: d.state.Meta().Index + 1, Term: 1, Proposals: p}), nil
-}
-
 func TestAdmissionsAreLoggedWithTheirRequester(t *testing.T) {
 	var out strings.Builder
-	proposer := admissionLogger{directProposer{state: fsm.New()}, hclog.New(&hclog.LoggerOptions{Output: &out})}
+	state, logger := fsm.New(), admissionLogger{hclog.New(&hclog.LoggerOptions{Output: &out})}
 	logged := func(by string, c fsm.Command) string {
 		out.Reset()
-		_, err := proposer.Propose(t.Context(), fsm.Proposal{Term: 1, By: by, Command: c})
-		require.NoError(t, err)
+		p := []fsm.Proposal{{Term: 1, By: by, Command: c}}
+		logger.record(p, state.Apply(fsm.Entry{Index: state.Meta().Index + 1, Term: 1, Proposals: p}))
 		return out.String()
 	}
 	add := func(id fsm.DispatcherID) fsm.AdmitOperator {

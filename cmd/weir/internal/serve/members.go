@@ -13,12 +13,10 @@ import (
 	"github.com/weir-project/weir/raftnode"
 )
 
-// membership implements server.Membership.
-type membership struct{ *raftnode.Node }
-
-func (m membership) Members() []*weirv1.MemberState {
+// MemberStates implements server.Membership.
+func (r *replica) MemberStates() []*weirv1.MemberState {
 	var members []*weirv1.MemberState
-	for _, s := range m.Membership() {
+	for _, s := range r.Membership() {
 		members = append(members, &weirv1.MemberState{
 			Id: string(s.ID), RaftAddress: s.RaftAddress, Voter: s.Voter, Leaving: s.Leaving, CaughtUp: s.CaughtUp, MatchedIndex: s.Matched,
 		})
@@ -26,20 +24,22 @@ func (m membership) Members() []*weirv1.MemberState {
 	return members
 }
 
-func (m membership) CheckRemoval(ctx context.Context, id fsm.ServerID) error {
-	err := m.Node.CheckRemoval(ctx, id)
+// CheckRemoval implements server.Membership.
+func (r *replica) CheckRemoval(ctx context.Context, id fsm.ServerID) error {
+	err := r.Node.CheckRemoval(ctx, id)
 	if errors.Is(err, raftnode.ErrQuorumAtRisk) {
 		return &server.Error{Kind: server.QuorumAtRisk, Text: err.Error(), Err: err}
 	}
-	return apiError(err)
+	return err
 }
 
-func (m membership) TransferLeadership(ctx context.Context, id fsm.ServerID) (fsm.ServerID, error) {
-	leader, err := m.Node.TransferLeadership(ctx, id)
+// TransferLeadership implements server.Membership.
+func (r *replica) TransferLeadership(ctx context.Context, id fsm.ServerID) (fsm.ServerID, error) {
+	leader, err := r.Node.TransferLeadership(ctx, id)
 	if _, classified := errors.AsType[*raftnode.Error](err); err != nil && !classified {
 		return "", &server.Error{Kind: server.TransferFailed, Text: err.Error() + "; check the servers with: weir cluster members", Err: err}
 	}
-	return leader, apiError(err)
+	return leader, err
 }
 
 const (

@@ -57,13 +57,12 @@ type Plane struct {
 func NewPlane(cfg PlaneConfig) (*Plane, error) {
 	p := &Plane{log: cfg.Logger, timing: cfg.Timing, failed: make(chan error, 1)}
 	appends := fence.NewAppends()
-	replica := &replica{}
-	proposer := admissionLogger{replica, cfg.Logger.Named("admission")}
+	replica := &replica{admissions: admissionLogger{cfg.Logger.Named("admission")}}
 	leader, err := control.New(control.Config{
-		Proposer: proposer, Viewer: replica, Appends: appends, Clock: cfg.Clock, Timers: cfg.Timers, Timing: cfg.Timing,
+		Proposer: replica, Viewer: replica, Appends: appends, Clock: cfg.Clock, Timers: cfg.Timers, Timing: cfg.Timing,
 		SharePercent:  expirePercent,
-		StepDown:      func(reason string) { replica.node().StepDown(reason) },
-		LeaderAddress: func() string { return replica.node().LeaderHint().GRPCAddress },
+		StepDown:      func(reason string) { p.Node.StepDown(reason) },
+		LeaderAddress: func() string { return p.Node.LeaderHint().GRPCAddress },
 		WallMS:        cfg.Wall, Logger: cfg.Logger.Named("control"),
 	})
 	if err != nil {
@@ -85,12 +84,12 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 	if err != nil {
 		return nil, errors.Join(err, cfg.Listener.Close())
 	}
-	replica.set(p.Node)
+	replica.Node = p.Node
 	p.API, err = server.New(server.Config{
-		ID: raft.ID, Listener: cfg.Listener, PeerDial: cfg.PeerDial, Proposer: proposer, Reader: replica, Leader: replica,
-		Contact: replica, Replica: replica, Sessions: leader, Exits: leader, Soft: softState{leader}, History: replica, Timers: cfg.Timers,
+		ID: raft.ID, Listener: cfg.Listener, PeerDial: cfg.PeerDial, Backend: replica,
+		Sessions: leader, Exits: leader, Soft: softState{leader}, Timers: cfg.Timers,
 		Logger: cfg.Logger.Named("api"), Wall: cfg.Wall, TimeLeft: timeLeft(leader),
-		Tick: cfg.Timing.Tick, Heartbeat: cfg.Timing.Heartbeat, Membership: membership{p.Node},
+		Tick: cfg.Timing.Tick, Heartbeat: cfg.Timing.Heartbeat,
 		Credentials: grpctls.New(cfg.TLS, cfg.Logger.Named("api")), PeerCredentials: grpctls.New(cfg.TLS, nil),
 	})
 	if err != nil {

@@ -1,4 +1,4 @@
-package plane
+package cli
 
 import (
 	"context"
@@ -11,30 +11,22 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-// Record binds a request id to a command line. The state machine only knows the request that a command line produced, and
+// requestRecord binds a request id to a command line. The state machine only knows the request that a command line produced, and
 // that depends on the source and on the cluster's state at the time.
-type Record struct {
+type requestRecord struct {
 	// Fingerprint identifies the command line.
 	Fingerprint string `json:"fingerprint"`
 	// Rejection is set if the cluster rejected a read that the command needed, so that no request was sent.
-	Rejection *Rejection `json:"rejection,omitempty"`
+	Rejection *storedRejection `json:"rejection,omitempty"`
 	// RequestTimeMS is the request time under which the record was stored.
 	RequestTimeMS uint64 `json:"-"`
 }
 
-// Rejection is a stored error of class Rejected.
-type Rejection struct {
-	Reason string            `json:"reason"`
-	Text   string            `json:"text"`
-	Facts  map[string]string `json:"facts"`
-}
-
-// Records stores one Record per request id for the length of the deduplication window.
-type Records interface {
-	// PutRecord fails with REQUEST_ID_REUSED if the id has a different record.
-	PutRecord(ctx context.Context, h *weirv1.RequestHeader, r Record) error
-	// Record returns the zero Record if the id has none.
-	Record(ctx context.Context, id string) (Record, error)
+// storedRejection is an error of class Rejected.
+type storedRejection struct {
+	Reason  string            `json:"reason"`
+	Message string            `json:"text"`
+	Facts   map[string]string `json:"facts"`
 }
 
 // A record is stored as a request that changes nothing: ClearDrain for a node that does not exist, whose name is the
@@ -48,37 +40,40 @@ func recordID(id string) string {
 	return fmt.Sprintf("record-%x", sum[:16])
 }
 
-// PutRecord implements Records.
-func (c connected) PutRecord(ctx context.Context, h *weirv1.RequestHeader, r Record) error {
+// putRecord stores r for the length of the deduplication window. It fails with REQUEST_ID_REUSED if the id has a different record.
+func putRecord(ctx context.Context, api *client.Client, h *weirv1.RequestHeader, r requestRecord) error {
 	text, err := json.Marshal(r)
 	if err != nil {
 		return fmt.Errorf("encode the request record: %w", err)
 	}
 	header := &weirv1.RequestHeader{RequestId: recordID(h.GetRequestId()), RequestTimeMs: h.GetRequestTimeMs(), By: h.GetBy()}
-	_, err = c.ClearDrain(ctx, header, recordPrefix+string(text))
+	_, err = weirv1.NewNodesClient(api).ClearDrain(ctx, &weirv1.ClearDrainRequest{Header: header, Name: recordPrefix + string(text)})
 	switch client.Reason(err) {
 	case "UNKNOWN_NODE":
 		return nil
 	case "OUTCOME_UNKNOWN": // only the record is in doubt
-		return &Error{Class: NotReached, Reason: "DEADLINE", Err: err, Text: "the cluster did not respond in time and the command was not sent; try again"}
+		return &client.Error{
+			Class: client.NotProposed, Reason: "DEADLINE", Err: err,
+			Message: "the cluster did not respond in time and the command was not sent; try again",
+		}
 	default:
 		return err
 	}
 }
 
-// Record implements Records.
-func (c connected) Record(ctx context.Context, id string) (Record, error) {
-	resp, err := c.ExplainRequest(ctx, recordID(id), nil)
+// getRecord returns the zero value if the id has no record.
+func getRecord(ctx context.Context, api *client.Client, id string) (requestRecord, error) {
+	resp, err := api.ExplainRequest(ctx, recordID(id), nil)
 	if client.Reason(err) == "UNKNOWN_REQUEST" {
-		return Record{}, nil
+		return requestRecord{}, nil
 	}
 	if err != nil {
-		return Record{}, err
+		return requestRecord{}, err
 	}
-	r := Record{RequestTimeMS: resp.GetRequestTimeMs()}
+	r := requestRecord{RequestTimeMS: resp.GetRequestTimeMs()}
 	text := strings.TrimPrefix(resp.GetVerdict().GetFacts()["node"], recordPrefix)
 	if err := json.Unmarshal([]byte(text), &r); err != nil {
-		return Record{}, fmt.Errorf("decode the record of request %s: %w; use a new request id", id, err)
+		return requestRecord{}, fmt.Errorf("decode the record of request %s: %w; use a new request id", id, err)
 	}
 	return r, nil
 }
