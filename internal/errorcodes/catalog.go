@@ -96,6 +96,8 @@ var catalog = []section{
 		{"SCENARIO_DIFFERS", "A scenario's output is unexpected.", "Read the printed diff."},
 		{"BACKUP_INVALID", "The file is damaged or not a backup.", "Use another copy."},
 		{"DATA_DIR_NOT_EMPTY", "A restore never overwrites data.", "Move the directory aside."},
+		{"SINK_IN_USE", "The changefeed to release exists, or may.", "See [release a sink](runbook.md#release-a-sink)."},
+		{"UNKNOWN_CLAIM", "The sink has no claim of that changefeed.", "Use an owner that the message lists."},
 		{"STATE_DIFFERS", "A server's state hash differs.", "Stop it, keep its data directory and log, and report a bug."},
 		{"INTERNAL", "The server failed unexpectedly.", "Read its log."},
 	}},

@@ -51,7 +51,7 @@ func (c *changefeedCreate) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	sink, err := sinkURI(c.Sink)
+	sink, err := sinkURI("--sink", c.Sink)
 	if err != nil {
 		return err
 	}

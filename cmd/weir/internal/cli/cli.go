@@ -23,6 +23,7 @@ type commands struct {
 	Dev        devCmd          `cmd:"" group:"run" help:"Run a local development cluster."`
 	Changefeed changefeedGroup `cmd:"" group:"use" help:"Manage changefeeds (replication jobs)."`
 	Source     sourceGroup     `cmd:"" group:"use" help:"Manage replication slots and event triggers at PostgreSQL sources."`
+	Sink       sinkGroup       `cmd:"" group:"use" help:"Release stale claims at sinks."`
 	Table      tableGroup      `cmd:"" group:"use" help:"Add, drop and list a changefeed's tables."`
 	Dispatcher dispatcherGroup `cmd:"" group:"use" help:"List and inspect dispatchers."`
 	Operator   operatorGroup   `cmd:"" group:"use" help:"Add, move, remove, split and merge dispatchers."`

@@ -25,25 +25,24 @@ func sourceURI(uri string) (string, error) {
 	}
 }
 
-// sinkURI is sourceURI for a sink.
-func sinkURI(uri string) (string, error) {
+// sinkURI is sourceURI for a sink. flag names the argument in errors.
+func sinkURI(flag, uri string) (string, error) {
 	switch session.SchemeOf(uri) {
 	case sqlite.Scheme:
-		return absoluteURI("--sink", uri)
+		return absoluteURI(flag, uri)
 	case pgsink.Scheme:
-		return uri, checkDatabaseURI("--sink", uri, pgsink.CheckURI)
+		return uri, checkDatabaseURI(flag, uri, pgsink.CheckURI)
 	case mysql.Scheme:
-		return uri, checkDatabaseURI("--sink", uri, mysql.CheckURI)
+		return uri, checkDatabaseURI(flag, uri, mysql.CheckURI)
 	default:
-		return "", usage("--sink %q: want sqlite:PATH, %s or %s; other kinds are not built in",
-			address.WithoutPassword(uri), address.Form(pgsink.Scheme), address.Form(mysql.Scheme))
+		return "", usage("%s %q: want sqlite:PATH, %s or %s; other kinds are not built in",
+			flag, address.WithoutPassword(uri), address.Form(pgsink.Scheme), address.Form(mysql.Scheme))
 	}
 }
 
 // checkDatabaseURI leaves the options to the agent, because they name its files. The driver's check only words the error.
 func checkDatabaseURI(flag, uri string, check func(string) error) error {
-	base, _, _ := strings.Cut(uri, "?")
-	if _, err := address.Parse(base, session.SchemeOf(uri)); err == nil && !address.HoldsPassword(uri) {
+	if _, err := address.Parse(withoutOptions(uri), session.SchemeOf(uri)); err == nil && !address.HoldsPassword(uri) {
 		return nil
 	}
 	if err := check(uri); err != nil {
@@ -64,4 +63,9 @@ func absoluteURI(flag, uri string) (string, error) {
 		return "", usage("%s %q: %v", flag, uri, err)
 	}
 	return scheme + ":" + absolute + rest[len(path):], nil
+}
+
+func withoutOptions(uri string) string {
+	base, _, _ := strings.Cut(uri, "?")
+	return base
 }
