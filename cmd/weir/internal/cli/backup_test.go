@@ -38,6 +38,7 @@ func TestBackupAndRestore(t *testing.T) {
 	require.Len(t, entries, 1)
 
 	require.Equal(t, want, described(restore("first", file)))
+	require.JSONEq(t, `{"entries": []}`, run(t, &fakeServer{}, "log", "show", "-o", "json", "--data-dir", filepath.Join(dir, "first")).stdout)
 	require.Contains(t, restore("first", file).stderr, "DATA_DIR_NOT_EMPTY")
 	require.Equal(t, want, described(restore("second", "--from", filepath.Join(dir, "first"))))
 	require.Equal(t, ExitUsage, restore("third").code)

@@ -100,6 +100,9 @@ func (c *logShow) Run(x *call) error {
 		if err != nil {
 			return err
 		}
+		if last == 0 && x.asJSON() {
+			return x.json(map[string]any{"entries": []show.Record{}})
+		}
 		if last == 0 {
 			return x.printLine("the log is empty")
 		}

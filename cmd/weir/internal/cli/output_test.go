@@ -75,6 +75,7 @@ func TestArgumentsAndErrorsAreEscaped(t *testing.T) {
 
 func TestScriptsKeepTheirLines(t *testing.T) {
 	require.Greater(t, strings.Count(run(t, shop(), "source", "install", "--print").stdout, "\n"), 1)
+	require.Regexp(t, `^{\s+"script": "`, run(t, shop(), "source", "install", "--print", "-o", "json").stdout)
 }
 
 func TestRejectedSplitShowsDecodedKeys(t *testing.T) {

@@ -207,7 +207,7 @@ func TestRepeatsLeaveReplicationSlotsAlone(t *testing.T) {
 		require.Len(t, slots, n)
 	}
 	exec("CREATE TABLE a (id int PRIMARY KEY)")
-	r.must("source install " + source.URL())
+	require.JSONEq(t, `{"installed": true}`, r.must("source install -o json "+source.URL()).stdout)
 	create := createLine(t, source.URL())
 
 	created := r.must(create + " --request-id create")

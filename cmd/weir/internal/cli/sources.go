@@ -27,6 +27,9 @@ type sourceInstall struct {
 
 // Run installs or prints the event trigger.
 func (c *sourceInstall) Run(x *call) error {
+	if c.Print && x.asJSON() {
+		return x.json(map[string]string{"script": postgres.InstallScript()})
+	}
 	if c.Print {
 		_, err := fmt.Fprintln(x.env.Stdout, postgres.InstallScript())
 		return err
@@ -43,6 +46,9 @@ func (c *sourceInstall) Run(x *call) error {
 			return err
 		}); err != nil {
 			return err
+		}
+		if x.asJSON() {
+			return x.json(map[string]bool{"installed": true})
 		}
 		return x.printLine("the event trigger is installed")
 	})
