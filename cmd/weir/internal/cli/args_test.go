@@ -194,6 +194,11 @@ func TestCompletion(t *testing.T) {
 		{[]string{"dispatcher", "list", "--pha"}, []string{"--phase"}},
 		{[]string{"dispatcher", "history", ""}, []string{"1", "2", "3"}},
 		{[]string{"completion", "z"}, []string{"zsh"}},
+		{[]string{"node", "get", "--stale", "n1"}, []string{"n1"}},
+		{[]string{"node", "get", "--servers", "h:1", "n1"}, []string{"n1"}},
+		{[]string{"node", "--dir", "list", "--servers", "h:1", "get", "n1"}, []string{"n1"}},
+		{[]string{"node", "get", "--servers", "=", "h", ":", "1", "n1"}, []string{"n1"}}, // as bash splits it
+		{[]string{"node", "list", "--output", "="}, []string{"table", "json"}},
 	} {
 		t.Run(strings.Join(c.words, "_"), func(t *testing.T) {
 			r := run(t, shop(), append([]string{completeWord}, c.words...)...)

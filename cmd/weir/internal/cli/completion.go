@@ -83,9 +83,9 @@ func complete(ctx context.Context, env Env, words []string) int {
 	if err != nil || len(words) == 0 {
 		return 1
 	}
-	current := words[len(words)-1]
+	current := strings.TrimPrefix(words[len(words)-1], "=")
 	at := cursor{node: parser.Model.Node, values: map[string]string{}}
-	for _, w := range words[:len(words)-1] {
+	for _, w := range rejoin(words[:len(words)-1]) {
 		at.take(w)
 	}
 	for _, candidate := range at.candidates(ctx, env, current) {
@@ -95,6 +95,23 @@ func complete(ctx context.Context, env Env, words []string) int {
 		}
 	}
 	return 0
+}
+
+// rejoin undoes bash's word breaks, which turn --servers=h:1 into five words. A flag and its value stay separate.
+func rejoin(words []string) (joined []string) {
+	afterBreak := false
+	for _, w := range words {
+		isBreak := w != "" && strings.Trim(w, ":=@") == ""
+		switch last := len(joined) - 1; {
+		case last < 0 || !isBreak && !afterBreak:
+			joined = append(joined, w)
+		case w == "=" && strings.HasPrefix(joined[last], "-"):
+		default:
+			joined[last] += w
+			afterBreak = isBreak
+		}
+	}
+	return joined
 }
 
 func (c *cursor) take(word string) {
