@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"reflect"
 	"runtime/debug"
 	"strconv"
+	"strings"
 
 	"github.com/alecthomas/kong"
 
@@ -50,11 +51,13 @@ type exited struct{ code int }
 // Error is never printed.
 func (e exited) Error() string { return "exit " + strconv.Itoa(e.code) }
 
-func newParser(c *commands, stdout, stderr io.Writer, binds ...any) (*kong.Kong, error) {
-	return kong.New(c,
+// newParser builds the grammar for a command line.
+func newParser(x *call, args []string) (*kong.Kong, error) {
+	return kong.New(&commands{},
+		kong.IgnoreFields(otherCommands(args)...),
 		kong.Name("weir"),
 		kong.Description(description),
-		kong.Writers(stdout, stderr),
+		kong.Writers(x.env.Stdout, x.env.Stderr),
 		kong.Exit(func(code int) { panic(exited{code}) }),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true, WrapUpperBound: 120}),
 		kong.ExplicitGroups([]kong.Group{
@@ -63,8 +66,28 @@ func newParser(c *commands, stdout, stderr io.Writer, binds ...any) (*kong.Kong,
 			{Key: "tools", Title: "Tools:"},
 		}),
 		kong.Vars{"dev_port": strconv.Itoa(dev.DefaultPort)},
-		kong.Bind(binds...),
+		kong.Bind(x),
 	)
+}
+
+// otherCommands returns a pattern for the top-level commands other than the one that args selects, if any. Building the whole
+// grammar takes longer than running most commands.
+func otherCommands(args []string) []string {
+	var others []string
+	selected := false
+	for field := range reflect.TypeFor[commands]().Fields() {
+		switch _, isCommand := field.Tag.Lookup("cmd"); {
+		case !isCommand:
+		case len(args) > 0 && args[0] == strings.ToLower(field.Name):
+			selected = true
+		default:
+			others = append(others, field.Name)
+		}
+	}
+	if !selected {
+		return nil
+	}
+	return []string{`^commands\.(` + strings.Join(others, "|") + `)$`}
 }
 
 // Run executes a command line, given without the program name, and returns the exit code.
@@ -97,7 +120,7 @@ func (x *call) run(args []string) (err error) {
 			panic(e)
 		}
 	}()
-	parser, err := newParser(&commands{}, x.env.Stdout, x.env.Stderr, x)
+	parser, err := newParser(x, args)
 	if err != nil {
 		return fmt.Errorf("commands: %w", err)
 	}

@@ -79,7 +79,7 @@ type cursor struct {
 
 // complete prints completion candidates. If there are none, the shell falls back to file names.
 func complete(ctx context.Context, env Env, words []string) int {
-	parser, err := newParser(&commands{}, io.Discard, io.Discard, &call{})
+	parser, err := newParser(&call{env: env}, words)
 	if err != nil || len(words) == 0 {
 		return 1
 	}

@@ -3,7 +3,6 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -118,7 +117,7 @@ func TestEveryMutationReturnsItsFirstResponse(t *testing.T) {
 	do(ExitOK, "cluster upgrade")
 	repeatAll()
 
-	parser, err := newParser(&commands{}, io.Discard, io.Discard, &call{})
+	parser, err := newParser(&call{}, nil)
 	require.NoError(t, err)
 	for _, command := range parser.Model.Leaves(false) {
 		if slices.ContainsFunc(command.Flags, func(f *kong.Flag) bool { return f.Name == "request-id" }) {
