@@ -111,6 +111,7 @@ func TestAClientGetsOverServersThatAreGone(t *testing.T) {
 
 		c.Down("s3", true)
 		require.NoError(t, c.Stop("s3"))
+		synctest.Wait() // until the client has seen the connection close
 		_, err = cl.AdmitOperator(within(t, time.Second), add(2, "n1"))
 		e := asError(t, err)
 		require.Equal(t, client.NotProposed, e.Class, "nothing was ever sent: %v", err)
