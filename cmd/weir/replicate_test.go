@@ -418,8 +418,8 @@ func (r *replication) checkBarriers(t *testing.T) {
 			AND (w.id < e.id) <> ((CAST(w.resume_ts AS INTEGER), w.resume_stage) < (?, ?))`
 		require.Empty(t, r.column(t, wrongSide, append(key, concerned(t, b), int64(at.TS), int(at.Stage))...), at)
 	}
-	slices.Reverse(positions)
-	require.Equal(t, []string{
+	// Barriers end in no fixed order: a schema change can end before the last dispatcher has passed an earlier sync point.
+	require.ElementsMatch(t, []string{
 		"4096", "5119/ddl", "5375/ddl", "5887/ddl", "6143/ddl", "6399/ddl", "6656/ddl", "6911/ddl", "8192", "8447/ddl",
 		"8703/ddl", "8957/ddl", "8958/ddl", "8959/ddl", "9215/ddl", "9470/ddl", "9471/ddl", "9727/ddl", "12288",
 	}, positions)
