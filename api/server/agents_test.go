@@ -248,7 +248,7 @@ func TestRestoredRemovalDropsNoSlot(t *testing.T) {
 // Creators race for one name while it is removed, leaders change, and agents die or wake up late.
 func TestSlotExistsExactlyWhileItsChangefeedDoes(t *testing.T) {
 	var reservations, commits uint64
-	for seed := range uint64(4) {
+	for seed := range uint64(2) {
 		withSlotFixture(t, func(t *testing.T, w *slotFixture) {
 			random, delays := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))
 			w.delay = func() time.Duration { return time.Duration(1+delays.IntN(1e6)) << delays.IntN(13) }

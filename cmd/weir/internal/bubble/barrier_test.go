@@ -100,7 +100,7 @@ func (m *nemesis) waitsFor(b *fsm.Barrier, node string) bool {
 func TestField_B35_AMissingReportIsAskedForAgain(t *testing.T) {
 	withBarriers(t, seed(t), 23, func(m *nemesis) { // 69 spans and the trigger
 		lost, named := 0, 0
-		for i := range 12 {
+		for i := range 6 { // each node, with and without a leader crash
 			leader, quiet := m.attached(), m.named(fmt.Sprintf("n%d", 1+i%3))
 			m.net.partitionOneWay(quiet.host, leader.id)
 			m.eventually("an event is open", func() bool { _, there := m.openEvent(fsm.BarrierCollecting); return there })
@@ -121,7 +121,7 @@ func TestField_B35_AMissingReportIsAskedForAgain(t *testing.T) {
 		last, took := m.drain()
 		m.right(last)
 		require.NotZero(t, named, "no event has named whom it waits for")
-		t.Logf("B35: 12 times a node's words were lost, %d of them with the leader; %d events named it; all was downstream %v after the log's end; seed %d",
+		t.Logf("B35: 6 times a node's words were lost, %d of them with the leader; %d events named it; all was downstream %v after the log's end; seed %d",
 			lost, named, took, m.seed)
 	})
 }

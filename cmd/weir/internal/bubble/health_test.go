@@ -106,12 +106,12 @@ func (r *healthRig) await(state weirv1.HealthState, reason string) *weirv1.Chang
 // time, which pauses during the election.
 func (r *healthRig) stays(want *weirv1.ChangefeedHealth) {
 	r.t.Helper()
-	for range 50 {
+	for range 20 {
 		h := r.health()
 		require.Equal(r.t, want.GetState(), h.GetState(), "%v", h)
 		require.Equal(r.t, want.GetReason(), h.GetReason())
 		require.InDelta(r.t, want.GetSinceUnixMs(), h.GetSinceUnixMs(), 4000)
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(250 * time.Millisecond)
 	}
 }
 

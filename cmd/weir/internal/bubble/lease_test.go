@@ -225,7 +225,8 @@ func TestField_B45_NobodyExpiresEarlyWhenTheLeaderWasAway(t *testing.T) {
 // renewing its lease and reassigns its dispatchers.
 func TestReview_R19_AHeardNodeWithAClosedGateLosesItsWork(t *testing.T) {
 	s, moved, heard, silenced := seed(t), 0, 0, 0
-	for i := range *leaseFlag {
+	runs := 2 * *leaseFlag
+	for i := range runs {
 		inBubble(t, s+uint64(i), 2, func(c *cluster) { c.world.every, c.world.checks = 10*time.Millisecond, false }, func(c *cluster) {
 			c.createFeed("feed")
 			leader := c.attached()
@@ -266,7 +267,7 @@ func TestReview_R19_AHeardNodeWithAClosedGateLosesItsWork(t *testing.T) {
 		})
 	}
 	t.Logf("R19: in %d of %d runs the node was heard while its gate was closed, in %d it was heard and no longer named; "+
-		"%d handovers without token checks, no overlap; seed %d", heard, *leaseFlag, silenced, moved, s)
+		"%d handovers without token checks, no overlap; seed %d", heard, runs, silenced, moved, s)
 	require.NotZero(t, heard, "no node was heard with a closed gate")
 	require.NotZero(t, silenced, "no node was heard and no longer named")
 }

@@ -14,7 +14,7 @@ import (
 )
 
 func TestGracefulLeaderShutdownExpiresNoHealthyNode(t *testing.T) {
-	const shutdowns = 50
+	shutdowns := 10 * *leaseFlag
 	inBubble(t, seed(t), 3, nil, func(c *cluster) {
 		c.createFeed("feed")
 		healthy, frozen := c.nodes[:2], c.nodes[2]

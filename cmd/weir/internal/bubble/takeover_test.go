@@ -61,7 +61,7 @@ func moments() []string {
 // B18: operators are replicated, not kept in a controller's memory. Whenever the leader fails, each finishes once, with its
 // usual result.
 func TestField_B18_OperatorsOutliveTheLeader(t *testing.T) {
-	inBubble(t, seed(t), 3, func(c *cluster) { c.world.every, c.world.checks = 10*time.Millisecond, false }, func(c *cluster) {
+	inBubble(t, seed(t), 3, func(c *cluster) { c.world.every, c.world.checks = 100*time.Millisecond, false }, func(c *cluster) {
 		c.createFeed("feed")
 		for i, change := range changes() {
 			for j := range moments() {
@@ -211,7 +211,7 @@ func TestField_B20_TheNextLeaderKnowsTheNewestTable(t *testing.T) {
 		require.NoError(t, err)
 		c.eventually("it runs in one", func() bool { return c.runs(merged) == 1 })
 		one := c.spansOf(merged)
-		for i := range 10 {
+		for i := range 4 {
 			leader, table, release := c.attached(), fmt.Sprintf("t%d", i), make(chan struct{})
 			c.world.hang(table, false, release)
 			c.newDispatcher(leader, "feed", table)

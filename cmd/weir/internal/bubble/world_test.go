@@ -201,6 +201,9 @@ func (x *writer) do(e effect, allow func() error, change func(*mark, *effect)) e
 
 // overlapped are the fence rows that have a key in common with a place, in key order.
 func (w *world) overlapped(by place) []place {
+	if _, ok := w.rows[by]; ok { // rows are disjoint
+		return []place{by}
+	}
 	var out []place
 	for at := range w.rows {
 		if at.overlaps(by) {
