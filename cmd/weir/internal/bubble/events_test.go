@@ -59,7 +59,7 @@ func checkBarriers(calls []effect, late func(dispatcher.TableName) bool) *barrie
 func (h *barrierHistory) event(e *effect, late func(dispatcher.TableName) bool) {
 	feed, key := e.place.feed, e.event.Key.Position
 	if n := len(h.events[feed]); n > 0 && !h.events[feed][n-1].Key.Position.Less(key) {
-		h.violations = append(h.violations, fmt.Sprintf("%s: the event at %v took effect after that at %v", feed, key, h.events[feed][n-1].Key.Position))
+		h.violations = append(h.violations, fmt.Sprintf("%s: the barrier at %v took effect after that at %v", feed, key, h.events[feed][n-1].Key.Position))
 	}
 	h.events[feed] = append(h.events[feed], &e.event)
 	if h.written[feed] == nil {
@@ -71,7 +71,7 @@ func (h *barrierHistory) event(e *effect, late func(dispatcher.TableName) bool) 
 		case at.feed != feed || !concerns(feed, &e.event, at.table), stands.row <= key.TS:
 		case late(at.table) && !stands.start.Less(key):
 		default:
-			h.violations = append(h.violations, fmt.Sprintf("the event at %v took effect when %+v had rows up to %d", key, at, stands.row))
+			h.violations = append(h.violations, fmt.Sprintf("the barrier at %v took effect when %+v had rows up to %d", key, at, stands.row))
 		}
 	}
 }
@@ -80,7 +80,7 @@ func (h *barrierHistory) event(e *effect, late func(dispatcher.TableName) bool) 
 func (h *barrierHistory) rows(e *effect) {
 	for _, ddl := range h.events[e.place.feed] {
 		if concerns(e.place.feed, ddl, e.place.table) && e.first <= ddl.Key.Position.TS {
-			h.violations = append(h.violations, fmt.Sprintf("%+v has rows from %d on, behind the event at %v", e, e.first, ddl.Key.Position))
+			h.violations = append(h.violations, fmt.Sprintf("%+v has rows from %d on, behind the barrier at %v", e, e.first, ddl.Key.Position))
 		}
 	}
 }
@@ -101,7 +101,7 @@ func (h *barrierHistory) missing(feed string, last uint64) []string {
 	for _, key := range eventsUpTo(feed, last) {
 		want[key] = true
 		if n := h.written[feed][key]; n != 1 {
-			violations = append(violations, fmt.Sprintf("%s: the event at %v took effect %d times", feed, key, n))
+			violations = append(violations, fmt.Sprintf("%s: the barrier at %v took effect %d times", feed, key, n))
 		}
 	}
 	for key := range h.written[feed] {

@@ -92,7 +92,7 @@ func TestOneSchedule(t *testing.T) {
 	one := runSchedule(t, *seedFlag)
 	data, err := json.Marshal(one)
 	require.NoError(t, err)
-	t.Logf("played: %s", data)
+	t.Logf("result: %s", data)
 }
 
 // schedule holds the parameters derived from a seed.

@@ -41,9 +41,9 @@ func (p *runResult) add(o runResult) {
 }
 
 func (p *runResult) String() string {
-	return fmt.Sprintf("%d faults and requests: %s; %d states checked, %d verdicts asked for again; %d calls accepted at the sink, %d refused, "+
-		"%d handovers, smallest gap %v; all ran again after at most %v, everything was downstream after at most %v more; "+
-		"%d events took effect, %d were asked for again after that",
+	return fmt.Sprintf("%d faults and requests: %s; %d states checked, %d requests retried; %d calls accepted at the sink, %d refused, "+
+		"%d handovers, smallest gap %v; recovery took at most %v, and catching up at most %v more; "+
+		"%d barriers written, %d repeated writes deduplicated",
 		sum(p.Did), words(p.Did), p.Looks, p.Verdicts, p.Accepted, p.Refused, p.Handovers, p.Smallest, p.Calm, p.Drained, p.Written, p.Known)
 }
 

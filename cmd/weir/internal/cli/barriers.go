@@ -30,9 +30,9 @@ type barrierList struct {
 
 // Run lists barriers.
 func (c *barrierList) Run(x *call) error {
-	none := "no events are open; see those that are over with: weir barrier list --ended"
+	none := "no open barriers; list ended ones with: weir barrier list --ended"
 	if c.Ended {
-		none = "no ended events are remembered"
+		none = "no ended barriers are retained"
 	}
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
 		all, more, err := collect(api.Barriers(ctx, &weirv1.ListBarriersRequest{Read: x.read(), Changefeed: c.Changefeed, Ended: c.Ended}), c.Limit)
@@ -40,7 +40,7 @@ func (c *barrierList) Run(x *call) error {
 			return err
 		}
 		rows := make([]show.Barrier, 0, len(all))
-		g := show.NewGrid("CHANGEFEED", "RUN", "AT", "CONCERNS", "STATE", "WAITS FOR", "OPENED AT")
+		g := show.NewGrid("CHANGEFEED", "RUN", "AT", "AFFECTS", "STATE", "WAITS FOR", "OPENED AT")
 		for _, b := range all {
 			row := show.BarrierRow(b)
 			rows = append(rows, row)
@@ -102,15 +102,15 @@ func (c *barrierGet) Run(x *call) error {
 
 func barrierFacts(b *show.Barrier) [][2]string {
 	pairs := [][2]string{
-		{"event", fmt.Sprintf("of changefeed %s at %s, run %d", b.Changefeed, b.At, b.Run)},
-		{"concerns", b.Concerns()},
+		{"barrier", fmt.Sprintf("of changefeed %s at %s, run %d", b.Changefeed, b.At, b.Run)},
+		{"affects", b.Concerns()},
 		{"statement", b.Statement},
 		{"state", b.State()},
 		{"waits for", b.WaitsFor},
 		{"first reported", fmt.Sprintf("by dispatcher %d at %s", b.OpenedBy, show.Entry(b.OpenedAt))},
 	}
 	if b.Permission != 0 {
-		pairs = append(pairs, [2]string{"permission to write", fmt.Sprintf("number %d, to dispatcher %d on node %s under epoch %s at %s",
+		pairs = append(pairs, [2]string{"write permission", fmt.Sprintf("number %d, to dispatcher %d on node %s under epoch %s at %s",
 			b.Permission, b.Writer, show.Dash(b.WriterNode), b.WriterEpoch, show.Entry(b.GrantedAt))})
 	}
 	for _, list := range []struct {
@@ -122,7 +122,7 @@ func barrierFacts(b *show.Barrier) [][2]string {
 		}
 	}
 	for _, p := range [][2]string{
-		{"its last word", b.LastWord},
+		{"last report", b.LastWord},
 		{"written at", show.Entry(b.WrittenAt)},
 		{"ended at", show.Entry(b.EndedAt)},
 		{"notes", b.Notes},
@@ -211,7 +211,7 @@ func (c *barrierDecide) Run(x *call) error {
 			if err != nil {
 				return err
 			}
-			return x.printDone(r.GetHeader(), Done{Changefeed: c.Changefeed}, "the event of changefeed %s at %s is decided: %s; see how it goes on with: weir barrier get %s %s",
+			return x.printDone(r.GetHeader(), Done{Changefeed: c.Changefeed}, "the barrier of changefeed %s at %s is decided: %s; check its progress with: weir barrier get %s %s",
 				c.Changefeed, c.Position, c.As, c.Changefeed, c.Position)
 		})
 	})

@@ -238,7 +238,7 @@ func (c *changefeedUpdate) Run(x *call) error {
 		if err != nil {
 			return err
 		}
-		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name}, "changefeed %s is changed; go on with: weir changefeed resume %s", c.Name, c.Name)
+		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name}, "changefeed %s is updated; resume it with: weir changefeed resume %s", c.Name, c.Name)
 	})
 }
 
@@ -273,6 +273,6 @@ func (c *changefeedResume) Run(x *call) error {
 		if c.From != "" {
 			where = fmt.Sprintf(" from %s, in run %d", c.From, r.GetRun())
 		}
-		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name, Run: r.GetRun()}, "changefeed %s runs again%s", c.Name, where)
+		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name, Run: r.GetRun()}, "changefeed %s is resumed%s", c.Name, where)
 	})
 }

@@ -57,7 +57,7 @@ func (x *call) clusterTables(c *show.Cluster) error {
 	case c.Stale && c.AgeMS >= unknownAgeMS:
 		state += fmt.Sprintf(", of unknown age: %s has no leader or has not caught up", c.Server)
 	case c.Stale:
-		state += fmt.Sprintf(", as %s had it %s ago", c.Server, show.Ago(int64(c.AgeMS)))
+		state += fmt.Sprintf(", as seen by %s %s ago", c.Server, show.Ago(int64(c.AgeMS)))
 	}
 	level := number(uint64(c.Level))
 	if c.AvailableLevel != 0 {

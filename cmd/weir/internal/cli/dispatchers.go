@@ -57,7 +57,7 @@ func (c *dispatcherList) Run(x *call) error {
 			return x.json(map[string]any{"dispatchers": rows, "more": more})
 		}
 		defer x.limitNote(more, len(rows))
-		return x.table(g, "no dispatchers fit")
+		return x.table(g, "no dispatchers match")
 	})
 }
 

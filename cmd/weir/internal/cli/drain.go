@@ -40,7 +40,7 @@ func (c *nodeDrain) Run(x *call) error {
 			return nil
 		}
 		return x.printDone(r.GetHeader(), Done{Node: c.Name},
-			"node %s is being drained: its work moves away, and it gets no new work; see how far it is with: weir node get %s", c.Name, c.Name)
+			"node %s is draining and gets no new dispatchers; check the progress with: weir node get %s", c.Name, c.Name)
 	})
 	if err != nil || !c.Wait || c.DryRun {
 		return err
@@ -132,6 +132,6 @@ func (c *nodeClear) Run(x *call) error {
 		if err != nil {
 			return err
 		}
-		return x.printDone(r.GetHeader(), Done{Node: c.Name}, "node %s may be given work again", c.Name)
+		return x.printDone(r.GetHeader(), Done{Node: c.Name}, "node %s is schedulable again", c.Name)
 	})
 }

@@ -19,7 +19,7 @@ func (x *call) printExplanation(fetch func(ctx context.Context, api *client.Clie
 		if x.asJSON() {
 			return x.json(row)
 		}
-		return x.table(row.Grid(), "nothing is known of "+row.Subject)
+		return x.table(row.Grid(), "no information about "+row.Subject)
 	})
 }
 
@@ -74,10 +74,10 @@ func (c *requestExplain) Run(x *call) error {
 		}
 		if err := x.printFacts([][2]string{
 			{"request", withoutTime(c.Request)},
-			{"answered at", show.Entry(v.Index) + ", log time " + show.Ago(int64(r.GetAnsweredMs()))},
-			{"built at", "log time " + show.Ago(int64(r.GetRequestTimeMs()))},
+			{"applied at", show.Entry(v.Index) + ", log time " + show.Ago(int64(r.GetAnsweredMs()))},
+			{"request time", "log time " + show.Ago(int64(r.GetRequestTimeMs()))},
 			{"answer", v.Reason},
-			{"in words", v.Message},
+			{"message", v.Message},
 			{"facts", formatFacts(r.GetVerdict().GetFacts())},
 		}); err != nil {
 			return err

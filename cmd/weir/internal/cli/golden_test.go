@@ -110,12 +110,12 @@ func TestEmptyLists(t *testing.T) {
 	for line, want := range map[string]string{
 		"changefeed list":          "weir changefeed create",
 		"table list shop":          "weir table add shop",
-		"dispatcher list":          "no dispatchers fit",
+		"dispatcher list":          "no dispatchers match",
 		"operator list":            "weir operator list --finished",
-		"operator list --finished": "no ended operators",
+		"operator list --finished": "no finished operators",
 		"node list":                "weir agent --node NAME",
 		"barrier list":             "weir barrier list --ended",
-		"barrier list --ended":     "no ended events",
+		"barrier list --ended":     "no ended barriers",
 	} {
 		t.Run(line, func(t *testing.T) {
 			r := run(t, &fakeServer{}, strings.Fields(line)...)

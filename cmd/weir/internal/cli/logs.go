@@ -149,7 +149,7 @@ func (x *call) record(r *show.Record) error {
 			line += "  request " + c.RequestID
 		}
 		if c.StampedTerm != 0 {
-			line += fmt.Sprintf("  proposed in term %d: refused", c.StampedTerm)
+			line += fmt.Sprintf("  proposed in term %d: rejected", c.StampedTerm)
 		}
 		if err := x.printLine("%s", line); err != nil {
 			return err

@@ -261,7 +261,7 @@ func (x *call) printVerdicts(ops []operatorLine, verdicts []*weirv1.AdmitVerdict
 		return failed
 	}
 	rows, rejected := make([]ManyVerdict, 0, len(verdicts)), 0
-	g := show.NewGrid("LINE", "OP", "DISPATCHER", "VERDICT", "OPERATOR", "IN WORDS")
+	g := show.NewGrid("LINE", "OP", "DISPATCHER", "VERDICT", "OPERATOR", "MESSAGE")
 	for i, v := range verdicts {
 		row := manyVerdict(&ops[i], v)
 		rows = append(rows, row)

@@ -33,7 +33,7 @@ func (c *nodeList) Run(x *call) error {
 			return err
 		}
 		rows := make([]show.Node, 0, len(all))
-		g := show.NewGrid("NAME", "INCARNATION", "STATUS", "LEASE", "HEARD", "DISPATCHERS", "LAST TICK")
+		g := show.NewGrid("NAME", "INCARNATION", "STATUS", "LEASE", "HEARTBEAT", "DISPATCHERS", "LAST TICK")
 		for _, n := range all {
 			row := show.NodeRow(n)
 			rows = append(rows, row)
@@ -89,7 +89,7 @@ func (c *nodeGet) Run(x *call) error {
 			{"registered at", show.Entry(row.RegisteredAt)},
 			{"last tick", show.Entry(row.LastTick)},
 			{"dispatchers", strconv.FormatUint(uint64(row.Placements), 10)},
-			{"orders not carried out", strconv.FormatUint(uint64(row.Pending), 10)},
+			{"pending orders", strconv.FormatUint(uint64(row.Pending), 10)},
 			{"fenced because", row.FenceWhy},
 			{"ended at", show.Entry(row.EndedAt)},
 		}
@@ -98,8 +98,8 @@ func (c *nodeGet) Run(x *call) error {
 				[2]string{"drained since", fmt.Sprintf("%s, by %s, from %d dispatchers", show.Entry(row.Drain.Since), show.Dash(row.Drain.By), row.Drain.From)})
 		}
 		if l := row.Lease; l != nil {
-			pairs = append(pairs, [2]string{"heard", show.Ago(int64(l.HeardAgeMS)) + " ago"},
-				[2]string{"may be expired in", show.Ago(int64(l.ExpiresInMS)) + ", unless it is heard"})
+			pairs = append(pairs, [2]string{"last heartbeat", show.Ago(int64(l.HeardAgeMS)) + " ago"},
+				[2]string{"expires in", show.Ago(int64(l.ExpiresInMS)) + " without a heartbeat"})
 		}
 		return x.printFacts(pairs)
 	})
@@ -134,6 +134,6 @@ func (c *nodeFence) Run(x *call) error {
 		}
 		fenced := show.Token(r.GetIncarnation())
 		return x.printDone(r.GetHeader(), Done{Node: c.Name, Incarnation: fenced},
-			"node %s, incarnation %s, is fenced; its work is given away when its lease must be over: weir node get %s", c.Name, fenced, c.Name)
+			"node %s, incarnation %s, is fenced; its dispatchers are reassigned when its lease expires: weir node get %s", c.Name, fenced, c.Name)
 	})
 }

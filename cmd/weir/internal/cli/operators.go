@@ -155,7 +155,7 @@ func (c *operatorCancel) Run(x *call) error {
 			return err
 		}
 		return x.printDone(r.GetHeader(), Done{Operator: show.Token(id)},
-			"operator %s is cancelled; it ends when what may run has stopped: weir operator wait %s", show.Token(id), show.Token(id))
+			"operator %s is cancelled; it ends when its placements have stopped: weir operator wait %s", show.Token(id), show.Token(id))
 	})
 }
 
@@ -172,9 +172,9 @@ func (c *operatorList) Run(x *call) error {
 	filters := &weirv1.ListOperatorsRequest{
 		State: weirv1.OperatorState_OPERATOR_STATE_RUNNING, Changefeed: c.Changefeed, Dispatcher: c.Dispatcher, Node: c.Node,
 	}
-	none := "no operators run; see those that have ended with: weir operator list --finished"
+	none := "no running operators; list finished ones with: weir operator list --finished"
 	if c.Finished {
-		filters.State, none = weirv1.OperatorState_OPERATOR_STATE_FINISHED, "no ended operators are remembered"
+		filters.State, none = weirv1.OperatorState_OPERATOR_STATE_FINISHED, "no finished operators are retained"
 	}
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
 		filters.Read = x.read()
@@ -245,7 +245,7 @@ func (c *operatorGet) Run(x *call) error {
 			{"from", place(row.From, row.FromIncarnation)},
 			{"to", place(row.To, row.ToIncarnation)},
 			{"epoch", row.Epoch},
-			{"asked by", row.By},
+			{"requested by", row.By},
 			{"admitted at", show.Entry(row.Since)},
 			{"state", stateOf(&row)},
 			{"due to a drop", strconv.FormatBool(row.Drop)},
@@ -269,7 +269,7 @@ func partsOf(o *show.Operator) [][2]string {
 	for _, list := range []struct {
 		name string
 		ids  []uint64
-	}{{"source", o.Sources}, {"made", o.Made}} {
+	}{{"source", o.Sources}, {"created", o.Made}} {
 		for _, id := range list.ids {
 			pairs = append(pairs, [2]string{list.name, "dispatcher " + number(id)})
 		}

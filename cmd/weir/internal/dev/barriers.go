@@ -60,9 +60,9 @@ func (d *demo) checkBarriers(ctx context.Context, db *sql.DB, ledger []write) (v
 		g.Add(fmt.Sprint(n+1), r.At, clip(text), r.State(), show.Entry(r.OpenedAt), show.Entry(r.GrantedAt), show.Entry(r.WrittenAt), show.Entry(r.EndedAt), fmt.Sprint(r.Permission), show.Dash(r.WriterNode))
 		again += max(0, int(r.Permission)-1)
 	}
-	d.out.line("\nevents of the changefeed:")
+	d.out.line("\nbarriers:")
 	d.out.grid(g, "none")
-	d.out.line("%d permissions had to be given again because their holder was lost or moved", again)
+	d.out.line("%d write permissions were granted again because their holder was lost or moved", again)
 	violations = append(violations, checkPositions(d.expected(), all)...)
 	violations = append(violations, checkWriteOrder(all, ledger)...)
 	for _, table := range goneTables() {

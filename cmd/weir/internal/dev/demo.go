@@ -135,7 +135,7 @@ func (d *demo) perform(ctx context.Context) (faultResults, error) {
 	}()
 	faults, err := d.faults(ctx)
 	if err == nil {
-		d.logf("every planned fault has happened and is over; the rest of the log follows")
+		d.logf("every planned fault has been injected and healed; the rest of the log follows")
 		err = d.awaitCaughtUp(ctx)
 	}
 	if cause := context.Cause(ctx); err != nil && cause != nil {
@@ -259,19 +259,19 @@ func (d *demo) verify(ctx context.Context, faults faultResults) (err error) {
 	if len(violations) > 0 {
 		return fmt.Errorf("the demo with seed %d failed: %s; its files are kept in %s", d.cfg.Seed, strings.Join(violations, "; "), d.fleet.dir)
 	}
-	d.out.line("\nright: the replica equals the upstream, each event was written once and in order, every planned fault happened, no old owner wrote after the next one (seed %d)", d.cfg.Seed)
+	d.out.line("\npassed: the replica equals the source, each barrier was written once and in order, every fault was injected, no old owner wrote after the next one (seed %d)", d.cfg.Seed)
 	return nil
 }
 
 // evidence prints a summary of the sink's ledger and returns the violations in it.
 func (d *demo) evidence(e *Evidence, rejected Rejections, faults faultResults) (violations []string) {
-	d.out.line("\nfaults that hit work under way:")
+	d.out.line("\nfaults injected during replication:")
 	for _, w := range faults.words {
 		d.out.line("  %s", w)
 	}
-	d.out.line("what the sink recorded in the same transactions as the rows:")
+	d.out.line("the sink's write ledger:")
 	d.out.line("  %d accepted batches with %d changes, %d handovers between epochs", e.Batches, e.Rows, len(e.Handovers))
-	d.out.line("  %d stale writes refused at the sink, %d held back by a lease that was over", rejected.AtSink, rejected.AtGate)
+	d.out.line("  %d stale writes rejected at the sink, %d blocked by an expired lease", rejected.AtSink, rejected.AtGate)
 	smallest, ok := e.Smallest()
 	if !ok {
 		return []string{"no handover was seen"}

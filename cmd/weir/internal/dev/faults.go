@@ -107,12 +107,12 @@ func (d *demo) faults(ctx context.Context) (faultResults, error) {
 			b, err := d.awaitBarrier(ctx, s.event)
 			switch {
 			case errors.Is(err, errBarrierEnded):
-				r.words = append(r.words, fmt.Sprintf("the event at %s was over before it was seen", s.event))
+				r.words = append(r.words, fmt.Sprintf("the barrier at %s ended before it was observed", s.event))
 			case err != nil:
 				return r, fmt.Errorf("%s: wait for the barrier at %s: %w", s.what, s.event, err)
 			default:
 				row := show.BarrierRow(b)
-				r.words = append(r.words, fmt.Sprintf("the event at %s was %s when the next fault hit it", s.event, row.State()))
+				r.words = append(r.words, fmt.Sprintf("the barrier at %s was %s when the next fault hit it", s.event, row.State()))
 			}
 		}
 		if err := s.do(ctx, &r); err != nil {
@@ -436,7 +436,7 @@ func (d *demo) killLeader(ctx context.Context, r *faultResults) error {
 	if err != nil {
 		return fmt.Errorf("no new leader: %w", err)
 	}
-	text := fmt.Sprintf("server %s led, in term %d, %s after the leader %s was killed", next.GetLeader(), next.GetTerm(), since(began), victim.name)
+	text := fmt.Sprintf("server %s became leader, in term %d, %s after the leader %s was killed", next.GetLeader(), next.GetTerm(), since(began), victim.name)
 	r.words = append(r.words, text)
 	d.logf("%s", text)
 	return d.restart(ctx, victim, func(ctx context.Context) (bool, error) {
@@ -452,7 +452,7 @@ func (d *demo) restart(ctx context.Context, c *child, joined func(context.Contex
 	if err := d.fleet.start(c); err != nil {
 		return err
 	}
-	d.logf("%s %s is started again (pid %d)", c.role, c.name, c.pid())
+	d.logf("%s %s is restarted (pid %d)", c.role, c.name, c.pid())
 	if err := d.until(ctx, faultLimit, joined); err != nil {
 		return fmt.Errorf("%s %s has not rejoined: %w", c.role, c.name, err)
 	}

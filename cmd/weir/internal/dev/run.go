@@ -34,7 +34,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	force, done := secondSignal(ctx)
 	defer done()
 	defer func() {
-		out.line("weir dev: stopping %d processes; again: at once", len(f.children))
+		out.line("weir dev: stopping %d processes; signal again to kill them", len(f.children))
 		if late := f.stop(force); len(late) > 0 {
 			out.line("weir dev: killed, since they did not stop in time: %s", strings.Join(late, ", "))
 		}
@@ -152,7 +152,7 @@ func (f *fleet) examples(out *screen, cfg *Config) {
 	if strings.Contains(f.program, "go-build") {
 		program = "go run ./cmd/weir"
 	}
-	out.line("\nit stays up until Ctrl-C; try in another terminal:")
+	out.line("\nthe cluster runs until Ctrl-C; try in another terminal:")
 	out.line("  %s cluster status%s", program, flag)
 	if cfg.Demo != "" {
 		out.line("  %s dispatcher list%s", program, flag)

@@ -42,7 +42,7 @@ func TestJudgment(t *testing.T) {
 			violations := d.evidence(&c.evidence, Rejections{AtSink: 3}, faults)
 			if c.says == "" {
 				require.Empty(t, violations)
-				require.Contains(t, out.String(), "3 stale writes refused at the sink")
+				require.Contains(t, out.String(), "3 stale writes rejected at the sink")
 				require.Contains(t, out.String(), "1ms: t [-inf, +inf) from n1 (epoch 0.2) to n2 (epoch 0.5)")
 				return
 			}

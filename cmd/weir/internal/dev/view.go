@@ -201,7 +201,7 @@ func (s *viewState) line() string {
 	}
 	parts = append(parts, "operators "+s.operatorSummary(), "events "+s.barrierSummary(), "leases "+s.leaseSummary())
 	if s.fetchErr != "" {
-		parts = append(parts, "no answer: "+s.fetchErr)
+		parts = append(parts, "no response: "+s.fetchErr)
 	}
 	return strings.Join(parts, " | ")
 }

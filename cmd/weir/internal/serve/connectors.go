@@ -77,6 +77,6 @@ func (p *connectors) Sink(uri string) (dispatcher.Sink, error) {
 func unsupported(what, uri, known string) error {
 	return &dispatcher.StopError{
 		Reason: "UNSUPPORTED_" + strings.ToUpper(what),
-		Text:   fmt.Sprintf("this agent has no %s for %q; it knows %s", what, uri, known),
+		Text:   fmt.Sprintf("this agent has no %s for %q; it supports %s", what, uri, known),
 	}
 }

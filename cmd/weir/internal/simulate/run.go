@@ -24,7 +24,7 @@ type runResult struct {
 	Written, Known               int
 }
 
-var resultLine = regexp.MustCompile(`played: (\{.*\})`)
+var resultLine = regexp.MustCompile(`result: (\{.*\})`)
 
 // runSeed runs one seed in its own process. Path, arguments and environment have the same length for every seed, because
 // they affect the memory layout.

@@ -114,16 +114,16 @@ func (t *tally) report() {
 		faults += a.Did[word]
 		words = append(words, fmt.Sprintf("%s %d", word, a.Did[word]))
 	}
-	t.printf("clusters: seeds %d to %d in %v, %d failures, %d played twice with the same end\n",
+	t.printf("clusters: seeds %d to %d in %v, %d failures, %d replayed identically\n",
 		t.s.first, t.s.first+uint64(t.done)-1, time.Since(t.began).Round(time.Second), t.failures, t.twice)
 	if len(t.ages) > 0 {
 		t.printf("%d clusters were aged by %v to %v of log time before their faults, and every node of them recovered\n",
 			len(t.ages), slices.Min(t.ages), slices.Max(t.ages))
 	}
 	t.printf("%d faults and requests: %s\n", faults, strings.Join(words, ", "))
-	t.printf("%d states checked, %d verdicts asked for again, %d calls accepted at the sinks, %d refused, %d handovers, least time between two owners %v (seed %d)\n",
+	t.printf("%d states checked, %d requests retried, %d calls accepted at the sinks, %d rejected, %d handovers, least time between two owners %v (seed %d)\n",
 		a.Looks, a.Verdicts, a.Accepted, a.Refused, a.Handovers, a.Smallest, t.smallestAt)
-	t.printf("%d events took effect, %d were asked for again after that; all ran again after at most %v, everything was downstream after at most %v more\n",
+	t.printf("%d barriers written, %d repeated writes deduplicated; recovery took at most %v, and catching up at most %v more\n",
 		a.Written, a.Known, a.Calm, a.Drained)
 }
 
