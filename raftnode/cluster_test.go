@@ -89,7 +89,7 @@ func TestServers_announce_themselves_through_the_leader(t *testing.T) {
 	})
 }
 
-func TestNewCluster_without_a_configured_id_draws_one_that_all_servers_learn(t *testing.T) {
+func TestNewCluster_without_a_configured_id_generates_one_that_all_servers_learn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{Configure: func(cfg *raftnode.Config) { cfg.Cluster = "" }})
 		leader := c.Ready()
@@ -144,7 +144,7 @@ func TestLead_runs_once_per_term_and_never_twice_at_a_time(t *testing.T) {
 	})
 }
 
-func TestLead_is_ended_before_leadership_is_handed_over_at_a_planned_stop(t *testing.T) {
+func TestLead_returns_before_the_transfer_of_a_graceful_shutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var ended atomic.Bool
 		c := raftnodetest.New(t, raftnodetest.Options{Configure: func(cfg *raftnode.Config) {
@@ -160,7 +160,7 @@ func TestLead_is_ended_before_leadership_is_handed_over_at_a_planned_stop(t *tes
 	})
 }
 
-func TestGroupCommit_packs_what_waits_and_lets_ticks_pass(t *testing.T) {
+func TestGroupCommit_batches_queued_commands_and_prioritizes_ticks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var sizes []int
@@ -253,7 +253,7 @@ func TestPropose_of_more_than_one_entry_keeps_order_and_answers_each(t *testing.
 	})
 }
 
-func TestPropose_too_large_or_too_many_is_refused_before_the_log(t *testing.T) {
+func TestPropose_too_large_or_too_many_is_rejected_before_the_log(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{Servers: 1})
 		node := c.Ready().Node()
@@ -287,7 +287,7 @@ func TestRequest_gets_its_first_verdict_also_after_the_leader_was_lost(t *testin
 }
 
 // A request to an isolated leader has an unknown outcome. After a retry with the same id it has been applied exactly once.
-func TestPropose_at_a_leader_that_is_cut_off_has_an_unknown_outcome(t *testing.T) {
+func TestPropose_at_a_leader_that_is_partitioned_has_an_unknown_outcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{})
 		old := c.Ready()
@@ -305,7 +305,7 @@ func TestPropose_at_a_leader_that_is_cut_off_has_an_unknown_outcome(t *testing.T
 	})
 }
 
-func TestPropose_with_a_context_that_ends_says_whether_it_was_proposed(t *testing.T) {
+func TestPropose_with_a_context_that_ends_reports_whether_it_was_proposed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hold := make(chan struct{})
 		var holding atomic.Bool
@@ -338,7 +338,7 @@ func TestPropose_with_a_context_that_ends_says_whether_it_was_proposed(t *testin
 		view, err := node.Read(t.Context())
 		require.NoError(t, err)
 		_, there := view.Node("late")
-		require.False(t, there, "what was withdrawn must not be proposed")
+		require.False(t, there, "a withdrawn command must not be proposed")
 	})
 }
 
@@ -397,7 +397,7 @@ func TestField_B08_nothing_queued_by_an_old_leader_commits_in_another_term(t *te
 		// Re-elect the same server while its old batch is still blocked.
 		for now := next; now != old; now = c.Leader() {
 			c.Isolate(now.ID)
-			c.Eventually("a leader that hears nobody gives up", func() bool { return !now.Node().Leadership().Leading })
+			c.Eventually("an isolated leader steps down", func() bool { return !now.Node().Leadership().Leading })
 			c.Leader(now.ID)
 			c.Heal()
 		}
@@ -413,7 +413,7 @@ func TestField_B08_nothing_queued_by_an_old_leader_commits_in_another_term(t *te
 			accepted++
 		}
 		for range waiting {
-			require.ErrorIs(t, <-decided, raftnode.ErrNotLeader, "refused without a trace")
+			require.ErrorIs(t, <-decided, raftnode.ErrNotLeader, "rejected without effect")
 			if err := <-asked; err == nil {
 				accepted++
 			} else {
@@ -428,7 +428,7 @@ func TestField_B08_nothing_queued_by_an_old_leader_commits_in_another_term(t *te
 			require.NotContains(t, string(n.Name), "decided")
 			nodes++
 		}
-		require.Equal(t, accepted, nodes, "what was answered as not proposed must not be there")
+		require.Equal(t, accepted, nodes, "a command reported as not proposed was applied")
 	})
 }
 
@@ -445,7 +445,7 @@ func TestField_B08_a_proposal_that_names_its_term_is_proposed_in_that_term_only(
 }
 
 // B77, end to end: each rejection by the state machine reaches the caller with its reason.
-func TestField_B77_refusals_come_back_through_the_log(t *testing.T) {
+func TestField_B77_rejections_come_back_through_the_log(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{})
 		node := c.Ready().Node()
@@ -466,9 +466,9 @@ func TestField_B77_refusals_come_back_through_the_log(t *testing.T) {
 	})
 }
 
-// R38: a new leader with a lagging state machine serves no proposals or reads until it has applied its BeginTerm, and thus
+// A new leader with a lagging state machine serves no proposals or reads until it has applied its BeginTerm, and thus
 // all earlier entries.
-func TestReview_R38_a_new_leader_serves_nothing_before_its_state_has_caught_up(t *testing.T) {
+func TestNewLeader_serves_nothing_before_its_state_has_caught_up(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := make(chan struct{})
 		var who atomic.Pointer[fsm.ServerID]
@@ -541,8 +541,8 @@ func TestALevelThatThisVersionDoesNotUnderstandStopsTheServer(t *testing.T) {
 	})
 }
 
-// R47: an unknown command at position 5 of an entry: nothing of the entry is applied, the server stops.
-func TestReview_R47_the_whole_entry_is_decoded_before_its_first_command_is_applied(t *testing.T) {
+// An unknown command at position 5 of an entry: nothing of the entry is applied, the server stops.
+func TestApply_decodes_the_whole_entry_first(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{Servers: 1})
 		s := c.Ready()
@@ -639,7 +639,7 @@ func TestReads_that_wait_share_one_round_and_see_what_was_acknowledged(t *testin
 	})
 }
 
-func TestContact_is_lost_by_both_sides_of_a_cut_and_comes_back(t *testing.T) {
+func TestContact_is_lost_by_both_sides_of_a_partition_and_comes_back(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{Configure: func(cfg *raftnode.Config) {
 			cfg.Lead = func(ctx context.Context, _ uint64) { <-ctx.Done() }
@@ -662,7 +662,7 @@ func TestContact_is_lost_by_both_sides_of_a_cut_and_comes_back(t *testing.T) {
 		})
 		alone := c.Follower(leader.ID)
 		c.Isolate(alone.ID)
-		c.Eventually("a follower that is cut off notices", func() bool { return !inContact(alone) })
+		c.Eventually("a follower that is partitioned notices", func() bool { return !inContact(alone) })
 		require.True(t, inContact(leader))
 		c.Heal()
 		c.Eventually("it has contact again", func() bool { return inContact(alone) })
@@ -678,7 +678,7 @@ func TestContact_is_lost_by_both_sides_of_a_cut_and_comes_back(t *testing.T) {
 	})
 }
 
-func TestWatchdog_a_leader_whose_state_machine_hangs_gives_up_leadership(t *testing.T) {
+func TestWatchdog_a_leader_whose_state_machine_hangs_steps_down(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})
 		var who atomic.Pointer[fsm.ServerID]
@@ -704,12 +704,12 @@ func TestWatchdog_a_leader_whose_state_machine_hangs_gives_up_leadership(t *test
 	})
 }
 
-func TestStepDown_hands_leadership_over(t *testing.T) {
+func TestStepDown_transfers_leadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{})
 		old := c.Ready()
 		c.Settle()
-		old.Node().StepDown("the test asks for it")
+		old.Node().StepDown("requested by the test")
 		next := c.Leader(old.ID)
 		require.NoError(t, raftnode.Outcome(next.Node().Propose(t.Context(), tick())))
 		next.Node().StepDown("nothing to do for a follower")
@@ -797,7 +797,7 @@ func TestWaitApplied_returns_when_the_state_is_there(t *testing.T) {
 	})
 }
 
-func TestRun_twice_and_after_Close_is_refused(t *testing.T) {
+func TestRun_twice_and_after_Close_is_rejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{Servers: 1})
 		node := c.Ready().Node()

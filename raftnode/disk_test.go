@@ -220,12 +220,12 @@ func TestBadInput_configuration(t *testing.T) {
 			c.spoil(&cfg)
 			_, err := raftnode.Open(cfg)
 			require.ErrorContains(t, err, c.want)
-			require.NoDirExists(t, good.DataDir, "nothing was made")
+			require.NoDirExists(t, good.DataDir, "nothing was created")
 		})
 	}
 }
 
-func TestBadInput_data_folder_in_use(t *testing.T) {
+func TestBadInput_data_directory_in_use(t *testing.T) {
 	cfg := single(t)
 	s := run(t, cfg)
 	eventually(t, func() bool { return begun(s.node) })
@@ -235,7 +235,7 @@ func TestBadInput_data_folder_in_use(t *testing.T) {
 	_, err := raftnode.Open(other)
 	require.ErrorContains(t, err, cfg.DataDir)
 	require.ErrorContains(t, err, fmt.Sprintf("in use by the process with pid %d", os.Getpid()))
-	require.NoError(t, raftnode.Outcome(s.node.Propose(t.Context(), tick())), "the other one goes on")
+	require.NoError(t, raftnode.Outcome(s.node.Propose(t.Context(), tick())), "the first server keeps running")
 	require.NoError(t, s.stop(t))
 }
 
@@ -248,7 +248,7 @@ func TestBadInput_port_taken(t *testing.T) {
 	require.NoDirExists(t, cfg.DataDir)
 }
 
-func TestBadInput_folder_of_another_server_cluster_or_version(t *testing.T) {
+func TestBadInput_directory_of_another_server_cluster_or_version(t *testing.T) {
 	cfg := single(t)
 	cfg.Cluster = "red"
 	filled(t, cfg)
@@ -287,11 +287,11 @@ func TestBadInput_log_file_gone(t *testing.T) {
 
 func TestBadInput_log_file_damaged(t *testing.T) {
 	for name, spoil := range map[string]func(b []byte) []byte{
-		"no database":     func([]byte) []byte { return []byte("this is no database at all, whatever its name says") },
-		"empty pages":     func(b []byte) []byte { clear(b[2*4096:]); return b },
-		"random pages":    func(b []byte) []byte { fill(b[2*4096:]); return b },
-		"both heads gone": func(b []byte) []byte { clear(b[:2*4096]); return b },
-		"cut short":       func(b []byte) []byte { return b[:len(b)/4] },
+		"no database":             func([]byte) []byte { return []byte("this is no database at all, whatever its name says") },
+		"empty pages":             func(b []byte) []byte { clear(b[2*4096:]); return b },
+		"random pages":            func(b []byte) []byte { fill(b[2*4096:]); return b },
+		"both meta pages damaged": func(b []byte) []byte { clear(b[:2*4096]); return b },
+		"cut short":               func(b []byte) []byte { return b[:len(b)/4] },
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := single(t)
@@ -333,14 +333,14 @@ func TestBadInput_entry_damaged(t *testing.T) {
 	requireOpenFails(t, cfg, filepath.Join(cfg.DataDir, "raft.db"), fmt.Sprintf("at entry %d", index), "new id")
 }
 
-func TestBadInput_hole_in_the_log(t *testing.T) {
+func TestBadInput_gap_in_the_log(t *testing.T) {
 	cfg := single(t)
 	_, index := filled(t, cfg)
 	withLog(t, cfg, func(store *raftboltdb.BoltStore) { require.NoError(t, store.DeleteRange(index-2, index-2)) })
 	requireOpenFails(t, cfg, filepath.Join(cfg.DataDir, "raft.db"), fmt.Sprintf("at entry %d", index-2))
 }
 
-func TestBadInput_hole_between_snapshot_and_log(t *testing.T) {
+func TestBadInput_gap_between_snapshot_and_log(t *testing.T) {
 	cfg := single(t)
 	filled(t, cfg)
 	require.NoError(t, os.RemoveAll(filepath.Join(cfg.DataDir, "snapshots", snapshotOf(t, cfg))))
@@ -508,7 +508,7 @@ func TestTCP_a_wiped_server_does_not_take_part_under_its_old_id(t *testing.T) {
 	require.NoError(t, raftnode.Outcome(tr.servers[leader].node.Propose(t.Context(), tick())))
 }
 
-func TestTCP_servers_of_two_clusters_refuse_each_other(t *testing.T) {
+func TestTCP_servers_of_two_clusters_reject_each_other(t *testing.T) {
 	log := &lines{}
 	tr := newTrio(t, func(cfg *raftnode.Config) {
 		cfg.Cluster = "red"
@@ -526,7 +526,7 @@ func TestTCP_servers_of_two_clusters_refuse_each_other(t *testing.T) {
 	require.Zero(t, view.Meta().Index)
 }
 
-func TestTCP_strangers_and_silent_callers_are_cut_off(t *testing.T) {
+func TestTCP_foreign_and_silent_connections_are_closed(t *testing.T) {
 	cfg := single(t)
 	s := run(t, cfg)
 	eventually(t, func() bool { return begun(s.node) })
@@ -579,7 +579,7 @@ func TestTCP_followers_whose_disks_hang_do_not_keep_a_leader_alive(t *testing.T)
 	mu.Unlock()
 	_, err := tr.servers[leader].node.Propose(within(t, 20*time.Second), tick())
 	require.ErrorIs(t, err, raftnode.ErrUnknownOutcome)
-	require.NotErrorIs(t, err, context.DeadlineExceeded, "the leader went on")
+	require.NotErrorIs(t, err, context.DeadlineExceeded, "the leader did not step down")
 	eventually(t, func() bool { return !tr.servers[leader].node.Leadership().Leading })
 	mu.Lock()
 	clear(hanging)

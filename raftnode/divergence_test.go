@@ -334,7 +334,7 @@ func diverge(t *testing.T, wrap func(*scripted) raft.Transport) (lists map[strin
 	return lists, stray
 }
 
-func TestTrap_T1_heartbeats_beside_the_main_loop_let_states_diverge(t *testing.T) {
+func TestTrap_heartbeats_beside_the_main_loop_let_states_diverge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lists, stray := diverge(t, func(s *scripted) raft.Transport { return s })
 		t.Logf("the write at the deposed leader ended with %v; states: %v", stray, lists)
@@ -344,7 +344,7 @@ func TestTrap_T1_heartbeats_beside_the_main_loop_let_states_diverge(t *testing.T
 	})
 }
 
-func TestTrap_T1_the_serial_transport_never_diverges(t *testing.T) {
+func TestTrap_the_serial_transport_never_diverges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lists, stray := diverge(t, func(s *scripted) raft.Transport { return &transport{wire: s} })
 		require.ErrorIs(t, stray, raft.ErrNotLeader, "the deposed leader took a write")
@@ -355,7 +355,7 @@ func TestTrap_T1_the_serial_transport_never_diverges(t *testing.T) {
 }
 
 // VerifyLeader succeeds on a deposed leader, given a response to a heartbeat that was sent before the call.
-func TestTrap_T2_the_read_gate_refuses_where_VerifyLeader_passes(t *testing.T) {
+func TestTrap_the_read_gate_rejects_where_VerifyLeader_passes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := bareCluster(t, func(s *scripted) raft.Transport { return &transport{wire: s} })
 		a := nodes["A"]

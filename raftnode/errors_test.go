@@ -92,7 +92,7 @@ func librarySentinels(t *testing.T) []string {
 	return names
 }
 
-func TestClass_each_has_a_code_a_sentinel_and_an_answer_to_was_it_proposed(t *testing.T) {
+func TestClass_has_a_unique_name_and_sentinel(t *testing.T) {
 	seen := map[string]bool{}
 	for c := ClassNotLeader; c <= ClassDiskSpaceLow; c++ {
 		require.NotContains(t, c.String(), "CLASS_")
@@ -111,7 +111,7 @@ func TestClass_each_has_a_code_a_sentinel_and_an_answer_to_was_it_proposed(t *te
 }
 
 // The library returns verdicts with a nil error, so only one function may read a future's response.
-func TestField_B77_only_unwrap_looks_at_what_the_state_machine_answered(t *testing.T) {
+func TestField_B77_only_unwrap_reads_a_response(t *testing.T) {
 	files, err := filepath.Glob("*.go")
 	require.NoError(t, err)
 	found := 0
@@ -154,28 +154,28 @@ func (f fakeFuture) Response() any { return f.response }
 func (fakeFuture) Index() uint64   { return 1 }
 
 func TestField_B77_a_verdict_can_not_be_dropped(t *testing.T) {
-	refused := fsm.Verdict{Reason: fsm.OperatorExists}
+	rejected := fsm.Verdict{Reason: fsm.OperatorExists}
 	accepted := fsm.Verdict{Reason: fsm.Accepted}
 
 	for name, f := range map[string]fakeFuture{
-		"no answer at all":          {},
-		"an answer of another type": {response: []fsm.Verdict{accepted}},
-		"too few verdicts":          {response: applyResult{verdicts: []fsm.Verdict{accepted}}},
-		"a fault":                   {response: applyResult{fault: &FaultError{Cause: FaultEntry}}},
-		"the library's error":       {err: raft.ErrLeadershipLost, response: applyResult{verdicts: []fsm.Verdict{accepted, accepted}}},
+		"no response":                {},
+		"a response of another type": {response: []fsm.Verdict{accepted}},
+		"too few verdicts":           {response: applyResult{verdicts: []fsm.Verdict{accepted}}},
+		"a fault":                    {response: applyResult{fault: &FaultError{Cause: FaultEntry}}},
+		"the library's error":        {err: raft.ErrLeadershipLost, response: applyResult{verdicts: []fsm.Verdict{accepted, accepted}}},
 	} {
 		verdicts, err := unwrap(f, 2)
 		require.NotNil(t, err, name)
 		require.Equal(t, ClassUnknownOutcome, err.Class, name)
 		require.Nil(t, verdicts, name)
 	}
-	verdicts, err := unwrap(fakeFuture{response: applyResult{verdicts: []fsm.Verdict{accepted, refused}}}, 2)
+	verdicts, err := unwrap(fakeFuture{response: applyResult{verdicts: []fsm.Verdict{accepted, rejected}}}, 2)
 	require.Nil(t, err)
 
-	var rejected *RejectedError
-	require.ErrorAs(t, Outcome(verdicts, nil), &rejected)
-	require.Equal(t, 1, rejected.Position)
-	require.Equal(t, fsm.OperatorExists, rejected.Verdict.Reason)
+	var e *RejectedError
+	require.ErrorAs(t, Outcome(verdicts, nil), &e)
+	require.Equal(t, 1, e.Position)
+	require.Equal(t, fsm.OperatorExists, e.Verdict.Reason)
 	require.ErrorIs(t, Outcome([]fsm.Verdict{accepted}, ErrNotLeader), ErrNotLeader)
 	require.Error(t, Outcome(nil, nil), "no verdict is no success")
 	require.Error(t, Outcome([]fsm.Verdict{{}}, nil), "a zero verdict is no success")

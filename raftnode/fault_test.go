@@ -55,7 +55,7 @@ func endsWith(t *testing.T, c *raftnodetest.Cluster, s *raftnodetest.Server) *ra
 	return fault
 }
 
-func TestStore_that_fails_ends_the_server_and_the_others_go_on(t *testing.T) {
+func TestStore_that_fails_ends_the_server_and_the_others_continue(t *testing.T) {
 	for name, b := range map[string]*broken{
 		"log store of the leader":     {logs: func() error { return errors.New("no space left on device") }},
 		"term of a server that votes": {stable: func() error { return errors.New("no space left on device") }},
@@ -142,7 +142,7 @@ func TestStore_that_is_slow_costs_the_leader_its_term_but_ends_no_server(t *test
 
 // Raft #696: an interrupted transfer can leave the library rejecting every entry. Here a single server's state machine
 // hangs, so it can neither commit, transfer leadership nor lose it.
-func TestWatchdog_a_leader_that_can_neither_work_nor_hand_over_ends(t *testing.T) {
+func TestWatchdog_a_leader_that_can_neither_commit_nor_transfer_exits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})
 		var hanging atomic.Bool
@@ -165,8 +165,8 @@ func TestWatchdog_a_leader_that_can_neither_work_nor_hand_over_ends(t *testing.T
 	})
 }
 
-// T10: without ConfigurationStore, snapshots fail between a membership change and the next command.
-func TestTrap_T10_a_snapshot_right_after_a_change_of_members(t *testing.T) {
+// Without ConfigurationStore, snapshots fail between a membership change and the next command.
+func TestTrap_a_snapshot_right_after_a_change_of_members(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{})
 		node := c.Ready().Node()
@@ -210,8 +210,8 @@ func (n *notes) of(index uint64) []clock.Reading {
 	return slices.Clone(n.times[index])
 }
 
-// R29: append times are this process's own, taken before the entry is stored, and replaced when its index is stored again.
-func TestReview_R29_append_times_are_noted_on_every_server_and_replaced(t *testing.T) {
+// Append times are this process's own, taken before the entry is stored, and replaced when its index is stored again.
+func TestAppendTimes_are_recorded_on_every_server_and_replaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := map[fsm.ServerID]*notes{}
 		c := raftnodetest.New(t, raftnodetest.Options{Configure: func(cfg *raftnode.Config) {
@@ -242,11 +242,11 @@ func TestReview_R29_append_times_are_noted_on_every_server_and_replaced(t *testi
 		last := old.Node().Raft().LastIndex()
 		require.NoError(t, c.Crash(old.ID))
 		c.Restart(old.ID)
-		require.Contains(t, all[old.ID].learnt, last, "what is on disk at the start is learnt then")
+		require.Contains(t, all[old.ID].learnt, last, "stored entries are timestamped at startup")
 	})
 }
 
-func TestSnapshot_that_arrives_is_learnt_by_the_observer(t *testing.T) {
+func TestSnapshot_install_notifies_the_observer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := map[fsm.ServerID]*notes{}
 		c := raftnodetest.New(t, raftnodetest.Options{Configure: func(cfg *raftnode.Config) {
@@ -274,7 +274,7 @@ func TestSnapshot_that_arrives_is_learnt_by_the_observer(t *testing.T) {
 }
 
 // A one-way partition drops all responses to the leader. It must step down, and no lost entry may be acknowledged.
-func TestCluster_one_way_cuts_do_not_lose_what_was_acknowledged(t *testing.T) {
+func TestCluster_one_way_partitions_do_not_lose_what_was_acknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{})
 		old := c.Ready()

@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-func TestHashRing_remembers_the_newest_and_answers_for_gaps(t *testing.T) {
+func TestHashRing_retains_the_newest_and_covers_gaps(t *testing.T) {
 	r := newHashRing()
 	_, ok := r.at(5)
 	require.False(t, ok)

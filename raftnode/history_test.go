@@ -24,7 +24,7 @@ func asIndexError(t *testing.T, err error) *raftnode.IndexError {
 }
 
 // Every state that can be rebuilt has the hash that every server noted when it applied the entry.
-func TestStateAt_rebuilds_what_was_without_touching_what_is(t *testing.T) {
+func TestStateAt_rebuilds_a_past_state_and_leaves_the_live_one(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{Configure: func(cfg *raftnode.Config) { cfg.TrailingLogs = 10 }})
 		leader := c.Ready()
@@ -74,7 +74,7 @@ func TestStateAt_rebuilds_what_was_without_touching_what_is(t *testing.T) {
 }
 
 // A stopped server's directory yields every state and entry, and reading does not modify it.
-func TestOffline_reads_a_stopped_servers_folder_and_changes_nothing(t *testing.T) {
+func TestOffline_reads_a_stopped_servers_directory_and_changes_nothing(t *testing.T) {
 	cfg := single(t)
 	cfg.TrailingLogs = 4
 	hash, index := filled(t, cfg)
@@ -123,7 +123,7 @@ func TestOffline_reads_a_stopped_servers_folder_and_changes_nothing(t *testing.T
 	require.Empty(t, changes(before, tree(t, cfg.DataDir)))
 }
 
-func TestOffline_refuses_with_one_sentence(t *testing.T) {
+func TestOffline_rejects_unusable_directories(t *testing.T) {
 	cfg := single(t)
 	filled(t, cfg)
 	t.Run("a directory that a server has open", func(t *testing.T) {

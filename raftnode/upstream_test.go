@@ -55,9 +55,9 @@ func lateSnapshot(t *testing.T, trailing uint64) (before, after uint64, whole bo
 func TestTrap_a_late_snapshot_takes_a_follower_back(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		before, after, whole := lateSnapshot(t, 0)
-		t.Logf("the follower had applied %d entries, and stands at %d after the snapshot", before, after)
+		t.Logf("the follower had applied %d entries, and is at %d after the snapshot", before, after)
 		require.Less(t, after, before, "the library refuses older snapshots now: MinTrailingLogs may go")
-		require.False(t, whole, "without the entries behind it the follower can never go on")
+		require.False(t, whole, "without the entries behind it the follower can never catch up")
 	})
 }
 
@@ -66,7 +66,7 @@ func TestTrap_a_late_snapshot_takes_a_follower_back(t *testing.T) {
 func TestTrap_a_late_snapshot_costs_nothing_with_enough_of_the_log(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		before, after, whole := lateSnapshot(t, MinTrailingLogs)
-		t.Logf("the follower had applied %d entries, and stands at %d after the snapshot", before, after)
+		t.Logf("the follower had applied %d entries, and is at %d after the snapshot", before, after)
 		require.True(t, whole, "the follower's log has a hole behind the snapshot")
 	})
 }

@@ -54,7 +54,7 @@ func TestAClientFindsTheLeaderThroughAnyServer(t *testing.T) {
 	})
 }
 
-func TestAClientGetsOverAServerThatAcceptsAndNeverAnswers(t *testing.T) {
+func TestClientFailsOverFromAnUnresponsiveServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 3)
 		c.Log.Seed(t)
@@ -68,12 +68,12 @@ func TestAClientGetsOverAServerThatAcceptsAndNeverAnswers(t *testing.T) {
 		start = time.Now()
 		_, err = cl.AdmitOperator(within(t, 5*time.Second), add(2, "n1"))
 		require.NoError(t, err)
-		require.Less(t, time.Since(start), 100*time.Millisecond, "it is not asked first again")
+		require.Less(t, time.Since(start), 100*time.Millisecond, "the unresponsive server is no longer tried first")
 	})
 }
 
 // A paused leader keeps its connections open, so calls on an established connection must end at the attempt timeout.
-func TestAClientGetsOverALeaderThatStandsStill(t *testing.T) {
+func TestClientFailsOverFromAStalledLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 3)
 		c.Log.Seed(t)
@@ -96,7 +96,7 @@ func TestAClientGetsOverALeaderThatStandsStill(t *testing.T) {
 	})
 }
 
-func TestAClientGetsOverServersThatAreGone(t *testing.T) {
+func TestClientFailsOverFromUnreachableServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 3)
 		c.Log.Seed(t)
@@ -151,7 +151,7 @@ func TestACallWithoutADeadlineEnds(t *testing.T) {
 	})
 }
 
-func TestAReadThatNobodyAnswersIsNotUnknown(t *testing.T) {
+func TestReadTimeoutIsNotAnUnknownOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)
 		c.Mute("s1", true)
@@ -176,7 +176,7 @@ func TestACallThatIsCancelledEndsAtOnce(t *testing.T) {
 	})
 }
 
-func TestWhatCannotBeSentIsInvalid(t *testing.T) {
+func TestUnencodableRequestIsInvalid(t *testing.T) {
 	c := apitest.New(t, 1)
 	_, err := c.Client().PauseChangefeed(within(t, 20*time.Second), "not utf-8: \xff")
 	e := asError(t, err)
@@ -184,7 +184,7 @@ func TestWhatCannotBeSentIsInvalid(t *testing.T) {
 	require.Equal(t, 2, e.ExitCode())
 }
 
-func TestAConfigurationSaysWhatIsWrong(t *testing.T) {
+func TestInvalidConfigIsRejected(t *testing.T) {
 	for want, config := range map[string]client.Config{
 		"no server address":    {},
 		"is not HOST:PORT":     {Addresses: []string{"localhost"}},
@@ -227,7 +227,7 @@ func registration() session.Registration {
 
 // A Register response is lost and the call times out. The retry must not be rejected because of the incarnation that the
 // first request created.
-func TestARegistrationWithAnUnknownOutcomeIsAskedForAgainUnderItsName(t *testing.T) {
+func TestRegistrationWithAnUnknownOutcomeIsRetriedUnderItsID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)
 		c.Server("s1").SetHooks(apitest.Hooks{After: func(ctx context.Context, _ []fsm.Proposal) error {
@@ -244,7 +244,7 @@ func TestARegistrationWithAnUnknownOutcomeIsAskedForAgainUnderItsName(t *testing
 		require.Equal(t, n.Incarnation, r.Incarnation)
 
 		_, err = d.Register(within(t, time.Second), registration())
-		require.Equal(t, "NODE_LIVE", asError(t, err).Reason, "what is known is a new request")
+		require.Equal(t, "NODE_LIVE", asError(t, err).Reason, "after a known outcome, the next attempt is a new request")
 	})
 }
 
@@ -266,7 +266,7 @@ func TestANodeFindsTheLeaderForItsSession(t *testing.T) {
 	})
 }
 
-func TestAnOpeningEndsInTimeAndSaysWhy(t *testing.T) {
+func TestOpeningASessionTimesOutWithAReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)
 		hello := session.Hello{Cluster: "other", Node: "n1", Incarnation: 1, Protocol: 1}
@@ -287,7 +287,7 @@ func TestAnOpeningEndsInTimeAndSaysWhy(t *testing.T) {
 }
 
 // Open times out during its attempt at an unresponsive server. The next Open must start with another server.
-func TestAnOpeningThatMetAHungServerSucceedsTheNextTime(t *testing.T) {
+func TestNextSessionSkipsAHungServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)
 		c.Lead("s2")

@@ -221,14 +221,14 @@ func TestEveryErrorOfTheAPISurvivesTheWire(t *testing.T) {
 			require.Equal(t, uint64(4), e.Number("want"))
 			require.Equal(t, row.retry, e.RetryAfter() > 0)
 			_, err = strconv.ParseUint(e.Facts["log_time_ms"], 10, 64)
-			require.True(t, err == nil || e.Facts["log_time_ms"] == "", "an error tells the log time too")
+			require.True(t, err == nil || e.Facts["log_time_ms"] == "", "an error includes the log time")
 		})
 	}
 	// The table above is complete: the next value is not a valid kind.
 	require.Contains(t, (&server.Error{Kind: server.TransferFailed + 1}).Error(), "unknown kind")
 }
 
-func TestAnErrorThatNobodyClassifiedIsUnknownForAChangeAndAFaultForARead(t *testing.T) {
+func TestUnclassifiedErrorIsUnknownForAMutationAndInternalForARead(t *testing.T) {
 	c := apitest.New(t, 1)
 	broken := errors.New("disk on fire")
 	c.Server("s1").SetHooks(apitest.Hooks{
@@ -256,7 +256,7 @@ func TestAReadIsNeverAnUnknownOutcome(t *testing.T) {
 	})
 }
 
-func TestARefusedRegistrationSaysWhenTheNameIsFree(t *testing.T) {
+func TestRejectedRegistrationCarriesARetryDelay(t *testing.T) {
 	c := apitest.New(t, 1, func(config *server.Config) {
 		config.TimeLeft = func(inc fsm.Incarnation) (time.Duration, bool) { return 1800 * time.Millisecond, inc == 7<<36+1 }
 	})
@@ -272,7 +272,7 @@ func TestARefusedRegistrationSaysWhenTheNameIsFree(t *testing.T) {
 	require.Contains(t, st.Message(), "1.8s")
 }
 
-func TestAConfigurationSaysWhatIsMissing(t *testing.T) {
+func TestIncompleteConfigNamesTheMissingField(t *testing.T) {
 	_, err := server.New(server.Config{})
 	require.ErrorContains(t, err, "ID is not set")
 	_, err = server.New(server.Config{ID: "s1"})

@@ -60,10 +60,10 @@ func rejectedCalls() []rejectedCall {
 		}
 	}
 	return []rejectedCall{
-		{name: "add what is owned", reason: "ALREADY_OWNED", code: codes.AlreadyExists, exit: 3, call: admit(admitSpec(kindAdd, 1, "", "n2", 0))},
-		{name: "move what is in a slot", reason: "OPERATOR_EXISTS", code: codes.AlreadyExists, exit: 3, call: admit(admitSpec(kindMove, 2, "n1", "n2", 0))},
+		{name: "add a placed dispatcher", reason: "ALREADY_OWNED", code: codes.AlreadyExists, exit: 3, call: admit(admitSpec(kindAdd, 1, "", "n2", 0))},
+		{name: "move a dispatcher that has an operator", reason: "OPERATOR_EXISTS", code: codes.AlreadyExists, exit: 3, call: admit(admitSpec(kindMove, 2, "n1", "n2", 0))},
 		{name: "move from a node that is not the owner", reason: "NOT_OWNER", code: codes.Aborted, exit: 3, call: admit(admitSpec(kindMove, 1, "n2", "n1", 0))},
-		{name: "move to where it is", reason: "SAME_NODE", code: codes.FailedPrecondition, exit: 3, call: admit(admitSpec(kindMove, 1, "n1", "n1", 0))},
+		{name: "move to the current owner", reason: "SAME_NODE", code: codes.FailedPrecondition, exit: 3, call: admit(admitSpec(kindMove, 1, "n1", "n1", 0))},
 		{name: "another epoch", reason: "EPOCH_MISMATCH", code: codes.Aborted, exit: 3, call: admit(admitSpec(kindMove, 1, "n1", "n2", 5))},
 		{name: "unknown dispatcher", reason: "UNKNOWN_DISPATCHER", code: codes.NotFound, exit: 3, call: admit(admitSpec(kindRemove, 99, "", "", 0))},
 		{name: "unknown node", reason: "UNKNOWN_NODE", code: codes.NotFound, exit: 3, call: admit(admitSpec(kindAdd, 3, "", "nowhere", 0))},
@@ -82,17 +82,17 @@ func rejectedCalls() []rejectedCall {
 		{name: "pause nothing", reason: "UNKNOWN_CHANGEFEED", code: codes.NotFound, exit: 3, call: ofHeader(func(ctx context.Context, c *client.Client) (*weirv1.ResponseHeader, error) {
 			return c.PauseChangefeed(ctx, "nothing")
 		})},
-		{name: "resume what runs", reason: "CHANGEFEED_NOT_PAUSED", code: codes.FailedPrecondition, exit: 3, call: ofHeader(func(ctx context.Context, c *client.Client) (*weirv1.ResponseHeader, error) {
+		{name: "resume a running changefeed", reason: "CHANGEFEED_NOT_PAUSED", code: codes.FailedPrecondition, exit: 3, call: ofHeader(func(ctx context.Context, c *client.Client) (*weirv1.ResponseHeader, error) {
 			return c.ResumeChangefeed(ctx, "feed")
 		})},
 		{name: "remove nothing", reason: "UNKNOWN_CHANGEFEED", code: codes.NotFound, exit: 3, call: ofHeader(func(ctx context.Context, c *client.Client) (*weirv1.ResponseHeader, error) {
 			return c.RemoveChangefeed(ctx, "nothing")
 		})},
-		{name: "add a table that is there", reason: "TABLE_EXISTS", code: codes.AlreadyExists, exit: 3, call: func(ctx context.Context, c *client.Client) error {
+		{name: "add an existing table", reason: "TABLE_EXISTS", code: codes.AlreadyExists, exit: 3, call: func(ctx context.Context, c *client.Client) error {
 			_, err := c.AddTables(ctx, &weirv1.AddTablesRequest{Changefeed: "feed", Tables: []*weirv1.TableSpec{{Name: "u"}}})
 			return err
 		}},
-		{name: "drop a table that is not there", reason: "UNKNOWN_TABLE", code: codes.NotFound, exit: 3, call: func(ctx context.Context, c *client.Client) error {
+		{name: "drop an unknown table", reason: "UNKNOWN_TABLE", code: codes.NotFound, exit: 3, call: func(ctx context.Context, c *client.Client) error {
 			_, err := c.DropTables(ctx, &weirv1.DropTablesRequest{Changefeed: "feed", Tables: []*weirv1.TableRef{{Name: "w"}}})
 			return err
 		}},
@@ -140,7 +140,7 @@ func seedRejections(t *testing.T, c *apitest.Cluster) {
 
 // B77: a handler reported success for a rejected command. Every mutation is rejected through the leader and through a
 // follower. The caller must get the status code, reason and exit code, and the state must not change.
-func TestField_B77_EveryRefusalReachesTheCallerAndChangesNothing(t *testing.T) {
+func TestField_B77_EveryRejectionReachesTheCallerAndChangesNothing(t *testing.T) {
 	c := apitest.New(t, 2)
 	seedRejections(t, c)
 	for _, via := range []fsm.ServerID{"s1", "s2"} {
@@ -165,13 +165,13 @@ func TestField_B77_EveryRefusalReachesTheCallerAndChangesNothing(t *testing.T) {
 					require.Equal(t, r.code, st.Code())
 					require.NotEmpty(t, e.Message)
 				}
-				require.Equal(t, before, c.Log.World(), "a refusal changes nothing")
+				require.Equal(t, before, c.Log.World(), "a rejection changes nothing")
 			})
 		}
 	}
 }
 
-func TestField_B77_ARefusalNamesTheWinner(t *testing.T) {
+func TestField_B77_ARejectionNamesTheWinner(t *testing.T) {
 	c := apitest.New(t, 1)
 	seedRejections(t, c)
 	d2, _ := c.Log.View().Dispatcher(2)
@@ -204,7 +204,7 @@ func TestField_B77_ABatchHasAVerdictForEachItem(t *testing.T) {
 
 // A large batch spans several entries. If the leader fails after the first, the outcome is unknown, and a retry with the
 // same id returns the cached verdicts of the decided items.
-func TestABatchThatIsCutOffCanBeRepeated(t *testing.T) {
+func TestInterruptedBatchCanBeRetried(t *testing.T) {
 	c := apitest.New(t, 1)
 	c.Log.Seed(t)
 	keys := make([]string, 0, 299)
@@ -225,7 +225,7 @@ func TestABatchThatIsCutOffCanBeRepeated(t *testing.T) {
 	}})
 	_, err := weirv1.NewOperatorsClient(c.Conn("s1")).AdmitBatch(within(t, 20*time.Second), req)
 	_, info, _, _ := details(t, err)
-	require.Equal(t, "OUTCOME_UNKNOWN", info.GetReason(), "a part was decided: this must not be called not proposed")
+	require.Equal(t, "OUTCOME_UNKNOWN", info.GetReason(), "a partly decided batch has an unknown outcome")
 	require.Equal(t, 256, c.Log.View().OperatorCount())
 
 	resp, err := c.Client().AdmitBatch(within(t, 20*time.Second), req)

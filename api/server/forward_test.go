@@ -43,7 +43,7 @@ func TestField_B79_TwoServersThatNameEachOtherDoNotLoop(t *testing.T) {
 	})
 }
 
-func TestField_B79_WithoutALeaderTheClientEndsInTimeAndSaysWhy(t *testing.T) {
+func TestField_B79_CallWithoutALeaderTimesOutWithAReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 3)
 		c.NoLeader()
@@ -74,7 +74,7 @@ func TestField_B79_ALeaderWhoseAddressHasChangedIsFound(t *testing.T) {
 	})
 }
 
-func TestAForwardedRequestKeepsIDDeadlineAndAnswer(t *testing.T) {
+func TestForwardingPreservesIDDeadlineAndResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)
 		c.Log.Seed(t)
@@ -91,14 +91,14 @@ func TestAForwardedRequestKeepsIDDeadlineAndAnswer(t *testing.T) {
 			&weirv1.PauseChangefeedRequest{Header: &weirv1.RequestHeader{RequestId: "mine", By: "me"}, Name: "feed"})
 		require.NoError(t, err)
 		require.Equal(t, "s1", resp.GetHeader().GetServer())
-		require.InDelta(t, 0.7, left.Seconds(), 0.05, "the deadline travels")
+		require.InDelta(t, 0.7, left.Seconds(), 0.05, "the deadline is propagated")
 		require.Equal(t, fsm.RequestID("mine"), seen[0].Request)
 		require.Equal(t, "me", seen[0].By)
 		require.Zero(t, seen[0].Term, "the term is stamped by the server that calls Raft, not here")
 
 		_, err = conn.PauseChangefeed(within(t, time.Second), &weirv1.PauseChangefeedRequest{Header: header("other"), Name: "feed"})
 		_, info, _, _ := details(t, err)
-		require.Equal(t, "CHANGEFEED_PAUSED", info.GetReason(), "the leader's answer comes back as it is")
+		require.Equal(t, "CHANGEFEED_PAUSED", info.GetReason(), "the leader's response is relayed unchanged")
 		require.Equal(t, "s1", info.GetMetadata()["server"])
 	})
 }
@@ -120,7 +120,7 @@ func TestALeaderThatIsLostWhileItHasAForwardedRequestLeavesItUnknown(t *testing.
 	})
 }
 
-func TestStaleReadsAreAnsweredByTheServerThatIsAsked(t *testing.T) {
+func TestStaleReadsAreServedLocally(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)
 		c.Server("s2").Freeze()
@@ -142,11 +142,11 @@ func TestStaleReadsAreAnsweredByTheServerThatIsAsked(t *testing.T) {
 
 		stale.MinIndex = c.Log.View().Meta().Index
 		_, err = nodes.ListNodes(within(t, time.Second), &weirv1.ListNodesRequest{Read: stale})
-		require.Error(t, err, "a stale state below the index that was asked for is no answer")
+		require.Error(t, err, "a stale read must reach min_index")
 	})
 }
 
-func TestAReadWaitsForTheIndexThatItAsksFor(t *testing.T) {
+func TestReadWaitsForMinIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)
 		next := c.Log.View().Meta().Index + 1

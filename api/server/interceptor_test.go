@@ -25,7 +25,7 @@ func healthOf(t *testing.T, c *apitest.Cluster, id fsm.ServerID, service string)
 	return resp.GetStatus() == healthv1.HealthCheckResponse_SERVING
 }
 
-func TestAServerWithoutContactAnswersStaleReadsAlone(t *testing.T) {
+func TestServerWithoutContactServesOnlyStaleReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)
 		c.Log.Seed(t)
@@ -34,7 +34,7 @@ func TestAServerWithoutContactAnswersStaleReadsAlone(t *testing.T) {
 			time.Sleep(time.Second)
 			require.False(t, healthOf(t, c, id, server.HealthReady))
 			require.False(t, healthOf(t, c, id, server.HealthLeader))
-			require.True(t, healthOf(t, c, id, ""), "the process lives")
+			require.True(t, healthOf(t, c, id, ""), "the process is alive")
 
 			conn := c.Conn(id)
 			nodes := weirv1.NewNodesClient(conn)
@@ -100,7 +100,7 @@ func TestReflectionListsTheServices(t *testing.T) {
 	require.NoError(t, stream.CloseSend())
 }
 
-func TestRequestsThatMayNotBecomeCommandsAreRefusedBeforeAnybodyIsAsked(t *testing.T) {
+func TestMalformedRequestsAreNotProposed(t *testing.T) {
 	c := apitest.New(t, 2)
 	c.Log.Seed(t)
 	huge := strings.Repeat("k", 300<<10)
@@ -184,7 +184,7 @@ func TestAGoodbyeMayBeLargerThanACommand(t *testing.T) {
 	require.Equal(t, fsm.NodeStatusGone, n.Status)
 }
 
-func TestAServerThatStopsEndsWaitsAndSessionsAndRefusesTheRest(t *testing.T) {
+func TestShutdownEndsWaitsAndSessionsAndRejectsNewCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)
 		c.Log.Seed(t)
@@ -207,7 +207,7 @@ func TestAServerThatStopsEndsWaitsAndSessionsAndRefusesTheRest(t *testing.T) {
 		synctest.Wait()
 		start := time.Now()
 		require.NoError(t, c.Stop("s1"))
-		require.Less(t, time.Since(start), time.Second, "nothing has to be broken off")
+		require.Less(t, time.Since(start), time.Second, "no call had to be aborted")
 		_, info, _, _ := details(t, <-waited)
 		require.Equal(t, "SHUTTING_DOWN", info.GetReason())
 		require.Error(t, <-served)

@@ -70,13 +70,13 @@ func TestAListWithManyGapsStillEnds(t *testing.T) {
 		&weirv1.ListDispatchersRequest{Changefeed: "feed", Table: "many", Phase: weirv1.Phase_PHASE_RUNNING})
 	require.NoError(t, err)
 	require.Empty(t, first.GetDispatchers())
-	require.NotEmpty(t, first.GetNextPageToken(), "a page ends when it has looked at enough")
+	require.NotEmpty(t, first.GetNextPageToken(), "a page ends at the scan limit")
 	c.Log.MustApply(t, &fsm.DropTables{Changefeed: "feed", Tables: []fsm.TableRef{{Name: "many"}}})
 	c.Log.MustApply(t, &fsm.AddTables{Changefeed: "feed", Tables: []fsm.TableSpec{{Name: "late"}}})
 	require.Equal(t, []uint64{1, 2, 3, 4, 5, 6, 1_008}, collect(t, c.Client(), &weirv1.ListDispatchersRequest{}))
 }
 
-func TestFiltersThatNameNothingAreRefused(t *testing.T) {
+func TestInvalidFiltersAreRejected(t *testing.T) {
 	c := apitest.New(t, 1)
 	c.Log.Seed(t)
 	cl := c.Client()
@@ -133,7 +133,7 @@ func TestADispatcherShowsOwnerProgressAndWhatHoldsIt(t *testing.T) {
 	require.True(t, d.GetProgress().GetIdle())
 	other, err := cl.Dispatcher(within(t, 20*time.Second), 5, nil)
 	require.NoError(t, err)
-	require.Nil(t, other.GetProgress(), "what was heard of another epoch says nothing about this placement")
+	require.Nil(t, other.GetProgress(), "progress of another epoch is ignored")
 
 	removal := c.Log.MustApply(t, &fsm.DropTables{Changefeed: "feed", Tables: []fsm.TableRef{{Name: "t"}}})
 	require.True(t, removal.OK())
@@ -178,7 +178,7 @@ func TestHistoryShowsEndedPlacementsAndThePresentOne(t *testing.T) {
 	h, err = cl.History(within(t, 20*time.Second), 5, nil)
 	require.NoError(t, err)
 	require.Nil(t, h.GetDispatcher(), "it is gone")
-	require.Len(t, h.GetRecords(), 2, "what it was remains")
+	require.Len(t, h.GetRecords(), 2, "its history is retained")
 	_, err = cl.History(within(t, 20*time.Second), 999, nil)
 	require.Equal(t, "UNKNOWN_DISPATCHER", asError(t, err).Reason)
 }
@@ -272,7 +272,7 @@ func TestChangefeedsTablesAndNodesAreListedPageByPage(t *testing.T) {
 }
 
 // The DropTables and AddTables responses delimit the changes that a re-added table has missed.
-func TestDroppedAndAddedTablesTellTheirPositions(t *testing.T) {
+func TestAddAndDropTablesReturnPositions(t *testing.T) {
 	c := apitest.New(t, 1)
 	c.Log.MustApply(t, &fsm.CreateChangefeed{
 		Name: "feed", Source: "s", Sink: "k", SinkFenced: true, Start: fsm.At(30), Tables: []fsm.TableSpec{{Name: "t"}},

@@ -80,14 +80,14 @@ func TestASessionCarriesMessagesBothWays(t *testing.T) {
 	})
 }
 
-func TestASessionIsRefusedByWhoeverMayNotServeIt(t *testing.T) {
+func TestOnlyTheLeaderAcceptsSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)
 		stream := open(t, c, "s2")
 		send(t, stream, session.FromNode{Hello: new(hello())})
 		closed := recvClose(t, stream)
 		require.Equal(t, "NOT_LEADER", closed.GetReason())
-		require.Equal(t, apitest.Address("s1"), closed.GetLeader(), "it is not forwarded: the node is told where to go")
+		require.Equal(t, apitest.Address("s1"), closed.GetLeader(), "the node gets a leader hint")
 
 		stream = open(t, c, "s1")
 		other := hello()
@@ -104,7 +104,7 @@ func TestASessionIsRefusedByWhoeverMayNotServeIt(t *testing.T) {
 	})
 }
 
-func TestASessionMustSayWhoIsThere(t *testing.T) {
+func TestSessionMustStartWithHello(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)
 		stream := open(t, c, "s1")
@@ -122,7 +122,7 @@ func TestASessionMustSayWhoIsThere(t *testing.T) {
 		send(t, stream, session.FromNode{Hello: new(hello())})
 		require.NoError(t, stream.Send(&weirv1.SessionRequest{}))
 		_, err = stream.Recv()
-		require.Equal(t, codes.InvalidArgument, status.Code(err), "a message that makes no sense ends the session")
+		require.Equal(t, codes.InvalidArgument, status.Code(err), "a malformed message ends the session")
 	})
 }
 
@@ -170,7 +170,7 @@ func TestASessionEndsWithItsTerm(t *testing.T) {
 	}
 }
 
-func TestRegisterAnswersWithTheRecordedLeaseAndThePeriods(t *testing.T) {
+func TestRegisterReturnsTheLeaseAndIntervals(t *testing.T) {
 	c := apitest.New(t, 2)
 	r, err := c.Client("s2").NodeDialer().Register(within(t, 20*time.Second), session.Registration{
 		Node: "n9", LeaseMS: 1500, ClockClass: 1, Protocol: 1,
@@ -182,7 +182,7 @@ func TestRegisterAnswersWithTheRecordedLeaseAndThePeriods(t *testing.T) {
 	}, r)
 }
 
-func TestANodeOfAnotherClusterOrALaterLifeIsRefused(t *testing.T) {
+func TestNodeOfAnotherClusterOrNewerGenerationIsRejected(t *testing.T) {
 	c := apitest.New(t, 1)
 	before := c.Log.World()
 	dialer := c.Client().NodeDialer()
@@ -195,7 +195,7 @@ func TestANodeOfAnotherClusterOrALaterLifeIsRefused(t *testing.T) {
 	require.Equal(t, before, c.Log.World())
 }
 
-func TestARegistrationWhileTheClusterHasNotBegunIsNotProposed(t *testing.T) {
+func TestRegistrationBeforeBootstrapIsNotProposed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)
 		c.Server("s1").SetHooks(apitest.Hooks{Verdict: func(fsm.Verdict) fsm.Verdict { return fsm.Verdict{Reason: fsm.NotBootstrapped} }})

@@ -41,7 +41,7 @@ func TestStatusComparesTheStateHashesOfAllMembers(t *testing.T) {
 	})
 }
 
-func TestStatusSaysWhichMemberDoesNotAnswer(t *testing.T) {
+func TestStatusReportsUnreachableMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 3)
 		c.Down("s2", true)
@@ -61,7 +61,7 @@ func TestStatusSaysWhichMemberDoesNotAnswer(t *testing.T) {
 	})
 }
 
-func TestAServerTellsItsOwnHashAlone(t *testing.T) {
+func TestHashAtIsServedLocally(t *testing.T) {
 	c := apitest.New(t, 2)
 	cl := c.Client()
 	index := c.Log.View().Meta().Index

@@ -31,7 +31,7 @@ func TestAWaitEndsWithTheOperator(t *testing.T) {
 	})
 }
 
-func TestAWaitThatIsOverShowsWhatTheOperatorWaitsFor(t *testing.T) {
+func TestWaitTimeoutReportsWhatBlocksTheOperator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)
 		c.Log.Seed(t)
@@ -53,7 +53,7 @@ func TestAWaitThatIsOverShowsWhatTheOperatorWaitsFor(t *testing.T) {
 	})
 }
 
-func TestAWaitAtAServerThatLosesContactGoesOnElsewhere(t *testing.T) {
+func TestWaitFailsOverWhenItsServerLosesContact(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)
 		c.Log.Seed(t)

@@ -132,7 +132,7 @@ func TestChildrenDieWithDev(t *testing.T) {
 }
 
 // A signal shuts everything down gracefully, with exit code 0.
-func TestPlannedStop(t *testing.T) {
+func TestDevShutsDownGracefully(t *testing.T) {
 	cmd, out, pids := startDev(t)
 	require.NoError(t, cmd.Process.Signal(syscall.SIGINT))
 	require.NoError(t, cmd.Wait(), out.String())
@@ -141,7 +141,7 @@ func TestPlannedStop(t *testing.T) {
 }
 
 // A paused agent is killed, because it might hold a SQLite lock.
-func TestStandingStill(t *testing.T) {
+func TestDevKillsAStalledAgent(t *testing.T) {
 	cmd, out, pids := startDev(t)
 	agent := pids[1]
 	require.NoError(t, syscall.Kill(agent, syscall.SIGSTOP))
@@ -153,7 +153,7 @@ func TestStandingStill(t *testing.T) {
 }
 
 // A child stops on EOF of its standard input, which works on every platform.
-func TestPipeEnds(t *testing.T) {
+func TestAgentStopsWhenItsParentExits(t *testing.T) {
 	out := newOutput()
 	cmd := program(t, out, "agent", "--stop-on-stdin-eof", "--node", "n1", "--data", t.TempDir(), "--servers", "127.0.0.1:1", "--stop-timeout", "1s")
 	in, err := cmd.StdinPipe()

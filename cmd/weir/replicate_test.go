@@ -295,7 +295,7 @@ func (r *replication) isStopped(t *testing.T) {
 		require.Equal(t, r.stopped[i].GetPhaseAt(), one.GetPhaseAt(), one)
 		require.Equal(t, show.Position(r.stopped[i].GetPosition()), show.Position(one.GetPosition()), one)
 		if one.GetTrigger() || one.GetTable() == "prices" {
-			require.False(t, rows(0x1200).Less(show.ToPosition(one.GetPosition())), "it went past the event: %s", one)
+			require.False(t, rows(0x1200).Less(show.ToPosition(one.GetPosition())), "it passed the barrier: %s", one)
 		}
 	}
 }
@@ -340,14 +340,14 @@ func (r *replication) move(t *testing.T) {
 func (r *replication) killWriter(t *testing.T) {
 	t.Helper()
 	node := ""
-	wait(t, "nobody writes the events", func(ctx context.Context) string {
+	wait(t, "the trigger is not running", func(ctx context.Context) string {
 		all, err := r.dispatchers(ctx, mainFeed)
 		if err != nil {
 			return err.Error()
 		}
 		at := slices.IndexFunc(all, (*weirv1.Dispatcher).GetTrigger)
 		if at < 0 || all[at].GetNode() == "" {
-			return "the trigger is nowhere"
+			return "the trigger is absent"
 		}
 		node = all[at].GetNode()
 		return ""

@@ -21,7 +21,7 @@ func row(ts uint64) dispatcher.Batch {
 
 // Both sinks resume at the previous owner's position and write only under the lease. The fenced sink also rejects the
 // previous owner.
-func TestTheNextOwnerGoesOnWhereTheLastOneStopped(t *testing.T) {
+func TestNextOwnerResumesAtTheLastPosition(t *testing.T) {
 	dir := t.TempDir()
 	for _, uri := range []string{"lines:" + filepath.Join(dir, "log"), "cells:" + filepath.Join(dir, "cells")} {
 		sink, err := sinkOf(uri)
@@ -32,7 +32,7 @@ func TestTheNextOwnerGoesOnWhereTheLastOneStopped(t *testing.T) {
 		_, err = old.Claim(t.Context(), dispatcher.Token{Epoch: 1, Claim: 1}, fsm.Position{}, yes)
 		require.NoError(t, err)
 		require.NoError(t, old.Write(t.Context(), row(5), yes))
-		over := errors.New("the lease is over")
+		over := errors.New("the lease has expired")
 		require.ErrorIs(t, old.Write(t.Context(), row(6), func() error { return over }), over)
 
 		next, err := sink.Open(t.Context(), spec)

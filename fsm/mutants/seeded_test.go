@@ -63,7 +63,7 @@ func replicaBugs() []seededBug {
 					"(*Error)(nil); err != nil {",
 			},
 			workload: "concurrent reads and writes", fault: "delayed responses reach a deposed leader",
-			show: byCluster(replicas, "TestTrap_T2_the_read_gate_refuses_where_VerifyLeader_passes"),
+			show: byCluster(replicas, "TestTrap_the_read_gate_rejects_where_VerifyLeader_passes"),
 		},
 		{
 			mutant: mutant{
@@ -83,7 +83,7 @@ func replicaBugs() []seededBug {
 				new:  "c.recordError(contextError(ctx, ClassOverloaded, \"timed out waiting for the entry to commit\"))",
 			},
 			workload: "commands", fault: "the caller cancels while the entry is in flight",
-			show: byCluster(replicas, "TestPropose_with_a_context_that_ends_says_whether_it_was_proposed"),
+			show: byCluster(replicas, "TestPropose_with_a_context_that_ends_reports_whether_it_was_proposed"),
 		},
 		{
 			mutant: mutant{
@@ -93,7 +93,7 @@ func replicaBugs() []seededBug {
 				new:  "age > limit && l.current.Load() == nil",
 			},
 			workload: "commands", fault: "the leader's state machine hangs",
-			show: byCluster(replicas, "TestWatchdog_a_leader_whose_state_machine_hangs_gives_up_leadership"),
+			show: byCluster(replicas, "TestWatchdog_a_leader_whose_state_machine_hangs_steps_down"),
 		},
 		{
 			mutant: mutant{
@@ -103,7 +103,7 @@ func replicaBugs() []seededBug {
 				new:  "_ = err\n\t\tg.observe(",
 			},
 			workload: "commands", fault: "the disk is full",
-			show: byCluster(replicas, "TestStore_that_fails_ends_the_server_and_the_others_go_on"),
+			show: byCluster(replicas, "TestStore_that_fails_ends_the_server_and_the_others_continue"),
 		},
 		{
 			mutant: mutant{
@@ -134,7 +134,7 @@ func replicaBugs() []seededBug {
 				new:  "err := tctx.Err()",
 			},
 			workload: "reads and commands", fault: "a leader is elected that has not applied what is committed",
-			show: byCluster(replicas, "TestReview_R38_a_new_leader_serves_nothing_before_its_state_has_caught_up"),
+			show: byCluster(replicas, "TestNewLeader_serves_nothing_before_its_state_has_caught_up"),
 		},
 		{
 			mutant: mutant{
@@ -144,7 +144,7 @@ func replicaBugs() []seededBug {
 				new:  "return true, age",
 			},
 			workload: "reads, sessions", fault: "a server is partitioned",
-			show: byCluster(replicas, "TestContact_is_lost_by_both_sides_of_a_cut_and_comes_back"),
+			show: byCluster(replicas, "TestContact_is_lost_by_both_sides_of_a_partition_and_comes_back"),
 		},
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-var update = flag.Bool("update", false, "write the golden file anew")
+var update = flag.Bool("update", false, "rewrite the golden file")
 
 // TestGoldenMessages pins the encoding of every session message. Nodes and servers of different versions interoperate, so
 // field numbers and meanings must not change.

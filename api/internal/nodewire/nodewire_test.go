@@ -151,7 +151,7 @@ func TestEveryPositionSurvivesTheWire(t *testing.T) {
 	require.Equal(t, fsm.Position{}, none)
 }
 
-func TestMessagesThatMakeNoSenseAreRefused(t *testing.T) {
+func TestMalformedMessagesAreRejected(t *testing.T) {
 	_, err := FromNode(session.FromNode{})
 	require.Error(t, err)
 	_, err = FromLeader(session.FromLeader{})
@@ -171,9 +171,9 @@ func TestMessagesThatMakeNoSenseAreRefused(t *testing.T) {
 		})
 	}
 	for name, order := range map[string]*weirv1.Order{
-		"no kind":       {Dispatcher: 1},
-		"unknown kind":  {Kind: 7},
-		"start of what": {Kind: weirv1.OrderKind_ORDER_KIND_START, Dispatcher: 1},
+		"no kind":                  {Dispatcher: 1},
+		"unknown kind":             {Kind: 7},
+		"start order without work": {Kind: weirv1.OrderKind_ORDER_KIND_START, Dispatcher: 1},
 	} {
 		t.Run("order with "+name, func(t *testing.T) {
 			_, err := ToLeader(&weirv1.SessionResponse{Message: &weirv1.SessionResponse_Orders{Orders: &weirv1.Orders{
@@ -188,7 +188,7 @@ func TestMessagesThatMakeNoSenseAreRefused(t *testing.T) {
 		"unknown stage":     {Message: barrierReport(&weirv1.BarrierReport{What: 1, Key: &weirv1.BarrierKey{At: &weirv1.Position{Stage: 9}}})},
 		"unknown earlier":   {Message: barrierReport(&weirv1.BarrierReport{What: 1, Earlier: &weirv1.Position{Stage: 9}})},
 		"unknown influence": {Message: barrierReport(&weirv1.BarrierReport{What: 1, Spec: &weirv1.BarrierSpec{Influence: 9}})},
-		"crew of nowhere": {Message: &weirv1.SessionRequest_Heartbeat{Heartbeat: &weirv1.Heartbeat{
+		"invalid running set": {Message: &weirv1.SessionRequest_Heartbeat{Heartbeat: &weirv1.Heartbeat{
 			Crews: []*weirv1.Crew{{Minimum: &weirv1.Position{Stage: 9}}},
 		}}},
 	} {
@@ -202,7 +202,7 @@ func TestMessagesThatMakeNoSenseAreRefused(t *testing.T) {
 		"unknown answer": {Message: &weirv1.SessionResponse_BarrierAnswer{BarrierAnswer: &weirv1.BarrierAnswer{Answers: []weirv1.ReportAnswer{99}}}},
 		"no key":         {Message: &weirv1.SessionResponse_AskBarriers{AskBarriers: &weirv1.AskBarriers{Key: &weirv1.BarrierKey{At: &weirv1.Position{Stage: -1}}}}},
 	} {
-		t.Run("order about an event with "+name, func(t *testing.T) {
+		t.Run("barrier order with "+name, func(t *testing.T) {
 			_, err := ToLeader(m)
 			require.Error(t, err)
 		})

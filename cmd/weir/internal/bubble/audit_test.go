@@ -13,14 +13,14 @@ import (
 type audit struct {
 	mu         sync.Mutex
 	hashes     map[uint64]fsm.Digest
-	looks      int
+	checked    int
 	violations []string
 }
 
 func newAudit() *audit { return &audit{hashes: map[uint64]fsm.Digest{}} }
 
-// look checks the state that the next entry will be applied to.
-func (a *audit) look(id string, n *raftnode.Node) {
+// check checks the state that the next entry will be applied to.
+func (a *audit) check(id string, n *raftnode.Node) {
 	view, _, ok := n.Local()
 	if !ok {
 		return
@@ -30,7 +30,7 @@ func (a *audit) look(id string, n *raftnode.Node) {
 	hash := view.Hash()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.looks++
+	a.checked++
 	if err != nil {
 		a.violations = append(a.violations, fmt.Sprintf("%s at index %d: %v", id, index, err))
 	}
@@ -42,18 +42,18 @@ func (a *audit) look(id string, n *raftnode.Node) {
 }
 
 // findings returns the violations and the number of states checked.
-func (a *audit) findings() (violations []string, looks int) {
+func (a *audit) findings() (violations []string, checked int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.violations, a.looks
+	return a.violations, a.checked
 }
 
 // ownership summarizes the writers in the sink's ledger.
 type ownership struct {
-	accepted, refused int
-	handovers         int
-	smallest          time.Duration // gap between the last effect of an owner and the first of the next
-	violations        []string
+	accepted, rejected int
+	handovers          int
+	smallest           time.Duration // gap between the last effect of an owner and the first of the next
+	violations         []string
 }
 
 // checkLedger checks that no key had two owners at once: all effects of an owner precede those of its successor.
@@ -62,7 +62,7 @@ func checkLedger(calls []effect) ownership {
 	last := map[place]map[fsm.Span]effect{}
 	for _, e := range calls {
 		if !e.accepted {
-			o.refused++
+			o.rejected++
 			continue
 		}
 		o.accepted++

@@ -16,7 +16,7 @@ import (
 func withBarriers(t *testing.T, seed uint64, tables int, f func(m *nemesis)) {
 	t.Helper()
 	inBubble(t, seed, 3, func(c *cluster) { c.world.every, c.world.events = 25*time.Millisecond, true }, func(c *cluster) {
-		m := &nemesis{cluster: c, did: map[string]int{}}
+		m := &nemesis{cluster: c, actions: map[string]int{}}
 		m.splitFeed(feedName(0), tables)
 		for i := 1; i < feeds; i++ {
 			m.splitFeed(feedName(i), 1)
@@ -26,8 +26,8 @@ func withBarriers(t *testing.T, seed uint64, tables int, f func(m *nemesis)) {
 	})
 }
 
-// openEvent finds an open barrier with the given status.
-func (m *nemesis) openEvent(status fsm.BarrierStatus) (fsm.Barrier, bool) {
+// openBarrier finds an open barrier with the given status.
+func (m *nemesis) openBarrier(status fsm.BarrierStatus) (fsm.Barrier, bool) {
 	h := m.leading()
 	if h == nil {
 		return fsm.Barrier{}, false
@@ -41,8 +41,8 @@ func (m *nemesis) openEvent(status fsm.BarrierStatus) (fsm.Barrier, bool) {
 	return fsm.Barrier{}, false
 }
 
-// right checks that every barrier took effect once, in order with the rows.
-func (m *nemesis) right(last uint64) {
+// requireBarriersInOrder checks that every barrier took effect once, in order with the rows.
+func (m *nemesis) requireBarriersInOrder(last uint64) {
 	m.t.Helper()
 	h := checkBarriers(m.world.effects(), addedByUsers)
 	require.Empty(m.t, h.violations, "seed %d", m.seed)
@@ -51,12 +51,12 @@ func (m *nemesis) right(last uint64) {
 
 // B30: a participant moves while a barrier is being written. Its next owner starts after the barrier and replays no earlier
 // rows.
-func TestField_B30_AMoveWhileAnEventIsWrittenReplaysNothing(t *testing.T) {
+func TestField_B30_MoveDuringABarrierWriteReplaysNothing(t *testing.T) {
 	withBarriers(t, seed(t), 2, func(m *nemesis) {
 		moves := 0
 		for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(pollPeriod) {
-			b, there := m.openEvent(fsm.BarrierInWriting)
-			if !there {
+			b, found := m.openBarrier(fsm.BarrierInWriting)
+			if !found {
 				continue
 			}
 			for d := range m.leading().view().Dispatchers() {
@@ -70,15 +70,15 @@ func TestField_B30_AMoveWhileAnEventIsWrittenReplaysNothing(t *testing.T) {
 					moves++
 				}
 			}
-			m.eventually("the event is over", func() bool {
-				now, there := m.openEvent(fsm.BarrierInWriting)
-				return !there || now.Key != b.Key
+			m.eventually("the barrier has ended", func() bool {
+				now, found := m.openBarrier(fsm.BarrierInWriting)
+				return !found || now.Key != b.Key
 			})
 		}
 		require.GreaterOrEqual(t, moves, 20)
 		last, _ := m.drain()
-		m.right(last)
-		t.Logf("B30: %d moves while an event was written; seed %d", moves, m.seed)
+		m.requireBarriersInOrder(last)
+		t.Logf("B30: %d moves during a barrier write; seed %d", moves, m.seed)
 	})
 }
 
@@ -97,18 +97,18 @@ func (m *nemesis) waitsFor(b *fsm.Barrier, node string) bool {
 
 // B35: one participant's report is lost repeatedly, or reaches a leader that dies before logging it. The barrier names the
 // missing dispatcher and completes without intervention.
-func TestField_B35_AMissingReportIsAskedForAgain(t *testing.T) {
+func TestField_B35_LostReportIsRetransmitted(t *testing.T) {
 	withBarriers(t, seed(t), 23, func(m *nemesis) { // 69 spans and the trigger
 		lost, named := 0, 0
 		for i := range 6 { // each node, with and without a leader crash
 			leader, quiet := m.attached(), m.named(fmt.Sprintf("n%d", 1+i%3))
 			m.net.partitionOneWay(quiet.host, leader.id)
-			m.eventually("an event is open", func() bool { _, there := m.openEvent(fsm.BarrierCollecting); return there })
+			m.eventually("a barrier is open", func() bool { _, found := m.openBarrier(fsm.BarrierCollecting); return found })
 			for range 4 { // reports are lost with the connection
 				time.Sleep(50 * time.Millisecond)
 				m.net.reset(quiet.host)
 			}
-			if b, there := m.openEvent(fsm.BarrierCollecting); there && m.waitsFor(&b, quiet.name) {
+			if b, found := m.openBarrier(fsm.BarrierCollecting); found && m.waitsFor(&b, quiet.name) {
 				named++
 			}
 			if i%2 == 0 {
@@ -119,16 +119,16 @@ func TestField_B35_AMissingReportIsAskedForAgain(t *testing.T) {
 			m.restart(leader)
 		}
 		last, took := m.drain()
-		m.right(last)
-		require.NotZero(t, named, "no event has named whom it waits for")
-		t.Logf("B35: 6 times a node's words were lost, %d of them with the leader; %d events named it; all was downstream %v after the log's end; seed %d",
+		m.requireBarriersInOrder(last)
+		require.NotZero(t, named, "no barrier listed a missing dispatcher")
+		t.Logf("B35: 6 times a node's reports were lost, %d of them with the leader; %d barriers named it; the sink caught up %v after the log's end; seed %d",
 			lost, named, took, m.seed)
 	})
 }
 
 // B36: many dispatchers are blocked at a barrier by one straggler, and most are merged away meanwhile. Obsolete reports are
 // not retransmitted: only ticks grow the log, and the missing report is processed immediately.
-func TestField_B36_WhatNobodyNeedsIsNotToldAgain(t *testing.T) {
+func TestField_B36_ObsoleteReportsAreNotRetransmitted(t *testing.T) {
 	withBarriers(t, seed(t), 20, func(m *nemesis) {
 		release := make(chan struct{})
 		late := feedName(0) + ".late"
@@ -138,16 +138,16 @@ func TestField_B36_WhatNobodyNeedsIsNotToldAgain(t *testing.T) {
 		})
 		require.NoError(t, err)
 		time.Sleep(3 * time.Second) // all are blocked at a barrier that the new table has not reached
-		held, there := m.openEvent(fsm.BarrierCollecting)
-		require.True(t, there, m.describe())
+		held, found := m.openBarrier(fsm.BarrierCollecting)
+		require.True(t, found, m.describe())
 		merged := 0
 		for range 3 * 20 {
-			if m.ask("merge", m.merge)() {
+			if m.submit("merge", m.merge)() {
 				merged++
 			}
 		}
 		require.GreaterOrEqual(t, merged, 15)
-		m.eventually("all merges are over", func() bool { return m.leading().view().OperatorCount() <= 1 })
+		m.eventually("all merges have finished", func() bool { return m.leading().view().OperatorCount() <= 1 })
 		time.Sleep(2 * time.Second)
 		_, err = m.admin.PauseChangefeed(m.t.Context(), feedName(1)) // its barriers would continue
 		require.NoError(t, err)
@@ -157,17 +157,17 @@ func TestField_B36_WhatNobodyNeedsIsNotToldAgain(t *testing.T) {
 		grown := m.leading().node().AppliedIndex() - before
 		ticks := uint64(time.Since(began) / m.timing.Tick)
 		require.LessOrEqual(t, grown, ticks+ticks/10, "entries in 10 s, of which %d are ticks; seed %d", ticks, m.seed)
-		now, there := m.openEvent(fsm.BarrierCollecting)
-		require.True(t, there && now.Key == held.Key, m.describe())
+		now, found := m.openBarrier(fsm.BarrierCollecting)
+		require.True(t, found && now.Key == held.Key, m.describe())
 		_, err = m.admin.ResumeChangefeed(m.t.Context(), feedName(1))
 		require.NoError(t, err)
 		close(release)
-		m.within(time.Second, "the event is over", func() bool {
-			now, there := m.openEvent(fsm.BarrierCollecting)
-			return !there || now.Key != held.Key
+		m.within(time.Second, "the barrier has ended", func() bool {
+			now, found := m.openBarrier(fsm.BarrierCollecting)
+			return !found || now.Key != held.Key
 		})
 		last, _ := m.drain()
-		m.right(last)
-		t.Logf("B36: %d merges while an event was held up; then %d entries in 10 s, %d ticks; seed %d", merged, grown, ticks, m.seed)
+		m.requireBarriersInOrder(last)
+		t.Logf("B36: %d merges while a barrier was blocked; then %d entries in 10 s, %d ticks; seed %d", merged, grown, ticks, m.seed)
 	})
 }

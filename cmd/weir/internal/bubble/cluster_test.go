@@ -173,7 +173,7 @@ func (c *cluster) hooks(h *host) *raftnode.FaultHooks {
 		Answered: func(peer fsm.ServerID, _ raftnode.RPC) error { return c.net.pass(string(peer), h.id) },
 		Apply: func(uint64) {
 			if n := h.opened.Load(); n != nil && c.audit != nil {
-				c.audit.look(h.id, n)
+				c.audit.check(h.id, n)
 			}
 		},
 	}
@@ -282,7 +282,7 @@ func (c *cluster) within(limit time.Duration, what string, condition func() bool
 			c.supervise()
 		}
 		if !time.Now().Before(end) {
-			c.t.Fatalf("%v after the beginning, after waiting for %v, it is still not so that %s\n%s", c.now(), limit, what, c.describe())
+			c.t.Fatalf("at %v: timed out after %v waiting until %s\n%s", c.now(), limit, what, c.describe())
 		}
 	}
 }
@@ -327,7 +327,7 @@ func (h *host) view() *fsm.View {
 func (c *cluster) ready() *host {
 	c.t.Helper()
 	var leader *host
-	c.eventually("a leader leads a cluster that has begun", func() bool {
+	c.eventually("a leader has bootstrapped the cluster", func() bool {
 		if leader = c.leading(); leader == nil {
 			return false
 		}

@@ -85,7 +85,7 @@ func (d *delivery) write(e *effect) {
 		return // a stale owner's write, which checkLedger reports
 	}
 	if next := d.next(e.place, whole[i].row); whole[i].known && e.first > next {
-		d.violations = append(d.violations, fmt.Sprintf("rows from %d to %d never came to %+v: %s goes on at %d", next, e.first-1, e.place, e.node, e.first))
+		d.violations = append(d.violations, fmt.Sprintf("rows from %d to %d never reached %+v: %s resumes at %d", next, e.first-1, e.place, e.node, e.first))
 	}
 	whole[i].row, whole[i].known = max(whole[i].row, e.last), true
 }
@@ -93,8 +93,8 @@ func (d *delivery) write(e *effect) {
 // next is the ts of the row after one.
 func (d *delivery) next(at place, row uint64) uint64 {
 	for ts := row + 1; ; ts++ {
-		change, there := changeAt(at.feed, ts)
-		if !d.events || !there || !change.Concerns(at.table.Ref()) {
+		change, found := changeAt(at.feed, ts)
+		if !d.events || !found || !change.Concerns(at.table.Ref()) {
 			return ts
 		}
 	}
@@ -112,10 +112,10 @@ func (d *delivery) missing(at place, last uint64) []string {
 }
 
 // The checker detects lost rows.
-func TestDelivery_TheLedgerShowsWhatIsLost(t *testing.T) {
+func TestDeliveryCheckerFindsLostRows(t *testing.T) {
 	at := place{feed: "f", table: dispatcher.TableName{Schema: tableSchema, Name: "f.0"}}
-	left, right := at, at
-	left.span.End, right.span.Start = "m", "m"
+	left, requireBarriersInOrder := at, at
+	left.span.End, requireBarriersInOrder.span.Start = "m", "m"
 	claim := func(p place) effect { return effect{kind: dispatcher.CallClaim, place: p, accepted: true} }
 	write := func(p place, first, last uint64) effect {
 		return effect{kind: dispatcher.CallWrite, place: p, first: first, last: last, accepted: true}
@@ -123,7 +123,7 @@ func TestDelivery_TheLedgerShowsWhatIsLost(t *testing.T) {
 	refused := write(at, 9, 9)
 	refused.accepted = false
 	good := []effect{
-		claim(at), write(at, 3, 8), refused, claim(left), claim(right), write(right, 9, 12), write(left, 7, 29), claim(at), write(at, 13, 29), write(at, 31, 40),
+		claim(at), write(at, 3, 8), refused, claim(left), claim(requireBarriersInOrder), write(requireBarriersInOrder, 9, 12), write(left, 7, 29), claim(at), write(at, 13, 29), write(at, 31, 40),
 	}
 	d := checkDelivery(good, true)
 	require.Empty(t, d.violations)
@@ -132,8 +132,8 @@ func TestDelivery_TheLedgerShowsWhatIsLost(t *testing.T) {
 	require.Len(t, checkDelivery(good, false).violations, 1, "without events there is a row at 30")
 	for _, bad := range [][]effect{
 		{claim(at), write(at, 1, 3), write(at, 5, 6)},
-		{claim(at), write(at, 1, 3), claim(right), write(right, 5, 6)},
-		{claim(left), write(left, 1, 3), claim(right), write(right, 1, 9), claim(at), write(at, 10, 11)},
+		{claim(at), write(at, 1, 3), claim(requireBarriersInOrder), write(requireBarriersInOrder, 5, 6)},
+		{claim(left), write(left, 1, 3), claim(requireBarriersInOrder), write(requireBarriersInOrder, 1, 9), claim(at), write(at, 10, 11)},
 	} {
 		require.NotEmpty(t, checkDelivery(bad, true).violations, fmt.Sprint(bad))
 	}

@@ -12,27 +12,27 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// ends is one way to detect that a node's process has exited.
-type ends struct {
+// exitDetection is one way to detect that a node's process has exited.
+type exitDetection struct {
 	name   string
 	locked bool
-	tell   func(c *cluster, dead *worker)
+	notify func(c *cluster, dead *worker)
 }
 
-// R9: a node that owns dispatchers is killed. Proof of its exit, from a successor holding its lock or from its supervisor,
+// A node that owns dispatchers is killed. Proof of its exit, from a successor holding its lock or from its supervisor,
 // allows failover immediately, or after the maximum write time of an unfenced sink. Without proof, failover waits for the
 // lease.
-func TestReview_R09_AnEndThatIsProvenShortensTheWait(t *testing.T) {
+func TestProofOfExitShortensFailover(t *testing.T) {
 	s := seed(t)
 	next := func(c *cluster, dead *worker) { c.work(dead.name) }
 	parent := func(c *cluster, dead *worker) {
 		err := c.admin.NodeDialer().ReportExit(context.Background(), fsm.NodeName(dead.name), dead.node.Status().Incarnation, "bubble")
 		require.NoError(c.t, err)
 	}
-	for _, way := range []ends{
-		{"its next life holds its lock", true, next},
+	for _, way := range []exitDetection{
+		{"its next incarnation holds its lock", true, next},
 		{"its parent has waited for it", true, parent},
-		{"its next life holds another lock", false, next},
+		{"its next incarnation holds another lock", false, next},
 	} {
 		for _, longest := range []time.Duration{0, 300 * time.Millisecond} {
 			inBubble(t, s, 2, func(c *cluster) { c.world.every, c.locked = 10*time.Millisecond, way.locked }, func(c *cluster) {
@@ -49,8 +49,8 @@ func TestReview_R09_AnEndThatIsProvenShortensTheWait(t *testing.T) {
 				dead := c.named(c.owner(d))
 				dead.kill()
 				began := time.Now()
-				way.tell(c, dead)
-				c.eventually("it runs anew", func() bool {
+				way.notify(c, dead)
+				c.eventually("the dispatcher runs under a new epoch", func() bool {
 					row, ok := c.leading().view().Dispatcher(d)
 					return ok && row.Phase == fsm.Running && row.Epoch > before.Epoch
 				})

@@ -10,11 +10,11 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// leasesAlone runs each owner failure with an unfenced sink, so that only the lease separates writers.
-func leasesAlone(t *testing.T, id string, tune func(*cluster), ways ...loses) {
+// withoutTokens runs each owner failure with an unfenced sink, so that only the lease separates writers.
+func withoutTokens(t *testing.T, id string, tune func(*cluster), ownerFaults ...ownerFault) {
 	t.Helper()
 	s := seed(t)
-	for _, way := range ways {
+	for _, way := range ownerFaults {
 		for i := range *leaseFlag {
 			inBubble(t, s+uint64(i), 3, func(c *cluster) {
 				c.world.every, c.world.checks = 10*time.Millisecond, false
@@ -32,7 +32,7 @@ func leasesAlone(t *testing.T, id string, tune func(*cluster), ways ...loses) {
 // B42: a node is in the minority partition with the old leader, which keeps responding. The node stops writing when the
 // lease granted by a quorum expires.
 func TestField_B42_ALeaderWithoutAQuorumExtendsNoLease(t *testing.T) {
-	leasesAlone(t, "B42", nil, loses{"leader and owner are alone together", func(c *cluster, leader *host, w *worker) {
+	withoutTokens(t, "B42", nil, ownerFault{"leader and owner are in the minority", func(c *cluster, leader *host, w *worker) {
 		for _, h := range c.hosts() {
 			if h != leader.id && h != w.host {
 				c.net.partition(leader.id, h)
@@ -40,7 +40,7 @@ func TestField_B42_ALeaderWithoutAQuorumExtendsNoLease(t *testing.T) {
 			}
 		}
 		c.net.partition(leader.id, "admin")
-	}, 6 * time.Second}, loses{"the owner reaches one follower, and the leader the other one", func(c *cluster, leader *host, w *worker) {
+	}, 6 * time.Second}, ownerFault{"the owner reaches one follower, and the leader the other one", func(c *cluster, leader *host, w *worker) {
 		f := c.followers(leader)
 		c.net.partition(w.host, leader.id, f[1])
 		c.net.partition(leader.id, f[0])
@@ -48,8 +48,8 @@ func TestField_B42_ALeaderWithoutAQuorumExtendsNoLease(t *testing.T) {
 }
 
 // B50: a node talks to an isolated server that still responds. No response extends the lease, and no call hangs.
-func TestField_B50_ACutOffServerKeepsNobodyBelieving(t *testing.T) {
-	leasesAlone(t, "B50", nil, loses{"the owner is left alone with a follower", func(c *cluster, leader *host, w *worker) {
+func TestField_B50_PartitionedServerExtendsNoLease(t *testing.T) {
+	withoutTokens(t, "B50", nil, ownerFault{"the owner reaches only a follower", func(c *cluster, leader *host, w *worker) {
 		f := c.followers(leader)
 		c.net.partition(w.host, leader.id, f[0])
 		c.net.partition(f[1], leader.id, f[0])
@@ -66,19 +66,19 @@ func (c *cluster) followers(leader *host) (ids []string) {
 	return ids
 }
 
-// R10: nodes and servers may be configured with different leases and drift bounds. Servers use those that the node
+// Nodes and servers may be configured with different leases and drift bounds. Servers use those that the node
 // registered.
-func TestReview_R10_ServersWaitByWhatTheNodeHasRegistered(t *testing.T) {
-	lost := func(more time.Duration) loses {
-		return loses{"the owner is cut off from every server", func(c *cluster, _ *host, w *worker) {
+func TestExpiryUsesTheRegisteredLeaseAndClockClass(t *testing.T) {
+	lost := func(more time.Duration) ownerFault {
+		return ownerFault{"the owner is partitioned from every server", func(c *cluster, _ *host, w *worker) {
 			require.Equal(c.t, c.nodeTiming().Lease, w.node.Status().Lease.Lease, "a node uses the lease that is recorded")
 			c.net.partition(w.host, c.serverIDs()...)
 		}, more}
 	}
 	longer := fence.DefaultTiming()
 	longer.Lease = 5 * time.Second
-	leasesAlone(t, "R10, lease of 5 s where servers are set to 2 s", func(c *cluster) { c.agents = &longer }, lost(6*time.Second))
-	leasesAlone(t, "R10, clocks that are slewed", func(c *cluster) { c.slewed = true }, lost(3*time.Second))
+	withoutTokens(t, "lease of 5 s where servers are set to 2 s", func(c *cluster) { c.agents = &longer }, lost(6*time.Second))
+	withoutTokens(t, "clocks that are slewed", func(c *cluster) { c.slewed = true }, lost(3*time.Second))
 }
 
 // slewed is a clock that declares a drift bound of 10%.

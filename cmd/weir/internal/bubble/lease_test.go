@@ -51,28 +51,28 @@ func (c *cluster) drift() {
 	}
 }
 
-// loses is one way to lose the owner of a dispatcher.
-type loses struct {
+// ownerFault is one way to lose the owner of a dispatcher.
+type ownerFault struct {
 	name string
 	lose func(c *cluster, leader *host, owner *worker)
 	// Time allowed beyond FailoverWithin, for elections and the fault itself.
 	more time.Duration
 }
 
-func ways() []loses {
-	return []loses{
-		{"the owner is cut off from every server", func(c *cluster, _ *host, w *worker) {
+func ownerFaults() []ownerFault {
+	return []ownerFault{
+		{"the owner is partitioned from every server", func(c *cluster, _ *host, w *worker) {
 			c.net.partition(w.host, c.serverIDs()...)
 		}, 2 * time.Second},
-		{"the owner is cut off from the leader alone", func(c *cluster, leader *host, w *worker) {
+		{"the owner is partitioned from the leader alone", func(c *cluster, leader *host, w *worker) {
 			c.net.partition(w.host, leader.id)
 		}, 2 * time.Second},
-		{"nothing of the owner's reaches a server", func(c *cluster, _ *host, w *worker) {
+		{"the owner cannot send", func(c *cluster, _ *host, w *worker) {
 			for _, id := range c.serverIDs() {
 				c.net.partitionOneWay(w.host, id)
 			}
 		}, 2 * time.Second},
-		{"the owner hears nothing", func(c *cluster, _ *host, w *worker) {
+		{"the owner cannot receive", func(c *cluster, _ *host, w *worker) {
 			for _, id := range c.serverIDs() {
 				c.net.partitionOneWay(id, w.host)
 			}
@@ -82,11 +82,11 @@ func ways() []loses {
 			c.crash(leader)
 			w.kill()
 		}, 5 * time.Second},
-		{"the leader is killed and the owner is cut off", func(c *cluster, leader *host, w *worker) {
+		{"the leader is killed and the owner is partitioned", func(c *cluster, leader *host, w *worker) {
 			c.crash(leader)
 			c.net.partition(w.host, c.serverIDs()...)
 		}, 5 * time.Second},
-		{"the owner is left alone with the leader", func(c *cluster, leader *host, w *worker) {
+		{"the owner reaches only the leader", func(c *cluster, leader *host, w *worker) {
 			rest := slices.DeleteFunc(c.hosts(), func(h string) bool { return h == leader.id || h == w.host })
 			c.net.partition(leader.id, append(rest, "admin")...)
 			c.net.partition(w.host, rest...)
@@ -99,12 +99,12 @@ func ways() []loses {
 func TestLease_OwnersFollowEachOtherInTime(t *testing.T) {
 	s := seed(t)
 	total, worst, runs := ownership{smallest: time.Hour}, time.Duration(0), 0
-	for _, way := range ways() {
+	for _, way := range ownerFaults() {
 		for i := range 2 * *leaseFlag {
 			checks := i%2 == 0
 			inBubble(t, s+uint64(i), 3, func(c *cluster) { c.world.every, c.world.checks = 10*time.Millisecond, checks }, func(c *cluster) {
 				o, took := c.loseOwner(way)
-				total.accepted, total.refused = total.accepted+o.accepted, total.refused+o.refused
+				total.accepted, total.rejected = total.accepted+o.accepted, total.rejected+o.rejected
 				total.handovers, total.smallest = total.handovers+o.handovers, min(total.smallest, o.smallest)
 				worst, runs = max(worst, took), runs+1
 			})
@@ -114,11 +114,11 @@ func TestLease_OwnersFollowEachOtherInTime(t *testing.T) {
 		}
 	}
 	t.Logf("leases: %d runs of %d ways to lose an owner, half of them without token checks; %d handovers, smallest gap %v, longest failover %v; "+
-		"%d calls accepted, %d refused; seed %d", runs, len(ways()), total.handovers, total.smallest, worst, total.accepted, total.refused, s)
+		"%d calls accepted, %d rejected; seed %d", runs, len(ownerFaults()), total.handovers, total.smallest, worst, total.accepted, total.rejected, s)
 	require.GreaterOrEqual(t, total.handovers, runs)
 }
 
-func (c *cluster) loseOwner(way loses) (o ownership, took time.Duration) {
+func (c *cluster) loseOwner(way ownerFault) (o ownership, took time.Duration) {
 	c.t.Helper()
 	c.drift()
 	c.createFeed("feed")
@@ -189,11 +189,11 @@ func TestField_B45_ADeadNodeExpiresAlthoughTheLeaderKeepsChanging(t *testing.T) 
 			c.settled()
 		})
 	}
-	t.Logf("B45: leader changed 20 times, every half lease, in %d runs: the dead node expired within %v, nobody else; seed %d", *leaseFlag, longest, s)
+	t.Logf("B45: leader changed 20 times, every half lease, in %d runs: the dead node expired within %v, and no other; seed %d", *leaseFlag, longest, s)
 }
 
 // B45, first half: there is no leader for 0.9 of a lease. No node expires early.
-func TestField_B45_NobodyExpiresEarlyWhenTheLeaderWasAway(t *testing.T) {
+func TestField_B45_LeaderOutageExpiresNoNodeEarly(t *testing.T) {
 	s, longest := seed(t), time.Duration(0)
 	for i := range *leaseFlag {
 		inBubble(t, s+uint64(i), 12, func(c *cluster) { c.timing.Lease = fence.MaxLease }, func(c *cluster) {
@@ -204,9 +204,9 @@ func TestField_B45_NobodyExpiresEarlyWhenTheLeaderWasAway(t *testing.T) {
 				c.net.partition(id, slices.DeleteFunc(c.serverIDs(), func(o string) bool { return o == id })...)
 			}
 			time.Sleep(c.timing.Lease * 88 / 100) // and the election comes on top
-			require.False(c.t, leader.node().Leadership().Leading, "a leader without a quorum gives up")
+			require.False(c.t, leader.node().Leadership().Leading, "a leader without a quorum steps down")
 			c.net.heal()
-			c.eventually("a leader leads again", func() bool { return c.leading() != nil })
+			c.eventually("a leader is elected again", func() bool { return c.leading() != nil })
 			away := time.Since(began)
 			c.attached()
 			time.Sleep(c.timing.Lease)
@@ -218,12 +218,12 @@ func TestField_B45_NobodyExpiresEarlyWhenTheLeaderWasAway(t *testing.T) {
 			longest = max(longest, away)
 		})
 	}
-	t.Logf("B45: no leader for up to %v with a lease of %v, 12 nodes, %d runs: nobody expired; seed %d", longest, fence.MaxLease, *leaseFlag, s)
+	t.Logf("B45: no leader for up to %v with a lease of %v, 12 nodes, %d runs: no node expired; seed %d", longest, fence.MaxLease, *leaseFlag, s)
 }
 
-// R19: a node's heartbeats arrive, but acknowledgements become too slow to open its gate. The leader eventually stops
+// A node's heartbeats arrive, but acknowledgements become too slow to open its gate. The leader eventually stops
 // renewing its lease and reassigns its dispatchers.
-func TestReview_R19_AHeardNodeWithAClosedGateLosesItsWork(t *testing.T) {
+func TestNodeWithAClosedGateExpiresDespiteHeartbeats(t *testing.T) {
 	s, moved, heard, silenced := seed(t), 0, 0, 0
 	runs := 2 * *leaseFlag
 	for i := range runs {
@@ -240,7 +240,7 @@ func TestReview_R19_AHeardNodeWithAClosedGateLosesItsWork(t *testing.T) {
 				}
 				time.Sleep(400 * time.Millisecond)
 			}
-			require.NotEqual(c.t, fence.Open, w.node.Status().Lease.State, "acks that come too late open nothing")
+			require.NotEqual(c.t, fence.Open, w.node.Status().Lease.State, "late acknowledgements must not open the gate")
 			closed, ignored := false, false
 			bound := c.timing.SilenceAfter() + c.timing.FailoverWithin(clock.BootRaw, clock.BootRaw) + time.Second
 			c.within(bound, "the dispatcher runs on another node", func() bool {
@@ -266,15 +266,15 @@ func TestReview_R19_AHeardNodeWithAClosedGateLosesItsWork(t *testing.T) {
 			c.settled()
 		})
 	}
-	t.Logf("R19: in %d of %d runs the node was heard while its gate was closed, in %d it was heard and no longer named; "+
+	t.Logf("in %d of %d runs heartbeats arrived with a closed gate, in %d they stopped renewing the lease; "+
 		"%d handovers without token checks, no overlap; seed %d", heard, runs, silenced, moved, s)
-	require.NotZero(t, heard, "no node was heard with a closed gate")
-	require.NotZero(t, silenced, "no node was heard and no longer named")
+	require.NotZero(t, heard, "no heartbeat reported a closed gate")
+	require.NotZero(t, silenced, "the leader never stopped renewing the lease")
 }
 
 // Leases fail if the clock stops, as in a paused virtual machine: the old owner keeps writing. A fenced sink rejects it.
 // With an unfenced sink the ledger shows the overlap, which proves that the checker works.
-func TestLease_AStandingClockIsStoppedByTheSinkAlone(t *testing.T) {
+func TestLease_OnlyTokensFenceAStalledClock(t *testing.T) {
 	s := seed(t)
 	for _, checks := range []bool{true, false} {
 		inBubble(t, s, 2, func(c *cluster) { c.world.every, c.world.checks = 10*time.Millisecond, checks }, func(c *cluster) {
@@ -290,10 +290,10 @@ func TestLease_AStandingClockIsStoppedByTheSinkAlone(t *testing.T) {
 			w.clock.Resume()
 			c.net.heal()
 			o := checkLedger(c.world.effects())
-			t.Logf("a clock stood still, token checks %t: %d calls accepted, %d refused, %d overlaps; seed %d", checks, o.accepted, o.refused, len(o.violations), s)
+			t.Logf("stalled clock, token checks %t: %d calls accepted, %d rejected, %d overlaps; seed %d", checks, o.accepted, o.rejected, len(o.violations), s)
 			if checks {
 				require.Empty(c.t, o.violations)
-				require.NotZero(c.t, o.refused)
+				require.NotZero(c.t, o.rejected)
 			} else {
 				require.NotEmpty(c.t, o.violations)
 			}

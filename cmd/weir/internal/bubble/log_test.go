@@ -46,7 +46,7 @@ func changeAt(feed string, ts uint64) (schema.Change, bool) {
 func eventsUpTo(feed string, last uint64) []fsm.Position {
 	var all []fsm.Position
 	for ts := uint64(eventGrid); ts <= last; ts += eventGrid {
-		if _, there := changeAt(feed, ts); there {
+		if _, found := changeAt(feed, ts); found {
 			all = append(all, fsm.Position{TS: ts, Stage: fsm.StageDDL})
 		}
 		if ts%syncEvery == 0 {
@@ -121,8 +121,8 @@ func (r *reader) Next(ctx context.Context) (dispatcher.Transaction, error) {
 }
 
 func (r *reader) at(ts uint64) dispatcher.Transaction {
-	change, there := changeAt(r.feed, ts)
-	if r.w.events && there && (r.spec.Trigger || change.Concerns(r.spec.Table.Ref())) {
+	change, found := changeAt(r.feed, ts)
+	if r.w.events && found && (r.spec.Trigger || change.Concerns(r.spec.Table.Ref())) {
 		statement := fmt.Sprintf("%v at %d", change.Kind, ts)
 		return dispatcher.Transaction{
 			Position: fsm.Position{TS: ts, Stage: fsm.StageDDL},

@@ -12,14 +12,14 @@ import (
 
 // Run counts. The defaults suit go test; `make admit-race` uses the full counts.
 var (
-	seedFlag  = flag.Uint64("bubble.seed", 0, "seed of the random tests; 0: one is drawn")
+	seedFlag  = flag.Uint64("bubble.seed", 0, "seed of the random tests; 0: random")
 	racesFlag = flag.Int("bubble.races", 40, "races of TestField_B01_TwoRacingAdmissions")
 	lostFlag  = flag.Int("bubble.lost", 12, "in how many of them the leader must be lost between the two applies")
 	leaseFlag = flag.Int("bubble.leases", 1, "seeds of each lease test")
 	seedsFlag = flag.Int("bubble.seeds", 8, "seeds of the test of random schedules")
-	timeFlag  = flag.Duration("bubble.time", 20*time.Second, "fake time that each random schedule goes on for before it heals")
-	oneFlag   = flag.Bool("bubble.one", false, "play the schedule of the seed alone, and say what came of it for a program")
-	logFlag   = flag.String("bubble.log", "", "level at which the parts log; empty: not at all")
+	timeFlag  = flag.Duration("bubble.time", 20*time.Second, "fake time during which each random schedule injects faults")
+	oneFlag   = flag.Bool("bubble.one", false, "run only the seed's schedule, and print its result as JSON")
+	logFlag   = flag.String("bubble.log", "", "log level; empty disables logging")
 )
 
 func TestMain(m *testing.M) {

@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	errCut     = errors.New("the link is cut")
+	errCut     = errors.New("the link is partitioned")
 	errRefused = errors.New("connection refused")
 )
 
@@ -157,19 +157,19 @@ func (n *network) dial(ctx context.Context, from, address string) (net.Conn, err
 	if l == nil {
 		return nil, fmt.Errorf("dial %s: no such host", address)
 	}
-	there, back := link{from, l.host}, link{l.host, from}
+	found, back := link{from, l.host}, link{l.host, from}
 	n.mu.Lock()
-	cut, down := n.cut[there] || n.cut[back], n.down[from] || n.down[l.host]
+	cut, down := n.cut[found] || n.cut[back], n.down[from] || n.down[l.host]
 	n.mu.Unlock()
 	switch {
-	case cut: // no response
+	case cut: // failure response
 		<-ctx.Done()
 		return nil, fmt.Errorf("dial %s: %w", address, context.Cause(ctx))
 	case down:
 		return nil, fmt.Errorf("dial %s: %w", address, errRefused)
 	}
-	time.Sleep(n.delay(there) + n.delay(back))
-	out, in := newStream(n, there), newStream(n, back)
+	time.Sleep(n.delay(found) + n.delay(back))
+	out, in := newStream(n, found), newStream(n, back)
 	select {
 	case l.arrived <- &conn{read: out, write: in}:
 		return &conn{read: in, write: out}, nil

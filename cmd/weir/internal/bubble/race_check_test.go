@@ -8,33 +8,33 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// answer is the final outcome of one request of a race.
-type answer struct {
-	kind  fsm.OperatorKind
-	to    string
-	given *weirv1.Admission // nil: rejected
-	no    *client.Error
+// response is the final outcome of one request of a race.
+type response struct {
+	kind     fsm.OperatorKind
+	to       string
+	admitted *weirv1.Admission // nil: rejected
+	failure  *client.Error
 }
 
 // index is the log entry that decided the request.
-func (a answer) index() uint64 {
-	if a.given != nil {
-		return a.given.GetIndex()
+func (a response) index() uint64 {
+	if a.admitted != nil {
+		return a.admitted.GetIndex()
 	}
-	return a.no.Number("index")
+	return a.failure.Number("index")
 }
 
-func (a answer) String() string {
-	if a.given != nil {
-		return fmt.Sprintf("%v to %s: admitted %v", a.kind, a.to, a.given)
+func (a response) String() string {
+	if a.admitted != nil {
+		return fmt.Sprintf("%v to %s: admitted %v", a.kind, a.to, a.admitted)
 	}
-	return fmt.Sprintf("%v to %s: %v %v", a.kind, a.to, a.no, a.no.Facts)
+	return fmt.Sprintf("%v to %s: %v %v", a.kind, a.to, a.failure, a.failure.Facts)
 }
 
 // race is the outcome of a concurrent Add and Move of one absent dispatcher.
 type race struct {
-	answers [2]answer
-	again   [2]answer // the same requests, sent again afterwards
+	responses [2]response
+	again     [2]response // the same requests, sent again afterwards
 	// operators are the dispatcher's operators in the final state. starts are the start orders that nodes executed under
 	// that state's epochs.
 	operators []fsm.Operator
@@ -42,14 +42,14 @@ type race struct {
 }
 
 // winner is the request that was admitted, and the other one.
-func (r *race) winner() (won, lost answer, err error) {
-	a, b := r.answers[0], r.answers[1]
+func (r *race) winner() (won, lost response, err error) {
+	a, b := r.responses[0], r.responses[1]
 	switch {
-	case a.given != nil && b.given != nil:
+	case a.admitted != nil && b.admitted != nil:
 		return a, b, fmt.Errorf("two operators were admitted: %v and %v", a, b)
-	case a.given != nil:
+	case a.admitted != nil:
 		return a, b, nil
-	case b.given != nil:
+	case b.admitted != nil:
 		return b, a, nil
 	default:
 		return a, b, fmt.Errorf("no operator was admitted: %v and %v", a, b)
@@ -63,19 +63,19 @@ func (r *race) check() error {
 		return err
 	}
 	if len(r.operators) != 1 {
-		return fmt.Errorf("the state knows %d operators, should be the winner alone: %+v", len(r.operators), r.operators)
+		return fmt.Errorf("the state has %d operators, should be the winner alone: %+v", len(r.operators), r.operators)
 	}
 	op := r.operators[0]
-	if uint64(op.ID) != won.given.GetOpId() || op.Kind != won.kind || string(op.To) != won.to {
-		return fmt.Errorf("%v was admitted, the state knows %+v", won, op)
+	if uint64(op.ID) != won.admitted.GetOpId() || op.Kind != won.kind || string(op.To) != won.to {
+		return fmt.Errorf("%v was admitted, the state has %+v", won, op)
 	}
-	if err := names(lost.no, won); err != nil {
+	if err := names(lost.failure, won); err != nil {
 		return err
 	}
 	if len(r.starts) != 1 || r.starts[0].node != won.to {
-		return fmt.Errorf("%v was admitted, these starts were obeyed: %+v", won, r.starts)
+		return fmt.Errorf("%v was admitted, these starts were executed: %+v", won, r.starts)
 	}
-	for i, first := range r.answers {
+	for i, first := range r.responses {
 		if err := same(first, r.again[i]); err != nil {
 			return err
 		}
@@ -84,31 +84,31 @@ func (r *race) check() error {
 }
 
 // names checks that the rejection names the winner.
-func names(no *client.Error, won answer) error {
-	switch no.Reason {
+func names(failure *client.Error, won response) error {
+	switch failure.Reason {
 	case fsm.OperatorExists.String():
-		if no.Number("operator") == won.given.GetOpId() {
+		if failure.Number("operator") == won.admitted.GetOpId() {
 			return nil
 		}
 	case fsm.AlreadyOwned.String(), fsm.NotOwner.String():
-		if no.Facts["node"] == won.to && no.Number("epoch") == won.given.GetEpoch() {
+		if failure.Facts["node"] == won.to && failure.Number("epoch") == won.admitted.GetEpoch() {
 			return nil
 		}
 	}
-	return fmt.Errorf("the refusal %s %v does not name the winner %v", no.Reason, no.Facts, won)
+	return fmt.Errorf("the rejection %s %v does not name the winner %v", failure.Reason, failure.Facts, won)
 }
 
 // same checks that a retry gets the first verdict.
-func same(first, again answer) error {
+func same(first, again response) error {
 	switch {
-	case (first.given == nil) != (again.given == nil):
-	case first.given != nil:
-		if f, a := first.given, again.given; a.GetReplayed() && f.GetOpId() == a.GetOpId() && f.GetEpoch() == a.GetEpoch() &&
+	case (first.admitted == nil) != (again.admitted == nil):
+	case first.admitted != nil:
+		if f, a := first.admitted, again.admitted; a.GetReplayed() && f.GetOpId() == a.GetOpId() && f.GetEpoch() == a.GetEpoch() &&
 			f.GetIndex() == a.GetIndex() {
 			return nil
 		}
-	case first.no.Reason == again.no.Reason && first.index() == again.index() && again.no.Facts["replayed"] == "true" &&
-		first.no.Facts["operator"] == again.no.Facts["operator"] && first.no.Facts["epoch"] == again.no.Facts["epoch"]:
+	case first.failure.Reason == again.failure.Reason && first.index() == again.index() && again.failure.Facts["replayed"] == "true" &&
+		first.failure.Facts["operator"] == again.failure.Facts["operator"] && first.failure.Facts["epoch"] == again.failure.Facts["epoch"]:
 		return nil
 	}
 	return fmt.Errorf("the request was answered with %v, and with %v when it was sent again", first, again)

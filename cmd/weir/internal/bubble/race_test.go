@@ -36,16 +36,16 @@ type raceStats struct {
 	seed                    uint64
 	races, outside          int
 	cut, crashed, lost      int // leaders; lost: between the two applies
-	underWay, inLog         int // of lost: the second request was in flight, or uncommitted in the leader's log
+	inFlight, inLog         int // of lost: the second request was in flight, or uncommitted in the leader's log
 	adds, moves             int
 	starts, replays, checks int
 }
 
 func (n *raceStats) String() string {
-	return fmt.Sprintf("B01: %d races (%d more were won by the scheduler); leader lost between the two applies in %d (%d cut off, %d crashed in all; "+
+	return fmt.Sprintf("B01: %d races (%d more were won by the scheduler); leader lost between the two applies in %d (%d partitioned, %d crashed in all; "+
 		"the second request was under way in %d and in the lost leader's log in %d); "+
-		"admitted %d adds and %d moves; starts obeyed %d; verdicts replayed %d; states compared %d times; seed %d",
-		n.races, n.outside, n.lost, n.cut, n.crashed, n.underWay, n.inLog, n.adds, n.moves, n.starts, n.replays, n.checks, n.seed)
+		"admitted %d adds and %d moves; starts executed %d; verdicts replayed %d; states compared %d times; seed %d",
+		n.races, n.outside, n.lost, n.cut, n.crashed, n.inFlight, n.inLog, n.adds, n.moves, n.starts, n.replays, n.checks, n.seed)
 }
 
 // B01: an Add and a Move of one absent dispatcher go through two servers at once. In some races the leader fails between
@@ -90,7 +90,7 @@ func (c *cluster) races(counts *raceStats, n int) {
 	leader := c.attached()
 	for table, d := range fair {
 		_, moved := c.contested(operatorsOf(leader.view(), d))
-		require.Len(c.t, c.world.startsOf(table), 1+moved, "starts of %s that were obeyed, seed %d\n%+v", table, c.seed, operatorsOf(leader.view(), d))
+		require.Len(c.t, c.world.startsOf(table), 1+moved, "starts of %s that were executed, seed %d\n%+v", table, c.seed, operatorsOf(leader.view(), d))
 		counts.starts++
 	}
 	c.settled()
@@ -154,7 +154,7 @@ func (c *cluster) race(counts *raceStats, i int, table string) bool {
 	if lose {
 		watch.Go(func() {
 			lost = c.loseLeader(watching, leader, d, run.crash)
-			lost.underWay = int(left.Load())
+			lost.inFlight = int(left.Load())
 		})
 	}
 	var wait sync.WaitGroup
@@ -163,7 +163,7 @@ func (c *cluster) race(counts *raceStats, i int, table string) bool {
 		wait.Go(func() {
 			time.Sleep(run.gaps[k])
 			left.Add(1)
-			r.answers[k] = c.ask(requests[k], fmt.Sprintf("c%d", k+1), c.servers[run.through[k]].id)
+			r.responses[k] = c.submit(requests[k], fmt.Sprintf("c%d", k+1), c.servers[run.through[k]].id)
 		})
 	}
 	wait.Wait()
@@ -182,7 +182,7 @@ func (c *cluster) race(counts *raceStats, i int, table string) bool {
 		return ok && row.Phase == fsm.Running && row.Slot == 0
 	})
 	for k := range requests {
-		r.again[k] = c.ask(requests[k], "c3", c.servers[c.rand.IntN(len(c.servers))].id)
+		r.again[k] = c.submit(requests[k], "c3", c.servers[c.rand.IntN(len(c.servers))].id)
 	}
 	operators, moved := c.contested(operatorsOf(leader.view(), d))
 	r.operators, r.starts = operators, c.world.startsOf(table)
@@ -209,8 +209,8 @@ func (c *cluster) contested(operators []fsm.Operator) (race []fsm.Operator, move
 func (c *cluster) outsider(r *race) bool {
 	for _, op := range r.operators {
 		if op.By == "scheduler" {
-			for _, a := range r.answers {
-				require.Nil(c.t, a.given, "the scheduler's operator and %v, seed %d", a, c.seed)
+			for _, a := range r.responses {
+				require.Nil(c.t, a.admitted, "the scheduler's operator and %v, seed %d", a, c.seed)
 			}
 			return true
 		}
@@ -219,18 +219,18 @@ func (c *cluster) outsider(r *race) bool {
 }
 
 func (n *raceStats) note(r *race, l loss) {
-	first, second := r.answers[0].index(), r.answers[1].index()
+	first, second := r.responses[0].index(), r.responses[1].index()
 	if l.how != 0 && min(first, second) <= l.applied && l.applied < max(first, second) {
 		n.lost++
-		if l.underWay == len(r.answers) {
-			n.underWay++
+		if l.inFlight == len(r.responses) {
+			n.inFlight++
 		}
 		if l.inLog {
 			n.inLog++
 		}
 	}
 	switch l.how {
-	case cutOff:
+	case partitioned:
 		n.cut++
 	case crashed:
 		n.crashed++
@@ -302,24 +302,24 @@ func (raceParams) requests(c *cluster, i int, d fsm.DispatcherID, now uint64) [2
 	}
 }
 
-// ask retries a request with the same id until it has a verdict.
-func (c *cluster) ask(req *weirv1.AdmitOperatorRequest, at, first string) answer {
+// submit retries a request with the same id until it has a verdict.
+func (c *cluster) submit(req *weirv1.AdmitOperatorRequest, at, first string) response {
 	api := c.loneClient(at, first)
 	defer api.Close()
-	out := answer{kind: fsm.OperatorKind(req.GetOperator().GetKind()), to: req.GetOperator().GetTo()}
+	out := response{kind: fsm.OperatorKind(req.GetOperator().GetKind()), to: req.GetOperator().GetTo()}
 	for end := time.Now().Add(waitLimit); ; {
-		given, err := api.Admit(c.t.Context(), req)
-		var no *client.Error
+		admitted, err := api.Admit(c.t.Context(), req)
+		var failure *client.Error
 		switch {
 		case err == nil:
-			out.given = given
+			out.admitted = admitted
 			return out
-		case errors.As(err, &no) && (no.Class == client.Unknown || no.Class == client.NotProposed) && time.Now().Before(end):
+		case errors.As(err, &failure) && (failure.Class == client.Unknown || failure.Class == client.NotProposed) && time.Now().Before(end):
 		default:
-			if !errors.As(err, &no) {
-				no = &client.Error{Class: client.Fault, Reason: "NO_CLIENT_ERROR", Message: err.Error()}
+			if !errors.As(err, &failure) {
+				failure = &client.Error{Class: client.Fault, Reason: "NO_CLIENT_ERROR", Message: err.Error()}
 			}
-			out.no = no
+			out.failure = failure
 			return out
 		}
 	}
@@ -330,13 +330,13 @@ type loss struct {
 	how      how
 	applied  uint64 // the newest entry that it had applied
 	inLog    bool   // a request of the race was in its log after that entry
-	underWay int    // requests that had been sent
+	inFlight int    // requests that had been sent
 }
 
 type how uint8
 
 const (
-	cutOff how = iota + 1
+	partitioned how = iota + 1
 	crashed
 )
 
@@ -353,7 +353,7 @@ func (c *cluster) loseLeader(ctx context.Context, leader *host, d fsm.Dispatcher
 	if l := leader.node().Leadership(); !l.Leading {
 		return loss{}
 	}
-	l := loss{how: cutOff, applied: leader.node().AppliedIndex()}
+	l := loss{how: partitioned, applied: leader.node().AppliedIndex()}
 	l.inLog = leader.holds(l.applied, d)
 	if crash {
 		c.crash(leader)
@@ -391,12 +391,12 @@ type checkThenRegister struct {
 	index     uint64
 	operators []fsm.Operator
 	starts    []start
-	verdicts  map[string]answer // the handler's response cache
+	verdicts  map[string]response // the handler's response cache
 }
 
-func (h *checkThenRegister) ask(req *weirv1.AdmitOperatorRequest, delay time.Duration) answer {
+func (h *checkThenRegister) submit(req *weirv1.AdmitOperatorRequest, delay time.Duration) response {
 	spec := req.GetOperator()
-	out := answer{kind: fsm.OperatorKind(spec.GetKind()), to: spec.GetTo()}
+	out := response{kind: fsm.OperatorKind(spec.GetKind()), to: spec.GetTo()}
 	time.Sleep(delay)
 	h.mu.Lock()
 	if known, ok := h.verdicts[req.GetHeader().GetRequestId()]; ok {
@@ -405,7 +405,7 @@ func (h *checkThenRegister) ask(req *weirv1.AdmitOperatorRequest, delay time.Dur
 	}
 	if len(h.operators) > 0 {
 		h.index++
-		out.no = &client.Error{Class: client.Rejected, Reason: fsm.OperatorExists.String(), Facts: map[string]string{
+		out.failure = &client.Error{Class: client.Rejected, Reason: fsm.OperatorExists.String(), Facts: map[string]string{
 			"operator": fmt.Sprint(uint64(h.operators[0].ID)), "index": fmt.Sprint(h.index),
 		}}
 		h.verdicts[req.GetHeader().GetRequestId()] = out
@@ -420,19 +420,19 @@ func (h *checkThenRegister) ask(req *weirv1.AdmitOperatorRequest, delay time.Dur
 	op := fsm.Operator{ID: fsm.OpID(h.index), Kind: out.kind, To: fsm.NodeName(out.to)}
 	h.operators = append(h.operators, op)
 	h.starts = append(h.starts, start{node: out.to})
-	out.given = &weirv1.Admission{OpId: h.index, Index: h.index}
+	out.admitted = &weirv1.Admission{OpId: h.index, Index: h.index}
 	h.verdicts[req.GetHeader().GetRequestId()] = out
 	return out
 }
 
-func (a answer) replayed() answer {
-	if a.given != nil {
-		a.given = &weirv1.Admission{OpId: a.given.GetOpId(), Index: a.given.GetIndex(), Replayed: true}
+func (a response) replayed() response {
+	if a.admitted != nil {
+		a.admitted = &weirv1.Admission{OpId: a.admitted.GetOpId(), Index: a.admitted.GetIndex(), Replayed: true}
 		return a
 	}
-	no := *a.no
-	no.Facts = map[string]string{"operator": no.Facts["operator"], "index": no.Facts["index"], "replayed": "true"}
-	a.no = &no
+	failure := *a.failure
+	failure.Facts = map[string]string{"operator": failure.Facts["operator"], "index": failure.Facts["index"], "replayed": "true"}
+	a.failure = &failure
 	return a
 }
 
@@ -446,7 +446,7 @@ func TestField_B01_AnAdmissionInTwoStepsIsCaught(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{t: t, seed: s, rand: rand.New(rand.NewPCG(s, 0x636c)), net: newNetwork(s), servers: make([]*host, 3)}
 		for i := range races {
-			h := &checkThenRegister{verdicts: map[string]answer{}}
+			h := &checkThenRegister{verdicts: map[string]response{}}
 			run := c.draw(false)
 			requests := run.requests(c, i, 1, 0)
 			r := &race{}
@@ -455,27 +455,27 @@ func TestField_B01_AnAdmissionInTwoStepsIsCaught(t *testing.T) {
 				delay := c.net.delay(link{})
 				wait.Go(func() {
 					time.Sleep(run.gaps[k])
-					r.answers[k] = h.ask(requests[k], delay)
+					r.responses[k] = h.submit(requests[k], delay)
 				})
 			}
 			wait.Wait()
 			for k := range requests {
-				r.again[k] = h.ask(requests[k], 0)
+				r.again[k] = h.submit(requests[k], 0)
 			}
 			r.operators, r.starts = h.operators, h.starts
 			if err := r.check(); err == nil {
 				clean++
 				continue
 			}
-			require.NotNil(t, r.answers[0].given)
-			require.NotNil(t, r.answers[1].given)
+			require.NotNil(t, r.responses[0].admitted)
+			require.NotNil(t, r.responses[1].admitted)
 			if caught++; caught == 1 {
 				first = i + 1
 			}
 		}
 	})
-	t.Logf("B01, admission in two steps: %d of %d races admitted both, the first was race %d; %d had nothing to blame; seed %d",
+	t.Logf("B01, admission in two steps: %d of %d races admitted both, the first was race %d; %d had no violation; seed %d",
 		caught, races, first, clean, s)
-	require.NotZero(t, caught, "the judge finds no double admission")
-	require.NotZero(t, clean, "the judge blames races that did not overlap")
+	require.NotZero(t, caught, "the checker finds no double admission")
+	require.NotZero(t, clean, "the checker rejects races that did not overlap")
 }

@@ -35,22 +35,22 @@ const (
 // nemesis runs a random schedule of faults and requests on one cluster.
 type nemesis struct {
 	*cluster
-	did    map[string]int // actions by kind
-	tables int            // generated table names
-	// Operator requests: decided got a verdict, denied were reported as not proposed, and asked covers all that were sent.
+	actions map[string]int // actions by kind
+	tables  int            // generated table names
+	// Operator requests: decided got a verdict, denied were reported as not proposed, and sent counts all of them.
 	decided []verdict
 	denied  []*weirv1.AdmitOperatorRequest
 	renewed map[string]bool // tables dropped and re-added, which skip the changes in between
-	asked   int
+	sent    int
 	single  bool
-	told    []line
+	trace   []line
 	drained []effect // sink calls until the watermarks reached the end of the log
 }
 
 // verdict is a request and its response.
 type verdict struct {
 	req   *weirv1.AdmitOperatorRequest
-	first answer
+	first response
 }
 
 // A random schedule kills, partitions, slows and restarts servers and nodes, breaks sessions and changes leaders, while
@@ -62,7 +62,7 @@ type verdict struct {
 // with the rows, and in the end the sink has caught up and no dispatcher is blocked.
 func TestRandomSchedules(t *testing.T) {
 	s := seed(t)
-	total := runResult{Smallest: time.Hour, Did: map[string]int{}}
+	total := runResult{Smallest: time.Hour, Actions: map[string]int{}}
 	defer func() {
 		t.Logf("random: %d schedules of %v; %v", *seedsFlag, *timeFlag, &total)
 		t.Logf("again: go test ./cmd/weir/internal/bubble -run %s -v -bubble.seed=%d -bubble.seeds=%d -bubble.time=%v", t.Name(), s, *seedsFlag, *timeFlag)
@@ -81,7 +81,7 @@ func TestRandomSchedules(t *testing.T) {
 	}
 	require.GreaterOrEqual(t, total.Handovers, 3*(*seedsFlag), "handovers")
 	// One a second on average; few schedules may have drawn less.
-	require.GreaterOrEqual(t, sum(total.Did), int(*timeFlag/time.Second)*(*seedsFlag)*3/4, "faults and requests")
+	require.GreaterOrEqual(t, sum(total.Actions), int(*timeFlag/time.Second)*(*seedsFlag)*3/4, "faults and requests")
 }
 
 // TestOneSchedule runs one seed for cmd/weir/internal/simulate, which aggregates the results.
@@ -124,20 +124,20 @@ func (s schedule) String() string {
 // runSchedule runs the schedule of a seed.
 func runSchedule(t *testing.T, seed uint64) runResult {
 	t.Helper()
-	one, kind := runResult{Did: map[string]int{}}, scheduleOf(seed)
+	one, kind := runResult{Actions: map[string]int{}}, scheduleOf(seed)
 	cryptotest.SetGlobalRandom(t, seed) // ids of requests and sessions
 	inBubble(t, seed, nodesOf, func(c *cluster) {
 		c.world.every, c.world.checks, c.world.events, c.audit = 25*time.Millisecond, kind.checks, kind.events, newAudit()
 		c.world.slow = kind.slow
 	}, func(c *cluster) {
-		m := &nemesis{cluster: c, did: one.Did, single: kind.single, renewed: map[string]bool{}}
+		m := &nemesis{cluster: c, actions: one.Actions, single: kind.single, renewed: map[string]bool{}}
 		defer m.printTrace()
-		one.Calm, one.Age = m.injectFaults(kind.age), kind.age
+		one.Recovery, one.Age = m.injectFaults(kind.age), kind.age
 		last, drained := m.drain()
 		require.Empty(c.t, m.lost(last), "delivery, %v, seed %d", kind, c.seed)
 		m.repeat()
 		o := checkLedger(c.world.effects())
-		violations, looked := c.audit.findings()
+		violations, checked := c.audit.findings()
 		require.Empty(c.t, violations, "states, seed %d", c.seed)
 		require.Empty(c.t, o.violations, "ledger, %v, seed %d", kind, c.seed)
 		h := checkBarriers(c.world.effects(), addedByUsers)
@@ -148,25 +148,25 @@ func runSchedule(t *testing.T, seed uint64) runResult {
 				one.Written += len(h.written[feedName(i)])
 			}
 		}
-		one.Known, one.Drained, one.Looks, one.Verdicts = h.known, drained, looked, len(m.decided)
-		one.Accepted, one.Refused, one.Handovers, one.Smallest = o.accepted, o.refused, o.handovers, o.smallest
-		one.Print = m.fingerprint()
-		m.neverHappened()
+		one.Known, one.Drained, one.States, one.Verdicts = h.known, drained, checked, len(m.decided)
+		one.Accepted, one.Rejected, one.Handovers, one.Smallest = o.accepted, o.rejected, o.handovers, o.smallest
+		one.Fingerprint = m.fingerprint()
+		m.requireNotApplied()
 	})
 	return one
 }
 
-func sum(did map[string]int) (n int) {
-	for _, k := range did {
+func sum(actions map[string]int) (n int) {
+	for _, k := range actions {
 		n += k
 	}
 	return n
 }
 
-func words(did map[string]int) string {
+func formatCounts(actions map[string]int) string {
 	var out []string
-	for _, w := range slices.Sorted(maps.Keys(did)) {
-		out = append(out, fmt.Sprintf("%s %d", w, did[w]))
+	for _, w := range slices.Sorted(maps.Keys(actions)) {
+		out = append(out, fmt.Sprintf("%s %d", w, actions[w]))
 	}
 	return strings.Join(out, ", ")
 }
@@ -190,11 +190,11 @@ func (m *nemesis) injectFaults(age time.Duration) time.Duration {
 			m.healAll()
 		}
 		if done := k.do(); done {
-			m.did[k.word]++
-			m.tell("%s", k.word)
+			m.actions[k.label]++
+			m.tracef("%s", k.label)
 		}
 	}
-	return m.calm()
+	return m.awaitRecovery()
 }
 
 // pause is the time between faults. A single fault lasts long enough to expire a lease.
@@ -229,8 +229,8 @@ func (m *nemesis) skew() {
 	}
 }
 
-// calm heals everything and waits until everything runs.
-func (m *nemesis) calm() time.Duration {
+// awaitRecovery heals everything and waits until everything runs.
+func (m *nemesis) awaitRecovery() time.Duration {
 	m.t.Helper()
 	m.net.heal()
 	m.supervise = func() {
@@ -247,11 +247,11 @@ func (m *nemesis) calm() time.Duration {
 	for i := range nodesOf {
 		m.revive(fmt.Sprintf("n%d", i+1))
 	}
-	m.eventually("a leader leads", func() bool { return m.leading() != nil })
+	m.eventually("a leader is elected", func() bool { return m.leading() != nil })
 	for i := range feeds {
 		_, err := m.admin.ResumeChangefeed(m.t.Context(), feedName(i))
-		var no *client.Error
-		if err != nil && (!errors.As(err, &no) || no.Class != client.Rejected) {
+		var failure *client.Error
+		if err != nil && (!errors.As(err, &failure) || failure.Class != client.Rejected) {
 			require.NoError(m.t, err, m.describe())
 		}
 	}
@@ -352,7 +352,7 @@ func (m *nemesis) decide(feed *fsm.Changefeed, b *fsm.Barrier) {
 	if b.Key.At.Stage == fsm.StageDDL {
 		at.Stage = weirv1.Stage_STAGE_DDL
 	}
-	m.ask("event decided", func(x context.Context) error {
+	m.submit("barrier decided", func(x context.Context) error {
 		_, err := m.admin.DecideBarrier(x, &weirv1.DecideBarrierRequest{
 			Changefeed: feed.Name, Run: b.Key.Run, At: at,
 			Permission: b.Permission, Decision: weirv1.BarrierDecision_BARRIER_DECISION_WRITE_AGAIN,
@@ -384,8 +384,8 @@ func splitTable(name string) *weirv1.TableSpec {
 
 // kind is one nemesis action. It reports whether it found a target.
 type kind struct {
-	word string
-	do   func() bool
+	label string
+	do    func() bool
 }
 
 func (m *nemesis) kinds() []kind {
@@ -394,19 +394,19 @@ func (m *nemesis) kinds() []kind {
 		{"server killed", m.killServer},
 		{"server started", m.startServer},
 		{"server started", m.startServer},
-		{"leader handed over", m.handOver},
-		{"server cut off", always(func() { m.isolate(m.anyServer()) })},
-		{"leader cut off", func() bool {
+		{"leadership transferred", m.handOver},
+		{"server isolated", always(func() { m.isolate(m.anyServer()) })},
+		{"leader isolated", func() bool {
 			h := m.leading()
 			if h != nil {
 				m.isolate(h.id)
 			}
 			return h != nil
 		}},
-		{"node cut off", always(func() { m.net.partition(m.anyNode(), m.serverIDs()...) })},
-		{"node cut from a server", always(func() { m.net.partition(m.anyNode(), m.anyServer()) })},
-		{"link cut one way", always(func() { m.net.partitionOneWay(m.anyHost(), m.anyServer()) })},
-		{"link cut one way", always(func() { m.net.partitionOneWay(m.anyServer(), m.anyHost()) })},
+		{"node isolated", always(func() { m.net.partition(m.anyNode(), m.serverIDs()...) })},
+		{"node partitioned from a server", always(func() { m.net.partition(m.anyNode(), m.anyServer()) })},
+		{"one-way partition", always(func() { m.net.partitionOneWay(m.anyHost(), m.anyServer()) })},
+		{"one-way partition", always(func() { m.net.partitionOneWay(m.anyServer(), m.anyHost()) })},
 		{"link slowed down", always(func() {
 			m.net.slowDown(m.anyHost(), m.anyHost(), time.Duration(m.rand.IntN(1500))*time.Millisecond)
 		})},
@@ -420,52 +420,52 @@ func (m *nemesis) kinds() []kind {
 		{"node stopped", m.stopNode},
 		{"node started", m.startNode},
 		{"node started", m.startNode},
-		{"node fenced", m.ask("node fenced", func(x context.Context) error {
+		{"node fenced", m.submit("node fenced", func(x context.Context) error {
 			_, err := m.admin.FenceNode(x, fmt.Sprintf("n%d", 1+m.rand.IntN(nodesOf)), 0, "storm")
 			return err
 		})},
-		{"move", m.ask("move", m.move)},
-		{"move", m.ask("move", m.move)},
-		{"add", m.ask("add", func(x context.Context) error { return m.admit(x, weirv1.OperatorKind_OPERATOR_KIND_ADD) })},
-		{"remove", m.ask("remove", func(x context.Context) error { return m.admit(x, weirv1.OperatorKind_OPERATOR_KIND_REMOVE) })},
-		{"split", m.ask("split", m.split)},
-		{"split", m.ask("split", m.split)},
-		{"merge", m.ask("merge", m.merge)},
-		{"cancel", m.ask("cancel", m.cancelAny)},
-		{"table added", m.ask("table added", m.addTable)},
-		{"table dropped and added", m.ask("table dropped and added", m.dropAndAdd)},
-		{"pause", m.ask("pause", func(x context.Context) error {
+		{"move", m.submit("move", m.move)},
+		{"move", m.submit("move", m.move)},
+		{"add", m.submit("add", func(x context.Context) error { return m.admit(x, weirv1.OperatorKind_OPERATOR_KIND_ADD) })},
+		{"remove", m.submit("remove", func(x context.Context) error { return m.admit(x, weirv1.OperatorKind_OPERATOR_KIND_REMOVE) })},
+		{"split", m.submit("split", m.split)},
+		{"split", m.submit("split", m.split)},
+		{"merge", m.submit("merge", m.merge)},
+		{"cancel", m.submit("cancel", m.cancelAny)},
+		{"table added", m.submit("table added", m.addTable)},
+		{"table dropped and added", m.submit("table dropped and added", m.dropAndAdd)},
+		{"pause", m.submit("pause", func(x context.Context) error {
 			_, err := m.admin.PauseChangefeed(x, m.anyFeed())
 			return err
 		})},
-		{"resume", m.ask("resume", func(x context.Context) error {
+		{"resume", m.submit("resume", func(x context.Context) error {
 			_, err := m.admin.ResumeChangefeed(x, m.anyFeed())
 			return err
 		})},
 	}
 }
 
-// ask sends a request with a timeout and counts its outcome. Only an internal error fails the test.
-func (m *nemesis) ask(word string, f func(context.Context) error) func() bool {
+// submit sends a request with a timeout and counts its outcome. Only an internal error fails the test.
+func (m *nemesis) submit(label string, f func(context.Context) error) func() bool {
 	return func() bool {
 		x, cancel := context.WithTimeout(m.t.Context(), callLimit)
 		defer cancel()
 		err := f(x)
-		var no *client.Error
+		var failure *client.Error
 		switch {
 		case err == nil:
 			return true
-		case errors.Is(err, errNothing):
+		case errors.Is(err, errNoTarget):
 			return false
-		case !errors.As(err, &no) || no.Class == client.Fault || no.Class == client.Invalid:
-			m.t.Fatalf("%s ended with %v, seed %d", word, err, m.seed)
+		case !errors.As(err, &failure) || failure.Class == client.Fault || failure.Class == client.Invalid:
+			m.t.Fatalf("%s ended with %v, seed %d", label, err, m.seed)
 		}
-		m.did["request ended "+no.Class.String()]++
+		m.actions["request ended "+failure.Class.String()]++
 		return false
 	}
 }
 
-var errNothing = errors.New("there is nothing to do that to")
+var errNoTarget = errors.New("no target")
 
 func (m *nemesis) anyServer() string { return m.servers[m.rand.IntN(len(m.servers))].id }
 
@@ -509,7 +509,7 @@ func (m *nemesis) startServer() bool {
 // neither commit nor transfer leadership.
 func (m *nemesis) restarted(h *host) {
 	if h.exitedFatally() {
-		m.did["server ended itself"]++
+		m.actions["server exited"]++
 	}
 	m.restart(h)
 }
@@ -565,7 +565,7 @@ func (m *nemesis) seen() *fsm.View {
 func (m *nemesis) anyDispatcher() (fsm.Dispatcher, error) {
 	all := slices.Collect(m.seen().Dispatchers())
 	if len(all) == 0 {
-		return fsm.Dispatcher{}, errNothing
+		return fsm.Dispatcher{}, errNoTarget
 	}
 	return all[m.rand.IntN(len(all))], nil
 }
@@ -601,7 +601,7 @@ func (m *nemesis) split(x context.Context) error {
 	spec := &weirv1.OperatorSpec{Kind: weirv1.OperatorKind_OPERATOR_KIND_SPLIT, Dispatcher: uint64(d.ID)}
 	key := d.Span.Start + "\x40"
 	if d.Span.End != "" && d.Span.End <= key {
-		return errNothing
+		return errNoTarget
 	}
 	spec.Spans = []*weirv1.Span{{Start: []byte(d.Span.Start), End: []byte(key)}, {Start: []byte(key), End: []byte(d.Span.End)}}
 	if m.rand.IntN(2) == 0 {
@@ -623,22 +623,22 @@ func (m *nemesis) merge(x context.Context) error {
 			})
 		}
 	}
-	return errNothing
+	return errNoTarget
 }
 
 // request submits an operator and records the verdict.
 func (m *nemesis) request(x context.Context, spec *weirv1.OperatorSpec) error {
-	m.asked++
+	m.sent++
 	req := &weirv1.AdmitOperatorRequest{
-		Header:   &weirv1.RequestHeader{RequestId: fmt.Sprintf("storm-%d-%d", m.seed, m.asked), RequestTimeMs: m.seen().Meta().TimeMS},
+		Header:   &weirv1.RequestHeader{RequestId: fmt.Sprintf("storm-%d-%d", m.seed, m.sent), RequestTimeMs: m.seen().Meta().TimeMS},
 		Operator: spec,
 	}
-	given, err := m.admin.Admit(x, req)
-	v := verdict{req: req, first: answer{kind: fsm.OperatorKind(spec.GetKind()), to: spec.GetTo(), given: given}}
+	admitted, err := m.admin.Admit(x, req)
+	v := verdict{req: req, first: response{kind: fsm.OperatorKind(spec.GetKind()), to: spec.GetTo(), admitted: admitted}}
 	if err != nil {
-		v.first.given = nil
-		if !errors.As(err, &v.first.no) || v.first.no.Class != client.Rejected {
-			if v.first.no != nil && v.first.no.Class == client.NotProposed {
+		v.first.admitted = nil
+		if !errors.As(err, &v.first.failure) || v.first.failure.Class != client.Rejected {
+			if v.first.failure != nil && v.first.failure.Class == client.NotProposed {
 				m.denied = append(m.denied, req)
 			}
 			return err
@@ -652,24 +652,24 @@ func (m *nemesis) request(x context.Context, spec *weirv1.OperatorSpec) error {
 func (m *nemesis) repeat() {
 	m.t.Helper()
 	for _, v := range m.decided {
-		require.NoError(m.t, same(v.first, m.cluster.ask(v.req, "auditor", m.anyServer())), "seed %d", m.seed)
+		require.NoError(m.t, same(v.first, m.cluster.submit(v.req, "auditor", m.anyServer())), "seed %d", m.seed)
 	}
 }
 
-// neverHappened retries every request reported as not proposed, and checks that it had not been applied.
-func (m *nemesis) neverHappened() {
+// requireNotApplied retries every request reported as not proposed, and checks that it had not been applied.
+func (m *nemesis) requireNotApplied() {
 	m.t.Helper()
 	for _, req := range m.denied {
-		a := m.cluster.ask(req, "auditor", m.anyServer())
-		require.False(m.t, a.given.GetReplayed() || a.no != nil && a.no.Facts["replayed"] == "true",
-			"a request that was called not proposed was carried out: %v, seed %d", a, m.seed)
+		a := m.cluster.submit(req, "auditor", m.anyServer())
+		require.False(m.t, a.admitted.GetReplayed() || a.failure != nil && a.failure.Facts["replayed"] == "true",
+			"a request reported as not proposed was applied: %v, seed %d", a, m.seed)
 	}
 }
 
 func (m *nemesis) cancelAny(x context.Context) error {
 	all := slices.Collect(m.seen().Operators())
 	if len(all) == 0 {
-		return errNothing
+		return errNoTarget
 	}
 	_, err := m.admin.CancelOperator(x, uint64(all[m.rand.IntN(len(all))].ID))
 	return err
@@ -690,8 +690,8 @@ func (m *nemesis) dropAndAdd(x context.Context) error {
 	table := fmt.Sprintf("%s.%d", feed, m.rand.IntN(tablesOf))
 	m.renewed[table] = true
 	_, err := m.admin.DropTables(x, &weirv1.DropTablesRequest{Changefeed: feed, Tables: []*weirv1.TableRef{{Schema: tableSchema, Name: table}}})
-	var no *client.Error
-	if err != nil && (!errors.As(err, &no) || no.Reason != fsm.UnknownTable.String()) {
+	var failure *client.Error
+	if err != nil && (!errors.As(err, &failure) || failure.Reason != fsm.UnknownTable.String()) {
 		return err
 	}
 	_, err = m.admin.AddTables(x, &weirv1.AddTablesRequest{Changefeed: feed, Tables: []*weirv1.TableSpec{splitTable(table)}})

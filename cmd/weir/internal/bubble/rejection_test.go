@@ -47,13 +47,13 @@ func rejectionCases(s fixture) []rejectionCase {
 	epoch := spec(move, s.running, s.owner, other)
 	epoch.ExpectEpoch = 5
 	return []rejectionCase{
-		{"add what is owned", "ALREADY_OWNED", admit(spec(add, s.running, "", other))},
-		{"add what is being added", "OPERATOR_EXISTS", admit(spec(add, s.starting, "", other))},
-		{"move what is being added", "OPERATOR_EXISTS", admit(spec(move, s.starting, "", other))},
-		{"move from nowhere what runs", "ALREADY_OWNED", admit(spec(move, s.running, "", other))},
+		{"add a placed dispatcher", "ALREADY_OWNED", admit(spec(add, s.running, "", other))},
+		{"add during an add", "OPERATOR_EXISTS", admit(spec(add, s.starting, "", other))},
+		{"move during an add", "OPERATOR_EXISTS", admit(spec(move, s.starting, "", other))},
+		{"move a running dispatcher as absent", "ALREADY_OWNED", admit(spec(move, s.running, "", other))},
 		{"move from another node", "NOT_OWNER", admit(spec(move, s.running, other, s.owner))},
-		{"move to where it is", "SAME_NODE", admit(spec(move, s.running, s.owner, s.owner))},
-		{"move to nobody", "UNKNOWN_NODE", admit(spec(move, s.running, s.owner, "nobody"))},
+		{"move to the current owner", "SAME_NODE", admit(spec(move, s.running, s.owner, s.owner))},
+		{"move to an unknown node", "UNKNOWN_NODE", admit(spec(move, s.running, s.owner, "nobody"))},
 		{"move to a fenced node", "NODE_FENCED", admit(spec(move, s.running, s.owner, "n3"))},
 		{"move under another epoch", "EPOCH_MISMATCH", admit(epoch)},
 		{"add in a held range", "RANGE_REMOVING", admit(spec(add, s.held, "", other))},
@@ -61,7 +61,7 @@ func rejectionCases(s fixture) []rejectionCase {
 		{"remove nothing", "UNKNOWN_DISPATCHER", admit(spec(remove, 999, "", ""))},
 		{"no kind", "MALFORMED", admit(spec(0, s.running, "", other))},
 		{"cancel nothing", "NO_SUCH_OPERATOR", done(func(x ctx, c *client.Client) (*header, error) { return c.CancelOperator(x, 12345) })},
-		{"cancel what has ended", "OPERATOR_FINISHED", done(func(x ctx, c *client.Client) (*header, error) {
+		{"cancel a finished operator", "OPERATOR_FINISHED", done(func(x ctx, c *client.Client) (*header, error) {
 			return c.CancelOperator(x, uint64(s.finished))
 		})},
 		{"cancel a removal", "NOT_CANCELLABLE", done(func(x ctx, c *client.Client) (*header, error) {
@@ -81,17 +81,17 @@ func rejectionCases(s fixture) []rejectionCase {
 		}},
 		{"pause nothing", "UNKNOWN_CHANGEFEED", done(func(x ctx, c *client.Client) (*header, error) { return c.PauseChangefeed(x, "none") })},
 		{"pause twice", "CHANGEFEED_PAUSED", done(func(x ctx, c *client.Client) (*header, error) { return c.PauseChangefeed(x, "idle") })},
-		{"resume what runs", "CHANGEFEED_NOT_PAUSED", done(func(x ctx, c *client.Client) (*header, error) {
+		{"resume a running changefeed", "CHANGEFEED_NOT_PAUSED", done(func(x ctx, c *client.Client) (*header, error) {
 			return c.ResumeChangefeed(x, "feed")
 		})},
-		{"remove no changefeed", "UNKNOWN_CHANGEFEED", done(func(x ctx, c *client.Client) (*header, error) {
+		{"remove an unknown changefeed", "UNKNOWN_CHANGEFEED", done(func(x ctx, c *client.Client) (*header, error) {
 			return c.RemoveChangefeed(x, "none")
 		})},
 		{"add a table twice", "TABLE_EXISTS", func(x ctx, c *client.Client) error {
 			_, err := c.AddTables(x, &weirv1.AddTablesRequest{Changefeed: "feed", Tables: []*weirv1.TableSpec{{Name: "new"}, {Name: "first"}}})
 			return err
 		}},
-		{"drop a table that is not there", "UNKNOWN_TABLE", func(x ctx, c *client.Client) error {
+		{"drop an unknown table", "UNKNOWN_TABLE", func(x ctx, c *client.Client) error {
 			_, err := c.DropTables(x, &weirv1.DropTablesRequest{Changefeed: "feed", Tables: []*weirv1.TableRef{{Name: "first"}, {Name: "none"}}})
 			return err
 		}},
@@ -183,7 +183,7 @@ func (c *cluster) setUpFixture() fixture {
 		Header:   &weirv1.RequestHeader{RequestId: usedID, RequestTimeMs: s.time},
 		Operator: &weirv1.OperatorSpec{Kind: weirv1.OperatorKind_OPERATOR_KIND_ADD, Dispatcher: uint64(s.running), To: "n1"},
 	})
-	require.Error(c.t, err, "this verdict is remembered")
+	require.Error(c.t, err, "this verdict is cached")
 	c.nodes[slices.IndexFunc(c.nodes, func(w *worker) bool { return w.name == "n3" })].kill()
 	_, err = c.admin.FenceNode(x, "n3", 0, "test")
 	require.NoError(c.t, err)
@@ -225,7 +225,7 @@ func (c *cluster) everything(v *fsm.View) all {
 
 // B77: a handler reported success for a rejected command. Through leader and follower alike, every rejection must reach the
 // caller with its reason and change neither the state nor the nodes.
-func TestField_B77_EveryRefusalReachesTheCallerThroughTheWholeStack(t *testing.T) {
+func TestField_B77_EveryRejectionReachesTheCallerThroughTheWholeStack(t *testing.T) {
 	s, calls, reasons := seed(t), 0, map[string]int{}
 	long := func(c *cluster) { c.timing.Lease = 20 * time.Second } // the fenced node has not expired before the last call
 	inBubble(t, s, 3, long, func(c *cluster) {
@@ -239,11 +239,11 @@ func TestField_B77_EveryRefusalReachesTheCallerThroughTheWholeStack(t *testing.T
 				before := c.everything(leader.view())
 				start := time.Now()
 				err := r.call(c.t.Context(), api)
-				var no *client.Error
-				require.ErrorAs(c.t, err, &no, "%s through %s: %v", r.name, via.id, err)
-				require.Equal(c.t, r.reason, no.Reason, "%s through %s: %s", r.name, via.id, no.Message)
-				require.Contains(c.t, []client.Class{client.Rejected, client.Invalid}, no.Class, "%s through %s", r.name, via.id)
-				require.NotEmpty(c.t, no.Message)
+				var failure *client.Error
+				require.ErrorAs(c.t, err, &failure, "%s through %s: %v", r.name, via.id, err)
+				require.Equal(c.t, r.reason, failure.Reason, "%s through %s: %s", r.name, via.id, failure.Message)
+				require.Contains(c.t, []client.Class{client.Rejected, client.Invalid}, failure.Class, "%s through %s", r.name, via.id)
+				require.NotEmpty(c.t, failure.Message)
 				require.Less(c.t, time.Since(start), time.Second, "%s through %s was answered at once", r.name, via.id)
 				require.Equal(c.t, before, c.everything(leader.view()), "%s through %s changes nothing", r.name, via.id)
 				calls++
@@ -252,8 +252,8 @@ func TestField_B77_EveryRefusalReachesTheCallerThroughTheWholeStack(t *testing.T
 		}
 		before := c.everything(leader.view())
 		time.Sleep(time.Second)
-		require.Equal(c.t, before, c.everything(leader.view()), "nothing that was refused is carried out later")
+		require.Equal(c.t, before, c.everything(leader.view()), "no rejected request is applied later")
 		c.settled()
 	})
-	t.Logf("B77: %d refused calls through 3 servers, %d reasons, no side effect; seed %d", calls, len(reasons), s)
+	t.Logf("B77: %d rejected calls through 3 servers, %d reasons, no side effect; seed %d", calls, len(reasons), s)
 }

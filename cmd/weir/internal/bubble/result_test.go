@@ -12,39 +12,39 @@ import (
 
 // runResult summarizes one or more random schedules.
 type runResult struct {
-	// Print is a fingerprint of every call at the sink with its time, and of the final state: equal for equal runs.
-	Print uint64
-	// Did counts faults and requests by kind.
-	Did map[string]int
-	// Calm is the time until all dispatchers ran again, and Drained the further time until the sink caught up.
-	Calm, Drained time.Duration
+	// Fingerprint is a fingerprint of every call at the sink with its time, and of the final state: equal for equal runs.
+	Fingerprint uint64
+	// Actions counts faults and requests by kind.
+	Actions map[string]int
+	// Recovery is the time until all dispatchers ran again, and Drained the further time until the sink caught up.
+	Recovery, Drained time.Duration
 	// Age is the log time that passed before the first fault of one schedule.
 	Age time.Duration
-	// Looks counts checked states, Verdicts retried requests.
-	Looks, Verdicts int
-	// Accepted and Refused count calls at the sink; Smallest is the least time between an owner's last call and the first of
+	// States counts checked states, Verdicts retried requests.
+	States, Verdicts int
+	// Accepted and Rejected count calls at the sink; Smallest is the least time between an owner's last call and the first of
 	// the next.
-	Accepted, Refused, Handovers int
-	Smallest                     time.Duration
+	Accepted, Rejected, Handovers int
+	Smallest                      time.Duration
 	// Written counts applied barriers, Known repeated writes that the sink deduplicated.
 	Written, Known int
 }
 
 func (p *runResult) add(o runResult) {
-	for word, n := range o.Did {
-		p.Did[word] += n
+	for label, n := range o.Actions {
+		p.Actions[label] += n
 	}
-	p.Calm, p.Drained, p.Smallest = max(p.Calm, o.Calm), max(p.Drained, o.Drained), min(p.Smallest, o.Smallest)
-	p.Looks, p.Verdicts = p.Looks+o.Looks, p.Verdicts+o.Verdicts
-	p.Accepted, p.Refused, p.Handovers = p.Accepted+o.Accepted, p.Refused+o.Refused, p.Handovers+o.Handovers
+	p.Recovery, p.Drained, p.Smallest = max(p.Recovery, o.Recovery), max(p.Drained, o.Drained), min(p.Smallest, o.Smallest)
+	p.States, p.Verdicts = p.States+o.States, p.Verdicts+o.Verdicts
+	p.Accepted, p.Rejected, p.Handovers = p.Accepted+o.Accepted, p.Rejected+o.Rejected, p.Handovers+o.Handovers
 	p.Written, p.Known = p.Written+o.Written, p.Known+o.Known
 }
 
 func (p *runResult) String() string {
-	return fmt.Sprintf("%d faults and requests: %s; %d states checked, %d requests retried; %d calls accepted at the sink, %d refused, "+
+	return fmt.Sprintf("%d faults and requests: %s; %d states checked, %d requests retried; %d calls accepted at the sink, %d rejected, "+
 		"%d handovers, smallest gap %v; recovery took at most %v, and catching up at most %v more; "+
 		"%d barriers written, %d repeated writes deduplicated",
-		sum(p.Did), words(p.Did), p.Looks, p.Verdicts, p.Accepted, p.Refused, p.Handovers, p.Smallest, p.Calm, p.Drained, p.Written, p.Known)
+		sum(p.Actions), formatCounts(p.Actions), p.States, p.Verdicts, p.Accepted, p.Rejected, p.Handovers, p.Smallest, p.Recovery, p.Drained, p.Written, p.Known)
 }
 
 // line is one entry of the trace.
@@ -53,8 +53,8 @@ type line struct {
 	text string
 }
 
-func (m *nemesis) tell(format string, args ...any) {
-	m.told = append(m.told, line{m.now(), fmt.Sprintf(format, args...)})
+func (m *nemesis) tracef(format string, args ...any) {
+	m.trace = append(m.trace, line{m.now(), fmt.Sprintf(format, args...)})
 }
 
 // traceTail is the number of trace lines printed on failure.
@@ -65,7 +65,7 @@ func (m *nemesis) printTrace() {
 	if !m.t.Failed() {
 		return
 	}
-	lines := slices.Clone(m.told)
+	lines := slices.Clone(m.trace)
 	for _, e := range m.world.effects() {
 		if e.kind == dispatcher.CallClaim {
 			lines = append(lines, line{e.at.Sub(m.began), fmt.Sprintf("%s claims %+v with %v, accepted %t", e.node, e.place, e.token, e.accepted)})
@@ -76,7 +76,7 @@ func (m *nemesis) printTrace() {
 	for _, l := range lines[max(0, len(lines)-traceTail):] {
 		fmt.Fprintf(&text, "\n%9.3fs  %s", l.at.Seconds(), l.text)
 	}
-	m.t.Logf("what happened last, seed %d:%s", m.seed, text.String())
+	m.t.Logf("end of the trace, seed %d:%s", m.seed, text.String())
 }
 
 func (m *nemesis) fingerprint() uint64 {

@@ -35,12 +35,12 @@ func TestServersWhoseDisksAreAllSlowKeepTheirLeader(t *testing.T) {
 		slow.Store(true)
 		for range 60 {
 			time.Sleep(500 * time.Millisecond)
-			require.Equal(t, term, leader.node().Leadership().Term, "%v after the beginning another one was elected", c.now())
+			require.Equal(t, term, leader.node().Leadership().Term, "the leader changed at %v", c.now())
 			require.True(t, leader.node().Leadership().Leading)
 		}
 		now, _ := leader.view().Dispatcher(d)
 		require.Equal(t, fsm.Running, now.Phase)
-		require.Equal(t, before.Epoch, now.Epoch, "nobody was fenced")
+		require.Equal(t, before.Epoch, now.Epoch, "no node was fenced")
 		slow.Store(false)
 	})
 }

@@ -53,8 +53,8 @@ func changes() []change {
 // moments lists the points in an operator's progress at which the leader fails.
 func moments() []string {
 	return []string{
-		"before it commits", "when it has committed and no order has left", "while the node carries the order out", "when the node has done it",
-		"when the state has heard of it",
+		"before it commits", "when it has committed and no order was sent", "while the node executes the order", "when the node has executed the order",
+		"when the report is applied",
 	}
 }
 
@@ -96,25 +96,25 @@ func (c *cluster) outlives(what *change, moment int, table string) {
 	if moment == 2 {
 		c.world.hang(table, what.spans == 0, release)
 	}
-	given := make(chan *weirv1.Admission, 1)
-	ask := func() {
+	admitted := make(chan *weirv1.Admission, 1)
+	submit := func() {
 		x, cancel := context.WithTimeout(c.t.Context(), waitLimit)
 		defer cancel()
 		a, err := c.admin.AdmitOperator(x, op)
-		var no *client.Error
-		if err != nil && (!what.absent || !errors.As(err, &no) || no.Class != client.Rejected) { // the scheduler may be faster
+		var failure *client.Error
+		if err != nil && (!what.absent || !errors.As(err, &failure) || failure.Class != client.Rejected) { // the scheduler may be faster
 			c.t.Errorf("%s: the request ended with %v", what.name, err)
 		}
-		given <- a
+		admitted <- a
 	}
 	var admission *weirv1.Admission
 	if moment == 0 {
 		c.net.partition(leader.id, c.followers(leader)...)
-		go ask()
+		go submit()
 		time.Sleep(20 * time.Millisecond)
 	} else {
-		ask()
-		admission = <-given
+		submit()
+		admission = <-admitted
 		c.reach(leader, what, moment, table, began)
 	}
 	c.crash(leader)
@@ -122,7 +122,7 @@ func (c *cluster) outlives(what *change, moment int, table string) {
 	close(release)
 	c.restart(leader)
 	if moment == 0 {
-		admission = <-given
+		admission = <-admitted
 	}
 	where := fmt.Sprintf("%s, leader lost %s, seed %d", what.name, moments()[moment], c.seed)
 	c.eventually(where+": the operator has ended, and its table runs as it should", func() bool {
@@ -144,18 +144,18 @@ func (c *cluster) reach(leader *host, what *change, moment int, table string, be
 	c.t.Helper()
 	switch moment {
 	case 2:
-		c.eventually("the node carries the order out", func() bool {
+		c.eventually("the node executes the order", func() bool {
 			if what.name == "remove" {
 				return c.holds(table, dispatcher.PhaseRunning) == 0
 			}
 			return len(c.world.startsOf(table)) > began
 		})
 	case 3:
-		c.eventually("the node has done it", func() bool {
+		c.eventually("the node has executed the order", func() bool {
 			return c.holds(table, dispatcher.PhaseRunning) == what.spans && (what.spans == 0 || len(c.world.startsOf(table)) >= began+what.spans)
 		})
 	case 4:
-		c.eventually("the state has heard of it", func() bool { return leader.view().OperatorCount() == 0 })
+		c.eventually("the report is applied", func() bool { return leader.view().OperatorCount() == 0 })
 	}
 }
 
@@ -215,7 +215,7 @@ func TestField_B20_TheNextLeaderKnowsTheNewestTable(t *testing.T) {
 			leader, table, release := c.attached(), fmt.Sprintf("t%d", i), make(chan struct{})
 			c.world.hang(table, false, release)
 			c.newDispatcher(leader, "feed", table)
-			c.eventually("a node has begun it", func() bool { return len(c.world.startsOf(table)) > 0 })
+			c.eventually("a node has started it", func() bool { return len(c.world.startsOf(table)) > 0 })
 			c.crash(leader)
 			close(release)
 			c.eventually("it runs", func() bool { return c.leading() != nil && c.runs(table) == 1 })
@@ -251,7 +251,7 @@ func TestField_B27_ACancelledMoveWaitsForItsDestination(t *testing.T) {
 				Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: uint64(d), From: from.name, To: to.name,
 			})
 			require.NoError(t, err)
-			c.eventually("the destination has begun", func() bool { return len(c.world.startsOf("first")) == 2 })
+			c.eventually("the destination has started", func() bool { return len(c.world.startsOf("first")) == 2 })
 			const late = time.Second
 			for _, id := range c.serverIDs() {
 				c.net.slowDown(to.host, id, late)
@@ -260,8 +260,8 @@ func TestField_B27_ACancelledMoveWaitsForItsDestination(t *testing.T) {
 			require.NoError(t, err)
 			canceled := time.Now()
 			c.world.hang("first", false, nil)
-			c.eventually("somebody else begins", func() bool { return len(c.world.startsOf("first")) == 3 })
-			require.GreaterOrEqual(t, c.world.startsOf("first")[2].at.Sub(canceled), late, "before the word of %s has come, seed %d", to.name, c.seed)
+			c.eventually("the next owner starts", func() bool { return len(c.world.startsOf("first")) == 3 })
+			require.GreaterOrEqual(t, c.world.startsOf("first")[2].at.Sub(canceled), late, "started before the report of %s arrived, seed %d", to.name, c.seed)
 			c.net.heal()
 			c.eventually("the dispatcher runs", func() bool { return c.owner(d) != "" })
 			time.Sleep(c.timing.Lease)

@@ -27,7 +27,7 @@ type worker struct {
 	cancel context.CancelFunc
 	result chan error
 	ended  bool            // waited for
-	left   bool            // asked to stop
+	left   bool            // sent to stop
 	began  fsm.Incarnation // the first one of a node that was there from the beginning
 }
 

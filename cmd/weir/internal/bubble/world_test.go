@@ -54,7 +54,7 @@ type mark struct {
 	resume fsm.Position
 }
 
-// overlaps says whether two places have a key in common.
+// overlaps reports whether two places have a key in common.
 func (p place) overlaps(o place) bool { return p.whole() == o.whole() && p.span.Overlaps(o.span) }
 
 // whole is the place without its span.
@@ -276,9 +276,9 @@ func (x *writer) Write(_ context.Context, b dispatcher.Batch, allow func() error
 	return x.do(e, allow, func(row *mark, _ *effect) { row.resume = row.resume.Max(b.Resume) })
 }
 
-var errLost = errors.New("the answer was lost")
+var errLost = errors.New("the response was lost")
 
-var errNotHere = errors.New("this sink does not do that")
+var errUnsupported = errors.New("not supported by this sink")
 
 // WriteDDL implements dispatcher.SpanWriter. Its response is delayed and sometimes lost.
 func (x *writer) WriteDDL(ctx context.Context, ddl dispatcher.DDL, allow func() error) (known bool, err error) {
@@ -302,7 +302,7 @@ func (x *writer) WriteDDL(ctx context.Context, ddl dispatcher.DDL, allow func() 
 }
 
 // Delete implements dispatcher.SpanWriter.
-func (*writer) Delete(context.Context, func() error) error { return errNotHere }
+func (*writer) Delete(context.Context, func() error) error { return errUnsupported }
 
 // Close implements dispatcher.SpanWriter.
 func (x *writer) Close() error {

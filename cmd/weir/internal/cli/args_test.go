@@ -23,7 +23,7 @@ func TestCreateChangefeed(t *testing.T) {
 	require.Equal(t, ExitOK, r.code, r.stderr)
 	req, ok := f.request.(*weirv1.CreateChangefeedRequest)
 	require.True(t, ok)
-	require.Equal(t, "wal2json:"+log+"?follow=true", req.GetSource(), "agents run in other folders")
+	require.Equal(t, "wal2json:"+log+"?follow=true", req.GetSource(), "agents run in other directories")
 	require.Equal(t, "sqlite:"+filepath.Join(filepath.Dir(log), "replica.db")+"?ledger=true", req.GetSink())
 	require.True(t, req.GetSinkFenced())
 	require.Equal(t, uint64(7), req.GetStart().GetTs())

@@ -15,7 +15,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 func notReached() error {
 	return &client.Error{Class: client.NotProposed, Reason: "NO_LEADER", Message: "no leader is known right now; try again in a moment"}

@@ -120,7 +120,7 @@ func TestEvidence(t *testing.T) {
 	}
 }
 
-// TestHandoversAcrossSplitsAndMerges: keys are compared one by one, whatever range a write was for.
+// Keys are compared one by one, whatever range a write was for.
 func TestHandoversAcrossSplitsAndMerges(t *testing.T) {
 	e := findHandovers([]write{
 		{op: "write", table: "t", epoch: 1, session: "n1/1", boot: 10},

@@ -75,7 +75,7 @@ func TestBadFeed(t *testing.T) {
 	}
 }
 
-// TestDemoData: the embedded log is complete, its end is where the source says it is, and the demo's tables are there.
+// The embedded log is complete, its end is where the source says it is, and the demo's tables are there.
 func TestDemoData(t *testing.T) {
 	raw, err := data.Log()
 	require.NoError(t, err)

@@ -21,7 +21,7 @@ func handover(from, to uint64, gap time.Duration) Handover {
 }
 
 // The demo passes only if every expected handover occurred with a positive gap.
-func TestJudgment(t *testing.T) {
+func TestLedgerCheckFindsViolations(t *testing.T) {
 	faults := faultResults{moved: 1, from: 2, to: 5, victims: make([]*weirv1.Dispatcher, 1)}
 	good := []Handover{handover(2, 5, time.Millisecond), handover(5, 7, time.Second)}
 	for _, c := range []struct {
@@ -52,7 +52,7 @@ func TestJudgment(t *testing.T) {
 	}
 }
 
-func TestCountRefusals(t *testing.T) {
+func TestCountRejections(t *testing.T) {
 	dir := t.TempDir()
 	lines := `{"event":"attempt","outcome":""}
 {"event":"outcome","outcome":"accepted"}
@@ -106,7 +106,7 @@ func TestWatcher(t *testing.T) {
 	}
 }
 
-// TestScreen: without a terminal nothing but lines is written; with one a line goes above the view.
+// Without a terminal nothing but lines is written; with one a line goes above the view.
 func TestScreen(t *testing.T) {
 	var out bytes.Buffer
 	s := newScreen(&out, false)
@@ -151,7 +151,7 @@ func TestPorts(t *testing.T) {
 	}
 }
 
-// TestPlans: the same seed gives the same plan, and each fault has its own stretch of the feed.
+// The same seed gives the same plan, and each fault has its own stretch of the feed.
 func TestPlans(t *testing.T) {
 	for seed := range int64(200) {
 		p, q := newPlan(seed), newPlan(seed)
@@ -172,11 +172,11 @@ func TestOutcome(t *testing.T) {
 	require.ErrorIs(t, proving.outcome(interrupted, reported), errInterrupted)
 	require.ErrorIs(t, playing.outcome(interrupted, odd), odd)
 	require.ErrorIs(t, proving.outcome(t.Context(), odd), odd)
-	require.ErrorIs(t, playing.outcome(t.Context(), reported), reported, "nobody told this run to end")
+	require.ErrorIs(t, playing.outcome(t.Context(), reported), reported, "this run was not asked to exit")
 }
 
 // A barrier must be applied once, after all earlier rows and before all later ones.
-func TestJudgeWrites(t *testing.T) {
+func TestBarrierCheckFindsMisorderedWrites(t *testing.T) {
 	at := func(ts uint64, s fsm.Stage) fsm.Position { return fsm.Position{TS: ts, Stage: s} }
 	rows := func(table string, ts uint64) write {
 		return write{op: "write", table: table, rows: 1, resume: at(ts, fsm.StageRows)}
@@ -193,7 +193,7 @@ func TestJudgeWrites(t *testing.T) {
 	}{
 		{"right", []write{rows("t", 10), ddl, rows("t", 11)}, ""},
 		{"known again", []write{rows("t", 10), ddl, {op: "ddl-known", resume: at(10, fsm.StageDDL)}, rows("t", 11)}, ""},
-		{"others do not care", []write{rows("u", 12), ddl, rows("u", 9)}, ""},
+		{"unaffected table", []write{rows("u", 12), ddl, rows("u", 9)}, ""},
 		{"never", []write{rows("t", 10)}, "took effect 0 times"},
 		{"twice", []write{ddl, ddl}, "took effect 2 times"},
 		{"rows too early", []write{rows("t", 11), ddl}, "wrong side"},

@@ -17,7 +17,7 @@ import (
 )
 
 // A gate transition does not block on a stalled file, and is written before the next sink call.
-func TestAnEdgeNeverWaitsForTheDiskAndStandsBeforeTheNextCall(t *testing.T) {
+func TestLedgerRecordsGateChangesInOrderWithoutBlocking(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ledger")
 	l, err := openLedger(path, "n1", clock.System())
 	require.NoError(t, err)
@@ -43,7 +43,7 @@ func TestAnEdgeNeverWaitsForTheDiskAndStandsBeforeTheNextCall(t *testing.T) {
 	require.Equal(t, []string{"gateopened", "gateclosed", "attempt", "outcomerefused"}, got)
 }
 
-func TestTheLedgerTellsOfEvents(t *testing.T) {
+func TestLedgerRecordsBarriers(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ledger")
 	l, err := openLedger(path, "n1", clock.System())
 	require.NoError(t, err)

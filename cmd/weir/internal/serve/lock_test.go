@@ -49,8 +49,8 @@ func held(t *testing.T, dir string) (end func()) {
 	}
 }
 
-// R9 c: the lock is held for the life of the process and released immediately on any kind of exit.
-func TestReview_R09_TheLockLastsAsLongAsItsProcess(t *testing.T) {
+// The lock is held for the life of the process and released immediately on any kind of exit.
+func TestTheLockLastsAsLongAsItsProcess(t *testing.T) {
 	dir := t.TempDir()
 	end := held(t, dir)
 	_, err := lockDir(dir)
@@ -66,13 +66,13 @@ func TestReview_R09_TheLockLastsAsLongAsItsProcess(t *testing.T) {
 	require.ErrorContains(t, err, "is in use by another agent", "not even this process gets it twice")
 }
 
-// R9 a: a copy of the directory has its own free lock, with a different identity.
-func TestReview_R09_TheCopyOfAFolderHasAnotherLock(t *testing.T) {
+// A copy of the directory has its own free lock, with a different identity.
+func TestTheCopyOfADirectoryHasAnotherLock(t *testing.T) {
 	first, second := t.TempDir(), filepath.Join(t.TempDir(), "copy")
 	original, err := lockDir(first)
 	require.NoError(t, err)
 	if !original.Proves() {
-		t.Skip("the temporary folder is on a file system whose locks prove nothing")
+		t.Skip("the temporary directory is on a file system whose locks prove nothing")
 	}
 	require.NoError(t, os.CopyFS(second, os.DirFS(first)))
 	copied, err := lockDir(second)
@@ -81,13 +81,13 @@ func TestReview_R09_TheCopyOfAFolderHasAnotherLock(t *testing.T) {
 	require.NotEqual(t, original, copied)
 }
 
-// R9, other inode: a replaced lock file can be locked, which proves nothing about the holder of the old one.
-func TestReview_R09_AReplacedLockFileIsAnotherLock(t *testing.T) {
+// A replaced lock file can be locked, which proves nothing about the holder of the old one.
+func TestAReplacedLockFileIsAnotherLock(t *testing.T) {
 	dir := t.TempDir()
 	original, err := lockDir(dir)
 	require.NoError(t, err)
 	if !original.Proves() {
-		t.Skip("the temporary folder is on a file system whose locks prove nothing")
+		t.Skip("the temporary directory is on a file system whose locks prove nothing")
 	}
 	require.NoError(t, os.Remove(filepath.Join(dir, "agent.lock")))
 	replaced, err := lockDir(dir)

@@ -100,7 +100,7 @@ func TestMetricsAreReadFromTheStatus(t *testing.T) {
 	require.Equal(t, []string{"reason=CLOCK_STALLED 4", "reason=INCARNATION_EXPIRED 1"}, all["weir_node_fenced_total"])
 	require.Equal(t, []string{"sink=fenced 1.5", "sink=unfenced 1.5"}, all["weir_node_write_slack_min_seconds"])
 	require.Equal(t, []string{"phase=closing 0", "phase=running 2", "phase=starting 1"}, all["weir_node_dispatchers"])
-	require.Equal(t, []string{"changefeed=f 2.5"}, all["weir_node_changefeed_lag_seconds"], "a lag that is not known is not told")
+	require.Equal(t, []string{"changefeed=f 2.5"}, all["weir_node_changefeed_lag_seconds"], "an unknown lag is not exported")
 	require.Contains(t, all["weir_node_sink_calls_not_accepted_total"], "outcome=fenced 7")
 	require.Equal(t, []string{"0.005"}, all["weir_leader_expiry_margin_min_seconds"])
 	require.Equal(t, []string{"node=n1 0.1"}, all["weir_leader_node_heard_age_seconds"])

@@ -71,7 +71,7 @@ func TestAWorkerWrittenFromTheProtocolPageWorks(t *testing.T) {
 		return running == 2 && w.writable() && lease.GetGateOpen() && lease.GetSetHashEqual() && lease.GetNamed()
 	}, 20*time.Second, 50*time.Millisecond, "the table and the trigger run, and both sides agree on that")
 	require.Eventually(t, func() bool { return w.beats() > 12 }, 20*time.Second, 50*time.Millisecond)
-	require.True(t, w.writable(), "the lease is held for longer than one of it")
+	require.True(t, w.writable(), "the lease is held for longer than its duration")
 
 	leave()
 	require.Error(t, <-left)
@@ -79,7 +79,7 @@ func TestAWorkerWrittenFromTheProtocolPageWorks(t *testing.T) {
 	require.NoError(t, w.goodbye(call, &weirv1.Position{Ts: 4711}))
 	require.Equal(t, weirv1.NodeStatus_NODE_STATUS_GONE, node().GetStatus())
 	for _, d := range rows() {
-		require.Equal(t, weirv1.Phase_PHASE_ABSENT, d.GetPhase(), "nobody else is there")
+		require.Equal(t, weirv1.Phase_PHASE_ABSENT, d.GetPhase(), "there is no other node")
 		require.EqualValues(t, 4711, d.GetPosition().GetTs(), "the next owner starts from there")
 	}
 }

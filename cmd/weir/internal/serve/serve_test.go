@@ -103,7 +103,7 @@ func TestThreeServersWithAgentsReplicateALog(t *testing.T) {
 	require.Positive(t, figures["process_resident_memory_bytes"])
 
 	stops[0]()
-	require.NoError(t, <-ended[0], "a planned stop of one says goodbye and hands over")
+	require.NoError(t, <-ended[0], "a graceful shutdown deregisters and transfers leadership")
 	stops[1]()
 	stops[2]()
 	for _, e := range ended[1:] {
@@ -131,7 +131,7 @@ func countRows(t *testing.T, path string) int {
 	return n
 }
 
-func TestBadSettingsAreRefusedInOneSentence(t *testing.T) {
+func TestBadSettingsAreRejectedInOneSentence(t *testing.T) {
 	dir := t.TempDir()
 	taken, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -175,7 +175,7 @@ func withRaft(peers []Peer, address string) []Peer {
 	return changed
 }
 
-func TestAnAgentsFolderIsForOneProcess(t *testing.T) {
+func TestAnAgentsDirectoryIsForOneProcess(t *testing.T) {
 	dir := t.TempDir()
 	first, err := lockDir(dir)
 	require.NoError(t, err)

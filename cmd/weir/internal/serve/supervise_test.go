@@ -105,7 +105,7 @@ func supervise(t *testing.T, children ...string) *supervised {
 }
 
 // A crashed or stalled child is reported and restarted; one that shuts down gracefully is not.
-func TestReview_R20_ASupervisorKillsWhatStandsStill(t *testing.T) {
+func TestSupervisorKillsAStalledAgent(t *testing.T) {
 	s := supervise(t, "stands still", "crashes")
 	ended := make(chan int, 1)
 	go func() {
@@ -122,14 +122,14 @@ func TestReview_R20_ASupervisorKillsWhatStandsStill(t *testing.T) {
 		return err == nil && len(s.started) == 3 && len(s.told) == 2
 	}, 30*time.Second, 5*time.Millisecond)
 	s.signals <- syscall.SIGTERM
-	require.Equal(t, 0, <-ended, "a planned stop stays a planned stop")
-	require.Equal(t, []fsm.Incarnation{7, 7}, s.told, "a planned stop says goodbye by itself")
+	require.Equal(t, 0, <-ended, "the shutdown stays graceful")
+	require.Equal(t, []fsm.Incarnation{7, 7}, s.told, "a graceful shutdown deregisters the node")
 	for _, pid := range s.started {
 		require.ErrorIs(t, syscall.Kill(pid, 0), syscall.ESRCH, "nothing is left behind")
 	}
 }
 
-func TestAnAgentThatIsRefusedAtItsStartIsNotStartedAgain(t *testing.T) {
+func TestAgentRejectedAtStartupIsNotRestarted(t *testing.T) {
 	s := supervise(t, "refused")
 	code, err := s.run()
 	require.NoError(t, err)

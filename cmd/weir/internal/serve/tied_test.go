@@ -23,7 +23,7 @@ func (s *openStream) Register(context.Context, session.Registration) (session.Re
 
 func (s *openStream) Open(context.Context, session.Hello) (session.NodeStream, error) { return s, nil }
 
-// TestAServerThatLosesTheLeaderSilencesItsNode: no heartbeat leaves, so the node's gate closes at its deadline.
+// No heartbeat leaves, so the node's gate closes at its deadline.
 func TestAServerThatLosesTheLeaderSilencesItsNode(t *testing.T) {
 	contact, under := true, &openStream{}
 	d := tiedDialer{Dialer: under, contact: func() bool { return contact }}

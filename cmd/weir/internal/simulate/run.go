@@ -14,14 +14,14 @@ import (
 
 // runResult is the summary that a run prints. It mirrors the type of the same name in package bubble.
 type runResult struct {
-	Age                          time.Duration
-	Print                        uint64
-	Did                          map[string]int
-	Calm, Drained                time.Duration
-	Looks, Verdicts              int
-	Accepted, Refused, Handovers int
-	Smallest                     time.Duration
-	Written, Known               int
+	Age                           time.Duration
+	Fingerprint                   uint64
+	Actions                       map[string]int
+	Recovery, Drained             time.Duration
+	States, Verdicts              int
+	Accepted, Rejected, Handovers int
+	Smallest                      time.Duration
+	Written, Known                int
 }
 
 var resultLine = regexp.MustCompile(`result: (\{.*\})`)

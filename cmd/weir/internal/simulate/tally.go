@@ -29,7 +29,7 @@ type tally struct {
 }
 
 func newTally(s settings, out io.Writer) *tally {
-	return &tally{s: s, out: out, began: time.Now(), lastProgress: time.Now(), next: s.first, total: runResult{Smallest: time.Hour, Did: map[string]int{}}}
+	return &tally{s: s, out: out, began: time.Now(), lastProgress: time.Now(), next: s.first, total: runResult{Smallest: time.Hour, Actions: map[string]int{}}}
 }
 
 func (t *tally) printf(format string, args ...any) { printf(t.out, format, args...) }
@@ -63,8 +63,8 @@ func (t *tally) runOne(ctx context.Context, seed uint64) {
 	if repeated {
 		var second runResult
 		second, output, err = runSeed(ctx, t.s, seed)
-		if err == nil && second.Print != p.Print {
-			err = fmt.Errorf("nondeterministic replay: fingerprint %x, then %x", p.Print, second.Print)
+		if err == nil && second.Fingerprint != p.Fingerprint {
+			err = fmt.Errorf("nondeterministic replay: fingerprint %x, then %x", p.Fingerprint, second.Fingerprint)
 		}
 	}
 	if ctx.Err() != nil {
@@ -90,8 +90,8 @@ func (t *tally) runOne(ctx context.Context, seed uint64) {
 }
 
 func (t *tally) add(seed uint64, p runResult) {
-	for word, n := range p.Did {
-		t.total.Did[word] += n
+	for word, n := range p.Actions {
+		t.total.Actions[word] += n
 	}
 	if p.Age > 0 {
 		t.ages = append(t.ages, p.Age)
@@ -100,9 +100,9 @@ func (t *tally) add(seed uint64, p runResult) {
 		t.total.Smallest, t.smallestAt = p.Smallest, seed
 	}
 	a := &t.total
-	a.Calm, a.Drained = max(a.Calm, p.Calm), max(a.Drained, p.Drained)
-	a.Looks, a.Verdicts = a.Looks+p.Looks, a.Verdicts+p.Verdicts
-	a.Accepted, a.Refused, a.Handovers = a.Accepted+p.Accepted, a.Refused+p.Refused, a.Handovers+p.Handovers
+	a.Recovery, a.Drained = max(a.Recovery, p.Recovery), max(a.Drained, p.Drained)
+	a.States, a.Verdicts = a.States+p.States, a.Verdicts+p.Verdicts
+	a.Accepted, a.Rejected, a.Handovers = a.Accepted+p.Accepted, a.Rejected+p.Rejected, a.Handovers+p.Handovers
 	a.Written, a.Known = a.Written+p.Written, a.Known+p.Known
 }
 
@@ -110,9 +110,9 @@ func (t *tally) report() {
 	a := &t.total
 	faults := 0
 	var words []string
-	for _, word := range slices.Sorted(maps.Keys(a.Did)) {
-		faults += a.Did[word]
-		words = append(words, fmt.Sprintf("%s %d", word, a.Did[word]))
+	for _, word := range slices.Sorted(maps.Keys(a.Actions)) {
+		faults += a.Actions[word]
+		words = append(words, fmt.Sprintf("%s %d", word, a.Actions[word]))
 	}
 	t.printf("clusters: seeds %d to %d in %v, %d failures, %d replayed identically\n",
 		t.s.first, t.s.first+uint64(t.done)-1, time.Since(t.began).Round(time.Second), t.failures, t.twice)
@@ -122,9 +122,9 @@ func (t *tally) report() {
 	}
 	t.printf("%d faults and requests: %s\n", faults, strings.Join(words, ", "))
 	t.printf("%d states checked, %d requests retried, %d calls accepted at the sinks, %d rejected, %d handovers, least time between two owners %v (seed %d)\n",
-		a.Looks, a.Verdicts, a.Accepted, a.Refused, a.Handovers, a.Smallest, t.smallestAt)
+		a.States, a.Verdicts, a.Accepted, a.Rejected, a.Handovers, a.Smallest, t.smallestAt)
 	t.printf("%d barriers written, %d repeated writes deduplicated; recovery took at most %v, and catching up at most %v more\n",
-		a.Written, a.Known, a.Calm, a.Drained)
+		a.Written, a.Known, a.Recovery, a.Drained)
 }
 
 // minRuns is the number of runs from which minimum counts are enforced, so that a sample cannot pass vacuously.

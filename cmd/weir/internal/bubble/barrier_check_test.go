@@ -106,14 +106,14 @@ func (h *barrierHistory) missing(feed string, last uint64) []string {
 	}
 	for key := range h.written[feed] {
 		if !want[key] {
-			violations = append(violations, fmt.Sprintf("%s: there is no event at %v", feed, key))
+			violations = append(violations, fmt.Sprintf("%s: there is no barrier at %v", feed, key))
 		}
 	}
 	return violations
 }
 
 // The checker detects barrier violations.
-func TestEvents_TheLedgerShowsWhatIsWrong(t *testing.T) {
+func TestBarrierCheckerFindsViolations(t *testing.T) {
 	table := dispatcher.TableName{Schema: tableSchema, Name: "f.0"}
 	span := place{feed: "f", table: table}
 	write := func(first, last uint64) effect {

@@ -158,7 +158,7 @@ func openBarrier(t *testing.T, c *apitest.Cluster) {
 	require.Equal(t, []fsm.Reason{fsm.ReportCounted}, verdict.Reports)
 }
 
-func TestABarrierShowsWhoIsMissing(t *testing.T) {
+func TestBarrierListsMissingDispatchers(t *testing.T) {
 	c, cl := seeded(t)
 	ctx := within(t, soonEnough)
 	openBarrier(t, c)
@@ -199,7 +199,7 @@ func TestABarrierShowsWhoIsMissing(t *testing.T) {
 }
 
 // A barrier that affects only the trigger is written immediately and leaves a record.
-func TestAnEndedBarrierIsRemembered(t *testing.T) {
+func TestEndedBarrierIsRetained(t *testing.T) {
 	c, cl := seeded(t)
 	ctx := within(t, soonEnough)
 	_, err := cl.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{Name: "solo", Source: "wal2json:s", Sink: "sqlite:k", SinkFenced: true})
@@ -240,7 +240,7 @@ func TestAnEndedBarrierIsRemembered(t *testing.T) {
 	require.Equal(t, 1, ended)
 	tables, err := cl.Tables(ctx, "solo", nil)
 	require.NoError(t, err)
-	require.Len(t, tables, 1, "the table that the event added, and not the trigger's")
+	require.Len(t, tables, 1, "the table that the barrier added, and not the trigger's")
 }
 
 func TestADrainShowsItsProgress(t *testing.T) {
@@ -298,7 +298,7 @@ func TestADryRunGivesTheVerdictWithoutAnEntry(t *testing.T) {
 	free := before.Meta().Index
 	real, err := cl.Admit(ctx, add)
 	require.NoError(t, err)
-	require.Equal(t, fmt.Sprint(real.GetOpId()), r.GetVerdict().GetFacts()["operator"], "the real one is as foretold")
+	require.Equal(t, fmt.Sprint(real.GetOpId()), r.GetVerdict().GetFacts()["operator"], "the real request matches the dry run")
 
 	now := try(0).GetVerdict()
 	require.Equal(t, "OPERATOR_EXISTS", now.GetReason())
@@ -325,14 +325,14 @@ func TestADryRunGivesTheVerdictWithoutAnEntry(t *testing.T) {
 }
 
 // Every mutation has a field in DryRunRequest, and none causes an internal error.
-func TestEveryChangeCanBeTried(t *testing.T) {
+func TestEveryMutationSupportsDryRun(t *testing.T) {
 	_, cl := seeded(t)
 	ctx := within(t, soonEnough)
 	fields := (&weirv1.DryRunRequest{}).ProtoReflect().Descriptor().Oneofs().ByName("request").Fields()
 	require.Equal(t, 18, fields.Len())
 	for i := range fields.Len() {
 		f := fields.Get(i)
-		require.NotNil(t, f.Message().Fields().ByName("header"), "%s asks for a change", f.Name())
+		require.NotNil(t, f.Message().Fields().ByName("header"), "%s is a mutation", f.Name())
 		dry := &weirv1.DryRunRequest{}
 		m := dry.ProtoReflect()
 		m.Set(f, protoreflect.ValueOfMessage(m.NewField(f).Message()))
@@ -345,7 +345,7 @@ func TestEveryChangeCanBeTried(t *testing.T) {
 	}
 }
 
-func TestThingsAreExplained(t *testing.T) {
+func TestExplainDescribesEachKindOfObject(t *testing.T) {
 	_, cl := seeded(t)
 	ctx := within(t, soonEnough)
 	a, err := cl.Admit(ctx, &weirv1.AdmitOperatorRequest{
@@ -403,7 +403,7 @@ func TestPoliciesAreReadAndReplaced(t *testing.T) {
 	require.Equal(t, "MALFORMED", asError(t, err).Reason)
 }
 
-func TestAChangefeedIsUpdatedAndSetBack(t *testing.T) {
+func TestChangefeedIsUpdatedAndRewound(t *testing.T) {
 	c, cl := seeded(t)
 	ctx := within(t, soonEnough)
 	every := uint64(7)

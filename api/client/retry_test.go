@@ -28,9 +28,9 @@ func evictRequests(t *testing.T, c *apitest.Cluster) {
 	}
 }
 
-// R24 (a): a retry or delayed duplicate arrives after its verdict was evicted. It must not be applied again, and the caller
+// A retry or delayed duplicate arrives after its verdict was evicted. It must not be applied again, and the caller
 // must not be told that the original request was rejected.
-func TestReview_R24_ALateRetryDoesNotTakeEffectAgain(t *testing.T) {
+func TestALateRetryDoesNotTakeEffectAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)
 		c.Log.Seed(t)
@@ -53,8 +53,8 @@ func TestReview_R24_ALateRetryDoesNotTakeEffectAgain(t *testing.T) {
 	})
 }
 
-// R24 (a): an attempt has an unknown outcome and the retry is too old. The first attempt may have been applied.
-func TestReview_R24_TooOldAfterAnUnknownOutcomeStaysUnknown(t *testing.T) {
+// An attempt has an unknown outcome and the retry is too old. The first attempt may have been applied.
+func TestTooOldAfterAnUnknownOutcomeStaysUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)
 		c.Log.Seed(t)
@@ -77,8 +77,8 @@ func TestReview_R24_TooOldAfterAnUnknownOutcomeStaysUnknown(t *testing.T) {
 	})
 }
 
-// R24: an idle client has an old log time. Its new request has never been sent, so it can be restamped.
-func TestReview_R24_AnIdleClientBuildsItsRequestAnew(t *testing.T) {
+// An idle client has an old log time. Its new request has never been sent, so it can be restamped.
+func TestIdleClientRestampsItsRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)
 		c.Log.Seed(t)
@@ -99,8 +99,8 @@ func TestReview_R24_AnIdleClientBuildsItsRequestAnew(t *testing.T) {
 	})
 }
 
-// R24: after a restore, log time may be behind the client's cached value.
-func TestReview_R24_AClientThatKnowsALaterTimeBuildsItsRequestAnew(t *testing.T) {
+// After a restore, log time may be behind the client's cached value.
+func TestClientAheadOfLogTimeRestampsItsRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old := apitest.New(t, 1)
 		old.Log.Pass(t, 60_000)
@@ -119,8 +119,8 @@ func TestReview_R24_AClientThatKnowsALaterTimeBuildsItsRequestAnew(t *testing.T)
 	})
 }
 
-// R24 (b): a stale-term rejection is not cached, so the next leader admits the same request id.
-func TestReview_R24_StaleTermDoesNotBurnTheRequestID(t *testing.T) {
+// A stale-term rejection is not cached, so the next leader admits the same request id.
+func TestStaleTermLeavesTheRequestIDUsable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)
 		c.Log.Seed(t)
@@ -143,8 +143,8 @@ func TestReview_R24_StaleTermDoesNotBurnTheRequestID(t *testing.T) {
 	})
 }
 
-// R24 (b) at the state machine: the entry's term differs from that of the last BeginTerm.
-func TestReview_R24_StaleTermIsNotRemembered(t *testing.T) {
+// At the state machine: the entry's term differs from that of the last BeginTerm.
+func TestStaleTermIsNotCached(t *testing.T) {
 	s := fsm.New()
 	entry := func(index, term, stamped uint64, command fsm.Command) fsm.Verdict {
 		return s.Apply(fsm.Entry{Index: index, Term: term, Proposals: []fsm.Proposal{{Term: stamped, Request: "id", Command: command}}})[0]
@@ -156,12 +156,12 @@ func TestReview_R24_StaleTermIsNotRemembered(t *testing.T) {
 	command := &fsm.RegisterNode{Node: "n", LeaseMS: 2000, ClockClass: 1, Protocol: 1}
 	require.Equal(t, fsm.StaleTerm, entry(2, 2, 1, command).Reason)
 	v := entry(3, 1, 1, command)
-	require.True(t, v.OK(), "the id was not burnt: %s", v.Sentence())
+	require.True(t, v.OK(), "the id is still usable: %s", v.Sentence())
 	require.True(t, entry(4, 1, 1, command).Replayed)
 }
 
-// R24 (c): the same id with another body.
-func TestReview_R24_AnIDThatIsUsedForTwoThingsIsNoticed(t *testing.T) {
+// The same id with another body.
+func TestReusedRequestIDIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)
 		c.Log.Seed(t)
@@ -180,7 +180,7 @@ func TestReview_R24_AnIDThatIsUsedForTwoThingsIsNoticed(t *testing.T) {
 
 // After an unknown outcome, a retry with the same id returns the original verdict, accepted or rejected, even at a new
 // leader.
-func TestReview_R24_TheSameIDBringsTheFirstVerdictAfterAFailover(t *testing.T) {
+func TestRetryAfterFailoverReturnsTheFirstVerdict(t *testing.T) {
 	for name, spec := range map[string]*weirv1.OperatorSpec{"accepted": add(1, "n1"), "refused": add(1, "nowhere")} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -200,7 +200,7 @@ func TestReview_R24_TheSameIDBringsTheFirstVerdictAfterAFailover(t *testing.T) {
 				} else {
 					e := asError(t, err)
 					require.Equal(t, "UNKNOWN_NODE", e.Reason)
-					require.Equal(t, client.Rejected, e.Class, "a verdict on the id decides the earlier tries too")
+					require.Equal(t, client.Rejected, e.Class, "a verdict on the id covers the earlier attempts too")
 					require.Equal(t, "true", e.Facts["replayed"])
 				}
 				require.Equal(t, 2, c.Log.Times(fsm.RequestID(h.GetRequestId())), "once for real, once replayed")
@@ -209,7 +209,7 @@ func TestReview_R24_TheSameIDBringsTheFirstVerdictAfterAFailover(t *testing.T) {
 	}
 }
 
-func TestReview_R24_AnOutcomeThatNobodyCanTellIsReportedAsUnknown(t *testing.T) {
+func TestOutcomeStaysUnknownWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 2)
 		c.Log.Seed(t)
@@ -219,7 +219,7 @@ func TestReview_R24_AnOutcomeThatNobodyCanTellIsReportedAsUnknown(t *testing.T) 
 		}})
 		_, err := c.Client().AdmitOperator(within(t, 3*time.Second), add(1, "n1"))
 		e := asError(t, err)
-		require.Equal(t, client.Unknown, e.Class, "later answers of servers without a leader do not make it not proposed")
+		require.Equal(t, client.Unknown, e.Class, "a later NO_LEADER does not resolve an unknown outcome")
 		require.Equal(t, "OUTCOME_UNKNOWN", e.Reason)
 		require.NotEmpty(t, e.RequestID)
 		require.Contains(t, e.Message, e.RequestID)
@@ -228,7 +228,7 @@ func TestReview_R24_AnOutcomeThatNobodyCanTellIsReportedAsUnknown(t *testing.T) 
 }
 
 // A rejection issued before the request id lookup says nothing about earlier attempts.
-func TestReview_R24_ARefusalThatDoesNotKnowTheIDLeavesAnUnknownOutcomeUnknown(t *testing.T) {
+func TestUncachedRejectionLeavesTheOutcomeUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)
 		calls := 0

@@ -10,7 +10,7 @@ import (
 )
 
 // Every mutating command supports --dry-run, which changes nothing.
-func TestDryRunOfEveryChange(t *testing.T) {
+func TestEveryMutationSupportsDryRun(t *testing.T) {
 	log := logFile(t)
 	for _, line := range []string{
 		"changefeed create shop --sink sqlite:/db --source wal2json:" + log + " --table accounts", "changefeed pause shop",
@@ -24,7 +24,7 @@ func TestDryRunOfEveryChange(t *testing.T) {
 			r := run(t, f, append(strings.Fields(line), "--dry-run", "--at", "40")...)
 			require.Equal(t, ExitOK, r.code, r.stderr)
 			require.Contains(t, r.stdout, "on the state at entry 42 this would be accepted; nothing was changed")
-			require.Nil(t, f.header, "nothing may be asked to change")
+			require.Nil(t, f.header, "no mutation may be sent")
 			dry, ok := f.request.(*weirv1.DryRunRequest)
 			require.True(t, ok)
 			require.Equal(t, uint64(40), dry.GetAtIndex())
@@ -34,7 +34,7 @@ func TestDryRunOfEveryChange(t *testing.T) {
 }
 
 // A rejected dry run has the rejection's exit code, reason, conflicting operator and remedy.
-func TestDryRunThatWouldBeRefused(t *testing.T) {
+func TestRejectedDryRunExitsLikeTheRequest(t *testing.T) {
 	f := shop()
 	f.verdict = &weirv1.Verdict{Reason: "OPERATOR_EXISTS", Message: "move 29.13 was first", Facts: map[string]string{"operator": "1992864825357"}}
 	r := run(t, f, "operator", "add", "1", "--to", "n1", "--dry-run")
@@ -80,7 +80,7 @@ func TestBatches(t *testing.T) {
 	for i := range want {
 		require.Equal(t, want[i].String(), req.GetOperators()[i].String())
 	}
-	for text, says := range map[string]string{
+	for text, message := range map[string]string{
 		"":                                "has no operators",
 		"op dispatcher\nmove":             "line 2: the row has 1 columns, the header has 2",
 		"op colour\n":                     "line 1: unknown column \"colour\"",
@@ -94,12 +94,12 @@ func TestBatches(t *testing.T) {
 		if err == nil {
 			_, err = ops[0].spec()
 		}
-		require.ErrorContains(t, err, says, text)
+		require.ErrorContains(t, err, message, text)
 	}
 }
 
 // table add prints the start position, because a re-added table misses the changes before it.
-func TestTableAddSaysWhereItBegins(t *testing.T) {
+func TestTableAddPrintsTheStartPosition(t *testing.T) {
 	f := shop()
 	f.feeds[0].Source = "wal2json:" + logFile(t)
 	r := run(t, f, "table", "add", "shop", "--table", "names")

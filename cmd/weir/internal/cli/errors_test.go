@@ -26,7 +26,7 @@ func TestBadInput(t *testing.T) {
 	for _, c := range []struct {
 		name, line string
 		code       int
-		says       string
+		message    string
 	}{
 		{"nothing", "", ExitUsage, "weir --help"},
 		{"unknown command", "frobnicate", ExitUsage, "unexpected argument frobnicate"},
@@ -34,7 +34,7 @@ func TestBadInput(t *testing.T) {
 		{"missing name", "node get", ExitUsage, "expected"},
 		{"bad output", "node list -o yaml", ExitUsage, "--output must be one of"},
 		{"bad servers", "node list --servers localhost", ExitUsage, "want HOST:PORT"},
-		{"bad folder", "node list --dir /nonexistent", ExitUsage, "weir-dev.json not found"},
+		{"bad directory", "node list --dir /nonexistent", ExitUsage, "weir-dev.json not found"},
 		{"no time", "node list --timeout 0s", ExitUsage, "want a positive duration"},
 		{"bad operator", "operator wait x", ExitUsage, "want GENERATION.SEQUENCE"},
 		{"operator zero", "operator cancel 0", ExitUsage, "want GENERATION.SEQUENCE"},
@@ -46,13 +46,13 @@ func TestBadInput(t *testing.T) {
 		{"table without changefeed", "dispatcher list --table t", ExitUsage, "want --changefeed too"},
 		{"unknown phase", "dispatcher list --phase odd", ExitUsage, "--phase must be one of"},
 		{"past without dry run", "changefeed pause shop --at 7", ExitUsage, "want --dry-run too"},
-		{"no such event", "barrier get shop 7/rows", ExitUsage, "7/rows is not a barrier position"},
+		{"not a barrier position", "barrier get shop 7/rows", ExitUsage, "7/rows is not a barrier position"},
 		{"no position", "barrier get shop x", ExitUsage, "parse position"},
 		{"undecided decision", "barrier decide shop 200", ExitUsage, "then add --as written"},
 		{"few targets", "operator split 2 --key x:aa --to n1", ExitUsage, "for 2 spans"},
 		{"odd key", "operator split 2 --key x:a", ExitUsage, "in hexadecimal"},
 		{"mixed keys", "operator split 2 --key x:aa --key 7", ExitUsage, "not both"},
-		{"lonely merge", "operator merge 5", ExitUsage, "want two or more"},
+		{"merge of one", "operator merge 5", ExitUsage, "want two or more"},
 		{"no batch", "operator admit-many /nonexistent", ExitUsage, "cannot be read"},
 		{"no setting", "policy set fail_after", ExitUsage, "want NAME=VALUE"},
 		{"unknown setting", "policy set x=1", ExitUsage, "weir policy get shows"},
@@ -60,15 +60,15 @@ func TestBadInput(t *testing.T) {
 		{"bad switch", "policy set cancel_stuck=7", ExitUsage, "want true or false"},
 		{"nothing to update", "changefeed update shop", ExitUsage, "nothing to update"},
 		{"bad from", "changefeed resume shop --from x", ExitUsage, "--from"},
-		{"no folder to show", "log show", ExitUsage, "--data-dir is missing"},
-		{"no server's folder", "log replay --data-dir /", ExitFailed, "is not a server's data directory"},
+		{"no data directory", "log show", ExitUsage, "--data-dir is missing"},
+		{"not a data directory", "log replay --data-dir /", ExitFailed, "is not a server's data directory"},
 		{"unknown changefeed", "changefeed get x", ExitRejected, "UNKNOWN_CHANGEFEED: x does not exist"},
 		{"unknown dispatcher", "dispatcher get 99", ExitRejected, "UNKNOWN_DISPATCHER"},
 		{"unknown operator", "operator get 29.99", ExitRejected, "NO_SUCH_OPERATOR"},
 		{"unknown node", "node get n9", ExitRejected, "UNKNOWN_NODE: n9 does not exist"},
 		{"unknown source", "changefeed create s --sink sqlite:/db --source mysql:/x --table t", ExitUsage, "want wal2json:PATH"},
 		{"password in a source", "changefeed create s --sink sqlite:/db --source postgres://u:secret@h/d --table t", ExitUsage, "~/.pgpass"},
-		{"trigger for nobody", "source install", ExitUsage, "--print"},
+		{"install without a URI", "source install", ExitUsage, "--print"},
 		{"source without path", "changefeed create s --sink sqlite:/db --source wal2json: --table t", ExitUsage, "the path is missing"},
 		{"unknown sink", "changefeed create s --sink kafka:x --source wal2json:/x --table t", ExitUsage, "want sqlite:PATH"},
 		{"no log", "changefeed create s --sink sqlite:/db --source wal2json:/nonexistent --table t", ExitUsage, "/nonexistent"},
@@ -103,11 +103,11 @@ func TestBadInput(t *testing.T) {
 			f := shop()
 			r := run(t, f, strings.Fields(c.line)...)
 			require.Equal(t, c.code, r.code, r.stderr)
-			require.Contains(t, r.stderr, c.says)
+			require.Contains(t, r.stderr, c.message)
 			require.True(t, strings.HasPrefix(r.stderr, "weir: "), r.stderr)
 			require.NotContains(t, strings.TrimSpace(firstLine(r.stderr)), "panic")
 			require.Empty(t, r.stdout)
-			require.Nil(t, f.header, "nothing may be asked to change")
+			require.Nil(t, f.header, "no mutation may be sent")
 			require.Nil(t, r.dev)
 			require.Nil(t, r.server)
 		})
@@ -122,11 +122,11 @@ func firstLine(text string) string {
 // Each error class has its own exit code, and the output includes the remedy.
 func TestExitCodes(t *testing.T) {
 	for _, c := range []struct {
-		name  string
-		err   error
-		code  int
-		class string
-		says  []string
+		name    string
+		err     error
+		code    int
+		class   string
+		message []string
 	}{
 		{
 			"rejected", rejection("OPERATOR_EXISTS", "dispatcher 1 is in move 29.13; wait for it with: weir operator wait 29.13",
@@ -151,7 +151,7 @@ func TestExitCodes(t *testing.T) {
 			r := run(t, f, "changefeed", "pause", "shop", "--request-id", "r1")
 			require.Equal(t, c.code, r.code)
 			require.Empty(t, r.stdout)
-			for _, s := range c.says {
+			for _, s := range c.message {
 				require.Contains(t, r.stderr, s)
 			}
 
@@ -169,7 +169,7 @@ func TestExitCodes(t *testing.T) {
 }
 
 // Waiting for an operator that did not succeed is a failure.
-func TestWaitThatFails(t *testing.T) {
+func TestWaitFailsForACanceledOperator(t *testing.T) {
 	f := shop()
 	o := ended(f.operators[0], 3)
 	f.waits = []waitResponse{{operator: o}}
@@ -180,7 +180,7 @@ func TestWaitThatFails(t *testing.T) {
 }
 
 // A wait that times out reports what the operator is waiting for.
-func TestWaitThatLasts(t *testing.T) {
+func TestWaitTimeoutNamesTheBlocker(t *testing.T) {
 	f := shop()
 	f.waits = f.waits[:1]
 	r := run(t, f, "operator", "wait", "29.13", "--for", "50ms")
@@ -189,7 +189,7 @@ func TestWaitThatLasts(t *testing.T) {
 }
 
 // Differing state hashes are a failure, but the status is still printed.
-func TestStatesThatDiffer(t *testing.T) {
+func TestStatusFailsOnDifferentStateHashes(t *testing.T) {
 	f := shop()
 	f.status.HashesEqual = false
 	r := run(t, f, "cluster", "status")
@@ -199,7 +199,7 @@ func TestStatesThatDiffer(t *testing.T) {
 	require.NotContains(t, r.stdout, "are equal")
 }
 
-// TestInterrupted: Ctrl-C ends a wait at once, as a failure.
+// Ctrl-C ends a wait at once, as a failure.
 func TestInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
