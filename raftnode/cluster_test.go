@@ -30,7 +30,9 @@ func within(t *testing.T, d time.Duration) context.Context {
 func tick() fsm.Proposal { return fsm.Proposal{Command: &fsm.Tick{ElapsedMS: 100}} }
 
 func register(name string) fsm.Proposal {
-	return fsm.Proposal{By: "test", Command: &fsm.RegisterNode{Node: fsm.NodeName(name), Address: "127.0.0.1:1", LeaseMS: 2000, ClockClass: 1, Protocol: 1}}
+	return fsm.Proposal{
+		By: "test", Command: &fsm.RegisterNode{Node: fsm.NodeName(name), Address: "127.0.0.1:1", LeaseMS: 2000, ClockClass: 1, Protocol: 1},
+	}
 }
 
 func create(name, request string) fsm.Proposal {

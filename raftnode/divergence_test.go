@@ -58,7 +58,9 @@ func (s *scripted) reach(to raft.ServerAddress, heartbeat bool) error {
 	return nil
 }
 
-func (s *scripted) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+func (s *scripted) AppendEntries(
+	id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse,
+) error {
 	heartbeat := isHeartbeat(q)
 	if err := s.reach(to, heartbeat); err != nil {
 		return err
@@ -116,7 +118,9 @@ func (s *scripted) RequestVote(id raft.ServerID, to raft.ServerAddress, q *raft.
 	return s.InmemTransport.RequestVote(id, to, q, a)
 }
 
-func (s *scripted) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
+func (s *scripted) RequestPreVote(
+	id raft.ServerID, to raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse,
+) error {
 	if err := s.reach(to, false); err != nil {
 		return err
 	}
@@ -132,7 +136,9 @@ func (s *scripted) set(m *map[raft.ServerAddress]bool, to raft.ServerAddress, v 
 	(*m)[to] = v
 }
 
-func (s *scripted) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
+func (s *scripted) InstallSnapshot(
+	id raft.ServerID, to raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader,
+) error {
 	if err := s.reach(to, false); err != nil {
 		return err
 	}
@@ -211,7 +217,9 @@ func bareCluster(t *testing.T, wrap func(*scripted) raft.Transport) map[string]*
 }
 
 // tunedCluster is bareCluster with overrides. tune may return a wrapper for the server's log store.
-func tunedCluster(t *testing.T, wrap func(*scripted) raft.Transport, tune func(id string, c *raft.Config, logs raft.LogStore) raft.LogStore) map[string]*bare {
+func tunedCluster(
+	t *testing.T, wrap func(*scripted) raft.Transport, tune func(id string, c *raft.Config, logs raft.LogStore) raft.LogStore,
+) map[string]*bare {
 	t.Helper()
 	nodes := map[string]*bare{}
 	peers := map[raft.ServerAddress]*scripted{}
@@ -339,7 +347,8 @@ func TestTrap_heartbeats_beside_the_main_loop_let_states_diverge(t *testing.T) {
 		lists, stray := diverge(t, func(s *scripted) raft.Transport { return s })
 		t.Logf("the write at the deposed leader ended with %v; states: %v", stray, lists)
 		// The control for the next test.
-		require.Contains(t, lists["A"], "X", "the library no longer diverges under this schedule: find another one, or look whether the serial transport is still needed")
+		require.Contains(t, lists["A"], "X",
+			"the library no longer diverges under this schedule: find another one, or look whether the serial transport is still needed")
 		require.NotContains(t, lists["B"], "X")
 	})
 }

@@ -99,7 +99,9 @@ func (c *RestoreConfig) write() error {
 	if err != nil {
 		return err
 	}
-	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(c.ID), Address: storedAddress(Peer{ID: c.ID})}}}
+	alone := raft.Configuration{
+		Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(c.ID), Address: storedAddress(Peer{ID: c.ID})}},
+	}
 	sink, err := snaps.Create(raft.SnapshotVersionMax, m.Index, m.RaftTerm, alone, m.Index, namedWire{})
 	if err != nil {
 		return err

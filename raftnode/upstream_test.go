@@ -90,15 +90,16 @@ func (s *slowStore) StoreLogs(logs []*raft.Log) error {
 func TestTrap_a_leader_whose_disk_hangs_is_not_replaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &slowStore{until: make(chan struct{})}
-		nodes := tunedCluster(t, func(s *scripted) raft.Transport { return s }, func(id string, c *raft.Config, logs raft.LogStore) raft.LogStore {
-			if id != "A" {
-				return nil
-			}
-			stock := raft.DefaultConfig()
-			c.LeaderLeaseTimeout, c.HeartbeatTimeout, c.ElectionTimeout = stock.LeaderLeaseTimeout, stock.HeartbeatTimeout, stock.ElectionTimeout
-			disk.LogStore = logs
-			return disk
-		})
+		nodes := tunedCluster(t, func(s *scripted) raft.Transport { return s },
+			func(id string, c *raft.Config, logs raft.LogStore) raft.LogStore {
+				if id != "A" {
+					return nil
+				}
+				stock := raft.DefaultConfig()
+				c.LeaderLeaseTimeout, c.HeartbeatTimeout, c.ElectionTimeout = stock.LeaderLeaseTimeout, stock.HeartbeatTimeout, stock.ElectionTimeout
+				disk.LogStore = logs
+				return disk
+			})
 		defer close(disk.until)
 		a := nodes["A"]
 		require.NoError(t, a.raft.Apply([]byte("v1"), time.Second).Error())

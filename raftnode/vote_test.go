@@ -32,8 +32,10 @@ func TestAVoteOutlastsACrash(t *testing.T) {
 			other.Connect("s1", wire)
 			answer := raft.RequestVoteResponse{}
 			require.NoError(t, other.RequestVote("s1", "s1", &raft.RequestVoteRequest{
-				RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate), Addr: other.EncodePeer(raft.ServerID(candidate), address)},
-				Term:      term, LastLogIndex: 100, LastLogTerm: term - 1,
+				RPCHeader: raft.RPCHeader{
+					ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate), Addr: other.EncodePeer(raft.ServerID(candidate), address),
+				},
+				Term: term, LastLogIndex: 100, LastLogTerm: term - 1,
 			}, &answer))
 			return answer.Granted
 		}

@@ -76,7 +76,9 @@ func (w *slotFixture) register(name fsm.NodeName) fsm.Facts {
 func (w *slotFixture) agent(name fsm.NodeName, denial error) (kill func()) {
 	node := taskNode{w.register(name), denial}
 	ctx, cancel := context.WithCancel(w.t.Context())
-	go (&tasks.Worker{Node: node, Leader: weirv1.NewNodeTasksClient(w.Client()), Run: w.run, Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger()}).Serve(ctx)
+	go (&tasks.Worker{
+		Node: node, Leader: weirv1.NewNodeTasksClient(w.Client()), Run: w.run, Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger(),
+	}).Serve(ctx)
 	synctest.Wait()
 	return func() {
 		cancel()
@@ -102,7 +104,8 @@ func (w *slotFixture) run(ctx context.Context, task *weirv1.Task, confirm postgr
 		assert.Equal(w.t, fsm.ChangefeedIsCreating, w.feed().Status, "a slot was created without a reservation")
 		w.slots[task.GetSource()] = true
 	case kind == dropSlot && err == nil:
-		assert.NotContains(w.t, []fsm.ChangefeedStatus{fsm.ChangefeedRunning, fsm.ChangefeedIsCreating}, w.feed().Status, "a slot in use was dropped")
+		assert.NotContains(w.t, []fsm.ChangefeedStatus{fsm.ChangefeedRunning, fsm.ChangefeedIsCreating}, w.feed().Status,
+			"a slot in use was dropped")
 		delete(w.slots, task.GetSource())
 	case w.slots[task.GetSource()]:
 		result.Slots = []*weirv1.Slot{{Name: slotname.Of(apitest.ClusterID, "shop")}}
@@ -129,7 +132,8 @@ func (w *slotFixture) feed() fsm.Changefeed {
 
 func plannedCreate(id, source string) *weirv1.CreateChangefeedRequest {
 	return &weirv1.CreateChangefeedRequest{
-		Header: &weirv1.RequestHeader{RequestId: id}, Name: "shop", Source: source, Sink: "sqlite:/x", Validation: weirv1.Validation_VALIDATION_STRICT,
+		Header: &weirv1.RequestHeader{RequestId: id}, Name: "shop", Source: source, Sink: "sqlite:/x",
+		Validation: weirv1.Validation_VALIDATION_STRICT,
 	}
 }
 
@@ -172,7 +176,8 @@ func TestPlannedRequestReturnsItsFirstResult(t *testing.T) {
 		w.requireGone()
 		require.NoError(t, w.create("accepted", sourceA))
 		require.Equal(t, "REQUEST_ID_REUSED", client.Reason(w.create("accepted", sourceB)))
-		dry, err := w.api.DryRun(t.Context(), &weirv1.DryRunRequest{Request: &weirv1.DryRunRequest_CreateChangefeed{CreateChangefeed: plannedCreate("", sourceA)}})
+		dry, err := w.api.DryRun(t.Context(),
+			&weirv1.DryRunRequest{Request: &weirv1.DryRunRequest_CreateChangefeed{CreateChangefeed: plannedCreate("", sourceA)}})
 		require.NoError(t, err)
 		require.True(t, dry.GetVerdict().GetAccepted())
 		w.requireGone()
@@ -239,7 +244,8 @@ func TestRestoredRemovalDropsNoSlot(t *testing.T) {
 		w.Log.MustApply(t, &fsm.BeginGeneration{Generation: 8, Cluster: apitest.ClusterID, Why: fsm.GenerationRestore})
 		w.agent("n1", nil)
 		w.requireStuck("predates a restore")
-		_, err := weirv1.NewSourcesClient(w.api).DropSlot(t.Context(), &weirv1.DropSlotRequest{Source: sourceA, Slot: slotname.Of(apitest.ClusterID, "shop"), Force: true})
+		_, err := weirv1.NewSourcesClient(w.api).DropSlot(t.Context(),
+			&weirv1.DropSlotRequest{Source: sourceA, Slot: slotname.Of(apitest.ClusterID, "shop"), Force: true})
 		require.NoError(t, err)
 		w.requireGone()
 	})

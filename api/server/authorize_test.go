@@ -61,7 +61,8 @@ func (c tlsCluster) connAs(t *testing.T, name string, to fsm.ServerID) *grpc.Cli
 func registeredMethods(t *testing.T, cc *grpc.ClientConn) (methods []protoreflect.MethodDescriptor) {
 	stream, err := reflectionv1.NewServerReflectionClient(cc).ServerReflectionInfo(t.Context())
 	require.NoError(t, err)
-	require.NoError(t, stream.Send(&reflectionv1.ServerReflectionRequest{MessageRequest: &reflectionv1.ServerReflectionRequest_ListServices{}}))
+	require.NoError(t,
+		stream.Send(&reflectionv1.ServerReflectionRequest{MessageRequest: &reflectionv1.ServerReflectionRequest_ListServices{}}))
 	resp, err := stream.Recv()
 	require.NoError(t, err)
 	for _, service := range resp.GetListServicesResponse().GetService() {
@@ -132,7 +133,8 @@ func TestEveryRoleAgainstEveryMethod(t *testing.T) {
 					}
 					for _, name := range []string{"me", "s3"} {
 						err, allowed := callNaming(ctx, cc, m, name), mayCall(role, m, name == "me")
-						require.Equal(t, allowed, status.Code(err) != codes.PermissionDenied, "%s calls %s for %s (%s): %v", role, m.FullName(), name, route, err)
+						require.Equal(t, allowed, status.Code(err) != codes.PermissionDenied, "%s calls %s for %s (%s): %v",
+							role, m.FullName(), name, route, err)
 						if counts[allowed]++; !allowed {
 							st, info, _, _ := details(t, err)
 							require.Equal(t, "PERMISSION_DENIED", info.GetReason())

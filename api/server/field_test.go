@@ -60,69 +60,130 @@ func rejectedCalls() []rejectedCall {
 		}
 	}
 	return []rejectedCall{
-		{name: "add a placed dispatcher", reason: "ALREADY_OWNED", code: codes.AlreadyExists, exit: 3, call: admit(admitSpec(kindAdd, 1, "", "n2", 0))},
-		{name: "move a dispatcher that has an operator", reason: "OPERATOR_EXISTS", code: codes.AlreadyExists, exit: 3, call: admit(admitSpec(kindMove, 2, "n1", "n2", 0))},
-		{name: "move from a node that is not the owner", reason: "NOT_OWNER", code: codes.Aborted, exit: 3, call: admit(admitSpec(kindMove, 1, "n2", "n1", 0))},
-		{name: "move to the current owner", reason: "SAME_NODE", code: codes.FailedPrecondition, exit: 3, call: admit(admitSpec(kindMove, 1, "n1", "n1", 0))},
+		{
+			name: "add a placed dispatcher", reason: "ALREADY_OWNED", code: codes.AlreadyExists, exit: 3,
+			call: admit(admitSpec(kindAdd, 1, "", "n2", 0)),
+		},
+		{
+			name: "move a dispatcher that has an operator", reason: "OPERATOR_EXISTS", code: codes.AlreadyExists, exit: 3,
+			call: admit(admitSpec(kindMove, 2, "n1", "n2", 0)),
+		},
+		{
+			name: "move from a node that is not the owner", reason: "NOT_OWNER", code: codes.Aborted, exit: 3,
+			call: admit(admitSpec(kindMove, 1, "n2", "n1", 0)),
+		},
+		{
+			name: "move to the current owner", reason: "SAME_NODE", code: codes.FailedPrecondition, exit: 3,
+			call: admit(admitSpec(kindMove, 1, "n1", "n1", 0)),
+		},
 		{name: "another epoch", reason: "EPOCH_MISMATCH", code: codes.Aborted, exit: 3, call: admit(admitSpec(kindMove, 1, "n1", "n2", 5))},
-		{name: "unknown dispatcher", reason: "UNKNOWN_DISPATCHER", code: codes.NotFound, exit: 3, call: admit(admitSpec(kindRemove, 99, "", "", 0))},
+		{
+			name: "unknown dispatcher", reason: "UNKNOWN_DISPATCHER", code: codes.NotFound, exit: 3,
+			call: admit(admitSpec(kindRemove, 99, "", "", 0)),
+		},
 		{name: "unknown node", reason: "UNKNOWN_NODE", code: codes.NotFound, exit: 3, call: admit(admitSpec(kindAdd, 3, "", "nowhere", 0))},
 		{name: "fenced node", reason: "NODE_FENCED", code: codes.FailedPrecondition, exit: 3, call: admit(admitSpec(kindAdd, 3, "", "n3", 0))},
-		{name: "paused changefeed", reason: "CHANGEFEED_PAUSED", code: codes.FailedPrecondition, exit: 3, call: admit(admitSpec(kindAdd, 7, "", "n1", 0))},
+		{
+			name: "paused changefeed", reason: "CHANGEFEED_PAUSED", code: codes.FailedPrecondition, exit: 3,
+			call: admit(admitSpec(kindAdd, 7, "", "n1", 0)),
+		},
 		{name: "no kind", reason: "MALFORMED", code: codes.InvalidArgument, exit: 2, call: admit(admitSpec(0, 1, "", "n2", 0))},
-		{name: "cancel nothing", reason: "NO_SUCH_OPERATOR", code: codes.NotFound, exit: 3, call: ofHeader(func(ctx context.Context, c *client.Client) (*weirv1.ResponseHeader, error) {
-			return c.CancelOperator(ctx, 12345)
-		})},
-		{name: "create twice", reason: "CHANGEFEED_EXISTS", code: codes.AlreadyExists, exit: 3, call: func(ctx context.Context, c *client.Client) error {
-			_, err := c.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
-				Name: "feed", Source: "s", Sink: "k", SinkFenced: true, Tables: []*weirv1.TableSpec{{Name: "x"}},
-			})
-			return err
-		}},
-		{name: "pause nothing", reason: "UNKNOWN_CHANGEFEED", code: codes.NotFound, exit: 3, call: ofHeader(func(ctx context.Context, c *client.Client) (*weirv1.ResponseHeader, error) {
-			return c.PauseChangefeed(ctx, "nothing")
-		})},
-		{name: "resume a running changefeed", reason: "CHANGEFEED_NOT_PAUSED", code: codes.FailedPrecondition, exit: 3, call: ofHeader(func(ctx context.Context, c *client.Client) (*weirv1.ResponseHeader, error) {
-			return c.ResumeChangefeed(ctx, "feed")
-		})},
-		{name: "remove nothing", reason: "UNKNOWN_CHANGEFEED", code: codes.NotFound, exit: 3, call: ofHeader(func(ctx context.Context, c *client.Client) (*weirv1.ResponseHeader, error) {
-			return c.RemoveChangefeed(ctx, "nothing")
-		})},
-		{name: "add an existing table", reason: "TABLE_EXISTS", code: codes.AlreadyExists, exit: 3, call: func(ctx context.Context, c *client.Client) error {
-			_, err := c.AddTables(ctx, &weirv1.AddTablesRequest{Changefeed: "feed", Tables: []*weirv1.TableSpec{{Name: "u"}}})
-			return err
-		}},
-		{name: "drop an unknown table", reason: "UNKNOWN_TABLE", code: codes.NotFound, exit: 3, call: func(ctx context.Context, c *client.Client) error {
-			_, err := c.DropTables(ctx, &weirv1.DropTablesRequest{Changefeed: "feed", Tables: []*weirv1.TableRef{{Name: "w"}}})
-			return err
-		}},
-		{name: "fence twice", reason: "NODE_FENCED", code: codes.FailedPrecondition, exit: 3, call: func(ctx context.Context, c *client.Client) error {
-			_, err := c.FenceNode(ctx, "n3", 0, "again")
-			return err
-		}},
-		{name: "fence an old incarnation", reason: "STALE_INCARNATION", code: codes.Aborted, exit: 3, call: func(ctx context.Context, c *client.Client) error {
-			_, err := c.FenceNode(ctx, "n1", 3, "")
-			return err
-		}},
-		{name: "register a name that is live", reason: "NODE_LIVE", code: codes.AlreadyExists, exit: 3, call: func(ctx context.Context, c *client.Client) error {
-			_, err := c.NodeDialer().Register(ctx, session.Registration{Node: "n1", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
-			return err
-		}},
-		{name: "goodbye of another incarnation", reason: "STALE_INCARNATION", code: codes.Aborted, exit: 3, call: func(ctx context.Context, c *client.Client) error {
-			return c.NodeDialer().Goodbye(ctx, fsm.Goodbye{Node: "n1", Incarnation: 3})
-		}},
-		{name: "a sink with a password", reason: "MALFORMED", code: codes.InvalidArgument, exit: 2, call: func(ctx context.Context, c *client.Client) error {
-			_, err := c.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{Name: "open", Source: "wal2json:s", Sink: "postgres://u:secret@h/d", SinkFenced: true})
-			return err
-		}},
-		{name: "a source with a password", reason: "MALFORMED", code: codes.InvalidArgument, exit: 2, call: func(ctx context.Context, c *client.Client) error {
-			_, err := c.UpdateChangefeed(ctx, &weirv1.UpdateChangefeedRequest{Name: "feed", Source: "postgres://h/d?password=secret"})
-			return err
-		}},
-		{name: "announce without an id", reason: "MALFORMED", code: codes.InvalidArgument, exit: 2, raw: func(ctx context.Context, r *rawClients, h *weirv1.RequestHeader) error {
-			_, err := r.AnnounceServer(ctx, &weirv1.AnnounceServerRequest{Header: h, Address: "a:1", HighestLevel: 1})
-			return err
-		}},
+		{
+			name: "cancel nothing", reason: "NO_SUCH_OPERATOR", code: codes.NotFound, exit: 3,
+			call: ofHeader(func(ctx context.Context, c *client.Client) (*weirv1.ResponseHeader, error) {
+				return c.CancelOperator(ctx, 12345)
+			}),
+		},
+		{
+			name: "create twice", reason: "CHANGEFEED_EXISTS", code: codes.AlreadyExists, exit: 3,
+			call: func(ctx context.Context, c *client.Client) error {
+				_, err := c.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
+					Name: "feed", Source: "s", Sink: "k", SinkFenced: true, Tables: []*weirv1.TableSpec{{Name: "x"}},
+				})
+				return err
+			},
+		},
+		{
+			name: "pause nothing", reason: "UNKNOWN_CHANGEFEED", code: codes.NotFound, exit: 3,
+			call: ofHeader(func(ctx context.Context, c *client.Client) (*weirv1.ResponseHeader, error) {
+				return c.PauseChangefeed(ctx, "nothing")
+			}),
+		},
+		{
+			name: "resume a running changefeed", reason: "CHANGEFEED_NOT_PAUSED", code: codes.FailedPrecondition, exit: 3,
+			call: ofHeader(func(ctx context.Context, c *client.Client) (*weirv1.ResponseHeader, error) {
+				return c.ResumeChangefeed(ctx, "feed")
+			}),
+		},
+		{
+			name: "remove nothing", reason: "UNKNOWN_CHANGEFEED", code: codes.NotFound, exit: 3,
+			call: ofHeader(func(ctx context.Context, c *client.Client) (*weirv1.ResponseHeader, error) {
+				return c.RemoveChangefeed(ctx, "nothing")
+			}),
+		},
+		{
+			name: "add an existing table", reason: "TABLE_EXISTS", code: codes.AlreadyExists, exit: 3,
+			call: func(ctx context.Context, c *client.Client) error {
+				_, err := c.AddTables(ctx, &weirv1.AddTablesRequest{Changefeed: "feed", Tables: []*weirv1.TableSpec{{Name: "u"}}})
+				return err
+			},
+		},
+		{
+			name: "drop an unknown table", reason: "UNKNOWN_TABLE", code: codes.NotFound, exit: 3,
+			call: func(ctx context.Context, c *client.Client) error {
+				_, err := c.DropTables(ctx, &weirv1.DropTablesRequest{Changefeed: "feed", Tables: []*weirv1.TableRef{{Name: "w"}}})
+				return err
+			},
+		},
+		{
+			name: "fence twice", reason: "NODE_FENCED", code: codes.FailedPrecondition, exit: 3,
+			call: func(ctx context.Context, c *client.Client) error {
+				_, err := c.FenceNode(ctx, "n3", 0, "again")
+				return err
+			},
+		},
+		{
+			name: "fence an old incarnation", reason: "STALE_INCARNATION", code: codes.Aborted, exit: 3,
+			call: func(ctx context.Context, c *client.Client) error {
+				_, err := c.FenceNode(ctx, "n1", 3, "")
+				return err
+			},
+		},
+		{
+			name: "register a name that is live", reason: "NODE_LIVE", code: codes.AlreadyExists, exit: 3,
+			call: func(ctx context.Context, c *client.Client) error {
+				_, err := c.NodeDialer().Register(ctx, session.Registration{Node: "n1", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
+				return err
+			},
+		},
+		{
+			name: "goodbye of another incarnation", reason: "STALE_INCARNATION", code: codes.Aborted, exit: 3,
+			call: func(ctx context.Context, c *client.Client) error {
+				return c.NodeDialer().Goodbye(ctx, fsm.Goodbye{Node: "n1", Incarnation: 3})
+			},
+		},
+		{
+			name: "a sink with a password", reason: "MALFORMED", code: codes.InvalidArgument, exit: 2,
+			call: func(ctx context.Context, c *client.Client) error {
+				_, err := c.CreateChangefeed(ctx,
+					&weirv1.CreateChangefeedRequest{Name: "open", Source: "wal2json:s", Sink: "postgres://u:secret@h/d", SinkFenced: true})
+				return err
+			},
+		},
+		{
+			name: "a source with a password", reason: "MALFORMED", code: codes.InvalidArgument, exit: 2,
+			call: func(ctx context.Context, c *client.Client) error {
+				_, err := c.UpdateChangefeed(ctx, &weirv1.UpdateChangefeedRequest{Name: "feed", Source: "postgres://h/d?password=secret"})
+				return err
+			},
+		},
+		{
+			name: "announce without an id", reason: "MALFORMED", code: codes.InvalidArgument, exit: 2,
+			raw: func(ctx context.Context, r *rawClients, h *weirv1.RequestHeader) error {
+				_, err := r.AnnounceServer(ctx, &weirv1.AnnounceServerRequest{Header: h, Address: "a:1", HighestLevel: 1})
+				return err
+			},
+		},
 	}
 }
 

@@ -97,7 +97,8 @@ func TestInvalidFiltersAreRejected(t *testing.T) {
 			}
 		})
 	}
-	page, err := weirv1.NewDispatchersClient(c.Conn("s1")).ListDispatchers(within(t, 20*time.Second), &weirv1.ListDispatchersRequest{PageSize: 1})
+	page, err := weirv1.NewDispatchersClient(c.Conn("s1")).ListDispatchers(within(t, 20*time.Second),
+		&weirv1.ListDispatchersRequest{PageSize: 1})
 	require.NoError(t, err)
 	_, err = weirv1.NewDispatchersClient(c.Conn("s1")).ListDispatchers(within(t, 20*time.Second),
 		&weirv1.ListDispatchersRequest{PageToken: page.GetNextPageToken(), Node: "n1"})

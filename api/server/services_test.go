@@ -186,7 +186,8 @@ func TestBarrierListsMissingDispatchers(t *testing.T) {
 	require.Equal(t, uint32(1), feed.GetBarriers())
 	require.NotEmpty(t, feed.GetHold().GetText())
 
-	_, err = cl.DecideBarrier(ctx, &weirv1.DecideBarrierRequest{Changefeed: "feed", At: at, Decision: weirv1.BarrierDecision_BARRIER_DECISION_WRITTEN})
+	_, err = cl.DecideBarrier(ctx,
+		&weirv1.DecideBarrierRequest{Changefeed: "feed", At: at, Decision: weirv1.BarrierDecision_BARRIER_DECISION_WRITTEN})
 	require.Equal(t, "NOT_UNDECIDED", asError(t, err).Reason)
 	for reason, name := range map[string]*weirv1.GetBarrierRequest{
 		"UNKNOWN_BARRIER":    {Changefeed: "feed", At: &weirv1.Position{Ts: 7, Stage: weirv1.Stage_STAGE_DDL}},

@@ -178,7 +178,8 @@ func TestRegisterReturnsTheLeaseAndIntervals(t *testing.T) {
 	require.NoError(t, err)
 	n, _ := c.Log.View().Node("n9")
 	require.Equal(t, session.Registered{
-		Cluster: apitest.ClusterID, Incarnation: n.Incarnation, LeaseMS: 1500, Index: n.RegisteredAt, Term: c.Log.Term(), TickMS: 100, HeartbeatMS: 250,
+		Cluster: apitest.ClusterID, Incarnation: n.Incarnation, LeaseMS: 1500, Index: n.RegisteredAt, Term: c.Log.Term(), TickMS: 100,
+		HeartbeatMS: 250,
 	}, r)
 }
 
@@ -186,9 +187,11 @@ func TestNodeOfAnotherClusterOrNewerGenerationIsRejected(t *testing.T) {
 	c := apitest.New(t, 1)
 	before := c.Log.World()
 	dialer := c.Client().NodeDialer()
-	_, err := dialer.Register(within(t, 20*time.Second), session.Registration{Cluster: "other", Node: "n", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
+	_, err := dialer.Register(within(t, 20*time.Second),
+		session.Registration{Cluster: "other", Node: "n", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
 	require.Equal(t, "WRONG_CLUSTER", asError(t, err).Reason)
-	_, err = dialer.Register(within(t, 20*time.Second), session.Registration{Node: "n", LeaseMS: 2000, ClockClass: 1, Protocol: 1, HighestGeneration: 8})
+	_, err = dialer.Register(within(t, 20*time.Second),
+		session.Registration{Node: "n", LeaseMS: 2000, ClockClass: 1, Protocol: 1, HighestGeneration: 8})
 	e := asError(t, err)
 	require.Equal(t, "GENERATION_TOO_OLD", e.Reason)
 	require.Equal(t, uint64(8), e.Number("want"))
@@ -199,7 +202,8 @@ func TestRegistrationBeforeBootstrapIsNotProposed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1)
 		c.Server("s1").SetHooks(apitest.Hooks{Verdict: func(fsm.Verdict) fsm.Verdict { return fsm.Verdict{Reason: fsm.NotBootstrapped} }})
-		_, err := c.Client().NodeDialer().Register(within(t, time.Second), session.Registration{Node: "n", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
+		_, err := c.Client().NodeDialer().Register(within(t, time.Second),
+			session.Registration{Node: "n", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
 		e := asError(t, err)
 		require.Equal(t, "NOT_BOOTSTRAPPED", e.Reason)
 		require.Equal(t, 4, e.ExitCode())

@@ -61,7 +61,8 @@ func TestDiskFull(t *testing.T) {
 	for name, accepted := range acknowledged {
 		require.Equal(t, accepted, stored[name], name)
 	}
-	t.Logf("%d requests accepted and all stored; %d rejected with DISK_SPACE_LOW and none stored; no server exited", c.accepted.Load(), c.rejected.Load())
+	t.Logf("%d requests accepted and all stored; %d rejected with DISK_SPACE_LOW and none stored; no server exited",
+		c.accepted.Load(), c.rejected.Load())
 	require.Greater(t, c.accepted.Load(), int64(100))
 }
 
@@ -142,7 +143,9 @@ func startDiskCluster(t *testing.T) *diskCluster {
 	c, addresses := &diskCluster{}, loopbackAddresses(t, 6)
 	for i, fileSystem := range []string{"tmpfs", "ext4", "xfs"} {
 		s := &diskServer{id: fmt.Sprint("s", i+1), address: addresses[i], mount: t.TempDir(), fileSystem: fileSystem}
-		s.args = []string{"server", "--id", s.id, "--data", filepath.Join(s.mount, "data"), "--snapshot-threshold", "200", "--snapshot-interval", "1s"}
+		s.args = []string{
+			"server", "--id", s.id, "--data", filepath.Join(s.mount, "data"), "--snapshot-threshold", "200", "--snapshot-interval", "1s",
+		}
 		for p := range 3 {
 			s.args = append(s.args, fmt.Sprintf("--peer=s%d=%s=%s", p+1, addresses[3+p], addresses[p]))
 		}

@@ -155,7 +155,8 @@ func TestDevKillsAStalledAgent(t *testing.T) {
 // A child stops on EOF of its standard input, which works on every platform.
 func TestAgentStopsWhenItsParentExits(t *testing.T) {
 	out := newOutput()
-	cmd := program(t, out, "agent", "--stop-on-stdin-eof", "--node", "n1", "--data", t.TempDir(), "--servers", "127.0.0.1:1", "--stop-timeout", "1s")
+	cmd := program(t, out, "agent", "--stop-on-stdin-eof", "--node", "n1", "--data", t.TempDir(), "--servers", "127.0.0.1:1",
+		"--stop-timeout", "1s")
 	in, err := cmd.StdinPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())

@@ -100,7 +100,8 @@ func TestAnyLogIsReplicated(t *testing.T) {
 	r.create(t)
 
 	r.feed(t)
-	r.fails(t, 0x1200, "alter table prices alter column net type bigint using (net * 100)", "computes new values of column net by an expression")
+	r.fails(t, 0x1200, "alter table prices alter column net type bigint using (net * 100)",
+		"computes new values of column net by an expression")
 	r.feed(t)
 	r.move(t)
 	r.feed(t)
@@ -169,7 +170,9 @@ func (r *replication) create(t *testing.T) {
 	require.NoError(t, os.WriteFile(r.log, nil, 0o600))
 	refused, err := filepath.Abs("testdata/refused.ndjson")
 	require.NoError(t, err)
-	atM, err := keycode.Encode([]dispatcher.Column{{Name: "site", Type: "text", Value: dispatcher.Value{Kind: dispatcher.KindText, Text: "M"}}})
+	atM, err := keycode.Encode([]dispatcher.Column{
+		{Name: "site", Type: "text", Value: dispatcher.Value{Kind: dispatcher.KindText, Text: "M"}},
+	})
 	require.NoError(t, err)
 	public := func(name string, at ...[]byte) *weirv1.TableSpec {
 		return &weirv1.TableSpec{Schema: "public", Name: name, SplitKeys: at}
@@ -423,7 +426,8 @@ func (r *replication) checkBarriers(t *testing.T) {
 		"4096", "5119/ddl", "5375/ddl", "5887/ddl", "6143/ddl", "6399/ddl", "6656/ddl", "6911/ddl", "8192", "8447/ddl",
 		"8703/ddl", "8957/ddl", "8958/ddl", "8959/ddl", "9215/ddl", "9470/ddl", "9471/ddl", "9727/ddl", "12288",
 	}, positions)
-	require.Equal(t, []string{"4096", "8192", "12288"}, r.column(t, "SELECT ts FROM weir_syncpoints WHERE changefeed = 'main' ORDER BY CAST(ts AS INTEGER)"))
+	require.Equal(t, []string{"4096", "8192", "12288"},
+		r.column(t, "SELECT ts FROM weir_syncpoints WHERE changefeed = 'main' ORDER BY CAST(ts AS INTEGER)"))
 	r.checkSplit(t)
 }
 

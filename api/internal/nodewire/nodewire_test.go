@@ -198,9 +198,13 @@ func TestMalformedMessagesAreRejected(t *testing.T) {
 		})
 	}
 	for name, m := range map[string]*weirv1.SessionResponse{
-		"no action":      {Message: &weirv1.SessionResponse_Orders{Orders: &weirv1.Orders{Barriers: []*weirv1.BarrierOrder{{}}}}},
-		"unknown answer": {Message: &weirv1.SessionResponse_BarrierAnswer{BarrierAnswer: &weirv1.BarrierAnswer{Answers: []weirv1.ReportAnswer{99}}}},
-		"no key":         {Message: &weirv1.SessionResponse_AskBarriers{AskBarriers: &weirv1.AskBarriers{Key: &weirv1.BarrierKey{At: &weirv1.Position{Stage: -1}}}}},
+		"no action": {Message: &weirv1.SessionResponse_Orders{Orders: &weirv1.Orders{Barriers: []*weirv1.BarrierOrder{{}}}}},
+		"unknown answer": {Message: &weirv1.SessionResponse_BarrierAnswer{
+			BarrierAnswer: &weirv1.BarrierAnswer{Answers: []weirv1.ReportAnswer{99}},
+		}},
+		"no key": {Message: &weirv1.SessionResponse_AskBarriers{
+			AskBarriers: &weirv1.AskBarriers{Key: &weirv1.BarrierKey{At: &weirv1.Position{Stage: -1}}},
+		}},
 	} {
 		t.Run("barrier order with "+name, func(t *testing.T) {
 			_, err := ToLeader(m)

@@ -59,7 +59,8 @@ func checkBarriers(calls []effect, late func(dispatcher.TableName) bool) *barrie
 func (h *barrierHistory) event(e *effect, late func(dispatcher.TableName) bool) {
 	feed, key := e.place.feed, e.event.Key.Position
 	if n := len(h.events[feed]); n > 0 && !h.events[feed][n-1].Key.Position.Less(key) {
-		h.violations = append(h.violations, fmt.Sprintf("%s: the barrier at %v took effect after that at %v", feed, key, h.events[feed][n-1].Key.Position))
+		h.violations = append(h.violations,
+			fmt.Sprintf("%s: the barrier at %v took effect after that at %v", feed, key, h.events[feed][n-1].Key.Position))
 	}
 	h.events[feed] = append(h.events[feed], &e.event)
 	if h.written[feed] == nil {

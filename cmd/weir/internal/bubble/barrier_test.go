@@ -121,7 +121,8 @@ func TestField_B35_LostReportIsRetransmitted(t *testing.T) {
 		last, took := m.drain()
 		m.requireBarriersInOrder(last)
 		require.NotZero(t, named, "no barrier listed a missing dispatcher")
-		t.Logf("B35: 6 times a node's reports were lost, %d of them with the leader; %d barriers named it; the sink caught up %v after the log's end; seed %d",
+		t.Logf("B35: 6 times a node's reports were lost, %d of them with the leader; %d barriers named it; "+
+			"the sink caught up %v after the log's end; seed %d",
 			lost, named, took, m.seed)
 	})
 }

@@ -85,7 +85,8 @@ func (d *delivery) write(e *effect) {
 		return // a stale owner's write, which checkLedger reports
 	}
 	if next := d.next(e.place, whole[i].row); whole[i].known && e.first > next {
-		d.violations = append(d.violations, fmt.Sprintf("rows from %d to %d never reached %+v: %s resumes at %d", next, e.first-1, e.place, e.node, e.first))
+		d.violations = append(d.violations,
+			fmt.Sprintf("rows from %d to %d never reached %+v: %s resumes at %d", next, e.first-1, e.place, e.node, e.first))
 	}
 	whole[i].row, whole[i].known = max(whole[i].row, e.last), true
 }
@@ -123,7 +124,8 @@ func TestDeliveryCheckerFindsLostRows(t *testing.T) {
 	refused := write(at, 9, 9)
 	refused.accepted = false
 	good := []effect{
-		claim(at), write(at, 3, 8), refused, claim(left), claim(requireBarriersInOrder), write(requireBarriersInOrder, 9, 12), write(left, 7, 29), claim(at), write(at, 13, 29), write(at, 31, 40),
+		claim(at), write(at, 3, 8), refused, claim(left), claim(requireBarriersInOrder), write(requireBarriersInOrder, 9, 12),
+		write(left, 7, 29), claim(at), write(at, 13, 29), write(at, 31, 40),
 	}
 	d := checkDelivery(good, true)
 	require.Empty(t, d.violations)

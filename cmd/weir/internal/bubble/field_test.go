@@ -23,7 +23,8 @@ func withoutTokens(t *testing.T, id string, tune func(*cluster), ownerFaults ...
 				}
 			}, func(c *cluster) {
 				o, took := c.loseOwner(way)
-				t.Logf("%s: %s: %d handovers, smallest gap %v, the next owner after %v; -bubble.seed=%d", id, way.name, o.handovers, o.smallest, took, c.seed)
+				t.Logf("%s: %s: %d handovers, smallest gap %v, the next owner after %v; -bubble.seed=%d",
+					id, way.name, o.handovers, o.smallest, took, c.seed)
 			})
 		}
 	}

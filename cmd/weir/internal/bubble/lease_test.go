@@ -113,8 +113,9 @@ func TestLease_OwnersFollowEachOtherInTime(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("leases: %d runs of %d ways to lose an owner, half of them without token checks; %d handovers, smallest gap %v, longest failover %v; "+
-		"%d calls accepted, %d rejected; seed %d", runs, len(ownerFaults()), total.handovers, total.smallest, worst, total.accepted, total.rejected, s)
+	t.Logf("leases: %d runs of %d ways to lose an owner, half of them without token checks; %d handovers, smallest gap %v, "+
+		"longest failover %v; %d calls accepted, %d rejected; seed %d",
+		runs, len(ownerFaults()), total.handovers, total.smallest, worst, total.accepted, total.rejected, s)
 	require.GreaterOrEqual(t, total.handovers, runs)
 }
 
@@ -189,7 +190,8 @@ func TestField_B45_ADeadNodeExpiresAlthoughTheLeaderKeepsChanging(t *testing.T) 
 			c.settled()
 		})
 	}
-	t.Logf("B45: leader changed 20 times, every half lease, in %d runs: the dead node expired within %v, and no other; seed %d", *leaseFlag, longest, s)
+	t.Logf("B45: leader changed 20 times, every half lease, in %d runs: the dead node expired within %v, and no other; seed %d",
+		*leaseFlag, longest, s)
 }
 
 // B45, first half: there is no leader for 0.9 of a lease. No node expires early.
@@ -218,7 +220,8 @@ func TestField_B45_LeaderOutageExpiresNoNodeEarly(t *testing.T) {
 			longest = max(longest, away)
 		})
 	}
-	t.Logf("B45: no leader for up to %v with a lease of %v, 12 nodes, %d runs: no node expired; seed %d", longest, fence.MaxLease, *leaseFlag, s)
+	t.Logf("B45: no leader for up to %v with a lease of %v, 12 nodes, %d runs: no node expired; seed %d",
+		longest, fence.MaxLease, *leaseFlag, s)
 }
 
 // A node's heartbeats arrive, but acknowledgements become too slow to open its gate. The leader eventually stops
@@ -290,7 +293,8 @@ func TestLease_OnlyTokensFenceAStalledClock(t *testing.T) {
 			w.clock.Resume()
 			c.net.heal()
 			o := checkLedger(c.world.effects())
-			t.Logf("stalled clock, token checks %t: %d calls accepted, %d rejected, %d overlaps; seed %d", checks, o.accepted, o.rejected, len(o.violations), s)
+			t.Logf("stalled clock, token checks %t: %d calls accepted, %d rejected, %d overlaps; seed %d",
+				checks, o.accepted, o.rejected, len(o.violations), s)
 			if checks {
 				require.Empty(c.t, o.violations)
 				require.NotZero(c.t, o.rejected)

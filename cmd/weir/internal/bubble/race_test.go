@@ -42,7 +42,8 @@ type raceStats struct {
 }
 
 func (n *raceStats) String() string {
-	return fmt.Sprintf("B01: %d races (%d more were won by the scheduler); leader lost between the two applies in %d (%d partitioned, %d crashed in all; "+
+	return fmt.Sprintf("B01: %d races (%d more were won by the scheduler); "+
+		"leader lost between the two applies in %d (%d partitioned, %d crashed in all; "+
 		"the second request was under way in %d and in the lost leader's log in %d); "+
 		"admitted %d adds and %d moves; starts executed %d; verdicts replayed %d; states compared %d times; seed %d",
 		n.races, n.outside, n.lost, n.cut, n.crashed, n.inFlight, n.inLog, n.adds, n.moves, n.starts, n.replays, n.checks, n.seed)
@@ -90,7 +91,8 @@ func (c *cluster) races(counts *raceStats, n int) {
 	leader := c.attached()
 	for table, d := range fair {
 		_, moved := c.contested(operatorsOf(leader.view(), d))
-		require.Len(c.t, c.world.startsOf(table), 1+moved, "starts of %s that were executed, seed %d\n%+v", table, c.seed, operatorsOf(leader.view(), d))
+		require.Len(c.t, c.world.startsOf(table), 1+moved, "starts of %s that were executed, seed %d\n%+v",
+			table, c.seed, operatorsOf(leader.view(), d))
 		counts.starts++
 	}
 	c.settled()

@@ -65,7 +65,8 @@ func TestRandomSchedules(t *testing.T) {
 	total := runResult{Smallest: time.Hour, Actions: map[string]int{}}
 	defer func() {
 		t.Logf("random: %d schedules of %v; %v", *seedsFlag, *timeFlag, &total)
-		t.Logf("again: go test ./cmd/weir/internal/bubble -run %s -v -bubble.seed=%d -bubble.seeds=%d -bubble.time=%v", t.Name(), s, *seedsFlag, *timeFlag)
+		t.Logf("again: go test ./cmd/weir/internal/bubble -run %s -v -bubble.seed=%d -bubble.seeds=%d -bubble.time=%v",
+			t.Name(), s, *seedsFlag, *timeFlag)
 	}()
 	for i := range uint64(*seedsFlag) {
 		one := runSchedule(t, s+i)
@@ -689,7 +690,8 @@ func (m *nemesis) dropAndAdd(x context.Context) error {
 	feed := m.anyFeed()
 	table := fmt.Sprintf("%s.%d", feed, m.rand.IntN(tablesOf))
 	m.renewed[table] = true
-	_, err := m.admin.DropTables(x, &weirv1.DropTablesRequest{Changefeed: feed, Tables: []*weirv1.TableRef{{Schema: tableSchema, Name: table}}})
+	_, err := m.admin.DropTables(x,
+		&weirv1.DropTablesRequest{Changefeed: feed, Tables: []*weirv1.TableRef{{Schema: tableSchema, Name: table}}})
 	var failure *client.Error
 	if err != nil && (!errors.As(err, &failure) || failure.Reason != fsm.UnknownTable.String()) {
 		return err

@@ -39,7 +39,8 @@ func rejectionCases(s fixture) []rejectionCase {
 	}
 	type ctx = context.Context
 	type header = weirv1.ResponseHeader
-	const add, move, remove = weirv1.OperatorKind_OPERATOR_KIND_ADD, weirv1.OperatorKind_OPERATOR_KIND_MOVE, weirv1.OperatorKind_OPERATOR_KIND_REMOVE
+	const add, move, remove = weirv1.OperatorKind_OPERATOR_KIND_ADD, weirv1.OperatorKind_OPERATOR_KIND_MOVE,
+		weirv1.OperatorKind_OPERATOR_KIND_REMOVE
 	other := "n1"
 	if s.owner == "n1" {
 		other = "n2"
@@ -108,7 +109,8 @@ func rejectionCases(s fixture) []rejectionCase {
 			return err
 		}},
 		{"register a name that is live", "NODE_LIVE", func(x ctx, c *client.Client) error {
-			_, err := c.NodeDialer().Register(x, session.Registration{Cluster: "bubble", Node: fsm.NodeName(s.owner), LeaseMS: 2000, ClockClass: 1, Protocol: 1})
+			_, err := c.NodeDialer().Register(x,
+				session.Registration{Cluster: "bubble", Node: fsm.NodeName(s.owner), LeaseMS: 2000, ClockClass: 1, Protocol: 1})
 			return err
 		}},
 		{"register with a lease that is too long", "MALFORMED", func(x ctx, c *client.Client) error {

@@ -44,7 +44,8 @@ func (p *runResult) String() string {
 	return fmt.Sprintf("%d faults and requests: %s; %d states checked, %d requests retried; %d calls accepted at the sink, %d rejected, "+
 		"%d handovers, smallest gap %v; recovery took at most %v, and catching up at most %v more; "+
 		"%d barriers written, %d repeated writes deduplicated",
-		sum(p.Actions), formatCounts(p.Actions), p.States, p.Verdicts, p.Accepted, p.Rejected, p.Handovers, p.Smallest, p.Recovery, p.Drained, p.Written, p.Known)
+		sum(p.Actions), formatCounts(p.Actions), p.States, p.Verdicts, p.Accepted, p.Rejected, p.Handovers, p.Smallest, p.Recovery, p.Drained,
+		p.Written, p.Known)
 }
 
 // line is one entry of the trace.

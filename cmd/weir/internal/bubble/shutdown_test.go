@@ -46,7 +46,8 @@ func TestGracefulLeaderShutdownExpiresNoHealthyNode(t *testing.T) {
 				frozenExpired++
 			}
 		}
-		c.t.Logf("seed %d: %d graceful leader shutdowns, each with an open health watch and a frozen agent: %d of %d healthy nodes expired, %d frozen agents expired",
+		c.t.Logf("seed %d: %d graceful leader shutdowns, each with an open health watch and a frozen agent: "+
+			"%d of %d healthy nodes expired, %d frozen agents expired",
 			c.seed, shutdowns, expired, shutdowns*len(healthy), frozenExpired)
 		require.Zero(c.t, expired)
 		require.Positive(c.t, frozenExpired, "the test must be able to observe an expiry")

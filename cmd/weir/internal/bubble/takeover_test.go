@@ -53,7 +53,8 @@ func changes() []change {
 // moments lists the points in an operator's progress at which the leader fails.
 func moments() []string {
 	return []string{
-		"before it commits", "when it has committed and no order was sent", "while the node executes the order", "when the node has executed the order",
+		"before it commits", "when it has committed and no order was sent", "while the node executes the order",
+		"when the node has executed the order",
 		"when the report is applied",
 	}
 }
@@ -261,7 +262,8 @@ func TestField_B27_ACancelledMoveWaitsForItsDestination(t *testing.T) {
 			canceled := time.Now()
 			c.world.hang("first", false, nil)
 			c.eventually("the next owner starts", func() bool { return len(c.world.startsOf("first")) == 3 })
-			require.GreaterOrEqual(t, c.world.startsOf("first")[2].at.Sub(canceled), late, "started before the report of %s arrived, seed %d", to.name, c.seed)
+			require.GreaterOrEqual(t, c.world.startsOf("first")[2].at.Sub(canceled), late, "started before the report of %s arrived, seed %d",
+				to.name, c.seed)
 			c.net.heal()
 			c.eventually("the dispatcher runs", func() bool { return c.owner(d) != "" })
 			time.Sleep(c.timing.Lease)

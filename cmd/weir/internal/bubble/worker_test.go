@@ -34,7 +34,9 @@ type worker struct {
 // work starts a node.
 func (c *cluster) work(name string) {
 	c.t.Helper()
-	w := &worker{c: c, name: name, host: fmt.Sprintf("%s.%d", name, len(c.nodes)+1), clock: clock.NewSkewed(c.nodeClock()), result: make(chan error, 1)}
+	w := &worker{
+		c: c, name: name, host: fmt.Sprintf("%s.%d", name, len(c.nodes)+1), clock: clock.NewSkewed(c.nodeClock()), result: make(chan error, 1),
+	}
 	w.api = c.loneClient(w.host)
 	node, err := dispatcher.New(dispatcher.Config{
 		Node: fsm.NodeName(name), Cluster: "bubble", Address: name, Dialer: w.api.NodeDialer(), Reason: client.Reason,

@@ -66,7 +66,7 @@ func TestOperatorSpecs(t *testing.T) {
 			f := shop()
 			r := run(t, f, strings.Fields(line)...)
 			require.Equal(t, ExitOK, r.code, r.stderr)
-			require.Equal(t, want.String(), f.request.(*weirv1.AdmitOperatorRequest).GetOperator().String()) //nolint:forcetypeassert // the test fails
+			require.Equal(t, want.String(), f.request.(*weirv1.AdmitOperatorRequest).GetOperator().String())
 		})
 	}
 }
@@ -79,7 +79,7 @@ func TestFilters(t *testing.T) {
 		Read:       &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE},
 		Changefeed: "shop", Schema: "audit", Table: "log", Node: "n1", Phase: weirv1.Phase_PHASE_ABSENT,
 	}
-	require.Equal(t, want.String(), f.request.(*weirv1.ListDispatchersRequest).String()) //nolint:forcetypeassert // the test fails
+	require.Equal(t, want.String(), f.request.(*weirv1.ListDispatchersRequest).String())
 }
 
 // --servers takes precedence over --dir, and --dir over the default ports.
@@ -105,7 +105,10 @@ func TestServerFlags(t *testing.T) {
 	require.Equal(t, ExitOK, r.code, r.stderr)
 	require.Equal(t, "h:12", r.server.RaftAddress)
 	require.Equal(t, "h:2", r.server.GRPCAddress)
-	require.Equal(t, []serve.Peer{{ID: "s1", RaftAddress: "h:11", GRPCAddress: "h:1"}, {ID: "s2", RaftAddress: "h:12", GRPCAddress: "h:2"}, {ID: "s3", RaftAddress: "h:13", GRPCAddress: "h:3"}}, r.server.Peers)
+	require.Equal(t, []serve.Peer{
+		{ID: "s1", RaftAddress: "h:11", GRPCAddress: "h:1"}, {ID: "s2", RaftAddress: "h:12", GRPCAddress: "h:2"},
+		{ID: "s3", RaftAddress: "h:13", GRPCAddress: "h:3"},
+	}, r.server.Peers)
 	require.Equal(t, "fast", r.server.Profile)
 	require.Equal(t, "s2", r.server.Agent.Node)
 	require.Equal(t, filepath.Join("/d", "agent"), r.server.Agent.DataDir)

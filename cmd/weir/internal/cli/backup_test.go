@@ -23,7 +23,8 @@ func TestBackupAndRestore(t *testing.T) {
 		return row
 	}
 	restore := func(into string, args ...string) result {
-		return run(t, &fakeServer{}, append([]string{"server", "restore", "-o", "json", "--id", "s1", "--data", filepath.Join(dir, into)}, args...)...)
+		return run(t, &fakeServer{},
+			append([]string{"server", "restore", "-o", "json", "--id", "s1", "--data", filepath.Join(dir, into)}, args...)...)
 	}
 	want := described(r.run("backup create -o json " + file))
 	require.Equal(t, want.StateHash, r.view().Hash().String())

@@ -35,7 +35,8 @@ func (c *barrierList) Run(x *call) error {
 		none = "no ended barriers are retained"
 	}
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
-		all, more, err := collect(api.Barriers(ctx, &weirv1.ListBarriersRequest{Read: x.read(), Changefeed: c.Changefeed, Ended: c.Ended}), c.Limit)
+		filter := &weirv1.ListBarriersRequest{Read: x.read(), Changefeed: c.Changefeed, Ended: c.Ended}
+		all, more, err := collect(api.Barriers(ctx, filter), c.Limit)
 		if err != nil {
 			return err
 		}
@@ -132,7 +133,9 @@ func barrierFacts(b *show.Barrier) [][2]string {
 		}
 	}
 	if b.Members != 0 {
-		pairs = append(pairs, [2]string{"dispatchers", fmt.Sprintf("%d, of which %d have not reached it and %d have not passed it", b.Members, b.Behind, b.Unpassed)})
+		pairs = append(pairs, [2]string{
+			"dispatchers", fmt.Sprintf("%d, of which %d have not reached it and %d have not passed it", b.Members, b.Behind, b.Unpassed),
+		})
 	}
 	return pairs
 }
@@ -183,7 +186,8 @@ func (c *barrierDecide) Run(x *call) error {
 		return err
 	}
 	if c.As == "" {
-		return usage("--as is required: check the sink and weir barrier get %s %s, then add --as written (applied at the sink), --as write-again (not applied, or safe to repeat) or --as skip (an unneeded sync point)",
+		return usage("--as is required: check the sink and weir barrier get %s %s, then add --as written (applied at the sink), "+
+			"--as write-again (not applied, or safe to repeat) or --as skip (an unneeded sync point)",
 			c.Changefeed, c.Position)
 	}
 	header, err := x.header(c.Mutation)
@@ -211,7 +215,8 @@ func (c *barrierDecide) Run(x *call) error {
 			if err != nil {
 				return err
 			}
-			return x.printDone(r.GetHeader(), Done{Changefeed: c.Changefeed}, "the barrier of changefeed %s at %s is decided: %s; check its progress with: weir barrier get %s %s",
+			return x.printDone(r.GetHeader(), Done{Changefeed: c.Changefeed},
+				"the barrier of changefeed %s at %s is decided: %s; check its progress with: weir barrier get %s %s",
 				c.Changefeed, c.Position, c.As, c.Changefeed, c.Position)
 		})
 	})

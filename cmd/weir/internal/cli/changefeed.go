@@ -73,7 +73,8 @@ func (c *changefeedCreate) Run(x *call) error {
 			return err
 		}
 		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name, ChangefeedID: r.GetChangefeedId()},
-			"changefeed %s is created with %s; watch its dispatchers with: weir dispatcher list --changefeed %s", c.Name, count(len(c.Table), "table"), c.Name)
+			"changefeed %s is created with %s; watch its dispatchers with: weir dispatcher list --changefeed %s",
+			c.Name, count(len(c.Table), "table"), c.Name)
 	})
 }
 
@@ -238,7 +239,8 @@ func (c *changefeedUpdate) Run(x *call) error {
 		if err != nil {
 			return err
 		}
-		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name}, "changefeed %s is updated; resume it with: weir changefeed resume %s", c.Name, c.Name)
+		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name}, "changefeed %s is updated; resume it with: weir changefeed resume %s",
+			c.Name, c.Name)
 	})
 }
 

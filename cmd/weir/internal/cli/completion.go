@@ -231,7 +231,8 @@ func namesOf(ctx context.Context, api *client.Client, what string) (names []stri
 		}
 		return names, err
 	case "operator":
-		all, _, err := collect(api.Operators(ctx, &weirv1.ListOperatorsRequest{Read: read, State: weirv1.OperatorState_OPERATOR_STATE_RUNNING}), maxCompletions)
+		running := &weirv1.ListOperatorsRequest{Read: read, State: weirv1.OperatorState_OPERATOR_STATE_RUNNING}
+		all, _, err := collect(api.Operators(ctx, running), maxCompletions)
 		for _, o := range all {
 			names = append(names, show.Token(o.GetId()))
 		}

@@ -90,7 +90,8 @@ func waitDrained(x *call, name string, limit time.Duration) error {
 			if x.Err() != nil {
 				return x.Err()
 			}
-			return failed("node %s is not drained after %s: %s; wait longer with --for, or cancel with: weir node clear %s", name, limit, show.Dash(last), name)
+			return failed("node %s is not drained after %s: %s; wait longer with --for, or cancel with: weir node clear %s",
+				name, limit, show.Dash(last), name)
 		}
 	}
 }
@@ -110,7 +111,8 @@ func (x *call) printDrained(n *show.Node) error {
 	if x.asJSON() {
 		return x.json(n)
 	}
-	return x.printLine("node %s is drained: it held %d dispatchers, and its incarnation %s has confirmed at %s that it holds none; it gets no work until: weir node clear %s",
+	return x.printLine("node %s is drained: it held %d dispatchers, and its incarnation %s has confirmed at %s that it holds none; "+
+		"it gets no work until: weir node clear %s",
 		n.Name, n.Drain.From, n.Incarnation, show.Entry(n.Drain.ConfirmedAt), n.Name)
 }
 

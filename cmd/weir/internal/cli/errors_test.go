@@ -132,7 +132,10 @@ func TestExitCodes(t *testing.T) {
 			"rejected", rejection("OPERATOR_EXISTS", "dispatcher 1 is in move 29.13; wait for it with: weir operator wait 29.13",
 				map[string]string{"class": "rejected", "operator": "1992864825357", "operator_kind": "move", "node": "n2", "log_time_ms": "7"}),
 			ExitRejected, "rejected",
-			[]string{"weir: OPERATOR_EXISTS: dispatcher 1 is in move 29.13; wait for it with: weir operator wait 29.13\n", "operator=29.13 operator_kind=move node=n2\n"},
+			[]string{
+				"weir: OPERATOR_EXISTS: dispatcher 1 is in move 29.13; wait for it with: weir operator wait 29.13\n",
+				"operator=29.13 operator_kind=move node=n2\n",
+			},
 		},
 		{"not proposed", notReached(), ExitNotReached, "not_reached", []string{"NO_LEADER"}},
 		{
@@ -140,8 +143,14 @@ func TestExitCodes(t *testing.T) {
 			ExitUnknown, "unknown",
 			[]string{"run the same command with: --request-id r1@61000\n"},
 		},
-		{"invalid", &client.Error{Class: client.Invalid, Reason: "MALFORMED", Message: "name is empty"}, ExitUsage, "usage", []string{"MALFORMED"}},
-		{"fault", &client.Error{Class: client.Fault, Reason: "INTERNAL", Message: "the server failed"}, ExitFailed, "failed", []string{"INTERNAL"}},
+		{
+			"invalid", &client.Error{Class: client.Invalid, Reason: "MALFORMED", Message: "name is empty"}, ExitUsage, "usage",
+			[]string{"MALFORMED"},
+		},
+		{
+			"fault", &client.Error{Class: client.Fault, Reason: "INTERNAL", Message: "the server failed"}, ExitFailed, "failed",
+			[]string{"INTERNAL"},
+		},
 		{"late", context.DeadlineExceeded, ExitNotReached, "not_reached", []string{"--timeout"}},
 		{"other", errors.New("odd"), ExitFailed, "failed", []string{"odd"}},
 	} {

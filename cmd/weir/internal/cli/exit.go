@@ -94,7 +94,8 @@ func withAdvice(e *client.Error) *client.Error {
 		if leader := e.Facts["leader"]; leader != "" && leader == e.Facts["server"] {
 			break // it has won an election, so quorum is not lost
 		}
-		advised.Message = "no server that responded has a leader, so quorum is probably lost; restart or reconnect servers until a majority is up, " +
+		advised.Message = "no server that responded has a leader, so quorum is probably lost; " +
+			"restart or reconnect servers until a majority is up, " +
 			"and keep their data directories; see which are down or have a full disk with: weir cluster status --stale"
 	case "NOT_READY":
 		advised.Message += "; if this persists, check that a majority of the servers is up"

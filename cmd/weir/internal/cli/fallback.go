@@ -87,13 +87,17 @@ func (x *call) checkFirst(ctx context.Context, api *client.Client, m Mutation, r
 	}
 	resp, err := api.DryRun(ctx, dry)
 	if v := resp.GetVerdict(); v.GetFacts()["class"] != "" {
-		return &client.Error{Class: verdictClass(v), Reason: v.GetReason(), Message: v.GetMessage(), Facts: map[string]string{"node": v.GetFacts()["node"]}}
+		return &client.Error{
+			Class: verdictClass(v), Reason: v.GetReason(), Message: v.GetMessage(), Facts: map[string]string{"node": v.GetFacts()["node"]},
+		}
 	}
 	return err
 }
 
 // withLocalSlot creates a changefeed's slot for send, and drops it again if the changefeed is certainly not created.
-func (x *call) withLocalSlot(ctx context.Context, api *client.Client, req *weirv1.CreateChangefeedRequest, send func(*weirv1.Position) error) error {
+func (x *call) withLocalSlot(
+	ctx context.Context, api *client.Client, req *weirv1.CreateChangefeedRequest, send func(*weirv1.Position) error,
+) error {
 	status, err := api.Status(ctx, false, nil)
 	if err != nil {
 		return err
@@ -129,7 +133,8 @@ func (x *call) dropSlotLocally(ctx context.Context, api *client.Client, source, 
 		})
 	}
 	if err != nil && !errors.Is(err, errSlotInUse) {
-		x.note("weir: the replication slot could not be dropped from this machine and may retain WAL: %v; check with: weir source slots %s", err, source)
+		x.note("weir: the replication slot could not be dropped from this machine and may retain WAL: %v; check with: weir source slots %s",
+			err, source)
 	}
 	return err == nil
 }
@@ -185,7 +190,9 @@ func slotsLocally(ctx context.Context, api *client.Client, source string, read *
 
 // administer runs a source command through an agent. Unlike changefeed commands it also falls back when there is no
 // cluster yet, or when the agents fail: the URI may name an administrator whose password only the user has.
-func (x *call) administer(ctx context.Context, api *client.Client, source string, remote func(weirv1.SourcesClient) error, local func() error) error {
+func (x *call) administer(
+	ctx context.Context, api *client.Client, source string, remote func(weirv1.SourcesClient) error, local func() error,
+) error {
 	if !fsm.HasSlot(source) || address.HoldsPassword(source) {
 		return local() // rejects the URI without sending it anywhere
 	}

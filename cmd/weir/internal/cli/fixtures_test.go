@@ -58,7 +58,8 @@ func shop() *fakeServer {
 			{
 				Id: 2, Changefeed: "shop", Schema: "public", Table: "accounts", TableId: 1, Span: &weirv1.Span{Start: key(50)},
 				Phase: weirv1.Phase_PHASE_RUNNING, Node: "n2", Incarnation: tok(2), Epoch: tok(4), Position: rowsAt(100), PlacedAt: 10,
-				PhaseAt: 12, PhaseMs: 2000, Progress: &weirv1.Progress{Dispatcher: 2, Epoch: tok(4), Position: rowsAt(200), LagMs: -1, Rows: 9, Idle: true},
+				PhaseAt: 12, PhaseMs: 2000,
+				Progress: &weirv1.Progress{Dispatcher: 2, Epoch: tok(4), Position: rowsAt(200), LagMs: -1, Rows: 9, Idle: true},
 			},
 			{
 				Id: 3, Changefeed: "shop", Schema: "audit", Table: "log", TableId: 2, Phase: weirv1.Phase_PHASE_ABSENT,
@@ -87,8 +88,11 @@ func shop() *fakeServer {
 			},
 			{
 				Name: "n2", Incarnation: tok(2), Status: weirv1.NodeStatus_NODE_STATUS_FENCED, LeaseMs: 2000, LastTick: 20, RegisteredAt: 5,
-				Drain:    &weirv1.Drain{Since: 15, By: "ann", From: 3, Left: 1, WaitsFor: "1 dispatchers to leave it; see them with: weir dispatcher list --node n2"},
-				FenceWhy: "asked for on the command line", Placements: 1, Lease: &weirv1.Lease{HeardAgeMs: 90, ExpiresInMs: 1910, GateReason: "LEASE_LAPSED"},
+				Drain: &weirv1.Drain{
+					Since: 15, By: "ann", From: 3, Left: 1, WaitsFor: "1 dispatchers to leave it; see them with: weir dispatcher list --node n2",
+				},
+				FenceWhy:   "asked for on the command line",
+				Placements: 1, Lease: &weirv1.Lease{HeardAgeMs: 90, ExpiresInMs: 1910, GateReason: "LEASE_LAPSED"},
 			},
 			{Name: "n3", Incarnation: tok(3), Status: weirv1.NodeStatus_NODE_STATUS_GONE, LeaseMs: 2000, LastTick: 22, RegisteredAt: 6, EndedAt: 23},
 		},
@@ -142,7 +146,10 @@ func shop() *fakeServer {
 		policy: &weirv1.Policy{MaxDispatchers: 2_000_000, OperatorDeadlineMs: 60_000, CancelStuck: true, FailAfter: 100, DrainAtOnce: 64},
 		explained: &weirv1.Explanation{Subject: "dispatcher 1", Lines: []*weirv1.ExplanationLine{
 			{Index: 9, Text: "it replicates (-inf,50) of table public.accounts for changefeed shop, from 100/rows on"},
-			{Index: 30, By: "ann", Text: "move 29.13 of dispatcher 1 from node n1 to node n2, waits for node n1 to stop dispatcher 1 under epoch 29.2"},
+			{
+				Index: 30, By: "ann",
+				Text: "move 29.13 of dispatcher 1 from node n1 to node n2, waits for node n1 to stop dispatcher 1 under epoch 29.2",
+			},
 		}},
 		verdict: &weirv1.Verdict{
 			Accepted: true, Reason: "ACCEPTED", Message: "move 29.13 of dispatcher 1 is admitted; wait for it with: weir operator wait 29.13",
@@ -151,8 +158,9 @@ func shop() *fakeServer {
 		verdicts: []*weirv1.AdmitVerdict{
 			{Verdict: &weirv1.AdmitVerdict_Admission{Admission: &weirv1.Admission{OpId: tok(20), Dispatcher: 1, Epoch: tok(21), Index: 43}}},
 			{Verdict: &weirv1.AdmitVerdict_Refusal{Refusal: &weirv1.Refusal{
-				Reason: "OPERATOR_EXISTS", Message: "split 29.17 was first and holds dispatcher 2; wait for it with: weir operator wait 29.17, or cancel it",
-				Facts: map[string]string{"operator": "1992864825361"},
+				Reason:  "OPERATOR_EXISTS",
+				Message: "split 29.17 was first and holds dispatcher 2; wait for it with: weir operator wait 29.17, or cancel it",
+				Facts:   map[string]string{"operator": "1992864825361"},
 			}}},
 		},
 		state: &weirv1.StateSummary{
@@ -226,7 +234,8 @@ func logFile(t *testing.T) string {
 	for _, id := range []string{"1", "2", "3", "4", "5", "6"} {
 		lines = append(lines, row("accounts", "id", "integer", id))
 	}
-	lines = append(lines, row("names", "name", "text", `"a,b:c"`), `{"action":"C","xid":1,"timestamp":"2026-01-01 00:00:00+00","lsn":"0/1","nextlsn":"0/10"}`)
+	lines = append(lines, row("names", "name", "text", `"a,b:c"`),
+		`{"action":"C","xid":1,"timestamp":"2026-01-01 00:00:00+00","lsn":"0/1","nextlsn":"0/10"}`)
 	path := filepath.Join(t.TempDir(), "log.ndjson")
 	require.NoError(t, os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o600))
 	return path

@@ -96,7 +96,9 @@ func (c *clusterMembers) pending(members []*weirv1.MemberState) string {
 }
 
 // awaitMembers polls the leader until pending names nothing to wait for, and reports each change on standard error.
-func (x *call) awaitMembers(ctx context.Context, api *client.Client, pending func([]*weirv1.MemberState) string) ([]*weirv1.MemberState, error) {
+func (x *call) awaitMembers(
+	ctx context.Context, api *client.Client, pending func([]*weirv1.MemberState) string,
+) ([]*weirv1.MemberState, error) {
 	for waiting := ""; ; {
 		members, err := api.Members(ctx, nil)
 		if err != nil && waiting != "" && ctx.Err() != nil {
@@ -183,7 +185,9 @@ func (c *clusterTransfer) Run(x *call) error {
 			return err
 		}
 		if !findMember(members, target).GetLeader() {
-			return &client.Error{Class: client.Rejected, Reason: "TRANSFER_FAILED", Message: "server " + target + " lost the election; run the command again"}
+			return &client.Error{
+				Class: client.Rejected, Reason: "TRANSFER_FAILED", Message: "server " + target + " lost the election; run the command again",
+			}
 		}
 		if x.asJSON() {
 			return x.json(map[string]string{"leader": target})

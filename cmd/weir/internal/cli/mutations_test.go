@@ -36,7 +36,9 @@ func TestEveryMutationSupportsDryRun(t *testing.T) {
 // A rejected dry run has the rejection's exit code, reason, conflicting operator and remedy.
 func TestRejectedDryRunExitsLikeTheRequest(t *testing.T) {
 	f := shop()
-	f.verdict = &weirv1.Verdict{Reason: "OPERATOR_EXISTS", Message: "move 29.13 was first", Facts: map[string]string{"operator": "1992864825357"}}
+	f.verdict = &weirv1.Verdict{
+		Reason: "OPERATOR_EXISTS", Message: "move 29.13 was first", Facts: map[string]string{"operator": "1992864825357"},
+	}
 	r := run(t, f, "operator", "add", "1", "--to", "n1", "--dry-run")
 	require.Equal(t, ExitRejected, r.code)
 	require.Contains(t, r.stderr, "OPERATOR_EXISTS: on the state at entry 42 this would be rejected: move 29.13 was first")
@@ -48,7 +50,9 @@ func TestRejectedDryRunExitsLikeTheRequest(t *testing.T) {
 func TestDrainIsWaitedFor(t *testing.T) {
 	f := shop()
 	draining := func(left, confirmed uint64) *weirv1.Node {
-		return &weirv1.Node{Name: "n1", Incarnation: tok(1), Drain: &weirv1.Drain{From: 3, Left: left, ConfirmedAt: confirmed, WaitsFor: "something"}}
+		return &weirv1.Node{
+			Name: "n1", Incarnation: tok(1), Drain: &weirv1.Drain{From: 3, Left: left, ConfirmedAt: confirmed, WaitsFor: "something"},
+		}
 	}
 	f.drains = []*weirv1.Node{draining(2, 0), draining(0, 0), draining(0, 50)}
 	r := run(t, f, "node", "drain", "n1", "--wait")

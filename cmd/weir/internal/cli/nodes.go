@@ -41,7 +41,8 @@ func (c *nodeList) Run(x *call) error {
 			if row.Lease != nil {
 				heard = show.Ago(int64(row.Lease.HeardAgeMS)) + " ago"
 			}
-			g.Add(row.Name, row.Incarnation, statusOf(&row), row.LeaseSummary(), heard, strconv.FormatUint(uint64(row.Placements), 10), show.Entry(row.LastTick))
+			g.Add(row.Name, row.Incarnation, statusOf(&row), row.LeaseSummary(), heard, strconv.FormatUint(uint64(row.Placements), 10),
+				show.Entry(row.LastTick))
 		}
 		if x.asJSON() {
 			return x.json(map[string]any{"nodes": rows})
@@ -95,7 +96,9 @@ func (c *nodeGet) Run(x *call) error {
 		}
 		if row.Drain != nil {
 			pairs = append(pairs, [2]string{"drain", row.Drain.Summary()},
-				[2]string{"drained since", fmt.Sprintf("%s, by %s, from %d dispatchers", show.Entry(row.Drain.Since), show.Dash(row.Drain.By), row.Drain.From)})
+				[2]string{
+					"drained since", fmt.Sprintf("%s, by %s, from %d dispatchers", show.Entry(row.Drain.Since), show.Dash(row.Drain.By), row.Drain.From),
+				})
 		}
 		if l := row.Lease; l != nil {
 			pairs = append(pairs, [2]string{"last heartbeat", show.Ago(int64(l.HeardAgeMS)) + " ago"},

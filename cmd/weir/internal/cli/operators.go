@@ -373,6 +373,7 @@ func (x *call) printResult(o *show.Operator) error {
 	}
 	return &client.Error{
 		Class: client.Fault, Reason: reason,
-		Message: fmt.Sprintf("operator %s did not succeed; check dispatcher %d with: weir dispatcher history %d", o.ID, o.Dispatcher, o.Dispatcher),
+		Message: fmt.Sprintf("operator %s did not succeed; check dispatcher %d with: weir dispatcher history %d",
+			o.ID, o.Dispatcher, o.Dispatcher),
 	}
 }

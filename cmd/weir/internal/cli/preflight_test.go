@@ -15,7 +15,8 @@ func TestCreateRejectsNamesThatTheSinkCannotTellApart(t *testing.T) {
 {"action":"C","nextlsn":"0/10"}
 `), 0o600))
 	for table, reason := range map[string]string{"t": "SINK_COLUMN_NAME", "Users": "SINK_TABLE_NAME"} {
-		r := run(t, shop(), "changefeed", "create", "new", "--source", "wal2json:"+log, "--sink", "sqlite:"+sink, "--unseen", "--table", "users", "--table", table)
+		r := run(t, shop(), "changefeed", "create", "new", "--source", "wal2json:"+log, "--sink", "sqlite:"+sink, "--unseen", "--table",
+			"users", "--table", table)
 		require.Equal(t, ExitUsage, r.code)
 		require.Contains(t, r.stderr, reason)
 		require.NoFileExists(t, sink)

@@ -112,7 +112,8 @@ func (c *serverCmd) addresses(cfg *serve.ServerConfig) error {
 	case len(c.Join) == 0:
 		return usage("--peer does not name server %s itself; list every server of the cluster, this one included, or use --join", c.ID)
 	case !advertisable(c.Raft) || !advertisable(c.GRPC):
-		return usage("--join needs the addresses at which others reach this server: give --peer %s=HOST:PORT=HOST:PORT, or --raft and --grpc", c.ID)
+		return usage("--join needs the addresses at which others reach this server: give --peer %s=HOST:PORT=HOST:PORT, or --raft and --grpc",
+			c.ID)
 	default:
 		cfg.Peers = append(cfg.Peers, serve.Peer{ID: c.ID, RaftAddress: c.Raft, GRPCAddress: c.GRPC})
 	}

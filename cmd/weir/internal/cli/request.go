@@ -105,7 +105,9 @@ func (x *call) header(m Mutation, input ...any) (*weirv1.RequestHeader, error) {
 }
 
 // incidental are the flags and arguments that do not change what a command requests.
-var incidental = []string{"servers", "dir", "timeout", "output", "stale", "request-id", "dry-run", "at", "wait", "for", "file", "tls-ca", "tls-cert", "tls-key"}
+var incidental = []string{
+	"servers", "dir", "timeout", "output", "stale", "request-id", "dry-run", "at", "wait", "for", "file", "tls-ca", "tls-cert", "tls-key",
+}
 
 // fingerprint hashes the parsed command line. Zero values are left out, so that a later release can add flags.
 func (x *call) fingerprint(input []any) (string, error) {
@@ -153,7 +155,9 @@ func (r *request) lookUp(ctx context.Context, api *client.Client) error {
 	case record.Fingerprint != "" && !r.bound:
 		return r.reused()
 	case record.Rejection != nil:
-		return &client.Error{Class: client.Rejected, Reason: record.Rejection.Reason, Message: record.Rejection.Message, Facts: record.Rejection.Facts}
+		return &client.Error{
+			Class: client.Rejected, Reason: record.Rejection.Reason, Message: record.Rejection.Message, Facts: record.Rejection.Facts,
+		}
 	case record.RequestTimeMS != 0:
 		r.time = record.RequestTimeMS
 	}
@@ -161,7 +165,9 @@ func (r *request) lookUp(ctx context.Context, api *client.Client) error {
 }
 
 func (r *request) reused() error {
-	return &client.Error{Class: client.Rejected, Reason: reasonReused, Message: "request id " + r.id + " was used for a different command; use a new id"}
+	return &client.Error{
+		Class: client.Rejected, Reason: reasonReused, Message: "request id " + r.id + " was used for a different command; use a new id",
+	}
 }
 
 // send binds the id to the command line and runs do, which sends the request and prints the response.

@@ -113,7 +113,8 @@ func (r *rig) settle() {
 func (r *rig) contents() []any {
 	v := r.view()
 	return []any{
-		slices.Collect(v.Changefeeds()), slices.Collect(v.Dispatchers()), slices.Collect(v.Operators()), slices.Collect(v.Nodes()), v.Meta().Policy,
+		slices.Collect(v.Changefeeds()), slices.Collect(v.Dispatchers()), slices.Collect(v.Operators()), slices.Collect(v.Nodes()),
+		v.Meta().Policy,
 	}
 }
 

@@ -76,7 +76,8 @@ func (c *tableDrop) Run(x *call) error {
 		}
 		at := show.Position(r.GetWatermark())
 		return x.printDone(r.GetHeader(), Done{Changefeed: c.Changefeed, At: at},
-			"%s dropped from changefeed %s, complete at the sink up to %s; their ranges are held until these operators have ended: weir operator list --changefeed %s",
+			"%s dropped from changefeed %s, complete at the sink up to %s; their ranges are held until these operators have ended: "+
+				"weir operator list --changefeed %s",
 			strings.Join(c.Table, ", "), c.Changefeed, at, c.Changefeed)
 	})
 }

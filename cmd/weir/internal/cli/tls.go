@@ -103,7 +103,8 @@ func (c *tlsIssueCmd) Run(x *call) error {
 	}
 	for _, id := range ids {
 		files := id.FilesIn(out)
-		if err := x.printLine("wrote %s and %s for %s, valid until %s", files.Cert, files.Key, id.String(), expiry.UTC().Format(time.RFC3339)); err != nil {
+		if err := x.printLine("wrote %s and %s for %s, valid until %s",
+			files.Cert, files.Key, id.String(), expiry.UTC().Format(time.RFC3339)); err != nil {
 			return err
 		}
 	}

@@ -32,7 +32,10 @@ func TestTLSCommands(t *testing.T) {
 		{"tls bundle --out both.crt tls/ca.crt tls2/ca.crt tls/ca.crt", ExitOK, "trusted CAs: 2"},
 		{server + " --tls-ca both.crt --tls-cert tls/s2.server.crt --tls-key tls/s2.server.key", ExitFailed, "TLS_CERT_WRONG_NAME"},
 		{server + " --allow-dir x", ExitUsage, "--agent"},
-		{"node list -o json --tls-ca tls/ca.crt --tls-cert tls/r.reader.crt --tls-key tls/r.reader.key", ExitFailed, `"reason":"TLS_CERT_UNTRUSTED"`},
+		{
+			"node list -o json --tls-ca tls/ca.crt --tls-cert tls/r.reader.crt --tls-key tls/r.reader.key",
+			ExitFailed, `"reason":"TLS_CERT_UNTRUSTED"`,
+		},
 	} {
 		var out strings.Builder
 		code := Run(t.Context(), Env{Stdout: &out, Stderr: &out, Server: serve.Server, Connect: client.New}, strings.Fields(step.line))

@@ -21,7 +21,8 @@ func sourceURI(uri string) (string, error) {
 	case postgres.Scheme:
 		return uri, checkDatabaseURI("--source", uri, postgres.CheckURI)
 	default:
-		return "", usage("--source %q: want wal2json:PATH or %s; other kinds are not built in", address.WithoutPassword(uri), address.Form(postgres.Scheme))
+		return "", usage("--source %q: want wal2json:PATH or %s; other kinds are not built in",
+			address.WithoutPassword(uri), address.Form(postgres.Scheme))
 	}
 }
 

@@ -57,7 +57,8 @@ func (d *demo) checkBarriers(ctx context.Context, db *sql.DB, ledger []write) (v
 		if text == "" {
 			text = "sync point"
 		}
-		g.Add(fmt.Sprint(n+1), r.At, clip(text), r.State(), show.Entry(r.OpenedAt), show.Entry(r.GrantedAt), show.Entry(r.WrittenAt), show.Entry(r.EndedAt), fmt.Sprint(r.Permission), show.Dash(r.WriterNode))
+		g.Add(fmt.Sprint(n+1), r.At, clip(text), r.State(), show.Entry(r.OpenedAt), show.Entry(r.GrantedAt), show.Entry(r.WrittenAt),
+			show.Entry(r.EndedAt), fmt.Sprint(r.Permission), show.Dash(r.WriterNode))
 		again += max(0, int(r.Permission)-1)
 	}
 	d.out.line("\nbarriers:")

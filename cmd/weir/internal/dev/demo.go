@@ -158,7 +158,8 @@ func (d *demo) awaitCaughtUp(ctx context.Context) error {
 		}
 		behind = ""
 		for _, one := range all {
-			if gone := slices.Contains(goneTables(), one.GetTable()); gone || one.GetPhase() != weirv1.Phase_PHASE_RUNNING || show.ToPosition(one.GetProgress().GetPosition()).Less(end) {
+			if gone := slices.Contains(goneTables(), one.GetTable()); gone || one.GetPhase() != weirv1.Phase_PHASE_RUNNING ||
+				show.ToPosition(one.GetProgress().GetPosition()).Less(end) {
 				behind += fmt.Sprintf(" %d (%s)", one.GetId(), show.Phase(one.GetPhase()))
 			}
 		}
@@ -181,7 +182,8 @@ func (d *demo) create(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if d.splitKeys, err = wal2json.SplitKeys(ctx, wal2json.Scheme+":"+d.log, dispatcher.TableName{Schema: feedSchema, Name: name}, splitCandidates); err != nil {
+			if d.splitKeys, err = wal2json.SplitKeys(ctx, wal2json.Scheme+":"+d.log, dispatcher.TableName{Schema: feedSchema, Name: name},
+				splitCandidates); err != nil {
 				return err
 			}
 			for _, k := range keys {
@@ -259,7 +261,8 @@ func (d *demo) verify(ctx context.Context, faults faultResults) (err error) {
 	if len(violations) > 0 {
 		return fmt.Errorf("the demo with seed %d failed: %s; its files are kept in %s", d.cfg.Seed, strings.Join(violations, "; "), d.fleet.dir)
 	}
-	d.out.line("\npassed: the replica equals the source, each barrier was written once and in order, every fault was injected, no old owner wrote after the next one (seed %d)", d.cfg.Seed)
+	d.out.line("\npassed: the replica equals the source, each barrier was written once and in order, every fault was injected, "+
+		"no old owner wrote after the next one (seed %d)", d.cfg.Seed)
 	return nil
 }
 
@@ -287,7 +290,8 @@ func (d *demo) evidence(e *Evidence, rejected Rejections, faults faultResults) (
 		violations = append(violations, fmt.Sprintf("%d accepted writes carried an epoch below one that had written before", e.Backwards))
 	}
 	if !slices.ContainsFunc(e.Handovers, func(h Handover) bool { return h.From == faults.from && h.To == faults.to }) {
-		violations = append(violations, fmt.Sprintf("the sink saw no handover from epoch %s to epoch %s, which is the move", show.Token(faults.from), show.Token(faults.to)))
+		violations = append(violations,
+			fmt.Sprintf("the sink saw no handover from epoch %s to epoch %s, which is the move", show.Token(faults.from), show.Token(faults.to)))
 	}
 	return violations
 }

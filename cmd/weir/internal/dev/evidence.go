@@ -73,7 +73,8 @@ type write struct {
 
 // readLedger reads the ledger that the sink keeps in the same transactions as the rows.
 func readLedger(ctx context.Context, db *sql.DB) (all []write, err error) {
-	const query = "SELECT op, table_name, start_key, coalesce(end_key, x''), epoch, session, boot_ns, row_count, resume_ts, resume_stage FROM " + sqlite.LedgerTable + " ORDER BY id"
+	const query = "SELECT op, table_name, start_key, coalesce(end_key, x''), epoch, session, boot_ns, row_count, resume_ts, " +
+		"resume_stage FROM " + sqlite.LedgerTable + " ORDER BY id"
 	rows, err := db.QueryContext(ctx, query)
 	if err != nil {
 		return nil, fmt.Errorf("read the sink's ledger: %w", err)

@@ -171,7 +171,8 @@ func (d *demo) move(ctx context.Context, r *faultResults) error {
 	if err != nil {
 		return err
 	}
-	d.logf("moving dispatcher %d, keys %s, from %s to %s (operator %s)", chosen.GetId(), show.Keys(chosen.GetSpan()), chosen.GetNode(), to, show.Token(admitted.GetOpId()))
+	d.logf("moving dispatcher %d, keys %s, from %s to %s (operator %s)",
+		chosen.GetId(), show.Keys(chosen.GetSpan()), chosen.GetNode(), to, show.Token(admitted.GetOpId()))
 	waited, cancel := context.WithTimeout(ctx, faultLimit)
 	defer cancel()
 	o, err := d.api.WaitOperator(waited, admitted.GetOpId())
@@ -436,7 +437,8 @@ func (d *demo) killLeader(ctx context.Context, r *faultResults) error {
 	if err != nil {
 		return fmt.Errorf("no new leader: %w", err)
 	}
-	text := fmt.Sprintf("server %s became leader, in term %d, %s after the leader %s was killed", next.GetLeader(), next.GetTerm(), since(began), victim.name)
+	text := fmt.Sprintf("server %s became leader, in term %d, %s after the leader %s was killed",
+		next.GetLeader(), next.GetTerm(), since(began), victim.name)
 	r.words = append(r.words, text)
 	d.logf("%s", text)
 	return d.restart(ctx, victim, func(ctx context.Context) (bool, error) {

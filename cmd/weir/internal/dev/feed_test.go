@@ -63,7 +63,9 @@ func TestFeedPositions(t *testing.T) {
 	f, err := newFeeder([]byte(smallLog), time.Second)
 	require.NoError(t, err)
 	require.Equal(t, rowsAt(1<<32), f.end())
-	for position, fraction := range map[fsm.Position]float64{{}: 0, {TS: 0x10}: 0, rowsAt(0x10): 0.5, rowsAt(0x11): 0.5, rowsAt(1 << 32): 1, fsm.At(1 << 40): 1} {
+	for position, fraction := range map[fsm.Position]float64{
+		{}: 0, {TS: 0x10}: 0, rowsAt(0x10): 0.5, rowsAt(0x11): 0.5, rowsAt(1 << 32): 1, fsm.At(1 << 40): 1,
+	} {
 		require.InDelta(t, fraction, f.reached(position), 0.001, position)
 	}
 }

@@ -75,7 +75,8 @@ func (f *fleet) addresses(ctx context.Context, cfg *Config) error {
 	before, err := ReadState(f.dir)
 	switch {
 	case err == nil && len(before.Servers) != cfg.Servers:
-		return fmt.Errorf("directory %s was used with %d servers; pass --servers %d, or use another directory", f.dir, len(before.Servers), len(before.Servers))
+		return fmt.Errorf("directory %s was used with %d servers; pass --servers %d, or use another directory",
+			f.dir, len(before.Servers), len(before.Servers))
 	case err == nil:
 		f.state.Servers, f.state.Raft = before.Servers, before.Raft
 		return nil

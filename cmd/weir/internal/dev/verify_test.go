@@ -89,11 +89,22 @@ func TestWatcher(t *testing.T) {
 		{"heard", []sample{{0, 1, heard(100)}, {time.Second, 1, heard(1900)}}, false},
 		{"silent beyond its lease", []sample{{0, 1, heard(100)}, {time.Second, 1, heard(2600)}}, true},
 		{"not heard yet by a new leader", []sample{{0, 1, heard(100)}, {time.Minute, 1, unheard}}, false},
-		{"expired for a moment", []sample{{time.Minute, 1, heard(1)}, {2 * time.Minute, 1, expired}, {2*time.Minute + time.Second, 1, expired}}, false},
+		{
+			"expired for a moment",
+			[]sample{{time.Minute, 1, heard(1)}, {2 * time.Minute, 1, expired}, {2*time.Minute + time.Second, 1, expired}}, false,
+		},
 		{"expired and not back", []sample{{0, 1, heard(1)}, {time.Minute, 1, expired}, {time.Minute + 2*time.Second, 1, expired}}, true},
-		{"back as another incarnation", []sample{{0, 1, heard(1)}, {time.Minute, 1, expired}, {61 * time.Second, 1, heard(1)}, {62 * time.Second, 1, expired}}, false},
-		{"just started, the row is of the process before", []sample{{0, 1, heard(1)}, {time.Minute, 2, expired}, {time.Minute + 5*time.Second, 2, expired}}, false},
-		{"started long ago and never registered", []sample{{0, 2, expired}, {11 * time.Second, 2, expired}, {13 * time.Second, 2, expired}}, true},
+		{
+			"back as another incarnation",
+			[]sample{{0, 1, heard(1)}, {time.Minute, 1, expired}, {61 * time.Second, 1, heard(1)}, {62 * time.Second, 1, expired}}, false,
+		},
+		{
+			"just started, the row is of the process before",
+			[]sample{{0, 1, heard(1)}, {time.Minute, 2, expired}, {time.Minute + 5*time.Second, 2, expired}}, false,
+		},
+		{
+			"started long ago and never registered", []sample{{0, 2, expired}, {11 * time.Second, 2, expired}, {13 * time.Second, 2, expired}}, true,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := watcher{seen: map[string]observation{}}
@@ -183,8 +194,9 @@ func TestBarrierCheckFindsMisorderedWrites(t *testing.T) {
 	}
 	ddl := write{op: "ddl", resume: at(10, fsm.StageDDL)}
 	b := &weirv1.Barrier{
-		At: show.FromPosition(at(10, fsm.StageDDL)), Status: weirv1.BarrierStatus_BARRIER_STATUS_ENDED, Result: weirv1.BarrierResult_BARRIER_RESULT_WRITTEN,
-		Spec: &weirv1.BarrierSpec{Influence: weirv1.Influence_INFLUENCE_TABLES, Tables: []*weirv1.TableRef{{Name: "t"}}},
+		At: show.FromPosition(at(10, fsm.StageDDL)), Status: weirv1.BarrierStatus_BARRIER_STATUS_ENDED,
+		Result: weirv1.BarrierResult_BARRIER_RESULT_WRITTEN,
+		Spec:   &weirv1.BarrierSpec{Influence: weirv1.Influence_INFLUENCE_TABLES, Tables: []*weirv1.TableRef{{Name: "t"}}},
 	}
 	for _, c := range []struct {
 		name   string

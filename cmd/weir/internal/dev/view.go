@@ -197,7 +197,8 @@ func (s *viewState) line() string {
 	for i := range s.dispatchers {
 		r := &s.dispatchers[i]
 		done, lag := r.cells()
-		parts = append(parts, fmt.Sprintf("d%d %s %s e%s %s lag %s", r.ID, r.Phase, show.Dash(r.Node), sequence(r.Epoch), show.Dash(done), show.Dash(lag)))
+		parts = append(parts,
+			fmt.Sprintf("d%d %s %s e%s %s lag %s", r.ID, r.Phase, show.Dash(r.Node), sequence(r.Epoch), show.Dash(done), show.Dash(lag)))
 	}
 	parts = append(parts, "operators "+s.operatorSummary(), "events "+s.barrierSummary(), "leases "+s.leaseSummary())
 	if s.fetchErr != "" {

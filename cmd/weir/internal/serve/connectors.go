@@ -49,7 +49,9 @@ func newConnectors(c clock.Clock, timers clock.Timers, lease time.Duration) (*co
 	if err != nil {
 		return nil, fmt.Errorf("prepare MySQL sink: %w", err)
 	}
-	return &connectors{wal2json: source, postgres: servers, sinks: map[string]dispatcher.Sink{sqlite.Scheme: files, postgres.Scheme: pg, mysql.Scheme: my}}, nil
+	return &connectors{
+		wal2json: source, postgres: servers, sinks: map[string]dispatcher.Sink{sqlite.Scheme: files, postgres.Scheme: pg, mysql.Scheme: my},
+	}, nil
 }
 
 // Source finds the implementation for a URI.

@@ -183,7 +183,8 @@ func TestReplaceADeadServer(t *testing.T) {
 	_, err := c.TransferLeadership(t.Context(), "s3")
 	require.Equal(t, "TRANSFER_FAILED", client.Reason(err))
 	f.exits(f.join(f.peer("s3"), s[0]), 3, "SERVER_EXISTS")
-	f.exits(f.start(ServerConfig{ID: "s4", Peers: []Peer{f.peer("s4")}, Cluster: "other", Join: []string{s[0].cfg.GRPCAddress}}), 3, "WRONG_CLUSTER")
+	f.exits(f.start(ServerConfig{ID: "s4", Peers: []Peer{f.peer("s4")}, Cluster: "other", Join: []string{s[0].cfg.GRPCAddress}}), 3,
+		"WRONG_CLUSTER")
 
 	require.NoError(t, f.remove(c, "s3"))
 	f.settled(s[0], s[1])

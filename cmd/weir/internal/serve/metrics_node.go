@@ -27,7 +27,8 @@ func nodeLeaseMetrics() []family[dispatcher.Status] {
 		gauge("weir_node_lease_seconds", "Lease duration recorded at registration.", func(s status) float64 { return s.Lease.Lease.Seconds() }),
 		gauge("weir_node_lease_left_seconds", "Time until the lease expires unless it is renewed.",
 			func(s status) float64 { return s.Lease.Remaining.Seconds() }),
-		counter("weir_node_gate_opened_total", "Times the lease began or was renewed after a pause.", func(s status) uint64 { return s.Gates.Opened }),
+		counter("weir_node_gate_opened_total", "Times the lease began or was renewed after a pause.",
+			func(s status) uint64 { return s.Gates.Opened }),
 		counter("weir_node_gate_lapsed_total", "Times the lease expired and paused all writers on this node.",
 			func(s status) uint64 { return s.Gates.Lapsed }),
 		counter("weir_node_writers_paused_by_leader_change_total", "Dispatchers paused because a leader change outlasted the lease.",
@@ -54,7 +55,8 @@ func nodeLeaseMetrics() []family[dispatcher.Status] {
 					emit(float64(slack.Late), sink)
 				}
 			}),
-		gauge("weir_node_session_connected", "1 while the node has a session with a leader.", func(s status) float64 { return boolValue(s.Session.Connected) }),
+		gauge("weir_node_session_connected", "1 while the node has a session with a leader.",
+			func(s status) float64 { return boolValue(s.Session.Connected) }),
 		counter("weir_node_sessions_total", "Sessions opened.", func(s status) uint64 { return s.Counters.Sessions }),
 		counter("weir_node_heartbeats_total", "Heartbeats sent.", func(s status) uint64 { return s.Counters.Heartbeats }),
 		counter("weir_node_orders_refused_total", "Order messages rejected as stale or late.",

@@ -40,7 +40,8 @@ func (p *Plane) status() serverStatus {
 
 // serverMetrics lists a server's metrics. docs/runbook.md suggests alerts.
 func serverMetrics() []family[serverStatus] {
-	return slices.Concat(replicaMetrics(), diskMetrics(), followerMetrics(), leaderLeaseMetrics(), leaderWorkMetrics(), leaderViewMetrics(), healthMetrics())
+	return slices.Concat(replicaMetrics(), diskMetrics(), followerMetrics(), leaderLeaseMetrics(), leaderWorkMetrics(), leaderViewMetrics(),
+		healthMetrics())
 }
 
 func replicaMetrics() []family[serverStatus] {
@@ -50,7 +51,8 @@ func replicaMetrics() []family[serverStatus] {
 		gauge("weir_server_applied_index", "Index of the last applied log entry.", func(s serverStatus) float64 { return float64(s.applied) }),
 		gauge("weir_server_in_contact", "1 while this server leads or is in contact with a leader; at 0 it serves only stale reads.",
 			func(s serverStatus) float64 { return boolValue(s.contact) }),
-		gauge("weir_server_contact_age_seconds", "Time since the last contact with a leader.", func(s serverStatus) float64 { return s.contactAge.Seconds() }),
+		gauge("weir_server_contact_age_seconds", "Time since the last contact with a leader.",
+			func(s serverStatus) float64 { return s.contactAge.Seconds() }),
 		gauge("weir_lease_failover_bound_seconds", "Upper bound on the time from losing a node to its expiry, under a stable leader.",
 			func(s serverStatus) float64 { return s.timing.FailoverWithin(clock.BootRaw, clock.BootRaw).Seconds() }),
 		labeled(prometheus.GaugeValue, "weir_lease_overlap_bound_seconds",
@@ -87,7 +89,8 @@ func leaderLeaseMetrics() []family[serverStatus] {
 		leaderCounter("weir_leader_acks_total", "Heartbeats acknowledged.", func(c *counts) uint64 { return c.Acks }),
 		leaderCounter("weir_leader_names_refused_total", "Lease renewals in ticks rejected because the incarnation had ended.",
 			func(c *counts) uint64 { return c.RefusedNames }),
-		leaderCounter("weir_leader_heartbeats_silenced_total", "Heartbeats that renewed no lease because the node was closed or idle for too long.",
+		leaderCounter("weir_leader_heartbeats_silenced_total",
+			"Heartbeats that renewed no lease because the node was closed or idle for too long.",
 			func(c *counts) uint64 { return c.Silenced }),
 		pair("weir_leader_sessions_total", "Node sessions served or rejected.", "outcome",
 			[2]string{"served", "refused"}, func(c *counts) [2]uint64 { return [2]uint64{c.Sessions, c.RefusedSessions} }),
@@ -118,7 +121,8 @@ func leaderWorkMetrics() []family[serverStatus] {
 			[2]string{"logged", "answered"}, func(c *counts) [2]uint64 {
 				return [2]uint64{c.BarrierReports, c.BarrierReportsDeduplicated}
 			}),
-		leaderCounter("weir_leader_events_asked_total", "Requests to nodes to retransmit barrier reports.", func(c *counts) uint64 { return c.BarriersAsked }),
+		leaderCounter("weir_leader_events_asked_total", "Requests to nodes to retransmit barrier reports.",
+			func(c *counts) uint64 { return c.BarriersAsked }),
 		pair("weir_leader_plans_total", "Scheduler commands accepted or rejected.", "outcome",
 			[2]string{"accepted", "refused"}, func(c *counts) [2]uint64 { return [2]uint64{c.Planned, c.PlansRefused} }),
 		pair("weir_leader_checkpoints_total", "Watermark advances applied, or rejected as outdated.", "outcome",

@@ -41,11 +41,13 @@ func fullStatus() (dispatcher.Status, serverStatus) {
 	}
 	server := serverStatus{
 		leading: true, term: 5, timing: fence.DefaultTiming(),
-		followers:  []raftnode.FollowerLag{{ID: "s2", Entries: 90, Lagging: true}},
-		counters:   control.Counters{Terms: 2, Expiries: 1, SmallestExpiryMargin: 5 * time.Millisecond},
-		health:     map[string]health.Health{"f": {State: health.Retrying, Reason: "SINK_ERROR", SinceMS: 7000, LagMS: 1500}},
-		leases:     []control.LeaseInfo{{Node: "n1", Heard: true, HeardAge: 100 * time.Millisecond, GateOpen: true}},
-		watermarks: []control.WatermarkInfo{{Changefeed: "f", Watermark: fsm.At(1000), Still: time.Second, Holder: control.Holder{Kind: control.HolderNode}}},
+		followers: []raftnode.FollowerLag{{ID: "s2", Entries: 90, Lagging: true}},
+		counters:  control.Counters{Terms: 2, Expiries: 1, SmallestExpiryMargin: 5 * time.Millisecond},
+		health:    map[string]health.Health{"f": {State: health.Retrying, Reason: "SINK_ERROR", SinceMS: 7000, LagMS: 1500}},
+		leases:    []control.LeaseInfo{{Node: "n1", Heard: true, HeardAge: 100 * time.Millisecond, GateOpen: true}},
+		watermarks: []control.WatermarkInfo{
+			{Changefeed: "f", Watermark: fsm.At(1000), Still: time.Second, Holder: control.Holder{Kind: control.HolderNode}},
+		},
 	}
 	return node, server
 }

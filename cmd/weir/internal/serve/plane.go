@@ -75,7 +75,8 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 	raft.Lead, raft.TLS = p.lead, cfg.TLS
 	raft.Join = len(cfg.Join) > 0
 	p.joinVia = client.Config{
-		Addresses: cfg.Join, By: string(raft.ID), Call: joinAttempt, Timers: cfg.Timers, Dial: cfg.PeerDial, Credentials: grpctls.New(cfg.TLS, nil),
+		Addresses: cfg.Join, By: string(raft.ID), Call: joinAttempt, Timers: cfg.Timers, Dial: cfg.PeerDial,
+		Credentials: grpctls.New(cfg.TLS, nil),
 	}
 	raft.Forward = func(ctx context.Context, proposal fsm.Proposal) (fsm.Verdict, error) {
 		return api.Load().Forward(ctx, proposal) // only a running replica forwards, and by then api is set

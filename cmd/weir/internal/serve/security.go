@@ -36,7 +36,8 @@ func (cfg *ServerConfig) security(log hclog.Logger) (security, error) {
 	if cfg.TLS != (identity.Files{}) {
 		if cfg.Agent != nil && cfg.Agent.Node != cfg.ID {
 			return security{}, &identity.Error{Reason: identity.ReasonWrongName, Text: fmt.Sprintf(
-				"the certificate of server %s cannot act as node %q; omit --node, or run `weir agent` with its own certificate", cfg.ID, cfg.Agent.Node)}
+				"the certificate of server %s cannot act as node %q; omit --node, or run `weir agent` with its own certificate",
+				cfg.ID, cfg.Agent.Node)}
 		}
 		for _, p := range cfg.Peers {
 			for _, address := range []string{p.RaftAddress, p.GRPCAddress} {

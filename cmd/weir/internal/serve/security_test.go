@@ -30,7 +30,9 @@ func scrapeTLS(t *testing.T, address, name, ca string, files identity.Files) (st
 	require.NoError(t, err)
 	config := &tls.Config{ServerName: name, RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
 	config.RootCAs.AppendCertsFromPEM(bundle)
-	resp, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}).Get("https://" + address + "/metrics")
+	resp, err := (&http.Client{
+		Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true},
+	}).Get("https://" + address + "/metrics")
 	if err != nil {
 		return "", err
 	}
@@ -131,7 +133,8 @@ func TestBadCertificatesPreventStartup(t *testing.T) {
 		})
 	}
 	agent := func(certificate string) error {
-		return Agent(ctx, AgentConfig{Node: "n1", DataDir: data, Servers: addresses, TLS: ca.Files(certificate, time.Hour), LogOutput: io.Discard})
+		return Agent(ctx,
+			AgentConfig{Node: "n1", DataDir: data, Servers: addresses, TLS: ca.Files(certificate, time.Hour), LogOutput: io.Discard})
 	}
 	require.Regexp(t, "WRONG_NAME.*s2.server.crt.*weir tls issue server s1", server("s2.server", nil))
 	require.Regexp(t, "WRONG_ROLE.*s1.agent.crt.*weir tls issue server s1", server("s1.agent", nil))

@@ -42,7 +42,9 @@ func logOf(n int) string {
 	for i := range n {
 		lsn := fmt.Sprintf("0/%X", 0x1000+i*0x10)
 		fmt.Fprintf(&b, `{"action":"B","xid":%d,"timestamp":"2026-01-01 00:00:00+00","lsn":"%s","nextlsn":"%s"}`+"\n", i, lsn, lsn)
-		fmt.Fprintf(&b, `{"action":"I","xid":%d,"timestamp":"2026-01-01 00:00:00+00","lsn":"%s","schema":"public","table":"t","columns":[{"name":"id","type":"integer","value":%d},{"name":"v","type":"text","value":"v%d"}],"pk":[{"name":"id","type":"integer"}]}`+"\n", i, lsn, i, i)
+		fmt.Fprintf(&b, `{"action":"I","xid":%d,"timestamp":"2026-01-01 00:00:00+00","lsn":"%s","schema":"public","table":"t",`+
+			`"columns":[{"name":"id","type":"integer","value":%d},{"name":"v","type":"text","value":"v%d"}],`+
+			`"pk":[{"name":"id","type":"integer"}]}`+"\n", i, lsn, i, i)
 		fmt.Fprintf(&b, `{"action":"C","xid":%d,"timestamp":"2026-01-01 00:00:00+00","lsn":"%s","nextlsn":"%s"}`+"\n", i, lsn, lsn)
 	}
 	return b.String()
@@ -147,15 +149,19 @@ func TestBadSettingsAreRejectedInOneSentence(t *testing.T) {
 		spoil func(*ServerConfig)
 		want  string
 	}{
-		"gRPC port taken":         {func(c *ServerConfig) { c.GRPCAddress = taken.Addr().String() }, "stop what uses the port"},
-		"gRPC beyond loopback":    {func(c *ServerConfig) { c.GRPCAddress = "0.0.0.0:7000" }, "only loopback addresses are allowed"},
-		"Raft port taken":         {func(c *ServerConfig) { c.RaftAddress = taken.Addr().String(); c.Peers = withRaft(peers, c.RaftAddress) }, taken.Addr().String()},
-		"Raft beyond loopback":    {func(c *ServerConfig) { c.RaftAddress = "10.0.0.1:7000" }, "only loopback addresses are allowed"},
-		"metrics beyond loopback": {func(c *ServerConfig) { c.MetricsAddress = "0.0.0.0:9000" }, "the metrics address is 0.0.0.0:9000: only loopback"},
-		"too little of the log":   {func(c *ServerConfig) { c.TrailingLogs = 10 }, "keep at least 64"},
-		"unknown profile":         {func(c *ServerConfig) { c.Profile = "turbo" }, "use normal"},
-		"not among its peers":     {func(c *ServerConfig) { c.ID = "s9" }, "s9 is not among the peers"},
-		"address without a port":  {func(c *ServerConfig) { c.GRPCAddress = "localhost" }, "must be host:port"},
+		"gRPC port taken":      {func(c *ServerConfig) { c.GRPCAddress = taken.Addr().String() }, "stop what uses the port"},
+		"gRPC beyond loopback": {func(c *ServerConfig) { c.GRPCAddress = "0.0.0.0:7000" }, "only loopback addresses are allowed"},
+		"Raft port taken": {
+			func(c *ServerConfig) { c.RaftAddress = taken.Addr().String(); c.Peers = withRaft(peers, c.RaftAddress) }, taken.Addr().String(),
+		},
+		"Raft beyond loopback": {func(c *ServerConfig) { c.RaftAddress = "10.0.0.1:7000" }, "only loopback addresses are allowed"},
+		"metrics beyond loopback": {
+			func(c *ServerConfig) { c.MetricsAddress = "0.0.0.0:9000" }, "the metrics address is 0.0.0.0:9000: only loopback",
+		},
+		"too little of the log":  {func(c *ServerConfig) { c.TrailingLogs = 10 }, "keep at least 64"},
+		"unknown profile":        {func(c *ServerConfig) { c.Profile = "turbo" }, "use normal"},
+		"not among its peers":    {func(c *ServerConfig) { c.ID = "s9" }, "s9 is not among the peers"},
+		"address without a port": {func(c *ServerConfig) { c.GRPCAddress = "localhost" }, "must be host:port"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := good()

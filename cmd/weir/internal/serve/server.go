@@ -123,7 +123,8 @@ func timingOf(profile string, multiplier int) (fence.Timing, error) {
 	case "fast":
 		return scale(fence.FastTiming())
 	default:
-		return fence.Timing{}, fmt.Errorf("unknown profile %q: use normal (lease 2 s) or fast (lease 1 s; writers may pause at a leader change)", profile)
+		return fence.Timing{},
+			fmt.Errorf("unknown profile %q: use normal (lease 2 s) or fast (lease 1 s; writers may pause at a leader change)", profile)
 	}
 }
 
@@ -134,7 +135,8 @@ func (s security) listen(what, address string) (net.Listener, error) {
 	}
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", address)
 	if err != nil {
-		return nil, fmt.Errorf("%s %s cannot be bound: %w; stop what uses the port, or choose another address of this machine", what, address, err)
+		return nil, fmt.Errorf("%s %s cannot be bound: %w; stop what uses the port, or choose another address of this machine",
+			what, address, err)
 	}
 	if !identity.IsLoopback(address) && identity.IsLoopback(l.Addr().String()) { // Debian maps the host's own name to 127.0.1.1
 		s.log.Warn("the host name resolves to loopback here, so other machines cannot connect; listen on :PORT with --raft, --grpc and --metrics",

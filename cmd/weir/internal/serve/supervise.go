@@ -49,7 +49,9 @@ func Supervise(cfg SuperviseConfig) (code int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	api, err := client.New(client.Config{Addresses: cfg.Agent.Servers, Timers: clock.SystemTimers{}, By: cfg.Agent.Node, TLS: client.TLSFiles(cfg.Agent.TLS)})
+	api, err := client.New(client.Config{
+		Addresses: cfg.Agent.Servers, Timers: clock.SystemTimers{}, By: cfg.Agent.Node, TLS: client.TLSFiles(cfg.Agent.TLS),
+	})
 	if err != nil {
 		return 0, fmt.Errorf("create client: %w", err)
 	}

@@ -16,7 +16,9 @@ import (
 // serveTasks runs the leader's tasks beside the node until stop is called.
 func serveTasks(ctx context.Context, node *dispatcher.Node, api *client.Client, logger hclog.Logger) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	worker := &tasks.Worker{Node: node, Leader: weirv1.NewNodeTasksClient(api), Run: tasks.Run, Timers: clock.SystemTimers{}, Logger: logger.Named("tasks")}
+	worker := &tasks.Worker{
+		Node: node, Leader: weirv1.NewNodeTasksClient(api), Run: tasks.Run, Timers: clock.SystemTimers{}, Logger: logger.Named("tasks"),
+	}
 	var serving sync.WaitGroup
 	serving.Go(func() { worker.Serve(ctx) })
 	return func() {

@@ -80,7 +80,8 @@ func BarrierRow(b *weirv1.Barrier) Barrier {
 		row.Add = append(row.Add, Table(t.GetSchema(), t.GetName()))
 	}
 	for _, r := range b.GetSpec().GetRename() {
-		row.Rename = append(row.Rename, Table(r.GetFrom().GetSchema(), r.GetFrom().GetName())+" to "+Table(r.GetTo().GetSchema(), r.GetTo().GetName()))
+		row.Rename = append(row.Rename,
+			Table(r.GetFrom().GetSchema(), r.GetFrom().GetName())+" to "+Table(r.GetTo().GetSchema(), r.GetTo().GetName()))
 	}
 	for _, m := range b.GetMissing() {
 		row.Missing = append(row.Missing, missingRow(m))
@@ -239,7 +240,10 @@ func (s *State) Pairs() [][2]string {
 		{"term", fmt.Sprintf("%d, led by %s", s.Term, Dash(s.Leader))},
 		{"log time", Ago(int64(s.LogTimeMS))},
 		{"changefeeds", fmt.Sprintf("%d, with %d tables", s.Changefeeds, s.Tables)},
-		{"dispatchers", fmt.Sprintf("%d: %d absent, %d starting, %d running, %d stopping", s.Dispatchers, s.Absent, s.Starting, s.Running, s.Stopping)},
+		{
+			"dispatchers",
+			fmt.Sprintf("%d: %d absent, %d starting, %d running, %d stopping", s.Dispatchers, s.Absent, s.Starting, s.Running, s.Stopping),
+		},
 		{"running operators", fmt.Sprintf("%d, of which %d are stuck", s.RunningOperators, s.StuckOperators)},
 		{"open barriers", fmt.Sprintf("%d, of which %d are stuck and %d need a decision", s.Barriers, s.StuckBarriers, s.UndecidedBarriers)},
 		{"nodes", fmt.Sprintf("%d, of which %d are live", s.Nodes, s.LiveNodes)},

@@ -72,7 +72,10 @@ func simrandn(n uint32) uint32 {
 		// disabled, one thread is enough.
 		{"proc.go", "	gp := getg()\n	gp.m.lockedg.set(gp)\n", "	gp := getg()\n	if simState != 0 {\n		return\n	}\n	gp.m.lockedg.set(gp)\n"},
 		{"proc.go", "\n	goenvs()\n", "\n	goenvs()\n	simInit(gogetenv(\"" + seedVariable + "\"))\n"},
-		{"proc.go", "	if randomizeScheduler && next && randn(2) == 0 {\n", "	if (randomizeScheduler && next && randn(2) == 0) || (simState != 0 && next && gp.bubble != nil && simNext()&3 == 0) {\n"},
+		{
+			"proc.go", "	if randomizeScheduler && next && randn(2) == 0 {\n",
+			"	if (randomizeScheduler && next && randn(2) == 0) || (simState != 0 && next && gp.bubble != nil && simNext()&3 == 0) {\n",
+		},
 	}
 }
 
@@ -94,7 +97,8 @@ func writeOverlay(dir string) (string, error) {
 			text = string(data)
 		}
 		if n := strings.Count(text, c.old); n != 1 {
-			return "", fmt.Errorf("%s of %s has this text %d times, should be once: adapt changes() in cmd/weir/internal/simulate to this version of Go\n%s",
+			return "", fmt.Errorf("%s of %s has this text %d times, should be once: "+
+				"adapt changes() in cmd/weir/internal/simulate to this version of Go\n%s",
 				filepath.Join(source, c.file), runtime.Version(), n, c.old)
 		}
 		texts[c.file] = strings.Replace(text, c.old, c.text, 1)

@@ -29,7 +29,10 @@ type tally struct {
 }
 
 func newTally(s settings, out io.Writer) *tally {
-	return &tally{s: s, out: out, began: time.Now(), lastProgress: time.Now(), next: s.first, total: runResult{Smallest: time.Hour, Actions: map[string]int{}}}
+	return &tally{
+		s: s, out: out, began: time.Now(), lastProgress: time.Now(), next: s.first,
+		total: runResult{Smallest: time.Hour, Actions: map[string]int{}},
+	}
 }
 
 func (t *tally) printf(format string, args ...any) { printf(t.out, format, args...) }
@@ -121,7 +124,8 @@ func (t *tally) report() {
 			len(t.ages), slices.Min(t.ages), slices.Max(t.ages))
 	}
 	t.printf("%d faults and requests: %s\n", faults, strings.Join(words, ", "))
-	t.printf("%d states checked, %d requests retried, %d calls accepted at the sinks, %d rejected, %d handovers, least time between two owners %v (seed %d)\n",
+	t.printf("%d states checked, %d requests retried, %d calls accepted at the sinks, %d rejected, %d handovers, "+
+		"least time between two owners %v (seed %d)\n",
 		a.States, a.Verdicts, a.Accepted, a.Rejected, a.Handovers, a.Smallest, t.smallestAt)
 	t.printf("%d barriers written, %d repeated writes deduplicated; recovery took at most %v, and catching up at most %v more\n",
 		a.Written, a.Known, a.Recovery, a.Drained)
