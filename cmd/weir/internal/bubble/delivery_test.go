@@ -115,8 +115,8 @@ func (d *delivery) missing(at place, last uint64) []string {
 // The checker detects lost rows.
 func TestDeliveryCheckerFindsLostRows(t *testing.T) {
 	at := place{feed: "f", table: dispatcher.TableName{Schema: tableSchema, Name: "f.0"}}
-	left, requireBarriersInOrder := at, at
-	left.span.End, requireBarriersInOrder.span.Start = "m", "m"
+	left, right := at, at
+	left.span.End, right.span.Start = "m", "m"
 	claim := func(p place) effect { return effect{kind: dispatcher.CallClaim, place: p, accepted: true} }
 	write := func(p place, first, last uint64) effect {
 		return effect{kind: dispatcher.CallWrite, place: p, first: first, last: last, accepted: true}
@@ -124,7 +124,7 @@ func TestDeliveryCheckerFindsLostRows(t *testing.T) {
 	refused := write(at, 9, 9)
 	refused.accepted = false
 	good := []effect{
-		claim(at), write(at, 3, 8), refused, claim(left), claim(requireBarriersInOrder), write(requireBarriersInOrder, 9, 12),
+		claim(at), write(at, 3, 8), refused, claim(left), claim(right), write(right, 9, 12),
 		write(left, 7, 29), claim(at), write(at, 13, 29), write(at, 31, 40),
 	}
 	d := checkDelivery(good, true)
@@ -134,8 +134,8 @@ func TestDeliveryCheckerFindsLostRows(t *testing.T) {
 	require.Len(t, checkDelivery(good, false).violations, 1, "without events there is a row at 30")
 	for _, bad := range [][]effect{
 		{claim(at), write(at, 1, 3), write(at, 5, 6)},
-		{claim(at), write(at, 1, 3), claim(requireBarriersInOrder), write(requireBarriersInOrder, 5, 6)},
-		{claim(left), write(left, 1, 3), claim(requireBarriersInOrder), write(requireBarriersInOrder, 1, 9), claim(at), write(at, 10, 11)},
+		{claim(at), write(at, 1, 3), claim(right), write(right, 5, 6)},
+		{claim(left), write(left, 1, 3), claim(right), write(right, 1, 9), claim(at), write(at, 10, 11)},
 	} {
 		require.NotEmpty(t, checkDelivery(bad, true).violations, fmt.Sprint(bad))
 	}

@@ -157,9 +157,9 @@ func (n *network) dial(ctx context.Context, from, address string) (net.Conn, err
 	if l == nil {
 		return nil, fmt.Errorf("dial %s: no such host", address)
 	}
-	found, back := link{from, l.host}, link{l.host, from}
+	forth, back := link{from, l.host}, link{l.host, from}
 	n.mu.Lock()
-	cut, down := n.cut[found] || n.cut[back], n.down[from] || n.down[l.host]
+	cut, down := n.cut[forth] || n.cut[back], n.down[from] || n.down[l.host]
 	n.mu.Unlock()
 	switch {
 	case cut: // failure response
@@ -168,8 +168,8 @@ func (n *network) dial(ctx context.Context, from, address string) (net.Conn, err
 	case down:
 		return nil, fmt.Errorf("dial %s: %w", address, errRefused)
 	}
-	time.Sleep(n.delay(found) + n.delay(back))
-	out, in := newStream(n, found), newStream(n, back)
+	time.Sleep(n.delay(forth) + n.delay(back))
+	out, in := newStream(n, forth), newStream(n, back)
 	select {
 	case l.arrived <- &conn{read: out, write: in}:
 		return &conn{read: in, write: out}, nil

@@ -159,7 +159,7 @@ func shop() *fakeServer {
 			{Verdict: &weirv1.AdmitVerdict_Admission{Admission: &weirv1.Admission{OpId: tok(20), Dispatcher: 1, Epoch: tok(21), Index: 43}}},
 			{Verdict: &weirv1.AdmitVerdict_Refusal{Refusal: &weirv1.Refusal{
 				Reason:  "OPERATOR_EXISTS",
-				Message: "split 29.17 was first and holds dispatcher 2; wait for it with: weir operator wait 29.17, or cancel it",
+				Message: "split 29.17 already holds dispatcher 2; wait for it with: weir operator wait 29.17, or cancel it",
 				Facts:   map[string]string{"operator": "1992864825361"},
 			}}},
 		},
