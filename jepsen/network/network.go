@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"sync"
 	"time"
@@ -60,9 +59,15 @@ func New(owner func(net.Conn) string) *Network {
 
 // Forward accepts connections at one address and carries them to another.
 func (n *Network) Forward(from, to string) error {
+	_, err := n.Listen(from, to)
+	return err
+}
+
+// Listen is Forward that also returns the listening address, for use with port 0.
+func (n *Network) Listen(from, to string) (net.Addr, error) {
 	l, err := (&net.ListenConfig{}).Listen(context.Background(), "tcp", from)
 	if err != nil {
-		return fmt.Errorf("forward %s to %s: %w", from, to, err)
+		return nil, fmt.Errorf("forward %s to %s: %w", from, to, err)
 	}
 	n.listeners = append(n.listeners, l)
 	n.running.Go(func() {
@@ -74,7 +79,7 @@ func (n *Network) Forward(from, to string) error {
 			n.running.Go(func() { n.carry(conn, to) })
 		}
 	})
-	return nil
+	return l.Addr(), nil
 }
 
 // Close ends all connections.
@@ -85,15 +90,26 @@ func (n *Network) Close() error {
 	}
 	n.mu.Lock()
 	n.closed = true
-	for conn := range n.conns {
-		_ = conn.Close() // both peers see the close
-	}
+	n.reset()
 	for agent := range n.cuts {
 		n.set(agent, 0)
 	}
 	n.mu.Unlock()
 	n.running.Wait()
 	return errors.Join(errs...)
+}
+
+// Reset closes all current connections.
+func (n *Network) Reset() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.reset()
+}
+
+func (n *Network) reset() {
+	for conn := range n.conns {
+		_ = conn.Close() // both peers see the close
+	}
 }
 
 // Cut blocks an agent's traffic in the given direction.
@@ -143,6 +159,7 @@ func (n *Network) carry(client net.Conn, to string) {
 		n.forget(client)
 		return
 	}
+	n.pass(agent, ToServers)
 	server, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(context.Background(), "tcp", to)
 	if err != nil || !n.keep(server) {
 		n.forget(client)
@@ -169,14 +186,8 @@ func (n *Network) owner(conn net.Conn) string {
 }
 
 // pump copies one direction and then closes both connections.
-func (n *Network) pump(agent string, way Way, to io.Writer, from io.Reader) {
-	defer func() {
-		for _, end := range []any{to, from} {
-			if conn, ok := end.(net.Conn); ok {
-				n.forget(conn)
-			}
-		}
-	}()
+func (n *Network) pump(agent string, way Way, to, from net.Conn) {
+	defer n.forget(to, from)
 	buffer := make([]byte, 32<<10)
 	for {
 		size, err := from.Read(buffer)
