@@ -257,23 +257,12 @@ func (p *Process) Lives() []Life {
 
 // Pause suspends the process for d.
 func (p *Process) Pause(ctx context.Context, d time.Duration) error {
-	p.mu.Lock()
-	cmd := p.cmd
-	p.mu.Unlock()
-	if cmd == nil {
-		return fmt.Errorf("pause %s: not running", p.Name)
+	if err := p.Freeze(); err != nil {
+		return err
 	}
-	if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-		return fmt.Errorf("pause %s: %w", p.Name, err)
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 	case <-ctx.Done():
 	}
-	if err := cmd.Process.Signal(syscall.SIGCONT); err != nil {
-		return fmt.Errorf("resume %s: %w", p.Name, err)
-	}
-	return nil
+	return p.Thaw()
 }

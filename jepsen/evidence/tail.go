@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"slices"
 )
@@ -45,28 +46,32 @@ func LastIsAttempt(path string) (bool, error) {
 }
 
 // CutOff counts the unfinished calls in an agent's ledger since the given time.
-func CutOff(path string, since int64) (int, error) {
-	raw, err := tail(path, 1<<20)
-	if err != nil {
-		return 0, err
-	}
-	n := 0
-	seen := map[string]bool{}
-	lines := bytes.Split(raw, []byte("\n"))
-	for _, line := range slices.Backward(lines) {
+func CutOff(path string, since int64) (int, error) { return InFlightSince(path, since, math.MaxInt64) }
+
+// InFlightAt is InFlightSince without a lower bound, so it includes the calls that killed processes left unfinished.
+func InFlightAt(path string, at int64) (int, error) { return InFlightSince(path, 0, at) }
+
+// InFlightSince counts an agent's sink calls that began in [since, at] and had not returned by at. It reads only the end of
+// the ledger, so at must be within the last few seconds.
+func InFlightSince(path string, since, at int64) (n int, err error) {
+	raw, err := tail(path, 8<<20)
+	returned := map[callKey]bool{}
+	for _, line := range slices.Backward(bytes.Split(raw, []byte("\n"))) {
 		var l Line
-		if len(line) == 0 || unmarshal(line, &l) != nil || l.At < since {
+		if unmarshal(line, &l) != nil || l.Begun > at {
 			continue
 		}
-		key := fmt.Sprint(l.Incarnation, l.Dispatcher, l.Epoch, l.Claim, l.Call, l.Begun)
-		switch {
+		switch key := (callKey{l.Node, l.Incarnation, l.Dispatcher, l.Epoch, l.Claim, l.Call, l.Begun}); {
 		case l.Event == "outcome":
-			seen[key] = true
-		case l.Event == "attempt" && !seen[key]:
+			returned[key] = l.Returned <= at
+		case l.Event != "attempt":
+		case l.Begun < since:
+			return n, nil
+		case !returned[key]:
 			n++
 		}
 	}
-	return n, nil
+	return n, err
 }
 
 // LastAttempt returns the sink of the in-flight write at the end of an agent's ledger, or "".
@@ -82,35 +87,6 @@ func LastAttempt(path string) (sink string, err error) {
 		sink = l.Sink
 	}
 	return sink, nil
-}
-
-// InFlightAt counts an agent's sink calls in flight at the given time, which must be within the last few seconds.
-func InFlightAt(path string, at int64) (int, error) {
-	raw, err := tail(path, 8<<20)
-	if err != nil {
-		return 0, err
-	}
-	open := map[int64]int{} // number of calls by start time
-	for line := range bytes.Lines(raw) {
-		if !bytes.HasPrefix(line, []byte(`{"event":"attempt"`)) && !bytes.HasPrefix(line, []byte(`{"event":"outcome"`)) {
-			continue
-		}
-		var l Line
-		if unmarshal(line, &l) != nil || l.Begun > at {
-			continue
-		}
-		switch {
-		case l.Event == "attempt":
-			open[l.Begun]++
-		case l.Returned <= at:
-			open[l.Begun]--
-		}
-	}
-	n := 0
-	for _, count := range open {
-		n += max(0, count)
-	}
-	return n, nil
 }
 
 // Newest returns the time of the latest matching line near the end of a ledger, or 0.

@@ -1,6 +1,9 @@
 package fault
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // Catalogue returns all fault kinds, grouped by family.
 func Catalogue() []*Kind {
@@ -8,4 +11,21 @@ func Catalogue() []*Kind {
 		killKinds(), pauseKinds(), []*Kind{delayedStartFailures(), snapshotRejoin()}, networkKinds(), clockKinds(), diskKinds(), workKinds(),
 		membershipKinds(), certificateKinds(), versionKinds(), recoveryKinds(), absentKinds(),
 	)
+}
+
+// Named returns a kind of the catalogue. It panics if there is none; use [Find] for names from users.
+func Named(name string) *Kind {
+	for _, k := range Catalogue() {
+		if k.Name == name {
+			return k
+		}
+	}
+	panic("unknown fault " + name)
+}
+
+// Lasting returns a copy of the kind with other bounds for its duration.
+func (k *Kind) Lasting(least, most time.Duration) *Kind {
+	changed := *k
+	changed.Least, changed.Most = least, most
+	return &changed
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/jepsen/cluster"
-	"github.com/weir-project/weir/jepsen/evidence"
 	"github.com/weir-project/weir/jepsen/history"
 )
 
@@ -24,7 +23,7 @@ type Conductor struct {
 	// Required lists the Kinds that must be injected at least once. They fall due in order, Spacing apart.
 	Required []*Kind
 	Spacing  time.Duration
-	// Recorder knows the requests in flight.
+	// Recorder knows the requests in flight. It is nil if there are no clients.
 	Recorder *history.Recorder
 	// Events are optional named triggers. Each blocks until its event occurs, or returns false when ctx is done.
 	Events map[string]func(ctx context.Context) bool
@@ -36,6 +35,7 @@ type Conductor struct {
 	Tell func(Record)
 
 	healing sync.WaitGroup
+	started int // the number of faults so far
 
 	mu      sync.Mutex
 	active  []*activeFault
@@ -52,43 +52,56 @@ type activeFault struct {
 	since   time.Time
 	record  Record
 	targets []*cluster.Process
-	open    []history.Operation // requests that it may have hit
+	quota   *Quota // nil unless the fault is part of one
 }
 
-// Run injects faults until ctx is done, and returns once all are healed.
+// Run injects Kinds on a random schedule until ctx is done, and returns once all faults are healed.
 func (c *Conductor) Run(ctx context.Context) ([]Record, error) {
 	if len(c.Kinds) == 0 {
 		return nil, nil
 	}
+	return c.Script(func() error {
+		sched := newSchedule(c.Kinds, c.Events, c.Seed)
+		for started := time.Now(); ctx.Err() == nil && !c.failed(); {
+			next, ok := c.adjust(sched.next(), time.Since(started))
+			if !ok {
+				sleep(ctx, 10*time.Millisecond)
+				continue
+			}
+			trigger, r := c.await(ctx, next), rand.New(rand.NewPCG(c.Seed, next.seed))
+			if in := c.aim(ctx, next.kind, r); in != nil {
+				in.record.Trigger = trigger
+				c.awaitInFlight(ctx, in, c.inFlightTimeout(trigger))
+				c.launch(ctx, in, next.lasts, r)
+			}
+		}
+		return nil
+	})
+}
+
+// Script runs a schedule that calls [Conductor.Fill] and [Conductor.Inject] from one goroutine. It returns once all faults are
+// healed.
+func (c *Conductor) Script(schedule func() error) ([]Record, error) {
 	var err error
 	if c.log, err = os.Create(c.LogFile); err != nil {
 		return nil, fmt.Errorf("write faults: %w", err)
 	}
 	c.changed = make(chan struct{})
-	sched := newSchedule(c.Kinds, c.Events, c.Seed)
-	for n, started := 1, time.Now(); ctx.Err() == nil && !c.failed(); {
-		next, ok := c.adjust(sched.next(), time.Since(started))
-		if !ok {
-			sleep(ctx, 10*time.Millisecond)
-			continue
-		}
-		trigger := c.await(ctx, next)
-		if ctx.Err() != nil {
-			break
-		}
-		begun, err := c.begin(ctx, n, next, trigger)
-		if err != nil {
-			c.fail(err)
-			break
-		}
-		if begun {
-			n++
-		}
-	}
+	c.fail(schedule())
 	c.healing.Wait()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.records, errors.Join(append(c.errs, c.log.Close())...)
+}
+
+// Inject injects a fault immediately, and heals it when during returns. Calls may be nested.
+func (c *Conductor) Inject(ctx context.Context, k *Kind, target *cluster.Process, during func(Record) error) error {
+	in := newFault(k, []*cluster.Process{target})
+	if err := c.begin(ctx, in, rand.New(rand.NewPCG(c.Seed, uint64(c.started)))); err != nil {
+		return err
+	}
+	defer c.heal(context.WithoutCancel(ctx), in)
+	return during(in.record)
 }
 
 func (c *Conductor) failed() bool {
@@ -100,7 +113,7 @@ func (c *Conductor) failed() bool {
 // await waits until a fault is due and returns its trigger, if any.
 func (c *Conductor) await(ctx context.Context, next plannedFault) (trigger string) {
 	if next.alone {
-		c.quiet(ctx)
+		c.awaitFewer(ctx, 1)
 	}
 	if next.kind.Procedure && next.kind.Takes == Majority {
 		c.healing.Wait() // also for half-begun faults: a restore must not bring back a drain that was being cleared
@@ -121,11 +134,11 @@ func (c *Conductor) await(ctx context.Context, next plannedFault) (trigger strin
 	return "" // timed out: inject without a trigger
 }
 
-// quiet returns when no fault is active.
-func (c *Conductor) quiet(ctx context.Context) {
+// awaitFewer waits until fewer than limit faults are active.
+func (c *Conductor) awaitFewer(ctx context.Context, limit int) {
 	for {
 		c.mu.Lock()
-		busy, changed := len(c.active) > 0, c.changed
+		busy, changed := len(c.active) >= limit, c.changed
 		c.mu.Unlock()
 		if !busy {
 			return
@@ -138,49 +151,36 @@ func (c *Conductor) quiet(ctx context.Context) {
 	}
 }
 
-// begin injects a fault if it has an eligible target, and schedules its healing.
-func (c *Conductor) begin(ctx context.Context, n int, next plannedFault, trigger string) (bool, error) {
-	k, r := next.kind, rand.New(rand.NewPCG(c.Seed, next.seed))
+func newFault(k *Kind, targets []*cluster.Process) *activeFault {
+	return &activeFault{
+		kind: k, targets: targets, since: time.Now(),
+		record: Record{Kind: k.Name, Family: k.Family, Targets: processNames(targets), Majority: k.Takes == Majority},
+	}
+}
+
+// aim chooses the targets of a fault. It returns nil if none is eligible.
+func (c *Conductor) aim(ctx context.Context, k *Kind, r *rand.Rand) *activeFault {
 	free := c.free(k)
-	if free == nil {
-		return false, nil
+	if free == nil || ctx.Err() != nil {
+		return nil
 	}
 	targets := k.Aim(ctx, c.Scene, free, r)
 	if len(targets) == 0 || !c.keepsQuorum(k, targets) {
-		return false, nil
+		return nil
 	}
-	in := &activeFault{kind: k, targets: targets, since: time.Now()}
-	in.record = Record{N: n, Kind: k.Name, Family: k.Family, Trigger: trigger, Majority: k.Takes == Majority}
-	for _, p := range targets {
-		in.record.Targets = append(in.record.Targets, p.Name)
-	}
-	c.awaitInFlight(ctx, in, trigger)
-	in.open = c.aimedAt(ctx, in.record.Targets)
-	in.record.Begun = history.Now()
-	var err error
-	in.Injury, err = k.Begin(ctx, c.Scene, targets, r)
-	cutShort := err != nil && ctx.Err() != nil // the run ended during injection
-	if cutShort || errors.Is(err, errNotNow) {
-		if in.Mend != nil { // the fault may have taken effect
-			c.healing.Go(func() { c.fail(in.Mend(context.WithoutCancel(ctx))) })
+	return newFault(k, targets)
+}
+
+// launch injects a fault, then verifies and heals it in the background.
+func (c *Conductor) launch(ctx context.Context, in *activeFault, lasts time.Duration, r *rand.Rand) {
+	if err := c.begin(ctx, in, r); err != nil {
+		if ctx.Err() == nil && !errors.Is(err, errNotNow) {
+			c.fail(err)
 		}
-		return false, nil
-	} else if err != nil {
-		err = fmt.Errorf("begin fault %d, %s: %w", n, k.Name, err)
-		if in.Mend != nil { // undo a partial injection
-			err = errors.Join(err, in.Mend(context.WithoutCancel(ctx)))
-		}
-		return false, err
+		return
 	}
-	in.record.Detail = in.Detail
-	in.record.Operations = c.stillOpen(in)
-	c.mu.Lock()
-	in.record.Overlaps = len(c.active)
-	c.active = append(c.active, in)
-	c.mu.Unlock()
-	c.notify(in.record)
 	c.healing.Go(func() {
-		ends := time.Now().Add(next.lasts)
+		ends := time.Now().Add(lasts)
 		if in.Proof != nil {
 			if err := in.Proof(ctx); err != nil && ctx.Err() == nil {
 				in.record.Unreal = err.Error()
@@ -189,29 +189,27 @@ func (c *Conductor) begin(ctx context.Context, n int, next plannedFault, trigger
 		sleep(ctx, time.Until(ends))
 		c.heal(context.WithoutCancel(ctx), in)
 	})
-	return true, nil
 }
 
-// awaitInFlight waits briefly until a target has work in flight.
-func (c *Conductor) awaitInFlight(ctx context.Context, in *activeFault, trigger string) {
-	timeout := 300 * time.Millisecond
-	if trigger != "" {
-		timeout = 5 * time.Millisecond // a longer wait would miss the event
-	} else if c.rarelyHits() {
-		timeout = 2 * time.Second
-	}
-	for end := time.Now().Add(timeout); ctx.Err() == nil && time.Now().Before(end); time.Sleep(200 * time.Microsecond) {
-		for _, p := range in.targets {
-			if p.Role == cluster.AgentRole {
-				if open, err := evidence.LastIsAttempt(c.Scene.Cluster.Ledger(p.Name)); open || err != nil {
-					return
-				}
-			}
+// begin injects a fault and registers it as active.
+func (c *Conductor) begin(ctx context.Context, in *activeFault, r *rand.Rand) (err error) {
+	open := c.aimedAt(ctx, in.record.Targets)
+	in.record.N, in.record.Begun = c.started+1, history.Now()
+	if in.Injury, err = in.kind.Begin(ctx, c.Scene, in.targets, r); err != nil {
+		if in.Mend != nil { // undo a partial injection
+			c.healing.Go(func() { c.fail(in.Mend(context.WithoutCancel(ctx))) })
 		}
-		if len(c.aimedAt(ctx, in.record.Targets)) > 0 {
-			return
-		}
+		return fmt.Errorf("inject fault %d, %s: %w", in.record.N, in.kind.Name, err)
 	}
+	c.started++
+	in.record.Injected, in.record.Detail = history.Now(), in.Detail
+	in.record.Operations = c.stillOpen(open, in.record.Begun)
+	c.mu.Lock()
+	in.record.Overlaps = len(c.active)
+	c.active = append(c.active, in)
+	c.mu.Unlock()
+	c.notify(in.record)
+	return nil
 }
 
 // Explains reports whether an active or recent fault may have caused a process to exit. If mine is set, only faults that
@@ -233,7 +231,7 @@ func (c *Conductor) Explains(process string, mine bool) bool {
 func (c *Conductor) heal(ctx context.Context, in *activeFault) {
 	err := in.Mend(ctx)
 	if err != nil {
-		err = fmt.Errorf("mend fault %d, %s: %w", in.record.N, in.Detail, err)
+		err = fmt.Errorf("heal fault %d, %s: %w", in.record.N, in.Detail, err)
 		if in.kind.Procedure {
 			in.record.Unreal = "the procedure was not completed"
 		}
@@ -242,13 +240,7 @@ func (c *Conductor) heal(ctx context.Context, in *activeFault) {
 	if in.Instants != nil {
 		in.record.Instants = in.Instants()
 	}
-	for _, p := range in.targets {
-		if p.Role == cluster.AgentRole {
-			calls, cerr := evidence.InFlightAt(c.Scene.Cluster.Ledger(p.Name), in.record.Begun)
-			in.record.Calls += calls
-			err = errors.Join(err, cerr)
-		}
-	}
+	err = errors.Join(err, c.countCalls(in))
 	c.mu.Lock()
 	c.active = slices.DeleteFunc(c.active, func(o *activeFault) bool { return o == in })
 	c.records = append(c.records, in.record)
@@ -314,31 +306,6 @@ func (c *Conductor) keepsQuorum(k *Kind, targets []*cluster.Process) bool {
 	}
 	lose(k, targets)
 	return len(lost) <= (len(c.Scene.Cluster.Servers)-1)/2
-}
-
-// aimedAt returns the requests in flight that need one of the targets: all, if that is the leader or changes the quorum by joining.
-func (c *Conductor) aimedAt(ctx context.Context, targets []string) []history.Operation {
-	if slices.ContainsFunc(c.Scene.Cluster.Spares, func(p *cluster.Process) bool { return slices.Contains(targets, p.Name) }) {
-		return c.Recorder.InFlight()
-	}
-	if !slices.ContainsFunc(c.Scene.Cluster.Servers, func(p *cluster.Process) bool { return slices.Contains(targets, p.Name) }) {
-		return nil
-	}
-	leads := slices.Contains(targets, c.Scene.Leader(ctx))
-	return slices.DeleteFunc(c.Recorder.InFlight(), func(op history.Operation) bool {
-		return !leads && (len(op.Tries) == 0 || !slices.Contains(targets, op.Tries[len(op.Tries)-1]))
-	})
-}
-
-// stillOpen counts the requests that were still in flight at injection.
-func (c *Conductor) stillOpen(in *activeFault) int {
-	n := 0
-	for _, op := range in.open {
-		if end := c.Recorder.Returned(op.ID); end == 0 || end > in.record.Begun {
-			n++
-		}
-	}
-	return n
 }
 
 func sleep(ctx context.Context, d time.Duration) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/hosts"
+	"github.com/weir-project/weir/jepsen/link"
 	"github.com/weir-project/weir/jepsen/network"
 )
 
@@ -145,16 +146,16 @@ func delayedHeartbeats() *Kind {
 	}
 }
 
-// relayKind is the only network fault available without namespaces.
-func relayKind() *Kind {
+// RelayCut returns a kind that partitions an agent from the servers, in one of the given directions. It needs no namespaces.
+func RelayCut(ways ...network.Way) *Kind {
 	return &Kind{
 		Name: "relay-cut", Family: Network, Does: "lets an agent hear no server, or no server hear it, or both",
 		How: "the relay between agents and servers holds back what it should carry", Missing: withoutRelay,
 		Least: 100 * time.Millisecond, Most: 3 * time.Second, Aim: agent,
 		Begin: func(_ context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
-			target, way := targets[0].Name, []network.Way{network.ToServers, network.ToAgent, network.Both}[r.IntN(3)]
+			target, way := targets[0].Name, ways[r.IntN(len(ways))]
 			s.Cluster.Network.Cut(target, way)
-			return Injury{Detail: fmt.Sprintf("the relay of %s is cut %s", target, way), Mend: func(context.Context) error {
+			return Injury{Detail: fmt.Sprintf("traffic of %s is blocked %s", target, way), Mend: func(context.Context) error {
 				s.Cluster.Network.Heal(target)
 				return nil
 			}}, nil
@@ -167,4 +168,19 @@ func withoutRelay(s *Scene) string {
 		return "it stands in for the switch where processes have no hosts of their own"
 	}
 	return ""
+}
+
+// LinkCut returns a kind that partitions all agents from the peer behind a link. Half of the time, healing resets the connections.
+func LinkCut(peer string, l *link.Link) *Kind {
+	return &Kind{
+		Name: peer + "-cut", Family: Network, Least: 500 * time.Millisecond, Most: 4500 * time.Millisecond,
+		Aim: func(_ context.Context, s *Scene, _ []*cluster.Process, _ *rand.Rand) []*cluster.Process {
+			return s.Cluster.Agents
+		},
+		Begin: func(_ context.Context, _ *Scene, _ []*cluster.Process, r *rand.Rand) (Injury, error) {
+			l.Cut()
+			heal := func(context.Context) error { l.Mend(r.IntN(2) == 0); return nil }
+			return Injury{Detail: "the agents are partitioned from the " + peer, Mend: heal}, nil
+		},
+	}
 }

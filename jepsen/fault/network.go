@@ -9,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/hosts"
+	"github.com/weir-project/weir/jepsen/network"
 )
 
 // plan holds the switch rules of a network fault and the probe that verifies them.
@@ -76,7 +77,9 @@ func partition(a, b []string) []hosts.Rule {
 
 // networkKinds returns all network faults.
 func networkKinds() []*Kind {
-	return slices.Concat(cutKinds(), partitionKinds(), degradedLinkKinds(), []*Kind{severKind(), delayedHeartbeats(), relayKind()})
+	return slices.Concat(cutKinds(), partitionKinds(), degradedLinkKinds(), []*Kind{
+		severKind(), delayedHeartbeats(), RelayCut(network.ToServers, network.ToAgent, network.Both),
+	})
 }
 
 // cutKinds returns the faults that isolate one host.

@@ -109,6 +109,7 @@ func edge(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Ran
 	in := during(detail, func(ctx context.Context) error {
 		if before {
 			sleep(ctx, time.Until(end)-time.Duration(20+r.IntN(100))*time.Millisecond)
+			spin(ctx, time.Until(end)/2, func() bool { return s.inSinkCall(p) })
 			err := w.stop()
 			sleep(ctx, time.Until(end))
 			return errors.Join(err, w.resume())

@@ -11,7 +11,9 @@ type Record struct {
 	// Trigger is the event that triggered the fault, if any.
 	Trigger string `json:"trigger,omitempty"`
 	Begun   int64  `json:"begun"`
-	Mended  int64  `json:"mended"`
+	// Injected is when the injection had completed.
+	Injected int64 `json:"injected,omitempty"`
+	Mended   int64 `json:"mended"`
 	// Instants are the pause and resume times, for faults whose timing matters.
 	Instants []int64 `json:"instants,omitempty"`
 	// Operations and Calls count the requests and sink calls in flight at injection.

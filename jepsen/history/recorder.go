@@ -85,6 +85,7 @@ func (r *Recorder) InFlight() []Operation {
 }
 
 // Close returns every operation. Those still open become unknown.
+// It may be called more than once.
 func (r *Recorder) Close() ([]*Operation, error) {
 	r.mu.Lock()
 	open := make([]*Operation, 0, len(r.open))
@@ -97,7 +98,7 @@ func (r *Recorder) Close() ([]*Operation, error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err := r.file.Close(); r.err == nil && err != nil {
+	if err := r.file.Close(); r.err == nil && err != nil && !errors.Is(err, os.ErrClosed) {
 		r.err = fmt.Errorf("close history: %w", err)
 	}
 	return r.done, r.err

@@ -2,17 +2,14 @@ package nemesis
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"math/rand/v2"
-	"os"
-	"sync"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/weir-project/weir/jepsen/cluster"
-	"github.com/weir-project/weir/jepsen/evidence"
-	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/fault"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 	"github.com/weir-project/weir/jepsen/network"
 )
 
@@ -66,177 +63,53 @@ type Troubler struct {
 	// Tell is an optional callback for each fault.
 	Tell func(Trouble)
 
-	mu       sync.Mutex
-	begun    int
-	busy     map[string]bool
 	troubles []Trouble
 }
 
-// Run injects the faults in Want until ctx is done, and returns all faults so far. It may be called again with a new Want.
+// Quota returns the schedule for Want. Partitions and pauses last 0.1 to 3 leases, and count only if they hit a sink call.
+func (t *Troubler) Quota() *fault.Quota {
+	partition := fault.RelayCut(network.Both, network.Both, network.Both, network.ToServers, network.ToAgent)
+	q := &fault.Quota{Concurrency: t.Together, PauseMax: 20 * time.Millisecond, Ready: t.Ready, Goals: []fault.Goal{
+		{Kind: partition.Lasting(t.Lease/10, 3*t.Lease), Count: t.Want[Cut]},
+		{Kind: fault.Named("pause-agent").Lasting(t.Lease/10, 3*t.Lease), Count: t.Want[Stop]},
+		{Kind: fault.Named("pause-edge").Lasting(t.Lease, 4*t.Lease), Count: t.Want[Edge], CountMisses: true},
+	}}
+	q.Goals = slices.DeleteFunc(q.Goals, func(g fault.Goal) bool { return g.Count == 0 })
+	return q
+}
+
+// Run injects the faults in Want until ctx is done, whether or not they hit a sink call, and returns all faults so far. It may be
+// called again with a new Want.
 func (t *Troubler) Run(ctx context.Context) ([]Trouble, error) {
-	t.busy = map[string]bool{}
-	var all sync.WaitGroup
-	errs, before := make([]error, t.Together), uint64(t.begun)
-	for w := range t.Together {
-		all.Go(func() {
-			r := rand.New(rand.NewPCG(t.Seed, before<<8|uint64(w)))
-			for errs[w] == nil && ctx.Err() == nil {
-				n, kind, victim := t.next(r)
-				if kind == "" {
-					return
-				}
-				errs[w] = t.trouble(ctx, r, n, kind, victim)
-			}
-		})
+	q, earlier := t.Quota(), len(t.troubles)
+	for i := range q.Goals {
+		q.Goals[i].CountMisses = true
 	}
-	all.Wait()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.troubles, errors.Join(append(errs, ctx.Err(), writeLines(t.LogFile, t.troubles))...)
+	c := &fault.Conductor{Scene: &fault.Scene{Cluster: t.Cluster, Lease: t.Lease, Heartbeat: t.Heartbeat}, Seed: t.Seed + uint64(earlier)}
+	added, err := fill(ctx, c, q, func(r fault.Record) Trouble { r.N += earlier; return TroubleOf(r) }, t.Tell)
+	for _, one := range added {
+		t.Want[one.Kind]--
+	}
+	t.troubles = append(t.troubles, added...)
+	return t.troubles, errors.Join(err, ctx.Err(), jsonfile.WriteLines(t.LogFile, t.troubles))
 }
 
-// next picks a fault and a victim. kind is empty when Want is exhausted.
-func (t *Troubler) next(r *rand.Rand) (n int, kind Kind, victim *cluster.Process) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var lots []Kind
-	for _, k := range []Kind{Cut, Stop, Edge} {
-		for range t.Want[k] {
-			lots = append(lots, k)
+// TroubleOf converts a record of [Troubler.Quota].
+func TroubleOf(r fault.Record) Trouble {
+	if r.Kind == "pause-agent" {
+		return Trouble{N: r.N, Kind: Stop, Victim: r.Targets[0], Stopped: r.Injected, Resumed: r.Mended}
+	}
+	t := Trouble{N: r.N, Kind: Cut, Victim: r.Targets[0], Way: network.Both.String(), Cut: r.Injected, Healed: r.Mended}
+	for _, way := range []network.Way{network.ToServers, network.ToAgent} {
+		if strings.HasSuffix(r.Detail, way.String()) {
+			t.Way = way.String()
 		}
 	}
-	if len(lots) == 0 {
-		return 0, "", nil
+	if r.Kind == "pause-edge" {
+		t.Kind = Edge
 	}
-	kind = lots[r.IntN(len(lots))]
-	t.Want[kind]--
-	t.begun++
-	var idle []*cluster.Process
-	for _, p := range t.Cluster.Agents {
-		if !t.busy[p.Name] {
-			idle = append(idle, p)
-		}
+	if len(r.Instants) == 2 {
+		t.Stopped, t.Resumed = r.Instants[0], r.Instants[1]
 	}
-	victim = idle[r.IntN(len(idle))]
-	t.busy[victim.Name] = true
-	return t.begun, kind, victim
-}
-
-// recoveryTimeout is how long an agent may take to get work again.
-const recoveryTimeout = 60 * time.Second
-
-func (t *Troubler) trouble(ctx context.Context, r *rand.Rand, n int, kind Kind, victim *cluster.Process) error {
-	for deadline := time.Now().Add(recoveryTimeout); !t.Ready(ctx, victim.Name); pause(ctx, 50*time.Millisecond) {
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("agent %s is not back at work after %v", victim.Name, recoveryTimeout)
-		}
-	}
-	what := Trouble{N: n, Kind: kind, Victim: victim.Name}
-	var err error
-	switch kind {
-	case Cut:
-		t.cut(ctx, r, &what)
-	case Stop:
-		t.awaitCall(ctx, victim.Name, t.Lease/2)
-		err = t.stop(ctx, victim, &what, time.Now().Add(t.length(r)))
-	case Edge:
-		err = t.edge(ctx, r, victim, &what)
-	}
-	t.mu.Lock()
-	t.troubles = append(t.troubles, what)
-	delete(t.busy, victim.Name)
-	t.mu.Unlock()
-	if t.Tell != nil {
-		t.Tell(what)
-	}
-	return err
-}
-
-// length returns a random duration of 0.1 to 3 leases.
-func (t *Troubler) length(r *rand.Rand) time.Duration {
-	return t.Lease/10 + time.Duration(r.Int64N(int64(t.Lease*29/10)))
-}
-
-func (t *Troubler) cut(ctx context.Context, r *rand.Rand, what *Trouble) {
-	way := []network.Way{network.Both, network.Both, network.Both, network.ToServers, network.ToAgent}[r.IntN(5)]
-	t.awaitCall(ctx, what.Victim, t.Lease/2)
-	what.Way, what.Cut = way.String(), history.Now()
-	t.Cluster.Network.Cut(what.Victim, way)
-	pause(ctx, t.length(r))
-	t.heal(what)
-}
-
-func (t *Troubler) heal(what *Trouble) {
-	what.Healed = history.Now()
-	t.Cluster.Network.Heal(what.Victim)
-}
-
-// stop pauses the victim until the given time.
-func (t *Troubler) stop(ctx context.Context, victim *cluster.Process, what *Trouble, until time.Time) error {
-	if err := victim.Freeze(); err != nil {
-		return err
-	}
-	what.Stopped = history.Now()
-	pause(ctx, time.Until(until))
-	what.Resumed = history.Now()
-	return victim.Thaw()
-}
-
-// edge partitions the agent between two heartbeats, which fixes its lease expiry, and pauses or resumes it at that time.
-func (t *Troubler) edge(ctx context.Context, r *rand.Rand, victim *cluster.Process, what *Trouble) error {
-	beat, ok := time.Time{}, false
-	for patience := time.Now().Add(t.Lease); ctx.Err() == nil && time.Now().Before(patience); pause(ctx, time.Millisecond) {
-		beat, ok = t.Cluster.Network.Beat(victim.Name, t.Heartbeat)
-		if since := time.Since(beat); ok && since > t.Heartbeat*7/10 && since < t.Heartbeat*9/10 {
-			break
-		}
-	}
-	if !ok { // no regular heartbeat without a leader, so the expiry is unknown
-		beat = time.Now()
-	}
-	what.Way, what.Cut = network.Both.String(), history.Now()
-	t.Cluster.Network.Cut(victim.Name, network.Both)
-	defer t.heal(what)
-	edge := beat.Add(t.Lease + time.Duration(r.IntN(10_000)-5_000)*time.Microsecond)
-	var err error
-	if r.IntN(2) == 0 {
-		pause(ctx, time.Until(edge)-time.Duration(20+r.IntN(100))*time.Millisecond)
-		t.awaitCall(ctx, victim.Name, time.Until(edge)/2)
-		err = t.stop(ctx, victim, what, edge)
-	} else {
-		pause(ctx, time.Until(edge))
-		err = t.stop(ctx, victim, what, edge.Add(t.length(r)))
-	}
-	pause(ctx, time.Duration(r.Int64N(int64(t.Lease))))
-	return err
-}
-
-// awaitCall waits until the agent is in the middle of a call to a sink, but not for long.
-func (t *Troubler) awaitCall(ctx context.Context, agent string, most time.Duration) {
-	for end := time.Now().Add(most); ctx.Err() == nil && time.Now().Before(end); time.Sleep(200 * time.Microsecond) {
-		if busy, err := evidence.LastIsAttempt(t.Cluster.Ledger(agent)); busy || err != nil {
-			return
-		}
-	}
-}
-
-// writeLines writes a line for each element.
-func writeLines[T any](path string, list []T) error {
-	file, err := os.Create(path)
-	if err != nil {
-		return fmt.Errorf("write nemesis log: %w", err)
-	}
-	encoder := json.NewEncoder(file)
-	for i := range list {
-		if err == nil {
-			err = encoder.Encode(list[i])
-		}
-	}
-	if err := errors.Join(err, file.Close()); err != nil {
-		return fmt.Errorf("write nemesis log: %w", err)
-	}
-	return nil
+	return t
 }

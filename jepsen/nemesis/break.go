@@ -4,12 +4,11 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/weir-project/weir/jepsen/cluster"
-	"github.com/weir-project/weir/jepsen/evidence"
+	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/link"
 )
 
@@ -47,94 +46,36 @@ type Breaker struct {
 	Tell func(Fault)
 }
 
+// Quota returns the schedule for Want.
+func (b *Breaker) Quota() *fault.Quota {
+	kinds := []*fault.Kind{
+		fault.Named("kill-agent").Lasting(0, 2*time.Second),
+		fault.Named("kill-leader").Lasting(0, 2*time.Second),
+		fault.Named("pause-agent").Lasting(500*time.Millisecond, 6500*time.Millisecond), // usually longer than a lease
+	}
+	for _, class := range []Class{SourceCut, SinkCut} {
+		if l := b.Links[class]; l != nil {
+			kinds = append(kinds, fault.LinkCut(strings.TrimSuffix(string(class), " cut"), l))
+		}
+	}
+	q := &fault.Quota{Concurrency: 1, PauseMin: 300 * time.Millisecond, PauseMax: 1500 * time.Millisecond, AnyWriter: true}
+	for _, k := range kinds {
+		q.Goals = append(q.Goals, fault.Goal{Kind: k, Count: b.Want[classOf(k.Name)]})
+	}
+	return q
+}
+
 // Run injects faults until ctx is done, and returns once the last is healed.
-func (b *Breaker) Run(ctx context.Context) (found []Fault, err error) {
-	had := map[Class]int{}
-	for ctx.Err() == nil {
-		pause(ctx, time.Duration(300+b.Rand.IntN(1200))*time.Millisecond)
-		class := b.choose(had)
-		victim := b.victim(ctx, class)
-		calls, err := b.awaitInFlight(ctx, victim)
-		if err != nil {
-			return found, err
-		}
-		if calls == 0 {
-			continue
-		}
-		begun := time.Now()
-		if err := b.inject(ctx, class, victim); err != nil {
-			return found, err
-		}
-		f := Fault{Class: class, Victim: victim, For: time.Since(begun), Calls: calls}
-		found = append(found, f)
-		had[class]++
-		b.Tell(f)
-	}
-	return found, nil
+func (b *Breaker) Run(ctx context.Context) ([]Fault, error) {
+	q := b.Quota()
+	q.More = func(context.Context) bool { return true }
+	return fill(ctx, &fault.Conductor{Scene: &fault.Scene{Cluster: b.Cluster, Leader: b.Leader}, Seed: b.Rand.Uint64()}, q, faultOf, b.Tell)
 }
 
-// choose returns the class furthest below its minimum count, breaking ties at random.
-func (b *Breaker) choose(had map[Class]int) Class {
-	classes := []Class{Owner, Leader, Pause, SourceCut, SinkCut}
-	b.Rand.Shuffle(len(classes), func(i, j int) { classes[i], classes[j] = classes[j], classes[i] })
-	return slices.MaxFunc(classes, func(x, y Class) int { return max(0, b.Want[x]-had[x]) - max(0, b.Want[y]-had[y]) })
-}
-
-func (b *Breaker) victim(ctx context.Context, class Class) string {
-	if class == Leader {
-		return b.Leader(ctx)
+func faultOf(r fault.Record) Fault {
+	victim, isLink := strings.CutSuffix(r.Kind, "-cut")
+	if !isLink {
+		victim = r.Targets[0]
 	}
-	if side, cut := strings.CutSuffix(string(class), " cut"); cut {
-		return side
-	}
-	return b.Cluster.Agents[b.Rand.IntN(len(b.Cluster.Agents))].Name
-}
-
-// awaitInFlight waits for sink calls in flight and returns their number. It watches the victim if that is an agent, and
-// otherwise all agents.
-func (b *Breaker) awaitInFlight(ctx context.Context, victim string) (calls int, err error) {
-	var ledgers []string
-	for _, a := range b.Cluster.Agents {
-		if a.Name == victim || !slices.ContainsFunc(b.Cluster.Agents, func(o *cluster.Process) bool { return o.Name == victim }) {
-			ledgers = append(ledgers, b.Cluster.Ledger(a.Name))
-		}
-	}
-	for deadline := time.Now().Add(inFlightTimeout); victim != "" && ctx.Err() == nil && time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
-		for _, ledger := range ledgers {
-			open, err := evidence.LastIsAttempt(ledger)
-			if err != nil {
-				return 0, err
-			}
-			if open {
-				calls++
-			}
-		}
-		if calls > 0 {
-			return calls, nil
-		}
-	}
-	return 0, nil
-}
-
-// inject injects and heals one fault.
-func (b *Breaker) inject(ctx context.Context, class Class, victim string) error {
-	if k := b.Links[class]; k != nil {
-		k.Cut()
-		pause(ctx, time.Duration(500+b.Rand.IntN(4000))*time.Millisecond)
-		k.Mend(b.Rand.IntN(2) == 0)
-		return nil
-	}
-	at := slices.IndexFunc(b.Cluster.Processes(), func(p *cluster.Process) bool { return p.Name == victim })
-	if at < 0 {
-		return nil
-	}
-	p := b.Cluster.Processes()[at]
-	if class == Pause { // usually longer than a lease, so the work is reassigned
-		return p.Pause(ctx, time.Duration(500+b.Rand.IntN(6000))*time.Millisecond)
-	}
-	if _, err := p.Kill(); err != nil {
-		return err
-	}
-	pause(ctx, time.Duration(b.Rand.IntN(2000))*time.Millisecond)
-	return p.Start()
+	return Fault{Class: classOf(r.Kind), Victim: victim, For: time.Duration(r.Mended - r.Begun), Calls: r.Calls}
 }

@@ -1,5 +1,3 @@
-// Package nemesis injects the kills, pauses and partitions of the fixed test runs. It times them with the history and the
-// agent ledgers, so that they interrupt work in flight.
-//
-// A kill that interrupts nothing is logged but not counted. At most one server is down at a time.
+// Package nemesis defines the fault quotas of the workloads kills, fence-faults and pg-e2e, and the records of nemesis.jsonl.
+// Package fault implements the faults. The Run methods apply a quota to a cluster outside the runner.
 package nemesis

@@ -32,14 +32,16 @@ func describeFault(f *fault.Record) string {
 	return text
 }
 
-// readFaults reads faults.jsonl of a composed run, or nemesis.jsonl of a fixed run.
+// readFaults reads faults.jsonl. Older directories may have only nemesis.jsonl.
 func (r *Run) readFaults() error {
 	if err := readLines(r.path("faults.jsonl"), &r.Faults); err != nil {
 		return err
 	}
 	var lines []json.RawMessage
-	if err := readLines(r.path("nemesis.jsonl"), &lines); err != nil {
-		return err
+	if len(r.Faults) == 0 {
+		if err := readLines(r.path("nemesis.jsonl"), &lines); err != nil {
+			return err
+		}
 	}
 	for _, raw := range lines {
 		var kill nemesis.Kill

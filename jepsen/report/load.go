@@ -1,11 +1,8 @@
 package report
 
 import (
-	"bufio"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"os"
 	"path/filepath"
@@ -16,6 +13,7 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 	"github.com/weir-project/weir/jepsen/run"
 )
 
@@ -156,38 +154,17 @@ func sortedNames(set map[string]bool) []string {
 	return list
 }
 
-func readJSON(path string, into any) error {
-	raw, err := os.ReadFile(path)
+// optional ignores the error of a missing file.
+func optional(err error) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	if err == nil {
-		err = json.Unmarshal(raw, into)
-	}
-	if err != nil {
-		return fmt.Errorf("read %s: %w", path, err)
-	}
-	return nil
+	return err
 }
 
-// readLines reads a file of JSON lines; one that is not there is empty.
+func readJSON(path string, into any) error { return optional(jsonfile.Read(path, into)) }
+
 func readLines[T any](path string, into *[]T) (err error) {
-	file, err := os.Open(path)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("read run directory: %w", err)
-	}
-	defer func() { err = errors.Join(err, file.Close()) }()
-	for decoder := json.NewDecoder(bufio.NewReader(file)); ; {
-		var one T
-		switch err := decoder.Decode(&one); {
-		case errors.Is(err, io.EOF):
-			return nil
-		case err != nil:
-			return fmt.Errorf("read %s, entry %d: %w", path, len(*into)+1, err)
-		}
-		*into = append(*into, one)
-	}
+	*into, err = jsonfile.ReadLines[T](path)
+	return optional(err)
 }

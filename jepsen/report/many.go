@@ -291,7 +291,8 @@ func (m *Many) cells(kinds []string) []cellRow {
 func (b *Brief) row() briefRow {
 	s := b.Summary
 	row := briefRow{
-		Name: strings.TrimSpace(s.Run + " " + b.Setting.Workload), Sign: "good", Verdict: "✓ held", Seed: fmt.Sprint(s.Seed), Rerun: s.Rerun,
+		Name: strings.TrimSpace(s.Run + " " + strings.TrimPrefix(b.Setting.Workload, s.Run)),
+		Sign: "good", Verdict: "✓ held", Seed: fmt.Sprint(s.Seed), Rerun: s.Rerun,
 		Faults: grouped(int64(len(b.Faults))), Violations: grouped(int64(s.Broken())), Margin: "–",
 	}
 	switch {

@@ -90,7 +90,7 @@ func newView(r *Run, id string) *view {
 		ID: id, Name: s.Run, Rerun: s.Rerun, Folder: s.Folder, Notes: s.Notes, Lacks: s.Lacks(), Timeline: draw(r, broken),
 		Outcomes: outcomes(s), Faults: kinds(r.Faults),
 	}
-	if r.Setting.Workload != "" {
+	if r.Setting.Workload != "" && r.Setting.Workload != v.Name {
 		v.Name += " " + r.Setting.Workload
 	}
 	v.summarize(r)

@@ -61,12 +61,7 @@ func (w *contest) Prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f := &feed{name: contestFeed, tables: changelog.SmallTables("first", 1)}
-	log, err := changelog.Create(w.path(f.logFile()), f.tables, w.Seed)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(log.Touch(), log.Close(), w.create(ctx, f)); err != nil {
+	if err := w.create(ctx, &feed{name: contestFeed, tables: changelog.SmallTables("first", 1)}); err != nil {
 		return err
 	}
 	if w.clients, err = w.newClients(clientMix{Roaming: 18, Batching: 6, Pinned: 2}); err != nil {

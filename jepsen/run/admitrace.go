@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -14,43 +16,59 @@ import (
 	"github.com/weir-project/weir/jepsen/changelog"
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/evidence"
+	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
-	"github.com/weir-project/weir/jepsen/workload"
 )
 
-// admitRace holds the state of [AdmitRace].
+// AdmitRace races an Add against a Move for an absent dispatcher through two servers, and kills the leader during a third of the
+// races.
+func AdmitRace(ctx context.Context, o *Options) error { return compose(ctx, o, admitRaceWorkload()) }
+
+func admitRaceWorkload() *Workload {
+	return &Workload{
+		Name: "admit-race", Does: "an Add and a Move race for a new dispatcher through two servers while the leader is killed",
+		New: func(s *Stage) (Play, error) {
+			return &admitRace{Stage: s, rand: rand.New(rand.NewPCG(s.Seed, 0xace)), epochs: map[uint64]map[evidence.Epoch]string{}}, nil
+		},
+		Checks: []Check{checkHistory, checkHashes, checkAvailability}, scripted: true,
+	}
+}
+
+const raceFeed = "races"
+
 type admitRace struct {
-	*harness
-	rand     *rand.Rand
-	observer *observer
-	clock    *caller.Caller
-	pinned   [2][]*caller.Caller // by contender, then by server
-	races    []checker.Race
+	*Stage
+	rand   *rand.Rand
+	pinned [2][]*caller.Caller // by contender, then by server
+	races  []checker.Race
 	// epochs maps each dispatcher's epochs to their nodes.
 	epochs map[uint64]map[evidence.Epoch]string
 }
 
-// AdmitRace lets an Add and a Move from nowhere race for an absent dispatcher through two servers at once, and kills the
-// leader meanwhile in a third of the races.
-func AdmitRace(ctx context.Context, o *Options) (err error) {
-	b, err := newHarness(ctx, o, "admit-race", nil)
-	if err != nil {
-		return err
+// Prepare creates the contenders and the changefeed.
+func (r *admitRace) Prepare(ctx context.Context) error {
+	for contender := range r.pinned {
+		for i, s := range r.servers {
+			c, _, err := r.pair(fmt.Sprintf("contender%d-%s", contender+1, s.ID), i, r.rand)
+			if err != nil {
+				return err
+			}
+			r.pinned[contender] = append(r.pinned[contender], c)
+		}
 	}
-	defer func() { err = errors.Join(err, b.close()) }()
-	races := 50
-	if o.Short {
-		races = 10
-	}
-	r := &admitRace{harness: b, rand: rand.New(rand.NewPCG(o.Seed, 0xace)), epochs: map[uint64]map[evidence.Epoch]string{}}
-	if err := r.prepare(ctx); err != nil {
-		return err
-	}
+	return r.create(ctx, &feed{name: raceFeed, tables: changelog.SmallTables("race", 1)})
+}
+
+// Load does nothing: inject sends the requests, to time them with the kills.
+func (r *admitRace) Load(context.Context) error { return nil }
+
+func (r *admitRace) inject(ctx context.Context, c *fault.Conductor) error {
+	races := sized(r.options, 50, 10)
 	// A race that the scheduler wins is checked but not counted. If too few kills interrupt a request, extra races follow,
 	// each with a kill.
 	fair, lost := 0, 0
 	for n := 1; (fair < races || lost < races/4) && n <= 3*races; n++ {
-		race, err := r.race(ctx, n, fair%3 == 2 || fair >= races)
+		race, err := r.race(ctx, c, n, fair%3 == 2 || fair >= races)
 		if err != nil {
 			return fmt.Errorf("race %d: %w", n, err)
 		}
@@ -61,13 +79,11 @@ func AdmitRace(ctx context.Context, o *Options) (err error) {
 		if race.LeaderLost {
 			lost++
 		}
-		o.printf("race %d: %s", n, describe(&race))
+		r.options.printf("race %d: %s", n, describe(&race))
 	}
-	if err := r.check(ctx, races, fair); err != nil {
-		return err
-	}
-	r.remove()
-	return r.summary.finish(o)
+	r.summary.count("races", float64(fair), float64(races))
+	r.summary.count("races in which a killed leader had requests in flight", float64(lost), float64(races/4))
+	return nil
 }
 
 func describe(race *checker.Race) string {
@@ -84,50 +100,21 @@ func describe(race *checker.Race) string {
 	return strings.Join(parts, "; ")
 }
 
-const raceFeed = "races"
-
-func (r *admitRace) prepare(ctx context.Context) error {
-	log, err := changelog.Create(r.path(raceFeed+".wal2json"), changelog.SmallTables("race", 1), r.options.Seed)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(log.Touch(), log.Close()); err != nil {
-		return err
-	}
-	if _, err := r.admin.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
-		Name: raceFeed, Source: r.sourceURI(raceFeed + ".wal2json"), Sink: r.sinkURI(raceFeed + ".db"), SinkFenced: true,
-		Tables: []*weirv1.TableSpec{{Schema: "public", Name: "race000"}},
-	}); err != nil {
-		return fmt.Errorf("create changefeed: %w", err)
-	}
-	if r.observer, err = newObserver(r.harness, workload.NewBoard([]string{"n1", "n2", "n3"}), nil); err != nil {
-		return err
-	}
-	for contender := range r.pinned {
-		for i, s := range r.servers {
-			c, _, err := r.pair(fmt.Sprintf("contender%d-%s", contender+1, s.ID), i, r.rand)
-			if err != nil {
-				return err
-			}
-			r.pinned[contender] = append(r.pinned[contender], c)
-			r.clock = c
-		}
-	}
-	return nil
-}
-
 // race adds a table and races for its dispatcher before the scheduler has seen it.
-func (r *admitRace) race(ctx context.Context, n int, loseLeader bool) (checker.Race, error) {
+func (r *admitRace) race(ctx context.Context, c *fault.Conductor, n int, loseLeader bool) (checker.Race, error) {
 	if err := r.awaitServing(ctx, 60*time.Second); err != nil {
 		return checker.Race{}, err
 	}
-	leader := r.awaitLeader(ctx)
-	now, err := r.clock.Clock(ctx)
+	leader, err := r.awaitLeader(ctx)
+	if err != nil {
+		return checker.Race{}, err
+	}
+	now, err := r.pinned[0][0].Clock(ctx)
 	if err != nil {
 		return checker.Race{}, err
 	}
 	table := fmt.Sprintf("t%03d", n)
-	if err := r.addTable(ctx, table); err != nil {
+	if err := r.addTable(ctx, raceFeed, table); err != nil {
 		return checker.Race{}, err
 	}
 	dispatcher, err := r.dispatcherOf(ctx, table)
@@ -141,7 +128,7 @@ func (r *admitRace) race(ctx context.Context, n int, loseLeader bool) (checker.R
 	first := r.rand.IntN(len(r.servers))
 	through := [2]int{first, (first + 1 + r.rand.IntN(len(r.servers)-1)) % len(r.servers)}
 	skew, delay := time.Duration(r.rand.IntN(3000))*time.Microsecond, time.Duration(r.rand.IntN(6000))*time.Microsecond
-	late := r.rand.IntN(2)
+	late, kill := r.rand.IntN(2), fault.Named("kill-leader")
 	var wait sync.WaitGroup
 	ops := make([]*history.Operation, len(specs))
 	for i := range specs {
@@ -153,44 +140,19 @@ func (r *admitRace) race(ctx context.Context, n int, loseLeader bool) (checker.R
 			ops[i] = r.pinned[i][through[i]].Do(ctx, request, specs[i])
 		})
 	}
-	if loseLeader && leader >= 0 {
+	if loseLeader {
 		time.Sleep(delay)
-		cut := len(r.recorder.InFlight())
-		if _, err := r.cluster.Servers[leader].Kill(); err != nil {
-			return race, err
-		}
-		race.LeaderLost = cut > 0
-		time.Sleep(time.Duration(r.rand.IntN(1500)) * time.Millisecond)
-		if err := r.cluster.Servers[leader].Start(); err != nil {
-			return race, err
-		}
+		err = c.Inject(ctx, kill, leader, func(killed fault.Record) error {
+			race.LeaderLost = killed.Hit()
+			pause(ctx, time.Duration(r.rand.IntN(1500))*time.Millisecond)
+			return nil
+		})
 	}
-	wait.Wait()
+	if wait.Wait(); err != nil {
+		return race, err
+	}
 	race.Operations = ops
 	return race, r.finishRace(ctx, &race, table)
-}
-
-func (r *admitRace) awaitLeader(ctx context.Context) int {
-	for range 100 {
-		name := r.observer.leader(ctx)
-		for i, s := range r.servers {
-			if s.ID == name {
-				return i
-			}
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	return -1
-}
-
-func (r *admitRace) addTable(ctx context.Context, table string) error {
-	_, err := r.admin.AddTables(ctx, &weirv1.AddTablesRequest{
-		Changefeed: raceFeed, Tables: []*weirv1.TableSpec{{Schema: "public", Name: table}},
-	})
-	if err != nil {
-		return fmt.Errorf("add table %s: %w", table, err)
-	}
-	return nil
 }
 
 func (r *admitRace) dispatcherOf(ctx context.Context, table string) (uint64, error) {
@@ -205,30 +167,18 @@ func (r *admitRace) dispatcherOf(ctx context.Context, table string) (uint64, err
 
 // finishRace waits until the dispatcher runs, records its placements, and drops the table.
 func (r *admitRace) finishRace(ctx context.Context, race *checker.Race, table string) error {
-	ctx, cancel := context.WithTimeout(ctx, 60*time.Second)
-	defer cancel()
-	for {
+	err := eventually(ctx, time.Minute, func() error {
 		h, err := r.admin.History(ctx, race.Dispatcher, nil)
-		if err == nil && h.GetDispatcher().GetPhase() == weirv1.Phase_PHASE_RUNNING && h.GetDispatcher().GetOperator() == 0 {
-			r.noteEpochs(race.Dispatcher, h)
-			break
+		if !steady(h.GetDispatcher()) {
+			return errors.Join(fmt.Errorf("dispatcher %d is not running", race.Dispatcher), err)
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("dispatcher %d does not run 60 s after its race: %w", race.Dispatcher, err)
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
-	if err := r.outsider(ctx, race); err != nil {
-		return err
-	}
-	_, err := r.admin.DropTables(ctx, &weirv1.DropTablesRequest{
-		Changefeed: raceFeed, Tables: []*weirv1.TableRef{{Schema: "public", Name: table}},
+		r.noteEpochs(race.Dispatcher, h)
+		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("drop table %s: %w", table, err)
+		return err
 	}
-	return nil
+	return errors.Join(r.outsider(ctx, race), r.dropTable(ctx, raceFeed, table))
 }
 
 func (r *admitRace) noteEpochs(dispatcher uint64, h *weirv1.GetHistoryResponse) {
@@ -254,7 +204,7 @@ func (r *admitRace) outsider(ctx context.Context, race *checker.Race) error {
 		if err != nil {
 			return fmt.Errorf("list operators of dispatcher %d: %w", race.Dispatcher, err)
 		}
-		r.observer.noteOperator(op)
+		r.Observer.noteOperator(op)
 		if !ours[op.GetId()] {
 			race.Outside = &checker.Operator{ID: op.GetId(), Dispatcher: op.GetDispatcher(), By: op.GetBy(), Since: op.GetSince(), Ended: op.GetEnded()}
 			race.OutsideEpoch = op.GetEpoch()
@@ -263,40 +213,17 @@ func (r *admitRace) outsider(ctx context.Context, race *checker.Race) error {
 	return nil
 }
 
-func (r *admitRace) check(ctx context.Context, races, fair int) error {
-	ops, err := r.recorder.Close()
-	if err != nil {
-		return err
-	}
-	again, err := resendAll(ctx, r.harness, ops)
-	if err != nil {
-		return err
-	}
-	r.stop()
-	agents, err := r.ledgers()
-	if err != nil {
-		return err
-	}
-	if err := r.observer.save(); err != nil {
-		return err
-	}
-	var dispatchers []uint64
-	lost := 0
-	for _, race := range r.races {
-		dispatchers = append(dispatchers, race.Dispatcher)
-		if race.LeaderLost {
-			lost++
-		}
-	}
-	s := r.summary
-	s.add(
-		checker.Races(r.races), checker.Starts(agents, dispatchers, r.epochs), checker.Replays(ops, again), checker.RealTime(ops),
-		checker.UniqueEffects(ops), checker.OneOperator(ops, r.observer.listed()), checker.Gates(agents, r.lives()),
-	)
-	s.note("Add(D, n1) against Move(D, from nowhere, n2) through two servers at once, %d times; %d more were won by the scheduler",
-		fair, len(r.races)-fair)
-	s.count("races", float64(fair), float64(races))
-	s.count("races in which a killed leader had requests in flight", float64(lost), float64(races/4))
-	s.outcomes(ops)
+// Settle resends every request.
+func (r *admitRace) Settle(ctx context.Context) error {
+	_, err := r.checkDurable(ctx)
+	return err
+}
+
+// Collect has nothing to add.
+func (r *admitRace) Collect(context.Context) error { return nil }
+
+func (r *admitRace) verify(_ context.Context, agents *evidence.Agents) error {
+	dispatchers := slices.Sorted(maps.Keys(r.epochs))
+	r.summary.add(checker.Races(r.races), checker.Starts(agents, dispatchers, r.epochs), checker.Gates(agents, r.lives()))
 	return nil
 }

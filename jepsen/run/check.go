@@ -1,14 +1,9 @@
 package run
 
 import (
-	"bufio"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"math"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -17,11 +12,12 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
 // runChecks runs the common and the workload's checkers on a run directory.
 func runChecks(ctx context.Context, w *Workload, s *Summary) error {
-	for _, check := range append(commonChecks(), w.Checks...) {
+	for _, check := range w.checks() {
 		if err := check(ctx, s.Folder, s); err != nil {
 			return fmt.Errorf("check %s: %w", s.Folder, err)
 		}
@@ -35,7 +31,7 @@ func checkHistory(_ context.Context, folder string, s *Summary) error {
 		return err
 	}
 	var listed []checker.Operator
-	if err := readJSON(filepath.Join(folder, "operators.json"), &listed); err != nil {
+	if err := jsonfile.Read(filepath.Join(folder, "operators.json"), &listed); err != nil {
 		return err
 	}
 	setting, err := ReadSetting(folder)
@@ -50,7 +46,7 @@ func checkHistory(_ context.Context, folder string, s *Summary) error {
 
 func checkHashes(_ context.Context, folder string, s *Summary) error {
 	var hashes []checker.Hash
-	if err := readJSON(filepath.Join(folder, "hashes.json"), &hashes); err != nil {
+	if err := jsonfile.Read(filepath.Join(folder, "hashes.json"), &hashes); err != nil {
 		return err
 	}
 	s.add(checker.Hashes(hashes))
@@ -66,7 +62,7 @@ func checkLedgers(_ context.Context, folder string, s *Summary) error {
 	if err != nil {
 		return err
 	}
-	owners, err := readLines[Tenancy](filepath.Join(folder, "owners.jsonl"))
+	owners, err := jsonfile.ReadLines[Tenancy](filepath.Join(folder, "owners.jsonl"))
 	if err != nil {
 		return err
 	}
@@ -96,7 +92,7 @@ func checkFaults(_ context.Context, folder string, s *Summary) error {
 	if len(setting.Faults) == 0 {
 		return nil
 	}
-	records, err := readLines[fault.Record](filepath.Join(folder, "faults.jsonl"))
+	records, err := jsonfile.ReadLines[fault.Record](filepath.Join(folder, "faults.jsonl"))
 	if err != nil {
 		return err
 	}
@@ -185,35 +181,5 @@ func countEdges(folder string, records []fault.Record, s *Summary) error {
 // ReadSetting reads run.json from a run directory.
 func ReadSetting(folder string) (*Setting, error) {
 	s := &Setting{}
-	return s, readJSON(filepath.Join(folder, "run.json"), s)
-}
-
-func readJSON(path string, into any) error {
-	raw, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(raw, into)
-	}
-	if err != nil {
-		return fmt.Errorf("read %s: %w", path, err)
-	}
-	return nil
-}
-
-// readLines reads a file of JSON lines.
-func readLines[T any](path string) (list []T, err error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", path, err)
-	}
-	defer func() { err = errors.Join(err, file.Close()) }()
-	for decoder := json.NewDecoder(bufio.NewReaderSize(file, 1<<20)); ; {
-		var line T
-		switch err := decoder.Decode(&line); {
-		case errors.Is(err, io.EOF):
-			return list, nil
-		case err != nil:
-			return nil, fmt.Errorf("read %s, line %d: %w", path, len(list)+1, err)
-		}
-		list = append(list, line)
-	}
+	return s, jsonfile.Read(filepath.Join(folder, "run.json"), s)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 	"github.com/weir-project/weir/jepsen/model"
 )
 
@@ -96,7 +97,7 @@ func checkAdmissions(ctx context.Context, folder string, s *Summary) error {
 	answers, resolved := checker.Admissions(ops, setting.Aged.accepted(model.Read(log)))
 	s.add(answers)
 	s.count("requests decided", float64(answers.Figures["answers compared"]), setting.Seconds*20)
-	if err := writeLines(filepath.Join(folder, resolvedFile), resolved); err != nil {
+	if err := jsonfile.WriteLines(filepath.Join(folder, resolvedFile), resolved); err != nil {
 		return err
 	}
 	linear, err := searchInSubprocess(ctx, folder)

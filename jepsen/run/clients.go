@@ -15,6 +15,8 @@ type clientMix struct {
 	Roaming, Batching int
 	// Pinned is the number of clients pinned to each server.
 	Pinned int
+	// GoClients is the number of roaming clients that use package api/client.
+	GoClients int
 }
 
 // newClients creates the clients. One in four roaming clients times out during elections, to produce unknown outcomes.
@@ -37,6 +39,14 @@ func (s *Stage) newClients(n clientMix) ([]*workload.Client, error) {
 		}
 		if i < n.Roaming && i%4 == 1 {
 			mine.Total = 400 * time.Millisecond
+		}
+		if i < n.GoClients {
+			api, err := s.newClient(name)
+			if err != nil {
+				return nil, err
+			}
+			c.Name, c.NoCancel = fmt.Sprintf("shipped%d", i+1), true
+			c.Doer = &caller.Shipped{Name: c.Name, Client: api, Recorder: s.recorder, Total: mine.Total}
 		}
 		list = append(list, c)
 	}
@@ -64,4 +74,21 @@ func budget(d workload.Doer, timeout time.Duration) {
 	if c, ok := d.(*caller.Caller); ok {
 		c.Total = timeout
 	}
+}
+
+// pair makes a caller and its twin, each with connections of its own.
+func (b *harness) pair(name string, pinned int, r *rand.Rand) (*caller.Caller, *caller.Caller, error) {
+	var both [2]*caller.Caller
+	for i := range both {
+		links, err := b.dial()
+		if err != nil {
+			return nil, nil, err
+		}
+		both[i] = &caller.Caller{
+			Name: name, Links: links, Pinned: pinned, Recorder: b.recorder, Try: 700 * time.Millisecond, Total: 15 * time.Second,
+			Rand: rand.New(rand.NewPCG(r.Uint64(), r.Uint64())),
+		}
+	}
+	both[1].Name, both[1].Pinned = name+"-twin", -1
+	return both[0], both[1], nil
 }

@@ -3,19 +3,17 @@ package run
 import (
 	"context"
 	"debug/buildinfo"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
 // Setting describes a composed run and is stored as run.json. Times are CLOCK_BOOTTIME in nanoseconds.
@@ -69,13 +67,12 @@ type composed struct {
 	watch        *watch
 	scene        *fault.Scene
 	setting      Setting
-	progress     *progress
 	busy         lateness
 	stopMonitors func()
 }
 
 // Compose runs a workload under faults, heals them, and runs the checkers on the run directory.
-func Compose(ctx context.Context, o *Options) (err error) {
+func Compose(ctx context.Context, o *Options) error {
 	w, err := workloadNamed(o.Workload)
 	if err != nil {
 		return err
@@ -83,19 +80,26 @@ func Compose(ctx context.Context, o *Options) (err error) {
 	if _, err := fault.Find(o.faultNames()); err != nil {
 		return err
 	}
+	if w.scripted {
+		return fmt.Errorf("workload %s has its own fault schedule: run it without --faults, --require and --aged", w.Name)
+	}
+	return compose(ctx, o, w)
+}
+
+// compose is the runner of every workload.
+func compose(ctx context.Context, o *Options, w *Workload) (err error) {
 	d := &deployment{disks: storage{}}
 	defer func() { err = errors.Join(err, d.close(ctx)) }()
-	b, err := startHarness(ctx, o, "run", func(cfg *cluster.Config) error { return d.configure(ctx, o, w, cfg) })
+	b, err := startHarness(ctx, o, w.runName(), func(cfg *cluster.Config) error { return d.configure(ctx, o, w, cfg) })
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.close()) }()
 	c := &composed{workload: w, deployed: d, stopMonitors: func() {}}
 	defer func() { c.stopMonitors() }()
-	if c.Stage, err = newStage(b, d.net); err != nil {
+	if c.Stage, err = newStage(ctx, b, d.net); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, c.closeRelays()) }()
 	if err := c.prepare(ctx); err != nil {
 		return err
 	}
@@ -105,6 +109,9 @@ func Compose(ctx context.Context, o *Options) (err error) {
 	if err := c.end(ctx); err != nil {
 		return c.summary.explain(err)
 	}
+	if err := c.verifyScript(ctx); err != nil {
+		return c.summary.explain(err)
+	}
 	if err := runChecks(ctx, w, c.summary); err != nil {
 		return err
 	}
@@ -112,15 +119,15 @@ func Compose(ctx context.Context, o *Options) (err error) {
 	return c.summary.finish(o)
 }
 
-// initialLevel returns the feature level, which a new cluster raises shortly after it starts to serve. An older build never
-// reaches the highest level, so the wait is bounded.
+// initialLevel returns the feature level, which a new cluster raises shortly after it starts to serve. An older build stays at
+// level 1, so the wait is bounded.
 func (c *composed) initialLevel(ctx context.Context) (uint32, error) {
 	for deadline := time.Now().Add(10 * time.Second); ; pause(ctx, 50*time.Millisecond) {
 		status, err := c.admin.Status(ctx, false, nil)
 		if err != nil {
 			return 0, fmt.Errorf("read the feature level: %w", err)
 		}
-		if status.GetLevel() >= fsm.HighestLevel || c.deployed.release != "" || time.Now().After(deadline) {
+		if status.GetLevel() > 1 || c.deployed.release != "" || time.Now().After(deadline) {
 			return status.GetLevel(), nil
 		}
 	}
@@ -144,6 +151,9 @@ func (c *composed) chooseFaults(ctx context.Context) error {
 			c.net.Feel(a.Name, cluster.GRPCPort)
 		}
 	}
+	if c.workload.scripted {
+		return nil
+	}
 	var left []string
 	if c.kinds, left, err = fault.Choose(c.scene, c.options.faultNames()); err != nil {
 		return err
@@ -165,7 +175,7 @@ func (c *composed) prepare(ctx context.Context) error {
 		return err
 	}
 	c.setting = Setting{
-		Workload: c.workload.Name, Seed: c.Seed, Seconds: c.options.Time.Seconds(), Binary: c.cluster.Binary(), Profile: "fast",
+		Workload: c.workload.Name, Seed: c.Seed, Seconds: c.options.Time.Seconds(), Binary: c.cluster.Binary(), Profile: c.config.Profile,
 		Build: revision(c.cluster.Binary()), LeaseMS: c.Lease.Milliseconds(), Rerun: c.summary.Rerun, Begun: history.Now(),
 		Needs: c.options.needs, Required: c.options.required(), TLS: c.cluster.TLS(), Release: c.deployed.release,
 	}
@@ -194,71 +204,60 @@ func (c *composed) prepare(ctx context.Context) error {
 	return nil
 }
 
-// save writes run.json.
-func (c *composed) save() error {
-	raw, err := json.MarshalIndent(&c.setting, "", "  ")
-	if err == nil {
-		err = os.WriteFile(c.path("run.json"), append(raw, '\n'), 0o600)
-	}
-	if err != nil {
-		return fmt.Errorf("write run.json: %w", err)
-	}
-	return nil
-}
+func (c *composed) save() error { return jsonfile.Write(c.path("run.json"), &c.setting) }
 
 // overtime is how long a run is extended at most for required faults that have not begun.
 const overtime = 3 * time.Minute
 
 // perform runs the workload under faults, then waits for the cluster to converge.
 func (c *composed) perform(ctx context.Context) error {
+	status := &progress{of: c, begun: time.Now()}
+	conductor := &fault.Conductor{Scene: c.scene, Seed: c.Seed, Recorder: c.recorder, LogFile: c.path("faults.jsonl"), Tell: status.onFault}
+	c.startMonitors(ctx, conductor)
 	work, stop := context.WithCancel(ctx)
 	defer stop()
-	var wait sync.WaitGroup
-	errs := make(chan error, 1)
-	wait.Go(func() {
-		if err := c.play.Load(work); err != nil {
-			errs <- fmt.Errorf("workload %s: %w", c.workload.Name, err)
-			stop()
+	err := concurrently(work, c.play.Load, every(10*time.Second, status.print), func(ctx context.Context) error {
+		defer stop()
+		err := c.inject(ctx, conductor)
+		if err == nil {
+			pause(ctx, 2*time.Second) // the last targets get some load too
 		}
+		c.setting.Mended, c.setting.Restores = history.Now(), c.Observer.timeline()
+		return err
 	})
-	ends := time.Now().Add(c.options.Time)
-	c.progress = newProgress(c, ends)
-	wait.Go(func() { c.progress.run(work) })
-	bounded, cancel := context.WithDeadline(work, ends.Add(overtime))
-	defer cancel()
-	conductor := &fault.Conductor{
-		Scene: c.scene, Kinds: c.kinds, Seed: c.Seed, Recorder: c.recorder, LogFile: c.path("faults.jsonl"), Tell: c.progress.onFault,
-		Events: c.events(), EventTimeout: c.options.Time / 15,
+	if err := errors.Join(err, ctx.Err()); err != nil {
+		return fmt.Errorf("workload %s: %w", c.workload.Name, err)
 	}
+	c.options.printf("all faults are healed; waiting for the cluster to converge")
+	if err := c.play.Settle(ctx); err != nil {
+		return fmt.Errorf("settle workload %s: %w", c.workload.Name, err)
+	}
+	return nil
+}
+
+// inject runs the workload's fault schedule, or else a random one for the configured time.
+func (c *composed) inject(ctx context.Context, conductor *fault.Conductor) error {
+	if s, ok := c.play.(script); ok {
+		return c.runScript(ctx, conductor, s)
+	}
+	conductor.Kinds, conductor.Events, conductor.EventTimeout = c.kinds, c.events(), c.options.Time/15
 	for _, name := range c.setting.Required {
 		if at := slices.IndexFunc(c.kinds, func(k *fault.Kind) bool { return k.Name == name }); at >= 0 {
 			conductor.Required = append(conductor.Required, c.kinds[at])
 		}
 	}
 	conductor.Spacing = c.options.Time / time.Duration(len(conductor.Required)+3)
-	wait.Go(func() {
-		pause(bounded, time.Until(ends))
-		conductor.Extend(bounded)
-		cancel()
+	ctx, cancel := context.WithTimeout(ctx, c.options.Time+overtime)
+	defer cancel()
+	return concurrently(ctx, func(ctx context.Context) error {
+		defer cancel()
+		pause(ctx, c.options.Time)
+		conductor.Extend(ctx)
+		return nil
+	}, func(ctx context.Context) error {
+		_, err := conductor.Run(ctx)
+		return c.recordRecovery(err)
 	})
-	c.startMonitors(ctx, conductor)
-	_, err := conductor.Run(bounded)
-	if err = c.recordRecovery(err); err == nil {
-		<-bounded.Done() // without faults the time still has to pass
-		pause(work, 2*time.Second)
-	}
-	c.setting.Mended, c.setting.Restores = history.Now(), c.Observer.timeline()
-	stop()
-	wait.Wait()
-	close(errs)
-	if err := errors.Join(err, <-errs, ctx.Err()); err != nil {
-		return err
-	}
-	c.options.printf("all is mended; everything must come to rest")
-	if err := c.play.Settle(ctx); err != nil {
-		return fmt.Errorf("settle workload %s: %w", c.workload.Name, err)
-	}
-	return nil
 }
 
 // startMonitors observes the cluster and restarts exited processes until stopMonitors is called.
@@ -301,7 +300,7 @@ func (c *composed) end(ctx context.Context) error {
 		return err
 	}
 	return errors.Join(
-		c.Observer.save(), c.watch.save(c.path("states.jsonl")), writeLines(c.path("owners.jsonl"), owners),
+		c.Observer.save(), c.watch.save(c.path("states.jsonl")), jsonfile.WriteLines(c.path("owners.jsonl"), owners),
 		c.save(),
 	)
 }
@@ -336,13 +335,4 @@ func (o *Options) composedRerun() string {
 		line += " --aged"
 	}
 	return line
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
 }

@@ -2,32 +2,27 @@ package run
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
 // restFile stores the [checker.Rest] of a run.
 const restFile = "rest.json"
 
+// settleTimeout is the time allowed for convergence after the last fault.
+const settleTimeout = 90 * time.Second
+
 // settled waits for the cluster to converge, and saves the time taken or the pending work. The dispatchers and watermarks of
 // feeds must reach the end of their logs.
 func (s *Stage) settled(ctx context.Context, feeds []*feed) error {
 	rest := converge(ctx, history.Now, func() ([]checker.Left, uint64, error) { return s.left(ctx, feeds) })
-	raw, err := json.MarshalIndent(&rest, "", "  ")
-	if err == nil {
-		err = os.WriteFile(s.path(restFile), raw, 0o600)
-	}
-	if err != nil {
-		return fmt.Errorf("write %s: %w", restFile, err)
-	}
-	return nil
+	return jsonfile.Write(s.path(restFile), &rest)
 }
 
 // converge polls until no work is left, or until the watermarks have not advanced for settleTimeout. A cluster that drains its
@@ -113,7 +108,7 @@ func (s *Stage) dispatcherLeft(ctx context.Context, d *weirv1.Dispatcher, end ui
 // checkRest checks that the cluster converged in time.
 func checkRest(_ context.Context, folder string, s *Summary) error {
 	var rest checker.Rest
-	if err := readJSON(filepath.Join(folder, restFile), &rest); err != nil {
+	if err := jsonfile.Read(filepath.Join(folder, restFile), &rest); err != nil {
 		return err
 	}
 	s.add(checker.Progress(&rest))

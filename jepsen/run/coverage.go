@@ -8,6 +8,7 @@ import (
 
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 	"github.com/weir-project/weir/jepsen/model"
 )
 
@@ -24,7 +25,7 @@ func checkAvailability(_ context.Context, folder string, s *Summary) error {
 	if err != nil {
 		return err
 	}
-	owners, err := readLines[Tenancy](filepath.Join(folder, "owners.jsonl"))
+	owners, err := jsonfile.ReadLines[Tenancy](filepath.Join(folder, "owners.jsonl"))
 	if err != nil {
 		return err
 	}
@@ -37,7 +38,7 @@ func checkAvailability(_ context.Context, folder string, s *Summary) error {
 }
 
 func leaderChanges(folder string) (list []checker.Reign, err error) {
-	states, err := readLines[state](filepath.Join(folder, "states.jsonl"))
+	states, err := jsonfile.ReadLines[state](filepath.Join(folder, "states.jsonl"))
 	for _, one := range states {
 		list = append(list, checker.Reign{At: one.At, Leader: one.Leader})
 	}
@@ -51,7 +52,7 @@ func checkRare(_ context.Context, folder string, s *Summary) error {
 		return err
 	}
 	var operators []checker.Operator
-	if err := readJSON(filepath.Join(folder, "operators.json"), &operators); err != nil {
+	if err := jsonfile.Read(filepath.Join(folder, "operators.json"), &operators); err != nil {
 		return err
 	}
 	agents, err := ledgersOf(folder)

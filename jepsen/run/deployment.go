@@ -30,10 +30,16 @@ type deployment struct {
 
 // configure completes the cluster's configuration, and creates its hosts and disks.
 func (d *deployment) configure(ctx context.Context, o *Options, w *Workload, cfg *cluster.Config) (err error) {
-	cfg.Profile, cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = "fast", 1000, time.Second, 256
-	cfg.Spares, cfg.Cuttable = spareMachines, !hosts.Isolated()
+	if !w.scripted {
+		cfg.Profile, cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = "fast", 1000, time.Second, 256
+		cfg.Spares, cfg.Cuttable = spareMachines, !hosts.Isolated()
+	}
 	if w.Tune != nil {
 		w.Tune(cfg)
+	}
+	if w.scripted {
+		d.plaintext, cfg.Disks = "the workload is scripted", cfg.Disks && cluster.CanMount(ctx, cfg.Dir)
+		return nil
 	}
 	if err := d.choose(ctx, o, w, cfg.Binary); err != nil {
 		return err

@@ -47,8 +47,8 @@ func (f *failover) drain(ctx context.Context, many int) error {
 			return fmt.Errorf("clear the drain of %s: %w", a.Name, err)
 		}
 	}
-	if err := f.until(ctx, func(d *weirv1.Dispatcher) bool {
-		return d.GetPhase() == weirv1.Phase_PHASE_RUNNING && d.GetNode() != full && d.GetOperator() == 0
+	if err := f.observer.awaitAll(ctx, 5*time.Minute, func(d *weirv1.Dispatcher) bool {
+		return steady(d) && d.GetNode() != full
 	}); err != nil {
 		return fmt.Errorf("drain %s: %w", full, err)
 	}
@@ -91,8 +91,8 @@ func (f *failover) fill(ctx context.Context, many int, node string) (ids []uint6
 	if _, err := f.admin.CreateChangefeed(ctx, req); err != nil {
 		return nil, fmt.Errorf("create changefeed: %w", err)
 	}
-	err = f.until(ctx, func(d *weirv1.Dispatcher) bool {
-		return d.GetPhase() == weirv1.Phase_PHASE_RUNNING && d.GetNode() == node && d.GetOperator() == 0
+	err = f.observer.awaitAll(ctx, 5*time.Minute, func(d *weirv1.Dispatcher) bool {
+		return steady(d) && d.GetNode() == node
 	})
 	if err != nil {
 		return nil, fmt.Errorf("fill %s: %w", node, err)
@@ -104,27 +104,4 @@ func (f *failover) fill(ctx context.Context, many int, node string) (ids []uint6
 		}
 	}
 	return ids, err
-}
-
-// until waits until every dispatcher satisfies wanted.
-func (f *failover) until(ctx context.Context, wanted func(*weirv1.Dispatcher) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
-	defer cancel()
-	for {
-		list, err := f.observer.dispatchers(ctx)
-		left := 0
-		for _, d := range list {
-			if !wanted(d) {
-				left++
-			}
-		}
-		if err == nil && left == 0 && len(list) > 0 {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%d of %d dispatchers are not as wanted after 5 minutes: %w", left, len(list), errors.Join(err, ctx.Err()))
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
 }

@@ -1,9 +1,11 @@
 package run
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
@@ -20,6 +22,10 @@ type feed struct {
 	// every is the sync point interval, or 0 for none.
 	every uint64
 	log   *changelog.Writer
+	// seed is added to the seed of the run.
+	seed uint64
+	// sink is the URI of the sink. The default is a SQLite file.
+	sink string
 	// bare declares the sink unfenced, so that only leases separate owners. The sink still checks tokens, which exposes
 	// stale writes.
 	bare bool
@@ -36,8 +42,19 @@ func (f *feed) maxWriteMS() uint32 {
 	return 0
 }
 
-// create makes the changefeed of a log.
-func (b *harness) create(ctx context.Context, f *feed) error {
+// write appends rows until ctx is done.
+func (f *feed) write(ctx context.Context) error { return workload.Feed(ctx, f.log, f.rate) }
+
+// create creates a change log with a row in each table, and its changefeed.
+func (b *harness) create(ctx context.Context, f *feed) (err error) {
+	if f.log, err = changelog.Create(b.path(f.logFile()), f.tables, b.options.Seed+f.seed); err != nil {
+		return err
+	}
+	b.onClose(f.log.Close)
+	if err := f.log.Touch(); err != nil {
+		return err
+	}
+	f.sink = cmp.Or(f.sink, b.sinkURI(f.sinkFile()))
 	var tables []*weirv1.TableSpec
 	for _, t := range f.tables {
 		spec := &weirv1.TableSpec{Schema: "public", Name: t.Name}
@@ -48,8 +65,8 @@ func (b *harness) create(ctx context.Context, f *feed) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	_, err := b.admin.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
-		Name: f.name, Source: b.sourceURI(f.logFile()), Sink: b.sinkURI(f.sinkFile()), SinkFenced: !f.bare,
+	_, err = b.admin.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
+		Name: f.name, Source: b.sourceURI(f.logFile()), Sink: f.sink, SinkFenced: !f.bare,
 		SinkMaxWriteMs: f.maxWriteMS(), Tables: tables, Start: &weirv1.Position{Ts: changelog.Start}, SyncPointEvery: f.every,
 	})
 	if err != nil {
@@ -59,59 +76,49 @@ func (b *harness) create(ctx context.Context, f *feed) error {
 }
 
 // awaitCaughtUp waits until no operator runs and every dispatcher runs at the end of its log.
-func (o *observer) awaitCaughtUp(ctx context.Context, feeds []*feed, bound time.Duration) error {
-	deadline := time.Now().Add(bound)
-	for {
-		waits, err := o.waitsFor(ctx, feeds)
-		if err == nil && len(waits) == 0 {
-			return nil
-		}
-		if time.Now().After(deadline) || ctx.Err() != nil {
-			if err != nil {
-				return fmt.Errorf("after %v the dispatchers cannot be listed: %w", bound, err)
-			}
-			return fmt.Errorf("after %v not everything runs and has arrived: %s", bound, strings.Join(waits, "; "))
-		}
-		time.Sleep(200 * time.Millisecond)
+func (s *Stage) awaitCaughtUp(ctx context.Context, feeds ...*feed) error {
+	ends := map[string]uint64{}
+	for _, f := range feeds {
+		ends[f.name] = f.log.Position()
 	}
+	return s.Observer.awaitAll(ctx, time.Minute, func(d *weirv1.Dispatcher) bool { return caughtUp(d, ends[d.GetChangefeed()]) })
 }
 
-// waitsFor describes the first few dispatchers that are not running or not caught up.
-func (o *observer) waitsFor(ctx context.Context, feeds []*feed) ([]string, error) {
-	list, err := o.dispatchers(ctx)
+// steady reports whether a dispatcher runs and has no operator.
+func steady(d *weirv1.Dispatcher) bool {
+	return d.GetPhase() == weirv1.Phase_PHASE_RUNNING && d.GetOperator() == 0
+}
+
+func caughtUp(d *weirv1.Dispatcher, end uint64) bool {
+	return steady(d) && d.GetProgress().GetEpoch() == d.GetEpoch() && d.GetProgress().GetPosition().GetTs() >= end
+}
+
+// awaitAll waits until there are dispatchers and all satisfy wanted.
+func (o *observer) awaitAll(ctx context.Context, timeout time.Duration, wanted func(*weirv1.Dispatcher) bool) error {
+	return eventually(ctx, timeout, func() error {
+		list, err := o.dispatchers(ctx)
+		if len(list) == 0 {
+			return cmp.Or(err, errors.New("there are no dispatchers"))
+		}
+		if list = slices.DeleteFunc(list, wanted); len(list) > 0 {
+			return fmt.Errorf("still waiting for %d dispatchers, such as {%v}", len(list), list[0])
+		}
+		return nil
+	})
+}
+
+func (b *harness) addTable(ctx context.Context, feed, table string) error {
+	_, err := b.admin.AddTables(ctx, &weirv1.AddTablesRequest{Changefeed: feed, Tables: []*weirv1.TableSpec{{Schema: "public", Name: table}}})
 	if err != nil {
-		return nil, err
+		return fmt.Errorf("add table %s: %w", table, err)
 	}
-	want := map[string]uint64{}
-	tables := map[string]int{}
-	for _, f := range feeds {
-		want[f.name] = f.log.Position()
-		tables[f.name] = len(f.tables)
+	return nil
+}
+
+func (b *harness) dropTable(ctx context.Context, feed, table string) error {
+	_, err := b.admin.DropTables(ctx, &weirv1.DropTablesRequest{Changefeed: feed, Tables: []*weirv1.TableRef{{Schema: "public", Name: table}}})
+	if err != nil {
+		return fmt.Errorf("drop table %s: %w", table, err)
 	}
-	var waits []string
-	seen := map[string]map[string]bool{}
-	for _, d := range list {
-		if seen[d.GetChangefeed()] == nil {
-			seen[d.GetChangefeed()] = map[string]bool{}
-		}
-		if !d.GetTrigger() {
-			seen[d.GetChangefeed()][d.GetTable()] = true
-		}
-		if d.GetPhase() != weirv1.Phase_PHASE_RUNNING || d.GetOperator() != 0 || d.GetProgress().GetEpoch() != d.GetEpoch() ||
-			d.GetProgress().GetPosition().GetTs() < want[d.GetChangefeed()] {
-			waits = append(waits, fmt.Sprintf("dispatcher %d (%s.%s) is %s on %q, operator %d, position %d of %d, failures %d",
-				d.GetId(), d.GetChangefeed(), d.GetTable(), enumName(d.GetPhase().String(), "PHASE_"), d.GetNode(), d.GetOperator(),
-				d.GetProgress().GetPosition().GetTs(), want[d.GetChangefeed()], d.GetFailures()))
-		}
-	}
-	for feed, n := range tables {
-		if len(seen[feed]) < n {
-			waits = append(waits, fmt.Sprintf("changefeed %s has dispatchers for %d of %d tables", feed, len(seen[feed]), n))
-		}
-	}
-	const most = 6
-	if len(waits) > most {
-		waits = append(waits[:most], fmt.Sprintf("and %d more", len(waits)-most))
-	}
-	return waits, nil
+	return nil
 }

@@ -2,13 +2,12 @@ package run
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,67 +17,27 @@ import (
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/jepsen/evidence"
+	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/nemesis"
-	"github.com/weir-project/weir/jepsen/workload"
 )
 
-const (
-	// fenceLease and fenceHeartbeat are those of the profile "fast".
-	fenceLease     = time.Second
-	fenceHeartbeat = 250 * time.Millisecond
-	// nearby is the tolerance for a fault to count as hitting a lease expiry.
-	nearby = 5 * time.Millisecond
-)
-
-// fencePlan holds the parameters and minimum counts of one phase.
-type fencePlan struct {
-	cuts, stops int // partitions and pauses that hit a write in flight
-	edges       int // faults that combine both
-	together    int
-	longest     time.Duration
-	scenes      bool
-}
-
-// fenceFaults is one phase of [FenceFaults], with either the normal build or the one whose gate stays open.
-type fenceFaults struct {
-	*harness
-	plan    fencePlan
-	targets []*target
-	open    bool // the gate stays open
-	disks   bool // each server has its own file system
-	still   atomic.Bool
-	scenes  []scenario
-	ended   []string // exits; owned by the supervising goroutine until underLoad returns
-}
+// nearby is the tolerance for a fault to count as hitting a lease expiry.
+const nearby = 5 * time.Millisecond
 
 // FenceFaults partitions and pauses agents around their lease expiry while they write to each kind of database. It checks
-// that owners never overlap and that no database accepts a stale write. It then repeats with a build whose gate stays open:
+// that owners never overlap and that no database accepts a stale write. A control run then uses a build whose gate stays open:
 // owners must overlap, and fencing tokens alone must protect the databases.
 func FenceFaults(ctx context.Context, o *Options) (err error) {
-	servers, err := startDatabases(ctx, o)
-	if err != nil {
+	normal := compose(ctx, o, fenceWorkload(false))
+	if normal != nil && !errors.Is(normal, ErrFailed) {
+		return normal
+	}
+	control := *o
+	control.rerun = o.Rerun("fence-faults")
+	if control.Binary, err = brokenBuild(ctx, o); err != nil {
 		return err
 	}
-	defer func() {
-		for _, s := range servers {
-			err = errors.Join(err, s.Stop())
-		}
-	}()
-	plan, open := fencePlan{cuts: 200, stops: 200, edges: 60, together: 3, longest: 25 * time.Minute, scenes: true},
-		fencePlan{cuts: 50, stops: 40, together: 3, longest: 10 * time.Minute}
-	if o.Short {
-		plan = fencePlan{cuts: 7, stops: 6, edges: 3, together: 3, longest: 3 * time.Minute, scenes: true}
-		open = fencePlan{cuts: 6, stops: 4, together: 3, longest: 3 * time.Minute}
-	}
-	first := fencePart(ctx, o, "fence-faults", o.Rerun("fence-faults"), servers, plan, false)
-	if first != nil && !errors.Is(first, ErrFailed) {
-		return first
-	}
-	without := *o
-	if without.Binary, err = brokenBuild(ctx, o); err != nil {
-		return err
-	}
-	return errors.Join(first, fencePart(ctx, &without, "fence-faults-open", o.Rerun("fence-faults"), servers, open, true))
+	return errors.Join(normal, compose(ctx, &control, fenceWorkload(true)))
 }
 
 // brokenBuild returns the binary whose gate stays open. It looks next to the binary under test before building one.
@@ -96,74 +55,71 @@ func brokenBuild(ctx context.Context, o *Options) (string, error) {
 	return cluster.Build(ctx, o.Dir, tag)
 }
 
-func startDatabases(ctx context.Context, o *Options) (map[database.Kind]*database.Server, error) {
-	servers := map[database.Kind]*database.Server{}
+func fenceWorkload(control bool) *Workload {
+	name, env := "fence-faults", []string(nil)
+	if control {
+		name, env = "fence-faults-open", []string{"WEIR_ACCEPT_PLANTED_FAULT=yes"}
+	}
+	return &Workload{
+		Name: name, Does: "six agents write to SQLite, PostgreSQL and MariaDB, and are partitioned and paused around lease expiry",
+		Tune:   func(c *cluster.Config) { c.Agents, c.Cuttable, c.Profile, c.Disks, c.Env = 6, true, "fast", true, env },
+		New:    func(s *Stage) (Play, error) { return &fenceFaults{Stage: s, control: control}, nil },
+		Checks: []Check{checkHashes, checkAvailability}, scripted: true, failStop: true,
+	}
+}
+
+type fenceFaults struct {
+	*Stage
+	control bool // the gate stays open
+	targets []*target
+	load    []task
+	// unbalanced suspends rebalancing.
+	unbalanced atomic.Bool
+	faults     []nemesis.Trouble
+	takeovers  []takeover
+}
+
+// target is a changefeed into one database.
+type target struct {
+	feed
+	testDatabase // zero for SQLite
+	title        string
+	reader       *evidence.Sink
+}
+
+// addTarget creates a changefeed into a database, or into a SQLite file if d is zero.
+func (f *fenceFaults) addTarget(ctx context.Context, title string, d testDatabase, tables int) (t *target, err error) {
+	name := strings.ToLower(title)
+	t = &target{title: title, testDatabase: d, feed: feed{name: name, tables: changelog.SmallTables(name, tables), rate: 60}}
+	if d.server != nil {
+		t.sink, t.reader = withLedger(d.at.URL()), evidence.SinkOf(d.db)
+	} else if t.reader, err = evidence.OpenSink(f.path(t.sinkFile())); err != nil {
+		return nil, err
+	}
+	f.onClose(t.reader.Close)
+	f.targets = append(f.targets, t)
+	return t, f.create(ctx, &t.feed)
+}
+
+// Prepare creates a changefeed into each kind of database, and waits until every agent has work.
+func (f *fenceFaults) Prepare(ctx context.Context) error {
+	const tables = 8
+	if _, err := f.addTarget(ctx, "SQLite", testDatabase{}, tables); err != nil {
+		return err
+	}
 	for _, kind := range []database.Kind{database.PostgreSQL, database.MariaDB} {
-		o.printf("starting %s", kind)
-		s, err := database.Start(ctx, kind)
+		d, err := f.startDatabase(ctx, kind)
 		if err != nil {
-			for _, started := range servers {
-				err = errors.Join(err, started.Stop())
-			}
-			return nil, err
+			return err
 		}
-		servers[kind] = s
-	}
-	return servers, nil
-}
-
-func fencePart(ctx context.Context, o *Options, name, rerun string, servers map[database.Kind]*database.Server, plan fencePlan, open bool) (err error) {
-	disks := false
-	b, err := newHarness(ctx, o, name, func(c *cluster.Config) {
-		c.Agents, c.Cuttable, c.Profile = 6, true, "fast"
-		disks = cluster.CanMount(ctx, c.Dir)
-		c.Disks = disks
-		if open {
-			c.Env = []string{"WEIR_ACCEPT_PLANTED_FAULT=yes"}
-		}
-	})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, b.close()) }()
-	b.summary.Rerun = rerun
-	f := &fenceFaults{harness: b, plan: plan, open: open, disks: disks}
-	if f.targets, err = makeTargets(ctx, b, servers); err != nil {
-		return err
-	}
-	if err := f.prepare(ctx); err != nil {
-		return err
-	}
-	troubles, err := f.underLoad(ctx)
-	if err != nil {
-		return err
-	}
-	if err := f.check(ctx, troubles); err != nil {
-		return err
-	}
-	b.remove()
-	return b.summary.finish(o)
-}
-
-// prepare makes the changefeeds and waits until every agent works.
-func (f *fenceFaults) prepare(ctx context.Context) error {
-	for _, t := range f.targets {
-		if err := t.create(ctx, f.harness); err != nil {
+		if _, err := f.addTarget(ctx, kind.String(), d, tables); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	for _, a := range f.cluster.Agents {
-		for !f.working(ctx, a.Name) {
-			select {
-			case <-ctx.Done():
-				return fmt.Errorf("agent %s has no work a minute after the changefeeds were made", a.Name)
-			case <-time.After(100 * time.Millisecond):
-			}
-		}
+	for _, t := range f.targets {
+		f.load = append(f.load, t.write)
 	}
-	return nil
+	return f.awaitWorking(ctx)
 }
 
 // working reports whether an agent is live and owns something.
@@ -174,107 +130,27 @@ func (f *fenceFaults) working(ctx context.Context, agent string) bool {
 	return err == nil && node.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE && node.GetPlacements() > 0
 }
 
-// underLoad injects the faults under continuous write load.
-func (f *fenceFaults) underLoad(ctx context.Context) ([]nemesis.Trouble, error) {
-	work, stop := context.WithCancel(ctx)
-	defer stop()
-	var wait sync.WaitGroup
-	errs := make(chan error, len(f.targets))
-	background := func(do func() error) {
-		wait.Go(func() {
-			if err := do(); err != nil {
-				errs <- err
-				stop()
-			}
-		})
-	}
-	for _, t := range f.targets {
-		background(func() error { return workload.Feed(work, t.log, t.rate) })
-	}
-	keeping, rest := context.WithCancel(ctx)
-	defer rest()
-	kept := make(chan error, 1)
-	go func() { kept <- f.supervise(keeping) }()
-	wait.Go(func() { f.spread(work) })
-	bounded, cancel := context.WithTimeout(work, f.plan.longest)
-	defer cancel()
-	begun := time.Now()
-	troubler := &nemesis.Troubler{
-		Cluster: f.cluster, Seed: f.options.Seed, Together: f.plan.together, Lease: fenceLease, Heartbeat: fenceHeartbeat,
-		Want:  map[nemesis.Kind]int{nemesis.Cut: f.plan.cuts - f.plan.edges, nemesis.Stop: f.plan.stops - f.plan.edges, nemesis.Edge: f.plan.edges},
-		Ready: f.working, LogFile: f.path("nemesis.jsonl"), Tell: f.onFault,
-	}
-	troubles, err := troubler.Run(bounded)
-	for err == nil {
-		if troubler.Want = f.missing(troubles); len(troubler.Want) == 0 {
-			break
+func (f *fenceFaults) awaitWorking(ctx context.Context) error {
+	return eventually(ctx, time.Minute, func() error {
+		if idle := slices.DeleteFunc(f.agents(), func(name string) bool { return f.working(ctx, name) }); len(idle) > 0 {
+			return fmt.Errorf("agents %v have no work", idle)
 		}
-		if troubles, err = troubler.Run(bounded); bounded.Err() != nil {
-			err = nil // the summary says what is missing
-			break
-		}
-	}
-	f.summary.note("3 servers, 6 agents with a lease of %v; %d troubles in %.0f s, up to %d at once", fenceLease, len(troubles), time.Since(begun).Seconds(), f.plan.together)
-	if err == nil && f.plan.scenes {
-		err = f.runScenarios(work)
-	}
-	stop()
-	wait.Wait()
-	close(errs)
-	rest()
-	err = errors.Join(err, <-errs, <-kept)
-	f.summary.Notes = append(f.summary.Notes, f.ended...)
-	return troubles, err
+		return nil
+	})
 }
 
-// missing returns the faults still needed. A fault that hit no write does not count, and a stale owner causes no rejection
-// if its database session was terminated first.
-func (f *fenceFaults) missing(troubles []nemesis.Trouble) map[nemesis.Kind]int {
-	want := map[nemesis.Kind]int{}
-	agents, err := f.ledgers()
-	if err != nil {
-		return want // the final check reports the error
-	}
-	had := hits(troubles, agents)
-	if n := f.plan.cuts - had.cuts; n > 0 {
-		want[nemesis.Cut] = n
-	}
-	if n := f.plan.stops - had.stops; n > 0 {
-		want[nemesis.Stop] = n
-	}
-	for _, t := range f.targets {
-		if f.open && checker.Refused(agents, t.uri) == 0 {
-			want[nemesis.Cut], want[nemesis.Stop] = max(4, want[nemesis.Cut]), max(2, want[nemesis.Stop])
-		}
-	}
-	return want
+// Load appends rows and keeps the dispatchers balanced.
+func (f *fenceFaults) Load(ctx context.Context) error {
+	r := rand.New(rand.NewPCG(f.Seed, 0x5b4ead))
+	return concurrently(ctx, append(f.load, every(100*time.Millisecond, func(ctx context.Context) { f.rebalance(ctx, r) }))...)
 }
 
-func (f *fenceFaults) onFault(t nemesis.Trouble) {
-	if t.N%10 == 0 || f.options.Short {
-		f.options.printf("trouble %d: %s of %s", t.N, t.Kind, t.Victim)
-	}
-}
-
-// spread moves dispatchers to the least loaded agent, so that a recovered agent soon has work.
-func (f *fenceFaults) spread(ctx context.Context) {
-	r := rand.New(rand.NewPCG(f.options.Seed, 0x5b4ead))
-	for ctx.Err() == nil {
-		if !f.still.Load() {
-			f.spreadOne(ctx, r)
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
-}
-
-func (f *fenceFaults) spreadOne(ctx context.Context, r *rand.Rand) {
+// rebalance moves a dispatcher to the least loaded agent, so that a recovered agent soon has work.
+func (f *fenceFaults) rebalance(ctx context.Context, r *rand.Rand) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	nodes, err := f.admin.Nodes(ctx, nil)
-	if err != nil {
+	if err != nil || f.unbalanced.Load() {
 		return
 	}
 	var least, most *weirv1.Node
@@ -308,194 +184,76 @@ func (f *fenceFaults) spreadOne(ctx context.Context, r *rand.Rand) {
 	}
 }
 
-// check runs the checkers on the agent and sink ledgers.
-func (f *fenceFaults) check(ctx context.Context, troubles []nemesis.Trouble) error {
-	for _, t := range f.targets {
-		if err := t.log.Close(); err != nil {
-			return err
-		}
+// want returns the minimum counts of faults.
+func (f *fenceFaults) want() map[nemesis.Kind]int {
+	o := f.options
+	if f.control {
+		return map[nemesis.Kind]int{nemesis.Cut: sized(o, 50, 6), nemesis.Stop: sized(o, 40, 4)}
 	}
-	f.stop()
-	agents, err := f.ledgers()
-	if err != nil {
+	return map[nemesis.Kind]int{nemesis.Cut: sized(o, 200, 7), nemesis.Stop: sized(o, 200, 6), nemesis.Edge: sized(o, 60, 3)}
+}
+
+func (f *fenceFaults) inject(ctx context.Context, c *fault.Conductor) (err error) {
+	q, timeout := (&nemesis.Troubler{Want: f.want(), Together: 3, Lease: f.Lease, Ready: f.working}).Quota(), 25*time.Minute
+	if f.control {
+		q.More, timeout = f.lacksRejection, 10*time.Minute
+	}
+	records, ok := f.fill(ctx, c, q, sized(f.options, timeout, 3*time.Minute))
+	if f.faults, err = saveNemesisLog(f.Stage, records, nemesis.TroubleOf); err != nil || !ok || f.control {
 		return err
 	}
-	gates := checker.Gates(agents, f.lives())
-	if f.open {
-		f.summary.count("owners that overlapped, the gate being open", float64(gates.Figures[checker.Overlaps]), 1)
+	return f.runScenarios(ctx, c)
+}
+
+// lacksRejection reports whether some sink has not yet rejected a stale owner. A stale owner causes no rejection if its database
+// session is terminated first.
+func (f *fenceFaults) lacksRejection(context.Context) bool {
+	agents, err := f.ledgers() // the final check reports the error
+	return err == nil && slices.ContainsFunc(f.targets, func(t *target) bool { return checker.Refused(agents, t.sink) == 0 })
+}
+
+// Settle does not wait, because the checks concern ownership and not delivery.
+func (f *fenceFaults) Settle(context.Context) error { return nil }
+
+// Collect has nothing to add.
+func (f *fenceFaults) Collect(context.Context) error { return nil }
+
+func (f *fenceFaults) verify(ctx context.Context, agents *evidence.Agents) error {
+	s := f.summary
+	if gates := checker.Gates(agents, f.lives()); f.control {
+		s.count("overlaps of owners with the gate disabled", float64(gates.Figures[checker.Overlaps]), 1)
 	} else {
-		f.summary.add(gates)
+		s.add(gates)
+		f.checkLeases(agents)
+		f.checkTakeovers(agents)
 	}
-	f.summary.add(checker.Starts(agents, nil, nil))
+	s.add(checker.Starts(agents, nil, nil))
 	for _, t := range f.targets {
-		if err := f.checkTarget(ctx, t, agents); err != nil {
+		entries, err := t.reader.Entries(ctx)
+		if err != nil {
 			return err
 		}
-	}
-	f.countTroubles(troubles, agents)
-	f.checkScenarios(agents)
-	return nil
-}
-
-func (f *fenceFaults) checkTarget(ctx context.Context, t *target, agents *evidence.Agents) (err error) {
-	sink, err := t.read()
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, sink.Close()) }()
-	entries, err := sink.Entries(ctx)
-	if err != nil {
-		return err
-	}
-	order := checker.SinkOrder(t.name, entries)
-	f.summary.add(order)
-	f.summary.note("%s accepted %d writes, %d of them stale, and refused %d", t.name, len(entries), order.Count, checker.Refused(agents, t.uri))
-	if f.open {
-		f.summary.count("stale claims and writes that "+t.name+" refused", float64(checker.Refused(agents, t.uri)), 1)
+		order, rejected := checker.SinkOrder(t.title, entries), checker.Refused(agents, t.sink)
+		s.add(order)
+		s.note("%s accepted %d writes, %d of them stale, and rejected %d", t.title, len(entries), order.Count, rejected)
+		if f.control {
+			s.count("stale claims and writes that "+t.title+" rejected", float64(rejected), 1)
+		}
 	}
 	return nil
 }
 
-// hit counts the faults that hit a write in flight or a lease expiry.
-type hit struct{ cuts, stops, near int }
-
-func hits(troubles []nemesis.Trouble, agents *evidence.Agents) (h hit) {
-	for _, t := range troubles {
-		if t.Cut != 0 && checker.InFlight(agents, t.Victim, t.Cut) > 0 {
-			h.cuts++
-		}
-		if t.Stopped == 0 {
-			continue
-		}
-		if checker.InFlight(agents, t.Victim, t.Stopped) > 0 {
-			h.stops++
+// checkLeases checks that long partitions closed the gate, and that enough pauses hit a lease expiry.
+func (f *fenceFaults) checkLeases(agents *evidence.Agents) {
+	near := 0.0
+	for _, t := range f.faults {
+		if lasted := time.Duration(t.Healed - t.Cut); lasted > f.Lease+f.Heartbeat && checker.OpenThroughout(agents, t.Victim, t.Cut, t.Healed) {
+			f.summary.violate("fault %d: the gate of %s stayed open during a partition of %v", t.N, t.Victim, lasted)
 		}
 		if checker.NearLeaseEnd(agents, t.Victim, t.Stopped, nearby) || checker.NearLeaseEnd(agents, t.Victim, t.Resumed, nearby) {
-			h.near++
+			near++
 		}
 	}
-	return h
-}
-
-// countTroubles records the hit counts and verifies that long partitions closed the gate.
-func (f *fenceFaults) countTroubles(troubles []nemesis.Trouble, agents *evidence.Agents) {
-	for _, t := range troubles {
-		lasted := time.Duration(t.Healed - t.Cut)
-		if !f.open && lasted > fenceLease+fenceHeartbeat && checker.OpenThroughout(agents, t.Victim, t.Cut, t.Healed) {
-			f.summary.violate("trouble %d: %s could write all the time although its network was cut for %v: either it was not cut, or the lease does not end", t.N, t.Victim, lasted)
-		}
-	}
-	had, p := hits(troubles, agents), f.plan
-	f.summary.count("network cuts that hit a write in flight", float64(had.cuts), float64(p.cuts))
-	f.summary.count("stops that hit a write in flight", float64(had.stops), float64(p.stops))
-	if p.edges > 0 {
-		f.summary.count(fmt.Sprintf("stops that began or ended within %v of the end of a lease", nearby), float64(had.near), float64(max(1, p.edges/4)))
-	}
-}
-
-// target is a changefeed into one database.
-type target struct {
-	name, uri string
-	tables    []changelog.Table
-	rate      int // rows a second
-	log       *changelog.Writer
-	read      func() (*evidence.Sink, error)
-	// server is nil for SQLite.
-	server *database.Server
-	at     database.Database
-	file   string
-}
-
-// makeTargets names a database of each kind.
-func makeTargets(ctx context.Context, b *harness, servers map[database.Kind]*database.Server) ([]*target, error) {
-	file := b.path("sqlite.db")
-	list := []*target{{name: "SQLite", uri: b.sinkURI("sqlite.db"), file: file, read: func() (*evidence.Sink, error) { return evidence.OpenSink(file) }}}
-	for _, kind := range []database.Kind{database.PostgreSQL, database.MariaDB} {
-		s := servers[kind]
-		d, err := s.Create(ctx, strings.ReplaceAll(b.summary.Run, "-", "_"))
-		if err != nil {
-			return nil, err
-		}
-		uri := d.URL() + "?ledger=true"
-		if strings.Contains(d.URL(), "?") {
-			uri = d.URL() + "&ledger=true"
-		}
-		list = append(list, &target{name: kind.String(), uri: uri, server: s, at: d, read: func() (*evidence.Sink, error) {
-			db, err := d.Open()
-			if err != nil {
-				return nil, fmt.Errorf("open sink: %w", err)
-			}
-			return evidence.SinkOf(db), nil
-		}})
-	}
-	for _, t := range list {
-		t.tables, t.rate = changelog.SmallTables(strings.ToLower(t.name), 8), 60
-	}
-	return list, nil
-}
-
-// holds reports whether a transaction has been idle at the database for longer than any step of a healthy agent.
-func (t *target) holds(ctx context.Context) (bool, error) {
-	if t.server == nil {
-		return locked(ctx, t.file)
-	}
-	db, err := t.at.Open()
-	if err != nil {
-		return false, fmt.Errorf("look at %s: %w", t.name, err)
-	}
-	defer db.Close() //nolint:errcheck // it was only read
-	time.Sleep(stallThreshold)
-	query := "SELECT count(*) > 0 FROM pg_stat_activity WHERE state = 'idle in transaction' AND state_change < clock_timestamp() - interval '90 ms' AND datname = current_database()"
-	if t.server.Kind == database.MariaDB {
-		query = "SELECT count(*) > 0 FROM information_schema.innodb_trx t JOIN information_schema.processlist p ON p.id = t.trx_mysql_thread_id " +
-			"WHERE p.command = 'Sleep' AND p.time_ms > 90 AND p.db = database()"
-	}
-	var held bool
-	if err := db.QueryRowContext(ctx, query).Scan(&held); err != nil {
-		return false, fmt.Errorf("look for open transactions of %s: %w", t.name, err)
-	}
-	return held, nil
-}
-
-const stallThreshold = 100 * time.Millisecond
-
-// locked reports whether a SQLite file stays locked for stallThreshold.
-func locked(ctx context.Context, file string) (bool, error) {
-	db, err := sql.Open("sqlite", "file:"+file+"?_pragma=busy_timeout(0)")
-	if err != nil {
-		return false, fmt.Errorf("look at the sink's file: %w", err)
-	}
-	defer db.Close() //nolint:errcheck // nothing was written
-	db.SetMaxOpenConns(1)
-	for end := time.Now().Add(stallThreshold); time.Now().Before(end); time.Sleep(time.Millisecond) {
-		if _, err := db.ExecContext(ctx, "BEGIN IMMEDIATE"); err == nil {
-			_, err = db.ExecContext(ctx, "ROLLBACK")
-			return false, err
-		}
-	}
-	return true, nil
-}
-
-func (t *target) create(ctx context.Context, b *harness) (err error) {
-	file := strings.ToLower(t.name) + ".wal2json"
-	if t.log, err = changelog.Create(b.path(file), t.tables, b.options.Seed); err != nil {
-		return err
-	}
-	if err := t.log.Touch(); err != nil {
-		return err
-	}
-	var tables []*weirv1.TableSpec
-	for _, table := range t.tables {
-		tables = append(tables, &weirv1.TableSpec{Schema: "public", Name: table.Name})
-	}
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	_, err = b.admin.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
-		Name: strings.ToLower(t.name), Source: b.sourceURI(file), Sink: t.uri, SinkFenced: true, Tables: tables,
-		Start: &weirv1.Position{Ts: changelog.Start},
-	})
-	if err != nil {
-		return fmt.Errorf("create changefeed into %s: %w", t.name, err)
-	}
-	return nil
+	minimum := max(1, f.want()[nemesis.Edge]/4)
+	f.summary.count(fmt.Sprintf("pauses that began or ended within %v of a lease expiry", nearby), near, float64(minimum))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
@@ -87,18 +88,15 @@ func flowing(name, does string, tune func(*flow), checks ...Check) *Workload {
 
 // Prepare makes log, changefeed and clients, and waits until everything runs.
 func (w *flow) Prepare(ctx context.Context) error {
-	var err error
-	if w.feed.log, err = changelog.Create(w.path(w.feed.logFile()), w.feed.tables, w.Seed); err != nil {
-		return err
-	}
-	if err := errors.Join(w.feed.log.Touch(), w.keepBarriers(ctx), w.create(ctx, w.feed)); err != nil {
+	err := errors.Join(w.keepBarriers(ctx), w.create(ctx, w.feed))
+	if err != nil {
 		return err
 	}
 	if w.clients, err = w.newClients(clientMix{Roaming: 6, Pinned: 1}); err != nil {
 		return err
 	}
 	w.race = &workload.Contest{Board: w.Board, Look: w.targetLister(flowFeed), Tables: 1, Most: 1 << 30, Key: integerKey, Nodes: w.agents(), NoMerges: !w.merge}
-	return w.Observer.awaitCaughtUp(ctx, []*feed{w.feed}, 60*time.Second)
+	return w.awaitCaughtUp(ctx, w.feed)
 }
 
 func integerKey(n int64) string { return hex.EncodeToString(changelog.IntegerKey(n % 12_000)) }
@@ -160,7 +158,7 @@ func (w *flow) write(ctx context.Context) error {
 		if w.truncate > 0 {
 			part, cancel = context.WithTimeout(ctx, w.truncate/2+time.Duration(r.Int64N(int64(w.truncate))))
 		}
-		err := workload.Feed(part, w.feed.log, w.feed.rate)
+		err := w.feed.write(part)
 		cancel()
 		if err == nil && w.truncate > 0 && ctx.Err() == nil {
 			err = w.feed.log.Truncate(r.IntN(len(w.feed.tables)))
@@ -188,9 +186,9 @@ func (w *flow) mark(ctx context.Context) {
 	}
 }
 
-// Settle closes the change log and waits until it is fully replicated.
+// Settle changes every table once more and waits until the log is fully replicated.
 func (w *flow) Settle(ctx context.Context) error {
-	if err := errors.Join(w.feed.log.Touch(), w.feed.log.Close()); err != nil {
+	if err := w.feed.log.Touch(); err != nil {
 		return err
 	}
 	if w.blackout {
@@ -221,14 +219,14 @@ func (s *Stage) killAll() error {
 
 // Collect saves the watermark samples and the finished barriers.
 func (w *flow) Collect(ctx context.Context) error {
-	if err := writeLines(w.path(marksFile), w.marks); err != nil {
+	if err := jsonfile.WriteLines(w.path(marksFile), w.marks); err != nil {
 		return err
 	}
 	events, err := w.events(ctx)
 	if err != nil {
 		return err
 	}
-	return writeLines(w.path(eventsFile), events)
+	return jsonfile.WriteLines(w.path(eventsFile), events)
 }
 
 const (
@@ -274,7 +272,7 @@ func sinkOf(ctx context.Context, folder string, look func(*evidence.Sink, []evid
 // checkFlow compares the sink's change counts and rows with the change log. It allows duplicates if any ranges were merged.
 func checkFlow(ctx context.Context, folder string, s *Summary) error {
 	var operators []checker.Operator
-	if err := readJSON(filepath.Join(folder, "operators.json"), &operators); err != nil {
+	if err := jsonfile.Read(filepath.Join(folder, "operators.json"), &operators); err != nil {
 		return err
 	}
 	delivered := checker.Delivery
@@ -286,7 +284,7 @@ func checkFlow(ctx context.Context, folder string, s *Summary) error {
 		return err
 	}
 	var rest checker.Rest
-	if err := readJSON(filepath.Join(folder, restFile), &rest); err != nil {
+	if err := jsonfile.Read(filepath.Join(folder, restFile), &rest); err != nil {
 		return err
 	}
 	return sinkOf(ctx, folder, func(sink *evidence.Sink, entries []evidence.Entry, want *changelog.Replica) error {
@@ -298,19 +296,23 @@ func checkFlow(ctx context.Context, folder string, s *Summary) error {
 			delivered = checker.Arrival
 		}
 		s.add(delivered(flowFeed, entries, want))
-		for table, rows := range want.Tables {
-			got, err := sink.Rows(ctx, table, want.Keys[table])
-			if err != nil {
-				return err
-			}
-			s.add(checker.Contents(flowFeed, table, rows, got))
-		}
-		return nil
+		return compareRows(ctx, s, flowFeed, sink, want)
 	})
 }
 
+func compareRows(ctx context.Context, s *Summary, feed string, sink *evidence.Sink, want *changelog.Replica) error {
+	for table, rows := range want.Tables {
+		got, err := sink.Rows(ctx, table, want.Keys[table])
+		if err != nil {
+			return err
+		}
+		s.add(checker.Contents(feed, table, rows, got))
+	}
+	return nil
+}
+
 func checkWatermark(ctx context.Context, folder string, s *Summary) error {
-	marks, err := readLines[checker.Mark](filepath.Join(folder, marksFile))
+	marks, err := jsonfile.ReadLines[checker.Mark](filepath.Join(folder, marksFile))
 	if err != nil {
 		return err
 	}
@@ -330,12 +332,12 @@ func checkWatermark(ctx context.Context, folder string, s *Summary) error {
 }
 
 func checkBarriers(ctx context.Context, folder string, s *Summary) error {
-	events, err := readLines[checker.Event](filepath.Join(folder, eventsFile))
+	events, err := jsonfile.ReadLines[checker.Event](filepath.Join(folder, eventsFile))
 	if err != nil {
 		return err
 	}
 	var operators []checker.Operator
-	if err := readJSON(filepath.Join(folder, "operators.json"), &operators); err != nil {
+	if err := jsonfile.Read(filepath.Join(folder, "operators.json"), &operators); err != nil {
 		return err
 	}
 	agents, err := ledgersOf(folder)

@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
 const (
@@ -115,7 +116,7 @@ func (w *watching) Collect(ctx context.Context) error {
 			seen = append(seen, f.seen...)
 		}
 	}
-	return errors.Join(w.flow.Collect(ctx), writeLines(w.path(sightingsFile), seen), writeLines(w.path(changesFile), truth.seen))
+	return errors.Join(w.flow.Collect(ctx), jsonfile.WriteLines(w.path(sightingsFile), seen), jsonfile.WriteLines(w.path(changesFile), truth.seen))
 }
 
 // poll reads each dispatcher's new history records, at no lower an index than the watcher has seen.
@@ -162,11 +163,11 @@ func (f *follower) lookAt(ctx context.Context, api weirv1.DispatchersClient, d u
 }
 
 func checkWatches(_ context.Context, folder string, s *Summary) error {
-	seen, err := readLines[checker.Sighting](filepath.Join(folder, sightingsFile))
+	seen, err := jsonfile.ReadLines[checker.Sighting](filepath.Join(folder, sightingsFile))
 	if err != nil {
 		return err
 	}
-	truth, err := readLines[checker.Sighting](filepath.Join(folder, changesFile))
+	truth, err := jsonfile.ReadLines[checker.Sighting](filepath.Join(folder, changesFile))
 	if err != nil {
 		return err
 	}

@@ -1,12 +1,14 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/weir-project/weir/api/client"
@@ -26,7 +28,9 @@ type harness struct {
 	recorder *history.Recorder
 	admin    *client.Client
 	servers  []caller.Server
-	links    []*caller.Links
+	config   cluster.Config
+	// closers release connections and databases after the cluster has stopped.
+	closers []func() error
 	// idle is a Go client that makes no call between aging and the end of the run.
 	idle *client.Client
 	// control dials from an address that network faults do not affect.
@@ -55,7 +59,7 @@ func startHarness(ctx context.Context, o *Options, name string, configure func(*
 		return nil, err
 	}
 	b := &harness{options: o, summary: &Summary{
-		Run: name, Seed: o.Seed, Folder: dir, Rerun: o.Rerun(name),
+		Run: name, Seed: o.Seed, Folder: dir, Rerun: cmp.Or(o.rerun, o.Rerun(name)),
 	}}
 	o.printf("%s: seed %d, folder %s", name, o.Seed, dir)
 	cfg := defaultCluster()
@@ -63,6 +67,7 @@ func startHarness(ctx context.Context, o *Options, name string, configure func(*
 	if err := configure(&cfg); err != nil {
 		return nil, err
 	}
+	b.config = cfg
 	if b.recorder, err = history.NewRecorder(filepath.Join(dir, "history.jsonl")); err != nil {
 		return nil, err
 	}
@@ -89,8 +94,15 @@ func startHarness(ctx context.Context, o *Options, name string, configure func(*
 
 // newClient returns a Go client that no network fault reaches.
 func (b *harness) newClient(by string) (*client.Client, error) {
-	return client.New(client.Config{Addresses: b.cluster.Addresses(), By: by, Dial: b.dialControl, Credentials: b.cluster.Credentials()})
+	c, err := client.New(client.Config{Addresses: b.cluster.Addresses(), By: by, Dial: b.dialControl, Credentials: b.cluster.Credentials()})
+	if err == nil {
+		b.onClose(func() error { c.Close(); return nil })
+	}
+	return c, err
 }
+
+// onClose registers a function for the end of the run. The last one registered runs first.
+func (b *harness) onClose(release func() error) { b.closers = append(b.closers, release) }
 
 // resolving makes a dialer follow servers to their current addresses.
 func (b *harness) resolving(d *net.Dialer) func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -117,7 +129,7 @@ func (b *harness) controlLinks() (*caller.Links, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.links = append(b.links, l)
+	b.onClose(l.Close)
 	return l, nil
 }
 
@@ -127,7 +139,7 @@ func (b *harness) dial() (*caller.Links, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.links = append(b.links, l)
+	b.onClose(l.Close)
 	return l, nil
 }
 
@@ -207,16 +219,10 @@ func (b *harness) close() error {
 	if b.cluster != nil {
 		b.cluster.Stop(2 * time.Second)
 	}
-	if b.admin != nil {
-		b.admin.Close()
+	for _, release := range slices.Backward(b.closers) {
+		errs = append(errs, release())
 	}
-	if b.idle != nil {
-		b.idle.Close()
-	}
-	for _, l := range b.links {
-		errs = append(errs, l.Close())
-	}
-	b.links = nil
+	b.closers = nil
 	return errors.Join(errs...)
 }
 

@@ -3,280 +3,118 @@ package run
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/weir-project/weir/api/client"
-	"github.com/weir-project/weir/jepsen/caller"
 	"github.com/weir-project/weir/jepsen/changelog"
+	"github.com/weir-project/weir/jepsen/checker"
+	"github.com/weir-project/weir/jepsen/evidence"
+	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 	"github.com/weir-project/weir/jepsen/nemesis"
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
-// kills holds the state of [Kills].
-type kills struct {
-	*harness
-	feeds    []*feed
-	board    *workload.Board
-	observer *observer
-	clients  []*workload.Client
-	churner  *workload.Client
-	plan     killPlan
-	// arrived is set if all dispatchers caught up after the faults.
-	arrived bool
-}
-
-// killPlan holds the run's parameters and minimum counts.
-type killPlan struct {
-	want               map[nemesis.Class]int
-	admissions, rows   float64
-	events             float64 // barriers of the busy log
-	pauseMin, pauseMax time.Duration
-	longest            time.Duration
-}
-
-func planOf(short bool) killPlan {
-	p := killPlan{
-		want:       map[nemesis.Class]int{nemesis.Leader: 17, nemesis.Follower: 16, nemesis.Owner: 17},
-		admissions: 200, rows: 1000, events: 20, pauseMin: 800 * time.Millisecond, pauseMax: 2400 * time.Millisecond, longest: 8 * time.Minute,
-	}
-	if short {
-		p.want = map[nemesis.Class]int{nemesis.Leader: 3, nemesis.Follower: 2, nemesis.Owner: 3}
-		p.admissions, p.rows, p.events, p.longest = 120, 600, 4, 3*time.Minute
-	}
-	return p
-}
-
 // Kills kills leaders, followers and owners under load. It checks that acknowledged requests are durable, owners never
 // overlap, and all changes are delivered.
-func Kills(ctx context.Context, o *Options) (err error) {
-	b, err := newHarness(ctx, o, "kills", nil)
-	if err != nil {
-		return err
+func Kills(ctx context.Context, o *Options) error { return compose(ctx, o, killsWorkload()) }
+
+func killsWorkload() *Workload {
+	return &Workload{
+		Name: "kills", Does: "30 clients race operators on three changefeeds while leaders, followers and agents are killed",
+		New: func(s *Stage) (Play, error) { return &kills{Stage: s}, nil }, scripted: true,
+		Checks: []Check{checkHistory, checkHashes, checkLedgers, checkHarness, checkAvailability, checkRest},
 	}
-	defer func() { err = errors.Join(err, b.close()) }()
-	k := &kills{harness: b, plan: planOf(o.Short), board: workload.NewBoard([]string{"n1", "n2", "n3"})}
-	k.feeds = []*feed{
-		{name: "busy", group: workload.Busy, tables: changelog.MainTables(), rate: 1250, every: 150_000},
-		{name: "small", group: workload.Small, tables: changelog.SmallTables("s", 40), rate: 60},
-		{name: "churn", group: workload.Churn, tables: changelog.SmallTables("r", 6), rate: 15},
-	}
-	if err := k.prepare(ctx); err != nil {
-		return err
-	}
-	found, elapsed, rows, err := k.underLoad(ctx)
-	if err != nil {
-		return err
-	}
-	o.printf("faults over; asking every request again, waiting for everything to run and arrive")
-	ops, err := k.settle(ctx)
-	if err != nil {
-		return err
-	}
-	k.counts(found, ops, elapsed, rows)
-	if err := k.check(ctx, ops); err != nil {
-		return err
-	}
-	k.remove()
-	return k.summary.finish(o)
 }
 
-// prepare makes logs, changefeeds, clients.
-func (k *kills) prepare(ctx context.Context) error {
-	groups := map[string]workload.Group{}
-	for i, f := range k.feeds {
-		log, err := changelog.Create(k.path(f.logFile()), f.tables, k.options.Seed+uint64(i))
-		if err != nil {
-			return err
-		}
-		f.log = log
-		if err := log.Touch(); err != nil {
-			return err
-		}
-		groups[f.name] = f.group
+type kills struct {
+	*Stage
+	feeds []*feed
+	load  []task
+	// seconds is the duration of the load, and rows is what it added to the busy log.
+	seconds, rows float64
+}
+
+// Prepare creates a busy changefeed, one of many small tables, and one whose tables are dropped and added.
+func (k *kills) Prepare(ctx context.Context) error {
+	churn := &feed{name: "churn", group: workload.Churn, tables: changelog.SmallTables("r", 6), rate: 15, seed: 2}
+	k.feeds = []*feed{
+		{name: "busy", group: workload.Busy, tables: changelog.MainTables(), rate: 1250, every: 150_000},
+		{name: "small", group: workload.Small, tables: changelog.SmallTables("s", 40), rate: 60, seed: 1},
+		churn,
+	}
+	for _, f := range k.feeds {
 		if err := k.create(ctx, f); err != nil {
 			return err
 		}
+		k.Group(f.name, f.group)
+		k.load = append(k.load, f.write)
 	}
-	var err error
-	if k.observer, err = newObserver(k.harness, k.board, groups); err != nil {
+	clients, err := k.newClients(clientMix{Roaming: 24, GoClients: 6, Batching: 4, Pinned: 2})
+	if err != nil {
 		return err
 	}
-	if err := k.makeClients(); err != nil {
+	own, _, err := k.pair(churn.name, -1, rand.New(rand.NewPCG(k.Seed, 77)))
+	if err != nil {
 		return err
 	}
-	return k.observer.awaitCaughtUp(ctx, k.feeds, 60*time.Second)
-}
-
-// makeClients creates unpinned clients, some using Weir's Go client, and clients pinned to each server.
-func (k *kills) makeClients() error {
-	const roaming, shipped, batching, pins = 24, 6, 4, 2
-	pinnedClients := pins * len(k.servers)
-	for i := range roaming + pinnedClients + 1 {
-		r := rand.New(rand.NewPCG(k.options.Seed, uint64(1000+i)))
-		name, pinned := fmt.Sprintf("roam%d", i+1), -1
-		switch {
-		case i == roaming+pinnedClients:
-			name = "churn"
-		case i >= roaming:
-			pinned = (i - roaming) % len(k.servers)
-			name = fmt.Sprintf("pin%d-%s", (i-roaming)/len(k.servers)+1, k.servers[pinned].ID)
-		}
-		mine, twin, err := k.pair(name, pinned, r)
-		if err != nil {
-			return err
-		}
-		c := &workload.Client{Name: name, Doer: mine, Twin: twin, Clock: mine.Clock, Rand: r}
-		if i >= roaming-batching && i < roaming {
-			c.Batch, c.NoCancel = 8, true
-		}
-		total := 15 * time.Second
-		if impatient := i%4 == 1 && i < roaming; impatient {
-			// Time out during elections, to produce unknown outcomes.
-			total = 400 * time.Millisecond
-			mine.Total = total
-		}
-		if i < shipped {
-			own, err := client.New(client.Config{Addresses: k.cluster.Addresses(), By: name})
-			if err != nil {
-				return fmt.Errorf("make client %s: %w", name, err)
-			}
-			c.Name, c.NoCancel = fmt.Sprintf("shipped%d", i+1), true
-			c.Doer = &caller.Shipped{Name: c.Name, Client: own, Recorder: k.recorder, Total: total}
-		}
-		if name == "churn" {
-			k.churner = c
-			continue
-		}
-		k.clients = append(k.clients, c)
+	churner := &workload.Churner{
+		Client: &workload.Client{Name: own.Name, Doer: own, Clock: own.Clock, Rand: own.Rand},
+		Board:  k.Board, Changefeed: churn.name, Pause: 300 * time.Millisecond, Away: 2 * time.Second,
 	}
-	return nil
-}
-
-// pair makes a caller and its twin, each with connections of its own.
-func (b *harness) pair(name string, pinned int, r *rand.Rand) (*caller.Caller, *caller.Caller, error) {
-	var both [2]*caller.Caller
-	for i := range both {
-		links, err := b.dial()
-		if err != nil {
-			return nil, nil, err
-		}
-		both[i] = &caller.Caller{
-			Name: name, Links: links, Pinned: pinned, Recorder: b.recorder, Try: 700 * time.Millisecond, Total: 15 * time.Second,
-			Rand: rand.New(rand.NewPCG(r.Uint64(), r.Uint64())),
-		}
-	}
-	both[1].Name, both[1].Pinned = name+"-twin", -1
-	return both[0], both[1], nil
-}
-
-// underLoad runs clients, log writers and kills until the minimum kill counts are met.
-func (k *kills) underLoad(ctx context.Context) (found []nemesis.Kill, elapsed time.Duration, rows int64, err error) {
-	work, stop := context.WithCancel(ctx)
-	defer stop()
-	var wait sync.WaitGroup
-	errs := make(chan error, 16)
-	background := func(f func(context.Context) error) {
-		wait.Go(func() {
-			if err := f(work); err != nil {
-				errs <- err
-				stop()
-			}
-		})
-	}
-	background(func(ctx context.Context) error { k.observer.run(ctx); return nil })
-	for _, f := range k.feeds {
-		background(func(ctx context.Context) error { return workload.Feed(ctx, f.log, f.rate) })
-	}
-	admissions := &workload.Admissions{Clients: k.clients, Board: k.board, Rate: 300, TwinShare: 20, Most: 45_000}
-	background(admissions.Run)
-	churner := &workload.Churner{Client: k.churner, Board: k.board, Changefeed: "churn", Pause: 300 * time.Millisecond, Away: 2 * time.Second}
-	for _, t := range k.feeds[2].tables {
+	for _, t := range churn.tables {
 		churner.Tables = append(churner.Tables, t.Name)
 	}
-	background(churner.Run)
-	background(func(ctx context.Context) error { k.progress(ctx); return nil })
+	k.load = append(k.load, churner.Run, (&workload.Admissions{Clients: clients, Board: k.Board, Rate: 300, TwinShare: 20, Most: 45_000}).Run)
+	return k.awaitCaughtUp(ctx, k.feeds...)
+}
 
-	begun, before := time.Now(), k.feeds[0].log.Rows()
-	bounded, cancel := context.WithTimeout(work, k.plan.longest)
-	defer cancel()
-	killer := k.killer()
-	found, err = killer.Run(bounded)
-	if err == nil {
-		select { // the last victims get some load too
-		case <-work.Done():
-		case <-time.After(3 * time.Second):
+// Load runs the clients and log writers.
+func (k *kills) Load(ctx context.Context) error {
+	busy := k.feeds[0].log
+	begun, before := time.Now(), busy.Rows()
+	return concurrently(ctx, append(k.load, func(ctx context.Context) error {
+		<-ctx.Done()
+		k.seconds, k.rows = time.Since(begun).Seconds(), float64(busy.Rows()-before)
+		return nil
+	})...)
+}
+
+func (k *kills) inject(ctx context.Context, c *fault.Conductor) error {
+	n := sized(k.options, 17, 3)
+	killer := &nemesis.Killer{
+		Want:     map[nemesis.Class]int{nemesis.Leader: n, nemesis.Follower: n - 1, nemesis.Owner: n},
+		PauseMin: 800 * time.Millisecond, PauseMax: 2400 * time.Millisecond, DownMax: 3 * time.Second,
+	}
+	records, _ := k.fill(ctx, c, killer.Quota(), sized(k.options, 8*time.Minute, 3*time.Minute))
+	_, err := saveNemesisLog(k.Stage, records, nemesis.KillOf)
+	return err
+}
+
+// Settle resends every request and waits for the cluster to converge.
+func (k *kills) Settle(ctx context.Context) error {
+	for _, f := range k.feeds {
+		if err := f.log.Touch(); err != nil {
+			return err
 		}
 	}
-	elapsed, rows = time.Since(begun), k.feeds[0].log.Rows()-before
-	stop()
-	wait.Wait()
-	close(errs)
-	return found, elapsed, rows, errors.Join(err, <-errs)
-}
-
-func (k *kills) killer() *nemesis.Killer {
-	return &nemesis.Killer{
-		Cluster: k.cluster, Recorder: k.recorder, Leader: k.observer.leader, Want: k.plan.want,
-		Rand:     rand.New(rand.NewPCG(k.options.Seed, 0xdead)),
-		PauseMin: k.plan.pauseMin, PauseMax: k.plan.pauseMax, DownMax: 3 * time.Second, LogFile: k.path("nemesis.jsonl"),
-		Tell: func(kill nemesis.Kill) {
-			k.options.printf("kill %d: %s %s, %d operations and %d sink calls in flight",
-				kill.N, kill.Class, kill.Victim, kill.Operations, kill.Calls)
-		},
+	ops, err := k.checkDurable(ctx)
+	if err != nil {
+		return err
 	}
-}
-
-// progress prints a status line every ten seconds.
-func (k *kills) progress(ctx context.Context) {
-	for start := time.Now(); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(10 * time.Second):
-		}
-		k.options.printf("%3.0f s: %d operations, %d in flight, %d rows in the busy log, %d hashes",
-			time.Since(start).Seconds(), k.recorder.Count(), len(k.recorder.InFlight()), k.feeds[0].log.Rows(), len(k.observer.samples()))
-	}
-}
-
-// counts records the run's counts and their minimums.
-func (k *kills) counts(found []nemesis.Kill, ops []*history.Operation, elapsed time.Duration, rows int64) {
-	s := k.summary
-	missed := k.countKills(found)
 	decided, admitted, open := admissions(ops)
-	s.count("admissions decided a second", float64(decided)/elapsed.Seconds(), k.plan.admissions)
-	s.count("of them admitted a second", float64(admitted)/elapsed.Seconds(), k.plan.admissions/20)
-	s.count("operations without a verdict, asked for afterwards", float64(open), 1)
-	s.count("rows a second in the busy log", float64(rows)/elapsed.Seconds(), k.plan.rows)
-	s.note("3 servers, 3 agents; %d clients (some pinned, some with the product's own client), 20 %% of requests sent twice", len(k.clients))
-	s.note("%d kill -9 in %.0f s, of which %d hit nothing and do not count", len(found), elapsed.Seconds(), missed)
-	s.note("servers that led: %v", slices.Sorted(maps.Keys(k.observer.leaders)))
-	s.outcomes(ops)
-}
-
-// countKills records the kills that hit work in flight, by class, and returns the number that missed.
-func (k *kills) countKills(found []nemesis.Kill) (missed int) {
-	hits := map[nemesis.Class]int{}
-	for _, kill := range found {
-		if kill.Hit {
-			hits[kill.Class]++
-		} else {
-			missed++
-		}
+	rate := sized(k.options, 200.0, 120)
+	k.summary.count("admission requests decided per second", float64(decided)/k.seconds, rate)
+	k.summary.count("operators admitted per second", float64(admitted)/k.seconds, rate/20)
+	k.summary.count("operations without a verdict, resent afterwards", float64(open), 1)
+	k.summary.count("rows per second in the busy log", k.rows/k.seconds, sized(k.options, 1000.0, 600))
+	if err := k.renew(ctx); err != nil {
+		return err
 	}
-	total, want := 0, 0
-	for _, class := range nemesis.Classes() {
-		total, want = total+hits[class], want+k.plan.want[class]
-		k.summary.count(fmt.Sprintf("kill -9 of a %s that hit something in flight", class), float64(hits[class]), float64(min(10, k.plan.want[class])))
-	}
-	k.summary.count("kills that hit something in flight", float64(total), float64(want))
-	return missed
+	return k.settled(ctx, k.feeds)
 }
 
 // admissions counts requests for admissions that were decided and admitted, and operations of any kind without a verdict.
@@ -298,4 +136,76 @@ func admissions(ops []*history.Operation) (decided, admitted, open int) {
 		}
 	}
 	return decided, admitted, open
+}
+
+// renew re-adds tables that have no dispatcher. Resending can apply a removal that was not applied during the run.
+func (k *kills) renew(ctx context.Context) error {
+	list, err := k.Observer.dispatchers(ctx)
+	if err != nil {
+		return err
+	}
+	there := map[string]bool{}
+	for _, d := range list {
+		if d.GetTrigger() {
+			continue
+		}
+		there[d.GetChangefeed()+"."+d.GetTable()] = true
+	}
+	for _, f := range k.feeds {
+		for _, t := range f.tables {
+			if there[f.name+"."+t.Name] {
+				continue
+			}
+			// The table may still exist without a dispatcher. If it does not, the rejection is harmless.
+			_ = k.dropTable(ctx, f.name, t.Name)
+			if err := k.addTable(ctx, f.name, t.Name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Collect has nothing to add.
+func (k *kills) Collect(context.Context) error { return nil }
+
+func (k *kills) verify(ctx context.Context, agents *evidence.Agents) error {
+	k.summary.note("leaders: %v", slices.Sorted(maps.Keys(k.Observer.leaders)))
+	var rest checker.Rest
+	err := jsonfile.Read(k.path(restFile), &rest)
+	for _, f := range k.feeds {
+		err = errors.Join(err, k.checkSink(ctx, f, agents, len(rest.Left) == 0))
+	}
+	return err
+}
+
+func (k *kills) checkSink(ctx context.Context, f *feed, agents *evidence.Agents, converged bool) error {
+	sink, err := evidence.OpenSink(k.path(f.sinkFile()))
+	if err != nil {
+		return err
+	}
+	k.onClose(sink.Close)
+	entries, err := sink.Entries(ctx)
+	if err != nil {
+		return err
+	}
+	k.summary.add(checker.SinkOrder(f.name, entries))
+	if !converged { // already a violation, which explains any missing rows
+		return nil
+	}
+	var gaps map[string][]changelog.Gap
+	if f.group == workload.Churn {
+		gaps = checker.Gaps(entries, agents)
+	}
+	want, err := changelog.ReplayWithout(k.path(f.logFile()), gaps)
+	if err != nil {
+		return err
+	}
+	if f.every > 0 {
+		barriers := checker.Events(f.name, entries, agents.Steps, f.every, changelog.Start, f.log.Position())
+		k.summary.add(barriers)
+		k.summary.count("barriers written in the busy changefeed", float64(barriers.Figures["events written"]), sized(k.options, 20.0, 4))
+	}
+	k.summary.add(checker.Delivery(f.name, entries, want))
+	return compareRows(ctx, k.summary, f.name, sink, want)
 }

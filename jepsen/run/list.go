@@ -1,6 +1,8 @@
 package run
 
 import (
+	"strings"
+
 	"github.com/weir-project/weir/jepsen/fault"
 )
 
@@ -10,11 +12,15 @@ func List(o *Options) {
 	for _, w := range Workloads() {
 		o.printf("  %-18s %s", w.Name, w.Does)
 	}
+	o.printf("workloads with their own fault schedule")
+	for _, w := range scriptedWorkloads() {
+		o.printf("  %-18s %s", w.Name, w.Does)
+	}
 	here := fault.Here()
 	var missing []*fault.Kind
 	o.printf("cases")
 	for _, c := range Cases() {
-		o.printf("  %-29s %s", c.Name, c.Story)
+		o.printf("  %-29s %s (%s)", c.Name, c.Story, strings.Join(c.Reports, ", "))
 	}
 	o.printf("faults")
 	for _, k := range fault.Catalogue() {
@@ -23,6 +29,7 @@ func List(o *Options) {
 			continue
 		}
 		o.printf("  %-18s %-8s %s", k.Name, k.Family, k.Does)
+		o.printf("  %-27s (%s)", "", k.How)
 	}
 	o.printf("faults that cannot be made here")
 	for _, k := range missing {

@@ -2,10 +2,9 @@ package run
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"github.com/weir-project/weir/jepsen/caller"
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
@@ -244,14 +244,5 @@ func (o *observer) last(ctx context.Context) error {
 
 // save writes the observations to the run directory.
 func (o *observer) save() error {
-	for name, list := range map[string]any{"operators.json": o.listed(), "hashes.json": o.samples()} {
-		raw, err := json.Marshal(list)
-		if err == nil {
-			err = os.WriteFile(o.bench.path(name), raw, 0o600)
-		}
-		if err != nil {
-			return fmt.Errorf("write %s: %w", name, err)
-		}
-	}
-	return nil
+	return errors.Join(jsonfile.Write(o.bench.path("operators.json"), o.listed()), jsonfile.Write(o.bench.path("hashes.json"), o.samples()))
 }

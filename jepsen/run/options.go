@@ -34,6 +34,8 @@ type Options struct {
 	Aged bool
 	// needs lists the rare states that a case must reach.
 	needs []string
+	// rerun overrides the command line that repeats the run.
+	rerun string
 	// Binary is the program under test; empty: it is built.
 	Binary string
 	// Dir is the parent of the run directories.

@@ -2,37 +2,44 @@ package run
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/weir-project/weir/jepsen/database"
+	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/link"
 	"github.com/weir-project/weir/jepsen/nemesis"
 )
 
-// postgres holds the state of [Postgres].
-type postgres struct {
-	*harness
-	plan postgresPlan
-	// upstream and downstream are the source and sink. Agents connect through relays that can be partitioned, and the
-	// harness connects directly.
-	upstream, downstream *side
-	lag                  *lag
+// Postgres replicates pgbench between two PostgreSQL servers under kills, pauses, partitions, moves and splits. It checks
+// that the tables end up equal and that no stale owner wrote.
+func Postgres(ctx context.Context, o *Options) error { return compose(ctx, o, postgresWorkload()) }
+
+func postgresWorkload() *Workload {
+	return &Workload{
+		Name: "pg-e2e", Does: "pgbench and DDL are replicated between PostgreSQL servers through kills, pauses and partitions",
+		New: func(s *Stage) (Play, error) {
+			plan := postgresPlanOf(s.options.Short)
+			moves := &shuffler{Stage: s, rand: rand.New(rand.NewPCG(s.Seed, 1)), accounts: 100_000 * plan.branches}
+			return &postgres{Stage: s, plan: plan, shuffler: moves}, nil
+		},
+		Checks: []Check{checkHashes, checkAvailability}, scripted: true,
+	}
 }
 
-// side is a database with the link by which the agents reach it.
-type side struct {
-	server *database.Server
-	at     database.Database
-	db     *sql.DB
-	link   *link.Link
+const benchFeed = "bench"
+
+type postgres struct {
+	*Stage
+	plan                 postgresPlan
+	upstream, downstream side
+	shuffler             *shuffler
+	lag                  lag
 }
 
 // postgresPlan holds the run's parameters and minimum counts.
@@ -60,87 +67,33 @@ func postgresPlanOf(short bool) postgresPlan {
 	}
 }
 
-const benchFeed = "bench"
-
-// Postgres replicates pgbench between two PostgreSQL servers under kills, pauses, partitions, moves and splits. It checks
-// that the tables end up equal and that no stale owner wrote.
-func Postgres(ctx context.Context, o *Options) (err error) {
-	b, err := newHarness(ctx, o, "pg-e2e", nil)
-	if err != nil {
-		return err
-	}
-	p := &postgres{harness: b, plan: postgresPlanOf(o.Short)}
-	defer func() { err = errors.Join(err, b.close(), p.close()) }()
-	if err := p.prepare(ctx); err != nil {
-		return err
-	}
-	found, err := p.underLoad(ctx)
-	if err != nil {
-		return err
-	}
-	o.printf("load and faults are over; waiting for everything to run and arrive")
-	if err := p.settle(ctx, found); err != nil {
-		return err
-	}
-	if err := p.check(ctx); err != nil {
-		return err
-	}
-	b.remove()
-	return b.summary.finish(o)
+// side is a database that the agents reach at uri, through a link that can be partitioned.
+type side struct {
+	testDatabase
+	link *link.Link
+	uri  string
 }
 
-func startSide(ctx context.Context, kind database.Kind) (*side, error) {
-	server, err := database.Start(ctx, kind)
-	if err != nil {
-		return nil, err
+func (p *postgres) startSide(ctx context.Context, kind database.Kind) (s side, err error) {
+	if s.testDatabase, err = p.startDatabase(ctx, kind); err != nil {
+		return s, err
 	}
-	s := &side{server: server}
-	if s.at, err = server.Create(ctx, "bench"); err == nil {
-		s.db, err = s.at.Open()
+	if s.link, err = link.New(s.at.Address()); err != nil {
+		return s, err
 	}
-	if err == nil {
-		s.link, err = link.New(s.at.Address())
-	}
-	if err != nil {
-		return nil, errors.Join(err, s.close())
-	}
+	p.onClose(s.link.Close)
+	relayed := s.at
+	relayed.Port = s.link.Port()
+	s.uri = relayed.URL()
 	return s, nil
 }
 
-// uri names the database for the agents.
-func (s *side) uri() string {
-	seen := s.at
-	seen.Port = s.link.Port()
-	return seen.URL()
-}
-
-func (s *side) close() error {
-	var err error
-	if s.db != nil {
-		err = s.db.Close()
-	}
-	if s.link != nil {
-		err = errors.Join(err, s.link.Close())
-	}
-	return errors.Join(err, s.server.Stop())
-}
-
-func (p *postgres) close() error {
-	var err error
-	for _, s := range []*side{p.upstream, p.downstream} {
-		if s != nil {
-			err = errors.Join(err, s.close())
-		}
-	}
-	return err
-}
-
-// prepare starts both databases, initializes pgbench and creates the changefeed.
-func (p *postgres) prepare(ctx context.Context) (err error) {
-	if p.upstream, err = startSide(ctx, database.Logical); err != nil {
+// Prepare starts both databases, initializes pgbench and creates the changefeed.
+func (p *postgres) Prepare(ctx context.Context) (err error) {
+	if p.upstream, err = p.startSide(ctx, database.Logical); err != nil {
 		return err
 	}
-	if p.downstream, err = startSide(ctx, database.PostgreSQL); err != nil {
+	if p.downstream, err = p.startSide(ctx, database.PostgreSQL); err != nil {
 		return err
 	}
 	if err := p.pgbench(ctx, "-i", "-q", "-s", strconv.Itoa(p.plan.branches)); err != nil {
@@ -150,28 +103,17 @@ func (p *postgres) prepare(ctx context.Context) (err error) {
 	if _, err := p.upstream.db.ExecContext(ctx, "ALTER TABLE pgbench_history ADD COLUMN id bigserial PRIMARY KEY"); err != nil {
 		return fmt.Errorf("give the history a key: %w", err)
 	}
-	if _, err := p.weir(ctx, "source", "install", p.upstream.uri()); err != nil {
+	if err := p.weir(ctx, "source", "install", p.upstream.uri); err != nil {
 		return err
 	}
-	said, err := p.weir(ctx, "changefeed", "create", benchFeed, "--source", p.upstream.uri(), "--sink", p.downstream.uri()+"&ledger=true",
-		"--table", "pgbench_accounts,split=4", "--table", "pgbench_branches", "--table", "pgbench_tellers", "--table", "pgbench_history", "--timeout", "60s")
-	p.options.printf("%s", said)
-	return err
+	return p.weir(ctx, "changefeed", "create", benchFeed, "--source", p.upstream.uri, "--sink", withLedger(p.downstream.uri),
+		"--table", "pgbench_accounts,split=4", "--table", "pgbench_branches", "--table", "pgbench_tellers", "--table", "pgbench_history")
 }
 
-// weir runs the program under test as a user does.
-func (p *postgres) weir(ctx context.Context, args ...string) (string, error) {
-	binary := p.options.Binary
-	if binary == "" {
-		binary = p.path("weir")
-	}
-	args = append(args, "--servers", strings.Join(p.cluster.Addresses(), ","))
-	out, err := exec.CommandContext(ctx, binary, args...).CombinedOutput()
-	said := strings.TrimSpace(string(out))
-	if err != nil {
-		return said, fmt.Errorf("weir %s: %w: %s", strings.Join(args, " "), err, said)
-	}
-	return said, nil
+// weir runs a CLI command against the cluster.
+func (p *postgres) weir(ctx context.Context, args ...string) error {
+	_, err := p.cluster.Offline(ctx, append(args, "--servers", strings.Join(p.cluster.Addresses(), ","), "--timeout", "60s")...)
+	return err
 }
 
 // pgbench runs PostgreSQL's own load on the upstream.
@@ -189,88 +131,42 @@ func (p *postgres) pgbench(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// underLoad runs pgbench, the shuffling of dispatchers, schema changes and the faults until the plan is fulfilled.
-func (p *postgres) underLoad(ctx context.Context) ([]nemesis.Fault, error) {
-	work, stop := context.WithTimeout(ctx, p.plan.most)
-	defer stop()
-	var wait sync.WaitGroup
-	errs := make(chan error, 8)
-	background := func(f func(context.Context) error) {
-		wait.Go(func() {
-			if err := f(work); err != nil {
-				errs <- err
-				stop()
-			}
-		})
-	}
-	p.lag = &lag{}
-	seconds := strconv.Itoa(int(p.plan.most.Seconds()))
-	background(func(ctx context.Context) error {
-		return p.pgbench(ctx, "-n", "-c", "8", "-j", "2", "-R", "300", "-T", seconds, "--random-seed", strconv.FormatUint(p.options.Seed, 10))
-	})
-	background(func(ctx context.Context) error { p.watch(ctx); return nil })
-	shuffler := &shuffler{harness: p.harness, rand: rand.New(rand.NewPCG(p.options.Seed, 1)), accounts: 100_000 * p.plan.branches}
-	background(func(ctx context.Context) error {
+// Load runs pgbench, schema changes, moves, splits and merges.
+func (p *postgres) Load(ctx context.Context) error {
+	return concurrently(ctx, p.changeSchemas, every(250*time.Millisecond, p.sampleLag), func(ctx context.Context) error {
+		seconds := strconv.Itoa(int(p.plan.most.Seconds()))
+		return p.pgbench(ctx, "-n", "-c", "8", "-j", "2", "-R", "300", "-T", seconds, "--random-seed", strconv.FormatUint(p.Seed, 10))
+	}, func(ctx context.Context) error {
 		// A move restarts the initial copy, so frequent moves would keep it from finishing.
 		for end := time.Now().Add(p.plan.load); !p.lag.hasCopied() && time.Now().Before(end) && ctx.Err() == nil; {
-			time.Sleep(100 * time.Millisecond)
+			pause(ctx, 100*time.Millisecond)
 		}
-		shuffler.run(ctx)
-		return nil
+		return every(600*time.Millisecond, p.shuffler.once)(ctx)
 	})
-	background(p.changeSchemas)
-	begun := time.Now()
-	had := map[nemesis.Class]int{}
-	breaker := &nemesis.Breaker{
-		Cluster: p.cluster, Leader: p.leader, Rand: rand.New(rand.NewPCG(p.options.Seed, 2)), Want: p.plan.faults,
-		Links: map[nemesis.Class]*link.Link{nemesis.SourceCut: p.upstream.link, nemesis.SinkCut: p.downstream.link},
-		Tell: func(f nemesis.Fault) {
-			p.options.printf("%v", f)
-			had[f.Class]++
-			if time.Since(begun) > p.plan.load && p.fulfilled(ctx, had, shuffler) {
-				stop()
-			}
-		},
-	}
-	found, err := breaker.Run(work)
-	wait.Wait()
-	close(errs)
-	moves, reshaped := shuffler.counts()
-	p.summary.note("load and faults for %.0f s", time.Since(begun).Seconds())
-	p.summary.count("moves admitted", float64(moves), float64(p.plan.moves))
-	p.summary.count("splits and merges admitted", float64(reshaped), float64(p.plan.splits))
-	return found, errors.Join(err, <-errs)
 }
 
-// fulfilled reports whether all minimum counts are met.
-func (p *postgres) fulfilled(ctx context.Context, had map[nemesis.Class]int, s *shuffler) bool {
-	for class, want := range p.plan.faults {
-		if had[class] < want {
-			return false
-		}
+func (p *postgres) inject(ctx context.Context, c *fault.Conductor) error {
+	links := map[nemesis.Class]*link.Link{nemesis.SourceCut: p.upstream.link, nemesis.SinkCut: p.downstream.link}
+	q, begun := (&nemesis.Breaker{Want: p.plan.faults, Links: links}).Quota(), time.Now()
+	q.More = func(ctx context.Context) bool {
+		counts, err := p.counts(ctx)
+		return err != nil || time.Since(begun) < p.plan.load || slices.ContainsFunc(counts, func(c Count) bool { return c.Have < c.Floor })
 	}
-	moves, reshaped := s.counts()
-	commits, err := p.commits(ctx)
-	return err == nil && commits >= p.plan.commits && moves >= p.plan.moves && reshaped >= p.plan.splits
+	p.fill(ctx, c, q, p.plan.most)
+	return nil
 }
 
-// commits is how many transactions of pgbench the upstream has.
-func (p *postgres) commits(ctx context.Context) (n int64, err error) {
-	if err := p.upstream.db.QueryRowContext(ctx, "SELECT count(*) FROM pgbench_history").Scan(&n); err != nil {
-		return 0, fmt.Errorf("count pgbench's transactions: %w", err)
+// counts measures the load so far.
+func (p *postgres) counts(ctx context.Context) ([]Count, error) {
+	var commits float64
+	if err := p.upstream.db.QueryRowContext(ctx, "SELECT count(*) FROM pgbench_history").Scan(&commits); err != nil {
+		return nil, fmt.Errorf("count pgbench's transactions: %w", err)
 	}
-	return n, nil
-}
-
-// leader returns the current leader, or "".
-func (p *postgres) leader(ctx context.Context) string {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	status, err := p.admin.Status(ctx, false, nil)
-	if err != nil {
-		return ""
-	}
-	return status.GetLeader()
+	return []Count{
+		{"moves admitted", float64(p.shuffler.moves.Load()), float64(p.plan.moves)},
+		{"splits and merges admitted", float64(p.shuffler.reshaped.Load()), float64(p.plan.splits)},
+		{"transactions of pgbench", commits, float64(p.plan.commits)},
+	}, nil
 }
 
 // changeSchemas periodically executes DDL on the source.

@@ -15,8 +15,8 @@ import (
 
 // progress prints the status of a composed run.
 type progress struct {
-	of   *composed
-	ends time.Time
+	of    *composed
+	begun time.Time
 
 	mu     sync.Mutex
 	active []fault.Record
@@ -24,17 +24,7 @@ type progress struct {
 	hit    int
 }
 
-func newProgress(c *composed, ends time.Time) *progress { return &progress{of: c, ends: ends} }
-
-// run prints a line every ten seconds.
-func (p *progress) run(ctx context.Context) {
-	for ctx.Err() == nil {
-		pause(ctx, 10*time.Second)
-		if ctx.Err() == nil {
-			p.of.options.printf("%s", p.line(ctx))
-		}
-	}
-}
+func (p *progress) print(ctx context.Context) { p.of.options.printf("%s", p.line(ctx)) }
 
 // line formats the current status.
 func (p *progress) line(ctx context.Context) string {
@@ -53,8 +43,9 @@ func (p *progress) line(ctx context.Context) string {
 		}
 		active = strings.Join(list, "; ")
 	}
-	return fmt.Sprintf("%4.0f s left | ok %d, rejected %d, not proposed %d, unknown %d | faults %d, %d hit, active: %s | leader %s | violations %d",
-		max(0, time.Until(p.ends).Seconds()), outcomes[history.OK], outcomes[history.Rejected], outcomes[history.NotProposed],
+	return fmt.Sprintf(
+		"%4.0f s | ok %d, rejected %d, not proposed %d, unknown %d | faults %d, %d hit, active: %s | leader %s | violations %d",
+		time.Since(p.begun).Seconds(), outcomes[history.OK], outcomes[history.Rejected], outcomes[history.NotProposed],
 		outcomes[history.Unknown], p.over, p.hit, active, leader, p.of.summary.violations()+checker.Hashes(p.of.Observer.samples()).Count)
 }
 

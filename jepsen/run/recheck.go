@@ -5,6 +5,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
 // Again reruns the checkers on the directory of a composed run.
@@ -15,7 +17,7 @@ func Again(ctx context.Context, o *Options, folder string) error {
 	}
 	setting, err := ReadSetting(folder)
 	if errors.Is(err, os.ErrNotExist) {
-		return errors.New("there is no run.json in " + folder + ": only directories kept by `jepsen run` can be checked")
+		return errors.New("there is no run.json in " + folder + ": only the directories of workloads can be checked")
 	}
 	if err != nil {
 		return err
@@ -25,13 +27,19 @@ func Again(ctx context.Context, o *Options, folder string) error {
 		return err
 	}
 	var before Summary
-	if err := readJSON(filepath.Join(folder, "summary.json"), &before); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := jsonfile.Read(filepath.Join(folder, "summary.json"), &before); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	// Keep the findings that required the live cluster.
-	s := &Summary{
-		Run: "run", Seed: setting.Seed, Folder: folder, Rerun: setting.Rerun, Notes: before.Notes, Violations: before.Violations, Late: before.Late,
+	s := &Summary{}
+	if w.scripted {
+		if err := jsonfile.Read(filepath.Join(folder, liveFile), s); err != nil {
+			return err
+		}
+	} else {
+		s.Notes, s.Violations, s.Late = before.Notes, before.Violations, before.Late
 	}
+	s.Run, s.Seed, s.Folder, s.Rerun = w.runName(), setting.Seed, folder, setting.Rerun
 	if err := runChecks(ctx, w, s); err != nil {
 		return err
 	}

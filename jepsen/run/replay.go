@@ -68,22 +68,9 @@ func Replay(ctx context.Context, o *Options) (err error) {
 const replayFeed = "replayed"
 
 func (r *replay) prepare(ctx context.Context) error {
-	tables := changelog.SmallTables("p", 24)
-	log, err := changelog.Create(r.path(replayFeed+".wal2json"), tables, r.options.Seed)
+	err := r.create(ctx, &feed{name: replayFeed, tables: changelog.SmallTables("p", 24)})
 	if err != nil {
 		return err
-	}
-	if err := errors.Join(log.Touch(), log.Close()); err != nil {
-		return err
-	}
-	var specs []*weirv1.TableSpec
-	for _, t := range tables {
-		specs = append(specs, &weirv1.TableSpec{Schema: "public", Name: t.Name})
-	}
-	if _, err := r.admin.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
-		Name: replayFeed, Source: r.sourceURI(replayFeed + ".wal2json"), Sink: r.sinkURI(replayFeed + ".db"), SinkFenced: true, Tables: specs,
-	}); err != nil {
-		return fmt.Errorf("create changefeed: %w", err)
 	}
 	if r.observer, err = newObserver(r.harness, r.board, map[string]workload.Group{replayFeed: workload.Small}); err != nil {
 		return err
@@ -286,14 +273,7 @@ func (r *replay) again(ctx context.Context) {
 }
 
 func (r *replay) finish(ctx context.Context, plan replayPlan) error {
-	ops, err := r.recorder.Close()
-	if err != nil {
-		return err
-	}
-	if err := r.awaitServing(ctx, 30*time.Second); err != nil {
-		r.summary.violate("after the last restart: %v", err)
-	}
-	again, err := resendAll(ctx, r.harness, ops)
+	ops, err := r.checkDurable(ctx)
 	if err != nil {
 		return err
 	}
@@ -309,7 +289,7 @@ func (r *replay) finish(ctx context.Context, plan replayPlan) error {
 	}
 	hashes := checker.Hashes(r.observer.samples())
 	s := r.summary
-	s.add(hashes, checker.Replays(ops, again), checker.RealTime(ops), checker.UniqueEffects(ops), checker.OneOperator(ops, r.observer.listed()))
+	s.add(hashes, checker.RealTime(ops), checker.UniqueEffects(ops), checker.OneOperator(ops, r.observer.listed()))
 	s.note("3 servers that snapshot after 200 entries and keep 100; %d restarts after kill -9, %d of them with a snapshot", r.restarts, r.snapshots)
 	s.count("commands", float64(decided(ops)), float64(plan.commands))
 	s.count("restarts from snapshot and log", float64(r.snapshots), float64(plan.restarts))

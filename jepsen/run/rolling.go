@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
@@ -143,7 +144,7 @@ func (w *rolling) Settle(ctx context.Context) error {
 
 // Collect saves the restart records.
 func (w *rolling) Collect(ctx context.Context) error {
-	return errors.Join(w.flow.Collect(ctx), writeLines(w.path(rollsFile), w.rolls))
+	return errors.Join(w.flow.Collect(ctx), jsonfile.WriteLines(w.path(rollsFile), w.rolls))
 }
 
 func checkRolling(_ context.Context, folder string, s *Summary) error {
@@ -151,7 +152,7 @@ func checkRolling(_ context.Context, folder string, s *Summary) error {
 	if err != nil {
 		return err
 	}
-	rolls, err := readLines[roll](filepath.Join(folder, rollsFile))
+	rolls, err := jsonfile.ReadLines[roll](filepath.Join(folder, rollsFile))
 	if err != nil {
 		return err
 	}
@@ -177,7 +178,7 @@ func checkRolling(_ context.Context, folder string, s *Summary) error {
 
 // faultIntervals returns the interval of each fault of a run.
 func faultIntervals(folder string) (list []checker.Trouble, err error) {
-	records, err := readLines[fault.Record](filepath.Join(folder, "faults.jsonl"))
+	records, err := jsonfile.ReadLines[fault.Record](filepath.Join(folder, "faults.jsonl"))
 	if errors.Is(err, os.ErrNotExist) { // a run without faults
 		return nil, nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
 // checkHarness detects harness bugs that would let every run pass: faults that have no effect or heal at once, clients that
@@ -40,7 +41,7 @@ func checkHarness(_ context.Context, folder string, s *Summary) error {
 	if len(setting.Faults) == 0 {
 		return nil
 	}
-	records, err := readLines[fault.Record](filepath.Join(folder, "faults.jsonl"))
+	records, err := jsonfile.ReadLines[fault.Record](filepath.Join(folder, "faults.jsonl"))
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
 // fakeRun is the evidence of a small run: requests through three servers, a partition that expires n1's lease so that n2
@@ -98,14 +99,14 @@ func (e *fakeRun) verdict(t *testing.T) (string, error) {
 	whole("run.json", e.setting)
 	whole("operators.json", e.operators)
 	whole("hashes.json", e.hashes)
-	require.NoError(t, writeLines(filepath.Join(folder, "history.jsonl"), e.ops))
-	require.NoError(t, writeLines(filepath.Join(folder, "faults.jsonl"), e.faults))
-	require.NoError(t, writeLines(filepath.Join(folder, "states.jsonl"), []state{{At: second(1), Leader: "s1"}}))
-	require.NoError(t, writeLines(filepath.Join(folder, "owners.jsonl"), []Tenancy{
+	require.NoError(t, jsonfile.WriteLines(filepath.Join(folder, "history.jsonl"), e.ops))
+	require.NoError(t, jsonfile.WriteLines(filepath.Join(folder, "faults.jsonl"), e.faults))
+	require.NoError(t, jsonfile.WriteLines(filepath.Join(folder, "states.jsonl"), []state{{At: second(1), Leader: "s1"}}))
+	require.NoError(t, jsonfile.WriteLines(filepath.Join(folder, "owners.jsonl"), []Tenancy{
 		{Dispatcher: 1, Node: "n1", Epoch: 1<<36 | 1, Began: second(1), Ended: second(11.5), Reason: "NODE_EXPIRED"},
 	}))
 	for node, lines := range e.ledgers {
-		require.NoError(t, writeLines(filepath.Join(folder, node+".ledger.jsonl"), lines))
+		require.NoError(t, jsonfile.WriteLines(filepath.Join(folder, node+".ledger.jsonl"), lines))
 	}
 	var out bytes.Buffer
 	s := &Summary{Run: "run", Folder: folder}

@@ -14,46 +14,26 @@ import (
 
 // shuffler moves random dispatchers, and splits and merges those of pgbench_accounts.
 type shuffler struct {
-	*harness
+	*Stage
 	rand     *rand.Rand
 	accounts int
 	// moves counts admitted moves, and reshaped counts admitted splits and merges.
 	moves, reshaped atomic.Int64
 }
 
-func (s *shuffler) counts() (moves, reshaped int) { return int(s.moves.Load()), int(s.reshaped.Load()) }
-
-func (s *shuffler) run(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(time.Duration(200+s.rand.IntN(800)) * time.Millisecond):
-		}
-		s.once(ctx)
-	}
-}
-
 // once submits one operator. Rejections are expected.
 func (s *shuffler) once(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	var all, accounts []*weirv1.Dispatcher
-	for d, err := range s.admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{PageSize: 500}) {
-		if err != nil {
-			return
-		}
-		all = append(all, d)
-		if d.GetTable() == "pgbench_accounts" {
-			accounts = append(accounts, d)
-		}
-	}
-	if len(all) == 0 || len(accounts) == 0 {
+	all, err := s.Observer.dispatchers(ctx)
+	accounts := slices.DeleteFunc(slices.Clone(all), func(d *weirv1.Dispatcher) bool { return d.GetTable() != "pgbench_accounts" })
+	if err != nil || len(accounts) == 0 {
 		return
 	}
 	d := all[s.rand.IntN(len(all))]
 	spec := &weirv1.OperatorSpec{
-		Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: d.GetId(), FromAny: true, To: s.cluster.Agents[s.rand.IntN(len(s.cluster.Agents))].Name,
+		Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: d.GetId(), FromAny: true,
+		To: s.cluster.Agents[s.rand.IntN(len(s.cluster.Agents))].Name,
 	}
 	counted := &s.moves
 	if s.rand.IntN(3) == 0 {

@@ -1,11 +1,13 @@
 package run
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/url"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/hosts"
 	"github.com/weir-project/weir/jepsen/link"
 	"github.com/weir-project/weir/jepsen/workload"
@@ -20,21 +22,23 @@ type Stage struct {
 	Observer *observer
 	// Board is the clients' shared view of the cluster.
 	Board *workload.Board
-	// Lease and Heartbeat are those of the agents.
+	// Lease and Heartbeat are those of the agents. Heartbeat is known only for the profile "fast".
 	Lease, Heartbeat time.Duration
 
-	net    *hosts.Net // nil: the processes share the harness's network
-	relays []*link.Link
+	net *hosts.Net // nil: the processes share the harness's network
 }
 
 // newStage wraps a harness and creates its observer.
-func newStage(b *harness, net *hosts.Net) (*Stage, error) {
-	var nodes []string
-	for _, a := range b.cluster.Agents {
-		nodes = append(nodes, a.Name)
+func newStage(ctx context.Context, b *harness, net *hosts.Net) (*Stage, error) {
+	node, err := b.admin.Node(ctx, b.cluster.Agents[0].Name, nil)
+	if err != nil {
+		return nil, fmt.Errorf("read the lease duration: %w", err)
 	}
-	s := &Stage{harness: b, Seed: b.options.Seed, Board: workload.NewBoard(nodes), Lease: fenceLease, Heartbeat: fenceHeartbeat, net: net}
-	var err error
+	s := &Stage{harness: b, Seed: b.options.Seed, Lease: time.Duration(node.GetLeaseMs()) * time.Millisecond, net: net}
+	if b.config.Profile == "fast" {
+		s.Heartbeat = 250 * time.Millisecond
+	}
+	s.Board = workload.NewBoard(s.agents())
 	s.Observer, err = newObserver(b, s.Board, map[string]workload.Group{})
 	return s, err
 }
@@ -56,16 +60,21 @@ func (s *Stage) Reach(raw string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("let agents reach %s: %w", u.Redacted(), err)
 	}
-	s.relays = append(s.relays, relay)
+	s.onClose(relay.Close)
 	u.Host = relay.Address()
 	return u.String(), nil
 }
 
-// closeRelays closes the relays opened by Reach.
-func (s *Stage) closeRelays() error {
-	var errs []error
-	for _, r := range s.relays {
-		errs = append(errs, r.Close())
-	}
-	return errors.Join(errs...)
+// awaitLeader returns the current leader.
+func (s *Stage) awaitLeader(ctx context.Context) (leader *cluster.Process, err error) {
+	err = eventually(ctx, time.Minute, func() error {
+		name := s.Observer.leader(ctx)
+		for _, leader = range s.cluster.Servers {
+			if leader.Name == name {
+				return nil
+			}
+		}
+		return errors.New("there is no leader")
+	})
+	return leader, err
 }

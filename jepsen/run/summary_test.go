@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -98,4 +99,17 @@ func TestOnlyWhatTookTooLongIsDoubtful(t *testing.T) {
 	require.Equal(t, 2, late.Broken(), "until it has been played again it counts")
 	late.violate("a server panicked")
 	require.False(t, late.Doubtful())
+}
+
+func TestAViolationInAnEarlierPhaseIsNotRetried(t *testing.T) {
+	runs := 0
+	err := Share(t.Context(), &Options{Out: io.Discard}, func(_ context.Context, o *Options) error {
+		runs++
+		normal, control := &Summary{Folder: t.TempDir()}, &Summary{Folder: t.TempDir()}
+		normal.violate("two owners")
+		control.count("stale writes", 0, 1)
+		return errors.Join(normal.finish(o), control.finish(o))
+	})
+	require.ErrorIs(t, err, ErrFailed)
+	require.Equal(t, 1, runs)
 }

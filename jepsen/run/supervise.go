@@ -22,7 +22,7 @@ func (c *composed) supervise(ctx context.Context, conductor *fault.Conductor) {
 			if last.Gone == 0 || last.Signalled != 0 || last.Status == cluster.StatusRemoved {
 				continue
 			}
-			if excused(last.Status, func(mine bool) bool { return conductor.Explains(p.Name, mine) }) {
+			if c.workload.excuses(last.Status, func(mine bool) bool { return conductor.Explains(p.Name, mine) }) {
 				p.Excuse()
 			}
 			if err := p.Start(); err == nil { // on failure the next iteration retries
@@ -32,9 +32,12 @@ func (c *composed) supervise(ctx context.Context, conductor *fault.Conductor) {
 	}
 }
 
-// excused reports whether an exit is expected. A fail-stop exit is expected during any fault, another exit code only if a
+// excuses reports whether an exit is expected. A fail-stop exit is expected during any fault, another exit code only if a
 // fault targeted the process, and a panic never.
-func excused(status string, broken func(mine bool) bool) bool {
+func (w *Workload) excuses(status string, broken func(mine bool) bool) bool {
+	if w.scripted {
+		return w.failStop && cluster.FailStop(status)
+	}
 	const panicked = 2
 	code, err := strconv.Atoi(strings.TrimPrefix(status, "exit status "))
 	return err == nil && code != panicked && broken(!cluster.FailStop(status))

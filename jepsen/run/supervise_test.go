@@ -1,6 +1,7 @@
 package run
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -10,10 +11,21 @@ func TestWhoEndsByItselfNeedsAnExcuse(t *testing.T) {
 	nothing := func(bool) bool { return false }
 	elsewhere := func(mine bool) bool { return !mine }
 	here := func(bool) bool { return true }
+	excused := ownership().excuses
 	require.False(t, excused("exit status 73", nothing))
 	require.True(t, excused("exit status 73", elsewhere))
 	require.False(t, excused("exit status 1", elsewhere))
 	require.True(t, excused("exit status 1", here))
 	require.False(t, excused("exit status 2", here), "a panic")
 	require.False(t, excused("signal: segmentation fault (core dumped)", here))
+}
+
+func TestScriptedWorkloadsNeverExcuseACrash(t *testing.T) {
+	duringFault := func(bool) bool { return true }
+	for _, w := range append(scriptedWorkloads(), fenceWorkload(true)) {
+		for _, status := range []string{"exit status 0", "exit status 1", "exit status 2", "signal: segmentation fault"} {
+			require.False(t, w.excuses(status, duringFault), "%s: %s", w.Name, status)
+		}
+		require.Equal(t, strings.HasPrefix(w.Name, "fence-faults"), w.excuses("exit status 73", duringFault), w.Name)
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/weir-project/weir/jepsen/checker"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
 // SummaryFile is the name of the [Summary] in a run directory.
@@ -47,21 +48,23 @@ func (s *Summary) Doubtful() bool {
 
 // Share executes a short CI run and retries it once if it is inconclusive.
 func Share(ctx context.Context, o *Options, play func(context.Context, *Options) error) error {
-	first, folder := *o, ""
+	first := *o
+	var folders []string // one per phase
 	first.Kept = func(in string) error {
-		folder = in
+		folders = append(folders, in)
 		if o.Kept == nil {
 			return nil
 		}
 		return o.Kept(in)
 	}
 	err := play(ctx, &first)
-	if !errors.Is(err, ErrFailed) || folder == "" || ctx.Err() != nil {
+	if !errors.Is(err, ErrFailed) || len(folders) == 0 || ctx.Err() != nil {
 		return err
 	}
-	s, rerr := ReadSummary(folder)
-	if rerr != nil || !s.Doubtful() {
-		return errors.Join(err, rerr)
+	for _, folder := range folders {
+		if s, rerr := ReadSummary(folder); rerr != nil || (s.Broken() > 0 && !s.Doubtful()) {
+			return errors.Join(err, rerr)
+		}
 	}
 	o.printf("it did too little or took too long, for which a busy machine can be the reason: once more")
 	return play(ctx, o)
@@ -77,20 +80,13 @@ func Excuse(folder, again string) error {
 	return s.write(folder)
 }
 
+// write replaces the summary atomically, because a soak reads the summaries while other runs end.
 func (s *Summary) write(folder string) error {
-	raw, err := json.MarshalIndent(s, "", "  ")
-	if err != nil {
-		return fmt.Errorf("write summary: %w", err)
-	}
-	// A soak reads the summaries while other runs end.
 	path := filepath.Join(folder, SummaryFile)
-	if err = os.WriteFile(path+".new", append(raw, '\n'), 0o600); err == nil {
-		err = os.Rename(path+".new", path)
+	if err := jsonfile.Write(path+".new", s); err != nil {
+		return err
 	}
-	if err != nil {
-		return fmt.Errorf("write summary: %w", err)
-	}
-	return nil
+	return os.Rename(path+".new", path)
 }
 
 // Add adds reports, merging those of the same checker.

@@ -2,10 +2,7 @@ package run
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"maps"
-	"os"
 	"sync"
 	"time"
 
@@ -13,6 +10,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
 // state is a sample of the servers' status, stored as a line of states.jsonl.
@@ -131,26 +129,5 @@ func (w *watch) at(index uint64) int64 {
 func (w *watch) save(path string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return writeLines(path, w.states)
-}
-
-// writeLines writes a file of JSON lines.
-func writeLines[T any](path string, list []T) error {
-	file, err := os.Create(path)
-	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	encoder := json.NewEncoder(file)
-	for i := range list {
-		if err = encoder.Encode(&list[i]); err != nil {
-			break
-		}
-	}
-	if cerr := file.Close(); err == nil {
-		err = cerr
-	}
-	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	return nil
+	return jsonfile.WriteLines(path, w.states)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/evidence"
 	"github.com/weir-project/weir/jepsen/fault"
 )
 
@@ -20,6 +21,12 @@ type Workload struct {
 	Checks []Check
 	// Forbids excludes the fault kinds that the workload or its checkers cannot handle.
 	Forbids fault.Needs
+
+	// scripted is set if New returns a [script]. Such a workload runs in plaintext on loopback addresses, with weir's default
+	// settings unless it tunes them, and Checks lists all its checkers.
+	scripted bool
+	// failStop lets the processes of a scripted workload exit on purpose. Any other exit is a violation.
+	failStop bool
 }
 
 // Allows reports whether the workload can run with a kind of fault.
@@ -38,19 +45,38 @@ type Play interface {
 	Collect(ctx context.Context) error
 }
 
+// script is a workload with its own fault schedule, which ends at minimum counts instead of after a set time.
+type script interface {
+	Play
+	// inject runs the schedule while Load runs.
+	inject(ctx context.Context, c *fault.Conductor) error
+	// verify runs after the cluster has stopped. It covers evidence outside the run directory, such as database servers.
+	verify(ctx context.Context, agents *evidence.Agents) error
+}
+
 // Check is a checker. It reads only the run directory, so that a retained run can be checked again.
 type Check func(ctx context.Context, folder string, s *Summary) error
 
-// Workloads returns all workloads.
+// Workloads returns the workloads that run under any choice of faults.
 func Workloads() []*Workload {
 	return []*Workload{
 		ownership(), ownershipBare(), admission(), reads(), delivery(), barriers(), watches(), rollingOperations(),
 	}
 }
 
+// scriptedWorkloads returns the workloads that have their own fault schedule.
+func scriptedWorkloads() []*Workload {
+	return []*Workload{killsWorkload(), admitRaceWorkload(), postgresWorkload(), fenceWorkload(false)}
+}
+
+// Scripted reports whether the named workload has its own fault schedule. It then also has a command of that name.
+func Scripted(name string) bool {
+	return slices.ContainsFunc(scriptedWorkloads(), func(w *Workload) bool { return w.Name == name })
+}
+
 // workloadNamed finds a workload.
 func workloadNamed(name string) (*Workload, error) {
-	all := Workloads()
+	all := append(slices.Concat(Workloads(), scriptedWorkloads()), fenceWorkload(true))
 	at := slices.IndexFunc(all, func(w *Workload) bool { return w.Name == name })
 	if at < 0 {
 		return nil, fmt.Errorf("workload %q is not known; `jepsen list` names them all", name)
@@ -58,7 +84,18 @@ func workloadNamed(name string) (*Workload, error) {
 	return all[at], nil
 }
 
-// commonChecks returns the checkers of every composed run.
-func commonChecks() []Check {
-	return []Check{checkHistory, checkHashes, checkLedgers, checkFaults, checkHarness, checkAvailability, checkRare}
+// checks returns all checkers of the workload.
+func (w *Workload) checks() []Check {
+	if w.scripted {
+		return w.Checks
+	}
+	return append([]Check{checkHistory, checkHashes, checkLedgers, checkFaults, checkHarness, checkAvailability, checkRare}, w.Checks...)
+}
+
+// runName is the name of the workload's runs in summaries and directory names.
+func (w *Workload) runName() string {
+	if w.scripted {
+		return w.Name
+	}
+	return "run"
 }

@@ -86,26 +86,31 @@ func start(args []string) int {
 	if p.Seed == 0 {
 		p.Seed = rand.Uint64N(1<<32) + 1
 	}
-	if c := parsed.Command(); c == "run" || c == "list" || c == caseCommand {
+	command := parsed.Command()
+	if r := &p.Run; command == "run" && run.Scripted(r.Workload) && len(r.Faults)+len(r.Require) == 0 && !r.Aged {
+		command = r.Workload
+	}
+	if command == "run" || command == "list" || command == caseCommand {
 		if code, done := isolate(); done {
 			return code
 		}
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	options := &run.Options{Seed: p.Seed, Short: p.Short, Binary: p.Binary, Dir: p.Dir, Keep: p.Keep, Out: os.Stdout, Trials: p.Failover.Trials, Kept: page}
-	options.Plaintext = p.Plaintext
-	err = p.perform(ctx, parsed.Command(), options)
+	options := &run.Options{
+		Seed: p.Seed, Short: p.Short, Binary: p.Binary, Dir: p.Dir, Keep: p.Keep, Out: os.Stdout,
+		Trials: p.Failover.Trials, Kept: page, Plaintext: p.Plaintext,
+	}
+	err = p.perform(ctx, command, options)
 	switch {
 	case err == nil:
 		return 0
 	case errors.Is(err, run.ErrFailed):
 		return 1
-	case strings.HasSuffix(parsed.Command(), "<folder>"): // it has no seed of its own
+	case strings.HasSuffix(command, "<folder>"): // it has no seed of its own
 		fmt.Fprintln(os.Stderr, "jepsen:", err)
 		return 1
 	default:
-		command := parsed.Command()
 		if command == caseCommand {
 			command = "run"
 		}

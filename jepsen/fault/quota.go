@@ -1,0 +1,108 @@
+package fault
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// Goal is a minimum number of faults of one kind that hit work in flight.
+type Goal struct {
+	Kind  *Kind
+	Count int
+	// CountMisses also counts the faults that hit nothing.
+	CountMisses bool
+}
+
+// Reached returns the number of records that count toward the goal.
+func (g Goal) Reached(records []Record) (n int) {
+	for i := range records {
+		if r := &records[i]; r.Kind == g.Kind.Name && r.Unreal == "" && (g.CountMisses || r.Hit()) {
+			n++
+		}
+	}
+	return n
+}
+
+// Quota is a schedule that lasts until its goals are reached.
+type Quota struct {
+	Goals []Goal
+	// Concurrency is the maximum number of active faults, which never share a target.
+	Concurrency int
+	// PauseMin and PauseMax bound the delay before each fault.
+	PauseMin, PauseMax time.Duration
+	// AnyWriter counts a fault of a server as a hit if any agent is in a sink call.
+	AnyWriter bool
+	// Ready optionally reports whether a target has recovered from its last fault. It must do so within a minute.
+	Ready func(ctx context.Context, target string) bool
+	// More optionally extends the schedule beyond its goals, for as long as it returns true.
+	More func(ctx context.Context) bool
+}
+
+// Fill injects faults until a quota is met or ctx is done. It waits until they are healed, and returns all records so far. It
+// returns false after an error, which [Conductor.Script] reports.
+func (c *Conductor) Fill(ctx context.Context, q *Quota) ([]Record, bool) {
+	r, unready := rand.New(rand.NewPCG(c.Seed, 0x9007a)), map[string]time.Time{}
+	for ctx.Err() == nil && !c.failed() {
+		c.awaitFewer(ctx, max(1, q.Concurrency))
+		goals := c.unmet(q)
+		if len(goals) == 0 && q.More != nil && q.More(ctx) {
+			goals = q.Goals
+		}
+		if len(goals) == 0 {
+			if c.healing.Wait(); len(c.unmet(q)) == 0 { // otherwise one of the last faults hit nothing
+				break
+			}
+			continue
+		}
+		sleep(ctx, time.Millisecond+between(r, q.PauseMin, q.PauseMax))
+		g := goals[r.IntN(len(goals))]
+		in := c.aim(ctx, g.Kind, r)
+		if in == nil || !c.ready(ctx, q, in.record.Targets[0], unready) {
+			continue
+		}
+		if in.quota = q; c.awaitInFlight(ctx, in, time.Second) || g.CountMisses {
+			c.launch(ctx, in, between(r, g.Kind.Least, g.Kind.Most), rand.New(rand.NewPCG(c.Seed, r.Uint64())))
+		}
+	}
+	c.healing.Wait()
+	return slices.Clone(c.records), !c.failed()
+}
+
+// unmet lists each goal once for every fault that it lacks, assuming that the active faults will count.
+func (c *Conductor) unmet(q *Quota) (goals []Goal) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, g := range q.Goals {
+		missing := g.Count - g.Reached(c.records)
+		for _, in := range c.active {
+			if in.kind == g.Kind {
+				missing--
+			}
+		}
+		for range missing {
+			goals = append(goals, g)
+		}
+	}
+	return goals
+}
+
+// ready reports whether a target is eligible. unready holds the time since which each target has been recovering.
+func (c *Conductor) ready(ctx context.Context, q *Quota, target string, unready map[string]time.Time) bool {
+	c.mu.Lock()
+	busy := slices.ContainsFunc(c.active, func(in *activeFault) bool { return slices.Contains(in.record.Targets, target) })
+	c.mu.Unlock()
+	switch {
+	case busy:
+	case q.Ready == nil || q.Ready(ctx, target):
+		delete(unready, target)
+		return true
+	case unready[target].IsZero():
+		unready[target] = time.Now()
+	case time.Since(unready[target]) > recoveryTimeout:
+		c.fail(fmt.Errorf("%s has not recovered after %v", target, recoveryTimeout))
+	}
+	return false
+}

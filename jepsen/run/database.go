@@ -1,0 +1,40 @@
+package run
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+
+	"github.com/weir-project/weir/jepsen/database"
+)
+
+// testDatabase is a database on a server that lives as long as the run.
+type testDatabase struct {
+	server *database.Server
+	at     database.Database
+	// db is the harness's own connection.
+	db *sql.DB
+}
+
+func (b *harness) startDatabase(ctx context.Context, kind database.Kind) (d testDatabase, err error) {
+	b.options.printf("starting %s", kind)
+	if d.server, err = database.Start(ctx, kind); err != nil {
+		return d, err
+	}
+	b.onClose(d.server.Stop)
+	if d.at, err = d.server.Create(ctx, "jepsen"); err != nil {
+		return d, err
+	}
+	if d.db, err = d.at.Open(); err == nil {
+		b.onClose(d.db.Close)
+	}
+	return d, err
+}
+
+// withLedger enables the ledger in the URI of a sink.
+func withLedger(uri string) string {
+	if strings.Contains(uri, "?") {
+		return uri + "&ledger=true"
+	}
+	return uri + "?ledger=true"
+}

@@ -1,0 +1,111 @@
+package run
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/jepsen/checker"
+	"github.com/weir-project/weir/jepsen/evidence"
+)
+
+// Settle waits until every dispatcher has passed the end of the source's WAL.
+func (p *postgres) Settle(ctx context.Context) error {
+	healed := time.Now()
+	p.summary.note("watermark lag: %s", p.lag.text())
+	counts, err := p.counts(ctx)
+	if err != nil {
+		return err
+	}
+	p.summary.Counts = append(p.summary.Counts, counts...)
+	var end uint64
+	if err := p.upstream.db.QueryRowContext(ctx, logEnd).Scan(&end); err != nil {
+		return fmt.Errorf("ask for the end of the log: %w", err)
+	}
+	if _, err := p.upstream.db.ExecContext(ctx, "CREATE TABLE the_end (id int PRIMARY KEY)"); err != nil {
+		return fmt.Errorf("end the log: %w", err)
+	}
+	if err := p.Observer.awaitAll(ctx, p.plan.arrive, func(d *weirv1.Dispatcher) bool { return caughtUp(d, end) }); err != nil {
+		p.summary.violate("replication did not catch up: %v", err)
+	} else {
+		p.summary.note("replication caught up %.1f s after the faults", time.Since(healed).Seconds())
+	}
+	if feed, err := p.admin.Changefeed(ctx, benchFeed, nil); err == nil && feed.GetReason() != "" {
+		p.summary.violate("the changefeed has failed: %s: %s", feed.GetReason(), feed.GetDetail())
+	}
+	return nil
+}
+
+// Collect compares the databases.
+func (p *postgres) Collect(ctx context.Context) error {
+	tables, err := lines(ctx, p.upstream.db, "SELECT table_name FROM information_schema.tables WHERE table_schema = 'public' ORDER BY 1")
+	if err != nil {
+		return err
+	}
+	for _, table := range tables {
+		r, err := equal(ctx, p.upstream.db, p.downstream.db, table)
+		if err != nil {
+			return err
+		}
+		p.summary.add(r)
+	}
+	p.summary.note("tables: %s", strings.Join(tables, ", "))
+	return nil
+}
+
+// verify checks the ledgers, and that killed agents have leaked no replication slot.
+func (p *postgres) verify(ctx context.Context, agents *evidence.Agents) error {
+	err := eventually(ctx, 30*time.Second, func() error {
+		slots, err := lines(ctx, p.upstream.db, "SELECT slot_name FROM pg_replication_slots")
+		if err == nil && len(slots) != 1 {
+			err = fmt.Errorf("the source has %q", slots)
+		}
+		return err
+	})
+	if err != nil {
+		p.summary.violate("only the changefeed's replication slot should remain: %v", err)
+	}
+	entries, err := evidence.SinkOf(p.downstream.db).Entries(ctx)
+	p.summary.add(checker.SinkOrder(benchFeed, entries), checker.Starts(agents, nil, nil))
+	return err
+}
+
+// equal compares a table row by row, each as the text of all its columns.
+func equal(ctx context.Context, upstream, downstream *sql.DB, table string) (*checker.Report, error) {
+	var columns string
+	err := upstream.QueryRowContext(ctx, "SELECT string_agg(format('quote_nullable(%I::text)', column_name), ', ' ORDER BY column_name) "+
+		"FROM information_schema.columns WHERE table_schema = 'public' AND table_name = $1", table).Scan(&columns)
+	if err != nil {
+		return nil, fmt.Errorf("list columns of %s: %w", table, err)
+	}
+	query := fmt.Sprintf(`SELECT concat_ws(', ', %s) COLLATE "C" AS line FROM public.%q ORDER BY line`, columns, table)
+	want, err := lines(ctx, upstream, query)
+	if err != nil {
+		return nil, err
+	}
+	got, err := lines(ctx, downstream, query)
+	if err != nil {
+		return nil, fmt.Errorf("replica of %s: %w", table, err)
+	}
+	return checker.Lines(table, want, got), nil
+}
+
+func lines(ctx context.Context, db *sql.DB, query string) (all []string, err error) {
+	rows, err := db.QueryContext(ctx, query)
+	if err != nil {
+		return nil, fmt.Errorf("read rows: %w", err)
+	}
+	defer func() { err = errors.Join(err, rows.Close()) }()
+	for rows.Next() {
+		var line string
+		if err := rows.Scan(&line); err != nil {
+			return nil, fmt.Errorf("read rows: %w", err)
+		}
+		all = append(all, line)
+	}
+	return all, rows.Err()
+}

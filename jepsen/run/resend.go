@@ -1,0 +1,78 @@
+package run
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/weir-project/weir/jepsen/caller"
+	"github.com/weir-project/weir/jepsen/checker"
+	"github.com/weir-project/weir/jepsen/history"
+)
+
+// checkDurable closes the history, resends every request and checks that no verdict has changed.
+func (b *harness) checkDurable(ctx context.Context) ([]*history.Operation, error) {
+	ops, err := b.recorder.Close()
+	if err != nil {
+		return nil, err
+	}
+	if err := b.awaitServing(ctx, 30*time.Second); err != nil {
+		b.summary.violate("after the faults: %v", err)
+	}
+	again, err := resendAll(ctx, b, ops)
+	if err != nil {
+		return nil, err
+	}
+	b.summary.add(checker.Replays(ops, again))
+	return ops, nil
+}
+
+// resendAll resends every request under its original id and returns the responses.
+func resendAll(ctx context.Context, b *harness, ops []*history.Operation) (map[string]history.Answer, error) {
+	const workers = 8
+	first := map[string]*history.Operation{}
+	var order []string
+	for _, op := range ops {
+		if _, seen := first[op.Request]; !seen {
+			first[op.Request] = op
+			order = append(order, op.Request)
+		}
+	}
+	var mu sync.Mutex
+	answers := make(map[string]history.Answer, len(order))
+	var wait sync.WaitGroup
+	for w := range workers {
+		links, err := b.dial()
+		if err != nil {
+			return nil, err
+		}
+		c := &caller.Caller{Name: "again", Links: links, Pinned: -1, Try: 2 * time.Second}
+		wait.Go(func() {
+			for i := w; i < len(order) && ctx.Err() == nil; i += workers {
+				op := first[order[i]]
+				a := verdict(ctx, c, (i+w)%links.Count(), op)
+				mu.Lock()
+				answers[op.Request] = a
+				mu.Unlock()
+			}
+		})
+	}
+	wait.Wait()
+	return answers, nil
+}
+
+// verdict retries a request for a few seconds. An attempt with an unknown outcome sets MayLinger, because a later attempt
+// may replay its verdict.
+func verdict(ctx context.Context, c *caller.Caller, at int, op *history.Operation) history.Answer {
+	r := caller.Request{ID: op.Request, TimeMS: op.RequestTimeMS}
+	var a history.Answer
+	for range 50 {
+		if a = c.Once(ctx, at, r, &op.Spec); a.Outcome.Acknowledged() || ctx.Err() != nil {
+			return a
+		}
+		op.MayLinger = op.MayLinger || a.Outcome == history.Unknown
+		at = (at + 1) % c.Links.Count()
+		time.Sleep(100 * time.Millisecond)
+	}
+	return a
+}

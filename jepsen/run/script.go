@@ -1,0 +1,72 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/weir-project/weir/jepsen/fault"
+	"github.com/weir-project/weir/jepsen/internal/jsonfile"
+)
+
+// liveFile holds the summary of a scripted workload before its Checks ran, so that [Again] can keep those results.
+const liveFile = "live.json"
+
+// runScript runs a workload's own fault schedule.
+func (c *composed) runScript(ctx context.Context, conductor *fault.Conductor, s script) error {
+	begun := time.Now()
+	records, err := conductor.Script(func() error { return s.inject(ctx, conductor) })
+	c.setting.Seconds = time.Since(begun).Seconds()
+	for i := range records {
+		if !slices.Contains(c.setting.Faults, records[i].Kind) {
+			c.setting.Faults = append(c.setting.Faults, records[i].Kind)
+		}
+	}
+	c.summary.note("%d servers, %d agents with a lease of %v; %d faults in %.0f s",
+		c.config.Servers, c.config.Agents, c.Lease, len(records), c.setting.Seconds)
+	return err
+}
+
+func (c *composed) verifyScript(ctx context.Context) error {
+	s, ok := c.play.(script)
+	if !ok {
+		return nil
+	}
+	agents, err := c.ledgers()
+	if err != nil {
+		return err
+	}
+	return errors.Join(s.verify(ctx, agents), jsonfile.Write(c.path(liveFile), c.summary))
+}
+
+// fill is [fault.Conductor.Fill] with a timeout. It records each goal as a minimum count.
+func (s *Stage) fill(ctx context.Context, c *fault.Conductor, q *fault.Quota, timeout time.Duration) ([]fault.Record, bool) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	records, ok := c.Fill(ctx, q)
+	for _, g := range q.Goals {
+		name := g.Kind.Name + " faults"
+		if !g.CountMisses {
+			name += " that hit work in flight"
+		}
+		s.summary.count(name, float64(g.Reached(records)), float64(g.Count))
+	}
+	return records, ok
+}
+
+// saveNemesisLog writes nemesis.jsonl and returns its records.
+func saveNemesisLog[T any](s *Stage, records []fault.Record, convert func(fault.Record) T) (list []T, err error) {
+	for _, r := range records {
+		list = append(list, convert(r))
+	}
+	return list, jsonfile.WriteLines(s.path("nemesis.jsonl"), list)
+}
+
+// sized chooses a parameter by the size of the run.
+func sized[T any](o *Options, full, short T) T {
+	if o.Short {
+		return short
+	}
+	return full
+}

@@ -1,0 +1,61 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+func pause(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+}
+
+// eventually polls until try succeeds. On a timeout it returns the last error.
+func eventually(ctx context.Context, timeout time.Duration, try func() error) error {
+	for end := time.Now().Add(timeout); ; pause(ctx, 100*time.Millisecond) {
+		err := try()
+		if err == nil {
+			return nil
+		}
+		if time.Now().After(end) || ctx.Err() != nil {
+			return errors.Join(fmt.Errorf("after %v: %w", timeout, err), ctx.Err())
+		}
+	}
+}
+
+// task is background work that runs until its context is done.
+type task = func(context.Context) error
+
+// concurrently runs tasks and waits for all of them. The first error cancels the others.
+func concurrently(ctx context.Context, tasks ...task) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var all sync.WaitGroup
+	errs := make([]error, len(tasks))
+	for i, do := range tasks {
+		all.Go(func() {
+			if errs[i] = do(ctx); errs[i] != nil {
+				cancel()
+			}
+		})
+	}
+	all.Wait()
+	return errors.Join(errs...)
+}
+
+// every returns a task that calls do after each interval.
+func every(interval time.Duration, do func(context.Context)) task {
+	return func(ctx context.Context) error {
+		for pause(ctx, interval); ctx.Err() == nil; pause(ctx, interval) {
+			do(ctx)
+		}
+		return nil
+	}
+}
