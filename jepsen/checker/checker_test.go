@@ -197,6 +197,11 @@ func TestSinkOrder(t *testing.T) {
 	broken(t, checker.SinkOrder("s", []evidence.Entry{first, entry(2, 1, 12, 101, "n2/2")}), "epoch 1 was used by n1/1 and by n2/2")
 	broken(t, checker.SinkOrder("s", []evidence.Entry{first, entry(2, 1, 9, 101, "n1/1")}), "goes back")
 	broken(t, checker.SinkOrder("s", []evidence.Entry{first, entry(2, 2, 11, 100, "n2/2")}), "epoch 2 wrote 0s before")
+	replayed := entry(2, 2, 5, 101, "n2/2")
+	replayed.Op = "ddl-known"
+	clean(t, checker.SinkOrder("s", []evidence.Entry{first, replayed}))
+	broken(t, checker.SinkOrder("s", []evidence.Entry{first, replayed, entry(3, 2, 7, 102, "n2/2")}), "goes back from position 10")
+	broken(t, checker.SinkOrder("s", []evidence.Entry{entry(1, 3, 10, 100, "n3/3"), replayed}), "was accepted after")
 	parent := entry(2, 1, 11, 102, "n1/1")
 	child := entry(1, 2, 10, 100, "n2/2")
 	child.Span = evidence.Span{From: "20"}

@@ -13,14 +13,13 @@ import (
 
 // written is the latest accepted entry of a span.
 type written struct {
-	span        evidence.Span
-	epoch       evidence.Epoch
-	claim       uint64
-	ts          uint64
-	stage       int64
-	at          int64
-	session     string
-	hasAccepted bool
+	span    evidence.Span
+	epoch   evidence.Epoch
+	claim   uint64
+	ts      uint64
+	stage   int64
+	at      int64
+	session string
 }
 
 // SinkOrderName is the name of the check [SinkOrder].
@@ -47,10 +46,13 @@ func SinkOrder(sink string, entries []evidence.Entry) *Report {
 			mine = &written{span: e.Span}
 			tables[e.Table] = append(tables[e.Table], mine)
 		}
-		if mine.hasAccepted && (e.TS < mine.ts || (e.TS == mine.ts && e.Stage < mine.stage)) {
+		if e.Op == "ddl-known" { // a replayed barrier is logged at its old position and changes nothing
+			e.TS, e.Stage = mine.ts, mine.stage
+		}
+		if (position{e.TS, e.Stage}).compare(position{mine.ts, mine.stage}) < 0 {
 			r.violateAt(e.At, "%s, %s: entry %d goes back from position %d to %d", sink, e.Table, e.ID, mine.ts, e.TS)
 		}
-		*mine = written{e.Span, e.Epoch, e.Claim, e.TS, e.Stage, e.At, e.Session, true}
+		*mine = written{e.Span, e.Epoch, e.Claim, e.TS, e.Stage, e.At, e.Session}
 	}
 	spread(r, "gap ns between owners at the sink", gaps)
 	return r
