@@ -2,11 +2,11 @@ package caller_test
 
 import (
 	"context"
-	"math/rand/v2"
 	"net"
 	"path/filepath"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -15,9 +15,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	_ "github.com/weir-project/weir/internal/oneprocessor"
 	"github.com/weir-project/weir/jepsen/caller"
 	"github.com/weir-project/weir/jepsen/history"
 )
@@ -27,20 +29,20 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // operators is a fake service that returns scripted responses and repeats the last one.
 type operators struct {
 	weirv1.UnimplementedOperatorsServer
-	mu      sync.Mutex
-	answers []func() (*weirv1.AdmitOperatorResponse, error)
-	asked   []*weirv1.AdmitOperatorRequest
+	mu        sync.Mutex
+	responses []func() (*weirv1.AdmitOperatorResponse, error)
+	requests  []*weirv1.AdmitOperatorRequest
 }
 
 func (o *operators) AdmitOperator(_ context.Context, req *weirv1.AdmitOperatorRequest) (*weirv1.AdmitOperatorResponse, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.asked = append(o.asked, req)
-	answer := o.answers[0]
-	if len(o.answers) > 1 {
-		o.answers = o.answers[1:]
+	o.requests = append(o.requests, req)
+	response := o.responses[0]
+	if len(o.responses) > 1 {
+		o.responses = o.responses[1:]
 	}
-	return answer()
+	return response()
 }
 
 func admitted() (*weirv1.AdmitOperatorResponse, error) {
@@ -49,7 +51,7 @@ func admitted() (*weirv1.AdmitOperatorResponse, error) {
 	}, nil
 }
 
-func refusal(class, reason string, more ...string) func() (*weirv1.AdmitOperatorResponse, error) {
+func rejection(class, reason string, more ...string) func() (*weirv1.AdmitOperatorResponse, error) {
 	facts := map[string]string{"class": class, "server": "s1"}
 	for i := 0; i < len(more); i += 2 {
 		facts[more[i]] = more[i+1]
@@ -67,57 +69,63 @@ func broken() (*weirv1.AdmitOperatorResponse, error) {
 	return nil, status.Error(codes.Unavailable, "connection reset")
 }
 
-// do runs an operation against scripted responses and returns its record.
-func do(t *testing.T, answers ...func() (*weirv1.AdmitOperatorResponse, error)) (*history.Operation, *operators) {
+// withServer runs a test under fake time, with a caller that is connected to an in-memory server.
+func withServer(t *testing.T, service weirv1.OperatorsServer, test func(*testing.T, *caller.Caller, *bufconn.Listener)) {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	fake := &operators{answers: answers}
-	server := grpc.NewServer()
-	weirv1.RegisterOperatorsServer(server, fake)
-	go func() { _ = server.Serve(listener) }()
-	defer server.Stop()
-	return ask(t, listener.Addr().String()), fake
+	synctest.Test(t, func(t *testing.T) {
+		listener, server := bufconn.Listen(1<<16), grpc.NewServer()
+		weirv1.RegisterOperatorsServer(server, service)
+		go func() { _ = server.Serve(listener) }()
+		defer server.Stop()
+		links, err := caller.DialFrom([]caller.Server{{ID: "s1", Address: "s1"}}, func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return listener.DialContext(ctx)
+		})
+		require.NoError(t, err)
+		defer func() { require.NoError(t, links.Close()) }()
+		recorder, err := history.NewRecorder(filepath.Join(t.TempDir(), "h.jsonl"))
+		require.NoError(t, err)
+		test(t, &caller.Caller{Name: "c", Links: links, Recorder: recorder, Try: 300 * time.Millisecond, Total: 600 * time.Millisecond}, listener)
+		_, err = recorder.Close()
+		require.NoError(t, err)
+	})
 }
 
-func ask(t *testing.T, address string) *history.Operation {
+var (
+	request = caller.Request{ID: "r", TimeMS: 3}
+	add     = history.Spec{Kind: history.Add, Dispatcher: 1, To: "n1"}
+)
+
+// do runs an operation against scripted responses and returns its record.
+func do(t *testing.T, responses ...func() (*weirv1.AdmitOperatorResponse, error)) (op *history.Operation, fake *operators) {
 	t.Helper()
-	links, err := caller.Dial([]caller.Server{{ID: "s1", Address: address}})
-	require.NoError(t, err)
-	defer func() { require.NoError(t, links.Close()) }()
-	recorder, err := history.NewRecorder(filepath.Join(t.TempDir(), "h.jsonl"))
-	require.NoError(t, err)
-	c := &caller.Caller{
-		Name: "c", Links: links, Pinned: 0, Recorder: recorder, Rand: rand.New(rand.NewPCG(1, 2)), Try: 300 * time.Millisecond,
-		Total: 600 * time.Millisecond,
-	}
-	c.Do(t.Context(), caller.Request{ID: "r", TimeMS: 3}, history.Spec{Kind: history.Add, Dispatcher: 1, To: "n1"})
-	ops, err := recorder.Close()
-	require.NoError(t, err)
-	require.Len(t, ops, 1)
-	return ops[0]
+	fake = &operators{responses: responses}
+	withServer(t, fake, func(t *testing.T, c *caller.Caller, _ *bufconn.Listener) {
+		op = c.Do(t.Context(), request, add)
+		require.Equal(t, 1, c.Recorder.Count())
+	})
+	return op, fake
 }
 
 func TestAnAdmissionIsOK(t *testing.T) {
 	op, fake := do(t, admitted)
 	require.Equal(t, history.Answer{Outcome: history.OK, Index: 8, Operator: 5, Dispatcher: 1, Epoch: 6, Server: "s1"}, op.Answer)
-	require.Equal(t, "r", fake.asked[0].GetHeader().GetRequestId())
-	require.Equal(t, uint64(3), fake.asked[0].GetHeader().GetRequestTimeMs())
+	require.Equal(t, "r", fake.requests[0].GetHeader().GetRequestId())
+	require.Equal(t, uint64(3), fake.requests[0].GetHeader().GetRequestTimeMs())
 }
 
 func TestARefusalKeepsTheFactsOfItsVerdict(t *testing.T) {
-	op, _ := do(t, refusal("rejected", "OPERATOR_EXISTS", "index", "12", "operator", "5", "log_time_ms", "99"))
+	op, _ := do(t, rejection("rejected", "OPERATOR_EXISTS", "index", "12", "operator", "5", "log_time_ms", "99"))
 	require.Equal(t, history.Rejected, op.Answer.Outcome)
 	require.Equal(t, uint64(12), op.Answer.Index)
 	require.Equal(t, map[string]string{"operator": "5"}, op.Answer.Facts)
 }
 
 func TestTriesCarryTheSameRequest(t *testing.T) {
-	op, fake := do(t, refusal("not_proposed", "NO_LEADER"), broken, admitted)
+	op, fake := do(t, rejection("not_proposed", "NO_LEADER"), broken, admitted)
 	require.Equal(t, history.OK, op.Answer.Outcome)
 	require.True(t, op.MayLinger)
 	require.Len(t, op.Tries, 3)
-	for _, req := range fake.asked {
+	for _, req := range fake.requests {
 		require.Equal(t, "r", req.GetHeader().GetRequestId())
 	}
 }
@@ -125,51 +133,42 @@ func TestTriesCarryTheSameRequest(t *testing.T) {
 func TestNothingUnknownIsCalledRefused(t *testing.T) {
 	op, _ := do(t, broken)
 	require.Equal(t, history.Unknown, op.Answer.Outcome)
-	op, _ = do(t, broken, refusal("not_proposed", "NO_LEADER"))
+	op, _ = do(t, broken, rejection("not_proposed", "NO_LEADER"))
 	require.Equal(t, history.Unknown, op.Answer.Outcome, "a later try that was not proposed says nothing of the earlier one")
-	op, _ = do(t, broken, refusal("rejected", "REQUEST_TOO_OLD"))
+	op, _ = do(t, broken, rejection("rejected", "REQUEST_TOO_OLD"))
 	require.Equal(t, history.Unknown, op.Answer.Outcome, "the earlier try's answer may be what was forgotten")
-	op, _ = do(t, refusal("a class of later days", "NEW"))
+	op, _ = do(t, rejection("a class of later days", "NEW"))
 	require.Equal(t, history.Unknown, op.Answer.Outcome)
-	op, _ = do(t, refusal("fault", "INTERNAL"))
+	op, _ = do(t, rejection("fault", "INTERNAL"))
 	require.Equal(t, history.Unknown, op.Answer.Outcome)
-	op, _ = do(t, refusal("not_proposed", "NO_LEADER"))
+	op, _ = do(t, rejection("not_proposed", "NO_LEADER"))
 	require.Equal(t, history.NotProposed, op.Answer.Outcome)
 }
 
-func TestAServerThatCannotBeReachedProposesNothing(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, listener.Close())
-	op := ask(t, listener.Addr().String())
-	require.Equal(t, history.NotProposed, op.Answer.Outcome)
-	require.False(t, op.MayLinger)
+func TestARequestToAnUnreachableServerIsNotProposed(t *testing.T) {
+	withServer(t, &operators{}, func(t *testing.T, c *caller.Caller, listener *bufconn.Listener) {
+		require.NoError(t, listener.Close())
+		op := c.Do(t.Context(), request, add)
+		require.Equal(t, history.NotProposed, op.Answer.Outcome)
+		require.False(t, op.MayLinger)
+	})
 }
 
-func TestTheShippedClientIsTakenAtItsWord(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	fake := &operators{answers: []func() (*weirv1.AdmitOperatorResponse, error){
-		refusal("rejected", "OPERATOR_EXISTS", "index", "12", "operator", "5"), broken,
+func TestOutcomesOfTheGoClientAreRecorded(t *testing.T) {
+	fake := &operators{responses: []func() (*weirv1.AdmitOperatorResponse, error){
+		rejection("rejected", "OPERATOR_EXISTS", "index", "12", "operator", "5"), broken,
 	}}
-	server := grpc.NewServer()
-	weirv1.RegisterOperatorsServer(server, fake)
-	go func() { _ = server.Serve(listener) }()
-	defer server.Stop()
-	own, err := client.New(client.Config{Addresses: []string{listener.Addr().String()}, Try: 200 * time.Millisecond})
-	require.NoError(t, err)
-	defer own.Close()
-	recorder, err := history.NewRecorder(filepath.Join(t.TempDir(), "h.jsonl"))
-	require.NoError(t, err)
-	s := &caller.Shipped{Name: "own", Client: own, Recorder: recorder, Total: 500 * time.Millisecond}
-	for _, id := range []string{"a", "b"} {
-		s.Do(t.Context(), caller.Request{ID: id, TimeMS: 3}, history.Spec{Kind: history.Add, Dispatcher: 1, To: "n1"})
-	}
-	ops, err := recorder.Close()
-	require.NoError(t, err)
-	require.Equal(t, history.Rejected, ops[0].Answer.Outcome)
-	require.Equal(t, uint64(5), ops[0].Answer.Operator)
-	require.Equal(t, history.Unknown, ops[1].Answer.Outcome)
+	withServer(t, fake, func(t *testing.T, c *caller.Caller, listener *bufconn.Listener) {
+		dial := func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
+		api, err := client.New(client.Config{Addresses: []string{"127.0.0.1:1"}, Try: c.Try, Dial: dial})
+		require.NoError(t, err)
+		defer api.Close()
+		s := &caller.Shipped{Name: "go", Client: api, Recorder: c.Recorder, Total: c.Total}
+		first := s.Do(t.Context(), request, add).Answer
+		require.Equal(t, history.Rejected, first.Outcome)
+		require.Equal(t, uint64(5), first.Operator)
+		require.Equal(t, history.Unknown, s.Do(t.Context(), caller.Request{ID: "b", TimeMS: 3}, add).Answer.Outcome)
+	})
 }
 
 // batches is a fake service that fails one RPC and then responds to every item of a batch.
@@ -192,30 +191,18 @@ func (b *batches) AdmitBatch(context.Context, *weirv1.AdmitBatchRequest) (*weirv
 }
 
 func TestEachItemOfABatchIsAnOperation(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	server := grpc.NewServer()
-	weirv1.RegisterOperatorsServer(server, &batches{})
-	go func() { _ = server.Serve(listener) }()
-	defer server.Stop()
-	links, err := caller.Dial([]caller.Server{{ID: "s1", Address: listener.Addr().String()}})
-	require.NoError(t, err)
-	defer func() { require.NoError(t, links.Close()) }()
-	recorder, err := history.NewRecorder(filepath.Join(t.TempDir(), "h.jsonl"))
-	require.NoError(t, err)
-	c := &caller.Caller{Name: "c", Links: links, Pinned: 0, Recorder: recorder, Try: time.Second, Total: 5 * time.Second}
-	ops := c.DoBatch(t.Context(), caller.Request{ID: "r", TimeMS: 3}, []history.Spec{{Kind: history.Add, Dispatcher: 1, To: "n1"}, {Kind: history.Move, Dispatcher: 1, To: "n2"}})
-	require.Len(t, ops, 2)
-	require.Equal(t, "r#1", ops[1].Request)
-	require.Equal(t, history.OK, ops[0].Answer.Outcome)
-	require.Equal(t, history.Rejected, ops[1].Answer.Outcome)
-	require.Equal(t, uint64(5), ops[1].Answer.Operator)
-	require.True(t, ops[0].MayLinger && ops[1].MayLinger)
-	_, err = recorder.Close()
-	require.NoError(t, err)
+	withServer(t, &batches{}, func(t *testing.T, c *caller.Caller, _ *bufconn.Listener) {
+		ops := c.DoBatch(t.Context(), request, []history.Spec{add, {Kind: history.Move, Dispatcher: 1, To: "n2"}})
+		require.Len(t, ops, 2)
+		require.Equal(t, "r#1", ops[1].Request)
+		require.Equal(t, history.OK, ops[0].Answer.Outcome)
+		require.Equal(t, history.Rejected, ops[1].Answer.Outcome)
+		require.Equal(t, uint64(5), ops[1].Answer.Operator)
+		require.True(t, ops[0].MayLinger && ops[1].MayLinger)
+	})
 }
 
 func TestLowDiskSpaceIsNoVerdict(t *testing.T) {
-	op, _ := do(t, broken, refusal("rejected", "DISK_SPACE_LOW"), admitted)
+	op, _ := do(t, broken, rejection("rejected", "DISK_SPACE_LOW"), admitted)
 	require.Equal(t, history.OK, op.Answer.Outcome)
 }
