@@ -20,7 +20,7 @@ import (
 )
 
 var (
-	tries  = flag.Int("killed.tries", 1, "how often the harness is killed")
+	tries  = flag.Int("killed.tries", 0, "number of times to kill the harness")
 	within = flag.Duration("killed.within", 6*time.Second, "how long after its start at most")
 	tested = flag.String("killed.binary", "", "the program under test; empty: it is built")
 	seed   = flag.Uint64("killed.seed", 0, "decides when it is killed; 0: a new one")
@@ -38,6 +38,9 @@ func TestMain(m *testing.M) {
 }
 
 func TestAKilledHarnessLeavesNothing(t *testing.T) {
+	if *tries == 0 {
+		t.Skip("builds weir and starts clusters: run `make jepsen-killed`")
+	}
 	if os.Getuid() != 0 {
 		t.Skip("checking for leaked mounts and namespaces needs root")
 	}
