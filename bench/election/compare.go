@@ -20,7 +20,7 @@ import (
 
 // comparison holds the command-line options.
 type comparison struct {
-	folder     string
+	dir        string
 	etcd, weir string
 	self       string
 	played     bool
@@ -32,7 +32,7 @@ type comparison struct {
 func compare(ctx context.Context, args []string) error {
 	f := flag.NewFlagSet("election", flag.ContinueOnError)
 	c := &comparison{}
-	f.StringVar(&c.folder, "dir", filepath.Join("..", "tmp", "election"), "output directory; earlier runs in it are replaced")
+	f.StringVar(&c.dir, "dir", filepath.Join("..", "tmp", "election"), "output directory; earlier runs in it are replaced")
 	f.StringVar(&c.etcd, "etcd", "", "path of the etcd binary (default: build it)")
 	f.StringVar(&c.weir, "weir", "", "path of the weir binary (default: build it)")
 	f.DurationVar(&c.each, "time", 3*time.Minute, "how long each contender is under faults")
@@ -52,32 +52,32 @@ func compare(ctx context.Context, args []string) error {
 		}
 	}
 	var runs []*report.Run
-	for _, who := range contenders() {
-		folder := filepath.Join(c.folder, who.name)
+	for _, subject := range contenders() {
+		dir := filepath.Join(c.dir, subject.name)
 		if !c.played {
-			if err := c.play(ctx, who, folder); err != nil {
-				return fmt.Errorf("%s: %w", who.title, err)
+			if err := c.runContender(ctx, subject, dir); err != nil {
+				return fmt.Errorf("%s: %w", subject.title, err)
 			}
 		}
-		r, err := report.Read(folder)
+		r, err := report.Read(dir)
 		if err != nil {
 			return err
 		}
 		r.Measured = true
 		runs = append(runs, r)
-		tell(r)
+		printResults(r)
 	}
-	return c.draw(runs)
+	return c.writeReport(runs)
 }
 
 func (c *comparison) prepare(ctx context.Context) (err error) {
 	if c.self, err = os.Executable(); err != nil {
 		return fmt.Errorf("find this program: %w", err)
 	}
-	if c.folder, err = filepath.Abs(c.folder); err != nil {
+	if c.dir, err = filepath.Abs(c.dir); err != nil {
 		return fmt.Errorf("resolve directory: %w", err)
 	}
-	if err := os.MkdirAll(c.folder, 0o750); err != nil {
+	if err := os.MkdirAll(c.dir, 0o750); err != nil {
 		return fmt.Errorf("create directory: %w", err)
 	}
 	for _, p := range []struct {
@@ -87,7 +87,7 @@ func (c *comparison) prepare(ctx context.Context) (err error) {
 		if *p.program != "" || c.played {
 			continue
 		}
-		*p.program = filepath.Join(c.folder, "bin", p.name)
+		*p.program = filepath.Join(c.dir, "bin", p.name)
 		if hosts.Isolated() { // already built outside the network namespace
 			continue
 		}
@@ -104,9 +104,9 @@ func (c *comparison) prepare(ctx context.Context) (err error) {
 	return nil
 }
 
-// troubles returns the faults to inject: a worker that owns a shard is killed, paused, or partitioned from the servers in
+// faultKinds returns the faults to inject: a worker that owns a shard is killed, paused, or partitioned from the servers in
 // one or both directions, for 0.5 to 3 leases. Another worker always remains to take over.
-func troubles(s *fault.Scene) ([]*fault.Kind, error) {
+func faultKinds(s *fault.Scene) ([]*fault.Kind, error) {
 	kinds, missing, err := fault.Choose(s, []string{"kill-agent", "pause-agent", "isolate-agent", "one-way-agent"})
 	if err != nil {
 		return nil, err
@@ -137,9 +137,9 @@ func writes(ledger string) bool {
 	return err == nil && time.Since(info.ModTime()) < 500*time.Millisecond
 }
 
-// draw writes the HTML report for all runs.
-func (c *comparison) draw(runs []*report.Run) error {
-	path := filepath.Join(c.folder, report.PageName)
+// writeReport writes the HTML report for all runs.
+func (c *comparison) writeReport(runs []*report.Run) error {
+	path := filepath.Join(c.dir, report.PageName)
 	page, err := os.Create(path)
 	if err != nil {
 		return fmt.Errorf("write page: %w", err)
@@ -163,7 +163,7 @@ func method(each time.Duration) []string {
 			"Two owners of one shard overlap if the next one began before that; the old one may have been paused in between. " +
 			"Workers record timestamps from one clock before and after each write. All runs use the same checker.",
 		"etcd does not promise that a lease provides mutual exclusion; its documentation advises having the sink compare revisions. " +
-			"The second program asks etcd before every write, the third has such a sink besides.",
+			"The second variant checks ownership with etcd before every write, and the third also uses such a sink.",
 		"Not measured: throughput, failover time, networks and clocks of several machines.",
 	}
 }

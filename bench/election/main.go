@@ -32,10 +32,10 @@ func start(args []string) error {
 
 // Environment variables that the harness sets for its processes.
 const (
-	etcdEnv  = "ELECTION_ETCD"  // path of the etcd binary
-	sinksEnv = "ELECTION_SINKS" // the directory of the sinks
-	askEnv   = "ELECTION_ASK"   // 1: verify ownership with etcd before every write
-	fenceEnv = "ELECTION_FENCE" // 1: the sink compares revisions
+	etcdEnv   = "ELECTION_ETCD"  // path of the etcd binary
+	sinksEnv  = "ELECTION_SINKS" // the directory of the sinks
+	verifyEnv = "ELECTION_ASK"   // 1: verify ownership with etcd before every write
+	fenceEnv  = "ELECTION_FENCE" // 1: the sink compares revisions
 )
 
 // shards is the number of independently owned shards.

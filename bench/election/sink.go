@@ -23,14 +23,14 @@ type sink struct {
 // errStale means that a newer owner has written.
 var errStale = errors.New("a newer revision has written")
 
-func sinkFile(folder string, shard int) string {
-	return filepath.Join(folder, fmt.Sprintf("shard%d.db", shard))
+func sinkFile(dir string, shard int) string {
+	return filepath.Join(dir, fmt.Sprintf("shard%d.db", shard))
 }
 
 // createSinks runs before the workers start: concurrent switches to WAL mode fail with SQLITE_BUSY despite the busy timeout.
-func createSinks(ctx context.Context, folder string) error {
+func createSinks(ctx context.Context, dir string) error {
 	for shard := range shards {
-		s, err := openSink(ctx, sinkFile(folder, shard), false)
+		s, err := openSink(ctx, sinkFile(dir, shard), false)
 		if err != nil {
 			return err
 		}

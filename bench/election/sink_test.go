@@ -8,7 +8,7 @@ import (
 	"github.com/weir-project/weir/jepsen/checker"
 )
 
-func TestOnlyASinkThatComparesRevisionsRefusesAnOldOwner(t *testing.T) {
+func TestOnlyAFencedSinkRejectsAStaleOwner(t *testing.T) {
 	for _, fenced := range []bool{false, true} {
 		s, err := openSink(t.Context(), sinkFile(t.TempDir(), 0), fenced)
 		require.NoError(t, err)
@@ -25,6 +25,6 @@ func TestOnlyASinkThatComparesRevisionsRefusesAnOldOwner(t *testing.T) {
 			continue
 		}
 		require.NoError(t, stale)
-		require.Positive(t, found.Count, "the check sees what such a sink accepts")
+		require.Positive(t, found.Count, "the checker detects the stale write")
 	}
 }

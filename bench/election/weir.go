@@ -15,7 +15,7 @@ import (
 
 // replicate creates one single-table changefeed per shard, each with its own database, and generates rows until stop is
 // called.
-func (s *stage) replicate(ctx context.Context) (stop func() error, err error) {
+func (s *trial) replicate(ctx context.Context) (stop func() error, err error) {
 	admin, err := client.New(client.Config{Addresses: s.cluster.Addresses(), By: "election"})
 	if err != nil {
 		return nil, fmt.Errorf("connect to weir: %w", err)
@@ -36,7 +36,7 @@ func (s *stage) replicate(ctx context.Context) (stop func() error, err error) {
 		if err == nil {
 			_, err = admin.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
 				Name: name, Source: "wal2json:" + s.path(name+".wal2json") + "?follow=true",
-				Sink:       "sqlite:" + sinkFile(s.folder, shard) + "?ledger=true",
+				Sink:       "sqlite:" + sinkFile(s.dir, shard) + "?ledger=true",
 				SinkFenced: true, Tables: []*weirv1.TableSpec{{Schema: "public", Name: name + "000"}}, Start: &weirv1.Position{Ts: changelog.Start},
 			})
 		}
@@ -54,7 +54,7 @@ func (s *stage) replicate(ctx context.Context) (stop func() error, err error) {
 }
 
 // serving waits until every agent is live.
-func (s *stage) serving(ctx context.Context, admin *client.Client) error {
+func (s *trial) serving(ctx context.Context, admin *client.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, 90*time.Second)
 	defer cancel()
 	for {

@@ -24,10 +24,10 @@ type worker struct {
 	client *clientv3.Client
 	ledger *ledger
 	sinks  []*sink
-	// ask makes the worker check its ownership with etcd before every write.
-	ask bool
-	// life identifies the process.
-	life string
+	// verify makes the worker check its ownership with etcd before every write.
+	verify bool
+	// incarnation identifies the process.
+	incarnation string
 	// gate orders the session check of each write against recording the session's end, so that no write is allowed after
 	// that timestamp.
 	gate sync.RWMutex
@@ -43,7 +43,7 @@ func work(ctx context.Context, args []string) error {
 	if err := f.Parse(args); err != nil {
 		return err
 	}
-	w := &worker{node: *node, ask: os.Getenv(askEnv) == "1", life: strconv.Itoa(os.Getpid())}
+	w := &worker{node: *node, verify: os.Getenv(verifyEnv) == "1", incarnation: strconv.Itoa(os.Getpid())}
 	var err error
 	if w.ledger, err = openLedger(*path, *node); err != nil {
 		return err
@@ -62,7 +62,7 @@ func work(ctx context.Context, args []string) error {
 		return fmt.Errorf("connect to etcd: %w", err)
 	}
 	for n := uint64(1); ctx.Err() == nil; n++ {
-		if err := w.attend(ctx, n); err != nil && ctx.Err() == nil {
+		if err := w.runSession(ctx, n); err != nil && ctx.Err() == nil {
 			fmt.Fprintln(os.Stderr, "session:", err)
 			pause(ctx, 200*time.Millisecond)
 		}
@@ -70,15 +70,15 @@ func work(ctx context.Context, args []string) error {
 	return ctx.Err()
 }
 
-// tenure is an etcd session and its sequence number in this process.
-type tenure struct {
+// numberedSession is an etcd session and its sequence number in this process.
+type numberedSession struct {
 	*concurrency.Session
 	number uint64
 }
 
-// attend campaigns and writes for the lifetime of one session. It does not wait for its goroutines, which no longer
+// runSession campaigns and writes for the lifetime of one session. It does not wait for its goroutines, which no longer
 // write but may be blocked in a call to etcd.
-func (w *worker) attend(ctx context.Context, number uint64) error {
+func (w *worker) runSession(ctx context.Context, number uint64) error {
 	bounded, cancel := context.WithTimeout(ctx, 2*time.Second)
 	lease, err := w.client.Grant(bounded, ttl)
 	cancel()
@@ -97,7 +97,7 @@ func (w *worker) attend(ctx context.Context, number uint64) error {
 	context.AfterFunc(alive, session.Orphan) // stop the keepalives, so that the lease expires
 	for shard := range shards {
 		go func() {
-			if err := w.own(alive, tenure{session, number}, shard); err != nil {
+			if err := w.own(alive, numberedSession{session, number}, shard); err != nil {
 				fmt.Fprintf(os.Stderr, "shard %d: %v\n", shard, err)
 			}
 		}()
@@ -115,12 +115,12 @@ func (w *worker) attend(ctx context.Context, number uint64) error {
 // edge records the start or end of a session. The library exposes no deadline, only the session's end.
 func (w *worker) edge(kind string, number uint64, at int64) error {
 	return w.ledger.note(evidence.Line{
-		Event: "gate", Incarnation: w.life, Opening: number, Edge: kind, Reason: "SESSION", NoticedAt: at, Deadline: at + 1,
+		Event: "gate", Incarnation: w.incarnation, Opening: number, Edge: kind, Reason: "SESSION", NoticedAt: at, Deadline: at + 1,
 	})
 }
 
 // own campaigns for a shard, and writes it until the session ends or etcd reports that ownership is lost.
-func (w *worker) own(ctx context.Context, session tenure, shard int) error {
+func (w *worker) own(ctx context.Context, session numberedSession, shard int) error {
 	// Stagger the campaigns so that every worker wins some shards.
 	number, _ := strconv.Atoi(strings.TrimPrefix(w.node, "n")) // any number would do
 	pause(ctx, time.Duration((shard+number)%3)*500*time.Millisecond)
@@ -129,7 +129,7 @@ func (w *worker) own(ctx context.Context, session tenure, shard int) error {
 		return lost(ctx, err)
 	}
 	for n := uint64(1); ctx.Err() == nil; n++ {
-		if w.ask {
+		if w.verify {
 			leads, err := w.leads(ctx, election)
 			if err == nil && !leads {
 				return nil
@@ -172,9 +172,9 @@ func (w *worker) leads(ctx context.Context, election *concurrency.Election) (boo
 }
 
 // write writes a row if the session is alive. A rejection by the sink is only recorded; the session will end by itself.
-func (w *worker) write(ctx context.Context, session tenure, shard int, revision int64, n uint64) error {
+func (w *worker) write(ctx context.Context, session numberedSession, shard int, revision int64, n uint64) error {
 	line := evidence.Line{
-		Event: "attempt", Incarnation: w.life, Opening: session.number, Call: "write", Dispatcher: uint64(shard + 1),
+		Event: "attempt", Incarnation: w.incarnation, Opening: session.number, Call: "write", Dispatcher: uint64(shard + 1),
 		Epoch: strconv.FormatInt(revision, 10),
 		Claim: n, Sink: "its database", Table: fmt.Sprintf("shard %d", shard), Begun: history.Now(),
 	}
@@ -200,7 +200,7 @@ func (w *worker) write(ctx context.Context, session tenure, shard int, revision 
 }
 
 // allowed returns the time at which the session was observed alive, or 0 if it has ended.
-func (w *worker) allowed(session tenure) int64 {
+func (w *worker) allowed(session numberedSession) int64 {
 	w.gate.RLock()
 	defer w.gate.RUnlock()
 	select {

@@ -113,14 +113,14 @@ func TestAnAdmissionIsOK(t *testing.T) {
 	require.Equal(t, uint64(3), fake.requests[0].GetHeader().GetRequestTimeMs())
 }
 
-func TestARefusalKeepsTheFactsOfItsVerdict(t *testing.T) {
+func TestARejectionKeepsItsFacts(t *testing.T) {
 	op, _ := do(t, rejection("rejected", "OPERATOR_EXISTS", "index", "12", "operator", "5", "log_time_ms", "99"))
 	require.Equal(t, history.Rejected, op.Answer.Outcome)
 	require.Equal(t, uint64(12), op.Answer.Index)
 	require.Equal(t, map[string]string{"operator": "5"}, op.Answer.Facts)
 }
 
-func TestTriesCarryTheSameRequest(t *testing.T) {
+func TestRetriesKeepTheRequestID(t *testing.T) {
 	op, fake := do(t, rejection("not_proposed", "NO_LEADER"), broken, admitted)
 	require.Equal(t, history.OK, op.Answer.Outcome)
 	require.True(t, op.MayLinger)
@@ -130,14 +130,14 @@ func TestTriesCarryTheSameRequest(t *testing.T) {
 	}
 }
 
-func TestNothingUnknownIsCalledRefused(t *testing.T) {
+func TestAnAmbiguousAttemptLeavesTheOutcomeUnknown(t *testing.T) {
 	op, _ := do(t, broken)
 	require.Equal(t, history.Unknown, op.Answer.Outcome)
 	op, _ = do(t, broken, rejection("not_proposed", "NO_LEADER"))
-	require.Equal(t, history.Unknown, op.Answer.Outcome, "a later try that was not proposed says nothing of the earlier one")
+	require.Equal(t, history.Unknown, op.Answer.Outcome, "the first attempt may still have been applied")
 	op, _ = do(t, broken, rejection("rejected", "REQUEST_TOO_OLD"))
-	require.Equal(t, history.Unknown, op.Answer.Outcome, "the earlier try's answer may be what was forgotten")
-	op, _ = do(t, rejection("a class of later days", "NEW"))
+	require.Equal(t, history.Unknown, op.Answer.Outcome, "the first attempt's verdict may have been evicted")
+	op, _ = do(t, rejection("a future class", "NEW"))
 	require.Equal(t, history.Unknown, op.Answer.Outcome)
 	op, _ = do(t, rejection("fault", "INTERNAL"))
 	require.Equal(t, history.Unknown, op.Answer.Outcome)

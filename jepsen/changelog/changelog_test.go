@@ -11,7 +11,7 @@ import (
 	"github.com/weir-project/weir/jepsen/changelog"
 )
 
-func TestALogReplaysToWhatItsWriterHolds(t *testing.T) {
+func TestReplayMatchesTheWritersState(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log.ndjson")
 	w, err := changelog.Create(path, changelog.MainTables(), 7)
 	require.NoError(t, err)

@@ -19,7 +19,7 @@ import (
 // It returns the operations for further checks, with unknown outcomes resolved from the log and given an infinite return
 // time.
 func Admissions(ops []*history.Operation, entries iter.Seq2[*model.Entry, error]) (*Report, []*history.Operation) {
-	r := &Report{Check: "every answer is what the log says"}
+	r := &Report{Check: "responses match the model"}
 	reads := readsByIndex(ops)
 	played, err := model.Play(entries, func(m *model.Model) {
 		for ; len(reads) > 0 && reads[0].Answer.Index <= m.Index; reads = reads[1:] {
@@ -28,7 +28,7 @@ func Admissions(ops []*history.Operation, entries iter.Seq2[*model.Entry, error]
 		}
 	})
 	if err != nil {
-		r.violate("the log cannot be played beyond entry %d: %v", played.Index, err)
+		r.violate("the model cannot replay the log beyond entry %d: %v", played.Index, err)
 		return r, ops
 	}
 	if len(reads) > 0 {
@@ -63,18 +63,18 @@ func checkResponse(r *Report, op *history.Operation, m *model.Model, mayLinger b
 	case op.Answer.Outcome.Acknowledged() && op.Answer.Index == 0:
 		counts["refused before the log"]++
 	case op.Answer.Outcome.Acknowledged() && !decided:
-		r.violateAt(op.Return, "request %s (%s by %s) was told %s, and the log does not hold it", op.Request, op.Spec.Kind, op.Client, op.Answer.Brief())
+		r.violateAt(op.Return, "request %s (%s by %s) returned %s, but is not in the log", op.Request, op.Spec.Kind, op.Client, op.Answer.Brief())
 	case op.Answer.Outcome.Acknowledged():
 		counts["answers compared"]++
 		if !matchesVerdict(&op.Answer, op.Spec.Kind, &v) {
-			r.violateAt(op.Return, "request %s (%s of dispatcher %d by %s) was told %s epoch %d, and by the log it is %s at entry %d operator %d epoch %d",
+			r.violateAt(op.Return, "request %s (%s of dispatcher %d by %s) returned %s epoch %d; the model has %s at entry %d operator %d epoch %d",
 				op.Request, op.Spec.Kind, op.Spec.Dispatcher, op.Client, op.Answer.Brief(), op.Answer.Epoch,
 				cmp.Or(v.Reason, "ok"), v.Index, v.Operator, v.Epoch)
 		}
 	case !decided:
 		counts["not answered, and not carried out"]++
 	case !mayLinger:
-		r.violateAt(op.Return, "request %s was called not proposed, and stands in the log at entry %d", op.Request, v.Index)
+		r.violateAt(op.Return, "request %s was reported as not proposed, but is in the log at entry %d", op.Request, v.Index)
 	default:
 		counts["not answered, and decided by the log"]++
 		return resolve(op, &v)
@@ -128,17 +128,17 @@ func checkRead(r *Report, op *history.Operation, m *model.Model) {
 	if op.Spec.Kind == history.ReadOperator {
 		runs, aborting := m.Operator(op.Spec.Operator)
 		if a.Outcome == history.OK && (a.Seen["ended"] != strconv.FormatBool(!runs) || (runs && a.Seen["aborting"] != strconv.FormatBool(aborting))) {
-			r.violateAt(op.Return, "%s read of operator %d at entry %d: ended %s, aborting %s; by the log it runs: %v, aborting: %v",
+			r.violateAt(op.Return, "%s read of operator %d at entry %d: ended %s, aborting %s; the model has running %v, aborting %v",
 				op.Client, op.Spec.Operator, a.Index, a.Seen["ended"], a.Seen["aborting"], runs, aborting)
 		}
 		return
 	}
 	p, there := m.Placement(op.Spec.Dispatcher)
 	if there != (a.Outcome == history.OK) {
-		r.violateAt(op.Return, "%s read of dispatcher %d at entry %d: %s; by the log it is there: %v", op.Client, op.Spec.Dispatcher, a.Index, a.Brief(), there)
+		r.violateAt(op.Return, "%s read of dispatcher %d at entry %d: %s; exists in the model: %v", op.Client, op.Spec.Dispatcher, a.Index, a.Brief(), there)
 		return
 	}
 	if saw := (model.Placement{Phase: a.Seen["phase"], Node: a.Seen["node"], Epoch: a.Epoch, Operator: a.Operator}); there && saw != p {
-		r.violateAt(op.Return, "%s read of dispatcher %d at entry %d: %+v; by the log it is %+v", op.Client, op.Spec.Dispatcher, a.Index, saw, p)
+		r.violateAt(op.Return, "%s read of dispatcher %d at entry %d: %+v; the model has %+v", op.Client, op.Spec.Dispatcher, a.Index, saw, p)
 	}
 }

@@ -66,10 +66,10 @@ func TestAdmissions(t *testing.T) {
 	clean(t, check(won(), lost(), sawRunning(5, 1, 2)))
 	broken(t, check(won(), lost(rejected("OPERATOR_EXISTS", gen+9))), "request b")
 	broken(t, check(won(func(o *history.Operation) { o.Answer.Epoch++ }), lost()), "request a")
-	broken(t, check(won(), op("b", 2, 9, 6)), "by the log it is OPERATOR_EXISTS")
+	broken(t, check(won(), op("b", 2, 9, 6)), "the model has OPERATOR_EXISTS")
 	broken(t, check(won(), lost(func(o *history.Operation) { o.Answer.Index = 5 })), "request b")
-	broken(t, check(won(), op("c", 2, 9, 6)), "the log does not hold it")
-	broken(t, check(won(), lost(outcome(history.NotProposed))), "was called not proposed")
+	broken(t, check(won(), op("c", 2, 9, 6)), "is not in the log")
+	broken(t, check(won(), lost(outcome(history.NotProposed))), "was reported as not proposed")
 	broken(t, check(won(), sawRunning(4, 1, 2)), "read of dispatcher 1 at entry 4")
 	broken(t, check(won(), sawRunning(9, 1, 2)), "beyond the end of the log")
 	clean(t, check(won(), lost(outcome(history.NotProposed), func(o *history.Operation) { o.MayLinger = true })))
@@ -83,7 +83,7 @@ func TestAdmissions(t *testing.T) {
 		yield(&model.Entry{Index: 1, Commands: []model.Command{{Kind: "begin-term"}, {Kind: "surprise"}}}, nil)
 	}
 	r, _ = checker.Admissions([]*history.Operation{won()}, unreadable)
-	broken(t, r, "cannot be played")
+	broken(t, r, "cannot replay")
 }
 
 func TestReads(t *testing.T) {
@@ -91,9 +91,9 @@ func TestReads(t *testing.T) {
 	write := op("a", 10, 20, 5)
 	clean(t, check(write, sawRunning(5, 21, 25)))
 	clean(t, check(write, sawRunning(4, 15, 25)))
-	broken(t, check(write, sawRunning(4, 21, 25)), "was shown entry 4, though c had been told of entry 5")
-	broken(t, check(write, sawRunning(5, 1, 9)), "which holds request a")
-	broken(t, check(write, sawRunning(7, 21, 25), sawRunning(6, 26, 28)), "was shown entry 6, though r had been told of entry 7")
+	broken(t, check(write, sawRunning(4, 21, 25)), "saw entry 4, although c had seen entry 5")
+	broken(t, check(write, sawRunning(5, 1, 9)), "which includes request a")
+	broken(t, check(write, sawRunning(7, 21, 25), sawRunning(6, 26, 28)), "saw entry 6, although r had seen entry 7")
 	stale := sawRunning(4, 21, 25)
 	stale.Spec.Stale = true
 	require.Zero(t, check(write, stale).Count)

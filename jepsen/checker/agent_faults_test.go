@@ -17,7 +17,7 @@ func write(node string, dispatcher uint64, epoch evidence.Epoch, begun, returned
 	}
 }
 
-func TestWhatATroubleHit(t *testing.T) {
+func TestCallsAndLeaseExpiriesAtAFault(t *testing.T) {
 	agents := &evidence.Agents{
 		Calls: []evidence.Call{write("n1", 1, 1, 10, 20, "accepted"), write("n1", 2, 2, 15, 0, ""), write("n2", 3, 3, 15, 30, "fenced")},
 		Edges: []evidence.Edge{{Node: "n1", Kind: "opened", Deadline: 50}, {Node: "n1", Kind: "closed", Deadline: 100}},
@@ -34,7 +34,7 @@ func TestWhatATroubleHit(t *testing.T) {
 	require.Zero(t, checker.Refused(agents, "other"))
 }
 
-func TestACutThatWasNone(t *testing.T) {
+func TestAnIneffectivePartitionLeavesTheGateOpen(t *testing.T) {
 	agents := &evidence.Agents{Edges: []evidence.Edge{
 		{Node: "n1", Kind: "opened", NoticedAt: 10},
 		{Node: "n2", Kind: "closed", NoticedAt: 30},

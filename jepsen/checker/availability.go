@@ -25,7 +25,7 @@ const LeaderBound = 15 * time.Second
 // Availability measures the time without a leader and the time that dispatchers had no owner. A leader must be elected
 // within [LeaderBound] of the last fault.
 func Availability(changes []Reign, holds []Hold, healed int64) *Report {
-	r := &Report{Check: "somebody leads soon after the last fault", Spreads: map[string]Spread{}, Timely: true}
+	r := &Report{Check: "a leader is elected after the last fault", Spreads: map[string]Spread{}, Timely: true}
 	without, longest := Spread{}, int64(0)
 	back := int64(-1)
 	for i, change := range changes {
@@ -41,9 +41,9 @@ func Availability(changes []Reign, holds []Hold, healed int64) *Report {
 	}
 	switch {
 	case back < 0:
-		r.violateAt(healed, "nobody led after the last fault was over")
+		r.violateAt(healed, "no leader was elected after the last fault")
 	case back > int64(LeaderBound):
-		r.violateAt(healed, "somebody led again %v after the last fault was over; %v is the bound", time.Duration(back), LeaderBound)
+		r.violateAt(healed, "a leader was elected %v after the last fault; %v is the bound", time.Duration(back), LeaderBound)
 	}
 	r.Spreads["without a leader ns"] = without
 	r.Spreads["dispatcher without an owner ns"] = unowned(holds)

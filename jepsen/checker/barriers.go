@@ -32,7 +32,7 @@ type EventLog struct {
 // must be written once, after all earlier rows of the affected tables and before any later row. No dispatcher may pass an
 // unwritten barrier, and no barrier may be missing or left open.
 func Barriers(feed string, events []Event, operators []Operator, entries []evidence.Entry, steps []evidence.Step, log *EventLog) *Report {
-	r := &Report{Check: "an event is written once, between what is before it and what is after it"}
+	r := &Report{Check: "barriers are written once and in order"}
 	written := map[position]bool{}
 	var last position                                                // the latest barrier
 	newest, furthest := map[string]position{}, map[string]position{} // per table: latest barrier, highest write
@@ -43,21 +43,21 @@ func Barriers(feed string, events []Event, operators []Operator, entries []evide
 		case "ddl":
 			r.Looked++
 			if written[at] {
-				r.violateAt(e.At, "%s: the event at %d was written again by entry %d", feed, at.ts, e.ID)
+				r.violateAt(e.At, "%s: the barrier at %d was written again by entry %d", feed, at.ts, e.ID)
 			} else if at.compare(last) <= 0 {
-				r.violateAt(e.At, "%s: entry %d is the event at %d, written after that at %d", feed, e.ID, at.ts, last.ts)
+				r.violateAt(e.At, "%s: entry %d is the barrier at %d, written after that at %d", feed, e.ID, at.ts, last.ts)
 			}
 			written[at], last = true, latest(last, at)
 			for table := range log.concerned(at, furthest) {
 				if far := furthest[table]; far.compare(at) > 0 {
-					r.violateAt(e.At, "%s: entry %d is the event at %d, written when table %s was at %d already", feed, e.ID, at.ts, table, far.ts)
+					r.violateAt(e.At, "%s: entry %d is the barrier at %d, written when table %s was at %d already", feed, e.ID, at.ts, table, far.ts)
 				}
 				newest[table] = at
 			}
 		case "write":
 			r.Looked++
 			if before := newest[e.Table]; e.Rows > 0 && at.compare(before) <= 0 {
-				r.violateAt(e.At, "%s, %s: entry %d has rows up to %d, behind the event at %d", feed, e.Table, e.ID, at.ts, before.ts)
+				r.violateAt(e.At, "%s, %s: entry %d has rows up to %d, written after the barrier at %d", feed, e.Table, e.ID, at.ts, before.ts)
 			}
 			furthest[e.Table] = latest(furthest[e.Table], at)
 		}
@@ -104,10 +104,10 @@ func complete(r *Report, feed string, events []Event, written map[position]bool,
 	for _, e := range events {
 		told[e.TS] = e
 		if e.Result != "written" {
-			r.violate("%s: the event at %d ended as %s", feed, e.TS, e.Result)
+			r.violate("%s: the barrier at %d ended as %s", feed, e.TS, e.Result)
 		}
 		if e.Opened > e.Granted || e.Granted > e.Written || e.Written > e.Ended {
-			r.violate("%s: the event at %d was opened at entry %d, granted at %d, written at %d and over at %d", feed, e.TS, e.Opened, e.Granted, e.Written, e.Ended)
+			r.violate("%s: the barrier at %d was opened at entry %d, granted at %d, written at %d and finished at %d", feed, e.TS, e.Opened, e.Granted, e.Written, e.Ended)
 		}
 	}
 	was := map[uint64]bool{}
@@ -129,7 +129,7 @@ func complete(r *Report, feed string, events []Event, written map[position]bool,
 			r.violate("%s: the %s at %d was never written", feed, due[ts], ts)
 		}
 		if _, known := told[ts]; !known {
-			r.violate("%s: the cluster knows of no %s at %d that has ended", feed, due[ts], ts)
+			r.violate("%s: the cluster lists no finished %s at %d", feed, due[ts], ts)
 		}
 	}
 	r.figure("events due", int64(len(due)))

@@ -12,7 +12,7 @@ type Trouble struct{ Begun, Mended int64 }
 // Budget checks that planned operations cause no client timeouts. It ignores requests that were in flight during a fault or
 // within one timeout after it.
 func Budget(ops []*history.Operation, faults []Trouble, timeout time.Duration) *Report {
-	r := &Report{Check: "planned operations cost no client its answer"}
+	r := &Report{Check: "planned restarts cause no client timeouts"}
 	took := Spread{}
 	spared := int64(0)
 	for _, op := range ops {
@@ -27,7 +27,7 @@ func Budget(ops []*history.Operation, faults []Trouble, timeout time.Duration) *
 		r.Looked++
 		took.Add(op.Return - op.Call)
 		if !op.Answer.Outcome.Acknowledged() {
-			r.violateAt(op.Return, "request %s by %s had no answer after %v: %s %s",
+			r.violateAt(op.Return, "request %s by %s had no response after %v: %s %s",
 				op.Request, op.Client, time.Duration(op.Return-op.Call), op.Answer.Brief(), op.Answer.Message)
 		}
 	}

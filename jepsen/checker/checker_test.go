@@ -44,18 +44,18 @@ func clean(t *testing.T, r *checker.Report) {
 
 func broken(t *testing.T, r *checker.Report, text string) {
 	t.Helper()
-	require.Positive(t, r.Count, "the check must find it")
+	require.Positive(t, r.Count, "expected a violation")
 	require.Contains(t, r.Violations[0], text)
 }
 
 func TestRealTimeOrder(t *testing.T) {
 	clean(t, checker.RealTime([]*history.Operation{op("a", 1, 5, 7), op("b", 4, 9, 6), op("c", 10, 12, 8), op("d", 10, 11, 8)}))
-	broken(t, checker.RealTime([]*history.Operation{op("a", 1, 5, 7), op("b", 6, 9, 6)}), "request a was answered at 5")
+	broken(t, checker.RealTime([]*history.Operation{op("a", 1, 5, 7), op("b", 6, 9, 6)}), "request a returned at 5")
 	broken(t, checker.RealTime([]*history.Operation{op("a", 1, 5, 9), op("b", 2, 9, 8), op("c", 6, 7, 7)}), "request a")
 	clean(t, checker.RealTime([]*history.Operation{op("a", 1, 5, 7), op("b", 6, 9, 3, outcome(history.Unknown))}))
 	twins := []*history.Operation{op("a", 1, 9, 7), op("a", 6, 8, 7), op("b", 2, 5, 8)}
 	clean(t, checker.RealTime(twins))
-	broken(t, checker.RealTime(append(twins, op("c", 9, 12, 6))), "request a was answered at 8")
+	broken(t, checker.RealTime(append(twins, op("c", 9, 12, 6))), "request a returned at 8")
 }
 
 func TestUniqueEffects(t *testing.T) {
@@ -78,12 +78,12 @@ func TestReplays(t *testing.T) {
 	}
 	clean(t, checker.Replays(ops, again(func(*history.Answer) {})))
 	broken(t, checker.Replays(ops, again(func(a *history.Answer) { a.Operator = 71 })), "after the run")
-	broken(t, checker.Replays(ops, again(func(a *history.Answer) { a.Replayed = false })), "carried out again")
+	broken(t, checker.Replays(ops, again(func(a *history.Answer) { a.Replayed = false })), "applied again")
 	broken(t, checker.Replays(ops, again(func(a *history.Answer) { a.Outcome, a.Reason = history.Rejected, "REQUEST_TOO_OLD" })), "after the run")
-	broken(t, checker.Replays(ops, map[string]history.Answer{}), "could not be asked again")
+	broken(t, checker.Replays(ops, map[string]history.Answer{}), "could not be resent")
 
 	notProposed := []*history.Operation{op("a", 1, 5, 0, outcome(history.NotProposed))}
-	broken(t, checker.Replays(notProposed, again(func(*history.Answer) {})), "was called not proposed")
+	broken(t, checker.Replays(notProposed, again(func(*history.Answer) {})), "was reported as not proposed")
 	clean(t, checker.Replays(notProposed, again(func(a *history.Answer) { a.Replayed = false })))
 	unknown := []*history.Operation{op("a", 1, 5, 0, outcome(history.Unknown))}
 	for _, replayed := range []bool{false, true} {
@@ -101,9 +101,9 @@ func TestOneOperator(t *testing.T) {
 		return op("b", 2, 9, index, rejected("OPERATOR_EXISTS", operator))
 	}
 	clean(t, checker.OneOperator([]*history.Operation{op("a", 1, 5, 7), loser(8, 70)}, list))
-	broken(t, checker.OneOperator(nil, append(list, checker.Operator{ID: 95, Dispatcher: 1, Since: 12})), "dispatcher 1 was in operator 90")
-	broken(t, checker.OneOperator([]*history.Operation{loser(12, 70)}, list), "in favour of operator 70")
-	broken(t, checker.OneOperator([]*history.Operation{loser(8, 80)}, list), "in favour of operator 80")
+	broken(t, checker.OneOperator(nil, append(list, checker.Operator{ID: 95, Dispatcher: 1, Since: 12})), "dispatcher 1 had operator 90")
+	broken(t, checker.OneOperator([]*history.Operation{loser(12, 70)}, list), "because of operator 70")
+	broken(t, checker.OneOperator([]*history.Operation{loser(8, 80)}, list), "because of operator 80")
 	broken(t, checker.OneOperator([]*history.Operation{loser(8, 0)}, list), "names no operator")
 	wrong := op("a", 1, 5, 6, func(o *history.Operation) { o.Answer.Operator = 70 })
 	broken(t, checker.OneOperator([]*history.Operation{wrong}, list), "was admitted as operator 70")
@@ -156,7 +156,7 @@ func TestGates(t *testing.T) {
 	one.Span.To = "21"
 	overlap := gates(one, other)
 	broken(t, overlap, "could still write")
-	require.Equal(t, []int64{other.Begun}, overlap.Instants, "a reader is led to where the second owner began")
+	require.Equal(t, []int64{other.Begun}, overlap.Instants, "the violation is timed at the second owner's start")
 	require.Negative(t, overlap.Spreads[checker.Margins].Steps()[0])
 
 	died := call("n1", 1, 10, 0, 0)
@@ -181,10 +181,10 @@ func TestStarts(t *testing.T) {
 		return checker.Starts(&evidence.Agents{Calls: calls}, []uint64{1}, known)
 	}
 	clean(t, starts(claim("n1", 1)))
-	broken(t, starts(claim("n1", 1), claim("n1", 1)), "was obeyed 2 times")
+	broken(t, starts(claim("n1", 1), claim("n1", 1)), "was started 2 times")
 	broken(t, starts(claim("n2", 1)), "was started under epoch 1 on n2")
 	broken(t, starts(claim("n1", 2)), "was started under epoch 2")
-	broken(t, starts(), "no start of dispatcher 1")
+	broken(t, starts(), "dispatcher 1 was never started")
 }
 
 func TestSinkOrder(t *testing.T) {
@@ -237,12 +237,12 @@ func TestEvents(t *testing.T) {
 	require.Equal(t, int64(1), r.Figures["events asked for again after they had been written"])
 	broken(t, events(nil, good[:5]...), "the sync point at 20 was never written")
 	broken(t, events(nil, append(good, entry(8, "ddl", 20, 0))...), "written after that at 20")
-	broken(t, events(nil, append(good, entry(8, "write", 20, 1))...), "behind the event at 20")
-	broken(t, events(nil, good[0], entry(2, "write", 11, 0), good[1], good[5]), "when something at 11 had been")
+	broken(t, events(nil, append(good, entry(8, "write", 20, 1))...), "after the barrier at 20")
+	broken(t, events(nil, good[0], entry(2, "write", 11, 0), good[1], good[5]), "after rows at 11")
 
 	clean(t, events([]evidence.Step{step("waiting", "10/sync", 1), step("passed", "10/sync", 4), step("written", "10/sync", 3)}, good...))
 	broken(t, events([]evidence.Step{step("passed", "10/sync", 3), step("written", "10/sync", 3)}, good...), "before it was written")
-	broken(t, events([]evidence.Step{step("passed", "10/sync", 4), step("written", "20/sync", 3)}, good...), "which nobody has written")
+	broken(t, events([]evidence.Step{step("passed", "10/sync", 4), step("written", "20/sync", 3)}, good...), "which was never written")
 }
 
 func TestContents(t *testing.T) {
@@ -267,5 +267,5 @@ func TestHashes(t *testing.T) {
 	require.Equal(t, int64(1), r.Figures["indexes compared on three servers"])
 	require.Equal(t, int64(1), r.Figures["indexes compared across a restart"])
 	broken(t, checker.Hashes([]checker.Hash{h("s1", 1, 5, 1), h("s2", 1, 5, 2)}), "at entry 5")
-	broken(t, checker.Hashes([]checker.Hash{h("s1", 1, 5, 1), h("s1", 2, 5, 2)}), "s1 (life 2)")
+	broken(t, checker.Hashes([]checker.Hash{h("s1", 1, 5, 1), h("s1", 2, 5, 2)}), "s1 (incarnation 2)")
 }

@@ -22,7 +22,7 @@ func (p position) compare(q position) int {
 // after all earlier rows and before any later row, and before any dispatcher passes it. A sync point is expected at each
 // multiple of every in (from, to).
 func Events(feed string, entries []evidence.Entry, steps []evidence.Step, every, from, to uint64) *Report {
-	r := &Report{Check: "an event is written once, between what is before it and what is after it"}
+	r := &Report{Check: "barriers are written once and in order"}
 	written := effects(r, feed, entries)
 	r.Looked += len(written)
 	for ts := (from/every + 1) * every; ts < to; ts += every {
@@ -48,16 +48,16 @@ func effects(r *Report, feed string, entries []evidence.Entry) []position {
 		}
 		switch {
 		case e.Op == "ddl" && at.compare(newest) <= 0:
-			r.violate("%s: entry %d is the event at %d, written after that at %d", feed, e.ID, at.ts, newest.ts)
+			r.violate("%s: entry %d is the barrier at %d, written after that at %d", feed, e.ID, at.ts, newest.ts)
 		case e.Op == "ddl":
 			if furthest.compare(at) > 0 {
-				r.violate("%s: entry %d is the event at %d, written when something at %d had been", feed, e.ID, at.ts, furthest.ts)
+				r.violate("%s: entry %d is the barrier at %d, written after rows at %d", feed, e.ID, at.ts, furthest.ts)
 			}
 			written = append(written, at)
 		case e.Op == "write":
 			r.Looked++
 			if e.Rows > 0 && at.compare(newest) <= 0 {
-				r.violate("%s, %s: entry %d has rows up to %d, behind the event at %d", feed, e.Table, e.ID, at.ts, newest.ts)
+				r.violate("%s, %s: entry %d has rows up to %d, written after the barrier at %d", feed, e.Table, e.ID, at.ts, newest.ts)
 			}
 			if at.compare(furthest) > 0 {
 				furthest = at
@@ -103,10 +103,10 @@ func passes(r *Report, feed string, steps []evidence.Step) {
 		r.Looked++
 		switch at, written := first[event{s.Run, s.Key}]; {
 		case !written:
-			r.violate("%s: dispatcher %d under epoch %v on %s went on beyond the event at %s, which nobody has written",
+			r.violate("%s: dispatcher %d under epoch %v on %s passed the barrier at %s, which was never written",
 				feed, s.Dispatcher, s.Epoch, s.Node, s.Key)
 		case s.At <= at:
-			r.violate("%s: dispatcher %d under epoch %v on %s went on beyond the event at %s before it was written",
+			r.violate("%s: dispatcher %d under epoch %v on %s passed the barrier at %s before it was written",
 				feed, s.Dispatcher, s.Epoch, s.Node, s.Key)
 		}
 	}

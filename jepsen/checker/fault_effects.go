@@ -21,7 +21,7 @@ type Blow struct {
 // Blows checks that faults took effect: a killed process exited, and a partitioned agent stopped writing when its lease
 // expired. With ineffective faults every run would pass.
 func Blows(blows []Blow, agents *evidence.Agents, lives []cluster.Life, lease time.Duration) *Report {
-	r := &Report{Check: "faults do what they are for"}
+	r := &Report{Check: "faults take effect"}
 	for i := range blows {
 		switch b := &blows[i]; {
 		case b.Kills:
@@ -56,7 +56,7 @@ func silenced(r *Report, b *Blow, agents *evidence.Agents, lease time.Duration) 
 	over := b.Begun + int64(lease)*11/10
 	for i := range agents.Calls {
 		if c := &agents.Calls[i]; c.Node == b.Target && c.Allowed > over && c.Allowed < b.Mended {
-			r.violateAt(c.Allowed, "fault %d, %s, cut %s off at %d, and dispatcher %d was let write there %v later, with a lease of %v: either nothing was cut, or the node does not stop",
+			r.violateAt(c.Allowed, "fault %d, %s, partitioned %s at %d, but dispatcher %d could still write there %v later, with a lease of %v",
 				b.N, b.Kind, b.Target, b.Begun, c.Dispatcher, time.Duration(c.Allowed-b.Begun), lease)
 			return
 		}

@@ -20,9 +20,9 @@ func TestProgress(t *testing.T) {
 	rest.Left = []checker.Left{{What: "operator 7 runs", Why: "n1 must stop it"}}
 	broken(t, checker.Progress(&rest), "operator 7 runs: n1 must stop it")
 	rest.Left = []checker.Left{{What: "operator 7 runs"}}
-	broken(t, checker.Progress(&rest), "nothing says why")
-	rest.Left = []checker.Left{{What: "dispatcher 3 has come to 5 of 9", Running: true}}
-	broken(t, checker.Progress(&rest), "has come to 5 of 9")
+	broken(t, checker.Progress(&rest), "no cause is reported")
+	rest.Left = []checker.Left{{What: "dispatcher 3 has reached 5 of 9", Running: true}}
+	broken(t, checker.Progress(&rest), "has reached 5 of 9")
 }
 
 // brought returns a sink ledger entry.
@@ -34,7 +34,7 @@ func TestWatermark(t *testing.T) {
 	entries := []evidence.Entry{brought(1, "t", 10, 2, 100), brought(2, "t", 20, 2, 200), brought(3, "t", 20, 0, 300)}
 	check := func(marks ...checker.Mark) *checker.Report { return checker.Watermark("f", marks, entries) }
 	clean(t, check(checker.Mark{At: 90, TS: 10}, checker.Mark{At: 150, TS: 15}, checker.Mark{At: 250, TS: 30}))
-	broken(t, check(checker.Mark{At: 90, TS: 5}, checker.Mark{At: 150, TS: 25}), "after the watermark had been told to be 25")
+	broken(t, check(checker.Mark{At: 90, TS: 5}, checker.Mark{At: 150, TS: 25}), "after the watermark had reached 25")
 	broken(t, check(checker.Mark{At: 90, TS: 9}, checker.Mark{At: 150, TS: 8}), "went back from 9 to 8")
 }
 
@@ -60,12 +60,12 @@ func TestBarriers(t *testing.T) {
 	require.Equal(t, int64(1), r.Figures["events that overlapped an operator"])
 	with := func(e evidence.Entry) []evidence.Entry { return append(append([]evidence.Entry(nil), good...), e) }
 	broken(t, check(events, with(event(9, 200, 3))...), "was written again")
-	broken(t, check(events, with(brought(9, "b", 180, 1, 1))...), "behind the event at 200")
+	broken(t, check(events, with(brought(9, "b", 180, 1, 1))...), "after the barrier at 200")
 	broken(t, check(events, with(event(9, 170, 3))...), "written after that at 200")
 	broken(t, check(events, append([]evidence.Entry{brought(0, "a", 120, 0, 1)}, good...)...), "when table a was at 120 already")
 	broken(t, check(events, append([]evidence.Entry{good[0], brought(2, "a", 155, 1, 1)}, good[4:]...)...), "when table a was at 155 already")
 	broken(t, check(events, good[:6]...), "the sync point at 200 was never written")
-	broken(t, check(events[:2], good...), "the cluster knows of no sync point at 200")
+	broken(t, check(events[:2], good...), "the cluster lists no finished sync point at 200")
 	skipped := told(200, 30)
 	skipped.Result = "void"
 	broken(t, check([]checker.Event{events[0], events[1], skipped}, good...), "ended as void")
@@ -96,10 +96,10 @@ func TestWatches(t *testing.T) {
 	}
 	clean(t, check(1, 4, 6))
 	broken(t, check(1, 6), "when n1 at entry 40 was next")
-	broken(t, check(1, 4), "was never shown that dispatcher 1 left n1 at entry 60")
-	broken(t, check(1, 4, 6, 6), "which it had been shown before")
+	broken(t, check(1, 4), "never saw that dispatcher 1 left n1 at entry 60")
+	broken(t, check(1, 4, 6, 6), "which is a duplicate")
 	broken(t, check(4, 1, 6), "when n1 at entry 10 was next")
-	require.Zero(t, checker.Watches(nil, truth).Looked, "nobody watched, and the run is told so")
+	require.Zero(t, checker.Watches(nil, truth).Looked, "without watchers the checker has no data")
 }
 
 func TestAvailability(t *testing.T) {
@@ -116,8 +116,8 @@ func TestAvailability(t *testing.T) {
 	r = check(3*second, reigns...)
 	clean(t, r)
 	require.Equal(t, int64(1000), r.Figures["leader after the last fault ms"])
-	broken(t, check(5*second, reigns[:2]...), "nobody led")
-	broken(t, check(3*second, reigns[0], reigns[1], checker.Reign{At: 30 * second, Leader: "s2"}), "somebody led again 27s after")
+	broken(t, check(5*second, reigns[:2]...), "no leader was elected")
+	broken(t, check(3*second, reigns[0], reigns[1], checker.Reign{At: 30 * second, Leader: "s2"}), "a leader was elected 27s after")
 }
 
 func TestBudget(t *testing.T) {
@@ -126,7 +126,7 @@ func TestBudget(t *testing.T) {
 	check := func(ops ...*history.Operation) *checker.Report { return checker.Budget(ops, faults, 5*time.Second) }
 	answered := op("a", 1, 2*second, 7)
 	clean(t, check(answered))
-	broken(t, check(answered, op("b", 1, 6*second, 7, outcome(history.Unknown))), "request b by c had no answer")
+	broken(t, check(answered, op("b", 1, 6*second, 7, outcome(history.Unknown))), "request b by c had no response")
 	broken(t, check(answered, op("b", 1, 6*second, 7, outcome(history.NotProposed))), "request b")
 	clean(t, check(answered, op("b", 99*second, 105*second, 7, outcome(history.Unknown))))
 	clean(t, check(answered, op("b", 114*second, 119*second, 7, outcome(history.Unknown))))
@@ -144,8 +144,8 @@ func TestRareStates(t *testing.T) {
 		times[rare.What] = rare.Times
 	}
 	require.Equal(t, 1, times["a gate closed because acks were missing"])
-	require.Equal(t, 0, times["a gate opened again in the same life of its node"])
-	require.Equal(t, 1, times["the leader changed while requests were open"])
+	require.Equal(t, 0, times["a gate reopened within one incarnation"])
+	require.Equal(t, 1, times["the leader changed with requests in flight"])
 	require.Equal(t, 1, times["an operator lost its destination"])
-	require.Equal(t, 1, times["a request without an answer had been carried out"])
+	require.Equal(t, 1, times["a request was applied but its response was lost"])
 }

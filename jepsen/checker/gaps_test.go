@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-func TestGapsAreWhatWasCommittedWhileATableWasOut(t *testing.T) {
+func TestGapsCoverChangesWhileATableWasDropped(t *testing.T) {
 	claim := func(dispatcher uint64, epoch evidence.Epoch, arrived uint64) evidence.Call {
 		return evidence.Call{Kind: "claim", Outcome: "accepted", Table: "public.t", Dispatcher: dispatcher, Epoch: epoch, Claim: 1, Arrived: arrived}
 	}
@@ -22,8 +22,8 @@ func TestGapsAreWhatWasCommittedWhileATableWasOut(t *testing.T) {
 	}
 	wrote := []evidence.Entry{write(1, 20), write(1, 30)}
 	require.Equal(t, []changelog.Gap{{From: 30, To: 40}}, gaps(wrote, claim(2, 2, 40), claim(1, 1, 10)))
-	require.Empty(t, gaps(wrote, claim(1, 1, 10), claim(2, 2, 30)), "it went on where the last one stood")
-	require.Empty(t, gaps(wrote, claim(1, 1, 10), claim(1, 2, 40)), "the same dispatcher has no excuse")
+	require.Empty(t, gaps(wrote, claim(1, 1, 10), claim(2, 2, 30)), "the successor resumed at its predecessor's position")
+	require.Empty(t, gaps(wrote, claim(1, 1, 10), claim(1, 2, 40)), "changes skipped by one dispatcher are not a gap")
 
 	unknown := claim(3, 3, 90)
 	unknown.Outcome = "unknown"

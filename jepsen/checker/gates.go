@@ -22,7 +22,7 @@ const Margins = "margin ns"
 // Gates checks that no two owners could write a range at the same time, and that writes were permitted only while the gate
 // was open. A killed process is assumed able to write until it exited.
 func Gates(agents *evidence.Agents, lives []cluster.Life) *Report {
-	r := &Report{Check: "one open gate a range"}
+	r := &Report{Check: "one writer per range"}
 	m := margins{all: Spread{}}
 	tables := map[place][]*Tenure{}
 	for _, t := range Tenures(agents, lives) {
@@ -103,11 +103,11 @@ func insideGates(r *Report, agents *evidence.Agents) {
 		at := opening{c.Node, c.Incarnation, c.Opening}
 		open, known := opened[at]
 		if !known || c.Allowed < open.NoticedAt {
-			r.violateAt(c.Allowed, "dispatcher %d under epoch %v on %s/%s was let write at %d, before opening %d of the gate",
+			r.violateAt(c.Allowed, "dispatcher %d under epoch %v on %s/%s was permitted to write at %d, before opening %d of the gate",
 				c.Dispatcher, c.Epoch, c.Node, c.Incarnation, c.Allowed, c.Opening)
 		}
 		if shut, ended := closed[at]; ended && (c.Allowed >= shut.Deadline || c.Allowed > shut.NoticedAt) {
-			r.violateAt(c.Allowed, "dispatcher %d under epoch %v on %s/%s was let write at %d, after the gate was %s, noticed at %d with deadline %d",
+			r.violateAt(c.Allowed, "dispatcher %d under epoch %v on %s/%s was permitted to write at %d, after the gate was %s at %d with deadline %d",
 				c.Dispatcher, c.Epoch, c.Node, c.Incarnation, c.Allowed, shut.Kind, shut.NoticedAt, shut.Deadline)
 		}
 	}
@@ -130,7 +130,7 @@ func spread(r *Report, name string, values []int64) {
 // Starts checks that each start order was executed at most once and that no dispatcher started without one. known maps each
 // dispatcher's epochs to their assigned nodes.
 func Starts(agents *evidence.Agents, dispatchers []uint64, known map[uint64]map[evidence.Epoch]string) *Report {
-	r := &Report{Check: "a start is obeyed at most once"}
+	r := &Report{Check: "each epoch starts at most once"}
 	type start struct {
 		dispatcher uint64
 		epoch      evidence.Epoch
@@ -145,20 +145,20 @@ func Starts(agents *evidence.Agents, dispatchers []uint64, known map[uint64]map[
 	for s, nodes := range obeyed {
 		r.Looked++
 		if len(nodes) > 1 {
-			r.violate("the start of dispatcher %d under epoch %v was obeyed %d times, on %v", s.dispatcher, s.epoch, len(nodes), nodes)
+			r.violate("dispatcher %d under epoch %v was started %d times, on %v", s.dispatcher, s.epoch, len(nodes), nodes)
 		}
 		placed, listed := known[s.dispatcher]
 		if !listed {
 			continue
 		}
 		if node, ordered := placed[s.epoch]; !ordered || node != nodes[0] {
-			r.violate("dispatcher %d was started under epoch %v on %s; the cluster placed it so: %v", s.dispatcher, s.epoch, nodes[0], placed)
+			r.violate("dispatcher %d was started under epoch %v on %s; its placements are %v", s.dispatcher, s.epoch, nodes[0], placed)
 		}
 	}
 	for _, d := range dispatchers {
 		r.Looked++
 		if !slices.ContainsFunc(slices.Collect(maps.Keys(obeyed)), func(s start) bool { return s.dispatcher == d }) {
-			r.violate("no start of dispatcher %d was obeyed", d)
+			r.violate("dispatcher %d was never started", d)
 		}
 	}
 	return r

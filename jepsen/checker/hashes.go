@@ -20,7 +20,7 @@ const AcrossRestarts = "indexes compared across a restart"
 
 // Hashes checks that the state hash at an index is the same on all servers and across restarts.
 func Hashes(samples []Hash) *Report {
-	r := &Report{Check: "equal log, equal state"}
+	r := &Report{Check: "state hashes match"}
 	sorted := slices.Clone(samples)
 	slices.SortStableFunc(sorted, func(a, b Hash) int { return cmp.Compare(a.Index, b.Index) })
 	var common, across int64
@@ -35,7 +35,7 @@ func Hashes(samples []Hash) *Report {
 			}
 			servers[h.Server], lives[h.Server] = true, h.Life
 			if h.A != sorted[i].A || h.B != sorted[i].B {
-				r.violate("at entry %d, %s (life %d) has state hash %016x%016x and %s (life %d) has %016x%016x",
+				r.violate("at entry %d, %s (incarnation %d) has state hash %016x%016x and %s (incarnation %d) has %016x%016x",
 					h.Index, sorted[i].Server, sorted[i].Life, sorted[i].A, sorted[i].B, h.Server, h.Life, h.A, h.B)
 			}
 			end++

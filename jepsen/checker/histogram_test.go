@@ -9,13 +9,13 @@ import (
 	"github.com/weir-project/weir/jepsen/checker"
 )
 
-func TestASpreadKeepsSignAndSize(t *testing.T) {
+func TestHistogramKeepsSignAndMagnitude(t *testing.T) {
 	for _, value := range []int64{1, 2, 3, 1000, 1_500_000, 2_000_000_000, math.MaxInt64, -1, -7, -900_000_000, math.MinInt64} {
 		s := checker.Spread{}
 		s.Add(value)
 		require.Len(t, s, 1)
 		from := float64(checker.StepFrom(s.Steps()[0]))
-		require.InEpsilon(t, float64(value), from, 0.2, "value %d stands in the step from %v", value, from)
+		require.InEpsilon(t, float64(value), from, 0.2, "value %d is in the bucket from %v", value, from)
 	}
 	zero := checker.Spread{}
 	zero.Add(0)
@@ -23,7 +23,7 @@ func TestASpreadKeepsSignAndSize(t *testing.T) {
 	require.Zero(t, checker.StepFrom(0))
 }
 
-func TestSpreadsAddUp(t *testing.T) {
+func TestHistogramsMerge(t *testing.T) {
 	a, b := checker.Spread{}, checker.Spread{}
 	a.Add(5)
 	a.Add(-5)

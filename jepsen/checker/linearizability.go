@@ -41,7 +41,7 @@ func Linear(ops []*history.Operation, bound time.Duration) *Report {
 		switch porcupine.CheckOperationsTimeout(slotModel(), part, bound) {
 		case porcupine.Ok:
 		case porcupine.Illegal:
-			r.violate("dispatcher %d: no order of its %d operations explains what they were told", d, len(part))
+			r.violate("dispatcher %d: no order of its %d operations explains their responses", d, len(part))
 		case porcupine.Unknown:
 			r.violate("dispatcher %d: the search for an order of its %d operations took longer than %v", d, len(part), bound)
 		}
@@ -277,6 +277,6 @@ func ownerOf(a *history.Answer) observation {
 // Unsearched returns the failing report for a search that did not complete.
 func Unsearched(err error) *Report {
 	r := &Report{Check: searched}
-	r.violate("the histories were not searched to the end: %v", err)
+	r.violate("the linearizability search did not complete: %v", err)
 	return r
 }

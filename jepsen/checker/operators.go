@@ -22,7 +22,7 @@ type Operator struct {
 // OneOperator checks that a dispatcher's operators never overlap, that every admission matches a listed operator, and that
 // every OPERATOR_EXISTS rejection names an operator that was running at that index.
 func OneOperator(ops []*history.Operation, listed []Operator) *Report {
-	r := &Report{Check: "one operator a dispatcher"}
+	r := &Report{Check: "one operator per dispatcher"}
 	byID := map[uint64]Operator{}
 	for _, o := range listed {
 		byID[o.ID] = o
@@ -69,7 +69,7 @@ func disjoint(r *Report, byID map[uint64]Operator) {
 				continue
 			}
 			if before.Ended == 0 || before.Ended > list[i].Since {
-				r.violate("dispatcher %d was in operator %d from entry %d to %d (0: still) and in operator %d from entry %d",
+				r.violate("dispatcher %d had operator %d from entry %d to %d (0: running) and operator %d from entry %d",
 					d, before.ID, before.Since, before.Ended, list[i].ID, list[i].Since)
 			}
 		}
@@ -89,7 +89,7 @@ func checkAdmitted(r *Report, op *history.Operation, byID map[uint64]Operator) b
 // checkConflict checks the operator that a rejection names. It returns false if the operator was evicted.
 func checkConflict(r *Report, op *history.Operation, byID map[uint64]Operator) bool {
 	if op.Answer.Operator == 0 {
-		r.violate("request %s was refused with OPERATOR_EXISTS, which names no operator", op.Request)
+		r.violate("request %s was rejected with OPERATOR_EXISTS, which names no operator", op.Request)
 		return true
 	}
 	o, ok := byID[op.Answer.Operator]
@@ -99,7 +99,7 @@ func checkConflict(r *Report, op *history.Operation, byID map[uint64]Operator) b
 	at := op.Answer.Index
 	about := o.Dispatcher == op.Spec.Dispatcher || o.Kind == "merge" || op.Spec.Kind == history.Merge // several sources
 	if !about || o.Since > at || (o.Ended != 0 && o.Ended < at) {
-		r.violate("request %s for dispatcher %d was refused at entry %d in favour of operator %d, which was in dispatcher %d from entry %d to %d (0: still)",
+		r.violate("request %s for dispatcher %d was rejected at entry %d because of operator %d, which held dispatcher %d from entry %d to %d",
 			op.Request, op.Spec.Dispatcher, at, o.ID, o.Dispatcher, o.Since, o.Ended)
 	}
 	return true
@@ -119,7 +119,7 @@ type Race struct {
 // Races checks that exactly one contender was admitted and that each rejection names the winner: by operator, or by epoch if
 // the operator had finished.
 func Races(races []Race) *Report {
-	r := &Report{Check: "one winner a race, whom every loser is told"}
+	r := &Report{Check: "each race has one winner"}
 	var lost, outside int64
 	for i := range races {
 		race := &races[i]
@@ -137,7 +137,7 @@ func Races(races []Race) *Report {
 		}
 		for _, op := range race.Operations {
 			if op.Answer.Outcome != history.OK && !namesWinner(&op.Answer, winner, epoch) {
-				r.violate("race for dispatcher %d: operator %d won, and request %s (%s) was told %s %s",
+				r.violate("race for dispatcher %d: operator %d won, but request %s (%s) returned %s %s",
 					race.Dispatcher, winner, op.Request, op.Spec.Kind, op.Answer.Brief(), op.Answer.Message)
 			}
 		}

@@ -25,18 +25,18 @@ type Left struct {
 // Progress checks liveness: within a bound after the last fault, operators and barriers finish, dispatchers run and
 // checkpoints catch up. Stuck work must also report a cause.
 func Progress(rest *Rest) *Report {
-	r := &Report{Check: "after the faults everything ends and arrives", Looked: 1, Timely: true}
+	r := &Report{Check: "the cluster converges after the faults", Looked: 1, Timely: true}
 	for _, left := range rest.Left {
 		r.Looked++
 		switch took := time.Duration(rest.Ended - rest.Begun).Round(time.Millisecond); {
 		case left.Why == "" && !left.Running:
-			r.violateAt(rest.Ended, "after %v %s, and nothing says why", took, left.What)
+			r.violateAt(rest.Ended, "after %v %s, and no cause is reported", took, left.What)
 		default:
 			r.violateAt(rest.Ended, "after %v %s: %s", took, left.What, left.Why)
 		}
 	}
 	if took := rest.Ended - rest.Begun; len(rest.Left) == 0 && took > rest.Bound {
-		r.violateAt(rest.Ended, "it took %v until everything was at rest, and %v is the bound", time.Duration(took), time.Duration(rest.Bound))
+		r.violateAt(rest.Ended, "convergence took %v; %v is the bound", time.Duration(took), time.Duration(rest.Bound))
 	}
 	r.figure("until everything was at rest ms", (rest.Ended-rest.Begun)/int64(time.Millisecond))
 	return r

@@ -39,13 +39,13 @@ func RareStates(ops []*history.Operation, operators []Operator, agents *evidence
 	again, late := repeated(ops)
 	return []Rare{
 		{"a gate closed because acks were missing", closed},
-		{"a gate opened again in the same life of its node", reopened},
-		{"the leader changed while requests were open", changedUnder(ops, changes)},
+		{"a gate reopened within one incarnation", reopened},
+		{"the leader changed with requests in flight", changedUnder(ops, changes)},
 		{"an operator lost its destination", lost},
 		{"an operator was cancelled", aborted},
-		{"a removal took the place of an operator", replaced},
-		{"a request was answered twice", again},
-		{"a request without an answer had been carried out", late},
+		{"a removal replaced an operator", replaced},
+		{"a request was deduplicated", again},
+		{"a request was applied but its response was lost", late},
 	}
 }
 

@@ -16,7 +16,7 @@ type instant struct {
 // Reads checks that a linearizable read reflects every operation that returned before its call, including reads, and no
 // request issued after its return.
 func Reads(ops []*history.Operation) *Report {
-	r := &Report{Check: "reads see what was answered before them"}
+	r := &Report{Check: "reads are linearizable"}
 	var answered, called []instant
 	var reads []*history.Operation
 	for _, op := range requestsOf(ops) {
@@ -38,12 +38,12 @@ func Reads(ops []*history.Operation) *Report {
 		// Compare with the operations that returned before the call, and with those called after the return.
 		before, _ := slices.BinarySearchFunc(answered, op.Call, func(i instant, at int64) int { return cmp.Or(cmp.Compare(i.at, at), 1) })
 		if w := newest[before]; w != nil && w.Answer.Index > op.Answer.Index {
-			r.violateAt(op.Return, "%s asked %v at %d and was shown entry %d, though %s had been told of entry %d at %d",
+			r.violateAt(op.Return, "%s read from %v at %d and saw entry %d, although %s had seen entry %d at %d",
 				op.Client, op.Tries, op.Call, op.Answer.Index, w.Client, w.Answer.Index, w.Return)
 		}
 		after, _ := slices.BinarySearchFunc(called, op.Return+1, func(i instant, at int64) int { return cmp.Or(cmp.Compare(i.at, at), 1) })
 		if w := oldest[after]; w != nil && w.Answer.Index <= op.Answer.Index {
-			r.violateAt(op.Return, "%s was shown entry %d at %d, which holds request %s of %d, called at %d",
+			r.violateAt(op.Return, "%s saw entry %d at %d, which includes request %s of entry %d, sent at %d",
 				op.Client, op.Answer.Index, op.Return, w.Request, w.Answer.Index, w.Call)
 		}
 		if first, _ := slices.BinarySearchFunc(called, op.Call, func(i instant, at int64) int { return cmp.Compare(i.at, at) }); after > first {

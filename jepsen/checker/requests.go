@@ -23,7 +23,7 @@ func RealTime(ops []*history.Operation) *Report {
 		for _, op := range decided[i:end] {
 			r.Looked++
 			if latest != nil && op.Return < latest.Call {
-				r.violate("request %s was answered at %d with entry %d before request %s was called at %d, which got the smaller entry %d",
+				r.violate("request %s returned at %d with entry %d before request %s was sent at %d, which got the earlier entry %d",
 					op.Request, op.Return, op.Answer.Index, latest.Request, latest.Call, latest.Answer.Index)
 			}
 		}
@@ -113,7 +113,7 @@ func claimNumber(r *Report, taken map[uint64]string, what string, number uint64,
 // Replays checks the responses to requests resent after the run. An acknowledged verdict must be unchanged and marked as
 // replayed. A request reported as not proposed must have no earlier verdict. An unknown outcome may resolve either way.
 func Replays(ops []*history.Operation, again map[string]history.Answer) *Report {
-	r := &Report{Check: "acknowledged verdicts stand"}
+	r := &Report{Check: "acknowledged verdicts are durable"}
 	verdicts := map[string]*history.Operation{}
 	sent := map[string]bool{}
 	for _, op := range ops {
@@ -129,19 +129,19 @@ func Replays(ops []*history.Operation, again map[string]history.Answer) *Report 
 	for _, request := range slices.Sorted(maps.Keys(sent)) {
 		answer, asked := again[request]
 		if !asked || !answer.Outcome.Acknowledged() {
-			r.violate("request %s could not be asked again: %s %s", request, answer.Brief(), answer.Message)
+			r.violate("request %s could not be resent: %s %s", request, answer.Brief(), answer.Message)
 			continue
 		}
 		r.Looked++
 		op, acknowledged := verdicts[request]
 		switch {
 		case acknowledged && !op.Answer.SameVerdict(&answer):
-			r.violate("request %s (%s by %s) was told %s, and after the run %s", request, op.Spec.Kind, op.Client, op.Answer.Brief(), answer.Brief())
+			r.violate("request %s (%s by %s) returned %s, and after the run %s", request, op.Spec.Kind, op.Client, op.Answer.Brief(), answer.Brief())
 		case acknowledged && !answer.Replayed:
-			r.violate("request %s was told %s, and after the run it was carried out again", request, op.Answer.Brief())
+			r.violate("request %s returned %s, and after the run it was applied again", request, op.Answer.Brief())
 		case acknowledged:
 		case answer.Replayed && !sent[request]:
-			r.violate("request %s was called not proposed, and yet it has a verdict: %s", request, answer.Brief())
+			r.violate("request %s was reported as not proposed, but has a verdict: %s", request, answer.Brief())
 		case answer.Replayed:
 			carriedOut++
 		case sent[request]:

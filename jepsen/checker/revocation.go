@@ -18,7 +18,7 @@ type Loss struct {
 // Surrenders checks that no write was permitted after its placement ended, even if no successor had started. With a faster
 // successor such a write would overlap.
 func Surrenders(agents *evidence.Agents, losses []Loss) *Report {
-	r := &Report{Check: "nobody may write what was taken away"}
+	r := &Report{Check: "no write follows the end of its placement"}
 	type placement struct {
 		dispatcher uint64
 		epoch      evidence.Epoch
@@ -37,7 +37,7 @@ func Surrenders(agents *evidence.Agents, losses []Loss) *Report {
 		}
 		r.Looked++
 		if late := c.Allowed - l.Ended; late > 0 {
-			r.violateAt(c.Allowed, "dispatcher %d under epoch %v on %s was let write %v after the cluster had taken it away (%s)",
+			r.violateAt(c.Allowed, "dispatcher %d under epoch %v on %s was permitted to write %v after its placement had ended (%s)",
 				l.Dispatcher, l.Epoch, c.Node, time.Duration(late), l.Reason)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/weir-project/weir/jepsen/evidence"
 )
 
-func TestSurrenders(t *testing.T) {
+func TestAWriteAfterRevocationIsAViolation(t *testing.T) {
 	agents := &evidence.Agents{Calls: []evidence.Call{
 		{Dispatcher: 7, Epoch: 3, Node: "n1", Allowed: 100},
 		{Dispatcher: 7, Epoch: 3, Node: "n1", Allowed: 40},
@@ -19,6 +19,6 @@ func TestSurrenders(t *testing.T) {
 		r := checker.Surrenders(agents, []checker.Loss{
 			{Dispatcher: 7, Epoch: 3, Ended: ended, Reason: "NODE_EXPIRED"}, {Dispatcher: 8, Epoch: 4, Ended: 1}, {Dispatcher: 7, Epoch: 5, Ended: 1},
 		})
-		require.Equal(t, violations, r.Count, "taken away at %d", ended)
+		require.Equal(t, violations, r.Count, "placement ended at %d", ended)
 	}
 }

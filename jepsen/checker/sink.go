@@ -101,7 +101,7 @@ func Delivery(sink string, entries []evidence.Entry, want *changelog.Replica) *R
 // Arrival checks at-least-once delivery. A merged dispatcher resumes from its slowest source and redelivers changes of the
 // others. Such duplicates are only counted.
 func Arrival(sink string, entries []evidence.Entry, want *changelog.Replica) *Report {
-	r := &Report{Check: "each change is delivered, merged ranges may repeat some"}
+	r := &Report{Check: "each change is delivered at least once"}
 	got := map[string]int64{}
 	for i := range entries {
 		if entries[i].Op == "write" {
@@ -136,7 +136,7 @@ func Widened(entries []evidence.Entry) bool {
 
 // Contents checks the rows of one table.
 func Contents(sink, table string, want, got map[string]map[string]string) *Report {
-	r := &Report{Check: "the sink holds what the log says", Looked: len(want)}
+	r := &Report{Check: "sink rows match the change log", Looked: len(want)}
 	for _, key := range slices.Sorted(maps.Keys(want)) {
 		row, there := got[key]
 		switch {

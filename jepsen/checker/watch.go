@@ -70,12 +70,12 @@ func compareWatch(r *Report, watcher string, d uint64, got, want []Sighting) {
 	for i := range max(len(got), len(want)) {
 		switch {
 		case i >= len(got):
-			r.violate("%s was never shown that dispatcher %d left %s at entry %d", watcher, d, want[i].Node, want[i].Ended)
+			r.violate("%s never saw that dispatcher %d left %s at entry %d", watcher, d, want[i].Node, want[i].Ended)
 		case i >= len(want):
-			r.violateAt(got[i].At, "%s was shown that dispatcher %d left %s at entry %d, which it had been shown before, or which never was",
+			r.violateAt(got[i].At, "%s saw that dispatcher %d left %s at entry %d, which is a duplicate or did not happen",
 				watcher, d, got[i].Node, got[i].Ended)
 		case !got[i].sameChange(&want[i]):
-			r.violateAt(got[i].At, "%s was shown that dispatcher %d left %s at entry %d, when %s at entry %d was next",
+			r.violateAt(got[i].At, "%s saw that dispatcher %d left %s at entry %d, when %s at entry %d was next",
 				watcher, d, got[i].Node, got[i].Ended, want[i].Node, want[i].Ended)
 		default:
 			continue

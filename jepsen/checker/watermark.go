@@ -12,7 +12,7 @@ type Mark struct {
 
 // Watermark checks that the watermark never decreases, and that the sink accepts no rows below a watermark already reported.
 func Watermark(feed string, marks []Mark, entries []evidence.Entry) *Report {
-	r := &Report{Check: "the watermark passes nothing that is not delivered"}
+	r := &Report{Check: "the watermark passes only delivered changes"}
 	lag := Spread{}
 	highest, next := Mark{}, 0
 	for i := range entries {
@@ -27,7 +27,7 @@ func Watermark(feed string, marks []Mark, entries []evidence.Entry) *Report {
 		}
 		r.Looked++
 		if e.TS < highest.TS {
-			r.violateAt(e.At, "%s, %s: entry %d brought %d rows up to %d, after the watermark had been told to be %d at %d",
+			r.violateAt(e.At, "%s, %s: entry %d wrote %d rows up to %d, after the watermark had reached %d at %d",
 				feed, e.Table, e.ID, e.Rows, e.TS, highest.TS, highest.At)
 		}
 	}

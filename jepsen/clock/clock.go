@@ -32,9 +32,9 @@ const (
 func Missing() string {
 	switch {
 	case runtime.GOARCH != "amd64":
-		return "the code for this is written for amd64 only"
+		return "requires amd64"
 	case os.Getuid() != 0:
-		return "writing into another process takes root"
+		return "writing to another process's memory requires root"
 	default:
 		return ""
 	}
@@ -82,7 +82,7 @@ func Of(pid int) (*Clock, error) {
 			return c, nil
 		}
 	}
-	return nil, errors.New("the vDSO of this kernel has no clock_gettime that is long enough to write over")
+	return nil, errors.New("this kernel's vDSO has no clock_gettime that is large enough to patch")
 }
 
 func (c *Clock) file(name string) string { return filepath.Join("/proc", strconv.Itoa(c.pid), name) }

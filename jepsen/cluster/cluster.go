@@ -343,7 +343,7 @@ func (c *Cluster) Crashed() []string {
 	for _, p := range c.WithSpares() {
 		for _, life := range p.Lives() {
 			if life.Gone != 0 && life.Signalled == 0 && !life.Excused {
-				list = append(list, fmt.Sprintf("%s (pid %d) ended by itself: %s; see %s", p.Name, life.PID, life.Status, p.LogFile))
+				list = append(list, fmt.Sprintf("%s (pid %d) exited unexpectedly: %s; see %s", p.Name, life.PID, life.Status, p.LogFile))
 				break // a crash loop would bury every other finding
 			}
 		}

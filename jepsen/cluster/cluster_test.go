@@ -40,7 +40,7 @@ func sleeper(dir string, s *starter) *Process {
 	return &Process{Name: "sleeper", Role: AgentRole, LogFile: filepath.Join(dir, "log"), binary: "/bin/sleep", args: []string{"600"}, dir: dir, starts: s}
 }
 
-func TestAProcessHasLives(t *testing.T) {
+func TestAProcessRecordsItsIncarnations(t *testing.T) {
 	s := newStarter()
 	defer s.close()
 	p := sleeper(t.TempDir(), s)
@@ -59,7 +59,7 @@ func TestAProcessHasLives(t *testing.T) {
 	require.True(t, p.Stop(10*time.Second))
 	require.Len(t, p.Lives(), 2)
 	c := &Cluster{Agents: []*Process{p}}
-	require.Empty(t, c.Crashed(), "both lives ended by a signal from here")
+	require.Empty(t, c.Crashed(), "the harness terminated both incarnations")
 
 	p.binary, p.args = "/bin/false", nil
 	require.NoError(t, p.Start())
@@ -67,7 +67,7 @@ func TestAProcessHasLives(t *testing.T) {
 	require.Len(t, c.Crashed(), 1)
 }
 
-func TestWithoutPowerNobodyStarts(t *testing.T) {
+func TestAnUnpluggedProcessCannotStart(t *testing.T) {
 	s := newStarter()
 	defer s.close()
 	p := sleeper(t.TempDir(), s)

@@ -63,8 +63,8 @@ func TestEachTestHasADatabaseOfItsOwn(t *testing.T) {
 	})
 }
 
-// TestTransactionsKeepTheirMeaning: a transaction does not see a change before its commit, and a lock holds others up.
-func TestTransactionsKeepTheirMeaning(t *testing.T) {
+// TestTransactionsAreIsolated: a transaction does not see a change before its commit, and a lock holds others up.
+func TestTransactionsAreIsolated(t *testing.T) {
 	eachKind(t, func(t *testing.T, kind Kind) {
 		db := open(t, New(t, kind))
 		_, err := db.ExecContext(t.Context(), "CREATE TABLE t (id INT PRIMARY KEY, v INT)")
@@ -153,23 +153,23 @@ func (v *verdict) Helper()      {}
 func (v *verdict) Skip(...any)  { v.skipped = true; panic(v) }
 func (v *verdict) Fatal(...any) { v.failed = true; panic(v) }
 
-func TestMissingDatabaseSkipsAtHomeAndFailsInCI(t *testing.T) {
+func TestMissingDatabaseSkipsLocallyAndFailsInCI(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	_, err := MariaDB.program("mariadbd")
 	require.ErrorIs(t, err, ErrMissing)
 	require.ErrorContains(t, err, "make databases")
 	for _, ci := range []bool{false, true} {
 		v := &verdict{}
-		require.Panics(t, func() { refuse(v, err, ci) })
+		require.Panics(t, func() { skipOrFail(v, err, ci) })
 		require.Equal(t, ci, v.failed)
 		require.Equal(t, !ci, v.skipped)
 	}
 	v := &verdict{}
-	require.Panics(t, func() { refuse(v, errors.New("it does not start"), false) })
-	require.True(t, v.failed, "only a missing product excuses a test")
+	require.Panics(t, func() { skipOrFail(v, errors.New("it does not start"), false) })
+	require.True(t, v.failed, "only a missing installation skips a test")
 }
 
-func TestFrozenServerAnswersNobody(t *testing.T) {
+func TestFrozenServerDoesNotRespond(t *testing.T) {
 	for _, kind := range []Kind{PostgreSQL, MariaDB} {
 		t.Run(kind.String(), func(t *testing.T) {
 			db := open(t, New(t, kind))

@@ -32,7 +32,7 @@ func postgresRun(ctx context.Context, kind Kind, program, data string, port int)
 		settings = append(settings, "wal_level=logical", "max_replication_slots=50", "max_wal_senders=50")
 		known, err := exec.CommandContext(ctx, program, "--describe-config").Output()
 		if err != nil {
-			return nil, fmt.Errorf("ask %s for its settings: %w", program, err)
+			return nil, fmt.Errorf("read the settings of %s: %w", program, err)
 		}
 		if strings.Contains(string(known), pluginList) {
 			settings = append(settings, pluginList+"=pgoutput,test_decoding,wal2json")

@@ -37,10 +37,10 @@ func New(t testing.TB, kind Kind) Database {
 // SkipOrFail ends a test whose database could not start. It skips only if the database is not installed, and never in CI.
 func SkipOrFail(t testing.TB, err error) {
 	t.Helper()
-	refuse(t, err, os.Getenv("CI") == "true")
+	skipOrFail(t, err, os.Getenv("CI") == "true")
 }
 
-func refuse(t testing.TB, err error, ci bool) {
+func skipOrFail(t testing.TB, err error, ci bool) {
 	t.Helper()
 	if errors.Is(err, ErrMissing) && !ci {
 		t.Skip(err)

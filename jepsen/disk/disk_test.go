@@ -58,7 +58,7 @@ func TestAPowerCutLosesWhatWasNotSynced(t *testing.T) {
 	require.Equal(t, "kept", string(raw))
 }
 
-func TestAFullDiskRefusesWritesUntilItIsMended(t *testing.T) {
+func TestAFullDiskFailsWritesUntilHealed(t *testing.T) {
 	d := newDisk(t)
 	require.NoError(t, d.Fill())
 	large := make([]byte, 1<<20)
@@ -67,7 +67,7 @@ func TestAFullDiskRefusesWritesUntilItIsMended(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(d.dir, "x"), large, 0o600))
 }
 
-func TestAFrozenDiskHangsUntilItIsMended(t *testing.T) {
+func TestAFrozenDiskBlocksUntilHealed(t *testing.T) {
 	d := newDisk(t)
 	require.NoError(t, d.Freeze())
 	written := make(chan error, 1)

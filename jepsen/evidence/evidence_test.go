@@ -30,10 +30,10 @@ func TestLedgersJoinAttemptsAndOutcomes(t *testing.T) {
 	require.Equal(t, evidence.Epoch(1<<36|9), a.Calls[0].Epoch)
 	require.True(t, a.Calls[1].Unfinished())
 	require.True(t, a.Calls[2].Unfinished())
-	require.Len(t, a.Edges, 2, "a part of a line that a killed process left behind does not take the next one along")
+	require.Len(t, a.Edges, 2, "a torn line must not hide the next one")
 }
 
-func TestLedgersWithoutAttemptsAreRefused(t *testing.T) {
+func TestLedgersWithoutAttemptsAreRejected(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "n1.jsonl")
 	require.NoError(t, os.WriteFile(path, []byte(`{"event":"outcome","epoch":"1.1","call":"write"}`+"\n"), 0o600))
 	_, err := evidence.ReadLedgers([]string{path})
@@ -43,7 +43,7 @@ func TestLedgersWithoutAttemptsAreRefused(t *testing.T) {
 	require.ErrorContains(t, err, "is not known")
 }
 
-func TestLedgersTellTheStepsOfEvents(t *testing.T) {
+func TestLedgersRecordBarrierSteps(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "n1.jsonl")
 	const who = `"node":"n1","incarnation":"1.2","opening":3,"dispatcher":7,"epoch":"1.9","run":2,"key":"40/sync","permission":5`
 	const event = `"call":"event","claim":1,"sink":"s","table":"events of f","begun":10`
@@ -98,7 +98,7 @@ func TestSinkRowsAreCanonical(t *testing.T) {
 	require.Empty(t, rows)
 }
 
-func TestTheEndOfALedgerShowsWhatWasCutOff(t *testing.T) {
+func TestLedgerTailShowsUnfinishedCalls(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "n1.jsonl")
 	line := func(event, begun, at string) string {
 		return `{"event":"` + event + `","at":` + at + `,"node":"n1","incarnation":"1.2","call":"write","dispatcher":7,"epoch":"1.9","claim":1,"begun":` + begun + "}\n"

@@ -16,11 +16,11 @@ import (
 
 // clockKinds returns the clock faults.
 func clockKinds() []*Kind {
-	const how = "its copy of the vDSO is written over; the true time comes back the same way"
+	const how = "patches the process's vDSO"
 	kinds := []*Kind{
-		{Name: "clock-jump", Does: "lets the wall clock of any one process jump by up to an hour, either way", How: how, Begin: jump},
-		{Name: "clock-rate", Does: "lets the clocks of any one process run at 0.5 to 2 times their rate", How: how, Begin: rate},
-		{Name: "clock-strobe", Does: "lets the wall clock of any one process jump to and fro 10 to 50 times a second", How: how, Begin: strobe},
+		{Name: "clock-jump", Does: "shifts the wall clock of a process by up to an hour in either direction", How: how, Begin: jump},
+		{Name: "clock-rate", Does: "runs the clocks of a process at 0.5 to 2 times their rate", How: how, Begin: rate},
+		{Name: "clock-strobe", Does: "toggles the wall clock offset of a process 10 to 50 times a second", How: how, Begin: strobe},
 	}
 	for _, k := range kinds {
 		k.Family, k.Aim, k.Least, k.Most = Clocks, anyone, time.Second, 5*time.Second
@@ -77,7 +77,7 @@ func strobe(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Ran
 	if err := setClock(p, pid, by, 1); err != nil {
 		return Injury{}, err
 	}
-	return during(fmt.Sprintf("the wall clock of %s jumps to and fro every %v", p.Name, every), func(ctx context.Context) error {
+	return during(fmt.Sprintf("the wall clock offset of %s toggles every %v", p.Name, every), func(ctx context.Context) error {
 		for on := false; ctx.Err() == nil; on = !on {
 			sleep(ctx, every)
 			offset := time.Duration(0)

@@ -58,13 +58,13 @@ func (s *faultTracker) kind(name string, takes Takes, aim targetSelector) *Kind 
 			defer s.mu.Unlock()
 			s.broken++
 			for _, p := range targets {
-				require.NotContains(s.t, s.lost, p.Name, "two faults have one process")
+				require.NotContains(s.t, s.lost, p.Name, "two faults share a target")
 				if takes != Nothing && p.Role == cluster.ServerRole {
 					s.lost = append(s.lost, p.Name)
 				}
 			}
 			if takes != Majority {
-				require.LessOrEqual(s.t, len(s.lost), 1, "nobody could decide anything")
+				require.LessOrEqual(s.t, len(s.lost), 1, "quorum is lost")
 			}
 			return Injury{Detail: name, Mend: func(context.Context) error {
 				s.mu.Lock()
@@ -79,7 +79,7 @@ func (s *faultTracker) kind(name string, takes Takes, aim targetSelector) *Kind 
 	}
 }
 
-func TestFaultsLeaveAMajorityAndAreMended(t *testing.T) {
+func TestFaultsKeepQuorumAndAreHealed(t *testing.T) {
 	for seed := range uint64(4) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &faultTracker{t: t}
@@ -89,7 +89,7 @@ func TestFaultsLeaveAMajorityAndAreMended(t *testing.T) {
 			defer cancel()
 			records, err := c.Run(ctx)
 			require.NoError(t, err)
-			require.Zero(t, s.broken, "all is mended")
+			require.Zero(t, s.broken, "all faults are healed")
 			require.Empty(t, s.lost)
 			require.Greater(t, len(records), 30)
 			together := 0
@@ -107,12 +107,12 @@ func TestFaultsLeaveAMajorityAndAreMended(t *testing.T) {
 	}
 }
 
-func TestAFaultThatIsNotThereIsSaidSo(t *testing.T) {
+func TestAnIneffectiveFaultIsRecorded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := offlineConductor(t, 1, &Kind{
 			Name: "idle", Aim: agent, Most: time.Second,
 			Begin: func(context.Context, *Scene, []*cluster.Process, *rand.Rand) (Injury, error) {
-				return Injury{Mend: nothing, Proof: func(context.Context) error { return errors.New("all goes on as before") }}, nil
+				return Injury{Mend: nothing, Proof: func(context.Context) error { return errors.New("no effect") }}, nil
 			},
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -120,44 +120,44 @@ func TestAFaultThatIsNotThereIsSaidSo(t *testing.T) {
 		records, err := c.Run(ctx)
 		require.NoError(t, err)
 		require.NotEmpty(t, records)
-		require.Equal(t, "all goes on as before", records[0].Unreal)
+		require.Equal(t, "no effect", records[0].Unreal)
 	})
 }
 
-func TestAHalfBegunFaultIsMended(t *testing.T) {
+func TestAPartialInjectionIsHealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var mended atomic.Int64
+		var healed atomic.Int64
 		results := []error{errNotNow, errors.New("no space")}
 		c := offlineConductor(t, 1, &Kind{
 			Name: "half", Aim: agent, Most: time.Second,
 			Begin: func(context.Context, *Scene, []*cluster.Process, *rand.Rand) (Injury, error) {
 				err := results[0]
 				results = results[1:]
-				return Injury{Mend: func(context.Context) error { mended.Add(1); return nil }}, err
+				return Injury{Mend: func(context.Context) error { healed.Add(1); return nil }}, err
 			},
 		})
 		records, err := c.Run(t.Context())
 		require.ErrorContains(t, err, "no space")
 		require.Empty(t, records)
-		require.EqualValues(t, 2, mended.Load())
+		require.EqualValues(t, 2, healed.Load())
 	})
 }
 
-func TestAFaultThatTheEndOfTheRunCutsShortIsMended(t *testing.T) {
+func TestAnInterruptedInjectionIsHealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mended := 0
+		healed := 0
 		c := offlineConductor(t, 1, &Kind{
 			Name: "slow", Aim: agent, Most: time.Second,
 			Begin: func(ctx context.Context, _ *Scene, _ []*cluster.Process, _ *rand.Rand) (Injury, error) {
 				<-ctx.Done()
-				return Injury{Mend: func(ctx context.Context) error { mended++; return ctx.Err() }}, errors.New("signal: killed")
+				return Injury{Mend: func(ctx context.Context) error { healed++; return ctx.Err() }}, errors.New("signal: killed")
 			},
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		records, err := c.Run(ctx)
-		require.NoError(t, err, "nothing is wrong with the harness")
+		require.NoError(t, err, "an interrupted injection is not an error")
 		require.Empty(t, records)
-		require.Equal(t, 1, mended)
+		require.Equal(t, 1, healed)
 	})
 }

@@ -161,7 +161,7 @@ func Find(names []string) ([]*Kind, error) {
 			}
 		}
 		if !known {
-			return nil, fmt.Errorf("fault %q is not known; `jepsen list` names them all", name)
+			return nil, fmt.Errorf("unknown fault %q; see `jepsen list`", name)
 		}
 	}
 	return list, nil
@@ -182,7 +182,7 @@ func Choose(s *Scene, names []string) (can []*Kind, left []string, err error) {
 		can = append(can, k)
 	}
 	if err == nil && len(can) == 0 && len(names) > 0 && !none(names) {
-		err = fmt.Errorf("none of the faults %v can be made here; %s", names, strings.Join(left, "; "))
+		err = fmt.Errorf("none of the faults %v is available; %s", names, strings.Join(left, "; "))
 	}
 	return can, left, err
 }

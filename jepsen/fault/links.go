@@ -26,49 +26,49 @@ func degradedLinkKinds() []*Kind {
 		return []hosts.Rule{in, out}
 	}
 	return []*Kind{
-		switchFault("flapping", "cuts and mends the connections of a process 2 to 50 times a second", ItsTargets, anyone,
+		switchFault("flapping", "partitions and reconnects a process 2 to 50 times a second", ItsTargets, anyone,
 			func(s *Scene, target string, r *rand.Rand) plan {
 				every := millis(r, 10*time.Millisecond, 250*time.Millisecond)
 				l := many(target, s.others(target)[0], func(e hosts.Echo) bool { return e.Arrived < e.Sent })
 				l.count = int(2*every/time.Millisecond) + 5
-				return plan{fmt.Sprintf("the line of %s flaps every %v", target, every), both(target, hosts.Rule{Flap: every}), l}
+				return plan{fmt.Sprintf("the link of %s flaps every %v", target, every), both(target, hosts.Rule{Flap: every}), l}
 			}),
 		switchFault("delay", "delays all packets of the cluster by 5 to 150 ms, with as much jitter", Nothing, server,
 			func(s *Scene, target string, r *rand.Rand) plan {
 				delay := millis(r, 5*time.Millisecond, 150*time.Millisecond)
 				l := many(target, s.anotherServer(target, r), orCut(func(e hosts.Echo) bool { return e.Median >= delay }))
 				l.count, l.wait = 5, 3*delay+20*time.Millisecond
-				return plan{fmt.Sprintf("all packets are %v to %v late", delay, 2*delay), []hosts.Rule{{Delay: delay, Jitter: delay}}, l}
+				return plan{fmt.Sprintf("all packets are delayed by %v to %v", delay, 2*delay), []hosts.Rule{{Delay: delay, Jitter: delay}}, l}
 			}),
-		switchFault("loss", "loses 10 to 40 of 100 packets of a process", Nothing, anyone,
+		switchFault("loss", "drops 10 to 40 % of a process's packets", Nothing, anyone,
 			func(s *Scene, target string, r *rand.Rand) plan {
 				share := 0.1 + 0.3*r.Float64()
 				l := many(target, s.others(target)[0], func(e hosts.Echo) bool { return e.Arrived < e.Sent })
 				l.count = 120
 				return plan{fmt.Sprintf("%.0f %% of the packets of %s are lost", share*100, target), both(target, hosts.Rule{Loss: share}), l}
 			}),
-		switchFault("duplication", "doubles 20 to 60 of 100 packets of the cluster", Nothing, server,
+		switchFault("duplication", "duplicates 20 to 60 % of all packets", Nothing, server,
 			func(s *Scene, target string, r *rand.Rand) plan {
 				share := 0.2 + 0.4*r.Float64()
 				l := many(target, s.anotherServer(target, r), orCut(func(e hosts.Echo) bool { return e.Doubled > 0 }))
 				l.count = 80
-				return plan{fmt.Sprintf("%.0f %% of all packets come twice", share*100), []hosts.Rule{{Double: share}}, l}
+				return plan{fmt.Sprintf("%.0f %% of all packets are duplicated", share*100), []hosts.Rule{{Double: share}}, l}
 			}),
-		switchFault("reordering", "lets 20 to 60 of 100 packets of the cluster be overtaken", Nothing, server,
+		switchFault("reordering", "reorders 20 to 60 % of all packets", Nothing, server,
 			func(s *Scene, target string, r *rand.Rand) plan {
 				share := 0.2 + 0.4*r.Float64()
 				l := many(target, s.anotherServer(target, r), orCut(func(e hosts.Echo) bool { return e.Longest >= hosts.Overtaken }))
 				l.count = 80
-				return plan{fmt.Sprintf("%.0f %% of all packets are overtaken", share*100), []hosts.Rule{{Reorder: share}}, l}
+				return plan{fmt.Sprintf("%.0f %% of all packets are reordered", share*100), []hosts.Rule{{Reorder: share}}, l}
 			}),
-		switchFault("slow-line", "gives a process a line of 20 to 200 kB a second", Nothing, anyone,
+		switchFault("slow-line", "limits the bandwidth of a process to between 20 and 200 kB/s", Nothing, anyone,
 			func(s *Scene, target string, r *rand.Rand) plan {
 				rate := 20_000 + r.IntN(180_000)
 				l := many(target, s.others(target)[0], func(e hosts.Echo) bool {
 					return e.Longest >= 40*time.Second/time.Duration(rate) || e.Arrived < e.Sent
 				})
 				l.wait = 300 * time.Millisecond
-				return plan{fmt.Sprintf("the line of %s carries %d kB a second", target, rate/1000), both(target, hosts.Rule{Rate: rate}), l}
+				return plan{fmt.Sprintf("%s is limited to %d kB/s", target, rate/1000), both(target, hosts.Rule{Rate: rate}), l}
 			}),
 	}
 }
@@ -85,8 +85,8 @@ func millis(r *rand.Rand, low, high time.Duration) time.Duration {
 // severKind resets connections. Unlike with a partition, both ends notice immediately.
 func severKind() *Kind {
 	return &Kind{
-		Name: "connections", Family: Network, Does: "breaks all TCP connections of a process, so that both ends are told at once",
-		How: "the kernel closes the sockets (ss --kill); there is nothing to mend", Missing: withoutHosts, Aim: anyone,
+		Name: "connections", Family: Network, Does: "resets all TCP connections of a process",
+		How: "ss --kill", Missing: withoutHosts, Aim: anyone,
 		Least: 50 * time.Millisecond, Most: 200 * time.Millisecond,
 		Begin: func(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
 			target := targets[0].Name
@@ -95,7 +95,7 @@ func severKind() *Kind {
 				return Injury{}, errNotNow // partitioned or just started
 			}
 			return Injury{
-				Detail: fmt.Sprintf("%d connections of %s are broken", closed, target),
+				Detail: fmt.Sprintf("%d connections of %s are reset", closed, target),
 				Mend:   func(context.Context) error { return nil },
 			}, err
 		},
@@ -119,8 +119,8 @@ func (s *Scene) sever(ctx context.Context, target string) (closed int, err error
 // heartbeat. It then slows Raft, so that heartbeats arrive while the expiry is being committed.
 func delayedHeartbeats() *Kind {
 	return &Kind{
-		Name: "late-words", Family: Network, Does: "keeps back what an agent says until the cluster is just giving it up",
-		How: "rules of the switch between the hosts, timed by the agent's last heartbeat", Missing: withoutHosts, Aim: agent,
+		Name: "late-words", Family: Network, Does: "delays an agent's heartbeats until its expiry is being committed",
+		How: "switch rules, timed by the agent's last heartbeat", Missing: withoutHosts, Aim: agent,
 		Least: 1500 * time.Millisecond, Most: 2500 * time.Millisecond,
 		Begin: func(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
 			target := targets[0].Name
@@ -130,7 +130,7 @@ func delayedHeartbeats() *Kind {
 			}
 			free := s.Net.Apply(hosts.Rule{From: []string{target}, To: s.servers(), Hold: true})
 			until := beat.Add(s.Lease + millis(r, s.Lease/25, s.Lease/5))
-			in := during(target+" is heard when it is given up", func(ctx context.Context) error {
+			in := during(target+" has its heartbeats delayed until it expires", func(ctx context.Context) error {
 				sleep(ctx, time.Until(until)-s.Lease/10)
 				slow := s.Net.Apply(hosts.Rule{From: s.servers(), To: s.servers(), Delay: s.Lease / 30})
 				sleep(ctx, time.Until(until))
@@ -149,8 +149,8 @@ func delayedHeartbeats() *Kind {
 // RelayCut returns a kind that partitions an agent from the servers, in one of the given directions. It needs no namespaces.
 func RelayCut(ways ...network.Way) *Kind {
 	return &Kind{
-		Name: "relay-cut", Family: Network, Does: "lets an agent hear no server, or no server hear it, or both",
-		How: "the relay between agents and servers holds back what it should carry", Missing: withoutRelay,
+		Name: "relay-cut", Family: Network, Does: "partitions an agent from the servers in one or both directions",
+		How: "the TCP relay stops forwarding", Missing: withoutRelay,
 		Least: 100 * time.Millisecond, Most: 3 * time.Second, Aim: agent,
 		Begin: func(_ context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
 			target, way := targets[0].Name, ways[r.IntN(len(ways))]
@@ -165,7 +165,7 @@ func RelayCut(ways ...network.Way) *Kind {
 
 func withoutRelay(s *Scene) string {
 	if s.Cluster.Network == nil {
-		return "it stands in for the switch where processes have no hosts of their own"
+		return "used only without network namespaces"
 	}
 	return ""
 }

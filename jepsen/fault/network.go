@@ -32,7 +32,7 @@ type probeSpec struct {
 // switchFault returns a kind that applies switch rules.
 func switchFault(name, does string, takes Takes, aim targetSelector, draw func(s *Scene, target string, r *rand.Rand) plan) *Kind {
 	return &Kind{
-		Name: name, Family: Network, Does: does, How: "rules of the switch between the hosts", Missing: withoutHosts, Takes: takes,
+		Name: name, Family: Network, Does: does, How: "switch rules", Missing: withoutHosts, Takes: takes,
 		Least: 200 * time.Millisecond, Most: 5 * time.Second, Aim: aim,
 		Begin: func(_ context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
 			p := draw(s, targets[0].Name, r)
@@ -52,7 +52,7 @@ func (l *probeSpec) prove(n *hosts.Net) error {
 		return err
 	}
 	if !l.real(e) {
-		return fmt.Errorf("of %d probes from %s to %s %d arrived, %d of them twice and %d late, half of them within %v", e.Sent, l.from, l.to,
+		return fmt.Errorf("of %d probes from %s to %s, %d arrived, %d were duplicated and %d reordered; median delay %v", e.Sent, l.from, l.to,
 			e.Arrived, e.Doubled, e.Overtaken, e.Median)
 	}
 	return nil
@@ -65,7 +65,7 @@ func expectNoDelivery(from, to string, port uint16) probeSpec {
 
 func withoutHosts(s *Scene) string {
 	if s.Net == nil {
-		return "the processes share one network; as root, with /dev/net/tun, each gets a host of its own"
+		return "requires network namespaces (root and /dev/net/tun)"
 	}
 	return ""
 }
@@ -85,64 +85,64 @@ func networkKinds() []*Kind {
 // cutKinds returns the faults that isolate one host.
 func cutKinds() []*Kind {
 	isolate := func(s *Scene, target string, r *rand.Rand) plan {
-		others, detail := s.others(target), target+" is cut off from every process"
+		others, detail := s.others(target), target+" is partitioned from all processes"
 		if r.IntN(2) == 0 {
-			others, detail = append(others, hosts.Own), target+" is cut off from every process and client"
+			others, detail = append(others, hosts.Own), target+" is partitioned from all processes and clients"
 		}
 		return plan{detail, partition([]string{target}, others), expectNoDelivery(target, others[0], 0)}
 	}
 	return []*Kind{
-		switchFault("isolate-leader", "cuts the server that leads off from everybody", ItsTargets, leader, isolate),
-		switchFault("isolate-follower", "cuts a server that follows off from everybody", ItsTargets, follower, isolate),
-		switchFault("isolate-agent", "cuts an agent off from everybody", Nothing, agent, isolate),
-		switchFault("agent-off-leader", "cuts an agent off from the server that leads, and from no other", Nothing, agent,
+		switchFault("isolate-leader", "isolates the leader", ItsTargets, leader, isolate),
+		switchFault("isolate-follower", "isolates a follower", ItsTargets, follower, isolate),
+		switchFault("isolate-agent", "isolates an agent", Nothing, agent, isolate),
+		switchFault("agent-off-leader", "partitions an agent from the leader only", Nothing, agent,
 			func(s *Scene, target string, _ *rand.Rand) plan {
 				leads := s.leader()
 				return plan{target + " cannot reach " + leads, partition([]string{target}, []string{leads}), expectNoDelivery(target, leads, 0)}
 			}),
-		switchFault("one-way-in", "lets a server hear nobody, while all hear it", ItsTargets, server,
+		switchFault("one-way-in", "drops a server's inbound packets", ItsTargets, server,
 			func(s *Scene, target string, _ *rand.Rand) plan {
-				return plan{target + " hears nobody", []hosts.Rule{{From: s.others(target), To: []string{target}, Cut: true}}, expectNoDelivery(s.others(target)[0], target, 0)}
+				return plan{target + " loses inbound packets", []hosts.Rule{{From: s.others(target), To: []string{target}, Cut: true}}, expectNoDelivery(s.others(target)[0], target, 0)}
 			}),
-		switchFault("one-way-out", "lets nobody hear a server, while it hears all", ItsTargets, server,
+		switchFault("one-way-out", "drops a server's outbound packets", ItsTargets, server,
 			func(s *Scene, target string, _ *rand.Rand) plan {
-				return plan{"nobody hears " + target, []hosts.Rule{{From: []string{target}, To: s.others(target), Cut: true}}, expectNoDelivery(target, s.others(target)[0], 0)}
+				return plan{"no packets leave " + target, []hosts.Rule{{From: []string{target}, To: s.others(target), Cut: true}}, expectNoDelivery(target, s.others(target)[0], 0)}
 			}),
-		switchFault("one-way-agent", "lets an agent hear no server, or no server hear it", Nothing, agent, oneWay),
+		switchFault("one-way-agent", "partitions an agent from the servers in one direction", Nothing, agent, oneWay),
 	}
 }
 
 func oneWay(s *Scene, target string, r *rand.Rand) plan {
 	servers := s.servers()
 	if r.IntN(2) == 0 {
-		return plan{target + " hears no server", []hosts.Rule{{From: servers, To: []string{target}, Cut: true}}, expectNoDelivery(servers[0], target, 0)}
+		return plan{target + " loses packets from servers", []hosts.Rule{{From: servers, To: []string{target}, Cut: true}}, expectNoDelivery(servers[0], target, 0)}
 	}
-	return plan{"no server hears " + target, []hosts.Rule{{From: []string{target}, To: servers, Cut: true}}, expectNoDelivery(target, servers[0], 0)}
+	return plan{"servers lose packets from " + target, []hosts.Rule{{From: []string{target}, To: servers, Cut: true}}, expectNoDelivery(target, servers[0], 0)}
 }
 
 // partitionKinds split the cluster, or one kind of its connections.
 func partitionKinds() []*Kind {
 	return []*Kind{
 		switchFault("halves", "splits servers, agents and clients into two halves, one with a majority of servers", ItsTargets, server, halves),
-		switchFault("ring", "lets each server hear only the one before it, so that nobody can lead", Majority, server, ring),
-		switchFault("bridge", "cuts two servers off from each other, while a third one has contact with both", ItsTargets, server,
+		switchFault("ring", "connects the servers in a one-way ring, which prevents elections", Majority, server, ring),
+		switchFault("bridge", "partitions two servers that both still reach the third", ItsTargets, server,
 			func(s *Scene, target string, r *rand.Rand) plan {
 				other := s.anotherServer(target, r)
-				return plan{target + " and " + other + " cannot hear each other", partition([]string{target}, []string{other}), expectNoDelivery(target, other, 0)}
+				return plan{target + " and " + other + " are partitioned", partition([]string{target}, []string{other}), expectNoDelivery(target, other, 0)}
 			}),
-		switchFault("raft-port", "blocks what servers say to each other for one of them, while callers reach it", ItsTargets, server,
+		switchFault("raft-port", "blocks a server's Raft port only", ItsTargets, server,
 			func(s *Scene, target string, r *rand.Rand) plan {
 				rules := partition([]string{target}, s.servers())
 				for i := range rules {
 					rules[i].Port = cluster.RaftPort
 				}
 				other := s.anotherServer(target, r)
-				return plan{target + " is cut off from Raft", rules, expectNoDelivery(other, target, cluster.RaftPort)}
+				return plan{target + " has its Raft port blocked", rules, expectNoDelivery(other, target, cluster.RaftPort)}
 			}),
-		switchFault("session-port", "blocks calls of agents and clients to a server, while it takes part in Raft", Nothing, server,
+		switchFault("session-port", "blocks a server's API port only", Nothing, server,
 			func(s *Scene, target string, _ *rand.Rand) plan {
 				return plan{
-					"nobody can call " + target,
+					"the API port is blocked on " + target,
 					[]hosts.Rule{{To: []string{target}, Port: cluster.GRPCPort, Cut: true}, {From: []string{target}, Port: cluster.GRPCPort, Cut: true}},
 					expectNoDelivery(s.agents()[0], target, cluster.GRPCPort),
 				}
@@ -161,12 +161,12 @@ func halves(s *Scene, target string, r *rand.Rand) plan {
 			many = append(many, name)
 		}
 	}
-	return plan{fmt.Sprintf("%v and %v are two halves", few, many), partition(few, many), expectNoDelivery(target, many[0], 0)}
+	return plan{fmt.Sprintf("%v are partitioned from %v", few, many), partition(few, many), expectNoDelivery(target, many[0], 0)}
 }
 
 func ring(s *Scene, _ string, _ *rand.Rand) plan {
 	servers := s.servers()
-	p := plan{detail: fmt.Sprintf("each of %v hears only the one before it", servers), probe: expectNoDelivery(servers[0], servers[len(servers)-1], 0)}
+	p := plan{detail: fmt.Sprintf("%v form a one-way ring", servers), probe: expectNoDelivery(servers[0], servers[len(servers)-1], 0)}
 	for i, from := range servers {
 		for j, to := range servers {
 			if i != j && (i+1)%len(servers) != j {

@@ -22,26 +22,26 @@ import (
 func pauseKinds() []*Kind {
 	const (
 		stopped = "SIGSTOP; SIGCONT"
-		limited = "its limit is set to what it has open (prlimit); the old limit comes back"
+		limited = "prlimit sets its file limit to the number of open files"
 	)
 	kinds := []*Kind{
-		{Name: "pause-leader", Does: "lets the server that leads stand still for 0.1 to 5 leases", How: stopped, Takes: ItsTargets, Aim: leader, Begin: pause},
-		{Name: "pause-follower", Does: "lets a server that follows stand still for 0.1 to 5 leases", How: stopped, Takes: ItsTargets, Aim: follower, Begin: pause},
-		{Name: "pause-agent", Does: "lets an agent stand still for 0.1 to 5 leases, mostly inside a call to a sink", How: stopped, Aim: agent, Begin: pause},
+		{Name: "pause-leader", Does: "pauses the leader for 0.1 to 5 leases", How: stopped, Takes: ItsTargets, Aim: leader, Begin: pause},
+		{Name: "pause-follower", Does: "pauses a follower for 0.1 to 5 leases", How: stopped, Takes: ItsTargets, Aim: follower, Begin: pause},
+		{Name: "pause-agent", Does: "pauses an agent for 0.1 to 5 leases, usually during a sink call", How: stopped, Aim: agent, Begin: pause},
 		{
-			Name: "pause-edge", Does: "cuts an agent off, and lets a stop begin or end within 5 ms of the end of its lease", Aim: agent, Begin: edge,
-			How: "a cut between two heartbeats, from which the end of the lease follows; SIGSTOP and SIGCONT; the cut ends last",
+			Name: "pause-edge", Does: "partitions an agent, and pauses or resumes it within 5 ms of lease expiry", Aim: agent, Begin: edge,
+			How: "a partition between two heartbeats fixes the expiry time; SIGSTOP and SIGCONT",
 		},
 		{
-			Name: "starve", Does: "leaves any one process 1 to 5 % of a processor", Takes: ItsTargets, Aim: anyone, Begin: starve, Missing: withoutGroups,
-			How: "a quota of a control group of its own; it is taken back",
+			Name: "starve", Does: "limits a process to 1 to 5 % of a CPU", Takes: ItsTargets, Aim: anyone, Begin: starve, Missing: withoutGroups,
+			How: "cgroup CPU quota",
 		},
 		{
-			Name: "freeze", Does: "freezes any one process, as a virtual machine is frozen while it is moved", Takes: ItsTargets, Aim: anyone, Begin: freeze,
-			Missing: withoutGroups, How: "the freezer of its control group; it is thawed",
+			Name: "freeze", Does: "freezes a process, as in a VM migration", Takes: ItsTargets, Aim: anyone, Begin: freeze,
+			Missing: withoutGroups, How: "cgroup freezer",
 		},
-		{Name: "descriptors-server", Does: "lets a server open no further file and no connection", Takes: ItsTargets, Aim: server, Begin: descriptors, Missing: withoutRoot, How: limited},
-		{Name: "descriptors-agent", Does: "lets an agent open no further file, no source and no sink", Aim: agent, Begin: descriptors, Missing: withoutRoot, How: limited},
+		{Name: "descriptors-server", Does: "exhausts a server's file descriptors", Takes: ItsTargets, Aim: server, Begin: descriptors, Missing: withoutRoot, How: limited},
+		{Name: "descriptors-agent", Does: "exhausts an agent's file descriptors", Aim: agent, Begin: descriptors, Missing: withoutRoot, How: limited},
 	}
 	for _, k := range kinds {
 		k.Family, k.Least, k.Most = Processes, 100*time.Millisecond, 5*time.Second
@@ -54,18 +54,18 @@ func pauseKinds() []*Kind {
 
 func withoutRoot(*Scene) string {
 	if os.Getuid() != 0 {
-		return "that takes root"
+		return "requires root"
 	}
 	return ""
 }
 
 func withoutGroups(*Scene) string {
 	if !hosts.Isolated() {
-		return "control groups take namespaces of our own, with which they are swept up"
+		return "requires private namespaces, which clean up the cgroups"
 	}
 	for _, controller := range []string{"cpu", "freezer"} {
 		if _, err := os.Stat(filepath.Join("/sys/fs/cgroup", controller)); err != nil {
-			return "there are no control groups of version 1"
+			return "requires cgroup v1"
 		}
 	}
 	return ""
@@ -73,7 +73,7 @@ func withoutGroups(*Scene) string {
 
 func pause(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {
 	err := each(targets, (*cluster.Process).Freeze)
-	return Injury{Detail: names(targets) + " stands still", Mend: thaw(targets)}, err
+	return Injury{Detail: names(targets) + " is paused", Mend: thaw(targets)}, err
 }
 
 func thaw(targets []*cluster.Process) func(context.Context) error {
@@ -101,9 +101,9 @@ func edge(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Ran
 	heal := s.cut(p.Name)
 	end := beat.Add(s.Lease + time.Duration(r.IntN(10_000)-5_000)*time.Microsecond)
 	before := r.IntN(2) == 0
-	detail := p.Name + " is cut off and stands still from the end of its lease on"
+	detail := p.Name + " is partitioned, and paused at lease expiry"
 	if before {
-		detail = p.Name + " is cut off and stands still until the end of its lease"
+		detail = p.Name + " is partitioned, and paused until lease expiry"
 	}
 	w := &watchedStop{process: p}
 	in := during(detail, func(ctx context.Context) error {
@@ -154,7 +154,7 @@ func starve(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Ran
 	const period = 100_000 // microseconds
 	quota := period / 100 * (1 + r.IntN(5))
 	return withCgroup(targets[0], "cpu", "cpu.cfs_quota_us", strconv.Itoa(quota), "-1",
-		fmt.Sprintf("%s has %d %% of a processor", targets[0].Name, quota*100/period))
+		fmt.Sprintf("%s is limited to %d %% of a CPU", targets[0].Name, quota*100/period))
 }
 
 func freeze(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {

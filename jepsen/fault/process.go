@@ -15,17 +15,17 @@ import (
 func killKinds() []*Kind {
 	const (
 		soon   = 20 * time.Millisecond
-		signal = "SIGKILL; the same command again over the same data"
+		signal = "SIGKILL, then a restart on the same data"
 	)
 	kinds := []*Kind{
-		{Name: "kill-leader", Does: "kills the server that leads", How: signal, Takes: ItsTargets, Aim: leader, Begin: kill},
-		{Name: "kill-follower", Does: "kills a server that follows", How: signal, Takes: ItsTargets, Aim: follower, Begin: kill},
+		{Name: "kill-leader", Does: "kills the leader", How: signal, Takes: ItsTargets, Aim: leader, Begin: kill},
+		{Name: "kill-follower", Does: "kills a follower", How: signal, Takes: ItsTargets, Aim: follower, Begin: kill},
 		{Name: "kill-agent", Does: "kills an agent", How: signal, Aim: agent, Begin: kill},
 		{Name: "kill-servers", Does: "kills all servers at once", How: signal, Takes: Majority, Aim: allServers, Begin: kill},
-		{Name: "terminate", Does: "asks any one process to stop, and starts it again", How: "SIGTERM; the same command again", Takes: ItsTargets, Aim: anyone, Begin: terminate},
-		{Name: "restart-storm", Does: "kills one process again and again as soon as it runs", How: signal + "; every 50 to 500 ms", Takes: ItsTargets, Aim: anyone, Begin: storm},
-		{Name: "rolling-restart", Does: "restarts one server after the other, as an upgrade does", How: "SIGTERM; the next one when it has caught up", Takes: Majority, Aim: allServers, Begin: rolling},
-		{Name: "wipe-agent", Does: "starts an agent again with an empty folder", How: "SIGKILL, its data removed; the same command again", Aim: agent, Begin: wipe},
+		{Name: "terminate", Does: "gracefully restarts a process", How: "SIGTERM, then a restart", Takes: ItsTargets, Aim: anyone, Begin: terminate},
+		{Name: "restart-storm", Does: "kills a process repeatedly during startup", How: signal + "; every 50 to 500 ms", Takes: ItsTargets, Aim: anyone, Begin: storm},
+		{Name: "rolling-restart", Does: "restarts the servers in turn", How: "SIGTERM; each must catch up before the next stops", Takes: Majority, Aim: allServers, Begin: rolling},
+		{Name: "wipe-agent", Does: "restarts an agent with an empty data directory", How: "SIGKILL, then the directory is removed", Aim: agent, Begin: wipe},
 	}
 	for _, k := range kinds {
 		k.Family, k.Least, k.Most = Processes, soon, 3*time.Second
@@ -37,7 +37,7 @@ func killKinds() []*Kind {
 }
 
 // errNotNow skips a fault whose targets are not eligible, for example because they have exited.
-var errNotNow = errors.New("not now")
+var errNotNow = errors.New("the target is not eligible")
 
 // each calls do for every target. It returns errNotNow if any target is not running.
 func each(targets []*cluster.Process, do func(p *cluster.Process) error) error {
@@ -82,7 +82,7 @@ func terminate(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.
 		}
 		return nil
 	})
-	return Injury{Detail: names(targets) + " asked to stop", Mend: start(targets)}, err
+	return Injury{Detail: names(targets) + " terminated", Mend: start(targets)}, err
 }
 
 // during runs do in the background until the fault is healed, then calls after even if do failed.
@@ -98,7 +98,7 @@ func during(detail string, do, after func(ctx context.Context) error) Injury {
 
 func storm(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
 	p := targets[0]
-	return during(p.Name+" killed again and again", func(ctx context.Context) error {
+	return during(p.Name+" killed repeatedly", func(ctx context.Context) error {
 		for ctx.Err() == nil {
 			_, _ = p.Kill() // fails only if the process is already down
 			if err := start(targets)(ctx); err != nil {
@@ -112,7 +112,7 @@ func storm(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Rand
 
 func rolling(_ context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
 	order := r.Perm(len(targets))
-	return during(names(targets)+" restarted one after the other", func(ctx context.Context) error {
+	return during(names(targets)+" restarted in turn", func(ctx context.Context) error {
 		for _, i := range order {
 			p := targets[i]
 			if !p.Runs() {
@@ -133,5 +133,5 @@ func wipe(_ context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand)
 		}
 		return os.RemoveAll(s.Cluster.DataDir(p.Name))
 	})
-	return Injury{Detail: names(targets) + " killed, and its folder emptied", Mend: start(targets)}, err
+	return Injury{Detail: names(targets) + " killed and wiped", Mend: start(targets)}, err
 }

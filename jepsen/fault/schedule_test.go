@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAScoreFollowsFromItsSeed(t *testing.T) {
+func TestScheduleDependsOnlyOnItsSeed(t *testing.T) {
 	events := map[string]func(context.Context) bool{"new term": nil}
 	first, again, other := newSchedule(Catalogue(), events, 7), newSchedule(Catalogue(), events, 7), newSchedule(Catalogue(), events, 8)
 	differ := 0
@@ -23,7 +23,7 @@ func TestAScoreFollowsFromItsSeed(t *testing.T) {
 	require.Equal(t, 100, differ)
 }
 
-func TestEachKindComesEquallyOften(t *testing.T) {
+func TestKindsAreEquallyFrequent(t *testing.T) {
 	kinds := Catalogue()
 	s, seen, together := newSchedule(kinds, map[string]func(context.Context) bool{"new term": nil}, 1), map[*Kind]int{}, 0
 	for range 100 * len(kinds) {

@@ -14,8 +14,8 @@ import (
 func delayedStartFailures() *Kind {
 	return &Kind{
 		Name: "unheard-failures", Family: Processes, Aim: agent,
-		Does:  "lets an agent open no file, and keeps back what it says of that for most of a lease, again and again",
-		How:   "its limit is set to no file (prlimit), and rules of the switch between the hosts; both are taken back",
+		Does:  "makes dispatcher starts fail, and delays the agent's reports for most of a lease",
+		How:   "prlimit sets its file limit to zero; switch rules",
 		Least: 2 * time.Second, Most: 5 * time.Second,
 		Missing: func(s *Scene) string {
 			if why := withoutRoot(s); why != "" {
@@ -25,7 +25,7 @@ func delayedStartFailures() *Kind {
 		},
 		Begin: func(_ context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
 			target := targets[0].Name
-			files, err := limitFiles(targets[0], 0, target+" can open no file, and is heard late")
+			files, err := limitFiles(targets[0], 0, target+" cannot open files, and its reports are delayed")
 			if err != nil {
 				return Injury{}, err
 			}

@@ -16,12 +16,12 @@ import (
 // diskKinds returns the server disk faults.
 func diskKinds() []*Kind {
 	kinds := []*Kind{
-		{Name: "disk-full", Does: "fills the disk of a server", Takes: ItsTargets, Aim: server, Begin: full, Missing: withoutDisks, How: "a file that takes all space of its file system; it is removed"},
-		{Name: "disk-hangs", Does: "lets nothing reach the disk of a server", Takes: ItsTargets, Aim: server, Begin: hang, Missing: withoutDisks, How: "its file system is frozen (FIFREEZE); it is thawed"},
-		{Name: "power-server", Does: "cuts the power of one server: what was not synced is gone", Takes: ItsTargets, Aim: server, Begin: power, Missing: withoutDisks, How: powerCut},
+		{Name: "disk-full", Does: "fills the disk of a server", Takes: ItsTargets, Aim: server, Begin: full, Missing: withoutDisks, How: "a file takes all free space"},
+		{Name: "disk-hangs", Does: "stalls the disk of a server", Takes: ItsTargets, Aim: server, Begin: hang, Missing: withoutDisks, How: "FIFREEZE"},
+		{Name: "power-server", Does: "cuts the power of one server, discarding unsynced writes", Takes: ItsTargets, Aim: server, Begin: power, Missing: withoutDisks, How: powerCut},
 		{Name: "power-servers", Does: "cuts the power of all servers at once", Takes: Majority, Aim: allServers, Begin: power, Missing: withoutDisks, How: powerCut},
-		{Name: "sync-slow", Does: "lets every fsync of a server take 20 to 500 ms", Takes: ItsTargets, Aim: server, Begin: slowSync, Missing: withoutStrace, How: traced},
-		{Name: "sync-fails", Does: "lets every fsync of a server fail with EIO: it must not go on as if nothing were", Takes: ItsTargets, Aim: server, Begin: failSync, Missing: withoutStrace, How: traced},
+		{Name: "sync-slow", Does: "delays every fsync of a server by 20 to 500 ms", Takes: ItsTargets, Aim: server, Begin: slowSync, Missing: withoutStrace, How: traced},
+		{Name: "sync-fails", Does: "fails every fsync of a server with EIO", Takes: ItsTargets, Aim: server, Begin: failSync, Missing: withoutStrace, How: traced},
 	}
 	for _, k := range kinds {
 		k.Family, k.Least, k.Most = Disks, 200*time.Millisecond, 4*time.Second
@@ -30,13 +30,13 @@ func diskKinds() []*Kind {
 }
 
 const (
-	powerCut = "the file system is shut down without a flush (XFS_IOC_GOINGDOWN), SIGKILL; mounted again, the same command again"
-	traced   = "strace changes what the system call does, and lets go of the process"
+	powerCut = "XFS_IOC_GOINGDOWN without a flush and SIGKILL, then a remount and restart"
+	traced   = "strace fault injection"
 )
 
 func withoutDisks(s *Scene) string {
 	if len(s.Disks) == 0 {
-		return "the servers have no disks of their own: that takes root, namespaces of our own and mkfs.xfs"
+		return "requires a disk per server (root, private namespaces and mkfs.xfs)"
 	}
 	return ""
 }

@@ -35,11 +35,11 @@ func (k *Kind) Lacks(s *Scene) string { return k.missing(s) }
 // Table renders the catalogue as a Markdown table.
 func Table() string {
 	var b strings.Builder
-	b.WriteString("| kind | family | what it does | how it is done and mended |\n|---|---|---|---|\n")
+	b.WriteString("| kind | family | effect | mechanism |\n|---|---|---|---|\n")
 	for _, k := range Catalogue() {
 		how := k.How
 		if k.Begin == nil {
-			how = "not yet: " + k.Missing(nil)
+			how = "not implemented: " + k.Missing(nil)
 		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Name, k.Family, k.Does, how)
 	}

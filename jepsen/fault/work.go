@@ -20,8 +20,8 @@ func workKinds() []*Kind {
 	kinds := []*Kind{
 		{Name: "drain", Does: "drains an agent", How: "StartDrain; ClearDrain", Aim: agent, Begin: drain},
 		{Name: "pause-feed", Does: "pauses a changefeed", How: "PauseChangefeed; ResumeChangefeed", Aim: agent, Begin: pauseFeed},
-		{Name: "mass-moves", Does: "moves every dispatcher to one agent, and to the next one", How: "a Move for each of them, every second", Aim: agent, Begin: massMoves},
-		{Name: "reshape", Does: "splits dispatchers and merges neighbours, over and over", How: "a Split or a Merge every 50 ms; what is left split stays so", Aim: agent, Begin: reshape},
+		{Name: "mass-moves", Does: "moves all dispatchers to each agent in turn", How: "a Move for each of them, every second", Aim: agent, Begin: massMoves},
+		{Name: "reshape", Does: "splits and merges dispatchers repeatedly", How: "a Split or a Merge every 50 ms; splits are not undone", Aim: agent, Begin: reshape},
 	}
 	for _, k := range kinds {
 		k.Family, k.Least, k.Most = Work, time.Second, 5*time.Second
@@ -37,7 +37,7 @@ func withTimeout[T any](ctx context.Context, do func(ctx context.Context) (T, er
 }
 
 // ErrUnanswered reports that the cluster did not respond or recover in time.
-var ErrUnanswered = errors.New("the cluster does not answer")
+var ErrUnanswered = errors.New("the cluster is unavailable")
 
 // retryUntilApplied retries a request that heals a fault. over is the rejection reason which means that an earlier attempt,
 // or the healing of another fault, has already done so.

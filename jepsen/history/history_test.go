@@ -29,10 +29,10 @@ func TestHistoryReadsBackWhatWasRecorded(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, done, read)
 	require.LessOrEqual(t, read[0].Call, read[0].Return)
-	require.Equal(t, history.Unknown, read[1].Answer.Outcome, "an operation that never ended is unknown, not refused")
+	require.Equal(t, history.Unknown, read[1].Answer.Outcome, "an unfinished operation is unknown, not rejected")
 }
 
-func TestOutcomesOfUnknownWordsAreRefused(t *testing.T) {
+func TestInvalidOutcomeNamesAreRejected(t *testing.T) {
 	var o history.Outcome
 	require.Error(t, o.UnmarshalJSON([]byte(`"fine"`)))
 	require.Error(t, o.UnmarshalJSON([]byte(`""`)))
@@ -42,7 +42,7 @@ func TestOutcomesOfUnknownWordsAreRefused(t *testing.T) {
 	require.Equal(t, "unset", history.Outcome(0).String())
 }
 
-func TestSameVerdictIgnoresWhoToldIt(t *testing.T) {
+func TestSameVerdictIgnoresTheServer(t *testing.T) {
 	a := history.Answer{Outcome: history.OK, Index: 3, Operator: 4, Server: "s1"}
 	b := history.Answer{Outcome: history.OK, Index: 3, Operator: 4, Server: "s2", Replayed: true}
 	require.True(t, a.SameVerdict(&b))

@@ -35,7 +35,7 @@ func probe(t *testing.T, n *Net, from, to string, port uint16) Echo {
 	return e
 }
 
-func TestACutIsForOneDirectionAndPort(t *testing.T) {
+func TestAPartitionAffectsOneDirectionAndPort(t *testing.T) {
 	n := network(t, "a", "b", "c")
 	require.Equal(t, 20, probe(t, n, "a", "b", 0).Arrived)
 
@@ -53,7 +53,7 @@ func TestACutIsForOneDirectionAndPort(t *testing.T) {
 	lift()
 }
 
-func TestASwitchDelaysLosesDoublesAndReorders(t *testing.T) {
+func TestSwitchDelaysDropsDuplicatesAndReorders(t *testing.T) {
 	n := network(t, "a", "b")
 	a, b := []string{"a"}, []string{"b"}
 	many := func(r Rule) Echo {
@@ -75,7 +75,7 @@ func TestASwitchDelaysLosesDoublesAndReorders(t *testing.T) {
 	require.InDelta(t, 50, flapped, 45)
 }
 
-func TestWhatIsHeldArrivesWhenItIsLetGo(t *testing.T) {
+func TestHeldPacketsArriveOnRelease(t *testing.T) {
 	n := network(t, "a", "b")
 	lift := n.Apply(Rule{From: []string{"a"}, To: []string{"b"}, Hold: true})
 	e, err := n.Probe("a", "b", 0, 5, 20*time.Millisecond)
@@ -89,7 +89,7 @@ func TestWhatIsHeldArrivesWhenItIsLetGo(t *testing.T) {
 	require.Zero(t, e.Overtaken)
 }
 
-func TestTheHarnessSeesWhatIsCut(t *testing.T) {
+func TestHarnessObservesPartitionedHosts(t *testing.T) {
 	n := network(t, "a")
 	defer n.Apply(Rule{Cut: true})()
 	require.Zero(t, probe(t, n, Own, "a", 0).Arrived)
@@ -109,7 +109,7 @@ func TestTheHarnessSeesWhatIsCut(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestABeatIsFelt(t *testing.T) {
+func TestHeartbeatsAreDetected(t *testing.T) {
 	n := network(t, "agent", "server")
 	n.Feel("agent", 7302)
 	n.mu.Lock()

@@ -41,10 +41,10 @@ func Isolate() (code int, done bool, why string) {
 		}
 		return code, true, ""
 	case without:
-		return 0, false, stage + " says so"
+		return 0, false, stage + " disables namespaces"
 	}
 	if os.Getuid() != 0 {
-		return 0, false, "that takes root"
+		return 0, false, "requires root"
 	}
 	if _, err := os.Stat(tunDevice); err != nil {
 		return 0, false, fmt.Sprintf("there is no %s", tunDevice)

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRulesMeetInAPacket(t *testing.T) {
+func TestRulesCombine(t *testing.T) {
 	d, now := direction{"a", "b"}, time.Unix(100, 0)
 	never := func() float64 { return 0.999 }
 	for name, c := range map[string]struct {
@@ -16,13 +16,13 @@ func TestRulesMeetInAPacket(t *testing.T) {
 		at    time.Duration
 		want  fate
 	}{
-		"no rule lets it through":      {},
-		"delays add up":                {rules: []Rule{{Delay: 20}, {Delay: 5}}, want: fate{after: 25}},
-		"one cut is enough":            {rules: []Rule{{Delay: 20}, {Cut: true}}, want: fate{after: 20, lost: true}},
-		"flapping begins with a cut":   {rules: []Rule{{Flap: time.Second}}, want: fate{lost: true}},
-		"flapping lets through later":  {rules: []Rule{{Flap: time.Second}}, at: 1500 * time.Millisecond},
-		"a slow line takes its time":   {rules: []Rule{{Rate: 1000}}, want: fate{after: 100 * time.Millisecond}},
-		"a loss that the dice forgive": {rules: []Rule{{Loss: 0.5}}},
+		"delivered without rules":       {},
+		"delays add up":                 {rules: []Rule{{Delay: 20}, {Delay: 5}}, want: fate{after: 25}},
+		"one partition is enough":       {rules: []Rule{{Delay: 20}, {Cut: true}}, want: fate{after: 20, lost: true}},
+		"flapping drops at first":       {rules: []Rule{{Flap: time.Second}}, want: fate{lost: true}},
+		"flapping delivers later":       {rules: []Rule{{Flap: time.Second}}, at: 1500 * time.Millisecond},
+		"a bandwidth limit delays":      {rules: []Rule{{Rate: 1000}}, want: fate{after: 100 * time.Millisecond}},
+		"a packet survives random loss": {rules: []Rule{{Loss: 0.5}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := fate{}
@@ -35,14 +35,14 @@ func TestRulesMeetInAPacket(t *testing.T) {
 	}
 }
 
-func TestTheHarnessItselfIsNeverCut(t *testing.T) {
+func TestControlTrafficIsNeverPartitioned(t *testing.T) {
 	r := &rule{Rule: Rule{Cut: true}}
 	require.True(t, r.covers(direction{"a", "b"}, &packet{}))
 	require.False(t, r.covers(direction{Control, "b"}, &packet{}))
 	require.False(t, r.covers(direction{"b", Control}, &packet{}))
 }
 
-func TestAPacketTellsItsPortsAndPayload(t *testing.T) {
+func TestPacketPortsAndPayloadAreParsed(t *testing.T) {
 	raw := make([]byte, 20+20+7)
 	raw[0], raw[9] = 0x45, 6
 	copy(raw[12:], []byte{127, 77, 0, 1, 127, 77, 0, 2})

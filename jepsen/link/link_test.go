@@ -37,7 +37,7 @@ func echo(t *testing.T) string {
 	return l.Addr().String()
 }
 
-func TestNothingPassesWhileALinkIsCut(t *testing.T) {
+func TestAPartitionedLinkForwardsNothing(t *testing.T) {
 	k, err := New(echo(t))
 	require.NoError(t, err)
 	dial := func() (net.Conn, *bufio.Reader) {
@@ -45,38 +45,38 @@ func TestNothingPassesWhileALinkIsCut(t *testing.T) {
 		require.NoError(t, err)
 		return c, bufio.NewReader(c)
 	}
-	say := func(c net.Conn, line string) {
+	send := func(c net.Conn, line string) {
 		_, err := c.Write([]byte(line))
 		require.NoError(t, err)
 	}
-	hear := func(c net.Conn, r *bufio.Reader, patience time.Duration) (string, error) {
-		require.NoError(t, c.SetReadDeadline(time.Now().Add(patience)))
+	receive := func(c net.Conn, r *bufio.Reader, timeout time.Duration) (string, error) {
+		require.NoError(t, c.SetReadDeadline(time.Now().Add(timeout)))
 		return r.ReadString('\n')
 	}
 	old, oldReader := dial()
-	say(old, "one\n")
-	got, err := hear(old, oldReader, time.Minute)
+	send(old, "one\n")
+	got, err := receive(old, oldReader, time.Minute)
 	require.NoError(t, err)
 	require.Equal(t, "one\n", got)
 
 	k.Cut()
-	young, youngReader := dial()
-	say(old, "two\n")
-	say(young, "three\n")
-	_, err = hear(old, oldReader, 50*time.Millisecond)
+	fresh, freshReader := dial()
+	send(old, "two\n")
+	send(fresh, "three\n")
+	_, err = receive(old, oldReader, 50*time.Millisecond)
 	require.Error(t, err)
 	k.Mend(false)
-	got, err = hear(old, oldReader, time.Minute)
+	got, err = receive(old, oldReader, time.Minute)
 	require.NoError(t, err)
 	require.Equal(t, "two\n", got)
-	got, err = hear(young, youngReader, time.Minute)
+	got, err = receive(fresh, freshReader, time.Minute)
 	require.NoError(t, err)
 	require.Equal(t, "three\n", got)
 
 	k.Cut()
-	say(old, "lost\n")
+	send(old, "lost\n")
 	k.Mend(true)
-	_, err = hear(old, oldReader, time.Minute)
+	_, err = receive(old, oldReader, time.Minute)
 	require.Error(t, err)
 	require.NoError(t, k.Close())
 }

@@ -245,7 +245,7 @@ func (m *Model) abort(op *operator) {
 
 func (m *Model) admitMany(f value) (Verdict, error) {
 	if f.is("all_or_nothing") {
-		return Verdict{}, errors.New("all or nothing is beyond the model")
+		return Verdict{}, errors.New("the model does not support atomic batches")
 	}
 	for _, item := range f.all("items") {
 		m.admit(item)

@@ -179,7 +179,7 @@ func (m *Model) command(e *Entry, c *Command) error {
 	}
 	decide, known := m.rules[c.Kind]
 	if !known {
-		return fmt.Errorf("the model knows no %s: what follows from it cannot be judged", c.Kind)
+		return fmt.Errorf("the model does not support %s, so later entries cannot be checked", c.Kind)
 	}
 	v, err := decide(f)
 	if err != nil {
@@ -224,7 +224,7 @@ func recorded(f value) Verdict {
 
 // withSlot stops the model at commands that only PostgreSQL sources need. The workloads read files.
 func withSlot(value) (Verdict, error) {
-	return Verdict{}, errors.New("a changefeed with a replication slot is beyond the model")
+	return Verdict{}, errors.New("the model does not support replication slots")
 }
 
 func (m *Model) next() uint64 {
@@ -236,7 +236,7 @@ const generationShift = 36 // as the API documents tokens
 
 func (m *Model) beginGeneration(f value) (Verdict, error) {
 	if why := f.str("why"); why != "bootstrap" {
-		return Verdict{}, fmt.Errorf("a generation that begins by %s is beyond the model", why)
+		return Verdict{}, fmt.Errorf("the model does not support a generation that begins by %s", why)
 	}
 	m.lastNumber = f.num("generation") << generationShift
 	m.lastIncarnation = m.lastNumber
@@ -385,7 +385,7 @@ func (m *Model) resume(f value) (Verdict, error) {
 	to := m.feeds[f.str("name")]
 	switch {
 	case f.is("has_from"):
-		return Verdict{}, errors.New("a rewound changefeed is beyond the model")
+		return Verdict{}, errors.New("the model does not support rewinds")
 	case to == nil:
 		return reject("UNKNOWN_CHANGEFEED"), nil
 	case !to.paused:

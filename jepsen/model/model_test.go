@@ -69,7 +69,7 @@ func TestOneOfSeveralRequestsIsAdmitted(t *testing.T) {
 	require.Equal(t, model.Placement{Phase: "running", Node: "n2", Epoch: 1<<36 + 4}, p)
 }
 
-func TestARepeatedRequestIsAnsweredOnce(t *testing.T) {
+func TestARepeatedRequestIsAppliedOnce(t *testing.T) {
 	s := play(t)
 	first := s.do("same", "admit-operator", "op=add", "dispatcher=1", "to=n1")
 	require.Equal(t, first, s.do("same", "admit-operator", "op=add", "dispatcher=1", "to=n1"))
@@ -141,22 +141,22 @@ func TestAPauseStopsEverything(t *testing.T) {
 	s.want("", 8, 9, "admit-operator", "op=add", "dispatcher=2", "to=n1")
 }
 
-func TestWhatIsProposedInAnotherTermChangesNothing(t *testing.T) {
+func TestAProposalOfAnotherTermHasNoEffect(t *testing.T) {
 	s := play(t)
 	ask := model.Command{Kind: "admit-operator", Fields: []string{"op=add", "dispatcher=1", "to=n1"}, RequestID: "x", StampedTerm: 7}
 	require.NoError(t, s.m.Apply(&model.Entry{Index: s.m.Index + 1, Term: 1, Commands: []model.Command{ask}}))
 	require.NotContains(t, s.m.Verdicts, "x")
 	ask.StampedTerm = 0
 	require.NoError(t, s.m.Apply(&model.Entry{Index: s.m.Index + 1, Term: 2, Commands: []model.Command{ask}}))
-	require.NotContains(t, s.m.Verdicts, "x", "nobody has begun that term")
+	require.NotContains(t, s.m.Verdicts, "x", "that term has not begun")
 }
 
-func TestWhatTheModelDoesNotKnowStopsIt(t *testing.T) {
+func TestAnUnsupportedCommandStopsTheModel(t *testing.T) {
 	s := play(t)
 	next := func(kind string, fields ...string) error {
 		return s.m.Apply(&model.Entry{Index: s.m.Index + 1, Term: 1, Commands: []model.Command{{Kind: kind, Fields: fields}}})
 	}
-	require.ErrorContains(t, next("report-barrier"), "the model knows no report-barrier")
+	require.ErrorContains(t, next("report-barrier"), "the model does not support report-barrier")
 	require.ErrorContains(t, next("tick", "bits=[1"), "is missing")
 	require.ErrorContains(t, s.m.Apply(&model.Entry{Index: s.m.Index + 2}), "the log goes from entry")
 }

@@ -179,7 +179,7 @@ func (m *Model) report(f value) (Verdict, error) {
 				d.failures = 0
 			}
 			if r.is("fatal") || d.failures >= maxFailures {
-				return v, fmt.Errorf("dispatcher %d fails its changefeed (%s: %s), which is beyond the model", d.id, r.str("reason"), r.str("detail"))
+				return v, fmt.Errorf("dispatcher %d fails its changefeed (%s: %s), which the model does not support", d.id, r.str("reason"), r.str("detail"))
 			}
 			m.stopped(d)
 		default:

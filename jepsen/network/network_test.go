@@ -42,16 +42,16 @@ func free(t *testing.T) string {
 	return l.Addr().String()
 }
 
-func TestCutAgentHearsNothingAndOthersDo(t *testing.T) {
+func TestAPartitionAffectsOnlyItsAgent(t *testing.T) {
 	at := free(t)
 	names := make(chan string, 2)
 	n := network.New(func(net.Conn) string { return <-names })
 	require.NoError(t, n.Forward(at, echo(t)))
 	defer func() { require.NoError(t, n.Close()) }()
-	ask := func(c net.Conn, patience time.Duration) bool {
+	roundTrip := func(c net.Conn, timeout time.Duration) bool {
 		_, err := c.Write([]byte("x"))
 		require.NoError(t, err)
-		require.NoError(t, c.SetReadDeadline(time.Now().Add(patience)))
+		require.NoError(t, c.SetReadDeadline(time.Now().Add(timeout)))
 		_, err = io.ReadFull(c, make([]byte, 1))
 		return err == nil
 	}
@@ -61,21 +61,21 @@ func TestCutAgentHearsNothingAndOthersDo(t *testing.T) {
 		c, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", at)
 		require.NoError(t, err)
 		defer func() { _ = c.Close() }()
-		require.True(t, ask(c, time.Minute))
+		require.True(t, roundTrip(c, time.Minute))
 		conns = append(conns, c)
 	}
 	for _, way := range []network.Way{network.Both, network.ToServers, network.ToAgent} {
 		n.Cut("n1", way)
-		require.False(t, ask(conns[0], 50*time.Millisecond), "cut %s", way)
-		require.True(t, ask(conns[1], time.Minute))
+		require.False(t, roundTrip(conns[0], 50*time.Millisecond), "cut %s", way)
+		require.True(t, roundTrip(conns[1], time.Minute))
 		n.Heal("n1")
 		require.NoError(t, conns[0].SetReadDeadline(time.Now().Add(time.Minute)))
 		_, err := io.ReadFull(conns[0], make([]byte, 1))
-		require.NoError(t, err, "what was sent meanwhile arrives late")
+		require.NoError(t, err, "buffered data is delivered after healing")
 	}
 }
 
-func TestKernelTellsWhoseConnectionItIs(t *testing.T) {
+func TestHolderFindsTheOwningProcess(t *testing.T) {
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer func() { _ = l.Close() }()
@@ -89,12 +89,12 @@ func TestKernelTellsWhoseConnectionItIs(t *testing.T) {
 	require.Zero(t, network.Holder(accepted, []int{os.Getppid()}))
 }
 
-func TestNobodysConnectionIsRefused(t *testing.T) {
+func TestAnUnidentifiedConnectionIsClosed(t *testing.T) {
 	at := free(t)
-	var asked atomic.Int64
+	var lookups atomic.Int64
 	var lost atomic.Bool
 	n := network.New(func(net.Conn) string {
-		if asked.Add(1) > 2 && !lost.Load() { // missed at first
+		if lookups.Add(1) > 2 && !lost.Load() { // missed at first
 			return "n1"
 		}
 		return ""
@@ -110,7 +110,7 @@ func TestNobodysConnectionIsRefused(t *testing.T) {
 		return err
 	}
 	require.NoError(t, talk())
-	require.EqualValues(t, 3, asked.Load())
+	require.EqualValues(t, 3, lookups.Load())
 	lost.Store(true)
-	require.Error(t, talk(), "it could never be cut")
+	require.Error(t, talk(), "an unidentified connection would escape partitions")
 }

@@ -85,7 +85,7 @@ func TestABrowserShowsTheTimeLineOfTenMinutes(t *testing.T) {
 	}
 }
 
-func TestABrowserShowsWhereItBroke(t *testing.T) {
+func TestABrowserShowsTheViolation(t *testing.T) {
 	browser(t)
 	sound, broken := twentySeconds(), twentySeconds()
 	broken.overlapping = true
@@ -118,7 +118,7 @@ const wait = () => new Promise((done) => setTimeout(done, 20));
 })();
 </script>`
 
-func TestAReaderCanMoveAbout(t *testing.T) {
+func TestTimelineNavigation(t *testing.T) {
 	browser(t)
 	m := twentySeconds()
 	m.overlapping = true
@@ -126,13 +126,13 @@ func TestAReaderCanMoveAbout(t *testing.T) {
 	page := strings.Replace(written(t, m.build()), "<head>", `<head><script>requestAnimationFrame = (f) => setTimeout(f, 1)</script>`, 1)
 	page = strings.Replace(page, "</body>", everything+"</body>", 1)
 	dom := string(open(t, page, "--dump-dom", "--window-size=1280,1800"))
-	require.Contains(t, dom, `data-drawn="12"`, "the time line was drawn")
+	require.Contains(t, dom, `data-drawn="12"`, "the timeline was drawn")
 	_, seen, noted := strings.Cut(dom, "data-seen=")
-	require.True(t, noted, "the script that plays the reader did not come to its end")
+	require.True(t, noted, "the interaction script did not finish")
 	seen, _, _ = strings.Cut(seen, ">")
 	require.Contains(t, seen, `wrong&quot;:[]`)
 	require.Contains(t, seen, "1 of 12 dispatchers")
 	require.Regexp(t, `windows&quot;:(\d\d|[6-9])`, seen, "the window moves")
-	require.Regexp(t, `told&quot;:\d\d\d`, seen, "each place says something else")
+	require.Regexp(t, `told&quot;:\d\d\d`, seen, "each position has its own readout")
 	t.Log(seen)
 }

@@ -191,5 +191,5 @@ func (d *drawer) narrowest() (mark, bool) {
 	if found == nil {
 		return mark{}, false
 	}
-	return mark{At: d.at(found.From), Text: "closest hand-over: " + duration(least) + " between two owners of " + found.Table}, true
+	return mark{At: d.at(found.From), Text: "closest handover: " + duration(least) + " between two owners of " + found.Table}, true
 }

@@ -21,13 +21,13 @@ func describeFault(f *fault.Record) string {
 		text = f.Kind + " " + strings.Join(f.Targets, ", ")
 	}
 	if f.Trigger != "" {
-		text += "; it waited for: " + f.Trigger
+		text += "; trigger: " + f.Trigger
 	}
 	if effective(f) {
-		text += fmt.Sprintf("; hit %d operations and %d calls to sinks in flight", f.Operations, f.Calls)
+		text += fmt.Sprintf("; hit %d operations and %d sink calls in flight", f.Operations, f.Calls)
 	}
 	if f.Unreal != "" {
-		text += "; it was not really there: " + f.Unreal
+		text += "; not verified: " + f.Unreal
 	}
 	return text
 }
@@ -74,12 +74,12 @@ const ofKills = "killed"
 func (r *Run) trouble(t *nemesis.Trouble) {
 	if t.Cut != 0 {
 		r.Faults = append(r.Faults, fault.Record{
-			N: t.N, Kind: "cut", Family: fault.Network, Targets: []string{t.Victim}, Detail: t.Victim + " is cut off, " + t.Way, Begun: t.Cut, Mended: t.Healed,
+			N: t.N, Kind: "cut", Family: fault.Network, Targets: []string{t.Victim}, Detail: t.Victim + " is partitioned, " + t.Way, Begun: t.Cut, Mended: t.Healed,
 		})
 	}
 	if t.Stopped != 0 {
 		r.Faults = append(r.Faults, fault.Record{
-			N: t.N, Kind: "stop", Family: fault.Processes, Targets: []string{t.Victim}, Detail: t.Victim + " stands still (SIGSTOP)", Begun: t.Stopped, Mended: t.Resumed,
+			N: t.N, Kind: "stop", Family: fault.Processes, Targets: []string{t.Victim}, Detail: t.Victim + " is paused (SIGSTOP)", Begun: t.Stopped, Mended: t.Resumed,
 		})
 	}
 }

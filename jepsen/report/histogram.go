@@ -104,6 +104,6 @@ func inWords(s checker.Spread) string {
 	if len(steps) == 0 {
 		return "nothing"
 	}
-	return fmt.Sprintf("%s values, %s below zero, least about %s, most about %s", grouped(total), grouped(overlaps),
+	return fmt.Sprintf("%s values, %s below zero, minimum about %s, maximum about %s", grouped(total), grouped(overlaps),
 		duration(checker.StepFrom(steps[0])), duration(checker.StepFrom(steps[len(steps)-1])))
 }

@@ -165,7 +165,7 @@ type briefRow struct {
 func (m *Many) write(page *strings.Builder) error {
 	sum, faults := m.Total(), m.Faults()
 	v := &manyView{
-		Title: "Many runs", Style: template.CSS(asset("page.css")), //nolint:gosec // it is embedded
+		Title: "All runs", Style: template.CSS(asset("page.css")), //nolint:gosec // it is embedded
 		Faults: kinds(faults), Outcomes: outcomes(sum), Unended: m.Unended,
 	}
 	m.summarize(v, sum, faults)
@@ -220,15 +220,15 @@ func (m *Many) summarize(v *manyView, sum *run.Summary, faults []fault.Record) {
 		}
 		clock += max(0, b.Setting.Ended-b.Setting.Begun)
 	}
-	v.Class, v.Headline = "kept", fmt.Sprintf("✓ No promise was broken in %d runs", len(m.Runs))
+	v.Class, v.Headline = "kept", fmt.Sprintf("✓ No violations in %d runs", len(m.Runs))
 	if short > 0 {
-		v.Class, v.Headline = "short", fmt.Sprintf("⚠ No promise was broken, but %d of %d runs did too little", short, len(m.Runs))
+		v.Class, v.Headline = "short", fmt.Sprintf("⚠ No violations, but %d of %d runs missed a minimum count", short, len(m.Runs))
 	}
 	if unseen := m.Unseen(); len(unseen) > 0 {
-		v.Class, v.Headline = "short", fmt.Sprintf("⚠ No promise was broken, but in %d runs it never happened that %s", len(m.Runs), strings.Join(unseen, ", or that "))
+		v.Class, v.Headline = "short", fmt.Sprintf("⚠ No violations, but in %d runs it never happened that %s", len(m.Runs), strings.Join(unseen, ", or that "))
 	}
 	if n := sum.Broken(); n > 0 {
-		v.Class, v.Headline = "broken", fmt.Sprintf("✗ Promises were broken, %s times", grouped(int64(n)))
+		v.Class, v.Headline = "broken", fmt.Sprintf("✗ %s violations", grouped(int64(n)))
 	}
 	hit, joined, operations := 0, 0, 0
 	for i := range faults {
@@ -243,15 +243,15 @@ func (m *Many) summarize(v *manyView, sum *run.Summary, faults []fault.Record) {
 		operations += n
 	}
 	v.Facts = []Fact{
-		{duration(clock), "on the clock"},
+		{duration(clock), "duration"},
 		{grouped(int64(len(faults))), fmt.Sprintf("faults of %d kinds", len(v.Faults))},
 		{share(hit, len(faults)), "of them hit work in flight"},
 		{share(joined, len(faults)), "overlapped another, or were triggered by an event"},
-		{grouped(int64(operations)), "operations of clients"},
+		{grouped(int64(operations)), "client operations"},
 	}
 	for _, report := range sum.Reports {
 		if least, there := report.Figures["least "+checker.Margins]; there {
-			v.Facts = append(v.Facts, Fact{duration(least), "least time between two owners of a range"})
+			v.Facts = append(v.Facts, Fact{duration(least), "minimum gap between owners of a range"})
 		}
 	}
 }
@@ -292,16 +292,16 @@ func (b *Brief) row() briefRow {
 	s := b.Summary
 	row := briefRow{
 		Name: strings.TrimSpace(s.Run + " " + strings.TrimPrefix(b.Setting.Workload, s.Run)),
-		Sign: "good", Verdict: "✓ held", Seed: fmt.Sprint(s.Seed), Rerun: s.Rerun,
+		Sign: "good", Verdict: "✓ passed", Seed: fmt.Sprint(s.Seed), Rerun: s.Rerun,
 		Faults: grouped(int64(len(b.Faults))), Violations: grouped(int64(s.Broken())), Margin: "–",
 	}
 	switch {
 	case s.Again != "":
-		row.Sign, row.Verdict = "warn", "⚠ too slow or too little, all right when played again"
+		row.Sign, row.Verdict = "warn", "⚠ inconclusive, passed on retry"
 	case s.Broken() > 0:
-		row.Sign, row.Verdict = "bad", "✗ broken"
+		row.Sign, row.Verdict = "bad", "✗ failed"
 	case len(s.Lacks()) > 0:
-		row.Sign, row.Verdict = "warn", "⚠ too little"
+		row.Sign, row.Verdict = "warn", "⚠ below minimum"
 	}
 	if b.Page {
 		row.Page = b.Folder + "/" + PageName
@@ -344,7 +344,7 @@ func (m *Many) Print(out io.Writer) {
 	for _, b := range m.listed() {
 		row := b.row()
 		if row.Sign != "good" {
-			p("%s: %s, seed %s, %s violations; again: %s", row.Verdict, row.Name, row.Seed, row.Violations, row.Rerun)
+			p("%s: %s, seed %s, %s violations; rerun: %s", row.Verdict, row.Name, row.Seed, row.Violations, row.Rerun)
 		}
 	}
 }

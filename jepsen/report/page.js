@@ -1,6 +1,6 @@
 "use strict";
 
-// One timeline: an overview, a ruler, rows that are always there and rows of dispatchers, all with one window of time and one
+// One timeline: an overview, a ruler, fixed rows and rows of dispatchers, all with one window of time and one
 // cursor. Times are microseconds since the beginning of the run.
 function timeline(root) {
   const data = JSON.parse(root.querySelector("script").textContent);
@@ -92,7 +92,7 @@ function timeline(root) {
 
   // ---- the rows
 
-  const struck = new Map(); // faults by whom they hit
+  const struck = new Map(); // faults by target
   for (const f of data.faults) for (const who of f.targets || []) struck.set(who, (struck.get(who) || []).concat(f));
   function strike(g, who, from, to, y, h) {
     for (const f of struck.get(who) || []) {
@@ -133,7 +133,7 @@ function timeline(root) {
       },
       tell(t) {
         const l = data.leaders.find((l) => l.from <= t && t <= l.to);
-        return l ? (l.server ? l.server + " leads in term " + l.term : "nobody leads") : "";
+        return l ? (l.server ? l.server + " leads in term " + l.term : "no leader") : "";
       },
     };
   }
@@ -142,7 +142,7 @@ function timeline(root) {
   function nodeRow(node, i) {
     const most = Math.max(1, ...node.load), part = data.length / node.load.length;
     return {
-      height: 36, name: node.name, more: "gate, calls to sinks",
+      height: 36, name: node.name, more: "gate, sink calls",
       draw(g, y) {
         each(node.gate, 3, (k) => {
           const state = node.gate[k + 2];
@@ -179,7 +179,7 @@ function timeline(root) {
         const k = spans(row).findIndex((v, i, all) => i % 2 === 0 && v <= t + slack() && t - slack() <= all[i + 1]);
         if (k < 0) return "changefeed " + row.changefeed;
         const e = row.events.slice((k / 2) * 3, (k / 2) * 3 + 3);
-        return "changefeed " + row.changefeed + ", event " + row.keys[k / 2] + ": waited for since " + clock(e[0], 1e3) + (e[1] ? ", written " + clock(e[1], 1e3) : ", not written") + (e[2] ? ", last passed " + clock(e[2], 1e3) : "");
+        return "changefeed " + row.changefeed + ", barrier " + row.keys[k / 2] + ": blocked since " + clock(e[0], 1e3) + (e[1] ? ", written " + clock(e[1], 1e3) : ", not written") + (e[2] ? ", last passed " + clock(e[2], 1e3) : "");
       },
     };
   }
@@ -208,7 +208,7 @@ function timeline(root) {
   const kinds = [["ok", "ok"], ["rejected", "rejected"], ["notProposed", "none"], ["unknown", "unknown"]];
   function answersRow() {
     return {
-      height: 62, name: "answers/s", more: "by outcome",
+      height: 62, name: "responses/s", more: "by outcome",
       draw(g, y) {
         const p = plot(), { first, last, join } = parts(p), sum = (list, i) => { let n = 0; for (let k = i; k < i + join && k < last; k++) n += list[k]; return n; };
         let most = 1;
@@ -258,7 +258,7 @@ function timeline(root) {
       },
       tell(t) {
         const p = plot(), i = Math.floor((t - p.from) / p.step);
-        return !p.longest[i] ? "nothing returned here" : "median " + took(p.median[i]) + ", 99 % within " + took(p.most99[i]) + ", longest " + took(p.longest[i]);
+        return !p.longest[i] ? "no responses" : "median " + took(p.median[i]) + ", 99 % within " + took(p.most99[i]) + ", longest " + took(p.longest[i]);
       },
     };
   }
@@ -274,11 +274,11 @@ function timeline(root) {
           if (h > 0) g.fillRect(left, y + 38 - h, Math.max(1, x(p.from + (i + 1) * p.step) - left), h);
         }
       },
-      tell(t) { const p = plot(), i = Math.floor((t - p.from) / p.step); return (p.idle[i] || 0) + " dispatchers stood between two owners"; },
+      tell(t) { const p = plot(), i = Math.floor((t - p.from) / p.step); return (p.idle[i] || 0) + " dispatchers had no owner"; },
     };
   }
 
-  const odd = ["refused: a newer owner had claimed it", "failed", "cut off: the process was gone"];
+  const odd = ["rejected: a newer owner had claimed it", "failed", "interrupted: the process exited"];
   const tall = 34;
   function drawDispatcher(g, d, y) {
     const owners = d.owners;
@@ -347,7 +347,7 @@ function timeline(root) {
     g.clearRect(0, 0, width, height);
     return g;
   }
-  // What runs through all rows: times with faults, and the instants where promises broke.
+  // Overlays on all rows: fault intervals and violations.
   function shade(g, height) {
     const seen = data.faults.filter((f) => f.to > view.from && f.from < view.to);
     if (seen.length <= 40) for (const f of seen) bar(g, f.from, f.to, 0, height, ink.band);
@@ -413,7 +413,7 @@ function timeline(root) {
   }
   function repaint() { if (!pending) { pending = true; requestAnimationFrame(paint); } }
 
-  // ---- cursor and words
+  // ---- cursor and readout
 
   function moveLine() {
     const px = cursor === null ? -1 : x(cursor);
@@ -422,11 +422,11 @@ function timeline(root) {
     line.dataset.time = cursor === null ? "" : clock(cursor, (view.to - view.from) / 1e3);
   }
   function say(text) {
-    if (cursor === null) { readout.textContent = "Point at a row, or tap it: what happened there stands here."; return; }
+    if (cursor === null) { readout.textContent = "Point at a row or tap it for details."; return; }
     const leader = data.leaders.find((l) => l.from <= cursor && cursor <= l.to);
     const faults = data.faults.filter((f) => f.from <= cursor && cursor <= f.to);
     const facts = [clock(cursor, 1e3)];
-    if (leader) facts.push(leader.server ? leader.server + " leads, term " + leader.term : "nobody leads");
+    if (leader) facts.push(leader.server ? leader.server + " leads, term " + leader.term : "no leader");
     facts.push(faults.length ? "faults: " + faults.slice(0, 5).map((f) => f.kind + " " + (f.targets || []).join(", ")).join("; ") + (faults.length > 5 ? "; and " + (faults.length - 5) + " more" : "") : "no fault");
     readout.innerHTML = "";
     const strong = document.createElement("strong");
@@ -447,7 +447,7 @@ function timeline(root) {
     }
   }
 
-  // ---- moving about
+  // ---- navigation
 
   function show(from, to) {
     const wide = Math.max(1000, Math.min(to - from, data.length || 1000));
@@ -460,7 +460,7 @@ function timeline(root) {
   }
   const pan = (share) => show(view.from + share * (view.to - view.from), view.to + share * (view.to - view.from));
   function go(t, wide) { cursor = t; show(t - 0.62 * wide, t + 0.38 * wide); say(""); }
-  // The next thing worth a look after the middle of the window, or before it.
+  // The nearest point of interest after the middle of the window, or before it.
   function next(way) {
     const middle = cursor === null ? (view.from + view.to) / 2 : cursor;
     const stops = data.marks.map((m) => m.at).concat(data.faults.map((f) => f.from)).filter((t) => (t - middle) * way > 1000).sort((a, b) => (a - b) * way);

@@ -58,33 +58,33 @@ func TestAPageOfTenMinutesStaysSmall(t *testing.T) {
 	require.Greater(t, len(r.Agents.Calls), 300_000)
 	page := written(t, r)
 	require.Less(t, len(page), 10<<20)
-	require.Contains(t, page, "No promise was broken")
+	require.Contains(t, page, "No violations")
 	calls := int64(0)
 	for _, d := range dataOf(t, page).Dispatchers {
 		for i := 3; i < len(d.Calls); i += 4 {
 			calls += d.Calls[i]
 		}
 	}
-	require.EqualValues(t, len(r.Agents.Calls), calls, "calls are added up, never left out")
+	require.EqualValues(t, len(r.Agents.Calls), calls, "calls are aggregated, never dropped")
 }
 
-func TestABrokenRunOpensWhereItBroke(t *testing.T) {
+func TestAFailedRunOpensAtItsFirstViolation(t *testing.T) {
 	m := twentySeconds()
 	m.overlapping = true
 	page := written(t, m.build())
-	require.Contains(t, page, "Promises were broken, 3 times")
-	require.Contains(t, page, "What happened around the break")
-	require.Contains(t, page, "REFUSED")
+	require.Contains(t, page, "3 violations")
+	require.Contains(t, page, "Events around the violation")
+	require.Contains(t, page, "REJECTED")
 	d := dataOf(t, page)
 	require.True(t, d.Marks[0].Broken)
 	require.Less(t, d.From, d.Marks[0].At)
 	require.Greater(t, d.To, d.Marks[0].At)
 	require.Less(t, d.To-d.From, int64(5*time.Second/time.Microsecond))
-	require.EqualValues(t, 5, d.Dispatchers[0].ID, "the dispatcher that two wrote comes first")
+	require.EqualValues(t, 5, d.Dispatchers[0].ID, "the dispatcher with two writers comes first")
 	require.NotEmpty(t, d.Dispatchers[0].Overlaps)
 }
 
-func TestABreakIsFoundByTheRequestThatItNames(t *testing.T) {
+func TestAViolationIsLocatedByItsRequest(t *testing.T) {
 	r := twentySeconds().build()
 	r.Summary.Reports = append(r.Summary.Reports, &checker.Report{
 		Check: "each request takes effect once", Looked: 1, Count: 1, Violations: []string{"request r-2000 got two verdicts: ok, and rejected"},
@@ -96,7 +96,7 @@ func TestABreakIsFoundByTheRequestThatItNames(t *testing.T) {
 	require.Contains(t, page, "(request r-2000)")
 }
 
-func TestAFolderGivesThePageOfItsRun(t *testing.T) {
+func TestASavedRunRendersTheSamePage(t *testing.T) {
 	m := twentySeconds()
 	m.overlapping = true
 	r := m.build()
@@ -109,10 +109,10 @@ func TestAFolderGivesThePageOfItsRun(t *testing.T) {
 	page, err := os.ReadFile(path)
 	require.NoError(t, err)
 	require.True(t, written(t, r) == string(page), //nolint:testifylint // the difference of two pages cannot be printed
-		"the page from the folder's files differs from that of the run itself")
+		"the page of the saved run differs from that of the original")
 }
 
-func TestFaultsOfNamedRunsAreDrawn(t *testing.T) {
+func TestNemesisLogIsDrawn(t *testing.T) {
 	folder := t.TempDir()
 	raw, err := json.Marshal(&run.Summary{Run: "kills", Rerun: "go run ./jepsen/cmd/jepsen kills"})
 	require.NoError(t, err)
@@ -131,7 +131,7 @@ func TestFaultsOfNamedRunsAreDrawn(t *testing.T) {
 	written(t, r)
 }
 
-func TestTextsOfARunAreNoCode(t *testing.T) {
+func TestRunTextIsEscaped(t *testing.T) {
 	r := twentySeconds().build()
 	evil := `</script><script>alert("x")</script>`
 	r.Faults[0].Detail = evil
@@ -146,16 +146,16 @@ func TestPagesNeedNoNetwork(t *testing.T) {
 	require.NotRegexp(t, `(?i)(src|href)\s*=\s*"(https?:)?//|@import|url\(`, page)
 }
 
-func TestRunsStandBesideEachOther(t *testing.T) {
+func TestRunsAreComparedOnOnePage(t *testing.T) {
 	bad := twentySeconds()
 	bad.overlapping = true
 	page := written(t, twentySeconds().build(), bad.build())
 	require.Equal(t, 2, strings.Count(page, `<section class="timeline"`))
-	require.Contains(t, page, "How much time lay between two owners of a range")
+	require.Contains(t, page, "Time between consecutive owners of a range")
 	require.Contains(t, page, `<rect class="overlap"`)
 }
 
-func TestEveryCheckSaysWhatMustHold(t *testing.T) {
+func TestEveryCheckerHasAProperty(t *testing.T) {
 	sources, err := filepath.Glob("../checker/*.go")
 	require.NoError(t, err)
 	names := regexp.MustCompile(`Report\{Check: "([^"]+)"`)
@@ -168,7 +168,7 @@ func TestEveryCheckSaysWhatMustHold(t *testing.T) {
 		}
 		for _, m := range names.FindAllSubmatch(source, -1) {
 			found++
-			require.Contains(t, report.Must(), string(m[1]), "say in must.go what has to hold for this check of %s", path)
+			require.Contains(t, report.Must(), string(m[1]), "properties.go must describe this checker of %s", path)
 		}
 	}
 	require.Greater(t, found, 10)

@@ -81,14 +81,14 @@ func describe(c *evidence.Call) string {
 	}
 	text += fmt.Sprintf(" for dispatcher %d under epoch %v", c.Dispatcher, c.Epoch)
 	if c.Unfinished() {
-		return text + ": the process was gone before the sink answered"
+		return text + ": the process exited before the sink responded"
 	}
 	took := duration(c.Returned - c.Begun)
 	switch c.Outcome {
 	case "accepted":
 		return text + ": accepted after " + took
 	case "fenced":
-		return text + ": REFUSED after " + took + ", a newer owner had claimed it"
+		return text + ": REJECTED after " + took + ", a newer owner had claimed it"
 	default:
 		return strings.TrimSpace(text + ": " + c.Outcome + " after " + took + " " + c.Error)
 	}
@@ -96,7 +96,7 @@ func describe(c *evidence.Call) string {
 
 func (s *story) operations(requests map[string][]*history.Operation) {
 	told := func(op *history.Operation) {
-		s.add(op.Call, op.Client, "operation", "asks: %s (request %s); told after %s: %s", describeRequest(&op.Spec), op.Request, duration(op.Return-op.Call), op.Answer.Brief())
+		s.add(op.Call, op.Client, "operation", "sends %s (request %s); response after %s: %s", describeRequest(&op.Spec), op.Request, duration(op.Return-op.Call), op.Answer.Brief())
 	}
 	for _, id := range s.violation.requests {
 		for _, op := range requests[id] {
@@ -146,11 +146,11 @@ func (s *story) gates() {
 		}
 		switch late := e.NoticedAt - e.Deadline; {
 		case e.Kind == "opened":
-			s.add(e.NoticedAt, e.Node, "gate", "its gate opens: it may write")
+			s.add(e.NoticedAt, e.Node, "gate", "gate opens: writes are permitted")
 		case e.Deadline != 0 && late > 0:
-			s.add(e.Deadline, e.Node, "gate", "its lease ends: from here on it lets nobody write (%s, %s; noticed %s later)", e.Kind, e.Reason, duration(late))
+			s.add(e.Deadline, e.Node, "gate", "lease expires: writes are denied (%s, %s; noticed %s later)", e.Kind, e.Reason, duration(late))
 		default:
-			s.add(e.NoticedAt, e.Node, "gate", "its gate is %s: %s", e.Kind, e.Reason)
+			s.add(e.NoticedAt, e.Node, "gate", "gate is %s: %s", e.Kind, e.Reason)
 		}
 	}
 }
@@ -166,7 +166,7 @@ func (s *story) faults() {
 		}
 		s.add(f.Begun, "fault", "fault", "%s", describeFault(f))
 		if f.Mended != 0 {
-			s.add(f.Mended, "fault", "fault", "over: %s", describeFault(f))
+			s.add(f.Mended, "fault", "fault", "healed: %s", describeFault(f))
 		}
 	}
 }
@@ -176,7 +176,7 @@ func (s *story) leaders() {
 	for _, now := range s.run.States {
 		if now.Leader != last.Leader || now.Term != last.Term {
 			if now.Leader == "" {
-				s.add(now.At, "servers", "leader", "nobody leads")
+				s.add(now.At, "servers", "leader", "no leader")
 			} else {
 				s.add(now.At, now.Leader, "leader", "leads in term %d", now.Term)
 			}

@@ -184,6 +184,6 @@ func (m made) judge(r *report.Run) {
 		gates.Instants = nil
 	}
 	s.Reports = append(s.Reports, gates, checker.RealTime(r.Operations))
-	s.Counts = []run.Count{{Name: "faults that hit something in flight", Have: float64(len(r.Faults)), Floor: 2}}
-	s.Notes = []string{"3 servers, some agents; none of it ever ran"}
+	s.Counts = []run.Count{{Name: "faults that hit work in flight", Have: float64(len(r.Faults)), Floor: 2}}
+	s.Notes = []string{"a synthetic run"}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/fault"
+	"github.com/weir-project/weir/jepsen/internal/figure"
 	"github.com/weir-project/weir/jepsen/run"
 )
 
@@ -96,7 +97,7 @@ func newView(r *Run, id string) *view {
 	v.summarize(r)
 	v.addViolations(r, broken)
 	if marks := v.Timeline.Marks; len(broken) == 0 && len(marks) == 1 {
-		v.Closest = &goTo{For: id + "-time", Text: "closest hand-over", Go: marks[0].At}
+		v.Closest = &goTo{For: id + "-time", Text: "closest handover", Go: marks[0].At}
 	}
 	for _, report := range s.Reports {
 		v.Checks = append(v.Checks, checkView(report))
@@ -105,9 +106,9 @@ func newView(r *Run, id string) *view {
 		}
 	}
 	for _, c := range s.Counts {
-		row := countRow{c.Name, "good", "✓ enough", number(c.Have), number(c.Floor)}
+		row := countRow{c.Name, "good", "✓ reached", number(c.Have), number(c.Floor)}
 		if c.Have < c.Floor {
-			row.Sign, row.Verdict = "warn", "✗ too little"
+			row.Sign, row.Verdict = "warn", "✗ below minimum"
 		}
 		v.Counts = append(v.Counts, row)
 	}
@@ -147,15 +148,15 @@ func (v *view) summarize(r *Run) {
 	s := r.Summary
 	switch n := s.Broken(); {
 	case n == 1:
-		v.Headline, v.Class, v.Sign = "✗ A promise was broken", "broken", "bad"
+		v.Headline, v.Class, v.Sign = "✗ 1 violation", "broken", "bad"
 	case n > 1:
-		v.Headline, v.Class, v.Sign = fmt.Sprintf("✗ Promises were broken, %s times", grouped(int64(n))), "broken", "bad"
+		v.Headline, v.Class, v.Sign = fmt.Sprintf("✗ %s violations", grouped(int64(n))), "broken", "bad"
 	case len(v.Lacks) > 0:
-		v.Headline, v.Class, v.Sign = "⚠ Nothing broke, but the run did too little to prove anything", "short", "warn"
+		v.Headline, v.Class, v.Sign = "⚠ No violations, but the run missed a minimum count", "short", "warn"
 	default:
-		v.Headline, v.Class, v.Sign = "✓ No promise was broken", "kept", "good"
+		v.Headline, v.Class, v.Sign = "✓ No violations", "kept", "good"
 	}
-	v.Broke = "Where it broke"
+	v.Broke = "First violation"
 	if r.Measured {
 		v.measure(r)
 	}
@@ -163,7 +164,7 @@ func (v *view) summarize(r *Run) {
 	for _, report := range s.Reports {
 		looked += int64(report.Looked)
 	}
-	v.Judged = fmt.Sprintf("Run %q, seed %d: %d checks compared %s things that clients, agents, sinks and servers had noted.",
+	v.Judged = fmt.Sprintf("Run %q, seed %d: %d checkers examined %s records of clients, agents, sinks and servers.",
 		v.Name, s.Seed, len(s.Reports), grouped(looked))
 	if build := r.Setting.Build; build != "" && build != "(devel)" {
 		v.Judged += " Program built from " + r.Setting.Build + "."
@@ -173,14 +174,14 @@ func (v *view) summarize(r *Run) {
 
 // measure sets the headline of a benchmark run.
 func (v *view) measure(r *Run) {
-	v.Name, v.Broke, v.Lacks = r.Setting.Workload, "Where two owners met", nil
-	v.Headline, v.Class, v.Sign = "At no time could two owners write one range", "kept", "good"
+	v.Name, v.Broke, v.Lacks = r.Setting.Workload, "First overlap of owners", nil
+	v.Headline, v.Class, v.Sign = "Owners never overlapped", "kept", "good"
 	for _, report := range r.Summary.Reports {
 		switch n := report.Figures[checker.Overlaps]; {
 		case n == 1:
-			v.Headline, v.Class, v.Sign = "Once two owners could write one range", "short", "warn"
+			v.Headline, v.Class, v.Sign = "1 overlap of owners", "short", "warn"
 		case n > 1:
-			v.Headline, v.Class, v.Sign = grouped(n)+" times two owners could write one range", "short", "warn"
+			v.Headline, v.Class, v.Sign = grouped(n)+" overlaps of owners", "short", "warn"
 		}
 	}
 }
@@ -190,14 +191,14 @@ type Fact struct{ Value, Name string }
 
 // Facts returns the key figures at the top of a run's page.
 func Facts(r *Run) []Fact {
-	facts := []Fact{{duration(r.End - r.Begin), "on the clock"}}
+	facts := []Fact{{duration(r.End - r.Begin), "duration"}}
 	add := func(n int, name string) {
 		if n > 0 {
 			facts = append(facts, Fact{grouped(int64(n)), name})
 		}
 	}
-	add(len(r.Operations), "operations of clients")
-	add(len(r.Agents.Calls), "calls to sinks")
+	add(len(r.Operations), "client operations")
+	add(len(r.Agents.Calls), "sink calls")
 	add(len(r.Faults), "faults")
 	hit := 0
 	for i := range r.Faults {
@@ -205,22 +206,22 @@ func Facts(r *Run) []Fact {
 			hit++
 		}
 	}
-	add(hit, "of them hit something in flight")
+	add(hit, "of them hit work in flight")
 	for _, report := range r.Summary.Reports {
 		figures := report.Figures
 		if r.Measured {
-			add(int(figures["pairs with a "+checker.Margins]+figures[checker.Overlaps]), "times a range changed hands")
+			add(int(figures["pairs with a "+checker.Margins]+figures[checker.Overlaps]), "ownership changes")
 		}
 		if least, there := figures["least "+checker.Margins]; there {
-			facts = append(facts, Fact{duration(least), "least time between two owners of a range"})
+			facts = append(facts, Fact{duration(least), "minimum gap between owners of a range"})
 		}
 		if r.Measured && report.Spreads[checker.Margins] != nil {
-			facts = append(facts, Fact{grouped(figures[checker.Overlaps]), "times two owners could write one range"})
+			facts = append(facts, Fact{grouped(figures[checker.Overlaps]), "overlaps of owners"})
 		} else {
-			add(int(figures[checker.Overlaps]), "times two owners could write one range")
+			add(int(figures[checker.Overlaps]), "overlaps of owners")
 		}
 		if longest := figures[checker.LongestOverlap]; longest > 0 {
-			facts = append(facts, Fact{duration(longest), "latest write of an old owner after the new one had begun"})
+			facts = append(facts, Fact{duration(longest), "longest overlap"})
 		}
 	}
 	return append(facts, staleFacts(r)...)
@@ -242,7 +243,7 @@ func staleFacts(r *Run) []Fact {
 			accepted += report.Count
 		}
 	}
-	return []Fact{{grouped(int64(accepted)), "writes of an old owner accepted after one of the new"}, {grouped(int64(refused)), "refused"}}
+	return []Fact{{grouped(int64(accepted)), "stale writes accepted"}, {grouped(int64(refused)), "refused"}}
 }
 
 // fact is the value of a fact by its name.
@@ -256,28 +257,28 @@ func (v *view) fact(name string) string {
 }
 
 func checkView(r *checker.Report) checkRow {
-	row := checkRow{Name: r.Check, Must: Must()[r.Check], Sign: "good", Verdict: "✓ held", Looked: grouped(int64(r.Looked)), Count: grouped(int64(r.Count))}
+	row := checkRow{Name: r.Check, Must: Must()[r.Check], Sign: "good", Verdict: "✓ passed", Looked: grouped(int64(r.Looked)), Count: grouped(int64(r.Count))}
 	switch {
 	case r.Count > 0:
-		row.Sign, row.Verdict = "bad", "✗ broken"
+		row.Sign, row.Verdict = "bad", "✗ failed"
 	case r.Looked == 0:
-		row.Sign, row.Verdict = "warn", "✗ saw nothing"
+		row.Sign, row.Verdict = "warn", "✗ no data"
 	}
 	var figures []string
 	for _, name := range slices.Sorted(maps.Keys(r.Figures)) {
-		figures = append(figures, figure(name, r.Figures[name]))
+		figures = append(figures, formatFigure(figure.Label(name), r.Figures[name]))
 	}
 	row.Figures = strings.Join(figures, " · ")
 	for _, name := range slices.Sorted(maps.Keys(r.Spreads)) {
 		if len(r.Spreads[name]) > 0 {
-			row.Spreads = append(row.Spreads, spreadView{strings.TrimSuffix(name, " ns"), drawSpread(r.Spreads[name], 0, 1)})
+			row.Spreads = append(row.Spreads, spreadView{strings.TrimSuffix(figure.Label(name), " ns"), drawSpread(r.Spreads[name], 0, 1)})
 		}
 	}
 	return row
 }
 
-// figure writes a measured value; names of times end in their unit.
-func figure(name string, value int64) string {
+// formatFigure writes a measured value; names of times end in their unit.
+func formatFigure(name string, value int64) string {
 	before, rest, timed := strings.Cut(name, " ns")
 	if timed && !strings.HasPrefix(name, "pairs") {
 		return before + rest + ": " + duration(value)

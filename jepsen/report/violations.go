@@ -40,7 +40,7 @@ func violations(r *Run) []*violation {
 		}
 	}
 	for _, text := range r.Summary.Violations {
-		list = append(list, &violation{Check: "the run itself", Text: text})
+		list = append(list, &violation{Check: "runner", Text: text})
 	}
 	requests := byRequest(r.Operations)
 	for _, b := range list {

@@ -33,7 +33,7 @@ type contest struct {
 
 func admission() *Workload {
 	return &Workload{
-		Name: "admission", Does: "clients race for the same dispatchers with every kind of operator; a model plays the log and knows each answer",
+		Name: "admission", Does: "clients race all operator kinds on ten tables; a model replays the log and checks each response",
 		Tune: keepLog, New: func(s *Stage) (Play, error) { return &contest{Stage: s, rate: 900}, nil },
 		Checks: []Check{checkRest, checkAdmissions}, Forbids: fault.Rewinds,
 	}

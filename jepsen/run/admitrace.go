@@ -92,7 +92,7 @@ func describe(race *checker.Race) string {
 		parts = append(parts, fmt.Sprintf("%s through %v: %s", op.Spec.Kind, op.Tries, op.Answer.Brief()))
 	}
 	if race.Outside != nil {
-		parts = append(parts, fmt.Sprintf("operator %d of %s was there first", race.Outside.ID, race.Outside.By))
+		parts = append(parts, fmt.Sprintf("operator %d of %s won", race.Outside.ID, race.Outside.By))
 	}
 	if race.LeaderLost {
 		parts = append(parts, "the leader was killed meanwhile")

@@ -36,9 +36,9 @@ func (l *lateness) add(by time.Duration) {
 
 // String formats the measurement for the summary.
 func (l *lateness) String() string {
-	text := fmt.Sprintf("the harness got its turn up to %v late, %d of %d times by more than %v", l.worst.Round(time.Millisecond), l.late, l.looks, tooLate)
+	text := fmt.Sprintf("scheduling delay of the harness: up to %v; %d of %d samples exceeded %v", l.worst.Round(time.Millisecond), l.late, l.looks, tooLate)
 	if l.late*100 > l.looks {
-		text += ": this machine is too busy for the timing of the run, and what follows may be its doing"
+		text += ": this machine is too busy, which may cause timeouts"
 	}
 	return text
 }

@@ -27,53 +27,53 @@ func Cases() []*Case {
 	return []*Case{
 		{
 			Name: "racing-add-and-move", Reports: []string{"B01", "B11"},
-			Story:    "an Add and a Move from nowhere were both let in, and one dispatcher ran on two nodes",
+			Story:    "concurrent Add and Move operators were both admitted, and one dispatcher ran on two nodes",
 			Workload: "admission", Faults: []string{"kill-leader", "isolate-leader", "connections"},
 		},
 		{
 			Name: "moves-under-schema-changes", Reports: []string{"B34", "B40"},
-			Story:    "tables were moved, split and merged while schema changes came, and the replica differed from the original",
+			Story:    "tables were moved, split and merged during schema changes, and the replica diverged",
 			Workload: "barriers", Faults: []string{"mass-moves", "reshape", "kill-agent"},
 		},
 		{
 			Name: "session-lost-during-a-task", Reports: []string{"B41", "B54"},
-			Story:    "a node lost its session in the middle of its work, and went on writing",
+			Story:    "a node lost its session and kept writing",
 			Workload: "ownership-unfenced", Faults: []string{"isolate-agent", "agent-off-leader", "one-way-agent", "pause-edge"},
 		},
 		{
 			Name: "node-stands-still", Reports: []string{"B48", "B51"},
-			Story:    "a node stood still for longer than its lease, woke up in the middle of a write and finished it",
+			Story:    "a node was paused during a write for longer than its lease, and then completed the write",
 			Workload: "ownership", Faults: []string{"pause-agent", "freeze", "starve"},
 		},
 		{
 			Name: "fail-over-with-operators", Reports: []string{"B08", "B18"},
-			Story:    "the controller was lost while operators were on their way, and they were forgotten or done twice",
+			Story:    "the controller failed with operators in progress, which were lost or executed twice",
 			Workload: "admission", Faults: []string{"kill-leader", "isolate-leader", "pause-leader", "kill-servers"},
 		},
 		{
 			Name: "sync-point-during-scheduling", Reports: []string{"B30", "B37"},
-			Story:    "a sync point was written while dispatchers changed hands, and held rows from after it",
+			Story:    "a sync point was written while dispatchers moved, and included later rows",
 			Workload: "barriers", Faults: []string{"mass-moves", "drain", "kill-leader", "pause-agent"},
 		},
 		{
 			Name: "crash-beside-a-schema-change", Reports: []string{"B38", "B39"},
-			Story:    "everything crashed around a schema change; the checkpoint had passed what was not downstream",
+			Story:    "all processes crashed around a schema change, and the checkpoint had passed undelivered changes",
 			Workload: "delivery", Faults: []string{"kill-servers", "kill-agent", "power-servers"},
 		},
 		{
 			Name: "messages-are-dropped", Reports: []string{"B35", "B53"},
-			Story:    "messages were lost at random, and somebody waited for ever",
+			Story:    "lost messages were not retransmitted, and replication stalled",
 			Workload: "delivery", Faults: []string{"loss", "flapping", "connections", "duplication", "reordering"},
 		},
 		{
 			Name: "start-ordered-again", Reports: []string{"R01"},
-			Story:    "a node could not start a dispatcher and said so; the order came again, it succeeded, and another node had been given the work",
+			Story:    "a node reported a failed start, then executed the retransmitted order after the dispatcher was reassigned",
 			Workload: "ownership-unfenced", Faults: []string{"unheard-failures", "one-way-agent", "mass-moves", "connections"},
 			Needs: []string{model.StartFailed},
 		},
 		{
 			Name: "heard-as-it-was-given-up", Reports: []string{"R02"},
-			Story:    "a node was heard while its work was being given away, and was told that it could go on",
+			Story:    "a heartbeat renewed the lease of a node whose expiry was being committed",
 			Workload: "ownership-unfenced", Faults: []string{"late-words", "kill-agent", "kill-follower"},
 			Needs: []string{model.NamedTooLate},
 		},
@@ -88,7 +88,7 @@ func (o *Options) Play(name string) error {
 	all := Cases()
 	at := slices.IndexFunc(all, func(c *Case) bool { return c.Name == name })
 	if at < 0 {
-		return fmt.Errorf("case %q is not known; `jepsen list` names them all", name)
+		return fmt.Errorf("unknown case %q; see `jepsen list`", name)
 	}
 	c := all[at]
 	o.Workload, o.Faults, o.needs = c.Workload, c.Faults, c.Needs

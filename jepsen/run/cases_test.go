@@ -2,7 +2,6 @@ package run
 
 import (
 	"io"
-	"os"
 	"strings"
 	"testing"
 
@@ -11,12 +10,11 @@ import (
 	"github.com/weir-project/weir/jepsen/fault"
 )
 
-func TestCasesCanBePlayed(t *testing.T) {
-	page, err := os.ReadFile("../README.md")
-	require.NoError(t, err)
+func TestCasesAreValidAndListed(t *testing.T) {
+	var list strings.Builder
+	List(&Options{Out: &list})
 	for _, c := range Cases() {
-		require.Contains(t, string(page), "| `"+c.Name+"` | "+c.Story, "the case in jepsen/README.md")
-		require.Contains(t, string(page), "| "+strings.Join(c.Reports, ", ")+" |", c.Name)
+		require.Contains(t, list.String(), c.Story+" ("+strings.Join(c.Reports, ", ")+")")
 		o := &Options{Out: io.Discard}
 		require.NoError(t, o.Play(c.Name))
 		_, err := workloadNamed(o.Workload)

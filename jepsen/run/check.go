@@ -101,7 +101,7 @@ func checkFaults(_ context.Context, folder string, s *Summary) error {
 		if records[i].Unreal == "" {
 			there++
 		} else {
-			s.note("fault %d was not there (%s): %s", records[i].N, records[i].Detail, records[i].Unreal)
+			s.note("fault %d was not verified (%s): %s", records[i].N, records[i].Detail, records[i].Unreal)
 		}
 		if records[i].Hit() {
 			hit++
@@ -111,7 +111,7 @@ func checkFaults(_ context.Context, folder string, s *Summary) error {
 		}
 	}
 	s.count("faults", float64(len(records)), minimumFaults(setting.Seconds, records))
-	s.count("faults that were really there", float64(there), float64(len(records)))
+	s.count("verified faults", float64(there), float64(len(records)))
 	for _, kind := range setting.Required {
 		if slices.Contains(setting.Faults, kind) {
 			s.count("required fault "+kind, float64(fault.Completed(records, kind)), 1)
@@ -123,7 +123,7 @@ func checkFaults(_ context.Context, folder string, s *Summary) error {
 	if n >= enough {
 		hits, least = n/2, n/5 // the long-run average is nearly half
 	}
-	s.count("faults that hit something in flight", float64(hit), hits)
+	s.count("faults that hit work in flight", float64(hit), hits)
 	s.count("faults that overlapped or were triggered", float64(together), least)
 	return countEdges(folder, records, s)
 }
@@ -173,7 +173,7 @@ func countEdges(folder string, records []fault.Record, s *Summary) error {
 		}
 	}
 	if stops > 0 {
-		s.count(fmt.Sprintf("of %d stops around the end of a lease, within %v of it", stops, nearby), float64(near), float64(stops/4))
+		s.count(fmt.Sprintf("of %d pauses aimed at a lease expiry, those within %v of it", stops, nearby), float64(near), float64(stops/4))
 	}
 	return nil
 }

@@ -115,7 +115,7 @@ func checkReads(_ context.Context, folder string, s *Summary) error {
 	}
 	r := checker.Reads(ops)
 	s.add(r)
-	s.count("reads during which something was asked for", float64(r.Figures["reads during which something was asked for"]), 100)
+	s.count("reads concurrent with a request", float64(r.Figures["reads during which something was asked for"]), 100)
 	return nil
 }
 

@@ -159,7 +159,7 @@ func (c *composed) chooseFaults(ctx context.Context) error {
 		return err
 	}
 	for _, why := range left {
-		c.summary.note("left out: %s", why)
+		c.summary.note("skipped: %s", why)
 	}
 	return nil
 }

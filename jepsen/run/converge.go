@@ -53,13 +53,13 @@ func (s *Stage) left(ctx context.Context, feeds []*feed) (left []checker.Left, w
 		if err != nil {
 			return nil, 0, fmt.Errorf("list operators: %w", err)
 		}
-		left = append(left, checker.Left{What: fmt.Sprintf("operator %d of dispatcher %d runs", op.GetId(), op.GetDispatcher()), Why: op.GetWaitsFor()})
+		left = append(left, checker.Left{What: fmt.Sprintf("operator %d of dispatcher %d is running", op.GetId(), op.GetDispatcher()), Why: op.GetWaitsFor()})
 	}
 	for b, err := range s.admin.Barriers(ctx, &weirv1.ListBarriersRequest{}) {
 		if err != nil {
 			return nil, 0, fmt.Errorf("list barriers: %w", err)
 		}
-		left = append(left, checker.Left{What: fmt.Sprintf("the event of %s at %d is open", b.GetChangefeed(), b.GetAt().GetTs()), Why: b.GetWaitsFor()})
+		left = append(left, checker.Left{What: fmt.Sprintf("the barrier of %s at %d is open", b.GetChangefeed(), b.GetAt().GetTs()), Why: b.GetWaitsFor()})
 	}
 	ends := map[string]uint64{}
 	for _, f := range feeds {
@@ -72,7 +72,7 @@ func (s *Stage) left(ctx context.Context, feeds []*feed) (left []checker.Left, w
 		watermarks += min(at, f.log.Position())
 		if at < f.log.Position() {
 			left = append(left, checker.Left{
-				What: fmt.Sprintf("the watermark of %s stands at %d of %d", f.name, at, f.log.Position()), Why: c.GetHold().GetText(), Running: true,
+				What: fmt.Sprintf("the watermark of %s is at %d of %d", f.name, at, f.log.Position()), Why: c.GetHold().GetText(), Running: true,
 			})
 		}
 	}
@@ -99,7 +99,7 @@ func (s *Stage) dispatcherLeft(ctx context.Context, d *weirv1.Dispatcher, end ui
 		return checker.Left{What: name + " is " + enumName(d.GetPhase().String(), "PHASE_"), Why: why}, true
 	}
 	if d.GetProgress().GetEpoch() != d.GetEpoch() || d.GetProgress().GetPosition().GetTs() < end {
-		what := fmt.Sprintf("%s on %s has come to %d of %d", name, d.GetNode(), d.GetProgress().GetPosition().GetTs(), end)
+		what := fmt.Sprintf("%s on %s has reached %d of %d", name, d.GetNode(), d.GetProgress().GetPosition().GetTs(), end)
 		return checker.Left{What: what, Running: true}, true
 	}
 	return checker.Left{}, false

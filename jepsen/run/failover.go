@@ -42,7 +42,7 @@ type failureMode struct {
 func failureModes() []failureMode {
 	return []failureMode{
 		{
-			name: "owner killed", trial: "kill -9 of the owner's supervisor and agent, as by the loss of its machine",
+			name: "owner killed", trial: "kill -9 of the owner's supervisor and agent, as in a machine failure",
 			band: times.lease,
 			hit: func(_ context.Context, _ *failover, owner *cluster.Process) (int64, error) {
 				life, err := owner.Kill()
@@ -51,10 +51,10 @@ func failureModes() []failureMode {
 		},
 		{name: "owner and leader killed", trial: "the same, and kill -9 of the leader at once", band: times.both, hit: killBoth},
 		{
-			name: "supervised exit", trial: "kill -9 of the owner's agent alone, whose supervisor goes on", band: times.exit, fresh: true,
+			name: "supervised exit", trial: "kill -9 of the owner's agent, but not its supervisor", band: times.exit, fresh: true,
 			hit: func(_ context.Context, _ *failover, owner *cluster.Process) (int64, error) { return owner.KillChild() },
 		},
-		{name: "planned move", trial: "a Move of the dispatcher, from the request on", band: times.planned, hit: move},
+		{name: "planned move", trial: "a Move of the dispatcher, measured from the request", band: times.planned, hit: move},
 	}
 }
 
@@ -182,7 +182,7 @@ func (f *failover) try(ctx context.Context, w *failureMode) error {
 		}
 		return err
 	}
-	return fmt.Errorf("owner %q is none of the agents", before.GetNode())
+	return fmt.Errorf("owner %q is not an agent", before.GetNode())
 }
 
 // awaitCluster restarts stopped processes and waits until every agent is live. A server starved by machine load may exit.
@@ -247,8 +247,8 @@ func (f *failover) checkResults(ctx context.Context, trials, many int) error {
 	}
 	s := f.summary
 	s.outcomes(ops)
-	s.note("lease %v, heartbeat %v, tick %v as the servers tell; a busy machine may add %v to each bound", f.times.lasts, f.times.heartbeat, f.times.tick, noise)
-	s.note("%-24s %6s %9s %9s %9s %9s %9s", "from the fault to the", "trials", "least", "median", "most", "no sooner", "bound")
+	s.note("lease %v, heartbeat %v, tick %v; each bound allows another %v for machine load", f.times.lasts, f.times.heartbeat, f.times.tick, noise)
+	s.note("%-24s %6s %9s %9s %9s %9s %9s", "from the fault to the", "trials", "minimum", "median", "maximum", "earliest", "bound")
 	s.note("successor's first write")
 	for _, w := range failureModes() {
 		lasted, missing := checker.Lasted(agents, "write", f.outages[w.name])

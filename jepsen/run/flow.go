@@ -46,14 +46,14 @@ const (
 )
 
 func ownership() *Workload {
-	return flowing("ownership", "clients fight for 24 tables whose rows never cease; who writes is noted by the nodes and by the sink",
+	return flowing("ownership", "clients compete for 24 tables under continuous writes",
 		func(w *flow) {
 			w.feed.tables, w.feed.rate, w.rate = changelog.SmallTables("t", 24), 400, 100
 		}, checkFlow)
 }
 
 func ownershipBare() *Workload {
-	w := flowing("ownership-unfenced", "the same for a sink of which nobody expects that it checks tokens: leases alone keep writers apart",
+	w := flowing("ownership-unfenced", "the same, with a sink declared as unfenced, so that only leases separate owners",
 		func(w *flow) {
 			w.feed.tables, w.feed.rate, w.rate, w.feed.bare = changelog.SmallTables("t", 24), 400, 100, true
 		}, checkFlow, checkRareEntries)
@@ -62,7 +62,7 @@ func ownershipBare() *Workload {
 }
 
 func delivery() *Workload {
-	return flowing("delivery", "a numbered stream of changes; in the end everything is killed at once, and each change must have arrived once",
+	return flowing("delivery", "numbered changes into split tables; ends by killing all processes",
 		func(w *flow) {
 			w.feed.tables, w.feed.rate, w.rate, w.blackout = changelog.MainTables(), 800, 20, true
 		}, checkFlow, checkWatermark)
@@ -348,8 +348,8 @@ func checkBarriers(ctx context.Context, folder string, s *Summary) error {
 		log := checker.EventLog{Every: barrierDistance, From: changelog.Start, To: want.LastTS, Truncates: want.Truncates}
 		r := checker.Barriers(flowFeed, events, operators, entries, agents.Steps, &log)
 		s.add(r)
-		s.count("events that ended", float64(len(events)), 10)
-		s.count("of them that overlapped a move, split or merge", float64(r.Figures["events that overlapped an operator"]), 0.3*float64(len(events)))
+		s.count("finished barriers", float64(len(events)), 10)
+		s.count("barriers that overlapped a move, split or merge", float64(r.Figures["events that overlapped an operator"]), 0.3*float64(len(events)))
 		return nil
 	})
 }

@@ -42,7 +42,7 @@ type follower struct {
 
 func watches() *Workload {
 	return &Workload{
-		Name: "watch", Does: "watchers at every server follow who owns what, through restarts, and must miss nothing",
+		Name: "watch", Does: "watchers poll placement histories at every server and must see each change",
 		New: func(s *Stage) (Play, error) {
 			f := &feed{name: flowFeed, tables: changelog.SmallTables("w", 8), rate: 40}
 			return &watching{flow: &flow{Stage: s, feed: f, rate: 60}}, nil
@@ -146,7 +146,7 @@ func (f *follower) lookAt(ctx context.Context, api weirv1.DispatchersClient, d u
 	}
 	index := resp.GetHeader().GetIndex()
 	if index < f.index {
-		return fmt.Errorf("asked for a state at entry %d or later, got %d", f.index, index)
+		return fmt.Errorf("requested a state at entry %d or later, got %d", f.index, index)
 	}
 	f.index = index
 	for _, r := range resp.GetRecords() {
@@ -172,6 +172,6 @@ func checkWatches(_ context.Context, folder string, s *Summary) error {
 		return err
 	}
 	s.add(checker.Watches(seen, truth))
-	s.count("changes of owner that were watched", float64(len(truth)), 20)
+	s.count("ownership changes watched", float64(len(truth)), 20)
 	return nil
 }

@@ -61,7 +61,7 @@ func startHarness(ctx context.Context, o *Options, name string, configure func(*
 	b := &harness{options: o, summary: &Summary{
 		Run: name, Seed: o.Seed, Folder: dir, Rerun: cmp.Or(o.rerun, o.Rerun(name)),
 	}}
-	o.printf("%s: seed %d, folder %s", name, o.Seed, dir)
+	o.printf("%s: seed %d, directory %s", name, o.Seed, dir)
 	cfg := defaultCluster()
 	cfg.Dir, cfg.Binary = dir, binary
 	if err := configure(&cfg); err != nil {

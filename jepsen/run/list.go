@@ -31,7 +31,7 @@ func List(o *Options) {
 		o.printf("  %-18s %-8s %s", k.Name, k.Family, k.Does)
 		o.printf("  %-27s (%s)", "", k.How)
 	}
-	o.printf("faults that cannot be made here")
+	o.printf("unavailable faults")
 	for _, k := range missing {
 		o.printf("  %-18s %s", k.Name, k.Lacks(here))
 	}

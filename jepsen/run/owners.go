@@ -36,7 +36,7 @@ func (c *composed) owners(ctx context.Context) ([]Tenancy, error) {
 	for _, d := range dispatchers {
 		placements, err := c.admin.History(ctx, d.GetId(), nil)
 		if err != nil {
-			return nil, fmt.Errorf("ask for the placements of dispatcher %d: %w", d.GetId(), err)
+			return nil, fmt.Errorf("read the placements of dispatcher %d: %w", d.GetId(), err)
 		}
 		list = append(list, c.tenancies(Tenancy{
 			Dispatcher: d.GetId(), Changefeed: d.GetChangefeed(), Table: d.GetSchema() + "." + d.GetTable(),

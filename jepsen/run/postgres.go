@@ -101,7 +101,7 @@ func (p *postgres) Prepare(ctx context.Context) (err error) {
 	}
 	// Replication needs a primary key, which pgbench_history lacks.
 	if _, err := p.upstream.db.ExecContext(ctx, "ALTER TABLE pgbench_history ADD COLUMN id bigserial PRIMARY KEY"); err != nil {
-		return fmt.Errorf("give the history a key: %w", err)
+		return fmt.Errorf("add a primary key to pgbench_history: %w", err)
 	}
 	if err := p.weir(ctx, "source", "install", p.upstream.uri); err != nil {
 		return err

@@ -24,7 +24,7 @@ func (p *postgres) Settle(ctx context.Context) error {
 	p.summary.Counts = append(p.summary.Counts, counts...)
 	var end uint64
 	if err := p.upstream.db.QueryRowContext(ctx, logEnd).Scan(&end); err != nil {
-		return fmt.Errorf("ask for the end of the log: %w", err)
+		return fmt.Errorf("read the WAL position: %w", err)
 	}
 	if _, err := p.upstream.db.ExecContext(ctx, "CREATE TABLE the_end (id int PRIMARY KEY)"); err != nil {
 		return fmt.Errorf("end the log: %w", err)

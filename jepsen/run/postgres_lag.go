@@ -73,11 +73,11 @@ func (l *lag) text() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.figures) == 0 {
-		return "it never moved"
+		return "the watermark never advanced"
 	}
 	all := slices.Sorted(slices.Values(l.figures))
 	of := func(share float64) time.Duration {
 		return all[int(share*float64(len(all)-1))].Round(10 * time.Millisecond)
 	}
-	return fmt.Sprintf("%.1f s for the copy of all tables, then median %v, 95%% of the time below %v, at most %v (%d looks)", l.copied.Sub(l.begun).Seconds(), of(0.5), of(0.95), of(1), len(all))
+	return fmt.Sprintf("initial copy %.1f s, then median %v, p95 %v, maximum %v (%d samples)", l.copied.Sub(l.begun).Seconds(), of(0.5), of(0.95), of(1), len(all))
 }

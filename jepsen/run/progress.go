@@ -31,7 +31,7 @@ func (p *progress) line(ctx context.Context) string {
 	outcomes := p.of.recorder.Outcomes()
 	leader := p.of.watch.leader(ctx)
 	if leader == "" {
-		leader = "nobody"
+		leader = "none"
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -65,10 +65,10 @@ func (p *progress) onFault(r fault.Record) {
 	text := fmt.Sprintf("fault %d: %s for %v, %d requests and %d sink calls in flight", r.N, r.Detail,
 		time.Duration(r.Mended-r.Begun).Round(time.Millisecond), r.Operations, r.Calls)
 	if r.Trigger != "" {
-		text += ", at a " + r.Trigger
+		text += ", trigger: " + r.Trigger
 	}
 	if r.Overlaps > 0 {
-		text += fmt.Sprintf(", beside %d others", r.Overlaps)
+		text += fmt.Sprintf(", overlapping %d others", r.Overlaps)
 	}
 	p.of.options.printf("%s", text)
 }

@@ -158,7 +158,7 @@ func (r *replay) restartAll(ctx context.Context, plan replayPlan) error {
 			return err
 		}
 		r.restarts++
-		r.options.printf("restart %d: %s (pid %d killed), %d snapshots in its folder, %d commands so far",
+		r.options.printf("restart %d: %s (pid %d killed), %d snapshots on disk, %d commands so far",
 			n+1, server.Name, life.PID, found, r.recorder.Count())
 		if err := r.back(ctx, n%len(r.servers)); err != nil {
 			if ctx.Err() != nil {
@@ -293,7 +293,7 @@ func (r *replay) finish(ctx context.Context, plan replayPlan) error {
 	s.note("3 servers that snapshot after 200 entries and keep 100; %d restarts after kill -9, %d of them with a snapshot", r.restarts, r.snapshots)
 	s.count("commands", float64(decided(ops)), float64(plan.commands))
 	s.count("restarts from snapshot and log", float64(r.snapshots), float64(plan.restarts))
-	s.count("indexes at which three servers told their hash", float64(hashes.Figures["indexes compared on three servers"]), float64(plan.commands/20))
+	s.count("indexes compared on three servers", float64(hashes.Figures["indexes compared on three servers"]), float64(plan.commands/20))
 	s.count("indexes compared before and after a restart", float64(hashes.Figures[checker.AcrossRestarts]), float64(plan.compared()))
 	s.outcomes(ops)
 	r.remove()

@@ -41,7 +41,7 @@ type rolling struct {
 
 func rollingOperations() *Workload {
 	return &Workload{
-		Name: "rolling", Does: "every agent is drained and restarted, and every server, while clients wait for five seconds at most",
+		Name: "rolling", Does: "agents are drained and all processes restarted in turn, with 5 s client timeouts",
 		New: func(s *Stage) (Play, error) {
 			f := &feed{name: flowFeed, tables: changelog.SmallTables("w", 24), rate: 200}
 			return &rolling{flow: &flow{Stage: s, feed: f, rate: 40}}, nil
@@ -163,7 +163,7 @@ func checkRolling(_ context.Context, folder string, s *Summary) error {
 	if calm := checker.Budget(ops, troubles, clientTimeout); calm.Looked > 0 || len(troubles) == 0 {
 		s.add(calm)
 	} else {
-		s.note("every request met a fault: what planned operations cost clients cannot be told")
+		s.note("every request overlapped a fault, so the effect of planned restarts is unknown")
 	}
 	drained := 0
 	for _, r := range rolls {
@@ -172,7 +172,7 @@ func checkRolling(_ context.Context, folder string, s *Summary) error {
 		}
 	}
 	s.count("planned restarts", float64(len(rolls)), minimumRolls)
-	s.count("of them of drained agents", float64(drained), 1)
+	s.count("restarts of drained agents", float64(drained), 1)
 	return nil
 }
 

@@ -37,7 +37,7 @@ func checkHarness(_ context.Context, folder string, s *Summary) error {
 			answered[op.Tries[len(op.Tries)-1]] = true
 		}
 	}
-	s.count("servers whose answers decided requests", float64(len(answered)), float64(setting.count(cluster.ServerRole)))
+	s.count("servers that returned verdicts", float64(len(answered)), float64(setting.count(cluster.ServerRole)))
 	if len(setting.Faults) == 0 {
 		return nil
 	}
@@ -47,7 +47,7 @@ func checkHarness(_ context.Context, folder string, s *Summary) error {
 	}
 	blows, whole := expectedEffects(records)
 	// Faults still active at the end of the run are healed early.
-	s.count("faults that lasted as long as they should", float64(whole), float64(len(records))/2)
+	s.count("faults that lasted their minimum duration", float64(whole), float64(len(records))/2)
 	if len(blows) > 0 {
 		s.add(checker.Blows(blows, agents, setting.Lives, time.Duration(setting.LeaseMS)*time.Millisecond))
 	}

@@ -117,32 +117,32 @@ func (e *fakeRun) verdict(t *testing.T) (string, error) {
 
 // A harness bug must fail an otherwise clean run. The classification of unknown outcomes and the determinism of seeds are
 // tested in packages caller and fault.
-func TestABrokenHarnessTurnsARunRed(t *testing.T) {
+func TestAHarnessBugFailsTheRun(t *testing.T) {
 	out, err := newFakeRun().verdict(t)
-	require.NoError(t, err, "the run is clean as it is\n%s", out)
+	require.NoError(t, err, "the unmodified run passes\n%s", out)
 	for name, tc := range map[string]struct {
 		breaks func(*fakeRun)
 		says   string
 	}{
-		"cuts are not installed": {func(e *fakeRun) { e.owns("n1", "1.1", 1, 12.8, 2, 10.5, 12) }, "either nothing was cut"},
-		"faults are mended at once": {func(e *fakeRun) {
+		"partitions have no effect": {func(e *fakeRun) { e.owns("n1", "1.1", 1, 12.8, 2, 10.5, 12) }, "could still write there"},
+		"faults are healed at once": {func(e *fakeRun) {
 			for i := range e.faults {
 				e.faults[i].Mended = e.faults[i].Begun + 1000
 			}
-		}, "faults that lasted as long as they should: 0"},
-		"killed processes live on": {func(e *fakeRun) { e.setting.Lives = e.setting.Lives[1:] }, "nothing was killed"},
-		"the conductor is dead":    {func(e *fakeRun) { e.faults = nil }, "faults: 0"},
+		}, "faults that lasted their minimum duration: 0"},
+		"killed processes survive": {func(e *fakeRun) { e.setting.Lives = e.setting.Lives[1:] }, "nothing was killed"},
+		"no faults are injected":   {func(e *fakeRun) { e.faults = nil }, "faults: 0"},
 		"faults hit nothing": {func(e *fakeRun) {
 			for i := range e.faults {
 				e.faults[i].Calls, e.faults[i].Operations = 0, 0
 			}
-		}, "faults that hit something in flight: 0"},
-		"all clients ask one server": {func(e *fakeRun) {
+		}, "faults that hit work in flight: 0"},
+		"all clients use one server": {func(e *fakeRun) {
 			for i := range e.ops {
 				e.ops[i].Tries = []string{"s1"}
 			}
-		}, "servers whose answers decided requests: 1"},
-		"the checks get an empty history": {func(e *fakeRun) { e.ops = nil }, "looked at nothing"},
+		}, "servers that returned verdicts: 1"},
+		"the checks get an empty history": {func(e *fakeRun) { e.ops = nil }, "had no data"},
 		"ledgers have another clock": {func(e *fakeRun) {
 			for i := range e.ledgers["n1"] {
 				l := &e.ledgers["n1"][i]
@@ -151,7 +151,7 @@ func TestABrokenHarnessTurnsARunRed(t *testing.T) {
 				}
 			}
 		}, "its times are not those of CLOCK_BOOTTIME"},
-		"ledgers are not written": {func(e *fakeRun) { clear(e.ledgers) }, "looked at nothing"},
+		"ledgers are not written": {func(e *fakeRun) { clear(e.ledgers) }, "had no data"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := newFakeRun()

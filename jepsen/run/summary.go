@@ -10,6 +10,7 @@ import (
 
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/history"
+	"github.com/weir-project/weir/jepsen/internal/figure"
 )
 
 // Count is a measured value and its required minimum.
@@ -143,7 +144,7 @@ func (s *Summary) short() []string {
 	}
 	for _, r := range s.Reports {
 		if r.Looked == 0 {
-			list = append(list, fmt.Sprintf("check %q looked at nothing", r.Check))
+			list = append(list, fmt.Sprintf("check %q had no data", r.Check))
 		}
 	}
 	return list
@@ -159,7 +160,7 @@ func (s *Summary) finish(o *Options) error {
 	s.print(o, short)
 	if kept := o.Keep || s.violations() > 0 || len(short) > 0; kept && o.Kept != nil {
 		if err := o.Kept(s.Folder); err != nil {
-			o.printf("the run's folder is complete, but: %v", err)
+			o.printf("process the run directory: %v", err)
 		}
 	}
 	if s.violations() > 0 || len(short) > 0 {
@@ -184,15 +185,15 @@ func (s *Summary) print(o *Options, short []string) {
 	for _, name := range slices.Sorted(maps.Keys(s.Outcomes)) {
 		p("  %7d  %s", s.Outcomes[name], name)
 	}
-	p("counts and floors")
+	p("counts")
 	for _, c := range s.Counts {
-		p("  %10.6g  %s (floor %.6g)", c.Have, c.Name, c.Floor)
+		p("  %10.6g  %s (minimum %.6g)", c.Have, c.Name, c.Floor)
 	}
 	p("checks")
 	for _, r := range s.Reports {
-		p("  %7d looked at, %d violations: %s", r.Looked, r.Count, r.Check)
+		p("  %7d examined, %d violations: %s", r.Looked, r.Count, r.Check)
 		for _, name := range slices.Sorted(maps.Keys(r.Figures)) {
-			p("           %s: %d", name, r.Figures[name])
+			p("           %s: %d", figure.Label(name), r.Figures[name])
 		}
 		for _, v := range r.Violations {
 			p("    VIOLATION %s", v)
@@ -202,13 +203,13 @@ func (s *Summary) print(o *Options, short []string) {
 		p("    VIOLATION %s", v)
 	}
 	for _, v := range short {
-		p("    TOO LITTLE %s", v)
+		p("    BELOW MINIMUM %s", v)
 	}
 	p("violations: %d", s.violations())
 	if o.Keep || s.violations() > 0 || len(short) > 0 {
 		p("folder: %s", s.Folder)
 	} else {
-		p("folder: removed, since all was well; --keep keeps it")
+		p("folder: removed because the run passed; use --keep to retain it")
 	}
 	p("rerun: %s", s.Rerun)
 }

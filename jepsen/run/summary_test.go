@@ -35,39 +35,39 @@ func TestACleanRunPassesAndLeavesNothing(t *testing.T) {
 	require.NoDirExists(t, folder)
 }
 
-func TestARunThatDidTooLittleFails(t *testing.T) {
+func TestViolationsAndMissedMinimumsFailARun(t *testing.T) {
 	for name, change := range map[string]func(*Summary){
-		"a count under its floor":           func(s *Summary) { s.count("rows", 1, 2) },
-		"a check that looked at nothing":    func(s *Summary) { s.add(&checker.Report{Check: "two"}) },
+		"a count below its minimum":         func(s *Summary) { s.count("rows", 1, 2) },
+		"a checker without data":            func(s *Summary) { s.add(&checker.Report{Check: "two"}) },
 		"a violation of a check":            func(s *Summary) { s.add(&checker.Report{Check: "one", Looked: 1, Count: 1, Violations: []string{"v"}}) },
-		"a violation outside of all checks": func(s *Summary) { s.violate("a server ended by itself") },
+		"a violation outside of all checks": func(s *Summary) { s.violate("a server crashed") },
 	} {
 		out, folder, err := ended(t, change)
 		require.ErrorIs(t, err, ErrFailed, name)
-		require.Regexp(t, "TOO LITTLE|VIOLATION", out, name)
+		require.Regexp(t, "BELOW MINIMUM|VIOLATION", out, name)
 		require.FileExists(t, filepath.Join(folder, "summary.json"), name)
 	}
 }
 
-func TestTheShareIsPlayedAgainWhereItDidTooLittle(t *testing.T) {
+func TestAnInconclusiveShortRunIsRetried(t *testing.T) {
 	for name, c := range map[string]struct {
 		first, second func(*Summary)
-		played        int
+		runs          int
 		fails         bool
 	}{
-		"all right":                  {first: func(*Summary) {}, played: 1},
-		"too little once":            {func(s *Summary) { s.count("rows", 1, 2) }, func(*Summary) {}, 2, false},
-		"too little twice":           {func(s *Summary) { s.count("rows", 1, 2) }, func(s *Summary) { s.count("rows", 1, 2) }, 2, true},
-		"a promise was broken":       {func(s *Summary) { s.violate("two owners") }, nil, 1, true},
-		"broken, and too little too": {func(s *Summary) { s.violate("two owners"); s.count("rows", 1, 2) }, nil, 1, true},
+		"passes":                      {first: func(*Summary) {}, runs: 1},
+		"below minimum once":          {func(s *Summary) { s.count("rows", 1, 2) }, func(*Summary) {}, 2, false},
+		"below minimum twice":         {func(s *Summary) { s.count("rows", 1, 2) }, func(s *Summary) { s.count("rows", 1, 2) }, 2, true},
+		"violation":                   {func(s *Summary) { s.violate("two owners") }, nil, 1, true},
+		"violation and below minimum": {func(s *Summary) { s.violate("two owners"); s.count("rows", 1, 2) }, nil, 1, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var printed bytes.Buffer
-			played, kept := 0, 0
+			runs, kept := 0, 0
 			err := Share(t.Context(), &Options{Out: &printed, Kept: func(string) error { kept++; return nil }}, func(_ context.Context, o *Options) error {
-				played++
+				runs++
 				s := &Summary{Run: "kills", Folder: t.TempDir()}
-				if played == 1 {
+				if runs == 1 {
 					c.first(s)
 				} else {
 					c.second(s)
@@ -75,8 +75,8 @@ func TestTheShareIsPlayedAgainWhereItDidTooLittle(t *testing.T) {
 				return s.finish(o)
 			})
 			require.Equal(t, c.fails, errors.Is(err, ErrFailed), printed.String())
-			require.Equal(t, c.played, played)
-			require.Equal(t, c.fails || c.played > 1, kept > 0, "a failed run is kept")
+			require.Equal(t, c.runs, runs)
+			require.Equal(t, c.fails || c.runs > 1, kept > 0, "a failed run is kept")
 		})
 	}
 }
@@ -91,12 +91,12 @@ func TestReportsOfOneCheckAddUp(t *testing.T) {
 	require.Equal(t, 1, s.violations())
 }
 
-func TestOnlyWhatTookTooLongIsDoubtful(t *testing.T) {
+func TestOnlyTimeoutsAreInconclusive(t *testing.T) {
 	late := &Summary{}
-	late.recordTimeout(errors.New("a server gave no answer"))
-	late.add(&checker.Report{Check: "it ends", Looked: 1, Count: 1, Timely: true})
+	late.recordTimeout(errors.New("a server did not respond"))
+	late.add(&checker.Report{Check: "liveness", Looked: 1, Count: 1, Timely: true})
 	require.True(t, late.Doubtful())
-	require.Equal(t, 2, late.Broken(), "until it has been played again it counts")
+	require.Equal(t, 2, late.Broken(), "timeouts count until a retry passes")
 	late.violate("a server panicked")
 	require.False(t, late.Doubtful())
 }

@@ -26,7 +26,7 @@ func (c *composed) supervise(ctx context.Context, conductor *fault.Conductor) {
 				p.Excuse()
 			}
 			if err := p.Start(); err == nil { // on failure the next iteration retries
-				c.options.printf("%s ended by itself (%s) and was started again", p.Name, last.Status)
+				c.options.printf("%s exited (%s) and was restarted", p.Name, last.Status)
 			}
 		}
 	}

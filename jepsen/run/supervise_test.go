@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestWhoEndsByItselfNeedsAnExcuse(t *testing.T) {
+func TestAnExitIsExcusedOnlyByAFault(t *testing.T) {
 	nothing := func(bool) bool { return false }
 	elsewhere := func(mine bool) bool { return !mine }
 	here := func(bool) bool { return true }

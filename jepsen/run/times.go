@@ -29,7 +29,7 @@ const (
 func (f *failover) timesInForce(ctx context.Context) (times, error) {
 	nodes, err := f.admin.Nodes(ctx, nil)
 	if err != nil || len(nodes) == 0 {
-		return times{}, fmt.Errorf("find out the lease from %d nodes: %w", len(nodes), err)
+		return times{}, fmt.Errorf("read the lease of %d nodes: %w", len(nodes), err)
 	}
 	lease := nodes[0].GetLeaseMs()
 	api := weirv1.NewNodeSessionClient(f.observer.links.Conn(0))

@@ -66,7 +66,7 @@ func Share(ctx context.Context, o *Options, play func(context.Context, *Options)
 			return errors.Join(err, rerr)
 		}
 	}
-	o.printf("it did too little or took too long, for which a busy machine can be the reason: once more")
+	o.printf("the run missed a minimum count or a deadline, possibly because of machine load; retrying once")
 	return play(ctx, o)
 }
 

@@ -79,7 +79,7 @@ func workloadNamed(name string) (*Workload, error) {
 	all := append(slices.Concat(Workloads(), scriptedWorkloads()), fenceWorkload(true))
 	at := slices.IndexFunc(all, func(w *Workload) bool { return w.Name == name })
 	if at < 0 {
-		return nil, fmt.Errorf("workload %q is not known; `jepsen list` names them all", name)
+		return nil, fmt.Errorf("unknown workload %q; see `jepsen list`", name)
 	}
 	return all[at], nil
 }

@@ -81,7 +81,7 @@ func (c *Config) reportProcedures(all *report.Many) bool {
 		if !possible[kind] {
 			remark = ": not part of any run"
 		} else if done[kind] < minimum {
-			enough, remark = false, ": TOO LITTLE"
+			enough, remark = false, ": BELOW MINIMUM"
 		}
 		c.printf("  %6d  %s%s", done[kind], kind, remark)
 	}

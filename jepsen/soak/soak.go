@@ -77,7 +77,7 @@ func (c *Config) runWithRetry(ctx context.Context, p plan) error {
 	if err != nil || !s.Doubtful() {
 		return err
 	}
-	c.printf("soak: it did too little or took too long, for which a busy machine can be the reason: once more")
+	c.printf("soak: the run missed a minimum count or a deadline, possibly because of machine load; retrying once")
 	second, err := c.runOnce(ctx, p)
 	if err != nil || second == "" {
 		return err
@@ -100,7 +100,7 @@ func (c *Config) runOnce(ctx context.Context, p plan) (dir string, err error) {
 		Kept: func(in string) error { dir = in; return keep(in) },
 	}
 	if err := c.Play(ctx, o); err != nil && !errors.Is(err, run.ErrFailed) && ctx.Err() == nil {
-		return "", fmt.Errorf("soak, run of seed %d: %w; again: %s", p.seed, err, o.Rerun("run"))
+		return "", fmt.Errorf("soak, run of seed %d: %w; rerun: %s", p.seed, err, o.Rerun("run"))
 	}
 	return dir, nil
 }

@@ -62,12 +62,12 @@ func (s *stage) play(_ context.Context, o *run.Options) error {
 		lines = append(lines, string(raw))
 	}
 	require.NoError(s.t, os.WriteFile(filepath.Join(folder, "faults.jsonl"), []byte(strings.Join(lines, "\n")), 0o600))
-	check := &checker.Report{Check: "one open gate a range", Looked: 5, Figures: map[string]int64{"least " + checker.Margins: int64(n) * 1_000_000}}
+	check := &checker.Report{Check: "one writer per range", Looked: 5, Figures: map[string]int64{"least " + checker.Margins: int64(n) * 1_000_000}}
 	summary := &run.Summary{Run: "run", Seed: o.Seed, Folder: folder, Rerun: o.Rerun("run"), Outcomes: map[string]int{"ok": 10}, Reports: []*checker.Report{check}}
 	if slices.Contains(s.broken, n) {
 		check.Count, check.Violations = 1, []string{"two owners"}
 	}
-	summary.Counts = []run.Count{{Name: run.Sometimes + "a leader sneezes", Have: s.rare}}
+	summary.Counts = []run.Count{{Name: run.Sometimes + "a leader stalls", Have: s.rare}}
 	if slices.Contains(s.late, n) {
 		check.Count, check.Violations, check.Timely = 1, []string{"it took a minute"}, true
 	}
@@ -90,7 +90,7 @@ func soaked(t *testing.T, s *stage, folder string, total time.Duration) (printed
 	return out.String(), err
 }
 
-func TestASoakGoesOnWhereItWas(t *testing.T) {
+func TestASoakResumes(t *testing.T) {
 	s, folder := &stage{t: t, rare: 1}, t.TempDir()
 	_, err := soaked(t, s, folder, time.Hour)
 	require.NoError(t, err)
@@ -102,10 +102,10 @@ func TestASoakGoesOnWhereItWas(t *testing.T) {
 	for _, o := range s.played {
 		seeds[o.Seed] = true
 	}
-	require.Len(t, seeds, 12, "no run is played twice")
+	require.Len(t, seeds, 12, "no run is repeated")
 	_, err = soaked(t, s, folder, 2*time.Hour)
 	require.NoError(t, err)
-	require.Len(t, s.played, 12, "what is done is done")
+	require.Len(t, s.played, 12, "a finished soak starts no runs")
 }
 
 func TestEveryFaultMeetsEveryWorkload(t *testing.T) {
@@ -124,54 +124,54 @@ func TestEveryFaultMeetsEveryWorkload(t *testing.T) {
 	}
 }
 
-func TestASoakRemembersWhatItFound(t *testing.T) {
+func TestAResumedSoakKeepsItsViolations(t *testing.T) {
 	s, folder := &stage{t: t, rare: 1, broken: []int{2}}, t.TempDir()
 	printed, err := soaked(t, s, folder, time.Hour)
 	require.ErrorIs(t, err, run.ErrFailed)
-	require.Contains(t, printed, "✗ broken: run admission, seed 101, 1 violations; again: go run ./jepsen/cmd/jepsen run --seed 101")
-	require.FileExists(t, filepath.Join(folder, "0002-seed101", "history.jsonl"), "what a violation needs is kept")
+	require.Contains(t, printed, "✗ failed: run admission, seed 101, 1 violations; rerun: go run ./jepsen/cmd/jepsen run --seed 101")
+	require.FileExists(t, filepath.Join(folder, "0002-seed101", "history.jsonl"), "the evidence of a violation is kept")
 	require.NoFileExists(t, filepath.Join(folder, "0001-seed100", "history.jsonl"))
 	require.FileExists(t, filepath.Join(folder, "0001-seed100", report.PageName))
 	page, err := os.ReadFile(filepath.Join(folder, report.PageName))
 	require.NoError(t, err)
 	require.Contains(t, string(page), `<a href="0002-seed101/report.html">run admission, seed 101</a>`)
 	_, err = soaked(t, s, folder, time.Hour)
-	require.ErrorIs(t, err, run.ErrFailed, "a later call does not make it good")
+	require.ErrorIs(t, err, run.ErrFailed, "a resumed soak still fails")
 }
 
-func TestARunThatTookTooLongIsPlayedOnceMore(t *testing.T) {
+func TestARunThatTimedOutIsRetried(t *testing.T) {
 	s, folder := &stage{t: t, rare: 1, late: []int{2}}, t.TempDir()
 	printed, err := soaked(t, s, folder, time.Hour)
 	require.NoError(t, err)
 	require.Len(t, s.played, 7, "the first time does not count")
 	require.Equal(t, s.played[1].Seed, s.played[2].Seed)
 	require.Equal(t, s.played[1].Faults, s.played[2].Faults)
-	require.Contains(t, printed, "all right when played again: run admission, seed 101")
+	require.Contains(t, printed, "passed on retry: run admission, seed 101")
 	require.FileExists(t, filepath.Join(folder, "0002-seed101", "history.jsonl"))
 
 	s = &stage{t: t, rare: 1, late: []int{2, 3}}
 	_, err = soaked(t, s, t.TempDir(), time.Hour)
-	require.ErrorIs(t, err, run.ErrFailed, "twice is no accident")
+	require.ErrorIs(t, err, run.ErrFailed, "a second timeout fails the soak")
 
 	s = &stage{t: t, rare: 1, broken: []int{2}}
 	_, err = soaked(t, s, t.TempDir(), time.Hour)
 	require.ErrorIs(t, err, run.ErrFailed)
-	require.Len(t, s.played, 6, "two owners are never the machine's fault")
+	require.Len(t, s.played, 6, "a safety violation is never retried")
 }
 
-func TestWhatNeverHappenedWasNeverTested(t *testing.T) {
+func TestAnUnreachedRareStateIsReported(t *testing.T) {
 	s, folder := &stage{t: t}, t.TempDir()
 	_, err := soaked(t, s, folder, 50*time.Minute)
 	require.NoError(t, err, "there is time left")
 	printed, err := soaked(t, s, folder, time.Hour)
 	require.ErrorIs(t, err, run.ErrFailed)
-	require.Contains(t, printed, "it never happened that a leader sneezes")
+	require.Contains(t, printed, "it never happened that a leader stalls")
 	s.rare = 1
 	_, err = soaked(t, s, folder, 70*time.Minute)
 	require.NoError(t, err)
 }
 
-func TestRunsGoOnSideBySide(t *testing.T) {
+func TestClustersRunConcurrently(t *testing.T) {
 	const all = 3
 	s, folder := &stage{t: t, rare: 1, broken: []int{4}}, t.TempDir()
 	var out strings.Builder
@@ -195,7 +195,7 @@ func TestRunsGoOnSideBySide(t *testing.T) {
 			return s.play(ctx, o)
 		},
 	}
-	require.ErrorIs(t, soak.Run(t.Context(), c), run.ErrFailed, "what one of them found counts")
+	require.ErrorIs(t, soak.Run(t.Context(), c), run.ErrFailed, "a violation in any cluster fails the soak")
 	require.Len(t, s.played, 12, "twelve runs of ten minutes make two hours")
 	seeds, played := map[uint64]bool{}, map[string]int{}
 	for _, o := range s.played {
@@ -203,11 +203,11 @@ func TestRunsGoOnSideBySide(t *testing.T) {
 		played[o.Workload]++
 		require.Contains(t, out.String(), fmt.Sprintf("[%d] run %d\n", o.Seed, o.Seed))
 	}
-	require.Len(t, seeds, 12, "no run is played twice")
+	require.Len(t, seeds, 12, "no run is repeated")
 	require.Equal(t, map[string]int{"a": 3, "b": 3, "c": 3, "d": 3}, played, "workloads take turns over all clusters")
 }
 
-func TestRunsThatDoNotEndAreNotForgotten(t *testing.T) {
+func TestAbortedRunsAreReported(t *testing.T) {
 	s := &stage{t: t, rare: 1, stuck: []int{3}}
 	printed, err := soaked(t, s, t.TempDir(), time.Hour)
 	require.ErrorContains(t, err, "the agents are not live")
@@ -218,7 +218,7 @@ func TestRunsThatDoNotEndAreNotForgotten(t *testing.T) {
 	s = &stage{t: t, rare: 1, stuck: []int{1, 2, 3, 4, 5, 6, 7}}
 	_, err = soaked(t, s, t.TempDir(), time.Hour)
 	require.Error(t, err)
-	require.Len(t, s.played, 5, "it gives up when nothing works")
+	require.Len(t, s.played, 5, "the soak stops if every run aborts")
 }
 
 func TestEveryWorkloadRunsOnAgedAndNewClusters(t *testing.T) {

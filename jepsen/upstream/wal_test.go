@@ -89,10 +89,10 @@ func restart(t *testing.T, kind string, cut bool) (last uint64, err error) {
 func TestRaftWAL040CannotRestartAfterATailTruncation(t *testing.T) {
 	last, err := restart(t, "raft-wal", false)
 	require.NoError(t, err)
-	require.Equal(t, uint64(entries), last, "without a truncation it can")
+	require.Equal(t, uint64(entries), last, "a restart works without a truncation")
 	_, err = restart(t, "raft-wal", true)
 	t.Logf("start after a tail truncation: %v", err)
-	require.Error(t, err, "this version can do it: the choice of the log store may be made anew, see docs/verification.md")
+	require.Error(t, err, "this version restarts: reconsider the choice of log store")
 }
 
 // The store that servers use.

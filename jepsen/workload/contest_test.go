@@ -14,7 +14,7 @@ import (
 	"github.com/weir-project/weir/jepsen/workload"
 )
 
-func TestAContestAsksForNothingUntilItKnowsWhatThereIs(t *testing.T) {
+func TestAContestWaitsForItsFirstListing(t *testing.T) {
 	client := &workload.Client{Rand: rand.New(rand.NewPCG(1, 2))}
 	race := &workload.Contest{Board: workload.NewBoard(nil), Tables: 1, Most: 500, Nodes: []string{"n1"}}
 	_, ok := race.Choose(client)
@@ -23,7 +23,7 @@ func TestAContestAsksForNothingUntilItKnowsWhatThereIs(t *testing.T) {
 	require.False(t, ok)
 }
 
-func TestAContestAsksForEachDispatcherOnlySoOften(t *testing.T) {
+func TestAContestLimitsRequestsPerDispatcher(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	looks := 0
 	race := &workload.Contest{
@@ -31,7 +31,7 @@ func TestAContestAsksForEachDispatcherOnlySoOften(t *testing.T) {
 		Key: func(n int64) string { return hex.EncodeToString(changelog.IntegerKey(n)) },
 		Look: func(context.Context) ([]workload.Prize, error) {
 			if looks++; looks == 1 {
-				return nil, errors.New("nobody leads")
+				return nil, errors.New("no leader")
 			}
 			stop()
 			return []workload.Prize{{ID: 3, Table: "t", To: hex.EncodeToString(changelog.IntegerKey(9000))}, {ID: 4, Table: "t", From: hex.EncodeToString(changelog.IntegerKey(9000))}}, nil

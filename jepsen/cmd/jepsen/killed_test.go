@@ -21,9 +21,9 @@ import (
 
 var (
 	tries  = flag.Int("killed.tries", 0, "number of times to kill the harness")
-	within = flag.Duration("killed.within", 6*time.Second, "how long after its start at most")
+	within = flag.Duration("killed.within", 6*time.Second, "maximum delay before each kill")
 	tested = flag.String("killed.binary", "", "the program under test; empty: it is built")
-	seed   = flag.Uint64("killed.seed", 0, "decides when it is killed; 0: a new one")
+	seed   = flag.Uint64("killed.seed", 0, "seed of the kill times; 0: random")
 )
 
 // mark is the environment variable that tags every process started by this test's harness.
@@ -85,7 +85,7 @@ func killOnce(t *testing.T, r *rand.Rand, n int, binary string) {
 	require.NoError(t, err)
 	require.NoError(t, killed.Kill())
 	_ = harness.Wait() // it was killed; its output is complete now
-	t.Logf("kill %d: after %v, one of %d processes; it had last said: %s", n+1, after.Round(time.Millisecond), len(all), lastLine(out.String()))
+	t.Logf("kill %d: after %v, one of %d processes; last output: %s", n+1, after.Round(time.Millisecond), len(all), lastLine(out.String()))
 	left := func() []string { return leftovers(name, dir, harness.Process.Pid) }
 	require.Eventually(t, func() bool { return len(left()) == 0 }, 20*time.Second, 50*time.Millisecond, "left behind: %v", left())
 }

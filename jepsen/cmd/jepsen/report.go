@@ -53,7 +53,7 @@ func (c *rerunCommand) run(binary string) error {
 		line, _, _ = strings.Cut(line, " --binary ")
 		line += " --binary " + binary
 	}
-	if _, err := fmt.Fprintln(os.Stdout, "again: jepsen", line); err != nil {
+	if _, err := fmt.Fprintln(os.Stdout, "rerun: jepsen", line); err != nil {
 		return err
 	}
 	if start(strings.Fields(line)) != 0 {

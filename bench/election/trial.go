@@ -21,46 +21,46 @@ import (
 
 // contender is an ownership mechanism under test.
 type contender struct {
-	name, title string
-	ask, fence  bool
-	weir        bool
+	name, title   string
+	verify, fence bool
+	weir          bool
 }
 
 func contenders() []contender {
 	return []contender{
 		{name: "etcd", title: "etcd: session and election"},
-		{name: "etcd-asked", title: "etcd: asked before every write", ask: true},
-		{name: "etcd-fenced", title: "etcd: asked before every write, revisions compared by the sink", ask: true, fence: true},
+		{name: "etcd-asked", title: "etcd: ownership checked before every write", verify: true},
+		{name: "etcd-fenced", title: "etcd: ownership checked before every write, revisions compared by the sink", verify: true, fence: true},
 		{name: "weir", title: "Weir", weir: true},
 	}
 }
 
-// stage is one run of a contender.
-type stage struct {
+// trial is one run of a contender.
+type trial struct {
 	comparison *comparison
-	who        contender
-	folder     string
+	subject    contender
+	dir        string
 	net        *hosts.Net
 	cluster    *cluster.Cluster
 	recorder   *history.Recorder
 	setting    run.Setting
 }
 
-// play runs a contender under faults and writes the results to a directory.
-func (c *comparison) play(ctx context.Context, who contender, folder string) (err error) {
-	s := &stage{comparison: c, who: who, folder: folder}
-	if err := os.RemoveAll(folder); err != nil {
+// runContender runs a contender under faults and writes the results to a directory.
+func (c *comparison) runContender(ctx context.Context, subject contender, dir string) (err error) {
+	s := &trial{comparison: c, subject: subject, dir: dir}
+	if err := os.RemoveAll(dir); err != nil {
 		return fmt.Errorf("clear directory: %w", err)
 	}
-	if err := os.MkdirAll(folder, 0o750); err != nil {
+	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return fmt.Errorf("create directory: %w", err)
 	}
-	cfg := cluster.Config{Dir: folder, Binary: c.self, Servers: 3, Agents: 3, Env: []string{
-		etcdEnv + "=" + c.etcd, sinksEnv + "=" + folder, askEnv + "=" + flagged(who.ask), fenceEnv + "=" + flagged(who.fence),
+	cfg := cluster.Config{Dir: dir, Binary: c.self, Servers: 3, Agents: 3, Env: []string{
+		etcdEnv + "=" + c.etcd, sinksEnv + "=" + dir, verifyEnv + "=" + flagged(subject.verify), fenceEnv + "=" + flagged(subject.fence),
 	}}
-	if who.weir {
+	if subject.weir {
 		cfg.Binary, cfg.Env = c.weir, nil
-	} else if err := createSinks(ctx, folder); err != nil {
+	} else if err := createSinks(ctx, dir); err != nil {
 		return err
 	}
 	if s.net, err = hosts.New(cfg.Names(), []uint16{cluster.RaftPort, cluster.GRPCPort}, c.seed); err != nil {
@@ -79,18 +79,18 @@ func (c *comparison) play(ctx context.Context, who contender, folder string) (er
 		return err
 	}
 	stop := func() error { return nil }
-	if who.weir {
+	if subject.weir {
 		if stop, err = s.replicate(ctx); err != nil {
 			return err
 		}
 	}
-	fmt.Printf("%s: %v of faults, directory %s\n", who.title, c.each, folder)
-	if err := errors.Join(s.trouble(ctx), stop()); err != nil {
+	fmt.Printf("%s: %v of faults, directory %s\n", subject.title, c.each, dir)
+	if err := errors.Join(s.injectFaults(ctx), stop()); err != nil {
 		return err
 	}
 	s.cluster.Stop(10 * time.Second)
 	_, err = s.recorder.Close()
-	return errors.Join(err, s.judge(ctx))
+	return errors.Join(err, s.check(ctx))
 }
 
 func flagged(on bool) string {
@@ -100,10 +100,10 @@ func flagged(on bool) string {
 	return "0"
 }
 
-func (s *stage) path(name string) string { return filepath.Join(s.folder, name) }
+func (s *trial) path(name string) string { return filepath.Join(s.dir, name) }
 
-// trouble waits until every worker is writing, and then runs the fault schedule.
-func (s *stage) trouble(ctx context.Context) error {
+// injectFaults waits until every worker is writing, and then runs the fault schedule.
+func (s *trial) injectFaults(ctx context.Context) error {
 	for _, w := range s.cluster.Agents {
 		if err := s.writes(ctx, w.Name); err != nil {
 			return err
@@ -113,12 +113,12 @@ func (s *stage) trouble(ctx context.Context) error {
 		Cluster: s.cluster, Net: s.net, Leader: func(context.Context) string { return "" },
 		Lease: ttl * time.Second, Heartbeat: ttl * time.Second / 8,
 	}
-	kinds, err := troubles(scene)
+	kinds, err := faultKinds(scene)
 	if err != nil {
 		return err
 	}
 	s.setting = run.Setting{
-		Workload: s.who.title, Seed: s.comparison.seed, Seconds: s.comparison.each.Seconds(), LeaseMS: ttl * 1000, Begun: history.Now(),
+		Workload: s.subject.title, Seed: s.comparison.seed, Seconds: s.comparison.each.Seconds(), LeaseMS: ttl * 1000, Begun: history.Now(),
 	}
 	for _, k := range kinds {
 		s.setting.Faults = append(s.setting.Faults, k.Name)
@@ -136,7 +136,7 @@ func (s *stage) trouble(ctx context.Context) error {
 }
 
 // writes waits until a worker's ledger shows a write.
-func (s *stage) writes(ctx context.Context, worker string) error {
+func (s *trial) writes(ctx context.Context, worker string) error {
 	const patience = 90 * time.Second
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline) && ctx.Err() == nil; pause(ctx, 100*time.Millisecond) {
 		agents, err := evidence.ReadLedgers([]string{s.cluster.Ledger(worker)})
@@ -147,11 +147,11 @@ func (s *stage) writes(ctx context.Context, worker string) error {
 			return errors.New(crashed[0])
 		}
 	}
-	return errors.Join(ctx.Err(), fmt.Errorf("after %v worker %s writes nothing; see %s", patience, worker, s.path(worker+".log")))
+	return errors.Join(ctx.Err(), fmt.Errorf("after %v, worker %s has written nothing; see %s", patience, worker, s.path(worker+".log")))
 }
 
-// judge runs the checkers on the ledgers and sinks.
-func (s *stage) judge(ctx context.Context) error {
+// check runs the checkers on the ledgers and sinks.
+func (s *trial) check(ctx context.Context) error {
 	s.setting.Ended = history.Now()
 	var ledgers []string
 	for _, p := range s.cluster.Processes() {
@@ -165,7 +165,7 @@ func (s *stage) judge(ctx context.Context) error {
 		return err
 	}
 	sum := &run.Summary{
-		Run: "election", Seed: s.comparison.seed, Folder: s.folder, Outcomes: map[string]int{},
+		Run: "election", Seed: s.comparison.seed, Folder: s.dir, Outcomes: map[string]int{},
 		Rerun: fmt.Sprintf("cd bench && go run ./election -time %v -seed %d", s.comparison.each, s.comparison.seed),
 	}
 	sum.Add(checker.Gates(agents, s.setting.Lives))
@@ -180,16 +180,16 @@ func (s *stage) judge(ctx context.Context) error {
 }
 
 // accepted returns the writes that a shard's sink accepted.
-func (s *stage) accepted(ctx context.Context, shard int) (list []evidence.Entry, err error) {
-	if s.who.weir {
-		db, err := evidence.OpenSink(sinkFile(s.folder, shard))
+func (s *trial) accepted(ctx context.Context, shard int) (list []evidence.Entry, err error) {
+	if s.subject.weir {
+		db, err := evidence.OpenSink(sinkFile(s.dir, shard))
 		if err != nil {
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, db.Close()) }()
 		return db.Entries(ctx)
 	}
-	db, err := openSink(ctx, sinkFile(s.folder, shard), false)
+	db, err := openSink(ctx, sinkFile(s.dir, shard), false)
 	if err != nil {
 		return nil, err
 	}
@@ -197,7 +197,7 @@ func (s *stage) accepted(ctx context.Context, shard int) (list []evidence.Entry,
 	return db.entries(ctx, fmt.Sprintf("shard %d", shard))
 }
 
-func (s *stage) save(name string, value any) error {
+func (s *trial) save(name string, value any) error {
 	raw, err := json.MarshalIndent(value, "", "  ")
 	if err == nil {
 		err = os.WriteFile(s.path(name), raw, 0o600)
@@ -208,8 +208,8 @@ func (s *stage) save(name string, value any) error {
 	return nil
 }
 
-// tell prints a contender's results.
-func tell(r *report.Run) {
+// printResults prints a contender's results.
+func printResults(r *report.Run) {
 	fmt.Println(" ", r.Setting.Workload)
 	for _, f := range report.Facts(r) {
 		fmt.Printf("    %10s  %s\n", f.Value, f.Name)
