@@ -47,7 +47,8 @@ func (o *operators) AdmitOperator(_ context.Context, req *weirv1.AdmitOperatorRe
 
 func admitted() (*weirv1.AdmitOperatorResponse, error) {
 	return &weirv1.AdmitOperatorResponse{
-		Header: &weirv1.ResponseHeader{Index: 9, LogTimeMs: 77, Server: "s1"}, Admission: &weirv1.Admission{OpId: 5, Dispatcher: 1, Epoch: 6, Index: 8},
+		Header:    &weirv1.ResponseHeader{Index: 9, LogTimeMs: 77, Server: "s1"},
+		Admission: &weirv1.Admission{OpId: 5, Dispatcher: 1, Epoch: 6, Index: 8},
 	}, nil
 }
 

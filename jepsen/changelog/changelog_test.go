@@ -45,7 +45,8 @@ func TestReplayFollowsTheLinesOfALog(t *testing.T) {
 		`{"action":"I",` + pk + `,"columns":[{"name":"id","type":"integer","value":2},{"name":"v","type":"numeric(6,2)","value":null}]}`,
 		`{"action":"C","nextlsn":"1/A"}`,
 		`{"action":"B","nextlsn":"1/B"}`,
-		`{"action":"U",` + pk + `,"columns":[{"name":"id","type":"integer","value":3},{"name":"v","type":"numeric(6,2)","value":7}],"identity":[{"name":"id","type":"integer","value":1}]}`,
+		`{"action":"U",` + pk + `,"columns":[{"name":"id","type":"integer","value":3},{"name":"v","type":"numeric(6,2)","value":7}],` +
+			`"identity":[{"name":"id","type":"integer","value":1}]}`,
 		`{"action":"C","nextlsn":"1/B"}`,
 		`{"action":"B","nextlsn":"1/C"}`,
 		`{"action":"D",` + pk + `,"identity":[{"name":"id","type":"integer","value":3}]}`,

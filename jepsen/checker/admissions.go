@@ -127,7 +127,8 @@ func checkRead(r *Report, op *history.Operation, m *model.Model) {
 	a := &op.Answer
 	if op.Spec.Kind == history.ReadOperator {
 		runs, aborting := m.Operator(op.Spec.Operator)
-		if a.Outcome == history.OK && (a.Seen["ended"] != strconv.FormatBool(!runs) || (runs && a.Seen["aborting"] != strconv.FormatBool(aborting))) {
+		if a.Outcome == history.OK && (a.Seen["ended"] != strconv.FormatBool(!runs) ||
+			(runs && a.Seen["aborting"] != strconv.FormatBool(aborting))) {
 			r.violateAt(op.Return, "%s read of operator %d at entry %d: ended %s, aborting %s; the model has running %v, aborting %v",
 				op.Client, op.Spec.Operator, a.Index, a.Seen["ended"], a.Seen["aborting"], runs, aborting)
 		}
@@ -135,7 +136,8 @@ func checkRead(r *Report, op *history.Operation, m *model.Model) {
 	}
 	p, there := m.Placement(op.Spec.Dispatcher)
 	if there != (a.Outcome == history.OK) {
-		r.violateAt(op.Return, "%s read of dispatcher %d at entry %d: %s; exists in the model: %v", op.Client, op.Spec.Dispatcher, a.Index, a.Brief(), there)
+		r.violateAt(op.Return, "%s read of dispatcher %d at entry %d: %s; exists in the model: %v",
+			op.Client, op.Spec.Dispatcher, a.Index, a.Brief(), there)
 		return
 	}
 	if saw := (model.Placement{Phase: a.Seen["phase"], Node: a.Seen["node"], Epoch: a.Epoch, Operator: a.Operator}); there && saw != p {

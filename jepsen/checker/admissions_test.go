@@ -53,9 +53,13 @@ func lost(change ...func(*history.Operation)) *history.Operation {
 
 // sawRunning returns a read of dispatcher 1 that shows the state after entry 5.
 func sawRunning(index uint64, call, end int64) *history.Operation {
-	return &history.Operation{Client: "r", Call: call, Return: end, Spec: history.Spec{Kind: history.ReadDispatcher, Dispatcher: 1}, Answer: history.Answer{
-		Outcome: history.OK, Index: index, Dispatcher: 1, Operator: gen + 1, Epoch: gen + 2, Seen: map[string]string{"phase": "starting", "node": "n1"},
-	}}
+	return &history.Operation{
+		Client: "r", Call: call, Return: end, Spec: history.Spec{Kind: history.ReadDispatcher, Dispatcher: 1},
+		Answer: history.Answer{
+			Outcome: history.OK, Index: index, Dispatcher: 1, Operator: gen + 1, Epoch: gen + 2,
+			Seen: map[string]string{"phase": "starting", "node": "n1"},
+		},
+	}
 }
 
 func TestAdmissions(t *testing.T) {
@@ -102,7 +106,9 @@ func TestReads(t *testing.T) {
 func TestLinear(t *testing.T) {
 	check := func(ops ...*history.Operation) *checker.Report { return checker.Linear(ops, 10*time.Second) }
 	owner := func(epoch uint64, call, end int64) *history.Operation {
-		return op("o", call, end, 8, rejected("ALREADY_OWNED", 0), func(o *history.Operation) { o.Request, o.Answer.Epoch = "o"+o.Spec.To, epoch })
+		return op("o", call, end, 8, rejected("ALREADY_OWNED", 0), func(o *history.Operation) {
+			o.Request, o.Answer.Epoch = "o"+o.Spec.To, epoch
+		})
 	}
 	first := op("a", 1, 5, 7) // operator 70
 	late := func(operator uint64, call, end int64) *history.Operation {
@@ -116,7 +122,9 @@ func TestLinear(t *testing.T) {
 	gone := op("g", 6, 7, 9, rejected("UNKNOWN_DISPATCHER", 0))
 	clean(t, check(first, gone))
 	broken(t, check(first, gone, late(70, 8, 9)), "no order")
-	finished := op("f", 6, 7, 9, rejected("OPERATOR_FINISHED", 70), func(o *history.Operation) { o.Spec = history.Spec{Kind: history.Cancel, Operator: 70} })
+	finished := op("f", 6, 7, 9, rejected("OPERATOR_FINISHED", 70), func(o *history.Operation) {
+		o.Spec = history.Spec{Kind: history.Cancel, Operator: 70}
+	})
 	clean(t, check(first, finished))
 	broken(t, check(first, finished, late(70, 8, 9)), "no order")
 

@@ -107,7 +107,8 @@ func complete(r *Report, feed string, events []Event, written map[position]bool,
 			r.violate("%s: the barrier at %d ended as %s", feed, e.TS, e.Result)
 		}
 		if e.Opened > e.Granted || e.Granted > e.Written || e.Written > e.Ended {
-			r.violate("%s: the barrier at %d was opened at entry %d, granted at %d, written at %d and finished at %d", feed, e.TS, e.Opened, e.Granted, e.Written, e.Ended)
+			r.violate("%s: the barrier at %d was opened at entry %d, granted at %d, written at %d and finished at %d",
+				feed, e.TS, e.Opened, e.Granted, e.Written, e.Ended)
 		}
 	}
 	was := map[uint64]bool{}

@@ -79,7 +79,8 @@ func TestReplays(t *testing.T) {
 	clean(t, checker.Replays(ops, again(func(*history.Answer) {})))
 	broken(t, checker.Replays(ops, again(func(a *history.Answer) { a.Operator = 71 })), "after the run")
 	broken(t, checker.Replays(ops, again(func(a *history.Answer) { a.Replayed = false })), "applied again")
-	broken(t, checker.Replays(ops, again(func(a *history.Answer) { a.Outcome, a.Reason = history.Rejected, "REQUEST_TOO_OLD" })), "after the run")
+	broken(t, checker.Replays(ops, again(func(a *history.Answer) { a.Outcome, a.Reason = history.Rejected, "REQUEST_TOO_OLD" })),
+		"after the run")
 	broken(t, checker.Replays(ops, map[string]history.Answer{}), "could not be resent")
 
 	notProposed := []*history.Operation{op("a", 1, 5, 0, outcome(history.NotProposed))}
@@ -193,7 +194,8 @@ func TestSinkOrder(t *testing.T) {
 	}
 	first := entry(1, 1, 10, 100, "n1/1")
 	clean(t, checker.SinkOrder("s", []evidence.Entry{first, entry(2, 1, 12, 101, "n1/1"), entry(3, 2, 14, 105, "n2/2")}))
-	broken(t, checker.SinkOrder("s", []evidence.Entry{first, entry(2, 2, 12, 101, "n2/2"), entry(3, 1, 14, 105, "n1/1")}), "was accepted after one of (2, 1)")
+	broken(t, checker.SinkOrder("s", []evidence.Entry{first, entry(2, 2, 12, 101, "n2/2"), entry(3, 1, 14, 105, "n1/1")}),
+		"was accepted after one of (2, 1)")
 	broken(t, checker.SinkOrder("s", []evidence.Entry{first, entry(2, 1, 12, 101, "n2/2")}), "epoch 1 was used by n1/1 and by n2/2")
 	broken(t, checker.SinkOrder("s", []evidence.Entry{first, entry(2, 1, 9, 101, "n1/1")}), "goes back")
 	broken(t, checker.SinkOrder("s", []evidence.Entry{first, entry(2, 2, 11, 100, "n2/2")}), "epoch 2 wrote 0s before")

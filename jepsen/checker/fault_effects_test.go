@@ -15,7 +15,8 @@ func TestIneffectiveFaultsAreViolations(t *testing.T) {
 	cut := checker.Blow{N: 1, Kind: "one-way", Target: "n1", Begun: 100, Mended: 300, Silences: true}
 	killed := checker.Blow{N: 2, Kind: "kill", Target: "s1", Begun: 100, Mended: 300, Kills: true}
 	blows := func(b checker.Blow, gone int64, calls ...evidence.Call) *checker.Report {
-		return checker.Blows([]checker.Blow{b}, &evidence.Agents{Calls: calls}, []cluster.Life{{Process: "s1", Started: 1, Signalled: gone, Gone: gone}}, 50*time.Nanosecond)
+		return checker.Blows([]checker.Blow{b}, &evidence.Agents{Calls: calls},
+			[]cluster.Life{{Process: "s1", Started: 1, Signalled: gone, Gone: gone}}, 50*time.Nanosecond)
 	}
 	clean(t, blows(cut, 0, call("n1", 1, 90, 154, 160), call("n1", 1, 301, 302, 303), call("n2", 1, 190, 200, 210)))
 	broken(t, blows(cut, 0, call("n1", 1, 150, 156, 160)), "could still write there")

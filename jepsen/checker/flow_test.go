@@ -135,10 +135,12 @@ func TestBudget(t *testing.T) {
 
 func TestRareStates(t *testing.T) {
 	agents := &evidence.Agents{
-		Calls: []evidence.Call{{Outcome: "fenced"}, {Outcome: "accepted"}}, Edges: []evidence.Edge{edge("n1", "opened", 1, 2), edge("n1", "closed", 3, 3)},
+		Calls: []evidence.Call{{Outcome: "fenced"}, {Outcome: "accepted"}},
+		Edges: []evidence.Edge{edge("n1", "opened", 1, 2), edge("n1", "closed", 3, 3)},
 	}
 	unheard := op("a", 5, 9, 7, func(o *history.Operation) { o.Answer.Replayed = true })
-	list := checker.RareStates([]*history.Operation{unheard}, []checker.Operator{{Result: "failed"}}, agents, []checker.Reign{{At: 1, Leader: "s1"}, {At: 7, Leader: "s2"}})
+	list := checker.RareStates([]*history.Operation{unheard}, []checker.Operator{{Result: "failed"}}, agents,
+		[]checker.Reign{{At: 1, Leader: "s1"}, {At: 7, Leader: "s2"}})
 	times := map[string]int{}
 	for _, rare := range list {
 		times[rare.What] = rare.Times

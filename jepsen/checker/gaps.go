@@ -55,7 +55,9 @@ func ownershipsOf(entries []evidence.Entry, agents *evidence.Agents) map[string]
 			continue
 		}
 		table := strings.TrimPrefix(c.Table, "public.")
-		all[table] = append(all[table], ownership{c.Dispatcher, c.Epoch, c.Claim, c.Arrived, max(c.Arrived, wrote[token{table, c.Epoch, c.Claim}])})
+		all[table] = append(all[table], ownership{
+			c.Dispatcher, c.Epoch, c.Claim, c.Arrived, max(c.Arrived, wrote[token{table, c.Epoch, c.Claim}]),
+		})
 	}
 	return all
 }

@@ -12,7 +12,9 @@ import (
 
 func TestGapsCoverChangesWhileATableWasDropped(t *testing.T) {
 	claim := func(dispatcher uint64, epoch evidence.Epoch, arrived uint64) evidence.Call {
-		return evidence.Call{Kind: "claim", Outcome: "accepted", Table: "public.t", Dispatcher: dispatcher, Epoch: epoch, Claim: 1, Arrived: arrived}
+		return evidence.Call{
+			Kind: "claim", Outcome: "accepted", Table: "public.t", Dispatcher: dispatcher, Epoch: epoch, Claim: 1, Arrived: arrived,
+		}
 	}
 	write := func(epoch evidence.Epoch, ts uint64) evidence.Entry {
 		return evidence.Entry{Op: "write", Table: "t", Epoch: epoch, Claim: 1, TS: ts}

@@ -107,7 +107,8 @@ func insideGates(r *Report, agents *evidence.Agents) {
 				c.Dispatcher, c.Epoch, c.Node, c.Incarnation, c.Allowed, c.Opening)
 		}
 		if shut, ended := closed[at]; ended && (c.Allowed >= shut.Deadline || c.Allowed > shut.NoticedAt) {
-			r.violateAt(c.Allowed, "dispatcher %d under epoch %v on %s/%s was permitted to write at %d, after the gate was %s at %d with deadline %d",
+			r.violateAt(c.Allowed,
+				"dispatcher %d under epoch %v on %s/%s was permitted to write at %d, after the gate was %s at %d with deadline %d",
 				c.Dispatcher, c.Epoch, c.Node, c.Incarnation, c.Allowed, shut.Kind, shut.NoticedAt, shut.Deadline)
 		}
 	}

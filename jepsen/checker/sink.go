@@ -61,7 +61,8 @@ func SinkOrder(sink string, entries []evidence.Entry) *Report {
 func afterOther(r *Report, sink string, w *written, e *evidence.Entry, gaps []int64) []int64 {
 	switch {
 	case e.Epoch < w.epoch || (e.Epoch == w.epoch && e.Claim < w.claim):
-		r.violateAt(e.At, "%s, %s: entry %d of token (%v, %d) was accepted after one of (%v, %d)", sink, e.Table, e.ID, e.Epoch, e.Claim, w.epoch, w.claim)
+		r.violateAt(e.At, "%s, %s: entry %d of token (%v, %d) was accepted after one of (%v, %d)",
+			sink, e.Table, e.ID, e.Epoch, e.Claim, w.epoch, w.claim)
 	case e.Epoch == w.epoch && e.Session != w.session:
 		r.violateAt(e.At, "%s, %s: epoch %v was used by %s and by %s", sink, e.Table, e.Epoch, w.session, e.Session)
 	case e.Epoch > w.epoch:

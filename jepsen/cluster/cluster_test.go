@@ -37,7 +37,9 @@ func beHarness(dir string) {
 
 // sleeper returns a process that only sleeps.
 func sleeper(dir string, s *starter) *Process {
-	return &Process{Name: "sleeper", Role: AgentRole, LogFile: filepath.Join(dir, "log"), binary: "/bin/sleep", args: []string{"600"}, dir: dir, starts: s}
+	return &Process{
+		Name: "sleeper", Role: AgentRole, LogFile: filepath.Join(dir, "log"), binary: "/bin/sleep", args: []string{"600"}, dir: dir, starts: s,
+	}
 }
 
 func TestAProcessRecordsItsIncarnations(t *testing.T) {
@@ -103,7 +105,9 @@ func sleeps(pid int) bool {
 }
 
 func TestServersHaveAddressesOfTheirOwn(t *testing.T) {
-	c, err := New(Config{Dir: t.TempDir(), Binary: "weir", Servers: 3, Agents: 2, SnapshotThreshold: 7, SnapshotInterval: time.Second, TrailingLogs: 9})
+	c, err := New(Config{
+		Dir: t.TempDir(), Binary: "weir", Servers: 3, Agents: 2, SnapshotThreshold: 7, SnapshotInterval: time.Second, TrailingLogs: 9,
+	})
 	require.NoError(t, err)
 	defer c.Stop(time.Second)
 	require.Len(t, c.Addresses(), 3)

@@ -124,7 +124,7 @@ func (p *Process) Start() error {
 	if err != nil {
 		return fmt.Errorf("open log of %s: %w", p.Name, err)
 	}
-	defer out.Close()                                                     //nolint:errcheck // the child has its own descriptor, and nothing was written here but the line below
+	defer out.Close()                                                     //nolint:errcheck // the child has its own descriptor
 	cmd := exec.CommandContext(context.Background(), p.binary, p.args...) //nolint:gosec // runs the binary under test
 	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, out, out
 	cmd.Env = append(os.Environ(), p.env...)

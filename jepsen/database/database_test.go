@@ -94,7 +94,8 @@ func TestLogCanBeDecodedOnRequest(t *testing.T) {
 	_, err = db.ExecContext(t.Context(), "INSERT INTO t VALUES (7)")
 	require.NoError(t, err)
 	var changes int
-	require.NoError(t, db.QueryRowContext(t.Context(), "SELECT count(*) FROM pg_logical_slot_get_changes('s', NULL, NULL) WHERE data LIKE '%[7]%'").Scan(&changes))
+	require.NoError(t, db.QueryRowContext(t.Context(),
+		"SELECT count(*) FROM pg_logical_slot_get_changes('s', NULL, NULL) WHERE data LIKE '%[7]%'").Scan(&changes))
 	require.Equal(t, 1, changes)
 	_, err = db.ExecContext(t.Context(), "SELECT pg_drop_replication_slot('s')")
 	require.NoError(t, err)

@@ -15,8 +15,10 @@ import (
 
 func TestLedgersJoinAttemptsAndOutcomes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "n1.jsonl")
-	const write = `"at":1,"node":"n1","incarnation":"1.2","opening":3,"call":"write","dispatcher":7,"epoch":"1.9","claim":1,"sink":"s","table":"public.t","begun":`
-	require.NoError(t, os.WriteFile(path, []byte(`{"event":"gate","at":1,"node":"n1","incarnation":"1.2","opening":3,"edge":"opened","noticed_at":5,"deadline":9}
+	const write = `"at":1,"node":"n1","incarnation":"1.2","opening":3,"call":"write",` +
+		`"dispatcher":7,"epoch":"1.9","claim":1,"sink":"s","table":"public.t","begun":`
+	require.NoError(t, os.WriteFile(path, []byte(
+		`{"event":"gate","at":1,"node":"n1","incarnation":"1.2","opening":3,"edge":"opened","noticed_at":5,"deadline":9}
 {"event":"attempt",`+write+`10}
 {"event":"outcome",`+write+`10,"allowed":11,"returned":12,"outcome":"accepted"}
 {"event":"attempt",`+write+`20}
@@ -101,7 +103,8 @@ func TestSinkRowsAreCanonical(t *testing.T) {
 func TestLedgerTailShowsUnfinishedCalls(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "n1.jsonl")
 	line := func(event, begun, at string) string {
-		return `{"event":"` + event + `","at":` + at + `,"node":"n1","incarnation":"1.2","call":"write","dispatcher":7,"epoch":"1.9","claim":1,"begun":` + begun + "}\n"
+		return `{"event":"` + event + `","at":` + at + `,"node":"n1","incarnation":"1.2",` +
+			`"call":"write","dispatcher":7,"epoch":"1.9","claim":1,"begun":` + begun + "}\n"
 	}
 	write := func(lines ...string) {
 		text := ""

@@ -57,7 +57,8 @@ func (s *Sink) Close() error {
 // Entries reads the sink's ledger.
 func (s *Sink) Entries(ctx context.Context) (list []Entry, err error) {
 	rows, err := s.db.QueryContext(ctx,
-		"SELECT id, op, table_name, start_key, end_key, epoch, claim, resume_ts, resume_stage, row_count, session, boot_ns FROM weir_ledger ORDER BY id")
+		"SELECT id, op, table_name, start_key, end_key, epoch, claim, resume_ts, resume_stage, row_count, session, boot_ns "+
+			"FROM weir_ledger ORDER BY id")
 	if err != nil {
 		return nil, fmt.Errorf("read sink ledger: %w", err)
 	}

@@ -24,7 +24,8 @@ func certificateKinds() []*Kind {
 	return []*Kind{
 		procedure(&Kind{
 			Name: "rotate-certificate", Family: Certificates, Aim: server, Missing: withoutTLS,
-			Does: "replaces the certificate and key of a running server", How: "`weir tls issue`; the Raft and API ports must present the new certificate",
+			Does: "replaces the certificate and key of a running server",
+			How:  "`weir tls issue`; the Raft and API ports must present the new certificate",
 		}, func(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand) error {
 			return s.renew(ctx, targets[0])
 		}),

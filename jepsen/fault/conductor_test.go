@@ -38,7 +38,9 @@ func offlineConductor(t *testing.T, seed uint64, kinds ...*Kind) *Conductor {
 	return &Conductor{
 		Scene: &Scene{Cluster: c, Leader: func(context.Context) string { return "s2" }}, Kinds: kinds, Seed: seed, Recorder: recorder,
 		LogFile: filepath.Join(t.TempDir(), "faults"),
-		Events:  map[string]func(context.Context) bool{"new term": func(ctx context.Context) bool { sleep(ctx, time.Second); return ctx.Err() == nil }},
+		Events: map[string]func(context.Context) bool{
+			"new term": func(ctx context.Context) bool { sleep(ctx, time.Second); return ctx.Err() == nil },
+		},
 	}
 }
 
@@ -83,7 +85,8 @@ func TestFaultsKeepQuorumAndAreHealed(t *testing.T) {
 	for seed := range uint64(4) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &faultTracker{t: t}
-			c := offlineConductor(t, seed, s.kind("leader", ItsTargets, leader), s.kind("follower", ItsTargets, follower), s.kind("anyone", ItsTargets, anyone),
+			c := offlineConductor(t, seed, s.kind("leader", ItsTargets, leader), s.kind("follower", ItsTargets, follower),
+				s.kind("anyone", ItsTargets, anyone),
 				s.kind("agent", Nothing, agent), s.kind("all", Majority, allServers))
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 			defer cancel()

@@ -60,7 +60,9 @@ func (l *probeSpec) prove(n *hosts.Net) error {
 
 // expectNoDelivery returns a probe that verifies a partition.
 func expectNoDelivery(from, to string, port uint16) probeSpec {
-	return probeSpec{from: from, to: to, port: port, count: 5, wait: 10 * time.Millisecond, real: func(e hosts.Echo) bool { return e.Arrived == 0 }}
+	return probeSpec{
+		from: from, to: to, port: port, count: 5, wait: 10 * time.Millisecond, real: func(e hosts.Echo) bool { return e.Arrived == 0 },
+	}
 }
 
 func withoutHosts(s *Scene) string {
@@ -102,11 +104,17 @@ func cutKinds() []*Kind {
 			}),
 		switchFault("one-way-in", "drops a server's inbound packets", ItsTargets, server,
 			func(s *Scene, target string, _ *rand.Rand) plan {
-				return plan{target + " loses inbound packets", []hosts.Rule{{From: s.others(target), To: []string{target}, Cut: true}}, expectNoDelivery(s.others(target)[0], target, 0)}
+				return plan{
+					target + " loses inbound packets", []hosts.Rule{{From: s.others(target), To: []string{target}, Cut: true}},
+					expectNoDelivery(s.others(target)[0], target, 0),
+				}
 			}),
 		switchFault("one-way-out", "drops a server's outbound packets", ItsTargets, server,
 			func(s *Scene, target string, _ *rand.Rand) plan {
-				return plan{"no packets leave " + target, []hosts.Rule{{From: []string{target}, To: s.others(target), Cut: true}}, expectNoDelivery(target, s.others(target)[0], 0)}
+				return plan{
+					"no packets leave " + target, []hosts.Rule{{From: []string{target}, To: s.others(target), Cut: true}},
+					expectNoDelivery(target, s.others(target)[0], 0),
+				}
 			}),
 		switchFault("one-way-agent", "partitions an agent from the servers in one direction", Nothing, agent, oneWay),
 	}
@@ -115,9 +123,15 @@ func cutKinds() []*Kind {
 func oneWay(s *Scene, target string, r *rand.Rand) plan {
 	servers := s.servers()
 	if r.IntN(2) == 0 {
-		return plan{target + " loses packets from servers", []hosts.Rule{{From: servers, To: []string{target}, Cut: true}}, expectNoDelivery(servers[0], target, 0)}
+		return plan{
+			target + " loses packets from servers", []hosts.Rule{{From: servers, To: []string{target}, Cut: true}},
+			expectNoDelivery(servers[0], target, 0),
+		}
 	}
-	return plan{"servers lose packets from " + target, []hosts.Rule{{From: []string{target}, To: servers, Cut: true}}, expectNoDelivery(target, servers[0], 0)}
+	return plan{
+		"servers lose packets from " + target, []hosts.Rule{{From: []string{target}, To: servers, Cut: true}},
+		expectNoDelivery(target, servers[0], 0),
+	}
 }
 
 // partitionKinds split the cluster, or one kind of its connections.
@@ -128,7 +142,9 @@ func partitionKinds() []*Kind {
 		switchFault("bridge", "partitions two servers that both still reach the third", ItsTargets, server,
 			func(s *Scene, target string, r *rand.Rand) plan {
 				other := s.anotherServer(target, r)
-				return plan{target + " and " + other + " are partitioned", partition([]string{target}, []string{other}), expectNoDelivery(target, other, 0)}
+				return plan{
+					target + " and " + other + " are partitioned", partition([]string{target}, []string{other}), expectNoDelivery(target, other, 0),
+				}
 			}),
 		switchFault("raft-port", "blocks a server's Raft port only", ItsTargets, server,
 			func(s *Scene, target string, r *rand.Rand) plan {

@@ -40,8 +40,14 @@ func pauseKinds() []*Kind {
 			Name: "freeze", Does: "freezes a process, as in a VM migration", Takes: ItsTargets, Aim: anyone, Begin: freeze,
 			Missing: withoutGroups, How: "cgroup freezer",
 		},
-		{Name: "descriptors-server", Does: "exhausts a server's file descriptors", Takes: ItsTargets, Aim: server, Begin: descriptors, Missing: withoutRoot, How: limited},
-		{Name: "descriptors-agent", Does: "exhausts an agent's file descriptors", Aim: agent, Begin: descriptors, Missing: withoutRoot, How: limited},
+		{
+			Name: "descriptors-server", Does: "exhausts a server's file descriptors", Takes: ItsTargets, Aim: server, Begin: descriptors,
+			Missing: withoutRoot, How: limited,
+		},
+		{
+			Name: "descriptors-agent", Does: "exhausts an agent's file descriptors", Aim: agent, Begin: descriptors, Missing: withoutRoot,
+			How: limited,
+		},
 	}
 	for _, k := range kinds {
 		k.Family, k.Least, k.Most = Processes, 100*time.Millisecond, 5*time.Second

@@ -22,10 +22,22 @@ func killKinds() []*Kind {
 		{Name: "kill-follower", Does: "kills a follower", How: signal, Takes: ItsTargets, Aim: follower, Begin: kill},
 		{Name: "kill-agent", Does: "kills an agent", How: signal, Aim: agent, Begin: kill},
 		{Name: "kill-servers", Does: "kills all servers at once", How: signal, Takes: Majority, Aim: allServers, Begin: kill},
-		{Name: "terminate", Does: "gracefully restarts a process", How: "SIGTERM, then a restart", Takes: ItsTargets, Aim: anyone, Begin: terminate},
-		{Name: "restart-storm", Does: "kills a process repeatedly during startup", How: signal + "; every 50 to 500 ms", Takes: ItsTargets, Aim: anyone, Begin: storm},
-		{Name: "rolling-restart", Does: "restarts the servers in turn", How: "SIGTERM; each must catch up before the next stops", Takes: Majority, Aim: allServers, Begin: rolling},
-		{Name: "wipe-agent", Does: "restarts an agent with an empty data directory", How: "SIGKILL, then the directory is removed", Aim: agent, Begin: wipe},
+		{
+			Name: "terminate", Does: "gracefully restarts a process", How: "SIGTERM, then a restart", Takes: ItsTargets, Aim: anyone,
+			Begin: terminate,
+		},
+		{
+			Name: "restart-storm", Does: "kills a process repeatedly during startup", How: signal + "; every 50 to 500 ms", Takes: ItsTargets,
+			Aim: anyone, Begin: storm,
+		},
+		{
+			Name: "rolling-restart", Does: "restarts the servers in turn", How: "SIGTERM; each must catch up before the next stops",
+			Takes: Majority, Aim: allServers, Begin: rolling,
+		},
+		{
+			Name: "wipe-agent", Does: "restarts an agent with an empty data directory", How: "SIGKILL, then the directory is removed", Aim: agent,
+			Begin: wipe,
+		},
 	}
 	for _, k := range kinds {
 		k.Family, k.Least, k.Most = Processes, soon, 3*time.Second

@@ -22,20 +22,23 @@ func recoveryKinds() []*Kind {
 	return []*Kind{
 		procedure(&Kind{
 			Name: "backup", Family: Recovery, Aim: leader, Missing: belowMembershipLevel,
-			Does: "takes a backup under load", How: "`weir backup create` and `verify`; its index must be current, and its state hash that of a server",
+			Does: "takes a backup under load",
+			How:  "`weir backup create` and `verify`; its index must be current, and its state hash that of a server",
 		}, func(ctx context.Context, s *Scene, _ []*cluster.Process, _ *rand.Rand) error {
 			_, err := s.backup(ctx)
 			return err
 		}),
 		procedure(&Kind{
-			Name: "restore", Family: Recovery, Needs: ControlsServers | Rewinds, OptIn: true, Takes: Majority, Aim: allServers, Missing: belowMembershipLevel,
-			Does: "takes a backup, destroys all servers 1 to 3 s later, and restores the backup",
-			How:  "`weir server restore FILE`, and the others join; the generation must rise, and the agents must register again",
+			Name: "restore", Family: Recovery, Needs: ControlsServers | Rewinds, OptIn: true, Takes: Majority, Aim: allServers,
+			Missing: belowMembershipLevel,
+			Does:    "takes a backup, destroys all servers 1 to 3 s later, and restores the backup",
+			How:     "`weir server restore FILE`, and the others join; the generation must rise, and the agents must register again",
 		}, restoreBackup),
 		procedure(&Kind{
-			Name: "quorum-loss", Family: Recovery, Needs: ControlsServers | Rewinds, OptIn: true, Takes: Majority, Aim: allServers, Missing: belowMembershipLevel,
-			Does: "loses a majority of the servers, and recovers from the data directory of the survivor",
-			How:  "`weir server restore --from`; the old majority comes back and must exit with 75, then joins with empty directories",
+			Name: "quorum-loss", Family: Recovery, Needs: ControlsServers | Rewinds, OptIn: true, Takes: Majority, Aim: allServers,
+			Missing: belowMembershipLevel,
+			Does:    "loses a majority of the servers, and recovers from the data directory of the survivor",
+			How:     "`weir server restore --from`; the old majority comes back and must exit with 75, then joins with empty directories",
 		}, loseQuorum),
 	}
 }
@@ -76,7 +79,8 @@ func (s *Scene) backup(ctx context.Context) (state savedState, err error) {
 		}
 		hash, err := s.Admin.HashAt(ctx, before.GetLeaderAddress(), state.Index)
 		if want := fmt.Sprintf("%016x%016x", hash.GetA(), hash.GetB()); err == nil && state.Hash != want {
-			return fmt.Errorf("%w: at entry %d the backup has state hash %s, and %s has %s", ErrViolation, state.Index, state.Hash, before.GetLeader(), want)
+			return fmt.Errorf("%w: at entry %d the backup has state hash %s, and %s has %s",
+				ErrViolation, state.Index, state.Hash, before.GetLeader(), want)
 		}
 		return err
 	})

@@ -61,9 +61,10 @@ func TestProceduresAreSerialAndOverlapOtherFaults(t *testing.T) {
 
 func TestAProcedureWithoutEffectEndsTheRunAndDoesNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := offlineConductor(t, 1, procedure(&Kind{Name: "idle", Aim: agent}, func(ctx context.Context, _ *Scene, _ []*cluster.Process, _ *rand.Rand) error {
-			return eventually(ctx, "an effect", func(context.Context) error { return errors.New("nothing changed") })
-		}))
+		c := offlineConductor(t, 1, procedure(&Kind{Name: "idle", Aim: agent},
+			func(ctx context.Context, _ *Scene, _ []*cluster.Process, _ *rand.Rand) error {
+				return eventually(ctx, "an effect", func(context.Context) error { return errors.New("nothing changed") })
+			}))
 		records, err := c.Run(t.Context())
 		require.ErrorIs(t, err, ErrUnanswered)
 		require.NotEmpty(t, records)

@@ -16,12 +16,30 @@ import (
 // diskKinds returns the server disk faults.
 func diskKinds() []*Kind {
 	kinds := []*Kind{
-		{Name: "disk-full", Does: "fills the disk of a server", Takes: ItsTargets, Aim: server, Begin: full, Missing: withoutDisks, How: "a file takes all free space"},
-		{Name: "disk-hangs", Does: "stalls the disk of a server", Takes: ItsTargets, Aim: server, Begin: hang, Missing: withoutDisks, How: "FIFREEZE"},
-		{Name: "power-server", Does: "cuts the power of one server, discarding unsynced writes", Takes: ItsTargets, Aim: server, Begin: power, Missing: withoutDisks, How: powerCut},
-		{Name: "power-servers", Does: "cuts the power of all servers at once", Takes: Majority, Aim: allServers, Begin: power, Missing: withoutDisks, How: powerCut},
-		{Name: "sync-slow", Does: "delays every fsync of a server by 20 to 500 ms", Takes: ItsTargets, Aim: server, Begin: slowSync, Missing: withoutStrace, How: traced},
-		{Name: "sync-fails", Does: "fails every fsync of a server with EIO", Takes: ItsTargets, Aim: server, Begin: failSync, Missing: withoutStrace, How: traced},
+		{
+			Name: "disk-full", Does: "fills the disk of a server", Takes: ItsTargets, Aim: server, Begin: full, Missing: withoutDisks,
+			How: "a file takes all free space",
+		},
+		{
+			Name: "disk-hangs", Does: "stalls the disk of a server", Takes: ItsTargets, Aim: server, Begin: hang, Missing: withoutDisks,
+			How: "FIFREEZE",
+		},
+		{
+			Name: "power-server", Does: "cuts the power of one server, discarding unsynced writes", Takes: ItsTargets, Aim: server, Begin: power,
+			Missing: withoutDisks, How: powerCut,
+		},
+		{
+			Name: "power-servers", Does: "cuts the power of all servers at once", Takes: Majority, Aim: allServers, Begin: power,
+			Missing: withoutDisks, How: powerCut,
+		},
+		{
+			Name: "sync-slow", Does: "delays every fsync of a server by 20 to 500 ms", Takes: ItsTargets, Aim: server, Begin: slowSync,
+			Missing: withoutStrace, How: traced,
+		},
+		{
+			Name: "sync-fails", Does: "fails every fsync of a server with EIO", Takes: ItsTargets, Aim: server, Begin: failSync,
+			Missing: withoutStrace, How: traced,
+		},
 	}
 	for _, k := range kinds {
 		k.Family, k.Least, k.Most = Disks, 200*time.Millisecond, 4*time.Second
@@ -93,7 +111,8 @@ func power(_ context.Context, s *Scene, targets []*cluster.Process, _ *rand.Rand
 
 func slowSync(_ context.Context, _ *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
 	delay := millis(r, 20*time.Millisecond, 500*time.Millisecond)
-	return inject(targets[0], fmt.Sprintf("each fsync of %s takes %v", targets[0].Name, delay), fmt.Sprintf("delay_enter=%d", delay.Microseconds()))
+	return inject(targets[0], fmt.Sprintf("each fsync of %s takes %v", targets[0].Name, delay),
+		fmt.Sprintf("delay_enter=%d", delay.Microseconds()))
 }
 
 func failSync(_ context.Context, _ *Scene, targets []*cluster.Process, _ *rand.Rand) (Injury, error) {

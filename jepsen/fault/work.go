@@ -20,8 +20,14 @@ func workKinds() []*Kind {
 	kinds := []*Kind{
 		{Name: "drain", Does: "drains an agent", How: "StartDrain; ClearDrain", Aim: agent, Begin: drain},
 		{Name: "pause-feed", Does: "pauses a changefeed", How: "PauseChangefeed; ResumeChangefeed", Aim: agent, Begin: pauseFeed},
-		{Name: "mass-moves", Does: "moves all dispatchers to each agent in turn", How: "a Move for each of them, every second", Aim: agent, Begin: massMoves},
-		{Name: "reshape", Does: "splits and merges dispatchers repeatedly", How: "a Split or a Merge every 50 ms; splits are not undone", Aim: agent, Begin: reshape},
+		{
+			Name: "mass-moves", Does: "moves all dispatchers to each agent in turn", How: "a Move for each of them, every second", Aim: agent,
+			Begin: massMoves,
+		},
+		{
+			Name: "reshape", Does: "splits and merges dispatchers repeatedly", How: "a Split or a Merge every 50 ms; splits are not undone",
+			Aim: agent, Begin: reshape,
+		},
 	}
 	for _, k := range kinds {
 		k.Family, k.Least, k.Most = Work, time.Second, 5*time.Second

@@ -30,7 +30,9 @@ func NewRecorder(path string) (*Recorder, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create history: %w", err)
 	}
-	return &Recorder{open: map[int]*Operation{}, returned: map[int]int64{}, outcomes: map[Outcome]int{}, file: file, encoder: json.NewEncoder(file)}, nil
+	return &Recorder{
+		open: map[int]*Operation{}, returned: map[int]int64{}, outcomes: map[Outcome]int{}, file: file, encoder: json.NewEncoder(file),
+	}, nil
 }
 
 // Begin records the invocation of an operation and assigns its ID and call time.

@@ -54,8 +54,9 @@ type rule func(fields value) (Verdict, error)
 // New returns the model of an empty cluster.
 func New() *Model {
 	m := &Model{
-		Verdicts: map[string]Verdict{}, Asks: map[string]int{}, feeds: map[string]*feed{}, nodes: map[string]*node{}, incarnations: map[uint64]*incarnation{},
-		all: map[uint64]*dispatcher{}, byTable: map[string][]*dispatcher{}, operators: map[uint64]*operator{},
+		Verdicts: map[string]Verdict{}, Asks: map[string]int{}, feeds: map[string]*feed{}, nodes: map[string]*node{},
+		incarnations: map[uint64]*incarnation{},
+		all:          map[uint64]*dispatcher{}, byTable: map[string][]*dispatcher{}, operators: map[uint64]*operator{},
 		Rare: map[string]int{NamedTooLate: 0, StartFailed: 0},
 	}
 	m.rules = m.commandRules()
@@ -202,7 +203,8 @@ func (m *Model) commandRules() map[string]rule {
 		"update-policy": nothing, "advance-checkpoint": nothing, "confirm-drain": nothing, "join-server": nothing, "remove-server": nothing,
 		"record-verdict": sure(recorded), "reserve-changefeed": withSlot, "commit-changefeed": withSlot, "advance-cleanup": withSlot,
 		"abandon-changefeed": withSlot,
-		"tick":               m.tick, "register-node": sure(m.register), "goodbye": sure(m.goodbye), "fence-node": sure(m.fence), "expire-node": sure(m.expire),
+		"tick":               m.tick, "register-node": sure(m.register), "goodbye": sure(m.goodbye), "fence-node": sure(m.fence),
+		"expire-node": sure(m.expire),
 		"report-exit": sure(m.exit), "start-drain": sure(m.startDrain), "clear-drain": sure(m.clearDrain),
 		"create-changefeed": sure(m.create), "add-tables": sure(m.addTables), "drop-tables": sure(m.dropTables),
 		"pause-changefeed": sure(m.pause), "resume-changefeed": m.resume,

@@ -27,7 +27,8 @@ func play(t *testing.T) *script {
 	for _, n := range []string{"n1", "n2", "n3"} {
 		s.do("", "register-node", "node="+n, "boot_id=b", "lock_inode=7")
 	}
-	s.do("", "create-changefeed", "name=f", "sink=db", "sink_fenced=true", `tables=[{schema=public name=a} {schema=public name=b split_keys=["5" "\x7f"]}]`)
+	s.do("", "create-changefeed", "name=f", "sink=db", "sink_fenced=true",
+		`tables=[{schema=public name=a} {schema=public name=b split_keys=["5" "\x7f"]}]`)
 	return s
 }
 
@@ -163,7 +164,8 @@ func TestAnUnsupportedCommandStopsTheModel(t *testing.T) {
 
 func TestAPrintedLogIsReadBack(t *testing.T) {
 	document := `{"entries": [{"index": 1, "term": 1, "kind": "no-op", "commands": []},
-		{"index": 2, "term": 1, "kind": "commands", "commands": [{"kind": "begin-term", "fields": ["server=s1"], "by": "leader", "wall_ms": 4}]}]}`
+		{"index": 2, "term": 1, "kind": "commands", "commands": [
+			{"kind": "begin-term", "fields": ["server=s1"], "by": "leader", "wall_ms": 4}]}]}`
 	var lines bytes.Buffer
 	require.NoError(t, model.Condense(strings.NewReader(document), &lines))
 	path := filepath.Join(t.TempDir(), "log.jsonl")

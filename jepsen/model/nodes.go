@@ -27,7 +27,8 @@ func (m *Model) register(f value) Verdict {
 	}
 	m.lastIncarnation++
 	n.newest = &incarnation{
-		node: n, name: name, number: m.lastIncarnation, lastTick: m.Index, boot: f.str("boot_id"), device: f.str("lock_device"), inode: f.str("lock_inode"),
+		node: n, name: name, number: m.lastIncarnation, lastTick: m.Index, boot: f.str("boot_id"), device: f.str("lock_device"),
+		inode: f.str("lock_inode"),
 	}
 	m.nodes[name], m.incarnations[m.lastIncarnation] = n, n.newest
 	return Verdict{}
@@ -179,7 +180,8 @@ func (m *Model) report(f value) (Verdict, error) {
 				d.failures = 0
 			}
 			if r.is("fatal") || d.failures >= maxFailures {
-				return v, fmt.Errorf("dispatcher %d fails its changefeed (%s: %s), which the model does not support", d.id, r.str("reason"), r.str("detail"))
+				return v, fmt.Errorf("dispatcher %d fails its changefeed (%s: %s), which the model does not support",
+					d.id, r.str("reason"), r.str("detail"))
 			}
 			m.stopped(d)
 		default:

@@ -17,7 +17,9 @@ func (m *Model) Placement(id uint64) (Placement, bool) {
 	if d == nil {
 		return Placement{}, false
 	}
-	p := Placement{Phase: [...]string{absent: "absent", starting: "starting", running: "running", stopping: "stopping"}[d.phase], Epoch: d.epoch}
+	p := Placement{
+		Phase: [...]string{absent: "absent", starting: "starting", running: "running", stopping: "stopping"}[d.phase], Epoch: d.epoch,
+	}
 	if d.on != nil {
 		p.Node = d.on.name
 	}

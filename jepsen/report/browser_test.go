@@ -102,8 +102,12 @@ const frame = document.querySelector(".frame"), title = () => document.querySele
 const windows = new Set();
 const wait = () => new Promise((done) => setTimeout(done, 20));
 (async () => {
-  for (const button of document.querySelectorAll("button[data-act], button[data-go]")) { button.click(); await wait(); windows.add(title()); }
-  for (const key of ["n", "p", "+", "-", "ArrowLeft", "ArrowRight", "0"]) { frame.dispatchEvent(new KeyboardEvent("keydown", { key })); await wait(); windows.add(title()); }
+  for (const button of document.querySelectorAll("button[data-act], button[data-go]")) {
+	button.click(); await wait(); windows.add(title());
+}
+  for (const key of ["n", "p", "+", "-", "ArrowLeft", "ArrowRight", "0"]) {
+	frame.dispatchEvent(new KeyboardEvent("keydown", { key })); await wait(); windows.add(title());
+}
   const told = new Set();
   for (const c of document.querySelectorAll("canvas.fixed, canvas.rows")) {
     const box = c.getBoundingClientRect();
@@ -114,7 +118,9 @@ const wait = () => new Promise((done) => setTimeout(done, 20));
   }
   const filter = document.querySelector(".filter");
   filter.value = "orders007"; filter.dispatchEvent(new Event("input")); await wait();
-  document.body.dataset.seen = JSON.stringify({ wrong, windows: windows.size, told: told.size, count: document.querySelector(".count").textContent });
+  document.body.dataset.seen = JSON.stringify({
+	wrong, windows: windows.size, told: told.size, count: document.querySelector(".count").textContent
+});
 })();
 </script>`
 

@@ -74,12 +74,14 @@ const ofKills = "killed"
 func (r *Run) trouble(t *nemesis.Trouble) {
 	if t.Cut != 0 {
 		r.Faults = append(r.Faults, fault.Record{
-			N: t.N, Kind: "cut", Family: fault.Network, Targets: []string{t.Victim}, Detail: t.Victim + " is partitioned, " + t.Way, Begun: t.Cut, Mended: t.Healed,
+			N: t.N, Kind: "cut", Family: fault.Network, Targets: []string{t.Victim}, Detail: t.Victim + " is partitioned, " + t.Way, Begun: t.Cut,
+			Mended: t.Healed,
 		})
 	}
 	if t.Stopped != 0 {
 		r.Faults = append(r.Faults, fault.Record{
-			N: t.N, Kind: "stop", Family: fault.Processes, Targets: []string{t.Victim}, Detail: t.Victim + " is paused (SIGSTOP)", Begun: t.Stopped, Mended: t.Resumed,
+			N: t.N, Kind: "stop", Family: fault.Processes, Targets: []string{t.Victim}, Detail: t.Victim + " is paused (SIGSTOP)",
+			Begun: t.Stopped, Mended: t.Resumed,
 		})
 	}
 }

@@ -36,7 +36,8 @@ func drawSpread(s checker.Spread, low, high int) template.HTML {
 			if at == 0 {
 				class = ` class="zero"`
 			}
-			fmt.Fprintf(&b, `<line%s x1="%.1f" x2="%.1f" y1="%d" y2="%d"/><text x="%.1f" y="%d">%s</text>`, class, place(at), place(at), top, height-bottom+4, place(at)-4, height-4, text)
+			fmt.Fprintf(&b, `<line%s x1="%.1f" x2="%.1f" y1="%d" y2="%d"/><text x="%.1f" y="%d">%s</text>`, class, place(at), place(at), top,
+				height-bottom+4, place(at)-4, height-4, text)
 		}
 		if n := columns[at]; n > 0 {
 			tall := math.Max(2, float64(n)/float64(most)*(height-bottom-top))
@@ -44,7 +45,8 @@ func drawSpread(s checker.Spread, low, high int) template.HTML {
 			if at < 0 {
 				class = ` class="overlap"`
 			}
-			fmt.Fprintf(&b, `<rect%s x="%.1f" y="%.1f" width="%.1f" height="%.1f"><title>%s</title></rect>`, class, place(at)+1, float64(height-bottom)-tall, room-2, tall, grouped(n))
+			fmt.Fprintf(&b, `<rect%s x="%.1f" y="%.1f" width="%.1f" height="%.1f"><title>%s</title></rect>`, class, place(at)+1,
+				float64(height-bottom)-tall, room-2, tall, grouped(n))
 			if n == most {
 				fmt.Fprintf(&b, `<text x="%.1f" y="%d">%s</text>`, place(at), top-4, grouped(n))
 			}

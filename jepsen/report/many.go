@@ -225,7 +225,8 @@ func (m *Many) summarize(v *manyView, sum *run.Summary, faults []fault.Record) {
 		v.Class, v.Headline = "short", fmt.Sprintf("⚠ No violations, but %d of %d runs missed a minimum count", short, len(m.Runs))
 	}
 	if unseen := m.Unseen(); len(unseen) > 0 {
-		v.Class, v.Headline = "short", fmt.Sprintf("⚠ No violations, but in %d runs it never happened that %s", len(m.Runs), strings.Join(unseen, ", or that "))
+		v.Class, v.Headline = "short", fmt.Sprintf("⚠ No violations, but in %d runs it never happened that %s",
+			len(m.Runs), strings.Join(unseen, ", or that "))
 	}
 	if n := sum.Broken(); n > 0 {
 		v.Class, v.Headline = "broken", fmt.Sprintf("✗ %s violations", grouped(int64(n)))

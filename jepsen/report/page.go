@@ -33,7 +33,8 @@ type beside struct {
 
 // Write renders one run, or a comparison of several with a title and introductory text.
 func Write(w io.Writer, title string, words []string, runs ...*Run) error {
-	p := &page{Title: title, Words: words, Style: template.CSS(asset("page.css")), Script: template.JS(asset("page.js"))} //nolint:gosec // both are embedded
+	//nolint:gosec // both assets are embedded
+	p := &page{Title: title, Words: words, Style: template.CSS(asset("page.css")), Script: template.JS(asset("page.js"))}
 	for i, r := range runs {
 		p.Runs = append(p.Runs, newView(r, fmt.Sprintf("run%d", i+1)))
 	}

@@ -96,7 +96,8 @@ func describe(c *evidence.Call) string {
 
 func (s *story) operations(requests map[string][]*history.Operation) {
 	told := func(op *history.Operation) {
-		s.add(op.Call, op.Client, "operation", "sends %s (request %s); response after %s: %s", describeRequest(&op.Spec), op.Request, duration(op.Return-op.Call), op.Answer.Brief())
+		s.add(op.Call, op.Client, "operation", "sends %s (request %s); response after %s: %s",
+			describeRequest(&op.Spec), op.Request, duration(op.Return-op.Call), op.Answer.Brief())
 	}
 	for _, id := range s.violation.requests {
 		for _, op := range requests[id] {

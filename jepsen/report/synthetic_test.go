@@ -29,7 +29,10 @@ const start = int64(5_000_000_000_000)
 
 // tenMinutes describes a run with ten minutes of data.
 func tenMinutes() made {
-	return made{length: 10 * time.Minute, nodes: 6, dispatchers: 1000, operations: 300_000, calls: 1500 * time.Millisecond, faults: 1200 * time.Millisecond}
+	return made{
+		length: 10 * time.Minute, nodes: 6, dispatchers: 1000, operations: 300_000, calls: 1500 * time.Millisecond,
+		faults: 1200 * time.Millisecond,
+	}
 }
 
 // longRun caches that run, which takes seconds to build.
@@ -46,8 +49,13 @@ func (m made) build() *report.Run {
 	agents := &evidence.Agents{}
 	made := &report.Run{
 		Folder: "jepsen/store/made", Agents: agents, Begin: start, End: end,
-		Setting: run.Setting{Workload: "ownership", Faults: []string{"kill", "pause", "one-way"}, LeaseMS: 1000, Begun: start, Ended: end, Build: "nothing"},
-		Summary: &run.Summary{Run: "run", Seed: 7, Rerun: "go run ./jepsen/cmd/jepsen run --workload ownership --faults kill,pause,one-way --time 600s --seed 7", Folder: "jepsen/store/made"},
+		Setting: run.Setting{
+			Workload: "ownership", Faults: []string{"kill", "pause", "one-way"}, LeaseMS: 1000, Begun: start, Ended: end, Build: "nothing",
+		},
+		Summary: &run.Summary{
+			Run: "run", Seed: 7, Rerun: "go run ./jepsen/cmd/jepsen run --workload ownership --faults kill,pause,one-way --time 600s --seed 7",
+			Folder: "jepsen/store/made",
+		},
 	}
 	m.breakThings(r, made)
 	for n := range m.nodes {
@@ -71,7 +79,9 @@ func (m made) breakThings(r *rand.Rand, made *report.Run) {
 	kinds := []struct {
 		kind   string
 		family fault.Family
-	}{{"kill", "process"}, {"pause", "process"}, {"one-way", "network"}, {"isolate", "network"}, {"clock-jump", "clock"}, {"disk-hang", "disk"}}
+	}{
+		{"kill", "process"}, {"pause", "process"}, {"one-way", "network"}, {"isolate", "network"}, {"clock-jump", "clock"}, {"disk-hang", "disk"},
+	}
 	for n, at := 1, start+int64(m.faults); at < made.End-int64(3*time.Second); n, at = n+1, at+int64(m.faults) {
 		k := kinds[r.IntN(len(kinds))]
 		victim := fmt.Sprintf("n%d", 1+r.IntN(m.nodes))
@@ -102,7 +112,10 @@ func (m made) gate(made *report.Run, node string) []evidence.Edge {
 			continue
 		}
 		edges = append(edges,
-			evidence.Edge{Node: node, Incarnation: "1", Opening: last.Opening, Kind: []string{"closed", "fenced"}[i%2], NoticedAt: shut + 3_000_000, Deadline: shut, Reason: "LEASE_EXPIRED"},
+			evidence.Edge{
+				Node: node, Incarnation: "1", Opening: last.Opening, Kind: []string{"closed", "fenced"}[i%2], NoticedAt: shut + 3_000_000,
+				Deadline: shut, Reason: "LEASE_EXPIRED",
+			},
 			evidence.Edge{Node: node, Incarnation: "1", Opening: last.Opening + 1, Kind: "opened", NoticedAt: f.Mended + 50_000_000})
 	}
 	return edges
@@ -131,7 +144,9 @@ func (m made) own(r *rand.Rand, made *report.Run, id uint64, epoch *uint64) {
 		node := fmt.Sprintf("n%d", 1+int(*epoch)%m.nodes)
 		until := min(made.End, at+int64(m.length)/8+r.Int64N(int64(m.length)/4))
 		made.Tenancies = append(made.Tenancies, run.Tenancy{Dispatcher: id, Table: table, Node: node, Epoch: *epoch, Began: at, Ended: until})
-		made.Operators = append(made.Operators, checker.Operator{ID: *epoch, Kind: "move", Dispatcher: id, Since: *epoch * 7, Ended: *epoch*7 + 3, Result: "done"})
+		made.Operators = append(made.Operators, checker.Operator{
+			ID: *epoch, Kind: "move", Dispatcher: id, Since: *epoch * 7, Ended: *epoch*7 + 3, Result: "done",
+		})
 		last := until
 		if m.overlapping && id == 5 && until < made.End {
 			last += int64(700 * time.Millisecond)
@@ -142,7 +157,8 @@ func (m made) own(r *rand.Rand, made *report.Run, id uint64, epoch *uint64) {
 				continue
 			}
 			c := evidence.Call{
-				Node: node, Incarnation: "1", Opening: gate, Kind: "write", Dispatcher: id, Epoch: evidence.Epoch(*epoch), Claim: 1, Sink: "sqlite:shop.db",
+				Node: node, Incarnation: "1", Opening: gate, Kind: "write", Dispatcher: id, Epoch: evidence.Epoch(*epoch), Claim: 1,
+				Sink:  "sqlite:shop.db",
 				Table: table, Begun: begun, Allowed: begun + 50_000, Returned: begun + 2_000_000 + r.Int64N(9_000_000), Outcome: "accepted",
 			}
 			if begun > until {
@@ -158,7 +174,8 @@ func (m made) ask(r *rand.Rand, made *report.Run) {
 	for i := range m.operations {
 		call := start + int64(i)*int64(m.length)/int64(m.operations)
 		op := &history.Operation{
-			ID: i, Client: fmt.Sprintf("roam%d", i%24), Request: fmt.Sprintf("r-%d", i), Call: call, Return: call + int64(r.ExpFloat64()*6e6) + 500_000,
+			ID: i, Client: fmt.Sprintf("roam%d", i%24), Request: fmt.Sprintf("r-%d", i), Call: call,
+			Return: call + int64(r.ExpFloat64()*6e6) + 500_000,
 			Spec:   history.Spec{Kind: history.Move, Dispatcher: uint64(1 + r.IntN(m.dispatchers)), FromAny: true, To: "n1"},
 			Answer: history.Answer{Outcome: history.OK, Index: uint64(i + 1), Operator: uint64(i + 1)},
 		}

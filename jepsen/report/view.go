@@ -257,7 +257,9 @@ func (v *view) fact(name string) string {
 }
 
 func checkView(r *checker.Report) checkRow {
-	row := checkRow{Name: r.Check, Must: Must()[r.Check], Sign: "good", Verdict: "✓ passed", Looked: grouped(int64(r.Looked)), Count: grouped(int64(r.Count))}
+	row := checkRow{
+		Name: r.Check, Must: Must()[r.Check], Sign: "good", Verdict: "✓ passed", Looked: grouped(int64(r.Looked)), Count: grouped(int64(r.Count)),
+	}
 	switch {
 	case r.Count > 0:
 		row.Sign, row.Verdict = "bad", "✗ failed"

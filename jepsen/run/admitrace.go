@@ -206,7 +206,9 @@ func (r *admitRace) outsider(ctx context.Context, race *checker.Race) error {
 		}
 		r.Observer.noteOperator(op)
 		if !ours[op.GetId()] {
-			race.Outside = &checker.Operator{ID: op.GetId(), Dispatcher: op.GetDispatcher(), By: op.GetBy(), Since: op.GetSince(), Ended: op.GetEnded()}
+			race.Outside = &checker.Operator{
+				ID: op.GetId(), Dispatcher: op.GetDispatcher(), By: op.GetBy(), Since: op.GetSince(), Ended: op.GetEnded(),
+			}
 			race.OutsideEpoch = op.GetEpoch()
 		}
 	}

@@ -32,7 +32,9 @@ func (c *composed) age(ctx context.Context) (err error) {
 		return err
 	}
 	var retentionMS uint64
-	if err := c.updatePolicy(ctx, func(p *weirv1.Policy) { retentionMS, p.KeepRequestsMs = p.GetKeepRequestsMs(), shortRetentionMS }); err != nil {
+	if err := c.updatePolicy(ctx, func(p *weirv1.Policy) {
+		retentionMS, p.KeepRequestsMs = p.GetKeepRequestsMs(), shortRetentionMS
+	}); err != nil {
 		return err
 	}
 	old, err := c.idle.NewRequest(ctx)

@@ -36,7 +36,8 @@ func (l *lateness) add(by time.Duration) {
 
 // String formats the measurement for the summary.
 func (l *lateness) String() string {
-	text := fmt.Sprintf("scheduling delay of the harness: up to %v; %d of %d samples exceeded %v", l.worst.Round(time.Millisecond), l.late, l.looks, tooLate)
+	text := fmt.Sprintf("scheduling delay of the harness: up to %v; %d of %d samples exceeded %v",
+		l.worst.Round(time.Millisecond), l.late, l.looks, tooLate)
 	if l.late*100 > l.looks {
 		text += ": this machine is too busy, which may cause timeouts"
 	}

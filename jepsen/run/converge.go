@@ -53,13 +53,17 @@ func (s *Stage) left(ctx context.Context, feeds []*feed) (left []checker.Left, w
 		if err != nil {
 			return nil, 0, fmt.Errorf("list operators: %w", err)
 		}
-		left = append(left, checker.Left{What: fmt.Sprintf("operator %d of dispatcher %d is running", op.GetId(), op.GetDispatcher()), Why: op.GetWaitsFor()})
+		left = append(left, checker.Left{
+			What: fmt.Sprintf("operator %d of dispatcher %d is running", op.GetId(), op.GetDispatcher()), Why: op.GetWaitsFor(),
+		})
 	}
 	for b, err := range s.admin.Barriers(ctx, &weirv1.ListBarriersRequest{}) {
 		if err != nil {
 			return nil, 0, fmt.Errorf("list barriers: %w", err)
 		}
-		left = append(left, checker.Left{What: fmt.Sprintf("the barrier of %s at %d is open", b.GetChangefeed(), b.GetAt().GetTs()), Why: b.GetWaitsFor()})
+		left = append(left, checker.Left{
+			What: fmt.Sprintf("the barrier of %s at %d is open", b.GetChangefeed(), b.GetAt().GetTs()), Why: b.GetWaitsFor(),
+		})
 	}
 	ends := map[string]uint64{}
 	for _, f := range feeds {

@@ -153,7 +153,9 @@ func (f *failover) prepare(ctx context.Context) (*changelog.Writer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create changefeed: %w", err)
 	}
-	for d, err := range f.admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{Changefeed: failoverFeed, Schema: "public", Table: "busy000"}) {
+	for d, err := range f.admin.Dispatchers(ctx, &weirv1.ListDispatchersRequest{
+		Changefeed: failoverFeed, Schema: "public", Table: "busy000",
+	}) {
 		if err != nil {
 			return nil, fmt.Errorf("find the dispatcher: %w", err)
 		}
@@ -247,7 +249,8 @@ func (f *failover) checkResults(ctx context.Context, trials, many int) error {
 	}
 	s := f.summary
 	s.outcomes(ops)
-	s.note("lease %v, heartbeat %v, tick %v; each bound allows another %v for machine load", f.times.lasts, f.times.heartbeat, f.times.tick, noise)
+	s.note("lease %v, heartbeat %v, tick %v; each bound allows another %v for machine load",
+		f.times.lasts, f.times.heartbeat, f.times.tick, noise)
 	s.note("%-24s %6s %9s %9s %9s %9s %9s", "from the fault to the", "trials", "minimum", "median", "maximum", "earliest", "bound")
 	s.note("successor's first write")
 	for _, w := range failureModes() {

@@ -95,7 +95,9 @@ func (w *flow) Prepare(ctx context.Context) error {
 	if w.clients, err = w.newClients(clientMix{Roaming: 6, Pinned: 1}); err != nil {
 		return err
 	}
-	w.race = &workload.Contest{Board: w.Board, Look: w.targetLister(flowFeed), Tables: 1, Most: 1 << 30, Key: integerKey, Nodes: w.agents(), NoMerges: !w.merge}
+	w.race = &workload.Contest{
+		Board: w.Board, Look: w.targetLister(flowFeed), Tables: 1, Most: 1 << 30, Key: integerKey, Nodes: w.agents(), NoMerges: !w.merge,
+	}
 	return w.awaitCaughtUp(ctx, w.feed)
 }
 
@@ -243,7 +245,8 @@ func (w *flow) events(ctx context.Context) ([]checker.Event, error) {
 			return nil, fmt.Errorf("list finished barriers: %w", err)
 		}
 		list = append(list, checker.Event{
-			TS: b.GetAt().GetTs(), Stage: enumName(b.GetAt().GetStage().String(), "STAGE_"), Result: enumName(b.GetResult().String(), "BARRIER_RESULT_"),
+			TS: b.GetAt().GetTs(), Stage: enumName(b.GetAt().GetStage().String(), "STAGE_"),
+			Result:    enumName(b.GetResult().String(), "BARRIER_RESULT_"),
 			Statement: b.GetSpec().GetStatement(), Opened: b.GetOpenedAt(), Granted: b.GetGrantedAt(), Written: b.GetWrittenAt(),
 			Ended: b.GetEndedAt(), Permissions: b.GetPermission(),
 		})
@@ -349,7 +352,8 @@ func checkBarriers(ctx context.Context, folder string, s *Summary) error {
 		r := checker.Barriers(flowFeed, events, operators, entries, agents.Steps, &log)
 		s.add(r)
 		s.count("finished barriers", float64(len(events)), 10)
-		s.count("barriers that overlapped a move, split or merge", float64(r.Figures["events that overlapped an operator"]), 0.3*float64(len(events)))
+		s.count("barriers that overlapped a move, split or merge", float64(r.Figures["events that overlapped an operator"]),
+			0.3*float64(len(events)))
 		return nil
 	})
 }

@@ -53,7 +53,8 @@ func watches() *Workload {
 
 // Prepare raises the history retention and creates two watchers per server and two round-robin ones.
 func (w *watching) Prepare(ctx context.Context) error {
-	err := errors.Join(w.updatePolicy(ctx, func(p *weirv1.Policy) { p.KeepHistoryEach, p.KeepHistory = 100_000, 1_000_000 }), w.flow.Prepare(ctx))
+	err := errors.Join(w.updatePolicy(ctx, func(p *weirv1.Policy) { p.KeepHistoryEach, p.KeepHistory = 100_000, 1_000_000 }),
+		w.flow.Prepare(ctx))
 	if err != nil {
 		return err
 	}
@@ -116,7 +117,8 @@ func (w *watching) Collect(ctx context.Context) error {
 			seen = append(seen, f.seen...)
 		}
 	}
-	return errors.Join(w.flow.Collect(ctx), jsonfile.WriteLines(w.path(sightingsFile), seen), jsonfile.WriteLines(w.path(changesFile), truth.seen))
+	return errors.Join(w.flow.Collect(ctx), jsonfile.WriteLines(w.path(sightingsFile), seen),
+		jsonfile.WriteLines(w.path(changesFile), truth.seen))
 }
 
 // poll reads each dispatcher's new history records, at no lower an index than the watcher has seen.

@@ -79,5 +79,6 @@ func (l *lag) text() string {
 	of := func(share float64) time.Duration {
 		return all[int(share*float64(len(all)-1))].Round(10 * time.Millisecond)
 	}
-	return fmt.Sprintf("initial copy %.1f s, then median %v, p95 %v, maximum %v (%d samples)", l.copied.Sub(l.begun).Seconds(), of(0.5), of(0.95), of(1), len(all))
+	return fmt.Sprintf("initial copy %.1f s, then median %v, p95 %v, maximum %v (%d samples)",
+		l.copied.Sub(l.begun).Seconds(), of(0.5), of(0.95), of(1), len(all))
 }

@@ -290,7 +290,8 @@ func (r *replay) finish(ctx context.Context, plan replayPlan) error {
 	hashes := checker.Hashes(r.observer.samples())
 	s := r.summary
 	s.add(hashes, checker.RealTime(ops), checker.UniqueEffects(ops), checker.OneOperator(ops, r.observer.listed()))
-	s.note("3 servers that snapshot after 200 entries and keep 100; %d restarts after kill -9, %d of them with a snapshot", r.restarts, r.snapshots)
+	s.note("3 servers that snapshot after 200 entries and keep 100; %d restarts after kill -9, %d of them with a snapshot",
+		r.restarts, r.snapshots)
 	s.count("commands", float64(decided(ops)), float64(plan.commands))
 	s.count("restarts from snapshot and log", float64(r.snapshots), float64(plan.restarts))
 	s.count("indexes compared on three servers", float64(hashes.Figures["indexes compared on three servers"]), float64(plan.commands/20))

@@ -74,7 +74,8 @@ func sameClock(s *Summary, setting *Setting, agents *evidence.Agents) {
 	for i := range agents.Calls {
 		if c := &agents.Calls[i]; (c.Begun < begun || c.Begun > setting.Ended) && !wrong[c.Node] {
 			wrong[c.Node] = true
-			s.violate("the ledger of %s has a call at %d, and the run lasted from %d to %d: its times are not those of CLOCK_BOOTTIME", c.Node, c.Begun, begun, setting.Ended)
+			s.violate("the ledger of %s has a call at %d, and the run lasted from %d to %d: its times are not those of CLOCK_BOOTTIME",
+				c.Node, c.Begun, begun, setting.Ended)
 		}
 	}
 }

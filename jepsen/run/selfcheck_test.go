@@ -34,11 +34,20 @@ func second(s float64) int64 { return int64(1000*time.Second) + int64(s*float64(
 
 func newFakeRun() *fakeRun {
 	e := &fakeRun{
-		setting: Setting{Workload: "none", Faults: []string{"one-way-agent", "kill-leader"}, Seconds: 20, LeaseMS: 1000, Begun: second(0), Mended: second(22), Ended: second(30)},
-		hashes:  []checker.Hash{{Server: "s1", Life: 1, Index: 9, A: 1}, {Server: "s2", Life: 1, Index: 9, A: 1}},
+		setting: Setting{
+			Workload: "none", Faults: []string{"one-way-agent", "kill-leader"}, Seconds: 20, LeaseMS: 1000, Begun: second(0), Mended: second(22),
+			Ended: second(30),
+		},
+		hashes: []checker.Hash{{Server: "s1", Life: 1, Index: 9, A: 1}, {Server: "s2", Life: 1, Index: 9, A: 1}},
 		faults: []fault.Record{
-			{N: 1, Kind: "one-way-agent", Family: fault.Network, Targets: []string{"n1"}, Begun: second(10), Mended: second(12.5), Calls: 1, Overlaps: 1},
-			{N: 2, Kind: "kill-leader", Family: fault.Processes, Targets: []string{"s1"}, Begun: second(20), Mended: second(21), Operations: 1, Trigger: "new term"},
+			{
+				N: 1, Kind: "one-way-agent", Family: fault.Network, Targets: []string{"n1"}, Begun: second(10), Mended: second(12.5), Calls: 1,
+				Overlaps: 1,
+			},
+			{
+				N: 2, Kind: "kill-leader", Family: fault.Processes, Targets: []string{"s1"}, Begun: second(20), Mended: second(21), Operations: 1,
+				Trigger: "new term",
+			},
 		},
 		ledgers: map[string][]evidence.Line{},
 	}
@@ -56,7 +65,9 @@ func newFakeRun() *fakeRun {
 			e.operators = append(e.operators, checker.Operator{ID: 100 * n, Dispatcher: n, Since: 10 * n})
 		}
 		if name == "s1" {
-			e.setting.Lives = append(e.setting.Lives, cluster.Life{Process: name, Started: second(0), Signalled: second(20.001), Gone: second(20.01)})
+			e.setting.Lives = append(e.setting.Lives, cluster.Life{
+				Process: name, Started: second(0), Signalled: second(20.001), Gone: second(20.01),
+			})
 			life.Started = second(21)
 		}
 		e.setting.Processes = append(e.setting.Processes, Seat{Name: name, Role: role})
@@ -79,7 +90,8 @@ func (e *fakeRun) owns(node, epoch string, opened, closed float64, calls ...floa
 	gate("opened", opened)
 	for i, at := range calls {
 		l := line
-		l.Event, l.Call, l.Dispatcher, l.Epoch, l.Claim, l.Sink, l.Table, l.Begun = "attempt", "claim", 1, epoch, uint64(i+1), "s", "t", second(at)
+		l.Event, l.Call, l.Dispatcher, l.Epoch, l.Claim = "attempt", "claim", 1, epoch, uint64(i+1)
+		l.Sink, l.Table, l.Begun = "s", "t", second(at)
 		e.ledgers[node] = append(e.ledgers[node], l)
 		l.Event, l.Allowed, l.Returned, l.Outcome = "outcome", second(at)+1, second(at)+2, "accepted"
 		e.ledgers[node] = append(e.ledgers[node], l)

@@ -37,9 +37,11 @@ func TestACleanRunPassesAndLeavesNothing(t *testing.T) {
 
 func TestViolationsAndMissedMinimumsFailARun(t *testing.T) {
 	for name, change := range map[string]func(*Summary){
-		"a count below its minimum":         func(s *Summary) { s.count("rows", 1, 2) },
-		"a checker without data":            func(s *Summary) { s.add(&checker.Report{Check: "two"}) },
-		"a violation of a check":            func(s *Summary) { s.add(&checker.Report{Check: "one", Looked: 1, Count: 1, Violations: []string{"v"}}) },
+		"a count below its minimum": func(s *Summary) { s.count("rows", 1, 2) },
+		"a checker without data":    func(s *Summary) { s.add(&checker.Report{Check: "two"}) },
+		"a violation of a check": func(s *Summary) {
+			s.add(&checker.Report{Check: "one", Looked: 1, Count: 1, Violations: []string{"v"}})
+		},
 		"a violation outside of all checks": func(s *Summary) { s.violate("a server crashed") },
 	} {
 		out, folder, err := ended(t, change)
@@ -64,16 +66,17 @@ func TestAnInconclusiveShortRunIsRetried(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var printed bytes.Buffer
 			runs, kept := 0, 0
-			err := Share(t.Context(), &Options{Out: &printed, Kept: func(string) error { kept++; return nil }}, func(_ context.Context, o *Options) error {
-				runs++
-				s := &Summary{Run: "kills", Folder: t.TempDir()}
-				if runs == 1 {
-					c.first(s)
-				} else {
-					c.second(s)
-				}
-				return s.finish(o)
-			})
+			err := Share(t.Context(), &Options{Out: &printed, Kept: func(string) error { kept++; return nil }},
+				func(_ context.Context, o *Options) error {
+					runs++
+					s := &Summary{Run: "kills", Folder: t.TempDir()}
+					if runs == 1 {
+						c.first(s)
+					} else {
+						c.second(s)
+					}
+					return s.finish(o)
+				})
 			require.Equal(t, c.fails, errors.Is(err, ErrFailed), printed.String())
 			require.Equal(t, c.runs, runs)
 			require.Equal(t, c.fails || c.runs > 1, kept > 0, "a failed run is kept")

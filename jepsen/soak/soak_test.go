@@ -62,8 +62,12 @@ func (s *stage) play(_ context.Context, o *run.Options) error {
 		lines = append(lines, string(raw))
 	}
 	require.NoError(s.t, os.WriteFile(filepath.Join(folder, "faults.jsonl"), []byte(strings.Join(lines, "\n")), 0o600))
-	check := &checker.Report{Check: "one writer per range", Looked: 5, Figures: map[string]int64{"least " + checker.Margins: int64(n) * 1_000_000}}
-	summary := &run.Summary{Run: "run", Seed: o.Seed, Folder: folder, Rerun: o.Rerun("run"), Outcomes: map[string]int{"ok": 10}, Reports: []*checker.Report{check}}
+	check := &checker.Report{
+		Check: "one writer per range", Looked: 5, Figures: map[string]int64{"least " + checker.Margins: int64(n) * 1_000_000},
+	}
+	summary := &run.Summary{
+		Run: "run", Seed: o.Seed, Folder: folder, Rerun: o.Rerun("run"), Outcomes: map[string]int{"ok": 10}, Reports: []*checker.Report{check},
+	}
 	if slices.Contains(s.broken, n) {
 		check.Count, check.Violations = 1, []string{"two owners"}
 	}
@@ -85,7 +89,8 @@ func soaked(t *testing.T, s *stage, folder string, total time.Duration) (printed
 	t.Helper()
 	var out strings.Builder
 	err = soak.Run(t.Context(), &soak.Config{
-		Folder: folder, Total: total, Each: time.Minute, Workloads: []string{"ownership", "admission"}, Seed: 100, Binary: "weir", Play: s.play, Out: &out,
+		Folder: folder, Total: total, Each: time.Minute, Workloads: []string{"ownership", "admission"}, Seed: 100, Binary: "weir", Play: s.play,
+		Out: &out,
 	})
 	return out.String(), err
 }

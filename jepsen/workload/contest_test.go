@@ -34,7 +34,10 @@ func TestAContestLimitsRequestsPerDispatcher(t *testing.T) {
 				return nil, errors.New("no leader")
 			}
 			stop()
-			return []workload.Prize{{ID: 3, Table: "t", To: hex.EncodeToString(changelog.IntegerKey(9000))}, {ID: 4, Table: "t", From: hex.EncodeToString(changelog.IntegerKey(9000))}}, nil
+			return []workload.Prize{
+				{ID: 3, Table: "t", To: hex.EncodeToString(changelog.IntegerKey(9000))},
+				{ID: 4, Table: "t", From: hex.EncodeToString(changelog.IntegerKey(9000))},
+			}, nil
 		},
 	}
 	require.NoError(t, race.Run(ctx))

@@ -64,7 +64,8 @@ func TestAKilledHarnessLeavesNothing(t *testing.T) {
 func killOnce(t *testing.T, r *rand.Rand, n int, binary string) {
 	t.Helper()
 	dir, name := t.TempDir(), fmt.Sprintf("%d-%d", os.Getpid(), n)
-	harness := exec.CommandContext(t.Context(), "/proc/self/exe", "run", "--time", "60s", "--binary", binary, "--dir", dir, "--seed", strconv.Itoa(n+1))
+	harness := exec.CommandContext(t.Context(), "/proc/self/exe", "run", "--time", "60s", "--binary", binary, "--dir", dir, "--seed",
+		strconv.Itoa(n+1))
 	harness.Env = append(os.Environ(), mark+"="+name)
 	var out bytes.Buffer
 	harness.Stdout, harness.Stderr = &out, io.Discard

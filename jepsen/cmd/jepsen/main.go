@@ -34,7 +34,7 @@ type program struct {
 
 	Run struct {
 		Workload string        `default:"ownership" help:"Workload to run; see list."`
-		Faults   []string      `placeholder:"KIND,..." help:"Faults to inject, or none; see list. Default: all available, except upgrades and restores."`
+		Faults   []string      `placeholder:"KIND,..." help:"Faults from list, or none. Default: all but upgrades and restores."`
 		Time     time.Duration `default:"2m" help:"Duration of fault injection."`
 		Require  []string      `placeholder:"KIND,..." help:"Additional faults, each injected at least once."`
 		Aged     bool          `help:"Age the cluster first, so that agents and clients have outlived the request retention."`

@@ -94,7 +94,8 @@ func (c *soakCommand) run(ctx context.Context, o *run.Options) error {
 // runInSubprocess executes a run in a child process, so that a harness crash aborts only that run of a soak.
 func runInSubprocess(ctx context.Context, o *run.Options) error {
 	args := []string{
-		"run", "--keep", "--seed", strconv.FormatUint(o.Seed, 10), "--workload", o.Workload, "--time", o.Time.String(), "--binary", o.Binary, "--dir", o.Dir,
+		"run", "--keep", "--seed", strconv.FormatUint(o.Seed, 10), "--workload", o.Workload, "--time", o.Time.String(), "--binary", o.Binary,
+		"--dir", o.Dir,
 	}
 	if len(o.Faults) > 0 {
 		args = append(args, "--faults", strings.Join(o.Faults, ","))

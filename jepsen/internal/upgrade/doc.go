@@ -12,5 +12,6 @@
 //
 // Never regenerate an archive with a newer build. To add a release, install the databases (make databases) and run:
 //
-//	go test -tags fixture ./jepsen/internal/upgrade -run TestGenerateFixture -args -fixture.binary=/path/to/released/weir -fixture.name=COMMIT
+//	go test -tags fixture ./jepsen/internal/upgrade -run TestGenerateFixture \
+//		-args -fixture.binary=/path/to/released/weir -fixture.name=COMMIT
 package upgrade

@@ -33,7 +33,9 @@ func allSinks() []*sink {
 	const postgres, mariadb = subnet + "1:7310", subnet + "1:7311"
 	return []*sink{
 		{name: "sqlite", uri: "sqlite:sqlite.db?ledger=true"},
-		{name: "postgres", uri: "postgres://weir@" + postgres + "/sink?sslmode=disable&ledger=true", kind: database.PostgreSQL, address: postgres},
+		{
+			name: "postgres", uri: "postgres://weir@" + postgres + "/sink?sslmode=disable&ledger=true", kind: database.PostgreSQL, address: postgres,
+		},
 		{name: "mariadb", uri: "mysql://weir@" + mariadb + "/sink?ledger=true", kind: database.MariaDB, address: mariadb},
 	}
 }
