@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/weir-project/weir/jepsen/database"
@@ -40,6 +41,7 @@ type postgres struct {
 	upstream, downstream side
 	shuffler             *shuffler
 	lag                  lag
+	altered              atomic.Int64 // columns added
 }
 
 // postgresPlan holds the run's parameters and minimum counts.
@@ -165,6 +167,7 @@ func (p *postgres) counts(ctx context.Context) ([]Count, error) {
 	return []Count{
 		{"moves admitted", float64(p.shuffler.moves.Load()), float64(p.plan.moves)},
 		{"splits and merges admitted", float64(p.shuffler.reshaped.Load()), float64(p.plan.splits)},
+		{"columns added", float64(p.altered.Load()), 1},
 		{"transactions of pgbench", commits, float64(p.plan.commits)},
 	}, nil
 }
@@ -177,13 +180,17 @@ func (p *postgres) changeSchemas(ctx context.Context) error {
 			return nil
 		case <-time.After(p.plan.load / 8):
 		}
-		for _, statement := range []string{
+		statements := []string{
 			fmt.Sprintf("CREATE TABLE notes_%d (id int PRIMARY KEY, v text)", n),
 			fmt.Sprintf("INSERT INTO notes_%d SELECT n, repeat('n', n) FROM generate_series(1, 100) n", n),
-			fmt.Sprintf("ALTER TABLE pgbench_tellers ADD COLUMN note_%d text", n),
-			fmt.Sprintf("UPDATE pgbench_tellers SET note_%d = 'noted' WHERE tid %% 3 = %d", n, n%3),
-			fmt.Sprintf("DELETE FROM notes_%d WHERE id %% 7 = 0", n),
-		} {
+		}
+		if p.lag.hasCopied() { // altering a table before its initial copy fails the changefeed with COPY_OUTDATED
+			p.altered.Add(1)
+			statements = append(statements,
+				fmt.Sprintf("ALTER TABLE pgbench_tellers ADD COLUMN note_%d text", n),
+				fmt.Sprintf("UPDATE pgbench_tellers SET note_%d = 'noted' WHERE tid %% 3 = %d", n, n%3))
+		}
+		for _, statement := range append(statements, fmt.Sprintf("DELETE FROM notes_%d WHERE id %% 7 = 0", n)) {
 			if _, err := p.upstream.db.ExecContext(context.WithoutCancel(ctx), statement); err != nil {
 				return fmt.Errorf("%s: %w", statement, err)
 			}
