@@ -17,7 +17,8 @@ func TestAWriteAfterRevocationIsAViolation(t *testing.T) {
 	}}
 	for ended, violations := range map[int64]int{99: 1, 100: 0, 0: 0} {
 		r := checker.Surrenders(agents, []checker.Loss{
-			{Dispatcher: 7, Epoch: 3, Ended: ended, Reason: "NODE_EXPIRED"}, {Dispatcher: 8, Epoch: 4, Ended: 1},
+			{Dispatcher: 7, Epoch: 3, Ended: ended, Reason: "NODE_EXPIRED"},
+			{Dispatcher: 8, Epoch: 4, Ended: 1},
 			{Dispatcher: 7, Epoch: 5, Ended: 1},
 		})
 		require.Equal(t, violations, r.Count, "placement ended at %d", ended)

@@ -105,14 +105,16 @@ func cutKinds() []*Kind {
 		switchFault("one-way-in", "drops a server's inbound packets", ItsTargets, server,
 			func(s *Scene, target string, _ *rand.Rand) plan {
 				return plan{
-					target + " loses inbound packets", []hosts.Rule{{From: s.others(target), To: []string{target}, Cut: true}},
+					target + " loses inbound packets",
+					[]hosts.Rule{{From: s.others(target), To: []string{target}, Cut: true}},
 					expectNoDelivery(s.others(target)[0], target, 0),
 				}
 			}),
 		switchFault("one-way-out", "drops a server's outbound packets", ItsTargets, server,
 			func(s *Scene, target string, _ *rand.Rand) plan {
 				return plan{
-					"no packets leave " + target, []hosts.Rule{{From: []string{target}, To: s.others(target), Cut: true}},
+					"no packets leave " + target,
+					[]hosts.Rule{{From: []string{target}, To: s.others(target), Cut: true}},
 					expectNoDelivery(target, s.others(target)[0], 0),
 				}
 			}),
@@ -124,12 +126,14 @@ func oneWay(s *Scene, target string, r *rand.Rand) plan {
 	servers := s.servers()
 	if r.IntN(2) == 0 {
 		return plan{
-			target + " loses packets from servers", []hosts.Rule{{From: servers, To: []string{target}, Cut: true}},
+			target + " loses packets from servers",
+			[]hosts.Rule{{From: servers, To: []string{target}, Cut: true}},
 			expectNoDelivery(servers[0], target, 0),
 		}
 	}
 	return plan{
-		"servers lose packets from " + target, []hosts.Rule{{From: []string{target}, To: servers, Cut: true}},
+		"servers lose packets from " + target,
+		[]hosts.Rule{{From: []string{target}, To: servers, Cut: true}},
 		expectNoDelivery(target, servers[0], 0),
 	}
 }

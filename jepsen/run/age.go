@@ -72,7 +72,7 @@ func (c *composed) awaitTooOld(ctx context.Context, timeMS uint64) (*Aging, erro
 
 // probe sends a request that has no effect, and returns nil if it passed deduplication.
 func probe(ctx context.Context, api *client.Client, header *weirv1.RequestHeader) error {
-	_, err := api.CancelOperator(client.WithRequest(ctx, header), math.MaxInt64)
+	_, err := weirv1.NewOperatorsClient(api).CancelOperator(ctx, &weirv1.CancelOperatorRequest{Header: header, OpId: math.MaxInt64})
 	if client.Reason(err) == "NO_SUCH_OPERATOR" {
 		return nil
 	}

@@ -10,6 +10,13 @@ import (
 	"github.com/weir-project/weir/jepsen/internal/jsonfile"
 )
 
+var (
+	_ script = (*kills)(nil)
+	_ script = (*admitRace)(nil)
+	_ script = (*postgres)(nil)
+	_ script = (*fenceFaults)(nil)
+)
+
 // liveFile holds the summary of a scripted workload before its Checks ran, so that [Again] can keep those results.
 const liveFile = "live.json"
 
