@@ -54,7 +54,7 @@ func startTLSCluster(t *testing.T) *testCluster {
 	s.sh(`make build
 		bin/weir tls ca
 		bin/weir tls issue server s{1..8}
-		bin/weir tls issue agent n1 n2
+		bin/weir tls issue agent n1 n2 w1 w2 w3
 		bin/weir tls issue operator admin`)
 	return startCluster(t, s, os.Getenv(binaryVar), "--allow-dir", workPath(), "--allow-host", databaseHost)
 }
@@ -231,8 +231,13 @@ func (c *testCluster) awaitVoters(ids ...string) {
 
 func (c *testCluster) awaitAgents() {
 	c.t.Helper()
+	c.awaitNodes(agents)
+}
+
+func (c *testCluster) awaitNodes(names []string) {
+	c.t.Helper()
 	eventually(c.t, func(ctx context.Context, t *assert.CollectT) {
-		for _, name := range agents {
+		for _, name := range names {
 			node, err := c.api.Node(ctx, name, nil)
 			require.NoError(t, err)
 			require.Equal(t, weirv1.NodeStatus_NODE_STATUS_LIVE, node.GetStatus(), name)

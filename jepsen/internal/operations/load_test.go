@@ -21,10 +21,11 @@ import (
 )
 
 const (
-	fullRate        = 500
+	// minAdmitted is the number of operators a second that the full load must get admitted. It sends fullRate requests a
+	// second, because a move is rejected while the dispatcher's previous one is running.
+	minAdmitted     = 500
+	fullRate        = 600
 	requestDeadline = 5 * time.Second
-	// racers is the number of consecutive requests for the same move. Each gets a durable verdict, and at most one wins.
-	racers = 5
 )
 
 // load sends admission requests on a fixed schedule, whether or not earlier ones have returned.
@@ -47,14 +48,22 @@ type verdict struct {
 	latency         time.Duration
 }
 
-// startLoad creates an idle changefeed and moves its dispatchers between the agents.
-func (c *testCluster) startLoad(rate int) *load {
+func (c *testCluster) startFullLoad() *load {
+	c.startWorkers()
+	return c.startLoad(fullRate, 2*fullRate, 1, workers)
+}
+
+func (c *testCluster) startLightLoad() *load { return c.startLoad(lightRate, lightRate/5, 5, agents) }
+
+// startLoad creates an idle changefeed and moves its dispatchers between nodes. racers is the number of consecutive requests
+// for the same move. Each gets a durable verdict, and at most one wins.
+func (c *testCluster) startLoad(rate, spans, racers int, nodes []string) *load {
 	// Verification needs every verdict to be retained.
 	c.weir("policy", "set", "keep_requests=1000000")
 	log, err := changelog.Create(workPath("moved.wal2json"), changelog.MainTables(), 1)
 	require.NoError(c.t, err)
 	require.NoError(c.t, errors.Join(log.Touch(), log.Close()))
-	c.createFileFeed("moved", "wal2json:"+workPath("moved.wal2json"), rate/racers)
+	c.createFileFeed("moved", "wal2json:"+workPath("moved.wal2json"), spans)
 	dispatchers, api := c.awaitRunning("moved"), c.newClient()
 
 	ctx, cancel := context.WithCancel(c.t.Context())
@@ -69,7 +78,7 @@ func (c *testCluster) startLoad(rate int) *load {
 			time.Sleep(time.Until(due))
 			move := n / racers
 			slot, round := move%len(dispatchers), move/len(dispatchers)
-			l.inFlight.Go(func() { l.send(api, due, dispatchers[slot], agents[(slot+round)%len(agents)]) })
+			l.inFlight.Go(func() { l.send(api, due, dispatchers[slot], nodes[(slot+round)%len(nodes)]) })
 		}
 		l.duration = time.Since(start)
 	})
@@ -135,7 +144,7 @@ func (l *load) finish(t *testing.T) {
 		t.Errorf("first failure: %v\nlast failure: %v", l.failures[0], l.failures[len(l.failures)-1])
 	}
 	count(t, "requests acknowledged per second", int(math.Round(float64(n)/l.duration.Seconds())), l.rate)
-	count(t, "operators admitted", reasons[""], n/racers/4)
+	count(t, "operators admitted per second", int(float64(reasons[""])/l.duration.Seconds()), minAdmitted)
 	delete(reasons, "")
 	t.Logf("rejections: %v", reasons)
 	kept, _ := l.verify(math.MaxUint64)
@@ -154,7 +163,8 @@ func (l *load) verify(upTo uint64) (kept, absent int) {
 				got := resp.GetVerdict()
 				l.mu.Lock()
 				switch {
-				case v.index <= upTo && got.GetIndex() == v.index && got.GetAccepted() == (v.reason == "") && (got.GetAccepted() || got.GetReason() == v.reason):
+				case v.index <= upTo && got.GetIndex() == v.index && got.GetAccepted() == (v.reason == "") &&
+					(got.GetAccepted() || got.GetReason() == v.reason):
 					kept++
 				case v.index > upTo && rejection != nil && rejection.Class == client.Rejected:
 					absent++

@@ -17,7 +17,7 @@ func TestMembership(t *testing.T) { isolated(t, membership) }
 func membership(t *testing.T) {
 	binary := os.Getenv(binaryVar)
 	c := startTLSCluster(t)
-	feed, load := c.startFileFeed(), c.startLoad(fullRate)
+	feed, load := c.startFileFeed(), c.startFullLoad()
 	load.runFor(2)
 
 	members := slices.Clone(founders)

@@ -22,7 +22,7 @@ func TestRecoverFromOneDirectory(t *testing.T) {
 func recoverFromOneDirectory(t *testing.T) {
 	binary := os.Getenv(binaryVar)
 	c := startTLSCluster(t)
-	feed, load := c.startFileFeed(), c.startLoad(lightRate)
+	feed, load := c.startFileFeed(), c.startLightLoad()
 	if c.status().GetLeader() != "s1" {
 		c.weir("cluster", "transfer", "s1")
 	}

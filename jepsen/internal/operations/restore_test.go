@@ -30,7 +30,7 @@ func restoreTwice(t *testing.T) {
 	steady, altered := pg.newPair("steady", "orders"), pg.newPair("altered", "orders", "renamed", "dropped")
 	c.replicate(pg, steady)
 	c.replicate(pg, altered)
-	load := c.startLoad(lightRate)
+	load := c.startLightLoad()
 	load.runFor(3)
 
 	index, hash := c.backUp()

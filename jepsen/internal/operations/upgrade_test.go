@@ -15,7 +15,7 @@ func rollingUpgrade(t *testing.T) {
 	previous, current := os.Getenv(releaseVar), os.Getenv(binaryVar)
 	c := startCluster(t, nil, previous)
 	level := c.status().GetLevel()
-	feed, load := c.startFileFeed(), c.startLoad(fullRate)
+	feed, load := c.startFileFeed(), c.startFullLoad()
 	load.runFor(2)
 
 	var swaps, leaderChanges, kills int
