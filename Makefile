@@ -40,7 +40,7 @@ demo-soak: ## run the shop demo ten times with random faults; check that tables 
 	for i in 1 2 3 4 5 6 7 8 9 10; do \
 		echo "== demo run $$i of 10"; \
 		$(SOAK)/weir dev --demo shop --exit $(ARGS) >$(SOAK)/$$i.log 2>&1 || { cat $(SOAK)/$$i.log; exit 1; }; \
-		sed -n '/^the replica/,/^[0-9]* permissions/p; /^faults that hit/,/smallest gap/p; /^right:/p' $(SOAK)/$$i.log; \
+		sed -n '/^the replica/,/^[0-9]* write permissions/p; /^faults injected/,/smallest gap/p; /^passed:/p' $(SOAK)/$$i.log; \
 	done
 
 .PHONY: build
