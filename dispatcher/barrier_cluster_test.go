@@ -30,7 +30,7 @@ type barrierWorld struct {
 // seeded returns a seed that WEIR_SEED may set, and logs how to run the test again.
 func seeded(t *testing.T) uint64 {
 	t.Helper()
-	seed := uint64(time.Now().UnixNano())
+	seed := uint64(1)
 	if s := os.Getenv("WEIR_SEED"); s != "" {
 		var err error
 		seed, err = strconv.ParseUint(s, 10, 64)

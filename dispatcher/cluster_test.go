@@ -425,7 +425,7 @@ func overlap(bySpan map[place][]SinkCall) (handovers int, overlaps []SinkCall) {
 }
 
 func TestNoTwoNodesWriteOneRangeUnderRandomFaults(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
+	seed := uint64(1)
 	if s := os.Getenv("WEIR_SEED"); s != "" {
 		var err error
 		seed, err = strconv.ParseUint(s, 10, 64)

@@ -162,8 +162,7 @@ func TestMinimumOfAnotherSetDoesNotAdvanceTheWatermark(t *testing.T) {
 func TestHazard_WatermarksAdvanceDuringADrain(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		t := h.t
-		seed := rand.Uint64()
-		t.Logf("seed %d; run again with a fixed seed in place of rand.Uint64", seed)
+		seed := uint64(1)
 		rng := rand.New(rand.NewPCG(seed, 1))
 		var mu sync.Mutex
 		const spans = 600

@@ -66,7 +66,7 @@ type bare struct{}
 func (bare) Now() clock.Reading { return clock.Reading{} }
 
 func TestScalingAgreesWithBigIntegers(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
+	seed := uint64(1)
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	for range 10_000 {

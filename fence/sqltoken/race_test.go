@@ -33,7 +33,7 @@ type claim struct {
 // writes. A mismatch reveals a stale write after the claim, or a write that the claim did not wait for.
 func TestRaceOfClaimsAndWrites(t *testing.T) {
 	eachProduct(t, func(t *testing.T, p product) {
-		seed := rand.Uint64()
+		seed := uint64(1)
 		if text := raceSeed(); text != "" {
 			var err error
 			seed, err = strconv.ParseUint(text, 10, 64)

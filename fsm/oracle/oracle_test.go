@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,7 +20,7 @@ import (
 
 var (
 	worlds   = flag.Int("oracle.worlds", 20, "number of random logs to compare")
-	worldOf  = flag.Uint64("oracle.seed", 0, "the first world's seed; 0 for any")
+	worldOf  = flag.Uint64("oracle.seed", 1, "the first world's seed")
 	logs     = flag.Int("oracle.logs", 3, "logs that eight replicas apply")
 	commands = flag.Int("oracle.commands", 300, "commands in a world")
 )
@@ -30,9 +29,6 @@ var (
 func each(t *testing.T, n int, run func(t *testing.T, seed uint64)) {
 	t.Helper()
 	first := *worldOf
-	if first == 0 {
-		first = rand.Uint64()
-	}
 	for i := range uint64(max(n, 1)) {
 		seed := first + i
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {

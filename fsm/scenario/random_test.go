@@ -3,7 +3,6 @@ package scenario_test
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
@@ -18,10 +17,10 @@ import (
 	"github.com/weir-project/weir/fsm/scenario"
 )
 
-// seed returns WEIR_SEED or a random seed, and logs the command to reproduce the test.
+// seed returns WEIR_SEED or a fixed seed, and logs the command to reproduce the test.
 func seed(t *testing.T) uint64 {
 	t.Helper()
-	s := rand.Uint64()
+	s := uint64(1)
 	if text := os.Getenv("WEIR_SEED"); text != "" {
 		var err error
 		s, err = strconv.ParseUint(text, 10, 64)

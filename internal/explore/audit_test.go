@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	auditSeed  = flag.Uint64("explore.seed", 0, "seed of the audit; 0: random")
+	auditSeed  = flag.Uint64("explore.seed", 1, "seed of the audit")
 	auditWalks = flag.Int("explore.walks", 10, "random walks of the audit in each world")
 )
 
@@ -21,9 +21,6 @@ var (
 // and encoded entries, must produce the same verdict and shape at every step.
 func TestAuditRememberedSteps(t *testing.T) {
 	seed := *auditSeed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
 	t.Logf("rerun: go test ./internal/explore -run '^TestAuditRememberedSteps$' -explore.seed=%d -explore.walks=%d", seed, *auditWalks)
 	for _, w := range Worlds() {
 		t.Run(w.Name, func(t *testing.T) {

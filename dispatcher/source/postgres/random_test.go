@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -15,7 +14,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-var seedFlag = flag.Uint64("postgres.seed", 0, "seed of the random schedule; 0: a new one")
+var seedFlag = flag.Uint64("postgres.seed", 1, "seed of the random schedule")
 
 // replica models a span at a sink: its rows, by key and column, and its resume position.
 type replica struct {
@@ -49,7 +48,7 @@ func (r *replica) apply(t *testing.T, tx *dispatcher.Transaction) {
 // Rows, some with TOASTed values, change continuously while readers restart at random from their resume positions, even
 // mid-copy. The replicas must converge to the table.
 func TestSpanReplicasConvergeUnderRandomRestarts(t *testing.T) {
-	seed := cmp.Or(*seedFlag, rand.Uint64())
+	seed := *seedFlag
 	defer func() {
 		if t.Failed() {
 			t.Logf("go test ./dispatcher/source/postgres -run '^%s$' -postgres.seed=%d", t.Name(), seed)

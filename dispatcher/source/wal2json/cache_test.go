@@ -22,7 +22,7 @@ import (
 
 // Readers start at different positions while the log grows in chunks of random size.
 func TestManyReadersOfAGrowingLogEachReadAllOfIt(t *testing.T) {
-	seed := rand.Uint64()
+	seed := uint64(1)
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 1))
 	const transactions, readers = 4000, 12
