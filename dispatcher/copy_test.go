@@ -122,7 +122,8 @@ func TestTriggersReaderReceivesTheWatermark(t *testing.T) {
 		r.leader.order(startOrder(7, 50), triggerOrder(8, 51))
 		pass(time.Second)
 		for _, m := range []session.Release{
-			{Changefeed: 9, Run: 1, Watermark: rowsAt(10)}, {Changefeed: 9, Run: 2, Watermark: rowsAt(20)},
+			{Changefeed: 9, Run: 1, Watermark: rowsAt(10)},
+			{Changefeed: 9, Run: 2, Watermark: rowsAt(20)},
 			{Changefeed: 3, Run: 1, Watermark: rowsAt(30)},
 		} {
 			r.leader.send(session.FromLeader{Release: &m})

@@ -279,7 +279,6 @@ func TestIncompleteConfigNamesTheMissingField(t *testing.T) {
 	require.ErrorContains(t, err, "Listener is not set")
 }
 
-//nolint:staticcheck // tests the deprecated fields
 func TestDeprecatedConfigFieldsStillServe(t *testing.T) {
 	for _, history := range []bool{false, true} {
 		c := apitest.New(t, 2, func(c *server.Config) {

@@ -106,7 +106,8 @@ func TestServerFlags(t *testing.T) {
 	require.Equal(t, "h:12", r.server.RaftAddress)
 	require.Equal(t, "h:2", r.server.GRPCAddress)
 	require.Equal(t, []serve.Peer{
-		{ID: "s1", RaftAddress: "h:11", GRPCAddress: "h:1"}, {ID: "s2", RaftAddress: "h:12", GRPCAddress: "h:2"},
+		{ID: "s1", RaftAddress: "h:11", GRPCAddress: "h:1"},
+		{ID: "s2", RaftAddress: "h:12", GRPCAddress: "h:2"},
 		{ID: "s3", RaftAddress: "h:13", GRPCAddress: "h:3"},
 	}, r.server.Peers)
 	require.Equal(t, "fast", r.server.Profile)

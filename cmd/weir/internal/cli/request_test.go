@@ -161,7 +161,7 @@ func TestRepeatedWaitAfterClearedDrain(t *testing.T) {
 
 // overtake calls a function just before the next create is applied.
 func (r *rig) overtake(before func()) {
-	r.intercept.Store(new(func(c fsm.Command) error {
+	r.intercept.Store(new(func(c fsm.Command) error { //nolint:unparam // the hook's signature
 		if _, ok := c.(*fsm.CreateChangefeed); ok {
 			r.intercept.Store(nil)
 			before()

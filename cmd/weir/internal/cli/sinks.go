@@ -146,8 +146,9 @@ func readClaims(ctx context.Context, db sqltoken.Connector) (_ map[string][]clai
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, conn.Close()) }()
-	rows, err := conn.QueryContext(ctx,
-		"SELECT cluster, changefeed, released, epoch, claim, resume_ts, resume_stage FROM "+sqltoken.FenceTable+" ORDER BY table_name, start_key")
+	const query = "SELECT cluster, changefeed, released, epoch, claim, resume_ts, resume_stage FROM " + sqltoken.FenceTable +
+		" ORDER BY table_name, start_key"
+	rows, err := conn.QueryContext(ctx, query)
 	if err != nil {
 		return nil, err
 	}

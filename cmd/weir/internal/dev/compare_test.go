@@ -105,7 +105,8 @@ func TestEvidence(t *testing.T) {
 		{"one owner", []write{entry(1, "n1/1", 10), entry(1, "n1/1", 20)}, 0, 0, 0},
 		{
 			"a handover, another range between",
-			[]write{entry(1, "n1/1", 10), other, entry(1, "n1/1", 20), entry(3, "n2/2", 50), entry(3, "n2/2", 60)}, 1, 30, 0,
+			[]write{entry(1, "n1/1", 10), other, entry(1, "n1/1", 20), entry(3, "n2/2", 50), entry(3, "n2/2", 60)},
+			1, 30, 0,
 		},
 		{"the smaller of two", []write{entry(1, "n1/1", 10), entry(3, "n2/2", 50), entry(4, "n1/1", 57)}, 2, 7, 0},
 		{"at the same instant", []write{entry(1, "n1/1", 10), entry(3, "n2/2", 10)}, 1, 0, 0},

@@ -91,16 +91,19 @@ func TestWatcher(t *testing.T) {
 		{"not heard yet by a new leader", []sample{{0, 1, heard(100)}, {time.Minute, 1, unheard}}, false},
 		{
 			"expired for a moment",
-			[]sample{{time.Minute, 1, heard(1)}, {2 * time.Minute, 1, expired}, {2*time.Minute + time.Second, 1, expired}}, false,
+			[]sample{{time.Minute, 1, heard(1)}, {2 * time.Minute, 1, expired}, {2*time.Minute + time.Second, 1, expired}},
+			false,
 		},
 		{"expired and not back", []sample{{0, 1, heard(1)}, {time.Minute, 1, expired}, {time.Minute + 2*time.Second, 1, expired}}, true},
 		{
 			"back as another incarnation",
-			[]sample{{0, 1, heard(1)}, {time.Minute, 1, expired}, {61 * time.Second, 1, heard(1)}, {62 * time.Second, 1, expired}}, false,
+			[]sample{{0, 1, heard(1)}, {time.Minute, 1, expired}, {61 * time.Second, 1, heard(1)}, {62 * time.Second, 1, expired}},
+			false,
 		},
 		{
 			"just started, the row is of the process before",
-			[]sample{{0, 1, heard(1)}, {time.Minute, 2, expired}, {time.Minute + 5*time.Second, 2, expired}}, false,
+			[]sample{{0, 1, heard(1)}, {time.Minute, 2, expired}, {time.Minute + 5*time.Second, 2, expired}},
+			false,
 		},
 		{
 			"started long ago and never registered", []sample{{0, 2, expired}, {11 * time.Second, 2, expired}, {13 * time.Second, 2, expired}}, true,
