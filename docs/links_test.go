@@ -67,12 +67,31 @@ func assertExists(t *testing.T, from, target string) {
 	}
 }
 
+func TestLinksAndAnchorsResolve(t *testing.T) {
+	for name, page := range readFiles(t, ".md") {
+		for _, link := range captures(`\]\(([^):\s]+)\)`, page) {
+			if link[0] == '#' {
+				link = path.Base(name) + link
+			}
+			assertExists(t, name, path.Join(path.Dir(name), link))
+		}
+	}
+}
+
 func TestSourcePathsInPagesExist(t *testing.T) {
 	for name, page := range readFiles(t, ".md") {
 		for _, file := range captures("`((?:api|bench|cmd|dispatcher|fence|fsm|internal|raftnode)/[a-z0-9_/.]*[a-z0-9])`", page) {
 			if path.Dir(name) == "docs" || path.Dir(name) == "." {
 				assertExists(t, name, file)
 			}
+		}
+	}
+}
+
+func TestPagesNamedInSourceExist(t *testing.T) {
+	for name, source := range readFiles(t, ".go", ".proto", ".service", "Makefile") {
+		for _, page := range captures(`(docs/[a-z-]+\.md(?:#[a-z-]+)?)`, source) {
+			assertExists(t, name, page)
 		}
 	}
 }
