@@ -294,6 +294,7 @@ ci-jepsen:
 	$(MAKE) admit-race ARGS=--short RACES=200 LOST=60
 	$(MAKE) kills ARGS=--short
 	$(MAKE) jepsen
+	go test ./jepsen/cmd/jepsen -count=1 -run KilledHarness -killed.tries 1
 	$(MAKE) sim-short
 
 ##@ Change

@@ -2,7 +2,6 @@ package operations
 
 import (
 	"context"
-	"slices"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -80,8 +79,6 @@ func (f *fileFeed) verify() {
 	defer func() { require.NoError(t, sink.Close()) }()
 	entries, err := sink.Entries(t.Context())
 	require.NoError(t, err)
-	// After a restore, the sink notes each replayed schema change at its old position, and applies nothing.
-	entries = slices.DeleteFunc(entries, func(e evidence.Entry) bool { return e.Op == "ddl-known" })
 	require.Empty(t, checker.SinkOrder("file", entries).Violations)
 	require.Empty(t, checker.Delivery("file", entries, want).Violations)
 	equal := 0
