@@ -52,12 +52,20 @@ build: ## build a static bin/weir
 # The race detector needs a C compiler and the C library's headers. `make ci` requires it; `make test RACE=` turns it off.
 RACE ?= $(shell $$(go env CC) -E -include stdlib.h - </dev/null >/dev/null 2>&1 && echo -race)
 
+# SQLite is C translated to Go. Instrumenting it is slow and finds no race in Weir.
+RACE_FLAGS := -gcflags=modernc.org/...=-race=false
+
 # With -exec, all tests that build weir share one build without cgo, and child processes exit without a delay.
 .PHONY: test
 test: ## run all tests, with the race detector if gcc is installed; ends with what was skipped and the totals
 	CGO_ENABLED=$(if $(RACE),1,0) "$$($(TOOL) -n gotestsum)" --no-color --format pkgname --packages='$(PKGS)' -- \
-		$(RACE) -exec='env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0' -shuffle=on -count=1 -timeout 9m $(ARGS) | \
+		$(RACE) $(if $(RACE),$(RACE_FLAGS)) \
+		-exec='env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0' -shuffle=on -count=1 -timeout 9m $(ARGS) | \
 		.ci/summarize-skips $(if $(RACE),,'the race detector, which needs a C compiler (packages gcc and libc6-dev)')
+
+.PHONY: compile-race
+compile-race:
+	CGO_ENABLED=1 go list -p 1 -race $(RACE_FLAGS) -export -test ./... >/dev/null
 
 .PHONY: databases
 databases: ## install PostgreSQL and MariaDB, which some tests start and are skipped without (Debian or Ubuntu, as root)
@@ -285,7 +293,7 @@ ci: tidy-check check-generate lint-proof ci-operations ci-jepsen test ## run all
 # `make test` includes the certificate tests.
 .PHONY: ci-operations
 ci-operations:
-	.ci/overlap '$(MAKE) operations --assume-old=certificates' '$(MAKE) lint lint-python compatibility explore-short mutants MUTANTS=sample'
+	.ci/overlap '$(MAKE) operations --assume-old=certificates' '$(MAKE) lint lint-python compatibility explore-short sim-short mutants MUTANTS=sample'
 
 # A sample of each long check; the full ones are run by hand.
 .PHONY: ci-jepsen
@@ -295,7 +303,6 @@ ci-jepsen:
 	$(MAKE) kills ARGS=--short
 	$(MAKE) jepsen
 	go test ./jepsen/cmd/jepsen -count=1 -run KilledHarness -killed.tries 1
-	$(MAKE) sim-short
 
 ##@ Change
 
