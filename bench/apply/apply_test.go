@@ -107,8 +107,14 @@ func TestOutsideOfValgrindRequestsDoNothing(t *testing.T) {
 
 func TestInvalidArgumentsAreRejected(t *testing.T) {
 	for _, args := range [][]string{
-		{"-sizes", "1000,1000"}, {"-sizes", "10"}, {"-sizes", "many"}, {"-batch", "0"}, {"-waves", "0"},
-		{"-rounds", "0"}, {"-history", "0"}, {"-views", "-1"},
+		{"-sizes", "1000,1000"},
+		{"-sizes", "10"},
+		{"-sizes", "many"},
+		{"-batch", "0"},
+		{"-waves", "0"},
+		{"-rounds", "0"},
+		{"-history", "0"},
+		{"-views", "-1"},
 	} {
 		_, err := parse(args)
 		require.Error(t, err, "%q", args)

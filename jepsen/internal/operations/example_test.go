@@ -60,7 +60,7 @@ func (s *site) verifyPlaintextIsRejected() {
 	// An agent that only dials is rejected by the server, and keeps retrying.
 	s.sh("ssh root@s4 weir agent --node s4 --servers 192.0.2.1:7401 --data agent &>../plaintext.log &")
 	eventually(s.t, func(_ context.Context, t *assert.CollectT) {
-		require.Regexp(t, "registration refused.*TLS_REQUIRED.*weir tls issue", readFile(t, workPath("plaintext.log")))
+		require.Regexp(t, "registration failed.*TLS_REQUIRED.*weir tls issue", readFile(t, workPath("plaintext.log")))
 	})
 	count(s.t, "non-loopback addresses rejected without certificates", rejected, 5)
 }

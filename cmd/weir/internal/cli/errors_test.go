@@ -14,6 +14,7 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/fsm"
+	_ "github.com/weir-project/weir/internal/oneprocessor"
 	"github.com/weir-project/weir/raftnode"
 )
 
