@@ -18,7 +18,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/changelog"
 	"github.com/weir-project/weir/jepsen/database"
@@ -118,7 +117,7 @@ func (c *testCluster) installSnapshot() {
 	require.NoError(c.t, err)
 	c.eventually(func(ctx context.Context, t *assert.CollectT) {
 		// Each retry of one request takes a log entry and adds nothing to the state.
-		_, _ = c.api.CancelOperator(client.WithRequest(ctx, header), math.MaxInt64)
+		_, _ = weirv1.NewOperatorsClient(c.api).CancelOperator(ctx, &weirv1.CancelOperatorRequest{Header: header, OpId: math.MaxInt64})
 		require.Contains(t, string(c.read("s1.log")), "compacting logs")
 		require.Contains(t, string(c.read("s2.log")), "compacting logs")
 	})
