@@ -262,7 +262,10 @@ func (c *diskCluster) fillAndFree(t *testing.T, who string, greedy bool) {
 	}
 	var frees []func()
 	for _, s := range victims {
+		// A running server could release its reserve during the fill, which would then take that too.
+		require.NoError(t, s.cmd.Process.Signal(syscall.SIGSTOP))
 		frees = append(frees, s.fill(t, greedy))
+		require.NoError(t, s.cmd.Process.Signal(syscall.SIGCONT))
 		report += ", " + s.fileSystem
 	}
 	if begin := time.Now(); who == "leader" || who == "both" && !greedy {
