@@ -85,7 +85,7 @@ func startDev(t *testing.T) (cmd *exec.Cmd, out *output, pids []int) {
 	out = newOutput()
 	cmd = program(t, out, "dev", "--servers", "1", "--agents", "1", "--port", "0", "--dir", dir)
 	require.NoError(t, cmd.Start())
-	out.waitFor(t, "the cluster runs until Ctrl-C")
+	out.waitFor(t, "it stays up until Ctrl-C")
 	raw, err := os.ReadFile(filepath.Join(dir, dev.StateFile))
 	require.NoError(t, err)
 	var state dev.State

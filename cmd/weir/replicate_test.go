@@ -141,7 +141,7 @@ func startReplication(t *testing.T) *replication {
 			t.Log(err, out.String())
 		}
 	})
-	out.waitFor(t, "the cluster runs until Ctrl-C")
+	out.waitFor(t, "it stays up until Ctrl-C")
 	r := &replication{dir: dir, log: filepath.Join(dir, "changes.ndjson"), replica: filepath.Join(dir, "replica.db")}
 	var err error
 	r.dev, err = dev.ReadState(dir)

@@ -152,7 +152,7 @@ func (f *fleet) examples(out *screen, cfg *Config) {
 	if strings.Contains(f.program, "go-build") {
 		program = "go run ./cmd/weir"
 	}
-	out.line("\nthe cluster runs until Ctrl-C; try in another terminal:")
+	out.line("\nit stays up until Ctrl-C; try in another terminal:") // scripts wait for this line
 	out.line("  %s cluster status%s", program, flag)
 	if cfg.Demo != "" {
 		out.line("  %s dispatcher list%s", program, flag)
