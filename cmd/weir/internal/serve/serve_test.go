@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,12 +19,18 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 )
 
+// issuedAddresses is needed because the kernel can offer a port again until a server binds it.
+var issuedAddresses sync.Map
+
 // freeAddress returns an unused loopback address.
 func freeAddress(t *testing.T) string {
 	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
+	if _, issued := issuedAddresses.LoadOrStore(l.Addr().String(), true); issued {
+		return freeAddress(t)
+	}
 	return l.Addr().String()
 }
 
