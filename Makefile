@@ -52,20 +52,12 @@ build: ## build a static bin/weir
 # The race detector needs a C compiler and the C library's headers. `make ci` requires it; `make test RACE=` turns it off.
 RACE ?= $(shell $$(go env CC) -E -include stdlib.h - </dev/null >/dev/null 2>&1 && echo -race)
 
-# SQLite is C translated to Go. Instrumenting it is slow and finds no race in Weir.
-RACE_FLAGS := -gcflags=modernc.org/...=-race=false
-
 # With -exec, all tests that build weir share one build without cgo, and child processes exit without a delay.
 .PHONY: test
 test: ## run all tests, with the race detector if gcc is installed; ends with what was skipped and the totals
 	CGO_ENABLED=$(if $(RACE),1,0) "$$($(TOOL) -n gotestsum)" --no-color --format pkgname --packages='$(PKGS)' -- \
-		$(RACE) $(if $(RACE),$(RACE_FLAGS)) \
-		-exec='env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0' -shuffle=on -count=1 -timeout 9m $(ARGS) | \
+		$(RACE) -exec='env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0' -shuffle=on -count=1 -timeout 9m $(ARGS) | \
 		.ci/summarize-skips $(if $(RACE),,'the race detector, which needs a C compiler (packages gcc and libc6-dev)')
-
-.PHONY: compile-race
-compile-race:
-	CGO_ENABLED=1 go list -p 1 -race $(RACE_FLAGS) -export -test ./... >/dev/null
 
 .PHONY: databases
 databases: ## install PostgreSQL and MariaDB, which some tests start and are skipped without (Debian or Ubuntu, as root)
