@@ -35,7 +35,9 @@ func (s *State) applyProposal(e Entry, p *Proposal) Verdict {
 	v = p.Command.apply(s, x)
 	s.settleBarriers(x)
 	v.Index = e.Index
-	s.storeVerdict(p, body, v)
+	if !p.MayReplan(v) {
+		s.storeVerdict(p, body, v)
+	}
 	return v
 }
 

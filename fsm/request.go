@@ -1,11 +1,21 @@
 package fsm
 
+// planned reports whether the leader derived the command from the request, and may derive another one.
+func (p *Proposal) planned() bool { return p.Level >= Level3 && p.Fingerprint != (Digest{}) }
+
+// MayReplan reports whether a verdict leaves the request undecided, and so is not stored: the watermark passed the start
+// of new tables while the proposal was in flight. The leader proposes a later start, or a [RecordVerdict].
+func (p *Proposal) MayReplan(v Verdict) bool {
+	_, adds := p.Command.(*AddTables)
+	return adds && p.planned() && v.Reason == StartTooOld && !v.Replayed
+}
+
 // bodyDigest hashes the content of a request, to detect an id that is reused for a different request.
 func (s *State) bodyDigest(p *Proposal) Digest {
 	if p.Request == "" {
 		return Digest{}
 	}
-	if p.Level >= Level3 && p.Fingerprint != (Digest{}) {
+	if p.planned() {
 		return p.Fingerprint
 	}
 	command := p.Command

@@ -49,6 +49,7 @@ type job struct {
 }
 
 // decider does a job's work. It ends by passing the resulting command to commit, which proposes it under the request's id.
+// If commit returns a RejectedError, the request is still undecided.
 type decider func(ctx context.Context, view *fsm.View, commit func(fsm.Command) error) error
 
 func (s *Server) registerAgentWork() {
@@ -159,11 +160,15 @@ func (s *Server) decide(ctx context.Context, req mutation, decide decider) (fsm.
 		return verdict, nil
 	}
 	commit := func(command fsm.Command) error {
-		verdicts, err := s.proposeAll(ctx, s.jobProposal(req, command))
-		if err == nil {
-			verdict = verdicts[0]
+		p := s.jobProposal(req, command)
+		verdicts, err := s.proposeAll(ctx, p)
+		if err != nil {
+			return err
 		}
-		return err
+		if verdict = verdicts[0]; p.MayReplan(verdict) {
+			return &RejectedError{Verdict: verdict}
+		}
+		return nil
 	}
 	err = decide(ctx, view, commit)
 	if record := recordOf(err); record != nil {

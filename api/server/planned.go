@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 
 	"google.golang.org/protobuf/proto"
 
@@ -9,33 +10,53 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/internal/position"
 )
+
+// maxPlans bounds the attempts to commit a start position before the changefeed passes it.
+const maxPlans = 8
 
 // mutatePlanned is mutate for a request that an agent has to plan first.
 func (s *Server) mutatePlanned(ctx context.Context, req mutation) (fsm.Verdict, error) {
-	return s.runJob(ctx, req, func(ctx context.Context, view *fsm.View, commit func(fsm.Command) error) error {
-		resolved, command, err := s.plan(ctx, view, req)
-		if add, ok := command.(*fsm.AddTables); ok && err == nil {
-			err = s.prepareTables(ctx, view, req, resolved, add)
+	return s.runJob(ctx, req, func(ctx context.Context, view *fsm.View, commit func(fsm.Command) error) (err error) {
+		for range maxPlans {
+			err = s.planAndCommit(ctx, view, req, commit)
+			if e, ok := errors.AsType[*RejectedError](err); !ok || !overtaken(req, e.Verdict) {
+				break
+			}
 		}
-		if err != nil {
-			return err
-		}
-		create, _ := command.(*fsm.CreateChangefeed)
-		if r, ok := req.(*weirv1.CreateChangefeedRequest); ok && planning.NeedsSlot(r) {
-			planned, _ := resolved.(*weirv1.CreateChangefeedRequest)
-			return s.createWithSlot(ctx, r, planning.SlotTask(view.Meta().Cluster, r, planned), *create, commit)
-		}
-		now, err := s.leaderView()
-		if err != nil {
-			return err
-		}
-		before, _ := targetOf(view, req)
-		if after, err := targetOf(now, req); err == nil && (after.Source != before.Source || after.Sink != before.Sink) {
-			return &Error{Kind: NotReady, Text: "the changefeed's source or sink changed while the request was planned; send it again"}
-		}
-		return commit(command)
+		return err
 	})
+}
+
+// overtaken reports whether a verdict rejects a start position that an agent chose, not the caller.
+func overtaken(req mutation, v fsm.Verdict) bool {
+	add, ok := req.(*weirv1.AddTablesRequest)
+	return ok && v.Reason == fsm.StartTooOld && position.IsZero(add.GetStart())
+}
+
+func (s *Server) planAndCommit(ctx context.Context, view *fsm.View, req mutation, commit func(fsm.Command) error) error {
+	resolved, command, err := s.plan(ctx, view, req)
+	if add, ok := command.(*fsm.AddTables); ok && err == nil {
+		err = s.prepareTables(ctx, view, req, resolved, add)
+	}
+	if err != nil {
+		return err
+	}
+	create, _ := command.(*fsm.CreateChangefeed)
+	if r, ok := req.(*weirv1.CreateChangefeedRequest); ok && planning.NeedsSlot(r) {
+		planned, _ := resolved.(*weirv1.CreateChangefeedRequest)
+		return s.createWithSlot(ctx, r, planning.SlotTask(view.Meta().Cluster, r, planned), *create, commit)
+	}
+	now, err := s.leaderView()
+	if err != nil {
+		return err
+	}
+	before, _ := targetOf(view, req)
+	if after, err := targetOf(now, req); err == nil && (after.Source != before.Source || after.Sink != before.Sink) {
+		return &Error{Kind: NotReady, Text: "the changefeed's source or sink changed while the request was planned; send it again"}
+	}
+	return commit(command)
 }
 
 // plan returns the resolved request and its command, and changes nothing.

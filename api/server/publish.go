@@ -10,9 +10,6 @@ import (
 	"github.com/weir-project/weir/internal/position"
 )
 
-// maxPrepares bounds the attempts to get a start position that the changefeed has not passed yet.
-const maxPrepares = 3
-
 // needsAgent reports whether a request is decided by a job. That includes an AddTables without planning if its tables may
 // have to be published: only the source knows whether the changefeed reads pgoutput.
 func (s *Server) needsAgent(view *fsm.View, req mutation) bool {
@@ -38,29 +35,21 @@ func (s *Server) prepareTables(ctx context.Context, view *fsm.View, req, resolve
 	if err != nil || task == nil {
 		return err
 	}
-	for attempt := range maxPrepares {
-		if view, err = s.leaderView(); err != nil {
-			return err
-		}
-		v := s.dryRun(view, s.stampedAt(view, s.jobProposal(req, add)))
-		overtaken := v.Reason == fsm.StartTooOld && position.IsZero(given.GetStart())
-		switch {
-		case overtaken:
-		case !v.OK():
-			return &RejectedError{Verdict: v}
-		case attempt > 0:
-			return nil
-		}
-		result, err := s.runTask(ctx, task)
-		if e, ok := errors.AsType[*taskError](err); ok && e.failure.GetReason() == planning.ReasonNoAgent && !planning.Needed(req) {
-			return nil // such a request has never needed an agent
-		}
-		if err != nil || result.GetStart() == nil {
-			return err
-		}
-		if add.Start, err = position.Decode(result.GetStart()); err != nil {
-			return &Error{Kind: Internal, Err: err}
-		}
+	if view, err = s.leaderView(); err != nil {
+		return err
+	}
+	if v := s.dryRun(view, s.stampedAt(view, s.jobProposal(req, add))); !v.OK() && !overtaken(req, v) {
+		return &RejectedError{Verdict: v}
+	}
+	result, err := s.runTask(ctx, task)
+	if e, ok := errors.AsType[*taskError](err); ok && e.failure.GetReason() == planning.ReasonNoAgent && !planning.Needed(req) {
+		return nil // such a request has never needed an agent
+	}
+	if err != nil || result.GetStart() == nil {
+		return err
+	}
+	if add.Start, err = position.Decode(result.GetStart()); err != nil {
+		return &Error{Kind: Internal, Err: err}
 	}
 	return nil
 }

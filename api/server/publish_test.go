@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -49,4 +50,38 @@ func TestUnplannedTablesArePublishedIfAnAgentCan(t *testing.T) {
 		w.requireGone()
 		add("agent", "b", 150)
 	})
+}
+
+func TestTablesArePlannedAgainIfTheWatermarkPassesTheirStart(t *testing.T) {
+	for _, mode := range []weirv1.StartMode{weirv1.StartMode_START_MODE_COPY, weirv1.StartMode_START_MODE_NOW} {
+		withSlotFixture(t, func(t *testing.T, w *slotFixture) {
+			w.Log.MustApply(t, &fsm.CreateChangefeed{Name: "shop", Source: sourceA, Sink: "sqlite:/x", SinkFenced: true, Start: fsm.At(100)})
+			w.agent("n1", nil)
+			add := func(name string, late int) (uint64, error) {
+				w.observe = func(task *weirv1.Task, result *weirv1.TaskResult) {
+					if task.GetKind() == weirv1.TaskKind_TASK_KIND_PLAN_TABLES {
+						late--
+					}
+					if result.Tables, result.Start.Ts = task.GetTables(), 150; late >= 0 {
+						result.Start.Ts = 50
+					}
+				}
+				resp, err := w.api.AddTables(t.Context(), &weirv1.AddTablesRequest{
+					Header: &weirv1.RequestHeader{RequestId: name}, Changefeed: "shop", StartMode: mode,
+					Tables: []*weirv1.TableSpec{{Schema: "public", Name: name}},
+				})
+				return resp.GetStart().GetTs(), err
+			}
+			w.delay = func() time.Duration { return time.Millisecond }
+			start, err := add("a", 5)
+			require.NoError(t, err)
+			require.EqualValues(t, 150, start)
+
+			// The leader gives up eventually, and then a retry must not succeed.
+			for _, late := range []int{1000, 0} {
+				_, err = add("b", late)
+				require.Equal(t, "START_TOO_OLD", client.Reason(err))
+			}
+		})
+	}
 }

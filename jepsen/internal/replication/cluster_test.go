@@ -127,10 +127,6 @@ func (c *testCluster) try(t *testing.T, args ...string) (string, error) {
 func (c *testCluster) run(t *testing.T, args ...string) string {
 	t.Helper()
 	out, err := c.try(t, args...)
-	// The watermark can overtake the start that `table add` has chosen. The rejection changes nothing, and a retry succeeds.
-	if err != nil && strings.Contains(err.Error(), "START_TOO_OLD") {
-		out, err = c.try(t, args...)
-	}
 	require.NoError(t, err)
 	return out
 }
