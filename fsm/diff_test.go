@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"iter"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -54,4 +55,33 @@ func TestDiffEqualsAFullComparison(t *testing.T) {
 		require.Equal(t, want, dispatchers, "%+v", round)
 		require.Equal(t, want, operators, "%+v", round)
 	}
+}
+
+func TestDiffComparesEachKindOfRowWithItsOwn(t *testing.T) {
+	s := New()
+	for changed, write := range []func(){
+		func() { s.servers.put(&s.hash, Server{ID: "s"}) },
+		func() { s.nodes.put(&s.hash, Node{Name: "n"}) },
+		func() { s.changefeeds.put(&s.hash, Changefeed{ID: 1}) },
+		func() { s.operators.put(&s.hash, Operator{ID: 1}) },
+		func() { s.finishedOps.put(&s.hash, Operator{ID: 1}) },
+		func() { s.barriers.put(&s.hash, Barrier{}) },
+		func() { s.endedBarriers.put(&s.hash, Barrier{}) },
+	} {
+		before := s.View()
+		write()
+		d, want := Diff{Before: before, After: s.View()}, make([]bool, 7)
+		want[changed] = true
+		require.Equal(t, want, []bool{
+			adds(d.Servers()), adds(d.Nodes()), adds(d.Changefeeds()), adds(d.Operators()), adds(d.FinishedOperators()),
+			adds(d.Barriers()), adds(d.BarrierRecords()),
+		})
+	}
+}
+
+func adds[R any](deltas iter.Seq[Delta[R]]) bool {
+	for d := range deltas {
+		return d.Exists && !d.Existed
+	}
+	return false
 }

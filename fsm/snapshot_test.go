@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -91,5 +92,26 @@ func TestTick_copies_only_node_rows(t *testing.T) {
 		renewed, _ := s.Node(name)
 		require.Equal(t, *index, renewed.LastTick)
 		require.Less(t, old.LastTick, renewed.LastTick)
+	}
+}
+
+func TestBuilder_rejects_malformed_rows(t *testing.T) {
+	valid := rowsOf(validState(t).View())
+	for i, row := range valid {
+		_, err := build(slices.Insert(slices.Clone(valid), i, row))
+		require.ErrorIs(t, err, ErrRows, "a row of %s twice", row.section)
+
+		damaged := slices.Clone(valid)
+		damaged[i].data = row.data[:1]
+		_, err = build(damaged)
+		require.ErrorContains(t, err, "row of section "+row.section.String()+": unexpected end of input")
+	}
+	for want, rows := range map[string][]snapshotRow{
+		"the meta row is missing": valid[1:],
+		"unknown section 200":     append(slices.Clone(valid), snapshotRow{section: 200}),
+		"section nodes after":     append(slices.Clone(valid), snapshotRow{section: SectionNodes}),
+	} {
+		_, err := build(rows)
+		require.ErrorContains(t, err, want)
 	}
 }

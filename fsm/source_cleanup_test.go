@@ -41,6 +41,7 @@ func TestSlotLifecycle(t *testing.T) {
 
 	// Below level 3 a removal frees the name at once.
 	do(reserve, fsm.FeatureLevel)
+	do(&fsm.AbandonChangefeed{Name: "f"}, fsm.FeatureLevel)
 	do(&create, fsm.Accepted)
 	do(remove, fsm.Accepted)
 	old := do(&create, fsm.Accepted)
@@ -56,7 +57,12 @@ func TestSlotLifecycle(t *testing.T) {
 	feed, _ := s.Changefeed("f")
 	require.Equal(t, []string{create.Source, "postgres://b/d"}, feed.SlotSources())
 	do(&create, fsm.ChangefeedRemoving)
+	do(reserve, fsm.ChangefeedRemoving)
+	do(&fsm.AdvanceCleanup{ID: old, Step: fsm.CleanupFailed, Reason: "SOURCE_DOWN", Detail: "refused"}, fsm.Accepted)
+	feed, _ = s.Changefeed("f")
+	require.Equal(t, []string{"SOURCE_DOWN", "refused"}, []string{feed.Reason, feed.Detail})
 	do(&fsm.AdvanceCleanup{ID: old, Step: fsm.CleanupDone}, fsm.Accepted)
+	do(&fsm.AdvanceCleanup{ID: old, Step: fsm.CleanupDone}, fsm.UnknownChangefeed)
 
 	// Of an abort and a commit, only the first takes effect.
 	aborted := do(reserve, fsm.Accepted)
