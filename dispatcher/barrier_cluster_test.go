@@ -27,7 +27,7 @@ type barrierWorld struct {
 	every   uint64
 }
 
-// seeded returns a seed that WEIR_SEED may set, and logs how to run the test again.
+// seeded returns a seed, which WEIR_SEED overrides, and logs how to reproduce the run.
 func seeded(t *testing.T) uint64 {
 	t.Helper()
 	seed := uint64(1)

@@ -400,7 +400,7 @@ func allowedCalls(members map[fsm.NodeName]*member) map[place][]SinkCall {
 	return bySpan
 }
 
-// overlap returns how often ranges changed hands, and the calls that were allowed after a newer owner had begun.
+// overlap returns the number of handovers, and the calls that were allowed after a newer owner had started.
 func overlap(bySpan map[place][]SinkCall) (handovers int, overlaps []SinkCall) {
 	for _, calls := range bySpan {
 		slices.SortFunc(calls, func(x, y SinkCall) int {

@@ -134,7 +134,7 @@ func (c *cluster) ownerReports(what fsm.ReportKind, d fsm.DispatcherID, ts uint6
 	return c.report(owner.Name, what, d, row.Epoch, ts)
 }
 
-// spans counts the dispatchers that have rows: all but the triggers.
+// spans counts the dispatchers, excluding triggers.
 func (c *cluster) spans() int {
 	n := 0
 	for row := range c.s.Dispatchers() {

@@ -142,7 +142,7 @@ func (e *barrierCluster) passAll(key fsm.BarrierKey) {
 	require.Equal(e.t, fsm.BarrierWritten, record.Result)
 }
 
-// advance proposes a watermark with minima of every node, as the leader does.
+// advance proposes a watermark with each node's minimum, as the leader does.
 func (e *barrierCluster) advance(to fsm.Position, minimum func(fsm.NodeName) fsm.Position) fsm.Verdict {
 	e.t.Helper()
 	m := &fsm.AdvanceCheckpoint{Changefeed: e.feed().ID, Run: e.feed().Run, To: to, Nodes: e.minima(minimum)}

@@ -15,7 +15,7 @@ func TestField_B49_AGrantThatWaitedIsNotForTheNextIncarnation(t *testing.T) {
 	c.runs(1, "n1")
 	op := c.move("n1", "n2").Facts.Operator
 	old, late := c.inc("n2"), c.row(1)
-	// The tick that would have renewed the lease is in the same entry, behind the expiry.
+	// The tick that would have renewed the lease follows the expiry in the same entry.
 	node, _ := c.s.Node("n2")
 	both := c.entry(
 		fsm.Proposal{Term: c.term, Command: &fsm.ExpireNode{Node: "n2", Incarnation: old, ExpectTick: node.LastTick}},

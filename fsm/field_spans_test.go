@@ -40,7 +40,7 @@ func (c *cluster) made(op fsm.OpID) []fsm.DispatcherID {
 	return row.Made
 }
 
-// spansOf lists the dispatchers of the table that has the name, in key order.
+// spansOf lists the named table's dispatchers in key order.
 func (c *cluster) spansOf(name string) []fsm.Dispatcher {
 	c.t.Helper()
 	feed, _ := c.s.Changefeed("shop")
@@ -76,7 +76,7 @@ func TestField_B03_EveryChildOfASplitGetsOneAdd(t *testing.T) {
 	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 70))
 	children := c.made(op)
 	require.Len(t, children, 4)
-	// The scheduler proposes its own Adds for all that it believes absent: the targeted ones are in a slot by now.
+	// The scheduler proposes Adds for all children that it saw absent, but those with a target already have an operator.
 	wants := []fsm.Reason{fsm.OperatorExists, fsm.OperatorExists, fsm.Accepted, fsm.Accepted}
 	for i, child := range children {
 		require.Equal(t, wants[i], c.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: child, To: "n2"}).Reason, "child %d", i+1)

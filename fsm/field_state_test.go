@@ -38,7 +38,7 @@ func TestField_B10_ResumingARunningChangefeedChangesNothing(t *testing.T) {
 	require.Equal(t, last, c.s.Meta().LastEpoch)
 	require.Equal(t, e, c.row(1).Epoch)
 
-	// Pause, then two resumes at once: one resumes, the other changes nothing, and the Stop of the pause still ends.
+	// A pause, then two concurrent resumes: one takes effect, the other is a no-op, and the pause's Stop still finishes.
 	c.ok(pause)
 	vs := c.all(resume, resume)
 	require.Equal(t, []fsm.Reason{fsm.Accepted, fsm.ChangefeedNotPaused}, []fsm.Reason{vs[0].Reason, vs[1].Reason})
@@ -48,7 +48,7 @@ func TestField_B10_ResumingARunningChangefeedChangesNothing(t *testing.T) {
 	e2 := c.runs(1, "n2")
 	require.Greater(t, e2, e)
 
-	// Resume before pause in one entry: the resume has nothing to resume, the pause counts.
+	// A resume before a pause in one entry: the resume is a no-op, and the pause takes effect.
 	vs = c.all(resume, pause)
 	require.Equal(t, []fsm.Reason{fsm.ChangefeedNotPaused, fsm.Accepted}, []fsm.Reason{vs[0].Reason, vs[1].Reason})
 	require.Equal(t, fsm.ChangefeedPaused, c.do(pause).Reason)

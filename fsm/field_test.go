@@ -70,7 +70,7 @@ func TestField_B01_OneOfTwoRacingOperatorsWins(t *testing.T) {
 	}
 }
 
-// B05: the epoch that a Move raises itself does not make it stale; one that something else raised does.
+// B05: a Move is not made stale by its own epoch change, only by another's.
 func TestField_B05_AnOperatorsOwnStepDoesNotCancelIt(t *testing.T) {
 	c := newCluster(t, 1)
 	e1 := c.runs(1, "n1")
@@ -209,7 +209,7 @@ func TestField_B11_ADecisionFromAnOldListIsRejected(t *testing.T) {
 	require.Equal(t, owner, c.row(1))
 }
 
-// B22: after pause and resume D lives on n2. The loss of n1, which once had it, does not touch it.
+// B22: after a pause and a resume D runs on n2. The loss of its former owner n1 does not affect it.
 func TestField_B22_TheLossOfAFormerOwnerTouchesNothing(t *testing.T) {
 	c := newCluster(t, 2)
 	c.runs(1, "n1")

@@ -71,7 +71,7 @@ func (c *cluster) expireIfLive(n fsm.NodeName) {
 	}
 }
 
-// Processes that registered after the backup hold leases of which the restored state knows nothing.
+// Processes that registered after the backup hold leases that the restored state lacks.
 func TestHazard_NothingIsPlacedUntilUnknownNodesMustHaveStopped(t *testing.T) {
 	for why := fsm.GenerationRestore; why <= fsm.GenerationRecover; why++ {
 		t.Run(why.String(), func(t *testing.T) {

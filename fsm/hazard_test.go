@@ -367,7 +367,7 @@ func TestHazard_SetHashCoversANodesRunningSet(t *testing.T) {
 	both := held(pair{d: 1, epoch: e1}, pair{d: 2, epoch: e2})
 	require.Equal(t, fsm.Load{Placements: 2, Set: 2, SetHash: both}, c.s.Load(n1))
 
-	// Starting does not count: the node names a pair from the ack of running to the ack of stopped.
+	// Starting does not count: a pair is in the running set from the ack of "running" to the ack of "stopped".
 	e3 := c.add(3, "n1").Facts.Epoch
 	require.Equal(t, fsm.Load{Placements: 3, Set: 2, SetHash: both}, c.s.Load(n1))
 	// A stopping placement counts until its stop is applied, unless it never ran.
@@ -409,7 +409,7 @@ func TestHazard_ALostIncarnationIsALostDestination(t *testing.T) {
 	require.Equal(t, fsm.DestinationLost, row.Reason)
 	c.runs(1, "n2")
 
-	// Also when the destination only said goodbye, or was fenced and has not expired yet.
+	// The same holds if the destination shut down gracefully, or was fenced and has not expired yet.
 	c.move("n2", "n3")
 	c.ok(&fsm.FenceNode{Node: "n3"})
 	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 31))

@@ -66,7 +66,7 @@ func changeBarrier(s *State, f func(b *Barrier)) {
 	}
 }
 
-// violations breaks each rule in each way that CheckInvariants looks for.
+// violations lists each way to break an invariant that CheckInvariants detects.
 func violations() map[string]map[string]func(s *State) {
 	return map[string]map[string]func(s *State){
 		"one placement per dispatcher": {

@@ -18,7 +18,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// The tests of this file run the library itself, without our node, on a scripted network under fake time.
+// These tests run hashicorp/raft without Node, on a scripted network under fake time.
 
 // scripted is an in-memory transport that handles heartbeats as the library's network transport does, outside of the
 // main loop, if a handler is set.
@@ -155,7 +155,7 @@ func (s *scripted) InstallSnapshot(
 type listFSM struct {
 	mu   sync.Mutex
 	data []string
-	// hold, if set, keeps a snapshot from being written until it is closed; begun is closed when one is about to be.
+	// hold, if set, blocks snapshot writes until it is closed. begun is closed when a write starts to wait.
 	hold, begun chan struct{}
 }
 

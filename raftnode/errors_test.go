@@ -65,7 +65,7 @@ func TestTranslate_every_sentinel_of_the_library(t *testing.T) {
 	require.Equal(t, ClassUnknownOutcome, translate(errors.New("disk full")).Class)
 }
 
-// librarySentinels reads the names of all exported errors out of the library's source.
+// librarySentinels parses the names of all exported errors from the library's source.
 func librarySentinels(t *testing.T) []string {
 	t.Helper()
 	pkg, err := build.Import("github.com/hashicorp/raft", ".", 0)

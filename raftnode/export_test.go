@@ -18,7 +18,7 @@ func (n *Node) ApplyRaw(data []byte) error {
 	return err
 }
 
-// LastHash is the hash of the last state, also after a fault.
+// LastHash returns the hash of the last state, even after a fatal error.
 func (n *Node) LastHash() fsm.Digest {
 	n.machine.mu.Lock()
 	defer n.machine.mu.Unlock()

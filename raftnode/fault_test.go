@@ -42,7 +42,7 @@ func (b *broken) configure(cfg *raftnode.Config) {
 	}
 }
 
-// endsWith waits until the server has stopped by itself, and returns its fault.
+// endsWith waits until the server exits on its own, and returns its fatal error.
 func endsWith(t *testing.T, c *raftnodetest.Cluster, s *raftnodetest.Server) *raftnode.FaultError {
 	t.Helper()
 	select {

@@ -24,7 +24,7 @@ func asIndexError(t *testing.T, err error) *raftnode.IndexError {
 	return e
 }
 
-// Every state that can be rebuilt has the hash that every server noted when it applied the entry.
+// Each rebuilt state has the hash that every server recorded when it applied the entry.
 func TestStateAt_rebuilds_a_past_state_and_leaves_the_live_one(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := raftnodetest.New(t, raftnodetest.Options{Configure: func(cfg *raftnode.Config) { cfg.TrailingLogs = 10 }})

@@ -202,7 +202,7 @@ func stalledWatch(t *testing.T, c *apitest.Cluster) watchStream {
 	return stream
 }
 
-func TestASlowWatcherExpiresWithoutAGapAndDelaysNobody(t *testing.T) {
+func TestASlowWatcherExpiresWithoutAGapAndDelaysNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := apitest.New(t, 1, func(c *server.Config) { c.Limits.WatchBuffer = 100 << 10 })
 		slow := stalledWatch(t, c)

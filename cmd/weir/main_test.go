@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// output collects what a process prints; tests wait for a text in it.
+// output collects a process's output, so that tests can wait for a string.
 type output struct {
 	mu   sync.Mutex
 	text bytes.Buffer

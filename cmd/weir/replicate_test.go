@@ -231,7 +231,7 @@ func (r *replication) dispatchers(ctx context.Context, feed string) (all []*weir
 	return all, nil
 }
 
-// arrives waits until every dispatcher of a changefeed runs and is at the end of its log.
+// arrives waits until every dispatcher of a changefeed is running and has reached the end of its log.
 func (r *replication) arrives(t *testing.T, feed string, end fsm.Position) {
 	t.Helper()
 	wait(t, "these of changefeed "+feed+" are not at the end", func(ctx context.Context) string {
@@ -371,7 +371,7 @@ func (r *replication) checkTables(t *testing.T, want map[string][]string) {
 	}
 }
 
-// table is the columns of a table, and its rows in the order of their keys.
+// table returns a table's columns, and its rows in key order.
 func (r *replication) table(t *testing.T, name string) []string {
 	t.Helper()
 	names := r.column(t, "SELECT name FROM pragma_table_info(?) ORDER BY cid", name)

@@ -36,7 +36,7 @@ func word(key fsm.BarrierKey, what fsm.BarrierSaid, pairs ...fsm.Pair) fsm.Barri
 	return r
 }
 
-// runAll places everything of a changefeed on a node, and returns the pairs with the trigger last.
+// runAll places all of a changefeed's dispatchers on a node, and returns the pairs with the trigger last.
 func (h *harness) runAll(feed fsm.Changefeed, n *fakeNode) (pairs []fsm.Pair) {
 	h.t.Helper()
 	for table := range h.log.View().Tables(feed.ID) {

@@ -18,7 +18,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// harness is a Leader over a fake log, in a bubble of fake time.
+// harness is a Leader on a fake log, under fake time.
 type harness struct {
 	t      *testing.T
 	began  time.Time

@@ -243,7 +243,7 @@ func (s *simServer) replicate() {
 	}
 }
 
-// follow is a follower's handling of a message that carries the leader's whole log.
+// follow handles, on a follower, a message that carries the leader's whole log.
 func (s *simServer) follow(from *simServer, term uint64, entries []simEntry, commit int) {
 	if term < s.term {
 		return

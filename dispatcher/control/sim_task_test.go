@@ -23,7 +23,7 @@ type simTask struct {
 	byKick, kicked bool
 }
 
-// start makes a coroutine that runs as soon as the present event has been handled.
+// start creates a coroutine that runs after the current event.
 func (s *simServer) start(f func()) {
 	t := &simTask{s: s, ctx: s.ctx, activeTerm: s.activeTerm}
 	t.next, t.stop = iter.Pull(func(yield func(struct{}) bool) {
@@ -50,7 +50,7 @@ func (s *simServer) resume(t *simTask) {
 	}
 }
 
-// halt ends a task wherever it waits; its context has ended.
+// halt cancels a task's context and stops it wherever it is blocked.
 func (s *simServer) halt(t *simTask) {
 	s.running = t
 	t.stop()
@@ -71,7 +71,7 @@ func (t *simTask) wake() {
 	}
 }
 
-// wakeIn ends a wait of the task, counted from 1, when d has passed.
+// wakeIn wakes the task from its nth wait, counted from 1, after d.
 func (t *simTask) wakeIn(d time.Duration, parks int) {
 	t.s.on(d, func() {
 		if t.parks == parks {
@@ -87,7 +87,7 @@ var simFired = func() <-chan time.Time {
 	return c
 }()
 
-// simTimers makes timers that suspend the task that asks for their channel.
+// simTimers creates timers that suspend the task that reads their channel.
 type simTimers struct{ s *simServer }
 
 // NewTimer implements clock.Timers.

@@ -1,4 +1,4 @@
-// Package postgres tests that the example's README does what it says.
+// Package postgres tests the commands in the example's README.
 package postgres
 
 import (
@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestFiveCommands runs the commands of the README as they stand there.
+// TestFiveCommands runs the README's commands verbatim.
 func TestFiveCommands(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts two PostgreSQL servers and a whole Weir")
@@ -26,7 +26,7 @@ func TestFiveCommands(t *testing.T) {
 	require.NotNil(t, block)
 	commands := strings.Split(strings.TrimSpace(string(block[1])), "\n")
 	require.Len(t, commands, 5)
-	// Whatever fails, the last command ends what the first one has started.
+	// Even after a failure, the last command stops the processes that the first one started.
 	script := strings.Join(commands[:4], " &&\n") + "\nresult=$?\n" + commands[4] + "\nexit $result\n"
 	shell := exec.CommandContext(t.Context(), "bash", "-c", script)
 	shell.Dir = filepath.Join("..", "..")

@@ -29,7 +29,7 @@ func always() error { return nil }
 // lease is the shortest timeout that MariaDB supports.
 const lease = time.Second
 
-// product is one of the databases that the guard works with.
+// product is a database that the guard supports.
 type product struct {
 	name    string
 	dialect Dialect
@@ -69,7 +69,7 @@ func eachProduct(t *testing.T, run func(*testing.T, product)) {
 	}
 }
 
-// eachServer runs a case over the databases that are servers.
+// eachServer runs a test case against each database server.
 func eachServer(t *testing.T, run func(*testing.T, product)) {
 	t.Helper()
 	for _, p := range []product{postgres, mariadb} {

@@ -86,7 +86,7 @@ func (r *race) work(random *rand.Rand) {
 	}
 }
 
-// keyRange is the range of the keys from..to-1; the outer ones reach to the ends.
+// keyRange returns the range of the keys from..to-1. The first and last ranges are unbounded.
 func keyRange(from, to int) (span Range) {
 	if from > 0 {
 		span.Start = raceKeys[from : from+1]

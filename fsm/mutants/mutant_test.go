@@ -64,7 +64,7 @@ func (c catcher) String() string {
 	}
 }
 
-// mutated is the text of the mutant's file with the rule broken.
+// mutated returns the text of the mutant's file with the mutation applied.
 func (m *mutant) mutated(projectRoot string) (string, error) {
 	data, err := os.ReadFile(filepath.Join(projectRoot, m.file))
 	if err != nil {

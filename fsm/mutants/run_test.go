@@ -82,7 +82,7 @@ func TestMutantsAreCaught(t *testing.T) {
 	t.Logf("\n%s\ncaught %d of %d mutants", table(outcomes), len(outcomes)-survivors, len(outcomes))
 }
 
-// choose picks mutants: all, a sample spread evenly over the lists, or those with one of the words.
+// choose selects all mutants, an even sample of the lists, or those that match one of the words.
 func choose(which string) []*mutant { return chooseFrom(which, mutants()) }
 
 func chooseFrom(which string, every []mutant) []*mutant {

@@ -68,7 +68,7 @@ func (m *model) admit(c *fsm.AdmitOperator) modelVerdict {
 	return m.admitFree(d, c)
 }
 
-// feedAllows: nothing is started in a changefeed that is stopped or removed, and a trigger can only be placed.
+// feedAllows rejects starts in a stopped or removed changefeed, and anything but placement for a trigger.
 func (m *model) feedAllows(d *dispatcher, kind fsm.OperatorKind) modelVerdict {
 	f := m.feedOf(d)
 	switch {

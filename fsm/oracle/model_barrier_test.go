@@ -93,7 +93,7 @@ func (b *barrier) heldBy(d *dispatcher) bool {
 	return b.status == fsm.BarrierInWriting && b.writer == d.id && b.writerEpoch == d.epoch
 }
 
-// writes: the dispatcher's placement holds a live write permission.
+// writes reports whether the dispatcher's placement holds a valid write permission.
 func (m *model) writes(d *dispatcher) bool {
 	for _, b := range m.barriers {
 		if b.heldBy(d) {

@@ -124,7 +124,7 @@ func (m *model) target(sink string, ref fsm.TableRef) *table {
 	return nil
 }
 
-// live is the table of the name that the changefeed replicates.
+// live returns the changefeed's table with this name, unless it is being dropped.
 func (m *model) live(f *feed, ref fsm.TableRef) *table {
 	if t := m.target(f.sink, ref); t != nil && t.feed == f.id {
 		return t

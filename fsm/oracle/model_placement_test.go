@@ -208,7 +208,7 @@ func (m *model) mergeIfStopped(op *operator) {
 	m.finish(op, fsm.OpDone)
 }
 
-// leaveMerge frees the sources that have stopped; with the last one the Merge ends.
+// leaveMerge frees the sources that have stopped. The Merge finishes with the last one.
 func (m *model) leaveMerge(op *operator) {
 	for _, d := range m.in(op) {
 		if d.phase == fsm.Absent {

@@ -102,7 +102,7 @@ func sameVerdict(have, want fsm.Verdict) error {
 	return nil
 }
 
-// TestTheModelAgrees lets rapid choose the world, so that a failure shrinks; rapid prints how to run it again.
+// TestTheModelAgrees generates its input with rapid, which shrinks a failure and prints how to reproduce it.
 func TestTheModelAgrees(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := newPair(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "pick") })
@@ -148,7 +148,7 @@ func decoded(t require.TestingT, e fsm.Entry) fsm.Entry {
 	return d
 }
 
-// restored is the state after a snapshot has been written and read.
+// restored returns the state after a snapshot round trip.
 func restored(t require.TestingT, s *fsm.State) *fsm.State {
 	var stream bytes.Buffer
 	require.NoError(t, logcodec.WriteSnapshot(&stream, s.View()))

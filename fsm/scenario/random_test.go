@@ -117,7 +117,7 @@ func TestRandomLogsCoverAllOutcomes(t *testing.T) {
 	}
 }
 
-// restored is the state after a snapshot has been written and read.
+// restored returns the state after a snapshot round trip.
 func restored(t *testing.T, v *fsm.View) *fsm.State {
 	t.Helper()
 	var stream bytes.Buffer
@@ -176,7 +176,7 @@ func TestReplayFromEverySnapshot(t *testing.T) {
 	require.Greater(t, replayed, replayNear*(len(views)-replayNear))
 }
 
-// same compares verdicts field by field, and by reflection only to show a difference: there are a million of them.
+// same compares verdicts field by field. There are a million, so it uses reflection only to print a difference.
 func same(t *testing.T, want, got []fsm.Verdict, index uint64) {
 	t.Helper()
 	require.Len(t, got, len(want))

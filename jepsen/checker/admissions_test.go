@@ -15,7 +15,7 @@ import (
 
 const gen = 1 << 36
 
-// raceLog is a log in which request a gives dispatcher 1 to n1, and b comes too late.
+// raceLog is a log in which request a places dispatcher 1 on n1, and request b loses the race.
 func raceLog() iter.Seq2[*model.Entry, error] {
 	commands := []model.Command{
 		{Kind: "begin-term"},

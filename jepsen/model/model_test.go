@@ -13,7 +13,7 @@ import (
 	"github.com/weir-project/weir/jepsen/model"
 )
 
-// script is a log in short form: one command an entry, written as `weir log show` prints it, with its request's id in front.
+// script is a compact log: one command per entry, as `weir log show` prints it, prefixed with its request id.
 type script struct {
 	t *testing.T
 	m *model.Model

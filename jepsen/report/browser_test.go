@@ -59,7 +59,7 @@ func photograph(t testing.TB, page, size string) image.Image {
 	return picture
 }
 
-// painted counts the pixels of a colour, give or take a little.
+// painted counts the pixels of a color, within a tolerance.
 func painted(picture image.Image, r, g, b int) int {
 	n, near := 0, func(a uint32, b int) bool { d := int(a>>8) - b; return d*d <= 16 }
 	for y := picture.Bounds().Min.Y; y < picture.Bounds().Max.Y; y++ {

@@ -102,7 +102,7 @@ func (m made) breakThings(r *rand.Rand, made *report.Run) {
 	}
 }
 
-// gate opens at the start, and closes where its node was paused or cut off for long.
+// gate opens at the start, and closes during long pauses and partitions of its node.
 func (m made) gate(made *report.Run, node string) []evidence.Edge {
 	edges := []evidence.Edge{{Node: node, Incarnation: "1", Opening: 1, Kind: "opened", NoticedAt: start + 1}}
 	for i, f := range made.Faults {
@@ -136,7 +136,7 @@ func opening(edges []evidence.Edge, node string, at int64) uint64 {
 	return open
 }
 
-// own gives a dispatcher to one node after the other, a few times in the run.
+// own reassigns a dispatcher to the next node a few times during the run.
 func (m made) own(r *rand.Rand, made *report.Run, id uint64, epoch *uint64) {
 	table := fmt.Sprintf("public.orders%03d", id)
 	for at := start + r.Int64N(int64(time.Second)); at < made.End; {

@@ -69,8 +69,8 @@ func (s *Stage) retryingCallers() (func() workload.Doer, error) {
 	}, nil
 }
 
-// budget sets a caller's total timeout.
-func budget(d workload.Doer, timeout time.Duration) {
+// setTimeout sets a caller's total timeout.
+func setTimeout(d workload.Doer, timeout time.Duration) {
 	if c, ok := d.(*caller.Caller); ok {
 		c.Total = timeout
 	}

@@ -58,7 +58,7 @@ func (w *rolling) Prepare(ctx context.Context) error {
 	w.race.NoMerges = true
 	for _, c := range w.clients {
 		for _, one := range []workload.Doer{c.Doer, c.Twin} {
-			budget(one, clientTimeout)
+			setTimeout(one, clientTimeout)
 		}
 	}
 	return nil

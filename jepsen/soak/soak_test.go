@@ -28,7 +28,7 @@ type stage struct {
 	played []run.Options
 	// broken and stuck name the runs that find a violation, and that never end.
 	broken, stuck []int
-	// late names the runs that find that something took too long.
+	// late names the runs that exceed a time bound.
 	late []int
 	// rare is the count of a rare state in each run.
 	rare float64

@@ -168,7 +168,7 @@ func runRows(t *testing.T, connect protocol) (steps []step) {
 }
 
 // Two equal clusters get the same calls, one over each protocol.
-func TestJSONAnswersAsGRPCDoes(t *testing.T) {
+func TestJSONResponsesMatchGRPC(t *testing.T) {
 	want, got := runRows(t, overGRPC), runRows(t, overJSON)
 	require.Len(t, got, len(want))
 	for i, w := range want {

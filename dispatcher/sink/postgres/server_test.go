@@ -17,7 +17,7 @@ import (
 	"github.com/weir-project/weir/jepsen/database"
 )
 
-// sessions counts the sink's own sessions that are inside a transaction.
+// sessions counts the sink's sessions that have an open transaction.
 func sessions(t *testing.T, p *sinktest.Fixture) string {
 	t.Helper()
 	return p.Query(t, "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'weir' AND datname = "+

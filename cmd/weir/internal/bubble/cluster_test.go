@@ -67,7 +67,7 @@ type host struct {
 
 func (h *host) node() *raftnode.Node { return h.plane.Node }
 
-// inBubble runs a test over a cluster that is ready, in fake time; tune may change the cluster before it starts.
+// inBubble runs a test on a ready cluster under fake time. tune may change the cluster before it starts.
 func inBubble(t *testing.T, seed uint64, nodes int, tune func(*cluster), f func(c *cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -257,7 +257,7 @@ func (c *cluster) running() []*host {
 	return up
 }
 
-// leading is the server that leads in the newest term, nil for none.
+// leading returns the leader of the highest term, or nil.
 func (c *cluster) leading() *host {
 	var leader *host
 	var newest uint64
@@ -340,7 +340,7 @@ func (c *cluster) ready() *host {
 	return leader
 }
 
-// attached waits until every node that runs may write and has a session, and every server has caught up.
+// attached waits until every running node has a session and a valid lease, and every server has caught up.
 func (c *cluster) attached() *host {
 	c.t.Helper()
 	var leader *host
@@ -373,7 +373,7 @@ func (c *cluster) hasSession(leader *host, inc fsm.Incarnation) bool {
 	return false
 }
 
-// settled waits until all servers have applied the same, and compares their states.
+// settled waits until all servers have the same applied index, and compares their states.
 func (c *cluster) settled() {
 	c.t.Helper()
 	c.eventually("all servers have the same state at the same index", func() bool {

@@ -101,7 +101,7 @@ func (d *delivery) next(at place, row uint64) uint64 {
 	}
 }
 
-// missing are the ranges of a table that have not come to the end of the log.
+// missing returns the ranges of a table that have not reached the end of the log.
 func (d *delivery) missing(at place, last uint64) []string {
 	var violations []string
 	for _, r := range d.ranges[at.whole()] {

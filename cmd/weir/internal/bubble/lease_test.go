@@ -27,7 +27,7 @@ func (c *cluster) hosts() []string {
 
 func (c *cluster) serverIDs() []string { return []string{"s1", "s2", "s3"} }
 
-// owner is the node that a running dispatcher is placed on, empty for none.
+// owner returns the node of a running dispatcher, or "".
 func (c *cluster) owner(d fsm.DispatcherID) string {
 	h := c.leading()
 	if h == nil {

@@ -103,7 +103,7 @@ func (n *network) heal() {
 	})
 }
 
-// crash makes the host refuse everything; its streams are reset.
+// crash makes the host refuse connections, and resets its streams.
 func (n *network) crash(host string) {
 	n.mu.Lock()
 	n.down[host] = true
@@ -124,7 +124,7 @@ func (n *network) of(host string) []*stream {
 	return mine
 }
 
-// reset breaks the streams of a host; they can be opened anew at once.
+// reset breaks a host's streams. Clients can reconnect immediately.
 func (n *network) reset(host string) {
 	for _, s := range n.of(host) {
 		s.reset()

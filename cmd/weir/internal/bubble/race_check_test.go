@@ -41,7 +41,7 @@ type race struct {
 	starts    []start
 }
 
-// winner is the request that was admitted, and the other one.
+// winner returns the admitted request and the rejected one.
 func (r *race) winner() (won, lost response, err error) {
 	a, b := r.responses[0], r.responses[1]
 	switch {

@@ -138,7 +138,7 @@ func (c *cluster) dispatcherOf(leader *host, feed, table string) fsm.DispatcherI
 	return 0
 }
 
-// race runs one race; false: the scheduler placed the dispatcher first.
+// race runs one race. It returns false if the scheduler placed the dispatcher first.
 func (c *cluster) race(counts *raceStats, i int, table string) bool {
 	c.t.Helper()
 	leader := c.attached()
@@ -342,7 +342,7 @@ const (
 	crashed
 )
 
-// loseLeader loses the leader at the instant at which it has applied the first of the two requests.
+// loseLeader fails the leader as soon as it has applied the first of the two requests.
 func (c *cluster) loseLeader(ctx context.Context, leader *host, d fsm.DispatcherID, crash bool) loss {
 	for ; ; time.Sleep(50 * time.Microsecond) {
 		if ctx.Err() != nil {

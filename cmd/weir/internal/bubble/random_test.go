@@ -81,7 +81,7 @@ func TestRandomSchedules(t *testing.T) {
 		require.NotZero(t, total.Known)
 	}
 	require.GreaterOrEqual(t, total.Handovers, 3*(*seedsFlag), "handovers")
-	// One a second on average; few schedules may have drawn less.
+	// The average is one per second; a few schedules draw fewer.
 	require.GreaterOrEqual(t, sum(total.Actions), int(*timeFlag/time.Second)*(*seedsFlag)*3/4, "faults and requests")
 }
 
@@ -98,7 +98,7 @@ func TestOneSchedule(t *testing.T) {
 
 // schedule holds the parameters derived from a seed.
 type schedule struct {
-	// checks: the sink checks tokens. Without it leases alone must hold.
+	// checks means that the sink checks fencing tokens. Otherwise safety rests on leases alone.
 	checks bool
 	// events: there are schema changes and sync points.
 	events bool

@@ -160,7 +160,7 @@ func (c *cluster) reach(leader *host, what *change, moment int, table string, be
 	}
 }
 
-// spansOf are the dispatchers of a table of the feed, in key order, as the leader knows them.
+// spansOf returns a table's dispatchers in key order, from the leader's state.
 func (c *cluster) spansOf(table string) (all []fsm.Dispatcher) {
 	h := c.leading()
 	if h == nil {

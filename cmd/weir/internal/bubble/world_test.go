@@ -16,15 +16,15 @@ import (
 type world struct {
 	began time.Time
 	mu    sync.Mutex
-	// every is the time between two transactions of the log; zero: there are none.
+	// every is the interval between the log's transactions. Zero means no transactions.
 	every time.Duration
 	// last is where the log ends; zero: it goes on.
 	last uint64
-	// events: there are schema changes in the log, and changefeeds have sync points.
+	// events adds schema changes to the log, and sync points to changefeeds.
 	events bool
 	// checks: the sink rejects stale fencing tokens.
 	checks bool
-	// slow is the longest time between the beginning of a write and its effect; zero: there is none.
+	// slow is the maximum delay between the start of a write and its effect.
 	slow time.Duration
 	// rows are the fence rows; those of one table do not overlap.
 	rows map[place]mark
@@ -39,7 +39,7 @@ type world struct {
 	calls   []effect
 }
 
-// place is a span downstream, or where a changefeed's trigger claims.
+// place is a span at the sink, or the range that a changefeed's trigger claims.
 type place struct {
 	feed    string
 	trigger bool
@@ -80,7 +80,7 @@ type effect struct {
 	accepted bool
 	at       time.Time
 
-	// start is where a claim was ordered to begin, first and last are the ts of the rows of a write.
+	// start is a claim's start position. first and last are the timestamps of a write's rows.
 	start       fsm.Position
 	first, last uint64
 	// event is the barrier written. known is true if the sink deduplicated it.
@@ -199,7 +199,7 @@ func (x *writer) do(e effect, allow func() error, change func(*mark, *effect)) e
 	return nil
 }
 
-// overlapped are the fence rows that have a key in common with a place, in key order.
+// overlapped returns the fence rows that overlap a place, in key order.
 func (w *world) overlapped(by place) []place {
 	if _, ok := w.rows[by]; ok { // rows are disjoint
 		return []place{by}
@@ -214,7 +214,7 @@ func (w *world) overlapped(by place) []place {
 	return out
 }
 
-// resumeOf is the least resume position of the rows if they cover the span and are of the run.
+// resumeOf returns the lowest resume position of the rows, if they cover the span and belong to the run.
 func (w *world) resumeOf(span fsm.Span, rows []place, run uint64) fsm.Position {
 	if len(rows) == 0 || rows[0].span.Start > span.Start {
 		return fsm.Position{}

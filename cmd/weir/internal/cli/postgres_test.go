@@ -187,7 +187,7 @@ func TestWal2jsonChangefeedIsMigrated(t *testing.T) {
 	r.expect("changefeed remove shop --clean", ExitOK, "metadata at the sink is deleted")
 }
 
-func TestCreateSaysWhenItFallsBackToWal2json(t *testing.T) {
+func TestCreateReportsItsFallbackToWal2json(t *testing.T) {
 	r := newPostgresRig(t).withAgent()
 	_, err := r.db.Exec("DROP SCHEMA weir_source CASCADE; CREATE ROLE unprivileged LOGIN REPLICATION")
 	require.NoError(t, err)

@@ -23,7 +23,7 @@ import (
 // childEnv makes the test binary act as a supervised child. Its value selects the behaviour.
 const childEnv = "WEIR_TEST_CHILD"
 
-// readyEnv names a file that a child makes when it can be stopped.
+// readyEnv names a file that a child creates once it is ready to be stopped.
 const readyEnv = "WEIR_TEST_READY"
 
 // beChild sends keepalives for incarnation 7 and exits in the selected way.
