@@ -10,11 +10,14 @@ import (
 	"github.com/weir-project/weir/fence/sqltoken"
 )
 
+// largeValue is the size from which a value might exceed max_allowed_packet.
+const largeValue = maxBytes / 2
+
 // checkPacket rejects a value that exceeds max_allowed_packet. The server would drop the connection, which looks transient.
 func checkPacket(ctx context.Context, tx sqltoken.Tx, c *dispatcher.Column) error {
 	const overhead = 1024
 	size := len(c.Value.Text)
-	if size < maxBytes/2 {
+	if size < largeValue {
 		return nil
 	}
 	var session, global int

@@ -72,31 +72,10 @@ func appendRow(b []byte, row []dispatcher.Column) []byte {
 		case dispatcher.KindBytes:
 			b = hex.AppendEncode(append(b, `\\x`...), replica.Bytes(v.Text))
 		case dispatcher.KindBool, dispatcher.KindNumber, dispatcher.KindText:
-			b = appendEscaped(b, v.Text)
+			b = replica.AppendEscaped(b, v.Text)
 		}
 		b = append(b, '\t')
 	}
 	b[len(b)-1] = '\n'
 	return b
-}
-
-func appendEscaped(b []byte, text string) []byte {
-	done := 0
-	for i := range len(text) {
-		var letter byte
-		switch text[i] {
-		case '\\':
-			letter = '\\'
-		case '\t':
-			letter = 't'
-		case '\n':
-			letter = 'n'
-		case '\r':
-			letter = 'r'
-		default:
-			continue
-		}
-		b, done = append(append(b, text[done:i]...), '\\', letter), i+1
-	}
-	return append(b, text[done:]...)
 }

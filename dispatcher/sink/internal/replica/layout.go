@@ -230,8 +230,10 @@ func (l *Layout) checkWritable(col *Column) error {
 
 // NeedsUpdate reports whether a change must be written with UPDATE. An upsert that omits a required column fails even if the
 // row exists. The row can be missing because it was deleted before the initial copy; the UPDATE then has no effect.
-func (l *Layout) NeedsUpdate(c *dispatcher.Change) bool {
-	return c.Update && len(c.Columns) < len(l.Columns) && slices.ContainsFunc(l.Columns, func(have Column) bool {
+func (l *Layout) NeedsUpdate(c *dispatcher.Change) bool { return c.Update && l.omitsRequired(c) }
+
+func (l *Layout) omitsRequired(c *dispatcher.Change) bool {
+	return len(c.Columns) < len(l.Columns) && slices.ContainsFunc(l.Columns, func(have Column) bool {
 		return have.Required && !slices.ContainsFunc(c.Columns, func(sent dispatcher.Column) bool { return l.db.SameName(sent.Name, have.Name) })
 	})
 }

@@ -60,6 +60,9 @@ func (d *Database) load(ctx context.Context, tx sqltoken.Tx, tbl *Layout, change
 	if !ok || conn == nil || leased.loads == nil || *leased.loads > 0 || !loader.CanLoad(tbl) || changes[0].Op != dispatcher.OpUpsert {
 		return false, nil
 	}
+	if tbl.omitsRequired(&changes[0]) { // MySQL would fill the column without a warning
+		return false, nil
+	}
 	if changes = tbl.withoutGenerated(changes); len(changes[0].Columns) == 0 {
 		return false, nil
 	}
@@ -70,4 +73,26 @@ func (d *Database) load(ctx context.Context, tx sqltoken.Tx, tbl *Layout, change
 		*leased.loads = writesAfterFailedLoad
 	}
 	return err == nil, err
+}
+
+// AppendEscaped appends a field of the tab-separated format that COPY and LOAD DATA share.
+func AppendEscaped(b []byte, text string) []byte {
+	done := 0
+	for i := range len(text) {
+		var letter byte
+		switch text[i] {
+		case '\\':
+			letter = '\\'
+		case '\t':
+			letter = 't'
+		case '\n':
+			letter = 'n'
+		case '\r':
+			letter = 'r'
+		default:
+			continue
+		}
+		b, done = append(append(b, text[done:i]...), '\\', letter), i+1
+	}
+	return append(b, text[done:]...)
 }

@@ -1,0 +1,102 @@
+package mysql
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
+)
+
+// CanLoad implements [replica.Loader]. The column types that pass isLossless read a file's text like a statement's value.
+func (rows) CanLoad(*replica.Layout) bool { return true }
+
+// Load implements [replica.Loader] with LOAD DATA LOCAL. That statement skips duplicates and adjusts values that do not fit,
+// with only a warning, so any warning rolls it back.
+func (rows) Load(ctx context.Context, s replica.Session, tbl *replica.Layout, changes []dispatcher.Change) error {
+	sess, ok := s.(*session)
+	if !ok {
+		return fmt.Errorf("%v does not belong to this server", s)
+	}
+	file, ok := encodeFile(tbl, changes)
+	if !ok {
+		return replica.ErrFallBack
+	}
+	name := rand.Text() // the registry is global, and a server can request any name
+	mysql.RegisterReaderHandler(name, func() io.Reader { return bytes.NewReader(file) })
+	defer mysql.DeregisterReaderHandler(name)
+	_, err := sess.ExecContext(ctx, loadStatement(name, tbl, changes[0].Columns), nil)
+	if _, rejected := errors.AsType[*mysql.MySQLError](err); rejected { // for example, because local_infile is off
+		return fmt.Errorf("%w: %w", replica.ErrFallBack, err)
+	}
+	if err != nil {
+		return err
+	}
+	counts, err := sess.row(ctx, "SELECT ROW_COUNT(), @@warning_count")
+	if err == nil && !slices.Equal(counts, []string{fmt.Sprint(len(changes)), "0"}) {
+		return replica.ErrFallBack
+	}
+	return err
+}
+
+// loadStatement reads binary columns as hexadecimal, because the file is UTF-8.
+func loadStatement(reader string, tbl *replica.Layout, columns []dispatcher.Column) string {
+	var fields, sets []string
+	for i, c := range columns {
+		field := quote(c.Name)
+		if kindOf(c.Type) == kindBytes {
+			field = fmt.Sprintf("@weir_field%d", i)
+			sets = append(sets, quote(c.Name)+" = UNHEX("+field+")")
+		}
+		fields = append(fields, field)
+	}
+	statement := "LOAD DATA LOCAL INFILE 'Reader::" + reader + "' INTO TABLE " + quote(tbl.Name) +
+		" CHARACTER SET utf8mb4 (" + strings.Join(fields, ", ") + ")"
+	if len(sets) > 0 {
+		statement += " SET " + strings.Join(sets, ", ")
+	}
+	return statement
+}
+
+// encodeFile returns false for rows that only ordinary statements can write or explain.
+func encodeFile(tbl *replica.Layout, changes []dispatcher.Change) (file []byte, ok bool) {
+	kinds := make([]kindCache, len(changes[0].Columns))
+	for i := range changes {
+		for j := range changes[i].Columns {
+			c := &changes[i].Columns[j]
+			value, err := bindAs(kinds[j].of(c.Type), c, tbl)
+			if err != nil || len(c.Value.Text) >= largeValue {
+				return nil, false
+			}
+			file = append(appendField(file, value), '\t')
+		}
+		file[len(file)-1] = '\n'
+	}
+	return file, utf8.Valid(file) // a truncated character could swallow the delimiter after it
+}
+
+func appendField(b []byte, value any) []byte {
+	switch v := value.(type) {
+	case string:
+		return replica.AppendEscaped(b, v)
+	case []byte:
+		return hex.AppendEncode(b, v)
+	case bool:
+		if v {
+			return append(b, '1')
+		}
+		return append(b, '0')
+	default:
+		return append(b, `\N`...)
+	}
+}
