@@ -142,4 +142,10 @@ func TestLinear(t *testing.T) {
 	}
 	broken(t, check(append(open, first)...), "11 more that are open")
 	clean(t, check(append(open[1:], first)...))
+
+	// A long outage loses the responses to many rejected requests.
+	for i := range open {
+		open[i] = op(open[i].Request, 1, math.MaxInt64, 9, rejected("OPERATOR_EXISTS", 70))
+	}
+	clean(t, check(append(open, first)...))
 }

@@ -184,7 +184,10 @@ func partitionsOf(ops []*history.Operation) (parts map[uint64][]porcupine.Operat
 	decided := map[string]bool{}
 	for _, op := range requests {
 		decided[op.Request] = true
-		add(op, op.Return)
+		// A rejection that no client received has no effect, and its verdict comes from the model.
+		if op.Return != math.MaxInt64 || op.Answer.Outcome != history.Rejected {
+			add(op, op.Return)
+		}
 	}
 	for _, op := range ops {
 		switch reads := op.Spec.Kind.Reads(); {
