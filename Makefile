@@ -236,7 +236,7 @@ mutants: ## run mutation tests of the state machine: a test that names the mutat
 	go test ./fsm/mutants -count=1 -v -timeout 120m -args -mutants.run=$(MUTANTS) $(ARGS)
 
 # Minimum statement coverage of package fsm, in percent.
-COVERED ?= 95.0
+COVERED ?= 97.7
 
 .PHONY: coverage
 coverage: ## check statement coverage of fsm, and that scripts reach every reason code and admission table cell
