@@ -105,3 +105,47 @@ func BenchmarkView(b *testing.B) {
 		_ = s.View()
 	}
 }
+
+// BenchmarkRemoveMany applies the batches of `make compare-speed`, with a view after each entry.
+func BenchmarkRemoveMany(b *testing.B) {
+	const chunk, chunksPerEntry, entries = 256, 4, 200
+	for b.Loop() {
+		b.StopTimer()
+		s, next := New(), DispatcherID(0)
+		apply := func(commands ...Command) {
+			e := Entry{Index: s.meta.Index + 1, Term: 1}
+			for i, c := range commands {
+				e.Proposals = append(e.Proposals, Proposal{Term: 1, Request: RequestID(fmt.Sprint(e.Index, i)), Command: c})
+			}
+			for _, v := range s.Apply(e) {
+				require.True(b, v.OK(), v.Reason)
+			}
+			s.View()
+		}
+		apply(&BeginTerm{Server: "s"}, &BeginGeneration{Generation: 1, Cluster: "c", Why: GenerationBootstrap},
+			&CreateChangefeed{Name: "f", Source: "a:", Sink: "b:", SinkFenced: true})
+		for t := range entries {
+			table := TableSpec{Schema: "public", Name: fmt.Sprint("t", t)}
+			for k := range chunk*chunksPerEntry - 1 {
+				table.SplitKeys = append(table.SplitKeys, fmt.Sprintf("%016d", k))
+			}
+			apply(&AddTables{Changefeed: "f", Tables: []TableSpec{table}})
+		}
+		next++ // the trigger
+		b.StartTimer()
+		for range entries {
+			commands := make([]Command, chunksPerEntry)
+			for i := range commands {
+				items := make([]AdmitOperator, chunk)
+				for j := range items {
+					next++
+					items[j] = AdmitOperator{Op: OpRemove, Dispatcher: next}
+				}
+				commands[i] = &AdmitMany{Items: items}
+			}
+			apply(commands...)
+		}
+		require.Equal(b, 1, s.DispatcherCount())
+	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*chunk*chunksPerEntry*entries), "ns/operator")
+}

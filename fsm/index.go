@@ -87,7 +87,9 @@ func (s *State) dropDispatcher(row Dispatcher) {
 	s.moveInIndexes(old, Dispatcher{}, s.feedOf(old))
 	s.updateTallies(old, -1)
 	s.spans.del(old)
-	s.removals.del(s.heldRange(old))
+	if old.Leaving {
+		s.removals.del(s.heldRange(old))
+	}
 }
 
 func (d *data) heldRange(row Dispatcher) heldRange {

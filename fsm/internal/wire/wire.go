@@ -75,10 +75,19 @@ func (c *Coder) Fail(err error) {
 // Uint64 codes an unsigned number.
 func (c *Coder) Uint64(v *uint64) {
 	if !c.decoding {
-		c.buf = binary.AppendUvarint(c.buf, *v)
+		c.appendUvarint(*v)
 		return
 	}
 	*v = c.readUvarint()
+}
+
+// appendUvarint appends in place. Assigning the result of binary.AppendUvarint would store the pointer too, through a write
+// barrier.
+func (c *Coder) appendUvarint(v uint64) {
+	for ; v >= 0x80; v >>= 7 {
+		c.buf = append(c.buf, byte(v)|0x80)
+	}
+	c.buf = append(c.buf, byte(v))
 }
 
 func (c *Coder) readUvarint() uint64 {
@@ -118,7 +127,7 @@ func (c *Coder) Bool(v *bool) {
 // Blob codes bytes. Decoding copies.
 func (c *Coder) Blob(v *[]byte) {
 	if !c.decoding {
-		c.buf = binary.AppendUvarint(c.buf, uint64(len(*v)))
+		c.appendUvarint(uint64(len(*v)))
 		c.buf = append(c.buf, *v...)
 		return
 	}
@@ -195,7 +204,7 @@ func Int[T ~int64](c *Coder, v *T) {
 // Str codes a string of any string type. Decoding keeps *v if it is equal, which saves the copy.
 func Str[T ~string](c *Coder, v *T) {
 	if !c.decoding {
-		c.buf = binary.AppendUvarint(c.buf, uint64(len(*v)))
+		c.appendUvarint(uint64(len(*v)))
 		c.buf = append(c.buf, *v...)
 		return
 	}
