@@ -70,33 +70,45 @@ func loadStatement(reader string, tbl *replica.Layout, columns []dispatcher.Colu
 
 // encodeFile returns false for rows that only ordinary statements can write or explain.
 func encodeFile(tbl *replica.Layout, changes []dispatcher.Change) (file []byte, ok bool) {
-	kinds := make([]kindCache, len(changes[0].Columns))
+	size := 0
+	for i := range changes {
+		for j := range changes[i].Columns {
+			n := len(changes[i].Columns[j].Value.Text)
+			if size += n + 2; n >= largeValue {
+				return nil, false
+			}
+		}
+	}
+	file, kinds := make([]byte, 0, size), make([]kindCache, len(changes[0].Columns))
 	for i := range changes {
 		for j := range changes[i].Columns {
 			c := &changes[i].Columns[j]
-			value, err := bindAs(kinds[j].of(c.Type), c, tbl)
-			if err != nil || len(c.Value.Text) >= largeValue {
+			if file, ok = appendField(file, kinds[j].of(c.Type), c, tbl); !ok {
 				return nil, false
 			}
-			file = append(appendField(file, value), '\t')
+			file = append(file, '\t')
 		}
 		file[len(file)-1] = '\n'
 	}
 	return file, utf8.Valid(file) // a truncated character could swallow the delimiter after it
 }
 
-func appendField(b []byte, value any) []byte {
+func appendField(b []byte, k kind, c *dispatcher.Column, tbl *replica.Layout) (_ []byte, ok bool) {
+	if (k == kindText || k == kindInteger) && c.Value.Kind != dispatcher.KindNull { // bindAs would only allocate
+		return replica.AppendEscaped(b, c.Value.Text), true
+	}
+	value, err := bindAs(k, c, tbl)
 	switch v := value.(type) {
 	case string:
-		return replica.AppendEscaped(b, v)
+		return replica.AppendEscaped(b, v), true
 	case []byte:
-		return hex.AppendEncode(b, v)
+		return hex.AppendEncode(b, v), true
 	case bool:
 		if v {
-			return append(b, '1')
+			return append(b, '1'), true
 		}
-		return append(b, '0')
+		return append(b, '0'), true
 	default:
-		return append(b, `\N`...)
+		return append(b, `\N`...), err == nil
 	}
 }
