@@ -52,7 +52,7 @@ func (l *incarnation) sessionLoop(ctx context.Context) {
 
 // runSession opens a session and serves it until it fails. It returns after all of the session's goroutines have exited.
 func (l *incarnation) runSession(ctx context.Context) error {
-	call, cancel := context.WithTimeout(ctx, l.lease/4)
+	call, cancel := context.WithTimeout(ctx, l.lease/2) // as long as an open session waits for an ack
 	stream, err := l.node.cfg.Dialer.Open(call, session.Hello{
 		Cluster: l.cluster, Node: l.node.cfg.Node, Incarnation: l.id, Protocol: session.Protocol, Schemes: l.node.cfg.schemes(),
 	})

@@ -34,7 +34,7 @@ type Config struct {
 	By string
 	// Try is the timeout of one attempt at one server; default 1 s. It should be well below the call deadline.
 	Try time.Duration
-	// OpenTry is the timeout of one attempt to open a node session; default 200 ms.
+	// OpenTry is how long opening a node session waits for one server before it also tries the next; default 200 ms.
 	OpenTry time.Duration
 	// Call bounds calls whose context has no deadline; default 15 s.
 	Call time.Duration

@@ -1,6 +1,8 @@
 package client
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"sync"
 
@@ -122,4 +124,53 @@ func (s *search) hint(address string) {
 	if address != "" && !s.tried[address] {
 		s.queue = slices.Insert(s.queue, 0, address)
 	}
+}
+
+// findServer tries servers until one accepts a stream or returns a final error. Streams are not forwarded, so it follows
+// leader hints.
+func (c *Client) findServer(ctx context.Context, open func(address string) *Error) *Error {
+	return c.tryServers(ctx, c.backoff(), func(address string) (string, *Error) { return address, open(address) })
+}
+
+// tryServers is findServer for attempts that may overlap: try returns the outcome of any attempt, with that attempt's address.
+func (c *Client) tryServers(ctx context.Context, wait *backoff, try func(address string) (string, *Error)) *Error {
+	find := c.finder.search()
+	var last *Error
+	for ctx.Err() == nil {
+		address, ok := find.next()
+		if !ok {
+			if e := tlsRejection(find.failures); e != nil {
+				return e
+			}
+			if wait.wait(ctx) != nil {
+				break
+			}
+			find.restart()
+			continue
+		}
+		address, e := try(address)
+		if e == nil {
+			c.recordSuccess(address)
+			return nil
+		}
+		c.finder.demoteIfOutdated(address, e)
+		if e.Class != NotProposed {
+			return e
+		}
+		last = moreInformative(last, e)
+		find.failed(address, e)
+	}
+	return openContextError(ctx, last)
+}
+
+func openContextError(ctx context.Context, last *Error) *Error {
+	if last == nil {
+		return &Error{
+			Class: NotProposed, Reason: outcome.ReasonUnreachable, Facts: map[string]string{}, Err: context.Cause(ctx),
+			Message: "the deadline passed before a server was tried",
+		}
+	}
+	e := *last
+	e.Err = errors.Join(context.Cause(ctx), last.Err)
+	return &e
 }

@@ -44,3 +44,28 @@ func TestServersWhoseDisksAreAllSlowKeepTheirLeader(t *testing.T) {
 		slow.Store(false)
 	})
 }
+
+// A handshake that is slow at every attempt, on a long link or an overloaded machine, must not keep a node out of the cluster.
+func TestNodeOnASlowLinkFindsANewLeader(t *testing.T) {
+	for _, roundTrip := range []time.Duration{250 * time.Millisecond, 500 * time.Millisecond} {
+		t.Run(roundTrip.String(), func(t *testing.T) {
+			inBubble(t, seed(t), 1, nil, func(c *cluster) {
+				c.createFeed("feed")
+				leader := c.attached()
+				d := c.dispatcherOf(leader, "feed", "first")
+				c.eventually("the dispatcher runs", func() bool { return c.owner(d) != "" })
+				for _, id := range c.serverIDs() {
+					c.net.slowDown(c.nodes[0].host, id, roundTrip/2)
+					c.net.slowDown(id, c.nodes[0].host, roundTrip/2)
+				}
+				c.crash(leader)
+				time.Sleep(10 * time.Second)
+
+				before := c.nodes[0].node.Status().Incarnation
+				time.Sleep(10 * time.Second)
+				require.Equal(t, before, c.nodes[0].node.Status().Incarnation, "the node keeps expiring")
+				require.Equal(t, "n1", c.owner(d))
+			})
+		})
+	}
+}

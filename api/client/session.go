@@ -1,0 +1,180 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"google.golang.org/grpc"
+
+	"github.com/weir-project/weir/api/internal/conns"
+	"github.com/weir-project/weir/api/internal/nodewire"
+	"github.com/weir-project/weir/api/internal/outcome"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher/session"
+)
+
+// Open finds the leader and opens a session. The context bounds only the handshake; the stream lasts until it is closed or
+// fails.
+func (d *NodeDialer) Open(ctx context.Context, hello session.Hello) (session.NodeStream, error) {
+	c := d.client
+	ctx, cancel := c.withCallTimeout(ctx)
+	h := &handshakes{client: c, hello: hello, pending: map[string]bool{}, results: make(chan handshakeResult)}
+	defer h.closePending()
+	defer cancel()
+	wait := c.backoff()
+	wait.maxDelay = min(wait.maxDelay, c.config.OpenTry) // the lease is running out, so a new leader must be found promptly
+	var stream *nodeStream
+	if e := c.tryServers(ctx, wait, func(address string) (string, *Error) {
+		r := h.try(ctx, address)
+		stream = r.stream
+		return r.address, r.err
+	}); e != nil {
+		return nil, e
+	}
+	return stream, nil
+}
+
+// handshakes are the hedged attempts of one Open. A slow attempt continues while other servers are tried: canceling it would
+// keep a node with a slow link, or on an overloaded machine, from ever opening a session.
+type handshakes struct {
+	client *Client
+	hello  session.Hello
+	// pending allows one attempt per server, because a later session replaces an earlier one.
+	pending map[string]bool
+	results chan handshakeResult
+}
+
+type handshakeResult struct {
+	address string
+	stream  *nodeStream
+	err     *Error
+}
+
+// try starts an attempt at address unless one is pending, and waits up to Config.OpenTry for any attempt to finish.
+func (h *handshakes) try(ctx context.Context, address string) handshakeResult {
+	if !h.pending[address] {
+		h.pending[address] = true
+		go func() {
+			stream, e := h.client.open(ctx, address, h.hello)
+			h.results <- handshakeResult{address, stream, e}
+		}()
+	}
+	wait, cancel := context.WithTimeout(ctx, h.client.config.OpenTry)
+	defer cancel()
+	select {
+	case r := <-h.results:
+		delete(h.pending, r.address)
+		return r
+	case <-wait.Done():
+		return handshakeResult{address: address, err: unreachable(address, context.Cause(wait))}
+	}
+}
+
+// closePending waits for the remaining attempts, whose context must be done, and closes any session that they opened.
+func (h *handshakes) closePending() {
+	for range h.pending {
+		if r := <-h.results; r.stream != nil {
+			r.stream.Close()
+		}
+	}
+}
+
+// open attempts a session at one server.
+func (c *Client) open(ctx context.Context, address string, hello session.Hello) (*nodeStream, *Error) {
+	cc, err := c.conns.Get(address)
+	if err != nil {
+		return nil, unreachable(address, err)
+	}
+	if err := conns.Ready(ctx, cc); err != nil {
+		return nil, unreachable(address, err)
+	}
+	streamCtx, cancelStream := context.WithCancel(context.WithoutCancel(ctx))
+	detach := context.AfterFunc(ctx, cancelStream) // ctx cancels the stream until the handshake completes
+	s, e := c.handshake(streamCtx, cc, hello)
+	if e != nil || !detach() {
+		cancelStream()
+		if e == nil {
+			e = unreachable(address, context.Cause(ctx))
+		}
+		return nil, e
+	}
+	s.cancel = cancelStream
+	return s, nil
+}
+
+// handshake sends the Hello and waits for the server to accept the session.
+func (c *Client) handshake(ctx context.Context, cc *conns.Conn, hello session.Hello) (*nodeStream, *Error) {
+	broken := func(err error) *Error { return decode(err, cc.Target(), false) }
+	stream, err := weirv1.NewNodeSessionClient(cc).Session(ctx)
+	if err != nil {
+		return nil, broken(err)
+	}
+	s := &nodeStream{stream: stream}
+	if err := s.Send(session.FromNode{Hello: &hello}); err != nil && !errors.Is(err, io.EOF) { // on EOF, Recv returns the status
+		return nil, broken(err)
+	}
+	header, err := stream.Header()
+	if err != nil {
+		return nil, broken(err)
+	}
+	if accepted := header.Get(outcome.MetaSession); len(accepted) == 1 && accepted[0] == outcome.MetaSessionAccepted {
+		return s, nil
+	}
+	m, err := s.Recv()
+	if err != nil {
+		return nil, broken(err)
+	}
+	if m.Close == nil {
+		return nil, &Error{
+			Class: Fault, Reason: outcome.ReasonInternal, Facts: map[string]string{},
+			Message: "the server neither accepted nor closed the session",
+		}
+	}
+	return nil, sessionCloseError(m.Close)
+}
+
+// sessionCloseError converts a Close received during the handshake to an error.
+func sessionCloseError(closed *session.Close) *Error {
+	e := &Error{Class: Rejected, Reason: closed.Reason, Message: closed.Text, Facts: map[string]string{}}
+	switch closed.Reason {
+	case outcome.ReasonNotLeader, "SERVER_STOPPING":
+		e.Class = NotProposed
+	}
+	if closed.Leader != "" {
+		e.Facts[outcome.FactLeaderAddress] = closed.Leader
+	}
+	return e
+}
+
+// nodeStream implements session.NodeStream over gRPC.
+type nodeStream struct {
+	stream grpc.BidiStreamingClient[weirv1.SessionRequest, weirv1.SessionResponse]
+	cancel context.CancelFunc
+}
+
+// Send implements session.NodeStream.
+func (s *nodeStream) Send(m session.FromNode) error {
+	out, err := nodewire.FromNode(m)
+	if err != nil {
+		return fmt.Errorf("send to leader: %w", err)
+	}
+	return s.stream.Send(out)
+}
+
+// Recv implements session.NodeStream.
+func (s *nodeStream) Recv() (session.FromLeader, error) {
+	m, err := s.stream.Recv()
+	if err != nil {
+		return session.FromLeader{}, err
+	}
+	in, err := nodewire.ToLeader(m)
+	if err != nil {
+		return session.FromLeader{}, fmt.Errorf("receive from leader: %w", err)
+	}
+	return in, nil
+}
+
+// Close implements session.NodeStream.
+func (s *nodeStream) Close() { s.cancel() }
