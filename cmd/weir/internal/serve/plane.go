@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -43,6 +44,8 @@ type PlaneConfig struct {
 	Timing fence.Timing
 	Wall   func() int64
 	Logger hclog.Logger
+	// AdmissionLogger receives a record per admitted request; nil: Logger.
+	AdmissionLogger hclog.Logger
 }
 
 // Plane is one control-plane server: the replica, the leader's control loop and the API.
@@ -60,7 +63,7 @@ type Plane struct {
 func NewPlane(cfg PlaneConfig) (*Plane, error) {
 	p := &Plane{log: cfg.Logger, timing: cfg.Timing, failed: make(chan error, 1)}
 	appends := fence.NewAppends()
-	replica := &replica{admissions: admissionLogger{cfg.Logger.Named("admission")}}
+	replica := &replica{admissions: admissionLogger{cmp.Or(cfg.AdmissionLogger, cfg.Logger).Named("admission")}}
 	leader, err := control.New(control.Config{
 		Proposer: replica, Viewer: replica, Appends: appends, Clock: cfg.Clock, Timers: cfg.Timers, Timing: cfg.Timing,
 		SharePercent:  expirePercent,

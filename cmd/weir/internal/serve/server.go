@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,9 +56,12 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 	if err != nil {
 		return err
 	}
+	admissions := &burstWriter{out: cmp.Or[io.Writer](cfg.LogOutput, os.Stderr), delay: 20 * time.Millisecond}
+	defer admissions.flush()
 	plane, err := NewPlane(PlaneConfig{
 		Raft: cfg.raft(), Join: cfg.Join, Open: openReplica, Listener: listener, Clock: clock.System(), Timers: clock.SystemTimers{},
 		Timing: timing, Wall: wallMS, Logger: logger, TLS: sec.store, HTTP: web,
+		AdmissionLogger: newLogger(admissions, cfg.LogLevel, "server"),
 	})
 	if err != nil {
 		return err
