@@ -162,6 +162,10 @@ func (l *incarnation) handleAck(a session.Ack) {
 		l.recordAckTerm(a.Term, false)
 	case fence.AckLate, fence.AckOld, fence.AckOldTerm, fence.AckForeign, fence.AckFenced:
 	}
+	if l.log.IsDebug() && (result == fence.AckOpened || result == fence.AckExtended) {
+		now, remaining := l.node.cfg.Clock.Now(), l.gate.State().Remaining
+		l.log.Debug("lease renewed", "seq", a.Seq, "remaining", remaining, "deadline_boottime_ns", int64(now.Boot+remaining))
+	}
 }
 
 // send sends periodic heartbeats, and reports and lists as they become due.

@@ -42,6 +42,9 @@ func (c *Cluster) agentArgs(name string) []string {
 	if !c.config.NoLedger {
 		args = append(args, "--ledger", c.Ledger(name))
 	}
+	if c.config.LogLevel == "" {
+		args = append(args, "--log-level", "debug") // faults are timed by the lease renewals in the log
+	}
 	if c.config.Supervise {
 		args = append(args, "--supervise")
 	}

@@ -124,7 +124,7 @@ func delayedHeartbeats() *Kind {
 		Least: 1500 * time.Millisecond, Most: 2500 * time.Millisecond,
 		Begin: func(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
 			target := targets[0].Name
-			beat, known := s.afterBeat(ctx, target)
+			beat, known := s.afterBeat(ctx, targets[0])
 			if !known {
 				return Injury{}, errNotNow
 			}

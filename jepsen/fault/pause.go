@@ -100,7 +100,7 @@ func edge(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.Ran
 	if !p.Runs() {
 		return Injury{}, errNotNow
 	}
-	beat, known := s.afterBeat(ctx, p.Name)
+	beat, known := s.afterBeat(ctx, p)
 	if !known {
 		return Injury{}, errNotNow
 	}

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weir-project/weir/jepsen/cluster"
 	"github.com/weir-project/weir/jepsen/network"
@@ -65,26 +64,6 @@ func (s *Scene) leader() string {
 		return name
 	}
 	return s.Cluster.Servers[0].Name
-}
-
-// beat returns the time of an agent's latest heartbeat.
-func (s *Scene) beat(agent string) (time.Time, bool) {
-	if s.Net != nil {
-		return s.Net.Beat(agent, s.Heartbeat)
-	}
-	return s.Cluster.Network.Beat(agent, s.Heartbeat)
-}
-
-// afterBeat waits until an agent is between an acknowledged heartbeat and the next, and returns the time of the former. It
-// returns false if there are no regular heartbeats.
-func (s *Scene) afterBeat(ctx context.Context, agent string) (at time.Time, ok bool) {
-	for timeout := time.Now().Add(s.Lease); ctx.Err() == nil && time.Now().Before(timeout); sleep(ctx, time.Millisecond) {
-		beat, known := s.beat(agent)
-		if since := time.Since(beat); known && since > s.Heartbeat*7/10 && since < s.Heartbeat*9/10 {
-			return beat, true
-		}
-	}
-	return time.Time{}, false
 }
 
 // cut partitions an agent from the servers until heal is called.
