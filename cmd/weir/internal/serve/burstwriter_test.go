@@ -44,8 +44,8 @@ func TestLastRecordOfABurstIsWrittenWithoutAFlush(t *testing.T) {
 	out := make(writes, 2)
 	w := &burstWriter{out: out, delay: 10 * time.Millisecond}
 	for burst := range 3 {
-		fmt.Fprintln(w, "first", burst)
-		fmt.Fprintln(w, "last", burst)
+		_, _ = fmt.Fprintln(w, "first", burst)
+		_, _ = fmt.Fprintln(w, "last", burst)
 		require.Eventually(t, func() bool { return len(out) == 2 }, time.Minute, time.Millisecond)
 		require.Equal(t, fmt.Sprintf("first %d\nlast %[1]d\n", burst), <-out+<-out)
 	}
