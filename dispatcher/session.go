@@ -32,15 +32,17 @@ func (e *closedError) Error() string { return e.Reason + ": " + e.Text }
 
 // sessionLoop keeps one session with the leader open, reconnecting with backoff, until ctx is done or the gate is fenced.
 func (l *incarnation) sessionLoop(ctx context.Context) {
+	openTimeout := l.lease / 2 // as long as an open session waits for an ack
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		before := l.gate.State().NewestAck
-		err := l.runSession(ctx)
+		err := l.runSession(ctx, openTimeout)
 		l.setSession(SessionStatus{LastError: errorText(err)})
 		if ctx.Err() != nil || l.gate.State().State == fence.Fenced {
 			return
 		}
+		openTimeout = l.lease / 2
 		if l.gate.State().NewestAck > before {
-			attempt = 1
+			attempt, openTimeout = 1, l.lease/4 // if this call hangs, another still fits into the lease
 		}
 		l.log.Warn("session ended; reconnecting", "error", err, "attempt", attempt)
 		wait := backoff(string(l.node.cfg.Node), attempt, l.node.cfg.Limits.BackoffMin, min(l.node.cfg.Limits.BackoffMax, l.lease/4))
@@ -51,8 +53,8 @@ func (l *incarnation) sessionLoop(ctx context.Context) {
 }
 
 // runSession opens a session and serves it until it fails. It returns after all of the session's goroutines have exited.
-func (l *incarnation) runSession(ctx context.Context) error {
-	call, cancel := context.WithTimeout(ctx, l.lease/2) // as long as an open session waits for an ack
+func (l *incarnation) runSession(ctx context.Context, openTimeout time.Duration) error {
+	call, cancel := context.WithTimeout(ctx, openTimeout)
 	stream, err := l.node.cfg.Dialer.Open(call, session.Hello{
 		Cluster: l.cluster, Node: l.node.cfg.Node, Incarnation: l.id, Protocol: session.Protocol, Schemes: l.node.cfg.schemes(),
 	})
