@@ -660,6 +660,7 @@ func TestWatchdog_a_leader_whose_state_machine_hangs_steps_down(t *testing.T) {
 			}}
 		}})
 		old := c.Ready()
+		time.Sleep(5 * time.Second) // past the startup proposals: if one of them hung, the tick would stay in the queue
 		c.Settle()
 		who.Store(&old.ID)
 		begin := time.Now()
