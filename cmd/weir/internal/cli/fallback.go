@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -48,9 +47,6 @@ func (x *call) mutatePlanned(ctx context.Context, api *client.Client, m Mutation
 	if err != nil {
 		return err
 	}
-	// Checked first: an agent that starts after the cluster has found none would pass for an older one.
-	_, creates := req.(*weirv1.CreateChangefeedRequest)
-	noNodes := agents && creates && hasNoNodes(ctx, api)
 	if agents && (!m.DryRun || !x.flags.Stale) { // only the leader reaches agents
 		if err = x.checkFirst(ctx, api, m, req); err == nil {
 			err = send()
@@ -59,12 +55,10 @@ func (x *call) mutatePlanned(ctx context.Context, api *client.Client, m Mutation
 			return err
 		}
 	}
-	return x.planLocally(ctx, api, m, req, agents, noNodes, send)
+	return x.planLocally(ctx, api, m, req, agents, send)
 }
 
-func (x *call) planLocally(
-	ctx context.Context, api *client.Client, m Mutation, req proto.Message, agents, noNodes bool, send func() error,
-) error {
+func (x *call) planLocally(ctx context.Context, api *client.Client, m Mutation, req proto.Message, agents bool, send func() error) error {
 	unresolved := proto.Clone(req)
 	target, err := x.targetOf(ctx, api, req)
 	if err != nil {
@@ -84,7 +78,8 @@ func (x *call) planLocally(
 	case *weirv1.CreateChangefeedRequest:
 		if create, _ := req.(*weirv1.CreateChangefeedRequest); planning.NeedsSlot(given) {
 			task := planning.SlotTask(target.Cluster, given, create)
-			task.Pgoutput = planning.NeedsPgoutput(given) || noNodes
+			// Only the feature level says that agents may be too old for pgoutput. One that runs no task may just be slow or dead.
+			task.Pgoutput = agents || planning.NeedsPgoutput(given)
 			return x.withLocalSlot(ctx, api, given, task, func(start *weirv1.Position) error {
 				create.Start = start
 				return send()
@@ -97,12 +92,6 @@ func (x *call) planLocally(
 		}
 	}
 	return send()
-}
-
-// hasNoNodes tells a cluster whose agents have yet to start from one with older agents, which cannot read pgoutput.
-func hasNoNodes(ctx context.Context, api *client.Client) bool {
-	nodes, err := api.Nodes(ctx, nil)
-	return err == nil && !slices.ContainsFunc(nodes, func(n *weirv1.Node) bool { return n.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE })
 }
 
 // prepareLocally publishes a request's tables, unless the request would be rejected.

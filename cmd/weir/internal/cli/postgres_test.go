@@ -99,7 +99,7 @@ func (r *postgresRig) requirePublished(want string) {
 }
 
 func TestAnAgentThatStartsDuringCreateDoesNotSelectWal2json(t *testing.T) {
-	for startAt := int32(3); startAt <= 5; startAt++ {
+	for startAt := int32(2); startAt <= 4; startAt++ {
 		t.Run(fmt.Sprint("at read ", startAt), func(t *testing.T) {
 			r := newPostgresRig(t)
 			var reads atomic.Int32
@@ -113,6 +113,15 @@ func TestAnAgentThatStartsDuringCreateDoesNotSelectWal2json(t *testing.T) {
 			r.requirePublished("a")
 		})
 	}
+}
+
+func TestAnUnresponsiveAgentDoesNotSelectWal2json(t *testing.T) {
+	r := newPostgresRig(t)
+	r.apply(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: 1, Protocol: 1}) // it is live, and never asks for tasks
+	r.expect(r.create()+" --table a", ExitOK, "created")
+	plugin, err := postgres.Plugin(t.Context(), r.source, postgres.SlotName("test", "shop"))
+	require.NoError(t, err)
+	require.Equal(t, "pgoutput", plugin)
 }
 
 func TestCreateSelectsTablesAndProtectsExistingRows(t *testing.T) {
