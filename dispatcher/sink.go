@@ -34,7 +34,14 @@ type SinkSpec struct {
 	Session string
 	// TrackCopies is set if the source can copy a table at any position, and the sink supports that; see [CopyTracker].
 	TrackCopies bool
+	// Source is the changefeed's source URI. Prober is set if the source is a [LockProber]. A sink that could be the same
+	// database uses them to make sure that it is not, and otherwise fails with [ReasonSinkIsSource].
+	Source string
+	Prober LockProber
 }
+
+// ReasonSinkIsSource is the reason code of a sink that is the database which its changefeed reads.
+const ReasonSinkIsSource = "SINK_IS_SOURCE"
 
 // Sink opens span writers. Implementations must be safe for concurrent use. Each lives in its own package, so a program
 // links only the drivers that it imports.

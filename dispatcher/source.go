@@ -48,6 +48,13 @@ type Source interface {
 	Open(ctx context.Context, spec SourceSpec) (Reader, error)
 }
 
+// LockProber is a [Source] that reads PostgreSQL databases. A sink that holds an advisory lock can ask it whether the source
+// is the same database. A Source that wraps such a source must forward the method, or the sink cannot check.
+type LockProber interface {
+	// IsLocked reports whether a session holds the exclusive advisory lock with the key in the database that uri names.
+	IsLocked(ctx context.Context, uri string, key int64) (bool, error)
+}
+
 // Reader delivers the transactions and schema changes of one span in commit order. It is used by one goroutine at a time.
 type Reader interface {
 	// Next blocks until the next transaction is available. It should periodically return an empty Transaction, so that idle

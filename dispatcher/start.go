@@ -124,9 +124,15 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 	if end != nil {
 		return end
 	}
+	source, err := w.inc.node.cfg.Sources(work.Source)
+	if err != nil {
+		return exitStatusOf(err, ReasonSource)
+	}
+	prober, _ := source.(LockProber)
 	sw, err := sink.Open(ctx, SinkSpec{
 		URI: work.Sink, Cluster: w.inc.cluster, Changefeed: work.Changefeed, Run: work.Run,
 		Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger, Session: w.sessionName(), TrackCopies: track,
+		Source: work.Source, Prober: prober,
 	})
 	if err != nil {
 		return exitStatusOf(fmt.Errorf("open sink %s: %w", work.Sink, err), ReasonSink)

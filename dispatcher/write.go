@@ -202,7 +202,7 @@ func (w *worker) write(hard, soft context.Context) *exitStatus {
 			continue
 		}
 		if end := w.handleFailure(soft, CallWrite, c); end != nil {
-			end.ofTable = true // a write touches only one table
+			end.ofTable = end.reason != ReasonSinkIsSource // a write touches only one table
 			return end
 		}
 	}

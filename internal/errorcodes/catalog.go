@@ -186,6 +186,11 @@ var catalog = []section{
 		},
 		{"SCHEMA_MISMATCH", "The sink table differs.", "Run the statement in the message."},
 		{"VALUE_UNSUPPORTED", "The sink cannot store a value.", "Omit the table, or use another sink."},
+		{
+			"SINK_IS_SOURCE",
+			"The sink is the source database, perhaps under another name. Weir has not written to it.",
+			"Choose another database, or correct the host name.",
+		},
 		{"SINK_TABLE_NAME SINK_COLUMN_NAME", "The sink cannot store a name, or tell two apart.", "Rename at the source, or omit the table."},
 		{
 			"SINK_SIDE_EFFECT",

@@ -47,7 +47,7 @@ func New(cfg Config) (*Sink, error) {
 			InstallGaps: func(ctx context.Context, conn *sql.Conn) error {
 				return createMissing(ctx, conn, replica.GapTable, createGaps)
 			},
-			CheckNew: checkEncoding,
+			CheckNew: checkEncoding, CheckNotSource: checkNotSource,
 			Dial: func(ctx context.Context) (replica.Session, error) {
 				if !direct.Load() {
 					if err := checkDirect(ctx, &loc.config.Config); err != nil {

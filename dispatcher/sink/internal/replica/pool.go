@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fence/sqltoken"
 )
@@ -70,7 +71,7 @@ func newPool(server *Server, cfg *SinkConfig) *Pool {
 }
 
 // ready creates the metadata tables and runs the fencing self-test, unless both have succeeded before.
-func (p *Pool) ready(ctx context.Context, cfg sqltoken.Config, gaps bool, allow func() error) error {
+func (p *Pool) ready(ctx context.Context, link *Link, cfg sqltoken.Config, gaps bool, allow func() error) error {
 	select {
 	case p.initSem <- struct{}{}:
 	case <-ctx.Done():
@@ -83,7 +84,7 @@ func (p *Pool) ready(ctx context.Context, cfg sqltoken.Config, gaps bool, allow 
 	if err := allow(); err != nil {
 		return err
 	}
-	conn, err := p.unpooled.Conn(ctx)
+	conn, err := link.Unpooled(ctx)
 	if err != nil {
 		return err
 	}
@@ -131,7 +132,7 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &trackedSession{Session: s, pool: c.pool}, nil
+	return &trackedSession{Session: s, pool: c.pool, notSource: map[sourceReader]bool{}}, nil
 }
 
 // Driver implements [driver.Connector].
@@ -140,10 +141,15 @@ func (c connector) Driver() driver.Driver { return c }
 // Open implements [driver.Driver]. It is never called, because the pool uses Connect.
 func (c connector) Open(string) (driver.Conn, error) { return nil, errors.ErrUnsupported }
 
+// sourceReader is a changefeed with its current source URI.
+type sourceReader struct{ changefeed, source string }
+
 // trackedSession is a Session that is terminated at the server if it is closed while broken.
 type trackedSession struct {
 	Session
 	pool *Pool
+	// notSource holds the readers that are known to read another database. Only the session's current user accesses it.
+	notSource map[sourceReader]bool
 
 	mu           sync.Mutex
 	terminateErr error // why termination could not be confirmed
@@ -195,13 +201,14 @@ func (t *trackedSession) terminate() (err error) {
 // Link is one writer's handle on a Pool.
 type Link struct {
 	pool *Pool
+	spec *dispatcher.SinkSpec
 
 	mu            sync.Mutex
 	used          []*trackedSession // sessions of the latest call
 	terminateErrs []error
 }
 
-func (p *Pool) link() *Link { return &Link{pool: p} }
+func (p *Pool) link(spec *dispatcher.SinkSpec) *Link { return &Link{pool: p, spec: spec} }
 
 // acquire waits until the pool admits another call.
 func (l *Link) acquire(ctx context.Context) (release func(), err error) {
@@ -217,22 +224,58 @@ func (l *Link) acquire(ctx context.Context) (release func(), err error) {
 }
 
 // Conn implements [sqltoken.Connector].
-func (l *Link) Conn(ctx context.Context) (*sql.Conn, error) { return l.conn(ctx, l.pool.db) }
+func (l *Link) Conn(ctx context.Context) (*sql.Conn, error) { return l.conn(ctx, l.pool.db, false) }
 
 // Unpooled returns a connection that may be held while acquiring others. Closing it ends its session.
-func (l *Link) Unpooled(ctx context.Context) (*sql.Conn, error) { return l.conn(ctx, l.pool.unpooled) }
+func (l *Link) Unpooled(ctx context.Context) (*sql.Conn, error) {
+	return l.conn(ctx, l.pool.unpooled, false)
+}
 
 // TerminateTimeout returns how long the server may take to end an abandoned statement or session.
 func (l *Link) TerminateTimeout() time.Duration { return l.pool.cfg.Patience }
 
-func (l *Link) conn(ctx context.Context, from *sql.DB) (*sql.Conn, error) {
+// checksSource reports whether the sink could be the writer's source.
+func (l *Link) checksSource() bool {
+	return l.pool.server.CheckNotSource != nil && l.spec.Prober != nil
+}
+
+// recheck verifies again that the sink is not the source, even on a session that has passed. A session stays with its
+// database, but the source's host name may have been pointed at that database since.
+func (l *Link) recheck(ctx context.Context) error {
+	if !l.checksSource() {
+		return nil
+	}
+	conn, err := l.conn(ctx, l.pool.db, true)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
+
+// conn returns a connection that does not lead to the writer's source. Each session is checked, because the pool replaces a
+// dead one without an error, and the sink's host name may lead elsewhere by then.
+func (l *Link) conn(ctx context.Context, from *sql.DB, recheck bool) (*sql.Conn, error) {
 	conn, err := from.Conn(ctx)
 	if err != nil {
 		return nil, err
 	}
+	s, err := l.track(conn)
+	reader := sourceReader{l.spec.Changefeed, l.spec.Source}
+	if err == nil && l.checksSource() && (recheck || !s.notSource[reader]) {
+		err = l.pool.server.CheckNotSource(ctx, conn, l.spec)
+		s.notSource[reader] = err == nil
+	}
+	if err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return conn, nil
+}
+
+// track records that the current call uses the connection's session.
+func (l *Link) track(conn *sql.Conn) (s *trackedSession, err error) {
 	err = conn.Raw(func(c any) error {
-		s, ok := c.(*trackedSession)
-		if !ok {
+		var ok bool
+		if s, ok = c.(*trackedSession); !ok {
 			return fmt.Errorf("connection of unknown type %T", c)
 		}
 		l.mu.Lock()
@@ -240,10 +283,7 @@ func (l *Link) conn(ctx context.Context, from *sql.DB) (*sql.Conn, error) {
 		l.used = append(l.used, s)
 		return nil
 	})
-	if err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
-	return conn, nil
+	return s, err
 }
 
 // translateError translates a call's error, and records which of the call's sessions could not be terminated.

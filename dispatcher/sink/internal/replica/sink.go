@@ -51,7 +51,9 @@ type Server struct {
 	InstallGaps func(context.Context, *sql.Conn) error
 	// CheckNew, if set, returns a [dispatcher.StopError] if the database is unfit for new tables.
 	CheckNew func(context.Context, *sql.Conn) error
-	Dial     func(ctx context.Context) (Session, error)
+	// CheckNotSource, if set, returns a [dispatcher.StopError] if a connection leads to the source of the writer's changefeed.
+	CheckNotSource func(context.Context, *sql.Conn, *dispatcher.SinkSpec) error
+	Dial           func(ctx context.Context) (Session, error)
 	// TranslateError adds a reason code and a remedy to a driver error.
 	TranslateError func(dbName string, err error) error
 	Database       *Database
@@ -105,13 +107,16 @@ func (s *Sink) Open(ctx context.Context, spec dispatcher.SinkSpec) (dispatcher.S
 		return nil, err
 	}
 	server = pool.server // all writers share the first writer's Server
-	link := pool.link()
+	link := pool.link(&spec)
 	cfg := Config{
 		Database: server.Database, Spec: spec, Connector: link, Dialect: server.Dialect, Lease: s.cfg.Lease, GaveUp: server.GaveUp,
 		Ledger: server.Ledger, Clock: s.cfg.Clock, OnWrite: s.cfg.OnWrite, OnRefused: s.cfg.OnRefused,
 		Acquire: link.acquire, TranslateError: link.translateError, Interrupt: link.interrupt,
 		Ready: func(ctx context.Context, guard sqltoken.Config, allow func() error) error {
-			return pool.ready(ctx, guard, spec.TrackCopies, allow)
+			if err := link.recheck(ctx); err != nil {
+				return err
+			}
+			return pool.ready(ctx, link, guard, spec.TrackCopies, allow)
 		},
 		Release: func() error { return errors.Join(link.errors(), release()) },
 	}

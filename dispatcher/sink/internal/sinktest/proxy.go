@@ -15,13 +15,13 @@ import (
 // connections.
 type Proxy struct {
 	listener net.Listener
-	server   string
 	all      sync.WaitGroup
 	trips    atomic.Int64
 
-	mu    sync.Mutex
-	pairs []*pair
-	cut   bool
+	mu     sync.Mutex
+	server string
+	pairs  []*pair
+	cut    bool
 }
 
 // pair is one connection through the proxy.
@@ -67,7 +67,10 @@ func (p *Proxy) accept() {
 		if err != nil {
 			return
 		}
-		server, err := net.Dial("tcp", p.server)
+		p.mu.Lock()
+		address := p.server
+		p.mu.Unlock()
+		server, err := net.Dial("tcp", address)
 		if err != nil {
 			_ = client.Close()
 			continue
@@ -115,5 +118,15 @@ func (p *Proxy) Freeze(all bool) {
 		c.mu.Lock()
 		c.frozen = true
 		c.mu.Unlock()
+	}
+}
+
+// Redirect closes all connections and forwards future ones to another server, as a changed DNS record and a restart would.
+func (p *Proxy) Redirect(server string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.server = server
+	for _, c := range p.pairs {
+		_ = errors.Join(c.client.Close(), c.server.Close()) // the sink may have closed them
 	}
 }

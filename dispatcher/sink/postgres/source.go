@@ -1,0 +1,61 @@
+package postgres
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/internal/slotname"
+)
+
+// Names cannot tell whether a sink is its changefeed's source: an alias, a proxy or another user leads to the same
+// database. Neither can stored identifiers, because a clone of the source has the same ones and is a valid sink. An advisory
+// lock can: it exists only in the memory of one running server, and only in one of its databases.
+
+// maybeSourceQuery spares an ordinary sink the connection to the source. A changefeed reads rows only from a database that
+// has its slot, or a temporary copy of it. A database that has only its publication, or no fence table yet, is probed too,
+// so that not even metadata is written to a source whose slot is missing.
+const maybeSourceQuery = `SELECT pg_catalog.to_regclass('` + sqltoken.FenceTable + `') IS NULL
+	OR EXISTS (SELECT FROM pg_catalog.pg_publication WHERE pubname = $1::text)
+	OR EXISTS (SELECT FROM pg_catalog.pg_replication_slots
+		WHERE database = pg_catalog.current_database() AND pg_catalog.starts_with(slot_name::text, $1::text))`
+
+// checkNotSource rejects a connection to the database that the changefeed reads.
+func checkNotSource(ctx context.Context, conn *sql.Conn, spec *dispatcher.SinkSpec) error {
+	var maybe bool
+	err := conn.QueryRowContext(ctx, maybeSourceQuery, slotname.Of(spec.Cluster, spec.Changefeed)).Scan(&maybe)
+	if err != nil || !maybe {
+		return err
+	}
+	same, err := isSource(ctx, conn, spec.Prober, spec.Source)
+	if err != nil || !same {
+		return err
+	}
+	return &dispatcher.StopError{Reason: dispatcher.ReasonSinkIsSource, Text: fmt.Sprintf(
+		"the sink %s and the source %s are the same database, so Weir does not write to it; "+
+			"correct what their host names point to, or change a URI with weir changefeed update, and resume the changefeed",
+		spec.URI, spec.Source)}
+}
+
+// isSource reports whether conn is connected to the database that the source URI names.
+func isSource(ctx context.Context, conn *sql.Conn, prober dispatcher.LockProber, source string) (bool, error) {
+	var random [8]byte
+	_, _ = rand.Read(random[:]) // it never fails
+	key := int64(binary.BigEndian.Uint64(random[:]) >> 1)
+	if _, err := conn.ExecContext(ctx, "SELECT pg_catalog.pg_advisory_lock($1::bigint)", key); err != nil {
+		return false, err
+	}
+	same, err := prober.IsLocked(ctx, source, key)
+	if _, explained := errors.AsType[*dispatcher.StopError](err); err != nil && !explained {
+		// Both ends use one driver, so its error would otherwise be attributed to the sink.
+		err = &dispatcher.StopError{Reason: dispatcher.ReasonSource, Text: oneLine(err), MayHeal: true}
+	}
+	// If the session has ended meanwhile, so has the lock, and the probe proves nothing. The unlock then fails.
+	_, unlockErr := conn.ExecContext(ctx, "SELECT pg_catalog.pg_advisory_unlock($1::bigint)", key)
+	return same, errors.Join(err, unlockErr)
+}
