@@ -50,9 +50,9 @@ type slotFixture struct {
 	observe func(*weirv1.Task, *weirv1.TaskResult)
 }
 
-func withSlotFixture(t *testing.T, run func(*testing.T, *slotFixture)) {
+func withSlotFixture(t *testing.T, run func(*testing.T, *slotFixture), options ...apitest.Option) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &slotFixture{Cluster: apitest.New(t, 2), t: t, slots: map[string]bool{}, fail: map[weirv1.TaskKind]error{}}
+		w := &slotFixture{Cluster: apitest.New(t, 2, options...), t: t, slots: map[string]bool{}, fail: map[weirv1.TaskKind]error{}}
 		w.api, w.delay = w.Client(), func() time.Duration { return time.Second }
 		for _, id := range []fsm.ServerID{"s1", "s2"} {
 			w.Log.MustApply(t, &fsm.AnnounceServer{Server: id, Address: apitest.Address(id), HighestLevel: fsm.Level3})

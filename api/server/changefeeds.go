@@ -156,6 +156,9 @@ func (s *Server) ListChangefeeds(
 		row := s.changefeedToProto(ctx, view, feed)
 		if h := row.GetHealth(); h != nil { // a page of these could exceed the message size
 			h.SkippedTables, h.Copies = nil, nil
+			if source := h.GetSource(); source != nil {
+				source.Findings = nil
+			}
 		}
 		resp.Changefeeds = append(resp.Changefeeds, row)
 	}

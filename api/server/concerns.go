@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/inspection"
 	"github.com/weir-project/weir/internal/shellword"
 )
 
@@ -155,11 +156,16 @@ func (c *concernList) checkChangefeed(ctx context.Context, feed fsm.Changefeed) 
 		})
 	}
 	barrierListed := c.checkBarriers(feed)
+	lossListed := c.checkSource(feed, h)
 	x := &weirv1.Concern{
 		Severity: warning, Reason: h.GetReason(), Subject: "changefeed " + feed.Name, Changefeed: feed.Name, Detail: h.GetDetail(),
 		SinceUnixMs: h.GetSinceUnixMs(), Statement: suggestedStatement(h.GetDetail()), Command: "weir changefeed get " + name,
 	}
 	switch reason := h.GetReason(); {
+	case feed.Status == fsm.ChangefeedIsFailed && (lossListed || inspection.NeedsNewCopy(reason)):
+		x.Severity, x.Index, x.Dispatcher, x.NextStep = actionRequired, feed.StatusAt, uint64(feed.FailedBy), inspection.NewCopyStep
+	case feed.Status == fsm.ChangefeedIsPaused && lossListed:
+		return
 	case feed.Status == fsm.ChangefeedIsFailed:
 		x.Severity, x.Index, x.Dispatcher = actionRequired, feed.StatusAt, uint64(feed.FailedBy)
 		x.NextStep, x.Command = "Remove the cause, then resume the changefeed.", "weir changefeed resume "+name
@@ -176,6 +182,22 @@ func (c *concernList) checkChangefeed(ctx context.Context, feed fsm.Changefeed) 
 		x.NextStep = "Wait: the changefeed retries by itself."
 	}
 	c.all = append(c.all, x)
+}
+
+// checkSource lists the findings of the last inspection, and reports whether one of them rules out resuming the changefeed.
+func (c *concernList) checkSource(feed fsm.Changefeed, h *weirv1.ChangefeedHealth) (loss bool) {
+	for _, f := range h.GetSource().GetFindings() {
+		loss = loss || inspection.NeedsNewCopy(f.GetReason())
+		if feed.Status == fsm.ChangefeedIsFailed && f.GetReason() == h.GetReason() {
+			continue // the failure's own concern says the same
+		}
+		c.all = append(c.all, &weirv1.Concern{
+			Severity: f.GetSeverity(), Reason: f.GetReason(), Subject: "source of changefeed " + feed.Name, Changefeed: feed.Name,
+			Detail: f.GetDetail(), SinceUnixMs: f.GetSinceUnixMs(), NextStep: f.GetNextStep(),
+			Command: cmp.Or(f.GetCommand(), "weir changefeed get "+shellword.Quote(feed.Name)),
+		})
+	}
+	return loss
 }
 
 // checkBarriers reports whether it found a concern.

@@ -7,6 +7,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/planning"
 )
 
 // healthSource is an optional extension of SoftState.
@@ -34,6 +35,10 @@ func (s *Server) healthToProto(ctx context.Context, view *fsm.View, feed fsm.Cha
 	}
 	if h.Measured {
 		out.RowsPerSecond = new(h.RowsPerSecond)
+	}
+	if h.Source != nil {
+		out.Source = planning.EncodeReport(&h.Source.Report)
+		out.Source.ObservedUnixMs, out.Source.Stale = h.Source.ObservedMS, h.Source.Stale
 	}
 	for _, t := range h.Skipped {
 		out.SkippedTables = append(out.SkippedTables, &weirv1.SkippedTable{

@@ -28,6 +28,8 @@ type agentWork struct {
 	// sweep from aborting a reservation that is in use, and makes a second creator wait for the first one's result.
 	slotLocks sync.Map // name -> chan struct{}, closed on unlock
 	cleaning  sync.Map // the names whose cleanup is being retried
+	// watchedSources has the connections for which a sourceWatcher is running.
+	watchedSources sync.Map
 	// plugins holds the output plugins of the slots that this server had created, because a verdict has no room for them.
 	plugins sync.Map // fsm.ChangefeedID -> string
 
@@ -54,7 +56,9 @@ type decider func(ctx context.Context, view *fsm.View, commit func(fsm.Command) 
 
 func (s *Server) registerAgentWork() {
 	s.jobs = map[jobKey]*job{}
-	s.tasks = taskBoard{attempts: map[string]*attempt{}, polls: map[fsm.Incarnation]bool{}, changed: make(chan struct{})}
+	s.tasks = taskBoard{
+		attempts: map[string]*attempt{}, polls: map[fsm.Incarnation]bool{}, inspects: map[fsm.Incarnation]bool{}, changed: make(chan struct{}),
+	}
 	weirv1.RegisterSourcesServer(s.grpc, s)
 	weirv1.RegisterSinksServer(s.grpc, s)
 	weirv1.RegisterNodeTasksServer(s.grpc, s)

@@ -76,7 +76,8 @@ func unfinished(view *fsm.View, feed fsm.Changefeed) bool {
 	return feed.Status == fsm.ChangefeedIsCreating || (feed.Status == fsm.ChangefeedIsRemoving && view.AwaitsCleanup(feed))
 }
 
-// sweep starts a cleanup for every removed changefeed and every reservation, while this server leads.
+// sweep starts a cleanup for every removed changefeed and every reservation, and a watcher for every source, while this
+// server leads.
 func (s *Server) sweep(ctx context.Context) {
 	for s.sleep(ctx, watchPeriod) == nil {
 		view, err := s.leaderView()
@@ -85,6 +86,7 @@ func (s *Server) sweep(ctx context.Context) {
 		}
 		s.tasks.forgetEnded(view)
 		s.forgetPlugins(view)
+		s.watchSources(ctx, view)
 		for feed := range view.Changefeeds() {
 			if !unfinished(view, feed) {
 				continue

@@ -27,6 +27,8 @@ const (
 	taskTimeout = 5 * time.Minute
 	// dropTimeout is shorter, so that an unresponsive source soon shows in health.
 	dropTimeout = 15 * time.Second
+	// inspectTimeout leaves time to try a second agent before the last inspection becomes stale.
+	inspectTimeout = 10 * time.Second
 )
 
 var (
@@ -72,8 +74,10 @@ type taskBoard struct {
 	mu       sync.Mutex
 	attempts map[string]*attempt
 	// polls is true for incarnations that run tasks, and false for those that did not poll within firstPollWait.
-	polls   map[fsm.Incarnation]bool
-	changed chan struct{} // closed and replaced when attempts changes
+	polls map[fsm.Incarnation]bool
+	// inspects is true for incarnations that know the inspection task. Older agents would log a failure for each attempt.
+	inspects map[fsm.Incarnation]bool
+	changed  chan struct{} // closed and replaced when attempts changes
 }
 
 // update changes the attempts and wakes the polls.
@@ -102,7 +106,7 @@ func (b *taskBoard) poll(req *weirv1.PollTasksRequest) (*weirv1.PollTasksRespons
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	inc, resp := fsm.Incarnation(req.GetIncarnation()), &weirv1.PollTasksResponse{}
-	b.polls[inc] = true
+	b.polls[inc], b.inspects[inc] = true, req.GetInspectsSources()
 	for id, a := range b.attempts {
 		if a.node.Incarnation == inc && !slices.Contains(req.GetRunning(), id) {
 			resp.Start = append(resp.Start, a.task)
@@ -117,7 +121,7 @@ func (b *taskBoard) poll(req *weirv1.PollTasksRequest) (*weirv1.PollTasksRespons
 }
 
 // pick returns the least busy agent that has not been tried. If there is none, pending says that one may still poll.
-func (b *taskBoard) pick(view *fsm.View, tried map[fsm.Incarnation]bool, giveUp bool) (best fsm.Node, pending bool) {
+func (b *taskBoard) pick(view *fsm.View, kind weirv1.TaskKind, tried map[fsm.Incarnation]bool, giveUp bool) (best fsm.Node, pending bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	load := map[fsm.Incarnation]int{}
@@ -131,6 +135,7 @@ func (b *taskBoard) pick(view *fsm.View, tried map[fsm.Incarnation]bool, giveUp 
 			b.polls[n.Incarnation] = false
 		case !known:
 			pending = true
+		case kind == weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE && !b.inspects[n.Incarnation]:
 		case polls && (best.Name == "" || load[n.Incarnation] < load[best.Incarnation]):
 			best = n
 		}
@@ -142,9 +147,11 @@ func (b *taskBoard) pick(view *fsm.View, tried map[fsm.Incarnation]bool, giveUp 
 func (b *taskBoard) forgetEnded(view *fsm.View) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	maps.DeleteFunc(b.polls, func(inc fsm.Incarnation, _ bool) bool {
+	ended := func(inc fsm.Incarnation, _ bool) bool {
 		return inc <= view.Meta().LastIncarnation && !isLive(view, inc)
-	})
+	}
+	maps.DeleteFunc(b.polls, ended)
+	maps.DeleteFunc(b.inspects, ended)
 }
 
 func isLive(view *fsm.View, inc fsm.Incarnation) bool {
@@ -181,7 +188,7 @@ func (s *Server) runTaskIf(ctx context.Context, task *weirv1.Task, allowed preco
 		Reason: planning.ReasonNoAgent, Detail: "no live agent can run tasks at a source or sink; start an agent of this release",
 	}}
 	for tried := map[fsm.Incarnation]bool{}; !last.failure.GetFinal(); {
-		node, err := s.nextAgent(ctx, tried)
+		node, err := s.nextAgent(ctx, task.GetKind(), tried)
 		if err != nil {
 			return nil, err
 		}
@@ -202,13 +209,13 @@ func (s *Server) runTaskIf(ctx context.Context, task *weirv1.Task, allowed preco
 }
 
 // nextAgent returns the zero Node if no agent is left.
-func (s *Server) nextAgent(ctx context.Context, tried map[fsm.Incarnation]bool) (fsm.Node, error) {
+func (s *Server) nextAgent(ctx context.Context, kind weirv1.TaskKind, tried map[fsm.Incarnation]bool) (fsm.Node, error) {
 	for waited := time.Duration(0); ; waited += pollPeriod {
 		view, err := s.leaderView()
 		if err != nil {
 			return fsm.Node{}, err
 		}
-		if node, pending := s.tasks.pick(view, tried, waited >= firstPollWait); !pending {
+		if node, pending := s.tasks.pick(view, kind, tried, waited >= firstPollWait); !pending {
 			return node, nil
 		}
 		if err := s.sleep(ctx, pollPeriod); err != nil {
@@ -222,10 +229,7 @@ func (s *Server) attempt(ctx context.Context, a *attempt) (*weirv1.TaskResult, e
 	a.task.Id, a.result = id, make(chan *weirv1.TaskResult, 1)
 	s.tasks.update(func() { s.tasks.attempts[id] = a })
 	defer s.tasks.update(func() { delete(s.tasks.attempts, id) })
-	limit := taskTimeout
-	if a.task.GetKind() == weirv1.TaskKind_TASK_KIND_DROP_SLOT {
-		limit = dropTimeout
-	}
+	limit := timeoutOf(a.task.GetKind())
 	ticker := s.config.Timers.NewTicker(watchPeriod)
 	defer ticker.Stop()
 	for waited := time.Duration(0); waited < limit; waited += watchPeriod {
@@ -251,6 +255,17 @@ func (s *Server) attempt(ctx context.Context, a *attempt) (*weirv1.TaskResult, e
 		Reason: planning.ReasonSourceError,
 		Detail: fmt.Sprintf("node %s did not finish within %v; check the source's connection, locks and open transactions", a.node.Name, limit),
 	}}, nil
+}
+
+func timeoutOf(kind weirv1.TaskKind) time.Duration {
+	switch kind { //nolint:exhaustive // the other kinds share one limit
+	case weirv1.TaskKind_TASK_KIND_DROP_SLOT:
+		return dropTimeout
+	case weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE:
+		return inspectTimeout
+	default:
+		return taskTimeout
+	}
 }
 
 // PollTasks implements weir.v1.

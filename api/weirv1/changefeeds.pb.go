@@ -100,7 +100,7 @@ const (
 	HealthState_HEALTH_STATE_RETRYING HealthState = 3
 	// Replication does not continue without a request, such as ResumeChangefeed.
 	HealthState_HEALTH_STATE_STOPPED HealthState = 4
-	// At least one table is skipped, and all others are streaming.
+	// The dispatchers are streaming, but a table is skipped, or a finding at the source needs action.
 	HealthState_HEALTH_STATE_DEGRADED HealthState = 5
 )
 
@@ -435,6 +435,206 @@ func (x *TableCopy) GetEtaMs() int64 {
 	return 0
 }
 
+// SourceFinding is a problem with a changefeed's replication slot, publication or event triggers.
+type SourceFinding struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// While a finding needs action, the changefeed's health is not OK. A warning does not affect health.
+	Severity Severity `protobuf:"varint,1,opt,name=severity,proto3,enum=weir.v1.Severity" json:"severity,omitempty"`
+	// Stable reason code and description.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Detail string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	// What to do, as a sentence, and a shell command for it if there is one.
+	NextStep string `protobuf:"bytes,4,opt,name=next_step,json=nextStep,proto3" json:"next_step,omitempty"`
+	Command  string `protobuf:"bytes,5,opt,name=command,proto3" json:"command,omitempty"`
+	// When the current leader first saw the problem, in Unix milliseconds.
+	SinceUnixMs   int64 `protobuf:"varint,6,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SourceFinding) Reset() {
+	*x = SourceFinding{}
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SourceFinding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SourceFinding) ProtoMessage() {}
+
+func (x *SourceFinding) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SourceFinding.ProtoReflect.Descriptor instead.
+func (*SourceFinding) Descriptor() ([]byte, []int) {
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *SourceFinding) GetSeverity() Severity {
+	if x != nil {
+		return x.Severity
+	}
+	return Severity_SEVERITY_UNSPECIFIED
+}
+
+func (x *SourceFinding) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *SourceFinding) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *SourceFinding) GetNextStep() string {
+	if x != nil {
+		return x.NextStep
+	}
+	return ""
+}
+
+func (x *SourceFinding) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
+func (x *SourceFinding) GetSinceUnixMs() int64 {
+	if x != nil {
+		return x.SinceUnixMs
+	}
+	return 0
+}
+
+// SourceStatus is the last inspection of a changefeed's objects at its PostgreSQL source. The leader has an agent inspect
+// them every 5 s, also while the changefeed is paused or failed.
+type SourceStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the changefeed's persistent replication slot.
+	Slot string `protobuf:"bytes,1,opt,name=slot,proto3" json:"slot,omitempty"`
+	// PostgreSQL's wal_status (reserved, extended, unreserved or lost), or "missing" if the slot does not exist.
+	WalStatus string `protobuf:"bytes,2,opt,name=wal_status,json=walStatus,proto3" json:"wal_status,omitempty"`
+	// The slot's confirmed_flush_lsn.
+	ConfirmedLsn uint64 `protobuf:"varint,3,opt,name=confirmed_lsn,json=confirmedLsn,proto3" json:"confirmed_lsn,omitempty"`
+	// The WAL that the slot keeps the source from removing.
+	RetainedBytes int64 `protobuf:"varint,4,opt,name=retained_bytes,json=retainedBytes,proto3" json:"retained_bytes,omitempty"`
+	// PostgreSQL's safe_wal_size: the WAL that can still be written before the slot may be invalidated. Not set if
+	// max_slot_wal_keep_size sets no limit, or the slot is lost or missing.
+	SafeWalBytes *int64 `protobuf:"varint,5,opt,name=safe_wal_bytes,json=safeWalBytes,proto3,oneof" json:"safe_wal_bytes,omitempty"`
+	// The most important one first. Not set in lists.
+	Findings []*SourceFinding `protobuf:"bytes,6,rep,name=findings,proto3" json:"findings,omitempty"`
+	// When the inspection succeeded, in Unix milliseconds. If none has, this is 0 and the slot's fields are empty.
+	ObservedUnixMs int64 `protobuf:"varint,7,opt,name=observed_unix_ms,json=observedUnixMs,proto3" json:"observed_unix_ms,omitempty"`
+	// No inspection has succeeded for 20 s. The finding SOURCE_NOT_INSPECTED says why.
+	Stale         bool `protobuf:"varint,8,opt,name=stale,proto3" json:"stale,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SourceStatus) Reset() {
+	*x = SourceStatus{}
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SourceStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SourceStatus) ProtoMessage() {}
+
+func (x *SourceStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SourceStatus.ProtoReflect.Descriptor instead.
+func (*SourceStatus) Descriptor() ([]byte, []int) {
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *SourceStatus) GetSlot() string {
+	if x != nil {
+		return x.Slot
+	}
+	return ""
+}
+
+func (x *SourceStatus) GetWalStatus() string {
+	if x != nil {
+		return x.WalStatus
+	}
+	return ""
+}
+
+func (x *SourceStatus) GetConfirmedLsn() uint64 {
+	if x != nil {
+		return x.ConfirmedLsn
+	}
+	return 0
+}
+
+func (x *SourceStatus) GetRetainedBytes() int64 {
+	if x != nil {
+		return x.RetainedBytes
+	}
+	return 0
+}
+
+func (x *SourceStatus) GetSafeWalBytes() int64 {
+	if x != nil && x.SafeWalBytes != nil {
+		return *x.SafeWalBytes
+	}
+	return 0
+}
+
+func (x *SourceStatus) GetFindings() []*SourceFinding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+func (x *SourceStatus) GetObservedUnixMs() int64 {
+	if x != nil {
+		return x.ObservedUnixMs
+	}
+	return 0
+}
+
+func (x *SourceStatus) GetStale() bool {
+	if x != nil {
+		return x.Stale
+	}
+	return false
+}
+
 // ChangefeedHealth is what a changefeed is observed to do, whereas its status is what it is allowed to do.
 type ChangefeedHealth struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -455,13 +655,15 @@ type ChangefeedHealth struct {
 	// Rows written per second over the last few seconds, summed over the running dispatchers. Not set until the leader has
 	// measured it.
 	RowsPerSecond *uint64 `protobuf:"varint,10,opt,name=rows_per_second,json=rowsPerSecond,proto3,oneof" json:"rows_per_second,omitempty"`
+	// Set only by the leader, for a PostgreSQL source, from its first inspection on.
+	Source        *SourceStatus `protobuf:"bytes,30,opt,name=source,proto3" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChangefeedHealth) Reset() {
 	*x = ChangefeedHealth{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[3]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -473,7 +675,7 @@ func (x *ChangefeedHealth) String() string {
 func (*ChangefeedHealth) ProtoMessage() {}
 
 func (x *ChangefeedHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[3]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -486,7 +688,7 @@ func (x *ChangefeedHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangefeedHealth.ProtoReflect.Descriptor instead.
 func (*ChangefeedHealth) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ChangefeedHealth) GetState() HealthState {
@@ -559,6 +761,13 @@ func (x *ChangefeedHealth) GetRowsPerSecond() uint64 {
 	return 0
 }
 
+func (x *ChangefeedHealth) GetSource() *SourceStatus {
+	if x != nil {
+		return x.Source
+	}
+	return nil
+}
+
 // Changefeed is a replication job.
 type Changefeed struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -610,7 +819,7 @@ type Changefeed struct {
 
 func (x *Changefeed) Reset() {
 	*x = Changefeed{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[4]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -622,7 +831,7 @@ func (x *Changefeed) String() string {
 func (*Changefeed) ProtoMessage() {}
 
 func (x *Changefeed) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[4]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -635,7 +844,7 @@ func (x *Changefeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changefeed.ProtoReflect.Descriptor instead.
 func (*Changefeed) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Changefeed) GetId() uint64 {
@@ -846,7 +1055,7 @@ type CreateChangefeedRequest struct {
 
 func (x *CreateChangefeedRequest) Reset() {
 	*x = CreateChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[5]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -858,7 +1067,7 @@ func (x *CreateChangefeedRequest) String() string {
 func (*CreateChangefeedRequest) ProtoMessage() {}
 
 func (x *CreateChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[5]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -871,7 +1080,7 @@ func (x *CreateChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*CreateChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CreateChangefeedRequest) GetHeader() *RequestHeader {
@@ -985,7 +1194,7 @@ type CreateChangefeedResponse struct {
 
 func (x *CreateChangefeedResponse) Reset() {
 	*x = CreateChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[6]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -997,7 +1206,7 @@ func (x *CreateChangefeedResponse) String() string {
 func (*CreateChangefeedResponse) ProtoMessage() {}
 
 func (x *CreateChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[6]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1010,7 +1219,7 @@ func (x *CreateChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*CreateChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CreateChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1048,7 +1257,7 @@ type ListChangefeedsRequest struct {
 
 func (x *ListChangefeedsRequest) Reset() {
 	*x = ListChangefeedsRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[7]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1060,7 +1269,7 @@ func (x *ListChangefeedsRequest) String() string {
 func (*ListChangefeedsRequest) ProtoMessage() {}
 
 func (x *ListChangefeedsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[7]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1073,7 +1282,7 @@ func (x *ListChangefeedsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangefeedsRequest.ProtoReflect.Descriptor instead.
 func (*ListChangefeedsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListChangefeedsRequest) GetRead() *ReadOptions {
@@ -1110,7 +1319,7 @@ type ListChangefeedsResponse struct {
 
 func (x *ListChangefeedsResponse) Reset() {
 	*x = ListChangefeedsResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1122,7 +1331,7 @@ func (x *ListChangefeedsResponse) String() string {
 func (*ListChangefeedsResponse) ProtoMessage() {}
 
 func (x *ListChangefeedsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1135,7 +1344,7 @@ func (x *ListChangefeedsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangefeedsResponse.ProtoReflect.Descriptor instead.
 func (*ListChangefeedsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListChangefeedsResponse) GetHeader() *ResponseHeader {
@@ -1170,7 +1379,7 @@ type GetChangefeedRequest struct {
 
 func (x *GetChangefeedRequest) Reset() {
 	*x = GetChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1182,7 +1391,7 @@ func (x *GetChangefeedRequest) String() string {
 func (*GetChangefeedRequest) ProtoMessage() {}
 
 func (x *GetChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1195,7 +1404,7 @@ func (x *GetChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*GetChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetChangefeedRequest) GetRead() *ReadOptions {
@@ -1223,7 +1432,7 @@ type GetChangefeedResponse struct {
 
 func (x *GetChangefeedResponse) Reset() {
 	*x = GetChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1235,7 +1444,7 @@ func (x *GetChangefeedResponse) String() string {
 func (*GetChangefeedResponse) ProtoMessage() {}
 
 func (x *GetChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1248,7 +1457,7 @@ func (x *GetChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*GetChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1276,7 +1485,7 @@ type PauseChangefeedRequest struct {
 
 func (x *PauseChangefeedRequest) Reset() {
 	*x = PauseChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1288,7 +1497,7 @@ func (x *PauseChangefeedRequest) String() string {
 func (*PauseChangefeedRequest) ProtoMessage() {}
 
 func (x *PauseChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1301,7 +1510,7 @@ func (x *PauseChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*PauseChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PauseChangefeedRequest) GetHeader() *RequestHeader {
@@ -1330,7 +1539,7 @@ type PauseChangefeedResponse struct {
 
 func (x *PauseChangefeedResponse) Reset() {
 	*x = PauseChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1342,7 +1551,7 @@ func (x *PauseChangefeedResponse) String() string {
 func (*PauseChangefeedResponse) ProtoMessage() {}
 
 func (x *PauseChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1355,7 +1564,7 @@ func (x *PauseChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*PauseChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PauseChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1389,7 +1598,7 @@ type UpdateChangefeedRequest struct {
 
 func (x *UpdateChangefeedRequest) Reset() {
 	*x = UpdateChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1401,7 +1610,7 @@ func (x *UpdateChangefeedRequest) String() string {
 func (*UpdateChangefeedRequest) ProtoMessage() {}
 
 func (x *UpdateChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1414,7 +1623,7 @@ func (x *UpdateChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*UpdateChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *UpdateChangefeedRequest) GetHeader() *RequestHeader {
@@ -1462,7 +1671,7 @@ type UpdateChangefeedResponse struct {
 
 func (x *UpdateChangefeedResponse) Reset() {
 	*x = UpdateChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1474,7 +1683,7 @@ func (x *UpdateChangefeedResponse) String() string {
 func (*UpdateChangefeedResponse) ProtoMessage() {}
 
 func (x *UpdateChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1487,7 +1696,7 @@ func (x *UpdateChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*UpdateChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UpdateChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1514,7 +1723,7 @@ type ResumeChangefeedRequest struct {
 
 func (x *ResumeChangefeedRequest) Reset() {
 	*x = ResumeChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1526,7 +1735,7 @@ func (x *ResumeChangefeedRequest) String() string {
 func (*ResumeChangefeedRequest) ProtoMessage() {}
 
 func (x *ResumeChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1539,7 +1748,7 @@ func (x *ResumeChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*ResumeChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ResumeChangefeedRequest) GetHeader() *RequestHeader {
@@ -1589,7 +1798,7 @@ type ResumeChangefeedResponse struct {
 
 func (x *ResumeChangefeedResponse) Reset() {
 	*x = ResumeChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1601,7 +1810,7 @@ func (x *ResumeChangefeedResponse) String() string {
 func (*ResumeChangefeedResponse) ProtoMessage() {}
 
 func (x *ResumeChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1614,7 +1823,7 @@ func (x *ResumeChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*ResumeChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ResumeChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1646,7 +1855,7 @@ type RemoveChangefeedRequest struct {
 
 func (x *RemoveChangefeedRequest) Reset() {
 	*x = RemoveChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1658,7 +1867,7 @@ func (x *RemoveChangefeedRequest) String() string {
 func (*RemoveChangefeedRequest) ProtoMessage() {}
 
 func (x *RemoveChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1671,7 +1880,7 @@ func (x *RemoveChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*RemoveChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RemoveChangefeedRequest) GetHeader() *RequestHeader {
@@ -1712,7 +1921,7 @@ type RemoveChangefeedResponse struct {
 
 func (x *RemoveChangefeedResponse) Reset() {
 	*x = RemoveChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1724,7 +1933,7 @@ func (x *RemoveChangefeedResponse) String() string {
 func (*RemoveChangefeedResponse) ProtoMessage() {}
 
 func (x *RemoveChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1737,7 +1946,7 @@ func (x *RemoveChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*RemoveChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RemoveChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1758,7 +1967,7 @@ type MigrateChangefeedRequest struct {
 
 func (x *MigrateChangefeedRequest) Reset() {
 	*x = MigrateChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1770,7 +1979,7 @@ func (x *MigrateChangefeedRequest) String() string {
 func (*MigrateChangefeedRequest) ProtoMessage() {}
 
 func (x *MigrateChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1783,7 +1992,7 @@ func (x *MigrateChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*MigrateChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MigrateChangefeedRequest) GetHeader() *RequestHeader {
@@ -1810,7 +2019,7 @@ type MigrateChangefeedResponse struct {
 
 func (x *MigrateChangefeedResponse) Reset() {
 	*x = MigrateChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1822,7 +2031,7 @@ func (x *MigrateChangefeedResponse) String() string {
 func (*MigrateChangefeedResponse) ProtoMessage() {}
 
 func (x *MigrateChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1835,7 +2044,7 @@ func (x *MigrateChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*MigrateChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *MigrateChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1849,7 +2058,7 @@ var File_weir_v1_changefeeds_proto protoreflect.FileDescriptor
 
 const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\n" +
-	"\x19weir/v1/changefeeds.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\x1a\x14weir/v1/tables.proto\"\xe5\x01\n" +
+	"\x19weir/v1/changefeeds.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\x1a\x16weir/v1/overview.proto\x1a\x14weir/v1/tables.proto\"\xe5\x01\n" +
 	"\rWatermarkHold\x12!\n" +
 	"\x02at\x18\x01 \x01(\v2\x11.weir.v1.PositionR\x02at\x12\x1e\n" +
 	"\n" +
@@ -1868,7 +2077,25 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\x05table\x18\x01 \x01(\v2\x11.weir.v1.TableRefR\x05table\x12\x12\n" +
 	"\x04rows\x18\x02 \x01(\x04R\x04rows\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x04R\x05total\x12\x15\n" +
-	"\x06eta_ms\x18\x04 \x01(\x03R\x05etaMs\"\x98\x03\n" +
+	"\x06eta_ms\x18\x04 \x01(\x03R\x05etaMs\"\xc9\x01\n" +
+	"\rSourceFinding\x12-\n" +
+	"\bseverity\x18\x01 \x01(\x0e2\x11.weir.v1.SeverityR\bseverity\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\x1b\n" +
+	"\tnext_step\x18\x04 \x01(\tR\bnextStep\x12\x18\n" +
+	"\acommand\x18\x05 \x01(\tR\acommand\x12\"\n" +
+	"\rsince_unix_ms\x18\x06 \x01(\x03R\vsinceUnixMs\"\xbf\x02\n" +
+	"\fSourceStatus\x12\x12\n" +
+	"\x04slot\x18\x01 \x01(\tR\x04slot\x12\x1d\n" +
+	"\n" +
+	"wal_status\x18\x02 \x01(\tR\twalStatus\x12#\n" +
+	"\rconfirmed_lsn\x18\x03 \x01(\x04R\fconfirmedLsn\x12%\n" +
+	"\x0eretained_bytes\x18\x04 \x01(\x03R\rretainedBytes\x12)\n" +
+	"\x0esafe_wal_bytes\x18\x05 \x01(\x03H\x00R\fsafeWalBytes\x88\x01\x01\x122\n" +
+	"\bfindings\x18\x06 \x03(\v2\x16.weir.v1.SourceFindingR\bfindings\x12(\n" +
+	"\x10observed_unix_ms\x18\a \x01(\x03R\x0eobservedUnixMs\x12\x14\n" +
+	"\x05stale\x18\b \x01(\bR\x05staleB\x11\n" +
+	"\x0f_safe_wal_bytes\"\xc7\x03\n" +
 	"\x10ChangefeedHealth\x12*\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x14.weir.v1.HealthStateR\x05state\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
@@ -1881,7 +2108,8 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\n" +
 	"copy_count\x18\t \x01(\rR\tcopyCount\x12+\n" +
 	"\x0frows_per_second\x18\n" +
-	" \x01(\x04H\x00R\rrowsPerSecond\x88\x01\x01B\x12\n" +
+	" \x01(\x04H\x00R\rrowsPerSecond\x88\x01\x01\x12-\n" +
+	"\x06source\x18\x1e \x01(\v2\x15.weir.v1.SourceStatusR\x06sourceB\x12\n" +
 	"\x10_rows_per_second\"\xa1\x06\n" +
 	"\n" +
 	"Changefeed\x12\x0e\n" +
@@ -2032,7 +2260,7 @@ func file_weir_v1_changefeeds_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_changefeeds_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_weir_v1_changefeeds_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_weir_v1_changefeeds_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_weir_v1_changefeeds_proto_goTypes = []any{
 	(ChangefeedStatus)(0),             // 0: weir.v1.ChangefeedStatus
 	(HealthState)(0),                  // 1: weir.v1.HealthState
@@ -2040,93 +2268,99 @@ var file_weir_v1_changefeeds_proto_goTypes = []any{
 	(*WatermarkHold)(nil),             // 3: weir.v1.WatermarkHold
 	(*SkippedTable)(nil),              // 4: weir.v1.SkippedTable
 	(*TableCopy)(nil),                 // 5: weir.v1.TableCopy
-	(*ChangefeedHealth)(nil),          // 6: weir.v1.ChangefeedHealth
-	(*Changefeed)(nil),                // 7: weir.v1.Changefeed
-	(*CreateChangefeedRequest)(nil),   // 8: weir.v1.CreateChangefeedRequest
-	(*CreateChangefeedResponse)(nil),  // 9: weir.v1.CreateChangefeedResponse
-	(*ListChangefeedsRequest)(nil),    // 10: weir.v1.ListChangefeedsRequest
-	(*ListChangefeedsResponse)(nil),   // 11: weir.v1.ListChangefeedsResponse
-	(*GetChangefeedRequest)(nil),      // 12: weir.v1.GetChangefeedRequest
-	(*GetChangefeedResponse)(nil),     // 13: weir.v1.GetChangefeedResponse
-	(*PauseChangefeedRequest)(nil),    // 14: weir.v1.PauseChangefeedRequest
-	(*PauseChangefeedResponse)(nil),   // 15: weir.v1.PauseChangefeedResponse
-	(*UpdateChangefeedRequest)(nil),   // 16: weir.v1.UpdateChangefeedRequest
-	(*UpdateChangefeedResponse)(nil),  // 17: weir.v1.UpdateChangefeedResponse
-	(*ResumeChangefeedRequest)(nil),   // 18: weir.v1.ResumeChangefeedRequest
-	(*ResumeChangefeedResponse)(nil),  // 19: weir.v1.ResumeChangefeedResponse
-	(*RemoveChangefeedRequest)(nil),   // 20: weir.v1.RemoveChangefeedRequest
-	(*RemoveChangefeedResponse)(nil),  // 21: weir.v1.RemoveChangefeedResponse
-	(*MigrateChangefeedRequest)(nil),  // 22: weir.v1.MigrateChangefeedRequest
-	(*MigrateChangefeedResponse)(nil), // 23: weir.v1.MigrateChangefeedResponse
-	(*Position)(nil),                  // 24: weir.v1.Position
-	(*TableRef)(nil),                  // 25: weir.v1.TableRef
-	(*RequestHeader)(nil),             // 26: weir.v1.RequestHeader
-	(*TableSpec)(nil),                 // 27: weir.v1.TableSpec
-	(Validation)(0),                   // 28: weir.v1.Validation
-	(StartMode)(0),                    // 29: weir.v1.StartMode
-	(ExistingRows)(0),                 // 30: weir.v1.ExistingRows
-	(*ResponseHeader)(nil),            // 31: weir.v1.ResponseHeader
-	(*ReadOptions)(nil),               // 32: weir.v1.ReadOptions
+	(*SourceFinding)(nil),             // 6: weir.v1.SourceFinding
+	(*SourceStatus)(nil),              // 7: weir.v1.SourceStatus
+	(*ChangefeedHealth)(nil),          // 8: weir.v1.ChangefeedHealth
+	(*Changefeed)(nil),                // 9: weir.v1.Changefeed
+	(*CreateChangefeedRequest)(nil),   // 10: weir.v1.CreateChangefeedRequest
+	(*CreateChangefeedResponse)(nil),  // 11: weir.v1.CreateChangefeedResponse
+	(*ListChangefeedsRequest)(nil),    // 12: weir.v1.ListChangefeedsRequest
+	(*ListChangefeedsResponse)(nil),   // 13: weir.v1.ListChangefeedsResponse
+	(*GetChangefeedRequest)(nil),      // 14: weir.v1.GetChangefeedRequest
+	(*GetChangefeedResponse)(nil),     // 15: weir.v1.GetChangefeedResponse
+	(*PauseChangefeedRequest)(nil),    // 16: weir.v1.PauseChangefeedRequest
+	(*PauseChangefeedResponse)(nil),   // 17: weir.v1.PauseChangefeedResponse
+	(*UpdateChangefeedRequest)(nil),   // 18: weir.v1.UpdateChangefeedRequest
+	(*UpdateChangefeedResponse)(nil),  // 19: weir.v1.UpdateChangefeedResponse
+	(*ResumeChangefeedRequest)(nil),   // 20: weir.v1.ResumeChangefeedRequest
+	(*ResumeChangefeedResponse)(nil),  // 21: weir.v1.ResumeChangefeedResponse
+	(*RemoveChangefeedRequest)(nil),   // 22: weir.v1.RemoveChangefeedRequest
+	(*RemoveChangefeedResponse)(nil),  // 23: weir.v1.RemoveChangefeedResponse
+	(*MigrateChangefeedRequest)(nil),  // 24: weir.v1.MigrateChangefeedRequest
+	(*MigrateChangefeedResponse)(nil), // 25: weir.v1.MigrateChangefeedResponse
+	(*Position)(nil),                  // 26: weir.v1.Position
+	(*TableRef)(nil),                  // 27: weir.v1.TableRef
+	(Severity)(0),                     // 28: weir.v1.Severity
+	(*RequestHeader)(nil),             // 29: weir.v1.RequestHeader
+	(*TableSpec)(nil),                 // 30: weir.v1.TableSpec
+	(Validation)(0),                   // 31: weir.v1.Validation
+	(StartMode)(0),                    // 32: weir.v1.StartMode
+	(ExistingRows)(0),                 // 33: weir.v1.ExistingRows
+	(*ResponseHeader)(nil),            // 34: weir.v1.ResponseHeader
+	(*ReadOptions)(nil),               // 35: weir.v1.ReadOptions
 }
 var file_weir_v1_changefeeds_proto_depIdxs = []int32{
-	24, // 0: weir.v1.WatermarkHold.at:type_name -> weir.v1.Position
-	24, // 1: weir.v1.WatermarkHold.barrier:type_name -> weir.v1.Position
-	25, // 2: weir.v1.SkippedTable.table:type_name -> weir.v1.TableRef
-	25, // 3: weir.v1.TableCopy.table:type_name -> weir.v1.TableRef
-	1,  // 4: weir.v1.ChangefeedHealth.state:type_name -> weir.v1.HealthState
-	4,  // 5: weir.v1.ChangefeedHealth.skipped_tables:type_name -> weir.v1.SkippedTable
-	5,  // 6: weir.v1.ChangefeedHealth.copies:type_name -> weir.v1.TableCopy
-	0,  // 7: weir.v1.Changefeed.status:type_name -> weir.v1.ChangefeedStatus
-	24, // 8: weir.v1.Changefeed.start:type_name -> weir.v1.Position
-	24, // 9: weir.v1.Changefeed.watermark:type_name -> weir.v1.Position
-	3,  // 10: weir.v1.Changefeed.hold:type_name -> weir.v1.WatermarkHold
-	6,  // 11: weir.v1.Changefeed.health:type_name -> weir.v1.ChangefeedHealth
-	26, // 12: weir.v1.CreateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	24, // 13: weir.v1.CreateChangefeedRequest.start:type_name -> weir.v1.Position
-	27, // 14: weir.v1.CreateChangefeedRequest.tables:type_name -> weir.v1.TableSpec
-	28, // 15: weir.v1.CreateChangefeedRequest.validation:type_name -> weir.v1.Validation
-	29, // 16: weir.v1.CreateChangefeedRequest.start_mode:type_name -> weir.v1.StartMode
-	30, // 17: weir.v1.CreateChangefeedRequest.existing_rows:type_name -> weir.v1.ExistingRows
-	2,  // 18: weir.v1.CreateChangefeedRequest.new_tables:type_name -> weir.v1.NewTables
-	31, // 19: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	32, // 20: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
-	31, // 21: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
-	7,  // 22: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
-	32, // 23: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
-	31, // 24: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	7,  // 25: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
-	26, // 26: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	31, // 27: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	26, // 28: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	31, // 29: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	26, // 30: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	24, // 31: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
-	31, // 32: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	26, // 33: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	31, // 34: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	26, // 35: weir.v1.MigrateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	31, // 36: weir.v1.MigrateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	8,  // 37: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
-	10, // 38: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
-	12, // 39: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
-	14, // 40: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
-	16, // 41: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
-	18, // 42: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
-	20, // 43: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
-	22, // 44: weir.v1.Changefeeds.MigrateChangefeed:input_type -> weir.v1.MigrateChangefeedRequest
-	9,  // 45: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
-	11, // 46: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
-	13, // 47: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
-	15, // 48: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
-	17, // 49: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
-	19, // 50: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
-	21, // 51: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
-	23, // 52: weir.v1.Changefeeds.MigrateChangefeed:output_type -> weir.v1.MigrateChangefeedResponse
-	45, // [45:53] is the sub-list for method output_type
-	37, // [37:45] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	26, // 0: weir.v1.WatermarkHold.at:type_name -> weir.v1.Position
+	26, // 1: weir.v1.WatermarkHold.barrier:type_name -> weir.v1.Position
+	27, // 2: weir.v1.SkippedTable.table:type_name -> weir.v1.TableRef
+	27, // 3: weir.v1.TableCopy.table:type_name -> weir.v1.TableRef
+	28, // 4: weir.v1.SourceFinding.severity:type_name -> weir.v1.Severity
+	6,  // 5: weir.v1.SourceStatus.findings:type_name -> weir.v1.SourceFinding
+	1,  // 6: weir.v1.ChangefeedHealth.state:type_name -> weir.v1.HealthState
+	4,  // 7: weir.v1.ChangefeedHealth.skipped_tables:type_name -> weir.v1.SkippedTable
+	5,  // 8: weir.v1.ChangefeedHealth.copies:type_name -> weir.v1.TableCopy
+	7,  // 9: weir.v1.ChangefeedHealth.source:type_name -> weir.v1.SourceStatus
+	0,  // 10: weir.v1.Changefeed.status:type_name -> weir.v1.ChangefeedStatus
+	26, // 11: weir.v1.Changefeed.start:type_name -> weir.v1.Position
+	26, // 12: weir.v1.Changefeed.watermark:type_name -> weir.v1.Position
+	3,  // 13: weir.v1.Changefeed.hold:type_name -> weir.v1.WatermarkHold
+	8,  // 14: weir.v1.Changefeed.health:type_name -> weir.v1.ChangefeedHealth
+	29, // 15: weir.v1.CreateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	26, // 16: weir.v1.CreateChangefeedRequest.start:type_name -> weir.v1.Position
+	30, // 17: weir.v1.CreateChangefeedRequest.tables:type_name -> weir.v1.TableSpec
+	31, // 18: weir.v1.CreateChangefeedRequest.validation:type_name -> weir.v1.Validation
+	32, // 19: weir.v1.CreateChangefeedRequest.start_mode:type_name -> weir.v1.StartMode
+	33, // 20: weir.v1.CreateChangefeedRequest.existing_rows:type_name -> weir.v1.ExistingRows
+	2,  // 21: weir.v1.CreateChangefeedRequest.new_tables:type_name -> weir.v1.NewTables
+	34, // 22: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	35, // 23: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
+	34, // 24: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
+	9,  // 25: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
+	35, // 26: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
+	34, // 27: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	9,  // 28: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
+	29, // 29: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	34, // 30: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	29, // 31: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	34, // 32: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	29, // 33: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	26, // 34: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
+	34, // 35: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	29, // 36: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	34, // 37: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	29, // 38: weir.v1.MigrateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	34, // 39: weir.v1.MigrateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	10, // 40: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
+	12, // 41: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
+	14, // 42: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
+	16, // 43: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
+	18, // 44: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
+	20, // 45: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
+	22, // 46: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
+	24, // 47: weir.v1.Changefeeds.MigrateChangefeed:input_type -> weir.v1.MigrateChangefeedRequest
+	11, // 48: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
+	13, // 49: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
+	15, // 50: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
+	17, // 51: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
+	19, // 52: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
+	21, // 53: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
+	23, // 54: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
+	25, // 55: weir.v1.Changefeeds.MigrateChangefeed:output_type -> weir.v1.MigrateChangefeedResponse
+	48, // [48:56] is the sub-list for method output_type
+	40, // [40:48] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_changefeeds_proto_init() }
@@ -2135,16 +2369,18 @@ func file_weir_v1_changefeeds_proto_init() {
 		return
 	}
 	file_weir_v1_common_proto_init()
+	file_weir_v1_overview_proto_init()
 	file_weir_v1_tables_proto_init()
-	file_weir_v1_changefeeds_proto_msgTypes[3].OneofWrappers = []any{}
-	file_weir_v1_changefeeds_proto_msgTypes[13].OneofWrappers = []any{}
+	file_weir_v1_changefeeds_proto_msgTypes[4].OneofWrappers = []any{}
+	file_weir_v1_changefeeds_proto_msgTypes[5].OneofWrappers = []any{}
+	file_weir_v1_changefeeds_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_changefeeds_proto_rawDesc), len(file_weir_v1_changefeeds_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   21,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

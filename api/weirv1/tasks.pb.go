@@ -55,6 +55,8 @@ const (
 	TaskKind_TASK_KIND_LIST_LEFTOVERS TaskKind = 13
 	// Delete a changefeed's metadata at a sink.
 	TaskKind_TASK_KIND_CLEAN_SINK TaskKind = 14
+	// Report on the replication slots, publications and event triggers of the changefeeds that read one database.
+	TaskKind_TASK_KIND_INSPECT_SOURCE TaskKind = 30
 )
 
 // Enum value maps for TaskKind.
@@ -75,6 +77,7 @@ var (
 		12: "TASK_KIND_LIST_BLOCKERS",
 		13: "TASK_KIND_LIST_LEFTOVERS",
 		14: "TASK_KIND_CLEAN_SINK",
+		30: "TASK_KIND_INSPECT_SOURCE",
 	}
 	TaskKind_value = map[string]int32{
 		"TASK_KIND_UNSPECIFIED":       0,
@@ -92,6 +95,7 @@ var (
 		"TASK_KIND_LIST_BLOCKERS":     12,
 		"TASK_KIND_LIST_LEFTOVERS":    13,
 		"TASK_KIND_CLEAN_SINK":        14,
+		"TASK_KIND_INSPECT_SOURCE":    30,
 	}
 )
 
@@ -145,7 +149,8 @@ type Task struct {
 	// Patterns of tables to leave out, besides those in the source URI.
 	Exclude []string `protobuf:"bytes,14,rep,name=exclude,proto3" json:"exclude,omitempty"`
 	// The new slot may use pgoutput.
-	Pgoutput      bool `protobuf:"varint,15,opt,name=pgoutput,proto3" json:"pgoutput,omitempty"`
+	Pgoutput      bool          `protobuf:"varint,15,opt,name=pgoutput,proto3" json:"pgoutput,omitempty"`
+	Inspections   []*Inspection `protobuf:"bytes,30,rep,name=inspections,proto3" json:"inspections,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -285,6 +290,110 @@ func (x *Task) GetPgoutput() bool {
 	return false
 }
 
+func (x *Task) GetInspections() []*Inspection {
+	if x != nil {
+		return x.Inspections
+	}
+	return nil
+}
+
+// Inspection describes one changefeed to the agent that inspects its source.
+type Inspection struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The changefeed's URI. It differs from the task's only in options that do not affect the connection.
+	Source    string    `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
+	Slot      string    `protobuf:"bytes,2,opt,name=slot,proto3" json:"slot,omitempty"`
+	Running   bool      `protobuf:"varint,3,opt,name=running,proto3" json:"running,omitempty"`
+	Watermark *Position `protobuf:"bytes,4,opt,name=watermark,proto3" json:"watermark,omitempty"`
+	// The tables that must be in the publication: those that are neither awaiting a copy nor skipped.
+	Streaming []*TableRef `protobuf:"bytes,5,rep,name=streaming,proto3" json:"streaming,omitempty"`
+	// A position of the slot that was read before the watermark was; 0 if there is none.
+	KnownAnchor uint64 `protobuf:"varint,6,opt,name=known_anchor,json=knownAnchor,proto3" json:"known_anchor,omitempty"`
+	// The watermark is not moving, so the agent may advance the slot up to it.
+	Idle          bool `protobuf:"varint,7,opt,name=idle,proto3" json:"idle,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Inspection) Reset() {
+	*x = Inspection{}
+	mi := &file_weir_v1_tasks_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Inspection) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Inspection) ProtoMessage() {}
+
+func (x *Inspection) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_tasks_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
+func (*Inspection) Descriptor() ([]byte, []int) {
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Inspection) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *Inspection) GetSlot() string {
+	if x != nil {
+		return x.Slot
+	}
+	return ""
+}
+
+func (x *Inspection) GetRunning() bool {
+	if x != nil {
+		return x.Running
+	}
+	return false
+}
+
+func (x *Inspection) GetWatermark() *Position {
+	if x != nil {
+		return x.Watermark
+	}
+	return nil
+}
+
+func (x *Inspection) GetStreaming() []*TableRef {
+	if x != nil {
+		return x.Streaming
+	}
+	return nil
+}
+
+func (x *Inspection) GetKnownAnchor() uint64 {
+	if x != nil {
+		return x.KnownAnchor
+	}
+	return 0
+}
+
+func (x *Inspection) GetIdle() bool {
+	if x != nil {
+		return x.Idle
+	}
+	return false
+}
+
 // TaskFailure says why a task failed.
 type TaskFailure struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -300,7 +409,7 @@ type TaskFailure struct {
 
 func (x *TaskFailure) Reset() {
 	*x = TaskFailure{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[1]
+	mi := &file_weir_v1_tasks_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -312,7 +421,7 @@ func (x *TaskFailure) String() string {
 func (*TaskFailure) ProtoMessage() {}
 
 func (x *TaskFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[1]
+	mi := &file_weir_v1_tasks_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -325,7 +434,7 @@ func (x *TaskFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFailure.ProtoReflect.Descriptor instead.
 func (*TaskFailure) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{1}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *TaskFailure) GetReason() string {
@@ -366,16 +475,18 @@ type TaskResult struct {
 	// Only temporary slots have a state; the leader fills in the rest.
 	Slots []*Slot `protobuf:"bytes,5,rep,name=slots,proto3" json:"slots,omitempty"`
 	// Output plugin of the created slot.
-	Plugin        string     `protobuf:"bytes,6,opt,name=plugin,proto3" json:"plugin,omitempty"`
-	Blockers      []string   `protobuf:"bytes,7,rep,name=blockers,proto3" json:"blockers,omitempty"`
-	Leftovers     *Leftovers `protobuf:"bytes,8,opt,name=leftovers,proto3" json:"leftovers,omitempty"`
+	Plugin    string     `protobuf:"bytes,6,opt,name=plugin,proto3" json:"plugin,omitempty"`
+	Blockers  []string   `protobuf:"bytes,7,rep,name=blockers,proto3" json:"blockers,omitempty"`
+	Leftovers *Leftovers `protobuf:"bytes,8,opt,name=leftovers,proto3" json:"leftovers,omitempty"`
+	// One for each of the task's inspections, in the same order.
+	Sources       []*SourceStatus `protobuf:"bytes,30,rep,name=sources,proto3" json:"sources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskResult) Reset() {
 	*x = TaskResult{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[2]
+	mi := &file_weir_v1_tasks_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -387,7 +498,7 @@ func (x *TaskResult) String() string {
 func (*TaskResult) ProtoMessage() {}
 
 func (x *TaskResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[2]
+	mi := &file_weir_v1_tasks_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -400,7 +511,7 @@ func (x *TaskResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskResult.ProtoReflect.Descriptor instead.
 func (*TaskResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *TaskResult) GetFailure() *TaskFailure {
@@ -459,19 +570,28 @@ func (x *TaskResult) GetLeftovers() *Leftovers {
 	return nil
 }
 
+func (x *TaskResult) GetSources() []*SourceStatus {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
 // PollTasksRequest says which tasks a node is running.
 type PollTasksRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Incarnation   uint64                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Running       []string               `protobuf:"bytes,3,rep,name=running,proto3" json:"running,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Node        string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Incarnation uint64                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Running     []string               `protobuf:"bytes,3,rep,name=running,proto3" json:"running,omitempty"`
+	// The node knows TASK_KIND_INSPECT_SOURCE.
+	InspectsSources bool `protobuf:"varint,30,opt,name=inspects_sources,json=inspectsSources,proto3" json:"inspects_sources,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PollTasksRequest) Reset() {
 	*x = PollTasksRequest{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[3]
+	mi := &file_weir_v1_tasks_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -483,7 +603,7 @@ func (x *PollTasksRequest) String() string {
 func (*PollTasksRequest) ProtoMessage() {}
 
 func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[3]
+	mi := &file_weir_v1_tasks_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -496,7 +616,7 @@ func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksRequest.ProtoReflect.Descriptor instead.
 func (*PollTasksRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PollTasksRequest) GetNode() string {
@@ -520,6 +640,13 @@ func (x *PollTasksRequest) GetRunning() []string {
 	return nil
 }
 
+func (x *PollTasksRequest) GetInspectsSources() bool {
+	if x != nil {
+		return x.InspectsSources
+	}
+	return false
+}
+
 // PollTasksResponse holds the difference between the node's tasks and the leader's.
 type PollTasksResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -531,7 +658,7 @@ type PollTasksResponse struct {
 
 func (x *PollTasksResponse) Reset() {
 	*x = PollTasksResponse{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[4]
+	mi := &file_weir_v1_tasks_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -543,7 +670,7 @@ func (x *PollTasksResponse) String() string {
 func (*PollTasksResponse) ProtoMessage() {}
 
 func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[4]
+	mi := &file_weir_v1_tasks_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -556,7 +683,7 @@ func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksResponse.ProtoReflect.Descriptor instead.
 func (*PollTasksResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PollTasksResponse) GetStart() []*Task {
@@ -584,7 +711,7 @@ type ConfirmTaskRequest struct {
 
 func (x *ConfirmTaskRequest) Reset() {
 	*x = ConfirmTaskRequest{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[5]
+	mi := &file_weir_v1_tasks_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -596,7 +723,7 @@ func (x *ConfirmTaskRequest) String() string {
 func (*ConfirmTaskRequest) ProtoMessage() {}
 
 func (x *ConfirmTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[5]
+	mi := &file_weir_v1_tasks_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -609,7 +736,7 @@ func (x *ConfirmTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmTaskRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmTaskRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ConfirmTaskRequest) GetNode() string {
@@ -636,7 +763,7 @@ type ConfirmTaskResponse struct {
 
 func (x *ConfirmTaskResponse) Reset() {
 	*x = ConfirmTaskResponse{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[6]
+	mi := &file_weir_v1_tasks_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -648,7 +775,7 @@ func (x *ConfirmTaskResponse) String() string {
 func (*ConfirmTaskResponse) ProtoMessage() {}
 
 func (x *ConfirmTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[6]
+	mi := &file_weir_v1_tasks_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -661,7 +788,7 @@ func (x *ConfirmTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmTaskResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmTaskResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ConfirmTaskResponse) GetCurrent() bool {
@@ -683,7 +810,7 @@ type FinishTaskRequest struct {
 
 func (x *FinishTaskRequest) Reset() {
 	*x = FinishTaskRequest{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[7]
+	mi := &file_weir_v1_tasks_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -695,7 +822,7 @@ func (x *FinishTaskRequest) String() string {
 func (*FinishTaskRequest) ProtoMessage() {}
 
 func (x *FinishTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[7]
+	mi := &file_weir_v1_tasks_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -708,7 +835,7 @@ func (x *FinishTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishTaskRequest.ProtoReflect.Descriptor instead.
 func (*FinishTaskRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FinishTaskRequest) GetNode() string {
@@ -741,7 +868,7 @@ type FinishTaskResponse struct {
 
 func (x *FinishTaskResponse) Reset() {
 	*x = FinishTaskResponse{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[8]
+	mi := &file_weir_v1_tasks_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -753,7 +880,7 @@ func (x *FinishTaskResponse) String() string {
 func (*FinishTaskResponse) ProtoMessage() {}
 
 func (x *FinishTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[8]
+	mi := &file_weir_v1_tasks_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -766,14 +893,14 @@ func (x *FinishTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishTaskResponse.ProtoReflect.Descriptor instead.
 func (*FinishTaskResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{9}
 }
 
 var File_weir_v1_tasks_proto protoreflect.FileDescriptor
 
 const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\n" +
-	"\x13weir/v1/tasks.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/sinks.proto\x1a\x15weir/v1/sources.proto\x1a\x14weir/v1/tables.proto\"\x95\x04\n" +
+	"\x13weir/v1/tasks.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/sinks.proto\x1a\x15weir/v1/sources.proto\x1a\x14weir/v1/tables.proto\"\xcc\x04\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x11.weir.v1.TaskKindR\x04kind\x12\x16\n" +
@@ -795,12 +922,22 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"changefeed\x12:\n" +
 	"\rexisting_rows\x18\r \x01(\x0e2\x15.weir.v1.ExistingRowsR\fexistingRows\x12\x18\n" +
 	"\aexclude\x18\x0e \x03(\tR\aexclude\x12\x1a\n" +
-	"\bpgoutput\x18\x0f \x01(\bR\bpgoutput\"k\n" +
+	"\bpgoutput\x18\x0f \x01(\bR\bpgoutput\x125\n" +
+	"\vinspections\x18\x1e \x03(\v2\x13.weir.v1.InspectionR\vinspections\"\xeb\x01\n" +
+	"\n" +
+	"Inspection\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
+	"\x04slot\x18\x02 \x01(\tR\x04slot\x12\x18\n" +
+	"\arunning\x18\x03 \x01(\bR\arunning\x12/\n" +
+	"\twatermark\x18\x04 \x01(\v2\x11.weir.v1.PositionR\twatermark\x12/\n" +
+	"\tstreaming\x18\x05 \x03(\v2\x11.weir.v1.TableRefR\tstreaming\x12!\n" +
+	"\fknown_anchor\x18\x06 \x01(\x04R\vknownAnchor\x12\x12\n" +
+	"\x04idle\x18\a \x01(\bR\x04idle\"k\n" +
 	"\vTaskFailure\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x14\n" +
 	"\x05final\x18\x03 \x01(\bR\x05final\x12\x16\n" +
-	"\x06denied\x18\x04 \x01(\bR\x06denied\"\xd7\x02\n" +
+	"\x06denied\x18\x04 \x01(\bR\x06denied\"\x88\x03\n" +
 	"\n" +
 	"TaskResult\x12.\n" +
 	"\afailure\x18\x01 \x01(\v2\x14.weir.v1.TaskFailureR\afailure\x12*\n" +
@@ -810,11 +947,13 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x05slots\x18\x05 \x03(\v2\r.weir.v1.SlotR\x05slots\x12\x16\n" +
 	"\x06plugin\x18\x06 \x01(\tR\x06plugin\x12\x1a\n" +
 	"\bblockers\x18\a \x03(\tR\bblockers\x120\n" +
-	"\tleftovers\x18\b \x01(\v2\x12.weir.v1.LeftoversR\tleftovers\"b\n" +
+	"\tleftovers\x18\b \x01(\v2\x12.weir.v1.LeftoversR\tleftovers\x12/\n" +
+	"\asources\x18\x1e \x03(\v2\x15.weir.v1.SourceStatusR\asources\"\x8d\x01\n" +
 	"\x10PollTasksRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
-	"\arunning\x18\x03 \x03(\tR\arunning\"P\n" +
+	"\arunning\x18\x03 \x03(\tR\arunning\x12)\n" +
+	"\x10inspects_sources\x18\x1e \x01(\bR\x0finspectsSources\"P\n" +
 	"\x11PollTasksResponse\x12#\n" +
 	"\x05start\x18\x01 \x03(\v2\r.weir.v1.TaskR\x05start\x12\x16\n" +
 	"\x06cancel\x18\x02 \x03(\tR\x06cancel\"<\n" +
@@ -827,7 +966,7 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\tR\x04task\x12+\n" +
 	"\x06result\x18\x03 \x01(\v2\x13.weir.v1.TaskResultR\x06result\"\x14\n" +
-	"\x12FinishTaskResponse*\xaf\x03\n" +
+	"\x12FinishTaskResponse*\xcd\x03\n" +
 	"\bTaskKind\x12\x19\n" +
 	"\x15TASK_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16TASK_KIND_CHECK_SOURCE\x10\x01\x12\x19\n" +
@@ -844,7 +983,8 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x1bTASK_KIND_UNINSTALL_TRIGGER\x10\v\x12\x1b\n" +
 	"\x17TASK_KIND_LIST_BLOCKERS\x10\f\x12\x1c\n" +
 	"\x18TASK_KIND_LIST_LEFTOVERS\x10\r\x12\x18\n" +
-	"\x14TASK_KIND_CLEAN_SINK\x10\x0e2\xe0\x01\n" +
+	"\x14TASK_KIND_CLEAN_SINK\x10\x0e\x12\x1c\n" +
+	"\x18TASK_KIND_INSPECT_SOURCE\x10\x1e2\xe0\x01\n" +
 	"\tNodeTasks\x12B\n" +
 	"\tPollTasks\x12\x19.weir.v1.PollTasksRequest\x1a\x1a.weir.v1.PollTasksResponse\x12H\n" +
 	"\vConfirmTask\x12\x1b.weir.v1.ConfirmTaskRequest\x1a\x1c.weir.v1.ConfirmTaskResponse\x12E\n" +
@@ -864,55 +1004,61 @@ func file_weir_v1_tasks_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_tasks_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_tasks_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_weir_v1_tasks_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_weir_v1_tasks_proto_goTypes = []any{
 	(TaskKind)(0),               // 0: weir.v1.TaskKind
 	(*Task)(nil),                // 1: weir.v1.Task
-	(*TaskFailure)(nil),         // 2: weir.v1.TaskFailure
-	(*TaskResult)(nil),          // 3: weir.v1.TaskResult
-	(*PollTasksRequest)(nil),    // 4: weir.v1.PollTasksRequest
-	(*PollTasksResponse)(nil),   // 5: weir.v1.PollTasksResponse
-	(*ConfirmTaskRequest)(nil),  // 6: weir.v1.ConfirmTaskRequest
-	(*ConfirmTaskResponse)(nil), // 7: weir.v1.ConfirmTaskResponse
-	(*FinishTaskRequest)(nil),   // 8: weir.v1.FinishTaskRequest
-	(*FinishTaskResponse)(nil),  // 9: weir.v1.FinishTaskResponse
-	(*TableSpec)(nil),           // 10: weir.v1.TableSpec
-	(*TableRef)(nil),            // 11: weir.v1.TableRef
-	(Validation)(0),             // 12: weir.v1.Validation
-	(*Position)(nil),            // 13: weir.v1.Position
-	(StartMode)(0),              // 14: weir.v1.StartMode
-	(ExistingRows)(0),           // 15: weir.v1.ExistingRows
-	(*SourceTable)(nil),         // 16: weir.v1.SourceTable
-	(*Slot)(nil),                // 17: weir.v1.Slot
-	(*Leftovers)(nil),           // 18: weir.v1.Leftovers
+	(*Inspection)(nil),          // 2: weir.v1.Inspection
+	(*TaskFailure)(nil),         // 3: weir.v1.TaskFailure
+	(*TaskResult)(nil),          // 4: weir.v1.TaskResult
+	(*PollTasksRequest)(nil),    // 5: weir.v1.PollTasksRequest
+	(*PollTasksResponse)(nil),   // 6: weir.v1.PollTasksResponse
+	(*ConfirmTaskRequest)(nil),  // 7: weir.v1.ConfirmTaskRequest
+	(*ConfirmTaskResponse)(nil), // 8: weir.v1.ConfirmTaskResponse
+	(*FinishTaskRequest)(nil),   // 9: weir.v1.FinishTaskRequest
+	(*FinishTaskResponse)(nil),  // 10: weir.v1.FinishTaskResponse
+	(*TableSpec)(nil),           // 11: weir.v1.TableSpec
+	(*TableRef)(nil),            // 12: weir.v1.TableRef
+	(Validation)(0),             // 13: weir.v1.Validation
+	(*Position)(nil),            // 14: weir.v1.Position
+	(StartMode)(0),              // 15: weir.v1.StartMode
+	(ExistingRows)(0),           // 16: weir.v1.ExistingRows
+	(*SourceTable)(nil),         // 17: weir.v1.SourceTable
+	(*Slot)(nil),                // 18: weir.v1.Slot
+	(*Leftovers)(nil),           // 19: weir.v1.Leftovers
+	(*SourceStatus)(nil),        // 20: weir.v1.SourceStatus
 }
 var file_weir_v1_tasks_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Task.kind:type_name -> weir.v1.TaskKind
-	10, // 1: weir.v1.Task.tables:type_name -> weir.v1.TableSpec
-	11, // 2: weir.v1.Task.existing:type_name -> weir.v1.TableRef
-	12, // 3: weir.v1.Task.validation:type_name -> weir.v1.Validation
-	13, // 4: weir.v1.Task.start:type_name -> weir.v1.Position
-	14, // 5: weir.v1.Task.start_mode:type_name -> weir.v1.StartMode
-	15, // 6: weir.v1.Task.existing_rows:type_name -> weir.v1.ExistingRows
-	2,  // 7: weir.v1.TaskResult.failure:type_name -> weir.v1.TaskFailure
-	10, // 8: weir.v1.TaskResult.tables:type_name -> weir.v1.TableSpec
-	13, // 9: weir.v1.TaskResult.start:type_name -> weir.v1.Position
-	16, // 10: weir.v1.TaskResult.source_tables:type_name -> weir.v1.SourceTable
-	17, // 11: weir.v1.TaskResult.slots:type_name -> weir.v1.Slot
-	18, // 12: weir.v1.TaskResult.leftovers:type_name -> weir.v1.Leftovers
-	1,  // 13: weir.v1.PollTasksResponse.start:type_name -> weir.v1.Task
-	3,  // 14: weir.v1.FinishTaskRequest.result:type_name -> weir.v1.TaskResult
-	4,  // 15: weir.v1.NodeTasks.PollTasks:input_type -> weir.v1.PollTasksRequest
-	6,  // 16: weir.v1.NodeTasks.ConfirmTask:input_type -> weir.v1.ConfirmTaskRequest
-	8,  // 17: weir.v1.NodeTasks.FinishTask:input_type -> weir.v1.FinishTaskRequest
-	5,  // 18: weir.v1.NodeTasks.PollTasks:output_type -> weir.v1.PollTasksResponse
-	7,  // 19: weir.v1.NodeTasks.ConfirmTask:output_type -> weir.v1.ConfirmTaskResponse
-	9,  // 20: weir.v1.NodeTasks.FinishTask:output_type -> weir.v1.FinishTaskResponse
-	18, // [18:21] is the sub-list for method output_type
-	15, // [15:18] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	11, // 1: weir.v1.Task.tables:type_name -> weir.v1.TableSpec
+	12, // 2: weir.v1.Task.existing:type_name -> weir.v1.TableRef
+	13, // 3: weir.v1.Task.validation:type_name -> weir.v1.Validation
+	14, // 4: weir.v1.Task.start:type_name -> weir.v1.Position
+	15, // 5: weir.v1.Task.start_mode:type_name -> weir.v1.StartMode
+	16, // 6: weir.v1.Task.existing_rows:type_name -> weir.v1.ExistingRows
+	2,  // 7: weir.v1.Task.inspections:type_name -> weir.v1.Inspection
+	14, // 8: weir.v1.Inspection.watermark:type_name -> weir.v1.Position
+	12, // 9: weir.v1.Inspection.streaming:type_name -> weir.v1.TableRef
+	3,  // 10: weir.v1.TaskResult.failure:type_name -> weir.v1.TaskFailure
+	11, // 11: weir.v1.TaskResult.tables:type_name -> weir.v1.TableSpec
+	14, // 12: weir.v1.TaskResult.start:type_name -> weir.v1.Position
+	17, // 13: weir.v1.TaskResult.source_tables:type_name -> weir.v1.SourceTable
+	18, // 14: weir.v1.TaskResult.slots:type_name -> weir.v1.Slot
+	19, // 15: weir.v1.TaskResult.leftovers:type_name -> weir.v1.Leftovers
+	20, // 16: weir.v1.TaskResult.sources:type_name -> weir.v1.SourceStatus
+	1,  // 17: weir.v1.PollTasksResponse.start:type_name -> weir.v1.Task
+	4,  // 18: weir.v1.FinishTaskRequest.result:type_name -> weir.v1.TaskResult
+	5,  // 19: weir.v1.NodeTasks.PollTasks:input_type -> weir.v1.PollTasksRequest
+	7,  // 20: weir.v1.NodeTasks.ConfirmTask:input_type -> weir.v1.ConfirmTaskRequest
+	9,  // 21: weir.v1.NodeTasks.FinishTask:input_type -> weir.v1.FinishTaskRequest
+	6,  // 22: weir.v1.NodeTasks.PollTasks:output_type -> weir.v1.PollTasksResponse
+	8,  // 23: weir.v1.NodeTasks.ConfirmTask:output_type -> weir.v1.ConfirmTaskResponse
+	10, // 24: weir.v1.NodeTasks.FinishTask:output_type -> weir.v1.FinishTaskResponse
+	22, // [22:25] is the sub-list for method output_type
+	19, // [19:22] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_tasks_proto_init() }
@@ -920,6 +1066,7 @@ func file_weir_v1_tasks_proto_init() {
 	if File_weir_v1_tasks_proto != nil {
 		return
 	}
+	file_weir_v1_changefeeds_proto_init()
 	file_weir_v1_common_proto_init()
 	file_weir_v1_sinks_proto_init()
 	file_weir_v1_sources_proto_init()
@@ -930,7 +1077,7 @@ func file_weir_v1_tasks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_tasks_proto_rawDesc), len(file_weir_v1_tasks_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -128,6 +128,32 @@ groups:
           summary: "The watermark of {{ $labels.changefeed }} does not advance, although its source has changes."
           runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirwatermarkstalled
 
+  - name: weir-sources
+    rules:
+      - alert: WeirSourceNeedsAction
+        expr: max by (job, changefeed, reason) (weir_changefeed_source_findings{needs_action="true"})
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The source of changefeed {{ $labels.changefeed }} has the problem {{ $labels.reason }}."
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirsourceneedsaction
+
+      - alert: WeirSourceRetainsWAL
+        expr: max by (job, changefeed, reason) (weir_changefeed_source_findings{reason=~"SLOT_AT_RISK|WAL_RETAINED"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The replication slot of changefeed {{ $labels.changefeed }} retains too much WAL."
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirsourceretainswal
+
+      - alert: WeirSourceNotInspected
+        expr: max by (job, changefeed) (weir_changefeed_source_findings{reason="SOURCE_NOT_INSPECTED"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "No agent can inspect the source of changefeed {{ $labels.changefeed }}."
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirsourcenotinspected
+
   - name: weir-nodes
     rules:
       - alert: WeirNodeCannotWrite

@@ -29,6 +29,12 @@ tests:
       - {series: 'weir_changefeed_health{job="weir", changefeed="d", health="ok"}', values: 1x120}
       - {series: 'weir_changefeed_lag_seconds{job="weir", changefeed="d"}', values: 1x9 61x29 1x80}
       - {series: 'weir_changefeed_watermark_still_seconds{job="weir", changefeed="d", held_by="node"}', values: 1x9 0+60x29 1x80}
+      - series: weir_changefeed_source_findings{job="weir", changefeed="e", needs_action="true", reason="SLOT_LOST"}
+        values: _x10 1x29 stale
+      - series: weir_changefeed_source_findings{job="weir", changefeed="f", needs_action="false", reason="WAL_RETAINED"}
+        values: _x10 1x29 stale
+      - series: weir_changefeed_source_findings{job="weir", changefeed="g", needs_action="false", reason="SOURCE_NOT_INSPECTED"}
+        values: _x10 1x29 stale
       - {series: 'weir_node_gate_open{job="weir", instance="n1"}', values: 1x9 0x29 1x80}
       - {series: 'weir_leader_expiries_total{job="weir", outcome="applied"}', values: 0x9 1+1x29 30x80}
       - {series: 'weir_leader_expiries_held{job="weir"}', values: 0x9 4x29 0x80}
@@ -57,6 +63,9 @@ tests:
           - {value: 1, labels: '{alertname="WeirChangefeedSkipsTables", changefeed="c"}'}
           - {value: 1, labels: '{alertname="WeirChangefeedLagging", changefeed="d"}'}
           - {value: 1, labels: '{alertname="WeirWatermarkStalled", changefeed="d"}'}
+          - {value: 1, labels: '{alertname="WeirSourceNeedsAction", changefeed="e", reason="SLOT_LOST"}'}
+          - {value: 1, labels: '{alertname="WeirSourceRetainsWAL", changefeed="f", reason="WAL_RETAINED"}'}
+          - {value: 1, labels: '{alertname="WeirSourceNotInspected", changefeed="g"}'}
           - {value: 1, labels: '{alertname="WeirNodeCannotWrite", instance="n1"}'}
           - {value: 1, labels: '{alertname="WeirNodesExpiring"}'}
           - {value: 1, labels: '{alertname="WeirExpiriesHeld"}'}
@@ -101,6 +110,11 @@ tests:
       - {series: 'weir_changefeed_health{job="weir", changefeed="idle", health="ok"}', values: 1x30}
       - {series: 'weir_changefeed_lag_seconds{job="weir", changefeed="idle"}', values: 0x30}
       - {series: 'weir_changefeed_watermark_still_seconds{job="weir", changefeed="idle"}', values: 0+60x30}
+      # A burst of writes at a source, and a restart of the source.
+      - series: weir_changefeed_source_findings{job="weir", changefeed="burst", needs_action="false", reason="WAL_RETAINED"}
+        values: _x10 1x3 stale
+      - series: weir_changefeed_source_findings{job="weir", changefeed="restart", needs_action="false", reason="SOURCE_NOT_INSPECTED"}
+        values: _x10 1x1 stale
       # Disks and certificates.
       - {series: 'weir_server_disk_free_bytes{job="weir", instance="s1"}', values: 200x30}
       - {series: 'weir_server_disk_required_bytes{job="weir", instance="s1"}', values: 100x30}

@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/health"
+	"github.com/weir-project/weir/internal/inspection"
 )
 
 const (
@@ -27,10 +28,12 @@ const (
 
 // healthResults holds the latest result for each changefeed.
 type healthResults struct {
-	troubles atomic.Uint64 // heartbeats that reported a copy, a stall or a skipped span
+	troubles atomic.Uint64 // heartbeats that reported a copy, a stall or a skipped span, and inspections with a new finding
 
 	mu    sync.Mutex
 	feeds map[fsm.ChangefeedID]healthResult
+	// sources is nil until the first inspection.
+	sources map[fsm.ChangefeedID]*health.Source
 }
 
 type healthResult struct {
@@ -112,6 +115,30 @@ func (l *Leader) AllHealth() map[string]health.Health {
 	return nil
 }
 
+// ObserveSource records an attempt to inspect a changefeed's source, which produced a report or else a failure. It does
+// nothing if this server does not lead.
+func (l *Leader) ObserveSource(feed fsm.Changefeed, report *inspection.Report, failure string) {
+	r := l.current()
+	if r == nil {
+		return
+	}
+	r.health.mu.Lock()
+	defer r.health.mu.Unlock()
+	if r.health.sources == nil {
+		r.health.sources = make(map[fsm.ChangefeedID]*health.Source)
+	}
+	now := r.cfg.WallMS()
+	source := r.health.sources[feed.ID].Record(feed, now, report, failure)
+	r.health.sources[feed.ID] = source
+	for _, f := range source.Findings {
+		if f.SinceMS == now { // the finding is new
+			r.health.troubles.Add(1)
+			r.log.Warn("found a problem at a changefeed's source", "changefeed", hclog.Quote(feed.Name), "reason", hclog.Quote(f.Reason),
+				"detail", hclog.Quote(f.Detail))
+		}
+	}
+}
+
 // monitorHealth evaluates health periodically, so that changes are logged and dated even if no client asks.
 func (r *leaderTerm) monitorHealth(ctx context.Context) error {
 	return r.every(ctx, healthEvery, func(context.Context) error {
@@ -137,6 +164,10 @@ func (r *leaderTerm) allHealth(onlyChanges bool) map[string]health.Health {
 	maps.DeleteFunc(r.health.feeds, func(id fsm.ChangefeedID, _ healthResult) bool {
 		_, exists := view.ChangefeedByID(id)
 		return !exists
+	})
+	maps.DeleteFunc(r.health.sources, func(id fsm.ChangefeedID, _ *health.Source) bool {
+		_, exists := view.ChangefeedByID(id)
+		return !exists && id <= view.Meta().LastChangefeed
 	})
 	return all
 }
@@ -176,7 +207,7 @@ func (r *leaderTerm) healthOf(view *fsm.View, feed fsm.Changefeed) health.Health
 	var rate uint64
 	next.steady = r.steadyStateOf(view, feed, next.at)
 	next.Health = health.Evaluate(health.Input{
-		View: view, NowMS: r.cfg.WallMS(), Nodes: r.nodeStates(view, next.at), Previous: last.Health,
+		View: view, NowMS: r.cfg.WallMS(), Nodes: r.nodeStates(view, next.at), Previous: last.Health, Source: r.health.sources[feed.ID],
 		Progress: func(row fsm.Dispatcher) (session.Progress, bool) {
 			next.reuseFor += healthCostPerDispatcher
 			rate += r.rateOf(row, next.at)

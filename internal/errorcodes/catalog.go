@@ -269,6 +269,17 @@ var catalog = []section{
 	{"Concerns", "`weir cluster concerns` lists these, besides codes from the other sections.", []entry{
 		{"SERVER_UNREACHABLE", "A server does not respond.", "Restart it, or [replace it](operations.md#replace-a-server)."},
 		{"SERVER_LAGGING SERVER_DISK_SLOW", "A server is behind the leader, or its disk is slow.", "Check its disk and network."},
+		{
+			"SLOT_AT_RISK WAL_RETAINED",
+			"A replication slot has used over half of `max_slot_wal_keep_size`, or has no limit and exceeds `max_wal_size`.",
+			"See [the runbook](runbook.md#a-postgresql-source-retains-too-much-wal).",
+		},
+		{
+			"PUBLICATION_ALTERED",
+			"The changefeed's publication withholds changes of some tables.",
+			"[Restore it, and copy them again](runbook.md#an-object-at-the-source-was-changed).",
+		},
+		{"SOURCE_NOT_INSPECTED", "No agent has inspected the source for 20 s.", "Start or upgrade an agent, or check the source."},
 		{"DRAIN_BLOCKED", "No node can take a draining node's work.", "Start an agent, or clear a drain."},
 		{"OPERATOR_STUCK", "An operator is past its deadline.", "See [the runbook](runbook.md#an-operator-or-barrier-is-stuck)."},
 	}},

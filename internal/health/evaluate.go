@@ -17,6 +17,7 @@ type severity uint8
 const (
 	healthy severity = iota
 	skipped          // a table's changes are discarded; the others replicate
+	damaged          // an object at the source needs attention, although the dispatchers are streaming
 	missing          // a table does not exist yet; the others replicate
 	blocked          // at a barrier
 	copying
@@ -29,7 +30,7 @@ const (
 func (s severity) state() State {
 	return [...]State{
 		healthy: OK, blocked: Retrying, copying: Copying, notRunning: Retrying, failing: Retrying, unschedulable: Retrying,
-		missing: Retrying, stopped: Stopped, skipped: Degraded,
+		missing: Retrying, stopped: Stopped, skipped: Degraded, damaged: Degraded,
 	}[s]
 }
 
@@ -48,6 +49,8 @@ type evaluation struct {
 	meta   fsm.Meta
 	noNode finding // why no dispatcher can be placed; zero if one can
 
+	inspected *Source
+
 	worst     finding
 	tables    Tables
 	okSinceMS int64
@@ -60,6 +63,7 @@ type evaluation struct {
 // changefeed it needs only View and NowMS.
 func Evaluate(in Input, feed fsm.Changefeed) Health {
 	e := &evaluation{Input: in, feed: feed, meta: in.View.Meta(), lagMS: -1}
+	e.inspected = e.source()
 	if feed.Status != fsm.ChangefeedRunning {
 		e.checkStatus()
 		return e.result()
@@ -75,6 +79,7 @@ func Evaluate(in Input, feed fsm.Changefeed) Health {
 		e.tables.add(table, &tally)
 	}
 	e.checkBarriers()
+	e.checkSource(e.inspected)
 	return e.result()
 }
 
@@ -99,6 +104,9 @@ func (e *evaluation) checkStatus() {
 		f.reason, f.detail = cmp.Or(e.feed.Reason, fsm.ChangefeedFailed.String()), e.feed.Detail
 	case fsm.ChangefeedIsPaused:
 		f.reason, f.detail = ReasonPaused, "continue with: weir changefeed resume "+e.feed.Name
+		if loss := e.inspected.Loss(); loss != nil {
+			f.detail = "the changefeed cannot be resumed, because of " + loss.Reason
+		}
 	case fsm.ChangefeedIsRemoving:
 		f.reason, f.detail = ReasonRemoving, "the changefeed is being removed"
 		if e.View.AwaitsCleanup(e.feed) {
@@ -152,6 +160,7 @@ func (e *evaluation) result() Health {
 	default:
 		h.SinceMS = max(h.SinceMS, previous.atMS)
 	}
+	h.Source = e.inspected
 	h.atMS, h.SinceMS = e.NowMS, min(h.SinceMS, e.NowMS)
 	if h.State != OK && h.State != Degraded && f.severity != missing { // part of the sink stands where it stood, so it falls further behind
 		h.LagMS = max(h.LagMS, e.NowMS-h.SinceMS)

@@ -1,7 +1,7 @@
 // Package health computes whether a changefeed is replicating. The API and the metrics both report its result.
 //
 // Health is not stored. [Evaluate] derives it from the replicated state and from what the nodes report in their
-// heartbeats, so a new leader reaches the same result as soon as it has heard from them.
+// heartbeats and inspections, so a new leader reaches the same result as soon as it has heard from them.
 package health
 
 import (
@@ -55,6 +55,8 @@ type Health struct {
 	// RowsPerSecond is the recent write rate. It is valid if Measured is set, which only the leader does.
 	RowsPerSecond uint64
 	Measured      bool
+	// Source is nil unless the leader has inspected a PostgreSQL source, or has long failed to.
+	Source *Source
 
 	atMS int64 // time of the evaluation
 }
@@ -75,6 +77,8 @@ type Input struct {
 	Nodes map[fsm.Incarnation]Node
 	// Progress returns the newest report about a placement, with StateAgeMS brought up to date.
 	Progress func(fsm.Dispatcher) (session.Progress, bool)
+	// Source is the result of [Source.Record], or nil.
+	Source *Source
 	// Previous is the last result for the changefeed, if any. It keeps the start time fixed when the cause changes or
 	// its first record has left the history.
 	Previous Health

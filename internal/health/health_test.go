@@ -18,6 +18,7 @@ type fixture struct {
 	inc       fsm.Incarnation
 	reachable bool
 	last      Health
+	source    *Source
 	progress  map[fsm.DispatcherID]session.Progress
 }
 
@@ -64,7 +65,7 @@ func (f *fixture) expect(state State, reason string) Health {
 	f.t.Helper()
 	feed, _ := f.state.Changefeed("f")
 	f.last = Evaluate(Input{
-		View: f.state.View(), NowMS: int64(f.state.Meta().TimeMS), Previous: f.last,
+		View: f.state.View(), NowMS: int64(f.state.Meta().TimeMS), Previous: f.last, Source: f.source,
 		Nodes: map[fsm.Incarnation]Node{f.inc: {Reachable: f.reachable}},
 		Progress: func(row fsm.Dispatcher) (session.Progress, bool) {
 			p, ok := f.progress[row.ID]

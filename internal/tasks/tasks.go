@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/planning"
 	"github.com/weir-project/weir/internal/position"
 )
 
@@ -53,6 +54,8 @@ func Run(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) (*wei
 		err = postgres.RemoveSlot(ctx, source, task.GetSlot(), confirm)
 	case weirv1.TaskKind_TASK_KIND_LIST_SLOTS:
 		result.Slots, err = listSlots(ctx, source)
+	case weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE:
+		result.Sources, err = inspectSource(ctx, task)
 	case weirv1.TaskKind_TASK_KIND_INSTALL_TRIGGER:
 		err = postgres.Install(ctx, source)
 	default:
@@ -125,4 +128,17 @@ func listSlots(ctx context.Context, source string) ([]*weirv1.Slot, error) {
 		}
 	}
 	return rows, err
+}
+
+func inspectSource(ctx context.Context, task *weirv1.Task) ([]*weirv1.SourceStatus, error) {
+	requests, err := planning.InspectionsOf(task)
+	if err != nil {
+		return nil, err
+	}
+	reports, err := postgres.Inspect(ctx, task.GetSource(), requests)
+	sources := make([]*weirv1.SourceStatus, len(reports))
+	for i := range reports {
+		sources[i] = planning.EncodeReport(&reports[i])
+	}
+	return sources, err
 }

@@ -24,6 +24,9 @@ import (
 const (
 	// maxPerKind bounds the tasks of one kind that run at once, so that slow planning cannot hold up cleanup.
 	maxPerKind = 8
+	// maxInspections is higher, so that sources that hang do not hide the state of the others. The leader runs only one
+	// inspection per source database at a time.
+	maxInspections = 1024
 	// registrationPoll is how often an unregistered node is looked at.
 	registrationPoll = 50 * time.Millisecond
 	// pollBackoff follows a rejected poll; older servers reject all of them.
@@ -63,7 +66,9 @@ func (w *Worker) Serve(ctx context.Context) {
 			_ = clock.Sleep(ctx, w.Timers, registrationPoll)
 			continue
 		}
-		resp, err := w.Leader.PollTasks(ctx, &weirv1.PollTasksRequest{Node: string(name), Incarnation: uint64(inc), Running: w.ids()})
+		resp, err := w.Leader.PollTasks(ctx, &weirv1.PollTasksRequest{
+			Node: string(name), Incarnation: uint64(inc), Running: w.ids(), InspectsSources: true,
+		})
 		if err != nil {
 			w.Logger.Trace("polling for tasks failed", "error", err)
 			_ = clock.Sleep(ctx, w.Timers, pollBackoff)
@@ -101,7 +106,7 @@ func (w *Worker) start(ctx context.Context, node string, task *weirv1.Task) {
 	taskCtx, cancel := context.WithCancel(ctx)
 	w.running[task.GetId()] = cancel
 	if w.permits[task.GetKind()] == nil {
-		w.permits[task.GetKind()] = make(chan struct{}, maxPerKind)
+		w.permits[task.GetKind()] = make(chan struct{}, concurrencyOf(task.GetKind()))
 	}
 	permits := w.permits[task.GetKind()]
 	go func() {
@@ -118,6 +123,13 @@ func (w *Worker) start(ctx context.Context, node string, task *weirv1.Task) {
 			w.finish(ctx, &weirv1.FinishTaskRequest{Node: node, Task: task.GetId(), Result: result})
 		}
 	}()
+}
+
+func concurrencyOf(kind weirv1.TaskKind) int {
+	if kind == weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE {
+		return maxInspections
+	}
+	return maxPerKind
 }
 
 // finish reports a result. If it does not arrive, the leader assigns the task again.
@@ -140,7 +152,11 @@ func (w *Worker) execute(ctx context.Context, node string, task *weirv1.Task) *w
 		}
 	}
 	log := w.Logger.With("kind", task.GetKind().String(), "source", hclog.Quote(task.GetSource()), "slot", hclog.Quote(task.GetSlot()))
-	log.Info("task started")
+	routine, failed := hclog.Info, hclog.Warn
+	if task.GetKind() == weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE { // it repeats every few seconds, and the leader logs what changes
+		routine, failed = hclog.Trace, hclog.Debug
+	}
+	log.Log(routine, "task started")
 	result, err := w.Run(ctx, task, func(ctx context.Context) error {
 		resp, err := w.Leader.ConfirmTask(ctx, &weirv1.ConfirmTaskRequest{Node: node, Task: task.GetId()})
 		if err == nil && !resp.GetCurrent() {
@@ -149,10 +165,10 @@ func (w *Worker) execute(ctx context.Context, node string, task *weirv1.Task) *w
 		return err
 	})
 	if err != nil {
-		log.Warn("task failed", "error", hclog.Quote(err.Error()))
+		log.Log(failed, "task failed", "error", hclog.Quote(err.Error()))
 		return &weirv1.TaskResult{Failure: failureOf(task, err)}
 	}
-	log.Info("task done")
+	log.Log(routine, "task done")
 	return result
 }
 

@@ -28,8 +28,9 @@ type server struct {
 
 func newServer(t *testing.T) *server { return newServerOf(t, database.Logical) }
 
-func newServerOf(t *testing.T, kind database.Kind) *server {
-	d := database.New(t, kind)
+func newServerOf(t *testing.T, kind database.Kind) *server { return serverAt(t, database.New(t, kind)) }
+
+func serverAt(t *testing.T, d database.Database) *server {
 	db, err := d.Open()
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })

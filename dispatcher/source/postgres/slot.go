@@ -38,7 +38,9 @@ type Slot struct {
 	// Status is the slot's wal_status: reserved, extended, unreserved, or lost.
 	Status string
 
-	plugin string
+	plugin    string
+	limited   bool  // max_slot_wal_keep_size applies
+	safeBytes int64 // safe_wal_size, if limited
 }
 
 // Anchor returns the slot's own name, or for a temporary slot the name of its anchor.
@@ -55,8 +57,8 @@ func (s *Slot) OfCluster(cluster string) bool {
 }
 
 const slotColumns = `SELECT slot_name, temporary, active, coalesce(confirmed_flush_lsn, '0/0') - '0/0'::pg_lsn,
-	coalesce(pg_current_wal_insert_lsn() - restart_lsn, 0)::bigint, coalesce(wal_status, 'lost'), plugin FROM pg_replication_slots
-	WHERE database = current_database() AND `
+	coalesce(pg_current_wal_insert_lsn() - restart_lsn, 0)::bigint, coalesce(wal_status, 'lost'), plugin, safe_wal_size
+	FROM pg_replication_slots WHERE database = current_database() AND `
 
 func slotOf(row textRow) (Slot, error) {
 	confirmed, err := strconv.ParseUint(row.at(3), 10, 64)
@@ -67,10 +69,18 @@ func slotOf(row textRow) (Slot, error) {
 	if err != nil {
 		return Slot{}, fmt.Errorf("size of slot %s: %w", row[0], err)
 	}
-	return Slot{
+	slot := Slot{
 		Name: row.at(0), Temporary: row.at(1) == "t", Active: row.at(2) == "t", Confirmed: fsm.At(confirmed),
 		RetainedBytes: retained, Status: row.at(5), plugin: row.at(6),
-	}, nil
+	}
+	if row[7] != nil {
+		safe, err := strconv.ParseInt(row.at(7), 10, 64)
+		if err != nil {
+			return Slot{}, fmt.Errorf("remaining room of slot %s: %w", row[0], err)
+		}
+		slot.limited, slot.safeBytes = true, safe
+	}
+	return slot, nil
 }
 
 // Slots lists Weir's slots in the source database, for all clusters and changefeeds.

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -139,12 +140,14 @@ func (c *changefeedGet) Run(x *call) error {
 		if row.SinkFenced {
 			fenced = "yes"
 		}
-		return x.printFacts(append([][2]string{
+		return x.printFacts(slices.Concat([][2]string{
 			{"name", row.Name},
 			{"status", feedStatus(&row)},
 			{"health", row.HealthText()},
+		}, row.SourceStatus.FindingFacts(), [][2]string{
 			{"lag", show.Ago(row.LagMS)},
 			{"source", row.Source},
+		}, row.SourceStatus.SlotFacts(), [][2]string{
 			{"sink", row.Sink},
 			{"sink checks tokens", fenced},
 			{"start", row.Start},
@@ -157,7 +160,7 @@ func (c *changefeedGet) Run(x *call) error {
 			{"created at", show.Entry(row.CreatedAt)},
 			{"tables", strconv.FormatUint(uint64(*row.Tables), 10)},
 			{"dispatchers", fmt.Sprintf("%d, of which %d run nowhere", *row.Dispatchers, *row.Absent)},
-		}, tableFacts(&row)...))
+		}, tableFacts(&row)))
 	})
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/health"
 	"github.com/weir-project/weir/internal/identity"
+	"github.com/weir-project/weir/internal/inspection"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -45,7 +46,15 @@ func fullStatus() (dispatcher.Status, serverStatus) {
 		counters:  control.Counters{Terms: 2, Expiries: 1, SmallestExpiryMargin: 5 * time.Millisecond},
 		health: map[string]health.Health{"f": {State: health.Retrying, Reason: "SINK_ERROR", SinceMS: 7000, LagMS: 1500, Tables: health.Tables{
 			SkippedCount: 2, Copies: []health.Copy{{Table: fsm.TableRef{Schema: "s", Name: "t"}, Rows: 10, Total: 40, ETAMS: 3000}},
-		}}},
+		}, Source: &health.Source{ObservedMS: 9000, Report: inspection.Report{
+			WALStatus: "extended", RetainedBytes: 600, SafeBytes: new(int64(400)), Findings: []inspection.Finding{
+				{Reason: "PUBLICATION_ALTERED", NeedsAction: true},
+				{Reason: "PUBLICATION_ALTERED", NeedsAction: true},
+				{Reason: "SLOT_AT_RISK"},
+				{Reason: "WAL_RETAINED"},
+				{Reason: "SOURCE_NOT_INSPECTED"},
+			},
+		}}}},
 		leases: []control.LeaseInfo{{Node: "n1", Heard: true, HeardAge: 100 * time.Millisecond, GateOpen: true}},
 		watermarks: []control.WatermarkInfo{
 			{Changefeed: "f", Watermark: fsm.At(1000), Still: time.Second, Holder: control.Holder{Kind: control.HolderNode}},
@@ -114,6 +123,10 @@ func TestMetricsAreReadFromTheStatus(t *testing.T) {
 		"changefeed=f health=stopped 0",
 	}, all["weir_changefeed_health"])
 	require.Equal(t, []string{"changefeed=f 2"}, all["weir_changefeed_skipped_tables"])
+	require.Equal(t, []string{"changefeed=f 600"}, all["weir_changefeed_slot_retained_bytes"])
+	require.Equal(t, []string{"changefeed=f 400"}, all["weir_changefeed_slot_safe_wal_bytes"])
+	require.Contains(t, all["weir_changefeed_slot_status"], "changefeed=f status=extended 1")
+	require.Contains(t, all["weir_changefeed_source_findings"], "changefeed=f needs_action=true reason=PUBLICATION_ALTERED 2")
 	require.Equal(t, []string{"changefeed=f schema=s table=t 3"}, all["weir_changefeed_copy_eta_seconds"])
 	require.Equal(t, []string{"changefeed=f health=retrying reason=SINK_ERROR 7"}, all["weir_changefeed_health_since_timestamp_seconds"])
 	require.Equal(t, []string{"changefeed=f 1.5"}, all["weir_changefeed_lag_seconds"])

@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/control"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/inspection"
 	"github.com/weir-project/weir/raftnode"
 )
 
@@ -113,6 +114,11 @@ type softState struct{ leader *control.Leader }
 // Progress implements server.SoftState.
 func (s softState) Progress(id fsm.DispatcherID) (session.Progress, bool) {
 	return s.leader.Progress(id)
+}
+
+// ObserveSource makes the API server inspect sources.
+func (s softState) ObserveSource(feed fsm.Changefeed, report *inspection.Report, failure string) {
+	s.leader.ObserveSource(feed, report, failure)
 }
 
 // Lease implements server.SoftState.

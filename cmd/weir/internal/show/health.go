@@ -46,6 +46,7 @@ func (c *Changefeed) setHealth(h *weirv1.ChangefeedHealth) {
 	if h.RowsPerSecond != nil {
 		c.RowsPerSecond = new(h.GetRowsPerSecond())
 	}
+	c.SourceStatus = sourceStatus(h.GetSource())
 	c.SkippedCount, c.CopyCount = h.GetSkippedCount(), h.GetCopyCount()
 	for _, t := range h.GetSkippedTables() {
 		c.SkippedTables = append(c.SkippedTables, SkippedTable{

@@ -46,6 +46,8 @@ type Changefeed struct {
 	Copies        []Copy         `json:"copies,omitempty"`
 	SkippedCount  uint32         `json:"skipped_count,omitempty"`
 	CopyCount     uint32         `json:"copy_count,omitempty"`
+	// SourceStatus is omitted unless the leader inspects the source. In lists it has no findings.
+	SourceStatus *SourceStatus `json:"source_status,omitempty"`
 	// Barriers and Hold are omitted in lists.
 	Barriers *uint32 `json:"barriers,omitempty"`
 	Hold     *Hold   `json:"hold,omitempty"`

@@ -46,6 +46,9 @@ export const clockTime = (unixMs) => times.format(Number(unixMs));
 /** @param {string} bytes */
 export const gibibytes = (bytes) => `${(Number(bytes) / 2 ** 30).toFixed(1)} GiB`;
 
+/** @param {string} bytes A negative amount counts as none. */
+export const mebibytes = (bytes) => `${count(Math.max(0, Math.floor(Number(bytes) / 2 ** 20)))} MiB`;
+
 /**
  * Turns an enum value such as BARRIER_STATUS_NEEDS_DECISION into "needs decision".
  * @param {string} value

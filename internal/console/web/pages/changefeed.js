@@ -5,13 +5,31 @@
 import { pauseOrResume, recopy } from "../actions/changefeeds.js";
 import { query } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
-import { capitalize, count, nonzero, position, qualified, word } from "../lib/format.js";
+import { capitalize, clockTime, count, mebibytes, nonzero, position, qualified, word } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { concernsAbout } from "../ui/concerns.js";
 import { entryList } from "../ui/history.js";
 import { barrierLink, entryLink, link } from "../ui/links.js";
 import { barrierKind, barrierState, changefeedHealth, copyProgress, lag, throughput } from "../ui/status.js";
 import { buttonLink, columns, facts, loaded, pageHeader, pager, section, table, toned } from "../ui/widgets.js";
+
+/** @param {api.SourceStatus | undefined} source */
+function slotFacts(source) {
+  if (!source) return {};
+  const { slot, walStatus, retainedBytes, safeWalBytes, observedUnixMs, stale } = source;
+  if (!nonzero(observedUnixMs)) return { "Replication slot": toned("warning", "not inspected") };
+  const gone = walStatus === "lost" || walStatus === "missing";
+  const room = safeWalBytes ? `room for ${mebibytes(safeWalBytes)} more` : "no limit";
+  return {
+    "Replication slot": [
+      h("code", {}, slot),
+      ": ",
+      gone || walStatus === "unreserved" ? toned("critical", walStatus) : walStatus,
+      stale && [" ", toned("warning", `(stale: last inspected at ${clockTime(observedUnixMs)})`)],
+    ],
+    "Retained WAL": gone ? "none" : `${mebibytes(retainedBytes)}; ${room}`,
+  };
+}
 
 /** @param {api.GetChangefeedResponse} response */
 function state({ changefeed }) {
@@ -26,6 +44,7 @@ function state({ changefeed }) {
     "Watermark held by": hold?.text,
     Dispatchers: [count(dispatchers), nonzero(absent) && `, ${count(absent)} absent`],
     Source: h("code", {}, changefeed.source),
+    ...slotFacts(changefeed.health?.source),
     Sink: [h("code", {}, changefeed.sink), !changefeed.sinkFenced && " (checks no fencing tokens)"],
   });
 }

@@ -16,11 +16,11 @@ export const concernList = () => query("Overview/ListConcerns", { limit: 50 });
 export const needsAction = (concern) => concern.severity === "SEVERITY_ACTION_REQUIRED";
 
 /** @param {api.Concern} concern */
-function nextSteps({ changefeed, table, barrier, operator, dispatcher, node }) {
+function nextSteps({ changefeed, table, barrier, operator, dispatcher, node, command }) {
   const owner = changefeed ? query("Changefeeds/GetChangefeed", { name: changefeed }, 2).data?.changefeed : undefined;
   const skipped = table && owner?.health?.skippedTables.some((skip) => qualified(skip.table) === qualified(table));
   return toolbar(
-    owner?.status === "CHANGEFEED_STATUS_FAILED" && pauseOrResume(owner),
+    owner?.status === "CHANGEFEED_STATUS_FAILED" && command.startsWith("weir changefeed resume") && pauseOrResume(owner),
     skipped && recopy(changefeed, table),
     barrier && barrierLink({ changefeed, at: barrier }, "Barrier"),
     nonzero(operator) && operatorLink(operator, `Operator ${token(operator)}`),

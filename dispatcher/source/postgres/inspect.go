@@ -1,0 +1,269 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/inspection"
+	"github.com/weir-project/weir/internal/shellword"
+)
+
+// Readers check Weir's objects only when they start, and a paused changefeed has no readers. A running stream needs neither the
+// anchor nor the event triggers, and silently follows a change to the publication. Inspections notice all of that.
+
+// Inspect reports on the objects of changefeeds at one source database, over one connection. It serves the agent's tasks, and
+// its types are not a stable API.
+func Inspect(ctx context.Context, uri string, requests []inspection.Request) (reports []inspection.Report, err error) {
+	loc, err := parseURI(uri)
+	if err != nil {
+		return nil, err
+	}
+	err = loc.withConn(ctx, "inspect the changefeeds' objects", func(conn *pgconn.PgConn) error {
+		reports = make([]inspection.Report, len(requests))
+		for i := range requests {
+			own, err := parseURI(requests[i].Source)
+			if err != nil {
+				return err
+			}
+			in := inspector{Request: &requests[i], loc: &own, conn: conn}
+			if err := in.inspect(ctx); err != nil {
+				return err
+			}
+			reports[i] = in.report
+		}
+		return nil
+	})
+	return reports, err
+}
+
+// inspector builds the report for one changefeed.
+type inspector struct {
+	*inspection.Request
+	loc  *location
+	conn *pgconn.PgConn
+
+	report inspection.Report
+}
+
+// inspect runs every check, those with the most important findings first.
+func (in *inspector) inspect(ctx context.Context) error {
+	slot, exists, err := findSlot(ctx, in.conn, in.Slot)
+	if err != nil {
+		return err
+	}
+	in.report = inspection.Report{Slot: in.Slot, WALStatus: inspection.SlotMissing}
+	if exists {
+		in.report.WALStatus, in.report.Anchor, in.report.RetainedBytes = slot.Status, slot.Confirmed.TS, slot.RetainedBytes
+	}
+	if slot.limited {
+		in.report.SafeBytes = new(slot.safeBytes)
+	}
+	plugin, err := in.plugin(ctx, &slot)
+	if err != nil {
+		return err
+	}
+	if plugin == "" && in.Running && in.Watermark.Stage == fsm.StageNone {
+		return nil // a changefeed that begins with a copy gets a missing anchor from its first dispatcher
+	}
+	if plugin == pgoutput {
+		if err := in.checkPublication(ctx); err != nil {
+			return err
+		}
+	}
+	in.checkSlot(ctx)
+	if plugin != "" {
+		if err := in.checkTriggers(ctx, plugin); err != nil {
+			return err
+		}
+	}
+	in.checkRetention()
+	return nil
+}
+
+func (in *inspector) add(f inspection.Finding) { in.report.Findings = append(in.report.Findings, f) }
+
+// plugin returns what the changefeed reads, or "" if it has no slot at all. A migrated changefeed has a wal2json anchor, and its
+// publication may be the object that was damaged, so the plug-in of the temporary copies counts too.
+func (in *inspector) plugin(ctx context.Context, anchor *Slot) (string, error) {
+	if anchor.plugin == pgoutput {
+		return pgoutput, nil
+	}
+	rows, err := queryParams(ctx, in.conn, `SELECT plugin::text FROM pg_replication_slots
+			WHERE database = current_database() AND temporary AND left(slot_name, -8) = $1 || '_'
+		UNION SELECT 'pgoutput' FROM pg_publication WHERE pubname::text = $1 AND obj_description(oid, 'pg_publication') LIKE '%"from":%'
+		ORDER BY 1`, in.Slot)
+	if err != nil || len(rows) == 0 {
+		return anchor.plugin, err
+	}
+	return rows[0].at(0), nil // pgoutput sorts before wal2json
+}
+
+func (in *inspector) checkSlot(ctx context.Context) {
+	var how string
+	switch r := &in.report; {
+	case r.WALStatus == inspection.SlotMissing:
+		how = "no longer exists"
+	case r.WALStatus == slotLost:
+		how = invalidation(ctx, in.conn, in.Slot)
+	case min(in.KnownAnchor, r.Anchor) > in.Watermark.TS:
+		how = fmt.Sprintf("was advanced or replaced, and begins at %d, after the watermark %v", r.Anchor, in.Watermark)
+	default:
+		return
+	}
+	in.add(inspection.Finding{Reason: ReasonSlotLost, NeedsAction: true, NextStep: inspection.NewCopyStep, Detail: fmt.Sprintf(
+		"%s: replication slot %s %s, so the changefeed's dispatchers cannot start again", in.loc.describe(), in.Slot, how)})
+}
+
+// checkRetention warns before the retained WAL costs the slot, or fills the source's disk.
+func (in *inspector) checkRetention() {
+	r := &in.report
+	retains := fmt.Sprintf("%s: replication slot %s retains %d MiB of WAL", in.loc.describe(), in.Slot, r.RetainedBytes>>20)
+	catchUp := "Resume the changefeed"
+	if in.Running {
+		catchUp = "Find what holds back the changefeed's watermark"
+	}
+	switch {
+	case r.WALStatus == "unreserved":
+		in.add(inspection.Finding{
+			Reason: inspection.ReasonSlotAtRisk, NeedsAction: true,
+			Detail:   retains + ", which exceeds max_slot_wal_keep_size, so the next checkpoint invalidates it",
+			NextStep: "Raise max_slot_wal_keep_size at the source at once. " + catchUp + ".",
+		})
+	case r.SafeBytes != nil && *r.SafeBytes < r.RetainedBytes:
+		in.add(inspection.Finding{
+			Reason:   inspection.ReasonSlotAtRisk,
+			Detail:   fmt.Sprintf("%s, and is invalidated after another %d MiB", retains, *r.SafeBytes>>20),
+			NextStep: catchUp + ", or raise max_slot_wal_keep_size at the source.",
+		})
+	case r.SafeBytes == nil && r.WALStatus == "extended":
+		in.add(inspection.Finding{
+			Reason:   inspection.ReasonWALRetained,
+			Detail:   retains + ", which exceeds max_wal_size, and no limit keeps it from filling the disk",
+			NextStep: catchUp + ", or remove the changefeed. Set max_slot_wal_keep_size to protect the source.",
+		})
+	}
+}
+
+func (in *inspector) checkTriggers(ctx context.Context, plugin string) error {
+	err := in.loc.checkTrigger(ctx, in.conn, plugin)
+	stop, rejected := errors.AsType[*dispatcher.StopError](err)
+	if !rejected {
+		return err
+	}
+	in.add(inspection.Finding{
+		Reason: stop.Reason, NeedsAction: true, Detail: stop.Text,
+		NextStep: "Install the event triggers again as an administrator. Then copy the tables that were altered without them " +
+			"(weir table copy), and add those that were created (weir table add).",
+		Command: "weir source install " + shellword.Quote(in.Source),
+	})
+	return nil
+}
+
+func (in *inspector) checkPublication(ctx context.Context) error {
+	_, err := in.loc.checkPublication(ctx, in.conn, in.Slot)
+	if stop, rejected := errors.AsType[*dispatcher.StopError](err); rejected {
+		in.add(inspection.Finding{Reason: stop.Reason, NeedsAction: true, Detail: stop.Text, NextStep: inspection.NewCopyStep})
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return in.checkMembers(ctx)
+}
+
+// membersQuery lists a publication's tables, and whether it withholds some of their changes: by a row filter, by a column list,
+// or by publishing them under the name of a partitioned table. Row filters and column lists exist from version 15 on.
+const membersQuery = `SELECT nspname, relname,
+		to_jsonb(r)->>'prqual' IS NOT NULL OR to_jsonb(r)->>'prattrs' IS NOT NULL OR (pubviaroot AND relispartition)
+	FROM pg_publication p JOIN pg_publication_rel r ON prpubid = p.oid JOIN pg_class c ON c.oid = prrelid
+	JOIN pg_namespace n ON n.oid = relnamespace WHERE pubname::text = $1 ORDER BY 1, 2`
+
+func (in *inspector) checkMembers(ctx context.Context) error {
+	rows, err := queryParams(ctx, in.conn, membersQuery, in.Slot)
+	if err != nil {
+		return err
+	}
+	var restricted []fsm.TableRef
+	members := make(map[fsm.TableRef]bool, len(rows))
+	for _, row := range rows {
+		name := fsm.TableRef{Schema: row.at(0), Name: row.at(1)}
+		members[name] = true
+		if row.at(2) == "t" {
+			restricted = append(restricted, name)
+		}
+	}
+	var unpublished []fsm.TableRef
+	for _, table := range in.Streaming {
+		if name := dispatcher.TableName(table).Ref(); !members[name] {
+			unpublished = append(unpublished, name)
+		}
+	}
+	removed, err := in.removedTables(ctx, unpublished)
+	if err != nil {
+		return err
+	}
+	publication := in.loc.describe() + ": publication " + in.Slot
+	if len(restricted) > 0 {
+		in.add(inspection.Finding{
+			Reason: inspection.ReasonPublicationAltered, NeedsAction: true,
+			Detail: publication + " has a row filter, a column list or publish_via_partition_root for " + someTables(restricted) +
+				", so changes are missing at the sink",
+			NextStep: fmt.Sprintf("For each table, run ALTER PUBLICATION %s DROP TABLE and then weir table copy. "+
+				"Turn publish_via_partition_root off if it is on.", in.Slot),
+		})
+	}
+	if len(removed) > 0 {
+		in.add(inspection.Finding{
+			Reason: inspection.ReasonPublicationAltered, NeedsAction: true,
+			Detail:   publication + " no longer has " + someTables(removed) + ", so changes are missing at the sink",
+			NextStep: "Run weir table copy for each table, which also publishes it again.",
+		})
+	}
+	return nil
+}
+
+// maxNamedTables bounds the tables that a finding names.
+const maxNamedTables = 10
+
+// removedTables returns those of the unpublished tables whose dispatchers will not find out by themselves. The others were
+// dropped, renamed or replaced, or their removal was logged by the event triggers, and a barrier is on its way.
+func (in *inspector) removedTables(ctx context.Context, unpublished []fsm.TableRef) (removed []fsm.TableRef, err error) {
+	if len(unpublished) == 0 {
+		return nil, nil
+	}
+	installed, err := readTriggers(ctx, in.conn)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range unpublished {
+		t, err := readLiveTable(ctx, in.conn, name, in.Slot, installed.catalog)
+		if err != nil {
+			return nil, err
+		}
+		if t != nil && !t.published && t.changedAt <= in.Watermark.TS {
+			removed = append(removed, name)
+		}
+		if len(removed) > maxNamedTables {
+			break
+		}
+	}
+	return removed, nil
+}
+
+func someTables(tables []fsm.TableRef) string {
+	names := make([]string, 0, maxNamedTables)
+	for _, name := range tables[:min(len(tables), maxNamedTables)] {
+		names = append(names, name.String())
+	}
+	text := strings.Join(names, ", ")
+	if len(tables) > maxNamedTables {
+		text += " and other tables"
+	}
+	return text
+}

@@ -1,0 +1,101 @@
+package health
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/inspection"
+)
+
+// staleAfterMS is the age at which an inspection no longer counts as current. It allows for one agent that hangs.
+const staleAfterMS = 20_000
+
+// Source is what the leader knows about a changefeed's objects at its PostgreSQL source.
+type Source struct {
+	// Report is from the last inspection that succeeded, at ObservedMS in Unix milliseconds. Both are zero before the first.
+	inspection.Report
+	ObservedMS int64
+	// Stale is set by [Evaluate] if no inspection has succeeded recently.
+	Stale bool
+
+	// A rewind or another URI makes earlier inspections meaningless.
+	run uint64
+	uri string
+
+	firstAttemptMS int64
+	failure        string // of the last attempt
+}
+
+// Record returns the knowledge after one more attempt, which produced a report or else a failure. s may be nil. After a
+// failure the old findings stay, because nothing shows that their causes are gone.
+func (s *Source) Record(feed fsm.Changefeed, nowMS int64, report *inspection.Report, failure string) *Source {
+	next := Source{run: feed.Run, uri: feed.Source, firstAttemptMS: nowMS}
+	if s.describes(feed) {
+		next = *s
+	}
+	next.failure = truncate(failure, maxDetail)
+	if report == nil {
+		return &next
+	}
+	findings := slices.Clone(report.Findings)
+	for i := range findings {
+		findings[i].SinceMS = nowMS
+		if known := slices.IndexFunc(next.Findings, func(f inspection.Finding) bool { return f.Reason == findings[i].Reason }); known >= 0 {
+			findings[i].SinceMS = next.Findings[known].SinceMS
+		}
+	}
+	next.Report, next.ObservedMS = *report, nowMS
+	next.Findings = findings
+	return &next
+}
+
+func (s *Source) describes(feed fsm.Changefeed) bool {
+	return s != nil && s.run == feed.Run && s.uri == feed.Source
+}
+
+// source returns what is known about the changefeed's source now, or nil if there is nothing to say.
+func (e *evaluation) source() *Source {
+	if !e.Source.describes(e.feed) || e.feed.Status == fsm.ChangefeedIsRemoving {
+		return nil
+	}
+	s := *e.Source
+	currentAtMS := cmp.Or(s.ObservedMS, s.firstAttemptMS)
+	s.Stale = e.NowMS-currentAtMS > staleAfterMS
+	if s.Stale {
+		s.Findings = append(slices.Clone(s.Findings), inspection.Finding{
+			Reason: inspection.ReasonNotInspected, SinceMS: currentAtMS,
+			Detail:   "the state of the replication slot, publication and event triggers is unknown: " + cmp.Or(s.failure, "no agent has responded"),
+			NextStep: "Check that an agent of this release is running and can connect to the source.", Command: "weir node list",
+		})
+	}
+	if s.ObservedMS == 0 && !s.Stale {
+		return nil
+	}
+	return &s
+}
+
+// checkSource keeps a changefeed from being OK while a finding needs action, even though its dispatchers notice nothing.
+func (e *evaluation) checkSource(s *Source) {
+	if s == nil {
+		return
+	}
+	for _, f := range s.Findings {
+		if f.NeedsAction {
+			e.add(finding{severity: damaged, sinceMS: f.SinceMS, reason: f.Reason, detail: f.Detail})
+		}
+	}
+}
+
+// Loss returns the finding that makes resuming the changefeed pointless, or nil. s may be nil.
+func (s *Source) Loss() *inspection.Finding {
+	if s == nil {
+		return nil
+	}
+	for i := range s.Findings {
+		if inspection.NeedsNewCopy(s.Findings[i].Reason) {
+			return &s.Findings[i]
+		}
+	}
+	return nil
+}

@@ -1,0 +1,80 @@
+// Package inspection holds what the leader and the agents exchange about a changefeed's objects at its PostgreSQL source:
+// the replication slot, the publication and the event triggers. The leader requests an inspection every few seconds, an
+// agent makes it, and package health turns the report into health, concerns and metrics.
+package inspection
+
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// Reason codes of findings. A finding that a dispatcher would also fail with has that failure's code.
+const (
+	// ReasonSlotLost means that the source no longer has the WAL that the changefeed needs.
+	ReasonSlotLost = "SLOT_LOST"
+	// ReasonPublicationLost means that the publication was dropped, or withholds changes of all tables.
+	ReasonPublicationLost = "PUBLICATION_LOST"
+	// ReasonDiverged means that the source's history is not the one that the changefeed has been reading.
+	ReasonDiverged = "SOURCE_DIVERGED"
+	// ReasonPublicationAltered means that the publication withholds changes of some tables.
+	ReasonPublicationAltered = "PUBLICATION_ALTERED"
+	// ReasonSlotAtRisk means that the slot has used most of max_slot_wal_keep_size.
+	ReasonSlotAtRisk = "SLOT_AT_RISK"
+	// ReasonWALRetained means that the slot retains more than max_wal_size, and nothing limits it.
+	ReasonWALRetained = "WAL_RETAINED"
+	// ReasonNotInspected means that no agent has inspected the source recently.
+	ReasonNotInspected = "SOURCE_NOT_INSPECTED"
+)
+
+// NeedsNewCopy reports whether a reason code means that the changefeed has missed changes, so that resuming cannot help.
+func NeedsNewCopy(reason string) bool {
+	return slices.Contains([]string{ReasonSlotLost, ReasonPublicationLost, ReasonDiverged}, reason)
+}
+
+// NewCopyStep is the next step for the reason codes of [NeedsNewCopy].
+const NewCopyStep = "Remove the changefeed, and create it again with --existing-rows replace, which copies all tables again."
+
+// Request describes one changefeed to the agent that inspects its source.
+type Request struct {
+	// Source is the changefeed's own URI. Its options say which objects the changefeed needs.
+	Source, Slot string
+	Running      bool
+	Watermark    fsm.Position
+	// Streaming lists the tables that must be in the publication: those that are neither awaiting a copy nor skipped.
+	Streaming []fsm.TableRef
+	// KnownAnchor is a position of the slot that was read before Watermark was, or 0. The slot's current position cannot be
+	// compared with Watermark, because the trigger may have advanced the slot to a newer watermark in the meantime.
+	KnownAnchor uint64
+	// Idle means that the watermark has not moved since the previous inspection.
+	Idle bool
+}
+
+// SlotMissing is the WALStatus of a slot that does not exist.
+const SlotMissing = "missing"
+
+// Report is the result for one changefeed.
+type Report struct {
+	Slot string
+	// WALStatus is PostgreSQL's wal_status, or SlotMissing.
+	WALStatus string
+	// Anchor is the slot's confirmed_flush_lsn.
+	Anchor        uint64
+	RetainedBytes int64
+	// SafeBytes is PostgreSQL's safe_wal_size: how much more WAL can be written before the slot may be invalidated. It is nil
+	// if there is no limit, or if the slot is already lost.
+	SafeBytes *int64
+	// Findings has the most important one first.
+	Findings []Finding
+}
+
+// Finding is one problem at the source.
+type Finding struct {
+	Reason string
+	// NeedsAction keeps the changefeed's health from being ok. Any other finding is a warning, and leaves health as it is.
+	NeedsAction bool
+	// Detail says what is wrong. NextStep is a sentence that says what to do, and Command a shell command for it, if any.
+	Detail, NextStep, Command string
+	// SinceMS is when the leader first saw the finding, in Unix milliseconds. Agents leave it 0.
+	SinceMS int64
+}
