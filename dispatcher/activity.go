@@ -173,7 +173,8 @@ func (a *activity) report(now time.Duration) session.Progress {
 		p.StallDetail = "a write to the sink has not returned; check the sink's locks and its network connection"
 	case silence >= stallAfter:
 		p.StallReason, age = ReasonSourceStalled, silence
-		p.StallDetail = "the source does not respond; check its load and its network connection"
+		p.StallDetail = "the source does not respond, or lagging tables use all of the changefeed's replication connections; " +
+			"check the source's load and network connection, and the lag of the other dispatchers"
 	case a.copying.running:
 		age = a.copying.elapsed(now)
 	case a.table != nil && a.table.TableMissing():

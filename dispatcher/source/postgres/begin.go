@@ -59,7 +59,7 @@ func createSlot(ctx context.Context, uri, name string, setup *Setup, confirm Con
 	if confirm != nil {
 		mode = lockExclusive
 	}
-	err = loc.withConn(ctx, "create replication slot "+name, func(conn *pgconn.PgConn) error {
+	err = loc.withSlowConn(ctx, "create replication slot "+name, func(conn *pgconn.PgConn) error {
 		if err := lockSlot(ctx, conn, name, mode, confirm); err != nil {
 			return err
 		}

@@ -23,7 +23,8 @@ type tableCopy struct {
 	upstream *upstream
 	spec     *dispatcher.SourceSpec
 	snapshot *exportedSnapshot
-	conn     *pgconn.PgConn
+	borrowed *pooledConn
+	conn     *pgconn.PgConn // of borrowed
 	table    *table
 	rows     *pgconn.ResultReader // nil if the table is missing or fully read
 	limit    uint64               // end of the WAL once the table was locked against DDL
@@ -51,12 +52,15 @@ func startCopy(u *upstream, spec *dispatcher.SourceSpec) *tableCopy {
 // meanwhile.
 func (c *tableCopy) run(ctx context.Context) {
 	defer close(c.done)
-	select {
-	case c.upstream.copies <- struct{}{}:
-	case <-ctx.Done():
+	pool := c.upstream.pool
+	if pool.copies.acquire(ctx) != nil {
 		return
 	}
-	defer func() { <-c.upstream.copies }()
+	defer pool.copies.release()
+	if pool.slow.acquire(ctx) != nil {
+		return
+	}
+	defer pool.slow.release()
 	defer c.release()
 	err := c.start(ctx)
 	if err == nil {
@@ -85,8 +89,8 @@ func (c *tableCopy) close() {
 }
 
 func (c *tableCopy) release() {
-	if c.conn != nil {
-		closeConn(c.conn)
+	if c.borrowed != nil {
+		c.borrowed.release() // this closes the connection, which is in a transaction
 	}
 	if c.snapshot != nil {
 		c.upstream.snapshots.release(c.snapshot)
@@ -98,9 +102,10 @@ func (c *tableCopy) start(ctx context.Context) (err error) {
 	if c.snapshot, err = c.upstream.snapshots.acquire(ctx, c.spec.Start.TS); err != nil {
 		return err
 	}
-	if c.conn, err = loc.connect(ctx, false); err != nil {
+	if c.borrowed, err = loc.borrowLive(ctx); err != nil {
 		return err
 	}
+	c.conn = c.borrowed.conn
 	_, err = querySimple(ctx, c.conn, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT '"+c.snapshot.name+"'")
 	if err != nil {
 		return loc.translateError("use a snapshot", err)

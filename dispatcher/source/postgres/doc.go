@@ -22,7 +22,8 @@
 // Each stream makes the server decode the whole WAL, so a changefeed's readers in one process share a stream and a buffer of
 // its recent lines. The stream waits for its slowest reader within the limits of pace.go. A reader that falls behind the buffer
 // opens another stream, which other lagging readers can share, and rejoins once it catches up.
-// In steady state there is one session per changefeed and agent; at worst, one per lagging dispatcher.
+// In steady state there is one stream per changefeed and agent, and never more than the limit of streamlimit.go. All other
+// queries share the few connections of pool.go.
 //
 // # pgoutput
 //

@@ -38,7 +38,7 @@ func (f *follower) Release(ctx context.Context, at fsm.Position) error {
 	if to == 0 {
 		return nil
 	}
-	return f.upstream.pool.use(ctx, "advance the replication slot", func(conn *pgconn.PgConn) error {
+	return f.upstream.loc.query(ctx, "advance the replication slot", func(conn *pgconn.PgConn) error {
 		began := clock.Wall()
 		err := advance(ctx, conn, f.upstream.anchor, to)
 		f.nextRelease = began.Add(min(releaseRest*clock.Wall().Sub(began), maxReleaseRest))
@@ -49,11 +49,12 @@ func (f *follower) Release(ctx context.Context, at fsm.Position) error {
 // TableMissing implements [dispatcher.MissingTableReporter].
 func (f *follower) TableMissing() bool { return f.missing.Load() }
 
-// Silence returns how long the server has not responded to status requests; see [dispatcher.SilenceReporter].
+// Silence returns how long the server has not responded to status requests, or a reader has been waiting for a stream;
+// see [dispatcher.SilenceReporter].
 func (f *follower) Silence() time.Duration {
 	f.upstream.mu.Lock()
 	defer f.upstream.mu.Unlock()
-	var most int64
+	most := f.upstream.waited.Load()
 	for _, s := range f.upstream.streams {
 		most = max(most, s.unanswered.Load())
 	}

@@ -40,7 +40,7 @@ func Install(ctx context.Context, uri string) error {
 	if err != nil {
 		return err
 	}
-	return loc.withConn(ctx, "install the event trigger", func(conn *pgconn.PgConn) error {
+	return loc.withSlowConn(ctx, "install the event trigger", func(conn *pgconn.PgConn) error {
 		_, err := querySimple(ctx, conn, InstallScript())
 		if hasCode(err, codeNoPrivilege) {
 			return &dispatcher.StopError{Reason: ReasonNoRight, Text: loc.describe() + ": " + err.Error() +
@@ -64,7 +64,7 @@ func Uninstall(ctx context.Context, uri string) error {
 		return &dispatcher.StopError{Reason: ReasonSlotInUse, Text: fmt.Sprintf(
 			"%s still has replication slot %s; remove its changefeed, or drop the slot with weir source slots", loc.describe(), slots[0].Name)}
 	}
-	return loc.withConn(ctx, "remove the event triggers", func(conn *pgconn.PgConn) error {
+	return loc.withSlowConn(ctx, "remove the event triggers", func(conn *pgconn.PgConn) error {
 		// Without the triggers, a leftover publication could break the application's updates.
 		left, err := queryParams(ctx, conn, `SELECT pubname FROM pg_publication WHERE obj_description(oid, 'pg_publication') LIKE '{"weir":%'`)
 		if err != nil {

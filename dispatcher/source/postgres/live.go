@@ -53,7 +53,7 @@ type tableAccess struct {
 
 // query runs fn in a transaction that blocks DDL on the table, provided that none has happened after the position ts.
 func (a *tableAccess) query(ctx context.Context, action string, ts uint64, fn func(*pgconn.PgConn, *liveTable) error) error {
-	return a.upstream.pool.use(ctx, fmt.Sprintf("%s table %v", action, a.name), func(conn *pgconn.PgConn) error {
+	return a.upstream.loc.query(ctx, fmt.Sprintf("%s table %v", action, a.name), func(conn *pgconn.PgConn) error {
 		// The snapshot is taken after the lock, so a rewrite or TRUNCATE cannot hide rows from it.
 		_, err := querySimple(ctx, conn, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL lock_timeout = '1s'; "+
 			"LOCK TABLE ONLY "+quoteTable(a.name)+" IN ACCESS SHARE MODE")
@@ -104,6 +104,9 @@ func outdated(name fsm.TableRef, why string) error {
 const writersOfTable = `FROM pg_locks WHERE locktype = 'relation' AND granted AND mode = 'RowExclusiveLock'
 	AND database = (SELECT oid FROM pg_database WHERE datname = current_database()) AND relation = (SELECT table_oid FROM ` + tableOID + `)`
 
+// stillWriting is true until the transactions that writers has listed have ended.
+const stillWriting = "EXISTS (SELECT " + writersOfTable + " AND (virtualtransaction = ANY ($3::text[]) OR pid IS NULL))"
+
 // writers lists the transactions that are writing to a table. They release their locks only after they become visible.
 func writers(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (string, error) {
 	row, err := singleRow(queryParams(ctx, conn, "SELECT coalesce(array_agg(virtualtransaction), '{}') "+writersOfTable, name.Schema, name.Name))
@@ -119,15 +122,12 @@ func awaitWriters(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) e
 	if err != nil || open == "{}" {
 		return err
 	}
-	return pollWhile(ctx, conn, "EXISTS (SELECT "+writersOfTable+" AND (virtualtransaction = ANY ($3::text[]) OR pid IS NULL))",
-		name.Schema, name.Name, open)
+	return pollWhile(ctx, conn, stillWriting, name.Schema, name.Name, open)
 }
 
 // awaitVisible returns once queries see a transaction. The stream can be earlier, above all while a commit waits for a
 // synchronous standby.
 func (u *upstream) awaitVisible(ctx context.Context, xid uint32) error {
-	return u.pool.use(ctx, "wait for a commit", func(conn *pgconn.PgConn) error {
-		return pollWhile(ctx, conn, `(SELECT age($1::xid) <= age(xid(pg_snapshot_xmax(s))) OR $1::xid IN (SELECT xid(x) FROM pg_snapshot_xip(s) x)
-			FROM pg_current_snapshot() s)`, strconv.FormatUint(uint64(xid), 10))
-	})
+	return u.loc.await(ctx, "wait for a commit", `(SELECT age($1::xid) <= age(xid(pg_snapshot_xmax(s)))
+		OR $1::xid IN (SELECT xid(x) FROM pg_snapshot_xip(s) x) FROM pg_current_snapshot() s)`, strconv.FormatUint(uint64(xid), 10))
 }

@@ -56,14 +56,18 @@ func (c *pagedCopy) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// These waits can be long, so they do not use the pool.
-	u := c.access.upstream
-	err = u.loc.withConn(ctx, fmt.Sprintf("publish table %v", t.ref()), func(conn *pgconn.PgConn) error {
-		if _, err := u.loc.publishAll(ctx, conn, u.anchor, []dispatcher.TableName{dispatcher.TableName(t.ref())}); err != nil && !isMissing(err) {
+	u, action, open := c.access.upstream, fmt.Sprintf("publish table %v", t.ref()), ""
+	err = u.loc.withTurns(ctx, action, func(conn *pgconn.PgConn) error {
+		_, err := u.loc.publishAll(ctx, conn, u.anchor, []dispatcher.TableName{dispatcher.TableName(t.ref())})
+		if err != nil && !isMissing(err) {
 			return c.access.classify(err)
 		}
-		return awaitWriters(ctx, conn, t.ref())
+		open, err = writers(ctx, conn, t.ref())
+		return err
 	})
+	if err == nil && open != "{}" {
+		err = u.loc.await(ctx, action, stillWriting, t.Schema, t.Name, open)
+	}
 	if err == nil {
 		c.table, c.limit = &t.table, minPageRows
 	}

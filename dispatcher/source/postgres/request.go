@@ -26,7 +26,7 @@ func withSlot(ctx context.Context, uri, slot, action string, fn func(loc *locati
 	if err != nil {
 		return err
 	}
-	return loc.withConn(ctx, action, func(conn *pgconn.PgConn) error {
+	return loc.withSlowConn(ctx, action, func(conn *pgconn.PgConn) error {
 		s, _, err := findSlot(ctx, conn, slot)
 		if err != nil {
 			return err

@@ -26,7 +26,7 @@ func settings() map[string]string {
 	}
 }
 
-// connect opens a session. With replication set, the session can also stream the WAL.
+// connect opens a session. With replication set, the session can also stream the WAL. Only the pool opens other sessions.
 func (l *location) connect(ctx context.Context, replication bool) (*pgconn.PgConn, error) {
 	config := l.config.Copy()
 	maps.Copy(config.RuntimeParams, settings())
@@ -43,18 +43,14 @@ func (l *location) connect(ctx context.Context, replication bool) (*pgconn.PgCon
 	return conn, nil
 }
 
-// connectRaw is connect for callers that validate text themselves. In a SQL_ASCII database, the server would end the stream of
-// all tables at the first value that is not UTF-8.
-func (l *location) connectRaw(ctx context.Context, replication bool) (*pgconn.PgConn, error) {
-	conn, err := l.connect(ctx, replication)
-	if err != nil || conn.ParameterStatus("server_encoding") != "SQL_ASCII" {
-		return conn, err
+// allowRawText is for callers that validate text themselves. In a SQL_ASCII database, the server would end the stream of all
+// tables at the first value that is not UTF-8.
+func allowRawText(ctx context.Context, conn *pgconn.PgConn) error {
+	if conn.ParameterStatus("server_encoding") != "SQL_ASCII" || conn.ParameterStatus("client_encoding") == "SQL_ASCII" {
+		return nil
 	}
-	if _, err := querySimple(ctx, conn, "SET client_encoding = SQL_ASCII"); err != nil {
-		closeConn(conn)
-		return nil, l.translateError("connect", err)
-	}
-	return conn, nil
+	_, err := querySimple(ctx, conn, "SET client_encoding = SQL_ASCII")
+	return err
 }
 
 // closeConn closes a session, which aborts its work at the server.
@@ -96,16 +92,6 @@ func querySimple(ctx context.Context, conn *pgconn.PgConn, sql string) ([]textRo
 		}
 	}
 	return rows, nil
-}
-
-// withConn runs fn on a new connection and translates its error.
-func (l *location) withConn(ctx context.Context, action string, fn func(*pgconn.PgConn) error) error {
-	conn, err := l.connect(ctx, false)
-	if err != nil {
-		return err
-	}
-	defer closeConn(conn)
-	return l.explain(action, fn(conn))
 }
 
 // explain is translateError for an error that may be nil or have a reason code.

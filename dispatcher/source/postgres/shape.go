@@ -105,7 +105,7 @@ func (u *upstream) typeName(ctx context.Context, id typeID) (name string, err er
 	if name, ok := cached.(string); ok {
 		return name, nil
 	}
-	err = u.pool.use(ctx, "look up a type", func(conn *pgconn.PgConn) error {
+	err = u.loc.query(ctx, "look up a type", func(conn *pgconn.PgConn) error {
 		row, err := singleRow(queryParams(ctx, conn, "SELECT coalesce((SELECT format_type(oid, $2) FROM pg_type WHERE oid = $1), 'text')",
 			strconv.FormatUint(uint64(id.oid), 10), strconv.Itoa(int(id.typmod))))
 		if err == nil {

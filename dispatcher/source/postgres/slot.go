@@ -114,6 +114,7 @@ const (
 	codeState       = "55000" // object_not_in_prerequisite_state
 	codeBusy        = "55006" // object_in_use
 	codeLockTimeout = "55P03" // lock_not_available
+	codeCanceled    = "57014" // query_canceled
 	codeNoTable     = "42P01" // undefined_table
 	codeNoSchema    = "3F000" // invalid_schema_name
 	codeNoPrivilege = "42501" // insufficient_privilege

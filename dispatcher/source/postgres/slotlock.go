@@ -39,7 +39,7 @@ const (
 	WHERE database = current_database() AND (slot_name::text = $1 OR temporary AND left(slot_name, -8) = $1 || '_')`
 )
 
-// lockSlot returns with the lock held, until the session ends, and the caller confirmed.
+// lockSlot returns with the lock held, until the session is reset or ends, and the caller confirmed.
 func lockSlot(ctx context.Context, conn *pgconn.PgConn, name string, mode lockMode, confirm Confirm) error {
 	sum := sha256.Sum256([]byte(name))
 	high, low := strconv.Itoa(int(binary.BigEndian.Uint32(sum[:])>>1)), strconv.Itoa(int(binary.BigEndian.Uint32(sum[4:])>>1))

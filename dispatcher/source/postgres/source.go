@@ -75,8 +75,28 @@ func (s *Source) withAnchor(
 	}
 	loc.maxRow = s.cfg.MaxRowBytes
 	anchor := SlotName(spec.Cluster, spec.Changefeed)
-	return loc.withConn(ctx, "prepare replication slot "+anchor, func(conn *pgconn.PgConn) error {
-		if err := lockSlot(ctx, conn, anchor, lockShared, leaseOf(spec.Lease)); err != nil {
+	action := "prepare replication slot " + anchor
+	lock := func(conn *pgconn.PgConn) error { return lockSlot(ctx, conn, anchor, lockShared, leaseOf(spec.Lease)) }
+	mustCreate := false
+	err = loc.withConn(ctx, action, func(conn *pgconn.PgConn) error {
+		if err := lock(conn); err != nil {
+			return err
+		}
+		if needsInitialCopy(spec) {
+			_, exists, err := findSlot(ctx, conn, anchor)
+			mustCreate = !exists
+			if err != nil || mustCreate {
+				return err
+			}
+		}
+		return fn(&loc, conn, anchor)
+	})
+	if err != nil || !mustCreate {
+		return err
+	}
+	// fn creates the anchor, which waits for the transactions that are open at the source.
+	return loc.withSlowConn(ctx, action, func(conn *pgconn.PgConn) error {
+		if err := lock(conn); err != nil {
 			return err
 		}
 		return fn(&loc, conn, anchor)

@@ -27,7 +27,7 @@ func SplitKeys(ctx context.Context, uri string, name dispatcher.TableName, k int
 		return nil, err
 	}
 	sample := changelog.NewSample()
-	err = loc.withConn(ctx, fmt.Sprintf("sample table %v", name), func(conn *pgconn.PgConn) error {
+	err = loc.withSlowConn(ctx, fmt.Sprintf("sample table %v", name), func(conn *pgconn.PgConn) error {
 		return loc.sample(ctx, conn, name, sample)
 	})
 	if err != nil {

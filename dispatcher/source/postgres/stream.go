@@ -56,7 +56,7 @@ type stream struct {
 	conn   *pgconn.PgConn
 	timers clock.Timers
 	keep   uint64 // buffer capacity in bytes
-	stop   context.CancelFunc
+	stop   context.CancelCauseFunc
 	done   chan struct{} // closed when run has returned
 
 	// Owned by the receiving goroutine.
@@ -74,6 +74,8 @@ type stream struct {
 	unseen      uint64 // size of the lines since readers were last woken
 	floor       uint64 // lines of transactions at or below this ts may be missing
 	end         uint64 // all transactions up to this ts have been received
+	began       uint64 // the first value of end
+	polls       uint64 // calls of cursor.poll
 	err         error  // why the stream ended
 	cursors     map[*cursor]struct{}
 	idleReaders idleReaders
@@ -89,7 +91,8 @@ type cursor struct {
 	lagging int    // consecutive checks at which the reader was far behind
 }
 
-// errBehind means that a cursor's next line has been evicted from the buffer.
+// errBehind means that a cursor's next line has been evicted from the buffer, or that its stream was closed to make room
+// for another. The reader must join a stream again.
 var errBehind = errors.New("the reader has fallen behind the stream")
 
 // startStream starts logical decoding on a temporary copy of the anchor.
@@ -100,12 +103,10 @@ func (u *upstream) startStream(ctx context.Context) (_ *stream, err error) {
 	}
 	if u.plugin == pgoutput {
 		s.decoder = newPgoutputDecoder(s.loc, u.anchor)
-		s.conn, err = s.loc.connectRaw(ctx, true)
 	} else {
 		s.decoder = &wal2jsonDecoder{loc: s.loc}
-		s.conn, err = s.loc.connect(ctx, true)
 	}
-	if err != nil {
+	if s.conn, err = s.loc.connect(ctx, true); err != nil {
 		return nil, err
 	}
 	if err = s.start(ctx, u.anchor, u.plugin); err == nil {
@@ -125,13 +126,16 @@ func (s *stream) start(ctx context.Context, anchor, plugin string) error {
 	}
 	s.floor = temp.lsn
 	if plugin == pgoutput {
+		if err := allowRawText(ctx, s.conn); err != nil {
+			return err
+		}
 		note, err := s.loc.checkPublication(ctx, s.conn, anchor) // this session may have reached another server
 		if err != nil {
 			return err
 		}
 		s.floor = max(s.floor+1, note.From) - 1 // older changes predate the publication
 	}
-	s.end = s.floor
+	s.end, s.began = s.floor, s.floor
 	return pglogrepl.StartReplication(ctx, s.conn, temp.slot, pglogrepl.LSN(s.floor),
 		pglogrepl.StartReplicationOptions{PluginArgs: s.decoder.options()})
 }
@@ -167,6 +171,9 @@ func (s *stream) run(ctx context.Context) {
 	defer close(s.done)
 	defer closeConn(s.conn)
 	err := s.receive(ctx)
+	if errors.Is(context.Cause(ctx), errBehind) { // see reserveStream
+		err = errBehind
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.err = err
@@ -396,6 +403,7 @@ func (c *cursor) poll() (t bufferedLine, end uint64, notify <-chan struct{}, err
 	s := c.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.polls++
 	switch at := c.next - s.first; {
 	case c.next < s.first:
 		return bufferedLine{}, 0, nil, errBehind

@@ -50,7 +50,7 @@ func Survey(ctx context.Context, uri string) (tables []TableSurvey, err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = loc.withConn(ctx, "list the tables", func(conn *pgconn.PgConn) error {
+	err = loc.withSlowConn(ctx, "list the tables", func(conn *pgconn.PgConn) error {
 		rows, err := queryParams(ctx, conn, surveyQuery)
 		for _, r := range rows {
 			s := TableSurvey{Table: dispatcher.TableName{Schema: r.at(0), Name: r.at(1)}}

@@ -325,7 +325,7 @@ func (r *trackedReader) RequestCopy(ctx context.Context, cause *dispatcher.StopE
 	if cause.Reason != dispatcher.ReasonCopyNeeded && (cause.Reason != "SCHEMA_MISMATCH" || u.loc.ddl != ddlRecopy) {
 		return false, nil
 	}
-	return true, u.loc.withConn(ctx, "request a copy", func(conn *pgconn.PgConn) error {
+	return true, u.loc.withTurns(ctx, "request a copy", func(conn *pgconn.PgConn) error {
 		return requestCopy(ctx, conn, u.anchor, []dispatcher.TableName{r.spec.Table}, schema.CopyOwn)
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
@@ -17,24 +18,26 @@ type upstream struct {
 	anchor    string
 	plugin    string
 	cfg       Config
-	opening   chan struct{} // serializes the opening of streams
-	copies    chan struct{} // limits concurrent copies to maxCopies
+	opening   semaphore // serializes the opening of streams
+	sessions  semaphore // limits the streams to maxStreams
 	snapshots snapshotCache
-	pool      connPool
-	typeNames sync.Map // typeID to string
+	pool      *connPool // the reference keeps idle connections open between the readers' queries
+	typeNames sync.Map  // typeID to string
 
 	users int // guarded by Source.mu
+
+	// waited is the number of status intervals for which a reader has been waiting for a stream.
+	waited atomic.Int64
 
 	mu      sync.Mutex
 	streams []*stream
 }
 
-// maxCopies is how many tables or spans one process copies at once for a changefeed.
-const maxCopies = 4
-
 func newUpstream(loc location, anchor, plugin string, cfg Config) *upstream {
-	u := &upstream{loc: loc, anchor: anchor, plugin: plugin, cfg: cfg, opening: make(chan struct{}, 1), copies: make(chan struct{}, maxCopies)}
-	u.pool.loc = &u.loc
+	u := &upstream{
+		loc: loc, anchor: anchor, plugin: plugin, cfg: cfg, opening: make(semaphore, 1), sessions: make(semaphore, maxStreams),
+		pool: loc.openPool(),
+	}
 	u.snapshots = snapshotCache{upstream: u, sem: make(chan struct{}, 1)}
 	return u
 }
@@ -45,17 +48,19 @@ func (u *upstream) join(ctx context.Context, from fsm.Position, gap bool) (*curs
 	if c := u.find(from, nil); c != nil {
 		return c, nil
 	}
-	select {
-	case u.opening <- struct{}{}:
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	if err := u.opening.acquire(ctx); err != nil {
+		return nil, err
 	}
-	defer func() { <-u.opening }()
+	defer u.opening.release()
 	if c := u.find(from, nil); c != nil { // another reader may have opened a stream meanwhile
 		return c, nil
 	}
+	if err := u.reserveStream(ctx); err != nil {
+		return nil, err
+	}
 	s, err := u.startStream(ctx)
 	if err != nil {
+		u.sessions.release()
 		return nil, err
 	}
 	if gap {
@@ -64,11 +69,15 @@ func (u *upstream) join(ctx context.Context, from fsm.Position, gap bool) (*curs
 	c := s.join(from)
 	if c == nil {
 		closeConn(s.conn)
+		u.sessions.release()
 		return nil, u.loc.slotLost(u.anchor, fmt.Sprintf("begins at %d, after position %v", s.floor, from))
 	}
-	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	s.stop = stop
-	go s.run(running)
+	go func() {
+		defer u.sessions.release()
+		s.run(running)
+	}()
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.streams = append(u.streams, s)
@@ -106,7 +115,7 @@ func (u *upstream) leave(c *cursor) {
 	}
 	u.mu.Unlock()
 	if last {
-		s.stop()
+		s.stop(nil)
 		<-s.done
 	}
 }

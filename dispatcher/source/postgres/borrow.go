@@ -1,0 +1,139 @@
+package postgres
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/weir-project/weir/fence/clock"
+)
+
+// These are the ways to use a connection of the pool. They translate the error that they return.
+
+// withConn runs fn on a session that is as good as new, and resets it afterwards, which releases advisory locks. fn must not
+// wait for other sessions or read much; see withSlowConn.
+func (l *location) withConn(ctx context.Context, action string, fn func(*pgconn.PgConn) error) error {
+	c, err := l.borrowLive(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.release()
+	defer c.reset(ctx)
+	return l.explain(action, fn(c.conn))
+}
+
+// withSlowConn is withConn for work that may wait for locks or transactions, or that grows with the database.
+func (l *location) withSlowConn(ctx context.Context, action string, fn func(*pgconn.PgConn) error) error {
+	return l.asSlowWork(ctx, func() error { return l.withConn(ctx, action, fn) })
+}
+
+// asSlowWork runs fn, which borrows one connection, within the limit of maxSlow.
+func (l *location) asSlowWork(ctx context.Context, fn func() error) error {
+	p := l.openPool()
+	defer p.close()
+	if err := p.slow.acquire(ctx); err != nil {
+		return err
+	}
+	defer p.slow.release()
+	return fn()
+}
+
+// borrowLive skips the idle connections that the server has ended, since the caller's work may not be repeatable.
+func (l *location) borrowLive(ctx context.Context) (*pooledConn, error) {
+	for {
+		c, err := l.borrow(ctx)
+		if err != nil || !c.reused {
+			return c, err
+		}
+		if _, err = querySimple(ctx, c.conn, "RESET client_encoding"); err == nil { // undoes allowRawText
+			return c, nil
+		}
+		closeConn(c.conn)
+		c.release()
+		if ctx.Err() != nil {
+			return nil, l.translateError("connect", err)
+		}
+	}
+}
+
+// reset restores the state of a new session, or closes the connection.
+func (c *pooledConn) reset(ctx context.Context) {
+	c.rollBack(ctx)
+	if _, err := querySimple(ctx, c.conn, "DISCARD ALL"); err != nil {
+		closeConn(c.conn)
+	}
+}
+
+func (c *pooledConn) rollBack(ctx context.Context) {
+	if c.conn.TxStatus() != 'I' {
+		_, _ = querySimple(ctx, c.conn, "ROLLBACK") // release closes a connection that is still in a transaction
+	}
+}
+
+// query is the cheaper withConn of readers. fn must be repeatable, must validate text itself, and must not change the session
+// beyond its transaction, which is rolled back. After a lock timeout fn is repeated as slow work, so that locked tables do not
+// keep the connections from the others.
+func (l *location) query(ctx context.Context, action string, fn func(*pgconn.PgConn) error) error {
+	attempt := func() error { return l.queryOnce(ctx, fn) }
+	err := attempt()
+	for hasCode(err, codeLockTimeout) && ctx.Err() == nil {
+		err = l.asSlowWork(ctx, attempt)
+	}
+	return l.explain(action, err)
+}
+
+func (l *location) queryOnce(ctx context.Context, fn func(*pgconn.PgConn) error) error {
+	for {
+		c, err := l.borrow(ctx)
+		if err != nil {
+			return err
+		}
+		if err = allowRawText(ctx, c.conn); err == nil {
+			err = fn(c.conn)
+		}
+		ended := err != nil && c.reused && c.conn.IsClosed() // the server may have ended the session while it was idle
+		c.rollBack(ctx)
+		c.release()
+		if !ended || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// The pause between the polls of await doubles from minPoll to maxPoll.
+const minPoll, maxPoll = 5 * time.Millisecond, 500 * time.Millisecond
+
+// await repeats a boolean query until it is false. It holds no connection in between, so any number of readers can wait.
+func (l *location) await(ctx context.Context, action, condition string, params ...string) error {
+	for pause := minPoll; ; pause = min(2*pause, maxPoll) {
+		var row textRow
+		err := l.query(ctx, action, func(conn *pgconn.PgConn) (err error) {
+			row, err = singleRow(queryParams(ctx, conn, "SELECT "+condition, params...))
+			return err
+		})
+		if err != nil || row.at(0) != "t" {
+			return err
+		}
+		if err := clock.Sleep(ctx, clock.SystemTimers{}, pause); err != nil {
+			return err
+		}
+	}
+}
+
+// withTurns is withSlowConn for repeatable work that any number of readers may need at once. A statement that waits for long is
+// canceled, and fn starts again behind the other slow work.
+func (l *location) withTurns(ctx context.Context, action string, fn func(*pgconn.PgConn) error) error {
+	for {
+		err := l.withSlowConn(ctx, action, func(conn *pgconn.PgConn) error {
+			// This exceeds the default deadlock_timeout, after which autovacuum gives up its lock.
+			if _, err := querySimple(ctx, conn, "SET statement_timeout = '2s'"); err != nil {
+				return err
+			}
+			return fn(conn)
+		})
+		if !hasCode(err, codeCanceled) || ctx.Err() != nil {
+			return err
+		}
+	}
+}
