@@ -11,5 +11,5 @@
 //
 // Numbers are minimal uvarints except the last three of the trailer, which are 8 bytes, big-endian.
 //
-// The golden files in testdata pin the format. Data in a pre-release format is rejected.
+// The golden files in testdata pin the format of each released feature level. Data in a pre-release format is rejected.
 package logcodec

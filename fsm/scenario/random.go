@@ -66,7 +66,7 @@ func (l *RandomLog) Next() fsm.Entry {
 	return e
 }
 
-// State returns the state after the last entry; it must not be changed.
+// State returns the state after the last entry. The caller may apply entries of its own to it, and the log continues after them.
 func (l *RandomLog) State() *fsm.State { return l.state }
 
 // tightPolicy sets low limits, so that short logs reach them and cause evictions.
