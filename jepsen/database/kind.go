@@ -51,7 +51,12 @@ var errOptional = errors.New("if micromamba is available")
 var ErrMissing = errors.New("is not installed; `make databases` installs it")
 
 // Program finds a program that comes with a kind, for example pgbench.
-func (k Kind) Program(name string) (string, error) { return k.program(name) }
+func (k Kind) Program(name string) (string, error) {
+	if short() {
+		return "", errShort
+	}
+	return k.program(name)
+}
 
 // program finds an executable, preferring Debian's newest versioned directory to PATH.
 func (k Kind) program(name string) (string, error) {

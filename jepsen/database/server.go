@@ -6,6 +6,7 @@ import (
 	_ "embed" // the keeper's script
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"os/exec"
@@ -37,54 +38,72 @@ type Server struct {
 	Folder string
 
 	durable bool
+	options Options
 	keeper  *exec.Cmd
 	alive   *os.File // the keeper stops the server when this is closed
+}
+
+// Options changes how [StartWith] sets up a server.
+type Options struct {
+	// Data is a data directory that is copied in place of initializing a new one.
+	Data fs.FS
+	// Args are appended to the server's command line.
+	Args []string
 }
 
 // Start initializes and starts a server and waits until it is ready. It returns [ErrMissing] if the database is not
 // installed.
 func Start(ctx context.Context, kind Kind) (*Server, error) {
-	return startWithRetries(ctx, kind, parent(), false)
+	return StartWith(ctx, kind, Options{})
+}
+
+// StartWith is [Start] with options.
+func StartWith(ctx context.Context, kind Kind, options Options) (*Server, error) {
+	return startWithRetries(ctx, Server{Kind: kind, options: options}, parent())
 }
 
 // StartDurable is [Start] for benchmarks. The server keeps its data under dir, which its account must be able to enter, and has
 // the product's default durability and memory settings.
 func StartDurable(ctx context.Context, kind Kind, dir string) (*Server, error) {
-	return startWithRetries(ctx, kind, dir, true)
+	return startWithRetries(ctx, Server{Kind: kind, durable: true}, dir)
 }
 
-func startWithRetries(ctx context.Context, kind Kind, dir string, durable bool) (*Server, error) {
+// startWithRetries starts a copy of template in a new directory under dir.
+func startWithRetries(ctx context.Context, template Server, dir string) (*Server, error) {
+	if short() {
+		return nil, errShort
+	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for attempt := 1; ; attempt++ {
-		s, err := start(ctx, kind, dir, durable)
+		s := template
+		err := s.start(ctx, dir)
 		if err == nil {
-			return s, nil
+			return &s, nil
 		}
 		// Retry, because another process may take the port before the server binds it.
 		if attempt == startAttempts || ctx.Err() != nil || errors.Is(err, ErrMissing) {
-			return nil, fmt.Errorf("start %s: %w", kind, err)
+			return nil, fmt.Errorf("start %s: %w", s.Kind, err)
 		}
 	}
 }
 
-func start(ctx context.Context, kind Kind, under string, durable bool) (*Server, error) {
-	install, run, err := programs(kind)
+func (s *Server) start(ctx context.Context, under string) error {
+	install, run, err := programs(s.Kind)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	dir, err := os.MkdirTemp(under, "weir-"+strings.ToLower(kind.String())+"-")
+	s.Folder, err = os.MkdirTemp(under, "weir-"+strings.ToLower(s.Kind.String())+"-")
 	if err != nil {
-		return nil, err
+		return err
 	}
-	s := &Server{Kind: kind, Folder: dir, durable: durable}
 	if err := s.launch(ctx, install, run); err != nil {
-		return nil, errors.Join(err, os.RemoveAll(dir))
+		return errors.Join(err, os.RemoveAll(s.Folder))
 	}
 	if err := s.awaitReady(ctx); err != nil {
-		return nil, errors.Join(fmt.Errorf("%w; the end of its log:\n%s", err, s.logTail()), s.Stop())
+		return errors.Join(fmt.Errorf("%w; the end of its log:\n%s", err, s.logTail()), s.Stop())
 	}
-	return s, nil
+	return nil
 }
 
 // programs finds the initialization and server executables.
@@ -106,11 +125,17 @@ func programs(kind Kind) (install, run string, err error) {
 
 // launch installs the server's data and starts the server under its keeper.
 func (s *Server) launch(ctx context.Context, install, run string) error {
+	data := filepath.Join(s.Folder, "data")
+	if s.options.Data != nil {
+		// PostgreSQL rejects a data directory that others may read.
+		if err := errors.Join(os.Mkdir(data, 0o700), os.CopyFS(data, s.options.Data)); err != nil {
+			return err
+		}
+	}
 	as, err := s.handOver()
 	if err != nil {
 		return err
 	}
-	data := filepath.Join(s.Folder, "data")
 	if s.Port, err = freePort(ctx); err != nil {
 		return err
 	}
@@ -118,11 +143,13 @@ func (s *Server) launch(ctx context.Context, install, run string) error {
 	if err != nil {
 		return err
 	}
-	args := slices.Concat(as, []string{install}, installArgs)
-	if out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w: %s", install, err, out)
+	if s.options.Data == nil {
+		args := slices.Concat(as, []string{install}, installArgs)
+		if out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w: %s", install, err, out)
+		}
 	}
-	return s.keep(slices.Concat(as, []string{run}, runArgs))
+	return s.keep(slices.Concat(as, []string{run}, runArgs, s.options.Args))
 }
 
 func (s *Server) arguments(ctx context.Context, program, data string) (install, run []string, err error) {
@@ -152,7 +179,10 @@ func (s *Server) handOver() ([]string, error) {
 	}
 	uid, _ := strconv.Atoi(u.Uid) // Linux has only numbers here
 	gid, _ := strconv.Atoi(u.Gid)
-	if err := os.Chown(s.Folder, uid, gid); err != nil {
+	err = filepath.WalkDir(s.Folder, func(path string, _ fs.DirEntry, err error) error {
+		return errors.Join(err, os.Lchown(path, uid, gid))
+	})
+	if err != nil {
 		return nil, err
 	}
 	return append(as, "--reuid="+name, "--regid="+u.Gid, "--init-groups"), nil

@@ -22,7 +22,7 @@ var shared = map[Kind]func() (*Server, error){
 var created atomic.Int64
 
 // New returns an empty database on a lazily started server that all tests of the process share. If the database is not
-// installed, the test is skipped, or fails if CI=true and the kind is not optional.
+// installed, the test is skipped, or fails if CI=true and the kind is not optional. With -short it is always skipped.
 func New(t testing.TB, kind Kind) Database {
 	t.Helper()
 	server, err := shared[kind]()
@@ -36,8 +36,8 @@ func New(t testing.TB, kind Kind) Database {
 	return d
 }
 
-// SkipOrFail ends a test whose database could not start. It skips only if the database is not installed, and in CI
-// only if it is optional.
+// SkipOrFail ends a test whose database could not start. It skips if the tests run with -short or the database is not
+// installed. In CI, only an optional database may be missing.
 func SkipOrFail(t testing.TB, err error) {
 	t.Helper()
 	skipOrFail(t, err, os.Getenv("CI") == "true")
@@ -45,7 +45,8 @@ func SkipOrFail(t testing.TB, err error) {
 
 func skipOrFail(t testing.TB, err error, ci bool) {
 	t.Helper()
-	if errors.Is(err, ErrMissing) && (!ci || errors.Is(err, errOptional)) {
+	mayBeMissing := !ci || errors.Is(err, errOptional)
+	if errors.Is(err, errShort) || (errors.Is(err, ErrMissing) && mayBeMissing) {
 		t.Skip(err)
 	}
 	t.Fatal(err)
