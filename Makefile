@@ -129,7 +129,7 @@ grpc-client: ## manage a PostgreSQL changefeed from a generated Python client (p
 	$(OPERATE) ./cmd/weir -run '^Test(PythonClientLeavesNoSlot|CLINeedsNoDatabaseAccess)$$'
 
 .PHONY: rolling-upgrade
-rolling-upgrade: ## upgrade the previous release, roll back and upgrade again under 500 admissions/s
+rolling-upgrade: ## upgrade each release, roll back and upgrade again under 500 admissions/s
 	$(OPERATE) $(OPERATIONS) -run '^TestRollingUpgrade$$'
 
 .PHONY: membership
@@ -342,7 +342,7 @@ breaking: ## compare the protobuf API with AGAINST, by default branch main
 	$(TOOL) buf breaking --against '$(AGAINST)'
 
 .PHONY: compatibility
-compatibility: ## compare the Go API, the protobuf API and the CLI with the last release
+compatibility: ## compare the Go API, the protobuf API and the CLI with every release
 	.ci/compatibility
 
 .PHONY: tidy-check

@@ -15,7 +15,7 @@ import (
 // Here returns a Scene without processes, for finding out which kinds this machine supports.
 func Here() *Scene {
 	s := &Scene{Cluster: &cluster.Cluster{}, Level: membershipLevel, TLS: hosts.Isolated()}
-	if err := release.Check(context.Background()); err != nil {
+	if err := release.First.Check(context.Background()); err != nil {
 		s.NoRelease = err.Error()
 	}
 	if !hosts.Isolated() {

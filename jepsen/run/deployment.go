@@ -77,7 +77,7 @@ func (d *deployment) choose(ctx context.Context, o *Options, w *Workload, binary
 		return nil
 	}
 	if slices.ContainsFunc(kinds, func(k *fault.Kind) bool { return k.Family == fault.Versions && w.Allows(k) }) {
-		if d.release, err = release.Build(ctx); errors.Is(err, release.ErrNoHistory) {
+		if d.release, err = release.First.Build(ctx); errors.Is(err, release.ErrNoHistory) {
 			d.noRelease = err.Error()
 		} else if err != nil {
 			return err
@@ -87,7 +87,7 @@ func (d *deployment) choose(ctx context.Context, o *Options, w *Workload, binary
 	case o.Plaintext:
 		d.plaintext = "--plaintext is set"
 	case d.release != "":
-		d.plaintext = "the servers start with release " + release.Commit
+		d.plaintext = "the servers start with release " + release.First.Commit
 	case !hosts.Isolated():
 		d.plaintext = "there are no network namespaces"
 	}

@@ -100,10 +100,10 @@ func skipUnlessEnabled(t *testing.T) {
 	}
 }
 
-// withRelease builds the previous release, which may need the network, and returns the variable that names it.
-func withRelease(t *testing.T) string {
+// withRelease builds a release, which may need the network, and returns the variable that names it.
+func withRelease(t *testing.T, from release.Release) string {
 	skipUnlessEnabled(t)
-	binary, err := release.Build(t.Context())
+	binary, err := from.Build(t.Context())
 	if errors.Is(err, release.ErrNoHistory) {
 		t.Skip(err)
 	}

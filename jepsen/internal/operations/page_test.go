@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
 // scenarios divide the sections of the operations page among clusters. Each must run every block of its sections.
@@ -33,7 +35,7 @@ func TestOperationsPage(t *testing.T) {
 			t.Parallel()
 			var env []string
 			if scenario.needsRelease {
-				env = append(env, withRelease(t))
+				env = append(env, withRelease(t, release.First))
 			}
 			isolated(t, func(t *testing.T) {
 				w := &walkthrough{site: newSite(t), page: readPage(t, operationsPage), install: readPage(t, examplePage)[0].script}

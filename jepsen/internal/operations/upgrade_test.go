@@ -6,11 +6,17 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
-func TestRollingUpgrade(t *testing.T) { isolated(t, rollingUpgrade, withRelease(t)) }
+func TestRollingUpgrade(t *testing.T) {
+	for _, from := range release.All {
+		t.Run(from.Commit, func(t *testing.T) { isolated(t, rollingUpgrade, withRelease(t, from)) })
+	}
+}
 
-// rollingUpgrade upgrades the previous release, rolls it back, upgrades it again and only then raises the feature level.
+// rollingUpgrade upgrades a release, rolls it back, upgrades it again and only then raises the feature level.
 func rollingUpgrade(t *testing.T) {
 	previous, current := os.Getenv(releaseVar), os.Getenv(binaryVar)
 	c := startCluster(t, nil, previous)

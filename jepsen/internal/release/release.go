@@ -1,4 +1,4 @@
-// Package release builds the last released weir binary from the Git history, for tests of upgrades and rollbacks.
+// Package release builds the released weir binaries from the Git history, for tests of upgrades and rollbacks.
 package release
 
 import (
@@ -14,38 +14,47 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const (
-	// Commit is the released commit. It supports feature level 1 only, and no TLS.
-	Commit = "40eab12"
+// Release is a released commit.
+type Release struct {
+	Commit string
 	// EnvBinary is the environment variable that names a prebuilt binary of Commit.
-	EnvBinary = "WEIR_RELEASE_BINARY"
-)
+	EnvBinary string
+}
 
-// ErrNoHistory means that Commit cannot be read, as in a shallow clone or a source archive.
-var ErrNoHistory = errors.New("commit " + Commit + " is not in the Git history: run `git fetch --unshallow` in a clone, or set " +
-	EnvBinary + " to a binary built from that commit")
+// All lists the releases that the current build must stay compatible with, oldest first. .ci/compatibility reads the commits
+// from these lines.
+var All = []Release{
+	{Commit: "40eab12", EnvBinary: "WEIR_RELEASE_BINARY"},
+	{Commit: "6a412ac", EnvBinary: "WEIR_RELEASE_BINARY_6A412AC"},
+}
+
+// First is the oldest release. It supports only feature level 1 and wal2json, and has no TLS.
+var First = All[0]
+
+// ErrNoHistory means that a release's commit cannot be read, as in a shallow clone or a source archive.
+var ErrNoHistory = errors.New("is not in the Git history")
 
 // Check returns the reason why Build has nothing to build from, or nil. It compiles nothing.
-func Check(ctx context.Context) error {
-	if path := os.Getenv(EnvBinary); path != "" {
-		_, err := prebuilt(path)
+func (r Release) Check(ctx context.Context) error {
+	if path := os.Getenv(r.EnvBinary); path != "" {
+		_, err := r.prebuilt(path)
 		return err
 	}
-	_, err := repository(ctx)
+	_, err := r.repository(ctx)
 	return err
 }
 
 // Build returns the absolute path of the released binary, which callers must not modify. The first call builds it in the
 // user's cache directory. Concurrent callers, in any process, wait for that build.
-func Build(ctx context.Context) (string, error) {
-	if path := os.Getenv(EnvBinary); path != "" {
-		return prebuilt(path)
+func (r Release) Build(ctx context.Context) (string, error) {
+	if path := os.Getenv(r.EnvBinary); path != "" {
+		return r.prebuilt(path)
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
-		return "", fmt.Errorf("build release %s: %w", Commit, err)
+		return "", fmt.Errorf("build release %s: %w", r.Commit, err)
 	}
-	dir := filepath.Join(cache, "weir", "release-"+Commit)
+	dir := filepath.Join(cache, "weir", "release-"+r.Commit)
 	held, err := lock(ctx, dir)
 	if err != nil {
 		return "", fmt.Errorf("lock %s: %w", dir, err)
@@ -55,28 +64,29 @@ func Build(ctx context.Context) (string, error) {
 	if _, err := os.Stat(binary); err == nil {
 		return binary, nil
 	}
-	if err := compile(ctx, filepath.Join(dir, "src"), binary); err != nil {
-		return "", fmt.Errorf("build release %s: %w", Commit, err)
+	if err := r.compile(ctx, filepath.Join(dir, "src"), binary); err != nil {
+		return "", fmt.Errorf("build release %s: %w", r.Commit, err)
 	}
 	return binary, nil
 }
 
-func prebuilt(path string) (string, error) {
+func (r Release) prebuilt(path string) (string, error) {
 	path, err := filepath.Abs(path)
 	if err == nil {
 		_, err = exec.LookPath(path)
 	}
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", EnvBinary, err)
+		return "", fmt.Errorf("%s: %w", r.EnvBinary, err)
 	}
 	return path, nil
 }
 
-// repository returns the root of the enclosing Git repository, if that has Commit.
-func repository(ctx context.Context) (string, error) {
-	out, err := run(ctx, "", "git", "rev-parse", "--show-toplevel", Commit+"^{commit}")
+// repository returns the root of the enclosing Git repository, if that has the commit.
+func (r Release) repository(ctx context.Context) (string, error) {
+	out, err := run(ctx, "", "git", "rev-parse", "--show-toplevel", r.Commit+"^{commit}")
 	if err != nil {
-		return "", fmt.Errorf("%w (%w)", ErrNoHistory, err)
+		return "", fmt.Errorf("commit %s %w: run `git fetch --unshallow` in a clone, or set %s to a binary built from that commit (%w)",
+			r.Commit, ErrNoHistory, r.EnvBinary, err)
 	}
 	root, _, _ := strings.Cut(out, "\n")
 	return root, nil
@@ -103,9 +113,9 @@ func lock(ctx context.Context, dir string) (*os.File, error) {
 	}
 }
 
-// compile extracts Commit into src and builds it. The path of src is part of Go's cache keys, so it must not vary.
-func compile(ctx context.Context, src, binary string) error {
-	root, err := repository(ctx)
+// compile extracts the commit into src and builds it. The path of src is part of Go's cache keys, so it must not vary.
+func (r Release) compile(ctx context.Context, src, binary string) error {
+	root, err := r.repository(ctx)
 	if err != nil {
 		return err
 	}
@@ -114,7 +124,7 @@ func compile(ctx context.Context, src, binary string) error {
 	}
 	archive := filepath.Join(src, "source.tar")
 	for _, args := range [][]string{
-		{"git", "-C", root, "archive", "--output", archive, Commit},
+		{"git", "-C", root, "archive", "--output", archive, r.Commit},
 		{"tar", "-xf", archive},
 		{"nice", "go", "build", "-buildvcs=false", "-o", "weir.new", "./cmd/weir"}, // clusters may be running
 	} {

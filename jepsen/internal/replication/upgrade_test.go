@@ -13,7 +13,7 @@ import (
 
 func releasedBinary(t *testing.T) string {
 	build(t)
-	path, err := release.Build(t.Context())
+	path, err := release.First.Build(t.Context())
 	if errors.Is(err, release.ErrNoHistory) && !full {
 		t.Skip(err)
 	}

@@ -32,7 +32,9 @@ type manifest struct {
 	Level        uint32
 	Requests     []request
 	// Remaining are the parts of the change log that the released build never saw.
-	Remaining []part
+	Remaining []part `json:",omitempty"`
+	// Backup is the output of `weir backup verify`.
+	Backup map[string]any `json:",omitempty"`
 }
 
 // request is a serialized CreateChangefeedRequest and its first response.
@@ -61,7 +63,7 @@ type fixedHosts struct{}
 func (fixedHosts) Address(server string) string       { return subnet + strings.TrimPrefix(server, "s") }
 func (fixedHosts) On(_ string, do func() error) error { return do() }
 
-// testCluster is three servers and an agent whose working directory is dir.
+// testCluster is three servers, a spare machine and an agent whose working directory is dir.
 type testCluster struct {
 	*cluster.Cluster
 	t   *testing.T
@@ -79,7 +81,7 @@ func newCluster(t *testing.T, binary string, snapshotThreshold int) *testCluster
 	}, 5*time.Minute, 100*time.Millisecond)
 	var err error
 	c.Cluster, err = cluster.New(cluster.Config{
-		Dir: c.dir, Binary: binary, Servers: 3, Agents: 1, Hosts: fixedHosts{},
+		Dir: c.dir, Binary: binary, Servers: 3, Spares: 1, Agents: 1, Hosts: fixedHosts{},
 		SnapshotThreshold: snapshotThreshold, SnapshotInterval: time.Second, TrailingLogs: 64,
 	})
 	require.NoError(t, err)
@@ -88,7 +90,7 @@ func newCluster(t *testing.T, binary string, snapshotThreshold int) *testCluster
 	t.Cleanup(func() {
 		c.api.Close()
 		c.Stop(0)
-		for _, p := range c.Processes() {
+		for _, p := range c.WithSpares() {
 			if output, err := os.ReadFile(p.LogFile); t.Failed() && err == nil {
 				t.Logf("last output of %s:\n%s", p.Name, output[max(0, len(output)-3000):])
 			}
@@ -119,9 +121,11 @@ func (c *testCluster) eventually(check func(ctx context.Context, t *assert.Colle
 }
 
 func (c *testCluster) killAll() {
-	for _, p := range c.Processes() {
-		_, err := p.Kill()
-		require.NoError(c.t, err)
+	for _, p := range c.WithSpares() {
+		if p.Runs() {
+			_, err := p.Kill()
+			require.NoError(c.t, err)
+		}
 	}
 }
 
@@ -135,10 +139,15 @@ func (c *testCluster) status() (status *weirv1.GetStatusResponse) {
 	return status
 }
 
-// hashAt returns the state hash at an index, which must be the same on all servers.
+// hashAt returns the state hash at an index, which must be the same on all running servers.
 func (c *testCluster) hashAt(index uint64) [2]uint64 {
+	require.Empty(c.t, c.Crashed())
 	var hashes [][2]uint64
-	for _, address := range c.Addresses() {
+	for _, server := range c.Machines() {
+		if !server.Runs() {
+			continue
+		}
+		address := c.Address(server)
 		c.eventually(func(ctx context.Context, t *assert.CollectT) {
 			hash, err := c.api.HashAt(ctx, address, index)
 			require.NoError(t, err)

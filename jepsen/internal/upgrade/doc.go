@@ -10,8 +10,19 @@
 //	complete.wal2json           the change log; source.wal2json is the prefix that the cluster was given
 //	manifest.json               the state hash and the responses that the released build reported
 //
-// Never regenerate an archive with a newer build. To add a release, install the databases (make databases) and run:
+// The archives in testdata/pgoutput hold a cluster that was killed while it replicated from PostgreSQL to PostgreSQL:
 //
-//	go test -tags fixture ./jepsen/internal/upgrade -run TestGenerateFixture \
+//	s1.data to s4.data, n1.data   three founding servers, a joined server and the agent
+//	source                        the source's data directory, with the release's event triggers, publication and slot,
+//	                              and unread WAL that contains rows and schema changes
+//	postgres.sql                  a dump of the sink, in which the copy of one table is unfinished
+//	weir.backup                   a backup of the cluster
+//
+// Only a data directory can keep a slot and its WAL, so that test needs the PostgreSQL major version that wrote the archive.
+//
+// Never regenerate an archive with a newer build. To add a release, list it in package release, install the databases
+// (make databases) and run:
+//
+//	go test -tags fixture ./jepsen/internal/upgrade -run TestGenerate \
 //		-args -fixture.binary=/path/to/released/weir -fixture.name=COMMIT
 package upgrade

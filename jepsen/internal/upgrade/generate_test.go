@@ -5,9 +5,11 @@ package upgrade
 import (
 	"archive/zip"
 	"bytes"
+	"compress/flate"
 	"context"
 	"encoding/json"
 	"flag"
+	"io"
 	"math"
 	"os"
 	"path/filepath"
@@ -39,7 +41,6 @@ func TestGenerateFixture(t *testing.T) {
 	m := manifest{Remaining: parts[3:]}
 	c.extendSource(parts[0])
 	require.NoError(t, c.Start())
-	m.Level = c.status().GetLevel()
 	for _, s := range sinks {
 		m.Requests = append(m.Requests, c.createChangefeed(s, ""))
 		c.awaitWatermark(s.name, parts[0].TS)
@@ -55,9 +56,7 @@ func TestGenerateFixture(t *testing.T) {
 	c.extendSource(parts[2])
 	c.awaitWatermark(sinks[0].name, parts[1].TS+1)
 	require.NoError(t, c.Agents[0].Freeze())
-	m.HashIndex = c.status().GetHeader().GetIndex()
-	hash := c.hashAt(m.HashIndex)
-	m.HashA, m.HashB = hash[0], hash[1]
+	c.recordState(&m)
 	feed, err := c.api.Changefeed(t.Context(), sinks[0].name, nil)
 	require.NoError(t, err)
 	require.Less(t, feed.GetWatermark().GetTs(), parts[2].TS, "the changefeed caught up before the kill; run the generator again")
@@ -66,10 +65,15 @@ func TestGenerateFixture(t *testing.T) {
 	for _, s := range sinks[1:] {
 		require.NoError(t, os.WriteFile(c.path(s.name+".sql"), s.dump(t), 0o600))
 	}
-	raw, err := json.MarshalIndent(m, "", "  ")
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(c.path(manifestFile), raw, 0o600))
-	c.archive(filepath.Join("testdata", *fixtureName+".zip"))
+	c.archive(m, filepath.Join("testdata", *fixtureName+".zip"))
+}
+
+// recordState notes the feature level and state hash that the current build must arrive at.
+func (c *testCluster) recordState(m *manifest) {
+	status := c.status()
+	m.Level, m.HashIndex = status.GetLevel(), status.GetHeader().GetIndex()
+	hash := c.hashAt(m.HashIndex)
+	m.HashA, m.HashB = hash[0], hash[1]
 }
 
 // writeChangeLog writes five parts. Few keys make later parts update and delete the rows of earlier ones.
@@ -139,13 +143,17 @@ func (s *sink) dump(t *testing.T) []byte {
 }
 
 // archive leaves out the output of the processes, which contains paths of this machine.
-func (c *testCluster) archive(path string) {
-	for _, p := range c.Processes() {
-		require.NoError(c.t, os.Remove(p.LogFile))
+func (c *testCluster) archive(m manifest, path string) {
+	raw, err := json.MarshalIndent(m, "", "  ")
+	require.NoError(c.t, err)
+	require.NoError(c.t, os.WriteFile(c.path(manifestFile), raw, 0o600))
+	for _, p := range c.WithSpares() {
+		require.NoError(c.t, os.RemoveAll(p.LogFile))
 	}
 	require.NoError(c.t, os.Remove(c.Ledger("n1")))
 	var archive bytes.Buffer
 	w := zip.NewWriter(&archive)
+	w.RegisterCompressor(zip.Deflate, func(out io.Writer) (io.WriteCloser, error) { return flate.NewWriter(out, flate.BestCompression) })
 	require.NoError(c.t, w.AddFS(os.DirFS(c.dir)))
 	require.NoError(c.t, w.Close())
 	require.NoError(c.t, os.WriteFile(path, archive.Bytes(), 0o644))

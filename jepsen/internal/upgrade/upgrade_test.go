@@ -18,22 +18,25 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/changelog"
 	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/internal/release"
 )
 
 var testedBinary = flag.String("upgrade.binary", "", "absolute path of the weir under test; by default it is built")
 
 func TestContinueFromRelease(t *testing.T) {
-	fixtures, err := filepath.Glob("testdata/*.zip")
+	binary := currentBinary(t)
+	for _, from := range release.All {
+		t.Run(from.Commit, func(t *testing.T) { continueFrom(t, binary, filepath.Join("testdata", from.Commit+".zip")) })
+	}
+}
+
+func currentBinary(t *testing.T) string {
+	if *testedBinary != "" {
+		return *testedBinary
+	}
+	binary, err := cluster.Build(t.Context(), t.TempDir())
 	require.NoError(t, err)
-	require.NotEmpty(t, fixtures)
-	binary := *testedBinary
-	if binary == "" {
-		binary, err = cluster.Build(t.Context(), t.TempDir())
-		require.NoError(t, err)
-	}
-	for _, fixture := range fixtures {
-		t.Run(filepath.Base(fixture), func(t *testing.T) { continueFrom(t, binary, fixture) })
-	}
+	return binary
 }
 
 func continueFrom(t *testing.T, binary, fixture string) {

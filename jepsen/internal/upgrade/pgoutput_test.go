@@ -1,0 +1,215 @@
+package upgrade
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/jepsen/cluster"
+	"github.com/weir-project/weir/jepsen/database"
+	"github.com/weir-project/weir/jepsen/internal/release"
+	"github.com/weir-project/weir/jepsen/link"
+)
+
+const (
+	pgoutputFeed = "shop"
+	sourceDir    = "source"
+	backupFile   = "weir.backup"
+
+	sourceAddress = subnet + "1:7312"
+	// The source is the system database, so that the archive needs no second one.
+	sourceURI = "postgres://weir@" + sourceAddress + "/postgres?sslmode=disable"
+)
+
+func TestContinuePgoutputFromRelease(t *testing.T) {
+	_, err := database.Logical.Program("postgres")
+	if err != nil {
+		database.SkipOrFail(t, err)
+	}
+	binary := currentBinary(t)
+	for _, from := range release.All[1:] { // the first release has no pgoutput
+		t.Run(from.Commit, func(t *testing.T) { continuePgoutput(t, binary, filepath.Join("testdata", "pgoutput", from.Commit+".zip")) })
+	}
+}
+
+func continuePgoutput(t *testing.T, binary, fixture string) {
+	c := newCluster(t, binary, 0)
+	joined := c.Spares[0]
+	require.NoError(t, c.PrepareJoin(joined)) // before the extraction, because it empties the data directory
+	m := c.extract(fixture)
+	c.requireSourceVersion()
+	_, source := c.startSource(database.Options{Data: os.DirFS(c.path(sourceDir))})
+	sink := postgresSink()
+	sink.open(t, c)
+	sink.restore(t, c)
+	require.Equal(t, m.Backup, subset(c.verifyBackup(), m.Backup))
+	restored := c.restoreBackup()
+
+	require.Equal(t, "public.items", value(t, sink.db, unfinishedCopies))
+	// A new copy would write these rows again, and so change their xmin.
+	const untouched = "SELECT (SELECT xmin::text FROM items WHERE id = 1) || ' ' || (SELECT xmin::text FROM orders WHERE id = 1)"
+	written := value(t, sink.db, untouched)
+
+	require.NoError(t, c.Start())
+	require.NoError(t, joined.Start())
+	require.Equal(t, [2]uint64{m.HashA, m.HashB}, c.hashAt(m.HashIndex), "the state differs from the released build's")
+	c.awaitVoters(4)
+	c.awaitEqual(source, sink.db)
+	require.Equal(t, m.Level, c.status().GetLevel(), "an existing cluster keeps its feature level until it is upgraded")
+
+	// The release's event triggers must keep working, also at the newest feature level.
+	c.upgrade()
+	migrate(t, source, "old_triggers")
+	c.awaitEqual(source, sink.db)
+
+	// The second migration is unread while the triggers are replaced, and the third is announced by the new ones.
+	require.NoError(t, c.Agents[0].Freeze())
+	migrate(t, source, "before_install")
+	c.installSource()
+	migrate(t, source, "new_triggers")
+	require.NoError(t, c.Agents[0].Thaw())
+	c.awaitEqual(source, sink.db)
+	require.Equal(t, written, value(t, sink.db, untouched), "a table was copied again")
+
+	require.NoError(t, c.Command(t.Context(), "changefeed", "remove", pgoutputFeed))
+	c.eventually(func(_ context.Context, t *assert.CollectT) {
+		require.Empty(t, value(t, source, "SELECT string_agg(slot_name, ' ') FROM pg_replication_slots"))
+	})
+
+	// A restored server waits for up to a minute before it serves, so it is checked last.
+	c.eventually(func(ctx context.Context, t *assert.CollectT) {
+		require.NoError(t, restored.Command(ctx, "changefeed", "get", pgoutputFeed))
+	})
+}
+
+const unfinishedCopies = "SELECT string_agg(table_name, ' ') FROM weir_gaps"
+
+func postgresSink() *sink { return allSinks()[1] }
+
+// migrate changes the schema in several ways, with rows before and after each change.
+func migrate(t *testing.T, source *sql.DB, name string) {
+	for _, statement := range []string{
+		"INSERT INTO orders (id, customer) SELECT max(id) + 1, 'before $name' FROM orders",
+		"ALTER TABLE orders ADD COLUMN $name int DEFAULT 7",
+		"UPDATE orders SET $name = id WHERE id > 10",
+		"CREATE TABLE draft (id int PRIMARY KEY, note text)",
+		"INSERT INTO draft VALUES (1, 'before the rename')",
+		"ALTER TABLE draft RENAME TO $name",
+		"INSERT INTO $name VALUES (2, 'after the rename')",
+		"UPDATE items SET name = '$name' WHERE id % 100 = 0",
+		"DELETE FROM items WHERE id = (SELECT min(id) FROM items WHERE id > 1)",
+	} {
+		execute(t, source, strings.ReplaceAll(statement, "$name", name))
+	}
+}
+
+// requireSourceVersion ends the test unless the installed PostgreSQL can open the archived data directory.
+func (c *testCluster) requireSourceVersion() {
+	program, err := database.Logical.Program("postgres")
+	require.NoError(c.t, err)
+	installed, err := exec.CommandContext(c.t.Context(), program, "--version").Output()
+	require.NoError(c.t, err)
+	major := strings.TrimSpace(string(c.read(sourceDir + "/PG_VERSION")))
+	if !strings.Contains(string(installed), "(PostgreSQL) "+major+".") {
+		database.SkipOrFail(c.t, fmt.Errorf("PostgreSQL %s, which wrote the archive, %w on Debian 12", major, database.ErrMissing))
+	}
+}
+
+// startSource starts a server at the address in sourceURI.
+func (c *testCluster) startSource(options database.Options) (*database.Server, *sql.DB) {
+	server, err := database.StartWith(c.t.Context(), database.Logical, options)
+	require.NoError(c.t, err)
+	c.t.Cleanup(func() { require.NoError(c.t, server.Stop()) })
+	at := database.Database{Kind: server.Kind, Port: server.Port, Name: "postgres", User: "weir"}
+	relay, err := link.Listen(sourceAddress, at.Address())
+	require.NoError(c.t, err)
+	c.t.Cleanup(func() { require.NoError(c.t, relay.Close()) })
+	db, err := at.Open()
+	require.NoError(c.t, err)
+	c.t.Cleanup(func() { require.NoError(c.t, db.Close()) })
+	return server, db
+}
+
+func (c *testCluster) installSource() {
+	_, err := c.Offline(c.t.Context(), "source", "install", sourceURI)
+	require.NoError(c.t, err)
+}
+
+func (c *testCluster) awaitVoters(count int) {
+	c.eventually(func(ctx context.Context, t *assert.CollectT) {
+		require.NoError(t, c.Command(ctx, "cluster", "members", "--wait", "--voters", fmt.Sprint(count)))
+	})
+}
+
+func (c *testCluster) verifyBackup() (description map[string]any) {
+	output, err := c.Offline(c.t.Context(), "backup", "verify", backupFile, "-o", "json")
+	require.NoError(c.t, err)
+	require.NoError(c.t, json.Unmarshal(output, &description))
+	require.NotEmpty(c.t, description)
+	return description
+}
+
+// subset drops the keys that a later build has added.
+func subset(all, keys map[string]any) map[string]any {
+	kept := map[string]any{}
+	for key := range keys {
+		kept[key] = all[key]
+	}
+	return kept
+}
+
+// restoreBackup starts a second cluster from the backup. It has no agent, and so does not touch the databases.
+func (c *testCluster) restoreBackup() *cluster.Cluster {
+	restored, err := cluster.New(cluster.Config{Dir: c.t.TempDir(), Binary: c.Binary(), Servers: 1})
+	require.NoError(c.t, err)
+	c.t.Cleanup(func() { restored.Stop(0) })
+	_, err = restored.Offline(c.t.Context(), "server", "restore", "--id", "s1", "--data", restored.DataDir("s1"), c.path(backupFile))
+	require.NoError(c.t, err)
+	require.NoError(c.t, restored.Start())
+	return restored
+}
+
+// awaitEqual waits until the sink has exactly the source's tables and rows, and no unfinished copy.
+func (c *testCluster) awaitEqual(source, sink *sql.DB) {
+	want := contents(c.t, source)
+	require.NotEmpty(c.t, want)
+	c.eventually(func(ctx context.Context, t *assert.CollectT) {
+		feed, err := c.api.Changefeed(ctx, pgoutputFeed, nil)
+		require.NoError(t, err)
+		require.Equal(t, want, contents(t, sink), "%v", feed)
+		require.Empty(t, value(t, sink, unfinishedCopies), "%v", feed)
+	})
+}
+
+// contents returns the rows of each of the application's tables as JSON.
+func contents(t require.TestingT, db *sql.DB) map[string]string {
+	tables := value(t, db, "SELECT string_agg(tablename, ' ') FROM pg_tables WHERE schemaname = 'public' AND tablename NOT LIKE 'weir%'")
+	rows := map[string]string{}
+	for table := range strings.FieldsSeq(tables) {
+		rows[table] = value(t, db, "SELECT jsonb_agg(t ORDER BY id) FROM "+table+" t")
+	}
+	return rows
+}
+
+// value returns the result of a query, with NULL as the empty string.
+func value(t require.TestingT, db *sql.DB, query string) string {
+	var result sql.NullString
+	require.NoError(t, db.QueryRowContext(context.Background(), query).Scan(&result), query)
+	return result.String
+}
+
+func execute(t *testing.T, db *sql.DB, statements ...string) {
+	for _, statement := range statements {
+		_, err := db.ExecContext(t.Context(), statement)
+		require.NoError(t, err, statement)
+	}
+}
