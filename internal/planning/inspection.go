@@ -17,7 +17,7 @@ func ConnectionOf(uri string) string {
 		options.Del(name)
 	}
 	database, _, _ := strings.Cut(uri, "?")
-	return database + "?" + options.Encode()
+	return strings.TrimSuffix(database+"?"+options.Encode(), "?")
 }
 
 // InspectTask inspects changefeeds that have the same [ConnectionOf]. There must be at least one.

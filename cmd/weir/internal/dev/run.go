@@ -22,7 +22,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	defer func() {
-		if err == nil || errors.Is(err, errInterrupted) { // otherwise keep the files for debugging
+		if !keepsFiles(err) {
 			err = errors.Join(err, remove())
 		}
 	}()
@@ -33,10 +33,16 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	out := newScreen(cfg.Stdout, cfg.Terminal)
 	force, done := secondSignal(ctx)
 	defer done()
+	left := &footprint{dir: dir}
 	defer func() {
 		out.line("weir dev: stopping %d processes; signal again to kill them", len(f.children))
 		if late := f.stop(force); len(late) > 0 {
 			out.line("weir dev: killed, since they did not stop in time: %s", strings.Join(late, ", "))
+		}
+		if keepsFiles(err) {
+			left.abandon(out, errors.New("the cluster's files are kept for debugging"))
+		} else {
+			left.remove(ctx, force, out)
 		}
 		out.line("weir dev: everything has stopped")
 		err = errors.Join(err, out.failed())
@@ -53,10 +59,17 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	if err := f.awaitHealthy(ctx, c); err != nil {
 		return cfg.outcome(ctx, err)
 	}
+	if cfg.Dir == "" && !cfg.Keep {
+		stop := left.follow(ctx, c)
+		defer stop()
+	}
 	f.table(out)
 	out.line("weir dev: console at %s", f.consoleURL())
 	return cfg.outcome(ctx, f.live(ctx, &cfg, c, out))
 }
+
+// keepsFiles reports whether a run that ends with err keeps even a temporary directory, for debugging.
+func keepsFiles(err error) bool { return err != nil && !errors.Is(err, errInterrupted) }
 
 // live supervises the children during the demo and afterwards, until ctx is canceled.
 func (f *fleet) live(ctx context.Context, cfg *Config, c *client.Client, out *screen) error {
