@@ -55,7 +55,7 @@ func Run(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) (*wei
 	case weirv1.TaskKind_TASK_KIND_LIST_SLOTS:
 		result.Slots, err = listSlots(ctx, source)
 	case weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE:
-		result.Sources, err = inspectSource(ctx, task)
+		result.Sources, err = inspectSource(ctx, task, confirm)
 	case weirv1.TaskKind_TASK_KIND_INSTALL_TRIGGER:
 		err = postgres.Install(ctx, source)
 	default:
@@ -130,12 +130,12 @@ func listSlots(ctx context.Context, source string) ([]*weirv1.Slot, error) {
 	return rows, err
 }
 
-func inspectSource(ctx context.Context, task *weirv1.Task) ([]*weirv1.SourceStatus, error) {
+func inspectSource(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) ([]*weirv1.SourceStatus, error) {
 	requests, err := planning.InspectionsOf(task)
 	if err != nil {
 		return nil, err
 	}
-	reports, err := postgres.Inspect(ctx, task.GetSource(), requests)
+	reports, err := postgres.Inspect(ctx, task.GetSource(), requests, confirm)
 	sources := make([]*weirv1.SourceStatus, len(reports))
 	for i := range reports {
 		sources[i] = planning.EncodeReport(&reports[i])

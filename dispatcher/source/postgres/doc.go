@@ -12,8 +12,8 @@
 // # Slots
 //
 // A slot cannot be rewound. Each changefeed therefore has one persistent slot, its anchor, which is never streamed from. The
-// trigger dispatcher's reader advances it behind the changefeed's watermark; see [dispatcher.Releaser]. Readers stream from
-// temporary copies, which the server drops when their session ends. If the watermark stalls, the server retains WAL until
+// trigger dispatcher's reader advances it behind the changefeed's watermark; see [dispatcher.Releaser]. Inspections advance
+// an idle one (idleanchor.go). Readers stream from temporary copies, which the server drops when their session ends. If the watermark stalls, the server retains WAL until
 // its disk fills or max_slot_wal_keep_size invalidates the slot. Dispatchers then stop with [ReasonSlotLost] instead of
 // skipping changes.
 //

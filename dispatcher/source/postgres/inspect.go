@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -17,27 +18,28 @@ import (
 // Readers check Weir's objects only when they start, and a paused changefeed has no readers. A running stream needs neither the
 // anchor nor the event triggers, and silently follows a change to the publication. Inspections notice all of that.
 
-// Inspect reports on the objects of changefeeds at one source database, over one connection. It serves the agent's tasks, and
-// its types are not a stable API.
-func Inspect(ctx context.Context, uri string, requests []inspection.Request) (reports []inspection.Report, err error) {
+// Inspect reports on the objects of changefeeds at one source database, over one connection. It also advances idle anchors and
+// repairs the effects of an altered publication, each time after calling confirm, which must not be nil. It serves the agent's
+// tasks, and its types are not a stable API.
+func Inspect(ctx context.Context, uri string, requests []inspection.Request, confirm Confirm) (reports []inspection.Report, err error) {
 	loc, err := parseURI(uri)
 	if err != nil {
 		return nil, err
 	}
 	err = loc.withConn(ctx, "inspect the changefeeds' objects", func(conn *pgconn.PgConn) error {
-		reports = make([]inspection.Report, len(requests))
+		inspectors := make([]inspector, len(requests))
 		for i := range requests {
 			own, err := parseURI(requests[i].Source)
 			if err != nil {
 				return err
 			}
-			in := inspector{Request: &requests[i], loc: &own, conn: conn}
-			if err := in.inspect(ctx); err != nil {
+			inspectors[i] = inspector{Request: &requests[i], loc: &own, conn: conn, confirm: confirm}
+			if err := inspectors[i].inspect(ctx); err != nil {
 				return err
 			}
-			reports[i] = in.report
+			reports = append(reports, inspectors[i].report)
 		}
-		return nil
+		return advanceIdleAnchors(ctx, conn, inspectors)
 	})
 	return reports, err
 }
@@ -45,10 +47,13 @@ func Inspect(ctx context.Context, uri string, requests []inspection.Request) (re
 // inspector builds the report for one changefeed.
 type inspector struct {
 	*inspection.Request
-	loc  *location
-	conn *pgconn.PgConn
+	loc     *location
+	conn    *pgconn.PgConn
+	confirm Confirm
 
 	report inspection.Report
+	// note is that of an intact publication, and zero for any other changefeed.
+	note publicationNote
 }
 
 // inspect runs every check, those with the most important findings first.
@@ -166,15 +171,22 @@ func (in *inspector) checkTriggers(ctx context.Context, plugin string) error {
 }
 
 func (in *inspector) checkPublication(ctx context.Context) error {
-	_, err := in.loc.checkPublication(ctx, in.conn, in.Slot)
-	if stop, rejected := errors.AsType[*dispatcher.StopError](err); rejected {
+	note, err := in.loc.checkPublication(ctx, in.conn, in.Slot)
+	stop, rejected := errors.AsType[*dispatcher.StopError](err)
+	if rejected {
 		in.add(inspection.Finding{Reason: stop.Reason, NeedsAction: true, Detail: stop.Text, NextStep: inspection.NewCopyStep})
+	}
+	switch {
+	case rejected && stop.Reason == ReasonPublicationLost:
+		return in.recordAllWithheld(ctx)
+	case rejected:
 		return nil
-	}
-	if err != nil {
+	case err != nil:
 		return err
+	default:
+		in.note = note
+		return in.checkMembers(ctx)
 	}
-	return in.checkMembers(ctx)
 }
 
 // membersQuery lists a publication's tables, and whether it withholds some of their changes: by a row filter, by a column list,
@@ -189,43 +201,56 @@ func (in *inspector) checkMembers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var restricted []fsm.TableRef
+	var restricted, delivered, unpublished []fsm.TableRef
 	members := make(map[fsm.TableRef]bool, len(rows))
 	for _, row := range rows {
 		name := fsm.TableRef{Schema: row.at(0), Name: row.at(1)}
 		members[name] = true
-		if row.at(2) == "t" {
+		switch {
+		case row.at(2) == "t":
 			restricted = append(restricted, name)
+		case name.Schema != "weir_source":
+			delivered = append(delivered, name)
 		}
 	}
-	var unpublished []fsm.TableRef
 	for _, table := range in.Streaming {
 		if name := dispatcher.TableName(table).Ref(); !members[name] {
 			unpublished = append(unpublished, name)
 		}
 	}
-	removed, err := in.removedTables(ctx, unpublished)
+	installed, err := readTriggers(ctx, in.conn)
 	if err != nil {
 		return err
 	}
+	removed, err := in.removedTables(ctx, unpublished, installed.catalog)
+	if err != nil {
+		return err
+	}
+	in.reportMembers(restricted, removed)
+	if installed.catalog { // ALTER PUBLICATION drops a table to lift a restriction, and the event triggers then cause its copy
+		restricted = nil
+	}
+	return in.repairWithheld(ctx, slices.Concat(restricted, removed), delivered)
+}
+
+func (in *inspector) reportMembers(restricted, removed []fsm.TableRef) {
 	publication := in.loc.describe() + ": publication " + in.Slot
 	if len(restricted) > 0 {
 		in.add(inspection.Finding{
 			Reason: inspection.ReasonPublicationAltered, NeedsAction: true,
 			Detail: publication + " has a row filter, a column list or publish_via_partition_root for " + someTables(restricted) +
 				", so changes are missing at the sink",
-			NextStep: fmt.Sprintf("For each table, run ALTER PUBLICATION %s DROP TABLE and then weir table copy. "+
-				"Turn publish_via_partition_root off if it is on.", in.Slot),
+			NextStep: fmt.Sprintf("Turn publish_via_partition_root off if it is on. For each table, run ALTER PUBLICATION %s DROP TABLE "+
+				"and then ADD TABLE ONLY. Weir then copies the table again.", in.Slot),
 		})
 	}
 	if len(removed) > 0 {
 		in.add(inspection.Finding{
 			Reason: inspection.ReasonPublicationAltered, NeedsAction: true,
 			Detail:   publication + " no longer has " + someTables(removed) + ", so changes are missing at the sink",
-			NextStep: "Run weir table copy for each table, which also publishes it again.",
+			NextStep: fmt.Sprintf("For each table, run ALTER PUBLICATION %s ADD TABLE ONLY. Weir then copies the table again.", in.Slot),
 		})
 	}
-	return nil
 }
 
 // maxNamedTables bounds the tables that a finding names.
@@ -233,24 +258,17 @@ const maxNamedTables = 10
 
 // removedTables returns those of the unpublished tables whose dispatchers will not find out by themselves. The others were
 // dropped, renamed or replaced, or their removal was logged by the event triggers, and a barrier is on its way.
-func (in *inspector) removedTables(ctx context.Context, unpublished []fsm.TableRef) (removed []fsm.TableRef, err error) {
-	if len(unpublished) == 0 {
-		return nil, nil
-	}
-	installed, err := readTriggers(ctx, in.conn)
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range unpublished {
-		t, err := readLiveTable(ctx, in.conn, name, in.Slot, installed.catalog)
+func (in *inspector) removedTables(ctx context.Context, unpublished []fsm.TableRef, catalog bool) (removed []fsm.TableRef, err error) {
+	for i, name := range unpublished {
+		if len(removed) > maxNamedTables { // reading thousands would outlast the task, and a wrong guess costs at most a copy
+			return append(removed, unpublished[i:]...), nil
+		}
+		t, err := readLiveTable(ctx, in.conn, name, in.Slot, catalog)
 		if err != nil {
 			return nil, err
 		}
 		if t != nil && !t.published && t.changedAt <= in.Watermark.TS {
 			removed = append(removed, name)
-		}
-		if len(removed) > maxNamedTables {
-			break
 		}
 	}
 	return removed, nil

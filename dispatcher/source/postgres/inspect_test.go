@@ -1,11 +1,14 @@
 package postgres
 
 import (
+	"context"
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/inspection"
 	"github.com/weir-project/weir/jepsen/database"
@@ -14,7 +17,7 @@ import (
 func (s *server) inspect(r inspection.Request) inspection.Report {
 	s.t.Helper()
 	r.Source, r.Slot = s.uri, SlotName("cluster", "feed")
-	reports, err := Inspect(s.t.Context(), s.uri, []inspection.Request{r})
+	reports, err := Inspect(s.t.Context(), s.uri, []inspection.Request{r}, func(context.Context) error { return nil })
 	require.NoError(s.t, err)
 	return reports[0]
 }
@@ -100,4 +103,76 @@ func TestInspectionWarnsBeforeTheSlotIsInvalidated(t *testing.T) {
 	}
 	require.Equal(t, []string{"quiet", "warning", "action"}, stages)
 	require.Equal(t, "SLOT_LOST", problems(s.inspect(paused)))
+}
+
+func TestARestoredPublicationCausesOneCopyOfTheTablesThatItWithheld(t *testing.T) {
+	for _, c := range []struct{ options, alter, restore, want string }{
+		{"", "SET (publish = 'insert')", "SET (publish = 'insert, update, delete, truncate')", "t>t copy; u>u copy"},
+		{"ddl=recopy", "DROP TABLE t", "ADD TABLE t", "t>t copy"},
+		{"ddl=recopy", "SET TABLE t, u WHERE (id > 5)", "SET TABLE t, u", "u>u copy"},
+	} {
+		t.Run(c.alter, func(t *testing.T) {
+			s, publication := newServer(t), "ALTER PUBLICATION "+SlotName("cluster", "feed")+" "
+			if c.options != "" {
+				require.NoError(t, Uninstall(t.Context(), s.uri))
+				s.uri += map[bool]string{false: "?", true: "&"}[strings.Contains(s.uri, "?")] + c.options
+			}
+			s.exec("CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE u (id int PRIMARY KEY)")
+			request := inspection.Request{Running: true, Watermark: s.beginTracked("t", "u"), Streaming: []fsm.TableRef{{Name: "t"}, {Name: "u"}}}
+			s.exec(publication + c.alter)
+			require.NotEmpty(t, problems(s.inspect(request)))
+			s.exec(publication + c.restore)
+			for range 2 {
+				require.Empty(t, problems(s.inspect(request)))
+			}
+
+			end, err := Now(t.Context(), s.uri)
+			require.NoError(t, err)
+			s.exec("INSERT INTO t VALUES (1)")
+			trigger := s.openTracked("", request.Watermark)
+			var barriers []string
+			for at := request.Watermark; at.Less(end); {
+				tx, err := trigger.Next(t.Context())
+				require.NoError(t, err)
+				if tx.Event != nil {
+					barriers = append(barriers, describeSteps(tx.Event.Change.Steps))
+				}
+				at = tx.Position
+			}
+			require.Equal(t, []string{c.want}, barriers)
+		})
+	}
+}
+
+// A sync point can hold the watermark at any byte, so every position around a commit record is tried.
+func TestAnIdleAnchorPassesExactlyTheTransactionsBelowTheWatermark(t *testing.T) {
+	s, slot := newServer(t), SlotName("cluster", "feed")
+	s.exec("CREATE TABLE t (id int PRIMARY KEY)")
+	r := s.openTracked("t", s.beginTracked("t"))
+	s.exec("INSERT INTO t VALUES (1)")
+	r.until("upsert 1")
+	commit := r.seen[len(r.seen)-1].Position
+	progress, err := r.Next(t.Context())
+	require.NoError(t, err)
+	pending := func() (pending bool) {
+		require.NoError(t, s.db.QueryRowContext(t.Context(), fmt.Sprintf("SELECT EXISTS (SELECT FROM "+
+			"pg_logical_slot_peek_binary_changes('%s', NULL, NULL, 'proto_version', '1', 'publication_names', '%[1]s'))", slot)).Scan(&pending))
+		return pending
+	}
+
+	s.inspect(inspection.Request{Running: true, Watermark: progress.Position})
+	require.True(t, pending(), "the anchor of a busy changefeed is left to its trigger")
+	for ts := commit.TS - 2*commitOffset; ts <= commit.TS; ts++ {
+		s.inspect(inspection.Request{Idle: true, Watermark: changelog.RowsAt(ts)})
+		require.True(t, pending(), "at %d, for a transaction at %v", ts, commit)
+	}
+	s.inspect(inspection.Request{Idle: true, Watermark: progress.Position})
+	require.False(t, pending())
+
+	s.exec("INSERT INTO t VALUES (2)")
+	require.NoError(t, r.Close()) // the next reader needs a new stream
+	r.Reader = closedReader{}
+	resumed := s.openTracked("t", progress.Position)
+	resumed.until("upsert 2")
+	require.Equal(t, []string{"upsert 2"}, resumed.lines())
 }
