@@ -75,6 +75,8 @@ func (l *location) checkPublication(ctx context.Context, conn *pgconn.PgConn, na
 	if now.at(0) == note.System {
 		text += fmt.Sprintf("; only if the standby had all of the old primary's WAL, add timeline=%s to the source URI with "+
 			"weir changefeed update and resume instead", now.at(1))
+	} else {
+		text += "; after pg_upgrade, the copy can be avoided: see the runbook, \"Upgrade a PostgreSQL source\""
 	}
 	return note, &dispatcher.StopError{Reason: ReasonDiverged, Text: text}
 }
