@@ -50,7 +50,7 @@ func TestATemporaryClusterLeavesNothingAtTheSource(t *testing.T) {
 	require.NoError(t, err)
 	db, err := source.Open()
 	require.NoError(t, err)
-	defer db.Close()
+	defer func() { require.NoError(t, db.Close()) }()
 	_, err = db.ExecContext(t.Context(), "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")
 	require.NoError(t, err)
 	sink := "sqlite:" + filepath.Join(t.TempDir(), "sink.db")

@@ -59,7 +59,7 @@ func (s *slowServer) count(change int) (most int) {
 }
 
 func (s *slowServer) forward(t *testing.T, client net.Conn, address string, delay time.Duration) {
-	defer client.Close()
+	defer func() { _ = client.Close() }()
 	startup := make([]byte, 1024)
 	n, _ := client.Read(startup)
 	if strings.Contains(string(startup[:n]), "application_name") { // otherwise it is a cancel request
@@ -68,10 +68,11 @@ func (s *slowServer) forward(t *testing.T, client net.Conn, address string, dela
 		time.Sleep(delay)
 	}
 	backend, err := new(net.Dialer).DialContext(context.Background(), "tcp", address)
-	if !assert.NoError(t, err) {
+	if err != nil {
+		t.Error(err)
 		return
 	}
-	defer backend.Close()
+	defer func() { _ = backend.Close() }()
 	go func() {
 		_, _ = io.Copy(backend, io.MultiReader(strings.NewReader(string(startup[:n])), client))
 		_ = backend.(*net.TCPConn).CloseWrite()
@@ -128,8 +129,8 @@ func TestCopiesThatWaitLeaveConnectionsForOtherTables(t *testing.T) {
 				r := s.openTracked("busy", start, gap)
 				waiting.Go(func() {
 					_, err := r.Next(t.Context())
-					assert.NoError(t, err)
 					copied.Add(1)
+					assert.NoError(t, err)
 				})
 			}
 			time.Sleep(200 * time.Millisecond) // lets them take the connections first
