@@ -10,7 +10,7 @@ TOOL := .ci/tool
 # The linter caches findings by file content, with absolute paths. A finding cached by another checkout would match no exclusion.
 export GOLANGCI_LINT_CACHE := $(CURDIR)/tmp/_lint-cache
 ARGS ?=
-# Packages of `make test` and `make lint`.
+# Packages of `make test`, `make test-full` and `make lint`.
 PKGS ?= ./...
 # The baseline of `make breaking`.
 AGAINST ?= .git\#branch=main
@@ -57,28 +57,50 @@ packages: ## build .deb, .rpm, tarballs and SBOMs for amd64 and arm64 in dist/ (
 
 ##@ Check
 
-# The race detector needs a C compiler and the C library's headers. `make ci` requires it; `make test RACE=` turns it off.
+# The race detector needs a C compiler and the C library's headers. `make ci` requires it; `make test-full RACE=` turns it off.
 RACE ?= $(shell $$(go env CC) -E -include stdlib.h - </dev/null >/dev/null 2>&1 && echo -race)
 
 # -race also checks every unsafe pointer conversion, and the SQLite driver, translated from C, consists of them.
-RACE_FLAGS := -gcflags=modernc.org/...=-d=checkptr=0
+RACE_FLAGS := -race -gcflags=modernc.org/...=-d=checkptr=0
 
 # The seed of the property tests; 0: random.
 RAPID_SEED ?= 1
 
+# The totals of each tier's last run.
+TOTALS := tmp/_totals
+
+# Formats the output of the `go test -json` command in $(1). $(2) names something that was left out.
+report-tests = mkdir -p $(TOTALS) && \
+	"$$($(TOOL) -n gotestsum)" --no-color --format pkgname --ignore-non-json-output-lines --raw-command -- $(1) | \
+	.ci/summarize-skips $(2) | tee $(TOTALS)/$@
+
+# The group of .ci/test-packages that `make test` runs.
+QUICK_GROUP ?= all
+
+# Flags such as -exec and -shuffle would turn off the test cache. The cache does not see the seed, so other seeds bypass it.
+.PHONY: test
+test: ## run the quick tier: every package and the demo, cached, without the race detector or database servers
+	export CGO_ENABLED=0 RAPID_SEED=$(RAPID_SEED); packages=$$(.ci/test-packages $(QUICK_GROUP) $(PKGS)); \
+	$(call report-tests,go test -json -short -p 4 $$packages $(if $(filter 1,$(RAPID_SEED)),,-count=1) $(ARGS))
+
 # With -exec, all tests that build weir share one build without cgo, and child processes exit without a delay.
-# $(1) is a kind of .ci/test-packages, and $(2) the race flag.
-go-test = set -- $$(.ci/test-packages $(1) $(PKGS)); [ $$\# = 0 ] || CGO_ENABLED=$(if $(2),1,0) go test -json $(if $(2),$(2) $(RACE_FLAGS)) -p 3 "$$@" \
+# $(1) is a group of .ci/test-packages, and $(2) turns on the race detector.
+full-test = set -- $$(.ci/test-packages $(1) $(PKGS)); [ $$\# = 0 ] || CGO_ENABLED=$(if $(2),1,0) go test -json $(if $(2),$(RACE_FLAGS)) -p 2 "$$@" \
 	-exec="env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0 RAPID_SEED=$(RAPID_SEED)" -shuffle=on -count=1 -timeout 12m $(ARGS)
 
-# The sequential packages use the processor time that the others leave idle.
-.PHONY: test
-test: export CONCURRENT = $(call go-test,concurrent,$(RACE))
-test: export SEQUENTIAL = $(call go-test,sequential)
-test: ## run all tests, with the race detector if gcc is installed; ends with what was skipped and the totals
-	"$$($(TOOL) -n gotestsum)" --no-color --format pkgname --ignore-non-json-output-lines --raw-command -- \
-		.ci/overlap "$$CONCURRENT" "$$SEQUENTIAL" | \
-		.ci/summarize-skips $(if $(RACE),,'the race detector, which needs a C compiler (packages gcc and libc6-dev)')
+# Both groups have tests with deadlines, so neither gets a lower priority.
+.PHONY: test-full
+test-full: export NICENESS = 0
+test-full: export WITH_RACE = $(call full-test,race,$(RACE))
+test-full: export WITHOUT_RACE = $(call full-test,no-race)
+test-full: ## run what `make test` leaves out: database and slow tests, and the race detector if gcc is installed
+	$(call report-tests,.ci/overlap "$$WITH_RACE" "$$WITHOUT_RACE", \
+		$(if $(RACE),,'the race detector (install packages gcc and libc6-dev)'))
+
+# .ci/run starts this in the background, to use the processor time that the fault runs leave idle.
+.PHONY: compile-race-tests
+compile-race-tests:
+	CGO_ENABLED=1 go list -p 1 $(RACE_FLAGS) -export -test $$(.ci/test-packages race $(PKGS)) >/dev/null
 
 .PHONY: databases
 databases: ## install the databases that some tests start and are skipped without (Debian or Ubuntu, as root)
@@ -111,7 +133,7 @@ jepsen-long: ## run the Jepsen suite for LONG_HOURS=4 hours; resumes after an in
 jepsen-killed: ## kill the harness at 20 random times and check that no process, mount, network, device or cgroup leaks
 	go test ./jepsen/cmd/jepsen -count=1 -v -timeout 20m -run '^TestAKilledHarnessLeavesNothing$$' -killed.tries 20 -killed.within 20s
 
-# Operating procedures on real processes, as root and after `make databases`. `make test` skips these tests. Those with
+# Operating procedures on real processes, as root and after `make databases`. Both test tiers skip these tests. Those with
 # deadlines run one at a time; the others mostly wait, and run together.
 OPERATE := WEIR_OPERATIONS=1 go test -count=1 -v -timeout 30m -parallel 8
 OPERATIONS := ./jepsen/internal/operations $(ARGS)
@@ -251,7 +273,7 @@ coverage: ## check statement coverage of fsm, and that scripts reach every reaso
 explore: ## run bounded model checking of the state machine and its nodes (25 million states, about 20 minutes)
 	go run ./internal/explore/cmd/explore $(ARGS)
 
-# The reduced run for CI: 2 million states.
+# The reduced run: 2 million states.
 .PHONY: explore-short
 explore-short:
 	go run ./internal/explore/cmd/explore -short $(ARGS)
@@ -292,7 +314,7 @@ seeded-bugs: ## check that cluster and process tests detect seeded bugs and pass
 	go test ./fsm/mutants -count=1 -v -timeout 240m -run '^TestSeededBugsAreFound$$' -args \
 		-mutants.seeded='$(BUGS)' -mutants.results=$(RESULTS) $(ARGS)
 
-# The reduced run for CI, about 2 minutes on 2 idle cores. It uses the unmodified Go runtime, to avoid rebuilding
+# The reduced run, about 2 minutes on 2 idle cores. It uses the unmodified Go runtime, to avoid rebuilding
 # the standard library.
 .PHONY: sim-short
 sim-short:
@@ -361,28 +383,43 @@ check-generate: ## check that the generated code is up to date, without changing
 # The tools are built on first use, which takes minutes; .ci/run installs prebuilt ones.
 .PHONY: ci
 ci: RACE := -race
-ci: tidy-check check-generate lint-proof ci-overlapped test ## run all checks that a change must pass
+ci: tidy-check check-generate lint-proof ci-overlapped ci-tests ## run all checks that a change must pass
 
 # Real processes spend minutes waiting for leases to expire. Checks that do not depend on timing use that time.
 .PHONY: ci-overlapped
 ci-overlapped:
-	.ci/overlap '$(MAKE) ci-processes' '$(MAKE) lint lint-python lint-console compatibility explore-short sim-short mutants MUTANTS=sample'
+	.ci/overlap '$(MAKE) ci-processes' '$(MAKE) lint lint-python lint-console compatibility'
 
-# A sample of each long check; the full ones are run by hand. `make test` includes the certificate tests.
+# `make test-full` includes the certificate tests. The Jepsen suite and the operations page upgrade the first release.
 .PHONY: ci-processes
 ci-processes:
-	$(MAKE) operations --assume-old=certificates ARGS='-skip RestoreTwice'
+	$(MAKE) operations --assume-old=certificates ARGS='-skip "RestoreTwice|RollingUpgrade/40eab12"'
 	NICENESS=0 .ci/overlap '$(MAKE) ci-faults' '$(MAKE) backup-restore'
 
 # These run while the restored clusters of backup-restore wait for the leases of their predecessors.
 .PHONY: ci-faults
 ci-faults:
 	$(MAKE) console-test http-checks
-	$(MAKE) replay ARGS=--short
 	$(MAKE) admit-race ARGS=--short RACES=200 LOST=60
-	$(MAKE) kills ARGS=--short
 	$(MAKE) jepsen ARGS='--clusters 2'
 	go test ./jepsen/cmd/jepsen -count=1 -run KilledHarness -killed.tries 1
+
+# `make test-full` runs every test of its packages, so the quick tier gets only the others.
+.PHONY: ci-tests
+ci-tests:
+	$(MAKE) --no-print-directory test QUICK_GROUP=quick-only
+	$(MAKE) --no-print-directory test-full
+	@awk '/^DONE / { tests += $$2; if ($$4 == "skipped" || $$4 == "skipped,") skipped += $$3 } \
+		END { printf "DONE %d tests, %d skipped, in make test and make test-full\n", tests, skipped }' $(TOTALS)/test $(TOTALS)/test-full
+
+# The test tiers already run smaller samples of the model checker, the simulations and the replay test, and the Jepsen suite
+# kills processes too.
+.PHONY: ci-extended
+ci-extended: ## run reduced versions of the long checks that CI leaves out; use it after a change to fsm, leases or the harness
+	$(MAKE) explore-short sim-short mutants MUTANTS=sample
+	$(MAKE) replay kills ARGS=--short
+	$(MAKE) rolling-upgrade
+	CGO_ENABLED=1 go test $(RACE_FLAGS) -short ./jepsen/...
 
 ##@ Change
 

@@ -241,7 +241,7 @@ func TestField_B68_RestoreRenumbersNothing(t *testing.T) {
 	require.Equal(t, before.LastIncarnation+1, c.register("n4"))
 }
 
-// Readers iterate over views while commands are applied, under the race detector in `make test`. A view must never change.
+// Readers iterate over views while commands are applied, under the race detector in `make test-full`. A view must never change.
 func TestField_B69_AViewNeverChanges(t *testing.T) {
 	const readers, each = 16, 8
 	l := scenario.NewRandomLog(scenario.Seeded(69))

@@ -7,11 +7,9 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -119,17 +117,6 @@ func (c *Cluster) members() []address {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.addresses[:c.config.Servers])
-}
-
-// Build compiles weir into dir and returns its path. Build tags select a seeded bug.
-func Build(ctx context.Context, dir string, tags ...string) (string, error) {
-	path := filepath.Join(dir, strings.Join(append([]string{"weir"}, tags...), "-"))
-	cmd := exec.CommandContext(ctx, "go", "build", "-tags", strings.Join(tags, ","), "-o", path, "github.com/weir-project/weir/cmd/weir")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build the program under test: %w\n%s", err, out)
-	}
-	return path, nil
 }
 
 // New prepares a cluster; nothing runs yet.

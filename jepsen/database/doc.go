@@ -7,6 +7,8 @@
 // fsync is disabled, so commits survive a server crash but not a power failure. Transactions, locks and isolation levels
 // behave normally.
 //
+// Under `go test -short` no server starts, and the tests that need one are skipped.
+//
 // Tests call [New] for an empty database on a shared server. Programs call [Start]. The package does not depend on the rest
 // of Weir, so any test may import it.
 package database

@@ -25,7 +25,11 @@ var testedBinary = flag.String("upgrade.binary", "", "absolute path of the weir 
 
 func TestContinueFromRelease(t *testing.T) {
 	binary := currentBinary(t)
-	for _, from := range release.All {
+	releases := release.All
+	if testing.Short() {
+		releases = releases[len(releases)-1:]
+	}
+	for _, from := range releases {
 		t.Run(from.Commit, func(t *testing.T) { continueFrom(t, binary, filepath.Join("testdata", from.Commit+".zip")) })
 	}
 }

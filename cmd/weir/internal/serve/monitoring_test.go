@@ -124,6 +124,9 @@ func TestPromtoolAcceptsAlertsAndDashboard(t *testing.T) {
 	if _, err := exec.LookPath("promtool"); err != nil {
 		t.Skip("promtool is not installed (package prometheus)")
 	}
+	// The test cache does not see the files that promtool reads. Listing their directory makes the result depend on them.
+	_, err := os.ReadDir(monitoringDir)
+	require.NoError(t, err)
 	var rules []map[string]string
 	for _, query := range dashboardQueries(t) {
 		rules = append(rules, map[string]string{"record": "panel", "expr": query})
