@@ -73,6 +73,9 @@ func (s *Server) route(ctx context.Context, req any, method string, handler grpc
 	if s.stopping.Load() {
 		return nil, &Error{Kind: ShuttingDown}
 	}
+	if err := prepareURIs(req); err != nil {
+		return nil, err
+	}
 	m, mutates := req.(mutation)
 	if mutates {
 		if err := s.checkMutation(m); err != nil {

@@ -24,8 +24,12 @@ type Database struct {
 // Form returns the URI syntax for use in error messages.
 func Form(scheme string) string { return scheme + "://USER@HOST:PORT/DATABASE" }
 
-// Parse parses a URI that may have only the given options. Its errors do not quote the URI.
+// Parse parses a URI that may have only the given options. For the scheme postgres it accepts the spellings that [Normalize]
+// does. Its errors do not quote the URI.
 func Parse(uri, scheme string, options ...string) (Database, error) {
+	if scheme+"://" == postgresPrefix {
+		uri = Normalize(uri)
+	}
 	rest, ok := strings.CutPrefix(uri, scheme+"://")
 	if !ok {
 		return Database{}, errors.New("it does not begin with " + scheme + "://")
@@ -44,10 +48,8 @@ func Parse(uri, scheme string, options ...string) (Database, error) {
 		}
 	}
 	authority, path, _ := strings.Cut(place, "/")
-	d := Database{Hosts: authority, Options: values}
-	if at := strings.LastIndexByte(authority, '@'); at >= 0 {
-		d.User, d.Hosts = authority[:at], authority[at+1:]
-	}
+	d := Database{Options: values}
+	d.User, d.Hosts = splitAuthority(authority)
 	var userErr, nameErr error
 	d.User, userErr = url.PathUnescape(d.User)
 	d.Name, nameErr = url.PathUnescape(path)
@@ -62,44 +64,8 @@ func Parse(uri, scheme string, options ...string) (Database, error) {
 	return d, nil
 }
 
-// HoldsPassword reports whether a URI of any scheme contains a password.
-func HoldsPassword(uri string) bool {
-	place, query, _ := strings.Cut(uri, "?")
-	if _, rest, ok := strings.Cut(place, "://"); ok {
-		authority, _, _ := strings.Cut(rest, "/")
-		if at := strings.LastIndexByte(rest, '@'); at > len(authority) {
-			authority = rest[:at+1] // a password with a slash in it
-		}
-		if at := strings.LastIndexByte(authority, '@'); at >= 0 && strings.Contains(authority[:at], ":") {
-			return true
-		}
-	}
-	for option := range strings.SplitSeq(query, "&") {
-		name, _, _ := strings.Cut(option, "=")
-		if plain, err := url.QueryUnescape(name); err == nil {
-			name = plain
-		}
-		if name = strings.ToLower(name); strings.HasSuffix(name, "password") || name == "passwd" || name == "pwd" {
-			return true
-		}
-	}
-	return false
-}
-
-// WithoutPassword redacts a URI for display. If the URI contains a password, the password and all options are removed.
-func WithoutPassword(uri string) string {
-	if !HoldsPassword(uri) {
-		return uri
-	}
-	place, _, _ := strings.Cut(uri, "?")
-	scheme, rest, ok := strings.Cut(place, "://")
-	at := strings.LastIndexByte(rest, '@')
-	if !ok || at < 0 {
-		return place
-	}
-	user, _, secret := strings.Cut(rest[:at], ":")
-	if secret {
-		user += ":..."
-	}
-	return scheme + "://" + user + rest[at:]
+// splitAuthority splits [USER@]HOSTS.
+func splitAuthority(authority string) (user, hosts string) {
+	at := strings.LastIndexByte(authority, '@')
+	return authority[:max(at, 0)], authority[at+1:]
 }

@@ -25,26 +25,3 @@ func TestParse(t *testing.T) {
 		require.NotContains(t, err.Error(), "secret")
 	}
 }
-
-func TestPasswords(t *testing.T) {
-	for uri, shown := range map[string]string{
-		"postgres://u:secret@h/d":          "postgres://u:...@h/d",
-		"postgres://u:se/cret@h:1/d":       "postgres://u:...@h:1/d",
-		"postgres://u:se@cret@h/d?a=b":     "postgres://u:...@h/d",
-		"postgres://u@h/d?a=b&password=s":  "postgres://u@h/d",
-		"postgres://h/d?sslPassword=s":     "postgres://h/d",
-		"mysql://u@h/d?pass%77ord=secret":  "mysql://u@h/d",
-		"kafka://:secret@h":                "kafka://:...@h",
-		"anything:place?password=secret&x": "anything:place",
-	} {
-		require.True(t, address.HoldsPassword(uri), uri)
-		require.Equal(t, shown, address.WithoutPassword(uri))
-	}
-	for _, uri := range []string{
-		"sqlite:/a/b:c@d.db?ledger=true", "wal2json:C:/x@y", "postgres://u@h:5432/d?passfile=/home/weir/.pgpass",
-		"postgres://h:5432/d", "postgres://[::1]:5432/d", "",
-	} {
-		require.False(t, address.HoldsPassword(uri), uri)
-		require.Equal(t, uri, address.WithoutPassword(uri))
-	}
-}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/address"
 )
 
 // Scheme is the URI scheme of this source.
@@ -54,6 +55,6 @@ func (l location) zipped() bool { return strings.HasSuffix(l.path, gzipSuffix) }
 func invalid(uri, why string) error {
 	return &dispatcher.StopError{
 		Reason: ReasonInvalidSource,
-		Text:   fmt.Sprintf("source %q: %s; expected %s:PATH or %s:PATH?follow=true", uri, why, Scheme, Scheme),
+		Text:   fmt.Sprintf("source %q: %s; expected %s:PATH or %s:PATH?follow=true", address.WithoutPassword(uri), why, Scheme, Scheme),
 	}
 }

@@ -66,7 +66,7 @@ func classify(err error) *client.Error {
 
 // printError prints an error on standard error, as text or as one JSON document.
 func (x *call) printError(err error) {
-	e := withAdvice(classify(err))
+	e := withAdvice(withoutPasswords(classify(err), x.args))
 	again := x.sent.retryID(e)
 	if x.asJSON() {
 		facts := make(map[string]string, len(e.Facts))

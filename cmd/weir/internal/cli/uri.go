@@ -13,8 +13,9 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
 )
 
-// sourceURI checks the syntax of a source and makes the path of a file absolute.
+// sourceURI checks the syntax of a source, normalizes it, and makes the path of a file absolute.
 func sourceURI(uri string) (string, error) {
+	uri = address.Normalize(uri)
 	switch session.SchemeOf(uri) {
 	case wal2json.Scheme:
 		return absoluteURI("--source", uri)
@@ -28,6 +29,7 @@ func sourceURI(uri string) (string, error) {
 
 // sinkURI is sourceURI for a sink. flag names the argument in errors.
 func sinkURI(flag, uri string) (string, error) {
+	uri = address.Normalize(uri)
 	switch session.SchemeOf(uri) {
 	case sqlite.Scheme:
 		return absoluteURI(flag, uri)
@@ -55,6 +57,9 @@ func checkDatabaseURI(flag, uri string, check func(string) error) error {
 // absoluteURI makes the path of SCHEME:PATH[?OPTIONS] absolute: agents run in other directories than the user.
 func absoluteURI(flag, uri string) (string, error) {
 	scheme, rest, _ := strings.Cut(uri, ":")
+	if address.HoldsPassword(uri) {
+		return "", usage("%s contains a password, but a %s file needs none; remove it", flag, scheme)
+	}
 	path, _, _ := strings.Cut(rest, "?")
 	if path == "" {
 		return "", usage("%s %q: the path is missing; want %s:PATH", flag, uri, scheme)

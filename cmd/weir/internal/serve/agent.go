@@ -57,7 +57,7 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 		return err
 	}
 	node, err := dispatcher.New(dispatcher.Config{
-		Node: fsm.NodeName(cfg.Node), Cluster: cfg.Cluster, Address: address(), Lock: lock, Dialer: cfg.dialer(api),
+		Node: fsm.NodeName(cfg.Node), Cluster: cfg.Cluster, Address: processAddress(), Lock: lock, Dialer: cfg.dialer(api),
 		Sources: connectors.Source, Sinks: connectors.Sink, Clock: system, Timers: timers, Timing: timing,
 		SourceSchemes: []string{upstream.Scheme, wal2json.Scheme}, SinkSchemes: slices.Sorted(maps.Keys(connectors.sinks)),
 		Limits: dispatcher.Limits{StopDeadline: cfg.StopTimeout}, Logger: logger, Ledger: ledger, Wall: wallMS,
@@ -108,8 +108,8 @@ func (cfg *AgentConfig) dialer(api *client.Client) dispatcher.Dialer {
 	return tiedDialer{Dialer: api.NodeDialer(), contact: cfg.contact}
 }
 
-// address describes the node's host and process, for display.
-func address() string {
+// processAddress describes the node's host and process, for display.
+func processAddress() string {
 	host, err := os.Hostname()
 	if err != nil {
 		host = "unknown host"

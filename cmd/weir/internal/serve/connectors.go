@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/address"
 	"github.com/weir-project/weir/dispatcher/sink/mysql"
 	"github.com/weir-project/weir/dispatcher/sink/postgres"
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
@@ -79,6 +80,6 @@ func (p *connectors) Sink(uri string) (dispatcher.Sink, error) {
 func unsupported(what, uri, known string) error {
 	return &dispatcher.StopError{
 		Reason: "UNSUPPORTED_" + strings.ToUpper(what),
-		Text:   fmt.Sprintf("this agent has no %s for %q; it supports %s", what, uri, known),
+		Text:   fmt.Sprintf("this agent has no %s for %q; it supports %s", what, address.WithoutPassword(uri), known),
 	}
 }

@@ -1,0 +1,58 @@
+package server
+
+import (
+	"regexp"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/weir-project/weir/dispatcher/address"
+)
+
+// connectionString matches text that has no scheme, and is more than the plain name that a custom worker may accept.
+var connectionString = regexp.MustCompile(`^[^:]*[=@\s]`)
+
+// prepareURIs checks and normalizes the sources and sinks of a request. It runs before the request is forwarded, proposed or
+// given to an agent, because a command is in the Raft log even if the state machine rejects it. It finds the fields by name,
+// so that it also covers methods that are added later.
+func prepareURIs(req any) error {
+	message, ok := req.(proto.Message)
+	if !ok {
+		return nil
+	}
+	return prepareURIsOf(message.ProtoReflect())
+}
+
+func prepareURIsOf(message protoreflect.Message) error {
+	fields := message.Descriptor().Fields()
+	for i := range fields.Len() {
+		field := fields.Get(i)
+		var err error
+		switch {
+		case field.Cardinality() == protoreflect.Repeated || !message.Has(field):
+		case field.Kind() == protoreflect.MessageKind:
+			err = prepareURIsOf(message.Get(field).Message())
+		case field.Kind() == protoreflect.StringKind && (field.Name() == "source" || field.Name() == "sink"):
+			uri := address.Normalize(message.Get(field).String())
+			message.Set(field, protoreflect.ValueOfString(uri))
+			err = checkURI(string(field.Name()), uri)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkURI never quotes the URI.
+func checkURI(field, uri string) error {
+	switch {
+	case address.HoldsPassword(uri):
+		return malformed(field, "contains a password, but URIs are replicated and displayed; configure the password on the agents instead. "+
+			"If it has no password, write each @ after the host as %40")
+	case connectionString.MatchString(uri):
+		return malformed(field, "is not a URI; write it as SCHEME://USER@HOST:PORT/DATABASE or SCHEME:PATH")
+	default:
+		return nil
+	}
+}

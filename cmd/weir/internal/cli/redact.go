@@ -1,0 +1,31 @@
+package cli
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/dispatcher/address"
+)
+
+// withoutPasswords redacts the arguments that an error quotes. A URI in the wrong place is quoted by code that does not
+// expect one: as an unexpected argument, an invalid flag value or an unknown name.
+func withoutPasswords(e *client.Error, args []string) *client.Error {
+	var replacements []string
+	for _, arg := range args {
+		if strings.HasPrefix(arg, "-") {
+			_, arg, _ = strings.Cut(arg, "=")
+		}
+		if shown := address.WithoutPassword(arg); shown != arg {
+			replacements = append(replacements, strconv.Quote(arg), strconv.Quote(shown), arg, shown)
+		}
+	}
+	replacer := strings.NewReplacer(replacements...)
+	redacted := *e
+	redacted.Message = replacer.Replace(e.Message)
+	redacted.Facts = make(map[string]string, len(e.Facts))
+	for name, value := range e.Facts {
+		redacted.Facts[name] = replacer.Replace(value)
+	}
+	return &redacted
+}
