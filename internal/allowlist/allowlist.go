@@ -6,6 +6,7 @@ package allowlist
 import (
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
@@ -15,6 +16,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	pgsource "github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
+	"github.com/weir-project/weir/internal/libpq"
 )
 
 // List holds the allowed directories and hosts. An empty List allows nothing.
@@ -49,9 +51,9 @@ func (l *List) Authorize(uri string) error {
 	case wal2json.Scheme:
 		return l.checkFileURI(uri, wal2json.Path)
 	case mysql.Scheme:
-		return l.checkDatabaseURI(uri, mysql.Endpoints, "option-file")
+		return l.checkDatabaseURI(uri, mysql.Endpoints, mysqlFiles(uri))
 	case pgsink.Scheme:
-		return l.checkDatabaseURI(uri, postgresEndpoints, "passfile", "sslcert", "sslkey", "sslrootcert")
+		return l.checkDatabaseURI(uri, postgresEndpoints, libpq.Files(uri))
 	default:
 		return deny(uri, "its scheme is unknown; use postgres, mysql, sqlite or wal2json")
 	}
@@ -67,17 +69,10 @@ func (l *List) checkFileURI(uri string, pathOf func(string) (string, error)) err
 
 // checkDatabaseURI checks file options first, because the PostgreSQL driver reads those files while it parses a URI. The
 // parsers reject every other option that names a file or host.
-func (l *List) checkDatabaseURI(uri string, endpointsOf func(string) ([]string, error), fileOptions ...string) error {
-	_, query, _ := strings.Cut(uri, "?")
-	options, _ := url.ParseQuery(query) // endpointsOf reports a malformed query
-	for _, name := range fileOptions {
-		for _, path := range options[name] {
-			if path == "" || name == "sslrootcert" && path == "system" {
-				continue
-			}
-			if err := l.checkFile(uri, path); err != nil {
-				return err
-			}
+func (l *List) checkDatabaseURI(uri string, endpointsOf func(string) ([]string, error), files []string) error {
+	for _, path := range files {
+		if err := l.checkFile(uri, path); err != nil {
+			return err
 		}
 	}
 	endpoints, err := endpointsOf(uri)
@@ -90,6 +85,15 @@ func (l *List) checkDatabaseURI(uri string, endpointsOf func(string) ([]string, 
 		}
 	}
 	return nil
+}
+
+func mysqlFiles(uri string) (paths []string) {
+	_, query, _ := strings.Cut(uri, "?")
+	options, _ := url.ParseQuery(query) // mysql.Endpoints reports a malformed query
+	for _, name := range []string{"option-file", "ssl-ca", "ssl-cert", "ssl-key"} {
+		paths = append(paths, options[name]...)
+	}
+	return slices.DeleteFunc(paths, func(path string) bool { return path == "" })
 }
 
 // postgresEndpoints covers both uses of the scheme, which accept different options.

@@ -40,7 +40,7 @@ func TestFiles(t *testing.T) {
 	require.NoError(t, os.WriteFile("out/file", nil, 0o600))
 	for link, target := range map[string]string{
 		"alias": "ok", "ok/exit": "../out/sub", "ok/deep": "a/b", "ok/file": root + "/out/file",
-		"ok/dangling": "../out/new", "ok/pending": "a/new", "ok/loop": "loop", "ok/spiral": "missing/../spiral",
+		"ok/a+b": "../out/file", "ok/dangling": "../out/new", "ok/pending": "a/new", "ok/loop": "loop", "ok/spiral": "missing/../spiral",
 	} {
 		require.NoError(t, os.Symlink(target, link))
 	}
@@ -61,7 +61,12 @@ func TestFiles(t *testing.T) {
 	for _, option := range []string{"sslcert", "sslkey", "sslrootcert"} {
 		cases["postgres://u@db/d?"+option+"=out/file"] = denied
 	}
-	for _, prefix := range []string{"sqlite:", "wal2json:", "postgres://u@db/d?passfile=", "mysql://u@db/d?option-file="} {
+	// The PostgreSQL driver does not decode a plus sign as a space.
+	cases["postgres://u@db/d?passfile=ok/a+b"] = denied
+	for _, prefix := range []string{
+		"sqlite:", "wal2json:", "postgres://u@db/d?passfile=", "mysql://u@db/d?option-file=", "mysql://u@db/d?ssl-ca=",
+		"mysql://u@db/d?ssl-key=ok/x&ssl-cert=", "mysql://u@db/d?ssl-cert=ok/x&ssl-key=",
+	} {
 		for _, path := range []string{"ok/x", root + "/ok//x", "alias/new/new/x", "ok/a/../x", "ok/pending", "later/x", "ok/..x"} {
 			cases[prefix+path] = ""
 		}
@@ -86,6 +91,9 @@ func TestHosts(t *testing.T) {
 		"postgres://u@%2Fsockets%2F..%2Fx/d": "--allow-host",
 		"postgres://u@pg:5433/d":             `--allow-host "pg:5433"`,
 		"postgres://u@pg:5432,other:1/d":     `--allow-host "other:1"`,
+		"postgres://u@pg/d?host=other":       `--allow-host "other:5432"`,
+		"postgres://u@pg/d?port=1":           `--allow-host "pg:1"`,
+		"postgres://u@pg/d?servicefile=x":    "unknown",
 		"postgres://u@:5432/d":               "--allow-host",
 		"postgres://pg@other/d":              "--allow-host",
 		"postgres://u@sub.any.example/d":     "--allow-host",
@@ -96,8 +104,8 @@ func TestHosts(t *testing.T) {
 		"mysql://u@my/d?allowAllFiles=true":  "unknown",
 		"sqlite:x":                           "--allow-dir",
 	}
-	for _, option := range []string{"host", "hostaddr", "port", "service", "servicefile", "sslcrl"} {
-		cases["postgres://u@pg/d?"+option+"=1"] = "unknown"
+	for _, option := range []string{"hostaddr", "service", "sslcrl", "sslcrldir", "sslkeylogfile"} {
+		cases["postgres://u@pg/d?"+option+"=1"] = "not supported"
 	}
 	check(t, l, cases)
 	t.Setenv("PGPORT", "6000")

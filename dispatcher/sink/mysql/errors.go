@@ -27,7 +27,7 @@ func translateError(dbName string, err error) error {
 	}
 	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
 		return retryable(replica.ReasonUnreachable, dbName, "has a TLS certificate that this agent does not accept ("+err.Error()+
-			"); install a certificate for that host name, and its CA on the agents", err)
+			"); install a certificate for that host name, and name its CA with ssl-ca=PATH in the URI", err)
 	}
 	_, network := errors.AsType[net.Error](err)
 	if network || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, mysql.ErrInvalidConn) ||

@@ -1,7 +1,6 @@
 package mysql
 
 import (
-	"crypto/tls"
 	"net"
 	"os"
 	"path/filepath"
@@ -25,7 +24,7 @@ type location struct {
 	ledger bool
 }
 
-// CheckURI validates a URI without connecting or loading the password.
+// CheckURI validates a URI without connecting or reading files.
 func CheckURI(uri string) error {
 	_, err := parse(uri)
 	return err
@@ -35,7 +34,7 @@ func parse(uri string) (location, error) {
 	d, ledger, err := replica.ParseServer(uri, Scheme,
 		"put it in the option file of the user that runs the agents (~/.my.cnf, group client, or set option-file=PATH), "+
 			"or in their environment (MYSQL_PWD)",
-		"option-file", "tls")
+		"option-file", "tls", optionCA, optionCert, optionKey)
 	if err != nil {
 		return location{}, err
 	}
@@ -57,24 +56,20 @@ func parse(uri string) (location, error) {
 	c.InterpolateParams, c.ClientFoundRows, c.Logger = true, true, &driver.NopLogger{} // logged errors are also returned
 	// Zero makes the driver use the server's limit instead of its own.
 	c.MaxAllowedPacket = 0
-	switch d.Options.Get("tls") {
-	case "", "false":
-	case "true":
-		c.TLS = &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
-	case "skip-verify", "preferred":
-		c.TLS = &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12} //nolint:gosec // requested by the URI
-		c.AllowFallbackToPlaintext = d.Options.Get("tls") == "preferred"
-	default:
-		return reject("tls must be true, false, skip-verify or preferred")
+	if err := configureTLS(c, host, d.Options); err != nil {
+		return reject(err.Error())
 	}
 	return location{d, c, ledger}, nil
 }
 
-// parseURI parses a URI and loads the password from the environment or the option file.
+// parseURI parses a URI, and loads its TLS files and the password from the environment or the option file.
 func parseURI(uri string) (location, error) {
 	loc, err := parse(uri)
 	if err != nil {
 		return location{}, err
+	}
+	if err := loadTLSFiles(loc.config.TLS, loc.Options); err != nil {
+		return location{}, replica.Invalid(uri, err.Error(), address.Form(Scheme))
 	}
 	file := loc.Options.Get("option-file")
 	if loc.config.Passwd = os.Getenv("MYSQL_PWD"); loc.config.Passwd != "" && file == "" {

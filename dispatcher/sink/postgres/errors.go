@@ -11,6 +11,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
+	"github.com/weir-project/weir/internal/libpq"
 )
 
 // isBroken reports whether err is a connection failure rather than an error response.
@@ -21,6 +22,16 @@ func isBroken(err error) bool {
 	_, connecting := errors.AsType[*pgconn.ConnectError](err)
 	_, network := errors.AsType[net.Error](err)
 	return connecting || network || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, pgconn.ErrConnClosed)
+}
+
+// translateErrorAt is translateError for the sink at a URI. It can also tell why a password was rejected.
+func translateErrorAt(uri string, config *pgconn.Config) func(string, error) error {
+	return func(dbName string, err error) error {
+		if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "28P01" { // invalid_password
+			return retryable(replica.ReasonDenied, dbName, "denied access: "+replica.Excerpt(e.Message)+"; "+libpq.PasswordRemedy(uri, config), err)
+		}
+		return translateError(dbName, err)
+	}
 }
 
 // translateError adds a reason code and a remedy to a driver error. Other errors are returned unchanged.

@@ -41,7 +41,7 @@ func New(cfg Config) (*Sink, error) {
 		var direct atomic.Bool
 		return &replica.Server{
 			Description: fmt.Sprintf("database %s at %s", loc.Name, loc.Hosts), Ledger: loc.ledger,
-			TranslateError: translateError, Database: dialect(), Dialect: sqltoken.PostgreSQL(),
+			TranslateError: translateErrorAt(uri, &loc.config.Config), Database: dialect(), Dialect: sqltoken.PostgreSQL(),
 			GaveUp:  isDeadlock,
 			Install: func(ctx context.Context, conn *sql.Conn) error { return install(ctx, conn, loc.ledger) },
 			InstallGaps: func(ctx context.Context, conn *sql.Conn) error {

@@ -1,7 +1,7 @@
 // Package postgres is the source for a live PostgreSQL server. It streams the WAL over the replication protocol, and copies
 // tables.
 //
-// The URI is postgres://USER@HOST:PORT/DATABASE, with the driver's options for TLS and the password file, and:
+// The URI is postgres://USER@HOST:PORT/DATABASE, with libpq's options and:
 //
 //	plugin=pgoutput|wal2json  for a new changefeed; by default pgoutput if possible
 //	ddl=true|recopy|false     schema changes come from the event triggers, cause a new copy, or are left to the user

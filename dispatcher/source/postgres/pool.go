@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/libpq"
 )
 
 // Every ordinary connection of a process to a source database belongs to that database's pool, whichever changefeed, reader or
@@ -138,7 +139,7 @@ type pooledConn struct {
 
 // borrow waits for its turn, and returns an idle or a new connection. The caller must release it.
 func (l *location) borrow(ctx context.Context) (*pooledConn, error) {
-	c := &pooledConn{pool: l.openPool(), identity: l.connString() + " " + strconv.Itoa(l.maxRow)}
+	c := &pooledConn{pool: l.openPool(), identity: libpq.Identity(l.uri, l.Database) + " " + strconv.Itoa(l.maxRow)}
 	if err := c.pool.connections.acquire(ctx); err != nil {
 		c.pool.close()
 		return nil, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
+	"github.com/weir-project/weir/internal/libpq"
 )
 
 // Reason codes of this source, used in [dispatcher.StopError].
@@ -61,6 +62,8 @@ const (
 	ReasonNoPrimaryKey = changelog.ReasonNoPrimaryKey
 )
 
+const codeInvalidPassword = "28P01"
+
 // knownError maps a server error to a reason code and a remedy.
 type knownError struct {
 	code      string // SQLSTATE
@@ -90,10 +93,7 @@ func knownErrors() []knownError {
 			"42501", "", ReasonNoRight,
 			"the user needs privileges to replicate (ALTER ROLE USER REPLICATION) and to read the tables (GRANT SELECT ON TABLE TO USER)", false,
 		},
-		{
-			"28P01", "", ReasonNoRight, "put the password in the password file of the user that runs the agents (~/.pgpass), " +
-				"or in their environment (PGPASSWORD)", false,
-		},
+		{codeInvalidPassword, "", ReasonNoRight, "", false}, // the remedy depends on where the password came from
 		{
 			"54000", "", ReasonRowTooLarge, "the server cannot print a row of 1 GB or more; remove the changefeed and create it again " +
 				"without that table", true,
@@ -108,6 +108,9 @@ func (l *location) translateError(action string, err error) error {
 	if pg, ok := errors.AsType[*pgconn.PgError](err); ok {
 		for _, r := range knownErrors() {
 			if pg.Code == r.code && strings.Contains(pg.Message, r.substring) {
+				if pg.Code == codeInvalidPassword {
+					r.remedy = libpq.PasswordRemedy(l.uri, l.config)
+				}
 				return &dispatcher.StopError{
 					Reason: r.reason, Text: fmt.Sprintf("%s, %s: %s; %s", l.describe(), action, pg.Message, r.remedy), MayHeal: !r.permanent,
 				}

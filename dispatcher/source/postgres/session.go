@@ -17,7 +17,7 @@ import (
 // settings returns the parameters of every session. They ensure that copied and streamed values are formatted identically.
 func settings() map[string]string {
 	return map[string]string{
-		"application_name": "weir", "client_encoding": "UTF8", "datestyle": "ISO, MDY", "intervalstyle": "postgres", "timezone": "UTC",
+		"client_encoding": "UTF8", "datestyle": "ISO, MDY", "intervalstyle": "postgres", "timezone": "UTC",
 		"extra_float_digits": "1", "bytea_output": "hex", "search_path": "public",
 		"statement_timeout": "0", "idle_in_transaction_session_timeout": "0",
 		"jit":                 "off",     // compiling a catalog query takes longer than running it

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/address"
+	"github.com/weir-project/weir/internal/libpq"
 )
 
 // Scheme is the URI scheme of this source.
@@ -57,7 +58,10 @@ func (l *location) needsPgoutput() bool {
 	return l.plugin == pgoutput || l.ddl == ddlRecopy || l.scope.ignoreNew || len(l.scope.exclude) > 0
 }
 
-// takeOptions removes Weir's options, which the driver does not know.
+// ownOptions are Weir's options, which the driver does not know.
+var ownOptions = []string{"ddl", "plugin", "timeline", "new_tables", "exclude"}
+
+// takeOptions removes ownOptions.
 func (l *location) takeOptions(options url.Values) error {
 	if text := options.Get("ddl"); text == "recopy" {
 		l.ddl = ddlRecopy
@@ -68,7 +72,7 @@ func (l *location) takeOptions(options url.Values) error {
 	}
 	newTables := cmp.Or(options.Get("new_tables"), "add")
 	l.plugin, l.timeline, l.scope = options.Get("plugin"), options.Get("timeline"), scope{newTables == "ignore", options["exclude"]}
-	for _, name := range []string{"ddl", "plugin", "timeline", "new_tables", "exclude"} {
+	for _, name := range ownOptions {
 		options.Del(name)
 	}
 	switch {
@@ -91,13 +95,11 @@ func CheckURI(uri string) error {
 
 // parseURI parses postgres://USER@HOST:PORT/DATABASE?OPTIONS.
 func parseURI(uri string) (location, error) {
-	d, err := address.Parse(uri, Scheme, "connect_timeout", "ddl", "krbsrvname", "passfile", "sslcert",
-		"sslkey", "sslmode", "sslrootcert", "sslsni", "target_session_attrs", "plugin", "timeline", "new_tables", "exclude")
+	d, err := address.Parse(uri, Scheme, append(libpq.Options(), ownOptions...)...)
 	if err != nil {
 		why := err.Error()
 		if address.HoldsPassword(uri) {
-			why += "; remove it and put it in the password file of the user that runs the agents (~/.pgpass, or set passfile=PATH), " +
-				"or in their environment (PGPASSWORD)"
+			why += "; remove it and put it " + libpq.WherePasswordsGo
 		}
 		return location{}, invalid(uri, why)
 	}
@@ -106,26 +108,18 @@ func parseURI(uri string) (location, error) {
 		return location{}, invalid(uri, err.Error())
 	}
 	loc.Database = d
-	if loc.config, err = pgconn.ParseConfig(loc.connString()); err != nil {
-		return location{}, invalid(uri, err.Error())
-	}
-	loc.config.DialFunc = (&net.Dialer{
+	config, err := libpq.Parse(uri, d, net.Dialer{
 		Timeout:         dialTimeout,
 		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 5},
-	}).DialContext
+	})
+	if err != nil {
+		return location{}, invalid(uri, err.Error())
+	}
+	loc.config = &config.Config
 	return loc, nil
 }
 
 const dialTimeout = 5 * time.Second
-
-// connString returns the connection string for the driver.
-func (l *location) connString() string {
-	text := Scheme + "://"
-	if l.User != "" {
-		text += url.PathEscape(l.User) + "@"
-	}
-	return text + l.Hosts + "/" + url.PathEscape(l.Name) + "?" + l.Options.Encode()
-}
 
 // describe identifies the database in error messages.
 func (l *location) describe() string { return fmt.Sprintf("database %s at %s", l.Name, l.Hosts) }

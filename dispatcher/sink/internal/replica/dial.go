@@ -4,6 +4,8 @@ import (
 	"net"
 	"syscall"
 	"time"
+
+	"github.com/weir-project/weir/internal/tcptimeout"
 )
 
 // networkTimeout is how long a peer may be unresponsive before its connection counts as broken. Commits are never cancelled,
@@ -17,6 +19,6 @@ func Dialer() *net.Dialer {
 	return &net.Dialer{
 		Timeout:         networkTimeout,
 		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: networkTimeout / probes, Interval: networkTimeout / probes, Count: probes - 1},
-		Control:         func(_, _ string, c syscall.RawConn) error { return setUserTimeout(c, networkTimeout) },
+		Control:         func(_, _ string, c syscall.RawConn) error { return tcptimeout.Set(c, networkTimeout) },
 	}
 }

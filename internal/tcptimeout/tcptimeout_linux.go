@@ -1,4 +1,4 @@
-package replica
+package tcptimeout
 
 import (
 	"errors"
@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setUserTimeout bounds how long sent data may remain unacknowledged. By default Linux retransmits for about 15 minutes.
-func setUserTimeout(c syscall.RawConn, limit time.Duration) error {
+// Set bounds how long sent data may remain unacknowledged. By default Linux retransmits for about 15 minutes.
+func Set(c syscall.RawConn, limit time.Duration) error {
 	var sockErr error
 	err := c.Control(func(fd uintptr) {
 		sockErr = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(limit.Milliseconds()))
