@@ -210,18 +210,30 @@ func (s *State) nextRun() uint64 {
 }
 
 func (m *UpdateChangefeed) apply(s *State, x entryContext) Verdict {
+	feed, v := m.admissible(s)
+	if v.OK() {
+		m.update(s, feed, x)
+	}
+	return v
+}
+
+func (m *UpdateChangefeed) admissible(s *State) (Changefeed, Verdict) {
 	feed, v := s.feedNamed(m.Name)
 	switch {
 	case !v.OK():
-		return v
+		return feed, v
 	case len(m.Source) > maxDetail:
-		return malformed("source is longer than 1024 bytes")
+		return feed, malformed("source is longer than 1024 bytes")
 	case !feed.stopped():
-		return rejected(ChangefeedNotPaused, feedFacts(feed))
+		return feed, rejected(ChangefeedNotPaused, feedFacts(feed))
 	}
-	if v := s.checkAllStopped(feed); !v.OK() {
-		return v
+	if stopping := s.checkAllStopped(feed); !stopping.OK() {
+		return feed, stopping
 	}
+	return feed, v
+}
+
+func (m *UpdateChangefeed) update(s *State, feed Changefeed, x entryContext) {
 	if m.Source != "" {
 		if s.atLevel(Level3) {
 			feed.rememberSource(m.Source)
@@ -233,7 +245,6 @@ func (m *UpdateChangefeed) apply(s *State, x entryContext) Verdict {
 		feed.SyncPointEvery = m.SyncPointEvery
 	}
 	s.setChangefeed(feed)
-	return v
 }
 
 // Removal drops every table. The changefeed keeps its name until its dispatchers have stopped and its source is cleaned up.

@@ -9,8 +9,10 @@ const (
 	Level2 = 2
 	// Level3 adds membership changes, source cleanup and the span policy.
 	Level3 = 3
+	// Level4 adds the replacement of a changefeed's sink.
+	Level4 = 4
 	// HighestLevel is the feature level up to which this version understands the log.
-	HighestLevel = Level3
+	HighestLevel = Level4
 )
 
 // atLevel reports whether the rules of a feature level are in force.

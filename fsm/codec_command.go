@@ -263,6 +263,13 @@ func (m *RecordVerdict) Code(c *wire.Coder) {
 	m.Facts.code(c)
 }
 
+// Code implements [Command].
+func (m *ReplaceSink) Code(c *wire.Coder) {
+	m.Update.Code(c)
+	wire.Str(c, &m.Sink)
+	c.Uint64(&m.StatusAt)
+}
+
 func (e *Exit) code(c *wire.Coder) {
 	wire.Uint(c, &e.Incarnation)
 	wire.Uint32(c, &e.WaitedMS)

@@ -41,6 +41,7 @@ const (
 	KindAdvanceCleanup
 	KindAbandonChangefeed
 	KindRecordVerdict
+	KindReplaceSink
 
 	kindLimit = iota + 1 // one past the last kind
 )
@@ -93,6 +94,7 @@ func (k CommandKind) info() kindInfo {
 		KindAdvanceCleanup:    {"advance-cleanup", func() Command { return &AdvanceCleanup{} }},
 		KindAbandonChangefeed: {"abandon-changefeed", func() Command { return &AbandonChangefeed{} }},
 		KindRecordVerdict:     {"record-verdict", func() Command { return &RecordVerdict{} }},
+		KindReplaceSink:       {"replace-sink", func() Command { return &ReplaceSink{} }},
 	}[k]
 }
 
@@ -219,3 +221,6 @@ func (*AbandonChangefeed) Kind() CommandKind { return KindAbandonChangefeed }
 
 // Kind implements [Command].
 func (*RecordVerdict) Kind() CommandKind { return KindRecordVerdict }
+
+// Kind implements [Command].
+func (*ReplaceSink) Kind() CommandKind { return KindReplaceSink }

@@ -16,6 +16,7 @@
 // Scheduling:
 //
 //	changefeed.go, table.go        the lifecycle of changefeeds and tables
+//	sink.go                        replacing the sink of a changefeed
 //	node.go, exit.go, drain.go     incarnations, leases, process exits, drains
 //	admission.go                   the table that allows one operator per dispatcher
 //	operator.go, placement.go      how reports advance an operator

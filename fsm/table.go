@@ -44,9 +44,12 @@ func (s *State) checkTable(sink string, specs []TableSpec, i int) Verdict {
 	if v := s.checkTableShape(specs, i); !v.OK() {
 		return v
 	}
-	spec := &specs[i]
-	ref := TableRef{spec.Schema, spec.Name}
-	if id, taken := s.tableByTarget.get(target{sink, spec.Schema, spec.Name}); taken {
+	return s.checkTargetFree(sink, TableRef{specs[i].Schema, specs[i].Name})
+}
+
+// checkTargetFree rejects a table of a sink that a changefeed already writes.
+func (s *State) checkTargetFree(sink string, ref TableRef) Verdict {
+	if id, taken := s.tableByTarget.get(target{sink, ref.Schema, ref.Name}); taken {
 		t, _ := s.Table(id)
 		feed, _ := s.ChangefeedByID(t.Changefeed)
 		return rejected(TableExists, Facts{Table: ref.String(), TableID: id, Changefeed: feed.Name})

@@ -51,13 +51,11 @@ func fill(v reflect.Value, n *uint64) {
 // digestOf keeps a failing comparison of long texts short.
 func digestOf(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
 
+// everyCommand returns the commands of the released feature levels.
 func everyCommand() []fsm.Command {
 	var all, extended []fsm.Command
-	for kind := fsm.KindBeginTerm; ; kind++ {
-		cmd, ok := fsm.NewCommand(kind)
-		if !ok {
-			return append(all, extended...)
-		}
+	for kind := fsm.KindBeginTerm; kind <= fsm.KindRecordVerdict; kind++ {
+		cmd, _ := fsm.NewCommand(kind)
 		n := uint64(kind) * 100
 		fill(reflect.ValueOf(cmd).Elem(), &n)
 		if level, ok := cmd.(*fsm.SetFeatureLevel); ok {
@@ -69,6 +67,7 @@ func everyCommand() []fsm.Command {
 		}
 		all = append(all, cmd)
 	}
+	return append(all, extended...)
 }
 
 func proposalOf(cmd fsm.Command) fsm.Proposal {
@@ -103,6 +102,25 @@ func TestGoldenEntries(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, fsm.Entry{Index: 9, Term: 3, Proposals: []fsm.Proposal{proposalOf(cmd)}}, e)
 	}
+}
+
+// Pins the encoding of the commands that level 4 adds.
+func TestGoldenEntriesOfLevel4(t *testing.T) {
+	var got []string
+	for kind := fsm.KindRecordVerdict + 1; ; kind++ {
+		cmd, ok := fsm.NewCommand(kind)
+		if !ok {
+			break
+		}
+		n := uint64(kind) * 100
+		fill(reflect.ValueOf(cmd).Elem(), &n)
+		raw, err := logcodec.AppendEntry(nil, []fsm.Proposal{{Term: 3, Level: fsm.Level4, Command: cmd}})
+		require.NoError(t, err)
+		got = append(got, kind.String()+" "+hex.EncodeToString(raw))
+	}
+	require.Equal(t, []string{
+		"replace-sink 020125230304000000000000057333373033057333373034019099e201057333373037e0a8e201",
+	}, got)
 }
 
 // goldenState contains every kind of row.

@@ -22,7 +22,7 @@ func feedRow(f fsm.Changefeed) feed {
 	return feed{
 		id: f.ID, name: f.Name, sink: f.Sink, source: f.Source, status: f.Status, run: f.Run, every: f.SyncPointEvery,
 		after: f.SyncPointAfter, watermark: f.Watermark, chain: f.Chain, granted: f.Granted, trigger: f.Trigger, failedBy: f.FailedBy,
-		fenced: f.SinkFenced, maxWrite: f.SinkMaxWriteMS,
+		fenced: f.SinkFenced, maxWrite: f.SinkMaxWriteMS, statusAt: f.StatusAt,
 	}
 }
 

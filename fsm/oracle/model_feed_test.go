@@ -85,7 +85,7 @@ func (m *model) create(c *fsm.CreateChangefeed) modelVerdict {
 	m.lastRun++
 	f := &feed{
 		id: m.lastFeed, name: c.Name, sink: c.Sink, source: c.Source, status: fsm.ChangefeedRunning, run: m.lastRun,
-		every: c.SyncPointEvery, after: c.Start, watermark: c.Start, fenced: c.SinkFenced, maxWrite: c.SinkMaxWriteMS,
+		every: c.SyncPointEvery, after: c.Start, watermark: c.Start, fenced: c.SinkFenced, maxWrite: c.SinkMaxWriteMS, statusAt: m.index,
 	}
 	m.feeds[f.id] = f
 	for _, spec := range c.Tables {
@@ -247,7 +247,7 @@ func (m *model) remove(c *fsm.RemoveChangefeed) modelVerdict {
 	if f == nil {
 		return a
 	}
-	f.status = fsm.ChangefeedIsRemoving
+	f.status, f.statusAt = fsm.ChangefeedIsRemoving, m.index
 	for _, t := range m.tablesOf(f.id) {
 		if !t.trigger && !t.dropping {
 			m.drop(t)
@@ -265,7 +265,7 @@ func (m *model) pause(c *fsm.PauseChangefeed) modelVerdict {
 	case f.stopped():
 		return reject(m.stoppedReason(f))
 	}
-	f.status = fsm.ChangefeedIsPaused
+	f.status, f.statusAt = fsm.ChangefeedIsPaused, m.index
 	m.stopAll(f)
 	return a
 }
@@ -292,7 +292,7 @@ func (m *model) stopAll(f *feed) {
 // fail marks a running changefeed as failed and stops it.
 func (m *model) fail(f *feed, by fsm.DispatcherID) {
 	if f.status == fsm.ChangefeedRunning {
-		f.status, f.failedBy = fsm.ChangefeedIsFailed, by
+		f.status, f.statusAt, f.failedBy = fsm.ChangefeedIsFailed, m.index, by
 		m.stopAll(f)
 	}
 }
@@ -333,7 +333,7 @@ func (m *model) resume(c *fsm.ResumeChangefeed) modelVerdict {
 	if d := m.dispatchers[f.failedBy]; d != nil {
 		d.failures = 0
 	}
-	f.status, f.failedBy = fsm.ChangefeedRunning, 0
+	f.status, f.statusAt, f.failedBy = fsm.ChangefeedRunning, m.index, 0
 	return a
 }
 
@@ -348,6 +348,26 @@ func (m *model) rewindFeed(f *feed, from fsm.Position) {
 	m.lastRun++
 	f.run, f.watermark, f.after = m.lastRun, from, from
 	f.chain, f.granted = fsm.Position{}, fsm.Position{}
+}
+
+func (m *model) replaceSink(c *fsm.ReplaceSink) modelVerdict {
+	if m.level < fsm.Level4 {
+		return reject(fsm.FeatureLevel)
+	}
+	f, _ := m.wanted(c.Update.Name)
+	switch {
+	case f == nil || !f.stopped() || !m.allAbsent(f):
+		return m.update(&c.Update) // it is rejected
+	case c.StatusAt != f.statusAt:
+		return reject(fsm.ChangefeedNotPaused)
+	}
+	for _, t := range m.tablesOf(f.id) {
+		if other := m.target(c.Sink, t.ref); other != nil && other != t {
+			return reject(fsm.TableExists)
+		}
+	}
+	f.sink = c.Sink
+	return m.update(&c.Update)
 }
 
 func (m *model) update(c *fsm.UpdateChangefeed) modelVerdict {

@@ -35,7 +35,7 @@ type feed struct {
 	id                               fsm.ChangefeedID
 	name, sink, source               string
 	status                           fsm.ChangefeedStatus
-	run, every                       uint64
+	run, every, statusAt             uint64
 	after, watermark, chain, granted fsm.Position
 	trigger                          fsm.DispatcherID
 	failedBy                         fsm.DispatcherID
@@ -339,6 +339,8 @@ func (m *model) work(c fsm.Command) modelVerdict {
 		return m.create(c)
 	case *fsm.UpdateChangefeed:
 		return m.update(c)
+	case *fsm.ReplaceSink:
+		return m.replaceSink(c)
 	case *fsm.PauseChangefeed:
 		return m.pause(c)
 	case *fsm.ResumeChangefeed:

@@ -435,6 +435,9 @@ func (w *world) update(name string) fsm.Command {
 	if w.one(2) {
 		m.Source = "other"
 	}
+	if f := w.m.feedNamed(name); f != nil && w.one(3) {
+		return &fsm.ReplaceSink{Update: *m, Sink: []string{worldSink, "moved"}[w.pick(2)], StatusAt: f.statusAt - uint64(w.pick(4)/3)}
+	}
 	return m
 }
 

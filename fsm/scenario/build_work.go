@@ -29,12 +29,18 @@ func buildResume(a *args) fsm.Command {
 	return m
 }
 
-func buildUpdateChangefeed(a *args) fsm.Command {
-	m := &fsm.UpdateChangefeed{Name: a.word("a changefeed"), Source: a.text("source", "")}
+func buildUpdateChangefeed(a *args) fsm.Command { return new(updateOf(a)) }
+
+func updateOf(a *args) fsm.UpdateChangefeed {
+	m := fsm.UpdateChangefeed{Name: a.word("a changefeed"), Source: a.text("source", "")}
 	if a.has("sync-points") {
 		m.HasSyncPoints, m.SyncPointEvery = true, a.number("sync-points", 0, 64)
 	}
 	return m
+}
+
+func buildReplaceSink(a *args) fsm.Command {
+	return &fsm.ReplaceSink{Update: updateOf(a), Sink: a.word("a sink"), StatusAt: a.number("status-at", 0, 64)}
 }
 
 func buildRemoveChangefeed(a *args) fsm.Command {

@@ -153,6 +153,9 @@ func printFeedFacts(p *printer, was, is fsm.Changefeed) {
 	if was.Source != is.Source {
 		p.line("  changefeed %s: source %s -> %s", name, quote(was.Source), quote(is.Source))
 	}
+	if was.Sink != is.Sink {
+		p.line("  changefeed %s: sink %s -> %s", name, quote(was.Sink), quote(is.Sink))
+	}
 	if was.SyncPointEvery != is.SyncPointEvery {
 		p.line("  changefeed %s: sync-points %d -> %d", name, was.SyncPointEvery, is.SyncPointEvery)
 	}

@@ -52,6 +52,7 @@ func verbs() []verb {
 		{name: "pause", usage: "CHANGEFEED", build: buildPause},
 		{name: "resume", usage: "CHANGEFEED [from=POSITION] [force=true]", build: buildResume},
 		{name: "update-changefeed", usage: "CHANGEFEED [source=] [sync-points=DISTANCE]", build: buildUpdateChangefeed},
+		{name: "replace-sink", usage: "CHANGEFEED SINK status-at=INDEX [source=] [sync-points=DISTANCE]", build: buildReplaceSink},
 		{name: "remove-changefeed", usage: "CHANGEFEED", build: buildRemoveChangefeed},
 		{name: "add-tables", usage: "CHANGEFEED [start=POSITION] (table=SCHEMA.NAME [split=KEY,...])...", build: buildAddTables},
 		{name: "drop-tables", usage: "CHANGEFEED table=SCHEMA.NAME...", build: buildDropTables},
