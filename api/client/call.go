@@ -53,6 +53,8 @@ func (c *Client) attemptTimeout(method string, req proto.Message) time.Duration 
 		return c.config.Try + time.Duration(r.GetWaitMs())*time.Millisecond
 	case *weirv1.ListEntriesRequest, *weirv1.ListOwnershipRequest: // may replay the log from a snapshot
 		return replayTries * c.config.Try
+	case *weirv1.CheckChangefeedRequest:
+		return agentWork
 	case *weirv1.DryRunRequest:
 		m := r.ProtoReflect()
 		if set := m.WhichOneof(m.Descriptor().Oneofs().ByName("request")); set != nil && planning.Needed(m.Get(set).Message().Interface()) {

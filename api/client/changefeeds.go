@@ -13,6 +13,12 @@ func (c *Client) CreateChangefeed(
 	return c.changefeeds.CreateChangefeed(ctx, req)
 }
 
+// CheckChangefeed returns the problems of a new or existing changefeed's source and sink, errors first.
+func (c *Client) CheckChangefeed(ctx context.Context, req *weirv1.CheckChangefeedRequest) ([]*weirv1.Problem, error) {
+	resp, err := c.changefeeds.CheckChangefeed(ctx, req)
+	return resp.GetProblems(), err
+}
+
 // Changefeeds lists every changefeed, oldest first.
 func (c *Client) Changefeeds(ctx context.Context, read *weirv1.ReadOptions) ([]*weirv1.Changefeed, error) {
 	req := &weirv1.ListChangefeedsRequest{Read: read}

@@ -55,7 +55,7 @@ func permissions() map[string]permission {
 	grant(operate, "weir.v1.Backups", "CreateBackup")
 	grant(operate, "weir.v1.Barriers", "DecideBarrier")
 	grant(operate, "weir.v1.Changefeeds", "CreateChangefeed", "PauseChangefeed", "UpdateChangefeed", "ResumeChangefeed", "RemoveChangefeed",
-		"MigrateChangefeed")
+		"MigrateChangefeed", "CheckChangefeed")
 	grant(operate, "weir.v1.Cluster", "SetPolicy", "UpgradeCluster")
 	grant(operate, "weir.v1.Members", "RemoveServer", "TransferLeadership")
 	grant(operate, "weir.v1.Nodes", "FenceNode", "StartDrain", "ClearDrain")

@@ -19,7 +19,7 @@ func (s *Server) CreateChangefeed(
 	if err != nil {
 		return nil, err
 	}
-	resp := &weirv1.CreateChangefeedResponse{Header: s.verdictHeader(v), ChangefeedId: uint64(v.Facts.ChangefeedID)}
+	resp := &weirv1.CreateChangefeedResponse{Header: s.verdictHeader(v), ChangefeedId: uint64(v.Facts.ChangefeedID), Warnings: s.warningsOf(req)}
 	if plugin, ok := s.plugins.Load(v.Facts.ChangefeedID); ok {
 		resp.Plugin, _ = plugin.(string)
 	}
@@ -53,7 +53,7 @@ func (s *Server) UpdateChangefeed(
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.UpdateChangefeedResponse{Header: s.verdictHeader(v)}, nil
+	return &weirv1.UpdateChangefeedResponse{Header: s.verdictHeader(v), Warnings: s.warningsOf(req)}, nil
 }
 
 func updateChangefeed(view *fsm.View, req *weirv1.UpdateChangefeedRequest) (fsm.Command, error) {
@@ -61,10 +61,23 @@ func updateChangefeed(view *fsm.View, req *weirv1.UpdateChangefeedRequest) (fsm.
 		return nil, err
 	}
 	feed, _ := view.Changefeed(req.GetName())
-	return &fsm.UpdateChangefeed{
+	update := fsm.UpdateChangefeed{
 		Name: req.GetName(), Source: planning.KeepScope(feed.Source, req.GetSource()), HasSyncPoints: req.SyncPointEvery != nil,
 		SyncPointEvery: req.GetSyncPointEvery(),
-	}, nil
+	}
+	if req.GetSink() == "" {
+		return &update, nil
+	}
+	if err := checkNoPassword("sink", req.GetSink()); err != nil {
+		return nil, err
+	}
+	if !planning.BuiltInSink(req.GetSink()) {
+		return nil, malformed("sink", "must be a sqlite, postgres or mysql URI, because no other sink can be compared with the current one")
+	}
+	if level := view.RequireLevel(fsm.Level4); !level.OK() { // older servers cannot decode the command
+		return nil, &RejectedError{Verdict: level}
+	}
+	return &fsm.ReplaceSink{Update: update, Sink: req.GetSink(), StatusAt: feed.StatusAt}, nil
 }
 
 // checkNoPassword rejects a URI with a password, which would be stored in the Raft log and returned in responses.

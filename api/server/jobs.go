@@ -32,6 +32,10 @@ type agentWork struct {
 	watchedSources sync.Map
 	// plugins holds the output plugins of the slots that this server had created, because a verdict has no room for them.
 	plugins sync.Map // fsm.ChangefeedID -> string
+	// warnings holds what the checks of recent requests have found.
+	warnings sync.Map // request id -> []*weirv1.Problem
+	// checkedTurn is the lock of ifStillChecked.
+	checkedTurn chan struct{}
 
 	background sync.WaitGroup
 	jobsMu     sync.Mutex
@@ -56,6 +60,7 @@ type decider func(ctx context.Context, view *fsm.View, commit func(fsm.Command) 
 
 func (s *Server) registerAgentWork() {
 	s.jobs = map[jobKey]*job{}
+	s.checkedTurn = make(chan struct{}, 1)
 	s.tasks = taskBoard{
 		attempts: map[string]*attempt{}, polls: map[fsm.Incarnation]bool{}, inspects: map[fsm.Incarnation]bool{}, changed: make(chan struct{}),
 	}

@@ -10,19 +10,30 @@ import (
 	"github.com/weir-project/weir/internal/position"
 )
 
-// needsAgent reports whether a request is decided by a job. That includes an AddTables without planning if its tables may
-// have to be published: only the source knows whether the changefeed reads pgoutput.
+// needsAgent reports whether a request is decided by a job. That includes a request without planning if its source and sink
+// are checked, or if its tables may have to be published: only the source knows whether the changefeed reads pgoutput.
 func (s *Server) needsAgent(view *fsm.View, req mutation) bool {
-	add, ok := req.(*weirv1.AddTablesRequest)
-	if needed := planning.Needed(req); needed || !ok {
-		return needed
+	switch req.(type) {
+	case *weirv1.CreateChangefeedRequest, *weirv1.UpdateChangefeedRequest, *weirv1.AddTablesRequest:
+		if planning.Needed(req) {
+			return true
+		}
+	default:
+		return planning.Needed(req)
 	}
 	if _, repeated := view.Request(fsm.RequestID(req.GetHeader().GetRequestId())); repeated {
 		v, _ := s.immediateVerdict(view, req) // a job stores its verdict under another fingerprint than a plain proposal
 		return v.Replayed
 	}
 	target, err := targetOf(view, req)
-	return err == nil && view.Meta().Level >= fsm.Level3 && planning.PrepareTask(target, add, add) != nil
+	if err != nil || view.Meta().Level < fsm.Level3 {
+		return false
+	}
+	if _, creates := req.(*weirv1.CreateChangefeedRequest); creates {
+		target.Exists = false // a retry must take the same path as its first attempt, which may just have created the changefeed
+	}
+	add, adds := req.(*weirv1.AddTablesRequest)
+	return planning.UnvalidatedTask(req, target) != nil || (adds && planning.PrepareTask(target, add, add) != nil)
 }
 
 // prepareTables has an agent publish the tables that a command adds, and updates its start position. It changes nothing

@@ -18,13 +18,18 @@ import (
 const minCleanupBackoff, maxCleanupBackoff = 250 * time.Millisecond, 5 * time.Second
 
 // createWithSlot reserves the name, has an agent create the slot, and commits the changefeed at the slot's position.
+// checked is the task that has checked the request.
 func (s *Server) createWithSlot(
-	ctx context.Context, req mutation, task *weirv1.Task, create fsm.CreateChangefeed, commit func(fsm.Command) error,
+	ctx context.Context, req mutation, checked, task *weirv1.Task, create fsm.CreateChangefeed, commit func(fsm.Command) error,
 ) error {
 	defer s.lockSlot(create.Name)()
 	// An attempt at an earlier leader may have left a reservation. If it cannot be cleaned up, the next step says so.
 	_ = s.cleanUp(ctx, create.Name)
-	reserved, err := s.propose(ctx, &weirv1.RequestHeader{By: req.GetHeader().GetBy()}, &fsm.ReserveChangefeed{Create: create})
+	var reserved fsm.Verdict
+	err := s.ifStillChecked(ctx, create.Name, checked, func() (err error) {
+		reserved, err = s.propose(ctx, &weirv1.RequestHeader{By: req.GetHeader().GetBy()}, &fsm.ReserveChangefeed{Create: create})
+		return err
+	})
 	if err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func (s *Server) InstallEventTrigger(
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.InstallEventTriggerResponse{Header: s.verdictHeader(v)}, nil
+	return &weirv1.InstallEventTriggerResponse{Header: s.verdictHeader(v), Warnings: s.warningsOf(req)}, nil
 }
 
 // UninstallEventTrigger implements weir.v1.

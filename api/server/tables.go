@@ -14,7 +14,7 @@ func (s *Server) AddTables(ctx context.Context, req *weirv1.AddTablesRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.AddTablesResponse{Header: s.verdictHeader(v), Start: nodewire.FromPosition(v.Facts.At)}, nil
+	return &weirv1.AddTablesResponse{Header: s.verdictHeader(v), Start: nodewire.FromPosition(v.Facts.At), Warnings: s.warningsOf(req)}, nil
 }
 
 func addTables(req *weirv1.AddTablesRequest) (fsm.Command, error) {

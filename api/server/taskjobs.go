@@ -39,9 +39,10 @@ func taskOf(view *fsm.View, req mutation) (*weirv1.Task, error) {
 func (s *Server) runTaskJob(ctx context.Context, req mutation) (fsm.Verdict, error) {
 	return s.runJob(ctx, req, func(ctx context.Context, view *fsm.View, commit func(fsm.Command) error) error {
 		for waited := time.Duration(0); ; waited += pollPeriod {
+			var result *weirv1.TaskResult
 			task, err := taskOf(view, req)
 			if err == nil {
-				_, err = s.runTaskIf(ctx, task, func(now *fsm.View) bool {
+				result, err = s.runTaskIf(ctx, task, func(now *fsm.View) bool {
 					current, err := taskOf(now, req)
 					return err == nil && proto.Equal(current, task)
 				})
@@ -49,6 +50,7 @@ func (s *Server) runTaskJob(ctx context.Context, req mutation) (fsm.Verdict, err
 			e, rejected := errors.AsType[*RejectedError](err)
 			switch {
 			case err == nil:
+				s.storeWarnings(ctx, req, result.GetWarnings())
 				return commit(&fsm.RecordVerdict{Reason: fsm.Accepted})
 			case errors.Is(err, errObsolete), rejected && e.Verdict.Reason == fsm.ChangefeedStopping && waited < stopWait:
 			default:

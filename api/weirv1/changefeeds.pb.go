@@ -1187,7 +1187,9 @@ type CreateChangefeedResponse struct {
 	Header       *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	ChangefeedId uint64                 `protobuf:"varint,2,opt,name=changefeed_id,json=changefeedId,proto3" json:"changefeed_id,omitempty"`
 	// Output plugin of the replication slot that this request created: pgoutput or wal2json. A replay may lack it.
-	Plugin        string `protobuf:"bytes,3,opt,name=plugin,proto3" json:"plugin,omitempty"`
+	Plugin string `protobuf:"bytes,3,opt,name=plugin,proto3" json:"plugin,omitempty"`
+	// What the preflight check found. A replay may lack it.
+	Warnings      []*Problem `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1243,6 +1245,161 @@ func (x *CreateChangefeedResponse) GetPlugin() string {
 	return ""
 }
 
+func (x *CreateChangefeedResponse) GetWarnings() []*Problem {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+// CheckChangefeedRequest selects the changefeed to check.
+type CheckChangefeedRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Read  *ReadOptions           `protobuf:"bytes,1,opt,name=read,proto3" json:"read,omitempty"`
+	// Set one of them.
+	//
+	// Types that are valid to be assigned to Changefeed:
+	//
+	//	*CheckChangefeedRequest_Name
+	//	*CheckChangefeedRequest_Create
+	Changefeed    isCheckChangefeedRequest_Changefeed `protobuf_oneof:"changefeed"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckChangefeedRequest) Reset() {
+	*x = CheckChangefeedRequest{}
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckChangefeedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckChangefeedRequest) ProtoMessage() {}
+
+func (x *CheckChangefeedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckChangefeedRequest.ProtoReflect.Descriptor instead.
+func (*CheckChangefeedRequest) Descriptor() ([]byte, []int) {
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *CheckChangefeedRequest) GetRead() *ReadOptions {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
+func (x *CheckChangefeedRequest) GetChangefeed() isCheckChangefeedRequest_Changefeed {
+	if x != nil {
+		return x.Changefeed
+	}
+	return nil
+}
+
+func (x *CheckChangefeedRequest) GetName() string {
+	if x != nil {
+		if x, ok := x.Changefeed.(*CheckChangefeedRequest_Name); ok {
+			return x.Name
+		}
+	}
+	return ""
+}
+
+func (x *CheckChangefeedRequest) GetCreate() *CreateChangefeedRequest {
+	if x != nil {
+		if x, ok := x.Changefeed.(*CheckChangefeedRequest_Create); ok {
+			return x.Create
+		}
+	}
+	return nil
+}
+
+type isCheckChangefeedRequest_Changefeed interface {
+	isCheckChangefeedRequest_Changefeed()
+}
+
+type CheckChangefeedRequest_Name struct {
+	// An existing changefeed.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3,oneof"`
+}
+
+type CheckChangefeedRequest_Create struct {
+	// A changefeed to be created. Its header is ignored, and its name is optional.
+	Create *CreateChangefeedRequest `protobuf:"bytes,3,opt,name=create,proto3,oneof"`
+}
+
+func (*CheckChangefeedRequest_Name) isCheckChangefeedRequest_Changefeed() {}
+
+func (*CheckChangefeedRequest_Create) isCheckChangefeedRequest_Changefeed() {}
+
+// CheckChangefeedResponse holds the problems, errors first.
+type CheckChangefeedResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Problems      []*Problem             `protobuf:"bytes,2,rep,name=problems,proto3" json:"problems,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckChangefeedResponse) Reset() {
+	*x = CheckChangefeedResponse{}
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckChangefeedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckChangefeedResponse) ProtoMessage() {}
+
+func (x *CheckChangefeedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckChangefeedResponse.ProtoReflect.Descriptor instead.
+func (*CheckChangefeedResponse) Descriptor() ([]byte, []int) {
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *CheckChangefeedResponse) GetHeader() *ResponseHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *CheckChangefeedResponse) GetProblems() []*Problem {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
 // ListChangefeedsRequest requests a page of changefeeds.
 type ListChangefeedsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1257,7 +1414,7 @@ type ListChangefeedsRequest struct {
 
 func (x *ListChangefeedsRequest) Reset() {
 	*x = ListChangefeedsRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1269,7 +1426,7 @@ func (x *ListChangefeedsRequest) String() string {
 func (*ListChangefeedsRequest) ProtoMessage() {}
 
 func (x *ListChangefeedsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1282,7 +1439,7 @@ func (x *ListChangefeedsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangefeedsRequest.ProtoReflect.Descriptor instead.
 func (*ListChangefeedsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListChangefeedsRequest) GetRead() *ReadOptions {
@@ -1319,7 +1476,7 @@ type ListChangefeedsResponse struct {
 
 func (x *ListChangefeedsResponse) Reset() {
 	*x = ListChangefeedsResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1488,7 @@ func (x *ListChangefeedsResponse) String() string {
 func (*ListChangefeedsResponse) ProtoMessage() {}
 
 func (x *ListChangefeedsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1501,7 @@ func (x *ListChangefeedsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangefeedsResponse.ProtoReflect.Descriptor instead.
 func (*ListChangefeedsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListChangefeedsResponse) GetHeader() *ResponseHeader {
@@ -1379,7 +1536,7 @@ type GetChangefeedRequest struct {
 
 func (x *GetChangefeedRequest) Reset() {
 	*x = GetChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1391,7 +1548,7 @@ func (x *GetChangefeedRequest) String() string {
 func (*GetChangefeedRequest) ProtoMessage() {}
 
 func (x *GetChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1404,7 +1561,7 @@ func (x *GetChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*GetChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetChangefeedRequest) GetRead() *ReadOptions {
@@ -1432,7 +1589,7 @@ type GetChangefeedResponse struct {
 
 func (x *GetChangefeedResponse) Reset() {
 	*x = GetChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1601,7 @@ func (x *GetChangefeedResponse) String() string {
 func (*GetChangefeedResponse) ProtoMessage() {}
 
 func (x *GetChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1614,7 @@ func (x *GetChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*GetChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1485,7 +1642,7 @@ type PauseChangefeedRequest struct {
 
 func (x *PauseChangefeedRequest) Reset() {
 	*x = PauseChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1497,7 +1654,7 @@ func (x *PauseChangefeedRequest) String() string {
 func (*PauseChangefeedRequest) ProtoMessage() {}
 
 func (x *PauseChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1510,7 +1667,7 @@ func (x *PauseChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*PauseChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PauseChangefeedRequest) GetHeader() *RequestHeader {
@@ -1539,7 +1696,7 @@ type PauseChangefeedResponse struct {
 
 func (x *PauseChangefeedResponse) Reset() {
 	*x = PauseChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1551,7 +1708,7 @@ func (x *PauseChangefeedResponse) String() string {
 func (*PauseChangefeedResponse) ProtoMessage() {}
 
 func (x *PauseChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1564,7 +1721,7 @@ func (x *PauseChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*PauseChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PauseChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1591,14 +1748,17 @@ type UpdateChangefeedRequest struct {
 	// Sync point interval in ts units; 0 disables sync points. Unchanged if not set.
 	SyncPointEvery *uint64 `protobuf:"varint,4,opt,name=sync_point_every,json=syncPointEvery,proto3,oneof" json:"sync_point_every,omitempty"`
 	// An agent checks that the new source URI is valid and allowed.
-	Validate      bool `protobuf:"varint,5,opt,name=validate,proto3" json:"validate,omitempty"`
+	Validate bool `protobuf:"varint,5,opt,name=validate,proto3" json:"validate,omitempty"`
+	// URI of a sqlite, postgres or mysql sink; unchanged if empty. It needs feature level 4 and an agent, which checks that the
+	// sink has everything that the changefeed has written so far (SINK_NOT_REPLICA).
+	Sink          string `protobuf:"bytes,6,opt,name=sink,proto3" json:"sink,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateChangefeedRequest) Reset() {
 	*x = UpdateChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1610,7 +1770,7 @@ func (x *UpdateChangefeedRequest) String() string {
 func (*UpdateChangefeedRequest) ProtoMessage() {}
 
 func (x *UpdateChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1623,7 +1783,7 @@ func (x *UpdateChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*UpdateChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *UpdateChangefeedRequest) GetHeader() *RequestHeader {
@@ -1661,17 +1821,26 @@ func (x *UpdateChangefeedRequest) GetValidate() bool {
 	return false
 }
 
+func (x *UpdateChangefeedRequest) GetSink() string {
+	if x != nil {
+		return x.Sink
+	}
+	return ""
+}
+
 // UpdateChangefeedResponse confirms the update, which takes effect at the next resume.
 type UpdateChangefeedResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	// What the preflight check found. A replay may lack it.
+	Warnings      []*Problem `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateChangefeedResponse) Reset() {
 	*x = UpdateChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1683,7 +1852,7 @@ func (x *UpdateChangefeedResponse) String() string {
 func (*UpdateChangefeedResponse) ProtoMessage() {}
 
 func (x *UpdateChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1696,12 +1865,19 @@ func (x *UpdateChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*UpdateChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UpdateChangefeedResponse) GetHeader() *ResponseHeader {
 	if x != nil {
 		return x.Header
+	}
+	return nil
+}
+
+func (x *UpdateChangefeedResponse) GetWarnings() []*Problem {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -1723,7 +1899,7 @@ type ResumeChangefeedRequest struct {
 
 func (x *ResumeChangefeedRequest) Reset() {
 	*x = ResumeChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1735,7 +1911,7 @@ func (x *ResumeChangefeedRequest) String() string {
 func (*ResumeChangefeedRequest) ProtoMessage() {}
 
 func (x *ResumeChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1748,7 +1924,7 @@ func (x *ResumeChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*ResumeChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ResumeChangefeedRequest) GetHeader() *RequestHeader {
@@ -1798,7 +1974,7 @@ type ResumeChangefeedResponse struct {
 
 func (x *ResumeChangefeedResponse) Reset() {
 	*x = ResumeChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1810,7 +1986,7 @@ func (x *ResumeChangefeedResponse) String() string {
 func (*ResumeChangefeedResponse) ProtoMessage() {}
 
 func (x *ResumeChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1823,7 +1999,7 @@ func (x *ResumeChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*ResumeChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ResumeChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1855,7 +2031,7 @@ type RemoveChangefeedRequest struct {
 
 func (x *RemoveChangefeedRequest) Reset() {
 	*x = RemoveChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1867,7 +2043,7 @@ func (x *RemoveChangefeedRequest) String() string {
 func (*RemoveChangefeedRequest) ProtoMessage() {}
 
 func (x *RemoveChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1880,7 +2056,7 @@ func (x *RemoveChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*RemoveChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RemoveChangefeedRequest) GetHeader() *RequestHeader {
@@ -1921,7 +2097,7 @@ type RemoveChangefeedResponse struct {
 
 func (x *RemoveChangefeedResponse) Reset() {
 	*x = RemoveChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1933,7 +2109,7 @@ func (x *RemoveChangefeedResponse) String() string {
 func (*RemoveChangefeedResponse) ProtoMessage() {}
 
 func (x *RemoveChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1946,7 +2122,7 @@ func (x *RemoveChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*RemoveChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RemoveChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1967,7 +2143,7 @@ type MigrateChangefeedRequest struct {
 
 func (x *MigrateChangefeedRequest) Reset() {
 	*x = MigrateChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[21]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1979,7 +2155,7 @@ func (x *MigrateChangefeedRequest) String() string {
 func (*MigrateChangefeedRequest) ProtoMessage() {}
 
 func (x *MigrateChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[21]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1992,7 +2168,7 @@ func (x *MigrateChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*MigrateChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *MigrateChangefeedRequest) GetHeader() *RequestHeader {
@@ -2019,7 +2195,7 @@ type MigrateChangefeedResponse struct {
 
 func (x *MigrateChangefeedResponse) Reset() {
 	*x = MigrateChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[22]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2031,7 +2207,7 @@ func (x *MigrateChangefeedResponse) String() string {
 func (*MigrateChangefeedResponse) ProtoMessage() {}
 
 func (x *MigrateChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[22]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2044,7 +2220,7 @@ func (x *MigrateChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*MigrateChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MigrateChangefeedResponse) GetHeader() *ResponseHeader {
@@ -2161,11 +2337,21 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\rexisting_rows\x18\f \x01(\x0e2\x15.weir.v1.ExistingRowsR\fexistingRows\x121\n" +
 	"\n" +
 	"new_tables\x18\r \x01(\x0e2\x12.weir.v1.NewTablesR\tnewTables\x12\x18\n" +
-	"\aexclude\x18\x0e \x03(\tR\aexclude\"\x88\x01\n" +
+	"\aexclude\x18\x0e \x03(\tR\aexclude\"\xb6\x01\n" +
 	"\x18CreateChangefeedResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12#\n" +
 	"\rchangefeed_id\x18\x02 \x01(\x04R\fchangefeedId\x12\x16\n" +
-	"\x06plugin\x18\x03 \x01(\tR\x06plugin\"~\n" +
+	"\x06plugin\x18\x03 \x01(\tR\x06plugin\x12,\n" +
+	"\bwarnings\x18\x04 \x03(\v2\x10.weir.v1.ProblemR\bwarnings\"\xa2\x01\n" +
+	"\x16CheckChangefeedRequest\x12(\n" +
+	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x14\n" +
+	"\x04name\x18\x02 \x01(\tH\x00R\x04name\x12:\n" +
+	"\x06create\x18\x03 \x01(\v2 .weir.v1.CreateChangefeedRequestH\x00R\x06createB\f\n" +
+	"\n" +
+	"changefeed\"x\n" +
+	"\x17CheckChangefeedResponse\x12/\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12,\n" +
+	"\bproblems\x18\x02 \x03(\v2\x10.weir.v1.ProblemR\bproblems\"~\n" +
 	"\x16ListChangefeedsRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12\x1d\n" +
@@ -2188,16 +2374,18 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"f\n" +
 	"\x17PauseChangefeedResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x1a\n" +
-	"\bstopping\x18\x02 \x01(\x04R\bstopping\"\xd5\x01\n" +
+	"\bstopping\x18\x02 \x01(\x04R\bstopping\"\xe9\x01\n" +
 	"\x17UpdateChangefeedRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
 	"\x06source\x18\x03 \x01(\tR\x06source\x12-\n" +
 	"\x10sync_point_every\x18\x04 \x01(\x04H\x00R\x0esyncPointEvery\x88\x01\x01\x12\x1a\n" +
-	"\bvalidate\x18\x05 \x01(\bR\bvalidateB\x13\n" +
-	"\x11_sync_point_every\"K\n" +
+	"\bvalidate\x18\x05 \x01(\bR\bvalidate\x12\x12\n" +
+	"\x04sink\x18\x06 \x01(\tR\x04sinkB\x13\n" +
+	"\x11_sync_point_every\"y\n" +
 	"\x18UpdateChangefeedResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xb6\x01\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12,\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x10.weir.v1.ProblemR\bwarnings\"\xb6\x01\n" +
 	"\x17ResumeChangefeedRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12%\n" +
@@ -2236,9 +2424,10 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\tNewTables\x12\x1a\n" +
 	"\x16NEW_TABLES_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eNEW_TABLES_ADD\x10\x01\x12\x15\n" +
-	"\x11NEW_TABLES_IGNORE\x10\x022\xc9\x05\n" +
+	"\x11NEW_TABLES_IGNORE\x10\x022\x9f\x06\n" +
 	"\vChangefeeds\x12W\n" +
 	"\x10CreateChangefeed\x12 .weir.v1.CreateChangefeedRequest\x1a!.weir.v1.CreateChangefeedResponse\x12T\n" +
+	"\x0fCheckChangefeed\x12\x1f.weir.v1.CheckChangefeedRequest\x1a .weir.v1.CheckChangefeedResponse\x12T\n" +
 	"\x0fListChangefeeds\x12\x1f.weir.v1.ListChangefeedsRequest\x1a .weir.v1.ListChangefeedsResponse\x12N\n" +
 	"\rGetChangefeed\x12\x1d.weir.v1.GetChangefeedRequest\x1a\x1e.weir.v1.GetChangefeedResponse\x12T\n" +
 	"\x0fPauseChangefeed\x12\x1f.weir.v1.PauseChangefeedRequest\x1a .weir.v1.PauseChangefeedResponse\x12W\n" +
@@ -2260,7 +2449,7 @@ func file_weir_v1_changefeeds_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_changefeeds_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_weir_v1_changefeeds_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_weir_v1_changefeeds_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_weir_v1_changefeeds_proto_goTypes = []any{
 	(ChangefeedStatus)(0),             // 0: weir.v1.ChangefeedStatus
 	(HealthState)(0),                  // 1: weir.v1.HealthState
@@ -2274,93 +2463,104 @@ var file_weir_v1_changefeeds_proto_goTypes = []any{
 	(*Changefeed)(nil),                // 9: weir.v1.Changefeed
 	(*CreateChangefeedRequest)(nil),   // 10: weir.v1.CreateChangefeedRequest
 	(*CreateChangefeedResponse)(nil),  // 11: weir.v1.CreateChangefeedResponse
-	(*ListChangefeedsRequest)(nil),    // 12: weir.v1.ListChangefeedsRequest
-	(*ListChangefeedsResponse)(nil),   // 13: weir.v1.ListChangefeedsResponse
-	(*GetChangefeedRequest)(nil),      // 14: weir.v1.GetChangefeedRequest
-	(*GetChangefeedResponse)(nil),     // 15: weir.v1.GetChangefeedResponse
-	(*PauseChangefeedRequest)(nil),    // 16: weir.v1.PauseChangefeedRequest
-	(*PauseChangefeedResponse)(nil),   // 17: weir.v1.PauseChangefeedResponse
-	(*UpdateChangefeedRequest)(nil),   // 18: weir.v1.UpdateChangefeedRequest
-	(*UpdateChangefeedResponse)(nil),  // 19: weir.v1.UpdateChangefeedResponse
-	(*ResumeChangefeedRequest)(nil),   // 20: weir.v1.ResumeChangefeedRequest
-	(*ResumeChangefeedResponse)(nil),  // 21: weir.v1.ResumeChangefeedResponse
-	(*RemoveChangefeedRequest)(nil),   // 22: weir.v1.RemoveChangefeedRequest
-	(*RemoveChangefeedResponse)(nil),  // 23: weir.v1.RemoveChangefeedResponse
-	(*MigrateChangefeedRequest)(nil),  // 24: weir.v1.MigrateChangefeedRequest
-	(*MigrateChangefeedResponse)(nil), // 25: weir.v1.MigrateChangefeedResponse
-	(*Position)(nil),                  // 26: weir.v1.Position
-	(*TableRef)(nil),                  // 27: weir.v1.TableRef
-	(Severity)(0),                     // 28: weir.v1.Severity
-	(*RequestHeader)(nil),             // 29: weir.v1.RequestHeader
-	(*TableSpec)(nil),                 // 30: weir.v1.TableSpec
-	(Validation)(0),                   // 31: weir.v1.Validation
-	(StartMode)(0),                    // 32: weir.v1.StartMode
-	(ExistingRows)(0),                 // 33: weir.v1.ExistingRows
-	(*ResponseHeader)(nil),            // 34: weir.v1.ResponseHeader
-	(*ReadOptions)(nil),               // 35: weir.v1.ReadOptions
+	(*CheckChangefeedRequest)(nil),    // 12: weir.v1.CheckChangefeedRequest
+	(*CheckChangefeedResponse)(nil),   // 13: weir.v1.CheckChangefeedResponse
+	(*ListChangefeedsRequest)(nil),    // 14: weir.v1.ListChangefeedsRequest
+	(*ListChangefeedsResponse)(nil),   // 15: weir.v1.ListChangefeedsResponse
+	(*GetChangefeedRequest)(nil),      // 16: weir.v1.GetChangefeedRequest
+	(*GetChangefeedResponse)(nil),     // 17: weir.v1.GetChangefeedResponse
+	(*PauseChangefeedRequest)(nil),    // 18: weir.v1.PauseChangefeedRequest
+	(*PauseChangefeedResponse)(nil),   // 19: weir.v1.PauseChangefeedResponse
+	(*UpdateChangefeedRequest)(nil),   // 20: weir.v1.UpdateChangefeedRequest
+	(*UpdateChangefeedResponse)(nil),  // 21: weir.v1.UpdateChangefeedResponse
+	(*ResumeChangefeedRequest)(nil),   // 22: weir.v1.ResumeChangefeedRequest
+	(*ResumeChangefeedResponse)(nil),  // 23: weir.v1.ResumeChangefeedResponse
+	(*RemoveChangefeedRequest)(nil),   // 24: weir.v1.RemoveChangefeedRequest
+	(*RemoveChangefeedResponse)(nil),  // 25: weir.v1.RemoveChangefeedResponse
+	(*MigrateChangefeedRequest)(nil),  // 26: weir.v1.MigrateChangefeedRequest
+	(*MigrateChangefeedResponse)(nil), // 27: weir.v1.MigrateChangefeedResponse
+	(*Position)(nil),                  // 28: weir.v1.Position
+	(*TableRef)(nil),                  // 29: weir.v1.TableRef
+	(Severity)(0),                     // 30: weir.v1.Severity
+	(*RequestHeader)(nil),             // 31: weir.v1.RequestHeader
+	(*TableSpec)(nil),                 // 32: weir.v1.TableSpec
+	(Validation)(0),                   // 33: weir.v1.Validation
+	(StartMode)(0),                    // 34: weir.v1.StartMode
+	(ExistingRows)(0),                 // 35: weir.v1.ExistingRows
+	(*ResponseHeader)(nil),            // 36: weir.v1.ResponseHeader
+	(*Problem)(nil),                   // 37: weir.v1.Problem
+	(*ReadOptions)(nil),               // 38: weir.v1.ReadOptions
 }
 var file_weir_v1_changefeeds_proto_depIdxs = []int32{
-	26, // 0: weir.v1.WatermarkHold.at:type_name -> weir.v1.Position
-	26, // 1: weir.v1.WatermarkHold.barrier:type_name -> weir.v1.Position
-	27, // 2: weir.v1.SkippedTable.table:type_name -> weir.v1.TableRef
-	27, // 3: weir.v1.TableCopy.table:type_name -> weir.v1.TableRef
-	28, // 4: weir.v1.SourceFinding.severity:type_name -> weir.v1.Severity
+	28, // 0: weir.v1.WatermarkHold.at:type_name -> weir.v1.Position
+	28, // 1: weir.v1.WatermarkHold.barrier:type_name -> weir.v1.Position
+	29, // 2: weir.v1.SkippedTable.table:type_name -> weir.v1.TableRef
+	29, // 3: weir.v1.TableCopy.table:type_name -> weir.v1.TableRef
+	30, // 4: weir.v1.SourceFinding.severity:type_name -> weir.v1.Severity
 	6,  // 5: weir.v1.SourceStatus.findings:type_name -> weir.v1.SourceFinding
 	1,  // 6: weir.v1.ChangefeedHealth.state:type_name -> weir.v1.HealthState
 	4,  // 7: weir.v1.ChangefeedHealth.skipped_tables:type_name -> weir.v1.SkippedTable
 	5,  // 8: weir.v1.ChangefeedHealth.copies:type_name -> weir.v1.TableCopy
 	7,  // 9: weir.v1.ChangefeedHealth.source:type_name -> weir.v1.SourceStatus
 	0,  // 10: weir.v1.Changefeed.status:type_name -> weir.v1.ChangefeedStatus
-	26, // 11: weir.v1.Changefeed.start:type_name -> weir.v1.Position
-	26, // 12: weir.v1.Changefeed.watermark:type_name -> weir.v1.Position
+	28, // 11: weir.v1.Changefeed.start:type_name -> weir.v1.Position
+	28, // 12: weir.v1.Changefeed.watermark:type_name -> weir.v1.Position
 	3,  // 13: weir.v1.Changefeed.hold:type_name -> weir.v1.WatermarkHold
 	8,  // 14: weir.v1.Changefeed.health:type_name -> weir.v1.ChangefeedHealth
-	29, // 15: weir.v1.CreateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	26, // 16: weir.v1.CreateChangefeedRequest.start:type_name -> weir.v1.Position
-	30, // 17: weir.v1.CreateChangefeedRequest.tables:type_name -> weir.v1.TableSpec
-	31, // 18: weir.v1.CreateChangefeedRequest.validation:type_name -> weir.v1.Validation
-	32, // 19: weir.v1.CreateChangefeedRequest.start_mode:type_name -> weir.v1.StartMode
-	33, // 20: weir.v1.CreateChangefeedRequest.existing_rows:type_name -> weir.v1.ExistingRows
+	31, // 15: weir.v1.CreateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	28, // 16: weir.v1.CreateChangefeedRequest.start:type_name -> weir.v1.Position
+	32, // 17: weir.v1.CreateChangefeedRequest.tables:type_name -> weir.v1.TableSpec
+	33, // 18: weir.v1.CreateChangefeedRequest.validation:type_name -> weir.v1.Validation
+	34, // 19: weir.v1.CreateChangefeedRequest.start_mode:type_name -> weir.v1.StartMode
+	35, // 20: weir.v1.CreateChangefeedRequest.existing_rows:type_name -> weir.v1.ExistingRows
 	2,  // 21: weir.v1.CreateChangefeedRequest.new_tables:type_name -> weir.v1.NewTables
-	34, // 22: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	35, // 23: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
-	34, // 24: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
-	9,  // 25: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
-	35, // 26: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
-	34, // 27: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	9,  // 28: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
-	29, // 29: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	34, // 30: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	29, // 31: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	34, // 32: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	29, // 33: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	26, // 34: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
-	34, // 35: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	29, // 36: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	34, // 37: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	29, // 38: weir.v1.MigrateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	34, // 39: weir.v1.MigrateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	10, // 40: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
-	12, // 41: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
-	14, // 42: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
-	16, // 43: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
-	18, // 44: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
-	20, // 45: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
-	22, // 46: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
-	24, // 47: weir.v1.Changefeeds.MigrateChangefeed:input_type -> weir.v1.MigrateChangefeedRequest
-	11, // 48: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
-	13, // 49: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
-	15, // 50: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
-	17, // 51: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
-	19, // 52: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
-	21, // 53: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
-	23, // 54: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
-	25, // 55: weir.v1.Changefeeds.MigrateChangefeed:output_type -> weir.v1.MigrateChangefeedResponse
-	48, // [48:56] is the sub-list for method output_type
-	40, // [40:48] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	36, // 22: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	37, // 23: weir.v1.CreateChangefeedResponse.warnings:type_name -> weir.v1.Problem
+	38, // 24: weir.v1.CheckChangefeedRequest.read:type_name -> weir.v1.ReadOptions
+	10, // 25: weir.v1.CheckChangefeedRequest.create:type_name -> weir.v1.CreateChangefeedRequest
+	36, // 26: weir.v1.CheckChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	37, // 27: weir.v1.CheckChangefeedResponse.problems:type_name -> weir.v1.Problem
+	38, // 28: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
+	36, // 29: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
+	9,  // 30: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
+	38, // 31: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
+	36, // 32: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	9,  // 33: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
+	31, // 34: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	36, // 35: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	31, // 36: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	36, // 37: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	37, // 38: weir.v1.UpdateChangefeedResponse.warnings:type_name -> weir.v1.Problem
+	31, // 39: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	28, // 40: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
+	36, // 41: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	31, // 42: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	36, // 43: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	31, // 44: weir.v1.MigrateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	36, // 45: weir.v1.MigrateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	10, // 46: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
+	12, // 47: weir.v1.Changefeeds.CheckChangefeed:input_type -> weir.v1.CheckChangefeedRequest
+	14, // 48: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
+	16, // 49: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
+	18, // 50: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
+	20, // 51: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
+	22, // 52: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
+	24, // 53: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
+	26, // 54: weir.v1.Changefeeds.MigrateChangefeed:input_type -> weir.v1.MigrateChangefeedRequest
+	11, // 55: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
+	13, // 56: weir.v1.Changefeeds.CheckChangefeed:output_type -> weir.v1.CheckChangefeedResponse
+	15, // 57: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
+	17, // 58: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
+	19, // 59: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
+	21, // 60: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
+	23, // 61: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
+	25, // 62: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
+	27, // 63: weir.v1.Changefeeds.MigrateChangefeed:output_type -> weir.v1.MigrateChangefeedResponse
+	55, // [55:64] is the sub-list for method output_type
+	46, // [46:55] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_changefeeds_proto_init() }
@@ -2373,14 +2573,18 @@ func file_weir_v1_changefeeds_proto_init() {
 	file_weir_v1_tables_proto_init()
 	file_weir_v1_changefeeds_proto_msgTypes[4].OneofWrappers = []any{}
 	file_weir_v1_changefeeds_proto_msgTypes[5].OneofWrappers = []any{}
-	file_weir_v1_changefeeds_proto_msgTypes[15].OneofWrappers = []any{}
+	file_weir_v1_changefeeds_proto_msgTypes[9].OneofWrappers = []any{
+		(*CheckChangefeedRequest_Name)(nil),
+		(*CheckChangefeedRequest_Create)(nil),
+	}
+	file_weir_v1_changefeeds_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_changefeeds_proto_rawDesc), len(file_weir_v1_changefeeds_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   23,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

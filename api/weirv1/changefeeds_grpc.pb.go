@@ -20,6 +20,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	Changefeeds_CreateChangefeed_FullMethodName  = "/weir.v1.Changefeeds/CreateChangefeed"
+	Changefeeds_CheckChangefeed_FullMethodName   = "/weir.v1.Changefeeds/CheckChangefeed"
 	Changefeeds_ListChangefeeds_FullMethodName   = "/weir.v1.Changefeeds/ListChangefeeds"
 	Changefeeds_GetChangefeed_FullMethodName     = "/weir.v1.Changefeeds/GetChangefeed"
 	Changefeeds_PauseChangefeed_FullMethodName   = "/weir.v1.Changefeeds/PauseChangefeed"
@@ -35,8 +36,11 @@ const (
 //
 // Changefeeds manages replication jobs.
 type ChangefeedsClient interface {
-	// CreateChangefeed starts a replication job with its tables.
+	// CreateChangefeed starts a replication job with its tables. An error that CheckChangefeed would find rejects it.
 	CreateChangefeed(ctx context.Context, in *CreateChangefeedRequest, opts ...grpc.CallOption) (*CreateChangefeedResponse, error)
+	// CheckChangefeed has an agent check the source and the sink of a new or existing changefeed, and returns every problem.
+	// It changes nothing, and succeeds even if it finds errors.
+	CheckChangefeed(ctx context.Context, in *CheckChangefeedRequest, opts ...grpc.CallOption) (*CheckChangefeedResponse, error)
 	// ListChangefeeds lists the changefeeds, oldest first, including those being removed.
 	ListChangefeeds(ctx context.Context, in *ListChangefeedsRequest, opts ...grpc.CallOption) (*ListChangefeedsResponse, error)
 	// GetChangefeed returns one changefeed by name.
@@ -68,6 +72,16 @@ func (c *changefeedsClient) CreateChangefeed(ctx context.Context, in *CreateChan
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CreateChangefeedResponse)
 	err := c.cc.Invoke(ctx, Changefeeds_CreateChangefeed_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *changefeedsClient) CheckChangefeed(ctx context.Context, in *CheckChangefeedRequest, opts ...grpc.CallOption) (*CheckChangefeedResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckChangefeedResponse)
+	err := c.cc.Invoke(ctx, Changefeeds_CheckChangefeed_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -150,8 +164,11 @@ func (c *changefeedsClient) MigrateChangefeed(ctx context.Context, in *MigrateCh
 //
 // Changefeeds manages replication jobs.
 type ChangefeedsServer interface {
-	// CreateChangefeed starts a replication job with its tables.
+	// CreateChangefeed starts a replication job with its tables. An error that CheckChangefeed would find rejects it.
 	CreateChangefeed(context.Context, *CreateChangefeedRequest) (*CreateChangefeedResponse, error)
+	// CheckChangefeed has an agent check the source and the sink of a new or existing changefeed, and returns every problem.
+	// It changes nothing, and succeeds even if it finds errors.
+	CheckChangefeed(context.Context, *CheckChangefeedRequest) (*CheckChangefeedResponse, error)
 	// ListChangefeeds lists the changefeeds, oldest first, including those being removed.
 	ListChangefeeds(context.Context, *ListChangefeedsRequest) (*ListChangefeedsResponse, error)
 	// GetChangefeed returns one changefeed by name.
@@ -181,6 +198,9 @@ type UnimplementedChangefeedsServer struct{}
 
 func (UnimplementedChangefeedsServer) CreateChangefeed(context.Context, *CreateChangefeedRequest) (*CreateChangefeedResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateChangefeed not implemented")
+}
+func (UnimplementedChangefeedsServer) CheckChangefeed(context.Context, *CheckChangefeedRequest) (*CheckChangefeedResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckChangefeed not implemented")
 }
 func (UnimplementedChangefeedsServer) ListChangefeeds(context.Context, *ListChangefeedsRequest) (*ListChangefeedsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListChangefeeds not implemented")
@@ -238,6 +258,24 @@ func _Changefeeds_CreateChangefeed_Handler(srv interface{}, ctx context.Context,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ChangefeedsServer).CreateChangefeed(ctx, req.(*CreateChangefeedRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Changefeeds_CheckChangefeed_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckChangefeedRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ChangefeedsServer).CheckChangefeed(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Changefeeds_CheckChangefeed_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ChangefeedsServer).CheckChangefeed(ctx, req.(*CheckChangefeedRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -378,6 +416,10 @@ var Changefeeds_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CreateChangefeed",
 			Handler:    _Changefeeds_CreateChangefeed_Handler,
+		},
+		{
+			MethodName: "CheckChangefeed",
+			Handler:    _Changefeeds_CheckChangefeed_Handler,
 		},
 		{
 			MethodName: "ListChangefeeds",

@@ -135,6 +135,59 @@ func (Stage) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_common_proto_rawDescGZIP(), []int{1}
 }
 
+// ProblemSeverity says whether a problem rejects a request.
+type ProblemSeverity int32
+
+const (
+	// Not set.
+	ProblemSeverity_PROBLEM_SEVERITY_UNSPECIFIED ProblemSeverity = 0
+	// The changefeed cannot work, or would harm its source.
+	ProblemSeverity_PROBLEM_SEVERITY_ERROR ProblemSeverity = 1
+	// The problem may be temporary or acceptable.
+	ProblemSeverity_PROBLEM_SEVERITY_WARNING ProblemSeverity = 2
+)
+
+// Enum value maps for ProblemSeverity.
+var (
+	ProblemSeverity_name = map[int32]string{
+		0: "PROBLEM_SEVERITY_UNSPECIFIED",
+		1: "PROBLEM_SEVERITY_ERROR",
+		2: "PROBLEM_SEVERITY_WARNING",
+	}
+	ProblemSeverity_value = map[string]int32{
+		"PROBLEM_SEVERITY_UNSPECIFIED": 0,
+		"PROBLEM_SEVERITY_ERROR":       1,
+		"PROBLEM_SEVERITY_WARNING":     2,
+	}
+)
+
+func (x ProblemSeverity) Enum() *ProblemSeverity {
+	p := new(ProblemSeverity)
+	*p = x
+	return p
+}
+
+func (x ProblemSeverity) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ProblemSeverity) Descriptor() protoreflect.EnumDescriptor {
+	return file_weir_v1_common_proto_enumTypes[2].Descriptor()
+}
+
+func (ProblemSeverity) Type() protoreflect.EnumType {
+	return &file_weir_v1_common_proto_enumTypes[2]
+}
+
+func (x ProblemSeverity) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ProblemSeverity.Descriptor instead.
+func (ProblemSeverity) EnumDescriptor() ([]byte, []int) {
+	return file_weir_v1_common_proto_rawDescGZIP(), []int{2}
+}
+
 // RequestHeader is part of every mutating request.
 type RequestHeader struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -666,6 +719,86 @@ func (x *Key) GetText() string {
 	return ""
 }
 
+// Problem is one finding of the preflight check of a changefeed's source and sink.
+type Problem struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Stable reason code.
+	Reason   string          `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	Severity ProblemSeverity `protobuf:"varint,2,opt,name=severity,proto3,enum=weir.v1.ProblemSeverity" json:"severity,omitempty"`
+	// What is wrong, and what to do about it.
+	Detail string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	Remedy string `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	// SCHEMA.NAME, if the problem concerns one table.
+	Table         string `protobuf:"bytes,5,opt,name=table,proto3" json:"table,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Problem) Reset() {
+	*x = Problem{}
+	mi := &file_weir_v1_common_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Problem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Problem) ProtoMessage() {}
+
+func (x *Problem) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_common_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Problem.ProtoReflect.Descriptor instead.
+func (*Problem) Descriptor() ([]byte, []int) {
+	return file_weir_v1_common_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Problem) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Problem) GetSeverity() ProblemSeverity {
+	if x != nil {
+		return x.Severity
+	}
+	return ProblemSeverity_PROBLEM_SEVERITY_UNSPECIFIED
+}
+
+func (x *Problem) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *Problem) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+func (x *Problem) GetTable() string {
+	if x != nil {
+		return x.Table
+	}
+	return ""
+}
+
 var File_weir_v1_common_proto protoreflect.FileDescriptor
 
 const file_weir_v1_common_proto_rawDesc = "" +
@@ -710,7 +843,13 @@ const file_weir_v1_common_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"1\n" +
 	"\x03Key\x12\x16\n" +
 	"\x06values\x18\x01 \x03(\tR\x06values\x12\x12\n" +
-	"\x04text\x18\x02 \x01(\tR\x04text*_\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\"\x9d\x01\n" +
+	"\aProblem\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x124\n" +
+	"\bseverity\x18\x02 \x01(\x0e2\x18.weir.v1.ProblemSeverityR\bseverity\x12\x16\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\x16\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy\x12\x14\n" +
+	"\x05table\x18\x05 \x01(\tR\x05table*_\n" +
 	"\vConsistency\x12\x1b\n" +
 	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n" +
@@ -722,7 +861,11 @@ const file_weir_v1_common_proto_rawDesc = "" +
 	"\n" +
 	"STAGE_ROWS\x10\x02\x12\r\n" +
 	"\tSTAGE_DDL\x10\x03\x12\x14\n" +
-	"\x10STAGE_SYNC_POINT\x10\x04B0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3"
+	"\x10STAGE_SYNC_POINT\x10\x04*m\n" +
+	"\x0fProblemSeverity\x12 \n" +
+	"\x1cPROBLEM_SEVERITY_UNSPECIFIED\x10\x00\x12\x1a\n" +
+	"\x16PROBLEM_SEVERITY_ERROR\x10\x01\x12\x1c\n" +
+	"\x18PROBLEM_SEVERITY_WARNING\x10\x02B0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3"
 
 var (
 	file_weir_v1_common_proto_rawDescOnce sync.Once
@@ -736,30 +879,33 @@ func file_weir_v1_common_proto_rawDescGZIP() []byte {
 	return file_weir_v1_common_proto_rawDescData
 }
 
-var file_weir_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_weir_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_weir_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_weir_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_weir_v1_common_proto_goTypes = []any{
 	(Consistency)(0),       // 0: weir.v1.Consistency
 	(Stage)(0),             // 1: weir.v1.Stage
-	(*RequestHeader)(nil),  // 2: weir.v1.RequestHeader
-	(*ResponseHeader)(nil), // 3: weir.v1.ResponseHeader
-	(*ReadOptions)(nil),    // 4: weir.v1.ReadOptions
-	(*Position)(nil),       // 5: weir.v1.Position
-	(*Span)(nil),           // 6: weir.v1.Span
-	(*Digest)(nil),         // 7: weir.v1.Digest
-	(*Refusal)(nil),        // 8: weir.v1.Refusal
-	(*Key)(nil),            // 9: weir.v1.Key
-	nil,                    // 10: weir.v1.Refusal.FactsEntry
+	(ProblemSeverity)(0),   // 2: weir.v1.ProblemSeverity
+	(*RequestHeader)(nil),  // 3: weir.v1.RequestHeader
+	(*ResponseHeader)(nil), // 4: weir.v1.ResponseHeader
+	(*ReadOptions)(nil),    // 5: weir.v1.ReadOptions
+	(*Position)(nil),       // 6: weir.v1.Position
+	(*Span)(nil),           // 7: weir.v1.Span
+	(*Digest)(nil),         // 8: weir.v1.Digest
+	(*Refusal)(nil),        // 9: weir.v1.Refusal
+	(*Key)(nil),            // 10: weir.v1.Key
+	(*Problem)(nil),        // 11: weir.v1.Problem
+	nil,                    // 12: weir.v1.Refusal.FactsEntry
 }
 var file_weir_v1_common_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.ReadOptions.consistency:type_name -> weir.v1.Consistency
 	1,  // 1: weir.v1.Position.stage:type_name -> weir.v1.Stage
-	10, // 2: weir.v1.Refusal.facts:type_name -> weir.v1.Refusal.FactsEntry
-	3,  // [3:3] is the sub-list for method output_type
-	3,  // [3:3] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	12, // 2: weir.v1.Refusal.facts:type_name -> weir.v1.Refusal.FactsEntry
+	2,  // 3: weir.v1.Problem.severity:type_name -> weir.v1.ProblemSeverity
+	4,  // [4:4] is the sub-list for method output_type
+	4,  // [4:4] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_common_proto_init() }
@@ -772,8 +918,8 @@ func file_weir_v1_common_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_common_proto_rawDesc), len(file_weir_v1_common_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   9,
+			NumEnums:      3,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

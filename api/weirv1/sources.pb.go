@@ -471,8 +471,10 @@ func (x *InstallEventTriggerRequest) GetSource() string {
 
 // InstallEventTriggerResponse confirms the installation.
 type InstallEventTriggerResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	// Settings that keep the server from being a source. A replay may lack them.
+	Warnings      []*Problem `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -510,6 +512,13 @@ func (*InstallEventTriggerResponse) Descriptor() ([]byte, []int) {
 func (x *InstallEventTriggerResponse) GetHeader() *ResponseHeader {
 	if x != nil {
 		return x.Header
+	}
+	return nil
+}
+
+func (x *InstallEventTriggerResponse) GetWarnings() []*Problem {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -1059,9 +1068,10 @@ const file_weir_v1_sources_proto_rawDesc = "" +
 	"\x06tables\x18\x02 \x03(\v2\x12.weir.v1.TableSpecR\x06tables\"d\n" +
 	"\x1aInstallEventTriggerRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x16\n" +
-	"\x06source\x18\x02 \x01(\tR\x06source\"N\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\"|\n" +
 	"\x1bInstallEventTriggerResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"f\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12,\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x10.weir.v1.ProblemR\bwarnings\"f\n" +
 	"\x1cUninstallEventTriggerRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\"P\n" +
@@ -1149,7 +1159,8 @@ var file_weir_v1_sources_proto_goTypes = []any{
 	(*ResponseHeader)(nil),                // 19: weir.v1.ResponseHeader
 	(*TableSpec)(nil),                     // 20: weir.v1.TableSpec
 	(*RequestHeader)(nil),                 // 21: weir.v1.RequestHeader
-	(*Position)(nil),                      // 22: weir.v1.Position
+	(*Problem)(nil),                       // 22: weir.v1.Problem
+	(*Position)(nil),                      // 23: weir.v1.Position
 }
 var file_weir_v1_sources_proto_depIdxs = []int32{
 	17, // 0: weir.v1.SourceTable.children:type_name -> weir.v1.TableRef
@@ -1162,36 +1173,37 @@ var file_weir_v1_sources_proto_depIdxs = []int32{
 	20, // 7: weir.v1.PlanTablesResponse.tables:type_name -> weir.v1.TableSpec
 	21, // 8: weir.v1.InstallEventTriggerRequest.header:type_name -> weir.v1.RequestHeader
 	19, // 9: weir.v1.InstallEventTriggerResponse.header:type_name -> weir.v1.ResponseHeader
-	21, // 10: weir.v1.UninstallEventTriggerRequest.header:type_name -> weir.v1.RequestHeader
-	19, // 11: weir.v1.UninstallEventTriggerResponse.header:type_name -> weir.v1.ResponseHeader
-	18, // 12: weir.v1.ListBlockersRequest.read:type_name -> weir.v1.ReadOptions
-	19, // 13: weir.v1.ListBlockersResponse.header:type_name -> weir.v1.ResponseHeader
-	0,  // 14: weir.v1.Slot.state:type_name -> weir.v1.SlotState
-	22, // 15: weir.v1.Slot.confirmed:type_name -> weir.v1.Position
-	18, // 16: weir.v1.ListSlotsRequest.read:type_name -> weir.v1.ReadOptions
-	19, // 17: weir.v1.ListSlotsResponse.header:type_name -> weir.v1.ResponseHeader
-	12, // 18: weir.v1.ListSlotsResponse.slots:type_name -> weir.v1.Slot
-	21, // 19: weir.v1.DropSlotRequest.header:type_name -> weir.v1.RequestHeader
-	19, // 20: weir.v1.DropSlotResponse.header:type_name -> weir.v1.ResponseHeader
-	2,  // 21: weir.v1.Sources.ListSourceTables:input_type -> weir.v1.ListSourceTablesRequest
-	4,  // 22: weir.v1.Sources.PlanTables:input_type -> weir.v1.PlanTablesRequest
-	6,  // 23: weir.v1.Sources.InstallEventTrigger:input_type -> weir.v1.InstallEventTriggerRequest
-	8,  // 24: weir.v1.Sources.UninstallEventTrigger:input_type -> weir.v1.UninstallEventTriggerRequest
-	10, // 25: weir.v1.Sources.ListBlockers:input_type -> weir.v1.ListBlockersRequest
-	13, // 26: weir.v1.Sources.ListSlots:input_type -> weir.v1.ListSlotsRequest
-	15, // 27: weir.v1.Sources.DropSlot:input_type -> weir.v1.DropSlotRequest
-	3,  // 28: weir.v1.Sources.ListSourceTables:output_type -> weir.v1.ListSourceTablesResponse
-	5,  // 29: weir.v1.Sources.PlanTables:output_type -> weir.v1.PlanTablesResponse
-	7,  // 30: weir.v1.Sources.InstallEventTrigger:output_type -> weir.v1.InstallEventTriggerResponse
-	9,  // 31: weir.v1.Sources.UninstallEventTrigger:output_type -> weir.v1.UninstallEventTriggerResponse
-	11, // 32: weir.v1.Sources.ListBlockers:output_type -> weir.v1.ListBlockersResponse
-	14, // 33: weir.v1.Sources.ListSlots:output_type -> weir.v1.ListSlotsResponse
-	16, // 34: weir.v1.Sources.DropSlot:output_type -> weir.v1.DropSlotResponse
-	28, // [28:35] is the sub-list for method output_type
-	21, // [21:28] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	22, // 10: weir.v1.InstallEventTriggerResponse.warnings:type_name -> weir.v1.Problem
+	21, // 11: weir.v1.UninstallEventTriggerRequest.header:type_name -> weir.v1.RequestHeader
+	19, // 12: weir.v1.UninstallEventTriggerResponse.header:type_name -> weir.v1.ResponseHeader
+	18, // 13: weir.v1.ListBlockersRequest.read:type_name -> weir.v1.ReadOptions
+	19, // 14: weir.v1.ListBlockersResponse.header:type_name -> weir.v1.ResponseHeader
+	0,  // 15: weir.v1.Slot.state:type_name -> weir.v1.SlotState
+	23, // 16: weir.v1.Slot.confirmed:type_name -> weir.v1.Position
+	18, // 17: weir.v1.ListSlotsRequest.read:type_name -> weir.v1.ReadOptions
+	19, // 18: weir.v1.ListSlotsResponse.header:type_name -> weir.v1.ResponseHeader
+	12, // 19: weir.v1.ListSlotsResponse.slots:type_name -> weir.v1.Slot
+	21, // 20: weir.v1.DropSlotRequest.header:type_name -> weir.v1.RequestHeader
+	19, // 21: weir.v1.DropSlotResponse.header:type_name -> weir.v1.ResponseHeader
+	2,  // 22: weir.v1.Sources.ListSourceTables:input_type -> weir.v1.ListSourceTablesRequest
+	4,  // 23: weir.v1.Sources.PlanTables:input_type -> weir.v1.PlanTablesRequest
+	6,  // 24: weir.v1.Sources.InstallEventTrigger:input_type -> weir.v1.InstallEventTriggerRequest
+	8,  // 25: weir.v1.Sources.UninstallEventTrigger:input_type -> weir.v1.UninstallEventTriggerRequest
+	10, // 26: weir.v1.Sources.ListBlockers:input_type -> weir.v1.ListBlockersRequest
+	13, // 27: weir.v1.Sources.ListSlots:input_type -> weir.v1.ListSlotsRequest
+	15, // 28: weir.v1.Sources.DropSlot:input_type -> weir.v1.DropSlotRequest
+	3,  // 29: weir.v1.Sources.ListSourceTables:output_type -> weir.v1.ListSourceTablesResponse
+	5,  // 30: weir.v1.Sources.PlanTables:output_type -> weir.v1.PlanTablesResponse
+	7,  // 31: weir.v1.Sources.InstallEventTrigger:output_type -> weir.v1.InstallEventTriggerResponse
+	9,  // 32: weir.v1.Sources.UninstallEventTrigger:output_type -> weir.v1.UninstallEventTriggerResponse
+	11, // 33: weir.v1.Sources.ListBlockers:output_type -> weir.v1.ListBlockersResponse
+	14, // 34: weir.v1.Sources.ListSlots:output_type -> weir.v1.ListSlotsResponse
+	16, // 35: weir.v1.Sources.DropSlot:output_type -> weir.v1.DropSlotResponse
+	29, // [29:36] is the sub-list for method output_type
+	22, // [22:29] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_sources_proto_init() }

@@ -25,7 +25,8 @@ const (
 type Validation int32
 
 const (
-	// No checks; problems show in the changefeed's health.
+	// Tables are not checked; their problems show in the changefeed's health. The source and the sink themselves are
+	// checked only if an agent can reach them.
 	Validation_VALIDATION_UNSPECIFIED Validation = 0
 	// Reject a table that does not exist or cannot be replicated.
 	Validation_VALIDATION_STRICT Validation = 1
@@ -521,7 +522,9 @@ type AddTablesResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	// The tables' start position. Changes up to it reach the sink only through an initial copy.
-	Start         *Position `protobuf:"bytes,2,opt,name=start,proto3" json:"start,omitempty"`
+	Start *Position `protobuf:"bytes,2,opt,name=start,proto3" json:"start,omitempty"`
+	// What the preflight check found. A replay may lack it.
+	Warnings      []*Problem `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -566,6 +569,13 @@ func (x *AddTablesResponse) GetHeader() *ResponseHeader {
 func (x *AddTablesResponse) GetStart() *Position {
 	if x != nil {
 		return x.Start
+	}
+	return nil
+}
+
+func (x *AddTablesResponse) GetWarnings() []*Problem {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -973,10 +983,11 @@ const file_weir_v1_tables_proto_rawDesc = "" +
 	"\n" +
 	"start_mode\x18\x06 \x01(\x0e2\x12.weir.v1.StartModeR\tstartMode\x12:\n" +
 	"\rexisting_rows\x18\a \x01(\x0e2\x15.weir.v1.ExistingRowsR\fexistingRows\x12\x18\n" +
-	"\aexclude\x18\b \x03(\tR\aexclude\"m\n" +
+	"\aexclude\x18\b \x03(\tR\aexclude\"\x9b\x01\n" +
 	"\x11AddTablesResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12'\n" +
-	"\x05start\x18\x02 \x01(\v2\x11.weir.v1.PositionR\x05start\"\x8e\x01\n" +
+	"\x05start\x18\x02 \x01(\v2\x11.weir.v1.PositionR\x05start\x12,\n" +
+	"\bwarnings\x18\x03 \x03(\v2\x10.weir.v1.ProblemR\bwarnings\"\x8e\x01\n" +
 	"\x11DropTablesRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x1e\n" +
 	"\n" +
@@ -1062,7 +1073,8 @@ var file_weir_v1_tables_proto_goTypes = []any{
 	(*RequestHeader)(nil),      // 15: weir.v1.RequestHeader
 	(*Position)(nil),           // 16: weir.v1.Position
 	(*ResponseHeader)(nil),     // 17: weir.v1.ResponseHeader
-	(*ReadOptions)(nil),        // 18: weir.v1.ReadOptions
+	(*Problem)(nil),            // 18: weir.v1.Problem
+	(*ReadOptions)(nil),        // 19: weir.v1.ReadOptions
 }
 var file_weir_v1_tables_proto_depIdxs = []int32{
 	14, // 0: weir.v1.TableSpec.split_at:type_name -> weir.v1.Key
@@ -1074,30 +1086,31 @@ var file_weir_v1_tables_proto_depIdxs = []int32{
 	2,  // 6: weir.v1.AddTablesRequest.existing_rows:type_name -> weir.v1.ExistingRows
 	17, // 7: weir.v1.AddTablesResponse.header:type_name -> weir.v1.ResponseHeader
 	16, // 8: weir.v1.AddTablesResponse.start:type_name -> weir.v1.Position
-	15, // 9: weir.v1.DropTablesRequest.header:type_name -> weir.v1.RequestHeader
-	4,  // 10: weir.v1.DropTablesRequest.tables:type_name -> weir.v1.TableRef
-	17, // 11: weir.v1.DropTablesResponse.header:type_name -> weir.v1.ResponseHeader
-	16, // 12: weir.v1.DropTablesResponse.watermark:type_name -> weir.v1.Position
-	18, // 13: weir.v1.ListTablesRequest.read:type_name -> weir.v1.ReadOptions
-	17, // 14: weir.v1.ListTablesResponse.header:type_name -> weir.v1.ResponseHeader
-	5,  // 15: weir.v1.ListTablesResponse.tables:type_name -> weir.v1.Table
-	15, // 16: weir.v1.CopyTablesRequest.header:type_name -> weir.v1.RequestHeader
-	4,  // 17: weir.v1.CopyTablesRequest.tables:type_name -> weir.v1.TableRef
-	2,  // 18: weir.v1.CopyTablesRequest.existing_rows:type_name -> weir.v1.ExistingRows
-	17, // 19: weir.v1.CopyTablesResponse.header:type_name -> weir.v1.ResponseHeader
-	6,  // 20: weir.v1.Tables.AddTables:input_type -> weir.v1.AddTablesRequest
-	8,  // 21: weir.v1.Tables.DropTables:input_type -> weir.v1.DropTablesRequest
-	10, // 22: weir.v1.Tables.ListTables:input_type -> weir.v1.ListTablesRequest
-	12, // 23: weir.v1.Tables.CopyTables:input_type -> weir.v1.CopyTablesRequest
-	7,  // 24: weir.v1.Tables.AddTables:output_type -> weir.v1.AddTablesResponse
-	9,  // 25: weir.v1.Tables.DropTables:output_type -> weir.v1.DropTablesResponse
-	11, // 26: weir.v1.Tables.ListTables:output_type -> weir.v1.ListTablesResponse
-	13, // 27: weir.v1.Tables.CopyTables:output_type -> weir.v1.CopyTablesResponse
-	24, // [24:28] is the sub-list for method output_type
-	20, // [20:24] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	18, // 9: weir.v1.AddTablesResponse.warnings:type_name -> weir.v1.Problem
+	15, // 10: weir.v1.DropTablesRequest.header:type_name -> weir.v1.RequestHeader
+	4,  // 11: weir.v1.DropTablesRequest.tables:type_name -> weir.v1.TableRef
+	17, // 12: weir.v1.DropTablesResponse.header:type_name -> weir.v1.ResponseHeader
+	16, // 13: weir.v1.DropTablesResponse.watermark:type_name -> weir.v1.Position
+	19, // 14: weir.v1.ListTablesRequest.read:type_name -> weir.v1.ReadOptions
+	17, // 15: weir.v1.ListTablesResponse.header:type_name -> weir.v1.ResponseHeader
+	5,  // 16: weir.v1.ListTablesResponse.tables:type_name -> weir.v1.Table
+	15, // 17: weir.v1.CopyTablesRequest.header:type_name -> weir.v1.RequestHeader
+	4,  // 18: weir.v1.CopyTablesRequest.tables:type_name -> weir.v1.TableRef
+	2,  // 19: weir.v1.CopyTablesRequest.existing_rows:type_name -> weir.v1.ExistingRows
+	17, // 20: weir.v1.CopyTablesResponse.header:type_name -> weir.v1.ResponseHeader
+	6,  // 21: weir.v1.Tables.AddTables:input_type -> weir.v1.AddTablesRequest
+	8,  // 22: weir.v1.Tables.DropTables:input_type -> weir.v1.DropTablesRequest
+	10, // 23: weir.v1.Tables.ListTables:input_type -> weir.v1.ListTablesRequest
+	12, // 24: weir.v1.Tables.CopyTables:input_type -> weir.v1.CopyTablesRequest
+	7,  // 25: weir.v1.Tables.AddTables:output_type -> weir.v1.AddTablesResponse
+	9,  // 26: weir.v1.Tables.DropTables:output_type -> weir.v1.DropTablesResponse
+	11, // 27: weir.v1.Tables.ListTables:output_type -> weir.v1.ListTablesResponse
+	13, // 28: weir.v1.Tables.CopyTables:output_type -> weir.v1.CopyTablesResponse
+	25, // [25:29] is the sub-list for method output_type
+	21, // [21:25] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_tables_proto_init() }

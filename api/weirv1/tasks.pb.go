@@ -55,6 +55,8 @@ const (
 	TaskKind_TASK_KIND_LIST_LEFTOVERS TaskKind = 13
 	// Delete a changefeed's metadata at a sink.
 	TaskKind_TASK_KIND_CLEAN_SINK TaskKind = 14
+	// The same as TASK_KIND_PLAN_TABLES, for a caller that depends on Task.preflight, which older agents ignore.
+	TaskKind_TASK_KIND_PREFLIGHT TaskKind = 15
 	// Report on the replication slots, publications and event triggers of the changefeeds that read one database.
 	TaskKind_TASK_KIND_INSPECT_SOURCE TaskKind = 30
 )
@@ -77,6 +79,7 @@ var (
 		12: "TASK_KIND_LIST_BLOCKERS",
 		13: "TASK_KIND_LIST_LEFTOVERS",
 		14: "TASK_KIND_CLEAN_SINK",
+		15: "TASK_KIND_PREFLIGHT",
 		30: "TASK_KIND_INSPECT_SOURCE",
 	}
 	TaskKind_value = map[string]int32{
@@ -95,6 +98,7 @@ var (
 		"TASK_KIND_LIST_BLOCKERS":     12,
 		"TASK_KIND_LIST_LEFTOVERS":    13,
 		"TASK_KIND_CLEAN_SINK":        14,
+		"TASK_KIND_PREFLIGHT":         15,
 		"TASK_KIND_INSPECT_SOURCE":    30,
 	}
 )
@@ -126,6 +130,71 @@ func (TaskKind) EnumDescriptor() ([]byte, []int) {
 	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{0}
 }
 
+// PreflightPurpose is the request that a preflight check serves. It decides which problems are errors.
+type PreflightPurpose int32
+
+const (
+	// Not set.
+	PreflightPurpose_PREFLIGHT_PURPOSE_UNSPECIFIED PreflightPurpose = 0
+	// A new changefeed.
+	PreflightPurpose_PREFLIGHT_PURPOSE_CREATE PreflightPurpose = 1
+	// A report on an existing changefeed.
+	PreflightPurpose_PREFLIGHT_PURPOSE_REVIEW PreflightPurpose = 2
+	// New tables for an existing changefeed.
+	PreflightPurpose_PREFLIGHT_PURPOSE_ADD_TABLES PreflightPurpose = 3
+	// A new sink for an existing changefeed.
+	PreflightPurpose_PREFLIGHT_PURPOSE_REPLACE_SINK PreflightPurpose = 4
+	// Any other change to an existing changefeed. It is rejected only if the changefeed would write to its source.
+	PreflightPurpose_PREFLIGHT_PURPOSE_UPDATE PreflightPurpose = 5
+)
+
+// Enum value maps for PreflightPurpose.
+var (
+	PreflightPurpose_name = map[int32]string{
+		0: "PREFLIGHT_PURPOSE_UNSPECIFIED",
+		1: "PREFLIGHT_PURPOSE_CREATE",
+		2: "PREFLIGHT_PURPOSE_REVIEW",
+		3: "PREFLIGHT_PURPOSE_ADD_TABLES",
+		4: "PREFLIGHT_PURPOSE_REPLACE_SINK",
+		5: "PREFLIGHT_PURPOSE_UPDATE",
+	}
+	PreflightPurpose_value = map[string]int32{
+		"PREFLIGHT_PURPOSE_UNSPECIFIED":  0,
+		"PREFLIGHT_PURPOSE_CREATE":       1,
+		"PREFLIGHT_PURPOSE_REVIEW":       2,
+		"PREFLIGHT_PURPOSE_ADD_TABLES":   3,
+		"PREFLIGHT_PURPOSE_REPLACE_SINK": 4,
+		"PREFLIGHT_PURPOSE_UPDATE":       5,
+	}
+)
+
+func (x PreflightPurpose) Enum() *PreflightPurpose {
+	p := new(PreflightPurpose)
+	*p = x
+	return p
+}
+
+func (x PreflightPurpose) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (PreflightPurpose) Descriptor() protoreflect.EnumDescriptor {
+	return file_weir_v1_tasks_proto_enumTypes[1].Descriptor()
+}
+
+func (PreflightPurpose) Type() protoreflect.EnumType {
+	return &file_weir_v1_tasks_proto_enumTypes[1]
+}
+
+func (x PreflightPurpose) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use PreflightPurpose.Descriptor instead.
+func (PreflightPurpose) EnumDescriptor() ([]byte, []int) {
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{1}
+}
+
 // Task is one attempt at one node. Every task is idempotent.
 type Task struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -149,7 +218,9 @@ type Task struct {
 	// Patterns of tables to leave out, besides those in the source URI.
 	Exclude []string `protobuf:"bytes,14,rep,name=exclude,proto3" json:"exclude,omitempty"`
 	// The new slot may use pgoutput.
-	Pgoutput      bool          `protobuf:"varint,15,opt,name=pgoutput,proto3" json:"pgoutput,omitempty"`
+	Pgoutput bool `protobuf:"varint,15,opt,name=pgoutput,proto3" json:"pgoutput,omitempty"`
+	// Extends the checks of a source, or of its tables, to the prerequisites of the whole changefeed.
+	Preflight     *Preflight    `protobuf:"bytes,16,opt,name=preflight,proto3" json:"preflight,omitempty"`
 	Inspections   []*Inspection `protobuf:"bytes,30,rep,name=inspections,proto3" json:"inspections,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -290,6 +361,13 @@ func (x *Task) GetPgoutput() bool {
 	return false
 }
 
+func (x *Task) GetPreflight() *Preflight {
+	if x != nil {
+		return x.Preflight
+	}
+	return nil
+}
+
 func (x *Task) GetInspections() []*Inspection {
 	if x != nil {
 		return x.Inspections
@@ -394,6 +472,262 @@ func (x *Inspection) GetIdle() bool {
 	return false
 }
 
+// Preflight is what a check needs to know of the cluster's state.
+type Preflight struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Purpose PreflightPurpose       `protobuf:"varint,1,opt,name=purpose,proto3,enum=weir.v1.PreflightPurpose" json:"purpose,omitempty"`
+	// The name that the changefeed's slot has or will have.
+	Slot string `protobuf:"bytes,2,opt,name=slot,proto3" json:"slot,omitempty"`
+	// Number of agents that could read the changefeed.
+	Agents uint32 `protobuf:"varint,3,opt,name=agents,proto3" json:"agents,omitempty"`
+	// Number of dispatchers that the changefeed already has, without its trigger.
+	Dispatchers uint32 `protobuf:"varint,4,opt,name=dispatchers,proto3" json:"dispatchers,omitempty"`
+	// The cluster's other changefeeds with a PostgreSQL source.
+	Others []*OtherChangefeed `protobuf:"bytes,5,rep,name=others,proto3" json:"others,omitempty"`
+	// For a new sink: the changefeed's run, and the dispatchers that depend on what the current sink holds.
+	Run           uint64         `protobuf:"varint,6,opt,name=run,proto3" json:"run,omitempty"`
+	Written       []*WrittenSpan `protobuf:"bytes,7,rep,name=written,proto3" json:"written,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Preflight) Reset() {
+	*x = Preflight{}
+	mi := &file_weir_v1_tasks_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Preflight) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Preflight) ProtoMessage() {}
+
+func (x *Preflight) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_tasks_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
+func (*Preflight) Descriptor() ([]byte, []int) {
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Preflight) GetPurpose() PreflightPurpose {
+	if x != nil {
+		return x.Purpose
+	}
+	return PreflightPurpose_PREFLIGHT_PURPOSE_UNSPECIFIED
+}
+
+func (x *Preflight) GetSlot() string {
+	if x != nil {
+		return x.Slot
+	}
+	return ""
+}
+
+func (x *Preflight) GetAgents() uint32 {
+	if x != nil {
+		return x.Agents
+	}
+	return 0
+}
+
+func (x *Preflight) GetDispatchers() uint32 {
+	if x != nil {
+		return x.Dispatchers
+	}
+	return 0
+}
+
+func (x *Preflight) GetOthers() []*OtherChangefeed {
+	if x != nil {
+		return x.Others
+	}
+	return nil
+}
+
+func (x *Preflight) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
+func (x *Preflight) GetWritten() []*WrittenSpan {
+	if x != nil {
+		return x.Written
+	}
+	return nil
+}
+
+// OtherChangefeed is a changefeed that may compete for replication slots, or close a cycle.
+type OtherChangefeed struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Source string                 `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
+	Sink   string                 `protobuf:"bytes,3,opt,name=sink,proto3" json:"sink,omitempty"`
+	Slot   string                 `protobuf:"bytes,4,opt,name=slot,proto3" json:"slot,omitempty"`
+	// Number of dispatchers, without the trigger.
+	Dispatchers uint32 `protobuf:"varint,5,opt,name=dispatchers,proto3" json:"dispatchers,omitempty"`
+	// Set only if the sink is PostgreSQL.
+	Tables []*TableRef `protobuf:"bytes,6,rep,name=tables,proto3" json:"tables,omitempty"`
+	// The changefeed is being created, so its tables are unknown and its slot may not exist yet.
+	Creating      bool `protobuf:"varint,7,opt,name=creating,proto3" json:"creating,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OtherChangefeed) Reset() {
+	*x = OtherChangefeed{}
+	mi := &file_weir_v1_tasks_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OtherChangefeed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OtherChangefeed) ProtoMessage() {}
+
+func (x *OtherChangefeed) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_tasks_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OtherChangefeed.ProtoReflect.Descriptor instead.
+func (*OtherChangefeed) Descriptor() ([]byte, []int) {
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *OtherChangefeed) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *OtherChangefeed) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *OtherChangefeed) GetSink() string {
+	if x != nil {
+		return x.Sink
+	}
+	return ""
+}
+
+func (x *OtherChangefeed) GetSlot() string {
+	if x != nil {
+		return x.Slot
+	}
+	return ""
+}
+
+func (x *OtherChangefeed) GetDispatchers() uint32 {
+	if x != nil {
+		return x.Dispatchers
+	}
+	return 0
+}
+
+func (x *OtherChangefeed) GetTables() []*TableRef {
+	if x != nil {
+		return x.Tables
+	}
+	return nil
+}
+
+func (x *OtherChangefeed) GetCreating() bool {
+	if x != nil {
+		return x.Creating
+	}
+	return false
+}
+
+// WrittenSpan says up to where a dispatcher has written its sink.
+type WrittenSpan struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Not set for the trigger.
+	Table         *TableRef `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
+	Span          *Span     `protobuf:"bytes,2,opt,name=span,proto3" json:"span,omitempty"`
+	Position      *Position `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WrittenSpan) Reset() {
+	*x = WrittenSpan{}
+	mi := &file_weir_v1_tasks_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WrittenSpan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WrittenSpan) ProtoMessage() {}
+
+func (x *WrittenSpan) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_tasks_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WrittenSpan.ProtoReflect.Descriptor instead.
+func (*WrittenSpan) Descriptor() ([]byte, []int) {
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *WrittenSpan) GetTable() *TableRef {
+	if x != nil {
+		return x.Table
+	}
+	return nil
+}
+
+func (x *WrittenSpan) GetSpan() *Span {
+	if x != nil {
+		return x.Span
+	}
+	return nil
+}
+
+func (x *WrittenSpan) GetPosition() *Position {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
 // TaskFailure says why a task failed.
 type TaskFailure struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -402,14 +736,16 @@ type TaskFailure struct {
 	// Every other agent would fail in the same way.
 	Final bool `protobuf:"varint,3,opt,name=final,proto3" json:"final,omitempty"`
 	// The agent's configuration denies access to the source or sink.
-	Denied        bool `protobuf:"varint,4,opt,name=denied,proto3" json:"denied,omitempty"`
+	Denied bool `protobuf:"varint,4,opt,name=denied,proto3" json:"denied,omitempty"`
+	// Every problem that a preflight check found, errors first.
+	Problems      []*Problem `protobuf:"bytes,5,rep,name=problems,proto3" json:"problems,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskFailure) Reset() {
 	*x = TaskFailure{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[2]
+	mi := &file_weir_v1_tasks_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -421,7 +757,7 @@ func (x *TaskFailure) String() string {
 func (*TaskFailure) ProtoMessage() {}
 
 func (x *TaskFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[2]
+	mi := &file_weir_v1_tasks_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -434,7 +770,7 @@ func (x *TaskFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFailure.ProtoReflect.Descriptor instead.
 func (*TaskFailure) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TaskFailure) GetReason() string {
@@ -465,6 +801,13 @@ func (x *TaskFailure) GetDenied() bool {
 	return false
 }
 
+func (x *TaskFailure) GetProblems() []*Problem {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
 // TaskResult holds a failure, or the fields that the task's kind produces.
 type TaskResult struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
@@ -478,6 +821,7 @@ type TaskResult struct {
 	Plugin    string     `protobuf:"bytes,6,opt,name=plugin,proto3" json:"plugin,omitempty"`
 	Blockers  []string   `protobuf:"bytes,7,rep,name=blockers,proto3" json:"blockers,omitempty"`
 	Leftovers *Leftovers `protobuf:"bytes,8,opt,name=leftovers,proto3" json:"leftovers,omitempty"`
+	Warnings  []*Problem `protobuf:"bytes,9,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// One for each of the task's inspections, in the same order.
 	Sources       []*SourceStatus `protobuf:"bytes,30,rep,name=sources,proto3" json:"sources,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -486,7 +830,7 @@ type TaskResult struct {
 
 func (x *TaskResult) Reset() {
 	*x = TaskResult{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[3]
+	mi := &file_weir_v1_tasks_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -498,7 +842,7 @@ func (x *TaskResult) String() string {
 func (*TaskResult) ProtoMessage() {}
 
 func (x *TaskResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[3]
+	mi := &file_weir_v1_tasks_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -511,7 +855,7 @@ func (x *TaskResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskResult.ProtoReflect.Descriptor instead.
 func (*TaskResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TaskResult) GetFailure() *TaskFailure {
@@ -570,6 +914,13 @@ func (x *TaskResult) GetLeftovers() *Leftovers {
 	return nil
 }
 
+func (x *TaskResult) GetWarnings() []*Problem {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 func (x *TaskResult) GetSources() []*SourceStatus {
 	if x != nil {
 		return x.Sources
@@ -591,7 +942,7 @@ type PollTasksRequest struct {
 
 func (x *PollTasksRequest) Reset() {
 	*x = PollTasksRequest{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[4]
+	mi := &file_weir_v1_tasks_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +954,7 @@ func (x *PollTasksRequest) String() string {
 func (*PollTasksRequest) ProtoMessage() {}
 
 func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[4]
+	mi := &file_weir_v1_tasks_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +967,7 @@ func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksRequest.ProtoReflect.Descriptor instead.
 func (*PollTasksRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PollTasksRequest) GetNode() string {
@@ -658,7 +1009,7 @@ type PollTasksResponse struct {
 
 func (x *PollTasksResponse) Reset() {
 	*x = PollTasksResponse{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[5]
+	mi := &file_weir_v1_tasks_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -670,7 +1021,7 @@ func (x *PollTasksResponse) String() string {
 func (*PollTasksResponse) ProtoMessage() {}
 
 func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[5]
+	mi := &file_weir_v1_tasks_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -683,7 +1034,7 @@ func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksResponse.ProtoReflect.Descriptor instead.
 func (*PollTasksResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PollTasksResponse) GetStart() []*Task {
@@ -711,7 +1062,7 @@ type ConfirmTaskRequest struct {
 
 func (x *ConfirmTaskRequest) Reset() {
 	*x = ConfirmTaskRequest{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[6]
+	mi := &file_weir_v1_tasks_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -723,7 +1074,7 @@ func (x *ConfirmTaskRequest) String() string {
 func (*ConfirmTaskRequest) ProtoMessage() {}
 
 func (x *ConfirmTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[6]
+	mi := &file_weir_v1_tasks_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -736,7 +1087,7 @@ func (x *ConfirmTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmTaskRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmTaskRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ConfirmTaskRequest) GetNode() string {
@@ -763,7 +1114,7 @@ type ConfirmTaskResponse struct {
 
 func (x *ConfirmTaskResponse) Reset() {
 	*x = ConfirmTaskResponse{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[7]
+	mi := &file_weir_v1_tasks_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -775,7 +1126,7 @@ func (x *ConfirmTaskResponse) String() string {
 func (*ConfirmTaskResponse) ProtoMessage() {}
 
 func (x *ConfirmTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[7]
+	mi := &file_weir_v1_tasks_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -788,7 +1139,7 @@ func (x *ConfirmTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmTaskResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmTaskResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ConfirmTaskResponse) GetCurrent() bool {
@@ -810,7 +1161,7 @@ type FinishTaskRequest struct {
 
 func (x *FinishTaskRequest) Reset() {
 	*x = FinishTaskRequest{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[8]
+	mi := &file_weir_v1_tasks_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -822,7 +1173,7 @@ func (x *FinishTaskRequest) String() string {
 func (*FinishTaskRequest) ProtoMessage() {}
 
 func (x *FinishTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[8]
+	mi := &file_weir_v1_tasks_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -835,7 +1186,7 @@ func (x *FinishTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishTaskRequest.ProtoReflect.Descriptor instead.
 func (*FinishTaskRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *FinishTaskRequest) GetNode() string {
@@ -868,7 +1219,7 @@ type FinishTaskResponse struct {
 
 func (x *FinishTaskResponse) Reset() {
 	*x = FinishTaskResponse{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[9]
+	mi := &file_weir_v1_tasks_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -880,7 +1231,7 @@ func (x *FinishTaskResponse) String() string {
 func (*FinishTaskResponse) ProtoMessage() {}
 
 func (x *FinishTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[9]
+	mi := &file_weir_v1_tasks_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -893,14 +1244,14 @@ func (x *FinishTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishTaskResponse.ProtoReflect.Descriptor instead.
 func (*FinishTaskResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{12}
 }
 
 var File_weir_v1_tasks_proto protoreflect.FileDescriptor
 
 const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\n" +
-	"\x13weir/v1/tasks.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/sinks.proto\x1a\x15weir/v1/sources.proto\x1a\x14weir/v1/tables.proto\"\xcc\x04\n" +
+	"\x13weir/v1/tasks.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/sinks.proto\x1a\x15weir/v1/sources.proto\x1a\x14weir/v1/tables.proto\"\xfe\x04\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x11.weir.v1.TaskKindR\x04kind\x12\x16\n" +
@@ -922,7 +1273,8 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"changefeed\x12:\n" +
 	"\rexisting_rows\x18\r \x01(\x0e2\x15.weir.v1.ExistingRowsR\fexistingRows\x12\x18\n" +
 	"\aexclude\x18\x0e \x03(\tR\aexclude\x12\x1a\n" +
-	"\bpgoutput\x18\x0f \x01(\bR\bpgoutput\x125\n" +
+	"\bpgoutput\x18\x0f \x01(\bR\bpgoutput\x120\n" +
+	"\tpreflight\x18\x10 \x01(\v2\x12.weir.v1.PreflightR\tpreflight\x125\n" +
 	"\vinspections\x18\x1e \x03(\v2\x13.weir.v1.InspectionR\vinspections\"\xeb\x01\n" +
 	"\n" +
 	"Inspection\x12\x16\n" +
@@ -932,12 +1284,33 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\twatermark\x18\x04 \x01(\v2\x11.weir.v1.PositionR\twatermark\x12/\n" +
 	"\tstreaming\x18\x05 \x03(\v2\x11.weir.v1.TableRefR\tstreaming\x12!\n" +
 	"\fknown_anchor\x18\x06 \x01(\x04R\vknownAnchor\x12\x12\n" +
-	"\x04idle\x18\a \x01(\bR\x04idle\"k\n" +
+	"\x04idle\x18\a \x01(\bR\x04idle\"\x82\x02\n" +
+	"\tPreflight\x123\n" +
+	"\apurpose\x18\x01 \x01(\x0e2\x19.weir.v1.PreflightPurposeR\apurpose\x12\x12\n" +
+	"\x04slot\x18\x02 \x01(\tR\x04slot\x12\x16\n" +
+	"\x06agents\x18\x03 \x01(\rR\x06agents\x12 \n" +
+	"\vdispatchers\x18\x04 \x01(\rR\vdispatchers\x120\n" +
+	"\x06others\x18\x05 \x03(\v2\x18.weir.v1.OtherChangefeedR\x06others\x12\x10\n" +
+	"\x03run\x18\x06 \x01(\x04R\x03run\x12.\n" +
+	"\awritten\x18\a \x03(\v2\x14.weir.v1.WrittenSpanR\awritten\"\xce\x01\n" +
+	"\x0fOtherChangefeed\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\x12\x12\n" +
+	"\x04sink\x18\x03 \x01(\tR\x04sink\x12\x12\n" +
+	"\x04slot\x18\x04 \x01(\tR\x04slot\x12 \n" +
+	"\vdispatchers\x18\x05 \x01(\rR\vdispatchers\x12)\n" +
+	"\x06tables\x18\x06 \x03(\v2\x11.weir.v1.TableRefR\x06tables\x12\x1a\n" +
+	"\bcreating\x18\a \x01(\bR\bcreating\"\x88\x01\n" +
+	"\vWrittenSpan\x12'\n" +
+	"\x05table\x18\x01 \x01(\v2\x11.weir.v1.TableRefR\x05table\x12!\n" +
+	"\x04span\x18\x02 \x01(\v2\r.weir.v1.SpanR\x04span\x12-\n" +
+	"\bposition\x18\x03 \x01(\v2\x11.weir.v1.PositionR\bposition\"\x99\x01\n" +
 	"\vTaskFailure\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x14\n" +
 	"\x05final\x18\x03 \x01(\bR\x05final\x12\x16\n" +
-	"\x06denied\x18\x04 \x01(\bR\x06denied\"\x88\x03\n" +
+	"\x06denied\x18\x04 \x01(\bR\x06denied\x12,\n" +
+	"\bproblems\x18\x05 \x03(\v2\x10.weir.v1.ProblemR\bproblems\"\xb6\x03\n" +
 	"\n" +
 	"TaskResult\x12.\n" +
 	"\afailure\x18\x01 \x01(\v2\x14.weir.v1.TaskFailureR\afailure\x12*\n" +
@@ -947,7 +1320,8 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x05slots\x18\x05 \x03(\v2\r.weir.v1.SlotR\x05slots\x12\x16\n" +
 	"\x06plugin\x18\x06 \x01(\tR\x06plugin\x12\x1a\n" +
 	"\bblockers\x18\a \x03(\tR\bblockers\x120\n" +
-	"\tleftovers\x18\b \x01(\v2\x12.weir.v1.LeftoversR\tleftovers\x12/\n" +
+	"\tleftovers\x18\b \x01(\v2\x12.weir.v1.LeftoversR\tleftovers\x12,\n" +
+	"\bwarnings\x18\t \x03(\v2\x10.weir.v1.ProblemR\bwarnings\x12/\n" +
 	"\asources\x18\x1e \x03(\v2\x15.weir.v1.SourceStatusR\asources\"\x8d\x01\n" +
 	"\x10PollTasksRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
@@ -966,7 +1340,7 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\tR\x04task\x12+\n" +
 	"\x06result\x18\x03 \x01(\v2\x13.weir.v1.TaskResultR\x06result\"\x14\n" +
-	"\x12FinishTaskResponse*\xcd\x03\n" +
+	"\x12FinishTaskResponse*\xe6\x03\n" +
 	"\bTaskKind\x12\x19\n" +
 	"\x15TASK_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16TASK_KIND_CHECK_SOURCE\x10\x01\x12\x19\n" +
@@ -983,8 +1357,16 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x1bTASK_KIND_UNINSTALL_TRIGGER\x10\v\x12\x1b\n" +
 	"\x17TASK_KIND_LIST_BLOCKERS\x10\f\x12\x1c\n" +
 	"\x18TASK_KIND_LIST_LEFTOVERS\x10\r\x12\x18\n" +
-	"\x14TASK_KIND_CLEAN_SINK\x10\x0e\x12\x1c\n" +
-	"\x18TASK_KIND_INSPECT_SOURCE\x10\x1e2\xe0\x01\n" +
+	"\x14TASK_KIND_CLEAN_SINK\x10\x0e\x12\x17\n" +
+	"\x13TASK_KIND_PREFLIGHT\x10\x0f\x12\x1c\n" +
+	"\x18TASK_KIND_INSPECT_SOURCE\x10\x1e*\xd5\x01\n" +
+	"\x10PreflightPurpose\x12!\n" +
+	"\x1dPREFLIGHT_PURPOSE_UNSPECIFIED\x10\x00\x12\x1c\n" +
+	"\x18PREFLIGHT_PURPOSE_CREATE\x10\x01\x12\x1c\n" +
+	"\x18PREFLIGHT_PURPOSE_REVIEW\x10\x02\x12 \n" +
+	"\x1cPREFLIGHT_PURPOSE_ADD_TABLES\x10\x03\x12\"\n" +
+	"\x1ePREFLIGHT_PURPOSE_REPLACE_SINK\x10\x04\x12\x1c\n" +
+	"\x18PREFLIGHT_PURPOSE_UPDATE\x10\x052\xe0\x01\n" +
 	"\tNodeTasks\x12B\n" +
 	"\tPollTasks\x12\x19.weir.v1.PollTasksRequest\x1a\x1a.weir.v1.PollTasksResponse\x12H\n" +
 	"\vConfirmTask\x12\x1b.weir.v1.ConfirmTaskRequest\x1a\x1c.weir.v1.ConfirmTaskResponse\x12E\n" +
@@ -1003,62 +1385,78 @@ func file_weir_v1_tasks_proto_rawDescGZIP() []byte {
 	return file_weir_v1_tasks_proto_rawDescData
 }
 
-var file_weir_v1_tasks_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_tasks_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_weir_v1_tasks_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_weir_v1_tasks_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_weir_v1_tasks_proto_goTypes = []any{
 	(TaskKind)(0),               // 0: weir.v1.TaskKind
-	(*Task)(nil),                // 1: weir.v1.Task
-	(*Inspection)(nil),          // 2: weir.v1.Inspection
-	(*TaskFailure)(nil),         // 3: weir.v1.TaskFailure
-	(*TaskResult)(nil),          // 4: weir.v1.TaskResult
-	(*PollTasksRequest)(nil),    // 5: weir.v1.PollTasksRequest
-	(*PollTasksResponse)(nil),   // 6: weir.v1.PollTasksResponse
-	(*ConfirmTaskRequest)(nil),  // 7: weir.v1.ConfirmTaskRequest
-	(*ConfirmTaskResponse)(nil), // 8: weir.v1.ConfirmTaskResponse
-	(*FinishTaskRequest)(nil),   // 9: weir.v1.FinishTaskRequest
-	(*FinishTaskResponse)(nil),  // 10: weir.v1.FinishTaskResponse
-	(*TableSpec)(nil),           // 11: weir.v1.TableSpec
-	(*TableRef)(nil),            // 12: weir.v1.TableRef
-	(Validation)(0),             // 13: weir.v1.Validation
-	(*Position)(nil),            // 14: weir.v1.Position
-	(StartMode)(0),              // 15: weir.v1.StartMode
-	(ExistingRows)(0),           // 16: weir.v1.ExistingRows
-	(*SourceTable)(nil),         // 17: weir.v1.SourceTable
-	(*Slot)(nil),                // 18: weir.v1.Slot
-	(*Leftovers)(nil),           // 19: weir.v1.Leftovers
-	(*SourceStatus)(nil),        // 20: weir.v1.SourceStatus
+	(PreflightPurpose)(0),       // 1: weir.v1.PreflightPurpose
+	(*Task)(nil),                // 2: weir.v1.Task
+	(*Inspection)(nil),          // 3: weir.v1.Inspection
+	(*Preflight)(nil),           // 4: weir.v1.Preflight
+	(*OtherChangefeed)(nil),     // 5: weir.v1.OtherChangefeed
+	(*WrittenSpan)(nil),         // 6: weir.v1.WrittenSpan
+	(*TaskFailure)(nil),         // 7: weir.v1.TaskFailure
+	(*TaskResult)(nil),          // 8: weir.v1.TaskResult
+	(*PollTasksRequest)(nil),    // 9: weir.v1.PollTasksRequest
+	(*PollTasksResponse)(nil),   // 10: weir.v1.PollTasksResponse
+	(*ConfirmTaskRequest)(nil),  // 11: weir.v1.ConfirmTaskRequest
+	(*ConfirmTaskResponse)(nil), // 12: weir.v1.ConfirmTaskResponse
+	(*FinishTaskRequest)(nil),   // 13: weir.v1.FinishTaskRequest
+	(*FinishTaskResponse)(nil),  // 14: weir.v1.FinishTaskResponse
+	(*TableSpec)(nil),           // 15: weir.v1.TableSpec
+	(*TableRef)(nil),            // 16: weir.v1.TableRef
+	(Validation)(0),             // 17: weir.v1.Validation
+	(*Position)(nil),            // 18: weir.v1.Position
+	(StartMode)(0),              // 19: weir.v1.StartMode
+	(ExistingRows)(0),           // 20: weir.v1.ExistingRows
+	(*Span)(nil),                // 21: weir.v1.Span
+	(*Problem)(nil),             // 22: weir.v1.Problem
+	(*SourceTable)(nil),         // 23: weir.v1.SourceTable
+	(*Slot)(nil),                // 24: weir.v1.Slot
+	(*Leftovers)(nil),           // 25: weir.v1.Leftovers
+	(*SourceStatus)(nil),        // 26: weir.v1.SourceStatus
 }
 var file_weir_v1_tasks_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Task.kind:type_name -> weir.v1.TaskKind
-	11, // 1: weir.v1.Task.tables:type_name -> weir.v1.TableSpec
-	12, // 2: weir.v1.Task.existing:type_name -> weir.v1.TableRef
-	13, // 3: weir.v1.Task.validation:type_name -> weir.v1.Validation
-	14, // 4: weir.v1.Task.start:type_name -> weir.v1.Position
-	15, // 5: weir.v1.Task.start_mode:type_name -> weir.v1.StartMode
-	16, // 6: weir.v1.Task.existing_rows:type_name -> weir.v1.ExistingRows
-	2,  // 7: weir.v1.Task.inspections:type_name -> weir.v1.Inspection
-	14, // 8: weir.v1.Inspection.watermark:type_name -> weir.v1.Position
-	12, // 9: weir.v1.Inspection.streaming:type_name -> weir.v1.TableRef
-	3,  // 10: weir.v1.TaskResult.failure:type_name -> weir.v1.TaskFailure
-	11, // 11: weir.v1.TaskResult.tables:type_name -> weir.v1.TableSpec
-	14, // 12: weir.v1.TaskResult.start:type_name -> weir.v1.Position
-	17, // 13: weir.v1.TaskResult.source_tables:type_name -> weir.v1.SourceTable
-	18, // 14: weir.v1.TaskResult.slots:type_name -> weir.v1.Slot
-	19, // 15: weir.v1.TaskResult.leftovers:type_name -> weir.v1.Leftovers
-	20, // 16: weir.v1.TaskResult.sources:type_name -> weir.v1.SourceStatus
-	1,  // 17: weir.v1.PollTasksResponse.start:type_name -> weir.v1.Task
-	4,  // 18: weir.v1.FinishTaskRequest.result:type_name -> weir.v1.TaskResult
-	5,  // 19: weir.v1.NodeTasks.PollTasks:input_type -> weir.v1.PollTasksRequest
-	7,  // 20: weir.v1.NodeTasks.ConfirmTask:input_type -> weir.v1.ConfirmTaskRequest
-	9,  // 21: weir.v1.NodeTasks.FinishTask:input_type -> weir.v1.FinishTaskRequest
-	6,  // 22: weir.v1.NodeTasks.PollTasks:output_type -> weir.v1.PollTasksResponse
-	8,  // 23: weir.v1.NodeTasks.ConfirmTask:output_type -> weir.v1.ConfirmTaskResponse
-	10, // 24: weir.v1.NodeTasks.FinishTask:output_type -> weir.v1.FinishTaskResponse
-	22, // [22:25] is the sub-list for method output_type
-	19, // [19:22] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	15, // 1: weir.v1.Task.tables:type_name -> weir.v1.TableSpec
+	16, // 2: weir.v1.Task.existing:type_name -> weir.v1.TableRef
+	17, // 3: weir.v1.Task.validation:type_name -> weir.v1.Validation
+	18, // 4: weir.v1.Task.start:type_name -> weir.v1.Position
+	19, // 5: weir.v1.Task.start_mode:type_name -> weir.v1.StartMode
+	20, // 6: weir.v1.Task.existing_rows:type_name -> weir.v1.ExistingRows
+	4,  // 7: weir.v1.Task.preflight:type_name -> weir.v1.Preflight
+	3,  // 8: weir.v1.Task.inspections:type_name -> weir.v1.Inspection
+	18, // 9: weir.v1.Inspection.watermark:type_name -> weir.v1.Position
+	16, // 10: weir.v1.Inspection.streaming:type_name -> weir.v1.TableRef
+	1,  // 11: weir.v1.Preflight.purpose:type_name -> weir.v1.PreflightPurpose
+	5,  // 12: weir.v1.Preflight.others:type_name -> weir.v1.OtherChangefeed
+	6,  // 13: weir.v1.Preflight.written:type_name -> weir.v1.WrittenSpan
+	16, // 14: weir.v1.OtherChangefeed.tables:type_name -> weir.v1.TableRef
+	16, // 15: weir.v1.WrittenSpan.table:type_name -> weir.v1.TableRef
+	21, // 16: weir.v1.WrittenSpan.span:type_name -> weir.v1.Span
+	18, // 17: weir.v1.WrittenSpan.position:type_name -> weir.v1.Position
+	22, // 18: weir.v1.TaskFailure.problems:type_name -> weir.v1.Problem
+	7,  // 19: weir.v1.TaskResult.failure:type_name -> weir.v1.TaskFailure
+	15, // 20: weir.v1.TaskResult.tables:type_name -> weir.v1.TableSpec
+	18, // 21: weir.v1.TaskResult.start:type_name -> weir.v1.Position
+	23, // 22: weir.v1.TaskResult.source_tables:type_name -> weir.v1.SourceTable
+	24, // 23: weir.v1.TaskResult.slots:type_name -> weir.v1.Slot
+	25, // 24: weir.v1.TaskResult.leftovers:type_name -> weir.v1.Leftovers
+	22, // 25: weir.v1.TaskResult.warnings:type_name -> weir.v1.Problem
+	26, // 26: weir.v1.TaskResult.sources:type_name -> weir.v1.SourceStatus
+	2,  // 27: weir.v1.PollTasksResponse.start:type_name -> weir.v1.Task
+	8,  // 28: weir.v1.FinishTaskRequest.result:type_name -> weir.v1.TaskResult
+	9,  // 29: weir.v1.NodeTasks.PollTasks:input_type -> weir.v1.PollTasksRequest
+	11, // 30: weir.v1.NodeTasks.ConfirmTask:input_type -> weir.v1.ConfirmTaskRequest
+	13, // 31: weir.v1.NodeTasks.FinishTask:input_type -> weir.v1.FinishTaskRequest
+	10, // 32: weir.v1.NodeTasks.PollTasks:output_type -> weir.v1.PollTasksResponse
+	12, // 33: weir.v1.NodeTasks.ConfirmTask:output_type -> weir.v1.ConfirmTaskResponse
+	14, // 34: weir.v1.NodeTasks.FinishTask:output_type -> weir.v1.FinishTaskResponse
+	32, // [32:35] is the sub-list for method output_type
+	29, // [29:32] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_tasks_proto_init() }
@@ -1076,8 +1474,8 @@ func file_weir_v1_tasks_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_tasks_proto_rawDesc), len(file_weir_v1_tasks_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   10,
+			NumEnums:      2,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

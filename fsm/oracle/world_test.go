@@ -435,7 +435,7 @@ func (w *world) update(name string) fsm.Command {
 	if w.one(2) {
 		m.Source = "other"
 	}
-	if f := w.m.feedNamed(name); f != nil && w.one(3) {
+	if f := w.m.feedNamed(name); f != nil && (w.one(8) || (w.m.level >= fsm.Level4 && w.one(2))) {
 		return &fsm.ReplaceSink{Update: *m, Sink: []string{worldSink, "moved"}[w.pick(2)], StatusAt: f.statusAt - uint64(w.pick(4)/3)}
 	}
 	return m
@@ -478,7 +478,7 @@ func (w *world) dropTables() fsm.Command {
 
 func (w *world) operator() *fsm.AdmitOperator {
 	m := w.validRequest()
-	if d := w.rare(); d != nil && w.one(3) {
+	if d := w.rare(); d != nil && (w.one(3) || w.isStopping(d)) {
 		m = w.anyRequest(d)
 	}
 	switch {
@@ -495,13 +495,19 @@ func (w *world) operator() *fsm.AdmitOperator {
 	return m
 }
 
+// isStopping reports whether a dispatcher still has the stop operator of a pause that has ended. That lasts for few entries.
+func (w *world) isStopping(d *dispatcher) bool {
+	op := w.m.operators[d.slot]
+	return op != nil && op.kind == fsm.OpStop && !w.m.feedOf(d).stopped()
+}
+
 // rare picks a dispatcher in an uncommon state: stopping, merging or held.
 func (w *world) rare() *dispatcher {
 	var found []*dispatcher
 	for _, d := range inOrder(w.m.dispatchers) {
 		op := w.m.operators[d.slot]
 		switch {
-		case op != nil && op.kind == fsm.OpStop && !w.m.feedOf(d).stopped():
+		case w.isStopping(d):
 			return d
 		case op != nil && op.kind != fsm.OpRemove && (d.phase == fsm.Stopping || op.kind == fsm.OpMerge), w.m.held(d):
 			found = append(found, d)

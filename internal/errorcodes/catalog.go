@@ -146,13 +146,19 @@ var catalog = []section{
 		},
 		{
 			"REPLICATION_SLOTS_FULL WAL_SENDERS_FULL",
-			"No slot or WAL sender is free.",
+			"Too few slots or WAL senders are free for the changefeeds and a base backup.",
 			"Run `weir source slots URI --leaked`, or raise the limit.",
 		},
 		{"TABLE_NOT_REPLICABLE", "The WAL omits changes of the table.", "Run the `ALTER TABLE` in the message, or `weir table drop`."},
 		{"SOURCE_ENCODING ROW_TOO_LARGE", "A value is not UTF-8, or a row exceeds 512 MiB as text.", "Correct the row, then `weir table copy`."},
 		{"COPY_NEEDED COPY_DEFERRED", "The table is about to be copied again.", "Wait."},
 		{"NEEDS_PGOUTPUT", "The changefeed reads wal2json.", "[Migrate it](databases.md#migrate-from-wal2json)."},
+		{
+			"WAL2JSON_FALLBACK",
+			"A warning: the new changefeed cannot read pgoutput, so it [loses `NaN`, among other limits](databases.md#migrate-from-wal2json).",
+			"Remove the named cause, and migrate the changefeed.",
+		},
+		{"WAL_RETENTION_UNLIMITED", "A warning: a stalled changefeed can fill the source's disk.", "Set `max_slot_wal_keep_size`."},
 		{"PLUGIN_SWITCH", "A dispatcher of a migrated changefeed restarts once.", "Wait."},
 		{
 			"PUBLICATION_LOST SOURCE_DIVERGED",
@@ -190,6 +196,16 @@ var catalog = []section{
 			"SINK_IS_SOURCE",
 			"The sink is the source database, perhaps under another name. Weir has not written to it.",
 			"Choose another database, or correct the host name.",
+		},
+		{
+			"CHANGEFEED_CYCLE",
+			"Other changefeeds would carry a table's changes from the sink [back to the source](databases.md#chains-and-cycles).",
+			"Remove one of them, or keep their tables apart with `--new-tables ignore`.",
+		},
+		{
+			"SINK_NOT_REPLICA",
+			"The new sink lacks changes that the changefeed has written to the current one.",
+			"Use a [complete copy of the current sink](databases.md#change-the-sink), or create the changefeed again.",
 		},
 		{"SINK_TABLE_NAME SINK_COLUMN_NAME", "The sink cannot store a name, or tell two apart.", "Rename at the source, or omit the table."},
 		{

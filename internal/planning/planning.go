@@ -41,6 +41,8 @@ func Needed(req proto.Message) bool {
 		create, _ := req.(*weirv1.CreateChangefeedRequest)
 		return r.GetValidation() != 0 || r.GetStartMode() != 0 || slices.ContainsFunc(r.GetTables(), NeedsKeys) ||
 			r.GetExistingRows() != 0 || len(r.GetExclude()) > 0 || create.GetNewTables() != 0
+	case *weirv1.UpdateChangefeedRequest:
+		return r.GetValidate() || r.GetSink() != ""
 	case interface{ GetValidate() bool }:
 		return r.GetValidate()
 	case *weirv1.AdmitOperatorRequest:
@@ -84,45 +86,81 @@ type Target struct {
 	Source, Sink string
 	// Tables are the changefeed's tables, or for a split the dispatcher's table.
 	Tables []*weirv1.TableRef
+	// Preflight describes the rest of the cluster. It has no purpose or slot, and may be nil.
+	Preflight *weirv1.Preflight
+}
+
+// Checked is a task that has been run for a request, and the warnings that it found.
+type Checked struct {
+	Task     *weirv1.Task
+	Warnings []*weirv1.Problem
 }
 
 // Resolve rewrites a request in place, so that it needs no planning and servers of any release understand it. It changes
 // nothing at the source; see [SlotTask] and [PrepareTask].
-func Resolve(ctx context.Context, run Runner, req proto.Message, target Target) (err error) {
+func Resolve(ctx context.Context, run Runner, req proto.Message, target Target) (Checked, error) {
+	task := resolveTask(req, target)
 	var result *weirv1.TaskResult
+	if task != nil {
+		var err error
+		if result, err = run(ctx, task); err != nil {
+			return Checked{}, err
+		}
+	}
 	switch r := req.(type) {
 	case *weirv1.CreateChangefeedRequest:
-		r.Source, r.NewTables, r.Exclude = scopedSource(r), 0, nil
-		task := tablesTask(r, Target{Cluster: target.Cluster, Changefeed: target.Changefeed, Source: r.GetSource(), Sink: r.GetSink()})
-		if target.Exists { // the sink's rows would hide the real reason for the rejection
-			task.Cluster = ""
-		}
-		result, err = run(ctx, task)
+		r.Source, r.NewTables, r.Exclude = task.GetSource(), 0, nil
 		r.Tables, r.Start, r.Validation, r.StartMode, r.ExistingRows = result.GetTables(), result.GetStart(), 0, 0, 0
 	case *weirv1.AddTablesRequest:
-		result, err = run(ctx, tablesTask(r, target))
 		r.Tables, r.Start, r.Validation, r.StartMode, r.ExistingRows, r.Exclude = result.GetTables(), result.GetStart(), 0, 0, 0, nil
 	case *weirv1.UpdateChangefeedRequest:
-		if r.Validate = false; r.GetSource() != "" {
-			_, err = run(ctx, &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_CHECK_SOURCE, Source: r.GetSource()})
-		}
+		r.Validate = false
 	case *weirv1.ResumeChangefeedRequest:
-		if r.Validate = false; fsm.HasSlot(target.Source) && r.GetFrom() != nil {
-			_, err = run(ctx, &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_CHECK_SOURCE, Source: target.Source, Start: r.GetFrom()})
+		r.Validate = false
+	case *weirv1.AdmitOperatorRequest:
+		for _, planned := range result.GetTables() {
+			r.Operator.SplitKeys, r.Operator.SplitAt = planned.GetSplitKeys(), nil
+		}
+	}
+	return Checked{Task: task, Warnings: result.GetWarnings()}, nil
+}
+
+// resolveTask returns nil if the request turns out to need no task.
+func resolveTask(req proto.Message, target Target) *weirv1.Task {
+	switch r := req.(type) {
+	case *weirv1.CreateChangefeedRequest:
+		return createTask(r, target)
+	case *weirv1.AddTablesRequest:
+		task := tablesTask(r, target)
+		task.Preflight = target.preflightFor(weirv1.PreflightPurpose_PREFLIGHT_PURPOSE_ADD_TABLES)
+		return task
+	case *weirv1.UpdateChangefeedRequest:
+		return updateTask(r, target)
+	case *weirv1.ResumeChangefeedRequest:
+		if fsm.HasSlot(target.Source) && r.GetFrom() != nil {
+			return &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_CHECK_SOURCE, Source: target.Source, Start: r.GetFrom()}
 		}
 	case *weirv1.AdmitOperatorRequest:
 		spec, table := r.GetOperator(), target.Tables[0]
-		result, err = run(ctx, &weirv1.Task{
+		return &weirv1.Task{
 			Kind: weirv1.TaskKind_TASK_KIND_PLAN_TABLES, Source: target.Source,
 			Tables: []*weirv1.TableSpec{
 				{Schema: table.GetSchema(), Name: table.GetName(), SplitKeys: spec.GetSplitKeys(), SplitAt: spec.GetSplitAt()},
 			},
-		})
-		for _, planned := range result.GetTables() {
-			spec.SplitKeys, spec.SplitAt = planned.GetSplitKeys(), nil
 		}
 	}
-	return err
+	return nil
+}
+
+func createTask(r *weirv1.CreateChangefeedRequest, target Target) *weirv1.Task {
+	task := tablesTask(r, Target{Cluster: target.Cluster, Changefeed: target.Changefeed, Source: scopedSource(r), Sink: r.GetSink()})
+	task.Exclude = nil // the source URI has the patterns
+	if target.Exists { // problems that the existing changefeed causes would hide the real reason for the rejection
+		task.Cluster = ""
+		return task
+	}
+	task.Preflight = target.preflightFor(weirv1.PreflightPurpose_PREFLIGHT_PURPOSE_CREATE)
+	return task
 }
 
 func tablesTask(r tablesRequest, target Target) *weirv1.Task {
@@ -134,8 +172,11 @@ func tablesTask(r tablesRequest, target Target) *weirv1.Task {
 	if target.Exists {
 		task.Slot = slotname.Of(target.Cluster, target.Changefeed)
 	}
-	if r.GetValidation() != 0 && BuiltInSink(target.Sink) {
-		task.Sink, task.Cluster, task.Changefeed = target.Sink, target.Cluster, target.Changefeed
+	if BuiltInSink(target.Sink) {
+		task.Sink = target.Sink
+	}
+	if r.GetValidation() != 0 && task.GetSink() != "" {
+		task.Cluster, task.Changefeed = target.Cluster, target.Changefeed
 	}
 	return task
 }

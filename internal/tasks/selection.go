@@ -3,7 +3,6 @@ package tasks
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -12,6 +11,8 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/internal/preflight"
+	"github.com/weir-project/weir/internal/shellword"
 	"github.com/weir-project/weir/internal/tablepattern"
 )
 
@@ -24,6 +25,8 @@ type selectedTable struct {
 	want    *weirv1.TableSpec
 	found   *weirv1.SourceTable // nil if the table does not exist yet
 	matched bool
+	// rejected is set if the table cannot be replicated.
+	rejected bool
 }
 
 // selection resolves a task's names and patterns.
@@ -34,16 +37,16 @@ type selection struct {
 	// included holds the changefeed's tables and the selected ones.
 	included map[dispatcher.TableName]bool
 	tables   []selectedTable
+	problems []preflight.Problem
 }
 
-// selectTables returns the named tables in request order and then the matched ones, or rejects those that cannot be
-// replicated.
-func selectTables(task *weirv1.Task, source []*weirv1.SourceTable) ([]selectedTable, error) {
+// selectTables returns the named tables in request order and then the matched ones, with the problems of all of them.
+func selectTables(task *weirv1.Task, source []*weirv1.SourceTable) ([]selectedTable, []preflight.Problem, error) {
 	s := &selection{task: task, source: source, exclude: task.GetExclude(), included: map[dispatcher.TableName]bool{}}
 	if fsm.HasSlot(task.GetSource()) {
 		stored, err := postgres.Excluded(task.GetSource())
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		s.exclude = slices.Concat(s.exclude, stored)
 	}
@@ -56,20 +59,19 @@ func selectTables(task *weirv1.Task, source []*weirv1.SourceTable) ([]selectedTa
 		case found == nil && tablepattern.IsPattern(name.String()):
 			patterns = append(patterns, want)
 		case found == nil && (task.GetValidation() == weirv1.Validation_VALIDATION_STRICT || planning.NeedsKeys(want)):
-			return nil, s.notFound(want)
+			s.problems = append(s.problems, s.notFound(want).Of(name))
 		default:
 			s.add(selectedTable{name: name, want: want, found: found})
 		}
 	}
 	for _, want := range patterns {
-		if err := s.expand(want); err != nil {
-			return nil, err
-		}
+		s.expand(want)
 	}
-	if len(s.tables) == 0 && len(patterns) > 0 {
-		return nil, reject(fsm.TableExists.String(), "the changefeed already has every table that matches; see: weir table list")
+	if len(s.tables) == 0 && len(patterns) > 0 && len(s.problems) == 0 {
+		return nil, nil, reject(fsm.TableExists.String(), "the changefeed already has every table that matches; see: weir table list")
 	}
-	return s.tables, s.check()
+	s.check()
+	return s.tables, s.problems, nil
 }
 
 func (s *selection) add(t selectedTable) {
@@ -93,18 +95,21 @@ func find(want *weirv1.TableSpec, tables []*weirv1.SourceTable) (dispatcher.Tabl
 	return names[len(names)-1], nil
 }
 
-func (s *selection) notFound(want *weirv1.TableSpec) error {
+func (s *selection) notFound(want *weirv1.TableSpec) preflight.Problem {
 	advice := "if it will come later, add --unseen (VALIDATION_ALLOW_MISSING in the API)"
 	if planning.NeedsKeys(want) {
 		advice = "a table can be split once the log holds rows of it, or at key bytes"
 	}
-	return reject(dispatcher.ReasonUnknownTable, "table %s is not in %s, it holds %s; %s", nameOf(want), s.task.GetSource(), s.offered(), advice)
+	return preflight.Problem{
+		Reason: dispatcher.ReasonUnknownTable, Remedy: advice,
+		Detail: fmt.Sprintf("table %s is not in %s, it holds %s", nameOf(want), s.task.GetSource(), s.offered()),
+	}
 }
 
 func (s *selection) offered() string { return cmp.Or(listOf(namesOf(s.source)), "none yet") }
 
 // expand leaves out partitioned tables, whose partitions match by themselves, and the tables of a Weir sink.
-func (s *selection) expand(want *weirv1.TableSpec) error {
+func (s *selection) expand(want *weirv1.TableSpec) {
 	pattern, matches := nameOf(want).String(), false
 	for _, t := range s.source {
 		name := nameOf(t)
@@ -116,39 +121,37 @@ func (s *selection) expand(want *weirv1.TableSpec) error {
 		}
 	}
 	if !matches {
-		return reject(dispatcher.ReasonUnknownTable, "pattern %s matches no table that is not excluded; correct it; %s holds %s",
-			pattern, s.task.GetSource(), s.offered())
+		s.problems = append(s.problems, preflight.Problem{
+			Reason: dispatcher.ReasonUnknownTable, Detail: fmt.Sprintf("pattern %s matches no table that is not excluded", pattern),
+			Remedy: fmt.Sprintf("correct it; %s holds %s", s.task.GetSource(), s.offered()),
+		})
 	}
-	return nil
 }
 
 func (s *selection) excludes(name dispatcher.TableName) bool {
 	return tablepattern.MatchAny(s.exclude, name.Ref())
 }
 
-// check reports all matched tables at once, so that the user can exclude them in one step.
-func (s *selection) check() error {
-	var first *dispatcher.StopError
-	byReason := map[string][]string{}
-	for _, t := range s.tables {
-		problem := s.problemOf(t.found)
-		if problem == nil {
+// check adds the problems of the selected tables.
+func (s *selection) check() {
+	for i := range s.tables {
+		t := &s.tables[i]
+		stop := s.problemOf(t.found)
+		if stop == nil {
 			continue
 		}
-		if !t.matched {
-			return problem
+		t.rejected = true
+		p := preflight.FromStop(stop).Of(t.name)
+		switch exclude := "leave it out with --exclude " + shellword.Quote(t.name.String()); {
+		case t.matched && p.Remedy != "":
+			p.Remedy = strings.TrimSuffix(p.Remedy, ", or exclude the table") + ", or " + exclude
+		case t.matched:
+			p.Remedy = exclude
+		case p.Remedy == "":
+			p.Remedy = "omit the table"
 		}
-		first, byReason[problem.Reason] = cmp.Or(first, problem), append(byReason[problem.Reason], t.name.String())
+		s.problems = append(s.problems, p)
 	}
-	if first == nil {
-		return nil
-	}
-	var groups []string
-	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
-		groups = append(groups, reason+": "+strings.Join(byReason[reason], ", "))
-	}
-	return reject(first.Reason, "matching tables cannot be replicated; fix them, or leave each out with --exclude TABLE; %s; for example, %s",
-		strings.Join(groups, "; "), first.Text)
 }
 
 // problemOf says why the source cannot deliver a table completely; nil if it can, or if the task validates nothing.
@@ -163,11 +166,12 @@ func (s *selection) problemOf(t *weirv1.SourceTable) *dispatcher.StopError {
 	if slices.ContainsFunc(children, func(child dispatcher.TableName) bool { return child.Schema == chunkSchema }) {
 		return inherited("is a TimescaleDB hypertable, whose rows are in chunks, so its replica would stay empty; leave it out")
 	}
-	if t.GetReason() != "" && (t.GetReason() != postgres.ReasonRowSecurity || planning.Copies(s.task)) {
+	if t.GetReason() != "" && t.GetReason() != postgres.ReasonRowSecurity { // that is checked with the user's other privileges
 		return &dispatcher.StopError{Reason: t.GetReason(), Text: t.GetDetail()}
 	}
 	children = slices.DeleteFunc(children, func(child dispatcher.TableName) bool { return s.included[child] || s.excludes(child) })
-	if len(children) > 0 {
+	// The patterns that table add has left out are not stored.
+	if len(children) > 0 && s.task.GetPreflight().GetPurpose() != toReview {
 		return inherited("has inheritance children, whose rows its replica would lack; replicate each as a table of its own with --table, "+
 			"or leave it out with --exclude: %s", listOf(children))
 	}

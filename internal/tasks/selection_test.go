@@ -48,7 +48,10 @@ func TestSelectTables(t *testing.T) {
 		for name := range strings.FieldsSeq(c.tables) {
 			task.Tables = append(task.Tables, &weirv1.TableSpec{Name: name})
 		}
-		selected, err := selectTables(task, source)
+		selected, problems, err := selectTables(task, source)
+		if err == nil {
+			_, err = conclude(problems)
+		}
 		var names []string
 		for _, s := range selected {
 			names = append(names, s.name.String())

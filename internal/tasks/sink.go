@@ -15,13 +15,17 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/internal/preflight"
 )
 
 // checkPatience bounds the lock waits of a check, which outlast its context.
 const checkPatience = 200 * time.Millisecond
 
 type builtInSink interface {
-	CheckTables(ctx context.Context, uri string, added map[dispatcher.TableName][]string, existing []dispatcher.TableName) error
+	Preflight(
+		ctx context.Context, uri string, added map[dispatcher.TableName][]string, existing []dispatcher.TableName,
+	) ([]preflight.Problem, error)
+	Progress(ctx context.Context, uri string, want *preflight.Replica, tables []dispatcher.TableName) (preflight.Progress, error)
 	TablesWithRows(
 		ctx context.Context, uri, cluster, changefeed string, tables []dispatcher.TableName,
 	) (foreign, own []dispatcher.TableName, err error)
@@ -40,20 +44,6 @@ func openSink(uri string, patience time.Duration) (builtInSink, error) {
 	default:
 		return nil, malformed("sink %q is not built in; want a sqlite, postgres or mysql URI", address.WithoutPassword(uri))
 	}
-}
-
-// checkSink rejects tables, given with their columns, that the sink cannot keep equal to the source's.
-func checkSink(ctx context.Context, task *weirv1.Task, added map[dispatcher.TableName][]string) error {
-	if task.GetSink() == "" {
-		return nil
-	}
-	sink, err := openSink(task.GetSink(), checkPatience)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := checkContext(ctx)
-	defer cancel()
-	return sink.CheckTables(ctx, task.GetSink(), added, namesOf(task.GetExisting()))
 }
 
 // checkExistingRows rejects a copy that would mix with rows at the sink, unless the task says what to do with them.

@@ -47,14 +47,18 @@ func without(tables, others []dispatcher.TableName) []dispatcher.TableName {
 
 // listOf belongs at the end of an error, because stored errors are truncated.
 func listOf(tables []dispatcher.TableName) string {
-	var names []string
-	for _, t := range tables[:min(len(tables), maxListed)] {
-		names = append(names, t.String())
+	names := make([]string, len(tables))
+	for i, t := range tables {
+		names[i] = t.String()
 	}
-	if len(tables) > maxListed {
-		names = append(names, fmt.Sprintf("and %d more", len(tables)-maxListed))
+	return abbreviate(names)
+}
+
+func abbreviate(names []string) string {
+	if len(names) <= maxListed {
+		return strings.Join(names, ", ")
 	}
-	return strings.Join(names, ", ")
+	return fmt.Sprintf("%s, and %d more", strings.Join(names[:maxListed], ", "), len(names)-maxListed)
 }
 
 func listTables(ctx context.Context, source string) (tables []*weirv1.SourceTable, err error) {
@@ -107,39 +111,6 @@ func checkOptions(task *weirv1.Task) error {
 		}
 	}
 	return nil
-}
-
-func planTables(ctx context.Context, task *weirv1.Task) ([]*weirv1.TableSpec, error) {
-	if err := checkOptions(task); err != nil {
-		return nil, err
-	}
-	tables, err := listTables(ctx, task.GetSource())
-	if err != nil {
-		return nil, err
-	}
-	selected, err := selectTables(task, tables)
-	if err != nil {
-		return nil, err
-	}
-	specs := make([]*weirv1.TableSpec, 0, len(selected))
-	columns := map[dispatcher.TableName][]string{}
-	for _, t := range selected {
-		keys, err := splitKeys(ctx, task, t.want, t.found)
-		if err != nil {
-			return nil, err
-		}
-		columns[t.name] = t.found.GetColumns()
-		specs = append(specs, &weirv1.TableSpec{Schema: t.name.Schema, Name: t.name.Name, SplitKeys: keys})
-	}
-	if task.GetValidation() != 0 && task.GetSlot() != "" && fsm.HasSlot(task.GetSource()) {
-		if err := postgres.CheckTables(ctx, task.GetSource(), task.GetSlot(), namesOf(specs)); err != nil {
-			return nil, err
-		}
-	}
-	if err := checkSink(ctx, task, columns); err != nil {
-		return nil, err
-	}
-	return specs, checkExistingRows(ctx, task, namesOf(specs))
 }
 
 func splitKeys(ctx context.Context, task *weirv1.Task, want *weirv1.TableSpec, table *weirv1.SourceTable) (keys [][]byte, err error) {

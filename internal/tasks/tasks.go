@@ -21,18 +21,15 @@ import (
 const checkTimeout = 3 * time.Second
 
 // Run runs a task with this process's files and credentials. A task that changes a slot or a sink calls confirm first.
+// Only an agent passes confirm.
 func Run(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) (*weirv1.TaskResult, error) {
 	var err error
 	result, source := &weirv1.TaskResult{}, task.GetSource()
 	switch task.GetKind() { //nolint:exhaustive // every other kind is unknown
-	case weirv1.TaskKind_TASK_KIND_CHECK_SOURCE:
-		err = checkSource(ctx, task)
+	case weirv1.TaskKind_TASK_KIND_CHECK_SOURCE, weirv1.TaskKind_TASK_KIND_PLAN_TABLES, weirv1.TaskKind_TASK_KIND_PREFLIGHT:
+		result, err = runCheck(ctx, task, confirm != nil)
 	case weirv1.TaskKind_TASK_KIND_LIST_TABLES:
 		result.SourceTables, err = listTables(ctx, source)
-	case weirv1.TaskKind_TASK_KIND_PLAN_TABLES:
-		if result.Tables, err = planTables(ctx, task); err == nil {
-			result.Start, err = planStart(ctx, task) // last, so that the watermark does not overtake it
-		}
 	case weirv1.TaskKind_TASK_KIND_CREATE_SLOT:
 		var anchor postgres.Anchor
 		anchor, err = createSlot(ctx, task, confirm)
@@ -57,7 +54,7 @@ func Run(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) (*wei
 	case weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE:
 		result.Sources, err = inspectSource(ctx, task, confirm)
 	case weirv1.TaskKind_TASK_KIND_INSTALL_TRIGGER:
-		err = postgres.Install(ctx, source)
+		result.Warnings, err = install(ctx, source)
 	default:
 		err = fmt.Errorf("task kind %v is unknown; upgrade the agent", task.GetKind())
 	}
@@ -84,15 +81,28 @@ func checkContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, limit)
 }
 
-// checkSource rejects a malformed URI, and a start beyond the end of the WAL.
-func checkSource(ctx context.Context, task *weirv1.Task) error {
-	source := task.GetSource()
-	if !fsm.HasSlot(source) {
-		_, err := wal2json.Path(source)
-		return err
+// install warns about a server that cannot be a source yet. The triggers are installed anyway, so that one restart is enough.
+func install(ctx context.Context, source string) ([]*weirv1.Problem, error) {
+	if err := postgres.Install(ctx, source); err != nil {
+		return nil, err
 	}
-	if err := postgres.CheckURI(source); err != nil || position.IsZero(task.GetStart()) {
-		return err
+	warnings, err := postgres.CheckWALLevel(ctx, source)
+	return EncodeProblems(warnings), err
+}
+
+func checkSourceURI(source string) error {
+	if fsm.HasSlot(source) {
+		return postgres.CheckURI(source)
+	}
+	_, err := wal2json.Path(source)
+	return err
+}
+
+// checkStart rejects a start beyond the end of the WAL.
+func checkStart(ctx context.Context, task *weirv1.Task) error {
+	source := task.GetSource()
+	if !fsm.HasSlot(source) || position.IsZero(task.GetStart()) {
+		return nil
 	}
 	ctx, cancel := checkContext(ctx)
 	defer cancel()
@@ -105,7 +115,7 @@ func checkSource(ctx context.Context, task *weirv1.Task) error {
 
 func planStart(ctx context.Context, task *weirv1.Task) (*weirv1.Position, error) {
 	if task.GetStartMode() == 0 || !fsm.HasSlot(task.GetSource()) {
-		return task.GetStart(), checkSource(ctx, task)
+		return task.GetStart(), checkStart(ctx, task)
 	}
 	now, err := postgres.Now(ctx, task.GetSource())
 	return startAt(postgres.Anchor{Start: now}, task.GetStartMode()), err

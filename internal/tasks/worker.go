@@ -176,13 +176,11 @@ func (w *Worker) execute(ctx context.Context, node string, task *weirv1.Task) *w
 func failureOf(task *weirv1.Task, err error) *weirv1.TaskFailure {
 	stop, ok := errors.AsType[*dispatcher.StopError](err)
 	if !ok {
-		stop = &dispatcher.StopError{
-			Reason: planning.ReasonSourceError, Text: strings.Join(strings.Fields(err.Error()), " "),
-		} // drivers use several lines
+		stop = &dispatcher.StopError{Reason: planning.ReasonSourceError, Text: oneLine(err)}
 	}
-	f := &weirv1.TaskFailure{Reason: stop.Reason, Detail: strings.ToValidUTF8(stop.Text, "?")}
+	f := &weirv1.TaskFailure{Reason: stop.Reason, Detail: strings.ToValidUTF8(stop.Text, "?"), Problems: ProblemsOf(err)}
 	switch stop.Reason {
-	case planning.ReasonSourceError, postgres.ReasonNoRight, sqlite.ReasonInvalidSink:
+	case planning.ReasonSourceError, postgres.ReasonNoRight, sqlite.ReasonInvalidSink, reasonSinkDenied, sqlite.ReasonUnwritable, ReasonNotReplica:
 	case planning.ReasonInvalidSource: // with a valid URI, PostgreSQL has said that the database does not exist
 		f.Final = postgres.CheckURI(task.GetSource()) == nil
 	default:

@@ -29,7 +29,7 @@ func postgresRun(ctx context.Context, kind Kind, program, data string, port int,
 		settings = append(settings, "shared_buffers=32MB", "fsync=off", "full_page_writes=off")
 	}
 	if kind != PostgreSQL {
-		settings = append(settings, "wal_level=logical", "max_replication_slots=50", "max_wal_senders=50", "max_prepared_transactions=20")
+		settings = append(settings, "wal_level=logical", "max_replication_slots=200", "max_wal_senders=200", "max_prepared_transactions=20")
 		known, err := exec.CommandContext(ctx, program, "--describe-config").Output()
 		if err != nil {
 			return nil, fmt.Errorf("read the settings of %s: %w", program, err)

@@ -80,6 +80,7 @@ var rows = []row{
 		"Changefeeds/CreateChangefeed", `"name": "shop", ` + source + `, "sink": "sqlite:/z", "sink_fenced": true`,
 		`"name": "feed", ` + source + `, "sink": "sqlite:/z", "sink_fenced": true`, "CHANGEFEED_EXISTS",
 	},
+	{"Changefeeds/CheckChangefeed", `"name": "shop"`, `"name": "x"`, "UNKNOWN_CHANGEFEED"},
 	{"Changefeeds/ListChangefeeds", ``, `"page_token": "!"`, "MALFORMED"},
 	{"Changefeeds/GetChangefeed", `"name": "feed"`, `"name": "é<&>"`, "UNKNOWN_CHANGEFEED"},
 	{

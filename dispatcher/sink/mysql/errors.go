@@ -82,10 +82,11 @@ func translateServerError(dbName string, e *mysql.MySQLError, err error) error {
 
 // Server error numbers.
 const (
-	unknownThread   = 1094
-	noSuchTable     = 1146
-	lockWaitTimeout = 1205
-	deadlock        = 1213 // the whole transaction is rolled back
+	unknownThread     = 1094
+	tableAccessDenied = 1142
+	noSuchTable       = 1146
+	lockWaitTimeout   = 1205
+	deadlock          = 1213 // the whole transaction is rolled back
 )
 
 func hasErrorNumber(err error, number uint16) bool {

@@ -131,3 +131,5 @@ func TestField_B39_TruncateIsNotRepeated(t *testing.T) { sinktest.OneTruncate(t,
 func TestTriggersAreRejected(t *testing.T) {
 	sinktest.RejectsSideEffect(t, newFixture(t), "CREATE TRIGGER touch BEFORE INSERT ON t FOR EACH ROW SET NEW.v = 'x'", "DROP TRIGGER touch")
 }
+
+func TestProgress(t *testing.T) { sinktest.Progress(t, newFixture(t)) }

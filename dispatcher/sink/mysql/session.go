@@ -112,7 +112,6 @@ func (s *server) install(ctx context.Context, conn *sql.Conn, ledger bool) error
 			return err
 		}
 	}
-	const tableAccessDenied = 1142
 	if err := replica.Exec(ctx, conn, createBarriers+tableOptions+text); !hasErrorNumber(err, tableAccessDenied) {
 		return err
 	}

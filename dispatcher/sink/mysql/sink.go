@@ -3,7 +3,6 @@ package mysql
 import (
 	"context"
 	"database/sql"
-	"fmt"
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
@@ -32,7 +31,7 @@ func New(cfg Config) (*Sink, error) {
 		}
 		s := &server{config: loc.config}
 		return &replica.Server{
-			Description: fmt.Sprintf("database %s at %s", loc.Name, loc.Hosts), Ledger: loc.ledger,
+			Description: loc.describe(), Ledger: loc.ledger, CheckPrivileges: loc.checkPrivileges, ExplainRefusal: loc.explainRefusal,
 			TranslateError: translateError, Database: s.dialect(), Dialect: sqltoken.MySQL(),
 			Install:     func(ctx context.Context, conn *sql.Conn) error { return s.install(ctx, conn, loc.ledger) },
 			InstallGaps: s.installGaps,

@@ -89,3 +89,5 @@ func query(t testing.TB, url, text string) []string {
 func TestSink(t *testing.T) { sinktest.All(t, newFixture) }
 
 func TestField_B39_TruncateIsNotRepeated(t *testing.T) { sinktest.OneTruncate(t, newFixture(t)) }
+
+func TestProgress(t *testing.T) { sinktest.Progress(t, newFixture(t)) }

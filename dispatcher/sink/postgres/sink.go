@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"fmt"
 	"sync/atomic"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/internal/preflight"
 )
 
 // LedgerTable is the log of accepted writes that ledger=true enables.
@@ -40,7 +40,8 @@ func New(cfg Config) (*Sink, error) {
 		}
 		var direct atomic.Bool
 		return &replica.Server{
-			Description: fmt.Sprintf("database %s at %s", loc.Name, loc.Hosts), Ledger: loc.ledger,
+			Description: loc.describe(), Ledger: loc.ledger, CheckPrivileges: loc.checkPrivileges,
+			ExplainRefusal: func(err error) (preflight.Problem, bool) { return loc.explainRefusal(uri, err) },
 			TranslateError: translateErrorAt(uri, &loc.config.Config), Database: dialect(), Dialect: sqltoken.PostgreSQL(),
 			GaveUp:  isDeadlock,
 			Install: func(ctx context.Context, conn *sql.Conn) error { return install(ctx, conn, loc.ledger) },

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/sqltoken"
@@ -58,4 +59,40 @@ func isSource(ctx context.Context, conn *sql.Conn, prober dispatcher.LockProber,
 	// If the session has ended meanwhile, so has the lock, and the probe proves nothing. The unlock then fails.
 	_, unlockErr := conn.ExecContext(ctx, "SELECT pg_catalog.pg_advisory_unlock($1::bigint)", key)
 	return same, errors.Join(err, unlockErr)
+}
+
+// IsSource reports whether a sink URI and a source URI name the same database. It writes nothing.
+func IsSource(ctx context.Context, sink, source string, prober dispatcher.LockProber) (same bool, err error) {
+	err = withConn(ctx, sink, func(conn *sql.Conn) (err error) {
+		same, err = isSource(ctx, conn, prober, source)
+		return err
+	})
+	return same, err
+}
+
+// SlotNames lists the replication slots of the database that a sink URI names. A changefeed that reads the database has one.
+func SlotNames(ctx context.Context, sink string) (names []string, err error) {
+	err = withConn(ctx, sink, func(conn *sql.Conn) error {
+		var list string // a slot's name cannot contain a space
+		err := conn.QueryRowContext(ctx, "SELECT coalesce(pg_catalog.string_agg(slot_name::text, ' '), '') "+
+			"FROM pg_catalog.pg_replication_slots WHERE database = pg_catalog.current_database()").Scan(&list)
+		names = strings.Fields(list)
+		return err
+	})
+	return names, err
+}
+
+func withConn(ctx context.Context, uri string, use func(*sql.Conn) error) error {
+	sink, err := New(Config{})
+	if err != nil {
+		return err
+	}
+	return sink.WithFence(uri, func(fence sqltoken.Config) error {
+		conn, err := fence.DB.Conn(ctx)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = conn.Close() }() // nothing was written
+		return use(conn)
+	})
 }

@@ -15,7 +15,7 @@ const replicaRole = "SET session_replication_role = replica"
 const sideEffectQuery = `WITH target AS (
 	SELECT root, root || ARRAY(SELECT relid::oid FROM pg_partition_tree(root)) AS tree FROM ` + oid + ` AS t (root)
 )
-SELECT kind, name::text, enabled = 'O' FROM (
+SELECT kind, name::text, enabled = 'O', current_user FROM (
 	SELECT 'trigger', tgname, tgenabled FROM target, pg_trigger WHERE tgrelid = ANY (tree) AND NOT tgisinternal
 	UNION ALL
 	SELECT 'foreign key', conname, tgenabled FROM target, pg_trigger JOIN pg_constraint c ON c.oid = tgconstraint
@@ -30,10 +30,10 @@ ORDER BY 1, 2 LIMIT 1`
 
 // SideEffect implements [replica.Tables].
 func (tables) SideEffect(ctx context.Context, tx sqltoken.Tx, table string) (object, remedy string, err error) {
-	var kind, name string
+	var kind, name, user string
 	var ordinary bool
 	schema, relation := splitTable(table)
-	err = tx.QueryRowContext(ctx, sideEffectQuery, schema, relation).Scan(&kind, &name, &ordinary)
+	err = tx.QueryRowContext(ctx, sideEffectQuery, schema, relation).Scan(&kind, &name, &ordinary, &user)
 	switch {
 	case err != nil:
 		return "", "", err
@@ -42,7 +42,7 @@ func (tables) SideEffect(ctx context.Context, tx sqltoken.Tx, table string) (obj
 			"or ALTER TABLE " + quoteTable(table) + " DISABLE ROW LEVEL SECURITY", nil
 	case ordinary:
 		return kind + " " + quote(name),
-			"drop it, or let the sink's user bypass it: GRANT SET ON PARAMETER session_replication_role TO USER", nil
+			"drop it, or let the sink's user bypass it: GRANT SET ON PARAMETER session_replication_role TO " + quote(user), nil
 	default:
 		return kind + " " + quote(name), "it applies even with session_replication_role = replica, so drop it", nil
 	}

@@ -147,3 +147,5 @@ func TestGeneratedColumnsAreLeftToTheSink(t *testing.T) {
 	_, err := feed.Try(3, "alter table t alter a type text")
 	require.ErrorContains(t, err, "would lose the expression of column b")
 }
+
+func TestProgress(t *testing.T) { sinktest.Progress(t, at(dbPath(t))) }

@@ -2,9 +2,7 @@ package sqlite
 
 import (
 	"context"
-	"database/sql"
 	"errors"
-	"os"
 	"time"
 
 	"github.com/weir-project/weir/dispatcher"
@@ -97,26 +95,4 @@ func (s *Sink) Open(ctx context.Context, spec dispatcher.SinkSpec) (dispatcher.S
 		return nil, errors.Join(err, release())
 	}
 	return w, nil
-}
-
-// CheckTables returns a [dispatcher.StopError] if a writer would reject one of the added tables, which are given with
-// their column names; existing are the changefeed's other tables. If the file cannot be read, only names are checked.
-func (s *Sink) CheckTables(
-	ctx context.Context, uri string, added map[dispatcher.TableName][]string, existing []dispatcher.TableName,
-) error {
-	loc, err := parseURI(uri)
-	if err != nil {
-		return err
-	}
-	f, err := s.openFile(loc.path)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = f.close() }() // nothing was written
-	return dialect().CheckTables(ctx, func(ctx context.Context) (*sql.Conn, error) {
-		if _, err := os.Stat(f.path); err != nil {
-			return nil, err // connecting would create the file
-		}
-		return f.db.Conn(ctx)
-	}, added, existing)
 }

@@ -109,16 +109,20 @@ func (l *location) choosePlugin(ctx context.Context, conn *pgconn.PgConn, name s
 			return "", errors.Join(obstacle, err)
 		}
 	}
-	switch encoding := conn.ParameterStatus("server_encoding"); {
-	case required:
+	if required {
 		return "", obstacle
-	case encoding != "UTF8" && encoding != "SQL_ASCII":
-		return "", &dispatcher.StopError{Reason: ReasonEncoding, Text: fmt.Sprintf(
-			"%s has the encoding %s, which wal2json does not convert; use pgoutput: run weir source install, and choose a built-in sink",
-			l.describe(), encoding)}
-	default:
-		return wal2json, nil
 	}
+	return wal2json, l.checkWal2jsonEncoding(conn)
+}
+
+func (l *location) checkWal2jsonEncoding(conn *pgconn.PgConn) error {
+	encoding := conn.ParameterStatus("server_encoding")
+	if encoding == "UTF8" || encoding == "SQL_ASCII" {
+		return nil
+	}
+	return &dispatcher.StopError{Reason: ReasonEncoding, Text: fmt.Sprintf(
+		"%s has the encoding %s, which wal2json does not convert; use pgoutput: run weir source install, and choose a built-in sink",
+		l.describe(), encoding)}
 }
 
 // tryStream opens a replication connection and copies the anchor, because some configuration errors appear only then.

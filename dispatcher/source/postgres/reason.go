@@ -60,6 +60,10 @@ const (
 	ReasonSlotInUse = "SLOT_IN_USE"
 	// ReasonNoPrimaryKey: a table has no primary key.
 	ReasonNoPrimaryKey = changelog.ReasonNoPrimaryKey
+	// ReasonWal2jsonFallback: a warning that a new changefeed cannot read pgoutput.
+	ReasonWal2jsonFallback = "WAL2JSON_FALLBACK"
+	// reasonUnboundedRetention: a warning that the server does not limit the WAL that a slot retains.
+	reasonUnboundedRetention = "WAL_RETENTION_UNLIMITED"
 )
 
 const codeInvalidPassword = "28P01"
@@ -74,7 +78,8 @@ type knownError struct {
 }
 
 // knownErrors returns the mappings. The first match wins.
-func knownErrors() []knownError {
+func (l *location) knownErrors() []knownError {
+	user := quote(l.config.User)
 	return []knownError{
 		{
 			"42501", "wal2json", ReasonPluginRefused,
@@ -91,14 +96,15 @@ func knownErrors() []knownError {
 		},
 		{
 			"42501", "", ReasonNoRight,
-			"the user needs privileges to replicate (ALTER ROLE USER REPLICATION) and to read the tables (GRANT SELECT ON TABLE TO USER)", false,
+			"the user needs privileges to replicate (ALTER ROLE " + user + " REPLICATION) and to read the tables; " +
+				"weir changefeed check lists those that it lacks", false,
 		},
 		{codeInvalidPassword, "", ReasonNoRight, "", false}, // the remedy depends on where the password came from
 		{
 			"54000", "", ReasonRowTooLarge, "the server cannot print a row of 1 GB or more; remove the changefeed and create it again " +
 				"without that table", true,
 		},
-		{"28000", "", ReasonNoRight, "allow the user in the server's pg_hba.conf", false},
+		{"28000", "", ReasonNoRight, "check that role " + user + " exists, may log in, and is allowed in the server's pg_hba.conf", false},
 		{"3D000", "", ReasonInvalidSource, "specify an existing database", true},
 	}
 }
@@ -106,7 +112,7 @@ func knownErrors() []knownError {
 // translateError adds the database and action to an error, and to a known one also its reason code and remedy.
 func (l *location) translateError(action string, err error) error {
 	if pg, ok := errors.AsType[*pgconn.PgError](err); ok {
-		for _, r := range knownErrors() {
+		for _, r := range l.knownErrors() {
 			if pg.Code == r.code && strings.Contains(pg.Message, r.substring) {
 				if pg.Code == codeInvalidPassword {
 					r.remedy = libpq.PasswordRemedy(l.uri, l.config)

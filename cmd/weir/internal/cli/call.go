@@ -77,6 +77,8 @@ type call struct {
 	flags *Connection
 	api   *client.Client
 	sent  request
+	// localWarnings were found while planning a request on this machine.
+	localWarnings []*weirv1.Problem
 	// deadline is when --timeout expires, counted from the first call to the cluster.
 	deadline time.Time
 }
@@ -189,6 +191,8 @@ type Done struct {
 	Incarnation  string `json:"incarnation,omitempty"`
 	// At is the start position of added tables, or the position up to which dropped tables were replicated.
 	At string `json:"at,omitempty"`
+	// Warnings are the problems that did not reject the request.
+	Warnings []ProblemRow `json:"warnings,omitempty"`
 }
 
 // printDone prints the result of a mutation: d as JSON, or else the formatted line.

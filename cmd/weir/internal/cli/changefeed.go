@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
@@ -21,6 +22,7 @@ type changefeedGroup struct {
 	Connection
 
 	Create changefeedCreate `cmd:"" help:"Create a changefeed and start replicating."`
+	Check  changefeedCheck  `cmd:"" help:"List every problem of a new or existing changefeed's source and sink, and change nothing."`
 	List   changefeedList   `cmd:"" help:"List the changefeeds."`
 	Get    changefeedGet    `cmd:"" help:"Show one changefeed."`
 	Pause  changefeedPause  `cmd:"" help:"Stop every dispatcher of a changefeed and keep its state."`
@@ -34,9 +36,15 @@ type changefeedGroup struct {
 type changefeedCreate struct {
 	Mutation
 
-	Name   string   `arg:"" help:"Name of the new changefeed."`
-	Source string   `required:"" placeholder:"URI" help:"postgres://USER@HOST:PORT/DATABASE (no password), wal2json:PATH, or wal2json:PATH?follow=true for a growing file."`
-	Sink   string   `required:"" placeholder:"URI" help:"sqlite:PATH, or postgres:// or mysql://USER@HOST:PORT/DATABASE (no password)."`
+	Name   string `arg:"" help:"Name of the new changefeed."`
+	Source string `required:"" placeholder:"URI" help:"postgres://USER@HOST:PORT/DATABASE (no password), wal2json:PATH, or wal2json:PATH?follow=true for a growing file."`
+	Sink   string `required:"" placeholder:"URI" help:"sqlite:PATH, or postgres:// or mysql://USER@HOST:PORT/DATABASE (no password)."`
+
+	CreateFlags
+}
+
+// CreateFlags holds the flags that changefeed create and changefeed check share.
+type CreateFlags struct {
 	Table  []string `sep:"none" placeholder:"NAME[,split=K][,at=KEY:KEY...]" help:"Table to replicate (default schema: public) or a pattern such as public.*, split into K even spans or at the given keys; repeatable. Default: none until DDL events or weir table add add some."`
 	Start  string   `default:"0" placeholder:"POSITION" help:"Start position: TS or TS/STAGE. 0 is the beginning and copies a database's existing rows; now skips the copy."`
 	Unseen bool     `help:"Accept tables that are not in the source yet."`
@@ -47,47 +55,58 @@ type changefeedCreate struct {
 	ExistingRows existingRows `enum:",replace,merge" default:"" placeholder:"replace|merge" help:"Delete or keep the rows that a sink table has before its copy. Default: reject such a table."`
 }
 
-// Run creates a changefeed.
-func (c *changefeedCreate) Run(x *call) error {
+func (c *CreateFlags) request(name, source, sink string) (*weirv1.CreateChangefeedRequest, error) {
 	tables, err := parseTables(c.Table, c.Start, c.Unseen)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	source, err := sourceURI(c.Source)
+	source, err = sourceURI(source)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	sink, err := sinkURI("--sink", c.Sink)
+	sink, err = sinkURI("--sink", sink)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	req := &weirv1.CreateChangefeedRequest{
-		Name: c.Name, Source: source, Sink: sink, SyncPointEvery: c.Sync,
+		Name: name, Source: source, Sink: sink, SyncPointEvery: c.Sync,
 		Tables: tables.GetTables(), Validation: tables.GetValidation(), Start: tables.GetStart(), StartMode: tables.GetStartMode(),
 		NewTables: map[string]weirv1.NewTables{"add": weirv1.NewTables_NEW_TABLES_ADD, "ignore": weirv1.NewTables_NEW_TABLES_IGNORE}[c.NewTables],
 		Exclude:   c.Exclude, ExistingRows: c.ExistingRows.encode(),
 		SinkFenced: true, // older servers do not infer it
 	}
 	if field, problem := planning.CheckScope(req); field != "" {
-		return usage("--%s %s", strings.ReplaceAll(field, "_", "-"), problem)
+		return nil, usage("--%s %s", strings.ReplaceAll(field, "_", "-"), problem)
 	}
+	return req, nil
+}
+
+// Run creates a changefeed.
+func (c *changefeedCreate) Run(x *call) error {
+	req, err := c.request(c.Name, c.Source, c.Sink)
+	if err != nil {
+		return err
+	}
+	given := proto.CloneOf(req) // planning on this machine rewrites the request
 	if req.Header, err = x.header(c.Mutation); err != nil {
 		return err
 	}
-	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	err = x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		explain := x.watchBlockers(ctx, req)
 		r, err := weirv1.NewChangefeedsClient(conn).CreateChangefeed(ctx, req)
 		if err = explain(err); err != nil {
 			return err
 		}
-		x.notePlugin(source, r.GetPlugin())
+		warnings := x.warn(withFallback(slices.Concat(x.localWarnings, r.GetWarnings()), given.GetSource(), r.GetPlugin()))
 		if len(c.Table) == 0 && !x.sent.decided() {
-			defer x.noteOffered(ctx, c.Name, source)
+			defer x.noteOffered(ctx, c.Name, given.GetSource())
 		}
-		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name, ChangefeedID: r.GetChangefeedId()},
-			"changefeed %s is created with %s; watch its dispatchers with: weir dispatcher list --changefeed %s",
-			c.Name, x.countAdded(ctx, c.Name, c.Table, r.GetHeader().GetIndex()), c.Name)
+		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name, ChangefeedID: r.GetChangefeedId(), Warnings: warnings},
+			"changefeed %s is created with %s; watch its health with: weir changefeed get %s",
+			c.Name, x.countAdded(ctx, c.Name, c.Table, r.GetHeader().GetIndex()), shellword.Quote(c.Name))
 	})
+	x.noteOtherErrors(given, err)
+	return err
 }
 
 func count(n int, noun string) string {
@@ -259,14 +278,15 @@ type changefeedUpdate struct {
 	Mutation
 
 	Name   string  `arg:"" help:"Name of the changefeed."`
-	Source string  `placeholder:"wal2json:PATH" help:"New source URI."`
+	Source string  `placeholder:"URI" help:"New source URI."`
+	Sink   string  `placeholder:"URI" help:"New sink URI. The sink must have everything that the changefeed has written so far."`
 	Sync   *uint64 `name:"sync-point-every" placeholder:"TS" help:"Create a sync point at every multiple of this ts interval; 0 disables."`
 }
 
 // Run updates a changefeed's settings.
 func (c *changefeedUpdate) Run(x *call) error {
-	if c.Source == "" && c.Sync == nil {
-		return usage("nothing to update; want --source or --sync-point-every")
+	if c.Source == "" && c.Sink == "" && c.Sync == nil {
+		return usage("nothing to update; want --source, --sink or --sync-point-every")
 	}
 	req := &weirv1.UpdateChangefeedRequest{Name: c.Name, SyncPointEvery: c.Sync, Validate: c.Source != ""}
 	var err error
@@ -275,17 +295,43 @@ func (c *changefeedUpdate) Run(x *call) error {
 			return err
 		}
 	}
+	if c.Sink != "" {
+		if req.Sink, err = sinkURI("--sink", c.Sink); err != nil {
+			return err
+		}
+	}
 	if req.Header, err = x.header(c.Mutation); err != nil {
 		return err
 	}
-	return x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+	send := func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewChangefeedsClient(conn).UpdateChangefeed(ctx, req)
 		if err != nil {
 			return err
 		}
-		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name}, "changefeed %s is updated; resume it with: weir changefeed resume %s",
-			c.Name, c.Name)
+		warnings := x.warn(slices.Concat(x.localWarnings, r.GetWarnings()))
+		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name, Warnings: warnings},
+			"changefeed %s is updated; resume it with: weir changefeed resume %s", c.Name, shellword.Quote(c.Name))
+	}
+	if c.Sink == "" {
+		return x.mutate(c.Mutation, req, send)
+	}
+	// Only the leader can have a new sink checked, so there is no fallback to this machine.
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		if err := requireLevel(ctx, api, fsm.Level4); err != nil {
+			return err
+		}
+		return x.mutateWith(ctx, api, c.Mutation, req, send)
 	})
+}
+
+// requireLevel rejects a command that older servers would accept, because they ignore the fields that they do not know.
+func requireLevel(ctx context.Context, api *client.Client, level uint32) error {
+	status, err := api.Status(ctx, false, nil)
+	if err != nil || status.GetLevel() >= level {
+		return err
+	}
+	v := fsm.Verdict{Reason: fsm.FeatureLevel, Facts: fsm.Facts{Limit: "feature level", Have: uint64(status.GetLevel()), Want: uint64(level)}}
+	return &client.Error{Class: client.Rejected, Reason: v.Code(), Message: v.Sentence()}
 }
 
 type changefeedMigrate struct {

@@ -4,15 +4,19 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/internal/preflight"
 	"github.com/weir-project/weir/internal/shellword"
+	"github.com/weir-project/weir/internal/tasks"
 )
 
 const (
@@ -69,12 +73,16 @@ func (x *call) blockers(ctx context.Context, source string) ([]string, error) {
 	return result.GetBlockers(), err
 }
 
-// notePlugin warns about a slot that reads wal2json although the user did not ask for that.
-func (x *call) notePlugin(source, plugin string) {
-	if plugin == "wal2json" && !strings.Contains(source, "plugin=wal2json") {
-		x.note("weir: the changefeed reads wal2json, because pgoutput needs a current cluster and the privilege to publish the tables; " +
-			"without pgoutput copies do not resume, and one table's failure stops all; switch later with: weir changefeed migrate")
+// withFallback adds a warning for a slot that reads wal2json although the user did not ask for that, unless the preflight check
+// has foreseen it.
+func withFallback(warnings []*weirv1.Problem, source, plugin string) []*weirv1.Problem {
+	foreseen := slices.ContainsFunc(warnings, func(p *weirv1.Problem) bool { return p.GetReason() == postgres.ReasonWal2jsonFallback })
+	if foreseen || plugin != "wal2json" || strings.Contains(source, "plugin=wal2json") {
+		return warnings
 	}
+	return append(warnings, tasks.EncodeProblems([]preflight.Problem{postgres.Wal2jsonFallback(
+		"the cluster is below feature level 3, or the source's user may not publish the tables",
+		"run weir cluster upgrade, and weir source install as an administrator")})...)
 }
 
 // noteOffered lists the source's tables for a changefeed that has none.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -64,19 +65,28 @@ func (x *call) planLocally(ctx context.Context, api *client.Client, m Mutation, 
 	if err != nil {
 		return err
 	}
-	if err := planning.Resolve(ctx, runLocally, req, target); err != nil {
+	create, _ := req.(*weirv1.CreateChangefeedRequest)
+	update, _ := req.(*weirv1.UpdateChangefeedRequest)
+	if slices.ContainsFunc([]string{target.Source, create.GetSource(), update.GetSource()}, fsm.HasSlot) {
+		if target.Preflight, err = x.preflightOf(ctx, api, target); err != nil {
+			return err
+		}
+	}
+	checked, err := planning.Resolve(ctx, runLocally, req, target)
+	if err != nil {
 		if e := *classify(err); agents {
 			e.Message += " (checked from this machine, because no agent could be used)"
 			return &e
 		}
 		return err
 	}
+	x.localWarnings = checked.Warnings
 	if m.DryRun || x.sent.decided() {
 		return send()
 	}
 	switch given := unresolved.(type) {
 	case *weirv1.CreateChangefeedRequest:
-		if create, _ := req.(*weirv1.CreateChangefeedRequest); planning.NeedsSlot(given) {
+		if planning.NeedsSlot(given) {
 			task := planning.SlotTask(target.Cluster, given, create)
 			// Only the feature level says that agents may be too old for pgoutput. One that runs no task may just be slow or dead.
 			task.Pgoutput = agents || planning.NeedsPgoutput(given)
@@ -133,10 +143,8 @@ func (x *call) withLocalSlot(
 	explain := x.watchBlockers(ctx, req)
 	result, err := runLocally(ctx, task)
 	if err = explain(err); err == nil {
+		x.localWarnings = withFallback(x.localWarnings, req.GetSource(), result.GetPlugin())
 		err = send(result.GetStart())
-	}
-	if err == nil {
-		x.notePlugin(req.GetSource(), result.GetPlugin())
 	}
 	if isRejected(err) {
 		x.dropSlotLocally(ctx, api, req.GetSource(), req.GetName())
@@ -185,13 +193,12 @@ func (x *call) targetOf(ctx context.Context, api *client.Client, req proto.Messa
 		feed, _ := api.Changefeed(ctx, r.GetName(), x.read()) // the request itself reports a missing changefeed
 		return planning.Target{Source: feed.GetSource()}, nil
 	case *weirv1.AddTablesRequest:
-		var tables []*weirv1.Table
 		name = r.GetChangefeed()
-		tables, err = api.Tables(ctx, name, x.read())
-		for _, t := range tables {
-			if !t.GetDropping() {
-				target.Tables = append(target.Tables, &weirv1.TableRef{Schema: t.GetSchema(), Name: t.GetName()})
-			}
+		target.Tables, err = x.tablesOf(ctx, api, name)
+	case *weirv1.UpdateChangefeedRequest:
+		name = r.GetName()
+		if target.Tables, err = x.tablesOf(ctx, api, name); client.Reason(err) == fsm.UnknownChangefeed.String() {
+			return target, nil // the request itself reports it
 		}
 	case *weirv1.AdmitOperatorRequest:
 		var table string
@@ -207,6 +214,16 @@ func (x *call) targetOf(ctx context.Context, api *client.Client, req proto.Messa
 	target.Cluster, target.Changefeed, target.Exists = status.GetCluster(), name, true
 	target.Source, target.Sink = feed.GetSource(), feed.GetSink()
 	return target, err
+}
+
+func (x *call) tablesOf(ctx context.Context, api *client.Client, changefeed string) (refs []*weirv1.TableRef, err error) {
+	tables, err := api.Tables(ctx, changefeed, x.read())
+	for _, t := range tables {
+		if !t.GetDropping() {
+			refs = append(refs, &weirv1.TableRef{Schema: t.GetSchema(), Name: t.GetName()})
+		}
+	}
+	return refs, err
 }
 
 // slotsLocally is Sources.ListSlots without an agent.

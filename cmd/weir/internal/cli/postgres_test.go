@@ -27,7 +27,12 @@ type postgresRig struct {
 	*rig
 	db           *sql.DB
 	source, sink string
+	// afterCheck, if set, runs after the agent has checked a request.
+	afterCheck atomic.Pointer[func()]
 }
+
+// onlyRetentionWarning matches the rest of a line, and the warning about a server's default settings.
+const onlyRetentionWarning = "[^\n]*\nweir: warning: WAL_RETENTION_UNLIMITED[^\n]*\n  remedy[^\n]*\n$"
 
 type taskNode struct{ fsm.Node }
 
@@ -72,12 +77,20 @@ func (r *postgresRig) withAgent() *postgresRig {
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		(&tasks.Worker{
-			Node: taskNode{node}, Leader: weirv1.NewNodeTasksClient(api), Run: tasks.Run, Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger(),
+			Node: taskNode{node}, Leader: weirv1.NewNodeTasksClient(api), Run: r.runTask, Timers: clock.SystemTimers{}, Logger: hclog.NewNullLogger(),
 		}).Serve(r.t.Context())
 		api.Close()
 	})
 	r.t.Cleanup(serving.Wait)
 	return r
+}
+
+func (r *postgresRig) runTask(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) (*weirv1.TaskResult, error) {
+	result, err := tasks.Run(ctx, task, confirm)
+	if after := r.afterCheck.Load(); after != nil && task.GetKind() == weirv1.TaskKind_TASK_KIND_PLAN_TABLES {
+		(*after)()
+	}
+	return result, err
 }
 
 func (r *postgresRig) create() string {
@@ -133,7 +146,7 @@ func TestCreateSelectsTablesAndProtectsExistingRows(t *testing.T) {
 		r.expect(create+" --start now --existing-rows merge", ExitUsage, "only to a copy")
 		r.expect(create+" --start now --dry-run", ExitOK, "would be accepted")
 		r.requirePublished("")
-		r.expect(create+" --existing-rows replace", ExitOK, "created with 3 tables; [^\n]*\n$")
+		r.expect(create+" --existing-rows replace", ExitOK, "created with 3 tables; "+onlyRetentionWarning)
 		r.requirePublished("a b filled")
 		var requested string
 		require.NoError(t, r.db.QueryRow(`SELECT string_agg(substring(encode(data, 'escape') FROM '-- copy ([\w.]+)'), ' ')
@@ -173,7 +186,7 @@ func TestAddPublishesTablesThatAreNotCopied(t *testing.T) {
 
 func TestWal2jsonChangefeedIsMigrated(t *testing.T) {
 	r := newPostgresRig(t).withAgent()
-	r.expect("changefeed create shop --table a --source "+r.source+"&plugin=wal2json --sink "+r.sink, ExitOK, "created with 1 table; [^\n]*\n$")
+	r.expect("changefeed create shop --table a --source "+r.source+"&plugin=wal2json --sink "+r.sink, ExitOK, "created with 1 table; "+onlyRetentionWarning)
 	r.expect("table add shop --table filled --existing-rows replace", ExitUsage, "NEEDS_PGOUTPUT.*--existing-rows merge")
 	r.expect("table add shop --table filled --existing-rows merge", ExitOK, "1 table added")
 	r.expect("table copy shop --table a", ExitUsage, "NEEDS_PGOUTPUT.*weir changefeed migrate")
@@ -198,12 +211,13 @@ func TestWal2jsonChangefeedIsMigrated(t *testing.T) {
 
 func TestCreateReportsItsFallbackToWal2json(t *testing.T) {
 	r := newPostgresRig(t).withAgent()
-	_, err := r.db.Exec("DROP SCHEMA weir_source CASCADE; CREATE ROLE unprivileged LOGIN REPLICATION")
+	_, err := r.db.Exec("DROP SCHEMA weir_source CASCADE; CREATE ROLE unprivileged LOGIN REPLICATION; GRANT SELECT ON a TO unprivileged")
 	require.NoError(t, err)
 	source := "postgres://unprivileged" + r.source[strings.IndexByte(r.source, '@'):]
 	create := "changefeed create shop --table a --source " + source + "&ddl=false --sink " + r.sink
 	r.expect(create+" --existing-rows replace", ExitUsage, "NEEDS_PGOUTPUT")
-	r.expect(create, ExitOK, "reads wal2json")
+	r.requireUntouched()
+	r.expect(create, ExitOK, `WAL2JSON_FALLBACK.*user unprivileged may not create a publication.*NaN.*GRANT CREATE ON DATABASE "test_`)
 }
 
 func TestBlockedCreateNamesTheBackend(t *testing.T) {

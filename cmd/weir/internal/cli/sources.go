@@ -41,17 +41,24 @@ func (c *sourceInstall) Run(x *call) error {
 		return usage("want a database URI or --print")
 	}
 	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		var warnings []*weirv1.Problem
 		if err := x.administer(ctx, api, c.Source, func(sources weirv1.SourcesClient) error {
-			_, err := sources.InstallEventTrigger(ctx, &weirv1.InstallEventTriggerRequest{Source: c.Source})
+			resp, err := sources.InstallEventTrigger(ctx, &weirv1.InstallEventTriggerRequest{Source: c.Source})
+			warnings = resp.GetWarnings()
 			return err
 		}, func() error {
-			_, err := runLocally(ctx, &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_INSTALL_TRIGGER, Source: c.Source})
+			result, err := runLocally(ctx, &weirv1.Task{Kind: weirv1.TaskKind_TASK_KIND_INSTALL_TRIGGER, Source: c.Source})
+			warnings = result.GetWarnings()
 			return err
 		}); err != nil {
 			return err
 		}
+		rows := x.warn(warnings)
 		if x.asJSON() {
-			return x.json(map[string]bool{"installed": true})
+			return x.json(struct {
+				Installed bool         `json:"installed"`
+				Warnings  []ProblemRow `json:"warnings,omitempty"`
+			}{true, rows})
 		}
 		return x.printLine("the event trigger is installed")
 	})

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -61,7 +62,8 @@ func (c *tableAdd) Run(x *call) error {
 			return err
 		}
 		at := show.Position(r.GetStart())
-		return x.printDone(r.GetHeader(), Done{Changefeed: c.Changefeed, At: at},
+		warnings := x.warn(slices.Concat(x.localWarnings, r.GetWarnings()))
+		return x.printDone(r.GetHeader(), Done{Changefeed: c.Changefeed, At: at, Warnings: warnings},
 			"%s added to changefeed %s, from %s on", x.countAdded(ctx, c.Changefeed, c.Table, r.GetHeader().GetIndex()), c.Changefeed, at)
 	})
 }

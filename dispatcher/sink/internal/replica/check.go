@@ -5,81 +5,52 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/preflight"
 )
 
-// CheckTables returns a [dispatcher.StopError] if a writer would reject one of the added tables, which are given with
-// their column names; existing are the changefeed's other tables. It writes nothing. If the database cannot be queried,
-// only names are checked: the caller may lack the agents' credentials, and writers repeat every check.
-func (s *Sink) CheckTables(
-	ctx context.Context, uri string, added map[dispatcher.TableName][]string, existing []dispatcher.TableName,
-) error {
-	server, err := s.resolve(uri)
-	if err != nil {
-		return err
-	}
-	pool := newPool(server, &s.cfg)
-	defer func() { _ = pool.Close() }() // nothing was written
-	var unfit error
-	err = server.Database.CheckTables(ctx, func(ctx context.Context) (*sql.Conn, error) {
-		conn, err := pool.unpooled.Conn(ctx)
-		if unfit = err; err == nil && server.CheckNew != nil {
-			unfit = server.CheckNew(ctx, conn)
-		}
-		return conn, err
-	}, added, existing)
-	if stop, ok := errors.AsType[*dispatcher.StopError](unfit); ok {
-		return stop
-	}
-	return err
-}
-
-// CheckTables implements [Sink.CheckTables] for any database.
+// CheckTables returns why a writer would reject the added tables, which are given with their column names; existing are the
+// changefeed's other tables. If tx is nil, only names are checked.
 func (d *Database) CheckTables(
-	ctx context.Context, connect func(context.Context) (*sql.Conn, error), added map[dispatcher.TableName][]string,
-	existing []dispatcher.TableName,
-) error {
-	// Connect first: whether MySQL folds table names is a server setting.
-	conn, err := connect(ctx)
-	if err == nil {
-		defer func() { _ = conn.Close() }() // nothing was written
-	}
+	ctx context.Context, tx sqltoken.Tx, added map[dispatcher.TableName][]string, existing []dispatcher.TableName,
+) (problems []preflight.Problem) {
 	taken := make(map[string]fsm.TableRef)
 	for _, table := range existing {
 		if name, err := d.Table(table); err == nil {
 			taken[d.FoldTable(name)] = table.Ref()
 		}
 	}
-	for _, table := range slices.SortedFunc(maps.Keys(added), func(a, b dispatcher.TableName) int {
-		return strings.Compare(a.String(), b.String())
-	}) {
-		name, err := d.Table(table)
-		if err != nil {
-			return err
-		}
-		if other, ok := taken[d.FoldTable(name)]; ok && other != table.Ref() {
-			return tableCollision(name, table.Ref(), other)
-		}
-		taken[d.FoldTable(name)] = table.Ref()
-		if err := d.checkColumns(name, added[table]); err != nil {
-			return err
-		}
-		if conn == nil {
-			continue
-		}
-		_, err = d.checkRegistered(ctx, conn, name, table.Ref()) // a new sink has no registry to read yet
-		err = errors.Join(err, d.checkSideEffects(ctx, conn, name), d.checkExisting(ctx, conn, name, added[table]))
-		if stop, ok := errors.AsType[*dispatcher.StopError](err); ok {
-			return stop
+	for _, table := range sortedTables(added) {
+		// Other errors do not count: a new sink has no registry to read yet, and writers repeat every check.
+		for _, err := range d.checkTable(ctx, tx, table, added[table], taken) {
+			if stop, ok := errors.AsType[*dispatcher.StopError](err); ok {
+				problems = append(problems, preflight.FromStop(stop).Of(table))
+			}
 		}
 	}
-	return nil
+	return problems
+}
+
+// checkTable returns the result of each check of a table, and adds its name to those that are taken.
+func (d *Database) checkTable(
+	ctx context.Context, tx sqltoken.Tx, table dispatcher.TableName, columns []string, taken map[string]fsm.TableRef,
+) []error {
+	name, err := d.Table(table)
+	if err != nil {
+		return []error{err}
+	}
+	if other, ok := taken[d.FoldTable(name)]; ok && other != table.Ref() {
+		return []error{tableCollision(name, table.Ref(), other)}
+	}
+	taken[d.FoldTable(name)] = table.Ref()
+	if tx == nil {
+		return []error{d.checkColumns(name, columns)}
+	}
+	_, err = d.checkRegistered(ctx, tx, name, table.Ref())
+	return []error{d.checkColumns(name, columns), err, d.checkSideEffects(ctx, tx, name), d.checkExisting(ctx, tx, name, columns)}
 }
 
 // checkExisting rejects a table at the sink in which one of the source's columns is not writable.

@@ -10,6 +10,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/internal/preflight"
 )
 
 // The defaults of SinkConfig.
@@ -51,6 +52,10 @@ type Server struct {
 	InstallGaps func(context.Context, *sql.Conn) error
 	// CheckNew, if set, returns a [dispatcher.StopError] if the database is unfit for new tables.
 	CheckNew func(context.Context, *sql.Conn) error
+	// CheckPrivileges returns the privileges that the user lacks to write the metadata tables and the given replicas.
+	CheckPrivileges func(context.Context, *sql.Conn, []dispatcher.TableName) ([]preflight.Problem, error)
+	// ExplainRefusal explains an error of Dial, if the server has refused the connection for a lasting cause.
+	ExplainRefusal func(error) (preflight.Problem, bool)
 	// CheckNotSource, if set, returns a [dispatcher.StopError] if a connection leads to the source of the writer's changefeed.
 	CheckNotSource func(context.Context, *sql.Conn, *dispatcher.SinkSpec) error
 	Dial           func(ctx context.Context) (Session, error)

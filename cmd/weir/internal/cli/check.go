@@ -1,0 +1,203 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/internal/slotname"
+	"github.com/weir-project/weir/internal/tasks"
+)
+
+type changefeedCheck struct {
+	Name   string `arg:"" optional:"" help:"An existing changefeed, or with --source and --sink the name of a new one."`
+	Source string `placeholder:"URI" help:"Source of a new changefeed, as in changefeed create."`
+	Sink   string `placeholder:"URI" help:"Sink of a new changefeed, as in changefeed create."`
+
+	CreateFlags
+}
+
+// ProblemRow is a finding of the preflight check as it is printed.
+type ProblemRow struct {
+	Reason string `json:"reason"`
+	// Severity is error or warning.
+	Severity string `json:"severity"`
+	Table    string `json:"table,omitempty"`
+	Detail   string `json:"detail"`
+	Remedy   string `json:"remedy"`
+}
+
+func problemRows(problems []*weirv1.Problem) []ProblemRow {
+	rows := make([]ProblemRow, len(problems))
+	for i, p := range problems {
+		rows[i] = ProblemRow{
+			Reason: p.GetReason(), Severity: show.Word(p.GetSeverity().String(), "PROBLEM_SEVERITY_"), Table: p.GetTable(),
+			Detail: p.GetDetail(), Remedy: p.GetRemedy(),
+		}
+	}
+	return rows
+}
+
+func isError(p *weirv1.Problem) bool {
+	return p.GetSeverity() == weirv1.ProblemSeverity_PROBLEM_SEVERITY_ERROR
+}
+
+// Run lists every problem of a new or existing changefeed.
+func (c *changefeedCheck) Run(x *call) error {
+	req, err := c.request()
+	if err != nil {
+		return err
+	}
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		problems, err := x.check(ctx, api, req)
+		if err != nil {
+			return err
+		}
+		errs := slices.DeleteFunc(slices.Clone(problems), func(p *weirv1.Problem) bool { return !isError(p) })
+		if err := x.printProblems(problems, len(errs)); err != nil || len(errs) == 0 {
+			return err
+		}
+		return &client.Error{
+			Class: client.Rejected, Reason: errs[0].GetReason(),
+			Message: fmt.Sprintf("the check found %s and %s", count(len(errs), "error"), count(len(problems)-len(errs), "warning")),
+		}
+	})
+}
+
+func (c *changefeedCheck) request() (*weirv1.CheckChangefeedRequest, error) {
+	switch {
+	case c.Source != "" && c.Sink != "":
+		create, err := c.CreateFlags.request(c.Name, c.Source, c.Sink)
+		return &weirv1.CheckChangefeedRequest{Changefeed: &weirv1.CheckChangefeedRequest_Create{Create: create}}, err
+	case c.Name != "" && c.Source == "" && c.Sink == "" && reflect.DeepEqual(c.CreateFlags, CreateFlags{Start: "0"}):
+		return &weirv1.CheckChangefeedRequest{Changefeed: &weirv1.CheckChangefeedRequest_Name{Name: c.Name}}, nil
+	default:
+		return nil, usage("give either only the name of an existing changefeed, or both --source and --sink with the flags of changefeed create")
+	}
+}
+
+func (x *call) printProblems(problems []*weirv1.Problem, errs int) error {
+	if x.asJSON() {
+		return x.json(map[string]any{"ok": errs == 0, "problems": problemRows(problems)})
+	}
+	for _, row := range problemRows(problems) {
+		if err := x.printLine("%s: %s: %s", row.Severity, row.Reason, row.Detail); err != nil {
+			return err
+		}
+		if err := x.printLine("  remedy: %s", show.Dash(row.Remedy)); err != nil {
+			return err
+		}
+	}
+	if errs > 0 {
+		return nil
+	}
+	return x.printLine("the check found no errors and %s", count(len(problems), "warning"))
+}
+
+// noteProblems prints problems on standard error, unless the output is JSON.
+func (x *call) noteProblems(problems []*weirv1.Problem) {
+	if x.asJSON() {
+		return
+	}
+	for _, row := range problemRows(problems[:min(len(problems), maxNoted)]) {
+		x.note("weir: %s: %s: %s", row.Severity, row.Reason, row.Detail)
+		x.note("  remedy: %s", show.Dash(row.Remedy))
+	}
+	if len(problems) > maxNoted {
+		x.note("weir: %d more problems; list all with: weir changefeed check", len(problems)-maxNoted)
+	}
+}
+
+// warn notes the warnings of a mutation, and returns them for its JSON output.
+func (x *call) warn(warnings []*weirv1.Problem) []ProblemRow {
+	x.noteProblems(warnings)
+	return problemRows(warnings)
+}
+
+// noteOtherErrors lists the remaining errors for which a new changefeed was rejected. The rejection has room for only one.
+func (x *call) noteOtherErrors(req *weirv1.CreateChangefeedRequest, rejection error) {
+	if rejection == nil || x.asJSON() || x.api == nil || x.sent.decided() || classify(rejection).Class != client.Invalid {
+		return
+	}
+	problems := tasks.ProblemsOf(rejection)
+	if problems == nil && classify(rejection).Facts["node"] != "" {
+		ctx, cancel := x.withDeadline()
+		defer cancel()
+		// The rejection is printed either way.
+		problems, _ = x.check(ctx, x.api, &weirv1.CheckChangefeedRequest{Changefeed: &weirv1.CheckChangefeedRequest_Create{Create: req}})
+	}
+	if problems = slices.DeleteFunc(problems, func(p *weirv1.Problem) bool { return !isError(p) }); len(problems) > 1 {
+		x.noteProblems(problems[1:])
+	}
+}
+
+// check runs the preflight check on an agent or, if the cluster cannot, on this machine.
+func (x *call) check(ctx context.Context, api *client.Client, req *weirv1.CheckChangefeedRequest) ([]*weirv1.Problem, error) {
+	problems, err := api.CheckChangefeed(ctx, req)
+	if !cannotInspect(err) && client.Reason(err) != planning.ReasonSourceError { // the latter comes from an agent that is too old
+		return problems, err
+	}
+	x.note("weir: checking from this machine, because no agent could run the check")
+	var target planning.Target
+	if create := req.GetCreate(); create != nil {
+		target, err = x.targetOf(ctx, api, &weirv1.CreateChangefeedRequest{Name: cmp.Or(create.GetName(), planning.Unnamed)})
+	} else {
+		target, err = x.targetOf(ctx, api, &weirv1.AddTablesRequest{Changefeed: req.GetName()})
+	}
+	if err != nil {
+		return nil, err
+	}
+	if target.Preflight, err = x.preflightOf(ctx, api, target); err != nil {
+		return nil, err
+	}
+	result, err := runLocally(ctx, planning.CheckTask(req.GetCreate(), target))
+	if problems = tasks.ProblemsOf(err); problems != nil {
+		return problems, nil
+	}
+	return result.GetWarnings(), err
+}
+
+// preflightOf collects what the leader would tell an agent about the cluster.
+func (x *call) preflightOf(ctx context.Context, api *client.Client, target planning.Target) (*weirv1.Preflight, error) {
+	facts := &weirv1.Preflight{}
+	nodes, err := api.Nodes(ctx, x.read())
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range nodes {
+		if n.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE {
+			facts.Agents++
+		}
+	}
+	feeds, err := api.Changefeeds(ctx, x.read())
+	for _, feed := range feeds {
+		if !fsm.HasSlot(feed.GetSource()) || feed.GetStatus() == weirv1.ChangefeedStatus_CHANGEFEED_STATUS_REMOVING {
+			continue
+		}
+		other := &weirv1.OtherChangefeed{
+			Name: feed.GetName(), Source: feed.GetSource(), Sink: feed.GetSink(), Slot: slotname.Of(target.Cluster, feed.GetName()),
+			Creating: feed.GetStatus() == weirv1.ChangefeedStatus_CHANGEFEED_STATUS_CREATING,
+		}
+		tables, err := api.Tables(ctx, feed.GetName(), x.read())
+		if err != nil && client.Reason(err) != fsm.UnknownChangefeed.String() {
+			return nil, err
+		}
+		for _, t := range tables {
+			other.Dispatchers += t.GetDispatchers()
+			other.Tables = append(other.Tables, &weirv1.TableRef{Schema: t.GetSchema(), Name: t.GetName()})
+		}
+		if feed.GetName() == target.Changefeed {
+			facts.Dispatchers = other.GetDispatchers()
+		} else {
+			facts.Others = append(facts.Others, other)
+		}
+	}
+	return facts, err
+}

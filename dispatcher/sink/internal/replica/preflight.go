@@ -1,0 +1,95 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/internal/preflight"
+)
+
+// Preflight returns everything that would keep a writer from using the database or one of the added tables, which are given
+// with their column names; existing are the changefeed's other tables. If the database cannot be queried, that is the first
+// problem, and only names are checked. It writes nothing, and fails only for an invalid URI.
+func (s *Sink) Preflight(
+	ctx context.Context, uri string, added map[dispatcher.TableName][]string, existing []dispatcher.TableName,
+) ([]preflight.Problem, error) {
+	server, err := s.resolve(uri)
+	if err != nil {
+		return nil, err
+	}
+	pool := newPool(server, &s.cfg)
+	defer func() { _ = pool.Close() }() // nothing was written
+	// Connect first: whether MySQL folds table names is a server setting.
+	conn, err := pool.unpooled.Conn(ctx)
+	if err != nil {
+		return append([]preflight.Problem{server.connectionProblem(err)}, server.Database.CheckTables(ctx, nil, added, existing)...), nil
+	}
+	defer func() { _ = conn.Close() }() // nothing was written
+	var problems []preflight.Problem
+	if server.CheckNew != nil {
+		if stop, ok := errors.AsType[*dispatcher.StopError](server.CheckNew(ctx, conn)); ok {
+			problems = append(problems, preflight.FromStop(stop))
+		}
+	}
+	problems = append(problems, server.Database.CheckTables(ctx, conn, added, existing)...)
+	denied, err := server.CheckPrivileges(ctx, conn, sortedTables(added))
+	if err != nil {
+		denied = append(denied, preflight.Problem{
+			Reason: dispatcher.ReasonSink, Warning: true,
+			Detail: fmt.Sprintf("the privileges at the %s could not be checked (%v)", server.Description, err),
+			Remedy: "look for locks or load at the sink, and run weir changefeed check",
+		})
+	}
+	return append(problems, denied...), nil
+}
+
+// CheckTables returns a [dispatcher.StopError] if a writer would reject one of the added tables; see [Sink.Preflight]. It
+// ignores problems of access: the caller may lack the agents' credentials, and writers repeat every check.
+func (s *Sink) CheckTables(
+	ctx context.Context, uri string, added map[dispatcher.TableName][]string, existing []dispatcher.TableName,
+) error {
+	return FirstRejection(s.Preflight(ctx, uri, added, existing))
+}
+
+// FirstRejection implements [Sink.CheckTables] for the result of any sink's Preflight.
+func FirstRejection(problems []preflight.Problem, err error) error {
+	for _, p := range problems {
+		if !p.Warning && !slices.Contains([]string{ReasonDenied, ReasonUnwritable, ReasonInvalidSink}, p.Reason) {
+			return &dispatcher.StopError{Reason: p.Reason, Text: p.Text()}
+		}
+	}
+	return err
+}
+
+func sortedTables(tables map[dispatcher.TableName][]string) []dispatcher.TableName {
+	return slices.SortedFunc(maps.Keys(tables), func(a, b dispatcher.TableName) int { return strings.Compare(a.String(), b.String()) })
+}
+
+// connectionProblem explains a failed connection. Only a refusal by the server itself is definite: a server that does not
+// respond may be restarting.
+func (s *Server) connectionProblem(err error) preflight.Problem {
+	if stop, ok := errors.AsType[*dispatcher.StopError](err); ok {
+		return preflight.FromStop(stop)
+	}
+	if refusal, ok := s.ExplainRefusal(err); ok {
+		return refusal
+	}
+	cause, remedy := err, "check that the server is running and reachable from the agents"
+	if dial, ok := errors.AsType[*net.OpError](err); ok {
+		cause = dial.Err // drivers repeat the address for each attempt
+	} else if known, ok := errors.AsType[*Error](s.TranslateError(s.Description, err)); ok && strings.Contains(known.Text, "; ") {
+		remedy = known.Text[strings.LastIndex(known.Text, "; ")+2:] // for example, of a TLS certificate
+	}
+	return preflight.Problem{
+		Reason: ReasonUnreachable, Warning: true,
+		Detail: fmt.Sprintf("the sink, %s, is unreachable (%s), so it could not be checked, and nothing is replicated until it responds",
+			s.Description, strings.Join(strings.Fields(cause.Error()), " ")),
+		Remedy: remedy + "; if the address is wrong, run weir changefeed pause and weir changefeed update --sink",
+	}
+}

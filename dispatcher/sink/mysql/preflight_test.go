@@ -1,0 +1,52 @@
+package mysql
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/internal/preflight"
+	"github.com/weir-project/weir/jepsen/database"
+)
+
+func TestPreflightRemediesGiveAccess(t *testing.T) {
+	for _, kind := range []database.Kind{database.MariaDB, database.MySQL} {
+		t.Run(kind.String(), func(t *testing.T) {
+			admin := database.New(t, kind)
+			sink, err := New(Config{})
+			require.NoError(t, err)
+			check := func(d database.Database) []preflight.Problem {
+				problems, err := sink.Preflight(t.Context(), d.URL(), map[dispatcher.TableName][]string{{Name: "t"}: {"id"}}, nil)
+				require.NoError(t, err)
+				return problems
+			}
+			remedy := func(d database.Database, reason, detail string) {
+				problems := check(d)
+				require.Len(t, problems, 1)
+				require.Equal(t, preflight.Problem{Reason: reason, Detail: problems[0].Detail, Remedy: problems[0].Remedy}, problems[0])
+				require.Contains(t, problems[0].Detail, detail)
+				_, statements, _ := strings.Cut(problems[0].Remedy, "run ")
+				for statement := range strings.SplitSeq(statements, "; ") {
+					query(t, admin, statement)
+				}
+				require.Empty(t, check(d))
+			}
+
+			missing := admin
+			missing.Name += "_new"
+			remedy(missing, "INVALID_SINK", "Unknown database")
+
+			guest := admin
+			guest.User = admin.Name + "_guest"
+			require.Contains(t, check(guest)[0].Text(), "MYSQL_PWD")
+			account := guest.User + "@'127.0.0.1'"
+			query(t, admin, "CREATE USER "+account)
+			remedy(guest, "SINK_DENIED", "Access denied")
+			query(t, admin, "REVOKE INSERT, UPDATE, DELETE, CREATE ON "+admin.Name+".* FROM "+account)
+			remedy(guest, "SINK_DENIED", "lacks INSERT, UPDATE, DELETE, CREATE on table")
+			require.Empty(t, query(t, admin, "SHOW TABLES"), "the check writes nothing")
+		})
+	}
+}

@@ -1,0 +1,191 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/internal/preflight"
+)
+
+// Needs is what a changefeed needs from its source.
+type Needs struct {
+	// Slot names the anchor. Exists is set if the changefeed has been created, so that its anchor must exist.
+	Slot   string
+	Exists bool
+	Tables []dispatcher.TableName
+	// Copies is set if the tables begin with a copy, and Replaces if that copy deletes the rows at the sink.
+	Copies, Replaces bool
+	// Pgoutput is set if the sink can work with pgoutput.
+	Pgoutput bool
+	// Streams is the number of agents that may read the changefeed at once.
+	Streams int
+	// Others are the cluster's other changefeeds with a PostgreSQL source, on any server.
+	Others []Consumer
+}
+
+// Findings are the problems of a source: those of the given tables, and those that concern any changefeed.
+type Findings struct{ Tables, Server []preflight.Problem }
+
+// Preflight checks the prerequisites of a changefeed, except for the tables' definitions, which [Survey] checks. It changes
+// nothing.
+func Preflight(ctx context.Context, uri string, needs *Needs) (Findings, error) {
+	loc, err := parseURI(uri)
+	if err != nil {
+		return Findings{}, err
+	}
+	c := &checker{loc: &loc, needs: needs}
+	err = loc.withSlowConn(ctx, "check the prerequisites", func(conn *pgconn.PgConn) error {
+		c.conn = conn
+		steps := []func(context.Context) error{c.readFacts, c.checkTables, c.checkPlugin, c.checkSettings, c.checkCapacity}
+		for _, step := range steps {
+			if err := step(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return c.found, err
+}
+
+// CheckWALLevel returns a warning if the server cannot be a source yet.
+func CheckWALLevel(ctx context.Context, uri string) (warnings []preflight.Problem, err error) {
+	loc, err := parseURI(uri)
+	if err != nil {
+		return nil, err
+	}
+	err = loc.withConn(ctx, "check wal_level", func(conn *pgconn.PgConn) error {
+		row, err := singleRow(queryParams(ctx, conn, "SELECT current_setting('wal_level')"))
+		if err == nil && row.at(0) != logicalLevel {
+			p := loc.wrongWALLevel(row.at(0))
+			p.Warning = true
+			warnings = append(warnings, p)
+		}
+		return err
+	})
+	return warnings, err
+}
+
+const logicalLevel = "logical"
+
+func (l *location) wrongWALLevel(level string) preflight.Problem {
+	return preflight.Problem{
+		Reason: ReasonWALLevel,
+		Detail: fmt.Sprintf("the server at %s has wal_level = %s, so its WAL cannot be decoded", l.Hosts, level),
+		Remedy: "run ALTER SYSTEM SET wal_level = logical, and restart the server",
+	}
+}
+
+// checker holds the state of one [Preflight].
+type checker struct {
+	loc   *location
+	conn  *pgconn.PgConn
+	needs *Needs
+	facts serverFacts
+	// plugin is what the changefeed reads. It is empty if its anchor has yet to be created.
+	plugin string
+	anchor Slot
+	// obstacles keep a new changefeed from reading pgoutput.
+	obstacles []preflight.Problem
+	found     Findings
+}
+
+// serverFacts are the server's settings and the privileges of the source's user.
+type serverFacts struct {
+	user, walLevel     string
+	replicates         bool // the catalog shows that the user may replicate
+	readOnly, standby  bool
+	unboundedRetention bool
+	// publishesForOthers is set if the functions are installed that publish tables without owning them.
+	publishesForOthers bool
+	createsInDatabase  bool
+}
+
+const factsQuery = `SELECT current_user, current_setting('wal_level'),
+	EXISTS (SELECT FROM pg_roles WHERE rolname = session_user AND (rolsuper OR rolreplication)
+		OR rolname = 'rds_replication' AND pg_has_role(session_user, oid, 'MEMBER')),
+	current_setting('default_transaction_read_only')::bool, pg_is_in_recovery(),
+	coalesce(current_setting('max_slot_wal_keep_size', true) = '-1', false),
+	EXISTS (SELECT FROM pg_proc JOIN pg_namespace n ON n.oid = pronamespace WHERE nspname = 'weir_source' AND proname = 'publish'),
+	has_database_privilege(current_database(), 'CREATE')`
+
+func (c *checker) readFacts(ctx context.Context) error {
+	row, err := singleRow(queryParams(ctx, c.conn, factsQuery))
+	if err != nil {
+		return err
+	}
+	c.facts = serverFacts{
+		user: row.at(0), walLevel: row.at(1), replicates: row.at(2) == "t", readOnly: row.at(3) == "t", standby: row.at(4) == "t",
+		unboundedRetention: row.at(5) == "t", publishesForOthers: row.at(6) == "t", createsInDatabase: row.at(7) == "t",
+	}
+	if c.facts.standby { // it has no WAL position to compare slots with
+		return nil
+	}
+	c.anchor, _, err = findSlot(ctx, c.conn, c.needs.Slot)
+	if err != nil {
+		return err
+	}
+	from, err := pgoutputFrom(ctx, c.conn, &c.anchor)
+	c.plugin = c.anchor.plugin
+	if c.plugin != "" && from != never {
+		c.plugin = pgoutput
+	}
+	return err
+}
+
+// report adds an error of the server or the user.
+func (c *checker) report(reason, detail, remedy string) {
+	c.found.Server = append(c.found.Server, preflight.Problem{Reason: reason, Detail: detail, Remedy: remedy})
+}
+
+// collect adds a dispatcher's rejection to a list of problems, and returns any other error.
+func collect(into *[]preflight.Problem, err error) error {
+	stop, ok := errors.AsType[*dispatcher.StopError](err)
+	if !ok {
+		return err
+	}
+	*into = append(*into, preflight.FromStop(stop))
+	return nil
+}
+
+func (c *checker) checkSettings(ctx context.Context) error {
+	user := quote(c.facts.user)
+	switch {
+	case c.facts.standby:
+		c.report(dispatcher.ReasonSource, "the server at "+c.loc.Hosts+" is a standby", "use the host and port of its primary")
+	case c.facts.readOnly && c.plugin != wal2json && c.loc.plugin != wal2json && c.needs.Pgoutput:
+		c.report(dispatcher.ReasonSource,
+			fmt.Sprintf("user %s has default_transaction_read_only in %s, so it cannot maintain the changefeed's publication",
+				c.facts.user, c.loc.describe()),
+			fmt.Sprintf("run ALTER ROLE %s IN DATABASE %s SET default_transaction_read_only = off", user, quote(c.loc.Name)))
+	}
+	if !c.facts.replicates && !c.opensReplication(ctx) {
+		c.report(ReasonNoRight, fmt.Sprintf("user %s may not replicate from %s", c.facts.user, c.loc.describe()),
+			fmt.Sprintf("run ALTER ROLE %s REPLICATION, or on Amazon RDS GRANT rds_replication TO %s", user, user))
+	}
+	if c.facts.walLevel != logicalLevel {
+		c.found.Server = append(c.found.Server, c.loc.wrongWALLevel(c.facts.walLevel))
+	}
+	if c.facts.unboundedRetention {
+		c.found.Server = append(c.found.Server, preflight.Problem{
+			Reason: reasonUnboundedRetention, Warning: true,
+			Detail: "the server at " + c.loc.Hosts + " has max_slot_wal_keep_size = -1, so a paused or stalled changefeed " +
+				"retains WAL until the disk is full",
+			Remedy: "choose a limit that the disk can hold, for example ALTER SYSTEM SET max_slot_wal_keep_size = '50GB', " +
+				"and run SELECT pg_reload_conf()",
+		})
+	}
+	return nil
+}
+
+// opensReplication tries a replication connection, because a managed service may grant the privilege through a role of its own.
+func (c *checker) opensReplication(ctx context.Context) bool {
+	conn, err := c.loc.connect(ctx, true)
+	if err == nil {
+		closeConn(conn)
+	}
+	return err == nil
+}

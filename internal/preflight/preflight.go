@@ -1,0 +1,67 @@
+// Package preflight holds the types that sources and sinks use to report what would keep a changefeed from working.
+// Package tasks runs their checks, and decides which problems reject a request.
+package preflight
+
+import (
+	"strings"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/fsm"
+)
+
+// Problem is one finding of a check.
+type Problem struct {
+	Reason string
+	// Warning marks a problem that may be temporary or acceptable. Any other problem is a definite error.
+	Warning bool
+	// Table is empty unless the problem concerns one table.
+	Table string
+	// Detail says what is wrong, and Remedy what to do about it.
+	Detail, Remedy string
+}
+
+// FromStop converts the error with which a dispatcher would stop. By convention its text gives the cause, and then the
+// remedy after a semicolon or, failing that, a colon.
+func FromStop(stop *dispatcher.StopError) Problem {
+	detail, remedy, found := strings.Cut(stop.Text, "; ")
+	if !found {
+		detail, remedy, _ = strings.Cut(stop.Text, ": ")
+	}
+	return Problem{Reason: stop.Reason, Detail: detail, Remedy: remedy}
+}
+
+// Of returns the problem as one of a table.
+func (p Problem) Of(table dispatcher.TableName) Problem {
+	p.Table = table.String()
+	return p
+}
+
+// Text returns the detail and the remedy as one message.
+func (p Problem) Text() string {
+	if p.Remedy == "" {
+		return p.Detail
+	}
+	return p.Detail + "; " + p.Remedy
+}
+
+// Replica says how far a run of a changefeed has written its sink.
+type Replica struct {
+	Cluster, Changefeed string
+	Run                 uint64
+	Spans               []Span
+}
+
+// Span is the position of one dispatcher. The trigger's has no table.
+type Span struct {
+	Table    dispatcher.TableName
+	Span     fsm.Span
+	Position fsm.Position
+}
+
+// Progress compares a database with a [Replica].
+type Progress struct {
+	// Behind lists the spans whose changes the database lacks. A claim would continue after them without noticing.
+	Behind []Span
+	// Claimed lists the tables that the run has claimed in the database.
+	Claimed []dispatcher.TableName
+}
