@@ -38,7 +38,7 @@ type Server struct {
 	Folder string
 
 	durable bool
-	options Options
+	options *Options // a pointer keeps Server comparable
 	keeper  *exec.Cmd
 	alive   *os.File // the keeper stops the server when this is closed
 }
@@ -59,13 +59,13 @@ func Start(ctx context.Context, kind Kind) (*Server, error) {
 
 // StartWith is [Start] with options.
 func StartWith(ctx context.Context, kind Kind, options Options) (*Server, error) {
-	return startWithRetries(ctx, Server{Kind: kind, options: options}, parent())
+	return startWithRetries(ctx, Server{Kind: kind, options: &options}, parent())
 }
 
 // StartDurable is [Start] for benchmarks. The server keeps its data under dir, which its account must be able to enter, and has
 // the product's default durability and memory settings.
 func StartDurable(ctx context.Context, kind Kind, dir string) (*Server, error) {
-	return startWithRetries(ctx, Server{Kind: kind, durable: true}, dir)
+	return startWithRetries(ctx, Server{Kind: kind, durable: true, options: &Options{}}, dir)
 }
 
 // startWithRetries starts a copy of template in a new directory under dir.
