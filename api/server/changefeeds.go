@@ -1,12 +1,10 @@
 package server
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/address"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/planning"
 )
@@ -31,9 +29,6 @@ func createChangefeed(req *weirv1.CreateChangefeedRequest) (fsm.Command, error) 
 	if err != nil {
 		return nil, malformed("start", err.Error())
 	}
-	if err := cmp.Or(checkNoPassword("source", req.GetSource()), checkNoPassword("sink", req.GetSink())); err != nil {
-		return nil, err
-	}
 	if field, problem := planning.CheckScope(req); field != "" {
 		return nil, malformed(field, problem)
 	}
@@ -57,9 +52,6 @@ func (s *Server) UpdateChangefeed(
 }
 
 func updateChangefeed(view *fsm.View, req *weirv1.UpdateChangefeedRequest) (fsm.Command, error) {
-	if err := checkNoPassword("source", req.GetSource()); err != nil {
-		return nil, err
-	}
 	feed, _ := view.Changefeed(req.GetName())
 	update := fsm.UpdateChangefeed{
 		Name: req.GetName(), Source: planning.KeepScope(feed.Source, req.GetSource()), HasSyncPoints: req.SyncPointEvery != nil,
@@ -68,9 +60,6 @@ func updateChangefeed(view *fsm.View, req *weirv1.UpdateChangefeedRequest) (fsm.
 	if req.GetSink() == "" {
 		return &update, nil
 	}
-	if err := checkNoPassword("sink", req.GetSink()); err != nil {
-		return nil, err
-	}
 	if !planning.BuiltInSink(req.GetSink()) {
 		return nil, malformed("sink", "must be a sqlite, postgres or mysql URI, because no other sink can be compared with the current one")
 	}
@@ -78,14 +67,6 @@ func updateChangefeed(view *fsm.View, req *weirv1.UpdateChangefeedRequest) (fsm.
 		return nil, &RejectedError{Verdict: level}
 	}
 	return &fsm.ReplaceSink{Update: update, Sink: req.GetSink(), StatusAt: feed.StatusAt}, nil
-}
-
-// checkNoPassword rejects a URI with a password, which would be stored in the Raft log and returned in responses.
-func checkNoPassword(field, uri string) error {
-	if address.HoldsPassword(uri) {
-		return malformed(field, "contains a password, but URIs are replicated and displayed; configure the password on the agents instead")
-	}
-	return nil
 }
 
 // PauseChangefeed implements weir.v1.

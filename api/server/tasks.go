@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -181,9 +180,6 @@ func (s *Server) runTask(ctx context.Context, task *weirv1.Task) (*weirv1.TaskRe
 
 // runTaskIf tries one agent after another until one succeeds, a failure is final, or the precondition fails.
 func (s *Server) runTaskIf(ctx context.Context, task *weirv1.Task, allowed precondition) (*weirv1.TaskResult, error) {
-	if err := cmp.Or(checkNoPassword("source", task.GetSource()), checkNoPassword("sink", task.GetSink())); err != nil {
-		return nil, err
-	}
 	last := &taskError{failure: &weirv1.TaskFailure{
 		Reason: planning.ReasonNoAgent, Detail: "no live agent can run tasks at a source or sink; start an agent of this release",
 	}}
