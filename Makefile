@@ -245,6 +245,10 @@ compare-speed: build ## compare the control plane's speed with etcd's and update
 compare-rows: build ## compare row replication with a PostgreSQL subscription and update docs/performance.md (needs `make databases`)
 	cd bench && go run ./rows -weir ../bin/weir -docs ../docs $(ARGS)
 
+.PHONY: bench-triggers
+bench-triggers: ## measure what the event triggers cost the application's DDL (Linux; needs `make databases`)
+	go test ./dispatcher/source/postgres -run '^$$' -bench '^BenchmarkEventTriggers$$' -benchtime 1x -timeout 20m
+
 .PHONY: bench-apply
 bench-apply: ## benchmark the state machine at 1,000 to 1,000,000 dispatchers (needs valgrind; ARGS=-short: reduced run)
 	command -v valgrind >/dev/null || { apt-get update -qq && apt-get install -y -qq --no-install-recommends valgrind; }

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -288,11 +289,11 @@ func decodeUnicode(text string, escape byte) (string, error) {
 			from, digits = from+1, 6
 		}
 		if from+digits > len(text) {
-			return "", fmt.Errorf("the unicode escape in %q is incomplete", text)
+			return "", errors.New("a unicode escape is incomplete")
 		}
 		code, err := strconv.ParseUint(text[from:from+digits], 16, 32)
 		if err != nil || code == 0 || !utf8.ValidRune(rune(code)) {
-			return "", fmt.Errorf("the unicode escape in %q is not one character", text)
+			return "", errors.New("a unicode escape is not one character")
 		}
 		b.WriteRune(rune(code))
 		at = from + digits

@@ -42,6 +42,19 @@ func (m Message) Text() string {
 	return "(a message without a statement)"
 }
 
+// Statement is [Message.Text] without the query's other statements, which can contain passwords. If the query has no statement
+// on a table that produced the message, the result is the command tag and the object.
+func (m Message) Statement() string {
+	list, _ := parse(m.SQL) // an error leaves no statement to choose
+	switch s, _ := m.choose(list); {
+	case s.tag == "":
+		m.SQL = ""
+	case len(list) > 1:
+		m.SQL = s.text
+	}
+	return m.Text()
+}
+
 // Change interprets the message. It never fails: an unparsable statement yields [KindUnsupported].
 func (m Message) Change() Change {
 	if harmlessTag(m.Tag) {

@@ -19,6 +19,8 @@ type statement struct {
 	tag string
 	// harmlessTo is the table of an ALTER TABLE that does not affect a replica.
 	harmlessTo string
+	// text is the statement without the others of its query.
+	text string
 }
 
 // parse parses semicolon-separated statements.
@@ -34,10 +36,13 @@ func parse(text string) ([]statement, error) {
 			continue
 		}
 		if i > from {
-			s, err := parseOne(&cursor{text: text, tokens: tokens[from:i]})
+			// An error quotes the text after a token, which must not include the next statement: that may set a password.
+			upToEnd := text[:tokens[i-1].end]
+			s, err := parseOne(&cursor{text: upToEnd, tokens: tokens[from:i]})
 			if err != nil {
 				return nil, err
 			}
+			s.text = upToEnd[tokens[from].start:]
 			list = append(list, s)
 		}
 		from = i + 1

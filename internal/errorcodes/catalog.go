@@ -145,6 +145,16 @@ var catalog = []section{
 			"[Set it up](databases.md#postgresql-as-a-source).",
 		},
 		{
+			"SOURCE_INSTALL_OUTDATED",
+			"The event triggers are those of an earlier release. The changefeed keeps working.",
+			"[Install them again](databases.md#upgrade-the-event-triggers).",
+		},
+		{
+			"SOURCE_SCHEMA_UNSAFE",
+			"A role that is not an administrator owns `weir_source` or an object in it.",
+			"Run `DROP SCHEMA weir_source CASCADE`, and install again.",
+		},
+		{
 			"REPLICATION_SLOTS_FULL WAL_SENDERS_FULL",
 			"Too few slots or WAL senders are free for the changefeeds and a base backup.",
 			"Run `weir source slots URI --leaked`, or raise the limit.",

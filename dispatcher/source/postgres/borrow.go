@@ -121,18 +121,22 @@ func (l *location) await(ctx context.Context, action, condition string, params .
 	}
 }
 
-// withTurns is withSlowConn for repeatable work that any number of readers may need at once. A statement that waits for long is
-// canceled, and fn starts again behind the other slow work.
+// withTurns is withSlowConn for repeatable work that any number of readers may need at once. After a lock conflict, fn starts
+// again behind the other slow work.
 func (l *location) withTurns(ctx context.Context, action string, fn func(*pgconn.PgConn) error) error {
 	for {
 		err := l.withSlowConn(ctx, action, func(conn *pgconn.PgConn) error {
-			// This exceeds the default deadlock_timeout, after which autovacuum gives up its lock.
+			// The function with which an earlier release publishes a table waits for its lock without a limit. This limit
+			// exceeds the default deadlock_timeout, after which autovacuum gives up its lock.
 			if _, err := querySimple(ctx, conn, "SET statement_timeout = '2s'"); err != nil {
 				return err
 			}
 			return fn(conn)
 		})
-		if !hasCode(err, codeCanceled) || ctx.Err() != nil {
+		if !hasCode(err, codeCanceled) && !isLockConflict(err) {
+			return err
+		}
+		if err := clock.Sleep(ctx, clock.SystemTimers{}, lockPause); err != nil {
 			return err
 		}
 	}

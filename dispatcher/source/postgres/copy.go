@@ -149,6 +149,9 @@ func (c *tableCopy) query(ctx context.Context, name fsm.TableRef) error {
 	if p := c.table.checkCopy(); p != nil {
 		return loc.stopAt(p)
 	}
+	if _, err := querySimple(ctx, c.conn, "SET LOCAL "+printPath); err != nil {
+		return loc.translateError("read the catalog", err)
+	}
 	c.rows = c.conn.ExecParams(ctx, "SELECT "+selectList(c.table.Columns)+" FROM ONLY "+quoteTable(name)+where(c.table.spanFilter(c.spec.Span)),
 		nil, nil, nil, nil)
 	return nil
@@ -161,7 +164,9 @@ func (t *table) spanFilter(span fsm.Span) (conditions []string) {
 	if keycode.ClassOf(first.declared()) != keycode.ClassInteger {
 		return nil
 	}
-	for _, bound := range []struct{ key, compare string }{{span.Start, " >= "}, {span.End, " <= "}} {
+	for _, bound := range []struct{ key, compare string }{
+		{span.Start, " OPERATOR(pg_catalog.>=) "}, {span.End, " OPERATOR(pg_catalog.<=) "},
+	} {
 		values := strings.Trim(keycode.Describe(bound.key), "()")
 		value, _, _ := strings.Cut(values, ",")
 		// The bound may date from a key of another type.

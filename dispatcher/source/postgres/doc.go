@@ -25,10 +25,15 @@
 // In steady state there is one stream per changefeed and agent, and never more than the limit of streamlimit.go. All other
 // queries share the few connections of pool.go.
 //
+// # Messages
+//
+// The event triggers in sql/ announce schema changes as logical decoding messages. Any role can write such a message, so a stream
+// passes on only those that Weir's functions have recorded (messages.go).
+//
 // # pgoutput
 //
 // Read tracked.go first. It assembles transactions from the messages of pgoutput.go, and keeps their rows in a spool until
-// they commit. migration.go and diff.go turn the messages of catalog.sql into one barrier per transaction. pages.go copies the
+// they commit. migration.go and diff.go turn the messages of sql/catalog.sql into one barrier per transaction. pages.go copies the
 // gaps that the sink reports. Changes between the reader's position and a page arrive twice. They are applied in order, so the
 // replica is consistent once it passes the last page; earlier sync points may contain newer rows of that table.
 //

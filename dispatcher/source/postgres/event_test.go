@@ -23,7 +23,7 @@ func TestSchemaChangesAreOrderedAmongRows(t *testing.T) {
 		"DROP TABLE t CASCADE", "CREATE TABLE last (id int PRIMARY KEY)",
 	)
 	table := s.open(s.spec("t", fsm.Position{TS: start.TS, Stage: fsm.StageRows}))
-	table.until("event DROP TABLE t")
+	table.until("event DROP TABLE public.t")
 	table.inOrder()
 	trigger := s.open(s.spec("", start))
 	trigger.until("event CREATE TABLE last")
@@ -72,7 +72,7 @@ func TestTableChangedBeforeItsCopy(t *testing.T) {
 	require.Equal(t, ReasonCopyOutdated, stop.Reason)
 	require.Contains(t, stop.Text, "ALTER TABLE t ADD COLUMN v text")
 
-	s.open(s.spec("gone", start)).until("event DROP TABLE gone")
+	s.open(s.spec("gone", start)).until("event DROP TABLE public.gone")
 	emptied := s.open(s.spec("emptied", start))
 	emptied.until("event TRUNCATE")
 	emptied.until("upsert 7")

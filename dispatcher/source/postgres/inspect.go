@@ -157,6 +157,9 @@ func (in *inspector) checkRetention() {
 
 func (in *inspector) checkTriggers(ctx context.Context, plugin string) error {
 	err := in.loc.checkTrigger(ctx, in.conn, plugin)
+	if err == nil {
+		return in.checkRelease(ctx)
+	}
 	stop, rejected := errors.AsType[*dispatcher.StopError](err)
 	if !rejected {
 		return err
@@ -166,6 +169,22 @@ func (in *inspector) checkTriggers(ctx context.Context, plugin string) error {
 		NextStep: "Install the event triggers again as an administrator. Then copy the tables that were altered without them " +
 			"(weir table copy), and add those that were created (weir table add).",
 		Command: "weir source install " + shellword.Quote(in.Source),
+	})
+	return nil
+}
+
+// checkRelease warns about the event triggers of an earlier release, with which the changefeed goes on working.
+func (in *inspector) checkRelease(ctx context.Context) error {
+	installed, err := readInstallation(ctx, in.conn)
+	if err != nil || !installed.isOutdated() {
+		return err
+	}
+	in.add(inspection.Finding{
+		Reason: ReasonInstallOutdated,
+		Detail: in.loc.describe() + " has the event triggers of an earlier release, which let any role forge a schema change " +
+			"and can make the application's DDL fail; run weir source install again",
+		NextStep: "Upgrade all agents. Then install the event triggers again as an administrator; the changefeed can keep running.",
+		Command:  "weir source install " + shellword.Quote(in.Source),
 	})
 	return nil
 }
@@ -206,10 +225,9 @@ func (in *inspector) checkMembers(ctx context.Context) error {
 	for _, row := range rows {
 		name := fsm.TableRef{Schema: row.at(0), Name: row.at(1)}
 		members[name] = true
-		switch {
-		case row.at(2) == "t":
+		if row.at(2) == "t" {
 			restricted = append(restricted, name)
-		case name.Schema != "weir_source":
+		} else {
 			delivered = append(delivered, name)
 		}
 	}

@@ -2,7 +2,8 @@ package postgres
 
 import (
 	"context"
-	_ "embed" // the scripts
+	"embed"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -11,27 +12,21 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 )
 
-var (
-	//go:embed ddl.sql
-	ddlScript string
-	//go:embed catalog.sql
-	catalogScript string
-)
+//go:embed sql
+var scripts embed.FS
 
-// The triggers are dropped first, so that they do not report the script's own table. The schema is not named weir, which
-// would be in the search path of a user of that name.
-const scriptHead = `-- Weir's event triggers, which write schema changes to the WAL. Run this as an administrator in the replicated database.
--- Running it again replaces them, and weir source uninstall removes them.
-BEGIN;
-SET LOCAL client_min_messages = warning;
-DROP EVENT TRIGGER IF EXISTS weir_ddl, weir_drop, weir_tables, weir_tables_drop, weir_tables_rewrite;
-CREATE SCHEMA IF NOT EXISTS weir_source;
-
-`
+// codeForeignSchema is the SQLSTATE with which the script rejects objects in weir_source that another role owns.
+const codeForeignSchema = "WR001"
 
 // InstallScript returns the SQL that installs the event triggers, for use with psql.
 func InstallScript() string {
-	return scriptHead + strings.Replace(catalogScript, "-- table.sql\n", definitionQuery, 1) + "\n" + ddlScript + "COMMIT;\n"
+	var parts []string
+	for _, name := range []string{"begin", "changes", "catalog", "ddl", "agent", "end"} {
+		text, _ := scripts.ReadFile("sql/" + name + ".sql") // the file is embedded
+		parts = append(parts, string(text))
+	}
+	include := strings.NewReplacer("-- table.sql\n", tableQuery, "-- spelling.sql\n", spellingQuery, "-- checksum.sql\n", checksumQuery)
+	return include.Replace(strings.Join(parts, "\n"))
 }
 
 // Install creates or replaces the event triggers that write schema changes to the WAL. It requires administrator privileges.
@@ -41,12 +36,20 @@ func Install(ctx context.Context, uri string) error {
 		return err
 	}
 	return loc.withSlowConn(ctx, "install the event trigger", func(conn *pgconn.PgConn) error {
-		_, err := querySimple(ctx, conn, InstallScript())
-		if hasCode(err, codeNoPrivilege) {
+		err := retryLocks(ctx, conn, func() error {
+			_, err := querySimple(ctx, conn, InstallScript())
+			return err
+		})
+		pg, _ := errors.AsType[*pgconn.PgError](err)
+		switch {
+		case hasCode(err, codeForeignSchema):
+			return &dispatcher.StopError{Reason: ReasonForeignSchema, Text: loc.describe() + ": " + pg.Message + "; " + pg.Hint}
+		case hasCode(err, codeNoPrivilege):
 			return &dispatcher.StopError{Reason: ReasonNoRight, Text: loc.describe() + ": " + err.Error() +
 				"; only administrators may install an event trigger: connect as one, or give one the script: weir source install --print"}
+		default:
+			return err
 		}
-		return err
 	})
 }
 
@@ -79,38 +82,4 @@ func Uninstall(ctx context.Context, uri string) error {
 		}
 		return err
 	})
-}
-
-// triggers says which of Weir's event triggers are enabled.
-type triggers struct {
-	statements bool // for wal2json
-	catalog    bool // for pgoutput
-}
-
-func readTriggers(ctx context.Context, conn *pgconn.PgConn) (triggers, error) {
-	row, err := singleRow(queryParams(ctx, conn, `SELECT count(*) FILTER (WHERE evtname IN ('weir_ddl', 'weir_drop')) = 2,
-		count(*) FILTER (WHERE evtname IN ('weir_tables', 'weir_tables_drop', 'weir_tables_rewrite')) = 3
-		FROM pg_event_trigger WHERE evtenabled <> 'D'`))
-	if err != nil {
-		return triggers{}, err
-	}
-	return triggers{statements: row.at(0) == "t", catalog: row.at(1) == "t"}, nil
-}
-
-// checkTrigger rejects a database without the plug-in's event triggers, unless the URI allows that.
-func (l *location) checkTrigger(ctx context.Context, conn *pgconn.PgConn, plugin string) error {
-	if l.ddl != ddlTriggers {
-		return nil
-	}
-	have, err := readTriggers(ctx, conn)
-	if err != nil {
-		return l.translateError("look for the event trigger", err)
-	}
-	if (plugin == pgoutput && have.catalog) || (plugin == wal2json && have.statements) {
-		return nil
-	}
-	return &dispatcher.StopError{Reason: ReasonNoEventTrigger, MayHeal: true, Text: l.describe() +
-		" does not log schema changes because the event trigger is missing, outdated or disabled: " +
-		"install it as an administrator with weir source install, or add ddl=recopy to the URI to copy altered tables again, " +
-		"or ddl=false to apply schema changes to the sink manually"}
 }

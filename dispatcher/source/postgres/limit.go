@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -18,10 +19,11 @@ const (
 
 // sizeLimiter shortens the server's oversized rows before the driver allocates memory for them. The driver's own limit would
 // end the session, and with it the stream of every other table. A DataRow arrives without columns, and a CopyData message
-// with only truncatedBytes of the plug-in's output.
+// with only the first bytes of the plug-in's output.
 type sizeLimiter struct {
 	from  io.Reader
 	limit int
+	keep  int // bytes of the plug-in's output; truncatedBytes if zero
 
 	// A read can time out at any byte, so all progress is kept here.
 	buffer  [16 << 10]byte
@@ -70,10 +72,11 @@ func (s *sizeLimiter) Read(p []byte) (n int, err error) {
 func (s *sizeLimiter) beginMessage() {
 	body := int(int32(binary.BigEndian.Uint32(s.header[1:]))) - 4
 	s.filled, s.replay, s.pass = 0, s.header[:5], body
+	kept := xlogHeaderBytes + cmp.Or(s.keep, truncatedBytes)
 	switch {
-	case body <= max(s.limit, xlogHeaderBytes+truncatedBytes):
+	case body <= max(s.limit, kept):
 	case s.header[0] == 'd':
-		s.pass = xlogHeaderBytes + truncatedBytes
+		s.pass = kept
 		s.discard = body - s.pass
 		binary.BigEndian.PutUint32(s.header[1:], uint32(4+s.pass))
 	case s.header[0] == 'D':

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -44,18 +45,20 @@ func readLiveTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef, 
 	return live, err
 }
 
-// tableAccess queries one table on behalf of a reader. It is immutable.
+// tableAccess queries one table on behalf of a reader. It is safe for concurrent use.
 type tableAccess struct {
 	upstream *upstream
 	name     fsm.TableRef
 	catalog  bool // the event triggers are installed
+
+	key atomic.Pointer[cachedKey] // see keyOrder
 }
 
 // query runs fn in a transaction that blocks DDL on the table, provided that none has happened after the position ts.
 func (a *tableAccess) query(ctx context.Context, action string, ts uint64, fn func(*pgconn.PgConn, *liveTable) error) error {
 	return a.upstream.loc.query(ctx, fmt.Sprintf("%s table %v", action, a.name), func(conn *pgconn.PgConn) error {
 		// The snapshot is taken after the lock, so a rewrite or TRUNCATE cannot hide rows from it.
-		_, err := querySimple(ctx, conn, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL lock_timeout = '1s'; "+
+		_, err := querySimple(ctx, conn, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; "+shortLockWait+
 			"LOCK TABLE ONLY "+quoteTable(a.name)+" IN ACCESS SHARE MODE")
 		var t *liveTable
 		if err == nil {

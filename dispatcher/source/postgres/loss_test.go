@@ -138,5 +138,8 @@ func TestSchemaChangesReachEveryTableTheyChange(t *testing.T) {
 	}
 	moved := s.spec("moved", start)
 	moved.Table.Schema = "shop"
-	require.Equal(t, dispatcher.ReasonDDLUnsupported, s.open(moved).untilStop().Reason)
+	r := s.open(moved)
+	r.until("event ALTER TABLE moved SET SCHEMA")
+	rename := r.seen[len(r.seen)-1].Event.Spec.Rename
+	require.Equal(t, []fsm.TableRename{{From: moved.Table.Ref(), To: fsm.TableRef{Schema: "public", Name: "moved"}}}, rename)
 }

@@ -152,3 +152,7 @@ func (r *testReader) inOrder() {
 type closedReader struct{ dispatcher.Reader }
 
 func (closedReader) Close() error { return nil }
+
+func publicTable(name string) dispatcher.TableName {
+	return dispatcher.TableName{Schema: "public", Name: name}
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
+	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/tablepattern"
 )
@@ -26,10 +27,15 @@ type tableChange struct {
 	// Before is nil if the table was created or its definition was not recorded. After is nil if it was dropped.
 	Before *table `json:"before,omitempty"`
 	After  *table `json:"after,omitempty"`
+	// BeforeOmitted means that the trigger could not read the earlier definition, which the message's proof then has.
+	BeforeOmitted bool `json:"before_omitted,omitempty"`
 	// Fill has the values of added columns in existing rows, by column number.
-	Fill    map[int]string `json:"fill,omitempty"`
-	SQL     string         `json:"sql"`
-	Created bool           `json:"created,omitempty"`
+	Fill map[int]string `json:"fill,omitempty"`
+	// SQL describes the change for people. Unless Summary is set, it is the application's query, which the triggers of
+	// an earlier release logged.
+	Summary bool   `json:"summary,omitempty"`
+	SQL     string `json:"sql"`
+	Created bool   `json:"created,omitempty"`
 	// Copy means that the rows have values that the log lacks, and Unpublished that they do for that publication.
 	Copy        bool   `json:"copy,omitempty"`
 	Unpublished string `json:"unpublished,omitempty"`
@@ -40,14 +46,14 @@ type tableChange struct {
 	truncate bool // Before and After are equal, and have only an oid and a name
 }
 
-// parseTableChange returns nil for a message that does not concern the slot's changefeed. Any user can write a message, so an
-// invalid one must not stop replication.
-func parseTableChange(content []byte, slot string) (*tableChange, error) {
+// parseTableChange returns nil for a message that does not concern the slot's changefeed. If the message is not known
+// to be Weir's, any role may have written it, so an invalid one must not stop replication.
+func parseTableChange(content []byte, slot string, proof *messageProof) (*tableChange, error) {
 	var c tableChange
 	if json.Unmarshal(content, &c) != nil || (c.Slot != "" && c.Slot != slot) || c.Mode > schema.CopyMerge {
 		return nil, nil //nolint:nilerr // see above
 	}
-	if c.Format > messageFormat {
+	if c.Format > messageFormat && proof.recorded && !proof.onlyRequests {
 		return nil, fmt.Errorf("the event triggers write messages of format %d; upgrade this agent", c.Format)
 	}
 	named := func(t *table) bool {
@@ -55,6 +61,22 @@ func parseTableChange(content []byte, slot string) (*tableChange, error) {
 	}
 	if c.Format != messageFormat || cmp.Or(c.After, c.Before) == nil || !named(c.Before) || !named(c.After) {
 		return nil, nil
+	}
+	if proof.onlyRequests { // a replication role may ask for a copy, but not announce any other change
+		if c.Slot == "" || c.After == nil {
+			return nil, nil
+		}
+		c = tableChange{Slot: c.Slot, Mode: c.Mode, After: c.After, SQL: c.SQL}
+	}
+	if c.BeforeOmitted && !c.Created && proof.before != nil {
+		before := *proof.before
+		if c.After == nil { // the name under which the table was dropped counts
+			before.Schema, before.Name = c.Before.Schema, c.Before.Name
+		}
+		c.Before = &before
+	}
+	if !c.Summary && changelog.MayHoldPassword(c.SQL) {
+		c.SQL = "-- a change of table " + cmp.Or(c.After, c.Before).ref().String()
 	}
 	c.Copy = c.Copy || c.Unpublished == slot || (c.Before == nil && c.Slot == "")
 	return &c, nil

@@ -58,7 +58,7 @@ func (c *pagedCopy) prepare(ctx context.Context) error {
 	}
 	u, action, open := c.access.upstream, fmt.Sprintf("publish table %v", t.ref()), ""
 	err = u.loc.withTurns(ctx, action, func(conn *pgconn.PgConn) error {
-		_, err := u.loc.publishAll(ctx, conn, u.anchor, []dispatcher.TableName{dispatcher.TableName(t.ref())})
+		_, err := u.loc.publish(ctx, conn, u.anchor, t.ref())
 		if err != nil && !isMissing(err) {
 			return c.access.classify(err)
 		}
@@ -123,39 +123,46 @@ type page struct {
 const rowsPerBlock = 64
 
 func (c *pagedCopy) read(ctx context.Context, conn *pgconn.PgConn, gap *dispatcher.Gap, after []string) (p page, err error) {
-	key, conditions := selectList(c.table.indexKey()), c.table.spanFilter(gap.Span)
+	ranges := []string{"true"}
 	if after != nil {
-		values := make([]string, len(after))
-		for i := range after {
-			values[i] = literal(after[i])
-		}
-		conditions = append(conditions, "("+key+") > ("+strings.Join(values, ", ")+")")
-	}
-	from := " FROM ONLY " + quoteTable(c.table.ref()) + where(conditions)
-	if c.total == 0 {
-		left, err := estimate(ctx, conn, from)
-		if c.total = gap.Rows + left; err != nil {
+		key, err := c.access.keyOrder(ctx, conn, c.table)
+		if err != nil {
 			return p, err
 		}
+		ranges = key.after(after)
+	}
+	from := func(condition string) string {
+		return " FROM ONLY " + quoteTable(c.table.ref()) + where(append(c.table.spanFilter(gap.Span), "("+condition+")"))
 	}
 	// Without statistics, the planner may prefer to sort the whole table for each page.
-	if _, err := querySimple(ctx, conn, "SET LOCAL enable_sort = off"); err != nil {
+	if _, err := querySimple(ctx, conn, "SET LOCAL enable_sort = off; SET LOCAL "+printPath); err != nil {
 		return p, err
 	}
-	result := conn.ExecParams(ctx, "SELECT "+selectList(c.table.Columns)+from+" ORDER BY "+key+" LIMIT "+strconv.Itoa(c.limit), nil, nil, nil, nil)
+	if c.total == 0 {
+		left, err := estimate(ctx, conn, from(strings.Join(ranges, " OR ")))
+		if err != nil {
+			return p, err
+		}
+		c.total = gap.Rows + left
+	}
 	var problem *changelog.Problem
 	shape, last := shapeOfTable(c.table), []dispatcher.Column(nil)
 	p.changes = make([]dispatcher.Change, 0, c.limit)
-	for problem == nil && p.bytes < 2*pageBytes && result.NextRow() {
-		last, problem = p.add(c, shape, gap, result.Values())
-	}
-	if _, err := result.Close(); err != nil {
-		return p, err
+	hasRoom := func() bool { return problem == nil && p.rows < c.limit && p.bytes < 2*pageBytes }
+	for i := 0; i < len(ranges) && hasRoom(); i++ {
+		result := conn.ExecParams(ctx, "SELECT "+selectList(c.table.Columns)+from(ranges[i])+
+			" ORDER BY "+selectList(c.table.indexKey())+" LIMIT "+strconv.Itoa(c.limit-p.rows), nil, nil, nil, nil)
+		for hasRoom() && result.NextRow() {
+			last, problem = p.add(c, shape, gap, result.Values())
+		}
+		if _, err := result.Close(); err != nil {
+			return p, err
+		}
 	}
 	if problem != nil {
 		return p, skipAt(problem)
 	}
-	p.last, p.done = c.printKey(last), p.rows < c.limit && p.bytes < 2*pageBytes
+	p.last, p.done = c.printKey(last), hasRoom()
 	return p, nil
 }
 

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"fmt"
 	"strings"
@@ -43,13 +44,14 @@ func relationName(r *pglogrepl.RelationMessage) fsm.TableRef {
 type pgoutputDecoder struct {
 	loc       *location
 	anchor    string
+	messages  *messageChecker
 	relations map[uint32]*pglogrepl.RelationMessage
 	open      *changelog.Transaction
 	xid       uint32
 }
 
-func newPgoutputDecoder(loc *location, anchor string) *pgoutputDecoder {
-	return &pgoutputDecoder{loc: loc, anchor: anchor, relations: make(map[uint32]*pglogrepl.RelationMessage)}
+func newPgoutputDecoder(loc *location, anchor string, messages *messageChecker) *pgoutputDecoder {
+	return &pgoutputDecoder{loc: loc, anchor: anchor, messages: messages, relations: make(map[uint32]*pglogrepl.RelationMessage)}
 }
 
 func (d *pgoutputDecoder) options() []string {
@@ -66,17 +68,24 @@ func (d *pgoutputDecoder) notice(warning *pgproto3.NoticeResponse) (bufferedLine
 	return bufferedLine{}, false, nil
 }
 
-func (d *pgoutputDecoder) decode(data []byte) (bufferedLine, bool, error) {
+func (d *pgoutputDecoder) decode(ctx context.Context, _ uint64, data []byte) (bufferedLine, bool, error) {
+	if len(data) > 0 && data[0] == 'M' {
+		return d.decodeMessage(ctx, data)
+	}
 	line := bufferedLine{message: &message{}, open: d.open, size: uint64(len(data)) + messageOverhead}
 	needed, err := d.fill(&line, data)
 	if err == nil && needed && line.open == nil {
 		err = fmt.Errorf("message %q is outside a transaction", data[0])
 	}
 	if err != nil {
-		return line, false, &dispatcher.StopError{Reason: changelog.ReasonMalformed, Text: fmt.Sprintf(
-			"%s: cannot use the output of pgoutput: %v", d.loc.describe(), err)}
+		return line, false, d.malformed(err)
 	}
 	return line, needed, nil
+}
+
+func (d *pgoutputDecoder) malformed(err error) error {
+	return &dispatcher.StopError{Reason: changelog.ReasonMalformed, Text: fmt.Sprintf(
+		"%s: cannot use the output of pgoutput: %v", d.loc.describe(), err)}
 }
 
 func (d *pgoutputDecoder) fill(line *bufferedLine, data []byte) (needed bool, err error) {
@@ -84,13 +93,10 @@ func (d *pgoutputDecoder) fill(line *bufferedLine, data []byte) (needed bool, er
 		return false, fmt.Errorf("a message has %d bytes", len(data))
 	}
 	m := line.message
-	switch kind := data[0]; {
-	case kind == 'I' || kind == 'U' || kind == 'D':
+	if kind := data[0]; kind == 'I' || kind == 'U' || kind == 'D' {
 		m.row = bytes.Clone(data)
 		m.relation, err = d.relation(binary.BigEndian.Uint32(data[1:]))
 		return true, err
-	case kind == 'M' && len(data) == truncatedBytes:
-		return false, nil // Weir's messages are small
 	}
 	parsed, err := pglogrepl.Parse(data)
 	switch p := parsed.(type) {
@@ -104,10 +110,6 @@ func (d *pgoutputDecoder) fill(line *bufferedLine, data []byte) (needed bool, er
 		d.relations[p.RelationID] = p
 	case *pglogrepl.TruncateMessage:
 		m.changes, err = d.truncations(p)
-	case *pglogrepl.LogicalDecodingMessage:
-		if p.Transactional && p.Prefix == messagePrefix {
-			m.changes, err = d.tableChanges(p)
-		}
 	}
 	return line.begin || line.commit || len(m.changes) > 0, err
 }
@@ -131,10 +133,28 @@ func (d *pgoutputDecoder) truncations(m *pglogrepl.TruncateMessage) (changes []*
 	return changes, nil
 }
 
-func (d *pgoutputDecoder) tableChanges(m *pglogrepl.LogicalDecodingMessage) ([]*tableChange, error) {
-	c, err := parseTableChange(m.Content, d.anchor)
+// decodeMessage returns the change in a logical decoding message, if Weir wrote it and it concerns the changefeed.
+func (d *pgoutputDecoder) decodeMessage(ctx context.Context, data []byte) (bufferedLine, bool, error) {
+	if d.open == nil || len(data) == truncatedBytes { // Weir's messages are transactional and small
+		return bufferedLine{}, false, nil
+	}
+	var m pglogrepl.LogicalDecodingMessage
+	if err := m.Decode(data[1:]); err != nil {
+		return bufferedLine{}, false, d.malformed(err)
+	}
+	if m.Prefix != messagePrefix {
+		return bufferedLine{}, false, nil
+	}
+	proof, err := d.messages.check(ctx, d.xid, uint64(m.LSN))
+	if err != nil || proof == nil {
+		return bufferedLine{}, false, err
+	}
+	c, err := parseTableChange(m.Content, d.anchor, proof)
+	if err != nil {
+		return bufferedLine{}, false, d.malformed(err)
+	}
 	if c == nil {
-		return nil, err
+		return bufferedLine{}, false, nil
 	}
 	// Renaming a schema causes no new Relation message for its tables.
 	if t := c.After; t != nil && d.relations[t.OID] != nil && relationName(d.relations[t.OID]) != t.ref() {
@@ -142,5 +162,5 @@ func (d *pgoutputDecoder) tableChanges(m *pglogrepl.LogicalDecodingMessage) ([]*
 		renamed.Namespace, renamed.RelationName = t.Schema, t.Name
 		d.relations[t.OID] = &renamed
 	}
-	return []*tableChange{c}, nil
+	return bufferedLine{message: &message{changes: []*tableChange{c}}, open: d.open, size: uint64(len(data)) + messageOverhead}, true, nil
 }

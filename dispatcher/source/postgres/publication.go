@@ -15,7 +15,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Each pgoutput changefeed has a publication with its anchor's name. The functions of catalog.sql change it with the
+// Each pgoutput changefeed has a publication with its anchor's name. The functions of sql/agent.sql change it with the
 // administrator's privileges. Without them, the source's user must own the tables.
 
 // publicationNote is the publication's comment. Standbys inherit it, which reveals a failover.
@@ -25,6 +25,20 @@ type publicationNote struct {
 	Timeline string `json:"timeline"`
 	// From is the position from which a changefeed with a wal2json anchor reads pgoutput; 0 until it is migrated.
 	From uint64 `json:"from,omitempty"`
+	// Without an installation there is no table in which copy requests could be recorded. Requests then lists the positions of
+	// their messages. It is complete for the transactions whose ids are above CheckAfter, unless that is 0.
+	Requests   []uint64 `json:"requests,omitempty"`
+	CheckAfter uint64   `json:"check_after,omitempty"`
+	// WithheldAll is set if the publish option has left out a kind of change, and Withheld lists the tables of which the
+	// publication has left out changes in another way. They need a new copy; see withheld.go.
+	WithheldAll bool           `json:"withheld_all,omitempty"`
+	Withheld    []fsm.TableRef `json:"withheld,omitempty"`
+}
+
+// String returns the text of the comment.
+func (n publicationNote) String() string {
+	text, _ := json.Marshal(n) // it cannot fail
+	return string(text)
 }
 
 // never is a position that no changefeed reaches.
@@ -42,6 +56,30 @@ func readNote(ctx context.Context, conn *pgconn.PgConn, name string) (note publi
 		return publicationNote{}, err
 	}
 	return note, err
+}
+
+// readAnyNote is readNote for a publication that may not publish every kind of change.
+func readAnyNote(ctx context.Context, conn *pgconn.PgConn, name string) (note publicationNote, err error) {
+	rows, err := queryParams(ctx, conn, "SELECT obj_description(oid, 'pg_publication') FROM pg_publication WHERE pubname::text = $1", name)
+	if len(rows) > 0 && json.Unmarshal(rows[0][0], &note) != nil {
+		return publicationNote{}, err
+	}
+	return note, err
+}
+
+// updateNote changes the note of an existing publication, in the caller's transaction. Agents take turns by an advisory lock,
+// because COMMENT takes its own lock only after the old note has been read.
+func updateNote(ctx context.Context, conn *pgconn.PgConn, name string, change func(*publicationNote)) error {
+	if _, err := queryParams(ctx, conn, "SELECT pg_advisory_xact_lock(hashtextextended('note of ' || $1, 0))", name); err != nil {
+		return err
+	}
+	note, err := readAnyNote(ctx, conn, name)
+	if err != nil || note.Format == 0 {
+		return err // readers and inspections report a lost publication
+	}
+	change(&note)
+	return alterPublication(ctx, conn, "COMMENT ON PUBLICATION "+quote(name)+" IS "+literal(note.String()),
+		"create_publication", name, note.String())
 }
 
 // pgoutputFrom returns the position from which an anchor's changefeed reads pgoutput.
@@ -94,20 +132,20 @@ func (l *location) needsMigration(subject string) error {
 		l.describe(), subject)}
 }
 
-// alterPublication calls a function of catalog.sql, or runs the equivalent statements if it is not installed.
+// alterPublication calls a function of sql/agent.sql, or runs the equivalent statements if it is not installed. It can fail
+// with a lock conflict; see retryLocks.
 func alterPublication(ctx context.Context, conn *pgconn.PgConn, statements, function string, args ...string) error {
-	installed, err := singleRow(queryParams(ctx, conn, "SELECT EXISTS (SELECT FROM pg_proc JOIN pg_namespace n ON n.oid = pronamespace "+
-		"WHERE nspname = 'weir_source' AND proname = $1)", function))
+	installed, err := readInstallation(ctx, conn)
 	if err != nil {
 		return err
 	}
-	if installed.at(0) == "t" {
+	if installed.hasFunctions {
 		for i := range args {
 			args[i] = literal(args[i])
 		}
 		statements = "SELECT weir_source." + function + "(" + strings.Join(args, ", ") + ")"
 	}
-	_, err = querySimple(ctx, conn, statements)
+	_, err = querySimple(ctx, conn, shortLockWait+statements)
 	return err
 }
 
@@ -120,19 +158,25 @@ func serverVersion(conn *pgconn.PgConn) int {
 // writePublication creates the publication if necessary, and writes its note for the server's current history.
 func writePublication(ctx context.Context, conn *pgconn.PgConn, name string, from uint64) error {
 	for {
-		now, err := singleRow(queryParams(ctx, conn, "SELECT "+historyColumns+", EXISTS (SELECT FROM pg_publication WHERE pubname = $1)", name))
+		now, err := singleRow(queryParams(ctx, conn,
+			"SELECT "+historyColumns+", EXISTS (SELECT FROM pg_publication WHERE pubname = $1), pg_current_xact_id()", name))
 		if err != nil {
 			return err
 		}
-		note, _ := json.Marshal(publicationNote{Format: 1, System: now.at(0), Timeline: now.at(1), From: from}) // it cannot fail
+		xid, err := strconv.ParseUint(now.at(3), 10, 64)
+		if err != nil {
+			return err
+		}
+		note := publicationNote{Format: 1, System: now.at(0), Timeline: now.at(1), From: from, CheckAfter: xid}.String()
 		create := ""
 		if now.at(2) != "t" {
 			if create = "CREATE PUBLICATION " + quote(name); serverVersion(conn) >= 18 {
 				create += " WITH (publish_generated_columns = stored)"
 			}
 		}
-		err = alterPublication(ctx, conn, create+"; COMMENT ON PUBLICATION "+quote(name)+" IS "+literal(string(note)),
-			"create_publication", name, string(note))
+		err = retryLocks(ctx, conn, func() error {
+			return alterPublication(ctx, conn, create+"; COMMENT ON PUBLICATION "+quote(name)+" IS "+literal(note), "create_publication", name, note)
+		})
 		if now.at(2) == "t" || !alreadyExists(err) {
 			return err
 		}
@@ -147,7 +191,9 @@ func dropPublication(ctx context.Context, conn *pgconn.PgConn, name string) erro
 	if err != nil || len(rows) == 0 {
 		return err
 	}
-	return alterPublication(ctx, conn, "DROP PUBLICATION IF EXISTS "+quote(name), "drop_publication", name)
+	return retryLocks(ctx, conn, func() error {
+		return alterPublication(ctx, conn, "DROP PUBLICATION IF EXISTS "+quote(name), "drop_publication", name)
+	})
 }
 
 // setUpPublication creates a publication with those of the tables that can be replicated.
@@ -161,6 +207,9 @@ func (l *location) setUpPublication(ctx context.Context, conn *pgconn.PgConn, na
 	if err := writePublication(ctx, conn, name, 0); err != nil {
 		return err
 	}
+	if err := recoverChanges(ctx, conn); err != nil {
+		return err
+	}
 	_, err := l.publishAll(ctx, conn, name, tables)
 	return err
 }
@@ -170,34 +219,36 @@ func (l *location) publishAll(
 	ctx context.Context, conn *pgconn.PgConn, name string, tables []dispatcher.TableName,
 ) (added []dispatcher.TableName, err error) {
 	for _, want := range tables {
-		t, err := readLiveTable(ctx, conn, want.Ref(), name, false)
+		var isNew bool
+		err := retryLocks(ctx, conn, func() (err error) {
+			isNew, err = l.publish(ctx, conn, name, want.Ref())
+			return err
+		})
 		if err != nil {
 			return nil, err
 		}
-		if t == nil || t.published || cmp.Or(t.check(), t.checkPrimaryKey()) != nil {
-			continue
+		if isNew {
+			added = append(added, want)
 		}
-		if p := t.checkPublished(); p != nil {
-			return nil, l.stopAt(p)
-		}
-		for err = publish(ctx, conn, name, t.ref()); hasCode(err, codeLockTimeout); {
-			err = publish(ctx, conn, name, t.ref())
-		}
-		if err != nil {
-			return nil, err
-		}
-		added = append(added, want)
 	}
 	return added, nil
 }
 
-// publish adds a table to a publication. The stream has all changes of the transactions that first write to it afterwards.
-func publish(ctx context.Context, conn *pgconn.PgConn, name string, table fsm.TableRef) error {
-	err := alterPublication(ctx, conn, "ALTER PUBLICATION "+quote(name)+" ADD TABLE ONLY "+quoteTable(table), "publish", name, quoteTable(table))
-	if alreadyExists(err) {
-		return nil
+// publish adds a table to a publication, and reports whether that was necessary and possible. The stream has all changes of the
+// transactions that first write to the table afterwards.
+func (l *location) publish(ctx context.Context, conn *pgconn.PgConn, name string, table fsm.TableRef) (bool, error) {
+	t, err := readLiveTable(ctx, conn, table, name, false)
+	if err != nil || t == nil || t.published || cmp.Or(t.check(), t.checkPrimaryKey()) != nil {
+		return false, err
 	}
-	return err
+	if p := t.checkPublished(); p != nil {
+		return false, l.stopAt(p)
+	}
+	err = alterPublication(ctx, conn, "ALTER PUBLICATION "+quote(name)+" ADD TABLE ONLY "+quoteTable(table), "publish", name, quoteTable(table))
+	if alreadyExists(err) {
+		return true, nil
+	}
+	return err == nil, err
 }
 
 // awaitOpenTransactions returns once every transaction that has written anything so far has ended.

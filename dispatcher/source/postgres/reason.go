@@ -40,6 +40,10 @@ const (
 	ReasonCopyOutdated = "COPY_OUTDATED"
 	// ReasonNoEventTrigger: the event trigger that logs schema changes is missing or disabled.
 	ReasonNoEventTrigger = "NO_EVENT_TRIGGER"
+	// ReasonInstallOutdated: the event triggers work, but are those of an earlier release.
+	ReasonInstallOutdated = "SOURCE_INSTALL_OUTDATED"
+	// ReasonForeignSchema: a role that is not an administrator owns the schema weir_source, or something in it.
+	ReasonForeignSchema = "SOURCE_SCHEMA_UNSAFE"
 	// ReasonUnknownTable: there is no such table.
 	ReasonUnknownTable = "UNKNOWN_TABLE"
 	// ReasonTooFewKeys: the table has too few keys for the requested number of spans.

@@ -3,7 +3,6 @@ package postgres
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -97,7 +96,7 @@ func (l *location) requestExisting(ctx context.Context, conn *pgconn.PgConn, slo
 	case plugin != pgoutput:
 		return l.needsMigration("replacing existing rows needs")
 	default:
-		return requestCopy(ctx, conn, slot, setup.Tables, setup.Existing)
+		return retryLocks(ctx, conn, func() error { return requestCopy(ctx, conn, slot, setup.Tables, setup.Existing) })
 	}
 }
 
@@ -122,44 +121,8 @@ func RequestCopy(ctx context.Context, uri, slot string, tables []dispatcher.Tabl
 				return loc.stopAt(p)
 			}
 		}
-		return requestCopy(ctx, conn, slot, tables, mode)
+		return retryLocks(ctx, conn, func() error { return requestCopy(ctx, conn, slot, tables, mode) })
 	})
-}
-
-// requestCopy logs one transaction with the definitions of the tables, which becomes a barrier.
-func requestCopy(ctx context.Context, conn *pgconn.PgConn, slot string, tables []dispatcher.TableName, mode schema.CopyMode) error {
-	if _, err := querySimple(ctx, conn, "BEGIN"); err != nil {
-		return err
-	}
-	for _, name := range tables {
-		t, err := lockAndRead(ctx, conn, name.Ref())
-		if err != nil {
-			return err
-		}
-		t = cmp.Or(t, &table{Schema: name.Ref().Schema, Name: name.Name})
-		content, err := json.Marshal(tableChange{Format: messageFormat, Slot: slot, Mode: mode, After: t, SQL: "-- copy " + name.String()})
-		if err != nil {
-			return err
-		}
-		if _, err := queryParams(ctx, conn, "SELECT pg_logical_emit_message(true, $1, decode($2, 'hex'))",
-			messagePrefix, fmt.Sprintf("%x", content)); err != nil {
-			return err
-		}
-	}
-	_, err := querySimple(ctx, conn, "COMMIT")
-	return err
-}
-
-// lockAndRead keeps the table's definition from changing until the transaction ends, if the user may read the table.
-func lockAndRead(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (*table, error) {
-	_, err := querySimple(ctx, conn, "SAVEPOINT s; LOCK TABLE ONLY "+quoteTable(name)+" IN ACCESS SHARE MODE; RELEASE s")
-	if isMissing(err) || hasCode(err, codeNoPrivilege) {
-		_, err = querySimple(ctx, conn, "ROLLBACK TO s")
-	}
-	if err != nil {
-		return nil, err
-	}
-	return readTable(ctx, conn, name)
 }
 
 func isMissing(err error) bool { return hasCode(err, codeNoTable) || hasCode(err, codeNoSchema) }

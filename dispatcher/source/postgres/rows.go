@@ -178,7 +178,7 @@ func (d *rowDecoder) lookUp(ctx context.Context) error {
 	if err := d.access.upstream.awaitVisible(ctx, d.xid); err != nil {
 		return err
 	}
-	wanted, byKey, keys := slices.Clone(d.shape.key), make(map[string][]int), make([]string, len(d.incomplete))
+	wanted, byKey, keys := slices.Clone(d.shape.key), make(map[string][]int), make([][]string, len(d.incomplete))
 	for n, i := range d.incomplete {
 		c := &d.chunk[i]
 		for at := range c.Columns {
@@ -188,17 +188,27 @@ func (d *rowDecoder) lookUp(ctx context.Context) error {
 		}
 		values := make([]string, len(c.PK))
 		for j := range c.PK {
-			values[j] = literal(printValue(c.PK[j].Value))
+			values[j] = printValue(c.PK[j].Value)
 		}
-		byKey[c.Key], keys[n] = append(byKey[c.Key], i), "("+strings.Join(values, ", ")+")"
+		byKey[c.Key], keys[n] = append(byKey[c.Key], i), values
 	}
 	names := make([]string, len(wanted))
 	for n, at := range wanted {
 		names[n] = quote(d.shape.columns[at].name)
 	}
-	query := fmt.Sprintf("SELECT %s FROM ONLY %s WHERE (%s) IN (%s)", strings.Join(names, ", "), quoteTable(d.shape.table),
-		strings.Join(names[:len(d.shape.key)], ", "), strings.Join(keys, ", "))
-	return d.access.query(ctx, "look up rows of", d.lookupAt, func(conn *pgconn.PgConn, _ *liveTable) error {
+	return d.access.query(ctx, "look up rows of", d.lookupAt, func(conn *pgconn.PgConn, now *liveTable) error {
+		key, err := d.access.keyOrder(ctx, conn, &now.table)
+		if err != nil {
+			return err
+		}
+		key, same := key.arrange(names[:len(d.shape.key)])
+		if !same {
+			return outdated(d.shape.table, "has another primary key at the source")
+		}
+		if _, err := querySimple(ctx, conn, "SET LOCAL "+printPath); err != nil {
+			return err
+		}
+		query := fmt.Sprintf("SELECT %s FROM ONLY %s AS t WHERE %s", strings.Join(names, ", "), quoteTable(d.shape.table), key.oneOf(keys))
 		result := conn.ExecParams(ctx, query, nil, nil, nil, nil)
 		var p *changelog.Problem
 		for p == nil && result.NextRow() {

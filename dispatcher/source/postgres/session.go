@@ -14,11 +14,14 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 )
 
-// settings returns the parameters of every session. They ensure that copied and streamed values are formatted identically.
+// settings returns the parameters of every session. They ensure that copied and streamed values are formatted identically, and
+// they override what the database's owner may have set with ALTER DATABASE. The search path excludes every schema in which another
+// role could create a function or operator that would take the place of a built-in one and run as Weir's user.
 func settings() map[string]string {
 	return map[string]string{
 		"client_encoding": "UTF8", "datestyle": "ISO, MDY", "intervalstyle": "postgres", "timezone": "UTC",
-		"extra_float_digits": "1", "bytea_output": "hex", "search_path": "public",
+		"extra_float_digits": "1", "bytea_output": "hex", "search_path": "pg_catalog, pg_temp",
+		"standard_conforming_strings": "on", "quote_all_identifiers": "off", "default_transaction_isolation": "read committed",
 		"statement_timeout": "0", "idle_in_transaction_session_timeout": "0",
 		"jit":                 "off",     // compiling a catalog query takes longer than running it
 		"row_security":        "off",     // a query that a policy would filter fails instead
@@ -26,12 +29,16 @@ func settings() map[string]string {
 	}
 }
 
+// printPath is the search path under which values are printed. It decides how regclass values and wal2json's type names are
+// spelled, and replicas hold those without "public.". A statement that runs under it must qualify every name, operators too.
+const printPath = "search_path = pg_catalog, public, pg_temp"
+
 // connect opens a session. With replication set, the session can also stream the WAL. Only the pool opens other sessions.
 func (l *location) connect(ctx context.Context, replication bool) (*pgconn.PgConn, error) {
 	config := l.config.Copy()
 	maps.Copy(config.RuntimeParams, settings())
 	config.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
-		return pgproto3.NewFrontend(&sizeLimiter{from: r, limit: l.maxRow}, w)
+		return pgproto3.NewFrontend(&sizeLimiter{from: r, limit: l.maxRow, keep: l.keepOfOversized}, w)
 	}
 	if replication {
 		config.RuntimeParams["replication"] = "database"

@@ -33,7 +33,8 @@ const (
 // decoder parses the output of one plug-in. It returns false for output that readers do not need.
 type decoder interface {
 	options() []string
-	decode(data []byte) (bufferedLine, bool, error)
+	// decode is also given the WAL position of the output.
+	decode(ctx context.Context, lsn uint64, data []byte) (bufferedLine, bool, error)
 	notice(warning *pgproto3.NoticeResponse) (bufferedLine, bool, error)
 	// inTransaction reports whether the server has begun to send a transaction and not finished.
 	inTransaction() bool
@@ -60,8 +61,9 @@ type stream struct {
 	done   chan struct{} // closed when run has returned
 
 	// Owned by the receiving goroutine.
-	decoder decoder
-	limit   uint64 // total may reach it without waiting for readers
+	decoder  decoder
+	messages *messageChecker
+	limit    uint64 // total may reach it without waiting for readers
 
 	unanswered atomic.Int64 // status requests since the server's last message
 
@@ -101,12 +103,19 @@ func (u *upstream) startStream(ctx context.Context) (_ *stream, err error) {
 		loc: &u.loc, timers: u.cfg.Timers, keep: uint64(u.cfg.KeepBytes), done: make(chan struct{}),
 		notify: make(chan struct{}), consumed: make(chan struct{}, 1), cursors: make(map[*cursor]struct{}),
 	}
-	if u.plugin == pgoutput {
-		s.decoder = newPgoutputDecoder(s.loc, u.anchor)
-	} else {
-		s.decoder = &wal2jsonDecoder{loc: s.loc}
+	err = s.loc.query(ctx, "prepare the table weir_source.changes", func(conn *pgconn.PgConn) error { return recoverChanges(ctx, conn) })
+	if err != nil {
+		return nil, err
 	}
-	if s.conn, err = s.loc.connect(ctx, true); err != nil {
+	s.messages = &messageChecker{upstream: u}
+	loc := u.loc
+	if u.plugin == pgoutput {
+		s.decoder = newPgoutputDecoder(s.loc, u.anchor, s.messages)
+	} else {
+		s.decoder = &wal2jsonDecoder{loc: s.loc, messages: s.messages}
+		loc.keepOfOversized = len(wal2jsonMessage)
+	}
+	if s.conn, err = loc.connect(ctx, true); err != nil {
 		return nil, err
 	}
 	if err = s.start(ctx, u.anchor, u.plugin); err == nil {
@@ -125,6 +134,7 @@ func (s *stream) start(ctx context.Context, anchor, plugin string) error {
 		return err
 	}
 	s.floor = temp.lsn
+	s.messages.slot = temp.slot
 	if plugin == pgoutput {
 		if err := allowRawText(ctx, s.conn); err != nil {
 			return err
@@ -136,6 +146,9 @@ func (s *stream) start(ctx context.Context, anchor, plugin string) error {
 		s.floor = max(s.floor+1, note.From) - 1 // older changes predate the publication
 	}
 	s.end, s.began = s.floor, s.floor
+	if _, err := querySimple(ctx, s.conn, "SET "+printPath); err != nil { // the session runs no SQL after this
+		return err
+	}
 	return pglogrepl.StartReplication(ctx, s.conn, temp.slot, pglogrepl.LSN(s.floor),
 		pglogrepl.StartReplicationOptions{PluginArgs: s.decoder.options()})
 }
@@ -211,7 +224,7 @@ func (s *stream) receive(ctx context.Context) error {
 			continue
 		}
 		s.unanswered.Store(0)
-		if err := s.handleMessage(m); err != nil {
+		if err := s.handleMessage(ctx, m); err != nil {
 			return err
 		}
 	}
@@ -260,10 +273,10 @@ func (s *stream) sendStatus(ctx context.Context) error {
 	return nil
 }
 
-func (s *stream) handleMessage(m pgproto3.BackendMessage) error {
+func (s *stream) handleMessage(ctx context.Context, m pgproto3.BackendMessage) error {
 	switch m := m.(type) {
 	case *pgproto3.CopyData:
-		return s.handleCopyData(m.Data)
+		return s.handleCopyData(ctx, m.Data)
 	case *pgproto3.ErrorResponse:
 		if m.Code == codeNoSlot { // a slot in use cannot be dropped, so the undefined object is the publication
 			return s.loc.publicationLost(m.Message)
@@ -278,7 +291,7 @@ func (s *stream) handleMessage(m pgproto3.BackendMessage) error {
 	}
 }
 
-func (s *stream) handleCopyData(data []byte) error {
+func (s *stream) handleCopyData(ctx context.Context, data []byte) error {
 	if len(data) == 0 {
 		return fmt.Errorf("%s has sent an empty message", s.loc.describe())
 	}
@@ -297,7 +310,7 @@ func (s *stream) handleCopyData(data []byte) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.loc.describe(), err)
 		}
-		return s.put(s.decoder.decode(x.WALData))
+		return s.put(s.decoder.decode(ctx, uint64(x.WALStart), x.WALData))
 	default:
 		return nil
 	}

@@ -17,10 +17,19 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// definitionQuery returns the JSON form of the table table_oid. The event triggers run it too.
-//
-//go:embed table.sql
-var definitionQuery string
+var (
+	// tableQuery returns the JSON form of the table table_oid. The event triggers run it too.
+	//
+	//go:embed sql/table.sql
+	tableQuery string
+	// spellingQuery is the query behind weir_source.spelling, which tableQuery calls.
+	//
+	//go:embed sql/spelling.sql
+	spellingQuery string
+	// definitionQuery is tableQuery for an agent, which cannot rely on the function being installed.
+	definitionQuery = strings.Replace(tableQuery, "weir_source.spelling(a.atttypid)",
+		"("+strings.Replace(spellingQuery, "type_oid", "a.atttypid", 1)+")", 1)
+)
 
 // table is a table's catalog entry.
 type table struct {
@@ -37,6 +46,8 @@ type table struct {
 	DeferrableKey bool `json:"deferrable_key"`
 	// Failure is the error that kept the event trigger from describing the table.
 	Failure string `json:"failure,omitempty"`
+	// Outdated means that the failure was a snapshot that hid another transaction's change. A new copy cures that.
+	Outdated bool `json:"outdated,omitempty"`
 
 	rowSecurity bool // policies apply to this session's user
 }
@@ -61,10 +72,11 @@ type column struct {
 func (t *table) ref() fsm.TableRef { return fsm.TableRef{Schema: t.Schema, Name: t.Name} }
 
 // declared returns the type as rows name it.
-func (c *column) declared() string { return loggedType(strings.TrimPrefix(c.Type, "public.")) }
+func (c *column) declared() string { return loggedType(c.Type) }
 
-// loggedType strips the quotes from a quoted type name, as wal2json does.
+// loggedType strips the schema public and the quotes from a type name, as wal2json does.
 func loggedType(declared string) string {
+	declared = strings.TrimPrefix(declared, "public.")
 	if len(declared) > 1 && strings.HasPrefix(declared, `"`) && strings.HasSuffix(declared, `"`) {
 		return declared[1 : len(declared)-1]
 	}
@@ -130,6 +142,9 @@ func (t *table) reject(format string, args ...any) *changelog.Problem {
 // check rejects a table whose changes are not all logged.
 func (t *table) check() *changelog.Problem {
 	switch name := quoteTable(t.ref()); {
+	case t.Outdated:
+		return &changelog.Problem{Reason: dispatcher.ReasonCopyNeeded, Text: fmt.Sprintf(
+			"table %v was altered by two concurrent transactions, and is copied again", t.ref())}
 	case t.Failure != "":
 		return t.reject("has a change that the event trigger failed to log (%s): run weir source install, then weir table copy", t.Failure)
 	case t.Kind == "p":

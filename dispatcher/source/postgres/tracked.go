@@ -70,8 +70,9 @@ func (s *Source) openTracked(
 	}
 	u := s.acquireUpstream(*loc, slot.Name, pgoutput)
 	r := &trackedReader{
-		follower: follower{source: s, upstream: u}, spec: spec, access: &tableAccess{u, spec.Table.Ref(), installed.catalog},
-		read: spec.Start, delivered: spec.Start, before: spool{dir: s.cfg.SpoolDir}, after: spool{dir: s.cfg.SpoolDir},
+		follower: follower{source: s, upstream: u}, spec: spec,
+		access: &tableAccess{upstream: u, name: spec.Table.Ref(), catalog: installed.catalog},
+		read:   spec.Start, delivered: spec.Start, before: spool{dir: s.cfg.SpoolDir}, after: spool{dir: s.cfg.SpoolDir},
 	}
 	var base uint64
 	if needsInitialCopy(&spec) {

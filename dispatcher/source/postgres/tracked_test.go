@@ -95,11 +95,20 @@ func TestEachTransactionBecomesOneBarrierWithItsNetEffect(t *testing.T) {
 				{"ALTER TABLE t ADD m int; UPDATE t SET m = n; ALTER TABLE t DROP n", "t>t -n +m copy"},
 				{"DROP DOMAIN short CASCADE", "t>t -d"},
 				{"TRUNCATE t, u", "t>t truncate; u>u truncate"},
-				{"ALTER TYPE mood ADD VALUE 'fine'", "u>u"},
+				{"ALTER TYPE mood ADD VALUE 'fine'; ALTER TABLE t ADD z int", "t>t +z"},
+				{"ALTER TYPE mood RENAME VALUE 'fine' TO 'great'", "u>u copy"},
 				{"ALTER TYPE mood RENAME VALUE 'ok' TO 'good'", "u>u copy"},
 				{"ALTER TYPE pair ADD ATTRIBUTE z int", "u>u copy"},
 				{"CREATE TABLE p0 PARTITION OF p FOR VALUES WITH (MODULUS 1, REMAINDER 0)", ">p0 copy"},
 				{"ALTER TABLE p ADD v int", "p0>p0 +v"},
+				{"ALTER TABLE p DROP CONSTRAINT p_pkey", "p0>p0 copy NO_PRIMARY_KEY"},
+				{"ALTER TABLE p ADD PRIMARY KEY (id)", "p0>p0 copy"},
+				{"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; ALTER TABLE p ADD w int DEFAULT 1; ALTER TABLE p DROP v", "p0>p0 -v +w=1"},
+				{"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; ALTER TABLE p RENAME w TO x", "p0>p0 w:x"},
+				{"CREATE TABLE q (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE q0 (id int NOT NULL); CREATE TABLE q1 (LIKE q0);" +
+					"ALTER TABLE q ATTACH PARTITION q0 DEFAULT; ALTER TABLE q ATTACH PARTITION q1 FOR VALUES IN (1)", ">q0 copy; >q1 copy"},
+				{"ALTER TABLE q DETACH PARTITION q1; ALTER TABLE q ATTACH PARTITION q1 FOR VALUES IN (2); ALTER TABLE q ADD v int", "q0>q0 +v; q1>q1 +v"},
+				{"ALTER VIEW t RENAME z TO y", "t>t z:y"},
 				{"CREATE TABLE gone (); DROP TABLE gone; CREATE TABLE k AS SELECT 1 AS id", ">k copy NO_PRIMARY_KEY"},
 				{"ALTER TABLE k ADD PRIMARY KEY (id)", "k>k copy"},
 				{"ALTER TABLE k RENAME TO k2; DROP TABLE p", "k>k2; p>; p0>"},
@@ -235,7 +244,7 @@ func FuzzTableChangesNeverPanic(f *testing.F) {
 	f.Fuzz(func(t *testing.T, first, second string) {
 		var m migration
 		for _, content := range []string{first, second} {
-			if c, _ := parseTableChange([]byte(content), "slot"); c != nil {
+			if c, _ := parseTableChange([]byte(content), "slot", &messageProof{}); c != nil {
 				m.add(c)
 			}
 		}

@@ -30,6 +30,8 @@ type location struct {
 	// timeline is one that the user accepts after a switchover.
 	timeline string
 	maxRow   int // see Config.MaxRowBytes
+	// keepOfOversized is how many bytes remain of a plug-in's message above maxRow; truncatedBytes if zero.
+	keepOfOversized int
 }
 
 // ddlMode says how schema changes are replicated.

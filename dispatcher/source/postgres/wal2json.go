@@ -1,7 +1,10 @@
 package postgres
 
 import (
+	"bytes"
+	"context"
 	"fmt"
+	"strconv"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
@@ -9,10 +12,16 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 )
 
+// wal2jsonMessage begins the line of a logical decoding message. It is also all that remains of an oversized one.
+const wal2jsonMessage = `{"action":"M"`
+
 // wal2jsonDecoder implements decoder.
 type wal2jsonDecoder struct {
 	loc      *location
+	messages *messageChecker
 	sequence changelog.Sequence
+	xid      uint32 // of the open transaction
+	queries  changelog.QueryMemory
 }
 
 // options returns those that package changelog requires.
@@ -34,8 +43,18 @@ func (d *wal2jsonDecoder) notice(warning *pgproto3.NoticeResponse) (bufferedLine
 	return bufferedLine{line: l, open: d.sequence.Open, size: lineOverhead}, needed, nil
 }
 
-func (d *wal2jsonDecoder) decode(data []byte) (bufferedLine, bool, error) {
-	if len(data) == truncatedBytes {
+func (d *wal2jsonDecoder) decode(ctx context.Context, lsn uint64, data []byte) (bufferedLine, bool, error) {
+	// A message is checked before it is parsed, because one that Weir did not write may not even be valid text.
+	if bytes.HasPrefix(data, []byte(wal2jsonMessage)) {
+		if !d.inTransaction() { // Weir's messages are transactional
+			return bufferedLine{}, false, nil
+		}
+		proof, err := d.messages.check(ctx, d.xid, lsn)
+		if err != nil || proof == nil {
+			return bufferedLine{}, false, err
+		}
+	}
+	if len(data) == len(wal2jsonMessage) {
 		return bufferedLine{}, false, &dispatcher.StopError{Reason: ReasonRowTooLarge, Text: fmt.Sprintf(
 			"%s, after transaction %d: a row exceeds %d MiB as text; remove the changefeed and create it again without that table",
 			d.loc.describe(), d.sequence.LastTS, d.loc.maxRow>>20)}
@@ -48,6 +67,14 @@ func (d *wal2jsonDecoder) decode(data []byte) (bufferedLine, bool, error) {
 	if why := d.sequence.Accept(l); why != "" {
 		return bufferedLine{}, false, d.malformed(why)
 	}
+	if l.Action == "B" {
+		xid, err := strconv.ParseUint(string(l.XID), 10, 32)
+		if err != nil {
+			return bufferedLine{}, false, d.malformed("a transaction has no id")
+		}
+		d.xid = uint32(xid)
+	}
+	d.queries.Complete(l)
 	return bufferedLine{
 		line: l, open: d.sequence.Open, begin: l.Action == "B", commit: l.Action == "C", size: uint64(len(data)) + lineOverhead,
 	}, true, nil

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 
 	"github.com/weir-project/weir/dispatcher"
@@ -14,57 +13,37 @@ import (
 // then return to ok with an incomplete replica. An inspection therefore records the affected tables in the publication's
 // comment, where the record outlasts agents and leaders, and requests their copy once the publication delivers them again.
 
-// withheldNote is the publication's comment, with the record.
-type withheldNote struct {
-	publicationNote
-	// All is set if the publish option has left out a kind of change.
-	All    bool           `json:"withheld_all,omitempty"`
-	Tables []fsm.TableRef `json:"withheld,omitempty"`
-}
-
-// readWithheld returns the zero note if the publication is missing or its comment is not Weir's. Unlike readNote, it also reads
-// the comment of a publication that does not publish every kind of change.
-func (in *inspector) readWithheld(ctx context.Context) (note withheldNote, err error) {
-	rows, err := queryParams(ctx, in.conn, "SELECT obj_description(oid, 'pg_publication') FROM pg_publication WHERE pubname::text = $1", in.Slot)
-	if len(rows) > 0 && json.Unmarshal(rows[0][0], &note) != nil {
-		return withheldNote{}, err
-	}
-	return note, err
-}
-
 // recordAllWithheld is called for a publication that was rejected as missing or altered.
 func (in *inspector) recordAllWithheld(ctx context.Context) error {
-	note, err := in.readWithheld(ctx)
-	if err != nil || note.Format == 0 || note.All {
+	note, err := readAnyNote(ctx, in.conn, in.Slot)
+	if err != nil || note.Format == 0 || note.WithheldAll {
 		return err
 	}
-	note.All = true
-	return in.writeWithheld(ctx, &note)
+	return in.writeWithheld(ctx, true, note.Withheld)
 }
 
 // repairWithheld adds the tables that the publication withholds now to the record, and requests a copy of the recorded tables
 // that it delivers again. The request comes first: after a crash, a second copy does less harm than none.
 func (in *inspector) repairWithheld(ctx context.Context, withheld, delivered []fsm.TableRef) error {
-	note, err := in.readWithheld(ctx)
+	note, err := readAnyNote(ctx, in.conn, in.Slot)
 	if err != nil || note.Format == 0 {
 		return err
 	}
-	recorded := make(map[fsm.TableRef]bool, len(note.Tables))
-	for _, name := range note.Tables {
+	recorded := make(map[fsm.TableRef]bool, len(note.Withheld))
+	for _, name := range note.Withheld {
 		recorded[name] = true
 	}
 	var restored []dispatcher.TableName
 	for _, name := range delivered {
-		if note.All || recorded[name] {
+		if note.WithheldAll || recorded[name] {
 			restored = append(restored, dispatcher.TableName(name))
 			delete(recorded, name)
 		}
 	}
-	next := withheldNote{publicationNote: note.publicationNote}
-	next.Tables = slices.DeleteFunc(slices.Clone(note.Tables), func(name fsm.TableRef) bool { return !recorded[name] })
+	next := slices.DeleteFunc(slices.Clone(note.Withheld), func(name fsm.TableRef) bool { return !recorded[name] })
 	for _, name := range withheld {
 		if !recorded[name] {
-			next.Tables = append(next.Tables, name)
+			next = append(next, name)
 		}
 	}
 	if len(restored) > 0 {
@@ -72,28 +51,34 @@ func (in *inspector) repairWithheld(ctx context.Context, withheld, delivered []f
 			return err
 		}
 	}
-	if !note.All && slices.Equal(note.Tables, next.Tables) {
+	if !note.WithheldAll && slices.Equal(note.Withheld, next) {
 		return nil
 	}
-	return in.writeWithheld(ctx, &next)
+	return in.writeWithheld(ctx, false, next)
 }
 
 func (in *inspector) requestCopy(ctx context.Context, tables []dispatcher.TableName) error {
 	if err := in.confirm(ctx); err != nil {
 		return err
 	}
-	return requestCopy(ctx, in.conn, in.Slot, tables, schema.CopyOwn)
+	return retryLocks(ctx, in.conn, func() error { return requestCopy(ctx, in.conn, in.Slot, tables, schema.CopyOwn) })
 }
 
-func (in *inspector) writeWithheld(ctx context.Context, note *withheldNote) error {
+func (in *inspector) writeWithheld(ctx context.Context, all bool, tables []fsm.TableRef) error {
 	if err := in.confirm(ctx); err != nil {
 		return err
 	}
-	text, _ := json.Marshal(note) // it cannot fail
-	err := alterPublication(ctx, in.conn, "COMMENT ON PUBLICATION "+quote(in.Slot)+" IS "+literal(string(text)),
-		"create_publication", in.Slot, string(text))
-	if hasCode(err, codeNoPrivilege) && (note.All || len(note.Tables) > 0) {
-		return nil // Weir's functions were removed too, and failing would hide the findings that say so
+	if _, err := querySimple(ctx, in.conn, "BEGIN"); err != nil {
+		return err
+	}
+	err := updateNote(ctx, in.conn, in.Slot, func(note *publicationNote) { note.WithheldAll, note.Withheld = all, tables })
+	if _, endErr := querySimple(ctx, in.conn, "COMMIT"); endErr != nil { // after an error, this rolls back
+		return endErr
+	}
+	// Failing would hide the findings. Without the privilege, Weir's functions were removed too, and a finding says so. After a
+	// lock conflict, the next inspection tries again.
+	if (all || len(tables) > 0) && (hasCode(err, codeNoPrivilege) || isLockConflict(err)) {
+		return nil
 	}
 	return err
 }

@@ -1,8 +1,10 @@
 package changelog
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -20,6 +22,8 @@ type Change struct {
 	sent      string // see details
 	// truncate marks a change built from T lines. wal2json writes one per table of a TRUNCATE statement.
 	truncate bool
+	// drop marks a change built from the messages of dropped tables. The event trigger writes one per table of a statement.
+	drop bool
 }
 
 // SchemaChange decodes the schema change in a line. It returns nil if there is none or it does not affect replicas.
@@ -28,23 +32,46 @@ func SchemaChange(l *Line) *Change {
 	case l.Action == "T":
 		return &Change{What: schema.Truncate(fsm.TableRef{Schema: l.Schema, Name: l.Table}), truncate: true}
 	case l.Action == "M" && l.Prefix == ddlPrefix:
-		message := schema.ParseMessage(l.Content)
-		what := message.Change()
-		if what.Kind == schema.KindNothing {
-			return nil
-		}
-		var d details
-		_ = json.Unmarshal([]byte(l.Content), &d) // a bare statement has none
-		return &Change{What: d.withChildren(what), statement: message.Text(), sent: d.Sent}
+		return announcedChange(l)
 	default:
 		return nil
 	}
 }
 
+func announcedChange(l *Line) *Change {
+	message := schema.ParseMessage(l.Content)
+	message.SQL = cmp.Or(message.SQL, l.query)
+	var d details
+	_ = json.Unmarshal([]byte(l.Content), &d) // a bare statement has none
+	what := message.Change()
+	if d.Subject != nil {
+		what = d.confine(message.Tag, what)
+	}
+	if what.Kind == schema.KindNothing {
+		return nil
+	}
+	// A barrier's statement must be the same for all agents, and across an upgrade. The messages of earlier releases' triggers
+	// therefore keep their whole query, unless it may hold a password.
+	statement := message.Text()
+	if d.Subject != nil || MayHoldPassword(statement) {
+		statement = message.Statement()
+	}
+	return &Change{What: d.withChildren(what), statement: statement, sent: d.Sent, drop: d.Subject != nil && what.Kind == schema.KindDrop}
+}
+
+var passwordSyntax = regexp.MustCompile(`(?i)\b(ssl)?password\s*(=|%|--|/\*|(e|u&)?['$])|://[^\s/@]*:[^\s@]*@`)
+
+// MayHoldPassword reports whether a query has one of the forms in which SQL, connection strings or URIs give a password.
+func MayHoldPassword(query string) bool { return passwordSyntax.MatchString(query) }
+
 // details are the optional fields that Weir's event trigger adds to a [schema.Message].
 type details struct {
 	// Sent is the statement timestamp. It distinguishes a statement that ran twice from one that is reported twice.
 	Sent string `json:"sent"`
+	// Subject is the table that the server reported. The triggers of earlier releases omit it.
+	Subject *subject `json:"subject"`
+	// Nested means that a function ran the command, so the message has no statement.
+	Nested bool `json:"nested"`
 	// Children are the table's partitions or inheritance children, at any depth.
 	Children []struct {
 		Schema    string `json:"schema"`
@@ -72,7 +99,7 @@ func (d *details) withChildren(c schema.Change) schema.Change {
 
 // coalesce merges next into c if both come from one statement, and reports whether it did. No row may lie between them.
 func (c *Change) coalesce(next *Change) bool {
-	if c.truncate && next.truncate {
+	if (c.truncate && next.truncate) || (c.drop && next.drop && c.sent == next.sent) {
 		for _, t := range next.What.Tables {
 			if !slices.Contains(c.What.Tables, t) {
 				c.What.Tables = append(c.What.Tables, t)
@@ -86,12 +113,16 @@ func (c *Change) coalesce(next *Change) bool {
 // Event returns the DDL event that readers deliver.
 func (c *Change) Event() *dispatcher.Event {
 	statement := c.statement
-	if c.truncate {
+	if c.truncate || (c.drop && len(c.What.Tables) > 1) {
 		names := make([]string, len(c.What.Tables))
 		for i, t := range c.What.Tables {
 			names[i] = t.String()
 		}
-		statement = "TRUNCATE " + strings.Join(names, ", ")
+		verb := "DROP TABLE "
+		if c.truncate {
+			verb = "TRUNCATE "
+		}
+		statement = verb + strings.Join(names, ", ")
 	}
 	return &dispatcher.Event{Statement: statement, Change: c.What, Spec: c.What.Spec(statement)}
 }

@@ -31,6 +31,8 @@ type Line struct {
 	Transactional *bool           `json:"transactional"`
 	Prefix        string          `json:"prefix"`
 	Content       string          `json:"content"`
+
+	query string // see [QueryMemory]
 }
 
 // Decode parses one line. It does not retain raw.

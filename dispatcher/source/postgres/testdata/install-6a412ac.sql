@@ -1,9 +1,43 @@
+-- Weir's event triggers, which write schema changes to the WAL. Run this as an administrator in the replicated database.
+-- Running it again replaces them, and weir source uninstall removes them.
+BEGIN;
+SET LOCAL client_min_messages = warning;
+DROP EVENT TRIGGER IF EXISTS weir_ddl, weir_drop, weir_tables, weir_tables_drop, weir_tables_rewrite;
+CREATE SCHEMA IF NOT EXISTS weir_source;
+
 -- For pgoutput: logs each table's definition before and after a change, as a message with the prefix "weir".
 CREATE OR REPLACE FUNCTION weir_source.definition(table_oid oid) RETURNS jsonb LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp SET jit = off AS $function$
 BEGIN
 RETURN (
--- table.sql
+SELECT jsonb_strip_nulls(jsonb_build_object(
+	'oid', c.oid::bigint, 'schema', n.nspname, 'name', c.relname, 'kind', c.relkind, 'logged', c.relpersistence = 'p',
+	'identity', c.relreplident, 'key', p.indkey[0:p.indnkeyatts - 1], 'deferrable_key', NOT p.indimmediate,
+	'identity_is_key', r.indkey[0:r.indnkeyatts - 1] @> p.indkey[0:p.indnkeyatts - 1] AND r.indnkeyatts = p.indnkeyatts,
+	'columns', (SELECT jsonb_agg(jsonb_build_object(
+		'number', a.attnum, 'name', a.attname, 'type', format_type(a.atttypid, a.atttypmod), 'type_oid', a.atttypid::bigint,
+		'typmod', a.atttypmod, 'not_null', a.attnotnull, 'generated', nullif(a.attgenerated, ''),
+		'expression', (SELECT md5(regexp_replace(adbin::text, ':location -?\d+', '', 'g')) FROM pg_attrdef
+			WHERE a.attgenerated <> '' AND adrelid = c.oid AND adnum = a.attnum),
+		'toastable', a.attlen = -1 AND a.attstorage <> 'p',
+		-- The enum labels and composite fields that the text of a value depends on.
+		'spelling', CASE WHEN a.atttypid >= 16384 THEN (
+			WITH RECURSIVE part (id) AS (
+				SELECT a.atttypid UNION SELECT inside FROM part JOIN pg_type t ON t.oid = id, LATERAL (
+					SELECT t.typelem UNION ALL SELECT t.typbasetype UNION ALL SELECT rngsubtype FROM pg_range WHERE rngtypid = t.oid
+					UNION ALL SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0
+				) AS parts (inside) WHERE inside >= 16384
+			)
+			SELECT jsonb_agg(item ORDER BY item) FROM part, LATERAL (
+				SELECT e.oid || ':' || e.enumlabel FROM pg_enum e WHERE e.enumtypid = id
+				UNION ALL SELECT id || ':' || array_agg(attnum ORDER BY attnum)::text FROM pg_type t JOIN pg_attribute ON attrelid = t.typrelid
+					WHERE t.oid = id AND attnum > 0 AND NOT attisdropped HAVING count(*) > 0
+			) AS items (item)) END
+	) ORDER BY a.attnum) FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped)))
+FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+	LEFT JOIN pg_index p ON p.indrelid = c.oid AND p.indisprimary
+	LEFT JOIN pg_index r ON r.indrelid = c.oid AND r.indisreplident AND r.indisvalid
+WHERE c.oid = table_oid
 );
 END
 $function$;
@@ -203,3 +237,51 @@ CREATE EVENT TRIGGER weir_tables_rewrite ON table_rewrite EXECUTE FUNCTION weir_
 ALTER EVENT TRIGGER weir_tables ENABLE ALWAYS;
 ALTER EVENT TRIGGER weir_tables_drop ENABLE ALWAYS;
 ALTER EVENT TRIGGER weir_tables_rewrite ENABLE ALWAYS;
+
+-- For wal2json: logs the text of each statement that changes a table, as a message with the prefix "ddl".
+CREATE OR REPLACE FUNCTION weir_source.log_ddl() RETURNS event_trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $function$
+DECLARE
+	changed record;
+	children json;
+BEGIN
+	IF TG_EVENT = 'sql_drop' THEN
+		FOR changed IN SELECT 'DROP TABLE' AS command_tag, object_identity FROM pg_event_trigger_dropped_objects()
+			WHERE object_type = 'table' AND NOT is_temporary
+		LOOP
+			PERFORM pg_logical_emit_message(true, 'ddl', json_build_object(
+				'tag', changed.command_tag, 'object', changed.object_identity, 'sql', current_query())::text);
+		END LOOP;
+		RETURN;
+	END IF;
+	-- A statement can run several commands, such as CREATE TABLE with an index. Only the one with the statement's tag is
+	-- logged, and the tables of a CREATE SCHEMA.
+	FOR changed IN SELECT command_tag, classid, objid, coalesce(
+			(SELECT format('%I.%I', n.nspname, c.relname) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+				WHERE classid = 'pg_class'::regclass AND c.oid = objid), object_identity) AS object_identity
+		FROM pg_event_trigger_ddl_commands()
+		WHERE object_type IN ('table', 'table column', 'schema') AND NOT in_extension
+			AND coalesce(schema_name, '') NOT LIKE 'pg\_temp%'
+			AND (command_tag = TG_TAG OR TG_TAG = 'CREATE SCHEMA' AND command_tag = 'CREATE TABLE')
+	LOOP
+		-- ALTER TABLE recurses to partitions and inheritance children, but is reported for the parent alone.
+		WITH RECURSIVE tree (id) AS (
+			SELECT inhrelid FROM pg_inherits WHERE inhparent = changed.objid AND changed.classid = 'pg_class'::regclass
+			UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = id
+		)
+		SELECT json_agg(json_build_object('schema', n.nspname, 'name', c.relname, 'partition', c.relispartition) ORDER BY c.oid) INTO children
+			FROM tree JOIN pg_class c ON c.oid = id JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind = 'r';
+		PERFORM pg_logical_emit_message(true, 'ddl', json_build_object(
+			'tag', changed.command_tag, 'object', changed.object_identity, 'sql', current_query(),
+			'children', children, 'sent', extract(epoch FROM statement_timestamp())::text)::text);
+	END LOOP;
+END
+$function$;
+
+CREATE EVENT TRIGGER weir_ddl ON ddl_command_end
+	WHEN TAG IN ('CREATE TABLE', 'CREATE TABLE AS', 'SELECT INTO', 'ALTER TABLE', 'CREATE SCHEMA', 'ALTER SCHEMA')
+	EXECUTE FUNCTION weir_source.log_ddl();
+CREATE EVENT TRIGGER weir_drop ON sql_drop EXECUTE FUNCTION weir_source.log_ddl();
+ALTER EVENT TRIGGER weir_ddl ENABLE ALWAYS;
+ALTER EVENT TRIGGER weir_drop ENABLE ALWAYS;
+COMMIT;
+
