@@ -24,10 +24,11 @@ func (c *check) checkLoops(ctx context.Context, sinkUnreachable bool) (isSource 
 	if c.purpose == 0 || !planning.CanLoop(task.GetSource(), task.GetSink()) {
 		return false
 	}
-	own := newLink("", task.GetSource(), task.GetSink(), slices.Concat(namesOf(task.GetExisting()), namesOf(c.specs)))
-	if task.GetKind() == weirv1.TaskKind_TASK_KIND_CHECK_SOURCE { // it selects no tables
-		own = newLink("", own.source, own.sink, slices.Concat(own.tables, namesOf(task.GetTables())))
+	added := c.specs
+	if task.GetKind() == weirv1.TaskKind_TASK_KIND_CHECK_SOURCE || c.sourceFailed { // no tables have been selected
+		added = task.GetTables()
 	}
+	own := newLink("", task.GetSource(), task.GetSink(), slices.Concat(namesOf(task.GetExisting()), namesOf(added)))
 	search := cycleSearch{databases: &liveDatabases{skipSink: sinkUnreachable, skipSource: c.sourceFailed, own: own}}
 	for _, o := range task.GetPreflight().GetOthers() {
 		if planning.CanLoop(o.GetSource(), o.GetSink()) {
@@ -36,7 +37,11 @@ func (c *check) checkLoops(ctx context.Context, sinkUnreachable bool) (isSource 
 			search.others = append(search.others, other)
 		}
 	}
-	switch cycle := search.extend(ctx, []*link{own}); {
+	cycle := search.extend(ctx, []*link{own})
+	if cycle == nil {
+		search.note(c.checkForeignReverse(ctx, own, search.databases))
+	}
+	switch {
 	case len(cycle) == 1:
 		c.problems = append(c.problems, preflight.Problem{
 			Reason: dispatcher.ReasonSinkIsSource,

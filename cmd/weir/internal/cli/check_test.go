@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net"
 	"path/filepath"
 	"regexp"
@@ -14,6 +15,8 @@ import (
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/dispatcher"
+	pgsink "github.com/weir-project/weir/dispatcher/sink/postgres"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/jepsen/database"
@@ -212,6 +215,24 @@ func TestChangefeedsCannotFormACycle(t *testing.T) {
 		r.expect("changefeed update xy --source "+x.URL()+"&new_tables=add", ExitUsage, "CHANGEFEED_CYCLE")
 		r.expect("changefeed update xy --source "+y.URL(), ExitUsage, "SINK_IS_SOURCE")
 	})
+}
+
+func TestChangefeedOfAnotherClusterCannotBeReversed(t *testing.T) {
+	r := newPostgresRig(t).withAgent()
+	x, y := r.newSource(), r.newSource()
+	_, err := postgres.Begin(t.Context(), x.URL(), "other", "xy")
+	require.NoError(t, err)
+	sink, err := pgsink.New(pgsink.Config{})
+	require.NoError(t, err)
+	w, err := sink.Open(t.Context(), dispatcher.SinkSpec{
+		URI: y.URL(), Cluster: "other", Changefeed: "xy", Run: 1, Table: dispatcher.TableName{Schema: "public", Name: "a"},
+	})
+	require.NoError(t, err)
+	_, err = w.Claim(t.Context(), dispatcher.Token{Epoch: 1, Claim: 1}, fsm.Position{}, func() error { return nil })
+	require.NoError(t, errors.Join(err, w.Close()))
+
+	r.expect(link("yx", y, x, "--table a"), ExitUsage, "CHANGEFEED_CYCLE.*changefeed xy of cluster other.*public.a")
+	r.expect(link("yx", y, x, "--table b --new-tables ignore"), ExitOK, "warning: CHANGEFEED_CYCLE")
 }
 
 func TestConcurrentRequestsCannotFormACycle(t *testing.T) {

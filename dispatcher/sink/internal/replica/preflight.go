@@ -37,7 +37,7 @@ func (s *Sink) Preflight(
 			problems = append(problems, preflight.FromStop(stop))
 		}
 	}
-	problems = append(problems, server.Database.CheckTables(ctx, conn, added, existing)...)
+	// Privileges come first, because the other checks take several queries per table and may run out of time.
 	denied, err := server.CheckPrivileges(ctx, conn, sortedTables(added))
 	if err != nil {
 		denied = append(denied, preflight.Problem{
@@ -46,7 +46,7 @@ func (s *Sink) Preflight(
 			Remedy: "look for locks or load at the sink, and run weir changefeed check",
 		})
 	}
-	return append(problems, denied...), nil
+	return slices.Concat(problems, server.Database.CheckTables(ctx, conn, added, existing), denied), nil
 }
 
 // CheckTables returns a [dispatcher.StopError] if a writer would reject one of the added tables; see [Sink.Preflight]. It
