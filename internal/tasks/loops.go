@@ -19,7 +19,7 @@ import (
 const ReasonCycle = "CHANGEFEED_CYCLE"
 
 // checkLoops reports a sink that is the source, and a cycle of changefeeds. It returns true if it found the former.
-func (c *check) checkLoops(ctx context.Context, sinkUnreachable bool) (isSource bool) {
+func (c *check) checkLoops(ctx context.Context, sinkUnreachable, sinkDenied bool) (isSource bool) {
 	task := c.task
 	if c.purpose == 0 || !planning.CanLoop(task.GetSource(), task.GetSink()) {
 		return false
@@ -55,7 +55,7 @@ func (c *check) checkLoops(ctx context.Context, sinkUnreachable bool) (isSource 
 		// Two changefeeds that both accept new tables can only be corrected one at a time.
 		p.Warning = c.purpose == toUpdate && task.GetTables() == nil && !planning.AcceptsNewTables(own.source) && !shareTable(cycle)
 		c.problems = append(c.problems, p)
-	case search.failure != nil:
+	case search.failure != nil && !sinkDenied: // otherwise the cause has been reported
 		c.warn(preflight.Problem{
 			Reason: dispatcher.ReasonSink,
 			Detail: "it could not be checked whether the sink leads back to the source (" + oneLine(search.failure) + ")",

@@ -204,13 +204,17 @@ func (c *check) checkSink(ctx context.Context) error {
 		return err
 	}
 	unreachable := slices.ContainsFunc(found, func(p preflight.Problem) bool { return p.Reason == reasonSinkUnreachable })
-	if c.checkLoops(ctx, unreachable) {
+	denied := slices.ContainsFunc(found, func(p preflight.Problem) bool {
+		return !p.Warning && (p.Reason == reasonSinkDenied || p.Reason == sqlite.ReasonInvalidSink)
+	})
+	if c.checkLoops(ctx, unreachable, denied) {
 		return nil // remedies for the sink would be applied to the source
 	}
 	for _, p := range found {
 		c.addSinkProblem(p)
 	}
 	switch {
+	case c.purpose == toReplaceSink && denied: // that rejects the request, and would hide the sink's records
 	case c.purpose == toReplaceSink:
 		c.checkReplica(ctx, sink, unreachable)
 	case !unreachable && !c.sourceFailed:
