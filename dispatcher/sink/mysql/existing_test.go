@@ -74,3 +74,12 @@ func TestWaitingSchemaChangeDoesNotBlockReaders(t *testing.T) {
 	require.NoError(t, <-applied)
 	require.Equal(t, []string{"1"}, p.Query(t, "SELECT * FROM t"))
 }
+
+// This test changes a global setting, so it is not parallel.
+func TestQuotingIgnoresTheServersSQLMode(t *testing.T) {
+	p := newFixture(t)
+	before := p.Query(t, "SELECT @@global.sql_mode")[0]
+	defer p.Query(t, "SET GLOBAL sql_mode = '"+before+"'")
+	p.Query(t, "SET GLOBAL sql_mode = 'NO_BACKSLASH_ESCAPES,ANSI_QUOTES'")
+	sinktest.All(t, newFixture, "texts that look like SQL")
+}

@@ -48,7 +48,7 @@ func fixtureOf(t testing.TB, d database.Database) *sinktest.Fixture {
 	columns := func(t testing.TB, name, what string) []string {
 		t.Helper()
 		return ask(t, "SELECT "+what+" FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() "+
-			"AND BINARY TABLE_NAME = "+literal(name)+" ORDER BY ORDINAL_POSITION")
+			"AND BINARY TABLE_NAME = "+literal([]byte(name))+" ORDER BY ORDINAL_POSITION")
 	}
 	return &sinktest.Fixture{
 		URI: d.URL(), Separator: "?",

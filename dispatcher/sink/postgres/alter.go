@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"regexp"
 	"slices"
@@ -129,11 +130,30 @@ func (columns) Retype(
 	}
 	if a.Using && rows {
 		value = a.Expression
+		if err := checkOperatorsVisible(ctx, e, tbl, value); err != nil {
+			return err
+		}
 		if err := checkImmutable(ctx, e, tbl, declared, value); err != nil {
 			return err
 		}
 	}
 	return alterTable(ctx, e, tbl, "ALTER COLUMN "+quote(have.Name)+" TYPE "+declared+" USING ("+value+")")
+}
+
+// checkOperatorsVisible rejects an expression over a column whose type is in a schema that the search path omits. The server
+// would not find the type's operators, and might silently use those of another type, such as text for citext.
+func checkOperatorsVisible(ctx context.Context, e *replica.Event, tbl *replica.Layout, expression string) error {
+	var column sql.NullString
+	schema, name := splitTable(tbl.Name)
+	err := e.Tx.QueryRowContext(ctx, `SELECT min(attname::text)
+FROM pg_attribute JOIN pg_type t ON t.oid = atttypid JOIN pg_namespace n ON n.oid = typnamespace
+WHERE attrelid = `+oid+` AND strpos(lower($3), lower(replace(attname, '"', '""'))) > 0 AND typtype IN ('b', 'd')
+	AND nspname = ANY (`+configuredSchemas+`) AND nspname <> ALL (current_schemas(true))`, schema, name, expression).Scan(&column)
+	if err != nil || !column.Valid {
+		return err
+	}
+	return replica.Reject("the USING expression %s may need operators from the schema of the type of column %s; %s",
+		expression, column.String, pathRule)
 }
 
 const probe = replica.ReservedPrefix + "probe"
@@ -144,8 +164,8 @@ func checkImmutable(ctx context.Context, e *replica.Event, tbl *replica.Layout, 
 	var err error
 	for _, statement := range []string{
 		"CREATE TEMP TABLE " + probe + " (LIKE " + quoteTable(tbl.Name) + ") ON COMMIT DROP",
-		"ALTER TABLE " + probe + " ADD COLUMN " + probe + " " + declared + " GENERATED ALWAYS AS (" + expression + ") STORED",
-		"DROP TABLE " + probe,
+		"ALTER TABLE pg_temp." + probe + " ADD COLUMN " + probe + " " + declared + " GENERATED ALWAYS AS (" + expression + ") STORED",
+		"DROP TABLE pg_temp." + probe,
 	} {
 		if err = replica.Exec(ctx, e.Tx, statement); err != nil {
 			break

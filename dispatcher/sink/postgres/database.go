@@ -20,9 +20,9 @@ func dialect() *replica.Database {
 		NoTimeouts: noTimeouts,
 		Table:      sinkTable, QuoteTable: quoteTable, Quote: quote, SameName: same, BadName: badName,
 		FoldTable: func(name string) string { return name },
-		Declare:   declaredType, IsLossless: isLossless, IsPermanent: isPermanent, BarriersUsable: barriersUsable, RetryLocks: retryLocks,
+		Declare:   declaredType, IsLossless: isLossless, IsPermanent: isPermanent, BarriersUsable: barriersUsable(), RetryLocks: retryLocks,
 		IsTableFailure: isTableFailure, IsDenied: isDenied, DropForeignKeys: dropForeignKeys,
-		MetadataExists: "SELECT to_regclass($1) IS NOT NULL",
+		MetadataExists: metadataExists(),
 		// The session counts as idle while a statement's parameters arrive. A claim can still terminate it.
 		LargeRows: noTimeouts + ", set_config('idle_in_transaction_session_timeout', '10min', true)",
 	}

@@ -23,5 +23,8 @@
 // TYPE, which is run if it is immutable. A change that could compute different values than at the source (now(), a sequence)
 // is rejected unless the table is empty. A migration runs no SQL text from the source, and copies such a table again.
 //
+// A session's search path has pg_catalog and those configured schemas that no other role controls (searchpath.go). Statements
+// do not depend on the latter: they name the schemas of the metadata tables (metadata.go) and of key operators (keyorder.go).
+//
 // A connection pooler is rejected, and so are new tables in a database whose encoding is neither UTF8 nor SQL_ASCII.
 package postgres

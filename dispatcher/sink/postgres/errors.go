@@ -83,6 +83,8 @@ func translateServerError(dbName string, e *pgconn.PgError, err error) error {
 	case class == "22", class == "54": // invalid data, or a limit such as the size of an index entry
 		return &dispatcher.StopError{Reason: replica.ReasonValue, Text: "the " + dbName + " cannot store a value: " + message +
 			"; change the column's type, enum labels or indexes at the sink, or the value at the source"}
+	case isPathFailure(e):
+		return pathFailure(dbName, e)
 	case isTableMismatch(e):
 		return &dispatcher.StopError{Reason: replica.ReasonMismatch, Text: "a table at the " + dbName + " rejects rows: " + message +
 			"; correct its definition at the sink, and resume the changefeed"}

@@ -48,18 +48,20 @@ func observeBackend(ctx context.Context, config *pgconn.Config) (b backend, err 
 		return b, err
 	}
 	defer func() { _ = conn.Close(ctx) }() // nothing was written
-	results, err := conn.Exec(ctx, `SELECT pid, (extract(epoch FROM pg_postmaster_start_time()) * 1e6)::bigint,
+	// The statements of one message share a transaction, so SET LOCAL leaves nothing in a pooler's session.
+	results, err := conn.Exec(ctx, `SET LOCAL search_path = pg_catalog, pg_temp;
+SELECT pid, (extract(epoch FROM pg_postmaster_start_time()) * 1e6)::bigint,
 	(extract(epoch FROM coalesce(backend_start, clock_timestamp())) * 1e6)::bigint, (extract(epoch FROM clock_timestamp()) * 1e6)::bigint
 FROM pg_stat_activity WHERE pid = pg_backend_pid()`).ReadAll()
 	if err != nil {
 		return b, err
 	}
-	if len(results) != 1 || len(results[0].Rows) != 1 {
+	if len(results) == 0 || len(results[len(results)-1].Rows) != 1 {
 		return b, errors.New("the session is missing from pg_stat_activity")
 	}
 	var pid int64
 	for i, into := range []*int64{&pid, &b.serverStart, &b.start, &b.observed} {
-		if *into, err = strconv.ParseInt(string(results[0].Rows[0][i]), 10, 64); err != nil {
+		if *into, err = strconv.ParseInt(string(results[len(results)-1].Rows[0][i]), 10, 64); err != nil {
 			return b, fmt.Errorf("read pg_stat_activity: %w", err)
 		}
 	}

@@ -81,8 +81,9 @@ func relay(ctx context.Context, client *pgproto3.Backend, server *pgconn.PgConn)
 		if err != nil {
 			return err
 		}
-		client.Send(&pgproto3.RowDescription{Fields: make([]pgproto3.FieldDescription, len(results[0].FieldDescriptions))})
-		client.Send(&pgproto3.DataRow{Values: results[0].Rows[0]})
+		last := results[len(results)-1]
+		client.Send(&pgproto3.RowDescription{Fields: make([]pgproto3.FieldDescription, len(last.FieldDescriptions))})
+		client.Send(&pgproto3.DataRow{Values: last.Rows[0]})
 		client.Send(&pgproto3.CommandComplete{})
 	}
 }

@@ -16,12 +16,13 @@ import (
 
 // Load implements [replica.Loader] with COPY.
 func (r rows) Load(ctx context.Context, s replica.Session, tbl *replica.Layout, changes []dispatcher.Change) error {
-	conn, err := driverConn(s)
+	own, err := ownSession(s)
 	if err != nil {
 		return err
 	}
 	text := &copyText{changes: changes}
-	_, err = conn.PgConn().CopyFrom(ctx, text, "COPY "+quoteTable(tbl.Name)+" ("+r.db.List(replica.Names(changes[0].Columns))+") FROM STDIN")
+	conn := own.Conn.Conn().PgConn()
+	_, err = conn.CopyFrom(ctx, text, "COPY "+quoteTable(tbl.Name)+" ("+r.db.List(replica.Names(changes[0].Columns))+") FROM STDIN")
 	if _, responded := errors.AsType[*pgconn.PgError](err); responded && text.tooLarge.Load() {
 		return replica.ErrFallBack
 	}

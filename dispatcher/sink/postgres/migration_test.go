@@ -76,7 +76,7 @@ func TestValuesThatAreNotRetried(t *testing.T) {
 	f := sinktest.NewTracked(t, p)
 	w, id := f.Follow("t"), sinktest.Text("id", "a")
 	unknown := sinktest.Typed("m", "mood", strings.Repeat("glad", 9000))
-	require.Contains(t, sinktest.RejectsValue(t, f, w, sinktest.Row(id, unknown)), "enum mood")
+	require.Contains(t, sinktest.RejectsValue(t, f, w, sinktest.Row(id, unknown)), "enum public.mood")
 	incompressible := p.Query(t, "SELECT string_agg(md5(i::text), '') FROM generate_series(1, 200) i")[0]
 	require.Contains(t, sinktest.RejectsValue(t, f, w, sinktest.Row(sinktest.Text("id", incompressible))), "t_pkey")
 	require.Contains(t, sinktest.RejectsValue(t, f, w, sinktest.Row(sinktest.Text("id", "\xff"))), "encoding")

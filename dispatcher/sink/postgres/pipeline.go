@@ -47,23 +47,23 @@ func (rows) RequireVersion(table, version string) sqltoken.Statement {
 
 // Send implements [replica.Pipeliner].
 func (rows) Send(ctx context.Context, s replica.Session, statements []sqltoken.Statement) error {
-	conn, err := driverConn(s)
+	own, err := ownSession(s)
 	if err != nil {
 		return err
 	}
 	var batch pgx.Batch
 	for _, statement := range statements {
-		batch.Queue(statement.SQL, statement.Args...)
+		batch.Queue(own.metadata.qualify(statement.SQL), statement.Args...)
 	}
-	return markRejected(conn.SendBatch(ctx, &batch).Close())
+	return markRejected(own.Conn.Conn().SendBatch(ctx, &batch).Close())
 }
 
-func driverConn(s replica.Session) (*pgx.Conn, error) {
+func ownSession(s replica.Session) (*session, error) {
 	own, ok := s.(*session)
 	if !ok {
 		return nil, fmt.Errorf("%v does not belong to this server", s)
 	}
-	return own.Conn.Conn(), nil
+	return own, nil
 }
 
 // markRejected adds [replica.ErrFallBack] to the errors that ordinary statements avoid, retry or explain.

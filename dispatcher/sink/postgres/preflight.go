@@ -40,11 +40,11 @@ func (l *location) explainRefusal(uri string, err error) (preflight.Problem, boo
 	return p, true
 }
 
-// The metadata tables are created in the first schema of the search path that the user may use.
+// The metadata tables are created in the first schema of the configured path that the user may use.
 const sessionQuery = `SELECT current_user, pg_catalog.pg_is_in_recovery(), pg_catalog.current_setting('transaction_read_only') = 'on',
-	coalesce(pg_catalog.current_schema(), ''), coalesce(pg_catalog.has_schema_privilege(pg_catalog.current_schema(), 'CREATE'), false),
+	coalesce(` + configuredSchemas + `[1], ''), coalesce(pg_catalog.has_schema_privilege(` + configuredSchemas + `[1], 'CREATE'), false),
 	coalesce((SELECT nspname FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
-		WHERE c.oid = pg_catalog.to_regclass('` + sqltoken.FenceTable + `')), '')`
+		WHERE c.oid = ` + fenceOID + `), '')`
 
 // checkPrivileges checks that the user can write the metadata tables, and write or create the replicas.
 func (l *location) checkPrivileges(ctx context.Context, conn *sql.Conn, tables []dispatcher.TableName) ([]preflight.Problem, error) {

@@ -25,7 +25,7 @@ func (r rows) Write(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, ch
 	}
 	if len(net.Deletes) > 0 {
 		list := unnest(tbl, net.Deletes)
-		query := "DELETE FROM " + tbl.Only + quoteTable(tbl.Name) + " AS t USING " + list.from + " WHERE " + list.matches(len(list.columns))
+		query := "DELETE FROM " + tbl.Only + quoteTable(tbl.Name) + " AS t USING " + list.from + " WHERE " + list.matches(tbl, len(list.columns))
 		if err := replica.Exec(ctx, tx, query, list.args...); err != nil {
 			return err
 		}
@@ -83,7 +83,7 @@ func update(ctx context.Context, tx sqltoken.Tx, tbl *replica.Layout, group []di
 		return nil
 	}
 	return replica.Exec(ctx, tx, "UPDATE "+tbl.Only+quoteTable(tbl.Name)+" AS t SET "+strings.Join(sets, ", ")+
-		" FROM "+list.from+" WHERE "+list.matches(keys), list.args...)
+		" FROM "+list.from+" WHERE "+list.matches(tbl, keys), list.args...)
 }
 
 // valueList holds the SQL fragments and arguments for a list of rows.
@@ -114,10 +114,10 @@ func unnest(tbl *replica.Layout, rows [][]dispatcher.Column) valueList {
 }
 
 // matches returns the condition that joins the table t with the first n columns of the list.
-func (l *valueList) matches(n int) string {
+func (l *valueList) matches(tbl *replica.Layout, n int) string {
 	conditions := make([]string, n)
 	for i := range conditions {
-		conditions[i] = "t." + quote(l.columns[i].Name) + " = " + l.values[i]
+		conditions[i] = compare(tbl.Find(l.columns[i].Name), "=", l.values[i])
 	}
 	return strings.Join(conditions, " AND ")
 }
@@ -162,7 +162,11 @@ func (r rows) Keys(
 	columns, where, args := strings.Join(names, ", "), "", []any(nil)
 	if after != nil {
 		v := unnest(tbl, [][]dispatcher.Column{after})
-		where, args = " WHERE ("+columns+") > (SELECT "+strings.Join(v.values, ", ")+" FROM "+v.from+")", v.args
+		parts, values := make([]*replica.Column, len(key)), make([]string, len(key))
+		for i := range key {
+			parts[i], values[i] = tbl.Find(key[i].Name), "(SELECT "+v.values[i]+" FROM "+v.from+")"
+		}
+		where, args = " WHERE "+follows(parts, values), v.args
 	}
 	found, err := tx.QueryContext(ctx, fmt.Sprintf("SELECT %s FROM %s AS t%s ORDER BY %s LIMIT %d",
 		strings.Join(printed, ", "), tbl.Only+quoteTable(tbl.Name), where, columns, limit), args...)

@@ -74,5 +74,9 @@ const createGaps = "CREATE TABLE IF NOT EXISTS " + replica.GapTable + ` (
 	PRIMARY KEY (id, start_key)
 )`
 
-const barriersUsable = "SELECT coalesce(has_table_privilege(t, 'SELECT') AND has_table_privilege(t, 'INSERT'), false) " +
-	"FROM to_regclass('" + replica.BarrierTable + "') AS t"
+func metadataExists() string { return "SELECT " + metadataOID("$1::text") + " IS NOT NULL" }
+
+func barriersUsable() string {
+	return "SELECT coalesce(has_table_privilege(t, 'SELECT') AND has_table_privilege(t, 'INSERT'), false) " +
+		"FROM " + metadataOID("'"+replica.BarrierTable+"'") + " AS t"
+}

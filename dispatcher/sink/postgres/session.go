@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 
@@ -17,19 +18,28 @@ type session struct {
 	*stdlib.Conn
 	pid     uint32
 	started string // backend_start, which guards against pid reuse
+
+	metadata metadataNames
+	// outdated is set if the metadata tables may be elsewhere than the session has found them.
+	outdated bool
 }
 
 // connect opens a session that formats values like the source and ends when the agent disappears. It skips settings that an
 // older server lacks.
 func connect(ctx context.Context, config *pgx.ConnConfig) (*session, error) {
 	s := &session{}
-	prepare := func(ctx context.Context, conn *pgx.Conn) error {
+	prepare := func(ctx context.Context, conn *pgx.Conn) (err error) {
+		s.metadata, err = securePath(ctx, conn)
+		if err != nil {
+			return errors.Join(fmt.Errorf("prepare session: %w", err), conn.Close(ctx))
+		}
+		s.outdated = !s.metadata.installed
 		var settings int
-		err := conn.QueryRow(ctx, `SELECT count(set_config(name, value, false)), pg_backend_pid(), (SELECT backend_start::text FROM pg_stat_activity WHERE pid = pg_backend_pid())
+		err = conn.QueryRow(ctx, `SELECT count(set_config(name, value, false)), pg_backend_pid(), (SELECT backend_start::text FROM pg_stat_activity WHERE pid = pg_backend_pid())
 FROM (VALUES
 	('timezone', 'UTC'), ('datestyle', 'ISO, MDY'), ('intervalstyle', 'postgres'), ('extra_float_digits', '1'), ('client_min_messages', 'warning'),
 	('default_transaction_isolation', 'read committed'), ('client_connection_check_interval', '1s'), ('tcp_user_timeout', '5s'),
-	('row_security', 'off')
+	('row_security', 'off'), ('standard_conforming_strings', 'on')
 ) AS wanted (name, value) WHERE current_setting(name, true) IS NOT NULL`).Scan(&settings, &s.pid, &s.started)
 		if err == nil {
 			_, err = conn.Exec(ctx, replicaRole)
@@ -52,6 +62,34 @@ FROM (VALUES
 	}
 	s.Conn = c
 	return s, nil
+}
+
+// ExecContext implements [driver.ExecerContext].
+func (s *session) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	result, err := s.Conn.ExecContext(ctx, s.metadata.qualify(query), args)
+	s.noteMissingTable(err)
+	return result, err
+}
+
+// QueryContext implements [driver.QueryerContext].
+func (s *session) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	found, err := s.Conn.QueryContext(ctx, s.metadata.qualify(query), args)
+	s.noteMissingTable(err)
+	return found, err
+}
+
+func (s *session) noteMissingTable(err error) {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42P01" { // undefined_table
+		s.outdated = true
+	}
+}
+
+// ResetSession implements [driver.SessionResetter]. The pool replaces an outdated session, and the new one looks again.
+func (s *session) ResetSession(ctx context.Context) error {
+	if s.outdated {
+		return driver.ErrBadConn
+	}
+	return s.Conn.ResetSession(ctx)
 }
 
 // String implements [replica.Session].

@@ -21,7 +21,7 @@ import (
 // maybeSourceQuery spares an ordinary sink the connection to the source. A changefeed reads rows only from a database that
 // has its slot, or a temporary copy of it. A database that has only its publication, or no fence table yet, is probed too,
 // so that not even metadata is written to a source whose slot is missing.
-const maybeSourceQuery = `SELECT pg_catalog.to_regclass('` + sqltoken.FenceTable + `') IS NULL
+const maybeSourceQuery = `SELECT ` + fenceOID + ` IS NULL
 	OR EXISTS (SELECT FROM pg_catalog.pg_publication WHERE pubname = $1::text)
 	OR EXISTS (SELECT FROM pg_catalog.pg_replication_slots
 		WHERE database = pg_catalog.current_database() AND pg_catalog.starts_with(slot_name::text, $1::text))`

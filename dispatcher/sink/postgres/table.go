@@ -40,8 +40,11 @@ func install(ctx context.Context, conn *sql.Conn, ledger bool) error {
 // createMissing runs the statements in one transaction, unless the given table exists.
 func createMissing(ctx context.Context, conn *sql.Conn, table string, statements ...string) (err error) {
 	var exists bool
-	if err := conn.QueryRowContext(ctx, "SELECT to_regclass($1) IS NOT NULL", table).Scan(&exists); err != nil || exists {
+	if err := conn.QueryRowContext(ctx, metadataExists(), table).Scan(&exists); err != nil || exists {
 		return err // existing tables need no CREATE privilege
+	}
+	if err := checkHasSchema(ctx, conn); err != nil {
+		return err
 	}
 	tx, err := conn.BeginTx(ctx, nil)
 	if err != nil {
@@ -73,16 +76,24 @@ func advisoryLock(ctx context.Context, tx sqltoken.Tx, object string) error {
 // that another session just created.
 const oid = "(SELECT c.oid FROM pg_class c JOIN pg_namespace s ON s.oid = c.relnamespace WHERE s.nspname = $1 AND c.relname = $2)"
 
+// declaredName is the name of the type t of the column a as the source prints it. The source omits the schema public, and the
+// sink may keep the same type in any schema of its configured path. A name that pg_catalog also has must stay qualified.
+const declaredName = `CASE WHEN (n.nspname = 'public' OR n.nspname = ANY (` + configuredSchemas + `))
+		AND starts_with(format_type(a.atttypid, a.atttypmod), quote_ident(n.nspname) || '.')
+		AND NOT EXISTS (SELECT FROM pg_type WHERE typname = t.typname AND typnamespace = 'pg_catalog'::regnamespace)
+	THEN substr(format_type(a.atttypid, a.atttypmod), length(quote_ident(n.nspname)) + 2) ELSE format_type(a.atttypid, a.atttypmod) END`
+
 // Layout implements [replica.Tables].
 func (tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (l *replica.Layout, err error) {
 	schema, name := splitTable(table)
-	rows, err := tx.QueryContext(ctx, `SELECT a.attname, format_type(a.atttypid, a.atttypmod), quote_ident(n.nspname) || '.' || quote_ident(t.typname),
+	rows, err := tx.QueryContext(ctx, `SELECT a.attname, `+declaredName+`, quote_ident(n.nspname) || '.' || quote_ident(t.typname),
+	coalesce(k.operators, ''), coalesce(k.operand, ''),
 	coalesce(array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum) - 1, -1),
 	(a.attnotnull OR t.typnotnull) AND NOT a.atthasdef AND t.typdefault IS NULL AND a.attidentity = '',
 	a.attgenerated <> '', a.attidentity = 'a', a.attnotnull, r.relkind = 'r',
 	NOT (has_schema_privilege(r.relnamespace, 'USAGE') AND has_any_column_privilege(r.oid, 'SELECT')) OR row_security_active(r.oid)
 FROM pg_attribute a JOIN pg_class r ON r.oid = a.attrelid JOIN pg_type t ON t.oid = a.atttypid JOIN pg_namespace n ON n.oid = t.typnamespace
-	LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary
+	LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary LEFT JOIN LATERAL (`+keyOperatorsQuery+`) AS k ON true
 WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, schema, name)
 	if err != nil {
 		return nil, err
@@ -94,8 +105,8 @@ WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.at
 		var col replica.Column
 		var place int
 		var plain bool
-		err := rows.Scan(&col.Name, &col.Declared, &col.Cast, &place, &col.Required, &col.Generated, &col.Identity, &col.NotNull,
-			&plain, &found.Unreadable)
+		err := rows.Scan(&col.Name, &col.Declared, &col.Cast, &col.Operators, &col.Operand, &place,
+			&col.Required, &col.Generated, &col.Identity, &col.NotNull, &plain, &found.Unreadable)
 		if err != nil {
 			return nil, err
 		}

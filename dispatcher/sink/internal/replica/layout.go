@@ -35,6 +35,9 @@ type Column struct {
 	Source, Guess string
 	// Cast is the type name to use in casts, for databases that need them.
 	Cast string
+	// Operators is the schema of the operators that order a key column, and Operand the type that they take. Both are quoted,
+	// and set only for databases that look operators up by name.
+	Operators, Operand string
 	// Required marks a NOT NULL column without a default. Generated marks a column that the sink computes.
 	Required, Generated, NotNull bool
 	// Identity marks a column that is GENERATED ALWAYS AS IDENTITY, which an insert can set but an update cannot.

@@ -58,6 +58,7 @@ func All(t *testing.T, fixture func(testing.TB) *Fixture, only ...string) {
 		{"a migration spares foreign rows", migrationSparesForeignRows},
 		{"a migration skips a table", migrationSkipsATable},
 		{"a migration with forged types", forgedTypes},
+		{"texts that look like SQL", awkwardTexts},
 		{"a migration is replayed", migrationReplayed},
 		{"a migration is interrupted", migrationInterrupted},
 		{"a long stream", longStream},
