@@ -109,7 +109,6 @@ const factsQuery = `SELECT current_user, current_setting('wal_level'),
 		OR rolname = 'rds_replication' AND pg_has_role(session_user, oid, 'MEMBER')),
 	current_setting('default_transaction_read_only')::bool, pg_is_in_recovery(),
 	coalesce(current_setting('max_slot_wal_keep_size', true) = '-1', false),
-	EXISTS (SELECT FROM pg_proc JOIN pg_namespace n ON n.oid = pronamespace WHERE nspname = 'weir_source' AND proname = 'publish'),
 	has_database_privilege(current_database(), 'CREATE')`
 
 func (c *checker) readFacts(ctx context.Context) error {
@@ -117,9 +116,13 @@ func (c *checker) readFacts(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	installed, err := readInstallation(ctx, c.conn)
+	if err != nil {
+		return err
+	}
 	c.facts = serverFacts{
 		user: row.at(0), walLevel: row.at(1), replicates: row.at(2) == "t", readOnly: row.at(3) == "t", standby: row.at(4) == "t",
-		unboundedRetention: row.at(5) == "t", publishesForOthers: row.at(6) == "t", createsInDatabase: row.at(7) == "t",
+		unboundedRetention: row.at(5) == "t", createsInDatabase: row.at(6) == "t", publishesForOthers: installed.hasFunctions,
 	}
 	if c.facts.standby { // it has no WAL position to compare slots with
 		return nil

@@ -48,7 +48,9 @@ func Writers(ctx context.Context, uri string) (writers []Writer, err error) {
 
 // writersIn joins and filters the rows itself: an operator or a cast on a column of an unexpected type could run code too.
 func writersIn(ctx context.Context, conn *pgconn.PgConn, schema string) (writers []Writer, err error) {
-	from := func(table string) string { return " FROM ONLY " + quoteTable(fsm.TableRef{Schema: schema, Name: table}) }
+	from := func(table string) string {
+		return " FROM ONLY " + quoteTable(fsm.TableRef{Schema: schema, Name: table})
+	}
 	replicas, err := queryParams(ctx, conn, "SELECT name, source_schema, source_table"+from("weir_tables"))
 	if err != nil {
 		return nil, err
