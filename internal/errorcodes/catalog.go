@@ -168,6 +168,11 @@ var catalog = []section{
 			"A warning: the new changefeed cannot read pgoutput, so it [loses `NaN`, among other limits](databases.md#migrate-from-wal2json).",
 			"Remove the named cause, and migrate the changefeed.",
 		},
+		{
+			"SOURCE_SUPERUSER",
+			"A warning: the owners of tables could run code as the source's user, who is a superuser.",
+			"[Use a role of Weir's own](security.md#database-roles).",
+		},
 		{"WAL_RETENTION_UNLIMITED", "A warning: a stalled changefeed can fill the source's disk.", "Set `max_slot_wal_keep_size`."},
 		{"PLUGIN_SWITCH", "A dispatcher of a migrated changefeed restarts once.", "Wait."},
 		{

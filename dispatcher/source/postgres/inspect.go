@@ -176,8 +176,11 @@ func (in *inspector) checkTriggers(ctx context.Context, plugin string) error {
 // checkRelease warns about the event triggers of an earlier release, with which the changefeed goes on working.
 func (in *inspector) checkRelease(ctx context.Context) error {
 	installed, err := readInstallation(ctx, in.conn)
-	if err != nil || !installed.isOutdated() {
+	if err != nil {
 		return err
+	}
+	if !installed.isOutdated() {
+		return recoverChanges(ctx, in.conn) // a paused changefeed starts no stream, which would do this
 	}
 	in.add(inspection.Finding{
 		Reason: ReasonInstallOutdated,

@@ -102,6 +102,8 @@ type serverFacts struct {
 	// publishesForOthers is set if the functions are installed that publish tables without owning them.
 	publishesForOthers bool
 	createsInDatabase  bool
+	// exposedTo is an ordinary role that owns a table, if the user is a superuser.
+	exposedTo string
 }
 
 const factsQuery = `SELECT current_user, current_setting('wal_level'),
@@ -109,7 +111,9 @@ const factsQuery = `SELECT current_user, current_setting('wal_level'),
 		OR rolname = 'rds_replication' AND pg_has_role(session_user, oid, 'MEMBER')),
 	current_setting('default_transaction_read_only')::bool, pg_is_in_recovery(),
 	coalesce(current_setting('max_slot_wal_keep_size', true) = '-1', false),
-	has_database_privilege(current_database(), 'CREATE')`
+	has_database_privilege(current_database(), 'CREATE'),
+	(SELECT min(rolname::text) FROM pg_roles WHERE NOT rolsuper AND current_setting('is_superuser')::bool
+		AND pg_roles.oid IN (SELECT relowner FROM pg_class WHERE relkind = 'r' AND relpersistence = 'p'))`
 
 func (c *checker) readFacts(ctx context.Context) error {
 	row, err := singleRow(queryParams(ctx, c.conn, factsQuery))
@@ -123,6 +127,7 @@ func (c *checker) readFacts(ctx context.Context) error {
 	c.facts = serverFacts{
 		user: row.at(0), walLevel: row.at(1), replicates: row.at(2) == "t", readOnly: row.at(3) == "t", standby: row.at(4) == "t",
 		unboundedRetention: row.at(5) == "t", createsInDatabase: row.at(6) == "t", publishesForOthers: installed.hasFunctions,
+		exposedTo: row.at(7),
 	}
 	if c.facts.standby { // it has no WAL position to compare slots with
 		return nil
@@ -171,6 +176,15 @@ func (c *checker) checkSettings(ctx context.Context) error {
 	}
 	if c.facts.walLevel != logicalLevel {
 		c.found.Server = append(c.found.Server, c.loc.wrongWALLevel(c.facts.walLevel))
+	}
+	// PostgreSQL evaluates a table's index expressions when it plans any query on the table, with the privileges of the caller.
+	if c.facts.exposedTo != "" {
+		c.found.Server = append(c.found.Server, preflight.Problem{
+			Reason: reasonSuperuser, Warning: true,
+			Detail: fmt.Sprintf("user %s is a superuser, and the owner of a table, such as %s, can run code as whoever reads the table",
+				c.facts.user, c.facts.exposedTo),
+			Remedy: "run CREATE ROLE weir_reader LOGIN REPLICATION IN ROLE pg_read_all_data, and use that role in the source URI",
+		})
 	}
 	if c.facts.unboundedRetention {
 		c.found.Server = append(c.found.Server, preflight.Problem{

@@ -3,6 +3,7 @@ package postgres
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/preflight"
 	"github.com/weir-project/weir/jepsen/database"
 )
 
@@ -261,7 +263,14 @@ func TestATablesOwnerCanRunCodeAsTheSourceUser(t *testing.T) {
 	require.NoError(t, s.as(owner, "CREATE TABLE t (id int PRIMARY KEY)", `CREATE FUNCTION trap() RETURNS int IMMUTABLE LANGUAGE plpgsql
 		AS 'BEGIN IF current_user <> ''`+owner+`'' THEN RAISE ''ran as %'', current_user; END IF; RETURN 0; END'`,
 		"CREATE INDEX ON t ((id + public.trap()))"))
+	warns := func() bool {
+		found, err := Preflight(t.Context(), s.uri, &Needs{Slot: SlotName("cluster", "feed"), Pgoutput: true})
+		require.NoError(t, err)
+		return slices.ContainsFunc(found.Server, func(p preflight.Problem) bool { return p.Reason == reasonSuperuser })
+	}
+	require.True(t, warns())
 	s.uri = s.uriOf(reader)
+	require.False(t, warns())
 	require.ErrorContains(t, s.openTracked("t", s.beginTracked(), dispatcher.Gap{}).failure(), "ran as "+reader)
 }
 
