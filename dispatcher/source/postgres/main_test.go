@@ -153,6 +153,5 @@ type closedReader struct{ dispatcher.Reader }
 
 func (closedReader) Close() error { return nil }
 
-func publicTable(name string) dispatcher.TableName {
-	return dispatcher.TableName{Schema: "public", Name: name}
-}
+// onlyT lists the table that most tests use.
+func onlyT() []dispatcher.TableName { return []dispatcher.TableName{{Schema: "public", Name: "t"}} }

@@ -68,8 +68,14 @@ func parseTableChange(content []byte, slot string, proof *messageProof) (*tableC
 		}
 		c = tableChange{Slot: c.Slot, Mode: c.Mode, After: c.After, SQL: c.SQL}
 	}
-	if c.BeforeOmitted && !c.Created && proof.before != nil {
-		before := *proof.before
+	c.complete(slot, proof.before)
+	return &c, nil
+}
+
+// complete derives what a valid message leaves implicit. recorded is the table's preceding definition, or nil.
+func (c *tableChange) complete(slot string, recorded *table) {
+	if c.BeforeOmitted && !c.Created && recorded != nil {
+		before := *recorded
 		if c.After == nil { // the name under which the table was dropped counts
 			before.Schema, before.Name = c.Before.Schema, c.Before.Name
 		}
@@ -79,7 +85,6 @@ func parseTableChange(content []byte, slot string, proof *messageProof) (*tableC
 		c.SQL = "-- a change of table " + cmp.Or(c.After, c.Before).ref().String()
 	}
 	c.Copy = c.Copy || c.Unpublished == slot || (c.Before == nil && c.Slot == "")
-	return &c, nil
 }
 
 // maxName is the longest name that a barrier can carry, in bytes.

@@ -139,7 +139,7 @@ func TestWithoutAnInstallationOnlyWeirCanRequestACopy(t *testing.T) {
 	s.exec("CREATE TABLE t (id int PRIMARY KEY)")
 	trigger := s.openTrigger(pgoutput)
 	require.NoError(t, s.as(s.role("guest", ""), forgeries()...))
-	require.NoError(t, RequestCopy(t.Context(), s.uri, SlotName("cluster", "feed"), []dispatcher.TableName{publicTable("t")}, schema.CopyOwn))
+	require.NoError(t, RequestCopy(t.Context(), s.uri, SlotName("cluster", "feed"), onlyT(), schema.CopyOwn))
 	trigger.until("event")
 	require.Equal(t, []string{"event -- copy public.t"}, trigger.lines())
 }
@@ -166,7 +166,7 @@ func TestAStatementAffectsOnlyTheTableThatItsSenderOwns(t *testing.T) {
 	s.events(trigger)
 	for _, tx := range trigger.seen {
 		if e := tx.Event; e != nil && e.Change.Kind != schema.KindUnsupported { // a sink applies nothing of an unsupported change
-			require.NotContains(t, e.Spec.Tables, publicTable("t").Ref(), e.Statement)
+			require.NotContains(t, e.Spec.Tables, onlyT()[0].Ref(), e.Statement)
 		}
 	}
 }
@@ -278,7 +278,7 @@ func TestAReplicationRoleCanRequestCopiesButNotChangeTables(t *testing.T) {
 	s := newServer(t)
 	s.exec("CREATE TABLE t (id int PRIMARY KEY)")
 	trigger, reader := s.openTrigger(pgoutput), s.role("reader", "REPLICATION IN ROLE pg_read_all_data")
-	tables := []dispatcher.TableName{publicTable("t")}
+	tables := onlyT()
 	require.NoError(t, RequestCopy(t.Context(), s.uriOf(reader), SlotName("cluster", "feed"), tables, schema.CopyReplace))
 	require.NoError(t, s.as(reader, `SELECT weir_source.request_copy('weir_x', 0, '{"format":1,"before":{"oid":1,"name":"t"}}')`))
 	require.Equal(t, []string{"event -- copy public.t"}, s.events(trigger))

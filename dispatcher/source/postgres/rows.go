@@ -197,18 +197,10 @@ func (d *rowDecoder) lookUp(ctx context.Context) error {
 		names[n] = quote(d.shape.columns[at].name)
 	}
 	return d.access.query(ctx, "look up rows of", d.lookupAt, func(conn *pgconn.PgConn, now *liveTable) error {
-		key, err := d.access.keyOrder(ctx, conn, &now.table)
+		query, err := d.prepareLookUp(ctx, conn, &now.table, names, keys)
 		if err != nil {
 			return err
 		}
-		key, same := key.arrange(names[:len(d.shape.key)])
-		if !same {
-			return outdated(d.shape.table, "has another primary key at the source")
-		}
-		if _, err := querySimple(ctx, conn, "SET LOCAL "+printPath); err != nil {
-			return err
-		}
-		query := fmt.Sprintf("SELECT %s FROM ONLY %s AS t WHERE %s", strings.Join(names, ", "), quoteTable(d.shape.table), key.oneOf(keys))
 		result := conn.ExecParams(ctx, query, nil, nil, nil, nil)
 		var p *changelog.Problem
 		for p == nil && result.NextRow() {
@@ -223,6 +215,20 @@ func (d *rowDecoder) lookUp(ctx context.Context) error {
 			return err
 		}
 	})
+}
+
+// prepareLookUp returns the query for the named columns of the rows with the keys. The names begin with those of the key.
+func (d *rowDecoder) prepareLookUp(ctx context.Context, conn *pgconn.PgConn, t *table, names []string, keys [][]string) (string, error) {
+	key, err := d.access.keyOrder(ctx, conn, t)
+	if err != nil {
+		return "", err
+	}
+	key, same := key.arrange(names[:len(d.shape.key)])
+	if !same {
+		return "", outdated(d.shape.table, "has another primary key at the source")
+	}
+	_, err = querySimple(ctx, conn, "SET LOCAL "+printPath)
+	return fmt.Sprintf("SELECT %s FROM ONLY %s AS t WHERE %s", strings.Join(names, ", "), quoteTable(d.shape.table), key.oneOf(keys)), err
 }
 
 // complete fills in the changes of one row that was looked up.

@@ -26,10 +26,13 @@ var (
 	//
 	//go:embed sql/spelling.sql
 	spellingQuery string
-	// definitionQuery is tableQuery for an agent, which cannot rely on the function being installed.
-	definitionQuery = strings.Replace(tableQuery, "weir_source.spelling(a.atttypid)",
-		"("+strings.Replace(spellingQuery, "type_oid", "a.atttypid", 1)+")", 1)
 )
+
+// definitionQuery returns tableQuery for an agent, which cannot rely on the function being installed.
+func definitionQuery() string {
+	spelling := strings.Replace(spellingQuery, "type_oid", "a.atttypid", 1)
+	return strings.Replace(tableQuery, "weir_source.spelling(a.atttypid)", "("+spelling+")", 1)
+}
 
 // table is a table's catalog entry.
 type table struct {
@@ -127,7 +130,7 @@ const tableOID = `(SELECT c.oid AS table_oid FROM pg_class c JOIN pg_namespace n
 
 // readTable loads a table from the catalog. It returns nil if the table does not exist.
 func readTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (*table, error) {
-	rows, err := queryParams(ctx, conn, "SELECT ("+definitionQuery+"), row_security_active(table_oid) FROM "+tableOID, name.Schema, name.Name)
+	rows, err := queryParams(ctx, conn, "SELECT ("+definitionQuery()+"), row_security_active(table_oid) FROM "+tableOID, name.Schema, name.Name)
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/inspection"
@@ -73,7 +72,7 @@ func TestAChangeThatASnapshotHidesCausesANewCopy(t *testing.T) {
 			require.Equal(t, "t>t copy COPY_NEEDED", trigger.steps())
 
 			// The table's dispatcher then requests the copy, after which changes apply in place again.
-			require.NoError(t, RequestCopy(t.Context(), s.uri, SlotName("cluster", "feed"), []dispatcher.TableName{publicTable("t")}, schema.CopyOwn))
+			require.NoError(t, RequestCopy(t.Context(), s.uri, SlotName("cluster", "feed"), onlyT(), schema.CopyOwn))
 			require.Equal(t, "t>t copy", trigger.steps())
 			s.exec("ALTER TABLE t ADD b int")
 			require.Equal(t, "t>t +b", trigger.steps())
