@@ -90,3 +90,23 @@ func TestSinkIsACloneOfTheSourceAndThenMoves(t *testing.T) {
 	f.awaitEqual(t, "orders", "created")
 	require.Equal(t, "1", sink.value(t, "SELECT count(*) FROM created"), "the former sink is left alone")
 }
+
+func TestASinkUserCannotReachTheSource(t *testing.T) {
+	t.Parallel()
+	c, source, sink := sharedCluster(t), newDB(t, postgres15), newDB(t, postgres)
+	source.exec(t, "CREATE TABLE t (id int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'a'), (2, 'b')",
+		"CREATE TABLE private (id int PRIMARY KEY); INSERT INTO private VALUES (1)")
+	f := c.create(t, c.install(t, source), sink, "--table", "t")
+	f.awaitEqual(t, "t")
+
+	f.pause(t)
+	sink.exec(t, "UPDATE t SET v = 'changed'; DELETE FROM t WHERE id = 2; CREATE TABLE private (id int PRIMARY KEY)",
+		"INSERT INTO weir_tables SELECT (jsonb_populate_record(r, '{\"name\": \"public.private\", \"source_table\": \"private\"}')).* "+
+			"FROM weir_tables r")
+	f.run(t, "changefeed", "resume", f.name)
+	source.exec(t, "INSERT INTO t VALUES (3, 'c'); INSERT INTO private VALUES (2)")
+	f.awaitWatermark(t)
+	sink.await(t, "SELECT v FROM t WHERE id = 3", "c")
+	require.Equal(t, "a,b,c", source.value(t, "SELECT string_agg(v, ',' ORDER BY id) FROM t"))
+	require.Equal(t, "0", sink.value(t, "SELECT count(*) FROM private"))
+}
