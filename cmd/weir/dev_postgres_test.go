@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"syscall"
@@ -56,7 +57,11 @@ func TestATemporaryClusterLeavesNothingAtTheSource(t *testing.T) {
 	sink := "sqlite:" + filepath.Join(t.TempDir(), "sink.db")
 
 	cluster, out := quickStart(t, source.URL(), sink)
-	require.NoError(t, cluster.Process.Signal(syscall.SIGINT))
+	closeTerminal := syscall.SIGHUP
+	if signal.Ignored(syscall.SIGHUP) { // the cluster inherits that from nohup
+		closeTerminal = syscall.SIGINT
+	}
+	require.NoError(t, cluster.Process.Signal(closeTerminal))
 	require.NoError(t, cluster.Wait(), out)
 	var left int
 	require.NoError(t, db.QueryRowContext(t.Context(),

@@ -17,6 +17,12 @@ import (
 // Run starts the cluster, runs the demo if configured, and serves until ctx is canceled. It returns once every child has
 // exited. Cancellation is not an error unless it interrupts a demo with Exit set.
 func Run(ctx context.Context, cfg Config) (err error) {
+	// Closing the terminal would otherwise kill the process before it has dropped its replication slots. Under nohup it goes on.
+	if !signal.Ignored(syscall.SIGHUP) {
+		var stop context.CancelFunc
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stop()
+	}
 	dir, remove, err := makeDir(&cfg)
 	if err != nil {
 		return err
