@@ -394,10 +394,10 @@ ci: tidy-check check-generate lint-proof ci-overlapped ci-tests ## run all check
 ci-overlapped:
 	.ci/overlap '$(MAKE) ci-processes' '$(MAKE) lint lint-python lint-console compatibility'
 
-# `make test-full` includes the certificate tests. The Jepsen suite and the operations page upgrade the first release.
+# `make test-full` includes the certificate tests. Each rolling upgrade builds a release, so only the first release's runs here.
 .PHONY: ci-processes
 ci-processes:
-	$(MAKE) operations --assume-old=certificates ARGS='-skip "RestoreTwice|RollingUpgrade/40eab12"'
+	$(MAKE) operations --assume-old=certificates ARGS='-skip "RestoreTwice|RollingUpgrade/6a412ac"'
 	NICENESS=0 .ci/overlap '$(MAKE) ci-faults' '$(MAKE) backup-restore'
 
 # These run while the restored clusters of backup-restore wait for the leases of their predecessors.

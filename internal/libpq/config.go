@@ -42,7 +42,7 @@ func Parse(uri string, d address.Database, dialer net.Dialer, settings ...string
 }
 
 // Identity is equal for two URIs if a connection that was made for one may serve the other.
-func Identity(uri string, d address.Database) string { return connString(uri, d, ownOptions...) }
+func Identity(uri string, d address.Database) string { return connString(uri, d, ownOptions()...) }
 
 // connString returns the part of a URI that the driver parses.
 func connString(uri string, d address.Database, settings ...string) string {
@@ -51,7 +51,7 @@ func connString(uri string, d address.Database, settings ...string) string {
 	if options["ssl"] == "true" {
 		options["sslmode"] = cmp.Or(options["sslmode"], "require")
 	}
-	passed := slices.Concat(fileOptions, driverOptions, settings)
+	passed := slices.Concat(fileOptions(), driverOptions(), settings)
 	var query []string
 	for _, name := range slices.Sorted(maps.Keys(options)) {
 		if slices.Contains(passed, name) {

@@ -13,18 +13,24 @@ import (
 )
 
 // fileOptions name files that the driver reads. An agent's allowlist must cover every such option.
-var fileOptions = []string{"passfile", "sslcert", "sslkey", "sslrootcert"}
+func fileOptions() []string {
+	return []string{"passfile", "sslcert", "sslkey", "sslrootcert"}
+}
 
 // driverOptions are passed to the driver, like fileOptions.
-var driverOptions = []string{
-	"application_name", "channel_binding", "connect_timeout", "krbsrvname", "max_protocol_version", "min_protocol_version", "options",
-	"require_auth", "sslcertmode", "sslmode", "sslnegotiation", "sslsni", "target_session_attrs",
+func driverOptions() []string {
+	return []string{
+		"application_name", "channel_binding", "connect_timeout", "krbsrvname", "max_protocol_version", "min_protocol_version", "options",
+		"require_auth", "sslcertmode", "sslmode", "sslnegotiation", "sslsni", "target_session_attrs",
+	}
 }
 
 // ownOptions are implemented by this package.
-var ownOptions = []string{
-	"fallback_application_name", "keepalives", "keepalives_count", "keepalives_idle", "keepalives_interval", "ssl",
-	"ssl_max_protocol_version", "ssl_min_protocol_version", "tcp_user_timeout",
+func ownOptions() []string {
+	return []string{
+		"fallback_application_name", "keepalives", "keepalives_count", "keepalives_idle", "keepalives_interval", "ssl",
+		"ssl_max_protocol_version", "ssl_min_protocol_version", "tcp_user_timeout",
+	}
 }
 
 // limit describes an option that the driver lacks.
@@ -40,36 +46,38 @@ const (
 	noOAuth = "OAuth is not available; use a password or client certificate"
 )
 
-var limits = map[string]limit{
-	"client_encoding":    {[]string{"utf8", "utf-8", "unicode", "auto"}, "sessions always use UTF8; remove the option"},
-	"gssdelegation":      {[]string{"0"}, noGSS},
-	"gssencmode":         {[]string{"disable", "prefer"}, noGSS},
-	"gsslib":             {nil, noGSS},
-	"hostaddr":           {nil, "the driver resolves the host itself; put the address in place of the host name"},
-	"load_balance_hosts": {[]string{"disable"}, "hosts are tried in order; remove the option, and use target_session_attrs to find the primary"},
-	"oauth_client_id":    {nil, noOAuth},
-	"oauth_issuer":       {nil, noOAuth},
-	"oauth_scope":        {nil, noOAuth},
-	"replication":        {nil, "replication connections are opened when they are needed; remove the option"},
-	"requirepeer":        {nil, "the driver cannot check the owner of a Unix socket; remove the option if you accept that"},
-	"requiressl":         {nil, "it is obsolete; use sslmode"},
-	"service":            {nil, "agents could resolve a service differently; write its host, port and database in the URI"},
-	"sslcompression":     {[]string{"0"}, "the driver has no TLS compression; remove the option"},
-	"sslcrl":             {nil, noCRL},
-	"sslcrldir":          {nil, noCRL},
-	"sslkeylogfile":      {nil, "TLS keys are never logged; remove the option"},
+func limits() map[string]limit {
+	return map[string]limit{
+		"client_encoding":    {[]string{"utf8", "utf-8", "unicode", "auto"}, "sessions always use UTF8; remove the option"},
+		"gssdelegation":      {[]string{"0"}, noGSS},
+		"gssencmode":         {[]string{"disable", "prefer"}, noGSS},
+		"gsslib":             {nil, noGSS},
+		"hostaddr":           {nil, "the driver resolves the host itself; put the address in place of the host name"},
+		"load_balance_hosts": {[]string{"disable"}, "hosts are tried in order; use target_session_attrs to find the primary"},
+		"oauth_client_id":    {nil, noOAuth},
+		"oauth_issuer":       {nil, noOAuth},
+		"oauth_scope":        {nil, noOAuth},
+		"replication":        {nil, "replication connections are opened when they are needed; remove the option"},
+		"requirepeer":        {nil, "the driver cannot check the owner of a Unix socket; remove the option if you accept that"},
+		"requiressl":         {nil, "it is obsolete; use sslmode"},
+		"service":            {nil, "agents could resolve a service differently; write its host, port and database in the URI"},
+		"sslcompression":     {[]string{"0"}, "the driver has no TLS compression; remove the option"},
+		"sslcrl":             {nil, noCRL},
+		"sslcrldir":          {nil, noCRL},
+		"sslkeylogfile":      {nil, "TLS keys are never logged; remove the option"},
+	}
 }
 
 // Options lists the option names of libpq that a URI may have, except those that [address.Normalize] removes and those that
 // hold a password. [Parse] rejects some of them, with a better message than "unknown".
 func Options() []string {
-	return slices.Concat(fileOptions, driverOptions, ownOptions, slices.Collect(maps.Keys(limits)))
+	return slices.Concat(fileOptions(), driverOptions(), ownOptions(), slices.Collect(maps.Keys(limits())))
 }
 
 // Files returns the files that the options of a URI make the driver read.
 func Files(uri string) (paths []string) {
 	options := optionsOf(uri)
-	for _, name := range fileOptions {
+	for _, name := range fileOptions() {
 		path := options[name]
 		systemRoots := name == "sslrootcert" && path == "system"
 		if path != "" && !systemRoots {
@@ -92,10 +100,11 @@ func optionsOf(uri string) map[string]string {
 
 // checkOptions rejects what the driver would ignore or misread.
 func checkOptions(options map[string]string) error {
-	for _, name := range slices.Sorted(maps.Keys(limits)) {
+	limited := limits()
+	for _, name := range slices.Sorted(maps.Keys(limited)) {
 		value := options[name]
-		if value != "" && !slices.Contains(limits[name].harmless, strings.ToLower(value)) {
-			return fmt.Errorf("option %s is not supported as given: %s", name, limits[name].why)
+		if value != "" && !slices.Contains(limited[name].harmless, strings.ToLower(value)) {
+			return fmt.Errorf("option %s is not supported as given: %s", name, limited[name].why)
 		}
 	}
 	mode := options["sslmode"]

@@ -28,7 +28,7 @@ func PasswordRemedy(uri string, config *pgconn.Config) string {
 	if config.Password != "" {
 		return fmt.Sprintf("the password came from %s; correct it there", file)
 	}
-	_, err := os.ReadFile(file)
+	_, err := os.ReadFile(file) //nolint:gosec // the driver has tried this file already, and its content is discarded
 	switch {
 	case strings.HasPrefix(named, "~"):
 		return fmt.Sprintf("no password was sent, because the ~ in password file %s is not expanded; give an absolute path", named)

@@ -180,7 +180,7 @@ func (s *Server) handOver() ([]string, error) {
 	uid, _ := strconv.Atoi(u.Uid) // Linux has only numbers here
 	gid, _ := strconv.Atoi(u.Gid)
 	err = filepath.WalkDir(s.Folder, func(path string, _ fs.DirEntry, err error) error {
-		return errors.Join(err, os.Lchown(path, uid, gid))
+		return errors.Join(err, os.Lchown(path, uid, gid)) //nolint:gosec // no process of that account runs in it yet
 	})
 	if err != nil {
 		return nil, err

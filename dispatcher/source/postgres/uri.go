@@ -61,7 +61,9 @@ func (l *location) needsPgoutput() bool {
 }
 
 // ownOptions are Weir's options, which the driver does not know.
-var ownOptions = []string{"ddl", "plugin", "timeline", "new_tables", "exclude"}
+func ownOptions() []string {
+	return []string{"ddl", "plugin", "timeline", "new_tables", "exclude"}
+}
 
 // takeOptions removes ownOptions.
 func (l *location) takeOptions(options url.Values) error {
@@ -74,7 +76,7 @@ func (l *location) takeOptions(options url.Values) error {
 	}
 	newTables := cmp.Or(options.Get("new_tables"), "add")
 	l.plugin, l.timeline, l.scope = options.Get("plugin"), options.Get("timeline"), scope{newTables == "ignore", options["exclude"]}
-	for _, name := range ownOptions {
+	for _, name := range ownOptions() {
 		options.Del(name)
 	}
 	switch {
@@ -97,7 +99,7 @@ func CheckURI(uri string) error {
 
 // parseURI parses postgres://USER@HOST:PORT/DATABASE?OPTIONS.
 func parseURI(uri string) (location, error) {
-	d, err := address.Parse(uri, Scheme, append(libpq.Options(), ownOptions...)...)
+	d, err := address.Parse(uri, Scheme, append(libpq.Options(), ownOptions()...)...)
 	if err != nil {
 		why := err.Error()
 		if address.HoldsPassword(uri) {

@@ -60,7 +60,7 @@ func TestVerifiedTLSWithPasswords(t *testing.T) {
 	for _, p := range c.Processes() {
 		output, err := os.ReadFile(p.LogFile)
 		require.NoError(t, err)
-		require.False(t, strings.Contains(string(output), tlsPassword), "%s logged the password", p.Name)
+		require.NotContains(t, string(output), tlsPassword, p.Name)
 	}
 }
 

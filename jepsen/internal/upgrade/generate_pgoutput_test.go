@@ -46,7 +46,8 @@ func TestGeneratePgoutputFixture(t *testing.T) {
 	require.NoError(t, err)
 	_, err = blocker.ExecContext(t.Context(), "INSERT INTO items VALUES (500, '')")
 	require.NoError(t, err)
-	require.NoError(t, c.Command(t.Context(), "changefeed", "create", pgoutputFeed, "--source", sourceURI, "--sink", sink.uri, "--table", "public.*"))
+	require.NoError(t, c.Command(t.Context(), "changefeed", "create", pgoutputFeed,
+		"--source", sourceURI, "--sink", sink.uri, "--table", "public.*"))
 	c.eventually(func(_ context.Context, t *assert.CollectT) {
 		require.Equal(t, "20", value(t, sink.db, "SELECT count(*) FROM orders"))
 		require.Equal(t, "2", value(t, sink.db, "SELECT count(*) FROM sessions"))

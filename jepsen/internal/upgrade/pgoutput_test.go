@@ -37,7 +37,8 @@ func TestContinuePgoutputFromRelease(t *testing.T) {
 	}
 	binary := currentBinary(t)
 	for _, from := range release.All[1:] { // the first release has no pgoutput
-		t.Run(from.Commit, func(t *testing.T) { continuePgoutput(t, binary, filepath.Join("testdata", "pgoutput", from.Commit+".zip")) })
+		fixture := filepath.Join("testdata", "pgoutput", from.Commit+".zip")
+		t.Run(from.Commit, func(t *testing.T) { continuePgoutput(t, binary, fixture) })
 	}
 }
 
