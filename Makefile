@@ -78,10 +78,11 @@ report-tests = mkdir -p $(TOTALS) && \
 QUICK_GROUP ?= all
 
 # Flags such as -exec and -shuffle would turn off the test cache. The cache does not see the seed, so other seeds bypass it.
+# Most of a first run is compilation, which a larger heap makes faster. `make lint` runs the analyzers that `go test` would repeat.
 .PHONY: test
 test: ## run the quick tier: every package and the demo, cached, without the race detector or database servers
-	export CGO_ENABLED=0 RAPID_SEED=$(RAPID_SEED); packages=$$(.ci/test-packages $(QUICK_GROUP) $(PKGS)); \
-	$(call report-tests,go test -json -short -p 4 $$packages $(if $(filter 1,$(RAPID_SEED)),,-count=1) $(ARGS))
+	export CGO_ENABLED=0 GOGC=400 RAPID_SEED=$(RAPID_SEED); packages=$$(.ci/test-packages $(QUICK_GROUP) $(PKGS)); \
+	$(call report-tests,go test -json -short -vet=off -p 4 $$packages $(if $(filter 1,$(RAPID_SEED)),,-count=1) $(ARGS))
 
 # With -exec, all tests that build weir share one build without cgo, and child processes exit without a delay.
 # $(1) is a group of .ci/test-packages, and $(2) turns on the race detector.
