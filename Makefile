@@ -78,8 +78,10 @@ report-tests = mkdir -p $(TOTALS) && \
 QUICK_GROUP ?= all
 
 # Flags such as -exec and -shuffle would turn off the test cache. The cache does not see the seed, so other seeds bypass it.
-# Most of a first run is compilation, which a larger heap makes faster. `make lint` runs the analyzers that `go test` would repeat.
+# Most of a first run is compilation, which is faster with a larger heap and without information for debuggers. The flag is in
+# GOFLAGS so that the tests which build weir share the compiled packages. `make lint` runs the analyzers that `go test` would repeat.
 .PHONY: test
+test: export GOFLAGS += -gcflags=all=-dwarf=false
 test: ## run the quick tier: every package and the demo, cached, without the race detector or database servers
 	export CGO_ENABLED=0 GOGC=400 RAPID_SEED=$(RAPID_SEED); packages=$$(.ci/test-packages $(QUICK_GROUP) $(PKGS)); \
 	$(call report-tests,go test -json -short -vet=off -p 4 $$packages $(if $(filter 1,$(RAPID_SEED)),,-count=1) $(ARGS))
