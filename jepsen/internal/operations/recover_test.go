@@ -23,45 +23,48 @@ func recoverFromOneDirectory(t *testing.T) {
 	binary := os.Getenv(binaryVar)
 	c := startTLSCluster(t)
 	feed, load := c.startFileFeed(), c.startLightLoad()
-	if c.status().GetLeader() != "s1" {
-		c.weir("cluster", "transfer", "s1")
-	}
-	// Without s2, nothing is acknowledged before s3 has stored it.
-	c.kill("s2")
+	// The roles follow the first election. A transfer would add an election, which a slow disk can make its target lose.
+	leader := c.status().GetLeader()
+	followers := slices.DeleteFunc([]string{"s1", "s2", "s3"}, func(id string) bool { return id == leader })
+	require.Len(t, followers, 2)
+	first, survivor := followers[0], followers[1]
+	// Without the first follower, nothing is acknowledged before the survivor has stored it.
+	c.kill(first)
 	load.runFor(5)
 	old := c.status().GetGeneration()
-	c.kill("s1", "s3")
+	c.kill(leader, survivor)
 	load.stop()
 	sink := sqliteSink(t, "moved")
 	sink.collectTokens(t)
 
-	before := checksums(t, "s3.data")
-	c.weir("server", "restore", "--id=s3", "--data=s3.recovered", "--from=s3.data", "--dry-run")
-	require.NoDirExists(t, workPath("s3.recovered"))
-	c.weir("server", "restore", "--id=s3", "--data=s3.recovered", "--from=s3.data")
-	require.Equal(t, before, checksums(t, "s3.data"), "the surviving directory is only read")
-	c.startServer("s3", binary, "s3.recovered", "--peer", c.peer("s3"))
+	data, recoveredData := survivor+".data", survivor+".recovered"
+	before := checksums(t, data)
+	c.weir("server", "restore", "--id="+survivor, "--data="+recoveredData, "--from="+data, "--dry-run")
+	require.NoDirExists(t, workPath(recoveredData))
+	c.weir("server", "restore", "--id="+survivor, "--data="+recoveredData, "--from="+data)
+	require.Equal(t, before, checksums(t, data), "the surviving directory is only read")
+	c.startServer(survivor, binary, recoveredData, "--peer", c.peer(survivor))
 	c.join("s4", "s4.data")
 	c.join("s5", "s5.data")
-	c.awaitVoters("s3", "s4", "s5")
+	c.awaitVoters(survivor, "s4", "s5")
 	feed.verify()
 	count(t, "older tokens rejected", c.tryOlderTokens(sink), 30)
 	recovered := c.status()
 	require.Greater(t, recovered.GetGeneration(), old)
 
-	c.restart("s1", binary)
-	c.restart("s2", binary)
+	c.restart(leader, binary)
+	c.restart(first, binary)
 	// A restarted agent tries the old majority's addresses first.
 	for _, name := range agents {
 		c.stop(name)
 		c.restart(name, binary)
 	}
-	for _, id := range []string{"s1", "s2"} {
+	for _, id := range []string{leader, first} {
 		require.Equal(t, exitWrongCluster, c.exitCode(id), "exit code of %s", id)
 	}
 	c.awaitAgents()
 	feed.verify()
-	c.awaitVoters("s3", "s4", "s5")
+	c.awaitVoters(survivor, "s4", "s5")
 	require.Equal(t, recovered.GetTerm(), c.status().GetTerm(), "the old majority caused an election")
 	kept, _ := load.verify(math.MaxUint64)
 	count(t, "acknowledged verdicts found unchanged", kept, max(load.acknowledged(), 5*lightRate))
