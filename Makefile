@@ -371,8 +371,8 @@ breaking: ## compare the protobuf API with AGAINST, by default branch main
 	$(TOOL) buf breaking --against '$(AGAINST)'
 
 .PHONY: compatibility
-compatibility: ## compare the Go API, the protobuf API and the CLI with every release
-	.ci/compatibility
+compatibility: ## compare the Go API, the protobuf API and the CLI with every release (RELEASES=newest: only that one)
+	.ci/compatibility $(RELEASES)
 
 .PHONY: tidy-check
 tidy-check: ## check that go.mod and go.sum are tidy and verify the modules
@@ -393,9 +393,10 @@ ci: RACE := -race
 ci: tidy-check check-generate lint-proof ci-overlapped ci-tests ## run all checks that a change must pass
 
 # Real processes spend minutes waiting for leases to expire. Checks that do not depend on timing use that time.
+# The newest release has all the names of the earlier ones, so comparing with it covers them.
 .PHONY: ci-overlapped
 ci-overlapped:
-	.ci/overlap '$(MAKE) ci-processes' '$(MAKE) lint lint-python lint-console compatibility'
+	.ci/overlap '$(MAKE) ci-processes' '$(MAKE) lint lint-python lint-console compatibility RELEASES=newest'
 
 # `make test-full` includes the certificate tests. Each rolling upgrade builds a release, so only the first release's runs here.
 .PHONY: ci-processes
@@ -425,7 +426,7 @@ ci-tests:
 ci-extended: ## run reduced versions of the long checks that CI leaves out; use it after a change to fsm, leases or the harness
 	$(MAKE) explore-short sim-short mutants MUTANTS=sample
 	$(MAKE) replay kills ARGS=--short
-	$(MAKE) rolling-upgrade
+	$(MAKE) compatibility rolling-upgrade
 	CGO_ENABLED=1 go test $(RACE_FLAGS) -short ./jepsen/...
 
 ##@ Change
