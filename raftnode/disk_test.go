@@ -555,6 +555,8 @@ func TestTCP_followers_whose_disks_hang_do_not_keep_a_leader_alive(t *testing.T)
 	tr := newTrio(t, func(cfg *raftnode.Config) {
 		id := cfg.ID
 		cfg.Timing.Multiplier = 1
+		// Without an address the leader does not announce itself. If that proposal hung first, the tick would stay in the queue.
+		cfg.GRPCAddress = ""
 		cfg.CommitTimeout = time.Minute // only the leader lease may cause the step-down
 		cfg.ProposeTimeout = time.Minute
 		cfg.StoreDeadline = time.Minute
