@@ -188,7 +188,8 @@ func (w *worker) ddl(p permission) DDL {
 	if w.barrier.event == nil {
 		return ddl
 	}
-	ddl.Change, ddl.Statement, ddl.Spec = w.barrier.event.Change, w.barrier.event.Statement, w.barrier.event.Spec
+	ddl.Change = w.barrier.event.Change.Without(p.later)
+	ddl.Statement, ddl.Spec = w.barrier.event.Statement, w.barrier.event.Spec
 	for _, ref := range p.tables {
 		ddl.Tables = append(ddl.Tables, TableName(ref))
 	}

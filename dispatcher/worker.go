@@ -56,6 +56,7 @@ type worker struct {
 	copied       int            // rows read by the copy
 	tracker      CopyTracker    // the writer, if copies are tracked
 	gaps         []Gap          // when the source was opened
+	gapTimer     clock.Timer    // see gapCheckDue
 
 	activity activity
 	splits   splitFinder
@@ -118,6 +119,9 @@ func (w *worker) run() {
 	wg.Go(func() { w.supervise(hard, soft) })
 	end := w.work(hard, soft)
 	close(w.idle)
+	if w.gapTimer != nil {
+		w.gapTimer.Stop()
+	}
 	w.writesDisabled.Store(true)
 	w.setPhase(PhaseClosing)
 	w.drop()

@@ -90,6 +90,8 @@ func (w *worker) fillBatch(soft context.Context) (end *exitStatus, readErr error
 			if end := w.checkUnclaimed(soft, at); end != nil {
 				return end, nil
 			}
+		case <-w.gapCheckDue():
+			return w.checkForGaps(soft), nil
 		case <-full:
 			return nil, nil
 		}

@@ -133,7 +133,7 @@ func (s *State) writerOf(feed Changefeed, b Barrier) (Dispatcher, bool) {
 	}
 	var found Dispatcher
 	for _, ref := range b.Spec.Tables {
-		t, ok := s.TableNamed(feed, ref.Schema, ref.Name)
+		t, ok := s.tableAt(feed, ref, b.Key)
 		if !ok {
 			continue
 		}

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Concerns reports whether the table's dispatchers participate in the barrier.
+// Concerns reports whether the table is within the barrier's influence. Its dispatchers then participate, unless the table
+// starts after the barrier.
 func (b *BarrierSpec) Concerns(t Table) bool {
 	switch {
 	case t.Trigger:
@@ -62,12 +63,12 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 	var notes []string
 	var adds []tableLayout
 	for _, ref := range b.Spec.Drop {
-		if t, ok := s.TableNamed(feed, ref.Schema, ref.Name); ok {
+		if t, ok := s.tableAt(feed, ref, b.Key); ok {
 			s.startDrop(t, x)
 		}
 	}
 	for _, r := range b.Spec.Rename {
-		if t, ok := s.TableNamed(feed, r.From.Schema, r.From.Name); ok {
+		if t, ok := s.tableAt(feed, r.From, b.Key); ok {
 			adds = append(adds, tableLayout{r.To, s.spansAfterRename(t)})
 			s.startDrop(t, x)
 		}

@@ -207,7 +207,7 @@ func (d *data) earlierOpen(feed Changefeed, row Dispatcher, t Table, key Barrier
 		if compareBarrierKeys(b.Key, key) >= 0 {
 			return false
 		}
-		if b.Spec.Concerns(t) && row.Position.Less(b.Key.At) {
+		if b.concerns(t) && row.Position.Less(b.Key.At) {
 			return true
 		}
 	}
@@ -240,7 +240,7 @@ func (d *data) answerPassed(row Dispatcher, t Table, key BarrierKey) Reason {
 		return BarrierForget
 	case b.Status != BarrierPassing && b.Status != BarrierEnded:
 		return BarrierUnwritten
-	case !b.Spec.Concerns(t):
+	case !b.concerns(t):
 		return Malformed
 	}
 	return ReportCounted

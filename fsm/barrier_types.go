@@ -153,6 +153,8 @@ type BarrierOrder struct {
 	SetHash uint64
 	// Tables lists, for ActionWrite, the replicated tables that the barrier affects.
 	Tables []TableRef
+	// Later lists, for ActionWrite, the tables that the barrier names but that start after it. The write must not change them.
+	Later []TableRef
 }
 
 // BarrierDecision is an administrator's resolution of a barrier.

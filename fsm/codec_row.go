@@ -72,6 +72,7 @@ func (t *Table) code(c *wire.Coder) {
 	c.Bool(&t.Trigger)
 	c.Bool(&t.Dropping)
 	c.Uint64(&t.CreatedAt)
+	wire.Trailing(c, &t.Start, (*Position).code)
 }
 
 func (d *Dispatcher) code(c *wire.Coder) {

@@ -28,6 +28,7 @@
 //	barrier_types.go, barrier.go   the lifecycle of a barrier and its write permission
 //	barrier_report.go              validating and recording reports
 //	barrier_effects.go             participants; tables added, dropped and renamed by DDL
+//	table_start.go                 barriers from before a table was added
 //	sync_point.go                  periodic barriers
 //	watermark.go, rewind.go        advancing and rewinding a changefeed
 //

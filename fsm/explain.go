@@ -129,7 +129,7 @@ func (d *data) explainWaiting(e *Explanation, row Dispatcher) {
 	t, _ := d.Table(row.Table)
 	feed, _ := d.ChangefeedByID(t.Changefeed)
 	for b := range d.Barriers(feed.ID) {
-		if !b.Spec.Concerns(t) || !row.Position.Less(b.Key.At) || (row.Leaving && !row.Position.Less(b.Key.Before())) {
+		if !b.concerns(t) || !row.Position.Less(b.Key.At) || (row.Leaving && !row.Position.Less(b.Key.Before())) {
 			continue
 		}
 		switch {

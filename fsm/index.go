@@ -192,7 +192,7 @@ func (s *State) updateTallies(row Dispatcher, sign int32) {
 	}
 	t, _ := s.Table(row.Table)
 	for b := range s.Barriers(t.Changefeed) {
-		if !b.Spec.Concerns(t) {
+		if !b.concerns(t) {
 			continue
 		}
 		s.tallies.set(s.tallies.get(b.Key).with(row, sign))
@@ -220,7 +220,7 @@ func (t tally) with(row Dispatcher, sign int32) tally {
 func (d *data) recount(b Barrier) tally {
 	sum := tally{key: b.Key}
 	for t := range d.Tables(b.Key.Changefeed) {
-		if !b.Spec.Concerns(t) {
+		if !b.concerns(t) {
 			continue
 		}
 		for row := range d.DispatchersOfTable(t.ID) {

@@ -30,6 +30,7 @@ func (d *data) checkRows() error {
 		d.checkChangefeeds(),
 		d.checkBarriers(),
 		d.checkWatermarks(),
+		d.checkTableStarts(),
 		d.checkNumbers(),
 	)
 }
@@ -380,6 +381,19 @@ func (d *data) checkWatermarks() error {
 		if row.Phase == Starting && row.Position.Less(feed.Watermark) {
 			return violated("a start is not below the watermark", "dispatcher %d starts at %s, %s is at %s",
 				row.ID, row.Position, feed.Name, feed.Watermark)
+		}
+	}
+	return nil
+}
+
+// checkTableStarts verifies that no dispatcher is before its table's start. It would block at barriers that do not wait for it.
+func (d *data) checkTableStarts() error {
+	for t := range d.tables.all() {
+		for row := range d.DispatchersOfTable(t.ID) {
+			if row.Position.Less(t.Start) {
+				return violated("no dispatcher is before its table's start", "dispatcher %d is at %s, table %d starts at %s",
+					row.ID, row.Position, t.ID, t.Start)
+			}
 		}
 	}
 	return nil

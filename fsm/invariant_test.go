@@ -194,6 +194,13 @@ func violations() map[string]map[string]func(s *State) {
 		"the watermark waits for open barriers": {
 			"past it": func(s *State) { changeFeed(s, func(f *Changefeed) { f.Watermark = At(100) }) },
 		},
+		"no dispatcher is before its table's start": {
+			"before it": func(s *State) {
+				table, _ := s.Table(1)
+				table.Start = At(50)
+				s.setTable(table)
+			},
+		},
 		"a start is not below the watermark": {
 			"below it": func(s *State) {
 				changeFeed(s, func(f *Changefeed) { f.Watermark = At(50) })

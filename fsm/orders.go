@@ -98,7 +98,7 @@ func (d *data) BarrierOrders(inc Incarnation) iter.Seq[BarrierOrder] {
 func (d *data) writeOrder(b Barrier) BarrierOrder {
 	return BarrierOrder{
 		Key: b.Key, Action: ActionWrite, Permission: b.Permission, Pairs: []Pair{{b.Writer, b.WriterEpoch}},
-		Tables: d.affectedTables(b),
+		Tables: d.affectedTables(b), Later: d.laterTables(b),
 	}
 }
 
@@ -106,7 +106,7 @@ func (d *data) writeOrder(b Barrier) BarrierOrder {
 func (d *data) affectedTables(b Barrier) []TableRef {
 	var refs []TableRef
 	for t := range d.Tables(b.Key.Changefeed) {
-		if !t.Trigger && !t.Dropping && b.Spec.Concerns(t) {
+		if !t.Trigger && !t.Dropping && b.concerns(t) {
 			refs = append(refs, TableRef{t.Schema, t.Name})
 		}
 	}

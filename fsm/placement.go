@@ -82,7 +82,7 @@ func (s *State) stoppedAt(row Dispatcher, reported Position) Position {
 	if s.barriers.len() > 0 {
 		t, _ := s.Table(row.Table)
 		for b := range s.Barriers(t.Changefeed) {
-			if b.Status != BarrierPassing && b.Spec.Concerns(t) && row.Position.Less(b.Key.At) && b.Key.Before().Less(reported) {
+			if b.Status != BarrierPassing && b.concerns(t) && row.Position.Less(b.Key.At) && b.Key.Before().Less(reported) {
 				reported = b.Key.Before()
 				break
 			}

@@ -278,7 +278,7 @@ func (d *data) BarrierMissing(b Barrier) iter.Seq[Dispatcher] {
 	}
 	return func(yield func(Dispatcher) bool) {
 		for t := range d.Tables(b.Key.Changefeed) {
-			if !b.Spec.Concerns(t) {
+			if !b.concerns(t) {
 				continue
 			}
 			for row := range d.DispatchersOfTable(t.ID) {

@@ -44,9 +44,8 @@ func (s *State) rewind(feed Changefeed, from Position, x entryContext) Changefee
 		b.Notes = "the changefeed was set back to " + from.String()
 		s.endBarrier(b, BarrierVoid, x)
 	}
-	for _, row := range s.dispatchersOfFeed(feed.ID) {
-		row.Position = from
-		s.setDispatcher(row)
+	for _, t := range s.tablesOfFeed(feed.ID) {
+		s.rewindTable(feed, t, from)
 	}
 	feed.Run = s.nextRun()
 	feed.Watermark, feed.WatermarkAt, feed.Chain, feed.Granted = from, x.index, Position{}, Position{}

@@ -109,6 +109,9 @@ type Table struct {
 	// Dropping means that the name has been released and the dispatchers are being removed.
 	Dropping  bool
 	CreatedAt uint64 // log index
+	// Start is the position at which the table joined the changefeed. Barriers up to it do not concern the table. It is zero
+	// for the trigger, for the changefeed's first tables, and for tables that were added below level 4.
+	Start Position
 }
 
 // Phase is the state of a dispatcher's placement.

@@ -17,6 +17,9 @@ func (m *AddTables) apply(s *State, x entryContext) Verdict {
 		f.At = earliest
 		return rejected(StartTooOld, f)
 	}
+	if v := s.checkNoWriteInFlight(feed, m.Tables); !v.OK() {
+		return v
+	}
 	v.Facts.At = earliest.Max(m.Start)
 	for i := range m.Tables {
 		v.Facts.TableID = s.addTable(feed, m.Tables[i].layout(), v.Facts.At, x)
@@ -102,6 +105,9 @@ func (t *TableSpec) layout() tableLayout {
 func (s *State) addTable(feed Changefeed, spec tableLayout, start Position, x entryContext) TableID {
 	s.meta.LastTable++
 	t := Table{ID: s.meta.LastTable, Changefeed: feed.ID, Schema: spec.Schema, Name: spec.Name, CreatedAt: x.index}
+	if s.atLevel(Level4) && feed.Trigger != 0 { // a changefeed's first tables precede its trigger, and so all barriers
+		t.Start = start
+	}
 	s.setTable(t)
 	for _, span := range spec.spans {
 		s.newDispatcher(t.ID, span, start, x)

@@ -172,6 +172,8 @@ func (c *concernList) checkChangefeed(ctx context.Context, feed fsm.Changefeed) 
 	case feed.Status == fsm.ChangefeedIsPaused:
 		x.Index, x.Detail = feed.StatusAt, "it was paused by "+cmp.Or(feed.StatusBy, "an unnamed requester")
 		x.NextStep, x.Command = "Resume the changefeed before its source runs out of log.", "weir changefeed resume "+name
+	case reason == health.ReasonRangeUncovered:
+		x.Severity, x.NextStep = actionRequired, "Drop the table from the changefeed, and add it again if you need it."
 	case h.GetState() != weirv1.HealthState_HEALTH_STATE_RETRYING, barrierListed && reason == health.ReasonBarrierStalled:
 		return
 	case reason == health.ReasonNoLiveNode || reason == health.ReasonNoCapableNode:

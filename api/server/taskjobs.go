@@ -9,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/health"
 	"github.com/weir-project/weir/internal/planning"
 	"github.com/weir-project/weir/internal/slotname"
 )
@@ -120,6 +121,9 @@ func copyTask(view *fsm.View, req *weirv1.CopyTablesRequest) (*weirv1.Task, erro
 		if !ok {
 			name := fsm.TableRef{Schema: ref.GetSchema(), Name: ref.GetName()}
 			return nil, rejectedAt(fsm.UnknownTable, fsm.Facts{Changefeed: feed.Name, Table: name.String()}, view.Meta().Index)
+		}
+		if problem := health.Uncovered(view, feed, t); problem != "" { // the copy would empty that range of the replica for good
+			return nil, jobFailure(health.ReasonRangeUncovered, "%s", problem)
 		}
 		if !seen[t.ID] {
 			seen[t.ID], task.Tables = true, append(task.Tables, &weirv1.TableSpec{Schema: t.Schema, Name: t.Name})

@@ -2055,7 +2055,9 @@ type BarrierOrder struct {
 	All     bool   `protobuf:"varint,5,opt,name=all,proto3" json:"all,omitempty"`
 	SetHash uint64 `protobuf:"fixed64,6,opt,name=set_hash,json=setHash,proto3" json:"set_hash,omitempty"`
 	// For a write: the replicated tables that the barrier affects.
-	Tables        []*TableRef `protobuf:"bytes,7,rep,name=tables,proto3" json:"tables,omitempty"`
+	Tables []*TableRef `protobuf:"bytes,7,rep,name=tables,proto3" json:"tables,omitempty"`
+	// For a write: the tables that the barrier names but that start after it. The write must not change them.
+	Later         []*TableRef `protobuf:"bytes,8,rep,name=later,proto3" json:"later,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2135,6 +2137,13 @@ func (x *BarrierOrder) GetSetHash() uint64 {
 func (x *BarrierOrder) GetTables() []*TableRef {
 	if x != nil {
 		return x.Tables
+	}
+	return nil
+}
+
+func (x *BarrierOrder) GetLater() []*TableRef {
+	if x != nil {
+		return x.Later
 	}
 	return nil
 }
@@ -2941,7 +2950,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"dispatcher\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x1a\n" +
 	"\boperator\x18\x04 \x01(\x04R\boperator\x12!\n" +
-	"\x04work\x18\x05 \x01(\v2\r.weir.v1.WorkR\x04work\"\x82\x02\n" +
+	"\x04work\x18\x05 \x01(\v2\r.weir.v1.WorkR\x04work\"\xab\x02\n" +
 	"\fBarrierOrder\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.weir.v1.BarrierKeyR\x03key\x12.\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x16.weir.v1.BarrierActionR\x06action\x12\x1e\n" +
@@ -2951,7 +2960,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x05pairs\x18\x04 \x03(\v2\r.weir.v1.PairR\x05pairs\x12\x10\n" +
 	"\x03all\x18\x05 \x01(\bR\x03all\x12\x19\n" +
 	"\bset_hash\x18\x06 \x01(\x06R\asetHash\x12)\n" +
-	"\x06tables\x18\a \x03(\v2\x11.weir.v1.TableRefR\x06tables\"\xa1\x01\n" +
+	"\x06tables\x18\a \x03(\v2\x11.weir.v1.TableRefR\x06tables\x12'\n" +
+	"\x05later\x18\b \x03(\v2\x11.weir.v1.TableRefR\x05later\"\xa1\x01\n" +
 	"\x06Orders\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12&\n" +
@@ -3133,35 +3143,36 @@ var file_weir_v1_session_proto_depIdxs = []int32{
 	3,  // 33: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
 	17, // 34: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
 	42, // 35: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
-	25, // 36: weir.v1.Orders.orders:type_name -> weir.v1.Order
-	26, // 37: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
-	17, // 38: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
-	0,  // 39: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
-	28, // 40: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
-	4,  // 41: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
-	18, // 42: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
-	38, // 43: weir.v1.Release.watermark:type_name -> weir.v1.Position
-	23, // 44: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
-	27, // 45: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
-	29, // 46: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
-	32, // 47: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
-	34, // 48: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
-	30, // 49: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
-	31, // 50: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
-	33, // 51: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
-	5,  // 52: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
-	8,  // 53: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
-	10, // 54: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
-	22, // 55: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
-	6,  // 56: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
-	9,  // 57: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
-	11, // 58: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
-	35, // 59: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
-	56, // [56:60] is the sub-list for method output_type
-	52, // [52:56] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	42, // 36: weir.v1.BarrierOrder.later:type_name -> weir.v1.TableRef
+	25, // 37: weir.v1.Orders.orders:type_name -> weir.v1.Order
+	26, // 38: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
+	17, // 39: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
+	0,  // 40: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
+	28, // 41: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
+	4,  // 42: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
+	18, // 43: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
+	38, // 44: weir.v1.Release.watermark:type_name -> weir.v1.Position
+	23, // 45: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
+	27, // 46: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
+	29, // 47: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
+	32, // 48: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
+	34, // 49: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
+	30, // 50: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
+	31, // 51: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
+	33, // 52: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
+	5,  // 53: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
+	8,  // 54: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
+	10, // 55: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
+	22, // 56: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
+	6,  // 57: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
+	9,  // 58: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
+	11, // 59: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
+	35, // 60: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
+	57, // [57:61] is the sub-list for method output_type
+	53, // [53:57] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_session_proto_init() }

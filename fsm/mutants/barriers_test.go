@@ -133,8 +133,8 @@ func barrierMutants() []mutant {
 			id: "passed-by-the-unconcerned", rules: []string{"aggregate-report", "invariant 14"},
 			breaks:   "an aggregate \"passed\" report advances an unaffected dispatcher",
 			file:     reports,
-			old:      "\tcase !b.Spec.Concerns(t):\n\t\treturn Malformed\n\t}\n\treturn ReportCounted",
-			new:      "\tcase t.Trigger && !b.Spec.Concerns(t):\n\t\treturn Malformed\n\t}\n\treturn ReportCounted",
+			old:      "\tcase !b.concerns(t):\n\t\treturn Malformed\n\t}\n\treturn ReportCounted",
+			new:      "\tcase t.Trigger && !b.concerns(t):\n\t\treturn Malformed\n\t}\n\treturn ReportCounted",
 			catchers: []catcher{script("barrier_all"), test("TestHazard_AggregateReportIsOneSmallEntry")},
 		},
 		{
@@ -173,8 +173,8 @@ func barrierMutants() []mutant {
 			id: "events-overtake", rules: []string{"invariant 12", "barrier-order", "B37"},
 			breaks:   "a dispatcher that has not passed an earlier barrier is counted at a later one",
 			file:     reports,
-			old:      "if b.Spec.Concerns(t) && row.Position.Less(b.Key.At) {\n\t\t\treturn true",
-			new:      "if b.Spec.Concerns(t) && row.Position.Less(b.Key.At) {\n\t\t\treturn false",
+			old:      "if b.concerns(t) && row.Position.Less(b.Key.At) {\n\t\t\treturn true",
+			new:      "if b.concerns(t) && row.Position.Less(b.Key.At) {\n\t\t\treturn false",
 			catchers: []catcher{test("TestField_B37"), test("TestHazard_NoBarrierOvertakesALostOne")},
 		},
 		{

@@ -27,7 +27,10 @@ func feedRow(f fsm.Changefeed) feed {
 }
 
 func tableRow(t fsm.Table) table {
-	return table{id: t.ID, feed: t.Changefeed, ref: fsm.TableRef{Schema: t.Schema, Name: t.Name}, trigger: t.Trigger, dropping: t.Dropping}
+	return table{
+		id: t.ID, feed: t.Changefeed, ref: fsm.TableRef{Schema: t.Schema, Name: t.Name}, trigger: t.Trigger, dropping: t.Dropping,
+		start: t.Start,
+	}
 }
 
 func dispatcherRow(d fsm.Dispatcher) dispatcher {

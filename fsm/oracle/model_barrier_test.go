@@ -41,7 +41,36 @@ func specConcerns(s *fsm.BarrierSpec, t *table) bool {
 }
 
 func (m *model) concerns(b *barrier, d *dispatcher) bool {
-	return specConcerns(&b.spec, m.tables[d.table])
+	return specConcerns(&b.spec, m.tables[d.table]) && before(m.tables[d.table].start, b.key.At)
+}
+
+// joined records the start of the newest table, which was added to an existing changefeed.
+func (m *model) joined(at fsm.Position) {
+	if m.level >= fsm.Level4 {
+		m.tables[m.lastTable].start = at
+	}
+}
+
+// isBeingChanged reports whether a schema change that names the table may be reaching the sink.
+func (m *model) isBeingChanged(f *feed, spec fsm.TableSpec) bool {
+	ref := fsm.TableRef{Schema: spec.Schema, Name: spec.Name}
+	for _, b := range m.barriersOf(f.id) {
+		knownUnwritten := b.status == fsm.BarrierCollecting && b.notBegun
+		if b.key.At.Stage != fsm.StageDDL || b.permission == 0 || b.status == fsm.BarrierPassing || knownUnwritten {
+			continue
+		}
+		named := specConcerns(&b.spec, &table{ref: ref})
+		for _, add := range b.spec.Add {
+			named = named || (add.Schema == ref.Schema && add.Name == ref.Name)
+		}
+		for _, rename := range b.spec.Rename {
+			named = named || rename.To == ref
+		}
+		if named {
+			return true
+		}
+	}
+	return false
 }
 
 // sameSpec treats nil and empty lists as equal.
@@ -282,15 +311,19 @@ func (m *model) written(b *barrier, result fsm.BarrierResult) {
 		return // the changefeed is being removed, so no table is added
 	}
 	for _, ref := range b.spec.Drop {
-		if t := m.live(f, ref); t != nil {
+		if t := m.live(f, ref); t != nil && before(t.start, b.key.At) {
 			m.drop(t)
 		}
 	}
+	m.addAndRename(f, b)
+}
+
+func (m *model) addAndRename(f *feed, b *barrier) {
 	var adds []fsm.TableSpec
 	kept := map[int][]fsm.Span{} // by index in adds
 	for _, rename := range b.spec.Rename {
 		t := m.live(f, rename.From)
-		if t == nil {
+		if t == nil || !before(t.start, b.key.At) {
 			continue
 		}
 		spec := fsm.TableSpec{Schema: rename.To.Schema, Name: rename.To.Name}
@@ -308,6 +341,7 @@ func (m *model) written(b *barrier, result fsm.BarrierResult) {
 	for i, spec := range append(adds, b.spec.Add...) {
 		switch ref := (fsm.TableRef{Schema: spec.Schema, Name: spec.Name}); {
 		case m.target(f.sink, ref) != nil:
+			continue
 		case i < len(adds) && m.level >= fsm.Level2:
 			m.lastTable++
 			m.tables[m.lastTable] = &table{id: m.lastTable, feed: f.id, ref: ref}
@@ -317,6 +351,7 @@ func (m *model) written(b *barrier, result fsm.BarrierResult) {
 		default:
 			m.addTable(f, spec, b.key.At)
 		}
+		m.joined(b.key.At)
 	}
 }
 

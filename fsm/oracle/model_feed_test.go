@@ -183,7 +183,13 @@ func (m *model) addTables(c *fsm.AddTables) modelVerdict {
 		return reject(fsm.StartTooOld)
 	}
 	for _, spec := range c.Tables {
+		if m.level >= fsm.Level4 && m.isBeingChanged(f, spec) {
+			return reject(fsm.BarrierWriting)
+		}
+	}
+	for _, spec := range c.Tables {
 		m.addTable(f, spec, later(c.Start, earliest))
+		m.joined(later(c.Start, earliest))
 	}
 	return a
 }
@@ -342,8 +348,14 @@ func (m *model) rewindFeed(f *feed, from fsm.Position) {
 	for _, b := range m.barriersOf(f.id) {
 		m.endBarrier(b, fsm.BarrierVoid)
 	}
+	for _, t := range m.tables {
+		notReached := before(later(f.watermark, f.granted), t.start) && from.Stage != fsm.StageNone
+		if t.feed == f.id && before(from, t.start) && !notReached {
+			t.start = from
+		}
+	}
 	for _, d := range m.dispatchersOf(f.id) {
-		d.at = from
+		d.at = later(from, m.tables[d.table].start)
 	}
 	m.lastRun++
 	f.run, f.watermark, f.after = m.lastRun, from, from

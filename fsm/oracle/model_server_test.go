@@ -52,7 +52,7 @@ func (m *model) removeServer(c *fsm.RemoveServer) modelVerdict {
 
 func (w *world) membershipCommand() fsm.Command {
 	id := []fsm.ServerID{"s1", "s1", "s2"}[w.pick(3)]
-	if w.one(2) {
+	if w.one(2) && !w.m.servers[id].removed { // a removed server that tries to join would otherwise be too rare
 		return &fsm.RemoveServer{Server: id, Done: !w.one(4)}
 	}
 	return &fsm.JoinServer{

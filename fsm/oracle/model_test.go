@@ -52,6 +52,7 @@ type table struct {
 	feed              fsm.ChangefeedID
 	ref               fsm.TableRef
 	trigger, dropping bool
+	start             fsm.Position // zero unless it joined an existing changefeed at level 4
 }
 
 type dispatcher struct {

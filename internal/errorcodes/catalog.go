@@ -66,7 +66,7 @@ var catalog = []section{
 		{"SPANS_DO_NOT_TILE", "The spans do not cover the dispatcher's exactly.", "Take its bounds from `weir dispatcher get`."},
 		{"NOT_ADJACENT OTHER_CHANGEFEED", "A merge needs adjacent spans of one table.", "Check `weir dispatcher list`."},
 		{"TRIGGER_DISPATCHER", "A trigger can only be added or moved.", "Choose another dispatcher."},
-		{"BARRIER_WRITING", "The dispatcher holds a write permission.", "Retry once the barrier is written."},
+		{"BARRIER_WRITING", "A barrier of the dispatcher or table is being written.", "Retry once the barrier is written."},
 		{"ITEM_REFUSED ITEMS_REFUSED", "Part of a batch was rejected.", "Correct it, or omit `--all-or-nothing`."},
 		{"STALE_PERMISSION NOT_UNDECIDED", "The barrier's state has changed.", "Check `weir barrier get`."},
 		{"INDEX_TOO_OLD INDEX_NOT_YET HASH_NOT_KEPT", "The index is outside the retained range.", "Choose one inside it."},
@@ -279,6 +279,7 @@ var catalog = []section{
 	}},
 	{"Changefeed health", "", []entry{
 		{"INITIAL_COPY", "A table is being copied.", "Wait."},
+		{"RANGE_NOT_REPLICATED", "A key range has no dispatcher.", "Run `weir table drop`, then `weir table add`."},
 		{"TABLE_SKIPPED", "A table's changes are discarded.", "Follow its remedy in `weir changefeed get`."},
 		{
 			"CHANGEFEED_CREATING",

@@ -145,7 +145,7 @@ func (w *World) build(sh *shape, a action) scriptedCommand {
 	case doResume:
 		return scriptedCommand{command: &fsm.ResumeChangefeed{Name: feedName}, line: "resume " + feedName}
 	case doAddTable:
-		return buildAddTable(w.Tables[a.a])
+		return buildAddTable(w.Tables[a.a], w.AddAt)
 	case doDropTable:
 		t := &sh.tabs[a.a]
 		ref := fsm.TableRef{Schema: t.Schema, Name: t.Name}
@@ -256,10 +256,10 @@ func registration(name fsm.NodeName) *fsm.RegisterNode {
 	}
 }
 
-func buildAddTable(t fsm.TableSpec) scriptedCommand {
+func buildAddTable(t fsm.TableSpec, start fsm.Position) scriptedCommand {
 	return scriptedCommand{
-		command: &fsm.AddTables{Changefeed: feedName, Tables: []fsm.TableSpec{t}},
-		line:    "add-tables " + feedName + tableArgs(t),
+		command: &fsm.AddTables{Changefeed: feedName, Start: start, Tables: []fsm.TableSpec{t}},
+		line:    "add-tables " + feedName + " start=" + start.String() + tableArgs(t),
 	}
 }
 

@@ -78,6 +78,7 @@ func (c *canon) table(t *tableShape) {
 	c.text(t.Name)
 	c.bool(t.Dropping)
 	c.bool(t.Trigger)
+	c.position(t.Start)
 }
 
 func (c *canon) operator(sh *shape, op *fsm.Operator) {
@@ -104,8 +105,8 @@ func (c *canon) operator(sh *shape, op *fsm.Operator) {
 	}
 }
 
-// barrier omits the permission number, which only distinguishes the write permission from earlier ones whose holders are
-// gone.
+// barrier encodes only whether a write permission was ever granted. Its number merely distinguishes it from earlier ones whose
+// holders are gone.
 func (c *canon) barrier(sh *shape, b *fsm.Barrier) {
 	c.num(int(sh.feeds[0].Run - b.Key.Run))
 	c.position(b.Key.At)
@@ -115,6 +116,7 @@ func (c *canon) barrier(sh *shape, b *fsm.Barrier) {
 	}
 	c.num(int(b.Result))
 	c.bool(b.TriggerSaid)
+	c.bool(b.Permission > 0)
 	c.bool(b.NotBegun)
 	c.bool(b.Unknown)
 	c.bool(b.StuckAt != 0)

@@ -87,7 +87,7 @@ func checkStep(before, after *shape, a action, e *edge, v fsm.Verdict) error {
 		return violation("ended incarnations are never named by a tick", "the tick got verdict %s", v.Reason)
 	}
 	return errors.Join(checkEnds(before, a, e), checkStarts(before, after, e),
-		checkPositions(before, after, a, e), checkAdded(before, after, a))
+		checkPositions(before, after, a, e), checkAdded(before, after, a), checkLateTables(before, after, a))
 }
 
 // checkEnds checks that a placement ends only by its node's report or with its node's incarnation.

@@ -19,6 +19,7 @@ type shape struct {
 	open        []fsm.Barrier
 	finished    []fsm.Barrier // records of barriers that have ended
 	runningSets []runningSet
+	writes      []fsm.BarrierOrder // the pending write orders
 	// onHold is set while placement is suspended after a restore, because nodes of earlier generations may still write.
 	onHold bool
 }
@@ -117,6 +118,9 @@ func (w *World) readOrders(s *fsm.State, sh *shape) {
 	for i := range sh.nodes {
 		for o := range s.BarrierOrders(sh.nodes[i].incarnation) {
 			number := uint8(w.barrierIndex(o.Key.At) + 1)
+			if o.Action == fsm.ActionWrite {
+				sh.writes = append(sh.writes, o)
+			}
 			for _, p := range o.Pairs {
 				row := &sh.rows[sh.rank(p.Dispatcher)]
 				if o.Action == fsm.ActionWrite {

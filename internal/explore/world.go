@@ -23,6 +23,8 @@ type World struct {
 	Cells []cell
 	// First holds the changefeed's initial tables, and Tables those that may be added or re-added.
 	First, Tables []fsm.TableSpec
+	// AddAt is the start position of added tables. If it is zero, the state machine chooses one.
+	AddAt fsm.Position
 	// MaxDispatchers disables table additions and splits that would exceed it.
 	MaxDispatchers int
 	// Track lists the positions that a dispatcher can be at, in order, and Events the barriers between them. Without a

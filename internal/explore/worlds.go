@@ -7,7 +7,7 @@ func Worlds() []*World {
 	return []*World{
 		admissionWorld(), pauseWorld(), dropWorld(), drainWorld(), moveOneWorld(), leaseWorld(), unfencedWorld(),
 		eventWorld(), decisionWorld(), syncWorld(), chainWorld(), eventSplitWorld(), eventMoveWorld(), eventMovesWorld(), syncMoveWorld(),
-		moveWorld(), splitWorld(), restoreWorld(),
+		moveWorld(), splitWorld(), restoreWorld(), lateTableWorld(),
 	}
 }
 
@@ -227,7 +227,7 @@ func chainWorld() *World {
 		Track: []fsm.Position{fsm.At(10), before20(), ddl20(), sync20()},
 		Events: []barrierDef{
 			{
-				at: ddl20(), args: "tables=public.orders drop=public.orders table=public.items sql=replace",
+				at: ddl20(), args: "tables=public.orders drop=public.orders add=public.items sql=replace",
 				spec: fsm.BarrierSpec{
 					Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{{Schema: "public", Name: "orders"}},
 					Drop: []fsm.TableRef{{Schema: "public", Name: "orders"}}, Add: []fsm.TableSpec{items}, Statement: "replace",

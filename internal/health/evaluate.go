@@ -15,11 +15,12 @@ const barrierStallMS = 10_000
 type severity uint8
 
 const (
-	healthy severity = iota
-	skipped          // a table's changes are discarded; the others replicate
-	damaged          // an object at the source needs attention, although the dispatchers are streaming
-	missing          // a table does not exist yet; the others replicate
-	blocked          // at a barrier
+	healthy   severity = iota
+	skipped            // a table's changes are discarded; the others replicate
+	uncovered          // a key range has no dispatcher; the other ranges replicate
+	damaged            // an object at the source needs attention, although the dispatchers are streaming
+	missing            // a table does not exist yet; the others replicate
+	blocked            // at a barrier
 	copying
 	notRunning
 	failing
@@ -30,7 +31,7 @@ const (
 func (s severity) state() State {
 	return [...]State{
 		healthy: OK, blocked: Retrying, copying: Copying, notRunning: Retrying, failing: Retrying, unschedulable: Retrying,
-		missing: Retrying, stopped: Stopped, skipped: Degraded, damaged: Degraded,
+		missing: Retrying, stopped: Stopped, skipped: Degraded, damaged: Degraded, uncovered: Degraded,
 	}[s]
 }
 
@@ -77,6 +78,7 @@ func Evaluate(in Input, feed fsm.Changefeed) Health {
 			}
 		}
 		e.tables.add(table, &tally)
+		e.checkCoverage(table)
 	}
 	e.checkBarriers()
 	e.checkSource(e.inspected)

@@ -30,6 +30,7 @@ func (s State) String() string {
 const (
 	ReasonInitialCopy      = "INITIAL_COPY"
 	ReasonTableSkipped     = "TABLE_SKIPPED"
+	ReasonRangeUncovered   = "RANGE_NOT_REPLICATED"
 	ReasonNotRunning       = "DISPATCHER_NOT_RUNNING"
 	ReasonNoLiveNode       = "NO_LIVE_NODE"
 	ReasonNoCapableNode    = "NO_CAPABLE_NODE"

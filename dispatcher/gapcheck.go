@@ -1,0 +1,43 @@
+package dispatcher
+
+import (
+	"context"
+	"time"
+)
+
+// A worker reads its gaps when it opens the source and after each of its barriers. A barrier that it did not wait at can open
+// one too: below feature level 4, or if an older agent runs the trigger, a schema change from before the table was added resets
+// the replica. The worker therefore also looks periodically, so that such a gap is copied and shows in the changefeed's health.
+
+const gapCheckPeriod = 15 * time.Second
+
+// gapCheckDue returns a channel that fires when checkForGaps should run. It is nil for a worker that cannot have gaps.
+func (w *worker) gapCheckDue() <-chan time.Time {
+	if w.tracker == nil || w.order.Work.Trigger {
+		return nil
+	}
+	if w.gapTimer == nil {
+		w.gapTimer = w.inc.node.cfg.Timers.NewTimer(gapCheckPeriod)
+	}
+	return w.gapTimer.C()
+}
+
+// checkForGaps reopens the source if the span has a gap although the worker is neither copying nor skipping it.
+func (w *worker) checkForGaps(soft context.Context) *exitStatus {
+	w.gapTimer.Reset(gapCheckPeriod)
+	if _, copying := w.activity.copyTime(w.inc.node.elapsed()); copying || SkipOf(w.gaps) != nil {
+		return nil
+	}
+	// A failure must not hold up the rows or count against the placement: the next check repeats this one.
+	ctx, cancel := context.WithTimeout(soft, gapCheckPeriod)
+	defer cancel()
+	gaps, err := w.tracker.Gaps(ctx)
+	if err != nil {
+		w.log.Debug("cannot read the sink's gaps", "error", err)
+	}
+	if len(gaps) == 0 {
+		return nil
+	}
+	w.log.Warn("the sink has a gap that this dispatcher did not know of", "table", w.table().table.String())
+	return w.reopenSource(soft)
+}
