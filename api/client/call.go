@@ -53,6 +53,10 @@ func (c *Client) attemptTimeout(method string, req proto.Message) time.Duration 
 		return c.config.Try + time.Duration(r.GetWaitMs())*time.Millisecond
 	case *weirv1.ListEntriesRequest, *weirv1.ListOwnershipRequest: // may replay the log from a snapshot
 		return replayTries * c.config.Try
+	case *weirv1.VerifyChangefeedRequest:
+		return c.config.Try + time.Duration(r.GetWaitMs())*time.Millisecond
+	case *weirv1.WaitChangefeedRequest: // it waits for an agent's queries too
+		return replayTries*c.config.Try + time.Duration(r.GetWaitMs())*time.Millisecond
 	case *weirv1.CheckChangefeedRequest:
 		return agentWork
 	case *weirv1.DryRunRequest:

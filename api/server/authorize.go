@@ -50,6 +50,7 @@ func permissions() map[string]permission {
 	grant(read, "weir.v1.Operators", "GetOperator", "ListOperators", "WaitOperator")
 	grant(read, "weir.v1.Overview", "ListOwnership", "ListConcerns")
 	grant(read, "weir.v1.Tables", "ListTables")
+	grant(read, "weir.v1.Verifications", "WaitChangefeed")
 
 	operate := permission{roles: []identity.Role{identity.Operator}}
 	grant(operate, "weir.v1.Backups", "CreateBackup")
@@ -65,6 +66,7 @@ func permissions() map[string]permission {
 		"UninstallEventTrigger", "ListBlockers")
 	grant(operate, "weir.v1.Sinks", "ListLeftovers", "CleanSink")
 	grant(operate, "weir.v1.Tables", "AddTables", "DropTables", "CopyTables")
+	grant(operate, "weir.v1.Verifications", "VerifyChangefeed") // it loads both databases, shows keys, and can repair
 
 	ownNode := permission{roles: []identity.Role{identity.Agent, identity.Server}, actsAs: nodeNamedBy}
 	grant(ownNode, "weir.v1.NodeSession", "Register", "Goodbye", "ReportExit", "Session")

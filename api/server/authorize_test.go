@@ -85,7 +85,8 @@ func mayCall(role string, m protoreflect.MethodDescriptor, ownName bool) bool {
 		return ownName && (role == "agent" || role == "server")
 	case name == "Join", name == "AnnounceServer":
 		return ownName && role == "server"
-	case service == "Sources", service == "Sinks", service == "Backups", name == "CheckChangefeed", m.Input().Fields().ByName("header") != nil:
+	case service == "Sources", service == "Sinks", service == "Backups", name == "CheckChangefeed", name == "VerifyChangefeed",
+		m.Input().Fields().ByName("header") != nil:
 		return role == "operator"
 	default:
 		return role != "agent"

@@ -22,8 +22,10 @@ type agentWork struct {
 	weirv1.UnimplementedSourcesServer
 	weirv1.UnimplementedSinksServer
 	weirv1.UnimplementedNodeTasksServer
+	weirv1.UnimplementedVerificationsServer
 
-	tasks taskBoard
+	tasks         taskBoard
+	verifications verificationBoard
 	// slotLocks serializes the creation and cleanup of each changefeed name. Safety does not depend on it: it keeps the
 	// sweep from aborting a reservation that is in use, and makes a second creator wait for the first one's result.
 	slotLocks sync.Map // name -> chan struct{}, closed on unlock
@@ -64,6 +66,8 @@ func (s *Server) registerAgentWork() {
 	s.tasks = taskBoard{
 		attempts: map[string]*attempt{}, polls: map[fsm.Incarnation]bool{}, inspects: map[fsm.Incarnation]bool{}, changed: make(chan struct{}),
 	}
+	s.verifications.byID = map[verificationID]*requestedVerification{}
+	weirv1.RegisterVerificationsServer(s.grpc, s)
 	weirv1.RegisterSourcesServer(s.grpc, s)
 	weirv1.RegisterSinksServer(s.grpc, s)
 	weirv1.RegisterNodeTasksServer(s.grpc, s)

@@ -85,6 +85,7 @@ func unfinished(view *fsm.View, feed fsm.Changefeed) bool {
 // server leads.
 func (s *Server) sweep(ctx context.Context) {
 	for s.sleep(ctx, watchPeriod) == nil {
+		s.verifications.age(watchPeriod)
 		view, err := s.leaderView()
 		if err != nil {
 			continue

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weir-project/weir/api/internal/outcome"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/health"
 	"github.com/weir-project/weir/internal/planning"
 )
 
@@ -95,9 +96,9 @@ func verdictToWireError(e *RejectedError) wireError {
 // classify returns a verdict's status code and class. Most failures at a source or sink mean an invalid request.
 func classify(v fsm.Verdict) (codes.Code, outcome.Class) {
 	switch v.Code() {
-	case planning.ReasonNoAgent, planning.ReasonSlotInUse:
+	case planning.ReasonNoAgent, planning.ReasonSlotInUse, planning.ReasonNotComparable, health.ReasonTableSkipped:
 		return codes.FailedPrecondition, outcome.Rejected
-	case planning.ReasonSourceError:
+	case planning.ReasonSourceError, planning.ReasonIncomplete:
 		return codes.FailedPrecondition, outcome.Fault
 	}
 	// A job may reject a request for one of the state machine's reasons, with a message of its own.

@@ -59,6 +59,12 @@ const (
 	TaskKind_TASK_KIND_PREFLIGHT TaskKind = 15
 	// Report on the replication slots, publications and event triggers of the changefeeds that read one database.
 	TaskKind_TASK_KIND_INSPECT_SOURCE TaskKind = 30
+	// Return a position that follows every commit at the source.
+	TaskKind_TASK_KIND_SOURCE_POSITION TaskKind = 40
+	// Find a table of which the sink lacks changes up to the start position.
+	TaskKind_TASK_KIND_CHECK_POSITION TaskKind = 41
+	// Compare one slice of a table with its replica.
+	TaskKind_TASK_KIND_COMPARE_TABLE TaskKind = 42
 )
 
 // Enum value maps for TaskKind.
@@ -81,6 +87,9 @@ var (
 		14: "TASK_KIND_CLEAN_SINK",
 		15: "TASK_KIND_PREFLIGHT",
 		30: "TASK_KIND_INSPECT_SOURCE",
+		40: "TASK_KIND_SOURCE_POSITION",
+		41: "TASK_KIND_CHECK_POSITION",
+		42: "TASK_KIND_COMPARE_TABLE",
 	}
 	TaskKind_value = map[string]int32{
 		"TASK_KIND_UNSPECIFIED":       0,
@@ -100,6 +109,9 @@ var (
 		"TASK_KIND_CLEAN_SINK":        14,
 		"TASK_KIND_PREFLIGHT":         15,
 		"TASK_KIND_INSPECT_SOURCE":    30,
+		"TASK_KIND_SOURCE_POSITION":   40,
+		"TASK_KIND_CHECK_POSITION":    41,
+		"TASK_KIND_COMPARE_TABLE":     42,
 	}
 )
 
@@ -220,8 +232,11 @@ type Task struct {
 	// The new slot may use pgoutput.
 	Pgoutput bool `protobuf:"varint,15,opt,name=pgoutput,proto3" json:"pgoutput,omitempty"`
 	// Extends the checks of a source, or of its tables, to the prerequisites of the whole changefeed.
-	Preflight     *Preflight    `protobuf:"bytes,16,opt,name=preflight,proto3" json:"preflight,omitempty"`
-	Inspections   []*Inspection `protobuf:"bytes,30,rep,name=inspections,proto3" json:"inspections,omitempty"`
+	Preflight   *Preflight    `protobuf:"bytes,16,opt,name=preflight,proto3" json:"preflight,omitempty"`
+	Inspections []*Inspection `protobuf:"bytes,30,rep,name=inspections,proto3" json:"inspections,omitempty"`
+	// The changefeed's run, for a task that reads the sink's positions.
+	Run           uint64 `protobuf:"varint,40,opt,name=run,proto3" json:"run,omitempty"`
+	Slice         *Slice `protobuf:"bytes,41,opt,name=slice,proto3" json:"slice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -375,6 +390,175 @@ func (x *Task) GetInspections() []*Inspection {
 	return nil
 }
 
+func (x *Task) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
+func (x *Task) GetSlice() *Slice {
+	if x != nil {
+		return x.Slice
+	}
+	return nil
+}
+
+// Slice is a bounded part of the comparison of a task's only table.
+type Slice struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// From the previous slice's result; empty for the first.
+	Cursor []byte `protobuf:"bytes,1,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// The time after which no further page is read.
+	ScanMs uint32 `protobuf:"varint,2,opt,name=scan_ms,json=scanMs,proto3" json:"scan_ms,omitempty"`
+	// How long to wait for the sink to catch up; 0 if the changefeed is not running.
+	PatienceMs uint32 `protobuf:"varint,3,opt,name=patience_ms,json=patienceMs,proto3" json:"patience_ms,omitempty"`
+	// Request that the rows which differ be written again.
+	Repair        bool `protobuf:"varint,4,opt,name=repair,proto3" json:"repair,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Slice) Reset() {
+	*x = Slice{}
+	mi := &file_weir_v1_tasks_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Slice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Slice) ProtoMessage() {}
+
+func (x *Slice) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_tasks_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Slice.ProtoReflect.Descriptor instead.
+func (*Slice) Descriptor() ([]byte, []int) {
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Slice) GetCursor() []byte {
+	if x != nil {
+		return x.Cursor
+	}
+	return nil
+}
+
+func (x *Slice) GetScanMs() uint32 {
+	if x != nil {
+		return x.ScanMs
+	}
+	return 0
+}
+
+func (x *Slice) GetPatienceMs() uint32 {
+	if x != nil {
+		return x.PatienceMs
+	}
+	return 0
+}
+
+func (x *Slice) GetRepair() bool {
+	if x != nil {
+		return x.Repair
+	}
+	return false
+}
+
+// SliceResult is what a slice has found.
+type SliceResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The counts are those of the slice alone. A reason without a verdict says why the slice could not be compared.
+	Found *TableVerification `protobuf:"bytes,1,opt,name=found,proto3" json:"found,omitempty"`
+	// That reason may pass by itself.
+	Temporary bool `protobuf:"varint,2,opt,name=temporary,proto3" json:"temporary,omitempty"`
+	// Empty after the table's last slice.
+	Cursor []byte `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// The comparison has started over, so earlier slices no longer count.
+	Restarted bool `protobuf:"varint,4,opt,name=restarted,proto3" json:"restarted,omitempty"`
+	// Later slices report the extra rows of this and earlier slices again.
+	RecountsExtra bool `protobuf:"varint,5,opt,name=recounts_extra,json=recountsExtra,proto3" json:"recounts_extra,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SliceResult) Reset() {
+	*x = SliceResult{}
+	mi := &file_weir_v1_tasks_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SliceResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SliceResult) ProtoMessage() {}
+
+func (x *SliceResult) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_tasks_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SliceResult.ProtoReflect.Descriptor instead.
+func (*SliceResult) Descriptor() ([]byte, []int) {
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *SliceResult) GetFound() *TableVerification {
+	if x != nil {
+		return x.Found
+	}
+	return nil
+}
+
+func (x *SliceResult) GetTemporary() bool {
+	if x != nil {
+		return x.Temporary
+	}
+	return false
+}
+
+func (x *SliceResult) GetCursor() []byte {
+	if x != nil {
+		return x.Cursor
+	}
+	return nil
+}
+
+func (x *SliceResult) GetRestarted() bool {
+	if x != nil {
+		return x.Restarted
+	}
+	return false
+}
+
+func (x *SliceResult) GetRecountsExtra() bool {
+	if x != nil {
+		return x.RecountsExtra
+	}
+	return false
+}
+
 // Inspection describes one changefeed to the agent that inspects its source.
 type Inspection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -395,7 +579,7 @@ type Inspection struct {
 
 func (x *Inspection) Reset() {
 	*x = Inspection{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[1]
+	mi := &file_weir_v1_tasks_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -407,7 +591,7 @@ func (x *Inspection) String() string {
 func (*Inspection) ProtoMessage() {}
 
 func (x *Inspection) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[1]
+	mi := &file_weir_v1_tasks_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -420,7 +604,7 @@ func (x *Inspection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
 func (*Inspection) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{1}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Inspection) GetSource() string {
@@ -493,7 +677,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[2]
+	mi := &file_weir_v1_tasks_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -505,7 +689,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[2]
+	mi := &file_weir_v1_tasks_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -518,7 +702,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{2}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Preflight) GetPurpose() PreflightPurpose {
@@ -589,7 +773,7 @@ type OtherChangefeed struct {
 
 func (x *OtherChangefeed) Reset() {
 	*x = OtherChangefeed{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[3]
+	mi := &file_weir_v1_tasks_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -601,7 +785,7 @@ func (x *OtherChangefeed) String() string {
 func (*OtherChangefeed) ProtoMessage() {}
 
 func (x *OtherChangefeed) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[3]
+	mi := &file_weir_v1_tasks_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -614,7 +798,7 @@ func (x *OtherChangefeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OtherChangefeed.ProtoReflect.Descriptor instead.
 func (*OtherChangefeed) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{3}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *OtherChangefeed) GetName() string {
@@ -679,7 +863,7 @@ type WrittenSpan struct {
 
 func (x *WrittenSpan) Reset() {
 	*x = WrittenSpan{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[4]
+	mi := &file_weir_v1_tasks_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -691,7 +875,7 @@ func (x *WrittenSpan) String() string {
 func (*WrittenSpan) ProtoMessage() {}
 
 func (x *WrittenSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[4]
+	mi := &file_weir_v1_tasks_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -704,7 +888,7 @@ func (x *WrittenSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WrittenSpan.ProtoReflect.Descriptor instead.
 func (*WrittenSpan) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *WrittenSpan) GetTable() *TableRef {
@@ -745,7 +929,7 @@ type TaskFailure struct {
 
 func (x *TaskFailure) Reset() {
 	*x = TaskFailure{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[5]
+	mi := &file_weir_v1_tasks_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -757,7 +941,7 @@ func (x *TaskFailure) String() string {
 func (*TaskFailure) ProtoMessage() {}
 
 func (x *TaskFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[5]
+	mi := &file_weir_v1_tasks_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -770,7 +954,7 @@ func (x *TaskFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFailure.ProtoReflect.Descriptor instead.
 func (*TaskFailure) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TaskFailure) GetReason() string {
@@ -823,14 +1007,16 @@ type TaskResult struct {
 	Leftovers *Leftovers `protobuf:"bytes,8,opt,name=leftovers,proto3" json:"leftovers,omitempty"`
 	Warnings  []*Problem `protobuf:"bytes,9,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// One for each of the task's inspections, in the same order.
-	Sources       []*SourceStatus `protobuf:"bytes,30,rep,name=sources,proto3" json:"sources,omitempty"`
+	Sources []*SourceStatus `protobuf:"bytes,30,rep,name=sources,proto3" json:"sources,omitempty"`
+	// For TASK_KIND_CHECK_POSITION it has a table and a reason, or is not set if the sink has all tables.
+	Slice         *SliceResult `protobuf:"bytes,40,opt,name=slice,proto3" json:"slice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskResult) Reset() {
 	*x = TaskResult{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[6]
+	mi := &file_weir_v1_tasks_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -842,7 +1028,7 @@ func (x *TaskResult) String() string {
 func (*TaskResult) ProtoMessage() {}
 
 func (x *TaskResult) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[6]
+	mi := &file_weir_v1_tasks_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -855,7 +1041,7 @@ func (x *TaskResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskResult.ProtoReflect.Descriptor instead.
 func (*TaskResult) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TaskResult) GetFailure() *TaskFailure {
@@ -928,6 +1114,13 @@ func (x *TaskResult) GetSources() []*SourceStatus {
 	return nil
 }
 
+func (x *TaskResult) GetSlice() *SliceResult {
+	if x != nil {
+		return x.Slice
+	}
+	return nil
+}
+
 // PollTasksRequest says which tasks a node is running.
 type PollTasksRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -942,7 +1135,7 @@ type PollTasksRequest struct {
 
 func (x *PollTasksRequest) Reset() {
 	*x = PollTasksRequest{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[7]
+	mi := &file_weir_v1_tasks_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -954,7 +1147,7 @@ func (x *PollTasksRequest) String() string {
 func (*PollTasksRequest) ProtoMessage() {}
 
 func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[7]
+	mi := &file_weir_v1_tasks_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -967,7 +1160,7 @@ func (x *PollTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksRequest.ProtoReflect.Descriptor instead.
 func (*PollTasksRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PollTasksRequest) GetNode() string {
@@ -1009,7 +1202,7 @@ type PollTasksResponse struct {
 
 func (x *PollTasksResponse) Reset() {
 	*x = PollTasksResponse{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[8]
+	mi := &file_weir_v1_tasks_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1214,7 @@ func (x *PollTasksResponse) String() string {
 func (*PollTasksResponse) ProtoMessage() {}
 
 func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[8]
+	mi := &file_weir_v1_tasks_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1227,7 @@ func (x *PollTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollTasksResponse.ProtoReflect.Descriptor instead.
 func (*PollTasksResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PollTasksResponse) GetStart() []*Task {
@@ -1062,7 +1255,7 @@ type ConfirmTaskRequest struct {
 
 func (x *ConfirmTaskRequest) Reset() {
 	*x = ConfirmTaskRequest{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[9]
+	mi := &file_weir_v1_tasks_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1074,7 +1267,7 @@ func (x *ConfirmTaskRequest) String() string {
 func (*ConfirmTaskRequest) ProtoMessage() {}
 
 func (x *ConfirmTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[9]
+	mi := &file_weir_v1_tasks_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1087,7 +1280,7 @@ func (x *ConfirmTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmTaskRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmTaskRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ConfirmTaskRequest) GetNode() string {
@@ -1114,7 +1307,7 @@ type ConfirmTaskResponse struct {
 
 func (x *ConfirmTaskResponse) Reset() {
 	*x = ConfirmTaskResponse{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[10]
+	mi := &file_weir_v1_tasks_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1126,7 +1319,7 @@ func (x *ConfirmTaskResponse) String() string {
 func (*ConfirmTaskResponse) ProtoMessage() {}
 
 func (x *ConfirmTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[10]
+	mi := &file_weir_v1_tasks_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1139,7 +1332,7 @@ func (x *ConfirmTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmTaskResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmTaskResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ConfirmTaskResponse) GetCurrent() bool {
@@ -1161,7 +1354,7 @@ type FinishTaskRequest struct {
 
 func (x *FinishTaskRequest) Reset() {
 	*x = FinishTaskRequest{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[11]
+	mi := &file_weir_v1_tasks_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1173,7 +1366,7 @@ func (x *FinishTaskRequest) String() string {
 func (*FinishTaskRequest) ProtoMessage() {}
 
 func (x *FinishTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[11]
+	mi := &file_weir_v1_tasks_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1186,7 +1379,7 @@ func (x *FinishTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishTaskRequest.ProtoReflect.Descriptor instead.
 func (*FinishTaskRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *FinishTaskRequest) GetNode() string {
@@ -1219,7 +1412,7 @@ type FinishTaskResponse struct {
 
 func (x *FinishTaskResponse) Reset() {
 	*x = FinishTaskResponse{}
-	mi := &file_weir_v1_tasks_proto_msgTypes[12]
+	mi := &file_weir_v1_tasks_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1231,7 +1424,7 @@ func (x *FinishTaskResponse) String() string {
 func (*FinishTaskResponse) ProtoMessage() {}
 
 func (x *FinishTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tasks_proto_msgTypes[12]
+	mi := &file_weir_v1_tasks_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1244,14 +1437,14 @@ func (x *FinishTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishTaskResponse.ProtoReflect.Descriptor instead.
 func (*FinishTaskResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_tasks_proto_rawDescGZIP(), []int{14}
 }
 
 var File_weir_v1_tasks_proto protoreflect.FileDescriptor
 
 const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\n" +
-	"\x13weir/v1/tasks.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/sinks.proto\x1a\x15weir/v1/sources.proto\x1a\x14weir/v1/tables.proto\"\xfe\x04\n" +
+	"\x13weir/v1/tasks.proto\x12\aweir.v1\x1a\x19weir/v1/changefeeds.proto\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/sinks.proto\x1a\x15weir/v1/sources.proto\x1a\x14weir/v1/tables.proto\x1a\x1bweir/v1/verifications.proto\"\xb6\x05\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x11.weir.v1.TaskKindR\x04kind\x12\x16\n" +
@@ -1275,7 +1468,21 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\aexclude\x18\x0e \x03(\tR\aexclude\x12\x1a\n" +
 	"\bpgoutput\x18\x0f \x01(\bR\bpgoutput\x120\n" +
 	"\tpreflight\x18\x10 \x01(\v2\x12.weir.v1.PreflightR\tpreflight\x125\n" +
-	"\vinspections\x18\x1e \x03(\v2\x13.weir.v1.InspectionR\vinspections\"\xeb\x01\n" +
+	"\vinspections\x18\x1e \x03(\v2\x13.weir.v1.InspectionR\vinspections\x12\x10\n" +
+	"\x03run\x18( \x01(\x04R\x03run\x12$\n" +
+	"\x05slice\x18) \x01(\v2\x0e.weir.v1.SliceR\x05slice\"q\n" +
+	"\x05Slice\x12\x16\n" +
+	"\x06cursor\x18\x01 \x01(\fR\x06cursor\x12\x17\n" +
+	"\ascan_ms\x18\x02 \x01(\rR\x06scanMs\x12\x1f\n" +
+	"\vpatience_ms\x18\x03 \x01(\rR\n" +
+	"patienceMs\x12\x16\n" +
+	"\x06repair\x18\x04 \x01(\bR\x06repair\"\xba\x01\n" +
+	"\vSliceResult\x120\n" +
+	"\x05found\x18\x01 \x01(\v2\x1a.weir.v1.TableVerificationR\x05found\x12\x1c\n" +
+	"\ttemporary\x18\x02 \x01(\bR\ttemporary\x12\x16\n" +
+	"\x06cursor\x18\x03 \x01(\fR\x06cursor\x12\x1c\n" +
+	"\trestarted\x18\x04 \x01(\bR\trestarted\x12%\n" +
+	"\x0erecounts_extra\x18\x05 \x01(\bR\rrecountsExtra\"\xeb\x01\n" +
 	"\n" +
 	"Inspection\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
@@ -1310,7 +1517,7 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x14\n" +
 	"\x05final\x18\x03 \x01(\bR\x05final\x12\x16\n" +
 	"\x06denied\x18\x04 \x01(\bR\x06denied\x12,\n" +
-	"\bproblems\x18\x05 \x03(\v2\x10.weir.v1.ProblemR\bproblems\"\xb6\x03\n" +
+	"\bproblems\x18\x05 \x03(\v2\x10.weir.v1.ProblemR\bproblems\"\xe2\x03\n" +
 	"\n" +
 	"TaskResult\x12.\n" +
 	"\afailure\x18\x01 \x01(\v2\x14.weir.v1.TaskFailureR\afailure\x12*\n" +
@@ -1322,7 +1529,8 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\bblockers\x18\a \x03(\tR\bblockers\x120\n" +
 	"\tleftovers\x18\b \x01(\v2\x12.weir.v1.LeftoversR\tleftovers\x12,\n" +
 	"\bwarnings\x18\t \x03(\v2\x10.weir.v1.ProblemR\bwarnings\x12/\n" +
-	"\asources\x18\x1e \x03(\v2\x15.weir.v1.SourceStatusR\asources\"\x8d\x01\n" +
+	"\asources\x18\x1e \x03(\v2\x15.weir.v1.SourceStatusR\asources\x12*\n" +
+	"\x05slice\x18( \x01(\v2\x14.weir.v1.SliceResultR\x05slice\"\x8d\x01\n" +
 	"\x10PollTasksRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -1340,7 +1548,7 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\tR\x04task\x12+\n" +
 	"\x06result\x18\x03 \x01(\v2\x13.weir.v1.TaskResultR\x06result\"\x14\n" +
-	"\x12FinishTaskResponse*\xe6\x03\n" +
+	"\x12FinishTaskResponse*\xc0\x04\n" +
 	"\bTaskKind\x12\x19\n" +
 	"\x15TASK_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16TASK_KIND_CHECK_SOURCE\x10\x01\x12\x19\n" +
@@ -1359,7 +1567,10 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x18TASK_KIND_LIST_LEFTOVERS\x10\r\x12\x18\n" +
 	"\x14TASK_KIND_CLEAN_SINK\x10\x0e\x12\x17\n" +
 	"\x13TASK_KIND_PREFLIGHT\x10\x0f\x12\x1c\n" +
-	"\x18TASK_KIND_INSPECT_SOURCE\x10\x1e*\xd5\x01\n" +
+	"\x18TASK_KIND_INSPECT_SOURCE\x10\x1e\x12\x1d\n" +
+	"\x19TASK_KIND_SOURCE_POSITION\x10(\x12\x1c\n" +
+	"\x18TASK_KIND_CHECK_POSITION\x10)\x12\x1b\n" +
+	"\x17TASK_KIND_COMPARE_TABLE\x10**\xd5\x01\n" +
 	"\x10PreflightPurpose\x12!\n" +
 	"\x1dPREFLIGHT_PURPOSE_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18PREFLIGHT_PURPOSE_CREATE\x10\x01\x12\x1c\n" +
@@ -1386,77 +1597,83 @@ func file_weir_v1_tasks_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_tasks_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_weir_v1_tasks_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_weir_v1_tasks_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_weir_v1_tasks_proto_goTypes = []any{
 	(TaskKind)(0),               // 0: weir.v1.TaskKind
 	(PreflightPurpose)(0),       // 1: weir.v1.PreflightPurpose
 	(*Task)(nil),                // 2: weir.v1.Task
-	(*Inspection)(nil),          // 3: weir.v1.Inspection
-	(*Preflight)(nil),           // 4: weir.v1.Preflight
-	(*OtherChangefeed)(nil),     // 5: weir.v1.OtherChangefeed
-	(*WrittenSpan)(nil),         // 6: weir.v1.WrittenSpan
-	(*TaskFailure)(nil),         // 7: weir.v1.TaskFailure
-	(*TaskResult)(nil),          // 8: weir.v1.TaskResult
-	(*PollTasksRequest)(nil),    // 9: weir.v1.PollTasksRequest
-	(*PollTasksResponse)(nil),   // 10: weir.v1.PollTasksResponse
-	(*ConfirmTaskRequest)(nil),  // 11: weir.v1.ConfirmTaskRequest
-	(*ConfirmTaskResponse)(nil), // 12: weir.v1.ConfirmTaskResponse
-	(*FinishTaskRequest)(nil),   // 13: weir.v1.FinishTaskRequest
-	(*FinishTaskResponse)(nil),  // 14: weir.v1.FinishTaskResponse
-	(*TableSpec)(nil),           // 15: weir.v1.TableSpec
-	(*TableRef)(nil),            // 16: weir.v1.TableRef
-	(Validation)(0),             // 17: weir.v1.Validation
-	(*Position)(nil),            // 18: weir.v1.Position
-	(StartMode)(0),              // 19: weir.v1.StartMode
-	(ExistingRows)(0),           // 20: weir.v1.ExistingRows
-	(*Span)(nil),                // 21: weir.v1.Span
-	(*Problem)(nil),             // 22: weir.v1.Problem
-	(*SourceTable)(nil),         // 23: weir.v1.SourceTable
-	(*Slot)(nil),                // 24: weir.v1.Slot
-	(*Leftovers)(nil),           // 25: weir.v1.Leftovers
-	(*SourceStatus)(nil),        // 26: weir.v1.SourceStatus
+	(*Slice)(nil),               // 3: weir.v1.Slice
+	(*SliceResult)(nil),         // 4: weir.v1.SliceResult
+	(*Inspection)(nil),          // 5: weir.v1.Inspection
+	(*Preflight)(nil),           // 6: weir.v1.Preflight
+	(*OtherChangefeed)(nil),     // 7: weir.v1.OtherChangefeed
+	(*WrittenSpan)(nil),         // 8: weir.v1.WrittenSpan
+	(*TaskFailure)(nil),         // 9: weir.v1.TaskFailure
+	(*TaskResult)(nil),          // 10: weir.v1.TaskResult
+	(*PollTasksRequest)(nil),    // 11: weir.v1.PollTasksRequest
+	(*PollTasksResponse)(nil),   // 12: weir.v1.PollTasksResponse
+	(*ConfirmTaskRequest)(nil),  // 13: weir.v1.ConfirmTaskRequest
+	(*ConfirmTaskResponse)(nil), // 14: weir.v1.ConfirmTaskResponse
+	(*FinishTaskRequest)(nil),   // 15: weir.v1.FinishTaskRequest
+	(*FinishTaskResponse)(nil),  // 16: weir.v1.FinishTaskResponse
+	(*TableSpec)(nil),           // 17: weir.v1.TableSpec
+	(*TableRef)(nil),            // 18: weir.v1.TableRef
+	(Validation)(0),             // 19: weir.v1.Validation
+	(*Position)(nil),            // 20: weir.v1.Position
+	(StartMode)(0),              // 21: weir.v1.StartMode
+	(ExistingRows)(0),           // 22: weir.v1.ExistingRows
+	(*TableVerification)(nil),   // 23: weir.v1.TableVerification
+	(*Span)(nil),                // 24: weir.v1.Span
+	(*Problem)(nil),             // 25: weir.v1.Problem
+	(*SourceTable)(nil),         // 26: weir.v1.SourceTable
+	(*Slot)(nil),                // 27: weir.v1.Slot
+	(*Leftovers)(nil),           // 28: weir.v1.Leftovers
+	(*SourceStatus)(nil),        // 29: weir.v1.SourceStatus
 }
 var file_weir_v1_tasks_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Task.kind:type_name -> weir.v1.TaskKind
-	15, // 1: weir.v1.Task.tables:type_name -> weir.v1.TableSpec
-	16, // 2: weir.v1.Task.existing:type_name -> weir.v1.TableRef
-	17, // 3: weir.v1.Task.validation:type_name -> weir.v1.Validation
-	18, // 4: weir.v1.Task.start:type_name -> weir.v1.Position
-	19, // 5: weir.v1.Task.start_mode:type_name -> weir.v1.StartMode
-	20, // 6: weir.v1.Task.existing_rows:type_name -> weir.v1.ExistingRows
-	4,  // 7: weir.v1.Task.preflight:type_name -> weir.v1.Preflight
-	3,  // 8: weir.v1.Task.inspections:type_name -> weir.v1.Inspection
-	18, // 9: weir.v1.Inspection.watermark:type_name -> weir.v1.Position
-	16, // 10: weir.v1.Inspection.streaming:type_name -> weir.v1.TableRef
-	1,  // 11: weir.v1.Preflight.purpose:type_name -> weir.v1.PreflightPurpose
-	5,  // 12: weir.v1.Preflight.others:type_name -> weir.v1.OtherChangefeed
-	6,  // 13: weir.v1.Preflight.written:type_name -> weir.v1.WrittenSpan
-	16, // 14: weir.v1.OtherChangefeed.tables:type_name -> weir.v1.TableRef
-	16, // 15: weir.v1.WrittenSpan.table:type_name -> weir.v1.TableRef
-	21, // 16: weir.v1.WrittenSpan.span:type_name -> weir.v1.Span
-	18, // 17: weir.v1.WrittenSpan.position:type_name -> weir.v1.Position
-	22, // 18: weir.v1.TaskFailure.problems:type_name -> weir.v1.Problem
-	7,  // 19: weir.v1.TaskResult.failure:type_name -> weir.v1.TaskFailure
-	15, // 20: weir.v1.TaskResult.tables:type_name -> weir.v1.TableSpec
-	18, // 21: weir.v1.TaskResult.start:type_name -> weir.v1.Position
-	23, // 22: weir.v1.TaskResult.source_tables:type_name -> weir.v1.SourceTable
-	24, // 23: weir.v1.TaskResult.slots:type_name -> weir.v1.Slot
-	25, // 24: weir.v1.TaskResult.leftovers:type_name -> weir.v1.Leftovers
-	22, // 25: weir.v1.TaskResult.warnings:type_name -> weir.v1.Problem
-	26, // 26: weir.v1.TaskResult.sources:type_name -> weir.v1.SourceStatus
-	2,  // 27: weir.v1.PollTasksResponse.start:type_name -> weir.v1.Task
-	8,  // 28: weir.v1.FinishTaskRequest.result:type_name -> weir.v1.TaskResult
-	9,  // 29: weir.v1.NodeTasks.PollTasks:input_type -> weir.v1.PollTasksRequest
-	11, // 30: weir.v1.NodeTasks.ConfirmTask:input_type -> weir.v1.ConfirmTaskRequest
-	13, // 31: weir.v1.NodeTasks.FinishTask:input_type -> weir.v1.FinishTaskRequest
-	10, // 32: weir.v1.NodeTasks.PollTasks:output_type -> weir.v1.PollTasksResponse
-	12, // 33: weir.v1.NodeTasks.ConfirmTask:output_type -> weir.v1.ConfirmTaskResponse
-	14, // 34: weir.v1.NodeTasks.FinishTask:output_type -> weir.v1.FinishTaskResponse
-	32, // [32:35] is the sub-list for method output_type
-	29, // [29:32] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	17, // 1: weir.v1.Task.tables:type_name -> weir.v1.TableSpec
+	18, // 2: weir.v1.Task.existing:type_name -> weir.v1.TableRef
+	19, // 3: weir.v1.Task.validation:type_name -> weir.v1.Validation
+	20, // 4: weir.v1.Task.start:type_name -> weir.v1.Position
+	21, // 5: weir.v1.Task.start_mode:type_name -> weir.v1.StartMode
+	22, // 6: weir.v1.Task.existing_rows:type_name -> weir.v1.ExistingRows
+	6,  // 7: weir.v1.Task.preflight:type_name -> weir.v1.Preflight
+	5,  // 8: weir.v1.Task.inspections:type_name -> weir.v1.Inspection
+	3,  // 9: weir.v1.Task.slice:type_name -> weir.v1.Slice
+	23, // 10: weir.v1.SliceResult.found:type_name -> weir.v1.TableVerification
+	20, // 11: weir.v1.Inspection.watermark:type_name -> weir.v1.Position
+	18, // 12: weir.v1.Inspection.streaming:type_name -> weir.v1.TableRef
+	1,  // 13: weir.v1.Preflight.purpose:type_name -> weir.v1.PreflightPurpose
+	7,  // 14: weir.v1.Preflight.others:type_name -> weir.v1.OtherChangefeed
+	8,  // 15: weir.v1.Preflight.written:type_name -> weir.v1.WrittenSpan
+	18, // 16: weir.v1.OtherChangefeed.tables:type_name -> weir.v1.TableRef
+	18, // 17: weir.v1.WrittenSpan.table:type_name -> weir.v1.TableRef
+	24, // 18: weir.v1.WrittenSpan.span:type_name -> weir.v1.Span
+	20, // 19: weir.v1.WrittenSpan.position:type_name -> weir.v1.Position
+	25, // 20: weir.v1.TaskFailure.problems:type_name -> weir.v1.Problem
+	9,  // 21: weir.v1.TaskResult.failure:type_name -> weir.v1.TaskFailure
+	17, // 22: weir.v1.TaskResult.tables:type_name -> weir.v1.TableSpec
+	20, // 23: weir.v1.TaskResult.start:type_name -> weir.v1.Position
+	26, // 24: weir.v1.TaskResult.source_tables:type_name -> weir.v1.SourceTable
+	27, // 25: weir.v1.TaskResult.slots:type_name -> weir.v1.Slot
+	28, // 26: weir.v1.TaskResult.leftovers:type_name -> weir.v1.Leftovers
+	25, // 27: weir.v1.TaskResult.warnings:type_name -> weir.v1.Problem
+	29, // 28: weir.v1.TaskResult.sources:type_name -> weir.v1.SourceStatus
+	4,  // 29: weir.v1.TaskResult.slice:type_name -> weir.v1.SliceResult
+	2,  // 30: weir.v1.PollTasksResponse.start:type_name -> weir.v1.Task
+	10, // 31: weir.v1.FinishTaskRequest.result:type_name -> weir.v1.TaskResult
+	11, // 32: weir.v1.NodeTasks.PollTasks:input_type -> weir.v1.PollTasksRequest
+	13, // 33: weir.v1.NodeTasks.ConfirmTask:input_type -> weir.v1.ConfirmTaskRequest
+	15, // 34: weir.v1.NodeTasks.FinishTask:input_type -> weir.v1.FinishTaskRequest
+	12, // 35: weir.v1.NodeTasks.PollTasks:output_type -> weir.v1.PollTasksResponse
+	14, // 36: weir.v1.NodeTasks.ConfirmTask:output_type -> weir.v1.ConfirmTaskResponse
+	16, // 37: weir.v1.NodeTasks.FinishTask:output_type -> weir.v1.FinishTaskResponse
+	35, // [35:38] is the sub-list for method output_type
+	32, // [32:35] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_tasks_proto_init() }
@@ -1469,13 +1686,14 @@ func file_weir_v1_tasks_proto_init() {
 	file_weir_v1_sinks_proto_init()
 	file_weir_v1_sources_proto_init()
 	file_weir_v1_tables_proto_init()
+	file_weir_v1_verifications_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_tasks_proto_rawDesc), len(file_weir_v1_tasks_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   13,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -298,6 +298,14 @@ var catalog = []section{
 			"Complete any partial change, and [decide](runbook.md#a-barrier-needs-a-decision).",
 		},
 	}},
+	{"Verification", "See [verification](verification.md). A table that is not compared can also have the code of its copy or skip.", []entry{
+		{"REPLICA_DIFFERS", "A table differs between source and sink.", "[Find the cause and repair it](runbook.md#a-replica-differs)."},
+		{"VERIFICATION_INCOMPLETE", "No difference was found, but not everything was compared.", "See each table's reason, and verify again."},
+		{"NOT_COMPARABLE", "The source is not PostgreSQL, or the sink is not built in.", "Compare the data with a tool of your own."},
+		{"SINK_BEHIND", "The sink did not catch up in time, so lag may explain its differences.", "Verify again when the lag is low."},
+		{"ROWS_CHANGING", "Rows changed at the source whenever they were compared.", "Verify the table again at a quieter time."},
+		{"TABLE_CHANGING TABLE_LOCKED", "The table was being altered, or was locked, for a minute.", "Verify it after the migration."},
+	}},
 	{"Concerns", "`weir cluster concerns` lists these, besides codes from the other sections.", []entry{
 		{"SERVER_UNREACHABLE", "A server does not respond.", "Restart it, or [replace it](operations.md#replace-a-server)."},
 		{"SERVER_LAGGING SERVER_DISK_SLOW", "A server is behind the leader, or its disk is slow.", "Check its disk and network."},

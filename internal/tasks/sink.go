@@ -16,6 +16,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/planning"
 	"github.com/weir-project/weir/internal/preflight"
+	"github.com/weir-project/weir/internal/verify"
 )
 
 // checkPatience bounds the lock waits of a check, which outlast its context.
@@ -30,6 +31,7 @@ type builtInSink interface {
 		ctx context.Context, uri, cluster, changefeed string, tables []dispatcher.TableName,
 	) (foreign, own []dispatcher.TableName, err error)
 	Leftovers(ctx context.Context, uri, cluster, changefeed string, clean bool) (replicas, metadata []string, err error)
+	ReadBack(ctx context.Context, uri string, owner verify.Owner, use func(verify.Sink) error) error
 }
 
 // openSink takes zero for the sink's default patience.

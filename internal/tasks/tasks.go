@@ -55,6 +55,12 @@ func Run(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) (*wei
 		result.Sources, err = inspectSource(ctx, task, confirm)
 	case weirv1.TaskKind_TASK_KIND_INSTALL_TRIGGER:
 		result.Warnings, err = install(ctx, source)
+	case weirv1.TaskKind_TASK_KIND_SOURCE_POSITION:
+		result.Start, err = sourcePosition(ctx, task)
+	case weirv1.TaskKind_TASK_KIND_CHECK_POSITION:
+		result.Slice, err = checkPosition(ctx, task)
+	case weirv1.TaskKind_TASK_KIND_COMPARE_TABLE:
+		result.Slice, err = compareTable(ctx, task, confirm)
 	default:
 		err = fmt.Errorf("task kind %v is unknown; upgrade the agent", task.GetKind())
 	}

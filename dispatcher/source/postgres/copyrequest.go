@@ -34,7 +34,7 @@ func requestCopy(ctx context.Context, conn *pgconn.PgConn, slot string, tables [
 			return err
 		}
 		t = cmp.Or(t, &table{Schema: name.Ref().Schema, Name: name.Name})
-		lsn, err := logRequest(ctx, conn, &installed, &tableChange{
+		lsn, err := logRequest(ctx, conn, &installed, slot, t.OID, &tableChange{
 			Format: messageFormat, Slot: slot, Mode: mode, After: t, SQL: "-- copy " + name.String(),
 		})
 		if err != nil {
@@ -52,14 +52,14 @@ func requestCopy(ctx context.Context, conn *pgconn.PgConn, slot string, tables [
 }
 
 // logRequest writes a request's message. It returns the message's position, or 0 if weir_source.changes has recorded it.
-func logRequest(ctx context.Context, conn *pgconn.PgConn, installed *installation, request *tableChange) (uint64, error) {
+func logRequest(ctx context.Context, conn *pgconn.PgConn, installed *installation, slot string, oid uint32, request any) (uint64, error) {
 	content, err := json.Marshal(request)
 	if err != nil {
 		return 0, err
 	}
 	if installed.recordsMessages {
 		_, err := queryParams(ctx, conn, "SELECT weir_source.request_copy($1::text, $2::oid, decode($3, 'hex'))",
-			request.Slot, strconv.FormatUint(uint64(request.After.OID), 10), hex.EncodeToString(content))
+			slot, strconv.FormatUint(uint64(oid), 10), hex.EncodeToString(content))
 		return 0, err
 	}
 	row, err := singleRow(queryParams(ctx, conn, "SELECT pg_logical_emit_message(true, $1, decode($2, 'hex'))",

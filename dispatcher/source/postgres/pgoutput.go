@@ -28,6 +28,7 @@ type message struct {
 	relation *pglogrepl.RelationMessage
 	row      []byte
 	changes  []*tableChange
+	repair   *rowRepair
 
 	// For a commit.
 	xid    uint32
@@ -148,6 +149,9 @@ func (d *pgoutputDecoder) decodeMessage(ctx context.Context, data []byte) (buffe
 	proof, err := d.messages.check(ctx, d.xid, uint64(m.LSN))
 	if err != nil || proof == nil {
 		return bufferedLine{}, false, err
+	}
+	if repair := parseRepair(m.Content, d.anchor); repair != nil {
+		return bufferedLine{message: &message{repair: repair}, open: d.open, size: uint64(len(data)) + messageOverhead}, true, nil
 	}
 	c, err := parseTableChange(m.Content, d.anchor, proof)
 	if err != nil {

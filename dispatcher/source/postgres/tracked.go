@@ -34,6 +34,7 @@ type trackedReader struct {
 	// The open transaction: its schema changes, and the table's rows before and after its barrier.
 	migration     migration
 	before, after spool
+	repair        *rowRepair // nil unless the transaction requests one
 
 	read      fsm.Position // everything up to it is delivered or ready
 	delivered fsm.Position
@@ -180,12 +181,15 @@ func (r *trackedReader) add(ctx context.Context, t *bufferedLine) error {
 	m := t.message
 	switch {
 	case t.begin:
-		r.migration = migration{}
+		r.migration, r.repair = migration{}, nil
 		r.before.discard()
 		r.after.discard()
 	case t.commit:
 		r.sawCommit = true
 		r.releasePoints.add(m.end)
+		if err := r.queueRepair(ctx, t.open.TS, m); err != nil {
+			return err
+		}
 		if err := r.commit(ctx, t.open.TS, m); err != nil {
 			return err
 		}
@@ -193,6 +197,8 @@ func (r *trackedReader) add(ctx context.Context, t *bufferedLine) error {
 		if r.quiet++; r.quiet >= progressEvery && len(r.ready) == 0 {
 			r.emitProgress()
 		}
+	case m.repair != nil:
+		r.repair = m.repair
 	case m.relation != nil:
 		return r.addRow(t.open.TS, m)
 	}

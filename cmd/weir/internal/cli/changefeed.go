@@ -25,6 +25,8 @@ type changefeedGroup struct {
 	Check  changefeedCheck  `cmd:"" help:"List every problem of a new or existing changefeed's source and sink, and change nothing."`
 	List   changefeedList   `cmd:"" help:"List the changefeeds."`
 	Get    changefeedGet    `cmd:"" help:"Show one changefeed."`
+	Wait   changefeedWait   `cmd:"" help:"Wait until the sink has everything that was committed at the source before this command."`
+	Verify changefeedVerify `cmd:"" help:"Compare the sink with the source while both are written, and optionally repair it."`
 	Pause  changefeedPause  `cmd:"" help:"Stop every dispatcher of a changefeed and keep its state."`
 	Update changefeedUpdate `cmd:"" help:"Change settings of a paused or failed changefeed."`
 	Resume changefeedResume `cmd:"" help:"Resume a paused or failed changefeed, optionally rewinding it."`

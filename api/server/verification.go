@@ -1,0 +1,181 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/internal/tablepattern"
+)
+
+const (
+	// parallelTables is how many tables a verification compares at once. A table with differences mostly waits for the sink.
+	parallelTables = 6
+	// catchUpPatience bounds the wait for tables that were created just before the verification.
+	catchUpPatience = 30 * time.Second
+)
+
+// verification compares the tables of a changefeed. Agents compare each table in slices, and the leader holds only the cursors
+// and the findings. So an agent that is lost costs one slice, and ending the context ends the work.
+type verification struct {
+	server   *Server
+	feed     fsm.Changefeed // at the start
+	patterns []string
+	repair   bool
+	// throttled compares one table at a time, and rests between slices.
+	throttled bool
+
+	mu     sync.Mutex
+	tables map[fsm.TableID]*tableComparison
+}
+
+func (s *Server) newVerification(view *fsm.View, name string, patterns []string) (*verification, error) {
+	feed, err := comparableFeed(view, name)
+	if err != nil {
+		return nil, err
+	}
+	if !planning.BuiltInSink(feed.Sink) {
+		return nil, jobFailure(planning.ReasonNotComparable, "changefeed %s has a custom sink, which the agents cannot read", name)
+	}
+	return &verification{server: s, feed: feed, patterns: patterns, tables: map[fsm.TableID]*tableComparison{}}, nil
+}
+
+// current returns the state, unless the verification has become meaningless.
+func (v *verification) current() (*fsm.View, fsm.Changefeed, error) {
+	view, err := v.server.leaderView()
+	if err != nil {
+		return nil, fsm.Changefeed{}, err
+	}
+	feed, err := comparableFeed(view, v.feed.Name)
+	if err == nil && (feed.ID != v.feed.ID || feed.Run != v.feed.Run || feed.Source != v.feed.Source || feed.Sink != v.feed.Sink) {
+		err = jobFailure(planning.ReasonIncomplete, "changefeed %s was rewound or changed during its verification; verify it again", feed.Name)
+	}
+	return view, feed, err
+}
+
+func (v *verification) run(ctx context.Context) error {
+	start, err := v.server.sourcePosition(ctx, v.feed)
+	if err != nil {
+		return err
+	}
+	// The state learns of a new table only when the changefeed reaches its creation. The other tables need not wait for that.
+	if v.checkPatterns() == nil {
+		if err := v.compareNewTables(ctx); err != nil {
+			return err
+		}
+	}
+	if err := v.awaitWatermark(ctx, start); err != nil {
+		return err
+	}
+	if err := v.checkPatterns(); err != nil {
+		return err
+	}
+	return v.compareNewTables(ctx)
+}
+
+func (v *verification) awaitWatermark(ctx context.Context, at fsm.Position) error {
+	for waited := time.Duration(0); waited < catchUpPatience; waited += pollPeriod {
+		_, feed, err := v.current()
+		if err != nil || feed.Status != fsm.ChangefeedRunning || !feed.Watermark.Less(at) {
+			return err
+		}
+		if err := v.server.sleep(ctx, pollPeriod); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkPatterns rejects a misspelled name, which would otherwise pass for an equal table.
+func (v *verification) checkPatterns() error {
+	view, _, err := v.current()
+	if err != nil {
+		return err
+	}
+	unmatched := slices.Clone(v.patterns)
+	match := func(name fsm.TableRef) {
+		unmatched = slices.DeleteFunc(unmatched, func(pattern string) bool { return tablepattern.Match(pattern, name) })
+	}
+	for _, t := range v.tables {
+		match(t.selectedAs)
+	}
+	for t := range view.Tables(v.feed.ID) {
+		if !t.Trigger && !t.Dropping {
+			match(fsm.TableRef{Schema: t.Schema, Name: t.Name})
+		}
+	}
+	if len(unmatched) > 0 {
+		return rejectedAt(fsm.UnknownTable, fsm.Facts{Changefeed: v.feed.Name, Table: unmatched[0]}, view.Meta().Index)
+	}
+	return nil
+}
+
+// compareNewTables compares the selected tables that have not been compared yet.
+func (v *verification) compareNewTables(ctx context.Context) error {
+	view, _, err := v.current()
+	if err != nil {
+		return err
+	}
+	added := v.addTables(view)
+	queue := make(chan *tableComparison, len(added))
+	for _, t := range added {
+		queue <- t
+	}
+	close(queue)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	workers := parallelTables
+	if v.throttled {
+		workers = 1
+	}
+	var working sync.WaitGroup
+	for range min(workers, len(added)) {
+		working.Go(func() {
+			if err := v.compareAll(ctx, queue); err != nil {
+				cancel(err)
+			}
+		})
+	}
+	working.Wait()
+	return context.Cause(ctx)
+}
+
+func (v *verification) addTables(view *fsm.View) (added []*tableComparison) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for t := range view.Tables(v.feed.ID) {
+		name := fsm.TableRef{Schema: t.Schema, Name: t.Name}
+		if t.Trigger || t.Dropping || v.tables[t.ID] != nil || (len(v.patterns) > 0 && !tablepattern.MatchAny(v.patterns, name)) {
+			continue
+		}
+		v.tables[t.ID] = &tableComparison{
+			verification: v, id: t.ID, selectedAs: name, found: &weirv1.TableVerification{Table: &weirv1.TableRef{Schema: t.Schema, Name: t.Name}},
+		}
+		added = append(added, v.tables[t.ID])
+	}
+	return added
+}
+
+func (v *verification) compareAll(ctx context.Context, queue <-chan *tableComparison) error {
+	for t := range queue {
+		err := t.run(ctx)
+		if errors.Is(err, errTableDropped) {
+			v.update(func() { delete(v.tables, t.id) })
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// update changes what report reads.
+func (v *verification) update(change func()) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	change()
+}

@@ -1,0 +1,142 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/internal/shellword"
+)
+
+// defaultCatchUp is how long changefeed wait waits without --for and --timeout.
+const defaultCatchUp = 10 * time.Minute
+
+type changefeedWait struct {
+	Name string        `arg:"" help:"Name of the changefeed."`
+	For  time.Duration `placeholder:"DURATION" help:"How long to wait. Default: --timeout if it is given, or else 10m."`
+}
+
+// Run waits until the sink has everything that was committed before the command.
+func (c *changefeedWait) Run(x *call) error {
+	limit := c.For
+	switch {
+	case limit < 0:
+		return usage("--for %s: want a positive duration, for example 5m", limit)
+	case limit > 0:
+	case slices.ContainsFunc(x.line.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "timeout" }):
+		limit = x.flags.Timeout
+	default:
+		limit = defaultCatchUp
+	}
+	api, err := x.connect()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(x.Context, limit)
+	defer cancel()
+	printed, last := "", "no agent has reported the source's position"
+	at, err := api.WaitChangefeed(ctx, c.Name, func(waitsFor string) {
+		last = waitsFor
+		x.progress(&printed, "waiting: "+waitsFor)
+	})
+	switch {
+	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil:
+		return &client.Error{Class: client.Fault, Reason: client.ReasonStillRunning, Message: fmt.Sprintf(
+			"changefeed %s has not caught up after %s: %s; wait longer with --for", c.Name, limit, last)}
+	case err != nil:
+		return err
+	case x.asJSON():
+		return x.json(map[string]string{"changefeed": c.Name, "position": show.Position(at)})
+	default:
+		return x.printLine("the sink of changefeed %s has everything up to %s", c.Name, show.Position(at))
+	}
+}
+
+type changefeedVerify struct {
+	Name   string   `arg:"" help:"Name of the changefeed."`
+	Table  []string `sep:"none" placeholder:"NAME" help:"Table to compare (default schema: public) or a pattern such as public.*; repeatable. Default: all."`
+	Repair bool     `help:"Write the rows that differ again, delete those that only the sink has, and compare their tables once more."`
+}
+
+// Run compares a changefeed's sink with its source. --timeout bounds each call, not the comparison.
+func (c *changefeedVerify) Run(x *call) error {
+	api, err := x.connect()
+	if err != nil {
+		return err
+	}
+	printed := ""
+	req := &weirv1.VerifyChangefeedRequest{Name: c.Name, Tables: c.Table, Repair: c.Repair}
+	resp, err := api.VerifyChangefeed(x.Context, req, func(r *weirv1.VerifyChangefeedResponse) { x.progress(&printed, verifyProgress(r)) })
+	if err != nil {
+		return err
+	}
+	report := show.VerificationRow(c.Name, resp)
+	if x.asJSON() {
+		err = x.json(report)
+	} else {
+		err = x.printVerification(&report)
+	}
+	if err != nil {
+		return err
+	}
+	return c.outcome(&report)
+}
+
+func (c *changefeedVerify) outcome(r *show.Verification) error {
+	switch {
+	case r.Different > 0:
+		remedy := "rewrite the rows with: weir changefeed verify " + shellword.Quote(c.Name) + " --repair"
+		if c.Repair {
+			remedy = "check that nothing else writes to the sink, and run: weir table copy " + shellword.Quote(c.Name) + " --table TABLE"
+		}
+		return &client.Error{Class: client.Rejected, Reason: planning.ReasonDiffers, Message: fmt.Sprintf(
+			"the sink differs from the source in %s; %s", count(int(r.Different), "table"), remedy)}
+	case r.NotCompared > 0:
+		return &client.Error{Class: client.Fault, Reason: planning.ReasonIncomplete, Message: fmt.Sprintf(
+			"no difference was found, but %s could not be compared completely", count(int(r.NotCompared), "table"))}
+	default:
+		return nil
+	}
+}
+
+func verifyProgress(r *weirv1.VerifyChangefeedResponse) string {
+	text := fmt.Sprintf("compared %d of %s and %d rows", r.GetEqual()+r.GetDifferent()+r.GetNotCompared(), count(int(r.GetTotal()), "table"),
+		r.GetRows())
+	if len(r.GetTables()) == 0 {
+		return text
+	}
+	t := r.GetTables()[0]
+	text += fmt.Sprintf("; %s.%s: ", t.GetTable().GetSchema(), t.GetTable().GetName())
+	if t.GetDetail() != "" {
+		return text + t.GetDetail()
+	}
+	return text + fmt.Sprintf("%d of about %d rows", t.GetRows(), t.GetEstimatedRows())
+}
+
+// printVerification lists the tables that are not simply equal, and sums up.
+func (x *call) printVerification(r *show.Verification) error {
+	for i := range r.Tables {
+		t := &r.Tables[i]
+		if summary := t.Summary(); summary != "" {
+			if err := x.printLine("%s: %s", t.Table, summary); err != nil {
+				return err
+			}
+		}
+		for _, d := range t.Differences {
+			if err := x.printLine("  %s%s %s", d.Kind, strings.Repeat(" ", max(len("undecided")-len(d.Kind), 0)), d.Key); err != nil {
+				return err
+			}
+		}
+	}
+	return x.printLine("compared %s in %s: %d equal, %d different, %d not compared",
+		count(int(r.Rows), "row"), count(int(r.Total), "table"), r.Equal, r.Different, r.NotCompared)
+}

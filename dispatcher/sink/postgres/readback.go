@@ -1,0 +1,9 @@
+package postgres
+
+import (
+	"github.com/weir-project/weir/internal/libpq"
+	"github.com/weir-project/weir/internal/verify"
+)
+
+// Text implements [replica.TextSession].
+func (s *session) Text() verify.Conn { return libpq.TextConn{Conn: s.Conn.Conn().PgConn()} }

@@ -1,0 +1,13 @@
+package sqlite
+
+import (
+	"context"
+
+	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/internal/verify"
+)
+
+// ReadBack lends a session to a comparison with the source. It writes nothing, and fails if this machine lacks the file.
+func (s *Sink) ReadBack(ctx context.Context, uri string, owner verify.Owner, use func(verify.Sink) error) error {
+	return s.WithFence(uri, func(fence sqltoken.Config) error { return dialect().ReadBack(ctx, fence, verify.SQLite, owner, use) })
+}

@@ -1,0 +1,91 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/libpq"
+	"github.com/weir-project/weir/internal/verify"
+)
+
+// ReadBack lends a source to a comparison with its sink. The comparison's sessions count as slow work of the database's pool.
+func ReadBack(uri string, use func(verify.Source) error) error {
+	loc, err := parseURI(uri)
+	if err != nil {
+		return err
+	}
+	defer loc.openPool().close() // keeps the connections open between the comparison's transactions
+	return use(comparedSource{&loc})
+}
+
+// comparedSource implements [verify.Source].
+type comparedSource struct{ loc *location }
+
+func (s comparedSource) Session(ctx context.Context, fn func(verify.Conn) error) error {
+	return s.loc.asSlowWork(ctx, func() error {
+		return s.loc.queryOnce(ctx, func(conn *pgconn.PgConn) error { return fn(libpq.TextConn{Conn: conn}) })
+	})
+}
+
+// positionQuery returns the end of the WAL. Streams see only WAL that has been flushed, and an idle server does not flush records
+// that no commit follows, such as those of pruning a page. Taking a transaction id makes the query itself such a commit.
+const positionQuery = `SELECT lsn, CASE WHEN pg_current_wal_flush_lsn() < lsn THEN pg_current_xact_id() END
+	FROM pg_current_wal_insert_lsn() AS lsn`
+
+func (s comparedSource) Position(ctx context.Context) (at fsm.Position, err error) {
+	err = s.loc.query(ctx, "get the current WAL position", func(conn *pgconn.PgConn) error {
+		row, err := singleRow(queryParams(ctx, conn, positionQuery))
+		if err != nil {
+			return err
+		}
+		end, err := pglogrepl.ParseLSN(row.at(0))
+		at = changelog.RowsAt(uint64(end))
+		return err
+	})
+	return at, err
+}
+
+func (s comparedSource) AwaitCommits(ctx context.Context, table fsm.TableRef) (bool, error) {
+	return s.loc.awaitCommits(ctx, table)
+}
+
+// commitGrace is far longer than a server takes from flushing a commit to making it visible, unless it waits for a standby.
+const commitGrace = time.Second
+
+// awaitCommits waits for the transactions that are writing a table, because a stream can deliver a commit before queries see it.
+// One that outlasts commitGrace is just open, unless the server has synchronous standbys; then the result is false.
+func (l *location) awaitCommits(ctx context.Context, table fsm.TableRef) (visible bool, err error) {
+	const action = "wait for the writers of a table"
+	var open string
+	var synchronous textRow
+	err = l.query(ctx, action, func(conn *pgconn.PgConn) (err error) {
+		var settingErr error
+		open, err = writers(ctx, conn, table)
+		synchronous, settingErr = singleRow(queryParams(ctx, conn, "SELECT current_setting('synchronous_standby_names') <> ''"))
+		return errors.Join(err, settingErr)
+	})
+	if err != nil || open == "{}" {
+		return err == nil, err
+	}
+	for pause, waited := minPoll, time.Duration(0); waited < commitGrace; pause, waited = 2*pause, waited+pause {
+		var writing textRow
+		if err := clock.Sleep(ctx, clock.SystemTimers{}, pause); err != nil {
+			return false, err
+		}
+		err := l.query(ctx, action, func(conn *pgconn.PgConn) (err error) {
+			writing, err = singleRow(queryParams(ctx, conn, "SELECT "+stillWriting, table.Schema, table.Name, open))
+			return err
+		})
+		if err != nil || writing.at(0) != "t" {
+			return err == nil, err
+		}
+	}
+	return synchronous.at(0) != "t", nil
+}

@@ -1,0 +1,229 @@
+package postgres
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/verify"
+)
+
+// A repair is a copy request for single rows. It travels through the WAL like one for a table, but needs no barrier: each span's
+// dispatcher looks the rows up at the source, and writes them as the changes of the request's transaction, under its fencing
+// token. As with a copy, rows that are newer than that position do no harm, because the stream repeats the changes in between.
+//
+// A request that cannot be carried out is dropped, and the table streams on. The comparison that follows a repair reports that.
+
+// repairMessage has neither "before" nor "after", so agents of earlier releases ignore it.
+type repairMessage struct {
+	Format int        `json:"format"`
+	Slot   string     `json:"slot"`
+	Repair *rowRepair `json:"repair"`
+}
+
+// rowRepair names rows by the text of their key's columns.
+type rowRepair struct {
+	Schema string   `json:"schema"`
+	Name   string   `json:"name"`
+	Key    []string `json:"key"` // in index order
+	// The rows of both lists are written if the source has them. Those of Delete are deleted first. Rows that only need new values
+	// are not, so that they keep the columns that only the sink has.
+	Write  [][]string `json:"write,omitempty"`
+	Delete [][]string `json:"delete,omitempty"`
+}
+
+// maxRepairRows and chunkBytes bound the rows of one request, which its dispatchers hold in memory.
+const maxRepairRows = 1000
+
+// RequestRepair makes a changefeed write the rows again that a comparison has found to differ.
+func RequestRepair(ctx context.Context, uri, slot string, name fsm.TableRef, found *verify.Result) error {
+	return withSlot(ctx, uri, slot, "request a repair", func(loc *location, conn *pgconn.PgConn, plugin string) error {
+		switch plugin {
+		case "":
+			return loc.slotLost(slot, "no longer exists")
+		case wal2json:
+			return loc.needsMigration("repairing rows needs")
+		}
+		for rest := found.Differences; len(rest) > 0; {
+			repair := &rowRepair{Schema: name.Schema, Name: name.Name, Key: found.KeyColumns}
+			rest = repair.take(rest)
+			if err := retryLocks(ctx, conn, func() error { return logRepair(ctx, conn, slot, repair) }); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// take adds as many differences as fit, and returns the others.
+func (p *rowRepair) take(differences []verify.Difference) (rest []verify.Difference) {
+	size := 0
+	for i, d := range differences {
+		if i == maxRepairRows || size >= chunkBytes {
+			return differences[i:]
+		}
+		size += d.Bytes
+		switch d.Kind {
+		case verify.Extra:
+			p.Delete = append(p.Delete, d.Key)
+		case verify.Missing, verify.Changed:
+			p.Write = append(p.Write, d.Key)
+		case verify.Undecided:
+		}
+	}
+	return nil
+}
+
+func logRepair(ctx context.Context, conn *pgconn.PgConn, slot string, repair *rowRepair) error {
+	installed, err := readInstallation(ctx, conn)
+	if err != nil {
+		return err
+	}
+	if _, err := querySimple(ctx, conn, "BEGIN; "+shortLockWait); err != nil {
+		return err
+	}
+	lsn, err := logRequest(ctx, conn, &installed, slot, 0, repairMessage{Format: messageFormat, Slot: slot, Repair: repair})
+	if err == nil && !installed.hasFunctions {
+		err = noteRequests(ctx, conn, slot, []uint64{lsn})
+	}
+	if err == nil {
+		_, err = querySimple(ctx, conn, "COMMIT")
+	}
+	return err
+}
+
+// parseRepair returns nil unless the content is a well-formed repair for the slot's changefeed.
+func parseRepair(content []byte, slot string) *rowRepair {
+	var m repairMessage
+	if json.Unmarshal(content, &m) != nil || m.Format != messageFormat || m.Slot != slot || m.Repair == nil {
+		return nil
+	}
+	keys := slices.Concat(m.Repair.Write, m.Repair.Delete)
+	if len(keys) > maxRepairRows || slices.ContainsFunc(keys, func(key []string) bool { return len(key) != len(m.Repair.Key) }) {
+		return nil
+	}
+	return m.Repair
+}
+
+// queueRepair queues the span's share of a repair, if the open transaction is one. Weir puts nothing else into such a transaction.
+func (r *trackedReader) queueRepair(ctx context.Context, ts uint64, m *message) error {
+	repair, at := r.repair, changelog.RowsAt(ts)
+	if repair == nil || r.access.name != (fsm.TableRef{Schema: repair.Schema, Name: repair.Name}) || !r.wantsRows ||
+		!r.read.Max(r.spec.Written).Less(at) || !r.before.empty() || len(r.migration.order) > 0 {
+		return nil
+	}
+	// The sink has all earlier commits. A lookup that did not see one of them yet would write older values over it.
+	visible, err := r.upstream.loc.awaitCommits(ctx, r.access.name)
+	if err != nil || !visible {
+		return err
+	}
+	var changes []dispatcher.Change
+	err = r.access.query(ctx, "repair", ts, func(conn *pgconn.PgConn, now *liveTable) error {
+		lookUp := &repairLookUp{conn: conn, table: &now.table, shape: shapeOfTable(&now.table), span: r.spec.Span}
+		err := lookUp.run(ctx, r.access, repair)
+		changes = lookUp.changes
+		return err
+	})
+	if _, ofTable := errors.AsType[*dispatcher.TableError](err); ofTable {
+		return nil
+	}
+	if err == nil && len(changes) > 0 {
+		r.queue(dispatcher.Transaction{Position: at, CommitTimeMS: m.timeMS, Changes: changes})
+	}
+	return err
+}
+
+// repairLookUp turns a repair into the changes of one span.
+type repairLookUp struct {
+	conn    *pgconn.PgConn
+	table   *table
+	shape   *rowShape
+	span    fsm.Span
+	order   keyOrder
+	changes []dispatcher.Change
+}
+
+func (l *repairLookUp) run(ctx context.Context, access *tableAccess, repair *rowRepair) (err error) {
+	if !slices.Equal(l.table.forSink().Key, repair.Key) {
+		return nil
+	}
+	if l.order, err = access.keyOrder(ctx, l.conn, l.table); err != nil {
+		return err
+	}
+	for _, key := range repair.Delete {
+		l.addDelete(repair.Key, key)
+	}
+	// No value has a zero byte at the source, and a query cannot contain one.
+	keys := slices.DeleteFunc(slices.Concat(repair.Write, repair.Delete), func(key []string) bool {
+		return strings.ContainsRune(strings.Join(key, ""), 0)
+	})
+	if _, err := querySimple(ctx, l.conn, "SET LOCAL "+printPath+"; SAVEPOINT lookup"); err != nil || len(keys) == 0 {
+		return err
+	}
+	return l.addRows(ctx, keys)
+}
+
+// addDelete ignores a key that cannot be encoded, because no span has it.
+func (l *repairLookUp) addDelete(names, values []string) {
+	row := make([]dispatcher.Column, len(l.shape.columns))
+	for _, i := range l.shape.key {
+		var p *changelog.Problem
+		if row[i], p = l.shape.value(i, []byte(values[slices.Index(names, l.shape.columns[i].name)]), nil); p != nil {
+			return
+		}
+	}
+	if key, p := l.shape.keyOf(row); p == nil && l.span.Contains(key.Bytes) {
+		l.changes = append(l.changes, dispatcher.Change{
+			Op: dispatcher.OpDelete, Table: dispatcher.TableName(l.shape.table), Key: key.Bytes, PK: key.Columns,
+		})
+	}
+}
+
+// addRows allows for a key from the sink that is no value of the source's type. The server rejects the whole query then, so the
+// keys are halved until that one is alone.
+func (l *repairLookUp) addRows(ctx context.Context, keys [][]string) error {
+	query := "SELECT " + selectList(l.table.Columns) + " FROM ONLY " + quoteTable(l.table.ref()) + " AS t WHERE " + l.order.oneOf(keys)
+	var p *changelog.Problem
+	result := l.conn.ExecParams(ctx, query, nil, nil, nil, nil)
+	for p == nil && result.NextRow() {
+		p = l.addRow(result.Values())
+	}
+	_, err := result.Close()
+	if err == nil && p != nil {
+		return skipAt(p)
+	}
+	if e, ok := errors.AsType[*pgconn.PgError](err); !ok || !strings.HasPrefix(e.Code, "22") { // data_exception
+		return err
+	}
+	if _, err := querySimple(ctx, l.conn, "ROLLBACK TO lookup"); err != nil || len(keys) == 1 {
+		return err
+	}
+	if err := l.addRows(ctx, keys[:len(keys)/2]); err != nil {
+		return err
+	}
+	return l.addRows(ctx, keys[len(keys)/2:])
+}
+
+func (l *repairLookUp) addRow(values [][]byte) (p *changelog.Problem) {
+	if len(values) == 0 {
+		return l.table.reject("has a row that is too large")
+	}
+	row := make([]dispatcher.Column, len(values))
+	for i, raw := range values {
+		if row[i], p = l.shape.value(i, raw, nil); p != nil {
+			return p
+		}
+	}
+	key, p := l.shape.keyOf(row)
+	if p == nil && l.span.Contains(key.Bytes) {
+		l.changes = append(l.changes, l.shape.upsert(key, row))
+	}
+	return p
+}

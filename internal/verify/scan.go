@@ -1,0 +1,233 @@
+package verify
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/weir-project/weir/fence/clock"
+)
+
+// A table is scanned in the source's key order. The bounds of each page are then applied to the sink, in the sink's order. If the
+// two orders differ, rows fall into other ranges at the sink and look like differences. That costs lookups but is never wrong,
+// and it hides nothing: the first range has no lower bound, the last has no upper one, and each begins where its predecessor
+// ends, so together they cover every row of the sink in any order.
+//
+// When too many rows are out of place, as with text keys under different collations, the scan looks each page's keys up at the
+// sink instead. That cannot find extra rows, so a second pass then pages through the sink's keys and looks them up at the source.
+
+type pass uint8
+
+const (
+	byRanges pass = iota + 1
+	byLookUps
+	sinkKeys
+)
+
+const (
+	// A page grows from minPageRows, because the width of the rows is not known in advance. pageBytes bounds the time for which a
+	// page holds its locks, and the memory of its keys.
+	minPageRows = 1 << 10
+	maxPageRows = 32 << 10
+	pageBytes   = 8 << 20
+	// maxCandidates ends a slice early. With the last page, it bounds the slice's memory.
+	maxCandidates = 16 << 10
+)
+
+// cursor is the place of a scan. It travels through the leader as JSON, and the next slice may run on another agent.
+type cursor struct {
+	Pass  pass   `json:"pass"`
+	After []byte `json:"after"`
+	Limit int    `json:"limit"`
+	// KeyTypes describes the key to which After belongs.
+	KeyTypes string `json:"key_types"`
+}
+
+// page is a run of rows in one end's key order.
+type page struct {
+	rows []row
+	last bool
+	err  error
+}
+
+func (c *comparison) resume() (cursor, error) {
+	keyLength := len(c.sourceEnd.order)
+	start := cursor{
+		Pass: byRanges, Limit: minPageRows,
+		KeyTypes: fmt.Sprintf("%+q", fmt.Sprint(c.sourceEnd.columns[:keyLength], c.sinkEnd.order, c.sinkEnd.forms[:keyLength])),
+	}
+	if !slices.Equal(c.sinkEnd.order, c.sourceEnd.order) { // the sink's index has the columns in another order
+		start.Pass = byLookUps
+	}
+	if len(c.Cursor) == 0 {
+		return start, nil
+	}
+	var at cursor
+	if err := json.Unmarshal(c.Cursor, &at); err != nil {
+		return at, fmt.Errorf("read the cursor: %w", err)
+	}
+	if at.KeyTypes != start.KeyTypes {
+		c.result.Restarted = true
+		return start, nil
+	}
+	return at, nil
+}
+
+// scan compares pages until the slice ends, and collects the keys that differ as candidates.
+func (c *comparison) scan(ctx context.Context) error {
+	at, err := c.resume()
+	if err != nil {
+		return err
+	}
+	endAt := clock.Wall().Add(c.ScanFor)
+	hasRoom := func() bool { return len(c.candidates) < maxCandidates && clock.Wall().Before(endAt) }
+	var done bool
+	if at.Pass != sinkKeys {
+		done, err = c.scanSource(ctx, &at, hasRoom)
+		if done && at.Pass == byLookUps {
+			// The second pass begins with the next slice, so that the extra rows of this one are not counted twice.
+			at.Pass, at.After, done = sinkKeys, nil, false
+			c.result.RecountsExtra = true
+		}
+	} else {
+		done, err = c.scanSinkKeys(ctx, &at, hasRoom)
+	}
+	if err == nil && !done {
+		c.result.Cursor, err = json.Marshal(at)
+	}
+	return err
+}
+
+// advance moves past a page.
+func (at *cursor) advance(rows []row) {
+	size := 1
+	for i := range rows {
+		size += rows[i].bytes
+	}
+	if len(rows) > 0 {
+		at.After = []byte(rows[len(rows)-1].key)
+		at.Limit = min(max(len(rows)*pageBytes/size, 1), 4*at.Limit, maxPageRows)
+	}
+}
+
+func (c *comparison) sourcePage(ctx context.Context, at cursor) (p page) {
+	p.err = c.atSource(ctx, func(conn Conn) (err error) {
+		p.rows, err = c.sourceEnd.readRange(ctx, conn, key(at.After), "", at.Limit)
+		return err
+	})
+	p.last = len(p.rows) < at.Limit
+	return p
+}
+
+// scanSource reads each page of the source while it compares the previous one with the sink.
+func (c *comparison) scanSource(ctx context.Context, at *cursor, hasRoom func() bool) (done bool, err error) {
+	next := c.sourcePage(ctx, *at)
+	for next.err == nil {
+		p, after := next, key(at.After)
+		at.advance(p.rows)
+		more := !p.last && hasRoom()
+		var reading sync.WaitGroup
+		if from := *at; more {
+			reading.Go(func() { next = c.sourcePage(ctx, from) })
+		}
+		err := c.atSink(ctx, func(State) error { return c.comparePage(ctx, at, after, &p) })
+		reading.Wait()
+		c.result.Rows += uint64(len(p.rows))
+		if err != nil || !more {
+			return p.last, err
+		}
+	}
+	return false, next.err
+}
+
+func (c *comparison) comparePage(ctx context.Context, at *cursor, after key, p *page) error {
+	if at.Pass == byRanges {
+		if aligned, err := c.compareRange(ctx, after, p); aligned || err != nil {
+			return err
+		}
+		at.Pass = byLookUps
+	}
+	stored, err := c.sinkEnd.lookUp(ctx, c.sink, keysOf(p.rows))
+	if err == nil {
+		c.suspectRows(p.rows, stored)
+	}
+	return err
+}
+
+// compareRange returns false, and adds no candidate, if the page's range holds largely other keys at the sink.
+func (c *comparison) compareRange(ctx context.Context, after key, p *page) (aligned bool, err error) {
+	var through key
+	if !p.last {
+		through = p.rows[len(p.rows)-1].key
+	}
+	tolerance := len(p.rows)/4 + minPageRows/8
+	limit := len(p.rows) + tolerance + 1
+	rows, err := c.sinkEnd.readRange(ctx, c.sink, after, through, limit)
+	if err != nil || len(rows) == limit {
+		return false, err
+	}
+	if len(rows) == len(p.rows) && checksum(rows) == checksum(p.rows) {
+		return true, nil
+	}
+	stored := make(map[key]row, len(rows))
+	for _, r := range rows {
+		stored[r.key] = r
+	}
+	shared := 0
+	for i := range p.rows {
+		if stored[p.rows[i].key].digest != 0 {
+			shared++
+		}
+	}
+	if len(rows)+len(p.rows)-2*shared > tolerance {
+		return false, nil
+	}
+	c.suspectRows(p.rows, stored)
+	for i := range p.rows {
+		delete(stored, p.rows[i].key)
+	}
+	for k := range stored {
+		c.suspectExtra(k)
+	}
+	return true, nil
+}
+
+func (c *comparison) scanSinkKeys(ctx context.Context, at *cursor, hasRoom func() bool) (done bool, err error) {
+	for more := true; more; more = !done && hasRoom() {
+		var rows []row
+		err := c.atSink(ctx, func(State) (err error) {
+			rows, err = c.sinkEnd.keysOnly().readRange(ctx, c.sink, key(at.After), "", at.Limit)
+			return err
+		})
+		if err == nil {
+			err = c.findExtra(ctx, rows)
+		}
+		if err != nil {
+			return false, err
+		}
+		done = len(rows) < at.Limit
+		if !done && rows[len(rows)-1].key == key(at.After) {
+			return false, errors.New("the sink's keys cannot be read in order, because some are not of their column's type")
+		}
+		at.advance(rows)
+	}
+	return done, nil
+}
+
+func (c *comparison) findExtra(ctx context.Context, stored []row) error {
+	return c.atSource(ctx, func(conn Conn) error {
+		found, err := c.sourceEnd.keysOnly().lookUp(ctx, conn, keysOf(stored))
+		if err != nil {
+			return err
+		}
+		for i := range stored {
+			if found[stored[i].key].digest == 0 {
+				c.suspectExtra(stored[i].key)
+			}
+		}
+		return nil
+	})
+}
