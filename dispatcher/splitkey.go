@@ -16,6 +16,13 @@ const (
 	maxSplitKey = 256
 )
 
+// SplitChecker is a [SpanWriter] that knows whether its table can have several spans. It cannot if the sink treats two keys as
+// equal whose encodings differ, because the dispatchers of two spans would then write one row.
+type SplitChecker interface {
+	// CanSplit is called after a successful write. If it returns false, the span is not split automatically.
+	CanSplit() bool
+}
+
 // splitFinder looks for a key that divides a span's writes evenly. The median of one round's sample is tested against the
 // writes of the next round, and accepted if each side gets at least a quarter. A single hot row or ascending keys therefore
 // yield no key: a split would leave their whole load in one child.
@@ -28,6 +35,15 @@ type splitFinder struct {
 	sample      []string // reservoir sample of the round's keys
 	candidate   string
 	rows, below uint64 // rows of the round, and those below candidate
+}
+
+// observeWrite is observe, unless the writer rules out a split.
+func (f *splitFinder) observeWrite(writer SpanWriter, now time.Duration, changes []Change) {
+	if checker, ok := writer.(SplitChecker); ok && !checker.CanSplit() {
+		f.accepted.Store(nil)
+		return
+	}
+	f.observe(now, changes)
 }
 
 // observe records a written batch.

@@ -37,3 +37,28 @@ func TestSplitKeyDividesRecentWrites(t *testing.T) {
 		require.LessOrEqual(t, finder.key(), load.high, load.name)
 	}
 }
+
+type checkedWriter struct {
+	SpanWriter
+	canSplit bool
+}
+
+func (c *checkedWriter) CanSplit() bool { return c.canSplit }
+
+func TestNoSplitKeyIsOfferedIfTheSinkCannotSplit(t *testing.T) {
+	writer := &checkedWriter{canSplit: true}
+	random := rand.New(rand.NewPCG(1, 1))
+	var finder splitFinder
+	var now time.Duration
+	write := func() {
+		for range 1600 {
+			now += 10 * time.Millisecond
+			finder.observeWrite(writer, now, []Change{{Key: fmt.Sprintf("%05d", random.IntN(1000))}})
+		}
+	}
+	write()
+	require.NotEmpty(t, finder.key())
+	writer.canSplit = false // the key's type has changed
+	write()
+	require.Empty(t, finder.key())
+}

@@ -228,7 +228,7 @@ func (w *worker) markWritten(b Batch, streamed int) {
 	at := w.pending[len(w.pending)-1].Position
 	w.pending, w.rows, w.bytes, w.failures, w.sinkPos = nil, 0, 0, 0, b.Resume
 	w.inc.node.count(func(s *Counters) { s.Rows += uint64(streamed) })
-	w.splits.observe(w.inc.node.elapsed(), b.Changes)
+	w.splits.observeWrite(w.writer, w.inc.node.elapsed(), b.Changes)
 	w.updateStatus(func(s *WorkerStatus) {
 		s.Position, s.LastError, s.Idle = at, "", false
 		s.Rows += uint64(len(b.Changes) + streamed)

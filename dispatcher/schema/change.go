@@ -86,6 +86,12 @@ type Column struct {
 	// sequence or a generation expression.
 	Default  *Literal
 	Computed bool
+	// Generated marks a generated column of a [Table]. Expression is its generation expression, with every name outside
+	// pg_catalog qualified. Only the definition that accompanies a copy has it.
+	Generated  bool
+	Expression string
+	// Nondeterministic marks a column of a [Table] whose collation treats different strings as equal.
+	Nondeterministic bool
 }
 
 // LiteralKind is the syntactic type of a Literal.

@@ -8,10 +8,12 @@ import (
 
 // Table is a table's definition in the source's catalog.
 type Table struct {
-	// Columns have a name, a type and NotNull.
+	// Columns have neither Default nor Computed.
 	Columns []Column
 	// Key lists the primary key columns in index order.
 	Key []string
+	// Partitioning is nil if the source does not follow which table is a partition of which.
+	Partitioning *Partitioning
 }
 
 // CopyMode says whether a table must be copied again, and what happens to the rows at the sink.
@@ -34,6 +36,8 @@ type Step struct {
 	From, To fsm.TableRef
 	// Table is the resulting definition. It is empty if the table is dropped or only truncated.
 	Table Table
+	// Before is the partitioning of the table that had the name From, if it is known.
+	Before *Partitioning
 	// Truncate removes the rows before the actions are applied.
 	Truncate bool
 	// Actions lead to Table: drops, then renames, type changes, dropped NOT NULL constraints and additions. Unless Copy is

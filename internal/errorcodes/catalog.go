@@ -206,6 +206,10 @@ var catalog = []section{
 			"Pass `--existing-rows`, or run `weir table copy` if the table is skipped.",
 		},
 		{"SCHEMA_MISMATCH", "The sink table differs.", "Run the statement in the message."},
+		{
+			"KEY_NOT_SPLITTABLE", "The sink treats different spellings of a key as equal, as with `citext`, so the table must have one span.",
+			"Omit the split. If the table is skipped, merge its dispatchers and run `weir table copy`.",
+		},
 		{"VALUE_UNSUPPORTED", "The sink cannot store a value.", "Omit the table, or use another sink."},
 		{
 			"SINK_IS_SOURCE",

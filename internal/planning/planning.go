@@ -142,12 +142,16 @@ func resolveTask(req proto.Message, target Target) *weirv1.Task {
 		}
 	case *weirv1.AdmitOperatorRequest:
 		spec, table := r.GetOperator(), target.Tables[0]
-		return &weirv1.Task{
+		task := &weirv1.Task{
 			Kind: weirv1.TaskKind_TASK_KIND_PLAN_TABLES, Source: target.Source,
 			Tables: []*weirv1.TableSpec{
 				{Schema: table.GetSchema(), Name: table.GetName(), SplitKeys: spec.GetSplitKeys(), SplitAt: spec.GetSplitAt()},
 			},
 		}
+		if session.SchemeOf(target.Sink) == "postgres" { // only this sink can find keys of different spans equal
+			task.Sink = target.Sink
+		}
+		return task
 	}
 	return nil
 }

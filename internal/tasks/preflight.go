@@ -114,7 +114,11 @@ func (c *check) planTables(ctx context.Context) error {
 			continue
 		}
 		var splitErr error
-		if spec.SplitKeys, splitErr = splitKeys(ctx, c.task, t.want, t.found); splitErr != nil {
+		spec.SplitKeys, splitErr = splitKeys(ctx, c.task, t.want, t.found)
+		if len(spec.GetSplitKeys()) > 0 {
+			splitErr = checkSplit(ctx, c.task, t.found)
+		}
+		if splitErr != nil {
 			c.problems = append(c.problems, problemOf(splitErr).Of(t.name))
 		}
 	}

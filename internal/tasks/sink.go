@@ -81,6 +81,20 @@ func checkExistingRows(ctx context.Context, task *weirv1.Task, tables []dispatch
 		"keep them with --existing-rows merge, or skip the copy with --start now; the tables are: %s", remedy, listOf(filled))
 }
 
+// checkSplit rejects a split that a PostgreSQL sink cannot write safely. The other sinks compare keys as they are encoded.
+func checkSplit(ctx context.Context, task *weirv1.Task, table *weirv1.SourceTable) error {
+	if table == nil || session.SchemeOf(task.GetSink()) != pgsink.Scheme {
+		return nil
+	}
+	sink, err := pgsink.New(pgsink.Config{Patience: checkPatience})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := checkContext(ctx)
+	defer cancel()
+	return sink.CheckSplit(ctx, task.GetSink(), nameOf(table), table.GetKeyColumns(), table.GetKeyTypes())
+}
+
 // foreignTables returns the tables with rows that the owner did not write; without an owner, all tables with rows.
 func foreignTables(ctx context.Context, task *weirv1.Task, owner string, tables []dispatcher.TableName) ([]dispatcher.TableName, error) {
 	sink, err := openSink(task.GetSink(), checkPatience)

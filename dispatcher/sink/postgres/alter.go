@@ -71,7 +71,10 @@ func (c columns) Drop(ctx context.Context, e *replica.Event, tbl *replica.Layout
 	if tbl.InKey(have.Name) {
 		actions = append(actions, nullable(tbl.Key, have.Name)...)
 	}
-	return alterTable(ctx, e, tbl, actions...)
+	if err := alterTable(ctx, e, tbl, actions...); err != nil {
+		return err
+	}
+	return dropInherited(ctx, e.Tx, tbl.Name, have.Name)
 }
 
 func nullable(key []string, except ...string) []string {
@@ -127,6 +130,8 @@ func (columns) Retype(
 	value := quote(have.Name) + "::" + declared
 	if e.Migrating() && !rows && typeOf(have.Declared).base != typeOf(declared).base {
 		value = "NULL" // the types may have no cast
+	} else if e.Migrating() && rows {
+		value = quote(have.Name) // an explicit cast would cut a value that is too long, where an assignment fails
 	}
 	if a.Using && rows {
 		value = a.Expression

@@ -22,7 +22,8 @@ func dialect() *replica.Database {
 		FoldTable: func(name string) string { return name },
 		Declare:   declaredType, IsLossless: isLossless, IsPermanent: isPermanent, BarriersUsable: barriersUsable(), RetryLocks: retryLocks,
 		IsTableFailure: isTableFailure, IsDenied: isDenied, DropForeignKeys: dropForeignKeys,
-		MetadataExists: metadataExists(),
+		MetadataExists: metadataExists(), DropExpression: dropExpression, Expressions: expressions, HasExactKeys: hasExactKeys,
+		Partitions: partitions{},
 		// The session counts as idle while a statement's parameters arrive. A claim can still terminate it.
 		LargeRows: noTimeouts + ", set_config('idle_in_transaction_session_timeout', '10min', true)",
 	}
@@ -47,8 +48,10 @@ func sinkTable(t dispatcher.TableName) (string, error) {
 	if why := cmp.Or(badName(ref.Schema), badName(ref.Name)); why != "" {
 		return reject("the name " + why + "; rename or exclude the table")
 	}
-	return plainOrQuoted(ref.Schema) + "." + plainOrQuoted(ref.Name), nil
+	return joinTable(ref.Schema, ref.Name), nil
 }
+
+func joinTable(schema, name string) string { return plainOrQuoted(schema) + "." + plainOrQuoted(name) }
 
 // maxName is the length in bytes at which the server truncates identifiers, without an error.
 const maxName = 63

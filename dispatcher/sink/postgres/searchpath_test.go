@@ -172,7 +172,7 @@ func TestKeyComparisonsUseTheIndex(t *testing.T) {
 	defer func() { require.NoError(t, db.Close()) }()
 	tbl, err := tables{}.Layout(t.Context(), db, "public.t")
 	require.NoError(t, err)
-	require.Equal(t, "mood", tbl.Columns[0].Declared, "the source omits the schema public")
+	require.Equal(t, "mood as enum", tbl.Columns[0].Declared, "the source omits the schema public")
 	for _, c := range tbl.Columns[1:] {
 		condition := compare(&c, "=", "'{1}'::text::"+c.Cast)
 		if c.Declared == "mood" {

@@ -39,7 +39,7 @@ func connect(ctx context.Context, config *pgx.ConnConfig) (*session, error) {
 FROM (VALUES
 	('timezone', 'UTC'), ('datestyle', 'ISO, MDY'), ('intervalstyle', 'postgres'), ('extra_float_digits', '1'), ('client_min_messages', 'warning'),
 	('default_transaction_isolation', 'read committed'), ('client_connection_check_interval', '1s'), ('tcp_user_timeout', '5s'),
-	('row_security', 'off'), ('standard_conforming_strings', 'on')
+	('row_security', 'off'), ('standard_conforming_strings', 'on'), ('jit', 'off')
 ) AS wanted (name, value) WHERE current_setting(name, true) IS NOT NULL`).Scan(&settings, &s.pid, &s.started)
 		if err == nil {
 			_, err = conn.Exec(ctx, replicaRole)

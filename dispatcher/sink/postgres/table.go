@@ -10,6 +10,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/internal/pgtype"
 )
 
 // tables implements [replica.Tables].
@@ -83,10 +84,19 @@ const declaredName = `CASE WHEN (n.nspname = 'public' OR n.nspname = ANY (` + co
 		AND NOT EXISTS (SELECT FROM pg_type WHERE typname = t.typname AND typnamespace = 'pg_catalog'::regnamespace)
 	THEN substr(format_type(a.atttypid, a.atttypmod), length(quote_ident(n.nspname)) + 2) ELSE format_type(a.atttypid, a.atttypmod) END`
 
+// castType is the type to which text is cast for the column a: its type without domains and without a modifier. An explicit cast
+// to either of those cuts a value that is too long, whereas the assignment to the column rejects it.
+const castType = `(WITH RECURSIVE chain AS (
+		SELECT t.typname, t.typnamespace, t.typbasetype
+		UNION ALL SELECT b.typname, b.typnamespace, b.typbasetype FROM chain JOIN pg_type b ON b.oid = chain.typbasetype)
+	SELECT format('%s.%I', typnamespace::regnamespace, typname) FROM chain WHERE typbasetype = 0)`
+
 // Layout implements [replica.Tables].
 func (tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (l *replica.Layout, err error) {
 	schema, name := splitTable(table)
-	rows, err := tx.QueryContext(ctx, `SELECT a.attname, `+declaredName+`, quote_ident(n.nspname) || '.' || quote_ident(t.typname),
+	rows, err := tx.QueryContext(ctx, `SELECT a.attname, `+declaredName+`, `+castType+`,
+	CASE WHEN a.atttypid >= 16384 THEN (`+pgtype.StructureQuery("a.atttypid", "a.atttypmod")+`) ELSE '' END,
+	EXISTS (SELECT FROM pg_collation WHERE oid = a.attcollation AND NOT collisdeterministic),
 	coalesce(k.operators, ''), coalesce(k.operand, ''),
 	coalesce(array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum) - 1, -1),
 	(a.attnotnull OR t.typnotnull) AND NOT a.atthasdef AND t.typdefault IS NULL AND a.attidentity = '',
@@ -105,13 +115,17 @@ WHERE a.attrelid = `+oid+` AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.at
 		var col replica.Column
 		var place int
 		var plain bool
-		err := rows.Scan(&col.Name, &col.Declared, &col.Cast, &col.Operators, &col.Operand, &place,
+		var structure string
+		err := rows.Scan(&col.Name, &col.Declared, &col.Cast, &structure, &col.Nondeterministic, &col.Operators, &col.Operand, &place,
 			&col.Required, &col.Generated, &col.Identity, &col.NotNull, &plain, &found.Unreadable)
 		if err != nil {
 			return nil, err
 		}
 		if plain { // ONLY would also spare partitions
 			found.Only = "ONLY "
+		}
+		if structure != "" {
+			col.Declared = pgtype.Describe(col.Declared, structure)
 		}
 		col.Source = col.Declared
 		found.Columns = append(found.Columns, col)
@@ -164,16 +178,11 @@ func (tables) Drop(ctx context.Context, tx sqltoken.Tx, table string) error {
 // pg_dump has them, and the log does not say when the source drops its own.
 func dropForeignKeys(ctx context.Context, tx sqltoken.Tx, table string) error {
 	schema, name := splitTable(table)
-	var statements sql.NullString
-	err := tx.QueryRowContext(ctx, `SELECT string_agg(format('ALTER TABLE %I.%I DROP CONSTRAINT %I', n.nspname, r.relname, k.conname), '; ')
+	return execGenerated(ctx, tx, `SELECT string_agg(format('ALTER TABLE %I.%I DROP CONSTRAINT %I', n.nspname, r.relname, k.conname), '; ')
 FROM pg_constraint k JOIN pg_class r ON r.oid = k.conrelid JOIN pg_namespace n ON n.oid = r.relnamespace
 WHERE k.contype = 'f' AND k.conparentid = 0 AND `+oid+` IN (k.conrelid, k.confrelid)
 	AND EXISTS (SELECT FROM `+replica.TablesTable+` WHERE source_schema = n.nspname AND source_table = r.relname)`,
-		schema, name).Scan(&statements)
-	if err != nil || !statements.Valid {
-		return err
-	}
-	return replica.Exec(ctx, tx, statements.String)
+		schema, name)
 }
 
 // Rename implements [replica.Tables].

@@ -1,9 +1,14 @@
 package postgres
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weir-project/weir/dispatcher/keycode"
+	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
+	"github.com/weir-project/weir/internal/pgtype"
 )
 
 // sourceType is a parsed catalog type name.
@@ -53,37 +58,71 @@ func (t sourceType) isText() bool {
 	return !t.array && (t.base == "text" || (t.base == "character varying" && t.plain))
 }
 
-// declaredType returns the sink's column type: the source type if it is built in, and otherwise text.
+// stored returns what a type stores: its structure if it has one, and otherwise the type itself.
+func stored(declared string) string {
+	name, structure := pgtype.Split(declared)
+	return cmp.Or(structure, name)
+}
+
+// declaredType returns the sink's column type: the source type if it is built in, the base type of a domain, and otherwise text.
 func declaredType(source string) string {
-	t := typeOf(source)
+	name, _ := pgtype.Split(source)
 	switch {
-	case t.builtIn():
-		return source
-	case t.array:
+	case typeOf(stored(source)).builtIn():
+		return stored(source)
+	case typeOf(name).array:
 		return "text[]"
 	default:
 		return "text"
 	}
 }
 
-// isLossless reports whether a declared type stores values of a source type unchanged. It must be the same type, its
+// isLossless reports whether a declared type stores values of a source type unchanged. It must store the same type, its
 // unbounded form, a wider numeric type, or text.
 func isLossless(declared, source string) bool {
-	if declared == source || declared == declaredType(source) {
+	if stored(declared) == stored(source) || stored(declared) == declaredType(source) {
 		return true
 	}
-	have, want := typeOf(declared), typeOf(source)
-	if want.base == "bytea" && !want.array {
+	have, want := typeOf(stored(declared)), typeOf(stored(source))
+	name, structure := pgtype.Split(source)
+	switch {
+	case source == "bytea": // its values arrive as bytes, and not as text
 		return false
-	}
-	if have.isText() {
+	case have.isText(), structure == pgtype.Unknown: // in the second case, the rows will have the structure
 		return true
-	}
-	if have.array != want.array || !have.plain {
+	case have.base == "text" && have.array && structure != "": // earlier releases stored arrays of domains like this
+		return want.array
+	case structure == "" && !want.builtIn(): // wal2json gives only the name
+		declaredName, _ := pgtype.Split(declared)
+		return bareName(declaredName) == bareName(name) || (have.base == pgtype.Enum && have.array == want.array)
+	case have.array != want.array || !have.plain:
 		return false
 	}
 	numbers := []string{"smallint", "integer", "bigint", "numeric"}
 	from, to := slices.Index(numbers, want.base), slices.Index(numbers, have.base)
-	return have.base == want.base || (from >= 0 && to >= from) || (want.base == "real" && have.base == "double precision") ||
-		(!want.builtIn() && !have.builtIn()) // for example an enum that was also created at the sink
+	return have.base == want.base || (from >= 0 && to >= from) || (want.base == "real" && have.base == "double precision")
+}
+
+// bareName returns a type's name without its schema and without quotes.
+func bareName(name string) string {
+	return strings.ReplaceAll(name[strings.LastIndexByte(name, '.')+1:], `"`, "")
+}
+
+// hasExactKeys implements [replica.Database.HasExactKeys]. A primary key always has the default operator class of its type. An
+// extension's type, a composite type or a custom range can define equality in any way, and so does not count as exact.
+func hasExactKeys(have *replica.Column, source string) bool {
+	if keycode.ClassOf(source) != keycode.ClassText {
+		return true // numbers are encoded by their value
+	}
+	t := typeOf(stored(have.Declared))
+	switch {
+	case have.Nondeterministic, strings.HasPrefix(t.base, "interval"):
+		return false
+	case t.base == "numeric":
+		return !t.plain // a fixed scale leaves one spelling
+	case slices.Contains([]string{"real", "double precision", "bpchar", "jsonb", "numrange", "nummultirange"}, t.base):
+		return false
+	default:
+		return t.builtIn() || t.base == pgtype.Enum
+	}
 }

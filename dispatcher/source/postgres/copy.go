@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -146,7 +147,7 @@ func (c *tableCopy) query(ctx context.Context, name fsm.TableRef) error {
 	if c.table == nil {
 		return fmt.Errorf("%s: the catalog does not have table %v, which is locked", loc.describe(), name)
 	}
-	if p := c.table.checkCopy(); p != nil {
+	if p := cmp.Or(c.table.checkCopy(), c.table.checkTypeNames()); p != nil {
 		return loc.stopAt(p)
 	}
 	if _, err := querySimple(ctx, c.conn, "SET LOCAL "+printPath); err != nil {
@@ -215,14 +216,15 @@ func (c *tableCopy) change(values [][]byte) (dispatcher.Change, *changelog.Probl
 	change := dispatcher.Change{Op: dispatcher.OpUpsert, Table: c.spec.Table, Columns: make([]dispatcher.Column, len(values))}
 	for i, raw := range values {
 		col := &c.table.Columns[i]
+		declared := col.shortType()
 		value := dispatcher.Value{Kind: dispatcher.KindNull}
 		if raw != nil {
 			var err error
-			if value, err = changelog.PrintedValue(col.declared(), string(raw)); err != nil {
+			if value, err = changelog.PrintedValue(declared, string(raw)); err != nil {
 				return change, &changelog.Problem{Reason: ReasonTable, Text: fmt.Sprintf("column %s of table %v: %v", col.Name, c.table.ref(), err)}
 			}
 		}
-		change.Columns[i] = dispatcher.Column{Name: col.Name, Type: col.declared(), Value: value}
+		change.Columns[i] = dispatcher.Column{Name: col.Name, Type: declared, Value: value}
 		if c.table.inKey(col) {
 			change.PK = append(change.PK, change.Columns[i])
 		}

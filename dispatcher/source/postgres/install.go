@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/internal/pgtype"
 )
 
 //go:embed sql
@@ -21,11 +22,12 @@ const codeForeignSchema = "WR001"
 // InstallScript returns the SQL that installs the event triggers, for use with psql.
 func InstallScript() string {
 	var parts []string
-	for _, name := range []string{"begin", "changes", "catalog", "ddl", "agent", "end"} {
+	for _, name := range []string{"begin", "changes", "catalog", "partitions", "ddl", "agent", "end"} {
 		text, _ := scripts.ReadFile("sql/" + name + ".sql") // the file is embedded
 		parts = append(parts, string(text))
 	}
-	include := strings.NewReplacer("-- table.sql\n", tableQuery, "-- spelling.sql\n", spellingQuery, "-- checksum.sql\n", checksumQuery)
+	include := strings.NewReplacer("-- table.sql\n", tableQuery, "-- spelling.sql\n", spellingQuery, "-- parents.sql\n", parentsQuery,
+		"-- structure.sql\n", pgtype.StructureQuery("type_oid", "type_mod"), "-- checksum.sql\n", checksumQuery)
 	return include.Replace(strings.Join(parts, "\n"))
 }
 

@@ -39,6 +39,8 @@ type tableChange struct {
 	// Copy means that the rows have values that the log lacks, and Unpublished that they do for that publication.
 	Copy        bool   `json:"copy,omitempty"`
 	Unpublished string `json:"unpublished,omitempty"`
+	// Sibling means that the table is a partition whose tree has changed elsewhere, which a default partition's rows depend on.
+	Sibling bool `json:"sibling,omitempty"`
 	// Slot addresses a copy request to one changefeed.
 	Slot string          `json:"slot,omitempty"`
 	Mode schema.CopyMode `json:"mode,omitempty"`
@@ -148,7 +150,7 @@ func (n *netChange) add(c *tableChange) (outdates bool) {
 	}
 	n.after, n.altered, n.mode = c.After, true, max(n.mode, c.Mode)
 	maps.Copy(n.fill, c.Fill)
-	outdates = c.Copy || c.Before == nil || c.After == nil || !sameRows(c.Before, c.After)
+	outdates = c.Copy || c.Sibling || c.Before == nil || c.After == nil || !sameRows(c.Before, c.After)
 	if c.Copy || (outdates && n.hasRows) {
 		n.mode = max(n.mode, schema.CopyOwn)
 	}
@@ -167,7 +169,8 @@ func (m *migration) row(oid uint32) (changed bool) {
 // sameRows reports whether rows that were logged under one definition can be written under the other.
 func sameRows(a, b *table) bool {
 	actions, exact := diff(a, b, nil)
-	return exact && a.ref() == b.ref() && !slices.ContainsFunc(actions, func(a schema.Action) bool { return a.Kind != schema.ActionDropNotNull })
+	return exact && a.ref() == b.ref() && sameBounds(a, b) &&
+		!slices.ContainsFunc(actions, func(a schema.Action) bool { return a.Kind != schema.ActionDropNotNull })
 }
 
 // scope says which new tables join a changefeed.
@@ -210,7 +213,7 @@ func (n *netChange) steps(s scope, previous, results map[fsm.TableRef]*table) (s
 		}
 	}
 	if vacates {
-		steps = append(steps, schema.Step{From: n.before.ref()})
+		steps = append(steps, schema.Step{From: n.before.ref(), Before: n.before.partitioning()})
 	}
 	if n.after == nil {
 		return steps
@@ -218,7 +221,7 @@ func (n *netChange) steps(s scope, previous, results map[fsm.TableRef]*table) (s
 	// Unless the table joins, the step has an effect only if the changefeed has a table of this name.
 	step := newStep(n.after.ref(), n.after, schema.CopyOwn)
 	if replaced != nil {
-		step.Actions = dropsByName(replaced, n.after)
+		step.Actions, step.Before = dropsByName(replaced, n.after), replaced.partitioning()
 	} else if s.joins(step.To) {
 		step.From = fsm.TableRef{}
 	}
@@ -238,7 +241,7 @@ func newStep(from fsm.TableRef, t *table, mode schema.CopyMode) schema.Step {
 // step describes a table that keeps its replica.
 func (n *netChange) step() schema.Step {
 	step := newStep(n.before.ref(), n.after, n.mode)
-	step.Truncate = n.truncated
+	step.Truncate, step.Before = n.truncated, n.before.partitioning()
 	if !n.altered { // the table is published, so it can be replicated
 		step.Reason, step.Detail = "", ""
 		return step

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 )
 
@@ -39,7 +40,10 @@ type pagedCopy struct {
 	at     uint64           // the reader's position
 	base   uint64           // see pageCursor
 
-	table *table // as of the first page
+	// table and definition are as of the first page.
+	table      *table
+	definition *schema.Table
+
 	limit int
 	total uint64 // estimated rows of gaps[0]
 }
@@ -47,11 +51,12 @@ type pagedCopy struct {
 // prepare makes sure that the stream has every change that the pages may lack.
 func (c *pagedCopy) prepare(ctx context.Context) error {
 	var t *liveTable
-	err := c.access.query(ctx, "check", c.at, func(_ *pgconn.PgConn, now *liveTable) error {
+	err := c.access.query(ctx, "check", c.at, func(conn *pgconn.PgConn, now *liveTable) (err error) {
 		if t = now; cmp.Or(t.checkPublished(), t.checkRowSecurity()) != nil {
 			return skipAt(cmp.Or(t.checkPublished(), t.checkRowSecurity()))
 		}
-		return nil
+		c.definition, err = readDefinition(ctx, conn, &t.table)
+		return err
 	})
 	if err != nil {
 		return err
@@ -99,8 +104,7 @@ func (c *pagedCopy) next(ctx context.Context) (changes []dispatcher.Change, prog
 	}
 	cursor, _ := json.Marshal(pageCursor{Key: p.last, Base: c.base}) // it cannot fail
 	gap.After, gap.Rows = string(cursor), gap.Rows+uint64(len(p.changes))
-	definition := c.table.forSink()
-	progress = &dispatcher.CopyProgress{Gap: gap, Done: p.done, Table: &definition, Total: max(c.total, gap.Rows)}
+	progress = &dispatcher.CopyProgress{Gap: gap, Done: p.done, Table: c.definition, Total: max(c.total, gap.Rows)}
 	c.limit = min(max(p.rows*pageBytes/max(p.bytes, 1), 1), 4*c.limit, maxPageRows)
 	if c.gaps[0] = gap; p.done {
 		c.gaps, c.total, c.limit = c.gaps[1:], 0, minPageRows

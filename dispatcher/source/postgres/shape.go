@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/jackc/pglogrepl"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/keycode"
@@ -58,7 +57,7 @@ func (u *upstream) shapeOfRelation(ctx context.Context, r *pglogrepl.RelationMes
 	}
 	s, key := &rowShape{table: relationName(r), sent: len(r.Columns)}, known.key()
 	for _, c := range r.Columns {
-		declared, err := u.typeName(ctx, typeID{c.DataType, c.TypeModifier})
+		declared, err := u.typeName(ctx, c, known)
 		if err != nil {
 			return nil, err
 		}
@@ -94,29 +93,6 @@ func describes(r *pglogrepl.RelationMessage, t *table) bool {
 	return len(sent) == 0 && r.RelationID == t.OID
 }
 
-type typeID struct {
-	oid    uint32
-	typmod int32
-}
-
-// typeName returns a type as rows name it. A type that has been dropped since counts as text.
-func (u *upstream) typeName(ctx context.Context, id typeID) (name string, err error) {
-	cached, _ := u.typeNames.Load(id)
-	if name, ok := cached.(string); ok {
-		return name, nil
-	}
-	err = u.loc.query(ctx, "look up a type", func(conn *pgconn.PgConn) error {
-		row, err := singleRow(queryParams(ctx, conn, "SELECT coalesce((SELECT format_type(oid, $2) FROM pg_type WHERE oid = $1), 'text')",
-			strconv.FormatUint(uint64(id.oid), 10), strconv.Itoa(int(id.typmod))))
-		if err == nil {
-			name = loggedType(row.at(0))
-			u.typeNames.Store(id, name)
-		}
-		return err
-	})
-	return name, err
-}
-
 // textArena makes many small strings share one allocation. A nil arena allocates each.
 type textArena struct{ block strings.Builder }
 
@@ -147,7 +123,7 @@ func (s *rowShape) value(i int, text []byte, arena *textArena) (dispatcher.Colum
 		raw, err := hex.AppendDecode(nil, text[min(len(text), len(`\x`)):])
 		if err != nil {
 			return out, &changelog.Problem{Reason: ReasonTable, Text: fmt.Sprintf(
-				"column %s of table %v has a type named %s that is not bytea; rename the type", c.name, s.table, c.declared)}
+				"column %s of table %v has a bytea value that is not in the hex format; check the server's bytea_output", c.name, s.table)}
 		}
 		v.Kind, v.Text = dispatcher.KindBytes, string(raw)
 	case c.class != keycode.ClassText:

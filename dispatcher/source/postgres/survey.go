@@ -79,7 +79,7 @@ func Survey(ctx context.Context, uri string) (tables []TableSurvey, err error) {
 
 func (t *TableSurvey) fill(from *table) {
 	for _, c := range from.key() {
-		t.Key = append(t.Key, KeyColumn{c.Name, c.declared()})
+		t.Key = append(t.Key, KeyColumn{c.Name, c.shortType()})
 	}
 	for _, c := range from.Columns {
 		t.Columns = append(t.Columns, c.Name)

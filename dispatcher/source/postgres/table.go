@@ -15,6 +15,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/pgtype"
 )
 
 var (
@@ -28,10 +29,13 @@ var (
 	spellingQuery string
 )
 
-// definitionQuery returns tableQuery for an agent, which cannot rely on the function being installed.
+// definitionQuery returns tableQuery for an agent, which cannot rely on the functions being installed.
 func definitionQuery() string {
-	spelling := strings.Replace(spellingQuery, "type_oid", "a.atttypid", 1)
-	return strings.Replace(tableQuery, "weir_source.spelling(a.atttypid)", "("+spelling+")", 1)
+	return strings.NewReplacer(
+		"weir_source.spelling(a.atttypid)", "("+strings.Replace(spellingQuery, "type_oid", "a.atttypid", 1)+")",
+		"weir_source.structure(a.atttypid, a.atttypmod)", "("+pgtype.StructureQuery("a.atttypid", "a.atttypmod")+")",
+		"weir_source.parents(c.oid)", "("+strings.ReplaceAll(parentsQuery, "child_oid", "c.oid")+")",
+	).Replace(tableQuery)
 }
 
 // table is a table's catalog entry.
@@ -47,6 +51,8 @@ type table struct {
 	// IdentityIsKey is set if the replica identity index exists and has exactly the primary key's columns.
 	IdentityIsKey bool `json:"identity_is_key"`
 	DeferrableKey bool `json:"deferrable_key"`
+	// Parents are the partitioned tables above the table, nearest first. It is nil unless event triggers log changes to them.
+	Parents []parent `json:"parents"`
 	// Failure is the error that kept the event trigger from describing the table.
 	Failure string `json:"failure,omitempty"`
 	// Outdated means that the failure was a snapshot that hid another transaction's change. A new copy cures that.
@@ -70,21 +76,13 @@ type column struct {
 	Toastable bool `json:"toastable"`
 	// Spelling lists the enum labels and composite fields in the type. If one disappears, stored values print differently.
 	Spelling []string `json:"spelling"`
+	// Structure says what a user-defined type stores; see package pgtype. The triggers of earlier releases do not log it.
+	Structure string `json:"structure,omitempty"`
+	// Nondeterministic is set if the column's collation treats different strings as equal.
+	Nondeterministic bool `json:"nondeterministic,omitempty"`
 }
 
 func (t *table) ref() fsm.TableRef { return fsm.TableRef{Schema: t.Schema, Name: t.Name} }
-
-// declared returns the type as rows name it.
-func (c *column) declared() string { return loggedType(c.Type) }
-
-// loggedType strips the schema public and the quotes from a type name, as wal2json does.
-func loggedType(declared string) string {
-	declared = strings.TrimPrefix(declared, "public.")
-	if len(declared) > 1 && strings.HasPrefix(declared, `"`) && strings.HasSuffix(declared, `"`) {
-		return declared[1 : len(declared)-1]
-	}
-	return declared
-}
 
 // column returns nil if no column has the number.
 func (t *table) column(number int) *column {
@@ -110,7 +108,7 @@ func (t *table) indexKey() []column {
 
 // forSink returns the definition that a sink needs.
 func (t *table) forSink() schema.Table {
-	var out schema.Table
+	out := schema.Table{Partitioning: t.partitioning()}
 	for i := range t.Columns {
 		out.Columns = append(out.Columns, t.Columns[i].forSink())
 	}
@@ -121,7 +119,7 @@ func (t *table) forSink() schema.Table {
 }
 
 func (c *column) forSink() schema.Column {
-	return schema.Column{Name: c.Name, Type: c.declared(), NotNull: c.NotNull}
+	return schema.Column{Name: c.Name, Type: c.declared(), NotNull: c.NotNull, Generated: c.Generated != "", Nondeterministic: c.Nondeterministic}
 }
 
 // tableOID looks a table up in the transaction's snapshot.
@@ -130,12 +128,17 @@ const tableOID = `(SELECT c.oid AS table_oid FROM pg_class c JOIN pg_namespace n
 
 // readTable loads a table from the catalog. It returns nil if the table does not exist.
 func readTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (*table, error) {
-	rows, err := queryParams(ctx, conn, "SELECT ("+definitionQuery()+"), row_security_active(table_oid) FROM "+tableOID, name.Schema, name.Name)
+	rows, err := queryParams(ctx, conn, "SELECT ("+definitionQuery()+"), row_security_active(table_oid), "+logsPartitions+" FROM "+tableOID,
+		name.Schema, name.Name)
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
 	t := &table{rowSecurity: rows[0].at(1) == "t"}
-	return t, json.Unmarshal(rows[0][0], t)
+	err = json.Unmarshal(rows[0][0], t)
+	if rows[0].at(2) != "t" {
+		t.Parents = nil
+	}
+	return t, err
 }
 
 func (t *table) reject(format string, args ...any) *changelog.Problem {

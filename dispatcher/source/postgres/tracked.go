@@ -25,6 +25,8 @@ type trackedReader struct {
 	copy   *pagedCopy // nil unless gaps remain
 	// wantsRows is false for the trigger and for a skipped span.
 	wantsRows bool
+	// describe is set until queueDefinition has run, if the reader needs it.
+	describe bool
 
 	// table is the definition at the reader's position if certain is set. Otherwise it is a later one, or nil.
 	table   *table
@@ -107,6 +109,8 @@ func (r *trackedReader) begin(now *liveTable, base uint64) {
 		r.err = skipAt(now.checkPublished())
 	case !now.published:
 		r.err = outdated(r.access.name, "is not in the changefeed's publication")
+	default:
+		r.describe = len(now.Parents) > 0 || now.hasGeneratedColumns()
 	}
 }
 
@@ -118,6 +122,10 @@ func (r *trackedReader) Next(ctx context.Context) (dispatcher.Transaction, error
 			r.copy = nil
 		}
 		return dispatcher.Transaction{Position: r.spec.Start, Changes: changes, Copied: true, Copy: progress}, err
+	}
+	if r.describe {
+		r.describe = false
+		r.err = r.queueDefinition(ctx)
 	}
 	for n := 0; len(r.ready) == 0; n++ {
 		if n%linesPerContextCheck == 0 && ctx.Err() != nil {

@@ -130,6 +130,9 @@ func (w *Writer) writeChanges(ctx context.Context, tx sqltoken.Tx, changes []dis
 	if err != nil {
 		return err
 	}
+	if err := w.checkSplit(tbl, changes[0].PK); err != nil {
+		return err
+	}
 	if page && uniform {
 		if loaded, err := d.load(ctx, tx, tbl, changes); loaded || err != nil {
 			return err
@@ -138,12 +141,16 @@ func (w *Writer) writeChanges(ctx context.Context, tx sqltoken.Tx, changes []dis
 	return d.writeChunks(ctx, tx, tbl, changes, allow)
 }
 
-// prepareCopy creates a missing table if create is set, and records the key, which marks the table as a replica.
+// prepareCopy creates a missing table if create is set, compares it with the source's definition, attaches it if it is a
+// partition, and records the key, which marks the table as a replica.
 func (d *Database) prepareCopy(ctx context.Context, tx sqltoken.Tx, name string, table *schema.Table, create bool) error {
 	if create {
 		if err := d.createMissing(ctx, tx, name, table); err != nil {
 			return err
 		}
+	}
+	if err := d.adoptDefinition(ctx, tx, name, table); err != nil {
+		return err
 	}
 	have, err := d.registered(ctx, tx, name)
 	if err != nil || len(have.key) > 0 {

@@ -53,6 +53,15 @@ type Database struct {
 	RecordsTypes bool
 	// DropForeignKeys, if set, drops the foreign keys between a table and other replicas, where they block DDL.
 	DropForeignKeys func(ctx context.Context, tx sqltoken.Tx, table string) error
+	// DropExpression, if set, turns a generated column into an ordinary one.
+	DropExpression func(ctx context.Context, tx sqltoken.Tx, table, column string) error
+	// Expressions, if set, returns a table's generation expressions by column, in the form of [schema.Column.Expression].
+	Expressions func(ctx context.Context, tx sqltoken.Tx, table string) (map[string]string, error)
+	// HasExactKeys, if set, reports whether a key column finds two values of a source type equal only if their encoded keys are.
+	HasExactKeys func(have *Column, source string) bool
+
+	// Partitions is nil if the database keeps each partition as an unrelated table.
+	Partitions Partitions
 
 	Tables  Tables
 	Columns Columns

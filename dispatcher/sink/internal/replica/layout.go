@@ -42,6 +42,8 @@ type Column struct {
 	Required, Generated, NotNull bool
 	// Identity marks a column that is GENERATED ALWAYS AS IDENTITY, which an insert can set but an update cannot.
 	Identity bool
+	// Nondeterministic marks a column whose collation treats different strings as equal.
+	Nondeterministic bool
 }
 
 // From returns the recorded source type, or else the inferred one.

@@ -57,12 +57,17 @@ func (e *Event) migrate(ctx context.Context) error {
 			others = append(others, s)
 		}
 	}
-	for _, s := range slices.Concat(drops, renames, others) {
-		if err := e.applyStep(ctx, &s); err != nil {
+	steps := slices.Concat(drops, renames, others)
+	trees, err := e.prepareTrees(ctx, steps)
+	if err != nil {
+		return err
+	}
+	for i := range steps {
+		if err := e.applyStep(ctx, &steps[i]); err != nil {
 			return err
 		}
 	}
-	return nil
+	return trees.finish(ctx)
 }
 
 func (e *Event) replicates(table fsm.TableRef) bool {
@@ -175,13 +180,13 @@ func (e *Event) move(ctx context.Context, from *target, source fsm.TableRef) (mo
 }
 
 func (e *Event) dropReplica(ctx context.Context, name string) error {
-	if err := e.detach(ctx, name); err != nil {
+	if err := e.dropForeignKeys(ctx, name); err != nil {
 		return err
 	}
 	return e.db.Tables.Drop(ctx, e.Tx, name)
 }
 
-func (e *Event) detach(ctx context.Context, name string) error {
+func (e *Event) dropForeignKeys(ctx context.Context, name string) error {
 	if e.db.DropForeignKeys == nil {
 		return nil
 	}
@@ -257,6 +262,11 @@ func (e *Event) updateTable(ctx context.Context, name string, s *schema.Step, re
 	if failure == nil {
 		return &dispatcher.Gap{}, err
 	}
+	return e.failureGap(name, s.To, failure), nil
+}
+
+// failureGap returns the gap that skips a table whose replica could not be changed.
+func (e *Event) failureGap(name string, source fsm.TableRef, failure error) *dispatcher.Gap {
 	reason, text := ReasonMismatch, fmt.Sprintf("table %s at the sink cannot get the source's definition: %s; "+
 		"remove the cause at the sink, or drop the table there", name, Excerpt(failure.Error()))
 	if stop, ok := errors.AsType[*dispatcher.StopError](failure); ok {
@@ -265,7 +275,7 @@ func (e *Event) updateTable(ctx context.Context, name string, s *schema.Step, re
 		reason, text = ReasonDenied, fmt.Sprintf("table %s at the sink: %s; let the agents' user create and own the table", name,
 			Excerpt(failure.Error()))
 	}
-	return &dispatcher.Gap{Reason: reason, Detail: text + "; then run " + copyCommand(e.Spec.Changefeed, s.To)}, nil
+	return &dispatcher.Gap{Reason: reason, Detail: text + "; then run " + copyCommand(e.Spec.Changefeed, source)}
 }
 
 // attempt runs do. If do fails permanently, attempt undoes it as far as the database can, and returns that failure. err is

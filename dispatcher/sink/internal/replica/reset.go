@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -33,7 +34,7 @@ func (e *Event) applyActions(ctx context.Context, want *Layout, s *schema.Step) 
 			return err
 		}
 	}
-	return e.verify(ctx, want)
+	return e.verify(ctx, want, &s.Table)
 }
 
 // truncateOnly applies a step that has no definition.
@@ -44,13 +45,16 @@ func (e *Event) truncateOnly(ctx context.Context, name string) error {
 	return e.edit(ctx, name, func(tbl *Layout, _ bool) error { return e.empty(ctx, tbl) })
 }
 
-// edit calls do with the table's current layout, unless the table is missing.
+// edit calls do with the table's current layout, unless the table is missing. rows includes those of the table's children,
+// because a change of a column reaches them too.
 func (e *Event) edit(ctx context.Context, name string, do func(tbl *Layout, rows bool) error) error {
 	tbl, err := e.db.layout(ctx, e.Tx, name)
 	if tbl == nil {
 		return err
 	}
-	rows, err := e.db.hasRows(ctx, e.Tx, tbl)
+	tree := *tbl
+	tree.Only = ""
+	rows, err := e.db.hasRows(ctx, e.Tx, &tree)
 	if err != nil {
 		return err
 	}
@@ -63,7 +67,7 @@ func (e *Event) tryEdit(ctx context.Context, name string, do func(tbl *Layout, r
 	return err
 }
 
-func (e *Event) verify(ctx context.Context, want *Layout) error {
+func (e *Event) verify(ctx context.Context, want *Layout, source *schema.Table) error {
 	return e.edit(ctx, want.Name, func(tbl *Layout, _ bool) error {
 		sorted := *want
 		if tbl.hasKeyColumns(want.Key) {
@@ -72,7 +76,7 @@ func (e *Event) verify(ctx context.Context, want *Layout) error {
 		if why := tbl.incompatibility(&sorted); why != "" {
 			return Reject("%s", why)
 		}
-		return nil
+		return e.db.checkDefinition(ctx, e.Tx, tbl, source)
 	})
 }
 
@@ -142,8 +146,8 @@ func (e *Event) followNames(ctx context.Context, name string, actions []schema.A
 	return nil
 }
 
-// reset prepares a table for a copy. It alters the table in place, so that the user's indexes, grants and views survive,
-// and creates it anew only if that fails.
+// reset prepares a table for a copy. It alters the table in place and never drops it, because the table, or its indexes,
+// grants and views, may be the user's.
 func (e *Event) reset(ctx context.Context, want *Layout, s *schema.Step) error {
 	tbl, err := e.db.layout(ctx, e.Tx, want.Name)
 	if err != nil {
@@ -156,27 +160,19 @@ func (e *Event) reset(ctx context.Context, want *Layout, s *schema.Step) error {
 		return err
 	}
 	if s.Copy == schema.CopyMerge {
-		return e.reconcile(ctx, want, s)
+		return e.reconcileTree(ctx, want, s)
 	}
 	if err := e.empty(ctx, tbl); err != nil {
 		return err
 	}
-	failure, err := e.attempt(ctx, func() error { return e.reconcile(ctx, want, s) })
-	if failure != nil && e.db.DropForeignKeys != nil {
-		if err := e.detach(ctx, want.Name); err != nil {
-			return err
-		}
-		failure, err = e.attempt(ctx, func() error { return e.reconcile(ctx, want, s) })
+	failure, err := e.attempt(ctx, func() error { return e.reconcileTree(ctx, want, s) })
+	if failure == nil || e.db.DropForeignKeys == nil {
+		return cmp.Or(failure, err)
 	}
-	if failure == nil {
+	if err := e.dropForeignKeys(ctx, want.Name); err != nil {
 		return err
 	}
-	if undroppable, err := e.attempt(ctx, func() error { return e.db.Tables.Drop(ctx, e.Tx, want.Name) }); err != nil {
-		return err
-	} else if undroppable != nil {
-		return failure
-	}
-	return e.db.create(ctx, e.Tx, want)
+	return e.reconcileTree(ctx, want, s)
 }
 
 // reconcile alters a table until it can store rows of the wanted layout.
@@ -202,7 +198,7 @@ func (e *Event) reconcile(ctx context.Context, want *Layout, s *schema.Step) err
 	if err != nil {
 		return err
 	}
-	return e.verify(ctx, want)
+	return e.verify(ctx, want, &s.Table)
 }
 
 func (e *Event) reconcileColumn(ctx context.Context, tbl *Layout, col *Column, rows bool) error {
@@ -222,8 +218,8 @@ func (e *Event) reconcileColumn(ctx context.Context, tbl *Layout, col *Column, r
 	}
 }
 
-// reconcileRest allows NULL wherever a replicated row can have it, and drops the columns that are known to be an earlier
-// replica's.
+// reconcileRest allows NULL wherever a replicated row can have it, stops generating the columns that the source does not
+// generate, and drops the columns that are known to be an earlier replica's.
 func (e *Event) reconcileRest(ctx context.Context, want *Layout, s *schema.Step) error {
 	tbl, err := e.db.layout(ctx, e.Tx, want.Name)
 	if tbl == nil {
@@ -234,6 +230,8 @@ func (e *Event) reconcileRest(ctx context.Context, want *Layout, s *schema.Step)
 		switch {
 		case at < 0 && e.db.RecordsTypes && have.Source != "" && s.Copy != schema.CopyMerge:
 			err = e.tryEdit(ctx, want.Name, func(tbl *Layout, _ bool) error { return e.db.Columns.Drop(ctx, e, tbl, &have) })
+		case at >= 0 && have.Generated && !s.Table.Columns[at].Generated && e.db.DropExpression != nil:
+			err = e.db.DropExpression(ctx, e.Tx, want.Name, have.Name)
 		case at < 0 && have.Required, at >= 0 && have.NotNull && !s.Table.Columns[at].NotNull:
 			err = e.edit(ctx, want.Name, func(tbl *Layout, _ bool) error { return e.relax(ctx, tbl, &have) })
 		}

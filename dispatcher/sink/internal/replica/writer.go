@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weir-project/weir/dispatcher"
@@ -66,6 +67,8 @@ type Writer struct {
 	// checked is the table as of the last write, or nil.
 	checked *checkedTable
 	loads   loadBackoff
+	// unsplittable is set if the last rows had a key by which the table must not be split; see checkSplit.
+	unsplittable atomic.Bool
 
 	// unusable, if set, is why the sink cannot use the table's name. table is then a pseudo-table.
 	unusable *dispatcher.Gap

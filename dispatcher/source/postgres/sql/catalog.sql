@@ -17,6 +17,17 @@ RETURN (
 END
 $function$;
 
+CREATE OR REPLACE FUNCTION weir_source.structure(type_oid oid, type_mod int) RETURNS text LANGUAGE plpgsql STABLE AS $function$
+BEGIN
+IF (SELECT bool_and(typtype = 'e') FROM pg_type WHERE oid = type_oid) THEN -- the commonest case needs no recursion
+	RETURN 'enum';
+END IF;
+RETURN (
+-- structure.sql
+);
+END
+$function$;
+
 CREATE OR REPLACE FUNCTION weir_source.definition(table_oid oid) RETURNS jsonb LANGUAGE plpgsql STABLE AS $function$
 BEGIN
 RETURN (
@@ -150,6 +161,10 @@ BEGIN
 	END IF;
 	PERFORM weir_source.announce('weir', weir_source.encode_change(message), table_oid,
 		CASE WHEN NOT details ? 'created' THEN previous END, after, here);
+	-- Without the old definition every link counts as new. That must not lead from one default partition to the next.
+	IF coalesce(before->'parents', '[]') <> after->'parents' AND (details = '{}' OR details ? 'created') THEN
+		PERFORM weir_source.log_default_partitions(table_oid, before, after);
+	END IF;
 	RETURN after;
 END
 $function$;
@@ -217,20 +232,9 @@ BEGIN
 END
 $function$;
 
--- ALTER TABLE recurses to partitions and inheritance children, but is reported for the parent alone. Looking at every child
--- would make each ATTACH and DETACH slow. Unless the parent itself was altered last, only the child that was attached last can
--- have changed: it may have gained the parent's primary key.
+-- ALTER TABLE recurses to inheritance children, but is reported for the parent alone.
 CREATE OR REPLACE FUNCTION weir_source.changed_children(parent oid) RETURNS oid[] LANGUAGE plpgsql STABLE AS $function$
-DECLARE
-	attached record;
 BEGIN
-	FOR attached IN SELECT inhrelid, xmin, cmin::text::bigint AS command FROM pg_inherits
-		WHERE inhparent = parent AND age(xmin) <= 0 ORDER BY 3 DESC
-	LOOP
-		CONTINUE WHEN weir_source.status_of(attached.xmin) <> 'in progress';
-		EXIT WHEN weir_source.last_altered(parent) >= attached.command;
-		RETURN ARRAY[attached.inhrelid];
-	END LOOP;
 	IF weir_source.last_altered(parent) IS NULL THEN
 		RETURN '{}';
 	END IF;
@@ -242,7 +246,8 @@ $function$;
 -- settings make values and names print as they do in an agent's session, whatever the application has set.
 CREATE OR REPLACE FUNCTION weir_source.log_changes(relations oid[], details jsonb) RETURNS void LANGUAGE plpgsql
 SET datestyle = 'ISO, MDY' SET intervalstyle = 'postgres' SET timezone = 'UTC' SET bytea_output = 'hex' SET extra_float_digits = 1
-SET quote_all_identifiers = off SET jit = off SET plan_cache_mode = force_generic_plan SET enable_seqscan = off AS $function$
+SET quote_all_identifiers = off SET standard_conforming_strings = on
+SET jit = off SET plan_cache_mode = force_generic_plan SET enable_seqscan = off AS $function$
 DECLARE
 	here text := weir_source.origin();
 	relation oid;
@@ -260,7 +265,9 @@ BEGIN
 				PERFORM weir_source.keep_updatable(relation);
 			END IF;
 		END IF;
-		IF item.relhassubclass AND details = '{}' THEN
+		IF item.relkind = 'p' AND details = '{}' THEN
+			descendants := descendants || weir_source.changed_partitions(relation);
+		ELSIF item.relhassubclass AND details = '{}' THEN
 			descendants := descendants || weir_source.changed_children(relation);
 		END IF;
 	END LOOP;
@@ -356,8 +363,8 @@ BEGIN
 				WHEN item.command_tag IN ('CREATE TABLE', 'CREATE TABLE AS', 'SELECT INTO') AND NOT item.in_extension
 				THEN '{"created": true}'::jsonb ELSE '{}' END);
 		ELSIF item.command_tag IN ('ALTER SCHEMA', 'ALTER EXTENSION') THEN
-			PERFORM weir_source.log_changes(ARRAY(SELECT objid FROM pg_depend
-				WHERE refclassid = item.classid AND refobjid = item.objid AND classid = 'pg_class'::regclass ORDER BY 1), '{}');
+			PERFORM weir_source.log_changes(weir_source.leaves(ARRAY(SELECT objid FROM pg_depend
+				WHERE refclassid = item.classid AND refobjid = item.objid AND classid = 'pg_class'::regclass)), '{}');
 		ELSIF item.command_tag IN ('ALTER TYPE', 'ALTER DOMAIN') THEN
 			PERFORM weir_source.log_type(CASE WHEN item.classid = 'pg_class'::regclass
 				THEN (SELECT max(reltype) FROM pg_class WHERE oid = item.objid) ELSE item.objid END);
@@ -405,6 +412,9 @@ BEGIN
 				'sql', format('DROP TABLE %I.%I', item.schema_name, item.object_name), 'before_omitted', omitted,
 				'before', coalesce(before, '{}') || jsonb_build_object(
 					'oid', item.objid::bigint, 'schema', item.schema_name, 'name', item.object_name))), item.objid, NULL, NULL, here);
+			IF before->'parents' <> '[]' THEN
+				PERFORM weir_source.log_default_partitions(item.objid, before, NULL);
+			END IF;
 		ELSIF item.object_type = 'table column' THEN
 			touched := touched || item.objid;
 		ELSIF item.object_type = 'table constraint' AND TG_TAG <> 'DROP TABLE' THEN -- it may have been a partition's primary key

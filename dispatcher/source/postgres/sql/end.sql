@@ -29,7 +29,20 @@ BEGIN
 	EXECUTE format('COMMENT ON SCHEMA weir_source IS %L', 'Weir 3 ' || (
 -- checksum.sql
 	));
+END
+$block$;
+
+-- Until now, changefeeds may have replicated partitions as unrelated tables. One barrier attaches them all. Otherwise the next new
+-- partition would create its parent at the sink without the older ones.
+DO $block$
+DECLARE
+	here text := weir_source.origin();
+	in_use boolean := EXISTS (SELECT FROM pg_replication_slots WHERE database = current_database() AND starts_with(slot_name, 'weir_'));
+	unattached oid[] := ARRAY(SELECT c.oid FROM pg_class c, weir_source.last_logged(c.oid, here) AS logged
+		WHERE relispartition AND relkind = 'r' AND coalesce(NOT logged.definition ? 'parents', in_use) ORDER BY 1);
+BEGIN
 	PERFORM weir_source.add_baselines();
+	PERFORM weir_source.log_changes(unattached, '{"sibling": true}');
 END
 $block$;
 

@@ -9,8 +9,12 @@ SELECT jsonb_strip_nulls(jsonb_build_object(
 		'expression', (SELECT md5(regexp_replace(adbin::text, ':location -?[0-9]+', '', 'g')) FROM pg_attrdef
 			WHERE a.attgenerated <> '' AND adrelid = c.oid AND adnum = a.attnum),
 		'toastable', a.attlen = -1 AND a.attstorage <> 'p',
-		'spelling', CASE WHEN a.atttypid >= 16384 THEN weir_source.spelling(a.atttypid) END
-	) ORDER BY a.attnum) FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped)))
+		'spelling', CASE WHEN a.atttypid >= 16384 THEN weir_source.spelling(a.atttypid) END,
+		'structure', CASE WHEN a.atttypid >= 16384 THEN weir_source.structure(a.atttypid, a.atttypmod) END,
+		'nondeterministic', CASE WHEN a.attcollation >= 16384 THEN
+			(SELECT nullif(NOT collisdeterministic, false) FROM pg_collation WHERE oid = a.attcollation LIMIT 1) END
+	) ORDER BY a.attnum) FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped),
+	'parents', CASE WHEN c.relispartition THEN weir_source.parents(c.oid) ELSE '[]' END))
 FROM pg_class c
 	LEFT JOIN pg_index p ON p.indrelid = c.oid AND p.indisprimary
 	LEFT JOIN pg_index r ON r.indrelid = c.oid AND r.indisreplident AND r.indisvalid

@@ -1,0 +1,70 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/weir-project/weir/dispatcher/schema"
+	"github.com/weir-project/weir/fence/sqltoken"
+)
+
+// adoptDefinition prepares an existing table for rows of the source's definition, outside a barrier. It attaches a partition,
+// and otherwise changes nothing, because only a barrier keeps the other writers of the table waiting.
+func (d *Database) adoptDefinition(ctx context.Context, tx sqltoken.Tx, name string, source *schema.Table) error {
+	tbl, err := d.layout(ctx, tx, name)
+	if tbl == nil {
+		return err
+	}
+	attached, err := d.attach(ctx, tx, name, source)
+	if attached && err == nil {
+		tbl, err = d.layout(ctx, tx, name)
+	}
+	if err == nil {
+		err = d.checkDefinition(ctx, tx, tbl, source)
+	}
+	if _, rejected := errors.AsType[rejectedError](err); rejected || d.IsTableFailure(err) {
+		return (&Layout{Name: name}).mismatch("it cannot be attached to its parent (%s); remove the cause at the sink, or create a view "+
+			"with the parent's name to keep the partitions as separate tables", Excerpt(err.Error()))
+	}
+	return err
+}
+
+// checkDefinition rejects a table that would accept the source's rows, but end up with other ones. Rows are checked against the
+// types of the columns; this covers what they do not show.
+func (d *Database) checkDefinition(ctx context.Context, tx sqltoken.Tx, tbl *Layout, source *schema.Table) error {
+	for i := range source.Columns {
+		col := &source.Columns[i]
+		have := tbl.Find(col.Name)
+		switch {
+		case have == nil:
+		case have.Generated && !col.Generated:
+			return tbl.mismatch("column %s is generated, but the source's is not; make it an ordinary column", have.Name)
+		case have.Nondeterministic && !col.Nondeterministic && tbl.InKey(have.Name):
+			return tbl.mismatch("key column %s has a nondeterministic collation, which would merge rows that the source keeps apart; "+
+				"give it the source's collation", have.Name)
+		}
+	}
+	return d.checkExpressions(ctx, tx, tbl, source)
+}
+
+// checkExpressions compares the generation expressions, if the definition has them and the database has the same language.
+func (d *Database) checkExpressions(ctx context.Context, tx sqltoken.Tx, tbl *Layout, source *schema.Table) error {
+	if d.Expressions == nil || !slices.ContainsFunc(tbl.Columns, func(c Column) bool { return c.Generated }) {
+		return nil
+	}
+	expressions, err := d.Expressions(ctx, tx, tbl.Name)
+	if err != nil {
+		return fmt.Errorf("read the generated columns of table %s: %w", tbl.Name, err)
+	}
+	for i := range source.Columns {
+		col := &source.Columns[i]
+		if have, generated := expressions[col.Name]; generated && col.Expression != "" && have != col.Expression {
+			return tbl.mismatch("column %s is generated as %s, but at the source as %s; give it the same expression, "+
+				"or let it receive the source's values: ALTER TABLE %s ALTER COLUMN %s DROP EXPRESSION",
+				col.Name, Excerpt(have), Excerpt(col.Expression), d.QuoteTable(tbl.Name), d.Quote(col.Name))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,73 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/fsm"
+)
+
+// Rows are routed to spans by their encoded keys, which for most types are the printed values. The sink finds a row with the
+// equality of the key's type. If that is coarser, as for citext or interval, two spellings of one key can belong to different
+// spans. Their dispatchers would write the same row in any order, and a late delete of one spelling would remove the other.
+
+// ReasonSplitKey means that a table is split, or is to be split, although the sink finds keys of different spans equal.
+const ReasonSplitKey = "KEY_NOT_SPLITTABLE"
+
+// splitProblem returns why a table cannot have several spans, or "" if it can. key has the source's types.
+func (l *Layout) splitProblem(key []KeyColumn) string {
+	for _, k := range key {
+		if have := l.Find(k.Name); have != nil && l.db.HasExactKeys != nil && !l.db.HasExactKeys(have, k.Type) {
+			return fmt.Sprintf("table %s cannot be split: at the sink, its key column %s (%s) treats different spellings as one value, "+
+				"which two dispatchers could then overwrite or delete", l.Name, have.Name, have.Declared)
+		}
+	}
+	return ""
+}
+
+// checkSplit rejects a write to a part of a table that cannot be split. The table's key may have changed since the split.
+func (w *Writer) checkSplit(tbl *Layout, key []dispatcher.Column) error {
+	problem := tbl.splitProblem(keyColumns(key))
+	w.unsplittable.Store(problem != "")
+	if problem == "" || w.cfg.Spec.Span == fsm.WholeTable() {
+		return nil
+	}
+	return &dispatcher.StopError{Reason: ReasonSplitKey, Text: problem + "; merge its dispatchers with weir operator merge"}
+}
+
+// CanSplit implements [dispatcher.SplitChecker].
+func (w *Writer) CanSplit() bool { return !w.unsplittable.Load() }
+
+// CheckSplit returns a [dispatcher.StopError] if the table's replica, as it exists or would be created, cannot have several
+// spans. The key is given by its columns and their types at the source. A database that cannot be queried is no error, because
+// writers repeat the check.
+func (s *Sink) CheckSplit(ctx context.Context, uri string, table dispatcher.TableName, columns, types []string) error {
+	server, err := s.resolve(uri)
+	if err != nil {
+		return err
+	}
+	d := server.Database
+	name, err := d.Table(table)
+	if err != nil {
+		return err
+	}
+	tbl := &Layout{Name: name, db: d}
+	key := make([]KeyColumn, min(len(columns), len(types)))
+	for i := range key {
+		key[i] = KeyColumn{Name: columns[i], Type: types[i]}
+		tbl.add(columns[i], types[i])
+	}
+	pool := newPool(server, &s.cfg)
+	defer func() { _ = pool.Close() }() // nothing was written
+	if conn, err := pool.unpooled.Conn(ctx); err == nil {
+		defer func() { _ = conn.Close() }() // nothing was written
+		if existing, _ := d.layout(ctx, conn, name); existing != nil {
+			tbl = existing
+		}
+	}
+	if problem := tbl.splitProblem(key); problem != "" {
+		return &dispatcher.StopError{Reason: ReasonSplitKey, Text: problem + "; replicate it without a split"}
+	}
+	return nil
+}

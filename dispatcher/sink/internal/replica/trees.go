@@ -1,0 +1,205 @@
+package replica
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/schema"
+	"github.com/weir-project/weir/fsm"
+)
+
+// treeChange applies what a migration does to trees of partitions. The steps describe one partition each, but a tree's columns can
+// only be changed at its root, and a partition can only be attached once its range is free. The order is therefore:
+//
+//  1. Detach what the source has detached.
+//  2. Change the columns of each root; see changeColumns.
+//  3. Move parents that the source has renamed or dropped out of the way, because other tables may take their names.
+//  4. Apply the steps, which is the caller's part.
+//  5. Give the parents their new names, or drop them.
+//  6. Attach the partitions. One that cannot be attached is skipped.
+type treeChange struct {
+	*Event
+	steps []schema.Step
+	moved []movedParent
+}
+
+// movedParent is a parent under a temporary name. to is empty if the source has dropped it.
+type movedParent struct{ from, temporary, to string }
+
+// prepareTrees does what precedes the steps. It removes the actions from them that it has applied.
+func (e *Event) prepareTrees(ctx context.Context, steps []schema.Step) (*treeChange, error) {
+	c := &treeChange{Event: e}
+	if e.db.Partitions == nil {
+		return c, nil
+	}
+	c.steps = steps
+	fates := map[string]string{} // the new names of parents, by their old names
+	for i := range steps {
+		if err := c.detach(ctx, &steps[i]); err != nil {
+			return nil, err
+		}
+		c.noteFates(&steps[i], fates)
+	}
+	if err := c.changeColumns(ctx); err != nil {
+		return nil, err
+	}
+	for _, from := range slices.Sorted(maps.Keys(fates)) {
+		if err := c.moveAside(ctx, from, fates[from]); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+func parentsOf(p *schema.Partitioning) []schema.Parent {
+	if p == nil {
+		return nil
+	}
+	return p.Parents
+}
+
+// detach removes the first link on the way up from a table that the step does not keep. The links above it are not the table's.
+// If the sink refuses, the table is skipped later, because it is not attached as at the source.
+func (c *treeChange) detach(ctx context.Context, s *schema.Step) error {
+	before, after := parentsOf(s.Before), parentsOf(s.Table.Partitioning)
+	kept := 0
+	for kept < min(len(before), len(after)) && before[kept].ID == after[kept].ID && before[kept].Bound == after[kept].Bound {
+		kept++
+	}
+	if kept == len(before) || s.From == (fsm.TableRef{}) || (s.To != fsm.TableRef{} && s.Table.Partitioning == nil) {
+		return nil
+	}
+	from, err := c.resolve(ctx, s.From, true)
+	if err != nil || from.unusable != nil || from.claimedByOther {
+		return err
+	}
+	_, err = c.attempt(ctx, func() error {
+		parents, err := c.db.parentNames(s.Before)
+		if err != nil {
+			return err
+		}
+		child := append([]string{from.name}, parents...)[kept]
+		node, err := c.db.Partitions.Node(ctx, c.Tx, child)
+		if err != nil || node.Parent != parents[kept] {
+			return err
+		}
+		return c.db.Partitions.Detach(ctx, c.Tx, child, node.Parent)
+	})
+	return err
+}
+
+// noteFates records which of a table's earlier parents the migration renames or drops.
+func (c *treeChange) noteFates(s *schema.Step, fates map[string]string) {
+	before, beforeErr := c.db.parentNames(s.Before)
+	after, afterErr := c.db.parentNames(s.Table.Partitioning)
+	if beforeErr != nil || afterErr != nil {
+		return // attach reports the name
+	}
+	for i, parent := range parentsOf(s.Before) {
+		at := slices.IndexFunc(parentsOf(s.Table.Partitioning), func(p schema.Parent) bool { return p.ID == parent.ID })
+		switch {
+		case at >= 0 && after[at] != before[i]:
+			fates[before[i]] = after[at]
+		case at < 0 && slices.Contains(c.DDL.Change.Tables, parent.Name) && fates[before[i]] == "":
+			// Steps name a partitioned table only if it is dropped, or if an ordinary table takes its name.
+			fates[before[i]] = ""
+		}
+	}
+}
+
+func (c *treeChange) moveAside(ctx context.Context, from, to string) error {
+	node, err := c.db.Partitions.Node(ctx, c.Tx, from)
+	if err != nil || !node.Kind.isParent() {
+		return err
+	}
+	temporary := c.db.Partitions.Beside(from, ReservedPrefix+"moved_"+digest(from)[:16])
+	failure, err := c.attempt(ctx, func() error { return c.db.Tables.Rename(ctx, c.Tx, from, temporary, true) })
+	if failure == nil && err == nil {
+		c.moved = append(c.moved, movedParent{from, temporary, to})
+	}
+	return err
+}
+
+// finish does what follows the steps.
+func (c *treeChange) finish(ctx context.Context) error {
+	// A dropped parent can be below another one, and must go first. It can also have the name that a renamed one gets.
+	for progress := true; progress; {
+		left := c.moved[:0]
+		for _, m := range c.moved {
+			failure, err := c.attempt(ctx, func() error { return c.settle(ctx, m) })
+			if err != nil {
+				return err
+			}
+			if failure != nil {
+				left = append(left, m)
+			}
+		}
+		progress, c.moved = len(left) < len(c.moved), left
+	}
+	for _, m := range c.moved {
+		if _, err := c.attempt(ctx, func() error { return c.db.Tables.Rename(ctx, c.Tx, m.temporary, m.from, true) }); err != nil {
+			return err
+		}
+	}
+	for i := range c.steps {
+		if err := c.attachStep(ctx, &c.steps[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// settle renames or drops a parent. Dropping a parent would drop its partitions too, so one that still has any is kept.
+func (c *treeChange) settle(ctx context.Context, m movedParent) error {
+	if m.to != "" {
+		return c.db.Tables.Rename(ctx, c.Tx, m.temporary, m.to, true)
+	}
+	below, err := c.db.Partitions.Descendants(ctx, c.Tx, m.temporary)
+	if err != nil {
+		return err
+	}
+	if len(below) > 0 {
+		return Reject("table %s has partitions that this changefeed does not replicate", m.from)
+	}
+	return c.db.Tables.Drop(ctx, c.Tx, m.temporary)
+}
+
+// attachStep attaches the replica that a step has left, unless that is skipped.
+func (c *treeChange) attachStep(ctx context.Context, s *schema.Step) error {
+	at := slices.IndexFunc(c.updates, func(u gapUpdate) bool { return u.source == s.To })
+	if s.Table.Partitioning == nil || at < 0 || isSkipped(c.updates[at].gap) {
+		return nil
+	}
+	update := &c.updates[at]
+	failure, err := c.attempt(ctx, func() error {
+		if err := c.prepareRoot(ctx, update.name, s); err != nil {
+			return err
+		}
+		return c.db.adoptDefinition(ctx, c.Tx, update.name, &s.Table)
+	})
+	if failure != nil {
+		update.gap = c.failureGap(update.name, s.To, failure)
+	}
+	return err
+}
+
+func isSkipped(gap *dispatcher.Gap) bool { return gap != nil && gap.Reason != "" }
+
+// prepareRoot reconciles the root that a replica is about to be attached to. A root without partitions is in no step, so it can
+// have missed changes of its columns.
+func (c *treeChange) prepareRoot(ctx context.Context, name string, s *schema.Step) error {
+	parents, err := c.db.parentNames(s.Table.Partitioning)
+	if len(parents) == 0 {
+		return err
+	}
+	root := parents[len(parents)-1]
+	if current, err := c.db.rootOf(ctx, c.Tx, name); err != nil || current == root {
+		return err
+	}
+	if node, err := c.db.Partitions.Node(ctx, c.Tx, root); err != nil || !node.Kind.isParent() {
+		return err
+	}
+	return c.reconcileRoot(ctx, root, s)
+}

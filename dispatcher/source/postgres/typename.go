@@ -1,0 +1,104 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/weir-project/weir/dispatcher/keycode"
+	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
+	"github.com/weir-project/weir/internal/pgtype"
+)
+
+// firstUserOID is the lowest oid of an object that initdb did not create.
+const firstUserOID = 16384
+
+// declared returns the column's type as pgoutput's rows and definitions name it; see package pgtype.
+func (c *column) declared() string {
+	if c.TypeOID < firstUserOID {
+		return c.logged()
+	}
+	if c.isAlias() {
+		return c.Structure
+	}
+	return pgtype.Describe(c.logged(), cmp.Or(c.Structure, pgtype.Unknown))
+}
+
+// isAlias recognizes a domain that is named after the kind of value it holds, such as tinyint over smallint. Its keys and its
+// replicas have always had the format of that kind, which stored spans depend on.
+func (c *column) isAlias() bool {
+	class := keycode.ClassOf(c.logged())
+	return c.logged() == c.Structure || (class != keycode.ClassText && class == keycode.ClassOf(c.Structure))
+}
+
+// logged returns the type as wal2json names it, without the schema public and without quotes.
+func (c *column) logged() string {
+	name := strings.TrimPrefix(c.Type, "public.")
+	if len(name) > 1 && strings.HasPrefix(name, `"`) && strings.HasSuffix(name, `"`) {
+		return name[1 : len(name)-1]
+	}
+	return name
+}
+
+// isMisleading reports whether the type's name alone would make its values count as numbers, booleans or bytes, which they are not.
+func (c *column) isMisleading() bool {
+	return keycode.ClassOf(c.logged()) != keycode.ClassOf(c.declared())
+}
+
+// shortType returns the type's name, with its structure only if keys would otherwise be encoded wrongly.
+func (c *column) shortType() string {
+	if c.isMisleading() {
+		return c.declared()
+	}
+	return c.logged()
+}
+
+// checkTypeNames rejects a table that cannot be read through wal2json, whose rows have only the names of their types.
+func (t *table) checkTypeNames() *changelog.Problem {
+	for i := range t.Columns {
+		if c := &t.Columns[i]; c.isMisleading() {
+			return t.reject("has the column %s of type %s, which wal2json does not tell from a built-in type: "+
+				"rename the type, or run weir changefeed migrate", c.Name, c.Type)
+		}
+	}
+	return nil
+}
+
+type typeID struct {
+	oid    uint32
+	typmod int32
+}
+
+// typeName returns the type of a column in a Relation message, as [column.declared] does. It prefers the known definition,
+// because the catalog may have changed since. A type that has been dropped counts as text.
+func (u *upstream) typeName(ctx context.Context, sent *pglogrepl.RelationMessageColumn, known *table) (string, error) {
+	for i := range known.Columns {
+		if c := &known.Columns[i]; c.TypeOID == sent.DataType && c.Typmod == sent.TypeModifier && c.Structure != "" {
+			return c.declared(), nil
+		}
+	}
+	id := typeID{sent.DataType, sent.TypeModifier}
+	cached, _ := u.typeNames.Load(id)
+	if name, ok := cached.(string); ok {
+		return name, nil
+	}
+	found := column{Type: "text"}
+	err := u.loc.query(ctx, "look up a type", func(conn *pgconn.PgConn) error {
+		rows, err := queryParams(ctx, conn,
+			"SELECT format_type(oid, $2::int), ("+pgtype.StructureQuery("$1::oid", "$2::int")+") FROM pg_type WHERE oid = $1::oid",
+			strconv.FormatUint(uint64(id.oid), 10), strconv.Itoa(int(id.typmod)))
+		if len(rows) > 0 {
+			found = column{TypeOID: id.oid, Type: rows[0].at(0), Structure: rows[0].at(1)}
+		}
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	u.typeNames.Store(id, found.declared())
+	return found.declared(), nil
+}

@@ -1,0 +1,47 @@
+// Package pgtype names PostgreSQL's user-defined types by what they store.
+//
+// Rows and definitions carry a column's type as text, from which sinks choose how to store its values. A user's name for a type
+// says nothing about that: an enum can be called Boolean, and a domain can have another base type at the sink than at the source.
+// Such a type is therefore written as its name and its structure, for example "cents as numeric(10,2)" or "mood as enum". No
+// built-in type is spelled like that, so keys of these types are encoded as text, and MySQL and SQLite store them as text.
+package pgtype
+
+import (
+	_ "embed" // the query
+	"regexp"
+	"strings"
+)
+
+//go:embed structure.sql
+var structureQuery string
+
+// StructureQuery returns the query for the structure of a type, given SQL expressions for its oid and modifier. The source and
+// the sink run the same query, so that their results can be compared.
+func StructureQuery(oid, typmod string) string {
+	return strings.NewReplacer("type_oid", oid, "type_mod", typmod).Replace(structureQuery)
+}
+
+// Structures other than built-in types.
+const (
+	// Enum is the structure of every enum. Labels are left out, because a sink rejects a label that it lacks.
+	Enum = "enum"
+	// Unknown stands in for the structure in a definition that the event triggers of an earlier release have logged.
+	Unknown = "unknown"
+)
+
+const separator = " as "
+
+// Describe returns the text for a user-defined type.
+func Describe(name, structure string) string { return name + separator + structure }
+
+// A type's own name can contain the separator only within quotes, and then ends with a quote that has no partner here.
+var structureSyntax = regexp.MustCompile(`^("[a-z]+"|[a-z0-9_ (),-]+)(\[\])?$`)
+
+// Split is the inverse of [Describe]. The structure is empty for a built-in type, and for a type that wal2json has named.
+func Split(declared string) (name, structure string) {
+	at := strings.LastIndex(declared, separator)
+	if at < 0 || !structureSyntax.MatchString(declared[at+len(separator):]) {
+		return declared, ""
+	}
+	return declared[:at], declared[at+len(separator):]
+}
