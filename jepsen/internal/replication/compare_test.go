@@ -27,7 +27,8 @@ var catalogQueries = map[product]string{
 			coalesce(nullif(typbasetype, 0), atttypid)::regtype::text,
 			(SELECT count(*) FROM pg_index WHERE indrelid = c.oid AND indisprimary AND attnum = ANY (indkey))
 		FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute ON attrelid = c.oid JOIN pg_type t ON t.oid = atttypid
-		WHERE relkind = 'r' AND attnum > 0 AND nspname !~ '^(pg_|information_schema$|weir_source$|repack$)'`,
+		WHERE relkind = 'r' AND attnum > 0 AND nspname !~ '^(pg_|information_schema$|weir_source$|repack$)'
+			AND NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND conname = 'weir_parent')`,
 	mysql: `SELECT table_name, column_name, '', column_key = 'PRI' FROM information_schema.columns WHERE table_schema = database()`,
 	sqlite: `SELECT m.name, c.name, '', c.pk > 0 FROM sqlite_master m, pragma_table_info(m.name) c
 		WHERE m.type = 'table' AND m.name NOT LIKE 'sqlite%'`,

@@ -29,33 +29,48 @@ func recorded(t *testing.T) (tools map[string][]migration, total int) {
 	require.NoError(t, err)
 	tools = map[string][]migration{}
 	for _, file := range files {
-		text, err := os.ReadFile(file)
-		require.NoError(t, err)
-		tool := strings.TrimSuffix(filepath.Base(file), ".sql")
-		for _, section := range strings.Split(string(text), "\n-- migration: ")[1:] {
-			lines := strings.Split(strings.TrimSpace(section), "\n")
-			tools[tool] = append(tools[tool], migration{tool + ": " + lines[0], lines[1:]})
-			total++
-		}
+		tool, migrations := readMigrations(t, file)
+		tools[tool] = migrations
+		total += len(migrations)
 	}
 	return tools, total
+}
+
+func readMigrations(t *testing.T, file string) (tool string, migrations []migration) {
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	tool = strings.TrimSuffix(filepath.Base(file), ".sql")
+	for _, section := range strings.Split(string(text), "\n-- migration: ")[1:] {
+		lines := strings.Split(strings.TrimSpace(section), "\n")
+		migrations = append(migrations, migration{tool + ": " + lines[0], lines[1:]})
+	}
+	return tool, migrations
 }
 
 // churn updates, deletes and inserts rows in every table that has a column named hits.
 func churn(t *testing.T, source *db) {
 	t.Helper()
-	for _, row := range source.rows(t, `SELECT c.oid::regclass::text, bool_or(attname = 'id' AND atttypid IN (20, 23)),
+	statements, err := churnStatements(source)
+	require.NoError(t, err)
+	source.exec(t, statements...)
+}
+
+func churnStatements(source *db) (statements []string, err error) {
+	rows, err := source.query(`SELECT c.oid::regclass::text, bool_or(attname = 'id' AND atttypid IN (20, 23)),
 			string_agg(quote_ident(attname), ', ') FILTER (WHERE attname <> 'id' AND attgenerated = '')
 		FROM pg_class c JOIN pg_attribute ON attrelid = c.oid
 		WHERE relkind IN ('r', 'p') AND NOT relispartition AND attnum > 0 AND NOT attisdropped AND relnamespace::regnamespace::text <> 'repack'
-		GROUP BY c.oid HAVING bool_or(attname = 'hits')`) {
+		GROUP BY c.oid HAVING bool_or(attname = 'hits')`)
+	for _, row := range rows {
 		// Most rows stay untouched, so that the updates do not repair what a migration left wrong.
-		source.exec(t, fmt.Sprintf("UPDATE %[1]s SET hits = coalesce(hits, 0) + 1 WHERE ctid IN (SELECT max(ctid) FROM %[1]s)", row[0]))
+		statements = append(statements,
+			fmt.Sprintf("UPDATE %[1]s SET hits = coalesce(hits, 0) + 1 WHERE ctid IN (SELECT max(ctid) FROM %[1]s)", row[0]))
 		if row[1] == "true" {
-			source.exec(t, fmt.Sprintf(`WITH gone AS (DELETE FROM %[1]s WHERE id = (SELECT min(id) FROM %[1]s WHERE id > 10) RETURNING *)
+			statements = append(statements, fmt.Sprintf(`WITH gone AS (DELETE FROM %[1]s WHERE id = (SELECT min(id) FROM %[1]s WHERE id > 10) RETURNING *)
 				INSERT INTO %[1]s (id, %[2]s) OVERRIDING SYSTEM VALUE SELECT id + 100, %[2]s FROM gone`, row[0], row[2]))
 		}
 	}
+	return statements, err
 }
 
 // fanOut creates a changefeed to each sink.
