@@ -188,7 +188,7 @@ func (w *worker) ddl(p permission) DDL {
 	if w.barrier.event == nil {
 		return ddl
 	}
-	ddl.Change = w.barrier.event.Change.Without(p.later)
+	ddl.Change = w.barrier.event.Change.Without(p.spared)
 	ddl.Statement, ddl.Spec = w.barrier.event.Statement, w.barrier.event.Spec
 	for _, ref := range p.tables {
 		ddl.Tables = append(ddl.Tables, TableName(ref))

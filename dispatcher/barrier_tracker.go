@@ -64,7 +64,7 @@ type barrierWait struct {
 type permission struct {
 	number uint64
 	tables []fsm.TableRef // the affected tables that the changefeed replicates
-	later  []fsm.TableRef // the named tables that start after the barrier
+	spared []fsm.TableRef // the tables that the barrier names but must leave alone
 }
 
 // barrierTracker records which barrier each local dispatcher is blocked at, and retransmits its reports until the leader
@@ -259,7 +259,7 @@ func (r *barrierTracker) permit(p session.Pair, o *fsm.BarrierOrder, placements 
 		rep.due, r.next = min(rep.due, now), min(r.next, now)
 	case atBarrier && bw.state == StandWaiting && !bw.closed && bw.permission.number <= o.Permission:
 		bw.state, bw.begun = StandWriting, false
-		bw.permission = permission{o.Permission, o.Tables, o.Later}
+		bw.permission = permission{o.Permission, o.Tables, o.Spared}
 		r.remove(reportKey{p, o.Key, false}) // the permission implies that "waiting" was received
 		signal(bw.changed)
 	case atBarrier && (!bw.closed || bw.permission.number >= o.Permission), placements.Ended(p):

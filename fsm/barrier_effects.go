@@ -62,6 +62,7 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 	}
 	var notes []string
 	var adds []tableLayout
+	outside, entering := s.outOfScope(b), s.entering(feed, b)
 	for _, ref := range b.Spec.Drop {
 		if t, ok := s.tableAt(feed, ref, b.Key); ok {
 			s.startDrop(t, x)
@@ -77,20 +78,34 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 		adds = append(adds, b.Spec.Add[i].layout())
 	}
 	for _, spec := range adds {
-		if id, taken := s.tableByTarget.get(target{feed.Sink, spec.Schema, spec.Name}); taken {
-			if t, _ := s.Table(id); t.Changefeed != feed.ID {
-				other, _ := s.ChangefeedByID(t.Changefeed)
-				notes = append(notes, "table "+spec.String()+" was not added: changefeed "+other.Name+" replicates into it")
-			}
+		if slices.Contains(outside, spec.TableRef) {
+			notes = append(notes, "table "+spec.String()+" is not replicated: it is outside the changefeed's patterns")
 			continue
 		}
-		s.addTable(feed, spec, b.Key.At, x)
+		notes = append(notes, s.addIfFree(feed, spec, b.Key.At, x)...)
+	}
+	for _, ref := range entering { // they begin with a copy, like tables that the user adds just after the barrier
+		notes = append(notes, s.addIfFree(feed, tableLayout{ref, []Span{WholeTable()}}, Position{TS: b.Key.At.TS + 1}, x)...)
 	}
 	// Leaving a new table out would lose its rows, so the limit yields.
 	if s.atLevel(Level2) && len(b.Spec.Add) > 0 && uint64(s.DispatchersReserved()) > s.meta.Policy.MaxDispatchers {
 		notes = append(notes, "the cluster now exceeds max_dispatchers: raise the limit, merge spans or drop tables")
 	}
 	return strings.Join(notes, "; ")
+}
+
+// addIfFree adds a table unless a changefeed already replicates into it. It returns a note if that is another changefeed.
+func (s *State) addIfFree(feed Changefeed, spec tableLayout, start Position, x entryContext) (notes []string) {
+	id, taken := s.tableByTarget.get(target{feed.Sink, spec.Schema, spec.Name})
+	if !taken {
+		s.addTable(feed, spec, start, x)
+		return nil
+	}
+	if t, _ := s.Table(id); t.Changefeed != feed.ID {
+		other, _ := s.ChangefeedByID(t.Changefeed)
+		return []string{"table " + spec.String() + " was not added: changefeed " + other.Name + " replicates into it"}
+	}
+	return nil
 }
 
 // spansAfterRename lists the spans of a table that are not being removed. Level 1 keeps only their start keys, which

@@ -153,8 +153,9 @@ type BarrierOrder struct {
 	SetHash uint64
 	// Tables lists, for ActionWrite, the replicated tables that the barrier affects.
 	Tables []TableRef
-	// Later lists, for ActionWrite, the tables that the barrier names but that start after it. The write must not change them.
-	Later []TableRef
+	// Spared lists, for ActionWrite, the tables that the barrier names but that the write must leave alone: they start after
+	// the barrier, or are outside the changefeed's scope.
+	Spared []TableRef
 }
 
 // BarrierDecision is an administrator's resolution of a barrier.

@@ -13,6 +13,9 @@ func (m *CreateChangefeed) admissible(s *State, reservation ChangefeedID) Verdic
 	if v := m.check(); !v.OK() {
 		return v
 	}
+	if v := s.checkScope(m.Scope); !v.OK() {
+		return v
+	}
 	if old, ok := s.Changefeed(m.Name); ok && (old.ID != reservation || old.Status != ChangefeedIsCreating) {
 		if old.Status == ChangefeedIsRemoving {
 			return rejected(ChangefeedRemoving, feedFacts(old))
@@ -28,6 +31,7 @@ func (m *CreateChangefeed) create(s *State, id ChangefeedID, x entryContext) Ver
 		SinkFenced: m.SinkFenced, SinkMaxWriteMS: m.SinkMaxWriteMS, Start: m.Start, Run: s.nextRun(), CreatedAt: x.index,
 		SyncPointEvery: m.SyncPointEvery, SyncPointAfter: m.Start, Watermark: m.Start, WatermarkAt: x.index, StatusAt: x.index, StatusBy: x.by,
 	}
+	feed.Scope = s.extendedScope(feed, m.Scope, m.Tables)
 	s.setChangefeed(feed)
 	for i := range m.Tables {
 		s.addTable(feed, m.Tables[i].layout(), m.Start, x)

@@ -82,6 +82,7 @@ func (m *CreateChangefeed) Code(c *wire.Coder) {
 	m.Start.code(c)
 	wire.Slice(c, &m.Tables, codeTableSpec)
 	c.Uint64(&m.SyncPointEvery)
+	wire.Trailing(c, &m.Scope, (*Scope).code)
 }
 
 // Code implements [Command].
@@ -103,6 +104,7 @@ func (m *AddTables) Code(c *wire.Coder) {
 	wire.Str(c, &m.Changefeed)
 	m.Start.code(c)
 	wire.Slice(c, &m.Tables, codeTableSpec)
+	wire.Trailing(c, &m.Scope, (*Scope).code)
 }
 
 // Code implements [Command].

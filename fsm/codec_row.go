@@ -59,9 +59,9 @@ func (f *Changefeed) code(c *wire.Coder) {
 	wire.Str(c, &f.Reason)
 	wire.Str(c, &f.Detail)
 	wire.Uint(c, &f.FailedBy)
-	tail := changefeedTail{f.RewindFloor, f.Cleanup}
+	tail := changefeedTail{f.RewindFloor, changefeedTail3{f.Cleanup, f.Scope}}
 	wire.Trailing(c, &tail, (*changefeedTail).code)
-	f.RewindFloor, f.Cleanup = tail.rewindFloor, tail.cleanup
+	f.RewindFloor, f.Cleanup, f.Scope = tail.rewindFloor, tail.rest.cleanup, tail.rest.scope
 }
 
 func (t *Table) code(c *wire.Coder) {
@@ -249,15 +249,31 @@ func (u *Cleanup) code(c *wire.Coder) {
 	c.Bool(&u.KeepSlot)
 }
 
-// changefeedTail holds the fields that levels 2 and 3 append to a changefeed's row.
+// changefeedTail holds the fields that levels 2 and later append to a changefeed's row.
 type changefeedTail struct {
 	rewindFloor Position
-	cleanup     Cleanup
+	rest        changefeedTail3
 }
 
 func (t *changefeedTail) code(c *wire.Coder) {
 	t.rewindFloor.code(c)
-	wire.Trailing(c, &t.cleanup, (*Cleanup).code)
+	wire.Trailing(c, &t.rest, (*changefeedTail3).code)
+}
+
+// changefeedTail3 holds those of levels 3 and later.
+type changefeedTail3 struct {
+	cleanup Cleanup
+	scope   Scope
+}
+
+func (t *changefeedTail3) code(c *wire.Coder) {
+	t.cleanup.code(c)
+	wire.Trailing(c, &t.scope, (*Scope).code)
+}
+
+func (s *Scope) code(c *wire.Coder) {
+	wire.Str(c, &s.Include)
+	wire.Str(c, &s.Exclude)
 }
 
 func (v *Verdict) code(c *wire.Coder) {

@@ -168,6 +168,8 @@ type CreateChangefeed struct {
 	// SyncPointEvery is the sync point interval in units of ts: there is one at each multiple above Start. Zero disables
 	// them.
 	SyncPointEvery uint64
+	// Scope has the patterns that selected Tables. It must be zero below [Level4].
+	Scope Scope
 }
 
 // PauseChangefeed stops every dispatcher of a changefeed and keeps its state.
@@ -203,6 +205,8 @@ type AddTables struct {
 	Changefeed string
 	Start      Position
 	Tables     []TableSpec
+	// Scope has the patterns that selected Tables. It must be zero below [Level4].
+	Scope Scope
 }
 
 // TableRef names a table of a changefeed.

@@ -29,6 +29,7 @@
 //	barrier_report.go              validating and recording reports
 //	barrier_effects.go             participants; tables added, dropped and renamed by DDL
 //	table_start.go                 barriers from before a table was added
+//	scope.go, pattern.go           which created and renamed tables a changefeed replicates
 //	sync_point.go                  periodic barriers
 //	watermark.go, rewind.go        advancing and rewinding a changefeed
 //

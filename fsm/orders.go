@@ -1,6 +1,9 @@
 package fsm
 
-import "iter"
+import (
+	"iter"
+	"slices"
+)
 
 // OrderKind is the action that an order requires.
 type OrderKind uint8
@@ -98,7 +101,7 @@ func (d *data) BarrierOrders(inc Incarnation) iter.Seq[BarrierOrder] {
 func (d *data) writeOrder(b Barrier) BarrierOrder {
 	return BarrierOrder{
 		Key: b.Key, Action: ActionWrite, Permission: b.Permission, Pairs: []Pair{{b.Writer, b.WriterEpoch}},
-		Tables: d.affectedTables(b), Later: d.laterTables(b),
+		Tables: d.affectedTables(b), Spared: slices.Concat(d.laterTables(b), d.outOfScope(b)),
 	}
 }
 

@@ -97,6 +97,7 @@ type Changefeed struct {
 	// RewindFloor bounds the irreversible schema changes whose barrier records have been evicted. Zero at level 1.
 	RewindFloor Position
 	Cleanup     Cleanup
+	Scope       Scope
 }
 
 // Table is a table of a changefeed.

@@ -11,15 +11,20 @@ func (m *AddTables) apply(s *State, x entryContext) Verdict {
 	if v := s.checkTables(feed.Sink, m.Tables, 0); !v.OK() {
 		return v
 	}
+	if v := s.checkScope(m.Scope); !v.OK() {
+		return v
+	}
 	earliest := feed.Watermark.Max(feed.Granted)
 	if m.Start != (Position{}) && m.Start.Less(earliest) {
 		f := feedFacts(feed)
 		f.At = earliest
 		return rejected(StartTooOld, f)
 	}
-	if v := s.checkNoWriteInFlight(feed, m.Tables); !v.OK() {
+	if v := s.checkNoWriteInFlight(feed, m); !v.OK() {
 		return v
 	}
+	feed.Scope = s.extendedScope(feed, m.Scope, m.Tables)
+	s.setChangefeed(feed)
 	v.Facts.At = earliest.Max(m.Start)
 	for i := range m.Tables {
 		v.Facts.TableID = s.addTable(feed, m.Tables[i].layout(), v.Facts.At, x)
@@ -137,6 +142,7 @@ func (m *DropTables) apply(s *State, x entryContext) Verdict {
 		if now, ok := s.Table(t.ID); ok && !now.Dropping {
 			s.startDrop(t, x)
 		}
+		s.forgetName(t)
 		v.Facts.TableID = t.ID
 	}
 	return v

@@ -30,7 +30,7 @@ func (b *Barrier) mayChange(ref TableRef) bool {
 		slices.ContainsFunc(b.Spec.Rename, func(r TableRename) bool { return r.To == ref })
 }
 
-// laterTables lists the tables that the barrier's writer must leave alone although the barrier names them, oldest first.
+// laterTables lists the tables that the barrier names but that start after it, oldest first.
 func (d *data) laterTables(b Barrier) []TableRef {
 	var refs []TableRef
 	for t := range d.Tables(b.Key.Changefeed) {
@@ -52,8 +52,9 @@ func (b *Barrier) mayBeInFlight() bool {
 }
 
 // checkNoWriteInFlight rejects new tables whose replicas a barrier's writer may be changing. Its order was sent before the
-// tables existed and cannot be recalled, so the write could empty a replica after its copy.
-func (s *State) checkNoWriteInFlight(feed Changefeed, specs []TableSpec) Verdict {
+// tables existed and cannot be recalled, so the write could empty a replica after its copy. New patterns are
+// rejected too if they could bring in a table that the order has left out.
+func (s *State) checkNoWriteInFlight(feed Changefeed, m *AddTables) Verdict {
 	if !s.atLevel(Level4) {
 		return accepted(Facts{})
 	}
@@ -61,9 +62,12 @@ func (s *State) checkNoWriteInFlight(feed Changefeed, specs []TableSpec) Verdict
 		if !b.mayBeInFlight() {
 			continue
 		}
-		for i := range specs {
-			if ref := (TableRef{specs[i].Schema, specs[i].Name}); b.mayChange(ref) {
-				f := s.barrierFacts(b)
+		f := s.barrierFacts(b)
+		if m.Scope != (Scope{}) && b.Spec.HasEffects() {
+			return rejected(BarrierWriting, f)
+		}
+		for i := range m.Tables {
+			if ref := (TableRef{m.Tables[i].Schema, m.Tables[i].Name}); b.mayChange(ref) {
 				f.Table = ref.String()
 				return rejected(BarrierWriting, f)
 			}

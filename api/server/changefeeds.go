@@ -24,7 +24,7 @@ func (s *Server) CreateChangefeed(
 	return resp, nil
 }
 
-func createChangefeed(req *weirv1.CreateChangefeedRequest) (fsm.Command, error) {
+func createChangefeed(view *fsm.View, req *weirv1.CreateChangefeedRequest) (fsm.Command, error) {
 	start, err := nodewire.ToPosition(req.GetStart())
 	if err != nil {
 		return nil, malformed("start", err.Error())
@@ -36,7 +36,7 @@ func createChangefeed(req *weirv1.CreateChangefeedRequest) (fsm.Command, error) 
 	return &fsm.CreateChangefeed{
 		Name: req.GetName(), Source: req.GetSource(), Sink: req.GetSink(), SinkFenced: fenced,
 		SinkMaxWriteMS: req.GetSinkMaxWriteMs(), Start: start, Tables: nodewire.ToTableSpecs(req.GetTables()),
-		SyncPointEvery: req.GetSyncPointEvery(),
+		SyncPointEvery: req.GetSyncPointEvery(), Scope: scopeToStore(view, req.GetPatterns()),
 	}, nil
 }
 

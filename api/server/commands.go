@@ -30,7 +30,7 @@ func (s *Server) mutate(ctx context.Context, req mutation) (fsm.Verdict, error) 
 func commandOf(view *fsm.View, req mutation) (fsm.Command, error) {
 	switch r := req.(type) {
 	case *weirv1.CreateChangefeedRequest:
-		return createChangefeed(r)
+		return createChangefeed(view, r)
 	case *weirv1.UpdateChangefeedRequest:
 		return updateChangefeed(view, r)
 	case *weirv1.PauseChangefeedRequest:
@@ -40,7 +40,7 @@ func commandOf(view *fsm.View, req mutation) (fsm.Command, error) {
 	case *weirv1.RemoveChangefeedRequest:
 		return removeChangefeed(view, r)
 	case *weirv1.AddTablesRequest:
-		return addTables(r)
+		return addTables(view, r)
 	case *weirv1.DropTablesRequest:
 		return dropTables(r), nil
 	case *weirv1.AdmitOperatorRequest:

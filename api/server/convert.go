@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/planning"
 )
 
 // Enums are converted by value: weir.v1 uses the state machine's numbers, which enum_test.go verifies.
@@ -25,7 +26,7 @@ func replicatedChangefeed(f fsm.Changefeed) *weirv1.Changefeed {
 		SinkFenced: f.SinkFenced, SinkMaxWriteMs: f.SinkMaxWriteMS, Start: nodewire.FromPosition(f.Start), Run: f.Run,
 		CreatedAt: f.CreatedAt, SyncPointEvery: f.SyncPointEvery, Trigger: uint64(f.Trigger),
 		Watermark: nodewire.FromPosition(f.Watermark), WatermarkAt: f.WatermarkAt, StatusAt: f.StatusAt, StatusBy: f.StatusBy,
-		Reason: f.Reason, Detail: validText(f.Detail), FailedBy: uint64(f.FailedBy),
+		Reason: f.Reason, Detail: validText(f.Detail), FailedBy: uint64(f.FailedBy), Patterns: planning.EncodeScope(f.Scope),
 	}
 }
 

@@ -58,7 +58,7 @@ func (s *Server) checkExisting(ctx context.Context, view *fsm.View, name string)
 func (s *Server) checkNew(ctx context.Context, view *fsm.View, req *weirv1.CreateChangefeedRequest) ([]*weirv1.Problem, error) {
 	req = proto.CloneOf(req)
 	req.Name = cmp.Or(req.GetName(), planning.Unnamed)
-	if _, err := createChangefeed(req); err != nil {
+	if _, err := createChangefeed(view, req); err != nil {
 		return nil, err
 	}
 	target := planning.Target{Cluster: view.Meta().Cluster, Changefeed: req.GetName(), Preflight: s.preflightOf(view, req.GetName())}
@@ -67,7 +67,7 @@ func (s *Server) checkNew(ctx context.Context, view *fsm.View, req *weirv1.Creat
 		return nil, err
 	}
 	req.Tables = result.GetTables()
-	command, err := createChangefeed(req)
+	command, err := createChangefeed(view, req)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,11 @@ func (s *Server) checkUnvalidated(ctx context.Context, task *weirv1.Task) ([]*we
 // preflightOf returns what a check of the named changefeed, which need not exist, has to know of the state.
 func (s *Server) preflightOf(view *fsm.View, name string) *weirv1.Preflight {
 	feed, _ := view.Changefeed(name)
-	return &weirv1.Preflight{Agents: s.countAgents(view), Dispatchers: countDispatchers(view, feed), Others: otherChangefeeds(view, name)}
+	facts := &weirv1.Preflight{Agents: s.countAgents(view), Dispatchers: countDispatchers(view, feed), Others: otherChangefeeds(view, name)}
+	if view.RequireLevel(fsm.Level4).OK() {
+		facts.Patterns = cmp.Or(planning.EncodeScope(feed.Scope), &weirv1.TablePatterns{})
+	}
+	return facts
 }
 
 // countAgents leaves out embedded workers, which run no tasks. A new leader does not know them yet, and counts every node.
@@ -136,6 +140,7 @@ func otherChangefeeds(view *fsm.View, except string) (others []*weirv1.OtherChan
 		other := &weirv1.OtherChangefeed{
 			Name: feed.Name, Source: feed.Source, Sink: feed.Sink, Slot: slotname.Of(view.Meta().Cluster, feed.Name),
 			Dispatchers: countDispatchers(view, feed), Creating: feed.Status == fsm.ChangefeedIsCreating,
+			Patterns: planning.EncodeScope(feed.Scope),
 		}
 		if planning.CanLoop(feed.Source, feed.Sink) {
 			other.Tables = targetOfFeed(view, feed).Tables

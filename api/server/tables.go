@@ -6,6 +6,7 @@ import (
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/planning"
 )
 
 // AddTables implements weir.v1.
@@ -17,14 +18,24 @@ func (s *Server) AddTables(ctx context.Context, req *weirv1.AddTablesRequest) (*
 	return &weirv1.AddTablesResponse{Header: s.verdictHeader(v), Start: nodewire.FromPosition(v.Facts.At), Warnings: s.warningsOf(req)}, nil
 }
 
-func addTables(req *weirv1.AddTablesRequest) (fsm.Command, error) {
+func addTables(view *fsm.View, req *weirv1.AddTablesRequest) (fsm.Command, error) {
 	start, err := nodewire.ToPosition(req.GetStart())
 	if err != nil {
 		return nil, malformed("start", err.Error())
 	}
 	return &fsm.AddTables{
 		Changefeed: req.GetChangefeed(), Start: start, Tables: nodewire.ToTableSpecs(req.GetTables()),
+		Scope: scopeToStore(view, req.GetPatterns()),
 	}, nil
+}
+
+// scopeToStore drops the patterns below level 4, whose servers cannot decode them. The request then selects only the tables that
+// exist, as it always has.
+func scopeToStore(view *fsm.View, patterns *weirv1.TablePatterns) fsm.Scope {
+	if !view.RequireLevel(fsm.Level4).OK() {
+		return fsm.Scope{}
+	}
+	return planning.DecodeScope(patterns)
 }
 
 // DropTables implements weir.v1.

@@ -812,7 +812,9 @@ type Changefeed struct {
 	// Number of open barriers. Not set in lists.
 	Barriers uint32 `protobuf:"varint,24,opt,name=barriers,proto3" json:"barriers,omitempty"`
 	// Not set for a running changefeed in a stale read from a follower.
-	Health        *ChangefeedHealth `protobuf:"bytes,25,opt,name=health,proto3" json:"health,omitempty"`
+	Health *ChangefeedHealth `protobuf:"bytes,25,opt,name=health,proto3" json:"health,omitempty"`
+	// Not set if the changefeed's tables were all given by name, or were selected below feature level 4.
+	Patterns      *TablePatterns `protobuf:"bytes,26,opt,name=patterns,proto3" json:"patterns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1022,6 +1024,13 @@ func (x *Changefeed) GetHealth() *ChangefeedHealth {
 	return nil
 }
 
+func (x *Changefeed) GetPatterns() *TablePatterns {
+	if x != nil {
+		return x.Patterns
+	}
+	return nil
+}
+
 // CreateChangefeedRequest describes a new changefeed.
 type CreateChangefeedRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1048,7 +1057,10 @@ type CreateChangefeedRequest struct {
 	NewTables NewTables `protobuf:"varint,13,opt,name=new_tables,json=newTables,proto3,enum=weir.v1.NewTables" json:"new_tables,omitempty"`
 	// Patterns of tables that neither match a pattern in tables nor join later. Stored as the source URI's option exclude.
 	// Needs pgoutput.
-	Exclude       []string `protobuf:"bytes,14,rep,name=exclude,proto3" json:"exclude,omitempty"`
+	Exclude []string `protobuf:"bytes,14,rep,name=exclude,proto3" json:"exclude,omitempty"`
+	// Planning adds the patterns in tables, so only a client that expands patterns itself needs this. Ignored below feature
+	// level 4. Without patterns, every new table joins.
+	Patterns      *TablePatterns `protobuf:"bytes,15,opt,name=patterns,proto3" json:"patterns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1177,6 +1189,13 @@ func (x *CreateChangefeedRequest) GetNewTables() NewTables {
 func (x *CreateChangefeedRequest) GetExclude() []string {
 	if x != nil {
 		return x.Exclude
+	}
+	return nil
+}
+
+func (x *CreateChangefeedRequest) GetPatterns() *TablePatterns {
+	if x != nil {
+		return x.Patterns
 	}
 	return nil
 }
@@ -2286,7 +2305,7 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\x0frows_per_second\x18\n" +
 	" \x01(\x04H\x00R\rrowsPerSecond\x88\x01\x01\x12-\n" +
 	"\x06source\x18\x1e \x01(\v2\x15.weir.v1.SourceStatusR\x06sourceB\x12\n" +
-	"\x10_rows_per_second\"\xa1\x06\n" +
+	"\x10_rows_per_second\"\xd5\x06\n" +
 	"\n" +
 	"Changefeed\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
@@ -2316,7 +2335,8 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\tfailed_by\x18\x16 \x01(\x04R\bfailedBy\x12*\n" +
 	"\x04hold\x18\x17 \x01(\v2\x16.weir.v1.WatermarkHoldR\x04hold\x12\x1a\n" +
 	"\bbarriers\x18\x18 \x01(\rR\bbarriers\x121\n" +
-	"\x06health\x18\x19 \x01(\v2\x19.weir.v1.ChangefeedHealthR\x06health\"\xc5\x04\n" +
+	"\x06health\x18\x19 \x01(\v2\x19.weir.v1.ChangefeedHealthR\x06health\x122\n" +
+	"\bpatterns\x18\x1a \x01(\v2\x16.weir.v1.TablePatternsR\bpatterns\"\xf9\x04\n" +
 	"\x17CreateChangefeedRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2337,7 +2357,8 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\rexisting_rows\x18\f \x01(\x0e2\x15.weir.v1.ExistingRowsR\fexistingRows\x121\n" +
 	"\n" +
 	"new_tables\x18\r \x01(\x0e2\x12.weir.v1.NewTablesR\tnewTables\x12\x18\n" +
-	"\aexclude\x18\x0e \x03(\tR\aexclude\"\xb6\x01\n" +
+	"\aexclude\x18\x0e \x03(\tR\aexclude\x122\n" +
+	"\bpatterns\x18\x0f \x01(\v2\x16.weir.v1.TablePatternsR\bpatterns\"\xb6\x01\n" +
 	"\x18CreateChangefeedResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12#\n" +
 	"\rchangefeed_id\x18\x02 \x01(\x04R\fchangefeedId\x12\x16\n" +
@@ -2482,14 +2503,15 @@ var file_weir_v1_changefeeds_proto_goTypes = []any{
 	(*Position)(nil),                  // 28: weir.v1.Position
 	(*TableRef)(nil),                  // 29: weir.v1.TableRef
 	(Severity)(0),                     // 30: weir.v1.Severity
-	(*RequestHeader)(nil),             // 31: weir.v1.RequestHeader
-	(*TableSpec)(nil),                 // 32: weir.v1.TableSpec
-	(Validation)(0),                   // 33: weir.v1.Validation
-	(StartMode)(0),                    // 34: weir.v1.StartMode
-	(ExistingRows)(0),                 // 35: weir.v1.ExistingRows
-	(*ResponseHeader)(nil),            // 36: weir.v1.ResponseHeader
-	(*Problem)(nil),                   // 37: weir.v1.Problem
-	(*ReadOptions)(nil),               // 38: weir.v1.ReadOptions
+	(*TablePatterns)(nil),             // 31: weir.v1.TablePatterns
+	(*RequestHeader)(nil),             // 32: weir.v1.RequestHeader
+	(*TableSpec)(nil),                 // 33: weir.v1.TableSpec
+	(Validation)(0),                   // 34: weir.v1.Validation
+	(StartMode)(0),                    // 35: weir.v1.StartMode
+	(ExistingRows)(0),                 // 36: weir.v1.ExistingRows
+	(*ResponseHeader)(nil),            // 37: weir.v1.ResponseHeader
+	(*Problem)(nil),                   // 38: weir.v1.Problem
+	(*ReadOptions)(nil),               // 39: weir.v1.ReadOptions
 }
 var file_weir_v1_changefeeds_proto_depIdxs = []int32{
 	28, // 0: weir.v1.WatermarkHold.at:type_name -> weir.v1.Position
@@ -2507,60 +2529,62 @@ var file_weir_v1_changefeeds_proto_depIdxs = []int32{
 	28, // 12: weir.v1.Changefeed.watermark:type_name -> weir.v1.Position
 	3,  // 13: weir.v1.Changefeed.hold:type_name -> weir.v1.WatermarkHold
 	8,  // 14: weir.v1.Changefeed.health:type_name -> weir.v1.ChangefeedHealth
-	31, // 15: weir.v1.CreateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	28, // 16: weir.v1.CreateChangefeedRequest.start:type_name -> weir.v1.Position
-	32, // 17: weir.v1.CreateChangefeedRequest.tables:type_name -> weir.v1.TableSpec
-	33, // 18: weir.v1.CreateChangefeedRequest.validation:type_name -> weir.v1.Validation
-	34, // 19: weir.v1.CreateChangefeedRequest.start_mode:type_name -> weir.v1.StartMode
-	35, // 20: weir.v1.CreateChangefeedRequest.existing_rows:type_name -> weir.v1.ExistingRows
-	2,  // 21: weir.v1.CreateChangefeedRequest.new_tables:type_name -> weir.v1.NewTables
-	36, // 22: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	37, // 23: weir.v1.CreateChangefeedResponse.warnings:type_name -> weir.v1.Problem
-	38, // 24: weir.v1.CheckChangefeedRequest.read:type_name -> weir.v1.ReadOptions
-	10, // 25: weir.v1.CheckChangefeedRequest.create:type_name -> weir.v1.CreateChangefeedRequest
-	36, // 26: weir.v1.CheckChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	37, // 27: weir.v1.CheckChangefeedResponse.problems:type_name -> weir.v1.Problem
-	38, // 28: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
-	36, // 29: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
-	9,  // 30: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
-	38, // 31: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
-	36, // 32: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	9,  // 33: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
-	31, // 34: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	36, // 35: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	31, // 36: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	36, // 37: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	37, // 38: weir.v1.UpdateChangefeedResponse.warnings:type_name -> weir.v1.Problem
-	31, // 39: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	28, // 40: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
-	36, // 41: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	31, // 42: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	36, // 43: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	31, // 44: weir.v1.MigrateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	36, // 45: weir.v1.MigrateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	10, // 46: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
-	12, // 47: weir.v1.Changefeeds.CheckChangefeed:input_type -> weir.v1.CheckChangefeedRequest
-	14, // 48: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
-	16, // 49: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
-	18, // 50: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
-	20, // 51: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
-	22, // 52: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
-	24, // 53: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
-	26, // 54: weir.v1.Changefeeds.MigrateChangefeed:input_type -> weir.v1.MigrateChangefeedRequest
-	11, // 55: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
-	13, // 56: weir.v1.Changefeeds.CheckChangefeed:output_type -> weir.v1.CheckChangefeedResponse
-	15, // 57: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
-	17, // 58: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
-	19, // 59: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
-	21, // 60: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
-	23, // 61: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
-	25, // 62: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
-	27, // 63: weir.v1.Changefeeds.MigrateChangefeed:output_type -> weir.v1.MigrateChangefeedResponse
-	55, // [55:64] is the sub-list for method output_type
-	46, // [46:55] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	31, // 15: weir.v1.Changefeed.patterns:type_name -> weir.v1.TablePatterns
+	32, // 16: weir.v1.CreateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	28, // 17: weir.v1.CreateChangefeedRequest.start:type_name -> weir.v1.Position
+	33, // 18: weir.v1.CreateChangefeedRequest.tables:type_name -> weir.v1.TableSpec
+	34, // 19: weir.v1.CreateChangefeedRequest.validation:type_name -> weir.v1.Validation
+	35, // 20: weir.v1.CreateChangefeedRequest.start_mode:type_name -> weir.v1.StartMode
+	36, // 21: weir.v1.CreateChangefeedRequest.existing_rows:type_name -> weir.v1.ExistingRows
+	2,  // 22: weir.v1.CreateChangefeedRequest.new_tables:type_name -> weir.v1.NewTables
+	31, // 23: weir.v1.CreateChangefeedRequest.patterns:type_name -> weir.v1.TablePatterns
+	37, // 24: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	38, // 25: weir.v1.CreateChangefeedResponse.warnings:type_name -> weir.v1.Problem
+	39, // 26: weir.v1.CheckChangefeedRequest.read:type_name -> weir.v1.ReadOptions
+	10, // 27: weir.v1.CheckChangefeedRequest.create:type_name -> weir.v1.CreateChangefeedRequest
+	37, // 28: weir.v1.CheckChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	38, // 29: weir.v1.CheckChangefeedResponse.problems:type_name -> weir.v1.Problem
+	39, // 30: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
+	37, // 31: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
+	9,  // 32: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
+	39, // 33: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
+	37, // 34: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	9,  // 35: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
+	32, // 36: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	37, // 37: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	32, // 38: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	37, // 39: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	38, // 40: weir.v1.UpdateChangefeedResponse.warnings:type_name -> weir.v1.Problem
+	32, // 41: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	28, // 42: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
+	37, // 43: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	32, // 44: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	37, // 45: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	32, // 46: weir.v1.MigrateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	37, // 47: weir.v1.MigrateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	10, // 48: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
+	12, // 49: weir.v1.Changefeeds.CheckChangefeed:input_type -> weir.v1.CheckChangefeedRequest
+	14, // 50: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
+	16, // 51: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
+	18, // 52: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
+	20, // 53: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
+	22, // 54: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
+	24, // 55: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
+	26, // 56: weir.v1.Changefeeds.MigrateChangefeed:input_type -> weir.v1.MigrateChangefeedRequest
+	11, // 57: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
+	13, // 58: weir.v1.Changefeeds.CheckChangefeed:output_type -> weir.v1.CheckChangefeedResponse
+	15, // 59: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
+	17, // 60: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
+	19, // 61: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
+	21, // 62: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
+	23, // 63: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
+	25, // 64: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
+	27, // 65: weir.v1.Changefeeds.MigrateChangefeed:output_type -> weir.v1.MigrateChangefeedResponse
+	57, // [57:66] is the sub-list for method output_type
+	48, // [48:57] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_changefeeds_proto_init() }

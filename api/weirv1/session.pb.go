@@ -2056,8 +2056,9 @@ type BarrierOrder struct {
 	SetHash uint64 `protobuf:"fixed64,6,opt,name=set_hash,json=setHash,proto3" json:"set_hash,omitempty"`
 	// For a write: the replicated tables that the barrier affects.
 	Tables []*TableRef `protobuf:"bytes,7,rep,name=tables,proto3" json:"tables,omitempty"`
-	// For a write: the tables that the barrier names but that start after it. The write must not change them.
-	Later         []*TableRef `protobuf:"bytes,8,rep,name=later,proto3" json:"later,omitempty"`
+	// For a write: the tables that the barrier names but that start after it, or are outside the changefeed's patterns.
+	// The write must leave them alone.
+	Spared        []*TableRef `protobuf:"bytes,8,rep,name=spared,proto3" json:"spared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2141,9 +2142,9 @@ func (x *BarrierOrder) GetTables() []*TableRef {
 	return nil
 }
 
-func (x *BarrierOrder) GetLater() []*TableRef {
+func (x *BarrierOrder) GetSpared() []*TableRef {
 	if x != nil {
-		return x.Later
+		return x.Spared
 	}
 	return nil
 }
@@ -2950,7 +2951,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"dispatcher\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x1a\n" +
 	"\boperator\x18\x04 \x01(\x04R\boperator\x12!\n" +
-	"\x04work\x18\x05 \x01(\v2\r.weir.v1.WorkR\x04work\"\xab\x02\n" +
+	"\x04work\x18\x05 \x01(\v2\r.weir.v1.WorkR\x04work\"\xad\x02\n" +
 	"\fBarrierOrder\x12%\n" +
 	"\x03key\x18\x01 \x01(\v2\x13.weir.v1.BarrierKeyR\x03key\x12.\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x16.weir.v1.BarrierActionR\x06action\x12\x1e\n" +
@@ -2960,8 +2961,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x05pairs\x18\x04 \x03(\v2\r.weir.v1.PairR\x05pairs\x12\x10\n" +
 	"\x03all\x18\x05 \x01(\bR\x03all\x12\x19\n" +
 	"\bset_hash\x18\x06 \x01(\x06R\asetHash\x12)\n" +
-	"\x06tables\x18\a \x03(\v2\x11.weir.v1.TableRefR\x06tables\x12'\n" +
-	"\x05later\x18\b \x03(\v2\x11.weir.v1.TableRefR\x05later\"\xa1\x01\n" +
+	"\x06tables\x18\a \x03(\v2\x11.weir.v1.TableRefR\x06tables\x12)\n" +
+	"\x06spared\x18\b \x03(\v2\x11.weir.v1.TableRefR\x06spared\"\xa1\x01\n" +
 	"\x06Orders\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12&\n" +
@@ -3143,7 +3144,7 @@ var file_weir_v1_session_proto_depIdxs = []int32{
 	3,  // 33: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
 	17, // 34: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
 	42, // 35: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
-	42, // 36: weir.v1.BarrierOrder.later:type_name -> weir.v1.TableRef
+	42, // 36: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
 	25, // 37: weir.v1.Orders.orders:type_name -> weir.v1.Order
 	26, // 38: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
 	17, // 39: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair

@@ -425,8 +425,12 @@ type AddTablesRequest struct {
 	StartMode StartMode `protobuf:"varint,6,opt,name=start_mode,json=startMode,proto3,enum=weir.v1.StartMode" json:"start_mode,omitempty"`
 	// Implies a copy. With pgoutput, the changefeed's own earlier replica is replaced even if this is not set.
 	ExistingRows ExistingRows `protobuf:"varint,7,opt,name=existing_rows,json=existingRows,proto3,enum=weir.v1.ExistingRows" json:"existing_rows,omitempty"`
-	// Patterns of tables that this request's patterns leave out, besides those that the changefeed excludes.
-	Exclude       []string `protobuf:"bytes,8,rep,name=exclude,proto3" json:"exclude,omitempty"`
+	// Patterns of tables that this request's patterns leave out, besides those that the changefeed excludes. They are stored
+	// with those patterns.
+	Exclude []string `protobuf:"bytes,8,rep,name=exclude,proto3" json:"exclude,omitempty"`
+	// As in CreateChangefeedRequest. They are added to the changefeed's patterns, unless it has tables and no patterns, and so
+	// accepts every new table anyway.
+	Patterns      *TablePatterns `protobuf:"bytes,9,opt,name=patterns,proto3" json:"patterns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -517,6 +521,69 @@ func (x *AddTablesRequest) GetExclude() []string {
 	return nil
 }
 
+func (x *AddTablesRequest) GetPatterns() *TablePatterns {
+	if x != nil {
+		return x.Patterns
+	}
+	return nil
+}
+
+// TablePatterns decide which tables a changefeed replicates after a table is created or renamed at the source. A pattern is
+// [SCHEMA.]NAME, where * stands for any text.
+type TablePatterns struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A changefeed also lists the names of the tables that were added to it without matching a pattern.
+	Include []string `protobuf:"bytes,1,rep,name=include,proto3" json:"include,omitempty"`
+	// These add to the exclude options of the source URI.
+	Exclude       []string `protobuf:"bytes,2,rep,name=exclude,proto3" json:"exclude,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TablePatterns) Reset() {
+	*x = TablePatterns{}
+	mi := &file_weir_v1_tables_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TablePatterns) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TablePatterns) ProtoMessage() {}
+
+func (x *TablePatterns) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_tables_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TablePatterns.ProtoReflect.Descriptor instead.
+func (*TablePatterns) Descriptor() ([]byte, []int) {
+	return file_weir_v1_tables_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *TablePatterns) GetInclude() []string {
+	if x != nil {
+		return x.Include
+	}
+	return nil
+}
+
+func (x *TablePatterns) GetExclude() []string {
+	if x != nil {
+		return x.Exclude
+	}
+	return nil
+}
+
 // AddTablesResponse confirms that the tables were added.
 type AddTablesResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -531,7 +598,7 @@ type AddTablesResponse struct {
 
 func (x *AddTablesResponse) Reset() {
 	*x = AddTablesResponse{}
-	mi := &file_weir_v1_tables_proto_msgTypes[4]
+	mi := &file_weir_v1_tables_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -543,7 +610,7 @@ func (x *AddTablesResponse) String() string {
 func (*AddTablesResponse) ProtoMessage() {}
 
 func (x *AddTablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tables_proto_msgTypes[4]
+	mi := &file_weir_v1_tables_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -556,7 +623,7 @@ func (x *AddTablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTablesResponse.ProtoReflect.Descriptor instead.
 func (*AddTablesResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tables_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_tables_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *AddTablesResponse) GetHeader() *ResponseHeader {
@@ -592,7 +659,7 @@ type DropTablesRequest struct {
 
 func (x *DropTablesRequest) Reset() {
 	*x = DropTablesRequest{}
-	mi := &file_weir_v1_tables_proto_msgTypes[5]
+	mi := &file_weir_v1_tables_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -604,7 +671,7 @@ func (x *DropTablesRequest) String() string {
 func (*DropTablesRequest) ProtoMessage() {}
 
 func (x *DropTablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tables_proto_msgTypes[5]
+	mi := &file_weir_v1_tables_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -617,7 +684,7 @@ func (x *DropTablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropTablesRequest.ProtoReflect.Descriptor instead.
 func (*DropTablesRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tables_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_tables_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DropTablesRequest) GetHeader() *RequestHeader {
@@ -653,7 +720,7 @@ type DropTablesResponse struct {
 
 func (x *DropTablesResponse) Reset() {
 	*x = DropTablesResponse{}
-	mi := &file_weir_v1_tables_proto_msgTypes[6]
+	mi := &file_weir_v1_tables_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -665,7 +732,7 @@ func (x *DropTablesResponse) String() string {
 func (*DropTablesResponse) ProtoMessage() {}
 
 func (x *DropTablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tables_proto_msgTypes[6]
+	mi := &file_weir_v1_tables_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -678,7 +745,7 @@ func (x *DropTablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropTablesResponse.ProtoReflect.Descriptor instead.
 func (*DropTablesResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tables_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_tables_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DropTablesResponse) GetHeader() *ResponseHeader {
@@ -710,7 +777,7 @@ type ListTablesRequest struct {
 
 func (x *ListTablesRequest) Reset() {
 	*x = ListTablesRequest{}
-	mi := &file_weir_v1_tables_proto_msgTypes[7]
+	mi := &file_weir_v1_tables_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -722,7 +789,7 @@ func (x *ListTablesRequest) String() string {
 func (*ListTablesRequest) ProtoMessage() {}
 
 func (x *ListTablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tables_proto_msgTypes[7]
+	mi := &file_weir_v1_tables_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -735,7 +802,7 @@ func (x *ListTablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTablesRequest.ProtoReflect.Descriptor instead.
 func (*ListTablesRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tables_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_tables_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListTablesRequest) GetRead() *ReadOptions {
@@ -779,7 +846,7 @@ type ListTablesResponse struct {
 
 func (x *ListTablesResponse) Reset() {
 	*x = ListTablesResponse{}
-	mi := &file_weir_v1_tables_proto_msgTypes[8]
+	mi := &file_weir_v1_tables_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -791,7 +858,7 @@ func (x *ListTablesResponse) String() string {
 func (*ListTablesResponse) ProtoMessage() {}
 
 func (x *ListTablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tables_proto_msgTypes[8]
+	mi := &file_weir_v1_tables_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -804,7 +871,7 @@ func (x *ListTablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTablesResponse.ProtoReflect.Descriptor instead.
 func (*ListTablesResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tables_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_tables_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListTablesResponse) GetHeader() *ResponseHeader {
@@ -842,7 +909,7 @@ type CopyTablesRequest struct {
 
 func (x *CopyTablesRequest) Reset() {
 	*x = CopyTablesRequest{}
-	mi := &file_weir_v1_tables_proto_msgTypes[9]
+	mi := &file_weir_v1_tables_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +921,7 @@ func (x *CopyTablesRequest) String() string {
 func (*CopyTablesRequest) ProtoMessage() {}
 
 func (x *CopyTablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tables_proto_msgTypes[9]
+	mi := &file_weir_v1_tables_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +934,7 @@ func (x *CopyTablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyTablesRequest.ProtoReflect.Descriptor instead.
 func (*CopyTablesRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tables_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_tables_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CopyTablesRequest) GetHeader() *RequestHeader {
@@ -908,7 +975,7 @@ type CopyTablesResponse struct {
 
 func (x *CopyTablesResponse) Reset() {
 	*x = CopyTablesResponse{}
-	mi := &file_weir_v1_tables_proto_msgTypes[10]
+	mi := &file_weir_v1_tables_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -920,7 +987,7 @@ func (x *CopyTablesResponse) String() string {
 func (*CopyTablesResponse) ProtoMessage() {}
 
 func (x *CopyTablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_tables_proto_msgTypes[10]
+	mi := &file_weir_v1_tables_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -933,7 +1000,7 @@ func (x *CopyTablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyTablesResponse.ProtoReflect.Descriptor instead.
 func (*CopyTablesResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_tables_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_tables_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CopyTablesResponse) GetHeader() *ResponseHeader {
@@ -969,7 +1036,7 @@ const file_weir_v1_tables_proto_rawDesc = "" +
 	"\bdropping\x18\x05 \x01(\bR\bdropping\x12\x1d\n" +
 	"\n" +
 	"created_at\x18\x06 \x01(\x04R\tcreatedAt\x12 \n" +
-	"\vdispatchers\x18\a \x01(\rR\vdispatchers\"\xf5\x02\n" +
+	"\vdispatchers\x18\a \x01(\rR\vdispatchers\"\xa9\x03\n" +
 	"\x10AddTablesRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x1e\n" +
 	"\n" +
@@ -983,7 +1050,11 @@ const file_weir_v1_tables_proto_rawDesc = "" +
 	"\n" +
 	"start_mode\x18\x06 \x01(\x0e2\x12.weir.v1.StartModeR\tstartMode\x12:\n" +
 	"\rexisting_rows\x18\a \x01(\x0e2\x15.weir.v1.ExistingRowsR\fexistingRows\x12\x18\n" +
-	"\aexclude\x18\b \x03(\tR\aexclude\"\x9b\x01\n" +
+	"\aexclude\x18\b \x03(\tR\aexclude\x122\n" +
+	"\bpatterns\x18\t \x01(\v2\x16.weir.v1.TablePatternsR\bpatterns\"C\n" +
+	"\rTablePatterns\x12\x18\n" +
+	"\ainclude\x18\x01 \x03(\tR\ainclude\x12\x18\n" +
+	"\aexclude\x18\x02 \x03(\tR\aexclude\"\x9b\x01\n" +
 	"\x11AddTablesResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12'\n" +
 	"\x05start\x18\x02 \x01(\v2\x11.weir.v1.PositionR\x05start\x12,\n" +
@@ -1053,7 +1124,7 @@ func file_weir_v1_tables_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_tables_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_weir_v1_tables_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_weir_v1_tables_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_weir_v1_tables_proto_goTypes = []any{
 	(Validation)(0),            // 0: weir.v1.Validation
 	(StartMode)(0),             // 1: weir.v1.StartMode
@@ -1062,55 +1133,57 @@ var file_weir_v1_tables_proto_goTypes = []any{
 	(*TableRef)(nil),           // 4: weir.v1.TableRef
 	(*Table)(nil),              // 5: weir.v1.Table
 	(*AddTablesRequest)(nil),   // 6: weir.v1.AddTablesRequest
-	(*AddTablesResponse)(nil),  // 7: weir.v1.AddTablesResponse
-	(*DropTablesRequest)(nil),  // 8: weir.v1.DropTablesRequest
-	(*DropTablesResponse)(nil), // 9: weir.v1.DropTablesResponse
-	(*ListTablesRequest)(nil),  // 10: weir.v1.ListTablesRequest
-	(*ListTablesResponse)(nil), // 11: weir.v1.ListTablesResponse
-	(*CopyTablesRequest)(nil),  // 12: weir.v1.CopyTablesRequest
-	(*CopyTablesResponse)(nil), // 13: weir.v1.CopyTablesResponse
-	(*Key)(nil),                // 14: weir.v1.Key
-	(*RequestHeader)(nil),      // 15: weir.v1.RequestHeader
-	(*Position)(nil),           // 16: weir.v1.Position
-	(*ResponseHeader)(nil),     // 17: weir.v1.ResponseHeader
-	(*Problem)(nil),            // 18: weir.v1.Problem
-	(*ReadOptions)(nil),        // 19: weir.v1.ReadOptions
+	(*TablePatterns)(nil),      // 7: weir.v1.TablePatterns
+	(*AddTablesResponse)(nil),  // 8: weir.v1.AddTablesResponse
+	(*DropTablesRequest)(nil),  // 9: weir.v1.DropTablesRequest
+	(*DropTablesResponse)(nil), // 10: weir.v1.DropTablesResponse
+	(*ListTablesRequest)(nil),  // 11: weir.v1.ListTablesRequest
+	(*ListTablesResponse)(nil), // 12: weir.v1.ListTablesResponse
+	(*CopyTablesRequest)(nil),  // 13: weir.v1.CopyTablesRequest
+	(*CopyTablesResponse)(nil), // 14: weir.v1.CopyTablesResponse
+	(*Key)(nil),                // 15: weir.v1.Key
+	(*RequestHeader)(nil),      // 16: weir.v1.RequestHeader
+	(*Position)(nil),           // 17: weir.v1.Position
+	(*ResponseHeader)(nil),     // 18: weir.v1.ResponseHeader
+	(*Problem)(nil),            // 19: weir.v1.Problem
+	(*ReadOptions)(nil),        // 20: weir.v1.ReadOptions
 }
 var file_weir_v1_tables_proto_depIdxs = []int32{
-	14, // 0: weir.v1.TableSpec.split_at:type_name -> weir.v1.Key
-	15, // 1: weir.v1.AddTablesRequest.header:type_name -> weir.v1.RequestHeader
-	16, // 2: weir.v1.AddTablesRequest.start:type_name -> weir.v1.Position
+	15, // 0: weir.v1.TableSpec.split_at:type_name -> weir.v1.Key
+	16, // 1: weir.v1.AddTablesRequest.header:type_name -> weir.v1.RequestHeader
+	17, // 2: weir.v1.AddTablesRequest.start:type_name -> weir.v1.Position
 	3,  // 3: weir.v1.AddTablesRequest.tables:type_name -> weir.v1.TableSpec
 	0,  // 4: weir.v1.AddTablesRequest.validation:type_name -> weir.v1.Validation
 	1,  // 5: weir.v1.AddTablesRequest.start_mode:type_name -> weir.v1.StartMode
 	2,  // 6: weir.v1.AddTablesRequest.existing_rows:type_name -> weir.v1.ExistingRows
-	17, // 7: weir.v1.AddTablesResponse.header:type_name -> weir.v1.ResponseHeader
-	16, // 8: weir.v1.AddTablesResponse.start:type_name -> weir.v1.Position
-	18, // 9: weir.v1.AddTablesResponse.warnings:type_name -> weir.v1.Problem
-	15, // 10: weir.v1.DropTablesRequest.header:type_name -> weir.v1.RequestHeader
-	4,  // 11: weir.v1.DropTablesRequest.tables:type_name -> weir.v1.TableRef
-	17, // 12: weir.v1.DropTablesResponse.header:type_name -> weir.v1.ResponseHeader
-	16, // 13: weir.v1.DropTablesResponse.watermark:type_name -> weir.v1.Position
-	19, // 14: weir.v1.ListTablesRequest.read:type_name -> weir.v1.ReadOptions
-	17, // 15: weir.v1.ListTablesResponse.header:type_name -> weir.v1.ResponseHeader
-	5,  // 16: weir.v1.ListTablesResponse.tables:type_name -> weir.v1.Table
-	15, // 17: weir.v1.CopyTablesRequest.header:type_name -> weir.v1.RequestHeader
-	4,  // 18: weir.v1.CopyTablesRequest.tables:type_name -> weir.v1.TableRef
-	2,  // 19: weir.v1.CopyTablesRequest.existing_rows:type_name -> weir.v1.ExistingRows
-	17, // 20: weir.v1.CopyTablesResponse.header:type_name -> weir.v1.ResponseHeader
-	6,  // 21: weir.v1.Tables.AddTables:input_type -> weir.v1.AddTablesRequest
-	8,  // 22: weir.v1.Tables.DropTables:input_type -> weir.v1.DropTablesRequest
-	10, // 23: weir.v1.Tables.ListTables:input_type -> weir.v1.ListTablesRequest
-	12, // 24: weir.v1.Tables.CopyTables:input_type -> weir.v1.CopyTablesRequest
-	7,  // 25: weir.v1.Tables.AddTables:output_type -> weir.v1.AddTablesResponse
-	9,  // 26: weir.v1.Tables.DropTables:output_type -> weir.v1.DropTablesResponse
-	11, // 27: weir.v1.Tables.ListTables:output_type -> weir.v1.ListTablesResponse
-	13, // 28: weir.v1.Tables.CopyTables:output_type -> weir.v1.CopyTablesResponse
-	25, // [25:29] is the sub-list for method output_type
-	21, // [21:25] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	7,  // 7: weir.v1.AddTablesRequest.patterns:type_name -> weir.v1.TablePatterns
+	18, // 8: weir.v1.AddTablesResponse.header:type_name -> weir.v1.ResponseHeader
+	17, // 9: weir.v1.AddTablesResponse.start:type_name -> weir.v1.Position
+	19, // 10: weir.v1.AddTablesResponse.warnings:type_name -> weir.v1.Problem
+	16, // 11: weir.v1.DropTablesRequest.header:type_name -> weir.v1.RequestHeader
+	4,  // 12: weir.v1.DropTablesRequest.tables:type_name -> weir.v1.TableRef
+	18, // 13: weir.v1.DropTablesResponse.header:type_name -> weir.v1.ResponseHeader
+	17, // 14: weir.v1.DropTablesResponse.watermark:type_name -> weir.v1.Position
+	20, // 15: weir.v1.ListTablesRequest.read:type_name -> weir.v1.ReadOptions
+	18, // 16: weir.v1.ListTablesResponse.header:type_name -> weir.v1.ResponseHeader
+	5,  // 17: weir.v1.ListTablesResponse.tables:type_name -> weir.v1.Table
+	16, // 18: weir.v1.CopyTablesRequest.header:type_name -> weir.v1.RequestHeader
+	4,  // 19: weir.v1.CopyTablesRequest.tables:type_name -> weir.v1.TableRef
+	2,  // 20: weir.v1.CopyTablesRequest.existing_rows:type_name -> weir.v1.ExistingRows
+	18, // 21: weir.v1.CopyTablesResponse.header:type_name -> weir.v1.ResponseHeader
+	6,  // 22: weir.v1.Tables.AddTables:input_type -> weir.v1.AddTablesRequest
+	9,  // 23: weir.v1.Tables.DropTables:input_type -> weir.v1.DropTablesRequest
+	11, // 24: weir.v1.Tables.ListTables:input_type -> weir.v1.ListTablesRequest
+	13, // 25: weir.v1.Tables.CopyTables:input_type -> weir.v1.CopyTablesRequest
+	8,  // 26: weir.v1.Tables.AddTables:output_type -> weir.v1.AddTablesResponse
+	10, // 27: weir.v1.Tables.DropTables:output_type -> weir.v1.DropTablesResponse
+	12, // 28: weir.v1.Tables.ListTables:output_type -> weir.v1.ListTablesResponse
+	14, // 29: weir.v1.Tables.CopyTables:output_type -> weir.v1.CopyTablesResponse
+	26, // [26:30] is the sub-list for method output_type
+	22, // [22:26] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_tables_proto_init() }
@@ -1125,7 +1198,7 @@ func file_weir_v1_tables_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_tables_proto_rawDesc), len(file_weir_v1_tables_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

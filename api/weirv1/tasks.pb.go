@@ -669,8 +669,10 @@ type Preflight struct {
 	// The cluster's other changefeeds with a PostgreSQL source.
 	Others []*OtherChangefeed `protobuf:"bytes,5,rep,name=others,proto3" json:"others,omitempty"`
 	// For a new sink: the changefeed's run, and the dispatchers that depend on what the current sink holds.
-	Run           uint64         `protobuf:"varint,6,opt,name=run,proto3" json:"run,omitempty"`
-	Written       []*WrittenSpan `protobuf:"bytes,7,rep,name=written,proto3" json:"written,omitempty"`
+	Run     uint64         `protobuf:"varint,6,opt,name=run,proto3" json:"run,omitempty"`
+	Written []*WrittenSpan `protobuf:"bytes,7,rep,name=written,proto3" json:"written,omitempty"`
+	// The patterns that the changefeed already has. Set, even if empty, exactly if the cluster stores patterns.
+	Patterns      *TablePatterns `protobuf:"bytes,8,opt,name=patterns,proto3" json:"patterns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -754,6 +756,13 @@ func (x *Preflight) GetWritten() []*WrittenSpan {
 	return nil
 }
 
+func (x *Preflight) GetPatterns() *TablePatterns {
+	if x != nil {
+		return x.Patterns
+	}
+	return nil
+}
+
 // OtherChangefeed is a changefeed that may compete for replication slots, or close a cycle.
 type OtherChangefeed struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -766,7 +775,8 @@ type OtherChangefeed struct {
 	// Set only if the sink is PostgreSQL.
 	Tables []*TableRef `protobuf:"bytes,6,rep,name=tables,proto3" json:"tables,omitempty"`
 	// The changefeed is being created, so its tables are unknown and its slot may not exist yet.
-	Creating      bool `protobuf:"varint,7,opt,name=creating,proto3" json:"creating,omitempty"`
+	Creating      bool           `protobuf:"varint,7,opt,name=creating,proto3" json:"creating,omitempty"`
+	Patterns      *TablePatterns `protobuf:"bytes,8,opt,name=patterns,proto3" json:"patterns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -848,6 +858,13 @@ func (x *OtherChangefeed) GetCreating() bool {
 		return x.Creating
 	}
 	return false
+}
+
+func (x *OtherChangefeed) GetPatterns() *TablePatterns {
+	if x != nil {
+		return x.Patterns
+	}
+	return nil
 }
 
 // WrittenSpan says up to where a dispatcher has written its sink.
@@ -1491,7 +1508,7 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\twatermark\x18\x04 \x01(\v2\x11.weir.v1.PositionR\twatermark\x12/\n" +
 	"\tstreaming\x18\x05 \x03(\v2\x11.weir.v1.TableRefR\tstreaming\x12!\n" +
 	"\fknown_anchor\x18\x06 \x01(\x04R\vknownAnchor\x12\x12\n" +
-	"\x04idle\x18\a \x01(\bR\x04idle\"\x82\x02\n" +
+	"\x04idle\x18\a \x01(\bR\x04idle\"\xb6\x02\n" +
 	"\tPreflight\x123\n" +
 	"\apurpose\x18\x01 \x01(\x0e2\x19.weir.v1.PreflightPurposeR\apurpose\x12\x12\n" +
 	"\x04slot\x18\x02 \x01(\tR\x04slot\x12\x16\n" +
@@ -1499,7 +1516,8 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\vdispatchers\x18\x04 \x01(\rR\vdispatchers\x120\n" +
 	"\x06others\x18\x05 \x03(\v2\x18.weir.v1.OtherChangefeedR\x06others\x12\x10\n" +
 	"\x03run\x18\x06 \x01(\x04R\x03run\x12.\n" +
-	"\awritten\x18\a \x03(\v2\x14.weir.v1.WrittenSpanR\awritten\"\xce\x01\n" +
+	"\awritten\x18\a \x03(\v2\x14.weir.v1.WrittenSpanR\awritten\x122\n" +
+	"\bpatterns\x18\b \x01(\v2\x16.weir.v1.TablePatternsR\bpatterns\"\x82\x02\n" +
 	"\x0fOtherChangefeed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x12\n" +
@@ -1507,7 +1525,8 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x04slot\x18\x04 \x01(\tR\x04slot\x12 \n" +
 	"\vdispatchers\x18\x05 \x01(\rR\vdispatchers\x12)\n" +
 	"\x06tables\x18\x06 \x03(\v2\x11.weir.v1.TableRefR\x06tables\x12\x1a\n" +
-	"\bcreating\x18\a \x01(\bR\bcreating\"\x88\x01\n" +
+	"\bcreating\x18\a \x01(\bR\bcreating\x122\n" +
+	"\bpatterns\x18\b \x01(\v2\x16.weir.v1.TablePatternsR\bpatterns\"\x88\x01\n" +
 	"\vWrittenSpan\x12'\n" +
 	"\x05table\x18\x01 \x01(\v2\x11.weir.v1.TableRefR\x05table\x12!\n" +
 	"\x04span\x18\x02 \x01(\v2\r.weir.v1.SpanR\x04span\x12-\n" +
@@ -1623,12 +1642,13 @@ var file_weir_v1_tasks_proto_goTypes = []any{
 	(StartMode)(0),              // 21: weir.v1.StartMode
 	(ExistingRows)(0),           // 22: weir.v1.ExistingRows
 	(*TableVerification)(nil),   // 23: weir.v1.TableVerification
-	(*Span)(nil),                // 24: weir.v1.Span
-	(*Problem)(nil),             // 25: weir.v1.Problem
-	(*SourceTable)(nil),         // 26: weir.v1.SourceTable
-	(*Slot)(nil),                // 27: weir.v1.Slot
-	(*Leftovers)(nil),           // 28: weir.v1.Leftovers
-	(*SourceStatus)(nil),        // 29: weir.v1.SourceStatus
+	(*TablePatterns)(nil),       // 24: weir.v1.TablePatterns
+	(*Span)(nil),                // 25: weir.v1.Span
+	(*Problem)(nil),             // 26: weir.v1.Problem
+	(*SourceTable)(nil),         // 27: weir.v1.SourceTable
+	(*Slot)(nil),                // 28: weir.v1.Slot
+	(*Leftovers)(nil),           // 29: weir.v1.Leftovers
+	(*SourceStatus)(nil),        // 30: weir.v1.SourceStatus
 }
 var file_weir_v1_tasks_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Task.kind:type_name -> weir.v1.TaskKind
@@ -1647,33 +1667,35 @@ var file_weir_v1_tasks_proto_depIdxs = []int32{
 	1,  // 13: weir.v1.Preflight.purpose:type_name -> weir.v1.PreflightPurpose
 	7,  // 14: weir.v1.Preflight.others:type_name -> weir.v1.OtherChangefeed
 	8,  // 15: weir.v1.Preflight.written:type_name -> weir.v1.WrittenSpan
-	18, // 16: weir.v1.OtherChangefeed.tables:type_name -> weir.v1.TableRef
-	18, // 17: weir.v1.WrittenSpan.table:type_name -> weir.v1.TableRef
-	24, // 18: weir.v1.WrittenSpan.span:type_name -> weir.v1.Span
-	20, // 19: weir.v1.WrittenSpan.position:type_name -> weir.v1.Position
-	25, // 20: weir.v1.TaskFailure.problems:type_name -> weir.v1.Problem
-	9,  // 21: weir.v1.TaskResult.failure:type_name -> weir.v1.TaskFailure
-	17, // 22: weir.v1.TaskResult.tables:type_name -> weir.v1.TableSpec
-	20, // 23: weir.v1.TaskResult.start:type_name -> weir.v1.Position
-	26, // 24: weir.v1.TaskResult.source_tables:type_name -> weir.v1.SourceTable
-	27, // 25: weir.v1.TaskResult.slots:type_name -> weir.v1.Slot
-	28, // 26: weir.v1.TaskResult.leftovers:type_name -> weir.v1.Leftovers
-	25, // 27: weir.v1.TaskResult.warnings:type_name -> weir.v1.Problem
-	29, // 28: weir.v1.TaskResult.sources:type_name -> weir.v1.SourceStatus
-	4,  // 29: weir.v1.TaskResult.slice:type_name -> weir.v1.SliceResult
-	2,  // 30: weir.v1.PollTasksResponse.start:type_name -> weir.v1.Task
-	10, // 31: weir.v1.FinishTaskRequest.result:type_name -> weir.v1.TaskResult
-	11, // 32: weir.v1.NodeTasks.PollTasks:input_type -> weir.v1.PollTasksRequest
-	13, // 33: weir.v1.NodeTasks.ConfirmTask:input_type -> weir.v1.ConfirmTaskRequest
-	15, // 34: weir.v1.NodeTasks.FinishTask:input_type -> weir.v1.FinishTaskRequest
-	12, // 35: weir.v1.NodeTasks.PollTasks:output_type -> weir.v1.PollTasksResponse
-	14, // 36: weir.v1.NodeTasks.ConfirmTask:output_type -> weir.v1.ConfirmTaskResponse
-	16, // 37: weir.v1.NodeTasks.FinishTask:output_type -> weir.v1.FinishTaskResponse
-	35, // [35:38] is the sub-list for method output_type
-	32, // [32:35] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	24, // 16: weir.v1.Preflight.patterns:type_name -> weir.v1.TablePatterns
+	18, // 17: weir.v1.OtherChangefeed.tables:type_name -> weir.v1.TableRef
+	24, // 18: weir.v1.OtherChangefeed.patterns:type_name -> weir.v1.TablePatterns
+	18, // 19: weir.v1.WrittenSpan.table:type_name -> weir.v1.TableRef
+	25, // 20: weir.v1.WrittenSpan.span:type_name -> weir.v1.Span
+	20, // 21: weir.v1.WrittenSpan.position:type_name -> weir.v1.Position
+	26, // 22: weir.v1.TaskFailure.problems:type_name -> weir.v1.Problem
+	9,  // 23: weir.v1.TaskResult.failure:type_name -> weir.v1.TaskFailure
+	17, // 24: weir.v1.TaskResult.tables:type_name -> weir.v1.TableSpec
+	20, // 25: weir.v1.TaskResult.start:type_name -> weir.v1.Position
+	27, // 26: weir.v1.TaskResult.source_tables:type_name -> weir.v1.SourceTable
+	28, // 27: weir.v1.TaskResult.slots:type_name -> weir.v1.Slot
+	29, // 28: weir.v1.TaskResult.leftovers:type_name -> weir.v1.Leftovers
+	26, // 29: weir.v1.TaskResult.warnings:type_name -> weir.v1.Problem
+	30, // 30: weir.v1.TaskResult.sources:type_name -> weir.v1.SourceStatus
+	4,  // 31: weir.v1.TaskResult.slice:type_name -> weir.v1.SliceResult
+	2,  // 32: weir.v1.PollTasksResponse.start:type_name -> weir.v1.Task
+	10, // 33: weir.v1.FinishTaskRequest.result:type_name -> weir.v1.TaskResult
+	11, // 34: weir.v1.NodeTasks.PollTasks:input_type -> weir.v1.PollTasksRequest
+	13, // 35: weir.v1.NodeTasks.ConfirmTask:input_type -> weir.v1.ConfirmTaskRequest
+	15, // 36: weir.v1.NodeTasks.FinishTask:input_type -> weir.v1.FinishTaskRequest
+	12, // 37: weir.v1.NodeTasks.PollTasks:output_type -> weir.v1.PollTasksResponse
+	14, // 38: weir.v1.NodeTasks.ConfirmTask:output_type -> weir.v1.ConfirmTaskResponse
+	16, // 39: weir.v1.NodeTasks.FinishTask:output_type -> weir.v1.FinishTaskResponse
+	37, // [37:40] is the sub-list for method output_type
+	34, // [34:37] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_tasks_proto_init() }

@@ -7,9 +7,9 @@ import (
 )
 
 // Without returns the part of the change that leaves the given tables alone. It is for tables whose replicas already reflect a
-// later state of the source.
+// later state of the source, and for tables that must not get a replica.
 //
-// A table that is renamed to one of these names is dropped instead, because the replica under the new name replaces it. An
+// A table that is renamed to one of these names is dropped instead, because nothing will update its replica any more. An
 // unsupported change stays as it is, since it may affect more tables than it lists.
 func (c *Change) Without(tables []fsm.TableRef) Change {
 	if len(tables) == 0 || c.Kind == KindUnsupported {

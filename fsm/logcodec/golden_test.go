@@ -20,8 +20,11 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files of this version")
 
-// fill sets every field of v to a value derived from n.
+// fill sets every field of v to a value derived from n. It leaves out the scope, which level 4 appends to released commands.
 func fill(v reflect.Value, n *uint64) {
+	if v.Type() == reflect.TypeFor[fsm.Scope]() {
+		return
+	}
 	*n++
 	switch v.Kind() {
 	case reflect.Struct:
@@ -118,8 +121,16 @@ func TestGoldenEntriesOfLevel4(t *testing.T) {
 		require.NoError(t, err)
 		got = append(got, kind.String()+" "+hex.EncodeToString(raw))
 	}
+	scope := fsm.Scope{Include: "a.*\x00b.c", Exclude: "a.x*"}
+	for _, cmd := range []fsm.Command{&fsm.CreateChangefeed{Name: "f", Scope: scope}, &fsm.AddTables{Changefeed: "f", Scope: scope}} {
+		raw, err := logcodec.AppendEntry(nil, []fsm.Proposal{{Term: 3, Level: fsm.Level4, Command: cmd}})
+		require.NoError(t, err)
+		got = append(got, cmd.Kind().String()+" "+hex.EncodeToString(raw))
+	}
 	require.Equal(t, []string{
 		"replace-sink 020125230304000000000000057333373033057333373034019099e201057333373037e0a8e201",
+		"create-changefeed 02010b1f03040000000000000166000000000000000007612e2a00622e6304612e782a",
+		"add-tables 02010f1a0304000000000000016600000007612e2a00622e6304612e782a",
 	}, got)
 }
 

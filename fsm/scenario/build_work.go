@@ -16,7 +16,15 @@ func buildCreateChangefeed(a *args) fsm.Command {
 		Start:          a.position("start", fsm.Position{}),
 		SyncPointEvery: a.number("sync-points", 0, 64),
 		Tables:         a.tables(),
+		Scope:          a.scope(),
 	}
+}
+
+// scope consumes include= and exclude=.
+func (a *args) scope() (scope fsm.Scope) {
+	include, _ := a.list("include")
+	exclude, _ := a.list("exclude")
+	return fsm.Scope{Include: scope.Include.With(include...), Exclude: scope.Exclude.With(exclude...)}
 }
 
 func buildPause(a *args) fsm.Command { return &fsm.PauseChangefeed{Name: a.word("a changefeed")} }
@@ -52,6 +60,7 @@ func buildAddTables(a *args) fsm.Command {
 		Changefeed: a.word("a changefeed"),
 		Start:      a.position("start", fsm.Position{}),
 		Tables:     a.tables(),
+		Scope:      a.scope(),
 	}
 }
 

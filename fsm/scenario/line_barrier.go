@@ -113,6 +113,6 @@ func barrierOrderLine(v *fsm.View, o fsm.BarrierOrder) string {
 		line.add("%s@%s", formatDispatcher(pair.Dispatcher), fm.epoch(pair.Epoch))
 	}
 	line.addIf(len(o.Tables) > 0, "tables=%s", refList(o.Tables))
-	line.addIf(len(o.Later) > 0, "later=%s", refList(o.Later))
+	line.addIf(len(o.Spared) > 0, "spared=%s", refList(o.Spared))
 	return line.String()
 }

@@ -3,6 +3,7 @@ package scenario
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/weir-project/weir/fsm"
 )
@@ -70,6 +71,8 @@ func showChangefeed(p *printer, v *fsm.View, f fsm.Changefeed) {
 	line := fields{"changefeed", quote(f.Name), f.Status.String()}
 	line.add("run=%d watermark=%s", f.Run, f.Watermark)
 	line.addIf(f.SyncPointEvery != 0, "sync-points=%d", f.SyncPointEvery)
+	line.addIf(f.Scope.Include != "", "include=%s", quote(strings.Join(f.Scope.Include.All(), ",")))
+	line.addIf(f.Scope.Exclude != "", "exclude=%s", quote(strings.Join(f.Scope.Exclude.All(), ",")))
 	line.addIf(f.Chain != fsm.Position{}, "chain=%s", f.Chain)
 	line.addIf(f.Granted != fsm.Position{}, "granted=%s", f.Granted)
 	line.addIf(f.Reason != "", "reason=%s detail=%s by %s", quote(f.Reason), quote(f.Detail), formatDispatcher(f.FailedBy))

@@ -48,13 +48,14 @@ func verbs() []verb {
 			"[reason=CODE] [detail=TEXT] [fatal=true]", build: buildReport},
 		// Changefeeds and tables.
 		{name: "create-changefeed", usage: "NAME [source=] [sink=] [fenced=] [max-write=] [start=] " +
-			"[sync-points=DISTANCE] (table=SCHEMA.NAME [split=KEY,...])...", build: buildCreateChangefeed},
+			"[sync-points=DISTANCE] [include=PATTERN,...] [exclude=PATTERN,...] (table=SCHEMA.NAME [split=KEY,...])...", build: buildCreateChangefeed},
 		{name: "pause", usage: "CHANGEFEED", build: buildPause},
 		{name: "resume", usage: "CHANGEFEED [from=POSITION] [force=true]", build: buildResume},
 		{name: "update-changefeed", usage: "CHANGEFEED [source=] [sync-points=DISTANCE]", build: buildUpdateChangefeed},
 		{name: "replace-sink", usage: "CHANGEFEED SINK status-at=INDEX [source=] [sync-points=DISTANCE]", build: buildReplaceSink},
 		{name: "remove-changefeed", usage: "CHANGEFEED", build: buildRemoveChangefeed},
-		{name: "add-tables", usage: "CHANGEFEED [start=POSITION] (table=SCHEMA.NAME [split=KEY,...])...", build: buildAddTables},
+		{name: "add-tables", usage: "CHANGEFEED [start=POSITION] [include=PATTERN,...] [exclude=PATTERN,...] " +
+			"(table=SCHEMA.NAME [split=KEY,...])...", build: buildAddTables},
 		{name: "drop-tables", usage: "CHANGEFEED table=SCHEMA.NAME...", build: buildDropTables},
 		// Operators.
 		{name: "add", usage: "DISPATCHER NODE [epoch=EPOCH]", build: buildAdd},

@@ -39,6 +39,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"SyncPointAfter": taken, "Trigger": taken, "Watermark": taken, "WatermarkAt": when, "Chain": taken, "Granted": taken,
 			"StatusAt": when, "StatusBy": shown, "Reason": shown, "Detail": shown, "FailedBy": shown, "RewindFloor": constant,
 			"Cleanup": constant, // no world has a source with a replication slot
+			"Scope":   constant, // no world has patterns
 		}},
 		{fsm.Table{}, map[string]string{
 			"ID": number, "Changefeed": taken, "Schema": constant, "Name": taken, "Dropping": taken, "Trigger": taken, "CreatedAt": when,

@@ -39,7 +39,7 @@ func checkLateTables(before, after *shape, a action) error {
 			if !after.barrierNames(o.Key, t) {
 				continue
 			}
-			if slices.Contains(o.Tables, ref) || !slices.Contains(o.Later, ref) {
+			if slices.Contains(o.Tables, ref) || !slices.Contains(o.Spared, ref) {
 				return violation(rule, "the write order for %s does not spare %s", o.Key.At, ref)
 			}
 			if len(before.writes) > 0 && !before.hasTable(t.ID) {

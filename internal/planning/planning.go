@@ -109,9 +109,11 @@ func Resolve(ctx context.Context, run Runner, req proto.Message, target Target) 
 	}
 	switch r := req.(type) {
 	case *weirv1.CreateChangefeedRequest:
+		r.Patterns = patternsToCreate(r.GetPatterns(), task, result)
 		r.Source, r.NewTables, r.Exclude = task.GetSource(), 0, nil
 		r.Tables, r.Start, r.Validation, r.StartMode, r.ExistingRows = result.GetTables(), result.GetStart(), 0, 0, 0
 	case *weirv1.AddTablesRequest:
+		r.Patterns = patternsOf(r.GetPatterns(), task, result)
 		r.Tables, r.Start, r.Validation, r.StartMode, r.ExistingRows, r.Exclude = result.GetTables(), result.GetStart(), 0, 0, 0, nil
 	case *weirv1.UpdateChangefeedRequest:
 		r.Validate = false

@@ -11,7 +11,6 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/slotname"
-	"github.com/weir-project/weir/internal/tablepattern"
 )
 
 // CanLoop reports whether a changefeed could write to its own source, directly or through other changefeeds.
@@ -23,8 +22,9 @@ func CanLoop(source, sink string) bool {
 func AcceptsNewTables(source string) bool { return optionsOf(source).Get(optionNewTables) != "ignore" }
 
 // WouldJoin reports whether a table that is created at a PostgreSQL source may join its changefeed.
-func WouldJoin(source string, table fsm.TableRef) bool {
-	return AcceptsNewTables(source) && !tablepattern.MatchAny(optionsOf(source)[optionExclude], table)
+func WouldJoin(source string, patterns *weirv1.TablePatterns, table fsm.TableRef) bool {
+	feed := fsm.Changefeed{Source: source, Scope: DecodeScope(patterns)}
+	return feed.Joins(table)
 }
 
 // Streams returns how many agents may read a changefeed at once. The scheduler can place each dispatcher, including the
@@ -142,7 +142,8 @@ func Outdated(task *weirv1.Task, others []*weirv1.OtherChangefeed) bool {
 		if moved && creates && hostsOf(now.GetSource()) == hostsOf(task.GetSource()) {
 			return true
 		}
-		return CanLoop(task.GetSource(), task.GetSink()) && CanLoop(now.GetSource(), now.GetSink()) && (moved || gainedTables(before, now))
+		grown := gainedTables(before, now) || (!before.GetCreating() && !proto.Equal(before.GetPatterns(), now.GetPatterns()))
+		return CanLoop(task.GetSource(), task.GetSink()) && CanLoop(now.GetSource(), now.GetSink()) && (moved || grown)
 	})
 }
 
@@ -154,7 +155,7 @@ func gainedTables(before, now *weirv1.OtherChangefeed) bool {
 	}
 	return !before.GetCreating() && slices.ContainsFunc(now.GetTables(), func(t *weirv1.TableRef) bool {
 		ref := fsm.TableRef{Schema: t.GetSchema(), Name: t.GetName()}
-		return !known[ref] && !WouldJoin(now.GetSource(), ref)
+		return !known[ref] && !WouldJoin(now.GetSource(), before.GetPatterns(), ref)
 	})
 }
 

@@ -12,27 +12,39 @@ import (
 func IsPattern(text string) bool { return strings.Contains(text, "*") }
 
 // Match reports whether a table matches [SCHEMA.]NAME, where * stands for any text. The default schema is public.
-func Match(pattern string, table fsm.TableRef) bool {
-	schema, name, qualified := strings.Cut(pattern, ".")
-	return (qualified && glob(schema, table.Schema) && glob(name, table.Name)) ||
-		(table.Schema == "public" && glob(pattern, table.Name)) // a name may contain a dot
-}
+func Match(pattern string, table fsm.TableRef) bool { return table.Matches(pattern) }
 
 // MatchAny reports whether a table matches one of the patterns.
 func MatchAny(patterns []string, table fsm.TableRef) bool {
-	return slices.ContainsFunc(patterns, func(pattern string) bool { return Match(pattern, table) })
+	return slices.ContainsFunc(patterns, table.Matches)
 }
 
-func glob(pattern, text string) bool {
-	parts := strings.Split(pattern, "*")
-	text, ok := strings.CutPrefix(text, parts[0])
-	if len(parts) == 1 {
-		return ok && text == ""
+// Overlap reports whether some table could match both patterns. It leaves out tables whose names contain a dot, or every pattern
+// would overlap public.*.
+func Overlap(a, b string) bool {
+	schemaA, nameA := split(a)
+	schemaB, nameB := split(b)
+	return globsOverlap(schemaA, schemaB) && globsOverlap(nameA, nameB)
+}
+
+func split(pattern string) (schema, name string) {
+	if schema, name, qualified := strings.Cut(pattern, "."); qualified {
+		return schema, name
 	}
-	for _, part := range parts[1 : len(parts)-1] {
-		if ok {
-			_, text, ok = strings.Cut(text, part)
-		}
+	return "public", pattern
+}
+
+// globsOverlap compares only the ends of two globs with wildcards, because a wildcard can absorb the other's middle.
+func globsOverlap(a, b string) bool {
+	if !IsPattern(a) {
+		a, b = b, a
 	}
-	return ok && strings.HasSuffix(text, parts[len(parts)-1])
+	if !IsPattern(b) {
+		return fsm.TableRef{Name: b}.Matches("*." + a)
+	}
+	partsA, partsB := strings.Split(a, "*"), strings.Split(b, "*")
+	firstA, lastA := partsA[0], partsA[len(partsA)-1]
+	firstB, lastB := partsB[0], partsB[len(partsB)-1]
+	return (strings.HasPrefix(firstA, firstB) || strings.HasPrefix(firstB, firstA)) &&
+		(strings.HasSuffix(lastA, lastB) || strings.HasSuffix(lastB, lastA))
 }

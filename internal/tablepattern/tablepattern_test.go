@@ -28,3 +28,14 @@ func TestMatch(t *testing.T) {
 		assert.Equal(t, c.want, Match(c.pattern, fsm.TableRef{Schema: c.schema, Name: c.name}), "%+v", c)
 	}
 }
+
+func TestOverlap(t *testing.T) {
+	for pair, want := range map[[2]string]bool{
+		{"public.*", "*.*"}: true, {"public.*", "t_*"}: true, {"*.a*", "s.*z"}: true, {"s.t", "s.*"}: true, {"s.t", "s.t"}: true,
+		{"public.*", "audit.*"}: false, {"s.a*", "s.b*"}: false, {"s.*a", "s.*b"}: false, {"s.t", "s.u*"}: false, {"*", "s.*"}: false,
+	} {
+		if Overlap(pair[0], pair[1]) != want || Overlap(pair[1], pair[0]) != want {
+			t.Errorf("Overlap(%q) should be %t in both orders", pair, want)
+		}
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/internal/planning"
 	"github.com/weir-project/weir/internal/preflight"
 	"github.com/weir-project/weir/internal/shellword"
+	"github.com/weir-project/weir/internal/tablepattern"
 )
 
 // ReasonCycle rejects a changefeed whose changes other changefeeds would carry back to its source.
@@ -29,11 +30,12 @@ func (c *check) checkLoops(ctx context.Context, sinkUnreachable, sinkDenied bool
 		added = task.GetTables()
 	}
 	own := newLink("", task.GetSource(), task.GetSink(), slices.Concat(namesOf(task.GetExisting()), namesOf(added)))
+	own.patterns = c.patterns()
 	search := cycleSearch{databases: &liveDatabases{skipSink: sinkUnreachable, skipSource: c.sourceFailed, own: own}}
 	for _, o := range task.GetPreflight().GetOthers() {
 		if planning.CanLoop(o.GetSource(), o.GetSink()) {
 			other := newLink(o.GetName(), o.GetSource(), o.GetSink(), namesOf(o.GetTables()))
-			other.slot, other.creating = o.GetSlot(), o.GetCreating()
+			other.slot, other.creating, other.patterns = o.GetSlot(), o.GetCreating(), o.GetPatterns()
 			search.others = append(search.others, other)
 		}
 	}
@@ -65,11 +67,27 @@ func (c *check) checkLoops(ctx context.Context, sinkUnreachable, sinkDenied bool
 	return false
 }
 
+// patterns returns those that the changefeed will have after the request, or nil if every new table may join it. Exclusions that
+// the request adds are left out, so the result may allow more tables than will join, but never fewer.
+func (c *check) patterns() *weirv1.TablePatterns {
+	stored := c.task.GetPreflight().GetPatterns()
+	if stored == nil || (len(stored.GetInclude()) == 0 && len(c.task.GetExisting()) > 0) {
+		return nil
+	}
+	if c.task.GetKind() == weirv1.TaskKind_TASK_KIND_CHECK_SOURCE { // the request is not planned, so its names are literal
+		return stored
+	}
+	return &weirv1.TablePatterns{
+		Include: slices.Concat(stored.GetInclude(), planning.PatternsAmong(c.task.GetTables(), c.specs)), Exclude: stored.GetExclude(),
+	}
+}
+
 // link is a changefeed between two PostgreSQL databases.
 type link struct {
 	name, source, sink, slot string
 	tables                   []dispatcher.TableName
 	has                      map[dispatcher.TableName]bool
+	patterns                 *weirv1.TablePatterns
 	// creating means that its tables are unknown, and that its slot may not exist yet.
 	creating bool
 }
@@ -85,10 +103,10 @@ func newLink(name, source, sink string, tables []dispatcher.TableName) *link {
 // carries reports whether the changefeed replicates a table, or would once the table is created at its source. The changefeed
 // before it in a cycle does just that when it copies the table.
 func (l *link) carries(table dispatcher.TableName) bool {
-	return l.creating || l.has[table] || planning.WouldJoin(l.source, table.Ref())
+	return l.creating || l.has[table] || planning.WouldJoin(l.source, l.patterns, table.Ref())
 }
 
-// carried returns the known tables that every changefeed of a path carries, and whether all of them accept new ones.
+// carried returns the known tables that every changefeed of a path carries, and whether one new table could join them all.
 func carried(path []*link) (tables []dispatcher.TableName, anyNew bool) {
 	seen := map[dispatcher.TableName]bool{}
 	for _, l := range path {
@@ -99,7 +117,34 @@ func carried(path []*link) (tables []dispatcher.TableName, anyNew bool) {
 			seen[t] = true
 		}
 	}
-	return tables, !slices.ContainsFunc(path, func(l *link) bool { return !l.creating && !planning.AcceptsNewTables(l.source) })
+	for _, l := range path {
+		if slices.ContainsFunc(path, func(other *link) bool { return !l.sharesNewTables(other) }) {
+			return tables, false
+		}
+	}
+	return tables, true
+}
+
+// sharesNewTables reports whether some new table could join both changefeeds.
+func (l *link) sharesNewTables(other *link) bool {
+	for _, pattern := range l.newTables() {
+		if slices.ContainsFunc(other.newTables(), func(p string) bool { return tablepattern.Overlap(pattern, p) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// newTables returns the patterns of the tables that may join the changefeed.
+func (l *link) newTables() []string {
+	switch {
+	case !l.creating && !planning.AcceptsNewTables(l.source):
+		return nil
+	case l.creating || len(l.patterns.GetInclude()) == 0:
+		return []string{"*.*"}
+	default:
+		return l.patterns.GetInclude()
+	}
 }
 
 // shareTable reports whether every changefeed of a path already replicates one and the same table.

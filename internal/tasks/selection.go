@@ -50,6 +50,7 @@ func selectTables(task *weirv1.Task, source []*weirv1.SourceTable) ([]selectedTa
 		}
 		s.exclude = slices.Concat(s.exclude, stored)
 	}
+	s.exclude = slices.Concat(s.exclude, task.GetPreflight().GetPatterns().GetExclude())
 	for _, name := range namesOf(task.GetExisting()) {
 		s.included[name] = true
 	}
@@ -170,7 +171,7 @@ func (s *selection) problemOf(t *weirv1.SourceTable) *dispatcher.StopError {
 		return &dispatcher.StopError{Reason: t.GetReason(), Text: t.GetDetail()}
 	}
 	children = slices.DeleteFunc(children, func(child dispatcher.TableName) bool { return s.included[child] || s.excludes(child) })
-	// The patterns that table add has left out are not stored.
+	// The patterns that table add has left out are not always stored.
 	if len(children) > 0 && s.task.GetPreflight().GetPurpose() != toReview {
 		return inherited("has inheritance children, whose rows its replica would lack; replicate each as a table of its own with --table, "+
 			"or leave it out with --exclude: %s", listOf(children))

@@ -112,7 +112,7 @@ func toBarrierReport(r *weirv1.BarrierReport) (fsm.BarrierReport, error) {
 func fromBarrierOrder(o fsm.BarrierOrder) *weirv1.BarrierOrder {
 	return &weirv1.BarrierOrder{
 		Key: fromKey(o.Key), Action: weirv1.BarrierAction(o.Action), Permission: o.Permission, Pairs: mapSlice(o.Pairs, fromPair),
-		All: o.All, SetHash: o.SetHash, Tables: mapSlice(o.Tables, fromTableRef), Later: mapSlice(o.Later, fromTableRef),
+		All: o.All, SetHash: o.SetHash, Tables: mapSlice(o.Tables, fromTableRef), Spared: mapSlice(o.Spared, fromTableRef),
 	}
 }
 
@@ -126,7 +126,7 @@ func toBarrierOrder(o *weirv1.BarrierOrder) (fsm.BarrierOrder, error) {
 	}
 	return fsm.BarrierOrder{
 		Key: key, Action: fsm.BarrierAction(o.GetAction()), Permission: o.GetPermission(), Pairs: mapSlice(o.GetPairs(), toPair),
-		All: o.GetAll(), SetHash: o.GetSetHash(), Tables: mapSlice(o.GetTables(), toTableRef), Later: mapSlice(o.GetLater(), toTableRef),
+		All: o.GetAll(), SetHash: o.GetSetHash(), Tables: mapSlice(o.GetTables(), toTableRef), Spared: mapSlice(o.GetSpared(), toTableRef),
 	}, nil
 }
 

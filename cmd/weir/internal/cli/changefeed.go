@@ -52,7 +52,7 @@ type CreateFlags struct {
 	Unseen bool     `help:"Accept tables that are not in the source yet."`
 	Sync   uint64   `name:"sync-point-every" placeholder:"TS" help:"Create a sync point at every multiple of this ts interval. Default: none."`
 
-	NewTables    string       `enum:",add,ignore" default:"" placeholder:"add|ignore" help:"Whether tables created later at a PostgreSQL source join the changefeed. Default: add."`
+	NewTables    string       `enum:",add,ignore" default:"" placeholder:"add|ignore" help:"Whether tables created later at a PostgreSQL source join the changefeed: those that match a --table pattern, or all if there is none. Default: add."`
 	Exclude      []string     `sep:"none" placeholder:"PATTERN" help:"PostgreSQL tables that neither match a --table pattern nor join later; * stands for any text; repeatable."`
 	ExistingRows existingRows `enum:",replace,merge" default:"" placeholder:"replace|merge" help:"Delete or keep the rows that a sink table has before its copy. Default: reject such a table."`
 }
@@ -102,6 +102,9 @@ func (c *changefeedCreate) Run(x *call) error {
 		warnings := x.warn(withFallback(slices.Concat(x.localWarnings, r.GetWarnings()), given.GetSource(), r.GetPlugin()))
 		if len(c.Table) == 0 && !x.sent.decided() {
 			defer x.noteOffered(ctx, c.Name, given.GetSource())
+		}
+		if fsm.HasSlot(given.GetSource()) {
+			defer x.noteNewTables(ctx, c.Name, c.Table)
 		}
 		return x.printDone(r.GetHeader(), Done{Changefeed: c.Name, ChangefeedID: r.GetChangefeedId(), Warnings: warnings},
 			"changefeed %s is created with %s; watch its health with: weir changefeed get %s",
@@ -180,6 +183,7 @@ func (c *changefeedGet) Run(x *call) error {
 			{"open barriers", strconv.FormatUint(uint64(*row.Barriers), 10)},
 			{"created at", show.Entry(row.CreatedAt)},
 			{"tables", strconv.FormatUint(uint64(*row.Tables), 10)},
+			{"new tables", row.NewTables.Text()},
 			{"dispatchers", fmt.Sprintf("%d, of which %d run nowhere", *row.Dispatchers, *row.Absent)},
 		}, tableFacts(&row)))
 	})

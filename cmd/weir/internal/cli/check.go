@@ -183,7 +183,7 @@ func (x *call) preflightOf(ctx context.Context, api *client.Client, target plann
 		}
 		other := &weirv1.OtherChangefeed{
 			Name: feed.GetName(), Source: feed.GetSource(), Sink: feed.GetSink(), Slot: slotname.Of(target.Cluster, feed.GetName()),
-			Creating: feed.GetStatus() == weirv1.ChangefeedStatus_CHANGEFEED_STATUS_CREATING,
+			Creating: feed.GetStatus() == weirv1.ChangefeedStatus_CHANGEFEED_STATUS_CREATING, Patterns: feed.GetPatterns(),
 		}
 		tables, err := api.Tables(ctx, feed.GetName(), x.read())
 		if err != nil && client.Reason(err) != fsm.UnknownChangefeed.String() {
@@ -194,7 +194,7 @@ func (x *call) preflightOf(ctx context.Context, api *client.Client, target plann
 			other.Tables = append(other.Tables, &weirv1.TableRef{Schema: t.GetSchema(), Name: t.GetName()})
 		}
 		if feed.GetName() == target.Changefeed {
-			facts.Dispatchers = other.GetDispatchers()
+			facts.Dispatchers, facts.Patterns = other.GetDispatchers(), other.GetPatterns()
 		} else {
 			facts.Others = append(facts.Others, other)
 		}

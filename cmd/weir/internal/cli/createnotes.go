@@ -13,9 +13,11 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/planning"
 	"github.com/weir-project/weir/internal/preflight"
 	"github.com/weir-project/weir/internal/shellword"
+	"github.com/weir-project/weir/internal/tablepattern"
 	"github.com/weir-project/weir/internal/tasks"
 )
 
@@ -83,6 +85,30 @@ func withFallback(warnings []*weirv1.Problem, source, plugin string) []*weirv1.P
 	return append(warnings, tasks.EncodeProblems([]preflight.Problem{postgres.Wal2jsonFallback(
 		"the cluster is below feature level 3, or the source's user may not publish the tables",
 		"run weir cluster upgrade, and weir source install as an administrator")})...)
+}
+
+// noteNewTables says which tables will join a PostgreSQL changefeed later. It reads what the cluster has stored, because a cluster
+// below feature level 4 drops the patterns among the --table flags.
+func (x *call) noteNewTables(ctx context.Context, changefeed string, tables []string) {
+	if x.asJSON() {
+		return
+	}
+	feed, err := x.api.Changefeed(ctx, changefeed, nil)
+	if err != nil || !fsm.HasSlot(feed.GetSource()) { // the request has succeeded either way
+		return
+	}
+	joining := show.NewTablesOf(feed)
+	switch {
+	case len(joining.Include) == 0:
+	case feed.GetPatterns() != nil:
+		x.note("weir: new and renamed tables will join the changefeed if they match %s", joining.Text())
+	case slices.ContainsFunc(tables, tablepattern.IsPattern):
+		x.note("weir: the patterns are not stored, because the changefeed already had tables without one, or the cluster is below " +
+			"feature level 4; new tables of every schema will join it")
+	default:
+		x.note("weir: new tables of every schema will join the changefeed; " +
+			"to limit that, create it with a --table pattern, --exclude or --new-tables ignore")
+	}
 }
 
 // noteOffered lists the source's tables for a changefeed that has none.

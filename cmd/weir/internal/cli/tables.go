@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/internal/tablepattern"
 )
 
 type tableGroup struct {
@@ -32,7 +33,7 @@ type tableAdd struct {
 	Start      string   `default:"0" placeholder:"POSITION" help:"Start position: TS or TS/STAGE. 0 is the earliest allowed and copies a database's existing rows; now skips the copy."`
 	Unseen     bool     `help:"Accept tables that are not in the source yet."`
 
-	Exclude      []string     `sep:"none" placeholder:"PATTERN" help:"Leave these tables out of this command's patterns; repeatable."`
+	Exclude      []string     `sep:"none" placeholder:"PATTERN" help:"Leave these tables out of this command's patterns, now and when they are created later; repeatable."`
 	ExistingRows existingRows `enum:",replace,merge" default:"" placeholder:"replace|merge" help:"Delete or keep the rows that a sink table has before its copy. Default: reject such a table, unless it is this changefeed's earlier replica."`
 }
 
@@ -62,6 +63,9 @@ func (c *tableAdd) Run(x *call) error {
 			return err
 		}
 		at := show.Position(r.GetStart())
+		if slices.ContainsFunc(c.Table, tablepattern.IsPattern) {
+			defer x.noteNewTables(ctx, c.Changefeed, c.Table)
+		}
 		warnings := x.warn(slices.Concat(x.localWarnings, r.GetWarnings()))
 		return x.printDone(r.GetHeader(), Done{Changefeed: c.Changefeed, At: at, Warnings: warnings},
 			"%s added to changefeed %s, from %s on", x.countAdded(ctx, c.Changefeed, c.Table, r.GetHeader().GetIndex()), c.Changefeed, at)

@@ -51,6 +51,8 @@ type Changefeed struct {
 	// Barriers and Hold are omitted in lists.
 	Barriers *uint32 `json:"barriers,omitempty"`
 	Hold     *Hold   `json:"hold,omitempty"`
+	// NewTables is omitted in lists.
+	NewTables *NewTables `json:"new_tables,omitempty"`
 }
 
 // Hold identifies what is holding back a changefeed's watermark.
@@ -77,6 +79,7 @@ func ChangefeedRow(c *weirv1.Changefeed, counted bool) Changefeed {
 	if counted {
 		tables, dispatchers, absent, barriers := c.GetTables(), c.GetDispatchers(), c.GetAbsent(), c.GetBarriers()
 		row.Tables, row.Dispatchers, row.Absent, row.Barriers = &tables, &dispatchers, &absent, &barriers
+		row.NewTables = NewTablesOf(c)
 	}
 	if h := c.GetHold(); h != nil {
 		row.Hold = &Hold{

@@ -1,0 +1,155 @@
+package fsm
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A barrier announces every table that is created or renamed at the source. The changefeed's scope decides which of them it
+// replicates afterwards. The state machine makes that decision, and not the source, because the scope can grow while the
+// changefeed runs, and all dispatchers must report the same barrier regardless.
+
+// Scope holds the patterns with which a changefeed's tables were selected. It needs [Level4]. With the zero Scope, every new
+// table joins, and a renamed table stays in or out.
+type Scope struct {
+	// Include also has the names of the tables that were added without matching a pattern.
+	Include PatternList
+	// Exclude adds to the exclude options of the source URI.
+	Exclude PatternList
+}
+
+// Joins reports whether a new table of this name would join the changefeed.
+func (f *Changefeed) Joins(ref TableRef) bool {
+	return !slices.Contains(sourceOption(f.Source, "new_tables"), "ignore") && f.selects(ref)
+}
+
+// selects reports whether the name is within the changefeed's scope.
+func (f *Changefeed) selects(ref TableRef) bool {
+	if f.names(ref) {
+		return true
+	}
+	included := f.Scope.Include == "" || slices.ContainsFunc(f.Scope.Include.All(), ref.Matches)
+	return included && !slices.ContainsFunc(slices.Concat(f.Scope.Exclude.All(), sourceOption(f.Source, "exclude")), ref.Matches)
+}
+
+// names reports whether the table is in the scope by its name, and not just by a pattern.
+func (f *Changefeed) names(ref TableRef) bool {
+	return slices.Contains(f.Scope.Include.All(), ref.String())
+}
+
+// sourceOption returns the values of an option in a URI's query. It does not use net/url, whose rules can differ between the Go
+// versions of two servers.
+func sourceOption(uri, name string) (values []string) {
+	_, query, _ := strings.Cut(uri, "?")
+	for option := range strings.SplitSeq(query, "&") {
+		if key, value, _ := strings.Cut(option, "="); unescape(key) == name {
+			values = append(values, unescape(value))
+		}
+	}
+	return values
+}
+
+// unescape decodes a query's text. It keeps malformed escapes, which the source rejects.
+func unescape(text string) string {
+	parts := strings.Split(strings.ReplaceAll(text, "+", " "), "%")
+	decoded := []byte(parts[0])
+	for _, part := range parts[1:] {
+		b, err := strconv.ParseUint(part[:min(len(part), 2)], 16, 8)
+		if err != nil || len(part) < 2 {
+			decoded = append(decoded, "%"+part...)
+			continue
+		}
+		decoded = append(append(decoded, byte(b)), part[2:]...)
+	}
+	return string(decoded)
+}
+
+// checkScope rejects a command's scope that cannot be stored.
+func (d *data) checkScope(scope Scope) Verdict {
+	switch {
+	case scope == Scope{}:
+		return accepted(Facts{})
+	case scope.Include == "":
+		return malformed("excluded patterns need a pattern to include")
+	default:
+		return d.RequireLevel(Level4)
+	}
+}
+
+// extendedScope returns the scope with which a command leaves a changefeed that is about to gain tables. One that has tables and no
+// scope accepts every new table, and a further pattern must not narrow that.
+func (d *data) extendedScope(feed Changefeed, more Scope, specs []TableSpec) Scope {
+	if feed.Scope == (Scope{}) && (more == Scope{} || d.hasTables(feed)) {
+		return feed.Scope
+	}
+	feed.Scope.Include = feed.Scope.Include.With(more.Include.All()...)
+	feed.Scope.Exclude = feed.Scope.Exclude.With(more.Exclude.All()...)
+	var names []string
+	for i := range specs {
+		// A name with a wildcard would act as a pattern.
+		if ref := (TableRef{specs[i].Schema, specs[i].Name}); !feed.selects(ref) && !strings.ContainsAny(ref.String(), "*\x00") {
+			names = append(names, ref.String())
+		}
+	}
+	feed.Scope.Include = feed.Scope.Include.With(names...)
+	return feed.Scope
+}
+
+func (d *data) hasTables(feed Changefeed) bool {
+	for t := range d.Tables(feed.ID) {
+		if !t.Trigger && !t.Dropping {
+			return true
+		}
+	}
+	return false
+}
+
+// forgetName removes the name of a table that the user has dropped from the scope. The last entry stays, because an empty scope
+// would include everything.
+func (s *State) forgetName(t Table) {
+	feed, _ := s.ChangefeedByID(t.Changefeed)
+	name := TableRef{t.Schema, t.Name}.String()
+	if rest := feed.Scope.Include.without(name); rest != "" && rest != feed.Scope.Include && !strings.Contains(name, "*") {
+		feed.Scope.Include = rest
+		s.setChangefeed(feed)
+	}
+}
+
+// outOfScope lists the names that a barrier gives to tables and that the changefeed will not replicate: those of created tables
+// outside its scope, and those of tables that a rename takes out of it. A table that the user added by name follows its renames.
+func (d *data) outOfScope(b Barrier) (refs []TableRef) {
+	feed, _ := d.ChangefeedByID(b.Key.Changefeed)
+	if feed.Scope == (Scope{}) {
+		return nil
+	}
+	for i := range b.Spec.Add {
+		refs = append(refs, TableRef{b.Spec.Add[i].Schema, b.Spec.Add[i].Name})
+	}
+	for _, r := range b.Spec.Rename {
+		if feed.selects(r.From) && !feed.names(r.From) {
+			refs = append(refs, r.To)
+		}
+	}
+	return slices.DeleteFunc(refs, func(ref TableRef) bool {
+		_, replicated := d.TableNamed(feed, ref.Schema, ref.Name)
+		return replicated || feed.selects(ref)
+	})
+}
+
+// entering lists the new names of the tables that a barrier renames into the changefeed's scope. They need a copy, which only a
+// database can supply. A rename within the scope does not bring back a table that the user has dropped.
+func (d *data) entering(feed Changefeed, b Barrier) (refs []TableRef) {
+	if feed.Scope == (Scope{}) || !HasSlot(feed.Source) {
+		return nil
+	}
+	for _, r := range b.Spec.Rename {
+		from, exists := d.TableNamed(feed, r.From.Schema, r.From.Name)
+		// If the old name's table starts after the barrier, the barrier that created this one has been passed over.
+		wasOutside := (!exists && !feed.selects(r.From)) || (exists && from.startsAfter(b.Key))
+		if wasOutside && feed.Joins(r.To) && !strings.HasPrefix(r.To.Name, "weir_") {
+			refs = append(refs, r.To)
+		}
+	}
+	return refs
+}
