@@ -166,6 +166,11 @@ func ensureSchema(ctx context.Context, tx sqltoken.Tx, schema string) error {
 	if err := advisoryLock(ctx, tx, "schema "+schema); err != nil {
 		return err
 	}
+	// An advisory lock does not refresh the catalog cache, so IF NOT EXISTS would miss a schema that its last holder created.
+	err := tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname::text = $1)", schema).Scan(&exists)
+	if err != nil || exists {
+		return err
+	}
 	return replica.Exec(ctx, tx, "CREATE SCHEMA IF NOT EXISTS "+quote(schema))
 }
 
