@@ -55,6 +55,9 @@ type activity struct {
 	failing   stopwatch
 	failure   string
 
+	suspected               stopwatch // the sink is incomplete, or may be the wrong one
+	suspicion, suspicionWhy string
+
 	quiet     stopwatch     // since the last new commit was written
 	commitMS  int64         // source time of the newest commit that was read
 	measured  bool          // lag is known
@@ -117,6 +120,23 @@ func (a *activity) fail(now time.Duration, text string) {
 	a.failure = text
 }
 
+// suspect records that the sink cannot be relied on although calls succeed.
+func (a *activity) suspect(now time.Duration, reason, detail string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.suspected.start(now)
+	a.suspicion, a.suspicionWhy = reason, detail
+}
+
+// trust ends the suspicion, if there is one.
+func (a *activity) trust(now time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.suspected.running {
+		a.suspected, a.streaming = stopwatch{}, stopwatch{true, now}
+	}
+}
+
 // done records that the batch is written or the barrier is passed.
 func (a *activity) done(now time.Duration) {
 	a.mu.Lock()
@@ -168,6 +188,8 @@ func (a *activity) report(now time.Duration) session.Progress {
 	switch {
 	case a.failing.running:
 		p.StallReason, p.StallDetail, age = ReasonSink, a.failure, a.failing.elapsed(now)
+	case a.suspected.running:
+		p.StallReason, p.StallDetail, age = a.suspicion, a.suspicionWhy, a.suspected.elapsed(now)
 	case a.writing.elapsed(now) >= stallAfter:
 		p.StallReason, age = ReasonSinkStalled, a.writing.elapsed(now)
 		p.StallDetail = "a write to the sink has not returned; check the sink's locks and its network connection"

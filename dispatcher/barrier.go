@@ -87,6 +87,7 @@ func (w *worker) waitAtBarrier(hard, soft context.Context) *exitStatus {
 			schemaChange := w.barrier.event != nil
 			w.passBarrier(bw.key)
 			if schemaChange {
+				w.lastChange = bw.key.At
 				return w.refreshGaps(soft)
 			}
 			return nil

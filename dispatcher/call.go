@@ -218,15 +218,15 @@ func (w *worker) claim(hard, soft context.Context) *exitStatus {
 		w.claimed++
 		w.opening = 0
 		w.updateStatus(func(s *WorkerStatus) { s.Claim = w.claimed })
-		var resume fsm.Position
+		var resumed Resumed
 		c := w.call(hard, SinkCall{Kind: CallClaim}, func(ctx context.Context, a *attempt) error {
 			var err error
-			resume, err = w.writer.Claim(ctx, Token{w.pair.Epoch, w.claimed}, w.order.Work.Start, a.allow)
-			a.setResume(resume)
+			resumed, err = w.claimAtSink(ctx, Token{w.pair.Epoch, w.claimed}, a.allow)
+			a.setResume(resumed.Position)
 			return err
 		})
 		if c.result == resultDone {
-			return w.resumeAt(soft, resume)
+			return w.resumeAt(soft, resumed)
 		}
 		if end := w.handleFailure(soft, CallClaim, c); end != nil {
 			return end

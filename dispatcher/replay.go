@@ -18,7 +18,7 @@ import (
 
 // Reasons for which a changefeed cannot continue after a restore of the control plane.
 const (
-	ReasonSinkDiverged     = "SINK_DIVERGED"       // the sink's history cannot be reconciled with the restored state
+	ReasonSinkDiverged     = "SINK_DIVERGED"       // the sink's history cannot be reconciled with the cluster's state
 	ReasonTableBehind      = "TABLE_BEHIND"        // the changefeed went on without this table
 	ReasonTableNotInBackup = "TABLE_NOT_IN_BACKUP" // the sink has a replica that the restored changefeed does not update
 )
@@ -61,10 +61,17 @@ func (w *worker) readHistory(ctx context.Context, after fsm.Position) (History, 
 func (w *worker) openReader(ctx context.Context, source Source, spec SourceSpec, history *History) (Reader, []Transaction, error) {
 	work := &w.order.Work
 	if err := history.checkSpan(work, spec.Written); err != nil {
+		if spec.Replay {
+			err = SinkLostCommits(work.Changefeed, fmt.Sprintf("a schema change of table %v was applied without them", tableOf(work)))
+		}
 		return nil, nil, err
 	}
 	reader, err := source.Open(ctx, spec)
 	gap, ok := errors.AsType[*GapError](err)
+	if ok && spec.Replay {
+		return nil, nil, SinkLostCommits(work.Changefeed, fmt.Sprintf(
+			"the source no longer has them: the sink is at position %v, and the source's log begins at %d", spec.Start, gap.Earliest.TS))
+	}
 	if !ok || history.Complete.Less(gap.Earliest) {
 		return reader, nil, err
 	}

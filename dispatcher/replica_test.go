@@ -64,6 +64,10 @@ func TestShopReplicaMatchesAfterLapsesAndLostIncarnations(t *testing.T) {
 				Schema: "public", Table: table, TableID: fsm.TableID(i + 1),
 			}})
 		}
+		epoch++ // tables are not written before the trigger has claimed
+		leader.Order(fsm.Order{Kind: fsm.OrderStart, Dispatcher: 9, Epoch: epoch, Work: fsm.Work{
+			Changefeed: "shop", Run: 1, Source: "wal2json:" + shopLog, Sink: "sqlite:" + database, SinkFenced: true, Trigger: true, TableID: 9,
+		}})
 		require.Equal(t, incarnation, node.Status().Incarnation)
 	}
 	rows := func() (n uint64) {
@@ -93,7 +97,7 @@ func TestShopReplicaMatchesAfterLapsesAndLostIncarnations(t *testing.T) {
 		require.Empty(t, leader.Failures())
 		done := 0
 		for _, d := range node.Status().Dispatchers {
-			if d.Idle {
+			if d.Idle && !d.Trigger {
 				done++
 			}
 		}

@@ -33,6 +33,7 @@ type restoreRig struct {
 	source, sink    *sql.DB
 	generation      fsm.Generation
 	syncEvery       uint64
+	keepWAL         time.Duration // the source's replay window
 	onWrite         atomic.Pointer[func(sqlite.WriteEvent)]
 }
 
@@ -54,6 +55,12 @@ func newRestoreRig(t *testing.T, d database.Database, file bool) *restoreRig {
 	return r
 }
 
+// upgrade raises the feature level. A removed changefeed then waits for a task to drop its slot, which the rig does not run.
+func (r *restoreRig) upgrade() {
+	r.must(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel})
+	r.must(&fsm.SetFeatureLevel{Level: fsm.HighestLevel})
+}
+
 func (r *restoreRig) close() {
 	r.Stop()
 	require.NoError(r.t, postgres.DropSlot(context.Background(), r.uri, r.slot))
@@ -66,7 +73,7 @@ func (r *restoreRig) restore(backup *fsm.View) {
 		r.Stop()
 	}
 	var source dispatcher.Source
-	source, err := postgres.New(postgres.Config{})
+	source, err := postgres.New(postgres.Config{ReplayWindow: r.keepWAL})
 	if r.file != "" {
 		source, err = wal2json.New(wal2json.Config{Poll: func() (<-chan time.Time, func()) {
 			ticker := time.NewTicker(20 * time.Millisecond)
@@ -370,6 +377,9 @@ func TestChangefeedsAfterARestore(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				r := newRestoreRig(t, databases[name], strings.HasPrefix(name, "file"))
 				defer r.close()
+				if name != "changefeed recreated" {
+					r.upgrade()
+				}
 				scenario(r)
 			})
 		})

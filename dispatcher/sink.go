@@ -72,6 +72,9 @@ type Batch struct {
 	Copy *CopyProgress
 	// Resume is the span's position after the batch. The sink stores it in the same transaction as the rows.
 	Resume fsm.Position
+	// SchemaChange, unless zero, is the position of a schema change that the span has passed since its last write. A
+	// [LossDetector] rejects the batch if the sink has no record of it.
+	SchemaChange fsm.Position
 }
 
 // DDL is a barrier to write: a schema change or a sync point. The sink records each DDL and skips one that is already

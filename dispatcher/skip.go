@@ -85,7 +85,7 @@ func (w *worker) skip(hard, soft context.Context, cause *StopError) *exitStatus 
 		if r, ok := w.prefetch.reader.(CopyRequester); ok {
 			requested, err := r.RequestCopy(soft, cause)
 			if err != nil {
-				return w.sourceEnded(soft, err)
+				return w.sourceEnded(hard, soft, err)
 			}
 			if requested {
 				gap.Reason = ReasonCopyDeferred

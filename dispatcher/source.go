@@ -25,6 +25,9 @@ type SourceSpec struct {
 	// Written is the sink's resume position, which may be after Start. The reader may skip the rows up to it, but must
 	// deliver the schema changes.
 	Written fsm.Position
+	// Replay is set if the sink has lost changes and Start is its position. The source then needs its log from Start on even
+	// for an initial copy, because the rows that the sink has kept are as old as Start.
+	Replay bool
 	// Lease, unless nil, lets a source check that the dispatcher is still current before it creates anything lasting.
 	Lease Lease
 	// Tracked is set if [CopySource.TracksCopies] returned true.

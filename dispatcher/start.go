@@ -146,6 +146,7 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 	if tracker, ok := sw.(CopyTracker); track && ok {
 		w.tracker = tracker
 	}
+	w.loss.detector, _ = sw.(LossDetector)
 	return nil
 }
 
@@ -223,6 +224,7 @@ func (w *worker) sourceSpec() SourceSpec {
 	spec := SourceSpec{
 		URI: work.Source, Cluster: w.inc.cluster, Changefeed: work.Changefeed, Lease: w.inc.gate,
 		Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger, Start: w.position(), Written: w.sinkPos,
+		Replay: w.replaying(),
 	}
 	if w.tracker != nil {
 		spec.Tracked = &Tracked{Gaps: w.gaps}

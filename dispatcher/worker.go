@@ -47,6 +47,7 @@ type worker struct {
 	barrier      *barrier       // reached and not yet passed
 	sinkPos      fsm.Position   // the sink's resume position
 	lastBarrier  fsm.Position   // the last barrier passed, initially the ordered start; barriers up to it are skipped
+	lastChange   fsm.Position   // the last schema change passed
 	rows, bytes  int            // in pending
 	claimed      uint64         // number of the latest claim
 	opening      uint64         // the gate's opening at that claim; 0 forces a new claim
@@ -58,6 +59,7 @@ type worker struct {
 	gaps         []Gap          // when the source was opened
 	gapTimer     clock.Timer    // see gapCheckDue
 
+	loss     lossWatch
 	activity activity
 	splits   splitFinder
 	sent     session.Progress // the progress last sent in a heartbeat; guarded by incarnation.mu

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
-	"github.com/weir-project/weir/fsm"
 )
 
 // work starts the worker and replicates batches until it is stopped or fails. After it returns, no claim or write is in
@@ -21,7 +20,15 @@ func (w *worker) work(hard, soft context.Context) *exitStatus {
 	w.ran = true
 	w.setPhase(PhaseRunning)
 	w.inc.workerStarted(w)
+	if end := w.awaitIdentity(hard, soft); end != nil {
+		return end
+	}
+	if w.loss.detector != nil {
+		w.loss.timer = w.inc.node.cfg.Timers.NewTimer(probeEvery)
+		defer w.loss.timer.Stop()
+	}
 	for {
+		w.trustIfReplayed()
 		end := w.step(hard, soft)
 		if end != nil && end.fatal && end.ofTable && w.tracker != nil && !w.order.Work.Trigger {
 			end = w.skip(hard, soft, &StopError{Reason: end.reason, Text: end.detail})
@@ -35,7 +42,7 @@ func (w *worker) work(hard, soft context.Context) *exitStatus {
 // step replicates one batch, and waits at the barrier that ends it, if any.
 func (w *worker) step(hard, soft context.Context) *exitStatus {
 	from := w.prefetch
-	end, readErr := w.fillBatch(soft)
+	end, readErr := w.fillBatch(hard, soft)
 	if end == nil && len(w.pending) > 0 {
 		end = w.flush(hard, soft)
 	}
@@ -50,7 +57,7 @@ func (w *worker) step(hard, soft context.Context) *exitStatus {
 		}
 		return end
 	case readErr != nil:
-		return w.sourceEnded(soft, readErr)
+		return w.sourceEnded(hard, soft, readErr)
 	default:
 		return nil
 	}
@@ -59,7 +66,7 @@ func (w *worker) step(hard, soft context.Context) *exitStatus {
 // fillBatch reads until the batch is full, reaches a barrier, or its delay expires. Without a delay, the batch is what has
 // been read during the previous write. An error from the source, including io.EOF, also ends the batch and is returned as
 // readErr.
-func (w *worker) fillBatch(soft context.Context) (end *exitStatus, readErr error) {
+func (w *worker) fillBatch(hard, soft context.Context) (end *exitStatus, readErr error) {
 	var (
 		timer clock.Timer
 		full  <-chan time.Time
@@ -92,6 +99,11 @@ func (w *worker) fillBatch(soft context.Context) (end *exitStatus, readErr error
 			}
 		case <-w.gapCheckDue():
 			return w.checkForGaps(soft), nil
+		case <-w.loss.due():
+			if len(w.pending) == 0 {
+				return w.probeIfIdle(hard, soft), nil
+			}
+			w.loss.timer.Reset(probeEvery)
 		case <-full:
 			return nil, nil
 		}
@@ -105,6 +117,9 @@ func (w *worker) addTaken() error {
 		r := f.taken[0]
 		if r.err != nil {
 			return r.err
+		}
+		if err := w.checkReplayable(&r.tx); err != nil {
+			return err
 		}
 		f.taken[0], f.taken = readResult{}, f.taken[1:]
 		w.addTransaction(r.tx)
@@ -194,6 +209,9 @@ func (w *worker) write(hard, soft context.Context) *exitStatus {
 			return stopped()
 		}
 		batch, streamed := w.batch(), 0
+		if w.sinkPos.Less(w.lastChange) {
+			batch.SchemaChange = w.lastChange
+		}
 		c := w.call(hard, SinkCall{Kind: CallWrite, Resume: batch.Resume, Rows: len(batch.Changes)},
 			func(ctx context.Context, a *attempt) error {
 				batch.More = w.pending[len(w.pending)-1].stream(ctx, &streamed)
@@ -227,6 +245,7 @@ func (w *worker) markWritten(b Batch, streamed int) {
 	// After a restore, a gap can be written while barriers before the sink's position are still to be reported.
 	at := w.pending[len(w.pending)-1].Position
 	w.pending, w.rows, w.bytes, w.failures, w.sinkPos = nil, 0, 0, 0, b.Resume
+	w.loss.wrote = true
 	w.inc.node.count(func(s *Counters) { s.Rows += uint64(streamed) })
 	w.splits.observeWrite(w.writer, w.inc.node.elapsed(), b.Changes)
 	w.updateStatus(func(s *WorkerStatus) {
@@ -238,18 +257,12 @@ func (w *worker) markWritten(b Batch, streamed int) {
 	})
 }
 
-// resumeAt continues from the sink's resume position, dropping pending transactions that the sink already has. If the sink
-// has lost writes, as after a restore from backup, it reopens the source at that position.
-func (w *worker) resumeAt(soft context.Context, resume fsm.Position) *exitStatus {
-	before := w.position()
-	if w.sinkPos.Less(before) {
-		before = w.sinkPos // the sink has not yet recorded the barrier that was just passed
-	}
-	w.sinkPos = resume
-	if w.prefetch != nil && resume.Less(before) {
-		w.log.Warn("the sink has lost writes; rereading the source", "sink has", resume.String(), "written", before.String())
-		w.updateStatus(func(s *WorkerStatus) { s.Position = resume })
-		return w.reopenSource(soft)
+// resumeAt continues from the sink's resume position, dropping pending transactions that the sink already has.
+func (w *worker) resumeAt(soft context.Context, resumed Resumed) *exitStatus {
+	resume := resumed.Position
+	w.sinkPos, w.loss.identified = resume, resumed.Identified
+	if resumed.Lost {
+		return w.replayFrom(soft, resume)
 	}
 	if n := len(w.pending); n > 0 && w.pending[n-1].Copied && w.tracker != nil {
 		return w.reopenSource(soft) // the position does not show how much of a copy the sink has
@@ -272,28 +285,39 @@ func (w *worker) resumeAt(soft context.Context, resume fsm.Position) *exitStatus
 
 // sourceEnded handles a read error once the preceding transactions are written. At io.EOF the dispatcher stays idle. Any
 // other error ends it.
-func (w *worker) sourceEnded(soft context.Context, err error) *exitStatus {
+func (w *worker) sourceEnded(hard, soft context.Context, err error) *exitStatus {
 	switch {
 	case soft.Err() != nil:
 		return stopped()
 	case errors.Is(err, io.EOF):
 		w.finishCopy()
 		w.updateStatus(func(s *WorkerStatus) { s.Idle = true })
-		for {
-			select {
-			case <-soft.Done():
-				return stopped()
-			case at := <-w.prefetch.watermarks:
-				if end := w.checkUnclaimed(soft, at); end != nil {
-					return end
-				}
-			}
-		}
+		return w.stayIdle(hard, soft)
 	default:
 		end := exitStatusOf(fmt.Errorf("read source %s after %v: %w", w.order.Work.Source, w.position(), err), ReasonSource)
 		_, end.ofTable = errors.AsType[*TableError](err)
 		return end
 	}
+}
+
+// stayIdle waits at the end of a finite source. It returns nil if the sink has lost writes and the source was reopened.
+func (w *worker) stayIdle(hard, soft context.Context) *exitStatus {
+	w.trustIfReplayed()
+	for from := w.prefetch; w.prefetch == from; {
+		var end *exitStatus
+		select {
+		case <-soft.Done():
+			return stopped()
+		case at := <-w.prefetch.watermarks:
+			end = w.checkUnclaimed(soft, at)
+		case <-w.loss.due():
+			end = w.probeIfIdle(hard, soft)
+		}
+		if end != nil {
+			return end
+		}
+	}
+	return nil
 }
 
 // backOff sleeps before a retry, or fails the placement if Limits.Retries is exceeded.

@@ -68,7 +68,11 @@ func (m *SetFeatureLevel) apply(s *State, _ entryContext) Verdict {
 	if !s.atLevel(Level2) && m.Level >= Level2 {
 		s.initRewindFloors()
 	}
+	needsOrigins := !s.atLevel(Level4) && m.Level >= Level4
 	s.meta.Level = m.Level
+	if needsOrigins {
+		s.initOrigins()
+	}
 	return accepted(Facts{Limit: "feature level", Have: uint64(m.Level)})
 }
 

@@ -72,7 +72,9 @@ func (t *Table) code(c *wire.Coder) {
 	c.Bool(&t.Trigger)
 	c.Bool(&t.Dropping)
 	c.Uint64(&t.CreatedAt)
-	wire.Trailing(c, &t.Start, (*Position).code)
+	tail := tableTail{t.Start, t.Origin}
+	wire.Trailing(c, &tail, (*tableTail).code)
+	t.Start, t.Origin = tail.start, tail.origin
 }
 
 func (d *Dispatcher) code(c *wire.Coder) {
@@ -274,6 +276,14 @@ func (t *changefeedTail3) code(c *wire.Coder) {
 func (s *Scope) code(c *wire.Coder) {
 	wire.Str(c, &s.Include)
 	wire.Str(c, &s.Exclude)
+}
+
+// tableTail holds the fields that level 4 appends to a table's row.
+type tableTail struct{ start, origin Position }
+
+func (t *tableTail) code(c *wire.Coder) {
+	t.start.code(c)
+	wire.Trailing(c, &t.origin, (*Position).code)
 }
 
 func (v *Verdict) code(c *wire.Coder) {

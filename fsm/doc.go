@@ -31,6 +31,7 @@
 //	table_start.go                 barriers from before a table was added
 //	scope.go, pattern.go           which created and renamed tables a changefeed replicates
 //	sync_point.go                  periodic barriers
+//	origin.go                      which positions a sink must have
 //	watermark.go, rewind.go        advancing and rewinding a changefeed
 //
 // Administration:

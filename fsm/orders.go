@@ -44,6 +44,10 @@ type Work struct {
 	TableID        TableID
 	Span           Span
 	Start          Position
+	// Written is set if earlier placements have written the span from Origin up to Start, so a sink that lacks this has lost
+	// commits. Otherwise Origin is zero.
+	Written bool
+	Origin  Position
 }
 
 // Orders yields the incarnation's pending orders by dispatcher id: a start for each placement in Starting and a stop for
@@ -72,6 +76,9 @@ func (d *data) order(row Dispatcher) Order {
 		SyncPointAfter: feed.SyncPointAfter, Run: feed.Run, Source: feed.Source, Sink: feed.Sink, SinkFenced: feed.SinkFenced,
 		SinkMaxWriteMS: feed.SinkMaxWriteMS, Schema: table.Schema, Table: table.Name, TableID: table.ID,
 		Span: row.Span, Start: row.Position,
+	}
+	if origin, known := d.originOf(feed, table); known && origin.Less(row.Position) {
+		o.Work.Written, o.Work.Origin = true, origin
 	}
 	return o
 }

@@ -113,6 +113,9 @@ type Table struct {
 	// Start is the position at which the table joined the changefeed. Barriers up to it do not concern the table. It is zero
 	// for the trigger, for the changefeed's first tables, and for tables that were added below level 4.
 	Start Position
+	// Origin is the position at which the table began in this run, if that is not the changefeed's start. The sink must have
+	// every later position of the table's dispatchers. It is zero below level 4.
+	Origin Position
 }
 
 // Phase is the state of a dispatcher's placement.

@@ -41,6 +41,11 @@ func (m *ReplaceSink) apply(s *State, x entryContext) Verdict {
 	for _, t := range tables {
 		s.indexTable(t)
 	}
+	// While all tables are still being copied, the new sink may be empty although the trigger has advanced.
+	if trigger, ok := s.Dispatcher(feed.Trigger); ok {
+		t, _ := s.Table(trigger.Table)
+		s.setOrigin(feed, t, s.startOf(trigger))
+	}
 	m.Update.update(s, feed, x)
 	return v
 }

@@ -114,6 +114,7 @@ func (s *State) addTable(feed Changefeed, spec tableLayout, start Position, x en
 		t.Start = start
 	}
 	s.setTable(t)
+	s.setOrigin(feed, t, start)
 	for _, span := range spec.spans {
 		s.newDispatcher(t.ID, span, start, x)
 	}

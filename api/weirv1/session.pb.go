@@ -1825,8 +1825,11 @@ type Work struct {
 	SyncPointEvery uint64 `protobuf:"varint,14,opt,name=sync_point_every,json=syncPointEvery,proto3" json:"sync_point_every,omitempty"`
 	// Sync points occur only after this position.
 	SyncPointAfter *Position `protobuf:"bytes,15,opt,name=sync_point_after,json=syncPointAfter,proto3" json:"sync_point_after,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Set if earlier placements have written the span from this position up to start, so a sink that lacks this has lost
+	// commits. Never set below feature level 4.
+	Origin        *Position `protobuf:"bytes,16,opt,name=origin,proto3" json:"origin,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Work) Reset() {
@@ -1960,6 +1963,13 @@ func (x *Work) GetSyncPointEvery() uint64 {
 func (x *Work) GetSyncPointAfter() *Position {
 	if x != nil {
 		return x.SyncPointAfter
+	}
+	return nil
+}
+
+func (x *Work) GetOrigin() *Position {
+	if x != nil {
+		return x.Origin
 	}
 	return nil
 }
@@ -2923,7 +2933,7 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1d\n" +
 	"\n" +
-	"elapsed_ns\x18\x04 \x01(\x04R\telapsedNs\"\xeb\x03\n" +
+	"elapsed_ns\x18\x04 \x01(\x04R\telapsedNs\"\x96\x04\n" +
 	"\x04Work\x12\x1e\n" +
 	"\n" +
 	"changefeed\x18\x01 \x01(\tR\n" +
@@ -2943,7 +2953,8 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"\rchangefeed_id\x18\f \x01(\x04R\fchangefeedId\x12\x18\n" +
 	"\atrigger\x18\r \x01(\bR\atrigger\x12(\n" +
 	"\x10sync_point_every\x18\x0e \x01(\x04R\x0esyncPointEvery\x12;\n" +
-	"\x10sync_point_after\x18\x0f \x01(\v2\x11.weir.v1.PositionR\x0esyncPointAfter\"\xa4\x01\n" +
+	"\x10sync_point_after\x18\x0f \x01(\v2\x11.weir.v1.PositionR\x0esyncPointAfter\x12)\n" +
+	"\x06origin\x18\x10 \x01(\v2\x11.weir.v1.PositionR\x06origin\"\xa4\x01\n" +
 	"\x05Order\x12&\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x12.weir.v1.OrderKindR\x04kind\x12\x1e\n" +
 	"\n" +
@@ -3138,42 +3149,43 @@ var file_weir_v1_session_proto_depIdxs = []int32{
 	41, // 27: weir.v1.Work.span:type_name -> weir.v1.Span
 	38, // 28: weir.v1.Work.start:type_name -> weir.v1.Position
 	38, // 29: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
-	2,  // 30: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
-	24, // 31: weir.v1.Order.work:type_name -> weir.v1.Work
-	18, // 32: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
-	3,  // 33: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
-	17, // 34: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
-	42, // 35: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
-	42, // 36: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
-	25, // 37: weir.v1.Orders.orders:type_name -> weir.v1.Order
-	26, // 38: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
-	17, // 39: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
-	0,  // 40: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
-	28, // 41: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
-	4,  // 42: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
-	18, // 43: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
-	38, // 44: weir.v1.Release.watermark:type_name -> weir.v1.Position
-	23, // 45: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
-	27, // 46: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
-	29, // 47: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
-	32, // 48: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
-	34, // 49: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
-	30, // 50: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
-	31, // 51: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
-	33, // 52: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
-	5,  // 53: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
-	8,  // 54: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
-	10, // 55: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
-	22, // 56: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
-	6,  // 57: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
-	9,  // 58: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
-	11, // 59: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
-	35, // 60: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
-	57, // [57:61] is the sub-list for method output_type
-	53, // [53:57] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	38, // 30: weir.v1.Work.origin:type_name -> weir.v1.Position
+	2,  // 31: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
+	24, // 32: weir.v1.Order.work:type_name -> weir.v1.Work
+	18, // 33: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
+	3,  // 34: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
+	17, // 35: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
+	42, // 36: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
+	42, // 37: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
+	25, // 38: weir.v1.Orders.orders:type_name -> weir.v1.Order
+	26, // 39: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
+	17, // 40: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
+	0,  // 41: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
+	28, // 42: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
+	4,  // 43: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
+	18, // 44: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
+	38, // 45: weir.v1.Release.watermark:type_name -> weir.v1.Position
+	23, // 46: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
+	27, // 47: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
+	29, // 48: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
+	32, // 49: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
+	34, // 50: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
+	30, // 51: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
+	31, // 52: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
+	33, // 53: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
+	5,  // 54: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
+	8,  // 55: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
+	10, // 56: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
+	22, // 57: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
+	6,  // 58: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
+	9,  // 59: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
+	11, // 60: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
+	35, // 61: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
+	58, // [58:62] is the sub-list for method output_type
+	54, // [54:58] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_session_proto_init() }

@@ -70,7 +70,9 @@ type Guard struct {
 	cfg         Config
 	token       Token
 	claimed     bool
-	schemaReady bool // the guard's tables and the lock row exist
+	schemaReady bool     // the guard's tables and the lock row exist
+	stored      progress // by the last claim or write that is known to have committed
+	lost        bool     // a claim has found that commits are lost, and no claim has succeeded since
 }
 
 // New returns a guard that has claimed nothing yet.
@@ -107,6 +109,35 @@ func (g *Guard) Token() Token { return g.token }
 // equal token is accepted, so a claim with an unknown outcome can be retried. allow is called after the transaction begins
 // and again just before the commit.
 func (g *Guard) Claim(ctx context.Context, token Token, start Position, allow func() error) (Position, error) {
+	return g.ClaimFrom(ctx, token, allow, func(_ context.Context, _ Tx, found Found) (Position, error) {
+		return found.LaterOf(start), nil
+	})
+}
+
+// Found is what a claim has found in the fence rows of its range.
+type Found struct {
+	// Covered is set if rows of the owner's run cover the whole range. Resume is then their lowest resume position.
+	Covered bool
+	Resume  Position
+	// Lost is set if the database lacks an earlier claim or write of this guard.
+	Lost bool
+}
+
+// LaterOf returns the later of start and the resume position that was found.
+func (f Found) LaterOf(start Position) Position {
+	if f.Covered && f.Resume.Compare(start) > 0 {
+		return f.Resume
+	}
+	return start
+}
+
+// ChooseResume returns the resume position that a claim stores, or an error that fails the claim. It runs in the claim's
+// transaction, after the earlier owners of the range have finished their writes.
+type ChooseResume func(ctx context.Context, tx Tx, found Found) (Position, error)
+
+// ClaimFrom is [Guard.Claim] for an owner that knows how far the range has been written. Claim would store that position
+// even in a database that has gone back, and so hide the loss.
+func (g *Guard) ClaimFrom(ctx context.Context, token Token, allow func() error, choose ChooseResume) (Position, error) {
 	if token.Epoch > math.MaxInt64 || token.Claim > math.MaxInt64 || token.Epoch == 0 {
 		return Position{}, fmt.Errorf("sqltoken: token %s is not between 1 and 2^63", token)
 	}
@@ -118,7 +149,7 @@ func (g *Guard) Claim(ctx context.Context, token Token, start Position, allow fu
 	err := g.ensureSchema(ctx, allow)
 	if err == nil {
 		err = g.transact(ctx, allow, func(ctx context.Context, s store) (err error) {
-			resume, err = g.claimTx(ctx, s, token, start)
+			resume, err = g.claimTx(ctx, s, token, choose)
 			return err
 		})
 	}
@@ -128,6 +159,7 @@ func (g *Guard) Claim(ctx context.Context, token Token, start Position, allow fu
 		return Position{}, fmt.Errorf("claim %s: %w", g.cfg.Table, err)
 	}
 	g.token, g.claimed = token, true
+	g.stored, g.lost = progress{resume: resume}, false
 	return resume, nil
 }
 
@@ -159,7 +191,7 @@ func (g *Guard) ensureSchema(ctx context.Context, allow func() error) error {
 }
 
 // claimTx is the body of the claim's transaction.
-func (g *Guard) claimTx(ctx context.Context, s store, token Token, start Position) (Position, error) {
+func (g *Guard) claimTx(ctx context.Context, s store, token Token, choose ChooseResume) (Position, error) {
 	session, err := s.lock(ctx)
 	if err != nil {
 		return Position{}, err
@@ -173,25 +205,31 @@ func (g *Guard) claimTx(ctx context.Context, s store, token Token, start Positio
 	if err != nil {
 		return Position{}, err
 	}
-	own := row{span: g.cfg.Range, token: token, owner: g.cfg.Owner, resume: start}
-	p, err := planClaim(g.cfg.Table, own, rows)
-	if err != nil {
+	own := row{span: g.cfg.Range, token: token, owner: g.cfg.Owner}
+	if err := checkClaim(g.cfg.Table, own, rows); err != nil {
 		return Position{}, err
 	}
 	if s.dialect.ForUpdate != "" && len(rows) > 0 {
-		// Wait for in-flight writes and plan again. The lock row excludes other claims, so only resume positions and
+		// Wait for in-flight writes and check again. The lock row excludes other claims, so only resume positions and
 		// released flags can have changed.
 		if err := g.lockRows(ctx, s, session, rows); err != nil {
 			return Position{}, err
 		}
-		if p, err = planClaim(g.cfg.Table, own, rows); err != nil {
+		if err := checkClaim(g.cfg.Table, own, rows); err != nil {
 			return Position{}, err
 		}
 	}
-	if err := apply(ctx, s, p); err != nil || g.cfg.Claimed == nil {
-		return p.resume, err
+	// The claim overwrites the evidence, and its commit may take effect although it returns an error.
+	g.lost = g.lost || g.hasLost(rows)
+	found := findResume(own, rows)
+	found.Lost = g.lost
+	if own.resume, err = choose(ctx, s.tx, found); err != nil {
+		return Position{}, err
 	}
-	return p.resume, g.cfg.Claimed(ctx, s.tx)
+	if err := apply(ctx, s, planClaim(own, rows)); err != nil || g.cfg.Claimed == nil {
+		return own.resume, err
+	}
+	return own.resume, g.cfg.Claimed(ctx, s.tx)
 }
 
 // LockClaims excludes the claims of a table until tx ends, so that the bounds of its fence rows stay as they are.
@@ -219,12 +257,14 @@ func apply(ctx context.Context, s store, p plan) error {
 }
 
 // Guarded runs fn in a transaction that locks only the guard's fence row. If that row no longer has the guard's token and
-// range, it changes nothing and returns *StaleError. The Effect commits atomically with fn's writes. allow is called after
-// the transaction begins and again just before the commit. fn may run more than once; see Config.GaveUp.
+// range, it changes nothing and returns *StaleError, or *LostError if the row has gone back. The Effect commits atomically
+// with fn's writes. allow is called after the transaction begins and again just before the commit. fn may run more than once;
+// see Config.GaveUp.
 func (g *Guard) Guarded(ctx context.Context, allow func() error, fn func(context.Context, Tx) (Effect, error)) error {
 	if !g.claimed {
 		return ErrNotClaimed
 	}
+	var stored *progress
 	err := g.transact(ctx, allow, func(ctx context.Context, s store) error {
 		own, err := g.check(ctx, s)
 		if err != nil {
@@ -234,13 +274,27 @@ func (g *Guard) Guarded(ctx context.Context, allow func() error, fn func(context
 		if err != nil {
 			return err
 		}
-		return g.applyEffect(ctx, s, own, effect)
+		stored, err = g.applyEffect(ctx, s, own, effect)
+		return err
 	})
 	if err != nil {
 		g.notifyRejected(err, false)
 		return err
 	}
+	if stored != nil {
+		g.stored = *stored
+	}
 	return nil
+}
+
+// Check returns *LostError if the guard's fence row has gone back. It only reads, outside a transaction, so that an owner with
+// nothing to write can notice a loss.
+func (g *Guard) Check(ctx context.Context, tx Tx) error {
+	rows, err := store{tx: tx, dialect: g.cfg.Dialect, table: g.cfg.Table}.overlapping(ctx, g.cfg.Range)
+	if err == nil && g.hasLost(rows) {
+		return &LostError{Table: g.cfg.Table, Stored: g.stored.resume}
+	}
+	return err
 }
 
 // check locks the guard's fence row and verifies that the guard still owns it.
@@ -258,16 +312,21 @@ func (g *Guard) check(ctx context.Context, s store) (row, error) {
 		if own.released {
 			return row{}, &StaleError{Table: g.cfg.Table, Own: g.token, Found: own.token, Holder: own.owner.Session, Released: true}
 		}
-		return own, nil
+		if own.progress().compare(g.stored) >= 0 {
+			return own, nil
+		}
 	}
-	return row{}, g.stale(ctx, s)
+	return row{}, g.explainMismatch(ctx, s)
 }
 
-// stale returns a *StaleError with the highest token that overlaps the range.
-func (g *Guard) stale(ctx context.Context, s store) error {
+// explainMismatch returns a *LostError, or a *StaleError with the highest token that overlaps the range.
+func (g *Guard) explainMismatch(ctx context.Context, s store) error {
 	rows, err := s.overlapping(ctx, g.cfg.Range)
 	if err != nil {
 		return err
+	}
+	if g.hasLost(rows) {
+		return &LostError{Table: g.cfg.Table, Stored: g.stored.resume}
 	}
 	e := &StaleError{Table: g.cfg.Table, Own: g.token}
 	for _, r := range rows {
@@ -278,18 +337,20 @@ func (g *Guard) stale(ctx context.Context, s store) error {
 	return e
 }
 
-func (g *Guard) applyEffect(ctx context.Context, s store, own row, effect Effect) error {
+// applyEffect returns the progress that it has stored, if any.
+func (g *Guard) applyEffect(ctx context.Context, s store, own row, effect Effect) (stored *progress, err error) {
 	switch {
 	case effect.Release:
-		return s.setResume(ctx, own.span.Start, Position{}, true)
+		err = s.setProgress(ctx, own, progress{}, true)
 	case effect.Resume == nil:
-		return nil
 	case effect.Resume.Compare(own.resume) < 0:
-		return fmt.Errorf("resume position of %s would go back from %d/%d to %d/%d",
+		err = fmt.Errorf("resume position of %s would go back from %d/%d to %d/%d",
 			g.cfg.Table, own.resume.TS, own.resume.Stage, effect.Resume.TS, effect.Resume.Stage)
 	default:
-		return s.setResume(ctx, own.span.Start, *effect.Resume, false)
+		stored = new(own.progress().next(*effect.Resume))
+		err = s.setProgress(ctx, own, *stored, false)
 	}
+	return stored, err
 }
 
 func (g *Guard) notifyRejected(err error, claim bool) {

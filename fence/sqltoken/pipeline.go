@@ -17,8 +17,9 @@ type Statement struct {
 // PostgreSQL dialect.
 //
 // send must run the statements in first, followed by its own. They begin the transaction, lock the fence row and store resume.
-// If the guard does not own the row or resume would go back, they fail with a data exception, which keeps the server from
-// running the rest; Guarded then tells why. allow is called before send and again just before the commit. Nothing is retried.
+// If the row is not as the guard last stored it, or resume would go back, they fail with a data exception, which keeps the
+// server from running the rest; Guarded then tells why. allow is called before send and again just before the commit. Nothing is
+// retried.
 func (g *Guard) Pipelined(
 	ctx context.Context, allow func() error, resume Position, send func(ctx context.Context, conn *sql.Conn, first []Statement) error,
 ) error {
@@ -28,11 +29,17 @@ func (g *Guard) Pipelined(
 	if g.cfg.Dialect.advance == "" {
 		return errors.ErrUnsupported
 	}
+	next, session := g.stored.next(resume), g.cfg.Owner.Session
 	first := []Statement{{SQL: g.cfg.Dialect.Begin}, {g.cfg.Dialect.advance, []any{
 		g.cfg.Table, []byte(g.cfg.Range.Start), []byte(g.cfg.Range.End), int64(g.token.Epoch), int64(g.token.Claim),
-		strconv.FormatUint(resume.TS, 10), int64(resume.Stage),
+		strconv.FormatUint(resume.TS, 10), int64(resume.Stage), encodeSession(session, next.repeats),
+		strconv.FormatUint(g.stored.resume.TS, 10), int64(g.stored.resume.Stage), encodeSession(session, g.stored.repeats),
 	}}}
-	return g.commitAfter(ctx, func(conn *sql.Conn) error {
+	err := g.commitAfter(ctx, func(conn *sql.Conn) error {
 		return run(ctx, store{}, allow, func(ctx context.Context, _ store) error { return send(ctx, conn, first) })
 	})
+	if err == nil {
+		g.stored = next
+	}
+	return err
 }

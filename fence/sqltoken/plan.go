@@ -6,39 +6,43 @@ type row struct {
 	token    Token
 	owner    Owner
 	resume   Position
+	repeats  uint64 // see progress; a claim does not keep it
 	released bool
 }
+
+func (r row) progress() progress { return progress{resume: r.resume, repeats: r.repeats} }
 
 // plan is the set of changes that a claim makes to its table's fence rows.
 type plan struct {
 	remove []row // the overlapping rows
 	insert []row // their remainders, and the claimant's row
-	resume Position
 }
 
-// planClaim validates a claim and computes its changes. overlapping holds the disjoint rows that overlap own.span, sorted by
-// start key. own.resume is the requested start; the plan resumes later only if rows of the same run cover the whole span.
-func planClaim(table string, own row, overlapping []row) (plan, error) {
+// checkClaim validates a claim. Here and below, overlapping holds the disjoint rows that overlap own.span, sorted by start key.
+func checkClaim(table string, own row, overlapping []row) error {
 	// Check for foreign owners first. Their tokens are not comparable with ours, and a StaleError would make the scheduler
 	// place the span again indefinitely.
 	for _, r := range overlapping {
 		if !r.released && (r.owner.Cluster != own.owner.Cluster || r.owner.Changefeed != own.owner.Changefeed) {
-			return plan{}, &OtherOwnerError{Table: table, Owner: r.owner}
+			return &OtherOwnerError{Table: table, Owner: r.owner}
 		}
 	}
 	for _, r := range overlapping {
 		if r.token.Compare(own.token) > 0 {
-			return plan{}, &StaleError{Table: table, Own: own.token, Found: r.token, Holder: r.owner.Session}
+			return &StaleError{Table: table, Own: own.token, Found: r.token, Holder: r.owner.Session}
 		}
 	}
+	return nil
+}
+
+// planClaim computes the changes of a valid claim.
+func planClaim(own row, overlapping []row) plan {
 	p := plan{remove: overlapping}
 	for _, r := range overlapping {
 		p.insert = append(p.insert, remainders(r, own.span)...)
 	}
-	own.resume = resumeAt(own, overlapping)
 	p.insert = append(p.insert, own)
-	p.resume = own.resume
-	return p, nil
+	return p
 }
 
 // remainders returns the parts of r outside cut. They keep r's token, owner and resume position, so that a later claim loses
@@ -58,7 +62,8 @@ func remainders(r row, cut Range) []row {
 	return left
 }
 
-func resumeAt(own row, overlapping []row) Position {
+// findResume returns how far the run has written the whole span.
+func findResume(own row, overlapping []row) Found {
 	lowest, first := Position{}, true
 	cursor, covered := own.span.Start, false
 	for _, r := range overlapping {
@@ -71,8 +76,8 @@ func resumeAt(own row, overlapping []row) Position {
 		cursor = r.span.End
 		covered = cursor == "" || (own.span.End != "" && cursor >= own.span.End)
 	}
-	if covered && lowest.Compare(own.resume) > 0 {
-		return lowest
+	if !covered {
+		return Found{}
 	}
-	return own.resume
+	return Found{Covered: true, Resume: lowest}
 }

@@ -35,19 +35,16 @@ func TestResumePositionOfAClaim(t *testing.T) {
 		"one row never advanced":       {[]row{fenceRow("a", "m", 1, 1, 0), fenceRow("m", "z", 2, 1, 60)}, 20},
 	} {
 		own := fenceRow("b", "y", 9, 1, 20)
-		p, err := planClaim("t", own, c.rows)
-		require.NoError(t, err, name)
-		require.Equal(t, pos(c.want), p.resume, name)
+		require.NoError(t, checkClaim("t", own, c.rows), name)
+		require.Equal(t, pos(c.want), findResume(own, c.rows).LaterOf(own.resume), name)
 	}
-	p, err := planClaim("t", fenceRow("b", "", 9, 1, 20), []row{fenceRow("a", "z", 1, 1, 50)})
-	require.NoError(t, err)
-	require.Equal(t, pos(20), p.resume, "an open end is not covered by a closed one")
+	found := findResume(fenceRow("b", "", 9, 1, 20), []row{fenceRow("a", "z", 1, 1, 50)})
+	require.False(t, found.Covered, "an open end is not covered by a closed one")
 }
 
 func TestTrimmedRowsKeepTheirTokenAndPosition(t *testing.T) {
-	p, err := planClaim("t", fenceRow("f", "k", 9, 1, 0),
+	p := planClaim(fenceRow("f", "k", 9, 1, 10),
 		[]row{fenceRow("a", "g", 1, 1, 10), fenceRow("g", "h", 2, 1, 11), fenceRow("h", "", 3, 1, 12)})
-	require.NoError(t, err)
 	require.Equal(t, "[a,f) 1#1 @10; [k,) 3#1 @12; [f,k) 9#1 @10", printRows(p.insert))
 }
 
@@ -77,14 +74,13 @@ func TestRowsNeverOverlapAndTokensNeverFall(t *testing.T) {
 					overlapping = append(overlapping, r)
 				}
 			}
-			p, err := planClaim("t", own, overlapping)
-			if err != nil {
+			if err := checkClaim("t", own, overlapping); err != nil {
 				found := stale(t, err).Found
 				require.Positive(t, found.Compare(own.token))
 				continue
 			}
 			rows = slices.DeleteFunc(rows, func(r row) bool { return r.span.overlaps(own.span) })
-			rows = append(rows, p.insert...)
+			rows = append(rows, planClaim(own, overlapping).insert...)
 			slices.SortFunc(rows, func(a, b row) int { return cmp.Compare(a.span.Start, b.span.Start) })
 			checkRows(t, keys, before, rows, own)
 		}

@@ -46,8 +46,9 @@ func PostgreSQL() Dialect {
 		schemaOutsideTx: true, // concurrent CREATE TABLE IF NOT EXISTS fails in one of the transactions
 		maxKey:          2000, // an index entry has at most 2704 bytes
 		// Plain SQL cannot raise an error, so the statement casts a message to a number.
-		advance: "WITH own AS (UPDATE " + FenceTable + ` SET resume_ts = $6::text, resume_stage = $7
+		advance: "WITH own AS (UPDATE " + FenceTable + ` SET resume_ts = $6::text, resume_stage = $7, session = $8
 	WHERE table_name = $1 AND start_key = $2 AND coalesce(end_key, '') = $3 AND epoch = $4 AND claim = $5 AND released = 0
+		AND resume_ts = $9 AND resume_stage = $10 AND session = $11
 		AND (resume_ts::numeric, resume_stage) <= ($6::text::numeric, $7) RETURNING 1)
 SELECT CASE count(*) WHEN 1 THEN '0' ELSE 'the fence row has changed; Weir rejects the write' END::int FROM own`,
 		limits: limits{

@@ -146,6 +146,7 @@ func scanRow(scan func(...any) error) (row, error) {
 	r.span = Range{Start: string(start), End: string(end)}
 	r.token = Token{Epoch: uint64(epoch), Claim: uint64(claim)}
 	r.owner.Run = uint64(run)
+	r.owner.Session, r.repeats = decodeSession(r.owner.Session)
 	r.resume = Position{TS: resume, Stage: uint8(stage)}
 	r.released = released != 0
 	return r, nil
@@ -166,10 +167,11 @@ func (s store) insert(ctx context.Context, r row) error {
 		int64(r.owner.Run), strconv.FormatUint(r.resume.TS, 10), int64(r.resume.Stage), r.owner.Session, asInt(r.released))
 }
 
-func (s store) setResume(ctx context.Context, start string, p Position, released bool) error {
+func (s store) setProgress(ctx context.Context, own row, p progress, released bool) error {
 	return s.exec(ctx, "store resume position",
-		"UPDATE "+FenceTable+" SET resume_ts = ?, resume_stage = ?, released = ? WHERE table_name = ? AND start_key = ?",
-		strconv.FormatUint(p.TS, 10), int64(p.Stage), asInt(released), s.table, []byte(start))
+		"UPDATE "+FenceTable+" SET resume_ts = ?, resume_stage = ?, session = ?, released = ? WHERE table_name = ? AND start_key = ?",
+		strconv.FormatUint(p.resume.TS, 10), int64(p.resume.Stage), encodeSession(own.owner.Session, p.repeats), asInt(released),
+		s.table, []byte(own.span.Start))
 }
 
 func asInt(b bool) int64 {

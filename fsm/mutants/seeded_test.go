@@ -282,8 +282,8 @@ func nodeBugs() []seededBug {
 			mutant: mutant{
 				id: "resume-point-ignored", breaks: "a dispatcher ignores the sink's resume position",
 				file: "dispatcher/call.go",
-				old:  "return w.resumeAt(soft, resume)",
-				new:  "return w.resumeAt(soft, w.order.Work.Start)",
+				old:  "return w.resumeAt(soft, resumed)",
+				new:  "return w.resumeAt(soft, Resumed{Position: w.order.Work.Start})",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("events"),
 		},
@@ -397,8 +397,8 @@ func processBugs() []seededBug {
 			mutant: mutant{
 				id: "claim-forgets-what-is-there", breaks: "a claim at a SQL sink returns the ordered start instead of the resume position",
 				file: "fence/sqltoken/guard.go",
-				old:  "if err := apply(ctx, s, p); err != nil || g.cfg.Claimed == nil {",
-				new:  "p.resume = start\n\tif err := apply(ctx, s, p); err != nil || g.cfg.Claimed == nil {",
+				old:  "found := findResume(own, rows)",
+				new:  "found := findResume(own, rows)\n\tfound.Resume = Position{}",
 			},
 			workload: racing, fault: faults, show: byRun(owners, "each change is delivered once", runnerCheck),
 		},

@@ -209,6 +209,7 @@ func (m *model) compareDerived(s *fsm.State) error {
 func (m *model) compareOrders(s *fsm.State, n *node) error {
 	have, want := map[fsm.DispatcherID]fsm.Order{}, map[fsm.DispatcherID]*fsm.Order{}
 	for o := range s.Orders(n.inc) {
+		o.Work.Written, o.Work.Origin = false, fsm.Position{} // no rule reads origins, so the model has none
 		have[o.Dispatcher] = o
 	}
 	for _, d := range m.dispatchers {

@@ -237,7 +237,17 @@ var catalog = []section{
 			"Storage is read-only, full or failing.",
 			"Check permissions and the disk, and connect to the primary.",
 		},
-		{"SINK_CORRUPT", "The SQLite file is invalid.", "Move it aside; the changefeed creates a new one."},
+		{"SINK_CORRUPT", "The SQLite file is invalid.", "Remove the changefeed, move the file aside, and create the changefeed again."},
+		{
+			"SINK_BEHIND",
+			"The sink [has lost commits](runbook.md#a-sink-went-back-or-was-replaced), which are being written again.",
+			"Wait.",
+		},
+		{
+			"SINK_REPLACED",
+			"The sink was emptied, or an agent sees another database or SQLite file.",
+			"Give every agent the original sink, or [copy all tables again](runbook.md#a-sink-went-back-or-was-replaced).",
+		},
 		{"SINK_BUSY", "Another process, often a paused agent, holds a lock.", "Stop that process."},
 		{"SINK_UNREACHABLE SINK_DENIED", "The agent cannot use the sink.", "Check the address, TLS options, password and privileges."},
 		{"SINK_UNFIT", "The fencing self-test failed.", "Connect without a proxy, and grant the named privilege."},
@@ -261,8 +271,9 @@ var catalog = []section{
 	{"After a restore", "", []entry{
 		{
 			"SINK_DIVERGED",
-			"The changefeed was rewound or recreated after the backup, the sink is older than the backup, or `weir_barriers` lacks a row.",
-			"Remove the changefeed, drop its sink tables and recreate it.",
+			"The sink has lost commits that cannot be replayed. After a restore of the cluster also: the changefeed was rewound or " +
+				"recreated after the backup, the sink is older than the backup, or `weir_barriers` lacks a row.",
+			"[Copy all tables again](runbook.md#a-sink-went-back-or-was-replaced).",
 		},
 		{
 			"TABLE_BEHIND",

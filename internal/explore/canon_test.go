@@ -43,7 +43,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 		}},
 		{fsm.Table{}, map[string]string{
 			"ID": number, "Changefeed": taken, "Schema": constant, "Name": taken, "Dropping": taken, "Trigger": taken, "CreatedAt": when,
-			"Start": taken,
+			"Start": taken, "Origin": shown,
 		}},
 		{fsm.Dispatcher{}, map[string]string{
 			"ID": number, "Table": taken, "Span": taken, "Position": taken, "Phase": taken, "HasRun": taken, "Waits": taken,

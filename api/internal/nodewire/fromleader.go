@@ -105,6 +105,9 @@ func fromOrder(o fsm.Order) *weirv1.Order {
 			Span: FromSpan(w.Span), Start: FromPosition(w.Start), ChangefeedId: uint64(w.ChangefeedID), Trigger: w.Trigger,
 			SyncPointEvery: w.SyncPointEvery, SyncPointAfter: FromPosition(w.SyncPointAfter),
 		}
+		if w.Written {
+			out.Work.Origin = FromPosition(w.Origin)
+		}
 	}
 	return out
 }
@@ -129,14 +132,15 @@ func toOrder(o *weirv1.Order) (fsm.Order, error) {
 	}
 	start, err := ToPosition(o.GetWork().GetStart())
 	after, afterErr := ToPosition(o.GetWork().GetSyncPointAfter())
+	origin, originErr := ToPosition(o.GetWork().GetOrigin())
 	w := o.GetWork()
 	out.Work = fsm.Work{
 		Changefeed: w.GetChangefeed(), Run: w.GetRun(), Source: w.GetSource(), Sink: w.GetSink(), SinkFenced: w.GetSinkFenced(),
 		SinkMaxWriteMS: w.GetSinkMaxWriteMs(), Schema: w.GetSchema(), Table: w.GetTable(), TableID: fsm.TableID(w.GetTableId()),
 		Span: ToSpan(w.GetSpan()), Start: start, ChangefeedID: fsm.ChangefeedID(w.GetChangefeedId()), Trigger: w.GetTrigger(),
-		SyncPointEvery: w.GetSyncPointEvery(), SyncPointAfter: after,
+		SyncPointEvery: w.GetSyncPointEvery(), SyncPointAfter: after, Written: w.GetOrigin() != nil, Origin: origin,
 	}
-	return out, errors.Join(err, afterErr)
+	return out, errors.Join(err, afterErr, originErr)
 }
 
 func fromReported(p session.ReportedPair) *weirv1.ReportedPair {

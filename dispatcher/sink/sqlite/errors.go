@@ -90,7 +90,8 @@ func rejectsRows(err error) error {
 func corrupt(path, what string) error {
 	return &dispatcher.StopError{
 		Reason: ReasonCorrupt,
-		Text:   "sink file " + path + " " + what + "; move it away or use another path, and let the changefeed fill a new one",
+		Text: "sink file " + path + " " + what + "; remove the changefeed, move the file and its -wal and -shm files away, " +
+			"and create the changefeed again",
 	}
 }
 

@@ -3,6 +3,7 @@ package sqlite
 import (
 	"context"
 	"database/sql"
+	sqldriver "database/sql/driver"
 	"errors"
 	"fmt"
 	"os"
@@ -21,8 +22,9 @@ type file struct {
 	sem       chan struct{} // held while a call uses the connection
 	writeLock writeLock
 
-	walMu      sync.Mutex // guards walEnabled
+	mu         sync.Mutex // guards the fields below
 	walEnabled bool
+	opened     os.FileInfo // the file that the connection has open; nil if unknown
 }
 
 // openFile returns a handle for path. The first claim creates the file.
@@ -87,13 +89,41 @@ func (f *file) check(ctx context.Context) error {
 // Conn returns the connection, in WAL mode if possible.
 func (f *file) Conn(ctx context.Context) (*sql.Conn, error) {
 	conn, err := f.db.Conn(ctx)
+	if err == nil && f.wasReplaced() {
+		_ = conn.Raw(func(any) error { return sqldriver.ErrBadConn }) // makes the pool discard the connection
+		conn, err = f.db.Conn(ctx)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open: %w", err)
 	}
 	if err := f.switchToWAL(ctx, conn); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
+	f.noteOpened()
 	return conn, nil
+}
+
+// wasReplaced reports, once, that the path no longer names the open file. SQLite would go on writing to a file that has been
+// deleted or renamed, where its fence rows are intact and no reader finds the rows.
+func (f *file) wasReplaced() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.opened == nil {
+		return false
+	}
+	if now, err := os.Stat(f.path); err == nil && os.SameFile(f.opened, now) {
+		return false
+	}
+	f.opened, f.walEnabled = nil, false
+	return true
+}
+
+func (f *file) noteOpened() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.opened == nil {
+		f.opened, _ = os.Stat(f.path) // after an error, the next call tries again
+	}
 }
 
 // begin starts a transaction with the file's write lock.
@@ -108,8 +138,8 @@ func isBusy(err error) bool {
 // switchToWAL enables WAL mode, which is faster and allows reads during writes. Two processes that switch concurrently get
 // SQLITE_BUSY without waiting. The rollback journal is equally safe, so that error is ignored and the next call retries.
 func (f *file) switchToWAL(ctx context.Context, conn *sql.Conn) error {
-	f.walMu.Lock()
-	defer f.walMu.Unlock()
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	if f.walEnabled {
 		return nil
 	}

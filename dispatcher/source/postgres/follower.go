@@ -18,6 +18,7 @@ type follower struct {
 	upstream      *upstream
 	cursor        *cursor
 	releasePoints releasePoints
+	window        replayWindow
 	nextRelease   time.Time
 	missing       atomic.Bool // the table was not in the catalog, and has had no change since
 }
@@ -31,10 +32,12 @@ const (
 
 // Release advances the anchor towards the watermark so that the server can recycle WAL; see [dispatcher.Releaser].
 func (f *follower) Release(ctx context.Context, at fsm.Position) error {
-	if clock.Wall().Before(f.nextRelease) {
+	now := clock.Wall()
+	expired := f.window.advance(now, f.source.cfg.ReplayWindow, at.TS)
+	if now.Before(f.nextRelease) {
 		return nil
 	}
-	to := f.releasePoints.below(at.TS)
+	to := f.releasePoints.below(expired)
 	if to == 0 {
 		return nil
 	}

@@ -14,7 +14,8 @@ import (
 
 // The trigger's reader leaves the anchor a little behind the watermark, and a paused changefeed has no reader. But pg_upgrade
 // rejects a slot that has any transaction left to decode. Inspections therefore move an idle changefeed's anchor past every
-// transaction that is at the sink.
+// transaction that is at the sink. A changefeed whose watermark is stalled while the source goes on is not idle: its sink may
+// be failing over, and need the [replayWindow].
 const (
 	// An advance rereads the WAL that the slot retains. These bound that work for all changefeeds of one inspection, and keep
 	// it from being attempted in vain every few seconds.
@@ -41,6 +42,15 @@ func (in *inspector) idleAnchorTarget() uint64 {
 	return to
 }
 
+// isStalled reports whether a running changefeed has yet to pass WAL that the server has flushed.
+func (in *inspector) isStalled(ctx context.Context) (bool, error) {
+	if !in.Running {
+		return false, nil
+	}
+	row, err := singleRow(queryParams(ctx, in.conn, "SELECT pg_current_wal_flush_lsn() - '0/0' > $1", strconv.FormatUint(in.Watermark.TS, 10)))
+	return err == nil && row.at(0) == "t", err
+}
+
 // advanceIdleAnchors comes after all checks, and leaves what it has no time for to the next inspection.
 func advanceIdleAnchors(ctx context.Context, conn *pgconn.PgConn, inspectors []inspector) error {
 	deadline := clock.Wall().Add(idleAdvanceTime)
@@ -48,6 +58,13 @@ func advanceIdleAnchors(ctx context.Context, conn *pgconn.PgConn, inspectors []i
 		in := &inspectors[i]
 		to, leftMS := in.idleAnchorTarget(), deadline.Sub(clock.Wall()).Milliseconds()
 		if to == 0 || leftMS <= 0 {
+			continue
+		}
+		stalled, err := in.isStalled(ctx)
+		if err != nil {
+			return err
+		}
+		if stalled {
 			continue
 		}
 		if _, err := querySimple(ctx, conn, "SET statement_timeout = "+strconv.FormatInt(leftMS, 10)); err != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -27,6 +28,9 @@ type Config struct {
 	MaxRowBytes int
 	// SpoolDir holds large transactions until they are written; [os.TempDir] if empty.
 	SpoolDir string
+	// ReplayWindow is how long the anchor retains the WAL of changes that are at the sink, so that they can be written again if
+	// the sink loses them. With zero it is released at once.
+	ReplayWindow time.Duration
 }
 
 // The defaults of Config.
@@ -55,8 +59,8 @@ func New(cfg Config) (*Source, error) {
 	if cfg.Timers == nil {
 		cfg.Timers = clock.SystemTimers{}
 	}
-	if cfg.KeepBytes < 0 || cfg.MaxRowBytes < 0 {
-		return nil, errors.New("postgres: Config.KeepBytes or Config.MaxRowBytes is negative")
+	if cfg.KeepBytes < 0 || cfg.MaxRowBytes < 0 || cfg.ReplayWindow < 0 {
+		return nil, errors.New("postgres: Config.KeepBytes, Config.MaxRowBytes or Config.ReplayWindow is negative")
 	}
 	cfg.KeepBytes, cfg.MaxRowBytes = cmp.Or(cfg.KeepBytes, DefaultKeepBytes), cmp.Or(cfg.MaxRowBytes, DefaultMaxRowBytes)
 	return &Source{cfg: cfg, upstreams: make(map[upstreamKey]*upstream)}, nil
@@ -214,7 +218,7 @@ func prepare(ctx context.Context, conn *pgconn.PgConn, loc *location, spec *disp
 		return slot, loc.slotLost(anchor, "no longer exists")
 	case slot.Status == slotLost:
 		return slot, loc.slotLost(anchor, invalidation(ctx, conn, anchor))
-	case !needsInitialCopy(spec) && spec.Start.Less(changelog.EventAt(slot.Confirmed.TS)):
+	case (spec.Replay || !needsInitialCopy(spec)) && spec.Start.Less(changelog.EventAt(slot.Confirmed.TS)):
 		return slot, &dispatcher.GapError{
 			Earliest: changelog.EventAt(slot.Confirmed.TS),
 			Err:      loc.slotLost(anchor, fmt.Sprintf("begins at %v, after position %v", slot.Confirmed, spec.Start.Max(spec.Written))),

@@ -106,6 +106,7 @@ func (u unit) start() error {
 	if err := errors.Join(os.MkdirAll(state, 0o755), exec.Command("chown", user+":", state).Run()); err != nil {
 		return err
 	}
+	env["WEIR_REPLAY_WINDOW"] = "0s" // the restore needs a source that has discarded its WAL
 	env["NOTIFY_SOCKET"] = "@" + u.name
 	notifications, err := net.ListenPacket("unixgram", env["NOTIFY_SOCKET"])
 	if err != nil {

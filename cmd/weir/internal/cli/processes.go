@@ -26,6 +26,9 @@ type process struct {
 	StopTimeout time.Duration `default:"10s" help:"Timeout for graceful shutdown (SIGTERM or SIGINT)."`
 	Metrics     string        `placeholder:"HOST:PORT" help:"Serve Prometheus metrics under /metrics; needs TLS off loopback. Default: disabled."`
 	LogLevel    string        `enum:"trace,debug,info,warn,error" default:"info" help:"Level of the log on standard error: trace, debug, info, warn or error."`
+
+	ReplayWindow time.Duration `default:"1m" help:"How long an agent keeps replicated changes in a PostgreSQL source's WAL, to write them again if the sink loses them."`
+
 	// StopOnEOF shuts down on EOF of standard input, which means that the parent process has died.
 	StopOnEOF bool `hidden:"" name:"stop-on-stdin-eof"`
 
@@ -94,7 +97,7 @@ func (c *serverCmd) Run(x *call) error {
 		cfg.Agent = &serve.AgentConfig{
 			Node: orElse(c.Node, c.ID), DataDir: filepath.Join(c.Data, "agent"), Servers: append([]string{cfg.GRPCAddress}, grpc...),
 			Cluster: c.Cluster, Profile: c.Profile, StopTimeout: c.StopTimeout, LedgerFile: c.Ledger, LogOutput: x.env.Stderr,
-			LogLevel: c.LogLevel, WaitForName: c.WaitForName, AllowDirs: c.dirs(), AllowHosts: c.AllowHost,
+			LogLevel: c.LogLevel, WaitForName: c.WaitForName, AllowDirs: c.dirs(), AllowHosts: c.AllowHost, ReplayWindow: c.ReplayWindow,
 		}
 	} else if len(c.AllowDir)+len(c.AllowHost) > 0 {
 		return usage("--allow-dir and --allow-host restrict an agent; add --agent, or pass them to weir agent")
@@ -170,7 +173,7 @@ func (c *agentCmd) Run(x *call) error {
 	cfg := serve.AgentConfig{
 		Node: c.Node, DataDir: c.Data, Servers: c.Servers, Cluster: c.Cluster, Profile: c.Profile, StopTimeout: c.StopTimeout,
 		LedgerFile: c.Ledger, WaitForName: c.WaitForName, MetricsAddress: c.Metrics, LogOutput: x.env.Stderr, LogLevel: c.LogLevel,
-		TLS: c.files(), AllowDirs: c.dirs(), AllowHosts: c.AllowHost,
+		TLS: c.files(), AllowDirs: c.dirs(), AllowHosts: c.AllowHost, ReplayWindow: c.ReplayWindow,
 	}
 	if c.Supervise && !c.PrintConfig {
 		if cfg.Keepalives = serve.KeepalivePipe(x.env.Getenv); cfg.Keepalives == nil {
@@ -207,6 +210,9 @@ const shutdownGrace = 5 * time.Second
 func (p *process) run(x *call, program func(context.Context) error) error {
 	if p.PrintConfig {
 		return x.printSettings()
+	}
+	if p.ReplayWindow < 0 {
+		return usage("--replay-window %v: want 0s or more", p.ReplayWindow)
 	}
 	ctx, stop := context.WithCancel(x.Context)
 	defer stop()

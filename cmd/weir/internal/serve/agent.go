@@ -48,7 +48,7 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 		return fmt.Errorf("create client: %w", err)
 	}
 	defer api.Close()
-	connectors, err := newConnectors(system, timers, timing.Lease, cfg.DataDir)
+	connectors, err := newConnectors(system, timers, timing.Lease, &cfg)
 	if err != nil {
 		return err
 	}

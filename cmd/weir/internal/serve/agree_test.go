@@ -26,7 +26,7 @@ func TestTheStateMachineAndTheLeaseProtocolAgree(t *testing.T) {
 }
 
 func TestEverySourceAndSinkIsNamedByItsScheme(t *testing.T) {
-	p, err := newConnectors(clock.System(), clock.SystemTimers{}, time.Second, t.TempDir())
+	p, err := newConnectors(clock.System(), clock.SystemTimers{}, time.Second, &AgentConfig{DataDir: t.TempDir()})
 	require.NoError(t, err)
 	_, err = p.Source("wal2json:/log")
 	require.NoError(t, err)

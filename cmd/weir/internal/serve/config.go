@@ -72,6 +72,8 @@ type AgentConfig struct {
 	Profile string
 	// StopTimeout bounds graceful shutdown; zero means the runtime's default.
 	StopTimeout time.Duration
+	// ReplayWindow is how long a PostgreSQL source retains the WAL of changes that are at the sink.
+	ReplayWindow time.Duration
 	// WaitForName is how long to wait for the lease of a previous incarnation to expire, as after a crash. After that, or
 	// immediately if it is zero, the agent fails with NODE_LIVE.
 	WaitForName time.Duration

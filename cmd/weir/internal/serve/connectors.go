@@ -25,7 +25,7 @@ type connectors struct {
 	sinks    map[string]dispatcher.Sink // by scheme
 }
 
-func newConnectors(c clock.Clock, timers clock.Timers, lease time.Duration, dataDir string) (*connectors, error) {
+func newConnectors(c clock.Clock, timers clock.Timers, lease time.Duration, cfg *AgentConfig) (*connectors, error) {
 	source, err := wal2json.New(wal2json.Config{Poll: func() (<-chan time.Time, func()) {
 		t := timers.NewTicker(pollPeriod)
 		return t.C(), t.Stop
@@ -33,7 +33,7 @@ func newConnectors(c clock.Clock, timers clock.Timers, lease time.Duration, data
 	if err != nil {
 		return nil, fmt.Errorf("prepare wal2json source: %w", err)
 	}
-	servers, err := upstream.New(upstream.Config{Timers: timers, SpoolDir: dataDir})
+	servers, err := upstream.New(upstream.Config{Timers: timers, SpoolDir: cfg.DataDir, ReplayWindow: cfg.ReplayWindow})
 	if err != nil {
 		return nil, fmt.Errorf("prepare PostgreSQL source: %w", err)
 	}

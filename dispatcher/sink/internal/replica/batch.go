@@ -48,6 +48,9 @@ func (w *Writer) write(ctx context.Context, batch *dispatcher.Batch, event *Writ
 		return err
 	}
 	apply := func(ctx context.Context, tx sqltoken.Tx) (effect sqltoken.Effect, err error) {
+		if err := w.requireSchemaChange(ctx, tx, batch.SchemaChange); err != nil {
+			return effect, err
+		}
 		if w.cfg.Spec.TrackCopies {
 			tx = leasedTx{Tx: tx, allow: allow, loads: &w.loads}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/fsm"
 )
 
 // Pipeliner is a [Rows] that can write a small batch with one round trip before the commit. The writer builds the statements
@@ -101,7 +102,7 @@ func (w *Writer) record(ctx context.Context, p Pipeliner, batch *dispatcher.Batc
 // pipeline writes a batch, or reports false if it must be written with ordinary statements.
 func (w *Writer) pipeline(ctx context.Context, batch *dispatcher.Batch, event *WriteEvent, allow func() error) (done bool, err error) {
 	p, ok := w.cfg.Database.Rows.(Pipeliner)
-	if !ok {
+	if !ok || batch.SchemaChange != (fsm.Position{}) {
 		return false, nil
 	}
 	statements, ok := w.record(ctx, p, batch)

@@ -78,6 +78,10 @@ type Writer struct {
 	start   fsm.Position
 	opening *dispatcher.Gap
 
+	written      bool   // the span has been written up to start
+	identified   bool   // the database has been seen to have the run's identity
+	lastRecorded uint64 // ts of the last schema change that WriteDDL has recorded
+
 	running sync.WaitGroup // tracks the call in flight
 
 	mu     sync.Mutex
@@ -182,10 +186,13 @@ func (w *Writer) prepare(ctx context.Context, tx sqltoken.Tx) error {
 			return fmt.Errorf("create metadata tables: %w", err)
 		}
 	}
-	if err := w.checkRestored(ctx, tx); err != nil || w.cfg.Spec.Trigger || w.unusable != nil {
+	if err := w.checkRestored(ctx, tx); err != nil {
 		return err
 	}
-	if w.opening = nil; w.tracksGaps() {
+	if err := w.checkIdentity(ctx, tx); err != nil || w.cfg.Spec.Trigger || w.unusable != nil {
+		return err
+	}
+	if w.opening = nil; w.tracksGaps() && !w.written {
 		if err := w.openCopy(ctx, tx); err != nil {
 			return err
 		}
@@ -195,6 +202,14 @@ func (w *Writer) prepare(ctx context.Context, tx sqltoken.Tx) error {
 
 // Claim claims the span; see [dispatcher.SpanWriter].
 func (w *Writer) Claim(ctx context.Context, token dispatcher.Token, start fsm.Position, allow func() error) (fsm.Position, error) {
+	resumed, err := w.Resume(ctx, token, dispatcher.Acknowledged{Origin: start, Position: start}, allow)
+	return resumed.Position, err
+}
+
+// claim claims the span at the position that choose returns.
+func (w *Writer) claim(
+	ctx context.Context, token dispatcher.Token, start fsm.Position, allow func() error, choose sqltoken.ChooseResume,
+) (fsm.Position, error) {
 	call, end, err := w.begin(ctx)
 	if err != nil {
 		return fsm.Position{}, err
@@ -212,11 +227,11 @@ func (w *Writer) Claim(ctx context.Context, token dispatcher.Token, start fsm.Po
 		}
 	}
 	own := sqltoken.Token{Epoch: uint64(token.Epoch), Claim: token.Claim}
-	resume, err := w.guard.Claim(call, own, toGuard(start), allow)
+	resume, err := w.guard.ClaimFrom(call, own, allow, choose)
 	if collision := nameGap(err); collision != nil && w.tracksGaps() {
 		w.unusable = collision
 		if err = w.fenceAs(unusableName(&w.cfg.Spec)); err == nil {
-			resume, err = w.guard.Claim(call, own, toGuard(start), allow)
+			resume, err = w.guard.ClaimFrom(call, own, allow, choose)
 		}
 	}
 	if err != nil {
@@ -245,6 +260,9 @@ func (w *Writer) WriteDDL(ctx context.Context, ddl dispatcher.DDL, allow func() 
 			return sqltoken.Effect{}, err
 		})
 	})
+	if err == nil && ddl.Key.Position.Stage == fsm.StageDDL {
+		w.lastRecorded = ddl.Key.Position.TS
+	}
 	return done && err == nil, err
 }
 

@@ -1,0 +1,205 @@
+package dispatcher
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/shellword"
+)
+
+// A sink can lose commits that it has acknowledged, or be exchanged for another database under the same URI. The cluster
+// has moved on by then, so a dispatcher that simply continued would leave a hole. Each dispatcher replays the lost rows from
+// the source's log. It cannot replay a schema change on its own, because the barrier at which the others waited has ended.
+
+// Reasons of a dispatcher whose sink lacks what it has written. If a replay is impossible, the reason is [ReasonSinkDiverged].
+const (
+	ReasonSinkBehind   = "SINK_BEHIND"   // the sink has lost commits, and the dispatcher is writing them again
+	ReasonSinkReplaced = "SINK_REPLACED" // the sink is not the one that the changefeed's run has been writing to
+)
+
+// LossDetector is a [SpanWriter] that notices when its sink has gone back in time or has been replaced. Its Write and WriteDDL
+// fail, without a [StopError], unless the sink has all its earlier writes and [Batch.SchemaChange].
+//
+// The sink's identity is the trigger's claim: the sink of a run is the database in which its trigger has claimed first.
+type LossDetector interface {
+	// Resume replaces Claim. If the sink lacks positions of want, it returns and keeps the sink's own position. It fails with
+	// [ReasonSinkReplaced] if the sink must have the run's identity and does not, and with [ReasonSinkDiverged] if the sink is
+	// from before want.Origin.
+	Resume(ctx context.Context, token Token, want Acknowledged, allow func() error) (Resumed, error)
+	// Probe fails if the sink lacks a write since the last claim. It reports whether the sink has the run's identity, and
+	// changes nothing.
+	Probe(ctx context.Context) (identified bool, err error)
+}
+
+// Acknowledged is the part of the source's log that has been written for a span: the positions after Origin up to Position.
+// If both are equal, nothing has been written, and the span starts there.
+type Acknowledged struct{ Origin, Position fsm.Position }
+
+// Resumed is the result of a claim.
+type Resumed struct {
+	// Position is the sink's resume position.
+	Position fsm.Position
+	// Lost is set if the sink lacks earlier writes. These can be pages of a copy, which do not change the position.
+	Lost bool
+	// Identified is set if the sink has the run's identity.
+	Identified bool
+}
+
+// SinkLostCommits returns the [ReasonSinkDiverged] error for a sink that has gone back too far for a replay.
+func SinkLostCommits(changefeed, cause string) *StopError {
+	return &StopError{Reason: ReasonSinkDiverged, Text: "the sink has lost commits, as after a failover or a restore, and " + cause +
+		"; " + refillRemedy(changefeed)}
+}
+
+// SinkReplaced returns a [ReasonSinkReplaced] error with its remedy.
+func SinkReplaced(changefeed string) *StopError {
+	return &StopError{Reason: ReasonSinkReplaced, Text: "the sink lacks the changefeed's record in weir_fence, so it has been emptied " +
+		"or is another database, such as a SQLite file on another host; give every agent the same, original sink, or " +
+		refillRemedy(changefeed)}
+}
+
+func refillRemedy(changefeed string) string {
+	return "copy the tables again: run weir changefeed remove " + shellword.Quote(changefeed) +
+		", and create it again with --existing-rows replace (with wal2json, drop its tables at the sink instead)"
+}
+
+// probeEvery is how often a dispatcher that has nothing to write checks its sink.
+const probeEvery = 3 * time.Second
+
+// lossWatch is a worker's state for a [LossDetector]. It is zero for other sinks.
+type lossWatch struct {
+	detector   LossDetector
+	timer      clock.Timer
+	wrote      bool // since the timer last fired
+	identified bool
+	// reached is the highest position that the worker has had before a claim. A lower position means that it is replaying.
+	reached fsm.Position
+}
+
+// due returns the channel on which the next probe becomes due, or nil.
+func (l *lossWatch) due() <-chan time.Time {
+	if l.timer == nil {
+		return nil
+	}
+	return l.timer.C()
+}
+
+func (w *worker) replaying() bool { return w.position().Less(w.loss.reached) }
+
+// trustIfReplayed stops reporting the sink as incomplete once it has all that it had lost.
+func (w *worker) trustIfReplayed() {
+	if !w.replaying() {
+		w.activity.trust(w.inc.node.elapsed())
+	}
+}
+
+// claimAtSink makes the sink call of a claim.
+func (w *worker) claimAtSink(ctx context.Context, token Token, allow func() error) (Resumed, error) {
+	work := &w.order.Work
+	if w.loss.detector == nil {
+		resume, err := w.writer.Claim(ctx, token, work.Start, allow)
+		// The sink does not record a barrier that was just passed, so its position may be lower than the worker's.
+		lost := w.prefetch != nil && resume.Less(w.position()) && resume.Less(w.sinkPos)
+		return Resumed{Position: resume, Lost: lost}, err
+	}
+	w.loss.reached = w.loss.reached.Max(w.position())
+	want := Acknowledged{Origin: work.Start, Position: w.loss.reached}
+	if work.Written {
+		want.Origin = work.Origin
+	}
+	return w.loss.detector.Resume(ctx, token, want, allow)
+}
+
+// replayFrom continues from the position of a sink that has lost writes.
+func (w *worker) replayFrom(soft context.Context, resume fsm.Position) *exitStatus {
+	w.log.Warn("the sink has lost writes; rereading the source", "sink has", resume.String(), "written", w.position().String())
+	w.updateStatus(func(s *WorkerStatus) {
+		s.Positioned = true
+		if resume.Less(s.Position) {
+			s.Position = resume
+		}
+	})
+	if w.replaying() {
+		w.activity.suspect(w.inc.node.elapsed(), ReasonSinkBehind, fmt.Sprintf(
+			"the sink has gone back from position %v to %v, as after a failover or a restore; the lost changes are being written again",
+			w.loss.reached, resume))
+	}
+	if w.prefetch == nil { // the worker is starting
+		return nil
+	}
+	return w.reopenSource(soft)
+}
+
+// checkReplayable rejects a schema change that the worker has passed and the sink has lost since.
+func (w *worker) checkReplayable(tx *Transaction) error {
+	if w.loss.detector == nil || tx.Event == nil || w.lastBarrier.Less(tx.Position) || !w.sinkPos.Less(tx.Position) {
+		return nil
+	}
+	return SinkLostCommits(w.order.Work.Changefeed, fmt.Sprintf("the schema change at %v cannot be replayed", tx.Position))
+}
+
+// probeIfIdle checks the sink unless a write has done so recently.
+func (w *worker) probeIfIdle(hard, soft context.Context) *exitStatus {
+	w.loss.timer.Reset(probeEvery)
+	wrote := w.loss.wrote
+	w.loss.wrote = false
+	if wrote {
+		return nil
+	}
+	return w.probe(hard, soft)
+}
+
+// probe checks the sink. After any error it claims again, which finds out what the sink has and may reopen the source.
+func (w *worker) probe(hard, soft context.Context) *exitStatus {
+	n := w.inc.node
+	w.activity.write(n.elapsed(), n.cfg.Wall(), nil)
+	identified, err := w.loss.detector.Probe(soft)
+	switch {
+	case soft.Err() != nil:
+		return stopped()
+	case err == nil:
+		w.loss.identified = identified
+		w.failures = 0
+		w.clearLastError()
+	default:
+		if end := w.backOff(soft, CallClaim, fmt.Errorf("check the sink: %w", err)); end != nil {
+			return end
+		}
+		if end := w.claim(hard, soft); end != nil {
+			return end
+		}
+	}
+	w.activity.done(n.elapsed())
+	return nil
+}
+
+func (w *worker) clearLastError() {
+	if w.status().LastError != "" {
+		w.updateStatus(func(s *WorkerStatus) { s.LastError = "" })
+	}
+}
+
+// awaitIdentity keeps a new span from writing until the trigger has claimed in the same sink. Otherwise agents on two hosts
+// would each fill their own SQLite file. The worker is reported as running first, because the scheduler limits concurrent starts
+// and may place the trigger last.
+func (w *worker) awaitIdentity(hard, soft context.Context) *exitStatus {
+	n := w.inc.node
+	began := n.elapsed()
+	for attempt := 1; w.loss.detector != nil && !w.loss.identified; attempt++ {
+		delay := backoff(w.pair.Epoch.String(), attempt, 5*time.Millisecond, time.Second)
+		if clock.Sleep(soft, n.cfg.Timers, delay) != nil {
+			return stopped()
+		}
+		if end := w.probe(hard, soft); end != nil {
+			return end
+		}
+		if n.elapsed()-began >= stallAfter {
+			w.activity.suspect(n.elapsed(), ReasonSinkReplaced, "the changefeed's trigger has not claimed in the sink that node "+
+				string(n.cfg.Node)+" sees; if the trigger is running, give every agent the same sink: a SQLite file must be on one host")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,152 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/fsm"
+)
+
+var _ dispatcher.LossDetector = (*Writer)(nil)
+
+// Resume implements [dispatcher.LossDetector].
+func (w *Writer) Resume(
+	ctx context.Context, token dispatcher.Token, want dispatcher.Acknowledged, allow func() error,
+) (r dispatcher.Resumed, err error) {
+	w.written = want.Origin.Less(want.Position)
+	r.Position, err = w.claim(ctx, token, want.Position, allow, func(ctx context.Context, tx sqltoken.Tx, found sqltoken.Found) (
+		sqltoken.Position, error,
+	) {
+		resume, err := w.chooseResume(ctx, tx, found, want)
+		r.Lost = found.Lost || resume.Less(want.Position)
+		return toGuard(resume), err
+	})
+	if err != nil {
+		return dispatcher.Resumed{}, err
+	}
+	w.identified = w.identified || w.cfg.Spec.Trigger
+	r.Identified = w.identified
+	return r, nil
+}
+
+// Probe implements [dispatcher.LossDetector].
+func (w *Writer) Probe(ctx context.Context) (identified bool, err error) {
+	err = w.read(ctx, func(ctx context.Context, tx sqltoken.Tx) (err error) {
+		if err = w.guard.Check(ctx, tx); err == nil && !w.identified {
+			w.identified, err = w.hasIdentity(ctx, tx)
+		}
+		return err
+	})
+	return w.identified, err
+}
+
+// hasIdentity reports whether the run's trigger has claimed in this database. Every release has written that fence row, so
+// older sinks have an identity too.
+func (w *Writer) hasIdentity(ctx context.Context, tx sqltoken.Tx) (bool, error) {
+	rows, err := w.fenceRows(ctx, tx, "run = ? AND table_name = ?", int64(w.cfg.Spec.Run), triggerName(&w.cfg.Spec))
+	return len(rows) > 0, err
+}
+
+// checkIdentity rejects a claim in another database than the one that the span has been written to.
+func (w *Writer) checkIdentity(ctx context.Context, tx sqltoken.Tx) error {
+	has, err := w.hasIdentity(ctx, tx)
+	if err != nil {
+		return err
+	}
+	if has || (!w.written && !w.identified) {
+		w.identified = has
+		return nil
+	}
+	replaced := dispatcher.SinkReplaced(w.cfg.Spec.Changefeed)
+	replaced.MayHeal = !w.identified // the URI may lead to the right database on another host
+	return replaced
+}
+
+// chooseResume returns the position up to which the database has the span. Only a span that has never been written starts at
+// a position that the database does not have.
+func (w *Writer) chooseResume(
+	ctx context.Context, tx sqltoken.Tx, found sqltoken.Found, want dispatcher.Acknowledged,
+) (fsm.Position, error) {
+	stored := fromGuard(found.Resume)
+	if !w.written || (found.Covered && !stored.Less(want.Position)) {
+		return fromGuard(found.LaterOf(toGuard(want.Position))), nil
+	}
+	if skipped, err := w.isSkippedForName(ctx, tx); err != nil || skipped {
+		return want.Position, err
+	}
+	// A row from before the origin belongs to an earlier table of this name.
+	if !found.Covered || stored.Less(want.Origin) {
+		return stored, dispatcher.SinkLostCommits(w.cfg.Spec.Changefeed, fmt.Sprintf(
+			"is from before position %v, from which on the changefeed can account for %s", want.Origin, w.describeSpan()))
+	}
+	// A dispatcher stores the position just before a barrier, and the barrier's own position only with its next write.
+	if stored.Stage == fsm.StageRows {
+		applied, err := w.hasSchemaChange(ctx, tx, stored.TS)
+		if err != nil {
+			return stored, err
+		}
+		if applied {
+			stored.Stage = fsm.StageDDL
+		}
+	}
+	if stored.Stage == fsm.StageDDL && want.Position == (fsm.Position{TS: stored.TS, Stage: fsm.StageSyncPoint}) {
+		return want.Position, nil
+	}
+	return stored, nil
+}
+
+func (w *Writer) describeSpan() string {
+	if w.cfg.Spec.Trigger {
+		return "its schema changes"
+	}
+	return "table " + w.cfg.Spec.Table.String()
+}
+
+// isSkippedForName reports whether the span's rows are being discarded because of the table's name. Its position may then be in
+// the fence row of a pseudo-table, and the table needs a new copy in any case.
+func (w *Writer) isSkippedForName(ctx context.Context, tx sqltoken.Tx) (bool, error) {
+	if w.unusable != nil || !w.tracksGaps() {
+		return w.unusable != nil, nil
+	}
+	gaps, err := w.gaps(tx).overlapping(ctx, w.cfg.Spec.Span)
+	return hasReason(gaps, ReasonTableName), err
+}
+
+// hasSchemaChange reports whether the run's schema change at ts has been applied.
+//
+// Without transactional DDL, an operator can complete an interrupted change and decide that it is written. The journal entry is
+// then its only trace. That is not enough for the writer that has itself recorded the change.
+func (w *Writer) hasSchemaChange(ctx context.Context, tx sqltoken.Tx, ts uint64) (bool, error) {
+	spec, tables := &w.cfg.Spec, []string{DDLTable}
+	if w.cfg.Exclusive != nil && w.lastRecorded != ts {
+		tables = append(tables, BegunTable)
+	}
+	for _, table := range tables {
+		var records int
+		err := tx.QueryRowContext(ctx, w.cfg.Database.sql("SELECT count(*) FROM "+table+whereEvent),
+			spec.Cluster, spec.Changefeed, int64(spec.Run), strconv.FormatUint(ts, 10)).Scan(&records)
+		if err != nil {
+			return false, fmt.Errorf("look for the schema change at %d: %w", ts, err)
+		}
+		if records > 0 {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// requireSchemaChange fails a write if the database lacks the schema change that precedes it. Another dispatcher may have
+// written the change, so the writer's own fence row does not show its loss.
+func (w *Writer) requireSchemaChange(ctx context.Context, tx sqltoken.Tx, at fsm.Position) error {
+	if at == (fsm.Position{}) {
+		return nil
+	}
+	applied, err := w.hasSchemaChange(ctx, tx, at.TS)
+	if err != nil || applied {
+		return err
+	}
+	return fmt.Errorf("the database has lost commits: %s has no record of the schema change at %v", DDLTable, at)
+}
