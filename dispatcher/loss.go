@@ -16,8 +16,8 @@ import (
 
 // Reasons of a dispatcher whose sink lacks what it has written. If a replay is impossible, the reason is [ReasonSinkDiverged].
 const (
-	ReasonSinkBehind   = "SINK_BEHIND"   // the sink has lost commits, and the dispatcher is writing them again
-	ReasonSinkReplaced = "SINK_REPLACED" // the sink is not the one that the changefeed's run has been writing to
+	ReasonSinkWentBack = "SINK_WENT_BACK" // the sink has lost commits, and the dispatcher is writing them again
+	ReasonSinkReplaced = "SINK_REPLACED"  // the sink is not the one that the changefeed's run has been writing to
 )
 
 // LossDetector is a [SpanWriter] that notices when its sink has gone back in time or has been replaced. Its Write and WriteDDL
@@ -123,7 +123,7 @@ func (w *worker) replayFrom(soft context.Context, resume fsm.Position) *exitStat
 		}
 	})
 	if w.replaying() {
-		w.activity.suspect(w.inc.node.elapsed(), ReasonSinkBehind, fmt.Sprintf(
+		w.activity.suspect(w.inc.node.elapsed(), ReasonSinkWentBack, fmt.Sprintf(
 			"the sink has gone back from position %v to %v, as after a failover or a restore; the lost changes are being written again",
 			w.loss.reached, resume))
 	}

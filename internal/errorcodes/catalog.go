@@ -239,7 +239,7 @@ var catalog = []section{
 		},
 		{"SINK_CORRUPT", "The SQLite file is invalid.", "Remove the changefeed, move the file aside, and create the changefeed again."},
 		{
-			"SINK_BEHIND",
+			"SINK_WENT_BACK",
 			"The sink [has lost commits](runbook.md#a-sink-went-back-or-was-replaced), which are being written again.",
 			"Wait.",
 		},
