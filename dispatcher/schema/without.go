@@ -35,7 +35,7 @@ func stepsWithout(steps []Step, spared func(fsm.TableRef) bool) (rest []Step) {
 	none := fsm.TableRef{}
 	for _, s := range steps {
 		if spared(s.To) {
-			s = Step{From: s.From}
+			s = Step{From: s.From, Before: s.Before}
 		}
 		if spared(s.From) {
 			s.From = none

@@ -222,7 +222,9 @@ func (n *netChange) steps(s scope, previous, results map[fsm.TableRef]*table) (s
 	step := newStep(n.after.ref(), n.after, schema.CopyOwn)
 	if replaced != nil {
 		step.Actions, step.Before = dropsByName(replaced, n.after), replaced.partitioning()
-	} else if s.joins(step.To) {
+	}
+	// A partitioned table is in no changefeed, so the table that takes its name is new. The triggers log no columns for it.
+	if (replaced == nil || replaced.Columns == nil) && s.joins(step.To) {
 		step.From = fsm.TableRef{}
 	}
 	return append(steps, step)

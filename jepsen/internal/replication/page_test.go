@@ -18,7 +18,7 @@ const page = `# Compatibility
 
 <!-- generated: go test ./jepsen/internal/replication -run TestCompatibilityPage -update -->
 
-~WEIR_REPLICATION=full go test -timeout 30m ./jepsen/internal/replication~ checks this page with PostgreSQL 15 and 18 as sources, and
+~WEIR_REPLICATION=full go test -timeout 60m ./jepsen/internal/replication~ checks this page with PostgreSQL 15 and 18 as sources, and
 PostgreSQL, MariaDB, MySQL and SQLite as sinks.
 
 ## Types
@@ -43,7 +43,14 @@ A rejected table cannot be added; one created later is skipped. Temporary tables
 
 %d migrations recorded from %s replicate singly and batched, as does a live pg_repack. These need a manual step:
 
-%s`
+%s
+The same migrations, and a set that uses ~citext~, ~ltree~, ~hstore~ and domains, also run beside concurrent writers, with extensions outside
+~public~, and into a sink from ~pg_dump~. Every table ends equal, except that such a sink skips a table whose enum lacks a new label.
+
+## Partitioned tables
+
+At a PostgreSQL sink, whether Weir or ~pg_dump~ created it, the parents return the source's rows after each of these changes: %s.
+`
 
 func TestCompatibilityPage(t *testing.T) {
 	var types []string
@@ -71,10 +78,14 @@ func TestCompatibilityPage(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(manualSteps)) {
 		fmt.Fprintf(&manual, "- %s (~%s~): ~%s~\n", name, manualSteps[name].reason, manualSteps[name].step)
 	}
+	var partitioned []string
+	for _, change := range partitionChanges {
+		partitioned = append(partitioned, change.name)
+	}
 	tools, total := recorded(t)
 	list := func(items []string) string { return strings.Join(items, "; ") }
 	want := strings.ReplaceAll(fmt.Sprintf(page, strings.Join(slices.Compact(types), ", "), &unstorable, list(tables[false]), list(tables[true]),
-		list(ids[false]), list(ids[true]), total, strings.Join(slices.Sorted(maps.Keys(tools)), ", "), &manual), "~", "`")
+		list(ids[false]), list(ids[true]), total, strings.Join(slices.Sorted(maps.Keys(tools)), ", "), &manual, list(partitioned)), "~", "`")
 
 	const path = "../../../docs/compatibility.md"
 	if *update {

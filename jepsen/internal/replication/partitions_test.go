@@ -39,14 +39,14 @@ var partitionChanges = []struct {
 		"ALTER TABLE events ALTER name TYPE varchar(20); ALTER TABLE events DROP at; ALTER TABLE events RENAME note TO at",
 		"ALTER TABLE logs DROP a; ALTER TABLE logs RENAME b TO a", "UPDATE events SET name = 'a longer name' WHERE id % 7 = 0",
 	}},
-	{name: "rotate", queries: []string{
+	{name: "create, detach and drop partitions", queries: []string{
 		"CREATE TABLE events_3 PARTITION OF events FOR VALUES FROM ('2026-03-01') TO ('2026-04-01')",
 		"INSERT INTO events (id, day) SELECT n, '2026-03-15' FROM generate_series(1, 50) n",
 		"ALTER TABLE events DETACH PARTITION events_1", "INSERT INTO events (id, day) VALUES (1000, '2026-01-15')",
 		"CREATE TABLE logs_2 PARTITION OF logs (PRIMARY KEY (id)) FOR VALUES IN (2); INSERT INTO logs VALUES (2, 'new')",
 		"ALTER TABLE logs DETACH PARTITION logs_0 CONCURRENTLY", "DROP TABLE events_1",
 	}},
-	{name: "attach a loaded table", queries: []string{
+	{name: "load a separate table", queries: []string{
 		"CREATE TABLE events_4 (LIKE events INCLUDING ALL)", "INSERT INTO events_4 (id, day) SELECT n, '2026-04-15' FROM generate_series(1, 50) n",
 	}},
 	{name: "attach it", queries: []string{"ALTER TABLE events ATTACH PARTITION events_4 FOR VALUES FROM ('2026-04-01') TO ('2026-05-01')"}},
@@ -75,6 +75,10 @@ var partitionChanges = []struct {
 		`CREATE TABLE hashed_0 PARTITION OF trail.events FOR VALUES WITH (MODULUS 2, REMAINDER 0);
 		CREATE TABLE hashed_1 PARTITION OF trail.events FOR VALUES WITH (MODULUS 2, REMAINDER 1)`,
 		"INSERT INTO trail.events SELECT 'k' || n FROM generate_series(1, 50) n",
+	}},
+	{name: "replace a tree with an ordinary table", queries: []string{
+		"CREATE TABLE flat (k text PRIMARY KEY); INSERT INTO flat TABLE trail.events",
+		"DROP TABLE trail.events; ALTER TABLE flat SET SCHEMA trail; ALTER TABLE trail.flat RENAME TO events",
 	}},
 }
 
