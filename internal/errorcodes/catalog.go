@@ -173,6 +173,7 @@ var catalog = []section{
 			"A warning: the owners of tables could run code as the source's user, who is a superuser.",
 			"[Use a role of Weir's own](security.md#database-roles).",
 		},
+		{"DURABILITY_RELAXED", "A warning: the source or sink can lose commits in a crash.", "Change the named server setting."},
 		{"WAL_RETENTION_UNLIMITED", "A warning: a stalled changefeed can fill the source's disk.", "Set `max_slot_wal_keep_size`."},
 		{"PLUGIN_SWITCH", "A dispatcher of a migrated changefeed restarts once.", "Wait."},
 		{

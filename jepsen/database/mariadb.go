@@ -42,7 +42,6 @@ func mariadbRun(data, accounts string, port int, durable bool) []string {
 		"--innodb-buffer-pool-size=64M",
 		"--innodb-log-file-size=16M",
 		"--innodb-flush-method=nosync",
-		"--innodb-flush-log-at-trx-commit=2", // commits survive a process crash
 		"--innodb-doublewrite=OFF",
 		"--innodb-fast-shutdown=2",
 	)

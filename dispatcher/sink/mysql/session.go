@@ -41,9 +41,11 @@ type session struct {
 }
 
 // settings makes a session reject values that it cannot store exactly. Foreign keys are off: a key change arrives as a
-// delete and an insert, and ON DELETE CASCADE would remove rows that the source still has.
+// delete and an insert, and ON DELETE CASCADE would remove rows that the source still has. The others restore defaults that
+// the server's global settings or init_connect could have changed.
 const settings = "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION', time_zone = '+00:00', " +
-	"foreign_key_checks = 0"
+	"foreign_key_checks = 0, unique_checks = 1, autocommit = 1, completion_type = 'NO_CHAIN', sql_auto_is_null = 0, " +
+	"sql_safe_updates = 0, sql_big_selects = 1, sql_select_limit = 18446744073709551615, NAMES utf8mb4 COLLATE utf8mb4_general_ci"
 
 func (s *server) connect(ctx context.Context) (*session, error) {
 	config := s.config.Clone()

@@ -85,6 +85,15 @@ func (l *location) checkPrivileges(ctx context.Context, conn *sql.Conn, tables [
 	return c.problems, err
 }
 
+// checkDurability warns of a server that acknowledges commits before they are on disk.
+func (l *location) checkDurability(ctx context.Context, conn *sql.Conn) ([]preflight.Problem, error) {
+	var fsync bool
+	if err := conn.QueryRowContext(ctx, "SELECT pg_catalog.current_setting('fsync')::bool").Scan(&fsync); err != nil || fsync {
+		return nil, err
+	}
+	return []preflight.Problem{libpq.WithoutFsync("the server of the sink, " + l.describe() + ",")}, nil
+}
+
 // privilegeCheck collects the privileges that a user lacks.
 type privilegeCheck struct {
 	loc      *location

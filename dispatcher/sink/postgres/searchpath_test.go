@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -14,6 +15,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/dispatcher/sink/internal/sinktest"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/preflight"
 )
 
 // newRole creates a role that may log in. Its name includes the database's, because all databases share their roles.
@@ -35,7 +37,7 @@ func requireNoProblems(t *testing.T, p *sinktest.Fixture) {
 	require.NoError(t, err)
 	problems, err := sink.Preflight(t.Context(), p.URI, map[dispatcher.TableName][]string{{Schema: "public", Name: "t"}: {"id"}}, nil)
 	require.NoError(t, err)
-	require.Empty(t, problems)
+	require.Empty(t, slices.DeleteFunc(problems, func(p preflight.Problem) bool { return p.Reason == preflight.ReasonNotDurable }))
 }
 
 // plantedFunction creates a function that counts its calls in a sequence, which a rollback does not reset.

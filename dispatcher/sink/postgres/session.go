@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
+	"github.com/weir-project/weir/internal/libpq"
 )
 
 // session implements [replica.Session].
@@ -24,8 +25,8 @@ type session struct {
 	outdated bool
 }
 
-// connect opens a session that formats values like the source and ends when the agent disappears. It skips settings that an
-// older server lacks.
+// connect opens a session that formats values like the source, commits durably and ends when the agent disappears. It
+// skips settings that an older server lacks.
 func connect(ctx context.Context, config *pgx.ConnConfig) (*session, error) {
 	s := &session{}
 	prepare := func(ctx context.Context, conn *pgx.Conn) (err error) {
@@ -39,8 +40,12 @@ func connect(ctx context.Context, config *pgx.ConnConfig) (*session, error) {
 FROM (VALUES
 	('timezone', 'UTC'), ('datestyle', 'ISO, MDY'), ('intervalstyle', 'postgres'), ('extra_float_digits', '1'), ('client_min_messages', 'warning'),
 	('default_transaction_isolation', 'read committed'), ('client_connection_check_interval', '1s'), ('tcp_user_timeout', '5s'),
-	('row_security', 'off'), ('standard_conforming_strings', 'on'), ('jit', 'off')
+	('row_security', 'off'), ('standard_conforming_strings', 'on'), ('jit', 'off'), ('bytea_output', 'hex'), ('lc_monetary', 'C'),
+	('array_nulls', 'on'), ('xmloption', 'content'), ('transform_null_equals', 'off'), ('quote_all_identifiers', 'off')
 ) AS wanted (name, value) WHERE current_setting(name, true) IS NOT NULL`).Scan(&settings, &s.pid, &s.started)
+		if err == nil {
+			_, err = conn.Exec(ctx, libpq.FlushCommits)
+		}
 		if err == nil {
 			_, err = conn.Exec(ctx, replicaRole)
 			if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42501" { // insufficient_privilege

@@ -40,7 +40,7 @@ func New(cfg Config) (*Sink, error) {
 		}
 		var direct atomic.Bool
 		return &replica.Server{
-			Description: loc.describe(), Ledger: loc.ledger, CheckPrivileges: loc.checkPrivileges,
+			Description: loc.describe(), Ledger: loc.ledger, CheckPrivileges: loc.checkPrivileges, CheckDurability: loc.checkDurability,
 			ExplainRefusal: func(err error) (preflight.Problem, bool) { return loc.explainRefusal(uri, err) },
 			TranslateError: translateErrorAt(uri, &loc.config.Config), Database: dialect(), Dialect: sqltoken.PostgreSQL(),
 			GaveUp:  isDeadlock,

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/internal/libpq"
 	"github.com/weir-project/weir/internal/preflight"
 )
 
@@ -99,6 +100,7 @@ type serverFacts struct {
 	replicates         bool // the catalog shows that the user may replicate
 	readOnly, standby  bool
 	unboundedRetention bool
+	fsync              bool
 	// publishesForOthers is set if the functions are installed that publish tables without owning them.
 	publishesForOthers bool
 	createsInDatabase  bool
@@ -113,7 +115,8 @@ const factsQuery = `SELECT current_user, current_setting('wal_level'),
 	coalesce(current_setting('max_slot_wal_keep_size', true) = '-1', false),
 	has_database_privilege(current_database(), 'CREATE'),
 	(SELECT min(rolname::text) FROM pg_roles WHERE NOT rolsuper AND current_setting('is_superuser')::bool
-		AND pg_roles.oid IN (SELECT relowner FROM pg_class WHERE relkind = 'r' AND relpersistence = 'p'))`
+		AND pg_roles.oid IN (SELECT relowner FROM pg_class WHERE relkind = 'r' AND relpersistence = 'p')),
+	current_setting('fsync')::bool`
 
 func (c *checker) readFacts(ctx context.Context) error {
 	row, err := singleRow(queryParams(ctx, c.conn, factsQuery))
@@ -127,7 +130,7 @@ func (c *checker) readFacts(ctx context.Context) error {
 	c.facts = serverFacts{
 		user: row.at(0), walLevel: row.at(1), replicates: row.at(2) == "t", readOnly: row.at(3) == "t", standby: row.at(4) == "t",
 		unboundedRetention: row.at(5) == "t", createsInDatabase: row.at(6) == "t", publishesForOthers: installed.hasFunctions,
-		exposedTo: row.at(7),
+		exposedTo: row.at(7), fsync: row.at(8) == "t",
 	}
 	if c.facts.standby { // it has no WAL position to compare slots with
 		return nil
@@ -185,6 +188,9 @@ func (c *checker) checkSettings(ctx context.Context) error {
 				c.facts.user, c.facts.exposedTo),
 			Remedy: "run CREATE ROLE weir_reader LOGIN REPLICATION IN ROLE pg_read_all_data, and use that role in the source URI",
 		})
+	}
+	if !c.facts.fsync {
+		c.found.Server = append(c.found.Server, libpq.WithoutFsync("the server at "+c.loc.Hosts))
 	}
 	if c.facts.unboundedRetention {
 		c.found.Server = append(c.found.Server, preflight.Problem{

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/internal/libpq"
 )
 
 // settings returns the parameters of every session. They ensure that copied and streamed values are formatted identically, and
@@ -22,6 +23,7 @@ func settings() map[string]string {
 		"client_encoding": "UTF8", "datestyle": "ISO, MDY", "intervalstyle": "postgres", "timezone": "UTC",
 		"extra_float_digits": "1", "bytea_output": "hex", "search_path": "pg_catalog, pg_temp",
 		"standard_conforming_strings": "on", "quote_all_identifiers": "off", "default_transaction_isolation": "read committed",
+		"lc_monetary": "C", "array_nulls": "on", "xmloption": "content", "transform_null_equals": "off",
 		"statement_timeout": "0", "idle_in_transaction_session_timeout": "0",
 		"jit":                 "off",     // compiling a catalog query takes longer than running it
 		"row_security":        "off",     // a query that a policy would filter fails instead
@@ -45,6 +47,11 @@ func (l *location) connect(ctx context.Context, replication bool) (*pgconn.PgCon
 	}
 	conn, err := pgconn.ConnectConfig(ctx, config)
 	if err != nil {
+		return nil, l.translateError("connect", err)
+	}
+	// A crash must not undo a copy request or a change of the publication, on which dispatchers go on to rely.
+	if _, err := querySimple(ctx, conn, libpq.FlushCommits); err != nil {
+		closeConn(conn)
 		return nil, l.translateError("connect", err)
 	}
 	return conn, nil

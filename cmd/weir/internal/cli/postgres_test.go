@@ -31,8 +31,8 @@ type postgresRig struct {
 	afterCheck atomic.Pointer[func()]
 }
 
-// onlyRetentionWarning matches the rest of a line, and the warning about a server's default settings.
-const onlyRetentionWarning = "[^\n]*\nweir: warning: WAL_RETENTION_UNLIMITED[^\n]*\n  remedy[^\n]*\n$"
+// onlyRetentionWarning matches the rest of a line, and the warnings about the settings of the test's servers.
+const onlyRetentionWarning = "[^\n]*\n(weir: warning: (WAL_RETENTION_UNLIMITED|DURABILITY_RELAXED)[^\n]*\n  remedy[^\n]*\n)+$"
 
 type taskNode struct{ fsm.Node }
 

@@ -46,7 +46,8 @@ func (s *Sink) Preflight(
 			Remedy: "look for locks or load at the sink, and run weir changefeed check",
 		})
 	}
-	return slices.Concat(problems, server.Database.CheckTables(ctx, conn, added, existing), denied), nil
+	relaxed, _ := server.CheckDurability(ctx, conn) // a server that does not respond has been reported
+	return slices.Concat(problems, server.Database.CheckTables(ctx, conn, added, existing), denied, relaxed), nil
 }
 
 // CheckTables returns a [dispatcher.StopError] if a writer would reject one of the added tables; see [Sink.Preflight]. It
