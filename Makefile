@@ -124,9 +124,9 @@ LONG_HOURS ?= 4
 JEPSEN_SEED ?= $(shell printf '%d' "0x$$(git rev-parse --short=8 HEAD 2>/dev/null || echo 1)")
 
 .PHONY: jepsen
-jepsen: ## run the short Jepsen suite: each workload under faults and operator procedures, over TLS (most faults need root)
+jepsen: ## run the short Jepsen suite: each workload under faults and operator procedures, and a small pg-e2e (most faults need root)
 	rm -rf jepsen/store/share
-	go run ./jepsen/cmd/jepsen soak --hours $(JEPSEN_HOURS) --min-runs 1 --each 20s --seed $(JEPSEN_SEED) --dir jepsen/store/share $(ARGS)
+	go run ./jepsen/cmd/jepsen soak --hours $(JEPSEN_HOURS) --min-runs 1 --each 14s --seed $(JEPSEN_SEED) --dir jepsen/store/share $(ARGS)
 
 .PHONY: jepsen-long
 jepsen-long: ## run the Jepsen suite for LONG_HOURS=4 hours; resumes after an interruption

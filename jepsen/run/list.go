@@ -31,6 +31,10 @@ func List(o *Options) {
 		o.printf("  %-18s %-8s %s", k.Name, k.Family, k.Does)
 		o.printf("  %-27s (%s)", "", k.How)
 	}
+	o.printf("faults of %s only", PostgresWorkload)
+	for _, k := range []*fault.Kind{new(fault.Sink).Rollback(), new(fault.Sink).Replaced()} {
+		o.printf("  %-18s %-8s %s", k.Name, k.Family, k.Does)
+	}
 	o.printf("unavailable faults")
 	for _, k := range missing {
 		o.printf("  %-18s %s", k.Name, k.Lacks(here))

@@ -24,7 +24,8 @@ type Options struct {
 	Trials int
 	// Postgres is 18 if the source of pg-e2e is PostgreSQL 18 instead of the system's version.
 	Postgres int
-	// Workload, Faults and Time configure a composed run. Empty Faults selects all available kinds that are not opt-in.
+	// Workload, Faults and Time configure a composed run. Empty Faults selects all available kinds that are not opt-in. Time
+	// also sizes pg-e2e, unless it is zero.
 	Workload string
 	Faults   []string
 	Time     time.Duration
@@ -118,6 +119,9 @@ func (o *Options) Rerun(name string) string {
 	line := fmt.Sprintf("go run ./jepsen/cmd/jepsen %s --seed %d", name, o.Seed)
 	if o.Workload != "" {
 		line += o.composedRerun()
+	}
+	if o.Workload == "" && o.Time > 0 {
+		line += " --time " + o.Time.String()
 	}
 	if o.Short {
 		line += " --short"

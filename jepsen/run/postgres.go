@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/jepsen/fault"
 	"github.com/weir-project/weir/jepsen/link"
@@ -18,20 +20,25 @@ import (
 )
 
 // Postgres replicates pgbench and a shop with migrations between two PostgreSQL servers under kills, pauses, partitions,
-// moves and splits. It checks that the tables end up equal and that no stale owner wrote.
+// moves, splits and a sink that loses commits. It checks that the tables are equal whenever health is ok, and that no stale owner
+// wrote.
 func Postgres(ctx context.Context, o *Options) error { return compose(ctx, o, postgresWorkload()) }
 
 func postgresWorkload() *Workload {
 	return &Workload{
-		Name: "pg-e2e", Does: "pgbench and DDL are replicated between PostgreSQL servers through kills, pauses and partitions",
+		Name: PostgresWorkload,
+		Does: "pgbench and DDL are replicated with pgoutput through sink-rollback, sink-replaced, kills, pauses and partitions",
 		New: func(s *Stage) (Play, error) {
-			plan := postgresPlanOf(s.options.Short)
-			moves := &shuffler{Stage: s, rand: rand.New(rand.NewPCG(s.Seed, 1)), accounts: 100_000 * plan.branches}
+			plan := postgresPlanOf(s.options)
+			moves := &shuffler{Stage: s, rand: rand.New(rand.NewPCG(s.Seed, 1)), accounts: plan.accounts}
 			return &postgres{Stage: s, plan: plan, shuffler: moves}, nil
 		},
 		Checks: []Check{checkHashes, checkAvailability}, scripted: true,
 	}
 }
+
+// PostgresWorkload is the name of the workload of [Postgres].
+const PostgresWorkload = "pg-e2e"
 
 const benchFeed = "bench"
 
@@ -41,7 +48,14 @@ type postgres struct {
 	upstream, downstream side
 	shuffler             *shuffler
 	lag                  lag
-	migrated             atomic.Int64
+	migrated, churned    atomic.Int64
+
+	// writing is held shared by the load, so that a comparison can suspend it.
+	writing        sync.RWMutex
+	holdMigrations atomic.Bool
+	sinkFaultsDone atomic.Bool
+	repaired       int // sink faults after which the changefeed became healthy by itself
+	comparisons    []checker.Comparison
 }
 
 // postgresPlan holds the run's parameters and minimum counts.
@@ -52,20 +66,36 @@ type postgresPlan struct {
 	moves      int
 	splits     int
 	commits    int64
-	branches   int // pgbench's scale: 100,000 accounts each
+	accounts   int
+	rate       int // pgbench's transactions per second
 	arrive     time.Duration
+
+	rollbacks, replacements int // of the sink
 }
 
-func postgresPlanOf(short bool) postgresPlan {
-	if short {
-		return postgresPlan{
-			load: 40 * time.Second, most: 4 * time.Minute, moves: 5, splits: 1, commits: 1000, branches: 1, arrive: 2 * time.Minute,
-			faults: map[nemesis.Class]int{nemesis.Owner: 2, nemesis.Leader: 1, nemesis.Pause: 1, nemesis.SourceCut: 1, nemesis.SinkCut: 1},
-		}
+// accountsPerBranch is pgbench's.
+const accountsPerBranch = 100_000
+
+func postgresPlanOf(o *Options) postgresPlan {
+	each := func(n int) map[nemesis.Class]int {
+		return map[nemesis.Class]int{nemesis.Owner: 2 * n, nemesis.Leader: n, nemesis.Pause: n, nemesis.SourceCut: n, nemesis.SinkCut: n}
 	}
-	return postgresPlan{
-		load: 3 * time.Minute, most: 9 * time.Minute, moves: 30, splits: 5, commits: 10_000, branches: 3, arrive: 3 * time.Minute,
-		faults: map[nemesis.Class]int{nemesis.Owner: 8, nemesis.Leader: 4, nemesis.Pause: 4, nemesis.SourceCut: 4, nemesis.SinkCut: 4},
+	switch {
+	case o.Time > 0: // as in a soak, where the tables are small so that the time goes to faults instead of copies
+		return postgresPlan{
+			load: o.Time, most: o.Time + overtime, moves: 3, splits: 1, commits: 200, accounts: 5000, rate: 100, arrive: 2 * time.Minute,
+			faults: map[nemesis.Class]int{nemesis.Owner: 1, nemesis.SinkCut: 1}, rollbacks: 2, replacements: 1,
+		}
+	case o.Short:
+		return postgresPlan{
+			load: 40 * time.Second, most: 4 * time.Minute, moves: 5, splits: 1, commits: 1000, accounts: accountsPerBranch, rate: 300,
+			arrive: 2 * time.Minute, faults: each(1), rollbacks: 2, replacements: 1,
+		}
+	default:
+		return postgresPlan{
+			load: 3 * time.Minute, most: 9 * time.Minute, moves: 30, splits: 5, commits: 10_000, accounts: 3 * accountsPerBranch, rate: 300,
+			arrive: 3 * time.Minute, faults: each(4), rollbacks: 4, replacements: 2,
+		}
 	}
 }
 
@@ -102,7 +132,10 @@ func (p *postgres) Prepare(ctx context.Context) (err error) {
 	if p.downstream, err = p.startSide(ctx, database.PostgreSQL); err != nil {
 		return err
 	}
-	if err := p.pgbench(ctx, "-i", "-q", "-s", strconv.Itoa(p.plan.branches)); err != nil {
+	if err := p.pgbench(ctx, "-i", "-q", "-s", strconv.Itoa(max(1, p.plan.accounts/accountsPerBranch))); err != nil {
+		return err
+	}
+	if err := p.execNumbered(ctx, "DELETE FROM pgbench_accounts WHERE aid > #; ANALYZE pgbench_accounts", p.plan.accounts); err != nil {
 		return err
 	}
 	// Replication needs a primary key, which pgbench_history lacks.
@@ -115,13 +148,29 @@ func (p *postgres) Prepare(ctx context.Context) (err error) {
 	if err := p.weir(ctx, "source", "install", p.upstream.uri); err != nil {
 		return err
 	}
-	err = p.weir(ctx, "changefeed", "create", benchFeed, "--source", p.upstream.uri, "--sink", withLedger(p.downstream.uri),
-		"--table", "pgbench_accounts,split=4", "--table", "pgbench_branches", "--table", "pgbench_tellers", "--table", "pgbench_history",
-		"--table", "customers", "--table", "orders", "--table", "shipments_0", "--table", "shipments_1")
+	return p.create(ctx)
+}
+
+// tables lists the source's tables that are replicated.
+func (p *postgres) tables(ctx context.Context) ([]string, error) {
+	return lines(ctx, p.upstream.db, "SELECT relname FROM pg_class WHERE relnamespace = 'public'::regnamespace AND relkind = 'r' "+
+		"AND relname <> '"+keylessTable+"' ORDER BY 1")
+}
+
+// create creates the changefeed with the tables that the source has now.
+func (p *postgres) create(ctx context.Context, flags ...string) error {
+	tables, err := p.tables(ctx)
 	if err != nil {
 		return err
 	}
-	return p.execNumbered(ctx, "CREATE TABLE "+keylessTable+" (line text)", 0)
+	args := []string{"changefeed", "create", benchFeed, "--source", p.upstream.uri, "--sink", withLedger(p.downstream.uri)}
+	for _, table := range tables {
+		if table == "pgbench_accounts" {
+			table += ",split=4"
+		}
+		args = append(args, "--table", table)
+	}
+	return p.weir(ctx, append(args, flags...)...)
 }
 
 // weir runs a CLI command against the cluster.
@@ -145,15 +194,31 @@ func (p *postgres) pgbench(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// Load runs pgbench, the shop, moves, splits and merges.
+// Load runs pgbench, the shop, changes of the set of tables, moves, splits and merges.
 func (p *postgres) Load(ctx context.Context) error {
-	return concurrently(ctx, p.runShop, every(250*time.Millisecond, p.sampleLag), func(ctx context.Context) error {
-		seconds := strconv.Itoa(int(p.plan.most.Seconds()))
-		return p.pgbench(ctx, "-n", "-c", "8", "-j", "2", "-R", "300", "-T", seconds, "--random-seed", strconv.FormatUint(p.Seed, 10))
-	}, every(600*time.Millisecond, p.shuffler.once))
+	return concurrently(ctx, p.runShop, p.runPgbench, p.churnTables,
+		every(250*time.Millisecond, p.sampleLag), every(600*time.Millisecond, p.shuffler.once))
+}
+
+// runPgbench runs pgbench for two seconds at a time, so that it can be suspended without an open transaction.
+func (p *postgres) runPgbench(ctx context.Context) (err error) {
+	for seed := p.Seed; ctx.Err() == nil && err == nil; seed++ {
+		p.writing.RLock()
+		err = p.pgbench(ctx, "-n", "-c", "8", "-j", "2", "-R", strconv.Itoa(p.plan.rate), "-T", "2", "--random-seed", strconv.FormatUint(seed, 10))
+		p.writing.RUnlock()
+	}
+	return err
 }
 
 func (p *postgres) inject(ctx context.Context, c *fault.Conductor) error {
+	if err := p.injectSinkFaults(ctx, c); err != nil {
+		return err
+	}
+	// The skipped table keeps health from being ok, so it comes after the comparisons.
+	if err := p.execNumbered(ctx, "CREATE TABLE "+keylessTable+" (line text)", 0); err != nil {
+		return err
+	}
+	p.sinkFaultsDone.Store(true)
 	links := map[nemesis.Class]*link.Link{nemesis.SourceCut: p.upstream.link, nemesis.SinkCut: p.downstream.link}
 	q, begun := (&nemesis.Breaker{Want: p.plan.faults, Links: links}).Quota(), time.Now()
 	q.More = func(ctx context.Context) bool {
@@ -174,6 +239,7 @@ func (p *postgres) counts(ctx context.Context) ([]Count, error) {
 		{"moves admitted", float64(p.shuffler.moves.Load()), float64(p.plan.moves)},
 		{"splits and merges admitted", float64(p.shuffler.reshaped.Load()), float64(p.plan.splits)},
 		{"migrations", float64(p.migrated.Load()), float64(len(shopMigrations))},
+		{"rounds of tables added and dropped during a lag", float64(p.churned.Load()), 1},
 		{"transactions of pgbench", commits, float64(p.plan.commits)},
 	}, nil
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/evidence"
@@ -41,6 +43,12 @@ func (p *postgres) Settle(ctx context.Context) error {
 	if err := eventually(ctx, p.plan.arrive, func() error { return p.checkSkipped(ctx) }); err != nil {
 		p.summary.violate("%v", err)
 	}
+	if err := p.execNumbered(ctx, "DROP TABLE "+keylessTable, 0); err != nil {
+		return err
+	}
+	if _, err := p.awaitVerdict(ctx); err != nil {
+		p.summary.violate("%v", err)
+	}
 	return nil
 }
 
@@ -65,19 +73,13 @@ func (p *postgres) checkSkipped(ctx context.Context) error {
 
 // Collect compares the databases.
 func (p *postgres) Collect(ctx context.Context) error {
-	tables, err := lines(ctx, p.upstream.db, "SELECT relname FROM pg_class WHERE relnamespace = 'public'::regnamespace AND relkind = 'r' "+
-		"AND relname <> '"+keylessTable+"' ORDER BY 1")
+	tables, err := p.compare(ctx, "the last fault")
 	if err != nil {
 		return err
 	}
-	for _, table := range tables {
-		r, err := equal(ctx, p.upstream.db, p.downstream.db, table)
-		if err != nil {
-			return err
-		}
-		p.summary.add(r)
-	}
-	p.summary.note("tables: %s", strings.Join(tables, ", "))
+	p.summary.add(checker.HealthyReplicas(p.comparisons))
+	p.summary.add(tables...)
+	p.summary.note("%d tables were compared at the end, and %d times before", len(tables), len(p.comparisons)-1)
 	return nil
 }
 
@@ -112,6 +114,9 @@ func equal(ctx context.Context, upstream, downstream *sql.DB, table string) (*ch
 		return nil, err
 	}
 	got, err := lines(ctx, downstream, query)
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && strings.HasPrefix(e.Code, "42") { // the table or a column is missing
+		return checker.Lines(table, want, []string{e.Message}), nil
+	}
 	if err != nil {
 		return nil, fmt.Errorf("replica of %s: %w", table, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	_ "embed" // the schema
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +16,8 @@ var shopSchema string
 // keylessTable is created after the changefeed, which must skip it.
 const keylessTable = "request_log"
 
+const keylessTraffic = "INSERT INTO " + keylessTable + " VALUES ('GET /#'); DELETE FROM " + keylessTable + " WHERE line = 'GET /' || # - 9"
+
 // In these statements # stands for a sequence number.
 var (
 	shopTraffic = []string{
@@ -24,7 +27,6 @@ var (
 		"UPDATE orders SET state = enum_last(state) WHERE id = # - 5",
 		"UPDATE shipments SET region = 1 - region WHERE order_id = # - 10 AND region < 2",
 		"DELETE FROM orders WHERE id = # - 20 AND id % 3 = 0",
-		"INSERT INTO " + keylessTable + " VALUES ('GET /#'); DELETE FROM " + keylessTable + " WHERE line = 'GET /' || # - 9",
 	}
 	shopMigrations = []string{
 		"ALTER TABLE pgbench_tellers ADD COLUMN note_# text; UPDATE pgbench_tellers SET note_# = 'noted' WHERE tid % 3 = # % 3",
@@ -48,21 +50,36 @@ var (
 func (p *postgres) runShop(ctx context.Context) error {
 	interval, last := p.plan.load/time.Duration(2*len(shopMigrations)), time.Now()
 	for n := 1; ctx.Err() == nil; n++ {
-		for _, statement := range shopTraffic {
-			if err := p.execNumbered(ctx, statement, n); err != nil {
-				return err
-			}
+		due := time.Since(last) > interval
+		if err := p.shopRound(ctx, n, due); err != nil {
+			return err
 		}
-		if done := int(p.migrated.Load()); time.Since(last) > interval {
-			if err := p.execNumbered(ctx, shopMigrations[done%len(shopMigrations)], done/len(shopMigrations)); err != nil {
-				return err
-			}
-			p.migrated.Add(1)
+		if due {
 			last = time.Now()
 		}
 		pause(ctx, 50*time.Millisecond)
 	}
 	return nil
+}
+
+func (p *postgres) shopRound(ctx context.Context, n int, migrate bool) error {
+	p.writing.RLock()
+	defer p.writing.RUnlock()
+	statements := shopTraffic
+	if p.sinkFaultsDone.Load() {
+		statements = append(slices.Clip(statements), keylessTraffic)
+	}
+	for _, statement := range statements {
+		if err := p.execNumbered(ctx, statement, n); err != nil {
+			return err
+		}
+	}
+	if !migrate || p.holdMigrations.Load() {
+		return nil
+	}
+	done := int(p.migrated.Load())
+	defer p.migrated.Add(1)
+	return p.execNumbered(ctx, shopMigrations[done%len(shopMigrations)], done/len(shopMigrations))
 }
 
 func (p *postgres) execNumbered(ctx context.Context, statement string, n int) error {

@@ -23,4 +23,5 @@ CREATE TABLE shipments (
 ) PARTITION BY LIST (region);
 CREATE TABLE shipments_0 PARTITION OF shipments FOR VALUES IN (0);
 CREATE TABLE shipments_1 PARTITION OF shipments FOR VALUES IN (1);
+CREATE TABLE guests (id int PRIMARY KEY);
 INSERT INTO customers (biography) SELECT repeat(md5(n::text), 300) FROM generate_series(1, 200) n;

@@ -98,6 +98,9 @@ func (c *Config) next(p *past) plan {
 	r := rand.New(rand.NewPCG(c.Seed, uint64(p.runs)))
 	next := plan{number: p.runs, seed: c.Seed + uint64(p.runs)}
 	next.workload = slices.MinFunc(c.Workloads, func(a, b string) int { return cmp.Compare(p.played[a], p.played[b]) })
+	if run.Scripted(next.workload) { // it has its own fault schedule
+		return next
+	}
 	// Half of each round is aged, and each workload alternates.
 	next.aged = (c.Seed+uint64(slices.Index(c.Workloads, next.workload)+p.played[next.workload]))%2 == 0
 	provoking := p.provoking(next.workload)

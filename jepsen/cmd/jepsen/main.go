@@ -63,7 +63,9 @@ type program struct {
 	} `cmd:"" help:"Measure replication stalls after an owner failure, a move or a drain."`
 	PgE2e struct {
 		Postgres int `default:"15" enum:"15,18" help:"Version of the source: 15 (the system's package) or 18."`
-	} `cmd:"" name:"pg-e2e" help:"Replicate pgbench and a schema with migrations under kills, pauses and partitions."`
+
+		Time time.Duration `help:"Use small tables, and inject kills, pauses and partitions for this long, as soak does."`
+	} `cmd:"" name:"pg-e2e" help:"Replicate pgbench and a schema with migrations under faults of the sink, kills, pauses and partitions."`
 	Replay      struct{} `cmd:"" help:"Compare state hashes across servers, snapshots and restarts."`
 	FenceFaults struct{} `cmd:"" help:"Partition and pause agents around lease expiry, with each kind of sink database."`
 }
@@ -101,7 +103,7 @@ func start(args []string) int {
 	defer stop()
 	options := &run.Options{
 		Seed: p.Seed, Short: p.Short, Binary: p.Binary, Dir: p.Dir, Keep: p.Keep, Out: os.Stdout,
-		Trials: p.Failover.Trials, Postgres: p.PgE2e.Postgres, Kept: page, Plaintext: p.Plaintext,
+		Trials: p.Failover.Trials, Postgres: p.PgE2e.Postgres, Kept: page, Plaintext: p.Plaintext, Time: p.PgE2e.Time,
 	}
 	err = p.perform(ctx, command, options)
 	switch {

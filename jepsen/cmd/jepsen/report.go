@@ -75,6 +75,7 @@ func (c *soakCommand) run(ctx context.Context, o *run.Options) error {
 		for _, w := range run.Workloads() {
 			c.Workloads = append(c.Workloads, w.Name)
 		}
+		c.Workloads = append(c.Workloads, run.PostgresWorkload)
 	}
 	if c.Clusters == 0 {
 		c.Clusters = runtime.NumCPU() / 2
@@ -93,10 +94,11 @@ func (c *soakCommand) run(ctx context.Context, o *run.Options) error {
 
 // runInSubprocess executes a run in a child process, so that a harness crash aborts only that run of a soak.
 func runInSubprocess(ctx context.Context, o *run.Options) error {
-	args := []string{
-		"run", "--keep", "--seed", strconv.FormatUint(o.Seed, 10), "--workload", o.Workload, "--time", o.Time.String(), "--binary", o.Binary,
-		"--dir", o.Dir,
+	args := []string{"run", "--workload", o.Workload}
+	if o.Workload == run.PostgresWorkload {
+		args = []string{o.Workload}
 	}
+	args = append(args, "--keep", "--seed", strconv.FormatUint(o.Seed, 10), "--time", o.Time.String(), "--binary", o.Binary, "--dir", o.Dir)
 	if len(o.Faults) > 0 {
 		args = append(args, "--faults", strings.Join(o.Faults, ","))
 	}

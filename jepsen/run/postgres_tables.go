@@ -1,0 +1,79 @@
+package run
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weir-project/weir/api/weirv1"
+)
+
+// churnTables adds and drops tables while the changefeed lags behind their schema changes.
+func (p *postgres) churnTables(ctx context.Context) error {
+	for n := 0; ctx.Err() == nil; pause(ctx, 100*time.Millisecond) {
+		if !p.sinkFaultsDone.Load() {
+			continue
+		}
+		// A round must not end halfway, with the changefeed paused or a table missing.
+		if err := p.churnOnce(context.WithoutCancel(ctx), n); err != nil {
+			return err
+		}
+		n++
+		p.churned.Add(1)
+		pause(ctx, p.plan.load/3)
+	}
+	return nil
+}
+
+// churnOnce migrates during a pause, and changes the set of tables before the trigger has seen the migrations.
+func (p *postgres) churnOnce(ctx context.Context, n int) error {
+	const (
+		create = "CREATE TABLE guests_# (id int PRIMARY KEY, v text); INSERT INTO guests_# SELECT n, 'first' FROM generate_series(1, 50) n"
+		change = "TRUNCATE guests; INSERT INTO guests SELECT n + # FROM generate_series(1, 50) n; ALTER TABLE guests ADD seen_# int DEFAULT #"
+	)
+	steps := []func() error{
+		func() error { return p.setStatus(ctx, "pause", weirv1.ChangefeedStatus_CHANGEFEED_STATUS_PAUSED) },
+		func() error { return p.execNumbered(ctx, create, n) },
+		func() error { return p.setMember(ctx, fmt.Sprint("guests_", n), true) },
+		func() error { return p.setMember(ctx, "guests", false) },
+		func() error { return p.execNumbered(ctx, change, n) },
+		func() error { return p.setMember(ctx, "guests", true) },
+		func() error { return p.execNumbered(ctx, "UPDATE guests_# SET v = 'later' WHERE id % 2 = 0", n) },
+		func() error { return p.setStatus(ctx, "resume", weirv1.ChangefeedStatus_CHANGEFEED_STATUS_RUNNING) },
+	}
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// setStatus repeats a command, which faults can interrupt, until the changefeed has the status. It leaves a failure as it is.
+func (p *postgres) setStatus(ctx context.Context, command string, want weirv1.ChangefeedStatus) error {
+	return eventually(ctx, p.plan.arrive, func() error {
+		feed, err := p.admin.Changefeed(ctx, benchFeed, nil)
+		if err != nil || feed.GetStatus() == want || feed.GetReason() != "" {
+			return err
+		}
+		return p.weir(ctx, "changefeed", command, benchFeed)
+	})
+}
+
+// setMember adds or drops a table unless an earlier attempt has taken effect.
+func (p *postgres) setMember(ctx context.Context, table string, member bool) error {
+	return eventually(ctx, p.plan.arrive, func() error {
+		all, err := p.Observer.dispatchers(ctx)
+		if err != nil || slices.ContainsFunc(all, func(d *weirv1.Dispatcher) bool { return d.GetTable() == table }) == member {
+			return err
+		}
+		if member {
+			return p.weir(ctx, "table", "add", benchFeed, "--table", table, "--existing-rows", "replace")
+		}
+		if err := p.weir(ctx, "table", "drop", benchFeed, "--table", table); err != nil {
+			return err
+		}
+		return fmt.Errorf("the dispatchers of %s are being removed", table)
+	})
+}
