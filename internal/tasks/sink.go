@@ -81,7 +81,8 @@ func checkExistingRows(ctx context.Context, task *weirv1.Task, tables []dispatch
 		"keep them with --existing-rows merge, or skip the copy with --start now; the tables are: %s", remedy, listOf(filled))
 }
 
-// checkSplit rejects a split that a PostgreSQL sink cannot write safely. The other sinks compare keys as they are encoded.
+// checkSplit rejects a split that a PostgreSQL sink cannot write safely. The tables that Weir creates at other sinks compare keys as
+// they are encoded, and writers check the rest.
 func checkSplit(ctx context.Context, task *weirv1.Task, table *weirv1.SourceTable) error {
 	if table == nil || session.SchemeOf(task.GetSink()) != pgsink.Scheme {
 		return nil

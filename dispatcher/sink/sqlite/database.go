@@ -19,9 +19,10 @@ func dialect() *replica.Database {
 	d := &replica.Database{
 		Name: "SQLite", Placeholder: func(int) string { return "?" }, Empty: "DELETE FROM", Delete: "DELETE FROM",
 		Table: sinkTable, QuoteTable: quote, Quote: quote, SameName: sameName, FoldTable: fold, BadName: badName,
-		Declare:     declaredType,
-		IsLossless:  func(declared, source string) bool { return isLossless(declared, keycode.ClassOf(source)) },
-		IsPermanent: isPermanent, IsTableFailure: isPermanent, IsDenied: func(error) bool { return false }, RecordsTypes: true,
+		Declare:      declaredType,
+		HasExactKeys: func(have *replica.Column, _ string) bool { return !have.Nondeterministic },
+		IsLossless:   func(declared, source string) bool { return isLossless(declared, keycode.ClassOf(source)) },
+		IsPermanent:  isPermanent, IsTableFailure: isPermanent, IsDenied: func(error) bool { return false }, RecordsTypes: true,
 		MetadataExists: "SELECT count(*) > 0 FROM sqlite_schema WHERE type = 'table' AND name = ?",
 	}
 	d.Tables, d.Columns, d.Rows = tables{}, columns{d}, rows{d}

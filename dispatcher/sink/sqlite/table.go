@@ -17,7 +17,8 @@ type tables struct{}
 func (tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (l *replica.Layout, err error) {
 	// Hidden columns of kinds 2 and 3 are generated.
 	const query = `SELECT p.name, p.type, p.pk, coalesce(c.source_type, ''), p."notnull" AND p.dflt_value IS NULL AND p.hidden = 0,
-		p."notnull", p.hidden > 1
+		p."notnull", p.hidden > 1, p.pk > 0 AND EXISTS (SELECT 1 FROM pragma_index_list(?1) i, pragma_index_xinfo(i.name) x
+			WHERE i.origin = 'pk' AND x.key AND x.cid = p.cid AND upper(x.coll) <> 'BINARY')
 		FROM pragma_table_xinfo(?1) p
 		LEFT JOIN ` + columnsTable + ` c ON c.table_name = ?1 AND c.name = p.name WHERE p.hidden <> 1 ORDER BY p.cid`
 	rows, err := tx.QueryContext(ctx, query, table)
@@ -33,7 +34,8 @@ func (tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (l *repl
 	for rows.Next() {
 		var col replica.Column
 		var pk int
-		if err := rows.Scan(&col.Name, &col.Declared, &pk, &col.Source, &col.Required, &col.NotNull, &col.Generated); err != nil {
+		err := rows.Scan(&col.Name, &col.Declared, &pk, &col.Source, &col.Required, &col.NotNull, &col.Generated, &col.Nondeterministic)
+		if err != nil {
 			return nil, err
 		}
 		col.Guess = guessSourceType(col.Declared)

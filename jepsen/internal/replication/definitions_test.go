@@ -78,6 +78,17 @@ func TestSinkTablesThatWouldChangeValuesAreSkipped(t *testing.T) {
 	f.awaitEqualParents(t)
 }
 
+func TestASQLiteKeyThatIgnoresCaseIsSkipped(t *testing.T) {
+	t.Parallel()
+	source, sink := sharedCluster(t).install(t, newDB(t, postgres15)), newDB(t, sqlite)
+	source.exec(t, `CREATE TABLE merged (id text PRIMARY KEY); INSERT INTO merged VALUES ('a'), ('A');
+		CREATE TABLE kept (id uuid PRIMARY KEY); INSERT INTO kept VALUES (gen_random_uuid())`)
+	sink.exec(t, "CREATE TABLE merged (id TEXT COLLATE NOCASE PRIMARY KEY); CREATE TABLE kept (id TEXT COLLATE NOCASE PRIMARY KEY)")
+	f := sharedCluster(t).create(t, source, sink, "--table", "public.*")
+	require.Contains(t, f.awaitSkipped(t, "merged").Detail, "would merge rows")
+	f.awaitEqual(t, "kept")
+}
+
 func TestKeysWithSeveralSpellingsAreNotSplit(t *testing.T) {
 	t.Parallel()
 	source := sharedCluster(t).install(t, newDB(t, postgres15))

@@ -1,13 +1,16 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/internal/pgtype"
 )
 
 // adoptDefinition prepares an existing table for rows of the source's definition, outside a barrier. It attaches a partition,
@@ -41,12 +44,20 @@ func (d *Database) checkDefinition(ctx context.Context, tx sqltoken.Tx, tbl *Lay
 		case have == nil:
 		case have.Generated && !col.Generated:
 			return tbl.mismatch("column %s is generated, but the source's is not; make it an ordinary column", have.Name)
-		case have.Nondeterministic && !col.Nondeterministic && tbl.InKey(have.Name):
+		case have.Nondeterministic && tbl.InKey(have.Name) && isExactText(col):
 			return tbl.mismatch("key column %s has a nondeterministic collation, which would merge rows that the source keeps apart; "+
-				"give it the source's collation", have.Name)
+				"give it one that compares exactly", have.Name)
 		}
 	}
 	return d.checkExpressions(ctx, tx, tbl, source)
+}
+
+// isExactText reports whether a source column can hold strings that differ only in case, accents or trailing spaces. Values of other
+// types, such as uuid or citext, have one spelling or already ignore those differences.
+func isExactText(col *schema.Column) bool {
+	name, structure := pgtype.Split(col.Type)
+	stored := cmp.Or(structure, name)
+	return !col.Nondeterministic && (strings.HasPrefix(stored, "text") || strings.HasPrefix(stored, "character") || stored == pgtype.Enum)
 }
 
 // checkExpressions compares the generation expressions, if the definition has them and the database has the same language.
