@@ -59,9 +59,10 @@ func (f *Changefeed) code(c *wire.Coder) {
 	wire.Str(c, &f.Reason)
 	wire.Str(c, &f.Detail)
 	wire.Uint(c, &f.FailedBy)
-	tail := changefeedTail{f.RewindFloor, changefeedTail3{f.Cleanup, f.Scope}}
+	tail := changefeedTail{f.RewindFloor, changefeedTail3{f.Cleanup, changefeedTail4{f.Scope, f.Verification}}}
 	wire.Trailing(c, &tail, (*changefeedTail).code)
-	f.RewindFloor, f.Cleanup, f.Scope = tail.rewindFloor, tail.rest.cleanup, tail.rest.scope
+	f.RewindFloor, f.Cleanup = tail.rewindFloor, tail.rest.cleanup
+	f.Scope, f.Verification = tail.rest.rest.scope, tail.rest.rest.verification
 }
 
 func (t *Table) code(c *wire.Coder) {
@@ -72,9 +73,9 @@ func (t *Table) code(c *wire.Coder) {
 	c.Bool(&t.Trigger)
 	c.Bool(&t.Dropping)
 	c.Uint64(&t.CreatedAt)
-	tail := tableTail{t.Start, t.Origin}
+	tail := tableTail{t.Start, tableTailRest{t.Origin, t.Difference}}
 	wire.Trailing(c, &tail, (*tableTail).code)
-	t.Start, t.Origin = tail.start, tail.origin
+	t.Start, t.Origin, t.Difference = tail.start, tail.rest.origin, tail.rest.difference
 }
 
 func (d *Dispatcher) code(c *wire.Coder) {
@@ -265,12 +266,23 @@ func (t *changefeedTail) code(c *wire.Coder) {
 // changefeedTail3 holds those of levels 3 and later.
 type changefeedTail3 struct {
 	cleanup Cleanup
-	scope   Scope
+	rest    changefeedTail4
 }
 
 func (t *changefeedTail3) code(c *wire.Coder) {
 	t.cleanup.code(c)
-	wire.Trailing(c, &t.scope, (*Scope).code)
+	wire.Trailing(c, &t.rest, (*changefeedTail4).code)
+}
+
+// changefeedTail4 holds those of level 4.
+type changefeedTail4 struct {
+	scope        Scope
+	verification Verification
+}
+
+func (t *changefeedTail4) code(c *wire.Coder) {
+	t.scope.code(c)
+	wire.Trailing(c, &t.verification, (*Verification).code)
 }
 
 func (s *Scope) code(c *wire.Coder) {
@@ -279,11 +291,25 @@ func (s *Scope) code(c *wire.Coder) {
 }
 
 // tableTail holds the fields that level 4 appends to a table's row.
-type tableTail struct{ start, origin Position }
+type tableTail struct {
+	start Position
+	rest  tableTailRest
+}
 
 func (t *tableTail) code(c *wire.Coder) {
 	t.start.code(c)
-	wire.Trailing(c, &t.origin, (*Position).code)
+	wire.Trailing(c, &t.rest, (*tableTailRest).code)
+}
+
+// tableTailRest holds those that follow the start position.
+type tableTailRest struct {
+	origin     Position
+	difference Difference
+}
+
+func (t *tableTailRest) code(c *wire.Coder) {
+	t.origin.code(c)
+	wire.Trailing(c, &t.difference, (*Difference).code)
 }
 
 func (v *Verdict) code(c *wire.Coder) {

@@ -42,6 +42,9 @@ const (
 	KindAbandonChangefeed
 	KindRecordVerdict
 	KindReplaceSink
+	KindScheduleVerification
+	KindRecordComparison
+	KindFinishVerification
 
 	kindLimit = iota + 1 // one past the last kind
 )
@@ -95,6 +98,10 @@ func (k CommandKind) info() kindInfo {
 		KindAbandonChangefeed: {"abandon-changefeed", func() Command { return &AbandonChangefeed{} }},
 		KindRecordVerdict:     {"record-verdict", func() Command { return &RecordVerdict{} }},
 		KindReplaceSink:       {"replace-sink", func() Command { return &ReplaceSink{} }},
+
+		KindScheduleVerification: {"schedule-verification", func() Command { return &ScheduleVerification{} }},
+		KindRecordComparison:     {"record-comparison", func() Command { return &RecordComparison{} }},
+		KindFinishVerification:   {"finish-verification", func() Command { return &FinishVerification{} }},
 	}[k]
 }
 

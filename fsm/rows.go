@@ -98,6 +98,8 @@ type Changefeed struct {
 	RewindFloor Position
 	Cleanup     Cleanup
 	Scope       Scope
+	// Verification is zero below level 4.
+	Verification Verification
 }
 
 // Table is a table of a changefeed.
@@ -116,6 +118,8 @@ type Table struct {
 	// Origin is the position at which the table began in this run, if that is not the changefeed's start. The sink must have
 	// every later position of the table's dispatchers. It is zero below level 4.
 	Origin Position
+	// Difference is zero below level 4.
+	Difference Difference
 }
 
 // Phase is the state of a dispatcher's placement.

@@ -122,7 +122,7 @@ func TestEveryRowTypeOfTheStateIsASection(t *testing.T) {
 }
 
 func TestEveryFieldOfEveryCommandIsInTheLog(t *testing.T) {
-	for kind := KindBeginTerm; kind <= KindReplaceSink; kind++ {
+	for kind := KindBeginTerm; kind < kindLimit; kind++ {
 		cmd, ok := NewCommand(kind)
 		require.True(t, ok, "kind %d", kind)
 		require.Equal(t, kind, cmd.Kind())
@@ -146,6 +146,6 @@ func TestEveryFieldOfEveryCommandIsInTheLog(t *testing.T) {
 			})
 		})
 	}
-	_, ok := NewCommand(KindReplaceSink + 1)
+	_, ok := NewCommand(kindLimit)
 	require.False(t, ok)
 }

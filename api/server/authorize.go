@@ -66,7 +66,7 @@ func permissions() map[string]permission {
 		"UninstallEventTrigger", "ListBlockers")
 	grant(operate, "weir.v1.Sinks", "ListLeftovers", "CleanSink")
 	grant(operate, "weir.v1.Tables", "AddTables", "DropTables", "CopyTables")
-	grant(operate, "weir.v1.Verifications", "VerifyChangefeed") // it loads both databases, shows keys, and can repair
+	grant(operate, "weir.v1.Verifications", "VerifyChangefeed", "ScheduleVerification") // they load both databases
 
 	ownNode := permission{roles: []identity.Role{identity.Agent, identity.Server}, actsAs: nodeNamedBy}
 	grant(ownNode, "weir.v1.NodeSession", "Register", "Goodbye", "ReportExit", "Session")

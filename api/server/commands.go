@@ -33,6 +33,8 @@ func commandOf(view *fsm.View, req mutation) (fsm.Command, error) {
 		return createChangefeed(view, r)
 	case *weirv1.UpdateChangefeedRequest:
 		return updateChangefeed(view, r)
+	case *weirv1.ScheduleVerificationRequest:
+		return scheduleVerification(view, r)
 	case *weirv1.PauseChangefeedRequest:
 		return &fsm.PauseChangefeed{Name: r.GetName()}, nil
 	case *weirv1.ResumeChangefeedRequest:

@@ -16,7 +16,7 @@ const (
 	sliceScan = 2 * time.Second
 	// slicePatience is how long a slice waits for a lagging sink. It is well within taskTimeout.
 	slicePatience = 2 * time.Minute
-	// restFactor times the length of a slice is how long a throttled verification rests after it.
+	// restFactor times the length of a slice is how long a scheduled verification rests after it.
 	restFactor = 3
 
 	// A table is given up after obstaclePatience in which it was being copied, altered or locked, or after maxSliceFailures errors.
@@ -45,6 +45,10 @@ type tableComparison struct {
 func (t *tableComparison) run(ctx context.Context) error {
 	t.update(func() { t.begun = true })
 	for repairs := 0; ; repairs++ {
+		view, _, err := t.current()
+		if err != nil {
+			return err
+		}
 		p := &tablePass{tableComparison: t, slice: &weirv1.Slice{Repair: t.repair && repairs < maxRepairs}, scan: sliceScan}
 		t.update(func() { planning.ForgetFindings(t.found) })
 		for !p.ended {
@@ -54,7 +58,7 @@ func (t *tableComparison) run(ctx context.Context) error {
 		}
 		if !p.repaired {
 			t.update(func() { t.conclude(p.differs) })
-			return nil
+			return t.recordVerdict(ctx, view.Meta().Index)
 		}
 	}
 }
@@ -128,7 +132,7 @@ func (p *tablePass) step(ctx context.Context) error {
 		return p.retry(ctx, found.GetReason(), found.GetDetail(), took, running && result.GetSlice().GetTemporary())
 	}
 	p.accept(result.GetSlice())
-	if p.throttled {
+	if p.scheduled {
 		return p.server.sleep(ctx, restFactor*min(took, sliceScan)) // any longer time was spent waiting for the sink
 	}
 	return nil

@@ -155,6 +155,7 @@ func (c *concernList) checkChangefeed(ctx context.Context, feed fsm.Changefeed) 
 			NextStep: "Remove the cause, then copy the table again.", Command: "weir table copy " + name + " --table " + shellword.Quote(table),
 		})
 	}
+	c.checkReplicas(feed)
 	barrierListed := c.checkBarriers(feed)
 	lossListed := c.checkSource(feed, h)
 	x := &weirv1.Concern{

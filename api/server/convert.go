@@ -27,6 +27,7 @@ func replicatedChangefeed(f fsm.Changefeed) *weirv1.Changefeed {
 		CreatedAt: f.CreatedAt, SyncPointEvery: f.SyncPointEvery, Trigger: uint64(f.Trigger),
 		Watermark: nodewire.FromPosition(f.Watermark), WatermarkAt: f.WatermarkAt, StatusAt: f.StatusAt, StatusBy: f.StatusBy,
 		Reason: f.Reason, Detail: validText(f.Detail), FailedBy: uint64(f.FailedBy), Patterns: planning.EncodeScope(f.Scope),
+		Verification: verificationToProto(f.Verification),
 	}
 }
 

@@ -31,7 +31,7 @@ func (s *Server) healthToProto(ctx context.Context, view *fsm.View, feed fsm.Cha
 	}
 	out := &weirv1.ChangefeedHealth{
 		State: weirv1.HealthState(h.State), Reason: h.Reason, Detail: h.Detail, SinceUnixMs: h.SinceMS, LagMs: h.LagMS,
-		SkippedCount: uint32(h.SkippedCount), CopyCount: uint32(h.CopyCount),
+		SkippedCount: uint32(h.SkippedCount), CopyCount: uint32(h.CopyCount), DifferingCount: uint32(h.DifferingCount),
 	}
 	if h.Measured {
 		out.RowsPerSecond = new(h.RowsPerSecond)

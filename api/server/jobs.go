@@ -30,6 +30,8 @@ type agentWork struct {
 	// sweep from aborting a reservation that is in use, and makes a second creator wait for the first one's result.
 	slotLocks sync.Map // name -> chan struct{}, closed on unlock
 	cleaning  sync.Map // the names whose cleanup is being retried
+	// verifying has the changefeeds whose scheduled verification is running.
+	verifying sync.Map
 	// watchedSources has the connections for which a sourceWatcher is running.
 	watchedSources sync.Map
 	// plugins holds the output plugins of the slots that this server had created, because a verdict has no room for them.

@@ -93,6 +93,7 @@ func (s *Server) sweep(ctx context.Context) {
 		s.tasks.forgetEnded(view)
 		s.forgetPlugins(view)
 		s.watchSources(ctx, view)
+		s.startDueVerifications(ctx, view)
 		for feed := range view.Changefeeds() {
 			if !unfinished(view, feed) {
 				continue

@@ -20,6 +20,8 @@ const (
 	catchUpPatience = 30 * time.Second
 )
 
+var errUnscheduled = errors.New("the changefeed has stopped, or its schedule was removed")
+
 // verification compares the tables of a changefeed. Agents compare each table in slices, and the leader holds only the cursors
 // and the findings. So an agent that is lost costs one slice, and ending the context ends the work.
 type verification struct {
@@ -27,8 +29,8 @@ type verification struct {
 	feed     fsm.Changefeed // at the start
 	patterns []string
 	repair   bool
-	// throttled compares one table at a time, and rests between slices.
-	throttled bool
+	// A scheduled verification compares one table at a time, and rests between slices.
+	scheduled bool
 
 	mu     sync.Mutex
 	tables map[fsm.TableID]*tableComparison
@@ -39,10 +41,17 @@ func (s *Server) newVerification(view *fsm.View, name string, patterns []string)
 	if err != nil {
 		return nil, err
 	}
-	if !planning.BuiltInSink(feed.Sink) {
-		return nil, jobFailure(planning.ReasonNotComparable, "changefeed %s has a custom sink, which the agents cannot read", name)
+	if err := checkVerifiable(feed); err != nil {
+		return nil, err
 	}
 	return &verification{server: s, feed: feed, patterns: patterns, tables: map[fsm.TableID]*tableComparison{}}, nil
+}
+
+func checkVerifiable(feed fsm.Changefeed) error {
+	if !planning.BuiltInSink(feed.Sink) {
+		return jobFailure(planning.ReasonNotComparable, "changefeed %s has a custom sink, which the agents cannot read", feed.Name)
+	}
+	return checkQueryable(feed)
 }
 
 // current returns the state, unless the verification has become meaningless.
@@ -54,6 +63,9 @@ func (v *verification) current() (*fsm.View, fsm.Changefeed, error) {
 	feed, err := comparableFeed(view, v.feed.Name)
 	if err == nil && (feed.ID != v.feed.ID || feed.Run != v.feed.Run || feed.Source != v.feed.Source || feed.Sink != v.feed.Sink) {
 		err = jobFailure(planning.ReasonIncomplete, "changefeed %s was rewound or changed during its verification; verify it again", feed.Name)
+	}
+	if err == nil && v.scheduled && (feed.Verification.EveryMS == 0 || feed.Status != fsm.ChangefeedRunning) {
+		err = errUnscheduled
 	}
 	return view, feed, err
 }
@@ -75,7 +87,10 @@ func (v *verification) run(ctx context.Context) error {
 	if err := v.checkPatterns(); err != nil {
 		return err
 	}
-	return v.compareNewTables(ctx)
+	if err := v.compareNewTables(ctx); err != nil || len(v.patterns) > 0 {
+		return err
+	}
+	return v.record(ctx, &fsm.FinishVerification{ID: v.feed.ID, NotCompared: v.report(false).GetNotCompared()})
 }
 
 func (v *verification) awaitWatermark(ctx context.Context, at fsm.Position) error {
@@ -130,7 +145,7 @@ func (v *verification) compareNewTables(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	workers := parallelTables
-	if v.throttled {
+	if v.scheduled {
 		workers = 1
 	}
 	var working sync.WaitGroup

@@ -38,12 +38,17 @@ func comparableFeed(view *fsm.View, name string) (fsm.Changefeed, error) {
 		return feed, rejectedAt(fsm.UnknownChangefeed, fsm.Facts{Changefeed: name}, view.Meta().Index)
 	case feed.Status == fsm.ChangefeedIsRemoving:
 		return feed, rejectedAt(fsm.ChangefeedRemoving, fsm.Facts{Changefeed: name, ChangefeedID: feed.ID}, view.Meta().Index)
-	case !fsm.HasSlot(feed.Source):
-		return feed, jobFailure(planning.ReasonNotComparable,
-			"changefeed %s does not read a PostgreSQL database, so its source cannot be queried; watch its watermark instead", name)
 	default:
-		return feed, nil
+		return feed, checkQueryable(feed)
 	}
+}
+
+func checkQueryable(feed fsm.Changefeed) error {
+	if fsm.HasSlot(feed.Source) {
+		return nil
+	}
+	return jobFailure(planning.ReasonNotComparable,
+		"changefeed %s does not read a PostgreSQL database, so its source cannot be queried; watch its watermark instead", feed.Name)
 }
 
 // readBackTask starts a task that reads a changefeed's source and sink.

@@ -656,9 +656,11 @@ type ChangefeedHealth struct {
 	// measured it.
 	RowsPerSecond *uint64 `protobuf:"varint,10,opt,name=rows_per_second,json=rowsPerSecond,proto3,oneof" json:"rows_per_second,omitempty"`
 	// Set only by the leader, for a PostgreSQL source, from its first inspection on.
-	Source        *SourceStatus `protobuf:"bytes,30,opt,name=source,proto3" json:"source,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Source *SourceStatus `protobuf:"bytes,30,opt,name=source,proto3" json:"source,omitempty"`
+	// Number of tables whose replica differed from the source when it was last compared. ListConcerns names them.
+	DifferingCount uint32 `protobuf:"varint,31,opt,name=differing_count,json=differingCount,proto3" json:"differing_count,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ChangefeedHealth) Reset() {
@@ -768,6 +770,13 @@ func (x *ChangefeedHealth) GetSource() *SourceStatus {
 	return nil
 }
 
+func (x *ChangefeedHealth) GetDifferingCount() uint32 {
+	if x != nil {
+		return x.DifferingCount
+	}
+	return 0
+}
+
 // Changefeed is a replication job.
 type Changefeed struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -814,7 +823,9 @@ type Changefeed struct {
 	// Not set for a running changefeed in a stale read from a follower.
 	Health *ChangefeedHealth `protobuf:"bytes,25,opt,name=health,proto3" json:"health,omitempty"`
 	// Not set if the changefeed's tables were all given by name, or were selected below feature level 4.
-	Patterns      *TablePatterns `protobuf:"bytes,26,opt,name=patterns,proto3" json:"patterns,omitempty"`
+	Patterns *TablePatterns `protobuf:"bytes,26,opt,name=patterns,proto3" json:"patterns,omitempty"`
+	// Not set without a schedule and before the first verification.
+	Verification  *VerificationStatus `protobuf:"bytes,27,opt,name=verification,proto3" json:"verification,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1027,6 +1038,13 @@ func (x *Changefeed) GetHealth() *ChangefeedHealth {
 func (x *Changefeed) GetPatterns() *TablePatterns {
 	if x != nil {
 		return x.Patterns
+	}
+	return nil
+}
+
+func (x *Changefeed) GetVerification() *VerificationStatus {
+	if x != nil {
+		return x.Verification
 	}
 	return nil
 }
@@ -2253,7 +2271,7 @@ var File_weir_v1_changefeeds_proto protoreflect.FileDescriptor
 
 const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\n" +
-	"\x19weir/v1/changefeeds.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\x1a\x16weir/v1/overview.proto\x1a\x14weir/v1/tables.proto\"\xe5\x01\n" +
+	"\x19weir/v1/changefeeds.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\x1a\x16weir/v1/overview.proto\x1a\x14weir/v1/tables.proto\x1a\x1bweir/v1/verifications.proto\"\xe5\x01\n" +
 	"\rWatermarkHold\x12!\n" +
 	"\x02at\x18\x01 \x01(\v2\x11.weir.v1.PositionR\x02at\x12\x1e\n" +
 	"\n" +
@@ -2290,7 +2308,7 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\bfindings\x18\x06 \x03(\v2\x16.weir.v1.SourceFindingR\bfindings\x12(\n" +
 	"\x10observed_unix_ms\x18\a \x01(\x03R\x0eobservedUnixMs\x12\x14\n" +
 	"\x05stale\x18\b \x01(\bR\x05staleB\x11\n" +
-	"\x0f_safe_wal_bytes\"\xc7\x03\n" +
+	"\x0f_safe_wal_bytes\"\xf0\x03\n" +
 	"\x10ChangefeedHealth\x12*\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x14.weir.v1.HealthStateR\x05state\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
@@ -2304,8 +2322,9 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"copy_count\x18\t \x01(\rR\tcopyCount\x12+\n" +
 	"\x0frows_per_second\x18\n" +
 	" \x01(\x04H\x00R\rrowsPerSecond\x88\x01\x01\x12-\n" +
-	"\x06source\x18\x1e \x01(\v2\x15.weir.v1.SourceStatusR\x06sourceB\x12\n" +
-	"\x10_rows_per_second\"\xd5\x06\n" +
+	"\x06source\x18\x1e \x01(\v2\x15.weir.v1.SourceStatusR\x06source\x12'\n" +
+	"\x0fdiffering_count\x18\x1f \x01(\rR\x0edifferingCountB\x12\n" +
+	"\x10_rows_per_second\"\x96\a\n" +
 	"\n" +
 	"Changefeed\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
@@ -2336,7 +2355,8 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\x04hold\x18\x17 \x01(\v2\x16.weir.v1.WatermarkHoldR\x04hold\x12\x1a\n" +
 	"\bbarriers\x18\x18 \x01(\rR\bbarriers\x121\n" +
 	"\x06health\x18\x19 \x01(\v2\x19.weir.v1.ChangefeedHealthR\x06health\x122\n" +
-	"\bpatterns\x18\x1a \x01(\v2\x16.weir.v1.TablePatternsR\bpatterns\"\xf9\x04\n" +
+	"\bpatterns\x18\x1a \x01(\v2\x16.weir.v1.TablePatternsR\bpatterns\x12?\n" +
+	"\fverification\x18\x1b \x01(\v2\x1b.weir.v1.VerificationStatusR\fverification\"\xf9\x04\n" +
 	"\x17CreateChangefeedRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2504,14 +2524,15 @@ var file_weir_v1_changefeeds_proto_goTypes = []any{
 	(*TableRef)(nil),                  // 29: weir.v1.TableRef
 	(Severity)(0),                     // 30: weir.v1.Severity
 	(*TablePatterns)(nil),             // 31: weir.v1.TablePatterns
-	(*RequestHeader)(nil),             // 32: weir.v1.RequestHeader
-	(*TableSpec)(nil),                 // 33: weir.v1.TableSpec
-	(Validation)(0),                   // 34: weir.v1.Validation
-	(StartMode)(0),                    // 35: weir.v1.StartMode
-	(ExistingRows)(0),                 // 36: weir.v1.ExistingRows
-	(*ResponseHeader)(nil),            // 37: weir.v1.ResponseHeader
-	(*Problem)(nil),                   // 38: weir.v1.Problem
-	(*ReadOptions)(nil),               // 39: weir.v1.ReadOptions
+	(*VerificationStatus)(nil),        // 32: weir.v1.VerificationStatus
+	(*RequestHeader)(nil),             // 33: weir.v1.RequestHeader
+	(*TableSpec)(nil),                 // 34: weir.v1.TableSpec
+	(Validation)(0),                   // 35: weir.v1.Validation
+	(StartMode)(0),                    // 36: weir.v1.StartMode
+	(ExistingRows)(0),                 // 37: weir.v1.ExistingRows
+	(*ResponseHeader)(nil),            // 38: weir.v1.ResponseHeader
+	(*Problem)(nil),                   // 39: weir.v1.Problem
+	(*ReadOptions)(nil),               // 40: weir.v1.ReadOptions
 }
 var file_weir_v1_changefeeds_proto_depIdxs = []int32{
 	28, // 0: weir.v1.WatermarkHold.at:type_name -> weir.v1.Position
@@ -2530,61 +2551,62 @@ var file_weir_v1_changefeeds_proto_depIdxs = []int32{
 	3,  // 13: weir.v1.Changefeed.hold:type_name -> weir.v1.WatermarkHold
 	8,  // 14: weir.v1.Changefeed.health:type_name -> weir.v1.ChangefeedHealth
 	31, // 15: weir.v1.Changefeed.patterns:type_name -> weir.v1.TablePatterns
-	32, // 16: weir.v1.CreateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	28, // 17: weir.v1.CreateChangefeedRequest.start:type_name -> weir.v1.Position
-	33, // 18: weir.v1.CreateChangefeedRequest.tables:type_name -> weir.v1.TableSpec
-	34, // 19: weir.v1.CreateChangefeedRequest.validation:type_name -> weir.v1.Validation
-	35, // 20: weir.v1.CreateChangefeedRequest.start_mode:type_name -> weir.v1.StartMode
-	36, // 21: weir.v1.CreateChangefeedRequest.existing_rows:type_name -> weir.v1.ExistingRows
-	2,  // 22: weir.v1.CreateChangefeedRequest.new_tables:type_name -> weir.v1.NewTables
-	31, // 23: weir.v1.CreateChangefeedRequest.patterns:type_name -> weir.v1.TablePatterns
-	37, // 24: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	38, // 25: weir.v1.CreateChangefeedResponse.warnings:type_name -> weir.v1.Problem
-	39, // 26: weir.v1.CheckChangefeedRequest.read:type_name -> weir.v1.ReadOptions
-	10, // 27: weir.v1.CheckChangefeedRequest.create:type_name -> weir.v1.CreateChangefeedRequest
-	37, // 28: weir.v1.CheckChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	38, // 29: weir.v1.CheckChangefeedResponse.problems:type_name -> weir.v1.Problem
-	39, // 30: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
-	37, // 31: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
-	9,  // 32: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
-	39, // 33: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
-	37, // 34: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	9,  // 35: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
-	32, // 36: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	37, // 37: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	32, // 38: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	37, // 39: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	38, // 40: weir.v1.UpdateChangefeedResponse.warnings:type_name -> weir.v1.Problem
-	32, // 41: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	28, // 42: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
-	37, // 43: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	32, // 44: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	37, // 45: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	32, // 46: weir.v1.MigrateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	37, // 47: weir.v1.MigrateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	10, // 48: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
-	12, // 49: weir.v1.Changefeeds.CheckChangefeed:input_type -> weir.v1.CheckChangefeedRequest
-	14, // 50: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
-	16, // 51: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
-	18, // 52: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
-	20, // 53: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
-	22, // 54: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
-	24, // 55: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
-	26, // 56: weir.v1.Changefeeds.MigrateChangefeed:input_type -> weir.v1.MigrateChangefeedRequest
-	11, // 57: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
-	13, // 58: weir.v1.Changefeeds.CheckChangefeed:output_type -> weir.v1.CheckChangefeedResponse
-	15, // 59: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
-	17, // 60: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
-	19, // 61: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
-	21, // 62: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
-	23, // 63: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
-	25, // 64: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
-	27, // 65: weir.v1.Changefeeds.MigrateChangefeed:output_type -> weir.v1.MigrateChangefeedResponse
-	57, // [57:66] is the sub-list for method output_type
-	48, // [48:57] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	32, // 16: weir.v1.Changefeed.verification:type_name -> weir.v1.VerificationStatus
+	33, // 17: weir.v1.CreateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	28, // 18: weir.v1.CreateChangefeedRequest.start:type_name -> weir.v1.Position
+	34, // 19: weir.v1.CreateChangefeedRequest.tables:type_name -> weir.v1.TableSpec
+	35, // 20: weir.v1.CreateChangefeedRequest.validation:type_name -> weir.v1.Validation
+	36, // 21: weir.v1.CreateChangefeedRequest.start_mode:type_name -> weir.v1.StartMode
+	37, // 22: weir.v1.CreateChangefeedRequest.existing_rows:type_name -> weir.v1.ExistingRows
+	2,  // 23: weir.v1.CreateChangefeedRequest.new_tables:type_name -> weir.v1.NewTables
+	31, // 24: weir.v1.CreateChangefeedRequest.patterns:type_name -> weir.v1.TablePatterns
+	38, // 25: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	39, // 26: weir.v1.CreateChangefeedResponse.warnings:type_name -> weir.v1.Problem
+	40, // 27: weir.v1.CheckChangefeedRequest.read:type_name -> weir.v1.ReadOptions
+	10, // 28: weir.v1.CheckChangefeedRequest.create:type_name -> weir.v1.CreateChangefeedRequest
+	38, // 29: weir.v1.CheckChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	39, // 30: weir.v1.CheckChangefeedResponse.problems:type_name -> weir.v1.Problem
+	40, // 31: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
+	38, // 32: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
+	9,  // 33: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
+	40, // 34: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
+	38, // 35: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	9,  // 36: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
+	33, // 37: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	38, // 38: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	33, // 39: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	38, // 40: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	39, // 41: weir.v1.UpdateChangefeedResponse.warnings:type_name -> weir.v1.Problem
+	33, // 42: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	28, // 43: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
+	38, // 44: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	33, // 45: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	38, // 46: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	33, // 47: weir.v1.MigrateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	38, // 48: weir.v1.MigrateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	10, // 49: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
+	12, // 50: weir.v1.Changefeeds.CheckChangefeed:input_type -> weir.v1.CheckChangefeedRequest
+	14, // 51: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
+	16, // 52: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
+	18, // 53: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
+	20, // 54: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
+	22, // 55: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
+	24, // 56: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
+	26, // 57: weir.v1.Changefeeds.MigrateChangefeed:input_type -> weir.v1.MigrateChangefeedRequest
+	11, // 58: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
+	13, // 59: weir.v1.Changefeeds.CheckChangefeed:output_type -> weir.v1.CheckChangefeedResponse
+	15, // 60: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
+	17, // 61: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
+	19, // 62: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
+	21, // 63: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
+	23, // 64: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
+	25, // 65: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
+	27, // 66: weir.v1.Changefeeds.MigrateChangefeed:output_type -> weir.v1.MigrateChangefeedResponse
+	58, // [58:67] is the sub-list for method output_type
+	49, // [49:58] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_changefeeds_proto_init() }
@@ -2595,6 +2617,7 @@ func file_weir_v1_changefeeds_proto_init() {
 	file_weir_v1_common_proto_init()
 	file_weir_v1_overview_proto_init()
 	file_weir_v1_tables_proto_init()
+	file_weir_v1_verifications_proto_init()
 	file_weir_v1_changefeeds_proto_msgTypes[4].OneofWrappers = []any{}
 	file_weir_v1_changefeeds_proto_msgTypes[5].OneofWrappers = []any{}
 	file_weir_v1_changefeeds_proto_msgTypes[9].OneofWrappers = []any{

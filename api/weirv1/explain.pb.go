@@ -737,6 +737,7 @@ type DryRunRequest struct {
 	//	*DryRunRequest_AnnounceServer
 	//	*DryRunRequest_CopyTables
 	//	*DryRunRequest_MigrateChangefeed
+	//	*DryRunRequest_ScheduleVerification
 	Request       isDryRunRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -973,6 +974,15 @@ func (x *DryRunRequest) GetMigrateChangefeed() *MigrateChangefeedRequest {
 	return nil
 }
 
+func (x *DryRunRequest) GetScheduleVerification() *ScheduleVerificationRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DryRunRequest_ScheduleVerification); ok {
+			return x.ScheduleVerification
+		}
+	}
+	return nil
+}
+
 type isDryRunRequest_Request interface {
 	isDryRunRequest_Request()
 }
@@ -1057,6 +1067,10 @@ type DryRunRequest_MigrateChangefeed struct {
 	MigrateChangefeed *MigrateChangefeedRequest `protobuf:"bytes,22,opt,name=migrate_changefeed,json=migrateChangefeed,proto3,oneof"`
 }
 
+type DryRunRequest_ScheduleVerification struct {
+	ScheduleVerification *ScheduleVerificationRequest `protobuf:"bytes,23,opt,name=schedule_verification,json=scheduleVerification,proto3,oneof"`
+}
+
 func (*DryRunRequest_CreateChangefeed) isDryRunRequest_Request() {}
 
 func (*DryRunRequest_UpdateChangefeed) isDryRunRequest_Request() {}
@@ -1096,6 +1110,8 @@ func (*DryRunRequest_AnnounceServer) isDryRunRequest_Request() {}
 func (*DryRunRequest_CopyTables) isDryRunRequest_Request() {}
 
 func (*DryRunRequest_MigrateChangefeed) isDryRunRequest_Request() {}
+
+func (*DryRunRequest_ScheduleVerification) isDryRunRequest_Request() {}
 
 // DryRunResponse holds the verdict that the request would get.
 type DryRunResponse struct {
@@ -1498,7 +1514,7 @@ var File_weir_v1_explain_proto protoreflect.FileDescriptor
 
 const file_weir_v1_explain_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/explain.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x19weir/v1/changefeeds.proto\x1a\x15weir/v1/cluster.proto\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/nodes.proto\x1a\x17weir/v1/operators.proto\x1a\x15weir/v1/session.proto\x1a\x14weir/v1/tables.proto\"K\n" +
+	"\x15weir/v1/explain.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x19weir/v1/changefeeds.proto\x1a\x15weir/v1/cluster.proto\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/nodes.proto\x1a\x17weir/v1/operators.proto\x1a\x15weir/v1/session.proto\x1a\x14weir/v1/tables.proto\x1a\x1bweir/v1/verifications.proto\"K\n" +
 	"\x0fExplanationLine\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
@@ -1552,7 +1568,7 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"\averdict\x18\x02 \x01(\v2\x10.weir.v1.VerdictR\averdict\x12&\n" +
 	"\x0frequest_time_ms\x18\x03 \x01(\x04R\rrequestTimeMs\x12\x1f\n" +
 	"\vanswered_ms\x18\x04 \x01(\x04R\n" +
-	"answeredMs\"\xc4\v\n" +
+	"answeredMs\"\xa1\f\n" +
 	"\rDryRunRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x19\n" +
 	"\bat_index\x18\x02 \x01(\x04R\aatIndex\x12O\n" +
@@ -1584,7 +1600,8 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"\x0fannounce_server\x18\x14 \x01(\v2\x1e.weir.v1.AnnounceServerRequestH\x00R\x0eannounceServer\x12=\n" +
 	"\vcopy_tables\x18\x15 \x01(\v2\x1a.weir.v1.CopyTablesRequestH\x00R\n" +
 	"copyTables\x12R\n" +
-	"\x12migrate_changefeed\x18\x16 \x01(\v2!.weir.v1.MigrateChangefeedRequestH\x00R\x11migrateChangefeedB\t\n" +
+	"\x12migrate_changefeed\x18\x16 \x01(\v2!.weir.v1.MigrateChangefeedRequestH\x00R\x11migrateChangefeed\x12[\n" +
+	"\x15schedule_verification\x18\x17 \x01(\v2$.weir.v1.ScheduleVerificationRequestH\x00R\x14scheduleVerificationB\t\n" +
 	"\arequest\"\x88\x01\n" +
 	"\x0eDryRunResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x19\n" +
@@ -1647,47 +1664,48 @@ func file_weir_v1_explain_proto_rawDescGZIP() []byte {
 
 var file_weir_v1_explain_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_weir_v1_explain_proto_goTypes = []any{
-	(*ExplanationLine)(nil),           // 0: weir.v1.ExplanationLine
-	(*Explanation)(nil),               // 1: weir.v1.Explanation
-	(*ExplainDispatcherRequest)(nil),  // 2: weir.v1.ExplainDispatcherRequest
-	(*ExplainDispatcherResponse)(nil), // 3: weir.v1.ExplainDispatcherResponse
-	(*ExplainOperatorRequest)(nil),    // 4: weir.v1.ExplainOperatorRequest
-	(*ExplainOperatorResponse)(nil),   // 5: weir.v1.ExplainOperatorResponse
-	(*ExplainBarrierRequest)(nil),     // 6: weir.v1.ExplainBarrierRequest
-	(*ExplainBarrierResponse)(nil),    // 7: weir.v1.ExplainBarrierResponse
-	(*ExplainRequestRequest)(nil),     // 8: weir.v1.ExplainRequestRequest
-	(*Verdict)(nil),                   // 9: weir.v1.Verdict
-	(*ExplainRequestResponse)(nil),    // 10: weir.v1.ExplainRequestResponse
-	(*DryRunRequest)(nil),             // 11: weir.v1.DryRunRequest
-	(*DryRunResponse)(nil),            // 12: weir.v1.DryRunResponse
-	(*GetStateAtRequest)(nil),         // 13: weir.v1.GetStateAtRequest
-	(*StateSummary)(nil),              // 14: weir.v1.StateSummary
-	(*GetStateAtResponse)(nil),        // 15: weir.v1.GetStateAtResponse
-	nil,                               // 16: weir.v1.Verdict.FactsEntry
-	(*ReadOptions)(nil),               // 17: weir.v1.ReadOptions
-	(*ResponseHeader)(nil),            // 18: weir.v1.ResponseHeader
-	(*Position)(nil),                  // 19: weir.v1.Position
-	(*CreateChangefeedRequest)(nil),   // 20: weir.v1.CreateChangefeedRequest
-	(*UpdateChangefeedRequest)(nil),   // 21: weir.v1.UpdateChangefeedRequest
-	(*PauseChangefeedRequest)(nil),    // 22: weir.v1.PauseChangefeedRequest
-	(*ResumeChangefeedRequest)(nil),   // 23: weir.v1.ResumeChangefeedRequest
-	(*RemoveChangefeedRequest)(nil),   // 24: weir.v1.RemoveChangefeedRequest
-	(*AddTablesRequest)(nil),          // 25: weir.v1.AddTablesRequest
-	(*DropTablesRequest)(nil),         // 26: weir.v1.DropTablesRequest
-	(*AdmitOperatorRequest)(nil),      // 27: weir.v1.AdmitOperatorRequest
-	(*AdmitManyRequest)(nil),          // 28: weir.v1.AdmitManyRequest
-	(*CancelOperatorRequest)(nil),     // 29: weir.v1.CancelOperatorRequest
-	(*DecideBarrierRequest)(nil),      // 30: weir.v1.DecideBarrierRequest
-	(*FenceNodeRequest)(nil),          // 31: weir.v1.FenceNodeRequest
-	(*StartDrainRequest)(nil),         // 32: weir.v1.StartDrainRequest
-	(*ClearDrainRequest)(nil),         // 33: weir.v1.ClearDrainRequest
-	(*SetPolicyRequest)(nil),          // 34: weir.v1.SetPolicyRequest
-	(*RegisterRequest)(nil),           // 35: weir.v1.RegisterRequest
-	(*GoodbyeRequest)(nil),            // 36: weir.v1.GoodbyeRequest
-	(*AnnounceServerRequest)(nil),     // 37: weir.v1.AnnounceServerRequest
-	(*CopyTablesRequest)(nil),         // 38: weir.v1.CopyTablesRequest
-	(*MigrateChangefeedRequest)(nil),  // 39: weir.v1.MigrateChangefeedRequest
-	(*Digest)(nil),                    // 40: weir.v1.Digest
+	(*ExplanationLine)(nil),             // 0: weir.v1.ExplanationLine
+	(*Explanation)(nil),                 // 1: weir.v1.Explanation
+	(*ExplainDispatcherRequest)(nil),    // 2: weir.v1.ExplainDispatcherRequest
+	(*ExplainDispatcherResponse)(nil),   // 3: weir.v1.ExplainDispatcherResponse
+	(*ExplainOperatorRequest)(nil),      // 4: weir.v1.ExplainOperatorRequest
+	(*ExplainOperatorResponse)(nil),     // 5: weir.v1.ExplainOperatorResponse
+	(*ExplainBarrierRequest)(nil),       // 6: weir.v1.ExplainBarrierRequest
+	(*ExplainBarrierResponse)(nil),      // 7: weir.v1.ExplainBarrierResponse
+	(*ExplainRequestRequest)(nil),       // 8: weir.v1.ExplainRequestRequest
+	(*Verdict)(nil),                     // 9: weir.v1.Verdict
+	(*ExplainRequestResponse)(nil),      // 10: weir.v1.ExplainRequestResponse
+	(*DryRunRequest)(nil),               // 11: weir.v1.DryRunRequest
+	(*DryRunResponse)(nil),              // 12: weir.v1.DryRunResponse
+	(*GetStateAtRequest)(nil),           // 13: weir.v1.GetStateAtRequest
+	(*StateSummary)(nil),                // 14: weir.v1.StateSummary
+	(*GetStateAtResponse)(nil),          // 15: weir.v1.GetStateAtResponse
+	nil,                                 // 16: weir.v1.Verdict.FactsEntry
+	(*ReadOptions)(nil),                 // 17: weir.v1.ReadOptions
+	(*ResponseHeader)(nil),              // 18: weir.v1.ResponseHeader
+	(*Position)(nil),                    // 19: weir.v1.Position
+	(*CreateChangefeedRequest)(nil),     // 20: weir.v1.CreateChangefeedRequest
+	(*UpdateChangefeedRequest)(nil),     // 21: weir.v1.UpdateChangefeedRequest
+	(*PauseChangefeedRequest)(nil),      // 22: weir.v1.PauseChangefeedRequest
+	(*ResumeChangefeedRequest)(nil),     // 23: weir.v1.ResumeChangefeedRequest
+	(*RemoveChangefeedRequest)(nil),     // 24: weir.v1.RemoveChangefeedRequest
+	(*AddTablesRequest)(nil),            // 25: weir.v1.AddTablesRequest
+	(*DropTablesRequest)(nil),           // 26: weir.v1.DropTablesRequest
+	(*AdmitOperatorRequest)(nil),        // 27: weir.v1.AdmitOperatorRequest
+	(*AdmitManyRequest)(nil),            // 28: weir.v1.AdmitManyRequest
+	(*CancelOperatorRequest)(nil),       // 29: weir.v1.CancelOperatorRequest
+	(*DecideBarrierRequest)(nil),        // 30: weir.v1.DecideBarrierRequest
+	(*FenceNodeRequest)(nil),            // 31: weir.v1.FenceNodeRequest
+	(*StartDrainRequest)(nil),           // 32: weir.v1.StartDrainRequest
+	(*ClearDrainRequest)(nil),           // 33: weir.v1.ClearDrainRequest
+	(*SetPolicyRequest)(nil),            // 34: weir.v1.SetPolicyRequest
+	(*RegisterRequest)(nil),             // 35: weir.v1.RegisterRequest
+	(*GoodbyeRequest)(nil),              // 36: weir.v1.GoodbyeRequest
+	(*AnnounceServerRequest)(nil),       // 37: weir.v1.AnnounceServerRequest
+	(*CopyTablesRequest)(nil),           // 38: weir.v1.CopyTablesRequest
+	(*MigrateChangefeedRequest)(nil),    // 39: weir.v1.MigrateChangefeedRequest
+	(*ScheduleVerificationRequest)(nil), // 40: weir.v1.ScheduleVerificationRequest
+	(*Digest)(nil),                      // 41: weir.v1.Digest
 }
 var file_weir_v1_explain_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Explanation.lines:type_name -> weir.v1.ExplanationLine
@@ -1727,29 +1745,30 @@ var file_weir_v1_explain_proto_depIdxs = []int32{
 	37, // 34: weir.v1.DryRunRequest.announce_server:type_name -> weir.v1.AnnounceServerRequest
 	38, // 35: weir.v1.DryRunRequest.copy_tables:type_name -> weir.v1.CopyTablesRequest
 	39, // 36: weir.v1.DryRunRequest.migrate_changefeed:type_name -> weir.v1.MigrateChangefeedRequest
-	18, // 37: weir.v1.DryRunResponse.header:type_name -> weir.v1.ResponseHeader
-	9,  // 38: weir.v1.DryRunResponse.verdict:type_name -> weir.v1.Verdict
-	17, // 39: weir.v1.GetStateAtRequest.read:type_name -> weir.v1.ReadOptions
-	40, // 40: weir.v1.StateSummary.hash:type_name -> weir.v1.Digest
-	18, // 41: weir.v1.GetStateAtResponse.header:type_name -> weir.v1.ResponseHeader
-	14, // 42: weir.v1.GetStateAtResponse.state:type_name -> weir.v1.StateSummary
-	2,  // 43: weir.v1.Explain.ExplainDispatcher:input_type -> weir.v1.ExplainDispatcherRequest
-	4,  // 44: weir.v1.Explain.ExplainOperator:input_type -> weir.v1.ExplainOperatorRequest
-	6,  // 45: weir.v1.Explain.ExplainBarrier:input_type -> weir.v1.ExplainBarrierRequest
-	8,  // 46: weir.v1.Explain.ExplainRequest:input_type -> weir.v1.ExplainRequestRequest
-	11, // 47: weir.v1.Explain.DryRun:input_type -> weir.v1.DryRunRequest
-	13, // 48: weir.v1.Explain.GetStateAt:input_type -> weir.v1.GetStateAtRequest
-	3,  // 49: weir.v1.Explain.ExplainDispatcher:output_type -> weir.v1.ExplainDispatcherResponse
-	5,  // 50: weir.v1.Explain.ExplainOperator:output_type -> weir.v1.ExplainOperatorResponse
-	7,  // 51: weir.v1.Explain.ExplainBarrier:output_type -> weir.v1.ExplainBarrierResponse
-	10, // 52: weir.v1.Explain.ExplainRequest:output_type -> weir.v1.ExplainRequestResponse
-	12, // 53: weir.v1.Explain.DryRun:output_type -> weir.v1.DryRunResponse
-	15, // 54: weir.v1.Explain.GetStateAt:output_type -> weir.v1.GetStateAtResponse
-	49, // [49:55] is the sub-list for method output_type
-	43, // [43:49] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	40, // 37: weir.v1.DryRunRequest.schedule_verification:type_name -> weir.v1.ScheduleVerificationRequest
+	18, // 38: weir.v1.DryRunResponse.header:type_name -> weir.v1.ResponseHeader
+	9,  // 39: weir.v1.DryRunResponse.verdict:type_name -> weir.v1.Verdict
+	17, // 40: weir.v1.GetStateAtRequest.read:type_name -> weir.v1.ReadOptions
+	41, // 41: weir.v1.StateSummary.hash:type_name -> weir.v1.Digest
+	18, // 42: weir.v1.GetStateAtResponse.header:type_name -> weir.v1.ResponseHeader
+	14, // 43: weir.v1.GetStateAtResponse.state:type_name -> weir.v1.StateSummary
+	2,  // 44: weir.v1.Explain.ExplainDispatcher:input_type -> weir.v1.ExplainDispatcherRequest
+	4,  // 45: weir.v1.Explain.ExplainOperator:input_type -> weir.v1.ExplainOperatorRequest
+	6,  // 46: weir.v1.Explain.ExplainBarrier:input_type -> weir.v1.ExplainBarrierRequest
+	8,  // 47: weir.v1.Explain.ExplainRequest:input_type -> weir.v1.ExplainRequestRequest
+	11, // 48: weir.v1.Explain.DryRun:input_type -> weir.v1.DryRunRequest
+	13, // 49: weir.v1.Explain.GetStateAt:input_type -> weir.v1.GetStateAtRequest
+	3,  // 50: weir.v1.Explain.ExplainDispatcher:output_type -> weir.v1.ExplainDispatcherResponse
+	5,  // 51: weir.v1.Explain.ExplainOperator:output_type -> weir.v1.ExplainOperatorResponse
+	7,  // 52: weir.v1.Explain.ExplainBarrier:output_type -> weir.v1.ExplainBarrierResponse
+	10, // 53: weir.v1.Explain.ExplainRequest:output_type -> weir.v1.ExplainRequestResponse
+	12, // 54: weir.v1.Explain.DryRun:output_type -> weir.v1.DryRunResponse
+	15, // 55: weir.v1.Explain.GetStateAt:output_type -> weir.v1.GetStateAtResponse
+	50, // [50:56] is the sub-list for method output_type
+	44, // [44:50] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_explain_proto_init() }
@@ -1765,6 +1784,7 @@ func file_weir_v1_explain_proto_init() {
 	file_weir_v1_operators_proto_init()
 	file_weir_v1_session_proto_init()
 	file_weir_v1_tables_proto_init()
+	file_weir_v1_verifications_proto_init()
 	file_weir_v1_explain_proto_msgTypes[11].OneofWrappers = []any{
 		(*DryRunRequest_CreateChangefeed)(nil),
 		(*DryRunRequest_UpdateChangefeed)(nil),
@@ -1786,6 +1806,7 @@ func file_weir_v1_explain_proto_init() {
 		(*DryRunRequest_AnnounceServer)(nil),
 		(*DryRunRequest_CopyTables)(nil),
 		(*DryRunRequest_MigrateChangefeed)(nil),
+		(*DryRunRequest_ScheduleVerification)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -690,6 +690,177 @@ func (x *RowDifference) GetKey() string {
 	return ""
 }
 
+// ScheduleVerificationRequest sets the schedule of a changefeed's verifications.
+type ScheduleVerificationRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// The pause between two verifications, from 1 second to 366 days. 0 disables them, and forgets the differences found so far.
+	EveryMs       uint64 `protobuf:"varint,3,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduleVerificationRequest) Reset() {
+	*x = ScheduleVerificationRequest{}
+	mi := &file_weir_v1_verifications_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleVerificationRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleVerificationRequest) ProtoMessage() {}
+
+func (x *ScheduleVerificationRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_verifications_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleVerificationRequest.ProtoReflect.Descriptor instead.
+func (*ScheduleVerificationRequest) Descriptor() ([]byte, []int) {
+	return file_weir_v1_verifications_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ScheduleVerificationRequest) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *ScheduleVerificationRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ScheduleVerificationRequest) GetEveryMs() uint64 {
+	if x != nil {
+		return x.EveryMs
+	}
+	return 0
+}
+
+// ScheduleVerificationResponse confirms the schedule.
+type ScheduleVerificationResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduleVerificationResponse) Reset() {
+	*x = ScheduleVerificationResponse{}
+	mi := &file_weir_v1_verifications_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleVerificationResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleVerificationResponse) ProtoMessage() {}
+
+func (x *ScheduleVerificationResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_verifications_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleVerificationResponse.ProtoReflect.Descriptor instead.
+func (*ScheduleVerificationResponse) Descriptor() ([]byte, []int) {
+	return file_weir_v1_verifications_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ScheduleVerificationResponse) GetHeader() *ResponseHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+// VerificationStatus is a changefeed's schedule, and the outcome of its last verification of all tables.
+type VerificationStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 0: no schedule.
+	EveryMs uint64 `protobuf:"varint,1,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"`
+	// 0 before the first verification.
+	FinishedUnixMs int64 `protobuf:"varint,2,opt,name=finished_unix_ms,json=finishedUnixMs,proto3" json:"finished_unix_ms,omitempty"`
+	// Number of tables.
+	NotCompared   uint32 `protobuf:"varint,3,opt,name=not_compared,json=notCompared,proto3" json:"not_compared,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VerificationStatus) Reset() {
+	*x = VerificationStatus{}
+	mi := &file_weir_v1_verifications_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VerificationStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VerificationStatus) ProtoMessage() {}
+
+func (x *VerificationStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_verifications_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VerificationStatus.ProtoReflect.Descriptor instead.
+func (*VerificationStatus) Descriptor() ([]byte, []int) {
+	return file_weir_v1_verifications_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *VerificationStatus) GetEveryMs() uint64 {
+	if x != nil {
+		return x.EveryMs
+	}
+	return 0
+}
+
+func (x *VerificationStatus) GetFinishedUnixMs() int64 {
+	if x != nil {
+		return x.FinishedUnixMs
+	}
+	return 0
+}
+
+func (x *VerificationStatus) GetNotCompared() uint32 {
+	if x != nil {
+		return x.NotCompared
+	}
+	return 0
+}
+
 var File_weir_v1_verifications_proto protoreflect.FileDescriptor
 
 const file_weir_v1_verifications_proto_rawDesc = "" +
@@ -740,7 +911,17 @@ const file_weir_v1_verifications_proto_rawDesc = "" +
 	"\fcopied_again\x18\r \x01(\bR\vcopiedAgain\"N\n" +
 	"\rRowDifference\x12+\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x17.weir.v1.DifferenceKindR\x04kind\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\tR\x03key*\x83\x01\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\"|\n" +
+	"\x1bScheduleVerificationRequest\x12.\n" +
+	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x19\n" +
+	"\bevery_ms\x18\x03 \x01(\x04R\aeveryMs\"O\n" +
+	"\x1cScheduleVerificationResponse\x12/\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"|\n" +
+	"\x12VerificationStatus\x12\x19\n" +
+	"\bevery_ms\x18\x01 \x01(\x04R\aeveryMs\x12(\n" +
+	"\x10finished_unix_ms\x18\x02 \x01(\x03R\x0efinishedUnixMs\x12!\n" +
+	"\fnot_compared\x18\x03 \x01(\rR\vnotCompared*\x83\x01\n" +
 	"\fTableVerdict\x12\x1d\n" +
 	"\x19TABLE_VERDICT_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13TABLE_VERDICT_EQUAL\x10\x01\x12\x1b\n" +
@@ -751,10 +932,11 @@ const file_weir_v1_verifications_proto_rawDesc = "" +
 	"\x17DIFFERENCE_KIND_MISSING\x10\x01\x12\x19\n" +
 	"\x15DIFFERENCE_KIND_EXTRA\x10\x02\x12\x1b\n" +
 	"\x17DIFFERENCE_KIND_CHANGED\x10\x03\x12\x1d\n" +
-	"\x19DIFFERENCE_KIND_UNDECIDED\x10\x042\xbb\x01\n" +
+	"\x19DIFFERENCE_KIND_UNDECIDED\x10\x042\xa0\x02\n" +
 	"\rVerifications\x12Q\n" +
 	"\x0eWaitChangefeed\x12\x1e.weir.v1.WaitChangefeedRequest\x1a\x1f.weir.v1.WaitChangefeedResponse\x12W\n" +
-	"\x10VerifyChangefeed\x12 .weir.v1.VerifyChangefeedRequest\x1a!.weir.v1.VerifyChangefeedResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3"
+	"\x10VerifyChangefeed\x12 .weir.v1.VerifyChangefeedRequest\x1a!.weir.v1.VerifyChangefeedResponse\x12c\n" +
+	"\x14ScheduleVerification\x12$.weir.v1.ScheduleVerificationRequest\x1a%.weir.v1.ScheduleVerificationResponseB0Z.github.com/weir-project/weir/api/weirv1;weirv1b\x06proto3"
 
 var (
 	file_weir_v1_verifications_proto_rawDescOnce sync.Once
@@ -769,42 +951,50 @@ func file_weir_v1_verifications_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_verifications_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_weir_v1_verifications_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_weir_v1_verifications_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_weir_v1_verifications_proto_goTypes = []any{
-	(TableVerdict)(0),                // 0: weir.v1.TableVerdict
-	(DifferenceKind)(0),              // 1: weir.v1.DifferenceKind
-	(*WaitChangefeedRequest)(nil),    // 2: weir.v1.WaitChangefeedRequest
-	(*WaitChangefeedResponse)(nil),   // 3: weir.v1.WaitChangefeedResponse
-	(*VerifyChangefeedRequest)(nil),  // 4: weir.v1.VerifyChangefeedRequest
-	(*VerifyChangefeedResponse)(nil), // 5: weir.v1.VerifyChangefeedResponse
-	(*TableVerification)(nil),        // 6: weir.v1.TableVerification
-	(*RowDifference)(nil),            // 7: weir.v1.RowDifference
-	(*ReadOptions)(nil),              // 8: weir.v1.ReadOptions
-	(*Position)(nil),                 // 9: weir.v1.Position
-	(*ResponseHeader)(nil),           // 10: weir.v1.ResponseHeader
-	(*TableRef)(nil),                 // 11: weir.v1.TableRef
+	(TableVerdict)(0),                    // 0: weir.v1.TableVerdict
+	(DifferenceKind)(0),                  // 1: weir.v1.DifferenceKind
+	(*WaitChangefeedRequest)(nil),        // 2: weir.v1.WaitChangefeedRequest
+	(*WaitChangefeedResponse)(nil),       // 3: weir.v1.WaitChangefeedResponse
+	(*VerifyChangefeedRequest)(nil),      // 4: weir.v1.VerifyChangefeedRequest
+	(*VerifyChangefeedResponse)(nil),     // 5: weir.v1.VerifyChangefeedResponse
+	(*TableVerification)(nil),            // 6: weir.v1.TableVerification
+	(*RowDifference)(nil),                // 7: weir.v1.RowDifference
+	(*ScheduleVerificationRequest)(nil),  // 8: weir.v1.ScheduleVerificationRequest
+	(*ScheduleVerificationResponse)(nil), // 9: weir.v1.ScheduleVerificationResponse
+	(*VerificationStatus)(nil),           // 10: weir.v1.VerificationStatus
+	(*ReadOptions)(nil),                  // 11: weir.v1.ReadOptions
+	(*Position)(nil),                     // 12: weir.v1.Position
+	(*ResponseHeader)(nil),               // 13: weir.v1.ResponseHeader
+	(*TableRef)(nil),                     // 14: weir.v1.TableRef
+	(*RequestHeader)(nil),                // 15: weir.v1.RequestHeader
 }
 var file_weir_v1_verifications_proto_depIdxs = []int32{
-	8,  // 0: weir.v1.WaitChangefeedRequest.read:type_name -> weir.v1.ReadOptions
-	9,  // 1: weir.v1.WaitChangefeedRequest.position:type_name -> weir.v1.Position
-	10, // 2: weir.v1.WaitChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	9,  // 3: weir.v1.WaitChangefeedResponse.position:type_name -> weir.v1.Position
-	8,  // 4: weir.v1.VerifyChangefeedRequest.read:type_name -> weir.v1.ReadOptions
-	10, // 5: weir.v1.VerifyChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	11, // 0: weir.v1.WaitChangefeedRequest.read:type_name -> weir.v1.ReadOptions
+	12, // 1: weir.v1.WaitChangefeedRequest.position:type_name -> weir.v1.Position
+	13, // 2: weir.v1.WaitChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	12, // 3: weir.v1.WaitChangefeedResponse.position:type_name -> weir.v1.Position
+	11, // 4: weir.v1.VerifyChangefeedRequest.read:type_name -> weir.v1.ReadOptions
+	13, // 5: weir.v1.VerifyChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
 	6,  // 6: weir.v1.VerifyChangefeedResponse.tables:type_name -> weir.v1.TableVerification
-	11, // 7: weir.v1.TableVerification.table:type_name -> weir.v1.TableRef
+	14, // 7: weir.v1.TableVerification.table:type_name -> weir.v1.TableRef
 	0,  // 8: weir.v1.TableVerification.verdict:type_name -> weir.v1.TableVerdict
 	7,  // 9: weir.v1.TableVerification.differences:type_name -> weir.v1.RowDifference
 	1,  // 10: weir.v1.RowDifference.kind:type_name -> weir.v1.DifferenceKind
-	2,  // 11: weir.v1.Verifications.WaitChangefeed:input_type -> weir.v1.WaitChangefeedRequest
-	4,  // 12: weir.v1.Verifications.VerifyChangefeed:input_type -> weir.v1.VerifyChangefeedRequest
-	3,  // 13: weir.v1.Verifications.WaitChangefeed:output_type -> weir.v1.WaitChangefeedResponse
-	5,  // 14: weir.v1.Verifications.VerifyChangefeed:output_type -> weir.v1.VerifyChangefeedResponse
-	13, // [13:15] is the sub-list for method output_type
-	11, // [11:13] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	15, // 11: weir.v1.ScheduleVerificationRequest.header:type_name -> weir.v1.RequestHeader
+	13, // 12: weir.v1.ScheduleVerificationResponse.header:type_name -> weir.v1.ResponseHeader
+	2,  // 13: weir.v1.Verifications.WaitChangefeed:input_type -> weir.v1.WaitChangefeedRequest
+	4,  // 14: weir.v1.Verifications.VerifyChangefeed:input_type -> weir.v1.VerifyChangefeedRequest
+	8,  // 15: weir.v1.Verifications.ScheduleVerification:input_type -> weir.v1.ScheduleVerificationRequest
+	3,  // 16: weir.v1.Verifications.WaitChangefeed:output_type -> weir.v1.WaitChangefeedResponse
+	5,  // 17: weir.v1.Verifications.VerifyChangefeed:output_type -> weir.v1.VerifyChangefeedResponse
+	9,  // 18: weir.v1.Verifications.ScheduleVerification:output_type -> weir.v1.ScheduleVerificationResponse
+	16, // [16:19] is the sub-list for method output_type
+	13, // [13:16] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_verifications_proto_init() }
@@ -820,7 +1010,7 @@ func file_weir_v1_verifications_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_verifications_proto_rawDesc), len(file_weir_v1_verifications_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   6,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,16 +19,17 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Verifications_WaitChangefeed_FullMethodName   = "/weir.v1.Verifications/WaitChangefeed"
-	Verifications_VerifyChangefeed_FullMethodName = "/weir.v1.Verifications/VerifyChangefeed"
+	Verifications_WaitChangefeed_FullMethodName       = "/weir.v1.Verifications/WaitChangefeed"
+	Verifications_VerifyChangefeed_FullMethodName     = "/weir.v1.Verifications/VerifyChangefeed"
+	Verifications_ScheduleVerification_FullMethodName = "/weir.v1.Verifications/ScheduleVerification"
 )
 
 // VerificationsClient is the client API for Verifications service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Verifications compares a changefeed's sink with its PostgreSQL source. Agents do the work, with their own credentials. Both
-// methods are long polls that only the leader serves.
+// Verifications compares a changefeed's sink with its PostgreSQL source. Agents do the work, with their own credentials. The
+// first two methods are long polls that only the leader serves.
 type VerificationsClient interface {
 	// WaitChangefeed returns when the sink has every transaction up to a position, or after wait_ms. It is rejected if the sink
 	// cannot get there by itself, as with a paused changefeed or a skipped table.
@@ -37,6 +38,9 @@ type VerificationsClient interface {
 	// that is done, or after wait_ms. Repeat the request until then: a verification is canceled after a minute without one, and a
 	// new leader starts it over.
 	VerifyChangefeed(ctx context.Context, in *VerifyChangefeedRequest, opts ...grpc.CallOption) (*VerifyChangefeedResponse, error)
+	// ScheduleVerification has the leader verify a changefeed regularly, at a quarter of full speed. The changefeed need not be
+	// paused. It needs feature level 4, from which on the differences that any verification finds show in the changefeed's health.
+	ScheduleVerification(ctx context.Context, in *ScheduleVerificationRequest, opts ...grpc.CallOption) (*ScheduleVerificationResponse, error)
 }
 
 type verificationsClient struct {
@@ -67,12 +71,22 @@ func (c *verificationsClient) VerifyChangefeed(ctx context.Context, in *VerifyCh
 	return out, nil
 }
 
+func (c *verificationsClient) ScheduleVerification(ctx context.Context, in *ScheduleVerificationRequest, opts ...grpc.CallOption) (*ScheduleVerificationResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ScheduleVerificationResponse)
+	err := c.cc.Invoke(ctx, Verifications_ScheduleVerification_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // VerificationsServer is the server API for Verifications service.
 // All implementations must embed UnimplementedVerificationsServer
 // for forward compatibility.
 //
-// Verifications compares a changefeed's sink with its PostgreSQL source. Agents do the work, with their own credentials. Both
-// methods are long polls that only the leader serves.
+// Verifications compares a changefeed's sink with its PostgreSQL source. Agents do the work, with their own credentials. The
+// first two methods are long polls that only the leader serves.
 type VerificationsServer interface {
 	// WaitChangefeed returns when the sink has every transaction up to a position, or after wait_ms. It is rejected if the sink
 	// cannot get there by itself, as with a paused changefeed or a skipped table.
@@ -81,6 +95,9 @@ type VerificationsServer interface {
 	// that is done, or after wait_ms. Repeat the request until then: a verification is canceled after a minute without one, and a
 	// new leader starts it over.
 	VerifyChangefeed(context.Context, *VerifyChangefeedRequest) (*VerifyChangefeedResponse, error)
+	// ScheduleVerification has the leader verify a changefeed regularly, at a quarter of full speed. The changefeed need not be
+	// paused. It needs feature level 4, from which on the differences that any verification finds show in the changefeed's health.
+	ScheduleVerification(context.Context, *ScheduleVerificationRequest) (*ScheduleVerificationResponse, error)
 	mustEmbedUnimplementedVerificationsServer()
 }
 
@@ -96,6 +113,9 @@ func (UnimplementedVerificationsServer) WaitChangefeed(context.Context, *WaitCha
 }
 func (UnimplementedVerificationsServer) VerifyChangefeed(context.Context, *VerifyChangefeedRequest) (*VerifyChangefeedResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method VerifyChangefeed not implemented")
+}
+func (UnimplementedVerificationsServer) ScheduleVerification(context.Context, *ScheduleVerificationRequest) (*ScheduleVerificationResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ScheduleVerification not implemented")
 }
 func (UnimplementedVerificationsServer) mustEmbedUnimplementedVerificationsServer() {}
 func (UnimplementedVerificationsServer) testEmbeddedByValue()                       {}
@@ -154,6 +174,24 @@ func _Verifications_VerifyChangefeed_Handler(srv interface{}, ctx context.Contex
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Verifications_ScheduleVerification_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ScheduleVerificationRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VerificationsServer).ScheduleVerification(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Verifications_ScheduleVerification_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VerificationsServer).ScheduleVerification(ctx, req.(*ScheduleVerificationRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Verifications_ServiceDesc is the grpc.ServiceDesc for Verifications service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -168,6 +206,10 @@ var Verifications_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "VerifyChangefeed",
 			Handler:    _Verifications_VerifyChangefeed_Handler,
+		},
+		{
+			MethodName: "ScheduleVerification",
+			Handler:    _Verifications_ScheduleVerification_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

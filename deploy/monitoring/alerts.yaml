@@ -107,6 +107,23 @@ groups:
           summary: "Changefeed {{ $labels.changefeed }} does not replicate some of its tables."
           runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirchangefeedskipstables
 
+      - alert: WeirReplicaDiffers
+        expr: max by (job, changefeed) (weir_changefeed_differing_tables) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The sink of changefeed {{ $labels.changefeed }} differs from its source."
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirreplicadiffers
+
+      - alert: WeirReplicaNotVerified
+        expr: |
+          max by (job, changefeed) (weir_changefeed_unverified_tables and weir_changefeed_verify_due_timestamp_seconds) > 0
+            or time() - max by (job, changefeed) (weir_changefeed_verify_due_timestamp_seconds) > 24 * 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The scheduled verification of changefeed {{ $labels.changefeed }} is incomplete or a day overdue."
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirreplicanotverified
+
       - alert: WeirChangefeedLagging
         expr: |
           max by (job, changefeed) (weir_changefeed_lag_seconds) > 60

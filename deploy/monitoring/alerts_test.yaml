@@ -26,6 +26,10 @@ tests:
         values: _x10 600x29 stale
       - {series: 'weir_changefeed_health{job="weir", changefeed="b", health="retrying"}', values: 0x9 1x29 0x80}
       - {series: 'weir_changefeed_skipped_tables{job="weir", changefeed="c"}', values: 0x9 2x29 0x80}
+      - {series: 'weir_changefeed_differing_tables{job="weir", changefeed="c"}', values: 0x9 1x29 0x80}
+      - {series: 'weir_changefeed_unverified_tables{job="weir", changefeed="c"}', values: 0x9 1x29 0x80}
+      - {series: 'weir_changefeed_verify_due_timestamp_seconds{job="weir", changefeed="c"}', values: 0x120}
+      - {series: 'weir_changefeed_verify_due_timestamp_seconds{job="weir", changefeed="d"}', values: 0x9 -86400x29 0x80}
       - {series: 'weir_changefeed_health{job="weir", changefeed="d", health="ok"}', values: 1x120}
       - {series: 'weir_changefeed_lag_seconds{job="weir", changefeed="d"}', values: 1x9 61x29 1x80}
       - {series: 'weir_changefeed_watermark_still_seconds{job="weir", changefeed="d", held_by="node"}', values: 1x9 0+60x29 1x80}
@@ -61,6 +65,9 @@ tests:
           - {value: 1, labels: '{alertname="WeirChangefeedStopped", changefeed="a", reason="SLOT_LOST"}'}
           - {value: 1, labels: '{alertname="WeirChangefeedRetrying", changefeed="b"}'}
           - {value: 1, labels: '{alertname="WeirChangefeedSkipsTables", changefeed="c"}'}
+          - {value: 1, labels: '{alertname="WeirReplicaDiffers", changefeed="c"}'}
+          - {value: 1, labels: '{alertname="WeirReplicaNotVerified", changefeed="c"}'}
+          - {value: 1, labels: '{alertname="WeirReplicaNotVerified", changefeed="d"}'}
           - {value: 1, labels: '{alertname="WeirChangefeedLagging", changefeed="d"}'}
           - {value: 1, labels: '{alertname="WeirWatermarkStalled", changefeed="d"}'}
           - {value: 1, labels: '{alertname="WeirSourceNeedsAction", changefeed="e", reason="SLOT_LOST"}'}

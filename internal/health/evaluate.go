@@ -18,7 +18,7 @@ const (
 	healthy   severity = iota
 	skipped            // a table's changes are discarded; the others replicate
 	uncovered          // a key range has no dispatcher; the other ranges replicate
-	damaged            // an object at the source needs attention, although the dispatchers are streaming
+	damaged            // an object at the source needs attention or a replica differs, although the dispatchers are streaming
 	missing            // a table does not exist yet; the others replicate
 	blocked            // at a barrier
 	copying
@@ -54,6 +54,7 @@ type evaluation struct {
 
 	worst     finding
 	tables    Tables
+	differing int
 	okSinceMS int64
 	lagMS     int64
 	// handover is set while a dispatcher changes nodes as planned, and so reports nothing.
@@ -65,6 +66,7 @@ type evaluation struct {
 func Evaluate(in Input, feed fsm.Changefeed) Health {
 	e := &evaluation{Input: in, feed: feed, meta: in.View.Meta(), lagMS: -1}
 	e.inspected = e.source()
+	e.checkReplicas()
 	if feed.Status != fsm.ChangefeedRunning {
 		e.checkStatus()
 		return e.result()
@@ -162,7 +164,7 @@ func (e *evaluation) result() Health {
 	default:
 		h.SinceMS = max(h.SinceMS, previous.atMS)
 	}
-	h.Source = e.inspected
+	h.Source, h.Verification, h.DifferingCount = e.inspected, e.feed.Verification, e.differing
 	h.atMS, h.SinceMS = e.NowMS, min(h.SinceMS, e.NowMS)
 	if h.State != OK && h.State != Degraded && f.severity != missing { // part of the sink stands where it stood, so it falls further behind
 		h.LagMS = max(h.LagMS, e.NowMS-h.SinceMS)

@@ -58,6 +58,9 @@ type Health struct {
 	Measured      bool
 	// Source is nil unless the leader has inspected a PostgreSQL source, or has long failed to.
 	Source *Source
+	// DifferingCount is the number of tables whose replica is known to differ.
+	Verification   fsm.Verification
+	DifferingCount int
 
 	atMS int64 // time of the evaluation
 }

@@ -10,8 +10,6 @@ import (
 const (
 	// ReasonNotComparable rejects a changefeed whose source or sink the agents cannot read back.
 	ReasonNotComparable = "NOT_COMPARABLE"
-	// ReasonDiffers means that a replica differs from its source.
-	ReasonDiffers = "REPLICA_DIFFERS"
 	// ReasonIncomplete means that no difference was found, but that not everything was compared.
 	ReasonIncomplete = "VERIFICATION_INCOMPLETE"
 	// ReasonMismatch is a table whose definition differs.

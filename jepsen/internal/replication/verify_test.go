@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -158,6 +159,14 @@ func TestVerifyAndWaitNeverClaimTooMuch(t *testing.T) {
 	f.wait(t)
 	require.NoError(t, compare(source, sink))
 	require.Equal(t, "UNKNOWN_TABLE", f.rejected(t, "changefeed", "verify", f.name, "--table", "a", "--table", "typo").Reason)
+
+	// While the sink is stuck, it has an old row, lacks a new one, and has a deleted one.
+	source.exec(t, "INSERT INTO a VALUES (2, 'x')")
+	f.wait(t)
+	release = obstacle(t, sink, "a", 3)
+	source.exec(t, "INSERT INTO a VALUES (3, 'x'); UPDATE a SET v = 'lagging' WHERE id = 1; DELETE FROM a WHERE id = 2")
+	time.AfterFunc(3*time.Second, release)
+	f.requireVerified(t)
 
 	f.pause(t)
 	source.exec(t, "UPDATE a SET v = 'y'")

@@ -28,7 +28,7 @@ type changefeedGroup struct {
 	Wait   changefeedWait   `cmd:"" help:"Wait until the sink has everything that was committed at the source before this command."`
 	Verify changefeedVerify `cmd:"" help:"Compare the sink with the source while both are written, and optionally repair it."`
 	Pause  changefeedPause  `cmd:"" help:"Stop every dispatcher of a changefeed and keep its state."`
-	Update changefeedUpdate `cmd:"" help:"Change settings of a paused or failed changefeed."`
+	Update changefeedUpdate `cmd:"" help:"Change settings of a paused or failed changefeed, or --verify-every of any."`
 	Resume changefeedResume `cmd:"" help:"Resume a paused or failed changefeed, optionally rewinding it."`
 	Remove changefeedRemove `cmd:"" help:"Remove a changefeed and its dispatchers."`
 
@@ -43,6 +43,7 @@ type changefeedCreate struct {
 	Sink   string `required:"" placeholder:"URI" help:"sqlite:PATH, or postgres:// or mysql://USER@HOST:PORT/DATABASE (no password)."`
 
 	CreateFlags
+	VerifySchedule
 }
 
 // CreateFlags holds the flags that changefeed create and changefeed check share.
@@ -89,6 +90,9 @@ func (c *changefeedCreate) Run(x *call) error {
 	if err != nil {
 		return err
 	}
+	if err := c.check(x, req.GetSource()); err != nil {
+		return err
+	}
 	given := proto.CloneOf(req) // planning on this machine rewrites the request
 	if req.Header, err = x.header(c.Mutation); err != nil {
 		return err
@@ -97,6 +101,9 @@ func (c *changefeedCreate) Run(x *call) error {
 		explain := x.watchBlockers(ctx, req)
 		r, err := weirv1.NewChangefeedsClient(conn).CreateChangefeed(ctx, req)
 		if err = explain(err); err != nil {
+			return err
+		}
+		if err := c.scheduleAfter(ctx, x, req.GetHeader(), c.Name); err != nil {
 			return err
 		}
 		warnings := x.warn(withFallback(slices.Concat(x.localWarnings, r.GetWarnings()), given.GetSource(), r.GetPlugin()))
@@ -185,7 +192,7 @@ func (c *changefeedGet) Run(x *call) error {
 			{"tables", strconv.FormatUint(uint64(*row.Tables), 10)},
 			{"new tables", row.NewTables.Text()},
 			{"dispatchers", fmt.Sprintf("%d, of which %d run nowhere", *row.Dispatchers, *row.Absent)},
-		}, tableFacts(&row)))
+		}, row.Verification.Facts(), tableFacts(&row)))
 	})
 }
 
@@ -287,13 +294,26 @@ type changefeedUpdate struct {
 	Source string  `placeholder:"URI" help:"New source URI."`
 	Sink   string  `placeholder:"URI" help:"New sink URI. The sink must have everything that the changefeed has written so far."`
 	Sync   *uint64 `name:"sync-point-every" placeholder:"TS" help:"Create a sync point at every multiple of this ts interval; 0 disables."`
+
+	VerifySchedule
 }
 
 // Run updates a changefeed's settings.
 func (c *changefeedUpdate) Run(x *call) error {
-	if c.Source == "" && c.Sink == "" && c.Sync == nil {
-		return usage("nothing to update; want --source, --sink or --sync-point-every")
+	if err := c.check(x, ""); err != nil {
+		return err
 	}
+	switch {
+	case c.Source != "" || c.Sink != "" || c.Sync != nil:
+		return c.update(x)
+	case c.VerifyEvery != nil:
+		return c.scheduleOnly(x, c.Mutation, c.Name)
+	default:
+		return usage("nothing to update; want --source, --sink, --sync-point-every or --verify-every")
+	}
+}
+
+func (c *changefeedUpdate) update(x *call) error {
 	req := &weirv1.UpdateChangefeedRequest{Name: c.Name, SyncPointEvery: c.Sync, Validate: c.Source != ""}
 	var err error
 	if c.Source != "" {
@@ -311,6 +331,9 @@ func (c *changefeedUpdate) Run(x *call) error {
 	}
 	send := func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		r, err := weirv1.NewChangefeedsClient(conn).UpdateChangefeed(ctx, req)
+		if err == nil {
+			err = c.scheduleAfter(ctx, x, req.GetHeader(), c.Name)
+		}
 		if err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/internal/health"
 	"github.com/weir-project/weir/internal/planning"
 	"github.com/weir-project/weir/internal/shellword"
 )
@@ -98,7 +99,7 @@ func (c *changefeedVerify) outcome(r *show.Verification) error {
 		if c.Repair {
 			remedy = "check that nothing else writes to the sink, and run: weir table copy " + shellword.Quote(c.Name) + " --table TABLE"
 		}
-		return &client.Error{Class: client.Rejected, Reason: planning.ReasonDiffers, Message: fmt.Sprintf(
+		return &client.Error{Class: client.Rejected, Reason: health.ReasonDiffers, Message: fmt.Sprintf(
 			"the sink differs from the source in %s; %s", count(int(r.Different), "table"), remedy)}
 	case r.NotCompared > 0:
 		return &client.Error{Class: client.Fault, Reason: planning.ReasonIncomplete, Message: fmt.Sprintf(

@@ -41,7 +41,7 @@ func (p *Plane) status() serverStatus {
 // serverMetrics lists a server's metrics. docs/runbook.md suggests alerts.
 func serverMetrics() []family[serverStatus] {
 	return slices.Concat(replicaMetrics(), diskMetrics(), followerMetrics(), leaderLeaseMetrics(), leaderWorkMetrics(), leaderViewMetrics(),
-		healthMetrics(), copyMetrics(), sourceMetrics())
+		healthMetrics(), copyMetrics(), sourceMetrics(), verificationMetrics())
 }
 
 func replicaMetrics() []family[serverStatus] {

@@ -46,6 +46,8 @@ func fullStatus() (dispatcher.Status, serverStatus) {
 		counters:  control.Counters{Terms: 2, Expiries: 1, SmallestExpiryMargin: 5 * time.Millisecond},
 		health: map[string]health.Health{"f": {State: health.Retrying, Reason: "SINK_ERROR", SinceMS: 7000, LagMS: 1500, Tables: health.Tables{
 			SkippedCount: 2, Copies: []health.Copy{{Table: fsm.TableRef{Schema: "s", Name: "t"}, Rows: 10, Total: 40, ETAMS: 3000}},
+		}, DifferingCount: 3, Verification: fsm.Verification{
+			EveryMS: 2000, FinishedMS: 8000, NotCompared: 1,
 		}, Source: &health.Source{ObservedMS: 9000, Report: inspection.Report{
 			WALStatus: "extended", RetainedBytes: 600, SafeBytes: new(int64(400)), Findings: []inspection.Finding{
 				{Reason: "PUBLICATION_ALTERED", NeedsAction: true},
@@ -123,6 +125,8 @@ func TestMetricsAreReadFromTheStatus(t *testing.T) {
 		"changefeed=f health=stopped 0",
 	}, all["weir_changefeed_health"])
 	require.Equal(t, []string{"changefeed=f 2"}, all["weir_changefeed_skipped_tables"])
+	require.Equal(t, []string{"changefeed=f 3"}, all["weir_changefeed_differing_tables"])
+	require.Equal(t, []string{"changefeed=f 10"}, all["weir_changefeed_verify_due_timestamp_seconds"])
 	require.Equal(t, []string{"changefeed=f 600"}, all["weir_changefeed_slot_retained_bytes"])
 	require.Equal(t, []string{"changefeed=f 400"}, all["weir_changefeed_slot_safe_wal_bytes"])
 	require.Contains(t, all["weir_changefeed_slot_status"], "changefeed=f status=extended 1")

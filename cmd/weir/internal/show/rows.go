@@ -48,6 +48,8 @@ type Changefeed struct {
 	CopyCount     uint32         `json:"copy_count,omitempty"`
 	// SourceStatus is omitted unless the leader inspects the source. In lists it has no findings.
 	SourceStatus *SourceStatus `json:"source_status,omitempty"`
+	// Verification is omitted without a schedule and before the first verification.
+	Verification *VerificationStatus `json:"verification,omitempty"`
 	// Barriers and Hold are omitted in lists.
 	Barriers *uint32 `json:"barriers,omitempty"`
 	Hold     *Hold   `json:"hold,omitempty"`
@@ -73,7 +75,7 @@ func ChangefeedRow(c *weirv1.Changefeed, counted bool) Changefeed {
 		Start: Position(c.GetStart()), Run: c.GetRun(), CreatedAt: c.GetCreatedAt(),
 		SyncPointEvery: c.GetSyncPointEvery(), Trigger: c.GetTrigger(), Watermark: Position(c.GetWatermark()),
 		WatermarkAt: c.GetWatermarkAt(), StatusAt: c.GetStatusAt(), StatusBy: c.GetStatusBy(), Reason: c.GetReason(),
-		Detail: c.GetDetail(), FailedBy: c.GetFailedBy(),
+		Detail: c.GetDetail(), FailedBy: c.GetFailedBy(), Verification: verificationStatusOf(c),
 	}
 	row.setHealth(c.GetHealth())
 	if counted {

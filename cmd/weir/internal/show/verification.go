@@ -3,6 +3,7 @@ package show
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/weir-project/weir/api/weirv1"
 )
@@ -85,4 +86,43 @@ func (t *TableVerification) Summary() string {
 		return ""
 	}
 	return strings.NewReplacer("_", " ", "-", " ").Replace(t.Verdict) + "; " + strings.Join(parts, "; ")
+}
+
+// VerificationStatus is a changefeed's schedule of verifications, and their stored outcome.
+type VerificationStatus struct {
+	EveryMS        uint64 `json:"every_ms"`
+	FinishedUnixMS int64  `json:"finished_unix_ms"`
+	NotCompared    uint32 `json:"not_compared"`
+	DifferingCount uint32 `json:"differing_count"`
+}
+
+// verificationStatusOf returns nil for a changefeed that has neither a schedule nor an outcome.
+func verificationStatusOf(c *weirv1.Changefeed) *VerificationStatus {
+	v := c.GetVerification()
+	status := VerificationStatus{
+		EveryMS: v.GetEveryMs(), FinishedUnixMS: v.GetFinishedUnixMs(), NotCompared: v.GetNotCompared(),
+		DifferingCount: c.GetHealth().GetDifferingCount(),
+	}
+	if status == (VerificationStatus{}) {
+		return nil
+	}
+	return &status
+}
+
+// Facts returns the lines of changefeed get. v may be nil.
+func (v *VerificationStatus) Facts() (facts [][2]string) {
+	if v == nil {
+		return nil
+	}
+	if v.EveryMS != 0 {
+		facts = append(facts, [2]string{"verify every", (time.Duration(v.EveryMS) * time.Millisecond).String()})
+	}
+	if v.FinishedUnixMS != 0 {
+		facts = append(facts, [2]string{"last verified", fmt.Sprintf("%s; tables not compared: %d",
+			time.UnixMilli(v.FinishedUnixMS).UTC().Format(time.RFC3339), v.NotCompared)})
+	}
+	if v.DifferingCount != 0 {
+		facts = append(facts, [2]string{"differing tables", fmt.Sprintf("%d; list them with: weir cluster concerns", v.DifferingCount)})
+	}
+	return facts
 }
