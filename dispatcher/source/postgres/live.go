@@ -23,6 +23,8 @@ type liveTable struct {
 	published bool
 	// changedAt is the LSN of the event triggers' last message about the table, or 0.
 	changedAt uint64
+	// unflushed is the end of the WAL when the table was read, or "" if all of it had been flushed.
+	unflushed string
 }
 
 // readLiveTable returns nil if the table does not exist. catalog says whether the event triggers are installed.
@@ -36,11 +38,11 @@ func readLiveTable(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef, 
 		changedAt = "coalesce((SELECT changed_at - '0/0' FROM weir_source.definitions WHERE id = $1::oid), 0)"
 	}
 	row, err := singleRow(queryParams(ctx, conn, "SELECT "+changedAt+", EXISTS (SELECT FROM pg_publication_rel JOIN pg_publication p "+
-		"ON p.oid = prpubid WHERE prrelid = $1::oid AND pubname = $2)", strconv.FormatUint(uint64(t.OID), 10), publication))
+		"ON p.oid = prpubid WHERE prrelid = $1::oid AND pubname = $2), "+unflushedWAL, strconv.FormatUint(uint64(t.OID), 10), publication))
 	if err != nil {
 		return nil, err
 	}
-	live := &liveTable{table: *t, published: row.at(1) == "t"}
+	live := &liveTable{table: *t, published: row.at(1) == "t", unflushed: row.at(2)}
 	live.changedAt, err = strconv.ParseUint(row.at(0), 10, 64)
 	return live, err
 }
@@ -54,27 +56,46 @@ type tableAccess struct {
 	key atomic.Pointer[cachedKey] // see keyOrder
 }
 
-// query runs fn in a transaction that blocks DDL on the table, provided that none has happened after the position ts.
+// query runs fn in a transaction that blocks DDL on the table, provided that none has happened after the position ts. If it
+// succeeds, the source cannot lose what fn has read.
 func (a *tableAccess) query(ctx context.Context, action string, ts uint64, fn func(*pgconn.PgConn, *liveTable) error) error {
+	var unconfirmed error
 	return a.upstream.loc.query(ctx, fmt.Sprintf("%s table %v", action, a.name), func(conn *pgconn.PgConn) error {
-		// The snapshot is taken after the lock, so a rewrite or TRUNCATE cannot hide rows from it.
-		_, err := querySimple(ctx, conn, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; "+shortLockWait+
-			"LOCK TABLE ONLY "+quoteTable(a.name)+" IN ACCESS SHARE MODE")
-		var t *liveTable
-		if err == nil {
-			t, err = readLiveTable(ctx, conn, a.name, a.upstream.anchor, a.catalog)
+		if unconfirmed != nil { // the source may have crashed, and the caller may keep what fn read in the first attempt
+			return unconfirmed
 		}
-		switch {
-		case err != nil && !isMissing(err):
-		case t == nil && !a.catalog:
-			return skipAt(&changelog.Problem{Reason: ReasonUnknownTable, Text: fmt.Sprintf("the source has no table %v; create it", a.name)})
-		case t == nil || t.changedAt > ts:
-			return deferred(a.name)
-		default:
-			err = fn(conn, t)
+		t, err := a.lock(ctx, conn, ts)
+		if err != nil {
+			return a.classify(err)
+		}
+		if err = fn(conn, t); err == nil {
+			err = awaitFlush(ctx, conn, t.unflushed)
+		}
+		if t.unflushed != "" && conn.IsClosed() {
+			unconfirmed = err
 		}
 		return a.classify(err)
 	})
+}
+
+// lock begins the transaction of query.
+func (a *tableAccess) lock(ctx context.Context, conn *pgconn.PgConn, ts uint64) (t *liveTable, err error) {
+	// The snapshot is taken after the lock, so a rewrite or TRUNCATE cannot hide rows from it.
+	_, err = querySimple(ctx, conn, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; "+shortLockWait+
+		"LOCK TABLE ONLY "+quoteTable(a.name)+" IN ACCESS SHARE MODE")
+	if err == nil {
+		t, err = readLiveTable(ctx, conn, a.name, a.upstream.anchor, a.catalog)
+	}
+	switch {
+	case err != nil && !isMissing(err):
+		return nil, err
+	case t == nil && !a.catalog:
+		return nil, skipAt(&changelog.Problem{Reason: ReasonUnknownTable, Text: fmt.Sprintf("the source has no table %v; create it", a.name)})
+	case t == nil || t.changedAt > ts:
+		return nil, deferred(a.name)
+	default:
+		return t, nil
+	}
 }
 
 // classify makes the server's permanent errors about the table skip it.

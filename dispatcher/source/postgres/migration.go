@@ -39,6 +39,8 @@ type tableChange struct {
 	// Copy means that the rows have values that the log lacks, and Unpublished that they do for that publication.
 	Copy        bool   `json:"copy,omitempty"`
 	Unpublished string `json:"unpublished,omitempty"`
+	// Relabeled means that the cause of Copy is a renamed enum label.
+	Relabeled bool `json:"relabeled,omitempty"`
 	// Sibling means that the table is a partition whose tree has changed elsewhere, which a default partition's rows depend on.
 	Sibling bool `json:"sibling,omitempty"`
 	// Slot addresses a copy request to one changefeed.
@@ -109,6 +111,7 @@ type netChange struct {
 	truncated     bool
 	altered       bool
 	hasRows       bool // since the first change
+	respelled     bool // see respell.go
 }
 
 // add records a change, and reports whether it outdates the table's rows since its first change.
@@ -151,7 +154,9 @@ func (n *netChange) add(c *tableChange) (outdates bool) {
 	n.after, n.altered, n.mode = c.After, true, max(n.mode, c.Mode)
 	maps.Copy(n.fill, c.Fill)
 	outdates = c.Copy || c.Sibling || c.Before == nil || c.After == nil || !sameRows(c.Before, c.After)
-	if c.Copy || (outdates && n.hasRows) {
+	// The net change does not show it if the column was added earlier in the transaction, with a value in the old spelling.
+	n.respelled = n.respelled || c.respells()
+	if c.Copy || n.respelled || (outdates && n.hasRows) {
 		n.mode = max(n.mode, schema.CopyOwn)
 	}
 	return outdates
@@ -252,6 +257,7 @@ func (n *netChange) step() schema.Step {
 	if step.Actions, exact = diff(n.before, n.after, n.fill); !exact {
 		step.Copy = max(step.Copy, schema.CopyOwn)
 	}
+	n.postponeCopy(&step)
 	return step
 }
 

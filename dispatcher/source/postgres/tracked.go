@@ -221,6 +221,9 @@ func (r *trackedReader) add(ctx context.Context, t *bufferedLine) error {
 
 func (r *trackedReader) addRow(ts uint64, m *message) error {
 	changed, name := r.migration.row(m.relation.RelationID), relationName(m.relation)
+	if !changed && r.read.TS < ts-1 && r.hasOldSchemaName(m.relation) {
+		name = r.access.name
+	}
 	r.sawOwn = r.sawOwn || name == r.access.name
 	switch {
 	case !r.wantsRows || !r.spec.Written.Less(changelog.RowsAt(ts)):
@@ -236,6 +239,12 @@ func (r *trackedReader) addRow(ts uint64, m *message) error {
 	default:
 		return nil
 	}
+}
+
+// hasOldSchemaName reports whether the stream describes the reader's table with a name that its schema had earlier. Renaming a
+// schema locks no table, so a transaction can write rows before it and commit after its barrier.
+func (r *trackedReader) hasOldSchemaName(relation *pglogrepl.RelationMessage) bool {
+	return r.access.catalog && r.certain && r.table.OID == relation.RelationID && r.table.Name == relation.RelationName
 }
 
 // commit queues what the reader needs of the open transaction. Its barrier is at ts-1, after the rows that precede it.
@@ -326,6 +335,7 @@ func (r *trackedReader) shapeOf(ctx context.Context, relation *pglogrepl.Relatio
 	}
 	shape, err := r.upstream.shapeOfRelation(ctx, relation, r.table)
 	if err == nil {
+		shape.table = r.access.name // see hasOldSchemaName
 		r.shapes = map[*pglogrepl.RelationMessage]*rowShape{relation: shape}
 	}
 	return shape, err
@@ -339,6 +349,9 @@ func (r *trackedReader) RequestCopy(ctx context.Context, cause *dispatcher.StopE
 	u := r.upstream
 	if cause.Reason != dispatcher.ReasonCopyNeeded && (cause.Reason != "SCHEMA_MISMATCH" || u.loc.ddl != ddlRecopy) {
 		return false, nil
+	}
+	if err := r.access.awaitWriters(ctx); err != nil { // see respell.go
+		return false, err
 	}
 	return true, u.loc.withTurns(ctx, "request a copy", func(conn *pgconn.PgConn) error {
 		return requestCopy(ctx, conn, u.anchor, []dispatcher.TableName{r.spec.Table}, schema.CopyOwn)

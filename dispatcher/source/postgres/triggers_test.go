@@ -87,7 +87,7 @@ func TestADefinitionThatWasLoggedBesideAnotherIsNotTrusted(t *testing.T) {
 	trigger, column := s.openTrigger(pgoutput), s.session("")
 	s.send(column, "BEGIN; ALTER TABLE t ADD a int")
 	s.exec("SET lock_timeout = '5s'; ALTER TYPE mood RENAME VALUE 'ok' TO 'good'")
-	require.Equal(t, "t>t copy", trigger.steps())
+	require.Equal(t, "t>t copy COPY_NEEDED", trigger.steps())
 	s.send(column, "COMMIT")
 	require.Equal(t, "t>t +a", trigger.steps())
 	s.exec("ALTER TABLE t ADD b int")

@@ -294,6 +294,13 @@ BEGIN
 END
 $function$;
 
+-- A table is also a composite type, and its columns are the fields of such values in other tables.
+CREATE OR REPLACE FUNCTION weir_source.users_of_row_type(relation oid) RETURNS oid[] LANGUAGE plpgsql STABLE AS $function$
+BEGIN
+	RETURN weir_source.users_of_type((SELECT max(reltype) FROM pg_class WHERE oid = relation));
+END
+$function$;
+
 -- Renaming an enum's label changes how stored values print, and adding one does not. The end of the command cannot tell them
 -- apart, so the labels are noted before it.
 CREATE OR REPLACE FUNCTION weir_source.note_labels() RETURNS event_trigger LANGUAGE plpgsql SECURITY DEFINER
@@ -313,7 +320,7 @@ BEGIN
 	END IF;
 	labels := nullif(current_setting('weir_source.labels', true), '');
 	IF labels IS NULL OR EXISTS (SELECT FROM pg_enum WHERE enumtypid = type_oid AND labels->>oid::text <> enumlabel) THEN
-		PERFORM weir_source.log_changes(weir_source.users_of_type(type_oid), '{"copy": true}');
+		PERFORM weir_source.log_changes(weir_source.users_of_type(type_oid), '{"copy": true, "relabeled": true}');
 	END IF;
 END
 $function$;
@@ -359,7 +366,8 @@ BEGIN
 				PERFORM weir_source.log_statements(TG_EVENT, TG_TAG); -- see the trigger weir_ddl
 			END IF;
 			logged := logged || item.objid;
-			PERFORM weir_source.log_changes(ARRAY[item.objid], CASE
+			PERFORM weir_source.log_changes(ARRAY[item.objid] || CASE WHEN TG_TAG IN ('ALTER TABLE', 'ALTER FOREIGN TABLE')
+				THEN weir_source.users_of_row_type(item.objid) END, CASE
 				WHEN item.command_tag IN ('CREATE TABLE', 'CREATE TABLE AS', 'SELECT INTO') AND NOT item.in_extension
 				THEN '{"created": true}'::jsonb ELSE '{}' END);
 		ELSIF item.command_tag IN ('ALTER SCHEMA', 'ALTER EXTENSION') THEN
@@ -401,7 +409,7 @@ DECLARE
 	before jsonb;
 BEGIN
 	FOR item IN SELECT * FROM pg_event_trigger_dropped_objects() WHERE NOT is_temporary
-		AND object_type IN ('table', 'table column', 'table constraint', 'index', 'publication relation')
+		AND object_type IN ('table', 'table column', 'composite type column', 'table constraint', 'index', 'publication relation')
 		AND schema_name IS DISTINCT FROM 'weir_source'
 	LOOP
 		IF item.object_type = 'table' THEN
@@ -415,8 +423,8 @@ BEGIN
 			IF before->'parents' <> '[]' THEN
 				PERFORM weir_source.log_default_partitions(item.objid, before, NULL);
 			END IF;
-		ELSIF item.object_type = 'table column' THEN
-			touched := touched || item.objid;
+		ELSIF item.object_type IN ('table column', 'composite type column') THEN
+			touched := touched || item.objid || weir_source.users_of_row_type(item.objid);
 		ELSIF item.object_type = 'table constraint' AND TG_TAG <> 'DROP TABLE' THEN -- it may have been a partition's primary key
 			touched := touched || to_regclass(format('%I.%I', item.address_names[1], item.address_names[2]))::oid;
 		ELSIF item.object_type = 'index' AND item.original THEN -- it may have been a replica identity; the catalog no longer says whose

@@ -1,0 +1,62 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/dispatcher/schema"
+)
+
+// Renaming an enum label, or adding or dropping a field of a composite type, *respells* stored values: they print differently
+// afterwards. Such a statement locks none of the tables that use the type. A transaction can therefore write a row before it and
+// commit after it, and the stream then delivers the old spelling after the barrier, where it would overwrite a new copy.
+//
+// So the barrier does not start the copy. It only marks the table as needing one, and the table's dispatcher discards its rows.
+// The dispatcher waits for the table's open writers, and then requests the copy, whose barrier follows their commits. Rows that
+// a transaction writes after the statement has committed are decoded with the new spelling, however old the transaction is.
+
+// respells reports whether a message may be about such a change.
+func (c *tableChange) respells() bool {
+	if c.Relabeled || c.After == nil || c.Slot != "" {
+		return c.Relabeled
+	}
+	return slices.ContainsFunc(c.After.Columns, func(now column) bool {
+		if c.Before == nil { // the triggers do not know what has changed
+			return !c.Created && len(now.Spelling) > 0
+		}
+		old := c.Before.column(now.Number)
+		return old != nil && old.TypeOID == now.TypeOID &&
+			slices.ContainsFunc(old.Spelling, func(item string) bool { return !slices.Contains(now.Spelling, item) })
+	})
+}
+
+// postponeCopy makes a step wait for the writers of a respelled table. There are none if the transaction has also changed the
+// table itself, because it then held the table's lock until its commit.
+func (n *netChange) postponeCopy(step *schema.Step) {
+	locked := len(step.Actions) > 0 || n.truncated || n.before.Name != n.after.Name || !sameBounds(n.before, n.after)
+	if !n.respelled || locked || step.Reason != "" {
+		return
+	}
+	step.Reason = dispatcher.ReasonCopyNeeded
+	step.Detail = fmt.Sprintf("a type of table %v has changed; it is copied again once the transactions that were writing it have ended",
+		step.To)
+}
+
+// awaitWriters returns once the transactions that are writing to the table have ended. It takes no lock, so the application
+// never waits for it, and it holds no connection in between.
+func (a *tableAccess) awaitWriters(ctx context.Context) error {
+	loc, action := &a.upstream.loc, fmt.Sprintf("wait for the writers of table %v", a.name)
+	var open string
+	err := loc.query(ctx, action, func(conn *pgconn.PgConn) (err error) {
+		open, err = writers(ctx, conn, a.name)
+		return err
+	})
+	if err != nil || open == "{}" {
+		return err
+	}
+	return loc.await(ctx, action, stillWriting, a.name.Schema, a.name.Name, open)
+}
