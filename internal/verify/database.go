@@ -105,10 +105,11 @@ func hasState(err error, prefix string) bool {
 }
 
 // lock begins a transaction at PostgreSQL in which the table cannot be altered or truncated. It waits only briefly, so that it
-// cannot deadlock with a migration. The planner settings keep a table without statistics from being sorted for every page.
+// cannot deadlock with a migration. The planner settings keep a table from being sorted or scanned for every page.
 func lock(ctx context.Context, conn Conn, table fsm.TableRef, isolation, where string) (exists bool, err error) {
 	err = conn.Exec(ctx, "BEGIN ISOLATION LEVEL "+isolation+" READ ONLY; SET LOCAL lock_timeout = '200ms'; SET LOCAL jit = off; "+
-		"SET LOCAL enable_sort = off; SET LOCAL bytea_output = hex; SAVEPOINT locking; "+
+		"SET LOCAL enable_sort = off; SET LOCAL enable_hashjoin = off; SET LOCAL enable_mergejoin = off; "+
+		"SET LOCAL bytea_output = hex; SAVEPOINT locking; "+
 		"LOCK TABLE ONLY "+quoteTable(table)+" IN ACCESS SHARE MODE")
 	switch {
 	case hasState(err, stateNoTable), hasState(err, stateNoSchema):

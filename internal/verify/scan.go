@@ -2,6 +2,8 @@ package verify
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,14 +19,16 @@ import (
 // ends, so together they cover every row of the sink in any order.
 //
 // When too many rows are out of place, as with text keys under different collations, the scan looks each page's keys up at the
-// sink instead. That cannot find extra rows, so a second pass then pages through the sink's keys and looks them up at the source.
+// sink instead. That cannot find extra rows, so a second pass compares a checksum of all the sink's keys with that of the source's.
+// Only if those differ does a third pass look the sink's keys up at the source.
 
 type pass uint8
 
 const (
 	byRanges pass = iota + 1
 	byLookUps
-	sinkKeys
+	sumSinkKeys
+	lookUpSinkKeys
 )
 
 const (
@@ -42,6 +46,8 @@ type cursor struct {
 	Pass  pass   `json:"pass"`
 	After []byte `json:"after"`
 	Limit int    `json:"limit"`
+	// KeySum is the checksum of the source's keys so far, minus that of the sink's.
+	KeySum uint64 `json:"key_sum"`
 	// KeyTypes describes the key to which After belongs.
 	KeyTypes string `json:"key_types"`
 }
@@ -84,21 +90,28 @@ func (c *comparison) scan(ctx context.Context) error {
 	}
 	endAt := clock.Wall().Add(c.ScanFor)
 	hasRoom := func() bool { return len(c.candidates) < maxCandidates && clock.Wall().Before(endAt) }
-	var done bool
-	if at.Pass != sinkKeys {
-		done, err = c.scanSource(ctx, &at, hasRoom)
-		if done && at.Pass == byLookUps {
-			// The second pass begins with the next slice, so that the extra rows of this one are not counted twice.
-			at.Pass, at.After, done = sinkKeys, nil, false
-			c.result.RecountsExtra = true
-		}
-	} else {
-		done, err = c.scanSinkKeys(ctx, &at, hasRoom)
+	scan := c.scanSource
+	if at.Pass >= sumSinkKeys {
+		scan = c.scanSinkKeys
+	}
+	done, err := scan(ctx, &at, hasRoom)
+	if done && (at.Pass == byLookUps || (at.Pass == sumSinkKeys && at.KeySum != 0)) {
+		at.Pass, at.After, done = at.Pass+1, nil, false
+		c.result.RecountsExtra = at.Pass == lookUpSinkKeys
 	}
 	if err == nil && !done {
 		c.result.Cursor, err = json.Marshal(at)
 	}
 	return err
+}
+
+// sumKeys does not depend on the order of the rows. Unlike a row's digest, it is the same on every agent.
+func sumKeys(rows []row) (sum uint64) {
+	for i := range rows {
+		hash := sha256.Sum256([]byte(rows[i].key))
+		sum += binary.BigEndian.Uint64(hash[:])
+	}
+	return sum
 }
 
 // advance moves past a page.
@@ -128,6 +141,7 @@ func (c *comparison) scanSource(ctx context.Context, at *cursor, hasRoom func() 
 	for next.err == nil {
 		p, after := next, key(at.After)
 		at.advance(p.rows)
+		at.KeySum += sumKeys(p.rows)
 		more := !p.last && hasRoom()
 		var reading sync.WaitGroup
 		if from := *at; more {
@@ -202,7 +216,8 @@ func (c *comparison) scanSinkKeys(ctx context.Context, at *cursor, hasRoom func(
 			rows, err = c.sinkEnd.keysOnly().readRange(ctx, c.sink, key(at.After), "", at.Limit)
 			return err
 		})
-		if err == nil {
+		at.KeySum -= sumKeys(rows)
+		if err == nil && at.Pass == lookUpSinkKeys {
 			err = c.findExtra(ctx, rows)
 		}
 		if err != nil {

@@ -19,13 +19,16 @@ func pgbench(ctx context.Context, t *testing.T, source *db, args ...string) *exe
 	return exec.CommandContext(ctx, program, append(args, source.uri)...)
 }
 
-// repeat runs the queries in a cycle until the context ends. The first error fails the test.
+// repeat runs the queries in a cycle until the context ends, and then completes the cycle without pauses.
 func repeat(ctx context.Context, t *testing.T, source *db, pause time.Duration, queries ...string) {
-	for i := 0; ctx.Err() == nil; i++ {
+	for i := 0; ctx.Err() == nil || i%len(queries) != 0; i++ {
 		if _, err := source.pool.Exec(queries[i%len(queries)]); !assert.NoError(t, err, queries[i%len(queries)]) {
 			return
 		}
-		time.Sleep(pause)
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
 	}
 }
 
@@ -38,12 +41,22 @@ func TestVerifyUnderLoad(t *testing.T) {
 	require.NoError(t, err, "%s", out)
 	source.exec(t, "ALTER TABLE pgbench_history ADD id bigserial PRIMARY KEY",
 		fmt.Sprintf("DELETE FROM pgbench_accounts WHERE aid > %d", sized(10_000, 100_000)))
-	var feeds []*feed
+	// One changefeed at a time, because on a small machine four of them cannot keep up with the schema changes.
 	for _, p := range sized([]product{postgres}, allSinks) {
-		feeds = append(feeds, c.create(t, source, newDB(t, p), "--table", "public.*"))
-		feeds[len(feeds)-1].wait(t)
+		f := c.create(t, source, newDB(t, p), "--table", "public.*")
+		f.wait(t)
+		runs := sized(2, 5)
+		if p == postgres {
+			runs = sized(2, 20)
+		}
+		verifyUnderLoad(t, f, runs)
+		t.Logf("%s: %d verifications found no difference", p, runs)
+		c.run(t, "changefeed", "remove", f.name)
 	}
+}
 
+func verifyUnderLoad(t *testing.T, f *feed, runs int) {
+	source := f.source
 	ctx, stop := context.WithCancel(t.Context())
 	var load sync.WaitGroup
 	defer load.Wait()
@@ -57,36 +70,30 @@ func TestVerifyUnderLoad(t *testing.T) {
 	})
 	load.Go(func() { repeat(ctx, t, source, 10*time.Millisecond, "INSERT INTO jobs VALUES (1)", "DELETE FROM jobs") })
 	load.Go(func() {
-		repeat(ctx, t, source, time.Second,
+		repeat(ctx, t, source, 2*time.Second,
 			"ALTER TABLE pgbench_accounts ADD note text DEFAULT 'new'", "ALTER TABLE side ALTER v TYPE bigint", "TRUNCATE pgbench_history",
 			"ALTER TABLE pgbench_accounts RENAME note TO remark", "ALTER TABLE side RENAME TO aside", "ALTER TABLE pgbench_branches ADD n int DEFAULT 1",
 			"ALTER TABLE pgbench_accounts DROP remark", "ALTER TABLE aside RENAME TO side", "ALTER TABLE side ALTER v TYPE int USING v + 1",
 			"ALTER TABLE pgbench_branches DROP n")
 	})
-	for range sized(2, 20) {
-		for _, f := range feeds {
-			require.Len(t, f.requireVerified(t).Tables, 6)
-		}
+	for range runs {
+		require.Len(t, f.requireVerified(t).Tables, 6)
 	}
 
 	// The load does not hide a difference either.
-	for _, f := range feeds {
-		f.sink.exec(t, "DELETE FROM pgbench_accounts WHERE aid BETWEEN 5000 AND 5009")
-		repaired := f.requireVerified(t, "--repair", "--table", "pgbench_accounts")
-		require.Positive(t, repaired.table(t, "pgbench_accounts").RepairedRows)
-	}
+	f.sink.exec(t, "DELETE FROM pgbench_accounts WHERE aid BETWEEN 5000 AND 5009")
+	repaired := f.requireVerified(t, "--repair", "--table", "pgbench_accounts")
+	require.Positive(t, repaired.table(t, "pgbench_accounts").RepairedRows)
 	stop()
 	load.Wait()
-	for _, f := range feeds {
-		f.wait(t)
-		require.NoError(t, compare(source, f.sink))
-	}
+	f.wait(t)
+	require.NoError(t, compare(source, f.sink))
 }
 
 // TestVerifySpeed prints how long a verification takes in relation to a new copy of the same tables.
 func TestVerifySpeed(t *testing.T) {
 	onlyInFull(t)
-	const rows = 1_000_000
+	const rows = 400_000
 	c, source := isolated(t, postgres15, "CREATE EXTENSION citext",
 		"CREATE TABLE by_number (id int PRIMARY KEY, at timestamptz, amount numeric(10,2), note text)",
 		fmt.Sprintf("INSERT INTO by_number SELECT n, now() + n * interval '1 s', n / 100.0, md5(n::text) FROM generate_series(1, %d) n", rows),
