@@ -63,6 +63,7 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 	var notes []string
 	var adds []tableLayout
 	outside, entering := s.outOfScope(b), s.entering(feed, b)
+	differing := s.renamedDifferences(feed, b)
 	for _, ref := range b.Spec.Drop {
 		if t, ok := s.tableAt(feed, ref, b.Key); ok {
 			s.startDrop(t, x)
@@ -87,6 +88,7 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 	for _, ref := range entering { // they begin with a copy, like tables that the user adds just after the barrier
 		notes = append(notes, s.addIfFree(feed, tableLayout{ref, []Span{WholeTable()}}, Position{TS: b.Key.At.TS + 1}, x)...)
 	}
+	s.keepDifferences(feed, differing, x)
 	// Leaving a new table out would lose its rows, so the limit yields.
 	if s.atLevel(Level2) && len(b.Spec.Add) > 0 && uint64(s.DispatchersReserved()) > s.meta.Policy.MaxDispatchers {
 		notes = append(notes, "the cluster now exceeds max_dispatchers: raise the limit, merge spans or drop tables")

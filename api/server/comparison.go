@@ -34,7 +34,7 @@ var errTableDropped = errors.New("the table has left the changefeed")
 type tableComparison struct {
 	*verification
 	id         fsm.TableID
-	selectedAs fsm.TableRef // the table may be renamed meanwhile
+	selectedAs fsm.TableRef
 
 	// These are guarded by verification.mu, and changed only by the goroutine that compares the table.
 	begun bool
@@ -101,7 +101,6 @@ func (p *tablePass) step(ctx context.Context) error {
 	if !exists || table.Dropping {
 		return errTableDropped
 	}
-	p.update(func() { p.found.Table = &weirv1.TableRef{Schema: table.Schema, Name: table.Name} })
 	running := feed.Status == fsm.ChangefeedRunning
 	p.slice.ScanMs, p.slice.PatienceMs = uint32(p.scan.Milliseconds()), 0
 	if running {
@@ -112,8 +111,8 @@ func (p *tablePass) step(ctx context.Context) error {
 	beganMS := p.server.config.Wall()
 	result, err := p.server.runTaskIf(ctx, task, func(now *fsm.View) bool {
 		feedNow, _ := now.ChangefeedByID(feed.ID)
-		tableNow, _ := now.Table(p.id)
-		return feedNow.StatusAt == feed.StatusAt && tableNow.Schema == table.Schema && tableNow.Name == table.Name && !tableNow.Dropping
+		tableNow, exists := now.Table(p.id)
+		return feedNow.StatusAt == feed.StatusAt && exists && !tableNow.Dropping
 	})
 	took := time.Duration(max(p.server.config.Wall()-beganMS, 0)) * time.Millisecond
 	failure, failed := errors.AsType[*taskError](err)

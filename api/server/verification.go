@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -18,6 +19,8 @@ const (
 	parallelTables = 6
 	// catchUpPatience bounds the wait for tables that were created just before the verification.
 	catchUpPatience = 30 * time.Second
+	// maxTablePasses bounds the passes over tables that have joined meanwhile.
+	maxTablePasses = 10
 )
 
 var errUnscheduled = errors.New("the changefeed has stopped, or its schedule was removed")
@@ -32,8 +35,9 @@ type verification struct {
 	// A scheduled verification compares one table at a time, and rests between slices.
 	scheduled bool
 
-	mu     sync.Mutex
-	tables map[fsm.TableID]*tableComparison
+	mu        sync.Mutex
+	tables    map[fsm.TableID]*tableComparison
+	tableLeft bool // during its comparison
 }
 
 func (s *Server) newVerification(view *fsm.View, name string, patterns []string) (*verification, error) {
@@ -87,10 +91,25 @@ func (v *verification) run(ctx context.Context) error {
 	if err := v.checkPatterns(); err != nil {
 		return err
 	}
-	if err := v.compareNewTables(ctx); err != nil || len(v.patterns) > 0 {
+	if err := v.compareRemainingTables(ctx); err != nil {
 		return err
 	}
+	if len(v.patterns) > 0 {
+		return v.checkPatterns() // a named table may have left meanwhile
+	}
 	return v.record(ctx, &fsm.FinishVerification{ID: v.feed.ID, NotCompared: v.report(false).GetNotCompared()})
+}
+
+// compareRemainingTables repeats its pass if a table has left during its comparison. In the state, a renamed table leaves and
+// another joins, which must not be left out.
+func (v *verification) compareRemainingTables(ctx context.Context) error {
+	for range maxTablePasses {
+		v.tableLeft = false
+		if err := v.compareNewTables(ctx); err != nil || !v.tableLeft {
+			return err
+		}
+	}
+	return jobFailure(planning.ReasonIncomplete, "the tables of changefeed %s keep being renamed or dropped; verify it later", v.feed.Name)
 }
 
 func (v *verification) awaitWatermark(ctx context.Context, at fsm.Position) error {
@@ -163,6 +182,12 @@ func (v *verification) compareNewTables(ctx context.Context) error {
 func (v *verification) addTables(view *fsm.View) (added []*tableComparison) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if len(v.patterns) == 0 { // a renamed table would be listed under both names
+		maps.DeleteFunc(v.tables, func(id fsm.TableID, _ *tableComparison) bool {
+			t, exists := view.Table(id)
+			return !exists || t.Dropping
+		})
+	}
 	for t := range view.Tables(v.feed.ID) {
 		name := fsm.TableRef{Schema: t.Schema, Name: t.Name}
 		if t.Trigger || t.Dropping || v.tables[t.ID] != nil || (len(v.patterns) > 0 && !tablepattern.MatchAny(v.patterns, name)) {
@@ -180,7 +205,10 @@ func (v *verification) compareAll(ctx context.Context, queue <-chan *tableCompar
 	for t := range queue {
 		err := t.run(ctx)
 		if errors.Is(err, errTableDropped) {
-			v.update(func() { delete(v.tables, t.id) })
+			v.update(func() {
+				delete(v.tables, t.id)
+				v.tableLeft = true
+			})
 		} else if err != nil {
 			return err
 		}

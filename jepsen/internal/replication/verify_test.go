@@ -66,7 +66,7 @@ func (v *tableVerification) counts() [3]int { return [3]int{v.Missing, v.Extra, 
 
 func (f *feed) wait(t *testing.T) {
 	t.Helper()
-	f.run(t, "changefeed", "wait", f.name)
+	f.run(t, "changefeed", "wait", f.name, "--for", sized(patience, 5*time.Minute).String())
 }
 
 // Each table has one type, in its key too. It loses a row and gains one, and each of its extreme values and NULL is overwritten.

@@ -34,11 +34,12 @@ func TestScheduledVerificationReportsADifferenceUntilItIsRepaired(t *testing.T) 
 	f.awaitHealthReason(t, "degraded", "REPLICA_DIFFERS")
 	require.Contains(t, c.run(t, "cluster", "concerns"), "weir changefeed verify "+f.name+" --table public.a")
 
-	// No further verification runs, so the new leader can know of the difference only from the log.
+	// No further verification runs, so the new leader can know of the difference only from the log. A rename keeps it too.
 	c.run(t, "changefeed", "update", f.name, "--verify-every", "24h")
 	_, err := c.Servers[0].Kill()
 	require.NoError(t, err)
 	require.NoError(t, c.Servers[0].Start())
+	source.exec(t, "ALTER TABLE a RENAME TO b")
 	f.wait(t)
 	f.awaitHealthReason(t, "degraded", "REPLICA_DIFFERS")
 	require.Contains(t, c.run(t, "changefeed", "get", f.name), "24h")
