@@ -221,7 +221,8 @@ func (r *trackedReader) add(ctx context.Context, t *bufferedLine) error {
 
 func (r *trackedReader) addRow(ts uint64, m *message) error {
 	changed, name := r.migration.row(m.relation.RelationID), relationName(m.relation)
-	if !changed && r.read.TS < ts-1 && r.hasOldSchemaName(m.relation) {
+	oldSchema := !changed && r.read.TS < ts-1 && r.hasOldSchemaName(m.relation)
+	if oldSchema && r.certain {
 		name = r.access.name
 	}
 	r.sawOwn = r.sawOwn || name == r.access.name
@@ -232,6 +233,8 @@ func (r *trackedReader) addRow(ts uint64, m *message) error {
 		return r.after.add(m)
 	case name == r.access.name:
 		return r.before.add(m)
+	case oldSchema: // the table may instead get the reader's name only later, so a copy is the one safe choice
+		return outdated(r.access.name, "has rows in the log under another name of its schema")
 	case r.certain && !changed && r.table.OID == m.relation.RelationID && r.read.TS < ts-1:
 		return skipAt(&changelog.Problem{Reason: ReasonUnknownTable, Text: fmt.Sprintf(
 			"table %v was renamed to %v without an event trigger; replace it with weir table drop and weir table add, or rename it back",
@@ -244,7 +247,7 @@ func (r *trackedReader) addRow(ts uint64, m *message) error {
 // hasOldSchemaName reports whether the stream describes the reader's table with a name that its schema had earlier. Renaming a
 // schema locks no table, so a transaction can write rows before it and commit after its barrier.
 func (r *trackedReader) hasOldSchemaName(relation *pglogrepl.RelationMessage) bool {
-	return r.access.catalog && r.certain && r.table.OID == relation.RelationID && r.table.Name == relation.RelationName
+	return r.access.catalog && r.table != nil && r.table.OID == relation.RelationID && r.table.Name == relation.RelationName
 }
 
 // commit queues what the reader needs of the open transaction. Its barrier is at ts-1, after the rows that precede it.
