@@ -399,9 +399,10 @@ ci-overlapped:
 	.ci/overlap '$(MAKE) ci-processes' '$(MAKE) lint lint-python lint-console compatibility RELEASES=newest'
 
 # `make test-full` includes the certificate tests. Each rolling upgrade builds a release, so only the first release's runs here.
+# `make ci-extended` runs the procedures that are skipped.
 .PHONY: ci-processes
 ci-processes:
-	$(MAKE) operations --assume-old=certificates ARGS='-skip "RestoreTwice|RollingUpgrade/6a412ac"'
+	$(MAKE) operations --assume-old=certificates ARGS='-skip "RestoreTwice|Membership|RollingUpgrade/6a412ac|OperationsPage/^re"'
 	NICENESS=0 .ci/overlap '$(MAKE) ci-faults' '$(MAKE) backup-restore'
 
 # These run while the restored clusters of backup-restore wait for the leases of their predecessors.
@@ -426,7 +427,8 @@ ci-tests:
 ci-extended: ## run reduced versions of the long checks that CI leaves out; use it after a change to fsm, leases or the harness
 	$(MAKE) explore-short sim-short mutants MUTANTS=sample
 	$(MAKE) replay kills ARGS=--short
-	$(MAKE) compatibility rolling-upgrade
+	$(MAKE) compatibility rolling-upgrade membership operations-page
+	RACE_ALL=1 $(MAKE) test-full
 	CGO_ENABLED=1 go test $(RACE_FLAGS) -short ./jepsen/...
 
 ##@ Change
