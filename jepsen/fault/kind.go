@@ -47,7 +47,7 @@ const (
 // hold names the resource that a fault occupies on its targets. Faults that occupy the same resource cannot share a target.
 func (k *Kind) hold() string {
 	switch k.Family {
-	case Network:
+	case Network, Sinks:
 		return "connections"
 	case Work:
 		return "work"

@@ -204,7 +204,8 @@ func (p *postgres) Load(ctx context.Context) error {
 func (p *postgres) runPgbench(ctx context.Context) (err error) {
 	for seed := p.Seed; ctx.Err() == nil && err == nil; seed++ {
 		p.writing.RLock()
-		err = p.pgbench(ctx, "-n", "-c", "8", "-j", "2", "-R", strconv.Itoa(p.plan.rate), "-T", "2", "--random-seed", strconv.FormatUint(seed, 10))
+		err = p.pgbench(ctx, "-n", "-c", "8", "-j", "2", "-R", strconv.Itoa(p.plan.rate), "-T", "2",
+			"--random-seed", strconv.FormatUint(seed, 10))
 		p.writing.RUnlock()
 	}
 	return err

@@ -2,7 +2,6 @@ package run
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -87,7 +86,15 @@ func (p *postgres) recoverFrom(ctx context.Context, kind string) error {
 		return err
 	}
 	// The name is taken until the slot has been dropped.
-	return eventually(ctx, p.plan.arrive, func() error { return p.create(ctx, "--existing-rows", "replace") })
+	if err := eventually(ctx, p.plan.arrive, func() error { return p.create(ctx, "--existing-rows", "replace") }); err != nil {
+		return err
+	}
+	// The next faults should hit streaming dispatchers, not only this copy.
+	if _, err := p.awaitVerdict(ctx); err != nil {
+		return err
+	}
+	_, err = p.compare(ctx, "the remedy for "+kind)
+	return err
 }
 
 func isHealthy(feed *weirv1.Changefeed) bool {
@@ -96,12 +103,10 @@ func isHealthy(feed *weirv1.Changefeed) bool {
 
 // needsNewCopy reports whether the changefeed says that it cannot continue with its sink.
 func needsNewCopy(feed *weirv1.Changefeed) bool {
+	health := feed.GetHealth() // a dispatcher that starts in another sink retries, and gives the remedy meanwhile
 	return feed.GetReason() == "SINK_DIVERGED" || feed.GetReason() == "SINK_REPLACED" ||
-		strings.Contains(feed.GetHealth().GetDetail(), "weir changefeed remove") && feed.GetHealth().GetReason() == "SINK_REPLACED"
+		(health.GetReason() == "SINK_REPLACED" && strings.Contains(health.GetDetail(), "weir changefeed remove"))
 }
-
-// errNoVerdict marks a timeout of awaitVerdict.
-var errNoVerdict = errors.New("the changefeed has neither caught up nor reported why it cannot")
 
 // awaitVerdict waits until the changefeed is healthy with a watermark beyond the present end of the WAL, or cannot get there.
 func (p *postgres) awaitVerdict(ctx context.Context) (feed *weirv1.Changefeed, err error) {
@@ -117,7 +122,8 @@ func (p *postgres) awaitVerdict(ctx context.Context) (feed *weirv1.Changefeed, e
 		if feed.GetReason() != "" || needsNewCopy(feed) || (isHealthy(feed) && feed.GetWatermark().GetTs() >= end) {
 			return nil
 		}
-		return fmt.Errorf("%w: its watermark is %d of %d, and its health {%v}", errNoVerdict, feed.GetWatermark().GetTs(), end, feed.GetHealth())
+		return fmt.Errorf("the changefeed has neither caught up nor failed: its watermark is %d of %d, and its health {%v}",
+			feed.GetWatermark().GetTs(), end, feed.GetHealth())
 	})
 	return feed, err
 }

@@ -11,17 +11,17 @@ import (
 
 // churnTables adds and drops tables while the changefeed lags behind their schema changes.
 func (p *postgres) churnTables(ctx context.Context) error {
-	for n := 0; ctx.Err() == nil; pause(ctx, 100*time.Millisecond) {
-		if !p.sinkFaultsDone.Load() {
-			continue
-		}
+	for !p.sinkFaultsDone.Load() && ctx.Err() == nil {
+		pause(ctx, 100*time.Millisecond)
+	}
+	// Rounds are rare, because a paused changefeed has no writes for faults to hit.
+	interval := p.plan.load / 2
+	for pause(ctx, interval); ctx.Err() == nil; pause(ctx, interval) {
 		// A round must not end halfway, with the changefeed paused or a table missing.
-		if err := p.churnOnce(context.WithoutCancel(ctx), n); err != nil {
+		if err := p.churnOnce(context.WithoutCancel(ctx), int(p.churned.Load())); err != nil {
 			return err
 		}
-		n++
 		p.churned.Add(1)
-		pause(ctx, p.plan.load/3)
 	}
 	return nil
 }

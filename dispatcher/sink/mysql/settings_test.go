@@ -26,7 +26,8 @@ func TestGlobalDefaultsDoNotChangeValues(t *testing.T) {
 	p := fixtureOf(t, d)
 	f := sinktest.NewFeed(t, p, "shop")
 	f.Must(1, "create table t(id bigint primary key, v text, at timestamptz)")
-	sinktest.Write(t, f.Table("t"), 2, sinktest.Rows([]string{"id bigint 1", `v text \'é`, "at timestamp_with_time_zone 2026-01-02 03:00:00+00"})...)
+	row := []string{"id bigint 1", `v text \'é`, "at timestamp_with_time_zone 2026-01-02 03:00:00+00"}
+	sinktest.Write(t, f.Table("t"), 2, sinktest.Rows(row)...)
 	require.Equal(t, []string{`\'é|2026-01-02 03:00:00.000000`}, query(t, d, "SELECT v, at FROM t"))
 
 	sink, err := New(Config{})

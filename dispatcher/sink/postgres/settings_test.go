@@ -25,7 +25,8 @@ func TestDefaultsOfTheDatabaseAndRoleDoNotChangeValues(t *testing.T) {
 			p.Query(t, "ALTER ROLE CURRENT_USER IN DATABASE "+name+" SET "+setting)
 		}
 		sinktest.Write(t, sinktest.NewFeed(t, p, "shop").Table("t"), 1, sinktest.Rows([]string{
-			"id bigint 1", "tags text[] {a,NULL}", "page xml only text", "day date 2026-01-02", "took interval -1 days +02:00:00", "price money $1.50",
+			"id bigint 1", "tags text[] {a,NULL}", "page xml only text", "day date 2026-01-02",
+			"took interval -1 days +02:00:00", "price money $1.50",
 		})...)
 		require.Equal(t, []string{`t|only text|2|-79200|150|` + want + ` C \x41`}, p.Query(t,
 			"SELECT tags[2] IS NULL, page, extract(day FROM day)::int, extract(epoch FROM took)::int, (price::numeric * 100)::int, settings FROM t"))

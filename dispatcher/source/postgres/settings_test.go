@@ -12,7 +12,8 @@ import (
 func TestDefaultsOfTheDatabaseAndRoleDoNotChangeValues(t *testing.T) {
 	s := newServer(t)
 	s.exec("CREATE TABLE t (id int PRIMARY KEY, day date, took interval, at timestamptz, f float8, b bytea, tags text[])")
-	const insert = `INSERT INTO t SELECT count(*), '2026-01-02', '1 day 02:00', '2026-01-02 03:00+00', 0.1::float8 + 0.2, 'A', ARRAY['a', NULL] FROM t`
+	const insert = `INSERT INTO t SELECT count(*), '2026-01-02', '1 day 02:00', '2026-01-02 03:00+00',
+		0.1::float8 + 0.2, 'A', ARRAY['a', NULL] FROM t`
 	s.exec(insert)
 	for target, settings := range map[string][]string{
 		"DATABASE": {"datestyle = ''SQL, DMY''", "intervalstyle = iso_8601", "timezone = ''Asia/Tokyo''", "lc_monetary = ''POSIX''"},

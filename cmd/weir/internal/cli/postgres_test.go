@@ -32,7 +32,8 @@ type postgresRig struct {
 }
 
 // onlyRetentionWarning matches the rest of a line, and the warnings about the settings of the test's servers.
-const onlyRetentionWarning = "[^\n]*\n(weir: warning: (WAL_RETENTION_UNLIMITED|DURABILITY_RELAXED)[^\n]*\n  remedy[^\n]*\n)+$"
+const onlyRetentionWarning = "[^\n]*\n(weir: warning: (WAL_RETENTION_UNLIMITED|DURABILITY_RELAXED)[^\n]*\n  remedy[^\n]*\n)+" +
+	"(weir: new tables[^\n]*\n)?$"
 
 type taskNode struct{ fsm.Node }
 

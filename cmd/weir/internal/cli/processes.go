@@ -27,7 +27,7 @@ type process struct {
 	Metrics     string        `placeholder:"HOST:PORT" help:"Serve Prometheus metrics under /metrics; needs TLS off loopback. Default: disabled."`
 	LogLevel    string        `enum:"trace,debug,info,warn,error" default:"info" help:"Level of the log on standard error: trace, debug, info, warn or error."`
 
-	ReplayWindow time.Duration `default:"1m" help:"How long an agent keeps replicated changes in a PostgreSQL source's WAL, to write them again if the sink loses them."`
+	ReplayWindow time.Duration `default:"1m" help:"How long a PostgreSQL source keeps replicated changes, in case the sink loses them."`
 
 	// StopOnEOF shuts down on EOF of standard input, which means that the parent process has died.
 	StopOnEOF bool `hidden:"" name:"stop-on-stdin-eof"`
