@@ -121,16 +121,18 @@ func (c *concernList) checkReplicas(feed fsm.Changefeed) {
 		name := fsm.TableRef{Schema: t.Schema, Name: t.Name}.String()
 		c.all = append(c.all, &weirv1.Concern{
 			Severity: actionRequired, Reason: health.ReasonDiffers, Subject: "table " + name + " of changefeed " + feed.Name,
-			Changefeed: feed.Name, Table: &weirv1.TableRef{Schema: t.Schema, Name: t.Name}, Index: t.Difference.At, SinceUnixMs: t.Difference.SinceMS,
-			Detail: "its replica differs from the source", NextStep: "List the rows and find the cause; then add --repair to rewrite them.",
+			Changefeed: feed.Name, Table: &weirv1.TableRef{Schema: t.Schema, Name: t.Name}, Index: t.Difference.At,
+			SinceUnixMs: t.Difference.SinceMS,
+			Detail:      "its replica differs from the source", NextStep: "List the rows and find the cause; then add --repair to rewrite them.",
 			Command: health.VerifyCommand(feed.Name, name),
 		})
 	}
 	if v := feed.Verification; v.EveryMS != 0 && v.NotCompared > 0 {
 		c.all = append(c.all, &weirv1.Concern{
-			Severity: warning, Reason: planning.ReasonIncomplete, Subject: "changefeed " + feed.Name, Changefeed: feed.Name, SinceUnixMs: v.FinishedMS,
-			Detail:   fmt.Sprintf("its last verification could not compare %d of its tables", v.NotCompared),
-			NextStep: "Verify it again to see the reasons.", Command: "weir changefeed verify " + shellword.Quote(feed.Name),
+			Severity: warning, Reason: planning.ReasonIncomplete, Subject: "changefeed " + feed.Name, Changefeed: feed.Name,
+			SinceUnixMs: v.FinishedMS,
+			Detail:      fmt.Sprintf("its last verification could not compare %d of its tables", v.NotCompared),
+			NextStep:    "Verify it again to see the reasons.", Command: "weir changefeed verify " + shellword.Quote(feed.Name),
 		})
 	}
 }

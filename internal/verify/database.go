@@ -127,6 +127,10 @@ func inSnapshot(ctx context.Context, sink Sink, table fsm.TableRef, fn func(layo
 		if rollback := sink.Exec(ctx, "ROLLBACK"); err == nil {
 			err = rollback
 		}
+		// MySQL cannot read a table in a snapshot that precedes its ALTER TABLE (ER_TABLE_DEF_CHANGED).
+		if err != nil && sink.Product() == MySQL && strings.Contains(err.Error(), "Error 1412 ") {
+			err = altered("sink")
+		}
 	}()
 	layout, err := beginSnapshot(ctx, sink, table)
 	if err != nil {

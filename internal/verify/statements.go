@@ -82,7 +82,8 @@ func (s *statement) bound(operator string, k key) string {
 	if s.product == MySQL || slices.ContainsFunc(s.order, func(i int) bool { return s.columns[i].operators != s.columns[first].operators }) {
 		return s.boundByColumn(operator, s.order, values)
 	}
-	return "(" + s.tuple(s.operand) + ")" + s.operator(first, operator) + "(" + s.tuple(func(i int) string { return s.value(i, values[i]) }) + ")"
+	return "(" + s.tuple(s.operand) + ")" + s.operator(first, operator) +
+		"(" + s.tuple(func(i int) string { return s.value(i, values[i]) }) + ")"
 }
 
 func (s *statement) boundByColumn(operator string, order []int, values []string) string {

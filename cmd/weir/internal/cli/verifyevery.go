@@ -47,7 +47,8 @@ func (s *VerifySchedule) scheduleAfter(ctx context.Context, x *call, main *weirv
 	header := proto.CloneOf(main)
 	header.RequestId = fmt.Sprintf("%.16x#verify", sha256.Sum256([]byte(main.GetRequestId())))
 	if _, err := weirv1.NewVerificationsClient(x.api).ScheduleVerification(ctx, s.scheduleRequest(header, name)); err != nil {
-		return failed("the other settings of changefeed %s are applied, but not --verify-every (%v); run: weir changefeed update %s --verify-every %s",
+		return failed("the other settings of changefeed %s are applied, but not --verify-every (%v); "+
+			"run: weir changefeed update %s --verify-every %s",
 			name, err, shellword.Quote(name), *s.VerifyEvery)
 	}
 	return nil
