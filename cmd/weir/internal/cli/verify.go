@@ -42,6 +42,12 @@ func (c *changefeedWait) Run(x *call) error {
 	if err != nil {
 		return err
 	}
+	// Without this read, an unavailable cluster would look like a sink that is still behind.
+	reading, done := x.withDeadline()
+	defer done()
+	if _, err := api.Changefeed(reading, c.Name, x.read()); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(x.Context, limit)
 	defer cancel()
 	printed, last := "", "no agent has reported the source's position"
