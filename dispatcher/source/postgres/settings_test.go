@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -8,6 +9,16 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 )
+
+// The triggers print the value of a new column, and the bounds of partitions, in the application's session.
+func TestTheTriggersPrintValuesLikeAnAgent(t *testing.T) {
+	s := newServer(t)
+	for _, name := range []string{"datestyle", "intervalstyle", "timezone", "extra_float_digits", "bytea_output", "lc_monetary"} {
+		s.exec(fmt.Sprintf(`DO $$ BEGIN
+			ASSERT (SELECT lower(%s) = ANY (lower(proconfig::text)::text[]) FROM pg_proc WHERE proname = 'log_changes'), %[1]s;
+		END $$`, literal(name+"="+settings()[name])))
+	}
+}
 
 func TestDefaultsOfTheDatabaseAndRoleDoNotChangeValues(t *testing.T) {
 	s := newServer(t)

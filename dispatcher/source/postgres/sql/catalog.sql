@@ -246,7 +246,7 @@ $function$;
 -- settings make values and names print as they do in an agent's session, whatever the application has set.
 CREATE OR REPLACE FUNCTION weir_source.log_changes(relations oid[], details jsonb) RETURNS void LANGUAGE plpgsql
 SET datestyle = 'ISO, MDY' SET intervalstyle = 'postgres' SET timezone = 'UTC' SET bytea_output = 'hex' SET extra_float_digits = 1
-SET quote_all_identifiers = off SET standard_conforming_strings = on
+SET quote_all_identifiers = off SET standard_conforming_strings = on SET lc_monetary = 'C'
 SET jit = off SET plan_cache_mode = force_generic_plan SET enable_seqscan = off AS $function$
 DECLARE
 	here text := weir_source.origin();
