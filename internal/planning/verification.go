@@ -39,7 +39,7 @@ func AddSlice(total *weirv1.TableVerification, slice *weirv1.SliceResult) {
 	total.Differences = append(total.Differences, found.GetDifferences()...)
 	if slice.GetRecountsExtra() {
 		total.Extra = 0
-		total.Differences = slices.DeleteFunc(total.Differences, func(d *weirv1.RowDifference) bool {
+		total.Differences = slices.DeleteFunc(total.GetDifferences(), func(d *weirv1.RowDifference) bool {
 			return d.GetKind() == weirv1.DifferenceKind_DIFFERENCE_KIND_EXTRA
 		})
 	}

@@ -53,7 +53,9 @@ func checkPosition(ctx context.Context, task *weirv1.Task) (lacking *weirv1.Slic
 				continue
 			}
 			if state.Incomplete == nil {
-				state.Incomplete = &verify.Obstacle{Reason: verify.ReasonBehind, Detail: "the sink is at " + state.Position.String(), Temporary: true}
+				state.Incomplete = &verify.ObstacleError{
+					Reason: verify.ReasonBehind, Detail: "the sink is at " + state.Position.String(), Temporary: true,
+				}
 			}
 			lacking = encodeObstacle(name, state.Incomplete)
 			if !lacking.GetTemporary() {
@@ -65,7 +67,7 @@ func checkPosition(ctx context.Context, task *weirv1.Task) (lacking *weirv1.Slic
 	return lacking, err
 }
 
-func encodeObstacle(table dispatcher.TableName, o *verify.Obstacle) *weirv1.SliceResult {
+func encodeObstacle(table dispatcher.TableName, o *verify.ObstacleError) *weirv1.SliceResult {
 	return &weirv1.SliceResult{Temporary: o.Temporary, Found: &weirv1.TableVerification{
 		Table: &weirv1.TableRef{Schema: table.Schema, Name: table.Name}, Reason: o.Reason, Detail: strings.ToValidUTF8(o.Detail, "?"),
 	}}
@@ -88,7 +90,7 @@ func compareTable(ctx context.Context, task *weirv1.Task, confirm postgres.Confi
 			return err
 		})
 	})
-	if o, ok := errors.AsType[*verify.Obstacle](err); ok {
+	if o, ok := errors.AsType[*verify.ObstacleError](err); ok {
 		return encodeObstacle(table, o), nil
 	}
 	if err != nil {

@@ -70,7 +70,7 @@ type comparison struct {
 	result             Result
 }
 
-// Compare compares the next slice of a table. It returns an *[Obstacle] if the table cannot be compared at present.
+// Compare compares the next slice of a table. It returns an *[ObstacleError] if the table cannot be compared at present.
 func Compare(ctx context.Context, source Source, sink Sink, req Request) (*Result, error) {
 	c := &comparison{Request: req, source: source, sink: sink, candidates: map[key]*candidate{}, giveUpAt: clock.Wall().Add(req.Patience)}
 	// The sink comes first, because it knows whether the table is skipped, and why.
@@ -108,9 +108,9 @@ func (c *comparison) describeSource(ctx context.Context) (layout *Layout, err er
 	case err != nil:
 		return nil, err
 	case layout == nil: // the changefeed may have yet to reach a DROP or a RENAME
-		return nil, &Obstacle{Reason: ReasonNoTable, Detail: "the source has no table of this name", Temporary: true}
+		return nil, &ObstacleError{Reason: ReasonNoTable, Detail: "the source has no table of this name", Temporary: true}
 	case len(layout.Key) == 0:
-		return nil, &Obstacle{Reason: ReasonNoKey, Detail: "the table has no primary key at the source", Temporary: true}
+		return nil, &ObstacleError{Reason: ReasonNoKey, Detail: "the table has no primary key at the source", Temporary: true}
 	default:
 		return layout, nil
 	}
@@ -228,9 +228,9 @@ func (c *comparison) poll(ctx context.Context, fn func(State) (done bool, err er
 	}
 }
 
-func (c *comparison) behind() *Obstacle {
+func (c *comparison) behind() *ObstacleError {
 	if c.Patience == 0 {
-		return &Obstacle{Reason: ReasonBehind, Detail: "the table differs, but lag may explain that, because the changefeed is not running"}
+		return &ObstacleError{Reason: ReasonBehind, Detail: "the table differs, but lag may explain that, because the changefeed is not running"}
 	}
-	return &Obstacle{Reason: ReasonBehind, Detail: fmt.Sprintf("the sink has not caught up with the source within %v", c.Patience)}
+	return &ObstacleError{Reason: ReasonBehind, Detail: fmt.Sprintf("the sink has not caught up with the source within %v", c.Patience)}
 }

@@ -59,7 +59,7 @@ type State struct {
 	// Position is the lowest resume position of the table's spans. It is zero if some key has never been claimed.
 	Position fsm.Position
 	// Incomplete is set if the table has a gap.
-	Incomplete *Obstacle
+	Incomplete *ObstacleError
 }
 
 // Has reports whether the sink has all changes of the table up to a position.
@@ -77,18 +77,18 @@ const (
 	ReasonNoKey   = "NO_PRIMARY_KEY"
 )
 
-// Obstacle says why a table cannot be compared.
-type Obstacle struct {
+// ObstacleError says why a table cannot be compared.
+type ObstacleError struct {
 	Reason, Detail string
 	// Temporary is set if a later attempt may succeed without anybody's help.
 	Temporary bool
 }
 
 // Error returns the reason code and the detail.
-func (o *Obstacle) Error() string { return o.Reason + ": " + o.Detail }
+func (o *ObstacleError) Error() string { return o.Reason + ": " + o.Detail }
 
 func altered(where string) error {
-	return &Obstacle{Reason: ReasonAltered, Detail: "the table keeps being altered or truncated at the " + where, Temporary: true}
+	return &ObstacleError{Reason: ReasonAltered, Detail: "the table keeps being altered or truncated at the " + where, Temporary: true}
 }
 
 // The SQLSTATE codes, or prefixes of them, that the comparison handles.
@@ -115,7 +115,7 @@ func lock(ctx context.Context, conn Conn, table fsm.TableRef, isolation, where s
 	case hasState(err, stateNoTable), hasState(err, stateNoSchema):
 		return false, conn.Exec(ctx, "ROLLBACK TO locking")
 	case hasState(err, stateLockTimeout):
-		return false, &Obstacle{Reason: ReasonLocked, Detail: "another session holds an exclusive lock at the " + where, Temporary: true}
+		return false, &ObstacleError{Reason: ReasonLocked, Detail: "another session holds an exclusive lock at the " + where, Temporary: true}
 	default:
 		return err == nil, err
 	}

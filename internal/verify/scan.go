@@ -63,7 +63,7 @@ func (c *comparison) resume() (cursor, error) {
 	keyLength := len(c.sourceEnd.order)
 	start := cursor{
 		Pass: byRanges, Limit: minPageRows,
-		KeyTypes: fmt.Sprintf("%+q", fmt.Sprint(c.sourceEnd.columns[:keyLength], c.sinkEnd.order, c.sinkEnd.forms[:keyLength])),
+		KeyTypes: fmt.Sprintf("%+q", fmt.Sprintf("%v %v %v", c.sourceEnd.columns[:keyLength], c.sinkEnd.order, c.sinkEnd.forms[:keyLength])),
 	}
 	if !slices.Equal(c.sinkEnd.order, c.sourceEnd.order) { // the sink's index has the columns in another order
 		start.Pass = byLookUps

@@ -105,7 +105,7 @@ func (c *comparison) settle(ctx context.Context) error {
 			break
 		}
 		err := s.awaitSink(ctx, round)
-		if o, ok := errors.AsType[*Obstacle](err); ok && o.Reason == ReasonBehind && c.Patience == 0 {
+		if o, ok := errors.AsType[*ObstacleError](err); ok && o.Reason == ReasonBehind && c.Patience == 0 {
 			break // the other rows of a paused changefeed can still be compared
 		}
 		if err != nil {

@@ -163,9 +163,9 @@ func (r *readBack) State(ctx context.Context, table fsm.TableRef) (state verify.
 	for _, g := range gaps {
 		switch g.Reason {
 		case "", dispatcher.ReasonCopyNeeded, dispatcher.ReasonCopyDeferred:
-			state.Incomplete = &verify.Obstacle{Reason: verify.ReasonCopying, Detail: "the table is being copied", Temporary: true}
+			state.Incomplete = &verify.ObstacleError{Reason: verify.ReasonCopying, Detail: "the table is being copied", Temporary: true}
 		default:
-			state.Incomplete = &verify.Obstacle{Reason: g.Reason, Detail: "the table is skipped: " + g.Detail}
+			state.Incomplete = &verify.ObstacleError{Reason: g.Reason, Detail: "the table is skipped: " + g.Detail}
 			return state, err
 		}
 	}
