@@ -15,6 +15,7 @@ func Must() map[string]string {
 		"each change is delivered once":                      "The sink accepts as many changes as each table had while in the changefeed.",
 		"sink rows match the change log":                     "Every row equals the result of an independent replay of the log.",
 		"the replica equals the upstream, row by row":        "Both databases give the same text for every column of every row.",
+		"tables are equal whenever health is ok":             "After a fault of the sink, a table differs only while a problem is reported.",
 		"responses match the model":                          "Responses and reads match an independent model that replays the Raft log.",
 		"the history of each dispatcher is linearizable":     "One order of operations explains all responses, without using log indexes.",
 		"reads are linearizable":                             "A read reflects all earlier responses and no later request.",
