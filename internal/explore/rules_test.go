@@ -40,9 +40,9 @@ func changes() []change {
 		{
 			id: "R16", file: "barrier_effects.go", world: "schema change and sync point at one ts",
 			rule: "a table added by a barrier starts at that barrier",
-			old:  "		s.addTable(feed, spec, b.Key.At, x)",
+			old:  "		notes = append(notes, s.addIfFree(feed, spec, b.Key.At, x)...)",
 			new: "		at := b.Key.At\n		if mutant == \"R16\" { // a table that an event adds starts after everything at its ts\n" +
-				"			at = At(at.TS)\n		}\n		s.addTable(feed, spec, at, x)",
+				"			at = At(at.TS)\n		}\n		notes = append(notes, s.addIfFree(feed, spec, at, x)...)",
 		},
 		{
 			id: "I11", file: "barrier.go", world: "event of listed tables", rule: "a barrier is written only after all dispatchers reach it",

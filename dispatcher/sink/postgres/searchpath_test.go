@@ -177,7 +177,7 @@ func TestKeyComparisonsUseTheIndex(t *testing.T) {
 	require.Equal(t, "mood as enum", tbl.Columns[0].Declared, "the source omits the schema public")
 	for _, c := range tbl.Columns[1:] {
 		condition := compare(&c, "=", "'{1}'::text::"+c.Cast)
-		if c.Declared == "mood" {
+		if c.Name == "c" {
 			condition = compare(&c, "=", "'1'::"+c.Cast)
 		}
 		plan := p.Query(t, "SET search_path = pg_catalog; SET enable_seqscan = off; EXPLAIN SELECT FROM public.t WHERE "+condition)

@@ -259,8 +259,11 @@ func TestRowsFollowTheRenameOfTheirSchema(t *testing.T) {
 	s := newServer(t)
 	s.exec("CREATE TABLE t (id int PRIMARY KEY)")
 	spec := s.spec("t", s.beginTracked("t"))
-	s.exec("INSERT INTO t VALUES (1)", "ALTER SCHEMA public RENAME TO other", "INSERT INTO other.t VALUES (2)")
-	spec.Tracked, spec.Table.Schema = &dispatcher.Tracked{}, "other"
+	s.exec("INSERT INTO t VALUES (1)") // the stream describes the table now, and not again
+	written, err := Now(t.Context(), s.uri)
+	require.NoError(t, err)
+	s.exec("ALTER SCHEMA public RENAME TO other", "INSERT INTO other.t VALUES (2)")
+	spec.Tracked, spec.Table.Schema, spec.Written = &dispatcher.Tracked{}, "other", written
 	s.open(spec).until("upsert 2")
 }
 
