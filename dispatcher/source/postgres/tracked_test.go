@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
@@ -265,6 +266,29 @@ func TestRowsFollowTheRenameOfTheirSchema(t *testing.T) {
 	s.exec("ALTER SCHEMA public RENAME TO other", "INSERT INTO other.t VALUES (2)")
 	spec.Tracked, spec.Table.Schema, spec.Written = &dispatcher.Tracked{}, "other", written
 	s.open(spec).until("upsert 2")
+}
+
+// With a later change ahead of it, a reader does not know what its table was called at its position. A row of that table under
+// another schema's name may then be its own, from a transaction that was open across the rename, and must not be dropped silently.
+func TestARowUnderAnOldSchemaNameRequestsACopy(t *testing.T) {
+	s := newServer(t)
+	s.exec("CREATE TABLE t (id int PRIMARY KEY)")
+	s.beginTracked("t")
+	writer, err := pgconn.Connect(t.Context(), s.uri)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, writer.Close(t.Context())) }()
+	_, err = querySimple(t.Context(), writer, "BEGIN; INSERT INTO t VALUES (1)")
+	require.NoError(t, err)
+	s.exec("ALTER SCHEMA public RENAME TO other")
+	afterRename, err := Now(t.Context(), s.uri)
+	require.NoError(t, err)
+	_, err = querySimple(t.Context(), writer, "COMMIT")
+	require.NoError(t, err)
+	s.exec("ALTER TABLE other.t ADD n int")
+
+	spec := s.spec("t", fsm.At(afterRename.TS))
+	spec.Tracked, spec.Table.Schema = &dispatcher.Tracked{}, "other"
+	s.open(spec).requireSkip(dispatcher.ReasonCopyNeeded)
 }
 
 func TestRowsOfOtherSpansYieldEmptyChunks(t *testing.T) {

@@ -93,15 +93,6 @@ func TestATransactionIsOpenAcrossTheRenameOfASchema(t *testing.T) {
 	source.exec(t, "INSERT INTO after.t VALUES (5, 'later')")
 	f.awaitWatermark(t)
 	require.Equal(t, "a b early late later", sink.value(t, "SELECT string_agg(v, ' ' ORDER BY id) FROM after.t"))
-
-	// With another change ahead of it, the new dispatcher does not know the table's definition at its position.
-	f.pause(t)
-	finish = source.begin(t, "INSERT INTO after.t VALUES (6, 'paused')")
-	source.exec(t, "ALTER SCHEMA after RENAME TO last")
-	finish("SELECT")
-	source.exec(t, "ALTER TABLE last.t ADD n int")
-	f.run(t, "changefeed", "resume", f.name)
-	f.awaitEqual(t, "last.t")
 }
 
 func TestACopyHasOnlyFlushedCommits(t *testing.T) {

@@ -161,7 +161,8 @@ BEGIN
 	END IF;
 	PERFORM weir_source.announce('weir', weir_source.encode_change(message), table_oid,
 		CASE WHEN NOT details ? 'created' THEN previous END, after, here);
-	-- Without the old definition every link counts as new. That must not lead from one default partition to the next.
+	-- If the old definition is unknown, the table seems to have just been attached. A default partition that is itself being logged
+	-- for a sibling is therefore left out here, or the default partitions of a tree could log each other without end.
 	IF coalesce(before->'parents', '[]') <> after->'parents' AND (details = '{}' OR details ? 'created') THEN
 		PERFORM weir_source.log_default_partitions(table_oid, before, after);
 	END IF;
