@@ -30,4 +30,5 @@
 //   - An epoch or generation that this server has not issued proves the server stale. It then closes the session
 //     without sending orders.
 //   - Every queue and map is bounded, and a slow session delays neither other sessions nor the loops.
+//   - A loop that stops making progress ends the term, even while ticks still commit.
 package control

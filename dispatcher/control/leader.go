@@ -40,6 +40,8 @@ var ErrTermOver = errors.New("the applied state has a newer term")
 // Run serves one leader term. It returns the context's cause when ctx is done, or ErrTermOver when the applied state has a
 // newer term. Call it after the term's first entry is applied, for one term at a time. On return all of the term's
 // goroutines have exited, except those blocked on a session's stream, which have no further effect.
+//
+// If a loop is stuck, Run ends the term and returns a [*StuckError] without waiting for that loop.
 func (l *Leader) Run(ctx context.Context, term uint64) error {
 	r, err := newLeaderTerm(&l.cfg, &l.counters, term)
 	if err != nil {
@@ -52,7 +54,12 @@ func (l *Leader) Run(ctx context.Context, term uint64) error {
 	l.mu.Lock()
 	l.active = nil
 	l.mu.Unlock()
-	r.end()
+	if _, stuck := errors.AsType[*StuckError](err); stuck {
+		return err // run has closed the term, and its sessions may be waiting for the same lock as the loop
+	}
+	if stuck := r.watchdog.await(r.end); stuck != nil {
+		return stuck
+	}
 	return err
 }
 

@@ -23,10 +23,12 @@ func (r *leaderTerm) reconcileLoop(ctx context.Context) error {
 			changed = r.cfg.Changed() // before the view is taken, so that no entry is missed
 		}
 		began := r.cfg.Clock.Now()
+		loopOf(ctx).progress()
 		outstanding, err := r.reconcile(began)
 		if err != nil {
 			return err
 		}
+		loopOf(ctx).idle()
 		if outstanding {
 			changed = nil // retransmissions become due without a change
 		}

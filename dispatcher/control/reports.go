@@ -49,10 +49,14 @@ func (b *inbox) take() []fsm.PlacementReport {
 
 // reportLoop processes a node's reports until its session ends.
 func (r *leaderTerm) reportLoop(ctx context.Context, k *nodeSession) {
+	ctx, unwatch := r.watchdog.add(ctx, "report")
+	defer unwatch()
 	for ctx.Err() == nil {
+		loopOf(ctx).progress()
 		if r.processNext(ctx, k) {
 			continue
 		}
+		loopOf(ctx).idle()
 		select {
 		case <-k.reported:
 		case <-ctx.Done():

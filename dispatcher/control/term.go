@@ -29,6 +29,7 @@ type leaderTerm struct {
 	view     atomic.Pointer[fsm.View]
 	began    clock.Reading
 	health   healthResults
+	watchdog watchdog
 
 	mu        sync.Mutex
 	closed    bool
@@ -53,11 +54,11 @@ func newLeaderTerm(cfg *Config, n *counters, term uint64) (*leaderTerm, error) {
 		planning: planning{rejected: make(map[subject]rejection)}, kicked: make(chan struct{}, 1),
 		peers: make(map[fsm.Incarnation]*peer), holders: make(map[fsm.ChangefeedID]holderRecord),
 		exits: make(map[fsm.Incarnation]clock.Reading), committed: now, began: now,
-		health: healthResults{feeds: make(map[fsm.ChangefeedID]healthResult)},
+		health: healthResults{feeds: make(map[fsm.ChangefeedID]healthResult)}, watchdog: watchdog{cfg: cfg},
 	}, nil
 }
 
-// run runs the background loops until ctx is done or one of them fails.
+// run runs the background loops until ctx is done or one of them fails or is stuck.
 func (r *leaderTerm) run(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -71,14 +72,24 @@ func (r *leaderTerm) run(ctx context.Context) error {
 			}
 		})
 	}
-	loops.Wait()
+	if err := r.watchdog.await(loops.Wait); err != nil {
+		stop(err) // closes the term in another goroutine, because the stuck loop may hold r.mu
+		return err
+	}
 	return context.Cause(ctx)
 }
 
 func (r *leaderTerm) loops() []func(context.Context) error {
 	return []func(context.Context) error{
-		r.tickLoop, r.stepDownLoop, r.reconcileLoop, r.expiryLoop, r.scheduleLoop,
-		r.watermarkLoop, r.barrierPollLoop, r.drainLoop, r.monitorHealth,
+		r.watchdog.watch("tick", r.tickLoop),
+		r.watchdog.watch("step-down", r.stepDownLoop),
+		r.watchdog.watch("reconcile", r.reconcileLoop),
+		r.watchdog.watch("expiry", r.expiryLoop),
+		r.watchdog.watch("scheduling", r.scheduleLoop),
+		r.watchdog.watch("watermark", r.watermarkLoop),
+		r.watchdog.watch("barrier poll", r.barrierPollLoop),
+		r.watchdog.watch("drain", r.drainLoop),
+		r.watchdog.watch("health", r.monitorHealth),
 	}
 }
 
@@ -200,6 +211,7 @@ func (r *leaderTerm) owns(v *fsm.View) bool { return v.Meta().Term == r.term }
 func (r *leaderTerm) propose(ctx context.Context, by string, commands ...fsm.Command) ([]fsm.Verdict, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timing.LeaderGivesUpAfter())
 	defer cancel()
+	defer loopOf(ctx).progress() // a round may make many proposals, each of which may time out
 	if r.isClosed() {
 		return nil, ErrTermOver
 	}
@@ -226,10 +238,13 @@ func (r *leaderTerm) kick() {
 func (r *leaderTerm) every(ctx context.Context, period time.Duration, f func(context.Context) error) error {
 	t := r.cfg.Timers.NewTicker(period)
 	defer t.Stop()
+	loop := loopOf(ctx)
 	for {
+		loop.progress()
 		if err := f(ctx); err != nil {
 			return err
 		}
+		loop.idle()
 		select {
 		case <-t.C():
 		case <-ctx.Done():

@@ -14,6 +14,7 @@ import (
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
+	"github.com/weir-project/weir/cmd/weir/internal/logging"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
@@ -81,6 +82,9 @@ type call struct {
 	localWarnings []*weirv1.Problem
 	// deadline is when --timeout expires, counted from the first call to the cluster.
 	deadline time.Time
+	// log replaces standard error in a server, agent or supervisor. heldNotes wait until its format is known.
+	log       *logging.Log
+	heldNotes []string
 }
 
 func (x *call) asJSON() bool { return x.flags != nil && x.flags.Output == "json" }
@@ -167,11 +171,6 @@ func printJSON(w io.Writer, v any, indent string) error {
 func (x *call) printLine(format string, args ...any) error {
 	_, err := fmt.Fprintln(x.env.Stdout, terminal.Sprintf(format, args...))
 	return err
-}
-
-// note is printLine for standard error.
-func (x *call) note(format string, args ...any) {
-	_, _ = fmt.Fprintln(x.env.Stderr, terminal.Sprintf(format, args...))
 }
 
 // Done is the JSON output of a successful mutation.

@@ -100,7 +100,9 @@ func Run(ctx context.Context, env Env, args []string) int {
 		return complete(ctx, env, args[1:])
 	}
 	x := &call{Context: ctx, env: env, args: args}
+	defer func() { x.log.Flush() }()
 	err := x.run()
+	x.printHeldNotes()
 	if x.api != nil {
 		x.api.Close()
 	}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/cmd/weir/internal/terminal"
@@ -78,9 +80,9 @@ func (x *call) printError(err error) {
 		return
 	}
 	if e.Class == client.Fault && e.Reason == "" { // joined errors and quoted logs have several lines
-		x.note("weir: %s", terminal.Lines(terminal.EscapeRecord(strings.ReplaceAll(e.Message, "\n", "\n  "))))
+		x.noteAt(hclog.Error, "weir: %s", terminal.Lines(terminal.EscapeRecord(strings.ReplaceAll(e.Message, "\n", "\n  "))))
 	} else {
-		x.note("weir: %s", e)
+		x.noteAt(hclog.Error, "weir: %s", e)
 	}
 	if facts := formatFacts(e.Facts); facts != "" {
 		x.note("  %s", facts)

@@ -26,6 +26,7 @@ type process struct {
 	StopTimeout time.Duration `default:"10s" help:"Timeout for graceful shutdown (SIGTERM or SIGINT)."`
 	Metrics     string        `placeholder:"HOST:PORT" help:"Serve Prometheus metrics under /metrics; needs TLS off loopback. Default: disabled."`
 	LogLevel    string        `enum:"trace,debug,info,warn,error" default:"info" help:"Level of the log on standard error: trace, debug, info, warn or error."`
+	LogFormat   string        `enum:"text,json" default:"text" help:"Format of the log: text, or json with one object per line."`
 
 	ReplayWindow time.Duration `default:"1m" help:"How long a PostgreSQL source keeps replicated changes, in case the sink loses them."`
 
@@ -77,10 +78,11 @@ func (c *serverCmd) Run(x *call) error {
 		}
 		return c.Restore.restore(x, c.ID, c.Data)
 	}
+	defer c.begin(x)()
 	cfg := serve.ServerConfig{
 		ID: c.ID, DataDir: c.Data, Cluster: c.Cluster, RaftAddress: c.Raft, GRPCAddress: c.GRPC, Profile: c.Profile,
 		TimingMultiplier: c.TimingTimes, SnapshotThreshold: c.SnapshotThreshold, SnapshotInterval: c.SnapshotInterval,
-		TrailingLogs: c.TrailingLogs, MetricsAddress: c.Metrics, LogOutput: x.env.Stderr, LogLevel: c.LogLevel, TLS: c.files(),
+		TrailingLogs: c.TrailingLogs, MetricsAddress: c.Metrics, Log: x.log, TLS: c.files(),
 		MinFreeSpace: int64(c.MinFreeSpace), DiskReserve: int64(c.DiskReserve), HTTPAddress: c.HTTP, HTTPRateLimit: c.HTTPRateLimit,
 	}
 	if c.HTTPRateLimit < 1 || c.HTTPRateLimit > 1_000_000 {
@@ -96,8 +98,8 @@ func (c *serverCmd) Run(x *call) error {
 	if c.Agent {
 		cfg.Agent = &serve.AgentConfig{
 			Node: orElse(c.Node, c.ID), DataDir: filepath.Join(c.Data, "agent"), Servers: append([]string{cfg.GRPCAddress}, grpc...),
-			Cluster: c.Cluster, Profile: c.Profile, StopTimeout: c.StopTimeout, LedgerFile: c.Ledger, LogOutput: x.env.Stderr,
-			LogLevel: c.LogLevel, WaitForName: c.WaitForName, AllowDirs: c.dirs(), AllowHosts: c.AllowHost, ReplayWindow: c.ReplayWindow,
+			Cluster: c.Cluster, Profile: c.Profile, StopTimeout: c.StopTimeout, LedgerFile: c.Ledger, Log: x.log,
+			WaitForName: c.WaitForName, AllowDirs: c.dirs(), AllowHosts: c.AllowHost, ReplayWindow: c.ReplayWindow,
 		}
 	} else if len(c.AllowDir)+len(c.AllowHost) > 0 {
 		return usage("--allow-dir and --allow-host restrict an agent; add --agent, or pass them to weir agent")
@@ -170,9 +172,10 @@ type agentCmd struct {
 
 // Run runs an agent or its supervisor.
 func (c *agentCmd) Run(x *call) error {
+	defer c.begin(x)()
 	cfg := serve.AgentConfig{
 		Node: c.Node, DataDir: c.Data, Servers: c.Servers, Cluster: c.Cluster, Profile: c.Profile, StopTimeout: c.StopTimeout,
-		LedgerFile: c.Ledger, WaitForName: c.WaitForName, MetricsAddress: c.Metrics, LogOutput: x.env.Stderr, LogLevel: c.LogLevel,
+		LedgerFile: c.Ledger, WaitForName: c.WaitForName, MetricsAddress: c.Metrics, Log: x.log,
 		TLS: c.files(), AllowDirs: c.dirs(), AllowHosts: c.AllowHost, ReplayWindow: c.ReplayWindow,
 	}
 	if c.Supervise && !c.PrintConfig {
@@ -191,15 +194,21 @@ func (c *agentCmd) supervise(x *call, cfg serve.AgentConfig) error {
 		return fmt.Errorf("find the executable to start the agent: %w", err)
 	}
 	signals := make(chan os.Signal, 4)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGHUP)
 	defer signal.Stop(signals)
 	code, err := x.env.Supervise(serve.SuperviseConfig{
-		Agent: cfg, Program: program, Args: x.args, Stdin: x.env.Stdin, Stdout: x.env.Stdout, Signals: signals,
+		Agent: cfg, Program: program, Args: x.args, Stdin: x.env.Stdin, Stdout: x.env.Stdout, Stderr: x.env.Stderr, Signals: signals,
 	})
 	if err != nil || code == 0 {
 		return err
 	}
 	return exited{code}
+}
+
+// begin opens the process's log and handles SIGHUP. The caller defers the returned function.
+func (p *process) begin(x *call) (end func()) {
+	p.openLog(x)
+	return p.reloadOnHangup(x)
 }
 
 // shutdownGrace is the time allowed beyond --stop-timeout before a forced exit.

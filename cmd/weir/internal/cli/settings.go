@@ -22,6 +22,8 @@ type configFlags struct {
 	PrintConfig bool   `help:"Print the settings and where each comes from, and exit."`
 	// Origin records where a flag came from. It is a flag itself, so that a supervised agent learns it too.
 	Origin map[string]string `hidden:"" mapsep:"none"`
+	// LoadedConfig is the file that the settings were read from, which SIGHUP reads again.
+	LoadedConfig string `hidden:""`
 }
 
 // setting is a flag's value from the environment or the configuration file.
@@ -73,7 +75,7 @@ func (x *call) configure() error {
 		return err
 	}
 	if path != "" && len(inFile) == 0 {
-		x.note("weir: %s contains no settings", path)
+		x.holdNote("weir: %s contains no settings", path)
 	}
 	var flags []string
 	for _, f := range command.Flags {
@@ -85,7 +87,8 @@ func (x *call) configure() error {
 	}
 	x.args = slices.Concat(x.args[:1], flags, x.args[1:])
 	if path != "" {
-		x.args = append(x.args, "--config=") // a supervised agent restarts with these settings, even if the file has changed
+		// A supervised agent restarts with these settings, even if the file has changed.
+		x.args = append(x.args, "--config=", "--loaded-config="+expandHome(path))
 	}
 	return nil
 }
@@ -128,7 +131,7 @@ func (x *call) choose(f *kong.Flag, given any, inFile setting) (s setting, err e
 		return inFile, nil
 	}
 	if value, _ := inFile.parse(); value != nil && !reflect.DeepEqual(value, given) { // readSettings has reported any error
-		x.note("weir: %s overrides %s in %s", s.origin, f.Name, inFile.origin)
+		x.holdNote("weir: %s overrides %s in %s", s.origin, f.Name, inFile.origin)
 	}
 	return s, nil
 }

@@ -54,7 +54,7 @@ func TestFlagsOverrideEnvironmentOverridesFile(t *testing.T) {
 		"WEIR_CONFIG": path, "WEIR_LOG_LEVEL": "error", "WEIR_TRAILING_LOGS": "200", "WEIR_SNAPSHOT_INTERVAL": "", "WEIR_JOIN": "c:1, d:1",
 	}, "server --log-level debug --data /data")
 	require.Equal(t, ExitOK, r.code, r.stderr)
-	require.Equal(t, "debug", r.server.LogLevel)
+	require.Equal(t, "debug", r.server.Log.Level())
 	require.Equal(t, 200, r.server.TrailingLogs)
 	require.Equal(t, time.Minute, r.server.SnapshotInterval, "an empty variable is unset")
 	require.Equal(t, []string{"c:1", "d:1"}, r.server.Join, "lists are replaced")
@@ -134,7 +134,7 @@ func TestPrintedConfigurationCanBeReadBack(t *testing.T) {
 	want := runConfigured(t, variables, "server --profile fast").server
 	got := runConfigured(t, nil, "server --config "+writeConfig(t, printed.stdout)).server
 	require.NotNil(t, got, printed.stdout)
-	got.LogOutput, got.Agent.LogOutput = want.LogOutput, want.LogOutput
+	got.Log, got.Agent.Log = want.Log, want.Log
 	require.Equal(t, want, got)
 }
 

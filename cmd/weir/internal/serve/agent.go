@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/dispatcher"
@@ -21,6 +22,9 @@ import (
 // way to stop the sink calls in flight.
 const ExitWritePath = 80
 
+// abortFlush is how long that exit waits for the log. It is short, because the blocked sink calls could still take effect.
+const abortFlush = 50 * time.Millisecond
+
 // Agent runs a node until a fatal error occurs or ctx is canceled. Cancellation starts a graceful shutdown, which hands the
 // node's dispatchers over.
 func Agent(ctx context.Context, cfg AgentConfig) error {
@@ -28,7 +32,7 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 	if err != nil {
 		return err
 	}
-	logger := newLogger(cfg.LogOutput, cfg.LogLevel, "agent")
+	logger := cfg.Log.Logger("agent")
 	store, metrics, stopServices, err := cfg.services(logger)
 	if err != nil {
 		return err
@@ -66,6 +70,7 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 		Reason:      reasonOf,
 		Abort: func(reason string) {
 			logger.Error("fatal error; exiting", "reason", reason)
+			cfg.Log.FlushWithin(abortFlush)
 			os.Exit(ExitWritePath)
 		},
 	})

@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/weir-project/weir/cmd/weir/internal/logging"
 	"github.com/weir-project/weir/internal/identity"
 )
 
@@ -45,9 +46,8 @@ type ServerConfig struct {
 	Agent *AgentConfig
 	// MetricsAddress, if set, serves Prometheus metrics, including the embedded agent's.
 	MetricsAddress string
-	// LogOutput receives the log. LogLevel is an hclog level name.
-	LogOutput io.Writer
-	LogLevel  string
+	// Log is the process's log; nil discards it.
+	Log *logging.Log
 }
 
 // Peer is a voter.
@@ -87,7 +87,7 @@ type AgentConfig struct {
 	Keepalives io.Writer
 	// contact is set for an embedded agent and reports whether its server is in contact with the leader. The node sends
 	// nothing while it returns false.
-	contact   func() bool
-	LogOutput io.Writer
-	LogLevel  string
+	contact func() bool
+	// Log is the process's log; nil discards it.
+	Log *logging.Log
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/weir-project/weir/cmd/weir/internal/logging"
 )
 
 // exporter serves Prometheus metrics on its own listener. It stores no values: each scrape reads the components' status. A
@@ -18,7 +20,7 @@ import (
 type exporter struct{ registry *prometheus.Registry }
 
 // startExporter serves metrics until stop is called. It returns a nil exporter if address is empty.
-func startExporter(address string, sec security) (x *exporter, stop func(), err error) {
+func startExporter(address string, sec security, log *logging.Log) (x *exporter, stop func(), err error) {
 	if address == "" {
 		return nil, func() {}, nil
 	}
@@ -29,6 +31,7 @@ func startExporter(address string, sec security) (x *exporter, stop func(), err 
 	x = &exporter{registry: prometheus.NewRegistry()}
 	x.add(collectors.NewGoCollector())
 	x.add(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	x.add(newCollector(logMetrics(), log.Dropped))
 	scheme := "http"
 	if sec.store != nil {
 		scheme, listener = "https", sec.store.Listener(listener)
@@ -36,6 +39,13 @@ func startExporter(address string, sec security) (x *exporter, stop func(), err 
 	}
 	sec.log.Info("metrics", "address", scheme+"://"+listener.Addr().String()+"/metrics")
 	return x, x.serve(listener, sec.log), nil
+}
+
+func logMetrics() []family[uint64] {
+	return []family[uint64]{
+		counter("weir_log_dropped_lines_total", "Log lines that were dropped because standard error was stalled or closed.",
+			func(dropped uint64) uint64 { return dropped }),
+	}
 }
 
 func (x *exporter) add(c prometheus.Collector) {

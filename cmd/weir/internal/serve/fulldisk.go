@@ -21,7 +21,7 @@ const (
 // ServerWaitingForSpace is [Server], except that a start on a full disk releases the reserve file and, if that is not enough,
 // waits for space. The ports stay closed between attempts, so that callers move on to another server at once.
 func ServerWaitingForSpace(ctx context.Context, cfg ServerConfig) error {
-	log := newLogger(cfg.LogOutput, cfg.LogLevel, "server")
+	log := cfg.Log.Logger("server")
 	for waits := 0; ; {
 		err := checkRoomToCreate(cfg.DataDir)
 		if err == nil {

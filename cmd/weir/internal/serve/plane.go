@@ -1,7 +1,6 @@
 package serve
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -44,8 +43,6 @@ type PlaneConfig struct {
 	Timing fence.Timing
 	Wall   func() int64
 	Logger hclog.Logger
-	// AdmissionLogger receives a record per admitted request; nil: Logger.
-	AdmissionLogger hclog.Logger
 }
 
 // Plane is one control-plane server: the replica, the leader's control loop and the API.
@@ -55,15 +52,17 @@ type Plane struct {
 	API     *server.Server
 	log     hclog.Logger
 	timing  fence.Timing
-	failed  chan error // the join was rejected, or the control loop of a single server has failed
+	timers  clock.Timers
+	failed  chan error    // the join was rejected, or the control loop has failed and only a restart helps
+	stopped chan struct{} // closed when Run returns
 	joinVia client.Config
 }
 
 // NewPlane opens and wires the components without starting them. On error it closes them, and the listener.
 func NewPlane(cfg PlaneConfig) (*Plane, error) {
-	p := &Plane{log: cfg.Logger, timing: cfg.Timing, failed: make(chan error, 1)}
+	p := &Plane{log: cfg.Logger, timing: cfg.Timing, timers: cfg.Timers, failed: make(chan error, 1), stopped: make(chan struct{})}
 	appends := fence.NewAppends()
-	replica := &replica{admissions: admissionLogger{cmp.Or(cfg.AdmissionLogger, cfg.Logger).Named("admission")}}
+	replica := &replica{admissions: admissionLogger{cfg.Logger.Named("admission")}}
 	leader, err := control.New(control.Config{
 		Proposer: replica, Viewer: replica, Appends: appends, Clock: cfg.Clock, Timers: cfg.Timers, Timing: cfg.Timing,
 		SharePercent:  expirePercent,
@@ -113,6 +112,10 @@ const expirePercent = 34
 // lead runs the control loop for one leader term.
 func (p *Plane) lead(ctx context.Context, term uint64) {
 	err := p.Leader.Run(ctx, term)
+	if stuck, ok := errors.AsType[*control.StuckError](err); ok {
+		p.log.Error("a leader loop is stuck", "term", term, "loop", stuck.Loop, "for", stuck.For, "goroutines", goroutineStacks())
+		go p.exitIfStillStuck(stuck)
+	}
 	if err == nil || ctx.Err() != nil {
 		return
 	}
@@ -136,6 +139,7 @@ func (p *Plane) fail(err error) {
 // transferring leadership: one slow client can delay the API's shutdown for longer than a lease, and nodes cannot renew
 // their leases with a leader whose API is stopping.
 func (p *Plane) Run(ctx context.Context) error {
+	defer close(p.stopped)
 	var joining sync.WaitGroup
 	defer joining.Wait()
 	apiCtx, stopAPI := context.WithCancel(context.WithoutCancel(ctx))

@@ -2,7 +2,6 @@ package serve
 
 import (
 	"context"
-	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -28,7 +27,7 @@ func TestAWorkerWrittenFromTheProtocolPageWorks(t *testing.T) {
 	go func() {
 		ended <- Server(ctx, ServerConfig{
 			ID: "s1", DataDir: filepath.Join(t.TempDir(), "s1"), RaftAddress: peers[0].RaftAddress, GRPCAddress: grpc[0],
-			Peers: peers[:1], LogOutput: io.Discard,
+			Peers: peers[:1],
 		})
 	}()
 	defer func() { stop(); require.NoError(t, <-ended) }()

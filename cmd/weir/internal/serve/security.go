@@ -61,7 +61,7 @@ func (cfg *AgentConfig) services(log hclog.Logger) (store *identity.Store, metri
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	metrics, stopMetrics, err := startExporter(cfg.MetricsAddress, sec)
+	metrics, stopMetrics, err := startExporter(cfg.MetricsAddress, sec, cfg.Log)
 	if err != nil {
 		sec.store.Close()
 		return nil, nil, nil, err

@@ -65,14 +65,14 @@ func TestCARotation(t *testing.T) {
 		run(func(ctx context.Context) error {
 			return Server(ctx, ServerConfig{
 				ID: p.ID, DataDir: filepath.Join(dir, p.ID), RaftAddress: p.RaftAddress, GRPCAddress: p.GRPCAddress, Peers: peers,
-				TLS: ids[i+2].FilesIn(dir), MetricsAddress: metrics[ids[i+2]], LogOutput: io.Discard,
+				TLS: ids[i+2].FilesIn(dir), MetricsAddress: metrics[ids[i+2]],
 			})
 		})
 	}
 	run(func(ctx context.Context) error {
 		return Agent(ctx, AgentConfig{
 			Node: "n1", DataDir: filepath.Join(dir, "n1"), Servers: addresses, TLS: ids[1].FilesIn(dir),
-			MetricsAddress: metrics[ids[1]], LogOutput: io.Discard,
+			MetricsAddress: metrics[ids[1]],
 		})
 	})
 	api, err := client.New(client.Config{Addresses: addresses, TLS: client.TLSFiles(ids[0].FilesIn(dir))})
@@ -129,12 +129,12 @@ func TestBadCertificatesPreventStartup(t *testing.T) {
 	server := func(certificate string, agent *AgentConfig) error {
 		return Server(ctx, ServerConfig{
 			ID: "s1", DataDir: data, RaftAddress: peers[0].RaftAddress, GRPCAddress: addresses[0], Peers: peers,
-			TLS: ca.Files(certificate, time.Hour), Agent: agent, LogOutput: io.Discard,
+			TLS: ca.Files(certificate, time.Hour), Agent: agent,
 		})
 	}
 	agent := func(certificate string) error {
 		return Agent(ctx,
-			AgentConfig{Node: "n1", DataDir: data, Servers: addresses, TLS: ca.Files(certificate, time.Hour), LogOutput: io.Discard})
+			AgentConfig{Node: "n1", DataDir: data, Servers: addresses, TLS: ca.Files(certificate, time.Hour)})
 	}
 	require.Regexp(t, "WRONG_NAME.*s2.server.crt.*weir tls issue server s1", server("s2.server", nil))
 	require.Regexp(t, "WRONG_ROLE.*s1.agent.crt.*weir tls issue server s1", server("s1.agent", nil))

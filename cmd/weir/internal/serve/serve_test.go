@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -71,9 +70,9 @@ func TestThreeServersWithAgentsReplicateALog(t *testing.T) {
 		go func() {
 			ended[i] <- Server(ctx, ServerConfig{
 				ID: p.ID, DataDir: filepath.Join(dir, p.ID), RaftAddress: p.RaftAddress, GRPCAddress: p.GRPCAddress, Peers: peers,
-				LogOutput: io.Discard, MetricsAddress: scraped[i],
+				MetricsAddress: scraped[i],
 				Agent: &AgentConfig{
-					Node: "n" + p.ID, DataDir: filepath.Join(dir, "n"+p.ID), Servers: grpc, LogOutput: io.Discard,
+					Node: "n" + p.ID, DataDir: filepath.Join(dir, "n"+p.ID), Servers: grpc,
 					LedgerFile: filepath.Join(dir, p.ID+".ledger"),
 				},
 			})
@@ -149,7 +148,7 @@ func TestBadSettingsAreRejectedInOneSentence(t *testing.T) {
 	good := func() ServerConfig {
 		return ServerConfig{
 			ID: "s1", DataDir: filepath.Join(dir, "s1"), RaftAddress: peers[0].RaftAddress, GRPCAddress: peers[0].GRPCAddress,
-			Peers: peers, LogOutput: io.Discard,
+			Peers: peers,
 		}
 	}
 	for name, tc := range map[string]struct {

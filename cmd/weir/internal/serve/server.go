@@ -1,19 +1,13 @@
 package serve
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"os"
 	"runtime/debug"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
-	"github.com/weir-project/weir/cmd/weir/internal/terminal"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
@@ -32,7 +26,7 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 		return fmt.Errorf("--trailing-logs %d: keep at least %d, or a follower whose responses were lost may need compacted entries",
 			n, raftnode.MinTrailingLogs)
 	}
-	logger := newLogger(cfg.LogOutput, cfg.LogLevel, "server")
+	logger := cfg.Log.Logger("server")
 	if timing.PausesAtLeaderChange() {
 		logger.Warn("writers may pause while the leader changes: the lease is shorter than a change may take",
 			"lease", timing.Lease, "change", timing.NeededForLeaderChange())
@@ -42,7 +36,7 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 		return err
 	}
 	defer sec.store.Close()
-	metrics, stopMetrics, err := startExporter(cfg.MetricsAddress, sec)
+	metrics, stopMetrics, err := startExporter(cfg.MetricsAddress, sec, cfg.Log)
 	if err != nil {
 		return err
 	}
@@ -56,12 +50,9 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 	if err != nil {
 		return err
 	}
-	admissions := &burstWriter{out: cmp.Or[io.Writer](cfg.LogOutput, os.Stderr), delay: 20 * time.Millisecond}
-	defer admissions.flush()
 	plane, err := NewPlane(PlaneConfig{
 		Raft: cfg.raft(), Join: cfg.Join, Open: openReplica, Listener: listener, Clock: clock.System(), Timers: clock.SystemTimers{},
 		Timing: timing, Wall: wallMS, Logger: logger, TLS: sec.store, HTTP: web,
-		AdmissionLogger: newLogger(admissions, cfg.LogLevel, "server"),
 	})
 	if err != nil {
 		return err
@@ -164,16 +155,4 @@ func (s security) listen(what, address string) (net.Listener, error) {
 			"address", address, "resolved", l.Addr().String())
 	}
 	return l, nil
-}
-
-func newLogger(out io.Writer, level, name string) hclog.Logger {
-	if out == nil {
-		out = os.Stderr
-	}
-	if level == "" {
-		level = "info"
-	}
-	return hclog.New(&hclog.LoggerOptions{
-		Name: name, Output: terminal.LogWriter(out), Level: hclog.LevelFromString(level), TimeFormat: time.RFC3339Nano,
-	})
 }

@@ -28,10 +28,11 @@ type SuperviseConfig struct {
 	// Program and Args are the child's command line. An environment variable marks it as supervised.
 	Program string
 	Args    []string
-	// Stdin and Stdout are inherited by the child.
-	Stdin  io.Reader
-	Stdout io.Writer
-	// Signals are forwarded to the child. SIGTERM and SIGINT request a graceful shutdown, without a restart.
+	// Stdin, Stdout and Stderr are inherited by the child.
+	Stdin          io.Reader
+	Stdout, Stderr io.Writer
+	// Signals are forwarded to the child. SIGTERM and SIGINT request a graceful shutdown, without a restart. SIGHUP
+	// requests a reload.
 	Signals <-chan os.Signal
 }
 
@@ -61,12 +62,12 @@ func Supervise(cfg SuperviseConfig) (code int, err error) {
 	dialer := api.NodeDialer()
 	s := &supervisor{
 		timing: timing, signals: cfg.Signals, start: thread.Start,
-		log: newLogger(cfg.Agent.LogOutput, cfg.Agent.LogLevel, "supervisor").With("node", cfg.Agent.Node),
+		log: cfg.Agent.Log.Logger("supervisor").With("node", cfg.Agent.Node),
 		command: func() *exec.Cmd {
 			cmd := exec.CommandContext(context.Background(), cfg.Program, cfg.Args...)
 			// systemd accepts notifications only from the main process, so the supervisor sends them.
 			cmd.Env = append(os.Environ(), "NOTIFY_SOCKET=", fmt.Sprintf("%s=%d", supervisedEnv, os.Getpid()))
-			cmd.Stdin, cmd.Stdout, cmd.Stderr = cfg.Stdin, cfg.Stdout, cfg.Agent.LogOutput
+			cmd.Stdin, cmd.Stdout, cmd.Stderr = cfg.Stdin, cfg.Stdout, cfg.Stderr
 			return cmd
 		},
 		report: func(ctx context.Context, inc fsm.Incarnation) error {
@@ -87,6 +88,8 @@ type supervisor struct {
 	report  func(ctx context.Context, inc fsm.Incarnation) error
 	reports sync.WaitGroup
 	ready   sync.Once
+	// reloaded is set once SIGHUP has arrived. Every child starts with the original settings, so each must then reload too.
+	reloaded bool
 }
 
 const (
@@ -103,6 +106,8 @@ type childRun struct {
 	state *os.ProcessState
 	// inc is the last incarnation that the child reported, or zero.
 	inc fsm.Incarnation
+	// started is set at the first keepalive. Before that, the child may have no handler for SIGHUP yet.
+	started bool
 	// stopRequested is set once a graceful shutdown was requested.
 	stopRequested bool
 	took          time.Duration
@@ -156,13 +161,27 @@ func (s *supervisor) run() (int, error) {
 			pause = restartMin
 		}
 		s.log.Warn("the agent exited unexpectedly; restarting", "how", l.state.String(), "incarnation", l.inc.String(), "in", pause)
-		select {
-		case <-s.signals: // there is no child to stop
+		if !s.awaitRestart(pause) {
 			notify(s.log, daemon.SdNotifyStopping)
 			return 0, nil
-		case <-time.After(pause):
 		}
 		pause = min(2*pause, restartMax)
+	}
+}
+
+// awaitRestart waits between two children. It returns false if a signal asks the supervisor to stop.
+func (s *supervisor) awaitRestart(pause time.Duration) bool {
+	due := time.After(pause)
+	for {
+		select {
+		case sig := <-s.signals:
+			if sig != syscall.SIGHUP {
+				return false
+			}
+			s.reloaded = true
+		case <-due:
+			return true
+		}
 	}
 }
 
@@ -218,7 +237,7 @@ func (s *supervisor) watch(l *childRun, child *os.Process, keepalives <-chan fsm
 				keepalives = nil
 				continue
 			}
-			s.ready.Do(func() { notify(s.log, daemon.SdNotifyReady) })
+			s.noteKeepalive(l, child)
 			l.inc, missed, limit = max(l.inc, inc), 0, int(s.timing.StandstillAfter()/period)
 		case <-ticks.C:
 			if missed++; missed == limit+1 {
@@ -227,10 +246,7 @@ func (s *supervisor) watch(l *childRun, child *os.Process, keepalives <-chan fsm
 				_ = child.Kill() // fails only if the process has exited
 			}
 		case sig := <-s.signals:
-			_ = child.Signal(l.forward(sig)) // fails only if the process has exited
-			if l.stopRequested {
-				notify(s.log, daemon.SdNotifyStopping)
-			}
+			s.relay(l, child, sig)
 		case <-done:
 			if keepalives != nil {
 				for inc := range keepalives { // sent just before the exit
@@ -239,5 +255,31 @@ func (s *supervisor) watch(l *childRun, child *os.Process, keepalives <-chan fsm
 			}
 			return
 		}
+	}
+}
+
+// noteKeepalive reports readiness at a child's first keepalive, and passes on a reload that the child has missed.
+func (s *supervisor) noteKeepalive(l *childRun, child *os.Process) {
+	if l.started {
+		return
+	}
+	l.started = true
+	s.ready.Do(func() { notify(s.log, daemon.SdNotifyReady) })
+	if s.reloaded {
+		_ = child.Signal(syscall.SIGHUP) // fails only if the process has exited
+	}
+}
+
+// relay passes a signal on to the child.
+func (s *supervisor) relay(l *childRun, child *os.Process, sig os.Signal) {
+	if sig == syscall.SIGHUP {
+		s.reloaded = true
+		if !l.started {
+			return
+		}
+	}
+	_ = child.Signal(l.forward(sig)) // fails only if the process has exited
+	if l.stopRequested {
+		notify(s.log, daemon.SdNotifyStopping)
 	}
 }

@@ -1,0 +1,101 @@
+package logging
+
+import (
+	"bytes"
+	"io"
+	"sync"
+	"time"
+)
+
+const (
+	// queueBytes bounds the records that wait for the output. One more batch of that size can be in the middle of a write.
+	queueBytes = 4 << 20
+	// batchDelay is the pause after each write, so that a burst of records costs few system calls. An isolated record is
+	// written immediately.
+	batchDelay = 2 * time.Millisecond
+)
+
+// queue is an io.Writer that never waits for its output. Control loops write to the log, and the reader of standard error
+// (the journal, a container runtime, a terminal) can stall for any length of time.
+//
+// Once the queue is full, it drops every record until the output accepts data again. The log then has a single gap, and
+// a notice in place of the gap says how many lines are missing.
+type queue struct {
+	out io.Writer
+	// notice formats the record that reports a gap.
+	notice func(lines uint64) []byte
+
+	mu      sync.Mutex
+	waiting []byte
+	gap     uint64        // lines dropped after the waiting records
+	dropped uint64        // all lines that were dropped or could not be written
+	drained chan struct{} // closed when the goroutine that writes has finished; nil if none is running
+}
+
+// Write implements io.Writer. Each call must hold whole records, which are never split.
+func (q *queue) Write(record []byte) (int, error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.gap > 0 || len(q.waiting)+len(record) > queueBytes {
+		q.gap += countLines(record)
+		q.dropped += countLines(record)
+	} else {
+		q.waiting = append(q.waiting, record...)
+	}
+	if q.drained == nil {
+		q.drained = make(chan struct{})
+		go q.drain()
+	}
+	return len(record), nil
+}
+
+// drain writes batches until the queue is empty.
+func (q *queue) drain() {
+	for batch := q.nextBatch(); batch != nil; batch = q.nextBatch() {
+		if written, err := q.out.Write(batch); err != nil {
+			q.mu.Lock()
+			q.dropped += countLines(batch[written:])
+			q.mu.Unlock()
+		}
+		time.Sleep(batchDelay)
+	}
+}
+
+// nextBatch empties the queue. It returns nil, and marks the queue as drained, if there is nothing to write.
+func (q *queue) nextBatch() []byte {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	batch := q.waiting
+	q.waiting = nil
+	if q.gap > 0 {
+		batch = append(batch, q.notice(q.gap)...)
+		q.gap = 0
+	}
+	if batch == nil {
+		close(q.drained)
+		q.drained = nil
+	}
+	return batch
+}
+
+// flush waits until the queue is empty, or for the timeout.
+func (q *queue) flush(timeout time.Duration) {
+	q.mu.Lock()
+	drained := q.drained
+	q.mu.Unlock()
+	if drained == nil {
+		return
+	}
+	select {
+	case <-drained:
+	case <-time.After(timeout):
+	}
+}
+
+func (q *queue) droppedLines() uint64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.dropped
+}
+
+func countLines(text []byte) uint64 { return uint64(bytes.Count(text, []byte("\n"))) }
