@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/dialer"
 	mtls "github.com/weir-project/weir/internal/identity"
 )
 
@@ -43,6 +44,7 @@ type stream struct {
 	listener net.Listener
 	address  net.Addr
 	tls      *mtls.Store // nil: plaintext
+	dialer   *dialer.Dialer
 	auth     peerAuthorizer
 	started  chan struct{} // closed once auth is set
 	log      hclog.Logger
@@ -76,10 +78,13 @@ func listen(cfg *Config) (*stream, error) {
 		address = advertised(cfg.RaftAdvertise)
 	}
 	s := &stream{
-		listener: l, address: address, tls: cfg.TLS, log: cfg.limitedLogger("raft-net"),
+		listener: l, address: address, tls: cfg.TLS, dialer: dialer.New(), log: cfg.limitedLogger("raft-net"),
 		started:  make(chan struct{}),
 		accepted: make(chan net.Conn), slots: make(chan struct{}, maxHandshakes),
 		open: make(map[*trackedConn]struct{}), done: make(chan struct{}),
+	}
+	for _, peer := range cfg.Peers { // a follower first dials in an election, which must not wait for DNS
+		s.dialer.Prefetch(peer.RaftAddress)
 	}
 	return s, nil
 }
@@ -239,7 +244,7 @@ func (s *stream) Dial(stored raft.ServerAddress, timeout time.Duration) (net.Con
 func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, handshakeTimeout))
 	defer cancel()
-	raw, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	raw, err := s.dialer.Dial(ctx, address)
 	if err != nil {
 		return nil, err
 	}
@@ -276,6 +281,7 @@ func (s *stream) Addr() net.Addr { return s.address }
 // Close closes the listener and every connection, and waits for the handshakes to end.
 func (s *stream) Close() error {
 	s.closing.Do(func() { close(s.done) })
+	s.dialer.Close()
 	err := s.listener.Close()
 	s.mu.Lock()
 	conns := make([]*trackedConn, 0, len(s.open))
