@@ -28,7 +28,7 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, read *weirv1.ReadOptio
 		transfer, cancelStream := context.WithCancel(ctx)
 		defer cancelStream()
 		detach := context.AfterFunc(try, cancelStream)
-		stream, err := weirv1.NewBackupsClient(cc).CreateBackup(transfer, &weirv1.CreateBackupRequest{Read: read})
+		stream, err := weirv1.NewBackupsClient(cc).CreateBackup(c.allowRelay(transfer, cc), &weirv1.CreateBackupRequest{Read: read})
 		if err != nil {
 			return decode(err, address, false)
 		}

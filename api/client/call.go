@@ -65,7 +65,7 @@ func (c *Client) attemptTimeout(method string, req proto.Message) time.Duration 
 			return agentWork
 		}
 	}
-	switch service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/"); service {
+	switch serviceOf(method) {
 	case weirv1.Sources_ServiceDesc.ServiceName, weirv1.Sinks_ServiceDesc.ServiceName:
 		return agentWork
 	case weirv1.NodeTasks_ServiceDesc.ServiceName:
@@ -73,6 +73,11 @@ func (c *Client) attemptTimeout(method string, req proto.Message) time.Duration 
 	default:
 		return c.config.Try
 	}
+}
+
+func serviceOf(method string) string {
+	service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
+	return service
 }
 
 func (c *Client) withCallTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -134,6 +139,7 @@ func (k *call) run(ctx context.Context) *Error {
 		if decided := k.finalError(e); decided != nil {
 			return decided
 		}
+		k.client.leaveServer(address, e)
 		find.failed(address, e)
 	}
 }
@@ -160,6 +166,9 @@ func (k *call) attempt(ctx context.Context, address string) *Error {
 	}
 	if err := conns.Ready(ctx, cc); err != nil {
 		return unreachable(address, err)
+	}
+	if serviceOf(k.method) == weirv1.NodeTasks_ServiceDesc.ServiceName { // followers forward all other calls for the leader anyway
+		ctx = k.client.allowRelay(ctx, cc)
 	}
 	proto.Reset(k.resp)
 	if err := cc.Invoke(ctx, k.method, k.req, k.resp); err != nil {
@@ -191,8 +200,12 @@ func (k *call) finalError(e *Error) *Error {
 	return e
 }
 
-// moreInformative prefers a server's response to a TLS error, and both to an unreachable server.
+// moreInformative prefers a server's response to a TLS error, and both to an unreachable server. Any later result replaces a
+// lookup that had not finished.
 func moreInformative(last, e *Error) *Error {
+	if last != nil && last.awaitsLookup() {
+		return e
+	}
 	if last != nil && (e.Reason == outcome.ReasonUnreachable || e.isTLS() && last.Reason != outcome.ReasonUnreachable) {
 		return last
 	}

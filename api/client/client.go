@@ -20,7 +20,7 @@ import (
 
 // Config configures a Client. Zero fields take their defaults.
 type Config struct {
-	// Addresses of servers, host:port; at least one.
+	// Addresses of servers or of a load balancer in front of them, host:port; at least one.
 	Addresses []string
 	// TLS enables mutual TLS. The files are reloaded when they change, until Close.
 	TLS TLSFiles
@@ -136,6 +136,7 @@ func New(config Config) (*Client, error) {
 		config: config, tls: store, finder: newFinder(config.Addresses), retries: &retryLimit{slots: make(chan struct{}, retrySlots)},
 		conns: conns.New(conns.Config{Credentials: config.Credentials, Dial: config.Dial}),
 	}
+	c.conns.Prefetch(config.Addresses)
 	c.changefeeds = weirv1.NewChangefeedsClient(c)
 	c.tables = weirv1.NewTablesClient(c)
 	c.dispatchers = weirv1.NewDispatchersClient(c)

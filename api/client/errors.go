@@ -11,7 +11,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/outcome"
+	"github.com/weir-project/weir/internal/dialer"
 	"github.com/weir-project/weir/internal/identity"
 )
 
@@ -155,8 +157,18 @@ func unreachable(address string, err error) *Error {
 			Message: fmt.Sprintf("connect to %s: %s", address, e.Text),
 		}
 	}
+	cause := err
+	if e, ok := errors.AsType[*conns.Error](err); ok {
+		cause = e.Cause
+	}
 	return &Error{
 		Class: NotProposed, Reason: outcome.ReasonUnreachable, Facts: map[string]string{}, Err: err,
-		Message: fmt.Sprintf("server %s cannot be reached", address),
+		Message: fmt.Sprintf("server %s cannot be reached: %v", address, cause),
 	}
+}
+
+// awaitsLookup reports whether the attempt ended while the server's host name was being resolved.
+func (e *Error) awaitsLookup() bool {
+	lookup, ok := errors.AsType[*dialer.LookupError](e.Err)
+	return ok && lookup.Err == nil
 }

@@ -14,8 +14,10 @@ const maxAddresses = 64
 
 // finder keeps server addresses in the order in which to try them. It is safe for concurrent use.
 type finder struct {
-	mu    sync.Mutex // guards order
+	mu    sync.Mutex // guards the fields below
 	order []string
+	// advertised are the members' own addresses, once they are known. Any other address may belong to a load balancer.
+	advertised []string
 }
 
 func newFinder(addresses []string) *finder {
@@ -57,6 +59,18 @@ func (f *finder) demoteIfOutdated(address string, e *Error) {
 	if e.Reason == outcome.ReasonGenerationTooOld {
 		f.failed(address)
 	}
+}
+
+func (f *finder) setAdvertised(addresses []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.advertised = addresses
+}
+
+func (f *finder) isAdvertised(address string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Contains(f.advertised, address)
 }
 
 func (f *finder) first() string {
@@ -126,8 +140,7 @@ func (s *search) hint(address string) {
 	}
 }
 
-// findServer tries servers until one accepts a stream or returns a final error. Streams are not forwarded, so it follows
-// leader hints.
+// findServer tries servers until one accepts a stream or returns a final error. It follows leader hints.
 func (c *Client) findServer(ctx context.Context, open func(address string) *Error) *Error {
 	return c.tryServers(ctx, c.backoff(), func(address string) (string, *Error) { return address, open(address) })
 }
@@ -158,9 +171,10 @@ func (c *Client) tryServers(ctx context.Context, wait *backoff, try func(address
 			return e
 		}
 		last = moreInformative(last, e)
+		c.leaveServer(address, e)
 		find.failed(address, e)
 	}
-	return openContextError(ctx, last)
+	return c.explainRedirect(openContextError(ctx, last))
 }
 
 func openContextError(ctx context.Context, last *Error) *Error {

@@ -95,13 +95,16 @@ func (c *Client) discover(ctx context.Context) {
 func (c *Client) learnMembers(from string, members []*weirv1.MemberState) {
 	// Behind a tunnel or a proxy, a member's loopback address would lead to something else on this machine.
 	direct := slices.ContainsFunc(members, func(m *weirv1.MemberState) bool { return m.GetAddress() == from })
-	var addresses []string
+	var addresses, advertised []string
 	for _, m := range members {
+		advertised = append(advertised, m.GetAddress())
 		host, _, err := net.SplitHostPort(m.GetAddress())
 		if err == nil && (direct || (host != "localhost" && !net.ParseIP(host).IsLoopback())) {
 			addresses = append(addresses, m.GetAddress())
 		}
 	}
+	c.finder.setAdvertised(advertised)
+	c.conns.Prefetch(addresses)
 	if direct {
 		c.finder.replace(addresses, c.config.Addresses)
 	} else {

@@ -2,11 +2,13 @@ package client
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/weir-project/weir/api/internal/conns"
 	"github.com/weir-project/weir/api/internal/nodewire"
@@ -20,7 +22,8 @@ import (
 func (d *NodeDialer) Open(ctx context.Context, hello session.Hello) (session.NodeStream, error) {
 	c := d.client
 	ctx, cancel := c.withCallTimeout(ctx)
-	h := &handshakes{client: c, hello: hello, pending: map[string]bool{}, results: make(chan handshakeResult)}
+	ctx = metadata.AppendToOutgoingContext(ctx, outcome.MetaHedge, rand.Text())
+	h := &handshakes{client: c, hello: hello, pending: map[*conns.Conn]bool{}, results: make(chan handshakeResult)}
 	defer h.closePending()
 	defer cancel()
 	wait := c.backoff()
@@ -41,34 +44,40 @@ func (d *NodeDialer) Open(ctx context.Context, hello session.Hello) (session.Nod
 type handshakes struct {
 	client *Client
 	hello  session.Hello
-	// pending allows one attempt per server, because a later session replaces an earlier one.
-	pending map[string]bool
+	// pending allows one attempt per connection. Several connections may lead to the leader, which accepts only the first
+	// attempt that arrives; see outcome.MetaHedge.
+	pending map[*conns.Conn]bool
 	results chan handshakeResult
 }
 
 type handshakeResult struct {
 	address string
+	conn    *conns.Conn
 	stream  *nodeStream
 	err     *Error
 }
 
 // try starts an attempt at address unless one is pending, and waits up to Config.OpenTry for any attempt to finish.
 func (h *handshakes) try(ctx context.Context, address string) handshakeResult {
-	if !h.pending[address] {
-		h.pending[address] = true
+	cc, err := h.client.conns.Get(address)
+	if err != nil {
+		return handshakeResult{address: address, err: unreachable(address, err)}
+	}
+	if !h.pending[cc] {
+		h.pending[cc] = true
 		go func() {
-			stream, e := h.client.open(ctx, address, h.hello)
-			h.results <- handshakeResult{address, stream, e}
+			stream, e := h.client.open(ctx, cc, h.hello)
+			h.results <- handshakeResult{address, cc, stream, e}
 		}()
 	}
 	wait, cancel := context.WithTimeout(ctx, h.client.config.OpenTry)
 	defer cancel()
 	select {
 	case r := <-h.results:
-		delete(h.pending, r.address)
+		delete(h.pending, r.conn)
 		return r
 	case <-wait.Done():
-		return handshakeResult{address: address, err: unreachable(address, context.Cause(wait))}
+		return handshakeResult{address: address, err: unreachable(address, cc.Failure(conns.ErrNoResponse))}
 	}
 }
 
@@ -82,11 +91,8 @@ func (h *handshakes) closePending() {
 }
 
 // open attempts a session at one server.
-func (c *Client) open(ctx context.Context, address string, hello session.Hello) (*nodeStream, *Error) {
-	cc, err := c.conns.Get(address)
-	if err != nil {
-		return nil, unreachable(address, err)
-	}
+func (c *Client) open(ctx context.Context, cc *conns.Conn, hello session.Hello) (*nodeStream, *Error) {
+	address := cc.Target()
 	if err := conns.Ready(ctx, cc); err != nil {
 		return nil, unreachable(address, err)
 	}
@@ -107,7 +113,7 @@ func (c *Client) open(ctx context.Context, address string, hello session.Hello) 
 // handshake sends the Hello and waits for the server to accept the session.
 func (c *Client) handshake(ctx context.Context, cc *conns.Conn, hello session.Hello) (*nodeStream, *Error) {
 	broken := func(err error) *Error { return decode(err, cc.Target(), false) }
-	stream, err := weirv1.NewNodeSessionClient(cc).Session(ctx)
+	stream, err := weirv1.NewNodeSessionClient(cc).Session(c.allowRelay(ctx, cc))
 	if err != nil {
 		return nil, broken(err)
 	}
@@ -139,7 +145,7 @@ func (c *Client) handshake(ctx context.Context, cc *conns.Conn, hello session.He
 func sessionCloseError(closed *session.Close) *Error {
 	e := &Error{Class: Rejected, Reason: closed.Reason, Message: closed.Text, Facts: map[string]string{}}
 	switch closed.Reason {
-	case outcome.ReasonNotLeader, "SERVER_STOPPING":
+	case outcome.ReasonNotLeader, outcome.ReasonSessionDuplicate, "SERVER_STOPPING":
 		e.Class = NotProposed
 	}
 	if closed.Leader != "" {

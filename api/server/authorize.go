@@ -177,13 +177,17 @@ func denied(format string, args ...any) error {
 	return &Error{Kind: PermissionDenied, Text: fmt.Sprintf(format, args...)}
 }
 
-// authorizeStream is the stream interceptor. Streams are never forwarded, so the caller is the peer.
+// authorizeStream is the stream interceptor. The caller of a relayed stream is the relay's client.
 func (s *Server) authorizeStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	caller, secure := grpctls.Peer(stream.Context())
+	peer, secure := grpctls.Peer(stream.Context())
 	if !secure {
 		return handler(srv, stream)
 	}
-	if err := s.checkRole(caller, info.FullMethod); err != nil {
+	caller, err := s.callerOf(stream.Context(), peer)
+	if err == nil {
+		err = s.checkRole(caller, info.FullMethod)
+	}
+	if err != nil {
 		return s.toStatus(err, false).Err()
 	}
 	return handler(srv, &authorizedStream{ServerStream: stream, server: s, caller: caller, method: info.FullMethod})
@@ -197,6 +201,11 @@ type authorizedStream struct {
 	caller identity.Identity
 	method string
 	bound  bool
+}
+
+// Context carries the caller, on whose behalf a follower relays the stream.
+func (a *authorizedStream) Context() context.Context {
+	return context.WithValue(a.ServerStream.Context(), callerKey{}, a.caller)
 }
 
 func (a *authorizedStream) RecvMsg(m any) error {

@@ -127,9 +127,6 @@ func TestEveryRoleAgainstEveryMethod(t *testing.T) {
 				for _, m := range methods {
 					ctx := t.Context()
 					if route == "forwarded" { // the leader must not rely on the follower's check
-						if m.IsStreamingServer() {
-							continue
-						}
 						ctx = metadata.AppendToOutgoingContext(ctx, "weir-forwarded", "s3", "weir-caller", "me."+role+".weir")
 					}
 					for _, name := range []string{"me", "s3"} {

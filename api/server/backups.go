@@ -18,6 +18,10 @@ const backupChunk = 256 << 10
 func (s *Server) CreateBackup(req *weirv1.CreateBackupRequest, stream grpc.ServerStreamingServer[weirv1.CreateBackupResponse]) error {
 	s.calls.Add(1)
 	defer s.calls.Add(-1)
+	linearizable := req.GetRead().GetConsistency() != weirv1.Consistency_CONSISTENCY_STALE
+	if lead := s.replica.Leadership(); linearizable && s.mustRelay(stream.Context(), lead) {
+		return s.relayBackup(req, stream, lead)
+	}
 	ctx, cancel := context.WithTimeout(stream.Context(), s.limits.Call)
 	defer cancel()
 	view, header, err := s.view(ctx, req)

@@ -31,41 +31,56 @@ func (e *relayedError) Error() string { return e.status.Message() }
 // GRPCStatus lets a stream handler return the error as it is.
 func (e *relayedError) GRPCStatus() *status.Status { return e.status }
 
-// forward proxies a call to the leader. A call that has already been forwarded gets a leader hint instead, which prevents a
-// loop between two servers that each consider the other the leader. The deadline and request id are propagated; the
-// proposing server stamps the term.
+// forward proxies a call to the leader. The deadline and request id are propagated; the proposing server stamps the term.
 func (s *Server) forward(ctx context.Context, req any, method string, lead Leadership) (any, error) {
+	cc, out, err := s.dialLeader(ctx, lead)
+	if err != nil {
+		return nil, err
+	}
+	resp := s.responseTypes[method].New().Interface()
+	if err := cc.Invoke(out, method, req, resp); err != nil {
+		return nil, forwardingError(err, req, lead, cc.Target())
+	}
+	return resp, nil
+}
+
+// dialLeader returns the connection to the leader, and the context in which to pass on the call of ctx. A call that has
+// already been forwarded gets a leader hint instead, which prevents a loop between two servers that each consider the other
+// the leader.
+func (s *Server) dialLeader(ctx context.Context, lead Leadership) (*conns.Conn, context.Context, error) {
 	address := s.addressOf(lead.Leader)
 	if forwarded(ctx) {
-		return nil, s.notLeader(lead)
+		return nil, nil, s.notLeader(lead)
 	}
 	switch {
 	case lead.Leader == "" || lead.Leader == s.config.ID:
-		return nil, s.notLeader(lead)
+		return nil, nil, s.notLeader(lead)
 	case address == "":
-		return nil, &Error{
+		return nil, nil, &Error{
 			Kind: NoLeader, Leader: lead.Leader,
 			Text: fmt.Sprintf("the leader %s has not announced its address yet; try again in a moment", lead.Leader),
 		}
 	}
-	cc, err := s.peers.Get(address)
-	if err != nil {
-		return nil, &Error{Kind: LeaderUnreachable, Leader: lead.Leader, Address: address, Err: err}
-	}
 	ready, cancel := context.WithTimeout(ctx, connectWait)
 	defer cancel()
-	if err := conns.Ready(ready, cc); err != nil {
-		return nil, &Error{Kind: LeaderUnreachable, Leader: lead.Leader, Address: address, Err: err}
+	cc, err := s.peers.Get(address)
+	if err == nil {
+		err = conns.Ready(ready, cc)
 	}
-	resp := s.responseTypes[method].New().Interface()
+	if err != nil {
+		return nil, nil, &Error{
+			Kind: LeaderUnreachable, Leader: lead.Leader, Address: address, Err: err,
+			Text: fmt.Sprintf("server %s cannot forward to the leader %s (%v); try another server", s.config.ID, lead.Leader, err),
+		}
+	}
 	out := metadata.AppendToOutgoingContext(ctx, outcome.MetaForwarded, string(s.config.ID))
 	if caller, ok := ctx.Value(callerKey{}).(identity.Identity); ok {
 		out = metadata.AppendToOutgoingContext(out, outcome.MetaCaller, caller.String())
 	}
-	if err := cc.Invoke(out, method, req, resp); err != nil {
-		return nil, forwardingError(err, req, lead, address)
+	if hedge := hedgeOf(ctx); hedge != "" {
+		out = metadata.AppendToOutgoingContext(out, outcome.MetaHedge, hedge)
 	}
-	return resp, nil
+	return cc, out, nil
 }
 
 // forwardingError passes the leader's errors through and classifies transport errors, after which a mutation's outcome is

@@ -83,6 +83,11 @@ func (s *Server) route(ctx context.Context, req any, method string, handler grpc
 		}
 	}
 	q, reads := req.(query)
+	if isTaskCall(method) {
+		if current := s.replica.Leadership(); s.mustRelay(ctx, current) {
+			return s.forward(ctx, req, method, current)
+		}
+	}
 	if !mutates && (!reads || q.GetRead().GetConsistency() == weirv1.Consistency_CONSISTENCY_STALE) {
 		return handler(ctx, req)
 	}

@@ -77,6 +77,33 @@ func (s *Server) Goodbye(ctx context.Context, req *weirv1.GoodbyeRequest) (*weir
 type sessionHandle struct {
 	term   uint64
 	cancel context.CancelFunc
+	// hedge is the session's outcome.MetaHedge, once it is accepted. Server.mu guards it.
+	hedge string
+}
+
+// hedgeOf returns the id that a node's concurrent attempts to open one session share, or "" if the node sends none.
+func hedgeOf(ctx context.Context) string {
+	if ids := metadata.ValueFromIncomingContext(ctx, outcome.MetaHedge); len(ids) > 0 {
+		return ids[0]
+	}
+	return ""
+}
+
+// claimHedge reports whether this is the only running session with the hedge id. A node's attempts at different addresses
+// can all lead here. It keeps the first that succeeds, so a later one must not replace that session.
+func (s *Server) claimHedge(handle *sessionHandle, hedge string) bool {
+	if hedge == "" {
+		return true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for other := range s.sessions {
+		if other.hedge == hedge {
+			return false
+		}
+	}
+	handle.hedge = hedge
+	return true
 }
 
 // endSessions cancels the sessions whose term satisfies the predicate.
@@ -90,11 +117,14 @@ func (s *Server) endSessions(ends func(term uint64) bool) {
 	}
 }
 
-// Session implements weir.v1. It is never forwarded, because heartbeats must reach the leader directly.
+// Session implements weir.v1. A follower redirects the node, unless the node cannot reach the leader.
 func (s *Server) Session(
 	stream grpc.BidiStreamingServer[weirv1.SessionRequest, weirv1.SessionResponse],
 ) error {
 	lead := s.replica.Leadership()
+	if s.mustRelay(stream.Context(), lead) {
+		return s.relaySession(stream, lead)
+	}
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	handle := &sessionHandle{term: lead.Term, cancel: cancel}
@@ -114,6 +144,11 @@ func (s *Server) Session(
 	}
 	if rejection := s.sessionRejection(lead, hello); rejection != nil {
 		return leader.Send(session.FromLeader{Close: rejection})
+	}
+	if !s.claimHedge(handle, hedgeOf(ctx)) {
+		return leader.Send(session.FromLeader{Close: &session.Close{
+			Reason: outcome.ReasonSessionDuplicate, Text: "the leader has already accepted this session over another connection",
+		}})
 	}
 	if err := stream.SendHeader(metadata.Pairs(outcome.MetaSession, outcome.MetaSessionAccepted)); err != nil {
 		return err

@@ -213,10 +213,14 @@ func (s *Server) drained(done <-chan struct{}) bool {
 func (s *Server) watch() {
 	ticker := s.config.Timers.NewTicker(watchPeriod)
 	defer ticker.Stop()
+	connect := s.config.Timers.NewTicker(connectPeriod)
+	defer connect.Stop()
 	for {
 		select {
 		case <-s.stopped:
 			return
+		case <-connect.C():
+			s.connectToMembers()
 		case <-ticker.C():
 			s.syncWithLeadership()
 			s.states.age(watchPeriod)

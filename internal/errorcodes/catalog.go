@@ -5,7 +5,7 @@ package main
 //nolint:gochecknoglobals // a read-only table
 var catalog = []section{
 	{"Cluster unavailable", "Commands exit with 4. The attempt changed nothing, and can be retried with the same request id.", []entry{
-		{"UNREACHABLE", "No server responds.", "Start the servers, or correct `--servers`."},
+		{"UNREACHABLE", "No server responds.", "The message gives the cause. Start the servers, or correct `--servers` or DNS."},
 		{
 			"NO_LEADER NOT_LEADER SERVER_FENCED",
 			"An election is running, or quorum is lost.",
@@ -76,7 +76,11 @@ var catalog = []section{
 		{"OLD_NODES_MAY_WRITE", "Leases from before a restore may still be valid.", "Wait a minute."},
 		{"SERVER_EXISTS", "The id belongs to another data directory.", "[Replace the server](operations.md#replace-a-server)."},
 		{"QUORUM_AT_RISK", "Too few remaining voters are caught up.", "Restart or remove the named servers first."},
-		{"TRANSFER_FAILED", "The target is not a caught-up voter, or lost the election.", "Retry after `weir cluster members --wait`."},
+		{
+			"TRANSFER_FAILED",
+			"The target is not a caught-up voter, lost the election, or is too far away.",
+			"Retry after `weir cluster members --wait`. After a timeout, raise `--timing-multiplier`.",
+		},
 		{
 			"DISK_SPACE_LOW",
 			"No reachable majority has disk space.",
@@ -341,7 +345,7 @@ var catalog = []section{
 	}},
 	{"Nodes and leases", "", []entry{
 		{"LEASE_LAPSED", "No acknowledgement arrived in time.", "If this recurs, check the network and the servers' disks and load."},
-		{"LEASE_MARGIN", "The remaining lease is shorter than one write.", "If this recurs, use a longer lease."},
+		{"LEASE_MARGIN", "The remaining lease is shorter than one write.", "If this recurs, raise the agent's `--lease`."},
 		{"CLOCK_STALLED CLOCK_WENT_BACK", "The machine was probably suspended or migrated.", "Avoid such machines."},
 		{"NODE_EXITED STUCK", "The node crashed, or was fenced by `fence_stuck`.", "Read its log."},
 		{"WRONG_CLUSTER", "The server belongs to another cluster.", "Correct `--servers` or `--cluster`."},
@@ -380,6 +384,7 @@ var catalog = []section{
 		},
 		{"LEASE_FENCED INCARNATION_EXPIRED INCARNATION_REPLACED", "The incarnation has ended.", "The node registers again."},
 		{"STALE_SERVER SERVER_STOPPING LEADER_QUIET REPLACED", "The session has ended.", "The node opens another."},
+		{"SESSION_DUPLICATE", "Two attempts to open one session reached the leader.", "The node keeps the first."},
 		{"EXIT_TOO_RECENT", "An exited node's writes may be in flight.", "The leader waits."},
 		{
 			"STALE_CHECKPOINT CHECKPOINT_TOO_FAR STALE_EXPIRE ALREADY_BOOTSTRAPPED",

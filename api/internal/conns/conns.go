@@ -9,6 +9,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -17,6 +18,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/weir-project/weir/internal/dialer"
+	"github.com/weir-project/weir/internal/identity"
 	"github.com/weir-project/weir/internal/identity/grpctls"
 )
 
@@ -29,6 +32,9 @@ const WatchProgress = 4 * time.Second
 // ErrUnreachable means that no connection was established, so nothing was sent.
 var ErrUnreachable = errors.New("no connection")
 
+// ErrNoResponse is the cause of a connection attempt that has neither succeeded nor failed in time.
+var ErrNoResponse = errors.New("no response")
+
 // ErrClosed means that the pool is closed.
 var ErrClosed = errors.New("connections are closed")
 
@@ -36,7 +42,7 @@ var ErrClosed = errors.New("connections are closed")
 type Config struct {
 	// Credentials secure the connections; default: plaintext.
 	Credentials credentials.TransportCredentials
-	// Dial opens connections; default: TCP.
+	// Dial opens connections; default: TCP, with the name resolution of package dialer.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
 
@@ -45,6 +51,7 @@ type Conn struct {
 	*grpc.ClientConn
 
 	connector *connector
+	calls     atomic.Int64 // in flight, including streams
 }
 
 // Target returns the address, without the resolver's scheme.
@@ -55,10 +62,12 @@ func (c *Conn) Target() string {
 // Pool holds the connections. It is safe for concurrent use.
 type Pool struct {
 	config Config
+	names  *dialer.Dialer // nil with Config.Dial
 
-	mu     sync.Mutex // guards the fields below
-	open   map[string]*Conn
-	closed bool
+	mu      sync.Mutex // guards the fields below
+	open    map[string]*Conn
+	retired map[*Conn]time.Time // replaced, and when
+	closed  bool
 }
 
 // New returns an empty pool.
@@ -66,10 +75,42 @@ func New(config Config) *Pool {
 	if config.Credentials == nil {
 		config.Credentials = grpctls.New(nil, nil)
 	}
+	p := &Pool{config: config, open: map[string]*Conn{}, retired: map[*Conn]time.Time{}}
 	if config.Dial == nil {
-		config.Dial = dialTCP
+		p.names = dialer.New()
+		p.config.Dial = p.names.Dial
 	}
-	return &Pool{config: config, open: map[string]*Conn{}}
+	return p
+}
+
+// Prefetch resolves the host names of addresses in the background, so that a later failover need not wait for DNS.
+func (p *Pool) Prefetch(addresses []string) {
+	if p.names == nil {
+		return
+	}
+	for _, address := range addresses {
+		p.names.Prefetch(address)
+	}
+}
+
+func (p *Pool) unresolved(address string) error {
+	if p.names == nil {
+		return nil
+	}
+	return p.names.Unresolved(address)
+}
+
+// Unreachable returns the addresses that have been dialed, and have refused the connection or not responded yet.
+func (p *Pool) Unreachable() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var addresses []string
+	for address, cc := range p.open {
+		if state := cc.GetState(); state == connectivity.Connecting || state == connectivity.TransientFailure {
+			addresses = append(addresses, address)
+		}
+	}
+	return addresses
 }
 
 // Get returns the connection to address, which may not be established yet.
@@ -79,10 +120,11 @@ func (p *Pool) Get(address string) (*Conn, error) {
 	if p.closed {
 		return nil, ErrClosed
 	}
+	p.closeRetired()
 	if cc, ok := p.open[address]; ok {
 		return cc, nil
 	}
-	c := &connector{TransportCredentials: p.config.Credentials, open: p.config.Dial}
+	c := &connector{TransportCredentials: p.config.Credentials, open: p.config.Dial, unresolved: func() error { return p.unresolved(address) }}
 	cc, err := grpc.NewClient("passthrough:///"+strings.ReplaceAll(address, "%", "%25"), c.options()...) // an IPv6 zone has a %
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", address, err)
@@ -113,8 +155,7 @@ func (c *connector) options() []grpc.DialOption {
 }
 
 // Ready waits until the connection is established. If the last connection attempt failed, Ready fails fast so that the
-// caller can try another server, and gRPC reconnects in the background. The error wraps ErrUnreachable, and an
-// *identity.Error if TLS failed.
+// caller can try another server, and gRPC reconnects in the background. The error is an *[Error].
 func Ready(ctx context.Context, cc *Conn) error {
 	for {
 		state := cc.GetState()
@@ -122,21 +163,26 @@ func Ready(ctx context.Context, cc *Conn) error {
 		case connectivity.Ready:
 			return nil
 		case connectivity.TransientFailure:
-			if failure := cc.connector.failure.Load(); failure != nil { // keep the backoff: handshakes are expensive
-				return fmt.Errorf("%w: %w", ErrUnreachable, failure)
+			failure := cc.Failure(ErrNoResponse)
+			if _, rejected := errors.AsType[*identity.Error](failure); !rejected { // otherwise keep the backoff: handshakes are expensive
+				cc.ResetConnectBackoff()
 			}
-			cc.ResetConnectBackoff()
-			return fmt.Errorf("%w: %s cannot be reached", ErrUnreachable, cc.Target())
+			return failure
 		case connectivity.Shutdown:
-			return fmt.Errorf("%w: %w", ErrUnreachable, ErrClosed)
+			return &Error{Address: cc.Target(), Cause: ErrClosed}
 		case connectivity.Idle:
 			cc.Connect()
 		case connectivity.Connecting:
 		}
 		if !cc.WaitForStateChange(ctx, state) {
-			return fmt.Errorf("%w: %s: %w", ErrUnreachable, cc.Target(), context.Cause(ctx))
+			return cc.Failure(fmt.Errorf("%w (%w)", ErrNoResponse, context.Cause(ctx)))
 		}
 	}
+}
+
+// Failure returns why the connection is not established. The cause is otherwise if nothing has failed yet.
+func (c *Conn) Failure(otherwise error) error {
+	return &Error{Address: c.Target(), Cause: c.connector.cause(otherwise)}
 }
 
 // Close closes every connection; later calls of Get fail.
@@ -147,5 +193,12 @@ func (p *Pool) Close() {
 	for _, cc := range p.open {
 		_ = cc.Close() // fails only if already closed
 	}
+	for cc := range p.retired {
+		_ = cc.Close()
+	}
 	clear(p.open)
+	clear(p.retired)
+	if p.names != nil {
+		p.names.Close()
+	}
 }

@@ -3,27 +3,61 @@ package conns
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc/credentials"
 
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/internal/identity"
 )
 
-// connector dials and secures the connections to one address. It keeps the TLS error of the latest attempt, which gRPC's
+// Error is a failure to connect. It matches ErrUnreachable.
+type Error struct {
+	Address string
+	// Cause is an *identity.Error if TLS failed, and a *dialer.LookupError if the host name has no known address.
+	Cause error
+}
+
+func (e *Error) Error() string { return fmt.Sprintf("%s cannot be reached: %v", e.Address, e.Cause) }
+
+// Unwrap returns ErrUnreachable and the cause.
+func (e *Error) Unwrap() []error { return []error{ErrUnreachable, e.Cause} }
+
+// connector dials and secures the connections to one address. It keeps the error of the latest attempt, which gRPC's
 // connectivity state does not expose.
 type connector struct {
 	credentials.TransportCredentials
 
-	open    func(ctx context.Context, address string) (net.Conn, error)
-	failure atomic.Pointer[identity.Error]
+	open func(ctx context.Context, address string) (net.Conn, error)
+	// unresolved returns an error while the host name has no known address.
+	unresolved func() error
+
+	failure     atomic.Pointer[error]     // nil after a success
+	established atomic.Pointer[time.Time] // when a server last responded on a new connection
 }
 
 func (c *connector) record(err error) error {
-	e, _ := errors.AsType[*identity.Error](err)
-	c.failure.Store(e)
+	if err == nil {
+		c.established.Store(new(clock.Wall()))
+		c.failure.Store(nil)
+		return nil
+	}
+	c.failure.Store(&err)
 	return err
+}
+
+// cause returns why there is no connection, or otherwise if the first attempt is still waiting for the server.
+func (c *connector) cause(otherwise error) error {
+	if failure := c.failure.Load(); failure != nil {
+		return *failure
+	}
+	if err := c.unresolved(); err != nil {
+		return err
+	}
+	return otherwise
 }
 
 func (c *connector) dial(ctx context.Context, address string) (net.Conn, error) {
@@ -38,11 +72,15 @@ func (c *connector) dial(ctx context.Context, address string) (net.Conn, error) 
 func (c *connector) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, info, err := c.TransportCredentials.ClientHandshake(ctx, authority, raw)
 	if err != nil {
-		return nil, nil, c.record(err)
+		return nil, nil, c.record(handshakeError(err))
 	}
-	return identity.OnFirstRead(conn, func(_ []byte, err error) error { return c.record(err) }), info, nil
+	return identity.OnFirstRead(conn, func(_ []byte, err error) error { return c.record(handshakeError(err)) }), info, nil
 }
 
-func dialTCP(ctx context.Context, address string) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, "tcp", address)
+// handshakeError explains an error that occurred after the TCP connection was established.
+func handshakeError(err error) error {
+	if _, explained := errors.AsType[*identity.Error](err); explained || err == nil {
+		return err
+	}
+	return fmt.Errorf("the connection was accepted, but no server completed the handshake (%w)", err)
 }

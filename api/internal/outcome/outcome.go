@@ -71,6 +71,7 @@ const (
 	ReasonQuorumAtRisk      = "QUORUM_AT_RISK"
 	ReasonTransferFailed    = "TRANSFER_FAILED"
 	ReasonWatchExpired      = "WATCH_EXPIRED"
+	ReasonSessionDuplicate  = "SESSION_DUPLICATE"
 	ReasonDeadline          = "DEADLINE"
 	ReasonInternal          = "INTERNAL"
 )
@@ -116,6 +117,12 @@ const (
 	MetaForwarded = "weir-forwarded"
 	// MetaCaller is the certificate name of a forwarded call's original caller. Only servers may send it.
 	MetaCaller = "weir-caller"
+	// MetaDialed is the address at which the client reached the server, and MetaUnreachable lists addresses to which it cannot
+	// connect. A follower uses them to choose between redirecting a call and relaying it.
+	MetaDialed      = "weir-dialed"
+	MetaUnreachable = "weir-unreachable"
+	// MetaHedge is a random id that all attempts to open one session share. The leader accepts only one of them at a time.
+	MetaHedge = "weir-hedge"
 	// MetaSession is the header of an accepted session; its value is MetaSessionAccepted.
 	MetaSession         = "weir-session"
 	MetaSessionAccepted = "accepted"

@@ -1,0 +1,19 @@
+package server
+
+import "time"
+
+// connectPeriod is how often a server checks its connections to the other members.
+const connectPeriod = 2 * time.Second
+
+// connectToMembers keeps an API connection to every other member. Without one, the first forwarded call after a leader
+// change and the first status probe would have to wait for a name lookup and three round trips, which exceed their timeouts
+// on a slow network.
+func (s *Server) connectToMembers() {
+	var addresses []string
+	for _, m := range s.replica.Members() {
+		if address := s.addressOf(m.ID); address != "" && m.ID != s.config.ID {
+			addresses = append(addresses, address)
+		}
+	}
+	s.peers.KeepConnected(addresses)
+}
