@@ -75,6 +75,7 @@ type Config struct {
 	Reason func(error) string
 	// WaitForName is how long the first registration retries while the name belongs to a live incarnation, as it does for
 	// one lease after a crash. After that, Run assumes that another process uses the name and fails. Zero fails immediately.
+	// If that incarnation's lease is longer than the default, the wait is extended by the difference.
 	WaitForName time.Duration
 	// Abort is called when a sink has not returned within Limits.CloseBound after the gate closed. It must exit the process.
 	// If Abort is nil, the dispatcher's range stays locked on this node until the sink returns.

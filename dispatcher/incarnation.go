@@ -57,7 +57,8 @@ func newIncarnation(n *Node, reg session.Registered) (*incarnation, error) {
 		ended: make(chan struct{}), placements: placement.NewTable(), barriers: newBarrierTracker(),
 		workers: make(map[session.Pair]*worker), unreported: make(map[session.Pair]int),
 	}
-	if l.heartbeatPeriod <= 0 {
+	// The servers' period suits the default lease. A node with a much shorter lease has its own, shorter period.
+	if l.heartbeatPeriod <= 0 || l.lease < n.cfg.Timing.TimeoutLease() && n.cfg.Timing.Heartbeat < l.heartbeatPeriod {
 		l.heartbeatPeriod = n.cfg.Timing.Heartbeat
 	}
 	l.timing = n.cfg.Timing

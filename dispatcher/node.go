@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
 )
@@ -106,11 +107,25 @@ func (n *Node) register(ctx context.Context, first bool, attempt int) (session.R
 		if ctx.Err() != nil {
 			return session.Registered{}, context.Cause(ctx)
 		}
-		if n.permanent(err, first && n.elapsed()-began >= n.cfg.WaitForName) {
+		if n.permanent(err, first && n.elapsed()-began >= n.waitForName(err)) {
 			return session.Registered{}, fmt.Errorf("register node %s: %w", n.cfg.Node, err)
 		}
 		n.log.Warn("registration failed; retrying", "attempt", attempt, "error", err)
 	}
+}
+
+// waitForName extends Config.WaitForName, which is chosen for the default lease, if err shows that the name's holder has a
+// longer one. That holder may be this node before a restart that changed its lease.
+func (n *Node) waitForName(err error) time.Duration {
+	rejection, ok := errors.AsType[interface {
+		error
+		Number(fact string) uint64
+	}](err)
+	if !ok || n.cfg.WaitForName == 0 {
+		return n.cfg.WaitForName
+	}
+	lease := time.Duration(min(rejection.Number("lease_ms"), fsm.MaxLeaseMS)) * time.Millisecond
+	return n.cfg.WaitForName + fence.Wait(max(0, lease-fence.DefaultTiming().Lease), clock.Monotonic, clock.Monotonic)
 }
 
 // registration builds the request. It sets Successor only if no earlier incarnation holds a range in this process, because a

@@ -20,6 +20,8 @@ const (
 	// maxReports limits the reports per message and maxDetail the text per report, to stay within Raft entry size limits.
 	maxReports = 100
 	maxDetail  = 1000
+	// maxSessionBackoff lets a node reconnect within a new leader's fence.Timing.ReconnectGrace, however long its lease.
+	maxSessionBackoff = 250 * time.Millisecond
 )
 
 // errQuiet ends a session whose leader does not acknowledge heartbeats.
@@ -32,7 +34,8 @@ func (e *closedError) Error() string { return e.Reason + ": " + e.Text }
 
 // sessionLoop keeps one session with the leader open, reconnecting with backoff, until ctx is done or the gate is fenced.
 func (l *incarnation) sessionLoop(ctx context.Context) {
-	openTimeout := l.lease / 2 // as long as an open session waits for an ack
+	lease := l.timing.TimeoutLease()
+	openTimeout := lease / 2 // as long as an open session waits for an ack
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		before := l.gate.State().NewestAck
 		err := l.runSession(ctx, openTimeout)
@@ -40,12 +43,12 @@ func (l *incarnation) sessionLoop(ctx context.Context) {
 		if ctx.Err() != nil || l.gate.State().State == fence.Fenced {
 			return
 		}
-		openTimeout = l.lease / 2
+		openTimeout = lease / 2
 		if l.gate.State().NewestAck > before {
-			attempt, openTimeout = 1, l.lease/4 // if this call hangs, another still fits into the lease
+			attempt, openTimeout = 1, lease/4 // if this call hangs, another still fits into the lease
 		}
 		l.log.Warn("session ended; reconnecting", "error", err, "attempt", attempt)
-		wait := backoff(string(l.node.cfg.Node), attempt, l.node.cfg.Limits.BackoffMin, min(l.node.cfg.Limits.BackoffMax, l.lease/4))
+		wait := backoff(string(l.node.cfg.Node), attempt, l.node.cfg.Limits.BackoffMin, min(l.node.cfg.Limits.BackoffMax, lease/4, maxSessionBackoff))
 		if clock.Sleep(ctx, l.node.cfg.Timers, wait) != nil {
 			return
 		}
@@ -108,7 +111,7 @@ func (l *incarnation) watchAcks(ctx context.Context) error {
 		if ack := l.gate.State().NewestAck; ack != newest {
 			newest, since = ack, now
 		}
-		if clock.MaxElapsed(since, now) >= l.lease/2 {
+		if clock.MaxElapsed(since, now) >= l.timing.TimeoutLease()/2 {
 			return errQuiet
 		}
 	}

@@ -13,6 +13,12 @@ import (
 // earlier nodes, and must still wait out all their leases; see [MaxWait].
 const MaxLease = 30 * time.Second
 
+// MinLease is the shortest lease that a node may register with.
+const MinLease = 200 * time.Millisecond
+
+// minTimeoutLease is the shortest lease from which timeouts are derived; see [Timing.TimeoutLease].
+const minTimeoutLease = time.Second
+
 // EffectWait returns how long a server must wait, after a process is reported to have exited, for its last write to take
 // effect at a sink with maximum write time w. It allows for a fast server clock.
 func EffectWait(w time.Duration, server clock.Class) time.Duration {
@@ -60,6 +66,29 @@ func FastTiming() Timing {
 	t.Lease = time.Second
 	return t
 }
+
+// WithLease returns t with another lease. A lease below 1 s cannot hold the usual heartbeat period and allowances, so these
+// shrink to the share that they have of the default lease. The tick stays: it is the leader's, and serves all nodes.
+func (t Timing) WithLease(lease time.Duration) Timing {
+	t.Lease = lease
+	if lease >= minTimeoutLease {
+		return t
+	}
+	d := DefaultTiming()
+	share := func(of time.Duration) time.Duration { return of * lease / d.Lease }
+	t.Heartbeat, t.RoundTrip, t.Commit, t.Pause = share(d.Heartbeat), share(d.RoundTrip), share(d.Commit), share(d.Pause)
+	return t
+}
+
+// TimeoutLease returns the lease from which timeouts that affect only liveness are derived, such as those of sessions and
+// SQL statements. It is at least 1 s, because fractions of a shorter lease would expire during healthy operation. Gates and
+// expiry always use the lease itself.
+func (t Timing) TimeoutLease() time.Duration { return max(t.Lease, minTimeoutLease) }
+
+// ReconnectGrace returns how long a new leader lets nodes reconnect before it expires them, since they could not send
+// heartbeats while there was no leader. A node may need a backoff, an attempt at the lost leader, and one at the new one.
+// Waiting longer than [Wait] is always safe.
+func (t Timing) ReconnectGrace() time.Duration { return 3 * t.Reconnect }
 
 // Wait returns W, how long a server must wait on its own clock before expiring a lease: ceil(lease*(1+server drift)/(1-node
 // drift)). This allows for a slow node clock and a fast server clock. A negative lease or an overflow yields the maximum
@@ -113,7 +142,7 @@ func (t Timing) SilenceAfter() time.Duration { return silenceAfter(t.Lease) }
 
 // StandstillAfter returns how long a process may be unresponsive before its supervisor kills it. By then its lease has
 // lapsed, so nothing is lost, and its locks at the sink are released before a successor may start.
-func (t Timing) StandstillAfter() time.Duration { return t.Lease }
+func (t Timing) StandstillAfter() time.Duration { return t.TimeoutLease() }
 
 // SignOfLife returns the period of a supervised process's liveness signal.
 func (t Timing) SignOfLife() time.Duration { return t.Heartbeat }

@@ -13,6 +13,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// libraryTransferTimeout is the text of the library's error, which has no sentinel.
+const libraryTransferTimeout = "leadership transfer timeout"
+
 // otherVoters returns the voters of the latest configuration, without this server.
 func (n *Node) otherVoters() []raft.Server {
 	return slices.DeleteFunc(slices.Clone(n.raft.GetConfiguration().Configuration().Servers), func(s raft.Server) bool {
@@ -43,6 +46,10 @@ func (n *Node) transferTo(ctx context.Context, id fsm.ServerID, limit time.Durat
 		}
 		return nil
 	})
+	if err != nil && (ctx.Err() != nil || err.Error() == libraryTransferTimeout) {
+		return fmt.Errorf("transfer leadership to %s: %w: it takes several round trips, which must fit into the election timeout of %v; "+
+			"if the servers are far apart, raise --timing-multiplier on all of them", target.ID, err, n.cfg.Timing.Election())
+	}
 	if err != nil {
 		return fmt.Errorf("transfer leadership to %s: %w", target.ID, err)
 	}

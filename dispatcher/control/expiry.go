@@ -23,11 +23,23 @@ func (r *leaderTerm) expire(ctx context.Context) error {
 	now := r.cfg.Clock.Now()
 	nodes, live := leased(view)
 	due := r.tracker.Due(now, nodes)
+	due = slices.DeleteFunc(due, func(e fence.Expirable) bool { return r.graceLeft(now, e.ExpectTick, e.Fenced) > 0 })
 	for batch := range slices.Chunk(r.guard.Admit(now, due, live), perProposal) {
 		r.proposeExpiries(ctx, view, batch)
 	}
 	r.counters.held.Store(uint64(r.guard.Held(due)))
 	return nil
+}
+
+// graceLeft returns how much longer this leader waits for a node to reconnect, whatever the state of its lease.
+//
+// A node that has been silent since before this server's previous term has had its chance. Otherwise a dead node would never
+// be expired while every term is shorter than the grace.
+func (r *leaderTerm) graceLeft(now clock.Reading, lastTick uint64, fenced bool) time.Duration {
+	if fenced || lastTick < r.previousBegin {
+		return 0
+	}
+	return max(0, r.cfg.Timing.ReconnectGrace()-clock.MinElapsed(r.began, now))
 }
 
 // leased returns the incarnations that can hold a lease, and how many of them are live.

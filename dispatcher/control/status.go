@@ -95,7 +95,7 @@ func (c *peer) describe(info *LeaseInfo, now clock.Reading) {
 func (r *leaderTerm) expiresIn(n fsm.Node, now clock.Reading) time.Duration {
 	since := r.cfg.Appends.LearnTick(uint64(n.Incarnation), n.LastTick, now)
 	wait := fence.Wait(leaseOf(n), clock.Class(n.ClockClass), clock.ClassOf(r.cfg.Clock))
-	return max(0, wait-clock.MinElapsed(since, now))
+	return max(wait-clock.MinElapsed(since, now), r.graceLeft(now, n.LastTick, n.Status == fsm.NodeStatusFenced))
 }
 
 // Counters holds a Leader's totals across all terms.
@@ -136,6 +136,9 @@ type Counters struct {
 }
 
 type counters struct {
+	// lastBegin is the log index at which this process last began a term; see graceLeft.
+	lastBegin atomic.Uint64
+
 	ticks, ticksLost, acks, refusedNames, silenced, stepDowns, sessions, refusedSessions atomic.Uint64
 	orders, strays, reports, reportsDeduplicated, listsAsked                             atomic.Uint64
 	expiries, expiriesRefused, held, planned, plansRefused                               atomic.Uint64

@@ -30,6 +30,8 @@ type leaderTerm struct {
 	began    clock.Reading
 	health   healthResults
 	watchdog watchdog
+	// previousBegin is the log index at which this process began its previous term, or zero.
+	previousBegin uint64
 
 	mu        sync.Mutex
 	closed    bool
@@ -55,6 +57,7 @@ func newLeaderTerm(cfg *Config, n *counters, term uint64) (*leaderTerm, error) {
 		peers: make(map[fsm.Incarnation]*peer), holders: make(map[fsm.ChangefeedID]holderRecord),
 		exits: make(map[fsm.Incarnation]clock.Reading), committed: now, began: now,
 		health: healthResults{feeds: make(map[fsm.ChangefeedID]healthResult)}, watchdog: watchdog{cfg: cfg},
+		previousBegin: n.lastBegin.Swap(cfg.Viewer.View().Meta().BeganAt),
 	}, nil
 }
 

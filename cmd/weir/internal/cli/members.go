@@ -186,7 +186,8 @@ func (c *clusterTransfer) Run(x *call) error {
 		}
 		if !findMember(members, target).GetLeader() {
 			return &client.Error{
-				Class: client.Rejected, Reason: "TRANSFER_FAILED", Message: "server " + target + " lost the election; run the command again",
+				Class: client.Rejected, Reason: "TRANSFER_FAILED", Message: "server " + target + " lost the election; run the command again, " +
+					"and if the servers are far apart, raise --timing-multiplier on all of them",
 			}
 		}
 		if x.asJSON() {

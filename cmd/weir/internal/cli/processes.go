@@ -16,6 +16,7 @@ import (
 
 	"github.com/weir-project/weir/cmd/weir/internal/dev"
 	"github.com/weir-project/weir/cmd/weir/internal/serve"
+	"github.com/weir-project/weir/fence"
 )
 
 // process holds the flags that server and agent share.
@@ -23,6 +24,7 @@ type process struct {
 	configFlags
 
 	Profile     string        `enum:"normal,fast" default:"normal" help:"Timing: normal, or fast (lease of 1 s; writers may pause at a leader change)."`
+	Lease       time.Duration `placeholder:"TIME" help:"How long an agent may write after a heartbeat, 200ms to 30s. A longer lease outlasts longer outages, and delays failover. Default: from --profile."`
 	StopTimeout time.Duration `default:"10s" help:"Timeout for graceful shutdown (SIGTERM or SIGINT)."`
 	Metrics     string        `placeholder:"HOST:PORT" help:"Serve Prometheus metrics under /metrics; needs TLS off loopback. Default: disabled."`
 	LogLevel    string        `enum:"trace,debug,info,warn,error" default:"info" help:"Level of the log on standard error: trace, debug, info, warn or error."`
@@ -37,6 +39,14 @@ type process struct {
 	allowFlags
 
 	supervised bool
+}
+
+// checkLease requires whole milliseconds, the unit in which a node registers its lease.
+func (p *process) checkLease() error {
+	if p.Lease != 0 && (p.Lease < fence.MinLease || p.Lease > fence.MaxLease || p.Lease%time.Millisecond != 0) {
+		return usage("--lease %v: want %v to %v, in whole milliseconds", p.Lease, fence.MinLease, fence.MaxLease)
+	}
+	return nil
 }
 
 type serverCmd struct {
@@ -80,13 +90,16 @@ func (c *serverCmd) Run(x *call) error {
 	}
 	defer c.begin(x)()
 	cfg := serve.ServerConfig{
-		ID: c.ID, DataDir: c.Data, Cluster: c.Cluster, RaftAddress: c.Raft, GRPCAddress: c.GRPC, Profile: c.Profile,
+		ID: c.ID, DataDir: c.Data, Cluster: c.Cluster, RaftAddress: c.Raft, GRPCAddress: c.GRPC, Profile: c.Profile, Lease: c.Lease,
 		TimingMultiplier: c.TimingTimes, SnapshotThreshold: c.SnapshotThreshold, SnapshotInterval: c.SnapshotInterval,
 		TrailingLogs: c.TrailingLogs, MetricsAddress: c.Metrics, Log: x.log, TLS: c.files(),
 		MinFreeSpace: int64(c.MinFreeSpace), DiskReserve: int64(c.DiskReserve), HTTPAddress: c.HTTP, HTTPRateLimit: c.HTTPRateLimit,
 	}
 	if c.HTTPRateLimit < 1 || c.HTTPRateLimit > 1_000_000 {
 		return usage("--http-rate-limit %d: want 1 to 1000000", c.HTTPRateLimit)
+	}
+	if err := c.checkLease(); err != nil {
+		return err
 	}
 	if err := c.addresses(&cfg); err != nil {
 		return err
@@ -100,6 +113,7 @@ func (c *serverCmd) Run(x *call) error {
 			Node: orElse(c.Node, c.ID), DataDir: filepath.Join(c.Data, "agent"), Servers: append([]string{cfg.GRPCAddress}, grpc...),
 			Cluster: c.Cluster, Profile: c.Profile, StopTimeout: c.StopTimeout, LedgerFile: c.Ledger, Log: x.log,
 			WaitForName: c.WaitForName, AllowDirs: c.dirs(), AllowHosts: c.AllowHost, ReplayWindow: c.ReplayWindow,
+			Lease: c.Lease,
 		}
 	} else if len(c.AllowDir)+len(c.AllowHost) > 0 {
 		return usage("--allow-dir and --allow-host restrict an agent; add --agent, or pass them to weir agent")
@@ -177,6 +191,10 @@ func (c *agentCmd) Run(x *call) error {
 		Node: c.Node, DataDir: c.Data, Servers: c.Servers, Cluster: c.Cluster, Profile: c.Profile, StopTimeout: c.StopTimeout,
 		LedgerFile: c.Ledger, WaitForName: c.WaitForName, MetricsAddress: c.Metrics, Log: x.log,
 		TLS: c.files(), AllowDirs: c.dirs(), AllowHosts: c.AllowHost, ReplayWindow: c.ReplayWindow,
+		Lease: c.Lease,
+	}
+	if err := c.checkLease(); err != nil {
+		return err
 	}
 	if c.Supervise && !c.PrintConfig {
 		if cfg.Keepalives = serve.KeepalivePipe(x.env.Getenv); cfg.Keepalives == nil {

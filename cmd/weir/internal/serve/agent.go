@@ -28,7 +28,7 @@ const abortFlush = 50 * time.Millisecond
 // Agent runs a node until a fatal error occurs or ctx is canceled. Cancellation starts a graceful shutdown, which hands the
 // node's dispatchers over.
 func Agent(ctx context.Context, cfg AgentConfig) error {
-	timing, err := timingOf(cfg.Profile, 1)
+	timing, err := timingOf(cfg.Profile, cfg.Lease, 1)
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 		return fmt.Errorf("create client: %w", err)
 	}
 	defer api.Close()
-	connectors, err := newConnectors(system, timers, timing.Lease, &cfg)
+	connectors, err := newConnectors(system, timers, timing.TimeoutLease(), &cfg)
 	if err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ func TestEverySourceAndSinkIsNamedByItsScheme(t *testing.T) {
 
 func TestStretchedRaftMakesLeaderChangesLonger(t *testing.T) {
 	for multiplier, pauses := range map[int]bool{0: false, 1: false, 2: true, 10: true} {
-		timing, err := timingOf("normal", multiplier)
+		timing, err := timingOf("normal", 0, multiplier)
 		require.NoError(t, err)
 		require.NoError(t, timing.Validate())
 		require.Equal(t, pauses, timing.PausesAtLeaderChange(), "times of Raft stretched %d times", multiplier)

@@ -33,6 +33,9 @@ type ServerConfig struct {
 	Join []string
 	// Profile is "normal" or "fast"; see fence.Timing.
 	Profile string
+	// Lease, unless zero, replaces the profile's. A leader steps down when it has committed nothing for half of it. Each node
+	// registers with its own lease, which alone decides when the node is expired.
+	Lease time.Duration
 	// SnapshotThreshold, SnapshotInterval and TrailingLogs tune Raft's snapshots; zero means the defaults.
 	SnapshotThreshold uint64
 	SnapshotInterval  time.Duration
@@ -68,8 +71,9 @@ type AgentConfig struct {
 	AllowDirs, AllowHosts []string
 	// Cluster, if set, makes the agent reject servers of other clusters.
 	Cluster string
-	// Profile is "normal" or "fast".
+	// Profile is "normal" or "fast". Lease, unless zero, replaces the profile's.
 	Profile string
+	Lease   time.Duration
 	// StopTimeout bounds graceful shutdown; zero means the runtime's default.
 	StopTimeout time.Duration
 	// ReplayWindow is how long a PostgreSQL source retains the WAL of changes that are at the sink.

@@ -18,7 +18,11 @@ import (
 // Server runs a control-plane server and its embedded agent, if any, until ctx is canceled or either fails. Cancellation
 // starts a graceful shutdown with a leadership transfer.
 func Server(ctx context.Context, cfg ServerConfig) error {
-	timing, err := timingOf(cfg.Profile, cfg.TimingMultiplier)
+	lease := cfg.Lease
+	if lease != 0 { // the leader serves nodes with any lease, so a short one must change neither its periods nor its timeouts
+		lease = fence.Timing{Lease: lease}.TimeoutLease()
+	}
+	timing, err := timingOf(cfg.Profile, lease, cfg.TimingMultiplier)
 	if err != nil {
 		return err
 	}
@@ -28,7 +32,7 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 	}
 	logger := cfg.Log.Logger("server")
 	if timing.PausesAtLeaderChange() {
-		logger.Warn("writers may pause while the leader changes: the lease is shorter than a change may take",
+		logger.Warn("writers may pause while the leader changes: the lease is shorter than a change may take; raise the agents' --lease",
 			"lease", timing.Lease, "change", timing.NeededForLeaderChange())
 	}
 	sec, err := cfg.security(logger)
@@ -121,23 +125,6 @@ const commitIndexDelay = 40 * time.Millisecond
 func generation() fsm.Generation { return fsm.Generation(clock.Wall().Unix() / 60) }
 
 func wallMS() int64 { return clock.Wall().UnixMilli() }
-
-// timingOf returns a profile's timing, with the election time scaled by the Raft timing multiplier.
-func timingOf(profile string, multiplier int) (fence.Timing, error) {
-	scale := func(t fence.Timing) (fence.Timing, error) {
-		t.Election *= time.Duration(max(1, multiplier))
-		return t, nil
-	}
-	switch profile {
-	case "", "normal":
-		return scale(fence.DefaultTiming())
-	case "fast":
-		return scale(fence.FastTiming())
-	default:
-		return fence.Timing{},
-			fmt.Errorf("unknown profile %q: use normal (lease 2 s) or fast (lease 1 s; writers may pause at a leader change)", profile)
-	}
-}
 
 // listen binds an address, which must be on loopback unless TLS is enabled.
 func (s security) listen(what, address string) (net.Listener, error) {

@@ -42,7 +42,7 @@ type SuperviseConfig struct {
 //
 // If the first child exits before registering, a restart would fail too, so the supervisor exits.
 func Supervise(cfg SuperviseConfig) (code int, err error) {
-	timing, err := timingOf(cfg.Agent.Profile, 1)
+	timing, err := timingOf(cfg.Agent.Profile, cfg.Agent.Lease, 1)
 	if err != nil {
 		return 0, err
 	}
