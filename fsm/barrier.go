@@ -1,7 +1,5 @@
 package fsm
 
-import "slices"
-
 // The first counted "waiting" report opens a barrier. When every participant has reached it, one of them is granted the
 // write permission. Its "written" report applies the schedule effects and releases the others. Once all have passed, only
 // a record remains.
@@ -38,8 +36,9 @@ func (s *State) permissionOf(row Dispatcher) (Barrier, bool) {
 	if s.barriers.len() == 0 {
 		return Barrier{}, false
 	}
-	for b := range s.Barriers(ChangefeedID(s.feedOf(row))) {
-		if b.heldBy(row) {
+	t, _ := s.Table(row.Table)
+	for _, key := range s.barriersConcerning(t) {
+		if b, _ := s.Barrier(key); b.heldBy(row) {
 			return b, true
 		}
 	}
@@ -70,9 +69,14 @@ func (s *State) markWritten(b Barrier, result BarrierResult, x entryContext) {
 
 // markDirty queues a barrier for settleBarriers.
 func (s *State) markDirty(key BarrierKey) {
-	if !slices.Contains(s.dirty, key) {
-		s.dirty = append(s.dirty, key)
+	if s.isDirty[key] {
+		return
 	}
+	if s.isDirty == nil {
+		s.isDirty = map[BarrierKey]bool{}
+	}
+	s.isDirty[key] = true
+	s.dirty = append(s.dirty, key)
 }
 
 // settleBarriers advances the dirty barriers until none can make progress.
@@ -80,6 +84,7 @@ func (s *State) settleBarriers(x entryContext) {
 	for len(s.dirty) > 0 {
 		key := s.dirty[0]
 		s.dirty = s.dirty[1:]
+		delete(s.isDirty, key)
 		if b, open := s.Barrier(key); open {
 			s.settle(b, x)
 		}

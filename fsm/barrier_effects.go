@@ -24,7 +24,7 @@ func (b *BarrierSpec) Concerns(t Table) bool {
 const maxStatement = 64 << 10
 
 // checkSpec validates the spec of a new barrier. It returns the problem, or "" if there is none.
-func (d *data) checkSpec(r *BarrierReport) string {
+func checkSpec(r *BarrierReport) string {
 	spec := &r.Spec
 	sync := SyncPointSpec()
 	switch {
@@ -35,17 +35,19 @@ func (d *data) checkSpec(r *BarrierReport) string {
 	case len(spec.Statement) > maxStatement:
 		return "the statement is longer than 64 KiB"
 	}
-	leaving := spec.Drop
+	leaving := slices.Clone(spec.Drop)
 	for _, r := range spec.Rename {
-		leaving = append(slices.Clip(leaving), r.From)
+		leaving = append(leaving, r.From)
 	}
+	influence := influenceSet{spec: spec}
 	for _, ref := range leaving {
-		if !spec.Concerns(Table{Schema: ref.Schema, Name: ref.Name}) {
+		if !influence.concerns(Table{Schema: ref.Schema, Name: ref.Name}) {
 			return "table " + ref.String() + " would leave, and is not in the influence"
 		}
 	}
+	seen := make(map[TableRef]bool, len(spec.Add))
 	for i := range spec.Add {
-		if v := d.checkTableShape(spec.Add, i); !v.OK() {
+		if v := spec.Add[i].checkShape(seen); !v.OK() {
 			return v.Facts.Detail
 		}
 	}
@@ -62,7 +64,7 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 	}
 	var notes []string
 	var adds []tableLayout
-	outside, entering := s.outOfScope(b), s.entering(feed, b)
+	outside, entering := setOf(s.outOfScope(b)), s.entering(feed, b)
 	differing := s.renamedDifferences(feed, b)
 	for _, ref := range b.Spec.Drop {
 		if t, ok := s.tableAt(feed, ref, b.Key); ok {
@@ -79,7 +81,7 @@ func (s *State) applyEffects(b Barrier, x entryContext) string {
 		adds = append(adds, b.Spec.Add[i].layout())
 	}
 	for _, spec := range adds {
-		if slices.Contains(outside, spec.TableRef) {
+		if outside[spec.TableRef] {
 			notes = append(notes, "table "+spec.String()+" is not replicated: it is outside the changefeed's patterns")
 			continue
 		}

@@ -1,5 +1,7 @@
 package fsm
 
+import "slices"
+
 // A barrier report is handled in two steps. BarrierAnswer decides its answer without changing the state, so the leader can
 // also call it on a view. Apply then records the reports that count.
 
@@ -9,7 +11,7 @@ func (m *ReportBarrier) apply(s *State, x entryContext) Verdict {
 		return v
 	}
 	for i := range m.Reports {
-		r := &m.Reports[i]
+		r := newCheckedReport(&m.Reports[i])
 		if r.All {
 			v.Reports = append(v.Reports, s.applyAllReport(n.Incarnation, r, x))
 			continue
@@ -21,9 +23,67 @@ func (m *ReportBarrier) apply(s *State, x entryContext) Verdict {
 	return v
 }
 
+// checkedReport is a report and the cached results of the checks on its spec. A report can stand for thousands of placements
+// and name as many tables, so no check that reads the whole spec may run once per placement. The results stay valid while
+// the report is applied, because a barrier ends only after the command.
+type checkedReport struct {
+	*BarrierReport
+
+	// reported is the influence of the report's spec, and stored that of the barrier's.
+	reported, stored influenceSet
+	valid, equal     cachedBool
+}
+
+func newCheckedReport(r *BarrierReport) *checkedReport {
+	return &checkedReport{BarrierReport: r, reported: influenceSet{spec: &r.Spec}}
+}
+
+type cachedBool struct{ known, value bool }
+
+func (c *cachedBool) get(compute func() bool) bool {
+	if !c.known {
+		c.known, c.value = true, compute()
+	}
+	return c.value
+}
+
+func (r *checkedReport) hasValidSpec() bool {
+	return r.valid.get(func() bool { return checkSpec(r.BarrierReport) == "" })
+}
+
+func (r *checkedReport) hasSpecOf(b Barrier) bool {
+	return r.equal.get(func() bool { return b.Spec.Equal(&r.Spec) })
+}
+
+// participates reports whether the table's dispatchers take part in b, which is the report's barrier.
+func (d *data) participates(t Table, b Barrier, r *checkedReport) bool {
+	if b.Status != BarrierEnded {
+		return slices.Contains(d.barriersConcerning(t), b.Key)
+	}
+	if r.stored.spec == nil {
+		spec := b.Spec
+		r.stored.spec = &spec
+	}
+	return r.stored.concerns(t) && !t.startsAfter(b.Key)
+}
+
+// BarrierAnswers returns BarrierAnswer for each of the report's pairs, in time linear in the size of the report.
+func (d *data) BarrierAnswers(inc Incarnation, r *BarrierReport) []Reason {
+	checked := newCheckedReport(r)
+	answers := make([]Reason, len(r.Pairs))
+	for i, p := range r.Pairs {
+		answers[i] = d.answerPair(inc, checked, p)
+	}
+	return answers
+}
+
 // BarrierAnswer returns Apply's answer to one placement's barrier report. Only a report that is answered with
 // ReportCounted changes the state.
 func (d *data) BarrierAnswer(inc Incarnation, r *BarrierReport, p Pair) Reason {
+	return d.answerPair(inc, newCheckedReport(r), p)
+}
+
+func (d *data) answerPair(inc Incarnation, r *checkedReport, p Pair) Reason {
 	row, ok := d.Dispatcher(p.Dispatcher)
 	if !ok || !matches(row, inc, p.Epoch) {
 		return ReportStale
@@ -40,32 +100,36 @@ func (d *data) BarrierAnswer(inc Incarnation, r *BarrierReport, p Pair) Reason {
 	case SaidWaiting:
 		return d.answerWaiting(feed, row, r)
 	case SaidPassed:
-		return d.answerPassed(row, t, r.Key)
+		return d.answerPassed(row, t, r)
 	case SaidWritten, SaidNotBegun, SaidUnknown:
-		return d.answerHolder(row, r)
+		return d.answerHolder(row, r.BarrierReport)
 	default:
 		return Malformed
 	}
 }
 
 // applyBarrierReport answers one placement's report, and records it if it counts.
-func (s *State) applyBarrierReport(inc Incarnation, r *BarrierReport, p Pair, x entryContext) Reason {
-	if answer := s.BarrierAnswer(inc, r, p); answer != ReportCounted {
+func (s *State) applyBarrierReport(inc Incarnation, r *checkedReport, p Pair, x entryContext) Reason {
+	if answer := s.answerPair(inc, r, p); answer != ReportCounted {
 		return answer
 	}
 	row, _ := s.Dispatcher(p.Dispatcher)
 	b, _ := s.Barrier(r.Key)
 	switch r.What {
 	case SaidWaiting:
-		s.recordWaiting(row, r, x)
+		s.recordWaiting(row, r.BarrierReport, x)
 	case SaidPassed:
 		s.movePast(row, r.Key)
 	case SaidWritten:
 		s.movePast(row, r.Key)
 		s.markWritten(b, BarrierWritten, x)
 	case SaidNotBegun, SaidUnknown:
-		b.Unknown, b.NotBegun = r.What == SaidUnknown, r.What == SaidNotBegun
-		s.setBarrier(b)
+		unknown := r.What == SaidUnknown
+		if b.Unknown != unknown || b.NotBegun == unknown { // storing the row again would hash its whole spec
+			b.Unknown, b.NotBegun = unknown, !unknown
+			s.setBarrier(b)
+		}
+		s.markDirty(b.Key)
 	}
 	return ReportCounted
 }
@@ -79,11 +143,12 @@ func (s *State) movePast(row Dispatcher, key BarrierKey) {
 // placement; Apply may then return the answer for another placement.
 func (d *data) BarrierAnswerAll(inc Incarnation, r *BarrierReport) Reason {
 	counts := false
+	checked := newCheckedReport(r)
 	answer := d.answerAll(inc, r, func(p Pair) Reason {
 		if counts {
 			return ReportCounted
 		}
-		got := d.BarrierAnswer(inc, r, p)
+		got := d.answerPair(inc, checked, p)
 		counts = got == ReportCounted
 		return got
 	})
@@ -93,8 +158,8 @@ func (d *data) BarrierAnswerAll(inc Incarnation, r *BarrierReport) Reason {
 	return answer
 }
 
-func (s *State) applyAllReport(inc Incarnation, r *BarrierReport, x entryContext) Reason {
-	return s.answerAll(inc, r, func(p Pair) Reason { return s.applyBarrierReport(inc, r, p, x) })
+func (s *State) applyAllReport(inc Incarnation, r *checkedReport, x entryContext) Reason {
+	return s.answerAll(inc, r.BarrierReport, func(p Pair) Reason { return s.applyBarrierReport(inc, r, p, x) })
 }
 
 // answerAll combines the answers for the node's placements of the changefeed, without the exceptions and the trigger,
@@ -115,9 +180,10 @@ func (d *data) answerAll(inc Incarnation, r *BarrierReport, answerOne func(Pair)
 	if b, known := d.knownBarrier(r.Key); known {
 		spec = b.Spec
 	}
+	influence := influenceSet{spec: &spec}
 	answer := ReportInert
 	for _, row := range d.runningSetRows(feed.ID, inc) {
-		if t, _ := d.Table(row.Table); except[row.ID] || !spec.Concerns(t) {
+		if t, _ := d.Table(row.Table); except[row.ID] || !influence.concerns(t) {
 			continue
 		}
 		got := answerOne(Pair{row.ID, row.Epoch})
@@ -141,7 +207,7 @@ func (d *data) runningSetRows(feed ChangefeedID, inc Incarnation) []Dispatcher {
 }
 
 // answerWaiting answers a report that everything of the span before the key is downstream and the dispatcher is blocked.
-func (d *data) answerWaiting(feed Changefeed, row Dispatcher, r *BarrierReport) Reason {
+func (d *data) answerWaiting(feed Changefeed, row Dispatcher, r *checkedReport) Reason {
 	key := r.Key
 	switch {
 	case row.Phase == Starting:
@@ -176,25 +242,28 @@ func (s *State) recordWaiting(row Dispatcher, r *BarrierReport, x entryContext) 
 		feed.Chain = feed.Chain.Max(key.At)
 		s.setChangefeed(feed)
 	}
-	s.setBarrier(b)
+	if !open || row.ID == feed.Trigger { // storing an unchanged row would hash its whole spec for each participant
+		s.setBarrier(b)
+	}
+	s.markDirty(key)
 	row.Position, row.Waits = row.Position.Max(key.Before()), true
 	s.setDispatcher(row)
 }
 
 // validateWaiting checks that the report's spec is valid and matches earlier reports, and that the dispatcher has not skipped a
 // barrier.
-func (d *data) validateWaiting(feed Changefeed, row Dispatcher, r *BarrierReport, b Barrier, open bool) Reason {
+func (d *data) validateWaiting(feed Changefeed, row Dispatcher, r *checkedReport, b Barrier, open bool) Reason {
 	t, _ := d.Table(row.Table)
 	switch {
-	case open && !b.Spec.Equal(&r.Spec):
+	case open && !r.hasSpecOf(b):
 		return SpecMismatch
-	case !open && d.checkSpec(r) != "":
+	case !open && !r.hasValidSpec():
 		return Malformed
-	case !r.Spec.Concerns(t):
+	case !r.reported.concerns(t):
 		return Malformed
-	case d.earlierOpen(feed, row, t, r.Key) || feed.skipsSyncPoint(row, r.Key):
+	case d.earlierOpen(row, t, r.Key) || feed.skipsSyncPoint(row, r.Key):
 		return EarlierEventOpen
-	case t.Trigger && (!open || !b.TriggerSaid) && !d.followsChain(feed, row, r):
+	case t.Trigger && (!open || !b.TriggerSaid) && !d.followsChain(feed, row, r.BarrierReport):
 		return EarlierEventOpen
 	default:
 		return Accepted
@@ -202,12 +271,12 @@ func (d *data) validateWaiting(feed Changefeed, row Dispatcher, r *BarrierReport
 }
 
 // earlierOpen reports whether the dispatcher has yet to pass an open barrier before key.
-func (d *data) earlierOpen(feed Changefeed, row Dispatcher, t Table, key BarrierKey) bool {
-	for b := range d.Barriers(feed.ID) {
-		if compareBarrierKeys(b.Key, key) >= 0 {
+func (d *data) earlierOpen(row Dispatcher, t Table, key BarrierKey) bool {
+	for _, open := range d.barriersConcerning(t) {
+		if compareBarrierKeys(open, key) >= 0 {
 			return false
 		}
-		if b.concerns(t) && row.Position.Less(b.Key.At) {
+		if row.Position.Less(open.At) {
 			return true
 		}
 	}
@@ -231,16 +300,16 @@ func (d *data) knownBarrier(key BarrierKey) (Barrier, bool) {
 }
 
 // answerPassed counts a report once the barrier has been written, even from a placement that is stopping.
-func (d *data) answerPassed(row Dispatcher, t Table, key BarrierKey) Reason {
-	b, known := d.knownBarrier(key)
+func (d *data) answerPassed(row Dispatcher, t Table, r *checkedReport) Reason {
+	b, known := d.knownBarrier(r.Key)
 	switch {
-	case !row.Position.Less(key.At):
+	case !row.Position.Less(r.Key.At):
 		return ReportInert
 	case !known:
 		return BarrierForget
 	case b.Status != BarrierPassing && b.Status != BarrierEnded:
 		return BarrierUnwritten
-	case !b.concerns(t):
+	case !d.participates(t, b, r):
 		return Malformed
 	}
 	return ReportCounted

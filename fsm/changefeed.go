@@ -274,7 +274,13 @@ func (s *State) startRemoval(feed Changefeed, x entryContext) {
 
 // continueRemoval drops the trigger once all other tables are gone, and then the changefeed unless it needs source cleanup.
 func (s *State) continueRemoval(feed Changefeed, x entryContext) {
-	tables := s.tablesOfFeed(feed.ID)
+	// This runs after each dropped table, and two tables are enough to tell the cases apart.
+	var tables []Table
+	for t := range s.Tables(feed.ID) {
+		if tables = append(tables, t); len(tables) == 2 {
+			break
+		}
+	}
 	switch {
 	case len(tables) == 0 && s.needsCleanup(feed):
 		feed.Reason, feed.Detail, feed.FailedBy = "", "", 0 // from now on they describe the cleanup

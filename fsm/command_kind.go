@@ -45,6 +45,8 @@ const (
 	KindScheduleVerification
 	KindRecordComparison
 	KindFinishVerification
+	KindRevokeNames
+	KindUnrevokeNames
 
 	kindLimit = iota + 1 // one past the last kind
 )
@@ -102,6 +104,8 @@ func (k CommandKind) info() kindInfo {
 		KindScheduleVerification: {"schedule-verification", func() Command { return &ScheduleVerification{} }},
 		KindRecordComparison:     {"record-comparison", func() Command { return &RecordComparison{} }},
 		KindFinishVerification:   {"finish-verification", func() Command { return &FinishVerification{} }},
+		KindRevokeNames:          {"revoke-names", func() Command { return &RevokeNames{} }},
+		KindUnrevokeNames:        {"unrevoke-names", func() Command { return &UnrevokeNames{} }},
 	}[k]
 }
 

@@ -37,12 +37,14 @@
 // Administration:
 //
 //	cluster.go, membership.go      leader terms, feature levels, servers
+//	revocation.go                  certificate names that have lost their access
 //	generation.go                  bootstrap, restore, recovery
 //	policy.go, retention.go        limits and eviction
 //	source_cleanup.go              the lifecycle of replication slots
 //	recorded.go                    verdicts decided outside the state machine
 //
 // invariant.go states what these rules guarantee. The remaining files are for reference: queries (read.go, fork.go),
-// text for users (reason.go, sentence.go, explain.go, names.go), storage (rowset.go, index.go, index_types.go, digest.go)
+// text for users (reason.go, sentence.go, explain.go, names.go), storage (rowset.go, index.go, index_types.go, digest.go),
+// lookups that keep large commands linear (barrier_index.go, pattern_set.go)
 // and encoding (command_kind.go, codec_command.go, codec_row.go, snapshot.go).
 package fsm

@@ -128,8 +128,9 @@ func (d *data) explainAbsence(e *Explanation, row Dispatcher) {
 func (d *data) explainWaiting(e *Explanation, row Dispatcher) {
 	t, _ := d.Table(row.Table)
 	feed, _ := d.ChangefeedByID(t.Changefeed)
-	for b := range d.Barriers(feed.ID) {
-		if !b.concerns(t) || !row.Position.Less(b.Key.At) || (row.Leaving && !row.Position.Less(b.Key.Before())) {
+	for _, key := range d.barriersConcerning(t) {
+		b, _ := d.Barrier(key)
+		if !row.Position.Less(b.Key.At) || (row.Leaving && !row.Position.Less(b.Key.Before())) {
 			continue
 		}
 		switch {

@@ -60,7 +60,11 @@ func (s *State) endPreviousGeneration(x entryContext) {
 	s.meta.LastRun = token(s.meta.Generation, 0)
 	s.expireRequestTimes()
 	for _, server := range slices.Collect(s.servers.all()) { // surviving servers announce themselves again
-		s.servers.drop(&s.hash, server.ID)
+		// A tombstone is what denies access to a removed server's certificate, which is still valid after a restore.
+		// The recorded level decides, not a simulated one, so that the scenario files of earlier releases keep their output.
+		if !server.Removed || s.meta.Level < Level4 {
+			s.servers.drop(&s.hash, server.ID)
+		}
 	}
 	var live []Node
 	for n := range s.Nodes() {

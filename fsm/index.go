@@ -31,11 +31,15 @@ func (s *State) setChangefeed(f Changefeed) {
 	// Ending a barrier may have raised the floor since the caller read the row.
 	old, _ := s.ChangefeedByID(f.ID)
 	f.RewindFloor = f.RewindFloor.Max(old.RewindFloor)
+	if f.Watermark != old.Watermark || f.Run != old.Run {
+		s.neededBelow = 0
+	}
 	s.changefeeds.put(&s.hash, f)
 	s.feedByName.set(f.Name, f.ID)
 }
 
 func (s *State) dropChangefeed(f Changefeed) {
+	s.neededBelow = 0
 	s.changefeeds.drop(&s.hash, f.ID)
 	s.feedByName.del(f.Name)
 }
@@ -51,6 +55,7 @@ func (s *State) indexTable(t Table) {
 	switch {
 	case t.Trigger:
 	case t.Dropping:
+		s.dropping.set(droppingTable{t.nameAudience(), t.ID}, struct{}{})
 		s.unindexTarget(t)
 	default:
 		s.tableByTarget.set(s.targetOf(t), t.ID)
@@ -66,6 +71,7 @@ func (s *State) unindexTarget(t Table) {
 
 func (s *State) dropTable(t Table) {
 	s.unindexTarget(t)
+	s.dropping.del(droppingTable{t.nameAudience(), t.ID})
 	s.tables.drop(&s.hash, t.ID)
 	s.tableNames.del(t.ID)
 	s.tablesOf.del(uint64(t.Changefeed), uint64(t.ID))
@@ -191,12 +197,9 @@ func (s *State) updateTallies(row Dispatcher, sign int32) {
 		return
 	}
 	t, _ := s.Table(row.Table)
-	for b := range s.Barriers(t.Changefeed) {
-		if !b.concerns(t) {
-			continue
-		}
-		s.tallies.set(s.tallies.get(b.Key).with(row, sign))
-		s.markDirty(b.Key)
+	for _, key := range s.barriersConcerning(t) {
+		s.tallies.set(s.tallies.get(key).with(row, sign))
+		s.markDirty(key)
 	}
 }
 
@@ -219,10 +222,7 @@ func (t tally) with(row Dispatcher, sign int32) tally {
 // recount computes a barrier's tally from scratch.
 func (d *data) recount(b Barrier) tally {
 	sum := tally{key: b.Key}
-	for t := range d.Tables(b.Key.Changefeed) {
-		if !b.concerns(t) {
-			continue
-		}
+	for t := range d.participatingTables(b) {
 		for row := range d.DispatchersOfTable(t.ID) {
 			sum = sum.with(row, 1)
 		}
@@ -280,10 +280,10 @@ func (o *Operator) reserves() int {
 // isIncoming reports whether the operator is a Move that has yet to start its destination.
 func (o *Operator) isIncoming() bool { return o.Kind == OpMove && !o.Moved && !o.Aborting }
 
-// setBarrier stores an open barrier, marks it dirty, and computes its tally if it is new.
+// setBarrier stores an open barrier, marks it dirty, and indexes it if it is new.
 func (s *State) setBarrier(b Barrier) {
 	if _, had := s.barriers.put(&s.hash, b); !had {
-		s.tallies.set(s.recount(b))
+		s.indexBarrier(b)
 	}
 	s.markDirty(b.Key)
 }

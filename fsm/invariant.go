@@ -238,7 +238,7 @@ func (d *data) checkIndexes() error {
 		fresh.historyByEnd.set(r.Seq, recordKey{r.Dispatcher, r.Epoch})
 	}
 	for b := range d.barriers.all() {
-		fresh.tallies.set(fresh.recount(b))
+		fresh.indexBarrier(b)
 	}
 	for b := range d.endedBarriers.all() {
 		fresh.barriersByEnd.set(b.Seq, b.Key)
@@ -272,6 +272,8 @@ func compareIndexes(have, want *derived) error {
 		compareIndex("dispatchers without a minimum", have.withoutMinimum.tree, want.withoutMinimum.tree),
 		compareIndex("waiting", have.waiting.tree, want.waiting.tree),
 		compareIndex("tallies", have.tallies.tree, want.tallies.tree),
+		compareIndex("barriers of tables", have.barriersOf.tree, want.barriersOf.tree),
+		compareIndex("dropping tables", have.dropping.tree, want.dropping.tree),
 		compareIndex("deadlines", have.operatorsByDeadline.tree, want.operatorsByDeadline.tree),
 		compareIndex("barrier records", have.barriersByEnd.tree, want.barriersByEnd.tree),
 	)

@@ -10,7 +10,7 @@ type Membership struct {
 	Directory string
 	// Leaving is set when removal is requested. The server keeps voting until it is out of the Raft configuration.
 	Leaving bool
-	// Removed makes the row a tombstone, which keeps the id from being reused in this generation.
+	// Removed makes the row a tombstone, which keeps the id from being reused. Below [Level4] a restore deletes it.
 	Removed bool
 }
 
@@ -33,6 +33,9 @@ func (m *JoinServer) apply(s *State, x entryContext) Verdict {
 		if field == "" || len(field) > maxName {
 			return malformed("a server's id, addresses and directory id must have 1 to 128 bytes")
 		}
+	}
+	if v := s.CheckServerNotRevoked(m.Server); !v.OK() && !s.ServerRemoved(m.Server) {
+		return v
 	}
 	f := Facts{Server: m.Server}
 	row, exists := s.servers.get(m.Server)

@@ -115,8 +115,8 @@ func (d *data) writeOrder(b Barrier) BarrierOrder {
 // affectedTables lists the live tables within the barrier's influence, oldest first.
 func (d *data) affectedTables(b Barrier) []TableRef {
 	var refs []TableRef
-	for t := range d.Tables(b.Key.Changefeed) {
-		if !t.Trigger && !t.Dropping && b.concerns(t) {
+	for t := range d.participatingTables(b) {
+		if !t.Trigger && !t.Dropping {
 			refs = append(refs, TableRef{t.Schema, t.Name})
 		}
 	}

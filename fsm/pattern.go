@@ -1,9 +1,6 @@
 package fsm
 
-import (
-	"slices"
-	"strings"
-)
+import "strings"
 
 // Matches reports whether the table matches [SCHEMA.]NAME, where * stands for any text. The default schema is public.
 func (t TableRef) Matches(pattern string) bool {
@@ -40,14 +37,12 @@ func (l PatternList) All() []string {
 // With appends the patterns that the list lacks.
 func (l PatternList) With(patterns ...string) PatternList {
 	all := l.All()
+	listed := setOf(all)
 	for _, pattern := range patterns {
-		if pattern != "" && !slices.Contains(all, pattern) {
+		if pattern != "" && !listed[pattern] {
 			all = append(all, pattern)
+			listed[pattern] = true
 		}
 	}
 	return PatternList(strings.Join(all, "\x00"))
-}
-
-func (l PatternList) without(pattern string) PatternList {
-	return PatternList(strings.Join(slices.DeleteFunc(l.All(), func(p string) bool { return p == pattern }), "\x00"))
 }

@@ -81,8 +81,8 @@ func (s *State) applyPlacementReport(n Node, r *PlacementReport, x entryContext)
 func (s *State) stoppedAt(row Dispatcher, reported Position) Position {
 	if s.barriers.len() > 0 {
 		t, _ := s.Table(row.Table)
-		for b := range s.Barriers(t.Changefeed) {
-			if b.Status != BarrierPassing && b.concerns(t) && row.Position.Less(b.Key.At) && b.Key.Before().Less(reported) {
+		for _, key := range s.barriersConcerning(t) {
+			if b, _ := s.Barrier(key); b.Status != BarrierPassing && row.Position.Less(b.Key.At) && b.Key.Before().Less(reported) {
 				reported = b.Key.Before()
 				break
 			}

@@ -277,10 +277,7 @@ func (d *data) BarrierMissing(b Barrier) iter.Seq[Dispatcher] {
 		goal = b.Key.At
 	}
 	return func(yield func(Dispatcher) bool) {
-		for t := range d.Tables(b.Key.Changefeed) {
-			if !b.concerns(t) {
-				continue
-			}
+		for t := range d.participatingTables(b) {
 			for row := range d.DispatchersOfTable(t.ID) {
 				if row.Leaving && b.Status == BarrierPassing {
 					continue

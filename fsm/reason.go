@@ -89,8 +89,12 @@ const (
 	UnknownServer
 	ServerExists
 	ServerRemoved
+	// Feature level 4.
+	CertRevoked
+	NotRevoked
+	RevocationUnsafe
 
-	lastReason = ServerRemoved
+	lastReason = RevocationUnsafe
 )
 
 // String returns the stable code.
@@ -119,6 +123,7 @@ func (r Reason) String() string {
 		ExitTooRecent:    "EXIT_TOO_RECENT",
 		GenerationNotNew: "GENERATION_NOT_NEW", OldNodesMayWrite: "OLD_NODES_MAY_WRITE", RewindAcrossDDL: "REWIND_ACROSS_DDL",
 		UnknownServer: "UNKNOWN_SERVER", ServerExists: "SERVER_EXISTS", ServerRemoved: "SERVER_REMOVED",
+		CertRevoked: "TLS_CERT_REVOKED", NotRevoked: "NOT_REVOKED", RevocationUnsafe: "REVOCATION_UNSAFE",
 	}, r)
 }
 

@@ -64,7 +64,7 @@ func (s *State) dropRecord(r PlacementRecord) {
 // setBarrierRecord moves a barrier from the open set to the ended set.
 func (s *State) setBarrierRecord(b Barrier) {
 	s.barriers.drop(&s.hash, b.Key)
-	s.tallies.del(b.Key)
+	s.unindexBarrier(b)
 	s.meta.LastRecord++
 	b.Seq = s.meta.LastRecord
 	s.endedBarriers.put(&s.hash, b)
@@ -90,13 +90,14 @@ func (s *State) evictBarriers() {
 
 // oldestEvictable finds the next barrier record to evict. Level 1 considers only the oldest, so one paused changefeed
 // can stop eviction for all.
-func (d *data) oldestEvictable() (uint64, BarrierKey, bool) {
-	for seq, key := range d.barriersByEnd.tree.All() {
-		feed, found := d.ChangefeedByID(key.Changefeed)
+func (s *State) oldestEvictable() (uint64, BarrierKey, bool) {
+	for seq, key := range s.barriersByEnd.tree.From(s.neededBelow) {
+		feed, found := s.ChangefeedByID(key.Changefeed)
 		needed := found && feed.Run == key.Run && feed.Watermark.Less(key.At)
-		if !needed || !d.atLevel(Level2) {
+		if !needed || !s.atLevel(Level2) {
 			return seq, key, !needed
 		}
+		s.neededBelow = seq + 1 // or each barrier that ends would skip all the earlier ones again
 	}
 	return 0, BarrierKey{}, false
 }

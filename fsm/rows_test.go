@@ -104,6 +104,7 @@ func TestField_B67_EveryFieldIsInTheSnapshotAndInTheHash(t *testing.T) {
 	checkRow(t, SectionHistory, (*PlacementRecord).code)
 	checkRow(t, SectionBarriers, (*Barrier).code)
 	checkRow(t, SectionBarrierRecords, (*Barrier).code)
+	checkRow(t, SectionRevocations, (*Revocation).code)
 }
 
 // TestEveryRowTypeOfTheStateIsASection fails when a kind of row is added to the state and not to snapshots.
@@ -117,7 +118,7 @@ func TestEveryRowTypeOfTheStateIsASection(t *testing.T) {
 			rows++
 		}
 	}
-	require.Equal(t, int(SectionBarrierRecords), rows)
+	require.Equal(t, int(SectionRevocations), rows)
 	require.Contains(t, Section(rows+1).String(), "unknown")
 }
 

@@ -20,23 +20,39 @@ type Scope struct {
 }
 
 // Joins reports whether a new table of this name would join the changefeed.
-func (f *Changefeed) Joins(ref TableRef) bool {
-	return !slices.Contains(sourceOption(f.Source, "new_tables"), "ignore") && f.selects(ref)
+func (f *Changefeed) Joins(ref TableRef) bool { return f.selector().joins(ref) }
+
+// selector is a changefeed's scope, parsed once for any number of tables.
+type selector struct {
+	include, exclude patternSet
+	ignoresNew       bool
+	// named holds the included patterns, for comparison with whole names.
+	named map[string]bool
 }
 
+func (f *Changefeed) selector() *selector {
+	include := f.Scope.Include.All()
+	return &selector{
+		include:    patternSet{patterns: include},
+		exclude:    patternSet{patterns: slices.Concat(f.Scope.Exclude.All(), sourceOption(f.Source, "exclude"))},
+		ignoresNew: slices.Contains(sourceOption(f.Source, "new_tables"), "ignore"),
+		named:      setOf(include),
+	}
+}
+
+func (s *selector) joins(ref TableRef) bool { return !s.ignoresNew && s.selects(ref) }
+
 // selects reports whether the name is within the changefeed's scope.
-func (f *Changefeed) selects(ref TableRef) bool {
-	if f.names(ref) {
+func (s *selector) selects(ref TableRef) bool {
+	if s.names(ref) {
 		return true
 	}
-	included := f.Scope.Include == "" || slices.ContainsFunc(f.Scope.Include.All(), ref.Matches)
-	return included && !slices.ContainsFunc(slices.Concat(f.Scope.Exclude.All(), sourceOption(f.Source, "exclude")), ref.Matches)
+	included := len(s.include.patterns) == 0 || s.include.matches(ref)
+	return included && !s.exclude.matches(ref)
 }
 
 // names reports whether the table is in the scope by its name, and not just by a pattern.
-func (f *Changefeed) names(ref TableRef) bool {
-	return slices.Contains(f.Scope.Include.All(), ref.String())
-}
+func (s *selector) names(ref TableRef) bool { return s.named[ref.String()] }
 
 // sourceOption returns the values of an option in a URI's query. It does not use net/url, whose rules can differ between the Go
 // versions of two servers.
@@ -86,9 +102,10 @@ func (d *data) extendedScope(feed Changefeed, more Scope, specs []TableSpec) Sco
 	feed.Scope.Include = feed.Scope.Include.With(more.Include.All()...)
 	feed.Scope.Exclude = feed.Scope.Exclude.With(more.Exclude.All()...)
 	var names []string
+	scope := feed.selector()
 	for i := range specs {
 		// A name with a wildcard would act as a pattern.
-		if ref := (TableRef{specs[i].Schema, specs[i].Name}); !feed.selects(ref) && !strings.ContainsAny(ref.String(), "*\x00") {
+		if ref := (TableRef{specs[i].Schema, specs[i].Name}); !scope.selects(ref) && !strings.ContainsAny(ref.String(), "*\x00") {
 			names = append(names, ref.String())
 		}
 	}
@@ -105,49 +122,56 @@ func (d *data) hasTables(feed Changefeed) bool {
 	return false
 }
 
-// forgetName removes the name of a table that the user has dropped from the scope. The last entry stays, because an empty scope
+// forgetNames removes the names of tables that the user has dropped from the scope. The last entry stays, because an empty scope
 // would include everything.
-func (s *State) forgetName(t Table) {
-	feed, _ := s.ChangefeedByID(t.Changefeed)
-	name := TableRef{t.Schema, t.Name}.String()
-	if rest := feed.Scope.Include.without(name); rest != "" && rest != feed.Scope.Include && !strings.Contains(name, "*") {
-		feed.Scope.Include = rest
-		s.setChangefeed(feed)
+func (s *State) forgetNames(id ChangefeedID, dropped []TableRef) {
+	feed, _ := s.ChangefeedByID(id)
+	include := feed.Scope.Include.All()
+	kept := setOf(include)
+	for _, ref := range dropped {
+		if name := ref.String(); len(kept) > 1 && !strings.Contains(name, "*") {
+			delete(kept, name)
+		}
 	}
+	rest := slices.DeleteFunc(include, func(pattern string) bool { return !kept[pattern] })
+	feed.Scope.Include = PatternList(strings.Join(rest, "\x00"))
+	s.setChangefeed(feed)
 }
 
 // outOfScope lists the names that a barrier gives to tables and that the changefeed will not replicate: those of created tables
 // outside its scope, and those of tables that a rename takes out of it. A table that the user added by name follows its renames.
 func (d *data) outOfScope(b Barrier) (refs []TableRef) {
 	feed, _ := d.ChangefeedByID(b.Key.Changefeed)
-	if feed.Scope == (Scope{}) {
+	if feed.Scope == (Scope{}) || len(b.Spec.Add)+len(b.Spec.Rename) == 0 {
 		return nil
 	}
+	scope := feed.selector()
 	for i := range b.Spec.Add {
 		refs = append(refs, TableRef{b.Spec.Add[i].Schema, b.Spec.Add[i].Name})
 	}
 	for _, r := range b.Spec.Rename {
-		if feed.selects(r.From) && !feed.names(r.From) {
+		if scope.selects(r.From) && !scope.names(r.From) {
 			refs = append(refs, r.To)
 		}
 	}
 	return slices.DeleteFunc(refs, func(ref TableRef) bool {
 		_, replicated := d.TableNamed(feed, ref.Schema, ref.Name)
-		return replicated || feed.selects(ref)
+		return replicated || scope.selects(ref)
 	})
 }
 
 // entering lists the new names of the tables that a barrier renames into the changefeed's scope. They need a copy, which only a
 // database can supply. A rename within the scope does not bring back a table that the user has dropped.
 func (d *data) entering(feed Changefeed, b Barrier) (refs []TableRef) {
-	if feed.Scope == (Scope{}) || !HasSlot(feed.Source) {
+	if feed.Scope == (Scope{}) || !HasSlot(feed.Source) || len(b.Spec.Rename) == 0 {
 		return nil
 	}
+	scope := feed.selector()
 	for _, r := range b.Spec.Rename {
 		from, exists := d.TableNamed(feed, r.From.Schema, r.From.Name)
 		// If the old name's table starts after the barrier, the barrier that created this one has been passed over.
-		wasOutside := (!exists && !feed.selects(r.From)) || (exists && from.startsAfter(b.Key))
-		if wasOutside && feed.Joins(r.To) && !strings.HasPrefix(r.To.Name, "weir_") {
+		wasOutside := (!exists && !scope.selects(r.From)) || (exists && from.startsAfter(b.Key))
+		if wasOutside && scope.joins(r.To) && !strings.HasPrefix(r.To.Name, "weir_") {
 			refs = append(refs, r.To)
 		}
 	}

@@ -10,7 +10,7 @@ func (v Verdict) Sentence() string {
 	}
 	for _, table := range []map[Reason]func(Facts) string{
 		commonSentences(), serverSentences(), nodeSentences(), changefeedSentences(), operatorSentences(),
-		spanSentences(), barrierSentences(),
+		spanSentences(), barrierSentences(), revocationSentences(),
 	} {
 		if format, ok := table[v.Reason]; ok {
 			return format(v.Facts)

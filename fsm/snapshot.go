@@ -25,6 +25,7 @@ const (
 	SectionHistory
 	SectionBarriers
 	SectionBarrierRecords
+	SectionRevocations // empty below level 4
 )
 
 // String returns the section's name.
@@ -33,7 +34,7 @@ func (s Section) String() string {
 		SectionMeta: "meta", SectionServers: "servers", SectionNodes: "nodes", SectionChangefeeds: "changefeeds",
 		SectionTables: "tables", SectionDispatchers: "dispatchers", SectionOperators: "operators",
 		SectionFinished: "finished", SectionRequests: "requests", SectionHistory: "history", SectionBarriers: "barriers",
-		SectionBarrierRecords: "barrier-records",
+		SectionBarrierRecords: "barrier-records", SectionRevocations: "revocations",
 	}, s)
 }
 
@@ -47,7 +48,7 @@ func (v *View) Rows() iter.Seq2[Section, []byte] {
 			emit(&v.servers, yield) && emit(&v.nodes, yield) && emit(&v.changefeeds, yield) && emit(&v.tables, yield) &&
 			emitDispatchers(v, yield) && emit(&v.operators, yield) && emit(&v.finishedOps, yield) &&
 			emit(&v.requests, yield) && emit(&v.history, yield) &&
-			emit(&v.barriers, yield) && emit(&v.endedBarriers, yield)
+			emit(&v.barriers, yield) && emit(&v.endedBarriers, yield) && emit(&v.revocations, yield)
 	}
 }
 
@@ -133,9 +134,11 @@ func (b *Builder) add(section Section, c *wire.Coder) error {
 	case SectionHistory:
 		return decodeRow(s, &s.history, c, func(r PlacementRecord) { s.historyByEnd.set(r.Seq, recordKey{r.Dispatcher, r.Epoch}) })
 	case SectionBarriers:
-		return decodeRow(s, &s.barriers, c, func(b Barrier) { s.tallies.set(s.recount(b)) })
+		return decodeRow(s, &s.barriers, c, s.indexBarrier)
 	case SectionBarrierRecords:
 		return decodeRow(s, &s.endedBarriers, c, func(b Barrier) { s.barriersByEnd.set(b.Seq, b.Key) })
+	case SectionRevocations:
+		return decodeRow(s, &s.revocations, c, nil)
 	default:
 		return fmt.Errorf("%w: unknown section %d", ErrRows, section)
 	}

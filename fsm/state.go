@@ -13,7 +13,10 @@ type State struct {
 	metaDigest Digest // the meta row's share of the hash
 	trace      func(Cell)
 	// dirty lists the open barriers that the current command may have unblocked.
-	dirty []BarrierKey
+	dirty   []BarrierKey
+	isDirty map[BarrierKey]bool
+	// neededBelow caches that no barrier record with a lower Seq can be evicted. Zero is always correct.
+	neededBelow uint64
 	// requestBlock is not shared with forks; see encodeRequest.
 	requestBlock *strings.Builder
 }
@@ -40,6 +43,7 @@ type data struct {
 	history       rowset[recordKey, PlacementRecord]
 	barriers      rowset[BarrierKey, Barrier] // open
 	endedBarriers rowset[BarrierKey, Barrier]
+	revocations   rowset[string, Revocation]
 
 	derived
 }
@@ -55,18 +59,20 @@ type derived struct {
 	tablesOf            pairs                   // changefeed -> tables
 	spans               spanIndex               // table -> dispatchers in key order
 	loads               lookup[Incarnation, Load]
-	placed              pairs                       // incarnation -> dispatchers in any phase but absent
-	pending             pairs                       // incarnation -> dispatchers in Starting or Stopping
-	absent              pairs                       // changefeed -> absent dispatchers
-	runningSets         runningSetIndex             // changefeed, incarnation -> running set
-	withoutMinimum      positionIndex               // changefeed -> dispatchers that no node's minimum covers
-	waiting             pairs                       // incarnation -> dispatchers blocked at a barrier
-	tallies             tallies                     // open barrier -> progress of its participants
-	operatorsByDest     pairs                       // destination incarnation -> running operators
-	incoming            lookup[Incarnation, uint32] // moves whose origin has not stopped
-	removals            rangeIndex                  // ranges that a removal holds
-	operatorsByDeadline pairs                       // deadline -> running operators that are not stuck
-	operatorsByEnd      pairs                       // log index of the end -> finished operators
+	placed              pairs                             // incarnation -> dispatchers in any phase but absent
+	pending             pairs                             // incarnation -> dispatchers in Starting or Stopping
+	absent              pairs                             // changefeed -> absent dispatchers
+	runningSets         runningSetIndex                   // changefeed, incarnation -> running set
+	withoutMinimum      positionIndex                     // changefeed -> dispatchers that no node's minimum covers
+	waiting             pairs                             // incarnation -> dispatchers blocked at a barrier
+	tallies             tallies                           // open barrier -> progress of its participants
+	barriersOf          lookup[audienceBarrier, struct{}] // group of tables -> open barriers
+	dropping            lookup[droppingTable, struct{}]   // name -> tables that are being dropped
+	operatorsByDest     pairs                             // destination incarnation -> running operators
+	incoming            lookup[Incarnation, uint32]       // moves whose origin has not stopped
+	removals            rangeIndex                        // ranges that a removal holds
+	operatorsByDeadline pairs                             // deadline -> running operators that are not stuck
+	operatorsByEnd      pairs                             // log index of the end -> finished operators
 	requestsBySeq       lookup[uint64, RequestID]
 	historyByEnd        lookup[uint64, recordKey]  // PlacementRecord.Seq -> history
 	barriersByEnd       lookup[uint64, BarrierKey] // Barrier.Seq -> ended barriers
@@ -115,6 +121,7 @@ func newData() data {
 			func(r PlacementRecord) recordKey { return recordKey{r.Dispatcher, r.Epoch} }, (*PlacementRecord).code),
 		barriers:      newRowset(SectionBarriers, compareBarrierKeys, func(r Barrier) BarrierKey { return r.Key }, (*Barrier).code),
 		endedBarriers: newRowset(SectionBarrierRecords, compareBarrierKeys, func(r Barrier) BarrierKey { return r.Key }, (*Barrier).code),
+		revocations:   newRowset(SectionRevocations, cmp.Compare[string], func(r Revocation) string { return r.Name }, (*Revocation).code),
 		derived:       newDerived(),
 	}
 }
@@ -136,6 +143,8 @@ func newDerived() derived {
 		withoutMinimum:      newPositionIndex(),
 		waiting:             newPairs(),
 		tallies:             newTallies(),
+		barriersOf:          newLookup[audienceBarrier, struct{}](compareAudienceBarriers),
+		dropping:            newLookup[droppingTable, struct{}](compareDroppingTables),
 		operatorsByDest:     newPairs(),
 		incoming:            newLookup[Incarnation, uint32](cmp.Compare[Incarnation]),
 		removals:            newRangeIndex(),
@@ -156,7 +165,7 @@ func (d *data) cloneData() data {
 		servers: d.servers.clone(), nodes: d.nodes.clone(), changefeeds: d.changefeeds.clone(), tables: d.tables.clone(),
 		dispatchers: d.dispatchers.clone(), operators: d.operators.clone(), finishedOps: d.finishedOps.clone(),
 		requests: d.requests.clone(), history: d.history.clone(), barriers: d.barriers.clone(), endedBarriers: d.endedBarriers.clone(),
-		derived: d.cloneDerived(),
+		revocations: d.revocations.clone(), derived: d.cloneDerived(),
 	}
 }
 
@@ -184,6 +193,8 @@ func (d *derived) cloneDerived() derived {
 		withoutMinimum:      d.withoutMinimum.clone(),
 		waiting:             d.waiting.clone(),
 		tallies:             d.tallies.clone(),
+		barriersOf:          d.barriersOf.clone(),
+		dropping:            d.dropping.clone(),
 		operatorsByDeadline: d.operatorsByDeadline.clone(),
 		reserved:            d.reserved,
 	}
@@ -196,6 +207,7 @@ func (d *data) ownScratch() {
 	d.operators.scratch, d.finishedOps.scratch = new(Operator), new(Operator)
 	d.requests.scratch, d.history.scratch = new(requestRow), new(PlacementRecord)
 	d.barriers.scratch, d.endedBarriers.scratch = new(Barrier), new(Barrier)
+	d.revocations.scratch = new(Revocation)
 	d.hash.coder = wire.Coder{}
 }
 

@@ -39,20 +39,17 @@ func (s *State) checkTables(sink string, specs []TableSpec, triggers int) Verdic
 	if s.atLevel(Level2) {
 		more = triggers
 	}
+	seen := make(map[TableRef]bool, len(specs))
 	for i := range specs {
-		if v := s.checkTable(sink, specs, i); !v.OK() {
+		if v := specs[i].checkShape(seen); !v.OK() {
+			return v
+		}
+		if v := s.checkTargetFree(sink, TableRef{specs[i].Schema, specs[i].Name}); !v.OK() {
 			return v
 		}
 		more += len(specs[i].SplitKeys) + 1
 	}
 	return s.roomForDispatchers(more)
-}
-
-func (s *State) checkTable(sink string, specs []TableSpec, i int) Verdict {
-	if v := s.checkTableShape(specs, i); !v.OK() {
-		return v
-	}
-	return s.checkTargetFree(sink, TableRef{specs[i].Schema, specs[i].Name})
 }
 
 // checkTargetFree rejects a table of a sink that a changefeed already writes.
@@ -65,25 +62,23 @@ func (s *State) checkTargetFree(sink string, ref TableRef) Verdict {
 	return accepted(Facts{})
 }
 
-// checkTableShape runs the checks on specs[i] that do not depend on the state.
-func (d *data) checkTableShape(specs []TableSpec, i int) Verdict {
-	spec := &specs[i]
-	ref := TableRef{spec.Schema, spec.Name}
-	if spec.Name == "" || len(spec.Name) > maxName || len(spec.Schema) > maxName {
+// checkShape runs the checks that do not depend on the state. seen holds the command's earlier tables, and gains this one.
+func (t *TableSpec) checkShape(seen map[TableRef]bool) Verdict {
+	ref := TableRef{t.Schema, t.Name}
+	if t.Name == "" || len(t.Name) > maxName || len(t.Schema) > maxName {
 		return malformed("a table name is empty, or a name is longer than 128 bytes")
 	}
 	last := ""
-	for _, key := range spec.SplitKeys {
+	for _, key := range t.SplitKeys {
 		if key <= last {
 			return malformed("split keys of " + ref.String() + " are not strictly ascending")
 		}
 		last = key
 	}
-	for j := range i {
-		if specs[j].Schema == spec.Schema && specs[j].Name == spec.Name {
-			return malformed("table " + ref.String() + " is named twice")
-		}
+	if seen[ref] {
+		return malformed("table " + ref.String() + " is named twice")
 	}
+	seen[ref] = true
 	return accepted(Facts{})
 }
 
@@ -143,9 +138,9 @@ func (m *DropTables) apply(s *State, x entryContext) Verdict {
 		if now, ok := s.Table(t.ID); ok && !now.Dropping {
 			s.startDrop(t, x)
 		}
-		s.forgetName(t)
 		v.Facts.TableID = t.ID
 	}
+	s.forgetNames(feed.ID, m.Tables)
 	return v
 }
 

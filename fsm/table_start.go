@@ -11,32 +11,35 @@ import "slices"
 // startsAfter reports whether the table's replication begins beyond the barrier.
 func (t *Table) startsAfter(key BarrierKey) bool { return !t.Start.Less(key.At) }
 
-// concerns reports whether the table's dispatchers participate in the barrier.
-func (b *Barrier) concerns(t Table) bool { return b.Spec.Concerns(t) && !t.startsAfter(b.Key) }
-
 // tableAt returns the table that a name in a barrier stands for, if the changefeed replicates it.
 func (d *data) tableAt(feed Changefeed, ref TableRef, key BarrierKey) (Table, bool) {
 	t, ok := d.TableNamed(feed, ref.Schema, ref.Name)
 	return t, ok && !t.startsAfter(key)
 }
 
-// mayChange reports whether writing the barrier can change the sink's table of this name.
-func (b *Barrier) mayChange(ref TableRef) bool {
+// mayChange lists the groups of the sink's tables that writing the barrier can change.
+func (b *Barrier) mayChange() []audience {
 	if b.Key.At.Stage != StageDDL {
-		return false
+		return nil
 	}
-	return b.Spec.Concerns(Table{Schema: ref.Schema, Name: ref.Name}) ||
-		slices.ContainsFunc(b.Spec.Add, func(t TableSpec) bool { return t.Schema == ref.Schema && t.Name == ref.Name }) ||
-		slices.ContainsFunc(b.Spec.Rename, func(r TableRename) bool { return r.To == ref })
+	all := b.audiences()
+	for _, t := range b.Spec.Add {
+		all = append(all, audience{b.Key.Changefeed, InfluenceTables, TableRef{t.Schema, t.Name}})
+	}
+	for _, r := range b.Spec.Rename {
+		all = append(all, audience{b.Key.Changefeed, InfluenceTables, r.To})
+	}
+	return all
 }
 
 // laterTables lists the tables that the barrier names but that start after it, oldest first.
 func (d *data) laterTables(b Barrier) []TableRef {
 	var refs []TableRef
+	changed := setOf(b.mayChange())
+	isChanged := func(a audience) bool { return changed[a] }
 	for t := range d.Tables(b.Key.Changefeed) {
-		ref := TableRef{t.Schema, t.Name}
-		if !t.Trigger && !t.Dropping && t.startsAfter(b.Key) && b.mayChange(ref) {
-			refs = append(refs, ref)
+		if !t.Trigger && !t.Dropping && t.startsAfter(b.Key) && slices.ContainsFunc(t.audiences(), isChanged) {
+			refs = append(refs, TableRef{t.Schema, t.Name})
 		}
 	}
 	return refs
@@ -58,6 +61,7 @@ func (s *State) checkNoWriteInFlight(feed Changefeed, m *AddTables) Verdict {
 	if !s.atLevel(Level4) {
 		return accepted(Facts{})
 	}
+	added := firstOfEachAudience(feed, m.Tables)
 	for b := range s.Barriers(feed.ID) {
 		if !b.mayBeInFlight() {
 			continue
@@ -66,14 +70,30 @@ func (s *State) checkNoWriteInFlight(feed Changefeed, m *AddTables) Verdict {
 		if m.Scope != (Scope{}) && b.Spec.HasEffects() {
 			return rejected(BarrierWriting, f)
 		}
-		for i := range m.Tables {
-			if ref := (TableRef{m.Tables[i].Schema, m.Tables[i].Name}); b.mayChange(ref) {
-				f.Table = ref.String()
-				return rejected(BarrierWriting, f)
+		first := len(m.Tables)
+		for _, a := range b.mayChange() {
+			if i, ok := added[a]; ok {
+				first = min(first, i)
 			}
+		}
+		if first < len(m.Tables) {
+			f.Table = TableRef{m.Tables[first].Schema, m.Tables[first].Name}.String()
+			return rejected(BarrierWriting, f)
 		}
 	}
 	return accepted(Facts{})
+}
+
+// firstOfEachAudience maps each group that the tables belong to to the index of its first table.
+func firstOfEachAudience(feed Changefeed, specs []TableSpec) map[audience]int {
+	first := make(map[audience]int, len(specs))
+	for i, spec := range slices.Backward(specs) {
+		t := Table{Changefeed: feed.ID, Schema: spec.Schema, Name: spec.Name}
+		for _, a := range t.audiences() {
+			first[a] = i
+		}
+	}
+	return first
 }
 
 // rewindTable moves a table and its dispatchers back to from.

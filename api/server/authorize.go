@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
 	"github.com/weir-project/weir/api/internal/outcome"
@@ -49,6 +48,7 @@ func permissions() map[string]permission {
 	grant(read, "weir.v1.Nodes", "ListNodes", "GetNode")
 	grant(read, "weir.v1.Operators", "GetOperator", "ListOperators", "WaitOperator")
 	grant(read, "weir.v1.Overview", "ListOwnership", "ListConcerns")
+	grant(read, "weir.v1.Revocations", "ListRevocations")
 	grant(read, "weir.v1.Tables", "ListTables")
 	grant(read, "weir.v1.Verifications", "WaitChangefeed")
 
@@ -61,6 +61,7 @@ func permissions() map[string]permission {
 	grant(operate, "weir.v1.Members", "RemoveServer", "TransferLeadership")
 	grant(operate, "weir.v1.Nodes", "FenceNode", "StartDrain", "ClearDrain")
 	grant(operate, "weir.v1.Operators", "AdmitOperator", "AdmitBatch", "AdmitMany", "CancelOperator")
+	grant(operate, "weir.v1.Revocations", "Revoke", "Unrevoke")
 	// Even the queries of Sources and Sinks use an agent's database credentials on a URI of the caller's choice.
 	grant(operate, "weir.v1.Sources", "ListSourceTables", "PlanTables", "ListSlots", "DropSlot", "InstallEventTrigger",
 		"UninstallEventTrigger", "ListBlockers")
@@ -106,14 +107,23 @@ func (s *Server) authorizeUnary(ctx context.Context, method string, req any) (co
 	if !secure {
 		return ctx, nil
 	}
-	caller, err := s.callerOf(ctx, peer)
+	caller, err := s.authorize(ctx, peer, method)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkRole(caller, method); err != nil {
-		return nil, err
-	}
 	return context.WithValue(ctx, callerKey{}, caller), s.bindRequest(caller, method, req)
+}
+
+// authorize returns the caller of a call or stream, if it may use the method.
+func (s *Server) authorize(ctx context.Context, peer identity.Identity, method string) (identity.Identity, error) {
+	caller, err := s.callerOf(ctx, peer)
+	if err != nil {
+		return caller, err
+	}
+	if err := s.checkNotWithdrawn(caller); err != nil {
+		return caller, err
+	}
+	return caller, s.checkRole(caller, method)
 }
 
 // callerOf returns the original caller of a forwarded call, and otherwise the peer.
@@ -126,27 +136,61 @@ func (s *Server) callerOf(ctx context.Context, peer identity.Identity) (identity
 	if !ok || len(names) > 1 || peer.Role != identity.Server {
 		return peer, denied("certificate %s cannot call on behalf of %.150q; remove the %s metadata", peer, names[0], outcome.MetaCaller)
 	}
-	if s.removed(peer) { // the caller is not at fault, and should try another server
-		return peer, &Error{
-			Kind: LeaderUnreachable, Text: fmt.Sprintf("server %s has been removed from the cluster; use another server", peer.Name),
-		}
-	}
-	return caller, nil
+	return caller, s.checkForwarder(peer)
 }
 
-func (s *Server) removed(id identity.Identity) bool {
-	if id.Role != identity.Server {
-		return false
+// checkForwarder lets only the cluster's members name another caller. The CA may have signed certificates for servers that
+// have never joined.
+func (s *Server) checkForwarder(peer identity.Identity) error {
+	id := fsm.ServerID(peer.Name)
+	var row fsm.Server
+	if view, _, ok := s.replica.Local(); ok {
+		row, _ = view.Server(id)
 	}
+	switch {
+	case row.Removed: // the caller is not at fault, and should try another server
+		return &Error{Kind: LeaderUnreachable, Text: fmt.Sprintf("server %s has been removed from the cluster; use another server", id)}
+	case row.Directory != "" || s.inConfiguration(id): // AnnounceServer alone creates a row without a directory
+		return nil
+	default:
+		return denied("server %s is not a member of the cluster, and cannot call on behalf of others; use a member, "+
+			"from: weir cluster members", id)
+	}
+}
+
+func (s *Server) inConfiguration(id fsm.ServerID) bool {
+	return slices.ContainsFunc(s.replica.Members(), func(m RaftMember) bool { return m.ID == id })
+}
+
+// checkNotWithdrawn rejects a removed server and a revoked name, according to this server's state.
+func (s *Server) checkNotWithdrawn(id identity.Identity) error {
 	view, _, ok := s.replica.Local()
-	return ok && view.ServerRemoved(fsm.ServerID(id.Name))
+	if !ok {
+		return nil
+	}
+	isServer, server := id.Role == identity.Server, fsm.ServerID(id.Name)
+	if isServer && view.ServerRemoved(server) {
+		return &RejectedError{Verdict: fsm.Verdict{Reason: fsm.ServerRemoved, Facts: fsm.Facts{Server: server}}}
+	}
+	// A member cannot be revoked, so the state is out of date if it says otherwise. This server needs that member to catch up.
+	if v := view.CheckNotRevoked(id.String()); !v.OK() && (!isServer || !s.inConfiguration(server)) {
+		return &RejectedError{Verdict: v}
+	}
+	return nil
+}
+
+// checkStillAuthorized rejects the response to a query whose caller has lost access while the query waited. A mutation's
+// response must report its outcome regardless.
+func (s *Server) checkStillAuthorized(ctx context.Context, mutates bool) error {
+	if caller, ok := ctx.Value(callerKey{}).(identity.Identity); ok && !mutates {
+		return s.checkNotWithdrawn(caller)
+	}
+	return nil
 }
 
 func (s *Server) checkRole(caller identity.Identity, method string) error {
 	p, listed := s.permissions[method]
 	switch {
-	case s.removed(caller):
-		return &RejectedError{Verdict: fsm.Verdict{Reason: fsm.ServerRemoved, Facts: fsm.Facts{Server: fsm.ServerID(caller.Name)}}}
 	case !listed:
 		return denied("no role may call %s", method)
 	case !slices.Contains(p.roles, caller.Role):
@@ -175,50 +219,4 @@ func (s *Server) bindRequest(caller identity.Identity, method string, req any) e
 
 func denied(format string, args ...any) error {
 	return &Error{Kind: PermissionDenied, Text: fmt.Sprintf(format, args...)}
-}
-
-// authorizeStream is the stream interceptor. The caller of a relayed stream is the relay's client.
-func (s *Server) authorizeStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	peer, secure := grpctls.Peer(stream.Context())
-	if !secure {
-		return handler(srv, stream)
-	}
-	caller, err := s.callerOf(stream.Context(), peer)
-	if err == nil {
-		err = s.checkRole(caller, info.FullMethod)
-	}
-	if err != nil {
-		return s.toStatus(err, false).Err()
-	}
-	return handler(srv, &authorizedStream{ServerStream: stream, server: s, caller: caller, method: info.FullMethod})
-}
-
-// authorizedStream binds a stream's first message to the caller, and ends the stream if the caller loses its permission.
-type authorizedStream struct {
-	grpc.ServerStream
-
-	server *Server
-	caller identity.Identity
-	method string
-	bound  bool
-}
-
-// Context carries the caller, on whose behalf a follower relays the stream.
-func (a *authorizedStream) Context() context.Context {
-	return context.WithValue(a.ServerStream.Context(), callerKey{}, a.caller)
-}
-
-func (a *authorizedStream) RecvMsg(m any) error {
-	if err := a.ServerStream.RecvMsg(m); err != nil {
-		return err
-	}
-	err := a.server.checkRole(a.caller, a.method)
-	if err == nil && !a.bound {
-		err = a.server.bindRequest(a.caller, a.method, m)
-		a.bound = err == nil
-	}
-	if err != nil {
-		return &relayedError{status: a.server.toStatus(err, false)}
-	}
-	return nil
 }

@@ -289,8 +289,10 @@ func reasonCode(r fsm.Reason) codes.Code {
 		fsm.StaleCheckpoint, fsm.CheckpointTooFar, fsm.StalePermission:
 		return codes.Aborted
 	case fsm.UnknownNode, fsm.UnknownChangefeed, fsm.UnknownTable, fsm.UnknownDispatcher, fsm.NoSuchOperator,
-		fsm.NodeExpired, fsm.UnknownBarrier, fsm.UnknownServer:
+		fsm.NodeExpired, fsm.UnknownBarrier, fsm.UnknownServer, fsm.NotRevoked:
 		return codes.NotFound
+	case fsm.CertRevoked:
+		return codes.PermissionDenied
 	case fsm.LimitReached:
 		return codes.ResourceExhausted
 	case fsm.Malformed:
@@ -300,7 +302,8 @@ func reasonCode(r fsm.Reason) codes.Code {
 		fsm.OperatorFinished, fsm.NotCancellable, fsm.NodeDraining, fsm.NodeNotDraining, fsm.NotDrained,
 		fsm.ChangefeedFailed, fsm.ChangefeedStopping, fsm.StartTooOld, fsm.NotRunning, fsm.SpansDoNotTile,
 		fsm.NotAdjacent, fsm.OtherChangefeed, fsm.TriggerDispatcher, fsm.BarrierWriting, fsm.ItemRefused,
-		fsm.NotUndecided, fsm.ExitTooRecent, fsm.GenerationNotNew, fsm.OldNodesMayWrite, fsm.RewindAcrossDDL, fsm.ServerRemoved:
+		fsm.NotUndecided, fsm.ExitTooRecent, fsm.GenerationNotNew, fsm.OldNodesMayWrite, fsm.RewindAcrossDDL, fsm.ServerRemoved,
+		fsm.RevocationUnsafe:
 		return codes.FailedPrecondition
 	default:
 		return codes.Internal

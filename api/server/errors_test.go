@@ -104,6 +104,7 @@ func TestEveryVerdictSurvivesTheWire(t *testing.T) {
 		fsm.GenerationNotNew: codes.FailedPrecondition, fsm.OldNodesMayWrite: codes.FailedPrecondition,
 		fsm.RewindAcrossDDL: codes.FailedPrecondition, fsm.ServerRemoved: codes.FailedPrecondition,
 		fsm.ServerExists: codes.AlreadyExists, fsm.UnknownServer: codes.NotFound,
+		fsm.CertRevoked: codes.PermissionDenied, fsm.NotRevoked: codes.NotFound, fsm.RevocationUnsafe: codes.FailedPrecondition,
 		// These are never a command's verdict. If one is, it must be reported as an internal error.
 		fsm.ReportCounted: codes.Internal, fsm.ReportInert: codes.Internal, fsm.ReportStale: codes.Aborted,
 	}

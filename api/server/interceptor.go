@@ -48,6 +48,9 @@ func (s *Server) interceptUnary(
 	_, mutates := req.(mutation)
 	resp, err := s.route(ctx, req, info.FullMethod, handler)
 	if err == nil {
+		err = s.checkStillAuthorized(ctx, mutates)
+	}
+	if err == nil {
 		return resp, nil
 	}
 	st := s.toStatus(err, mutates)

@@ -45,6 +45,7 @@ type Server struct {
 	weirv1.UnimplementedBackupsServer
 	weirv1.UnimplementedChangesServer
 	weirv1.UnimplementedOverviewServer
+	weirv1.UnimplementedRevocationsServer
 	weirv1.UnimplementedNodeSessionServer
 	agentWork
 
@@ -58,6 +59,7 @@ type Server struct {
 	gateway       *gateway.Gateway // nil without HTTP
 
 	permissions map[string]permission
+	streams     openStreams
 
 	calls    atomic.Int64 // unary calls and backups in flight
 	stopping atomic.Bool
@@ -106,6 +108,7 @@ func New(config Config) (*Server, error) {
 	weirv1.RegisterBackupsServer(s.grpc, s)
 	weirv1.RegisterChangesServer(s.grpc, s)
 	weirv1.RegisterOverviewServer(s.grpc, s)
+	weirv1.RegisterRevocationsServer(s.grpc, s)
 	weirv1.RegisterNodeSessionServer(s.grpc, s)
 	s.registerAgentWork()
 	healthv1.RegisterHealthServer(s.grpc, s.health)
@@ -113,6 +116,7 @@ func New(config Config) (*Server, error) {
 	if s.gateway, err = s.newGateway(); err != nil {
 		return nil, err
 	}
+	grpctls.Deny(config.Credentials, s.checkNotWithdrawn)
 	s.syncWithLeadership()
 	return s, nil
 }
@@ -224,6 +228,7 @@ func (s *Server) watch() {
 		case <-ticker.C():
 			s.syncWithLeadership()
 			s.states.age(watchPeriod)
+			s.streams.endUnauthorized()
 		}
 	}
 }

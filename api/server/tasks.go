@@ -15,6 +15,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/planning"
+	"github.com/weir-project/weir/internal/shellword"
 )
 
 const (
@@ -129,7 +130,7 @@ func (b *taskBoard) pick(view *fsm.View, kind weirv1.TaskKind, tried map[fsm.Inc
 	}
 	for n := range view.Nodes() {
 		switch polls, known := b.polls[n.Incarnation]; {
-		case n.Status != fsm.NodeStatusLive || tried[n.Incarnation]:
+		case !takesTasks(n) || tried[n.Incarnation]:
 		case !known && giveUp:
 			b.polls[n.Incarnation] = false
 		case !known:
@@ -140,6 +141,23 @@ func (b *taskBoard) pick(view *fsm.View, kind weirv1.TaskKind, tried map[fsm.Inc
 		}
 	}
 	return best, pending && best.Name == ""
+}
+
+// takesTasks excludes a drained or fenced node, because a task reveals URIs and its result is trusted. A task that a draining
+// node has already begun may finish.
+func takesTasks(n fsm.Node) bool { return n.Status == fsm.NodeStatusLive && !n.Draining }
+
+// explainNoAgent says why no agent was found for a task.
+func (s *Server) explainNoAgent() string {
+	if view, _, ok := s.replica.Local(); ok {
+		for n := range view.Nodes() {
+			if n.Status == fsm.NodeStatusLive && n.Draining {
+				return fmt.Sprintf("no agent can run tasks at a source or sink, because node %s is drained; start another agent, "+
+					"or run: weir node clear %s", n.Name, shellword.Quote(string(n.Name)))
+			}
+		}
+	}
+	return "no live agent can run tasks at a source or sink; start an agent of this release"
 }
 
 // forgetEnded drops the incarnations that are no longer live.
@@ -180,9 +198,7 @@ func (s *Server) runTask(ctx context.Context, task *weirv1.Task) (*weirv1.TaskRe
 
 // runTaskIf tries one agent after another until one succeeds, a failure is final, or the precondition fails.
 func (s *Server) runTaskIf(ctx context.Context, task *weirv1.Task, allowed precondition) (*weirv1.TaskResult, error) {
-	last := &taskError{failure: &weirv1.TaskFailure{
-		Reason: planning.ReasonNoAgent, Detail: "no live agent can run tasks at a source or sink; start an agent of this release",
-	}}
+	last := &taskError{failure: &weirv1.TaskFailure{Reason: planning.ReasonNoAgent}}
 	for tried := map[fsm.Incarnation]bool{}; !last.failure.GetFinal(); {
 		node, err := s.nextAgent(ctx, task.GetKind(), tried)
 		if err != nil {
@@ -200,6 +216,9 @@ func (s *Server) runTaskIf(ctx context.Context, task *weirv1.Task, allowed preco
 		case last.node == "" || !failure.GetDenied(): // an agent with access knows more than one without
 			last = &taskError{failure: failure, node: node.Name}
 		}
+	}
+	if last.node == "" {
+		last.failure.Detail = s.explainNoAgent()
 	}
 	return nil, last
 }

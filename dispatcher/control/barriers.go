@@ -134,8 +134,9 @@ func prepareResponse(view *fsm.View, inc fsm.Incarnation, m *session.BarrierRepo
 			}
 			continue
 		}
-		for _, p := range rep.Pairs {
-			result, decided := proposal.final(view.BarrierAnswer(inc, rep, p))
+		answers := view.BarrierAnswers(inc, rep)
+		for j, p := range rep.Pairs {
+			result, decided := proposal.final(answers[j])
 			resp.results = append(resp.results, result)
 			if !decided {
 				proposal.addPair(rep, p, resp, len(resp.results)-1)

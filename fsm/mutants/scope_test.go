@@ -6,7 +6,7 @@ func scopeMutants() []mutant {
 	all := []mutant{
 		{
 			id: "scope-admits-every-table", breaks: "a table outside the patterns is replicated",
-			file: "fsm/barrier_effects.go", old: "if slices.Contains(outside, spec.TableRef) {", new: "if len(outside) < 0 {",
+			file: "fsm/barrier_effects.go", old: "if outside[spec.TableRef] {", new: "if len(outside) < 0 {",
 		},
 		{
 			id: "scope-is-not-in-the-order", breaks: "the writer creates a replica of a table outside the patterns",
@@ -14,7 +14,7 @@ func scopeMutants() []mutant {
 		},
 		{
 			id: "scope-ignores-the-uri", breaks: "a table is renamed to an excluded name and joins",
-			file: file, old: `sourceOption(f.Source, "exclude")), ref.Matches)`, new: `sourceOption("", "exclude")), ref.Matches)`,
+			file: file, old: `sourceOption(f.Source, "exclude"))}`, new: `sourceOption("", "exclude"))}`,
 		},
 		{
 			id: "scope-entered-without-a-copy", breaks: "a table that is renamed into the patterns lacks its rows",
@@ -22,11 +22,11 @@ func scopeMutants() []mutant {
 		},
 		{
 			id: "scope-revives-a-dropped-table", breaks: "a rename brings back a table that the user has dropped",
-			file: file, old: "(!exists && !feed.selects(r.From)) ||", new: "!exists ||",
+			file: file, old: "(!exists && !scope.selects(r.From)) ||", new: "!exists ||",
 		},
 		{
 			id: "scope-drops-a-named-table", breaks: "a table that was added by name is lost when it is renamed",
-			file: file, old: "if feed.selects(r.From) && !feed.names(r.From) {", new: "if feed.selects(r.From) {",
+			file: file, old: "if scope.selects(r.From) && !scope.names(r.From) {", new: "if scope.selects(r.From) {",
 		},
 		{
 			id: "scope-narrows-a-changefeed", breaks: "adding a pattern keeps other new tables from joining",

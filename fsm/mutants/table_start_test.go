@@ -22,9 +22,9 @@ func tableStartMutants() []mutant {
 		{
 			id: "late-table-participates", rules: rules, catchers: scenario,
 			breaks: "a table takes part in a barrier from before its start",
-			file:   file,
-			old:    "return b.Spec.Concerns(t) && !t.startsAfter(b.Key)",
-			new:    "return b.Spec.Concerns(t)",
+			file:   "fsm/barrier_index.go",
+			old:    "!influence.concerns(t) || t.startsAfter(b.Key) ||",
+			new:    "!influence.concerns(t) ||",
 		},
 		{
 			id: "late-table-is-dropped", rules: rules, catchers: scenario,
@@ -37,8 +37,8 @@ func tableStartMutants() []mutant {
 			id: "late-table-is-not-spared", rules: rules, catchers: scenario,
 			breaks: "the writer of a barrier is not told which tables start after it",
 			file:   file,
-			old:    "t.startsAfter(b.Key) && b.mayChange(ref) {",
-			new:    "t.startsAfter(b.Key) && b.Spec.Concerns(t) {",
+			old:    "changed := setOf(b.mayChange())",
+			new:    "changed := setOf(b.audiences())",
 		},
 		{
 			id: "late-table-joins-a-write", rules: rules, catchers: scenario,

@@ -29,6 +29,9 @@ func (m *model) joinServer(c *fsm.JoinServer) modelVerdict {
 	if m.level < fsm.Level3 {
 		return reject(fsm.FeatureLevel)
 	}
+	if m.revoked[string(c.Server)+".server.weir"] && !m.servers[c.Server].removed {
+		return reject(fsm.CertRevoked)
+	}
 	if s, ok := m.servers[c.Server]; ok && !s.removed && s.directory != c.Directory && (s.directory != "" || !c.Member) {
 		return reject(fsm.ServerExists)
 	}
@@ -51,6 +54,9 @@ func (m *model) removeServer(c *fsm.RemoveServer) modelVerdict {
 }
 
 func (w *world) membershipCommand() fsm.Command {
+	if w.m.level >= fsm.Level4 && w.one(2) {
+		return w.revocationCommand()
+	}
 	id := []fsm.ServerID{"s1", "s1", "s2"}[w.pick(3)]
 	if w.one(2) && !w.m.servers[id].removed { // a removed server that tries to join would otherwise be too rare
 		return &fsm.RemoveServer{Server: id, Done: !w.one(4)}

@@ -138,6 +138,7 @@ type model struct {
 	records     map[fsm.BarrierKey]*barrier
 	requests    []request // oldest first
 	servers     map[fsm.ServerID]server
+	revoked     map[string]bool
 
 	policy                                   fsm.Policy
 	level                                    uint32
@@ -158,7 +159,7 @@ func newModel() *model {
 		nodes: map[fsm.NodeName]*node{}, feeds: map[fsm.ChangefeedID]*feed{}, tables: map[fsm.TableID]*table{},
 		dispatchers: map[fsm.DispatcherID]*dispatcher{}, operators: map[fsm.OpID]*operator{},
 		finished: map[fsm.OpID]*operator{}, barriers: map[fsm.BarrierKey]*barrier{}, records: map[fsm.BarrierKey]*barrier{},
-		servers: map[fsm.ServerID]server{}, policy: fsm.DefaultPolicy(), level: 1,
+		servers: map[fsm.ServerID]server{}, revoked: map[string]bool{}, policy: fsm.DefaultPolicy(), level: 1,
 	}
 }
 
@@ -178,6 +179,7 @@ func (m *model) clone() *model {
 	c.dispatchers, c.operators, c.finished = copied(m.dispatchers), copied(m.operators), copied(m.finished)
 	c.barriers, c.records = copied(m.barriers), copied(m.records)
 	c.requests, c.servers = slices.Clone(m.requests), maps.Clone(m.servers)
+	c.revoked = maps.Clone(m.revoked)
 	return &c
 }
 
@@ -305,6 +307,10 @@ func (m *model) command(c fsm.Command, e fsm.Entry) modelVerdict {
 		return m.joinServer(c)
 	case *fsm.RemoveServer:
 		return m.removeServer(c)
+	case *fsm.RevokeNames:
+		return m.revoke(c)
+	case *fsm.UnrevokeNames:
+		return m.unrevoke(c)
 	case *fsm.SetFeatureLevel:
 		return m.setLevel(c)
 	case *fsm.UpdatePolicy:
@@ -398,7 +404,7 @@ func (m *model) newGeneration() {
 	m.lastRun = m.epoch
 	m.floorMS = max(m.timeMS+m.aheadMS, uint64(m.generation)*180_000)
 	m.aheadMS = m.floorMS - m.timeMS
-	clear(m.servers)
+	maps.DeleteFunc(m.servers, func(_ fsm.ServerID, s server) bool { return !s.removed || m.level < fsm.Level4 })
 	var ending []*node
 	for _, n := range inOrder(m.nodes) {
 		if !n.ended() {

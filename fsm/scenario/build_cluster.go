@@ -72,6 +72,21 @@ func buildRemoveServer(a *args) fsm.Command {
 	return &fsm.RemoveServer{Server: fsm.ServerID(a.word("a server")), Done: a.boolean("done", false)}
 }
 
+func buildRevoke(a *args) fsm.Command {
+	return &fsm.RevokeNames{Names: certificateNames(a), Why: a.text("why", ""), Caller: a.text("caller", "")}
+}
+
+func buildUnrevoke(a *args) fsm.Command {
+	return &fsm.UnrevokeNames{Names: certificateNames(a), Caller: a.text("caller", "")}
+}
+
+func certificateNames(a *args) (names []string) {
+	for a.more() {
+		names = append(names, a.word("a certificate name"))
+	}
+	return names
+}
+
 func buildLevel(a *args) fsm.Command {
 	level, err := strconv.ParseUint(a.word("a feature level"), 10, 32)
 	if err != nil {

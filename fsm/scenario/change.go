@@ -24,6 +24,7 @@ func createdBetween(before, after *fsm.View) []fsm.DispatcherID {
 func printChanges(p *printer, before, after *fsm.View) {
 	printMetaChanges(p, before.Meta(), after.Meta())
 	printServerChanges(p, before, after)
+	printRevocationChanges(p, before, after)
 	printNodeChanges(p, before, after)
 	printChangefeedChanges(p, before, after)
 	printTableChanges(p, before, after)
@@ -92,6 +93,19 @@ func printServerChanges(p *printer, before, after *fsm.View) {
 	for was := range before.Servers() {
 		if after.ServerRemoved(was.ID) {
 			p.line("  server %s is removed", quote(string(was.ID)))
+		}
+	}
+}
+
+func printRevocationChanges(p *printer, before, after *fsm.View) {
+	for is := range after.Revocations() {
+		if !before.Revoked(is.Name) {
+			p.line("  certificate %s is revoked why=%s", quote(is.Name), quote(is.Why))
+		}
+	}
+	for was := range before.Revocations() {
+		if !after.Revoked(was.Name) {
+			p.line("  certificate %s is no longer revoked", quote(was.Name))
 		}
 	}
 }

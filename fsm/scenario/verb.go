@@ -30,6 +30,8 @@ func verbs() []verb {
 		{name: "announce", usage: "SERVER ADDRESS [level=LEVEL]", build: buildAnnounce},
 		{name: "join-server", usage: "SERVER ADDRESS RAFT_ADDRESS DIRECTORY [level=LEVEL] [member=true]", build: buildJoinServer},
 		{name: "remove-server", usage: "SERVER [done=true]", build: buildRemoveServer},
+		{name: "revoke", usage: "NAME... [why=TEXT] [caller=NAME]", build: buildRevoke},
+		{name: "unrevoke", usage: "NAME... [caller=NAME]", build: buildUnrevoke},
 		{name: "level", usage: "LEVEL", build: buildLevel},
 		{name: "rules", usage: "LEVEL", act: setRules},
 		{name: "policy", usage: "LIMIT=NUMBER...", build: buildPolicy},

@@ -122,6 +122,13 @@ var catalog = []section{
 			"Use the one in the message.",
 		},
 		{"TLS_CERT_REJECTED", "The peer rejected a certificate that is valid here.", "Compare clocks and CA bundles."},
+		{"TLS_CERT_REVOKED", "The certificate's name is [revoked](security.md#revocation).", "Use another name, or run `weir tls unrevoke`."},
+		{
+			"REVOCATION_UNSAFE",
+			"The name is the caller's own, or that of a member of the cluster.",
+			"Use another operator's certificate, or remove the server first.",
+		},
+		{"NOT_REVOKED", "The name is not revoked.", "Check `weir tls revocations`."},
 		{"TLS_HANDSHAKE_FAILED", "The peer sent no certificate, or lacks TLS 1.3.", "[Configure the client](security.md#clients)."},
 		{
 			"URI_NOT_ALLOWED",

@@ -27,6 +27,7 @@ type Conn struct {
 	// The last verification of chain. After the handshake only the store's poll uses these.
 	checked *credentials
 	expiry  time.Time
+	denied  bool
 }
 
 // Accept performs the server's side of a handshake. The caller closes raw on failure.

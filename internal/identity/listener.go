@@ -27,7 +27,14 @@ func (l *listener) Accept() (net.Conn, error) {
 	return &lazyConn{Conn: raw, handshake: sync.OnceValues(func() (*Conn, error) {
 		conn, err := l.store.Accept(context.Background(), raw)
 		l.rejections.Report(raw.RemoteAddr(), err)
-		return conn, err
+		if err != nil {
+			return nil, err
+		}
+		if err := l.store.checkAccess(conn.Peer); err != nil {
+			_ = conn.Close()
+			return nil, err
+		}
+		return conn, nil
 	})}, nil
 }
 

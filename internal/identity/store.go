@@ -4,8 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -82,6 +80,7 @@ type Store struct {
 	now     func() time.Time
 	current atomic.Pointer[credentials]
 	failure atomic.Pointer[string] // why the files on disk are not in use
+	deny    atomic.Pointer[func(Identity) error]
 	stop    func()
 
 	mu    sync.Mutex
@@ -164,6 +163,7 @@ func (s *Store) poll() {
 	s.reload()
 	s.warnOfExpiry()
 	s.closeUntrusted()
+	s.closeDenied()
 }
 
 // reload acts only on files that are unchanged since the last poll, because they are not replaced together.
@@ -225,11 +225,8 @@ func (s *Store) warnOfExpiry() {
 
 // closeUntrusted is needed because TLS verifies a peer only once, and Raft connections and sessions last for months.
 func (s *Store) closeUntrusted() {
-	s.mu.Lock()
-	conns := slices.Collect(maps.Keys(s.conns))
-	s.mu.Unlock()
 	set, now := s.current.Load(), s.now()
-	for _, c := range conns {
+	for _, c := range s.connections() {
 		if c.checked == set && !now.After(c.expiry) {
 			continue
 		}

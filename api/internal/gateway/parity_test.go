@@ -105,6 +105,10 @@ var rows = []row{
 	{"Nodes/ClearDrain", `"name": "n2"`, `"name": "n1"`, "NODE_NOT_DRAINING"},
 	{"Nodes/FenceNode", `"name": "n2", "why": "test"`, `"name": "x"`, "UNKNOWN_NODE"},
 
+	{"Revocations/Revoke", `"name": "gone", "why": "test"`, `"name": "s1"`, "REVOCATION_UNSAFE"},
+	{"Revocations/ListRevocations", ``, `"page_token": "!"`, "MALFORMED"},
+	{"Revocations/Unrevoke", `"name": "gone.agent"`, `"name": "x"`, "NOT_REVOKED"},
+
 	{"Backups/CreateBackup", `"read": {"consistency": "CONSISTENCY_STALE"}`, ``, "NOT_LEADER"},
 	{"Members/ListMembers", ``, future, "INDEX_NOT_REACHED"},
 	{"Members/TransferLeadership", `"id": "s1"`, `"id": "x"`, "TRANSFER_FAILED"},

@@ -35,6 +35,13 @@ func ForHTTP(creds credentials.TransportCredentials) credentials.TransportCreden
 	return creds
 }
 
+// Deny calls [identity.Store.Deny] on the store of the credentials, if they have one.
+func Deny(creds credentials.TransportCredentials, check func(identity.Identity) error) {
+	if m, ok := creds.(mutual); ok {
+		m.store.Deny(check)
+	}
+}
+
 // Peer returns the identity of a call's client. It has one exactly if the server's credentials have a store.
 func Peer(ctx context.Context) (identity.Identity, bool) {
 	p, ok := peer.FromContext(ctx)

@@ -80,6 +80,8 @@ type call struct {
 	sent  request
 	// localWarnings were found while planning a request on this machine.
 	localWarnings []*weirv1.Problem
+	// noAgent is the cluster's explanation of why a request has to be planned on this machine.
+	noAgent string
 	// deadline is when --timeout expires, counted from the first call to the cluster.
 	deadline time.Time
 	// log replaces standard error in a server, agent or supervisor. heldNotes wait until its format is known.

@@ -33,7 +33,7 @@ type commands struct {
 	Policy     policyGroup     `cmd:"" group:"use" help:"Show and set cluster-wide limits and deadlines."`
 	Cluster    clusterGroup    `cmd:"" group:"use" help:"Show cluster status; manage membership and upgrades."`
 	Watch      watchCmd        `cmd:"" group:"use" help:"Print changes to the cluster as they happen."`
-	TLS        tlsGroup        `cmd:"" name:"tls" group:"tools" help:"Create certificates for mutual TLS."`
+	TLS        tlsGroup        `cmd:"" name:"tls" group:"tools" help:"Create and revoke certificates for mutual TLS."`
 	Backup     backupGroup     `cmd:"" group:"use" help:"Create and verify backups. Restore one with weir server restore."`
 	Log        logGroup        `cmd:"" group:"tools" help:"Inspect and replay the Raft log."`
 	Scenario   scenarioGroup   `cmd:"" group:"tools" help:"Run scripts against the state machine."`

@@ -55,6 +55,7 @@ func (x *call) mutatePlanned(ctx context.Context, api *client.Client, m Mutation
 		if !needsFallback(err) {
 			return err
 		}
+		x.noAgent = classify(err).Message
 	}
 	return x.planLocally(ctx, api, m, req, agents, send)
 }
@@ -76,6 +77,9 @@ func (x *call) planLocally(ctx context.Context, api *client.Client, m Mutation, 
 	if err != nil {
 		if e := *classify(err); agents {
 			e.Message += " (checked from this machine, because no agent could be used)"
+			if x.noAgent != "" {
+				e.Message += "; " + x.noAgent
+			}
 			return &e
 		}
 		return err

@@ -49,6 +49,10 @@ type tlsGroup struct {
 	CA     tlsCACmd     `cmd:"" name:"ca" help:"Create a certificate authority (CA), valid for ten years."`
 	Issue  tlsIssueCmd  `cmd:"" help:"Issue or renew certificates."`
 	Bundle tlsBundleCmd `cmd:"" help:"Combine CA certificates into one --tls-ca file, to rotate the CA."`
+
+	Revoke      tlsRevokeCmd      `cmd:"" help:"Deny access to every certificate with a name, and close its connections."`
+	Unrevoke    tlsUnrevokeCmd    `cmd:"" help:"Restore access to every certificate with a revoked name."`
+	Revocations tlsRevocationsCmd `cmd:"" help:"List the revoked names."`
 }
 
 type tlsCACmd struct {
