@@ -164,10 +164,16 @@ type FencedError struct {
 	Own, Found Token
 	Table      TableName
 	Holder     string // session in the fence row with the newer token; empty if unknown
+	// OtherCluster is set if another cluster issued Found and has since released the range.
+	OtherCluster bool
 }
 
-// Error returns a message with both tokens.
+// Error returns a message with both tokens. The leader reads this cluster's newer token from it, to detect a rollback of its state.
 func (e *FencedError) Error() string {
+	if e.OtherCluster {
+		return "FENCED: the sink rejected token " + e.Own.String() + " for " + e.Table.String() + ": another cluster has left the higher token " +
+			e.Found.String() + "; this node stops the dispatcher"
+	}
 	return "FENCED: the sink rejected token " + e.Own.String() + " for " + e.Table.String() + ": token " + e.Found.String() +
 		" of " + orUnknown(e.Holder) + " is newer; this node stops the dispatcher"
 }

@@ -500,11 +500,8 @@ func TestTCP_a_wiped_server_does_not_take_part_under_its_old_id(t *testing.T) {
 	eventually(t, func() bool {
 		return strings.Contains(log.String(), fmt.Sprintf("server %s has lost the data directory that holds its votes", wiped))
 	})
-	view, _, ok := back.node.Local()
-	require.True(t, ok)
-	require.Zero(t, view.Meta().Index, "it was given entries")
-	ok, _ = back.node.Contact()
-	require.False(t, ok)
+	requireLostDirectory(t, back)
+	require.Zero(t, back.node.AppliedIndex(), "it was given entries")
 	require.NoError(t, raftnode.Outcome(tr.servers[leader].node.Propose(t.Context(), tick())))
 }
 

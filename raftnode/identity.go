@@ -30,7 +30,12 @@ func (g *identityStore) stored() identity {
 }
 
 func lostDirectory(id fsm.ServerID) error {
-	return fmt.Errorf("server %s has lost the data directory that holds its votes; %s", id, repairRejoin)
+	return fmt.Errorf("%s; %s", lostDirectoryText(id), repairRejoin)
+}
+
+// lostDirectoryText is part of the handshake: the rejected server recognizes it, and earlier releases send it too.
+func lostDirectoryText(id fsm.ServerID) string {
+	return fmt.Sprintf("server %s has lost the data directory that holds its votes", id)
 }
 
 // adopt stores the cluster that accepted a joiner. Peers met in another lineage may since have reused their ids.

@@ -53,14 +53,13 @@ func (n *Node) checkMember(self, other hello) error {
 		return fmt.Errorf("%s: server %s is not part of the restored cluster; start it with --join and an empty data directory",
 			reasonTooOld, older)
 	}
-	switch row := n.currentRow(other.Server); {
-	case row.Removed:
-		return fmt.Errorf("%s: server %s was removed from the cluster", fsm.ServerRemoved, other.Server)
-	case row.Directory != "" && row.Directory != other.Folder:
-		return lostDirectory(other.Server)
-	default:
-		return nil
+	if err := n.checkNotExpelled(other.Server); err != nil {
+		return err
 	}
+	if row := n.currentRow(other.Server); row.Directory != "" && row.Directory != other.Folder {
+		return lostDirectory(other.Server)
+	}
+	return nil
 }
 
 const reasonTooOld = "GENERATION_TOO_OLD"
@@ -68,7 +67,10 @@ const reasonTooOld = "GENERATION_TOO_OLD"
 // rejected stops this server if a peer's rejection of its handshake is final.
 func (n *Node) rejected(e *handshakeRejectedError) {
 	self := n.identity.self()
+	n.noteConflict(e.by)
 	switch {
+	case n.provesLostDirectory(e):
+		_ = n.latch.report(n.lostDirectoryFault(e.by))
 	case self.Cluster == "" || e.by.Cluster != self.Cluster:
 	case e.by.Lineage > self.Lineage:
 		_ = n.latch.report(&FaultError{
@@ -89,6 +91,7 @@ func Removed(id fsm.ServerID) *FaultError {
 
 // probePeers dials the other members while this server has no leader. The handshake tells a removed server, which no longer
 // receives the log, of its removal. It also tells the peers of a new address, since a non-voter would never dial them.
+// With or without a leader, it also applies changes of the state to the peers that this server accepts.
 func (n *Node) probePeers(ctx context.Context) {
 	for n.conns != nil && clock.Sleep(ctx, n.cfg.Timers, announceLater) == nil {
 		if n.raft.LastIndex() > 0 && !n.identity.hasLog() { // a joiner now has a log to lose
@@ -96,6 +99,8 @@ func (n *Node) probePeers(ctx context.Context) {
 				n.peerLog.Warn("cannot update the identity file", "error", err)
 			}
 		}
+		n.rememberDirectories()
+		n.closeExpelled()
 		for _, s := range n.configuration() {
 			if ok, _ := n.Contact(); ok || ctx.Err() != nil || fsm.ServerID(s.ID) == n.cfg.ID {
 				continue
@@ -110,7 +115,7 @@ func (n *Node) probePeers(ctx context.Context) {
 func (n *Node) probePeer(ctx context.Context, address raft.ServerAddress) error {
 	var detached group // shutdown must not wait for a dial
 	return detached.await(ctx, func() error {
-		conn, err := n.conns.Dial(address, handshakeTimeout)
+		conn, err := n.conns.dial(address, handshakeTimeout)
 		if err != nil {
 			return err
 		}

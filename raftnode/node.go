@@ -25,6 +25,7 @@ type Node struct {
 
 	conns      *stream  // nil without a network
 	advertised sync.Map // fsm.ServerID to the Raft address in its latest handshake
+	conflicts  sync.Map // fsm.ServerID to the directoryConflict of its latest handshake
 
 	transport *transport
 	inbox     *inbox
@@ -103,7 +104,9 @@ func Open(cfg Config) (_ *Node, err error) {
 		return nil, d.explain(err)
 	}
 	n.release, n.conns = d.close, conns
+	consultPeers := n.holdUntilNoObjection()
 	conns.start(n)
+	conns.routines.Go(consultPeers)
 	return n, nil
 }
 

@@ -90,6 +90,7 @@ func (n *Node) self() hello {
 // never detect or repair a difference. A founding member may therefore take part only with the same list as the others.
 func (n *Node) checkPeer(other hello, expect fsm.ServerID) error {
 	self := n.self()
+	n.noteConflict(other)
 	if err := n.checkMember(self, other); err != nil {
 		return err
 	}

@@ -123,9 +123,11 @@ func TestHandshake_caller_falls_back_to_version_1(t *testing.T) {
 			require.NoError(t, err)
 			const fields, preVoteRPC = 1 + 3 + 25, 4
 			rest := make([]byte, fields+1)
-			_, err = io.ReadFull(conn, rest)
-			require.NoError(t, err)
-			require.EqualValues(t, preVoteRPC, rest[fields], "Raft's protocol must follow the three fields")
+			n, _ := io.ReadFull(conn, rest)
+			require.GreaterOrEqual(t, n, fields)
+			if done = n > fields; done { // a server's first connection only looks for objections
+				require.EqualValues(t, preVoteRPC, rest[fields], "Raft's protocol must follow the three fields")
+			}
 		}
 		require.NoError(t, conn.Close())
 	}

@@ -50,6 +50,9 @@ func (c *RestoreConfig) Validate() error {
 	if c.State.Meta().Generation == 0 {
 		return errors.New("the state is from before the cluster's first election: there is nothing to restore")
 	}
+	if c.State.RequireLevel(fsm.Level4).OK() && (c.State.ServerRemoved(c.ID) || !c.State.CheckServerNotRevoked(c.ID).OK()) {
+		return fmt.Errorf("server %s was removed from the cluster or revoked, and stays so after a restore; choose another --id", c.ID)
+	}
 	entries, err := os.ReadDir(c.DataDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -48,6 +48,8 @@ type stream struct {
 	auth     peerAuthorizer
 	started  chan struct{} // closed once auth is set
 	log      hclog.Logger
+	// released, unless nil, is closed once Raft may use connections; see holdUntilNoObjection.
+	released chan struct{}
 
 	accepted chan net.Conn
 	slots    chan struct{} // semaphore for inbound handshakes
@@ -107,7 +109,7 @@ func (s *stream) acceptLoop() {
 		}
 		if err != nil {
 			s.log.Warn("cannot accept a connection", "error", err)
-			if !s.pause() {
+			if !s.pause(handshakeTimeout / 10) {
 				return
 			}
 			continue
@@ -124,9 +126,9 @@ func (s *stream) acceptLoop() {
 	}
 }
 
-// pause backs off after a failed Accept. It returns false if the stream is closed.
-func (s *stream) pause() bool {
-	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout/10)
+// pause backs off after a failure. It returns false if the stream is closed.
+func (s *stream) pause(d time.Duration) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), d)
 	defer cancel()
 	select {
 	case <-ctx.Done():
@@ -147,7 +149,8 @@ func (s *stream) closed() bool {
 
 // receive performs the handshake on an inbound connection and passes the connection to Raft.
 func (s *stream) receive(raw net.Conn) {
-	var conn net.Conn = s.track(raw)
+	tracked := s.track(raw)
+	var conn net.Conn = tracked
 	err := withHandshakeTimeout(conn, func() (err error) {
 		if conn, err = s.secure(conn, s.tls.Accept); err != nil {
 			return err
@@ -159,11 +162,16 @@ func (s *stream) receive(raw net.Conn) {
 		verdict := cmp.Or(checkCertificate(conn, other.Server), other.checkVersion())
 		if verdict == nil {
 			verdict = s.auth.checkPeer(other, "")
+			tracked.identify(other.Server)
 		}
 		return errors.Join(verdict, writeHelloResponse(conn, s.auth.self(), min(other.Version, helloVersion), verdict))
 	})
 	if err != nil {
 		s.log.Warn("rejected a connection from another server", "from", raw.RemoteAddr().String(), "error", err)
+		_ = conn.Close()
+		return
+	}
+	if s.awaitRelease(2*handshakeTimeout) != nil {
 		_ = conn.Close()
 		return
 	}
@@ -223,6 +231,14 @@ func (s *stream) Dial(stored raft.ServerAddress, timeout time.Duration) (net.Con
 	case <-s.done:
 		return nil, net.ErrClosed
 	}
+	if err := s.awaitRelease(timeout); err != nil {
+		return nil, err
+	}
+	return s.dial(stored, timeout)
+}
+
+// dial is Dial on a stream that has started, even if it is not released.
+func (s *stream) dial(stored raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	id, addresses := s.auth.route(string(stored))
 	var failed error
 	for _, address := range addresses {
@@ -248,7 +264,8 @@ func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout 
 	if err != nil {
 		return nil, err
 	}
-	var conn net.Conn = s.track(raw)
+	tracked := s.track(raw)
+	var conn net.Conn = tracked
 	err = withHandshakeTimeout(conn, func() (err error) {
 		if conn, err = s.secure(conn, s.tls.Connect); err != nil {
 			return err
@@ -266,6 +283,7 @@ func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout 
 		if err := checkCertificate(conn, other.Server); err != nil {
 			return err
 		}
+		tracked.identify(other.Server)
 		return s.auth.checkPeer(other, id)
 	})
 	if err != nil {
@@ -314,6 +332,7 @@ func (s *stream) track(raw net.Conn) *trackedConn {
 type trackedConn struct {
 	net.Conn
 	from *stream
+	peer fsm.ServerID // guarded by from.mu; empty until the handshake has named it
 }
 
 func (c *trackedConn) Close() error {

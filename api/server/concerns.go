@@ -27,6 +27,9 @@ const (
 	reasonOperatorStuck     = "OPERATOR_STUCK"
 )
 
+// reasonRolledBack is the failure of a changefeed whose sink proves that the servers have lost state.
+const reasonRolledBack = "CLUSTER_ROLLED_BACK"
+
 const (
 	warning        = weirv1.Severity_SEVERITY_WARNING
 	actionRequired = weirv1.Severity_SEVERITY_ACTION_REQUIRED
@@ -85,6 +88,9 @@ func (c *concernList) checkServers(ctx context.Context) {
 	members := s.members(c.view)
 	s.eachMember(ctx, members, s.probeStatus)
 	for _, m := range members {
+		if c.checkDirectory(m) {
+			continue
+		}
 		x := &weirv1.Concern{Severity: warning, Subject: "server " + m.GetId(), Server: m.GetId(), Command: "weir cluster status"}
 		switch disk := m.GetDisk(); {
 		case !m.GetReachable():
@@ -165,6 +171,9 @@ func (c *concernList) checkChangefeed(ctx context.Context, feed fsm.Changefeed) 
 	switch reason := h.GetReason(); {
 	case feed.Status == fsm.ChangefeedIsFailed && (lossListed || inspection.NeedsNewCopy(reason)):
 		x.Severity, x.Index, x.Dispatcher, x.NextStep = actionRequired, feed.StatusAt, uint64(feed.FailedBy), inspection.NewCopyStep
+	case feed.Status == fsm.ChangefeedIsFailed && reason == reasonRolledBack:
+		x.Severity, x.Index, x.Dispatcher = actionRequired, feed.StatusAt, uint64(feed.FailedBy)
+		x.NextStep, x.Command = "Recover the cluster from one server's data directory, then resume the changefeed.", "weir server restore --help"
 	case feed.Status == fsm.ChangefeedIsPaused && lossListed:
 		return
 	case feed.Status == fsm.ChangefeedIsFailed:

@@ -29,7 +29,9 @@ func checkClaim(table string, own row, overlapping []row) error {
 	}
 	for _, r := range overlapping {
 		if r.token.Compare(own.token) > 0 {
-			return &StaleError{Table: table, Own: own.token, Found: r.token, Holder: r.owner.Session}
+			return &StaleError{
+				Table: table, Own: own.token, Found: r.token, Holder: r.owner.Session, OtherCluster: r.owner.Cluster != own.owner.Cluster,
+			}
 		}
 	}
 	return nil

@@ -60,6 +60,8 @@ type StaleError struct {
 	// Holder is the session in the row that was found. Released means that the range was released under the Own token.
 	Holder   string
 	Released bool
+	// OtherCluster means that Found is in a row that another cluster has released, so the claimant's cluster never issued it.
+	OtherCluster bool
 }
 
 // Error explains why the token is no longer valid.

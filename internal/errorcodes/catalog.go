@@ -335,6 +335,21 @@ var catalog = []section{
 	}},
 	{"Concerns", "`weir cluster concerns` lists these, besides codes from the other sections.", []entry{
 		{"SERVER_UNREACHABLE", "A server does not respond.", "Restart it, or [replace it](operations.md#replace-a-server)."},
+		{
+			"DATA_DIR_LOST",
+			"A server started with another data directory than before, and exits with 75.",
+			"Mount the original, or see [the runbook](runbook.md#servers-started-with-empty-data-directories).",
+		},
+		{
+			"SERVER_IN_OTHER_CLUSTER",
+			"The members' data directories belong to two clusters.",
+			"Delete nothing, and see [the runbook](runbook.md#servers-started-with-empty-data-directories).",
+		},
+		{
+			"CLUSTER_ROLLED_BACK",
+			"A sink has a token that the servers have not issued, so their disks went back in time. The changefeed fails.",
+			"[Recover the cluster](runbook.md#the-servers-were-rolled-back), then resume.",
+		},
 		{"SERVER_LAGGING SERVER_DISK_SLOW", "A server is behind the leader, or its disk is slow.", "Check its disk and network."},
 		{
 			"SLOT_AT_RISK WAL_RETAINED",
@@ -373,7 +388,7 @@ var catalog = []section{
 		{"APPLY", "The state machine has a bug (72).", "Keep the directory and log, and report it."},
 		{"STORE", "The disk failed, or one write took over 5 s (73).", "Fix it and restart."},
 		{"SNAPSHOT", "A received snapshot is unreadable (74).", "Run the leader's version, or report a bug."},
-		{"CLUSTER", "The directory is another cluster's or predates a restore, or a generation cannot begin (75).", "Follow the message."},
+		{"CLUSTER", "The directory is lost, another cluster's or from before a restore, or a generation cannot begin (75).", "Follow the message."},
 		{"LEADERSHIP", "The leader could neither commit nor step down (76).", "Check its disk and restart."},
 		{"SERVER_REMOVED", "The server was removed, and its id cannot be reused (77).", "Disable its unit and delete its directory."},
 	}},

@@ -345,7 +345,9 @@ func (w *Writer) guarded(
 func (w *Writer) translateError(call context.Context, err error) error {
 	spec := &w.cfg.Spec
 	if e, ok := errors.AsType[*sqltoken.StaleError](err); ok {
-		return &dispatcher.FencedError{Own: fromToken(e.Own), Found: fromToken(e.Found), Table: spec.Table, Holder: e.Holder}
+		return &dispatcher.FencedError{
+			Own: fromToken(e.Own), Found: fromToken(e.Found), Table: spec.Table, Holder: e.Holder, OtherCluster: e.OtherCluster,
+		}
 	}
 	if e, ok := errors.AsType[*sqltoken.OtherOwnerError](err); ok {
 		return &dispatcher.ClaimedByOtherError{Table: spec.Table, Cluster: e.Owner.Cluster, Changefeed: e.Owner.Changefeed, URI: spec.URI}

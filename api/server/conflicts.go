@@ -1,0 +1,45 @@
+package server
+
+import (
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+)
+
+const reasonOtherCluster = "SERVER_IN_OTHER_CLUSTER"
+
+// directoryChecker is an optional interface of a [Backend] that compares its peers' data directories with what it knows of them.
+type directoryChecker interface {
+	// DirectoryConflict returns a reason code and an explanation if a member's data directory does not fit this cluster.
+	DirectoryConflict(id fsm.ServerID) (reason, detail string)
+}
+
+// checkDirectory reports whether it found a concern about a member's data directory. Such a member also looks unreachable or
+// lagging, but the advice for those conditions could destroy the only copy of a cluster's data.
+func (c *concernList) checkDirectory(m *weirv1.Member) bool {
+	checker, ok := c.server.replica.(directoryChecker)
+	if !ok || (m.GetReachable() && m.GetInContact() && !m.GetLagging() && c.hasLeader()) {
+		return false
+	}
+	reason, detail := checker.DirectoryConflict(fsm.ServerID(m.GetId()))
+	if reason == "" {
+		return false
+	}
+	x := &weirv1.Concern{
+		Severity: actionRequired, Reason: reason, Subject: "server " + m.GetId(), Server: m.GetId(), Detail: detail,
+		NextStep: "Mount its original data directory and start it again. If the data is lost, replace the server, or recover the " +
+			"cluster if a majority has lost its data.",
+		Command: "weir cluster status --stale",
+	}
+	if reason == reasonOtherCluster {
+		x.Subject = "this cluster and server " + m.GetId()
+		x.NextStep = "Delete no data directory: servers that started with empty ones have probably founded one of the two clusters. " +
+			"Stop those servers, then mount their original directories, or recover the cluster from a server that kept its data."
+	}
+	c.all = append(c.all, x)
+	return true
+}
+
+func (c *concernList) hasLeader() bool {
+	ok, _ := c.server.replica.Contact()
+	return ok
+}

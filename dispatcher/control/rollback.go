@@ -1,0 +1,43 @@
+package control
+
+import (
+	"fmt"
+	"regexp"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// ReasonRolledBack fails a changefeed whose sink holds a token that this cluster's state has not issued yet.
+const ReasonRolledBack = "CLUSTER_ROLLED_BACK"
+
+// reasonFenced is a node's reason for a placement whose token the sink has rejected.
+const reasonFenced = "FENCED"
+
+// newerToken finds the epoch of the sink's token in the detail of a FENCED report. Reports have no field for it, and agents of
+// every release write this text; docs/protocol.md specifies it for other workers.
+var newerToken = regexp.MustCompile(`: token (\d+\.\d+)#\d+ of .* is newer`)
+
+// explainRollback turns a FENCED report into a fatal one if it proves that the servers have lost committed state.
+//
+// An epoch reaches a node only after it has been committed, and a leader has applied all committed entries. A higher epoch of
+// this generation at a sink was therefore issued by a state that the servers have since lost, typically by returning to disk
+// snapshots. Retrying would raise the epoch by one each time, and would finally write with tokens that were issued before. Only
+// a new generation makes the tokens unique again. Epochs of later generations have their own remedy; see generationTooOld.
+func explainRollback(report *fsm.PlacementReport, meta fsm.Meta) {
+	if report.Reason != reasonFenced {
+		return
+	}
+	match := newerToken.FindStringSubmatch(report.Detail)
+	if match == nil {
+		return
+	}
+	token, err := fsm.ParseToken(match[1])
+	found := fsm.Epoch(token)
+	if err != nil || found <= meta.LastEpoch || found.Generation() != meta.Generation {
+		return
+	}
+	report.Reason, report.Fatal = ReasonRolledBack, true
+	report.Detail = fmt.Sprintf("the sink has token %s, but the last that this cluster has issued is %s, so the servers' data "+
+		"directories went back in time, as after a return to disk snapshots; stop all servers, begin a new generation with "+
+		"weir server restore --from DIR, then resume the changefeed (runbook: The servers were rolled back)", found, meta.LastEpoch)
+}

@@ -1,0 +1,54 @@
+package raftnode
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// checkNotExpelled rejects a server that was removed or whose certificate is revoked.
+func (n *Node) checkNotExpelled(id fsm.ServerID) error {
+	if n.currentRow(id).Removed {
+		return fmt.Errorf("%s: server %s was removed from the cluster", fsm.ServerRemoved, id)
+	}
+	view, fault := n.machine.View()
+	// A member cannot be revoked, so the state is out of date if it says otherwise. This server needs that member to catch up.
+	if fault != nil || n.conns.tls == nil || n.inConfiguration(id) {
+		return nil
+	}
+	if v := view.CheckServerNotRevoked(id); !v.OK() {
+		return errors.New(v.Code() + ": " + v.Sentence())
+	}
+	return nil
+}
+
+// closeExpelled closes the connections of servers that would no longer pass the handshake, which a connection performs only once.
+func (n *Node) closeExpelled() {
+	for conn, peer := range n.conns.peers() {
+		if err := n.checkNotExpelled(peer); err != nil {
+			n.peerLog.Info("closing a Raft connection", "server", peer, "error", err)
+			_ = conn.Close()
+		}
+	}
+}
+
+// identify records which server has completed the handshake on a connection.
+func (c *trackedConn) identify(peer fsm.ServerID) {
+	c.from.mu.Lock()
+	defer c.from.mu.Unlock()
+	c.peer = peer
+}
+
+// peers returns the open connections that have completed the handshake, with the server at the other end.
+func (s *stream) peers() map[*trackedConn]fsm.ServerID {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	peers := make(map[*trackedConn]fsm.ServerID, len(s.open))
+	for c := range s.open {
+		if c.peer != "" {
+			peers[c] = c.peer
+		}
+	}
+	return peers
+}
