@@ -130,6 +130,9 @@ type Config struct {
 	Lead func(ctx context.Context, term uint64)
 	// Forward sends a proposal to the leader. Followers use it to announce themselves; if it is nil, only leaders do.
 	Forward func(ctx context.Context, p fsm.Proposal) (fsm.Verdict, error)
+	// Prober queries the other servers. If it is nil, states are not compared, and a leader assumes that its followers have disk
+	// space.
+	Prober Prober
 }
 
 // withDefaults returns c with every zero value filled in.

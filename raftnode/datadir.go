@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
@@ -20,6 +21,8 @@ import (
 //	identity.json  server id, cluster id (empty until known) and a random directory id
 //	server.pid     the process using the directory, for error messages; the lock is on raft.db
 //	raft.db        log, term and vote
+//	raft.end       an index that the log must reach
+//	raft.damaged   the log that the last repair replaced
 //	reserve        preallocated space, released when the disk is full
 //	snapshots/     one directory per snapshot
 const (
@@ -29,6 +32,7 @@ const (
 	identityFile = "identity.json"
 	pidFile      = "server.pid"
 	databaseFile = "raft.db"
+	logEndName   = "raft.end"
 	snapshotsDir = "snapshots"
 
 	dirMode  = 0o750
@@ -53,6 +57,12 @@ type identity struct {
 	Restored fsm.GenerationWhy `json:"restored,omitempty"`
 	// Peers holds the directory id that each peer presented in its first handshake.
 	Peers map[fsm.ServerID]string `json:"peers,omitempty"`
+	// Diverged is the index at which the state was found to differ from the majority's. It is 0 again after a repair.
+	Diverged uint64 `json:"diverged,omitempty"`
+
+	// checked means that the file had a checksum. Earlier releases rewrite the file without one whenever they start, so no such
+	// release has used the directory since this one did.
+	checked bool
 }
 
 // loadIdentity reads the identity in cfg.DataDir without writing anything. For a missing or empty directory it returns a new
@@ -74,15 +84,19 @@ func loadIdentity(cfg *Config) (id identity, fresh bool, err error) {
 		return identity{}, false, err
 	}
 	if id.Server != cfg.ID {
-		return identity{}, false, fmt.Errorf("the data directory %s belongs to server %s, not to %s: start %s with its own directory",
-			cfg.DataDir, id.Server, cfg.ID, cfg.ID)
+		return identity{}, false, &FaultError{
+			Cause: FaultCluster, What: fmt.Sprintf("the data directory %s belongs to server %s, not to %s", cfg.DataDir, id.Server, cfg.ID),
+			Advice: fmt.Sprintf("start %s with its own directory", cfg.ID),
+		}
 	}
 	if cfg.Cluster != "" && id.Cluster != "" && cfg.Cluster != id.Cluster {
-		return identity{}, false, fmt.Errorf("the data directory %s belongs to cluster %s, not to %s: correct the cluster id or the path",
-			cfg.DataDir, id.Cluster, cfg.Cluster)
+		return identity{}, false, &FaultError{
+			Cause: FaultCluster, What: fmt.Sprintf("the data directory %s belongs to cluster %s, not to %s", cfg.DataDir, id.Cluster, cfg.Cluster),
+			Advice: "correct the cluster id or the path",
+		}
 	}
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, databaseFile)); id.Begun && errors.Is(err, fs.ErrNotExist) {
-		return identity{}, false, fmt.Errorf("the data directory %s has lost its log file %s: %s", cfg.DataDir, databaseFile, repairRejoin)
+		return identity{}, false, damaged(damagedVotes, "the data directory "+cfg.DataDir+" has lost its log file "+databaseFile, nil)
 	}
 	if id.Cluster == "" {
 		id.Cluster = cfg.Cluster
@@ -94,16 +108,16 @@ func checkFormat(dir, format string) error {
 	if format == formatText || format == formatText2 {
 		return nil
 	}
-	return fmt.Errorf("the data directory %s has format %q but this version supports formats 1 and 2: run the version of weir that wrote it",
-		dir, strings.TrimSpace(format))
+	what := fmt.Sprintf("the data directory %s has format %q but this version supports formats 1 and 2", dir, strings.TrimSpace(format))
+	return &FaultError{Cause: FaultDamaged, What: what, Advice: "run the version of weir that wrote it; if that is this one, " + repairRejoin}
 }
 
 // newIdentity creates an identity for a directory without a FORMAT file. It fails if the directory holds a log.
 func newIdentity(cfg *Config) (identity, error) {
 	_, err := os.Stat(filepath.Join(cfg.DataDir, databaseFile))
 	if err == nil {
-		return identity{}, fmt.Errorf("the data directory %s holds %s but no %s file: it is damaged; %s",
-			cfg.DataDir, databaseFile, formatFile, repairRejoin)
+		return identity{}, damaged(damagedVotes,
+			fmt.Sprintf("the data directory %s is damaged: it holds %s but no %s file", cfg.DataDir, databaseFile, formatFile), nil)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return identity{}, fmt.Errorf("read the data directory of server %s: %w", cfg.ID, err)
@@ -111,15 +125,32 @@ func newIdentity(cfg *Config) (identity, error) {
 	return identity{Server: cfg.ID, Cluster: cfg.Cluster, Folder: randomID(), Joiner: cfg.Join}, nil
 }
 
+// identityChecksumKey begins the last member of identity.json, whose value covers all bytes before it.
+const identityChecksumKey = ",\n  \"checksum\": "
+
+// sealIdentity completes a JSON object that lacks its closing brace.
+func sealIdentity(members []byte) []byte {
+	return fmt.Appendf(bytes.Clone(members), "%s\"%x\"\n}\n", identityChecksumKey, checksum(members))
+}
+
 func readIdentity(path string) (identity, error) {
 	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return identity{}, damaged(damagedVotes, "the identity file "+path+" cannot be read", err)
+	}
 	if err != nil {
-		return identity{}, fmt.Errorf("the identity file %s cannot be read: %w; restore it from a copy or %s", path, err, repairRejoin)
+		return identity{}, fmt.Errorf("the identity file %s cannot be read: %w; check the disk and the file's owner", path, err)
 	}
 	var id identity
-	if err := json.Unmarshal(data, &id); err != nil || id.Server == "" || id.Folder == "" {
-		return identity{}, fmt.Errorf("the identity file %s is damaged: restore it from a copy or %s", path, repairRejoin)
+	err = json.Unmarshal(data, &id)
+	members, _, checked := bytes.Cut(data, []byte(identityChecksumKey))
+	if err == nil && checked && !bytes.Equal(data, sealIdentity(members)) {
+		err = errChecksum
 	}
+	if err != nil || id.Server == "" || id.Folder == "" {
+		return identity{}, damaged(damagedVotes, "the identity file "+path+" is damaged", err)
+	}
+	id.checked = checked
 	return id, nil
 }
 
@@ -150,7 +181,7 @@ func writeIdentity(dir string, id identity) error {
 	if err != nil {
 		return fmt.Errorf("encode the identity: %w", err)
 	}
-	return writeFile(filepath.Join(dir, identityFile), append(data, '\n'))
+	return writeFile(filepath.Join(dir, identityFile), sealIdentity(bytes.TrimSuffix(data, []byte("\n}"))))
 }
 
 // writeFile replaces a file atomically and durably.

@@ -32,5 +32,5 @@ func ProposeStamped(term uint64, c fsm.Command) fsm.Proposal {
 
 // FileSnapshots wraps the library's file store as a server does.
 func FileSnapshots(store raft.SnapshotStore, dir string) raft.SnapshotStore {
-	return fileSnapshots{SnapshotStore: store, dir: dir}
+	return fileSnapshots{snapshotFiles: snapshotFiles{dir: dir}, writer: store}
 }

@@ -15,7 +15,8 @@ const (
 	FaultEntry FaultCause = iota + 1
 	// FaultApply: the state machine panicked while applying an entry.
 	FaultApply
-	// FaultStore: a write to the log or stable store failed or hung; what is on disk is unknown.
+	// FaultStore: a write to the log or stable store failed or hung, or an entry that is still needed is damaged. A restart
+	// finds out what is on disk.
 	FaultStore
 	// FaultSnapshot: a snapshot that was received cannot be read.
 	FaultSnapshot
@@ -26,6 +27,10 @@ const (
 	FaultLeadership
 	// FaultRemoved: this server was removed from the cluster.
 	FaultRemoved
+	// FaultDamaged: the data directory is damaged, and the server could not repair it.
+	FaultDamaged
+	// FaultDiverged: this server's state differs from that of a majority.
+	FaultDiverged
 )
 
 // String is the stable code of the cause.
@@ -45,6 +50,10 @@ func (c FaultCause) String() string {
 		return "LEADERSHIP"
 	case FaultRemoved:
 		return "SERVER_REMOVED"
+	case FaultDamaged:
+		return "DAMAGED"
+	case FaultDiverged:
+		return "DIVERGED"
 	default:
 		return "FAULT_" + strconv.Itoa(int(c))
 	}

@@ -48,6 +48,8 @@ type FaultHooks struct {
 	StoreStable func(key string) error
 	// Apply is called before the entry at index is applied.
 	Apply func(index uint64)
+	// AlterEntry may change an entry between decoding and applying it, which makes this server diverge.
+	AlterEntry func(e *fsm.Entry)
 	// Proposed is called after an entry is stamped with term and before it is submitted to Raft.
 	Proposed func(term uint64, commands int)
 	// DiskSpace reports the free and total bytes of a server without a data directory.
@@ -94,6 +96,12 @@ func (h *FaultHooks) storeSnapshot() error {
 func (h *FaultHooks) apply(index uint64) {
 	if h != nil && h.Apply != nil {
 		h.Apply(index)
+	}
+}
+
+func (h *FaultHooks) alterEntry(e *fsm.Entry) {
+	if h != nil && h.AlterEntry != nil {
+		h.AlterEntry(e)
 	}
 }
 

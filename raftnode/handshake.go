@@ -50,6 +50,8 @@ type helloExtension struct {
 	// Address is the sender's advertised Raft address.
 	Address string  `json:"address,omitempty"`
 	Lineage lineage `json:"lineage,omitempty"`
+	// Repair means that the sender's data is damaged. Its connections carry a repair instead of Raft's protocol; see repair.go.
+	Repair bool `json:"repair,omitempty"`
 }
 
 // checkVersion rejects a peer that has no version in common with this server.

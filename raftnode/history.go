@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"runtime/debug"
+	"io/fs"
 	"strconv"
 
 	"github.com/hashicorp/raft"
@@ -172,8 +172,11 @@ func (a *archive) base(index, first uint64) (state *fsm.State, covered uint64, e
 			continue
 		}
 		_, r, err := a.snaps.Open(m.ID)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = errors.Join(errCompacted, err)
+		}
 		if err != nil {
-			return nil, 0, errors.Join(errCompacted, err)
+			return nil, 0, err
 		}
 		state, err := readSnapshot(r)
 		return state, m.Index, errors.Join(err, r.Close())
@@ -238,8 +241,6 @@ func applyRecovered(state *fsm.State, e fsm.Entry) (err error) {
 }
 
 func (a *archive) entry(index uint64) (l raft.Log, err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer recoverDamage(&err)
 	if err := a.logs.GetLog(index, &l); err != nil {
 		if errors.Is(err, raft.ErrLogNotFound) {
 			return l, errCompacted

@@ -158,7 +158,7 @@ func TestOffline_rejects_unusable_directories(t *testing.T) {
 		_, newest, err := o.Range()
 		require.NoError(t, err)
 		_, err = o.StateAt(t.Context(), newest)
-		require.ErrorContains(t, err, "snapshot cannot be used")
+		require.ErrorContains(t, err, "is damaged: state.bin")
 		require.NoError(t, o.Close())
 	})
 }

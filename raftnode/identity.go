@@ -85,6 +85,13 @@ func (g *identityStore) setCluster(cluster string) error {
 	return g.update(func(id *identity) { id.Cluster = cluster })
 }
 
+// setDiverged marks the state in the data directory as wrong from an index on; 0 removes the mark.
+func (g *identityStore) setDiverged(index uint64) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.update(func(id *identity) { id.Diverged = index })
+}
+
 // update persists a change before making it visible. Requires g.mu.
 func (g *identityStore) update(change func(*identity)) error {
 	next := g.id

@@ -68,6 +68,7 @@ func (b *inbox) run(in <-chan raft.RPC) {
 				continue
 			}
 			b.observe(rpc, b.stamp())
+			rpc.Command = b.corrected(rpc.Command)
 			select {
 			case b.out <- rpc:
 			case <-b.done:
@@ -77,24 +78,23 @@ func (b *inbox) run(in <-chan raft.RPC) {
 	}
 }
 
-// intercept responds to disk space probes, and to every RPC while Raft is waiting for space.
+// intercept responds to every RPC while Raft is waiting for disk space, and to those that the library must not see.
 func (b *inbox) intercept(rpc raft.RPC) bool {
-	switch probe := isSpaceProbe(rpc); {
-	case probe && b.n.watchdog.hasRoom():
-		rpc.Respond(&raft.AppendEntriesResponse{}, nil)
-	case probe:
-		rpc.Respond(nil, errSpaceLow)
-	case b.n.guard.isFull():
-		go func() {
-			if rpc.Reader != nil { // the sender of a snapshot reads no response until it has sent everything
-				_, _ = io.Copy(io.Discard, rpc.Reader)
-			}
-			rpc.Respond(nil, fmt.Errorf("server %s: %w", b.n.cfg.ID, errDiskFull))
-		}()
-	default:
-		return false
+	if b.n.guard.isFull() {
+		respondUnread(rpc, nil, fmt.Errorf("server %s: %w", b.n.cfg.ID, errDiskFull))
+		return true
 	}
-	return true
+	return b.respondToOldSnapshot(rpc)
+}
+
+// respondUnread responds in the background, because the sender of a snapshot reads no response until it has sent everything.
+func respondUnread(rpc raft.RPC, response any, err error) {
+	go func() {
+		if rpc.Reader != nil {
+			_, _ = io.Copy(io.Discard, rpc.Reader)
+		}
+		rpc.Respond(response, err)
+	}()
 }
 
 // stamp returns the earliest time at which an RPC read now may have arrived. While the process is paused, RPCs wait in

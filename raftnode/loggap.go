@@ -45,28 +45,40 @@ func (a *archive) logRange() (first, last uint64, err error) {
 	return logRange(a.logs, metas[0].Index)
 }
 
-// discardBelowGap deletes the entries that [logRange] excludes. It runs at startup, for logs written by earlier releases
-// and for a crash between storing a snapshot and [discardSuperseded].
+// discardBelowGap deletes the entries that [logRange] excludes, and those that the newest snapshot supersedes. It runs at
+// startup, for logs written by earlier releases and for a crash between storing a snapshot and [discardSuperseded].
 func discardBelowGap(logs raft.LogStore, snaps snapshotReader) error {
-	keep, _, err := (&archive{logs: logs, snaps: snaps}).logRange()
+	metas, err := snaps.List()
+	if err != nil || len(metas) == 0 {
+		return err
+	}
+	keep, _, err := logRange(logs, metas[0].Index)
 	if err != nil {
 		return err
 	}
-	first, last, err := logRange(logs, 0)
-	if err != nil || first == keep {
+	first, _, err := logRange(logs, 0)
+	if err == nil && first < keep {
+		err = logs.DeleteRange(first, keep-1)
+	}
+	if err != nil {
 		return err
 	}
-	if keep != 0 {
-		last = keep - 1
-	}
-	return logs.DeleteRange(first, last)
+	return discardSuperseded(logs, metas[0].Index, metas[0].Term)
 }
 
-// discardSuperseded deletes the whole log if it ends before a durable snapshot, as section 7 of the Raft paper requires.
-func discardSuperseded(logs raft.LogStore, covered uint64) error {
+// discardSuperseded deletes the entries up to a durable snapshot unless the log contains the snapshot's last entry, as section 7
+// of the Raft paper requires. They may come from a deposed leader, and this server must never replicate them.
+//
+// Entries after the snapshot stay, because the library remembers its last index and expects to find them. If they come from a
+// deposed leader too, they conflict with the next entries that arrive, and are truncated then.
+func discardSuperseded(logs raft.LogStore, index, term uint64) error {
 	first, last, err := logRange(logs, 0)
-	if err != nil || last >= covered {
+	if err != nil || first == 0 || first > index {
 		return err
 	}
-	return logs.DeleteRange(first, last)
+	var l raft.Log
+	if last >= index && logs.GetLog(index, &l) == nil && l.Term == term {
+		return nil
+	}
+	return logs.DeleteRange(first, min(last, index))
 }

@@ -2,6 +2,8 @@ package raftnode_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -74,6 +76,7 @@ func TestLogGap_existing_gap_is_accepted_only_below_the_snapshot(t *testing.T) {
 			withLog(t, cfg, func(store *raftboltdb.BoltStore) {
 				require.NoError(t, store.DeleteRange(6, uint64(int(covered)+c.end)))
 			})
+			require.NoError(t, os.Remove(filepath.Join(cfg.DataDir, "raft.end")), "only earlier releases leave such a log")
 			if c.damaged {
 				requireOpenFails(t, cfg, fmt.Sprintf("at entry %d", covered+1))
 				return

@@ -1,7 +1,11 @@
 package raftnode
 
 import (
+	"bytes"
+	"errors"
+	"fmt"
 	"runtime"
+	"slices"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -17,7 +21,8 @@ type logStore struct {
 	appends AppendObserver
 	faults  *FaultHooks
 
-	mayOverlap func([]*raft.Log) bool // see overlap.go
+	onDamage   func(*damagedEntryError) // may end the calling goroutine
+	mayOverlap func([]*raft.Log) bool   // see overlap.go
 	background atomic.Pointer[backgroundWrite]
 }
 
@@ -26,7 +31,11 @@ func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 	if err := s.awaitDurable(index); err != nil {
 		return err
 	}
-	return s.LogStore.GetLog(index, l)
+	err := s.LogStore.GetLog(index, l)
+	if damage, ok := errors.AsType[*damagedEntryError](err); ok {
+		s.onDamage(damage)
+	}
+	return err
 }
 
 // StoreLog stores one entry.
@@ -81,9 +90,32 @@ type stableStore struct {
 	running atomic.Bool
 }
 
-// Set stores a value.
+// Set stores a value. The library stores a vote in two writes, its term and then its candidate, so a crash between them pairs
+// the new term with the candidate of an earlier vote. That candidate's request would count as a repeat, and be granted without
+// a comparison of the logs. The candidate is therefore stored together with its term.
 func (s *stableStore) Set(key, value []byte) error {
+	if string(key) == keyVoteCandidate {
+		value = slices.Concat(value, s.voteSuffix())
+	}
 	return s.write(key, func() error { return s.StableStore.Set(key, value) })
+}
+
+// Get returns a value. If the stored candidate does not belong to the stored term, or an earlier release stored it without a
+// term, the vote counts as given to a server that never asks.
+func (s *stableStore) Get(key []byte) ([]byte, error) {
+	value, err := s.StableStore.Get(key)
+	if err != nil || string(key) != keyVoteCandidate {
+		return value, err
+	}
+	if candidate, ok := bytes.CutSuffix(value, s.voteSuffix()); ok {
+		return candidate, nil
+	}
+	return []byte("(unknown)"), nil
+}
+
+func (s *stableStore) voteSuffix() []byte {
+	term, _ := s.GetUint64([]byte(keyVoteTerm)) // 0 before the first vote
+	return fmt.Appendf(nil, " in term %d", term)
 }
 
 // SetUint64 stores a number.

@@ -71,6 +71,7 @@ func (m *machine) Apply(l *raft.Log) any {
 	if err != nil {
 		return applyResult{fault: m.latch.report(entryFault(l, err))}
 	}
+	m.faults.alterEntry(&entry)
 	verdicts, fault := m.applyEntry(entry)
 	if fault != nil {
 		return applyResult{fault: m.latch.report(fault)}
@@ -226,11 +227,12 @@ func (m *machine) View() (*fsm.View, *FaultError) {
 // Applied returns the last applied index.
 func (m *machine) Applied() uint64 { return m.applied.Load() }
 
-// HashAt returns the state hash at index, if it is retained.
+// HashAt returns the state hash at index, if it is retained. A diverged server still reports its hashes; see [divergedLinger].
 func (m *machine) HashAt(index uint64) (fsm.Digest, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if index > m.applied.Load() || m.latch.get() != nil {
+	fault := m.latch.get()
+	if index > m.applied.Load() || fault != nil && fault.Cause != FaultDiverged {
 		return fsm.Digest{}, false
 	}
 	return m.hashes.at(index)

@@ -23,6 +23,7 @@ type Node struct {
 	latch    *faultLatch
 	identity *identityStore
 
+	disk       *disk    // nil without a data directory
 	conns      *stream  // nil without a network
 	advertised sync.Map // fsm.ServerID to the Raft address in its latest handshake
 	conflicts  sync.Map // fsm.ServerID to the directoryConflict of its latest handshake
@@ -35,6 +36,7 @@ type Node struct {
 	snaps     *snapshotStore
 	guard     *diskGuard
 	watchdog  *watchdog
+	states    *stateCheck
 	release   func() error // closes the stores
 
 	archive    archive       // earlier states
@@ -63,14 +65,30 @@ type Parts struct {
 	Snapshots raft.SnapshotStore
 }
 
-// Open verifies and loads the data directory and starts Raft. The server responds to its peers immediately, but proposes and
+// Open verifies and loads the data directory and starts Raft. If the log or the snapshot is damaged, it first tries to replace
+// them with the leader's state, which can take some seconds. The server responds to its peers immediately, but proposes and
 // acts as leader only once Run is called. On failure existing data is unchanged, and the error names the file or address and
 // the remedy.
-func Open(cfg Config) (_ *Node, err error) {
+func Open(cfg Config) (*Node, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	n, err := open(cfg)
+	damage, ok := errors.AsType[*damageError](err)
+	if !ok || damage.extent != damagedState {
+		return n, err
+	}
+	if err := repairFromLeader(&cfg, damage); err != nil {
+		return nil, err
+	}
+	if n, err = open(cfg); err == nil {
+		n.disk.found.repaired(cfg.Logger, damage.cause())
+	}
+	return n, err
+}
+
+func open(cfg Config) (_ *Node, err error) {
 	id, fresh, err := loadIdentity(&cfg)
 	if err != nil {
 		return nil, err
@@ -91,7 +109,7 @@ func Open(cfg Config) (_ *Node, err error) {
 			return nil, err
 		}
 	}
-	d, err := openDisk(&cfg)
+	d, err := openDisk(&cfg, id)
 	if err != nil {
 		return nil, err
 	}
@@ -99,11 +117,11 @@ func Open(cfg Config) (_ *Node, err error) {
 	known := &identityStore{dir: cfg.DataDir, id: id}
 	tcp := newTCP(&cfg, conns)
 	unwind.add(tcp.Close)
-	n, err := start(cfg, known, Parts{Wire: tcp, Logs: d.bolt, Stable: d.bolt, Snapshots: d.snaps})
+	n, err := start(cfg, known, Parts{Wire: tcp, Logs: d.logs, Stable: d.values, Snapshots: d.snaps})
 	if err != nil {
 		return nil, d.explain(err)
 	}
-	n.release, n.conns = d.close, conns
+	n.release, n.conns, n.disk = d.close, conns, d
 	consultPeers := n.holdUntilNoObjection()
 	conns.start(n)
 	conns.routines.Go(consultPeers)
@@ -117,6 +135,9 @@ func OpenWith(cfg Config, parts Parts) (*Node, error) {
 		return nil, err
 	}
 	known := &identityStore{id: identity{Server: cfg.ID, Cluster: cfg.Cluster, Folder: randomID(), Joiner: cfg.Join}}
+	if err := discardBelowGap(parts.Logs, parts.Snapshots); err != nil {
+		return nil, err
+	}
 	return start(cfg, known, parts)
 }
 
@@ -149,6 +170,7 @@ func start(cfg Config, known *identityStore, parts Parts) (*Node, error) {
 	}
 	n.logs = &logStore{
 		LogStore: parts.Logs, guard: guard, clock: cfg.Clock, appends: cfg.Appends, faults: cfg.Faults, mayOverlap: n.mayOverlap,
+		onDamage: n.stopIfNeeded,
 	}
 	logs, err := raft.NewLogCache(logCacheSize, n.logs)
 	if err != nil {
@@ -163,13 +185,10 @@ func start(cfg Config, known *identityStore, parts Parts) (*Node, error) {
 	n.machine = newMachine(&n.cfg, known.self().Cluster, n.latch)
 	n.machine.onClusterID = func(cluster string) { n.clusterIDs <- cluster } // never blocks: called at most once
 	n.proposer, n.gate, n.lead = newProposer(&n.cfg), newReadGate(n), newLeadership(n)
-	n.watchdog = newWatchdog(n)
+	n.watchdog, n.states = newWatchdog(n), newStateCheck(n)
 
 	rc := cfg.raftConfig()
 	if err := n.bootstrap(rc, logs); err != nil {
-		return nil, err
-	}
-	if err := discardBelowGap(logs, parts.Snapshots); err != nil {
 		return nil, err
 	}
 	if err := n.correctBootstrap(logs); err != nil {
@@ -201,7 +220,7 @@ func (n *Node) bootstrap(rc *raft.Config, logs raft.LogStore) error {
 	}
 	if !has {
 		if n.identity.hasLog() {
-			return fmt.Errorf("the data directory %s has lost its log: %s", n.cfg.DataDir, repairRejoin)
+			return damaged(damagedVotes, "the data directory "+n.cfg.DataDir+" has lost its log", nil)
 		}
 		if n.identity.stored().Joiner {
 			return nil

@@ -1,19 +1,14 @@
 package raftnode
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"iter"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/hashicorp/raft"
 
@@ -46,25 +41,15 @@ func OpenOffline(dir string) (*Offline, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &Offline{
-		dir: dir, id: id, archive: archive{logs: noLog{}, snaps: readOnlySnapshots{dir}}, close: func() error { return nil },
-	}
-	path := filepath.Join(dir, databaseFile)
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return o, nil
-	}
-	empty, err := checkPages(path)
+	snaps := snapshotFiles{dir: filepath.Join(dir, snapshotsDir)}
+	o := &Offline{dir: dir, id: id, archive: archive{logs: noLog{}, snaps: snaps}, close: func() error { return nil }}
+	db, err := inspectDatabase(dir)
 	if err != nil {
-		return nil, boltError(path, dir, err)
+		return nil, err
 	}
-	if empty {
-		return o, nil
+	if db.store != nil {
+		o.archive.logs, o.close = verifiedLog{db.store}, db.store.Close
 	}
-	store, err := openBolt(path, true)
-	if err != nil {
-		return nil, boltError(path, dir, err)
-	}
-	o.archive.logs, o.close = store, store.Close
 	return o, nil
 }
 
@@ -73,6 +58,15 @@ func (o *Offline) Close() error { return o.close() }
 
 // Owner returns the directory's server id and cluster id. The cluster id is empty if unknown.
 func (o *Offline) Owner() (server fsm.ServerID, cluster string) { return o.id.Server, o.id.Cluster }
+
+// CheckAgreed fails if the server found that its state differed from the majority's. Such a directory may be read for a diagnosis,
+// but a cluster must not be restored from it.
+func (o *Offline) CheckAgreed() error {
+	if o.id.Diverged != 0 {
+		return divergedDirectory(o.dir, o.id)
+	}
+	return nil
+}
 
 // Range returns the lowest and highest index whose state can be rebuilt. The last entries may be uncommitted, since the
 // commit index is not stored.
@@ -231,63 +225,3 @@ type noLog struct{}
 func (noLog) FirstIndex() (uint64, error)    { return 0, nil }
 func (noLog) LastIndex() (uint64, error)     { return 0, nil }
 func (noLog) GetLog(uint64, *raft.Log) error { return raft.ErrLogNotFound }
-
-// readOnlySnapshots reads the layout of the library's file snapshot store, which itself writes a file to test permissions.
-type readOnlySnapshots struct{ dir string }
-
-const (
-	snapshotMetaFile  = "meta.json"
-	snapshotStateFile = "state.bin"
-	snapshotTemporary = ".tmp"
-)
-
-// List returns the complete snapshots, newest first.
-func (s readOnlySnapshots) List() ([]*raft.SnapshotMeta, error) {
-	entries, err := os.ReadDir(filepath.Join(s.dir, snapshotsDir))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("list the snapshots in %s: %w", s.dir, err)
-	}
-	var metas []*raft.SnapshotMeta
-	for _, e := range entries {
-		if !e.IsDir() || strings.HasSuffix(e.Name(), snapshotTemporary) {
-			continue
-		}
-		m, err := s.meta(e.Name())
-		if err != nil {
-			return nil, damagedSnapshot(s.dir, e.Name(), err)
-		}
-		metas = append(metas, m)
-	}
-	slices.SortFunc(metas, func(a, b *raft.SnapshotMeta) int {
-		return -cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index), cmp.Compare(a.ID, b.ID))
-	})
-	return metas, nil
-}
-
-func (s readOnlySnapshots) meta(id string) (*raft.SnapshotMeta, error) {
-	data, err := os.ReadFile(filepath.Join(s.dir, snapshotsDir, id, snapshotMetaFile))
-	if err != nil {
-		return nil, err
-	}
-	m := &raft.SnapshotMeta{}
-	if err := json.Unmarshal(data, m); err != nil {
-		return nil, err
-	}
-	return m, nil
-}
-
-// Open opens a snapshot's contents, which include their own checksum.
-func (s readOnlySnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	m, err := s.meta(id)
-	if err != nil {
-		return nil, nil, damagedSnapshot(s.dir, id, err)
-	}
-	f, err := os.Open(filepath.Join(s.dir, snapshotsDir, id, snapshotStateFile))
-	if err != nil {
-		return nil, nil, damagedSnapshot(s.dir, id, err)
-	}
-	return m, f, nil
-}

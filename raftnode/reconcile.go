@@ -94,7 +94,7 @@ func (r *reconciler) stable(m Member) bool {
 }
 
 func (r *reconciler) mayPromote(members []Member) bool {
-	// A voter rejects candidates that its own configuration lacks.
+	// A voter that runs an earlier release rejects candidates that its own configuration lacks.
 	if slices.ContainsFunc(members, func(m Member) bool { return m.Voter && m.CaughtUp && m.Matched < r.changed }) {
 		return false
 	}

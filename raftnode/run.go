@@ -19,19 +19,20 @@ var ErrClosed = errors.New("the node is closed or has run already")
 // Run serves proposals and reads until the context ends, and then shuts down gracefully: it ends the leader term, attempts
 // one leadership transfer, stops Raft and closes the stores. It returns nil after a clean shutdown and a [*FaultError] after
 // a fatal error. By then all of the node's goroutines have exited, except those blocked on a hung disk.
-func (n *Node) Run(ctx context.Context) error {
+func (n *Node) Run(parent context.Context) error {
 	if !n.take() {
 		return ErrClosed
 	}
 	defer close(n.finished)
 	n.transport.node.Store(n)
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(parent)
 	defer cancel()
 	var tasks group
 	proposing, stopProposing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopProposing()
 	for _, task := range []func(context.Context){
 		n.lead.run, n.gate.run, n.watchdog.run, n.announce, n.persistClusterID, n.reachInitialLevel, n.reconcile, n.probePeers,
+		n.watchDamage, n.states.run,
 	} {
 		tasks.Go(func() { task(ctx) })
 	}
@@ -60,6 +61,9 @@ func (n *Node) Run(ctx context.Context) error {
 	err := n.shutdown()
 	if f := n.latch.get(); f != nil {
 		n.log.Error("exiting after a fatal error", "error", f.Error(), "exit", f.ExitCode())
+		if f.Cause == FaultDiverged {
+			n.linger(parent)
+		}
 		return f
 	}
 	return err

@@ -1,11 +1,6 @@
 package raftnode
 
 import (
-	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
-	"strings"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -28,7 +23,7 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	return all[:1], nil
 }
 
-// Create starts a snapshot that, once complete, replaces a log that ends before it.
+// Create starts a snapshot that, once complete, replaces the entries that it supersedes.
 func (s *snapshotStore) Create(
 	v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, t raft.Transport,
 ) (raft.SnapshotSink, error) {
@@ -36,68 +31,18 @@ func (s *snapshotStore) Create(
 	if err != nil {
 		return nil, err
 	}
-	return &supersedingSink{SnapshotSink: sink, logs: s.logs, index: index}, nil
+	return &supersedingSink{SnapshotSink: sink, logs: s.logs, index: index, term: term}, nil
 }
 
 type supersedingSink struct {
 	raft.SnapshotSink
-	logs  raft.LogStore
-	index uint64
+	logs        raft.LogStore
+	index, term uint64
 }
 
 func (s *supersedingSink) Close() error {
 	if err := s.SnapshotSink.Close(); err != nil {
 		return err
 	}
-	return discardSuperseded(s.logs, s.index)
-}
-
-// fileSnapshots removes the temporary directory of a failed snapshot. The library's file store leaves it behind on most
-// errors, including a full disk.
-type fileSnapshots struct {
-	raft.SnapshotStore
-	dir string
-}
-
-// Create starts a snapshot in a directory named TERM-INDEX-MILLISECONDS.tmp.
-func (s fileSnapshots) Create(
-	v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, t raft.Transport,
-) (raft.SnapshotSink, error) {
-	sink, err := s.SnapshotStore.Create(v, index, term, c, cIndex, t)
-	if err != nil {
-		return nil, errors.Join(err, s.removeTemporary(fmt.Sprintf("%d-%d-", term, index)))
-	}
-	return &fileSink{SnapshotSink: sink, store: s}, nil
-}
-
-// removeTemporary removes the unfinished snapshots whose names start with prefix.
-func (s fileSnapshots) removeTemporary(prefix string) error {
-	entries, err := os.ReadDir(s.dir)
-	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), prefix) && strings.HasSuffix(e.Name(), snapshotTemporary) {
-			path := filepath.Join(s.dir, e.Name())
-			// The library leaves the file open after a failed flush, so unlinking alone would free no space.
-			_ = os.Truncate(filepath.Join(path, snapshotStateFile), 0)
-			err = errors.Join(err, os.RemoveAll(path))
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("remove unfinished snapshots: %w", err)
-	}
-	return nil
-}
-
-type fileSink struct {
-	raft.SnapshotSink
-	store fileSnapshots
-}
-
-func (s *fileSink) Close() error  { return s.cleanUp(s.SnapshotSink.Close()) }
-func (s *fileSink) Cancel() error { return s.cleanUp(s.SnapshotSink.Cancel()) }
-
-func (s *fileSink) cleanUp(err error) error {
-	if err == nil {
-		return nil
-	}
-	return errors.Join(err, s.store.removeTemporary(s.ID()))
+	return discardSuperseded(s.logs, s.index, s.term)
 }

@@ -22,7 +22,7 @@ import (
 const (
 	handshakeTimeout  = time.Second
 	maxHandshakes     = 64
-	transportPool     = 4  // replication, heartbeats, quorum checks and space probes
+	transportPool     = 4  // replication, heartbeats, quorum checks and votes
 	transportTimeouts = 10 // RPC timeout, in heartbeat timeouts
 )
 
@@ -36,6 +36,8 @@ type peerAuthorizer interface {
 	rejected(e *handshakeRejectedError)
 	// route returns the member stored under an address and the addresses to try for it.
 	route(stored string) (fsm.ServerID, []string)
+	// serveRepair responds to an accepted peer whose data is damaged. It returns soon after the connection is closed.
+	serveRepair(conn net.Conn, peer fsm.ServerID)
 }
 
 // stream implements raft.StreamLayer: TCP or TLS with a handshake ahead of the library's protocol. That protocol identifies
@@ -151,12 +153,12 @@ func (s *stream) closed() bool {
 func (s *stream) receive(raw net.Conn) {
 	tracked := s.track(raw)
 	var conn net.Conn = tracked
+	var other hello
 	err := withHandshakeTimeout(conn, func() (err error) {
 		if conn, err = s.secure(conn, s.tls.Accept); err != nil {
 			return err
 		}
-		other, err := readHello(conn)
-		if err != nil {
+		if other, err = readHello(conn); err != nil {
 			return err
 		}
 		verdict := cmp.Or(checkCertificate(conn, other.Server), other.checkVersion())
@@ -168,6 +170,11 @@ func (s *stream) receive(raw net.Conn) {
 	})
 	if err != nil {
 		s.log.Warn("rejected a connection from another server", "from", raw.RemoteAddr().String(), "error", err)
+		_ = conn.Close()
+		return
+	}
+	if other.Repair {
+		s.auth.serveRepair(conn, other.Server)
 		_ = conn.Close()
 		return
 	}

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -26,8 +27,8 @@ type wire interface {
 // can raise the term while a deposed leader is appending an entry. That entry is then stored under the new leader's term,
 // and committed states diverge.
 //
-// It also disables pipelining. With one RPC in flight per peer, a follower cannot receive heartbeats while its entries are
-// stuck, and responses to old requests cannot extend the leader lease.
+// It also disables pipelining. With one batch of entries in flight per peer, every acknowledgement passes through
+// AppendEntries, which withholds it until the leader's own write is durable.
 type transport struct {
 	wire
 	logs   *logStore
@@ -118,12 +119,17 @@ func (t *transport) RequestPreVote(
 	return t.call(id, RPCRequestPreVote, func() error { return t.wire.RequestPreVote(id, to, q, a) })
 }
 
-// InstallSnapshot sends a snapshot.
+// InstallSnapshot sends a snapshot, unless its state may be wrong.
 func (t *transport) InstallSnapshot(
 	id raft.ServerID, to raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
 	if q.Term <= t.silent.Load() {
 		return errSteppedDown
+	}
+	if n := t.node.Load(); n != nil {
+		if err := n.ConfirmState(context.Background(), q.LastLogIndex); err != nil { // bounded by the commit timeout
+			return err
+		}
 	}
 	return t.holdFailure(id, q.Term, t.call(id, RPCInstallSnapshot, func() error { return t.wire.InstallSnapshot(id, to, q, a, data) }))
 }

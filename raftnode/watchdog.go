@@ -36,6 +36,8 @@ type DiskStatus struct {
 	SnapshotRunning      time.Duration
 	SnapshotFailures     uint64
 	EntriesSinceSnapshot uint64
+	// Repairs counts the times that this process found damaged data and replaced it.
+	Repairs uint64
 }
 
 // Disk returns the condition of this server's disk, without accessing it.
@@ -44,6 +46,9 @@ func (n *Node) Disk() DiskStatus {
 	s := DiskStatus{
 		Low: r.low, Full: n.guard.isFull(), FreeBytes: uint64(r.free), RequiredBytes: uint64(r.required), ReservedBytes: uint64(r.reserved),
 		Writes: n.guard.writeLatency(), SnapshotFailures: snaps.failures.Load(), EntriesSinceSnapshot: last - min(last, snaps.index.Load()),
+	}
+	if n.disk != nil {
+		s.Repairs = n.disk.found.repairs.Load()
 	}
 	if began := snaps.began.Load(); began != nil {
 		s.SnapshotRunning = n.since(began)
@@ -146,7 +151,7 @@ func (w *watchdog) checkVoterSpace() {
 			withRoom++
 		case spaceUnreachable:
 		}
-		probes.start(w.n, peer)
+		probes.start(w.n, fsm.ServerID(peer.ID))
 	}
 	if len(low) > 0 && 2*withRoom <= len(peers)+1 {
 		slices.Sort(low)

@@ -28,6 +28,9 @@ func (s *Server) CreateBackup(req *weirv1.CreateBackupRequest, stream grpc.Serve
 	if err == nil && view.Meta().Generation == 0 {
 		err = &Error{Kind: NotReady, Text: "this server has applied no entries yet; try again, or use another server"}
 	}
+	if err == nil {
+		err = s.confirmState(ctx, view)
+	}
 	if err != nil {
 		return s.toStatus(err, false).Err()
 	}

@@ -88,7 +88,7 @@ func (c *concernList) checkServers(ctx context.Context) {
 	members := s.members(c.view)
 	s.eachMember(ctx, members, s.probeStatus)
 	for _, m := range members {
-		if c.checkDirectory(m) {
+		if c.checkDirectory(m) || c.checkState(fsm.ServerID(m.GetId())) {
 			continue
 		}
 		x := &weirv1.Concern{Severity: warning, Subject: "server " + m.GetId(), Server: m.GetId(), Command: "weir cluster status"}

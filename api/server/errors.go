@@ -66,6 +66,8 @@ const (
 	TransferFailed
 	// WatchExpired: the server cannot supply the next change of a watch.
 	WatchExpired
+	// StateDiffers: the servers' states differ, and no majority shows which is correct.
+	StateDiffers
 )
 
 // kindInfo is the wire representation of a Kind.
@@ -127,6 +129,10 @@ var kinds = map[Kind]kindInfo{ //nolint:gochecknoglobals // a constant table
 	TooLarge: {
 		outcome.ReasonTooLarge, codes.InvalidArgument, outcome.Invalid, 0,
 		"the request exceeds the command size limit; split it",
+	},
+	StateDiffers: {
+		reasonStateDiffers, codes.FailedPrecondition, outcome.Rejected, 0,
+		"the servers' states differ, and no majority shows which is correct; see: weir cluster concerns",
 	},
 	WrongCluster: {
 		outcome.ReasonWrongCluster, codes.FailedPrecondition, outcome.Rejected, 0,

@@ -41,6 +41,21 @@ groups:
           summary: "Server {{ $labels.server }} is behind the leader's log."
           runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirfollowerlagging
 
+      - alert: WeirStateDiffers
+        expr: max by (job, server) (weir_server_state_differs) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The state of server {{ $labels.server }} differs from that of another server."
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirstatediffers
+
+      # A repair at startup precedes the first scrape, so the counter's value is used instead of its increase.
+      - alert: WeirDataRepaired
+        expr: weir_server_repairs_total > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Server {{ $labels.instance }} has found damaged data, and replaced it."
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirdatarepaired
+
       - alert: WeirDiskFull
         expr: weir_server_disk_full == 1
         labels: {severity: critical}

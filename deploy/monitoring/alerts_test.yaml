@@ -14,6 +14,8 @@ tests:
       - {series: 'weir_server_in_contact{job="weir", instance="s2"}', values: 1x9 0x29 1x80}
       - {series: 'weir_leader_terms_total{job="weir", instance="s1"}', values: 0x9 1+1x29 30x80}
       - {series: 'weir_leader_follower_lagging{job="weir", server="s2"}', values: 0x9 1x29 0x80}
+      - {series: 'weir_server_state_differs{job="weir", instance="s1", server="s3"}', values: _x10 1x29 stale}
+      - {series: 'weir_server_repairs_total{job="weir", instance="s2"}', values: 0x9 1x29 0x80}
       - {series: 'weir_server_disk_full{job="weir", instance="s2"}', values: 0x9 1x29 0x80}
       - {series: 'weir_server_disk_free_bytes{job="weir", instance="s2"}', values: 900x9 199x29 900x80}
       - {series: 'weir_server_disk_required_bytes{job="weir", instance="s2"}', values: 100x120}
@@ -57,6 +59,8 @@ tests:
           - {value: 1, labels: '{alertname="WeirServerOutOfContact", instance="s2"}'}
           - {value: 1, labels: '{alertname="WeirFrequentElections"}'}
           - {value: 1, labels: '{alertname="WeirFollowerLagging", server="s2"}'}
+          - {value: 1, labels: '{alertname="WeirStateDiffers", server="s3"}'}
+          - {value: 1, labels: '{alertname="WeirDataRepaired", instance="s2"}'}
           - {value: 1, labels: '{alertname="WeirDiskFull", instance="s2"}'}
           - {value: 1, labels: '{alertname="WeirDiskLow", instance="s2"}'}
           - {value: 1, labels: '{alertname="WeirDiskSlow", instance="s2"}'}

@@ -105,7 +105,7 @@ var catalog = []section{
 		{"DATA_DIR_NOT_EMPTY", "A restore never overwrites data.", "Move the directory aside."},
 		{"SINK_IN_USE", "The changefeed to release exists, or may.", "See [release a sink](runbook.md#release-a-sink)."},
 		{"UNKNOWN_CLAIM", "The sink has no claim of that changefeed.", "Use an owner that the message lists."},
-		{"STATE_DIFFERS", "A server's state hash differs.", "Stop it, keep its data directory and log, and report a bug."},
+		{"STATE_DIFFERS", "A server's state hash differs.", "See [the runbook](runbook.md#the-servers-states-differ)."},
 		{"INTERNAL", "The server failed unexpectedly.", "Read its log."},
 	}},
 	{"Certificates and permissions", "", []entry{
@@ -386,11 +386,19 @@ var catalog = []section{
 	{"A server exits", "", []entry{
 		{"ENTRY", "The log holds an unknown command (exit code 71).", "Run the other servers' version."},
 		{"APPLY", "The state machine has a bug (72).", "Keep the directory and log, and report it."},
-		{"STORE", "The disk failed, or one write took over 5 s (73).", "Fix it and restart."},
+		{"STORE", "The disk failed, one write took over 5 s, or an entry that is not applied yet is damaged (73).", "Fix it and restart."},
 		{"SNAPSHOT", "A received snapshot is unreadable (74).", "Run the leader's version, or report a bug."},
 		{"CLUSTER", "The directory is lost, another cluster's or from before a restore, or a generation cannot begin (75).", "Follow the message."},
 		{"LEADERSHIP", "The leader could neither commit nor step down (76).", "Check its disk and restart."},
 		{"SERVER_REMOVED", "The server was removed, and its id cannot be reused (77).", "Disable its unit and delete its directory."},
+		{
+			"DAMAGED", "The data directory is damaged, and the server could not repair it (78).",
+			"See [the runbook](runbook.md#a-servers-data-is-damaged).",
+		},
+		{
+			"DIVERGED", "The server's state differs from that of the majority (79).",
+			"See [the runbook](runbook.md#the-servers-states-differ).",
+		},
 	}},
 	{"Handled automatically", "", []entry{
 		{

@@ -53,6 +53,9 @@ type Server struct {
 // Node is the running node; nil while the server is down.
 func (s *Server) Node() *raftnode.Node { return s.node.Load() }
 
+// Logs is the server's stored log.
+func (s *Server) Logs() raft.LogStore { return s.logs }
+
 // New starts a cluster and stops it when the test ends.
 func New(tb testing.TB, options Options) *Cluster {
 	tb.Helper()
@@ -97,7 +100,7 @@ func (c *Cluster) config(s *Server) raftnode.Config {
 		Clock: clock.NewBubble(), Timers: clock.SystemTimers{},
 		Generation: func() fsm.Generation { return 1000 },
 		Wall:       func() int64 { return clock.Wall().UnixMilli() },
-		Forward:    c.forward,
+		Forward:    c.forward, Prober: prober{cluster: c, from: s.ID},
 	}
 	for _, p := range c.servers {
 		cfg.Peers = append(cfg.Peers, raftnode.Peer{ID: p.ID, RaftAddress: string(p.ID)})

@@ -68,3 +68,9 @@ func (n *network) heal() {
 	clear(n.cut)
 	clear(n.delay)
 }
+
+func (n *network) isCut(from, to fsm.ServerID) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.cut[link{from, to}]
+}

@@ -59,6 +59,9 @@ func (x *call) readSurvivor(dir string) (_ *fsm.View, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, old.Close()) }()
+	if err := old.CheckAgreed(); err != nil {
+		return nil, err
+	}
 	_, newest, err := old.Range()
 	if err != nil {
 		return nil, err

@@ -25,6 +25,7 @@ type serverStatus struct {
 	health           map[string]health.Health // by changefeed
 	disk             raftnode.DiskStatus
 	followers        []raftnode.FollowerLag
+	states           raftnode.StateComparison
 }
 
 func (p *Plane) status() serverStatus {
@@ -32,7 +33,7 @@ func (p *Plane) status() serverStatus {
 	s := serverStatus{
 		leading: l.Leading, term: l.Term, applied: p.Node.AppliedIndex(), timing: p.timing, counters: p.Leader.Counters(),
 		leases: p.Leader.Leases(), watermarks: p.Leader.Watermarks(), health: p.Leader.AllHealth(),
-		disk: p.Node.Disk(), followers: p.Node.FollowerLags(),
+		disk: p.Node.Disk(), followers: p.Node.FollowerLags(), states: p.Node.StateComparison(),
 	}
 	s.contact, s.contactAge = p.Node.Contact()
 	return s
@@ -41,7 +42,7 @@ func (p *Plane) status() serverStatus {
 // serverMetrics lists a server's metrics. docs/runbook.md suggests alerts.
 func serverMetrics() []family[serverStatus] {
 	return slices.Concat(replicaMetrics(), diskMetrics(), followerMetrics(), leaderLeaseMetrics(), leaderWorkMetrics(), leaderViewMetrics(),
-		healthMetrics(), copyMetrics(), sourceMetrics(), verificationMetrics())
+		healthMetrics(), copyMetrics(), sourceMetrics(), verificationMetrics(), integrityMetrics())
 }
 
 func replicaMetrics() []family[serverStatus] {

@@ -43,6 +43,7 @@ func fullStatus() (dispatcher.Status, serverStatus) {
 	server := serverStatus{
 		leading: true, term: 5, timing: fence.DefaultTiming(),
 		followers: []raftnode.FollowerLag{{ID: "s2", Entries: 90, Lagging: true}},
+		states:    raftnode.StateComparison{Confirmed: 80, Differing: map[fsm.ServerID]uint64{"s3": 70}},
 		counters:  control.Counters{Terms: 2, Expiries: 1, SmallestExpiryMargin: 5 * time.Millisecond},
 		health: map[string]health.Health{"f": {State: health.Retrying, Reason: "SINK_ERROR", SinceMS: 7000, LagMS: 1500, Tables: health.Tables{
 			SkippedCount: 2, Copies: []health.Copy{{Table: fsm.TableRef{Schema: "s", Name: "t"}, Rows: 10, Total: 40, ETAMS: 3000}},

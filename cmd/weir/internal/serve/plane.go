@@ -87,6 +87,7 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 	raft.Forward = func(ctx context.Context, proposal fsm.Proposal) (fsm.Verdict, error) {
 		return api.Load().Forward(ctx, proposal) // only a running replica forwards, and by then api is set
 	}
+	raft.Prober = apiProber{api: &api}
 	p.Node, err = cfg.Open(raft)
 	if err != nil {
 		return nil, errors.Join(err, cfg.Listener.Close())

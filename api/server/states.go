@@ -1,0 +1,81 @@
+package server
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+)
+
+const reasonStateDiffers = "STATE_DIFFERS"
+
+// StateChecker is an optional interface of a [Backend] that compares its state with those of the other servers.
+type StateChecker interface {
+	// DifferingServers returns the members whose state differs from this server's, each with the index of the comparison.
+	// disputed means that no majority has confirmed this server's state since.
+	DifferingServers() (servers map[fsm.ServerID]uint64, disputed bool)
+	// ConfirmState fails if this server's state at index may be wrong, and so must not be copied.
+	ConfirmState(ctx context.Context, index uint64) error
+}
+
+// PeerStatus calls GetServerStatus at another member.
+func (s *Server) PeerStatus(ctx context.Context, id fsm.ServerID) (*weirv1.GetServerStatusResponse, error) {
+	resp, err := s.memberStatus(ctx, &weirv1.Member{Id: string(id), Address: s.addressOf(id)})
+	if err != nil {
+		return nil, err
+	}
+	return resp, checkResponder(resp.GetHeader(), id)
+}
+
+// PeerHash calls HashAt at another member.
+func (s *Server) PeerHash(ctx context.Context, id fsm.ServerID, index uint64) (fsm.Digest, error) {
+	resp, err := s.memberHash(ctx, &weirv1.Member{Id: string(id), Address: s.addressOf(id)}, index)
+	if err != nil {
+		return fsm.Digest{}, err
+	}
+	return fsm.Digest{A: resp.GetHash().GetA(), B: resp.GetHash().GetB()}, checkResponder(resp.GetHeader(), id)
+}
+
+// checkResponder keeps a server that has taken over another's address from being counted twice.
+func checkResponder(h *weirv1.ResponseHeader, id fsm.ServerID) error {
+	if h.GetServer() != string(id) {
+		return fmt.Errorf("server %q responds at the address of server %s", h.GetServer(), id)
+	}
+	return nil
+}
+
+// confirmState must succeed before a view leaves this server as a backup.
+func (s *Server) confirmState(ctx context.Context, view *fsm.View) error {
+	if checker, ok := s.replica.(StateChecker); ok {
+		return checker.ConfirmState(ctx, view.Meta().Index)
+	}
+	return nil
+}
+
+// checkState lists a concern if the state of a member differs from this server's, and reports whether it did.
+func (c *concernList) checkState(id fsm.ServerID) bool {
+	checker, ok := c.server.replica.(StateChecker)
+	if !ok {
+		return false
+	}
+	servers, disputed := checker.DifferingServers()
+	index, differs := servers[id]
+	if !differs {
+		return false
+	}
+	x := &weirv1.Concern{
+		Severity: actionRequired, Reason: reasonStateDiffers, Subject: "server " + string(id), Server: string(id), Index: index,
+		Detail: fmt.Sprintf("its state at entry %d differs from that of the majority, so it stops", index),
+		NextStep: "Copy its data directory for a bug report, and test its memory. " +
+			"Then start it again, which replaces its state with the leader's.",
+		Command: "weir cluster status",
+	}
+	if disputed {
+		x.Detail = fmt.Sprintf("its state at entry %d differs from that of server %s, and no majority shows which is correct",
+			index, c.server.config.ID)
+		x.NextStep = "Start the servers that are down, so that a majority decides. Until then, no backups are made."
+	}
+	c.all = append(c.all, x)
+	return true
+}

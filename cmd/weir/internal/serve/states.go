@@ -1,0 +1,69 @@
+package serve
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/weir-project/weir/api/server"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/raftnode"
+)
+
+var _ server.StateChecker = (*replica)(nil)
+
+// apiProber queries the other servers through their API. Only a running replica probes, and by then the API server is set.
+type apiProber struct {
+	api *atomic.Pointer[server.Server]
+}
+
+// Status implements raftnode.Prober.
+func (p apiProber) Status(ctx context.Context, id fsm.ServerID) (raftnode.PeerStatus, error) {
+	resp, err := p.api.Load().PeerStatus(ctx, id)
+	disk := resp.GetDisk().GetState()
+	return raftnode.PeerStatus{
+		Cluster: resp.GetCluster(), Applied: resp.GetAppliedIndex(),
+		LowOnSpace: disk == weirv1.DiskState_DISK_STATE_LOW || disk == weirv1.DiskState_DISK_STATE_FULL,
+	}, err
+}
+
+// HashAt implements raftnode.Prober.
+func (p apiProber) HashAt(ctx context.Context, id fsm.ServerID, index uint64) (fsm.Digest, error) {
+	return p.api.Load().PeerHash(ctx, id, index)
+}
+
+// DifferingServers implements server.StateChecker.
+func (r *replica) DifferingServers() (servers map[fsm.ServerID]uint64, disputed bool) {
+	result := r.StateComparison()
+	return result.Differing, result.Disputed
+}
+
+// ConfirmState implements server.StateChecker.
+func (r *replica) ConfirmState(ctx context.Context, index uint64) error {
+	err := r.Node.ConfirmState(ctx, index)
+	if _, stopped := errors.AsType[*raftnode.FaultError](err); stopped {
+		return &server.Error{Kind: server.Fenced, Text: err.Error(), Err: err}
+	}
+	if errors.Is(err, raftnode.ErrStateDisputed) {
+		return &server.Error{Kind: server.StateDiffers, Text: err.Error() + "; see: weir cluster concerns", Err: err}
+	}
+	return err
+}
+
+func integrityMetrics() []family[serverStatus] {
+	return []family[serverStatus]{
+		counter("weir_server_repairs_total", "Times that this process found its data damaged or diverged, and replaced it.",
+			func(s serverStatus) uint64 { return s.disk.Repairs }),
+		gauge("weir_server_state_confirmed_index", "Highest log index at which a majority of the voters had this server's state hash.",
+			func(s serverStatus) float64 { return float64(s.states.Confirmed) }),
+		labeled(prometheus.GaugeValue, "weir_server_state_differs", "1 for each member whose state hash differs from this server's.",
+			[]string{"server"}, func(s serverStatus, emit func(float64, ...string)) {
+				for id := range s.states.Differing {
+					emit(1, string(id))
+				}
+			}),
+	}
+}
