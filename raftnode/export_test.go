@@ -1,6 +1,10 @@
 package raftnode
 
 import (
+	"context"
+	"errors"
+	"time"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/weir-project/weir/fsm"
@@ -34,3 +38,54 @@ func ProposeStamped(term uint64, c fsm.Command) fsm.Proposal {
 func FileSnapshots(store raft.SnapshotStore, dir string) raft.SnapshotStore {
 	return fileSnapshots{snapshotFiles: snapshotFiles{dir: dir}, writer: store}
 }
+
+// Stored is everything in a data directory that Raft or the state machine depends on.
+type Stored struct {
+	Identity identity
+	Values   map[string]string
+	Snapshot raft.SnapshotMeta
+	Entries  []raft.Log // those after the snapshot
+	State    fsm.Digest
+}
+
+// ReadStored opens a data directory as a starting server does. It also returns how often the directory was repaired.
+func ReadStored(cfg Config) (s Stored, repairs uint64, err error) {
+	cfg = cfg.withDefaults()
+	if s.Identity, _, err = loadIdentity(&cfg); err != nil {
+		return s, 0, err
+	}
+	d, err := openDisk(&cfg, s.Identity)
+	if err != nil {
+		return s, 0, err
+	}
+	defer func() { err = errors.Join(err, d.close()) }()
+	s.Identity.checked, s.Values = false, map[string]string{}
+	for key, value := range d.values.values {
+		s.Values[key] = string(value)
+	}
+	metas, err := d.snaps.List()
+	if err != nil {
+		return s, 0, err
+	}
+	s.Snapshot = *metas[0]
+	s.Snapshot.Peers = nil // the library reads this field only for snapshots of version 0
+	last, err := d.logs.LastIndex()
+	for i := s.Snapshot.Index + 1; i <= last && err == nil; i++ {
+		var l raft.Log
+		err = d.logs.GetLog(i, &l)
+		l.AppendedAt = time.Time{} // the library uses it only for a metric
+		s.Entries = append(s.Entries, l)
+	}
+	if err != nil {
+		return s, 0, err
+	}
+	state, err := (&archive{logs: d.logs, snaps: d.snaps}).stateAt(context.Background(), last, last)
+	if err != nil {
+		return s, 0, err
+	}
+	s.State = state.Hash()
+	return s, d.found.repairs.Load(), nil
+}
+
+// StoredEntry reads an entry from the disk, past the library's cache.
+func (n *Node) StoredEntry(index uint64) error { return n.archive.logs.GetLog(index, &raft.Log{}) }

@@ -28,6 +28,7 @@ const memberPatience = 40 * time.Second
 type fleet struct {
 	*testing.T
 	minute atomic.Uint64
+	faults map[string]*raftnode.FaultHooks // by server id
 }
 
 type member struct {
@@ -67,6 +68,7 @@ func (f *fleet) start(cfg ServerConfig) *member {
 	listener, err := net.Listen("tcp", cfg.GRPCAddress)
 	require.NoError(f, err)
 	raft := cfg.raft()
+	raft.Faults = f.faults[cfg.ID]
 	raft.Generation = func() fsm.Generation { return fsm.Generation(f.minute.Load()) }
 	p, err := NewPlane(PlaneConfig{
 		Raft: raft, Join: cfg.Join, Open: raftnode.Open, Listener: listener, Clock: clock.System(), Timers: clock.SystemTimers{},
