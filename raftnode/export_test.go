@@ -79,6 +79,7 @@ func ReadStored(cfg Config) (s Stored, repairs uint64, err error) {
 	if err != nil {
 		return s, 0, err
 	}
+	last = max(last, s.Snapshot.Index)
 	state, err := (&archive{logs: d.logs, snaps: d.snaps}).stateAt(context.Background(), last, last)
 	if err != nil {
 		return s, 0, err

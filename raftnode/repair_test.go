@@ -87,7 +87,7 @@ func TestRepair_a_stopped_server_gets_the_leaders_state(t *testing.T) {
 			cfg.Peers = slices.DeleteFunc(slices.Clone(cfg.Peers), func(p raftnode.Peer) bool { return p.ID != id })
 		}},
 	} {
-		last := commit(t, leader, fsm.Proposal{Request: fsm.RequestID("after-" + c.name), Command: register("n1").Command})
+		last := commit(t, leader, fsm.Proposal{Request: fsm.RequestID("after-" + c.name), Command: tick().Command})
 		tr.settle(t)
 		require.NoError(t, tr.servers[id].stop(t))
 		c.damage(last)

@@ -208,8 +208,8 @@ func (c *stateCheck) judge(index uint64, hashes map[fsm.ServerID]fsm.Digest, mem
 			c.mu.Lock()
 			c.confirmed = max(c.confirmed, index)
 			c.mu.Unlock()
-		} else if inContact, _ := n.Contact(); inContact {
-			// Without contact with a leader, the majority may be a restored cluster with the same id, whose log differs.
+		} else if inContact, _ := n.Contact(); inContact || n.raft.State() == raft.Leader {
+			// If this server neither leads nor follows a leader, the majority may be a restored cluster with the same id, whose log differs.
 			n.stopDiverged(index, ids)
 		}
 		return true

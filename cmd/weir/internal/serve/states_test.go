@@ -116,11 +116,11 @@ func TestNoBackupIsMadeOfADisputedState(t *testing.T) {
 	var planted atomic.Bool
 	f, members := divergentFleet(t, &planted, "s1")
 	members[2].stop()
-	_, err := f.client(members[0]).Backup(t.Context(), nil, io.Discard)
+	err := f.client(members[0]).Backup(t.Context(), io.Discard, nil)
 	require.NoError(t, err)
 	planted.Store(true)
 	registerNode(t, members[0])
-	_, err = f.client(members[0]).Backup(t.Context(), nil, io.Discard)
+	err = f.client(members[0]).Backup(t.Context(), io.Discard, nil)
 	require.ErrorContains(t, err, "no majority shows which is correct")
 	requireStateConcern(t, members[1], "no majority shows which is correct")
 
