@@ -219,7 +219,7 @@ func serverBugs() []seededBug {
 				id: "passed-to-and-fro", breaks: "a server forwards an already forwarded request",
 				file: "api/server/forward.go",
 				old:  "if forwarded(ctx) {",
-				new:  "if forwarded(ctx) && method == \"\" {",
+				new:  "if forwarded(ctx) && lead.Term == 0 {",
 			},
 			workload: "requests", fault: "two servers each take the other for the leader",
 			show: byCluster("./api/server", "TestField_B79_TwoServersThatNameEachOtherDoNotLoop"),
