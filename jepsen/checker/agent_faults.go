@@ -29,18 +29,27 @@ func NearLeaseEnd(agents *evidence.Agents, node string, at int64, distance time.
 
 // OpenThroughout reports whether a node's gate stayed open for the whole interval. If that is longer than a lease, the node
 // was not effectively partitioned.
+//
+// A gate closes at its deadline, although a paused agent notices that only when it resumes, and a killed one never. So the gate
+// counts as open only on evidence: it had a deadline beyond the interval, or it still allowed a call by then.
 func OpenThroughout(agents *evidence.Agents, node string, from, until int64) bool {
-	open := false
+	var current opening
 	for _, e := range agents.Edges {
-		switch {
-		case e.Node != node || e.NoticedAt > until:
-		case e.NoticedAt <= from:
-			open = e.Kind == "opened"
-		case e.Kind != "opened":
-			return false
+		if e.Node == node && e.Kind == "opened" && e.NoticedAt <= from {
+			current = opening{e.Node, e.Incarnation, e.Opening}
 		}
 	}
-	return open
+	for i := range agents.Calls {
+		if c := &agents.Calls[i]; (opening{c.Node, c.Incarnation, c.Opening}) == current && c.Allowed >= until {
+			return true
+		}
+	}
+	for _, e := range agents.Edges {
+		if e.Kind != "opened" && (opening{e.Node, e.Incarnation, e.Opening}) == current {
+			return min(e.NoticedAt, e.Deadline) > until
+		}
+	}
+	return false
 }
 
 // Refused counts the calls that a sink rejected for a stale fencing token.

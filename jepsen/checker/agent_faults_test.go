@@ -36,16 +36,31 @@ func TestCallsAndLeaseExpiriesAtAFault(t *testing.T) {
 
 func TestAnIneffectivePartitionLeavesTheGateOpen(t *testing.T) {
 	agents := &evidence.Agents{Edges: []evidence.Edge{
-		{Node: "n1", Kind: "opened", NoticedAt: 10},
-		{Node: "n2", Kind: "closed", NoticedAt: 30},
-		{Node: "n1", Kind: "closed", NoticedAt: 50},
-		{Node: "n1", Kind: "opened", NoticedAt: 70},
+		{Node: "n1", Opening: 1, Kind: "opened", NoticedAt: 10},
+		{Node: "n2", Opening: 1, Kind: "closed", NoticedAt: 30, Deadline: 30},
+		{Node: "n1", Opening: 1, Kind: "closed", NoticedAt: 50, Deadline: 50},
+		{Node: "n1", Opening: 2, Kind: "opened", NoticedAt: 70},
+		{Node: "n1", Opening: 2, Kind: "fenced", NoticedAt: 95, Deadline: 120},
 	}}
 	require.True(t, checker.OpenThroughout(agents, "n1", 20, 40))
 	require.False(t, checker.OpenThroughout(agents, "n1", 20, 60))
 	require.False(t, checker.OpenThroughout(agents, "n1", 60, 80), "it was closed already")
 	require.False(t, checker.OpenThroughout(agents, "n1", 5, 20))
 	require.True(t, checker.OpenThroughout(agents, "n1", 80, 90))
+}
+
+// The partition lasts from 20 to 60. The lease ends at 40 while the agent is paused, and the agent notices that at 61.
+func TestAGateClosesAtItsDeadlineUnlessItAllowsACall(t *testing.T) {
+	opened := evidence.Edge{Node: "n1", Opening: 1, Kind: "opened", NoticedAt: 10}
+	closed := evidence.Edge{Node: "n1", Opening: 1, Kind: "closed", NoticedAt: 61, Deadline: 40}
+	for name, edges := range map[string][]evidence.Edge{"paused": {opened, closed}, "killed while paused": {opened}} {
+		agents := &evidence.Agents{Edges: edges, Calls: []evidence.Call{
+			{Node: "n1", Opening: 1, Allowed: 39}, {Node: "n1", Opening: 2, Allowed: 70}, {Node: "n2", Opening: 1, Allowed: 70},
+		}}
+		require.False(t, checker.OpenThroughout(agents, "n1", 20, 60), name)
+		agents.Calls = append(agents.Calls, evidence.Call{Node: "n1", Opening: 1, Allowed: 60})
+		require.True(t, checker.OpenThroughout(agents, "n1", 20, 60), name)
+	}
 }
 
 func TestTakeovers(t *testing.T) {

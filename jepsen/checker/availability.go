@@ -41,6 +41,7 @@ func Availability(changes []Reign, holds []Hold, healed int64) *Report {
 	}
 	switch {
 	case back < 0:
+		r.Timely = false // machine load can delay an election, but not prevent it
 		r.violateAt(healed, "no leader was elected after the last fault")
 	case back > int64(LeaderBound):
 		r.violateAt(healed, "a leader was elected %v after the last fault; %v is the bound", time.Duration(back), LeaderBound)

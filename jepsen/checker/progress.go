@@ -23,9 +23,10 @@ type Left struct {
 }
 
 // Progress checks liveness: within a bound after the last fault, operators and barriers finish, dispatchers run and
-// checkpoints catch up. Stuck work must also report a cause.
+// checkpoints catch up. Stuck work must also report a cause. Machine load can explain late convergence, but not work that
+// has stopped advancing.
 func Progress(rest *Rest) *Report {
-	r := &Report{Check: "the cluster converges after the faults", Looked: 1, Timely: true}
+	r := &Report{Check: "the cluster converges after the faults", Looked: 1, Timely: len(rest.Left) == 0}
 	for _, left := range rest.Left {
 		r.Looked++
 		switch took := time.Duration(rest.Ended - rest.Begun).Round(time.Millisecond); {

@@ -186,7 +186,7 @@ func (w *contest) read(ctx context.Context, reader *caller.Caller) {
 // Settle waits until no operator runs.
 func (w *contest) Settle(ctx context.Context) error {
 	if err := w.awaitServing(ctx, 30*time.Second); err != nil {
-		w.summary.recordTimeout(fmt.Errorf("for 30 s: %w", err))
+		w.summary.violate("the cluster did not serve within 30 s of the last fault: %v", err)
 	}
 	return w.settled(ctx, nil)
 }

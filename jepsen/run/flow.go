@@ -200,7 +200,7 @@ func (w *flow) Settle(ctx context.Context) error {
 		}
 	}
 	if err := w.awaitServing(ctx, 60*time.Second); err != nil {
-		w.summary.recordTimeout(fmt.Errorf("for 60 s: %w", err))
+		w.summary.violate("the cluster did not serve within 60 s of the last fault: %v", err)
 	}
 	if err := w.settled(ctx, []*feed{w.feed}); err != nil {
 		return err

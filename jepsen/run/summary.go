@@ -85,6 +85,7 @@ func (s *Summary) add(reports ...*checker.Report) {
 func merge(into, r *checker.Report) {
 	into.Looked += r.Looked
 	into.Count += r.Count
+	into.Timely = into.Timely && r.Timely
 	into.Violations = append(into.Violations, r.Violations...)
 	into.Instants = append(into.Instants, r.Instants...)
 	for name, spread := range r.Spreads {

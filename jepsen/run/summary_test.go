@@ -104,6 +104,24 @@ func TestOnlyTimeoutsAreInconclusive(t *testing.T) {
 	require.False(t, late.Doubtful())
 }
 
+func TestARunWithoutALeaderOrConvergenceIsNotRetried(t *testing.T) {
+	late := int64(2 * checker.LeaderBound)
+	for name, c := range map[string]struct {
+		report  *checker.Report
+		retried bool
+	}{
+		"no leader":        {checker.Availability([]checker.Reign{{Leader: "s1"}, {At: 1}}, nil, 2), false},
+		"a late leader":    {checker.Availability([]checker.Reign{{}, {At: late, Leader: "s1"}}, nil, 2), true},
+		"no convergence":   {checker.Progress(&checker.Rest{Ended: 2, Bound: 1, Left: []checker.Left{{What: "a barrier is open"}}}), false},
+		"late convergence": {checker.Progress(&checker.Rest{Ended: 2, Bound: 1}), true},
+	} {
+		s := &Summary{}
+		s.add(c.report)
+		require.Equal(t, 1, s.Broken(), name)
+		require.Equal(t, c.retried, s.Doubtful(), name)
+	}
+}
+
 func TestAViolationInAnEarlierPhaseIsNotRetried(t *testing.T) {
 	runs := 0
 	err := Share(t.Context(), &Options{Out: io.Discard}, func(_ context.Context, o *Options) error {

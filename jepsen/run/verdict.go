@@ -35,7 +35,7 @@ func (s *Summary) Broken() int { return s.violations() }
 func (s *Summary) Lacks() []string { return s.short() }
 
 // Doubtful reports whether a failed run is inconclusive: it only missed minimum counts or deadlines, which machine load can
-// cause. A safety violation is never inconclusive.
+// cause. A safety violation is never inconclusive, nor is a run that elected no leader or did not converge.
 func (s *Summary) Doubtful() bool {
 	broken := s.violations() - s.Late
 	for _, r := range s.Reports {
