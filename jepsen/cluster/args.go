@@ -29,11 +29,12 @@ func (c *Cluster) serverArgs(name string, me address, peers ...address) []string
 	return c.common(name, args)
 }
 
-// agentArgs is the command line of an agent.
-func (c *Cluster) agentArgs(name string) []string {
-	var servers []string
-	for _, a := range c.members() {
-		servers = append(servers, a.advertised)
+// agentArgs is the command line of an agent. Without servers, it gets their advertised addresses.
+func (c *Cluster) agentArgs(name string, servers []string) []string {
+	if servers == nil {
+		for _, a := range c.members() {
+			servers = append(servers, a.advertised)
+		}
 	}
 	args := []string{
 		"agent", "--stop-on-stdin-eof", "--wait-for-name", "30s", "--node", name, "--data", c.DataDir(name), "--cluster", ID,

@@ -35,6 +35,8 @@ type Config struct {
 	NoLedger bool
 	// LogLevel overrides the default log level.
 	LogLevel string
+	// PipeOutput passes the processes' output through the harness, for [Process.BlockOutput].
+	PipeOutput bool
 	// Profile is the timing of servers and agents; empty: the program's default.
 	Profile string
 	// Cuttable routes agent connections through a proxy that can partition individual agents.
@@ -144,7 +146,7 @@ func New(cfg Config) (*Cluster, error) {
 		c.Spares = append(c.Spares, c.process(ServerRole, name, nil))
 	}
 	for _, name := range cfg.Names()[cfg.Servers:] {
-		c.Agents = append(c.Agents, c.process(AgentRole, name, c.agentArgs(name)))
+		c.Agents = append(c.Agents, c.process(AgentRole, name, c.agentArgs(name, nil)))
 	}
 	if err := c.setUpEnvironment(); err != nil {
 		c.starts.close()
@@ -195,7 +197,7 @@ func (c *Cluster) connect() error {
 func (c *Cluster) process(role Role, name string, args []string) *Process {
 	p := &Process{
 		Name: name, Role: role, LogFile: filepath.Join(c.config.Dir, name+".log"),
-		binary: c.config.Binary, args: args, dir: c.config.Dir, env: c.config.Env, starts: c.starts,
+		binary: c.config.Binary, args: args, dir: c.config.Dir, env: c.config.Env, starts: c.starts, piped: c.config.PipeOutput,
 	}
 	if c.config.Hosts != nil {
 		p.on = func(start func() error) error { return c.config.Hosts.On(name, start) }

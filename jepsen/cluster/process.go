@@ -41,6 +41,13 @@ type Life struct {
 // StatusRemoved is the [Life.Status] of a server that is no longer a member. Only a removal explains it.
 const StatusRemoved = "exit status 77"
 
+// StatusDamaged is the [Life.Status] of a server with a damaged data directory, and StatusDiverged that of a server whose
+// state differs from the majority's.
+const (
+	StatusDamaged  = "exit status 78"
+	StatusDiverged = "exit status 79"
+)
+
 // FailStop reports whether a [Life.Status] is an exit code by which Weir stops on purpose, for example on a stalled disk.
 func FailStop(status string) bool {
 	const firstCode = 70
@@ -61,13 +68,15 @@ type Process struct {
 	dir    string
 	env    []string
 	starts *starter
+	piped  bool // see Config.PipeOutput
 	// on runs start in the process's network namespace. If nil, the harness's namespace is used.
 	on func(start func() error) error
 
-	mu    sync.Mutex
-	cmd   *exec.Cmd
-	gone  chan struct{}
-	lives []Life
+	mu     sync.Mutex
+	cmd    *exec.Cmd
+	gone   chan struct{}
+	lives  []Life
+	output *outputPipe // of the latest incarnation; nil unless piped
 	// unplugged makes Start fail.
 	unplugged bool
 }
@@ -123,6 +132,11 @@ func (p *Process) Start() error {
 	out, err := os.OpenFile(p.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600) //nolint:gosec // the harness names its own files
 	if err != nil {
 		return fmt.Errorf("open log of %s: %w", p.Name, err)
+	}
+	if p.piped {
+		if p.output, out, err = pipeTo(out); err != nil {
+			return fmt.Errorf("pipe the log of %s: %w", p.Name, err)
+		}
 	}
 	defer out.Close()                                                     //nolint:errcheck // the child has its own descriptor
 	cmd := exec.CommandContext(context.Background(), p.binary, p.args...) //nolint:gosec // runs the binary under test

@@ -107,8 +107,13 @@ func (c *Cluster) Move(host func(server *Process) string) {
 		p.setArgs(c.serverArgs(p.Name, c.addressOf(p), c.members()...))
 	}
 	for _, p := range c.Agents {
-		p.setArgs(c.agentArgs(p.Name))
+		c.SetServers(p, nil)
 	}
+}
+
+// SetServers sets an agent's --servers. Nil selects the servers' advertised addresses.
+func (c *Cluster) SetServers(agent *Process, servers []string) {
+	agent.setArgs(c.agentArgs(agent.Name, servers))
 }
 
 // Offline runs a weir command that needs no server, in the cluster's directory, and returns its standard output.
@@ -125,7 +130,12 @@ func (c *Cluster) Offline(ctx context.Context, args ...string) ([]byte, error) {
 
 // Command runs a weir command against the servers as [Operator].
 func (c *Cluster) Command(ctx context.Context, args ...string) error {
-	connect := []string{"--servers", strings.Join(c.Addresses(), ","), "--timeout", "10s"}
+	return c.CommandAt(ctx, c.Addresses(), args...)
+}
+
+// CommandAt is Command with other server addresses.
+func (c *Cluster) CommandAt(ctx context.Context, servers []string, args ...string) error {
+	connect := []string{"--servers", strings.Join(servers, ","), "--timeout", "10s"}
 	_, err := c.Offline(ctx, slices.Concat(args, connect, c.tlsFlags(Operator))...)
 	return err
 }

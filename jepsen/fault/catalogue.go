@@ -8,8 +8,8 @@ import (
 // Catalogue returns all fault kinds, grouped by family.
 func Catalogue() []*Kind {
 	return slices.Concat(
-		killKinds(), pauseKinds(), []*Kind{delayedStartFailures(), snapshotRejoin()}, networkKinds(), clockKinds(), diskKinds(), workKinds(),
-		membershipKinds(), certificateKinds(), versionKinds(), recoveryKinds(), absentKinds(),
+		killKinds(), pauseKinds(), []*Kind{delayedStartFailures(), snapshotRejoin(), blockedLog()}, networkKinds(), accessKinds(), clockKinds(),
+		diskKinds(), []*Kind{corruption()}, workKinds(), membershipKinds(), certificateKinds(), versionKinds(), recoveryKinds(),
 	)
 }
 

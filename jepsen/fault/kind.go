@@ -48,7 +48,9 @@ const (
 func (k *Kind) hold() string {
 	switch k.Family {
 	case Network, Sinks:
-		return "connections"
+		if !k.Procedure { // these procedures restart their target
+			return "connections"
+		}
 	case Work:
 		return "work"
 	case Membership, Certificates, Versions, Recovery:

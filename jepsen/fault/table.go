@@ -37,11 +37,7 @@ func Table() string {
 	var b strings.Builder
 	b.WriteString("| kind | family | effect | mechanism |\n|---|---|---|---|\n")
 	for _, k := range Catalogue() {
-		how := k.How
-		if k.Begin == nil {
-			how = "not implemented: " + k.Missing(nil)
-		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Name, k.Family, k.Does, how)
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Name, k.Family, k.Does, k.How)
 	}
 	return b.String()
 }

@@ -14,10 +14,7 @@ func TestEveryKindIsDescribed(t *testing.T) {
 		require.Contains(t, Table(), "| `"+k.Name+"` |")
 		require.NotEmpty(t, k.Does, k.Name)
 		require.NotEmpty(t, k.Family, k.Name)
-		if k.Begin == nil {
-			require.NotEmpty(t, k.Missing(nil), k.Name)
-			continue
-		}
+		require.NotNil(t, k.Begin, k.Name)
 		can++
 		require.NotEmpty(t, k.How, k.Name)
 		require.NotNil(t, k.Aim, k.Name)
@@ -39,6 +36,6 @@ func TestFindAcceptsFamiliesAndPrefixes(t *testing.T) {
 	require.Len(t, kinds, len(again))
 	_, err = Find([]string{"kil"})
 	require.ErrorContains(t, err, "unknown fault")
-	_, _, err = Choose(Here(), []string{"corruption"})
-	require.ErrorContains(t, err, "unspecified")
+	_, _, err = Choose(&Scene{Level: 1}, []string{"corruption"})
+	require.ErrorContains(t, err, "needs feature level 3")
 }

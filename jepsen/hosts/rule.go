@@ -10,6 +10,8 @@ import (
 type Rule struct {
 	// From and To are names of hosts; none: any host.
 	From, To []string
+	// Source, if set, is the IP address that the packet comes from.
+	Source string
 	// Port, if set, is one that the packet comes from or goes to.
 	Port uint16
 	// Cut drops all packets.
@@ -37,7 +39,7 @@ type rule struct {
 type direction struct{ from, to string }
 
 func (r *rule) covers(d direction, p *packet) bool {
-	if d.from == Control || d.to == Control {
+	if d.from == Control || d.to == Control || r.Source != "" && r.Source != p.from.String() {
 		return false
 	}
 	return (len(r.From) == 0 || slices.Contains(r.From, d.from)) && (len(r.To) == 0 || slices.Contains(r.To, d.to)) &&

@@ -32,7 +32,7 @@ type deployment struct {
 func (d *deployment) configure(ctx context.Context, o *Options, w *Workload, cfg *cluster.Config) (err error) {
 	if !w.scripted {
 		cfg.Profile, cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = "fast", 1000, time.Second, 256
-		cfg.Spares, cfg.Cuttable = spareMachines, !hosts.Isolated()
+		cfg.Spares, cfg.Cuttable, cfg.PipeOutput = spareMachines, !hosts.Isolated(), true
 	}
 	if w.Tune != nil {
 		w.Tune(cfg)

@@ -33,8 +33,11 @@ func (c *composed) supervise(ctx context.Context, conductor *fault.Conductor) {
 }
 
 // excuses reports whether an exit is expected. A fail-stop exit is expected during any fault, another exit code only if a
-// fault targeted the process, and a panic never.
+// fault targeted the process, and a panic or a diverged state never. The fault that damages files excuses their report itself.
 func (w *Workload) excuses(status string, broken func(mine bool) bool) bool {
+	if status == cluster.StatusDiverged || status == cluster.StatusDamaged {
+		return false
+	}
 	if w.scripted {
 		return w.failStop && cluster.FailStop(status)
 	}

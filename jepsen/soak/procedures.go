@@ -17,11 +17,11 @@ func procedureSets(seed uint64) [][]string {
 	return [][]string{
 		{restores[seed%2]},
 		{restores[1-seed%2]},
-		{"join"},
-		{"replace"},
+		{"join", "slow-dns"},
+		{"replace", "corruption"},
 		{"remove-leader", "rotate-certificate"},
 		{"upgrade", "rollback"},
-		{"change-addresses", "transfer"},
+		{"change-addresses", "transfer", "load-balancer"},
 		{"expire-certificate", "remove-follower"},
 		{"rotate-ca", "backup"},
 	}
@@ -39,12 +39,17 @@ func (c *Config) nextProcedures(p *past, workload string, wholeLog bool) []strin
 	sets := slices.DeleteFunc(procedureSets(c.Seed), func(set []string) bool {
 		return anyKind(set, func(k *fault.Kind) bool { return !all[at].Allows(k) || (noRestore && k.Needs&fault.Rewinds != 0) })
 	})
-	return slices.MinFunc(sets, func(a, b []string) int {
+	chosen := slices.MinFunc(sets, func(a, b []string) int {
 		return cmp.Or(
 			cmp.Compare(p.required[pairing{kind: a[0]}], p.required[pairing{kind: b[0]}]),
 			cmp.Compare(p.required[pairing{workload, a[0]}], p.required[pairing{workload, b[0]}]),
 		)
 	})
+	if c.Each > 0 && c.Each < time.Minute {
+		// A required kind extends a short run, and the short suite has a time budget. These still come by chance.
+		return slices.DeleteFunc(chosen, func(kind string) bool { return kind == "corruption" || kind == "slow-dns" || kind == "load-balancer" })
+	}
+	return chosen
 }
 
 // pairing is a kind of fault with a workload, or with any if that is empty.

@@ -1,0 +1,170 @@
+package fault
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/weir-project/weir/jepsen/cluster"
+)
+
+// maxFlips is the most bits that one fault flips. Much of a log file is free pages, so a single flip would usually miss.
+const maxFlips = 8
+
+// corruption is a procedure so that only one server is damaged at a time.
+func corruption() *Kind {
+	k := procedure(&Kind{
+		Name: "corruption", Family: Disks, Needs: ControlsServers, Takes: ItsTargets, Aim: server, Missing: belowMembershipLevel,
+		Does: "flips bits in a file of a stopped server",
+		How:  "SIGKILL, 1 to 8 flips, and a restart; the server must exit with 78, or catch up and lead; then it is replaced",
+	}, nil)
+	k.Begin = corrupt
+	return k
+}
+
+func corrupt(_ context.Context, s *Scene, targets []*cluster.Process, r *rand.Rand) (Injury, error) {
+	p := targets[0]
+	if !p.Runs() {
+		return Injury{}, errNotNow
+	}
+	halt(p)
+	flipped, err := flipBits(s.Cluster.DataDir(p.Name), r)
+	if err != nil {
+		return Injury{Mend: func(ctx context.Context) error { return resume(ctx, p) }}, err
+	}
+	return Injury{Detail: fmt.Sprintf("%s of %s", flipped, p.Name), Mend: func(ctx context.Context) error {
+		if err := s.serveDamaged(ctx, p); err != nil {
+			return err
+		}
+		// A server that runs on is replaced too. Damage in data that it has not read yet could otherwise stop it during a
+		// later fault, or add up to a majority.
+		if err := s.remove(ctx, p); err != nil {
+			return err
+		}
+		return s.joinAsNew(ctx, p)
+	}}, nil
+}
+
+// serveDamaged starts a damaged server, and returns once it is down again. Unless the server exits with 78, it is made the
+// leader for a lease, so that wrong state would reach the clients, the agents and the hash checker.
+func (s *Scene) serveDamaged(ctx context.Context, p *cluster.Process) error {
+	id := s.Cluster.ServerID(p)
+	if err := startUnsupervised(ctx, p); err != nil {
+		return err
+	}
+	err := eventually(ctx, id+" to exit with 78 or to lead", func(ctx context.Context) error {
+		if damaged, err := exitedDamaged(ctx, p); damaged || err != nil {
+			return err
+		}
+		if status, err := s.status(ctx, false); err != nil || status.GetLeader() == id {
+			return err
+		}
+		_, err := withTimeout(ctx, func(ctx context.Context) (string, error) { return s.Admin.TransferLeadership(ctx, id) })
+		return errors.Join(errors.New("it runs, but does not lead"), err)
+	})
+	if err != nil {
+		return err
+	}
+	if p.Runs() {
+		sleep(ctx, s.Lease)
+	}
+	halt(p)
+	return checkDamagedExit(p)
+}
+
+// startUnsupervised starts a server that the harness must not restart, as systemd would not after exit code 78.
+func startUnsupervised(ctx context.Context, p *cluster.Process) error {
+	defer p.Unplug()
+	return resume(ctx, p)
+}
+
+// exitedDamaged reports whether a server has exited with 78. It restarts one that has stopped for an overlapping fault.
+func exitedDamaged(ctx context.Context, p *cluster.Process) (bool, error) {
+	if p.Runs() {
+		return false, nil
+	}
+	if err := checkDamagedExit(p); err != nil {
+		return false, err
+	}
+	if lastStatus(p) == cluster.StatusDamaged {
+		return true, nil
+	}
+	return false, startUnsupervised(ctx, p)
+}
+
+// checkDamagedExit excuses the exit of a damaged server, unless the damage has crashed it or has reached its state.
+func checkDamagedExit(p *cluster.Process) error {
+	lives := p.Lives()
+	last := lives[len(lives)-1]
+	if last.Signalled == 0 && (!cluster.FailStop(last.Status) || last.Status == cluster.StatusDiverged) {
+		return fmt.Errorf("%w: %s ended with %s instead of reporting the damage; see %s", ErrViolation, p.Name, last.Status, p.LogFile)
+	}
+	p.Excuse()
+	return nil
+}
+
+func lastStatus(p *cluster.Process) string {
+	lives := p.Lives()
+	return lives[len(lives)-1].Status
+}
+
+// flipBits damages one file below dir, and describes the damage. It flips only bytes that are not zero, because the rest is
+// mostly unused space.
+func flipBits(dir string, r *rand.Rand) (string, error) {
+	files, err := dataFiles(dir)
+	if err != nil {
+		return "", err
+	}
+	for _, i := range r.Perm(len(files)) {
+		path := filepath.Join(dir, files[i])
+		data, err := os.ReadFile(path)
+		if err != nil {
+			return "", err
+		}
+		offsets := sampleNonzero(data, 1+r.IntN(maxFlips), r)
+		if len(offsets) == 0 {
+			continue
+		}
+		var bits []string
+		for _, offset := range offsets {
+			bit := r.IntN(8)
+			data[offset] ^= 1 << bit
+			bits = append(bits, fmt.Sprintf("%d.%d", offset, bit))
+		}
+		return fmt.Sprintf("bits %s are flipped in %s", strings.Join(bits, ", "), files[i]), os.WriteFile(path, data, 0o600)
+	}
+	return "", fmt.Errorf("%s holds no data: %w", dir, errNotNow)
+}
+
+// dataFiles lists the regular files below dir, without the space reserve, which is large and never read.
+func dataFiles(dir string) (files []string, err error) {
+	err = fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type().IsRegular() && !strings.Contains(path, "reserve") {
+			files = append(files, path)
+		}
+		return err
+	})
+	return files, err
+}
+
+// sampleNonzero returns the offsets of up to n distinct bytes that are not zero, by reservoir sampling.
+func sampleNonzero(data []byte, n int, r *rand.Rand) (offsets []int) {
+	seen := 0
+	for offset, b := range data {
+		if b == 0 {
+			continue
+		}
+		seen++
+		if len(offsets) < n {
+			offsets = append(offsets, offset)
+		} else if i := r.IntN(seen); i < n {
+			offsets[i] = offset
+		}
+	}
+	return offsets
+}
