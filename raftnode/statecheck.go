@@ -17,6 +17,8 @@ import (
 
 const (
 	comparePeriod = time.Second
+	// confirmPatience bounds the wait for a confirmation. A client tries another server if a backup does not begin within a second.
+	confirmPatience = 500 * time.Millisecond
 	// confirmPeriod is the pause between comparisons while a caller waits for the followers to apply an entry.
 	confirmPeriod = 25 * time.Millisecond
 	// divergedLinger is how long a diverged server still reports its hashes after it has stopped Raft. Every other server compares
@@ -46,6 +48,7 @@ type stateCheck struct {
 	mu        sync.Mutex
 	confirmed uint64
 	latest    map[fsm.ServerID]comparison
+	silent    map[fsm.ServerID]bool // replaced, never modified
 }
 
 // comparison is the result for one peer at one index.
@@ -79,14 +82,11 @@ func (n *Node) StateComparison() StateComparison {
 //
 // The error wraps [ErrStateDisputed], is a [*FaultError], or is the context's.
 func (n *Node) ConfirmState(ctx context.Context, index uint64) error {
-	began := n.cfg.Clock.Now()
-	for n.cfg.Prober != nil && n.StateComparison().Confirmed < index && n.since(&began) < n.cfg.CommitTimeout {
-		if !n.states.compare(ctx) || n.StateComparison().Confirmed >= index {
-			break
-		}
-		if err := clock.Sleep(ctx, n.cfg.Timers, confirmPeriod); err != nil {
-			return err
-		}
+	if n.cfg.Prober != nil {
+		n.states.awaitMajority(ctx, index)
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
 	if fault := n.latch.get(); fault != nil {
 		return fault
@@ -97,22 +97,48 @@ func (n *Node) ConfirmState(ctx context.Context, index uint64) error {
 	return nil
 }
 
-func (c *stateCheck) run(ctx context.Context) {
-	for c.n.cfg.Prober != nil && clock.Sleep(ctx, c.n.cfg.Timers, comparePeriod) == nil {
-		c.compare(ctx)
+// awaitMajority compares until the state at index is confirmed, or time runs out. It leaves out the servers that were silent in the
+// last periodic round, because waiting for one of them would take all of that time.
+func (c *stateCheck) awaitMajority(ctx context.Context, index uint64) {
+	ctx, cancel := context.WithTimeout(ctx, confirmPatience)
+	defer cancel()
+	c.mu.Lock()
+	silent := c.silent
+	c.mu.Unlock()
+	peers := slices.DeleteFunc(slices.Clone(c.n.configuration()), func(m raft.Server) bool { return silent[fsm.ServerID(m.ID)] })
+	pending := func() bool { return c.n.StateComparison().Confirmed < index && c.n.latch.get() == nil }
+	for pending() && len(c.compare(ctx, peers)) > 0 && pending() {
+		if clock.Sleep(ctx, c.n.cfg.Timers, confirmPeriod) != nil {
+			return
+		}
 	}
 }
 
-// compare runs one round, and reports whether any other server responded. It starts at the highest index that it shares with a
-// peer. Lower ones, which more servers have applied, follow until a majority has one hash.
-func (c *stateCheck) compare(ctx context.Context) (responded bool) {
+func (c *stateCheck) run(ctx context.Context) {
+	for c.n.cfg.Prober != nil && clock.Sleep(ctx, c.n.cfg.Timers, comparePeriod) == nil {
+		members := c.n.configuration()
+		statuses := c.compare(ctx, members)
+		silent := map[fsm.ServerID]bool{}
+		for _, m := range members {
+			_, responded := statuses[fsm.ServerID(m.ID)]
+			silent[fsm.ServerID(m.ID)] = !responded
+		}
+		c.mu.Lock()
+		c.silent = silent
+		c.mu.Unlock()
+	}
+}
+
+// compare runs one round with some of the members, and returns the status of those that responded. It starts at the highest index
+// that it shares with one of them. Lower ones, which more servers have applied, follow until a majority has one hash and every
+// peer has been compared.
+func (c *stateCheck) compare(ctx context.Context, peers []raft.Server) map[fsm.ServerID]PeerStatus {
 	n := c.n
 	view, fault := n.machine.View()
 	if fault != nil {
-		return false
+		return nil
 	}
-	members := n.configuration()
-	statuses := askAll(ctx, n, members, n.cfg.Prober.Status)
+	statuses := askAll(ctx, n, peers, n.cfg.Prober.Status)
 	// Another cluster may use the same ids and addresses.
 	maps.DeleteFunc(statuses, func(_ fsm.ServerID, s PeerStatus) bool { return s.Cluster != "" && s.Cluster != view.Meta().Cluster })
 	applied := n.machine.Applied()
@@ -130,7 +156,7 @@ func (c *stateCheck) compare(ctx context.Context) (responded bool) {
 		if !ok || index == 0 {
 			break
 		}
-		ahead := slices.DeleteFunc(slices.Clone(members), func(m raft.Server) bool { return statuses[fsm.ServerID(m.ID)].Applied < index })
+		ahead := slices.DeleteFunc(slices.Clone(peers), func(m raft.Server) bool { return statuses[fsm.ServerID(m.ID)].Applied < index })
 		hashes := askAll(ctx, n, ahead, func(ctx context.Context, id fsm.ServerID) (fsm.Digest, error) {
 			return n.cfg.Prober.HashAt(ctx, id, index)
 		})
@@ -139,11 +165,11 @@ func (c *stateCheck) compare(ctx context.Context) (responded bool) {
 			compared[id] = true
 		}
 		hashes[n.cfg.ID] = own
-		if c.judge(index, hashes, members) && len(compared) == len(statuses) {
+		if c.judge(index, hashes) && len(compared) == len(statuses) {
 			break
 		}
 	}
-	return len(statuses) > 0
+	return statuses
 }
 
 // askAll calls the other servers among members concurrently, and returns the responses that arrive in time.
@@ -188,10 +214,10 @@ func (c *stateCheck) record(id fsm.ServerID, result comparison) {
 }
 
 // judge acts on the hash that a majority of the voters has at an index, and reports whether there is one.
-func (c *stateCheck) judge(index uint64, hashes map[fsm.ServerID]fsm.Digest, members []raft.Server) bool {
+func (c *stateCheck) judge(index uint64, hashes map[fsm.ServerID]fsm.Digest) bool {
 	n := c.n
 	holders, voters := map[fsm.Digest][]fsm.ServerID{}, 0
-	for _, m := range members {
+	for _, m := range n.configuration() {
 		if m.Suffrage != raft.Voter {
 			continue
 		}

@@ -127,7 +127,7 @@ func (t *transport) InstallSnapshot(
 		return errSteppedDown
 	}
 	if n := t.node.Load(); n != nil {
-		if err := n.ConfirmState(context.Background(), q.LastLogIndex); err != nil { // bounded by the commit timeout
+		if err := n.ConfirmState(context.Background(), q.LastLogIndex); err != nil { // bounded by confirmPatience
 			return err
 		}
 	}
