@@ -27,14 +27,16 @@ func sealValue(key, value []byte) []byte {
 	return slices.Concat(value, []byte{0}, checksum(key, value))
 }
 
-// unsealValue verifies a stored value. Those of earlier releases have no checksum: a number has 8 bytes, and a candidate is text.
+// unsealValue verifies a stored value. Those of earlier releases have no checksum: a number has 8 bytes, and a candidate is text
+// without a term.
 func unsealValue(key, stored []byte) ([]byte, error) {
 	end := len(stored) - valueTrailerSize
 	if end >= 0 && bytes.Equal(stored, sealValue(key, stored[:end])) {
 		return stored[:end], nil
 	}
 	isNumber := string(key) == keyCurrentTerm || string(key) == keyVoteTerm
-	if isNumber && len(stored) == 8 || string(key) == keyVoteCandidate && !slices.Contains(stored, 0) {
+	isBareCandidate := string(key) == keyVoteCandidate && !slices.Contains(stored, 0) && !bytes.Contains(stored, []byte(voteTermPrefix))
+	if isNumber && len(stored) == 8 || isBareCandidate {
 		return stored, nil
 	}
 	return nil, fmt.Errorf("the record %q: %w", key, errChecksum)

@@ -113,9 +113,12 @@ func (s *stableStore) Get(key []byte) ([]byte, error) {
 	return []byte("(unknown)"), nil
 }
 
+// voteTermPrefix separates a stored candidate from its term.
+const voteTermPrefix = " in term "
+
 func (s *stableStore) voteSuffix() []byte {
 	term, _ := s.GetUint64([]byte(keyVoteTerm)) // 0 before the first vote
-	return fmt.Appendf(nil, " in term %d", term)
+	return fmt.Appendf(nil, "%s%d", voteTermPrefix, term)
 }
 
 // SetUint64 stores a number.
