@@ -55,6 +55,8 @@ type identity struct {
 	// Lineage is set on all servers of a restored cluster, Restored on its first server only.
 	Lineage  lineage           `json:"lineage,omitempty"`
 	Restored fsm.GenerationWhy `json:"restored,omitempty"`
+	// GenerationOffset is added to the clock to get the restored generation; see RestoreConfig.GenerationOffset.
+	GenerationOffset fsm.Generation `json:"generation_offset,omitempty"`
 	// Peers holds the directory id that each peer presented in its first handshake.
 	Peers map[fsm.ServerID]string `json:"peers,omitempty"`
 	// Diverged is the index at which the state was found to differ from the majority's. It is 0 again after a repair.

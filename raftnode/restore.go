@@ -36,7 +36,26 @@ type RestoreConfig struct {
 	// Why is fsm.GenerationRestore or fsm.GenerationRecover.
 	Why fsm.GenerationWhy
 	Now time.Time
+	// AfterGeneration, if set, is a generation that the new one must exceed, in addition to that of State.
+	AfterGeneration fsm.Generation
 }
+
+// generationStep is the unit of a generation offset: about two years of minutes.
+const generationStep = 1 << 20
+
+// GenerationOffset returns how many minutes the restored cluster adds to the clock to get its generation. It is zero unless
+// the previous generation is ahead of the clock, because a clock was wrong then or is wrong now.
+//
+// Adding one to the previous generation would not do: two restores of the same backup would then issue the same tokens. The
+// offset is a whole number of large steps, so that later restores arrive at the same offset, and their generations rise with
+// the clock as usual.
+func (c *RestoreConfig) GenerationOffset() fsm.Generation {
+	ahead := int64(max(c.State.Meta().Generation, c.AfterGeneration)) - c.minute()
+	steps := (max(ahead, 0) + generationStep - 1) / generationStep
+	return fsm.Generation(steps * generationStep)
+}
+
+func (c *RestoreConfig) minute() int64 { return c.Now.Unix() / 60 }
 
 // ErrNotEmpty means that a restore would overwrite data.
 var ErrNotEmpty = errors.New("the data directory is not empty")
@@ -52,6 +71,9 @@ func (c *RestoreConfig) Validate() error {
 	}
 	if c.State.RequireLevel(fsm.Level4).OK() && (c.State.ServerRemoved(c.ID) || !c.State.CheckServerNotRevoked(c.ID).OK()) {
 		return fmt.Errorf("server %s was removed from the cluster or revoked, and stays so after a restore; choose another --id", c.ID)
+	}
+	if c.AfterGeneration >= fsm.MaxGeneration || c.minute()+int64(c.GenerationOffset()) >= int64(fsm.MaxGeneration) {
+		return fmt.Errorf("the new generation would exceed %d, the highest possible; check the clock and --after-generation", fsm.MaxGeneration)
 	}
 	entries, err := os.ReadDir(c.DataDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -112,9 +134,12 @@ func (c *RestoreConfig) write() error {
 	if err := (&snapshot{view: c.State}).Persist(sink); err != nil {
 		return err
 	}
+	// The lineage gets the offset too, since it must sort above one that was made by a clock that ran ahead.
+	offset := c.GenerationOffset()
+	restoredAt := c.Now.Add(time.Duration(offset) * time.Minute)
 	return initDataDir(c.DataDir, identity{
 		Server: c.ID, Cluster: m.Cluster, Folder: randomID(), Begun: true, InitialLevel: HighestLevel, Restored: c.Why,
-		Lineage: lineage(fmt.Sprintf("%013d-%d-%s", c.Now.UnixMilli(), m.Index, randomID())),
+		Lineage: lineage(fmt.Sprintf("%013d-%d-%s", restoredAt.UnixMilli(), m.Index, randomID())), GenerationOffset: offset,
 	})
 }
 
@@ -133,16 +158,18 @@ func (l *leadership) beginRestoredGeneration(ctx context.Context, term uint64) e
 	if !pending {
 		return nil
 	}
-	used, m := n.cfg.Generation(), view.Meta()
+	offset := n.identity.stored().GenerationOffset
+	used, m := n.cfg.Generation()+offset, view.Meta()
 	if len(n.cfg.Peers) > 1 { // restoring on every server would create several clusters that issue the same tokens
 		return errors.New("a restored server first starts alone: list only itself in --peer, " +
 			"and start the others with --join and empty data directories")
 	}
 	if used < m.Generation {
-		return fmt.Errorf("%s: the clock is %d minutes behind the restored generation: correct it", fsm.GenerationNotNew, m.Generation-used)
+		return fmt.Errorf("%s: the clock is %d minutes behind the restored generation: correct it, or restore again",
+			fsm.GenerationNotNew, m.Generation-used)
 	}
 	l.log.Info("restored: waiting up to 60 s for the next minute, which becomes the new generation", "generation", used+1)
-	for n.cfg.Generation() <= used {
+	for n.cfg.Generation()+offset <= used {
 		if err := clock.Sleep(ctx, n.cfg.Timers, announceSoon); err != nil {
 			return err
 		}

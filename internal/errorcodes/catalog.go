@@ -102,6 +102,11 @@ var catalog = []section{
 		{"SCENARIO_DIFFERS", "A scenario's output is unexpected.", "Read the printed diff."},
 		{"CONFIG_INVALID", "A [setting](configuration.md) cannot be read.", "Correct the named line or variable."},
 		{"BACKUP_INVALID", "The file is damaged or not a backup.", "Use another copy."},
+		{
+			"BACKUP_OF_OTHER_CLUSTER",
+			"The file to replace is a backup of another cluster.",
+			"If the servers have lost their data, [restore it](operations.md#recover). Otherwise name another file.",
+		},
 		{"DATA_DIR_NOT_EMPTY", "A restore never overwrites data.", "Move the directory aside."},
 		{"SINK_IN_USE", "The changefeed to release exists, or may.", "See [release a sink](runbook.md#release-a-sink)."},
 		{"UNKNOWN_CLAIM", "The sink has no claim of that changefeed.", "Use an owner that the message lists."},
@@ -297,11 +302,11 @@ var catalog = []section{
 			"The backup lacks the listed tables.",
 			"Resume, and [copy again](runbook.md#copy-a-table-again) those that you need.",
 		},
-		{"GENERATION_NOT_NEW", "The clock is behind the backup's generation.", "Correct it, and restart the server."},
+		{"GENERATION_NOT_NEW", "The clock went back after the restore.", "Correct it and restart the server, or restore again."},
 		{
 			"GENERATION_TOO_OLD",
-			"The server predates a restore, or was restored with a slow clock.",
-			"[Join](operations.md#join-a-server) it with an empty directory, or correct the clock and restore again.",
+			"The server predates a restore, or its restore began too low a generation.",
+			"[Join](operations.md#join-a-server) it with an empty directory, or restore again with `--after-generation`.",
 		},
 	}},
 	{"Changefeed health", "", []entry{

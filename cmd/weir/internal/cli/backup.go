@@ -3,11 +3,13 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/cmd/weir/internal/backupfile"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/fsm/logcodec"
@@ -21,7 +23,7 @@ type backupGroup struct {
 type backupCreate struct {
 	Connection
 
-	File string `arg:"" type:"path" help:"The file to write. An existing file is replaced only by a verified backup."`
+	File string `arg:"" type:"path" help:"The file to write. An existing backup is replaced only by a verified backup of the same cluster."`
 }
 
 // Run takes a backup. --timeout bounds the search for a server but not the transfer, whose duration depends on the state's size.
@@ -39,14 +41,11 @@ func (c *backupCreate) Run(x *call) error {
 		return usage("cannot write to %s: %v", dir, errors.Unwrap(err))
 	}
 	defer func() { _ = os.Remove(f.Name()) }() // gone after the rename
-	stop := x.whileWorking("downloading the backup")
-	err = errors.Join(api.Backup(x, f, x.read()), f.Sync(), f.Close())
-	stop()
-	if err != nil {
+	backup, err := x.download(api, f)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	view, err := x.readBackup(f.Name())
-	if err != nil {
+	if err := x.checkReplaceable(c.File, backup.State); err != nil {
 		return err
 	}
 	if err := os.Rename(f.Name(), c.File); err != nil {
@@ -59,7 +58,62 @@ func (c *backupCreate) Run(x *call) error {
 	if err := errors.Join(d.Sync(), d.Close()); err != nil {
 		return err
 	}
-	return x.printBackup(c.File, view)
+	return x.printBackup(c.File, backup)
+}
+
+// download writes a backup to f and verifies it.
+func (x *call) download(api *client.Client, f *os.File) (backupfile.Backup, error) {
+	began := time.Now()
+	stop := x.whileWorking("downloading the backup")
+	err := api.Backup(x, f, x.read())
+	stop()
+	if err != nil {
+		return backupfile.Backup{}, err
+	}
+	backup, err := x.readBackup(f.Name())
+	if err != nil {
+		return backup, err
+	}
+	err = backup.Stamp(f, began)
+	return backup, err
+}
+
+// checkReplaceable rejects overwriting the backup of another cluster. Servers that have lost their data directories can found
+// a new, empty cluster at the old addresses, and the next scheduled backup would then destroy the only copy of the old one.
+func (x *call) checkReplaceable(path string, state *fsm.View) error {
+	f, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return usage("cannot check which cluster the existing file belongs to: %v; name another file", err)
+	}
+	defer func() { _ = f.Close() }()
+	old, err := logcodec.ReadHeader(f)
+	if err != nil {
+		return nil //nolint:nilerr // the file is not a backup
+	}
+	m := state.Meta()
+	other := fmt.Sprintf("cluster %s, but the servers belong to cluster %s", old.Cluster, m.Cluster)
+	if old.Cluster == m.Cluster {
+		if !x.foundedAgain(path, m) {
+			return nil
+		}
+		other = fmt.Sprintf("another cluster with the id %s: this one was founded separately, not restored from it", m.Cluster)
+	}
+	return &client.Error{Class: client.Rejected, Reason: "BACKUP_OF_OTHER_CLUSTER", Message: fmt.Sprintf(
+		"%s is a backup of %s; the file is unchanged; if the servers have lost their data, restore it; otherwise name another file",
+		path, other)}
+}
+
+// foundedAgain tells apart two clusters to which --cluster gave the same id. A cluster that was never restored has had only one
+// generation, so a backup with any other generation is not its own.
+func (x *call) foundedAgain(path string, m fsm.Meta) bool {
+	if m.GenerationWhy != fsm.GenerationBootstrap {
+		return false
+	}
+	old, err := x.readBackup(path)
+	return err == nil && old.State.Meta().Generation != m.Generation
 }
 
 // offline holds the flags of commands that need no cluster.
@@ -76,26 +130,26 @@ type backupVerify struct {
 // Run verifies a backup.
 func (c *backupVerify) Run(x *call) error {
 	x.flags = &Connection{Output: c.Output}
-	view, err := x.readBackup(c.File)
+	backup, err := x.readBackup(c.File)
 	if err != nil {
 		return err
 	}
-	return x.printBackup(c.File, view)
+	return x.printBackup(c.File, backup)
 }
 
-func (x *call) readBackup(path string) (*fsm.View, error) {
+func (x *call) readBackup(path string) (backupfile.Backup, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, usage("cannot read the backup: %v", err)
+		return backupfile.Backup{}, usage("cannot read the backup: %v", err)
 	}
 	defer func() { _ = f.Close() }()
 	defer x.whileWorking("verifying the backup")()
-	state, err := logcodec.ReadSnapshot(f)
+	backup, err := backupfile.Read(f)
 	if err != nil {
-		return nil, &client.Error{Class: client.Fault, Reason: "BACKUP_INVALID", Err: err, Message: fmt.Sprintf(
+		return backup, &client.Error{Class: client.Fault, Reason: "BACKUP_INVALID", Err: err, Message: fmt.Sprintf(
 			"%s is truncated, corrupt or not a backup (%v); decompress it if it is compressed, or use another copy", path, err)}
 	}
-	return state.View(), nil
+	return backup, nil
 }
 
 // whileWorking reports a long step on standard error until stop is called.
@@ -128,9 +182,12 @@ type backupRow struct {
 	StateHash   string `json:"state_hash"`
 	Changefeeds uint64 `json:"changefeeds"`
 	Dispatchers uint64 `json:"dispatchers"`
+	// Created is in RFC 3339 format, or empty if it is unknown.
+	Created string `json:"created"`
 }
 
-func (x *call) printBackup(source string, view *fsm.View) error {
+func (x *call) printBackup(source string, backup backupfile.Backup) error {
+	view := backup.State
 	m, hash := view.Meta(), view.Hash()
 	row := backupRow{
 		Source: source, Cluster: m.Cluster, Generation: uint64(m.Generation), Term: m.RaftTerm, Index: m.Index, LogTimeMS: m.TimeMS,
@@ -139,11 +196,15 @@ func (x *call) printBackup(source string, view *fsm.View) error {
 	for range view.Changefeeds() {
 		row.Changefeeds++
 	}
+	if !backup.Created.IsZero() {
+		row.Created = backup.Created.UTC().Format(time.RFC3339)
+	}
 	if x.asJSON() {
 		return x.json(row)
 	}
 	return x.printFacts([][2]string{
 		{"verified", source},
+		{"created", orElse(row.Created, "unknown")},
 		{"cluster", row.Cluster},
 		{"generation", number(row.Generation)},
 		{"term", number(row.Term)},

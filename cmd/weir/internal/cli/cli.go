@@ -36,6 +36,7 @@ type commands struct {
 	TLS        tlsGroup        `cmd:"" name:"tls" group:"tools" help:"Create and revoke certificates for mutual TLS."`
 	Backup     backupGroup     `cmd:"" group:"use" help:"Create and verify backups. Restore one with weir server restore."`
 	Log        logGroup        `cmd:"" group:"tools" help:"Inspect and replay the Raft log."`
+	Debug      debugGroup      `cmd:"" group:"tools" help:"Collect information for a bug report."`
 	Scenario   scenarioGroup   `cmd:"" group:"tools" help:"Run scripts against the state machine."`
 	Completion completionCmd   `cmd:"" group:"tools" help:"Print a completion script for a shell."`
 	Version    versionCmd      `cmd:"" group:"tools" help:"Print the version."`

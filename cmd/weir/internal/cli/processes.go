@@ -26,7 +26,8 @@ type process struct {
 	Profile     string        `enum:"normal,fast" default:"normal" help:"Timing: normal, or fast (lease of 1 s; writers may pause at a leader change)."`
 	Lease       time.Duration `placeholder:"TIME" help:"How long an agent may write after a heartbeat, 200ms to 30s. A longer lease outlasts longer outages, and delays failover. Default: from --profile."`
 	StopTimeout time.Duration `default:"10s" help:"Timeout for graceful shutdown (SIGTERM or SIGINT)."`
-	Metrics     string        `placeholder:"HOST:PORT" help:"Serve Prometheus metrics under /metrics; needs TLS off loopback. Default: disabled."`
+	Metrics     string        `placeholder:"HOST:PORT" help:"Serve Prometheus metrics under /metrics, and profiles under /debug/pprof/; needs TLS off loopback. Default: disabled."`
+	Health      string        `placeholder:"HOST:PORT" help:"Serve /healthz and /readyz, and nothing else, over plain HTTP on any address. Default: disabled."`
 	LogLevel    string        `enum:"trace,debug,info,warn,error" default:"info" help:"Level of the log on standard error: trace, debug, info, warn or error."`
 	LogFormat   string        `enum:"text,json" default:"text" help:"Format of the log: text, or json with one object per line."`
 
@@ -92,7 +93,7 @@ func (c *serverCmd) Run(x *call) error {
 	cfg := serve.ServerConfig{
 		ID: c.ID, DataDir: c.Data, Cluster: c.Cluster, RaftAddress: c.Raft, GRPCAddress: c.GRPC, Profile: c.Profile, Lease: c.Lease,
 		TimingMultiplier: c.TimingTimes, SnapshotThreshold: c.SnapshotThreshold, SnapshotInterval: c.SnapshotInterval,
-		TrailingLogs: c.TrailingLogs, MetricsAddress: c.Metrics, Log: x.log, TLS: c.files(),
+		TrailingLogs: c.TrailingLogs, MetricsAddress: c.Metrics, HealthAddress: c.Health, Log: x.log, TLS: c.files(),
 		MinFreeSpace: int64(c.MinFreeSpace), DiskReserve: int64(c.DiskReserve), HTTPAddress: c.HTTP, HTTPRateLimit: c.HTTPRateLimit,
 	}
 	if c.HTTPRateLimit < 1 || c.HTTPRateLimit > 1_000_000 {
@@ -189,7 +190,7 @@ func (c *agentCmd) Run(x *call) error {
 	defer c.begin(x)()
 	cfg := serve.AgentConfig{
 		Node: c.Node, DataDir: c.Data, Servers: c.Servers, Cluster: c.Cluster, Profile: c.Profile, StopTimeout: c.StopTimeout,
-		LedgerFile: c.Ledger, WaitForName: c.WaitForName, MetricsAddress: c.Metrics, Log: x.log,
+		LedgerFile: c.Ledger, WaitForName: c.WaitForName, MetricsAddress: c.Metrics, HealthAddress: c.Health, Log: x.log,
 		TLS: c.files(), AllowDirs: c.dirs(), AllowHosts: c.AllowHost, ReplayWindow: c.ReplayWindow,
 		Lease: c.Lease,
 	}

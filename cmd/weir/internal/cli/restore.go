@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/cmd/weir/internal/backupfile"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/raftnode"
 )
@@ -15,40 +16,58 @@ type serverRestore struct {
 	File   string `arg:"" optional:"" type:"path" help:"A file written by weir backup create."`
 	From   string `type:"path" placeholder:"DIR" help:"Recover from the data directory of a stopped server instead. It is not modified."`
 	DryRun bool   `help:"Only verify and describe the source. Of several surviving directories, use the highest term, then index."`
+
+	AfterGeneration uint32 `placeholder:"N" help:"Begin a generation above this one, if the cluster has used a generation that is ahead of both the backup and this clock."`
 }
 
 // restore creates the data directory of the first server of a restored cluster.
-func (c *serverRestore) restore(x *call, id, dir string) (err error) {
+func (c *serverRestore) restore(x *call, id, dir string) error {
 	x.flags = &Connection{Output: c.Output}
-	cfg := raftnode.RestoreConfig{ID: fsm.ServerID(id), DataDir: dir, Why: fsm.GenerationRestore, Now: time.Now()}
-	switch {
-	case (c.File == "") == (c.From == ""):
-		return usage("name either a backup file or --from DIR")
-	case c.File != "":
-		cfg.State, err = x.readBackup(c.File)
-	default:
-		cfg.Why = fsm.GenerationRecover
-		cfg.State, err = x.readSurvivor(c.From)
-	}
+	backup, why, err := c.read(x)
 	if err != nil {
 		return err
 	}
-	if c.DryRun {
-		err = cfg.Validate()
-	} else {
+	cfg := raftnode.RestoreConfig{
+		ID: fsm.ServerID(id), DataDir: dir, State: backup.State, Why: why, Now: time.Now(), AfterGeneration: fsm.Generation(c.AfterGeneration),
+	}
+	owner := findDataOwner(dir, c.From)
+	err = cfg.Validate()
+	if err == nil && !c.DryRun {
 		err = raftnode.Restore(cfg)
 	}
 	if errors.Is(err, raftnode.ErrNotEmpty) {
 		return &client.Error{Class: client.Invalid, Reason: "DATA_DIR_NOT_EMPTY", Message: err.Error(), Err: err}
 	}
+	if err == nil && !c.DryRun {
+		err = owner.give(dir)
+	}
 	if err != nil {
 		return err
 	}
-	if err := x.printBackup(c.File+c.From, cfg.State); err != nil || c.DryRun || x.asJSON() {
+	if cfg.GenerationOffset() > 0 {
+		x.note("weir: the previous generation is ahead of this clock (%s), so the new one is moved ahead too;\n"+
+			"  take a new backup afterwards; to restore an older one later, pass the cluster's generation as --after-generation",
+			cfg.Now.UTC().Format(time.RFC3339))
+	}
+	if err := x.printBackup(c.File+c.From, backup); err != nil || c.DryRun || x.asJSON() {
 		return err
 	}
-	return x.printLine("\nRestored into %s. Stop every old server. Start this one with only itself in --peer,\n"+
-		"then start two more with --join and empty data directories. Do not restore on those.", dir)
+	return x.printLine("\nRestored into %s. %s\nStop every old server. Start this one with only itself in --peer,\n"+
+		"then start two more with --join and empty data directories. Do not restore on those.", dir, owner.describe())
+}
+
+// read returns the state to restore, from the backup or the surviving directory.
+func (c *serverRestore) read(x *call) (backupfile.Backup, fsm.GenerationWhy, error) {
+	switch {
+	case (c.File == "") == (c.From == ""):
+		return backupfile.Backup{}, 0, usage("name either a backup file or --from DIR")
+	case c.File != "":
+		backup, err := x.readBackup(c.File)
+		return backup, fsm.GenerationRestore, err
+	default:
+		state, err := x.readSurvivor(c.From)
+		return backupfile.Backup{State: state}, fsm.GenerationRecover, err
+	}
 }
 
 // readSurvivor replays the whole log: a server cannot know which of its last entries were committed.

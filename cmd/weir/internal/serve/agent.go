@@ -38,6 +38,11 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 		return err
 	}
 	defer stopServices()
+	probes, stopProbes, err := startProbes(cfg.HealthAddress, logger)
+	if err != nil {
+		return err
+	}
+	defer stopProbes()
 	authorize, err := cfg.authorizer(store != nil, logger)
 	if err != nil {
 		return err
@@ -89,6 +94,7 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 		defer end()
 		go sendKeepalives(keepaliveCtx, cfg.Keepalives, node, timing.SignOfLife(), logger, stop)
 	}
+	defer probes.follow(ctx, node.Ready)()
 	defer serveTasks(ctx, node, api, logger)()
 	return errors.Join(node.Run(ctx), closeLedger())
 }

@@ -49,6 +49,8 @@ type ServerConfig struct {
 	Agent *AgentConfig
 	// MetricsAddress, if set, serves Prometheus metrics, including the embedded agent's.
 	MetricsAddress string
+	// HealthAddress, if set, serves /healthz and /readyz.
+	HealthAddress string
 	// Log is the process's log; nil discards it.
 	Log *logging.Log
 }
@@ -85,6 +87,8 @@ type AgentConfig struct {
 	LedgerFile string
 	// MetricsAddress, if set, serves Prometheus metrics.
 	MetricsAddress string
+	// HealthAddress, if set, serves /healthz and /readyz.
+	HealthAddress string
 	// metrics is the server's exporter, for an embedded agent.
 	metrics *exporter
 	// Keepalives, if set, is the pipe to the supervisor; see KeepalivePipe.

@@ -38,7 +38,7 @@ func startExporter(address string, sec security, log *logging.Log) (x *exporter,
 		x.add(newCollector(tlsMetrics(), sec.store.Status))
 	}
 	sec.log.Info("metrics", "address", scheme+"://"+listener.Addr().String()+"/metrics")
-	return x, x.serve(listener, sec.log), nil
+	return x, x.serve(listener, sec), nil
 }
 
 func logMetrics() []family[uint64] {
@@ -57,23 +57,30 @@ func (x *exporter) add(c prometheus.Collector) {
 // scrapeTimeout bounds reading a request's headers, and shutdown.
 const scrapeTimeout = 5 * time.Second
 
-// serve handles scrapes until stop is called. stop waits for those in flight.
-func (x *exporter) serve(listener net.Listener, logger hclog.Logger) (stop func()) {
+// serve handles scrapes and requests for profiles until stop is called.
+func (x *exporter) serve(listener net.Listener, sec security) (stop func()) {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(x.registry, promhttp.HandlerOpts{
-		ErrorLog: logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}),
+		ErrorLog: sec.log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}),
 	}))
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: scrapeTimeout}
+	mux.Handle("GET /debug/pprof/", profileHandler(sec.store != nil))
+	return serveHTTP(&http.Server{Handler: mux, ReadHeaderTimeout: scrapeTimeout, ConnContext: withConn}, listener, sec.log)
+}
+
+// serveHTTP runs the server until stop is called. stop waits for the requests in flight.
+func serveHTTP(server *http.Server, listener net.Listener, logger hclog.Logger) (stop func()) {
+	// The default logger would write straight to standard error, which may block.
+	server.ErrorLog = logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn})
 	done := make(chan error, 1)
 	go func() { done <- server.Serve(listener) }()
 	return func() {
 		ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 		defer cancel()
 		if err := errors.Join(server.Shutdown(ctx), server.Close()); err != nil {
-			logger.Warn("cannot stop the metrics server", "error", err)
+			logger.Warn("cannot stop an HTTP server", "address", listener.Addr().String(), "error", err)
 		}
 		if err := <-done; !errors.Is(err, http.ErrServerClosed) {
-			logger.Warn("metrics server failed", "error", err)
+			logger.Warn("an HTTP server failed", "address", listener.Addr().String(), "error", err)
 		}
 	}
 }

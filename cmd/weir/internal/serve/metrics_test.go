@@ -74,6 +74,7 @@ func gathered(t *testing.T) map[string][]string {
 	registry.MustRegister(newCollector(nodeMetrics(), func() dispatcher.Status { return node }))
 	registry.MustRegister(serverCollector(func() serverStatus { return server }))
 	registry.MustRegister(newCollector(tlsMetrics(), func() identity.Status { return identity.Status{} }))
+	registry.MustRegister(newCollector(logMetrics(), func() uint64 { return 0 }))
 	families, err := registry.Gather()
 	require.NoError(t, err)
 	problems, err := promlint.NewWithMetricFamilies(families).Lint()

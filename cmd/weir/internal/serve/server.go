@@ -45,6 +45,11 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 		return err
 	}
 	defer stopMetrics()
+	probes, stopProbes, err := startProbes(cfg.HealthAddress, logger)
+	if err != nil {
+		return err
+	}
+	defer stopProbes()
 	web, closeWeb, err := cfg.listenHTTP(sec)
 	if err != nil {
 		return err
@@ -63,14 +68,21 @@ func Server(ctx context.Context, cfg ServerConfig) error {
 	}
 	metrics.add(serverCollector(plane.status))
 	logger.Info("serving", "id", cfg.ID, "grpc", cfg.GRPCAddress, "raft", cfg.RaftAddress, "data", cfg.DataDir)
+	defer probes.follow(ctx, plane.inContact)()
 	defer notifyReady(ctx, logger)()
 	if cfg.Agent == nil {
 		return plane.Run(ctx)
 	}
 	agent := *cfg.Agent
 	agent.metrics, agent.store = metrics, sec.store
-	agent.contact = func() bool { ok, _ := plane.Node.Contact(); return ok }
+	agent.contact = plane.inContact
 	return runCombined(ctx, plane.Run, func(ctx context.Context) error { return Agent(ctx, agent) })
+}
+
+// inContact reports whether this server leads, or is in contact with the leader.
+func (p *Plane) inContact() bool {
+	ok, _ := p.Node.Contact()
+	return ok
 }
 
 // openReplica collects garbage less often than usual: nearly everything that a snapshot allocates stays live.
@@ -131,15 +143,23 @@ func (s security) listen(what, address string) (net.Listener, error) {
 	if err := identity.CheckAddress(what, address, s.self, s.store != nil); err != nil {
 		return nil, err
 	}
-	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", address)
+	l, err := bind(what, address)
 	if err != nil {
-		return nil, fmt.Errorf("%s %s cannot be bound: %w; stop what uses the port, or choose another address of this machine",
-			what, address, err)
+		return nil, err
 	}
 	if !identity.IsLoopback(address) && identity.IsLoopback(l.Addr().String()) { // Debian maps the host's own name to 127.0.1.1
 		s.log.Warn("the host name resolves to loopback here, so other machines cannot connect; "+
 			"listen on :PORT with --raft, --grpc, --http and --metrics",
 			"address", address, "resolved", l.Addr().String())
+	}
+	return l, nil
+}
+
+func bind(what, address string) (net.Listener, error) {
+	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", address)
+	if err != nil {
+		return nil, fmt.Errorf("%s %s cannot be bound: %w; stop what uses the port, or choose another address of this machine",
+			what, address, err)
 	}
 	return l, nil
 }
