@@ -197,9 +197,12 @@ $(DEBIAN)/root:
 	debootstrap --variant=minbase --include=systemd bookworm $@.partial >$(DEBIAN)/debootstrap.log || { tail $(DEBIAN)/debootstrap.log; exit 1; }
 	mv $@.partial $@
 
-.PHONY: packages-test test-debs
+.PHONY: packages-test systemd-test test-debs
 packages-test: $(DEBIAN)/root test-debs ## install, run, upgrade and remove the .deb on a fresh Debian (as root; needs debootstrap)
 	deploy/packages/test-deb $(DEBIAN)/root $(DEBIAN)/weir_0.0.{1,2}_*.deb
+
+systemd-test: $(DEBIAN)/root test-debs ## crash, reload, upgrade and reboot the packaged units under systemd (as root; needs systemd-container too)
+	deploy/packages/test-systemd $(DEBIAN)/root $(DEBIAN)/weir_0.0.{1,2}_*.deb
 
 test-debs:
 	for version in 0.0.1 0.0.2; do VERSION=$$version ARCHES=$$(go env GOHOSTARCH) FORMATS=deb deploy/packages/build $(DEBIAN); done

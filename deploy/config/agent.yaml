@@ -1,4 +1,5 @@
 # Settings of `weir agent`: any flag of weir-agent(1), without the dashes. Apply changes with: systemctl restart weir-agent
+# For log-level, systemctl reload is enough.
 
 # Each agent of a cluster needs its own name.
 node: n1
@@ -17,10 +18,13 @@ allow-host:
   - localhost
   - 127.0.0.1
 
-# Prometheus metrics.
+# Prometheus metrics, and profiles for operators.
 metrics: 127.0.0.1:7481
 
-# Any address other than loopback needs certificates; see weir-tls(1). The user weir must own the key.
+# /healthz and /readyz. They need no certificate, on any address.
+# health: ":7521"
+
+# Any other address off loopback needs certificates; see weir-tls(1). The user weir must own the key.
 # tls-ca: /etc/weir/ca.crt
 # tls-cert: /etc/weir/n1.agent.crt
 # tls-key: /etc/weir/n1.agent.key

@@ -1,4 +1,5 @@
 # Settings of `weir server`: any flag of weir-server(1), without the dashes. Apply changes with: systemctl restart weir-server
+# For log-level, systemctl reload is enough.
 #
 # These defaults create a cluster of one server on loopback, which every local user can control. For several machines, set id,
 # peer and the certificates BEFORE the first start, which fixes the id and the founding members.
@@ -15,10 +16,13 @@ peer:
 # The web console and the HTTP API.
 http: 127.0.0.1:7441
 
-# Prometheus metrics.
+# Prometheus metrics, and profiles for operators.
 metrics: 127.0.0.1:7461
 
-# Any address other than loopback needs certificates; see weir-tls(1). The user weir must own the key.
+# /healthz and /readyz. They need no certificate, on any address.
+# health: ":7501"
+
+# Any other address off loopback needs certificates; see weir-tls(1). The user weir must own the key.
 # tls-ca: /etc/weir/ca.crt
 # tls-cert: /etc/weir/s1.server.crt
 # tls-key: /etc/weir/s1.server.key

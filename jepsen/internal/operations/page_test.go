@@ -3,7 +3,6 @@ package operations
 import (
 	"context"
 	"os"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -22,7 +21,8 @@ var scenarios = []struct {
 	{name: "restore", run: (*walkthrough).restore, sections: []string{"Back up", "Recover", "From a backup", "Start the recovered cluster"}},
 	{name: "recover", run: (*walkthrough).recoverDirectory, sections: []string{"Recover", "From a data directory", "Start the recovered cluster"}},
 	{name: "maintain", run: (*walkthrough).maintain, sections: []string{
-		"Start", "systemd", "Disk space", "Renew certificates", "Rotate the CA", "Upgrade", "Roll back", "Raise the feature level",
+		"Create a cluster", "Prepare the hosts", "Start the hosts", "systemd", "Health checks", "Logs", "Profiles", "Debug bundle",
+		"Disk space", "Renew certificates", "Rotate the CA", "Upgrade", "Roll back", "Raise the feature level",
 		"Join a server", "Remove a server", "Replace a server",
 	}},
 	{name: "move", run: (*walkthrough).move, sections: []string{"Move a loopback cluster to TLS", "Change addresses"}, needsRelease: true},
@@ -38,7 +38,8 @@ func TestOperationsPage(t *testing.T) {
 				env = append(env, withRelease(t, release.First))
 			}
 			isolated(t, func(t *testing.T) {
-				w := &walkthrough{site: newSite(t), page: readPage(t, operationsPage), install: readPage(t, examplePage)[0].script}
+				w := &walkthrough{site: newSite(t), page: readPage(t, operationsPage)}
+				w.sh("make build; export PATH=$PWD/bin:$PATH") // the page assumes weir on the workstation
 				w.shop = startPostgres(t).newPair("shop", "orders")
 				scenario.run(w)
 				w.requireRan(w.page.in(scenario.sections...))
@@ -51,9 +52,8 @@ func TestOperationsPage(t *testing.T) {
 // walkthrough follows the operations page while the cluster replicates a live PostgreSQL database.
 type walkthrough struct {
 	*site
-	page    page
-	install string
-	shop    *pair
+	page page
+	shop *pair
 }
 
 const createShop = `weir source install postgres://weir@` + databaseHost + `:5432/shop
@@ -61,7 +61,8 @@ weir changefeed create shop --source postgres://weir@db:5432/shop --sink postgre
 `
 
 func (w *walkthrough) start() clusterStatus {
-	w.sh(w.install + createShop)
+	w.follow("Create a cluster", "Prepare the hosts", "Start the hosts")
+	w.sh(createShop)
 	return w.healthy(founders...)
 }
 
@@ -109,12 +110,13 @@ func (w *walkthrough) destroy(hosts string) {
 
 func (w *walkthrough) maintain() {
 	w.start()
-	w.follow("Start", "systemd", "Disk space")
+	w.follow("systemd", "Disk space")
 	w.healthy(founders...)
+	w.diagnose()
 	w.rotateCertificates()
 
 	// No earlier release has TLS, so a marked copy plays the new version. TestRollingUpgrade runs two real ones.
-	w.sh("cp bin/weir previous; echo next >>bin/weir")
+	w.sh("cp bin/weir previous; echo next >>bin/weir; make packages")
 	for _, step := range [][2]string{{"Upgrade", "bin/weir"}, {"Roll back", "previous"}, {"Upgrade", "bin/weir"}} {
 		w.follow(step[0])
 		for _, pid := range w.pids() {
@@ -125,12 +127,28 @@ func (w *walkthrough) maintain() {
 	w.follow("Raise the feature level")
 
 	w.follow("Join a server")
+	w.follow("Prepare the hosts", "Start the hosts")
 	w.healthy("s1", "s2", "s3", "s4")
 	w.follow("Remove a server")
 	w.healthy(founders...)
 	w.sh("ip link set s3 down")
 	w.follow("Replace a server")
+	w.follow("Prepare the hosts", "Start the hosts")
 	w.healthy("s1", "s2", "s5")
+}
+
+// diagnose runs the sections that inspect a cluster over TLS. None of them restarts a process.
+func (w *walkthrough) diagnose() {
+	pids := w.pids()
+	w.follow("Health checks", "Logs")
+	eventually(w.t, func(_ context.Context, t *assert.CollectT) {
+		require.Contains(t, readFile(w.t, workPath("s1.weir-server.log")), "the log level is debug")
+	})
+	w.follow("Profiles", "Debug bundle")
+	require.Empty(w.t, w.sh("gzip --test cpu.pprof; tar -xOf weir-debug.tar.gz weir-debug/errors.txt"))
+	require.Contains(w.t, w.sh("tar -xOf weir-debug.tar.gz weir-debug/process-2/metrics.txt"), "weir_node_gate_open")
+	require.Contains(w.t, w.sh("tar -xOf weir-debug.tar.gz weir-debug/cluster/changefeed-1.json"), "postgres://weir@db:5432/shop")
+	require.Equal(w.t, pids, w.pids())
 }
 
 func (w *walkthrough) rotateCertificates() {
@@ -181,8 +199,9 @@ func (w *walkthrough) move() {
 		done
 		` + createShop)
 	before := w.healthy(founders...)
-	certificates, _, _ := strings.Cut(w.install, "install-host")
-	w.sh(certificates + `for pid in $(cat agent.pids server.pids); do kill $pid; tail --pid $pid -s 0.05 -f /dev/null; done`)
+	w.sh("export PATH=$PWD/bin:$PATH")
+	w.follow("Create a cluster", "Prepare the hosts")
+	w.sh(`for pid in $(cat agent.pids server.pids); do kill $pid; tail --pid $pid -s 0.05 -f /dev/null; done`)
 	w.shop.change()
 	w.follow("Move a loopback cluster to TLS")
 	after := w.healthy(founders...)

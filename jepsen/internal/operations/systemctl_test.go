@@ -20,33 +20,52 @@ func systemctl(args []string) error {
 		return errors.New("systemctl: not on a test machine")
 	}
 	verb, names := args[0], args[1:]
-	if verb == "disable" && names[0] == "--now" {
-		verb, names = "stop", names[1:]
+	if len(names) > 0 && names[0] == "--now" {
+		verb, names = map[string]string{"enable": "start", "disable": "stop"}[verb], names[1:]
 	}
 	for _, name := range names {
-		settings, err := readSettings("/etc/systemd/system/" + name + ".service")
-		if err != nil {
-			return err
-		}
-		u := unit{name: name, settings: settings}
-		switch verb {
-		case "enable":
-		case "start":
-			err = u.start()
-		case "stop":
-			err = u.stop()
-		case "restart":
-			err = errors.Join(u.stop(), u.start())
-		case "is-active":
-			err = u.signal(0)
-		default:
-			err = errors.ErrUnsupported
+		u, err := loadUnit(strings.TrimSuffix(name, ".service"))
+		if err == nil {
+			err = u.do(verb)
 		}
 		if err != nil {
 			return fmt.Errorf("systemctl %s %s: %w", verb, name, err)
 		}
 	}
 	return nil
+}
+
+// loadUnit prefers the administrator's unit to the package's, as systemd does.
+func loadUnit(name string) (unit, error) {
+	settings, err := readSettings("/etc/systemd/system/" + name + ".service")
+	if errors.Is(err, os.ErrNotExist) {
+		settings, err = readSettings("/usr/lib/systemd/system/" + name + ".service")
+	}
+	return unit{name: name, settings: settings}, err
+}
+
+func (u unit) do(verb string) error {
+	switch verb {
+	case "enable":
+		return nil
+	case "start":
+		return u.start()
+	case "stop":
+		return u.stop()
+	case "restart":
+		return errors.Join(u.stop(), u.start())
+	case "try-restart":
+		if !u.active() {
+			return nil
+		}
+		return u.do("restart")
+	case "reload":
+		return u.signal(syscall.SIGHUP)
+	case "is-active":
+		return u.signal(0)
+	default:
+		return errors.ErrUnsupported
+	}
 }
 
 // readSettings reads the KEY=VALUE lines of a unit or environment file.

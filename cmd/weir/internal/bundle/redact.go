@@ -20,6 +20,8 @@ var (
 	// beforeSecret matches what precedes a secret in an assignment, a command line or SQL.
 	beforeSecret = regexp.MustCompile(`(?i)(` + secretNames + `|\bpass\b)\w*\\?["']?\s*[=:]|--password\s|password\s+E?\\?['"$]|identified\s+(by|with|via)\s`)
 	word         = regexp.MustCompile(`\S+`)
+	// moduleSource matches a file of a Go module in a stack trace, which otherwise looks like USER/PASSWORD@HOST:PORT.
+	moduleSource = regexp.MustCompile(`^[\w.!/-]+@v\d[\w.+/-]*\.(go|s):\d+$`)
 )
 
 // maxLine bounds the work per line, which is quadratic in the number of URIs in it.
@@ -107,7 +109,7 @@ func safePrefix(line string) int {
 		if strings.Contains(candidate, "://") {
 			candidate = rest // a password may contain spaces
 		}
-		if address.HoldsPassword(candidate) {
+		if address.HoldsPassword(candidate) && !moduleSource.MatchString(candidate) {
 			return at[0]
 		}
 	}

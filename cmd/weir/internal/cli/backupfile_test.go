@@ -1,0 +1,129 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/fsm/logcodec"
+)
+
+// clusterAt returns a server whose backup has this cluster id and feature level. Its generations after the first are restores.
+func clusterAt(t *testing.T, cluster string, level uint32, generations ...fsm.Generation) *fakeServer {
+	commands := []fsm.Command{
+		&fsm.BeginTerm{Server: "s1"},
+		&fsm.BeginGeneration{Generation: generations[0], Cluster: cluster, Why: fsm.GenerationBootstrap},
+		&fsm.AnnounceServer{Server: "s1", Address: "h:1", HighestLevel: fsm.HighestLevel},
+		&fsm.SetFeatureLevel{Level: level},
+	}
+	for _, g := range generations[1:] {
+		commands = append(commands, &fsm.BeginGeneration{Generation: g, Cluster: cluster, Why: fsm.GenerationRestore})
+	}
+	state := fsm.New()
+	for i, c := range commands {
+		verdict := state.Apply(fsm.Entry{Index: uint64(i + 1), Term: 1, Proposals: []fsm.Proposal{{Term: 1, Command: c}}})[0]
+		require.True(t, verdict.OK(), "%s: %v", c.Kind(), verdict)
+	}
+	var snapshot bytes.Buffer
+	require.NoError(t, logcodec.WriteSnapshot(&snapshot, state.View()))
+	return &fakeServer{backup: snapshot.Bytes()}
+}
+
+func TestBackupHasItsCreationTime(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "backup")
+	began := time.Now().Truncate(time.Second)
+	require.Equal(t, ExitOK, run(t, clusterAt(t, "a", fsm.Level4, 7), "backup", "create", file).code)
+	var row backupRow
+	require.NoError(t, json.Unmarshal([]byte(run(t, &fakeServer{}, "backup", "verify", "-o", "json", file).stdout), &row))
+	created, err := time.Parse(time.RFC3339, row.Created)
+	require.NoError(t, err)
+	require.WithinRange(t, created, began, time.Now())
+	require.Contains(t, run(t, &fakeServer{}, "server", "restore", "--id", "s1", "--data", t.TempDir(), file).stdout, row.Created)
+
+	whole, err := os.ReadFile(file)
+	require.NoError(t, err)
+	for at := len(whole) - 19; at < len(whole); at++ {
+		flipped := bytes.Clone(whole)
+		flipped[at] ^= 1
+		for _, damaged := range [][]byte{flipped, whole[:at]} {
+			require.NoError(t, os.WriteFile(file, damaged, 0o600))
+			require.Contains(t, run(t, &fakeServer{}, "backup", "verify", file).stderr, "BACKUP_INVALID", "byte %d", at)
+		}
+	}
+}
+
+func TestBackupKeepsTheOlderFormatWhileARollbackIsPossible(t *testing.T) {
+	file, server := filepath.Join(t.TempDir(), "backup"), clusterAt(t, "a", fsm.Level3, 7)
+	require.Regexp(t, `created +unknown`, run(t, server, "backup", "create", file).stdout)
+	whole, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.Equal(t, server.backup, whole)
+}
+
+func TestBackupReplacesOnlyThatOfTheSameCluster(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "backup")
+	require.NoError(t, os.WriteFile(file, []byte("not a backup"), 0o600))
+	require.Equal(t, ExitOK, run(t, clusterAt(t, "a", fsm.Level4, 7), "backup", "create", file).code)
+	before, err := os.ReadFile(file)
+	require.NoError(t, err)
+	for name, other := range map[string]*fakeServer{
+		"another id": clusterAt(t, "b", fsm.Level4, 7), "founded again with the same id": clusterAt(t, "a", fsm.Level4, 8),
+	} {
+		r := run(t, other, "backup", "create", file)
+		require.Equal(t, ExitRejected, r.code, name)
+		require.Contains(t, r.stderr, "BACKUP_OF_OTHER_CLUSTER", name)
+		after, err := os.ReadFile(file)
+		require.NoError(t, err)
+		require.Equal(t, before, after, name)
+	}
+	require.Equal(t, ExitOK, run(t, clusterAt(t, "a", fsm.Level4, 7), "backup", "create", file).code)
+	require.Equal(t, ExitOK, run(t, clusterAt(t, "a", fsm.Level4, 7, 8), "backup", "create", file).code, "after a restore")
+}
+
+func TestRestoreSaysThatTheGenerationIsAhead(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "backup")
+	require.NoError(t, os.WriteFile(file, clusterAt(t, "a", fsm.Level4, fsm.Generation(time.Now().Unix()/60+43200)).backup, 0o600))
+	restore := []string{"server", "restore", "--dry-run", "--id", "s1", "--data", t.TempDir(), file}
+	r := run(t, &fakeServer{}, restore...)
+	require.Equal(t, ExitOK, r.code, r.stderr)
+	require.Contains(t, r.stderr, "ahead of this clock")
+	require.Contains(t, run(t, &fakeServer{}, append(restore, "--after-generation", "4000000000")...).stderr, "the highest possible")
+}
+
+func TestRestoreAsRootGivesTheFilesToTheService(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	const service = 4711
+	file, home := filepath.Join(t.TempDir(), "backup"), t.TempDir()
+	require.NoError(t, os.WriteFile(file, clusterAt(t, "a", fsm.Level4, 7).backup, 0o600))
+	require.NoError(t, os.Chown(home, service, service))
+	require.NoError(t, os.Mkdir(filepath.Join(home, "mount"), 0o755))
+	elsewhere := filepath.Join(t.TempDir(), "server")
+	for _, args := range [][]string{
+		{filepath.Join(home, "server"), file},
+		{filepath.Join(home, "new/parent/server"), file},
+		{filepath.Join(home, "mount"), file},
+		{elsewhere, "--from", filepath.Join(home, "server")},
+	} {
+		r := run(t, &fakeServer{}, append([]string{"server", "restore", "--id", "s1", "--data"}, args...)...)
+		require.Contains(t, r.stdout, "belong to the user 4711", r.stderr)
+	}
+	for _, dir := range []string{home, elsewhere} {
+		require.NoError(t, filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+			require.NoError(t, err)
+			stat, _ := info.Sys().(*syscall.Stat_t)
+			require.Equal(t, [2]uint32{service, service}, [2]uint32{stat.Uid, stat.Gid}, path)
+			return nil
+		}))
+	}
+	require.Contains(t, run(t, &fakeServer{}, "server", "restore", "--id", "s1", "--data", t.TempDir(), file).stdout, "chown -R")
+}
