@@ -18,8 +18,9 @@ const secretNames = `pass(word|wd|phrase)|pwd|secret|credential|authorization|(a
 var (
 	secretName = regexp.MustCompile(`(?i)` + secretNames)
 	// beforeSecret matches what precedes a secret in an assignment, a command line or SQL.
-	beforeSecret = regexp.MustCompile(`(?i)(` + secretNames + `|\bpass\b)\w*\\?["']?\s*[=:]|--password\s|password\s+E?\\?['"$]|identified\s+(by|with|via)\s`)
-	word         = regexp.MustCompile(`\S+`)
+	beforeSecret = regexp.MustCompile(`(?i)(` + secretNames + `|\bpass\b)\w*\\*["']?\s*[=:]|` +
+		`--password\s|password\s+E?\\*['"$]|identified\s+(by|with|via)\s`)
+	word = regexp.MustCompile(`\S+`)
 	// moduleSource matches a file of a Go module in a stack trace, which otherwise looks like USER/PASSWORD@HOST:PORT.
 	moduleSource = regexp.MustCompile(`^[\w.!/-]+@v\d[\w.+/-]*\.(go|s):\d+$`)
 )

@@ -39,13 +39,10 @@ func clusterAt(t *testing.T, cluster string, level uint32, generations ...fsm.Ge
 
 func TestBackupHasItsCreationTime(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "backup")
-	began := time.Now().Truncate(time.Second)
 	require.Equal(t, ExitOK, run(t, clusterAt(t, "a", fsm.Level4, 7), "backup", "create", file).code)
 	var row backupRow
 	require.NoError(t, json.Unmarshal([]byte(run(t, &fakeServer{}, "backup", "verify", "-o", "json", file).stdout), &row))
-	created, err := time.Parse(time.RFC3339, row.Created)
-	require.NoError(t, err)
-	require.WithinRange(t, created, began, time.Now())
+	require.Equal(t, "2000-01-01T00:00:00Z", row.Created, "run uses fake time")
 	require.Contains(t, run(t, &fakeServer{}, "server", "restore", "--id", "s1", "--data", t.TempDir(), file).stdout, row.Created)
 
 	whole, err := os.ReadFile(file)
