@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/weir-project/weir/jepsen/cluster"
@@ -15,6 +16,9 @@ import (
 
 // maxFlips is the most bits that one fault flips. Much of a log file is free pages, so a single flip would usually miss.
 const maxFlips = 8
+
+// raftLog is the file in a data directory that holds the log, the term and the vote.
+const raftLog = "raft.db"
 
 // corruption is a procedure so that only one server is damaged at a time.
 func corruption() *Kind {
@@ -120,8 +124,12 @@ func flipBits(dir string, r *rand.Rand) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for _, i := range r.Perm(len(files)) {
-		path := filepath.Join(dir, files[i])
+	r.Shuffle(len(files), func(i, j int) { files[i], files[j] = files[j], files[i] })
+	if r.IntN(2) == 0 && slices.Contains(files, raftLog) { // it holds most of the data, but is only one of many files
+		files = slices.Insert(files, 0, raftLog)
+	}
+	for _, file := range files {
+		path := filepath.Join(dir, file)
 		data, err := os.ReadFile(path)
 		if err != nil {
 			return "", err
@@ -136,15 +144,15 @@ func flipBits(dir string, r *rand.Rand) (string, error) {
 			data[offset] ^= 1 << bit
 			bits = append(bits, fmt.Sprintf("%d.%d", offset, bit))
 		}
-		return fmt.Sprintf("bits %s are flipped in %s", strings.Join(bits, ", "), files[i]), os.WriteFile(path, data, 0o600)
+		return fmt.Sprintf("bits %s are flipped in %s", strings.Join(bits, ", "), file), os.WriteFile(path, data, 0o600)
 	}
 	return "", fmt.Errorf("%s holds no data: %w", dir, errNotNow)
 }
 
-// dataFiles lists the regular files below dir, without the space reserve, which is large and never read.
+// dataFiles lists the regular files below dir, without the space reserve and the lock, which hold no data.
 func dataFiles(dir string) (files []string, err error) {
 	err = fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.Type().IsRegular() && !strings.Contains(path, "reserve") {
+		if err == nil && entry.Type().IsRegular() && !strings.Contains(path, "reserve") && path != "server.pid" {
 			files = append(files, path)
 		}
 		return err
