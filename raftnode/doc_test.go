@@ -29,9 +29,9 @@ func TestDoc_names_the_versions_of_the_libraries(t *testing.T) {
 	required := regexp.MustCompile(`(?m)^.*(github.com/hashicorp/raft|go.etcd.io/bbolt)\S* (v|=>)\S*`)
 	modules := required.FindAllString(readFiles(t, "../go.mod"), -1)
 	require.Len(t, modules, 3)
-	doc := readFiles(t, "doc.go")
+	named := regexp.MustCompile(`\S+ v\d\S+`).FindAllString(readFiles(t, "doc.go"), -1)
 	for _, module := range modules {
-		require.True(t, strings.Contains(doc, "//\t"+strings.TrimSpace(module)+"\n"),
+		require.Contains(t, named, strings.TrimSpace(module),
 			"go.mod has %q: check every assumption in raftnode/doc.go against that version's source, then name the version there", module)
 	}
 }
@@ -40,8 +40,9 @@ func TestDoc_names_existing_tests_and_files(t *testing.T) {
 	doc, tests := readFiles(t, "doc.go"), readFiles(t, "*_test.go", "internal/*/*_test.go")
 	names := regexp.MustCompile(`\bTest[A-Z]\w+`).FindAllString(doc, -1)
 	require.NotEmpty(t, names)
+	defined := regexp.MustCompile(`(?m)^func Test\w+`).FindAllString(tests, -1)
 	for _, name := range names {
-		require.True(t, strings.Contains(tests, "func "+name+"("), "there is no test %s", name)
+		require.Contains(t, defined, "func "+name)
 	}
 	for _, file := range regexp.MustCompile(`\w+\.go\b`).FindAllString(doc, -1) {
 		require.FileExists(t, file)

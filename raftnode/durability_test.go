@@ -91,8 +91,12 @@ func (f *randomFaults) storeLogs(_, _ uint64) error {
 
 func (f *randomFaults) checkDurable(id fsm.ServerID, index uint64) {
 	c := f.cluster.Load()
+	if c == nil {
+		return
+	}
 	var own raft.Log
-	if c == nil || !assert.NoError(f, c.Server(id).Logs().GetLog(index, &own), "%s applies entry %d before storing it", id, index) {
+	if c.Server(id).Logs().GetLog(index, &own) != nil {
+		f.Errorf("%s applies entry %d before storing it", id, index)
 		return
 	}
 	copies := int64(0)

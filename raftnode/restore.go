@@ -2,18 +2,20 @@ package raftnode
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/fsm/logcodec"
 )
 
 // lineage identifies a restore as MILLISECONDS-INDEX-RANDOM, so later restores sort higher. Logs of different lineages share
@@ -112,26 +114,14 @@ func Restore(c RestoreConfig) error {
 
 func (c *RestoreConfig) write() error {
 	m := c.State.Meta()
-	store, err := openBolt(filepath.Join(c.DataDir, databaseFile), false)
-	if err != nil {
-		return err
-	}
-	// Otherwise the server would start at term 1, below its own snapshot.
-	if err := errors.Join(store.SetUint64([]byte("CurrentTerm"), m.RaftTerm), store.Close()); err != nil {
-		return err
-	}
-	snaps, err := raft.NewFileSnapshotStoreWithLogger(c.DataDir, snapshotsKept, hclog.NewNullLogger())
-	if err != nil {
-		return err
-	}
 	alone := raft.Configuration{
 		Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(c.ID), Address: storedAddress(Peer{ID: c.ID})}},
 	}
-	sink, err := snaps.Create(raft.SnapshotVersionMax, m.Index, m.RaftTerm, alone, m.Index, namedWire{})
+	meta := &raft.SnapshotMeta{Index: m.Index, Term: m.RaftTerm, Configuration: alone, ConfigurationIndex: m.Index}
+	// Otherwise the server would start at term 1, below its own snapshot.
+	values := map[string][]byte{keyCurrentTerm: binary.BigEndian.AppendUint64(nil, m.RaftTerm)}
+	err := createStores(c.DataDir, values, meta, func(w io.Writer) error { return logcodec.WriteSnapshot(w, c.State) })
 	if err != nil {
-		return err
-	}
-	if err := (&snapshot{view: c.State}).Persist(sink); err != nil {
 		return err
 	}
 	// The lineage gets the offset too, since it must sort above one that was made by a clock that ran ahead.

@@ -137,11 +137,11 @@ func (s snapshotFiles) readMeta(id string) (*snapshotMeta, error) {
 
 // metaChecksum covers the fields that neither the name of the directory nor the state file can confirm.
 func metaChecksum(c raft.Configuration, index uint64) []byte {
-	text := strconv.FormatUint(index, 10)
+	text := strconv.AppendUint(nil, index, 10)
 	for _, s := range c.Servers {
-		text += fmt.Sprintf("\n%d\x00%s\x00%s", s.Suffrage, s.ID, s.Address)
+		text = fmt.Appendf(text, "\n%d\x00%s\x00%s", s.Suffrage, s.ID, s.Address)
 	}
-	return checksum([]byte(text))
+	return checksum(text)
 }
 
 // failure classifies an error from reading a snapshot.

@@ -44,7 +44,7 @@ func (c *clusterStatus) Run(x *call) error {
 			return err
 		}
 		return &client.Error{Class: client.Fault, Reason: "STATE_DIFFERS", Message: fmt.Sprintf(
-			"the servers' states differ at entry %d: stop the server with the odd hash, keep its data directory, and report a bug", row.CommonIndex)}
+			"the servers' states differ at entry %d: weir cluster concerns names the server and the remedy", row.CommonIndex)}
 	})
 }
 
