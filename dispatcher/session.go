@@ -48,7 +48,7 @@ func (l *incarnation) sessionLoop(ctx context.Context) {
 			attempt, openTimeout = 1, lease/4 // if this call hangs, another still fits into the lease
 		}
 		l.log.Warn("session ended; reconnecting", "error", err, "attempt", attempt)
-		wait := backoff(string(l.node.cfg.Node), attempt, l.node.cfg.Limits.BackoffMin, min(l.node.cfg.Limits.BackoffMax, lease/4, maxSessionBackoff))
+		wait := backoff(string(l.node.cfg.Node), attempt, l.node.cfg.Limits.BackoffMin, min(l.node.cfg.Limits.BackoffMax, maxSessionBackoff))
 		if clock.Sleep(ctx, l.node.cfg.Timers, wait) != nil {
 			return
 		}

@@ -17,6 +17,7 @@ func TestANewLeaderLetsNodesReconnectBeforeItExpiresThem(t *testing.T) {
 		require.ErrorIs(h.t, h.depose(), context.Canceled)
 		h.pass(2 * h.wait())
 		h.lead(h.log.begin("s1"))
+		require.Len(h.t, h.leader.Leases(), 1, "the node was expired at once")
 		require.Equal(h.t, h.timing.ReconnectGrace(), h.leader.Leases()[0].ExpiresIn)
 		h.pass(h.timing.ReconnectGrace() - time.Millisecond)
 		require.Equal(h.t, fsm.NodeStatusLive, n.row().Status)
