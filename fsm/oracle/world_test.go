@@ -124,6 +124,9 @@ func (w *world) command() fsm.Command {
 	if w.m.timeMS < w.m.holdMS && !w.one(3) { // otherwise the log would stall
 		return &fsm.Tick{ElapsedMS: 1000}
 	}
+	if len(w.m.revoked) > 0 && w.one(20) { // a log would otherwise rarely have a second one
+		return w.revocationCommand()
+	}
 	makers := []generator{
 		{26, w.report},
 		{26, w.barrierCommand},
