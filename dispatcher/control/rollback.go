@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -40,4 +41,18 @@ func explainRollback(report *fsm.PlacementReport, meta fsm.Meta) {
 	report.Detail = fmt.Sprintf("the sink has token %s, but the last that this cluster has issued is %s, so the servers' data "+
 		"directories went back in time, as after a return to disk snapshots; stop all servers, begin a new generation with "+
 		"weir server restore --from DIR, then resume the changefeed (runbook: The servers were rolled back)", found, meta.LastEpoch)
+}
+
+// hasLaterOrders reports whether a node has applied orders from a later state than this one. Either this leader has been deposed,
+// or the servers were rolled back while the node kept running. The node then ignores every order as outdated, possibly for as
+// long as the lost history lasted, while the state shows it running dispatchers that it has long stopped. Without a session it
+// expires, and its next incarnation finds the proof of the rollback at the sink.
+func hasLaterOrders(hb *session.Heartbeat, meta fsm.Meta) bool {
+	return hb.OrdersTerm > meta.Term || (hb.OrdersTerm == meta.Term && hb.OrdersIndex > meta.Index)
+}
+
+func staleOrders(hb *session.Heartbeat, meta fsm.Meta) session.Close {
+	return session.Close{Reason: CloseStaleServer, Text: fmt.Sprintf(
+		"the node has orders from entry %d of term %d, but this server is at entry %d of term %d: this server's state is older than "+
+			"the node's; find the leader of the cluster", hb.OrdersIndex, hb.OrdersTerm, meta.Index, meta.Term)}
 }

@@ -137,14 +137,14 @@ func (r *leaderTerm) ordersApplied(k *nodeSession, hb *session.Heartbeat) bool {
 	return k.ordersApplied(index)
 }
 
-// closeIfServerStale closes the session if the node has seen a generation or epoch that this server has not issued.
+// closeIfServerStale closes the session if the node has seen a generation, epoch or order that this server has not issued.
 func (r *leaderTerm) closeIfServerStale(k *nodeSession, view *fsm.View, hb *session.Heartbeat) bool {
 	generation, epoch := hb.HighestGeneration, fsm.Epoch(0)
 	for i := range hb.Progress {
 		epoch = max(epoch, hb.Progress[i].Epoch)
 	}
 	meta := view.Meta()
-	if generation <= meta.Generation && epoch <= meta.LastEpoch {
+	if generation <= meta.Generation && epoch <= meta.LastEpoch && !hasLaterOrders(hb, meta) {
 		return false
 	}
 	meta = r.fresh().Meta()
@@ -153,6 +153,8 @@ func (r *leaderTerm) closeIfServerStale(k *nodeSession, view *fsm.View, hb *sess
 		k.close(generationTooOld(generation, meta.Generation))
 	case epoch > meta.LastEpoch:
 		k.close(staleServer("epoch", epoch, meta.LastEpoch))
+	case hasLaterOrders(hb, meta):
+		k.close(staleOrders(hb, meta))
 	default:
 		return false
 	}
