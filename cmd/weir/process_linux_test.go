@@ -38,7 +38,9 @@ func newSmallCluster(t *testing.T, flags ...string) smallCluster {
 		server: append([]string{
 			"server", "--id", "s1", "--data", t.TempDir(), "--peer", "s1=" + a[0] + "=" + a[1], "--health", a[2], "--disk-reserve", "0",
 		}, flags...),
-		agent:        append([]string{"agent", "--supervise", "--node", "n1", "--data", t.TempDir(), "--servers", a[1], "--health", a[3]}, flags...),
+		agent: append([]string{
+			"agent", "--supervise", "--node", "n1", "--data", t.TempDir(), "--servers", a[1], "--health", a[3],
+		}, flags...),
 		serverHealth: a[2], agentHealth: a[3], api: api,
 	}
 }

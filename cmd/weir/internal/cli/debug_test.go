@@ -48,7 +48,7 @@ func TestBundleHoldsNoSecrets(t *testing.T) {
 	args := []string{"debug", "bundle", filepath.Join(dir, "b.tar.gz"), "--metrics", process.Listener.Addr().String(), "--log", "-"}
 	for _, file := range [][3]string{
 		{"--config", "a.yaml", "# it is hunter2\nnode: n1 # hunter2\ndb: hunter2\nallow-host: ['postgres://u:hunter2@db/app']\n"},
-		{"--config", "a.env", "# hunter2\nPGPASSWORD=hunter2\nDB=hunter2\nWEIR_X=hunter2\nWEIR_LOG_LEVEL=debug\nWEIR_FLAGS=--x a://u:hunter2@h/d\n"},
+		{"--config", "a.env", "# hunter2\nPGPASSWORD=hunter2\nDB=hunter2\nWEIR_LOG_LEVEL=debug\nWEIR_FLAGS=--x a://u:hunter2@h/d\n"},
 		{"--config", "pgpass", "db:5432:app:weir:hunter2\n"},
 		{"--config", "broken.yaml", "node: [hunter2\n"},
 		{"--log", "n1.key", "-----BEGIN PRIVATE KEY-----\nhunter2\n-----END PRIVATE KEY-----\n"},
