@@ -13,6 +13,8 @@ const redacted = "[redacted]"
 
 // secretNames are parts of the names under which programs keep secrets. A bare "token" is not among them, because in Weir
 // that is a fencing token.
+//
+//nolint:gosec // a pattern, not a credential
 const secretNames = `pass(word|wd|phrase)|pwd|secret|credential|authorization|(api|access|private|auth)[_-]?(key|token)`
 
 var (

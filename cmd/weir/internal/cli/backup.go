@@ -91,7 +91,7 @@ func (x *call) checkReplaceable(path string, state *fsm.View) error {
 	defer func() { _ = f.Close() }()
 	old, err := logcodec.ReadHeader(f)
 	if err != nil {
-		return nil //nolint:nilerr // the file is not a backup
+		return nil // the file is not a backup
 	}
 	m := state.Meta()
 	other := fmt.Sprintf("cluster %s, but the servers belong to cluster %s", old.Cluster, m.Cluster)
