@@ -68,9 +68,11 @@ func hasList(typ reflect.Type) bool {
 	return false
 }
 
+var atLimit = flag.Bool("cost.limit", false, "also apply every command at its size limit")
+
 func TestAllocationsAreLinearUpToTheSizeLimit(t *testing.T) {
-	if testing.Short() || race {
-		t.Skip("applies every command at its size limit")
+	if !*atLimit {
+		t.Skip("too slow for every run; pass -cost.limit")
 	}
 	allocated := func(t *testing.T, load workload, n int) float64 {
 		w := newWorld(t)
