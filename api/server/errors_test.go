@@ -198,6 +198,7 @@ func TestEveryErrorOfTheAPISurvivesTheWire(t *testing.T) {
 		{server.QuorumAtRisk, codes.FailedPrecondition, "QUORUM_AT_RISK", client.Rejected, false},
 		{server.TransferFailed, codes.FailedPrecondition, "TRANSFER_FAILED", client.Rejected, false},
 		{server.WatchExpired, codes.OutOfRange, "WATCH_EXPIRED", client.Rejected, false},
+		{server.StateDiffers, codes.FailedPrecondition, "STATE_DIFFERS", client.Rejected, false},
 	} {
 		bubble(t, row.reason, func(t *testing.T) {
 			c := apitest.New(t, 1)
@@ -227,7 +228,7 @@ func TestEveryErrorOfTheAPISurvivesTheWire(t *testing.T) {
 		})
 	}
 	// The table above is complete: the next value is not a valid kind.
-	require.Contains(t, (&server.Error{Kind: server.WatchExpired + 1}).Error(), "unknown kind")
+	require.Contains(t, (&server.Error{Kind: server.StateDiffers + 1}).Error(), "unknown kind")
 }
 
 func TestUnclassifiedErrorIsUnknownForAMutationAndInternalForARead(t *testing.T) {
