@@ -2,7 +2,13 @@ module github.com/weir-project/weir
 
 go 1.26.0
 
-ignore node_modules
+// Tests create and delete directories in ./jepsen/store and ./tmp while the linter runs. The go command would take a directory
+// that vanishes during its search for a missing package.
+ignore (
+	./jepsen/store
+	./tmp
+	node_modules
+)
 
 require (
 	github.com/alecthomas/kong v1.17.0

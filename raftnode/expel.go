@@ -12,10 +12,13 @@ func (n *Node) checkNotExpelled(id fsm.ServerID) error {
 	if n.currentRow(id).Removed {
 		return fmt.Errorf("%s: server %s was removed from the cluster", fsm.ServerRemoved, id)
 	}
-	view, fault := n.machine.View()
 	// A member cannot be revoked, so the state is out of date if it says otherwise. This server needs that member to catch up.
-	if fault != nil || n.conns.tls == nil || n.inConfiguration(id) {
+	if n.conns.tls == nil || n.inConfiguration(id) {
 		return nil
+	}
+	view, fault := n.machine.View()
+	if fault != nil {
+		return nil //nolint:nilerr // the fault is this server's own and is stopping it; it says nothing about the peer
 	}
 	if v := view.CheckServerNotRevoked(id); !v.OK() {
 		return errors.New(v.Code() + ": " + v.Sentence())

@@ -144,7 +144,8 @@ func flipBits(dir string, r *rand.Rand) (string, error) {
 			data[offset] ^= 1 << bit
 			bits = append(bits, fmt.Sprintf("%d.%d", offset, bit))
 		}
-		return fmt.Sprintf("bits %s are flipped in %s", strings.Join(bits, ", "), file), os.WriteFile(path, data, 0o600)
+		err = os.WriteFile(path, data, 0o600) //nolint:gosec // the path is a file in a data directory that the harness made
+		return fmt.Sprintf("bits %s are flipped in %s", strings.Join(bits, ", "), file), err
 	}
 	return "", fmt.Errorf("%s holds no data: %w", dir, errNotNow)
 }
