@@ -141,6 +141,9 @@ func (s *Server) callerOf(ctx context.Context, peer identity.Identity) (identity
 
 // checkForwarder lets only the cluster's members name another caller. The CA may have signed certificates for servers that
 // have never joined.
+//
+// The error tells the original caller to try another server, because that caller is not at fault. Nor need the forwarder be:
+// this server may have just joined or restarted, and not know the members yet.
 func (s *Server) checkForwarder(peer identity.Identity) error {
 	id := fsm.ServerID(peer.Name)
 	var row fsm.Server
@@ -148,13 +151,13 @@ func (s *Server) checkForwarder(peer identity.Identity) error {
 		row, _ = view.Server(id)
 	}
 	switch {
-	case row.Removed: // the caller is not at fault, and should try another server
+	case row.Removed:
 		return &Error{Kind: LeaderUnreachable, Text: fmt.Sprintf("server %s has been removed from the cluster; use another server", id)}
 	case row.Directory != "" || s.inConfiguration(id): // AnnounceServer alone creates a row without a directory
 		return nil
 	default:
-		return denied("server %s is not a member of the cluster, and cannot call on behalf of others; use a member, "+
-			"from: weir cluster members", id)
+		return &Error{Kind: LeaderUnreachable, Text: fmt.Sprintf("server %s is not a member of the cluster as far as the server that it "+
+			"called knows, and cannot call on behalf of others; use a member, from: weir cluster members", id)}
 	}
 }
 

@@ -192,7 +192,7 @@ func TestOnlyMembersMayForwardACaller(t *testing.T) {
 		ctx := metadata.AppendToOutgoingContext(t.Context(), "weir-forwarded", "s9", "weir-caller", "ann.operator.weir")
 		for _, m := range methods {
 			err := callNaming(ctx, outsider, m, "ann")
-			requireStatusReason(t, "PERMISSION_DENIED", err)
+			requireStatusReason(t, "LEADER_UNREACHABLE", err) // not final for the original caller, who can try a member
 			require.ErrorContains(t, err, "s9 is not a member")
 		}
 	})
