@@ -370,6 +370,9 @@ func (s *State) canTakeWork(n Node) Verdict {
 }
 
 func (s *State) startAdd(row Dispatcher, a admissionArgs, x entryContext) Verdict {
+	if v := s.checkAllowed(row, a.to); !v.OK() {
+		return v
+	}
 	if v := s.canTakeWork(a.to); !v.OK() {
 		return v
 	}
@@ -386,6 +389,9 @@ func (s *State) startMove(row Dispatcher, a admissionArgs, x entryContext) Verdi
 	}
 	if a.to.Name == owner.Name {
 		return rejected(SameNode, s.ownerFacts(row))
+	}
+	if v := s.checkAllowed(row, a.to); !v.OK() {
+		return v
 	}
 	if b, holds := s.permissionOf(row); holds {
 		return rejected(BarrierWriting, s.barrierFacts(b))

@@ -16,6 +16,9 @@ func (m *CreateChangefeed) admissible(s *State, reservation ChangefeedID) Verdic
 	if v := s.checkScope(m.Scope); !v.OK() {
 		return v
 	}
+	if v := s.checkPlacementRules(m.Placement); !v.OK() {
+		return v
+	}
 	if old, ok := s.Changefeed(m.Name); ok && (old.ID != reservation || old.Status != ChangefeedIsCreating) {
 		if old.Status == ChangefeedIsRemoving {
 			return rejected(ChangefeedRemoving, feedFacts(old))
@@ -30,6 +33,7 @@ func (m *CreateChangefeed) create(s *State, id ChangefeedID, x entryContext) Ver
 		ID: id, Name: m.Name, Status: ChangefeedRunning, Source: m.Source, Sink: m.Sink,
 		SinkFenced: m.SinkFenced, SinkMaxWriteMS: m.SinkMaxWriteMS, Start: m.Start, Run: s.nextRun(), CreatedAt: x.index,
 		SyncPointEvery: m.SyncPointEvery, SyncPointAfter: m.Start, Watermark: m.Start, WatermarkAt: x.index, StatusAt: x.index, StatusBy: x.by,
+		Placement: m.Placement,
 	}
 	feed.Scope = s.extendedScope(feed, m.Scope, m.Tables)
 	s.setChangefeed(feed)

@@ -9,7 +9,8 @@ const (
 	Level2 = 2
 	// Level3 adds membership changes, source cleanup and the span policy.
 	Level3 = 3
-	// Level4 adds the replacement of a changefeed's sink, the start positions of tables, stored table patterns and revocations.
+	// Level4 adds the replacement of a changefeed's sink, the start positions of tables, stored table patterns, revocations,
+	// and the controls of placement: labels, weights, pins and the scheduling policy.
 	Level4 = 4
 	// HighestLevel is the feature level up to which this version understands the log.
 	HighestLevel = Level4

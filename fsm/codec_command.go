@@ -28,7 +28,7 @@ func (m *SetFeatureLevel) Code(c *wire.Coder) { wire.Uint32(c, &m.Level) }
 // Code implements [Command].
 func (m *SetPolicy) Code(c *wire.Coder) {
 	m.Policy.code(c)
-	wire.Trailing(c, &m.Policy.Spans, (*SpanPolicy).code)
+	m.Policy.codeTail(c)
 }
 
 // Code implements [Command].
@@ -49,6 +49,7 @@ func (m *RegisterNode) Code(c *wire.Coder) {
 	c.Uint64(&m.LockDevice)
 	c.Uint64(&m.LockInode)
 	m.Gone.code(c)
+	wire.Trailing(c, &m.Declared, (*NodeSettings).code)
 }
 
 // Code implements [Command].
@@ -82,7 +83,22 @@ func (m *CreateChangefeed) Code(c *wire.Coder) {
 	m.Start.code(c)
 	wire.Slice(c, &m.Tables, codeTableSpec)
 	c.Uint64(&m.SyncPointEvery)
-	wire.Trailing(c, &m.Scope, (*Scope).code)
+	tail := creationTail{m.Scope, m.Placement}
+	wire.Trailing(c, &tail, (*creationTail).code)
+	if c.Decoding() {
+		m.Scope, m.Placement = tail.scope, tail.placement
+	}
+}
+
+// creationTail holds the fields that level 4 appends to a CreateChangefeed.
+type creationTail struct {
+	scope     Scope
+	placement PlacementRules
+}
+
+func (t *creationTail) code(c *wire.Coder) {
+	t.scope.code(c)
+	wire.Trailing(c, &t.placement, (*PlacementRules).code)
 }
 
 // Code implements [Command].

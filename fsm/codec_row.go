@@ -26,6 +26,7 @@ func (n *Node) code(c *wire.Coder) {
 	wire.Str(c, &n.DrainBy)
 	wire.Uint32(c, &n.DrainFrom)
 	c.Uint64(&n.DrainedAt)
+	wire.Trailing(c, &n.NodeSettings, (*NodeSettings).code)
 }
 
 func (s *Server) code(c *wire.Coder) {
@@ -59,10 +60,12 @@ func (f *Changefeed) code(c *wire.Coder) {
 	wire.Str(c, &f.Reason)
 	wire.Str(c, &f.Detail)
 	wire.Uint(c, &f.FailedBy)
-	tail := changefeedTail{f.RewindFloor, changefeedTail3{f.Cleanup, changefeedTail4{f.Scope, f.Verification}}}
+	level4 := changefeedTail4{f.Scope, changefeedTail4Rest{f.Verification, f.Placement}}
+	tail := changefeedTail{f.RewindFloor, changefeedTail3{f.Cleanup, level4}}
 	wire.Trailing(c, &tail, (*changefeedTail).code)
 	f.RewindFloor, f.Cleanup = tail.rewindFloor, tail.rest.cleanup
-	f.Scope, f.Verification = tail.rest.rest.scope, tail.rest.rest.verification
+	level4 = tail.rest.rest
+	f.Scope, f.Verification, f.Placement = level4.scope, level4.rest.verification, level4.rest.placement
 }
 
 func (t *Table) code(c *wire.Coder) {
@@ -184,7 +187,7 @@ func (r *PlacementRecord) code(c *wire.Coder) {
 	c.Uint64(&r.Seq)
 }
 
-// code omits Spans, which trails the enclosing row or command.
+// code omits the fields of codeTail, which trail the enclosing row or command.
 func (p *Policy) code(c *wire.Coder) {
 	c.Uint64(&p.MaxDispatchers)
 	wire.Uint32(c, &p.MaxPlacementsPerNode)
@@ -204,6 +207,32 @@ func (p *Policy) code(c *wire.Coder) {
 	c.Uint64(&p.FenceStuckMS)
 	wire.Uint32(c, &p.FailAfter)
 	wire.Uint32(c, &p.DrainAtOnce)
+}
+
+func (p *Policy) codeTail(c *wire.Coder) {
+	tail := policyTail{p.Spans, p.Scheduling}
+	wire.Trailing(c, &tail, (*policyTail).code)
+	if c.Decoding() {
+		p.Spans, p.Scheduling = tail.spans, tail.scheduling
+	}
+}
+
+// policyTail holds the settings that levels 3 and 4 add.
+type policyTail struct {
+	spans      SpanPolicy
+	scheduling SchedulingPolicy
+}
+
+func (t *policyTail) code(c *wire.Coder) {
+	t.spans.code(c)
+	wire.Trailing(c, &t.scheduling, (*SchedulingPolicy).code)
+}
+
+func (p *SchedulingPolicy) code(c *wire.Coder) {
+	c.Bool(&p.BalanceOff)
+	c.Bool(&p.SpreadChangefeeds)
+	wire.Uint32(c, &p.MovesPerMinute)
+	wire.Uint32(c, &p.PackRate)
 }
 
 func (p *SpanPolicy) code(c *wire.Coder) {
@@ -237,7 +266,7 @@ func (m *Meta) code(c *wire.Coder) {
 	c.Uint64(&m.LastRun)
 	c.Uint64(&m.RequestBaseMS)
 	c.Uint64(&m.RequestFloorMS)
-	wire.Trailing(c, &m.Policy.Spans, (*SpanPolicy).code)
+	m.Policy.codeTail(c)
 }
 
 func (m *Membership) code(c *wire.Coder) {
@@ -276,13 +305,24 @@ func (t *changefeedTail3) code(c *wire.Coder) {
 
 // changefeedTail4 holds those of level 4.
 type changefeedTail4 struct {
-	scope        Scope
-	verification Verification
+	scope Scope
+	rest  changefeedTail4Rest
 }
 
 func (t *changefeedTail4) code(c *wire.Coder) {
 	t.scope.code(c)
-	wire.Trailing(c, &t.verification, (*Verification).code)
+	wire.Trailing(c, &t.rest, (*changefeedTail4Rest).code)
+}
+
+// changefeedTail4Rest holds those that follow the scope.
+type changefeedTail4Rest struct {
+	verification Verification
+	placement    PlacementRules
+}
+
+func (t *changefeedTail4Rest) code(c *wire.Coder) {
+	t.verification.code(c)
+	wire.Trailing(c, &t.placement, (*PlacementRules).code)
 }
 
 func (s *Scope) code(c *wire.Coder) {

@@ -75,7 +75,8 @@ type SetFeatureLevel struct {
 	Level uint32
 }
 
-// SetPolicy replaces the replicated limits.
+// SetPolicy replaces the replicated limits. A zero Policy.Scheduling keeps the current settings, because that is what a requester
+// sends who does not know them. Use [UpdatePolicy] to reset them.
 type SetPolicy struct {
 	Policy Policy
 }
@@ -116,6 +117,9 @@ type RegisterNode struct {
 	// Gone is the previous incarnation, whose exit this process proves by holding its lock. If that incarnation still holds
 	// the name, the registration ends it.
 	Gone Exit
+	// Declared is applied like a [ConfigureNode], but with the registration, so that the node gets no work under other labels. It
+	// must be zero below [Level4].
+	Declared NodeSettings
 }
 
 // PlacementPosition is a placement and the position it reached.
@@ -170,6 +174,8 @@ type CreateChangefeed struct {
 	SyncPointEvery uint64
 	// Scope has the patterns that selected Tables. It must be zero below [Level4].
 	Scope Scope
+	// Placement must be zero below [Level4].
+	Placement PlacementRules
 }
 
 // PauseChangefeed stops every dispatcher of a changefeed and keeps its state.

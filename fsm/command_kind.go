@@ -47,6 +47,10 @@ const (
 	KindFinishVerification
 	KindRevokeNames
 	KindUnrevokeNames
+	KindConfigureNode
+	KindRemoveNode
+	KindSetPlacement
+	KindPinDispatcher
 
 	kindLimit = iota + 1 // one past the last kind
 )
@@ -106,6 +110,10 @@ func (k CommandKind) info() kindInfo {
 		KindFinishVerification:   {"finish-verification", func() Command { return &FinishVerification{} }},
 		KindRevokeNames:          {"revoke-names", func() Command { return &RevokeNames{} }},
 		KindUnrevokeNames:        {"unrevoke-names", func() Command { return &UnrevokeNames{} }},
+		KindConfigureNode:        {"configure-node", func() Command { return &ConfigureNode{} }},
+		KindRemoveNode:           {"remove-node", func() Command { return &RemoveNode{} }},
+		KindSetPlacement:         {"set-placement", func() Command { return &SetPlacement{} }},
+		KindPinDispatcher:        {"pin-dispatcher", func() Command { return &PinDispatcher{} }},
 	}[k]
 }
 

@@ -36,6 +36,13 @@ func (d Diff) Dispatchers() iter.Seq[Delta[Dispatcher]] {
 	return deltas(pairs, func(a, b *Dispatcher) bool { return *a == *b })
 }
 
+// Pins yields the dispatchers whose pins were set, changed or ended.
+func (d Diff) Pins() iter.Seq[DispatcherID] {
+	return func(yield func(DispatcherID) bool) {
+		diffRows(&d.Before.pins, &d.After.pins)(func(p Delta[pin]) bool { return yield(max(p.Before.Dispatcher, p.After.Dispatcher)) })
+	}
+}
+
 // Operators yields the changes to the running operators.
 func (d Diff) Operators() iter.Seq[Delta[Operator]] {
 	return diffRows(&d.Before.operators, &d.After.operators)

@@ -55,6 +55,7 @@ func (d *data) ExplainDispatcherIn(n Notation, id DispatcherID) (e Explanation, 
 	if found {
 		d.explainWork(&e, row)
 		d.explainPlacement(&e, row)
+		d.explainRules(&e, row)
 		d.explainAbsence(&e, row)
 		d.explainWaiting(&e, row)
 	}

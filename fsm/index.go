@@ -25,6 +25,7 @@ func (d *derived) unindexNode(n Node) {
 func (s *State) evictNode(n Node) {
 	s.nodes.drop(&s.hash, n.Name)
 	s.unindexNode(n)
+	s.unpinFrom(n.Name)
 }
 
 func (s *State) setChangefeed(f Changefeed) {
@@ -93,6 +94,7 @@ func (s *State) dropDispatcher(row Dispatcher) {
 	s.moveInIndexes(old, Dispatcher{}, s.feedOf(old))
 	s.updateTallies(old, -1)
 	s.spans.del(old)
+	s.pins.drop(&s.hash, row.ID)
 	if old.Leaving {
 		s.removals.del(s.heldRange(old))
 	}

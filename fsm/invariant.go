@@ -31,6 +31,7 @@ func (d *data) checkRows() error {
 		d.checkBarriers(),
 		d.checkWatermarks(),
 		d.checkTableStarts(),
+		d.checkPlacementSettings(),
 		d.checkNumbers(),
 	)
 }

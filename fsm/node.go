@@ -63,6 +63,10 @@ func (m *RegisterNode) apply(s *State, x entryContext) Verdict {
 		return v
 	}
 	old, known := s.Node(m.Node)
+	settings, valid := s.configured(old, m.Declared, nil)
+	if !valid.OK() {
+		return valid
+	}
 	if known && !old.ended() {
 		if v := m.supersede(s, old, x); !v.OK() {
 			return v
@@ -77,6 +81,7 @@ func (m *RegisterNode) apply(s *State, x entryContext) Verdict {
 		RegisteredAt: x.index, RegisteredMS: s.meta.TimeMS, Address: m.Address, LeaseMS: m.LeaseMS,
 		ClockClass: m.ClockClass, Protocol: m.Protocol, BootID: m.BootID, LockDevice: m.LockDevice, LockInode: m.LockInode,
 		Draining: old.Draining, DrainSince: old.DrainSince, DrainBy: old.DrainBy, DrainFrom: old.DrainFrom,
+		NodeSettings: settings,
 	}
 	s.setNode(n)
 	return accepted(nodeFacts(n))

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"maps"
 	"math"
 )
 
@@ -30,7 +31,27 @@ type Policy struct {
 	DrainAtOnce uint32
 	// Spans must be zero below [Level3]: older servers cannot decode it.
 	Spans SpanPolicy
+	// Scheduling must be zero below [Level4].
+	Scheduling SchedulingPolicy
 }
+
+// SchedulingPolicy configures how the scheduler balances work. The zero value selects the defaults.
+type SchedulingPolicy struct {
+	// BalanceOff stops the moves that only improve the balance.
+	BalanceOff bool
+	// SpreadChangefeeds spreads every changefeed over all nodes, whatever that costs its source.
+	SpreadChangefeeds bool
+	// MovesPerMinute bounds the balancing moves; zero means DefaultMovesPerMinute.
+	MovesPerMinute uint32
+	// PackRate is the load, in rows per second, up to which a changefeed stays on one node; zero means DefaultPackRate.
+	PackRate uint32
+}
+
+// The defaults of a SchedulingPolicy.
+const (
+	DefaultMovesPerMinute = 600
+	DefaultPackRate       = 5000
+)
 
 // SpanPolicy configures the scheduler's automatic splits and merges. The zero value disables both.
 type SpanPolicy struct {
@@ -88,6 +109,13 @@ func DefaultPolicy() Policy {
 
 func (m *SetPolicy) apply(s *State, _ entryContext) Verdict {
 	p := m.Policy
+	if p.Scheduling == (SchedulingPolicy{}) {
+		p.Scheduling = s.meta.Policy.Scheduling
+	}
+	return s.setPolicy(p)
+}
+
+func (s *State) setPolicy(p Policy) Verdict {
 	if p.MaxDispatchers == 0 || p.MaxPlacementsPerNode == 0 || p.MaxOperators == 0 || p.MaxNodes == 0 ||
 		p.KeepRequests == 0 || p.KeepRequestsMS == 0 || p.KeepOperators == 0 || p.KeepHistory == 0 || p.KeepHistoryEach == 0 ||
 		p.KeepBarriers == 0 || p.OperatorDeadlineMS == 0 || p.BarrierDeadlineMS == 0 || p.FenceStuckMS == 0 || p.DrainAtOnce == 0 {
@@ -96,24 +124,34 @@ func (m *SetPolicy) apply(s *State, _ entryContext) Verdict {
 	if v := s.checkSpanPolicy(p.Spans); !v.OK() {
 		return v
 	}
+	if v := s.RequireLevel(Level4); !v.OK() && p.Scheduling != (SchedulingPolicy{}) {
+		return v
+	}
 	s.meta.Policy = p
 	return accepted(Facts{})
 }
 
-func (m *UpdatePolicy) apply(s *State, x entryContext) Verdict {
+func (m *UpdatePolicy) apply(s *State, _ entryContext) Verdict {
 	if v := s.RequireLevel(Level2); !v.OK() {
 		return v
 	}
-	merged, err := m.Merge(s.meta.Policy)
+	merged, err := m.merge(s.meta.Policy, s.atLevel(Level4))
 	if err != nil {
 		return malformed(err.Error())
 	}
-	return merged.apply(s, x)
+	return s.setPolicy(merged.Policy)
 }
 
-// Merge returns the SetPolicy that has the same effect as the update while the policy is p.
-func (m *UpdatePolicy) Merge(p Policy) (*SetPolicy, error) {
+// Merge returns the SetPolicy that has the same effect as the update while the policy is p. The exception is an update
+// that resets all of p.Scheduling, which no SetPolicy can do.
+func (m *UpdatePolicy) Merge(p Policy) (*SetPolicy, error) { return m.merge(p, true) }
+
+// merge knows the scheduling settings only if asked to, because servers that are below level 4 reject their names.
+func (m *UpdatePolicy) merge(p Policy, scheduling bool) (*SetPolicy, error) {
 	fields := p.fields()
+	if scheduling {
+		maps.Copy(fields, p.Scheduling.fields())
+	}
 	for _, s := range m.Settings {
 		fits := true
 		switch field := fields[s.Name].(type) {
@@ -157,6 +195,15 @@ func (p *Policy) fields() map[string]any {
 		"split_rows_per_second":   &p.Spans.SplitRate,
 		"merge_rows_per_second":   &p.Spans.MergeRate,
 		"load_window_ms":          &p.Spans.WindowMS,
+	}
+}
+
+func (p *SchedulingPolicy) fields() map[string]any {
+	return map[string]any{
+		"balance_off":          &p.BalanceOff,
+		"spread_changefeeds":   &p.SpreadChangefeeds,
+		"moves_per_minute":     &p.MovesPerMinute,
+		"pack_rows_per_second": &p.PackRate,
 	}
 }
 

@@ -93,8 +93,10 @@ const (
 	CertRevoked
 	NotRevoked
 	RevocationUnsafe
+	DispatcherPinned
+	LabelsMissing
 
-	lastReason = RevocationUnsafe
+	lastReason = LabelsMissing
 )
 
 // String returns the stable code.
@@ -124,6 +126,7 @@ func (r Reason) String() string {
 		GenerationNotNew: "GENERATION_NOT_NEW", OldNodesMayWrite: "OLD_NODES_MAY_WRITE", RewindAcrossDDL: "REWIND_ACROSS_DDL",
 		UnknownServer: "UNKNOWN_SERVER", ServerExists: "SERVER_EXISTS", ServerRemoved: "SERVER_REMOVED",
 		CertRevoked: "TLS_CERT_REVOKED", NotRevoked: "NOT_REVOKED", RevocationUnsafe: "REVOCATION_UNSAFE",
+		DispatcherPinned: "DISPATCHER_PINNED", LabelsMissing: "LABELS_MISSING",
 	}, r)
 }
 

@@ -40,6 +40,8 @@ type Node struct {
 	DrainFrom  uint32
 	// DrainedAt is the entry in which the current incarnation confirmed that it holds nothing; zero until then.
 	DrainedAt uint64
+	// NodeSettings persist across incarnations. They are zero below level 4.
+	NodeSettings
 }
 
 // Server is a control-plane server as it announced itself.
@@ -100,6 +102,8 @@ type Changefeed struct {
 	Scope       Scope
 	// Verification is zero below level 4.
 	Verification Verification
+	// Placement is zero below level 4.
+	Placement PlacementRules
 }
 
 // Table is a table of a changefeed.

@@ -105,6 +105,7 @@ func TestField_B67_EveryFieldIsInTheSnapshotAndInTheHash(t *testing.T) {
 	checkRow(t, SectionBarriers, (*Barrier).code)
 	checkRow(t, SectionBarrierRecords, (*Barrier).code)
 	checkRow(t, SectionRevocations, (*Revocation).code)
+	checkRow(t, SectionPins, (*pin).code)
 }
 
 // TestEveryRowTypeOfTheStateIsASection fails when a kind of row is added to the state and not to snapshots.
@@ -118,7 +119,7 @@ func TestEveryRowTypeOfTheStateIsASection(t *testing.T) {
 			rows++
 		}
 	}
-	require.Equal(t, int(SectionRevocations), rows)
+	require.Equal(t, int(SectionPins), rows)
 	require.Contains(t, Section(rows+1).String(), "unknown")
 }
 

@@ -10,7 +10,7 @@ func (v Verdict) Sentence() string {
 	}
 	for _, table := range []map[Reason]func(Facts) string{
 		commonSentences(), serverSentences(), nodeSentences(), changefeedSentences(), operatorSentences(),
-		spanSentences(), barrierSentences(), revocationSentences(),
+		spanSentences(), barrierSentences(), revocationSentences(), placementSentences(),
 	} {
 		if format, ok := table[v.Reason]; ok {
 			return format(v.Facts)
@@ -106,6 +106,9 @@ func commonSentences() map[Reason]func(Facts) string {
 			return fmt.Sprintf("the request id was used for a different request at log entry %d; use a new id", f.Have)
 		},
 		LimitReached: func(f Facts) string {
+			if f.Limit == limitPins { // not a part of the policy
+				return fmt.Sprintf("this would make %d %s, and the limit is %d; unpin some, or require labels instead", f.Have, f.Limit, f.Want)
+			}
 			return fmt.Sprintf("the limit of %s%s is reached: %d of %d; reduce usage, or raise the limit with: weir policy set",
 				f.Limit, prefixed(" for node ", string(f.Node)), f.Have, f.Want)
 		},

@@ -26,6 +26,7 @@ const (
 	SectionBarriers
 	SectionBarrierRecords
 	SectionRevocations // empty below level 4
+	SectionPins        // empty below level 4
 )
 
 // String returns the section's name.
@@ -34,7 +35,7 @@ func (s Section) String() string {
 		SectionMeta: "meta", SectionServers: "servers", SectionNodes: "nodes", SectionChangefeeds: "changefeeds",
 		SectionTables: "tables", SectionDispatchers: "dispatchers", SectionOperators: "operators",
 		SectionFinished: "finished", SectionRequests: "requests", SectionHistory: "history", SectionBarriers: "barriers",
-		SectionBarrierRecords: "barrier-records", SectionRevocations: "revocations",
+		SectionBarrierRecords: "barrier-records", SectionRevocations: "revocations", SectionPins: "pins",
 	}, s)
 }
 
@@ -48,7 +49,7 @@ func (v *View) Rows() iter.Seq2[Section, []byte] {
 			emit(&v.servers, yield) && emit(&v.nodes, yield) && emit(&v.changefeeds, yield) && emit(&v.tables, yield) &&
 			emitDispatchers(v, yield) && emit(&v.operators, yield) && emit(&v.finishedOps, yield) &&
 			emit(&v.requests, yield) && emit(&v.history, yield) &&
-			emit(&v.barriers, yield) && emit(&v.endedBarriers, yield) && emit(&v.revocations, yield)
+			emit(&v.barriers, yield) && emit(&v.endedBarriers, yield) && emit(&v.revocations, yield) && emit(&v.pins, yield)
 	}
 }
 
@@ -139,6 +140,8 @@ func (b *Builder) add(section Section, c *wire.Coder) error {
 		return decodeRow(s, &s.endedBarriers, c, func(b Barrier) { s.barriersByEnd.set(b.Seq, b.Key) })
 	case SectionRevocations:
 		return decodeRow(s, &s.revocations, c, nil)
+	case SectionPins:
+		return decodeRow(s, &s.pins, c, nil)
 	default:
 		return fmt.Errorf("%w: unknown section %d", ErrRows, section)
 	}

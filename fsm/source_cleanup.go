@@ -67,6 +67,7 @@ func (m *ReserveChangefeed) apply(s *State, x entryContext) Verdict {
 	feed := Changefeed{
 		ID: s.meta.LastChangefeed, Name: m.Create.Name, Status: ChangefeedIsCreating, Source: m.Create.Source, Sink: m.Create.Sink,
 		SinkFenced: m.Create.SinkFenced, SinkMaxWriteMS: m.Create.SinkMaxWriteMS, CreatedAt: x.index, StatusAt: x.index, StatusBy: x.by,
+		Placement: m.Create.Placement,
 	}
 	s.setChangefeed(feed)
 	return accepted(feedFacts(feed))

@@ -15,6 +15,9 @@ func (s *State) startSplit(row Dispatcher, a admissionArgs, x entryContext) Verd
 	if !Tile(row.Span, a.spans) || len(a.spans) < 2 {
 		return rejected(SpansDoNotTile, Facts{Dispatcher: row.ID, Detail: row.Span.String()})
 	}
+	if v := s.checkSplitRules(row, a); !v.OK() {
+		return v
+	}
 	if b, holds := s.permissionOf(row); holds {
 		return rejected(BarrierWriting, s.barrierFacts(b))
 	}
@@ -43,11 +46,13 @@ func (s *State) roomFor(more int) Verdict {
 // completeSplit replaces the stopped parent with its children. A child whose target can take work gets its own Add, so its
 // start has a deadline and can be cancelled. The other children stay absent.
 func (s *State) completeSplit(row Dispatcher, op Operator, x entryContext) {
+	inherited, _ := s.pins.get(row.ID)
 	at := s.startOf(row)
 	s.dropDispatcher(row)
 	for i, span := range op.Spans {
 		child := s.newDispatcher(row.Table, span, at, x)
 		op.Made = append(op.Made, child.ID)
+		s.inheritPin(inherited, child.ID)
 		if len(op.Targets) == 0 || op.Targets[i].Incarnation == 0 {
 			continue
 		}
@@ -89,6 +94,9 @@ func (s *State) admitMerge(m *AdmitOperator, x entryContext) Verdict {
 		}
 	}
 	if v := s.checkMerge(rows); !v.OK() {
+		return v
+	}
+	if v := s.checkMergePins(rows); !v.OK() {
 		return v
 	}
 	return s.startMerge(rows, x)
@@ -183,10 +191,12 @@ func (s *State) mergeIfStopped(op Operator, x entryContext) {
 		}
 	}
 	span := Span{Start: rows[0].Span.Start, End: rows[len(rows)-1].Span.End}
+	inherited, _ := s.pins.get(rows[0].ID)
 	for _, row := range rows {
 		s.dropDispatcher(row)
 	}
 	op.Made = append(op.Made, s.newDispatcher(rows[0].Table, span, at, x).ID)
+	s.inheritPin(inherited, op.Made[0])
 	s.setOperator(op)
 	s.finish(op.ID, OpDone, endCause{}, x)
 }

@@ -44,6 +44,7 @@ type data struct {
 	barriers      rowset[BarrierKey, Barrier] // open
 	endedBarriers rowset[BarrierKey, Barrier]
 	revocations   rowset[string, Revocation]
+	pins          rowset[DispatcherID, pin]
 
 	derived
 }
@@ -122,6 +123,7 @@ func newData() data {
 		barriers:      newRowset(SectionBarriers, compareBarrierKeys, func(r Barrier) BarrierKey { return r.Key }, (*Barrier).code),
 		endedBarriers: newRowset(SectionBarrierRecords, compareBarrierKeys, func(r Barrier) BarrierKey { return r.Key }, (*Barrier).code),
 		revocations:   newRowset(SectionRevocations, cmp.Compare[string], func(r Revocation) string { return r.Name }, (*Revocation).code),
+		pins:          newRowset(SectionPins, cmp.Compare[DispatcherID], func(r pin) DispatcherID { return r.Dispatcher }, (*pin).code),
 		derived:       newDerived(),
 	}
 }
@@ -165,7 +167,7 @@ func (d *data) cloneData() data {
 		servers: d.servers.clone(), nodes: d.nodes.clone(), changefeeds: d.changefeeds.clone(), tables: d.tables.clone(),
 		dispatchers: d.dispatchers.clone(), operators: d.operators.clone(), finishedOps: d.finishedOps.clone(),
 		requests: d.requests.clone(), history: d.history.clone(), barriers: d.barriers.clone(), endedBarriers: d.endedBarriers.clone(),
-		revocations: d.revocations.clone(), derived: d.cloneDerived(),
+		revocations: d.revocations.clone(), pins: d.pins.clone(), derived: d.cloneDerived(),
 	}
 }
 
@@ -207,7 +209,7 @@ func (d *data) ownScratch() {
 	d.operators.scratch, d.finishedOps.scratch = new(Operator), new(Operator)
 	d.requests.scratch, d.history.scratch = new(requestRow), new(PlacementRecord)
 	d.barriers.scratch, d.endedBarriers.scratch = new(Barrier), new(Barrier)
-	d.revocations.scratch = new(Revocation)
+	d.revocations.scratch, d.pins.scratch = new(Revocation), new(pin)
 	d.hash.coder = wire.Coder{}
 }
 

@@ -309,7 +309,7 @@ func reasonCode(r fsm.Reason) codes.Code {
 		fsm.ChangefeedFailed, fsm.ChangefeedStopping, fsm.StartTooOld, fsm.NotRunning, fsm.SpansDoNotTile,
 		fsm.NotAdjacent, fsm.OtherChangefeed, fsm.TriggerDispatcher, fsm.BarrierWriting, fsm.ItemRefused,
 		fsm.NotUndecided, fsm.ExitTooRecent, fsm.GenerationNotNew, fsm.OldNodesMayWrite, fsm.RewindAcrossDDL, fsm.ServerRemoved,
-		fsm.RevocationUnsafe:
+		fsm.RevocationUnsafe, fsm.DispatcherPinned, fsm.LabelsMissing:
 		return codes.FailedPrecondition
 	default:
 		return codes.Internal

@@ -105,6 +105,7 @@ func TestEveryVerdictSurvivesTheWire(t *testing.T) {
 		fsm.RewindAcrossDDL: codes.FailedPrecondition, fsm.ServerRemoved: codes.FailedPrecondition,
 		fsm.ServerExists: codes.AlreadyExists, fsm.UnknownServer: codes.NotFound,
 		fsm.CertRevoked: codes.PermissionDenied, fsm.NotRevoked: codes.NotFound, fsm.RevocationUnsafe: codes.FailedPrecondition,
+		fsm.DispatcherPinned: codes.FailedPrecondition, fsm.LabelsMissing: codes.FailedPrecondition,
 		// These are never a command's verdict. If one is, it must be reported as an internal error.
 		fsm.ReportCounted: codes.Internal, fsm.ReportInert: codes.Internal, fsm.ReportStale: codes.Aborted,
 	}

@@ -82,6 +82,8 @@ func changefeedWorkloads() []workload {
 		}},
 		{"record-comparison", 0, onPaused(&fsm.RecordComparison{Table: 1, Differs: true})},
 		{"finish-verification", 0, onPaused(&fsm.FinishVerification{ID: 1})},
+		{"set-placement", 0, onRunning(&fsm.SetPlacement{Changefeed: "f", Rules: fsm.PlacementRules{Require: "zone=a"}})},
+		{"pin", 0, onRunning(&fsm.PinDispatcher{Dispatcher: 1, Node: "n2"})},
 		{"advance-cleanup", 0, func(w *world, _ int) fsm.Command {
 			w.apply(&fsm.ReserveChangefeed{Create: *creation(0)})
 			return &fsm.AdvanceCleanup{ID: 1, Step: fsm.CleanupAbort}
@@ -158,6 +160,17 @@ func nodeWorkloads() []workload {
 		}},
 		{"fence", 0, fixed(&fsm.FenceNode{Node: "n1", Why: strings.Repeat("x", 1024)})},
 		{"start-drain", 0, fixed(&fsm.StartDrain{Node: "n1"})},
+		{"configure-node", fsm.MaxLabels, func(_ *world, n int) fsm.Command {
+			return &fsm.ConfigureNode{Node: "n1", SetLabels: "zone=a", RemoveLabels: times(n, func(i int) string { return name("k", i) })}
+		}},
+		{"remove-node", manyRows, func(w *world, n int) fsm.Command {
+			w.apply(creation(n))
+			for i := range n {
+				w.apply(&fsm.PinDispatcher{Dispatcher: fsm.DispatcherID(i + 1), Node: "n1"})
+			}
+			w.apply(&fsm.Goodbye{Node: "n1", Incarnation: w.n1})
+			return &fsm.RemoveNode{Node: "n1"}
+		}},
 		{"clear-drain", 0, fixed(&fsm.StartDrain{Node: "n1"}, &fsm.ClearDrain{Node: "n1"})},
 		{"confirm-drain", 0, func(w *world, _ int) fsm.Command {
 			w.apply(&fsm.StartDrain{Node: "n1"})

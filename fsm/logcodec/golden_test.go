@@ -20,9 +20,10 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files of this version")
 
-// fill sets every field of v to a value derived from n. It leaves out the scope, which level 4 appends to released commands.
+// fill sets every field of v to a value derived from n. It leaves out the fields that level 4 appends to released commands.
 func fill(v reflect.Value, n *uint64) {
-	if v.Type() == reflect.TypeFor[fsm.Scope]() {
+	switch v.Interface().(type) {
+	case fsm.Scope, fsm.PlacementRules, fsm.NodeSettings, fsm.SchedulingPolicy:
 		return
 	}
 	*n++
@@ -122,7 +123,15 @@ func TestGoldenEntriesOfLevel4(t *testing.T) {
 		got = append(got, kind.String()+" "+hex.EncodeToString(raw))
 	}
 	scope := fsm.Scope{Include: "a.*\x00b.c", Exclude: "a.x*"}
-	for _, cmd := range []fsm.Command{&fsm.CreateChangefeed{Name: "f", Scope: scope}, &fsm.AddTables{Changefeed: "f", Scope: scope}} {
+	rules := fsm.PlacementRules{Require: "a=b", SpreadBy: "c"}
+	for _, cmd := range []fsm.Command{
+		&fsm.CreateChangefeed{Name: "f", Scope: scope},
+		&fsm.AddTables{Changefeed: "f", Scope: scope},
+		&fsm.CreateChangefeed{Name: "f", Placement: rules},
+		&fsm.SetPlacement{Changefeed: "f", Rules: rules},
+		&fsm.RegisterNode{Node: "n", Declared: fsm.NodeSettings{Labels: "a=b", Weight: 7}},
+		&fsm.SetPolicy{Policy: fsm.Policy{Scheduling: fsm.SchedulingPolicy{BalanceOff: true, MovesPerMinute: 2, PackRate: 3}}},
+	} {
 		raw, err := logcodec.AppendEntry(nil, []fsm.Proposal{{Term: 3, Level: fsm.Level4, Command: cmd}})
 		require.NoError(t, err)
 		got = append(got, cmd.Kind().String()+" "+hex.EncodeToString(raw))
@@ -134,8 +143,16 @@ func TestGoldenEntriesOfLevel4(t *testing.T) {
 		"finish-verification 020128100304000000000000d0a1f401b8a9f401",
 		"revoke-names 02012921030400000000000002057334313033057334313034057334313035057334313036",
 		"unrevoke-names 02012a1b030400000000000002057334323033057334323034057334323035",
+		"configure-node 02012b25030400000000000005733433303205733433303302057334333035057334333036b8f08602",
+		"remove-node 02012c0e0304000000000000057334343032",
+		"set-placement 02012d1003040000000000000573343530320000",
+		"pin-dispatcher 02012e12030400000000000090f19802057334363033",
 		"create-changefeed 02010b1f03040000000000000166000000000000000007612e2a00622e6304612e782a",
 		"add-tables 02010f1a0304000000000000016600000007612e2a00622e6304612e782a",
+		"create-changefeed 02010b1a030400000000000001660000000000000000000003613d620163",
+		"set-placement 02012d100304000000000000016603613d620163",
+		"register-node 020107180304000000000000016e00000000000000000003613d6207",
+		"set-policy 02010521030400000000000000000000000000000000000000000000000000000001000203",
 	}, got)
 }
 

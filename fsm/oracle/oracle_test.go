@@ -248,7 +248,8 @@ func TestGeneratorCoversAllOutcomes(t *testing.T) {
 		}
 	}
 	for _, r := range fsm.Reasons() {
-		if r != fsm.NotBootstrapped { // the first entry starts the cluster
+		// The first entry starts the cluster, and these logs have no placement rules.
+		if r != fsm.NotBootstrapped && r != fsm.DispatcherPinned && r != fsm.LabelsMissing {
 			assert.NotZero(t, reasons[r], "%s", r)
 		}
 	}

@@ -146,6 +146,10 @@ func buildPolicy(a *args) fsm.Command {
 	number("split-rows-per-second", 32)
 	number("merge-rows-per-second", 32)
 	number("load-window-ms", 32)
+	flag("balance-off")
+	flag("spread-changefeeds")
+	number("moves-per-minute", 32)
+	number("pack-rows-per-second", 32)
 	if a.world.rulesInForce() >= fsm.Level2 {
 		return update
 	}

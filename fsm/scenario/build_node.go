@@ -21,6 +21,7 @@ func buildRegister(a *args) fsm.Command {
 		LockDevice: a.number("device", 1, 64),
 		LockInode:  a.number("inode", 1, 64),
 		Gone:       fsm.Exit{Incarnation: a.incarnation("gone"), WaitedMS: a.waited()},
+		Declared:   fsm.NodeSettings{Labels: a.labels("labels"), Weight: a.weight()},
 	}
 }
 

@@ -17,6 +17,7 @@ func buildCreateChangefeed(a *args) fsm.Command {
 		SyncPointEvery: a.number("sync-points", 0, 64),
 		Tables:         a.tables(),
 		Scope:          a.scope(),
+		Placement:      a.placementRules(),
 	}
 }
 

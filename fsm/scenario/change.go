@@ -77,6 +77,10 @@ func policyLine(o fsm.Policy) string {
 	line.addIf(o.Spans.SplitRate != 0, "split-rows-per-second=%d", o.Spans.SplitRate)
 	line.addIf(o.Spans.MergeRate != 0, "merge-rows-per-second=%d", o.Spans.MergeRate)
 	line.addIf(o.Spans.WindowMS != 0, "load-window-ms=%d", o.Spans.WindowMS)
+	line.addIf(o.Scheduling.BalanceOff, "balance-off=true")
+	line.addIf(o.Scheduling.SpreadChangefeeds, "spread-changefeeds=true")
+	line.addIf(o.Scheduling.MovesPerMinute != 0, "moves-per-minute=%d", o.Scheduling.MovesPerMinute)
+	line.addIf(o.Scheduling.PackRate != 0, "pack-rows-per-second=%d", o.Scheduling.PackRate)
 	return line.String()
 }
 
@@ -125,6 +129,9 @@ func printNodeChanges(p *printer, before, after *fsm.View) {
 		if now := drainLine(is); now != drainLine(was) {
 			p.line("  %s: %s -> %s", fm.node(is.Name, is.Incarnation), drainLine(was), now)
 		}
+		if now := settingsLine(is); now != settingsLine(was) {
+			p.line("  %s: %s", fm.node(is.Name, is.Incarnation), cmp.Or(now, "no labels"))
+		}
 	}
 	for was := range before.Nodes() {
 		if _, known := after.Node(was.Name); !known {
@@ -172,6 +179,9 @@ func printFeedFacts(p *printer, was, is fsm.Changefeed) {
 	}
 	if was.SyncPointEvery != is.SyncPointEvery {
 		p.line("  changefeed %s: sync-points %d -> %d", name, was.SyncPointEvery, is.SyncPointEvery)
+	}
+	if was.Placement != is.Placement {
+		p.line("  changefeed %s: %s", name, cmp.Or(rulesLine(is.Placement), "no placement rules"))
 	}
 }
 

@@ -44,6 +44,8 @@ func placementLine(v *fsm.View, row fsm.Dispatcher) string {
 	line.addIf(row.Waits, "waits")
 	line.addIf(row.Leaving, "leaving")
 	line.addIf(row.Failures != 0, "failures=%d", row.Failures)
+	node, pinned := v.Pin(row.ID)
+	line.addIf(pinned, "pinned=%s", quote(string(node)))
 	return line.String()
 }
 

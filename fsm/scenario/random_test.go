@@ -103,7 +103,7 @@ func TestRandomLogsCoverAllOutcomes(t *testing.T) {
 	never := map[fsm.Reason]bool{
 		fsm.NotBootstrapped: true, fsm.FeatureLevel: true, fsm.RewindAcrossDDL: true,
 		fsm.UnknownServer: true, fsm.ServerExists: true, fsm.ServerRemoved: true,
-		fsm.CertRevoked: true, fsm.NotRevoked: true, fsm.RevocationUnsafe: true,
+		fsm.CertRevoked: true, fsm.NotRevoked: true, fsm.RevocationUnsafe: true, fsm.DispatcherPinned: true, fsm.LabelsMissing: true,
 	}
 	for _, r := range fsm.Reasons() {
 		if !never[r] {

@@ -64,6 +64,7 @@ func showNode(p *printer, v *fsm.View, n fsm.Node) {
 	line := fields{"node", formatterFor(v).node(n.Name, n.Incarnation), n.Status.String()}
 	line.add("lease=%d tick=%d placements=%d", n.LeaseMS, n.LastTick, load.Placements)
 	line.addIf(n.Draining, "%s left=%d", drainLine(n), v.DrainLeft(n))
+	line.addIf(settingsLine(n) != "", "%s", settingsLine(n))
 	p.line("%s", line.String())
 }
 
@@ -73,6 +74,7 @@ func showChangefeed(p *printer, v *fsm.View, f fsm.Changefeed) {
 	line.addIf(f.SyncPointEvery != 0, "sync-points=%d", f.SyncPointEvery)
 	line.addIf(f.Scope.Include != "", "include=%s", quote(strings.Join(f.Scope.Include.All(), ",")))
 	line.addIf(f.Scope.Exclude != "", "exclude=%s", quote(strings.Join(f.Scope.Exclude.All(), ",")))
+	line.addIf(f.Placement != fsm.PlacementRules{}, "%s", rulesLine(f.Placement))
 	line.addIf(f.Chain != fsm.Position{}, "chain=%s", f.Chain)
 	line.addIf(f.Granted != fsm.Position{}, "granted=%s", f.Granted)
 	line.addIf(f.Reason != "", "reason=%s detail=%s by %s", quote(f.Reason), quote(f.Detail), formatDispatcher(f.FailedBy))

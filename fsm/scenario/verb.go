@@ -38,7 +38,9 @@ func verbs() []verb {
 		{name: "tick", usage: "[MILLISECONDS] [NODE,...|*] [base=INCARNATION bits=01...]", build: buildTick},
 		// Nodes.
 		{name: "register", usage: "NODE [address=] [lease=] [class=] [protocol=] [boot=] [device=] [inode=] " +
-			"[gone=INCARNATION] [waited=MILLISECONDS]", build: buildRegister},
+			"[gone=INCARNATION] [waited=MILLISECONDS] [labels=KEY=VALUE,...] [weight=]", build: buildRegister},
+		{name: "configure-node", usage: "NODE [labels=KEY=VALUE,...] [remove=KEY,...] [weight=]", build: buildConfigureNode},
+		{name: "remove-node", usage: "NODE", build: buildRemoveNode},
 		{name: "goodbye", usage: "NODE [PLACEMENT...]", build: buildGoodbye},
 		{name: "exited", usage: "NODE [boot=] [waited=MILLISECONDS]", build: buildExited},
 		{name: "fence", usage: "NODE [why=TEXT]", build: buildFence},
@@ -50,7 +52,9 @@ func verbs() []verb {
 			"[reason=CODE] [detail=TEXT] [fatal=true]", build: buildReport},
 		// Changefeeds and tables.
 		{name: "create-changefeed", usage: "NAME [source=] [sink=] [fenced=] [max-write=] [start=] " +
-			"[sync-points=DISTANCE] [include=PATTERN,...] [exclude=PATTERN,...] (table=SCHEMA.NAME [split=KEY,...])...", build: buildCreateChangefeed},
+			"[sync-points=DISTANCE] [include=PATTERN,...] [exclude=PATTERN,...] [require=KEY=VALUE,...] [spread-by=KEY] " +
+			"(table=SCHEMA.NAME [split=KEY,...])...", build: buildCreateChangefeed},
+		{name: "set-placement", usage: "CHANGEFEED [require=KEY=VALUE,...] [spread-by=KEY]", build: buildSetPlacement},
 		{name: "pause", usage: "CHANGEFEED", build: buildPause},
 		{name: "resume", usage: "CHANGEFEED [from=POSITION] [force=true]", build: buildResume},
 		{name: "update-changefeed", usage: "CHANGEFEED [source=] [sync-points=DISTANCE]", build: buildUpdateChangefeed},
@@ -68,6 +72,8 @@ func verbs() []verb {
 		{name: "admit", usage: "add|move|remove|stop|split|merge|NUMBER [DISPATCHER] [from=NODE|*] [to=NODE] [epoch=EPOCH]", build: buildAdmit},
 		{name: "admit-many", usage: "[all]", build: buildAdmitMany, nests: true},
 		{name: "cancel", usage: "OPERATOR", build: buildCancel},
+		{name: "pin", usage: "DISPATCHER NODE", build: buildPin},
+		{name: "unpin", usage: "DISPATCHER", build: buildUnpin},
 		// Barriers and watermarks.
 		{name: "say", usage: "NODE waiting|written|passed|not-begun|unknown CHANGEFEED ddl@TS|sync@TS " +
 			"(PLACEMENT...|all [except=DISPATCHER,...] [hash=wrong]) " +

@@ -39,6 +39,8 @@ var catalog = []section{
 		{"ALREADY_OWNED", "The dispatcher is already placed.", "Move it instead."},
 		{"NOT_OWNER EPOCH_MISMATCH", "The placement is not the expected one.", "Check `weir dispatcher get`."},
 		{"SAME_NODE NODE_DRAINING", "The destination is the owner, or is draining.", "Choose another node."},
+		{"DISPATCHER_PINNED", "The dispatcher is pinned to another node.", "Run `weir dispatcher unpin`, or start that node."},
+		{"LABELS_MISSING", "The node lacks labels that the changefeed requires.", "Choose another node, or label one with `weir node set`."},
 		{
 			"RANGE_REMOVING CHANGEFEED_REMOVING CHANGEFEED_STOPPING NOT_CANCELLABLE",
 			"A removal or stop is running, and cannot be canceled.",

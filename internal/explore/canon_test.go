@@ -32,6 +32,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Address": constant, "LeaseMS": constant, "ClockClass": constant, "Protocol": constant, "BootID": constant,
 			"LockDevice": constant, "LockInode": constant, "FenceWhy": shown, "EndedAt": when, "Draining": taken, "DrainSince": when,
 			"DrainBy": shown, "DrainFrom": shown, "DrainedAt": taken,
+			"NodeSettings": constant, // no world configures a node
 		}},
 		{fsm.Changefeed{}, map[string]string{
 			"ID": number, "Name": taken, "Status": taken, "Source": constant, "Sink": constant, "SinkFenced": constant,
@@ -41,6 +42,7 @@ func TestEveryFieldOfEveryRowIsDecidedOn(t *testing.T) {
 			"Cleanup":      constant, // no world has a source with a replication slot
 			"Scope":        constant, // no world has patterns
 			"Verification": constant, // no world verifies its sink
+			"Placement":    constant, // no world has placement rules
 		}},
 		{fsm.Table{}, map[string]string{
 			"ID": number, "Changefeed": taken, "Schema": constant, "Name": taken, "Dropping": taken, "Trigger": taken, "CreatedAt": when,

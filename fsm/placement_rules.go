@@ -1,0 +1,182 @@
+package fsm
+
+import (
+	"fmt"
+
+	"github.com/weir-project/weir/fsm/internal/wire"
+)
+
+// Required labels and pins restrict where a dispatcher may be placed. Apply checks them when it admits an operator. A change
+// of the rules never stops a dispatcher or aborts an operator, so a dispatcher may run on a node that the rules exclude until
+// the scheduler has moved it.
+
+// PlacementRules say on which nodes the dispatchers of a changefeed run. They are zero below [Level4].
+type PlacementRules struct {
+	// Require are the labels that a node must have.
+	Require Labels
+	// SpreadBy is the key of a label, such as "zone", over whose values the scheduler spreads the dispatchers. It is a
+	// preference, so Apply does not enforce it.
+	SpreadBy string
+}
+
+func (d *data) checkPlacementRules(r PlacementRules) Verdict {
+	if r == (PlacementRules{}) {
+		return accepted(Facts{})
+	}
+	if v := d.RequireLevel(Level4); !v.OK() {
+		return v
+	}
+	err := r.Require.check()
+	if err == nil && r.SpreadBy != "" {
+		err = CheckLabelKey(r.SpreadBy)
+	}
+	if err != nil {
+		return malformed(err.Error())
+	}
+	return accepted(Facts{})
+}
+
+// SetPlacement replaces the placement rules of a changefeed, which may be running. It must not be proposed below [Level4].
+type SetPlacement struct {
+	Changefeed string
+	Rules      PlacementRules
+}
+
+func (m *SetPlacement) apply(s *State, _ entryContext) Verdict {
+	if v := s.RequireLevel(Level4); !v.OK() {
+		return v
+	}
+	if v := s.checkPlacementRules(m.Rules); !v.OK() {
+		return v
+	}
+	feed, v := s.feedNamed(m.Changefeed)
+	if v.OK() {
+		feed.Placement = m.Rules
+		s.setChangefeed(feed)
+	}
+	return v
+}
+
+// checkAllowed rejects a node that the dispatcher's pin or its changefeed's required labels exclude.
+func (d *data) checkAllowed(row Dispatcher, n Node) Verdict {
+	if pinned, ok := d.Pin(row.ID); ok && pinned != n.Name {
+		return rejected(DispatcherPinned, Facts{Dispatcher: row.ID, Node: pinned})
+	}
+	return d.checkLabels(row, n)
+}
+
+func (d *data) checkLabels(row Dispatcher, n Node) Verdict {
+	feed, _ := d.ChangefeedByID(ChangefeedID(d.feedOf(row)))
+	if required := feed.Placement.Require; !n.Labels.Includes(required) {
+		return rejected(LabelsMissing, Facts{
+			Dispatcher: row.ID, Node: n.Name, Changefeed: feed.Name, ChangefeedID: feed.ID, Detail: string(required),
+		})
+	}
+	return accepted(Facts{})
+}
+
+// PlacementObstacle reports whether the dispatcher's pin or its changefeed's required labels leave no node that takes work. The
+// reason is then DispatcherPinned or LabelsMissing, and the text names the remedy. It takes time proportional to the number of
+// nodes.
+func (d *data) PlacementObstacle(row Dispatcher) (reason Reason, text string, found bool) {
+	if pinned, ok := d.Pin(row.ID); ok {
+		return d.pinObstacle(row, pinned)
+	}
+	feed, _ := d.ChangefeedByID(ChangefeedID(d.feedOf(row)))
+	required := feed.Placement.Require
+	if required == "" {
+		return 0, "", false
+	}
+	for n := range d.Nodes() {
+		if n.Status == NodeStatusLive && !n.Draining && n.Labels.Includes(required) {
+			return 0, "", false
+		}
+	}
+	return LabelsMissing, fmt.Sprintf("changefeed %s requires the labels %s, and no node that takes work has them; "+
+		"start such a node, or label one with: weir node set NODE --label %s", feed.Name, required, required), true
+}
+
+func (d *data) pinObstacle(row Dispatcher, pinned NodeName) (reason Reason, text string, found bool) {
+	n, _ := d.Node(pinned)
+	var why string
+	switch labels := d.checkLabels(row, n); {
+	case n.Status != NodeStatusLive:
+		why = "is " + n.Status.String() + "; start that node"
+	case n.Draining:
+		why = "is being drained; end the drain"
+	case !labels.OK():
+		why = "lacks the required labels " + labels.Facts.Detail + "; label that node"
+	default:
+		return 0, "", false
+	}
+	return DispatcherPinned, fmt.Sprintf("dispatcher %d is pinned to node %s, which %s, or run: weir dispatcher unpin %d",
+		row.ID, pinned, why, row.ID), true
+}
+
+// explainRules lists the rules that restrict the dispatcher's placement.
+func (d *data) explainRules(e *Explanation, row Dispatcher) {
+	if p, ok := d.pins.get(row.ID); ok {
+		e.addf(p.At, p.By, "it is pinned to node %s", p.Node)
+	}
+	feed, _ := d.ChangefeedByID(ChangefeedID(d.feedOf(row)))
+	if feed.Placement.Require != "" {
+		e.addf(0, "", "changefeed %s runs only on nodes with the labels %s", feed.Name, feed.Placement.Require)
+	}
+	if _, text, found := d.PlacementObstacle(row); found {
+		e.addf(0, "", "%s", text)
+	}
+}
+
+// checkPlacementSettings verifies that labels are canonical, and that every pin names a dispatcher and a node that exist.
+func (d *data) checkPlacementSettings() error {
+	const rule = "labels are canonical"
+	for n := range d.Nodes() {
+		if err := n.Labels.check(); err != nil {
+			return violated(rule, "node %s: %v", n.Name, err)
+		}
+	}
+	for feed := range d.Changefeeds() {
+		if err := feed.Placement.Require.check(); err != nil {
+			return violated(rule, "changefeed %s: %v", feed.Name, err)
+		}
+	}
+	for id, name := range d.Pins() {
+		_, hasDispatcher := d.Dispatcher(id)
+		_, hasNode := d.Node(name)
+		if !hasDispatcher || !hasNode {
+			return violated("no orphans", "the pin of dispatcher %d to node %s outlived one of them", id, name)
+		}
+	}
+	return nil
+}
+
+func placementSentences() map[Reason]func(Facts) string {
+	return map[Reason]func(Facts) string{
+		DispatcherPinned: func(f Facts) string {
+			if f.OperatorKind == OpMerge {
+				return fmt.Sprintf("dispatcher %d is pinned to node %s and another source of the merge is not; "+
+					"pin them all to one node, or run: weir dispatcher unpin %d", f.Dispatcher, f.Node, f.Dispatcher)
+			}
+			return fmt.Sprintf("dispatcher %d is pinned to node %s; pin it to the destination instead, or first run: weir dispatcher unpin %d",
+				f.Dispatcher, f.Node, f.Dispatcher)
+		},
+		LabelsMissing: func(f Facts) string {
+			return fmt.Sprintf("changefeed %s requires the labels %s, which node %s does not all have; "+
+				"choose another node, or run: weir node set %s --label %s", f.Changefeed, f.Detail, f.Node, f.Node, f.Detail)
+		},
+	}
+}
+
+// Kind implements [Command].
+func (*SetPlacement) Kind() CommandKind { return KindSetPlacement }
+
+// Code implements [Command].
+func (m *SetPlacement) Code(c *wire.Coder) {
+	wire.Str(c, &m.Changefeed)
+	m.Rules.code(c)
+}
+
+func (r *PlacementRules) code(c *wire.Coder) {
+	wire.Str(c, &r.Require)
+	wire.Str(c, &r.SpreadBy)
+}
