@@ -39,6 +39,7 @@ type incarnation struct {
 	mu            sync.Mutex
 	dropped       bool // set by dropAll: no orders are accepted and no workers added
 	stopping      bool // graceful shutdown: no orders are accepted
+	holdReports   bool // graceful shutdown: the Goodbye is expected to replace the placement reports
 	placements    *placement.Table
 	barriers      *barrierTracker
 	workers       map[session.Pair]*worker
@@ -137,9 +138,13 @@ func (l *incarnation) fence(r fence.Reason) { l.gate.Fence(r) }
 
 // stopAll stops every dispatcher and waits up to Limits.StopDeadline. It returns false if the incarnation is fenced
 // meanwhile.
+//
+// The Goodbye releases all placements in one entry, so they are not reported one by one: below feature level 4, the state machine
+// counts the report of an unordered stop as a failure. If a sink is slow to return, the other dispatchers are reported after all,
+// so that they need not wait for it.
 func (l *incarnation) stopAll() bool {
 	l.mu.Lock()
-	l.stopping = true
+	l.stopping, l.holdReports = true, true
 	workers := l.sortedWorkers()
 	if len(workers) == 0 {
 		l.closeDrained()
@@ -149,15 +154,24 @@ func (l *incarnation) stopAll() bool {
 	for _, w := range workers {
 		w.stop()
 	}
-	timer := l.node.cfg.Timers.NewTimer(l.node.cfg.Limits.StopDeadline)
-	defer timer.Stop()
-	select {
-	case <-l.drained:
-		return true
-	case <-timer.C():
-		return true
-	case <-l.fenced:
-		return false
+	deadline := l.node.cfg.Timers.NewTimer(l.node.cfg.Limits.StopDeadline)
+	defer deadline.Stop()
+	hold := l.node.cfg.Timers.NewTimer(l.node.cfg.Limits.StopGrace * 3 / 2) // most calls return as soon as they are cancelled
+	defer hold.Stop()
+	for {
+		select {
+		case <-l.drained:
+			return true
+		case <-deadline.C():
+			return true
+		case <-l.fenced:
+			return false
+		case <-hold.C():
+			l.mu.Lock()
+			l.holdReports = false
+			l.mu.Unlock()
+			signal(l.wake)
+		}
 	}
 }
 
@@ -306,6 +320,9 @@ func (l *incarnation) workerExited(w *worker, r fsm.PlacementReport) {
 	delete(l.workers, w.pair)
 	delete(l.unreported, w.pair)
 	l.barriers.forget(w.pair)
+	if l.stopping && r.Reason == "" {
+		r.Reason, r.Detail = fsm.EndedByGoodbye, cmp.Or(r.Detail, "planned stop")
+	}
 	l.placements.End(w.pair, r)
 	if (l.stopping || l.dropped) && len(l.workers) == 0 {
 		l.closeDrained()

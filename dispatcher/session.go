@@ -243,8 +243,11 @@ func (l *incarnation) flush(stream session.NodeStream) (wait time.Duration, err 
 }
 
 func (l *incarnation) flushReports(stream session.NodeStream) error {
+	var reports []fsm.PlacementReport
 	l.mu.Lock()
-	reports := l.placements.Due(l.node.elapsed(), l.node.cfg.Limits.ReportRepeat, maxReports)
+	if !l.holdReports {
+		reports = l.placements.Due(l.node.elapsed(), l.node.cfg.Limits.ReportRepeat, maxReports)
+	}
 	l.mu.Unlock()
 	if len(reports) > 0 {
 		if err := stream.Send(session.FromNode{Report: &session.Report{Reports: reports}}); err != nil {

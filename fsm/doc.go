@@ -20,6 +20,7 @@
 //	node.go, exit.go, drain.go     incarnations, leases, process exits, drains
 //	admission.go                   the table that allows one operator per dispatcher
 //	operator.go, placement.go      how reports advance an operator
+//	crash_loop.go                  when the loss of a node counts as a failure of its work
 //	split_merge.go                 operators that change spans
 //	orders.go, deadline.go         orders for nodes; stuck operators and barriers
 //

@@ -188,12 +188,13 @@ func (m *Goodbye) apply(s *State, x entryContext) Verdict {
 // endIncarnation permanently ends an incarnation and its placements, in dispatcher order. Operators that were waiting for it
 // to stop proceed; Moves that have it as their destination are aborted.
 func (s *State) endIncarnation(n Node, status NodeStatus, why endCause, x entryContext) {
+	lost := s.lossOf(n, why)
 	n.Status, n.EndedAt = status, x.index
 	s.setNode(n)
 	placed, bound := s.placed.clone(), s.operatorsByDest.clone()
 	for id := range placed.of(uint64(n.Incarnation)) {
 		if row, ok := s.Dispatcher(DispatcherID(id)); ok && row.Incarnation == n.Incarnation {
-			s.placementEnded(row, why, x)
+			s.endWithNode(row, lost, why, x)
 		}
 	}
 	for id := range bound.of(uint64(n.Incarnation)) {

@@ -5,8 +5,12 @@ import "strings"
 // endCause describes why a placement or an operator ended.
 type endCause struct {
 	reason, detail string
-	// failure is set if the node reported the end. Unless a stop was ordered, it counts toward the scheduler's backoff.
+	// failure is set if the node reported the end, or was lost in a crash loop. Unless a stop was ordered, it counts toward the
+	// scheduler's backoff.
 	failure bool
+	// crashed is the node that was lost in a crash loop. unproven means that other work may have crashed it.
+	crashed  NodeName
+	unproven bool
 	// fatal means that a new placement cannot help.
 	fatal bool
 }
@@ -103,6 +107,9 @@ func (d *data) causeOf(r *PlacementReport, phase Phase) endCause {
 	if why.reason == "" && phase != Stopping {
 		why.reason = r.What.reason()
 	}
+	if why.reason == EndedByGoodbye && !why.fatal && d.atLevel(Level4) { // the node is shutting down, and its Goodbye is delayed
+		why.failure = false
+	}
 	return why
 }
 
@@ -121,6 +128,9 @@ func (s *State) place(row Dispatcher, inc Incarnation, slot OpID, x entryContext
 
 // setPhase moves the dispatcher to a phase and stores it.
 func (s *State) setPhase(row Dispatcher, phase Phase, x entryContext) {
+	if phase == Stopping { // the stop order overwrites the time since which the placement has been running
+		s.forgiveFailures(&row)
+	}
 	row.Phase, row.PhaseAt, row.PhaseMS = phase, x.index, s.meta.TimeMS
 	s.setDispatcher(row)
 }
@@ -142,6 +152,7 @@ func (s *State) placementEnded(row Dispatcher, why endCause, x entryContext) {
 	if phase == Stopping {
 		s.originStopped(row, op, why, x)
 	} else {
+		s.forgiveFailures(&row)
 		if why.failure {
 			s.countFailure(&row)
 		}
@@ -160,7 +171,10 @@ func (s *State) maybeFailFeed(row Dispatcher, ordered bool, why endCause, x entr
 	if row.Leaving || !why.failure || (!why.fatal && (ordered || after == 0 || row.Failures < after)) {
 		return
 	}
-	if feed, ok := s.ChangefeedByID(ChangefeedID(s.feedOf(row))); ok {
+	if why.crashed != "" {
+		why.reason, why.detail = FailedByCrashLoop, CrashLoopDetail(why.crashed, row.Failures)
+	}
+	if feed, ok := s.ChangefeedByID(ChangefeedID(s.feedOf(row))); ok && !why.unproven {
 		s.failFeed(feed, row.ID, why, x)
 	}
 }
@@ -209,10 +223,22 @@ func (s *State) makeAbsent(row Dispatcher, slot OpID, x entryContext) {
 	s.setPhase(row, Absent, x)
 }
 
+// ranHealthy reports whether the placement has been running for Policy.HealthyMS.
+func (d *data) ranHealthy(row *Dispatcher) bool {
+	return row.Phase == Running && d.meta.TimeMS-row.PhaseMS >= d.meta.Policy.HealthyMS
+}
+
+// forgiveFailures clears the failure count of a placement that stops running after a healthy period. Below level 4 only its own
+// failure does that.
+func (s *State) forgiveFailures(row *Dispatcher) {
+	if s.atLevel(Level4) && s.ranHealthy(row) {
+		row.Failures = 0
+	}
+}
+
 // countFailure records a failure for the scheduler's backoff.
 func (s *State) countFailure(row *Dispatcher) {
-	healthy := row.Phase == Running && s.meta.TimeMS-row.PhaseMS >= s.meta.Policy.HealthyMS
-	if healthy {
+	if s.ranHealthy(row) {
 		row.Failures = 0
 	}
 	row.Failures++

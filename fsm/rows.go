@@ -162,8 +162,8 @@ type Dispatcher struct {
 	// phase, PhaseMS its state-machine time.
 	PlacedAt, PhaseAt uint64
 	PhaseMS           uint64
-	// Failures counts failed starts and unordered stops since a placement last ran for Policy.HealthyMS. FailedMS is the
-	// state-machine time of the latest. The scheduler's backoff uses them; admission does not.
+	// Failures counts failed starts, unordered stops and the losses of a crash loop since a placement last ran for Policy.HealthyMS.
+	// FailedMS is the state-machine time of the latest. The scheduler's backoff uses them; admission does not.
 	Failures uint32
 	FailedMS uint64
 }

@@ -659,8 +659,10 @@ type ChangefeedHealth struct {
 	Source *SourceStatus `protobuf:"bytes,30,opt,name=source,proto3" json:"source,omitempty"`
 	// Number of tables whose replica differed from the source when it was last compared. ListConcerns names them.
 	DifferingCount uint32 `protobuf:"varint,31,opt,name=differing_count,json=differingCount,proto3" json:"differing_count,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Up to 100 nodes that cannot run the changefeed although others can. The scheduler avoids them, so the state may be OK.
+	SuspectNodes  []*SuspectNode `protobuf:"bytes,50,rep,name=suspect_nodes,json=suspectNodes,proto3" json:"suspect_nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChangefeedHealth) Reset() {
@@ -777,6 +779,93 @@ func (x *ChangefeedHealth) GetDifferingCount() uint32 {
 	return 0
 }
 
+func (x *ChangefeedHealth) GetSuspectNodes() []*SuspectNode {
+	if x != nil {
+		return x.SuspectNodes
+	}
+	return nil
+}
+
+// SuspectNode is a node that cannot run a changefeed.
+type SuspectNode struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// Stable reason code, and the node's error.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Detail string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	// When the problem was first seen, in Unix milliseconds.
+	SinceUnixMs int64 `protobuf:"varint,4,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"`
+	// What to do, as a sentence.
+	NextStep      string `protobuf:"bytes,5,opt,name=next_step,json=nextStep,proto3" json:"next_step,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SuspectNode) Reset() {
+	*x = SuspectNode{}
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SuspectNode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SuspectNode) ProtoMessage() {}
+
+func (x *SuspectNode) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SuspectNode.ProtoReflect.Descriptor instead.
+func (*SuspectNode) Descriptor() ([]byte, []int) {
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *SuspectNode) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *SuspectNode) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *SuspectNode) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *SuspectNode) GetSinceUnixMs() int64 {
+	if x != nil {
+		return x.SinceUnixMs
+	}
+	return 0
+}
+
+func (x *SuspectNode) GetNextStep() string {
+	if x != nil {
+		return x.NextStep
+	}
+	return ""
+}
+
 // Changefeed is a replication job.
 type Changefeed struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -832,7 +921,7 @@ type Changefeed struct {
 
 func (x *Changefeed) Reset() {
 	*x = Changefeed{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[6]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +933,7 @@ func (x *Changefeed) String() string {
 func (*Changefeed) ProtoMessage() {}
 
 func (x *Changefeed) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[6]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +946,7 @@ func (x *Changefeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changefeed.ProtoReflect.Descriptor instead.
 func (*Changefeed) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Changefeed) GetId() uint64 {
@@ -1085,7 +1174,7 @@ type CreateChangefeedRequest struct {
 
 func (x *CreateChangefeedRequest) Reset() {
 	*x = CreateChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[7]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1097,7 +1186,7 @@ func (x *CreateChangefeedRequest) String() string {
 func (*CreateChangefeedRequest) ProtoMessage() {}
 
 func (x *CreateChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[7]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1110,7 +1199,7 @@ func (x *CreateChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*CreateChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CreateChangefeedRequest) GetHeader() *RequestHeader {
@@ -1233,7 +1322,7 @@ type CreateChangefeedResponse struct {
 
 func (x *CreateChangefeedResponse) Reset() {
 	*x = CreateChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1245,7 +1334,7 @@ func (x *CreateChangefeedResponse) String() string {
 func (*CreateChangefeedResponse) ProtoMessage() {}
 
 func (x *CreateChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1258,7 +1347,7 @@ func (x *CreateChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*CreateChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CreateChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1306,7 +1395,7 @@ type CheckChangefeedRequest struct {
 
 func (x *CheckChangefeedRequest) Reset() {
 	*x = CheckChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1318,7 +1407,7 @@ func (x *CheckChangefeedRequest) String() string {
 func (*CheckChangefeedRequest) ProtoMessage() {}
 
 func (x *CheckChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1331,7 +1420,7 @@ func (x *CheckChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*CheckChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CheckChangefeedRequest) GetRead() *ReadOptions {
@@ -1395,7 +1484,7 @@ type CheckChangefeedResponse struct {
 
 func (x *CheckChangefeedResponse) Reset() {
 	*x = CheckChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1407,7 +1496,7 @@ func (x *CheckChangefeedResponse) String() string {
 func (*CheckChangefeedResponse) ProtoMessage() {}
 
 func (x *CheckChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1420,7 +1509,7 @@ func (x *CheckChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*CheckChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CheckChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1451,7 +1540,7 @@ type ListChangefeedsRequest struct {
 
 func (x *ListChangefeedsRequest) Reset() {
 	*x = ListChangefeedsRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1463,7 +1552,7 @@ func (x *ListChangefeedsRequest) String() string {
 func (*ListChangefeedsRequest) ProtoMessage() {}
 
 func (x *ListChangefeedsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1476,7 +1565,7 @@ func (x *ListChangefeedsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangefeedsRequest.ProtoReflect.Descriptor instead.
 func (*ListChangefeedsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListChangefeedsRequest) GetRead() *ReadOptions {
@@ -1513,7 +1602,7 @@ type ListChangefeedsResponse struct {
 
 func (x *ListChangefeedsResponse) Reset() {
 	*x = ListChangefeedsResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1525,7 +1614,7 @@ func (x *ListChangefeedsResponse) String() string {
 func (*ListChangefeedsResponse) ProtoMessage() {}
 
 func (x *ListChangefeedsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1538,7 +1627,7 @@ func (x *ListChangefeedsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangefeedsResponse.ProtoReflect.Descriptor instead.
 func (*ListChangefeedsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListChangefeedsResponse) GetHeader() *ResponseHeader {
@@ -1573,7 +1662,7 @@ type GetChangefeedRequest struct {
 
 func (x *GetChangefeedRequest) Reset() {
 	*x = GetChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1585,7 +1674,7 @@ func (x *GetChangefeedRequest) String() string {
 func (*GetChangefeedRequest) ProtoMessage() {}
 
 func (x *GetChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1598,7 +1687,7 @@ func (x *GetChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*GetChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetChangefeedRequest) GetRead() *ReadOptions {
@@ -1626,7 +1715,7 @@ type GetChangefeedResponse struct {
 
 func (x *GetChangefeedResponse) Reset() {
 	*x = GetChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1638,7 +1727,7 @@ func (x *GetChangefeedResponse) String() string {
 func (*GetChangefeedResponse) ProtoMessage() {}
 
 func (x *GetChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1651,7 +1740,7 @@ func (x *GetChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*GetChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1679,7 +1768,7 @@ type PauseChangefeedRequest struct {
 
 func (x *PauseChangefeedRequest) Reset() {
 	*x = PauseChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1691,7 +1780,7 @@ func (x *PauseChangefeedRequest) String() string {
 func (*PauseChangefeedRequest) ProtoMessage() {}
 
 func (x *PauseChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1704,7 +1793,7 @@ func (x *PauseChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*PauseChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PauseChangefeedRequest) GetHeader() *RequestHeader {
@@ -1733,7 +1822,7 @@ type PauseChangefeedResponse struct {
 
 func (x *PauseChangefeedResponse) Reset() {
 	*x = PauseChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1745,7 +1834,7 @@ func (x *PauseChangefeedResponse) String() string {
 func (*PauseChangefeedResponse) ProtoMessage() {}
 
 func (x *PauseChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1758,7 +1847,7 @@ func (x *PauseChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*PauseChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PauseChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1795,7 +1884,7 @@ type UpdateChangefeedRequest struct {
 
 func (x *UpdateChangefeedRequest) Reset() {
 	*x = UpdateChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1807,7 +1896,7 @@ func (x *UpdateChangefeedRequest) String() string {
 func (*UpdateChangefeedRequest) ProtoMessage() {}
 
 func (x *UpdateChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1820,7 +1909,7 @@ func (x *UpdateChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*UpdateChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UpdateChangefeedRequest) GetHeader() *RequestHeader {
@@ -1877,7 +1966,7 @@ type UpdateChangefeedResponse struct {
 
 func (x *UpdateChangefeedResponse) Reset() {
 	*x = UpdateChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1889,7 +1978,7 @@ func (x *UpdateChangefeedResponse) String() string {
 func (*UpdateChangefeedResponse) ProtoMessage() {}
 
 func (x *UpdateChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1902,7 +1991,7 @@ func (x *UpdateChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*UpdateChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *UpdateChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1936,7 +2025,7 @@ type ResumeChangefeedRequest struct {
 
 func (x *ResumeChangefeedRequest) Reset() {
 	*x = ResumeChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1948,7 +2037,7 @@ func (x *ResumeChangefeedRequest) String() string {
 func (*ResumeChangefeedRequest) ProtoMessage() {}
 
 func (x *ResumeChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1961,7 +2050,7 @@ func (x *ResumeChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*ResumeChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ResumeChangefeedRequest) GetHeader() *RequestHeader {
@@ -2011,7 +2100,7 @@ type ResumeChangefeedResponse struct {
 
 func (x *ResumeChangefeedResponse) Reset() {
 	*x = ResumeChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2023,7 +2112,7 @@ func (x *ResumeChangefeedResponse) String() string {
 func (*ResumeChangefeedResponse) ProtoMessage() {}
 
 func (x *ResumeChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2036,7 +2125,7 @@ func (x *ResumeChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*ResumeChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ResumeChangefeedResponse) GetHeader() *ResponseHeader {
@@ -2068,7 +2157,7 @@ type RemoveChangefeedRequest struct {
 
 func (x *RemoveChangefeedRequest) Reset() {
 	*x = RemoveChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[21]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +2169,7 @@ func (x *RemoveChangefeedRequest) String() string {
 func (*RemoveChangefeedRequest) ProtoMessage() {}
 
 func (x *RemoveChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[21]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +2182,7 @@ func (x *RemoveChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*RemoveChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RemoveChangefeedRequest) GetHeader() *RequestHeader {
@@ -2134,7 +2223,7 @@ type RemoveChangefeedResponse struct {
 
 func (x *RemoveChangefeedResponse) Reset() {
 	*x = RemoveChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[22]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2146,7 +2235,7 @@ func (x *RemoveChangefeedResponse) String() string {
 func (*RemoveChangefeedResponse) ProtoMessage() {}
 
 func (x *RemoveChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[22]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2159,7 +2248,7 @@ func (x *RemoveChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*RemoveChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RemoveChangefeedResponse) GetHeader() *ResponseHeader {
@@ -2180,7 +2269,7 @@ type MigrateChangefeedRequest struct {
 
 func (x *MigrateChangefeedRequest) Reset() {
 	*x = MigrateChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[23]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2192,7 +2281,7 @@ func (x *MigrateChangefeedRequest) String() string {
 func (*MigrateChangefeedRequest) ProtoMessage() {}
 
 func (x *MigrateChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[23]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2205,7 +2294,7 @@ func (x *MigrateChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*MigrateChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{23}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MigrateChangefeedRequest) GetHeader() *RequestHeader {
@@ -2232,7 +2321,7 @@ type MigrateChangefeedResponse struct {
 
 func (x *MigrateChangefeedResponse) Reset() {
 	*x = MigrateChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[24]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2333,7 @@ func (x *MigrateChangefeedResponse) String() string {
 func (*MigrateChangefeedResponse) ProtoMessage() {}
 
 func (x *MigrateChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[24]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2346,7 @@ func (x *MigrateChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*MigrateChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{24}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *MigrateChangefeedResponse) GetHeader() *ResponseHeader {
@@ -2308,7 +2397,7 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\bfindings\x18\x06 \x03(\v2\x16.weir.v1.SourceFindingR\bfindings\x12(\n" +
 	"\x10observed_unix_ms\x18\a \x01(\x03R\x0eobservedUnixMs\x12\x14\n" +
 	"\x05stale\x18\b \x01(\bR\x05staleB\x11\n" +
-	"\x0f_safe_wal_bytes\"\xf0\x03\n" +
+	"\x0f_safe_wal_bytes\"\xab\x04\n" +
 	"\x10ChangefeedHealth\x12*\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x14.weir.v1.HealthStateR\x05state\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
@@ -2323,8 +2412,15 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\x0frows_per_second\x18\n" +
 	" \x01(\x04H\x00R\rrowsPerSecond\x88\x01\x01\x12-\n" +
 	"\x06source\x18\x1e \x01(\v2\x15.weir.v1.SourceStatusR\x06source\x12'\n" +
-	"\x0fdiffering_count\x18\x1f \x01(\rR\x0edifferingCountB\x12\n" +
-	"\x10_rows_per_second\"\x96\a\n" +
+	"\x0fdiffering_count\x18\x1f \x01(\rR\x0edifferingCount\x129\n" +
+	"\rsuspect_nodes\x182 \x03(\v2\x14.weir.v1.SuspectNodeR\fsuspectNodesB\x12\n" +
+	"\x10_rows_per_second\"\x92\x01\n" +
+	"\vSuspectNode\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\"\n" +
+	"\rsince_unix_ms\x18\x04 \x01(\x03R\vsinceUnixMs\x12\x1b\n" +
+	"\tnext_step\x18\x05 \x01(\tR\bnextStep\"\x96\a\n" +
 	"\n" +
 	"Changefeed\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
@@ -2490,7 +2586,7 @@ func file_weir_v1_changefeeds_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_changefeeds_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_weir_v1_changefeeds_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_weir_v1_changefeeds_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_weir_v1_changefeeds_proto_goTypes = []any{
 	(ChangefeedStatus)(0),             // 0: weir.v1.ChangefeedStatus
 	(HealthState)(0),                  // 1: weir.v1.HealthState
@@ -2501,112 +2597,114 @@ var file_weir_v1_changefeeds_proto_goTypes = []any{
 	(*SourceFinding)(nil),             // 6: weir.v1.SourceFinding
 	(*SourceStatus)(nil),              // 7: weir.v1.SourceStatus
 	(*ChangefeedHealth)(nil),          // 8: weir.v1.ChangefeedHealth
-	(*Changefeed)(nil),                // 9: weir.v1.Changefeed
-	(*CreateChangefeedRequest)(nil),   // 10: weir.v1.CreateChangefeedRequest
-	(*CreateChangefeedResponse)(nil),  // 11: weir.v1.CreateChangefeedResponse
-	(*CheckChangefeedRequest)(nil),    // 12: weir.v1.CheckChangefeedRequest
-	(*CheckChangefeedResponse)(nil),   // 13: weir.v1.CheckChangefeedResponse
-	(*ListChangefeedsRequest)(nil),    // 14: weir.v1.ListChangefeedsRequest
-	(*ListChangefeedsResponse)(nil),   // 15: weir.v1.ListChangefeedsResponse
-	(*GetChangefeedRequest)(nil),      // 16: weir.v1.GetChangefeedRequest
-	(*GetChangefeedResponse)(nil),     // 17: weir.v1.GetChangefeedResponse
-	(*PauseChangefeedRequest)(nil),    // 18: weir.v1.PauseChangefeedRequest
-	(*PauseChangefeedResponse)(nil),   // 19: weir.v1.PauseChangefeedResponse
-	(*UpdateChangefeedRequest)(nil),   // 20: weir.v1.UpdateChangefeedRequest
-	(*UpdateChangefeedResponse)(nil),  // 21: weir.v1.UpdateChangefeedResponse
-	(*ResumeChangefeedRequest)(nil),   // 22: weir.v1.ResumeChangefeedRequest
-	(*ResumeChangefeedResponse)(nil),  // 23: weir.v1.ResumeChangefeedResponse
-	(*RemoveChangefeedRequest)(nil),   // 24: weir.v1.RemoveChangefeedRequest
-	(*RemoveChangefeedResponse)(nil),  // 25: weir.v1.RemoveChangefeedResponse
-	(*MigrateChangefeedRequest)(nil),  // 26: weir.v1.MigrateChangefeedRequest
-	(*MigrateChangefeedResponse)(nil), // 27: weir.v1.MigrateChangefeedResponse
-	(*Position)(nil),                  // 28: weir.v1.Position
-	(*TableRef)(nil),                  // 29: weir.v1.TableRef
-	(Severity)(0),                     // 30: weir.v1.Severity
-	(*TablePatterns)(nil),             // 31: weir.v1.TablePatterns
-	(*VerificationStatus)(nil),        // 32: weir.v1.VerificationStatus
-	(*RequestHeader)(nil),             // 33: weir.v1.RequestHeader
-	(*TableSpec)(nil),                 // 34: weir.v1.TableSpec
-	(Validation)(0),                   // 35: weir.v1.Validation
-	(StartMode)(0),                    // 36: weir.v1.StartMode
-	(ExistingRows)(0),                 // 37: weir.v1.ExistingRows
-	(*ResponseHeader)(nil),            // 38: weir.v1.ResponseHeader
-	(*Problem)(nil),                   // 39: weir.v1.Problem
-	(*ReadOptions)(nil),               // 40: weir.v1.ReadOptions
+	(*SuspectNode)(nil),               // 9: weir.v1.SuspectNode
+	(*Changefeed)(nil),                // 10: weir.v1.Changefeed
+	(*CreateChangefeedRequest)(nil),   // 11: weir.v1.CreateChangefeedRequest
+	(*CreateChangefeedResponse)(nil),  // 12: weir.v1.CreateChangefeedResponse
+	(*CheckChangefeedRequest)(nil),    // 13: weir.v1.CheckChangefeedRequest
+	(*CheckChangefeedResponse)(nil),   // 14: weir.v1.CheckChangefeedResponse
+	(*ListChangefeedsRequest)(nil),    // 15: weir.v1.ListChangefeedsRequest
+	(*ListChangefeedsResponse)(nil),   // 16: weir.v1.ListChangefeedsResponse
+	(*GetChangefeedRequest)(nil),      // 17: weir.v1.GetChangefeedRequest
+	(*GetChangefeedResponse)(nil),     // 18: weir.v1.GetChangefeedResponse
+	(*PauseChangefeedRequest)(nil),    // 19: weir.v1.PauseChangefeedRequest
+	(*PauseChangefeedResponse)(nil),   // 20: weir.v1.PauseChangefeedResponse
+	(*UpdateChangefeedRequest)(nil),   // 21: weir.v1.UpdateChangefeedRequest
+	(*UpdateChangefeedResponse)(nil),  // 22: weir.v1.UpdateChangefeedResponse
+	(*ResumeChangefeedRequest)(nil),   // 23: weir.v1.ResumeChangefeedRequest
+	(*ResumeChangefeedResponse)(nil),  // 24: weir.v1.ResumeChangefeedResponse
+	(*RemoveChangefeedRequest)(nil),   // 25: weir.v1.RemoveChangefeedRequest
+	(*RemoveChangefeedResponse)(nil),  // 26: weir.v1.RemoveChangefeedResponse
+	(*MigrateChangefeedRequest)(nil),  // 27: weir.v1.MigrateChangefeedRequest
+	(*MigrateChangefeedResponse)(nil), // 28: weir.v1.MigrateChangefeedResponse
+	(*Position)(nil),                  // 29: weir.v1.Position
+	(*TableRef)(nil),                  // 30: weir.v1.TableRef
+	(Severity)(0),                     // 31: weir.v1.Severity
+	(*TablePatterns)(nil),             // 32: weir.v1.TablePatterns
+	(*VerificationStatus)(nil),        // 33: weir.v1.VerificationStatus
+	(*RequestHeader)(nil),             // 34: weir.v1.RequestHeader
+	(*TableSpec)(nil),                 // 35: weir.v1.TableSpec
+	(Validation)(0),                   // 36: weir.v1.Validation
+	(StartMode)(0),                    // 37: weir.v1.StartMode
+	(ExistingRows)(0),                 // 38: weir.v1.ExistingRows
+	(*ResponseHeader)(nil),            // 39: weir.v1.ResponseHeader
+	(*Problem)(nil),                   // 40: weir.v1.Problem
+	(*ReadOptions)(nil),               // 41: weir.v1.ReadOptions
 }
 var file_weir_v1_changefeeds_proto_depIdxs = []int32{
-	28, // 0: weir.v1.WatermarkHold.at:type_name -> weir.v1.Position
-	28, // 1: weir.v1.WatermarkHold.barrier:type_name -> weir.v1.Position
-	29, // 2: weir.v1.SkippedTable.table:type_name -> weir.v1.TableRef
-	29, // 3: weir.v1.TableCopy.table:type_name -> weir.v1.TableRef
-	30, // 4: weir.v1.SourceFinding.severity:type_name -> weir.v1.Severity
+	29, // 0: weir.v1.WatermarkHold.at:type_name -> weir.v1.Position
+	29, // 1: weir.v1.WatermarkHold.barrier:type_name -> weir.v1.Position
+	30, // 2: weir.v1.SkippedTable.table:type_name -> weir.v1.TableRef
+	30, // 3: weir.v1.TableCopy.table:type_name -> weir.v1.TableRef
+	31, // 4: weir.v1.SourceFinding.severity:type_name -> weir.v1.Severity
 	6,  // 5: weir.v1.SourceStatus.findings:type_name -> weir.v1.SourceFinding
 	1,  // 6: weir.v1.ChangefeedHealth.state:type_name -> weir.v1.HealthState
 	4,  // 7: weir.v1.ChangefeedHealth.skipped_tables:type_name -> weir.v1.SkippedTable
 	5,  // 8: weir.v1.ChangefeedHealth.copies:type_name -> weir.v1.TableCopy
 	7,  // 9: weir.v1.ChangefeedHealth.source:type_name -> weir.v1.SourceStatus
-	0,  // 10: weir.v1.Changefeed.status:type_name -> weir.v1.ChangefeedStatus
-	28, // 11: weir.v1.Changefeed.start:type_name -> weir.v1.Position
-	28, // 12: weir.v1.Changefeed.watermark:type_name -> weir.v1.Position
-	3,  // 13: weir.v1.Changefeed.hold:type_name -> weir.v1.WatermarkHold
-	8,  // 14: weir.v1.Changefeed.health:type_name -> weir.v1.ChangefeedHealth
-	31, // 15: weir.v1.Changefeed.patterns:type_name -> weir.v1.TablePatterns
-	32, // 16: weir.v1.Changefeed.verification:type_name -> weir.v1.VerificationStatus
-	33, // 17: weir.v1.CreateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	28, // 18: weir.v1.CreateChangefeedRequest.start:type_name -> weir.v1.Position
-	34, // 19: weir.v1.CreateChangefeedRequest.tables:type_name -> weir.v1.TableSpec
-	35, // 20: weir.v1.CreateChangefeedRequest.validation:type_name -> weir.v1.Validation
-	36, // 21: weir.v1.CreateChangefeedRequest.start_mode:type_name -> weir.v1.StartMode
-	37, // 22: weir.v1.CreateChangefeedRequest.existing_rows:type_name -> weir.v1.ExistingRows
-	2,  // 23: weir.v1.CreateChangefeedRequest.new_tables:type_name -> weir.v1.NewTables
-	31, // 24: weir.v1.CreateChangefeedRequest.patterns:type_name -> weir.v1.TablePatterns
-	38, // 25: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	39, // 26: weir.v1.CreateChangefeedResponse.warnings:type_name -> weir.v1.Problem
-	40, // 27: weir.v1.CheckChangefeedRequest.read:type_name -> weir.v1.ReadOptions
-	10, // 28: weir.v1.CheckChangefeedRequest.create:type_name -> weir.v1.CreateChangefeedRequest
-	38, // 29: weir.v1.CheckChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	39, // 30: weir.v1.CheckChangefeedResponse.problems:type_name -> weir.v1.Problem
-	40, // 31: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
-	38, // 32: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
-	9,  // 33: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
-	40, // 34: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
-	38, // 35: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	9,  // 36: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
-	33, // 37: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	38, // 38: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	33, // 39: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	38, // 40: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	39, // 41: weir.v1.UpdateChangefeedResponse.warnings:type_name -> weir.v1.Problem
-	33, // 42: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	28, // 43: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
-	38, // 44: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	33, // 45: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	38, // 46: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	33, // 47: weir.v1.MigrateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	38, // 48: weir.v1.MigrateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	10, // 49: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
-	12, // 50: weir.v1.Changefeeds.CheckChangefeed:input_type -> weir.v1.CheckChangefeedRequest
-	14, // 51: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
-	16, // 52: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
-	18, // 53: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
-	20, // 54: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
-	22, // 55: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
-	24, // 56: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
-	26, // 57: weir.v1.Changefeeds.MigrateChangefeed:input_type -> weir.v1.MigrateChangefeedRequest
-	11, // 58: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
-	13, // 59: weir.v1.Changefeeds.CheckChangefeed:output_type -> weir.v1.CheckChangefeedResponse
-	15, // 60: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
-	17, // 61: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
-	19, // 62: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
-	21, // 63: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
-	23, // 64: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
-	25, // 65: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
-	27, // 66: weir.v1.Changefeeds.MigrateChangefeed:output_type -> weir.v1.MigrateChangefeedResponse
-	58, // [58:67] is the sub-list for method output_type
-	49, // [49:58] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	9,  // 10: weir.v1.ChangefeedHealth.suspect_nodes:type_name -> weir.v1.SuspectNode
+	0,  // 11: weir.v1.Changefeed.status:type_name -> weir.v1.ChangefeedStatus
+	29, // 12: weir.v1.Changefeed.start:type_name -> weir.v1.Position
+	29, // 13: weir.v1.Changefeed.watermark:type_name -> weir.v1.Position
+	3,  // 14: weir.v1.Changefeed.hold:type_name -> weir.v1.WatermarkHold
+	8,  // 15: weir.v1.Changefeed.health:type_name -> weir.v1.ChangefeedHealth
+	32, // 16: weir.v1.Changefeed.patterns:type_name -> weir.v1.TablePatterns
+	33, // 17: weir.v1.Changefeed.verification:type_name -> weir.v1.VerificationStatus
+	34, // 18: weir.v1.CreateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	29, // 19: weir.v1.CreateChangefeedRequest.start:type_name -> weir.v1.Position
+	35, // 20: weir.v1.CreateChangefeedRequest.tables:type_name -> weir.v1.TableSpec
+	36, // 21: weir.v1.CreateChangefeedRequest.validation:type_name -> weir.v1.Validation
+	37, // 22: weir.v1.CreateChangefeedRequest.start_mode:type_name -> weir.v1.StartMode
+	38, // 23: weir.v1.CreateChangefeedRequest.existing_rows:type_name -> weir.v1.ExistingRows
+	2,  // 24: weir.v1.CreateChangefeedRequest.new_tables:type_name -> weir.v1.NewTables
+	32, // 25: weir.v1.CreateChangefeedRequest.patterns:type_name -> weir.v1.TablePatterns
+	39, // 26: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	40, // 27: weir.v1.CreateChangefeedResponse.warnings:type_name -> weir.v1.Problem
+	41, // 28: weir.v1.CheckChangefeedRequest.read:type_name -> weir.v1.ReadOptions
+	11, // 29: weir.v1.CheckChangefeedRequest.create:type_name -> weir.v1.CreateChangefeedRequest
+	39, // 30: weir.v1.CheckChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	40, // 31: weir.v1.CheckChangefeedResponse.problems:type_name -> weir.v1.Problem
+	41, // 32: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
+	39, // 33: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
+	10, // 34: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
+	41, // 35: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
+	39, // 36: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	10, // 37: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
+	34, // 38: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	39, // 39: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	34, // 40: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	39, // 41: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	40, // 42: weir.v1.UpdateChangefeedResponse.warnings:type_name -> weir.v1.Problem
+	34, // 43: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	29, // 44: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
+	39, // 45: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	34, // 46: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	39, // 47: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	34, // 48: weir.v1.MigrateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	39, // 49: weir.v1.MigrateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	11, // 50: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
+	13, // 51: weir.v1.Changefeeds.CheckChangefeed:input_type -> weir.v1.CheckChangefeedRequest
+	15, // 52: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
+	17, // 53: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
+	19, // 54: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
+	21, // 55: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
+	23, // 56: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
+	25, // 57: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
+	27, // 58: weir.v1.Changefeeds.MigrateChangefeed:input_type -> weir.v1.MigrateChangefeedRequest
+	12, // 59: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
+	14, // 60: weir.v1.Changefeeds.CheckChangefeed:output_type -> weir.v1.CheckChangefeedResponse
+	16, // 61: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
+	18, // 62: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
+	20, // 63: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
+	22, // 64: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
+	24, // 65: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
+	26, // 66: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
+	28, // 67: weir.v1.Changefeeds.MigrateChangefeed:output_type -> weir.v1.MigrateChangefeedResponse
+	59, // [59:68] is the sub-list for method output_type
+	50, // [50:59] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_changefeeds_proto_init() }
@@ -2620,18 +2718,18 @@ func file_weir_v1_changefeeds_proto_init() {
 	file_weir_v1_verifications_proto_init()
 	file_weir_v1_changefeeds_proto_msgTypes[4].OneofWrappers = []any{}
 	file_weir_v1_changefeeds_proto_msgTypes[5].OneofWrappers = []any{}
-	file_weir_v1_changefeeds_proto_msgTypes[9].OneofWrappers = []any{
+	file_weir_v1_changefeeds_proto_msgTypes[10].OneofWrappers = []any{
 		(*CheckChangefeedRequest_Name)(nil),
 		(*CheckChangefeedRequest_Create)(nil),
 	}
-	file_weir_v1_changefeeds_proto_msgTypes[17].OneofWrappers = []any{}
+	file_weir_v1_changefeeds_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_changefeeds_proto_rawDesc), len(file_weir_v1_changefeeds_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

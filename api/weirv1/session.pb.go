@@ -868,7 +868,8 @@ type Hello struct {
 	Node        string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	Incarnation uint64                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Protocol    uint32                 `protobuf:"varint,4,opt,name=protocol,proto3" json:"protocol,omitempty"`
-	// URI schemes of the sources and sinks that the node supports, without the colon. An empty list means any scheme.
+	// URI schemes of the sources and sinks that the node supports, without the colon. An empty list means any scheme. A node
+	// with two empty lists gets only changefeeds that no node with a list supports.
 	SourceSchemes []string `protobuf:"bytes,5,rep,name=source_schemes,json=sourceSchemes,proto3" json:"source_schemes,omitempty"`
 	SinkSchemes   []string `protobuf:"bytes,6,rep,name=sink_schemes,json=sinkSchemes,proto3" json:"sink_schemes,omitempty"`
 	unknownFields protoimpl.UnknownFields

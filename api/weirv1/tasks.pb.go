@@ -65,6 +65,8 @@ const (
 	TaskKind_TASK_KIND_CHECK_POSITION TaskKind = 41
 	// Compare one slice of a table with its replica.
 	TaskKind_TASK_KIND_COMPARE_TABLE TaskKind = 42
+	// Check that this node can connect to the source and the sink. It changes neither.
+	TaskKind_TASK_KIND_CHECK_ACCESS TaskKind = 50
 )
 
 // Enum value maps for TaskKind.
@@ -90,6 +92,7 @@ var (
 		40: "TASK_KIND_SOURCE_POSITION",
 		41: "TASK_KIND_CHECK_POSITION",
 		42: "TASK_KIND_COMPARE_TABLE",
+		50: "TASK_KIND_CHECK_ACCESS",
 	}
 	TaskKind_value = map[string]int32{
 		"TASK_KIND_UNSPECIFIED":       0,
@@ -112,6 +115,7 @@ var (
 		"TASK_KIND_SOURCE_POSITION":   40,
 		"TASK_KIND_CHECK_POSITION":    41,
 		"TASK_KIND_COMPARE_TABLE":     42,
+		"TASK_KIND_CHECK_ACCESS":      50,
 	}
 )
 
@@ -672,7 +676,11 @@ type Preflight struct {
 	Run     uint64         `protobuf:"varint,6,opt,name=run,proto3" json:"run,omitempty"`
 	Written []*WrittenSpan `protobuf:"bytes,7,rep,name=written,proto3" json:"written,omitempty"`
 	// The patterns that the changefeed already has. Set, even if empty, exactly if the cluster stores patterns.
-	Patterns      *TablePatterns `protobuf:"bytes,8,opt,name=patterns,proto3" json:"patterns,omitempty"`
+	Patterns *TablePatterns `protobuf:"bytes,8,opt,name=patterns,proto3" json:"patterns,omitempty"`
+	// The scheduler keeps each changefeed on as few agents as possible.
+	Packs bool `protobuf:"varint,50,opt,name=packs,proto3" json:"packs,omitempty"`
+	// If so, the number of agents that the changefeed's split tables or its load already need.
+	PackedAgents  uint32 `protobuf:"varint,51,opt,name=packed_agents,json=packedAgents,proto3" json:"packed_agents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -763,6 +771,20 @@ func (x *Preflight) GetPatterns() *TablePatterns {
 	return nil
 }
 
+func (x *Preflight) GetPacks() bool {
+	if x != nil {
+		return x.Packs
+	}
+	return false
+}
+
+func (x *Preflight) GetPackedAgents() uint32 {
+	if x != nil {
+		return x.PackedAgents
+	}
+	return 0
+}
+
 // OtherChangefeed is a changefeed that may compete for replication slots, or close a cycle.
 type OtherChangefeed struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -775,8 +797,10 @@ type OtherChangefeed struct {
 	// Set only if the sink is PostgreSQL.
 	Tables []*TableRef `protobuf:"bytes,6,rep,name=tables,proto3" json:"tables,omitempty"`
 	// The changefeed is being created, so its tables are unknown and its slot may not exist yet.
-	Creating      bool           `protobuf:"varint,7,opt,name=creating,proto3" json:"creating,omitempty"`
-	Patterns      *TablePatterns `protobuf:"bytes,8,opt,name=patterns,proto3" json:"patterns,omitempty"`
+	Creating bool           `protobuf:"varint,7,opt,name=creating,proto3" json:"creating,omitempty"`
+	Patterns *TablePatterns `protobuf:"bytes,8,opt,name=patterns,proto3" json:"patterns,omitempty"`
+	// As in Preflight.
+	PackedAgents  uint32 `protobuf:"varint,50,opt,name=packed_agents,json=packedAgents,proto3" json:"packed_agents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -865,6 +889,13 @@ func (x *OtherChangefeed) GetPatterns() *TablePatterns {
 		return x.Patterns
 	}
 	return nil
+}
+
+func (x *OtherChangefeed) GetPackedAgents() uint32 {
+	if x != nil {
+		return x.PackedAgents
+	}
+	return 0
 }
 
 // WrittenSpan says up to where a dispatcher has written its sink.
@@ -1026,7 +1057,9 @@ type TaskResult struct {
 	// One for each of the task's inspections, in the same order.
 	Sources []*SourceStatus `protobuf:"bytes,30,rep,name=sources,proto3" json:"sources,omitempty"`
 	// For TASK_KIND_CHECK_POSITION it has a table and a reason, or is not set if the sink has all tables.
-	Slice         *SliceResult `protobuf:"bytes,40,opt,name=slice,proto3" json:"slice,omitempty"`
+	Slice *SliceResult `protobuf:"bytes,40,opt,name=slice,proto3" json:"slice,omitempty"`
+	// For TASK_KIND_CHECK_ACCESS: the sink is a file, and this node has one at that path that the changefeed has written.
+	HasSinkFile   bool `protobuf:"varint,50,opt,name=has_sink_file,json=hasSinkFile,proto3" json:"has_sink_file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1138,6 +1171,13 @@ func (x *TaskResult) GetSlice() *SliceResult {
 	return nil
 }
 
+func (x *TaskResult) GetHasSinkFile() bool {
+	if x != nil {
+		return x.HasSinkFile
+	}
+	return false
+}
+
 // PollTasksRequest says which tasks a node is running.
 type PollTasksRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -1146,8 +1186,10 @@ type PollTasksRequest struct {
 	Running     []string               `protobuf:"bytes,3,rep,name=running,proto3" json:"running,omitempty"`
 	// The node knows TASK_KIND_INSPECT_SOURCE.
 	InspectsSources bool `protobuf:"varint,30,opt,name=inspects_sources,json=inspectsSources,proto3" json:"inspects_sources,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The node knows TASK_KIND_CHECK_ACCESS.
+	ChecksAccess  bool `protobuf:"varint,50,opt,name=checks_access,json=checksAccess,proto3" json:"checks_access,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PollTasksRequest) Reset() {
@@ -1204,6 +1246,13 @@ func (x *PollTasksRequest) GetRunning() []string {
 func (x *PollTasksRequest) GetInspectsSources() bool {
 	if x != nil {
 		return x.InspectsSources
+	}
+	return false
+}
+
+func (x *PollTasksRequest) GetChecksAccess() bool {
+	if x != nil {
+		return x.ChecksAccess
 	}
 	return false
 }
@@ -1508,7 +1557,7 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\twatermark\x18\x04 \x01(\v2\x11.weir.v1.PositionR\twatermark\x12/\n" +
 	"\tstreaming\x18\x05 \x03(\v2\x11.weir.v1.TableRefR\tstreaming\x12!\n" +
 	"\fknown_anchor\x18\x06 \x01(\x04R\vknownAnchor\x12\x12\n" +
-	"\x04idle\x18\a \x01(\bR\x04idle\"\xb6\x02\n" +
+	"\x04idle\x18\a \x01(\bR\x04idle\"\xf1\x02\n" +
 	"\tPreflight\x123\n" +
 	"\apurpose\x18\x01 \x01(\x0e2\x19.weir.v1.PreflightPurposeR\apurpose\x12\x12\n" +
 	"\x04slot\x18\x02 \x01(\tR\x04slot\x12\x16\n" +
@@ -1517,7 +1566,9 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x06others\x18\x05 \x03(\v2\x18.weir.v1.OtherChangefeedR\x06others\x12\x10\n" +
 	"\x03run\x18\x06 \x01(\x04R\x03run\x12.\n" +
 	"\awritten\x18\a \x03(\v2\x14.weir.v1.WrittenSpanR\awritten\x122\n" +
-	"\bpatterns\x18\b \x01(\v2\x16.weir.v1.TablePatternsR\bpatterns\"\x82\x02\n" +
+	"\bpatterns\x18\b \x01(\v2\x16.weir.v1.TablePatternsR\bpatterns\x12\x14\n" +
+	"\x05packs\x182 \x01(\bR\x05packs\x12#\n" +
+	"\rpacked_agents\x183 \x01(\rR\fpackedAgents\"\xa7\x02\n" +
 	"\x0fOtherChangefeed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x12\n" +
@@ -1526,7 +1577,8 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\vdispatchers\x18\x05 \x01(\rR\vdispatchers\x12)\n" +
 	"\x06tables\x18\x06 \x03(\v2\x11.weir.v1.TableRefR\x06tables\x12\x1a\n" +
 	"\bcreating\x18\a \x01(\bR\bcreating\x122\n" +
-	"\bpatterns\x18\b \x01(\v2\x16.weir.v1.TablePatternsR\bpatterns\"\x88\x01\n" +
+	"\bpatterns\x18\b \x01(\v2\x16.weir.v1.TablePatternsR\bpatterns\x12#\n" +
+	"\rpacked_agents\x182 \x01(\rR\fpackedAgents\"\x88\x01\n" +
 	"\vWrittenSpan\x12'\n" +
 	"\x05table\x18\x01 \x01(\v2\x11.weir.v1.TableRefR\x05table\x12!\n" +
 	"\x04span\x18\x02 \x01(\v2\r.weir.v1.SpanR\x04span\x12-\n" +
@@ -1536,7 +1588,7 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x14\n" +
 	"\x05final\x18\x03 \x01(\bR\x05final\x12\x16\n" +
 	"\x06denied\x18\x04 \x01(\bR\x06denied\x12,\n" +
-	"\bproblems\x18\x05 \x03(\v2\x10.weir.v1.ProblemR\bproblems\"\xe2\x03\n" +
+	"\bproblems\x18\x05 \x03(\v2\x10.weir.v1.ProblemR\bproblems\"\x86\x04\n" +
 	"\n" +
 	"TaskResult\x12.\n" +
 	"\afailure\x18\x01 \x01(\v2\x14.weir.v1.TaskFailureR\afailure\x12*\n" +
@@ -1549,12 +1601,14 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\tleftovers\x18\b \x01(\v2\x12.weir.v1.LeftoversR\tleftovers\x12,\n" +
 	"\bwarnings\x18\t \x03(\v2\x10.weir.v1.ProblemR\bwarnings\x12/\n" +
 	"\asources\x18\x1e \x03(\v2\x15.weir.v1.SourceStatusR\asources\x12*\n" +
-	"\x05slice\x18( \x01(\v2\x14.weir.v1.SliceResultR\x05slice\"\x8d\x01\n" +
+	"\x05slice\x18( \x01(\v2\x14.weir.v1.SliceResultR\x05slice\x12\"\n" +
+	"\rhas_sink_file\x182 \x01(\bR\vhasSinkFile\"\xb2\x01\n" +
 	"\x10PollTasksRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
 	"\arunning\x18\x03 \x03(\tR\arunning\x12)\n" +
-	"\x10inspects_sources\x18\x1e \x01(\bR\x0finspectsSources\"P\n" +
+	"\x10inspects_sources\x18\x1e \x01(\bR\x0finspectsSources\x12#\n" +
+	"\rchecks_access\x182 \x01(\bR\fchecksAccess\"P\n" +
 	"\x11PollTasksResponse\x12#\n" +
 	"\x05start\x18\x01 \x03(\v2\r.weir.v1.TaskR\x05start\x12\x16\n" +
 	"\x06cancel\x18\x02 \x03(\tR\x06cancel\"<\n" +
@@ -1567,7 +1621,7 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\tR\x04task\x12+\n" +
 	"\x06result\x18\x03 \x01(\v2\x13.weir.v1.TaskResultR\x06result\"\x14\n" +
-	"\x12FinishTaskResponse*\xc0\x04\n" +
+	"\x12FinishTaskResponse*\xdc\x04\n" +
 	"\bTaskKind\x12\x19\n" +
 	"\x15TASK_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16TASK_KIND_CHECK_SOURCE\x10\x01\x12\x19\n" +
@@ -1589,7 +1643,8 @@ const file_weir_v1_tasks_proto_rawDesc = "" +
 	"\x18TASK_KIND_INSPECT_SOURCE\x10\x1e\x12\x1d\n" +
 	"\x19TASK_KIND_SOURCE_POSITION\x10(\x12\x1c\n" +
 	"\x18TASK_KIND_CHECK_POSITION\x10)\x12\x1b\n" +
-	"\x17TASK_KIND_COMPARE_TABLE\x10**\xd5\x01\n" +
+	"\x17TASK_KIND_COMPARE_TABLE\x10*\x12\x1a\n" +
+	"\x16TASK_KIND_CHECK_ACCESS\x102*\xd5\x01\n" +
 	"\x10PreflightPurpose\x12!\n" +
 	"\x1dPREFLIGHT_PURPOSE_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18PREFLIGHT_PURPOSE_CREATE\x10\x01\x12\x1c\n" +

@@ -19,6 +19,7 @@ func compare(a, b fsm.Incarnation) int { return cmp.Compare(a, b) }
 type peer struct {
 	inc     fsm.Incarnation
 	schemes atomic.Pointer[session.Schemes] // of the newest session
+	leaving atomic.Bool                     // the node has reported that it is shutting down
 
 	mu          sync.Mutex
 	session     *nodeSession // nil while disconnected
@@ -144,9 +145,9 @@ func (c *peer) trackMismatch(differs bool, at clock.Reading) time.Duration {
 	return clock.MinElapsed(c.mismatch.since, at)
 }
 
-// alive reports whether the node is connected and has sent a heartbeat within its lease.
+// alive reports whether the node is connected, has sent a heartbeat within its lease, and is not shutting down.
 func (c *peer) alive(now clock.Reading, lease time.Duration) bool {
-	return c.connected() != nil && c.heardWithin(now, lease)
+	return c.connected() != nil && c.heardWithin(now, lease) && !c.leaving.Load()
 }
 
 func (c *peer) heardWithin(now clock.Reading, lease time.Duration) bool {

@@ -91,6 +91,9 @@ func (r *leaderTerm) processReports(ctx context.Context, k *nodeSession, batch [
 			k.close(staleServer("epoch", rep.Epoch, view.Meta().LastEpoch))
 			return
 		}
+		if rep.Reason == fsm.EndedByGoodbye { // before the report is applied, or the scheduler would give the work back
+			k.peer.leaving.Store(true)
+		}
 		result := view.ReportAnswer(k.inc, rep)
 		if result == fsm.ReportCounted {
 			explainRollback(rep, view.Meta())

@@ -22,7 +22,8 @@ func feedRow(f fsm.Changefeed) feed {
 	return feed{
 		id: f.ID, name: f.Name, sink: f.Sink, source: f.Source, status: f.Status, run: f.Run, every: f.SyncPointEvery,
 		after: f.SyncPointAfter, watermark: f.Watermark, chain: f.Chain, granted: f.Granted, trigger: f.Trigger, failedBy: f.FailedBy,
-		fenced: f.SinkFenced, maxWrite: f.SinkMaxWriteMS, statusAt: f.StatusAt,
+		advancedAt: f.WatermarkAt,
+		fenced:     f.SinkFenced, maxWrite: f.SinkMaxWriteMS, statusAt: f.StatusAt,
 	}
 }
 
@@ -37,6 +38,7 @@ func dispatcherRow(d fsm.Dispatcher) dispatcher {
 	return dispatcher{
 		id: d.ID, table: d.Table, span: d.Span, at: d.Position, phase: d.Phase, waits: d.Waits, leaving: d.Leaving,
 		hasRun: d.HasRun, inc: d.Incarnation, epoch: d.Epoch, slot: d.Slot, phaseMS: d.PhaseMS, failures: d.Failures,
+		placedAt: d.PlacedAt,
 	}
 }
 

@@ -505,6 +505,6 @@ func (m *model) advance(c *fsm.AdvanceCheckpoint) modelVerdict {
 			return reject(fsm.CheckpointTooFar)
 		}
 	}
-	f.watermark = c.To
+	f.watermark, f.advancedAt = c.To, m.index
 	return accept()
 }

@@ -86,6 +86,7 @@ func (m *model) create(c *fsm.CreateChangefeed) modelVerdict {
 	f := &feed{
 		id: m.lastFeed, name: c.Name, sink: c.Sink, source: c.Source, status: fsm.ChangefeedRunning, run: m.lastRun,
 		every: c.SyncPointEvery, after: c.Start, watermark: c.Start, fenced: c.SinkFenced, maxWrite: c.SinkMaxWriteMS, statusAt: m.index,
+		advancedAt: m.index,
 	}
 	m.feeds[f.id] = f
 	for _, spec := range c.Tables {
@@ -358,7 +359,7 @@ func (m *model) rewindFeed(f *feed, from fsm.Position) {
 		d.at = later(from, m.tables[d.table].start)
 	}
 	m.lastRun++
-	f.run, f.watermark, f.after = m.lastRun, from, from
+	f.run, f.watermark, f.after, f.advancedAt = m.lastRun, from, from, m.index
 	f.chain, f.granted = fsm.Position{}, fsm.Position{}
 }
 

@@ -119,7 +119,7 @@ func (m *model) expire(c *fsm.ExpireNode) modelVerdict {
 	if n.lastTick != c.ExpectTick {
 		return reject(fsm.StaleExpire)
 	}
-	m.end(n, fsm.NodeStatusExpired)
+	m.end(n, fsm.NodeStatusExpired, true)
 	return a
 }
 
@@ -133,7 +133,7 @@ func (m *model) goodbye(c *fsm.Goodbye) modelVerdict {
 			d.at = m.stoppedAt(d, p.Position)
 		}
 	}
-	m.end(n, fsm.NodeStatusGone)
+	m.end(n, fsm.NodeStatusGone, false)
 	return a
 }
 
@@ -155,12 +155,13 @@ func (m *model) exit(n *node, waited uint32) modelVerdict {
 			return reject(fsm.ExitTooRecent)
 		}
 	}
-	m.end(n, fsm.NodeStatusExited)
+	m.end(n, fsm.NodeStatusExited, true)
 	return accept()
 }
 
 // end ends an incarnation's placements. Operators that waited for it continue, and moves to it abort.
-func (m *model) end(n *node, status fsm.NodeStatus) {
+func (m *model) end(n *node, status fsm.NodeStatus, lost bool) {
+	blames, shared := lost && n.status == fsm.NodeStatusLive && m.level >= fsm.Level4, m.stalledFeeds(n) > 1
 	n.status = status
 	var going []fsm.OpID
 	for _, op := range inOrder(m.operators) {
@@ -170,7 +171,7 @@ func (m *model) end(n *node, status fsm.NodeStatus) {
 	}
 	for _, d := range inOrder(m.dispatchers) {
 		if now := m.dispatchers[d.id]; now != nil && now.phase != fsm.Absent && now.inc == n.inc {
-			m.placementEnded(now, end{})
+			m.placementEnded(now, end{lost: lost, shared: shared, failure: blames && m.blame(now)})
 		}
 	}
 	for _, id := range going {

@@ -9,7 +9,11 @@ import (
 )
 
 // end is the cause of a placement's end.
-type end struct{ failure, fatal bool }
+type end struct {
+	failure, fatal bool
+	lost           bool // its node has expired or exited
+	shared         bool // it must not fail the changefeed
+}
 
 // placed finds a dispatcher by its current placement.
 func (m *model) placed(id fsm.DispatcherID, inc fsm.Incarnation, epoch fsm.Epoch) *dispatcher {
@@ -20,19 +24,24 @@ func (m *model) placed(id fsm.DispatcherID, inc fsm.Incarnation, epoch fsm.Epoch
 	return d
 }
 
-func (m *model) enter(d *dispatcher, p fsm.Phase) { d.phase, d.phaseMS = p, m.timeMS }
+func (m *model) enter(d *dispatcher, p fsm.Phase) {
+	if p == fsm.Stopping && m.level >= fsm.Level4 && m.healthy(d) {
+		d.failures = 0
+	}
+	d.phase, d.phaseMS = p, m.timeMS
+}
 
 // startsAt returns the start position, which is never below the watermark.
 func (m *model) startsAt(d *dispatcher) fsm.Position { return later(d.at, m.feedOf(d).watermark) }
 
 func (m *model) place(d *dispatcher, inc fsm.Incarnation, op fsm.OpID) {
 	d.inc, d.epoch, d.slot, d.hasRun, d.waits = inc, fsm.Epoch(m.next()), op, false, false
-	d.at = m.startsAt(d)
+	d.at, d.placedAt = m.startsAt(d), m.index
 	m.enter(d, fsm.Starting)
 }
 
 func (m *model) leave(d *dispatcher, slot fsm.OpID) {
-	d.inc, d.epoch, d.hasRun, d.waits, d.slot = 0, 0, false, false, slot
+	d.inc, d.epoch, d.hasRun, d.waits, d.slot, d.placedAt = 0, 0, false, false, slot, 0
 	m.enter(d, fsm.Absent)
 }
 
@@ -79,7 +88,7 @@ func (m *model) report(n *node, r *fsm.PlacementReport) fsm.Reason {
 		if r.What == fsm.ReportStopped && r.HasPosition && known(r.Position) {
 			d.at = m.stoppedAt(d, r.Position)
 		}
-		m.placementEnded(d, end{failure: true, fatal: r.Fatal})
+		m.placementEnded(d, end{failure: r.Fatal || r.Reason != fsm.EndedByGoodbye || m.level < fsm.Level4, fatal: r.Fatal})
 	default:
 		return fsm.ReportInert
 	}
@@ -108,22 +117,18 @@ func (m *model) placementEnded(d *dispatcher, why end) {
 		}
 	}
 	f, leaving := m.feedOf(d), d.leaving
+	m.remember(d, why)
 	if phase == fsm.Stopping {
 		m.stopConfirmed(d, op)
 	} else {
-		if why.failure {
-			if phase == fsm.Running && m.timeMS-d.phaseMS >= m.policy.HealthyMS {
-				d.failures = 0
-			}
-			d.failures++
-		}
+		m.countFailure(d, why)
 		m.leave(d, 0)
 		if op != nil {
 			m.finish(op, fsm.OpFailed)
 		}
 	}
 	tooOften := m.policy.FailAfter > 0 && d.failures >= m.policy.FailAfter && phase != fsm.Stopping
-	if !leaving && why.failure && (why.fatal || tooOften) {
+	if !leaving && why.failure && !why.shared && (why.fatal || tooOften) {
 		m.fail(f, d.id)
 	}
 }

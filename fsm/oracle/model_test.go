@@ -35,7 +35,7 @@ type feed struct {
 	id                               fsm.ChangefeedID
 	name, sink, source               string
 	status                           fsm.ChangefeedStatus
-	run, every, statusAt             uint64
+	run, every, statusAt, advancedAt uint64
 	after, watermark, chain, granted fsm.Position
 	trigger                          fsm.DispatcherID
 	failedBy                         fsm.DispatcherID
@@ -65,7 +65,7 @@ type dispatcher struct {
 	inc                    fsm.Incarnation
 	epoch                  fsm.Epoch
 	slot                   fsm.OpID
-	phaseMS                uint64
+	phaseMS, placedAt      uint64
 	failures               uint32
 }
 
@@ -139,6 +139,7 @@ type model struct {
 	requests    []request // oldest first
 	servers     map[fsm.ServerID]server
 	revoked     map[string]bool
+	ends        map[fsm.DispatcherID][]pastEnd // oldest first
 
 	policy                                   fsm.Policy
 	level                                    uint32
@@ -160,6 +161,7 @@ func newModel() *model {
 		dispatchers: map[fsm.DispatcherID]*dispatcher{}, operators: map[fsm.OpID]*operator{},
 		finished: map[fsm.OpID]*operator{}, barriers: map[fsm.BarrierKey]*barrier{}, records: map[fsm.BarrierKey]*barrier{},
 		servers: map[fsm.ServerID]server{}, revoked: map[string]bool{}, policy: fsm.DefaultPolicy(), level: 1,
+		ends: map[fsm.DispatcherID][]pastEnd{},
 	}
 }
 
@@ -179,7 +181,7 @@ func (m *model) clone() *model {
 	c.dispatchers, c.operators, c.finished = copied(m.dispatchers), copied(m.operators), copied(m.finished)
 	c.barriers, c.records = copied(m.barriers), copied(m.records)
 	c.requests, c.servers = slices.Clone(m.requests), maps.Clone(m.servers)
-	c.revoked = maps.Clone(m.revoked)
+	c.revoked, c.ends = maps.Clone(m.revoked), maps.Clone(m.ends)
 	return &c
 }
 
@@ -413,7 +415,7 @@ func (m *model) newGeneration() {
 		}
 	}
 	for _, n := range ending {
-		m.end(n, fsm.NodeStatusExpired)
+		m.end(n, fsm.NodeStatusExpired, false)
 	}
 }
 

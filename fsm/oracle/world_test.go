@@ -660,6 +660,9 @@ func (w *world) placementReport(d *dispatcher) fsm.PlacementReport {
 	switch {
 	case d.phase == fsm.Stopping && !w.one(8), w.one(12):
 		r.What, r.Fatal = fsm.ReportStopped, w.one(60)
+		if epoch%4 == 0 {
+			r.Reason = fsm.EndedByGoodbye
+		}
 	case w.one(10):
 		r.What, r.Reason, r.Fatal = fsm.ReportStartFailed, "NO_SINK", w.one(20)
 	}

@@ -324,6 +324,10 @@ var catalog = []section{
 		{"NO_LIVE_NODE", "Every node is down, fenced or draining.", "Start an agent, or clear a drain."},
 		{"NO_CAPABLE_NODE", "No node runs tasks, or supports both URI schemes.", "Start a current agent or a suitable worker."},
 		{"NODE_UNREACHABLE", "An owner sends no heartbeats.", "Wait for it to expire."},
+		{
+			"CRASH_LOOP", "Nodes keep dying soon after they start a dispatcher, which backs off and counts toward `fail_after`.",
+			"Read the named node's log, and raise its memory limit if a large row or transaction exceeds it.",
+		},
 		{"SOURCE_STALLED SINK_STALLED", "A keepalive or write has taken 5 s.", "Check the database's load, locks and network."},
 		{"BARRIER_STALLED", "A barrier has been open for 10 s.", "Run `weir barrier explain`."},
 		{
