@@ -2,7 +2,7 @@ package fsm
 
 // The first counted "waiting" report opens a barrier. When every participant has reached it, one of them is granted the
 // write permission. Its "written" report applies the schedule effects and releases the others. Once all have passed, only
-// a record remains.
+// a record remains. A skipped sync point ends earlier; see endsWithoutLatecomers.
 //
 //	collecting --covered--> writing --written--> passing --all passed--> ended (written)
 //	    ^                      |                    ^
@@ -97,6 +97,9 @@ func (s *State) settle(b Barrier, x entryContext) {
 	case b.Status == BarrierInWriting:
 	case b.Status == BarrierPassing:
 		if sum.unpassed == 0 {
+			s.endBarrier(b, b.Result, x)
+		} else if s.endsWithoutLatecomers(b, sum) {
+			b.Notes = "it was skipped before all dispatchers had reached it"
 			s.endBarrier(b, b.Result, x)
 		}
 	case sum.members == 0:

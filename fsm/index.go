@@ -218,6 +218,9 @@ func (t tally) with(row Dispatcher, sign int32) tally {
 	if row.Position.Less(t.key.At) {
 		t.unpassed += uint32(sign)
 	}
+	if row.Position == t.key.Before() {
+		t.blocked += uint32(sign)
+	}
 	return t
 }
 

@@ -255,6 +255,8 @@ type tally struct {
 	// members counts the participants, behind the dispatchers that have not reached the key, and unpassed the members that
 	// have not passed it.
 	members, behind, unpassed uint32
+	// blocked counts the members that have reached the key and not passed it.
+	blocked uint32
 }
 
 func compareBarrierKeys(x, y BarrierKey) int {

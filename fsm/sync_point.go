@@ -32,6 +32,14 @@ func (f *Changefeed) hasKey(at Position) bool {
 	return f.SyncPointEvery != 0 && at.TS != 0 && at.TS%f.SyncPointEvery == 0 && f.SyncPointAfter.Less(at)
 }
 
+// endsWithoutLatecomers reports whether a skipped sync point ends although some participants have yet to reach it. A copy can
+// outlast thousands of sync points, and every open barrier adds to the cost of each report. The latecomers find the record,
+// which is retained until the watermark has passed it, and are told to pass. A dispatcher that is already blocked needs a
+// pass order, which only an open barrier produces.
+func (d *data) endsWithoutLatecomers(b Barrier, sum tally) bool {
+	return d.atLevel(Level4) && b.Result == BarrierSkipped && sum.blocked == 0
+}
+
 // endSyncPoints ends the open sync points before the interval changes. No dispatcher will block at their keys again, so the
 // barrier chain continues from the trigger's own position.
 func (s *State) endSyncPoints(feed Changefeed, x entryContext) Changefeed {

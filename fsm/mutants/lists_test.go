@@ -20,7 +20,7 @@ import (
 func mutants() []mutant {
 	all := slices.Concat(
 		admissionMutants(), nodeMutants(), requestMutants(), placementMutants(), spanMutants(), barrierMutants(), workMutants(),
-		generationMutants(), tableStartMutants(), scopeMutants(),
+		generationMutants(), tableStartMutants(), scopeMutants(), syncPointSkipMutants(),
 	)
 	for i := range all {
 		all[i].number = i + 1

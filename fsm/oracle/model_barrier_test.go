@@ -406,7 +406,8 @@ func (m *model) stepBarrier(b *barrier) bool {
 	case b.status == fsm.BarrierInWriting:
 		return false
 	case b.status == fsm.BarrierPassing:
-		if !passed {
+		blocked := slices.ContainsFunc(members, func(d *dispatcher) bool { return d.at == reached(b.key) })
+		if !passed && (blocked || b.result != fsm.BarrierSkipped || m.level < fsm.Level4) {
 			return false
 		}
 		m.endBarrier(b, b.result)

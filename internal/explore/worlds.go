@@ -7,7 +7,7 @@ func Worlds() []*World {
 	return []*World{
 		admissionWorld(), pauseWorld(), dropWorld(), drainWorld(), moveOneWorld(), leaseWorld(), unfencedWorld(),
 		eventWorld(), decisionWorld(), syncWorld(), chainWorld(), eventSplitWorld(), eventMoveWorld(), eventMovesWorld(), syncMoveWorld(),
-		moveWorld(), splitWorld(), restoreWorld(), lateTableWorld(),
+		moveWorld(), splitWorld(), restoreWorld(), lateTableWorld(), syncSkipWorld(),
 	}
 }
 
@@ -214,6 +214,19 @@ func syncWorld() *World {
 		Asks:       []kind{doAdd, doRegister, doAdvance},
 		Losses:     true,
 	}
+}
+
+func syncSkipWorld() *World {
+	w := syncWorld()
+	w.Name, w.Short = "skipped sync points", true
+	w.Bounds = "one dispatcher and the trigger on one node, lost at any time; two sync points, each skipped at any time; the watermark " +
+		"raised whenever the node allows it"
+	second := fsm.Position{TS: 40, Stage: fsm.StageSyncPoint}
+	w.Nodes = 1
+	w.Track = append(w.Track, fsm.BarrierKey{At: second}.Before(), second)
+	w.Events = append(w.Events, barrierDef{at: second, spec: fsm.SyncPointSpec()})
+	w.Asks = append(w.Asks, doDecide)
+	return w
 }
 
 func chainWorld() *World {
