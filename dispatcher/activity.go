@@ -10,6 +10,7 @@ import (
 // Reasons why a running dispatcher is stalled although no call has failed.
 const (
 	ReasonSinkStalled   = "SINK_STALLED"
+	ReasonSinkSlow      = "SINK_SLOW"
 	ReasonSourceStalled = "SOURCE_STALLED"
 	ReasonUnknownTable  = "UNKNOWN_TABLE"
 )
@@ -17,6 +18,8 @@ const (
 const (
 	// stallAfter is how long a source or sink may be unresponsive before the dispatcher counts as stalled.
 	stallAfter = 5 * time.Second
+	// schemaChangeStallAfter is the same for a schema change, which has to wait for the readers of its table.
+	schemaChangeStallAfter = 10 * time.Second
 	// idleAfter is how long a source must deliver no new commit before the dispatcher counts as caught up.
 	idleAfter = 2 * time.Second
 )
@@ -51,7 +54,9 @@ type activity struct {
 	streaming stopwatch // since the last copy or stall
 	copying   stopwatch
 	writing   stopwatch // the current batch
+	statement stopwatch // since the sink last began a statement or commit of that batch
 	waiting   stopwatch // at a barrier
+	altering  stopwatch // the current sink call that applies a schema change
 	failing   stopwatch
 	failure   string
 
@@ -91,6 +96,25 @@ func (a *activity) write(now time.Duration, wallMS int64, batch []Transaction) {
 			a.commitMS = tx.CommitTimeMS
 			a.lag = time.Duration(max(0, wallMS-tx.CommitTimeMS)) * time.Millisecond
 		}
+	}
+}
+
+// proceed records that the sink is about to send a statement or commit, and so has finished the previous one.
+func (a *activity) proceed(now time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.statement = stopwatch{true, now}
+}
+
+// alter records the start of a sink call that applies a schema change. The caller must call end when it returns.
+func (a *activity) alter(now time.Duration) (end func()) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.altering = stopwatch{true, now}
+	return func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.altering = stopwatch{}
 	}
 }
 
@@ -148,6 +172,7 @@ func (a *activity) done(now time.Duration) {
 		a.lag += a.writing.elapsed(now)
 	}
 	a.writing, a.waiting, a.failing, a.unwritten = stopwatch{}, stopwatch{}, stopwatch{}, false
+	a.statement = stopwatch{}
 	a.quiet.start(now)
 }
 
@@ -190,6 +215,14 @@ func (a *activity) report(now time.Duration) session.Progress {
 		p.StallReason, p.StallDetail, age = ReasonSink, a.failure, a.failing.elapsed(now)
 	case a.suspected.running:
 		p.StallReason, p.StallDetail, age = a.suspicion, a.suspicionWhy, a.suspected.elapsed(now)
+	case a.altering.elapsed(now) >= schemaChangeStallAfter:
+		p.StallReason, age = session.ReasonBarrierStalled, a.altering.elapsed(now)
+		p.StallDetail = "a schema change is waiting for a lock at the sink, or is rewriting a table there; its tables, and those with " +
+			"later schema changes, wait for it; look for long transactions at the sink, and see: weir barrier list"
+	case a.writing.elapsed(now) >= stallAfter && a.statement.running && a.statement.elapsed(now) < stallAfter:
+		p.StallReason, age = ReasonSinkSlow, a.writing.elapsed(now)
+		p.StallDetail = "a write is making progress, but the transaction is large or the sink is slow; if the lag keeps growing, " +
+			"check the sink's load and the table's indexes and constraints there"
 	case a.writing.elapsed(now) >= stallAfter:
 		p.StallReason, age = ReasonSinkStalled, a.writing.elapsed(now)
 		p.StallDetail = "a write to the sink has not returned; check the sink's locks and its network connection"

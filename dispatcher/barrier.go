@@ -127,8 +127,32 @@ func (w *worker) writeBarrier(hard, soft context.Context, bw *barrierWait, p per
 		return nil
 	}
 	outcome, end := w.tryWriteBarrier(hard, soft, p)
-	w.inc.reportWrite(bw, outcome)
+	if outcome != noOutcome {
+		w.inc.reportWrite(bw, outcome)
+	}
 	return end
+}
+
+// noOutcome is the outcome of an interrupted write that the next attempt can resume. It is not reported, so the permission
+// ends with the placement, as after a crash, and is granted again. "Not begun" would be wrong, because the state machine
+// would conclude that the sink is unchanged.
+const noOutcome fsm.BarrierSaid = 0
+
+// outcomeAfter returns the outcome of a barrier's write after a failed call, given the outcome before it.
+func (w *worker) outcomeAfter(before fsm.BarrierSaid, c callResult) fsm.BarrierSaid {
+	_, rejected := errors.AsType[*StopError](c.err)
+	switch {
+	case rejected:
+		return fsm.SaidNotBegun
+	case errors.Is(c.err, ErrBarrierUndecided):
+		return fsm.SaidUnknown
+	case c.outcome != CallUnknown:
+		return before
+	case w.resumesBarriers:
+		return noOutcome
+	default:
+		return fsm.SaidUnknown
+	}
 }
 
 // tryWriteBarrier retries WriteDDL until the outcome is known or the placement ends. Retrying after an unknown outcome is
@@ -141,6 +165,9 @@ func (w *worker) tryWriteBarrier(hard, soft context.Context, p permission) (fsm.
 		}
 		ddl, recorded := w.ddl(p), false
 		c := w.call(hard, SinkCall{Kind: CallEvent, Event: w.barrier.key, Permission: p.number}, func(ctx context.Context, a *attempt) error {
+			if w.barrier.event != nil {
+				defer w.activity.alter(w.inc.node.elapsed())()
+			}
 			var err error
 			recorded, err = w.writer.WriteDDL(ctx, ddl, a.allow)
 			return err
@@ -150,12 +177,7 @@ func (w *worker) tryWriteBarrier(hard, soft context.Context, p permission) (fsm.
 			w.recordBarrier(EventWritten, w.barrier.key, p.number, recorded)
 			return fsm.SaidWritten, nil
 		}
-		if c.outcome == CallUnknown {
-			outcome = fsm.SaidUnknown
-		}
-		if _, rejected := errors.AsType[*StopError](c.err); rejected {
-			outcome = fsm.SaidNotBegun
-		}
+		outcome = w.outcomeAfter(outcome, c)
 		if end := w.handleFailure(soft, CallEvent, c); end != nil {
 			return outcome, end
 		}
@@ -186,14 +208,16 @@ func (w *worker) ensureClaim(hard, soft context.Context) *exitStatus {
 func (w *worker) ddl(p permission) DDL {
 	work := &w.order.Work
 	ddl := DDL{Key: DDLKey{Changefeed: work.Changefeed, Run: work.Run, Position: w.barrier.key.At}}
+	if w.barrier.event != nil || w.tracker != nil {
+		for _, ref := range p.tables {
+			ddl.Tables = append(ddl.Tables, TableName(ref))
+		}
+	}
 	if w.barrier.event == nil {
 		return ddl
 	}
 	ddl.Change = w.barrier.event.Change.Without(p.spared)
 	ddl.Statement, ddl.Spec = w.barrier.event.Statement, w.barrier.event.Spec
-	for _, ref := range p.tables {
-		ddl.Tables = append(ddl.Tables, TableName(ref))
-	}
 	if len(p.tables) == 0 && len(w.barrier.event.Spec.Add) == 0 && !ddl.Change.Creates {
 		ddl.Change = schema.Change{Kind: schema.KindNothing}
 	}

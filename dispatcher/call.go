@@ -37,6 +37,7 @@ type attempt struct {
 // allow is called by the sink immediately before each side effect. The lease check comes last, to keep it as close to the
 // effect as possible.
 func (a *attempt) allow() error {
+	a.worker.activity.proceed(a.worker.inc.node.elapsed())
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.returned || a.worker.writesDisabled.Load() {

@@ -35,6 +35,9 @@ type CopyProgress struct {
 	Gap Gap
 	// Done removes the gap instead.
 	Done bool
+	// ReadUpTo is, with Done, a ts that no change in the copied rows exceeds, or 0 if the source knows none. Until the span has
+	// reached it, the table holds a mix of older and newer rows, so a sink must not record an earlier sync point.
+	ReadUpTo uint64
 	// Table, unless nil, defines the table, so that the sink can create it even if it has no rows.
 	Table *schema.Table
 	// Total estimates the final Gap.Rows; 0 if unknown. Sinks ignore it.
@@ -54,6 +57,7 @@ type ChangeStream func(yield func([]Change) error) error
 //   - WriteDDL applies a [schema.KindMigration]. It resets a table if the step needs a copy, the table has gaps, or the
 //     actions cannot be applied: the table gets the step's definition, no rows, and a gap without a reason. If that fails
 //     permanently too, the gap gets the failure's reason. No table's failure fails the barrier.
+//   - WriteDDL succeeds without a record for a sync point at which one of [DDL.Tables] awaits a copy.
 //   - Write stores [Batch.Copy]. A batch without changes succeeds whatever the state of the table.
 type CopyTracker interface {
 	// Gaps returns the gaps within the writer's span, in key order. It is called after a claim and changes nothing.

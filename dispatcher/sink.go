@@ -34,6 +34,8 @@ type SinkSpec struct {
 	Session string
 	// TrackCopies is set if the source can copy a table at any position, and the sink supports that; see [CopyTracker].
 	TrackCopies bool
+	// SyncPoints is set if the changefeed has sync points.
+	SyncPoints bool
 	// Source is the changefeed's source URI. Prober is set if the source is a [LockProber]. A sink that could be the same
 	// database uses them to make sure that it is not, and otherwise fails with [ReasonSinkIsSource].
 	Source string
@@ -61,6 +63,10 @@ type SinkProperties struct {
 	MaxWriteMS uint32
 	// TracksCopies is true if the sink's writers implement [CopyTracker].
 	TracksCopies bool
+	// ResumesBarriers is true if WriteDDL can always be repeated by another writer: it finds an interrupted call either
+	// recorded or without effect, or completes it. A dispatcher that stops during the call then leaves the barrier to its
+	// successor. For any other sink, an administrator has to decide whether the barrier was written.
+	ResumesBarriers bool
 }
 
 // Batch is the unit that Write commits: whole transactions of one span, in order.
@@ -86,7 +92,8 @@ type DDL struct {
 	Change    schema.Change
 	Statement string
 	// Tables lists the affected tables that the changefeed replicates, for sinks that must inspect each one after a
-	// partially applied attempt. A sink must not infer the effect of the change from it.
+	// partially applied attempt. A sink must not infer the effect of the change from it. For a sync point, only a
+	// [CopyTracker] receives it.
 	Tables []TableName
 	// Spec is the barrier of a schema change, for a [HistoryReader] to store with the record.
 	Spec fsm.BarrierSpec
@@ -94,6 +101,10 @@ type DDL struct {
 
 // ReasonDDLUnsupported is the reason code of a schema change that cannot be replicated.
 const ReasonDDLUnsupported = "DDL_UNSUPPORTED"
+
+// ErrBarrierUndecided is wrapped by an error of WriteDDL if a sink with [SinkProperties.ResumesBarriers] cannot tell what an
+// interrupted call has done, so that an administrator has to decide after all.
+var ErrBarrierUndecided = errors.New("the outcome of an earlier attempt is unknown")
 
 // DDLKey identifies a barrier of a changefeed.
 type DDLKey struct {

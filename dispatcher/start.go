@@ -120,6 +120,7 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 	if end := w.checkSinkProperties(sink.Properties()); end != nil {
 		return end
 	}
+	w.resumesBarriers = sink.Properties().ResumesBarriers
 	track, end := w.tracksCopies(ctx, sink.Properties())
 	if end != nil {
 		return end
@@ -132,7 +133,7 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 	sw, err := sink.Open(ctx, SinkSpec{
 		URI: work.Sink, Cluster: w.inc.cluster, Changefeed: work.Changefeed, Run: work.Run,
 		Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger, Session: w.sessionName(), TrackCopies: track,
-		Source: work.Source, Prober: prober,
+		SyncPoints: work.SyncPointEvery != 0, Source: work.Source, Prober: prober,
 	})
 	if err != nil {
 		return exitStatusOf(fmt.Errorf("open sink %s: %w", work.Sink, err), ReasonSink)

@@ -59,6 +59,8 @@ type worker struct {
 	gaps         []Gap          // when the source was opened
 	gapTimer     clock.Timer    // see gapCheckDue
 
+	resumesBarriers bool // see SinkProperties.ResumesBarriers
+
 	loss     lossWatch
 	activity activity
 	splits   splitFinder

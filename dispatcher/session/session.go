@@ -55,6 +55,9 @@ type Crew struct {
 	Minimum fsm.Position
 }
 
+// ReasonBarrierStalled is the [Progress.StallReason] of a dispatcher whose sink has been applying a schema change for long.
+const ReasonBarrierStalled = "BARRIER_STALLED"
+
 // Progress is the status of one dispatcher. It is soft state and is not replicated.
 type Progress struct {
 	Dispatcher fsm.DispatcherID

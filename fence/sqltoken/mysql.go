@@ -65,13 +65,14 @@ func MySQL() Dialect {
 
 // mysqlLimits returns the statements that set a session's timeouts. Only MariaDB executes /*M! comments, and only MySQL 8
 // /*!80001. MySQL has a timeout for idle connections, but none for idle transactions or write statements.
+// The statement timeout is slightly longer than that of locks, so that the error tells a blocked statement from a slow one.
 func mysqlLimits(lease time.Duration) []string {
 	seconds := max(int64(lease/time.Second), 1)
 	return []string{
 		// Avoid gap locks, which would make adjacent ranges block each other.
 		"SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
 		fmt.Sprintf("SET SESSION innodb_lock_wait_timeout = %[1]d, lock_wait_timeout = %[1]d"+
-			" /*M! , max_statement_time = %[1]d, idle_transaction_timeout = %[1]d */ /*!80001 , wait_timeout = %[1]d */", seconds),
+			" /*M! , max_statement_time = %[1]d.2, idle_transaction_timeout = %[1]d */ /*!80001 , wait_timeout = %[1]d */", seconds),
 	}
 }
 

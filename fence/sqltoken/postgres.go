@@ -54,8 +54,9 @@ SELECT CASE count(*) WHEN 1 THEN '0' ELSE 'the fence row has changed; Weir rejec
 		limits: limits{
 			set: func(lease time.Duration) []string {
 				ms := max(lease.Milliseconds(), 1)
-				return []string{fmt.Sprintf("SELECT set_config('statement_timeout', '%[1]d', false), set_config('lock_timeout', '%[1]d', false), "+
-					"set_config('idle_in_transaction_session_timeout', '%[1]d', false)", ms)}
+				// A wait for a lock times out first, so that the error tells a blocked statement from a slow one.
+				return []string{fmt.Sprintf("SELECT set_config('statement_timeout', '%[1]d', false), set_config('lock_timeout', '%[2]d', false), "+
+					"set_config('idle_in_transaction_session_timeout', '%[1]d', false)", ms, ms-ms/10)}
 			},
 			check: "SELECT count(*) FROM pg_settings WHERE setting = '0' AND " +
 				"name IN ('statement_timeout', 'lock_timeout', 'idle_in_transaction_session_timeout')",

@@ -259,12 +259,13 @@ func TestMissingRightsAreNamed(t *testing.T) {
 func TestLimitsHoldOnEverySession(t *testing.T) {
 	eachServer(t, func(t *testing.T, p product) {
 		d := p.database(t)
-		query := "SELECT setting FROM pg_settings WHERE name IN ('statement_timeout', 'lock_timeout', 'idle_in_transaction_session_timeout')"
-		want := []int64{2000, 2000, 2000}
+		query := "SELECT setting FROM pg_settings WHERE name IN ('statement_timeout', 'lock_timeout', 'idle_in_transaction_session_timeout') " +
+			"ORDER BY name"
+		want := []int64{2000, 1800, 2000}
 		if p.kind == server.MariaDB {
 			query = "SELECT @@innodb_lock_wait_timeout UNION ALL SELECT @@lock_wait_timeout UNION ALL SELECT " +
-				"@@idle_transaction_timeout UNION ALL SELECT CAST(@@max_statement_time AS INT)"
-			want = []int64{2, 2, 2, 2}
+				"@@idle_transaction_timeout UNION ALL SELECT CAST(@@max_statement_time * 1000 AS INT)"
+			want = []int64{2, 2, 2, 2200}
 		}
 		db := d.open(d.at, 2*time.Second)
 		var conns []*sql.Conn

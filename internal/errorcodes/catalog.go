@@ -329,6 +329,10 @@ var catalog = []section{
 			"Read the named node's log, and raise its memory limit if a large row or transaction exceeds it.",
 		},
 		{"SOURCE_STALLED SINK_STALLED", "A keepalive or write has taken 5 s.", "Check the database's load, locks and network."},
+		{
+			"SINK_SLOW", "A write is still making progress after 5 s, or the sink cannot write one row within a lease.",
+			"Check the sink's load, and the table's indexes and constraints.",
+		},
 		{"BARRIER_STALLED", "A barrier has been open for 10 s.", "Run `weir barrier explain`."},
 		{
 			"BARRIER_UNDECIDED SINK_UNDECIDED",

@@ -29,7 +29,7 @@ func (s *server) dialect() *replica.Database {
 		Table: sinkTable, QuoteTable: quote, Quote: quote, SameName: strings.EqualFold, FoldTable: s.foldTable, BadName: badName,
 		Declare: declaredType, IsLossless: isLossless, IsPermanent: isPermanent, BarriersUsable: barriersUsable,
 		IsTableFailure: func(err error) bool { return isPermanent(err) || isDenied(err) }, IsDenied: isDenied, RecordsTypes: true,
-		RetryStatement: retryStatement,
+		RetryStatement: retryStatement, IsTimeout: func(err error) bool { return hasErrorNumber(err, statementTimeout) },
 		MetadataExists: "SELECT count(*) > 0 FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = ?",
 	}
 	d.Tables, d.Columns, d.Rows = tables{s, d}, columns{s, d}, rows{d}

@@ -57,7 +57,9 @@ func translateServerError(dbName string, e *mysql.MySQLError, err error) error {
 		return retryable(replica.ReasonUnwritable, dbName, "is read-only: "+e.Message+"; connect to the primary", err)
 	case is(1021, 1041, 1114): // out of disk or memory, table full
 		return retryable(replica.ReasonFull, dbName, "is out of space: "+e.Message+"; free up space", err)
-	case is(1040, 1203, 1205, 1206, 1213, 1226, 1317, 1969, 3024, 3572): // connections, locks, deadlocks, time limits
+	case is(statementTimeout):
+		return retryable(dispatcher.ReasonSinkSlow, dbName, "cancelled a statement: "+e.Message+"; "+replica.SlowRemedy, err)
+	case is(1040, 1203, 1205, 1206, 1213, 1226, 1317, 3024, 3572): // connections, locks, deadlocks, time limits
 		return retryable(replica.ReasonBusy, dbName,
 			"is busy: "+e.Message+"; the write will be retried; if this persists, look for lock holders: SHOW ENGINE INNODB STATUS", err)
 	case is(1053, 1080, 1152, 1158, 1159, 1160, 1161, 1927, 4031): // shutdown, killed or broken connections
@@ -87,6 +89,7 @@ const (
 	noSuchTable       = 1146
 	lockWaitTimeout   = 1205
 	deadlock          = 1213 // the whole transaction is rolled back
+	statementTimeout  = 1969 // MariaDB's max_statement_time
 )
 
 func hasErrorNumber(err error, number uint16) bool {

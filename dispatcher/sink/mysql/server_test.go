@@ -160,6 +160,7 @@ func TestHazard_AmbiguousRenameNeedsADecision(t *testing.T) {
 	p.Query(t, "CREATE TABLE u (other INT)")
 	_, err = f.Try(10, "alter table t rename to u")
 	require.ErrorContains(t, err, replica.ReasonUndecided)
+	require.ErrorIs(t, err, dispatcher.ErrBarrierUndecided)
 	require.ErrorContains(t, err, "weir barrier decide shop 10/ddl --as written")
 	var stop *dispatcher.StopError
 	require.NotErrorAs(t, err, &stop, "the dispatcher must report an unknown outcome")

@@ -23,7 +23,7 @@ func dialect() *replica.Database {
 		Declare:   declaredType, IsLossless: isLossless, IsPermanent: isPermanent, BarriersUsable: barriersUsable(), RetryLocks: retryLocks,
 		IsTableFailure: isTableFailure, IsDenied: isDenied, DropForeignKeys: dropForeignKeys,
 		MetadataExists: metadataExists(), DropExpression: dropExpression, Expressions: expressions, HasExactKeys: hasExactKeys,
-		Partitions: partitions{},
+		Partitions: partitions{}, IsTimeout: isTimeout,
 		// The session counts as idle while a statement's parameters arrive. A claim can still terminate it.
 		LargeRows: noTimeouts + ", set_config('idle_in_transaction_session_timeout', '10min', true)",
 	}

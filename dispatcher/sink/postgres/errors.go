@@ -73,7 +73,9 @@ func translateServerError(dbName string, e *pgconn.PgError, err error) error {
 			"is read-only; connect to the primary, or list all servers with target_session_attrs=read-write", err)
 	case e.Code == "53100":
 		return retryable(replica.ReasonFull, dbName, "cannot grow: the disk is full; free up space", err)
-	case class == "53", e.Code == "55P03", e.Code == "57014", class == "40", class == "25":
+	case e.Code == queryCanceled:
+		return retryable(dispatcher.ReasonSinkSlow, dbName, "cancelled a statement: "+message+"; "+replica.SlowRemedy, err)
+	case class == "53", e.Code == "55P03", class == "40", class == "25":
 		return retryable(replica.ReasonBusy, dbName,
 			"is busy: "+message+"; the write will be retried; if this persists, look for lock holders in pg_stat_activity", err)
 	case class == "57", class == "08":
@@ -111,6 +113,14 @@ func isTableMismatch(e *pgconn.PgError) bool {
 	default:
 		return false
 	}
+}
+
+// queryCanceled is the SQLSTATE of statement_timeout. A wait for a lock reaches lock_timeout first, which has its own.
+const queryCanceled = "57014"
+
+func isTimeout(err error) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && e.Code == queryCanceled
 }
 
 // isDeadlock reports whether the server rolled back a transaction to break a deadlock.

@@ -62,9 +62,9 @@ func New(cfg Config) (*Sink, error) {
 	return &Sink{cfg: cfg}, nil
 }
 
-// Properties reports that the sink checks fencing tokens and tracks copies.
+// Properties reports that the sink checks fencing tokens, tracks copies and resumes barriers.
 func (s *Sink) Properties() dispatcher.SinkProperties {
-	return dispatcher.SinkProperties{Fenced: true, TracksCopies: true}
+	return dispatcher.SinkProperties{Fenced: true, TracksCopies: true, ResumesBarriers: true}
 }
 
 // Open prepares a writer; see [dispatcher.Sink]. It rejects a file that is not a database.

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
@@ -96,7 +97,9 @@ func (c *pagedCopy) next(ctx context.Context) (changes []dispatcher.Change, prog
 		if !now.published || !reflect.DeepEqual(&now.table, c.table) {
 			return outdated(c.access.name, "has changed during its copy")
 		}
-		p, err = c.read(ctx, conn, &gap, after.Key)
+		if p, err = c.read(ctx, conn, &gap, after.Key); err == nil && p.done {
+			p.readUpTo, err = insertPosition(ctx, conn)
+		}
 		return err
 	})
 	if err != nil {
@@ -104,7 +107,7 @@ func (c *pagedCopy) next(ctx context.Context) (changes []dispatcher.Change, prog
 	}
 	cursor, _ := json.Marshal(pageCursor{Key: p.last, Base: c.base}) // it cannot fail
 	gap.After, gap.Rows = string(cursor), gap.Rows+uint64(len(p.changes))
-	progress = &dispatcher.CopyProgress{Gap: gap, Done: p.done, Table: c.definition, Total: max(c.total, gap.Rows)}
+	progress = &dispatcher.CopyProgress{Gap: gap, Done: p.done, ReadUpTo: p.readUpTo, Table: c.definition, Total: max(c.total, gap.Rows)}
 	c.limit = min(max(p.rows*pageBytes/max(p.bytes, 1), 1), 4*c.limit, maxPageRows)
 	if c.gaps[0] = gap; p.done {
 		c.gaps, c.total, c.limit = c.gaps[1:], 0, minPageRows
@@ -118,6 +121,7 @@ type page struct {
 	rows, bytes int                 // of all rows up to last
 	last        []string
 	done        bool
+	readUpTo    uint64 // if done; see [dispatcher.CopyProgress]
 
 	text    textArena
 	columns []dispatcher.Column // allocated and not yet used
@@ -202,6 +206,16 @@ func (c *pagedCopy) printKey(key []dispatcher.Column) (printed []string) {
 		}
 	}
 	return printed
+}
+
+// insertPosition returns the end of the WAL. It follows the commit of every transaction that an earlier snapshot has seen.
+func insertPosition(ctx context.Context, conn *pgconn.PgConn) (uint64, error) {
+	row, err := singleRow(queryParams(ctx, conn, "SELECT pg_current_wal_insert_lsn()"))
+	if err != nil {
+		return 0, err
+	}
+	lsn, err := pglogrepl.ParseLSN(row.at(0))
+	return uint64(lsn), err
 }
 
 // estimate returns the planner's row count for a FROM clause.

@@ -24,7 +24,7 @@ func (w *Writer) Write(ctx context.Context, batch dispatcher.Batch, allow func()
 			return &dispatcher.StopError{Reason: w.unusable.Reason, Text: w.unusable.Detail}
 		}
 	}
-	err := w.call(ctx, &event, func(ctx context.Context) error { return w.write(ctx, &batch, &event, allow) })
+	err := w.call(ctx, &event, func(ctx context.Context) error { return w.writePaced(ctx, &batch, &event, allow) })
 	if err != nil {
 		w.checked = nil // a table's version does not cover its types
 	} else {
@@ -58,7 +58,7 @@ func (w *Writer) write(ctx context.Context, batch *dispatcher.Batch, event *Writ
 		return sqltoken.Effect{Resume: new(toGuard(batch.Resume))}, err
 	}
 	err := w.guarded(ctx, event, allow, apply)
-	if errors.Is(err, ErrFallBack) { // loads are now suspended
+	if errors.Is(err, ErrFallBack) && !w.timedOut(ctx, err) { // loads are now suspended
 		err = w.guarded(ctx, event, allow, apply)
 	}
 	return err
@@ -136,12 +136,17 @@ func (w *Writer) writeChanges(ctx context.Context, tx sqltoken.Tx, changes []dis
 	if err := w.checkSplit(tbl, changes[0].PK); err != nil {
 		return err
 	}
-	if page && uniform {
-		if loaded, err := d.load(ctx, tx, tbl, changes); loaded || err != nil {
+	if page && uniform && !w.pace.isReduced() {
+		var loaded bool
+		err := w.pace.measure(len(changes), func() (err error) {
+			loaded, err = d.load(ctx, tx, tbl, changes)
+			return err
+		})
+		if loaded || err != nil {
 			return err
 		}
 	}
-	return d.writeChunks(ctx, tx, tbl, changes, allow)
+	return w.writeChunks(ctx, tx, tbl, changes, allow)
 }
 
 // prepareCopy creates a missing table if create is set, compares it with the source's definition, attaches it if it is a

@@ -9,22 +9,24 @@ import (
 )
 
 // A server aborts any statement that outlasts the lease, so a large transaction is written in chunks. A chunk ends with the
-// row that reaches a limit.
+// row that reaches a limit. A slow table gets fewer rows per chunk; see pace.go.
 const (
 	chunkRows  = 2000
 	chunkBytes = 2 << 20
 )
 
 // writeChunks applies changes in order, and checks the lease between chunks.
-func (d *Database) writeChunks(ctx context.Context, tx sqltoken.Tx, tbl *Layout, changes []dispatcher.Change, allow func() error) error {
+func (w *Writer) writeChunks(ctx context.Context, tx sqltoken.Tx, tbl *Layout, changes []dispatcher.Change, allow func() error) error {
+	d := w.cfg.Database
 	for {
-		rows, size := nextChunk(changes)
+		rows, size := nextChunk(changes, w.pace.limit)
 		if size > 2*chunkBytes && d.LargeRows != "" { // a large row cannot be divided
 			if err := Exec(ctx, tx, d.LargeRows); err != nil {
 				return err
 			}
 		}
-		if err := d.Rows.Write(ctx, tx, tbl, tbl.withoutGenerated(changes[:rows])); err != nil {
+		err := w.pace.measure(rows, func() error { return d.Rows.Write(ctx, tx, tbl, tbl.withoutGenerated(changes[:rows])) })
+		if err != nil {
 			return err
 		}
 		if changes = changes[rows:]; len(changes) == 0 {
@@ -36,8 +38,8 @@ func (d *Database) writeChunks(ctx context.Context, tx sqltoken.Tx, tbl *Layout,
 	}
 }
 
-func nextChunk(changes []dispatcher.Change) (rows, size int) {
-	for ; rows < min(len(changes), chunkRows) && size < chunkBytes; rows++ {
+func nextChunk(changes []dispatcher.Change, maxRows int) (rows, size int) {
+	for ; rows < min(len(changes), maxRows) && size < chunkBytes; rows++ {
 		for _, col := range changes[rows].Columns {
 			size += len(col.Value.Text)
 		}

@@ -42,6 +42,9 @@ type Database struct {
 	BarriersUsable string
 	// IsPermanent reports whether an error is a rejection of the statement that a retry cannot fix.
 	IsPermanent func(error) bool
+	// IsTimeout reports whether the server has cancelled a statement for taking too long, other than in a wait for a lock. It is
+	// nil if the database has no statement timeout.
+	IsTimeout func(error) bool
 	// IsTableFailure reports whether an error of DDL concerns only its table, and lasts until an operator acts. IsDenied
 	// reports whether it is a missing privilege.
 	IsTableFailure, IsDenied func(error) bool

@@ -109,16 +109,6 @@ func (e *Event) statement() string {
 	return e.DDL.Statement
 }
 
-func (e *Event) syncPoint(ctx context.Context) (done bool, err error) {
-	if done, err = e.recorded(ctx, SyncPointTable); err != nil || done {
-		return done, err
-	}
-	key := &e.DDL.Key
-	return false, e.db.exec(ctx, e.Tx,
-		"INSERT INTO "+SyncPointTable+" (cluster, changefeed, run, ts, epoch, claim) VALUES (?, ?, ?, ?, ?, ?)",
-		e.Spec.Cluster, key.Changefeed, int64(key.Run), strconv.FormatUint(key.Position.TS, 10), int64(e.Token.Epoch), int64(e.Token.Claim))
-}
-
 // deleteRecords deletes a changefeed's barrier records.
 func (d *Database) deleteRecords(ctx context.Context, tx sqltoken.Tx, spec *dispatcher.SinkSpec) error {
 	usable, err := d.barriersUsable(ctx, tx)

@@ -150,7 +150,7 @@ func (e *Event) alreadyRenamed(ctx context.Context, old, target string) (bool, e
 	case before != after:
 		return after, nil
 	default:
-		return false, &Error{Reason: ReasonUndecided, Text: fmt.Sprintf(
+		return false, &Error{Reason: ReasonUndecided, Err: dispatcher.ErrBarrierUndecided, Text: fmt.Sprintf(
 			"the schema change %q at position %s was started at %s by another session, and it is unknown whether table %s was renamed to %s; "+
 				"complete the rename manually, then run: weir barrier decide %s %s --as written", e.DDL.Statement,
 			e.DDL.Key.Position, e.Spec.URI, old, target, e.DDL.Key.Changefeed, e.DDL.Key.Position)}

@@ -82,7 +82,8 @@ func (r *recorder) ExecContext(_ context.Context, query string, args ...any) (sq
 
 // record returns the statements that write a batch, and false if it cannot be pipelined.
 func (w *Writer) record(ctx context.Context, p Pipeliner, batch *dispatcher.Batch) ([]sqltoken.Statement, bool) {
-	if rows, size := nextChunk(batch.Changes); batch.More != nil || batch.Copy != nil || rows < len(batch.Changes) || size > chunkBytes {
+	rows, size := nextChunk(batch.Changes, w.pace.limit)
+	if batch.More != nil || batch.Copy != nil || rows < len(batch.Changes) || size > chunkBytes {
 		return nil, false
 	}
 	if len(batch.Changes) == 0 {
@@ -110,7 +111,8 @@ func (w *Writer) pipeline(ctx context.Context, batch *dispatcher.Batch, event *W
 		return false, nil
 	}
 	err = w.guard.Pipelined(ctx, allow, toGuard(batch.Resume), func(ctx context.Context, conn *sql.Conn, first []sqltoken.Statement) error {
-		if err := withSession(conn, func(s Session) error { return p.Send(ctx, s, append(first, statements...)) }); err != nil {
+		send := func(s Session) error { return p.Send(ctx, s, append(first, statements...)) }
+		if err := w.pace.measure(len(batch.Changes), func() error { return withSession(conn, send) }); err != nil {
 			return err
 		}
 		return w.appendLedger(ctx, conn, event)

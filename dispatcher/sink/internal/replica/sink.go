@@ -95,9 +95,9 @@ func NewSink(cfg SinkConfig, resolve func(uri string) (*Server, error)) (*Sink, 
 	return &Sink{cfg: cfg, resolve: resolve}, nil
 }
 
-// Properties reports that the sink checks fencing tokens and tracks copies.
+// Properties reports that the sink checks fencing tokens, tracks copies and resumes barriers.
 func (*Sink) Properties() dispatcher.SinkProperties {
-	return dispatcher.SinkProperties{Fenced: true, TracksCopies: true}
+	return dispatcher.SinkProperties{Fenced: true, TracksCopies: true, ResumesBarriers: true}
 }
 
 // Open prepares a writer; see [dispatcher.Sink].

@@ -140,6 +140,9 @@ func (w *Writer) storeProgress(ctx context.Context, tx sqltoken.Tx, p *dispatche
 	case w.unusable != nil:
 		return nil
 	case p.Done:
+		if err := w.storeCopyEnd(ctx, tx, p.ReadUpTo); err != nil {
+			return err
+		}
 		return w.gaps(tx).replace(ctx, span)
 	default:
 		return w.gaps(tx).replace(ctx, span, p.Gap)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/fsm"
 )
@@ -67,6 +68,7 @@ type Writer struct {
 	// checked is the table as of the last write, or nil.
 	checked *checkedTable
 	loads   loadBackoff
+	pace    pace
 	// unsplittable is set if the last rows had a key by which the table must not be split; see checkSplit.
 	unsplittable atomic.Bool
 
@@ -96,7 +98,7 @@ func NewWriter(cfg Config) (*Writer, error) {
 	if cfg.Ledger && cfg.Clock == nil {
 		return nil, errors.New("ledger=true needs Config.Clock")
 	}
-	w := &Writer{cfg: cfg}
+	w := &Writer{cfg: cfg, pace: newPace(clock.System(), cfg.Lease)}
 	spec := &w.cfg.Spec
 	if spec.Trigger {
 		spec.Span = fsm.WholeTable()

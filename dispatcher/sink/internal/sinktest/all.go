@@ -32,6 +32,7 @@ func All(t *testing.T, fixture func(testing.TB) *Fixture, only ...string) {
 		{"a schema change is applied once, with its record", eventOnce},
 		{"triggers claim a range of their own", triggers},
 		{"a sync point is recorded once", syncPoint},
+		{"a sync point needs a consistent sink", inconsistentSyncPoints},
 		{"changes of a table", changesOfATable},
 		{"rows after a change", rowsAfterAChange},
 		{"a table is created again under an old name", createdAgain},

@@ -68,8 +68,8 @@ func (p *Fixture) Spec(x Target) dispatcher.SinkSpec {
 	}
 	return dispatcher.SinkSpec{
 		URI: uri, Cluster: "c1", Changefeed: orElse(x.Changefeed, "shop"), Run: max(x.Run, 1), Span: x.Span, Trigger: x.Trigger,
-		TrackCopies: x.Tracked,
-		Table:       dispatcher.TableName{Schema: orElse(x.Schema, "public"), Name: orElse(x.Table, "t")}, Session: orElse(x.Session, "n1/1"),
+		TrackCopies: x.Tracked, SyncPoints: true,
+		Table: dispatcher.TableName{Schema: orElse(x.Schema, "public"), Name: orElse(x.Table, "t")}, Session: orElse(x.Session, "n1/1"),
 	}
 }
 

@@ -1,0 +1,89 @@
+package replica
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/weir-project/weir/dispatcher"
+	"github.com/weir-project/weir/fence/sqltoken"
+	"github.com/weir-project/weir/fsm"
+)
+
+// A row in [SyncPointTable] claims that the sink holds the source's state at one position. That all dispatchers have reached the
+// position is not enough: a table may be awaiting a copy, or hold later rows. The sink's own records show both, also after the
+// control plane has been restored from a backup, so the sink has the last word and leaves out such a row.
+
+func (e *Event) syncPoint(ctx context.Context) (done bool, err error) {
+	if done, err = e.recorded(ctx, SyncPointTable); err != nil || done {
+		return done, err
+	}
+	if later, err := e.hasLaterRows(ctx); err != nil || later {
+		return false, err
+	}
+	if awaits, err := e.awaitsCopy(ctx); err != nil || awaits {
+		return false, err
+	}
+	key := &e.DDL.Key
+	return false, e.db.exec(ctx, e.Tx,
+		"INSERT INTO "+SyncPointTable+" (cluster, changefeed, run, ts, epoch, claim) VALUES (?, ?, ?, ?, ?, ?)",
+		e.Spec.Cluster, key.Changefeed, int64(key.Run), strconv.FormatUint(key.Position.TS, 10), int64(e.Token.Epoch), int64(e.Token.Claim))
+}
+
+// hasLaterRows reports whether a span of the run, or the end of one of its copies, is beyond the sync point.
+func (e *Event) hasLaterRows(ctx context.Context) (later bool, err error) {
+	key := &e.DDL.Key
+	ts := strconv.FormatUint(key.Position.TS, 10)
+	// resume_ts is decimal text, so numeric order is by length first.
+	query := "SELECT EXISTS (SELECT 1 FROM " + sqltoken.FenceTable + ofChangefeed + " AND run = ? AND (length(resume_ts), resume_ts) > (?, ?))"
+	err = e.Tx.QueryRowContext(ctx, e.db.sql(query), e.Spec.Cluster, key.Changefeed, int64(key.Run), int64(len(ts)), ts).Scan(&later)
+	if err != nil {
+		return false, fmt.Errorf("compare the sync point with the positions at the sink: %w", err)
+	}
+	return later, nil
+}
+
+// awaitsCopy reports whether one of the sync point's tables is being copied or is about to be. The gaps of other tables do not
+// count, because a table that is dropped from the changefeed leaves its gaps behind.
+func (e *Event) awaitsCopy(ctx context.Context) (bool, error) {
+	if !e.Spec.TrackCopies {
+		return false, nil
+	}
+	awaiting := map[string]bool{}
+	err := e.db.eachRow(ctx, e.Tx, "SELECT id FROM "+GapTable+ofChangefeed+" AND reason IN ('', ?, ?)",
+		[]any{e.Spec.Cluster, e.Spec.Changefeed, dispatcher.ReasonCopyNeeded, dispatcher.ReasonCopyDeferred},
+		func(rows *sql.Rows) error {
+			var id string
+			err := rows.Scan(&id)
+			awaiting[id] = true
+			return err
+		})
+	if err != nil || len(awaiting) == 0 {
+		return false, err
+	}
+	return slices.ContainsFunc(e.DDL.Tables, func(t dispatcher.TableName) bool { return awaiting[e.db.gaps(e.Tx, e.Spec, t.Ref()).id()] }), nil
+}
+
+// copyEndPrefix starts the pseudo-table names of the fence rows that say up to where a copy has read the source.
+const copyEndPrefix = ReservedPrefix + "copied/"
+
+// storeCopyEnd records the ts up to which the span's copy has read, if the changefeed has sync points. The record is a released
+// fence row: that needs no further table or privilege, and everything but hasLaterRows ignores it, in earlier releases too. Its
+// key is the span's start, which no other live writer of the table has.
+func (w *Writer) storeCopyEnd(ctx context.Context, tx sqltoken.Tx, ts uint64) error {
+	if ts == 0 || !w.cfg.Spec.SyncPoints {
+		return nil
+	}
+	d, spec, token := w.cfg.Database, &w.cfg.Spec, w.guard.Token()
+	name, start := copyEndPrefix+w.gaps(tx).id(), []byte(spec.Span.Start)
+	if err := d.exec(ctx, tx, "DELETE FROM "+sqltoken.FenceTable+" WHERE table_name = ? AND start_key = ?", name, start); err != nil {
+		return err
+	}
+	return d.exec(ctx, tx, "INSERT INTO "+sqltoken.FenceTable+
+		" (table_name, start_key, epoch, claim, cluster, changefeed, run, resume_ts, resume_stage, session, released) "+
+		"VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 1)",
+		name, start, int64(token.Epoch), int64(token.Claim), spec.Cluster, spec.Changefeed, int64(spec.Run),
+		strconv.FormatUint(ts, 10), int64(fsm.StageRows), spec.Session)
+}
