@@ -91,6 +91,7 @@ func (r *leaderTerm) loops() []func(context.Context) error {
 		r.watchdog.watch("scheduling", r.scheduleLoop),
 		r.watchdog.watch("watermark", r.watermarkLoop),
 		r.watchdog.watch("barrier poll", r.barrierPollLoop),
+		r.watchdog.watch("sync point", r.syncPointLoop),
 		r.watchdog.watch("drain", r.drainLoop),
 		r.watchdog.watch("health", r.monitorHealth),
 	}

@@ -30,7 +30,8 @@ type EventLog struct {
 
 // Barriers checks a changefeed's barriers against the sink ledger, the agent ledgers and the cluster's records. Each barrier
 // must be written once, after all earlier rows of the affected tables and before any later row. No dispatcher may pass an
-// unwritten barrier, and no barrier may be missing or left open.
+// unwritten barrier, and no barrier may be missing or left open. The exception is a sync point that the leader has skipped with
+// good cause, which must not be written.
 func Barriers(feed string, events []Event, operators []Operator, entries []evidence.Entry, steps []evidence.Step, log *EventLog) *Report {
 	r := &Report{Check: "barriers are written once and in order"}
 	written := map[position]bool{}
@@ -62,8 +63,9 @@ func Barriers(feed string, events []Event, operators []Operator, entries []evide
 			furthest[e.Table] = latest(furthest[e.Table], at)
 		}
 	}
-	complete(r, feed, events, written, log)
-	passes(r, feed, steps)
+	skipped := excusedSkips(r, feed, events, written, log)
+	complete(r, feed, events, written, skipped, log)
+	passes(r, feed, slices.DeleteFunc(slices.Clone(steps), func(s evidence.Step) bool { return skipped[s.Key] }))
 	overlaps(r, events, operators)
 	return r
 }
@@ -99,10 +101,13 @@ func latest(a, b position) position {
 }
 
 // complete checks that every expected barrier was written and that the cluster recorded it as written.
-func complete(r *Report, feed string, events []Event, written map[position]bool, log *EventLog) {
+func complete(r *Report, feed string, events []Event, written map[position]bool, skipped map[string]bool, log *EventLog) {
 	told := map[uint64]Event{}
 	for _, e := range events {
 		told[e.TS] = e
+		if skipped[syncPointKey(e.TS)] && e.Result == "skipped" {
+			continue
+		}
 		if e.Result != "written" {
 			r.violate("%s: the barrier at %d ended as %s", feed, e.TS, e.Result)
 		}
@@ -126,7 +131,7 @@ func complete(r *Report, feed string, events []Event, written map[position]bool,
 	}
 	for _, ts := range slices.Sorted(maps.Keys(due)) {
 		r.Looked++
-		if !was[ts] {
+		if !was[ts] && (due[ts] != "sync point" || !skipped[syncPointKey(ts)]) {
 			r.violate("%s: the %s at %d was never written", feed, due[ts], ts)
 		}
 		if _, known := told[ts]; !known {

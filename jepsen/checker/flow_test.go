@@ -69,6 +69,14 @@ func TestBarriers(t *testing.T) {
 	skipped := told(200, 30)
 	skipped.Result = "void"
 	broken(t, check([]checker.Event{events[0], events[1], skipped}, good...), "ended as void")
+
+	// The sync point at 200 is skipped at entry 31.
+	skipped.Result, skipped.Granted = "skipped", 0
+	stalled := checker.Event{TS: 150, Result: "written", Statement: "TRUNCATE a", Opened: 20, Granted: 20, Written: 40, Ended: 41}
+	clean(t, check([]checker.Event{events[0], stalled, skipped}, good[:6]...))
+	broken(t, check([]checker.Event{events[0], stalled, skipped}, good...), "was skipped, but is recorded")
+	stalled.Written = 25
+	broken(t, check([]checker.Event{events[0], stalled, skipped}, good[:6]...), "ended as skipped")
 }
 
 func TestArrival(t *testing.T) {
