@@ -255,6 +255,12 @@ compare-rows: build ## compare row replication with a PostgreSQL subscription an
 bench-triggers: ## measure what the event triggers cost the application's DDL (Linux; needs `make databases`)
 	go test ./dispatcher/source/postgres -run '^$$' -bench '^BenchmarkEventTriggers$$' -benchtime 1x -timeout 20m
 
+.PHONY: bench-scheduler
+bench-scheduler: ## compare the scheduler's quality and cost with those of release 6a412ac, in 200 seeded worlds (ARGS=-h lists more)
+	mkdir -p tmp/scheduler-6a412ac
+	git archive 6a412ac:dispatcher/scheduler | tar -x -C tmp/scheduler-6a412ac --exclude '*_test.go'
+	go run ./internal/schedbench/testdata/compare $(ARGS)
+
 .PHONY: bench-apply
 bench-apply: ## benchmark the state machine at 1,000 to 1,000,000 dispatchers (needs valgrind; ARGS=-short: reduced run)
 	command -v valgrind >/dev/null || { apt-get update -qq && apt-get install -y -qq --no-install-recommends valgrind; }

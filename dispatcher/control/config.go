@@ -123,7 +123,7 @@ const (
 	maxAdditions   = 1 << 12
 	// drainsEvery is how often drains are checked for completion.
 	drainsEvery = 500 * time.Millisecond
-	// rateWindow is the window over which row rates are measured. A rate is discarded after rateStale without progress. Once
+	// rateWindow is the window over which row rates are measured. A rate is not shown after rateStale without progress. Once
 	// a node has sent heartbeats for rateKnown, its dispatchers without progress count as idle.
 	rateWindow = 2 * time.Second
 	rateStale  = 10 * time.Second

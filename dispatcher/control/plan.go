@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/dispatcher/scheduler"
+	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -109,7 +110,7 @@ func (r *leaderTerm) plan(ctx context.Context) error {
 	if len(r.planning.rejected) >= maxRejections {
 		return nil // pause scheduling until rejections are evicted
 	}
-	plan := scheduler.Make(r.input(view))
+	plan := scheduler.Make(r.planningInput(view))
 	r.planning.next = plan.Next
 	for batch := range slices.Chunk(plan.Proposals, perProposal) {
 		if !r.proposePlan(ctx, view, batch) {
@@ -119,21 +120,65 @@ func (r *leaderTerm) plan(ctx context.Context) error {
 	return nil
 }
 
+// ExplainPlacement says why a dispatcher is on its node. It returns false if the dispatcher does not exist, or if this server
+// is not the leader.
+func (l *Leader) ExplainPlacement(id fsm.DispatcherID) (scheduler.Explanation, bool) {
+	r := l.current()
+	if r == nil {
+		return scheduler.Explanation{}, false
+	}
+	return scheduler.Explain(r.input(l.cfg.Viewer.View()), id)
+}
+
+// DryRun returns the scheduler's next placements and moves without proposing them, even if balancing is switched off. It
+// returns false if this server is not the leader.
+func (l *Leader) DryRun() (scheduler.Plan, bool) {
+	r := l.current()
+	if r == nil {
+		return scheduler.Plan{}, false
+	}
+	in := r.input(l.cfg.Viewer.View())
+	in.DryRun = true
+	return scheduler.Make(in), true
+}
+
+// input returns the scheduler's input, without the parts that belong to the scheduling loop. Any goroutine may call it.
 func (r *leaderTerm) input(view *fsm.View) scheduler.Input {
-	nowMS := view.Meta().TimeMS
-	in := scheduler.Input{
-		View: view, Limits: r.cfg.Limits, From: r.planning.next, Usable: r.usable(),
+	loads := r.loads(view, r.cfg.Clock.Now())
+	return scheduler.Input{
+		View: view, Limits: r.cfg.Limits, Usable: r.usable(), Packed: costsSlots,
+		Loads: loads, Speed: loads.speed, InLongWrite: loads.inLongWrite,
 		// A node is usable only after its Hello in this term, so a new leader never takes unknown schemes for none.
 		Supports: func(inc fsm.Incarnation, f fsm.Changefeed) bool { return r.schemes(inc).Supports(f.Source, f.Sink) },
-		Skip: func(row fsm.Dispatcher) bool {
-			return r.planning.skip(subject{dispatcher: row.ID}, subjectState{row: row}, nowMS)
-		},
-		SkipOperator: func(op fsm.Operator) bool {
-			return r.planning.skip(subject{operator: op.ID}, subjectState{moved: op.Moved, aborting: op.Aborting}, nowMS) ||
-				r.skipFence(view, op, nowMS)
-		},
-		Loads: r.loads(view, r.cfg.Clock.Now()), SplitKeys: r.cfg.SplitKeys,
+		// Splits and merges follow the scheduling loop's long-term averages. Empty ones keep them out of a dry run.
+		Averages: &averages{},
 	}
+}
+
+// costsSlots reports whether each node of a changefeed needs its own replication slot and decoder at the source.
+func costsSlots(f fsm.Changefeed) bool {
+	switch session.SchemeOf(f.Source) {
+	case "postgres", "postgresql", "wal2json":
+		return true
+	default:
+		return false
+	}
+}
+
+// planningInput returns the input of the scheduling loop's next plan.
+func (r *leaderTerm) planningInput(view *fsm.View) scheduler.Input {
+	nowMS := view.Meta().TimeMS
+	in := r.input(view)
+	in.From = r.planning.next
+	in.Skip = func(row fsm.Dispatcher) bool {
+		return r.planning.skip(subject{dispatcher: row.ID}, subjectState{row: row}, nowMS)
+	}
+	in.SkipOperator = func(op fsm.Operator) bool {
+		return r.planning.skip(subject{operator: op.ID}, subjectState{moved: op.Moved, aborting: op.Aborting}, nowMS) ||
+			r.skipFence(view, op, nowMS)
+	}
+	in.SplitKeys = r.cfg.SplitKeys
+	in.Averages = in.Loads
 	if a := r.updateAverages(view); a != nil {
 		in.Averages = a
 		if in.SplitKeys == nil {

@@ -234,7 +234,7 @@ func TestRatesFollowRecentProgress(t *testing.T) {
 			})
 			h.pass(250 * time.Millisecond)
 		}
-		loads := func() *loads { return h.leader.current().loads(h.log.View(), h.clk.Now()) }
+		loads := h.loads
 		rate, known := loads().Node(n.inc)
 		require.True(t, known)
 		require.InDelta(t, 3_000, rate, 300)
@@ -246,7 +246,7 @@ func TestRatesFollowRecentProgress(t *testing.T) {
 		require.True(t, known)
 		require.Zero(t, rate)
 		n.with(func() { n.progress = nil })
-		h.pass(15 * time.Second)
+		h.pass(demandHorizon + 3*rateWindow)
 		rate, known = loads().Node(n.inc)
 		require.True(t, known)
 		require.Zero(t, rate)

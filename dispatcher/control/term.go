@@ -29,6 +29,7 @@ type leaderTerm struct {
 	view     atomic.Pointer[fsm.View]
 	began    clock.Reading
 	health   healthResults
+	demands  demands
 	watchdog watchdog
 	// previousBegin is the log index at which this process began its previous term, or zero.
 	previousBegin uint64

@@ -1,65 +1,192 @@
 package scheduler
 
-import "github.com/weir-project/weir/fsm"
+import (
+	"cmp"
+	"math"
+	"slices"
+)
 
-// balance moves dispatchers from the fullest node to the emptiest while their counts differ by more than the slack. Each
-// move lowers the sum of squared counts, so balancing terminates and cannot oscillate.
-func (p *planner) balance() {
-	budget := p.in.Limits.Scan
-	var exhausted []bool // nodes without a movable dispatcher
-	for budget > 0 && p.room() > 0 && p.ops.moves < p.in.Limits.BalanceMoves {
-		if exhausted == nil {
-			exhausted = make([]bool, len(p.nodes))
-		}
-		from := lightest(p.nodes, func(n *node) (uint64, bool) { return ^n.projected(), !exhausted[n.number] })
-		if from == nil || emptiest(p.nodes, from, p.slack()) == nil {
-			return
-		}
-		row, to := p.pick(from, &budget)
-		if to == nil {
-			exhausted[from.number] = true
-			continue
-		}
-		p.move(row, from.name, to)
-		from.leaving++
+// Balancing evens out pressure, which is a node's load divided by its weight. It works on one pair of nodes at a time:
+//
+//  1. Take the nodes from the highest pressure down, and pair each with a few idler nodes that are eligible for its work.
+//  2. Leave a pair alone if both are within Limits.BalancePercent of their pool's mean. The threshold is relative and local,
+//     so a large application does not switch off balancing for a small one.
+//  3. Find a transfer: units that move to the idler node and, if none is small enough, units that move back (transfer.go).
+//
+// Every transfer lowers the higher pressure of its pair without raising the other to it. Sorted from the top, the list of all
+// pressures therefore only decreases, and balancing ends under a steady load.
+
+const (
+	// idlePartners is how many of the idlest nodes are tried for each busy one. As many are tried among those with a higher
+	// weight, because only they can relieve a node that has a single heavy dispatcher.
+	idlePartners = 3
+	// urgentFactor is the multiple of the mean above which a node is relieved even during a rolling restart. Without this limit,
+	// a node that restarts forever would stop all balancing.
+	urgentFactor = 1.75
+	// rotateMS is how often the first node of a plan changes if there are too many for one plan.
+	rotateMS = 1_000
+	// scramble is the multiplier of Fibonacci hashing.
+	scramble = 0x9E3779B97F4A7C15
+)
+
+// balancer holds the state of one round of balancing.
+type balancer struct {
+	*planner
+	budget    int     // dispatchers that may still be read
+	tolerance float64 // Limits.BalancePercent as a fraction
+	byLoad    []*node // by ascending pressure at the start of the round
+	returns   map[*node]stock
+	// waiting holds the nodes that are needed for a transfer which awaits a check or a probe.
+	waiting map[*node]bool
+}
+
+// balance returns the number of dispatchers that it has read.
+func (p *planner) balance() int {
+	if !p.optimizing() || p.room() == 0 || p.ops.moves >= p.in.Limits.BalanceMoves || len(p.nodes) < 2 {
+		return 0
 	}
-}
-
-// emptiest returns the node with the fewest dispatchers, if it has more than slack fewer than from and can take one.
-func emptiest(nodes []*node, from *node, slack uint64) *node {
-	return lightest(nodes, func(n *node) (uint64, bool) {
-		return n.projected(), n.free() && n.joined && n.projected()+slack < from.projected()
-	})
-}
-
-// slack returns the tolerated difference between dispatcher counts.
-func (p *planner) slack() uint64 {
-	total := uint64(0)
-	for _, n := range p.nodes {
-		total += n.projected()
+	b := &balancer{planner: p, budget: p.in.Limits.Scan, tolerance: float64(p.in.Limits.BalancePercent) / 100}
+	idlest := slices.MinFunc(p.nodes, comparePressure)
+	if !slices.ContainsFunc(p.nodes, func(n *node) bool { return b.apart(n, idlest) }) {
+		return 0
 	}
-	return max(p.in.Limits.BalanceSlack, total/uint64(len(p.nodes))*p.in.Limits.BalancePercent/100)
-}
-
-// pick returns a dispatcher to move, preferring one whose move spreads its group more evenly. The destination is nil if none
-// is movable.
-func (p *planner) pick(from *node, budget *int) (found fsm.Dispatcher, destination *node) {
-	slack := p.slack()
-	for row := range p.candidates(from.incarnation, func(nodes []*node) bool { return emptiest(nodes, from, slack) != nil }) {
-		if *budget == 0 {
+	b.byLoad = slices.SortedStableFunc(slices.Values(p.nodes), comparePressure)
+	b.returns = make(map[*node]stock)
+	b.waiting = make(map[*node]bool)
+	// Nodes that cannot be relieved use up the budget. About every other search starts further down, so that they cannot starve
+	// the rest. The time is scrambled because searches may come at regular intervals.
+	skip := 0
+	if turn := p.nowMS / rotateMS * scramble >> 32; turn%2 == 1 && p.in.View.DispatcherCount() > p.in.Limits.Scan {
+		skip = int(turn / 2 % uint64(len(p.nodes)))
+	}
+	for i := range b.byLoad {
+		if b.budget <= 0 || p.room() == 0 || p.ops.moves >= p.in.Limits.BalanceMoves {
 			break
 		}
-		*budget--
-		if !p.movable(row) || !p.cooledDown(row) {
-			continue
+		b.relieve(b.byLoad[len(b.byLoad)-1-(i+skip)%len(b.byLoad)])
+	}
+	return p.in.Limits.Scan - b.budget
+}
+
+func comparePressure(a, b *node) int { return cmp.Compare(a.pressure(), b.pressure()) }
+
+// apart reports whether the pressures of two nodes differ by enough that a transfer might be needed.
+func (b *balancer) apart(from, to *node) bool {
+	if from.pressure() <= to.pressure()*(1+b.tolerance) {
+		return false
+	}
+	weight := min(from.weight, to.weight)
+	dispatchers := (float64(from.dispatchers)/from.weight - float64(to.dispatchers)/to.weight) * weight
+	rate := (from.rate/from.weight - to.rate/to.weight) * weight
+	return dispatchers > float64(b.in.Limits.BalanceSlack) || rate > float64(b.in.Limits.LoadSlack)
+}
+
+// relieve proposes transfers from one node.
+func (b *balancer) relieve(from *node) {
+	if b.waiting[from] || !b.apart(from, b.byLoad[0]) {
+		return
+	}
+	b.budget--
+	partners := make(map[*feed][]pair)
+	hasPartners := func(f *feed) bool {
+		if _, known := partners[f]; !known {
+			partners[f] = b.partnersFor(f, from)
 		}
-		to := emptiest(p.feedOf(row).nodes, from, slack)
-		if same := p.spread.of(p.groupOf(row)); same[from.number] > same[to.number] {
-			return row, to
-		}
-		if destination == nil {
-			found, destination = row, to
+		return len(partners[f]) > 0
+	}
+	stock := b.stockOf(from, hasPartners)
+	tried := make(map[*node]bool)
+	for _, u := range stock.units {
+		for _, pair := range partners[u.feed] {
+			if tried[pair.to] || len(tried) == 4*idlePartners || b.moveRoom() == 0 {
+				continue
+			}
+			tried[pair.to] = true
+			if t := b.findTransfer(pair, stock); t != nil {
+				b.execute(t)
+				return
+			}
 		}
 	}
-	return found, destination
+}
+
+// pair is a busy node and an idler one, as the pool of one changefeed sees them.
+type pair struct {
+	from, to *node
+	level    float64 // the pressure that both should approach
+	cold     bool    // see Limits.ColdStartMS
+}
+
+// newPair takes the pool's mean as the level. If both nodes are on the same side of it, it takes their own mean instead: a
+// third node with work that cannot be moved must not make their difference look small.
+func newPair(from, to *node, mean float64, cold bool) pair {
+	if mean <= to.pressure() || mean >= from.pressure() {
+		mean = (from.load + to.load) / (from.weight + to.weight)
+	}
+	return pair{from: from, to: to, level: mean, cold: cold}
+}
+
+// partnersFor returns the nodes that should take some of a changefeed's work from a node, best first.
+func (b *balancer) partnersFor(f *feed, from *node) []pair {
+	if f.pool == nil {
+		b.budget -= len(b.nodes) / auditShare
+	}
+	pool := b.pool(f)
+	mean := pool.mean()
+	cold := b.coldStart(pool)
+	if !cold && !from.rateKnown {
+		return nil
+	}
+	urgent := cold || b.overloaded(from, mean)
+	if !urgent && b.past.goodbyeAgeMS < b.in.Limits.JoinMS {
+		return nil // the node that has left may be about to return
+	}
+	var partners []pair
+	heavier := 0
+	for _, to := range b.byLoad[:slices.Index(b.byLoad, from)] {
+		m := pool.member(to)
+		if m == nil || !(len(partners) < idlePartners || (to.weight > from.weight && heavier < idlePartners) || (f.packed && m.held > 0)) {
+			continue
+		}
+		pair := newPair(from, to, mean, cold)
+		if !b.needsTransfer(pair) || !b.worthTrying(f, m) {
+			continue
+		}
+		if !urgent && !b.joined(to) && len(partners) == 0 {
+			return nil // the best destination will soon be ready, and other moves would have to be undone
+		}
+		if !b.mayReceive(pair, urgent) {
+			continue
+		}
+		partners = append(partners, pair)
+		if to.weight > from.weight {
+			heavier++
+		}
+	}
+	return partners
+}
+
+// overloaded reports whether a node is far above the mean for a reason other than one heavy dispatcher, which is heavy anywhere.
+func (b *balancer) overloaded(n *node, mean float64) bool {
+	heaviest := 0.0
+	if b.in.Loads != nil {
+		for _, busy := range b.in.Loads.Busiest(n.incarnation) {
+			heaviest = max(heaviest, float64(busy.Rate))
+		}
+	}
+	return n.pressure() > urgentFactor*max(mean, heaviest/n.weight)
+}
+
+// needsTransfer reports whether one of the nodes is outside the tolerance.
+func (b *balancer) needsTransfer(pair pair) bool {
+	distance := math.Max(pair.from.pressure()-pair.level, pair.level-pair.to.pressure())
+	return distance > b.tolerance*pair.level && b.apart(pair.from, pair.to)
+}
+
+func (b *balancer) mayReceive(pair pair, urgent bool) bool {
+	to := pair.to
+	if !to.free() || b.waiting[to] {
+		return false
+	}
+	return pair.cold || (b.joined(to) && to.rateKnown && (urgent || !b.restartsNext(to)))
 }

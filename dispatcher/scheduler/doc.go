@@ -1,28 +1,32 @@
 // Package scheduler decides where dispatchers should run. It is a pure function from a view of the state to proposed
-// commands.
+// commands, and [Explain] gives the reasons for its decisions.
 //
-// Its other inputs are limits, reported row rates and the set of reachable nodes. It must not depend on clocks, sessions,
-// leases or the log. Time is state-machine time, read from the view.
+// Its other inputs are limits, reported row rates, and which nodes can reach what. It must not depend on clocks, sessions,
+// leases or the log. Time is state-machine time, and past failures are read from the placement history, so a new leader
+// continues where its predecessor stopped.
 //
 // [Make] runs these policies in order, sharing one budget per round:
 //
-//	repair   cancels stuck operators and fences the nodes they wait for, if the replicated policy enables it
-//	place    starts absent dispatchers on the least loaded nodes, spreading each table
-//	drain    moves dispatchers off draining nodes
-//	balance  evens out dispatcher counts, then row rates
-//	split    splits busy dispatchers at Input.SplitKeys, if fsm.SpanPolicy or Limits enables it
-//	merge    merges adjacent idle dispatchers, likewise
+//	repair    cancels stuck operators and fences the nodes they wait for, if the replicated policy enables it
+//	place     starts absent dispatchers
+//	evacuate  moves dispatchers off nodes that are draining or cannot reach their source or sink
+//	audit     moves dispatchers that break a pin or a placement rule, and gathers lightly loaded changefeeds
+//	balance   evens out the nodes' loads, relative to their weights
+//	split     splits busy dispatchers at Input.SplitKeys, if fsm.SpanPolicy or Limits enables it
+//	merge     merges adjacent idle dispatchers, likewise
 //
 // # Invariants
 //
 //   - Plans are deterministic: nothing depends on map order, clocks or randomness.
 //   - The proposals and scans of a plan are bounded regardless of the number of dispatchers. The one exception: to find a
-//     movable dispatcher on a node, a plan skips any number that no other node supports.
-//   - Every destination supports the changefeed's source and sink.
+//     movable dispatcher on a node, a plan skips any number that belong to other changefeeds.
+//   - Every destination is eligible: it supports the changefeed's source and sink, has its required labels, and is the node
+//     of the dispatcher's pin, if there is one.
 //   - Every destination can take work in the view. If only draining nodes remain, running dispatchers stay where they are
 //     and absent ones stay absent.
+//   - Running work goes to a node one dispatcher at a time until that node runs some of the same changefeed.
 //   - Every operator request carries the epoch that it was planned for. Proposals are ordinary commands, which Apply may
 //     reject because the state has changed since the view.
-//   - Policies do not undo each other. Load balancing keeps counts within their slack, and a cooldown protects dispatchers
-//     that were just placed, moved, split or merged.
+//   - Policies do not undo each other. Balancing keeps the placement rules and divides a changefeed only at twice the load at
+//     which it is gathered, and a cooldown protects dispatchers that were just placed, moved, split or merged.
 package scheduler

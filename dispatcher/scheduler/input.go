@@ -15,17 +15,48 @@ type Input struct {
 	Usable func(fsm.Node) bool
 	// Supports reports whether a node has the source and the sink of a changefeed; nil means that every node has.
 	Supports func(fsm.Incarnation, fsm.Changefeed) bool
+	// WhyUnsupported, if set, says why Supports is false, for explanations.
+	WhyUnsupported func(fsm.Incarnation, fsm.Changefeed) string
+	// Packed reports whether each further node of a changefeed costs its source something, such as a replication slot. Such a
+	// changefeed is kept on as few nodes as its load needs. Nil means that none is.
+	Packed func(fsm.Changefeed) bool
+	// Checks are the recent results of checks, in a fixed order. Work leaves a node whose check has failed.
+	Checks []Check
+	// CanCheck reports whether a node performs checks. A move to such a node waits until its check has passed. Nil means that
+	// no node does.
+	CanCheck func(fsm.Incarnation) bool
+	// DryRun asks for the moves that would follow if balancing were on and the outstanding checks passed.
+	DryRun bool
 	// Skip, if set, excludes a dispatcher, for example because a command for it was just rejected. SkipOperator does the
 	// same for a stuck operator.
 	Skip         func(fsm.Dispatcher) bool
 	SkipOperator func(fsm.Operator) bool
 	// Loads provides row rates. Nil disables the policies that need them.
 	Loads Loads
+	// Speed, if set, returns the fraction of its weight that a node has shown it can carry: 1 unless it has fallen behind.
+	Speed func(fsm.Incarnation) float64
+	// InLongWrite, if set, reports whether interrupting a dispatcher would discard much work. It is then not moved for an
+	// optimization, so that a large transaction is not restarted again and again.
+	InLongWrite func(fsm.Dispatcher) bool
 	// Averages provides the long-term rates that decide splits and merges. Nil selects Loads.
 	Averages Rates
 	// SplitKeys returns the ascending keys at which to split a dispatcher, or false if there are none. Nil disables
 	// splitting, because the scheduler does not know a table's key distribution.
 	SplitKeys func(fsm.Dispatcher) ([]string, bool)
+}
+
+// Route is a node's access to the source and the sink of a changefeed.
+type Route struct {
+	Incarnation fsm.Incarnation
+	Changefeed  fsm.ChangefeedID
+}
+
+// Check is the result of testing a route.
+type Check struct {
+	Route
+	OK bool
+	// Detail is the error if the check failed.
+	Detail string
 }
 
 // Loads provides the rates that nodes report, in rows per second. They are soft state, so another leader may see different
@@ -58,6 +89,10 @@ type Cursor struct {
 	Dispatcher fsm.DispatcherID
 	// Merge is the position of the scan for merge candidates.
 	Merge TableCursor
+	// Audit is the first changefeed whose placement the next plan compares with its rules.
+	Audit fsm.ChangefeedID
+	// RestUntilMS is the state-machine time before which plans do not search for optimizations.
+	RestUntilMS uint64
 }
 
 // TableCursor is a position in a scan ordered by changefeed, table id and key.

@@ -29,15 +29,34 @@ type Limits struct {
 	// CooldownMS is how long a placement must have been running before it is moved for balance, split or merged; JoinMS how
 	// long a node must have been registered before balance gives it work. State-machine time.
 	CooldownMS, JoinMS uint64
+	// ColdStartMS waives both waits for work that was placed before its destination registered, as long as every node that is
+	// eligible for that work has registered within this time.
+	ColdStartMS uint64
+	// RestartMS is how long a rolling restart is assumed to continue after a node has shut down gracefully. Meanwhile work
+	// goes to nodes that have registered within this time, because the others are likely to restart next.
+	RestartMS uint64
+	// ProbeMS is how long a node on which a moved dispatcher has failed must wait for the next one. Zero disables probing, so
+	// that a node is trusted with any number of moves.
+	ProbeMS uint64
 	// BalanceMoves is the number of running moves at which balancing stops adding more. Zero disables balancing.
 	BalanceMoves int
-	// Counts are balanced when the gap between the fullest and the emptiest node is at most BalanceSlack dispatchers, or at
-	// most BalancePercent of the mean.
-	BalanceSlack, BalancePercent uint64
-	// Rates are balanced when the gap between the busiest and the idlest node is at most LoadSlack rows per second, or at
-	// most LoadPercent of the mean. A zero LoadSlack disables load balancing, which also pauses for LoadSettleMS after a
-	// move.
-	LoadSlack, LoadPercent, LoadSettleMS uint64
+	// MovesPerMinute limits the moves for balance and for gathering. Zero means no limit.
+	MovesPerMinute int
+	// IdleRate is the cost of a dispatcher that writes nothing, in rows per second; zero means 1. A node's load is the sum of
+	// the rates and the idle costs of its dispatchers.
+	IdleRate uint64
+	// BalancePercent is how far a node's load may be above or below the mean of its pool.
+	BalancePercent uint64
+	// Two nodes are balanced regardless of percentages if they differ by at most BalanceSlack dispatchers and at most
+	// LoadSlack rows per second. With a zero LoadSlack, rates are ignored and only counts are balanced.
+	BalanceSlack, LoadSlack uint64
+	// LoadPercent and LoadSettleMS have no effect.
+	//
+	// Deprecated: BalancePercent applies to rates too, and a dispatcher keeps its rate across a move.
+	LoadPercent, LoadSettleMS uint64
+	// PackRate is the load, in rows per second, up to which a changefeed that Input.Packed selects stays together on a node of
+	// the default weight. Zero disables packing.
+	PackRate uint64
 
 	// SplitRate is the rate, in rows per second, at which a dispatcher is split. Zero disables splitting. SplitAtOnce limits
 	// concurrent splits.
@@ -62,12 +81,18 @@ func DefaultLimits() Limits {
 		MaxBackoffMS:   30_000,
 		CooldownMS:     30_000,
 		JoinMS:         10_000,
+		ColdStartMS:    30_000,
+		RestartMS:      120_000,
+		ProbeMS:        30_000,
 		BalanceMoves:   16,
-		BalanceSlack:   2,
+		MovesPerMinute: 600,
+		IdleRate:       10,
 		BalancePercent: 10,
-		LoadSlack:      5_000,
+		BalanceSlack:   1,
+		LoadSlack:      100,
 		LoadPercent:    25,
 		LoadSettleMS:   15_000,
+		PackRate:       5_000,
 		SplitAtOnce:    4,
 		MergeSources:   8,
 	}
@@ -77,13 +102,18 @@ func DefaultLimits() Limits {
 const mergesAtOnce = 4
 
 // withPolicy overrides the limits with the thresholds that the replicated policy sets.
-func (l Limits) withPolicy(p fsm.SpanPolicy) Limits {
-	if p.SplitRate > 0 {
-		l.SplitRate = uint64(p.SplitRate)
+func (l Limits) withPolicy(p fsm.Policy) Limits {
+	l.SplitRate = cmp.Or(uint64(p.Spans.SplitRate), l.SplitRate)
+	if p.Spans.MergeRate > 0 {
+		l.MergeRate = uint64(p.Spans.MergeRate)
+		l.MergeAtOnce = cmp.Or(l.MergeAtOnce, mergesAtOnce)
 	}
-	if p.MergeRate > 0 {
-		l.MergeRate, l.MergeAtOnce = uint64(p.MergeRate), cmp.Or(l.MergeAtOnce, mergesAtOnce)
+	l.MovesPerMinute = cmp.Or(int(p.Scheduling.MovesPerMinute), l.MovesPerMinute)
+	l.PackRate = cmp.Or(uint64(p.Scheduling.PackRate), l.PackRate)
+	if p.Scheduling.SpreadChangefeeds {
+		l.PackRate = 0
 	}
+	l.IdleRate = max(l.IdleRate, 1)
 	return l
 }
 

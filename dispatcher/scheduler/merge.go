@@ -77,7 +77,7 @@ func (m *merger) resume(row fsm.Dispatcher) string {
 // consider adds a dispatcher to the group, or ends the group before it.
 func (m *merger) consider(row fsm.Dispatcher) {
 	rate, known := m.in.Averages.Rate(row)
-	if !known || rate > m.in.Limits.MergeRate || !m.movable(row) || !m.cooledDown(row) {
+	if !known || rate > m.in.Limits.MergeRate || !m.movable(row) || m.pinned(row) || !m.cooledDown(row) {
 		m.flush()
 		return
 	}
@@ -97,7 +97,7 @@ func (m *merger) flush() {
 	if len(group) < 2 || m.room() == 0 || m.ops.merges >= m.in.Limits.MergeAtOnce {
 		return
 	}
-	if len(m.feedOf(group[0]).nodes) == 0 { // the merged dispatcher could not be placed
+	if len(m.pool(m.feedOf(group[0])).members) == 0 { // the merged dispatcher could not be placed
 		return
 	}
 	req := &fsm.AdmitOperator{Op: fsm.OpMerge, ExpectEpoch: group[0].Epoch}
@@ -105,6 +105,6 @@ func (m *merger) flush() {
 		req.Sources = append(req.Sources, row.ID)
 		m.taken[row.ID] = true
 	}
-	m.admit(req)
+	m.admit(req, "the spans are adjacent, and together below the merge rate")
 	m.ops.merges++
 }

@@ -1,68 +1,138 @@
 package scheduler
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 
 	"github.com/weir-project/weir/fsm"
 )
 
-// node is a live, reachable node that is not draining.
+// node is a live node that is reachable or draining.
 type node struct {
-	number      int // index in planner.nodes
-	name        fsm.NodeName
-	incarnation fsm.Incarnation
-	joined      bool   // registered for at least Limits.JoinMS
-	load        uint64 // current and incoming placements, including planned ones
-	leaving     uint64 // placements that are being stopped
-	capacity    uint64 // Policy.MaxPlacementsPerNode
-	starts      int    // remaining budget of starts
-	rate        uint64 // reported rows per second, adjusted for planned moves
+	number       int // index in planner.nodes; -1 for a draining node
+	name         fsm.NodeName
+	incarnation  fsm.Incarnation
+	labels       fsm.Labels
+	registeredAt uint64 // log index
+	ageMS        uint64
+	// weight is relative to fsm.DefaultWeight, and is lowered for a node that has fallen behind.
+	weight float64
+
+	placements uint64 // current and incoming, including planned ones
+	capacity   uint64 // Policy.MaxPlacementsPerNode
+	starts     int    // remaining budget of starts
+
+	// dispatchers, rate and load are what the node will have once the running and the planned operators have finished. The
+	// load is the rate plus the idle cost of each dispatcher.
+	dispatchers int
+	rate, load  float64
 	rateKnown   bool
+	// probing means that a dispatcher is moving to the node although it runs nothing of that changefeed yet.
+	probing bool
+	busiest map[*feed]float64 // see busiestByFeed
 }
 
 // free reports whether the node has room for one more start.
-func (n *node) free() bool { return n.starts > 0 && n.load < n.capacity }
+func (n *node) free() bool { return n.starts > 0 && n.placements < n.capacity }
 
-// projected returns the node's placement count once its pending stops complete.
-func (n *node) projected() uint64 { return n.load - min(n.leaving, n.load) }
+// anyFree reports whether one of the nodes has room for another start.
+func anyFree(nodes []*node) bool { return slices.ContainsFunc(nodes, (*node).free) }
 
-func (n *node) reserve() {
-	n.load++
-	n.starts--
+// pressure returns the node's load relative to its weight, which is the quantity that the scheduler evens out.
+func (n *node) pressure() float64 { return n.load / n.weight }
+
+func (n *node) adjust(dispatchers int, rate, idle float64) {
+	n.dispatchers = max(0, n.dispatchers+dispatchers)
+	n.rate = max(0, n.rate+rate)
+	n.load = n.rate + idle*float64(n.dispatchers)
 }
 
-func usableNodes(in Input, ops *operatorStats) []*node {
-	meta := in.View.Meta()
-	var out []*node
-	for n := range in.View.Nodes() {
-		if n.Status != fsm.NodeStatusLive || n.Draining || (in.Usable != nil && !in.Usable(n)) {
+// joined reports whether the node has been registered for long enough to get moves that are not urgent.
+func (p *planner) joined(n *node) bool { return n.ageMS >= p.in.Limits.JoinMS }
+
+// restarting reports whether a rolling restart may be under way.
+func (p *planner) restarting() bool { return p.past.goodbyeAgeMS < p.in.Limits.RestartMS }
+
+// restartsNext reports whether a rolling restart may be under way and has not reached the node yet.
+func (p *planner) restartsNext(n *node) bool { return p.restarting() && n.ageMS >= p.in.Limits.RestartMS }
+
+func (p *planner) readNodes() {
+	p.nodeOf = make(map[fsm.Incarnation]*node)
+	for row := range p.in.View.Nodes() {
+		if row.Status != fsm.NodeStatusLive || (!row.Draining && p.in.Usable != nil && !p.in.Usable(row)) {
 			continue
 		}
-		load, placed := in.View.DrainLeft(n), uint64(in.View.Load(n.Incarnation).Placements)
-		c := &node{
-			number: len(out), name: n.Name, incarnation: n.Incarnation, load: load, leaving: ops.leaving[n.Incarnation],
-			capacity: uint64(meta.Policy.MaxPlacementsPerNode),
-			joined:   meta.TimeMS-n.RegisteredMS >= in.Limits.JoinMS,
+		n := p.readNode(&row)
+		p.nodeOf[n.incarnation] = n
+		if row.Draining {
+			p.draining = append(p.draining, n)
+			continue
 		}
-		if coming := load - placed; coming < uint64(in.Limits.InFlight) {
-			c.starts = in.Limits.InFlight - int(coming) - pendingStarts(in.View.Orders(n.Incarnation), in.Limits.InFlight)
-		}
-		if in.Loads != nil {
-			c.rate, c.rateKnown = in.Loads.Node(n.Incarnation)
-		}
-		out = append(out, c)
+		n.number = len(p.nodes)
+		p.nodes = append(p.nodes, n)
 	}
-	return out
+	for _, m := range p.ops.running {
+		p.anticipate(m)
+	}
+}
+
+func (p *planner) readNode(row *fsm.Node) *node {
+	in := &p.in
+	n := &node{
+		number: -1, name: row.Name, incarnation: row.Incarnation, labels: row.Labels,
+		registeredAt: row.RegisteredAt, ageMS: p.nowMS - row.RegisteredMS,
+		weight:     float64(cmp.Or(row.Weight, fsm.DefaultWeight)) / fsm.DefaultWeight,
+		placements: in.View.DrainLeft(*row), capacity: uint64(p.meta.Policy.MaxPlacementsPerNode), rateKnown: true,
+	}
+	incoming := n.placements - uint64(in.View.Load(n.incarnation).Placements)
+	if incoming < uint64(in.Limits.InFlight) {
+		n.starts = in.Limits.InFlight - int(incoming) - pendingStarts(in.View, n.incarnation, in.Limits.InFlight)
+	}
+	var rate uint64
+	if in.Loads != nil {
+		rate, n.rateKnown = in.Loads.Node(n.incarnation)
+	}
+	if in.Speed != nil {
+		n.weight *= min(max(in.Speed(n.incarnation), minSpeed), 1)
+	}
+	n.adjust(int(n.placements)-p.ops.leaving[n.incarnation], float64(rate), p.idle)
+	return n
+}
+
+// minSpeed keeps a weight positive, whatever Input.Speed returns.
+const minSpeed = 0.01
+
+// anticipate accounts for a running move. Until its origin has stopped, the reported rates still count the dispatcher there.
+func (p *planner) anticipate(m runningMove) {
+	row, ok := p.in.View.Dispatcher(m.dispatcher)
+	to := p.nodeOf[m.to]
+	if !ok || to == nil {
+		return
+	}
+	if !p.proven(p.feedOf(row), to) {
+		to.probing = true
+	}
+	if m.stopped {
+		return
+	}
+	rate := p.rateOf(row)
+	to.adjust(0, rate, p.idle)
+	if from := p.nodeOf[m.from]; from != nil {
+		from.adjust(0, -rate, p.idle)
+	}
 }
 
 // stopsPerStart limits the pending stops that are scanned while counting starts. A node with more counts as busy.
 const stopsPerStart = 4
 
 // pendingStarts counts a node's outstanding start orders, up to limit.
-func pendingStarts(orders iter.Seq[fsm.Order], limit int) int {
+func pendingStarts(view *fsm.View, inc fsm.Incarnation, limit int) int {
+	if !view.HasPending(inc) {
+		return 0
+	}
 	starts, stops := 0, 0
-	for o := range orders {
+	for o := range view.Orders(inc) {
 		switch o.Kind {
 		case fsm.OrderStart:
 			starts++
@@ -76,48 +146,39 @@ func pendingStarts(orders iter.Seq[fsm.Order], limit int) int {
 	return starts
 }
 
-// choose returns the least loaded node that supports the dispatcher and has room, or nil. Dispatchers of the same group
-// count double, which spreads a table across nodes. Ties are broken by name.
-func (p *planner) choose(row fsm.Dispatcher) *node {
-	same := p.spread.of(p.groupOf(row))
-	return lightest(p.feedOf(row).nodes, func(n *node) (uint64, bool) { return n.projected() + same[n.number], n.free() })
-}
-
-// lightest returns the first eligible node with the lowest weight, or nil.
-func lightest(nodes []*node, weigh func(*node) (weight uint64, eligible bool)) *node {
-	var best *node
-	var lowest uint64
-	for _, n := range nodes {
-		if w, eligible := weigh(n); eligible && (best == nil || w < lowest) {
-			best, lowest = n, w
-		}
-	}
-	return best
-}
-
-// anyFree reports whether one of the nodes has room for another start.
-func anyFree(nodes []*node) bool { return slices.ContainsFunc(nodes, (*node).free) }
-
-// candidates yields the dispatchers on an incarnation whose changefeed has a destination among its nodes. Callers charge
-// only these to the scan limit, so dispatchers that no other node supports cannot hide the rest.
-func (p *planner) candidates(inc fsm.Incarnation, hasDestination func([]*node) bool) iter.Seq[fsm.Dispatcher] {
+// dispatchersOf yields the dispatchers on a node whose changefeed is wanted. Callers charge only these to the scan limit, so
+// dispatchers that have nowhere to go cannot hide the rest.
+func (p *planner) dispatchersOf(n *node, wanted func(*feed) bool) iter.Seq[fsm.Dispatcher] {
 	return func(yield func(fsm.Dispatcher) bool) {
-		if !hasDestination(p.nodes) {
+		if !p.mayRunAny(n, wanted) {
 			return
 		}
-		wanted := make(map[fsm.ChangefeedID]bool)
-		for f := range p.in.View.Changefeeds() {
-			if running, _ := p.in.View.Crew(f.ID, inc); running > 0 && hasDestination(p.feedByID(f.ID).nodes) {
-				wanted[f.ID] = true
+		var last *feed
+		want := false
+		for row := range p.in.View.DispatchersOn(n.incarnation) {
+			if f := p.feedOf(row); f != last {
+				last = f
+				want = wanted(f)
 			}
-		}
-		if len(wanted) == 0 {
-			return
-		}
-		for row := range p.in.View.DispatchersOn(inc) {
-			if wanted[p.feedOf(row).ID] && !yield(row) {
+			if want && !yield(row) {
 				return
 			}
 		}
 	}
+}
+
+// shortScan is the number of dispatchers that are cheaper to scan than to ask each changefeed whether it runs on their node.
+const shortScan = 1_024
+
+// mayRunAny reports whether a node's dispatchers are worth scanning for a wanted changefeed.
+func (p *planner) mayRunAny(n *node, wanted func(*feed) bool) bool {
+	if load := p.in.View.Load(n.incarnation); load.Placements <= shortScan {
+		return load.Set > 0
+	}
+	for f := range p.in.View.Changefeeds() {
+		if running, _ := p.in.View.Crew(f.ID, n.incarnation); running > 0 && wanted(p.feedByID(f.ID)) {
+			return true
+		}
+	}
+	return false
 }

@@ -51,18 +51,18 @@ func reaches(f fsm.ChangefeedID, wanted func(Cursor) bool) bool {
 	return wanted(Cursor{Changefeed: f}) || wanted(Cursor{Changefeed: f, Dispatcher: ^fsm.DispatcherID(0)})
 }
 
-// place proposes to start the dispatcher if it is eligible. It returns false if no node that supports it has room.
+// place proposes to start the dispatcher if it is eligible. It returns false if the rest of its changefeed must wait too,
+// because no suitable node has room.
 func (p *planner) place(row fsm.Dispatcher) bool {
 	if !p.placeable(row) {
 		return true
 	}
-	to := p.choose(row)
+	to := p.choose(row, isSplit(row))
 	if to == nil {
-		return false
+		return p.pinned(row) || row.Failures > 0 // these have their own preferences
 	}
-	p.admit(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: to.name, ExpectEpoch: row.Epoch})
-	p.spread.add(p.groupOf(row), to)
-	to.reserve()
+	p.admit(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: row.ID, To: to.name, ExpectEpoch: row.Epoch}, "it has no node")
+	p.assign(row, to, p.rateOf(row))
 	return true
 }
 

@@ -10,6 +10,10 @@ import (
 type Plan struct {
 	// Proposals are complete except for the term, which the proposer sets.
 	Proposals []fsm.Proposal
+	// Reasons has one sentence for each proposal.
+	Reasons []string
+	// Checks are the routes that must be checked before further moves can be proposed.
+	Checks []Route
 	// Next is where the next plan should start.
 	Next Cursor
 }
@@ -23,46 +27,82 @@ func Make(in Input) Plan {
 	p.repair()
 	p.placeAbsent()
 	if p.ops.complete {
-		p.drain()
-		p.balance()
-		p.balanceLoad()
+		p.evacuate()
+		p.optimize()
 		p.split()
 		p.merge()
 	}
-	return Plan{Proposals: p.proposals, Next: p.next}
+	return Plan{Proposals: p.proposals, Reasons: p.reasons, Checks: p.wanted, Next: p.next}
 }
 
-// planner holds the state of one call to Make.
+// The search for optimizations rests for restPerReadMS per dispatcher that it has read in vain, and at most for maxRestMS.
+const (
+	restPerReadMS = 5
+	maxRestMS     = 10_000
+)
+
+// optimize runs the policies that are not urgent. A cluster is often as balanced as it can be without looking so, for example
+// because one table outweighs all others. Finding that out in every plan would keep the leader busy for nothing.
+func (p *planner) optimize() {
+	if p.nowMS < p.in.From.RestUntilMS && p.in.From.RestUntilMS <= p.nowMS+maxRestMS {
+		return
+	}
+	read := p.audit() + p.balance()
+	p.next.RestUntilMS = 0
+	if read > 0 && len(p.proposals)+len(p.wanted)+p.ops.moves == 0 {
+		p.next.RestUntilMS = p.nowMS + min(uint64(read)*restPerReadMS, maxRestMS)
+	}
+}
+
+// planner holds the state of one call to Make. It is updated as if each proposal had been admitted.
 type planner struct {
-	in      Input
-	meta    fsm.Meta
-	nowMS   uint64
-	left    int // proposals that still fit into the round
-	slots   int // operators that may still be admitted
-	ops     operatorStats
-	nodes   []*node // possible destinations, sorted by name
-	spread  spread
-	feeds   map[fsm.ChangefeedID]*feed
-	taken   map[fsm.DispatcherID]bool // dispatchers that this plan moves, splits or merges
-	next    Cursor
-	scanned int // absent dispatchers scanned
+	in       Input
+	meta     fsm.Meta
+	nowMS    uint64
+	idle     float64 // Limits.IdleRate
+	left     int     // proposals that still fit into the round
+	slots    int     // operators that may still be admitted
+	ops      operatorStats
+	past     past
+	nodes    []*node // possible destinations, sorted by name
+	draining []*node
+	nodeOf   map[fsm.Incarnation]*node // both of the above
+	checks   map[Route]Check
+	spread   spread
+	feeds    map[fsm.ChangefeedID]*feed
+	tables   map[fsm.TableID]*feed
+	taken    map[fsm.DispatcherID]bool // dispatchers that this plan moves, splits or merges
+	next     Cursor
+	scanned  int // absent dispatchers scanned
+	// movesLeft is what remains of Limits.MovesPerMinute, or -1 until it is first needed.
+	movesLeft int
 
 	proposals []fsm.Proposal
+	reasons   []string
+	wanted    []Route
 }
 
 func newPlanner(in Input) *planner {
 	meta := in.View.Meta()
-	in.Limits = in.Limits.withPolicy(meta.Policy.Spans)
+	in.Limits = in.Limits.withPolicy(meta.Policy)
 	if in.Averages == nil {
 		in.Averages = in.Loads
 	}
+	if in.Limits.LoadSlack == 0 {
+		in.Loads = nil
+	}
 	p := &planner{
-		in: in, meta: meta, nowMS: meta.TimeMS, left: in.Limits.Round,
-		slots: max(0, int(meta.Policy.MaxOperators)-in.View.OperatorCount()), next: in.From,
-		feeds: make(map[fsm.ChangefeedID]*feed), taken: make(map[fsm.DispatcherID]bool),
+		in: in, meta: meta, nowMS: meta.TimeMS, idle: float64(in.Limits.IdleRate), left: in.Limits.Round,
+		slots: max(0, int(meta.Policy.MaxOperators)-in.View.OperatorCount()), next: in.From, movesLeft: -1,
+		feeds: make(map[fsm.ChangefeedID]*feed), tables: make(map[fsm.TableID]*feed),
+		taken: make(map[fsm.DispatcherID]bool), checks: make(map[Route]Check),
+	}
+	for _, c := range in.Checks {
+		p.checks[c.Route] = c
 	}
 	p.ops = scanOperators(in)
-	p.nodes = usableNodes(in, &p.ops)
+	p.past = readPast(in.View)
+	p.readNodes()
 	p.spread = newSpread(in, p.nodes)
 	return p
 }
@@ -70,58 +110,51 @@ func newPlanner(in Input) *planner {
 // room returns how many more operators the plan may request.
 func (p *planner) room() int { return min(p.left, p.slots) }
 
-func (p *planner) propose(c fsm.Command) {
+func (p *planner) propose(c fsm.Command, why string) {
 	p.proposals = append(p.proposals, fsm.Proposal{By: By, Command: c})
+	p.reasons = append(p.reasons, why)
 	p.left--
 }
 
-func (p *planner) admit(req *fsm.AdmitOperator) {
-	p.propose(req)
+func (p *planner) admit(req *fsm.AdmitOperator, why string) {
+	p.propose(req, why)
 	p.slots--
 }
 
-// move proposes a move and updates the counts as if it were admitted.
-func (p *planner) move(row fsm.Dispatcher, from fsm.NodeName, to *node) {
-	p.admit(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: row.ID, From: from, To: to.name, ExpectEpoch: row.Epoch})
+// assign accounts for a dispatcher that is about to start on a node.
+func (p *planner) assign(row fsm.Dispatcher, to *member, rate float64) {
+	p.spread.add(p.groupOf(row), to.node)
+	to.placements++
+	to.starts--
+	to.adjust(1, rate, p.idle)
+	p.pool(p.feedOf(row)).count(to, 1, rate+p.idle)
+}
+
+// move proposes a move of a running dispatcher.
+func (p *planner) move(row fsm.Dispatcher, from *node, to *member, why string) {
+	p.admit(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: row.ID, From: from.name, To: to.name, ExpectEpoch: row.Epoch}, why)
 	p.taken[row.ID] = true
-	p.spread.add(p.groupOf(row), to)
-	to.reserve()
 	p.ops.moves++
+	if !to.proven {
+		to.probed = true
+		to.probing = true
+	}
+	rate := p.rateOf(row)
+	p.assign(row, to, rate)
+	from.adjust(-1, -rate, p.idle)
+	pool := p.pool(p.feedOf(row))
+	if origin := pool.member(from); origin != nil {
+		pool.count(origin, -1, -rate-p.idle)
+	}
 }
 
-// feed caches per-changefeed data for one plan.
-type feed struct {
-	fsm.Changefeed
-	// writers are the placements that hold a live write permission: nothing may move, split or merge them.
-	writers []fsm.Pair
-	// nodes are the usable nodes that support the changefeed. Every destination is chosen from them.
-	nodes []*node
-}
-
-func (p *planner) feedOf(row fsm.Dispatcher) *feed {
-	t, _ := p.in.View.Table(row.Table)
-	return p.feedByID(t.Changefeed)
-}
-
-func (p *planner) feedByID(id fsm.ChangefeedID) *feed {
-	f := p.feeds[id]
-	if f != nil {
-		return f
+// rateOf returns a dispatcher's rows per second, or 0 if they are not known.
+func (p *planner) rateOf(row fsm.Dispatcher) float64 {
+	if p.in.Loads == nil {
+		return 0
 	}
-	f = &feed{}
-	f.Changefeed, _ = p.in.View.ChangefeedByID(id)
-	for _, n := range p.nodes {
-		if p.in.Supports == nil || p.in.Supports(n.incarnation, f.Changefeed) {
-			f.nodes = append(f.nodes, n)
-		}
-	}
-	for b := range p.in.View.Barriers(id) {
-		if b.Status == fsm.BarrierInWriting {
-			f.writers = append(f.writers, fsm.Pair{Dispatcher: b.Writer, Epoch: b.WriterEpoch})
-		}
-	}
-	p.feeds[id] = f
-	return f
+	rate, _ := p.in.Loads.Rate(row)
+	return float64(rate)
 }
 
 // movable reports whether Apply would admit a move, split or merge of the dispatcher.
@@ -136,61 +169,24 @@ func (p *planner) movable(row fsm.Dispatcher) bool {
 	return f.Status == fsm.ChangefeedRunning && !slices.Contains(f.writers, fsm.Pair{Dispatcher: row.ID, Epoch: row.Epoch})
 }
 
-// cooledDown reports whether a dispatcher may be interrupted for an optimization. It must have run for CooldownMS, and for
-// Policy.HealthyMS if it has failed before, and must not be blocked at a barrier.
-func (p *planner) cooledDown(row fsm.Dispatcher) bool {
-	ran := p.nowMS - row.PhaseMS
-	if row.Failures > 0 && ran < p.meta.Policy.HealthyMS {
+func (p *planner) pinned(row fsm.Dispatcher) bool {
+	_, pinned := p.in.View.Pin(row.ID)
+	return pinned
+}
+
+// undisturbed reports whether a dispatcher is not blocked at a barrier, in the middle of a long write, or recovering from a
+// failure, which lasts for Policy.HealthyMS.
+func (p *planner) undisturbed(row fsm.Dispatcher) bool {
+	if row.Waits || (p.in.InLongWrite != nil && p.in.InLongWrite(row)) {
 		return false
 	}
-	return ran >= p.in.Limits.CooldownMS && !row.Waits
+	return row.Failures == 0 || p.nowMS-row.PhaseMS >= p.meta.Policy.HealthyMS
 }
 
-// operatorStats summarizes the running operators.
-type operatorStats struct {
-	complete  bool // all operators were scanned
-	moves     int
-	splits    int
-	merges    int
-	movesFrom map[fsm.NodeName]int       // moves by origin, including those that have already stopped there
-	leaving   map[fsm.Incarnation]uint64 // placements that are being stopped, removed or moved away
-	stuck     []fsm.Operator             // oldest first
+// cooledDown reports whether a dispatcher may be interrupted for an optimization.
+func (p *planner) cooledDown(row fsm.Dispatcher) bool {
+	return p.undisturbed(row) && p.nowMS-row.PhaseMS >= p.in.Limits.CooldownMS
 }
 
-// stuckPerPlan limits the stuck operators that one plan handles.
-const stuckPerPlan = 64
-
-func scanOperators(in Input) operatorStats {
-	c := operatorStats{complete: true, movesFrom: make(map[fsm.NodeName]int), leaving: make(map[fsm.Incarnation]uint64)}
-	budget := in.Limits.Operators
-	for op := range in.View.Operators() {
-		if budget == 0 {
-			c.complete = false
-			break
-		}
-		budget--
-		c.add(op)
-	}
-	return c
-}
-
-func (c *operatorStats) add(op fsm.Operator) {
-	switch op.Kind {
-	case fsm.OpMove:
-		c.moves++
-		c.movesFrom[op.From]++
-		if !op.Moved {
-			c.leaving[op.FromIncarnation]++
-		}
-	case fsm.OpRemove, fsm.OpStop:
-		c.leaving[op.FromIncarnation]++
-	case fsm.OpSplit:
-		c.splits++
-	case fsm.OpMerge:
-		c.merges++
-	case fsm.OpAdd:
-	}
-	if op.StuckAt != 0 && len(c.stuck) < stuckPerPlan {
-		c.stuck = append(c.stuck, op)
-	}
-}
+// isSplit reports whether a dispatcher has only a part of its table.
+func isSplit(row fsm.Dispatcher) bool { return row.Span != fsm.WholeTable() }

@@ -1,6 +1,7 @@
 package scheduler_test
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -199,7 +200,7 @@ func TestPolicies(t *testing.T) {
 			w.run("n1", ids(1, 4)...)
 			w.cool()
 			return scheduler.Input{}
-		}, []string{"2:n1->n2"}},
+		}, []string{"2:n1->n2", "3:n1->n2"}},
 		{"moves under way count", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.node("n2")
@@ -242,7 +243,7 @@ func TestPolicies(t *testing.T) {
 			w.run("n1", 1, 2)
 			w.run("n2", 3)
 			w.cool()
-			return scheduler.Input{Loads: w.rates(map[fsm.DispatcherID]uint64{1: 5_000, 2: 1_000, 3: 1_000})}
+			return scheduler.Input{Loads: w.rates(map[fsm.DispatcherID]uint64{1: 90, 2: 30, 3: 20})}
 		}, nil},
 		{"a move that would only shift the imbalance is skipped", func(w *world) scheduler.Input {
 			w.node("n1")
@@ -253,7 +254,7 @@ func TestPolicies(t *testing.T) {
 			w.cool()
 			return scheduler.Input{Loads: w.rates(map[fsm.DispatcherID]uint64{1: 90_000, 2: 1_000})}
 		}, nil},
-		{"rates are not evened out at the cost of counts", func(w *world) scheduler.Input {
+		{"rates are evened out even at the cost of counts", func(w *world) scheduler.Input {
 			w.node("n1")
 			w.node("n2")
 			w.feed("a", 6)
@@ -261,19 +262,16 @@ func TestPolicies(t *testing.T) {
 			w.run("n2", 3, 4, 5, 6)
 			w.cool()
 			return scheduler.Input{Loads: w.rates(map[fsm.DispatcherID]uint64{1: 50_000, 2: 40_000})}
-		}, nil},
-		{"rates settle after a move before the next", func(w *world) scheduler.Input {
-			inc := w.node("n1")
-			to := w.node("n2")
+		}, []string{"2:n1->n2"}},
+		{"the rate of a move under way counts at its destination", func(w *world) scheduler.Input {
+			w.node("n1")
+			w.node("n2")
 			w.feed("a", 6)
 			w.run("n1", ids(1, 4)...)
 			w.run("n2", 5, 6)
 			w.cool()
-			w.must(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 4, FromAny: true, To: "n2"})
-			w.applyOrders(inc)
-			w.applyOrders(to)
-			w.wait(14_000)
-			return scheduler.Input{Loads: w.rates(map[fsm.DispatcherID]uint64{1: 20_000, 2: 20_000})}
+			w.must(&fsm.AdmitOperator{Op: fsm.OpMove, Dispatcher: 1, FromAny: true, To: "n2"})
+			return scheduler.Input{Loads: w.rates(map[fsm.DispatcherID]uint64{1: 20_000, 2: 10_000, 3: 10_000})}
 		}, nil},
 		{"splitting is off unless a rate is set", func(w *world) scheduler.Input {
 			w.node("n1")
@@ -341,6 +339,9 @@ func TestPolicies(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			w := newWorld(t)
 			in := tt.setup(w)
+			in.Limits = cmp.Or(in.Limits, scheduler.DefaultLimits())
+			in.Limits.ProbeMS = 0 // a probe would hide all moves but the first
+			in.Limits.BalanceSlack = 2
 			plan := w.place(in)
 			require.Equal(t, append([]string{}, tt.want...), shown(plan))
 			for _, p := range plan.Proposals {

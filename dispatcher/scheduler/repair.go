@@ -20,7 +20,7 @@ func (p *planner) repair() {
 		switch {
 		case p.meta.Policy.CancelStuck && cancellable(op):
 			if cancels < cancelsPerPlan {
-				p.propose(&fsm.CancelOperator{Op: op.ID})
+				p.propose(&fsm.CancelOperator{Op: op.ID}, "the operator is past its deadline, and cancel_stuck is on")
 				cancels++
 			}
 		case !fenced && p.meta.Policy.FenceStuck && p.nowMS >= op.DeadlineMS && p.nowMS-op.DeadlineMS >= p.meta.Policy.FenceStuckMS:
@@ -53,7 +53,8 @@ func (p *planner) fence(op fsm.Operator) bool {
 	if !waits || row.Phase == fsm.Absent || !known || n.Status != fsm.NodeStatusLive {
 		return false
 	}
-	p.propose(&fsm.FenceNode{Node: n.Name, Incarnation: n.Incarnation, Why: fmt.Sprintf(
-		"STUCK: %v %v waits for dispatcher %d, which has been %v here for %d ms", op.Kind, op.ID, row.ID, row.Phase, p.nowMS-row.PhaseMS)})
+	why := fmt.Sprintf("STUCK: %v %v waits for dispatcher %d, which has been %v here for %d ms",
+		op.Kind, op.ID, row.ID, row.Phase, p.nowMS-row.PhaseMS)
+	p.propose(&fsm.FenceNode{Node: n.Name, Incarnation: n.Incarnation, Why: why}, "a stuck operator waits for the node, and fence_stuck is on")
 	return true
 }

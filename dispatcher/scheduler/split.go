@@ -19,7 +19,7 @@ func (p *planner) split() {
 				break
 			}
 			row, ok := p.in.View.Dispatcher(b.Dispatcher)
-			if !ok || row.Epoch != b.Epoch || p.isTrigger(row) || !p.movable(row) || !p.cooledDown(row) {
+			if !ok || row.Epoch != b.Epoch || p.isTrigger(row) || !p.movable(row) || p.pinned(row) || !p.cooledDown(row) {
 				continue
 			}
 			asked++
@@ -35,10 +35,10 @@ func (p *planner) splitUp(row fsm.Dispatcher) {
 	if !ok || len(keys) == 0 || !fsm.Tile(row.Span, spans) || after > p.meta.Policy.MaxDispatchers {
 		return
 	}
+	p.taken[row.ID] = true
 	p.admit(&fsm.AdmitOperator{
 		Op: fsm.OpSplit, Dispatcher: row.ID, ExpectEpoch: row.Epoch, Spans: spans, Targets: p.targets(row, len(spans)),
-	})
-	p.taken[row.ID] = true
+	}, "its rate is at or above the split rate")
 	p.ops.splits++
 }
 
@@ -46,13 +46,12 @@ func (p *planner) splitUp(row fsm.Dispatcher) {
 func (p *planner) targets(row fsm.Dispatcher, children int) []fsm.NodeName {
 	targets := make([]fsm.NodeName, children)
 	for i := range targets {
-		to := p.choose(row)
+		to := p.choose(row, true)
 		if to == nil {
 			break
 		}
 		targets[i] = to.name
-		p.spread.add(p.groupOf(row), to)
-		to.reserve()
+		p.assign(row, to, p.rateOf(row)/float64(children))
 	}
 	if targets[0] == "" {
 		return nil

@@ -39,8 +39,15 @@ func (w *world) apply(c fsm.Command) fsm.Verdict {
 
 func (w *world) must(c fsm.Command) fsm.Verdict {
 	w.t.Helper()
-	v := w.apply(c)
-	require.Equal(w.t, fsm.Accepted, v.Reason, "%T: %+v", c, v.Facts)
+	return w.mustPropose(fsm.Proposal{Command: c})
+}
+
+func (w *world) mustPropose(p fsm.Proposal) fsm.Verdict {
+	w.t.Helper()
+	w.index++
+	p.Term = 1
+	v := w.s.Apply(fsm.Entry{Index: w.index, Term: 1, Proposals: []fsm.Proposal{p}})[0]
+	require.Equal(w.t, fsm.Accepted, v.Reason, "%T: %+v", p.Command, v.Facts)
 	return v
 }
 

@@ -1,0 +1,152 @@
+package scheduler
+
+import "github.com/weir-project/weir/fsm"
+
+// rank orders the members of a pool as destinations for one dispatcher. It packs these criteria into an integer, most
+// important first, and lower is better:
+//
+//  1. The node has not failed the changefeed or this dispatcher. That is only a preference, because a dispatcher that is
+//     broken itself fails everywhere.
+//  2. Its zone holds the fewest of the changefeed's dispatchers.
+//  3. During a rolling restart, it has restarted already and is not overloaded.
+//  4. For a dispatcher that kills its nodes, it has the least other work to lose. For one that has failed otherwise, it is
+//     the node that it came from, or else known to work. For one of a packed changefeed, it has the changefeed already and can carry more of it.
+//  5. It has room for a start now. This comes last so that a busy moment does not decide a lasting placement.
+//
+// Among members of equal rank, the one with the lowest pressure wins, and then the first by name.
+type rank uint64
+
+const (
+	rankBusy       rank = 1
+	rankAffinity   rank = 1 << 1
+	rankRestart    rank = 1 << 32
+	rankZone       rank = 1 << 33
+	rankFailedHere rank = 1 << 34
+	rankTrust      rank = 1 << 60
+)
+
+// During a rolling restart, a node that has restarted already takes work up to restartOverload times the mean of its pool, and
+// beyond that only dispatchers that are negligible. The work would otherwise have to move again a moment later.
+const restartOverload = 1.6
+
+// choice holds what choose knows about a dispatcher.
+type choice struct {
+	cost     float64
+	streak   streak
+	failing  bool
+	packed   bool
+	siblings []uint64 // by node number; nil if they do not matter
+	fewest   int      // dispatchers in the emptiest usable zone
+	mean     float64  // the pool's pressure, during a rolling restart
+}
+
+// choose returns the best destination for a dispatcher. It returns nil if there is none, or if the best has no room now. The
+// parts of a split table avoid each other instead of being packed, because a table is split in order to use several nodes.
+func (p *planner) choose(row fsm.Dispatcher, split bool) *member {
+	f := p.feedOf(row)
+	pool := p.pool(f)
+	if name, pinned := p.in.View.Pin(row.ID); pinned {
+		n, _ := p.in.View.Node(name)
+		if m := pool.member(p.nodeOf[n.Incarnation]); m != nil && m.free() {
+			return m
+		}
+		return nil
+	}
+	c := choice{
+		cost: p.rateOf(row) + p.idle, streak: p.streakOf(row), failing: row.Failures > 0 && row.Phase == fsm.Absent,
+		packed: f.packed && !split, fewest: pool.fewestInZone(),
+	}
+	if split || (!f.packed && p.isTrigger(row)) {
+		c.siblings = p.spread.of(p.groupOf(row))
+	}
+	if p.restarting() {
+		c.mean = pool.mean()
+	}
+	best := p.best(pool, &c, row)
+	if best == nil || !best.free() {
+		return nil
+	}
+	return best
+}
+
+func (p *planner) best(pool *pool, c *choice, row fsm.Dispatcher) *member {
+	var best *member
+	var bestRank rank
+	var lowest float64
+	ordinary := !c.failing && !c.packed && len(pool.zones) == 1
+	restarting := p.restarting()
+	for i := range pool.members {
+		m := &pool.members[i]
+		if m.placements >= m.capacity || (m.incarnation == row.Incarnation && p.leaves(row)) {
+			continue
+		}
+		r := rank(m.trust) * rankTrust
+		if m.starts <= 0 {
+			r += rankBusy
+		}
+		if !ordinary {
+			r += p.preference(pool, c, m)
+		}
+		load := m.load + c.cost
+		if c.siblings != nil {
+			load += float64(c.siblings[m.number]) * c.cost
+		}
+		if restarting && (p.restartsNext(m.node) || c.overloads(m)) {
+			r += rankRestart
+		}
+		if best == nil || r < bestRank || (r == bestRank && load < lowest*m.weight) {
+			best = m
+			bestRank = r
+			lowest = load / m.weight
+		}
+	}
+	return best
+}
+
+func (c *choice) overloads(m *member) bool {
+	fair := c.mean * m.weight
+	return m.load+c.cost > restartOverload*fair && c.cost > minGain*fair
+}
+
+// leaves reports whether a dispatcher's own node is ruled out. It is not for the children of a split.
+func (p *planner) leaves(row fsm.Dispatcher) bool { return !p.taken[row.ID] }
+
+// preference returns the parts of a member's rank that depend on the dispatcher.
+func (p *planner) preference(pool *pool, c *choice, m *member) rank {
+	r := rank(c.streak.failedOn[m.name]) * rankFailedHere
+	if len(pool.zones) > 1 && pool.zones[m.zone].held > c.fewest {
+		r += rankZone
+	}
+	switch {
+	case c.streak.killsNodes:
+		r += rank(max(0, m.dispatchers-m.held)) * rankAffinity
+	case c.failing && m.name == c.streak.origin: // going back restores the balance from before the move
+	case c.failing && (m.proven || (c.packed && m.held > 0)):
+		r += rankAffinity
+	case c.failing:
+		r += 2 * rankAffinity
+	case c.packed && (m.held == 0 || m.share+c.cost > p.packLimit(m.node)):
+		r += p.packingRank(c, m)
+	}
+	return r
+}
+
+// packingRank ranks a member that lacks a packed changefeed or has enough of it. An idle dispatcher does not justify another
+// node, even if the changefeed is busy, unless idle dispatchers alone fill the present ones.
+func (p *planner) packingRank(c *choice, m *member) rank {
+	if m.held > 0 && c.cost == p.idle && float64(m.held+1)*p.idle <= p.packLimit(m.node) {
+		return 0
+	}
+	return rankAffinity
+}
+
+// fewestInZone returns how many of the changefeed's dispatchers the emptiest usable zone holds.
+func (o *pool) fewestInZone() int {
+	fewest := -1
+	for _, z := range o.zones {
+		if z.usable && (fewest < 0 || z.held < fewest) {
+			fewest = z.held
+		}
+	}
+	return max(fewest, 0)
+}

@@ -1,0 +1,76 @@
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// evacuate moves work off nodes that are draining, and off nodes that cannot reach its source or sink.
+func (p *planner) evacuate() {
+	for _, n := range p.draining {
+		p.vacate(n, "its node is draining", func(f *feed) bool {
+			return slices.ContainsFunc(p.nodes, func(to *node) bool { return to.free() && p.eligible(f, to) })
+		})
+	}
+	for _, check := range p.in.Checks {
+		n := p.nodeOf[check.Incarnation]
+		if running, _ := p.in.View.Crew(check.Changefeed, check.Incarnation); check.OK || n == nil || running == 0 {
+			continue
+		}
+		p.vacate(n, "its node cannot reach the source or the sink", func(f *feed) bool { return f.ID == check.Changefeed })
+	}
+}
+
+// vacate moves the dispatchers of the wanted changefeeds off a node, at most Policy.DrainAtOnce at a time. A dispatcher that
+// no other node can take keeps running where it is.
+func (p *planner) vacate(from *node, why string, wanted func(*feed) bool) {
+	budget := p.in.Limits.Scan
+	blocked := make(map[*feed]bool)
+	for row := range p.dispatchersOf(from, func(f *feed) bool { return !blocked[f] && wanted(f) }) {
+		if p.ops.movesFrom[from.name] >= int(p.meta.Policy.DrainAtOnce) || budget == 0 || p.room() == 0 {
+			return
+		}
+		f := p.feedOf(row)
+		if blocked[f] {
+			continue
+		}
+		budget--
+		if !p.movable(row) {
+			continue
+		}
+		if p.relocate(row, from, why) {
+			p.ops.movesFrom[from.name]++
+		} else if !p.pinned(row) {
+			blocked[f] = true // the changefeed's other dispatchers would wait for the same node
+		}
+	}
+}
+
+// relocate moves a dispatcher to the best other node, and reports whether that node could take it now.
+func (p *planner) relocate(row fsm.Dispatcher, from *node, why string) bool {
+	to := p.choose(row, isSplit(row))
+	if to == nil || to.node == from {
+		return false
+	}
+	f := p.feedOf(row)
+	if !p.accepts(f, to) && !p.nothingToLose(f, from, to) {
+		return false
+	}
+	p.move(row, from, to, why)
+	return true
+}
+
+// nothingToLose reports whether a drain may proceed to a node whose check has failed. It may if the origin's check fails too,
+// because otherwise an outage of a source or a sink would block every drain.
+func (p *planner) nothingToLose(f *feed, from *node, to *member) bool {
+	if from.number >= 0 || to.trust != unreachable {
+		return false
+	}
+	route := Route{from.incarnation, f.ID}
+	check, checked := p.checks[route]
+	if !checked {
+		p.request(route)
+	}
+	return checked && !check.OK
+}

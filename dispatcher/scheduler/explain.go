@@ -1,0 +1,218 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// Explanation says why a dispatcher is on its node, or why it has none. Code is stable, and Text is a sentence for people.
+type Explanation struct {
+	Code, Text string
+	// Nodes says why each other node is passed over. It is sorted by name.
+	Nodes []NodeExplanation
+}
+
+// NodeExplanation gives the first reason that keeps a dispatcher off a node.
+type NodeExplanation struct {
+	Node       fsm.NodeName
+	Code, Text string
+}
+
+// Explain describes the scheduler's present decision about a dispatcher. It returns false if the dispatcher does not exist.
+// The dispatcher's history has the reasons for its past moves.
+func Explain(in Input, id fsm.DispatcherID) (Explanation, bool) {
+	row, ok := in.View.Dispatcher(id)
+	if !ok {
+		return Explanation{}, false
+	}
+	e := explainer{planner: newPlanner(in), row: row}
+	e.feed = e.feedOf(row)
+	e.members = e.pool(e.feed)
+	e.own = e.members.member(e.nodeOf[row.Incarnation])
+	e.findNextStep(Make(in))
+	var out Explanation
+	out.Code, out.Text = e.situation()
+	for n := range in.View.Nodes() {
+		if n.Incarnation != row.Incarnation {
+			code, text := e.passedOver(&n)
+			out.Nodes = append(out.Nodes, NodeExplanation{Node: n.Name, Code: code, Text: text})
+		}
+	}
+	return out, true
+}
+
+type explainer struct {
+	*planner
+	row     fsm.Dispatcher
+	feed    *feed
+	members *pool
+	own     *member // nil if the dispatcher is not on a member of its pool
+	// destination is where a running operator or the next plan takes the dispatcher, and why is that plan's reason.
+	destination fsm.NodeName
+	why         string
+}
+
+func (e *explainer) findNextStep(plan Plan) {
+	if op, ok := e.in.View.Operator(e.row.Slot); ok {
+		e.destination = op.To
+	}
+	for i, proposal := range plan.Proposals {
+		if req, ok := proposal.Command.(*fsm.AdmitOperator); ok && req.Dispatcher == e.row.ID && req.To != "" {
+			e.destination = req.To
+			e.why = plan.Reasons[i]
+		}
+	}
+}
+
+func (e *explainer) situation() (code, text string) {
+	op, operating := e.in.View.Operator(e.row.Slot)
+	switch {
+	case operating:
+		return "operator-running", fmt.Sprintf("%v operator %v, which %s requested, is running", op.Kind, op.ID, cmp.Or(op.By, "a client"))
+	case e.why != "":
+		return "planned", fmt.Sprintf("it goes to %s next, because %s", e.destination, e.why)
+	case e.row.Phase == fsm.Absent:
+		return e.whyAbsent()
+	default:
+		return e.whyHere()
+	}
+}
+
+func (e *explainer) whyAbsent() (code, text string) {
+	holder, held := e.in.View.HeldBy(e.row)
+	pin, pinned := e.in.View.Pin(e.row.ID)
+	dueMS := e.row.FailedMS + e.in.Limits.backoff(e.row.Failures)
+	switch {
+	case e.feed.Status != fsm.ChangefeedRunning:
+		return "changefeed-stopped", "its changefeed is not running"
+	case e.in.View.HoldLeftMS() > 0:
+		return "restore-hold", fmt.Sprintf("nothing starts for another %v, until the leases from before the restore have ended",
+			seconds(e.in.View.HoldLeftMS()))
+	case held:
+		return "held", fmt.Sprintf("removal %v of an overlapping range must finish first", holder.ID)
+	case e.nowMS < dueMS:
+		return "backing-off", fmt.Sprintf("it has failed %d times in a row, and is tried again in %v", e.row.Failures, seconds(dueMS-e.nowMS))
+	case pinned:
+		return "pinned", fmt.Sprintf("it is pinned to %s, which cannot take it now; bring that node back, or unpin it", pin)
+	case len(e.members.members) == 0:
+		return "no-eligible-node", "no usable node is eligible for its changefeed; start one, or change the changefeed's required labels"
+	default:
+		return "queued", "it waits for its turn, because the number of concurrent starts is limited"
+	}
+}
+
+func (e *explainer) whyHere() (code, text string) {
+	pin, pinned := e.in.View.Pin(e.row.ID)
+	n, _ := e.in.View.NodeOf(e.row.Incarnation)
+	by, moved := e.movedBy(e.row)
+	switch {
+	case pinned && pin == n.Name:
+		return "pinned", "it is pinned to this node"
+	case pinned:
+		return "cannot-leave", fmt.Sprintf("it is pinned to %s, which cannot take it now", pin)
+	case e.own == nil || e.own.trust == unreachable:
+		_, text = e.passedOver(&n)
+		return "cannot-leave", "it should leave this node, but no other can take it now: " + text
+	case moved && by != By:
+		return "moved-by-user", fmt.Sprintf("%s moved it here; balancing may move it again unless it is pinned", cmp.Or(by, "a client"))
+	case len(e.members.members) == 1:
+		return "only-node", "no other usable node is eligible for its changefeed"
+	case !e.optimizing():
+		return "balancing-off", "it was placed here, and balancing is switched off"
+	case e.packed() && e.own.held > 1:
+		return "packed", fmt.Sprintf("the node runs %d other dispatchers of its changefeed, which share one replication slot", e.own.held-1)
+	default:
+		return "balanced", fmt.Sprintf("no move is due: the node has a load of %.0f for each 100 of its weight, and the mean of its pool is %.0f",
+			e.own.pressure(), e.members.mean())
+	}
+}
+
+func (e *explainer) packed() bool { return e.feed.packed && !isSplit(e.row) }
+
+// passedOver returns the first reason that rules a node out, or else the first that makes it a worse choice.
+func (e *explainer) passedOver(row *fsm.Node) (code, text string) {
+	n := e.nodeOf[row.Incarnation]
+	pin, pinned := e.in.View.Pin(e.row.ID)
+	switch {
+	case row.Name == e.destination:
+		return "chosen", "it is the destination"
+	case row.Status != fsm.NodeStatusLive:
+		return "not-live", fmt.Sprintf("it is %v", row.Status)
+	case row.Draining:
+		return "draining", "it is draining"
+	case n == nil:
+		return "not-connected", "the leader has not heard from it recently"
+	case pinned && pin != row.Name:
+		return "pinned-elsewhere", fmt.Sprintf("the dispatcher is pinned to %s", pin)
+	case !e.supports(e.feed, n):
+		return "unsupported", e.whyUnsupported(n)
+	case !e.eligible(e.feed, n):
+		return "missing-labels", fmt.Sprintf("it lacks a label that the changefeed requires: %s", e.feed.Placement.Require)
+	}
+	m := e.members.member(n)
+	if code, text = e.troubleOf(m); code != "" {
+		return code, text
+	}
+	return e.disadvantageOf(m)
+}
+
+func (e *explainer) whyUnsupported(n *node) string {
+	why := ""
+	if e.in.WhyUnsupported != nil {
+		why = e.in.WhyUnsupported(n.incarnation, e.feed.Changefeed)
+	}
+	return cmp.Or(why, "it does not support the changefeed's source or sink")
+}
+
+func (e *explainer) troubleOf(m *member) (code, text string) {
+	switch {
+	case m.trust == unreachable:
+		return "check-failed", "it cannot reach the source or the sink: " + e.checks[Route{m.incarnation, e.feed.ID}].Detail
+	case m.trust == suspect:
+		s := e.past.suspects[suspicion{m.name, e.feed.ID}]
+		return "suspect", fmt.Sprintf("the changefeed has failed there %d times, last %v ago with %s: %s",
+			s.Failures, seconds(e.nowMS-s.LastMS), s.Reason, s.Detail)
+	case m.trust == waiting:
+		return "probe-failed", "a dispatcher of another changefeed has just failed to move there"
+	case e.streakOf(e.row).failedOn[m.name] > 0:
+		return "failed-there", "the dispatcher has just failed there"
+	case m.placements >= m.capacity:
+		return "full", "it has reached max_placements_per_node"
+	case m.starts <= 0:
+		return "starting", "it is busy starting other dispatchers"
+	default:
+		return "", ""
+	}
+}
+
+func (e *explainer) disadvantageOf(m *member) (code, text string) {
+	load := fmt.Sprintf("it has a load of %.0f for each 100 of its weight", m.pressure())
+	switch {
+	case e.own == nil:
+		return "eligible", load
+	case !e.members.keepsSpread(e.own, m, 1):
+		return "spread", fmt.Sprintf("the move would spread the changefeed less evenly by %s", e.feed.Placement.SpreadBy)
+	case e.packed() && m.held == 0 && e.own.held > 1 && e.own.share <= e.packLimit(e.own.node):
+		return "costs-slot", fmt.Sprintf("it would cost the source another replication slot, which a load below %.0f does not justify",
+			e.packLimit(e.own.node))
+	case m.pressure() >= e.own.pressure():
+		return "busier", fmt.Sprintf("%s, which is no less than %.0f", load, e.own.pressure())
+	case !e.optimizing():
+		return "balancing-off", load + ", but balancing is switched off"
+	case !e.joined(m.node):
+		return "just-joined", fmt.Sprintf("it registered %v ago, and gets moves after %v", seconds(m.ageMS), seconds(e.in.Limits.JoinMS))
+	case e.restartsNext(m.node):
+		return "may-restart", "other nodes have just restarted, and it may be next"
+	case !e.cooledDown(e.row):
+		return "cooldown", load + ", but the dispatcher has just started or failed, or is in a long write or at a barrier"
+	case e.moveRoom() == 0:
+		return "move-budget", load + ", but the budget of moves is used up for now"
+	default:
+		return "no-gain", fmt.Sprintf("%s against %.0f, and moving this dispatcher would gain too little", load, e.own.pressure())
+	}
+}
+
+// seconds formats milliseconds as whole seconds, rounded up.
+func seconds(ms uint64) string { return fmt.Sprintf("%d s", (ms+999)/1_000) }

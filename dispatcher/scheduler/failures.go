@@ -1,0 +1,194 @@
+package scheduler
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/weir-project/weir/fsm"
+)
+
+// A node on which nothing can start is always the emptiest, so a scheduler that looks only at load sends it everything. This
+// file finds such nodes in the placement history, which is replicated and so survives a change of leader.
+//
+// A failure is blamed on its node unless the same dispatcher is failing on other nodes too. The node is then suspect for that
+// changefeed, until a later placement of the changefeed runs there or the failure is older than failureMemoryMS.
+
+const (
+	failureMemoryMS = 600_000
+	// recordsPerPlan limits the ended placements that one plan reads, and failuresPerPlan the failed ones that it judges.
+	recordsPerPlan  = 1_024
+	failuresPerPlan = 256
+	// proofsPerNode limits the dispatchers that are scanned for one that clears a suspect.
+	proofsPerNode = 1_024
+	// provingMS is how long a placement must run to clear a suspect, because a fault may show only at the first write.
+	provingMS = 3_000
+)
+
+// Suspect is a node on which placements of a changefeed have failed recently, while nothing points to the work itself.
+type Suspect struct {
+	Node       fsm.NodeName
+	Changefeed fsm.ChangefeedID
+	Failures   int
+	// LastMS, Reason and Detail describe the latest failure.
+	LastMS         uint64
+	Reason, Detail string
+
+	lastAt uint64 // log index
+}
+
+// Suspects returns the nodes that the scheduler avoids for a changefeed, sorted by node and changefeed.
+func Suspects(view *fsm.View) []Suspect {
+	return slices.SortedFunc(maps.Values(readPast(view).suspects), func(a, b Suspect) int {
+		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Changefeed, b.Changefeed))
+	})
+}
+
+// suspicion is keyed by the node's name, because a restart rarely repairs a configuration.
+type suspicion struct {
+	node       fsm.NodeName
+	changefeed fsm.ChangefeedID
+}
+
+// past is what the recent placement history says about the nodes.
+type past struct {
+	suspects map[suspicion]Suspect
+	// interruptedMS is when a dispatcher that had been running elsewhere last failed to start on each node.
+	interruptedMS map[fsm.NodeName]uint64
+	// goodbyeAgeMS is the time since a node with work last shut down gracefully.
+	goodbyeAgeMS uint64
+}
+
+func readPast(view *fsm.View) past {
+	h := past{suspects: make(map[suspicion]Suspect), interruptedMS: make(map[fsm.NodeName]uint64), goodbyeAgeMS: math.MaxUint64}
+	nowMS := view.Meta().TimeMS
+	records, failures := 0, 0
+	for r := range view.RecentPlacements() {
+		if nowMS-r.EndedMS >= failureMemoryMS || records == recordsPerPlan || failures == failuresPerPlan {
+			break
+		}
+		records++
+		if r.Reason == fsm.EndedByGoodbye {
+			h.goodbyeAgeMS = min(h.goodbyeAgeMS, nowMS-r.EndedMS)
+		}
+		if failed(&r) {
+			failures++
+			h.judge(view, &r)
+		}
+	}
+	maps.DeleteFunc(h.suspects, func(_ suspicion, s Suspect) bool { return cleared(view, &s) })
+	return h
+}
+
+// failed reports whether a placement ended with an error, rather than by an order or together with its node.
+func failed(r *fsm.PlacementRecord) bool {
+	switch r.Reason {
+	case fsm.EndedByOperator, fsm.EndedByGoodbye, fsm.EndedByExpiry, fsm.EndedByExit, fsm.EndedByGeneration:
+		return false
+	default:
+		return r.Operator == 0
+	}
+}
+
+// judge records a failure. Failures arrive newest first.
+func (h *past) judge(view *fsm.View, r *fsm.PlacementRecord) {
+	row, exists := view.Dispatcher(r.Dispatcher)
+	if !exists {
+		return
+	}
+	moved, elsewhere := circumstances(view, row, r)
+	if moved {
+		h.interruptedMS[r.Node] = max(h.interruptedMS[r.Node], r.EndedMS)
+	}
+	if elsewhere {
+		return
+	}
+	table, _ := view.Table(row.Table)
+	key := suspicion{r.Node, table.Changefeed}
+	s, known := h.suspects[key]
+	if !known {
+		s = Suspect{Node: r.Node, Changefeed: table.Changefeed, LastMS: r.EndedMS, Reason: r.Reason, Detail: r.Detail, lastAt: r.EndedAt}
+	}
+	s.Failures++
+	h.suspects[key] = s
+}
+
+// circumstances reports whether the failed placement was the destination of a move, and whether the dispatcher has also
+// failed on another node and has not been seen to work since.
+func circumstances(view *fsm.View, row fsm.Dispatcher, failure *fsm.PlacementRecord) (moved, elsewhere bool) {
+	afterMove, worked := false, false
+	for r := range view.History(row.ID) {
+		switch {
+		case r.Epoch == failure.Epoch:
+			moved = afterMove
+		case failed(&r):
+			elsewhere = elsewhere || r.Node != failure.Node
+		case r.HasRun && r.Epoch < failure.Epoch:
+			elsewhere = false // those were earlier troubles
+		case r.HasRun:
+			worked = true
+		}
+		afterMove = r.OperatorKind == fsm.OpMove
+	}
+	return moved, elsewhere && !worked && !provenToRun(view, row)
+}
+
+func provenToRun(view *fsm.View, row fsm.Dispatcher) bool {
+	return row.Phase == fsm.Running && view.Meta().TimeMS-row.PhaseMS >= provingMS
+}
+
+// cleared reports whether the suspect has started work of the changefeed since its last failure. Work from before does not
+// count, because open connections outlive a changed password or firewall rule.
+func cleared(view *fsm.View, s *Suspect) bool {
+	n, _ := view.Node(s.Node)
+	if running, _ := view.Crew(s.Changefeed, n.Incarnation); running == 0 {
+		return false
+	}
+	budget := proofsPerNode
+	for row := range view.DispatchersOn(n.Incarnation) {
+		if budget == 0 {
+			return true // it runs too much to be broken
+		}
+		budget--
+		if row.PlacedAt <= s.lastAt || !provenToRun(view, row) {
+			continue
+		}
+		if table, _ := view.Table(row.Table); table.Changefeed == s.Changefeed {
+			return true
+		}
+	}
+	return false
+}
+
+// streak describes the placements of a dispatcher that have failed since it last ended normally.
+type streak struct {
+	// failedOn maps each node to the position of its latest failure in the streak, starting at 1.
+	failedOn map[fsm.NodeName]int
+	// origin is the node from which a move took the dispatcher just before the streak.
+	origin fsm.NodeName
+	// killsNodes means that the dispatcher's nodes keep dying.
+	killsNodes bool
+}
+
+func (p *planner) streakOf(row fsm.Dispatcher) streak {
+	if row.Failures == 0 || row.Phase != fsm.Absent {
+		return streak{}
+	}
+	s := streak{failedOn: make(map[fsm.NodeName]int)}
+	position := 0
+	for r := range p.in.View.History(row.ID) {
+		position++
+		if failed(&r) {
+			s.failedOn[r.Node] = position
+		} else {
+			clear(s.failedOn)
+			s.origin = ""
+		}
+		if r.OperatorKind == fsm.OpMove {
+			s.origin = r.Node
+		}
+		s.killsNodes = row.Failures >= 2 && (r.Reason == fsm.EndedByExpiry || r.Reason == fsm.EndedByExit)
+	}
+	return s
+}

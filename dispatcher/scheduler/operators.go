@@ -1,0 +1,141 @@
+package scheduler
+
+import "github.com/weir-project/weir/fsm"
+
+// operatorStats summarizes the running operators.
+type operatorStats struct {
+	complete  bool // all operators were scanned
+	moves     int
+	splits    int
+	merges    int
+	movesFrom map[fsm.NodeName]int    // moves by origin, including those that have already stopped there
+	leaving   map[fsm.Incarnation]int // placements that are being stopped, removed or moved away
+	// changes holds, by changefeed name, how many running placements each node will gain or lose.
+	changes map[string]map[fsm.Incarnation]int
+	// running are the oldest moves.
+	running []runningMove
+	stuck   []fsm.Operator // oldest first
+}
+
+type runningMove struct {
+	dispatcher fsm.DispatcherID
+	from, to   fsm.Incarnation
+	stopped    bool // at its origin
+}
+
+const (
+	// stuckPerPlan limits the stuck operators that one plan handles.
+	stuckPerPlan = 64
+	// movesPerPlan limits the running moves whose rates and destinations one plan looks up.
+	movesPerPlan = 256
+	// finishedPerPlan limits the finished operators that one plan scans to count the moves of the last minute.
+	finishedPerPlan = 4_096
+	minuteMS        = 60_000
+)
+
+func scanOperators(in Input) operatorStats {
+	c := operatorStats{
+		complete: true, movesFrom: make(map[fsm.NodeName]int), leaving: make(map[fsm.Incarnation]int),
+		changes: make(map[string]map[fsm.Incarnation]int),
+	}
+	budget := in.Limits.Operators
+	for op := range in.View.Operators() {
+		if budget == 0 {
+			c.complete = false
+			break
+		}
+		budget--
+		c.add(&op)
+	}
+	return c
+}
+
+func (c *operatorStats) add(op *fsm.Operator) {
+	switch op.Kind {
+	case fsm.OpMove:
+		c.addMove(op)
+	case fsm.OpRemove, fsm.OpStop:
+		c.leaving[op.FromIncarnation]++
+	case fsm.OpSplit:
+		c.splits++
+	case fsm.OpMerge:
+		c.merges++
+	case fsm.OpAdd:
+		c.change(op.Changefeed, op.ToIncarnation, 1)
+	}
+	if op.StuckAt != 0 && len(c.stuck) < stuckPerPlan {
+		c.stuck = append(c.stuck, *op)
+	}
+}
+
+func (c *operatorStats) addMove(op *fsm.Operator) {
+	c.moves++
+	c.movesFrom[op.From]++
+	c.change(op.Changefeed, op.ToIncarnation, 1)
+	if !op.Moved {
+		c.leaving[op.FromIncarnation]++
+		c.change(op.Changefeed, op.FromIncarnation, -1)
+	}
+	if len(c.running) < movesPerPlan {
+		c.running = append(c.running, runningMove{op.Dispatcher, op.FromIncarnation, op.ToIncarnation, op.Moved})
+	}
+}
+
+func (c *operatorStats) change(changefeed string, inc fsm.Incarnation, by int) {
+	changes := c.changes[changefeed]
+	if changes == nil {
+		changes = make(map[fsm.Incarnation]int)
+		c.changes[changefeed] = changes
+	}
+	changes[inc] += by
+}
+
+// optimizing reports whether moves that are not necessary, for balance and for gathering, are switched on.
+func (p *planner) optimizing() bool {
+	return p.in.Limits.BalanceMoves > 0 && (!p.meta.Policy.Scheduling.BalanceOff || p.in.DryRun)
+}
+
+// moveRoom returns how many more such moves the plan may propose.
+func (p *planner) moveRoom() int {
+	room := min(p.room(), p.in.Limits.BalanceMoves-p.ops.moves)
+	if room <= 0 || p.in.Limits.MovesPerMinute == 0 {
+		return max(room, 0)
+	}
+	if p.movesLeft < 0 {
+		p.movesLeft = max(0, p.in.Limits.MovesPerMinute-p.recentMoves())
+	}
+	return max(0, min(room, p.movesLeft-p.ops.moves))
+}
+
+// recentMoves counts the scheduler's moves that have finished within the last minute.
+func (p *planner) recentMoves() int {
+	moves := 0
+	budget := finishedPerPlan
+	for op := range p.in.View.FinishedOperators() {
+		if budget == 0 || p.nowMS-op.EndedMS >= minuteMS {
+			break
+		}
+		budget--
+		if op.Kind == fsm.OpMove && op.By == By {
+			moves++
+		}
+	}
+	return moves
+}
+
+// movedBy returns who asked for the move that brought a dispatcher to its node. It returns false if there was no such move,
+// or if its record is no longer retained.
+func (p *planner) movedBy(row fsm.Dispatcher) (string, bool) {
+	var last fsm.PlacementRecord
+	for record := range p.in.View.History(row.ID) {
+		last = record
+	}
+	op, ok := p.in.View.Operator(last.Operator)
+	return op.By, ok && op.Kind == fsm.OpMove && op.Epoch == row.Epoch
+}
+
+// movedByUser reports whether someone other than the scheduler chose the dispatcher's node.
+func (p *planner) movedByUser(row fsm.Dispatcher) bool {
+	by, moved := p.movedBy(row)
+	return moved && by != By
+}

@@ -1,0 +1,95 @@
+package scheduler
+
+import "slices"
+
+// A move stops a dispatcher that works before it is known to work at the destination. This file limits the harm that a broken
+// destination can do. A node that performs checks must first pass one. A node that runs nothing of the changefeed then gets
+// one dispatcher, the probe, and gets more only once that runs. After a failed probe, the node waits for Limits.ProbeMS.
+
+// trust ranks the members of a pool by their recent record. Lower is better.
+type trust uint8
+
+const (
+	trusted     trust = iota
+	waiting           // a probe of some changefeed has just failed there
+	suspect           // placements of this changefeed have failed there
+	unreachable       // its check has failed
+)
+
+// maxProbeDoublings limits the growth of the interval between the probes of a suspect.
+const maxProbeDoublings = 3
+
+// proven reports whether the node runs some of the changefeed and is not suspect.
+func (p *planner) proven(f *feed, n *node) bool {
+	running, _ := p.in.View.Crew(f.ID, n.incarnation)
+	_, suspected := p.past.suspects[suspicion{n.name, f.ID}]
+	return running > 0 && !suspected
+}
+
+// judgeMembers sets the trust of a new pool's members.
+func (p *planner) judgeMembers(f *feed) {
+	if len(p.checks)+len(p.past.suspects)+len(p.past.interruptedMS) == 0 {
+		return
+	}
+	for i := range f.pool.members {
+		m := &f.pool.members[i]
+		check, checked := p.checks[Route{m.incarnation, f.ID}]
+		_, suspected := p.past.suspects[suspicion{m.name, f.ID}]
+		switch {
+		case checked && !check.OK:
+			m.trust = unreachable
+		case suspected:
+			m.trust = suspect
+		case !m.proven && p.justInterrupted(m.node):
+			m.trust = waiting
+		}
+		m.proven = m.proven && m.trust == trusted
+	}
+}
+
+func (p *planner) justInterrupted(n *node) bool {
+	atMS, interrupted := p.past.interruptedMS[n.name]
+	return interrupted && p.nowMS-atMS < p.in.Limits.ProbeMS
+}
+
+// probeDueMS returns when a suspect may be probed. The interval grows with its failures, and starts above ProbeMS so that a
+// node that is broken for one changefeed gets its turn with the others.
+func (p *planner) probeDueMS(s Suspect) uint64 {
+	return s.LastMS + p.in.Limits.ProbeMS<<min(s.Failures, maxProbeDoublings)
+}
+
+// worthTrying reports whether the member may get running work now or once a check or a probe has finished.
+func (p *planner) worthTrying(f *feed, m *member) bool {
+	if m.trust != suspect {
+		return m.trust == trusted
+	}
+	return !p.justInterrupted(m.node) && p.nowMS >= p.probeDueMS(p.past.suspects[suspicion{m.name, f.ID}])
+}
+
+// accepts reports whether one more running dispatcher of the changefeed may move to the member now. If only a check is
+// missing, it requests that check.
+func (p *planner) accepts(f *feed, m *member) bool {
+	if !m.free() || !p.worthTrying(f, m) {
+		return false
+	}
+	route := Route{m.incarnation, f.ID}
+	_, checked := p.checks[route]
+	if !checked && !p.in.DryRun && p.in.CanCheck != nil && p.in.CanCheck(m.incarnation) {
+		p.request(route)
+		return false
+	}
+	if m.proven || p.in.Limits.ProbeMS == 0 || (p.in.DryRun && m.trust == trusted) {
+		return true
+	}
+	// A node that has passed its checks is unlikely to be broken, so its probes for different changefeeds may overlap.
+	return !m.probed && (checked || !m.probing)
+}
+
+// checksPerPlan limits Plan.Checks.
+const checksPerPlan = 64
+
+func (p *planner) request(route Route) {
+	if len(p.wanted) < checksPerPlan && !slices.Contains(p.wanted, route) {
+		p.wanted = append(p.wanted, route)
+	}
+}
