@@ -133,7 +133,9 @@ func (m *meter) demand(now clock.Reading) uint64 {
 }
 
 // inLongWrite reports whether the placement has been working on one transaction for a while. A move would discard that work.
-func (m *meter) inLongWrite() bool { return m.started && clock.MinElapsed(m.advanced, m.at) > 2*rateWindow }
+func (m *meter) inLongWrite() bool {
+	return m.started && clock.MinElapsed(m.advanced, m.at) > 2*rateWindow
+}
 
 // fading returns the factor that applies to the averages now. Nodes report only changes, so silence means idleness.
 func (m *meter) fading(now clock.Reading) float64 {

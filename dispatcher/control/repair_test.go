@@ -114,7 +114,13 @@ func TestHazard_PolicyFencesANodeThatNeverConfirmsAStop(t *testing.T) {
 		require.Equal(t, fsm.Running, h.dispatcher(2).Phase)
 		cancels, _ = of[*fsm.CancelOperator](h.log)
 		require.Len(t, cancels, 1)
-	})
+	}, withoutBalancing)
+}
+
+// withoutBalancing keeps work where the test has put it.
+func withoutBalancing(c *Config) {
+	c.Limits = scheduler.DefaultLimits()
+	c.Limits.BalanceMoves = 0
 }
 
 // Rejected moves, cancellations and fences are retried with exponential backoff while their subject is unchanged.
@@ -122,7 +128,10 @@ func TestRejectedRepairsBackOff(t *testing.T) {
 	for name, is := range map[string]func(fsm.Command) bool{
 		"cancel": func(c fsm.Command) bool { _, ok := c.(*fsm.CancelOperator); return ok },
 		"fence":  func(c fsm.Command) bool { _, ok := c.(*fsm.FenceNode); return ok },
-		"move":   func(c fsm.Command) bool { a, ok := c.(*fsm.AdmitOperator); return ok && a.Op == fsm.OpMove },
+		"move": func(c fsm.Command) bool {
+			a, ok := c.(*fsm.AdmitOperator)
+			return ok && a.Op == fsm.OpMove && a.Dispatcher == 1
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(h *harness) {
@@ -153,7 +162,7 @@ func TestRejectedRepairsBackOff(t *testing.T) {
 				h.pass(33 * time.Second)
 				require.InDelta(t, 6, len(asked), 1, "at 0, 1, 3, 7, 15 and 31 seconds: %v", asked)
 				require.Equal(t, fsm.NodeStatusLive, n.row().Status)
-			})
+			}, withoutBalancing)
 		})
 	}
 }
@@ -210,8 +219,8 @@ func TestNewNodeGetsItsShare(t *testing.T) {
 		h.pass(9 * time.Second)
 		require.Zero(t, n2.holds(), "a new node might leave again immediately")
 		h.pass(10 * time.Second)
-		require.Equal(t, 7, n1.holds())
-		require.Equal(t, 5, n2.holds())
+		require.Equal(t, 6, n1.holds())
+		require.Equal(t, 6, n2.holds())
 		before := h.leader.Counters().Planned
 		h.pass(2 * time.Minute)
 		require.Equal(t, before, h.leader.Counters().Planned)

@@ -7,7 +7,10 @@ import (
 )
 
 // auditShare limits the audit to 1/auditShare of Limits.Scan, because it runs in every plan and rarely finds anything.
-const auditShare = 16
+const auditShare = 32
+
+// nodesPerRead is how many nodes of a pool cost about as much as reading one dispatcher.
+const nodesPerRead = 4
 
 // audit corrects placements that were right when they were made. Pins, labels, placement rules and loads can all change under
 // a running dispatcher. Each plan looks at every pin and at some changefeeds, continuing from the cursor. It returns the
@@ -34,7 +37,7 @@ func (p *planner) audit() (read int) {
 		}
 		budget -= 1 + nodes
 		if f.pool != nil {
-			budget -= len(p.nodes) / auditShare
+			budget -= len(p.nodes) / nodesPerRead
 		}
 	}
 	return read

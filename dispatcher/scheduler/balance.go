@@ -51,6 +51,7 @@ func (p *planner) balance() int {
 		return 0
 	}
 	b.byLoad = slices.SortedStableFunc(slices.Values(p.nodes), comparePressure)
+	p.skipped = 0
 	b.returns = make(map[*node]stock)
 	b.waiting = make(map[*node]bool)
 	// Nodes that cannot be relieved use up the budget. About every other search starts further down, so that they cannot starve
@@ -60,12 +61,12 @@ func (p *planner) balance() int {
 		skip = int(turn / 2 % uint64(len(p.nodes)))
 	}
 	for i := range b.byLoad {
-		if b.budget <= 0 || p.room() == 0 || p.ops.moves >= p.in.Limits.BalanceMoves {
+		if b.budget <= p.skipped || p.room() == 0 || p.ops.moves >= p.in.Limits.BalanceMoves {
 			break
 		}
 		b.relieve(b.byLoad[len(b.byLoad)-1-(i+skip)%len(b.byLoad)])
 	}
-	return p.in.Limits.Scan - b.budget
+	return p.in.Limits.Scan - b.budget + p.skipped
 }
 
 func comparePressure(a, b *node) int { return cmp.Compare(a.pressure(), b.pressure()) }
@@ -83,7 +84,8 @@ func (b *balancer) apart(from, to *node) bool {
 
 // relieve proposes transfers from one node.
 func (b *balancer) relieve(from *node) {
-	if b.waiting[from] || !b.apart(from, b.byLoad[0]) {
+	idlest := slices.IndexFunc(b.byLoad, func(n *node) bool { return !b.waiting[n] })
+	if b.waiting[from] || !b.apart(from, b.byLoad[idlest]) {
 		return
 	}
 	b.budget--
@@ -129,7 +131,7 @@ func newPair(from, to *node, mean float64, cold bool) pair {
 // partnersFor returns the nodes that should take some of a changefeed's work from a node, best first.
 func (b *balancer) partnersFor(f *feed, from *node) []pair {
 	if f.pool == nil {
-		b.budget -= len(b.nodes) / auditShare
+		b.budget -= len(b.nodes) / nodesPerRead
 	}
 	pool := b.pool(f)
 	mean := pool.mean()

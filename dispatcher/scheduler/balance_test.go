@@ -54,7 +54,9 @@ func TestASlowNodeSheds(t *testing.T) {
 	r := newRounds(t, "fast", "slow")
 	r.feed("a", 29)
 	r.pass(60)
-	r.in.Speed = func(inc fsm.Incarnation) float64 { return map[bool]float64{true: 0.5, false: 1}[inc == r.incarnation("slow")] }
+	r.in.Speed = func(inc fsm.Incarnation) float64 {
+		return map[bool]float64{true: 0.5, false: 1}[inc == r.incarnation("slow")]
+	}
 	r.pass(60)
 	require.Equal(t, map[string]int{"fast": 20, "slow": 10}, r.counts("a"))
 }

@@ -60,7 +60,10 @@ func (p *planner) choose(row fsm.Dispatcher, split bool) *member {
 		c.siblings = p.spread.of(p.groupOf(row))
 	}
 	if p.restarting() {
-		c.mean = pool.mean()
+		if pool.firstMean == 0 {
+			pool.firstMean = pool.mean()
+		}
+		c.mean = pool.firstMean
 	}
 	best := p.best(pool, &c, row)
 	if best == nil || !best.free() {

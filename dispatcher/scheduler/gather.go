@@ -82,6 +82,7 @@ const partsPerChangefeed = 16
 // that is too large to read in one plan, or while one of its dispatchers is not running.
 func (p *planner) partsOf(f *feed) (parts []*part, read int) {
 	pool := p.pool(f)
+	holders := len(slices.Collect(p.in.View.Crews(f.ID)))
 	byNode := make(map[*member]*part)
 	for table := range p.in.View.Tables(f.ID) {
 		for row := range p.in.View.DispatchersOfTable(table.ID) {
@@ -98,6 +99,9 @@ func (p *planner) partsOf(f *feed) (parts []*part, read int) {
 				parts = append(parts, byNode[m])
 			}
 			p.addToPart(byNode[m], row)
+			if len(parts) == holders && !slices.ContainsFunc(parts, func(a *part) bool { return !a.fixed }) {
+				return nil, read
+			}
 		}
 	}
 	slices.SortStableFunc(parts, func(a, b *part) int { return cmp.Compare(a.load, b.load) })
@@ -107,7 +111,7 @@ func (p *planner) partsOf(f *feed) (parts []*part, read int) {
 func (p *planner) addToPart(a *part, row fsm.Dispatcher) {
 	a.load += p.rateOf(row) + p.idle
 	a.fixed = a.fixed || isSplit(row) || p.pinned(row) || a.load > p.packLimit(a.on.node)
-	a.apart = a.apart || p.movedByUser(row)
+	a.apart = a.apart || (!isSplit(row) && p.movedByUser(row))
 	if !a.fixed {
 		a.rows = append(a.rows, row)
 		a.ready = a.ready && p.movable(row) && p.cooledDown(row)

@@ -55,7 +55,9 @@ func (p *planner) joined(n *node) bool { return n.ageMS >= p.in.Limits.JoinMS }
 func (p *planner) restarting() bool { return p.past.goodbyeAgeMS < p.in.Limits.RestartMS }
 
 // restartsNext reports whether a rolling restart may be under way and has not reached the node yet.
-func (p *planner) restartsNext(n *node) bool { return p.restarting() && n.ageMS >= p.in.Limits.RestartMS }
+func (p *planner) restartsNext(n *node) bool {
+	return p.restarting() && n.ageMS >= p.in.Limits.RestartMS
+}
 
 func (p *planner) readNodes() {
 	p.nodeOf = make(map[fsm.Incarnation]*node)
@@ -160,7 +162,9 @@ func (p *planner) dispatchersOf(n *node, wanted func(*feed) bool) iter.Seq[fsm.D
 				last = f
 				want = wanted(f)
 			}
-			if want && !yield(row) {
+			if !want {
+				p.skipped++
+			} else if !yield(row) {
 				return
 			}
 		}
@@ -168,14 +172,21 @@ func (p *planner) dispatchersOf(n *node, wanted func(*feed) bool) iter.Seq[fsm.D
 }
 
 // shortScan is the number of dispatchers that are cheaper to scan than to ask each changefeed whether it runs on their node.
-const shortScan = 1_024
+const shortScan = 256
 
 // mayRunAny reports whether a node's dispatchers are worth scanning for a wanted changefeed.
 func (p *planner) mayRunAny(n *node, wanted func(*feed) bool) bool {
 	if load := p.in.View.Load(n.incarnation); load.Placements <= shortScan {
 		return load.Set > 0
 	}
+	for row := range p.in.View.DispatchersOn(n.incarnation) {
+		if wanted(p.feedOf(row)) { // the usual case
+			return true
+		}
+		break
+	}
 	for f := range p.in.View.Changefeeds() {
+		p.skipped++
 		if running, _ := p.in.View.Crew(f.ID, n.incarnation); running > 0 && wanted(p.feedByID(f.ID)) {
 			return true
 		}

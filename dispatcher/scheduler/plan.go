@@ -41,11 +41,17 @@ const (
 	maxRestMS     = 10_000
 )
 
+// busyProposals is the number of urgent proposals at which a plan does not optimize.
+const busyProposals = 128
+
 // optimize runs the policies that are not urgent. A cluster is often as balanced as it can be without looking so, for example
 // because one table outweighs all others. Finding that out in every plan would keep the leader busy for nothing.
 func (p *planner) optimize() {
 	if p.nowMS < p.in.From.RestUntilMS && p.in.From.RestUntilMS <= p.nowMS+maxRestMS {
 		return
+	}
+	if len(p.proposals) >= busyProposals {
+		return // the loads are about to change too much
 	}
 	read := p.audit() + p.balance()
 	p.next.RestUntilMS = 0
@@ -74,6 +80,7 @@ type planner struct {
 	taken    map[fsm.DispatcherID]bool // dispatchers that this plan moves, splits or merges
 	next     Cursor
 	scanned  int // absent dispatchers scanned
+	skipped  int // dispatchers and changefeeds that dispatchersOf has passed over
 	// movesLeft is what remains of Limits.MovesPerMinute, or -1 until it is first needed.
 	movesLeft int
 

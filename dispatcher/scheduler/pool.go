@@ -55,6 +55,8 @@ func (p *planner) eligible(f *feed, n *node) bool {
 type pool struct {
 	members []member // by node number
 	zones   []zone   // only one unless the changefeed has a spread-by label
+	// firstMean caches mean for choose, which needs no more than an estimate.
+	firstMean float64
 }
 
 // member is a node as one changefeed sees it.

@@ -95,7 +95,7 @@ func (b *balancer) mayMove(u *unit, pair pair, from, to *node, needed float64) b
 		return false
 	}
 	if u.feed.pool == nil {
-		b.budget -= len(b.nodes) / auditShare
+		b.budget -= len(b.nodes) / nodesPerRead
 	}
 	pool := b.pool(u.feed)
 	m := pool.member(to)
@@ -212,7 +212,9 @@ func (b *balancer) keepsSpread(t *transfer) bool {
 }
 
 // peak returns the higher pressure of the pair after a net load has moved.
-func (p pair) peak(net float64) float64 { return max((p.from.load-net)/p.from.weight, (p.to.load+net)/p.to.weight) }
+func (p pair) peak(net float64) float64 {
+	return max((p.from.load-net)/p.from.weight, (p.to.load+net)/p.to.weight)
+}
 
 // worthwhile reports whether moving a net load lowers the pair's peak, and improves a node that is outside the tolerance by
 // at least minGain.

@@ -18,7 +18,7 @@ type Result struct {
 	// SettleSeconds is the time from the shift of the hot spots to the last move before a quiet period. SteadyMoves counts the
 	// moves in the next five minutes.
 	SettleSeconds float64
-	SteadyMoves int
+	SteadyMoves   int
 	// Violations counts the proposals that Apply rejected and, after each phase, the changefeeds that break a placement rule.
 	Violations int
 	// Interruptions is the largest number of running dispatchers that were moved to a broken node within one probe interval.

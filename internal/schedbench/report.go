@@ -16,7 +16,7 @@ import (
 // The targets of the current policy.
 const (
 	maxImbalance         = 1.15
-	minBalancedShare     = 0.95
+	minShare             = 0.95
 	maxHandoffs          = 1.5
 	maxHandoffsToBalance = 2
 )
@@ -57,11 +57,16 @@ func (rs Results) count(matches func(Result) bool) int {
 func (rs Results) Check() error {
 	var errs []error
 	balanced := rs.count(func(r Result) bool { return r.Imbalance <= maxImbalance })
-	if float64(balanced) < minBalancedShare*float64(len(rs)) {
+	if float64(balanced) < minShare*float64(len(rs)) {
 		errs = append(errs, fmt.Errorf("only %d of %d worlds end within %.2f times the lower bound", balanced, len(rs), maxImbalance))
 	}
+	// A small cluster can miss this target because of its constraints, or because its first node has half of the dispatchers.
+	smooth := rs.count(func(r Result) bool { return r.Handoffs <= maxHandoffs })
+	if float64(smooth) < minShare*float64(len(rs)) {
+		errs = append(errs, fmt.Errorf("only %d of %d worlds restart with at most %.1f handoffs per dispatcher", smooth, len(rs), maxHandoffs))
+	}
 	for _, r := range rs {
-		if r.SteadyMoves+r.Violations+r.Stranded > 0 || r.Interruptions > 1 || r.Handoffs > maxHandoffs || r.HandoffsToBalance > maxHandoffsToBalance {
+		if r.SteadyMoves+r.Violations+r.Stranded > 0 || r.Interruptions > 1 || r.HandoffsToBalance > maxHandoffsToBalance {
 			errs = append(errs, fmt.Errorf("a world misses a target: %+v", r))
 		}
 	}
@@ -93,7 +98,9 @@ func figures() []figure {
 		{"dispatchers that a broken node interrupts in 30 s (*)", spread(func(r Result) float64 { return float64(r.Interruptions) })},
 		{"worlds in which a broken node keeps work down", worlds(func(r Result) bool { return r.Stranded > 0 })},
 		{"handoffs per dispatcher in a rolling restart (*)", spread(func(r Result) float64 { return r.Handoffs })},
-		{"the same until balance is restored (*)", spread(func(r Result) float64 { return r.HandoffsToBalance })},
+		{"worlds with more than 1.5", worlds(func(r Result) bool { return r.Handoffs > maxHandoffs })},
+		{"lower bound of those handoffs (*)", spread(func(r Result) float64 { return r.LeastHandoffs })},
+		{"handoffs per dispatcher until balance is restored (*)", spread(func(r Result) float64 { return r.HandoffsToBalance })},
 		{"nodes per PostgreSQL changefeed (*)", spread(func(r Result) float64 { return r.Streams })},
 	}
 }

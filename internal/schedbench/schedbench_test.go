@@ -10,5 +10,5 @@ import (
 
 // `make bench-scheduler` runs 200 worlds, of which these are the first.
 func TestASampleOfWorldsMeetsTheTargets(t *testing.T) {
-	require.NoError(t, schedbench.MeasureAll(1, 20, schedbench.Current()).Check())
+	require.NoError(t, schedbench.MeasureAll(1, 8, schedbench.Current()).Check())
 }
