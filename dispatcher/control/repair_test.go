@@ -128,10 +128,7 @@ func TestRejectedRepairsBackOff(t *testing.T) {
 	for name, is := range map[string]func(fsm.Command) bool{
 		"cancel": func(c fsm.Command) bool { _, ok := c.(*fsm.CancelOperator); return ok },
 		"fence":  func(c fsm.Command) bool { _, ok := c.(*fsm.FenceNode); return ok },
-		"move": func(c fsm.Command) bool {
-			a, ok := c.(*fsm.AdmitOperator)
-			return ok && a.Op == fsm.OpMove && a.Dispatcher == 1
-		},
+		"move":   func(c fsm.Command) bool { a, ok := c.(*fsm.AdmitOperator); return ok && a.Op == fsm.OpMove },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(h *harness) {
@@ -151,7 +148,9 @@ func TestRejectedRepairsBackOff(t *testing.T) {
 					if p.By != scheduler.By || !is(p.Command) {
 						return fsm.Verdict{}, false
 					}
-					asked = append(asked, h.now())
+					if a, move := p.Command.(*fsm.AdmitOperator); !move || a.Dispatcher == 1 { // each dispatcher has its own backoff
+						asked = append(asked, h.now())
+					}
 					return fsm.Verdict{Reason: fsm.LimitReached}, true
 				}})
 				if name == "move" {
