@@ -55,6 +55,11 @@ type Config struct {
 	// SourceSchemes and SinkSchemes are the URI schemes that Sources and Sinks support, such as "postgres". The scheduler
 	// assigns the node only changefeeds that match both. An empty list matches every scheme.
 	SourceSchemes, SinkSchemes []string
+	// Labels and Weight describe the node to the scheduler. Every registration applies them before the node gets work, and so
+	// overrides what an operator has set for the same keys, or as the weight. Other labels are kept, and so is the weight if
+	// Weight is zero. They need feature level 4: below it the registration is retried until the cluster is upgraded.
+	Labels map[string]string
+	Weight uint32
 	// Authorize is called with the URI of a source or sink before the node touches it; an error denies access. A
 	// *StopError supplies the reason code, which is otherwise ReasonNotAllowed. It must be safe for concurrent use. Nil
 	// allows every URI.
@@ -205,6 +210,9 @@ func (c *Config) validate() error {
 		if scheme == "" || scheme != session.SchemeOf(scheme) || !utf8.ValidString(scheme) {
 			return fmt.Errorf("configure node %s: %q is not a URI scheme; use the part of the URI before the colon", c.Node, scheme)
 		}
+	}
+	if c.Weight > fsm.MaxWeight {
+		return fmt.Errorf("configure node %s: Weight %d is above %d", c.Node, c.Weight, fsm.MaxWeight)
 	}
 	if err := c.Timing.Validate(); err != nil {
 		return fmt.Errorf("configure node %s: %w", c.Node, err)

@@ -14,12 +14,14 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/labels"
 )
 
 // Node is the runtime of a worker process. It registers with the cluster, keeps a session with the leader, and runs the
 // dispatchers assigned to it. When an incarnation ends, it registers a new one.
 type Node struct {
 	cfg    Config
+	labels fsm.Labels // Config.Labels
 	log    hclog.Logger
 	ranges *ranges
 	starts chan struct{} // semaphore for Limits.ConcurrentStarts
@@ -41,8 +43,12 @@ func New(cfg Config) (*Node, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+	declared, err := labels.FromMap(cfg.Labels)
+	if err != nil {
+		return nil, fmt.Errorf("configure node %s: %w", cfg.Node, err)
+	}
 	return &Node{
-		cfg: cfg, log: cfg.Logger.Named("node").With("node", string(cfg.Node)), ranges: newRanges(),
+		cfg: cfg, labels: declared, log: cfg.Logger.Named("node").With("node", string(cfg.Node)), ranges: newRanges(),
 		starts: make(chan struct{}, cfg.Limits.ConcurrentStarts),
 	}, nil
 }
@@ -136,6 +142,7 @@ func (n *Node) registration() session.Registration {
 		LeaseMS: uint32(n.cfg.Timing.Lease.Milliseconds()), ClockClass: uint8(clock.ClassOf(n.cfg.Clock)),
 		Protocol: session.Protocol, HighestGeneration: n.highestGeneration(),
 		BootID: n.cfg.Lock.BootID, LockDevice: n.cfg.Lock.Device, LockInode: n.cfg.Lock.Inode,
+		Labels: n.labels, Weight: n.cfg.Weight,
 	}
 	r.Successor = n.cfg.Lock.Proves() && n.ranges.len() == 0
 	return r

@@ -49,6 +49,7 @@ func permissions() map[string]permission {
 	grant(read, "weir.v1.Operators", "GetOperator", "ListOperators", "WaitOperator")
 	grant(read, "weir.v1.Overview", "ListOwnership", "ListConcerns")
 	grant(read, "weir.v1.Revocations", "ListRevocations")
+	grant(read, "weir.v1.Scheduling", "GetPlan")
 	grant(read, "weir.v1.Tables", "ListTables")
 	grant(read, "weir.v1.Verifications", "WaitChangefeed")
 
@@ -62,6 +63,7 @@ func permissions() map[string]permission {
 	grant(operate, "weir.v1.Nodes", "FenceNode", "StartDrain", "ClearDrain")
 	grant(operate, "weir.v1.Operators", "AdmitOperator", "AdmitBatch", "AdmitMany", "CancelOperator")
 	grant(operate, "weir.v1.Revocations", "Revoke", "Unrevoke")
+	grant(operate, "weir.v1.Scheduling", "ConfigureNode", "RemoveNode", "SetPlacementRules", "PinDispatcher")
 	// Even the queries of Sources and Sinks use an agent's database credentials on a URI of the caller's choice.
 	grant(operate, "weir.v1.Sources", "ListSourceTables", "PlanTables", "ListSlots", "DropSlot", "InstallEventTrigger",
 		"UninstallEventTrigger", "ListBlockers")

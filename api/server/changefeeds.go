@@ -32,11 +32,15 @@ func createChangefeed(view *fsm.View, req *weirv1.CreateChangefeedRequest) (fsm.
 	if field, problem := planning.CheckScope(req); field != "" {
 		return nil, malformed(field, problem)
 	}
+	rules, err := placementRules(view, "placement", req.GetPlacement())
+	if err != nil {
+		return nil, err
+	}
 	fenced := req.GetSinkFenced() || (req.GetSinkMaxWriteMs() == 0 && planning.BuiltInSink(req.GetSink()))
 	return &fsm.CreateChangefeed{
 		Name: req.GetName(), Source: req.GetSource(), Sink: req.GetSink(), SinkFenced: fenced,
 		SinkMaxWriteMS: req.GetSinkMaxWriteMs(), Start: start, Tables: nodewire.ToTableSpecs(req.GetTables()),
-		SyncPointEvery: req.GetSyncPointEvery(), Scope: scopeToStore(view, req.GetPatterns()),
+		SyncPointEvery: req.GetSyncPointEvery(), Scope: scopeToStore(view, req.GetPatterns()), Placement: rules,
 	}, nil
 }
 

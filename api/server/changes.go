@@ -141,7 +141,7 @@ func changefeedChanges(d fsm.Diff, yield func(*change) bool) bool {
 }
 
 func dispatcherChanges(d fsm.Diff, yield func(*change) bool) bool {
-	for delta := range d.Dispatchers() {
+	for delta := range dispatcherDeltas(d) {
 		typ, row, view := latest(d, &delta)
 		table, _ := view.Table(row.Table)
 		feed, _ := view.ChangefeedByID(table.Changefeed)
@@ -159,6 +159,25 @@ func dispatcherChanges(d fsm.Diff, yield func(*change) bool) bool {
 		}
 	}
 	return true
+}
+
+// dispatcherDeltas yields the changed dispatchers, and then those of which only the pin has changed. A pin is a row of its own in
+// the state, but a field of the dispatcher in the API.
+func dispatcherDeltas(d fsm.Diff) iter.Seq[fsm.Delta[fsm.Dispatcher]] {
+	return func(yield func(fsm.Delta[fsm.Dispatcher]) bool) {
+		for delta := range d.Dispatchers() {
+			if !yield(delta) {
+				return
+			}
+		}
+		for id := range d.Pins() {
+			before, _ := d.Before.Dispatcher(id)
+			after, _ := d.After.Dispatcher(id)
+			if before == after && !yield(fsm.Delta[fsm.Dispatcher]{Before: before, After: after, Existed: true, Exists: true}) {
+				return
+			}
+		}
+	}
 }
 
 // lifecycle merges the changes to the active rows of a kind with those to its records of ended rows. A new record is a

@@ -55,6 +55,16 @@ func commandOf(view *fsm.View, req mutation) (fsm.Command, error) {
 		return decideBarrier(view, r)
 	case *weirv1.SetPolicyRequest:
 		return setPolicy(view, r)
+	case *weirv1.SetPlacementRulesRequest:
+		return setPlacement(view, r)
+	case *weirv1.PinDispatcherRequest:
+		return &fsm.PinDispatcher{Dispatcher: fsm.DispatcherID(r.GetDispatcher()), Node: fsm.NodeName(r.GetNode())}, requireLevel4(view)
+	case *weirv1.ConfigureNodeRequest:
+		return configureNode(view, r)
+	case *weirv1.RemoveNodeRequest:
+		return &fsm.RemoveNode{Node: fsm.NodeName(r.GetName())}, requireLevel4(view)
+	case *weirv1.RegisterRequest:
+		return registerNode(view, r)
 	default:
 		return nodeCommandOf(req)
 	}
@@ -76,7 +86,7 @@ func checkedResume(view *fsm.View, req *weirv1.ResumeChangefeedRequest) (fsm.Com
 	return command, nil
 }
 
-// nodeCommandOf is commandOf for node and server requests.
+// nodeCommandOf is commandOf for the node and server requests that need no state.
 func nodeCommandOf(req mutation) (fsm.Command, error) {
 	switch r := req.(type) {
 	case *weirv1.FenceNodeRequest:
@@ -87,12 +97,6 @@ func nodeCommandOf(req mutation) (fsm.Command, error) {
 		return &fsm.StartDrain{Node: fsm.NodeName(r.GetName())}, nil
 	case *weirv1.ClearDrainRequest:
 		return &fsm.ClearDrain{Node: fsm.NodeName(r.GetName())}, nil
-	case *weirv1.RegisterRequest:
-		command, err := nodewire.ToRegisterNode(r)
-		if err != nil {
-			return nil, malformed("clock_class", err.Error())
-		}
-		return command, nil
 	case *weirv1.GoodbyeRequest:
 		command, err := nodewire.ToGoodbye(r)
 		if err != nil {

@@ -141,12 +141,18 @@ func (c *concernList) checkDrain(n fsm.Node) {
 	if drain.GetLeft() == 0 {
 		return
 	}
-	if _, pinned := pinnedTo(c.view, n, c.server.schemes); !pinned && anyAvailable(c.view, func(fsm.Node) bool { return true }) {
+	nextStep := "Start another agent, or end the drain."
+	_, unsupported := pinnedTo(c.view, n, c.server.schemes)
+	switch {
+	case !anyAvailable(c.view, func(fsm.Node) bool { return true }):
+	case ruleBlockingDrain(c.view, n) != "":
+		nextStep = "Change the pin or the labels, or end the drain."
+	case !unsupported:
 		return
 	}
 	c.all = append(c.all, &weirv1.Concern{
 		Severity: actionRequired, Reason: reasonDrainBlocked, Subject: "node " + string(n.Name), Node: string(n.Name), Index: n.DrainSince,
-		Detail: "its drain waits for " + drain.GetWaitsFor(), NextStep: "Start another agent, or end the drain.",
+		Detail: "its drain waits for " + drain.GetWaitsFor(), NextStep: nextStep,
 		Command: "weir node clear " + shellword.Quote(string(n.Name)),
 	})
 }

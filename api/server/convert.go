@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/labels"
 	"github.com/weir-project/weir/internal/planning"
 )
 
@@ -27,7 +28,7 @@ func replicatedChangefeed(f fsm.Changefeed) *weirv1.Changefeed {
 		CreatedAt: f.CreatedAt, SyncPointEvery: f.SyncPointEvery, Trigger: uint64(f.Trigger),
 		Watermark: nodewire.FromPosition(f.Watermark), WatermarkAt: f.WatermarkAt, StatusAt: f.StatusAt, StatusBy: f.StatusBy,
 		Reason: f.Reason, Detail: validText(f.Detail), FailedBy: uint64(f.FailedBy), Patterns: planning.EncodeScope(f.Scope),
-		Verification: verificationToProto(f.Verification),
+		Verification: verificationToProto(f.Verification), Placement: placementRulesToProto(f.Placement),
 	}
 }
 
@@ -84,6 +85,9 @@ func replicatedDispatcher(view *fsm.View, d fsm.Dispatcher) *weirv1.Dispatcher {
 	}
 	if node, ok := view.NodeOf(d.Incarnation); ok {
 		out.Node = string(node.Name)
+	}
+	if node, ok := view.Pin(d.ID); ok {
+		out.PinnedNode = string(node)
 	}
 	if d.Phase == fsm.Absent {
 		if holder, held := view.HeldBy(d); held {
@@ -163,6 +167,7 @@ func replicatedNode(view *fsm.View, n fsm.Node) *weirv1.Node {
 		LeaseMs: n.LeaseMS, ClockClass: uint32(n.ClockClass), Protocol: n.Protocol, BootId: n.BootID, LastTick: n.LastTick,
 		RegisteredAt: n.RegisteredAt, RegisteredMs: n.RegisteredMS, FenceWhy: n.FenceWhy,
 		Placements: view.Load(n.Incarnation).Placements, EndedAt: n.EndedAt, IncarnationText: tokenText(n.Incarnation),
+		Labels: labels.ToMap(n.Labels), Weight: n.EffectiveWeight(),
 		Drain: drainToProto(view, n, func(fsm.Incarnation) *session.Schemes { return nil }),
 	}
 }

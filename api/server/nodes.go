@@ -99,6 +99,9 @@ func drainWaitsFor(view *fsm.View, n fsm.Node, left uint64, schemes schemesOf) s
 		return fmt.Sprintf("a node that can take its work: all are down, fenced or draining, so %d dispatchers cannot move; "+
 			"start another node, or end a drain with: weir node clear NAME", left)
 	case left > 0:
+		if rule := ruleBlockingDrain(view, n); rule != "" {
+			return rule
+		}
 		if feed, pinned := pinnedTo(view, n, schemes); pinned {
 			return fmt.Sprintf("another node that supports the source and the sink of changefeed %s; start one", feed.Name)
 		}

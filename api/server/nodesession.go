@@ -21,13 +21,13 @@ import (
 
 // Register implements weir.v1.
 func (s *Server) Register(ctx context.Context, req *weirv1.RegisterRequest) (*weirv1.RegisterResponse, error) {
-	command, err := nodeCommandOf(req)
-	if err != nil {
-		return nil, err
-	}
 	view, _, ok := s.replica.Local()
 	if !ok {
 		return nil, &Error{Kind: NotReady}
+	}
+	command, err := registerNode(view, req)
+	if err != nil {
+		return nil, err
 	}
 	if err := checkCluster(view, req.GetCluster()); err != nil {
 		return nil, err

@@ -90,16 +90,16 @@ func isSpanSetting(s fsm.PolicySetting) bool {
 // policyReceipt is a no-op whose request id records which settings a request asked for. The merged command of level 1
 // differs between attempts, so its digest cannot tell a retry from a reused request id.
 func (s *Server) policyReceipt(req *weirv1.SetPolicyRequest) fsm.Proposal {
-	settings, _ := policySettings(req) // setPolicy has validated them
+	settings, _ := policySettings(req.GetPolicy(), req.GetUpdateFields()) // setPolicy has validated them
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %v", req.GetHeader().GetRequestId(), settings))
 	return s.proposal(req.GetHeader(), fmt.Sprintf("policy#%x", sum[:16]), &fsm.SetFeatureLevel{Level: fsm.Level1})
 }
 
-// policySettings lists the limits that a request names, in canonical order.
-func policySettings(req *weirv1.SetPolicyRequest) ([]fsm.PolicySetting, error) {
+// policySettings lists the named limits, in canonical order.
+func policySettings(p *weirv1.Policy, names []string) ([]fsm.PolicySetting, error) {
 	var settings []fsm.PolicySetting
-	policy := req.GetPolicy().ProtoReflect()
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(req.GetUpdateFields()))) {
+	policy := p.ProtoReflect()
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		setting := fsm.PolicySetting{Name: name}
 		switch field := policy.Descriptor().Fields().ByName(protoreflect.Name(name)); {
 		case field == nil:
@@ -114,10 +114,38 @@ func policySettings(req *weirv1.SetPolicyRequest) ([]fsm.PolicySetting, error) {
 	return settings, nil
 }
 
-func updatePolicy(view *fsm.View, req *weirv1.SetPolicyRequest) (fsm.Command, error) {
-	settings, err := policySettings(req)
+func isSchedulingSetting(s fsm.PolicySetting) bool {
+	return s.Name == "balance_off" || s.Name == "spread_changefeeds" || s.Name == "moves_per_minute" || s.Name == "pack_rows_per_second"
+}
+
+// replacedSettings lists the limits that a request without update_fields changes: all, except the scheduling settings that it
+// does not set. A client that predates those must not switch balancing back on.
+func replacedSettings(p *weirv1.Policy) (names []string, scheduling bool) {
+	m := p.ProtoReflect()
+	fields := m.Descriptor().Fields()
+	for i := range fields.Len() {
+		name := string(fields.Get(i).Name())
+		if isSchedulingSetting(fsm.PolicySetting{Name: name}) {
+			if !m.Has(fields.Get(i)) {
+				continue
+			}
+			scheduling = true
+		}
+		names = append(names, name)
+	}
+	return names, scheduling
+}
+
+func updatePolicy(view *fsm.View, p *weirv1.Policy, names []string) (fsm.Command, error) {
+	settings, err := policySettings(p, names)
 	if err != nil {
 		return nil, err
+	}
+	if err := requireLevel4(view); err != nil { // the scheduling settings are zero, and an older server would reject their names
+		if slices.ContainsFunc(settings, func(s fsm.PolicySetting) bool { return isSchedulingSetting(s) && s.Value != 0 }) {
+			return nil, err
+		}
+		settings = slices.DeleteFunc(settings, isSchedulingSetting)
 	}
 	if view.Meta().Level < fsm.Level3 { // these are zero already, and an older server would reject their names
 		settings = slices.DeleteFunc(settings, func(s fsm.PolicySetting) bool { return isSpanSetting(s) && s.Value == 0 })
@@ -135,7 +163,10 @@ func setPolicy(view *fsm.View, req *weirv1.SetPolicyRequest) (fsm.Command, error
 		return nil, malformed("policy", "is missing")
 	}
 	if len(req.GetUpdateFields()) > 0 {
-		return updatePolicy(view, req)
+		return updatePolicy(view, p, req.GetUpdateFields())
+	}
+	if names, scheduling := replacedSettings(p); scheduling { // fsm.SetPolicy could not reset them
+		return updatePolicy(view, p, names)
 	}
 	return &fsm.SetPolicy{Policy: fsm.Policy{
 		MaxDispatchers: p.GetMaxDispatchers(), MaxPlacementsPerNode: p.GetMaxPlacementsPerNode(), MaxOperators: p.GetMaxOperators(),
@@ -156,5 +187,7 @@ func policyToProto(p fsm.Policy) *weirv1.Policy {
 		OperatorDeadlineMs: p.OperatorDeadlineMS, BarrierDeadlineMs: p.BarrierDeadlineMS, CancelStuck: p.CancelStuck,
 		FenceStuck: p.FenceStuck, FenceStuckMs: p.FenceStuckMS, FailAfter: p.FailAfter, DrainAtOnce: p.DrainAtOnce,
 		SplitRowsPerSecond: &p.Spans.SplitRate, MergeRowsPerSecond: &p.Spans.MergeRate, LoadWindowMs: &p.Spans.WindowMS,
+		BalanceOff: &p.Scheduling.BalanceOff, SpreadChangefeeds: &p.Scheduling.SpreadChangefeeds,
+		MovesPerMinute: &p.Scheduling.MovesPerMinute, PackRowsPerSecond: &p.Scheduling.PackRate,
 	}
 }

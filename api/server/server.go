@@ -46,6 +46,7 @@ type Server struct {
 	weirv1.UnimplementedChangesServer
 	weirv1.UnimplementedOverviewServer
 	weirv1.UnimplementedRevocationsServer
+	weirv1.UnimplementedSchedulingServer
 	weirv1.UnimplementedNodeSessionServer
 	agentWork
 
@@ -109,6 +110,7 @@ func New(config Config) (*Server, error) {
 	weirv1.RegisterChangesServer(s.grpc, s)
 	weirv1.RegisterOverviewServer(s.grpc, s)
 	weirv1.RegisterRevocationsServer(s.grpc, s)
+	weirv1.RegisterSchedulingServer(s.grpc, s)
 	weirv1.RegisterNodeSessionServer(s.grpc, s)
 	s.registerAgentWork()
 	healthv1.RegisterHealthServer(s.grpc, s.health)

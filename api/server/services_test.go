@@ -330,7 +330,7 @@ func TestEveryMutationSupportsDryRun(t *testing.T) {
 	_, cl := seeded(t)
 	ctx := within(t, soonEnough)
 	fields := (&weirv1.DryRunRequest{}).ProtoReflect().Descriptor().Oneofs().ByName("request").Fields()
-	require.Equal(t, 21, fields.Len())
+	require.Equal(t, 25, fields.Len())
 	for i := range fields.Len() {
 		f := fields.Get(i)
 		require.NotNil(t, f.Message().Fields().ByName("header"), "%s is a mutation", f.Name())
@@ -392,7 +392,7 @@ func TestPoliciesAreReadAndReplaced(t *testing.T) {
 			m.Set(f, protoreflect.ValueOfUint64(uint64(1000+i)))
 		}
 	}
-	setLevel(t, c, fsm.Level3)
+	setLevel(t, c, fsm.Level4)
 	*p.SplitRowsPerSecond, *p.LoadWindowMs = 8000, 20_000
 	_, err = cl.SetPolicy(ctx, &weirv1.SetPolicyRequest{Policy: p})
 	require.NoError(t, err)

@@ -914,7 +914,9 @@ type Changefeed struct {
 	// Not set if the changefeed's tables were all given by name, or were selected below feature level 4.
 	Patterns *TablePatterns `protobuf:"bytes,26,opt,name=patterns,proto3" json:"patterns,omitempty"`
 	// Not set without a schedule and before the first verification.
-	Verification  *VerificationStatus `protobuf:"bytes,27,opt,name=verification,proto3" json:"verification,omitempty"`
+	Verification *VerificationStatus `protobuf:"bytes,27,opt,name=verification,proto3" json:"verification,omitempty"`
+	// Not set if the changefeed has no placement rules.
+	Placement     *PlacementRules `protobuf:"bytes,28,opt,name=placement,proto3" json:"placement,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1138,6 +1140,68 @@ func (x *Changefeed) GetVerification() *VerificationStatus {
 	return nil
 }
 
+func (x *Changefeed) GetPlacement() *PlacementRules {
+	if x != nil {
+		return x.Placement
+	}
+	return nil
+}
+
+// PlacementRules say on which nodes the dispatchers of a changefeed run.
+type PlacementRules struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Labels that a node must all have.
+	Require map[string]string `protobuf:"bytes,1,rep,name=require,proto3" json:"require,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The key of a label, such as "zone", over whose values the dispatchers are spread; empty for none.
+	SpreadBy      string `protobuf:"bytes,2,opt,name=spread_by,json=spreadBy,proto3" json:"spread_by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlacementRules) Reset() {
+	*x = PlacementRules{}
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlacementRules) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlacementRules) ProtoMessage() {}
+
+func (x *PlacementRules) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlacementRules.ProtoReflect.Descriptor instead.
+func (*PlacementRules) Descriptor() ([]byte, []int) {
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *PlacementRules) GetRequire() map[string]string {
+	if x != nil {
+		return x.Require
+	}
+	return nil
+}
+
+func (x *PlacementRules) GetSpreadBy() string {
+	if x != nil {
+		return x.SpreadBy
+	}
+	return ""
+}
+
 // CreateChangefeedRequest describes a new changefeed.
 type CreateChangefeedRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1167,14 +1231,16 @@ type CreateChangefeedRequest struct {
 	Exclude []string `protobuf:"bytes,14,rep,name=exclude,proto3" json:"exclude,omitempty"`
 	// Planning adds the patterns in tables, so only a client that expands patterns itself needs this. Ignored below feature
 	// level 4. Without patterns, every new table joins.
-	Patterns      *TablePatterns `protobuf:"bytes,15,opt,name=patterns,proto3" json:"patterns,omitempty"`
+	Patterns *TablePatterns `protobuf:"bytes,15,opt,name=patterns,proto3" json:"patterns,omitempty"`
+	// Needs feature level 4.
+	Placement     *PlacementRules `protobuf:"bytes,16,opt,name=placement,proto3" json:"placement,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateChangefeedRequest) Reset() {
 	*x = CreateChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1186,7 +1252,7 @@ func (x *CreateChangefeedRequest) String() string {
 func (*CreateChangefeedRequest) ProtoMessage() {}
 
 func (x *CreateChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[8]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1199,7 +1265,7 @@ func (x *CreateChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*CreateChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CreateChangefeedRequest) GetHeader() *RequestHeader {
@@ -1307,6 +1373,13 @@ func (x *CreateChangefeedRequest) GetPatterns() *TablePatterns {
 	return nil
 }
 
+func (x *CreateChangefeedRequest) GetPlacement() *PlacementRules {
+	if x != nil {
+		return x.Placement
+	}
+	return nil
+}
+
 // CreateChangefeedResponse holds the id of the new changefeed.
 type CreateChangefeedResponse struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
@@ -1322,7 +1395,7 @@ type CreateChangefeedResponse struct {
 
 func (x *CreateChangefeedResponse) Reset() {
 	*x = CreateChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1334,7 +1407,7 @@ func (x *CreateChangefeedResponse) String() string {
 func (*CreateChangefeedResponse) ProtoMessage() {}
 
 func (x *CreateChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[9]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1347,7 +1420,7 @@ func (x *CreateChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*CreateChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CreateChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1395,7 +1468,7 @@ type CheckChangefeedRequest struct {
 
 func (x *CheckChangefeedRequest) Reset() {
 	*x = CheckChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1407,7 +1480,7 @@ func (x *CheckChangefeedRequest) String() string {
 func (*CheckChangefeedRequest) ProtoMessage() {}
 
 func (x *CheckChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[10]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1420,7 +1493,7 @@ func (x *CheckChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*CheckChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CheckChangefeedRequest) GetRead() *ReadOptions {
@@ -1484,7 +1557,7 @@ type CheckChangefeedResponse struct {
 
 func (x *CheckChangefeedResponse) Reset() {
 	*x = CheckChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1496,7 +1569,7 @@ func (x *CheckChangefeedResponse) String() string {
 func (*CheckChangefeedResponse) ProtoMessage() {}
 
 func (x *CheckChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[11]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1509,7 +1582,7 @@ func (x *CheckChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*CheckChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CheckChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1540,7 +1613,7 @@ type ListChangefeedsRequest struct {
 
 func (x *ListChangefeedsRequest) Reset() {
 	*x = ListChangefeedsRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1552,7 +1625,7 @@ func (x *ListChangefeedsRequest) String() string {
 func (*ListChangefeedsRequest) ProtoMessage() {}
 
 func (x *ListChangefeedsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[12]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1565,7 +1638,7 @@ func (x *ListChangefeedsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangefeedsRequest.ProtoReflect.Descriptor instead.
 func (*ListChangefeedsRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListChangefeedsRequest) GetRead() *ReadOptions {
@@ -1602,7 +1675,7 @@ type ListChangefeedsResponse struct {
 
 func (x *ListChangefeedsResponse) Reset() {
 	*x = ListChangefeedsResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1614,7 +1687,7 @@ func (x *ListChangefeedsResponse) String() string {
 func (*ListChangefeedsResponse) ProtoMessage() {}
 
 func (x *ListChangefeedsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[13]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1627,7 +1700,7 @@ func (x *ListChangefeedsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangefeedsResponse.ProtoReflect.Descriptor instead.
 func (*ListChangefeedsResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListChangefeedsResponse) GetHeader() *ResponseHeader {
@@ -1662,7 +1735,7 @@ type GetChangefeedRequest struct {
 
 func (x *GetChangefeedRequest) Reset() {
 	*x = GetChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1674,7 +1747,7 @@ func (x *GetChangefeedRequest) String() string {
 func (*GetChangefeedRequest) ProtoMessage() {}
 
 func (x *GetChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[14]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1687,7 +1760,7 @@ func (x *GetChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*GetChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetChangefeedRequest) GetRead() *ReadOptions {
@@ -1715,7 +1788,7 @@ type GetChangefeedResponse struct {
 
 func (x *GetChangefeedResponse) Reset() {
 	*x = GetChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1727,7 +1800,7 @@ func (x *GetChangefeedResponse) String() string {
 func (*GetChangefeedResponse) ProtoMessage() {}
 
 func (x *GetChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[15]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1740,7 +1813,7 @@ func (x *GetChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*GetChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1768,7 +1841,7 @@ type PauseChangefeedRequest struct {
 
 func (x *PauseChangefeedRequest) Reset() {
 	*x = PauseChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1780,7 +1853,7 @@ func (x *PauseChangefeedRequest) String() string {
 func (*PauseChangefeedRequest) ProtoMessage() {}
 
 func (x *PauseChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[16]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1793,7 +1866,7 @@ func (x *PauseChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*PauseChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{16}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PauseChangefeedRequest) GetHeader() *RequestHeader {
@@ -1822,7 +1895,7 @@ type PauseChangefeedResponse struct {
 
 func (x *PauseChangefeedResponse) Reset() {
 	*x = PauseChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1834,7 +1907,7 @@ func (x *PauseChangefeedResponse) String() string {
 func (*PauseChangefeedResponse) ProtoMessage() {}
 
 func (x *PauseChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[17]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1847,7 +1920,7 @@ func (x *PauseChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*PauseChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{17}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PauseChangefeedResponse) GetHeader() *ResponseHeader {
@@ -1884,7 +1957,7 @@ type UpdateChangefeedRequest struct {
 
 func (x *UpdateChangefeedRequest) Reset() {
 	*x = UpdateChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +1969,7 @@ func (x *UpdateChangefeedRequest) String() string {
 func (*UpdateChangefeedRequest) ProtoMessage() {}
 
 func (x *UpdateChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[18]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +1982,7 @@ func (x *UpdateChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*UpdateChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{18}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *UpdateChangefeedRequest) GetHeader() *RequestHeader {
@@ -1966,7 +2039,7 @@ type UpdateChangefeedResponse struct {
 
 func (x *UpdateChangefeedResponse) Reset() {
 	*x = UpdateChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1978,7 +2051,7 @@ func (x *UpdateChangefeedResponse) String() string {
 func (*UpdateChangefeedResponse) ProtoMessage() {}
 
 func (x *UpdateChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[19]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1991,7 +2064,7 @@ func (x *UpdateChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*UpdateChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{19}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *UpdateChangefeedResponse) GetHeader() *ResponseHeader {
@@ -2025,7 +2098,7 @@ type ResumeChangefeedRequest struct {
 
 func (x *ResumeChangefeedRequest) Reset() {
 	*x = ResumeChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2037,7 +2110,7 @@ func (x *ResumeChangefeedRequest) String() string {
 func (*ResumeChangefeedRequest) ProtoMessage() {}
 
 func (x *ResumeChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[20]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2050,7 +2123,7 @@ func (x *ResumeChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*ResumeChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{20}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ResumeChangefeedRequest) GetHeader() *RequestHeader {
@@ -2100,7 +2173,7 @@ type ResumeChangefeedResponse struct {
 
 func (x *ResumeChangefeedResponse) Reset() {
 	*x = ResumeChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[21]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2112,7 +2185,7 @@ func (x *ResumeChangefeedResponse) String() string {
 func (*ResumeChangefeedResponse) ProtoMessage() {}
 
 func (x *ResumeChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[21]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2125,7 +2198,7 @@ func (x *ResumeChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*ResumeChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{21}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ResumeChangefeedResponse) GetHeader() *ResponseHeader {
@@ -2157,7 +2230,7 @@ type RemoveChangefeedRequest struct {
 
 func (x *RemoveChangefeedRequest) Reset() {
 	*x = RemoveChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[22]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2169,7 +2242,7 @@ func (x *RemoveChangefeedRequest) String() string {
 func (*RemoveChangefeedRequest) ProtoMessage() {}
 
 func (x *RemoveChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[22]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2182,7 +2255,7 @@ func (x *RemoveChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*RemoveChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{22}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RemoveChangefeedRequest) GetHeader() *RequestHeader {
@@ -2223,7 +2296,7 @@ type RemoveChangefeedResponse struct {
 
 func (x *RemoveChangefeedResponse) Reset() {
 	*x = RemoveChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[23]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2235,7 +2308,7 @@ func (x *RemoveChangefeedResponse) String() string {
 func (*RemoveChangefeedResponse) ProtoMessage() {}
 
 func (x *RemoveChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[23]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2248,7 +2321,7 @@ func (x *RemoveChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*RemoveChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{23}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RemoveChangefeedResponse) GetHeader() *ResponseHeader {
@@ -2269,7 +2342,7 @@ type MigrateChangefeedRequest struct {
 
 func (x *MigrateChangefeedRequest) Reset() {
 	*x = MigrateChangefeedRequest{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[24]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2281,7 +2354,7 @@ func (x *MigrateChangefeedRequest) String() string {
 func (*MigrateChangefeedRequest) ProtoMessage() {}
 
 func (x *MigrateChangefeedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[24]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2294,7 +2367,7 @@ func (x *MigrateChangefeedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateChangefeedRequest.ProtoReflect.Descriptor instead.
 func (*MigrateChangefeedRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{24}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *MigrateChangefeedRequest) GetHeader() *RequestHeader {
@@ -2321,7 +2394,7 @@ type MigrateChangefeedResponse struct {
 
 func (x *MigrateChangefeedResponse) Reset() {
 	*x = MigrateChangefeedResponse{}
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[25]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2333,7 +2406,7 @@ func (x *MigrateChangefeedResponse) String() string {
 func (*MigrateChangefeedResponse) ProtoMessage() {}
 
 func (x *MigrateChangefeedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_changefeeds_proto_msgTypes[25]
+	mi := &file_weir_v1_changefeeds_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2346,7 +2419,7 @@ func (x *MigrateChangefeedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateChangefeedResponse.ProtoReflect.Descriptor instead.
 func (*MigrateChangefeedResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{25}
+	return file_weir_v1_changefeeds_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *MigrateChangefeedResponse) GetHeader() *ResponseHeader {
@@ -2420,7 +2493,7 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\"\n" +
 	"\rsince_unix_ms\x18\x04 \x01(\x03R\vsinceUnixMs\x12\x1b\n" +
-	"\tnext_step\x18\x05 \x01(\tR\bnextStep\"\x96\a\n" +
+	"\tnext_step\x18\x05 \x01(\tR\bnextStep\"\xcd\a\n" +
 	"\n" +
 	"Changefeed\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
@@ -2452,7 +2525,14 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\bbarriers\x18\x18 \x01(\rR\bbarriers\x121\n" +
 	"\x06health\x18\x19 \x01(\v2\x19.weir.v1.ChangefeedHealthR\x06health\x122\n" +
 	"\bpatterns\x18\x1a \x01(\v2\x16.weir.v1.TablePatternsR\bpatterns\x12?\n" +
-	"\fverification\x18\x1b \x01(\v2\x1b.weir.v1.VerificationStatusR\fverification\"\xf9\x04\n" +
+	"\fverification\x18\x1b \x01(\v2\x1b.weir.v1.VerificationStatusR\fverification\x125\n" +
+	"\tplacement\x18\x1c \x01(\v2\x17.weir.v1.PlacementRulesR\tplacement\"\xa9\x01\n" +
+	"\x0ePlacementRules\x12>\n" +
+	"\arequire\x18\x01 \x03(\v2$.weir.v1.PlacementRules.RequireEntryR\arequire\x12\x1b\n" +
+	"\tspread_by\x18\x02 \x01(\tR\bspreadBy\x1a:\n" +
+	"\fRequireEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb0\x05\n" +
 	"\x17CreateChangefeedRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2474,7 +2554,8 @@ const file_weir_v1_changefeeds_proto_rawDesc = "" +
 	"\n" +
 	"new_tables\x18\r \x01(\x0e2\x12.weir.v1.NewTablesR\tnewTables\x12\x18\n" +
 	"\aexclude\x18\x0e \x03(\tR\aexclude\x122\n" +
-	"\bpatterns\x18\x0f \x01(\v2\x16.weir.v1.TablePatternsR\bpatterns\"\xb6\x01\n" +
+	"\bpatterns\x18\x0f \x01(\v2\x16.weir.v1.TablePatternsR\bpatterns\x125\n" +
+	"\tplacement\x18\x10 \x01(\v2\x17.weir.v1.PlacementRulesR\tplacement\"\xb6\x01\n" +
 	"\x18CreateChangefeedResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12#\n" +
 	"\rchangefeed_id\x18\x02 \x01(\x04R\fchangefeedId\x12\x16\n" +
@@ -2586,7 +2667,7 @@ func file_weir_v1_changefeeds_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_changefeeds_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_weir_v1_changefeeds_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_weir_v1_changefeeds_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_weir_v1_changefeeds_proto_goTypes = []any{
 	(ChangefeedStatus)(0),             // 0: weir.v1.ChangefeedStatus
 	(HealthState)(0),                  // 1: weir.v1.HealthState
@@ -2599,44 +2680,46 @@ var file_weir_v1_changefeeds_proto_goTypes = []any{
 	(*ChangefeedHealth)(nil),          // 8: weir.v1.ChangefeedHealth
 	(*SuspectNode)(nil),               // 9: weir.v1.SuspectNode
 	(*Changefeed)(nil),                // 10: weir.v1.Changefeed
-	(*CreateChangefeedRequest)(nil),   // 11: weir.v1.CreateChangefeedRequest
-	(*CreateChangefeedResponse)(nil),  // 12: weir.v1.CreateChangefeedResponse
-	(*CheckChangefeedRequest)(nil),    // 13: weir.v1.CheckChangefeedRequest
-	(*CheckChangefeedResponse)(nil),   // 14: weir.v1.CheckChangefeedResponse
-	(*ListChangefeedsRequest)(nil),    // 15: weir.v1.ListChangefeedsRequest
-	(*ListChangefeedsResponse)(nil),   // 16: weir.v1.ListChangefeedsResponse
-	(*GetChangefeedRequest)(nil),      // 17: weir.v1.GetChangefeedRequest
-	(*GetChangefeedResponse)(nil),     // 18: weir.v1.GetChangefeedResponse
-	(*PauseChangefeedRequest)(nil),    // 19: weir.v1.PauseChangefeedRequest
-	(*PauseChangefeedResponse)(nil),   // 20: weir.v1.PauseChangefeedResponse
-	(*UpdateChangefeedRequest)(nil),   // 21: weir.v1.UpdateChangefeedRequest
-	(*UpdateChangefeedResponse)(nil),  // 22: weir.v1.UpdateChangefeedResponse
-	(*ResumeChangefeedRequest)(nil),   // 23: weir.v1.ResumeChangefeedRequest
-	(*ResumeChangefeedResponse)(nil),  // 24: weir.v1.ResumeChangefeedResponse
-	(*RemoveChangefeedRequest)(nil),   // 25: weir.v1.RemoveChangefeedRequest
-	(*RemoveChangefeedResponse)(nil),  // 26: weir.v1.RemoveChangefeedResponse
-	(*MigrateChangefeedRequest)(nil),  // 27: weir.v1.MigrateChangefeedRequest
-	(*MigrateChangefeedResponse)(nil), // 28: weir.v1.MigrateChangefeedResponse
-	(*Position)(nil),                  // 29: weir.v1.Position
-	(*TableRef)(nil),                  // 30: weir.v1.TableRef
-	(Severity)(0),                     // 31: weir.v1.Severity
-	(*TablePatterns)(nil),             // 32: weir.v1.TablePatterns
-	(*VerificationStatus)(nil),        // 33: weir.v1.VerificationStatus
-	(*RequestHeader)(nil),             // 34: weir.v1.RequestHeader
-	(*TableSpec)(nil),                 // 35: weir.v1.TableSpec
-	(Validation)(0),                   // 36: weir.v1.Validation
-	(StartMode)(0),                    // 37: weir.v1.StartMode
-	(ExistingRows)(0),                 // 38: weir.v1.ExistingRows
-	(*ResponseHeader)(nil),            // 39: weir.v1.ResponseHeader
-	(*Problem)(nil),                   // 40: weir.v1.Problem
-	(*ReadOptions)(nil),               // 41: weir.v1.ReadOptions
+	(*PlacementRules)(nil),            // 11: weir.v1.PlacementRules
+	(*CreateChangefeedRequest)(nil),   // 12: weir.v1.CreateChangefeedRequest
+	(*CreateChangefeedResponse)(nil),  // 13: weir.v1.CreateChangefeedResponse
+	(*CheckChangefeedRequest)(nil),    // 14: weir.v1.CheckChangefeedRequest
+	(*CheckChangefeedResponse)(nil),   // 15: weir.v1.CheckChangefeedResponse
+	(*ListChangefeedsRequest)(nil),    // 16: weir.v1.ListChangefeedsRequest
+	(*ListChangefeedsResponse)(nil),   // 17: weir.v1.ListChangefeedsResponse
+	(*GetChangefeedRequest)(nil),      // 18: weir.v1.GetChangefeedRequest
+	(*GetChangefeedResponse)(nil),     // 19: weir.v1.GetChangefeedResponse
+	(*PauseChangefeedRequest)(nil),    // 20: weir.v1.PauseChangefeedRequest
+	(*PauseChangefeedResponse)(nil),   // 21: weir.v1.PauseChangefeedResponse
+	(*UpdateChangefeedRequest)(nil),   // 22: weir.v1.UpdateChangefeedRequest
+	(*UpdateChangefeedResponse)(nil),  // 23: weir.v1.UpdateChangefeedResponse
+	(*ResumeChangefeedRequest)(nil),   // 24: weir.v1.ResumeChangefeedRequest
+	(*ResumeChangefeedResponse)(nil),  // 25: weir.v1.ResumeChangefeedResponse
+	(*RemoveChangefeedRequest)(nil),   // 26: weir.v1.RemoveChangefeedRequest
+	(*RemoveChangefeedResponse)(nil),  // 27: weir.v1.RemoveChangefeedResponse
+	(*MigrateChangefeedRequest)(nil),  // 28: weir.v1.MigrateChangefeedRequest
+	(*MigrateChangefeedResponse)(nil), // 29: weir.v1.MigrateChangefeedResponse
+	nil,                               // 30: weir.v1.PlacementRules.RequireEntry
+	(*Position)(nil),                  // 31: weir.v1.Position
+	(*TableRef)(nil),                  // 32: weir.v1.TableRef
+	(Severity)(0),                     // 33: weir.v1.Severity
+	(*TablePatterns)(nil),             // 34: weir.v1.TablePatterns
+	(*VerificationStatus)(nil),        // 35: weir.v1.VerificationStatus
+	(*RequestHeader)(nil),             // 36: weir.v1.RequestHeader
+	(*TableSpec)(nil),                 // 37: weir.v1.TableSpec
+	(Validation)(0),                   // 38: weir.v1.Validation
+	(StartMode)(0),                    // 39: weir.v1.StartMode
+	(ExistingRows)(0),                 // 40: weir.v1.ExistingRows
+	(*ResponseHeader)(nil),            // 41: weir.v1.ResponseHeader
+	(*Problem)(nil),                   // 42: weir.v1.Problem
+	(*ReadOptions)(nil),               // 43: weir.v1.ReadOptions
 }
 var file_weir_v1_changefeeds_proto_depIdxs = []int32{
-	29, // 0: weir.v1.WatermarkHold.at:type_name -> weir.v1.Position
-	29, // 1: weir.v1.WatermarkHold.barrier:type_name -> weir.v1.Position
-	30, // 2: weir.v1.SkippedTable.table:type_name -> weir.v1.TableRef
-	30, // 3: weir.v1.TableCopy.table:type_name -> weir.v1.TableRef
-	31, // 4: weir.v1.SourceFinding.severity:type_name -> weir.v1.Severity
+	31, // 0: weir.v1.WatermarkHold.at:type_name -> weir.v1.Position
+	31, // 1: weir.v1.WatermarkHold.barrier:type_name -> weir.v1.Position
+	32, // 2: weir.v1.SkippedTable.table:type_name -> weir.v1.TableRef
+	32, // 3: weir.v1.TableCopy.table:type_name -> weir.v1.TableRef
+	33, // 4: weir.v1.SourceFinding.severity:type_name -> weir.v1.Severity
 	6,  // 5: weir.v1.SourceStatus.findings:type_name -> weir.v1.SourceFinding
 	1,  // 6: weir.v1.ChangefeedHealth.state:type_name -> weir.v1.HealthState
 	4,  // 7: weir.v1.ChangefeedHealth.skipped_tables:type_name -> weir.v1.SkippedTable
@@ -2644,67 +2727,70 @@ var file_weir_v1_changefeeds_proto_depIdxs = []int32{
 	7,  // 9: weir.v1.ChangefeedHealth.source:type_name -> weir.v1.SourceStatus
 	9,  // 10: weir.v1.ChangefeedHealth.suspect_nodes:type_name -> weir.v1.SuspectNode
 	0,  // 11: weir.v1.Changefeed.status:type_name -> weir.v1.ChangefeedStatus
-	29, // 12: weir.v1.Changefeed.start:type_name -> weir.v1.Position
-	29, // 13: weir.v1.Changefeed.watermark:type_name -> weir.v1.Position
+	31, // 12: weir.v1.Changefeed.start:type_name -> weir.v1.Position
+	31, // 13: weir.v1.Changefeed.watermark:type_name -> weir.v1.Position
 	3,  // 14: weir.v1.Changefeed.hold:type_name -> weir.v1.WatermarkHold
 	8,  // 15: weir.v1.Changefeed.health:type_name -> weir.v1.ChangefeedHealth
-	32, // 16: weir.v1.Changefeed.patterns:type_name -> weir.v1.TablePatterns
-	33, // 17: weir.v1.Changefeed.verification:type_name -> weir.v1.VerificationStatus
-	34, // 18: weir.v1.CreateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	29, // 19: weir.v1.CreateChangefeedRequest.start:type_name -> weir.v1.Position
-	35, // 20: weir.v1.CreateChangefeedRequest.tables:type_name -> weir.v1.TableSpec
-	36, // 21: weir.v1.CreateChangefeedRequest.validation:type_name -> weir.v1.Validation
-	37, // 22: weir.v1.CreateChangefeedRequest.start_mode:type_name -> weir.v1.StartMode
-	38, // 23: weir.v1.CreateChangefeedRequest.existing_rows:type_name -> weir.v1.ExistingRows
-	2,  // 24: weir.v1.CreateChangefeedRequest.new_tables:type_name -> weir.v1.NewTables
-	32, // 25: weir.v1.CreateChangefeedRequest.patterns:type_name -> weir.v1.TablePatterns
-	39, // 26: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	40, // 27: weir.v1.CreateChangefeedResponse.warnings:type_name -> weir.v1.Problem
-	41, // 28: weir.v1.CheckChangefeedRequest.read:type_name -> weir.v1.ReadOptions
-	11, // 29: weir.v1.CheckChangefeedRequest.create:type_name -> weir.v1.CreateChangefeedRequest
-	39, // 30: weir.v1.CheckChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	40, // 31: weir.v1.CheckChangefeedResponse.problems:type_name -> weir.v1.Problem
-	41, // 32: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
-	39, // 33: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
-	10, // 34: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
-	41, // 35: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
-	39, // 36: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	10, // 37: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
-	34, // 38: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	39, // 39: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	34, // 40: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	39, // 41: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	40, // 42: weir.v1.UpdateChangefeedResponse.warnings:type_name -> weir.v1.Problem
-	34, // 43: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	29, // 44: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
-	39, // 45: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	34, // 46: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	39, // 47: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	34, // 48: weir.v1.MigrateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
-	39, // 49: weir.v1.MigrateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
-	11, // 50: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
-	13, // 51: weir.v1.Changefeeds.CheckChangefeed:input_type -> weir.v1.CheckChangefeedRequest
-	15, // 52: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
-	17, // 53: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
-	19, // 54: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
-	21, // 55: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
-	23, // 56: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
-	25, // 57: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
-	27, // 58: weir.v1.Changefeeds.MigrateChangefeed:input_type -> weir.v1.MigrateChangefeedRequest
-	12, // 59: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
-	14, // 60: weir.v1.Changefeeds.CheckChangefeed:output_type -> weir.v1.CheckChangefeedResponse
-	16, // 61: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
-	18, // 62: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
-	20, // 63: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
-	22, // 64: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
-	24, // 65: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
-	26, // 66: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
-	28, // 67: weir.v1.Changefeeds.MigrateChangefeed:output_type -> weir.v1.MigrateChangefeedResponse
-	59, // [59:68] is the sub-list for method output_type
-	50, // [50:59] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	34, // 16: weir.v1.Changefeed.patterns:type_name -> weir.v1.TablePatterns
+	35, // 17: weir.v1.Changefeed.verification:type_name -> weir.v1.VerificationStatus
+	11, // 18: weir.v1.Changefeed.placement:type_name -> weir.v1.PlacementRules
+	30, // 19: weir.v1.PlacementRules.require:type_name -> weir.v1.PlacementRules.RequireEntry
+	36, // 20: weir.v1.CreateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	31, // 21: weir.v1.CreateChangefeedRequest.start:type_name -> weir.v1.Position
+	37, // 22: weir.v1.CreateChangefeedRequest.tables:type_name -> weir.v1.TableSpec
+	38, // 23: weir.v1.CreateChangefeedRequest.validation:type_name -> weir.v1.Validation
+	39, // 24: weir.v1.CreateChangefeedRequest.start_mode:type_name -> weir.v1.StartMode
+	40, // 25: weir.v1.CreateChangefeedRequest.existing_rows:type_name -> weir.v1.ExistingRows
+	2,  // 26: weir.v1.CreateChangefeedRequest.new_tables:type_name -> weir.v1.NewTables
+	34, // 27: weir.v1.CreateChangefeedRequest.patterns:type_name -> weir.v1.TablePatterns
+	11, // 28: weir.v1.CreateChangefeedRequest.placement:type_name -> weir.v1.PlacementRules
+	41, // 29: weir.v1.CreateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	42, // 30: weir.v1.CreateChangefeedResponse.warnings:type_name -> weir.v1.Problem
+	43, // 31: weir.v1.CheckChangefeedRequest.read:type_name -> weir.v1.ReadOptions
+	12, // 32: weir.v1.CheckChangefeedRequest.create:type_name -> weir.v1.CreateChangefeedRequest
+	41, // 33: weir.v1.CheckChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	42, // 34: weir.v1.CheckChangefeedResponse.problems:type_name -> weir.v1.Problem
+	43, // 35: weir.v1.ListChangefeedsRequest.read:type_name -> weir.v1.ReadOptions
+	41, // 36: weir.v1.ListChangefeedsResponse.header:type_name -> weir.v1.ResponseHeader
+	10, // 37: weir.v1.ListChangefeedsResponse.changefeeds:type_name -> weir.v1.Changefeed
+	43, // 38: weir.v1.GetChangefeedRequest.read:type_name -> weir.v1.ReadOptions
+	41, // 39: weir.v1.GetChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	10, // 40: weir.v1.GetChangefeedResponse.changefeed:type_name -> weir.v1.Changefeed
+	36, // 41: weir.v1.PauseChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	41, // 42: weir.v1.PauseChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	36, // 43: weir.v1.UpdateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	41, // 44: weir.v1.UpdateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	42, // 45: weir.v1.UpdateChangefeedResponse.warnings:type_name -> weir.v1.Problem
+	36, // 46: weir.v1.ResumeChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	31, // 47: weir.v1.ResumeChangefeedRequest.from:type_name -> weir.v1.Position
+	41, // 48: weir.v1.ResumeChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	36, // 49: weir.v1.RemoveChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	41, // 50: weir.v1.RemoveChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	36, // 51: weir.v1.MigrateChangefeedRequest.header:type_name -> weir.v1.RequestHeader
+	41, // 52: weir.v1.MigrateChangefeedResponse.header:type_name -> weir.v1.ResponseHeader
+	12, // 53: weir.v1.Changefeeds.CreateChangefeed:input_type -> weir.v1.CreateChangefeedRequest
+	14, // 54: weir.v1.Changefeeds.CheckChangefeed:input_type -> weir.v1.CheckChangefeedRequest
+	16, // 55: weir.v1.Changefeeds.ListChangefeeds:input_type -> weir.v1.ListChangefeedsRequest
+	18, // 56: weir.v1.Changefeeds.GetChangefeed:input_type -> weir.v1.GetChangefeedRequest
+	20, // 57: weir.v1.Changefeeds.PauseChangefeed:input_type -> weir.v1.PauseChangefeedRequest
+	22, // 58: weir.v1.Changefeeds.UpdateChangefeed:input_type -> weir.v1.UpdateChangefeedRequest
+	24, // 59: weir.v1.Changefeeds.ResumeChangefeed:input_type -> weir.v1.ResumeChangefeedRequest
+	26, // 60: weir.v1.Changefeeds.RemoveChangefeed:input_type -> weir.v1.RemoveChangefeedRequest
+	28, // 61: weir.v1.Changefeeds.MigrateChangefeed:input_type -> weir.v1.MigrateChangefeedRequest
+	13, // 62: weir.v1.Changefeeds.CreateChangefeed:output_type -> weir.v1.CreateChangefeedResponse
+	15, // 63: weir.v1.Changefeeds.CheckChangefeed:output_type -> weir.v1.CheckChangefeedResponse
+	17, // 64: weir.v1.Changefeeds.ListChangefeeds:output_type -> weir.v1.ListChangefeedsResponse
+	19, // 65: weir.v1.Changefeeds.GetChangefeed:output_type -> weir.v1.GetChangefeedResponse
+	21, // 66: weir.v1.Changefeeds.PauseChangefeed:output_type -> weir.v1.PauseChangefeedResponse
+	23, // 67: weir.v1.Changefeeds.UpdateChangefeed:output_type -> weir.v1.UpdateChangefeedResponse
+	25, // 68: weir.v1.Changefeeds.ResumeChangefeed:output_type -> weir.v1.ResumeChangefeedResponse
+	27, // 69: weir.v1.Changefeeds.RemoveChangefeed:output_type -> weir.v1.RemoveChangefeedResponse
+	29, // 70: weir.v1.Changefeeds.MigrateChangefeed:output_type -> weir.v1.MigrateChangefeedResponse
+	62, // [62:71] is the sub-list for method output_type
+	53, // [53:62] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_changefeeds_proto_init() }
@@ -2718,18 +2804,18 @@ func file_weir_v1_changefeeds_proto_init() {
 	file_weir_v1_verifications_proto_init()
 	file_weir_v1_changefeeds_proto_msgTypes[4].OneofWrappers = []any{}
 	file_weir_v1_changefeeds_proto_msgTypes[5].OneofWrappers = []any{}
-	file_weir_v1_changefeeds_proto_msgTypes[10].OneofWrappers = []any{
+	file_weir_v1_changefeeds_proto_msgTypes[11].OneofWrappers = []any{
 		(*CheckChangefeedRequest_Name)(nil),
 		(*CheckChangefeedRequest_Create)(nil),
 	}
-	file_weir_v1_changefeeds_proto_msgTypes[18].OneofWrappers = []any{}
+	file_weir_v1_changefeeds_proto_msgTypes[19].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_changefeeds_proto_rawDesc), len(file_weir_v1_changefeeds_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   26,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

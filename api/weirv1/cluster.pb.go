@@ -978,9 +978,18 @@ type Policy struct {
 	// not exceed a quarter of split_rows_per_second.
 	MergeRowsPerSecond *uint32 `protobuf:"varint,20,opt,name=merge_rows_per_second,json=mergeRowsPerSecond,proto3,oneof" json:"merge_rows_per_second,omitempty"`
 	// The period over which those rates are averaged: at least 10000, or 0 for 60000.
-	LoadWindowMs  *uint32 `protobuf:"varint,21,opt,name=load_window_ms,json=loadWindowMs,proto3,oneof" json:"load_window_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LoadWindowMs *uint32 `protobuf:"varint,21,opt,name=load_window_ms,json=loadWindowMs,proto3,oneof" json:"load_window_ms,omitempty"`
+	// Make no moves that only improve the balance. This field and the next three need feature level 4. A server that supports
+	// them always sets them in responses, and a request that replaces all limits keeps those that it does not set.
+	BalanceOff *bool `protobuf:"varint,22,opt,name=balance_off,json=balanceOff,proto3,oneof" json:"balance_off,omitempty"`
+	// Spread every changefeed over all nodes, although each of its nodes costs the source a replication slot.
+	SpreadChangefeeds *bool `protobuf:"varint,23,opt,name=spread_changefeeds,json=spreadChangefeeds,proto3,oneof" json:"spread_changefeeds,omitempty"`
+	// Maximum number of balancing moves per minute, or 0 for 600.
+	MovesPerMinute *uint32 `protobuf:"varint,24,opt,name=moves_per_minute,json=movesPerMinute,proto3,oneof" json:"moves_per_minute,omitempty"`
+	// The load up to which a changefeed stays on one node, or 0 for 5000.
+	PackRowsPerSecond *uint32 `protobuf:"varint,25,opt,name=pack_rows_per_second,json=packRowsPerSecond,proto3,oneof" json:"pack_rows_per_second,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Policy) Reset() {
@@ -1156,6 +1165,34 @@ func (x *Policy) GetMergeRowsPerSecond() uint32 {
 func (x *Policy) GetLoadWindowMs() uint32 {
 	if x != nil && x.LoadWindowMs != nil {
 		return *x.LoadWindowMs
+	}
+	return 0
+}
+
+func (x *Policy) GetBalanceOff() bool {
+	if x != nil && x.BalanceOff != nil {
+		return *x.BalanceOff
+	}
+	return false
+}
+
+func (x *Policy) GetSpreadChangefeeds() bool {
+	if x != nil && x.SpreadChangefeeds != nil {
+		return *x.SpreadChangefeeds
+	}
+	return false
+}
+
+func (x *Policy) GetMovesPerMinute() uint32 {
+	if x != nil && x.MovesPerMinute != nil {
+		return *x.MovesPerMinute
+	}
+	return 0
+}
+
+func (x *Policy) GetPackRowsPerSecond() uint32 {
+	if x != nil && x.PackRowsPerSecond != nil {
+		return *x.PackRowsPerSecond
 	}
 	return 0
 }
@@ -1546,7 +1583,7 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12#\n" +
 	"\rhighest_level\x18\x04 \x01(\rR\fhighestLevel\"I\n" +
 	"\x16AnnounceServerResponse\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xa4\a\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\"\xb8\t\n" +
 	"\x06Policy\x12'\n" +
 	"\x0fmax_dispatchers\x18\x01 \x01(\x04R\x0emaxDispatchers\x125\n" +
 	"\x17max_placements_per_node\x18\x02 \x01(\rR\x14maxPlacementsPerNode\x12#\n" +
@@ -1572,10 +1609,19 @@ const file_weir_v1_cluster_proto_rawDesc = "" +
 	"\rdrain_at_once\x18\x12 \x01(\rR\vdrainAtOnce\x126\n" +
 	"\x15split_rows_per_second\x18\x13 \x01(\rH\x00R\x12splitRowsPerSecond\x88\x01\x01\x126\n" +
 	"\x15merge_rows_per_second\x18\x14 \x01(\rH\x01R\x12mergeRowsPerSecond\x88\x01\x01\x12)\n" +
-	"\x0eload_window_ms\x18\x15 \x01(\rH\x02R\floadWindowMs\x88\x01\x01B\x18\n" +
+	"\x0eload_window_ms\x18\x15 \x01(\rH\x02R\floadWindowMs\x88\x01\x01\x12$\n" +
+	"\vbalance_off\x18\x16 \x01(\bH\x03R\n" +
+	"balanceOff\x88\x01\x01\x122\n" +
+	"\x12spread_changefeeds\x18\x17 \x01(\bH\x04R\x11spreadChangefeeds\x88\x01\x01\x12-\n" +
+	"\x10moves_per_minute\x18\x18 \x01(\rH\x05R\x0emovesPerMinute\x88\x01\x01\x124\n" +
+	"\x14pack_rows_per_second\x18\x19 \x01(\rH\x06R\x11packRowsPerSecond\x88\x01\x01B\x18\n" +
 	"\x16_split_rows_per_secondB\x18\n" +
 	"\x16_merge_rows_per_secondB\x11\n" +
-	"\x0f_load_window_ms\"<\n" +
+	"\x0f_load_window_msB\x0e\n" +
+	"\f_balance_offB\x15\n" +
+	"\x13_spread_changefeedsB\x13\n" +
+	"\x11_moves_per_minuteB\x17\n" +
+	"\x15_pack_rows_per_second\"<\n" +
 	"\x10GetPolicyRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\"m\n" +
 	"\x11GetPolicyResponse\x12/\n" +

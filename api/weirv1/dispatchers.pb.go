@@ -123,8 +123,10 @@ type Dispatcher struct {
 	IncarnationText string `protobuf:"bytes,22,opt,name=incarnation_text,json=incarnationText,proto3" json:"incarnation_text,omitempty"`
 	EpochText       string `protobuf:"bytes,23,opt,name=epoch_text,json=epochText,proto3" json:"epoch_text,omitempty"`
 	OperatorText    string `protobuf:"bytes,24,opt,name=operator_text,json=operatorText,proto3" json:"operator_text,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The only node on which it may be placed; empty unless it is pinned.
+	PinnedNode    string `protobuf:"bytes,25,opt,name=pinned_node,json=pinnedNode,proto3" json:"pinned_node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Dispatcher) Reset() {
@@ -321,6 +323,13 @@ func (x *Dispatcher) GetEpochText() string {
 func (x *Dispatcher) GetOperatorText() string {
 	if x != nil {
 		return x.OperatorText
+	}
+	return ""
+}
+
+func (x *Dispatcher) GetPinnedNode() string {
+	if x != nil {
+		return x.PinnedNode
 	}
 	return ""
 }
@@ -1054,7 +1063,7 @@ var File_weir_v1_dispatchers_proto protoreflect.FileDescriptor
 
 const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\n" +
-	"\x19weir/v1/dispatchers.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\xd5\x05\n" +
+	"\x19weir/v1/dispatchers.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\xf6\x05\n" +
 	"\n" +
 	"Dispatcher\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1e\n" +
@@ -1084,7 +1093,9 @@ const file_weir_v1_dispatchers_proto_rawDesc = "" +
 	"\x10incarnation_text\x18\x16 \x01(\tR\x0fincarnationText\x12\x1d\n" +
 	"\n" +
 	"epoch_text\x18\x17 \x01(\tR\tepochText\x12#\n" +
-	"\roperator_text\x18\x18 \x01(\tR\foperatorText\"\xef\x03\n" +
+	"\roperator_text\x18\x18 \x01(\tR\foperatorText\x12\x1f\n" +
+	"\vpinned_node\x18\x19 \x01(\tR\n" +
+	"pinnedNode\"\xef\x03\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x01 \x01(\x04R\n" +

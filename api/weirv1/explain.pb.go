@@ -194,9 +194,11 @@ func (x *ExplainDispatcherRequest) GetDispatcher() uint64 {
 
 // ExplainDispatcherResponse holds the explanation.
 type ExplainDispatcherResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Explanation   *Explanation           `protobuf:"bytes,2,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Header      *ResponseHeader        `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Explanation *Explanation           `protobuf:"bytes,2,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	// Not set if the dispatcher has been removed, or the responding server is not the leader.
+	Placement     *PlacementExplanation `protobuf:"bytes,3,opt,name=placement,proto3" json:"placement,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -245,6 +247,138 @@ func (x *ExplainDispatcherResponse) GetExplanation() *Explanation {
 	return nil
 }
 
+func (x *ExplainDispatcherResponse) GetPlacement() *PlacementExplanation {
+	if x != nil {
+		return x.Placement
+	}
+	return nil
+}
+
+// PlacementExplanation is the scheduler's account of a dispatcher. It also depends on what only the leader knows, such as loads.
+type PlacementExplanation struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Code and description of why the dispatcher is on its node, or why it is absent.
+	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	// The other nodes.
+	Nodes         []*NodeExplanation `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlacementExplanation) Reset() {
+	*x = PlacementExplanation{}
+	mi := &file_weir_v1_explain_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlacementExplanation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlacementExplanation) ProtoMessage() {}
+
+func (x *PlacementExplanation) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_explain_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlacementExplanation.ProtoReflect.Descriptor instead.
+func (*PlacementExplanation) Descriptor() ([]byte, []int) {
+	return file_weir_v1_explain_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *PlacementExplanation) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *PlacementExplanation) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *PlacementExplanation) GetNodes() []*NodeExplanation {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+// NodeExplanation says why the scheduler passes over a node.
+type NodeExplanation struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// Code and description.
+	Code          string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
+	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeExplanation) Reset() {
+	*x = NodeExplanation{}
+	mi := &file_weir_v1_explain_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeExplanation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeExplanation) ProtoMessage() {}
+
+func (x *NodeExplanation) ProtoReflect() protoreflect.Message {
+	mi := &file_weir_v1_explain_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeExplanation.ProtoReflect.Descriptor instead.
+func (*NodeExplanation) Descriptor() ([]byte, []int) {
+	return file_weir_v1_explain_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *NodeExplanation) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *NodeExplanation) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *NodeExplanation) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // ExplainOperatorRequest names an operator.
 type ExplainOperatorRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -256,7 +390,7 @@ type ExplainOperatorRequest struct {
 
 func (x *ExplainOperatorRequest) Reset() {
 	*x = ExplainOperatorRequest{}
-	mi := &file_weir_v1_explain_proto_msgTypes[4]
+	mi := &file_weir_v1_explain_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -268,7 +402,7 @@ func (x *ExplainOperatorRequest) String() string {
 func (*ExplainOperatorRequest) ProtoMessage() {}
 
 func (x *ExplainOperatorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_explain_proto_msgTypes[4]
+	mi := &file_weir_v1_explain_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -281,7 +415,7 @@ func (x *ExplainOperatorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainOperatorRequest.ProtoReflect.Descriptor instead.
 func (*ExplainOperatorRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_explain_proto_rawDescGZIP(), []int{4}
+	return file_weir_v1_explain_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ExplainOperatorRequest) GetRead() *ReadOptions {
@@ -309,7 +443,7 @@ type ExplainOperatorResponse struct {
 
 func (x *ExplainOperatorResponse) Reset() {
 	*x = ExplainOperatorResponse{}
-	mi := &file_weir_v1_explain_proto_msgTypes[5]
+	mi := &file_weir_v1_explain_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -321,7 +455,7 @@ func (x *ExplainOperatorResponse) String() string {
 func (*ExplainOperatorResponse) ProtoMessage() {}
 
 func (x *ExplainOperatorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_explain_proto_msgTypes[5]
+	mi := &file_weir_v1_explain_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -334,7 +468,7 @@ func (x *ExplainOperatorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainOperatorResponse.ProtoReflect.Descriptor instead.
 func (*ExplainOperatorResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_explain_proto_rawDescGZIP(), []int{5}
+	return file_weir_v1_explain_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ExplainOperatorResponse) GetHeader() *ResponseHeader {
@@ -365,7 +499,7 @@ type ExplainBarrierRequest struct {
 
 func (x *ExplainBarrierRequest) Reset() {
 	*x = ExplainBarrierRequest{}
-	mi := &file_weir_v1_explain_proto_msgTypes[6]
+	mi := &file_weir_v1_explain_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -377,7 +511,7 @@ func (x *ExplainBarrierRequest) String() string {
 func (*ExplainBarrierRequest) ProtoMessage() {}
 
 func (x *ExplainBarrierRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_explain_proto_msgTypes[6]
+	mi := &file_weir_v1_explain_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -390,7 +524,7 @@ func (x *ExplainBarrierRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainBarrierRequest.ProtoReflect.Descriptor instead.
 func (*ExplainBarrierRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_explain_proto_rawDescGZIP(), []int{6}
+	return file_weir_v1_explain_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ExplainBarrierRequest) GetRead() *ReadOptions {
@@ -432,7 +566,7 @@ type ExplainBarrierResponse struct {
 
 func (x *ExplainBarrierResponse) Reset() {
 	*x = ExplainBarrierResponse{}
-	mi := &file_weir_v1_explain_proto_msgTypes[7]
+	mi := &file_weir_v1_explain_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -444,7 +578,7 @@ func (x *ExplainBarrierResponse) String() string {
 func (*ExplainBarrierResponse) ProtoMessage() {}
 
 func (x *ExplainBarrierResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_explain_proto_msgTypes[7]
+	mi := &file_weir_v1_explain_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -457,7 +591,7 @@ func (x *ExplainBarrierResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainBarrierResponse.ProtoReflect.Descriptor instead.
 func (*ExplainBarrierResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_explain_proto_rawDescGZIP(), []int{7}
+	return file_weir_v1_explain_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ExplainBarrierResponse) GetHeader() *ResponseHeader {
@@ -485,7 +619,7 @@ type ExplainRequestRequest struct {
 
 func (x *ExplainRequestRequest) Reset() {
 	*x = ExplainRequestRequest{}
-	mi := &file_weir_v1_explain_proto_msgTypes[8]
+	mi := &file_weir_v1_explain_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -497,7 +631,7 @@ func (x *ExplainRequestRequest) String() string {
 func (*ExplainRequestRequest) ProtoMessage() {}
 
 func (x *ExplainRequestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_explain_proto_msgTypes[8]
+	mi := &file_weir_v1_explain_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -510,7 +644,7 @@ func (x *ExplainRequestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequestRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequestRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_explain_proto_rawDescGZIP(), []int{8}
+	return file_weir_v1_explain_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ExplainRequestRequest) GetRead() *ReadOptions {
@@ -552,7 +686,7 @@ type Verdict struct {
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_weir_v1_explain_proto_msgTypes[9]
+	mi := &file_weir_v1_explain_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -564,7 +698,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_explain_proto_msgTypes[9]
+	mi := &file_weir_v1_explain_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -577,7 +711,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_weir_v1_explain_proto_rawDescGZIP(), []int{9}
+	return file_weir_v1_explain_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Verdict) GetAccepted() bool {
@@ -651,7 +785,7 @@ type ExplainRequestResponse struct {
 
 func (x *ExplainRequestResponse) Reset() {
 	*x = ExplainRequestResponse{}
-	mi := &file_weir_v1_explain_proto_msgTypes[10]
+	mi := &file_weir_v1_explain_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -663,7 +797,7 @@ func (x *ExplainRequestResponse) String() string {
 func (*ExplainRequestResponse) ProtoMessage() {}
 
 func (x *ExplainRequestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_explain_proto_msgTypes[10]
+	mi := &file_weir_v1_explain_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -676,7 +810,7 @@ func (x *ExplainRequestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequestResponse.ProtoReflect.Descriptor instead.
 func (*ExplainRequestResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_explain_proto_rawDescGZIP(), []int{10}
+	return file_weir_v1_explain_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ExplainRequestResponse) GetHeader() *ResponseHeader {
@@ -738,6 +872,10 @@ type DryRunRequest struct {
 	//	*DryRunRequest_CopyTables
 	//	*DryRunRequest_MigrateChangefeed
 	//	*DryRunRequest_ScheduleVerification
+	//	*DryRunRequest_ConfigureNode
+	//	*DryRunRequest_RemoveNode
+	//	*DryRunRequest_SetPlacementRules
+	//	*DryRunRequest_PinDispatcher
 	Request       isDryRunRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -745,7 +883,7 @@ type DryRunRequest struct {
 
 func (x *DryRunRequest) Reset() {
 	*x = DryRunRequest{}
-	mi := &file_weir_v1_explain_proto_msgTypes[11]
+	mi := &file_weir_v1_explain_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -757,7 +895,7 @@ func (x *DryRunRequest) String() string {
 func (*DryRunRequest) ProtoMessage() {}
 
 func (x *DryRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_explain_proto_msgTypes[11]
+	mi := &file_weir_v1_explain_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -770,7 +908,7 @@ func (x *DryRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DryRunRequest.ProtoReflect.Descriptor instead.
 func (*DryRunRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_explain_proto_rawDescGZIP(), []int{11}
+	return file_weir_v1_explain_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DryRunRequest) GetRead() *ReadOptions {
@@ -983,6 +1121,42 @@ func (x *DryRunRequest) GetScheduleVerification() *ScheduleVerificationRequest {
 	return nil
 }
 
+func (x *DryRunRequest) GetConfigureNode() *ConfigureNodeRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DryRunRequest_ConfigureNode); ok {
+			return x.ConfigureNode
+		}
+	}
+	return nil
+}
+
+func (x *DryRunRequest) GetRemoveNode() *RemoveNodeRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DryRunRequest_RemoveNode); ok {
+			return x.RemoveNode
+		}
+	}
+	return nil
+}
+
+func (x *DryRunRequest) GetSetPlacementRules() *SetPlacementRulesRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DryRunRequest_SetPlacementRules); ok {
+			return x.SetPlacementRules
+		}
+	}
+	return nil
+}
+
+func (x *DryRunRequest) GetPinDispatcher() *PinDispatcherRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DryRunRequest_PinDispatcher); ok {
+			return x.PinDispatcher
+		}
+	}
+	return nil
+}
+
 type isDryRunRequest_Request interface {
 	isDryRunRequest_Request()
 }
@@ -1071,6 +1245,22 @@ type DryRunRequest_ScheduleVerification struct {
 	ScheduleVerification *ScheduleVerificationRequest `protobuf:"bytes,23,opt,name=schedule_verification,json=scheduleVerification,proto3,oneof"`
 }
 
+type DryRunRequest_ConfigureNode struct {
+	ConfigureNode *ConfigureNodeRequest `protobuf:"bytes,24,opt,name=configure_node,json=configureNode,proto3,oneof"`
+}
+
+type DryRunRequest_RemoveNode struct {
+	RemoveNode *RemoveNodeRequest `protobuf:"bytes,25,opt,name=remove_node,json=removeNode,proto3,oneof"`
+}
+
+type DryRunRequest_SetPlacementRules struct {
+	SetPlacementRules *SetPlacementRulesRequest `protobuf:"bytes,26,opt,name=set_placement_rules,json=setPlacementRules,proto3,oneof"`
+}
+
+type DryRunRequest_PinDispatcher struct {
+	PinDispatcher *PinDispatcherRequest `protobuf:"bytes,27,opt,name=pin_dispatcher,json=pinDispatcher,proto3,oneof"`
+}
+
 func (*DryRunRequest_CreateChangefeed) isDryRunRequest_Request() {}
 
 func (*DryRunRequest_UpdateChangefeed) isDryRunRequest_Request() {}
@@ -1113,6 +1303,14 @@ func (*DryRunRequest_MigrateChangefeed) isDryRunRequest_Request() {}
 
 func (*DryRunRequest_ScheduleVerification) isDryRunRequest_Request() {}
 
+func (*DryRunRequest_ConfigureNode) isDryRunRequest_Request() {}
+
+func (*DryRunRequest_RemoveNode) isDryRunRequest_Request() {}
+
+func (*DryRunRequest_SetPlacementRules) isDryRunRequest_Request() {}
+
+func (*DryRunRequest_PinDispatcher) isDryRunRequest_Request() {}
+
 // DryRunResponse holds the verdict that the request would get.
 type DryRunResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1126,7 +1324,7 @@ type DryRunResponse struct {
 
 func (x *DryRunResponse) Reset() {
 	*x = DryRunResponse{}
-	mi := &file_weir_v1_explain_proto_msgTypes[12]
+	mi := &file_weir_v1_explain_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1138,7 +1336,7 @@ func (x *DryRunResponse) String() string {
 func (*DryRunResponse) ProtoMessage() {}
 
 func (x *DryRunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_explain_proto_msgTypes[12]
+	mi := &file_weir_v1_explain_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1151,7 +1349,7 @@ func (x *DryRunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DryRunResponse.ProtoReflect.Descriptor instead.
 func (*DryRunResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_explain_proto_rawDescGZIP(), []int{12}
+	return file_weir_v1_explain_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DryRunResponse) GetHeader() *ResponseHeader {
@@ -1187,7 +1385,7 @@ type GetStateAtRequest struct {
 
 func (x *GetStateAtRequest) Reset() {
 	*x = GetStateAtRequest{}
-	mi := &file_weir_v1_explain_proto_msgTypes[13]
+	mi := &file_weir_v1_explain_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1199,7 +1397,7 @@ func (x *GetStateAtRequest) String() string {
 func (*GetStateAtRequest) ProtoMessage() {}
 
 func (x *GetStateAtRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_explain_proto_msgTypes[13]
+	mi := &file_weir_v1_explain_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1212,7 +1410,7 @@ func (x *GetStateAtRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStateAtRequest.ProtoReflect.Descriptor instead.
 func (*GetStateAtRequest) Descriptor() ([]byte, []int) {
-	return file_weir_v1_explain_proto_rawDescGZIP(), []int{13}
+	return file_weir_v1_explain_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetStateAtRequest) GetRead() *ReadOptions {
@@ -1268,7 +1466,7 @@ type StateSummary struct {
 
 func (x *StateSummary) Reset() {
 	*x = StateSummary{}
-	mi := &file_weir_v1_explain_proto_msgTypes[14]
+	mi := &file_weir_v1_explain_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1280,7 +1478,7 @@ func (x *StateSummary) String() string {
 func (*StateSummary) ProtoMessage() {}
 
 func (x *StateSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_explain_proto_msgTypes[14]
+	mi := &file_weir_v1_explain_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1293,7 +1491,7 @@ func (x *StateSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateSummary.ProtoReflect.Descriptor instead.
 func (*StateSummary) Descriptor() ([]byte, []int) {
-	return file_weir_v1_explain_proto_rawDescGZIP(), []int{14}
+	return file_weir_v1_explain_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StateSummary) GetIndex() uint64 {
@@ -1468,7 +1666,7 @@ type GetStateAtResponse struct {
 
 func (x *GetStateAtResponse) Reset() {
 	*x = GetStateAtResponse{}
-	mi := &file_weir_v1_explain_proto_msgTypes[15]
+	mi := &file_weir_v1_explain_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1480,7 +1678,7 @@ func (x *GetStateAtResponse) String() string {
 func (*GetStateAtResponse) ProtoMessage() {}
 
 func (x *GetStateAtResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_weir_v1_explain_proto_msgTypes[15]
+	mi := &file_weir_v1_explain_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1493,7 +1691,7 @@ func (x *GetStateAtResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStateAtResponse.ProtoReflect.Descriptor instead.
 func (*GetStateAtResponse) Descriptor() ([]byte, []int) {
-	return file_weir_v1_explain_proto_rawDescGZIP(), []int{15}
+	return file_weir_v1_explain_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetStateAtResponse) GetHeader() *ResponseHeader {
@@ -1514,7 +1712,7 @@ var File_weir_v1_explain_proto protoreflect.FileDescriptor
 
 const file_weir_v1_explain_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/explain.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x19weir/v1/changefeeds.proto\x1a\x15weir/v1/cluster.proto\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/nodes.proto\x1a\x17weir/v1/operators.proto\x1a\x15weir/v1/session.proto\x1a\x14weir/v1/tables.proto\x1a\x1bweir/v1/verifications.proto\"K\n" +
+	"\x15weir/v1/explain.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x19weir/v1/changefeeds.proto\x1a\x15weir/v1/cluster.proto\x1a\x14weir/v1/common.proto\x1a\x13weir/v1/nodes.proto\x1a\x17weir/v1/operators.proto\x1a\x18weir/v1/scheduling.proto\x1a\x15weir/v1/session.proto\x1a\x14weir/v1/tables.proto\x1a\x1bweir/v1/verifications.proto\"K\n" +
 	"\x0fExplanationLine\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
@@ -1526,10 +1724,19 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x1e\n" +
 	"\n" +
 	"dispatcher\x18\x02 \x01(\x04R\n" +
-	"dispatcher\"\x84\x01\n" +
+	"dispatcher\"\xc1\x01\n" +
 	"\x19ExplainDispatcherResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x126\n" +
-	"\vexplanation\x18\x02 \x01(\v2\x14.weir.v1.ExplanationR\vexplanation\"W\n" +
+	"\vexplanation\x18\x02 \x01(\v2\x14.weir.v1.ExplanationR\vexplanation\x12;\n" +
+	"\tplacement\x18\x03 \x01(\v2\x1d.weir.v1.PlacementExplanationR\tplacement\"n\n" +
+	"\x14PlacementExplanation\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\tR\x04code\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x12.\n" +
+	"\x05nodes\x18\x03 \x03(\v2\x18.weir.v1.NodeExplanationR\x05nodes\"M\n" +
+	"\x0fNodeExplanation\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
+	"\x04code\x18\x02 \x01(\tR\x04code\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\"W\n" +
 	"\x16ExplainOperatorRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x13\n" +
 	"\x05op_id\x18\x02 \x01(\x04R\x04opId\"\x82\x01\n" +
@@ -1568,7 +1775,7 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"\averdict\x18\x02 \x01(\v2\x10.weir.v1.VerdictR\averdict\x12&\n" +
 	"\x0frequest_time_ms\x18\x03 \x01(\x04R\rrequestTimeMs\x12\x1f\n" +
 	"\vanswered_ms\x18\x04 \x01(\x04R\n" +
-	"answeredMs\"\xa1\f\n" +
+	"answeredMs\"\xc5\x0e\n" +
 	"\rDryRunRequest\x12(\n" +
 	"\x04read\x18\x01 \x01(\v2\x14.weir.v1.ReadOptionsR\x04read\x12\x19\n" +
 	"\bat_index\x18\x02 \x01(\x04R\aatIndex\x12O\n" +
@@ -1601,7 +1808,12 @@ const file_weir_v1_explain_proto_rawDesc = "" +
 	"\vcopy_tables\x18\x15 \x01(\v2\x1a.weir.v1.CopyTablesRequestH\x00R\n" +
 	"copyTables\x12R\n" +
 	"\x12migrate_changefeed\x18\x16 \x01(\v2!.weir.v1.MigrateChangefeedRequestH\x00R\x11migrateChangefeed\x12[\n" +
-	"\x15schedule_verification\x18\x17 \x01(\v2$.weir.v1.ScheduleVerificationRequestH\x00R\x14scheduleVerificationB\t\n" +
+	"\x15schedule_verification\x18\x17 \x01(\v2$.weir.v1.ScheduleVerificationRequestH\x00R\x14scheduleVerification\x12F\n" +
+	"\x0econfigure_node\x18\x18 \x01(\v2\x1d.weir.v1.ConfigureNodeRequestH\x00R\rconfigureNode\x12=\n" +
+	"\vremove_node\x18\x19 \x01(\v2\x1a.weir.v1.RemoveNodeRequestH\x00R\n" +
+	"removeNode\x12S\n" +
+	"\x13set_placement_rules\x18\x1a \x01(\v2!.weir.v1.SetPlacementRulesRequestH\x00R\x11setPlacementRules\x12F\n" +
+	"\x0epin_dispatcher\x18\x1b \x01(\v2\x1d.weir.v1.PinDispatcherRequestH\x00R\rpinDispatcherB\t\n" +
 	"\arequest\"\x88\x01\n" +
 	"\x0eDryRunResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x19\n" +
@@ -1662,113 +1874,125 @@ func file_weir_v1_explain_proto_rawDescGZIP() []byte {
 	return file_weir_v1_explain_proto_rawDescData
 }
 
-var file_weir_v1_explain_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_weir_v1_explain_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_weir_v1_explain_proto_goTypes = []any{
 	(*ExplanationLine)(nil),             // 0: weir.v1.ExplanationLine
 	(*Explanation)(nil),                 // 1: weir.v1.Explanation
 	(*ExplainDispatcherRequest)(nil),    // 2: weir.v1.ExplainDispatcherRequest
 	(*ExplainDispatcherResponse)(nil),   // 3: weir.v1.ExplainDispatcherResponse
-	(*ExplainOperatorRequest)(nil),      // 4: weir.v1.ExplainOperatorRequest
-	(*ExplainOperatorResponse)(nil),     // 5: weir.v1.ExplainOperatorResponse
-	(*ExplainBarrierRequest)(nil),       // 6: weir.v1.ExplainBarrierRequest
-	(*ExplainBarrierResponse)(nil),      // 7: weir.v1.ExplainBarrierResponse
-	(*ExplainRequestRequest)(nil),       // 8: weir.v1.ExplainRequestRequest
-	(*Verdict)(nil),                     // 9: weir.v1.Verdict
-	(*ExplainRequestResponse)(nil),      // 10: weir.v1.ExplainRequestResponse
-	(*DryRunRequest)(nil),               // 11: weir.v1.DryRunRequest
-	(*DryRunResponse)(nil),              // 12: weir.v1.DryRunResponse
-	(*GetStateAtRequest)(nil),           // 13: weir.v1.GetStateAtRequest
-	(*StateSummary)(nil),                // 14: weir.v1.StateSummary
-	(*GetStateAtResponse)(nil),          // 15: weir.v1.GetStateAtResponse
-	nil,                                 // 16: weir.v1.Verdict.FactsEntry
-	(*ReadOptions)(nil),                 // 17: weir.v1.ReadOptions
-	(*ResponseHeader)(nil),              // 18: weir.v1.ResponseHeader
-	(*Position)(nil),                    // 19: weir.v1.Position
-	(*CreateChangefeedRequest)(nil),     // 20: weir.v1.CreateChangefeedRequest
-	(*UpdateChangefeedRequest)(nil),     // 21: weir.v1.UpdateChangefeedRequest
-	(*PauseChangefeedRequest)(nil),      // 22: weir.v1.PauseChangefeedRequest
-	(*ResumeChangefeedRequest)(nil),     // 23: weir.v1.ResumeChangefeedRequest
-	(*RemoveChangefeedRequest)(nil),     // 24: weir.v1.RemoveChangefeedRequest
-	(*AddTablesRequest)(nil),            // 25: weir.v1.AddTablesRequest
-	(*DropTablesRequest)(nil),           // 26: weir.v1.DropTablesRequest
-	(*AdmitOperatorRequest)(nil),        // 27: weir.v1.AdmitOperatorRequest
-	(*AdmitManyRequest)(nil),            // 28: weir.v1.AdmitManyRequest
-	(*CancelOperatorRequest)(nil),       // 29: weir.v1.CancelOperatorRequest
-	(*DecideBarrierRequest)(nil),        // 30: weir.v1.DecideBarrierRequest
-	(*FenceNodeRequest)(nil),            // 31: weir.v1.FenceNodeRequest
-	(*StartDrainRequest)(nil),           // 32: weir.v1.StartDrainRequest
-	(*ClearDrainRequest)(nil),           // 33: weir.v1.ClearDrainRequest
-	(*SetPolicyRequest)(nil),            // 34: weir.v1.SetPolicyRequest
-	(*RegisterRequest)(nil),             // 35: weir.v1.RegisterRequest
-	(*GoodbyeRequest)(nil),              // 36: weir.v1.GoodbyeRequest
-	(*AnnounceServerRequest)(nil),       // 37: weir.v1.AnnounceServerRequest
-	(*CopyTablesRequest)(nil),           // 38: weir.v1.CopyTablesRequest
-	(*MigrateChangefeedRequest)(nil),    // 39: weir.v1.MigrateChangefeedRequest
-	(*ScheduleVerificationRequest)(nil), // 40: weir.v1.ScheduleVerificationRequest
-	(*Digest)(nil),                      // 41: weir.v1.Digest
+	(*PlacementExplanation)(nil),        // 4: weir.v1.PlacementExplanation
+	(*NodeExplanation)(nil),             // 5: weir.v1.NodeExplanation
+	(*ExplainOperatorRequest)(nil),      // 6: weir.v1.ExplainOperatorRequest
+	(*ExplainOperatorResponse)(nil),     // 7: weir.v1.ExplainOperatorResponse
+	(*ExplainBarrierRequest)(nil),       // 8: weir.v1.ExplainBarrierRequest
+	(*ExplainBarrierResponse)(nil),      // 9: weir.v1.ExplainBarrierResponse
+	(*ExplainRequestRequest)(nil),       // 10: weir.v1.ExplainRequestRequest
+	(*Verdict)(nil),                     // 11: weir.v1.Verdict
+	(*ExplainRequestResponse)(nil),      // 12: weir.v1.ExplainRequestResponse
+	(*DryRunRequest)(nil),               // 13: weir.v1.DryRunRequest
+	(*DryRunResponse)(nil),              // 14: weir.v1.DryRunResponse
+	(*GetStateAtRequest)(nil),           // 15: weir.v1.GetStateAtRequest
+	(*StateSummary)(nil),                // 16: weir.v1.StateSummary
+	(*GetStateAtResponse)(nil),          // 17: weir.v1.GetStateAtResponse
+	nil,                                 // 18: weir.v1.Verdict.FactsEntry
+	(*ReadOptions)(nil),                 // 19: weir.v1.ReadOptions
+	(*ResponseHeader)(nil),              // 20: weir.v1.ResponseHeader
+	(*Position)(nil),                    // 21: weir.v1.Position
+	(*CreateChangefeedRequest)(nil),     // 22: weir.v1.CreateChangefeedRequest
+	(*UpdateChangefeedRequest)(nil),     // 23: weir.v1.UpdateChangefeedRequest
+	(*PauseChangefeedRequest)(nil),      // 24: weir.v1.PauseChangefeedRequest
+	(*ResumeChangefeedRequest)(nil),     // 25: weir.v1.ResumeChangefeedRequest
+	(*RemoveChangefeedRequest)(nil),     // 26: weir.v1.RemoveChangefeedRequest
+	(*AddTablesRequest)(nil),            // 27: weir.v1.AddTablesRequest
+	(*DropTablesRequest)(nil),           // 28: weir.v1.DropTablesRequest
+	(*AdmitOperatorRequest)(nil),        // 29: weir.v1.AdmitOperatorRequest
+	(*AdmitManyRequest)(nil),            // 30: weir.v1.AdmitManyRequest
+	(*CancelOperatorRequest)(nil),       // 31: weir.v1.CancelOperatorRequest
+	(*DecideBarrierRequest)(nil),        // 32: weir.v1.DecideBarrierRequest
+	(*FenceNodeRequest)(nil),            // 33: weir.v1.FenceNodeRequest
+	(*StartDrainRequest)(nil),           // 34: weir.v1.StartDrainRequest
+	(*ClearDrainRequest)(nil),           // 35: weir.v1.ClearDrainRequest
+	(*SetPolicyRequest)(nil),            // 36: weir.v1.SetPolicyRequest
+	(*RegisterRequest)(nil),             // 37: weir.v1.RegisterRequest
+	(*GoodbyeRequest)(nil),              // 38: weir.v1.GoodbyeRequest
+	(*AnnounceServerRequest)(nil),       // 39: weir.v1.AnnounceServerRequest
+	(*CopyTablesRequest)(nil),           // 40: weir.v1.CopyTablesRequest
+	(*MigrateChangefeedRequest)(nil),    // 41: weir.v1.MigrateChangefeedRequest
+	(*ScheduleVerificationRequest)(nil), // 42: weir.v1.ScheduleVerificationRequest
+	(*ConfigureNodeRequest)(nil),        // 43: weir.v1.ConfigureNodeRequest
+	(*RemoveNodeRequest)(nil),           // 44: weir.v1.RemoveNodeRequest
+	(*SetPlacementRulesRequest)(nil),    // 45: weir.v1.SetPlacementRulesRequest
+	(*PinDispatcherRequest)(nil),        // 46: weir.v1.PinDispatcherRequest
+	(*Digest)(nil),                      // 47: weir.v1.Digest
 }
 var file_weir_v1_explain_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Explanation.lines:type_name -> weir.v1.ExplanationLine
-	17, // 1: weir.v1.ExplainDispatcherRequest.read:type_name -> weir.v1.ReadOptions
-	18, // 2: weir.v1.ExplainDispatcherResponse.header:type_name -> weir.v1.ResponseHeader
+	19, // 1: weir.v1.ExplainDispatcherRequest.read:type_name -> weir.v1.ReadOptions
+	20, // 2: weir.v1.ExplainDispatcherResponse.header:type_name -> weir.v1.ResponseHeader
 	1,  // 3: weir.v1.ExplainDispatcherResponse.explanation:type_name -> weir.v1.Explanation
-	17, // 4: weir.v1.ExplainOperatorRequest.read:type_name -> weir.v1.ReadOptions
-	18, // 5: weir.v1.ExplainOperatorResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 6: weir.v1.ExplainOperatorResponse.explanation:type_name -> weir.v1.Explanation
-	17, // 7: weir.v1.ExplainBarrierRequest.read:type_name -> weir.v1.ReadOptions
-	19, // 8: weir.v1.ExplainBarrierRequest.at:type_name -> weir.v1.Position
-	18, // 9: weir.v1.ExplainBarrierResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 10: weir.v1.ExplainBarrierResponse.explanation:type_name -> weir.v1.Explanation
-	17, // 11: weir.v1.ExplainRequestRequest.read:type_name -> weir.v1.ReadOptions
-	16, // 12: weir.v1.Verdict.facts:type_name -> weir.v1.Verdict.FactsEntry
-	9,  // 13: weir.v1.Verdict.items:type_name -> weir.v1.Verdict
-	18, // 14: weir.v1.ExplainRequestResponse.header:type_name -> weir.v1.ResponseHeader
-	9,  // 15: weir.v1.ExplainRequestResponse.verdict:type_name -> weir.v1.Verdict
-	17, // 16: weir.v1.DryRunRequest.read:type_name -> weir.v1.ReadOptions
-	20, // 17: weir.v1.DryRunRequest.create_changefeed:type_name -> weir.v1.CreateChangefeedRequest
-	21, // 18: weir.v1.DryRunRequest.update_changefeed:type_name -> weir.v1.UpdateChangefeedRequest
-	22, // 19: weir.v1.DryRunRequest.pause_changefeed:type_name -> weir.v1.PauseChangefeedRequest
-	23, // 20: weir.v1.DryRunRequest.resume_changefeed:type_name -> weir.v1.ResumeChangefeedRequest
-	24, // 21: weir.v1.DryRunRequest.remove_changefeed:type_name -> weir.v1.RemoveChangefeedRequest
-	25, // 22: weir.v1.DryRunRequest.add_tables:type_name -> weir.v1.AddTablesRequest
-	26, // 23: weir.v1.DryRunRequest.drop_tables:type_name -> weir.v1.DropTablesRequest
-	27, // 24: weir.v1.DryRunRequest.admit_operator:type_name -> weir.v1.AdmitOperatorRequest
-	28, // 25: weir.v1.DryRunRequest.admit_many:type_name -> weir.v1.AdmitManyRequest
-	29, // 26: weir.v1.DryRunRequest.cancel_operator:type_name -> weir.v1.CancelOperatorRequest
-	30, // 27: weir.v1.DryRunRequest.decide_barrier:type_name -> weir.v1.DecideBarrierRequest
-	31, // 28: weir.v1.DryRunRequest.fence_node:type_name -> weir.v1.FenceNodeRequest
-	32, // 29: weir.v1.DryRunRequest.start_drain:type_name -> weir.v1.StartDrainRequest
-	33, // 30: weir.v1.DryRunRequest.clear_drain:type_name -> weir.v1.ClearDrainRequest
-	34, // 31: weir.v1.DryRunRequest.set_policy:type_name -> weir.v1.SetPolicyRequest
-	35, // 32: weir.v1.DryRunRequest.register:type_name -> weir.v1.RegisterRequest
-	36, // 33: weir.v1.DryRunRequest.goodbye:type_name -> weir.v1.GoodbyeRequest
-	37, // 34: weir.v1.DryRunRequest.announce_server:type_name -> weir.v1.AnnounceServerRequest
-	38, // 35: weir.v1.DryRunRequest.copy_tables:type_name -> weir.v1.CopyTablesRequest
-	39, // 36: weir.v1.DryRunRequest.migrate_changefeed:type_name -> weir.v1.MigrateChangefeedRequest
-	40, // 37: weir.v1.DryRunRequest.schedule_verification:type_name -> weir.v1.ScheduleVerificationRequest
-	18, // 38: weir.v1.DryRunResponse.header:type_name -> weir.v1.ResponseHeader
-	9,  // 39: weir.v1.DryRunResponse.verdict:type_name -> weir.v1.Verdict
-	17, // 40: weir.v1.GetStateAtRequest.read:type_name -> weir.v1.ReadOptions
-	41, // 41: weir.v1.StateSummary.hash:type_name -> weir.v1.Digest
-	18, // 42: weir.v1.GetStateAtResponse.header:type_name -> weir.v1.ResponseHeader
-	14, // 43: weir.v1.GetStateAtResponse.state:type_name -> weir.v1.StateSummary
-	2,  // 44: weir.v1.Explain.ExplainDispatcher:input_type -> weir.v1.ExplainDispatcherRequest
-	4,  // 45: weir.v1.Explain.ExplainOperator:input_type -> weir.v1.ExplainOperatorRequest
-	6,  // 46: weir.v1.Explain.ExplainBarrier:input_type -> weir.v1.ExplainBarrierRequest
-	8,  // 47: weir.v1.Explain.ExplainRequest:input_type -> weir.v1.ExplainRequestRequest
-	11, // 48: weir.v1.Explain.DryRun:input_type -> weir.v1.DryRunRequest
-	13, // 49: weir.v1.Explain.GetStateAt:input_type -> weir.v1.GetStateAtRequest
-	3,  // 50: weir.v1.Explain.ExplainDispatcher:output_type -> weir.v1.ExplainDispatcherResponse
-	5,  // 51: weir.v1.Explain.ExplainOperator:output_type -> weir.v1.ExplainOperatorResponse
-	7,  // 52: weir.v1.Explain.ExplainBarrier:output_type -> weir.v1.ExplainBarrierResponse
-	10, // 53: weir.v1.Explain.ExplainRequest:output_type -> weir.v1.ExplainRequestResponse
-	12, // 54: weir.v1.Explain.DryRun:output_type -> weir.v1.DryRunResponse
-	15, // 55: weir.v1.Explain.GetStateAt:output_type -> weir.v1.GetStateAtResponse
-	50, // [50:56] is the sub-list for method output_type
-	44, // [44:50] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	4,  // 4: weir.v1.ExplainDispatcherResponse.placement:type_name -> weir.v1.PlacementExplanation
+	5,  // 5: weir.v1.PlacementExplanation.nodes:type_name -> weir.v1.NodeExplanation
+	19, // 6: weir.v1.ExplainOperatorRequest.read:type_name -> weir.v1.ReadOptions
+	20, // 7: weir.v1.ExplainOperatorResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 8: weir.v1.ExplainOperatorResponse.explanation:type_name -> weir.v1.Explanation
+	19, // 9: weir.v1.ExplainBarrierRequest.read:type_name -> weir.v1.ReadOptions
+	21, // 10: weir.v1.ExplainBarrierRequest.at:type_name -> weir.v1.Position
+	20, // 11: weir.v1.ExplainBarrierResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 12: weir.v1.ExplainBarrierResponse.explanation:type_name -> weir.v1.Explanation
+	19, // 13: weir.v1.ExplainRequestRequest.read:type_name -> weir.v1.ReadOptions
+	18, // 14: weir.v1.Verdict.facts:type_name -> weir.v1.Verdict.FactsEntry
+	11, // 15: weir.v1.Verdict.items:type_name -> weir.v1.Verdict
+	20, // 16: weir.v1.ExplainRequestResponse.header:type_name -> weir.v1.ResponseHeader
+	11, // 17: weir.v1.ExplainRequestResponse.verdict:type_name -> weir.v1.Verdict
+	19, // 18: weir.v1.DryRunRequest.read:type_name -> weir.v1.ReadOptions
+	22, // 19: weir.v1.DryRunRequest.create_changefeed:type_name -> weir.v1.CreateChangefeedRequest
+	23, // 20: weir.v1.DryRunRequest.update_changefeed:type_name -> weir.v1.UpdateChangefeedRequest
+	24, // 21: weir.v1.DryRunRequest.pause_changefeed:type_name -> weir.v1.PauseChangefeedRequest
+	25, // 22: weir.v1.DryRunRequest.resume_changefeed:type_name -> weir.v1.ResumeChangefeedRequest
+	26, // 23: weir.v1.DryRunRequest.remove_changefeed:type_name -> weir.v1.RemoveChangefeedRequest
+	27, // 24: weir.v1.DryRunRequest.add_tables:type_name -> weir.v1.AddTablesRequest
+	28, // 25: weir.v1.DryRunRequest.drop_tables:type_name -> weir.v1.DropTablesRequest
+	29, // 26: weir.v1.DryRunRequest.admit_operator:type_name -> weir.v1.AdmitOperatorRequest
+	30, // 27: weir.v1.DryRunRequest.admit_many:type_name -> weir.v1.AdmitManyRequest
+	31, // 28: weir.v1.DryRunRequest.cancel_operator:type_name -> weir.v1.CancelOperatorRequest
+	32, // 29: weir.v1.DryRunRequest.decide_barrier:type_name -> weir.v1.DecideBarrierRequest
+	33, // 30: weir.v1.DryRunRequest.fence_node:type_name -> weir.v1.FenceNodeRequest
+	34, // 31: weir.v1.DryRunRequest.start_drain:type_name -> weir.v1.StartDrainRequest
+	35, // 32: weir.v1.DryRunRequest.clear_drain:type_name -> weir.v1.ClearDrainRequest
+	36, // 33: weir.v1.DryRunRequest.set_policy:type_name -> weir.v1.SetPolicyRequest
+	37, // 34: weir.v1.DryRunRequest.register:type_name -> weir.v1.RegisterRequest
+	38, // 35: weir.v1.DryRunRequest.goodbye:type_name -> weir.v1.GoodbyeRequest
+	39, // 36: weir.v1.DryRunRequest.announce_server:type_name -> weir.v1.AnnounceServerRequest
+	40, // 37: weir.v1.DryRunRequest.copy_tables:type_name -> weir.v1.CopyTablesRequest
+	41, // 38: weir.v1.DryRunRequest.migrate_changefeed:type_name -> weir.v1.MigrateChangefeedRequest
+	42, // 39: weir.v1.DryRunRequest.schedule_verification:type_name -> weir.v1.ScheduleVerificationRequest
+	43, // 40: weir.v1.DryRunRequest.configure_node:type_name -> weir.v1.ConfigureNodeRequest
+	44, // 41: weir.v1.DryRunRequest.remove_node:type_name -> weir.v1.RemoveNodeRequest
+	45, // 42: weir.v1.DryRunRequest.set_placement_rules:type_name -> weir.v1.SetPlacementRulesRequest
+	46, // 43: weir.v1.DryRunRequest.pin_dispatcher:type_name -> weir.v1.PinDispatcherRequest
+	20, // 44: weir.v1.DryRunResponse.header:type_name -> weir.v1.ResponseHeader
+	11, // 45: weir.v1.DryRunResponse.verdict:type_name -> weir.v1.Verdict
+	19, // 46: weir.v1.GetStateAtRequest.read:type_name -> weir.v1.ReadOptions
+	47, // 47: weir.v1.StateSummary.hash:type_name -> weir.v1.Digest
+	20, // 48: weir.v1.GetStateAtResponse.header:type_name -> weir.v1.ResponseHeader
+	16, // 49: weir.v1.GetStateAtResponse.state:type_name -> weir.v1.StateSummary
+	2,  // 50: weir.v1.Explain.ExplainDispatcher:input_type -> weir.v1.ExplainDispatcherRequest
+	6,  // 51: weir.v1.Explain.ExplainOperator:input_type -> weir.v1.ExplainOperatorRequest
+	8,  // 52: weir.v1.Explain.ExplainBarrier:input_type -> weir.v1.ExplainBarrierRequest
+	10, // 53: weir.v1.Explain.ExplainRequest:input_type -> weir.v1.ExplainRequestRequest
+	13, // 54: weir.v1.Explain.DryRun:input_type -> weir.v1.DryRunRequest
+	15, // 55: weir.v1.Explain.GetStateAt:input_type -> weir.v1.GetStateAtRequest
+	3,  // 56: weir.v1.Explain.ExplainDispatcher:output_type -> weir.v1.ExplainDispatcherResponse
+	7,  // 57: weir.v1.Explain.ExplainOperator:output_type -> weir.v1.ExplainOperatorResponse
+	9,  // 58: weir.v1.Explain.ExplainBarrier:output_type -> weir.v1.ExplainBarrierResponse
+	12, // 59: weir.v1.Explain.ExplainRequest:output_type -> weir.v1.ExplainRequestResponse
+	14, // 60: weir.v1.Explain.DryRun:output_type -> weir.v1.DryRunResponse
+	17, // 61: weir.v1.Explain.GetStateAt:output_type -> weir.v1.GetStateAtResponse
+	56, // [56:62] is the sub-list for method output_type
+	50, // [50:56] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_explain_proto_init() }
@@ -1782,10 +2006,11 @@ func file_weir_v1_explain_proto_init() {
 	file_weir_v1_common_proto_init()
 	file_weir_v1_nodes_proto_init()
 	file_weir_v1_operators_proto_init()
+	file_weir_v1_scheduling_proto_init()
 	file_weir_v1_session_proto_init()
 	file_weir_v1_tables_proto_init()
 	file_weir_v1_verifications_proto_init()
-	file_weir_v1_explain_proto_msgTypes[11].OneofWrappers = []any{
+	file_weir_v1_explain_proto_msgTypes[13].OneofWrappers = []any{
 		(*DryRunRequest_CreateChangefeed)(nil),
 		(*DryRunRequest_UpdateChangefeed)(nil),
 		(*DryRunRequest_PauseChangefeed)(nil),
@@ -1807,6 +2032,10 @@ func file_weir_v1_explain_proto_init() {
 		(*DryRunRequest_CopyTables)(nil),
 		(*DryRunRequest_MigrateChangefeed)(nil),
 		(*DryRunRequest_ScheduleVerification)(nil),
+		(*DryRunRequest_ConfigureNode)(nil),
+		(*DryRunRequest_RemoveNode)(nil),
+		(*DryRunRequest_SetPlacementRules)(nil),
+		(*DryRunRequest_PinDispatcher)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1814,7 +2043,7 @@ func file_weir_v1_explain_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_explain_proto_rawDesc), len(file_weir_v1_explain_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -120,8 +120,12 @@ type Node struct {
 	SinkSchemes   []string `protobuf:"bytes,19,rep,name=sink_schemes,json=sinkSchemes,proto3" json:"sink_schemes,omitempty"`
 	// The incarnation as messages print it: GENERATION.SEQUENCE.
 	IncarnationText string `protobuf:"bytes,20,opt,name=incarnation_text,json=incarnationText,proto3" json:"incarnation_text,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// What placement rules match; see Scheduling.ConfigureNode.
+	Labels map[string]string `protobuf:"bytes,21,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The node's capacity relative to the others; 100 unless it was set.
+	Weight        uint32 `protobuf:"varint,22,opt,name=weight,proto3" json:"weight,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
@@ -292,6 +296,20 @@ func (x *Node) GetIncarnationText() string {
 		return x.IncarnationText
 	}
 	return ""
+}
+
+func (x *Node) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *Node) GetWeight() uint32 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
 }
 
 // Drain is the progress of a node's drain.
@@ -1038,7 +1056,7 @@ var File_weir_v1_nodes_proto protoreflect.FileDescriptor
 
 const file_weir_v1_nodes_proto_rawDesc = "" +
 	"\n" +
-	"\x13weir/v1/nodes.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\x8e\x05\n" +
+	"\x13weir/v1/nodes.proto\x12\aweir.v1\x1a\x14weir/v1/common.proto\"\x94\x06\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12+\n" +
@@ -1063,7 +1081,12 @@ const file_weir_v1_nodes_proto_rawDesc = "" +
 	"\x05drain\x18\x11 \x01(\v2\x0e.weir.v1.DrainR\x05drain\x12%\n" +
 	"\x0esource_schemes\x18\x12 \x03(\tR\rsourceSchemes\x12!\n" +
 	"\fsink_schemes\x18\x13 \x03(\tR\vsinkSchemes\x12)\n" +
-	"\x10incarnation_text\x18\x14 \x01(\tR\x0fincarnationText\"\x95\x01\n" +
+	"\x10incarnation_text\x18\x14 \x01(\tR\x0fincarnationText\x121\n" +
+	"\x06labels\x18\x15 \x03(\v2\x19.weir.v1.Node.LabelsEntryR\x06labels\x12\x16\n" +
+	"\x06weight\x18\x16 \x01(\rR\x06weight\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x95\x01\n" +
 	"\x05Drain\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
@@ -1144,7 +1167,7 @@ func file_weir_v1_nodes_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_nodes_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_weir_v1_nodes_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_weir_v1_nodes_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_weir_v1_nodes_proto_goTypes = []any{
 	(NodeStatus)(0),            // 0: weir.v1.NodeStatus
 	(*Node)(nil),               // 1: weir.v1.Node
@@ -1160,41 +1183,43 @@ var file_weir_v1_nodes_proto_goTypes = []any{
 	(*StartDrainResponse)(nil), // 11: weir.v1.StartDrainResponse
 	(*ClearDrainRequest)(nil),  // 12: weir.v1.ClearDrainRequest
 	(*ClearDrainResponse)(nil), // 13: weir.v1.ClearDrainResponse
-	(*ReadOptions)(nil),        // 14: weir.v1.ReadOptions
-	(*ResponseHeader)(nil),     // 15: weir.v1.ResponseHeader
-	(*RequestHeader)(nil),      // 16: weir.v1.RequestHeader
+	nil,                        // 14: weir.v1.Node.LabelsEntry
+	(*ReadOptions)(nil),        // 15: weir.v1.ReadOptions
+	(*ResponseHeader)(nil),     // 16: weir.v1.ResponseHeader
+	(*RequestHeader)(nil),      // 17: weir.v1.RequestHeader
 }
 var file_weir_v1_nodes_proto_depIdxs = []int32{
 	0,  // 0: weir.v1.Node.status:type_name -> weir.v1.NodeStatus
 	3,  // 1: weir.v1.Node.lease:type_name -> weir.v1.Lease
 	2,  // 2: weir.v1.Node.drain:type_name -> weir.v1.Drain
-	14, // 3: weir.v1.ListNodesRequest.read:type_name -> weir.v1.ReadOptions
-	15, // 4: weir.v1.ListNodesResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 5: weir.v1.ListNodesResponse.nodes:type_name -> weir.v1.Node
-	14, // 6: weir.v1.GetNodeRequest.read:type_name -> weir.v1.ReadOptions
-	15, // 7: weir.v1.GetNodeResponse.header:type_name -> weir.v1.ResponseHeader
-	1,  // 8: weir.v1.GetNodeResponse.node:type_name -> weir.v1.Node
-	16, // 9: weir.v1.FenceNodeRequest.header:type_name -> weir.v1.RequestHeader
-	15, // 10: weir.v1.FenceNodeResponse.header:type_name -> weir.v1.ResponseHeader
-	16, // 11: weir.v1.StartDrainRequest.header:type_name -> weir.v1.RequestHeader
-	15, // 12: weir.v1.StartDrainResponse.header:type_name -> weir.v1.ResponseHeader
-	16, // 13: weir.v1.ClearDrainRequest.header:type_name -> weir.v1.RequestHeader
-	15, // 14: weir.v1.ClearDrainResponse.header:type_name -> weir.v1.ResponseHeader
-	4,  // 15: weir.v1.Nodes.ListNodes:input_type -> weir.v1.ListNodesRequest
-	6,  // 16: weir.v1.Nodes.GetNode:input_type -> weir.v1.GetNodeRequest
-	8,  // 17: weir.v1.Nodes.FenceNode:input_type -> weir.v1.FenceNodeRequest
-	10, // 18: weir.v1.Nodes.StartDrain:input_type -> weir.v1.StartDrainRequest
-	12, // 19: weir.v1.Nodes.ClearDrain:input_type -> weir.v1.ClearDrainRequest
-	5,  // 20: weir.v1.Nodes.ListNodes:output_type -> weir.v1.ListNodesResponse
-	7,  // 21: weir.v1.Nodes.GetNode:output_type -> weir.v1.GetNodeResponse
-	9,  // 22: weir.v1.Nodes.FenceNode:output_type -> weir.v1.FenceNodeResponse
-	11, // 23: weir.v1.Nodes.StartDrain:output_type -> weir.v1.StartDrainResponse
-	13, // 24: weir.v1.Nodes.ClearDrain:output_type -> weir.v1.ClearDrainResponse
-	20, // [20:25] is the sub-list for method output_type
-	15, // [15:20] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	14, // 3: weir.v1.Node.labels:type_name -> weir.v1.Node.LabelsEntry
+	15, // 4: weir.v1.ListNodesRequest.read:type_name -> weir.v1.ReadOptions
+	16, // 5: weir.v1.ListNodesResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 6: weir.v1.ListNodesResponse.nodes:type_name -> weir.v1.Node
+	15, // 7: weir.v1.GetNodeRequest.read:type_name -> weir.v1.ReadOptions
+	16, // 8: weir.v1.GetNodeResponse.header:type_name -> weir.v1.ResponseHeader
+	1,  // 9: weir.v1.GetNodeResponse.node:type_name -> weir.v1.Node
+	17, // 10: weir.v1.FenceNodeRequest.header:type_name -> weir.v1.RequestHeader
+	16, // 11: weir.v1.FenceNodeResponse.header:type_name -> weir.v1.ResponseHeader
+	17, // 12: weir.v1.StartDrainRequest.header:type_name -> weir.v1.RequestHeader
+	16, // 13: weir.v1.StartDrainResponse.header:type_name -> weir.v1.ResponseHeader
+	17, // 14: weir.v1.ClearDrainRequest.header:type_name -> weir.v1.RequestHeader
+	16, // 15: weir.v1.ClearDrainResponse.header:type_name -> weir.v1.ResponseHeader
+	4,  // 16: weir.v1.Nodes.ListNodes:input_type -> weir.v1.ListNodesRequest
+	6,  // 17: weir.v1.Nodes.GetNode:input_type -> weir.v1.GetNodeRequest
+	8,  // 18: weir.v1.Nodes.FenceNode:input_type -> weir.v1.FenceNodeRequest
+	10, // 19: weir.v1.Nodes.StartDrain:input_type -> weir.v1.StartDrainRequest
+	12, // 20: weir.v1.Nodes.ClearDrain:input_type -> weir.v1.ClearDrainRequest
+	5,  // 21: weir.v1.Nodes.ListNodes:output_type -> weir.v1.ListNodesResponse
+	7,  // 22: weir.v1.Nodes.GetNode:output_type -> weir.v1.GetNodeResponse
+	9,  // 23: weir.v1.Nodes.FenceNode:output_type -> weir.v1.FenceNodeResponse
+	11, // 24: weir.v1.Nodes.StartDrain:output_type -> weir.v1.StartDrainResponse
+	13, // 25: weir.v1.Nodes.ClearDrain:output_type -> weir.v1.ClearDrainResponse
+	21, // [21:26] is the sub-list for method output_type
+	16, // [16:21] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_nodes_proto_init() }
@@ -1209,7 +1234,7 @@ func file_weir_v1_nodes_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_nodes_proto_rawDesc), len(file_weir_v1_nodes_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

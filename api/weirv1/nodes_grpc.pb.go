@@ -37,7 +37,7 @@ type NodesClient interface {
 	// GetNode returns one node.
 	GetNode(ctx context.Context, in *GetNodeRequest, opts ...grpc.CallOption) (*GetNodeResponse, error)
 	// FenceNode stops renewing an incarnation's lease. The node stops writing at its lease deadline, and its dispatchers are
-	// reassigned once the lease has expired.
+	// reassigned once the lease has expired. Its process then registers again and gets work, unless the node is draining.
 	FenceNode(ctx context.Context, in *FenceNodeRequest, opts ...grpc.CallOption) (*FenceNodeResponse, error)
 	// StartDrain gradually moves all dispatchers off a node and stops new placements on it. The drain applies to the node
 	// name, so it survives restarts, until ClearDrain. GetNode reports its progress.
@@ -115,7 +115,7 @@ type NodesServer interface {
 	// GetNode returns one node.
 	GetNode(context.Context, *GetNodeRequest) (*GetNodeResponse, error)
 	// FenceNode stops renewing an incarnation's lease. The node stops writing at its lease deadline, and its dispatchers are
-	// reassigned once the lease has expired.
+	// reassigned once the lease has expired. Its process then registers again and gets work, unless the node is draining.
 	FenceNode(context.Context, *FenceNodeRequest) (*FenceNodeResponse, error)
 	// StartDrain gradually moves all dispatchers off a node and stops new placements on it. The drain applies to the node
 	// name, so it survives restarts, until ClearDrain. GetNode reports its progress.

@@ -365,7 +365,11 @@ type RegisterRequest struct {
 	HighestGeneration uint64 `protobuf:"varint,11,opt,name=highest_generation,json=highestGeneration,proto3" json:"highest_generation,omitempty"`
 	// The incarnation named by a NODE_LIVE rejection, if its process is known to have exited. The caller must hold the file
 	// lock identified by lock_device and lock_inode, which a process releases only on exit.
-	Gone          uint64 `protobuf:"varint,12,opt,name=gone,proto3" json:"gone,omitempty"`
+	Gone uint64 `protobuf:"varint,12,opt,name=gone,proto3" json:"gone,omitempty"`
+	// Labels to add to the node or replace, and its weight unless 0, as in Scheduling.ConfigureNode. They apply before the
+	// incarnation gets work, and need feature level 4.
+	Labels        map[string]string `protobuf:"bytes,13,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Weight        uint32            `protobuf:"varint,14,opt,name=weight,proto3" json:"weight,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -480,6 +484,20 @@ func (x *RegisterRequest) GetHighestGeneration() uint64 {
 func (x *RegisterRequest) GetGone() uint64 {
 	if x != nil {
 		return x.Gone
+	}
+	return 0
+}
+
+func (x *RegisterRequest) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *RegisterRequest) GetWeight() uint32 {
+	if x != nil {
+		return x.Weight
 	}
 	return 0
 }
@@ -2815,7 +2833,7 @@ var File_weir_v1_session_proto protoreflect.FileDescriptor
 
 const file_weir_v1_session_proto_rawDesc = "" +
 	"\n" +
-	"\x15weir/v1/session.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x14weir/v1/tables.proto\"\xfd\x02\n" +
+	"\x15weir/v1/session.proto\x12\aweir.v1\x1a\x16weir/v1/barriers.proto\x1a\x14weir/v1/common.proto\x1a\x19weir/v1/dispatchers.proto\x1a\x14weir/v1/tables.proto\"\x8e\x04\n" +
 	"\x0fRegisterRequest\x12.\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.weir.v1.RequestHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -2832,7 +2850,12 @@ const file_weir_v1_session_proto_rawDesc = "" +
 	"lock_inode\x18\n" +
 	" \x01(\x04R\tlockInode\x12-\n" +
 	"\x12highest_generation\x18\v \x01(\x04R\x11highestGeneration\x12\x12\n" +
-	"\x04gone\x18\f \x01(\x04R\x04gone\"\xd6\x01\n" +
+	"\x04gone\x18\f \x01(\x04R\x04gone\x12<\n" +
+	"\x06labels\x18\r \x03(\v2$.weir.v1.RegisterRequest.LabelsEntryR\x06labels\x12\x16\n" +
+	"\x06weight\x18\x0e \x01(\rR\x06weight\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd6\x01\n" +
 	"\x10RegisterResponse\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.weir.v1.ResponseHeaderR\x06header\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12 \n" +
@@ -3073,7 +3096,7 @@ func file_weir_v1_session_proto_rawDescGZIP() []byte {
 }
 
 var file_weir_v1_session_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_weir_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_weir_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_weir_v1_session_proto_goTypes = []any{
 	(ReportKind)(0),            // 0: weir.v1.ReportKind
 	(BarrierSaid)(0),           // 1: weir.v1.BarrierSaid
@@ -3111,82 +3134,84 @@ var file_weir_v1_session_proto_goTypes = []any{
 	(*Release)(nil),            // 33: weir.v1.Release
 	(*Close)(nil),              // 34: weir.v1.Close
 	(*SessionResponse)(nil),    // 35: weir.v1.SessionResponse
-	(*RequestHeader)(nil),      // 36: weir.v1.RequestHeader
-	(*ResponseHeader)(nil),     // 37: weir.v1.ResponseHeader
-	(*Position)(nil),           // 38: weir.v1.Position
-	(*Progress)(nil),           // 39: weir.v1.Progress
-	(*BarrierSpec)(nil),        // 40: weir.v1.BarrierSpec
-	(*Span)(nil),               // 41: weir.v1.Span
-	(*TableRef)(nil),           // 42: weir.v1.TableRef
+	nil,                        // 36: weir.v1.RegisterRequest.LabelsEntry
+	(*RequestHeader)(nil),      // 37: weir.v1.RequestHeader
+	(*ResponseHeader)(nil),     // 38: weir.v1.ResponseHeader
+	(*Position)(nil),           // 39: weir.v1.Position
+	(*Progress)(nil),           // 40: weir.v1.Progress
+	(*BarrierSpec)(nil),        // 41: weir.v1.BarrierSpec
+	(*Span)(nil),               // 42: weir.v1.Span
+	(*TableRef)(nil),           // 43: weir.v1.TableRef
 }
 var file_weir_v1_session_proto_depIdxs = []int32{
-	36, // 0: weir.v1.RegisterRequest.header:type_name -> weir.v1.RequestHeader
-	37, // 1: weir.v1.RegisterResponse.header:type_name -> weir.v1.ResponseHeader
-	38, // 2: weir.v1.PlacementPosition.position:type_name -> weir.v1.Position
-	36, // 3: weir.v1.GoodbyeRequest.header:type_name -> weir.v1.RequestHeader
-	7,  // 4: weir.v1.GoodbyeRequest.stopped:type_name -> weir.v1.PlacementPosition
-	37, // 5: weir.v1.GoodbyeResponse.header:type_name -> weir.v1.ResponseHeader
-	36, // 6: weir.v1.ReportExitRequest.header:type_name -> weir.v1.RequestHeader
-	37, // 7: weir.v1.ReportExitResponse.header:type_name -> weir.v1.ResponseHeader
-	38, // 8: weir.v1.Crew.minimum:type_name -> weir.v1.Position
-	39, // 9: weir.v1.Heartbeat.progress:type_name -> weir.v1.Progress
-	13, // 10: weir.v1.Heartbeat.crews:type_name -> weir.v1.Crew
-	7,  // 11: weir.v1.PlacementReport.placement:type_name -> weir.v1.PlacementPosition
-	0,  // 12: weir.v1.PlacementReport.what:type_name -> weir.v1.ReportKind
-	15, // 13: weir.v1.Report.reports:type_name -> weir.v1.PlacementReport
-	38, // 14: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
-	18, // 15: weir.v1.BarrierReport.key:type_name -> weir.v1.BarrierKey
-	1,  // 16: weir.v1.BarrierReport.what:type_name -> weir.v1.BarrierSaid
-	17, // 17: weir.v1.BarrierReport.pairs:type_name -> weir.v1.Pair
-	38, // 18: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
-	40, // 19: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
-	19, // 20: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
-	17, // 21: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
-	12, // 22: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
-	14, // 23: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
-	16, // 24: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
-	21, // 25: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
-	20, // 26: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
-	41, // 27: weir.v1.Work.span:type_name -> weir.v1.Span
-	38, // 28: weir.v1.Work.start:type_name -> weir.v1.Position
-	38, // 29: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
-	38, // 30: weir.v1.Work.origin:type_name -> weir.v1.Position
-	2,  // 31: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
-	24, // 32: weir.v1.Order.work:type_name -> weir.v1.Work
-	18, // 33: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
-	3,  // 34: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
-	17, // 35: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
-	42, // 36: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
-	42, // 37: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
-	25, // 38: weir.v1.Orders.orders:type_name -> weir.v1.Order
-	26, // 39: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
-	17, // 40: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
-	0,  // 41: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
-	28, // 42: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
-	4,  // 43: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
-	18, // 44: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
-	38, // 45: weir.v1.Release.watermark:type_name -> weir.v1.Position
-	23, // 46: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
-	27, // 47: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
-	29, // 48: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
-	32, // 49: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
-	34, // 50: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
-	30, // 51: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
-	31, // 52: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
-	33, // 53: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
-	5,  // 54: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
-	8,  // 55: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
-	10, // 56: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
-	22, // 57: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
-	6,  // 58: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
-	9,  // 59: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
-	11, // 60: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
-	35, // 61: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
-	58, // [58:62] is the sub-list for method output_type
-	54, // [54:58] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	37, // 0: weir.v1.RegisterRequest.header:type_name -> weir.v1.RequestHeader
+	36, // 1: weir.v1.RegisterRequest.labels:type_name -> weir.v1.RegisterRequest.LabelsEntry
+	38, // 2: weir.v1.RegisterResponse.header:type_name -> weir.v1.ResponseHeader
+	39, // 3: weir.v1.PlacementPosition.position:type_name -> weir.v1.Position
+	37, // 4: weir.v1.GoodbyeRequest.header:type_name -> weir.v1.RequestHeader
+	7,  // 5: weir.v1.GoodbyeRequest.stopped:type_name -> weir.v1.PlacementPosition
+	38, // 6: weir.v1.GoodbyeResponse.header:type_name -> weir.v1.ResponseHeader
+	37, // 7: weir.v1.ReportExitRequest.header:type_name -> weir.v1.RequestHeader
+	38, // 8: weir.v1.ReportExitResponse.header:type_name -> weir.v1.ResponseHeader
+	39, // 9: weir.v1.Crew.minimum:type_name -> weir.v1.Position
+	40, // 10: weir.v1.Heartbeat.progress:type_name -> weir.v1.Progress
+	13, // 11: weir.v1.Heartbeat.crews:type_name -> weir.v1.Crew
+	7,  // 12: weir.v1.PlacementReport.placement:type_name -> weir.v1.PlacementPosition
+	0,  // 13: weir.v1.PlacementReport.what:type_name -> weir.v1.ReportKind
+	15, // 14: weir.v1.Report.reports:type_name -> weir.v1.PlacementReport
+	39, // 15: weir.v1.BarrierKey.at:type_name -> weir.v1.Position
+	18, // 16: weir.v1.BarrierReport.key:type_name -> weir.v1.BarrierKey
+	1,  // 17: weir.v1.BarrierReport.what:type_name -> weir.v1.BarrierSaid
+	17, // 18: weir.v1.BarrierReport.pairs:type_name -> weir.v1.Pair
+	39, // 19: weir.v1.BarrierReport.earlier:type_name -> weir.v1.Position
+	41, // 20: weir.v1.BarrierReport.spec:type_name -> weir.v1.BarrierSpec
+	19, // 21: weir.v1.BarrierReports.reports:type_name -> weir.v1.BarrierReport
+	17, // 22: weir.v1.PairList.pairs:type_name -> weir.v1.Pair
+	12, // 23: weir.v1.SessionRequest.hello:type_name -> weir.v1.Hello
+	14, // 24: weir.v1.SessionRequest.heartbeat:type_name -> weir.v1.Heartbeat
+	16, // 25: weir.v1.SessionRequest.report:type_name -> weir.v1.Report
+	21, // 26: weir.v1.SessionRequest.list:type_name -> weir.v1.PairList
+	20, // 27: weir.v1.SessionRequest.barrier_reports:type_name -> weir.v1.BarrierReports
+	42, // 28: weir.v1.Work.span:type_name -> weir.v1.Span
+	39, // 29: weir.v1.Work.start:type_name -> weir.v1.Position
+	39, // 30: weir.v1.Work.sync_point_after:type_name -> weir.v1.Position
+	39, // 31: weir.v1.Work.origin:type_name -> weir.v1.Position
+	2,  // 32: weir.v1.Order.kind:type_name -> weir.v1.OrderKind
+	24, // 33: weir.v1.Order.work:type_name -> weir.v1.Work
+	18, // 34: weir.v1.BarrierOrder.key:type_name -> weir.v1.BarrierKey
+	3,  // 35: weir.v1.BarrierOrder.action:type_name -> weir.v1.BarrierAction
+	17, // 36: weir.v1.BarrierOrder.pairs:type_name -> weir.v1.Pair
+	43, // 37: weir.v1.BarrierOrder.tables:type_name -> weir.v1.TableRef
+	43, // 38: weir.v1.BarrierOrder.spared:type_name -> weir.v1.TableRef
+	25, // 39: weir.v1.Orders.orders:type_name -> weir.v1.Order
+	26, // 40: weir.v1.Orders.barriers:type_name -> weir.v1.BarrierOrder
+	17, // 41: weir.v1.ReportedPair.pair:type_name -> weir.v1.Pair
+	0,  // 42: weir.v1.ReportedPair.what:type_name -> weir.v1.ReportKind
+	28, // 43: weir.v1.ReportAck.pairs:type_name -> weir.v1.ReportedPair
+	4,  // 44: weir.v1.BarrierAnswer.answers:type_name -> weir.v1.ReportAnswer
+	18, // 45: weir.v1.AskBarriers.key:type_name -> weir.v1.BarrierKey
+	39, // 46: weir.v1.Release.watermark:type_name -> weir.v1.Position
+	23, // 47: weir.v1.SessionResponse.ack:type_name -> weir.v1.Ack
+	27, // 48: weir.v1.SessionResponse.orders:type_name -> weir.v1.Orders
+	29, // 49: weir.v1.SessionResponse.report_ack:type_name -> weir.v1.ReportAck
+	32, // 50: weir.v1.SessionResponse.ask_list:type_name -> weir.v1.AskList
+	34, // 51: weir.v1.SessionResponse.close:type_name -> weir.v1.Close
+	30, // 52: weir.v1.SessionResponse.barrier_answer:type_name -> weir.v1.BarrierAnswer
+	31, // 53: weir.v1.SessionResponse.ask_barriers:type_name -> weir.v1.AskBarriers
+	33, // 54: weir.v1.SessionResponse.release:type_name -> weir.v1.Release
+	5,  // 55: weir.v1.NodeSession.Register:input_type -> weir.v1.RegisterRequest
+	8,  // 56: weir.v1.NodeSession.Goodbye:input_type -> weir.v1.GoodbyeRequest
+	10, // 57: weir.v1.NodeSession.ReportExit:input_type -> weir.v1.ReportExitRequest
+	22, // 58: weir.v1.NodeSession.Session:input_type -> weir.v1.SessionRequest
+	6,  // 59: weir.v1.NodeSession.Register:output_type -> weir.v1.RegisterResponse
+	9,  // 60: weir.v1.NodeSession.Goodbye:output_type -> weir.v1.GoodbyeResponse
+	11, // 61: weir.v1.NodeSession.ReportExit:output_type -> weir.v1.ReportExitResponse
+	35, // 62: weir.v1.NodeSession.Session:output_type -> weir.v1.SessionResponse
+	59, // [59:63] is the sub-list for method output_type
+	55, // [55:59] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_weir_v1_session_proto_init() }
@@ -3221,7 +3246,7 @@ func file_weir_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_weir_v1_session_proto_rawDesc), len(file_weir_v1_session_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

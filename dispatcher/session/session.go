@@ -215,6 +215,9 @@ type Registration struct {
 	BootID                string
 	LockDevice, LockInode uint64
 	HighestGeneration     fsm.Generation
+	// Labels and Weight are applied as in fsm.ConfigureNode.
+	Labels fsm.Labels
+	Weight uint32
 	// Successor asserts that the name's previous incarnation has ended: this process holds the directory lock identified by
 	// LockDevice and LockInode, which every process keeps until it exits, and has no workers left from an earlier
 	// incarnation.

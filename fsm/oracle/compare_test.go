@@ -14,7 +14,7 @@ import (
 func nodeRow(n fsm.Node) node {
 	return node{
 		name: n.Name, inc: n.Incarnation, status: n.Status, lastTick: n.LastTick, draining: n.Draining, confirmed: n.DrainedAt != 0,
-		lock: lock{n.BootID, n.LockDevice, n.LockInode},
+		lock: lock{n.BootID, n.LockDevice, n.LockInode}, label: n.Labels,
 	}
 }
 
@@ -23,7 +23,7 @@ func feedRow(f fsm.Changefeed) feed {
 		id: f.ID, name: f.Name, sink: f.Sink, source: f.Source, status: f.Status, run: f.Run, every: f.SyncPointEvery,
 		after: f.SyncPointAfter, watermark: f.Watermark, chain: f.Chain, granted: f.Granted, trigger: f.Trigger, failedBy: f.FailedBy,
 		advancedAt: f.WatermarkAt,
-		fenced:     f.SinkFenced, maxWrite: f.SinkMaxWriteMS, statusAt: f.StatusAt,
+		fenced:     f.SinkFenced, maxWrite: f.SinkMaxWriteMS, statusAt: f.StatusAt, required: f.Placement.Require,
 	}
 }
 
@@ -99,7 +99,9 @@ func (m *model) compare(s *fsm.State) error {
 	}
 	dispatchers, running, finished := map[fsm.DispatcherID]dispatcher{}, map[fsm.OpID]operator{}, map[fsm.OpID]operator{}
 	for d := range s.Dispatchers() {
-		dispatchers[d.ID] = dispatcherRow(d)
+		row := dispatcherRow(d)
+		row.pin, _ = s.Pin(d.ID)
+		dispatchers[d.ID] = row
 	}
 	for o := range s.Operators() {
 		running[o.ID] = operatorRow(o)

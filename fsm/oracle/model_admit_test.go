@@ -163,6 +163,9 @@ func (m *model) takes(n *node) modelVerdict {
 }
 
 func (m *model) startAdd(d *dispatcher, n *node, kind fsm.OperatorKind) modelVerdict {
+	if a := m.allows(d, n.name); a.reason != fsm.Accepted {
+		return a
+	}
 	if a := m.takes(n); a.reason != fsm.Accepted {
 		return a
 	}
@@ -178,6 +181,8 @@ func (m *model) startMove(d *dispatcher, c *fsm.AdmitOperator) modelVerdict {
 		return m.owned(fsm.NotOwner, d)
 	case c.To == owner:
 		return m.owned(fsm.SameNode, d)
+	case m.allows(d, c.To).reason != fsm.Accepted:
+		return m.allows(d, c.To)
 	case m.writes(d):
 		return reject(fsm.BarrierWriting)
 	}
@@ -221,6 +226,8 @@ func (m *model) startSplit(d *dispatcher, c *fsm.AdmitOperator) modelVerdict {
 	switch {
 	case len(spans) < 2 || !tiles(d.span, spans):
 		return reject(fsm.SpansDoNotTile)
+	case m.allows(d, c.Targets...).reason != fsm.Accepted:
+		return m.allows(d, c.Targets...)
 	case m.writes(d):
 		return reject(fsm.BarrierWriting)
 	case !m.room(len(spans) - 1):
@@ -270,6 +277,9 @@ func (m *model) admitMerge(c *fsm.AdmitOperator) modelVerdict {
 	}
 	if a := m.mergeFits(rows); a.reason != fsm.Accepted {
 		return a
+	}
+	if slices.ContainsFunc(rows, func(d *dispatcher) bool { return d.pin != rows[0].pin }) {
+		return reject(fsm.DispatcherPinned)
 	}
 	return m.startMerge(rows)
 }

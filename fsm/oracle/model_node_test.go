@@ -71,11 +71,13 @@ func (m *model) register(c *fsm.RegisterNode) modelVerdict {
 		if oldest == nil {
 			return reject(fsm.LimitReached)
 		}
-		delete(m.nodes, oldest.name)
+		m.removeNode(oldest.name)
 	}
 	m.incarnation++
 	n := &node{name: c.Node, inc: m.incarnation, status: fsm.NodeStatusLive, lastTick: m.index, lock: own}
-	n.draining = old != nil && old.draining
+	if old != nil {
+		n.draining, n.label = old.draining, old.label
+	}
 	m.nodes[c.Node] = n
 	return accept()
 }

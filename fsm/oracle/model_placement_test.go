@@ -173,6 +173,7 @@ func (m *model) splitUp(d *dispatcher, op *operator) {
 	delete(m.dispatchers, d.id)
 	for i, span := range op.spans {
 		child := m.newDispatcher(d.table, span, at)
+		child.pin = d.pin
 		op.made = append(op.made, child.id)
 		if len(op.targets) == 0 {
 			continue
@@ -209,7 +210,9 @@ func (m *model) mergeIfStopped(op *operator) {
 		delete(m.dispatchers, d.id)
 	}
 	span := fsm.Span{Start: rows[0].span.Start, End: rows[len(rows)-1].span.End}
-	op.made = []fsm.DispatcherID{m.newDispatcher(rows[0].table, span, at).id}
+	merged := m.newDispatcher(rows[0].table, span, at)
+	merged.pin = rows[0].pin
+	op.made = []fsm.DispatcherID{merged.id}
 	m.finish(op, fsm.OpDone)
 }
 

@@ -19,6 +19,7 @@ type node struct {
 	lastTick            uint64
 	draining, confirmed bool
 	lock                lock
+	label               fsm.Labels
 }
 
 // lock identifies the lock file that a process holds until it exits.
@@ -41,6 +42,7 @@ type feed struct {
 	failedBy                         fsm.DispatcherID
 	fenced                           bool
 	maxWrite                         uint32
+	required                         fsm.Labels
 }
 
 func (f *feed) stopped() bool {
@@ -67,6 +69,7 @@ type dispatcher struct {
 	slot                   fsm.OpID
 	phaseMS, placedAt      uint64
 	failures               uint32
+	pin                    fsm.NodeName
 }
 
 type operator struct {
@@ -337,6 +340,8 @@ func (m *model) command(c fsm.Command, e fsm.Entry) modelVerdict {
 		return m.clearDrain(c)
 	case *fsm.ConfirmDrain:
 		return m.confirmDrain(c)
+	case *fsm.ConfigureNode, *fsm.RemoveNode, *fsm.SetPlacement, *fsm.PinDispatcher:
+		return m.placementCommand(c)
 	default:
 		return m.work(c)
 	}

@@ -57,6 +57,9 @@ type pair struct {
 	s *fsm.State
 	w *world
 	historyChecker
+
+	lastCommand fsm.CommandKind
+	lastReason  fsm.Reason
 }
 
 func newPair(pick func(n int) int) *pair {
@@ -70,6 +73,7 @@ func (p *pair) step() error {
 	before := p.s.View()
 	tried := p.s.View().DryRun(e.Proposals[last])
 	verdicts, answers := p.s.Apply(e), p.w.m.apply(e)
+	p.lastCommand, p.lastReason = e.Proposals[last].Command.Kind(), verdicts[last].Reason
 	for i := range verdicts {
 		if err := matchesModel(verdicts[i], answers[i]); err != nil {
 			return fmt.Errorf("%s: %w", describe(e, i), err)
@@ -248,7 +252,7 @@ func TestGeneratorCoversAllOutcomes(t *testing.T) {
 		}
 	}
 	for _, r := range fsm.Reasons() {
-		// The first entry starts the cluster, and these logs have no placement rules.
+		// The first entry starts the cluster, and TestModelAgreesOnPlacementRules has the logs with pins and labels.
 		if r != fsm.NotBootstrapped && r != fsm.DispatcherPinned && r != fsm.LabelsMissing {
 			assert.NotZero(t, reasons[r], "%s", r)
 		}

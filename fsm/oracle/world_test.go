@@ -15,6 +15,8 @@ type world struct {
 	m    *model
 	term uint64
 	sent []fsm.Proposal // recent proposals, for retries
+	// placementRules selects feature level 4, and adds labels and pins.
+	placementRules bool
 }
 
 const (
@@ -38,6 +40,9 @@ func smallPolicy() fsm.Policy {
 // opening starts the cluster with every node registered and a changefeed on two tables.
 func (w *world) opening() []fsm.Command {
 	level := uint32(1 + w.pick(fsm.HighestLevel))
+	if w.placementRules {
+		level = fsm.Level4
+	}
 	cmds := []fsm.Command{
 		&fsm.BeginTerm{Server: "s1"},
 		&fsm.BeginGeneration{Generation: 3, Cluster: "small", Why: fsm.GenerationBootstrap},
@@ -142,6 +147,9 @@ func (w *world) command() fsm.Command {
 		{3, w.nodeCommand},
 		{2, w.drain},
 		{1, w.clusterCommand},
+	}
+	if w.placementRules {
+		makers = append(makers, generator{15, w.placementCommand})
 	}
 	for _, name := range w.nodeNames() { // keep a node available
 		n := w.m.nodes[name]

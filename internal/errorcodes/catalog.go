@@ -39,8 +39,8 @@ var catalog = []section{
 		{"ALREADY_OWNED", "The dispatcher is already placed.", "Move it instead."},
 		{"NOT_OWNER EPOCH_MISMATCH", "The placement is not the expected one.", "Check `weir dispatcher get`."},
 		{"SAME_NODE NODE_DRAINING", "The destination is the owner, or is draining.", "Choose another node."},
-		{"DISPATCHER_PINNED", "The dispatcher is pinned to another node.", "Run `weir dispatcher unpin`, or start that node."},
-		{"LABELS_MISSING", "The node lacks labels that the changefeed requires.", "Choose another node, or label one with `weir node set`."},
+		{"DISPATCHER_PINNED", "A pin allows the dispatcher only on one node.", "Run `weir dispatcher unpin`, or start that node."},
+		{"LABELS_MISSING", "A node, or every available node, lacks the required labels.", "Choose another node, or label one with `weir node set`."},
 		{
 			"RANGE_REMOVING CHANGEFEED_REMOVING CHANGEFEED_STOPPING NOT_CANCELLABLE",
 			"A removal or stop is running, and cannot be canceled.",
@@ -377,7 +377,7 @@ var catalog = []section{
 			"[Restore it, and copy them again](runbook.md#an-object-at-the-source-was-changed).",
 		},
 		{"SOURCE_NOT_INSPECTED", "No agent has inspected the source for 20 s.", "Start or upgrade an agent, or check the source."},
-		{"DRAIN_BLOCKED", "No node can take a draining node's work.", "Start an agent, or clear a drain."},
+		{"DRAIN_BLOCKED", "No node can take a draining node's work.", "Start an agent, end a pin, label a node, or clear a drain."},
 		{"OPERATOR_STUCK", "An operator is past its deadline.", "See [the runbook](runbook.md#an-operator-or-barrier-is-stuck)."},
 	}},
 	{"Nodes and leases", "", []entry{

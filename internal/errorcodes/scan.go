@@ -22,7 +22,7 @@ var (
 	// A literal is "CODE" or "CODE: message".
 	codeLiteral = regexp.MustCompile("^[\"`]([A-Z][A-Z0-9_]{3,})([\"`]$|: )")
 	// These calls take column headings, enum prefixes and environment variables.
-	notCodeCall = regexp.MustCompile(`\b(NewGrid|Word|Getenv)$`)
+	notCodeCall = regexp.MustCompile(`\b(NewGrid|AddColumnIfUsed|Word|Getenv)$`)
 	// These are successful results, environment variables, file markers, header values, and fallback names for invalid enum values.
 	notCode = regexp.MustCompile(`^(ACCEPTED|REPORT_COUNTED|REPORT_INERT|NONE|WEIR.*|CERTIFICATE|DENY|FORMAT|CLASS_|FAULT_|INDEX_CODE_)$`)
 

@@ -42,9 +42,12 @@ func (e *evaluation) checkDispatcher(table fsm.Table, row fsm.Dispatcher, tally 
 		e.lagMS = max(e.lagMS, progress.LagMS)
 	}
 	reportedSinceMS := e.NowMS - progress.StateAgeMS
+	rule, excluded := e.excludedByRules(row)
 	switch {
 	case row.Phase == fsm.Absent && e.noNode.severity != healthy:
 		f.severity, f.reason, f.detail, f.dispatcher = e.noNode.severity, e.noNode.reason, e.noNode.detail, 0
+	case excluded:
+		f.severity, f.reason, f.detail, f.dispatcher = rule.severity, rule.reason, rule.detail, 0
 	case row.Phase != fsm.Absent && !e.Nodes[row.Incarnation].Reachable:
 		n, _ := e.View.NodeOf(row.Incarnation)
 		f.severity, f.reason, f.sinceMS = notRunning, ReasonNodeUnreachable, e.NowMS

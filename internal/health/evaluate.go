@@ -49,6 +49,8 @@ type evaluation struct {
 	feed   fsm.Changefeed
 	meta   fsm.Meta
 	noNode finding // why no dispatcher can be placed; zero if one can
+	// byLabels caches excludedByRules for the dispatchers without a pin.
+	byLabels *finding
 
 	inspected *Source
 

@@ -59,6 +59,8 @@ func newCluster(t *testing.T) *cluster {
 	c.Log.Seed(t)
 	c.Log.Run(t, 2, "n1")
 	c.undecidedBarrier(t)
+	c.Log.MustApply(t, &fsm.RegisterNode{Node: "retired", LeaseMS: 2000, ClockClass: 1, Protocol: 1})
+	c.Log.MustApply(t, &fsm.Goodbye{Node: "retired", Incarnation: c.Log.View().Meta().LastIncarnation})
 	node, _ := c.Log.View().Node("n1")
 	leader := c.ClientWith(client.Config{Addresses: []string{apitest.Address("s1")}, Credentials: grpctls.New(c.ca.Store("n1.agent"), nil)})
 	go (&tasks.Worker{

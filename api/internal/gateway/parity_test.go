@@ -105,6 +105,11 @@ var rows = []row{
 	{"Nodes/ClearDrain", `"name": "n2"`, `"name": "n1"`, "NODE_NOT_DRAINING"},
 	{"Nodes/FenceNode", `"name": "n2", "why": "test"`, `"name": "x"`, "UNKNOWN_NODE"},
 
+	{"Scheduling/ConfigureNode", `"name": "n1", "set_labels": {"zone": "a"}`, `"name": "n1", "weight": 10001`, "MALFORMED"},
+	{"Scheduling/SetPlacementRules", `"changefeed": "feed", "rules": {"require": {"zone": "a"}}`, `"changefeed": "x"`, "UNKNOWN_CHANGEFEED"},
+	{"Scheduling/PinDispatcher", `"dispatcher": 1, "node": "n1"`, `"dispatcher": 1, "node": "n2"`, "LABELS_MISSING"},
+	{"Scheduling/RemoveNode", `"name": "retired"`, `"name": "n1"`, "NODE_LIVE"},
+
 	{"Revocations/Revoke", `"name": "gone", "why": "test"`, `"name": "s1"`, "REVOCATION_UNSAFE"},
 	{"Revocations/ListRevocations", ``, `"page_token": "!"`, "MALFORMED"},
 	{"Revocations/Unrevoke", `"name": "gone.agent"`, `"name": "x"`, "NOT_REVOKED"},

@@ -7,6 +7,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/labels"
 )
 
 // FromRegistration encodes a registration.
@@ -14,7 +15,7 @@ func FromRegistration(r session.Registration) *weirv1.RegisterRequest {
 	return &weirv1.RegisterRequest{
 		Cluster: r.Cluster, Node: string(r.Node), Address: r.Address, LeaseMs: r.LeaseMS, ClockClass: uint32(r.ClockClass),
 		Protocol: r.Protocol, BootId: r.BootID, LockDevice: r.LockDevice, LockInode: r.LockInode,
-		HighestGeneration: uint64(r.HighestGeneration),
+		HighestGeneration: uint64(r.HighestGeneration), Labels: labels.ToMap(r.Labels), Weight: r.Weight,
 	}
 }
 

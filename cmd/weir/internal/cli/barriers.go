@@ -166,8 +166,12 @@ func (c *barrierExplain) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	return x.printExplanation(func(ctx context.Context, api *client.Client) (*weirv1.Explanation, error) {
-		return api.ExplainBarrier(ctx, &weirv1.ExplainBarrierRequest{Read: x.read(), Changefeed: c.Changefeed, Run: c.InRun, At: at})
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		e, err := api.ExplainBarrier(ctx, &weirv1.ExplainBarrierRequest{Read: x.read(), Changefeed: c.Changefeed, Run: c.InRun, At: at})
+		if err != nil {
+			return err
+		}
+		return x.printExplanation(new(show.ExplanationRow(e)))
 	})
 }
 

@@ -192,6 +192,8 @@ type Done struct {
 	Incarnation  string `json:"incarnation,omitempty"`
 	// At is the start position of added tables, or the position up to which dropped tables were replicated.
 	At string `json:"at,omitempty"`
+	// Unpinned counts the pins that ended with a node.
+	Unpinned uint64 `json:"unpinned,omitempty"`
 	// Warnings are the problems that did not reject the request.
 	Warnings []ProblemRow `json:"warnings,omitempty"`
 }

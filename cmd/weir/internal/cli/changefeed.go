@@ -28,7 +28,7 @@ type changefeedGroup struct {
 	Wait   changefeedWait   `cmd:"" help:"Wait until the sink has everything that was committed at the source before this command."`
 	Verify changefeedVerify `cmd:"" help:"Compare the sink with the source while both are written, and optionally repair it."`
 	Pause  changefeedPause  `cmd:"" help:"Stop every dispatcher of a changefeed and keep its state."`
-	Update changefeedUpdate `cmd:"" help:"Change settings of a paused or failed changefeed, or --verify-every of any."`
+	Update changefeedUpdate `cmd:"" help:"Change settings of a paused or failed changefeed, or the placement rules or --verify-every of any."`
 	Resume changefeedResume `cmd:"" help:"Resume a paused or failed changefeed, optionally rewinding it."`
 	Remove changefeedRemove `cmd:"" help:"Remove a changefeed and its dispatchers."`
 
@@ -43,6 +43,7 @@ type changefeedCreate struct {
 	Sink   string `required:"" placeholder:"URI" help:"sqlite:PATH, or postgres:// or mysql://USER@HOST:PORT/DATABASE (no password)."`
 
 	CreateFlags
+	PlacementFlags
 	VerifySchedule
 }
 
@@ -93,6 +94,9 @@ func (c *changefeedCreate) Run(x *call) error {
 	if err := c.check(x, req.GetSource()); err != nil {
 		return err
 	}
+	if err := c.addTo(x, req); err != nil {
+		return err
+	}
 	given := proto.CloneOf(req) // planning on this machine rewrites the request
 	if req.Header, err = x.header(c.Mutation); err != nil {
 		return err
@@ -107,6 +111,7 @@ func (c *changefeedCreate) Run(x *call) error {
 			return err
 		}
 		warnings := x.warn(withFallback(slices.Concat(x.localWarnings, r.GetWarnings()), given.GetSource(), r.GetPlugin()))
+		warnings = append(warnings, x.warnUnmatched(ctx, given.GetPlacement())...)
 		if len(c.Table) == 0 && !x.sent.decided() {
 			defer x.noteOffered(ctx, c.Name, given.GetSource())
 		}
@@ -148,6 +153,7 @@ func (c *changefeedList) Run(x *call) error {
 		if x.asJSON() {
 			return x.json(map[string]any{"changefeeds": rows})
 		}
+		g.AddColumnIfUsed("PLACEMENT", func(i int) string { return rows[i].PlacementSummary() })
 		return x.table(g, "no changefeeds; create one with: weir changefeed create")
 	})
 }
@@ -192,7 +198,7 @@ func (c *changefeedGet) Run(x *call) error {
 			{"tables", strconv.FormatUint(uint64(*row.Tables), 10)},
 			{"new tables", row.NewTables.Text()},
 			{"dispatchers", fmt.Sprintf("%d, of which %d run nowhere", *row.Dispatchers, *row.Absent)},
-		}, row.Verification.Facts(), tableFacts(&row)))
+		}, placementFacts(&row), row.Verification.Facts(), tableFacts(&row)))
 	})
 }
 
@@ -295,6 +301,7 @@ type changefeedUpdate struct {
 	Sink   string  `placeholder:"URI" help:"New sink URI. The sink must have everything that the changefeed has written so far."`
 	Sync   *uint64 `name:"sync-point-every" placeholder:"TS" help:"Create a sync point at every multiple of this ts interval; 0 disables."`
 
+	PlacementFlags
 	VerifySchedule
 }
 
@@ -303,13 +310,18 @@ func (c *changefeedUpdate) Run(x *call) error {
 	if err := c.check(x, ""); err != nil {
 		return err
 	}
+	needsPause := c.Source != "" || c.Sink != "" || c.Sync != nil
 	switch {
-	case c.Source != "" || c.Sink != "" || c.Sync != nil:
+	case c.given() && (needsPause || c.VerifyEvery != nil):
+		return usage("--require and --spread-by are changed by a request of their own; update the other settings with a second command")
+	case c.given():
+		return c.updateRules(x, c.Mutation, c.Name)
+	case needsPause:
 		return c.update(x)
 	case c.VerifyEvery != nil:
 		return c.scheduleOnly(x, c.Mutation, c.Name)
 	default:
-		return usage("nothing to update; want --source, --sink, --sync-point-every or --verify-every")
+		return usage("nothing to update; want --source, --sink, --sync-point-every, --verify-every, --require or --spread-by")
 	}
 }
 
@@ -345,12 +357,7 @@ func (c *changefeedUpdate) update(x *call) error {
 		return x.mutate(c.Mutation, req, send)
 	}
 	// Only the leader can have a new sink checked, so there is no fallback to this machine.
-	return x.withClient(func(ctx context.Context, api *client.Client) error {
-		if err := requireLevel(ctx, api, fsm.Level4); err != nil {
-			return err
-		}
-		return x.mutateWith(ctx, api, c.Mutation, req, send)
-	})
+	return x.mutateAtLevel4(c.Mutation, req, send)
 }
 
 // requireLevel rejects a command that older servers would accept, because they ignore the fields that they do not know.

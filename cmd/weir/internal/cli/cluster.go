@@ -16,6 +16,7 @@ type clusterGroup struct {
 
 	Status   clusterStatus   `cmd:"" help:"Show servers, leader and counters, and compare the servers' states."`
 	Concerns clusterConcerns `cmd:"" help:"List what needs attention, with the next step for each."`
+	Plan     clusterPlan     `cmd:"" help:"Show the scheduler's next moves and their reasons, and change nothing."`
 	Members  clusterMembers  `cmd:"" help:"List the servers with their replication progress, or wait until all have caught up."`
 	Remove   clusterRemove   `cmd:"" help:"Remove a server from the cluster. Its id cannot be used again."`
 	Transfer clusterTransfer `cmd:"" help:"Transfer leadership to another server."`

@@ -18,8 +18,10 @@ type dispatcherGroup struct {
 	List    dispatcherList    `cmd:"" help:"List dispatchers with their spans and nodes."`
 	Owners  dispatcherOwners  `cmd:"" help:"List the owner of each key range, now or at an earlier log entry."`
 	Get     dispatcherGet     `cmd:"" help:"Show one dispatcher."`
-	Explain dispatcherExplain `cmd:"" help:"Explain a dispatcher's placement and what it is waiting for."`
+	Explain dispatcherExplain `cmd:"" help:"Explain a dispatcher's placement, why other nodes are passed over, and what it is waiting for."`
 	History dispatcherHistory `cmd:"" help:"Show the last placements of a dispatcher, each with the entry that caused it."`
+	Pin     dispatcherPin     `cmd:"" help:"Run a dispatcher only on the given node."`
+	Unpin   dispatcherUnpin   `cmd:"" help:"Let the scheduler choose a dispatcher's node again."`
 }
 
 type dispatcherList struct {
@@ -57,6 +59,7 @@ func (c *dispatcherList) Run(x *call) error {
 		if x.asJSON() {
 			return x.json(map[string]any{"dispatchers": rows, "more": more})
 		}
+		g.AddColumnIfUsed("PINNED TO", func(i int) string { return rows[i].PinnedNode })
 		defer x.limitNote(more, len(rows))
 		return x.table(g, "no dispatchers match")
 	})
@@ -131,6 +134,7 @@ func (c *dispatcherGet) Run(x *call) error {
 			{"stored position", row.Position},
 			{"failures", strconv.FormatUint(uint64(row.Failures), 10)},
 		}
+		pairs = append(pairs, presentFacts([2]string{"pinned to", row.PinnedNode})...)
 		if pr := row.Progress; pr != nil {
 			idle := ""
 			if pr.Idle {

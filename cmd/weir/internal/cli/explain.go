@@ -8,19 +8,14 @@ import (
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 )
 
-// printExplanation fetches and prints an explanation.
-func (x *call) printExplanation(fetch func(ctx context.Context, api *client.Client) (*weirv1.Explanation, error)) error {
-	return x.withClient(func(ctx context.Context, api *client.Client) error {
-		e, err := fetch(ctx, api)
-		if err != nil {
-			return err
-		}
-		row := show.ExplanationRow(e)
-		if x.asJSON() {
-			return x.json(row)
-		}
-		return x.table(row.Grid(), "no information about "+row.Subject)
-	})
+func (x *call) printExplanation(e *show.Explanation) error {
+	if x.asJSON() {
+		return x.json(e)
+	}
+	if err := x.table(e.Grid(), "no information about "+e.Subject); err != nil || e.Placement == nil {
+		return err
+	}
+	return x.printPlacement(e.Placement)
 }
 
 type dispatcherExplain struct {
@@ -29,8 +24,14 @@ type dispatcherExplain struct {
 
 // Run explains a dispatcher.
 func (c *dispatcherExplain) Run(x *call) error {
-	return x.printExplanation(func(ctx context.Context, api *client.Client) (*weirv1.Explanation, error) {
-		return api.ExplainDispatcher(ctx, c.Dispatcher, x.read())
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		r, err := weirv1.NewExplainClient(api).ExplainDispatcher(ctx, &weirv1.ExplainDispatcherRequest{Read: x.read(), Dispatcher: c.Dispatcher})
+		if err != nil {
+			return err
+		}
+		row := show.ExplanationRow(r.GetExplanation())
+		row.Placement = show.PlacementExplanationRow(r.GetPlacement())
+		return x.printExplanation(&row)
 	})
 }
 
@@ -44,8 +45,12 @@ func (c *operatorExplain) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	return x.printExplanation(func(ctx context.Context, api *client.Client) (*weirv1.Explanation, error) {
-		return api.ExplainOperator(ctx, id, x.read())
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		e, err := api.ExplainOperator(ctx, id, x.read())
+		if err != nil {
+			return err
+		}
+		return x.printExplanation(new(show.ExplanationRow(e)))
 	})
 }
 

@@ -2,25 +2,32 @@ package cli
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/weir-project/weir/api/client"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/shellword"
 )
 
 type nodeGroup struct {
 	Connection
 
-	List  nodeList  `cmd:"" help:"List nodes and their leases."`
-	Get   nodeGet   `cmd:"" help:"Show one node."`
-	Drain nodeDrain `cmd:"" help:"Gradually move a node's dispatchers away and assign it no new ones."`
-	Clear nodeClear `cmd:"" help:"Clear a node's drain, making it schedulable again."`
-	Fence nodeFence `cmd:"" help:"Revoke a node's lease. Its dispatchers are reassigned once it cannot be writing."`
+	List   nodeList   `cmd:"" help:"List nodes and their leases."`
+	Get    nodeGet    `cmd:"" help:"Show one node."`
+	Drain  nodeDrain  `cmd:"" help:"Gradually move a node's dispatchers away and assign it no new ones."`
+	Clear  nodeClear  `cmd:"" help:"Clear a node's drain, making it schedulable again."`
+	Fence  nodeFence  `cmd:"" help:"Revoke a node's lease. Its dispatchers are reassigned once it cannot be writing. Without --drain it may return."`
+	Set    nodeSet    `cmd:"" help:"Change a node's labels and weight."`
+	Remove nodeRemove `cmd:"" help:"Remove a node that has ended from the list, with its labels, its drain and the pins to it."`
 }
 
 type nodeList struct{}
@@ -47,6 +54,10 @@ func (c *nodeList) Run(x *call) error {
 		if x.asJSON() {
 			return x.json(map[string]any{"nodes": rows})
 		}
+		if slices.ContainsFunc(rows, func(n show.Node) bool { return n.Weight != fsm.DefaultWeight }) {
+			g.AddColumnIfUsed("WEIGHT", func(i int) string { return unlessZero(uint64(rows[i].Weight)) })
+		}
+		g.AddColumnIfUsed("LABELS", func(i int) string { return show.Labels(rows[i].Labels) })
 		return x.table(g, "no nodes have registered; start one with: weir agent --node NAME")
 	})
 }
@@ -94,6 +105,7 @@ func (c *nodeGet) Run(x *call) error {
 			{"fenced because", row.FenceWhy},
 			{"ended at", show.Entry(row.EndedAt)},
 		}
+		pairs = append(pairs, presentFacts([2]string{"weight", unlessZero(uint64(row.Weight))}, [2]string{"labels", show.Labels(row.Labels)})...)
 		if row.Drain != nil {
 			pairs = append(pairs, [2]string{"drain", row.Drain.Summary()},
 				[2]string{
@@ -114,6 +126,7 @@ type nodeFence struct {
 	Name        string `arg:"" help:"Name of the node."`
 	Incarnation string `placeholder:"INCARNATION" help:"Reject unless this is the live incarnation."`
 	Why         string `default:"asked for on the command line" help:"Reason to record."`
+	Drain       bool   `help:"Also drain the node, so that it gets no work when its process registers again."`
 }
 
 // Run fences a node.
@@ -135,8 +148,53 @@ func (c *nodeFence) Run(x *call) error {
 		if err != nil {
 			return err
 		}
-		fenced := show.Token(r.GetIncarnation())
+		fenced, name := show.Token(r.GetIncarnation()), shellword.Quote(c.Name)
+		future := "its process may register again and get work; to prevent that, run: weir node drain " + name
+		if c.Drain {
+			if err := c.drain(ctx, x, header); err != nil {
+				return err
+			}
+			future = "it is also drained, and gets no work until: weir node clear " + name
+		}
 		return x.printDone(r.GetHeader(), Done{Node: c.Name, Incarnation: fenced},
-			"node %s, incarnation %s, is fenced; its dispatchers are reassigned when its lease expires: weir node get %s", c.Name, fenced, c.Name)
+			"node %s, incarnation %s, is fenced; its dispatchers are reassigned when its lease expires; %s", c.Name, fenced, future)
+	})
+}
+
+// drain follows the fence, so that a rejected fence changes nothing. Its request id is derived from that of the fence, so
+// repeating the command with --request-id completes it.
+func (c *nodeFence) drain(ctx context.Context, x *call, fence *weirv1.RequestHeader) error {
+	header := proto.CloneOf(fence)
+	header.RequestId = fmt.Sprintf("%.16x#drain", sha256.Sum256([]byte(fence.GetRequestId())))
+	_, err := weirv1.NewNodesClient(x.api).StartDrain(ctx, &weirv1.StartDrainRequest{Header: header, Name: c.Name})
+	if err != nil && client.Reason(err) != fsm.NodeDraining.String() {
+		return failed("node %s is fenced, but may not be drained (%v); run: weir node drain %s", c.Name, err, shellword.Quote(c.Name))
+	}
+	return nil
+}
+
+type nodeRemove struct {
+	Mutation
+
+	Name string `arg:"" help:"Name of the node."`
+}
+
+// Run removes a node.
+func (c *nodeRemove) Run(x *call) error {
+	header, err := x.header(c.Mutation)
+	if err != nil {
+		return err
+	}
+	req := &weirv1.RemoveNodeRequest{Header: header, Name: c.Name}
+	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewSchedulingClient(conn).RemoveNode(ctx, req)
+		if err != nil {
+			return err
+		}
+		pins := ""
+		if r.GetUnpinned() > 0 {
+			pins = ", and " + count(int(r.GetUnpinned()), "pin") + " to it"
+		}
+		return x.printDone(r.GetHeader(), Done{Node: c.Name, Unpinned: r.GetUnpinned()}, "node %s is removed%s", c.Name, pins)
 	})
 }

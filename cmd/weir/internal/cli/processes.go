@@ -33,6 +33,9 @@ type process struct {
 
 	ReplayWindow time.Duration `default:"1m" help:"How long a PostgreSQL source keeps replicated changes, in case the sink loses them."`
 
+	Label  []string `placeholder:"KEY=VALUE" help:"Label of the agent's node; repeat it, or separate with commas. Every registration sets it again."`
+	Weight uint32   `placeholder:"N" help:"Capacity of the agent's node relative to the others, 1 to 10000. Default: as set by weir node set, or 100."`
+
 	// StopOnEOF shuts down on EOF of standard input, which means that the parent process has died.
 	StopOnEOF bool `hidden:"" name:"stop-on-stdin-eof"`
 
@@ -48,6 +51,17 @@ func (p *process) checkLease() error {
 		return usage("--lease %v: want %v to %v, in whole milliseconds", p.Lease, fence.MinLease, fence.MaxLease)
 	}
 	return nil
+}
+
+// declare passes the node's labels and weight to its agent.
+func (p *process) declare(cfg *serve.AgentConfig) (err error) {
+	if p.Weight != 0 {
+		if cfg.Weight, err = parseWeight(&p.Weight); err != nil {
+			return err
+		}
+	}
+	cfg.Labels, err = parseLabels("--label", p.Label)
+	return err
 }
 
 type serverCmd struct {
@@ -116,6 +130,11 @@ func (c *serverCmd) Run(x *call) error {
 			WaitForName: c.WaitForName, AllowDirs: c.dirs(), AllowHosts: c.AllowHost, ReplayWindow: c.ReplayWindow,
 			Lease: c.Lease,
 		}
+		if err := c.declare(cfg.Agent); err != nil {
+			return err
+		}
+	} else if len(c.Label) > 0 || c.Weight != 0 {
+		return usage("--label and --weight describe an agent; add --agent, or pass them to weir agent")
 	} else if len(c.AllowDir)+len(c.AllowHost) > 0 {
 		return usage("--allow-dir and --allow-host restrict an agent; add --agent, or pass them to weir agent")
 	}
@@ -195,6 +214,9 @@ func (c *agentCmd) Run(x *call) error {
 		Lease: c.Lease,
 	}
 	if err := c.checkLease(); err != nil {
+		return err
+	}
+	if err := c.declare(&cfg); err != nil {
 		return err
 	}
 	if c.Supervise && !c.PrintConfig {

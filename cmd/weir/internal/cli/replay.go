@@ -76,6 +76,8 @@ func (r replay) Invoke(ctx context.Context, method string, req, reply any, opts 
 		resp.Header = header
 	case *weirv1.SetPolicyResponse:
 		resp.Header = header
+	case *weirv1.SetPlacementRulesResponse:
+		resp.Header = header
 	case *weirv1.DryRunResponse:
 		resp.AtIndex, resp.Verdict = r.first.GetHeader().GetIndex(), proto.CloneOf(v)
 		resp.Verdict.Replayed = true

@@ -117,6 +117,13 @@ func TestEveryMutationReturnsItsFirstResponse(t *testing.T) {
 	do(ExitOK, "cluster upgrade")
 	do(ExitUsage, "table copy shop --table accounts")
 	do(ExitRejected, "changefeed migrate missing")
+	trigger := number(uint64(r.view().Meta().LastDispatcher))
+	do(ExitOK, "node set n1 --label zone=a")
+	do(ExitOK, "changefeed update shop --require zone=a")
+	do(ExitOK, "changefeed update shop --spread-by rack")
+	do(ExitOK, "dispatcher pin "+trigger+" n1")
+	do(ExitOK, "dispatcher unpin "+trigger)
+	do(ExitRejected, "node remove n2")
 	repeatAll()
 
 	parser, err := newParser(&call{}, nil)

@@ -71,6 +71,8 @@ func Agent(ctx context.Context, cfg AgentConfig) error {
 		SourceSchemes: []string{upstream.Scheme, wal2json.Scheme}, SinkSchemes: slices.Sorted(maps.Keys(connectors.sinks)),
 		Limits: dispatcher.Limits{StopDeadline: cfg.StopTimeout}, Logger: logger, Ledger: ledger, Wall: wallMS,
 		WaitForName: cfg.WaitForName,
+		Labels:      cfg.Labels,
+		Weight:      cfg.Weight,
 		Authorize:   authorize,
 		Reason:      reasonOf,
 		Abort: func(reason string) {

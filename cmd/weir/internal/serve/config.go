@@ -71,6 +71,9 @@ type AgentConfig struct {
 	store *identity.Store
 	// AllowDirs and AllowHosts restrict sources and sinks; see package allowlist.
 	AllowDirs, AllowHosts []string
+	// Labels and Weight are declared at every registration; see dispatcher.Config.
+	Labels map[string]string
+	Weight uint32
 	// Cluster, if set, makes the agent reject servers of other clusters.
 	Cluster string
 	// Profile is "normal" or "fast". Lease, unless zero, replaces the profile's.

@@ -138,6 +138,8 @@ func (b *Barrier) State() string {
 type Explanation struct {
 	Subject string `json:"subject"`
 	Lines   []Line `json:"lines"`
+	// Placement is set only for a dispatcher, and only by the leader.
+	Placement *PlacementExplanation `json:"placement,omitempty"`
 }
 
 // Line is one fact of an explanation, with the log entry (0 if none) and requester that caused it.

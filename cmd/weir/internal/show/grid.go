@@ -3,6 +3,7 @@ package show
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -20,6 +21,21 @@ func NewGrid(head ...string) *Grid { return &Grid{head: printable(head)} }
 
 // Add adds a row; an empty cell shows as -.
 func (g *Grid) Add(cells ...string) { g.rows = append(g.rows, printable(cells)) }
+
+// AddColumnIfUsed appends a column for a setting that most clusters do not use, unless all its cells are empty.
+func (g *Grid) AddColumnIfUsed(head string, cell func(row int) string) {
+	cells := make([]string, len(g.rows))
+	for i := range cells {
+		cells[i] = cell(i)
+	}
+	if !slices.ContainsFunc(cells, func(text string) bool { return text != "" }) {
+		return
+	}
+	g.head = append(g.head, head)
+	for i, text := range printable(cells) {
+		g.rows[i] = append(g.rows[i], text)
+	}
+}
 
 // Print writes the table, or the text none if it has no rows.
 func (g *Grid) Print(w io.Writer, none string) error {

@@ -55,6 +55,9 @@ type Changefeed struct {
 	Hold     *Hold   `json:"hold,omitempty"`
 	// NewTables is omitted in lists.
 	NewTables *NewTables `json:"new_tables,omitempty"`
+	// Require and SpreadBy are the placement rules.
+	Require  map[string]string `json:"require,omitempty"`
+	SpreadBy string            `json:"spread_by,omitempty"`
 }
 
 // Hold identifies what is holding back a changefeed's watermark.
@@ -76,6 +79,7 @@ func ChangefeedRow(c *weirv1.Changefeed, counted bool) Changefeed {
 		SyncPointEvery: c.GetSyncPointEvery(), Trigger: c.GetTrigger(), Watermark: Position(c.GetWatermark()),
 		WatermarkAt: c.GetWatermarkAt(), StatusAt: c.GetStatusAt(), StatusBy: c.GetStatusBy(), Reason: c.GetReason(),
 		Detail: c.GetDetail(), FailedBy: c.GetFailedBy(), Verification: verificationStatusOf(c),
+		Require: c.GetPlacement().GetRequire(), SpreadBy: c.GetPlacement().GetSpreadBy(),
 	}
 	row.setHealth(c.GetHealth())
 	if counted {
@@ -138,6 +142,8 @@ type Dispatcher struct {
 	Waits    bool      `json:"waits"`
 	Leaving  bool      `json:"leaving"`
 	Progress *Progress `json:"progress,omitempty"`
+	// PinnedNode is omitted unless the dispatcher is pinned.
+	PinnedNode string `json:"pinned_node,omitempty"`
 }
 
 // TriggerTable is the placeholder table name of a trigger dispatcher.
@@ -167,7 +173,7 @@ func DispatcherRow(d *weirv1.Dispatcher) Dispatcher {
 		Phase: Phase(d.GetPhase()), Node: d.GetNode(), Incarnation: Token(d.GetIncarnation()), Epoch: Token(d.GetEpoch()),
 		Operator: Token(d.GetOperator()), HeldBy: Token(d.GetHeldBy()), Position: Position(d.GetPosition()),
 		PlacedAt: d.GetPlacedAt(), PhaseAt: d.GetPhaseAt(), PhaseMS: d.GetPhaseMs(), Failures: d.GetFailures(),
-		Trigger: d.GetTrigger(), Waits: d.GetWaits(), Leaving: d.GetLeaving(),
+		Trigger: d.GetTrigger(), Waits: d.GetWaits(), Leaving: d.GetLeaving(), PinnedNode: d.GetPinnedNode(),
 	}
 	if row.Trigger {
 		row.Table = TriggerTable
@@ -318,6 +324,9 @@ type Node struct {
 	// SourceSchemes and SinkSchemes are empty if the node advertised none.
 	SourceSchemes []string `json:"source_schemes,omitempty"`
 	SinkSchemes   []string `json:"sink_schemes,omitempty"`
+	// Labels is omitted if the node has none, and Weight if the server is too old to report it.
+	Labels map[string]string `json:"labels,omitempty"`
+	Weight uint32            `json:"weight,omitempty"`
 }
 
 // Drain is the progress of a node's drain.
@@ -359,7 +368,7 @@ func NodeRow(n *weirv1.Node) Node {
 		Address: n.GetAddress(), LeaseMS: n.GetLeaseMs(), ClockClass: n.GetClockClass(), Protocol: n.GetProtocol(),
 		BootID: n.GetBootId(), LastTick: n.GetLastTick(), RegisteredAt: n.GetRegisteredAt(), RegisteredMS: n.GetRegisteredMs(),
 		FenceWhy: n.GetFenceWhy(), Placements: n.GetPlacements(), Pending: n.GetPending(), EndedAt: n.GetEndedAt(),
-		SourceSchemes: n.GetSourceSchemes(), SinkSchemes: n.GetSinkSchemes(),
+		SourceSchemes: n.GetSourceSchemes(), SinkSchemes: n.GetSinkSchemes(), Labels: n.GetLabels(), Weight: n.GetWeight(),
 	}
 	if l := n.GetLease(); l != nil {
 		row.Lease = &Lease{

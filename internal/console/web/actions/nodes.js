@@ -36,7 +36,7 @@ function fence({ name, incarnation, incarnationText, leaseMs, placements }) {
     context: `Incarnation ${incarnationText}`,
     fields: () => textField("why", "Reason, for the log"),
     plan: ({ why }) => ({
-      effect: `The lease is no longer renewed. Once it expires, within about ${duration(leaseMs)}, the scheduler reassigns ${plural(placements, "dispatcher")}.`,
+      effect: `The lease is no longer renewed. Once it expires, within about ${duration(leaseMs)}, the scheduler reassigns ${plural(placements, "dispatcher")}. The node may register again and get work, unless you also drain it.`,
       mutation: mutation("fenceNode", { name, incarnation, why }),
     }),
   });

@@ -105,3 +105,10 @@ export const qualified = (table) => [table?.schema, table?.name].filter(Boolean)
 
 /** @param {{ schema: string, table: string, trigger: boolean }} dispatcher */
 export const tableOf = ({ schema, table, trigger }) => (trigger ? "(trigger)" : qualified({ schema, name: table }));
+
+/** @param {Record<string, string>} [all] */
+export const labels = (all = {}) =>
+  Object.entries(all)
+    .map(([key, value]) => `${key}=${value}`)
+    .sort()
+    .join(", ");

@@ -5,7 +5,7 @@
 import { pauseOrResume, recopy } from "../actions/changefeeds.js";
 import { query } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
-import { capitalize, clockTime, count, mebibytes, nonzero, position, qualified, word } from "../lib/format.js";
+import { capitalize, clockTime, count, labels, mebibytes, nonzero, position, qualified, word } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { concernsAbout } from "../ui/concerns.js";
 import { entryList } from "../ui/history.js";
@@ -46,6 +46,8 @@ function state({ changefeed }) {
     Source: h("code", {}, changefeed.source),
     ...slotFacts(changefeed.health?.source),
     Sink: [h("code", {}, changefeed.sink), !changefeed.sinkFenced && " (checks no fencing tokens)"],
+    "Required labels": labels(changefeed.placement?.require),
+    "Spread by": changefeed.placement?.spreadBy,
   });
 }
 

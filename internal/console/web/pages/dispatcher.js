@@ -31,6 +31,7 @@ function state(d) {
   return facts({
     Phase: [word(d.phase), " since ", entryLink(d.phaseAt)],
     Owner: ownerLink(d.node),
+    "Pinned to": d.pinnedNode && ownerLink(d.pinnedNode),
     Incarnation: d.incarnationText,
     Epoch: d.epochText,
     Operator: operatorLink(d.operator),

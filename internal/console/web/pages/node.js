@@ -5,7 +5,7 @@
 import { nodeActions } from "../actions/nodes.js";
 import { query } from "../data/cluster.js";
 import { h } from "../lib/dom.js";
-import { count, duration, keys, plural, tableOf, waiting, word } from "../lib/format.js";
+import { count, duration, keys, labels, plural, tableOf, waiting, word } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { concernsAbout } from "../ui/concerns.js";
 import { entryList } from "../ui/history.js";
@@ -23,6 +23,8 @@ function state({ node }) {
     "Fenced because": node.fenceWhy,
     Incarnation: node.incarnationText,
     Address: node.address,
+    Labels: labels(node.labels),
+    Weight: count(node.weight),
     Registered: entryLink(node.registeredAt),
     Ended: entryLink(node.endedAt),
     "Lease left": lease && [leaseLeft(node), ` of ${duration(node.leaseMs)}`],

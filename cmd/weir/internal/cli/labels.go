@@ -1,0 +1,183 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weir-project/weir/api/client"
+	"github.com/weir-project/weir/api/weirv1"
+	"github.com/weir-project/weir/cmd/weir/internal/show"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/labels"
+	"github.com/weir-project/weir/internal/shellword"
+)
+
+// parseLabels reads the values of a flag that takes KEY=VALUE,... An empty value stands for no labels.
+func parseLabels(flag string, values []string) (map[string]string, error) {
+	pairs := strings.FieldsFunc(strings.Join(values, ","), func(r rune) bool { return r == ',' })
+	parsed, err := fsm.ParseLabels(pairs...)
+	if err != nil {
+		return nil, usage("%s: %v", flag, err)
+	}
+	return labels.ToMap(parsed), nil
+}
+
+// parseWeight returns 0 if the flag was not given.
+func parseWeight(weight *uint32) (uint32, error) {
+	switch {
+	case weight == nil:
+		return 0, nil
+	case *weight == 0 || *weight > fsm.MaxWeight:
+		return 0, usage("--weight %d: want 1 to %d; to keep work off a node, drain it", *weight, fsm.MaxWeight)
+	default:
+		return *weight, nil
+	}
+}
+
+// mutateAtLevel4 is mutate for a request that older servers would misread, or fail without naming the remedy.
+func (x *call) mutateAtLevel4(m Mutation, req proto.Message, do sendFunc) error {
+	return x.withClient(func(ctx context.Context, api *client.Client) error {
+		if err := requireLevel(ctx, api, fsm.Level4); err != nil {
+			return err
+		}
+		return x.mutateWith(ctx, api, m, req, do)
+	})
+}
+
+type nodeSet struct {
+	Mutation
+
+	Name        string   `arg:"" help:"Name of the node."`
+	Label       []string `placeholder:"KEY=VALUE" help:"Add or replace a label; repeat it, or separate with commas."`
+	RemoveLabel []string `placeholder:"KEY" help:"Remove a label; repeat it, or separate with commas."`
+	Weight      *uint32  `placeholder:"N" help:"Capacity relative to the other nodes, 1 to 10000. A new node has 100."`
+}
+
+// Run changes a node's labels and weight.
+func (c *nodeSet) Run(x *call) error {
+	req := &weirv1.ConfigureNodeRequest{Name: c.Name, RemoveLabels: c.RemoveLabel}
+	var err error
+	if req.SetLabels, err = parseLabels("--label", c.Label); err != nil {
+		return err
+	}
+	if req.Weight, err = parseWeight(c.Weight); err != nil {
+		return err
+	}
+	if len(req.GetSetLabels())+len(c.RemoveLabel) == 0 && c.Weight == nil {
+		return usage("nothing to set; want --label, --remove-label or --weight")
+	}
+	if req.Header, err = x.header(c.Mutation); err != nil {
+		return err
+	}
+	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewSchedulingClient(conn).ConfigureNode(ctx, req)
+		if err != nil {
+			return err
+		}
+		return x.printDone(r.GetHeader(), Done{Node: c.Name}, "node %s is updated; see its settings with: weir node get %s",
+			c.Name, shellword.Quote(c.Name))
+	})
+}
+
+// PlacementFlags holds the placement rules that changefeed create and changefeed update share.
+type PlacementFlags struct {
+	Require  []string `sep:"none" placeholder:"KEY=VALUE" help:"Run only on nodes with this label; repeat it, or separate with commas. An update replaces all required labels, and '' removes them."`
+	SpreadBy *string  `placeholder:"KEY" help:"Spread the dispatchers over the values of this node label, such as zone. In an update, '' ends that."`
+}
+
+func (p *PlacementFlags) given() bool { return len(p.Require) > 0 || p.SpreadBy != nil }
+
+// over returns the current rules, which may be nil, with those replaced that the flags give.
+func (p *PlacementFlags) over(current *weirv1.PlacementRules) (*weirv1.PlacementRules, error) {
+	rules := &weirv1.PlacementRules{Require: current.GetRequire(), SpreadBy: *cmp.Or(p.SpreadBy, new(current.GetSpreadBy()))}
+	if key := rules.GetSpreadBy(); key != "" {
+		if err := fsm.CheckLabelKey(key); err != nil {
+			return nil, usage("--spread-by: %v", err)
+		}
+	}
+	var err error
+	if len(p.Require) > 0 {
+		rules.Require, err = parseLabels("--require", p.Require)
+	}
+	return rules, err
+}
+
+// addTo gives a new changefeed its rules. Older servers would ignore them, and run the changefeed on any node.
+func (p *PlacementFlags) addTo(x *call, req *weirv1.CreateChangefeedRequest) error {
+	rules, err := p.over(nil)
+	if err != nil || proto.Size(rules) == 0 {
+		return err
+	}
+	req.Placement = rules
+	return x.withClient(func(ctx context.Context, api *client.Client) error { return requireLevel(ctx, api, fsm.Level4) })
+}
+
+// updateRules is changefeed update for the placement rules, which needs no pause.
+func (p *PlacementFlags) updateRules(x *call, m Mutation, name string) error {
+	if _, err := p.over(nil); err != nil {
+		return err
+	}
+	header, err := x.header(m)
+	if err != nil {
+		return err
+	}
+	req := &weirv1.SetPlacementRulesRequest{Header: header, Changefeed: name}
+	err = x.withClient(func(ctx context.Context, api *client.Client) error {
+		// The read is linearizable even with --stale, or it could bring back an old value of the rule that the flags leave alone.
+		feed, err := api.Changefeed(ctx, name, nil)
+		if err != nil && client.Reason(err) != fsm.UnknownChangefeed.String() { // the request itself reports that
+			return err
+		}
+		req.Rules, err = p.over(feed.GetPlacement())
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return x.mutateAtLevel4(m, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewSchedulingClient(conn).SetPlacementRules(ctx, req)
+		if err != nil {
+			return err
+		}
+		return x.printDone(r.GetHeader(), Done{Changefeed: name, Warnings: x.warnUnmatched(ctx, req.GetRules())},
+			"the placement rules of changefeed %s are updated; the scheduler moves its dispatchers where necessary", name)
+	})
+}
+
+// warnUnmatched warns of required labels that no available node has, which is most likely a misspelling. It is best effort: the
+// command has succeeded either way.
+func (x *call) warnUnmatched(ctx context.Context, rules *weirv1.PlacementRules) []ProblemRow {
+	required, _ := labels.FromMap(rules.GetRequire())
+	if required == "" || x.sent.decided() {
+		return nil
+	}
+	nodes, err := x.api.Nodes(ctx, nil)
+	matches := func(n *weirv1.Node) bool {
+		have, _ := labels.FromMap(n.GetLabels())
+		return n.GetStatus() == weirv1.NodeStatus_NODE_STATUS_LIVE && n.GetDrain() == nil && have.Includes(required)
+	}
+	if err != nil || slices.ContainsFunc(nodes, matches) {
+		return nil
+	}
+	return x.warn([]*weirv1.Problem{{
+		Reason: fsm.LabelsMissing.String(), Severity: weirv1.ProblemSeverity_PROBLEM_SEVERITY_WARNING,
+		Detail: fmt.Sprintf("no node that takes work has the labels %s, so no dispatcher can be placed", required),
+		Remedy: "start such a node, or label one with: weir node set NODE --label " + string(required),
+	}})
+}
+
+// placementFacts lists a changefeed's placement rules, if it has any.
+func placementFacts(f *show.Changefeed) [][2]string {
+	return presentFacts([2]string{"requires", show.Labels(f.Require)}, [2]string{"spread by", f.SpreadBy})
+}
+
+// presentFacts leaves out the facts without a value.
+func presentFacts(facts ...[2]string) [][2]string {
+	return slices.DeleteFunc(facts, func(fact [2]string) bool { return fact[1] == "" })
+}

@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	"github.com/weir-project/weir/api/weirv1"
+)
+
+type dispatcherPin struct {
+	Mutation
+
+	Dispatcher uint64 `arg:"" help:"Id of the dispatcher."`
+	Node       string `arg:"" help:"Name of the node."`
+}
+
+// Run pins a dispatcher.
+func (c *dispatcherPin) Run(x *call) error {
+	if c.Node == "" { // the API would take it for an unpin
+		return usage("the name of the node is empty; to end a pin, run: weir dispatcher unpin %d", c.Dispatcher)
+	}
+	return x.setPin(c.Mutation, c.Dispatcher, c.Node,
+		"is pinned to node "+c.Node+"; it runs only there, and does not fail over while that node is down")
+}
+
+type dispatcherUnpin struct {
+	Mutation
+
+	Dispatcher uint64 `arg:"" help:"Id of the dispatcher."`
+}
+
+// Run unpins a dispatcher.
+func (c *dispatcherUnpin) Run(x *call) error {
+	return x.setPin(c.Mutation, c.Dispatcher, "", "is not pinned; the scheduler may move it")
+}
+
+func (x *call) setPin(m Mutation, id uint64, node, result string) error {
+	header, err := x.header(m)
+	if err != nil {
+		return err
+	}
+	req := &weirv1.PinDispatcherRequest{Header: header, Dispatcher: id, Node: node}
+	return x.mutateAtLevel4(m, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		r, err := weirv1.NewSchedulingClient(conn).PinDispatcher(ctx, req)
+		if err != nil {
+			return err
+		}
+		return x.printDone(r.GetHeader(), Done{Dispatcher: id, Node: node}, "dispatcher %d %s", id, result)
+	})
+}

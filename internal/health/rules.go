@@ -1,0 +1,24 @@
+package health
+
+import "github.com/weir-project/weir/fsm"
+
+// excludedByRules returns a finding if a pin or the required labels leave no node for an absent dispatcher.
+func (e *evaluation) excludedByRules(row fsm.Dispatcher) (finding, bool) {
+	if row.Phase != fsm.Absent {
+		return finding{}, false
+	}
+	// Without a pin, the answer is the same for the whole changefeed, and finding it reads every node.
+	_, pinned := e.View.Pin(row.ID)
+	if !pinned && e.byLabels != nil {
+		return *e.byLabels, e.byLabels.severity != healthy
+	}
+	var f finding
+	reason, text, found := e.View.PlacementObstacle(row)
+	if found {
+		f = finding{severity: unschedulable, reason: reason.String(), detail: text}
+	}
+	if !pinned {
+		e.byLabels = new(f)
+	}
+	return f, found
+}
