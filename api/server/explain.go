@@ -23,7 +23,7 @@ func (s *Server) ExplainDispatcher(
 	if !ok {
 		return nil, unknownDispatcher(view, req.GetDispatcher())
 	}
-	return &weirv1.ExplainDispatcherResponse{Header: header, Explanation: explanationToProto(e)}, nil
+	return &weirv1.ExplainDispatcherResponse{Header: header, Explanation: explanationToProto(e), Placement: s.explainPlacement(id)}, nil
 }
 
 // ExplainOperator implements weir.v1.

@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -95,4 +96,33 @@ func TestAPinIsAChangeOfItsDispatcher(t *testing.T) {
 		require.EqualValues(t, 3, changes[0].GetDispatcher().GetId())
 		require.EqualValues(t, node, changes[0].GetDispatcher().GetPinnedNode())
 	}
+}
+
+func TestTheLeaderExplainsPlacementAndShowsItsPlan(t *testing.T) {
+	c, _ := seeded(t)
+	setLevel(t, c, fsm.Level4)
+	c.Log.Run(t, 2, "n1")
+	c.Log.MustApply(t, &fsm.PinDispatcher{Dispatcher: 2, Node: "n3"})
+	ctx, follower, before := within(t, soonEnough), c.Conn("s2"), c.Log.View().Meta().Index
+
+	plan, err := weirv1.NewSchedulingClient(follower).GetPlan(ctx, &weirv1.GetPlanRequest{})
+	require.NoError(t, err)
+	require.Len(t, plan.GetSteps(), int(plan.GetStepCount()))
+	i := slices.IndexFunc(plan.GetSteps(), func(s *weirv1.PlannedStep) bool { return s.GetDispatchers()[0] == 2 })
+	require.NotEqual(t, -1, i, "%v", plan)
+	step := plan.GetSteps()[i]
+	require.Equal(t, []string{"move", "feed", "t", "n1", "n3"},
+		[]string{step.GetAction(), step.GetChangefeed(), step.GetTable(), step.GetFrom(), step.GetTo()})
+	require.Contains(t, step.GetWhy(), "pin")
+	require.Equal(t, before, c.Log.View().Meta().Index)
+
+	explained, err := weirv1.NewExplainClient(follower).ExplainDispatcher(ctx, &weirv1.ExplainDispatcherRequest{Dispatcher: 2})
+	require.NoError(t, err)
+	require.Len(t, explained.GetPlacement().GetNodes(), 2)
+	require.Contains(t, explained.GetPlacement().GetNodes()[0].GetText(), "pinned")
+
+	stale := &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE}
+	explained, err = weirv1.NewExplainClient(follower).ExplainDispatcher(ctx, &weirv1.ExplainDispatcherRequest{Read: stale, Dispatcher: 2})
+	require.NoError(t, err)
+	require.Nil(t, explained.GetPlacement())
 }

@@ -105,6 +105,7 @@ var rows = []row{
 	{"Nodes/ClearDrain", `"name": "n2"`, `"name": "n1"`, "NODE_NOT_DRAINING"},
 	{"Nodes/FenceNode", `"name": "n2", "why": "test"`, `"name": "x"`, "UNKNOWN_NODE"},
 
+	{"Scheduling/GetPlan", ``, `"read": {"consistency": "CONSISTENCY_STALE"}`, "NOT_LEADER"},
 	{"Scheduling/ConfigureNode", `"name": "n1", "set_labels": {"zone": "a"}`, `"name": "n1", "weight": 10001`, "MALFORMED"},
 	{"Scheduling/SetPlacementRules", `"changefeed": "feed", "rules": {"require": {"zone": "a"}}`, `"changefeed": "x"`, "UNKNOWN_CHANGEFEED"},
 	{"Scheduling/PinDispatcher", `"dispatcher": 1, "node": "n1"`, `"dispatcher": 1, "node": "n2"`, "LABELS_MISSING"},

@@ -55,6 +55,7 @@ func goldens() map[string]string {
 		"node_get":          "node get n2",
 		"node_fence":        "node fence n1 --incarnation 29.1 --request-id r1",
 		"cluster_status":    "cluster status",
+		"cluster_plan":      "cluster plan",
 		"changefeed_failed": "changefeed get broken",
 		"changefeed_back":   "changefeed resume shop --from 50 --force --request-id r1",
 		"changefeed_update": "changefeed update broken --sync-point-every 0 --request-id r1",

@@ -8,6 +8,7 @@ import (
 	"github.com/weir-project/weir/api/server"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/control"
+	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/inspection"
@@ -120,6 +121,14 @@ func (s softState) Progress(id fsm.DispatcherID) (session.Progress, bool) {
 func (s softState) ObserveSource(feed fsm.Changefeed, report *inspection.Report, failure string) {
 	s.leader.ObserveSource(feed, report, failure)
 }
+
+// ExplainPlacement lets the API server explain the scheduler's decisions.
+func (s softState) ExplainPlacement(id fsm.DispatcherID) (scheduler.Explanation, bool) {
+	return s.leader.ExplainPlacement(id)
+}
+
+// DryRun lets the API server show the scheduler's next round.
+func (s softState) DryRun() (scheduler.Plan, bool) { return s.leader.DryRun() }
 
 // Lease implements server.SoftState.
 func (s softState) Lease(inc fsm.Incarnation) (server.LeaseState, bool) {

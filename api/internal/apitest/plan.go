@@ -1,0 +1,27 @@
+package apitest
+
+import (
+	"github.com/weir-project/weir/dispatcher/scheduler"
+	"github.com/weir-project/weir/fsm"
+)
+
+// schedulerInput returns what a leader without load reports would schedule from, and whether this server is the leader.
+func (r *Replica) schedulerInput() (scheduler.Input, bool) {
+	_, leader := r.hooksAndLeader()
+	return scheduler.Input{
+		View: r.log.View(), Limits: scheduler.DefaultLimits(), Usable: func(fsm.Node) bool { return true }, DryRun: true,
+	}, leader == r.id
+}
+
+// ExplainPlacement runs the real scheduler.
+func (r *Replica) ExplainPlacement(id fsm.DispatcherID) (scheduler.Explanation, bool) {
+	in, leads := r.schedulerInput()
+	e, exists := scheduler.Explain(in, id)
+	return e, leads && exists
+}
+
+// DryRun runs the real scheduler.
+func (r *Replica) DryRun() (scheduler.Plan, bool) {
+	in, leads := r.schedulerInput()
+	return scheduler.Make(in), leads
+}
