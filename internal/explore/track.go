@@ -241,6 +241,9 @@ func (t *stepper) checkPass(s *state, r *record) error {
 		return violation("no dispatcher passes an unwritten barrier", "dispatcher %d passes %s",
 			s.at.shape.rows[r.row].ID, w.Events[i].name())
 	}
+	if s.skipped&(1<<i) != 0 { // the dispatcher may have arrived after the decision
+		s.advancePast(w, &w.Events[i])
+	}
 	return nil
 }
 

@@ -218,11 +218,11 @@ func syncWorld() *World {
 
 func syncSkipWorld() *World {
 	w := syncWorld()
-	w.Name, w.Short = "skipped sync points", true
+	w.Name = "skipped sync points"
 	w.Bounds = "one dispatcher and the trigger on one node, lost at any time; two sync points, each skipped at any time; the watermark " +
 		"raised whenever the node allows it"
 	second := fsm.Position{TS: 40, Stage: fsm.StageSyncPoint}
-	w.Nodes = 1
+	w.Nodes, w.Remembered = 1, 1
 	w.Track = append(w.Track, fsm.BarrierKey{At: second}.Before(), second)
 	w.Events = append(w.Events, barrierDef{at: second, spec: fsm.SyncPointSpec()})
 	w.Asks = append(w.Asks, doDecide)
