@@ -46,6 +46,9 @@ func (s *Server) toWireError(err error, mutates bool) wireError {
 				addWinnerFacts(r.facts, view, &rejected.Verdict)
 			}
 		}
+		if name := rejected.Verdict.Facts.Changefeed; rejected.Verdict.Reason == fsm.UnknownChangefeed && s.isCreating(name) {
+			r.message = "changefeed " + name + " is still being created; wait until it is running, and try again"
+		}
 		return r
 	case apiErr != nil && apiErr.Kind == UnknownOutcome && !mutates: // a read has no side effects
 		return kindToWireError(&Error{Kind: Deadline, Leader: apiErr.Leader, Address: apiErr.Address, Err: err})
@@ -62,6 +65,17 @@ func (s *Server) toWireError(err error, mutates bool) wireError {
 	default:
 		return kindToWireError(&Error{Kind: Internal, Err: err})
 	}
+}
+
+// isCreating reports whether the name is reserved for a changefeed whose slot is being created. The state machine treats such a
+// changefeed as unknown, although it is listed.
+func (s *Server) isCreating(name string) bool {
+	view, _, ok := s.replica.Local()
+	if !ok {
+		return false
+	}
+	feed, _ := view.Changefeed(name)
+	return feed.Status == fsm.ChangefeedIsCreating
 }
 
 func kindToWireError(e *Error) wireError {

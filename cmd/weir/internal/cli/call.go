@@ -205,7 +205,7 @@ func (x *call) printDone(h *weirv1.ResponseHeader, d Done, format string, args .
 	if x.asJSON() {
 		return x.json(d)
 	}
-	if d.Replayed {
+	if d.Replayed && !x.sent.generated {
 		x.note(replayNote)
 	}
 	return x.printLine(format, args...)

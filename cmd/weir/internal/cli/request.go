@@ -30,6 +30,8 @@ type request struct {
 	fingerprint string
 	// header goes out with the request. It is nil in a dry run, which must store nothing.
 	header *weirv1.RequestHeader
+	// generated: this process has chosen the id, so only its own retry can have been answered from the stored verdict.
+	generated bool
 	// bound: the id is known to belong to this command line.
 	bound bool
 	// first is the stored response for the id, if there is one.
@@ -91,7 +93,7 @@ func (x *call) header(m Mutation, input ...any) (*weirv1.RequestHeader, error) {
 	if id == "" || len(id) > fsm.MaxRequestID {
 		return nil, usage("--request-id %q: want 1 to %d bytes", id, fsm.MaxRequestID)
 	}
-	x.sent = request{id: id, time: ms, fingerprint: fingerprint, bound: m.RequestID == ""}
+	x.sent = request{id: id, time: ms, fingerprint: fingerprint, generated: m.RequestID == "", bound: m.RequestID == ""}
 	if m.RequestID != "" && m.At == 0 {
 		if err := x.withClient(x.sent.lookUp); err != nil {
 			return nil, err
