@@ -40,7 +40,7 @@ var catalog = []section{
 		{"NOT_OWNER EPOCH_MISMATCH", "The placement is not the expected one.", "Check `weir dispatcher get`."},
 		{"SAME_NODE NODE_DRAINING", "The destination is the owner, or is draining.", "Choose another node."},
 		{"DISPATCHER_PINNED", "A pin allows the dispatcher only on one node.", "Run `weir dispatcher unpin`, or start that node."},
-		{"LABELS_MISSING", "A node, or every available node, lacks the required labels.", "Choose another node, or label one with `weir node set`."},
+		{"LABELS_MISSING", "The node, or every available one, lacks a required label.", "Label a node with `weir node set`, or choose another."},
 		{
 			"RANGE_REMOVING CHANGEFEED_REMOVING CHANGEFEED_STOPPING NOT_CANCELLABLE",
 			"A removal or stop is running, and cannot be canceled.",

@@ -191,12 +191,13 @@ func (f *fakeServer) read(req proto.Message) (proto.Message, error) {
 		return &weirv1.GetPolicyResponse{Policy: f.policy}, nil
 	case *weirv1.GetPlanRequest:
 		return &weirv1.GetPlanResponse{StepCount: 3, BalanceOff: true, Steps: []*weirv1.PlannedStep{
-			{Action: "move", Dispatchers: []uint64{1}, Changefeed: "shop", Schema: "public", Table: "accounts", From: "n1", To: "n2", Why: "a reason"},
-			{Action: "add", Dispatchers: []uint64{4}, Changefeed: "shop", To: "n1", Why: "another reason"},
+			{Action: "move", Dispatchers: []uint64{1}, Changefeed: "shop", Schema: "public", Table: "accounts", From: "n1", To: "n2", Why: "load"},
+			{Action: "add", Dispatchers: []uint64{4}, Changefeed: "shop", To: "n1", Why: "absent"},
 		}, Checks: []*weirv1.PlannedCheck{{Node: "n3", Changefeed: "shop"}}}, nil
 	case *weirv1.ExplainDispatcherRequest:
 		return &weirv1.ExplainDispatcherResponse{Explanation: f.explained, Placement: &weirv1.PlacementExplanation{
-			Code: "pinned", Text: "it is pinned to n1", Nodes: []*weirv1.NodeExplanation{{Node: "n2", Code: "pinned", Text: "it is pinned elsewhere"}},
+			Code: "pinned", Text: "it is pinned to n1",
+			Nodes: []*weirv1.NodeExplanation{{Node: "n2", Code: "pinned", Text: "it is pinned elsewhere"}},
 		}}, nil
 	case *weirv1.ExplainOperatorRequest, *weirv1.ExplainBarrierRequest:
 		return &weirv1.ExplainDispatcherResponse{Explanation: f.explained}, nil

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -132,4 +133,21 @@ func TestPlacementCommandsNeedLevel4(t *testing.T) {
 		r.fails(line, ExitRejected, "weir cluster upgrade")
 	}
 	require.Equal(t, before, r.contents())
+}
+
+func TestAnAgentDeclaresItsLabelsAndWeight(t *testing.T) {
+	const (
+		agent    = "agent --node n1 --data /d --servers h:1"
+		server   = "server --id s1 --data /d --peer s1=h:11=h:1"
+		settings = " --label zone=a,disk=ssd --weight 200"
+	)
+	start := func(line string) result { return runIn(t.Context(), shop(), strings.Fields(line)...) }
+	want := map[string]string{"disk": "ssd", "zone": "a"}
+	alone, embedded := start(agent+settings).agent, start(server+" --agent"+settings).server.Agent
+	require.Equal(t, want, alone.Labels)
+	require.Equal(t, want, embedded.Labels)
+	require.Equal(t, []uint32{200, 200}, []uint32{alone.Weight, embedded.Weight})
+	for _, line := range []string{agent + " --label zone", agent + " --weight 10001", server + settings} {
+		require.Equal(t, ExitUsage, start(line).code, line)
+	}
 }
