@@ -143,15 +143,22 @@ func (b *balancer) partnersFor(f *feed, from *node) []pair {
 	if !urgent && b.past.goodbyeAgeMS < b.in.Limits.JoinMS {
 		return nil // the node that has left may be about to return
 	}
+	return b.idlerMembers(f, from, mean, cold, urgent)
+}
+
+// idlerMembers pairs a node with the idlest members of a pool, some heavier ones, and those that have a packed changefeed already.
+func (b *balancer) idlerMembers(f *feed, from *node, mean float64, cold, urgent bool) []pair {
+	pool := b.pool(f)
 	var partners []pair
 	heavier := 0
 	for _, to := range b.byLoad[:slices.Index(b.byLoad, from)] {
 		m := pool.member(to)
-		if m == nil || !(len(partners) < idlePartners || (to.weight > from.weight && heavier < idlePartners) || (f.packed && m.held > 0)) {
+		if m == nil {
 			continue
 		}
+		wanted := len(partners) < idlePartners || (to.weight > from.weight && heavier < idlePartners) || (f.packed && m.held > 0)
 		pair := newPair(from, to, mean, cold)
-		if !b.needsTransfer(pair) || !b.worthTrying(f, m) {
+		if !wanted || !b.needsTransfer(pair) || !b.worthTrying(f, m) {
 			continue
 		}
 		if !urgent && !b.joined(to) && len(partners) == 0 {

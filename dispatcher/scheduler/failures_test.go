@@ -15,7 +15,7 @@ func TestABrokenNodeIsProbedWithOneDispatcherAtATime(t *testing.T) {
 	r.feed("b", 11)
 	r.pass(60)
 	r.node("bad")
-	r.fails = brokenNode("bad")
+	r.fails = onBadNode
 	moves := r.pass(900)
 	require.Greater(t, len(moves), 2, "the node must get a chance to recover")
 	for i := 1; i < len(moves); i++ {
@@ -38,7 +38,7 @@ func TestABrokenNodeIsProbedWithOneDispatcherAtATime(t *testing.T) {
 
 func TestARestartDoesNotClearASuspect(t *testing.T) {
 	r := newRounds(t, "n1", "bad")
-	r.fails = brokenNode("bad")
+	r.fails = onBadNode
 	r.feed("a", 9)
 	r.pass(5)
 	require.Equal(t, map[string]int{"n1": 10}, r.counts("a"))
@@ -78,7 +78,7 @@ func TestADrainDoesNotFeedABrokenNode(t *testing.T) {
 	r.feed("a", 19)
 	r.pass(5)
 	r.node("bad")
-	r.fails = brokenNode("bad")
+	r.fails = onBadNode
 	r.must(&fsm.StartDrain{Node: "n1"})
 	interrupted := 0
 	for _, m := range r.pass(10) {

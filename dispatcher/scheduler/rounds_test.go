@@ -129,6 +129,4 @@ func (w *world) shutDown(name fsm.NodeName) {
 	w.must(&fsm.Goodbye{Node: name, Incarnation: w.incarnation(name)})
 }
 
-func brokenNode(name fsm.NodeName) func(fsm.NodeName, fsm.DispatcherID) bool {
-	return func(on fsm.NodeName, _ fsm.DispatcherID) bool { return on == name }
-}
+func onBadNode(on fsm.NodeName, _ fsm.DispatcherID) bool { return on == "bad" }

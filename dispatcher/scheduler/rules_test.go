@@ -63,7 +63,7 @@ func TestExplain(t *testing.T) {
 		r.must(&fsm.ConfigureNode{Node: name, SetLabels: "disk=ssd"})
 	}
 	r.in.Supports = func(inc fsm.Incarnation, _ fsm.Changefeed) bool { return inc != r.incarnation("old") }
-	r.fails = brokenNode("bad")
+	r.fails = onBadNode
 	r.shutDown("gone")
 	r.must(&fsm.StartDrain{Node: "drained"})
 	r.postgresFeed("a", 3)

@@ -34,12 +34,10 @@ func (c *cluster) apply(p fsm.Proposal) fsm.Verdict {
 }
 
 // must applies a command of the simulation itself. A rejection is a bug in this package.
-func (c *cluster) must(command fsm.Command) fsm.Verdict {
-	v := c.apply(fsm.Proposal{Command: command})
-	if !v.OK() {
+func (c *cluster) must(command fsm.Command) {
+	if v := c.apply(fsm.Proposal{Command: command}); !v.OK() {
 		panic(fmt.Sprintf("%T was rejected: %s", command, v.Sentence()))
 	}
-	return v
 }
 
 func (c *cluster) nowMS() uint64 { return c.state.Meta().TimeMS }

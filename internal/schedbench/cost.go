@@ -81,9 +81,9 @@ func (c *cluster) timePlans(situation string, policies []Policy) Cost {
 	for range costRounds {
 		for i, policy := range policies {
 			plan := policy.New()
-			began := time.Now()
+			began := time.Now() //nolint:forbidigo // real time is what is measured
 			plan(view, c.loads)
-			times[i] = append(times[i], time.Since(began))
+			times[i] = append(times[i], time.Since(began)) //nolint:forbidigo // likewise
 		}
 	}
 	cost := Cost{Situation: situation}
