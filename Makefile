@@ -233,6 +233,10 @@ replay: ## check state hash determinism: snapshot and restore at every index, th
 pg-e2e: ## replicate pgbench and migrations under faults (ARGS=--short: reduced run; ARGS='--postgres 18')
 	go run ./jepsen/cmd/jepsen pg-e2e $(ARGS)
 
+.PHONY: lockout
+lockout: ## keep one agent at a time from the source or the sink while it sends heartbeats (ARGS=--short: one fault instead of four)
+	go run ./jepsen/cmd/jepsen lockout $(ARGS)
+
 .PHONY: replication
 replication: ## run the compatibility matrix, all recorded migrations and the large inputs (needs `make databases`)
 	WEIR_REPLICATION=full go test ./jepsen/internal/replication -count=1 -v -timeout 60m $(ARGS)

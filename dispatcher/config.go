@@ -53,7 +53,8 @@ type Config struct {
 	Sources func(uri string) (Source, error)
 	Sinks   func(uri string) (Sink, error)
 	// SourceSchemes and SinkSchemes are the URI schemes that Sources and Sinks support, such as "postgres". The scheduler
-	// assigns the node only changefeeds that match both. An empty list matches every scheme.
+	// assigns the node only changefeeds that match both. An empty list matches every scheme. A node with two empty lists gets
+	// only the changefeeds that no node with a list supports.
 	SourceSchemes, SinkSchemes []string
 	// Labels and Weight describe the node to the scheduler. Every registration applies them before the node gets work, and so
 	// overrides what an operator has set for the same keys, or as the weight. Other labels are kept, and so is the weight if

@@ -153,7 +153,7 @@ func (s *Server) ListChangefeeds(
 		}
 		row := s.changefeedToProto(ctx, view, feed)
 		if h := row.GetHealth(); h != nil { // a page of these could exceed the message size
-			h.SkippedTables, h.Copies = nil, nil
+			h.SkippedTables, h.Copies, h.SuspectNodes = nil, nil, nil
 			if source := h.GetSource(); source != nil {
 				source.Findings = nil
 			}

@@ -46,7 +46,7 @@ func (s *Server) ListConcerns(ctx context.Context, req *weirv1.ListConcernsReque
 	if err != nil {
 		return nil, err
 	}
-	c := &concernList{server: s, view: view, nowMS: s.config.Wall()}
+	c := &concernList{server: s, view: view, nowMS: s.config.Wall(), suspects: map[string]*suspectConcern{}}
 	c.checkServers(ctx)
 	for n := range view.Nodes() {
 		c.checkNode(n)
@@ -69,6 +69,8 @@ type concernList struct {
 	view   *fsm.View
 	nowMS  int64
 	all    []*weirv1.Concern
+	// suspects holds the concerns of checkSuspects by node.
+	suspects map[string]*suspectConcern
 }
 
 // wall converts log time to Unix milliseconds.
@@ -137,12 +139,12 @@ func (c *concernList) checkNode(n fsm.Node) {
 }
 
 func (c *concernList) checkDrain(n fsm.Node) {
-	drain := drainToProto(c.view, n, c.server.schemes)
+	drain := drainToProto(c.view, n, c.server.mayRun)
 	if drain.GetLeft() == 0 {
 		return
 	}
 	nextStep := "Start another agent, or end the drain."
-	_, unsupported := pinnedTo(c.view, n, c.server.schemes)
+	_, unsupported := pinnedTo(c.view, n, c.server.mayRun)
 	switch {
 	case !anyAvailable(c.view, func(fsm.Node) bool { return true }):
 	case ruleBlockingDrain(c.view, n) != "":
@@ -168,6 +170,7 @@ func (c *concernList) checkChangefeed(ctx context.Context, feed fsm.Changefeed) 
 		})
 	}
 	c.checkReplicas(feed)
+	c.checkSuspects(feed, h)
 	barrierListed := c.checkBarriers(feed)
 	lossListed := c.checkSource(feed, h)
 	x := &weirv1.Concern{
@@ -194,6 +197,8 @@ func (c *concernList) checkChangefeed(ctx context.Context, feed fsm.Changefeed) 
 		return
 	case reason == health.ReasonNoLiveNode || reason == health.ReasonNoCapableNode:
 		x.Severity, x.NextStep, x.Command = actionRequired, "Start an agent that can run it, or end a drain.", "weir node list"
+	case reason == fsm.FailedByCrashLoop:
+		x.Severity, x.NextStep = actionRequired, "Find out from the node's log why it died. Pause the changefeed to protect other work."
 	case c.nowMS-h.GetSinceUnixMs() >= retryPatience.Milliseconds() || x.GetStatement() != "":
 		x.Severity, x.NextStep = actionRequired, "Remove the cause; the changefeed then continues by itself."
 	default:

@@ -6,7 +6,6 @@ import (
 
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 	"github.com/weir-project/weir/internal/labels"
 	"github.com/weir-project/weir/internal/planning"
@@ -168,13 +167,13 @@ func replicatedNode(view *fsm.View, n fsm.Node) *weirv1.Node {
 		RegisteredAt: n.RegisteredAt, RegisteredMs: n.RegisteredMS, FenceWhy: n.FenceWhy,
 		Placements: view.Load(n.Incarnation).Placements, EndedAt: n.EndedAt, IncarnationText: tokenText(n.Incarnation),
 		Labels: labels.ToMap(n.Labels), Weight: n.EffectiveWeight(),
-		Drain: drainToProto(view, n, func(fsm.Incarnation) *session.Schemes { return nil }),
+		Drain: drainToProto(view, n, func(*fsm.View, fsm.Node, fsm.Changefeed) bool { return true }),
 	}
 }
 
 func (s *Server) nodeToProto(view *fsm.View, n fsm.Node) *weirv1.Node {
 	out := replicatedNode(view, n)
-	out.Drain = drainToProto(view, n, s.schemes)
+	out.Drain = drainToProto(view, n, s.mayRun)
 	if schemes := s.schemes(n.Incarnation); schemes != nil {
 		out.SourceSchemes, out.SinkSchemes = schemes.Sources, schemes.Sinks
 	}

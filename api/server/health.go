@@ -45,6 +45,11 @@ func (s *Server) healthToProto(ctx context.Context, view *fsm.View, feed fsm.Cha
 			Table: &weirv1.TableRef{Schema: t.Table.Schema, Name: t.Table.Name}, Reason: t.Reason, Detail: t.Detail,
 		})
 	}
+	for _, n := range h.Suspects {
+		out.SuspectNodes = append(out.SuspectNodes, &weirv1.SuspectNode{
+			Node: string(n.Node), Reason: n.Reason, Detail: n.Detail, SinceUnixMs: n.SinceMS, NextStep: n.NextStep,
+		})
+	}
 	for _, c := range h.Copies {
 		out.Copies = append(out.Copies, &weirv1.TableCopy{
 			Table: &weirv1.TableRef{Schema: c.Table.Schema, Name: c.Table.Name}, Rows: c.Rows, Total: c.Total, EtaMs: c.ETAMS,

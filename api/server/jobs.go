@@ -67,6 +67,7 @@ func (s *Server) registerAgentWork() {
 	s.checkedTurn = make(chan struct{}, 1)
 	s.tasks = taskBoard{
 		attempts: map[string]*attempt{}, polls: map[fsm.Incarnation]bool{}, inspects: map[fsm.Incarnation]bool{}, changed: make(chan struct{}),
+		checks: map[fsm.Incarnation]bool{},
 	}
 	s.verifications.byID = map[verificationID]*requestedVerification{}
 	weirv1.RegisterVerificationsServer(s.grpc, s)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/weir-project/weir/api/weirv1"
-	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -77,23 +76,23 @@ func (s *Server) ClearDrain(ctx context.Context, req *weirv1.ClearDrainRequest) 
 	return &weirv1.ClearDrainResponse{Header: s.verdictHeader(v)}, nil
 }
 
-// schemesOf returns the URI schemes that a node advertised, or nil if they are unknown.
-type schemesOf func(fsm.Incarnation) *session.Schemes
+// eligibility reports whether a node may run a changefeed. It returns true if that is unknown.
+type eligibility func(*fsm.View, fsm.Node, fsm.Changefeed) bool
 
 // drainToProto returns the progress of a node's drain, or nil if the node is not draining.
-func drainToProto(view *fsm.View, n fsm.Node, schemes schemesOf) *weirv1.Drain {
+func drainToProto(view *fsm.View, n fsm.Node, mayRun eligibility) *weirv1.Drain {
 	if !n.Draining {
 		return nil
 	}
 	left := view.DrainLeft(n)
 	return &weirv1.Drain{
 		Since: n.DrainSince, By: n.DrainBy, From: n.DrainFrom, Left: left, ConfirmedAt: n.DrainedAt,
-		WaitsFor: drainWaitsFor(view, n, left, schemes),
+		WaitsFor: drainWaitsFor(view, n, left, mayRun),
 	}
 }
 
 // drainWaitsFor describes what a drain is waiting for. It returns "" once the drain is complete.
-func drainWaitsFor(view *fsm.View, n fsm.Node, left uint64, schemes schemesOf) string {
+func drainWaitsFor(view *fsm.View, n fsm.Node, left uint64, mayRun eligibility) string {
 	switch {
 	case left > 0 && !anyAvailable(view, func(fsm.Node) bool { return true }):
 		return fmt.Sprintf("a node that can take its work: all are down, fenced or draining, so %d dispatchers cannot move; "+
@@ -102,7 +101,7 @@ func drainWaitsFor(view *fsm.View, n fsm.Node, left uint64, schemes schemesOf) s
 		if rule := ruleBlockingDrain(view, n); rule != "" {
 			return rule
 		}
-		if feed, pinned := pinnedTo(view, n, schemes); pinned {
+		if feed, pinned := pinnedTo(view, n, mayRun); pinned {
 			return fmt.Sprintf("another node that supports the source and the sink of changefeed %s; start one", feed.Name)
 		}
 		return fmt.Sprintf("%d dispatchers to leave it; see them with: weir dispatcher list --node %s", left, n.Name)
@@ -114,9 +113,9 @@ func drainWaitsFor(view *fsm.View, n fsm.Node, left uint64, schemes schemesOf) s
 }
 
 // pinnedTo returns a changefeed that runs on a draining node and that no available node supports.
-func pinnedTo(view *fsm.View, n fsm.Node, schemes schemesOf) (fsm.Changefeed, bool) {
+func pinnedTo(view *fsm.View, n fsm.Node, mayRun eligibility) (fsm.Changefeed, bool) {
 	for feed := range view.Changefeeds() {
-		supports := func(other fsm.Node) bool { return schemes(other.Incarnation).Supports(feed.Source, feed.Sink) }
+		supports := func(other fsm.Node) bool { return mayRun(view, other, feed) }
 		if running, _ := view.Crew(feed.ID, n.Incarnation); running > 0 && !anyAvailable(view, supports) {
 			return feed, true
 		}

@@ -99,6 +99,7 @@ func (s *Server) checkUnvalidated(ctx context.Context, task *weirv1.Task) ([]*we
 func (s *Server) preflightOf(view *fsm.View, name string) *weirv1.Preflight {
 	feed, _ := view.Changefeed(name)
 	facts := &weirv1.Preflight{Agents: s.countAgents(view), Dispatchers: countDispatchers(view, feed), Others: otherChangefeeds(view, name)}
+	facts.Packs, facts.PackedAgents = !view.Meta().Policy.Scheduling.SpreadChangefeeds, packedAgents(view, feed)
 	if view.RequireLevel(fsm.Level4).OK() {
 		facts.Patterns = cmp.Or(planning.EncodeScope(feed.Scope), &weirv1.TablePatterns{})
 	}
@@ -132,6 +133,26 @@ func countDispatchers(view *fsm.View, feed fsm.Changefeed) (n uint32) {
 	return n
 }
 
+// packedAgents returns on how many agents a changefeed runs or may soon run although the scheduler packs it: the spans of split tables
+// avoid each other, and so do all dispatchers under a rule to spread them.
+func packedAgents(view *fsm.View, feed fsm.Changefeed) uint32 {
+	if feed.Placement.SpreadBy != "" {
+		return countDispatchers(view, feed) + 1
+	}
+	var running, spans uint32
+	for range view.Crews(feed.ID) {
+		running++
+	}
+	for t := range view.Tables(feed.ID) {
+		for row := range view.DispatchersOfTable(t.ID) {
+			if !t.Dropping && row.Span != fsm.WholeTable() {
+				spans++
+			}
+		}
+	}
+	return max(running, spans)
+}
+
 func otherChangefeeds(view *fsm.View, except string) (others []*weirv1.OtherChangefeed) {
 	for feed := range view.Changefeeds() {
 		if feed.Name == except || !fsm.HasSlot(feed.Source) || feed.Status == fsm.ChangefeedIsRemoving {
@@ -140,7 +161,7 @@ func otherChangefeeds(view *fsm.View, except string) (others []*weirv1.OtherChan
 		other := &weirv1.OtherChangefeed{
 			Name: feed.Name, Source: feed.Source, Sink: feed.Sink, Slot: slotname.Of(view.Meta().Cluster, feed.Name),
 			Dispatchers: countDispatchers(view, feed), Creating: feed.Status == fsm.ChangefeedIsCreating,
-			Patterns: planning.EncodeScope(feed.Scope),
+			Patterns: planning.EncodeScope(feed.Scope), PackedAgents: packedAgents(view, feed),
 		}
 		if planning.CanLoop(feed.Source, feed.Sink) {
 			other.Tables = targetOfFeed(view, feed).Tables

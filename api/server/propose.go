@@ -38,6 +38,9 @@ func (s *Server) propose(ctx context.Context, h *weirv1.RequestHeader, command f
 
 // proposeAll returns a verdict for each proposal of one request, accepted or not.
 func (s *Server) proposeAll(ctx context.Context, proposals ...fsm.Proposal) ([]fsm.Verdict, error) {
+	if err := s.checkDestinations(proposals); err != nil {
+		return nil, err
+	}
 	var decided []fsm.Verdict
 	for {
 		stamped := s.stamped(proposals)

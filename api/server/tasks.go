@@ -77,7 +77,9 @@ type taskBoard struct {
 	polls map[fsm.Incarnation]bool
 	// inspects is true for incarnations that know the inspection task. Older agents would log a failure for each attempt.
 	inspects map[fsm.Incarnation]bool
-	changed  chan struct{} // closed and replaced when attempts changes
+	// checks is the same for the check of a node's access.
+	checks  map[fsm.Incarnation]bool
+	changed chan struct{} // closed and replaced when attempts changes
 }
 
 // update changes the attempts and wakes the polls.
@@ -107,6 +109,7 @@ func (b *taskBoard) poll(req *weirv1.PollTasksRequest) (*weirv1.PollTasksRespons
 	defer b.mu.Unlock()
 	inc, resp := fsm.Incarnation(req.GetIncarnation()), &weirv1.PollTasksResponse{}
 	b.polls[inc], b.inspects[inc] = true, req.GetInspectsSources()
+	b.checks[inc] = req.GetChecksAccess()
 	for id, a := range b.attempts {
 		if a.node.Incarnation == inc && !slices.Contains(req.GetRunning(), id) {
 			resp.Start = append(resp.Start, a.task)
@@ -169,6 +172,7 @@ func (b *taskBoard) forgetEnded(view *fsm.View) {
 	}
 	maps.DeleteFunc(b.polls, ended)
 	maps.DeleteFunc(b.inspects, ended)
+	maps.DeleteFunc(b.checks, ended)
 }
 
 func isLive(view *fsm.View, inc fsm.Incarnation) bool {

@@ -122,6 +122,14 @@ groups:
           summary: "Changefeed {{ $labels.changefeed }} does not replicate some of its tables."
           runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirchangefeedskipstables
 
+      - alert: WeirNodeCannotWork
+        expr: max by (job, node) (weir_changefeed_suspect_nodes) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.node }} cannot run a changefeed that other nodes can."
+          runbook_url: https://github.com/weir-project/weir/blob/main/docs/runbook.md#weirnodecannotwork
+
       - alert: WeirReplicaDiffers
         expr: max by (job, changefeed) (weir_changefeed_differing_tables) > 0
         labels: {severity: critical}

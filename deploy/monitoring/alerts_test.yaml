@@ -28,6 +28,7 @@ tests:
         values: _x10 600x29 stale
       - {series: 'weir_changefeed_health{job="weir", changefeed="b", health="retrying"}', values: 0x9 1x29 0x80}
       - {series: 'weir_changefeed_skipped_tables{job="weir", changefeed="c"}', values: 0x9 2x29 0x80}
+      - {series: 'weir_changefeed_suspect_nodes{job="weir", changefeed="c", node="n3"}', values: _x10 1x29 stale}
       - {series: 'weir_changefeed_differing_tables{job="weir", changefeed="c"}', values: 0x9 1x29 0x80}
       - {series: 'weir_changefeed_unverified_tables{job="weir", changefeed="c"}', values: 0x9 1x29 0x80}
       - {series: 'weir_changefeed_verify_due_timestamp_seconds{job="weir", changefeed="c"}', values: 0x120}
@@ -69,6 +70,7 @@ tests:
           - {value: 1, labels: '{alertname="WeirChangefeedStopped", changefeed="a", reason="SLOT_LOST"}'}
           - {value: 1, labels: '{alertname="WeirChangefeedRetrying", changefeed="b"}'}
           - {value: 1, labels: '{alertname="WeirChangefeedSkipsTables", changefeed="c"}'}
+          - {value: 1, labels: '{alertname="WeirNodeCannotWork", node="n3"}'}
           - {value: 1, labels: '{alertname="WeirReplicaDiffers", changefeed="c"}'}
           - {value: 1, labels: '{alertname="WeirReplicaNotVerified", changefeed="c"}'}
           - {value: 1, labels: '{alertname="WeirReplicaNotVerified", changefeed="d"}'}

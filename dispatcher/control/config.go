@@ -46,6 +46,8 @@ type Config struct {
 	// SplitKeys returns the keys at which to split a dispatcher. Nil selects the key that its node reports, if the
 	// replicated policy enables splits. It is called from the scheduling loop and must return quickly.
 	SplitKeys func(fsm.Dispatcher) ([]string, bool)
+	// Checker runs checks of a node's access to a source and a sink. If it is nil, no node is checked or named in health.
+	Checker Checker
 	// SharePercent is the percentage of live nodes that may expire together before expiry is throttled. One node always may.
 	SharePercent int
 	// StepDown asks the server to step down. It is called from within Run and must not wait for Run to return.

@@ -42,7 +42,7 @@ func TestHeartbeatAllocatesNothing(t *testing.T) {
 	log := newFakeLog(&clock.Manual{})
 	inc := log.do(&fsm.RegisterNode{Node: "n1", LeaseMS: 2000, ClockClass: fsm.ClockBootRaw, Protocol: 1}).Facts.Incarnation
 	h := Config{Viewer: log, Appends: log.appends, Clock: log.clk, Logger: hclog.NewNullLogger(), SharePercent: 100}
-	r, err := newLeaderTerm(&h, &counters{}, 1)
+	r, err := newLeaderTerm(&h, &counters{}, newDeclarations(), 1)
 	require.NoError(t, err)
 	r.fresh()
 	k := newNodeSession(nil, session.Hello{Node: "n1", Incarnation: inc})

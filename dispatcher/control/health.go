@@ -206,8 +206,10 @@ func (r *leaderTerm) healthOf(view *fsm.View, feed fsm.Changefeed) health.Health
 	}
 	var rate uint64
 	next.steady = r.steadyStateOf(view, feed, next.at)
+	eligible := r.eligibility(view)
 	next.Health = health.Evaluate(health.Input{
 		View: view, NowMS: r.cfg.WallMS(), Nodes: r.nodeStates(view, next.at), Previous: last.Health, Source: r.health.sources[feed.ID],
+		Suspects: r.suspectNodes(eligible, feed), Ineligible: eligible.whyNot,
 		Progress: func(row fsm.Dispatcher) (session.Progress, bool) {
 			next.reuseFor += healthCostPerDispatcher
 			rate += r.rateOf(row, next.at)

@@ -13,8 +13,9 @@ import (
 
 // Leader serves node sessions while its server is the Raft leader. All methods are safe for concurrent use.
 type Leader struct {
-	cfg      Config
-	counters counters
+	cfg          Config
+	counters     counters
+	declarations *declarations
 
 	mu     sync.Mutex
 	active *leaderTerm // nil between terms
@@ -31,7 +32,7 @@ func New(cfg Config) (*Leader, error) {
 	if cfg.LeaderAddress == nil {
 		cfg.LeaderAddress = func() string { return "" }
 	}
-	return &Leader{cfg: cfg}, nil
+	return &Leader{cfg: cfg, declarations: newDeclarations()}, nil
 }
 
 // ErrTermOver reports that the leader term has ended.
@@ -43,7 +44,7 @@ var ErrTermOver = errors.New("the applied state has a newer term")
 //
 // If a loop is stuck, Run ends the term and returns a [*StuckError] without waiting for that loop.
 func (l *Leader) Run(ctx context.Context, term uint64) error {
-	r, err := newLeaderTerm(&l.cfg, &l.counters, term)
+	r, err := newLeaderTerm(&l.cfg, &l.counters, l.declarations, term)
 	if err != nil {
 		return fmt.Errorf("lead in term %d: %w", term, err)
 	}

@@ -55,13 +55,14 @@ type received struct {
 
 // fakeNode is a scriptable node. By default it sends heartbeats, applies orders and reports.
 type fakeNode struct {
-	h     *harness
-	name  fsm.NodeName
-	inc   fsm.Incarnation
-	lease time.Duration
-	p     *pipe
-	done  chan error // of Serve
-	quit  chan struct{}
+	h       *harness
+	name    fsm.NodeName
+	inc     fsm.Incarnation
+	lease   time.Duration
+	p       *pipe
+	done    chan error // of Serve
+	quit    chan struct{}
+	schemes *session.Schemes
 
 	mu           sync.Mutex
 	seq          uint64
@@ -72,6 +73,7 @@ type fakeNode struct {
 	acked        uint64
 	noHeartbeats bool
 	ignoreOrders bool // orders have no effect
+	startsHang   bool // start orders get no report
 	hung         bool // the order index does not advance either
 	shut         bool // the gate stays closed
 	stuck        bool // nothing is received
@@ -87,10 +89,12 @@ type fakeNode struct {
 }
 
 // register registers a node without opening a session.
-func (h *harness) register(name fsm.NodeName) *fakeNode {
+func (h *harness) register(name fsm.NodeName) *fakeNode { return h.registerOn(name, "") }
+
+func (h *harness) registerOn(name fsm.NodeName, bootID string) *fakeNode {
 	h.t.Helper()
 	v := h.log.do(&fsm.RegisterNode{
-		Node: name, LeaseMS: uint32(h.timing.Lease.Milliseconds()), ClockClass: fsm.ClockBootRaw, Protocol: 1,
+		Node: name, LeaseMS: uint32(h.timing.Lease.Milliseconds()), ClockClass: fsm.ClockBootRaw, Protocol: 1, BootID: bootID,
 	})
 	require.Equal(h.t, fsm.Accepted, v.Reason)
 	return &fakeNode{
@@ -108,7 +112,7 @@ func (h *harness) join(name fsm.NodeName) *fakeNode {
 }
 
 func (n *fakeNode) hello() session.Hello {
-	return session.Hello{Cluster: "test", Node: n.name, Incarnation: n.inc, Protocol: session.Protocol}
+	return session.Hello{Cluster: "test", Node: n.name, Incarnation: n.inc, Protocol: session.Protocol, Schemes: n.schemes}
 }
 
 // open opens a session and starts heartbeats.
@@ -272,6 +276,8 @@ func (n *fakeNode) applyOrders(orders []fsm.Order) *session.Report {
 		p := session.Pair{Dispatcher: o.Dispatcher, Epoch: o.Epoch}
 		rep := report(p, fsm.ReportRunning)
 		switch {
+		case o.Kind == fsm.OrderStart && n.startsHang:
+			continue
 		case o.Kind == fsm.OrderStart:
 			n.held[p], n.feeds[p], n.at[p] = true, o.Work.ChangefeedID, o.Work.Start
 		case n.held[p]:

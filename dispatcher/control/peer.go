@@ -20,22 +20,25 @@ type peer struct {
 	inc     fsm.Incarnation
 	schemes atomic.Pointer[session.Schemes] // of the newest session
 	leaving atomic.Bool                     // the node has reported that it is shutting down
+	greeted atomic.Bool                     // its first checks have been started
 
-	mu          sync.Mutex
-	session     *nodeSession // nil while disconnected
-	heard       bool
-	heardAt     clock.Reading
-	acked       bool
-	ackedAt     clock.Reading // when a tick captured the latest acknowledged heartbeat
-	gateOpen    bool
-	gateReason  string
-	setEqual    bool
-	mismatch    hashMismatch
-	progress    map[fsm.DispatcherID]progressSample
-	rates       rates
-	runningSets []session.Crew // sorted by changefeed
-	dispatchers uint32         // size of the running set
-	empty       bool           // draining, with no placements according to both the heartbeat and the state
+	mu           sync.Mutex
+	session      *nodeSession // nil while disconnected
+	heard        bool
+	heardAt      clock.Reading
+	firstHeardAt clock.Reading
+	acked        bool
+	ackedAt      clock.Reading // when a tick captured the latest acknowledged heartbeat
+	gateOpen     bool
+	gateReason   string
+	setEqual     bool
+	mismatch     hashMismatch
+	progress     map[fsm.DispatcherID]progressSample
+	stalled      map[fsm.DispatcherID]struct{} // see noteStall
+	rates        rates
+	runningSets  []session.Crew // sorted by changefeed
+	dispatchers  uint32         // size of the running set
+	empty        bool           // draining, with no placements according to both the heartbeat and the state
 
 	history *setHistory // has its own lock
 }
@@ -47,7 +50,10 @@ type progressSample struct {
 }
 
 func newPeer(inc fsm.Incarnation) *peer {
-	return &peer{inc: inc, progress: make(map[fsm.DispatcherID]progressSample), rates: newRates(), history: newSetHistory()}
+	return &peer{
+		inc: inc, progress: make(map[fsm.DispatcherID]progressSample), stalled: make(map[fsm.DispatcherID]struct{}),
+		rates: newRates(), history: newSetHistory(),
+	}
 }
 
 // hashMismatch records since when the node's set hash has differed from the state's.
@@ -102,6 +108,7 @@ func (c *peer) recordHeartbeat(hb *session.Heartbeat, at clock.Reading, setEqual
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.heard {
+		c.firstHeardAt = at
 		c.rates.since = at
 	}
 	c.heard, c.heardAt = true, at
@@ -165,6 +172,7 @@ func (c *peer) recordProgress(view *fsm.View, updates []session.Progress, at clo
 		p := &updates[i]
 		if view.IsCurrent(c.inc, session.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch}) {
 			c.progress[p.Dispatcher] = progressSample{*p, at}
+			c.noteStall(p)
 			c.rates.record(p, at)
 		}
 	}

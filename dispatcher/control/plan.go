@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/weir-project/weir/dispatcher/scheduler"
-	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
 )
 
@@ -112,6 +111,7 @@ func (r *leaderTerm) plan(ctx context.Context) error {
 	}
 	plan := scheduler.Make(r.planningInput(view))
 	r.planning.next = plan.Next
+	r.checks.request(plan.Checks)
 	for batch := range slices.Chunk(plan.Proposals, perProposal) {
 		if !r.proposePlan(ctx, view, batch) {
 			return nil
@@ -145,25 +145,20 @@ func (l *Leader) DryRun() (scheduler.Plan, bool) {
 // input returns the scheduler's input, without the parts that belong to the scheduling loop. Any goroutine may call it.
 func (r *leaderTerm) input(view *fsm.View) scheduler.Input {
 	loads := r.loads(view, r.cfg.Clock.Now())
+	eligible := r.eligibility(view)
 	return scheduler.Input{
 		View: view, Limits: r.cfg.Limits, Usable: r.usable(), Packed: costsSlots,
 		Loads: loads, Speed: loads.speed, InLongWrite: loads.inLongWrite,
 		// A node is usable only after its Hello in this term, so a new leader never takes unknown schemes for none.
-		Supports: func(inc fsm.Incarnation, f fsm.Changefeed) bool { return r.schemes(inc).Supports(f.Source, f.Sink) },
+		Supports: eligible.supports, WhyUnsupported: eligible.whyNot,
+		Checks: r.checks.forScheduler(view, r.cfg.Clock.Now()), CanCheck: r.canCheck,
 		// Splits and merges follow the scheduling loop's long-term averages. Empty ones keep them out of a dry run.
 		Averages: &averages{},
 	}
 }
 
 // costsSlots reports whether each node of a changefeed needs its own replication slot and decoder at the source.
-func costsSlots(f fsm.Changefeed) bool {
-	switch session.SchemeOf(f.Source) {
-	case "postgres", "postgresql", "wal2json":
-		return true
-	default:
-		return false
-	}
-}
+func costsSlots(f fsm.Changefeed) bool { return fsm.HasSlot(f.Source) }
 
 // planningInput returns the input of the scheduling loop's next plan.
 func (r *leaderTerm) planningInput(view *fsm.View) scheduler.Input {

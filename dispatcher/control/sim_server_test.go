@@ -343,7 +343,7 @@ func sortedKeys[V any](m map[int]V) []int {
 // startTerm starts the control loops once the term's first entry is applied.
 func (s *simServer) startTerm() {
 	s.endTerm()
-	r, err := newLeaderTerm(&s.cfg, &s.counters, s.term)
+	r, err := newLeaderTerm(&s.cfg, &s.counters, newDeclarations(), s.term)
 	if err != nil {
 		panic(err)
 	}

@@ -31,6 +31,9 @@ type leaderTerm struct {
 	health   healthResults
 	demands  demands
 	watchdog watchdog
+	checks   *checkResults
+	// declarations belongs to the Leader, and outlives the term.
+	declarations *declarations
 	// previousBegin is the log index at which this process began its previous term, or zero.
 	previousBegin uint64
 
@@ -42,7 +45,7 @@ type leaderTerm struct {
 	committed clock.Reading                     // capture time of the latest applied tick; initially the start of the term
 }
 
-func newLeaderTerm(cfg *Config, n *counters, term uint64) (*leaderTerm, error) {
+func newLeaderTerm(cfg *Config, n *counters, declared *declarations, term uint64) (*leaderTerm, error) {
 	tracker, err := fence.NewTracker(fence.TrackerConfig{Term: term, Class: clock.ClassOf(cfg.Clock), Appends: cfg.Appends})
 	if err != nil {
 		return nil, err
@@ -58,6 +61,7 @@ func newLeaderTerm(cfg *Config, n *counters, term uint64) (*leaderTerm, error) {
 		peers: make(map[fsm.Incarnation]*peer), holders: make(map[fsm.ChangefeedID]holderRecord),
 		exits: make(map[fsm.Incarnation]clock.Reading), committed: now, began: now,
 		health: healthResults{feeds: make(map[fsm.ChangefeedID]healthResult)}, watchdog: watchdog{cfg: cfg},
+		checks: newCheckResults(), declarations: declared,
 		previousBegin: n.lastBegin.Swap(cfg.Viewer.View().Meta().BeganAt),
 	}, nil
 }
@@ -84,7 +88,7 @@ func (r *leaderTerm) run(ctx context.Context) error {
 }
 
 func (r *leaderTerm) loops() []func(context.Context) error {
-	return []func(context.Context) error{
+	loops := []func(context.Context) error{
 		r.watchdog.watch("tick", r.tickLoop),
 		r.watchdog.watch("step-down", r.stepDownLoop),
 		r.watchdog.watch("reconcile", r.reconcileLoop),
@@ -96,6 +100,10 @@ func (r *leaderTerm) loops() []func(context.Context) error {
 		r.watchdog.watch("drain", r.drainLoop),
 		r.watchdog.watch("health", r.monitorHealth),
 	}
+	if r.cfg.Checker != nil {
+		loops = append(loops, r.watchdog.watch("check", r.checkLoop))
+	}
+	return loops
 }
 
 // close closes every session. The term sends and proposes nothing afterwards.
@@ -135,6 +143,7 @@ func (r *leaderTerm) addSession(k *nodeSession) bool {
 		r.peers[k.inc] = c
 	}
 	k.peer = c
+	r.declarations.record(&k.hello)
 	if old := c.connect(k); old != nil {
 		old.close(replaced())
 	}

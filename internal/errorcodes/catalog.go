@@ -385,6 +385,14 @@ var catalog = []section{
 		{"LEASE_MARGIN", "The remaining lease is shorter than one write.", "If this recurs, raise the agent's `--lease`."},
 		{"CLOCK_STALLED CLOCK_WENT_BACK", "The machine was probably suspended or migrated.", "Avoid such machines."},
 		{"NODE_EXITED STUCK", "The node crashed, or was fenced by `fence_stuck`.", "Read its log."},
+		{
+			"NODE_CANNOT_CONNECT NODE_SUSPECT", "A node cannot reach a source or sink, or fails dispatchers, while other nodes work.",
+			"Compare its credentials, allow lists and network routes with theirs.",
+		},
+		{
+			"NODE_NOT_ELIGIBLE", "The destination is not on the host of the SQLite sink, or declares no URI schemes while other nodes do.",
+			"Choose another node.",
+		},
 		{"WRONG_CLUSTER", "The server belongs to another cluster.", "Correct `--servers` or `--cluster`."},
 		{"PROTOCOL_UNKNOWN SPEC_MISMATCH", "Processes disagree on the protocol or on a barrier.", "Run one version everywhere."},
 		{

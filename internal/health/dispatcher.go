@@ -12,14 +12,26 @@ const handoverMS = 5_000
 
 // checkNodes finds out why no node can take a dispatcher of the changefeed.
 func (e *evaluation) checkNodes() finding {
-	live := false
+	live, excluded := false, ""
 	for n := range e.View.Nodes() {
 		if n.Status != fsm.NodeStatusLive || n.Draining {
 			continue
 		}
-		if live = true; e.Nodes[n.Incarnation].Schemes.Supports(e.feed.Source, e.feed.Sink) {
+		live = true
+		if !e.Nodes[n.Incarnation].Schemes.Supports(e.feed.Source, e.feed.Sink) {
+			continue
+		}
+		why := ""
+		if e.Ineligible != nil {
+			why = e.Ineligible(n.Incarnation, e.feed)
+		}
+		if why == "" {
 			return finding{}
 		}
+		excluded = fmt.Sprintf("no available node may run the changefeed; node %s may not, because %s", n.Name, why)
+	}
+	if excluded != "" {
+		return finding{severity: unschedulable, reason: ReasonNoCapableNode, detail: excluded}
 	}
 	if !live {
 		return finding{severity: unschedulable, reason: ReasonNoLiveNode, detail: "no node can take work; start an agent or clear a drain"}

@@ -167,6 +167,7 @@ func (e *evaluation) result() Health {
 		h.SinceMS = max(h.SinceMS, previous.atMS)
 	}
 	h.Source, h.Verification, h.DifferingCount = e.inspected, e.feed.Verification, e.differing
+	h.Suspects = e.Suspects[:min(len(e.Suspects), maxSuspects)]
 	h.atMS, h.SinceMS = e.NowMS, min(h.SinceMS, e.NowMS)
 	if h.State != OK && h.State != Degraded && f.severity != missing { // part of the sink stands where it stood, so it falls further behind
 		h.LagMS = max(h.LagMS, e.NowMS-h.SinceMS)
@@ -189,5 +190,5 @@ func (e *evaluation) describe(f finding) string {
 		subject = strings.TrimPrefix(table.Schema+"."+table.Name, ".")
 	}
 	advice := fmt.Sprintf("%s; see: weir dispatcher explain %d", row.Phase, row.ID)
-	return fmt.Sprintf("dispatcher %d (%s): %s", row.ID, subject, cmp.Or(f.detail, advice))
+	return fmt.Sprintf("dispatcher %d (%s): %s%s", row.ID, subject, e.blameNode(row), cmp.Or(f.detail, advice))
 }

@@ -16,6 +16,9 @@ func (e *evaluation) unresolvedFailure(row fsm.Dispatcher, progress session.Prog
 	if row.Failures == 0 {
 		return finding{}, false
 	}
+	if f, ok := e.crashLoop(row, &progress); ok {
+		return f, true
+	}
 	streak := e.failureStreak(row)
 	if len(streak) == 0 {
 		return finding{}, false

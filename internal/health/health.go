@@ -61,6 +61,8 @@ type Health struct {
 	// DifferingCount is the number of tables whose replica is known to differ.
 	Verification   fsm.Verification
 	DifferingCount int
+	// Suspects are the nodes that cannot run the changefeed although others can.
+	Suspects []SuspectNode
 
 	atMS int64 // time of the evaluation
 }
@@ -81,6 +83,10 @@ type Input struct {
 	Nodes map[fsm.Incarnation]Node
 	// Progress returns the newest report about a placement, with StateAgeMS brought up to date.
 	Progress func(fsm.Dispatcher) (session.Progress, bool)
+	// Suspects are sorted by node.
+	Suspects []SuspectNode
+	// Ineligible, if set, says why a node that supports the changefeed's schemes may not run it; "" if it may.
+	Ineligible func(fsm.Incarnation, fsm.Changefeed) string
 	// Source is the result of [Source.Record], or nil.
 	Source *Source
 	// Previous is the last result for the changefeed, if any. It keeps the start time fixed when the cause changes or

@@ -27,10 +27,15 @@ func WouldJoin(source string, patterns *weirv1.TablePatterns, table fsm.TableRef
 	return feed.Joins(table)
 }
 
-// Streams returns how many agents may read a changefeed at once. The scheduler can place each dispatcher, including the
-// trigger, on another agent, and new tables add dispatchers without a request.
-func Streams(source string, dispatchers, agents uint32) int {
-	if !AcceptsNewTables(source) {
+// Streams returns how many agents may read a changefeed at once. If the scheduler packs changefeeds, that is one, or the packed
+// agents that it is known to need. Otherwise the scheduler can place each dispatcher, including the trigger, on another agent, and
+// new tables add dispatchers without a request.
+func Streams(cluster *weirv1.Preflight, source string, dispatchers, packedAgents uint32) int {
+	agents := cluster.GetAgents()
+	switch {
+	case cluster.GetPacks():
+		agents = min(agents, packedAgents)
+	case !AcceptsNewTables(source):
 		agents = min(agents, dispatchers+1)
 	}
 	return int(max(agents, 1))

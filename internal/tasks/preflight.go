@@ -172,16 +172,20 @@ func (c *check) needs() *postgres.Needs {
 	if task.GetValidation() != 0 {
 		needs.Tables = namesOf(c.specs)
 	}
-	dispatchers := facts.GetDispatchers()
+	dispatchers, packed := facts.GetDispatchers(), facts.GetPackedAgents()
 	if c.purpose == toCreate || c.purpose == toAddTables {
 		for _, spec := range c.specs {
-			dispatchers += uint32(len(spec.GetSplitKeys())) + 1
+			spans := uint32(len(spec.GetSplitKeys())) + 1
+			dispatchers += spans
+			if spans > 1 {
+				packed += spans
+			}
 		}
 	}
-	needs.Streams = planning.Streams(task.GetSource(), dispatchers, facts.GetAgents())
+	needs.Streams = planning.Streams(facts, task.GetSource(), dispatchers, packed)
 	for _, o := range facts.GetOthers() {
 		needs.Others = append(needs.Others, postgres.Consumer{
-			Slot: o.GetSlot(), Source: o.GetSource(), Streams: planning.Streams(o.GetSource(), o.GetDispatchers(), facts.GetAgents()),
+			Slot: o.GetSlot(), Source: o.GetSource(), Streams: planning.Streams(facts, o.GetSource(), o.GetDispatchers(), o.GetPackedAgents()),
 		})
 	}
 	return needs

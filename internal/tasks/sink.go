@@ -23,6 +23,7 @@ import (
 const checkPatience = 200 * time.Millisecond
 
 type builtInSink interface {
+	CheckAccess(ctx context.Context, uri string) error
 	Preflight(
 		ctx context.Context, uri string, added map[dispatcher.TableName][]string, existing []dispatcher.TableName,
 	) ([]preflight.Problem, error)

@@ -61,6 +61,8 @@ func Run(ctx context.Context, task *weirv1.Task, confirm postgres.Confirm) (*wei
 		result.Slice, err = checkPosition(ctx, task)
 	case weirv1.TaskKind_TASK_KIND_COMPARE_TABLE:
 		result.Slice, err = compareTable(ctx, task, confirm)
+	case weirv1.TaskKind_TASK_KIND_CHECK_ACCESS:
+		result = checkAccess(ctx, task)
 	default:
 		err = fmt.Errorf("task kind %v is unknown; upgrade the agent", task.GetKind())
 	}

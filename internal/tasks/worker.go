@@ -67,7 +67,7 @@ func (w *Worker) Serve(ctx context.Context) {
 			continue
 		}
 		resp, err := w.Leader.PollTasks(ctx, &weirv1.PollTasksRequest{
-			Node: string(name), Incarnation: uint64(inc), Running: w.ids(), InspectsSources: true,
+			Node: string(name), Incarnation: uint64(inc), Running: w.ids(), InspectsSources: true, ChecksAccess: true,
 		})
 		if err != nil {
 			w.Logger.Trace("polling for tasks failed", "error", err)
@@ -154,7 +154,7 @@ func (w *Worker) execute(ctx context.Context, node string, task *weirv1.Task) *w
 	log := w.Logger.With("kind", task.GetKind().String(), "source", hclog.Quote(task.GetSource()), "slot", hclog.Quote(task.GetSlot()))
 	routine, failed := hclog.Info, hclog.Warn
 	switch task.GetKind() { //nolint:exhaustive // the other kinds are rare
-	case weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE: // it repeats every few seconds, and the leader logs what changes
+	case weirv1.TaskKind_TASK_KIND_INSPECT_SOURCE, weirv1.TaskKind_TASK_KIND_CHECK_ACCESS: // they repeat, and the leader logs what changes
 		routine, failed = hclog.Trace, hclog.Debug
 	case weirv1.TaskKind_TASK_KIND_CHECK_POSITION, weirv1.TaskKind_TASK_KIND_COMPARE_TABLE: // one request takes many of them
 		routine = hclog.Debug

@@ -27,6 +27,8 @@ func Must() map[string]string {
 		"every watcher sees every change, once and in order": "A watcher at any server sees each change of a dispatcher's owner.",
 		"watch streams miss and repeat no change":            "A Watch stream has each change of the log once and in order, at any server.",
 		"planned restarts cause no client timeouts":          "Every request gets a response in time during drains and restarts.",
+		"work with a healthy node makes progress":            "Work leaves an agent that cannot reach a database, and none is moved back to it.",
+		"only a broken node is named":                        "The concerns name an agent that cannot reach a database, and no other.",
 		"faults take effect":                                 "Killed processes exit, and partitioned agents stop writing within a lease.",
 		"state hashes match":                                 "The hash at a log index is the same on all servers and across restarts.",
 	}

@@ -35,6 +35,10 @@ func List(o *Options) {
 	for _, k := range []*fault.Kind{new(fault.Sink).Rollback(), new(fault.Sink).Replaced()} {
 		o.printf("  %-18s %-8s %s", k.Name, k.Family, k.Does)
 	}
+	o.printf("faults of %s only", lockoutName)
+	for _, k := range append((&fault.Lockout{Peer: "source"}).Kinds(), (&fault.Lockout{Peer: "sink"}).Kinds()...) {
+		o.printf("  %-18s %-8s %s", k.Name, k.Family, k.Does)
+	}
 	o.printf("unavailable faults")
 	for _, k := range missing {
 		o.printf("  %-18s %s", k.Name, k.Lacks(here))

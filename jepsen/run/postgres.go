@@ -174,8 +174,8 @@ func (p *postgres) create(ctx context.Context, flags ...string) error {
 }
 
 // weir runs a CLI command against the cluster.
-func (p *postgres) weir(ctx context.Context, args ...string) error {
-	_, err := p.cluster.Offline(ctx, append(args, "--servers", strings.Join(p.cluster.Addresses(), ","), "--timeout", "60s")...)
+func (s *Stage) weir(ctx context.Context, args ...string) error {
+	_, err := s.cluster.Offline(ctx, append(args, "--servers", strings.Join(s.cluster.Addresses(), ","), "--timeout", "60s")...)
 	return err
 }
 

@@ -15,6 +15,7 @@ var (
 	_ script = (*admitRace)(nil)
 	_ script = (*postgres)(nil)
 	_ script = (*fenceFaults)(nil)
+	_ script = (*lockout)(nil)
 )
 
 // liveFile holds the summary of a scripted workload before its Checks ran, so that [Again] can keep those results.

@@ -66,7 +66,7 @@ func Workloads() []*Workload {
 
 // scriptedWorkloads returns the workloads that have their own fault schedule.
 func scriptedWorkloads() []*Workload {
-	return []*Workload{killsWorkload(), admitRaceWorkload(), postgresWorkload(), fenceWorkload(false)}
+	return []*Workload{killsWorkload(), admitRaceWorkload(), postgresWorkload(), fenceWorkload(false), lockoutWorkload()}
 }
 
 // Scripted reports whether the named workload has its own fault schedule. It then also has a command of that name.

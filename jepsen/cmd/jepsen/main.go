@@ -68,6 +68,7 @@ type program struct {
 	} `cmd:"" name:"pg-e2e" help:"Replicate pgbench and a schema with migrations under faults of the sink, kills, pauses and partitions."`
 	Replay      struct{} `cmd:"" help:"Compare state hashes across servers, snapshots and restarts."`
 	FenceFaults struct{} `cmd:"" help:"Partition and pause agents around lease expiry, with each kind of sink database."`
+	Lockout     struct{} `cmd:"" help:"Keep one agent from the source or the sink while it sends heartbeats."`
 }
 
 // caseCommand is the command `case NAME`.
@@ -152,7 +153,7 @@ func (p *program) perform(ctx context.Context, command string, options *run.Opti
 	}
 	named := map[string]func(context.Context, *run.Options) error{
 		"kills": run.Kills, "admit-race": run.AdmitRace, "failover": run.Failover, "pg-e2e": run.Postgres, "replay": run.Replay,
-		"fence-faults": run.FenceFaults,
+		"fence-faults": run.FenceFaults, "lockout": run.Lockout,
 	}
 	play, known := named[command]
 	switch {

@@ -198,7 +198,7 @@ func (c *changefeedGet) Run(x *call) error {
 			{"tables", strconv.FormatUint(uint64(*row.Tables), 10)},
 			{"new tables", row.NewTables.Text()},
 			{"dispatchers", fmt.Sprintf("%d, of which %d run nowhere", *row.Dispatchers, *row.Absent)},
-		}, placementFacts(&row), row.Verification.Facts(), tableFacts(&row)))
+		}, placementFacts(&row), row.Verification.Facts(), tableFacts(&row), suspectFacts(&row)))
 	})
 }
 
@@ -220,6 +220,13 @@ func tableFacts(f *show.Changefeed) (facts [][2]string) {
 		facts = append(facts, skipFacts(f.Name, t)...)
 	}
 	more("skipped", len(f.SkippedTables), f.SkippedCount)
+	return facts
+}
+
+func suspectFacts(f *show.Changefeed) (facts [][2]string) {
+	for _, n := range f.SuspectNodes {
+		facts = append(facts, [2]string{"suspect node", n.Node + ": " + n.Reason + ": " + n.Detail}, [2]string{"remedy", n.NextStep})
+	}
 	return facts
 }
 

@@ -190,6 +190,8 @@ func healthMetrics() []family[serverStatus] {
 					}
 				}
 			}),
+		labeled(prometheus.GaugeValue, "weir_changefeed_suspect_nodes", "1 for each node that cannot run the changefeed although others can.",
+			[]string{"changefeed", "node", "reason"}, emitSuspectNodes),
 		labeled(prometheus.GaugeValue, "weir_changefeed_skipped_tables", "Tables whose changes are discarded until they are copied again.",
 			[]string{"changefeed"}, func(s serverStatus, emit func(float64, ...string)) {
 				for feed, h := range s.health {
@@ -219,5 +221,13 @@ func copyMetrics() []family[serverStatus] {
 			func(c health.Copy) (float64, bool) { return float64(c.Total), c.Total > 0 }),
 		copies("weir_changefeed_copy_eta_seconds", "Estimated remaining time of a running copy.",
 			func(c health.Copy) (float64, bool) { return float64(c.ETAMS) / 1000, c.ETAMS > 0 }),
+	}
+}
+
+func emitSuspectNodes(s serverStatus, emit func(float64, ...string)) {
+	for feed, h := range s.health {
+		for _, n := range h.Suspects {
+			emit(1, feed, string(n.Node), n.Reason)
+		}
 	}
 }

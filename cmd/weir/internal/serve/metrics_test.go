@@ -47,7 +47,7 @@ func fullStatus() (dispatcher.Status, serverStatus) {
 		counters:  control.Counters{Terms: 2, Expiries: 1, SmallestExpiryMargin: 5 * time.Millisecond},
 		health: map[string]health.Health{"f": {State: health.Retrying, Reason: "SINK_ERROR", SinceMS: 7000, LagMS: 1500, Tables: health.Tables{
 			SkippedCount: 2, Copies: []health.Copy{{Table: fsm.TableRef{Schema: "s", Name: "t"}, Rows: 10, Total: 40, ETAMS: 3000}},
-		}, DifferingCount: 3, Verification: fsm.Verification{
+		}, Suspects: []health.SuspectNode{{Node: "n", Reason: health.ReasonNodeSuspect}}, DifferingCount: 3, Verification: fsm.Verification{
 			EveryMS: 2000, FinishedMS: 8000, NotCompared: 1,
 		}, Source: &health.Source{ObservedMS: 9000, Report: inspection.Report{
 			WALStatus: "extended", RetainedBytes: 600, SafeBytes: new(int64(400)), Findings: []inspection.Finding{

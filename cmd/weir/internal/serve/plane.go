@@ -66,6 +66,7 @@ func NewPlane(cfg PlaneConfig) (*Plane, error) {
 	leader, err := control.New(control.Config{
 		Proposer: replica, Viewer: replica, Appends: appends, Clock: cfg.Clock, Timers: cfg.Timers, Timing: cfg.Timing,
 		SharePercent:  expirePercent,
+		Checker:       taskChecker{p},
 		Changed:       func() <-chan struct{} { return p.Node.Changed() },
 		StepDown:      func(reason string) { p.Node.StepDown(reason) },
 		LeaderAddress: func() string { return p.Node.LeaderHint().GRPCAddress },

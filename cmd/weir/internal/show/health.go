@@ -16,6 +16,14 @@ type SkippedTable struct {
 	Detail string `json:"detail"`
 }
 
+// SuspectNode is a node that cannot run a changefeed although others can.
+type SuspectNode struct {
+	Node     string `json:"node"`
+	Reason   string `json:"reason"`
+	Detail   string `json:"detail"`
+	NextStep string `json:"next_step"`
+}
+
 // Copy is the progress of a copy. Total and ETAMS are estimates, and 0 if unknown.
 type Copy struct {
 	Table string `json:"table"`
@@ -51,6 +59,11 @@ func (c *Changefeed) setHealth(h *weirv1.ChangefeedHealth) {
 	for _, t := range h.GetSkippedTables() {
 		c.SkippedTables = append(c.SkippedTables, SkippedTable{
 			Table: Table(t.GetTable().GetSchema(), t.GetTable().GetName()), Reason: t.GetReason(), Detail: t.GetDetail(),
+		})
+	}
+	for _, n := range h.GetSuspectNodes() {
+		c.SuspectNodes = append(c.SuspectNodes, SuspectNode{
+			Node: n.GetNode(), Reason: n.GetReason(), Detail: n.GetDetail(), NextStep: n.GetNextStep(),
 		})
 	}
 	for _, t := range h.GetCopies() {

@@ -46,6 +46,8 @@ type Changefeed struct {
 	Copies        []Copy         `json:"copies,omitempty"`
 	SkippedCount  uint32         `json:"skipped_count,omitempty"`
 	CopyCount     uint32         `json:"copy_count,omitempty"`
+	// SuspectNodes is omitted in lists.
+	SuspectNodes []SuspectNode `json:"suspect_nodes,omitempty"`
 	// SourceStatus is omitted unless the leader inspects the source. In lists it has no findings.
 	SourceStatus *SourceStatus `json:"source_status,omitempty"`
 	// Verification is omitted without a schedule and before the first verification.

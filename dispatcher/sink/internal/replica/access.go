@@ -1,0 +1,22 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+)
+
+// CheckAccess returns an error unless this process can open a new connection to the database.
+func (s *Sink) CheckAccess(ctx context.Context, uri string) error {
+	server, err := s.resolve(uri)
+	if err != nil {
+		return err
+	}
+	pool := newPool(server, &s.cfg)
+	defer func() { _ = pool.Close() }() // nothing was written
+	conn, err := pool.unpooled.Conn(ctx)
+	if err != nil {
+		return fmt.Errorf("connect to the sink, %s: %w", server.Description, err)
+	}
+	_ = conn.Close() // nothing was written
+	return nil
+}
