@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/jepsen/checker"
 	"github.com/weir-project/weir/jepsen/database"
 	"github.com/weir-project/weir/jepsen/fault"
@@ -146,6 +147,10 @@ func (p *postgres) Prepare(ctx context.Context) (err error) {
 		return fmt.Errorf("create the shop's tables: %w", err)
 	}
 	if err := p.weir(ctx, "source", "install", p.upstream.uri); err != nil {
+		return err
+	}
+	// The faults should hit several streams, although one agent could carry this load.
+	if err := p.updatePolicy(ctx, func(policy *weirv1.Policy) { policy.SpreadChangefeeds = new(true) }); err != nil {
 		return err
 	}
 	return p.create(ctx)

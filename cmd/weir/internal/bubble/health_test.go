@@ -115,6 +115,14 @@ func (r *healthRig) stays(want *weirv1.ChangefeedHealth) {
 	}
 }
 
+// stopBalancing keeps the scheduler from moving work to a node that joins.
+func (r *healthRig) stopBalancing() {
+	_, err := r.admin.SetPolicy(r.t.Context(), &weirv1.SetPolicyRequest{
+		Policy: &weirv1.Policy{BalanceOff: new(true)}, UpdateFields: []string{"balance_off"},
+	})
+	require.NoError(r.t, err)
+}
+
 func (r *healthRig) move(to string) *weirv1.Operator {
 	admitted, err := r.admin.AdmitOperator(r.t.Context(), &weirv1.OperatorSpec{
 		Kind: weirv1.OperatorKind_OPERATOR_KIND_MOVE, Dispatcher: 1, FromAny: true, To: to,
@@ -250,6 +258,7 @@ func TestLagIsZeroWhileTheSourceIsIdle(t *testing.T) {
 	withHealthRig(t, "", func(r *healthRig) {
 		r.agent("n1", "out")
 		ok := r.await(healthOK, "")
+		r.stopBalancing()
 		r.agent("n2", "out")
 		r.stays(ok)
 		r.move("n2")
@@ -266,6 +275,7 @@ func TestHealthAndLogsOfACopyThatMoves(t *testing.T) {
 	withHealthRig(t, "copy", func(r *healthRig) {
 		r.agent("n1", "out")
 		copying := r.await(healthCopying, "INITIAL_COPY")
+		r.stopBalancing()
 		r.agent("n2", "out")
 		r.stays(copying)
 		r.handOverLeadership()
