@@ -170,6 +170,9 @@ func (f *failover) try(ctx context.Context, w *failureMode) error {
 	if err != nil {
 		return err
 	}
+	if err := f.awaitWatermark(ctx, before); err != nil {
+		return err
+	}
 	for _, a := range f.cluster.Agents {
 		if a.Name != before.GetNode() {
 			continue
@@ -185,6 +188,18 @@ func (f *failover) try(ctx context.Context, w *failureMode) error {
 		return err
 	}
 	return fmt.Errorf("owner %q is not an agent", before.GetNode())
+}
+
+// awaitWatermark waits until the watermark has advanced under the dispatcher's placement. The cluster takes owners that keep dying
+// before that for a crash loop, and backs off, while a trial measures a single failure.
+func (f *failover) awaitWatermark(ctx context.Context, d *weirv1.Dispatcher) error {
+	return eventually(ctx, time.Minute, func() error {
+		feed, err := f.admin.Changefeed(ctx, failoverFeed, nil)
+		if err == nil && feed.GetWatermarkAt() <= d.GetPlacedAt() {
+			err = fmt.Errorf("the watermark has not advanced since dispatcher %d was placed", d.GetId())
+		}
+		return err
+	})
 }
 
 // awaitCluster restarts stopped processes and waits until every agent is live. A server starved by machine load may exit.
