@@ -60,13 +60,9 @@ func (rs Results) Check() error {
 	if float64(balanced) < minShare*float64(len(rs)) {
 		errs = append(errs, fmt.Errorf("only %d of %d worlds end within %.2f times the lower bound", balanced, len(rs), maxImbalance))
 	}
-	// A small cluster can miss this target because of its constraints, or because its first node has half of the dispatchers.
-	smooth := rs.count(func(r Result) bool { return r.Handoffs <= maxHandoffs })
-	if float64(smooth) < minShare*float64(len(rs)) {
-		errs = append(errs, fmt.Errorf("only %d of %d worlds restart with at most %.1f handoffs per dispatcher", smooth, len(rs), maxHandoffs))
-	}
 	for _, r := range rs {
-		if r.SteadyMoves+r.Violations+r.Stranded > 0 || r.Interruptions > 1 || r.HandoffsToBalance > maxHandoffsToBalance {
+		restless := r.Handoffs > maxHandoffs || r.HandoffsToBalance > maxHandoffsToBalance
+		if r.SteadyMoves+r.Violations+r.Stranded > 0 || r.Interruptions > 1 || restless {
 			errs = append(errs, fmt.Errorf("a world misses a target: %+v", r))
 		}
 	}
