@@ -48,6 +48,10 @@ func TestANodeWithoutSchemesGetsOnlyWorkThatNoOtherNodeDeclares(t *testing.T) {
 		h.pass(time.Second)
 		h.splitFeed("mysql://x")
 		h.pass(time.Second)
+		require.NotZero(t, custom.holds(), "below level 4, it may be an agent that has not been upgraded yet")
+		require.True(h.t, h.log.do(&fsm.AnnounceServer{Server: "s1", HighestLevel: fsm.HighestLevel}).OK())
+		require.True(t, h.log.do(&fsm.SetFeatureLevel{Level: fsm.Level4}).OK())
+		h.pass(3 * time.Second)
 		h.requireOwnersFor(time.Minute, "agent")
 
 		agent.shutDown()

@@ -36,6 +36,7 @@ func (c *testCluster) startWorkers() {
 		c.t.Cleanup(api.Close)
 		node, err := dispatcher.New(dispatcher.Config{
 			Node: fsm.NodeName(name), Dialer: api.NodeDialer(),
+			SourceSchemes: []string{"wal2json"}, SinkSchemes: []string{"sqlite"},
 			Sources: ifMoved[dispatcher.Source](idleSource{}, source), Sinks: ifMoved[dispatcher.Sink](nullSink{}, sink),
 		})
 		require.NoError(c.t, err)
