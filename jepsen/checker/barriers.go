@@ -108,13 +108,7 @@ func complete(r *Report, feed string, events []Event, written map[position]bool,
 		if skipped[syncPointKey(e.TS)] && e.Result == "skipped" {
 			continue
 		}
-		if e.Result != "written" {
-			r.violate("%s: the barrier at %d ended as %s", feed, e.TS, e.Result)
-		}
-		if e.Opened > e.Granted || e.Granted > e.Written || e.Written > e.Ended {
-			r.violate("%s: the barrier at %d was opened at entry %d, granted at %d, written at %d and finished at %d",
-				feed, e.TS, e.Opened, e.Granted, e.Written, e.Ended)
-		}
+		writtenInOrder(r, feed, e)
 	}
 	was := map[uint64]bool{}
 	for at := range written {
@@ -139,6 +133,17 @@ func complete(r *Report, feed string, events []Event, written map[position]bool,
 		}
 	}
 	r.figure("events due", int64(len(due)))
+}
+
+// writtenInOrder checks the cluster's record of one barrier.
+func writtenInOrder(r *Report, feed string, e Event) {
+	if e.Result != "written" {
+		r.violate("%s: the barrier at %d ended as %s", feed, e.TS, e.Result)
+	}
+	if e.Opened > e.Granted || e.Granted > e.Written || e.Written > e.Ended {
+		r.violate("%s: the barrier at %d was opened at entry %d, granted at %d, written at %d and finished at %d",
+			feed, e.TS, e.Opened, e.Granted, e.Written, e.Ended)
+	}
 }
 
 // overlaps counts the barriers that overlapped a move, split or merge, which is the race under test.

@@ -19,10 +19,10 @@ type Blame struct {
 }
 
 const (
-	// EscapeWithin is how long work may pause once, to leave an agent that has just been locked out. PauseAtMost bounds every
-	// later pause, which only a move should cause.
+	// EscapeWithin is how long work may pause once, to leave an agent that has just been locked out.
 	EscapeWithin = 30 * time.Second
-	PauseAtMost  = 8 * time.Second
+	// PauseAtMost bounds every later pause, which only a move should cause.
+	PauseAtMost = 8 * time.Second
 	// hitWithin is how soon after a lockout begins the last write of the agent's work is seen.
 	hitWithin = 2 * time.Second
 	// blameFades is how long after a lockout its agent may still be named.

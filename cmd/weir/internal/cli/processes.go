@@ -123,7 +123,8 @@ func (c *serverCmd) Run(x *call) error {
 	for _, peer := range cfg.Peers {
 		grpc = append(grpc, peer.GRPCAddress)
 	}
-	if c.Agent {
+	switch {
+	case c.Agent:
 		cfg.Agent = &serve.AgentConfig{
 			Node: orElse(c.Node, c.ID), DataDir: filepath.Join(c.Data, "agent"), Servers: append([]string{cfg.GRPCAddress}, grpc...),
 			Cluster: c.Cluster, Profile: c.Profile, StopTimeout: c.StopTimeout, LedgerFile: c.Ledger, Log: x.log,
@@ -133,9 +134,9 @@ func (c *serverCmd) Run(x *call) error {
 		if err := c.declare(cfg.Agent); err != nil {
 			return err
 		}
-	} else if len(c.Label) > 0 || c.Weight != 0 {
+	case len(c.Label) > 0 || c.Weight != 0:
 		return usage("--label and --weight describe an agent; add --agent, or pass them to weir agent")
-	} else if len(c.AllowDir)+len(c.AllowHost) > 0 {
+	case len(c.AllowDir)+len(c.AllowHost) > 0:
 		return usage("--allow-dir and --allow-host restrict an agent; add --agent, or pass them to weir agent")
 	}
 	return c.run(x, func(ctx context.Context) error { return x.env.Server(ctx, cfg) })
