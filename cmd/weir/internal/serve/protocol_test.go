@@ -117,6 +117,9 @@ func TestProtocolPageMatchesTheProtoFiles(t *testing.T) {
 	for i := range tasks.Methods().Len() {
 		known[string(tasks.Methods().Get(i).Name())] = true
 	}
+	for name := range weirv1.TaskKind_value {
+		known[name] = true
+	}
 	for _, file := range []protoreflect.FileDescriptor{
 		weirv1.File_weir_v1_session_proto, weirv1.File_weir_v1_common_proto, weirv1.File_weir_v1_barriers_proto,
 	} {

@@ -120,6 +120,8 @@ func TestNoBackupIsMadeOfADisputedState(t *testing.T) {
 	require.NoError(t, err)
 	planted.Store(true)
 	registerNode(t, members[0])
+	// Until s1 has heard of the difference, it cannot tell this case from being the last survivor, which may make a backup.
+	require.Eventually(t, func() bool { return members[0].Node.StateComparison().Disputed }, memberPatience, 10*time.Millisecond)
 	err = f.client(members[0]).Backup(t.Context(), io.Discard, nil)
 	require.ErrorContains(t, err, "no majority shows which is correct")
 	requireStateConcern(t, members[1], "no majority shows which is correct")
