@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher/control"
+	"github.com/weir-project/weir/dispatcher/scheduler"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
@@ -49,8 +50,11 @@ func newSmallCluster(t *testing.T) *smallCluster {
 	}
 	c.do(&fsm.BeginTerm{Server: "s1"})
 	c.do(&fsm.BeginGeneration{Generation: 7, Cluster: "c1", Why: fsm.GenerationBootstrap})
+	limits := scheduler.DefaultLimits()
+	limits.ColdStartMS = 0 // the tests start a standby after the owner, and expect it to stay empty
 	var err error
 	c.leader, err = control.New(control.Config{
+		Limits:   limits,
 		Proposer: c, Viewer: c, Appends: c.appends, Clock: c.clk, Timers: clock.SystemTimers{}, Timing: fence.DefaultTiming(),
 		SharePercent: 100, StepDown: func(string) {}, WallMS: func() int64 { return 0 }, Logger: hclog.NewNullLogger(),
 	})
