@@ -63,7 +63,7 @@ func (f *fleet) start(cfg ServerConfig) *member {
 	self := cfg.Peers[slices.IndexFunc(cfg.Peers, func(p Peer) bool { return p.ID == cfg.ID })]
 	cfg.RaftAddress, cfg.GRPCAddress = self.RaftAddress, self.GRPCAddress
 	if cfg.DataDir == "" {
-		cfg.DataDir = f.TempDir()
+		cfg.DataDir = memoryDir(f.T)
 	}
 	listener, err := net.Listen("tcp", cfg.GRPCAddress)
 	require.NoError(f, err)

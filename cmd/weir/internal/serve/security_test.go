@@ -43,7 +43,7 @@ func scrapeTLS(t *testing.T, address, name, ca string, files identity.Files) (st
 
 // TestCARotation replaces the CA of three running servers, an agent and a client, while the client writes to the log.
 func TestCARotation(t *testing.T) {
-	dir, oldCA, newCA := t.TempDir(), identitytest.New(t), identitytest.New(t)
+	dir, oldCA, newCA := memoryDir(t), identitytest.New(t), identitytest.New(t)
 	oldReader, newReader := oldCA.Files("x.reader", time.Hour), newCA.Files("x.reader", time.Hour)
 	peers, addresses := threePeers(t)
 	ids := []identity.Identity{{Name: "ann", Role: identity.Operator}, {Name: "n1", Role: identity.Agent}}

@@ -59,7 +59,7 @@ func logOf(n int) string {
 // Three servers with embedded agents, on real sockets and files, schedule and replicate a changefeed and shut down
 // gracefully.
 func TestThreeServersWithAgentsReplicateALog(t *testing.T) {
-	dir := t.TempDir()
+	dir := memoryDir(t)
 	peers, grpc := threePeers(t)
 	stops, ended := make([]context.CancelFunc, 3), make([]chan error, 3)
 	scraped := []string{freeAddress(t), freeAddress(t), freeAddress(t)}
