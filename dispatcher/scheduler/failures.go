@@ -188,7 +188,7 @@ func (p *planner) streakOf(row fsm.Dispatcher) streak {
 		if r.OperatorKind == fsm.OpMove {
 			s.origin = r.Node
 		}
-		s.killsNodes = row.Failures >= 2 && (r.Reason == fsm.EndedByExpiry || r.Reason == fsm.EndedByExit)
+		s.killsNodes = row.Failures >= 2 && r.Lost()
 	}
 	return s
 }
