@@ -92,7 +92,8 @@ func (a *activity) write(now time.Duration, wallMS int64, batch []Transaction) {
 			continue
 		}
 		a.unwritten, a.quiet = true, stopwatch{}
-		if a.lag, a.measured = 0, tx.CommitTimeMS > 0; a.measured {
+		a.lag, a.measured = 0, tx.CommitTimeMS > 0
+		if a.measured {
 			a.commitMS = tx.CommitTimeMS
 			a.lag = time.Duration(max(0, wallMS-tx.CommitTimeMS)) * time.Millisecond
 		}
@@ -238,7 +239,8 @@ func (a *activity) report(now time.Duration) session.Progress {
 	default:
 		age = a.streaming.elapsed(now)
 	}
-	if p.StateAgeMS = age.Milliseconds(); p.StallReason != "" && p.StallReason != ReasonUnknownTable {
+	p.StateAgeMS = age.Milliseconds()
+	if p.StallReason != "" && p.StallReason != ReasonUnknownTable {
 		p.LagMS = max(p.LagMS, p.StateAgeMS)
 	}
 	return p

@@ -176,7 +176,8 @@ func (r *barrierTracker) aggregate(report *fsm.BarrierReport, g reportGroup, mem
 		if e.Trigger || (bw != nil && bw.key == g.key && bw.state == state && (state == StandPassing || bw.spec.Equal(&report.Spec))) {
 			continue
 		}
-		if except = append(except, p.Dispatcher); len(except)*aggregateRatio > len(members) {
+		except = append(except, p.Dispatcher)
+		if len(except)*aggregateRatio > len(members) {
 			return false
 		}
 	}

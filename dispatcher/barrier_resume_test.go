@@ -73,7 +73,10 @@ func TestASchemaChangeThatWaitsAtTheSinkIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(alter(30))
 		unlocked := make(chan struct{})
-		w.hook(stageEvent, func(context.Context, func() error) error { <-unlocked; return nil })
+		w.hook(stageEvent, func(context.Context, func() error) error {
+			<-unlocked
+			return nil
+		})
 		r := holder(t, w)
 		pass(8 * time.Second)
 		require.Empty(t, r.leader.stallReason())

@@ -389,7 +389,10 @@ func TestHazard_StoppingDispatcherStaysInTheRunningSet(t *testing.T) {
 		pass(2 * time.Second)
 		require.Equal(t, rowsAt(40), r.reportedSet().Minimum)
 		release := make(chan struct{})
-		w.hook(stageClose, func(context.Context, func() error) error { <-release; return nil })
+		w.hook(stageClose, func(context.Context, func() error) error {
+			<-release
+			return nil
+		})
 		r.leader.order(stopOrder(1, 50))
 		pass(time.Second)
 		require.Equal(t, session.Crew{Changefeed: 9, SetHash: fsm.PairHash(1, 50), Minimum: rowsAt(40)}, r.reportedSet(), "closing")
@@ -768,7 +771,10 @@ func TestHazard_SetMismatchFallsBackToListingPairs(t *testing.T) {
 			}
 			return slices.Repeat([]fsm.Reason{fsm.ReportCounted}, len(rep.Pairs))
 		}
-		r.world.hook(stageRead, func(context.Context, func() error) error { time.Sleep(time.Second); return nil })
+		r.world.hook(stageRead, func(context.Context, func() error) error {
+			time.Sleep(time.Second)
+			return nil
+		})
 		var orders []fsm.Order
 		for d := fsm.DispatcherID(1); d <= n; d++ {
 			o := startOrder(d, 50)

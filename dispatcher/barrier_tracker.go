@@ -124,7 +124,8 @@ func newBarrierTracker() *barrierTracker {
 func (r *barrierTracker) enter(bw *barrierWait, now time.Duration, participants func(*barrierWait) int) {
 	bw.state = StandWaiting
 	r.waits[bw.pair] = bw
-	if r.waiters[bw.key]++; r.waiters[bw.key] == 1 {
+	r.waiters[bw.key]++
+	if r.waiters[bw.key] == 1 {
 		r.expected[bw.key] = participants(bw)
 	}
 	if r.waiters[bw.key] < r.expected[bw.key] {
@@ -140,7 +141,8 @@ func (r *barrierTracker) leave(bw *barrierWait) {
 	}
 	delete(r.waits, bw.pair)
 	r.remove(reportKey{bw.pair, bw.key, false})
-	if r.waiters[bw.key]--; r.waiters[bw.key] == 0 {
+	r.waiters[bw.key]--
+	if r.waiters[bw.key] == 0 {
 		delete(r.waiters, bw.key)
 		delete(r.expected, bw.key)
 		delete(r.noAggregate, bw.key)

@@ -24,7 +24,10 @@ func TestField_B24_AnErrorWhileClosingLiftsNoFence(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(tx(10, 1), tx(20, 1))
 			var queued func() error // a handler inside the sink that may run at any time
-			w.hook(stageWrite, func(_ context.Context, allow func() error) error { queued = allow; return nil })
+			w.hook(stageWrite, func(_ context.Context, allow func() error) error {
+				queued = allow
+				return nil
+			})
 			release := make(chan struct{})
 			w.hook(stageClose, func(context.Context, func() error) error {
 				if hangs {

@@ -172,7 +172,10 @@ func TestHazard_EveryAcceptedWriteLiesInsideAnOpening(t *testing.T) {
 			txs = append(txs, tx(uint64(10+i), 1))
 		}
 		w := newWorld(txs...)
-		w.hook(stageWrite, func(context.Context, func() error) error { time.Sleep(7 * time.Millisecond); return nil })
+		w.hook(stageWrite, func(context.Context, func() error) error {
+			time.Sleep(7 * time.Millisecond)
+			return nil
+		})
 		r := newRig(t, w, func(c *Config) { c.Limits.BatchRows = 1 })
 		r.leader.order(startOrder(1, 50))
 		for range 4 {
@@ -286,7 +289,10 @@ func TestAnUnfencedSinkStopsEarlyByItsWriteTime(t *testing.T) {
 		}
 		w := newWorld(txs...)
 		w.props = SinkProperties{MaxWriteMS: uint32(maxWrite.Milliseconds())}
-		w.hook(stageWrite, func(context.Context, func() error) error { time.Sleep(10 * time.Millisecond); return nil })
+		w.hook(stageWrite, func(context.Context, func() error) error {
+			time.Sleep(10 * time.Millisecond)
+			return nil
+		})
 		r := newRig(t, w, func(c *Config) { c.Limits.BatchRows = 1 })
 		o := startOrder(1, 50)
 		o.Work.SinkFenced, o.Work.SinkMaxWriteMS = false, w.props.MaxWriteMS
@@ -407,7 +413,10 @@ func TestHazard_NoStartWhileAnOlderCloserOfTheRangeHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1))
 		release := make(chan struct{})
-		w.hook(stageClose, func(context.Context, func() error) error { <-release; return nil })
+		w.hook(stageClose, func(context.Context, func() error) error {
+			<-release
+			return nil
+		})
 		r := newRig(t, w, nil)
 		r.leader.order(startOrder(1, 50))
 		pass(time.Second)
@@ -451,7 +460,10 @@ func TestField_B12_StoppedIsReportedOnlyWhenNoHandlerCanStart(t *testing.T) {
 			}
 			return nil
 		})
-		w.hook(stageClose, func(context.Context, func() error) error { <-closing; return nil })
+		w.hook(stageClose, func(context.Context, func() error) error {
+			<-closing
+			return nil
+		})
 		r := newRig(t, w, func(c *Config) { c.Limits.BatchRows = 1 })
 		r.leader.order(startOrder(1, 50))
 		<-inWrite
@@ -618,7 +630,10 @@ func TestHungWritePathAbortsTheProcess(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(tx(10, 1))
 			release := make(chan struct{})
-			w.hook(stageWrite, func(context.Context, func() error) error { <-release; return nil })
+			w.hook(stageWrite, func(context.Context, func() error) error {
+				<-release
+				return nil
+			})
 			r := newRig(t, w, nil)
 			r.leader.order(startOrder(1, 50))
 			pass(time.Second)
@@ -638,7 +653,10 @@ func TestHungWritePathAbortsTheProcess(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(tx(10, 1))
 			release := make(chan struct{})
-			w.hook(stageWrite, func(context.Context, func() error) error { <-release; return nil })
+			w.hook(stageWrite, func(context.Context, func() error) error {
+				<-release
+				return nil
+			})
 			r := newRig(t, w, nil)
 			r.leader.order(startOrder(1, 50))
 			pass(time.Second)

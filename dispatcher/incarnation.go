@@ -377,7 +377,8 @@ func (l *incarnation) progress() []session.Progress {
 	out, idle := make([]session.Progress, 0, min(len(all), maxProgress)), 0
 	for i := 0; i < len(all) && len(out) < maxProgress; i++ {
 		if all[i].idle {
-			if idle++; idle > maxIdleProgress {
+			idle++
+			if idle > maxIdleProgress {
 				continue
 			}
 		}

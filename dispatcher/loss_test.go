@@ -45,7 +45,10 @@ func (r *restoreRig) atNextWrite(when func(sqlite.WriteEvent) bool, do func()) {
 	done := make(chan struct{})
 	r.onWrite.Store(new(func(e sqlite.WriteEvent) {
 		if e.Err == nil && when(e) {
-			once.Do(func() { do(); close(done) })
+			once.Do(func() {
+				do()
+				close(done)
+			})
 		}
 	}))
 	r.t.Cleanup(func() {

@@ -125,7 +125,10 @@ func TestNoGoodbyeWhileASinkHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1))
 		release := make(chan struct{})
-		w.hook(stageClose, func(context.Context, func() error) error { <-release; return nil })
+		w.hook(stageClose, func(context.Context, func() error) error {
+			<-release
+			return nil
+		})
 		r := newRig(t, w, nil)
 		r.leader.order(startOrder(1, 50), startOrder(2, 51))
 		pass(time.Second)
@@ -141,7 +144,10 @@ func TestNoGoodbyeWhileASinkHangs(t *testing.T) {
 func TestGoodbyeFollowsAWriteThatReturnsOnCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1))
-		w.hook(stageWrite, func(ctx context.Context, _ func() error) error { <-ctx.Done(); return ctx.Err() })
+		w.hook(stageWrite, func(ctx context.Context, _ func() error) error {
+			<-ctx.Done()
+			return ctx.Err()
+		})
 		r := newRig(t, w, func(c *Config) { c.Limits.StopDeadline = 200 * time.Millisecond }) // below the grace
 		r.leader.order(startOrder(1, 50))
 		pass(time.Second)
@@ -285,7 +291,8 @@ func TestASinkThatLostRowsIsFilledAgain(t *testing.T) {
 		w := newWorld(tx(10, 1), tx(20, 1), tx(30, 1))
 		writes := 0
 		w.hook(stageWrite, func(context.Context, func() error) error {
-			if writes++; writes != 3 {
+			writes++
+			if writes != 3 {
 				return nil
 			}
 			w.mu.Lock()
@@ -496,7 +503,10 @@ func TestOneHangingStartDoesNotHoldUpTheOthers(t *testing.T) {
 func TestAStartHasATimeLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(tx(10, 1))
-		w.hook(stageClaim, func(ctx context.Context, _ func() error) error { <-ctx.Done(); return ctx.Err() })
+		w.hook(stageClaim, func(ctx context.Context, _ func() error) error {
+			<-ctx.Done()
+			return ctx.Err()
+		})
 		r := newRig(t, w, nil)
 		r.leader.order(startOrder(1, 50))
 		pass(31 * time.Second)

@@ -64,7 +64,8 @@ func (r *ranges) release(t sinkTable, span fsm.Span, p session.Pair) {
 		return
 	}
 	r.count--
-	if list = slices.Delete(list, i, i+1); len(list) == 0 {
+	list = slices.Delete(list, i, i+1)
+	if len(list) == 0 {
 		delete(r.held, t)
 		return
 	}

@@ -147,7 +147,8 @@ func (w *worker) checkUnclaimed(ctx context.Context, watermark fsm.Position) *ex
 		return nil
 	}
 	history, end := w.readHistory(ctx, w.order.Work.Start)
-	if w.prefetch.unclaimed = history.Unclaimed; !allBefore(history.Unclaimed, watermark) {
+	w.prefetch.unclaimed = history.Unclaimed
+	if !allBefore(history.Unclaimed, watermark) {
 		return end
 	}
 	var names []string

@@ -108,7 +108,10 @@ func (w *worker) acquireStartSlot(ctx context.Context) (release func(), err erro
 		}
 		<-n.starts
 	})
-	return func() { close(started); wg.Wait() }, nil
+	return func() {
+		close(started)
+		wg.Wait()
+	}, nil
 }
 
 func (w *worker) openSink(ctx context.Context) *exitStatus {
@@ -188,7 +191,8 @@ func (w *worker) openSource(timed, soft context.Context) *exitStatus {
 	if end != nil {
 		return end
 	}
-	if w.gaps, end = w.readGaps(timed); end != nil {
+	w.gaps, end = w.readGaps(timed)
+	if end != nil {
 		return end
 	}
 	reader, replay, err := w.openReader(timed, source, w.sourceSpec(), &history)

@@ -52,7 +52,8 @@ func (w *worker) step(hard, soft context.Context) *exitStatus {
 	switch {
 	case w.barrier != nil:
 		w.activity.wait(w.inc.node.elapsed())
-		if end = w.waitAtBarrier(hard, soft); end == nil {
+		end = w.waitAtBarrier(hard, soft)
+		if end == nil {
 			w.activity.done(w.inc.node.elapsed())
 		}
 		return end

@@ -80,7 +80,11 @@ func TestStaleAcksAreIgnored(t *testing.T) {
 		ack  func(newest uint64) fence.Ack
 		want fence.AckResult
 	}{
-		"other incarnation":      {func(s uint64) fence.Ack { a := ack(s, 3); a.Incarnation++; return a }, fence.AckForeign},
+		"other incarnation": {func(s uint64) fence.Ack {
+			a := ack(s, 3)
+			a.Incarnation++
+			return a
+		}, fence.AckForeign},
 		"heartbeat never sent":   {func(s uint64) fence.Ack { return ack(s+1, 3) }, fence.AckForeign},
 		"heartbeat zero":         {func(uint64) fence.Ack { return ack(0, 3) }, fence.AckForeign},
 		"older term than seen":   {func(s uint64) fence.Ack { return ack(s, 2) }, fence.AckOldTerm},

@@ -269,7 +269,10 @@ func (t *Tracker) Due(now clock.Reading, nodes []Node) []Expirable {
 // forget discards incarnations that are not live. It keeps those with a pending heartbeat, whose registration may be newer
 // than the caller's view.
 func (t *Tracker) forget(live map[uint64]struct{}) {
-	alive := func(inc uint64) bool { _, ok := live[inc]; return ok }
+	alive := func(inc uint64) bool {
+		_, ok := live[inc]
+		return ok
+	}
 	for inc, c := range t.contacts {
 		if !c.pending && !alive(inc) {
 			delete(t.contacts, inc)

@@ -281,7 +281,11 @@ func TestNoteAppendsIgnoresInvalidRanges(t *testing.T) {
 
 func TestHazard_TicksOmitANodeWhoseGateStaysClosed(t *testing.T) {
 	tr := newTracker(t, fence.NewAppends())
-	closed := func(seq uint64) fence.Heartbeat { hb := beat(5, seq); hb.Open = false; return hb }
+	closed := func(seq uint64) fence.Heartbeat {
+		hb := beat(5, seq)
+		hb.Open = false
+		return hb
+	}
 	require.Equal(t, fence.HeardCounted, tr.Heard(closed(1), at(0)))
 	require.Equal(t, fence.HeardCounted, tr.Heard(closed(2), at(2*testLease)), "twice the lease is allowed")
 	require.Equal(t, []uint64{5}, tr.Capture().Incarnations())

@@ -281,7 +281,8 @@ func (s *State) continueRemoval(feed Changefeed, x entryContext) {
 	// This runs after each dropped table, and two tables are enough to tell the cases apart.
 	var tables []Table
 	for t := range s.Tables(feed.ID) {
-		if tables = append(tables, t); len(tables) == 2 {
+		tables = append(tables, t)
+		if len(tables) == 2 {
 			break
 		}
 	}

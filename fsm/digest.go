@@ -13,8 +13,14 @@ type Digest struct{ A, B uint64 }
 // String returns 32 hexadecimal digits.
 func (d Digest) String() string { return fmt.Sprintf("%016x%016x", d.A, d.B) }
 
-func (d *Digest) add(o Digest) { d.A += o.A; d.B += o.B }
-func (d *Digest) sub(o Digest) { d.A -= o.A; d.B -= o.B }
+func (d *Digest) add(o Digest) {
+	d.A += o.A
+	d.B += o.B
+}
+func (d *Digest) sub(o Digest) {
+	d.A -= o.A
+	d.B -= o.B
+}
 
 // Odd constants with well-mixed bits (the fractional parts of the square roots of the first primes).
 const (

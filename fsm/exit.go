@@ -78,7 +78,8 @@ func (m *ReportExit) apply(s *State, x entryContext) Verdict {
 	if m.BootID == "" || m.BootID != n.BootID {
 		return rejected(NodeLive, nodeFacts(n))
 	}
-	if v = s.checkExitWait(n, m.Exit); v.OK() {
+	v = s.checkExitWait(n, m.Exit)
+	if v.OK() {
 		s.endIncarnation(n, NodeStatusExited, endCause{reason: EndedByExit, detail: seenByParent}, x)
 	}
 	return v

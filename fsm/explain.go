@@ -209,7 +209,8 @@ func (d *data) ExplainBarrierIn(n Notation, key BarrierKey) (e Explanation, ok b
 	e.notation = n
 	b, open := d.Barrier(key)
 	if !open {
-		if b, ok = d.BarrierRecord(key); !ok {
+		b, ok = d.BarrierRecord(key)
+		if !ok {
 			return e, false
 		}
 	}
@@ -261,7 +262,8 @@ func (d *data) explainOpen(e *Explanation, b Barrier, feed Changefeed) {
 	}
 	n := 0
 	for row := range d.BarrierMissing(b) {
-		if n++; n > maxMissingListed {
+		n++
+		if n > maxMissingListed {
 			e.addf(0, "", "and others")
 			return
 		}

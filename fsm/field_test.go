@@ -287,20 +287,41 @@ func requireReadsFit(t *testing.T, s *fsm.State) {
 
 // phases lists functions that bring dispatcher 1 into each step of each operator. It runs on n1, and moves go to n2.
 func phases() map[string]func(c *cluster) {
-	moving := func(c *cluster) { c.runs(1, "n1"); c.move("n1", "n2") }
-	arriving := func(c *cluster) { moving(c); c.ownerReports(fsm.ReportStopped, 1, 0) }
+	moving := func(c *cluster) {
+		c.runs(1, "n1")
+		c.move("n1", "n2")
+	}
+	arriving := func(c *cluster) {
+		moving(c)
+		c.ownerReports(fsm.ReportStopped, 1, 0)
+	}
 	cancel := func(c *cluster) { c.ok(&fsm.CancelOperator{Op: c.row(1).Slot}) }
 	return map[string]func(c *cluster){
-		"absent":                     func(*cluster) {},
-		"add starting":               func(c *cluster) { c.add(1, "n1") },
-		"running":                    func(c *cluster) { c.runs(1, "n1") },
-		"move origin stopping":       moving,
-		"move destination starting":  arriving,
-		"aborting add":               func(c *cluster) { c.add(1, "n1"); cancel(c) },
-		"aborting move, origin":      func(c *cluster) { moving(c); cancel(c) },
-		"aborting move, destination": func(c *cluster) { arriving(c); cancel(c) },
-		"pause stopping":             func(c *cluster) { c.runs(1, "n1"); c.ok(&fsm.PauseChangefeed{Name: "shop"}) },
-		"remove stopping":            func(c *cluster) { c.runs(1, "n1"); c.ok(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: 1}) },
+		"absent":                    func(*cluster) {},
+		"add starting":              func(c *cluster) { c.add(1, "n1") },
+		"running":                   func(c *cluster) { c.runs(1, "n1") },
+		"move origin stopping":      moving,
+		"move destination starting": arriving,
+		"aborting add": func(c *cluster) {
+			c.add(1, "n1")
+			cancel(c)
+		},
+		"aborting move, origin": func(c *cluster) {
+			moving(c)
+			cancel(c)
+		},
+		"aborting move, destination": func(c *cluster) {
+			arriving(c)
+			cancel(c)
+		},
+		"pause stopping": func(c *cluster) {
+			c.runs(1, "n1")
+			c.ok(&fsm.PauseChangefeed{Name: "shop"})
+		},
+		"remove stopping": func(c *cluster) {
+			c.runs(1, "n1")
+			c.ok(&fsm.AdmitOperator{Op: fsm.OpRemove, Dispatcher: 1})
+		},
 	}
 }
 
@@ -320,16 +341,22 @@ func events() map[string]func(c *cluster) {
 		return func(c *cluster) { c.ok(&fsm.Goodbye{Node: n, Incarnation: c.inc(n)}) }
 	}
 	return map[string]func(c *cluster){
-		"running":        say(fsm.ReportRunning),
-		"stopped":        say(fsm.ReportStopped),
-		"start failed":   say(fsm.ReportStartFailed),
-		"n1 expires":     end("n1"),
-		"n2 expires":     end("n2"),
-		"n1 goodbye":     bye("n1"),
-		"n2 goodbye":     bye("n2"),
-		"n1 fenced":      func(c *cluster) { c.ok(&fsm.FenceNode{Node: "n1"}) },
-		"n1 and n2 lost": func(c *cluster) { c.expire("n2"); c.expire("n1") },
-		"n2 restarts":    func(c *cluster) { c.expire("n2"); c.register("n2") },
+		"running":      say(fsm.ReportRunning),
+		"stopped":      say(fsm.ReportStopped),
+		"start failed": say(fsm.ReportStartFailed),
+		"n1 expires":   end("n1"),
+		"n2 expires":   end("n2"),
+		"n1 goodbye":   bye("n1"),
+		"n2 goodbye":   bye("n2"),
+		"n1 fenced":    func(c *cluster) { c.ok(&fsm.FenceNode{Node: "n1"}) },
+		"n1 and n2 lost": func(c *cluster) {
+			c.expire("n2")
+			c.expire("n1")
+		},
+		"n2 restarts": func(c *cluster) {
+			c.expire("n2")
+			c.register("n2")
+		},
 		"stale reports": func(c *cluster) {
 			c.unchanged(func() {
 				for _, what := range []fsm.ReportKind{fsm.ReportRunning, fsm.ReportStopped, fsm.ReportStartFailed} {

@@ -54,7 +54,10 @@ func TestHazard_TickRejectsIndividualIncarnations(t *testing.T) {
 	c.ok(&fsm.ExpireNode{Node: "n1", Incarnation: n1, ExpectTick: heard.Index})
 	v := c.ok(tick)
 	require.Equal(t, []fsm.Incarnation{n1}, v.RefusedNames)
-	last := func(n fsm.NodeName) uint64 { node, _ := c.s.Node(n); return node.LastTick }
+	last := func(n fsm.NodeName) uint64 {
+		node, _ := c.s.Node(n)
+		return node.LastTick
+	}
 	require.Equal(t, []uint64{heard.Index, v.Index, v.Index}, []uint64{last("n1"), last("n2"), last("n3")})
 
 	// The same holds within one entry, for a fence, and for unknown incarnations.
@@ -154,7 +157,10 @@ func TestHazard_EveryReportHasADefinedEffect(t *testing.T) {
 	setups := map[fsm.Phase]func(c *cluster){
 		fsm.Starting: func(c *cluster) { c.add(1, "n1") },
 		fsm.Running:  func(c *cluster) { c.runs(1, "n1") },
-		fsm.Stopping: func(c *cluster) { c.runs(1, "n1"); c.ok(&fsm.PauseChangefeed{Name: "shop"}) },
+		fsm.Stopping: func(c *cluster) {
+			c.runs(1, "n1")
+			c.ok(&fsm.PauseChangefeed{Name: "shop"})
+		},
 	}
 	table := map[fsm.Phase]map[fsm.ReportKind]effect{
 		fsm.Starting: {

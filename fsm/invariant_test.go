@@ -108,10 +108,13 @@ func violations() map[string]map[string]func(s *State) {
 			"leaving without a removal": func(s *State) { change(s, 2, func(d *Dispatcher) { d.Leaving = true }) },
 		},
 		"spans of a table never overlap": {
-			"a neighbour":      func(s *State) { change(s, 1, func(d *Dispatcher) { d.Span.End = "n" }) },
-			"an empty one":     func(s *State) { change(s, 2, func(d *Dispatcher) { d.Span.End = "a" }) },
-			"another start":    func(s *State) { change(s, 2, func(d *Dispatcher) { d.Span.Start = "n" }) },
-			"one left out":     func(s *State) { row, _ := s.Dispatcher(2); s.spans.del(row) },
+			"a neighbour":   func(s *State) { change(s, 1, func(d *Dispatcher) { d.Span.End = "n" }) },
+			"an empty one":  func(s *State) { change(s, 2, func(d *Dispatcher) { d.Span.End = "a" }) },
+			"another start": func(s *State) { change(s, 2, func(d *Dispatcher) { d.Span.Start = "n" }) },
+			"one left out": func(s *State) {
+				row, _ := s.Dispatcher(2)
+				s.spans.del(row)
+			},
 			"one of no table":  func(s *State) { s.spans.add(Dispatcher{ID: 9, Table: 9}) },
 			"of another table": func(s *State) { change(s, 2, func(d *Dispatcher) { d.Table = 2 }) },
 		},

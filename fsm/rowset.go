@@ -49,7 +49,8 @@ func (t *rowset[K, R]) digest(h *hasher, r R) Digest {
 
 // put stores r and returns the row that it replaced.
 func (t *rowset[K, R]) put(h *hasher, r R) (old R, had bool) {
-	if old, had = t.tree.Set(t.key(r), r); had {
+	old, had = t.tree.Set(t.key(r), r)
+	if had {
 		h.sum.sub(t.digest(h, old))
 	}
 	h.sum.add(t.digest(h, r))
@@ -58,7 +59,8 @@ func (t *rowset[K, R]) put(h *hasher, r R) (old R, had bool) {
 
 // drop removes the row with the key and returns it.
 func (t *rowset[K, R]) drop(h *hasher, key K) (old R, had bool) {
-	if old, had = t.tree.Delete(key); had {
+	old, had = t.tree.Delete(key)
+	if had {
 		h.sum.sub(t.digest(h, old))
 	}
 	return old, had
@@ -91,7 +93,8 @@ func (t *dispatcherSet) digest(h *hasher, d Dispatcher) Digest {
 }
 
 func (t *dispatcherSet) put(h *hasher, d Dispatcher) (old Dispatcher, had bool) {
-	if old, had = t.trie.Set(uint64(d.ID), d); had {
+	old, had = t.trie.Set(uint64(d.ID), d)
+	if had {
 		h.sum.sub(t.digest(h, old))
 	}
 	h.sum.add(t.digest(h, d))
@@ -99,7 +102,8 @@ func (t *dispatcherSet) put(h *hasher, d Dispatcher) (old Dispatcher, had bool) 
 }
 
 func (t *dispatcherSet) drop(h *hasher, id DispatcherID) (old Dispatcher, had bool) {
-	if old, had = t.trie.Delete(uint64(id)); had {
+	old, had = t.trie.Delete(uint64(id))
+	if had {
 		h.sum.sub(t.digest(h, old))
 	}
 	return old, had

@@ -150,7 +150,10 @@ func TestLead_returns_before_the_transfer_of_a_graceful_shutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var ended atomic.Bool
 		c := raftnodetest.New(t, raftnodetest.Options{Configure: func(cfg *raftnode.Config) {
-			cfg.Lead = func(ctx context.Context, _ uint64) { <-ctx.Done(); ended.Store(true) }
+			cfg.Lead = func(ctx context.Context, _ uint64) {
+				<-ctx.Done()
+				ended.Store(true)
+			}
 		}})
 		old := c.Ready()
 		c.Settle()
@@ -173,7 +176,11 @@ func TestGroupCommit_batches_queued_commands_and_prioritizes_ticks(t *testing.T)
 			cfg.ProposeTimeout = time.Minute
 			cfg.GRPCAddress = ""
 			cfg.Faults = &raftnode.FaultHooks{
-				Proposed: func(_ uint64, n int) { mu.Lock(); sizes = append(sizes, n); mu.Unlock() },
+				Proposed: func(_ uint64, n int) {
+					mu.Lock()
+					sizes = append(sizes, n)
+					mu.Unlock()
+				},
 				Apply: func(uint64) {
 					if holding.Load() {
 						<-hold
@@ -625,7 +632,10 @@ func TestContact_is_lost_by_both_sides_of_a_partition_and_comes_back(t *testing.
 				}
 			}
 		})
-		inContact := func(s *raftnodetest.Server) bool { ok, _ := s.Node().Contact(); return ok }
+		inContact := func(s *raftnodetest.Server) bool {
+			ok, _ := s.Node().Contact()
+			return ok
+		}
 		c.Eventually("all have contact", func() bool {
 			return !slices.ContainsFunc(c.Servers(), func(s *raftnodetest.Server) bool { return !inContact(s) })
 		})

@@ -38,7 +38,10 @@ func meteredCluster(t *testing.T, servers int, delay time.Duration) (*raftnodete
 				m.durable.Store(last)
 				return nil
 			},
-			StoreStable: func(string) error { m.durableAtTerm.Store(m.durable.Load()); return nil },
+			StoreStable: func(string) error {
+				m.durableAtTerm.Store(m.durable.Load())
+				return nil
+			},
 			Send: func(_ fsm.ServerID, rpc raftnode.RPC) error {
 				if rpc == raftnode.RPCHeartbeat {
 					m.heartbeats.Add(1)

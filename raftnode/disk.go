@@ -42,11 +42,13 @@ func openDisk(cfg *Config, id identity) (*disk, error) {
 		return nil, err
 	}
 	d := &disk{dir: cfg.DataDir, found: &damageReport{}}
-	if d.snaps, err = openSnapshots(cfg.DataDir, d.found, cfg.Logger.Named("snapshots")); err != nil {
+	d.snaps, err = openSnapshots(cfg.DataDir, d.found, cfg.Logger.Named("snapshots"))
+	if err != nil {
 		return nil, err
 	}
 	path := filepath.Join(cfg.DataDir, databaseFile)
-	if d.bolt, err = openBolt(path, false); err != nil {
+	d.bolt, err = openBolt(path, false)
+	if err != nil {
 		return nil, boltError(path, cfg.DataDir, err)
 	}
 	d.values = &checkedValues{store: d.bolt, values: verified.values}

@@ -287,11 +287,20 @@ func TestBadInput_log_file_gone(t *testing.T) {
 
 func TestBadInput_log_file_damaged(t *testing.T) {
 	for name, spoil := range map[string]func(b []byte) []byte{
-		"no database":             func([]byte) []byte { return []byte("this is no database at all, whatever its name says") },
-		"empty pages":             func(b []byte) []byte { clear(b[2*4096:]); return b },
-		"random pages":            func(b []byte) []byte { fill(b[2*4096:]); return b },
-		"both meta pages damaged": func(b []byte) []byte { clear(b[:2*4096]); return b },
-		"cut short":               func(b []byte) []byte { return b[:len(b)/4] },
+		"no database": func([]byte) []byte { return []byte("this is no database at all, whatever its name says") },
+		"empty pages": func(b []byte) []byte {
+			clear(b[2*4096:])
+			return b
+		},
+		"random pages": func(b []byte) []byte {
+			fill(b[2*4096:])
+			return b
+		},
+		"both meta pages damaged": func(b []byte) []byte {
+			clear(b[:2*4096])
+			return b
+		},
+		"cut short": func(b []byte) []byte { return b[:len(b)/4] },
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := single(t)

@@ -383,11 +383,17 @@ func TestTrap_the_read_gate_rejects_where_VerifyLeader_passes(t *testing.T) {
 		gate := newReadGate(n)
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan struct{})
-		go func() { gate.run(ctx); close(done) }()
+		go func() {
+			gate.run(ctx)
+			close(done)
+		}()
 
 		verify := old.raft.VerifyLeader()
 		read := make(chan error, 1)
-		go func() { _, err := gate.read(t.Context()); read <- err }()
+		go func() {
+			_, err := gate.read(t.Context())
+			read <- err
+		}()
 		synctest.Wait()
 		close(hold) // deliver the late response
 		verified := verify.Error()

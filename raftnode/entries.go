@@ -31,7 +31,8 @@ func (n *Node) Entries(ctx context.Context, after, through uint64) iter.Seq2[fsm
 		}
 		if errors.Is(err, errCompacted) {
 			var oldest uint64
-			if oldest, err = n.OldestIndex(); err == nil {
+			oldest, err = n.OldestIndex()
+			if err == nil {
 				err = &IndexError{Code: IndexTooOld, Index: after, Oldest: oldest, Newest: applied}
 			}
 		}

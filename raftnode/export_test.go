@@ -51,7 +51,8 @@ type Stored struct {
 // ReadStored opens a data directory as a starting server does. It also returns how often the directory was repaired.
 func ReadStored(cfg Config) (s Stored, repairs uint64, err error) {
 	cfg = cfg.withDefaults()
-	if s.Identity, _, err = loadIdentity(&cfg); err != nil {
+	s.Identity, _, err = loadIdentity(&cfg)
+	if err != nil {
 		return s, 0, err
 	}
 	d, err := openDisk(&cfg, s.Identity)

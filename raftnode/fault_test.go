@@ -95,7 +95,10 @@ func TestStore_that_fails_ends_the_server_and_the_others_continue(t *testing.T) 
 func TestStore_that_hangs_ends_the_leader_so_that_another_takes_over(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang := make(chan struct{})
-		b := &broken{logs: func() error { <-hang; return nil }}
+		b := &broken{logs: func() error {
+			<-hang
+			return nil
+		}}
 		c := raftnodetest.New(t, raftnodetest.Options{Configure: b.configure})
 		old := c.Ready()
 		c.Settle()
@@ -118,7 +121,10 @@ func TestStore_that_hangs_ends_the_leader_so_that_another_takes_over(t *testing.
 // and it needs this server for its quorum.
 func TestStore_that_is_slow_costs_the_leader_its_term_but_ends_no_server(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &broken{logs: func() error { time.Sleep(3 * time.Second); return nil }}
+		b := &broken{logs: func() error {
+			time.Sleep(3 * time.Second)
+			return nil
+		}}
 		c := raftnodetest.New(t, raftnodetest.Options{Configure: b.configure})
 		old := c.Ready()
 		c.Settle()

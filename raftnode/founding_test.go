@@ -138,7 +138,8 @@ func TestFounding_a_server_that_was_missing_at_the_first_start_is_accepted(t *te
 	for _, id := range []fsm.ServerID{"s2", "s1", "s3"} {
 		cfg := diskConfig(t.TempDir(), id, addresses)
 		fastTiming(&cfg)
-		if tr.servers[id] = run(t, cfg); len(tr.servers) > 1 {
+		tr.servers[id] = run(t, cfg)
+		if len(tr.servers) > 1 {
 			tr.leader(t)
 		}
 	}

@@ -110,7 +110,8 @@ func readHello(r io.Reader) (hello, error) {
 	var fields [3]string
 	for i := range fields {
 		var err error
-		if fields[i], err = readField(r); err != nil {
+		fields[i], err = readField(r)
+		if err != nil {
 			return hello{}, err
 		}
 	}

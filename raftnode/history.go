@@ -111,7 +111,8 @@ func (a *archive) stateAt(ctx context.Context, index, newest uint64) (*fsm.State
 	var err error
 	for range rebuildTries {
 		var state *fsm.State
-		if state, err = a.rebuild(ctx, index, newest); !errors.Is(err, errCompacted) {
+		state, err = a.rebuild(ctx, index, newest)
+		if !errors.Is(err, errCompacted) {
 			return state, err
 		}
 	}

@@ -48,7 +48,8 @@ func (l *lagWindow) reset() {
 }
 
 func (l *lagWindow) add(index uint64) {
-	if l.indexes = append(l.indexes, index); len(l.indexes) > int(laggingAfter/watchPeriod) {
+	l.indexes = append(l.indexes, index)
+	if len(l.indexes) > int(laggingAfter/watchPeriod) {
 		l.due.Store(l.indexes[0])
 		l.indexes = l.indexes[1:]
 	}

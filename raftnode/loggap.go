@@ -15,7 +15,8 @@ import (
 // nor replicated.
 func logRange(logs logReader, covered uint64) (first, last uint64, err error) {
 	defer recoverDamage(&err)
-	if first, err = logs.FirstIndex(); err == nil {
+	first, err = logs.FirstIndex()
+	if err == nil {
 		last, err = logs.LastIndex()
 	}
 	if err != nil {

@@ -82,7 +82,8 @@ func Open(cfg Config) (*Node, error) {
 	if err := repairFromLeader(&cfg, damage); err != nil {
 		return nil, err
 	}
-	if n, err = open(cfg); err == nil {
+	n, err = open(cfg)
+	if err == nil {
 		n.disk.found.repaired(cfg.Logger, damage.cause())
 	}
 	return n, err
@@ -197,7 +198,8 @@ func start(cfg Config, known *identityStore, parts Parts) (*Node, error) {
 	if err := n.learnLog(parts.Logs); err != nil {
 		return nil, err
 	}
-	if n.raft, err = newRaft(rc, n, logs); err != nil {
+	n.raft, err = newRaft(rc, n, logs)
+	if err != nil {
 		return nil, err
 	}
 	n.connect()

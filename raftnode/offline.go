@@ -71,7 +71,8 @@ func (o *Offline) CheckAgreed() error {
 // Range returns the lowest and highest index whose state can be rebuilt. The last entries may be uncommitted, since the
 // commit index is not stored.
 func (o *Offline) Range() (oldest, newest uint64, err error) {
-	if oldest, err = o.archive.oldest(); err != nil {
+	oldest, err = o.archive.oldest()
+	if err != nil {
 		return 0, 0, err
 	}
 	newest, err = o.newest()
@@ -176,7 +177,8 @@ func (o *Offline) checkRange(from, to uint64) error {
 		return err
 	}
 	if last == 0 { // a snapshot covers everything
-		if last, err = o.newest(); err != nil {
+		last, err = o.newest()
+		if err != nil {
 			return err
 		}
 		if to <= last {

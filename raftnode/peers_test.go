@@ -118,14 +118,16 @@ func TestHandshake_caller_falls_back_to_version_1(t *testing.T) {
 		head := make([]byte, 5)
 		_, err = io.ReadFull(conn, head)
 		require.NoError(t, err)
-		if done = string(head) == "WEIR\x01"; done {
+		done = string(head) == "WEIR\x01"
+		if done {
 			_, err = io.WriteString(conn, "WEIR\x01"+helloFields+"\x00")
 			require.NoError(t, err)
 			const fields, preVoteRPC = 1 + 3 + 25, 4
 			rest := make([]byte, fields+1)
 			n, _ := io.ReadFull(conn, rest)
 			require.GreaterOrEqual(t, n, fields)
-			if done = n > fields; done { // a server's first connection only looks for objections
+			done = n > fields
+			if done { // a server's first connection only looks for objections
 				require.EqualValues(t, preVoteRPC, rest[fields], "Raft's protocol must follow the three fields")
 			}
 		}

@@ -34,7 +34,8 @@ func (c *quorumCheck) run(ctx context.Context, t *leaderTerm) bool {
 		if s.Suffrage != raft.Voter {
 			continue
 		}
-		if voters++; s.ID == raft.ServerID(c.n.cfg.ID) {
+		voters++
+		if s.ID == raft.ServerID(c.n.cfg.ID) {
 			confirmations <- struct{}{}
 		} else {
 			c.routines.Go(func() { c.ask(ctx, s, t.term, confirmations) })

@@ -103,7 +103,8 @@ func Restore(c RestoreConfig) error {
 	if err != nil {
 		return err
 	}
-	if err = errors.Join(db.Close(), c.write()); err != nil {
+	err = errors.Join(db.Close(), c.write())
+	if err != nil {
 		for _, name := range []string{formatFile, formatFile + ".tmp", identityFile, identityFile + ".tmp", snapshotsDir, databaseFile} {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(c.DataDir, name)))
 		}

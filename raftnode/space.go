@@ -96,8 +96,11 @@ func (m *spaceMonitor) check(snapshotBytes int64) {
 func (m *spaceMonitor) maintainReserve(r *spaceReading, size int64) {
 	if r.free >= diskspace.Minimum {
 		m.exhausted = 0
-	} else if m.exhausted++; m.exhausted == exhaustedChecks {
-		m.release()
+	} else {
+		m.exhausted++
+		if m.exhausted == exhaustedChecks {
+			m.release()
+		}
 	}
 	if m.last.Load() == nil && diskspace.Reserved(m.dir) > size+diskspace.Minimum {
 		diskspace.Release(m.dir) // the configured size was lowered

@@ -24,7 +24,10 @@ func stateAge(s *raftnodetest.Server) time.Duration {
 
 func TestStall_single_server_keeps_its_term_through_slow_writes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &broken{logs: func() error { time.Sleep(2500 * time.Millisecond); return nil }}
+		b := &broken{logs: func() error {
+			time.Sleep(2500 * time.Millisecond)
+			return nil
+		}}
 		c := raftnodetest.New(t, raftnodetest.Options{Servers: 1, Configure: b.configure})
 		s := c.Ready()
 		time.Sleep(time.Second)
@@ -42,7 +45,10 @@ func TestStall_single_server_keeps_its_term_through_slow_writes(t *testing.T) {
 
 func TestStall_RPCs_queued_behind_a_slow_write_do_not_count_as_contact(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &broken{logs: func() error { time.Sleep(4 * time.Second); return nil }}
+		b := &broken{logs: func() error {
+			time.Sleep(4 * time.Second)
+			return nil
+		}}
 		c := raftnodetest.New(t, raftnodetest.Options{Configure: b.configure})
 		leader := c.Ready()
 		time.Sleep(time.Second)

@@ -155,10 +155,12 @@ func (s *stream) receive(raw net.Conn) {
 	var conn net.Conn = tracked
 	var other hello
 	err := withHandshakeTimeout(conn, func() (err error) {
-		if conn, err = s.secure(conn, s.tls.Accept); err != nil {
+		conn, err = s.secure(conn, s.tls.Accept)
+		if err != nil {
 			return err
 		}
-		if other, err = readHello(conn); err != nil {
+		other, err = readHello(conn)
+		if err != nil {
 			return err
 		}
 		verdict := cmp.Or(checkCertificate(conn, other.Server), other.checkVersion())
@@ -274,7 +276,8 @@ func (s *stream) connect(id fsm.ServerID, address string, version byte, timeout 
 	tracked := s.track(raw)
 	var conn net.Conn = tracked
 	err = withHandshakeTimeout(conn, func() (err error) {
-		if conn, err = s.secure(conn, s.tls.Connect); err != nil {
+		conn, err = s.secure(conn, s.tls.Connect)
+		if err != nil {
 			return err
 		}
 		if err := writeHello(conn, s.auth.self(), version); err != nil {

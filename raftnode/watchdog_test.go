@@ -206,7 +206,10 @@ func TestSlowWritesAndStuckSnapshotsAreReported(t *testing.T) {
 		result := make(chan error)
 		c := newWatched(t, 1, func(cfg *raftnode.Config) {
 			cfg.SnapshotThreshold = 2
-			cfg.Faults.StoreLogs = func(uint64, uint64) error { time.Sleep(time.Duration(delay.Swap(0))); return nil }
+			cfg.Faults.StoreLogs = func(uint64, uint64) error {
+				time.Sleep(time.Duration(delay.Swap(0)))
+				return nil
+			}
 			cfg.Faults.StoreSnapshot = func() error { return <-result }
 		})
 		node := c.Leader().Node()

@@ -66,7 +66,10 @@ func (c *Client) recordSuccess(address string) {
 	c.discovering.Do(func() {
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan struct{})
-		c.stopDiscovery = func() { cancel(); <-done }
+		c.stopDiscovery = func() {
+			cancel()
+			<-done
+		}
 		go func() {
 			defer close(done)
 			for clock.Sleep(ctx, clock.SystemTimers{}, discoveryPeriod) == nil {

@@ -43,7 +43,8 @@ func (c *Client) AdmitMany(ctx context.Context, req *weirv1.AdmitManyRequest) ([
 	header := chosenHeader(ctx, req.GetHeader())
 	if header.GetRequestId() == "" {
 		var err error
-		if header, err = c.NewRequest(ctx); err != nil {
+		header, err = c.NewRequest(ctx)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -126,7 +126,8 @@ func TestStaleTermLeavesTheRequestIDUsable(t *testing.T) {
 		c.Log.Seed(t)
 		stale := 3
 		c.Server("s1").SetHooks(apitest.Hooks{Before: func(_ context.Context, p []fsm.Proposal) error {
-			if stale--; stale >= 0 {
+			stale--
+			if stale >= 0 {
 				return &server.RejectedError{Verdict: fsm.Verdict{
 					Reason: fsm.StaleTerm, Facts: fsm.Facts{Term: 9, Server: "s2"}, Index: 4,
 				}}
@@ -233,7 +234,8 @@ func TestUncachedRejectionLeavesTheOutcomeUnknown(t *testing.T) {
 		c := apitest.New(t, 1)
 		calls := 0
 		c.Server("s1").SetHooks(apitest.Hooks{Before: func(context.Context, []fsm.Proposal) error {
-			if calls++; calls == 1 {
+			calls++
+			if calls == 1 {
 				return &server.Error{Kind: server.UnknownOutcome}
 			}
 			return &server.Error{Kind: server.TooLarge}

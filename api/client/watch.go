@@ -69,7 +69,8 @@ func (w *watch) open(ctx context.Context) (first *weirv1.WatchResponse, _ *Error
 	e := w.client.findServer(search, func(address string) *Error {
 		e := w.dial(ctx, search, address)
 		if e == nil {
-			if first, e = w.next(search); e != nil {
+			first, e = w.next(search)
+			if e != nil {
 				w.close()
 			}
 		}
@@ -98,7 +99,8 @@ func (w *watch) dial(ctx, search context.Context, address string) *Error {
 	ctx, cancelStream := context.WithCancel(ctx)
 	defer context.AfterFunc(try, cancelStream)()
 	w.address, w.close = address, cancelStream
-	if w.stream, err = weirv1.NewChangesClient(cc).Watch(ctx, w.req); err != nil {
+	w.stream, err = weirv1.NewChangesClient(cc).Watch(ctx, w.req)
+	if err != nil {
 		cancelStream()
 		return decode(err, address, false)
 	}
@@ -113,7 +115,8 @@ func (w *watch) next(ctx context.Context) (*weirv1.WatchResponse, *Error) {
 		if err != nil {
 			return nil, decode(err, w.address, false)
 		}
-		if held = append(held, resp.GetChanges()...); !resp.GetFragment() {
+		held = append(held, resp.GetChanges()...)
+		if !resp.GetFragment() {
 			resp.Changes, w.req.AfterIndex, w.req.Generation = held, resp.GetIndex(), resp.GetGeneration()
 			return resp, nil
 		}

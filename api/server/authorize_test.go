@@ -133,7 +133,8 @@ func TestEveryRoleAgainstEveryMethod(t *testing.T) {
 						err, allowed := callNaming(ctx, cc, m, name), mayCall(role, m, name == "me")
 						require.Equal(t, allowed, status.Code(err) != codes.PermissionDenied, "%s calls %s for %s (%s): %v",
 							role, m.FullName(), name, route, err)
-						if counts[allowed]++; !allowed {
+						counts[allowed]++
+						if !allowed {
 							st, info, _, _ := details(t, err)
 							require.Equal(t, "PERMISSION_DENIED", info.GetReason())
 							require.Regexp(t, "certificate me."+role+".weir .* weir tls issue", st.Message())

@@ -116,7 +116,8 @@ func (s *Server) GetBarrier(ctx context.Context, req *weirv1.GetBarrierRequest) 
 	b, open := view.Barrier(key)
 	if !open {
 		over := false
-		if b, over = view.BarrierRecord(key); !over {
+		b, over = view.BarrierRecord(key)
+		if !over {
 			return nil, unknownBarrier(view, req.GetChangefeed(), key)
 		}
 	}

@@ -113,7 +113,8 @@ func memberChanges(d fsm.Diff, yield func(*change) bool) bool {
 func nodeChanges(d fsm.Diff, yield func(*change) bool) bool {
 	for delta := range d.Nodes() {
 		renewed := delta.Before
-		if renewed.LastTick = delta.After.LastTick; renewed == delta.After {
+		renewed.LastTick = delta.After.LastTick
+		if renewed == delta.After {
 			continue
 		}
 		typ, row, view := latest(d, &delta)

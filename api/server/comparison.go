@@ -153,7 +153,8 @@ func (p *tablePass) retry(ctx context.Context, reason, detail string, took time.
 	}
 	p.update(func() { p.found.Reason, p.found.Detail = reason, detail })
 	p.scan, p.blockedFor = p.scan/4, p.blockedFor+took+slicePause
-	if p.ended = !mayPass || p.blockedFor > obstaclePatience; p.ended {
+	p.ended = !mayPass || p.blockedFor > obstaclePatience
+	if p.ended {
 		return nil
 	}
 	return p.server.sleep(ctx, slicePause)

@@ -43,7 +43,8 @@ func (s *Server) ListEntries(ctx context.Context, req *weirv1.ListEntriesRequest
 		return nil, err
 	}
 	resp := &weirv1.ListEntriesResponse{Header: header}
-	if resp.OldestIndex, err = log.OldestIndex(); err != nil {
+	resp.OldestIndex, err = log.OldestIndex()
+	if err != nil {
 		return nil, err
 	}
 	after, through, err := entryRange(req, border, resp.GetOldestIndex(), view.Meta().Index)
@@ -146,7 +147,8 @@ func describeEntry(e *replayedEntry, req *weirv1.ListEntriesRequest) *weirv1.Log
 		if !c.matches(f) {
 			continue
 		}
-		if out.ChangeCount++; out.GetChangeCount() <= maxEntryItems && size < maxEntrySize {
+		out.ChangeCount++
+		if out.GetChangeCount() <= maxEntryItems && size < maxEntrySize {
 			message := c.message(e.Index)
 			out.Changes, size = append(out.Changes, message), size+proto.Size(message)
 		}

@@ -296,7 +296,8 @@ func TestDeprecatedConfigFieldsStillServe(t *testing.T) {
 		cl := c.Client("s2")
 		h, err := cl.StartDrain(t.Context(), "n1")
 		require.NoError(t, err)
-		if _, err = cl.StateAt(t.Context(), h.GetIndex()-1, nil); history {
+		_, err = cl.StateAt(t.Context(), h.GetIndex()-1, nil)
+		if history {
 			require.NoError(t, err)
 		} else {
 			require.Equal(t, "INDEX_TOO_OLD", client.Reason(err))

@@ -279,7 +279,8 @@ func TestInterruptedBatchCanBeRetried(t *testing.T) {
 	}
 	entries := 0
 	c.Server("s1").SetHooks(apitest.Hooks{Before: func(context.Context, []fsm.Proposal) error {
-		if entries++; entries == 2 {
+		entries++
+		if entries == 2 {
 			return &server.Error{Kind: server.NotLeader}
 		}
 		return nil

@@ -181,7 +181,8 @@ func (s *Server) decide(ctx context.Context, req mutation, decide decider) (fsm.
 		if err != nil {
 			return err
 		}
-		if verdict = verdicts[0]; p.MayReplan(verdict) {
+		verdict = verdicts[0]
+		if p.MayReplan(verdict) {
 			return &RejectedError{Verdict: verdict}
 		}
 		return nil

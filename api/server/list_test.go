@@ -264,9 +264,18 @@ func TestChangefeedsTablesAndNodesAreListedPageByPage(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, workers, 3)
 	for reason, call := range map[string]func(context.Context) error{
-		"UNKNOWN_NODE":       func(ctx context.Context) error { _, err := cl.Node(ctx, "x", nil); return err },
-		"UNKNOWN_CHANGEFEED": func(ctx context.Context) error { _, err := cl.Tables(ctx, "x", nil); return err },
-		"UNKNOWN_DISPATCHER": func(ctx context.Context) error { _, err := cl.Dispatcher(ctx, 99, nil); return err },
+		"UNKNOWN_NODE": func(ctx context.Context) error {
+			_, err := cl.Node(ctx, "x", nil)
+			return err
+		},
+		"UNKNOWN_CHANGEFEED": func(ctx context.Context) error {
+			_, err := cl.Tables(ctx, "x", nil)
+			return err
+		},
+		"UNKNOWN_DISPATCHER": func(ctx context.Context) error {
+			_, err := cl.Dispatcher(ctx, 99, nil)
+			return err
+		},
 	} {
 		require.Equal(t, reason, asError(t, call(ctx)).Reason)
 	}

@@ -152,10 +152,12 @@ func (s *Server) WaitOperator(
 			return nil, &Error{Kind: ShuttingDown}
 		case <-ticker.C():
 		}
-		if view, header, err = s.refreshView(view, header); err != nil {
+		view, header, err = s.refreshView(view, header)
+		if err != nil {
 			return nil, err
 		}
-		if op, err = operatorOf(view, req.GetOpId()); err != nil {
+		op, err = operatorOf(view, req.GetOpId())
+		if err != nil {
 			return nil, err
 		}
 	}

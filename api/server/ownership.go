@@ -49,7 +49,8 @@ func (s *Server) ListOwnership(ctx context.Context, req *weirv1.ListOwnershipReq
 	case index > now: // another server sent the previous page
 		return nil, &Error{Kind: IndexNotReached, Have: now, Want: index}
 	default:
-		if view, err = s.stateAt(ctx, log, index); err != nil {
+		view, err = s.stateAt(ctx, log, index)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -139,7 +140,8 @@ func (p *ownershipColumns) add(feed string, table *fsm.Table, row *fsm.Dispatche
 	r.Ids, r.Operators = append(r.Ids, uint64(row.ID)), append(r.Operators, uint64(row.Slot))
 	r.Owners, r.Phases = append(r.Owners, p.owners[row.Incarnation]), append(r.Phases, uint32(row.Phase))
 	const numbersAndTags = 14
-	if p.size += numbersAndTags; row.Slot != 0 {
+	p.size += numbersAndTags
+	if row.Slot != 0 {
 		p.size += binary.MaxVarintLen64
 	}
 	if !p.omitKeys {

@@ -22,7 +22,8 @@ const maxPlans = 8
 func (s *Server) mutatePlanned(ctx context.Context, req mutation) (fsm.Verdict, error) {
 	return s.runJob(ctx, req, func(ctx context.Context, view *fsm.View, commit func(fsm.Command) error) (err error) {
 		for range maxPlans {
-			if view, err = s.viewToPlan(ctx, view, req); err != nil {
+			view, err = s.viewToPlan(ctx, view, req)
+			if err != nil {
 				return err
 			}
 			err = s.planAndCommit(ctx, view, req, commit)
@@ -44,7 +45,8 @@ func (s *Server) viewToPlan(ctx context.Context, view *fsm.View, req mutation) (
 	update, _ := req.(*weirv1.UpdateChangefeedRequest)
 	for waited := time.Duration(0); ; waited += pollPeriod {
 		if view == nil {
-			if view, err = s.replica.Read(ctx); err != nil {
+			view, err = s.replica.Read(ctx)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -112,7 +114,8 @@ type plannedRequest struct {
 func (s *Server) plan(ctx context.Context, view *fsm.View, req mutation) (p plannedRequest, err error) {
 	p.resolved = req
 	if _, split := req.(*weirv1.AdmitOperatorRequest); !split { // a URI with a password must not reach an agent
-		if p.command, err = commandOf(view, req); err != nil {
+		p.command, err = commandOf(view, req)
+		if err != nil {
 			return p, err
 		}
 	}
@@ -121,13 +124,15 @@ func (s *Server) plan(ctx context.Context, view *fsm.View, req mutation) (p plan
 		return p, err
 	}
 	if !planning.Needed(req) {
-		if p.checked.Task = planning.UnvalidatedTask(req, target); p.checked.Task != nil {
+		p.checked.Task = planning.UnvalidatedTask(req, target)
+		if p.checked.Task != nil {
 			p.checked.Warnings, err = s.checkUnvalidated(ctx, p.checked.Task)
 		}
 		return p, err
 	}
 	p.resolved = proto.CloneOf(req)
-	if p.checked, err = planning.Resolve(ctx, s.runTask, p.resolved, target); err != nil {
+	p.checked, err = planning.Resolve(ctx, s.runTask, p.resolved, target)
+	if err != nil {
 		return p, err
 	}
 	if size := proto.Size(p.resolved); size > s.limits.Command {

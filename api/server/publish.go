@@ -46,7 +46,8 @@ func (s *Server) prepareTables(ctx context.Context, view *fsm.View, req, resolve
 	if err != nil || task == nil {
 		return err
 	}
-	if view, err = s.leaderView(); err != nil {
+	view, err = s.leaderView()
+	if err != nil {
 		return err
 	}
 	if v := s.dryRun(view, s.stampedAt(view, s.jobProposal(req, add))); !v.OK() && !overtaken(req, v) {
@@ -59,7 +60,8 @@ func (s *Server) prepareTables(ctx context.Context, view *fsm.View, req, resolve
 	if err != nil || result.GetStart() == nil {
 		return err
 	}
-	if add.Start, err = position.Decode(result.GetStart()); err != nil {
+	add.Start, err = position.Decode(result.GetStart())
+	if err != nil {
 		return &Error{Kind: Internal, Err: err}
 	}
 	return nil

@@ -62,7 +62,8 @@ func TestTablesArePlannedAgainIfTheWatermarkPassesTheirStart(t *testing.T) {
 					if task.GetKind() == weirv1.TaskKind_TASK_KIND_PLAN_TABLES {
 						late--
 					}
-					if result.Tables, result.Start.Ts = task.GetTables(), 150; late >= 0 {
+					result.Tables, result.Start.Ts = task.GetTables(), 150
+					if late >= 0 {
 						result.Start.Ts = 50
 					}
 				}

@@ -127,7 +127,8 @@ func (c *stateCache) nearest(index uint64) (best cachedState, ok bool) {
 		}
 	}
 	c.mu.Unlock()
-	if best.idle = 0; ok {
+	best.idle = 0
+	if ok {
 		c.put(best)
 	}
 	return best, ok
@@ -172,7 +173,8 @@ func (s *Server) stateAt(ctx context.Context, log Log, index uint64) (*fsm.View,
 	if base.index >= oldest {
 		s.states.dropRebuilt() // keep at most one full copy
 	}
-	if base.view, err = s.replica.StateAt(ctx, base.index); err != nil {
+	base.view, err = s.replica.StateAt(ctx, base.index)
+	if err != nil {
 		return nil, err
 	}
 	s.states.put(base)

@@ -115,7 +115,8 @@ func New(config Config) (*Server, error) {
 	s.registerAgentWork()
 	healthv1.RegisterHealthServer(s.grpc, s.health)
 	reflection.Register(s.grpc)
-	if s.gateway, err = s.newGateway(); err != nil {
+	s.gateway, err = s.newGateway()
+	if err != nil {
 		return nil, err
 	}
 	grpctls.Deny(config.Credentials, s.checkNotWithdrawn)
@@ -163,7 +164,8 @@ func (s *Server) Run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		s.stop()
-		if err = <-served; errors.Is(err, grpc.ErrServerStopped) { // stopped before Serve started
+		err = <-served
+		if errors.Is(err, grpc.ErrServerStopped) { // stopped before Serve started
 			err = nil
 		}
 	case err = <-served:
@@ -207,7 +209,8 @@ func (s *Server) drained(done <-chan struct{}) bool {
 		case <-timer.C():
 			return false
 		case <-ticker.C():
-			if idle++; !s.watchedAtStop || s.calls.Load() > 0 {
+			idle++
+			if !s.watchedAtStop || s.calls.Load() > 0 {
 				idle = 0
 			}
 		}

@@ -129,9 +129,18 @@ func TestSessionMustStartWithHello(t *testing.T) {
 // A session ends on a term change, loss of quorum or shutdown, even if its handler is stuck.
 func TestASessionEndsWithItsTerm(t *testing.T) {
 	for name, end := range map[string]func(*apitest.Cluster) error{
-		"another leader":   func(c *apitest.Cluster) error { c.Lead("s2"); return nil },
-		"a later term":     func(c *apitest.Cluster) error { c.Lead("s1"); return nil },
-		"no contact":       func(c *apitest.Cluster) error { c.Server("s1").SetContact(false); return nil },
+		"another leader": func(c *apitest.Cluster) error {
+			c.Lead("s2")
+			return nil
+		},
+		"a later term": func(c *apitest.Cluster) error {
+			c.Lead("s1")
+			return nil
+		},
+		"no contact": func(c *apitest.Cluster) error {
+			c.Server("s1").SetContact(false)
+			return nil
+		},
 		"the server stops": func(c *apitest.Cluster) error { return c.Stop("s1") },
 	} {
 		for how, deaf := range map[string]bool{"served": false, "hung": true} {

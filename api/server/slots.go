@@ -46,7 +46,8 @@ func (s *Server) createWithSlot(
 	if err != nil {
 		return err
 	}
-	if create.Start, err = position.Decode(result.GetStart()); err != nil {
+	create.Start, err = position.Decode(result.GetStart())
+	if err != nil {
 		return &Error{Kind: Internal, Err: err}
 	}
 	s.plugins.Store(id, result.GetPlugin())
@@ -182,7 +183,8 @@ func (s *Server) cleanUp(ctx context.Context, name string) error {
 		}
 		return s.cleanUp(ctx, name)
 	}
-	if err = s.dropSlots(ctx, view, feed); err == nil {
+	err = s.dropSlots(ctx, view, feed)
+	if err == nil {
 		return advance(fsm.CleanupDone, "", "")
 	}
 	if e, ok := errors.AsType[*taskError](err); ok {

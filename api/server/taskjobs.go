@@ -60,7 +60,8 @@ func (s *Server) runTaskJob(ctx context.Context, req mutation) (fsm.Verdict, err
 			if err := s.sleep(ctx, pollPeriod); err != nil {
 				return err
 			}
-			if view, err = s.leaderView(); err != nil {
+			view, err = s.leaderView()
+			if err != nil {
 				return err
 			}
 		}
@@ -71,7 +72,8 @@ func (s *Server) runTaskJob(ctx context.Context, req mutation) (fsm.Verdict, err
 func (s *Server) dryRunTask(view *fsm.View, req mutation, problem error) (fsm.Verdict, error) {
 	record := &fsm.RecordVerdict{Reason: fsm.Accepted}
 	if problem != nil {
-		if record = recordOf(problem); record == nil {
+		record = recordOf(problem)
+		if record == nil {
 			return fsm.Verdict{}, problem
 		}
 	}

@@ -151,7 +151,8 @@ func (b *verificationBoard) age(elapsed time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id, r := range b.byID {
-		if r.idle += elapsed; r.idle > abandonAfter {
+		r.idle += elapsed
+		if r.idle > abandonAfter {
 			r.cancel(errVerificationCanceled)
 			delete(b.byID, id)
 		}

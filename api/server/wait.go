@@ -86,12 +86,14 @@ func (s *Server) WaitChangefeed(ctx context.Context, req *weirv1.WaitChangefeedR
 		return nil, malformed("position", "has an unknown stage")
 	}
 	if position.IsZero(req.GetPosition()) {
-		if at, err = s.sourcePosition(ctx, feed); err != nil {
+		at, err = s.sourcePosition(ctx, feed)
+		if err != nil {
 			return nil, err
 		}
 	}
 	for {
-		if view, err = s.leaderView(); err != nil {
+		view, err = s.leaderView()
+		if err != nil {
 			return nil, err
 		}
 		lacks, pause, err := s.lacking(ctx, view, req.GetName(), at)

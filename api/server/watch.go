@@ -74,8 +74,10 @@ func (w *watcher) start(ctx context.Context) error {
 		return err
 	}
 	// A restored log may never reach the index, so a newer generation is rejected before the wait.
-	if w.generation = uint64(view.Meta().Generation); w.generation <= w.req.GetGeneration() || w.req.GetGeneration() == 0 {
-		if view, _, err = w.server.staleView(ctx, w.req.GetAfterIndex()); err != nil {
+	w.generation = uint64(view.Meta().Generation)
+	if w.generation <= w.req.GetGeneration() || w.req.GetGeneration() == 0 {
+		view, _, err = w.server.staleView(ctx, w.req.GetAfterIndex())
+		if err != nil {
 			return err
 		}
 	}
@@ -140,7 +142,8 @@ func (w *watcher) deliver(r bufferRead, progressDue bool) error {
 			return err
 		}
 	}
-	if w.index = r.through; len(w.pending) == 0 && !progressDue {
+	w.index = r.through
+	if len(w.pending) == 0 && !progressDue {
 		return nil
 	}
 	return w.flush(false)

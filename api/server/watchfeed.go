@@ -143,7 +143,8 @@ func (s *Server) backfill(ctx context.Context, log Log, buffer *watchBuffer, ind
 	var batches []*changeBatch
 	err = s.newReplayer(log, view, index).each(ctx, through, func(e *replayedEntry) bool {
 		if batch := newChangeBatch(e); len(batch.changes) > 0 {
-			if batches = append(batches, batch); len(batches) > 1 { // the oldest batch does not count
+			batches = append(batches, batch)
+			if len(batches) > 1 { // the oldest batch does not count
 				room -= batch.size
 			}
 		}

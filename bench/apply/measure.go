@@ -54,7 +54,8 @@ func measureHeap(n int, seed uint64) (*world, heap, error) {
 	without := liveHeap()
 	h.Built = float64(with-without) / float64(n)
 	var err error
-	if w.state, err = logcodec.ReadSnapshot(bytes.NewReader(snapshot.Bytes())); err != nil {
+	w.state, err = logcodec.ReadSnapshot(bytes.NewReader(snapshot.Bytes()))
+	if err != nil {
 		return nil, h, fmt.Errorf("read snapshot: %w", err)
 	}
 	h.Restored = float64(liveHeap()-without) / float64(n)
@@ -182,8 +183,11 @@ func serve(n int, seed uint64, history int, in io.Reader, out io.Writer) error {
 	var err error
 	if (callgrind{}).present() {
 		c.w = newWorld(n, seed)
-	} else if c.w, h, err = measureHeap(n, seed); err != nil {
-		return err
+	} else {
+		c.w, h, err = measureHeap(n, seed)
+		if err != nil {
+			return err
+		}
 	}
 	before := liveHeap()
 	c.w.warm(history)

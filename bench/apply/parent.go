@@ -152,7 +152,8 @@ func (o options) countInstructions(n int) (float64, error) {
 	dir := o.keep
 	if dir == "" {
 		var err error
-		if dir, err = os.MkdirTemp("", "weir-apply-"); err != nil {
+		dir, err = os.MkdirTemp("", "weir-apply-")
+		if err != nil {
 			return 0, fmt.Errorf("create a temporary directory: %w", err)
 		}
 		defer func() { _ = os.RemoveAll(dir) }() // best effort

@@ -71,10 +71,12 @@ func compare(ctx context.Context, args []string) error {
 }
 
 func (c *comparison) prepare(ctx context.Context) (err error) {
-	if c.self, err = os.Executable(); err != nil {
+	c.self, err = os.Executable()
+	if err != nil {
 		return fmt.Errorf("find this program: %w", err)
 	}
-	if c.dir, err = filepath.Abs(c.dir); err != nil {
+	c.dir, err = filepath.Abs(c.dir)
+	if err != nil {
 		return fmt.Errorf("resolve directory: %w", err)
 	}
 	if err := os.MkdirAll(c.dir, 0o750); err != nil {

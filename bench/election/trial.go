@@ -63,16 +63,19 @@ func (c *comparison) runContender(ctx context.Context, subject contender, dir st
 	} else if err := createSinks(ctx, dir); err != nil {
 		return err
 	}
-	if s.net, err = hosts.New(cfg.Names(), []uint16{cluster.RaftPort, cluster.GRPCPort}, c.seed); err != nil {
+	s.net, err = hosts.New(cfg.Names(), []uint16{cluster.RaftPort, cluster.GRPCPort}, c.seed)
+	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.net.Close()) }()
 	cfg.Hosts = s.net
-	if s.cluster, err = cluster.New(cfg); err != nil {
+	s.cluster, err = cluster.New(cfg)
+	if err != nil {
 		return err
 	}
 	defer s.cluster.Stop(5 * time.Second)
-	if s.recorder, err = history.NewRecorder(s.path("history.jsonl")); err != nil {
+	s.recorder, err = history.NewRecorder(s.path("history.jsonl"))
+	if err != nil {
 		return err
 	}
 	if err := s.cluster.Start(); err != nil {
@@ -80,7 +83,8 @@ func (c *comparison) runContender(ctx context.Context, subject contender, dir st
 	}
 	stop := func() error { return nil }
 	if subject.weir {
-		if stop, err = s.replicate(ctx); err != nil {
+		stop, err = s.replicate(ctx)
+		if err != nil {
 			return err
 		}
 	}

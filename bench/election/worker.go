@@ -45,7 +45,8 @@ func work(ctx context.Context, args []string) error {
 	}
 	w := &worker{node: *node, verify: os.Getenv(verifyEnv) == "1", incarnation: strconv.Itoa(os.Getpid())}
 	var err error
-	if w.ledger, err = openLedger(*path, *node); err != nil {
+	w.ledger, err = openLedger(*path, *node)
+	if err != nil {
 		return err
 	}
 	for shard := range shards {

@@ -55,14 +55,17 @@ func run(ctx context.Context, o *options) (err error) {
 		return fmt.Errorf("-run: %w", err)
 	}
 	trials, lines := plan(o)
-	if trials = slices.DeleteFunc(trials, func(t trial) bool { return !selected.MatchString(t.name) }); len(trials) == 0 {
+	trials = slices.DeleteFunc(trials, func(t trial) bool { return !selected.MatchString(t.name) })
+	if len(trials) == 0 {
 		return errors.New("-run matches no trial; their names begin with copy, backlog, lag and cpu")
 	}
-	if o.weir, err = filepath.Abs(o.weir); err != nil {
+	o.weir, err = filepath.Abs(o.weir)
+	if err != nil {
 		return err
 	}
 	b := &testbed{options: o, servers: make(map[role]*database.Server)}
-	if b.dir, err = os.MkdirTemp(o.dir, "weir-rows-"); err != nil {
+	b.dir, err = os.MkdirTemp(o.dir, "weir-rows-")
+	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.close()) }()
@@ -78,7 +81,8 @@ func run(ctx context.Context, o *options) (err error) {
 		record(report, lines, measured)
 		slices.Reverse(trials)
 	}
-	if fmt.Print(report.Table()); o.docs == "" {
+	fmt.Print(report.Table())
+	if o.docs == "" {
 		return nil
 	}
 	return report.Publish(o.docs)
@@ -91,7 +95,8 @@ func (b *testbed) round(ctx context.Context, trials []trial) (map[string]figures
 		began := time.Now()
 		limited, cancel := context.WithTimeout(ctx, trialTimeout)
 		f, err := t.workload(limited, b, t.replicator, t.sink)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			return nil, fmt.Errorf("%s: %w", t.name, err)
 		}
 		measured[t.name] = f

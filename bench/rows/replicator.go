@@ -95,7 +95,8 @@ type weir struct {
 
 func (w *weir) prepare(ctx context.Context, b *testbed, from, to *db) (err error) {
 	w.from, w.to, w.agents, w.changefeeds = from, to, max(w.agents, 1), max(w.changefeeds, 1)
-	if w.dir, err = os.MkdirTemp(b.dir, "cluster-"); err != nil {
+	w.dir, err = os.MkdirTemp(b.dir, "cluster-")
+	if err != nil {
 		return err
 	}
 	w.cluster, err = cluster.New(cluster.Config{Dir: w.dir, Binary: b.options.weir, Servers: 3, Agents: w.agents, NoLedger: true})

@@ -74,10 +74,12 @@ func (b *testbed) newDB(ctx context.Context, r role, tables int) (*db, error) {
 	}
 	b.created++
 	d := &db{tables: tables}
-	if d.Database, err = s.Create(ctx, fmt.Sprintf("rows%d", b.created)); err != nil {
+	d.Database, err = s.Create(ctx, fmt.Sprintf("rows%d", b.created))
+	if err != nil {
 		return nil, err
 	}
-	if d.pool, err = d.Open(); err != nil {
+	d.pool, err = d.Open()
+	if err != nil {
 		return nil, err
 	}
 	text := "text"

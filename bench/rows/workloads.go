@@ -75,7 +75,8 @@ func (b *testbed) fill(ctx context.Context) (err error) {
 	if b.filled != nil {
 		return nil
 	}
-	if b.filled, err = b.newDB(ctx, source, 1); err != nil {
+	b.filled, err = b.newDB(ctx, source, 1)
+	if err != nil {
 		return err
 	}
 	err = b.filled.exec(ctx,
@@ -103,7 +104,8 @@ func initialCopy(ctx context.Context, b *testbed, r replicator, sink role) (figu
 		}
 		// Each span is copied in key order.
 		err := to.await(ctx, fmt.Sprintf("count(*) = 4 FROM t0 WHERE id IN (%d, %d, %d, %d)", rows/4, rows/2, 3*rows/4, rows))
-		if f["time"] = time.Since(began).Seconds(); err != nil {
+		f["time"] = time.Since(began).Seconds()
+		if err != nil {
 			return err
 		}
 		return to.verify(ctx, b.filledSum)

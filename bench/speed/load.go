@@ -51,7 +51,8 @@ func loop(clients int, d time.Duration, call func(client int) error) ([]time.Dur
 	for i := range clients {
 		group.Go(func() {
 			for began := time.Now(); began.Before(end); began = time.Now() {
-				if errs[i] = call(i); errs[i] != nil {
+				errs[i] = call(i)
+				if errs[i] != nil {
 					return
 				}
 				latencies[i] = append(latencies[i], time.Since(began))

@@ -74,7 +74,8 @@ func (n *node) start(ctx context.Context, w *weirCluster, leaseMS uint32) error 
 	}
 	w.learn(r.GetHeader())
 	n.incarnation = r.GetIncarnation()
-	if n.stream, err = sessions.Session(ctx); err != nil {
+	n.stream, err = sessions.Session(ctx)
+	if err != nil {
 		return err
 	}
 	n.send(&weirv1.SessionRequest{Message: &weirv1.SessionRequest_Hello{Hello: &weirv1.Hello{
@@ -163,7 +164,8 @@ func (n *node) execute(orders *weirv1.Orders) (reports []*weirv1.PlacementReport
 		report := &weirv1.PlacementReport{
 			Placement: &weirv1.PlacementPosition{Dispatcher: key.dispatcher, Epoch: key.epoch}, What: weirv1.ReportKind_REPORT_KIND_RUNNING,
 		}
-		if p.stopped = p.stopped || order.GetKind() == weirv1.OrderKind_ORDER_KIND_STOP; p.stopped {
+		p.stopped = p.stopped || order.GetKind() == weirv1.OrderKind_ORDER_KIND_STOP
+		if p.stopped {
 			report.What, report.Placement.Position = weirv1.ReportKind_REPORT_KIND_STOPPED, p.start
 		}
 		reports = append(reports, report)
@@ -179,7 +181,8 @@ func (n *node) acknowledged(ack *weirv1.ReportAck) {
 		key := pair{r.GetPair().GetDispatcher(), r.GetPair().GetEpoch()}
 		p, running := n.placements[key], r.GetWhat() == weirv1.ReportKind_REPORT_KIND_RUNNING
 		if p != nil && p.counted != running {
-			if p.counted = running; running {
+			p.counted = running
+			if running {
 				n.hashes[p.changefeed] += key.hash()
 				n.count++
 			} else {

@@ -75,7 +75,8 @@ func (w *weirCluster) measureOwnership(ctx context.Context, address string) (uin
 		req := &weirv1.ListOwnershipRequest{AtIndex: at, Read: &weirv1.ReadOptions{Consistency: weirv1.Consistency_CONSISTENCY_STALE}}
 		for began := time.Now(); ; {
 			page, err := weirv1.NewOverviewClient(conn).ListOwnership(ctx, req)
-			if req.PageToken = page.GetNextPageToken(); req.GetPageToken() == "" {
+			req.PageToken = page.GetNextPageToken()
+			if req.GetPageToken() == "" {
 				w.record(cost(name, "ms", 0), time.Since(began).Seconds()*1000)
 				return page.GetAtIndex(), err
 			}

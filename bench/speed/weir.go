@@ -43,7 +43,8 @@ func (b *bench) withWeir(ctx context.Context, flags []string, use func(*weirClus
 		c.commands = append(c.commands, slices.Concat(command, flags, b.weirFlags))
 	}
 	w := &weirCluster{cluster: c}
-	if w.admin, err = client.New(client.Config{Addresses: c.addresses, By: "bench"}); err != nil {
+	w.admin, err = client.New(client.Config{Addresses: c.addresses, By: "bench"})
+	if err != nil {
 		return err
 	}
 	defer w.close()
@@ -84,7 +85,8 @@ func (w *weirCluster) findLeader(ctx context.Context) error {
 		return err
 	}
 	w.learn(status.GetHeader())
-	if w.leader = slices.Index(w.addresses, status.GetLeaderAddress()); w.leader < 0 {
+	w.leader = slices.Index(w.addresses, status.GetLeaderAddress())
+	if w.leader < 0 {
 		return errors.New("the leader has not announced its address")
 	}
 	return nil

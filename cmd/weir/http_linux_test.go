@@ -50,7 +50,10 @@ func reasonFor(t *testing.T, address, method string, body io.Reader) string {
 
 type endless struct{}
 
-func (endless) Read(p []byte) (int, error) { clear(p); return len(p), nil }
+func (endless) Read(p []byte) (int, error) {
+	clear(p)
+	return len(p), nil
+}
 
 // Without the limits, each kind of request here would take the server past the cap.
 func TestHTTPLimitsUnderAMemoryCap(t *testing.T) {

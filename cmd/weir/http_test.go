@@ -77,7 +77,10 @@ func TestCurlExamples(t *testing.T) {
 	operator := ca.Files("ann.operator", time.Hour)
 	secure, _, _ := startHTTPServer(t, ca.Files("s1.server", time.Hour))
 	dev, out, _ := startDev(t)
-	defer func() { _ = dev.Process.Signal(syscall.SIGTERM); _ = dev.Wait() }()
+	defer func() {
+		_ = dev.Process.Signal(syscall.SIGTERM)
+		_ = dev.Wait()
+	}()
 	console := regexp.MustCompile(`console at (http://\S+)/\n`).FindStringSubmatch(out.String())
 	require.NotNil(t, console, out)
 	require.Contains(t, runBash(t, "", "curl -sSf "+console[1]), "<title>")

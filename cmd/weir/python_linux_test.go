@@ -62,7 +62,8 @@ func startRemoteCluster(t *testing.T) *remoteCluster {
 func (c *remoteCluster) startDatabases() {
 	t := c.t
 	var err error
-	if c.postgres, err = database.Start(t.Context(), database.Logical); err != nil {
+	c.postgres, err = database.Start(t.Context(), database.Logical)
+	if err != nil {
 		database.SkipOrFail(t, err)
 	}
 	t.Cleanup(func() { _, _ = c.postgres.Thaw(), c.postgres.Stop() })

@@ -255,7 +255,8 @@ func (r *replication) fails(t *testing.T, ts uint64, statement, why string) {
 	var c *weirv1.Changefeed
 	wait(t, "it has not failed", func(ctx context.Context) string {
 		var err error
-		if c, err = r.api.Changefeed(ctx, refusedFeed, nil); err != nil {
+		c, err = r.api.Changefeed(ctx, refusedFeed, nil)
+		if err != nil {
 			return err.Error()
 		}
 		if c.GetStatus() != weirv1.ChangefeedStatus_CHANGEFEED_STATUS_FAILED {

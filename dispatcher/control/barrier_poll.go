@@ -61,7 +61,8 @@ func isOverdue(view *fsm.View, b fsm.Barrier) bool {
 func (r *leaderTerm) pollBarrier(view *fsm.View, b fsm.Barrier, polled pollTimes, now clock.Reading) (scanned int) {
 	seen := make(map[fsm.Incarnation]bool)
 	for row := range view.BarrierMissing(b) {
-		if scanned++; scanned >= pollScanLimit {
+		scanned++
+		if scanned >= pollScanLimit {
 			break
 		}
 		q := barrierPoll{row.Incarnation, b.Key}

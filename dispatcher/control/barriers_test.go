@@ -347,7 +347,8 @@ func (w *barrierWorld) step() {
 		inc := rapid.SampledFrom(w.incs).Draw(t, "inc")
 		rep := w.word()
 		rep.All = true
-		if _, rep.SetHash = w.log.View().Crew(w.feed.ID, inc); rapid.IntRange(0, 9).Draw(t, "other set") == 0 {
+		_, rep.SetHash = w.log.View().Crew(w.feed.ID, inc)
+		if rapid.IntRange(0, 9).Draw(t, "other set") == 0 {
 			rep.SetHash++
 		}
 		w.compare(inc, rep)

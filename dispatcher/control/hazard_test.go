@@ -370,7 +370,11 @@ func TestHazard_PlacementMissingOnItsNodeIsOrderedToStop(t *testing.T) {
 		h.pass(time.Second)
 		good, lost := h.place(1, "n1"), h.place(2, "n1")
 		h.pass(time.Second)
-		n.with(func() { delete(n.held, lost); delete(n.set, lost); n.ignoreOrders = true })
+		n.with(func() {
+			delete(n.held, lost)
+			delete(n.set, lost)
+			n.ignoreOrders = true
+		})
 		h.pass(3 * time.Second)
 		require.Len(t, n.got(isAsk), 1)
 		require.Equal(t, fsm.Running, h.dispatcher(2).Phase, "the leader reports nothing on its behalf")

@@ -54,7 +54,8 @@ func (r *leaderTerm) awaitRound(ctx context.Context, t clock.Timer, changed <-ch
 		case <-ctx.Done():
 			return
 		}
-		if left -= clock.MaxElapsed(last, r.cfg.Clock.Now()); left <= 0 {
+		left -= clock.MaxElapsed(last, r.cfg.Clock.Now())
+		if left <= 0 {
 			return
 		}
 	}

@@ -126,9 +126,18 @@ func withoutBalancing(c *Config) {
 // Rejected moves, cancellations and fences are retried with exponential backoff while their subject is unchanged.
 func TestRejectedRepairsBackOff(t *testing.T) {
 	for name, is := range map[string]func(fsm.Command) bool{
-		"cancel": func(c fsm.Command) bool { _, ok := c.(*fsm.CancelOperator); return ok },
-		"fence":  func(c fsm.Command) bool { _, ok := c.(*fsm.FenceNode); return ok },
-		"move":   func(c fsm.Command) bool { a, ok := c.(*fsm.AdmitOperator); return ok && a.Op == fsm.OpMove },
+		"cancel": func(c fsm.Command) bool {
+			_, ok := c.(*fsm.CancelOperator)
+			return ok
+		},
+		"fence": func(c fsm.Command) bool {
+			_, ok := c.(*fsm.FenceNode)
+			return ok
+		},
+		"move": func(c fsm.Command) bool {
+			a, ok := c.(*fsm.AdmitOperator)
+			return ok && a.Op == fsm.OpMove
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(h *harness) {

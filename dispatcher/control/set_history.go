@@ -119,7 +119,8 @@ func (s *setHistory) recordLocked(view *fsm.View, feed fsm.ChangefeedID, inc fsm
 			return
 		}
 	}
-	if versions = append(versions, setVersion{hash, index}); len(versions) > maxSetVersions {
+	versions = append(versions, setVersion{hash, index})
+	if len(versions) > maxSetVersions {
 		versions = append(versions[:0], versions[1:]...)
 	}
 	s.versions[feed] = versions

@@ -65,7 +65,8 @@ func (f *simFaults) race(w *simWorld) time.Duration {
 	proposed := w.oneIn(5)
 	early := w.upTo(2 * w.timing.Tick)
 	due := func() bool {
-		if l = w.leader(); l == nil {
+		l = w.leader()
+		if l == nil {
 			return false
 		}
 		row, _ := l.View().NodeOf(inc)
@@ -118,7 +119,10 @@ func (f *simFaults) overwrite(w *simWorld) time.Duration {
 			}
 		})
 	}
-	next := func() bool { l := w.leader(); return l != nil && l != a && l.term > a.term }
+	next := func() bool {
+		l := w.leader()
+		return l != nil && l != a && l.term > a.term
+	}
 	w.when(2*time.Second, next, func() {
 		w.after(w.between(150*time.Millisecond, 600*time.Millisecond), func() {
 			n := w.nodes[w.rand.IntN(simNodes)]

@@ -363,7 +363,8 @@ func (w *simWorld) run() (calm time.Duration) {
 	if w.checker.wrong == "" && why != "" {
 		w.checker.violation("everything runs again when the faults have stopped: after %v %s", simBound, why)
 	}
-	if calm = w.now - began; w.seed%7 == 3 && w.checker.wrong == "" {
+	calm = w.now - began
+	if w.seed%7 == 3 && w.checker.wrong == "" {
 		w.hungStop()
 	}
 	return calm

@@ -78,7 +78,8 @@ func (r *leaderTerm) watermarkLoop(ctx context.Context) error {
 				r.releaseLogs(view)
 			}
 			commands := r.checkpointCommands(view, retry, try == 0)
-			if retry = r.proposeCheckpoints(ctx, commands); len(retry) == 0 {
+			retry = r.proposeCheckpoints(ctx, commands)
+			if len(retry) == 0 {
 				return nil
 			}
 		}

@@ -143,7 +143,10 @@ func TestMinimumOfAnotherSetDoesNotAdvanceTheWatermark(t *testing.T) {
 		feed := h.syncFeed(2)
 		pairs := h.runAll(feed, n)
 		h.pass(3 * time.Second)
-		n.with(func() { n.noList = true; delete(n.set, pairs[0]) })
+		n.with(func() {
+			n.noList = true
+			delete(n.set, pairs[0])
+		})
 		h.pass(time.Second)
 		before := h.watermark("a")
 		h.pass(5 * time.Second)

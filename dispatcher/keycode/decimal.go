@@ -88,7 +88,8 @@ func parseDecimal(text string) (decimal, error) {
 	var exponent int64
 	if at := strings.IndexAny(rest, "eE"); at >= 0 {
 		var err error
-		if exponent, err = strconv.ParseInt(rest[at+1:], 10, 32); err != nil {
+		exponent, err = strconv.ParseInt(rest[at+1:], 10, 32)
+		if err != nil {
 			return decimal{}, bad
 		}
 		rest = rest[:at]

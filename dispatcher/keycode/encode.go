@@ -31,7 +31,8 @@ func Encode(cols []dispatcher.Column) (string, error) {
 	key := make([]byte, 0, 16*len(cols))
 	for _, c := range cols {
 		var err error
-		if key, err = appendColumn(key, c); err != nil {
+		key, err = appendColumn(key, c)
+		if err != nil {
 			return "", fmt.Errorf("key column %s: %w", c.Name, err)
 		}
 	}

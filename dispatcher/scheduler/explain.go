@@ -152,7 +152,8 @@ func (e *explainer) passedOver(row *fsm.Node) (code, text string) {
 		return "missing-labels", fmt.Sprintf("it lacks a label that the changefeed requires: %s", e.feed.Placement.Require)
 	}
 	m := e.members.member(n)
-	if code, text = e.troubleOf(m); code != "" {
+	code, text = e.troubleOf(m)
+	if code != "" {
 		return code, text
 	}
 	return e.disadvantageOf(m)

@@ -33,7 +33,8 @@ func parseAlterTable(c *cursor) (statement, error) {
 	if err != nil {
 		return s, err
 	}
-	if s.change, err = parseAlterActions(c, ref); s.change.Kind == KindNothing {
+	s.change, err = parseAlterActions(c, ref)
+	if s.change.Kind == KindNothing {
 		s.harmlessTo = ref.Name
 	}
 	return s, err
@@ -184,7 +185,8 @@ func (c *cursor) alterColumn(change *Change) error {
 	}
 	action := Action{Kind: ActionAlterType, Column: Column{Name: name, Type: declared}}
 	if c.accept("using") {
-		if action.Using = !isCastOf(c.tokens[c.at:], name); action.Using && !c.done() {
+		action.Using = !isCastOf(c.tokens[c.at:], name)
+		if action.Using && !c.done() {
 			action.Expression = c.text[c.peek(0).start:c.tokens[len(c.tokens)-1].end]
 		}
 		c.at = len(c.tokens)

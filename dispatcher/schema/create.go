@@ -97,11 +97,13 @@ func (c *cursor) tableConstraint() ([]string, error) {
 
 // column parses a column definition with its constraints.
 func (c *cursor) column() (col Column, isKey bool, err error) {
-	if col.Name, err = c.name("a column name"); err != nil {
+	col.Name, err = c.name("a column name")
+	if err != nil {
 		return Column{}, false, err
 	}
 	serial := false
-	if col.Type, serial, err = c.dataType(); err != nil {
+	col.Type, serial, err = c.dataType()
+	if err != nil {
 		return Column{}, false, err
 	}
 	if !c.done() && !c.peek(0).is(constraintWords()...) {

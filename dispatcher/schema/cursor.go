@@ -102,7 +102,8 @@ func (c *cursor) qualified() (fsm.TableRef, error) {
 		if err != nil {
 			return fsm.TableRef{}, err
 		}
-		if parts = append(parts, part); len(parts) == 3 || !c.acceptPunct(".") {
+		parts = append(parts, part)
+		if len(parts) == 3 || !c.acceptPunct(".") {
 			break
 		}
 	}

@@ -221,7 +221,8 @@ func (l *lexer) quotedName(delim, escape byte) (token, error) {
 		return token{}, err
 	}
 	if escape != 0 {
-		if text, err = decodeUnicode(text, escape); err != nil {
+		text, err = decodeUnicode(text, escape)
+		if err != nil {
 			return token{}, err
 		}
 	}

@@ -35,7 +35,8 @@ func ParseMessage(content string) Message {
 // Text returns the statement, or a substitute for display. It is never empty.
 func (m Message) Text() string {
 	for _, text := range []string{m.SQL, m.Tag + " " + m.Object} {
-		if text = strings.TrimSpace(text); text != "" {
+		text = strings.TrimSpace(text)
+		if text != "" {
 			return text
 		}
 	}

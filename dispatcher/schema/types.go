@@ -8,7 +8,8 @@ import (
 // dataType parses a type and returns its catalog name. serial is set for the serial pseudo-types.
 func (c *cursor) dataType() (name string, serial bool, err error) {
 	c.accept("setof")
-	if name, serial, err = c.baseType(); err != nil {
+	name, serial, err = c.baseType()
+	if err != nil {
 		return "", false, err
 	}
 	array := false

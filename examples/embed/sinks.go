@@ -131,7 +131,8 @@ func (w *cellWriter) change(allow func() error, apply func(*cellTable) error) er
 	if err := apply(table); err != nil {
 		return err
 	}
-	if data, err = json.Marshal(table); err != nil {
+	data, err = json.Marshal(table)
+	if err != nil {
 		return err
 	}
 	if err := os.WriteFile(w.path+".new", data, 0o600); err != nil {

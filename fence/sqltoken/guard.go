@@ -223,7 +223,8 @@ func (g *Guard) claimTx(ctx context.Context, s store, token Token, choose Choose
 	g.lost = g.lost || g.hasLost(rows)
 	found := findResume(own, rows)
 	found.Lost = g.lost
-	if own.resume, err = choose(ctx, s.tx, found); err != nil {
+	own.resume, err = choose(ctx, s.tx, found)
+	if err != nil {
 		return Position{}, err
 	}
 	if err := apply(ctx, s, planClaim(own, rows)); err != nil || g.cfg.Claimed == nil {

@@ -171,7 +171,8 @@ func TestFailedOrDisallowedTransactionsLeaveNothing(t *testing.T) {
 		for denyAt := 1; denyAt <= 2; denyAt++ {
 			asked := 0
 			allow := func() error {
-				if asked++; asked == denyAt {
+				asked++
+				if asked == denyAt {
 					return closed
 				}
 				return nil

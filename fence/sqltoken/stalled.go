@@ -98,7 +98,8 @@ func (g *Guard) terminateHolders(ctx context.Context, b *blocking, claim blocked
 	}
 	defer func() { _ = conn.Close() }()
 	blocked := &BlockedError{Table: g.cfg.Table, Grant: b.grant}
-	if blocked.Sessions, err = b.holders(ctx, conn, claim); err != nil {
+	blocked.Sessions, err = b.holders(ctx, conn, claim)
+	if err != nil {
 		blocked.Err = err
 		return blocked
 	}

@@ -208,7 +208,8 @@ func readTrailer(in *checksumReader, rows uint64) (fsm.Digest, error) {
 	}
 	digest := fsm.Digest{A: binary.BigEndian.Uint64(raw[:8]), B: binary.BigEndian.Uint64(raw[8:])}
 	want := in.checksum()
-	if raw, err = in.next(8); err != nil {
+	raw, err = in.next(8)
+	if err != nil {
 		return fsm.Digest{}, unexpectedEOF(err)
 	}
 	if got := binary.BigEndian.Uint64(raw); got != want {

@@ -79,7 +79,8 @@ func firstDifference(output string) (string, bool) {
 			at, want, got = m[1], nil, nil
 			continue
 		}
-		switch line = strings.TrimPrefix(line, "    "); {
+		line = strings.TrimPrefix(line, "    ")
+		switch {
 		case strings.HasPrefix(strings.TrimLeft(line, " "), "- "):
 			want = appendStructured(want, strings.TrimLeft(line, " ")[2:])
 		case strings.HasPrefix(strings.TrimLeft(line, " "), "+ "):

@@ -224,7 +224,8 @@ func (l *runner) evaluate(m *mutant) (o outcome) {
 		if *discoverFlag {
 			l.discover(m, run)
 		}
-		if o.caught, o.ok = countsFor(m, run); o.ok {
+		o.caught, o.ok = countsFor(m, run)
+		if o.ok {
 			return o
 		}
 		if run.panicked {

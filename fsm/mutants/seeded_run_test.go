@@ -129,7 +129,8 @@ func (l *runner) seededTable(bugs []*seededBug, known map[string]detection) stri
 		} else {
 			by = "**survived**: " + s.Why
 		}
-		if by = cell(by); s.Said != "" {
+		by = cell(by)
+		if s.Said != "" {
 			by += ": " + quoted(s.Said)
 		}
 		if s.Seed > 0 {

@@ -113,7 +113,8 @@ func (w *world) weighted(makers []generator) fsm.Command {
 	}
 	at := w.pick(total)
 	for _, k := range makers {
-		if at -= k.weight; at < 0 {
+		at -= k.weight
+		if at < 0 {
 			return k.make()
 		}
 	}
@@ -709,7 +710,8 @@ func (w *world) nextBarrier(d *dispatcher) (key fsm.BarrierKey, spec fsm.Barrier
 	key = fsm.BarrierKey{Changefeed: f.id, Run: f.run}
 	for ts := at.TS / spread * spread; ts <= at.TS+10*spread; ts += spread {
 		key.At = fsm.Position{TS: ts, Stage: fsm.StageDDL}
-		if spec = source(ts); before(at, key.At) && specConcerns(&spec, t) {
+		spec = source(ts)
+		if before(at, key.At) && specConcerns(&spec, t) {
 			return key, spec
 		}
 		key.At.Stage = fsm.StageSyncPoint

@@ -56,7 +56,8 @@ func splitList(s string) ([]string, error) {
 		return nil, err
 	}
 	for i, p := range parts {
-		if parts[i], err = unquote(p); err != nil {
+		parts[i], err = unquote(p)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -153,7 +153,8 @@ func (l *RandomLog) command() fsm.Command {
 	}
 	at := l.pick(total)
 	for _, c := range all {
-		if at -= c.weight; at < 0 {
+		at -= c.weight
+		if at < 0 {
 			return c.make()
 		}
 	}
@@ -352,7 +353,8 @@ func (l *RandomLog) someDispatcher() fsm.Dispatcher {
 	}
 	at := l.pick(n)
 	for row := range l.state.Dispatchers() {
-		if at--; at < 0 {
+		at--
+		if at < 0 {
 			return row
 		}
 	}

@@ -62,7 +62,8 @@ func (r *runner) all(pieces []piece) (Result, error) {
 			r.out.line("%s", p.between.text)
 			continue
 		}
-		if err = r.block(p.block); err != nil {
+		err = r.block(p.block)
+		if err != nil {
 			break
 		}
 	}
@@ -88,7 +89,8 @@ func (r *runner) block(b *block) error {
 	}
 	var p printer
 	for _, s := range statements {
-		if err = r.statement(s, &p); err != nil {
+		err = r.statement(s, &p)
+		if err != nil {
 			err = r.annotate(s, err, &p)
 			break
 		}
@@ -204,11 +206,13 @@ func (w *world) command(c call, p *printer) error {
 		if err != nil {
 			return err
 		}
-		if done.verdicts, err = w.propose(entryTerm, []fsm.Proposal{proposal}); err != nil {
+		done.verdicts, err = w.propose(entryTerm, []fsm.Proposal{proposal})
+		if err != nil {
 			return err
 		}
 		done.times++
-		if err = w.checkInvariants(); err != nil {
+		err = w.checkInvariants()
+		if err != nil {
 			w.printEntry(p, done)
 			return err
 		}
@@ -239,7 +243,8 @@ func (w *world) batch(outer call, inner []line, p *printer) error {
 		}
 		done.calls, proposals = append(done.calls, c), append(proposals, proposal)
 	}
-	if done.verdicts, err = w.propose(entryTerm, proposals); err != nil {
+	done.verdicts, err = w.propose(entryTerm, proposals)
+	if err != nil {
 		return err
 	}
 	w.printEntry(p, done)

@@ -23,8 +23,11 @@ func parseEndpoint(text string) (e endpoint, ok bool) {
 	host, port, err := net.SplitHostPort(text)
 	if err != nil {
 		host = strings.TrimSuffix(strings.TrimPrefix(text, "["), "]")
-	} else if e.port, err = strconv.ParseUint(port, 10, 16); err != nil || e.port == 0 {
-		return e, false
+	} else {
+		e.port, err = strconv.ParseUint(port, 10, 16)
+		if err != nil || e.port == 0 {
+			return e, false
+		}
 	}
 	switch ip, err := netip.ParseAddr(host); {
 	case err == nil:

@@ -65,7 +65,8 @@ func (m *machine) intern(s *fsm.State, sh *shape) *fsmState {
 	fresh := &fsmState{shape: sh, state: s, commands: m.world.commands(sh), key: key, edges: map[action]*edge{}}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if at, known = m.states[key]; known {
+	at, known = m.states[key]
+	if known {
 		return at
 	}
 	fresh.number = uint32(len(m.states))

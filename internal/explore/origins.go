@@ -32,7 +32,8 @@ func (o *origins) set(number uint32, from origin) {
 	segment := p.Load()
 	if segment == nil {
 		o.mu.Lock()
-		if segment = p.Load(); segment == nil {
+		segment = p.Load()
+		if segment == nil {
 			segment = new([segmentSize]origin)
 			p.Store(segment)
 		}

@@ -55,7 +55,8 @@ type replayer struct {
 func (s *search) newReplayer() (*replayer, error) {
 	p := &replayer{stepper: s.stepper}
 	var err error
-	if p.now, p.first, err = s.machine.first(); err != nil {
+	p.now, p.first, err = s.machine.first()
+	if err != nil {
 		return nil, err
 	}
 	p.real, _, err = s.world.begin()

@@ -76,7 +76,8 @@ func Explore(ctx context.Context, c Config) (Result, error) {
 		if err := s.limits(ctx); err != nil {
 			return s.result(depth), err
 		}
-		if frontier = s.level(frontier); len(frontier) > 0 {
+		frontier = s.level(frontier)
+		if len(frontier) > 0 {
 			depth++
 		}
 	}

@@ -48,7 +48,8 @@ func (v *visited) add(d digest) (number uint32, fresh bool) {
 	}
 	number = v.count.Add(1)
 	s.slots[at] = slot{key: d, number: number}
-	if s.used++; s.used*4 > len(s.slots)*3 {
+	s.used++
+	if s.used*4 > len(s.slots)*3 {
 		s.grow()
 	}
 	return number - 1, true

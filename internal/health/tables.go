@@ -52,12 +52,15 @@ func (t *tableTally) add(p *session.Progress, copying bool) {
 
 func (all *Tables) add(table fsm.Table, t *tableTally) {
 	name := fsm.TableRef{Schema: table.Schema, Name: table.Name}
-	if t.skipped.Table = name; t.skipped.Reason != "" {
-		if all.SkippedCount++; all.SkippedCount <= maxListed {
+	t.skipped.Table = name
+	if t.skipped.Reason != "" {
+		all.SkippedCount++
+		if all.SkippedCount <= maxListed {
 			all.Skipped = append(all.Skipped, t.skipped)
 		}
 	}
-	if t.copy.Table = name; !t.copying || table.Trigger {
+	t.copy.Table = name
+	if !t.copying || table.Trigger {
 		return
 	}
 	if t.noTotal {
@@ -66,7 +69,8 @@ func (all *Tables) add(table fsm.Table, t *tableTally) {
 	if t.noETA {
 		t.copy.ETAMS = 0
 	}
-	if all.CopyCount++; all.CopyCount <= maxListed {
+	all.CopyCount++
+	if all.CopyCount <= maxListed {
 		all.Copies = append(all.Copies, t.copy)
 	}
 }

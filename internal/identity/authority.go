@@ -222,7 +222,8 @@ func writeFile(path string, data []byte, mode os.FileMode, replace bool) error {
 		return err
 	}
 	_, err = f.Write(data)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil && replace {
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err == nil && replace {
 		err = os.Rename(target, path)
 	}
 	if err != nil {

@@ -29,7 +29,10 @@ func start(t *testing.T, f Files, skew time.Duration) *process {
 	return p
 }
 
-func (p *process) settle() { p.poll(); p.poll() }
+func (p *process) settle() {
+	p.poll()
+	p.poll()
+}
 
 type end struct {
 	conn net.Conn
@@ -66,7 +69,8 @@ func connect(t *testing.T, client, server *process) *link {
 		default:
 			e.conn, e.err = p.Accept(t.Context(), raw)
 		}
-		if e.exchange(); e.err != nil {
+		e.exchange()
+		if e.err != nil {
 			_ = raw.Close()
 		}
 	}
@@ -100,7 +104,11 @@ func bundle(t *testing.T, out string, inputs ...string) {
 func TestBadCertificatesAreNamedOnBothSides(t *testing.T) {
 	ca := newCA(t)
 	at := func(id Identity, skew time.Duration) *process { return start(t, issue(t, ca, id, skew), skew) }
-	expired := func(id Identity) *process { p := at(id, -20*day); p.skew = 0; return p }
+	expired := func(id Identity) *process {
+		p := at(id, -20*day)
+		p.skew = 0
+		return p
+	}
 	client, server := at(ann, 0), at(s1, 0)
 	foreign := func(id Identity) *process {
 		f := issue(t, newCA(t), id, 0)
@@ -138,7 +146,10 @@ func TestBadCertificatesAreNamedOnBothSides(t *testing.T) {
 func TestUnusableFilesKeepThePreviousSet(t *testing.T) {
 	ca := newCA(t)
 	client := start(t, issue(t, ca, ann, 0), 0)
-	install := func(from, to Files) { write(t, to.Cert, read(t, from.Cert)); write(t, to.Key, read(t, from.Key)) }
+	install := func(from, to Files) {
+		write(t, to.Cert, read(t, from.Cert))
+		write(t, to.Key, read(t, from.Key))
+	}
 	renewed := issue(t, ca, s1, 0)
 	for name, damage := range map[string]func(Files){
 		"half a certificate": func(f Files) { write(t, f.Cert, read(t, f.Cert)[:200]) },

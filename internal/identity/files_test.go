@@ -69,7 +69,10 @@ func TestFileEncodings(t *testing.T) {
 		"UTF-16":   func(s string) string { return "\xff\xfe" + strings.Join(strings.Split(s, ""), "\x00") + "\x00" },
 		"comments": func(s string) string { return "Bag Attributes\n  name: a-b\n" + s + "# end" },
 		"joined":   func(s string) string { return strings.TrimSpace(s) + s },
-		"DER":      func(s string) string { b, _ := pem.Decode([]byte(s)); return string(b.Bytes) },
+		"DER": func(s string) string {
+			b, _ := pem.Decode([]byte(s))
+			return string(b.Bytes)
+		},
 	} {
 		f := issue(t, ca, s1, 0)
 		for _, path := range []string{f.CA, f.Cert, f.Key} {

@@ -65,7 +65,8 @@ func (c *inspectedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if inspect := c.inspect; inspect != nil {
 		c.inspect = nil
-		if err = inspect(p[:n], err); err != nil {
+		err = inspect(p[:n], err)
+		if err != nil {
 			n = 0
 		}
 	}

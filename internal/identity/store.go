@@ -33,7 +33,8 @@ func (f Files) read() (c contents, err error) {
 		if in.path == "" {
 			return c, errorf(ReasonFileInvalid, "%s is missing, and mutual TLS needs all three files; %s", in.flag, checkFlags)
 		}
-		if *in.to, err = readFile(in.flag, in.path); err != nil {
+		*in.to, err = readFile(in.flag, in.path)
+		if err != nil {
 			return c, err
 		}
 	}
@@ -66,7 +67,8 @@ func (c *contents) parse(now time.Time) (*credentials, error) {
 	for _, cert := range chain {
 		set.pair.Certificate = append(set.pair.Certificate, cert.Raw)
 	}
-	if set.verified, err = set.trust.verify(chain, now); err != nil {
+	set.verified, err = set.trust.verify(chain, now)
+	if err != nil {
 		return nil, inFile(c.cert.name, err)
 	}
 	return set, nil
@@ -111,7 +113,10 @@ func Open(files Files, log hclog.Logger) (*Store, error) {
 			s.poll()
 		}
 	})
-	s.stop = func() { cancel(); polling.Wait() }
+	s.stop = func() {
+		cancel()
+		polling.Wait()
+	}
 	return s, nil
 }
 

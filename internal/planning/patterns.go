@@ -70,7 +70,8 @@ func DescribeNewTables(source string, patterns *weirv1.TablePatterns) (include, 
 	if !AcceptsNewTables(source) || (fsm.HasSlot(source) && !announced) {
 		return nil, nil
 	}
-	if include = patterns.GetInclude(); len(include) == 0 {
+	include = patterns.GetInclude()
+	if len(include) == 0 {
 		include = []string{"*.*"}
 	}
 	return include, slices.Concat(options[optionExclude], patterns.GetExclude())

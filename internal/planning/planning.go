@@ -103,7 +103,8 @@ func Resolve(ctx context.Context, run Runner, req proto.Message, target Target) 
 	var result *weirv1.TaskResult
 	if task != nil {
 		var err error
-		if result, err = run(ctx, task); err != nil {
+		result, err = run(ctx, task)
+		if err != nil {
 			return Checked{}, err
 		}
 	}

@@ -58,7 +58,8 @@ func runCheck(ctx context.Context, task *weirv1.Task, onAgent bool) (*weirv1.Tas
 	result := &weirv1.TaskResult{Tables: c.specs}
 	var err error
 	if !c.sourceFailed { // last, so that the watermark does not overtake the start
-		if result.Start, err = planStart(ctx, task); err != nil {
+		result.Start, err = planStart(ctx, task)
+		if err != nil {
 			c.problems = append(c.problems, problemOf(err))
 		}
 	}

@@ -97,7 +97,8 @@ func checkReplicatedBefore(ctx context.Context, task *weirv1.Task) error {
 	}
 	tables := namesOf(task.GetTables())
 	_, own, err := sink.TablesWithRows(ctx, task.GetSink(), task.GetCluster(), task.GetChangefeed(), tables)
-	if tables = without(tables, own); err != nil || len(tables) == 0 {
+	tables = without(tables, own)
+	if err != nil || len(tables) == 0 {
 		return err
 	}
 	return notPublished(tables)

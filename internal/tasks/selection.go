@@ -117,7 +117,8 @@ func (s *selection) expand(want *weirv1.TableSpec) {
 		if !tablepattern.Match(pattern, name.Ref()) || s.excludes(name) || t.GetPartitioned() || strings.HasPrefix(name.Name, "weir_") {
 			continue
 		}
-		if matches = true; !s.included[name] {
+		matches = true
+		if !s.included[name] {
 			s.add(selectedTable{name: name, want: want, found: t, matched: true})
 		}
 	}

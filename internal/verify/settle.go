@@ -181,7 +181,8 @@ func (s *settlement) awaitSink(ctx context.Context, round int) error {
 	}
 	err = s.watchSink(ctx, at, window)
 	watching.Wait()
-	if err = errors.Join(err, watchErr); err != nil || len(s.candidates) == 0 {
+	err = errors.Join(err, watchErr)
+	if err != nil || len(s.candidates) == 0 {
 		return err
 	}
 	// The sink can have a commit before queries at the source see it. The next round must not miss that change.

@@ -58,7 +58,8 @@ func Reads(ops []*history.Operation) *Report {
 func newestUntil(list []instant) []*history.Operation {
 	out := make([]*history.Operation, len(list)+1)
 	for i, one := range list {
-		if out[i+1] = out[i]; out[i] == nil || one.op.Answer.Index > out[i].Answer.Index {
+		out[i+1] = out[i]
+		if out[i] == nil || one.op.Answer.Index > out[i].Answer.Index {
 			out[i+1] = one.op
 		}
 	}
@@ -69,7 +70,8 @@ func newestUntil(list []instant) []*history.Operation {
 func oldestFrom(list []instant) []*history.Operation {
 	out := make([]*history.Operation, len(list)+1)
 	for i, one := range slices.Backward(list) {
-		if out[i] = out[i+1]; out[i+1] == nil || one.op.Answer.Index < out[i+1].Answer.Index {
+		out[i] = out[i+1]
+		if out[i+1] == nil || one.op.Answer.Index < out[i+1].Answer.Index {
 			out[i] = one.op
 		}
 	}

@@ -112,7 +112,8 @@ func Arrival(sink string, entries []evidence.Entry, want *changelog.Replica) *Re
 	again := int64(0)
 	for _, table := range slices.Sorted(maps.Keys(want.Changes)) {
 		r.Looked++
-		if again += got[table] - want.Changes[table]; got[table] < want.Changes[table] {
+		again += got[table] - want.Changes[table]
+		if got[table] < want.Changes[table] {
 			r.violate("%s, %s: the log has %d changes, the sink accepted %d", sink, table, want.Changes[table], got[table])
 		}
 	}

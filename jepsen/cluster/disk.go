@@ -85,7 +85,8 @@ func attach(file *os.File) (*os.File, error) {
 		if err == nil {
 			return device, nil
 		}
-		if err = errors.Join(err, device.Close()); !errors.Is(err, unix.EBUSY) { // EBUSY: lost a race for the device
+		err = errors.Join(err, device.Close())
+		if !errors.Is(err, unix.EBUSY) { // EBUSY: lost a race for the device
 			return nil, fmt.Errorf("set up loop device %d: %w", n, err)
 		}
 	}

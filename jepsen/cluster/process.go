@@ -134,7 +134,8 @@ func (p *Process) Start() error {
 		return fmt.Errorf("open log of %s: %w", p.Name, err)
 	}
 	if p.piped {
-		if p.output, out, err = pipeTo(out); err != nil {
+		p.output, out, err = pipeTo(out)
+		if err != nil {
 			return fmt.Errorf("pipe the log of %s: %w", p.Name, err)
 		}
 	}
@@ -221,7 +222,8 @@ func (p *Process) hold(s syscall.Signal) error {
 		return fmt.Errorf("signal %s: %w", p.Name, err)
 	}
 	life := &p.lives[len(p.lives)-1]
-	if life.Frozen = 0; s == syscall.SIGSTOP {
+	life.Frozen = 0
+	if s == syscall.SIGSTOP {
 		life.Frozen = history.Now()
 	}
 	return nil
@@ -249,7 +251,8 @@ func (p *Process) Stop(timeout time.Duration) bool {
 		return true
 	case <-time.After(timeout):
 	}
-	if gone, err = p.signal(syscall.SIGKILL); err == nil {
+	gone, err = p.signal(syscall.SIGKILL)
+	if err == nil {
 		<-gone
 	}
 	return false

@@ -156,9 +156,15 @@ type verdict struct {
 	skipped, failed bool
 }
 
-func (v *verdict) Helper()      {}
-func (v *verdict) Skip(...any)  { v.skipped = true; panic(v) }
-func (v *verdict) Fatal(...any) { v.failed = true; panic(v) }
+func (v *verdict) Helper() {}
+func (v *verdict) Skip(...any) {
+	v.skipped = true
+	panic(v)
+}
+func (v *verdict) Fatal(...any) {
+	v.failed = true
+	panic(v)
+}
 
 func TestMissingDatabaseSkipsLocallyAndFailsInCI(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())

@@ -64,7 +64,8 @@ func processes() (parents map[int]int, names map[int]string, err error) {
 			continue
 		}
 		names[pid] = tail[:end]
-		if parents[pid], err = strconv.Atoi(fields[2]); err != nil {
+		parents[pid], err = strconv.Atoi(fields[2])
+		if err != nil {
 			return nil, nil, fmt.Errorf("read %s: %w", file, err)
 		}
 	}

@@ -116,7 +116,8 @@ func programs(kind Kind) (install, run string, err error) {
 		names = [2]string{"mysqld", "mysqld"}
 	case PostgreSQL, Logical, Logical18:
 	}
-	if install, err = kind.program(names[0]); err != nil {
+	install, err = kind.program(names[0])
+	if err != nil {
 		return "", "", err
 	}
 	run, err = kind.program(names[1])
@@ -136,7 +137,8 @@ func (s *Server) launch(ctx context.Context, install, run string) error {
 	if err != nil {
 		return err
 	}
-	if s.Port, err = freePort(ctx); err != nil {
+	s.Port, err = freePort(ctx)
+	if err != nil {
 		return err
 	}
 	installArgs, runArgs, err := s.arguments(ctx, run, data)

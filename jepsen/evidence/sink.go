@@ -70,7 +70,8 @@ func (s *Sink) Entries(ctx context.Context) (list []Entry, err error) {
 		if err := rows.Scan(&e.ID, &e.Op, &e.Table, &start, &end, &e.Epoch, &e.Claim, &ts, &e.Stage, &e.Rows, &e.Session, &e.At); err != nil {
 			return nil, fmt.Errorf("read sink ledger: %w", err)
 		}
-		if e.TS, err = strconv.ParseUint(ts, 10, 64); err != nil {
+		e.TS, err = strconv.ParseUint(ts, 10, 64)
+		if err != nil {
 			return nil, fmt.Errorf("read sink ledger, entry %d: %w", e.ID, err)
 		}
 		e.Span = Span{From: hex.EncodeToString(start), To: hex.EncodeToString(end)}

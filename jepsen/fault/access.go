@@ -56,7 +56,8 @@ func slowDNS(ctx context.Context, s *Scene, targets []*cluster.Process, _ *rand.
 	var servers []string
 	for _, p := range s.Cluster.Servers {
 		name := p.Name + ".jepsen.test"
-		if records[name], _, err = net.SplitHostPort(s.Cluster.Address(p)); err != nil {
+		records[name], _, err = net.SplitHostPort(s.Cluster.Address(p))
+		if err != nil {
 			return err
 		}
 		servers = append(servers, net.JoinHostPort(name, strconv.Itoa(cluster.GRPCPort)))

@@ -83,7 +83,8 @@ func (c *Conductor) Run(ctx context.Context) ([]Record, error) {
 // healed.
 func (c *Conductor) Script(schedule func() error) ([]Record, error) {
 	var err error
-	if c.log, err = os.Create(c.LogFile); err != nil {
+	c.log, err = os.Create(c.LogFile)
+	if err != nil {
 		return nil, fmt.Errorf("write faults: %w", err)
 	}
 	c.changed = make(chan struct{})
@@ -195,7 +196,8 @@ func (c *Conductor) launch(ctx context.Context, in *activeFault, lasts time.Dura
 func (c *Conductor) begin(ctx context.Context, in *activeFault, r *rand.Rand) (err error) {
 	open := c.aimedAt(ctx, in.record.Targets)
 	in.record.N, in.record.Begun = c.started+1, history.Now()
-	if in.Injury, err = in.kind.Begin(ctx, c.Scene, in.targets, r); err != nil {
+	in.Injury, err = in.kind.Begin(ctx, c.Scene, in.targets, r)
+	if err != nil {
 		if in.Mend != nil { // undo a partial injection
 			c.healing.Go(func() { c.fail(in.Mend(context.WithoutCancel(ctx))) })
 		}

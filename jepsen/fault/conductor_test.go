@@ -39,7 +39,10 @@ func offlineConductor(t *testing.T, seed uint64, kinds ...*Kind) *Conductor {
 		Scene: &Scene{Cluster: c, Leader: func(context.Context) string { return "s2" }}, Kinds: kinds, Seed: seed, Recorder: recorder,
 		LogFile: filepath.Join(t.TempDir(), "faults"),
 		Events: map[string]func(context.Context) bool{
-			"new term": func(ctx context.Context) bool { sleep(ctx, time.Second); return ctx.Err() == nil },
+			"new term": func(ctx context.Context) bool {
+				sleep(ctx, time.Second)
+				return ctx.Err() == nil
+			},
 		},
 	}
 }
@@ -136,7 +139,10 @@ func TestAPartialInjectionIsHealed(t *testing.T) {
 			Begin: func(context.Context, *Scene, []*cluster.Process, *rand.Rand) (Injury, error) {
 				err := results[0]
 				results = results[1:]
-				return Injury{Mend: func(context.Context) error { healed.Add(1); return nil }}, err
+				return Injury{Mend: func(context.Context) error {
+					healed.Add(1)
+					return nil
+				}}, err
 			},
 		})
 		records, err := c.Run(t.Context())
@@ -153,7 +159,10 @@ func TestAnInterruptedInjectionIsHealed(t *testing.T) {
 			Name: "slow", Aim: agent, Most: time.Second,
 			Begin: func(ctx context.Context, _ *Scene, _ []*cluster.Process, _ *rand.Rand) (Injury, error) {
 				<-ctx.Done()
-				return Injury{Mend: func(ctx context.Context) error { healed++; return ctx.Err() }}, errors.New("signal: killed")
+				return Injury{Mend: func(ctx context.Context) error {
+					healed++
+					return ctx.Err()
+				}}, errors.New("signal: killed")
 			},
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -158,7 +158,8 @@ func Find(names []string) ([]*Kind, error) {
 			if k.Name != name && string(k.Family) != name && !strings.HasPrefix(k.Name, name+"-") {
 				continue
 			}
-			if known = true; !slices.Contains(list, k) {
+			known = true
+			if !slices.Contains(list, k) {
 				list = append(list, k)
 			}
 		}

@@ -138,7 +138,10 @@ func delayedHeartbeats() *Kind {
 				sleep(ctx, s.Lease/5)
 				slow()
 				return nil
-			}, func(context.Context) error { free(); return nil })
+			}, func(context.Context) error {
+				free()
+				return nil
+			})
 			l := expectNoDelivery(target, s.servers()[0], 0)
 			in.Proof = func(context.Context) error { return l.prove(s.Net) }
 			return in, nil
@@ -179,7 +182,10 @@ func LinkCut(peer string, l *link.Link) *Kind {
 		},
 		Begin: func(_ context.Context, _ *Scene, _ []*cluster.Process, r *rand.Rand) (Injury, error) {
 			l.Cut()
-			heal := func(context.Context) error { l.Mend(r.IntN(2) == 0); return nil }
+			heal := func(context.Context) error {
+				l.Mend(r.IntN(2) == 0)
+				return nil
+			}
 			return Injury{Detail: "the agents are partitioned from the " + peer, Mend: heal}, nil
 		},
 	}

@@ -39,8 +39,11 @@ func switchFault(name, does string, takes Takes, aim targetSelector, draw func(s
 			lift := s.Net.Apply(p.rules...)
 			return Injury{
 				Detail: p.detail,
-				Mend:   func(context.Context) error { lift(); return nil },
-				Proof:  func(context.Context) error { return p.probe.prove(s.Net) },
+				Mend: func(context.Context) error {
+					lift()
+					return nil
+				},
+				Proof: func(context.Context) error { return p.probe.prove(s.Net) },
 			}, nil
 		},
 	}

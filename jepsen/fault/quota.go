@@ -52,7 +52,8 @@ func (c *Conductor) Fill(ctx context.Context, q *Quota) ([]Record, bool) {
 			goals = q.Goals
 		}
 		if len(goals) == 0 {
-			if c.healing.Wait(); len(c.unmet(q)) == 0 { // otherwise one of the last faults hit nothing
+			c.healing.Wait()
+			if len(c.unmet(q)) == 0 { // otherwise one of the last faults hit nothing
 				break
 			}
 			continue
@@ -63,7 +64,8 @@ func (c *Conductor) Fill(ctx context.Context, q *Quota) ([]Record, bool) {
 		if in == nil || !c.ready(ctx, q, in.record.Targets[0], unready) {
 			continue
 		}
-		if in.quota = q; c.awaitInFlight(ctx, in, time.Second) || g.CountMisses {
+		in.quota = q
+		if c.awaitInFlight(ctx, in, time.Second) || g.CountMisses {
 			c.launch(ctx, in, between(r, g.Kind.Least, g.Kind.Most), rand.New(rand.NewPCG(c.Seed, r.Uint64())))
 		}
 	}

@@ -20,7 +20,10 @@ func TestQuotaLastsUntilEnoughFaultsHit(t *testing.T) {
 		}}
 		// The leader has no work for ten seconds, and the followers never have any.
 		time.AfterFunc(10*time.Second, func() { c.Recorder.Begin(history.Operation{}) })
-		records, err := c.Script(func() error { c.Fill(t.Context(), q); return nil })
+		records, err := c.Script(func() error {
+			c.Fill(t.Context(), q)
+			return nil
+		})
 		require.NoError(t, err)
 		require.Zero(t, s.broken)
 		require.Equal(t, 4, q.Goals[0].Reached(records))
@@ -36,7 +39,10 @@ func TestQuotaFailsIfATargetDoesNotRecover(t *testing.T) {
 			Goals: []Goal{{Kind: Named("pause-agent"), Count: 1}}, PauseMax: time.Second,
 			Ready: func(context.Context, string) bool { return false },
 		}
-		_, err := c.Script(func() error { c.Fill(t.Context(), q); return nil })
+		_, err := c.Script(func() error {
+			c.Fill(t.Context(), q)
+			return nil
+		})
 		require.ErrorContains(t, err, "has not recovered")
 	})
 }

@@ -71,7 +71,8 @@ func (s *Scene) backup(ctx context.Context) (state savedState, err error) {
 		if err := errors.Join(os.RemoveAll(s.Cluster.Path(backupFile)), s.Cluster.Command(ctx, "backup", "create", backupFile)); err != nil {
 			return err
 		}
-		if state, err = s.describe(ctx, "backup", "verify", backupFile); err != nil {
+		state, err = s.describe(ctx, "backup", "verify", backupFile)
+		if err != nil {
 			return err
 		}
 		if committed := before.GetHeader().GetIndex(); state.Index < committed {

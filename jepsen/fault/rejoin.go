@@ -47,7 +47,8 @@ func rejoin(ctx context.Context, s *Scene, targets []*cluster.Process, r *rand.R
 	output := map[*cluster.Process]*logTail{}
 	for _, server := range s.Cluster.Servers {
 		var err error
-		if output[server], err = tailLog(server.LogFile); err != nil {
+		output[server], err = tailLog(server.LogFile)
+		if err != nil {
 			return Injury{}, err
 		}
 	}

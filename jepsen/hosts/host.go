@@ -53,7 +53,8 @@ func (h *host) open(ports []uint16) error {
 				return fmt.Errorf("make its namespace: %w", err)
 			}
 			var err error
-			if h.space, err = os.Open("/proc/thread-self/ns/net"); err != nil {
+			h.space, err = os.Open("/proc/thread-self/ns/net")
+			if err != nil {
 				return err
 			}
 		}

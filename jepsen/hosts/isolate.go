@@ -101,7 +101,10 @@ func relay(pid int) (stop func()) {
 			}
 		}
 	}()
-	return func() { signal.Stop(signals); close(signals) }
+	return func() {
+		signal.Stop(signals)
+		close(signals)
+	}
 }
 
 // runInit acts as PID 1: it starts the harness and reaps orphans until the harness exits.

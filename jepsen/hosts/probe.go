@@ -135,7 +135,8 @@ func (s *series) echo() Echo {
 		seen[i], newest = true, max(newest, i)
 	}
 	e.Arrived = len(seen)
-	if slices.Sort(s.took); len(s.took) > 0 {
+	slices.Sort(s.took)
+	if len(s.took) > 0 {
 		e.Median, e.Longest = s.took[len(s.took)/2], s.took[len(s.took)-1]
 	}
 	return e

@@ -181,7 +181,8 @@ func (m *Model) merge(f value) Verdict {
 	op := m.open("merge", list[0], nil)
 	op.sources = list
 	for _, d := range list {
-		if d.in = op; d.phase == running {
+		d.in = op
+		if d.phase == running {
 			d.phase = stopping
 		}
 	}

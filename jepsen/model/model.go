@@ -187,7 +187,8 @@ func (m *Model) command(e *Entry, c *Command) error {
 		return fmt.Errorf("%s: %w", c.Kind, err)
 	}
 	m.Asks[c.Kind]++
-	if v.Index = e.Index; c.RequestID != "" {
+	v.Index = e.Index
+	if c.RequestID != "" {
 		m.Verdicts[c.RequestID] = v
 	}
 	return nil

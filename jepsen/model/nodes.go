@@ -176,7 +176,8 @@ func (m *Model) report(f value) (Verdict, error) {
 		case what == "running" || (what == "start-failed" && d.phase == running):
 		case what == "stopped" || what == "start-failed":
 			m.Rare[StartFailed] += failed(what)
-			if d.failures++; d.phase == stopping {
+			d.failures++
+			if d.phase == stopping {
 				d.failures = 0
 			}
 			if r.is("fatal") || d.failures >= maxFailures {
@@ -244,7 +245,8 @@ func (m *Model) finishSplit(d *dispatcher, op *operator) {
 			to = op.cuts[i]
 		}
 		part := m.newDispatcher(d.table, from, to)
-		if from = to; len(op.targets) > 0 && op.targets[i] != nil && canTakeWork(op.targets[i]).Reason == "" {
+		from = to
+		if len(op.targets) > 0 && op.targets[i] != nil && canTakeWork(op.targets[i]).Reason == "" {
 			m.start(part, op.targets[i])
 		}
 	}

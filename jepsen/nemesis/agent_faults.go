@@ -86,7 +86,10 @@ func (t *Troubler) Run(ctx context.Context) ([]Trouble, error) {
 		q.Goals[i].CountMisses = true
 	}
 	c := &fault.Conductor{Scene: &fault.Scene{Cluster: t.Cluster, Lease: t.Lease, Heartbeat: t.Heartbeat}, Seed: t.Seed + uint64(earlier)}
-	added, err := fill(ctx, c, q, func(r fault.Record) Trouble { r.N += earlier; return TroubleOf(r) }, t.Tell)
+	added, err := fill(ctx, c, q, func(r fault.Record) Trouble {
+		r.N += earlier
+		return TroubleOf(r)
+	}, t.Tell)
 	for _, one := range added {
 		t.Want[one.Kind]--
 	}

@@ -18,10 +18,14 @@ func fill[T any](ctx context.Context, c *fault.Conductor, q *fault.Quota, conver
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if list = append(list, convert(r)); tell != nil {
+		list = append(list, convert(r))
+		if tell != nil {
 			tell(list[len(list)-1])
 		}
 	}
-	_, err := c.Script(func() error { c.Fill(ctx, q); return nil })
+	_, err := c.Script(func() error {
+		c.Fill(ctx, q)
+		return nil
+	})
 	return list, err
 }

@@ -61,7 +61,10 @@ func photograph(t testing.TB, page, size string) image.Image {
 
 // painted counts the pixels of a color, within a tolerance.
 func painted(picture image.Image, r, g, b int) int {
-	n, near := 0, func(a uint32, b int) bool { d := int(a>>8) - b; return d*d <= 16 }
+	n, near := 0, func(a uint32, b int) bool {
+		d := int(a>>8) - b
+		return d*d <= 16
+	}
 	for y := picture.Bounds().Min.Y; y < picture.Bounds().Max.Y; y++ {
 		for x := picture.Bounds().Min.X; x < picture.Bounds().Max.X; x++ {
 			if pr, pg, pb, _ := picture.At(x, y).RGBA(); near(pr, r) && near(pg, g) && near(pb, b) {

@@ -49,7 +49,8 @@ type Run struct {
 func Read(dir string) (*Run, error) {
 	r := &Run{Folder: dir}
 	var err error
-	if r.Summary, err = run.ReadSummary(dir); err != nil {
+	r.Summary, err = run.ReadSummary(dir)
+	if err != nil {
 		return nil, err
 	}
 	steps := []error{
@@ -60,14 +61,16 @@ func Read(dir string) (*Run, error) {
 	if err := errors.Join(steps...); err != nil {
 		return nil, err
 	}
-	if r.Operations, err = history.Read(r.path("history.jsonl")); err != nil && !errors.Is(err, os.ErrNotExist) {
+	r.Operations, err = history.Read(r.path("history.jsonl"))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
 	ledgers, err := filepath.Glob(r.path("*.ledger.jsonl"))
 	if err != nil {
 		return nil, fmt.Errorf("find ledgers: %w", err)
 	}
-	if r.Agents, err = evidence.ReadLedgers(ledgers); err != nil {
+	r.Agents, err = evidence.ReadLedgers(ledgers)
+	if err != nil {
 		return nil, err
 	}
 	r.bound()

@@ -100,7 +100,8 @@ func ReadMany(dir string) (*Many, error) {
 func readBrief(dir string) (*Brief, error) {
 	r := &Run{Folder: dir}
 	var err error
-	if r.Summary, err = run.ReadSummary(dir); err != nil {
+	r.Summary, err = run.ReadSummary(dir)
+	if err != nil {
 		return nil, err
 	}
 	if err := errors.Join(readJSON(r.path("run.json"), &r.Setting), r.readFaults()); err != nil {

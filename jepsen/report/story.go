@@ -38,7 +38,10 @@ func eventsAround(r *Run, b *violation, requests map[string][]*history.Operation
 	s.leaders()
 	slices.SortStableFunc(s.events, func(x, y event) int { return cmp.Compare(distance(x.at, b.At), distance(y.at, b.At)) })
 	told := map[string]int{}
-	s.events = slices.DeleteFunc(s.events, func(e event) bool { told[e.Kind]++; return told[e.Kind] > maxEventsPerKind })
+	s.events = slices.DeleteFunc(s.events, func(e event) bool {
+		told[e.Kind]++
+		return told[e.Kind] > maxEventsPerKind
+	})
 	slices.SortStableFunc(s.events, func(x, y event) int { return cmp.Compare(x.at, y.at) })
 	marked := false
 	for i := range s.events {

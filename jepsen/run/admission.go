@@ -65,10 +65,12 @@ func (w *contest) Prepare(ctx context.Context) error {
 	if err := w.create(ctx, &feed{name: contestFeed, tables: changelog.SmallTables("first", 1)}); err != nil {
 		return err
 	}
-	if w.clients, err = w.newClients(clientMix{Roaming: 18, Batching: 6, Pinned: 2}); err != nil {
+	w.clients, err = w.newClients(clientMix{Roaming: 18, Batching: 6, Pinned: 2})
+	if err != nil {
 		return err
 	}
-	if w.insist, err = w.retryingCallers(); err != nil {
+	w.insist, err = w.retryingCallers()
+	if err != nil {
 		return err
 	}
 	keeper, _, err := w.pair("keeper", -1, rand.New(rand.NewPCG(w.Seed, 77)))

@@ -148,7 +148,8 @@ func (r *admitRace) race(ctx context.Context, c *fault.Conductor, n int, loseLea
 			return nil
 		})
 	}
-	if wait.Wait(); err != nil {
+	wait.Wait()
+	if err != nil {
 		return race, err
 	}
 	race.Operations = ops

@@ -28,7 +28,8 @@ func (c *composed) age(ctx context.Context) (err error) {
 	const shortRetentionMS = 500
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if c.idle, err = c.newClient("jepsen-idle"); err != nil {
+	c.idle, err = c.newClient("jepsen-idle")
+	if err != nil {
 		return err
 	}
 	var retentionMS uint64
@@ -48,7 +49,8 @@ func (c *composed) age(ctx context.Context) (err error) {
 		return err
 	}
 	// The window could move until the retention was restored.
-	if c.setting.Aged, err = c.awaitTooOld(ctx, old.GetRequestTimeMs()); err != nil {
+	c.setting.Aged, err = c.awaitTooOld(ctx, old.GetRequestTimeMs())
+	if err != nil {
 		return err
 	}
 	c.summary.note("aged: requests stamped before log time %d ms were too old when the faults began", c.setting.Aged.FloorMS)

@@ -97,7 +97,8 @@ func compose(ctx context.Context, o *Options, w *Workload) (err error) {
 	defer func() { err = errors.Join(err, b.close()) }()
 	c := &composed{workload: w, deployed: d, stopMonitors: func() {}}
 	defer func() { c.stopMonitors() }()
-	if c.Stage, err = newStage(ctx, b, d.net); err != nil {
+	c.Stage, err = newStage(ctx, b, d.net)
+	if err != nil {
 		return err
 	}
 	if err := c.prepare(ctx); err != nil {
@@ -155,7 +156,8 @@ func (c *composed) chooseFaults(ctx context.Context) error {
 		return nil
 	}
 	var left []string
-	if c.kinds, left, err = fault.Choose(c.scene, c.options.faultNames()); err != nil {
+	c.kinds, left, err = fault.Choose(c.scene, c.options.faultNames())
+	if err != nil {
 		return err
 	}
 	for _, why := range left {
@@ -192,7 +194,8 @@ func (c *composed) prepare(ctx context.Context) error {
 	if err := c.save(); err != nil {
 		return err
 	}
-	if c.play, err = c.workload.New(c.Stage); err != nil {
+	c.play, err = c.workload.New(c.Stage)
+	if err != nil {
 		return fmt.Errorf("make workload %s: %w", c.workload.Name, err)
 	}
 	if err := c.play.Prepare(ctx); err != nil {
@@ -269,7 +272,10 @@ func (c *composed) startMonitors(ctx context.Context, conductor *fault.Conductor
 	} {
 		all.Go(func() { do(ctx) })
 	}
-	c.stopMonitors = sync.OnceFunc(func() { stop(); all.Wait() })
+	c.stopMonitors = sync.OnceFunc(func() {
+		stop()
+		all.Wait()
+	})
 }
 
 // end collects evidence from the live cluster and stops it.

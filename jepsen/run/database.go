@@ -18,14 +18,17 @@ type testDatabase struct {
 
 func (b *harness) startDatabase(ctx context.Context, kind database.Kind) (d testDatabase, err error) {
 	b.options.printf("starting %s", kind)
-	if d.server, err = database.Start(ctx, kind); err != nil {
+	d.server, err = database.Start(ctx, kind)
+	if err != nil {
 		return d, err
 	}
 	b.onClose(d.server.Stop)
-	if d.at, err = d.server.Create(ctx, "jepsen"); err != nil {
+	d.at, err = d.server.Create(ctx, "jepsen")
+	if err != nil {
 		return d, err
 	}
-	if d.db, err = d.at.Open(); err == nil {
+	d.db, err = d.at.Open()
+	if err == nil {
 		b.onClose(d.db.Close)
 	}
 	return d, err

@@ -44,7 +44,8 @@ func (d *deployment) configure(ctx context.Context, o *Options, w *Workload, cfg
 	if err := d.choose(ctx, o, w, cfg.Binary); err != nil {
 		return err
 	}
-	if cfg.ServerBinary = d.release; d.release != "" {
+	cfg.ServerBinary = d.release
+	if d.release != "" {
 		keepLog(cfg) // the release cannot restart after it has installed a snapshot
 	}
 	cfg.TLS, d.keepsLog = d.plaintext == "", cfg.TrailingLogs == wholeLogLength
@@ -55,7 +56,8 @@ func (d *deployment) configure(ctx context.Context, o *Options, w *Workload, cfg
 	if cfg.TLS {
 		connect = hosts.NewPrivate
 	}
-	if d.net, err = connect(append(cfg.Names(), cfg.SpareNames()...), []uint16{cluster.RaftPort, cluster.GRPCPort}, o.Seed); err != nil {
+	d.net, err = connect(append(cfg.Names(), cfg.SpareNames()...), []uint16{cluster.RaftPort, cluster.GRPCPort}, o.Seed)
+	if err != nil {
 		return err
 	}
 	cfg.Hosts, cfg.AllowHost = d.net, d.net.Address(hosts.Own)
@@ -77,7 +79,8 @@ func (d *deployment) choose(ctx context.Context, o *Options, w *Workload, binary
 		return nil
 	}
 	if slices.ContainsFunc(kinds, func(k *fault.Kind) bool { return k.Family == fault.Versions && w.Allows(k) }) {
-		if d.release, err = release.First.Build(ctx); errors.Is(err, release.ErrNoHistory) {
+		d.release, err = release.First.Build(ctx)
+		if errors.Is(err, release.ErrNoHistory) {
 			d.noRelease = err.Error()
 		} else if err != nil {
 			return err

@@ -31,7 +31,8 @@ func (c *composed) ledgerEvent(is func(*evidence.Line) bool) func(context.Contex
 			for i, a := range c.cluster.Agents {
 				at, err := evidence.Newest(c.cluster.Ledger(a.Name), is)
 				if err == nil && at > begun[i] {
-					if begun[i] = at; !first {
+					begun[i] = at
+					if !first {
 						return true
 					}
 				}

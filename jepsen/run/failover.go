@@ -140,10 +140,12 @@ func (f *failover) prepare(ctx context.Context) (*changelog.Writer, error) {
 	if err := log.Touch(); err != nil {
 		return nil, err
 	}
-	if f.observer, err = newObserver(f.harness, workload.NewBoard(nil), nil); err != nil {
+	f.observer, err = newObserver(f.harness, workload.NewBoard(nil), nil)
+	if err != nil {
 		return nil, err
 	}
-	if f.times, err = f.timesInForce(ctx); err != nil {
+	f.times, err = f.timesInForce(ctx)
+	if err != nil {
 		return nil, err
 	}
 	_, err = f.admin.CreateChangefeed(ctx, &weirv1.CreateChangefeedRequest{
@@ -182,7 +184,8 @@ func (f *failover) try(ctx context.Context, w *failureMode) error {
 			return err
 		}
 		f.outages[w.name] = append(f.outages[w.name], checker.Outage{Dispatcher: f.dispatcher, Epoch: evidence.Epoch(before.GetEpoch()), At: at})
-		if _, err = f.awaitWrites(ctx, before.GetEpoch()); err == nil && w.fresh && !a.Stop(stopTimeout) {
+		_, err = f.awaitWrites(ctx, before.GetEpoch())
+		if err == nil && w.fresh && !a.Stop(stopTimeout) {
 			err = fmt.Errorf("%s did not stop within %v of SIGTERM", a.Name, stopTimeout)
 		}
 		return err

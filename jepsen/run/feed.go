@@ -47,7 +47,8 @@ func (f *feed) write(ctx context.Context) error { return workload.Feed(ctx, f.lo
 
 // create creates a change log with a row in each table, and its changefeed.
 func (b *harness) create(ctx context.Context, f *feed) (err error) {
-	if f.log, err = changelog.Create(b.path(f.logFile()), f.tables, b.options.Seed+f.seed); err != nil {
+	f.log, err = changelog.Create(b.path(f.logFile()), f.tables, b.options.Seed+f.seed)
+	if err != nil {
 		return err
 	}
 	b.onClose(f.log.Close)
@@ -100,7 +101,8 @@ func (o *observer) awaitAll(ctx context.Context, timeout time.Duration, wanted f
 		if len(list) == 0 {
 			return cmp.Or(err, errors.New("there are no dispatchers"))
 		}
-		if list = slices.DeleteFunc(list, wanted); len(list) > 0 {
+		list = slices.DeleteFunc(list, wanted)
+		if len(list) > 0 {
 			return fmt.Errorf("still waiting for %d dispatchers, such as {%v}", len(list), list[0])
 		}
 		return nil

@@ -44,7 +44,10 @@ func (f *fenceFaults) runScenarios(ctx context.Context, c *fault.Conductor) erro
 
 // lasting keeps a fault of [fault.Conductor.Inject] active for d.
 func lasting(ctx context.Context, d time.Duration) func(fault.Record) error {
-	return func(fault.Record) error { pause(ctx, d); return nil }
+	return func(fault.Record) error {
+		pause(ctx, d)
+		return nil
+	}
 }
 
 // pauseInTransaction pauses writing agents until it catches one with an open sink transaction.
@@ -57,7 +60,8 @@ func (f *fenceFaults) pauseInTransaction(ctx context.Context, c *fault.Conductor
 			continue
 		}
 		err := c.Inject(ctx, stop, agent, func(r fault.Record) (err error) {
-			if caught, err = f.hasStalledTransaction(ctx, t); !caught {
+			caught, err = f.hasStalledTransaction(ctx, t)
+			if !caught {
 				return err
 			}
 			// The bound is one lease until expiry, a quarter lease until the sink session is terminated, and slack for machine load.

@@ -34,7 +34,8 @@ func FenceFaults(ctx context.Context, o *Options) (err error) {
 	}
 	control := *o
 	control.rerun = o.Rerun("fence-faults")
-	if control.Binary, err = brokenBuild(ctx, o); err != nil {
+	control.Binary, err = brokenBuild(ctx, o)
+	if err != nil {
 		return err
 	}
 	return errors.Join(normal, compose(ctx, &control, fenceWorkload(true)))
@@ -93,8 +94,11 @@ func (f *fenceFaults) addTarget(ctx context.Context, title string, d testDatabas
 	t = &target{title: title, testDatabase: d, feed: feed{name: name, tables: changelog.SmallTables(name, tables), rate: 60}}
 	if d.server != nil {
 		t.sink, t.reader = withLedger(d.at.URL()), evidence.SinkOf(d.db)
-	} else if t.reader, err = evidence.OpenSink(f.path(t.sinkFile())); err != nil {
-		return nil, err
+	} else {
+		t.reader, err = evidence.OpenSink(f.path(t.sinkFile()))
+		if err != nil {
+			return nil, err
+		}
 	}
 	f.onClose(t.reader.Close)
 	f.targets = append(f.targets, t)
@@ -199,7 +203,8 @@ func (f *fenceFaults) inject(ctx context.Context, c *fault.Conductor) (err error
 		q.More, timeout = f.lacksRejection, 10*time.Minute
 	}
 	records, ok := f.fill(ctx, c, q, sized(f.options, timeout, 3*time.Minute))
-	if f.faults, err = saveNemesisLog(f.Stage, records, nemesis.TroubleOf); err != nil || !ok || f.control {
+	f.faults, err = saveNemesisLog(f.Stage, records, nemesis.TroubleOf)
+	if err != nil || !ok || f.control {
 		return err
 	}
 	return f.runScenarios(ctx, c)

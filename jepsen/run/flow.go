@@ -92,7 +92,8 @@ func (w *flow) Prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if w.clients, err = w.newClients(clientMix{Roaming: 6, Pinned: 1}); err != nil {
+	w.clients, err = w.newClients(clientMix{Roaming: 6, Pinned: 1})
+	if err != nil {
 		return err
 	}
 	w.race = &workload.Contest{
@@ -125,7 +126,8 @@ func (w *flow) Load(ctx context.Context) error {
 	racing, stop := context.WithCancel(context.WithoutCancel(ctx))
 	wait.Go(func() {
 		defer stop()
-		if feeding = w.write(ctx); feeding == nil && w.feed.every > 0 {
+		feeding = w.write(ctx)
+		if feeding == nil && w.feed.every > 0 {
 			w.awaitBacklog(racing)
 		}
 	})

@@ -68,10 +68,12 @@ func startHarness(ctx context.Context, o *Options, name string, configure func(*
 		return nil, err
 	}
 	b.config = cfg
-	if b.recorder, err = history.NewRecorder(filepath.Join(dir, "history.jsonl")); err != nil {
+	b.recorder, err = history.NewRecorder(filepath.Join(dir, "history.jsonl"))
+	if err != nil {
 		return nil, err
 	}
-	if b.cluster, err = cluster.New(cfg); err != nil {
+	b.cluster, err = cluster.New(cfg)
+	if err != nil {
 		return nil, err
 	}
 	for i, address := range b.cluster.Addresses() {
@@ -80,7 +82,8 @@ func startHarness(ctx context.Context, o *Options, name string, configure func(*
 	if cfg.Hosts != nil {
 		b.control.LocalAddr = &net.TCPAddr{IP: net.ParseIP(cfg.Hosts.Address(hosts.Control))}
 	}
-	if b.admin, err = b.newClient("jepsen-admin"); err != nil {
+	b.admin, err = b.newClient("jepsen-admin")
+	if err != nil {
 		return nil, errors.Join(err, b.close())
 	}
 	if err := b.cluster.Start(); err != nil {
@@ -96,7 +99,10 @@ func startHarness(ctx context.Context, o *Options, name string, configure func(*
 func (b *harness) newClient(by string) (*client.Client, error) {
 	c, err := client.New(client.Config{Addresses: b.cluster.Addresses(), By: by, Dial: b.dialControl, Credentials: b.cluster.Credentials()})
 	if err == nil {
-		b.onClose(func() error { c.Close(); return nil })
+		b.onClose(func() error {
+			c.Close()
+			return nil
+		})
 	}
 	return c, err
 }

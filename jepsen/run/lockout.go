@@ -67,10 +67,12 @@ type guardedDatabase struct {
 }
 
 func (l *lockout) startGuarded(ctx context.Context, kind database.Kind) (d guardedDatabase, err error) {
-	if d.testDatabase, err = l.startDatabase(ctx, kind); err != nil {
+	d.testDatabase, err = l.startDatabase(ctx, kind)
+	if err != nil {
 		return d, err
 	}
-	if d.link, err = link.NewPerClient(d.at.Address(), l.agentOf); err != nil {
+	d.link, err = link.NewPerClient(d.at.Address(), l.agentOf)
+	if err != nil {
 		return d, err
 	}
 	l.onClose(d.link.Close)
@@ -94,10 +96,12 @@ func (l *lockout) agentOf(conn net.Conn) string {
 
 // Prepare creates one changefeed that fits on one agent, and one with a table that is split over all of them.
 func (l *lockout) Prepare(ctx context.Context) (err error) {
-	if l.source, err = l.startGuarded(ctx, database.Logical); err != nil {
+	l.source, err = l.startGuarded(ctx, database.Logical)
+	if err != nil {
 		return err
 	}
-	if l.sink, err = l.startGuarded(ctx, database.PostgreSQL); err != nil {
+	l.sink, err = l.startGuarded(ctx, database.PostgreSQL)
+	if err != nil {
 		return err
 	}
 	if _, err := l.source.db.ExecContext(ctx, lockoutSchema); err != nil {

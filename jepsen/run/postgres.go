@@ -108,10 +108,12 @@ type side struct {
 }
 
 func (p *postgres) startSide(ctx context.Context, kind database.Kind) (s side, err error) {
-	if s.testDatabase, err = p.startDatabase(ctx, kind); err != nil {
+	s.testDatabase, err = p.startDatabase(ctx, kind)
+	if err != nil {
 		return s, err
 	}
-	if s.link, err = link.New(s.at.Address()); err != nil {
+	s.link, err = link.New(s.at.Address())
+	if err != nil {
 		return s, err
 	}
 	p.onClose(s.link.Close)
@@ -127,10 +129,12 @@ func (p *postgres) Prepare(ctx context.Context) (err error) {
 	if p.options.Postgres == 18 {
 		kind = database.Logical18
 	}
-	if p.upstream, err = p.startSide(ctx, kind); err != nil {
+	p.upstream, err = p.startSide(ctx, kind)
+	if err != nil {
 		return err
 	}
-	if p.downstream, err = p.startSide(ctx, database.PostgreSQL); err != nil {
+	p.downstream, err = p.startSide(ctx, database.PostgreSQL)
+	if err != nil {
 		return err
 	}
 	if err := p.pgbench(ctx, "-i", "-q", "-s", strconv.Itoa(max(1, p.plan.accounts/accountsPerBranch))); err != nil {

@@ -30,7 +30,8 @@ func (p *postgres) injectSinkFaults(ctx context.Context, c *fault.Conductor) err
 	for i, kind := range kinds {
 		// The first rollback hits the initial copy. Every second one loses only rows, which Weir must write again by itself.
 		rowsOnly := i < p.plan.rollbacks && i%2 == 1
-		if records, err = p.injectSinkFault(ctx, c, kind, records, rowsOnly); err != nil {
+		records, err = p.injectSinkFault(ctx, c, kind, records, rowsOnly)
+		if err != nil {
 			return err
 		}
 	}
@@ -47,7 +48,10 @@ func (p *postgres) injectSinkFault(
 	p.holdMigrations.Store(rowsOnly)
 	defer p.holdMigrations.Store(false)
 	if rowsOnly {
-		if err := p.whileQuiet(func() error { _, err := p.awaitVerdict(ctx); return err }); err != nil {
+		if err := p.whileQuiet(func() error {
+			_, err := p.awaitVerdict(ctx)
+			return err
+		}); err != nil {
 			return nil, err
 		}
 	}
@@ -116,7 +120,8 @@ func (p *postgres) awaitVerdict(ctx context.Context) (feed *weirv1.Changefeed, e
 		return nil, fmt.Errorf("mark the end of the WAL: %w", err)
 	}
 	err = eventually(ctx, p.plan.arrive, func() (err error) {
-		if feed, err = p.admin.Changefeed(ctx, benchFeed, nil); err != nil {
+		feed, err = p.admin.Changefeed(ctx, benchFeed, nil)
+		if err != nil {
 			return err
 		}
 		if feed.GetReason() != "" || needsNewCopy(feed) || (isHealthy(feed) && feed.GetWatermark().GetTs() >= end) {

@@ -72,7 +72,8 @@ func (r *replay) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.observer, err = newObserver(r.harness, r.board, map[string]workload.Group{replayFeed: workload.Small}); err != nil {
+	r.observer, err = newObserver(r.harness, r.board, map[string]workload.Group{replayFeed: workload.Small})
+	if err != nil {
 		return err
 	}
 	for i := range 6 {

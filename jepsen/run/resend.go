@@ -67,7 +67,8 @@ func verdict(ctx context.Context, c *caller.Caller, at int, op *history.Operatio
 	r := caller.Request{ID: op.Request, TimeMS: op.RequestTimeMS}
 	var a history.Answer
 	for range 50 {
-		if a = c.Once(ctx, at, r, &op.Spec); a.Outcome.Acknowledged() || ctx.Err() != nil {
+		a = c.Once(ctx, at, r, &op.Spec)
+		if a.Outcome.Acknowledged() || ctx.Err() != nil {
 			return a
 		}
 		op.MayLinger = op.MayLinger || a.Outcome == history.Unknown

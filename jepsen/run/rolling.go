@@ -71,7 +71,10 @@ func (w *rolling) Load(ctx context.Context) error {
 	var wait sync.WaitGroup
 	wait.Go(func() {
 		defer stop()
-		defer context.AfterFunc(ctx, func() { pause(load, grace); stop() })()
+		defer context.AfterFunc(ctx, func() {
+			pause(load, grace)
+			stop()
+		})()
 		all := w.cluster.Processes()
 		for n := 0; load.Err() == nil && (ctx.Err() == nil || !w.enough()); n++ {
 			w.restart(load, all[n%len(all)])
@@ -109,7 +112,8 @@ func (w *rolling) restart(ctx context.Context, p *cluster.Process) {
 	if p.Role == cluster.ServerRole && up == nil {
 		up = fault.CatchUp(ctx, w.admin, w.cluster, p)
 	}
-	if one.Ended = history.Now(); up == nil {
+	one.Ended = history.Now()
+	if up == nil {
 		w.rolls = append(w.rolls, one)
 	}
 }

@@ -56,7 +56,10 @@ func (s *Stage) startStreams(ctx context.Context, state func(*weirv1.Change) str
 	}
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	all := &streams{Stage: s, stop: stop}
-	s.onClose(func() error { stop(); return nil })
+	s.onClose(func() error {
+		stop()
+		return nil
+	})
 	add := func(name string) *streamWatcher {
 		w := &streamWatcher{name: name, state: state}
 		w.begin(first.GetAtIndex())
@@ -93,13 +96,15 @@ func (s *streams) finish(ctx context.Context) error {
 	err := eventually(ctx, 30*time.Second, func() error {
 		if index == 0 {
 			now, err := s.admin.Status(ctx, false, nil)
-			if index = now.GetHeader().GetIndex(); err != nil {
+			index = now.GetHeader().GetIndex()
+			if err != nil {
 				return err
 			}
 		}
 		var behind []error
 		for _, w := range s.watchers {
-			if w.finishing.Store(true); w.through.Load() < index {
+			w.finishing.Store(true)
+			if w.through.Load() < index {
 				behind = append(behind, fmt.Errorf("%s is at entry %d of %d", w.name, w.through.Load(), index))
 			}
 		}
@@ -185,10 +190,12 @@ func (w *streamWatcher) readStream(ctx context.Context, api weirv1.ChangesClient
 		if err != nil {
 			return err
 		}
-		if lost.Reset(silence); first {
+		lost.Reset(silence)
+		if first {
 			w.segment().Connections++
 		}
-		if held = append(held, resp.GetChanges()...); !resp.GetFragment() {
+		held = append(held, resp.GetChanges()...)
+		if !resp.GetFragment() {
 			w.record(held, resp.GetIndex())
 			held = nil
 		}

@@ -57,16 +57,22 @@ func TestAnInconclusiveShortRunIsRetried(t *testing.T) {
 		runs          int
 		fails         bool
 	}{
-		"passes":                      {first: func(*Summary) {}, runs: 1},
-		"below minimum once":          {func(s *Summary) { s.count("rows", 1, 2) }, func(*Summary) {}, 2, false},
-		"below minimum twice":         {func(s *Summary) { s.count("rows", 1, 2) }, func(s *Summary) { s.count("rows", 1, 2) }, 2, true},
-		"violation":                   {func(s *Summary) { s.violate("two owners") }, nil, 1, true},
-		"violation and below minimum": {func(s *Summary) { s.violate("two owners"); s.count("rows", 1, 2) }, nil, 1, true},
+		"passes":              {first: func(*Summary) {}, runs: 1},
+		"below minimum once":  {func(s *Summary) { s.count("rows", 1, 2) }, func(*Summary) {}, 2, false},
+		"below minimum twice": {func(s *Summary) { s.count("rows", 1, 2) }, func(s *Summary) { s.count("rows", 1, 2) }, 2, true},
+		"violation":           {func(s *Summary) { s.violate("two owners") }, nil, 1, true},
+		"violation and below minimum": {func(s *Summary) {
+			s.violate("two owners")
+			s.count("rows", 1, 2)
+		}, nil, 1, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var printed bytes.Buffer
 			runs, kept := 0, 0
-			err := Share(t.Context(), &Options{Out: &printed, Kept: func(string) error { kept++; return nil }},
+			err := Share(t.Context(), &Options{Out: &printed, Kept: func(string) error {
+				kept++
+				return nil
+			}},
 				func(_ context.Context, o *Options) error {
 					runs++
 					s := &Summary{Run: "kills", Folder: t.TempDir()}

@@ -41,7 +41,8 @@ func concurrently(ctx context.Context, tasks ...task) error {
 	errs := make([]error, len(tasks))
 	for i, do := range tasks {
 		all.Go(func() {
-			if errs[i] = do(ctx); errs[i] != nil {
+			errs[i] = do(ctx)
+			if errs[i] != nil {
 				cancel()
 			}
 		})

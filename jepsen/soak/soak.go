@@ -82,7 +82,8 @@ func (c *Config) runWithRetry(ctx context.Context, p plan) error {
 	if err != nil || second == "" {
 		return err
 	}
-	if s, err = run.ReadSummary(second); err != nil || s.Broken() > 0 || len(s.Lacks()) > 0 {
+	s, err = run.ReadSummary(second)
+	if err != nil || s.Broken() > 0 || len(s.Lacks()) > 0 {
 		return err
 	}
 	return run.Excuse(first, filepath.Base(second))
@@ -97,7 +98,10 @@ func (c *Config) runOnce(ctx context.Context, p plan) (dir string, err error) {
 	o := &run.Options{
 		Seed: p.seed, Workload: p.workload, Faults: p.faults, Aged: p.aged, Time: c.Each, Binary: c.Binary, Dir: c.Folder, Keep: true, Out: out,
 		Require: p.required, Plaintext: c.Plaintext,
-		Kept: func(in string) error { dir = in; return keep(in) },
+		Kept: func(in string) error {
+			dir = in
+			return keep(in)
+		},
 	}
 	if err := c.Play(ctx, o); err != nil && !errors.Is(err, run.ErrFailed) && ctx.Err() == nil {
 		return "", fmt.Errorf("soak, run of seed %d: %w; rerun: %s", p.seed, err, o.Rerun("run"))

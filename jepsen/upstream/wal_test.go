@@ -74,7 +74,8 @@ func restart(t *testing.T, kind string, cut bool) (last uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if last, err = logs.LastIndex(); err != nil {
+	last, err = logs.LastIndex()
+	if err != nil {
 		return 0, err
 	}
 	for i := uint64(1); i <= last; i++ {

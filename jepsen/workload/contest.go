@@ -94,7 +94,8 @@ func (c *Contest) see(list []Prize) (done []string) {
 	c.targets = c.targets[:0]
 	open, all := map[string]bool{}, map[string]bool{}
 	for _, p := range list {
-		if all[p.Table] = true; c.asked[p.ID] < c.Most {
+		all[p.Table] = true
+		if c.asked[p.ID] < c.Most {
 			open[p.Table] = true
 			c.targets = append(c.targets, p)
 		}

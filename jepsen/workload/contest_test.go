@@ -30,7 +30,8 @@ func TestAContestLimitsRequestsPerDispatcher(t *testing.T) {
 		Board: workload.NewBoard(nil), Tables: 1, Most: 500, Nodes: []string{"n1", "n2"},
 		Key: func(n int64) string { return hex.EncodeToString(changelog.IntegerKey(n)) },
 		Look: func(context.Context) ([]workload.Prize, error) {
-			if looks++; looks == 1 {
+			looks++
+			if looks == 1 {
 				return nil, errors.New("no leader")
 			}
 			stop()

@@ -240,7 +240,10 @@ func (c *Cluster) Stop() {
 }
 
 // Cut partitions two servers from each other.
-func (c *Cluster) Cut(a, b fsm.ServerID) { c.net.set(a, b, true); c.net.set(b, a, true) }
+func (c *Cluster) Cut(a, b fsm.ServerID) {
+	c.net.set(a, b, true)
+	c.net.set(b, a, true)
+}
 
 // CutOneWay drops all messages in one direction, including responses.
 func (c *Cluster) CutOneWay(from, to fsm.ServerID) { c.net.set(from, to, true) }

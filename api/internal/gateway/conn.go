@@ -68,7 +68,8 @@ func (c *conn) Write(p []byte) (written int, err error) {
 			return written, err
 		}
 		n, err := secured.Write(chunk)
-		if written += n; err != nil {
+		written += n
+		if err != nil {
 			return written, err
 		}
 	}

@@ -81,7 +81,10 @@ func withFixture(t *testing.T, run func(*testing.T, *fixture), options ...func(*
 				t.Error(err)
 			}
 		}()
-		f.stop = func() { cancel(); <-done }
+		f.stop = func() {
+			cancel()
+			<-done
+		}
 		t.Cleanup(f.stop)
 		run(t, f)
 	})

@@ -72,7 +72,10 @@ func TestShutdownFinishesCallsAndEndsStreams(t *testing.T) {
 	withFixture(t, func(t *testing.T, f *fixture) {
 		streamEnded := false
 		f.stream = func(stream backupStream) error {
-			defer func() { time.Sleep(time.Second); streamEnded = true }()
+			defer func() {
+				time.Sleep(time.Second)
+				streamEnded = true
+			}()
 			return idleStream(stream)
 		}
 		f.unary = func(ctx context.Context, _ *weirv1.AdmitBatchRequest) error {

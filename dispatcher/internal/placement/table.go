@@ -206,7 +206,8 @@ func (t *Table) forget(e *Entry, m Version) {
 		t.SetHash -= share
 		c := t.RunningSets[e.feed]
 		c.Hash -= share
-		if delete(c.Members, e.pair); len(c.Members) == 0 {
+		delete(c.Members, e.pair)
+		if len(c.Members) == 0 {
 			delete(t.RunningSets, e.feed)
 		}
 	}

@@ -157,7 +157,8 @@ func (c columns) Retype(
 			return replica.Reject("%s", err)
 		}
 		if convert != nil {
-			if expression, err = conversion(have, a.Column.Type); err != nil {
+			expression, err = conversion(have, a.Column.Type)
+			if err != nil {
 				return err
 			}
 		}

@@ -88,8 +88,10 @@ func inUTC(text string) (string, error) {
 	var err error
 	for _, zone := range []string{"-07", "-07:00", "-07:00:00"} {
 		var at time.Time
-		if at, err = time.Parse("2006-01-02 15:04:05.999999999"+zone, text); err == nil {
-			if at = at.UTC(); at.Year() < 1 || at.Year() > 9999 {
+		at, err = time.Parse("2006-01-02 15:04:05.999999999"+zone, text)
+		if err == nil {
+			at = at.UTC()
+			if at.Year() < 1 || at.Year() > 9999 {
 				return "", fmt.Errorf("%s is out of range", text)
 			}
 			return at.Format(utcForm), nil

@@ -74,7 +74,8 @@ func encodeFile(tbl *replica.Layout, changes []dispatcher.Change) (file []byte, 
 	for i := range changes {
 		for j := range changes[i].Columns {
 			n := len(changes[i].Columns[j].Value.Text)
-			if size += n + 2; n >= largeValue {
+			size += n + 2
+			if n >= largeValue {
 				return nil, false
 			}
 		}
@@ -83,7 +84,8 @@ func encodeFile(tbl *replica.Layout, changes []dispatcher.Change) (file []byte, 
 	for i := range changes {
 		for j := range changes[i].Columns {
 			c := &changes[i].Columns[j]
-			if file, ok = appendField(file, kinds[j].of(c.Type), c, tbl); !ok {
+			file, ok = appendField(file, kinds[j].of(c.Type), c, tbl)
+			if !ok {
 				return nil, false
 			}
 			file = append(file, '\t')

@@ -27,7 +27,8 @@ func lockName(database string, spec *dispatcher.SinkSpec) string {
 // acquire implements [replica.Exclusive]. The lock belongs to the session, so a waiter also waits for every statement that
 // the holder has sent. A stale holder that does not finish in time is killed.
 func (l *ddlLock) acquire(ctx context.Context, checkToken func(context.Context) error) (conn *sql.Conn, release func(), err error) {
-	if conn, err = l.link.Unpooled(ctx); err != nil {
+	conn, err = l.link.Unpooled(ctx)
+	if err != nil {
 		return nil, nil, err
 	}
 	if err := l.wait(ctx, conn, checkToken); err != nil {

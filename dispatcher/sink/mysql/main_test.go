@@ -39,7 +39,10 @@ var displayWidths = regexp.MustCompile(`(smallint|\bint|bigint)\(\d+\)`)
 
 func fixtureOf(t testing.TB, d database.Database) *sinktest.Fixture {
 	t.Helper()
-	ask := func(t testing.TB, text string) []string { t.Helper(); return query(t, d, text) }
+	ask := func(t testing.TB, text string) []string {
+		t.Helper()
+		return query(t, d, text)
+	}
 	table := func(name dispatcher.TableName) string {
 		known, err := sinkTable(name)
 		require.NoError(t, err)
@@ -52,7 +55,10 @@ func fixtureOf(t testing.TB, d database.Database) *sinktest.Fixture {
 	}
 	return &sinktest.Fixture{
 		URI: d.URL(), Separator: "?",
-		Fresh: func(t testing.TB) *sinktest.Fixture { t.Helper(); return fixtureOf(t, database.New(t, d.Kind)) },
+		Fresh: func(t testing.TB) *sinktest.Fixture {
+			t.Helper()
+			return fixtureOf(t, database.New(t, d.Kind))
+		},
 		New: func(h sinktest.Hooks) (dispatcher.Sink, error) {
 			return New(Config{Clock: h.Clock, OnWrite: h.OnWrite, OnRefused: h.OnRefused})
 		},
@@ -109,7 +115,8 @@ func query(t testing.TB, d database.Database, text string) []string {
 		require.NoError(t, rows.Scan(into...))
 		line := make([]string, len(names))
 		for i, c := range cells {
-			if line[i] = "<nil>"; c != nil {
+			line[i] = "<nil>"
+			if c != nil {
 				line[i] = *c
 			}
 		}
@@ -122,7 +129,10 @@ func query(t testing.TB, d database.Database, text string) []string {
 func TestSink(t *testing.T) { sinktest.All(t, newFixture) }
 
 func TestMySQLSample(t *testing.T) {
-	sinktest.All(t, func(t testing.TB) *sinktest.Fixture { t.Helper(); return fixtureOf(t, database.New(t, database.MySQL)) },
+	sinktest.All(t, func(t testing.TB) *sinktest.Fixture {
+		t.Helper()
+		return fixtureOf(t, database.New(t, database.MySQL))
+	},
 		"a copy resumes", "a migration keeps rows")
 }
 

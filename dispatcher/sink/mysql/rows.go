@@ -146,7 +146,8 @@ func (r rows) Keys(
 ) ([][]dispatcher.Column, error) {
 	names := make([]string, len(key))
 	for i := range key {
-		if names[i] = key[i].Name; kindOf(key[i].Type) == kindInstant {
+		names[i] = key[i].Name
+		if kindOf(key[i].Type) == kindInstant {
 			return nil, replica.AmbiguousKey(tbl, &key[i])
 		}
 	}

@@ -73,7 +73,8 @@ func TestHazard_SuccessorWaitsForTheStatementOfAStaleOwner(t *testing.T) {
 	result := make(chan error, 1)
 	go func() {
 		_, err := old.WriteDDL(context.Background(), sinktest.DDL(10, "alter table t alter n type text"), func() error {
-			if checks++; checks == 4 { // the change has begun; drop its traffic
+			checks++
+			if checks == 4 { // the change has begun; drop its traffic
 				proxy.Freeze(true)
 				close(ready)
 			}
@@ -117,7 +118,8 @@ func TestHazard_SchemaChangeInterruptedAtEveryStepIsCompleted(t *testing.T) {
 				sinktest.Write(t, f.Table("t"), 2, sinktest.Rows([]string{"id bigint 1", "n integer 5", "s text a"})...)
 				gone, checks := errors.New("gone"), 0
 				_, err := f.Trigger.WriteDDL(t.Context(), sinktest.DDL(10, statement), func() error {
-					if checks++; checks == cut {
+					checks++
+					if checks == cut {
 						return gone
 					}
 					return nil
@@ -151,7 +153,8 @@ func TestHazard_AmbiguousRenameNeedsADecision(t *testing.T) {
 	f.Must(1, "create table t(id bigint primary key)")
 	checks := 0
 	_, err := f.Trigger.WriteDDL(t.Context(), sinktest.DDL(10, "alter table t rename to u"), func() error {
-		if checks++; checks > 3 { // the target name is free and the rename is journaled, perhaps applied
+		checks++
+		if checks > 3 { // the target name is free and the rename is journaled, perhaps applied
 			return errors.New("gone")
 		}
 		return nil

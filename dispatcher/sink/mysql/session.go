@@ -64,7 +64,8 @@ func (s *server) connect(ctx context.Context) (*session, error) {
 		return nil, err
 	}
 	var ok bool
-	if sess.conn, ok = c.(conn); !ok {
+	sess.conn, ok = c.(conn)
+	if !ok {
 		return nil, errors.Join(fmt.Errorf("connection of unknown type %T", c), c.Close())
 	}
 	if err := s.prepare(ctx, sess); err != nil {
@@ -83,7 +84,8 @@ func (s *server) prepare(ctx context.Context, c *session) error {
 	if err != nil {
 		return fmt.Errorf("prepare session: %w", err)
 	}
-	if c.id, err = strconv.ParseInt(row[0], 10, 64); err != nil {
+	c.id, err = strconv.ParseInt(row[0], 10, 64)
+	if err != nil {
 		return fmt.Errorf("prepare session: %w", err)
 	}
 	s.mu.Lock()
@@ -168,7 +170,8 @@ func (s *session) Terminate(ctx context.Context, other replica.Session) (gone bo
 
 // kill terminates a session and reports whether it is gone. A running server never reuses a session id.
 func (s *session) kill(ctx context.Context, id int64) (gone bool, err error) {
-	if _, err = s.ExecContext(ctx, "KILL "+strconv.FormatInt(id, 10), nil); hasErrorNumber(err, unknownThread) {
+	_, err = s.ExecContext(ctx, "KILL "+strconv.FormatInt(id, 10), nil)
+	if hasErrorNumber(err, unknownThread) {
 		return true, nil
 	}
 	return false, err

@@ -34,7 +34,8 @@ func (t tables) Layout(ctx context.Context, tx sqltoken.Tx, table string) (*repl
 		col.NotNull = row["Null"] == "NO"
 		col.Required = col.NotNull && !hasDefault && row["Extra"] == ""
 		annotated := false
-		if col.Source, annotated = strings.CutPrefix(row["Comment"], typeCommentPrefix); !annotated {
+		col.Source, annotated = strings.CutPrefix(row["Comment"], typeCommentPrefix)
+		if !annotated {
 			col.Source, col.Guess = "", guessSourceType(col.Declared)
 		}
 		l.Columns = append(l.Columns, col)

@@ -72,7 +72,8 @@ func parseURI(uri string) (location, error) {
 		return location{}, replica.Invalid(uri, err.Error(), address.Form(Scheme))
 	}
 	file := loc.Options.Get("option-file")
-	if loc.config.Passwd = os.Getenv("MYSQL_PWD"); loc.config.Passwd != "" && file == "" {
+	loc.config.Passwd = os.Getenv("MYSQL_PWD")
+	if loc.config.Passwd != "" && file == "" {
 		return loc, nil
 	}
 	named := file != ""

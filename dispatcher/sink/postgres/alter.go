@@ -172,7 +172,8 @@ func checkImmutable(ctx context.Context, e *replica.Event, tbl *replica.Layout, 
 		"ALTER TABLE pg_temp." + probe + " ADD COLUMN " + probe + " " + declared + " GENERATED ALWAYS AS (" + expression + ") STORED",
 		"DROP TABLE pg_temp." + probe,
 	} {
-		if err = replica.Exec(ctx, e.Tx, statement); err != nil {
+		err = replica.Exec(ctx, e.Tx, statement)
+		if err != nil {
 			break
 		}
 	}

@@ -61,7 +61,8 @@ FROM pg_stat_activity WHERE pid = pg_backend_pid()`).ReadAll()
 	}
 	var pid int64
 	for i, into := range []*int64{&pid, &b.serverStart, &b.start, &b.observed} {
-		if *into, err = strconv.ParseInt(string(results[len(results)-1].Rows[0][i]), 10, 64); err != nil {
+		*into, err = strconv.ParseInt(string(results[len(results)-1].Rows[0][i]), 10, 64)
+		if err != nil {
 			return b, fmt.Errorf("read pg_stat_activity: %w", err)
 		}
 	}

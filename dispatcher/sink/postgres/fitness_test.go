@@ -35,7 +35,10 @@ func gateway(t *testing.T, d database.Database, pooled bool) database.Database {
 	t.Helper()
 	l, port := listen(t)
 	var serving sync.WaitGroup
-	t.Cleanup(func() { require.NoError(t, l.Close()); serving.Wait() })
+	t.Cleanup(func() {
+		require.NoError(t, l.Close())
+		serving.Wait()
+	})
 	serving.Go(func() {
 		var server *pgconn.PgConn
 		for {

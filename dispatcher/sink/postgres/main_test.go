@@ -78,7 +78,8 @@ func query(t testing.TB, url, text string) []string {
 		for _, row := range r.Rows {
 			cells := make([]string, len(row))
 			for i := range row {
-				if cells[i] = string(row[i]); row[i] == nil {
+				cells[i] = string(row[i])
+				if row[i] == nil {
 					cells[i] = "<nil>"
 				}
 			}

@@ -70,7 +70,8 @@ func TestHazard_CloseDuringAPartition(t *testing.T) {
 			go func() {
 				result <- w.Write(context.Background(),
 					dispatcher.Batch{Changes: []dispatcher.Change{sinktest.Put(2, "b")}, Resume: sinktest.At(2)}, func() error {
-						if checks++; checks == 2 {
+						checks++
+						if checks == 2 {
 							proxy.Freeze(all) // before the commit is sent
 							close(ready)
 						}

@@ -87,7 +87,8 @@ func TestBuiltInTypesArePreserved(t *testing.T) {
 	for i, v := range values() {
 		want := []string{"<nil>", "<nil>", "<nil>", "<nil>"}
 		for n, text := range v[1:] {
-			if want[n] = p.Print(v[0], text); v[0] == "bytea" {
+			want[n] = p.Print(v[0], text)
+			if v[0] == "bytea" {
 				want[n] = fmt.Sprintf(`\x%x`, text)
 			}
 		}

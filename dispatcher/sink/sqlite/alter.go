@@ -89,7 +89,8 @@ func (c columns) Retype(
 		if a.Using {
 			return replica.Reject("it computes new values of column %s by an expression, and the log does not carry them", have.Name)
 		}
-		if change.convert, err = cast.Between(change.from, change.to); err != nil {
+		change.convert, err = cast.Between(change.from, change.to)
+		if err != nil {
 			return replica.Reject("%s", err)
 		}
 	}
@@ -99,7 +100,8 @@ func (c columns) Retype(
 	next := *tbl
 	next.Columns = slices.Clone(tbl.Columns)
 	into := next.Find(have.Name)
-	if into.Source = change.to; !c.db.IsLossless(have.Declared, change.to) {
+	into.Source = change.to
+	if !c.db.IsLossless(have.Declared, change.to) {
 		into.Declared = declaredType(change.to)
 	}
 	if change.convert == nil && into.Declared == have.Declared {

@@ -57,7 +57,8 @@ func (s *statements) run(ctx context.Context, tbl *replica.Layout, c *dispatcher
 	}
 	stmt, ok := s.prepared[query]
 	if !ok {
-		if stmt, err = s.tx.PrepareContext(ctx, query); err != nil {
+		stmt, err = s.tx.PrepareContext(ctx, query)
+		if err != nil {
 			return rejectsRows(err)
 		}
 		s.prepared[query] = stmt

@@ -16,7 +16,8 @@ const notANumber = "NaN"
 func bindAll(cols []dispatcher.Column) (args []any, err error) {
 	args = make([]any, len(cols))
 	for i := range cols {
-		if args[i], err = bind(cols[i]); err != nil {
+		args[i], err = bind(cols[i])
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -228,7 +228,8 @@ func TestChangeOfManyValues(t *testing.T) {
 	sinktest.Write(t, f.Table("t"), 2, sinktest.Rows(rows...)...)
 	checks := 0
 	_, err := f.Trigger.WriteDDL(t.Context(), sinktest.DDL(3, "alter table t alter n type numeric(9,1)"), func() error {
-		if checks++; checks == 2 {
+		checks++
+		if checks == 2 {
 			return ErrClosed
 		}
 		return nil

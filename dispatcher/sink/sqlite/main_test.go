@@ -54,11 +54,17 @@ func newSink(t *testing.T, cfg Config) *Sink {
 func at(path string) *sinktest.Fixture {
 	return &sinktest.Fixture{
 		URI: "sqlite:" + path, Separator: "?",
-		Fresh: func(t testing.TB) *sinktest.Fixture { t.Helper(); return at(dbPath(t)) },
+		Fresh: func(t testing.TB) *sinktest.Fixture {
+			t.Helper()
+			return at(dbPath(t))
+		},
 		New: func(h sinktest.Hooks) (dispatcher.Sink, error) {
 			return New(Config{Clock: h.Clock, OnWrite: h.OnWrite, OnRefused: h.OnRefused})
 		},
-		Query: func(t testing.TB, text string) []string { t.Helper(); return query(t, path, text) },
+		Query: func(t testing.TB, text string) []string {
+			t.Helper()
+			return query(t, path, text)
+		},
 		Quote: quote,
 		Table: func(name dispatcher.TableName) string { return quote(nameOf(name)) },
 		Columns: func(t testing.TB, name dispatcher.TableName) []string {
@@ -66,8 +72,11 @@ func at(path string) *sinktest.Fixture {
 			return query(t, path, "SELECT name || CASE WHEN pk > 0 THEN ' key' ELSE '' END "+
 				"FROM pragma_table_info('"+strings.ReplaceAll(nameOf(name), "'", "''")+"') ORDER BY cid")
 		},
-		Layout: func(t testing.TB, table string) string { t.Helper(); return layoutOf(t, path, table) },
-		Hex:    func(column string) string { return "hex(" + column + ")" },
+		Layout: func(t testing.TB, table string) string {
+			t.Helper()
+			return layoutOf(t, path, table)
+		},
+		Hex: func(column string) string { return "hex(" + column + ")" },
 		Print: func(declared, text string) string {
 			switch declared {
 			case "boolean":
@@ -94,7 +103,10 @@ func nameOf(name dispatcher.TableName) string {
 }
 
 func TestSink(t *testing.T) {
-	sinktest.All(t, func(t testing.TB) *sinktest.Fixture { t.Helper(); return at(dbPath(t)) })
+	sinktest.All(t, func(t testing.TB) *sinktest.Fixture {
+		t.Helper()
+		return at(dbPath(t))
+	})
 }
 
 func dbPath(t testing.TB) string {

@@ -176,7 +176,8 @@ func (c *conversion) stored(old any) (any, error) {
 		return nil, err
 	}
 	if c.convert != nil {
-		if value, err = c.convert(value); err != nil {
+		value, err = c.convert(value)
+		if err != nil {
 			return nil, err
 		}
 	}

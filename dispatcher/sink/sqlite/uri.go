@@ -41,7 +41,8 @@ func parseURI(uri string) (location, error) {
 		if name != "ledger" {
 			return location{}, invalid(uri, fmt.Sprintf("option %q is unknown", name))
 		}
-		if loc.ledger, err = strconv.ParseBool(values.Get(name)); err != nil {
+		loc.ledger, err = strconv.ParseBool(values.Get(name))
+		if err != nil {
 			return location{}, invalid(uri, "ledger must be true or false")
 		}
 	}

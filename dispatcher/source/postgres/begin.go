@@ -101,7 +101,8 @@ func (l *location) choosePlugin(ctx context.Context, conn *pgconn.PgConn, name s
 	required := l.needsPgoutput() || (setup != nil && setup.Existing == schema.CopyReplace)
 	var obstacle error = &dispatcher.StopError{Reason: ReasonNeedsPgoutput, Text: "these options need pgoutput and a built-in sink"}
 	if setup != nil && l.plugin != wal2json {
-		if obstacle = l.setUpPublication(ctx, conn, name, setup.Tables); obstacle == nil {
+		obstacle = l.setUpPublication(ctx, conn, name, setup.Tables)
+		if obstacle == nil {
 			return pgoutput, nil
 		}
 		_, rejected := errors.AsType[*dispatcher.StopError](obstacle)

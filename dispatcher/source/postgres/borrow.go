@@ -46,7 +46,8 @@ func (l *location) borrowLive(ctx context.Context) (*pooledConn, error) {
 		if err != nil || !c.reused {
 			return c, err
 		}
-		if _, err = querySimple(ctx, c.conn, "RESET client_encoding"); err == nil { // undoes allowRawText
+		_, err = querySimple(ctx, c.conn, "RESET client_encoding")
+		if err == nil { // undoes allowRawText
 			return c, nil
 		}
 		closeConn(c.conn)
@@ -89,7 +90,8 @@ func (l *location) queryOnce(ctx context.Context, fn func(*pgconn.PgConn) error)
 		if err != nil {
 			return err
 		}
-		if err = allowRawText(ctx, c.conn); err == nil {
+		err = allowRawText(ctx, c.conn)
+		if err == nil {
 			err = fn(c.conn)
 		}
 		ended := err != nil && c.reused && c.conn.IsClosed() // the server may have ended the session while it was idle

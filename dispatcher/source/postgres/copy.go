@@ -100,10 +100,12 @@ func (c *tableCopy) release() {
 
 func (c *tableCopy) start(ctx context.Context) (err error) {
 	loc := &c.upstream.loc
-	if c.snapshot, err = c.upstream.snapshots.acquire(ctx, c.spec.Start.TS); err != nil {
+	c.snapshot, err = c.upstream.snapshots.acquire(ctx, c.spec.Start.TS)
+	if err != nil {
 		return err
 	}
-	if c.borrowed, err = loc.borrowLive(ctx); err != nil {
+	c.borrowed, err = loc.borrowLive(ctx)
+	if err != nil {
 		return err
 	}
 	c.conn = c.borrowed.conn
@@ -116,7 +118,8 @@ func (c *tableCopy) start(ctx context.Context) (err error) {
 	if err != nil {
 		return loc.translateError(fmt.Sprintf("lock table %v against schema changes", name), err)
 	}
-	if c.limit, err = walEnd(ctx, c.conn); err != nil {
+	c.limit, err = walEnd(ctx, c.conn)
+	if err != nil {
 		return loc.translateError("get the current WAL position", err)
 	}
 	if !exists {
@@ -141,7 +144,8 @@ func (c *tableCopy) lock(ctx context.Context, name fsm.TableRef) (exists bool, e
 func (c *tableCopy) query(ctx context.Context, name fsm.TableRef) error {
 	loc := &c.upstream.loc
 	var err error
-	if c.table, err = readTable(ctx, c.conn, name); err != nil {
+	c.table, err = readTable(ctx, c.conn, name)
+	if err != nil {
 		return loc.translateError("read the catalog", err)
 	}
 	if c.table == nil {
@@ -220,7 +224,8 @@ func (c *tableCopy) change(values [][]byte) (dispatcher.Change, *changelog.Probl
 		value := dispatcher.Value{Kind: dispatcher.KindNull}
 		if raw != nil {
 			var err error
-			if value, err = changelog.PrintedValue(declared, string(raw)); err != nil {
+			value, err = changelog.PrintedValue(declared, string(raw))
+			if err != nil {
 				return change, &changelog.Problem{Reason: ReasonTable, Text: fmt.Sprintf("column %s of table %v: %v", col.Name, c.table.ref(), err)}
 			}
 		}

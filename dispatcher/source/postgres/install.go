@@ -79,7 +79,8 @@ func Uninstall(ctx context.Context, uri string) error {
 		for _, row := range left {
 			script = append(script, "DROP PUBLICATION "+quote(row.at(0)))
 		}
-		if _, err = querySimple(ctx, conn, strings.Join(script, "; ")); hasCode(err, codeNoPrivilege) {
+		_, err = querySimple(ctx, conn, strings.Join(script, "; "))
+		if hasCode(err, codeNoPrivilege) {
 			return &dispatcher.StopError{Reason: ReasonNoRight, Text: loc.describe() + ": " + err.Error() + "; connect as an administrator"}
 		}
 		return err

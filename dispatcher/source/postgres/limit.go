@@ -47,7 +47,8 @@ func (s *sizeLimiter) Read(p []byte) (n int, err error) {
 			return n, nil
 		case len(s.unread) == 0:
 			moved, err = s.from.Read(s.buffer[:])
-			if s.unread = s.buffer[:moved]; moved == 0 {
+			s.unread = s.buffer[:moved]
+			if moved == 0 {
 				return 0, err
 			}
 			continue
@@ -59,7 +60,8 @@ func (s *sizeLimiter) Read(p []byte) (n int, err error) {
 			s.discard -= moved
 		default:
 			moved = copy(s.header[s.filled:5], s.unread)
-			if s.filled += moved; s.filled == 5 {
+			s.filled += moved
+			if s.filled == 5 {
 				s.beginMessage()
 			}
 		}

@@ -19,7 +19,8 @@ type choppy struct {
 }
 
 func (c *choppy) Read(p []byte) (int, error) {
-	if c.timedOut = !c.timedOut; c.timedOut {
+	c.timedOut = !c.timedOut
+	if c.timedOut {
 		return 0, os.ErrDeadlineExceeded
 	}
 	if len(c.data) == 0 {
@@ -41,7 +42,8 @@ func FuzzSizeLimiterShortensOnlyOversizedRows(f *testing.F) {
 			data := bytes.Repeat([]byte{byte(i)}, int(size))
 			var in, out pgproto3.BackendMessage = &pgproto3.CopyData{Data: data}, nil
 			if i%2 == 1 {
-				if in = (&pgproto3.DataRow{Values: [][]byte{data}}); 6+len(data) > limit {
+				in = (&pgproto3.DataRow{Values: [][]byte{data}})
+				if 6+len(data) > limit {
 					out = &pgproto3.DataRow{}
 				}
 			} else if len(data) > limit {

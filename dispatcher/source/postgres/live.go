@@ -68,7 +68,8 @@ func (a *tableAccess) query(ctx context.Context, action string, ts uint64, fn fu
 		if err != nil {
 			return a.classify(err)
 		}
-		if err = fn(conn, t); err == nil {
+		err = fn(conn, t)
+		if err == nil {
 			err = awaitFlush(ctx, conn, t.unflushed)
 		}
 		if t.unflushed != "" && conn.IsClosed() {

@@ -213,7 +213,8 @@ func (n *netChange) steps(s scope, previous, results map[fsm.TableRef]*table) (s
 	vacates := n.before != nil && results[n.before.ref()] == nil
 	var replaced *table
 	if n.after != nil {
-		if replaced = previous[n.after.ref()]; n.before != nil && (replaced == n.before || (vacates && replaced == nil)) {
+		replaced = previous[n.after.ref()]
+		if n.before != nil && (replaced == n.before || (vacates && replaced == nil)) {
 			return []schema.Step{n.step()}
 		}
 	}
@@ -254,7 +255,8 @@ func (n *netChange) step() schema.Step {
 		return step
 	}
 	var exact bool
-	if step.Actions, exact = diff(n.before, n.after, n.fill); !exact {
+	step.Actions, exact = diff(n.before, n.after, n.fill)
+	if !exact {
 		step.Copy = max(step.Copy, schema.CopyOwn)
 	}
 	n.postponeCopy(&step)

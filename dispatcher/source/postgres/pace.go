@@ -34,12 +34,14 @@ func (s *stream) tooFarAhead() bool {
 	fastest, slowest := s.lines[0].before, s.total
 	for c := range s.cursors {
 		if at, ok := s.offset(c); ok {
-			if fastest = max(fastest, at); c.lagging < maxLagging {
+			fastest = max(fastest, at)
+			if c.lagging < maxLagging {
 				slowest = min(slowest, at)
 			}
 		}
 	}
-	if s.limit = min(fastest+s.keep/readAheadDivisor, slowest+s.keep*3/4); s.total <= s.limit {
+	s.limit = min(fastest+s.keep/readAheadDivisor, slowest+s.keep*3/4)
+	if s.total <= s.limit {
 		return false
 	}
 	s.wake()

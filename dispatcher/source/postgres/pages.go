@@ -53,7 +53,8 @@ type pagedCopy struct {
 func (c *pagedCopy) prepare(ctx context.Context) error {
 	var t *liveTable
 	err := c.access.query(ctx, "check", c.at, func(conn *pgconn.PgConn, now *liveTable) (err error) {
-		if t = now; cmp.Or(t.checkPublished(), t.checkRowSecurity()) != nil {
+		t = now
+		if cmp.Or(t.checkPublished(), t.checkRowSecurity()) != nil {
 			return skipAt(cmp.Or(t.checkPublished(), t.checkRowSecurity()))
 		}
 		c.definition, err = readDefinition(ctx, conn, &t.table)
@@ -97,7 +98,8 @@ func (c *pagedCopy) next(ctx context.Context) (changes []dispatcher.Change, prog
 		if !now.published || !reflect.DeepEqual(&now.table, c.table) {
 			return outdated(c.access.name, "has changed during its copy")
 		}
-		if p, err = c.read(ctx, conn, &gap, after.Key); err == nil && p.done {
+		p, err = c.read(ctx, conn, &gap, after.Key)
+		if err == nil && p.done {
 			p.readUpTo, err = insertPosition(ctx, conn)
 		}
 		return err
@@ -109,7 +111,8 @@ func (c *pagedCopy) next(ctx context.Context) (changes []dispatcher.Change, prog
 	gap.After, gap.Rows = string(cursor), gap.Rows+uint64(len(p.changes))
 	progress = &dispatcher.CopyProgress{Gap: gap, Done: p.done, ReadUpTo: p.readUpTo, Table: c.definition, Total: max(c.total, gap.Rows)}
 	c.limit = min(max(p.rows*pageBytes/max(p.bytes, 1), 1), 4*c.limit, maxPageRows)
-	if c.gaps[0] = gap; p.done {
+	c.gaps[0] = gap
+	if p.done {
 		c.gaps, c.total, c.limit = c.gaps[1:], 0, minPageRows
 	}
 	return p.changes, progress, nil
@@ -186,13 +189,15 @@ func (p *page) add(c *pagedCopy, shape *rowShape, gap *dispatcher.Gap, values []
 	p.columns, p.bytes = p.columns[len(values):], p.bytes+changeOverhead
 	for i, raw := range values {
 		var problem *changelog.Problem
-		if columns[i], problem = shape.value(i, raw, &p.text); problem != nil {
+		columns[i], problem = shape.value(i, raw, &p.text)
+		if problem != nil {
 			return nil, problem
 		}
 		p.bytes += len(raw) + columnOverhead
 	}
 	key, problem := shape.sharedKeyOf(columns)
-	if p.rows++; problem == nil && gap.Span.Contains(key.Bytes) {
+	p.rows++
+	if problem == nil && gap.Span.Contains(key.Bytes) {
 		p.changes = append(p.changes, shape.upsert(key, columns))
 	}
 	return key.Columns, problem

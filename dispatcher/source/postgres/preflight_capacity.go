@@ -85,7 +85,8 @@ func (c *checker) checkCapacity(ctx context.Context) error {
 	}
 	var maxSlots, maxSenders, usedSlots, usedSenders int
 	for i, into := range []*int{&maxSlots, &maxSenders, &usedSlots, &usedSenders} {
-		if *into, err = strconv.Atoi(row.at(i)); err != nil {
+		*into, err = strconv.Atoi(row.at(i))
+		if err != nil {
 			return fmt.Errorf("count the replication slots: %w", err)
 		}
 	}

@@ -170,7 +170,8 @@ func writePublication(ctx context.Context, conn *pgconn.PgConn, name string, fro
 		note := publicationNote{Format: 1, System: now.at(0), Timeline: now.at(1), From: from, CheckAfter: xid}.String()
 		create := ""
 		if now.at(2) != "t" {
-			if create = "CREATE PUBLICATION " + quote(name); serverVersion(conn) >= 18 {
+			create = "CREATE PUBLICATION " + quote(name)
+			if serverVersion(conn) >= 18 {
 				create += " WITH (publish_generated_columns = stored)"
 			}
 		}

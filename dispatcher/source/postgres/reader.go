@@ -131,7 +131,8 @@ func (r *reader) step(ctx context.Context) error {
 
 // finish advances to the position where pgoutput takes over, and then restarts the dispatcher.
 func (r *reader) finish() error {
-	if r.assembler.AdvanceTo(r.until); r.assembler.EmitProgress() {
+	r.assembler.AdvanceTo(r.until)
+	if r.assembler.EmitProgress() {
 		return nil
 	}
 	return &dispatcher.StopError{Reason: ReasonPluginSwitch, MayHeal: true, Text: "the dispatcher restarts once, to continue with pgoutput"}

@@ -154,7 +154,8 @@ func (l *repairLookUp) run(ctx context.Context, access *tableAccess, repair *row
 	if !slices.Equal(l.table.forSink().Key, repair.Key) {
 		return nil
 	}
-	if l.order, err = access.keyOrder(ctx, l.conn, l.table); err != nil {
+	l.order, err = access.keyOrder(ctx, l.conn, l.table)
+	if err != nil {
 		return err
 	}
 	for _, key := range repair.Delete {
@@ -175,7 +176,8 @@ func (l *repairLookUp) addDelete(names, values []string) {
 	row := make([]dispatcher.Column, len(l.shape.columns))
 	for _, i := range l.shape.key {
 		var p *changelog.Problem
-		if row[i], p = l.shape.value(i, []byte(values[slices.Index(names, l.shape.columns[i].name)]), nil); p != nil {
+		row[i], p = l.shape.value(i, []byte(values[slices.Index(names, l.shape.columns[i].name)]), nil)
+		if p != nil {
 			return
 		}
 	}
@@ -217,7 +219,8 @@ func (l *repairLookUp) addRow(values [][]byte) (p *changelog.Problem) {
 	}
 	row := make([]dispatcher.Column, len(values))
 	for i, raw := range values {
-		if row[i], p = l.shape.value(i, raw, nil); p != nil {
+		row[i], p = l.shape.value(i, raw, nil)
+		if p != nil {
 			return p
 		}
 	}

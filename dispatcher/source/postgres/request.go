@@ -71,7 +71,8 @@ func CheckTables(ctx context.Context, uri, slot string, tables []dispatcher.Tabl
 func PrepareTables(ctx context.Context, uri, slot string, setup Setup) (start fsm.Position, published []dispatcher.TableName, err error) {
 	err = withSlot(ctx, uri, slot, "publish tables", func(loc *location, conn *pgconn.PgConn, plugin string) (err error) {
 		if plugin == pgoutput {
-			if published, err = loc.publishAll(ctx, conn, slot, setup.Tables); err != nil {
+			published, err = loc.publishAll(ctx, conn, slot, setup.Tables)
+			if err != nil {
 				return err
 			}
 			for _, t := range setup.Tables { // an interrupted attempt may have published them
@@ -81,7 +82,8 @@ func PrepareTables(ctx context.Context, uri, slot string, setup Setup) (start fs
 			}
 		}
 		end, err := walEnd(ctx, conn)
-		if start = copyFrom(end); err != nil {
+		start = copyFrom(end)
+		if err != nil {
 			return err
 		}
 		return loc.requestExisting(ctx, conn, slot, plugin, &setup)

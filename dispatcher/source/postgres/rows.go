@@ -96,7 +96,8 @@ func (d *rowDecoder) columns(t tuple) (row []dispatcher.Column, p *changelog.Pro
 	row = make([]dispatcher.Column, len(d.shape.columns))
 	for i := range min(t.columns, d.shape.sent) {
 		if text, sent, _ := t.next(); sent { // parseRow has checked the lengths
-			if row[i], p = d.shape.value(i, text, nil); p != nil {
+			row[i], p = d.shape.value(i, text, nil)
+			if p != nil {
 				return nil, p
 			}
 		}
@@ -111,7 +112,8 @@ func isAbsent(c dispatcher.Column) bool { return c.Value.Kind == 0 }
 func (d *rowDecoder) change(oldTuple, newTuple tuple, update bool) *changelog.Problem {
 	old, oldProblem := d.columns(oldTuple)
 	row, p := d.columns(newTuple)
-	if p = cmp.Or(p, oldProblem); p != nil {
+	p = cmp.Or(p, oldProblem)
+	if p != nil {
 		return p
 	}
 	for i := range min(len(row), len(old)) {
@@ -238,7 +240,8 @@ func (d *rowDecoder) complete(wanted []int, values [][]byte, byKey map[string][]
 	}
 	row := make([]dispatcher.Column, len(d.shape.columns))
 	for n, at := range wanted {
-		if row[at], p = d.shape.value(at, values[n], nil); p != nil {
+		row[at], p = d.shape.value(at, values[n], nil)
+		if p != nil {
 			return p
 		}
 	}

@@ -77,7 +77,8 @@ func (e *snapshotCache) create(ctx context.Context) (*exportedSnapshot, error) {
 func (e *snapshotCache) release(s *exportedSnapshot) {
 	_ = e.lock(context.Background()) // fails only on cancellation
 	defer e.unlock()
-	if s.refs--; s.refs > 0 {
+	s.refs--
+	if s.refs > 0 {
 		return
 	}
 	closeConn(s.conn)

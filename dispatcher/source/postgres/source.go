@@ -113,7 +113,8 @@ func (s *Source) TracksCopies(ctx context.Context, spec dispatcher.SourceSpec) (
 	err = s.withAnchor(ctx, &spec, func(loc *location, conn *pgconn.PgConn, anchor string) error {
 		slot, exists, err := findSlot(ctx, conn, anchor)
 		if err == nil && !exists && needsInitialCopy(&spec) {
-			if err = loc.checkStart(ctx, conn, spec.Start); err == nil {
+			err = loc.checkStart(ctx, conn, spec.Start)
+			if err == nil {
 				slot, _, err = loc.establish(ctx, conn, anchor, &Setup{})
 			}
 		}

@@ -52,7 +52,8 @@ func (s *spool) add(m *message) error {
 
 func (s *spool) write(parts ...[]byte) (err error) {
 	if s.file == nil {
-		if s.file, err = os.CreateTemp(s.dir, "weir-transaction-"); err == nil {
+		s.file, err = os.CreateTemp(s.dir, "weir-transaction-")
+		if err == nil {
 			err = os.Remove(s.file.Name())
 		}
 	}

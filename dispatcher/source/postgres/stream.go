@@ -115,10 +115,12 @@ func (u *upstream) startStream(ctx context.Context) (_ *stream, err error) {
 		s.decoder = &wal2jsonDecoder{loc: s.loc, messages: s.messages}
 		loc.keepOfOversized = len(wal2jsonMessage)
 	}
-	if s.conn, err = loc.connect(ctx, true); err != nil {
+	s.conn, err = loc.connect(ctx, true)
+	if err != nil {
 		return nil, err
 	}
-	if err = s.start(ctx, u.anchor, u.plugin); err == nil {
+	err = s.start(ctx, u.anchor, u.plugin)
+	if err == nil {
 		return s, nil
 	}
 	closeConn(s.conn)

@@ -54,7 +54,8 @@ func Survey(ctx context.Context, uri string) (tables []TableSurvey, err error) {
 		rows, err := queryParams(ctx, conn, surveyQuery)
 		for _, r := range rows {
 			s := TableSurvey{Table: dispatcher.TableName{Schema: r.at(0), Name: r.at(1)}}
-			if s.Rows, err = strconv.ParseInt(r.at(2), 10, 64); err != nil {
+			s.Rows, err = strconv.ParseInt(r.at(2), 10, 64)
+			if err != nil {
 				return fmt.Errorf("size of table %v: %w", s.Table, err)
 			}
 			t, err := readTable(ctx, conn, s.Table.Ref())

@@ -80,7 +80,8 @@ func (s *Source) openTracked(
 	var base uint64
 	if needsInitialCopy(&spec) {
 		// The first position written must lie within the slot, or a restart would find a gap.
-		if r.read = changelog.RowsAt(max(spec.Start.TS, copyFrom(slot.Confirmed.TS).TS)); r.read.TS > spec.Start.TS {
+		r.read = changelog.RowsAt(max(spec.Start.TS, copyFrom(slot.Confirmed.TS).TS))
+		if r.read.TS > spec.Start.TS {
 			base = r.read.TS
 		}
 	}
@@ -93,11 +94,13 @@ func (s *Source) openTracked(
 // begin decides from the gaps and the table's current state whether the span is skipped, copied or streamed.
 func (r *trackedReader) begin(now *liveTable, base uint64) {
 	at := max(r.read.TS, r.spec.Written.TS)
-	if r.missing.Store(now == nil); now != nil {
+	r.missing.Store(now == nil)
+	if now != nil {
 		r.table, r.certain = &now.table, now.changedAt <= r.read.TS
 	}
 	skip := dispatcher.SkipOf(r.spec.Tracked.Gaps)
-	switch r.wantsRows = skip == nil; {
+	r.wantsRows = skip == nil
+	switch {
 	case skip != nil:
 		if skip.Reason == dispatcher.ReasonCopyNeeded && r.spec.Span.Start == "" { // one request serves all spans
 			r.err = outdated(r.access.name, "has an earlier replica at the sink")
@@ -144,7 +147,8 @@ func (r *trackedReader) Next(ctx context.Context) (dispatcher.Transaction, error
 // step processes one message, or waits for one.
 func (r *trackedReader) step(ctx context.Context) (err error) {
 	if r.cursor == nil {
-		if r.cursor, err = r.upstream.join(ctx, r.read, false); err != nil {
+		r.cursor, err = r.upstream.join(ctx, r.read, false)
+		if err != nil {
 			return err
 		}
 	}
@@ -161,7 +165,8 @@ func (r *trackedReader) step(ctx context.Context) (err error) {
 		return r.add(ctx, &t)
 	}
 	r.releasePoints.add(end)
-	if r.read = r.read.Max(changelog.RowsAt(end)); r.emitProgress() {
+	r.read = r.read.Max(changelog.RowsAt(end))
+	if r.emitProgress() {
 		return nil
 	}
 	if c := r.upstream.find(r.read, r.cursor.stream); c != nil {
@@ -202,7 +207,8 @@ func (r *trackedReader) add(ctx context.Context, t *bufferedLine) error {
 			return err
 		}
 		r.read, r.timeMS = changelog.RowsAt(m.end), m.timeMS
-		if r.quiet++; r.quiet >= progressEvery && len(r.ready) == 0 {
+		r.quiet++
+		if r.quiet >= progressEvery && len(r.ready) == 0 {
 			r.emitProgress()
 		}
 	case m.repair != nil:
@@ -310,7 +316,8 @@ func (r *trackedReader) queueRows(ctx context.Context, tx dispatcher.Transaction
 	shapes := make([]*rowShape, len(from.relations))
 	for i, relation := range from.relations {
 		var err error
-		if shapes[i], err = r.shapeOf(ctx, relation); err != nil {
+		shapes[i], err = r.shapeOf(ctx, relation)
+		if err != nil {
 			return err
 		}
 	}
@@ -320,7 +327,8 @@ func (r *trackedReader) queueRows(ctx context.Context, tx dispatcher.Transaction
 		*from = spool{dir: from.dir}
 	} else {
 		var err error
-		if tx.Changes, err = decodeNow(ctx, decoder, from, shapes); err != nil || len(tx.Changes) == 0 {
+		tx.Changes, err = decodeNow(ctx, decoder, from, shapes)
+		if err != nil || len(tx.Changes) == 0 {
 			return err
 		}
 	}

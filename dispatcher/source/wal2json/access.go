@@ -14,7 +14,8 @@ func CheckAccess(uri string) error {
 	info, err := os.Stat(loc.path)
 	if err == nil && info.Mode().IsRegular() {
 		var file *os.File
-		if file, err = os.Open(loc.path); err == nil {
+		file, err = os.Open(loc.path)
+		if err == nil {
 			err = file.Close()
 		}
 	}

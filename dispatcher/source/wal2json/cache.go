@@ -62,7 +62,8 @@ func (r *cacheRegistry) acquire(path string, file *os.File) (*fileCache, error) 
 func (r *cacheRegistry) release(path string, cache *fileCache) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if cache.readers--; cache.readers == 0 && r.byPath[path] == cache {
+	cache.readers--
+	if cache.readers == 0 && r.byPath[path] == cache {
 		delete(r.byPath, path)
 	}
 }
@@ -118,7 +119,8 @@ func (p *page) from(file io.ReaderAt, at int64) (lines []line, rest int64, err e
 		err = p.read(file)
 		i = p.index(at)
 	}
-	if lines = slices.Clip(p.lines[i:]); len(lines) > 0 {
+	lines = slices.Clip(p.lines[i:])
+	if len(lines) > 0 {
 		return lines, 0, nil // an error recurs when the reader reaches it
 	}
 	return nil, p.partial, err

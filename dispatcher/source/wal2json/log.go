@@ -54,14 +54,16 @@ func openLog(loc location, start fsm.Position, caches *cacheRegistry) (*log, err
 
 func (g *log) begin(start fsm.Position) error {
 	var err error
-	if g.info, err = g.file.Stat(); err != nil {
+	g.info, err = g.file.Stat()
+	if err != nil {
 		return fmt.Errorf("open change log: %w", err)
 	}
 	if !g.info.Mode().IsRegular() {
 		return &dispatcher.StopError{Reason: ReasonInvalidSource, Text: fmt.Sprintf("change log %s is not a regular file", g.loc.path)}
 	}
 	if g.loc.zipped() {
-		if g.unzip, err = gzip.NewReader(bufio.NewReaderSize(g.file, readBuffer)); err != nil {
+		g.unzip, err = gzip.NewReader(bufio.NewReaderSize(g.file, readBuffer))
+		if err != nil {
 			return g.damaged(err)
 		}
 		g.lines = uncachedLines{newScanner(g.unzip, 0)}
@@ -72,7 +74,8 @@ func (g *log) begin(start fsm.Position) error {
 		g.lines = uncachedLines{newScanner(io.NewSectionReader(g.file, g.offset, math.MaxInt64-g.offset), g.offset)}
 		return nil
 	}
-	if g.cache, err = g.caches.acquire(g.loc.path, g.file); err != nil {
+	g.cache, err = g.caches.acquire(g.loc.path, g.file)
+	if err != nil {
 		return err
 	}
 	g.lines = &cachedLines{cache: g.cache, file: g.file, pos: readPosition{start: g.offset, end: g.offset}}
@@ -98,7 +101,8 @@ func (g *log) next() (*changelog.Line, error) {
 		if err != nil {
 			return nil, g.translateReadError(err)
 		}
-		if text.text = trim(text.text); len(text.text) == 0 {
+		text.text = trim(text.text)
+		if len(text.text) == 0 {
 			continue
 		}
 		l, err := g.decode(&text)
@@ -135,7 +139,8 @@ func (g *log) nextLine() (line, error) {
 	if err != nil {
 		return line{}, err
 	}
-	if rest = trim(rest); len(rest) > 0 && !json.Valid(rest) {
+	rest = trim(rest)
+	if len(rest) > 0 && !json.Valid(rest) {
 		return line{}, io.EOF
 	}
 	g.finished = true

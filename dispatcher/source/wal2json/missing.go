@@ -43,7 +43,8 @@ func (x *tableIndex) search(file io.ReaderAt, table fsm.TableRef, offset int64) 
 	s := newScanner(io.NewSectionReader(file, x.end, math.MaxInt64-x.end), x.end)
 	for n := 0; n < indexStep && x.end < offset && !x.tables[table]; n++ {
 		text, err := s.next()
-		if text = trim(text); err == nil && len(text) == 0 {
+		text = trim(text)
+		if err == nil && len(text) == 0 {
 			x.end = s.end()
 			continue
 		}

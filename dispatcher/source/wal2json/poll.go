@@ -47,7 +47,8 @@ func (ps *pollers) subscribe(path string, start func() (<-chan time.Time, func()
 	return &subscription{poller: p, next: p.nextChange(), close: sync.OnceFunc(func() {
 		ps.mu.Lock()
 		defer ps.mu.Unlock()
-		if p.readers--; p.readers == 0 {
+		p.readers--
+		if p.readers == 0 {
 			p.stop()
 			delete(ps.byPath, path)
 		}

@@ -47,7 +47,8 @@ func (r *resendFilter) skip(l *changelog.Line, text []byte) (bool, error) {
 		r.newest.add(text)
 		return false, nil
 	}
-	if r.resent.add(text); r.resent.ts == r.newest.ts && r.resent.lines == r.newest.lines {
+	r.resent.add(text)
+	if r.resent.ts == r.newest.ts && r.resent.lines == r.newest.lines {
 		if r.resent.crc != r.newest.crc {
 			return false, r.notAResend()
 		}

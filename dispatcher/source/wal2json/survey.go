@@ -132,7 +132,8 @@ func (b *creationTracker) observe(g *log, l *changelog.Line, seen func(dispatche
 func (t *TableSurvey) count(l *changelog.Line) {
 	switch l.Action {
 	case "I":
-		if t.Inserts++; t.Inserts == 1 {
+		t.Inserts++
+		if t.Inserts == 1 {
 			columns, _ := changelog.DecodeColumns(l.Columns) // the table's dispatcher reports a malformed line
 			for _, c := range columns {
 				t.Columns = append(t.Columns, c.Name)

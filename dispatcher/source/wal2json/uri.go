@@ -40,7 +40,8 @@ func parseURI(uri string) (location, error) {
 		if name != "follow" {
 			return location{}, invalid(uri, fmt.Sprintf("option %q is unknown", name))
 		}
-		if loc.follow, err = strconv.ParseBool(values.Get(name)); err != nil {
+		loc.follow, err = strconv.ParseBool(values.Get(name))
+		if err != nil {
 			return location{}, invalid(uri, "follow must be true or false")
 		}
 	}

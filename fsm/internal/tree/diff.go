@@ -92,7 +92,8 @@ func (c *cursor[K, V]) takeIf(take bool) *V {
 		return nil
 	}
 	v := &c.leaves[0].vals[c.at]
-	if c.at++; c.at == len(c.leaves[0].keys) {
+	c.at++
+	if c.at == len(c.leaves[0].keys) {
 		c.leaves, c.at = c.leaves[1:], 0
 	}
 	return v

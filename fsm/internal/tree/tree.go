@@ -162,7 +162,8 @@ func (m *Map[K, V]) Set(k K, v V) (old V, had bool) {
 	for ; !n.isLeaf(); depth++ {
 		at := len(n.keys) - 1
 		if !appending {
-			if at = m.childFor(n, k); at == 0 && m.compare(k, n.keys[0]) < 0 {
+			at = m.childFor(n, k)
+			if at == 0 && m.compare(k, n.keys[0]) < 0 {
 				n.keys[0] = k
 			}
 		}

@@ -83,7 +83,8 @@ func (t *Trie[T]) Get(key uint64) (v T, ok bool) {
 	}
 	n := t.root
 	for level := t.height; level > 0; level-- {
-		if n = n.children[slot(key, level)]; n == nil {
+		n = n.children[slot(key, level)]
+		if n == nil {
 			return v, false
 		}
 	}
@@ -165,7 +166,8 @@ func (t *Trie[T]) Set(key uint64, v T) (old T, had bool) {
 
 // Delete removes the value at key and returns it.
 func (t *Trie[T]) Delete(key uint64) (old T, had bool) {
-	if old, had = t.Get(key); !had {
+	old, had = t.Get(key)
+	if !had {
 		return old, false
 	}
 	t.ensureOwner()

@@ -248,7 +248,8 @@ func Trailing[T comparable](c *Coder, v *T, code func(*T, *Coder)) {
 	if c.pos == len(c.buf) {
 		return
 	}
-	if code(v, c); *v == zero {
+	code(v, c)
+	if *v == zero {
 		c.Fail(ErrNotCanonical)
 	}
 }

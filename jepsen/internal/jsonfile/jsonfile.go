@@ -61,7 +61,8 @@ func WriteLines[T any](path string, list []T) error {
 	}
 	encoder := json.NewEncoder(file)
 	for i := range list {
-		if err = encoder.Encode(&list[i]); err != nil {
+		err = encoder.Encode(&list[i])
+		if err != nil {
 			break
 		}
 	}

@@ -25,7 +25,8 @@ func readPage(t *testing.T, path string) (p page) {
 	for line := range strings.Lines(readFile(t, filepath.Join(repository, path))) {
 		switch {
 		case strings.HasPrefix(line, "```"):
-			if fenced = !fenced; fenced {
+			fenced = !fenced
+			if fenced {
 				p = append(p, block{section: section})
 			}
 		case fenced:

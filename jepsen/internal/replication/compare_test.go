@@ -86,7 +86,8 @@ func (d *db) lines(table string, l *layout, sink product) ([]string, error) {
 		from = "ONLY " + strings.Replace(from, ".", `"."`, 1)
 	}
 	for i, name := range names {
-		if list[i] = d.quote(name); isPostgres { // format uses the type's output function, which a cast to text may not
+		list[i] = d.quote(name)
+		if isPostgres { // format uses the type's output function, which a cast to text may not
 			list[i] = fmt.Sprintf("CASE WHEN num_nulls(%[1]s) = 0 THEN format('%%s', %[1]s) END", list[i])
 		}
 	}
@@ -121,7 +122,8 @@ func normalize(typ, text string, atSource bool, sink product) string {
 		if !sink.isMySQL() {
 			return text
 		}
-		if text = strings.TrimSuffix(text, "+00"); strings.Contains(text, ".") {
+		text = strings.TrimSuffix(text, "+00")
+		if strings.Contains(text, ".") {
 			return strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
 		}
 	}

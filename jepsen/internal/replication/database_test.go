@@ -108,7 +108,8 @@ func (d *db) role(t *testing.T, attributes string) *db {
 // with returns the database with another option in its URI.
 func (d *db) with(option string) *db {
 	other := *d
-	if other.uri += "?" + option; strings.Contains(d.uri, "?") {
+	other.uri += "?" + option
+	if strings.Contains(d.uri, "?") {
 		other.uri = d.uri + "&" + option
 	}
 	return &other
@@ -149,7 +150,8 @@ func (d *db) query(query string) (all [][]string, err error) {
 		err = rows.Scan(targets...)
 		row := make([]string, len(columns))
 		for i, v := range values {
-			if row[i] = v.String; !v.Valid {
+			row[i] = v.String
+			if !v.Valid {
 				row[i] = null
 			}
 		}

@@ -106,7 +106,8 @@ func TestFailover(t *testing.T) {
 				slot := filepath.Join("pg_replslot", anchor)
 				state, err := os.ReadFile(filepath.Join(primary.Folder, "data", slot, "state"))
 				require.NoError(t, err)
-				if lagging = takeStandby(t, primary, source.at.User); test.withSlot {
+				lagging = takeStandby(t, primary, source.at.User)
+				if test.withSlot {
 					lagging.addSlot(t, slot, state)
 				}
 			}
@@ -146,7 +147,8 @@ func (s *standby) addSlot(t *testing.T, slot string, state []byte) {
 func recoverFromFailover(t *testing.T, f *feed) {
 	var s status
 	eventually(t, patience, func() error {
-		if s = f.status(t); s.Status != "failed" {
+		s = f.status(t)
+		if s.Status != "failed" {
 			return fmt.Errorf("the failover is not detected: %+v", s)
 		}
 		return nil

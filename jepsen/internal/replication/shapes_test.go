@@ -177,7 +177,8 @@ func TestShapeMatrix(t *testing.T) {
 func checkShapes(t *testing.T, source *db, named, later []shapeTable) {
 	var equal []string
 	for _, s := range named {
-		if s.setUp(t, source); !s.isRejected() {
+		s.setUp(t, source)
+		if !s.isRejected() {
 			equal = append(equal, s.family()...)
 		}
 	}
@@ -193,7 +194,8 @@ func checkShapes(t *testing.T, source *db, named, later []shapeTable) {
 		}
 	}
 	for _, s := range later {
-		if s.setUp(t, source); !s.isRejected() {
+		s.setUp(t, source)
+		if !s.isRejected() {
 			equal = append(equal, s.family()...)
 		}
 	}

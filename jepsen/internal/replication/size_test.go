@@ -56,8 +56,14 @@ func TestCopyResumes(t *testing.T) {
 		{"move", func(d dispatcher) {
 			c.run(t, "operator", "move", strconv.Itoa(d.ID), "--to", map[string]string{"n1": "n2", "n2": "n1"}[d.Node], "--wait")
 		}},
-		{"pause", func(dispatcher) { f.pause(t); c.run(t, "changefeed", "resume", f.name) }},
-		{"drain", func(d dispatcher) { c.run(t, "node", "drain", d.Node, "--wait"); c.run(t, "node", "clear", d.Node) }},
+		{"pause", func(dispatcher) {
+			f.pause(t)
+			c.run(t, "changefeed", "resume", f.name)
+		}},
+		{"drain", func(d dispatcher) {
+			c.run(t, "node", "drain", d.Node, "--wait")
+			c.run(t, "node", "clear", d.Node)
+		}},
 		{"crash", func(d dispatcher) { c.crash(t, d.Node) }},
 		{"split", func(d dispatcher) {
 			c.run(t, "operator", "split", strconv.Itoa(d.ID), "--key", strconv.Itoa(rows*9/10), "--wait")

@@ -172,7 +172,8 @@ func TestTypeMatrix(t *testing.T) {
 func checkValues(t *testing.T, f *feed, tables []valueTable) (cells int) {
 	var equal []string
 	for _, v := range tables {
-		if cells += len(v.values) * len(v.operations); v.mySQLSkips && f.sink.product.isMySQL() {
+		cells += len(v.values) * len(v.operations)
+		if v.mySQLSkips && f.sink.product.isMySQL() {
 			require.Contains(t, f.awaitSkipped(t, v.name).Detail, "weir table copy")
 		} else {
 			equal = append(equal, v.name)

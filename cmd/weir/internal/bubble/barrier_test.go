@@ -103,7 +103,10 @@ func TestField_B35_LostReportIsRetransmitted(t *testing.T) {
 		for i := 0; i < 6 || named == 0 && i < 24; i++ { // each node, with and without a leader crash
 			leader, quiet := m.attached(), m.named(fmt.Sprintf("n%d", 1+i%3))
 			m.net.partitionOneWay(quiet.host, leader.id)
-			m.eventually("a barrier is open", func() bool { _, found := m.openBarrier(fsm.BarrierCollecting); return found })
+			m.eventually("a barrier is open", func() bool {
+				_, found := m.openBarrier(fsm.BarrierCollecting)
+				return found
+			})
 			for range 4 { // reports are lost with the connection
 				time.Sleep(50 * time.Millisecond)
 				m.net.reset(quiet.host)

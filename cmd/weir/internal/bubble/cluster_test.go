@@ -328,7 +328,8 @@ func (c *cluster) ready() *host {
 	c.t.Helper()
 	var leader *host
 	c.eventually("a leader has bootstrapped the cluster", func() bool {
-		if leader = c.leading(); leader == nil {
+		leader = c.leading()
+		if leader == nil {
 			return false
 		}
 		view, known := leader.view(), 0
@@ -345,7 +346,8 @@ func (c *cluster) attached() *host {
 	c.t.Helper()
 	var leader *host
 	c.eventually("every node has a session with the leader", func() bool {
-		if leader = c.leading(); leader == nil || len(c.running()) != len(c.servers) {
+		leader = c.leading()
+		if leader == nil || len(c.running()) != len(c.servers) {
 			return false
 		}
 		for _, h := range c.servers {

@@ -70,7 +70,10 @@ func (r *healthRig) agent(name, scheme string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = node.Run(ctx) })
-	stop = func() { cancel(); running.Wait() }
+	stop = func() {
+		cancel()
+		running.Wait()
+	}
 	r.stops = append(r.stops, stop)
 	return stop
 }

@@ -288,7 +288,10 @@ func TestLease_OnlyTokensFenceAStalledClock(t *testing.T) {
 			w := c.named(old)
 			c.net.partition(w.host, c.serverIDs()...)
 			w.clock.Stall()
-			c.eventually("the dispatcher runs on another node", func() bool { o := c.owner(d); return o != "" && o != old })
+			c.eventually("the dispatcher runs on another node", func() bool {
+				o := c.owner(d)
+				return o != "" && o != old
+			})
 			time.Sleep(500 * time.Millisecond)
 			w.clock.Resume()
 			c.net.heal()

@@ -471,7 +471,8 @@ func TestField_B01_AnAdmissionInTwoStepsIsCaught(t *testing.T) {
 			}
 			require.NotNil(t, r.responses[0].admitted)
 			require.NotNil(t, r.responses[1].admitted)
-			if caught++; caught == 1 {
+			caught++
+			if caught == 1 {
 				first = i + 1
 			}
 		}

@@ -390,7 +390,12 @@ type kind struct {
 }
 
 func (m *nemesis) kinds() []kind {
-	always := func(f func()) func() bool { return func() bool { f(); return true } }
+	always := func(f func()) func() bool {
+		return func() bool {
+			f()
+			return true
+		}
+	}
 	return []kind{
 		{"server killed", m.killServer},
 		{"server started", m.startServer},

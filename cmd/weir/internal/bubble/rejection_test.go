@@ -161,7 +161,10 @@ func (c *cluster) setUpFixture() fixture {
 	late := c.newDispatcher(leader, "feed", "late")
 	inPhase := func(d fsm.DispatcherID, p fsm.Phase) {
 		c.t.Helper()
-		c.eventually("the dispatcher is "+p.String(), func() bool { row, ok := leader.view().Dispatcher(d); return ok && row.Phase == p })
+		c.eventually("the dispatcher is "+p.String(), func() bool {
+			row, ok := leader.view().Dispatcher(d)
+			return ok && row.Phase == p
+		})
 	}
 	inPhase(s.running, fsm.Running)
 	inPhase(s.starting, fsm.Starting)

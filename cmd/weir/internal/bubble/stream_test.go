@@ -107,7 +107,8 @@ func (s *stream) receive(b []byte) (int, error) {
 				return 0, io.EOF
 			} else {
 				n := copy(b, p.data)
-				if p.data = p.data[n:]; len(p.data) == 0 {
+				p.data = p.data[n:]
+				if len(p.data) == 0 {
 					s.way = s.way[1:]
 				}
 				return n, nil

@@ -98,13 +98,15 @@ func (c *changefeedCreate) Run(x *call) error {
 		return err
 	}
 	given := proto.CloneOf(req) // planning on this machine rewrites the request
-	if req.Header, err = x.header(c.Mutation); err != nil {
+	req.Header, err = x.header(c.Mutation)
+	if err != nil {
 		return err
 	}
 	err = x.mutate(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		explain := x.watchBlockers(ctx, req)
 		r, err := weirv1.NewChangefeedsClient(conn).CreateChangefeed(ctx, req)
-		if err = explain(err); err != nil {
+		err = explain(err)
+		if err != nil {
 			return err
 		}
 		if err := c.scheduleAfter(ctx, x, req.GetHeader(), c.Name); err != nil {
@@ -336,16 +338,19 @@ func (c *changefeedUpdate) update(x *call) error {
 	req := &weirv1.UpdateChangefeedRequest{Name: c.Name, SyncPointEvery: c.Sync, Validate: c.Source != ""}
 	var err error
 	if c.Source != "" {
-		if req.Source, err = sourceURI(c.Source); err != nil {
+		req.Source, err = sourceURI(c.Source)
+		if err != nil {
 			return err
 		}
 	}
 	if c.Sink != "" {
-		if req.Sink, err = sinkURI("--sink", c.Sink); err != nil {
+		req.Sink, err = sinkURI("--sink", c.Sink)
+		if err != nil {
 			return err
 		}
 	}
-	if req.Header, err = x.header(c.Mutation); err != nil {
+	req.Header, err = x.header(c.Mutation)
+	if err != nil {
 		return err
 	}
 	send := func(ctx context.Context, conn grpc.ClientConnInterface) error {

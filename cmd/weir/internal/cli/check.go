@@ -133,7 +133,8 @@ func (x *call) noteOtherErrors(req *weirv1.CreateChangefeedRequest, rejection er
 		// The rejection is printed either way.
 		problems, _ = x.check(ctx, x.api, &weirv1.CheckChangefeedRequest{Changefeed: &weirv1.CheckChangefeedRequest_Create{Create: req}})
 	}
-	if problems = slices.DeleteFunc(problems, func(p *weirv1.Problem) bool { return !isError(p) }); len(problems) > 1 {
+	problems = slices.DeleteFunc(problems, func(p *weirv1.Problem) bool { return !isError(p) })
+	if len(problems) > 1 {
 		x.noteProblems(problems[1:])
 	}
 }
@@ -154,11 +155,13 @@ func (x *call) check(ctx context.Context, api *client.Client, req *weirv1.CheckC
 	if err != nil {
 		return nil, err
 	}
-	if target.Preflight, err = x.preflightOf(ctx, api, target); err != nil {
+	target.Preflight, err = x.preflightOf(ctx, api, target)
+	if err != nil {
 		return nil, err
 	}
 	result, err := runLocally(ctx, planning.CheckTask(req.GetCreate(), target))
-	if problems = tasks.ProblemsOf(err); problems != nil {
+	problems = tasks.ProblemsOf(err)
+	if problems != nil {
 		return problems, nil
 	}
 	return result.GetWarnings(), err

@@ -114,7 +114,8 @@ func (f *fakeServer) respond(req proto.Message) (proto.Message, error) {
 			return nil, rejection("UNKNOWN_NODE", "no such node", nil)
 		}
 	}
-	if f.request = req; f.err != nil {
+	f.request = req
+	if f.err != nil {
 		return nil, f.err
 	}
 	if m, ok := req.(interface{ GetHeader() *weirv1.RequestHeader }); ok {

@@ -49,7 +49,8 @@ func (x *call) mutatePlanned(ctx context.Context, api *client.Client, m Mutation
 		return err
 	}
 	if agents && (!m.DryRun || !x.flags.Stale) { // only the leader reaches agents
-		if err = x.checkFirst(ctx, api, m, req); err == nil {
+		err = x.checkFirst(ctx, api, m, req)
+		if err == nil {
 			err = send()
 		}
 		if !needsFallback(err) {
@@ -69,7 +70,8 @@ func (x *call) planLocally(ctx context.Context, api *client.Client, m Mutation, 
 	create, _ := req.(*weirv1.CreateChangefeedRequest)
 	update, _ := req.(*weirv1.UpdateChangefeedRequest)
 	if slices.ContainsFunc([]string{target.Source, create.GetSource(), update.GetSource()}, fsm.HasSlot) {
-		if target.Preflight, err = x.preflightOf(ctx, api, target); err != nil {
+		target.Preflight, err = x.preflightOf(ctx, api, target)
+		if err != nil {
 			return err
 		}
 	}
@@ -146,7 +148,8 @@ func (x *call) withLocalSlot(
 ) error {
 	explain := x.watchBlockers(ctx, req)
 	result, err := runLocally(ctx, task)
-	if err = explain(err); err == nil {
+	err = explain(err)
+	if err == nil {
 		x.localWarnings = withFallback(x.localWarnings, req.GetSource(), result.GetPlugin())
 		err = send(result.GetStart())
 	}
@@ -201,7 +204,8 @@ func (x *call) targetOf(ctx context.Context, api *client.Client, req proto.Messa
 		target.Tables, err = x.tablesOf(ctx, api, name)
 	case *weirv1.UpdateChangefeedRequest:
 		name = r.GetName()
-		if target.Tables, err = x.tablesOf(ctx, api, name); client.Reason(err) == fsm.UnknownChangefeed.String() {
+		target.Tables, err = x.tablesOf(ctx, api, name)
+		if client.Reason(err) == fsm.UnknownChangefeed.String() {
 			return target, nil // the request itself reports it
 		}
 	case *weirv1.AdmitOperatorRequest:

@@ -215,9 +215,18 @@ func runIn(ctx context.Context, f *fakeServer, args ...string) result {
 	r.code = Run(ctx, Env{
 		Stdin: strings.NewReader(manyLines), Stdout: &stdout, Stderr: &stderr, User: "ann", Getenv: func(string) string { return "" },
 		Connect: connect,
-		Server:  func(_ context.Context, c serve.ServerConfig) error { r.server = &c; return nil },
-		Agent:   func(_ context.Context, c serve.AgentConfig) error { r.agent = &c; return nil },
-		Dev:     func(_ context.Context, c dev.Config) error { r.dev = &c; return nil },
+		Server: func(_ context.Context, c serve.ServerConfig) error {
+			r.server = &c
+			return nil
+		},
+		Agent: func(_ context.Context, c serve.AgentConfig) error {
+			r.agent = &c
+			return nil
+		},
+		Dev: func(_ context.Context, c dev.Config) error {
+			r.dev = &c
+			return nil
+		},
 	}, args)
 	r.stdout, r.stderr = stdout.String(), stderr.String()
 	return r

@@ -63,16 +63,19 @@ type nodeSet struct {
 func (c *nodeSet) Run(x *call) error {
 	req := &weirv1.ConfigureNodeRequest{Name: c.Name, RemoveLabels: c.RemoveLabel}
 	var err error
-	if req.SetLabels, err = parseLabels("--label", c.Label); err != nil {
+	req.SetLabels, err = parseLabels("--label", c.Label)
+	if err != nil {
 		return err
 	}
-	if req.Weight, err = parseWeight(c.Weight); err != nil {
+	req.Weight, err = parseWeight(c.Weight)
+	if err != nil {
 		return err
 	}
 	if len(req.GetSetLabels())+len(c.RemoveLabel) == 0 && c.Weight == nil {
 		return usage("nothing to set; want --label, --remove-label or --weight")
 	}
-	if req.Header, err = x.header(c.Mutation); err != nil {
+	req.Header, err = x.header(c.Mutation)
+	if err != nil {
 		return err
 	}
 	return x.mutateAtLevel4(c.Mutation, req, func(ctx context.Context, conn grpc.ClientConnInterface) error {

@@ -49,7 +49,8 @@ func (c *logReplay) Run(x *call) error {
 		to := c.To
 		if to == 0 {
 			var err error
-			if _, to, err = o.Range(); err != nil {
+			_, to, err = o.Range()
+			if err != nil {
 				return err
 			}
 			x.note("weir: the last entries of this log may be uncommitted; compare with the other servers")

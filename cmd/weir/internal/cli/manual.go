@@ -54,7 +54,8 @@ var roffEscaper = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, `"`, `\
 func (p *manPage) printf(format string, args ...string) {
 	escaped := make([]any, len(args))
 	for i, text := range args {
-		if escaped[i] = roffEscaper.Replace(text); strings.HasPrefix(text, ".") {
+		escaped[i] = roffEscaper.Replace(text)
+		if strings.HasPrefix(text, ".") {
 			escaped[i] = `\&` + roffEscaper.Replace(text)
 		}
 	}

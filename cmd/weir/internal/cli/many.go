@@ -196,7 +196,8 @@ func (a *operatorLine) set(column, cell string) (err error) {
 	case "sources":
 		for id := range strings.SplitSeq(cell, ",") {
 			var n uint64
-			if n, err = strconv.ParseUint(id, 10, 64); err != nil {
+			n, err = strconv.ParseUint(id, 10, 64)
+			if err != nil {
 				break
 			}
 			a.Sources = append(a.Sources, n)

@@ -181,7 +181,8 @@ func (c *clusterTransfer) Run(x *call) error {
 		if err != nil {
 			return err
 		}
-		if members, err = api.Members(ctx, nil); err != nil {
+		members, err = api.Members(ctx, nil)
+		if err != nil {
 			return err
 		}
 		if !findMember(members, target).GetLeader() {

@@ -134,7 +134,8 @@ func (c *nodeFence) Run(x *call) error {
 	var incarnation uint64
 	if c.Incarnation != "" {
 		var err error
-		if incarnation, err = token("--incarnation", c.Incarnation); err != nil {
+		incarnation, err = token("--incarnation", c.Incarnation)
+		if err != nil {
 			return err
 		}
 	}

@@ -26,13 +26,15 @@ func (c *dispatcherOwners) Run(x *call) error {
 				return err
 			}
 			for row := range show.Owners(page) {
-				if more = c.Limit != 0 && len(rows) == int(c.Limit); more {
+				more = c.Limit != 0 && len(rows) == int(c.Limit)
+				if more {
 					break
 				}
 				rows = append(rows, row)
 				g.Add(row.Changefeed, row.Table, row.Keys, number(row.Dispatcher), row.Phase, row.Node, row.Operator)
 			}
-			if last = page; more {
+			last = page
+			if more {
 				break
 			}
 		}

@@ -56,7 +56,8 @@ func (p *process) checkLease() error {
 // declare passes the node's labels and weight to its agent.
 func (p *process) declare(cfg *serve.AgentConfig) (err error) {
 	if p.Weight != 0 {
-		if cfg.Weight, err = parseWeight(&p.Weight); err != nil {
+		cfg.Weight, err = parseWeight(&p.Weight)
+		if err != nil {
 			return err
 		}
 	}
@@ -221,7 +222,8 @@ func (c *agentCmd) Run(x *call) error {
 		return err
 	}
 	if c.Supervise && !c.PrintConfig {
-		if cfg.Keepalives = serve.KeepalivePipe(x.env.Getenv); cfg.Keepalives == nil {
+		cfg.Keepalives = serve.KeepalivePipe(x.env.Getenv)
+		if cfg.Keepalives == nil {
 			return c.supervise(x, cfg)
 		}
 		c.supervised = true

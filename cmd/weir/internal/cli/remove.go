@@ -32,7 +32,8 @@ func (c *changefeedRemove) Run(x *call) (err error) {
 		if !c.Clean {
 			return usage("--sink: want --clean too")
 		}
-		if sink, err = sinkURI("--sink", c.Sink); err != nil {
+		sink, err = sinkURI("--sink", c.Sink)
+		if err != nil {
 			return err
 		}
 	}

@@ -86,7 +86,8 @@ func (x *call) header(m Mutation, input ...any) (*weirv1.RequestHeader, error) {
 	}
 	var ms uint64
 	if timed {
-		if ms, err = strconv.ParseUint(at, 10, 64); err != nil {
+		ms, err = strconv.ParseUint(at, 10, 64)
+		if err != nil {
 			return nil, usage("--request-id %q: want ID or ID@TIME as an earlier command printed it", m.RequestID)
 		}
 	}

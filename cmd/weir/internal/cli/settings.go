@@ -124,7 +124,8 @@ func (x *call) choose(f *kong.Flag, given any, inFile setting) (s setting, err e
 		if f.IsSlice() && f.Tag.Sep == -1 { // paths, which may contain commas
 			s.values = filepath.SplitList(text)
 		}
-		if given, err = s.parse(); err != nil {
+		given, err = s.parse()
+		if err != nil {
 			return s, err
 		}
 	default:
@@ -154,7 +155,8 @@ func readSettings(path string, command *kong.Node) (map[string]setting, error) {
 		}
 		s := newSetting(command.Flags[i], origin, e.Values)
 		for i, value := range s.values {
-			if value = expandHome(value); pathPlaceholder.MatchString(s.flag.PlaceHolder) && !filepath.IsAbs(value) {
+			value = expandHome(value)
+			if pathPlaceholder.MatchString(s.flag.PlaceHolder) && !filepath.IsAbs(value) {
 				s.values[i] = filepath.Join(filepath.Dir(path), value)
 			}
 		}

@@ -30,7 +30,10 @@ func runConfigured(t *testing.T, variables map[string]string, line string, befor
 	var stdout, stderr bytes.Buffer
 	env := Env{
 		Stdout: &stdout, Stderr: &stderr, Getenv: func(name string) string { return variables[name] },
-		Server: func(_ context.Context, c serve.ServerConfig) error { r.server = &c; return nil },
+		Server: func(_ context.Context, c serve.ServerConfig) error {
+			r.server = &c
+			return nil
+		},
 		Agent: func(_ context.Context, c serve.AgentConfig) error {
 			r.agent = &c
 			_, err := allowlist.New(nil, c.AllowHosts)

@@ -58,7 +58,8 @@ func (c *sinkRelease) Run(x *call) error {
 	defer cancel()
 	var ranges int64
 	err = withFence(uri, func(fence sqltoken.Config) (err error) {
-		if ranges, err = c.checkIdle(ctx, x, fence.DB); err == nil && !c.DryRun {
+		ranges, err = c.checkIdle(ctx, x, fence.DB)
+		if err == nil && !c.DryRun {
 			ranges, err = sqltoken.Release(ctx, fence, c.Cluster, c.Changefeed)
 		}
 		return err

@@ -26,7 +26,10 @@ func TestSinkReleaseFreesOnlyAbandonedClaims(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			uri := create(t)
-			require.NoError(t, withFence(uri, func(fence sqltoken.Config) error { testRelease(t, uri, fence); return nil }))
+			require.NoError(t, withFence(uri, func(fence sqltoken.Config) error {
+				testRelease(t, uri, fence)
+				return nil
+			}))
 		})
 	}
 }

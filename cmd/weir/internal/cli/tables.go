@@ -44,7 +44,8 @@ func (c *tableAdd) Run(x *call) error {
 		return err
 	}
 	req.Changefeed, req.Exclude, req.ExistingRows = c.Changefeed, c.Exclude, c.ExistingRows.encode()
-	if req.Header, err = x.header(c.Mutation); err != nil {
+	req.Header, err = x.header(c.Mutation)
+	if err != nil {
 		return err
 	}
 	if c.Start == startNow && !x.sent.decided() {

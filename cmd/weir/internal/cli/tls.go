@@ -96,7 +96,8 @@ func (c *tlsIssueCmd) Run(x *call) error {
 	if err != nil {
 		return err
 	}
-	if ca, err = ca.WithHosts(c.Host...); err != nil {
+	ca, err = ca.WithHosts(c.Host...)
+	if err != nil {
 		return err
 	}
 	var ids []identity.Identity

@@ -90,7 +90,8 @@ func parseDocuments(text []byte) (entries []Entry, err error) {
 		case entries != nil:
 			return nil, errorAt(document.Line, "a second YAML document begins; remove the ---")
 		default:
-			if entries, err = mapping(root); err != nil {
+			entries, err = mapping(root)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -138,7 +139,8 @@ func mapping(root *yaml.Node) ([]Entry, error) {
 		}
 		lines[e.Name] = e.Line
 		var err error
-		if e.Values, err = values(e.Name, root.Content[i+1]); err != nil {
+		e.Values, err = values(e.Name, root.Content[i+1])
+		if err != nil {
 			return nil, err
 		}
 		entries = append(entries, e)
@@ -148,7 +150,8 @@ func mapping(root *yaml.Node) ([]Entry, error) {
 
 func values(name string, node *yaml.Node) (all []string, err error) {
 	items := []*yaml.Node{node}
-	if node = target(node); node.Kind == yaml.SequenceNode {
+	node = target(node)
+	if node.Kind == yaml.SequenceNode {
 		items = node.Content
 	}
 	for _, item := range items {

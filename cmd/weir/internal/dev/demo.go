@@ -77,10 +77,12 @@ func newDemo(ctx context.Context, cfg *Config, f *fleet, p *client.Client, out *
 	if err != nil {
 		return nil, err
 	}
-	if d.final, err = data.Final(); err != nil {
+	d.final, err = data.Final()
+	if err != nil {
 		return nil, err
 	}
-	if d.feed, err = newFeeder(raw, cfg.Pace); err != nil {
+	d.feed, err = newFeeder(raw, cfg.Pace)
+	if err != nil {
 		return nil, err
 	}
 	if err := os.WriteFile(d.log, raw, 0o600); err != nil {
@@ -126,7 +128,10 @@ func (d *demo) perform(ctx context.Context) (faultResults, error) {
 	defer cancel(nil)
 	d.feed.hold(0)
 	shown, fed := make(chan struct{}), make(chan struct{})
-	go func() { defer close(shown); d.show(ctx) }()
+	go func() {
+		defer close(shown)
+		d.show(ctx)
+	}()
 	go func() {
 		defer close(fed)
 		if err := d.feed.run(ctx, d.growing); err != nil {
@@ -182,8 +187,9 @@ func (d *demo) create(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if d.splitKeys, err = wal2json.SplitKeys(ctx, wal2json.Scheme+":"+d.log, dispatcher.TableName{Schema: feedSchema, Name: name},
-				splitCandidates); err != nil {
+			d.splitKeys, err = wal2json.SplitKeys(ctx, wal2json.Scheme+":"+d.log, dispatcher.TableName{Schema: feedSchema, Name: name},
+				splitCandidates)
+			if err != nil {
 				return err
 			}
 			for _, k := range keys {

@@ -87,7 +87,8 @@ func readLedger(ctx context.Context, db *sql.DB) (all []write, err error) {
 		if err := rows.Scan(&w.op, &w.table, &start, &end, &w.epoch, &w.session, &w.boot, &w.rows, &ts, &w.resume.Stage); err != nil {
 			return nil, fmt.Errorf("read the sink's ledger: %w", err)
 		}
-		if w.resume.TS, err = strconv.ParseUint(ts, 10, 64); err != nil {
+		w.resume.TS, err = strconv.ParseUint(ts, 10, 64)
+		if err != nil {
 			return nil, fmt.Errorf("read the sink's ledger: position %q: %w", ts, err)
 		}
 		w.start, w.end = string(start), string(end)

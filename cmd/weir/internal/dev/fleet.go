@@ -160,7 +160,10 @@ func (f *fleet) stop(force <-chan struct{}) []string {
 			})
 		}
 		done := make(chan struct{})
-		go func() { wg.Wait(); close(done) }()
+		go func() {
+			wg.Wait()
+			close(done)
+		}()
 		select {
 		case <-done:
 		case <-force:

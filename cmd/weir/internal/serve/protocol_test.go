@@ -30,7 +30,10 @@ func TestAWorkerWrittenFromTheProtocolPageWorks(t *testing.T) {
 			Peers: peers[:1],
 		})
 	}()
-	defer func() { stop(); require.NoError(t, <-ended) }()
+	defer func() {
+		stop()
+		require.NoError(t, <-ended)
+	}()
 	api, err := client.New(client.Config{Addresses: grpc[:1], By: "test"})
 	require.NoError(t, err)
 	defer api.Close()

@@ -66,7 +66,10 @@ func (cfg *AgentConfig) services(log hclog.Logger) (store *identity.Store, metri
 		sec.store.Close()
 		return nil, nil, nil, err
 	}
-	return sec.store, metrics, func() { stopMetrics(); sec.store.Close() }, nil
+	return sec.store, metrics, func() {
+		stopMetrics()
+		sec.store.Close()
+	}, nil
 }
 
 // authorizer returns the check of source and sink URIs. It is nil only if no allowlist is given and changefeeds cannot come

@@ -59,7 +59,10 @@ func TestCARotation(t *testing.T) {
 		ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 		var done sync.WaitGroup
 		done.Go(func() { assert.NoError(t, process(ctx)) })
-		t.Cleanup(func() { stop(); done.Wait() })
+		t.Cleanup(func() {
+			stop()
+			done.Wait()
+		})
 	}
 	for i, p := range peers {
 		run(func(ctx context.Context) error {
@@ -78,7 +81,10 @@ func TestCARotation(t *testing.T) {
 	api, err := client.New(client.Config{Addresses: addresses, TLS: client.TLSFiles(ids[0].FilesIn(dir))})
 	require.NoError(t, err)
 	defer api.Close()
-	require.Eventually(t, func() bool { _, err := api.Node(t.Context(), "n1", nil); return err == nil }, 30*time.Second, 50*time.Millisecond)
+	require.Eventually(t, func() bool {
+		_, err := api.Node(t.Context(), "n1", nil)
+		return err == nil
+	}, 30*time.Second, 50*time.Millisecond)
 	state := func() string {
 		status, err := api.Status(t.Context(), false, nil)
 		require.NoError(t, err)
@@ -95,7 +101,8 @@ func TestCARotation(t *testing.T) {
 			for done := false; !done; time.Sleep(20 * time.Millisecond) {
 				body, err := scrapeTLS(t, address, id.String(), ca, scraper)
 				require.True(t, time.Now().Before(deadline), "%s did not reload: %v", id, err)
-				if done = (err == nil) == accepted; err == nil {
+				done = (err == nil) == accepted
+				if err == nil {
 					require.Contains(t, body, "weir_tls_certificate_expiry_timestamp_seconds")
 				}
 				_, err = api.StartDrain(t.Context(), "n1")

@@ -158,7 +158,10 @@ func TestBadSettingsAreRejectedInOneSentence(t *testing.T) {
 		"gRPC port taken":      {func(c *ServerConfig) { c.GRPCAddress = taken.Addr().String() }, "stop what uses the port"},
 		"gRPC beyond loopback": {func(c *ServerConfig) { c.GRPCAddress = "0.0.0.0:7000" }, "only loopback addresses are allowed"},
 		"Raft port taken": {
-			func(c *ServerConfig) { c.RaftAddress = taken.Addr().String(); c.Peers = withRaft(peers, c.RaftAddress) }, taken.Addr().String(),
+			func(c *ServerConfig) {
+				c.RaftAddress = taken.Addr().String()
+				c.Peers = withRaft(peers, c.RaftAddress)
+			}, taken.Addr().String(),
 		},
 		"Raft beyond loopback": {func(c *ServerConfig) { c.RaftAddress = "10.0.0.1:7000" }, "only loopback addresses are allowed"},
 		"metrics beyond loopback": {

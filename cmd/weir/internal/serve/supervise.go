@@ -240,7 +240,8 @@ func (s *supervisor) watch(l *childRun, child *os.Process, keepalives <-chan fsm
 			s.noteKeepalive(l, child)
 			l.inc, missed, limit = max(l.inc, inc), 0, int(s.timing.StandstillAfter()/period)
 		case <-ticks.C:
-			if missed++; missed == limit+1 {
+			missed++
+			if missed == limit+1 {
 				s.log.Error("the agent is stalled; killing it to release its locks at the sink",
 					"pid", child.Pid, "for", time.Duration(limit)*period)
 				_ = child.Kill() // fails only if the process has exited

@@ -13,7 +13,10 @@ import (
 // openStream counts sends and closes.
 type openStream struct{ sent, closed int }
 
-func (s *openStream) Send(session.FromNode) error                { s.sent++; return nil }
+func (s *openStream) Send(session.FromNode) error {
+	s.sent++
+	return nil
+}
 func (s *openStream) Recv() (session.FromLeader, error)          { return session.FromLeader{}, nil }
 func (s *openStream) Close()                                     { s.closed++ }
 func (s *openStream) Goodbye(context.Context, fsm.Goodbye) error { return nil }

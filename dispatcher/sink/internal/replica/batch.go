@@ -216,7 +216,8 @@ func (w *Writer) ensureTable(ctx context.Context, batch *dispatcher.Batch, allow
 		}
 		return errFound
 	})
-	if w.tableExists = errors.Is(err, errFound); w.tableExists {
+	w.tableExists = errors.Is(err, errFound)
+	if w.tableExists {
 		return nil
 	}
 	return err

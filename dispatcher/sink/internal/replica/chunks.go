@@ -29,7 +29,8 @@ func (w *Writer) writeChunks(ctx context.Context, tx sqltoken.Tx, tbl *Layout, c
 		if err != nil {
 			return err
 		}
-		if changes = changes[rows:]; len(changes) == 0 {
+		changes = changes[rows:]
+		if len(changes) == 0 {
 			return nil
 		}
 		if err := allow(); err != nil {

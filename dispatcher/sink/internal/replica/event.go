@@ -47,7 +47,8 @@ func (e *Event) run(ctx context.Context) (done bool, err error) {
 }
 
 func (e *Event) schemaChange(ctx context.Context) (done bool, err error) {
-	if done, err = e.recorded(ctx, DDLTable); err != nil {
+	done, err = e.recorded(ctx, DDLTable)
+	if err != nil {
 		return false, err
 	}
 	if done {

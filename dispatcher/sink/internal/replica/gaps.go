@@ -62,7 +62,8 @@ func (s gapStore) overlapping(ctx context.Context, span fsm.Span) (list []dispat
 			return err
 		}
 		for _, text := range []*string{&g.After, &g.Reason, &g.Detail} {
-			if *text, err = strconv.Unquote(`"` + *text + `"`); err != nil {
+			*text, err = strconv.Unquote(`"` + *text + `"`)
+			if err != nil {
 				return fmt.Errorf("the gap at %x of table %s is damaged: %w", start, s.table, err)
 			}
 		}

@@ -31,7 +31,8 @@ func (w *Writer) history(ctx context.Context, conn sqltoken.Tx, after fsm.Positi
 	if len(trigger) > 0 {
 		h.Complete = trigger[0].resume
 	}
-	if h.Barriers, err = w.barriers(ctx, conn, after); err == nil && w.cfg.Spec.Trigger {
+	h.Barriers, err = w.barriers(ctx, conn, after)
+	if err == nil && w.cfg.Spec.Trigger {
 		h.Unclaimed, err = w.unclaimed(ctx, conn, after)
 	}
 	return h, err

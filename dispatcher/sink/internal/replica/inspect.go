@@ -40,7 +40,8 @@ func (s *Sink) administer(uri string, use func(*Database, sqltoken.Config) error
 		return err
 	}
 	pool := newPool(server, &s.cfg)
-	if err = use(server.Database, sqltoken.Config{DB: pool.unpooled, Dialect: server.Dialect, GaveUp: server.GaveUp}); err != nil {
+	err = use(server.Database, sqltoken.Config{DB: pool.unpooled, Dialect: server.Dialect, GaveUp: server.GaveUp})
+	if err != nil {
 		err = pool.translateError(err)
 	}
 	return errors.Join(err, pool.Close())
@@ -117,7 +118,8 @@ func (d *Database) Leftovers(
 	}
 	if clean && len(l.metadata) > 0 {
 		// Release first, so that no surviving writer adds to what is deleted.
-		if _, err = sqltoken.Release(ctx, fence, cluster, changefeed); err == nil {
+		_, err = sqltoken.Release(ctx, fence, cluster, changefeed)
+		if err == nil {
 			err = d.inspect(ctx, fence, func(tx sqltoken.Tx, has map[string]bool) error { return l.remove(ctx, tx, has) })
 		}
 	}
@@ -186,7 +188,8 @@ func (l *leftovers) findReplicas(ctx context.Context, tx sqltoken.Tx, tracked bo
 		if err != nil {
 			return err
 		}
-		if l.registered = append(l.registered, name); found.own {
+		l.registered = append(l.registered, name)
+		if found.own {
 			l.replicas = append(l.replicas, name)
 		}
 	}

@@ -90,7 +90,8 @@ func (w *Writer) applyJournaled(ctx context.Context, e *Event, event *WriteEvent
 	defer release()
 	err = w.guard.Guarded(ctx, allow, func(ctx context.Context, tx sqltoken.Tx) (sqltoken.Effect, error) {
 		e.Tx = tx
-		if done, err = e.recorded(ctx, DDLTable); err != nil {
+		done, err = e.recorded(ctx, DDLTable)
+		if err != nil {
 			return sqltoken.Effect{}, err
 		}
 		if done {

@@ -63,13 +63,15 @@ func (d *Database) load(ctx context.Context, tx sqltoken.Tx, tbl *Layout, change
 	if tbl.omitsRequired(&changes[0]) { // MySQL would fill the column without a warning
 		return false, nil
 	}
-	if changes = tbl.withoutGenerated(changes); len(changes[0].Columns) == 0 {
+	changes = tbl.withoutGenerated(changes)
+	if len(changes[0].Columns) == 0 {
 		return false, nil
 	}
 	if err := leased.allow(); err != nil {
 		return false, err
 	}
-	if err = withSession(conn, func(s Session) error { return loader.Load(ctx, s, tbl, changes) }); err != nil {
+	err = withSession(conn, func(s Session) error { return loader.Load(ctx, s, tbl, changes) })
+	if err != nil {
 		*leased.loads = writesAfterFailedLoad
 	}
 	return err == nil, err

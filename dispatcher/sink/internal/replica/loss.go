@@ -35,7 +35,8 @@ func (w *Writer) Resume(
 // Probe implements [dispatcher.LossDetector].
 func (w *Writer) Probe(ctx context.Context) (identified bool, err error) {
 	err = w.read(ctx, func(ctx context.Context, tx sqltoken.Tx) (err error) {
-		if err = w.guard.Check(ctx, tx); err == nil && !w.identified {
+		err = w.guard.Check(ctx, tx)
+		if err == nil && !w.identified {
 			w.identified, err = w.hasIdentity(ctx, tx)
 		}
 		return err

@@ -84,14 +84,16 @@ func (e *Event) resolve(ctx context.Context, source fsm.TableRef, followed bool)
 	if err == nil {
 		_, err = e.db.checkRegistered(ctx, e.Tx, name, source)
 	}
-	if t.unusable = nameGap(err); t.unusable != nil {
+	t.unusable = nameGap(err)
+	if t.unusable != nil {
 		return t, nil
 	}
 	if err != nil {
 		return nil, err
 	}
 	t.name = name
-	if t.occupant, err = e.db.occupant(ctx, e.Tx, e.Spec, name, source, true); err != nil {
+	t.occupant, err = e.db.occupant(ctx, e.Tx, e.Spec, name, source, true)
+	if err != nil {
 		return nil, err
 	}
 	followed = followed && t.registration.source == source && len(t.gaps) == 0
@@ -108,7 +110,8 @@ func (e *Event) applyStep(ctx context.Context, s *schema.Step) error {
 		if err != nil {
 			return err
 		}
-		if moved, err = e.vacate(ctx, from, s); err != nil || s.To == (fsm.TableRef{}) {
+		moved, err = e.vacate(ctx, from, s)
+		if err != nil || s.To == (fsm.TableRef{}) {
 			return err
 		}
 		reset = reset || !moved || len(from.gaps) > 0
@@ -137,7 +140,8 @@ func (e *Event) vacate(ctx context.Context, from *target, s *schema.Step) (moved
 		return false, e.unregister(ctx, from.name)
 	}
 	if s.To != (fsm.TableRef{}) {
-		if moved, err = e.move(ctx, from, s.To); err != nil {
+		moved, err = e.move(ctx, from, s.To)
+		if err != nil {
 			return false, err
 		}
 	}
@@ -290,7 +294,8 @@ func (e *Event) attempt(ctx context.Context, do func() error) (failure, err erro
 	if err := savepoint(""); err != nil {
 		return nil, err
 	}
-	if failure = do(); failure != nil {
+	failure = do()
+	if failure != nil {
 		_, rejected := errors.AsType[rejectedError](failure)
 		if _, stop := errors.AsType[*dispatcher.StopError](failure); !rejected && !stop && !e.db.IsTableFailure(failure) {
 			return nil, failure

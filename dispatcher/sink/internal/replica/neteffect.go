@@ -35,7 +35,8 @@ func NetOf(tbl *Layout, changes []dispatcher.Change) (Net, error) {
 		key := c.Key
 		if key == "" {
 			var err error
-			if key, err = keycode.Encode(c.PK); err != nil {
+			key, err = keycode.Encode(c.PK)
+			if err != nil {
 				return Net{}, err
 			}
 		}
@@ -58,7 +59,8 @@ func NetOf(tbl *Layout, changes []dispatcher.Change) (Net, error) {
 			continue
 		}
 		if previous == nil || !sameNames(previous.Columns, r.upsert.Columns) || tbl.NeedsUpdate(previous) != tbl.NeedsUpdate(&r.upsert) {
-			if group = net.groupOf(tbl, &r.upsert, groups); previous == nil { // usually the only group
+			group = net.groupOf(tbl, &r.upsert, groups)
+			if previous == nil { // usually the only group
 				net.Upserts[group] = make([]dispatcher.Change, 0, len(rows)-i)
 			}
 		}

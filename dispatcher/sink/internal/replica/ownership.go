@@ -28,14 +28,17 @@ func (o *occupant) foreign() bool { return o.rows && !o.own }
 func (d *Database) occupant(
 	ctx context.Context, tx sqltoken.Tx, spec *dispatcher.SinkSpec, name string, source fsm.TableRef, tracked bool,
 ) (o occupant, err error) {
-	if o.exists, o.rows, err = d.exists(ctx, tx, name); err != nil {
+	o.exists, o.rows, err = d.exists(ctx, tx, name)
+	if err != nil {
 		return o, err
 	}
-	if o.registration, err = d.registered(ctx, tx, name); err != nil {
+	o.registration, err = d.registered(ctx, tx, name)
+	if err != nil {
 		return o, err
 	}
 	if tracked {
-		if o.gaps, err = d.gaps(tx, spec, source).overlapping(ctx, fsm.WholeTable()); err != nil {
+		o.gaps, err = d.gaps(tx, spec, source).overlapping(ctx, fsm.WholeTable())
+		if err != nil {
 			return o, err
 		}
 	}

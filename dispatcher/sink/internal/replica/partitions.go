@@ -120,7 +120,8 @@ func (a *attachment) root() string { return a.names[len(a.names)-1] }
 func (a *attachment) inspect(ctx context.Context) (complete bool, err error) {
 	a.nodes = make([]Node, len(a.names))
 	for i, name := range a.names {
-		if a.nodes[i], err = a.db.Partitions.Node(ctx, a.tx, name); err != nil {
+		a.nodes[i], err = a.db.Partitions.Node(ctx, a.tx, name)
+		if err != nil {
 			return false, err
 		}
 	}

@@ -275,7 +275,8 @@ func (l *Link) conn(ctx context.Context, from *sql.DB, recheck bool) (*sql.Conn,
 func (l *Link) track(conn *sql.Conn) (s *trackedSession, err error) {
 	err = conn.Raw(func(c any) error {
 		var ok bool
-		if s, ok = c.(*trackedSession); !ok {
+		s, ok = c.(*trackedSession)
+		if !ok {
 			return fmt.Errorf("connection of unknown type %T", c)
 		}
 		l.mu.Lock()

@@ -94,7 +94,8 @@ func (r *readBack) Query(ctx context.Context, query string, args []any, yield fu
 		into[i] = &textScanner{value: &values[i], buffer: []byte{}}
 	}
 	for err == nil && rows.Next() {
-		if err = rows.Scan(into...); err == nil {
+		err = rows.Scan(into...)
+		if err == nil {
 			err = yield(values)
 		}
 	}
@@ -152,7 +153,8 @@ func (r *readBack) exists(ctx context.Context, metadata string) (exists bool, er
 
 // State reads the position before the gaps. Outside a snapshot, a barrier that resets the table in between is then noticed.
 func (r *readBack) State(ctx context.Context, table fsm.TableRef) (state verify.State, err error) {
-	if state.Position, err = r.position(ctx, table); err != nil {
+	state.Position, err = r.position(ctx, table)
+	if err != nil {
 		return state, err
 	}
 	if tracked, err := r.exists(ctx, GapTable); !tracked {

@@ -97,7 +97,8 @@ func (e *Event) applyExact(ctx context.Context, tbl, want *Layout, a *schema.Act
 			return e.relax(ctx, tbl, have)
 		}
 	case schema.ActionAlterType:
-		if have = tbl.Find(col.Name); have != nil {
+		have = tbl.Find(col.Name)
+		if have != nil {
 			return e.retype(ctx, tbl, have, col.Type, rows)
 		}
 	case schema.ActionAddColumn:

@@ -29,7 +29,8 @@ func (d *Database) prepareWrite(ctx context.Context, tx sqltoken.Tx, table strin
 		if err := d.createFor(ctx, tx, table, changes); err != nil {
 			return nil, err
 		}
-		if tbl, err = d.layout(ctx, tx, table); err != nil {
+		tbl, err = d.layout(ctx, tx, table)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -118,7 +119,8 @@ func (d *Database) deleteByKey(ctx context.Context, tx sqltoken.Tx, tbl *Layout,
 		if err := d.Rows.Write(ctx, tx, tbl, victims); err != nil {
 			return 0, err
 		}
-		if deleted += len(victims); len(page) < deletePage {
+		deleted += len(victims)
+		if len(page) < deletePage {
 			return deleted, nil
 		}
 		after = page[len(page)-1]
@@ -163,7 +165,8 @@ func ReadKeys(
 		pk := make([]dispatcher.Column, len(key))
 		for i := range key {
 			pk[i] = dispatcher.Column{Name: key[i].Name, Type: key[i].Type}
-			if pk[i].Value, err = value(key[i].Type, stored[i]); err != nil {
+			pk[i].Value, err = value(key[i].Type, stored[i])
+			if err != nil {
 				return nil, err
 			}
 		}

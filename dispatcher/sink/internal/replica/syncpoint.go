@@ -17,7 +17,8 @@ import (
 // control plane has been restored from a backup, so the sink has the last word and leaves out such a row.
 
 func (e *Event) syncPoint(ctx context.Context) (done bool, err error) {
-	if done, err = e.recorded(ctx, SyncPointTable); err != nil || done {
+	done, err = e.recorded(ctx, SyncPointTable)
+	if err != nil || done {
 		return done, err
 	}
 	if later, err := e.hasLaterRows(ctx); err != nil || later {

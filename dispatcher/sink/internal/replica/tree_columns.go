@@ -70,7 +70,8 @@ func (c *treeChange) changeRoot(ctx context.Context, root string, steps []*schem
 	actions, exact := sharedActions(model), false
 	if len(actions) > 0 {
 		var err error
-		if exact, err = c.applyToRoot(ctx, root, model, actions); err != nil {
+		exact, err = c.applyToRoot(ctx, root, model, actions)
+		if err != nil {
 			return err
 		}
 	}

@@ -11,7 +11,8 @@ import (
 // ParseServer parses a database URI that may have the given driver options and ledger=true. A URI must not contain a
 // password; passwordHint tells the user where to put it instead.
 func ParseServer(uri, scheme, passwordHint string, options ...string) (d address.Database, ledger bool, err error) {
-	if d, err = address.Parse(uri, scheme, append(options, "ledger")...); err != nil {
+	d, err = address.Parse(uri, scheme, append(options, "ledger")...)
+	if err != nil {
 		why := err.Error()
 		if address.HoldsPassword(uri) {
 			why += "; remove it and " + passwordHint
@@ -19,7 +20,8 @@ func ParseServer(uri, scheme, passwordHint string, options ...string) (d address
 		return d, false, Invalid(uri, why, address.Form(scheme))
 	}
 	if d.Options.Has("ledger") {
-		if ledger, err = strconv.ParseBool(d.Options.Get("ledger")); err != nil {
+		ledger, err = strconv.ParseBool(d.Options.Get("ledger"))
+		if err != nil {
 			return d, false, Invalid(uri, "ledger must be true or false", address.Form(scheme))
 		}
 		d.Options.Del("ledger")

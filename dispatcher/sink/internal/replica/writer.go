@@ -106,7 +106,8 @@ func NewWriter(cfg Config) (*Writer, error) {
 		return w, w.fenceAs(spec.Table.Name)
 	}
 	name, err := cfg.Database.Table(spec.Table)
-	if w.unusable = nameGap(err); w.unusable != nil && spec.TrackCopies {
+	w.unusable = nameGap(err)
+	if w.unusable != nil && spec.TrackCopies {
 		name, err = unusableName(spec), nil
 	}
 	if err != nil {
@@ -148,7 +149,10 @@ func (w *Writer) begin(ctx context.Context) (call context.Context, end func(), e
 	call, cancel := context.WithCancel(ctx)
 	w.cancel = cancel
 	w.running.Add(1)
-	return call, func() { cancel(); w.running.Done() }, nil
+	return call, func() {
+		cancel()
+		w.running.Done()
+	}, nil
 }
 
 // acquire blocks until the call may start.
@@ -173,7 +177,10 @@ func (w *Writer) Close() error {
 	w.mu.Unlock()
 	if w.cfg.Interrupt != nil {
 		done := make(chan struct{})
-		go func() { w.running.Wait(); close(done) }()
+		go func() {
+			w.running.Wait()
+			close(done)
+		}()
 		w.cfg.Interrupt(done)
 		<-done
 	}
@@ -194,7 +201,8 @@ func (w *Writer) prepare(ctx context.Context, tx sqltoken.Tx) error {
 	if err := w.checkIdentity(ctx, tx); err != nil || w.cfg.Spec.Trigger || w.unusable != nil {
 		return err
 	}
-	if w.opening = nil; w.tracksGaps() && !w.written {
+	w.opening = nil
+	if w.tracksGaps() && !w.written {
 		if err := w.openCopy(ctx, tx); err != nil {
 			return err
 		}
@@ -232,7 +240,8 @@ func (w *Writer) claim(
 	resume, err := w.guard.ClaimFrom(call, own, allow, choose)
 	if collision := nameGap(err); collision != nil && w.tracksGaps() {
 		w.unusable = collision
-		if err = w.fenceAs(unusableName(&w.cfg.Spec)); err == nil {
+		err = w.fenceAs(unusableName(&w.cfg.Spec))
+		if err == nil {
 			resume, err = w.guard.ClaimFrom(call, own, allow, choose)
 		}
 	}
@@ -256,7 +265,8 @@ func (w *Writer) WriteDDL(ctx context.Context, ddl dispatcher.DDL, allow func() 
 		}
 		return w.guarded(ctx, &event, allow, func(ctx context.Context, tx sqltoken.Tx) (sqltoken.Effect, error) {
 			e.Tx = tx
-			if done, err = e.run(ctx); done {
+			done, err = e.run(ctx)
+			if done {
 				event.Op = OpDDLKnown
 			}
 			return sqltoken.Effect{}, err

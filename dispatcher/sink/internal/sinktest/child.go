@@ -89,7 +89,8 @@ func childClaimed(s dispatcher.Sink, spec dispatcher.SinkSpec) (dispatcher.SpanW
 func notifyAtCommit(n uint64) func() error {
 	checks := 0
 	return func() error {
-		if checks++; checks == 2 {
+		checks++
+		if checks == 2 {
 			Notify(strconv.FormatUint(n, 10))
 		}
 		return nil

@@ -49,7 +49,8 @@ func largeTransaction(t *testing.T, p *Fixture) {
 	changes = append(changes, Delete(2))
 	checks, lapsed := 0, errors.New("the lease has lapsed")
 	err := w.Write(t.Context(), dispatcher.Batch{Changes: changes, Resume: At(2)}, func() error {
-		if checks++; checks > 2 { // a small batch needs only two checks
+		checks++
+		if checks > 2 { // a small batch needs only two checks
 			return lapsed
 		}
 		return nil

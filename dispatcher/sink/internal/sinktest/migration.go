@@ -190,7 +190,8 @@ func migrationInterrupted(t *testing.T, p *Fixture) {
 		f.Replica(from, Plain, Put(1, "a"))
 		ddl, checks := f.barrier(Step(from, to, "id bigint; v bigint", dropColumn("v"), AddColumn("v", "bigint", "5"))), 0
 		_, err := f.trigger.WriteDDL(t.Context(), ddl, func() error {
-			if checks++; checks >= cut {
+			checks++
+			if checks >= cut {
 				return gone
 			}
 			return nil

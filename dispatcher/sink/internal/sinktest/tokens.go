@@ -36,7 +36,12 @@ func tokensNeverDecrease(t *testing.T, p *Fixture) {
 	spans := []fsm.Span{fsm.WholeTable(), Between(0, 50), Between(50, 0), Between(20, 70)}
 	var ticks int64
 	var clock sync.Mutex
-	hooks := Hooks{Clock: func() int64 { clock.Lock(); defer clock.Unlock(); ticks++; return ticks }}
+	hooks := Hooks{Clock: func() int64 {
+		clock.Lock()
+		defer clock.Unlock()
+		ticks++
+		return ticks
+	}}
 	sinks := []dispatcher.Sink{p.Sink(t, hooks), p.Sink(t, hooks)}
 	var accepted, rejected [2]int
 	random := [2]*rand.Rand{rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))}

@@ -125,7 +125,8 @@ func leaseIsChecked(t *testing.T, p *Fixture) {
 		} {
 			checks := 0
 			require.ErrorIs(t, call(func() error {
-				if checks++; checks == denyAt {
+				checks++
+				if checks == denyAt {
 					return closed
 				}
 				return nil
@@ -146,7 +147,8 @@ func closeWaits(t *testing.T, p *Fixture) {
 	closed := make(chan error, 1)
 	checks := 0
 	err := w.Write(t.Context(), dispatcher.Batch{Changes: []dispatcher.Change{Put(1, "b")}, Resume: At(2)}, func() error {
-		if checks++; checks < 2 {
+		checks++
+		if checks < 2 {
 			return nil
 		}
 		go func() { closed <- w.Close() }()
@@ -224,7 +226,10 @@ func deletionByKey(t *testing.T, p *Fixture) {
 
 func ledgerRecords(t *testing.T, p *Fixture) {
 	now := int64(100)
-	w := p.Open(t, p.Sink(t, Hooks{Clock: func() int64 { now++; return now }}), Target{Ledger: true, Span: Between(5, 9), Session: "n3/7"})
+	w := p.Open(t, p.Sink(t, Hooks{Clock: func() int64 {
+		now++
+		return now
+	}}), Target{Ledger: true, Span: Between(5, 9), Session: "n3/7"})
 	Claim(t, w, 4, 2, fsm.Position{})
 	Write(t, w, 10, Put(5, "a"), Put(6, "b"))
 	require.Error(t, w.Write(t.Context(), dispatcher.Batch{Changes: []dispatcher.Change{{}}, Resume: At(11)}, Always))

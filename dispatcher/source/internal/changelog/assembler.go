@@ -219,7 +219,8 @@ func (a *Assembler) commit() error {
 	}
 	a.last, a.newest, a.prevTS, a.parts = open.Position(), open, open.TS, nil
 	if len(a.ready) == 0 {
-		if a.emptyTxns++; a.emptyTxns >= progressEvery {
+		a.emptyTxns++
+		if a.emptyTxns >= progressEvery {
 			a.EmitProgress()
 		}
 	}

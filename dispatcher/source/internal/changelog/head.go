@@ -21,7 +21,8 @@ func Head(raw []byte) (*Line, bool) {
 		if !ok || len(rest) == 0 || rest[0] != ':' {
 			return nil, false
 		}
-		if text, ok = l.headField(string(name), rest[1:]); !ok {
+		text, ok = l.headField(string(name), rest[1:])
+		if !ok {
 			return nil, false
 		}
 		switch {

@@ -43,13 +43,15 @@ func DecodeRow(l *Line) (Row, *Problem) {
 	}
 	r := Row{Columns: columns, identity: identity, fullIdentity: len(identity) > len(names) && len(identity) >= len(columns)}
 	if l.Action != "I" {
-		if r.Old, p = makeKey(l, names, identity, nil); p != nil {
+		r.Old, p = makeKey(l, names, identity, nil)
+		if p != nil {
 			return Row{}, p
 		}
 	}
 	if l.Action != "D" {
 		// A key column that an update omits is unchanged.
-		if r.Now, p = makeKey(l, names, columns, identity); p != nil {
+		r.Now, p = makeKey(l, names, columns, identity)
+		if p != nil {
 			return Row{}, p
 		}
 	}
