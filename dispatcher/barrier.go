@@ -65,7 +65,7 @@ func (w *worker) queueProgress(at fsm.Position) {
 func (w *worker) waitAtBarrier(hard, soft context.Context) *exitStatus {
 	w.advancePosition(w.barrier.key.Before())
 	bw := w.inc.enterBarrier(w)
-	w.recordBarrier(EventWaiting, bw.key, 0, false)
+	w.recordBarrier(BarrierStepWaiting, bw.key, 0, false)
 	for {
 		select {
 		case <-soft.Done():
@@ -100,7 +100,7 @@ func (w *worker) waitAtBarrier(hard, soft context.Context) *exitStatus {
 
 // passBarrier unblocks the worker.
 func (w *worker) passBarrier(key fsm.BarrierKey) {
-	w.recordBarrier(EventPassed, key, 0, false)
+	w.recordBarrier(BarrierStepPassed, key, 0, false)
 	w.lastBarrier, w.barrier = key.At, nil
 	w.advancePosition(key.At)
 	w.queueProgress(key.At)
@@ -118,12 +118,12 @@ func (w *worker) writeBarrier(hard, soft context.Context, bw *barrierWait, p per
 	if w.barrier.midTransaction {
 		// The sink now holds a state that the source never exposed, so it must not be recorded as consistent.
 		w.log.Info("sync point falls inside a source transaction and is not recorded", "position", bw.key.At.String())
-		w.inc.reportWrite(bw, fsm.SaidWritten)
+		w.inc.reportWrite(bw, fsm.BarrierReportWritten)
 		return nil
 	}
 	if w.barrier.event == nil && bw.key.At.Less(w.sinkPos) {
 		// Replayed after a restore. If the sync point has no record, it must not get one now that the sink is past it.
-		w.inc.reportWrite(bw, fsm.SaidWritten)
+		w.inc.reportWrite(bw, fsm.BarrierReportWritten)
 		return nil
 	}
 	outcome, end := w.tryWriteBarrier(hard, soft, p)
@@ -136,35 +136,35 @@ func (w *worker) writeBarrier(hard, soft context.Context, bw *barrierWait, p per
 // noOutcome is the outcome of an interrupted write that the next attempt can resume. It is not reported, so the permission
 // ends with the placement, as after a crash, and is granted again. "Not begun" would be wrong, because the state machine
 // would conclude that the sink is unchanged.
-const noOutcome fsm.BarrierSaid = 0
+const noOutcome fsm.BarrierReportKind = 0
 
 // outcomeAfter returns the outcome of a barrier's write after a failed call, given the outcome before it.
-func (w *worker) outcomeAfter(before fsm.BarrierSaid, c callResult) fsm.BarrierSaid {
+func (w *worker) outcomeAfter(before fsm.BarrierReportKind, c callResult) fsm.BarrierReportKind {
 	_, rejected := errors.AsType[*StopError](c.err)
 	switch {
 	case rejected:
-		return fsm.SaidNotBegun
+		return fsm.BarrierReportNotBegun
 	case errors.Is(c.err, ErrBarrierUndecided):
-		return fsm.SaidUnknown
+		return fsm.BarrierReportUnknown
 	case c.outcome != CallUnknown:
 		return before
 	case w.resumesBarriers:
 		return noOutcome
 	default:
-		return fsm.SaidUnknown
+		return fsm.BarrierReportUnknown
 	}
 }
 
 // tryWriteBarrier retries WriteDDL until the outcome is known or the placement ends. Retrying after an unknown outcome is
 // safe, because the sink's record deduplicates the write.
-func (w *worker) tryWriteBarrier(hard, soft context.Context, p permission) (fsm.BarrierSaid, *exitStatus) {
-	outcome := fsm.SaidNotBegun
+func (w *worker) tryWriteBarrier(hard, soft context.Context, p permission) (fsm.BarrierReportKind, *exitStatus) {
+	outcome := fsm.BarrierReportNotBegun
 	for {
 		if end := w.ensureClaim(hard, soft); end != nil || w.barrier == nil {
 			return outcome, end
 		}
 		ddl, recorded := w.ddl(p), false
-		c := w.call(hard, SinkCall{Kind: CallEvent, Event: w.barrier.key, Permission: p.number}, func(ctx context.Context, a *attempt) error {
+		c := w.call(hard, SinkCall{Kind: CallBarrier, Event: w.barrier.key, Permission: p.number}, func(ctx context.Context, a *attempt) error {
 			if w.barrier.event != nil {
 				defer w.activity.alter(w.inc.node.elapsed())()
 			}
@@ -174,11 +174,11 @@ func (w *worker) tryWriteBarrier(hard, soft context.Context, p permission) (fsm.
 		})
 		if c.result == resultDone {
 			w.failures = 0
-			w.recordBarrier(EventWritten, w.barrier.key, p.number, recorded)
-			return fsm.SaidWritten, nil
+			w.recordBarrier(BarrierStepWritten, w.barrier.key, p.number, recorded)
+			return fsm.BarrierReportWritten, nil
 		}
 		outcome = w.outcomeAfter(outcome, c)
-		if end := w.handleFailure(soft, CallEvent, c); end != nil {
+		if end := w.handleFailure(soft, CallBarrier, c); end != nil {
 			return outcome, end
 		}
 	}
@@ -225,12 +225,12 @@ func (w *worker) ddl(p permission) DDL {
 }
 
 // recordBarrier adds a step to the ledger, if there is one.
-func (w *worker) recordBarrier(kind EventKind, key fsm.BarrierKey, permission uint64, recorded bool) {
+func (w *worker) recordBarrier(kind BarrierStepKind, key fsm.BarrierKey, permission uint64, recorded bool) {
 	n := w.inc.node
 	if n.cfg.Ledger == nil {
 		return
 	}
-	n.cfg.Ledger.Event(EventNote{
+	n.cfg.Ledger.Event(BarrierStep{
 		Kind: kind, Node: n.cfg.Node, Incarnation: w.inc.id, Dispatcher: w.pair.Dispatcher, Epoch: w.pair.Epoch,
 		Changefeed: w.order.Work.Changefeed, Key: key, Permission: permission, Recorded: recorded, At: n.cfg.Clock.Now(),
 	})

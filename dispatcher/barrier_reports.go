@@ -24,7 +24,7 @@ const (
 
 // sentReport records a report in flight, to match it with its results in the response.
 type sentReport struct {
-	what       fsm.BarrierSaid
+	what       fsm.BarrierReportKind
 	permission uint64
 	key        fsm.BarrierKey
 	pairs      []session.Pair
@@ -34,7 +34,7 @@ type sentReport struct {
 // reportGroup identifies the pending reports that can be sent as one fsm.BarrierReport.
 type reportGroup struct {
 	key        fsm.BarrierKey
-	what       fsm.BarrierSaid
+	what       fsm.BarrierReportKind
 	permission uint64
 	single     session.Pair // set for a writer or a trigger, whose reports are never grouped
 	variant    int          // separates conflicting specs of one barrier, so that the state machine sees the mismatch
@@ -122,7 +122,7 @@ func (r *barrierTracker) groupDue(now time.Duration, placements *placement.Table
 		switch {
 		case rep.writer || bw == nil || bw.trigger:
 			g.single = rep.pair
-		case rep.what == fsm.SaidWaiting:
+		case rep.what == fsm.BarrierReportWaiting:
 			known := specs[rep.key]
 			g.variant = slices.IndexFunc(known, bw.spec.Equal)
 			if g.variant < 0 {
@@ -150,7 +150,7 @@ func (r *barrierTracker) updateNextDue(placements *placement.Table) {
 // newReport returns a group's report, without its pairs.
 func (r *barrierTracker) newReport(g reportGroup, first *pendingReport) fsm.BarrierReport {
 	report := fsm.BarrierReport{Key: g.key, What: g.what, Permission: g.permission}
-	if bw := r.waits[first.pair]; g.what == fsm.SaidWaiting && bw != nil {
+	if bw := r.waits[first.pair]; g.what == fsm.BarrierReportWaiting && bw != nil {
 		report.Spec = bw.spec
 		if bw.trigger {
 			report.Earlier = bw.earlier
@@ -166,7 +166,7 @@ func (r *barrierTracker) aggregate(report *fsm.BarrierReport, g reportGroup, mem
 		return false
 	}
 	state := StandWaiting
-	if g.what == fsm.SaidPassed {
+	if g.what == fsm.BarrierReportPassed {
 		state = StandPassing
 	}
 	c := placements.RunningSet(g.key.Changefeed)
@@ -245,12 +245,12 @@ func (r *barrierTracker) handleResult(rep *pendingReport, res fsm.Reason, all bo
 		r.remove(rep.reportKey)
 	case res == fsm.BarrierForget:
 		r.finish(rep, bw, StandForgotten)
-	case accepted && rep.what == fsm.SaidPassed:
+	case accepted && rep.what == fsm.BarrierReportPassed:
 		r.finish(rep, bw, StandPast)
 	case accepted:
 		bw.rejection = 0
 		r.remove(rep.reportKey)
-	case res == fsm.BarrierPass && rep.what == fsm.SaidWaiting:
+	case res == fsm.BarrierPass && rep.what == fsm.BarrierReportWaiting:
 		r.remove(rep.reportKey)
 		r.pass(bw, rep.key, now)
 	default:
@@ -290,7 +290,7 @@ func (r *barrierTracker) reschedule(rep *pendingReport, due time.Duration) {
 // delivered. The result of "written" decides how the dispatcher continues.
 func (r *barrierTracker) handleWriterResult(rep *pendingReport, res fsm.Reason, now, repeat time.Duration) {
 	bw := r.waits[rep.pair]
-	if rep.what != fsm.SaidWritten || bw == nil || bw.key != rep.key {
+	if rep.what != fsm.BarrierReportWritten || bw == nil || bw.key != rep.key {
 		r.remove(rep.reportKey)
 		if bw != nil {
 			signal(bw.changed)
@@ -308,7 +308,7 @@ func (r *barrierTracker) handleWriterResult(rep *pendingReport, res fsm.Reason, 
 		r.finish(rep, bw, StandForgotten)
 	case res == fsm.StalePermission: // the next writer will find this write's record at the sink
 		r.finish(rep, bw, StandWaiting)
-		r.enqueue(bw.pair, bw.key, fsm.SaidWaiting, 0, now+coalesceDelay)
+		r.enqueue(bw.pair, bw.key, fsm.BarrierReportWaiting, 0, now+coalesceDelay)
 	default:
 		r.retry(rep, bw, res, now, repeat)
 	}

@@ -19,9 +19,9 @@ func rowsAt(ts uint64) fsm.Position { return fsm.Position{TS: ts, Stage: fsm.Sta
 
 // steps formats barrier reports for comparison.
 func steps(reports []fsm.BarrierReport) (out []string) {
-	words := map[fsm.BarrierSaid]string{
-		fsm.SaidWaiting: "waiting", fsm.SaidWritten: "written", fsm.SaidPassed: "passed", fsm.SaidNotBegun: "not begun",
-		fsm.SaidUnknown: "unknown",
+	words := map[fsm.BarrierReportKind]string{
+		fsm.BarrierReportWaiting: "waiting", fsm.BarrierReportWritten: "written", fsm.BarrierReportPassed: "passed", fsm.BarrierReportNotBegun: "not begun",
+		fsm.BarrierReportUnknown: "unknown",
 	}
 	for _, r := range reports {
 		out = append(out, words[r.What])
@@ -41,7 +41,7 @@ func (r *rig) waitState(d fsm.DispatcherID) WorkerStatus {
 	return WorkerStatus{}
 }
 
-func (r *rig) reportedSet() session.Crew {
+func (r *rig) reportedSet() session.RunningSet {
 	crews := r.leader.heartbeat().Crews
 	require.Len(r.t, crews, 1)
 	return crews[0]
@@ -70,7 +70,7 @@ func TestDispatcherBlocksUntilItsPassedReportIsAcknowledged(t *testing.T) {
 		received := r.leader.takeBarrierReports()
 		require.Len(t, received, 1, "an acknowledged report is not retransmitted")
 		require.Equal(t, fsm.BarrierReport{
-			Key: ddlAt(30), What: fsm.SaidWaiting, Pairs: []session.Pair{pairOf(1, 50)}, Spec: alter(30).Event.Spec,
+			Key: ddlAt(30), What: fsm.BarrierReportWaiting, Pairs: []session.Pair{pairOf(1, 50)}, Spec: alter(30).Event.Spec,
 		}, received[0])
 		s := r.waitState(1)
 		require.Equal(t, StandWaiting, s.Standing)
@@ -139,7 +139,7 @@ func TestHazard_WrittenIsRetransmittedUntilAcknowledged(t *testing.T) {
 		w := newWorld(alter(30), tx(40, 3))
 		r := newRig(t, w, nil)
 		r.leader.reply = func(rep *fsm.BarrierReport) []fsm.Reason {
-			if rep.What == fsm.SaidWritten {
+			if rep.What == fsm.BarrierReportWritten {
 				return nil // lost
 			}
 			return []fsm.Reason{fsm.ReportCounted}
@@ -395,11 +395,11 @@ func TestHazard_StoppingDispatcherStaysInTheRunningSet(t *testing.T) {
 		})
 		r.leader.order(stopOrder(1, 50))
 		pass(time.Second)
-		require.Equal(t, session.Crew{Changefeed: 9, SetHash: fsm.PairHash(1, 50), Minimum: rowsAt(40)}, r.reportedSet(), "closing")
+		require.Equal(t, session.RunningSet{Changefeed: 9, SetHash: fsm.PairHash(1, 50), Minimum: rowsAt(40)}, r.reportedSet(), "closing")
 		r.leader.set(func() { r.leader.ackReports = false })
 		close(release)
 		pass(time.Second)
-		require.Equal(t, session.Crew{Changefeed: 9, SetHash: fsm.PairHash(1, 50), Minimum: rowsAt(40)}, r.reportedSet(), "closed")
+		require.Equal(t, session.RunningSet{Changefeed: 9, SetHash: fsm.PairHash(1, 50), Minimum: rowsAt(40)}, r.reportedSet(), "closed")
 		r.leader.set(func() { r.leader.ackReports = true })
 		pass(time.Second)
 		require.Empty(t, r.leader.heartbeat().Crews, "acknowledged")
@@ -426,7 +426,7 @@ func TestHazard_NoSyncPointIsSkipped(t *testing.T) {
 		for _, trigger := range []bool{false, true} {
 			r := newRig(t, newWorld(tx(7, 1), tx(10, 1), tx(35, 2), tx(41, 1)), nil)
 			r.leader.reply = func(rep *fsm.BarrierReport) []fsm.Reason {
-				if rep.What == fsm.SaidWaiting {
+				if rep.What == fsm.BarrierReportWaiting {
 					return []fsm.Reason{fsm.BarrierPass}
 				}
 				return []fsm.Reason{fsm.ReportCounted}
@@ -440,7 +440,7 @@ func TestHazard_NoSyncPointIsSkipped(t *testing.T) {
 			pass(2 * time.Second)
 			var keys []fsm.BarrierKey
 			for _, s := range r.leader.takeBarrierReports() {
-				if s.What == fsm.SaidWaiting {
+				if s.What == fsm.BarrierReportWaiting {
 					require.Equal(t, fsm.SyncPointSpec(), s.Spec)
 					keys = append(keys, s.Key)
 				}
@@ -459,7 +459,7 @@ func TestHazard_TheSchemaChangeOfATsComesBeforeItsSyncPoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, newWorld(tx(20, 1), alter(20), tx(21, 1)), nil)
 		r.leader.reply = func(rep *fsm.BarrierReport) []fsm.Reason {
-			if rep.What == fsm.SaidWaiting {
+			if rep.What == fsm.BarrierReportWaiting {
 				return slices.Repeat([]fsm.Reason{fsm.BarrierPass}, len(rep.Pairs))
 			}
 			return slices.Repeat([]fsm.Reason{fsm.ReportCounted}, len(rep.Pairs))
@@ -744,7 +744,7 @@ func TestHazard_BlockedDispatchersShareOneReport(t *testing.T) {
 		require.Len(t, received, 2, "one aggregate report and the trigger's")
 		slices.SortFunc(received, func(x, y fsm.BarrierReport) int { return len(x.Pairs) - len(y.Pairs) })
 		require.Equal(t, fsm.BarrierReport{
-			Key: syncAt(20), What: fsm.SaidWaiting, All: true, SetHash: hash, Spec: fsm.SyncPointSpec(),
+			Key: syncAt(20), What: fsm.BarrierReportWaiting, All: true, SetHash: hash, Spec: fsm.SyncPointSpec(),
 		}, received[0])
 		require.Equal(t, []session.Pair{pairOf(n+1, 51)}, received[1].Pairs)
 
@@ -753,7 +753,7 @@ func TestHazard_BlockedDispatchersShareOneReport(t *testing.T) {
 		received = r.leader.takeBarrierReports()
 		all := slices.IndexFunc(received, func(s fsm.BarrierReport) bool { return s.All })
 		require.GreaterOrEqual(t, all, 0)
-		require.Equal(t, fsm.SaidPassed, received[all].What)
+		require.Equal(t, fsm.BarrierReportPassed, received[all].What)
 		require.Len(t, received, 2)
 		pass(2 * time.Second)
 		require.Equal(t, rowsAt(25), r.reportedSet().Minimum, "one response unblocks all of them")

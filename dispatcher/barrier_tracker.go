@@ -95,7 +95,7 @@ type reportKey struct {
 // pendingReport is an unacknowledged barrier report.
 type pendingReport struct {
 	reportKey
-	what       fsm.BarrierSaid
+	what       fsm.BarrierReportKind
 	permission uint64
 	due        time.Duration
 }
@@ -131,7 +131,7 @@ func (r *barrierTracker) enter(bw *barrierWait, now time.Duration, participants 
 	if r.waiters[bw.key] < r.expected[bw.key] {
 		now += coalesceDelay
 	}
-	r.enqueue(bw.pair, bw.key, fsm.SaidWaiting, 0, now)
+	r.enqueue(bw.pair, bw.key, fsm.BarrierReportWaiting, 0, now)
 }
 
 // leave removes a wait. Its writer report, if any, stays pending.
@@ -157,12 +157,12 @@ func (r *barrierTracker) forget(p session.Pair) {
 	delete(r.pending, p)
 }
 
-func isWriterReport(what fsm.BarrierSaid) bool {
-	return what == fsm.SaidWritten || what == fsm.SaidNotBegun || what == fsm.SaidUnknown
+func isWriterReport(what fsm.BarrierReportKind) bool {
+	return what == fsm.BarrierReportWritten || what == fsm.BarrierReportNotBegun || what == fsm.BarrierReportUnknown
 }
 
 // enqueue adds a pending report, replacing any with the same key.
-func (r *barrierTracker) enqueue(p session.Pair, key fsm.BarrierKey, what fsm.BarrierSaid, permission uint64, due time.Duration) {
+func (r *barrierTracker) enqueue(p session.Pair, key fsm.BarrierKey, what fsm.BarrierReportKind, permission uint64, due time.Duration) {
 	k := reportKey{p, key, isWriterReport(what)}
 	r.remove(k)
 	r.pending[p] = append(r.pending[p], &pendingReport{reportKey: k, what: what, permission: permission, due: due})
@@ -209,7 +209,7 @@ func (r *barrierTracker) retransmit(key fsm.BarrierKey, now time.Duration) {
 			continue
 		}
 		if r.lookup(reportKey{bw.pair, key, false}) == nil {
-			r.enqueue(bw.pair, key, fsm.SaidWaiting, 0, now)
+			r.enqueue(bw.pair, key, fsm.BarrierReportWaiting, 0, now)
 		}
 	}
 	for rep := range r.all() {
@@ -267,7 +267,7 @@ func (r *barrierTracker) permit(p session.Pair, o *fsm.BarrierOrder, placements 
 	case atBarrier && (!bw.closed || bw.permission.number >= o.Permission), placements.Ended(p):
 		// The write is in progress or acknowledged, or the placement's final report will end the permission.
 	default:
-		r.enqueue(p, o.Key, fsm.SaidNotBegun, o.Permission, now)
+		r.enqueue(p, o.Key, fsm.BarrierReportNotBegun, o.Permission, now)
 	}
 }
 
@@ -277,7 +277,7 @@ func (r *barrierTracker) pass(bw *barrierWait, key fsm.BarrierKey, now time.Dura
 		return
 	}
 	bw.state, bw.rejection = StandPassing, 0
-	r.enqueue(bw.pair, key, fsm.SaidPassed, 0, now)
+	r.enqueue(bw.pair, key, fsm.BarrierReportPassed, 0, now)
 	signal(bw.changed)
 }
 
@@ -291,9 +291,9 @@ func (r *barrierTracker) takePermission(bw *barrierWait) (p permission, ok bool)
 }
 
 // reportWrite records the outcome of a barrier write and queues its report.
-func (r *barrierTracker) reportWrite(bw *barrierWait, outcome fsm.BarrierSaid, now time.Duration) {
+func (r *barrierTracker) reportWrite(bw *barrierWait, outcome fsm.BarrierReportKind, now time.Duration) {
 	bw.state = StandWaiting
-	if outcome == fsm.SaidWritten {
+	if outcome == fsm.BarrierReportWritten {
 		bw.state = StandWritten
 	}
 	r.enqueue(bw.pair, bw.key, outcome, bw.permission.number, now)
@@ -303,7 +303,7 @@ func (r *barrierTracker) reportWrite(bw *barrierWait, outcome fsm.BarrierSaid, n
 func (r *barrierTracker) close(bw *barrierWait, now time.Duration) {
 	bw.closed = true
 	if bw.state == StandWriting && !bw.begun {
-		r.reportWrite(bw, fsm.SaidNotBegun, now)
+		r.reportWrite(bw, fsm.BarrierReportNotBegun, now)
 	}
 }
 

@@ -189,7 +189,7 @@ func (c *Counters) add(call SinkCall) {
 		c.Claims++
 	case CallWrite:
 		c.Writes++
-	case CallEvent:
+	case CallBarrier:
 		c.Events++
 	}
 	switch call.Outcome {

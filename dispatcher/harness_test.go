@@ -403,7 +403,7 @@ func (w *world) events() []effect {
 	defer w.mu.Unlock()
 	var out []effect
 	for _, e := range w.effects {
-		if e.kind == CallEvent {
+		if e.kind == CallBarrier {
 			out = append(out, e)
 		}
 	}
@@ -525,7 +525,7 @@ func (f *fakeWriter) record(ddl DDL) (done bool, err error) {
 	done = f.w.records[ddl.Key]
 	f.w.records[ddl.Key] = true
 	f.w.effects = append(f.w.effects, effect{
-		kind: CallEvent, span: f.spec.Span, token: f.token, at: time.Now(), event: ddl, done: done,
+		kind: CallBarrier, span: f.spec.Span, token: f.token, at: time.Now(), event: ddl, done: done,
 	})
 	return done, nil
 }
@@ -623,10 +623,10 @@ type memLedger struct {
 	edges    []fence.Edge
 	attempts []SinkCall
 	outcomes []SinkCall
-	notes    []EventNote
+	notes    []BarrierStep
 }
 
-func (m *memLedger) Event(n EventNote) {
+func (m *memLedger) Event(n BarrierStep) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.notes = append(m.notes, n)

@@ -43,7 +43,7 @@ func (l *incarnation) pollBarrier(bw *barrierWait) (s StandState, p permission, 
 	return bw.state, p, ordered
 }
 
-func (l *incarnation) reportWrite(bw *barrierWait, outcome fsm.BarrierSaid) {
+func (l *incarnation) reportWrite(bw *barrierWait, outcome fsm.BarrierReportKind) {
 	l.mu.Lock()
 	l.barriers.reportWrite(bw, outcome, l.node.elapsed())
 	l.mu.Unlock()
@@ -105,11 +105,11 @@ func (l *incarnation) resendBarrier(key fsm.BarrierKey) {
 }
 
 // runningSets returns the hash and minimum position of each changefeed's running set. l.mu must be held.
-func (l *incarnation) runningSets() []session.Crew {
-	out := make([]session.Crew, 0, len(l.placements.RunningSets))
+func (l *incarnation) runningSets() []session.RunningSet {
+	out := make([]session.RunningSet, 0, len(l.placements.RunningSets))
 	for _, feed := range slices.Sorted(maps.Keys(l.placements.RunningSets)) {
 		c := l.placements.RunningSets[feed]
-		set := session.Crew{Changefeed: feed, SetHash: c.Hash}
+		set := session.RunningSet{Changefeed: feed, SetHash: c.Hash}
 		first := true
 		for p, e := range c.Members {
 			at := e.At

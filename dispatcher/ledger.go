@@ -17,36 +17,36 @@ type Ledger interface {
 	// Outcome records the result of the call.
 	Outcome(call SinkCall)
 	// Event records a dispatcher's step at a barrier.
-	Event(note EventNote)
+	Event(note BarrierStep)
 }
 
-// EventKind is a step that a dispatcher takes at a barrier.
-type EventKind uint8
+// BarrierStepKind is a step that a dispatcher takes at a barrier.
+type BarrierStepKind uint8
 
-// The steps, in order. EventPassed is recorded before anything beyond the barrier is written.
+// The steps, in order. BarrierStepPassed is recorded before anything beyond the barrier is written.
 const (
-	EventWaiting EventKind = iota + 1 // everything before the barrier is written, and nothing beyond it
-	EventWritten
-	EventPassed
+	BarrierStepWaiting BarrierStepKind = iota + 1 // everything before the barrier is written, and nothing beyond it
+	BarrierStepWritten
+	BarrierStepPassed
 )
 
 // String returns the name of the kind.
-func (k EventKind) String() string {
+func (k BarrierStepKind) String() string {
 	switch k {
-	case EventWaiting:
+	case BarrierStepWaiting:
 		return "waiting"
-	case EventWritten:
+	case BarrierStepWritten:
 		return "written"
-	case EventPassed:
+	case BarrierStepPassed:
 		return "passed"
 	default:
 		return "unset"
 	}
 }
 
-// EventNote records one step of one dispatcher at a barrier.
-type EventNote struct {
-	Kind        EventKind
+// BarrierStep records one step of one dispatcher at a barrier.
+type BarrierStep struct {
+	Kind        BarrierStepKind
 	Node        fsm.NodeName
 	Incarnation fsm.Incarnation
 	Dispatcher  fsm.DispatcherID
@@ -64,11 +64,11 @@ type EventNote struct {
 // CallKind is the type of a sink call.
 type CallKind uint8
 
-// The call kinds. CallEvent writes a barrier.
+// The call kinds. CallBarrier writes a barrier.
 const (
 	CallClaim CallKind = iota + 1
 	CallWrite
-	CallEvent
+	CallBarrier
 )
 
 // String returns the name of the kind.
@@ -78,7 +78,7 @@ func (k CallKind) String() string {
 		return "claim"
 	case CallWrite:
 		return "write"
-	case CallEvent:
+	case CallBarrier:
 		return "event"
 	default:
 		return "unset"
@@ -134,7 +134,7 @@ type SinkCall struct {
 	// Resume and Rows describe the batch of a write. For a claim, Resume is the returned position.
 	Resume fsm.Position
 	Rows   int
-	// Event and Permission are the barrier and write permission of a CallEvent.
+	// Event and Permission are the barrier and write permission of a CallBarrier.
 	Event      fsm.BarrierKey
 	Permission uint64
 	// Begun is read before the call, Allowed just before its last successful lease check (zero if none), and Returned after

@@ -28,26 +28,26 @@ func (s Slot) String() string {
 	}, s)
 }
 
-// Ask is a column of the admission table: the kind of request made for a dispatcher.
-type Ask uint8
+// RequestKind is a column of the admission table: the kind of request made for a dispatcher.
+type RequestKind uint8
 
 // The columns of the admission table.
 const (
-	ReqAdd      Ask = iota + 1
-	ReqMove         // from a named node, or from any owner
-	ReqMoveFrom     // without an origin: the dispatcher must be absent
-	ReqSplit
-	ReqMerge // as one of its sources
-	ReqRemove
-	ReqDrop // its table is dropped or its changefeed removed
-	ReqCancel
+	RequestAdd      RequestKind = iota + 1
+	RequestMove         // from a named node, or from any owner
+	RequestMoveFrom     // without an origin: the dispatcher must be absent
+	RequestSplit
+	RequestMerge // as one of its sources
+	RequestRemove
+	RequestDrop // its table is dropped or its changefeed removed
+	RequestCancel
 )
 
 // String returns the column's name.
-func (a Ask) String() string {
+func (a RequestKind) String() string {
 	return enumName([]string{
-		ReqAdd: "add", ReqMove: "move", ReqMoveFrom: "move-from-nowhere", ReqSplit: "split", ReqMerge: "merge",
-		ReqRemove: "remove", ReqDrop: "drop", ReqCancel: "cancel",
+		RequestAdd: "add", RequestMove: "move", RequestMoveFrom: "move-from-nowhere", RequestSplit: "split", RequestMerge: "merge",
+		RequestRemove: "remove", RequestDrop: "drop", RequestCancel: "cancel",
 	}, a)
 }
 
@@ -75,12 +75,12 @@ const (
 
 // admissionTable maps a dispatcher's slot and a request to an action. This table alone enforces that a dispatcher has at
 // most one operator.
-func admissionTable() [SlotHeld + 1][ReqCancel + 1]rule {
+func admissionTable() [SlotHeld + 1][RequestCancel + 1]rule {
 	const (
 		exists = rejectExists
 		swap   = replaceInSlot
 	)
-	return [SlotHeld + 1][ReqCancel + 1]rule{
+	return [SlotHeld + 1][RequestCancel + 1]rule{
 		//                   add          move          move from    split       merge      remove        drop          cancel
 		//                                              nowhere
 		SlotFreeAbsent:      {0, admitAdd, rejectNotOwn, admitAdd, rejectIdle, mergeable, deleteAtOnce, deleteAtOnce, nothingToStop},
@@ -100,7 +100,7 @@ func admissionTable() [SlotHeld + 1][ReqCancel + 1]rule {
 // Cell names a cell of the admission table.
 type Cell struct {
 	Slot Slot
-	Ask  Ask
+	Ask  RequestKind
 }
 
 // String formats the cell as "row x column".
@@ -110,7 +110,7 @@ func (c Cell) String() string { return c.Slot.String() + " x " + c.Ask.String() 
 func AdmissionCells() []Cell {
 	var cells []Cell
 	for slot := SlotFreeAbsent; slot <= SlotHeld; slot++ {
-		for ask := ReqAdd; ask <= ReqCancel; ask++ {
+		for ask := RequestAdd; ask <= RequestCancel; ask++ {
 			cells = append(cells, Cell{slot, ask})
 		}
 	}
@@ -165,7 +165,7 @@ type admissionArgs struct {
 }
 
 // admit looks up the request's cell and performs its action.
-func (s *State) admit(row Dispatcher, ask Ask, a admissionArgs, x entryContext) Verdict {
+func (s *State) admit(row Dispatcher, ask RequestKind, a admissionArgs, x entryContext) Verdict {
 	slot := s.slotOf(row)
 	if s.trace != nil {
 		s.trace(Cell{slot, ask})
@@ -245,7 +245,7 @@ func (m *AdmitOperator) apply(s *State, x entryContext) Verdict {
 	if !v.OK() {
 		return v
 	}
-	if ask == ReqMerge {
+	if ask == RequestMerge {
 		return s.admitMerge(m, x)
 	}
 	row, ok := s.Dispatcher(m.Dispatcher)
@@ -268,24 +268,24 @@ func (m *AdmitOperator) apply(s *State, x entryContext) Verdict {
 	return s.admit(row, ask, a, x)
 }
 
-func (m *AdmitOperator) classify() (Ask, Verdict) {
+func (m *AdmitOperator) classify() (RequestKind, Verdict) {
 	nodes := m.To != "" || m.From != "" || m.FromAny
 	spans := len(m.Spans)+len(m.SplitKeys)+len(m.Targets) > 0
 	one := m.Dispatcher != 0 && len(m.Sources) == 0
 	switch {
 	case m.Op == OpAdd && one && !spans && m.To != "" && m.From == "" && !m.FromAny:
-		return ReqAdd, accepted(Facts{})
+		return RequestAdd, accepted(Facts{})
 	case m.Op == OpMove && one && !spans && m.To != "" && (m.From == "" || !m.FromAny):
 		if m.From == "" && !m.FromAny {
-			return ReqMoveFrom, accepted(Facts{})
+			return RequestMoveFrom, accepted(Facts{})
 		}
-		return ReqMove, accepted(Facts{})
+		return RequestMove, accepted(Facts{})
 	case m.Op == OpRemove && one && !spans && !nodes:
-		return ReqRemove, accepted(Facts{})
+		return RequestRemove, accepted(Facts{})
 	case m.Op == OpSplit && one && !nodes && m.validSplit():
-		return ReqSplit, accepted(Facts{})
+		return RequestSplit, accepted(Facts{})
 	case m.Op == OpMerge && m.Dispatcher == 0 && !nodes && !spans:
-		return ReqMerge, accepted(Facts{})
+		return RequestMerge, accepted(Facts{})
 	default:
 		return 0, malformed("an add names a destination; a move names a destination and a named, any or no origin; a split names " +
 			"at most 256 spans, or the keys between them, and a target for each or for none; " +
@@ -326,11 +326,11 @@ func (m *AdmitOperator) resolveNodes(s *State, a *admissionArgs) Verdict {
 
 // checkFeedOf rejects requests that would start work in a changefeed that is stopped or being removed, and any request for a
 // trigger other than Add and Move.
-func (s *State) checkFeedOf(row Dispatcher, ask Ask) Verdict {
+func (s *State) checkFeedOf(row Dispatcher, ask RequestKind) Verdict {
 	t, _ := s.Table(row.Table)
 	feed, _ := s.ChangefeedByID(t.Changefeed)
-	starts := ask != ReqRemove && ask != ReqDrop && ask != ReqCancel
-	places := ask == ReqAdd || ask == ReqMove || ask == ReqMoveFrom
+	starts := ask != RequestRemove && ask != RequestDrop && ask != RequestCancel
+	places := ask == RequestAdd || ask == RequestMove || ask == RequestMoveFrom
 	switch {
 	case feed.stopped() && starts:
 		return rejected(feed.stoppedReason(), feedFacts(feed))
@@ -418,7 +418,7 @@ func (m *CancelOperator) apply(s *State, x entryContext) Verdict {
 		row, found = in[0], true
 	}
 	if found && (running || row.Slot == 0) {
-		return s.admit(row, ReqCancel, a, x)
+		return s.admit(row, RequestCancel, a, x)
 	}
 	return s.notRunning(m.Op)
 }

@@ -97,11 +97,11 @@ func (d *data) answerPair(inc Incarnation, r *checkedReport, p Pair) Reason {
 		return Malformed
 	}
 	switch r.What {
-	case SaidWaiting:
+	case BarrierReportWaiting:
 		return d.answerWaiting(feed, row, r)
-	case SaidPassed:
+	case BarrierReportPassed:
 		return d.answerPassed(row, t, r)
-	case SaidWritten, SaidNotBegun, SaidUnknown:
+	case BarrierReportWritten, BarrierReportNotBegun, BarrierReportUnknown:
 		return d.answerHolder(row, r.BarrierReport)
 	default:
 		return Malformed
@@ -116,15 +116,15 @@ func (s *State) applyBarrierReport(inc Incarnation, r *checkedReport, p Pair, x 
 	row, _ := s.Dispatcher(p.Dispatcher)
 	b, _ := s.Barrier(r.Key)
 	switch r.What {
-	case SaidWaiting:
+	case BarrierReportWaiting:
 		s.recordWaiting(row, r.BarrierReport, x)
-	case SaidPassed:
+	case BarrierReportPassed:
 		s.movePast(row, r.Key)
-	case SaidWritten:
+	case BarrierReportWritten:
 		s.movePast(row, r.Key)
 		s.markWritten(b, BarrierWritten, x)
-	case SaidNotBegun, SaidUnknown:
-		unknown := r.What == SaidUnknown
+	case BarrierReportNotBegun, BarrierReportUnknown:
+		unknown := r.What == BarrierReportUnknown
 		if b.Unknown != unknown || b.NotBegun == unknown { // storing the row again would hash its whole spec
 			b.Unknown, b.NotBegun = unknown, !unknown
 			s.setBarrier(b)
@@ -166,7 +166,7 @@ func (s *State) applyAllReport(inc Incarnation, r *checkedReport, x entryContext
 // whose barriers form a chain.
 func (d *data) answerAll(inc Incarnation, r *BarrierReport, answerOne func(Pair) Reason) Reason {
 	feed, ok := d.ChangefeedByID(r.Key.Changefeed)
-	if !ok || (r.What != SaidWaiting && r.What != SaidPassed) {
+	if !ok || (r.What != BarrierReportWaiting && r.What != BarrierReportPassed) {
 		return BarrierForget
 	}
 	if d.runningSets.get(feed.ID, inc).hash != r.SetHash {

@@ -69,18 +69,18 @@ func (s *BarrierSpec) Equal(o *BarrierSpec) bool {
 // SyncPointSpec returns the spec of every sync point.
 func SyncPointSpec() BarrierSpec { return BarrierSpec{Influence: InfluenceAll} }
 
-// BarrierSaid is the kind of a barrier report.
-type BarrierSaid uint8
+// BarrierReportKind is the kind of a barrier report.
+type BarrierReportKind uint8
 
-// The kinds of barrier reports. SaidWaiting means that everything before the key is downstream and the dispatcher is
-// blocked. The holder of the write permission then reports SaidWritten, SaidNotBegun or SaidUnknown; the other participants
-// report SaidPassed.
+// The kinds of barrier reports. BarrierReportWaiting means that everything before the key is downstream and the dispatcher is
+// blocked. The holder of the write permission then reports BarrierReportWritten, BarrierReportNotBegun or BarrierReportUnknown; the other participants
+// report BarrierReportPassed.
 const (
-	SaidWaiting BarrierSaid = iota + 1
-	SaidWritten
-	SaidPassed
-	SaidNotBegun
-	SaidUnknown
+	BarrierReportWaiting BarrierReportKind = iota + 1
+	BarrierReportWritten
+	BarrierReportPassed
+	BarrierReportNotBegun
+	BarrierReportUnknown
 )
 
 // Pair names a placement.
@@ -92,7 +92,7 @@ type Pair struct {
 // BarrierReport is a node's report on one barrier, for listed placements or for its whole running set of the changefeed.
 type BarrierReport struct {
 	Key  BarrierKey
-	What BarrierSaid
+	What BarrierReportKind
 	// Pairs names the placements, unless All is set.
 	Pairs []Pair
 	// All selects the node's running set of the changefeed, minus Except and the trigger. SetHash is the sum of PairHash
@@ -101,11 +101,11 @@ type BarrierReport struct {
 	All     bool
 	SetHash uint64
 	Except  []DispatcherID
-	// Permission is the number of the write permission, for SaidWritten, SaidNotBegun and SaidUnknown.
+	// Permission is the number of the write permission, for BarrierReportWritten, BarrierReportNotBegun and BarrierReportUnknown.
 	Permission uint64
-	// Earlier is set in a trigger's SaidWaiting: the position of its previous barrier, or its start position.
+	// Earlier is set in a trigger's BarrierReportWaiting: the position of its previous barrier, or its start position.
 	Earlier Position
-	// Spec is set for SaidWaiting.
+	// Spec is set for BarrierReportWaiting.
 	Spec BarrierSpec
 }
 

@@ -72,7 +72,7 @@ func (e *barrierCluster) reportAsOwner(d fsm.DispatcherID, r fsm.BarrierReport) 
 
 func (e *barrierCluster) waits(d fsm.DispatcherID, key fsm.BarrierKey, spec fsm.BarrierSpec) fsm.Reason {
 	e.t.Helper()
-	r := fsm.BarrierReport{Key: key, What: fsm.SaidWaiting, Spec: spec}
+	r := fsm.BarrierReport{Key: key, What: fsm.BarrierReportWaiting, Spec: spec}
 	if d == e.trigger {
 		r.Earlier = e.feed().Chain
 		if r.Earlier == (fsm.Position{}) {
@@ -84,7 +84,7 @@ func (e *barrierCluster) waits(d fsm.DispatcherID, key fsm.BarrierKey, spec fsm.
 
 func (e *barrierCluster) passes(d fsm.DispatcherID, key fsm.BarrierKey) fsm.Reason {
 	e.t.Helper()
-	return e.reportAsOwner(d, fsm.BarrierReport{Key: key, What: fsm.SaidPassed})
+	return e.reportAsOwner(d, fsm.BarrierReport{Key: key, What: fsm.BarrierReportPassed})
 }
 
 // writes reports "written" from the permission holder.
@@ -93,7 +93,7 @@ func (e *barrierCluster) writes(key fsm.BarrierKey) fsm.Reason {
 	b, open := e.s.Barrier(key)
 	require.True(e.t, open)
 	require.Equal(e.t, fsm.BarrierInWriting, b.Status)
-	return e.reportAsOwner(b.Writer, fsm.BarrierReport{Key: key, What: fsm.SaidWritten, Permission: b.Permission})
+	return e.reportAsOwner(b.Writer, fsm.BarrierReport{Key: key, What: fsm.BarrierReportWritten, Permission: b.Permission})
 }
 
 // status returns the barrier's status, or zero if it is not open.
@@ -151,9 +151,9 @@ func (e *barrierCluster) advance(to fsm.Position, minimum func(fsm.NodeName) fsm
 
 func (e *barrierCluster) minima(minimum func(fsm.NodeName) fsm.Position) []fsm.NodeMinimum {
 	var nodes []fsm.NodeMinimum
-	for inc := range e.s.Crews(e.feed().ID) {
+	for inc := range e.s.RunningIncarnations(e.feed().ID) {
 		n, _ := e.s.NodeOf(inc)
-		_, hash := e.s.Crew(e.feed().ID, inc)
+		_, hash := e.s.RunningSet(e.feed().ID, inc)
 		nodes = append(nodes, fsm.NodeMinimum{Incarnation: inc, SetHash: hash, Minimum: minimum(n.Name)})
 	}
 	return nodes
@@ -346,7 +346,7 @@ func (m *cover) reportStale() {
 	p := m.over[m.pick(len(m.over))]
 	n := fsm.NodeName(fmt.Sprintf("n%d", 1+m.pick(3)))
 	m.unchanged(func() {
-		got := m.reports(n, p, fsm.BarrierReport{Key: m.key, What: fsm.SaidWaiting, Spec: alter()})
+		got := m.reports(n, p, fsm.BarrierReport{Key: m.key, What: fsm.BarrierReportWaiting, Spec: alter()})
 		require.Equal(m.t, fsm.ReportStale, got, "again: seed %d", m.seed)
 	})
 }
@@ -443,7 +443,7 @@ func TestField_B32_OnlyTheHolderCanReportWritten(t *testing.T) {
 	e := newBarrierCluster(t, 2)
 	first, second := e.ddl(20), e.ddl(30)
 	written := func(key fsm.BarrierKey, permission uint64) fsm.BarrierReport {
-		return fsm.BarrierReport{Key: key, What: fsm.SaidWritten, Permission: permission}
+		return fsm.BarrierReport{Key: key, What: fsm.BarrierReportWritten, Permission: permission}
 	}
 	require.Equal(t, fsm.BarrierForget, e.reportAsOwner(e.trigger, written(first, 1)), "an unreported barrier")
 	for _, d := range []fsm.DispatcherID{1, 2, e.trigger} {
@@ -498,7 +498,7 @@ func TestField_B33_ASyncPointIncludesATableUnderCreation(t *testing.T) {
 
 	require.Equal(t, fsm.ReportCounted, e.waits(1, late, point), "it does not read b, and has nothing to wait for before 21")
 	require.Equal(t, fsm.EarlierEventOpen, e.reportAsOwner(e.trigger, fsm.BarrierReport{
-		Key: late, What: fsm.SaidWaiting, Spec: point, Earlier: fsm.Position{TS: 20, Stage: fsm.StageDDL},
+		Key: late, What: fsm.BarrierReportWaiting, Spec: point, Earlier: fsm.Position{TS: 20, Stage: fsm.StageDDL},
 	}), "an event in between that was never reported")
 	require.Equal(t, fsm.ReportCounted, e.waits(e.trigger, born, create))
 	require.Equal(t, fsm.BarrierInWriting, e.status(born), "its only participant is the trigger")
@@ -606,7 +606,7 @@ func TestField_B37_NoSyncPointIsSkipped(t *testing.T) {
 	change := fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: fsm.Position{TS: 20, Stage: fsm.StageDDL}}
 	point := fsm.SyncPointSpec()
 	wait := func(d fsm.DispatcherID, k fsm.BarrierKey, spec fsm.BarrierSpec, earlier fsm.Position) fsm.Reason {
-		return e.reportAsOwner(d, fsm.BarrierReport{Key: k, What: fsm.SaidWaiting, Spec: spec, Earlier: earlier})
+		return e.reportAsOwner(d, fsm.BarrierReport{Key: k, What: fsm.BarrierReportWaiting, Spec: spec, Earlier: earlier})
 	}
 	require.Equal(t, fsm.Malformed, wait(a, key(12), point, fsm.Position{}), "there is no sync point at that position")
 	require.Equal(t, fsm.ReportCounted, wait(b, key(10), point, fsm.Position{}))
@@ -637,7 +637,7 @@ func TestField_B37_NoSyncPointIsSkipped(t *testing.T) {
 		}
 		require.Equal(t, fsm.ReportCounted, wait(e.trigger, k, spec, earlier))
 		require.Equal(t, 1, e.writeOrders(k))
-		require.Equal(t, fsm.ReportCounted, e.reportAsOwner(e.trigger, fsm.BarrierReport{Key: k, What: fsm.SaidWritten, Permission: 1}))
+		require.Equal(t, fsm.ReportCounted, e.reportAsOwner(e.trigger, fsm.BarrierReport{Key: k, What: fsm.BarrierReportWritten, Permission: 1}))
 		writes[k.At]++
 		e.passAll(k)
 		require.Equal(t, fsm.BarrierPass, wait(a, k, spec, fsm.Position{}), "an ended barrier never reopens")

@@ -328,8 +328,8 @@ func TestHazard_TheWatermarkMovesDuringADrain(t *testing.T) {
 func (c *cluster) checkpoint(ts uint64) *fsm.AdvanceCheckpoint {
 	feed, _ := c.s.Changefeed("shop")
 	m := &fsm.AdvanceCheckpoint{Changefeed: feed.ID, Run: feed.Run, To: fsm.At(ts)}
-	for inc := range c.s.Crews(feed.ID) {
-		_, hash := c.s.Crew(feed.ID, inc)
+	for inc := range c.s.RunningIncarnations(feed.ID) {
+		_, hash := c.s.RunningSet(feed.ID, inc)
 		m.Nodes = append(m.Nodes, fsm.NodeMinimum{Incarnation: inc, SetHash: hash, Minimum: fsm.At(ts)})
 	}
 	return m
@@ -381,23 +381,23 @@ func TestHazard_AggregateReportIsOneSmallEntry(t *testing.T) {
 	require.Len(t, running.Reports, spans)
 	c.apply(fsm.Proposal{Command: running})
 	key := fsm.BarrierKey{Changefeed: 1, Run: 1, At: fsm.Position{TS: 60, Stage: fsm.StageDDL}}
-	_, hash := c.s.Crew(1, c.inc("n1"))
-	all := func(what fsm.BarrierSaid) *fsm.ReportBarrier {
+	_, hash := c.s.RunningSet(1, c.inc("n1"))
+	all := func(what fsm.BarrierReportKind) *fsm.ReportBarrier {
 		r := fsm.BarrierReport{Key: key, What: what, All: true, SetHash: hash}
-		if what == fsm.SaidWaiting {
+		if what == fsm.BarrierReportWaiting {
 			r.Spec = fsm.BarrierSpec{Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{{Schema: "public", Name: "a"}}}
 		}
 		return &fsm.ReportBarrier{Node: "n1", Incarnation: c.inc("n1"), Reports: []fsm.BarrierReport{r}}
 	}
-	for _, what := range []fsm.BarrierSaid{fsm.SaidWaiting, fsm.SaidPassed} {
+	for _, what := range []fsm.BarrierReportKind{fsm.BarrierReportWaiting, fsm.BarrierReportPassed} {
 		raw, err := logcodec.AppendEntry(nil, []fsm.Proposal{{Term: 1, Command: all(what)}})
 		require.NoError(t, err)
 		t.Logf("%d reports, %s: %d bytes", spans, what, len(raw))
 		require.Less(t, len(raw), 128)
-		if what == fsm.SaidPassed {
+		if what == fsm.BarrierReportPassed {
 			b, _ := c.s.Barrier(key)
 			c.apply(fsm.Proposal{Command: &fsm.ReportBarrier{Node: "n1", Incarnation: c.inc("n1"), Reports: []fsm.BarrierReport{{
-				Key: key, What: fsm.SaidWritten, Permission: b.Permission, Pairs: []fsm.Pair{{Dispatcher: b.Writer, Epoch: b.WriterEpoch}},
+				Key: key, What: fsm.BarrierReportWritten, Permission: b.Permission, Pairs: []fsm.Pair{{Dispatcher: b.Writer, Epoch: b.WriterEpoch}},
 			}}}})
 			members, behind, unpassed := c.s.BarrierProgress(key)
 			require.Equal(t, []int{spans, 0, spans - 1}, []int{members, behind, unpassed})

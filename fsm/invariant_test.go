@@ -37,7 +37,7 @@ func validState(t *testing.T) *State {
 	feed, _ := s.Changefeed("f")
 	row, _ := s.Dispatcher(1)
 	do(&ReportBarrier{Node: "n1", Incarnation: n1, Reports: []BarrierReport{{
-		Key: BarrierKey{feed.ID, feed.Run, Position{100, StageDDL}}, What: SaidWaiting, Pairs: []Pair{{1, row.Epoch}},
+		Key: BarrierKey{feed.ID, feed.Run, Position{100, StageDDL}}, What: BarrierReportWaiting, Pairs: []Pair{{1, row.Epoch}},
 		Spec: BarrierSpec{Influence: InfluenceTables, Tables: []TableRef{{Name: "t"}}, Statement: "alter"},
 	}}})
 	do(&AdmitOperator{Op: OpMove, Dispatcher: 2, From: "n1", To: "n2"})

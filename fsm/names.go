@@ -70,9 +70,9 @@ func (i Influence) String() string {
 }
 
 // String returns the report's name.
-func (b BarrierSaid) String() string {
+func (b BarrierReportKind) String() string {
 	return enumName([]string{
-		SaidWaiting: "waiting", SaidWritten: "written", SaidPassed: "passed", SaidNotBegun: "not-begun", SaidUnknown: "unknown",
+		BarrierReportWaiting: "waiting", BarrierReportWritten: "written", BarrierReportPassed: "passed", BarrierReportNotBegun: "not-begun", BarrierReportUnknown: "unknown",
 	}, b)
 }
 

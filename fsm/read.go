@@ -290,14 +290,14 @@ func (d *data) BarrierMissing(b Barrier) iter.Seq[Dispatcher] {
 	}
 }
 
-// Crew returns the size and hash of an incarnation's running set for a changefeed. Its heartbeats must match both.
-func (d *data) Crew(feed ChangefeedID, inc Incarnation) (set uint32, hash uint64) {
+// RunningSet returns the size and hash of an incarnation's running set for a changefeed. Its heartbeats must match both.
+func (d *data) RunningSet(feed ChangefeedID, inc Incarnation) (set uint32, hash uint64) {
 	c := d.runningSets.get(feed, inc)
 	return c.size, c.hash
 }
 
-// Crews yields the incarnations that have a non-empty running set for the changefeed.
-func (d *data) Crews(feed ChangefeedID) iter.Seq[Incarnation] {
+// RunningIncarnations yields the incarnations that have a non-empty running set for the changefeed.
+func (d *data) RunningIncarnations(feed ChangefeedID) iter.Seq[Incarnation] {
 	return func(yield func(Incarnation) bool) {
 		for c := range d.runningSets.of(feed) {
 			if !yield(c.inc) {

@@ -81,11 +81,11 @@ func TestAStalledChangefeedDoesNotStopBarrierEviction(t *testing.T) {
 			feed, _ := c.s.Changefeed(name)
 			waiting := fsm.BarrierReport{
 				Key:  fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: fsm.Position{TS: 20, Stage: fsm.StageDDL}},
-				What: fsm.SaidWaiting, Pairs: []fsm.Pair{{Dispatcher: feed.Trigger, Epoch: c.runs(feed.Trigger, "n1")}},
+				What: fsm.BarrierReportWaiting, Pairs: []fsm.Pair{{Dispatcher: feed.Trigger, Epoch: c.runs(feed.Trigger, "n1")}},
 				Spec: fsm.BarrierSpec{Influence: fsm.InfluenceTables, Trigger: true},
 			}
 			written := waiting
-			written.What, written.Permission = fsm.SaidWritten, 1
+			written.What, written.Permission = fsm.BarrierReportWritten, 1
 			for _, r := range []fsm.BarrierReport{waiting, written} {
 				c.ok(&fsm.ReportBarrier{Node: "n1", Incarnation: c.inc("n1"), Reports: []fsm.BarrierReport{r}})
 			}

@@ -75,7 +75,7 @@ func TestEveryReasonIsReached(t *testing.T) {
 func requireAllCellsVisited(t *testing.T, visited map[fsm.Cell]int) {
 	t.Helper()
 	// A dispatcher is held only from its creation, and admits no operator until the hold ends, so there is none to cancel.
-	unreachable := fsm.Cell{Slot: fsm.SlotHeld, Ask: fsm.ReqCancel}
+	unreachable := fsm.Cell{Slot: fsm.SlotHeld, Ask: fsm.RequestCancel}
 	require.Contains(t, fsm.AdmissionCells(), unreachable)
 	for _, cell := range fsm.AdmissionCells() {
 		switch {

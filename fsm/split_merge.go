@@ -84,12 +84,12 @@ func (s *State) admitMerge(m *AdmitOperator, x entryContext) Verdict {
 		return rejected(EpochMismatch, s.ownerFacts(first))
 	}
 	for _, row := range rows {
-		if v := s.checkFeedOf(row, ReqMerge); !v.OK() {
+		if v := s.checkFeedOf(row, RequestMerge); !v.OK() {
 			return v
 		}
 	}
 	for _, row := range rows {
-		if v := s.admit(row, ReqMerge, admissionArgs{}, x); !v.OK() {
+		if v := s.admit(row, RequestMerge, admissionArgs{}, x); !v.OK() {
 			return v
 		}
 	}

@@ -151,7 +151,7 @@ func (s *State) startDrop(t Table, x entryContext) {
 	s.setTable(t)
 	for _, row := range s.dispatchersOfTable(t.ID) {
 		if now, ok := s.Dispatcher(row.ID); ok {
-			s.admit(now, ReqDrop, admissionArgs{drop: true}, x)
+			s.admit(now, RequestDrop, admissionArgs{drop: true}, x)
 		}
 	}
 	s.dropTableIfEmpty(t, x)

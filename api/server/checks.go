@@ -21,7 +21,7 @@ func (s *Server) CheckAccess(ctx context.Context, node fsm.Node, feed fsm.Change
 	// A task reveals its URIs, so a drained node may check only a changefeed that it still runs.
 	allowed := func(view *fsm.View) bool {
 		n, _ := view.NodeOf(node.Incarnation)
-		running, _ := view.Crew(feed.ID, node.Incarnation)
+		running, _ := view.RunningSet(feed.ID, node.Incarnation)
 		return takesTasks(n) || running > 0
 	}
 	view, err := s.leaderView()

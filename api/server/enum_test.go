@@ -25,7 +25,7 @@ func TestEnumsMeanTheSameOnBothSides(t *testing.T) {
 		{"CHANGEFEED_STATUS_", weirv1.ChangefeedStatus(0).Descriptor(), func(v uint8) string { return fsm.ChangefeedStatus(v).String() }},
 		{"REPORT_KIND_", weirv1.ReportKind(0).Descriptor(), func(v uint8) string { return fsm.ReportKind(v).String() }},
 		{"INFLUENCE_", weirv1.Influence(0).Descriptor(), func(v uint8) string { return fsm.Influence(v).String() }},
-		{"BARRIER_SAID_", weirv1.BarrierSaid(0).Descriptor(), func(v uint8) string { return fsm.BarrierSaid(v).String() }},
+		{"BARRIER_SAID_", weirv1.BarrierSaid(0).Descriptor(), func(v uint8) string { return fsm.BarrierReportKind(v).String() }},
 		{"BARRIER_STATUS_", weirv1.BarrierStatus(0).Descriptor(), func(v uint8) string { return fsm.BarrierStatus(v).String() }},
 		{"BARRIER_RESULT_", weirv1.BarrierResult(0).Descriptor(), func(v uint8) string { return fsm.BarrierResult(v).String() }},
 		{"BARRIER_ACTION_", weirv1.BarrierAction(0).Descriptor(), func(v uint8) string { return fsm.BarrierAction(v).String() }},

@@ -45,7 +45,7 @@ func TestARewindAcrossADropIsRejectedWithItsCause(t *testing.T) {
 		c.Log.Run(t, feed.Trigger, "n1")
 		row, _ := c.Log.View().Dispatcher(feed.Trigger)
 		at := fsm.Position{TS: 50, Stage: fsm.StageDDL}
-		for _, what := range []fsm.BarrierSaid{fsm.SaidWaiting, fsm.SaidWritten} {
+		for _, what := range []fsm.BarrierReportKind{fsm.BarrierReportWaiting, fsm.BarrierReportWritten} {
 			c.Log.MustApply(t, &fsm.ReportBarrier{Node: "n1", Incarnation: row.Incarnation, Reports: []fsm.BarrierReport{{
 				Key: fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: at}, What: what, Permission: 1,
 				Pairs: []fsm.Pair{{Dispatcher: row.ID, Epoch: row.Epoch}},

@@ -116,7 +116,7 @@ func drainWaitsFor(view *fsm.View, n fsm.Node, left uint64, mayRun eligibility) 
 func pinnedTo(view *fsm.View, n fsm.Node, mayRun eligibility) (fsm.Changefeed, bool) {
 	for feed := range view.Changefeeds() {
 		supports := func(other fsm.Node) bool { return mayRun(view, other, feed) }
-		if running, _ := view.Crew(feed.ID, n.Incarnation); running > 0 && !anyAvailable(view, supports) {
+		if running, _ := view.RunningSet(feed.ID, n.Incarnation); running > 0 && !anyAvailable(view, supports) {
 			return feed, true
 		}
 	}

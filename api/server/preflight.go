@@ -140,7 +140,7 @@ func packedAgents(view *fsm.View, feed fsm.Changefeed) uint32 {
 		return countDispatchers(view, feed) + 1
 	}
 	var running, spans uint32
-	for range view.Crews(feed.ID) {
+	for range view.RunningIncarnations(feed.ID) {
 		running++
 	}
 	for t := range view.Tables(feed.ID) {

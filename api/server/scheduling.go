@@ -125,7 +125,7 @@ func ruleBlockingDrain(view *fsm.View, n fsm.Node) string {
 	}
 	for feed := range view.Changefeeds() {
 		required := feed.Placement.Require
-		running, _ := view.Crew(feed.ID, n.Incarnation)
+		running, _ := view.RunningSet(feed.ID, n.Incarnation)
 		if required != "" && running > 0 && !anyAvailable(view, func(other fsm.Node) bool { return other.Labels.Includes(required) }) {
 			return fmt.Sprintf("another node with the labels %s, which changefeed %s requires; "+
 				"start one, or label one with: weir node set NODE --label %s", required, feed.Name, required)

@@ -151,7 +151,7 @@ func openBarrier(t *testing.T, c *apitest.Cluster) {
 	ref := fsm.TableRef{Name: "t"}
 	verdict := c.Log.MustApply(t, &fsm.ReportBarrier{Node: n.Name, Incarnation: n.Incarnation, Reports: []fsm.BarrierReport{{
 		Key:  fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: fsm.Position{TS: 50, Stage: fsm.StageDDL}},
-		What: fsm.SaidWaiting, Pairs: []fsm.Pair{{Dispatcher: d.ID, Epoch: d.Epoch}}, Spec: fsm.BarrierSpec{
+		What: fsm.BarrierReportWaiting, Pairs: []fsm.Pair{{Dispatcher: d.ID, Epoch: d.Epoch}}, Spec: fsm.BarrierSpec{
 			Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{ref}, Drop: []fsm.TableRef{ref}, Statement: "drop table t",
 		},
 	}}})
@@ -211,7 +211,7 @@ func TestEndedBarrierIsRetained(t *testing.T) {
 	c.Log.Run(t, fsm.DispatcherID(solo.GetTrigger()), "n2")
 	d, _ := c.Log.View().Dispatcher(fsm.DispatcherID(solo.GetTrigger()))
 	n, _ := c.Log.View().NodeOf(d.Incarnation)
-	say := func(what fsm.BarrierSaid, permission uint64) {
+	say := func(what fsm.BarrierReportKind, permission uint64) {
 		v := c.Log.MustApply(t, &fsm.ReportBarrier{Node: n.Name, Incarnation: n.Incarnation, Reports: []fsm.BarrierReport{{
 			Key:  fsm.BarrierKey{Changefeed: fsm.ChangefeedID(solo.GetId()), Run: solo.GetRun(), At: fsm.Position{TS: 50, Stage: fsm.StageDDL}},
 			What: what, Permission: permission, Pairs: []fsm.Pair{{Dispatcher: d.ID, Epoch: d.Epoch}},
@@ -220,14 +220,14 @@ func TestEndedBarrierIsRetained(t *testing.T) {
 		require.Equal(t, []fsm.Reason{fsm.ReportCounted}, v.Reports)
 	}
 	at := &weirv1.Position{Ts: 50, Stage: weirv1.Stage_STAGE_DDL}
-	say(fsm.SaidWaiting, 0)
+	say(fsm.BarrierReportWaiting, 0)
 	b, err := cl.Barrier(ctx, &weirv1.GetBarrierRequest{Changefeed: "solo", At: at})
 	require.NoError(t, err)
 	require.Equal(t, weirv1.BarrierStatus_BARRIER_STATUS_WRITING, b.GetStatus())
 	require.Equal(t, "n2", b.GetWriterNode())
 	_, err = cl.DecideBarrier(ctx, &weirv1.DecideBarrierRequest{Changefeed: "solo", At: at, Permission: 1, Decision: 1})
 	require.Equal(t, "BARRIER_WRITING", asError(t, err).Reason)
-	say(fsm.SaidWritten, b.GetPermission())
+	say(fsm.BarrierReportWritten, b.GetPermission())
 	b, err = cl.Barrier(ctx, &weirv1.GetBarrierRequest{Changefeed: "solo", At: at})
 	require.NoError(t, err)
 	require.Equal(t, weirv1.BarrierStatus_BARRIER_STATUS_ENDED, b.GetStatus())

@@ -98,7 +98,7 @@ func incident(t *testing.T, c *apitest.Cluster) {
 	feed, _ := view.Changefeed("feed")
 	d, _ := view.Dispatcher(1)
 	c.Log.MustApply(t, &fsm.ReportBarrier{Node: "n2", Incarnation: d.Incarnation, Reports: []fsm.BarrierReport{{
-		Key: fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: fsm.Position{TS: 5, Stage: fsm.StageDDL}}, What: fsm.SaidWaiting,
+		Key: fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: fsm.Position{TS: 5, Stage: fsm.StageDDL}}, What: fsm.BarrierReportWaiting,
 		Spec:  fsm.BarrierSpec{Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{{Name: "t"}}},
 		Pairs: []fsm.Pair{{Dispatcher: 1, Epoch: d.Epoch}},
 	}}})
@@ -150,7 +150,7 @@ func TestWatchReportsWatermarksOnlyOnRequest(t *testing.T) {
 		c.Log.Run(t, 1, "n1")
 		start := newest(c)
 		feed, _ := c.Log.View().Changefeed("feed")
-		_, hash := c.Log.View().Crew(feed.ID, inc)
+		_, hash := c.Log.View().RunningSet(feed.ID, inc)
 		c.Log.MustApply(t, &fsm.AdvanceCheckpoint{
 			Changefeed: feed.ID, Run: feed.Run, To: fsm.At(9), Nodes: []fsm.NodeMinimum{{Incarnation: inc, SetHash: hash, Minimum: fsm.At(9)}},
 		})

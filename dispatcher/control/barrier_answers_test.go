@@ -43,7 +43,7 @@ func TestReportsThatApplyWouldCountAreProposed(t *testing.T) {
 	})
 	feed, _ := log.View().Changefeed("a")
 	key, p := syncPoint(feed, 10), start()
-	requireProposed(word(key, fsm.SaidWaiting, p))
+	requireProposed(word(key, fsm.BarrierReportWaiting, p))
 
 	// A new interval voids the barrier. It was never written, so it must reopen instead of being passed.
 	do(&fsm.PauseChangefeed{Name: "a"})
@@ -51,9 +51,9 @@ func TestReportsThatApplyWouldCountAreProposed(t *testing.T) {
 	do(&fsm.UpdateChangefeed{Name: "a", HasSyncPoints: true, SyncPointEvery: 5})
 	do(&fsm.ResumeChangefeed{Name: "a"})
 	p = start()
-	requireProposed(word(key, fsm.SaidWaiting, p))
+	requireProposed(word(key, fsm.BarrierReportWaiting, p))
 
 	// The second report counts only after the first.
 	do(&fsm.DecideBarrier{Key: key, Decision: fsm.DecideSkip})
-	requireProposed(word(key, fsm.SaidPassed, p), word(syncPoint(feed, 15), fsm.SaidWaiting, p))
+	requireProposed(word(key, fsm.BarrierReportPassed, p), word(syncPoint(feed, 15), fsm.BarrierReportWaiting, p))
 }

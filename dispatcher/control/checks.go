@@ -204,7 +204,7 @@ func (c *checkRound) checkFailing(id fsm.ChangefeedID, failing map[fsm.Incarnati
 		if failing[n.Incarnation] || !c.checksNow(n) || !c.eligible.couldRun(n.Incarnation, feed) {
 			continue
 		}
-		if running, _ := c.view.Crew(id, n.Incarnation); running > 0 {
+		if running, _ := c.view.RunningSet(id, n.Incarnation); running > 0 {
 			other = n.Incarnation
 			break
 		}
@@ -227,7 +227,7 @@ func (c *checkRound) checkNewcomers() {
 		budget--
 		checked := 0
 		for feed := range c.view.Changefeeds() {
-			running, _ := c.view.Crew(feed.ID, p.inc)
+			running, _ := c.view.RunningSet(feed.ID, p.inc)
 			if checked < checksPerNode && running == 0 && feed.Status == fsm.ChangefeedRunning && c.eligible.couldRun(p.inc, feed) {
 				checked++
 				c.check(scheduler.Route{Incarnation: p.inc, Changefeed: feed.ID}, passRefresh)

@@ -168,7 +168,7 @@ func lastOwner(view *fsm.View, feed *fsm.Changefeed) (fsm.Node, bool) {
 	if n, exists := view.Node(name); exists {
 		return n, true
 	}
-	for inc := range view.Crews(feed.ID) {
+	for inc := range view.RunningIncarnations(feed.ID) {
 		return view.NodeOf(inc)
 	}
 	return fsm.Node{}, false

@@ -63,7 +63,7 @@ func (r *leaderTerm) steadyStateOf(view *fsm.View, feed fsm.Changefeed, now cloc
 	for range view.Barriers(feed.ID) {
 		return steadyState{}
 	}
-	for inc := range view.Crews(feed.ID) {
+	for inc := range view.RunningIncarnations(feed.ID) {
 		n, _ := view.NodeOf(inc)
 		if c := r.peer(inc); c == nil || !c.heardWithin(now, leaseOf(n)) {
 			return steadyState{}

@@ -186,8 +186,8 @@ func (n *fakeNode) heartbeat() (session.Heartbeat, bool) {
 }
 
 // runningSets returns the running sets for a heartbeat.
-func (n *fakeNode) runningSets() (out []session.Crew) {
-	all := map[fsm.ChangefeedID]session.Crew{}
+func (n *fakeNode) runningSets() (out []session.RunningSet) {
+	all := map[fsm.ChangefeedID]session.RunningSet{}
 	for p := range n.set {
 		c, known := all[n.feeds[p]]
 		at := n.checkpoint(p)

@@ -36,7 +36,7 @@ type peer struct {
 	progress     map[fsm.DispatcherID]progressSample
 	stalled      map[fsm.DispatcherID]struct{} // see noteStall
 	rates        rates
-	runningSets  []session.Crew // sorted by changefeed
+	runningSets  []session.RunningSet // sorted by changefeed
 	dispatchers  uint32         // size of the running set
 	empty        bool           // draining, with no placements according to both the heartbeat and the state
 
@@ -116,17 +116,17 @@ func (c *peer) recordHeartbeat(hb *session.Heartbeat, at clock.Reading, setEqual
 	c.runningSets, c.dispatchers, c.empty = sets, hb.Dispatchers, empty
 }
 
-func compareRunningSets(a, b session.Crew) int { return cmp.Compare(a.Changefeed, b.Changefeed) }
+func compareRunningSets(a, b session.RunningSet) int { return cmp.Compare(a.Changefeed, b.Changefeed) }
 
 // runningSet returns a changefeed's running set as of the latest heartbeat.
-func (c *peer) runningSet(feed fsm.ChangefeedID) (session.Crew, bool) {
+func (c *peer) runningSet(feed fsm.ChangefeedID) (session.RunningSet, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	i, ok := slices.BinarySearchFunc(c.runningSets, feed, func(w session.Crew, id fsm.ChangefeedID) int {
+	i, ok := slices.BinarySearchFunc(c.runningSets, feed, func(w session.RunningSet, id fsm.ChangefeedID) int {
 		return cmp.Compare(w.Changefeed, id)
 	})
 	if !ok {
-		return session.Crew{}, false
+		return session.RunningSet{}, false
 	}
 	return c.runningSets[i], true
 }

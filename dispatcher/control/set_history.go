@@ -105,7 +105,7 @@ func (s *setHistory) record(view *fsm.View, feed fsm.ChangefeedID, inc fsm.Incar
 }
 
 func (s *setHistory) recordLocked(view *fsm.View, feed fsm.ChangefeedID, inc fsm.Incarnation) {
-	_, hash := view.Crew(feed, inc)
+	_, hash := view.RunningSet(feed, inc)
 	index, versions := view.Meta().Index, s.versions[feed]
 	if index < s.floor {
 		return
@@ -128,7 +128,7 @@ func (s *setHistory) recordLocked(view *fsm.View, feed fsm.ChangefeedID, inc fsm
 
 // currentMinimum converts a reported minimum into a lower bound for the current set. It returns false if the reported hash
 // is not in the history.
-func (s *setHistory) currentMinimum(set session.Crew) (fsm.Position, bool) {
+func (s *setHistory) currentMinimum(set session.RunningSet) (fsm.Position, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	versions := s.versions[set.Changefeed]
@@ -166,7 +166,7 @@ func (s *setHistory) prune(view *fsm.View, inc fsm.Incarnation) {
 	}
 	s.added = kept
 	for feed := range s.versions {
-		if set, _ := view.Crew(feed, inc); set == 0 {
+		if set, _ := view.RunningSet(feed, inc); set == 0 {
 			delete(s.versions, feed)
 		}
 	}

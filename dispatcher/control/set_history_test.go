@@ -20,7 +20,7 @@ func TestFinalReportResolvesAnAdditionWithUnknownOutcome(t *testing.T) {
 	s.confirmApplied(&stopped, 20)
 
 	for hash, want := range map[uint64]fsm.Position{111: fsm.At(10), 222: fsm.At(50)} {
-		least, _ := s.currentMinimum(session.Crew{Changefeed: 1, SetHash: hash, Minimum: fsm.At(50)})
+		least, _ := s.currentMinimum(session.RunningSet{Changefeed: 1, SetHash: hash, Minimum: fsm.At(50)})
 		require.Equal(t, want, least)
 	}
 }

@@ -36,7 +36,7 @@ func (f *lateFeed) lateReports(p session.Progress) {
 	f.node.with(func() { f.node.progress = []session.Progress{p} })
 }
 
-func (f *lateFeed) send(ts uint64, what fsm.BarrierSaid, pairs ...fsm.Pair) {
+func (f *lateFeed) send(ts uint64, what fsm.BarrierReportKind, pairs ...fsm.Pair) {
 	report := word(syncPoint(f.feed, ts), what, pairs...)
 	report.Earlier = fsm.At(ts - 10)
 	f.node.sendBarrierReports(report)
@@ -64,7 +64,7 @@ func TestOnlyLongWorkSkipsASyncPoint(t *testing.T) {
 			inBubble(t, func(h *harness) {
 				f := newLateFeed(h, c.level)
 				f.lateReports(c.progress)
-				f.send(10, fsm.SaidWaiting, f.others...)
+				f.send(10, fsm.BarrierReportWaiting, f.others...)
 				h.pass(1500 * time.Millisecond)
 				require.False(h.t, f.isSkipped(10), "a short copy keeps its sync point")
 				h.pass(2 * time.Second)
@@ -78,23 +78,23 @@ func TestSyncPointsAreSkippedUntilACopiedTableHasCaughtUp(t *testing.T) {
 	inBubble(t, func(h *harness) {
 		f := newLateFeed(h, fsm.Level4)
 		f.lateReports(session.Progress{Copying: true})
-		f.send(10, fsm.SaidWaiting, f.others...)
+		f.send(10, fsm.BarrierReportWaiting, f.others...)
 		h.pass(4 * time.Second)
-		f.send(10, fsm.SaidPassed, f.others...)
+		f.send(10, fsm.BarrierReportPassed, f.others...)
 
 		f.lateReports(session.Progress{})
-		f.send(20, fsm.SaidWaiting, f.others...)
+		f.send(20, fsm.BarrierReportWaiting, f.others...)
 		h.pass(skipEvery)
 		require.True(h.t, f.isSkipped(20))
-		f.send(20, fsm.SaidPassed, f.others...)
-		f.send(30, fsm.SaidWaiting, f.others...)
+		f.send(20, fsm.BarrierReportPassed, f.others...)
+		f.send(30, fsm.BarrierReportWaiting, f.others...)
 		require.True(h.t, f.isSkipped(30), "a backlog of sync points is skipped quickly")
-		f.send(30, fsm.SaidPassed, f.others...)
+		f.send(30, fsm.BarrierReportPassed, f.others...)
 
 		for _, ts := range []uint64{10, 20, 30} {
-			f.send(ts, fsm.SaidPassed, f.late)
+			f.send(ts, fsm.BarrierReportPassed, f.late)
 		}
-		f.send(40, fsm.SaidWaiting, f.others...)
+		f.send(40, fsm.BarrierReportWaiting, f.others...)
 		h.pass(5 * time.Second)
 		require.False(h.t, f.isSkipped(40))
 	})

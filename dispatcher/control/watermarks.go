@@ -110,12 +110,12 @@ func (r *leaderTerm) checkpointCommands(view *fsm.View, only []fsm.ChangefeedID,
 func (r *leaderTerm) bound(view *fsm.View, feed fsm.Changefeed) (*fsm.AdvanceCheckpoint, Holder) {
 	to, holder := storedBound(view, feed)
 	cmd := &fsm.AdvanceCheckpoint{Changefeed: feed.ID, Run: feed.Run}
-	for inc := range view.Crews(feed.ID) {
+	for inc := range view.RunningIncarnations(feed.ID) {
 		least, node := r.nodeMinimum(view, feed.ID, inc)
 		if node.Kind != HolderNode {
 			return nil, node
 		}
-		_, hash := view.Crew(feed.ID, inc)
+		_, hash := view.RunningSet(feed.ID, inc)
 		cmd.Nodes = append(cmd.Nodes, fsm.NodeMinimum{Incarnation: inc, SetHash: hash, Minimum: least})
 		if holder.Kind == 0 || least.Less(to) {
 			to, holder = least, node
@@ -154,7 +154,7 @@ func (r *leaderTerm) nodeMinimum(view *fsm.View, feed fsm.ChangefeedID, inc fsm.
 	}
 	c.history.record(view, feed, inc)
 	set, heard := c.runningSet(feed)
-	_, hash := view.Crew(feed, inc)
+	_, hash := view.RunningSet(feed, inc)
 	least, known := set.Minimum, heard && set.SetHash == hash
 	if heard && !known {
 		least, known = c.history.currentMinimum(set)

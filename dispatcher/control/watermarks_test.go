@@ -92,7 +92,7 @@ func TestWatermarkHolderIsShown(t *testing.T) {
 		key := fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: fsm.Position{TS: h.position().TS + 100, Stage: fsm.StageDDL}}
 		n.with(func() { n.blockedAt = &key })
 		h.pass(2 * time.Second)
-		rep := word(key, fsm.SaidWaiting, pairs[0])
+		rep := word(key, fsm.BarrierReportWaiting, pairs[0])
 		rep.Spec = fsm.BarrierSpec{Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{{Schema: "public", Name: "t"}}}
 		seq := n.sendBarrierReports(rep)
 		h.pass(3 * time.Second)
@@ -249,8 +249,8 @@ func TestMinimumOfAnOlderSetIsCappedByLaterAdditions(t *testing.T) {
 		h.pass(time.Second)
 		s := newSetHistory()
 		v0 := h.log.View()
-		_, hash := v0.Crew(feed.ID, n.inc)
-		crew := session.Crew{Changefeed: feed.ID, SetHash: hash, Minimum: fsm.At(100)}
+		_, hash := v0.RunningSet(feed.ID, n.inc)
+		crew := session.RunningSet{Changefeed: feed.ID, SetHash: hash, Minimum: fsm.At(100)}
 		_, known := s.currentMinimum(crew)
 		require.False(t, known, "the set is unknown")
 		s.record(v0, feed.ID, n.inc)
@@ -270,7 +270,7 @@ func TestMinimumOfAnOlderSetIsCappedByLaterAdditions(t *testing.T) {
 		least, _ = s.currentMinimum(crew)
 		require.Equal(t, h.dispatcher(2).Position, least, "the placement was added after the reported set")
 
-		_, crew.SetHash = h.log.View().Crew(feed.ID, n.inc)
+		_, crew.SetHash = h.log.View().RunningSet(feed.ID, n.inc)
 		least, known = s.currentMinimum(crew)
 		require.True(t, known)
 		require.Equal(t, fsm.At(100), least, "this report covers both")
@@ -299,8 +299,8 @@ func TestAdditionWithAnUnknownOutcomeCounts(t *testing.T) {
 		h.log.do(&fsm.ReportPlacements{Node: "n1", Incarnation: n.inc, Reports: rep})
 		after := h.log.View()
 		s.record(after, feed.ID, n.inc)
-		_, hash := after.Crew(feed.ID, n.inc)
-		crew := session.Crew{Changefeed: feed.ID, SetHash: hash, Minimum: fsm.At(50)}
+		_, hash := after.RunningSet(feed.ID, n.inc)
+		crew := session.RunningSet{Changefeed: feed.ID, SetHash: hash, Minimum: fsm.At(50)}
 		least, _ := s.currentMinimum(crew)
 		require.Equal(t, h.dispatcher(1).Position, least)
 		s.confirmApplied(&rep[0], after.Meta().Index)

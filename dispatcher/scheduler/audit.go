@@ -56,7 +56,7 @@ func (p *planner) auditPins() {
 // auditNodes moves a changefeed off the nodes that are not eligible for it. It returns the number of nodes that run it.
 func (p *planner) auditNodes(f *feed) int {
 	nodes := 0
-	for inc := range p.in.View.Crews(f.ID) {
+	for inc := range p.in.View.RunningIncarnations(f.ID) {
 		nodes++
 		// A draining node is being emptied anyway, and Input.Supports may know nothing about it.
 		if n := p.nodeOf[inc]; n != nil && n.number >= 0 && !p.eligible(f, n) {

@@ -15,7 +15,7 @@ func (p *planner) evacuate() {
 	}
 	for _, check := range p.in.Checks {
 		n := p.nodeOf[check.Incarnation]
-		if running, _ := p.in.View.Crew(check.Changefeed, check.Incarnation); check.OK || n == nil || running == 0 {
+		if running, _ := p.in.View.RunningSet(check.Changefeed, check.Incarnation); check.OK || n == nil || running == 0 {
 			continue
 		}
 		p.vacate(n, "its node cannot reach the source or the sink", func(f *feed) bool { return f.ID == check.Changefeed })

@@ -142,7 +142,7 @@ func provenToRun(view *fsm.View, row fsm.Dispatcher) bool {
 // count, because open connections outlive a changed password or firewall rule.
 func cleared(view *fsm.View, s *Suspect) bool {
 	n, _ := view.Node(s.Node)
-	if running, _ := view.Crew(s.Changefeed, n.Incarnation); running == 0 {
+	if running, _ := view.RunningSet(s.Changefeed, n.Incarnation); running == 0 {
 		return false
 	}
 	budget := proofsPerNode

@@ -82,7 +82,7 @@ const partsPerChangefeed = 16
 // that is too large to read in one plan, or while one of its dispatchers is not running.
 func (p *planner) partsOf(f *feed) (parts []*part, read int) {
 	pool := p.pool(f)
-	holders := len(slices.Collect(p.in.View.Crews(f.ID)))
+	holders := len(slices.Collect(p.in.View.RunningIncarnations(f.ID)))
 	byNode := make(map[*member]*part)
 	for table := range p.in.View.Tables(f.ID) {
 		for row := range p.in.View.DispatchersOfTable(table.ID) {

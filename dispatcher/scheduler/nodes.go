@@ -187,7 +187,7 @@ func (p *planner) mayRunAny(n *node, wanted func(*feed) bool) bool {
 	}
 	for f := range p.in.View.Changefeeds() {
 		p.skipped++
-		if running, _ := p.in.View.Crew(f.ID, n.incarnation); running > 0 && wanted(p.feedByID(f.ID)) {
+		if running, _ := p.in.View.RunningSet(f.ID, n.incarnation); running > 0 && wanted(p.feedByID(f.ID)) {
 			return true
 		}
 	}

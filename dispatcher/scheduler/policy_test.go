@@ -372,7 +372,7 @@ func (w *world) grant(inc fsm.Incarnation, trigger fsm.DispatcherID) {
 	n, _ := w.s.NodeOf(inc)
 	key := fsm.BarrierKey{Changefeed: t.Changefeed, Run: 1, At: fsm.Position{TS: 10, Stage: fsm.StageDDL}}
 	v := w.must(&fsm.ReportBarrier{Node: n.Name, Incarnation: inc, Reports: []fsm.BarrierReport{{
-		Key: key, What: fsm.SaidWaiting, Pairs: []fsm.Pair{{Dispatcher: row.ID, Epoch: row.Epoch}},
+		Key: key, What: fsm.BarrierReportWaiting, Pairs: []fsm.Pair{{Dispatcher: row.ID, Epoch: row.Epoch}},
 		Spec: fsm.BarrierSpec{Influence: fsm.InfluenceTables, Trigger: true, Add: []fsm.TableSpec{table("new", 1)}},
 	}}})
 	require.Equal(w.t, []fsm.Reason{fsm.ReportCounted}, v.Reports)

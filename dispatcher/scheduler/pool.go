@@ -90,9 +90,9 @@ func (p *planner) pool(f *feed) *pool {
 			f.pool.members = append(f.pool.members, member{node: n})
 		}
 	}
-	for inc := range p.in.View.Crews(f.ID) {
+	for inc := range p.in.View.RunningIncarnations(f.ID) {
 		if m := f.pool.member(p.nodeOf[inc]); m != nil {
-			running, _ := p.in.View.Crew(f.ID, inc)
+			running, _ := p.in.View.RunningSet(f.ID, inc)
 			m.held = int(running)
 			m.proven = true
 		}

@@ -103,9 +103,9 @@ func (w *world) nodeOf(id fsm.DispatcherID) string {
 func (w *world) counts(changefeed string) map[string]int {
 	f, _ := w.s.Changefeed(changefeed)
 	counts := map[string]int{}
-	for inc := range w.s.Crews(f.ID) {
+	for inc := range w.s.RunningIncarnations(f.ID) {
 		n, _ := w.s.NodeOf(inc)
-		running, _ := w.s.Crew(f.ID, inc)
+		running, _ := w.s.RunningSet(f.ID, inc)
 		counts[string(n.Name)] = int(running)
 	}
 	return counts

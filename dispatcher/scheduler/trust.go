@@ -21,7 +21,7 @@ const maxProbeDoublings = 3
 
 // proven reports whether the node runs some of the changefeed and is not suspect.
 func (p *planner) proven(f *feed, n *node) bool {
-	running, _ := p.in.View.Crew(f.ID, n.incarnation)
+	running, _ := p.in.View.RunningSet(f.ID, n.incarnation)
 	_, suspected := p.past.suspects[suspicion{n.name, f.ID}]
 	return running > 0 && !suspected
 }

@@ -123,7 +123,7 @@ func (r *stockReader) readPacked(row fsm.Dispatcher, u unit) {
 
 // addPacked adds the tables of a packed changefeed: singly if they are too much for the node, and otherwise as one unit.
 func (r *stockReader) addPacked(f *feed, rows *packedRows) {
-	running, _ := r.in.View.Crew(f.ID, r.node.incarnation)
+	running, _ := r.in.View.RunningSet(f.ID, r.node.incarnation)
 	missing := max(0, int(running)-rows.read)
 	if rows.load+float64(missing)*r.idle > r.packLimit(r.node) {
 		for _, u := range rows.tables {

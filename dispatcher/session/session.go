@@ -42,11 +42,11 @@ type Heartbeat struct {
 	// Progress has a bounded number of entries, for dispatchers whose progress has changed since it was last sent.
 	Progress []Progress
 	// Crews summarizes the running set by changefeed.
-	Crews []Crew
+	Crews []RunningSet
 }
 
-// Crew summarizes one changefeed's running set on a node.
-type Crew struct {
+// RunningSet summarizes one changefeed's running set on a node.
+type RunningSet struct {
 	Changefeed fsm.ChangefeedID
 	// SetHash is the sum of fsm.PairHash over the set.
 	SetHash uint64

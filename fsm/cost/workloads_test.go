@@ -202,31 +202,31 @@ func barrierWorkloads() []workload {
 		}},
 		{"wait-with-all-placements", 50_000, func(w *world, n int) fsm.Command {
 			w.run(creation(n))
-			_, hash := w.state.Crew(1, w.n1)
+			_, hash := w.state.RunningSet(1, w.n1)
 			spec := fsm.BarrierSpec{Influence: fsm.InfluenceTables, Tables: refs("t", n)}
-			return w.barrierReports(fsm.BarrierReport{Key: w.key(20), What: fsm.SaidWaiting, All: true, SetHash: hash, Spec: spec})
+			return w.barrierReports(fsm.BarrierReport{Key: w.key(20), What: fsm.BarrierReportWaiting, All: true, SetHash: hash, Spec: spec})
 		}},
 		{"write-a-migration", 11_000, func(w *world, n int) fsm.Command {
 			reached(w, n, migration(n))
-			return w.barrierReports(w.byTrigger(fsm.SaidWritten))
+			return w.barrierReports(w.byTrigger(fsm.BarrierReportWritten))
 		}},
 		{"repeat-a-report", 11_000, func(w *world, n int) fsm.Command {
 			reached(w, n, migration(n))
-			report := w.byTrigger(fsm.SaidNotBegun)
+			report := w.byTrigger(fsm.BarrierReportNotBegun)
 			report.Pairs = slices.Repeat(report.Pairs, n)
 			return w.barrierReports(report)
 		}},
 		{"decide-a-migration", 11_000, func(w *world, n int) fsm.Command {
 			reached(w, n, migration(n))
-			w.apply(w.barrierReports(w.byTrigger(fsm.SaidUnknown)))
+			w.apply(w.barrierReports(w.byTrigger(fsm.BarrierReportUnknown)))
 			w.apply(w.reportAll(fsm.ReportStopped))
 			return &fsm.DecideBarrier{Key: w.key(20), Permission: 1, Decision: fsm.DecideWritten}
 		}},
 		{"pass-a-barrier", 24_000, func(w *world, n int) fsm.Command {
 			reached(w, n, fsm.BarrierSpec{Influence: fsm.InfluenceTables, Tables: refs("t", n), Trigger: true})
-			w.apply(w.barrierReports(w.byTrigger(fsm.SaidWritten)))
+			w.apply(w.barrierReports(w.byTrigger(fsm.BarrierReportWritten)))
 			pairs := times(n, func(i int) fsm.Pair { return w.pair(i + 1) })
-			return w.barrierReports(fsm.BarrierReport{Key: w.key(20), What: fsm.SaidPassed, Pairs: pairs})
+			return w.barrierReports(fsm.BarrierReport{Key: w.key(20), What: fsm.BarrierReportPassed, Pairs: pairs})
 		}},
 		{"add-tables-during-a-migration", 11_000, func(w *world, n int) fsm.Command {
 			reached(w, n, migration(n))
@@ -241,7 +241,7 @@ func openBarrierWorkloads() []workload {
 		return func(w *world, n int) fsm.Command {
 			w.run(creation(n))
 			w.apply(&fsm.UpdatePolicy{Settings: []fsm.PolicySetting{{Name: "keep_barriers", Value: 10}}})
-			w.apply(w.atOwnBarriers(n, fsm.SaidWaiting))
+			w.apply(w.atOwnBarriers(n, fsm.BarrierReportWaiting))
 			return command(w, n)
 		}
 	}
@@ -249,9 +249,9 @@ func openBarrierWorkloads() []workload {
 	return []workload{
 		{"open-many-barriers", limit, func(w *world, n int) fsm.Command {
 			w.run(creation(n))
-			return w.atOwnBarriers(n, fsm.SaidWaiting)
+			return w.atOwnBarriers(n, fsm.BarrierReportWaiting)
 		}},
-		{"write-many-barriers", limit, opened(func(w *world, n int) fsm.Command { return w.atOwnBarriers(n, fsm.SaidWritten) })},
+		{"write-many-barriers", limit, opened(func(w *world, n int) fsm.Command { return w.atOwnBarriers(n, fsm.BarrierReportWritten) })},
 		{"stop-at-many-barriers", limit, opened(func(w *world, _ int) fsm.Command { return w.reportAll(fsm.ReportStopped) })},
 		{"drop-at-many-barriers", limit, opened(func(_ *world, n int) fsm.Command {
 			return &fsm.DropTables{Changefeed: "f", Tables: refs("t", n)}

@@ -129,11 +129,11 @@ func (w *world) barrierReports(reports ...fsm.BarrierReport) *fsm.ReportBarrier 
 // waitingAtOne reports that the first n dispatchers are blocked at one barrier.
 func (w *world) waitingAtOne(n int, spec fsm.BarrierSpec) *fsm.ReportBarrier {
 	pairs := times(n, func(i int) fsm.Pair { return w.pair(i + 1) })
-	return w.barrierReports(fsm.BarrierReport{Key: w.key(20), What: fsm.SaidWaiting, Pairs: pairs, Spec: spec, Earlier: fsm.At(10)})
+	return w.barrierReports(fsm.BarrierReport{Key: w.key(20), What: fsm.BarrierReportWaiting, Pairs: pairs, Spec: spec, Earlier: fsm.At(10)})
 }
 
 // atOwnBarriers has a report for each of n tables, about a barrier that names only that table.
-func (w *world) atOwnBarriers(n int, what fsm.BarrierSaid) *fsm.ReportBarrier {
+func (w *world) atOwnBarriers(n int, what fsm.BarrierReportKind) *fsm.ReportBarrier {
 	return w.barrierReports(times(n, func(i int) fsm.BarrierReport {
 		spec := fsm.BarrierSpec{Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{{Schema: "s", Name: name("t", i)}}}
 		return fsm.BarrierReport{Key: w.key(20 + i), What: what, Pairs: []fsm.Pair{w.pair(i + 1)}, Permission: 1, Spec: spec}
@@ -141,7 +141,7 @@ func (w *world) atOwnBarriers(n int, what fsm.BarrierSaid) *fsm.ReportBarrier {
 }
 
 // byTrigger is the trigger's report on the barrier of waitingAtOne.
-func (w *world) byTrigger(what fsm.BarrierSaid) fsm.BarrierReport {
+func (w *world) byTrigger(what fsm.BarrierReportKind) fsm.BarrierReport {
 	return fsm.BarrierReport{Key: w.key(20), What: what, Pairs: []fsm.Pair{w.pair(int(w.feed().Trigger))}, Permission: 1}
 }
 

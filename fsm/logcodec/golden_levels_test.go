@@ -78,12 +78,12 @@ func (l *levelLog) raiseRewindFloor() {
 		key, pairs := fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: at}, []fsm.Pair{{Dispatcher: feed.Trigger, Epoch: epoch}}
 		spec := fsm.BarrierSpec{Influence: fsm.InfluenceAll, Statement: "DROP TYPE mood CASCADE"}
 		for _, report := range []fsm.BarrierReport{
-			{Key: key, Pairs: pairs, What: fsm.SaidWaiting, Earlier: earlier, Spec: spec},
-			{Key: key, Pairs: pairs, What: fsm.SaidWritten, Permission: 1},
+			{Key: key, Pairs: pairs, What: fsm.BarrierReportWaiting, Earlier: earlier, Spec: spec},
+			{Key: key, Pairs: pairs, What: fsm.BarrierReportWritten, Permission: 1},
 		} {
 			l.apply(fsm.Level1, &fsm.ReportBarrier{Node: node.Name, Incarnation: node.Incarnation, Reports: []fsm.BarrierReport{report}})
 		}
-		_, hash := l.state.Crew(feed.ID, node.Incarnation)
+		_, hash := l.state.RunningSet(feed.ID, node.Incarnation)
 		l.apply(fsm.Level1, &fsm.AdvanceCheckpoint{
 			Changefeed: feed.ID, Run: feed.Run, To: at, Nodes: []fsm.NodeMinimum{{Incarnation: node.Incarnation, SetHash: hash, Minimum: at}},
 		})

@@ -59,8 +59,8 @@ func spanMutants() []mutant {
 			id: "merge-of-some", rules: []string{"slot-states", "row add", "invariant 1"},
 			breaks: "a Merge takes a source that is in another operator",
 			file:   file,
-			old:    "if v := s.admit(row, ReqMerge, admissionArgs{}, x); !v.OK() {",
-			new:    "if v := s.admit(row, ReqMerge, admissionArgs{}, x); !v.OK() && row.ID == first.ID {",
+			old:    "if v := s.admit(row, RequestMerge, admissionArgs{}, x); !v.OK() {",
+			new:    "if v := s.admit(row, RequestMerge, admissionArgs{}, x); !v.OK() && row.ID == first.ID {",
 			catchers: []catcher{
 				invariant("running operators are those in slots"), script("admission_add"), script("admission_split_and_merge"),
 				script("admission_merge"),

@@ -47,8 +47,8 @@ func workMutants() []mutant {
 			id: "drop-misses-the-absent", rules: []string{"invariant 7", "B07"},
 			breaks:   "a dropped table keeps its unplaced dispatchers",
 			file:     table,
-			old:      "s.admit(now, ReqDrop, admissionArgs{drop: true}, x)",
-			new:      "if now.Phase != Absent {\n\t\t\t\ts.admit(now, ReqDrop, admissionArgs{drop: true}, x)\n\t\t\t}",
+			old:      "s.admit(now, RequestDrop, admissionArgs{drop: true}, x)",
+			new:      "if now.Phase != Absent {\n\t\t\t\ts.admit(now, RequestDrop, admissionArgs{drop: true}, x)\n\t\t\t}",
 			catchers: []catcher{script("drop_at_every_step"), script("drop_changefeed"), invariant("after a drop nothing is started")},
 		},
 		{

@@ -237,7 +237,7 @@ func (m *model) compareOrders(s *fsm.State, n *node) error {
 	}
 	for id := range m.feeds {
 		count, sum := m.setHash(id, n.inc)
-		if set, hash := s.Crew(id, n.inc); int(set) != count || hash != sum {
+		if set, hash := s.RunningSet(id, n.inc); int(set) != count || hash != sum {
 			return fmt.Errorf("set of %s: have %d %x, want %d %x", n.name, set, hash, count, sum)
 		}
 	}

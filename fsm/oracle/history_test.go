@@ -268,7 +268,7 @@ func proven(row fsm.Dispatcher, c fsm.Command) (p fsm.Position, ok bool) {
 	case *fsm.ReportBarrier:
 		for _, r := range c.Reports {
 			at := r.Key.At
-			if r.What == fsm.SaidWaiting {
+			if r.What == fsm.BarrierReportWaiting {
 				at.Stage--
 			}
 			for _, pair := range r.Pairs {
@@ -334,10 +334,10 @@ func (w *historyChecker) recordReports(c fsm.Command, v fsm.Verdict, before, aft
 				if err := w.checkPass(r, p, describe, counted, before, after); err != nil {
 					return err
 				}
-				if counted && r.What == fsm.SaidWaiting {
+				if counted && r.What == fsm.BarrierReportWaiting {
 					w.waited[barrierReport{r.Key, p}] = true
 				}
-				if b, _ := before.Barrier(r.Key); counted && r.What == fsm.SaidWritten {
+				if b, _ := before.Barrier(r.Key); counted && r.What == fsm.BarrierReportWritten {
 					w.written[r.Key]++
 					if b.Writer != p.Dispatcher || b.WriterEpoch != p.Epoch || b.Permission != r.Permission || b.Status != fsm.BarrierInWriting {
 						return fmt.Errorf("%v wrote %s without the permission: %+v", p, r.Key, b)
@@ -363,7 +363,7 @@ func (w *historyChecker) checkPass(r fsm.BarrierReport, p fsm.Pair, describe, co
 	if w.written[r.Key] > 0 {
 		return nil
 	}
-	if counted && r.What == fsm.SaidPassed {
+	if counted && r.What == fsm.BarrierReportPassed {
 		return fmt.Errorf("%v counts as past unwritten barrier %s", p, r.Key)
 	}
 	row, _ := after.Dispatcher(p.Dispatcher)
@@ -377,7 +377,7 @@ func (w *historyChecker) checkPass(r fsm.BarrierReport, p fsm.Pair, describe, co
 // recordAggregate records an aggregate "waiting" report, taking its members from the resulting state.
 func (w *historyChecker) recordAggregate(r fsm.BarrierReport, inc fsm.Incarnation, after *fsm.View) {
 	for d := range after.DispatchersOn(inc) {
-		if r.What == fsm.SaidWaiting && d.Waits && d.HasRun && d.Position == r.Key.Before() && !slices.Contains(r.Except, d.ID) {
+		if r.What == fsm.BarrierReportWaiting && d.Waits && d.HasRun && d.Position == r.Key.Before() && !slices.Contains(r.Except, d.ID) {
 			w.waited[barrierReport{r.Key, fsm.Pair{Dispatcher: d.ID, Epoch: d.Epoch}}] = true
 		}
 	}

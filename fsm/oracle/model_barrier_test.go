@@ -163,7 +163,7 @@ func (m *model) setHash(f fsm.ChangefeedID, inc fsm.Incarnation) (count int, sum
 
 func (m *model) aggregateReport(n *node, r *fsm.BarrierReport) fsm.Reason {
 	f := m.feeds[r.Key.Changefeed]
-	if f == nil || (r.What != fsm.SaidWaiting && r.What != fsm.SaidPassed) {
+	if f == nil || (r.What != fsm.BarrierReportWaiting && r.What != fsm.BarrierReportPassed) {
 		return fsm.BarrierForget
 	}
 	if _, sum := m.setHash(f.id, n.inc); sum != r.SetHash {
@@ -205,11 +205,11 @@ func (m *model) barrierReport(d *dispatcher, r *fsm.BarrierReport) fsm.Reason {
 		return fsm.Malformed
 	}
 	switch r.What {
-	case fsm.SaidWaiting:
+	case fsm.BarrierReportWaiting:
 		return m.reportWaiting(f, d, r)
-	case fsm.SaidPassed:
+	case fsm.BarrierReportPassed:
 		return m.reportPassed(d, r)
-	case fsm.SaidWritten, fsm.SaidNotBegun, fsm.SaidUnknown:
+	case fsm.BarrierReportWritten, fsm.BarrierReportNotBegun, fsm.BarrierReportUnknown:
 		return m.reportByHolder(d, r)
 	default:
 		return fsm.Malformed
@@ -292,11 +292,11 @@ func (m *model) reportByHolder(d *dispatcher, r *fsm.BarrierReport) fsm.Reason {
 		return fsm.BarrierForget
 	case !b.heldBy(d) || r.Permission != b.permission:
 		return fsm.StalePermission
-	case r.What == fsm.SaidWritten:
+	case r.What == fsm.BarrierReportWritten:
 		d.at, d.waits = r.Key.At, false
 		m.written(b, fsm.BarrierWritten)
 	default:
-		b.unknown, b.notBegun = r.What == fsm.SaidUnknown, r.What == fsm.SaidNotBegun
+		b.unknown, b.notBegun = r.What == fsm.BarrierReportUnknown, r.What == fsm.BarrierReportNotBegun
 	}
 	return fsm.ReportCounted
 }

@@ -774,7 +774,7 @@ func (w *world) barrierCommand() fsm.Command {
 }
 
 func (w *world) reportOf(d *dispatcher) fsm.BarrierReport {
-	r := fsm.BarrierReport{What: fsm.SaidWaiting, Pairs: []fsm.Pair{{Dispatcher: d.id, Epoch: d.epoch}}}
+	r := fsm.BarrierReport{What: fsm.BarrierReportWaiting, Pairs: []fsm.Pair{{Dispatcher: d.id, Epoch: d.epoch}}}
 	r.Key, r.Spec = w.nextBarrier(d)
 	f := w.m.feedOf(d)
 	if d.id == f.trigger {
@@ -785,9 +785,9 @@ func (w *world) reportOf(d *dispatcher) fsm.BarrierReport {
 	}
 	for _, b := range w.m.barriersOf(f.id) {
 		if b.heldBy(d) || (b.key == r.Key && b.status == fsm.BarrierPassing) {
-			r.Key, r.Spec, r.Permission, r.What = b.key, b.spec, b.permission, fsm.SaidPassed
+			r.Key, r.Spec, r.Permission, r.What = b.key, b.spec, b.permission, fsm.BarrierReportPassed
 			if b.heldBy(d) {
-				r.What = []fsm.BarrierSaid{fsm.SaidWritten, fsm.SaidWritten, fsm.SaidWritten, fsm.SaidUnknown, fsm.SaidNotBegun}[w.pick(5)]
+				r.What = []fsm.BarrierReportKind{fsm.BarrierReportWritten, fsm.BarrierReportWritten, fsm.BarrierReportWritten, fsm.BarrierReportUnknown, fsm.BarrierReportNotBegun}[w.pick(5)]
 			}
 			break
 		}
@@ -802,7 +802,7 @@ func (w *world) corrupted(r fsm.BarrierReport) fsm.BarrierReport {
 	}
 	switch w.pick(9) {
 	case 0:
-		r.What = fsm.BarrierSaid(1 + w.pick(6))
+		r.What = fsm.BarrierReportKind(1 + w.pick(6))
 	case 1:
 		r.Key.Run--
 	case 2:

@@ -42,19 +42,19 @@ func buildSay(a *args) fsm.Command {
 		r.Pairs = append(r.Pairs, fsm.Pair{Dispatcher: p.Dispatcher, Epoch: p.Epoch})
 	}
 	b, open := a.world.state.Barrier(r.Key)
-	if r.What != fsm.SaidWaiting && r.What != fsm.SaidPassed {
+	if r.What != fsm.BarrierReportWaiting && r.What != fsm.BarrierReportPassed {
 		r.Permission = a.number("perm", b.Permission, 64)
 	}
-	if r.What == fsm.SaidWaiting {
+	if r.What == fsm.BarrierReportWaiting {
 		r.Spec = a.spec(r.Key, b, open)
 		r.Earlier = a.position("earlier", a.earlier(r))
 	}
 	return &fsm.ReportBarrier{Node: l.node, Incarnation: l.inc, Reports: []fsm.BarrierReport{r}}
 }
 
-func (a *args) barrierReportKind() fsm.BarrierSaid {
+func (a *args) barrierReportKind() fsm.BarrierReportKind {
 	w := a.word("waiting, written, passed, not-begun or unknown")
-	for said := fsm.SaidWaiting; said <= fsm.SaidUnknown; said++ {
+	for said := fsm.BarrierReportWaiting; said <= fsm.BarrierReportUnknown; said++ {
 		if w == said.String() {
 			return said
 		}
@@ -64,7 +64,7 @@ func (a *args) barrierReportKind() fsm.BarrierSaid {
 }
 
 func (a *args) reportAll(l nodeRef, r *fsm.BarrierReport) {
-	_, r.SetHash = a.world.state.Crew(r.Key.Changefeed, l.inc)
+	_, r.SetHash = a.world.state.RunningSet(r.Key.Changefeed, l.inc)
 	if w, ok := a.value("hash"); ok {
 		if w != "wrong" {
 			a.fail("hash=%s: want hash=wrong, or nothing for the right one", w)
@@ -178,7 +178,7 @@ func buildCheckpoint(a *args) fsm.Command {
 	}
 	wrong, _ := a.list("wrong")
 	minimum := func(inc fsm.Incarnation, w string) {
-		_, hash := a.world.state.Crew(feed.ID, inc)
+		_, hash := a.world.state.RunningSet(feed.ID, inc)
 		n, _ := a.world.state.NodeOf(inc)
 		if slices.Contains(wrong, string(n.Name)) {
 			hash++
@@ -186,7 +186,7 @@ func buildCheckpoint(a *args) fsm.Command {
 		m.Nodes = append(m.Nodes, fsm.NodeMinimum{Incarnation: inc, SetHash: hash, Minimum: a.asPosition(w)})
 	}
 	if w, ok := a.value("*"); ok {
-		for inc := range a.world.state.Crews(feed.ID) {
+		for inc := range a.world.state.RunningIncarnations(feed.ID) {
 			minimum(inc, w)
 		}
 	}

@@ -54,7 +54,7 @@ func (l *RandomLog) barrierDispatcher() fsm.Dispatcher {
 func (l *RandomLog) barrierReport(row fsm.Dispatcher) fsm.BarrierReport {
 	t, _ := l.state.Table(row.Table)
 	feed, _ := l.state.ChangefeedByID(t.Changefeed)
-	r := fsm.BarrierReport{What: fsm.SaidWaiting, Pairs: []fsm.Pair{{Dispatcher: row.ID, Epoch: row.Epoch}}}
+	r := fsm.BarrierReport{What: fsm.BarrierReportWaiting, Pairs: []fsm.Pair{{Dispatcher: row.ID, Epoch: row.Epoch}}}
 	if l.pick(25) == 0 {
 		r.Pairs[0].Epoch--
 	}
@@ -69,7 +69,7 @@ func (l *RandomLog) barrierReport(row fsm.Dispatcher) fsm.BarrierReport {
 		l.adaptToOpen(&r, b, row)
 	}
 	if l.pick(30) == 0 {
-		r.What = fsm.BarrierSaid(1 + l.pick(6))
+		r.What = fsm.BarrierReportKind(1 + l.pick(6))
 	}
 	if l.pick(40) == 0 {
 		r.Key.Run--
@@ -87,9 +87,9 @@ func (l *RandomLog) adaptToOpen(r *fsm.BarrierReport, b fsm.Barrier, row fsm.Dis
 	}
 	switch {
 	case b.Status == fsm.BarrierPassing:
-		r.What = fsm.SaidPassed
+		r.What = fsm.BarrierReportPassed
 	case b.Status == fsm.BarrierInWriting && b.Writer == row.ID:
-		r.What = []fsm.BarrierSaid{fsm.SaidWritten, fsm.SaidWritten, fsm.SaidWritten, fsm.SaidNotBegun, fsm.SaidUnknown}[l.pick(5)]
+		r.What = []fsm.BarrierReportKind{fsm.BarrierReportWritten, fsm.BarrierReportWritten, fsm.BarrierReportWritten, fsm.BarrierReportNotBegun, fsm.BarrierReportUnknown}[l.pick(5)]
 		r.Permission -= uint64(l.pick(20) / 19)
 	}
 }
@@ -160,7 +160,7 @@ func formatDDLKey(ts uint64) string { return formatKey(fsm.Position{TS: ts, Stag
 func (l *RandomLog) barrierReportAll(row fsm.Dispatcher, inc fsm.Incarnation) fsm.BarrierReport {
 	r := l.barrierReport(row)
 	r.Pairs, r.All = nil, true
-	_, r.SetHash = l.state.Crew(r.Key.Changefeed, inc)
+	_, r.SetHash = l.state.RunningSet(r.Key.Changefeed, inc)
 	r.SetHash += uint64(l.pick(10) / 9)
 	for other := range l.state.DispatchersOn(inc) {
 		if l.pick(6) == 0 {

@@ -95,7 +95,7 @@ func TestRandomLogsCoverAllOutcomes(t *testing.T) {
 	}
 	t.Logf("cells %v, reasons %v, results %v", cells, reasons, results)
 	for _, c := range fsm.AdmissionCells() {
-		if c != (fsm.Cell{Slot: fsm.SlotHeld, Ask: fsm.ReqCancel}) {
+		if c != (fsm.Cell{Slot: fsm.SlotHeld, Ask: fsm.RequestCancel}) {
 			assert.NotZero(t, cells[c], "%s", c)
 		}
 	}

@@ -94,8 +94,8 @@ func (l *RandomLog) checkpoint() fsm.Command {
 	if bound.Less(m.To) && l.pick(4) > 0 {
 		m.To = bound
 	}
-	for inc := range l.state.Crews(feed.ID) {
-		_, hash := l.state.Crew(feed.ID, inc)
+	for inc := range l.state.RunningIncarnations(feed.ID) {
+		_, hash := l.state.RunningSet(feed.ID, inc)
 		n := fsm.NodeMinimum{Incarnation: inc, SetHash: hash + uint64(l.pick(30)/29), Minimum: least}
 		if l.pick(20) == 0 {
 			n.Minimum.TS -= min(n.Minimum.TS, uint64(l.pick(30)))

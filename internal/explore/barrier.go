@@ -110,7 +110,7 @@ func (w *World) earlier(e *barrierDef) fsm.Position {
 
 // buildBarrierReport builds a barrier report for one placement.
 func (w *World) buildBarrierReport(sh *shape, a action) scriptedCommand {
-	row, e, what := &sh.rows[a.a], &w.Events[a.b], fsm.BarrierSaid(a.c)
+	row, e, what := &sh.rows[a.a], &w.Events[a.b], fsm.BarrierReportKind(a.c)
 	r := w.barrierReport(sh, e, what, &sh.tabs[row.table])
 	r.Pairs = []fsm.Pair{{Dispatcher: row.ID, Epoch: row.Epoch}}
 	name := nodeName(row.node)
@@ -122,7 +122,7 @@ func (w *World) buildBarrierReport(sh *shape, a action) scriptedCommand {
 
 // buildBarrierReportAll builds a barrier report for a node's running set, excluding the trigger.
 func (w *World) buildBarrierReportAll(sh *shape, a action) scriptedCommand {
-	e, what := &w.Events[a.b], fsm.BarrierSaid(a.c)
+	e, what := &w.Events[a.b], fsm.BarrierReportKind(a.c)
 	r := w.barrierReport(sh, e, what, nil)
 	r.All, r.SetHash = true, sh.nodes[a.a].setHash
 	return scriptedCommand{
@@ -133,12 +133,12 @@ func (w *World) buildBarrierReportAll(sh *shape, a action) scriptedCommand {
 	}
 }
 
-func (w *World) barrierReport(sh *shape, e *barrierDef, what fsm.BarrierSaid, t *tableShape) fsm.BarrierReport {
+func (w *World) barrierReport(sh *shape, e *barrierDef, what fsm.BarrierReportKind, t *tableShape) fsm.BarrierReport {
 	r := fsm.BarrierReport{Key: sh.key(e), What: what}
-	if b := sh.barrier(e); b != nil && what != fsm.SaidWaiting && what != fsm.SaidPassed {
+	if b := sh.barrier(e); b != nil && what != fsm.BarrierReportWaiting && what != fsm.BarrierReportPassed {
 		r.Permission = b.Permission
 	}
-	if what == fsm.SaidWaiting {
+	if what == fsm.BarrierReportWaiting {
 		r.Spec = e.spec
 		if t != nil && t.Trigger {
 			r.Earlier = w.earlier(e)
@@ -155,7 +155,7 @@ func (w *World) barrierLine(sh *shape, node int, r *fsm.BarrierReport, e *barrie
 	if r.Earlier != (fsm.Position{}) {
 		line += " earlier=" + r.Earlier.String()
 	}
-	if r.What == fsm.SaidWaiting && e.args != "" {
+	if r.What == fsm.BarrierReportWaiting && e.args != "" {
 		line += " " + e.args
 	}
 	return line
@@ -169,14 +169,14 @@ func (w *World) buildStaleBarrierReports(sh *shape, a action) scriptedCommand {
 	var lines []string
 	for i := range w.Events {
 		e := &w.Events[i]
-		for what := fsm.SaidWaiting; what <= fsm.SaidUnknown; what++ {
+		for what := fsm.BarrierReportWaiting; what <= fsm.BarrierReportUnknown; what++ {
 			r := w.barrierReport(sh, e, what, nil)
 			for d := range sh.rows {
 				row := &sh.rows[d]
 				r.Pairs = append(r.Pairs, fsm.Pair{Dispatcher: row.ID, Epoch: sh.staleEpoch(row)})
 				b := sh.barrier(e)
 				other := row.node != int(a.a)
-				notWriter := what != fsm.SaidWaiting && what != fsm.SaidPassed && (b == nil || b.Writer != row.ID || b.WriterEpoch != row.Epoch)
+				notWriter := what != fsm.BarrierReportWaiting && what != fsm.BarrierReportPassed && (b == nil || b.Writer != row.ID || b.WriterEpoch != row.Epoch)
 				if row.placed() && (other || notWriter) {
 					r.Pairs = append(r.Pairs, fsm.Pair{Dispatcher: row.ID, Epoch: row.Epoch})
 				}

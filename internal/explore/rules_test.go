@@ -33,8 +33,8 @@ func changes() []change {
 		},
 		{
 			id: "R13", file: "barrier_report.go", world: "event of unknown outcome", rule: "work in progress can finish",
-			old: "	case SaidWritten, SaidNotBegun, SaidUnknown:\n",
-			new: "	case SaidWritten, SaidNotBegun, SaidUnknown:\n		if mutant == \"R13\" && row.Phase != Running { // a holder that " +
+			old: "	case BarrierReportWritten, BarrierReportNotBegun, BarrierReportUnknown:\n",
+			new: "	case BarrierReportWritten, BarrierReportNotBegun, BarrierReportUnknown:\n		if mutant == \"R13\" && row.Phase != Running { // a holder that " +
 				"stops is not heard\n			return ReportInert\n		}\n",
 		},
 		{

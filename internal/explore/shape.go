@@ -100,8 +100,8 @@ func (w *World) shapeOf(s *fsm.State) *shape {
 
 func (sh *shape) readRunningSets(s *fsm.State) {
 	for i := range sh.feeds {
-		for inc := range s.Crews(sh.feeds[i].ID) {
-			_, hash := s.Crew(sh.feeds[i].ID, inc)
+		for inc := range s.RunningIncarnations(sh.feeds[i].ID) {
+			_, hash := s.RunningSet(sh.feeds[i].ID, inc)
 			sh.runningSets = append(sh.runningSets, runningSet{inc, hash})
 			if n := sh.nodeOf(inc); n >= 0 {
 				sh.nodes[n].setHash = hash

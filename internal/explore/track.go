@@ -55,7 +55,7 @@ func (s *state) recordOf(row int8) *record {
 func (t *stepper) barrierReportActions(s *state, r *record, buf []action) []action {
 	w, d := t.world, uint8(r.row)
 	table := &s.at.shape.tabs[s.at.shape.rows[r.row].table]
-	say := func(i int, what fsm.BarrierSaid) {
+	say := func(i int, what fsm.BarrierReportKind) {
 		buf = append(buf, action{kind: doBarrierReport, a: d, b: uint8(i), c: uint8(what)})
 	}
 	for i := range w.Events {
@@ -64,23 +64,23 @@ func (t *stepper) barrierReportActions(s *state, r *record, buf []action) []acti
 			continue
 		}
 		if w.Late && r.at > e.before {
-			say(i, fsm.SaidWaiting)
-			say(i, fsm.SaidPassed)
+			say(i, fsm.BarrierReportWaiting)
+			say(i, fsm.BarrierReportPassed)
 		}
 		if r.at != e.before {
 			continue
 		}
-		say(i, fsm.SaidWaiting)
+		say(i, fsm.BarrierReportWaiting)
 		switch r.barrier {
 		case passes:
-			say(i, fsm.SaidPassed)
+			say(i, fsm.BarrierReportPassed)
 		case wrote:
-			say(i, fsm.SaidWritten)
+			say(i, fsm.BarrierReportWritten)
 		case unsure:
-			say(i, fsm.SaidUnknown)
+			say(i, fsm.BarrierReportUnknown)
 		case waits:
 			if r.phase.ended() && s.at.shape.rows[r.row].write == uint8(i+1) {
-				say(i, fsm.SaidNotBegun)
+				say(i, fsm.BarrierReportNotBegun)
 			}
 		case writes:
 		}
@@ -337,10 +337,10 @@ func (t *stepper) batchReportActions(s *state, n int, buf []action) []action {
 			passing = passing && blocked && r.barrier == passes
 		}
 		if some && waiting {
-			buf = append(buf, action{kind: doBarrierAll, a: uint8(n), b: uint8(i), c: uint8(fsm.SaidWaiting)})
+			buf = append(buf, action{kind: doBarrierAll, a: uint8(n), b: uint8(i), c: uint8(fsm.BarrierReportWaiting)})
 		}
 		if some && passing {
-			buf = append(buf, action{kind: doBarrierAll, a: uint8(n), b: uint8(i), c: uint8(fsm.SaidPassed)})
+			buf = append(buf, action{kind: doBarrierAll, a: uint8(n), b: uint8(i), c: uint8(fsm.BarrierReportPassed)})
 		}
 	}
 	return buf

@@ -122,11 +122,11 @@ func TestAnUndecidedBarrierStopsTheChangefeed(t *testing.T) {
 		r.Key, r.Pairs = key, []fsm.Pair{{Dispatcher: id, Epoch: row.Epoch}}
 		f.apply(&fsm.ReportBarrier{Node: "n1", Incarnation: f.inc, Reports: []fsm.BarrierReport{r}})
 	}
-	report(1, fsm.BarrierReport{What: fsm.SaidWaiting, Spec: fsm.SyncPointSpec()})
-	report(2, fsm.BarrierReport{What: fsm.SaidWaiting, Spec: fsm.SyncPointSpec(), Earlier: feed.Start})
+	report(1, fsm.BarrierReport{What: fsm.BarrierReportWaiting, Spec: fsm.SyncPointSpec()})
+	report(2, fsm.BarrierReport{What: fsm.BarrierReportWaiting, Spec: fsm.SyncPointSpec(), Earlier: feed.Start})
 	f.expect(OK, "")
 	b, _ := f.state.Barrier(key)
-	report(b.Writer, fsm.BarrierReport{What: fsm.SaidUnknown, Permission: b.Permission})
+	report(b.Writer, fsm.BarrierReport{What: fsm.BarrierReportUnknown, Permission: b.Permission})
 	f.report(b.Writer, fsm.PlacementReport{What: fsm.ReportStopped})
 	f.expect(Stopped, ReasonBarrierUndecided)
 }

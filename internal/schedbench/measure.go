@@ -117,7 +117,7 @@ func (w *world) streams() float64 {
 	for f := range w.state.Changefeeds() {
 		if fromPostgres(f) {
 			feeds++
-			streams += len(slices.Collect(w.state.Crews(f.ID)))
+			streams += len(slices.Collect(w.state.RunningIncarnations(f.ID)))
 		}
 	}
 	return float64(streams) / float64(max(feeds, 1))
@@ -131,7 +131,7 @@ func (w *world) violations() int {
 		held := make(map[string]int)
 		misplaced := false
 		for n := range w.state.Nodes() {
-			running, _ := w.state.Crew(f.ID, n.Incarnation)
+			running, _ := w.state.RunningSet(f.ID, n.Incarnation)
 			if !n.Labels.Includes(f.Placement.Require) {
 				misplaced = misplaced || running > 0
 				continue

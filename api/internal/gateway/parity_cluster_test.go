@@ -80,8 +80,8 @@ func (c *cluster) undecidedBarrier(t *testing.T) {
 	key := fsm.BarrierKey{Changefeed: feed.ID, Run: feed.Run, At: fsm.Position{TS: 50, Stage: fsm.StageDDL}}
 	pairs := []fsm.Pair{{Dispatcher: trigger.ID, Epoch: trigger.Epoch}}
 	for _, report := range []fsm.BarrierReport{
-		{Key: key, Pairs: pairs, What: fsm.SaidWaiting, Spec: fsm.BarrierSpec{Influence: fsm.InfluenceSchema, Schema: "other", Statement: "DDL"}},
-		{Key: key, Pairs: pairs, What: fsm.SaidUnknown, Permission: 1},
+		{Key: key, Pairs: pairs, What: fsm.BarrierReportWaiting, Spec: fsm.BarrierSpec{Influence: fsm.InfluenceSchema, Schema: "other", Statement: "DDL"}},
+		{Key: key, Pairs: pairs, What: fsm.BarrierReportUnknown, Permission: 1},
 	} {
 		c.Log.MustApply(t, &fsm.ReportBarrier{Node: "n3", Incarnation: trigger.Incarnation, Reports: []fsm.BarrierReport{report}})
 	}

@@ -83,7 +83,7 @@ func fromBarrierReport(r fsm.BarrierReport) *weirv1.BarrierReport {
 		Except:     mapSlice(r.Except, func(id fsm.DispatcherID) uint64 { return uint64(id) }),
 		Permission: r.Permission, Earlier: FromPosition(r.Earlier),
 	}
-	if r.What == fsm.SaidWaiting {
+	if r.What == fsm.BarrierReportWaiting {
 		out.Spec = FromSpec(&r.Spec)
 	}
 	return out
@@ -103,7 +103,7 @@ func toBarrierReport(r *weirv1.BarrierReport) (fsm.BarrierReport, error) {
 	}
 	spec, err := ToSpec(r.GetSpec())
 	return fsm.BarrierReport{
-		Key: key, What: fsm.BarrierSaid(r.GetWhat()), Pairs: mapSlice(r.GetPairs(), toPair), All: r.GetAll(), SetHash: r.GetSetHash(),
+		Key: key, What: fsm.BarrierReportKind(r.GetWhat()), Pairs: mapSlice(r.GetPairs(), toPair), All: r.GetAll(), SetHash: r.GetSetHash(),
 		Except:     mapSlice(r.GetExcept(), func(id uint64) fsm.DispatcherID { return fsm.DispatcherID(id) }),
 		Permission: r.GetPermission(), Earlier: earlier, Spec: spec,
 	}, err

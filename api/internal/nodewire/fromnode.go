@@ -72,17 +72,17 @@ func fromHeartbeat(h *session.Heartbeat) *weirv1.Heartbeat {
 		Seq: h.Seq, GateOpen: h.GateOpen, GateReason: h.GateReason, NewestAck: h.NewestAck, OrdersTerm: h.OrdersTerm,
 		OrdersIndex: h.OrdersIndex, SetHash: h.SetHash, Dispatchers: h.Dispatchers,
 		HighestGeneration: uint64(h.HighestGeneration), Progress: mapSlice(h.Progress, FromProgress),
-		Crews: mapSlice(h.Crews, fromCrew),
+		Crews: mapSlice(h.Crews, fromRunningSet),
 	}
 }
 
-func fromCrew(c session.Crew) *weirv1.Crew {
+func fromRunningSet(c session.RunningSet) *weirv1.Crew {
 	return &weirv1.Crew{ChangefeedId: uint64(c.Changefeed), SetHash: c.SetHash, Minimum: FromPosition(c.Minimum)}
 }
 
-func toCrew(c *weirv1.Crew) (session.Crew, error) {
+func toRunningSet(c *weirv1.Crew) (session.RunningSet, error) {
 	at, err := ToPosition(c.GetMinimum())
-	return session.Crew{Changefeed: fsm.ChangefeedID(c.GetChangefeedId()), SetHash: c.GetSetHash(), Minimum: at}, err
+	return session.RunningSet{Changefeed: fsm.ChangefeedID(c.GetChangefeedId()), SetHash: c.GetSetHash(), Minimum: at}, err
 }
 
 func toHeartbeat(h *weirv1.Heartbeat) (*session.Heartbeat, error) {
@@ -90,7 +90,7 @@ func toHeartbeat(h *weirv1.Heartbeat) (*session.Heartbeat, error) {
 	if err != nil {
 		return nil, err
 	}
-	crews, err := tryMap(h.GetCrews(), toCrew)
+	crews, err := tryMap(h.GetCrews(), toRunningSet)
 	return &session.Heartbeat{
 		Seq: h.GetSeq(), GateOpen: h.GetGateOpen(), GateReason: h.GetGateReason(), NewestAck: h.GetNewestAck(),
 		OrdersTerm: h.GetOrdersTerm(), OrdersIndex: h.GetOrdersIndex(), SetHash: h.GetSetHash(),

@@ -30,7 +30,7 @@ func fromNodeMessages() map[string]session.FromNode {
 				{Dispatcher: 7, Epoch: 8, Position: anyPosition(9, fsm.StageDDL), LagMS: -1, Rows: 10, Idle: true},
 				{Dispatcher: 11, Epoch: 12},
 			},
-			Crews: []session.Crew{{Changefeed: 13, SetHash: math.MaxUint64, Minimum: anyPosition(14, fsm.StageRows)}, {Changefeed: 15}},
+			Crews: []session.RunningSet{{Changefeed: 13, SetHash: math.MaxUint64, Minimum: anyPosition(14, fsm.StageRows)}, {Changefeed: 15}},
 		}},
 		"report": {Report: &session.Report{Reports: []fsm.PlacementReport{
 			{
@@ -54,7 +54,7 @@ func barrierReports() []fsm.BarrierReport {
 	ref := func(name string) fsm.TableRef { return fsm.TableRef{Schema: "s", Name: name} }
 	return []fsm.BarrierReport{
 		{
-			Key: someKey(fsm.StageDDL), What: fsm.SaidWaiting, All: true, SetHash: math.MaxUint64, Except: []fsm.DispatcherID{5, 6},
+			Key: someKey(fsm.StageDDL), What: fsm.BarrierReportWaiting, All: true, SetHash: math.MaxUint64, Except: []fsm.DispatcherID{5, 6},
 			Earlier: anyPosition(3, fsm.StageSyncPoint), Spec: fsm.BarrierSpec{
 				Influence: fsm.InfluenceTables, Tables: []fsm.TableRef{ref("a"), ref("b")}, Schema: "s", Drop: []fsm.TableRef{ref("a")},
 				Add:     []fsm.TableSpec{{Schema: "s", Name: "c", SplitKeys: []string{"\xff", "k"}}},
@@ -62,11 +62,11 @@ func barrierReports() []fsm.BarrierReport {
 				Trigger: true, Statement: "drop",
 			},
 		},
-		{Key: someKey(fsm.StageSyncPoint), What: fsm.SaidWaiting, Spec: fsm.SyncPointSpec()},
-		{Key: someKey(fsm.StageDDL), What: fsm.SaidWritten, Pairs: []fsm.Pair{{Dispatcher: 7, Epoch: 8}}, Permission: 9},
-		{Key: someKey(fsm.StageDDL), What: fsm.SaidPassed},
-		{Key: someKey(fsm.StageDDL), What: fsm.SaidNotBegun},
-		{Key: someKey(fsm.StageDDL), What: fsm.SaidUnknown},
+		{Key: someKey(fsm.StageSyncPoint), What: fsm.BarrierReportWaiting, Spec: fsm.SyncPointSpec()},
+		{Key: someKey(fsm.StageDDL), What: fsm.BarrierReportWritten, Pairs: []fsm.Pair{{Dispatcher: 7, Epoch: 8}}, Permission: 9},
+		{Key: someKey(fsm.StageDDL), What: fsm.BarrierReportPassed},
+		{Key: someKey(fsm.StageDDL), What: fsm.BarrierReportNotBegun},
+		{Key: someKey(fsm.StageDDL), What: fsm.BarrierReportUnknown},
 	}
 }
 

@@ -42,9 +42,9 @@ func checkBarriers(calls []effect, late func(dispatcher.TableName) bool) *barrie
 			continue
 		case e.kind == dispatcher.CallClaim:
 			at.start = e.start
-		case e.kind == dispatcher.CallEvent && e.known:
+		case e.kind == dispatcher.CallBarrier && e.known:
 			h.known++
-		case e.kind == dispatcher.CallEvent:
+		case e.kind == dispatcher.CallBarrier:
 			h.event(e, late)
 		case e.last > 0:
 			h.rows(e)
@@ -122,7 +122,7 @@ func TestBarrierCheckerFindsViolations(t *testing.T) {
 	}
 	event := func(ts uint64, stage fsm.Stage) effect {
 		ddl := dispatcher.DDL{Key: dispatcher.DDLKey{Changefeed: "f", Position: fsm.Position{TS: ts, Stage: stage}}}
-		return effect{kind: dispatcher.CallEvent, place: place{feed: "f", trigger: true}, event: ddl, accepted: true}
+		return effect{kind: dispatcher.CallBarrier, place: place{feed: "f", trigger: true}, event: ddl, accepted: true}
 	}
 	claim := effect{kind: dispatcher.CallClaim, place: span, start: fsm.At(30), accepted: true}
 	never, always := func(dispatcher.TableName) bool { return false }, func(dispatcher.TableName) bool { return true }

@@ -282,7 +282,7 @@ var errUnsupported = errors.New("not supported by this sink")
 
 // WriteDDL implements dispatcher.SpanWriter. Its response is delayed and sometimes lost.
 func (x *writer) WriteDDL(ctx context.Context, ddl dispatcher.DDL, allow func() error) (known bool, err error) {
-	err = x.do(effect{kind: dispatcher.CallEvent, token: x.token, event: ddl}, allow, func(_ *mark, e *effect) {
+	err = x.do(effect{kind: dispatcher.CallBarrier, token: x.token, event: ddl}, allow, func(_ *mark, e *effect) {
 		known = x.w.records[ddl.Key]
 		e.known, x.w.records[ddl.Key] = known, true
 	})

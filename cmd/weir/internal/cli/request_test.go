@@ -70,7 +70,7 @@ func TestEveryMutationReturnsItsFirstResponse(t *testing.T) {
 	r.settle()
 	d, _ := r.view().Dispatcher(1)
 	r.apply(&fsm.ReportBarrier{Node: "n2", Incarnation: d.Incarnation, Reports: []fsm.BarrierReport{{
-		Key: fsm.BarrierKey{Changefeed: 1, Run: 1, At: fsm.At(100)}, What: fsm.SaidWaiting,
+		Key: fsm.BarrierKey{Changefeed: 1, Run: 1, At: fsm.At(100)}, What: fsm.BarrierReportWaiting,
 		Pairs: []fsm.Pair{{Dispatcher: 1, Epoch: d.Epoch}}, Spec: fsm.BarrierSpec{Influence: fsm.InfluenceAll},
 	}}})
 	do(ExitOK, "barrier decide shop 100 --as skip")

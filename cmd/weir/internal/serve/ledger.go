@@ -149,7 +149,7 @@ func (l *ledger) Attempt(c dispatcher.SinkCall) { l.append(l.stamp(callLine("att
 func (l *ledger) Outcome(c dispatcher.SinkCall) { l.append(l.stamp(callLine("outcome", c))) }
 
 // Event implements dispatcher.Ledger.
-func (l *ledger) Event(n dispatcher.EventNote) {
+func (l *ledger) Event(n dispatcher.BarrierStep) {
 	line := l.stamp(LedgerLine{
 		Event: "barrier", Incarnation: n.Incarnation.String(), Dispatcher: uint64(n.Dispatcher), Epoch: n.Epoch.String(),
 		Changefeed: n.Changefeed, Run: n.Key.Run, Key: n.Key.At.String(), Permission: n.Permission, Step: n.Kind.String(),
@@ -166,7 +166,7 @@ func callLine(event string, c dispatcher.SinkCall) LedgerLine {
 		Table: c.Table.String(), From: hex.EncodeToString([]byte(c.Span.Start)), To: hex.EncodeToString([]byte(c.Span.End)),
 		Begun: int64(c.Begun.Boot), Rows: c.Rows, Resume: c.Resume.String(),
 	}
-	if c.Kind == dispatcher.CallEvent {
+	if c.Kind == dispatcher.CallBarrier {
 		line.Run, line.Key, line.Permission = c.Event.Run, c.Event.At.String(), c.Permission
 	}
 	if event == "attempt" {

@@ -48,9 +48,9 @@ func TestLedgerRecordsBarriers(t *testing.T) {
 	l, err := openLedger(path, "n1", clock.System())
 	require.NoError(t, err)
 	key := fsm.BarrierKey{Changefeed: 9, Run: 2, At: fsm.Position{TS: 30, Stage: fsm.StageDDL}}
-	l.Attempt(dispatcher.SinkCall{Kind: dispatcher.CallEvent, Dispatcher: 3, Event: key, Permission: 4})
-	l.Event(dispatcher.EventNote{
-		Kind: dispatcher.EventWritten, Dispatcher: 3, Changefeed: "feed", Key: key, Permission: 4, Recorded: true,
+	l.Attempt(dispatcher.SinkCall{Kind: dispatcher.CallBarrier, Dispatcher: 3, Event: key, Permission: 4})
+	l.Event(dispatcher.BarrierStep{
+		Kind: dispatcher.BarrierStepWritten, Dispatcher: 3, Changefeed: "feed", Key: key, Permission: 4, Recorded: true,
 		At: clock.Reading{Boot: 77},
 	})
 	require.NoError(t, l.Close())

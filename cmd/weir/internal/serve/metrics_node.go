@@ -88,7 +88,7 @@ func nodeWorkMetrics() []family[dispatcher.Status] {
 			func(s status, emit func(float64, ...string)) {
 				emit(float64(s.Counters.Claims), dispatcher.CallClaim.String())
 				emit(float64(s.Counters.Writes), dispatcher.CallWrite.String())
-				emit(float64(s.Counters.Events), dispatcher.CallEvent.String())
+				emit(float64(s.Counters.Events), dispatcher.CallBarrier.String())
 			}),
 		labeled(prometheus.CounterValue, "weir_node_sink_calls_not_accepted_total",
 			"Unsuccessful sink calls: refused (gate closed), fenced (stale token), unknown or failed.",

@@ -1,0 +1,27 @@
+package dispatcher
+
+// This file keeps the names that releases 40eab12 and 6a412ac exported and that have been replaced.
+
+// EventNote records one step of one dispatcher at a barrier.
+//
+// Deprecated: Use [BarrierStep].
+type EventNote = BarrierStep
+
+// EventKind is a step that a dispatcher takes at a barrier.
+//
+// Deprecated: Use [BarrierStepKind].
+type EventKind = BarrierStepKind
+
+// The steps at a barrier.
+//
+// Deprecated: Use [BarrierStepWaiting] and the other constants of [BarrierStepKind].
+const (
+	EventWaiting = BarrierStepWaiting
+	EventWritten = BarrierStepWritten
+	EventPassed  = BarrierStepPassed
+)
+
+// CallEvent is the kind of sink call that writes a barrier.
+//
+// Deprecated: Use [CallBarrier].
+const CallEvent = CallBarrier
