@@ -355,7 +355,7 @@ lint: ## compile, vet and lint every module and build tag; lint the protobuf fil
 lint-python: ## lint and type-check examples/python (needs its packages, flake8 and mypy)
 	cd examples/python && ./generate && flake8 && mypy
 
-CONSOLE := internal/console
+CONSOLE := cmd/weir/internal/console
 
 $(CONSOLE)/node_modules: $(CONSOLE)/package-lock.json
 	cd $(CONSOLE) && npm ci && touch node_modules

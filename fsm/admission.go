@@ -34,8 +34,8 @@ type RequestKind uint8
 // The columns of the admission table.
 const (
 	RequestAdd      RequestKind = iota + 1
-	RequestMove         // from a named node, or from any owner
-	RequestMoveFrom     // without an origin: the dispatcher must be absent
+	RequestMove                 // from a named node, or from any owner
+	RequestMoveFrom             // without an origin: the dispatcher must be absent
 	RequestSplit
 	RequestMerge // as one of its sources
 	RequestRemove

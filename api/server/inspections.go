@@ -7,9 +7,9 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/slotname"
 	"github.com/weir-project/weir/internal/inspection"
 	"github.com/weir-project/weir/internal/planning"
-	"github.com/weir-project/weir/internal/slotname"
 )
 
 // inspectEvery is the pause between two inspections of one source database.

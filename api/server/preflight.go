@@ -12,8 +12,8 @@ import (
 	"github.com/weir-project/weir/api/internal/nodewire"
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/slotname"
 	"github.com/weir-project/weir/internal/planning"
-	"github.com/weir-project/weir/internal/slotname"
 )
 
 // keepWarnings is how long a retry of a request still gets its warnings.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/slotname"
 	"github.com/weir-project/weir/internal/planning"
 	"github.com/weir-project/weir/internal/position"
-	"github.com/weir-project/weir/internal/slotname"
 )
 
 // A failed cleanup is retried with exponential backoff.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/slotname"
 	"github.com/weir-project/weir/internal/health"
 	"github.com/weir-project/weir/internal/planning"
-	"github.com/weir-project/weir/internal/slotname"
 )
 
 // stopWait is how long a request waits for the dispatchers of a changefeed that was just paused.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/tablepattern"
 	"github.com/weir-project/weir/internal/planning"
-	"github.com/weir-project/weir/internal/tablepattern"
 )
 
 const (

@@ -40,7 +40,7 @@ func BenchmarkConsole(b *testing.B) {
 			return err
 		}
 		follower := (w.leader + 1) % servers
-		script := exec.CommandContext(ctx, "node", "../../internal/console/test/bench.js", "http://"+address(follower, 2))
+		script := exec.CommandContext(ctx, "node", "../../cmd/weir/internal/console/test/bench.js", "http://"+address(follower, 2))
 		script.Stdout, script.Stderr = os.Stdout, os.Stderr
 		return script.Run()
 	})

@@ -37,8 +37,8 @@ type peer struct {
 	stalled      map[fsm.DispatcherID]struct{} // see noteStall
 	rates        rates
 	runningSets  []session.RunningSet // sorted by changefeed
-	dispatchers  uint32         // size of the running set
-	empty        bool           // draining, with no placements according to both the heartbeat and the state
+	dispatchers  uint32               // size of the running set
+	empty        bool                 // draining, with no placements according to both the heartbeat and the state
 
 	history *setHistory // has its own lock
 }

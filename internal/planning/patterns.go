@@ -7,7 +7,7 @@ import (
 
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/tablepattern"
+	"github.com/weir-project/weir/internal/connector/tablepattern"
 )
 
 // DecodeScope converts the API's patterns.

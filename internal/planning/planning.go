@@ -13,8 +13,8 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/slotname"
 	"github.com/weir-project/weir/internal/position"
-	"github.com/weir-project/weir/internal/slotname"
 )
 
 // Reason codes that the leader, agents and clients share.

@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/slotname"
+	"github.com/weir-project/weir/internal/connector/slotname"
 )
 
 // CanLoop reports whether a changefeed could write to its own source, directly or through other changefeeds.

@@ -3,8 +3,8 @@ package planning
 import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/slotname"
 	"github.com/weir-project/weir/internal/position"
-	"github.com/weir-project/weir/internal/slotname"
 )
 
 // SlotTask creates the slot for a request, given before and after [Resolve]. Its result holds the changefeed's start

@@ -10,10 +10,10 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	pgsink "github.com/weir-project/weir/dispatcher/sink/postgres"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
+	"github.com/weir-project/weir/internal/connector/preflight"
+	"github.com/weir-project/weir/internal/connector/tablepattern"
 	"github.com/weir-project/weir/internal/planning"
-	"github.com/weir-project/weir/internal/preflight"
 	"github.com/weir-project/weir/internal/shellword"
-	"github.com/weir-project/weir/internal/tablepattern"
 )
 
 // ReasonCycle rejects a changefeed whose changes other changefeeds would carry back to its source.

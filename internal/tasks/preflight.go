@@ -11,8 +11,8 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/preflight"
 	"github.com/weir-project/weir/internal/planning"
-	"github.com/weir-project/weir/internal/preflight"
 )
 
 // The purposes of a check.

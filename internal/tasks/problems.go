@@ -11,8 +11,8 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
+	"github.com/weir-project/weir/internal/connector/preflight"
 	"github.com/weir-project/weir/internal/planning"
-	"github.com/weir-project/weir/internal/preflight"
 )
 
 // Reason codes of the SQL sinks.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/preflight"
 	"github.com/weir-project/weir/internal/position"
-	"github.com/weir-project/weir/internal/preflight"
 	"github.com/weir-project/weir/internal/shellword"
 )
 

@@ -10,10 +10,10 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/preflight"
+	"github.com/weir-project/weir/internal/connector/tablepattern"
 	"github.com/weir-project/weir/internal/planning"
-	"github.com/weir-project/weir/internal/preflight"
 	"github.com/weir-project/weir/internal/shellword"
-	"github.com/weir-project/weir/internal/tablepattern"
 )
 
 // chunkSchema is where TimescaleDB creates the children of a hypertable.

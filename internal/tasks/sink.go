@@ -14,9 +14,9 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/preflight"
+	"github.com/weir-project/weir/internal/connector/verify"
 	"github.com/weir-project/weir/internal/planning"
-	"github.com/weir-project/weir/internal/preflight"
-	"github.com/weir-project/weir/internal/verify"
 )
 
 // checkPatience bounds the lock waits of a check, which outlast its context.

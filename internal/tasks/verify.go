@@ -10,9 +10,9 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/source/postgres"
+	"github.com/weir-project/weir/internal/connector/verify"
 	"github.com/weir-project/weir/internal/planning"
 	"github.com/weir-project/weir/internal/position"
-	"github.com/weir-project/weir/internal/verify"
 )
 
 // maxKeyText bounds a key in a report.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/weir-project/weir/internal/preflight"
+	"github.com/weir-project/weir/internal/connector/preflight"
 )
 
 // checkDurability warns of the global settings with which the server acknowledges a commit before it is on disk. Crash recovery

@@ -11,7 +11,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
-	"github.com/weir-project/weir/internal/libpq"
+	"github.com/weir-project/weir/internal/connector/libpq"
 )
 
 // isBroken reports whether err is a connection failure rather than an error response.

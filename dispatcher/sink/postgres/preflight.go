@@ -11,8 +11,8 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/libpq"
-	"github.com/weir-project/weir/internal/preflight"
+	"github.com/weir-project/weir/internal/connector/libpq"
+	"github.com/weir-project/weir/internal/connector/preflight"
 )
 
 func (l *location) describe() string { return fmt.Sprintf("database %s at %s", l.Name, l.Hosts) }

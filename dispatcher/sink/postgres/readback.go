@@ -1,8 +1,8 @@
 package postgres
 
 import (
-	"github.com/weir-project/weir/internal/libpq"
-	"github.com/weir-project/weir/internal/verify"
+	"github.com/weir-project/weir/internal/connector/libpq"
+	"github.com/weir-project/weir/internal/connector/verify"
 )
 
 // Text implements [replica.TextSession].

@@ -15,7 +15,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/dispatcher/sink/internal/sinktest"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/preflight"
+	"github.com/weir-project/weir/internal/connector/preflight"
 )
 
 // newRole creates a role that may log in. Its name includes the database's, because all databases share their roles.

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
-	"github.com/weir-project/weir/internal/libpq"
+	"github.com/weir-project/weir/internal/connector/libpq"
 )
 
 // session implements [replica.Session].

@@ -11,7 +11,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/slotname"
+	"github.com/weir-project/weir/internal/connector/slotname"
 )
 
 // Names cannot tell whether a sink is its changefeed's source: an alias, a proxy or another user leads to the same

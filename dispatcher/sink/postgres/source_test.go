@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/internal/sinktest"
 	source "github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/slotname"
+	"github.com/weir-project/weir/internal/connector/slotname"
 	"github.com/weir-project/weir/jepsen/database"
 )
 

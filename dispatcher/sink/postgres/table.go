@@ -10,7 +10,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/pgtype"
+	"github.com/weir-project/weir/internal/connector/pgtype"
 )
 
 // tables implements [replica.Tables].

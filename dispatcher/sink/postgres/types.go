@@ -8,7 +8,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
-	"github.com/weir-project/weir/internal/pgtype"
+	"github.com/weir-project/weir/internal/connector/pgtype"
 )
 
 // sourceType is a parsed catalog type name.

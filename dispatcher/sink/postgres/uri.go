@@ -5,7 +5,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/address"
 	"github.com/weir-project/weir/dispatcher/sink/internal/replica"
-	"github.com/weir-project/weir/internal/libpq"
+	"github.com/weir-project/weir/internal/connector/libpq"
 )
 
 // Scheme is the URI scheme of this sink.

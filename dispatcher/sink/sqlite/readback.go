@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/verify"
+	"github.com/weir-project/weir/internal/connector/verify"
 )
 
 // ReadBack lends a session to a comparison with the source. It writes nothing, and fails if this machine lacks the file.

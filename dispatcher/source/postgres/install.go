@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/pgtype"
+	"github.com/weir-project/weir/internal/connector/pgtype"
 )
 
 //go:embed sql

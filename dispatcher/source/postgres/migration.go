@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/tablepattern"
+	"github.com/weir-project/weir/internal/connector/tablepattern"
 )
 
 // Logical decoding messages that Weir's event triggers and copy requests write.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/weir-project/weir/internal/preflight"
+	"github.com/weir-project/weir/internal/connector/preflight"
 )
 
 // checkPlugin checks what the changefeed's output plug-in needs.

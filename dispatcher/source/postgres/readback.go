@@ -11,8 +11,8 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/libpq"
-	"github.com/weir-project/weir/internal/verify"
+	"github.com/weir-project/weir/internal/connector/libpq"
+	"github.com/weir-project/weir/internal/connector/verify"
 )
 
 // ReadBack lends a source to a comparison with its sink. The comparison's sessions count as slow work of the database's pool.

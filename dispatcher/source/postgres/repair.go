@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/verify"
+	"github.com/weir-project/weir/internal/connector/verify"
 )
 
 // A repair is a copy request for single rows. It travels through the WAL like one for a table, but needs no barrier: each span's

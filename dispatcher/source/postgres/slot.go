@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/slotname"
+	"github.com/weir-project/weir/internal/connector/slotname"
 )
 
 // Each changefeed has one persistent slot, its anchor, which retains the WAL from the watermark on. Readers never stream

@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/weir-project/weir/internal/slotname"
+	"github.com/weir-project/weir/internal/connector/slotname"
 )
 
 // A slot cannot carry a fencing token, and a changefeed that is created again uses the same slot name. So a process

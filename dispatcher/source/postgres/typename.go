@@ -11,7 +11,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/keycode"
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
-	"github.com/weir-project/weir/internal/pgtype"
+	"github.com/weir-project/weir/internal/connector/pgtype"
 )
 
 // firstUserOID is the lowest oid of an object that initdb did not create.

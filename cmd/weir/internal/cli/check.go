@@ -11,8 +11,8 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/cmd/weir/internal/show"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/slotname"
 	"github.com/weir-project/weir/internal/planning"
-	"github.com/weir-project/weir/internal/slotname"
 	"github.com/weir-project/weir/internal/tasks"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/weir-project/weir/api/weirv1"
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/connector/slotname"
 	"github.com/weir-project/weir/internal/planning"
 	"github.com/weir-project/weir/internal/shellword"
-	"github.com/weir-project/weir/internal/slotname"
 	"github.com/weir-project/weir/internal/tasks"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/weir-project/weir/internal/allowlist"
+	"github.com/weir-project/weir/internal/connector/allowlist"
 	"github.com/weir-project/weir/internal/identity"
 )
 

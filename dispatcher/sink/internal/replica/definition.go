@@ -10,7 +10,7 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/pgtype"
+	"github.com/weir-project/weir/internal/connector/pgtype"
 )
 
 // adoptDefinition prepares an existing table for rows of the source's definition, outside a barrier. It attaches a partition,

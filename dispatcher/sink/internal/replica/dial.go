@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/weir-project/weir/internal/tcptimeout"
+	"github.com/weir-project/weir/internal/connector/tcptimeout"
 )
 
 // networkTimeout is how long a peer may be unresponsive before its connection counts as broken. Commits are never cancelled,

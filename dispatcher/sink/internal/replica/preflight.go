@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/preflight"
+	"github.com/weir-project/weir/internal/connector/preflight"
 )
 
 // Preflight returns everything that would keep a writer from using the database or one of the added tables, which are given

@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/sqltoken"
 	"github.com/weir-project/weir/fsm"
-	"github.com/weir-project/weir/internal/verify"
+	"github.com/weir-project/weir/internal/connector/verify"
 )
 
 // TextSession is the [Session] of a PostgreSQL sink, whose database/sql driver would convert the values that it reads.

@@ -10,7 +10,7 @@ import (
 	"github.com/weir-project/weir/dispatcher"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fence/sqltoken"
-	"github.com/weir-project/weir/internal/preflight"
+	"github.com/weir-project/weir/internal/connector/preflight"
 )
 
 // The defaults of SinkConfig.

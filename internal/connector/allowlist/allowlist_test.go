@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher"
-	"github.com/weir-project/weir/internal/allowlist"
+	"github.com/weir-project/weir/internal/connector/allowlist"
 )
 
 // check expects each URI to be allowed if its value is empty, and otherwise an error that contains the value.

@@ -17,7 +17,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/weir-project/weir/dispatcher/address"
-	"github.com/weir-project/weir/internal/tcptimeout"
+	"github.com/weir-project/weir/internal/connector/tcptimeout"
 )
 
 // Parse returns the driver's configuration for a URI, which [address.Parse] has parsed as d. It reads the URI's files. The

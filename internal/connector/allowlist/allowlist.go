@@ -16,7 +16,7 @@ import (
 	"github.com/weir-project/weir/dispatcher/sink/sqlite"
 	pgsource "github.com/weir-project/weir/dispatcher/source/postgres"
 	"github.com/weir-project/weir/dispatcher/source/wal2json"
-	"github.com/weir-project/weir/internal/libpq"
+	"github.com/weir-project/weir/internal/connector/libpq"
 )
 
 // List holds the allowed directories and hosts. An empty List allows nothing.

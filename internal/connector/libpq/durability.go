@@ -1,6 +1,6 @@
 package libpq
 
-import "github.com/weir-project/weir/internal/preflight"
+import "github.com/weir-project/weir/internal/connector/preflight"
 
 // FlushCommits is a statement that makes a session's commits wait for the local disk. It keeps a setting that also waits for
 // standbys, which is why the value cannot be a connection parameter.

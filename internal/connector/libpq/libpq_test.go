@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weir-project/weir/dispatcher/address"
-	"github.com/weir-project/weir/internal/libpq"
+	"github.com/weir-project/weir/internal/connector/libpq"
 )
 
 func parse(t *testing.T, uri string) (*pgx.ConnConfig, error) {
