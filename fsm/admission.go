@@ -305,20 +305,19 @@ func (m *AdmitOperator) validSplit() bool {
 	return n <= maxSpans && (len(m.Targets) == 0 || len(m.Targets) == n)
 }
 
-// resolveNodes binds the node names in the request to their current incarnations.
+// resolveNodes rejects a request that names an unknown node, and binds its destinations to their current incarnations. An empty
+// name stands for no node, and resolves to the zero Node.
 func (m *AdmitOperator) resolveNodes(s *State, a *admissionArgs) Verdict {
-	for _, name := range []NodeName{m.From, m.To} {
-		n, ok := s.Node(name)
-		if name != "" && !ok {
-			return rejected(UnknownNode, Facts{Node: name})
+	for _, names := range [][]NodeName{{m.From, m.To}, m.Targets} {
+		for _, name := range names {
+			if _, known := s.Node(name); name != "" && !known {
+				return rejected(UnknownNode, Facts{Node: name})
+			}
 		}
-		a.to = n
 	}
+	a.to, _ = s.Node(m.To)
 	for _, name := range m.Targets {
-		n, ok := s.Node(name)
-		if name != "" && !ok {
-			return rejected(UnknownNode, Facts{Node: name})
-		}
+		n, _ := s.Node(name)
 		a.targets = append(a.targets, Destination{Node: name, Incarnation: n.Incarnation})
 	}
 	return accepted(Facts{})
@@ -359,11 +358,11 @@ func (s *State) canTakeWork(n Node) Verdict {
 	case n.Draining:
 		return rejected(NodeDraining, nodeFacts(n))
 	case load >= p.MaxPlacementsPerNode:
-		return rejected(LimitReached, Facts{
-			Node: n.Name, Limit: "placements on one node", Have: uint64(load), Want: uint64(p.MaxPlacementsPerNode),
-		})
+		f := limitFacts("placements on one node", uint64(load), uint64(p.MaxPlacementsPerNode))
+		f.Node = n.Name
+		return rejected(LimitReached, f)
 	case s.operators.len() >= int(p.MaxOperators):
-		return rejected(LimitReached, Facts{Limit: "running operators", Have: uint64(s.operators.len()), Want: uint64(p.MaxOperators)})
+		return rejected(LimitReached, limitFacts("running operators", uint64(s.operators.len()), uint64(p.MaxOperators)))
 	default:
 		return accepted(Facts{})
 	}
@@ -437,7 +436,7 @@ const maxItems = 256
 // Items are admitted in order. An all-or-nothing batch runs on a fork, which replaces the state if every item is admitted.
 func (m *AdmitMany) apply(s *State, x entryContext) Verdict {
 	if len(m.Items) == 0 || len(m.Items) > maxItems {
-		return rejected(LimitReached, Facts{Limit: "operators in one request", Have: uint64(len(m.Items)), Want: maxItems})
+		return rejected(LimitReached, limitFacts("operators in one request", uint64(len(m.Items)), maxItems))
 	}
 	if !m.AllOrNothing {
 		items, _ := s.admitItems(m.Items, x)
@@ -446,7 +445,7 @@ func (m *AdmitMany) apply(s *State, x entryContext) Verdict {
 	trial := s.Fork()
 	items, rejectedAt := trial.admitItems(m.Items, x)
 	if rejectedAt >= 0 {
-		v := rejected(ItemRefused, Facts{Have: uint64(rejectedAt), Want: uint64(len(items)), Detail: items[rejectedAt].Reason.String()})
+		v := rejected(ItemRefused, rejectedItemFacts(items, rejectedAt))
 		v.Items = items
 		return v
 	}

@@ -47,7 +47,7 @@ func (s *State) precheck(e Entry, p *Proposal) Verdict {
 		return Verdict{Reason: StaleTerm, Facts: Facts{Term: s.meta.Term, Server: s.meta.Leader}}
 	}
 	if p.Level > s.meta.Level {
-		return Verdict{Reason: FeatureLevel, Facts: Facts{Limit: "feature level", Have: uint64(s.meta.Level), Want: uint64(p.Level)}}
+		return Verdict{Reason: FeatureLevel, Facts: FeatureLevelFacts(s.meta.Level, p.Level)}
 	}
 	if s.meta.Generation == 0 && !beforeBootstrap(p.Command) {
 		return Verdict{Reason: NotBootstrapped}

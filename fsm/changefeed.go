@@ -60,10 +60,6 @@ func (m *CreateChangefeed) check() Verdict {
 	}
 }
 
-func feedFacts(f Changefeed) Facts {
-	return Facts{Changefeed: f.Name, ChangefeedID: f.ID, Dispatcher: f.FailedBy, Limit: f.Reason, Detail: f.Detail}
-}
-
 // feedNamed finds a changefeed that has been created and not removed.
 func (s *State) feedNamed(name string) (Changefeed, Verdict) {
 	feed, ok := s.Changefeed(name)
@@ -77,7 +73,6 @@ func (s *State) feedNamed(name string) (Changefeed, Verdict) {
 }
 
 // Pausing atomically aborts the changefeed's operators, except removals, and gives each running dispatcher a Stop.
-// Facts.Have is the number of dispatchers being stopped.
 func (m *PauseChangefeed) apply(s *State, x entryContext) Verdict {
 	feed, v := s.feedNamed(m.Name)
 	if !v.OK() {
@@ -87,8 +82,8 @@ func (m *PauseChangefeed) apply(s *State, x entryContext) Verdict {
 		return rejected(feed.stoppedReason(), feedFacts(feed))
 	}
 	feed.Status, feed.StatusAt, feed.StatusBy = ChangefeedIsPaused, x.index, x.by
-	v.Facts.Have = s.stopFeed(feed, "CHANGEFEED_PAUSED", x)
-	return v
+	stopping := s.stopFeed(feed, "CHANGEFEED_PAUSED", x)
+	return accepted(pausedFacts(feed, stopping))
 }
 
 // stopFeed stores the changefeed, stops its dispatchers, and returns how many are being stopped.

@@ -25,7 +25,7 @@ func (d *data) RequireLevel(level uint32) Verdict {
 	if d.atLevel(level) {
 		return accepted(Facts{})
 	}
-	return rejected(FeatureLevel, Facts{Limit: "feature level", Have: uint64(d.meta.Level), Want: uint64(level)})
+	return rejected(FeatureLevel, FeatureLevelFacts(d.meta.Level, level))
 }
 
 // SimulateLevel applies the rules of a feature level even while the recorded level is lower. It is for scenarios and
@@ -58,13 +58,11 @@ func (m *SetFeatureLevel) apply(s *State, _ entryContext) Verdict {
 	for server := range s.Servers() {
 		known = true
 		if server.HighestLevel < m.Level {
-			return rejected(FeatureLevel, Facts{
-				Server: server.ID, Limit: "highest level of a member", Have: uint64(server.HighestLevel), Want: uint64(m.Level),
-			})
+			return rejected(FeatureLevel, levelFacts("highest level of a member", server.ID, server.HighestLevel, m.Level))
 		}
 	}
 	if !known {
-		return rejected(FeatureLevel, Facts{Limit: "announced members", Want: uint64(m.Level)})
+		return rejected(FeatureLevel, levelFacts("announced members", "", 0, m.Level))
 	}
 	if !s.atLevel(Level2) && m.Level >= Level2 {
 		s.initRewindFloors()
@@ -74,7 +72,7 @@ func (m *SetFeatureLevel) apply(s *State, _ entryContext) Verdict {
 	if needsOrigins {
 		s.initOrigins()
 	}
-	return accepted(Facts{Limit: "feature level", Have: uint64(m.Level)})
+	return accepted(FeatureLevelFacts(m.Level, 0))
 }
 
 // nextEpoch advances the sequence shared by epochs and operator ids.

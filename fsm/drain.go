@@ -41,9 +41,7 @@ func (m *ConfirmDrain) apply(s *State, x entryContext) Verdict {
 		return rejected(NodeNotDraining, nodeFacts(n))
 	}
 	if left := s.DrainLeft(n); left > 0 {
-		f := nodeFacts(n)
-		f.Have = left
-		return rejected(NotDrained, f)
+		return rejected(NotDrained, notDrainedFacts(n, left))
 	}
 	if n.DrainedAt == 0 {
 		n.DrainedAt = x.index

@@ -49,9 +49,7 @@ func (d *data) EffectMS(inc Incarnation) uint32 {
 // checkExitWait rejects an exit while the process's in-flight writes may still take effect.
 func (s *State) checkExitWait(n Node, e Exit) Verdict {
 	if want := s.EffectMS(n.Incarnation); e.WaitedMS < want {
-		f := nodeFacts(n)
-		f.Have, f.Want = uint64(e.WaitedMS), uint64(want)
-		return rejected(ExitTooRecent, f)
+		return rejected(ExitTooRecent, exitWaitFacts(n, e.WaitedMS, want))
 	}
 	return accepted(nodeFacts(n))
 }

@@ -63,7 +63,7 @@ func (d *data) ExplainDispatcherIn(n Notation, id DispatcherID) (e Explanation, 
 	for r := range d.History(id) {
 		past++
 		e.addf(r.EndedAt, "", "epoch %s on node %s, placed at entry %d, ended: %s%s; the next placement starts at %s",
-			r.Epoch, r.Node, r.PlacedAt, r.Reason, prefixed(", ", r.Detail), r.Position)
+			r.Epoch, r.Node, r.PlacedAt, r.Reason, prefixed(", ", DisplayText(r.Detail)), r.Position)
 	}
 	if !found && past > 0 {
 		e.addf(0, "", "the dispatcher no longer exists: it was removed, split or merged")
@@ -156,7 +156,7 @@ func (d *data) operatorText(op Operator) string {
 		text = fmt.Sprintf("%s %s of dispatchers %v", op.Kind, op.ID, op.Sources)
 	}
 	if op.Result != 0 {
-		return text + " ended: " + op.Result.String() + prefixed(", ", op.Reason) + prefixed(", ", op.Detail)
+		return text + " ended: " + op.Result.String() + prefixed(", ", op.Reason) + prefixed(", ", DisplayText(op.Detail))
 	}
 	if row, ok := d.WaitsFor(op); ok {
 		n, _ := d.NodeOf(row.Incarnation)
@@ -222,12 +222,12 @@ func (d *data) ExplainBarrierIn(n Notation, key BarrierKey) (e Explanation, ok b
 		e.addf(b.GrantedAt, "", "permission %d to write was granted to dispatcher %d under epoch %s", b.Permission, b.Writer, b.WriterEpoch)
 	}
 	if b.WrittenAt != 0 {
-		e.addf(b.WrittenAt, "", "%s%s", b.Result, prefixed("; ", b.Notes))
+		e.addf(b.WrittenAt, "", "%s%s", b.Result, prefixed("; ", DisplayText(b.Notes)))
 	}
 	if open {
 		d.explainOpen(&e, b, feed)
 	} else {
-		e.addf(b.EndedAt, "", "ended: %s%s", b.Result, prefixed("; ", b.Notes))
+		e.addf(b.EndedAt, "", "ended: %s%s", b.Result, prefixed("; ", DisplayText(b.Notes)))
 	}
 	if b.StuckAt != 0 {
 		e.addf(b.StuckAt, "", "its deadline has passed: it counts as stuck")

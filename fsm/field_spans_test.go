@@ -313,7 +313,7 @@ func TestField_B56_DrainDoesNotCompleteEarly(t *testing.T) {
 	confirm := func(inc fsm.Incarnation) fsm.Verdict { return c.do(&fsm.ConfirmDrain{Node: "n1", Incarnation: inc}) }
 	v := confirm(c.inc("n1"))
 	require.Equal(t, fsm.NotDrained, v.Reason)
-	require.Equal(t, uint64(2), v.Facts.Have, "one placement and one incoming move, admitted before the drain")
+	require.Equal(t, uint64(2), v.Facts.DrainLeft(), "one placement and one incoming move, admitted before the drain")
 
 	// n2 and n3 die: the Move back counts as stopped at its origin and goes on, since n1 was admitted before it drained.
 	c.expire("n2")

@@ -30,11 +30,11 @@ func (m *BeginGeneration) apply(s *State, x entryContext) Verdict {
 	if m.Why != GenerationBootstrap {
 		s.endPreviousGeneration(x)
 	}
-	return accepted(Facts{Detail: m.Cluster, Have: uint64(m.Generation)})
+	return accepted(generationFacts(m.Cluster, m.Generation, 0))
 }
 
 func (m *BeginGeneration) check(s *State) Verdict {
-	f := Facts{Detail: s.meta.Cluster, Have: uint64(s.meta.Generation), Want: uint64(m.Generation)}
+	f := generationFacts(s.meta.Cluster, s.meta.Generation, m.Generation)
 	switch {
 	case m.Why < GenerationBootstrap || m.Why > GenerationRecover:
 		return malformed("a generation begins by bootstrap, restore or recover")
@@ -101,8 +101,4 @@ func (d *data) RequestTimeMS() uint64 { return d.meta.RequestBaseMS + d.meta.Tim
 // may still write.
 func (d *data) HoldLeftMS() uint64 {
 	return d.meta.HoldUntilMS - min(d.meta.HoldUntilMS, d.meta.TimeMS)
-}
-
-func (d *data) holdFacts() Facts {
-	return Facts{Detail: d.meta.GenerationWhy.String(), Have: d.HoldLeftMS(), Want: uint64(d.meta.Generation)}
 }

@@ -85,7 +85,8 @@ func TestHazard_NothingIsPlacedUntilUnknownNodesMustHaveStopped(t *testing.T) {
 				c.unchanged(func() {
 					v := c.do(&fsm.AdmitOperator{Op: fsm.OpAdd, Dispatcher: 1, To: "n1"})
 					require.Equal(t, fsm.OldNodesMayWrite, v.Reason)
-					require.Equal(t, c.s.HoldLeftMS(), v.Facts.Have)
+					leftMS, _ := v.Facts.Hold()
+					require.Equal(t, c.s.HoldLeftMS(), leftMS)
 				})
 				require.Empty(t, c.orders("n1"))
 				c.ok(&fsm.Tick{ElapsedMS: 900})

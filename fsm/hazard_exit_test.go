@@ -84,7 +84,8 @@ func TestHazard_InFlightWritesOfAnExitedProcessAreWaitedFor(t *testing.T) {
 	c.unchanged(func() {
 		v := c.do(holder(inc, 699))
 		require.Equal(t, fsm.ExitTooRecent, v.Reason)
-		require.Equal(t, []uint64{699, 700}, []uint64{v.Facts.Have, v.Facts.Want})
+		waitedMS, requiredMS := v.Facts.ExitWaitMS()
+		require.Equal(t, []uint64{699, 700}, []uint64{waitedMS, requiredMS})
 		v = c.do(&fsm.ReportExit{Node: "w1", BootID: "boot", Exit: fsm.Exit{Incarnation: inc, WaitedMS: 20}})
 		require.Equal(t, fsm.ExitTooRecent, v.Reason)
 	})

@@ -76,7 +76,7 @@ func TestHazard_TickRejectsIndividualIncarnations(t *testing.T) {
 	both = c.all(tick, &fsm.ExpireNode{Node: "n1", Incarnation: n1, ExpectTick: first.Index})
 	require.Empty(t, both[0].RefusedNames)
 	require.Equal(t, fsm.StaleExpire, both[1].Reason)
-	require.Equal(t, both[0].Index, both[1].Facts.Have)
+	require.Equal(t, both[0].Index, both[1].Facts.LastTick())
 }
 
 // A new incarnation that registers ahead of its predecessor's tick is not renewed by that tick.
@@ -247,8 +247,9 @@ func TestHazard_ALateRetryIsRejectedNotRepeated(t *testing.T) {
 		late := c.entry(first)[0]
 		require.Equal(t, fsm.RequestTooOld, late.Reason)
 		require.False(t, late.Replayed)
-		require.Equal(t, uint64(900), late.Facts.Have)
-		require.Equal(t, uint64(901), late.Facts.Want)
+		requestMS, floorMS := late.Facts.RequestTimeMS()
+		require.Equal(t, uint64(900), requestMS)
+		require.Equal(t, uint64(901), floorMS)
 	})
 	require.Equal(t, fsm.Absent, c.row(1).Phase)
 	c.restart()

@@ -26,7 +26,8 @@ func TestMovesOnTheirWayCountAgainstTheDestinationsLimit(t *testing.T) {
 	refused := move(3)
 	require.Equal(t, fsm.LimitReached, refused.Reason, "n2 has nothing yet, and two are on their way")
 	require.Equal(t, fsm.NodeName("n2"), refused.Facts.Node)
-	require.Equal(t, uint64(2), refused.Facts.Have)
+	_, used, _ := refused.Facts.Usage()
+	require.Equal(t, uint64(2), used)
 
 	// A placed Move counts once, and a cancelled one not at all.
 	require.Equal(t, fsm.ReportCounted, c.ownerReports(fsm.ReportStopped, 1, 20))

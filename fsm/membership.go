@@ -47,8 +47,7 @@ func (m *JoinServer) apply(s *State, x entryContext) Verdict {
 	case exists && !sameDirectory:
 		return rejected(ServerExists, f)
 	case m.HighestLevel < s.meta.Level:
-		f.Limit, f.Have, f.Want = "highest level", uint64(m.HighestLevel), uint64(s.meta.Level)
-		return rejected(FeatureLevel, f)
+		return rejected(FeatureLevel, levelFacts("highest level", m.Server, m.HighestLevel, s.meta.Level))
 	}
 	row.ID, row.Address, row.HighestLevel, row.AnnouncedAt = m.Server, m.Address, m.HighestLevel, x.index
 	row.RaftAddress, row.Directory = m.RaftAddress, m.Directory

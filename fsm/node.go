@@ -73,7 +73,7 @@ func (m *RegisterNode) apply(s *State, x entryContext) Verdict {
 		}
 	}
 	if !known && !s.roomForNode() {
-		return rejected(LimitReached, Facts{Limit: "nodes", Have: uint64(s.nodes.len()), Want: uint64(s.meta.Policy.MaxNodes)})
+		return rejected(LimitReached, limitFacts("nodes", uint64(s.nodes.len()), uint64(s.meta.Policy.MaxNodes)))
 	}
 	s.meta.LastIncarnation++
 	n := Node{
@@ -117,10 +117,6 @@ func (s *State) roomForNode() bool {
 
 // ended reports whether the node's newest incarnation has expired, shut down or exited.
 func (n *Node) ended() bool { return n.Status != NodeStatusLive && n.Status != NodeStatusFenced }
-
-func nodeFacts(n Node) Facts {
-	return Facts{Node: n.Name, Incarnation: n.Incarnation, LeaseMS: n.LeaseMS, Have: n.LastTick}
-}
 
 // currentNode returns the node if inc is its newest incarnation and has not ended.
 func (s *State) currentNode(name NodeName, inc Incarnation) (Node, Verdict) {

@@ -91,8 +91,8 @@ func (m *ConfigureNode) apply(s *State, _ entryContext) Verdict {
 	return accepted(nodeFacts(n))
 }
 
-// RemoveNode forgets a node whose incarnation has ended, with its labels, weight and drain, and the pins to it. Facts.Have is
-// the number of those pins.
+// RemoveNode forgets a node whose incarnation has ended, with its labels, weight and drain, and the pins to it. [Facts.Unpinned]
+// is the number of those pins.
 //
 // An ended incarnation owns nothing, and its number is never issued again. A process that still uses it is therefore rejected
 // just as before, and must register anew.
@@ -111,7 +111,7 @@ func (m *RemoveNode) apply(s *State, _ entryContext) Verdict {
 	}
 	pins := s.pins.len()
 	s.evictNode(n)
-	return accepted(Facts{Node: n.Name, Incarnation: n.Incarnation, Have: uint64(pins - s.pins.len())})
+	return accepted(removedNodeFacts(n, pins-s.pins.len()))
 }
 
 // Kind implements [Command].

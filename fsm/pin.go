@@ -91,7 +91,7 @@ func (d *data) checkPin(row Dispatcher, name NodeName) Verdict {
 
 func (d *data) roomForPins(more int) Verdict {
 	if need := d.pins.len() + more; need > MaxPins {
-		return rejected(LimitReached, Facts{Limit: limitPins, Have: uint64(need), Want: MaxPins})
+		return rejected(LimitReached, limitFacts(limitPins, uint64(need), MaxPins))
 	}
 	return accepted(Facts{})
 }

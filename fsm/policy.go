@@ -220,7 +220,7 @@ func (d *data) DispatchersReserved() int {
 func (d *data) roomForDispatchers(more int) Verdict {
 	need, limit := uint64(d.DispatchersReserved()+more), d.meta.Policy.MaxDispatchers
 	if need > limit && (more > 0 || !d.atLevel(Level2)) {
-		return rejected(LimitReached, Facts{Limit: "dispatchers", Have: need, Want: limit})
+		return rejected(LimitReached, limitFacts("dispatchers", need, limit))
 	}
 	return accepted(Facts{})
 }

@@ -7,22 +7,24 @@ type RecordVerdict struct {
 	Facts  Facts
 }
 
-// RecordFailure records a failure with a reason code of a source or sink. Those codes are an open set, so they are
-// stored as a fact; [Verdict.Code] returns them.
+// RecordFailure records a failure with a reason code of a source or sink. Plug-ins define those codes, so they have no [Reason].
+// The verdict is stored as Malformed with the code among its facts, which no other Malformed verdict has. Use [Verdict.External]
+// and [Verdict.Code] to read it.
 func RecordFailure(code, detail string) *RecordVerdict {
-	return &RecordVerdict{Reason: Malformed, Facts: Facts{Limit: truncateUTF8(code), Detail: truncateUTF8(detail)}}
+	return &RecordVerdict{Reason: Malformed, Facts: externalFacts(truncateUTF8(code), truncateUTF8(detail))}
 }
 
 // External reports whether the verdict comes from [RecordFailure]. Its only other fact may be the node that failed.
 func (v Verdict) External() bool {
 	f := v.Facts
-	return v.Reason == Malformed && f.Limit != "" && f == Facts{Limit: f.Limit, Detail: f.Detail, Node: f.Node}
+	f.Node = ""
+	return v.Reason == Malformed && f.FailureCode() != "" && f == externalFacts(f.FailureCode(), f.Detail)
 }
 
 // Code returns the reason code that callers see.
 func (v Verdict) Code() string {
 	if v.External() {
-		return v.Facts.Limit
+		return v.Facts.FailureCode()
 	}
 	return v.Reason.String()
 }

@@ -41,17 +41,17 @@ func (s *State) deduplicate(p *Proposal, body Digest) (Verdict, bool) {
 	}
 	if known, ok := s.Request(p.Request); ok {
 		if known.Body != body {
-			return reject(RequestIDReused, Facts{Have: known.Verdict.Index})
+			return reject(RequestIDReused, reusedIDFacts(known))
 		}
 		v := known.Verdict
 		v.Replayed = true
 		return v, true
 	}
 	if p.RequestTimeMS < s.meta.RequestFloorMS {
-		return reject(RequestTooOld, Facts{Have: p.RequestTimeMS, Want: s.meta.RequestFloorMS})
+		return reject(RequestTooOld, requestTimeFacts(p.RequestTimeMS, s.meta.RequestFloorMS))
 	}
 	if now := s.RequestTimeMS(); p.RequestTimeMS > now {
-		return reject(RequestTooNew, Facts{Have: p.RequestTimeMS, Want: now})
+		return reject(RequestTooNew, requestTimeFacts(p.RequestTimeMS, now))
 	}
 	return Verdict{}, false
 }

@@ -1,6 +1,14 @@
 package fsm
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/weir-project/weir/fsm/internal/wording"
+)
+
+// DisplayText returns the text to show to users for a Detail or Notes field of the state or of a verdict. Stored text is part of
+// the state hash and cannot be reworded, so unclear phrases are replaced here. Any other text is returned unchanged.
+func DisplayText(stored string) string { return wording.Display(stored) }
 
 // Sentence returns a message for users: the outcome, any conflicting object, and the next step. It depends only on the
 // verdict, so a retry gets the same message.
@@ -9,7 +17,7 @@ func (v Verdict) Sentence() string {
 		return v.Facts.Detail
 	}
 	for _, table := range []map[Reason]func(Facts) string{
-		commonSentences(), serverSentences(), nodeSentences(), changefeedSentences(), operatorSentences(),
+		commonSentences(), generationSentences(), serverSentences(), nodeSentences(), changefeedSentences(), operatorSentences(),
 		spanSentences(), barrierSentences(), revocationSentences(), placementSentences(),
 	} {
 		if format, ok := table[v.Reason]; ok {
@@ -32,7 +40,8 @@ func (v Verdict) ItemOutcome(i int) (Item, string) {
 	f := item.Facts
 	lasting := Facts{Dispatcher: f.Dispatcher, Changefeed: f.Changefeed, Table: f.Table}
 	if item.Reason == Accepted {
-		return Item{ItemRefused, lasting}, fmt.Sprintf("not admitted because item %d was rejected", v.Facts.Have+1)
+		index, _ := v.Facts.RejectedItem()
+		return Item{ItemRefused, lasting}, fmt.Sprintf("not admitted because item %d was rejected", index+1)
 	}
 	for j, earlier := range v.Items[:i] {
 		if earlier.Reason == Accepted && (earlier.Facts.Operator == f.Operator || earlier.Facts.Dispatcher == f.Dispatcher) {
@@ -77,8 +86,9 @@ func commonSentences() map[Reason]func(Facts) string {
 		ReportInert:   singleReport,
 		ReportStale:   singleReport,
 		ItemRefused: func(f Facts) string {
+			index, items := f.RejectedItem()
 			return fmt.Sprintf("item %d of %d was rejected (%s), so none was admitted; correct it, or retry without all-or-nothing",
-				f.Have+1, f.Want, f.Detail)
+				index+1, items, f.Detail)
 		},
 		StaleTerm: func(f Facts) string {
 			return fmt.Sprintf("the proposing server is not the leader of the current term %d%s; "+
@@ -86,47 +96,59 @@ func commonSentences() map[Reason]func(Facts) string {
 				f.Term, prefixed(" of server ", string(f.Server)))
 		},
 		FeatureLevel: func(f Facts) string {
+			subject, actual, required := f.Levels()
 			return fmt.Sprintf("this needs feature level %d, the %s is %d%s; upgrade every server first, then run: weir cluster upgrade",
-				f.Want, f.Limit, f.Have, prefixed(" of ", string(f.Server)))
+				required, subject, actual, prefixed(" of ", string(f.Server)))
 		},
 		NotBootstrapped: func(f Facts) string {
 			return "the cluster has no generation yet; wait until its first leader has bootstrapped it"
 		},
 		RequestTooOld: func(f Facts) string {
+			requestMS, floorMS := f.RequestTimeMS()
 			return fmt.Sprintf("the request was built at log time %d ms, and results from before %d ms may have been evicted: "+
 				"it may have been applied already; check the state, then retry with a new request id",
-				f.Have, f.Want)
+				requestMS, floorMS)
 		},
 		RequestTooNew: func(f Facts) string {
+			requestMS, nowMS := f.RequestTimeMS()
 			return fmt.Sprintf("the request's timestamp is in the future: %d ms, but log time is %d ms; "+
 				"retry with the time from a recent response",
-				f.Have, f.Want)
+				requestMS, nowMS)
 		},
 		RequestIDReused: func(f Facts) string {
-			return fmt.Sprintf("the request id was used for a different request at log entry %d; use a new id", f.Have)
+			return fmt.Sprintf("the request id was used for a different request at log entry %d; use a new id", f.FirstUseIndex())
 		},
 		LimitReached: func(f Facts) string {
-			if f.Limit == limitPins { // not a part of the policy
-				return fmt.Sprintf("this would make %d %s, and the limit is %d; unpin some, or require labels instead", f.Have, f.Limit, f.Want)
+			name, used, limit := f.Usage()
+			if name == limitPins { // not a part of the policy
+				return fmt.Sprintf("this would make %d %s, and the limit is %d; unpin some, or require labels instead", used, name, limit)
 			}
 			return fmt.Sprintf("the limit of %s%s is reached: %d of %d; reduce usage, or raise the limit with: weir policy set",
-				f.Limit, prefixed(" for node ", string(f.Node)), f.Have, f.Want)
-		},
-		AlreadyBootstrapped: func(f Facts) string {
-			return fmt.Sprintf("the cluster %s has generation %d already; nothing was changed", f.Detail, f.Have)
-		},
-		GenerationNotNew: func(f Facts) string {
-			return fmt.Sprintf("the cluster %s has generation %d already, so %d cannot begin; "+
-				"generations are minutes of the wall clock: correct the clock, or retry in a minute",
-				f.Detail, f.Have, f.Want)
-		},
-		OldNodesMayWrite: func(f Facts) string {
-			return fmt.Sprintf("generation %d began by %s, and nodes of an earlier one may still write: nothing is placed "+
-				"for another %d s; the scheduler places everything then, or retry with a new request",
-				f.Want, f.Detail, (f.Have+999)/1000)
+				name, prefixed(" for node ", string(f.Node)), used, limit)
 		},
 		Malformed: func(f Facts) string {
-			return "the request is malformed: " + f.Detail
+			return "the request is malformed: " + DisplayText(f.Detail)
+		},
+	}
+}
+
+func generationSentences() map[Reason]func(Facts) string {
+	return map[Reason]func(Facts) string{
+		AlreadyBootstrapped: func(f Facts) string {
+			current, _ := f.Generations()
+			return fmt.Sprintf("the cluster %s has generation %d already; nothing was changed", f.Detail, current)
+		},
+		GenerationNotNew: func(f Facts) string {
+			current, requested := f.Generations()
+			return fmt.Sprintf("the cluster %s has generation %d already, so %d cannot begin; "+
+				"generations are minutes of the wall clock: correct the clock, or retry in a minute",
+				f.Detail, current, requested)
+		},
+		OldNodesMayWrite: func(f Facts) string {
+			leftMS, generation := f.Hold()
+			return fmt.Sprintf("generation %d began by %s, and nodes of an earlier one may still write: nothing is placed "+
+				"for another %d s; the scheduler places everything then, or retry with a new request",
+				generation, f.Detail, (leftMS+999)/1000)
 		},
 	}
 }
@@ -181,15 +203,16 @@ func nodeSentences() map[Reason]func(Facts) string {
 		},
 		NotDrained: func(f Facts) string {
 			return fmt.Sprintf("node %s still has %d dispatchers placed on it or moving to it; wait for them with: weir node get %s",
-				f.Node, f.Have, f.Node)
+				f.Node, f.DrainLeft(), f.Node)
 		},
 		ExitTooRecent: func(f Facts) string {
+			waitedMS, requiredMS := f.ExitWaitMS()
 			return fmt.Sprintf("the process of node %s, incarnation %s, has exited, but its last write to an "+
 				"unfenced sink may take effect for %d ms more; retry after that",
-				f.Node, f.Incarnation, f.Want-f.Have)
+				f.Node, f.Incarnation, requiredMS-waitedMS)
 		},
 		StaleExpire: func(f Facts) string {
-			return fmt.Sprintf("node %s renewed its lease at entry %d, so it is not expired", f.Node, f.Have)
+			return fmt.Sprintf("node %s renewed its lease at entry %d, so it is not expired", f.Node, f.LastTick())
 		},
 	}
 }
@@ -211,7 +234,7 @@ func changefeedSentences() map[Reason]func(Facts) string {
 		ChangefeedFailed: func(f Facts) string {
 			return fmt.Sprintf("changefeed %s has failed: %s: %s (dispatcher %d); "+
 				"fix the cause, then resume it with: weir changefeed resume %s",
-				f.Changefeed, f.Limit, f.Detail, f.Dispatcher, f.Changefeed)
+				f.Changefeed, f.FailureCode(), f.Detail, f.Dispatcher, f.Changefeed)
 		},
 		ChangefeedStopping: func(f Facts) string {
 			return fmt.Sprintf("%s %s of changefeed %s has not ended: dispatcher %d is still being stopped on node %s; "+
@@ -334,7 +357,8 @@ func spanSentences() map[Reason]func(Facts) string {
 				f.Detail, f.Dispatcher, f.Dispatcher)
 		},
 		NotAdjacent: func(f Facts) string {
-			return fmt.Sprintf("dispatchers %d and %d are not adjacent; merge only adjacent spans of one table", f.Have, f.Dispatcher)
+			return fmt.Sprintf("dispatchers %d and %d are not adjacent; merge only adjacent spans of one table",
+				f.PreviousSource(), f.Dispatcher)
 		},
 		OtherChangefeed: func(f Facts) string {
 			return fmt.Sprintf("dispatcher %d belongs to a different changefeed; merge within one table", f.Dispatcher)

@@ -38,7 +38,7 @@ func (s *State) roomFor(more int) Verdict {
 	}
 	p := s.meta.Policy
 	if s.operators.len() >= int(p.MaxOperators) {
-		return rejected(LimitReached, Facts{Limit: "running operators", Have: uint64(s.operators.len()), Want: uint64(p.MaxOperators)})
+		return rejected(LimitReached, limitFacts("running operators", uint64(s.operators.len()), uint64(p.MaxOperators)))
 	}
 	return accepted(Facts{})
 }
@@ -134,7 +134,7 @@ func (s *State) checkMerge(rows []Dispatcher) Verdict {
 		case s.feedOf(row) != s.feedOf(prev):
 			return rejected(OtherChangefeed, Facts{Dispatcher: row.ID})
 		case i > 0 && (row.Table != prev.Table || prev.Span.End == "" || prev.Span.End != row.Span.Start):
-			return rejected(NotAdjacent, Facts{Dispatcher: row.ID, Have: uint64(prev.ID)})
+			return rejected(NotAdjacent, notAdjacentFacts(prev.ID, row.ID))
 		}
 		if b, holds := s.permissionOf(row); holds {
 			return rejected(BarrierWriting, s.barrierFacts(b))

@@ -49,11 +49,11 @@ type Facts struct {
 	// Term and Server identify the current leader term.
 	Term   uint64
 	Server ServerID
-	// Limit names a limit or level, with its actual value in Have and its bound in Want. Other reasons use Have and Want for
-	// a count, log index, time or id, and Limit for a failure code; see [Verdict.Sentence].
+	// Limit, Have and Want hold a name and two numbers whose meaning depends on the verdict's reason. Read them through the
+	// accessor for that reason, such as [Facts.Usage] or [Facts.LastTick].
 	Limit      string
 	Have, Want uint64
-	// Detail is free text, such as why a command is malformed.
+	// Detail is free text, such as why a command is malformed. Pass it through [DisplayText] before showing it to users.
 	Detail string
 	// Run, At and Permission identify a barrier. At may also be a conflicting position, the start of added tables, or the
 	// position up to which dropped tables are complete.

@@ -186,7 +186,7 @@ func barrierToProto(view *fsm.View, b fsm.Barrier) *weirv1.Barrier {
 		TriggerSaid: b.TriggerSaid, Permission: b.Permission, Writer: uint64(b.Writer), WriterEpoch: uint64(b.WriterEpoch),
 		WriterNode: string(writer.Name), WriterIncarnation: uint64(b.WriterIncarnation), NotBegun: b.NotBegun, Unknown: b.Unknown,
 		OpenedAt: b.OpenedAt, GrantedAt: b.GrantedAt, WrittenAt: b.WrittenAt, EndedAt: b.EndedAt, OpenedMs: b.OpenedMS,
-		OpenedBy: uint64(b.OpenedBy), DeadlineMs: b.DeadlineMS, StuckAt: b.StuckAt, Notes: validText(b.Notes),
+		OpenedBy: uint64(b.OpenedBy), DeadlineMs: b.DeadlineMS, StuckAt: b.StuckAt, Notes: validText(fsm.DisplayText(b.Notes)),
 	}
 	if b.Status == fsm.BarrierEnded {
 		return row

@@ -81,7 +81,7 @@ func (s *Server) PauseChangefeed(
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.PauseChangefeedResponse{Header: s.verdictHeader(v), Stopping: v.Facts.Have}, nil
+	return &weirv1.PauseChangefeedResponse{Header: s.verdictHeader(v), Stopping: v.Facts.Stopping()}, nil
 }
 
 // ResumeChangefeed implements weir.v1.

@@ -110,7 +110,7 @@ func (s *Server) progress(id fsm.DispatcherID) (*weirv1.Progress, bool) {
 func recordToProto(r fsm.PlacementRecord) *weirv1.PlacementRecord {
 	return &weirv1.PlacementRecord{
 		Seq: r.Seq, Epoch: uint64(r.Epoch), Node: string(r.Node), Incarnation: uint64(r.Incarnation), HasRun: r.HasRun,
-		PlacedAt: r.PlacedAt, EndedAt: r.EndedAt, EndedMs: r.EndedMS, WallMs: r.WallMS, Reason: r.Reason, Detail: r.Detail,
+		PlacedAt: r.PlacedAt, EndedAt: r.EndedAt, EndedMs: r.EndedMS, WallMs: r.WallMS, Reason: r.Reason, Detail: fsm.DisplayText(r.Detail),
 		Position: nodewire.FromPosition(r.Position), EpochText: tokenText(r.Epoch), IncarnationText: tokenText(r.Incarnation),
 	}
 }
@@ -120,8 +120,9 @@ func operatorToProto(view *fsm.View, o fsm.Operator) *weirv1.Operator {
 		Id: uint64(o.ID), Kind: weirv1.OperatorKind(o.Kind), Dispatcher: uint64(o.Dispatcher), Changefeed: o.Changefeed,
 		Table: o.Table, From: string(o.From), FromIncarnation: uint64(o.FromIncarnation), To: string(o.To),
 		ToIncarnation: uint64(o.ToIncarnation), Epoch: uint64(o.Epoch), Aborting: o.Aborting, Drop: o.Drop, By: o.By,
-		Since: o.Since, SinceMs: o.SinceMS, Result: weirv1.OperatorResult(o.Result), Reason: o.Reason, Detail: validText(o.Detail),
-		Ended: o.Ended, EndedMs: o.EndedMS, ReplacedBy: uint64(o.ReplacedBy), WaitsFor: waitsFor(view, o), Moved: o.Moved,
+		Since: o.Since, SinceMs: o.SinceMS, Result: weirv1.OperatorResult(o.Result), Reason: o.Reason,
+		Detail: validText(fsm.DisplayText(o.Detail)),
+		Ended:  o.Ended, EndedMs: o.EndedMS, ReplacedBy: uint64(o.ReplacedBy), WaitsFor: waitsFor(view, o), Moved: o.Moved,
 		DeadlineMs: o.DeadlineMS, StuckAt: o.StuckAt, IdText: tokenText(o.ID), EpochText: tokenText(o.Epoch),
 	}
 	for _, span := range o.Spans {

@@ -267,7 +267,7 @@ type RejectedError struct {
 // Error returns the verdict's message.
 func (e *RejectedError) Error() string {
 	text := e.Verdict.Sentence()
-	if at := e.Verdict.Facts.Have; e.Verdict.Reason == fsm.ItemRefused && at < uint64(len(e.Verdict.Items)) {
+	if at, _ := e.Verdict.Facts.RejectedItem(); e.Verdict.Reason == fsm.ItemRefused && at < uint64(len(e.Verdict.Items)) {
 		_, cause := e.Verdict.ItemOutcome(int(at))
 		text += ": " + cause
 	}

@@ -108,7 +108,8 @@ func (s *Server) rejection(v fsm.Verdict) error {
 	}
 	e := &RejectedError{Verdict: v}
 	if v.Reason == fsm.ExitTooRecent {
-		e.TimeLeft = time.Duration(v.Facts.Want-v.Facts.Have) * time.Millisecond
+		waitedMS, requiredMS := v.Facts.ExitWaitMS()
+		e.TimeLeft = time.Duration(requiredMS-waitedMS) * time.Millisecond
 	}
 	if v.Reason == fsm.NodeLive && s.config.TimeLeft != nil {
 		if left, known := s.config.TimeLeft(v.Facts.Incarnation); known {

@@ -25,7 +25,7 @@ func (s *Server) RemoveNode(ctx context.Context, req *weirv1.RemoveNodeRequest) 
 	if err != nil {
 		return nil, err
 	}
-	return &weirv1.RemoveNodeResponse{Header: s.verdictHeader(v), Unpinned: v.Facts.Have}, nil
+	return &weirv1.RemoveNodeResponse{Header: s.verdictHeader(v), Unpinned: v.Facts.Unpinned()}, nil
 }
 
 // SetPlacementRules implements weir.v1.

@@ -188,8 +188,8 @@ func (s *Server) cleanUp(ctx context.Context, name string) error {
 		return advance(fsm.CleanupDone, "", "")
 	}
 	if e, ok := errors.AsType[*taskError](err); ok {
-		if f := e.record().Facts; f.Limit != feed.Reason || f.Detail != feed.Detail {
-			return errors.Join(err, advance(fsm.CleanupFailed, f.Limit, f.Detail))
+		if f := e.record().Facts; f.FailureCode() != feed.Reason || f.Detail != feed.Detail {
+			return errors.Join(err, advance(fsm.CleanupFailed, f.FailureCode(), f.Detail))
 		}
 	}
 	return err

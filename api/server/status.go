@@ -162,7 +162,7 @@ func verdictFacts(v fsm.Verdict) map[string]string {
 	putText(facts, outcome.FactLimit, f.Limit)
 	putNumber(facts, outcome.FactHave, f.Have)
 	putNumber(facts, outcome.FactWant, f.Want)
-	putText(facts, outcome.FactDetail, validText(f.Detail))
+	putText(facts, outcome.FactDetail, validText(fsm.DisplayText(f.Detail)))
 	putNumber(facts, outcome.FactRun, f.Run)
 	if f.At != (fsm.Position{}) {
 		facts[outcome.FactAt] = f.At.String()

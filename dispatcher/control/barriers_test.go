@@ -222,7 +222,7 @@ func TestHazard_BarrierReportOfAnUnissuedEpochClosesTheSession(t *testing.T) {
 	})
 }
 
-// Only the nodes that an open barrier is waiting for are polled. R44: past its deadline, the barrier is shown as stuck, with
+// Only the nodes that an open barrier is waiting for are polled. Past its deadline, the barrier is shown as stuck, with
 // the missing dispatchers.
 func TestHazard_OpenBarrierPollsMissingNodesAndShowsAsStuck(t *testing.T) {
 	inBubble(t, func(h *harness) {

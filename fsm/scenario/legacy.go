@@ -3,18 +3,29 @@ package scenario
 import (
 	"slices"
 	"strings"
+
+	"github.com/weir-project/weir/fsm/internal/wording"
 )
 
-// sameOutput compares a block's expected and actual output. It accepts the wording that explain had in the first release,
-// so that scripts recorded with that release still pass.
+// sameOutput compares a block's expected and actual output. It also accepts the wording that the verb explain had in releases
+// 40eab12 and 6a412ac, so that scripts recorded with them still pass.
 func sameOutput(want, got []string) bool {
 	return slices.EqualFunc(want, got, func(w, g string) bool {
 		if w == g {
 			return true
 		}
-		r := strings.NewReplacer(append(legacyVerdictPhrases(), legacyExplanationPhrases()...)...)
+		r := strings.NewReplacer(slices.Concat(storedPhrases(), legacyVerdictPhrases(), legacyExplanationPhrases())...)
 		return r.Replace(w) == r.Replace(g) // g too, since names and statements may contain a phrase
 	})
+}
+
+// storedPhrases returns pairs of stored and displayed text. Both releases displayed the stored text.
+func storedPhrases() []string {
+	var pairs []string
+	for _, r := range wording.Replacements() {
+		pairs = append(pairs, r.Stored, r.Displayed)
+	}
+	return pairs
 }
 
 // legacyVerdictPhrases returns pairs of former and current text of verdict sentences.

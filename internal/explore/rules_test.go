@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// change is a bug seeded in the state machine, enabled when mutant equals its id.
+// change is a bug seeded in the state machine. In new, ENABLED stands for the condition that this bug is the selected one.
 type change struct {
 	id, file, old, new string
 	// world is the world that exposes the bug, and rule the expected violation.
@@ -20,55 +20,52 @@ type change struct {
 
 func changes() []change {
 	return []change{
-		{
-			id: "R06", file: "read.go", world: "drop and add again", rule: "one writer per key",
-			old: "	if !ok || holder == row.ID {",
-			new: "	if !ok || holder == row.ID || mutant == \"R06\" { // a range is free while a removal holds it",
+		{ // A range counts as free while a removal holds it.
+			id: "held-range-free", file: "read.go", world: "drop and add again", rule: "one writer per key",
+			old: "if !ok || holder == row.ID {",
+			new: "if !ok || holder == row.ID || ENABLED {",
 		},
-		{
-			id: "R08", file: "watermark.go", world: "event of listed tables", rule: "positions never go back",
-			old: "	return row.Position.Max(feed.Watermark)",
-			new: "	if mutant == \"R08\" { // a counted waiting is forgotten with its placement\n		return feed.Watermark\n	}\n" +
-				"	return row.Position.Max(feed.Watermark)",
+		{ // The position of a counted "waiting" report ends with its placement.
+			id: "position-forgotten", file: "watermark.go", world: "event of listed tables", rule: "positions never go back",
+			old: "return row.Position.Max(feed.Watermark)",
+			new: "if ENABLED {\nreturn feed.Watermark\n}\nreturn row.Position.Max(feed.Watermark)",
 		},
-		{
-			id: "R13", file: "barrier_report.go", world: "event of unknown outcome", rule: "work in progress can finish",
-			old: "	case BarrierReportWritten, BarrierReportNotBegun, BarrierReportUnknown:\n",
-			new: "	case BarrierReportWritten, BarrierReportNotBegun, BarrierReportUnknown:\n		if mutant == \"R13\" && row.Phase != Running { // a holder that " +
-				"stops is not heard\n			return ReportInert\n		}\n",
+		{ // The reports of a permission's holder are ignored while it stops.
+			id: "stopping-holder-ignored", file: "barrier_report.go", world: "event of unknown outcome", rule: "work in progress can finish",
+			old: "return d.answerHolder(row, r.BarrierReport)",
+			new: "if ENABLED && row.Phase != Running {\nreturn ReportInert\n}\nreturn d.answerHolder(row, r.BarrierReport)",
 		},
-		{
-			id: "R16", file: "barrier_effects.go", world: "schema change and sync point at one ts",
+		{ // A table that a barrier adds starts after everything at the barrier's ts.
+			id: "added-table-starts-late", file: "barrier_effects.go", world: "schema change and sync point at one ts",
 			rule: "a table added by a barrier starts at that barrier",
-			old:  "		notes = append(notes, s.addIfFree(feed, spec, b.Key.At, x)...)",
-			new: "		at := b.Key.At\n		if mutant == \"R16\" { // a table that an event adds starts after everything at its ts\n" +
-				"			at = At(at.TS)\n		}\n		notes = append(notes, s.addIfFree(feed, spec, at, x)...)",
+			old:  "notes = append(notes, s.addIfFree(feed, spec, b.Key.At, x)...)",
+			new:  "at := b.Key.At\nif ENABLED {\nat = At(at.TS)\n}\nnotes = append(notes, s.addIfFree(feed, spec, at, x)...)",
 		},
-		{
-			id: "I11", file: "barrier.go", world: "event of listed tables", rule: "a barrier is written only after all dispatchers reach it",
-			old: "	case b.Status == BarrierCollecting && sum.behind == 0:",
-			new: "	case b.Status == BarrierCollecting && (sum.behind == 0 || mutant == \"I11\"): // granted to whoever comes first",
+		{ // The first participant to arrive gets the write permission.
+			id: "granted-early", file: "barrier.go", world: "event of listed tables",
+			rule: "a barrier is written only after all dispatchers reach it",
+			old:  "case b.Status == BarrierCollecting && sum.behind == 0:",
+			new:  "case b.Status == BarrierCollecting && (sum.behind == 0 || ENABLED):",
 		},
-		{
-			id: "R07 wait", file: "generation.go", world: "restore twice", rule: "one writer per key",
-			old: "	s.meta.HoldUntilMS = s.meta.TimeMS + HoldMS",
-			new: "	if mutant != \"R07 wait\" { // a new life places things at once\n		s.meta.HoldUntilMS = s.meta.TimeMS + HoldMS\n	}",
+		{ // A restored cluster places work at once.
+			id: "no-hold", file: "generation.go", world: "restore twice", rule: "one writer per key",
+			old: "s.meta.HoldUntilMS = s.meta.TimeMS + HoldMS",
+			new: "if !ENABLED {\ns.meta.HoldUntilMS = s.meta.TimeMS + HoldMS\n}",
 		},
-		{
-			id: "R07 numbers", file: "generation.go", world: "restore twice", rule: "no number is issued in two generations",
-			old: "	s.meta.LastIncarnation = Incarnation(token(m.Generation, 0))",
-			new: "	if mutant != \"R07 numbers\" || m.Why == GenerationBootstrap { // incarnations go on from those of the backup\n" +
-				"		s.meta.LastIncarnation = Incarnation(token(m.Generation, 0))\n	}",
+		{ // A restored cluster continues the backup's sequence of incarnations.
+			id: "incarnations-reused", file: "generation.go", world: "restore twice", rule: "no number is issued in two generations",
+			old: "s.meta.LastIncarnation = Incarnation(token(m.Generation, 0))",
+			new: "if !ENABLED || m.Why == GenerationBootstrap {\ns.meta.LastIncarnation = Incarnation(token(m.Generation, 0))\n}",
 		},
-		{
-			id: "CAS", file: "node.go", world: "leases and registrations", rule: "stale input changes nothing",
-			old: "	if n.LastTick != m.ExpectTick {",
-			new: "	if n.LastTick != m.ExpectTick && mutant != \"CAS\" { // an expiry does not look at the last tick",
+		{ // An expiry ignores the node's last tick.
+			id: "no-compare-and-set", file: "node.go", world: "leases and registrations", rule: "stale input changes nothing",
+			old: "if n.LastTick != m.ExpectTick {",
+			new: "if n.LastTick != m.ExpectTick && !ENABLED {",
 		},
-		{
-			id: "R09", file: "exit.go", world: "exits with a sink that checks no tokens", rule: "one writer per key",
+		{ // The leader does not wait for the in-flight writes of a process that has exited.
+			id: "no-exit-wait", file: "exit.go", world: "exits with a sink that checks no tokens", rule: "one writer per key",
 			old: "e.WaitedMS < want {",
-			new: "e.WaitedMS < want && mutant != \"R09\" { // nobody waits for what an ended process has sent",
+			new: "e.WaitedMS < want && !ENABLED {",
 		},
 	}
 }
@@ -112,7 +109,8 @@ func brokenExplorer(t *testing.T) string {
 			texts[c.file] = string(source)
 		}
 		require.Equal(t, 1, strings.Count(texts[c.file], c.old), "%s: %s must occur once in %s", c.id, c.old, c.file)
-		texts[c.file] = strings.Replace(texts[c.file], c.old, c.new, 1)
+		seeded := strings.ReplaceAll(c.new, "ENABLED", `(mutant == "`+c.id+`")`)
+		texts[c.file] = strings.Replace(texts[c.file], c.old, seeded, 1)
 	}
 	for file, text := range texts {
 		put(file, text)

@@ -28,7 +28,7 @@ func (e *evaluation) unresolvedFailure(row fsm.Dispatcher, progress session.Prog
 		return finding{}, false
 	}
 	return finding{
-		severity: failing, reason: last.Reason, detail: last.Detail, dispatcher: row.ID,
+		severity: failing, reason: last.Reason, detail: fsm.DisplayText(last.Detail), dispatcher: row.ID,
 		sinceMS: cmp.Or(first.WallMS, e.wall(first.EndedMS)),
 	}, true
 }

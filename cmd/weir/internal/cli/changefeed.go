@@ -378,7 +378,7 @@ func requireLevel(ctx context.Context, api *client.Client, level uint32) error {
 	if err != nil || status.GetLevel() >= level {
 		return err
 	}
-	v := fsm.Verdict{Reason: fsm.FeatureLevel, Facts: fsm.Facts{Limit: "feature level", Have: uint64(status.GetLevel()), Want: uint64(level)}}
+	v := fsm.Verdict{Reason: fsm.FeatureLevel, Facts: fsm.FeatureLevelFacts(status.GetLevel(), level)}
 	return &client.Error{Class: client.Rejected, Reason: v.Code(), Message: v.Sentence()}
 }
 
