@@ -25,7 +25,7 @@ func (s *barrier) spec() fsm.BarrierSpec {
 }
 
 func (w *worker) barrierKey(at fsm.Position) fsm.BarrierKey {
-	return fsm.BarrierKey{Changefeed: w.order.Work.ChangefeedID, Run: w.order.Work.Run, At: at}
+	return fsm.BarrierKey{Changefeed: w.work.ChangefeedID, Run: w.work.Run, At: at}
 }
 
 // detectBarrier blocks the worker if tx is a schema change or follows a sync point. It returns true if it has consumed tx or
@@ -34,7 +34,7 @@ func (w *worker) barrierKey(at fsm.Position) fsm.BarrierKey {
 // Every barrier after the ordered start position counts, even one before the sink's resume position, because the state
 // machine may not have seen it yet.
 func (w *worker) detectBarrier(tx *Transaction) bool {
-	work := &w.order.Work
+	work := w.work
 	if at, any := fsm.NextSyncPoint(work.SyncPointEvery, w.lastBarrier.Max(work.SyncPointAfter)); any && at.Less(tx.Position) {
 		w.lookahead = tx
 		w.blockAt(&barrier{key: w.barrierKey(at), midTransaction: tx.FirstTS != 0 && tx.FirstTS <= at.TS})
@@ -93,7 +93,7 @@ func (w *worker) waitAtBarrier(hard, soft context.Context) *exitStatus {
 			return nil
 		case state == StandForgotten:
 			return failed(ReasonForgotten, "the state machine has no barrier at "+bw.key.At.String()+" of changefeed "+
-				w.order.Work.Changefeed+" in this run; the dispatcher will restart from its current position")
+				w.work.Changefeed+" in this run; the dispatcher will restart from its current position")
 		}
 	}
 }
@@ -108,7 +108,7 @@ func (w *worker) passBarrier(key fsm.BarrierKey) {
 
 // advancePosition raises the reported position. All rows up to it must be written and all barriers passed.
 func (w *worker) advancePosition(to fsm.Position) {
-	if w.position().Less(to) {
+	if w.Position().Less(to) {
 		w.updateStatus(func(s *WorkerStatus) { s.Position = to })
 	}
 }
@@ -166,7 +166,7 @@ func (w *worker) tryWriteBarrier(hard, soft context.Context, p permission) (fsm.
 		ddl, recorded := w.ddl(p), false
 		c := w.call(hard, SinkCall{Kind: CallBarrier, Event: w.barrier.key, Permission: p.number}, func(ctx context.Context, a *attempt) error {
 			if w.barrier.event != nil {
-				defer w.activity.alter(w.inc.node.elapsed())()
+				defer w.activity.alter(w.node.elapsed())()
 			}
 			var err error
 			recorded, err = w.writer.WriteDDL(ctx, ddl, a.allow)
@@ -188,7 +188,7 @@ func (w *worker) tryWriteBarrier(hard, soft context.Context, p permission) (fsm.
 // w.barrier is nil afterwards.
 func (w *worker) ensureClaim(hard, soft context.Context) *exitStatus {
 	for soft.Err() == nil && w.barrier != nil {
-		if w.opening != 0 && w.opening == w.inc.gate.State().Opening {
+		if w.opening != 0 && w.opening == w.inc.Gate.State().Opening {
 			if w.awaitEffect(soft) == nil {
 				return nil
 			}
@@ -206,7 +206,7 @@ func (w *worker) ensureClaim(hard, soft context.Context) *exitStatus {
 
 // ddl builds the request to the sink. A schema change that affects no replicated table is only recorded.
 func (w *worker) ddl(p permission) DDL {
-	work := &w.order.Work
+	work := w.work
 	ddl := DDL{Key: DDLKey{Changefeed: work.Changefeed, Run: work.Run, Position: w.barrier.key.At}}
 	if w.barrier.event != nil || w.tracker != nil {
 		for _, ref := range p.tables {
@@ -226,13 +226,13 @@ func (w *worker) ddl(p permission) DDL {
 
 // recordBarrier adds a step to the ledger, if there is one.
 func (w *worker) recordBarrier(kind BarrierStepKind, key fsm.BarrierKey, permission uint64, recorded bool) {
-	n := w.inc.node
+	n := w.node
 	if n.cfg.Ledger == nil {
 		return
 	}
 	n.cfg.Ledger.Event(BarrierStep{
-		Kind: kind, Node: n.cfg.Node, Incarnation: w.inc.id, Dispatcher: w.pair.Dispatcher, Epoch: w.pair.Epoch,
-		Changefeed: w.order.Work.Changefeed, Key: key, Permission: permission, Recorded: recorded, At: n.cfg.Clock.Now(),
+		Kind: kind, Node: n.cfg.Node, Incarnation: w.inc.ID, Dispatcher: w.pair.Dispatcher, Epoch: w.pair.Epoch,
+		Changefeed: w.work.Changefeed, Key: key, Permission: permission, Recorded: recorded, At: n.cfg.Clock.Now(),
 	})
 }
 

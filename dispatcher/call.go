@@ -22,6 +22,9 @@ const (
 	resultHalted        // stopped or dropped
 )
 
+// errWorkerStopped is the result of allow after its call has returned, or after the worker has disabled its writes.
+var errWorkerStopped = errors.New("the dispatcher has stopped")
+
 // attempt is the state of one sink call, shared with its allow callback.
 type attempt struct {
 	gate   *fence.Gate
@@ -37,7 +40,7 @@ type attempt struct {
 // allow is called by the sink immediately before each side effect. The lease check comes last, to keep it as close to the
 // effect as possible.
 func (a *attempt) allow() error {
-	a.worker.activity.proceed(a.worker.inc.node.elapsed())
+	a.worker.activity.proceed(a.worker.node.elapsed())
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.returned || a.worker.writesDisabled.Load() {
@@ -92,8 +95,8 @@ type callResult struct {
 // call makes one sink call, with a context that is cancelled when the gate closes. Calls other than claims require a claim
 // made under the gate's current opening.
 func (w *worker) call(hard context.Context, c SinkCall, do func(ctx context.Context, a *attempt) error) callResult {
-	n := w.inc.node
-	ctx, opening, release, err := w.inc.gate.Bind(hard)
+	n := w.node
+	ctx, opening, release, err := w.inc.Gate.Bind(hard)
 	if err != nil {
 		return callResult{resultPaused, CallRefused, err}
 	}
@@ -101,13 +104,13 @@ func (w *worker) call(hard context.Context, c SinkCall, do func(ctx context.Cont
 	if c.Kind != CallClaim && opening != w.opening {
 		return callResult{resultPaused, CallRefused, fence.ErrReopened}
 	}
-	c.Node, c.Incarnation, c.Dispatcher = n.cfg.Node, w.inc.id, w.pair.Dispatcher
-	c.Sink, c.Table, c.Span = w.order.Work.Sink, w.table().table, w.order.Work.Span
+	c.Node, c.Incarnation, c.Dispatcher = n.cfg.Node, w.inc.ID, w.pair.Dispatcher
+	c.Sink, c.Table, c.Span = w.work.Sink, w.table().table, w.work.Span
 	c.Token, c.Opening, c.Begun = Token{w.pair.Epoch, w.claimed}, opening, n.cfg.Clock.Now()
 	if n.cfg.Ledger != nil {
 		n.cfg.Ledger.Attempt(c)
 	}
-	a := &attempt{gate: w.inc.gate, clock: n.cfg.Clock, worker: w, call: c}
+	a := &attempt{gate: w.inc.Gate, clock: n.cfg.Clock, worker: w, call: c}
 	unguard := w.guardCall(ctx)
 	err = do(ctx, a)
 	unguard()
@@ -124,7 +127,7 @@ func (w *worker) call(hard context.Context, c SinkCall, do func(ctx context.Cont
 
 // guardCall aborts the process if a call is still running Limits.CloseBound after the lease lapsed.
 func (w *worker) guardCall(ctx context.Context) (unguard func()) {
-	n := w.inc.node
+	n := w.node
 	returned, watched := make(chan struct{}), make(chan struct{})
 	cancel := context.AfterFunc(ctx, func() {
 		defer close(watched)
@@ -136,7 +139,7 @@ func (w *worker) guardCall(ctx context.Context) (unguard func()) {
 		select {
 		case <-returned:
 		case <-timer.C():
-			n.abort(w.overdue("the closing of the gate"))
+			n.runtime.Abort(w.overdueMessage("the closing of the gate"))
 			<-returned
 		}
 	})
@@ -150,10 +153,10 @@ func (w *worker) guardCall(ctx context.Context) (unguard func()) {
 
 // countCall updates the counters, and records whether the call may still take effect after it has returned.
 func (w *worker) countCall(c SinkCall) {
-	w.inc.node.count(func(s *Counters) { s.add(c) })
+	w.node.count(func(s *Counters) { s.add(c) })
 	w.recordSlack(&c)
 	if fenced, ok := errors.AsType[*FencedError](c.Err); ok {
-		w.inc.node.observeGeneration(fenced.Found.Epoch.Generation())
+		w.node.runtime.ObserveGeneration(fenced.Found.Epoch.Generation())
 	}
 	if c.Outcome == CallUnknown && w.margin > 0 {
 		w.inDoubtSince = &c.Returned
@@ -210,7 +213,7 @@ func (c *Counters) add(call SinkCall) {
 // returns.
 func (w *worker) claim(hard, soft context.Context) *exitStatus {
 	for {
-		if _, err := w.inc.gate.WaitOpen(soft); err != nil {
+		if _, err := w.inc.Gate.WaitOpen(soft); err != nil {
 			return stopped()
 		}
 		if err := w.awaitEffect(soft); err != nil {
@@ -240,7 +243,7 @@ func (w *worker) handleFailure(soft context.Context, kind CallKind, c callResult
 	switch c.result {
 	case resultPaused:
 		w.opening = 0
-		if _, err := w.inc.gate.WaitOpen(soft); err != nil {
+		if _, err := w.inc.Gate.WaitOpen(soft); err != nil {
 			return stopped()
 		}
 		return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/noderuntime"
 )
 
 // Dialer connects a node to the leader. Each call must locate the current leader, and must return when its context is done
@@ -36,7 +37,7 @@ type LockIdentity struct {
 }
 
 // Proves reports whether holding the lock proves that no other process holds it.
-func (l LockIdentity) Proves() bool { return l.BootID != "" && l.Inode != 0 }
+func (l LockIdentity) Proves() bool { return noderuntime.LockIdentity(l).Proves() }
 
 // Config configures a Node. Node, Dialer, Sources and Sinks are required. The other fields have defaults that suit a worker
 // on one machine.
@@ -122,13 +123,14 @@ type Limits struct {
 
 // DefaultLimits returns limits for a node with up to a few thousand dispatchers.
 func DefaultLimits() Limits {
+	r := noderuntime.DefaultLimits()
 	return Limits{
 		ConcurrentStarts: 16, StartPatience: 2 * time.Second, StartTimeout: 30 * time.Second,
 		BatchRows: 8000, ProgressDelay: time.Second,
-		Retries: 5, BackoffMin: 50 * time.Millisecond, BackoffMax: time.Second,
-		StopGrace: time.Second, LastWord: 2 * time.Second, StopDeadline: 10 * time.Second, CloseBound: 10 * time.Second,
-		RegisterTimeout: 5 * time.Second, GoodbyeTimeout: 5 * time.Second,
-		ReportRepeat: 500 * time.Millisecond,
+		Retries: 5, BackoffMin: r.BackoffMin, BackoffMax: r.BackoffMax,
+		StopGrace: r.StopGrace, LastWord: 2 * time.Second, StopDeadline: r.StopDeadline, CloseBound: r.CloseBound,
+		RegisterTimeout: r.RegisterTimeout, GoodbyeTimeout: r.GoodbyeTimeout,
+		ReportRepeat: r.ReportRepeat,
 	}
 }
 
@@ -154,6 +156,7 @@ func (l Limits) withDefaults() Limits {
 	}
 }
 
+// withDefaults fills in the fields that workers use. The runtime has its own defaults for the others.
 func (c Config) withDefaults() Config {
 	if c.Clock == nil {
 		c.Clock = clock.System()
@@ -161,17 +164,8 @@ func (c Config) withDefaults() Config {
 	if c.Timers == nil {
 		c.Timers = clock.SystemTimers{}
 	}
-	if c.Timing == (fence.Timing{}) {
-		c.Timing = fence.DefaultTiming()
-	}
 	if c.Wall == nil {
 		c.Wall = func() int64 { return clock.Wall().UnixMilli() }
-	}
-	if c.Reason == nil {
-		c.Reason = reasonCode
-	}
-	if c.Logger == nil {
-		c.Logger = hclog.NewNullLogger()
 	}
 	c.Limits = c.Limits.withDefaults()
 	return c
@@ -181,71 +175,48 @@ func (c *Config) schemes() *session.Schemes {
 	return session.NewSchemes(c.SourceSchemes, c.SinkSchemes)
 }
 
-// reasonCode is the default of Config.Reason.
-func reasonCode(err error) string {
-	if e, ok := errors.AsType[interface {
-		error
-		ReasonCode() string
-	}](err); ok {
-		return e.ReasonCode()
+// runtimeConfig returns the settings of the node runtime, which validates them.
+func (c *Config) runtimeConfig(declared fsm.Labels, newWorkload func(*noderuntime.Incarnation) noderuntime.Workload) noderuntime.Config {
+	r := noderuntime.Config{
+		Node: c.Node, Dialer: c.Dialer, NewWorkload: newWorkload, Callee: "sink",
+		Cluster: c.Cluster, Address: c.Address, Lock: noderuntime.LockIdentity(c.Lock),
+		Labels: declared, Weight: c.Weight, Schemes: c.schemes(),
+		Clock: c.Clock, Timers: c.Timers, Timing: c.Timing, Logger: c.Logger,
+		Reason: c.Reason, WaitForName: c.WaitForName, Abort: c.Abort,
+		Limits: noderuntime.Limits{
+			BackoffMin: c.Limits.BackoffMin, BackoffMax: c.Limits.BackoffMax,
+			StopGrace: c.Limits.StopGrace, StopDeadline: c.Limits.StopDeadline, CloseBound: c.Limits.CloseBound,
+			RegisterTimeout: c.Limits.RegisterTimeout, GoodbyeTimeout: c.Limits.GoodbyeTimeout,
+			ReportRepeat: c.Limits.ReportRepeat,
+		},
 	}
-	return ""
+	if c.Ledger != nil {
+		r.OnGateEdge = c.Ledger.Gate
+	}
+	return r
 }
 
-// validate returns an error for the first missing or invalid field.
+// validate returns an error for the first missing or invalid field among those that only replication uses.
 func (c *Config) validate() error {
-	for _, m := range []struct {
-		missing bool
-		what    string
-	}{
-		{c.Node == "", "Node"},
-		{c.Dialer == nil, "Dialer"},
-		{c.Sources == nil, "Sources"},
-		{c.Sinks == nil, "Sinks"},
-	} {
-		if m.missing {
-			return fmt.Errorf("configure node: %s is required", m.what)
-		}
+	switch {
+	case c.Sources == nil:
+		return errors.New("configure node: Sources is required")
+	case c.Sinks == nil:
+		return errors.New("configure node: Sinks is required")
 	}
 	for _, scheme := range slices.Concat(c.SourceSchemes, c.SinkSchemes) {
 		if scheme == "" || scheme != session.SchemeOf(scheme) || !utf8.ValidString(scheme) {
 			return fmt.Errorf("configure node %s: %q is not a URI scheme; use the part of the URI before the colon", c.Node, scheme)
 		}
 	}
-	if c.Weight > fsm.MaxWeight {
-		return fmt.Errorf("configure node %s: Weight %d is above %d", c.Node, c.Weight, fsm.MaxWeight)
-	}
-	if err := c.Timing.Validate(); err != nil {
-		return fmt.Errorf("configure node %s: %w", c.Node, err)
-	}
-	return c.Limits.validate()
-}
-
-func (l Limits) validate() error {
-	for _, p := range []struct {
-		name  string
-		value int64
-	}{
-		{"ConcurrentStarts", int64(l.ConcurrentStarts)},
-		{"StartPatience", int64(l.StartPatience)},
-		{"StartTimeout", int64(l.StartTimeout)},
-		{"BatchRows", int64(l.BatchRows)},
-		{"BatchDelay", int64(l.BatchDelay)},
-		{"ProgressDelay", int64(l.ProgressDelay)},
-		{"Retries", int64(l.Retries)},
-		{"BackoffMin", int64(l.BackoffMin)},
-		{"BackoffMax", int64(l.BackoffMax)},
-		{"StopGrace", int64(l.StopGrace)},
-		{"LastWord", int64(l.LastWord)},
-		{"StopDeadline", int64(l.StopDeadline)},
-		{"CloseBound", int64(l.CloseBound)},
-		{"RegisterTimeout", int64(l.RegisterTimeout)},
-		{"GoodbyeTimeout", int64(l.GoodbyeTimeout)},
-		{"ReportRepeat", int64(l.ReportRepeat)},
-	} {
-		if p.value < 0 {
-			return fmt.Errorf("configure node: Limits.%s is %d; set it above zero, or to zero for the default", p.name, p.value)
-		}
-	}
-	return nil
+	return cmp.Or(
+		noderuntime.CheckLimit("ConcurrentStarts", c.Limits.ConcurrentStarts),
+		noderuntime.CheckLimit("StartPatience", c.Limits.StartPatience),
+		noderuntime.CheckLimit("StartTimeout", c.Limits.StartTimeout),
+		noderuntime.CheckLimit("BatchRows", c.Limits.BatchRows),
+		noderuntime.CheckLimit("BatchDelay", c.Limits.BatchDelay),
+		noderuntime.CheckLimit("ProgressDelay", c.Limits.ProgressDelay),
+		noderuntime.CheckLimit("Retries", c.Limits.Retries),
+		noderuntime.CheckLimit("LastWord", c.Limits.LastWord),
+	)
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/internal/noderuntime"
 )
 
 // copyMeter measures the rate of a copy from its first observation on, which may include rows of earlier placements.
@@ -45,6 +46,6 @@ func (a *activity) reportGaps(now time.Duration, s *WorkerStatus, p *session.Pro
 	case awaitsCopy:
 		p.Copying = true
 	default:
-		p.SkipReason, p.SkipDetail = s.SkipReason, truncateDetail(s.SkipDetail)
+		p.SkipReason, p.SkipDetail = s.SkipReason, noderuntime.TruncateDetail(s.SkipDetail)
 	}
 }

@@ -181,17 +181,17 @@ func (f *fencing) lose(kind fenceKind, all []*breakpoint) {
 		f.shut(all)
 	}
 	old := f.node.Status().Incarnation
-	first := f.node.current
+	first := f.node.runtime.Current()
 	f.end(kind)
 	before := f.reports(all)
 	for _, s := range all {
 		s.change(func() { s.over = true })
 	}
 	late := f.breakpoint(9, running, false)
-	first.applyOrders(session.Orders{Term: 99, Index: 1 << 40, Orders: []fsm.Order{late.order()}}) // a delayed message
-	first.mu.Lock()
-	require.NotContains(f.t, first.placements.List(), pairOf(late.id, late.epoch), "nothing is registered any more")
-	first.mu.Unlock()
+	first.ApplyOrders(session.Orders{Term: 99, Index: 1 << 40, Orders: []fsm.Order{late.order()}}) // a delayed message
+	first.Lock()
+	require.NotContains(f.t, first.Table().List(), pairOf(late.id, late.epoch), "nothing is registered any more")
+	first.Unlock()
 	f.leader.set(func() { f.leader.acks = true })
 	pass(400 * time.Millisecond)
 	require.Greater(f.t, f.node.Status().Incarnation, old, "nothing delays the next incarnation")
@@ -206,7 +206,7 @@ func (f *fencing) lose(kind fenceKind, all []*breakpoint) {
 // end ends the incarnation, retrying in the next session if the current one is broken.
 func (f *fencing) end(kind fenceKind) {
 	f.t.Helper()
-	gate := f.node.current.gate
+	gate := f.node.runtime.Current().Gate
 	if kind == stall {
 		f.leader.set(func() { f.leader.acks = false })
 		pass(250 * time.Millisecond)

@@ -113,15 +113,15 @@ func TestField_B41_TheWritePathClosesAtTheDeadlineWhateverHangs(t *testing.T) {
 		r.leader.set(func() {
 			r.leader.acks, r.leader.ackReports, r.leader.openErr = false, false, errors.New("no route to host")
 		})
-		half := r.node.current
+		half := r.node.runtime.Current()
 		deadline := r.leader.leaseEnd()
 		time.Sleep(time.Until(deadline) - time.Nanosecond)
 		synctest.Wait()
-		require.NoError(t, half.gate.Allow(0))
+		require.NoError(t, half.Gate.Allow(0))
 		time.Sleep(time.Nanosecond)
 		synctest.Wait()
-		require.ErrorIs(t, half.gate.Allow(0), fence.ErrLapsed, "the gate closes at its deadline without waiting")
-		half.applyOrders(session.Orders{Term: 3, Index: 1 << 30, Orders: []fsm.Order{startOrder(2, 60)}})
+		require.ErrorIs(t, half.Gate.Allow(0), fence.ErrLapsed, "the gate closes at its deadline without waiting")
+		half.ApplyOrders(session.Orders{Term: 3, Index: 1 << 30, Orders: []fsm.Order{startOrder(2, 60)}})
 		pass(30 * time.Second)
 		require.Equal(t, 1, w.count(stageSinkOpen), "no call starts while the gate is closed")
 		for _, e := range w.writes() {

@@ -13,11 +13,11 @@ const gapCheckPeriod = 15 * time.Second
 
 // gapCheckDue returns a channel that fires when checkForGaps should run. It is nil for a worker that cannot have gaps.
 func (w *worker) gapCheckDue() <-chan time.Time {
-	if w.tracker == nil || w.order.Work.Trigger {
+	if w.tracker == nil || w.work.Trigger {
 		return nil
 	}
 	if w.gapTimer == nil {
-		w.gapTimer = w.inc.node.cfg.Timers.NewTimer(gapCheckPeriod)
+		w.gapTimer = w.node.cfg.Timers.NewTimer(gapCheckPeriod)
 	}
 	return w.gapTimer.C()
 }
@@ -25,7 +25,7 @@ func (w *worker) gapCheckDue() <-chan time.Time {
 // checkForGaps reopens the source if the span has a gap although the worker is neither copying nor skipping it.
 func (w *worker) checkForGaps(soft context.Context) *exitStatus {
 	w.gapTimer.Reset(gapCheckPeriod)
-	if _, copying := w.activity.copyTime(w.inc.node.elapsed()); copying || SkipOf(w.gaps) != nil {
+	if _, copying := w.activity.copyTime(w.node.elapsed()); copying || SkipOf(w.gaps) != nil {
 		return nil
 	}
 	// A failure must not hold up the rows or count against the placement: the next check repeats this one.

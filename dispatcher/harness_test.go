@@ -14,12 +14,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/dispatcher/internal/placement"
 	"github.com/weir-project/weir/dispatcher/schema"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/noderuntime/placement"
 )
 
 var errBroken = errors.New("stream is broken")
@@ -62,6 +62,16 @@ func (p *pipe) Recv() (session.FromLeader, error) {
 }
 
 func (p *pipe) Close() { p.once.Do(func() { close(p.broken) }) }
+
+// The reason codes with which the fake cluster rejects a node.
+const (
+	codeStaleIncarnation = "STALE_INCARNATION"
+	codeNodeExpired      = "NODE_EXPIRED"
+	codeNodeLive         = "NODE_LIVE"
+)
+
+// The limits on a heartbeat's progress entries: in all, and for those that only advance a position.
+const maxProgress, maxIdleProgress = 256, 8
 
 // codeError is a rejection with a reason code.
 type codeError string
@@ -207,7 +217,7 @@ func (l *leader) respond(p *pipe, m *session.BarrierReport) {
 	p.down <- session.FromLeader{Barrier: &session.BarrierAnswer{Term: l.term, Index: l.index, Seq: m.Seq, Answers: answers}}
 }
 
-// always returns the same result forevery placement.
+// always returns the same result for every placement.
 func always(answer fsm.Reason) func(r *fsm.BarrierReport) []fsm.Reason {
 	return func(r *fsm.BarrierReport) []fsm.Reason {
 		if r.All {

@@ -12,10 +12,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/dispatcher/internal/placement"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/noderuntime/placement"
 )
 
 var startFailedOnly = []fsm.ReportKind{fsm.ReportStartFailed}
@@ -77,10 +77,10 @@ func TestHazard_LateStartOfADeposedLeaderNeverRevivesAPlacement(t *testing.T) {
 			r.leader.current.Close() // and the one after it with the deposed one
 			pass(time.Second)
 			if forgetful { // the mutant: the ack removes the tombstone without raising the floor
-				l := r.node.current
-				l.mu.Lock()
-				l.placements = placement.NewTable()
-				l.mu.Unlock()
+				inc := r.node.runtime.Current()
+				inc.Lock()
+				*inc.Table() = *placement.NewTable()
+				inc.Unlock()
 			}
 			r.leader.orderAt(old, startOrder(1, 50))
 			pass(time.Second)
@@ -105,7 +105,7 @@ func TestHazard_AnAckAfterTheRejectionReopensNothing(t *testing.T) {
 		pass(time.Second)
 		r.leader.set(func() { r.leader.acks = false })
 		pass(300 * time.Millisecond)
-		first, p := r.node.current, r.leader.current
+		first, p := r.node.runtime.Current(), r.leader.current
 		last := r.leader.heartbeat().Seq
 		r.leader.set(func() { // no new incarnation for a while
 			r.leader.reject = func(int) error { return codeError(codeNodeLive) }
@@ -113,9 +113,9 @@ func TestHazard_AnAckAfterTheRejectionReopensNothing(t *testing.T) {
 		r.leader.fence()
 		p.down <- session.FromLeader{Ack: &session.Ack{Seq: last, Term: r.leader.term, Index: 999}}
 		pass(100 * time.Millisecond)
-		require.Equal(t, fence.Fenced, first.gate.State().State)
-		require.Equal(t, fence.AckFenced, first.gate.Acked(fence.Ack{Incarnation: 41, Seq: last, Term: 9}))
-		require.ErrorIs(t, first.gate.Allow(0), fence.ErrFenced)
+		require.Equal(t, fence.Fenced, first.Gate.State().State)
+		require.Equal(t, fence.AckFenced, first.Gate.Acked(fence.Ack{Incarnation: 41, Seq: last, Term: 9}))
+		require.ErrorIs(t, first.Gate.Allow(0), fence.ErrFenced)
 		open, closes, _ := w.openWriters()
 		require.Equal(t, [2]int{0, 1}, [2]int{open, closes}, "everything has been dropped")
 
@@ -395,12 +395,12 @@ func TestHazard_OrdersOfALostIncarnationStartNothing(t *testing.T) {
 		w := newWorld(tx(10, 1))
 		r := newRig(t, w, nil)
 		pass(500 * time.Millisecond)
-		first := r.node.current
+		first := r.node.runtime.Current()
 		r.leader.fence()
 		r.leader.order(startOrder(1, 50)) // follows the rejection in the same session
 		pass(time.Second)
 		require.Equal(t, fsm.Incarnation(42), r.node.Status().Incarnation)
-		first.applyOrders(session.Orders{Term: 99, Index: 9999, Orders: []fsm.Order{startOrder(2, 51)}}) // a slow receive goroutine
+		first.ApplyOrders(session.Orders{Term: 99, Index: 9999, Orders: []fsm.Order{startOrder(2, 51)}}) // a slow receive goroutine
 		pass(time.Second)
 		require.Zero(t, w.count(stageSinkOpen))
 		require.Zero(t, r.node.Status().Ranges)
@@ -482,7 +482,7 @@ func TestField_B12_StoppedIsReportedOnlyWhenNoHandlerCanStart(t *testing.T) {
 		for _, allow := range handlers {
 			require.ErrorIs(t, allow(), errWorkerStopped)
 		}
-		require.NoError(t, r.node.current.gate.Allow(0), "the lease was valid throughout")
+		require.NoError(t, r.node.runtime.Current().Gate.Allow(0), "the lease was valid throughout")
 		require.NoError(t, r.stop())
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/noderuntime"
 	"github.com/weir-project/weir/internal/shellword"
 )
 
@@ -87,25 +88,25 @@ func (l *lossWatch) due() <-chan time.Time {
 	return l.timer.C()
 }
 
-func (w *worker) replaying() bool { return w.position().Less(w.loss.reached) }
+func (w *worker) replaying() bool { return w.Position().Less(w.loss.reached) }
 
 // trustIfReplayed stops reporting the sink as incomplete once it has all that it had lost.
 func (w *worker) trustIfReplayed() {
 	if !w.replaying() {
-		w.activity.trust(w.inc.node.elapsed())
+		w.activity.trust(w.node.elapsed())
 	}
 }
 
 // claimAtSink makes the sink call of a claim.
 func (w *worker) claimAtSink(ctx context.Context, token Token, allow func() error) (Resumed, error) {
-	work := &w.order.Work
+	work := w.work
 	if w.loss.detector == nil {
 		resume, err := w.writer.Claim(ctx, token, work.Start, allow)
 		// The sink does not record a barrier that was just passed, so its position may be lower than the worker's.
-		lost := w.prefetch != nil && resume.Less(w.position()) && resume.Less(w.sinkPos)
+		lost := w.prefetch != nil && resume.Less(w.Position()) && resume.Less(w.sinkPos)
 		return Resumed{Position: resume, Lost: lost}, err
 	}
-	w.loss.reached = w.loss.reached.Max(w.position())
+	w.loss.reached = w.loss.reached.Max(w.Position())
 	want := Acknowledged{Origin: work.Start, Position: w.loss.reached}
 	if work.Written {
 		want.Origin = work.Origin
@@ -115,7 +116,7 @@ func (w *worker) claimAtSink(ctx context.Context, token Token, allow func() erro
 
 // replayFrom continues from the position of a sink that has lost writes.
 func (w *worker) replayFrom(soft context.Context, resume fsm.Position) *exitStatus {
-	w.log.Warn("the sink has lost writes; rereading the source", "sink has", resume.String(), "written", w.position().String())
+	w.log.Warn("the sink has lost writes; rereading the source", "sink has", resume.String(), "written", w.Position().String())
 	w.updateStatus(func(s *WorkerStatus) {
 		s.Positioned = true
 		if resume.Less(s.Position) {
@@ -123,7 +124,7 @@ func (w *worker) replayFrom(soft context.Context, resume fsm.Position) *exitStat
 		}
 	})
 	if w.replaying() {
-		w.activity.suspect(w.inc.node.elapsed(), ReasonSinkWentBack, fmt.Sprintf(
+		w.activity.suspect(w.node.elapsed(), ReasonSinkWentBack, fmt.Sprintf(
 			"the sink has gone back from position %v to %v, as after a failover or a restore; the lost changes are being written again",
 			w.loss.reached, resume))
 	}
@@ -138,7 +139,7 @@ func (w *worker) checkReplayable(tx *Transaction) error {
 	if w.loss.detector == nil || tx.Event == nil || w.lastBarrier.Less(tx.Position) || !w.sinkPos.Less(tx.Position) {
 		return nil
 	}
-	return SinkLostCommits(w.order.Work.Changefeed, fmt.Sprintf("the schema change at %v cannot be replayed", tx.Position))
+	return SinkLostCommits(w.work.Changefeed, fmt.Sprintf("the schema change at %v cannot be replayed", tx.Position))
 }
 
 // probeIfIdle checks the sink unless a write has done so recently.
@@ -154,7 +155,7 @@ func (w *worker) probeIfIdle(hard, soft context.Context) *exitStatus {
 
 // probe checks the sink. After any error it claims again, which finds out what the sink has and may reopen the source.
 func (w *worker) probe(hard, soft context.Context) *exitStatus {
-	n := w.inc.node
+	n := w.node
 	w.activity.write(n.elapsed(), n.cfg.Wall(), nil)
 	identified, err := w.loss.detector.Probe(soft)
 	switch {
@@ -186,10 +187,10 @@ func (w *worker) clearLastError() {
 // would each fill their own SQLite file. The worker is reported as running first, because the scheduler limits concurrent starts
 // and may place the trigger last.
 func (w *worker) awaitIdentity(hard, soft context.Context) *exitStatus {
-	n := w.inc.node
+	n := w.node
 	began := n.elapsed()
 	for attempt := 1; w.loss.detector != nil && !w.loss.identified; attempt++ {
-		delay := backoff(w.pair.Epoch.String(), attempt, 5*time.Millisecond, time.Second)
+		delay := noderuntime.Backoff(w.pair.Epoch.String(), attempt, 5*time.Millisecond, time.Second)
 		if clock.Sleep(soft, n.cfg.Timers, delay) != nil {
 			return stopped()
 		}

@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weir-project/weir/dispatcher/internal/placement"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/noderuntime/placement"
 )
 
 var (
@@ -590,23 +590,6 @@ func TestInvalidConfigurationNamesTheField(t *testing.T) {
 			require.ErrorContains(t, err, want)
 		}
 	})
-}
-
-func TestBackoffGrowsIsBoundedAndSpreads(t *testing.T) {
-	least, most := 50*time.Millisecond, time.Second
-	seen := make(map[time.Duration]bool)
-	for n := 1; n < 100; n++ {
-		d := backoff("n1", n, least, most)
-		require.GreaterOrEqual(t, d, least/2)
-		require.LessOrEqual(t, d, most)
-		if n > 6 {
-			require.GreaterOrEqual(t, d, most/2)
-		}
-		seen[d] = true
-		require.Equal(t, d, backoff("n1", n, least, most))
-	}
-	require.Greater(t, len(seen), 50)
-	require.NotEqual(t, backoff("n1", 7, least, most), backoff("n2", 7, least, most))
 }
 
 // The node's and the servers' settings are each valid, but together they would pause a healthy node.

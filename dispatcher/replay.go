@@ -59,7 +59,7 @@ func (w *worker) readHistory(ctx context.Context, after fsm.Position) (History, 
 // openReader opens the source. If the source has discarded the start position, it also returns the barriers that precede
 // the reader's first transaction.
 func (w *worker) openReader(ctx context.Context, source Source, spec SourceSpec, history *History) (Reader, []Transaction, error) {
-	work := &w.order.Work
+	work := w.work
 	if err := history.checkSpan(work, spec.Written); err != nil {
 		if spec.Replay {
 			err = SinkLostCommits(work.Changefeed, fmt.Sprintf("a schema change of table %v was applied without them", tableOf(work)))
@@ -146,7 +146,7 @@ func (w *worker) checkUnclaimed(ctx context.Context, watermark fsm.Position) *ex
 	if !allBefore(w.prefetch.unclaimed, watermark) {
 		return nil
 	}
-	history, end := w.readHistory(ctx, w.order.Work.Start)
+	history, end := w.readHistory(ctx, w.work.Start)
 	w.prefetch.unclaimed = history.Unclaimed
 	if !allBefore(history.Unclaimed, watermark) {
 		return end

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/weir-project/weir/internal/noderuntime"
 	"github.com/weir-project/weir/internal/shellword"
 )
 
@@ -13,21 +14,21 @@ func (w *worker) tracksCopies(ctx context.Context, sink SinkProperties) (bool, *
 	if !sink.TracksCopies {
 		return false, nil
 	}
-	source, err := w.inc.node.cfg.Sources(w.order.Work.Source)
+	source, err := w.node.cfg.Sources(w.work.Source)
 	copier, track := source.(CopySource)
 	if err == nil && track {
 		spec := w.sourceSpec()
-		spec.Start = w.order.Work.Start
+		spec.Start = w.work.Start
 		track, err = copier.TracksCopies(ctx, spec)
 	}
 	if err != nil {
-		return false, exitStatusOf(fmt.Errorf("open source %s: %w", w.order.Work.Source, err), ReasonSource)
+		return false, exitStatusOf(fmt.Errorf("open source %s: %w", w.work.Source, err), ReasonSource)
 	}
 	return track, nil
 }
 
 func (w *worker) readGaps(ctx context.Context) ([]Gap, *exitStatus) {
-	if w.tracker == nil || w.order.Work.Trigger {
+	if w.tracker == nil || w.work.Trigger {
 		return nil, nil
 	}
 	for {
@@ -70,7 +71,7 @@ func (w *worker) reportGaps() {
 	w.updateStatus(func(s *WorkerStatus) {
 		s.SkipReason, s.SkipDetail = "", ""
 		if skip != nil {
-			s.SkipReason, s.SkipDetail = skip.Reason, truncateDetail(skip.Detail)
+			s.SkipReason, s.SkipDetail = skip.Reason, noderuntime.TruncateDetail(skip.Detail)
 		} else if len(w.gaps) > 0 {
 			s.CopiedRows = w.gaps[0].Rows
 		}
@@ -79,8 +80,8 @@ func (w *worker) reportGaps() {
 
 // skip records at the sink that the span is incomplete, and continues without its rows.
 func (w *worker) skip(hard, soft context.Context, cause *StopError) *exitStatus {
-	gap := Gap{Span: w.order.Work.Span, Reason: cause.Reason, Detail: cause.Text}
-	if _, copying := w.activity.copyTime(w.inc.node.elapsed()); !copying || cause.Reason == ReasonCopyNeeded {
+	gap := Gap{Span: w.work.Span, Reason: cause.Reason, Detail: cause.Text}
+	if _, copying := w.activity.copyTime(w.node.elapsed()); !copying || cause.Reason == ReasonCopyNeeded {
 		// The request comes first: after a crash, a second one does less harm than none.
 		if r, ok := w.prefetch.reader.(CopyRequester); ok {
 			requested, err := r.RequestCopy(soft, cause)
@@ -96,14 +97,14 @@ func (w *worker) skip(hard, soft context.Context, cause *StopError) *exitStatus 
 		w.logCopy("the table will be copied again", "cause", cause.Text)
 	} else {
 		gap.Detail += fmt.Sprintf("; then run: weir table copy %s --table %s",
-			shellword.Quote(w.order.Work.Changefeed), shellword.Quote(w.table().table.String()))
+			shellword.Quote(w.work.Changefeed), shellword.Quote(w.table().table.String()))
 		w.log.Warn("skipping the table", "table", w.table().table.String(), "reason", gap.Reason, "detail", gap.Detail)
 	}
-	w.activity.finishCopy(w.inc.node.elapsed())
-	w.pending, w.rows, w.bytes, w.copied = []Transaction{{Position: w.position(), Copy: &CopyProgress{Gap: gap}}}, 0, 0, 0
+	w.activity.finishCopy(w.node.elapsed())
+	w.pending, w.rows, w.bytes, w.copied = []Transaction{{Position: w.Position(), Copy: &CopyProgress{Gap: gap}}}, 0, 0, 0
 	if end := w.write(hard, soft); end != nil {
 		return end
 	}
-	w.activity.done(w.inc.node.elapsed())
+	w.activity.done(w.node.elapsed())
 	return w.reopenSource(soft)
 }

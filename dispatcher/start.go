@@ -8,19 +8,20 @@ import (
 
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
+	"github.com/weir-project/weir/internal/noderuntime"
 )
 
 // Reason codes of placements that failed. A *StopError supplies its own.
 const (
-	ReasonClosing      = "CLOSING"               // a previous owner of the range on this node is still closing
-	ReasonFenced       = "FENCED"                // the sink rejected the token: a newer owner has claimed the range
-	ReasonClaimed      = "SINK_CLAIMED_BY_OTHER" // another cluster or changefeed holds the range
-	ReasonSink         = "SINK_ERROR"            // retries of a sink call are exhausted
-	ReasonSource       = "SOURCE_ERROR"          // the source failed
-	ReasonNotFenced    = "SINK_NOT_FENCED"       // the changefeed expects the sink to check tokens, but it does not
-	ReasonWriteTime    = "WRITE_TIME_TOO_LONG"   // an unfenced sink's maximum write time is too long
-	ReasonStartTimeout = "START_TIMEOUT"         // startup exceeded Limits.StartTimeout
-	ReasonForgotten    = "BARRIER_FORGOTTEN"     // the dispatcher is blocked at a barrier unknown to the state machine
+	ReasonClosing      = noderuntime.ReasonClosing // a previous owner of the range on this node is still closing
+	ReasonFenced       = "FENCED"                  // the sink rejected the token: a newer owner has claimed the range
+	ReasonClaimed      = "SINK_CLAIMED_BY_OTHER"   // another cluster or changefeed holds the range
+	ReasonSink         = "SINK_ERROR"              // retries of a sink call are exhausted
+	ReasonSource       = "SOURCE_ERROR"            // the source failed
+	ReasonNotFenced    = "SINK_NOT_FENCED"         // the changefeed expects the sink to check tokens, but it does not
+	ReasonWriteTime    = "WRITE_TIME_TOO_LONG"     // an unfenced sink's maximum write time is too long
+	ReasonStartTimeout = "START_TIMEOUT"           // startup exceeded Limits.StartTimeout
+	ReasonForgotten    = "BARRIER_FORGOTTEN"       // the dispatcher is blocked at a barrier unknown to the state machine
 )
 
 // Reasons of a placement on a node that does not advertise the changefeed's schemes.
@@ -34,14 +35,14 @@ var errStartTimeout = errors.New("start timed out")
 // start waits for the gate, opens the sink, claims the span and opens the source. The source comes last because it needs the
 // resume position that the claim returns.
 func (w *worker) start(hard, soft context.Context) *exitStatus {
-	cfg := &w.inc.node.cfg
+	cfg := &w.node.cfg
 	if end := w.checkSchemes(); end != nil {
 		return end
 	}
-	if denied := cfg.authorize(w.order.Work.Source, w.order.Work.Sink); denied != nil {
+	if denied := cfg.authorize(w.work.Source, w.work.Sink); denied != nil {
 		return failed(denied.Reason, denied.Text)
 	}
-	if _, err := w.inc.gate.WaitOpen(soft); err != nil {
+	if _, err := w.inc.Gate.WaitOpen(soft); err != nil {
 		return stopped()
 	}
 	release, err := w.acquireStartSlot(soft)
@@ -77,7 +78,7 @@ func (w *worker) start(hard, soft context.Context) *exitStatus {
 // server can order one. The failure is not fatal, because another node may support the changefeed.
 func (w *worker) checkSchemes() *exitStatus {
 	const format = "node %s does not support %s scheme %q, only %q; use a node that does"
-	cfg, work := &w.inc.node.cfg, &w.order.Work
+	cfg, work := &w.node.cfg, w.work
 	switch schemes := cfg.schemes(); {
 	case !schemes.SupportsSource(work.Source):
 		return failed(ReasonUnsupportedSource, fmt.Sprintf(format, cfg.Node, "source", session.SchemeOf(work.Source), cfg.SourceSchemes))
@@ -91,7 +92,7 @@ func (w *worker) checkSchemes() *exitStatus {
 // acquireStartSlot enforces Limits.ConcurrentStarts. The slot is freed by release or after Limits.StartPatience, whichever
 // comes first.
 func (w *worker) acquireStartSlot(ctx context.Context) (release func(), err error) {
-	n := w.inc.node
+	n := w.node
 	select {
 	case n.starts <- struct{}{}:
 	case <-ctx.Done():
@@ -115,8 +116,8 @@ func (w *worker) acquireStartSlot(ctx context.Context) (release func(), err erro
 }
 
 func (w *worker) openSink(ctx context.Context) *exitStatus {
-	work := &w.order.Work
-	sink, err := w.inc.node.cfg.Sinks(work.Sink)
+	work := w.work
+	sink, err := w.node.cfg.Sinks(work.Sink)
 	if err != nil {
 		return exitStatusOf(err, ReasonSink)
 	}
@@ -128,13 +129,13 @@ func (w *worker) openSink(ctx context.Context) *exitStatus {
 	if end != nil {
 		return end
 	}
-	source, err := w.inc.node.cfg.Sources(work.Source)
+	source, err := w.node.cfg.Sources(work.Source)
 	if err != nil {
 		return exitStatusOf(err, ReasonSource)
 	}
 	prober, _ := source.(LockProber)
 	sw, err := sink.Open(ctx, SinkSpec{
-		URI: work.Sink, Cluster: w.inc.cluster, Changefeed: work.Changefeed, Run: work.Run,
+		URI: work.Sink, Cluster: w.inc.Cluster, Changefeed: work.Changefeed, Run: work.Run,
 		Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger, Session: w.sessionName(), TrackCopies: track,
 		SyncPoints: work.SyncPointEvery != 0, Source: work.Source, Prober: prober,
 	})
@@ -160,16 +161,16 @@ func (w *worker) checkSinkProperties(p SinkProperties) *exitStatus {
 	if p.Fenced {
 		return nil
 	}
-	if w.order.Work.SinkFenced {
-		return failed(ReasonNotFenced, "the changefeed records that sink "+w.order.Work.Sink+
+	if w.work.SinkFenced {
+		return failed(ReasonNotFenced, "the changefeed records that sink "+w.work.Sink+
 			" checks tokens, and on this node it does not; use the same build everywhere, or recreate the changefeed")
 	}
-	if p.MaxWriteMS > w.order.Work.SinkMaxWriteMS {
+	if p.MaxWriteMS > w.work.SinkMaxWriteMS {
 		return failed(ReasonWriteTime, fmt.Sprintf("the changefeed records that a write to sink %s takes at most %d ms, and on this "+
 			"node it may take %d ms; use the same build everywhere, or recreate the changefeed",
-			w.order.Work.Sink, w.order.Work.SinkMaxWriteMS, p.MaxWriteMS))
+			w.work.Sink, w.work.SinkMaxWriteMS, p.MaxWriteMS))
 	}
-	if err := w.inc.timing.CheckWriteTime(w.margin); err != nil {
+	if err := w.inc.Timing.CheckWriteTime(w.margin); err != nil {
 		if setting, ok := errors.AsType[*fence.SettingError](err); ok {
 			return failed(ReasonWriteTime, setting.Text)
 		}
@@ -181,12 +182,12 @@ func (w *worker) checkSinkProperties(p SinkProperties) *exitStatus {
 // openSource starts reading at the worker's position. That may precede the sink's resume position, because the barriers in
 // between must still be reported. timed bounds opening, and soft bounds reading.
 func (w *worker) openSource(timed, soft context.Context) *exitStatus {
-	work := &w.order.Work
-	source, err := w.inc.node.cfg.Sources(work.Source)
+	work := w.work
+	source, err := w.node.cfg.Sources(work.Source)
 	if err != nil {
 		return exitStatusOf(err, ReasonSource)
 	}
-	start := w.position()
+	start := w.Position()
 	history, end := w.readHistory(timed, start.Max(w.lastBarrier))
 	if end != nil {
 		return end
@@ -202,12 +203,12 @@ func (w *worker) openSource(timed, soft context.Context) *exitStatus {
 	if reader == nil {
 		return failed(ReasonSource, "source "+work.Source+" returned a nil reader and a nil error from Open; this is a bug in the source")
 	}
-	w.activity.opened(w.inc.node.elapsed(), reader)
+	w.activity.opened(w.node.elapsed(), reader)
 	if c, ok := reader.(Copier); ok && c.Copying() {
 		w.startCopy()
 	}
 	w.reportGaps()
-	queue := newReadQueue(w.inc.node.cfg.Limits.BatchRows, &w.inc.node.readAhead)
+	queue := newReadQueue(w.node.cfg.Limits.BatchRows, &w.node.readAhead)
 	w.prefetch = startPrefetcher(soft, replay, reader, queue, w.released, w.log)
 	w.prefetch.unclaimed = history.Unclaimed
 	return nil
@@ -225,10 +226,10 @@ func (w *worker) reopenSource(soft context.Context) *exitStatus {
 }
 
 func (w *worker) sourceSpec() SourceSpec {
-	work := &w.order.Work
+	work := w.work
 	spec := SourceSpec{
-		URI: work.Source, Cluster: w.inc.cluster, Changefeed: work.Changefeed, Lease: w.inc.gate,
-		Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger, Start: w.position(), Written: w.sinkPos,
+		URI: work.Source, Cluster: w.inc.Cluster, Changefeed: work.Changefeed, Lease: w.inc.Gate,
+		Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger, Start: w.Position(), Written: w.sinkPos,
 		Replay: w.replaying(),
 	}
 	if w.tracker != nil {

@@ -3,6 +3,7 @@ package dispatcher
 import (
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/noderuntime"
 )
 
 // WorkerPhase is the lifecycle phase of a dispatcher on this node.
@@ -81,6 +82,16 @@ type Counters struct {
 	Refused, Fenced, Unknown, Failed uint64
 }
 
+// GateCounters counts write gate transitions across all incarnations of the process.
+type GateCounters struct {
+	// Opened counts first leases and renewals after a lapse. Lapsed counts lease deadlines that passed without a newer ack.
+	Opened, Lapsed uint64
+	// PausedByLeaderChange counts dispatchers that were paused because a new leader's first ack arrived after the deadline.
+	PausedByLeaderChange uint64
+	// Fenced counts incarnations that have ended, by reason.
+	Fenced map[fence.Reason]uint64
+}
+
 // Status is a snapshot of a node.
 type Status struct {
 	Node fsm.NodeName
@@ -100,42 +111,46 @@ type Status struct {
 // Incarnation returns the latest incarnation, or zero before the first registration. It takes the same locks as orders and
 // heartbeats, so a watchdog can poll it to detect a stalled node.
 func (n *Node) Incarnation() fsm.Incarnation {
-	n.mu.Lock()
-	l := n.current
-	n.mu.Unlock()
-	if l == nil {
-		return 0
+	id, _ := n.runtime.Liveness()
+	return id
+}
+
+// Ready reports whether the node is registered and holds a lease, so that its dispatchers may write. Unlike Status, its cost
+// does not depend on the number of dispatchers.
+func (n *Node) Ready() bool {
+	_, open := n.runtime.Liveness()
+	return open
+}
+
+// Identity returns the node's name and its newest incarnation, which is zero before the first registration.
+func (n *Node) Identity() (fsm.NodeName, fsm.Incarnation) {
+	if inc := n.runtime.Current(); inc != nil {
+		return n.cfg.Node, inc.ID
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.id
+	return n.cfg.Node, 0
 }
 
 // Status returns a snapshot of the node. It may be called at any time, including before and after Run.
 func (n *Node) Status() Status {
 	n.mu.Lock()
-	l := n.current
-	s := Status{Node: n.cfg.Node, Counters: n.counters, Gates: n.gates.snapshot(), Slack: n.slack}
+	s := Status{Node: n.cfg.Node, Counters: n.counters, Slack: n.slack}
 	n.mu.Unlock()
-	s.Ranges = n.ranges.len()
-	if l == nil {
-		return s
-	}
-	s.Incarnation, s.Lease = l.id, l.gate.State()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	s.Session = l.session
-	for _, w := range l.sortedWorkers() {
-		s.Dispatchers = append(s.Dispatchers, l.workerStatus(w))
-	}
+	r := n.runtime.Status(func(runner noderuntime.Runner) {
+		s.Dispatchers = append(s.Dispatchers, workerOf(runner).fullStatus())
+	})
+	s.Incarnation, s.Lease, s.Ranges = r.Incarnation, r.Lease, r.Ranges
+	s.Session, s.Gates = SessionStatus(r.Session), GateCounters(r.Gates)
+	s.Counters.Sessions = r.Counters.Sessions
+	s.Counters.Heartbeats = r.Counters.Heartbeats
+	s.Counters.OrdersRefused = r.Counters.OrdersRefused
 	return s
 }
 
-// workerStatus adds the lag and the barrier wait to a worker's status. l.mu must be held.
-func (l *incarnation) workerStatus(w *worker) WorkerStatus {
+// fullStatus adds the lag and the barrier wait to the worker's status. The incarnation's lock must be held.
+func (w *worker) fullStatus() WorkerStatus {
 	s := w.status()
-	s.LagMS = w.activity.report(l.node.elapsed()).LagMS
-	bw := l.barriers.waits[w.pair]
+	s.LagMS = w.activity.report(w.node.elapsed()).LagMS
+	bw := w.inc.barriers.waits[w.pair]
 	if bw == nil {
 		return s
 	}
@@ -144,14 +159,4 @@ func (l *incarnation) workerStatus(w *worker) WorkerStatus {
 		s.LastError = rejectionText(bw)
 	}
 	return s
-}
-
-// Identity returns the node's name and its newest incarnation, which is zero before the first registration.
-func (n *Node) Identity() (fsm.NodeName, fsm.Incarnation) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.current == nil {
-		return n.cfg.Node, 0
-	}
-	return n.cfg.Node, n.current.id
 }

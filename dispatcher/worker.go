@@ -2,7 +2,6 @@ package dispatcher
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"sync"
@@ -14,27 +13,19 @@ import (
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
-)
-
-// Causes of a worker's cancellation.
-var (
-	errStopped       = errors.New("a stop was ordered")
-	errDropped       = errors.New("the incarnation has ended")
-	errWorkerStopped = errors.New("the dispatcher has stopped")
+	"github.com/weir-project/weir/internal/noderuntime"
 )
 
 // worker runs one placement until it is stopped, is dropped or fails. One goroutine opens the sink, claims the span, opens
 // the source and writes batches. A second one, supervise, closes the writer to interrupt the first.
 type worker struct {
-	inc    *incarnation
-	pair   session.Pair
-	order  fsm.Order
-	log    hclog.Logger
-	margin time.Duration // maximum write time of an unfenced sink; 0 for a fenced one
-
-	stop     func() // cancels the soft context: a call in flight may finish within Limits.StopGrace
-	drop     func() // cancels both contexts
-	contexts func() (hard, soft context.Context)
+	node      *Node
+	inc       *workload
+	placement *noderuntime.Placement
+	pair      session.Pair
+	work      *fsm.Work
+	log       hclog.Logger
+	margin    time.Duration // maximum write time of an unfenced sink; 0 for a fenced one
 
 	closed chan struct{} // closed when closeWriter has finished
 	idle   chan struct{} // closed when work has returned
@@ -53,7 +44,6 @@ type worker struct {
 	opening      uint64         // the gate's opening at that claim; 0 forces a new claim
 	failures     int            // consecutive sink errors
 	inDoubtSince *clock.Reading // return time of a call to an unfenced sink that may still take effect
-	ran          bool           // startup succeeded
 	copied       int            // rows read by the copy
 	tracker      CopyTracker    // the writer, if copies are tracked
 	gaps         []Gap          // when the source was opened
@@ -64,7 +54,6 @@ type worker struct {
 	loss     lossWatch
 	activity activity
 	splits   splitFinder
-	sent     session.Progress // the progress last sent in a heartbeat; guarded by incarnation.mu
 
 	writesDisabled atomic.Bool
 
@@ -77,30 +66,25 @@ type worker struct {
 	state    WorkerStatus
 }
 
-func newWorker(l *incarnation, p session.Pair, o fsm.Order) *worker {
+func newWorker(inc *workload, p *noderuntime.Placement) *worker {
+	work := &p.Work
 	w := &worker{
-		inc: l, pair: p, order: o,
-		log:    l.log.With("dispatcher", uint64(p.Dispatcher), "epoch", p.Epoch.String()),
+		node: inc.node, inc: inc, placement: p, pair: p.Pair, work: work, log: p.Log,
 		closed: make(chan struct{}), idle: make(chan struct{}), done: make(chan struct{}), released: make(chan fsm.Position, 1),
 		state: WorkerStatus{
-			Dispatcher: p.Dispatcher, Epoch: p.Epoch, Changefeed: o.Work.Changefeed,
-			Table: TableName{o.Work.Schema, o.Work.Table}, Span: o.Work.Span, Trigger: o.Work.Trigger,
-			Phase: PhaseStarting, Position: o.Work.Start,
+			Dispatcher: p.Pair.Dispatcher, Epoch: p.Pair.Epoch, Changefeed: work.Changefeed,
+			Table: TableName{work.Schema, work.Table}, Span: work.Span, Trigger: work.Trigger,
+			Phase: PhaseStarting, Position: work.Start,
 		},
-		lastBarrier: o.Work.Start, sent: session.Progress{LagMS: -1},
+		lastBarrier: work.Start,
 	}
-	if !o.Work.SinkFenced {
-		w.margin = time.Duration(o.Work.SinkMaxWriteMS) * time.Millisecond
+	if !work.SinkFenced {
+		w.margin = time.Duration(work.SinkMaxWriteMS) * time.Millisecond
 	}
-	hard, drop := context.WithCancelCause(context.Background())
-	soft, stop := context.WithCancelCause(hard)
-	w.stop = func() { stop(errStopped) }
-	w.drop = func() { drop(errDropped) }
-	w.contexts = func() (context.Context, context.Context) { return hard, soft }
 	return w
 }
 
-func (w *worker) table() sinkTable { return sinkTableOf(&w.order.Work) }
+func (w *worker) table() sinkTable { return sinkTableOf(w.work) }
 
 // exitStatus describes why a placement ended. The reason is empty for an ordered stop.
 type exitStatus struct {
@@ -117,18 +101,17 @@ func failed(reason, detail string) *exitStatus { return &exitStatus{reason: reas
 
 // run is the worker's main goroutine. The leader takes its final report as proof that nothing can write under the epoch any
 // more.
-func (w *worker) run() {
-	hard, soft := w.contexts()
+func (w *worker) Run(hard, soft context.Context) noderuntime.FinalReport {
 	var wg sync.WaitGroup
 	wg.Go(func() { w.supervise(hard, soft) })
-	end := w.work(hard, soft)
+	end := w.replicate(hard, soft)
 	close(w.idle)
 	if w.gapTimer != nil {
 		w.gapTimer.Stop()
 	}
 	w.writesDisabled.Store(true)
 	w.setPhase(PhaseClosing)
-	w.drop()
+	w.placement.Drop()
 	w.closeWriter()
 	if w.prefetch != nil {
 		w.prefetch.close()
@@ -143,12 +126,12 @@ func (w *worker) run() {
 		w.log.Debug("dispatcher stopped")
 	}
 	w.inc.awaitWriterAck(w.pair)
-	w.inc.workerExited(w, w.report(end))
+	return w.finalReport(end)
 }
 
 // supervise interrupts a sink call by closing the writer: Limits.StopGrace after a stop, or immediately after a drop.
 func (w *worker) supervise(hard, soft context.Context) {
-	cfg := &w.inc.node.cfg
+	cfg := &w.node.cfg
 	select {
 	case <-w.idle:
 		return
@@ -162,11 +145,19 @@ func (w *worker) supervise(hard, soft context.Context) {
 		return
 	case <-grace.C():
 		w.writesDisabled.Store(true)
-		w.drop()
+		w.placement.Drop()
 	case <-hard.Done():
 		w.writesDisabled.Store(true)
 	}
 	w.closeWriter()
+}
+
+// Overdue implements noderuntime.Runner. Only a worker that has an open writer can still reach the sink.
+func (w *worker) Overdue(since string) (message string, overdue bool) {
+	if !w.writerOpen() {
+		return "", false
+	}
+	return w.overdueMessage(since), true
 }
 
 // writerOpen reports whether the worker has opened a writer and has not finished closing.
@@ -181,9 +172,9 @@ func (w *worker) writerOpen() bool {
 	return w.writer != nil
 }
 
-func (w *worker) overdue(since string) string {
+func (w *worker) overdueMessage(since string) string {
 	return fmt.Sprintf("CLOSE_OVERDUE: the sink %s of dispatcher %d under epoch %v has not returned %v after %s; only exiting "+
-		"the process stops it", w.order.Work.Sink, w.pair.Dispatcher, w.pair.Epoch, w.inc.node.cfg.Limits.CloseBound, since)
+		"the process stops it", w.work.Sink, w.pair.Dispatcher, w.pair.Epoch, w.node.cfg.Limits.CloseBound, since)
 }
 
 // setWriter installs the writer. If the worker is already closing, it closes the writer unused and returns false.
@@ -233,7 +224,7 @@ func (w *worker) quiesce(end *exitStatus) {
 			end.detail = "closing the sink: " + err.Error()
 		}
 		if w.margin > 0 {
-			now := w.inc.node.cfg.Clock.Now()
+			now := w.node.cfg.Clock.Now()
 			w.inDoubtSince = &now
 		}
 	}
@@ -246,7 +237,7 @@ func (w *worker) awaitEffect(ctx context.Context) error {
 	if w.inDoubtSince == nil {
 		return nil
 	}
-	cfg := &w.inc.node.cfg
+	cfg := &w.node.cfg
 	whole := clock.ScaleUp(w.margin, clock.Million+clock.ClassOf(cfg.Clock).Drift(), clock.Million)
 	for {
 		left := whole - clock.MinElapsed(*w.inDoubtSince, cfg.Clock.Now())
@@ -260,21 +251,35 @@ func (w *worker) awaitEffect(ctx context.Context) error {
 	}
 }
 
-// report builds the final report: "start failed" if the worker failed during startup, otherwise "stopped".
-func (w *worker) report(end *exitStatus) fsm.PlacementReport {
-	r := fsm.PlacementReport{
-		PlacementPosition: fsm.PlacementPosition{Dispatcher: w.pair.Dispatcher, Epoch: w.pair.Epoch},
-		What:              fsm.ReportStopped, Reason: end.reason, Detail: truncateDetail(end.detail), Fatal: end.fatal,
-	}
-	if !w.ran && end.reason != "" {
-		r.What = fsm.ReportStartFailed
-	}
+// finalReport includes the worker's position only if a claim has succeeded. Until then the worker knows no more about the span
+// than the start order said.
+func (w *worker) finalReport(end *exitStatus) noderuntime.FinalReport {
+	r := noderuntime.FinalReport{Reason: end.reason, Detail: end.detail, Fatal: end.fatal}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.state.Positioned {
 		r.HasPosition, r.Position = true, w.state.Position
 	}
 	return r
+}
+
+// Position returns the position up to which all rows are written and all barriers passed.
+func (w *worker) Position() fsm.Position {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.state.Position
+}
+
+// Progress implements noderuntime.Runner. It is called with the incarnation's lock held, which guards the barrier tracker.
+func (w *worker) Progress(now time.Duration) session.Progress {
+	s, p := w.status(), w.activity.report(now)
+	p.Position, p.Rows, p.Idle = s.Position, s.Rows, s.Idle
+	p.SplitKey = w.splits.key()
+	w.activity.reportGaps(now, &s, &p)
+	if bw := w.inc.barriers.waits[w.pair]; bw != nil && bw.rejection != 0 {
+		p.StallReason, p.StallDetail, p.StateAgeMS = bw.rejection.String(), rejectionText(bw), w.activity.waitTime(now).Milliseconds()
+	}
+	return p
 }
 
 func (w *worker) setPhase(p WorkerPhase) {
@@ -288,7 +293,7 @@ func (w *worker) updateStatus(change func(s *WorkerStatus)) {
 	w.mu.Lock()
 	change(&w.state)
 	w.mu.Unlock()
-	w.inc.markProgress(w.pair)
+	w.placement.MarkProgress()
 }
 
 func (w *worker) status() WorkerStatus {
@@ -299,5 +304,5 @@ func (w *worker) status() WorkerStatus {
 
 // sessionName identifies this incarnation in the sink's fence rows.
 func (w *worker) sessionName() string {
-	return string(w.inc.node.cfg.Node) + "/" + strconv.FormatUint(uint64(w.inc.id), 10)
+	return string(w.node.cfg.Node) + "/" + strconv.FormatUint(uint64(w.inc.ID), 10)
 }

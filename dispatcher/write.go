@@ -9,28 +9,28 @@ import (
 	"time"
 
 	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/internal/noderuntime"
 )
 
-// work starts the worker and replicates batches until it is stopped or fails. After it returns, no claim or write is in
+// replicate starts the worker and replicates batches until it is stopped or fails. After it returns, no claim or write is in
 // progress and none will start.
-func (w *worker) work(hard, soft context.Context) *exitStatus {
+func (w *worker) replicate(hard, soft context.Context) *exitStatus {
 	if end := w.start(hard, soft); end != nil {
 		return end
 	}
-	w.ran = true
 	w.setPhase(PhaseRunning)
-	w.inc.workerStarted(w)
+	w.placement.Running()
 	if end := w.awaitIdentity(hard, soft); end != nil {
 		return end
 	}
 	if w.loss.detector != nil {
-		w.loss.timer = w.inc.node.cfg.Timers.NewTimer(probeEvery)
+		w.loss.timer = w.node.cfg.Timers.NewTimer(probeEvery)
 		defer w.loss.timer.Stop()
 	}
 	for {
 		w.trustIfReplayed()
 		end := w.step(hard, soft)
-		if end != nil && end.fatal && end.ofTable && w.tracker != nil && !w.order.Work.Trigger {
+		if end != nil && end.fatal && end.ofTable && w.tracker != nil && !w.work.Trigger {
 			end = w.skip(hard, soft, &StopError{Reason: end.reason, Text: end.detail})
 		}
 		if end != nil {
@@ -51,10 +51,10 @@ func (w *worker) step(hard, soft context.Context) *exitStatus {
 	}
 	switch {
 	case w.barrier != nil:
-		w.activity.wait(w.inc.node.elapsed())
+		w.activity.wait(w.node.elapsed())
 		end = w.waitAtBarrier(hard, soft)
 		if end == nil {
-			w.activity.done(w.inc.node.elapsed())
+			w.activity.done(w.node.elapsed())
 		}
 		return end
 	case readErr != nil:
@@ -80,7 +80,7 @@ func (w *worker) fillBatch(hard, soft context.Context) (end *exitStatus, readErr
 		switch {
 		case len(w.pending) == 0:
 		case timer == nil:
-			timer = w.inc.node.cfg.Timers.NewTimer(w.delay())
+			timer = w.node.cfg.Timers.NewTimer(w.delay())
 			defer timer.Stop()
 			full, rows = timer.C(), w.rows > 0
 		case !rows && w.rows > 0:
@@ -136,7 +136,7 @@ const maxBatchBytes = 8 << 20
 
 func (w *worker) batchIsFull() bool {
 	n := len(w.pending)
-	return w.rows >= w.inc.node.cfg.Limits.BatchRows || w.bytes >= maxBatchBytes || (n > 0 && w.pending[n-1].endsBatch())
+	return w.rows >= w.node.cfg.Limits.BatchRows || w.bytes >= maxBatchBytes || (n > 0 && w.pending[n-1].endsBatch())
 }
 
 // addLookahead adds the transaction that was read beyond the barrier just passed.
@@ -151,9 +151,9 @@ func (w *worker) addLookahead() {
 // delay returns how long the batch may wait for more transactions.
 func (w *worker) delay() time.Duration {
 	if w.rows > 0 {
-		return w.inc.node.cfg.Limits.BatchDelay
+		return w.node.cfg.Limits.BatchDelay
 	}
-	return w.inc.node.cfg.Limits.ProgressDelay
+	return w.node.cfg.Limits.ProgressDelay
 }
 
 // addTransaction appends tx to the batch, unless a barrier blocks it or the sink already has it.
@@ -182,7 +182,7 @@ func (w *worker) addTransaction(tx Transaction) {
 
 // flush writes the pending transactions and records the activity.
 func (w *worker) flush(hard, soft context.Context) *exitStatus {
-	n, from, copying := w.inc.node, w.prefetch, w.pending[len(w.pending)-1].Copied
+	n, from, copying := w.node, w.prefetch, w.pending[len(w.pending)-1].Copied
 	w.activity.write(n.elapsed(), n.cfg.Wall(), w.pending)
 	if end := w.write(hard, soft); end != nil {
 		return end
@@ -200,7 +200,7 @@ func (w *worker) write(hard, soft context.Context) *exitStatus {
 		if soft.Err() != nil {
 			return stopped()
 		}
-		if w.opening == 0 || w.opening != w.inc.gate.State().Opening {
+		if w.opening == 0 || w.opening != w.inc.Gate.State().Opening {
 			if end := w.claim(hard, soft); end != nil {
 				return end
 			}
@@ -247,8 +247,8 @@ func (w *worker) markWritten(b Batch, streamed int) {
 	at := w.pending[len(w.pending)-1].Position
 	w.pending, w.rows, w.bytes, w.failures, w.sinkPos = nil, 0, 0, 0, b.Resume
 	w.loss.wrote = true
-	w.inc.node.count(func(s *Counters) { s.Rows += uint64(streamed) })
-	w.splits.observeWrite(w.writer, w.inc.node.elapsed(), b.Changes)
+	w.node.count(func(s *Counters) { s.Rows += uint64(streamed) })
+	w.splits.observeWrite(w.writer, w.node.elapsed(), b.Changes)
 	w.updateStatus(func(s *WorkerStatus) {
 		s.Position, s.LastError, s.Idle = at, "", false
 		s.Rows += uint64(len(b.Changes) + streamed)
@@ -270,7 +270,7 @@ func (w *worker) resumeAt(soft context.Context, resumed Resumed) *exitStatus {
 	}
 	kept := w.pending[:0]
 	w.rows, w.bytes = 0, 0
-	at := w.position()
+	at := w.Position()
 	for _, tx := range w.pending {
 		if tx.missingAt(resume) {
 			kept = append(kept, tx)
@@ -295,7 +295,7 @@ func (w *worker) sourceEnded(hard, soft context.Context, err error) *exitStatus 
 		w.updateStatus(func(s *WorkerStatus) { s.Idle = true })
 		return w.stayIdle(hard, soft)
 	default:
-		end := exitStatusOf(fmt.Errorf("read source %s after %v: %w", w.order.Work.Source, w.position(), err), ReasonSource)
+		end := exitStatusOf(fmt.Errorf("read source %s after %v: %w", w.work.Source, w.Position(), err), ReasonSource)
 		_, end.ofTable = errors.AsType[*TableError](err)
 		return end
 	}
@@ -323,16 +323,16 @@ func (w *worker) stayIdle(hard, soft context.Context) *exitStatus {
 
 // backOff sleeps before a retry, or fails the placement if Limits.Retries is exceeded.
 func (w *worker) backOff(soft context.Context, kind CallKind, err error) *exitStatus {
-	limits := &w.inc.node.cfg.Limits
+	limits := &w.node.cfg.Limits
 	w.failures++
-	w.activity.fail(w.inc.node.elapsed(), truncateDetail(err.Error()))
-	w.updateStatus(func(s *WorkerStatus) { s.LastError = truncateDetail(err.Error()) })
+	w.activity.fail(w.node.elapsed(), noderuntime.TruncateDetail(err.Error()))
+	w.updateStatus(func(s *WorkerStatus) { s.LastError = noderuntime.TruncateDetail(err.Error()) })
 	if w.failures > limits.Retries {
-		return failed(ReasonSink, fmt.Sprintf("%v at sink %s failed %d times in a row: %v", kind, w.order.Work.Sink, w.failures, err))
+		return failed(ReasonSink, fmt.Sprintf("%v at sink %s failed %d times in a row: %v", kind, w.work.Sink, w.failures, err))
 	}
 	w.log.Warn("sink call failed; retrying", "call", kind.String(), "failures", w.failures, "error", err)
 	key := w.pair.Epoch.String()
-	if clock.Sleep(soft, w.inc.node.cfg.Timers, backoff(key, w.failures, limits.BackoffMin, limits.BackoffMax)) != nil {
+	if clock.Sleep(soft, w.node.cfg.Timers, noderuntime.Backoff(key, w.failures, limits.BackoffMin, limits.BackoffMax)) != nil {
 		return stopped()
 	}
 	return nil
@@ -340,7 +340,7 @@ func (w *worker) backOff(soft context.Context, kind CallKind, err error) *exitSt
 
 // awaitRenewal sleeps briefly when too little of the lease remains for a write to an unfenced sink.
 func (w *worker) awaitRenewal(soft context.Context) *exitStatus {
-	if clock.Sleep(soft, w.inc.node.cfg.Timers, max(w.inc.heartbeatPeriod/4, time.Millisecond)) != nil {
+	if clock.Sleep(soft, w.node.cfg.Timers, max(w.inc.Timing.Heartbeat/4, time.Millisecond)) != nil {
 		return stopped()
 	}
 	return nil

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weir-project/weir/dispatcher/internal/placement"
 	"github.com/weir-project/weir/dispatcher/session"
 	"github.com/weir-project/weir/fence"
 	"github.com/weir-project/weir/fence/clock"
 	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/noderuntime/placement"
 )
 
 // simNode is a node process with the real lease and placement table. Its dispatchers only start, write and stop.

@@ -234,7 +234,7 @@ func expiryMutants() []leaseMutant {
 
 // orderMutants revive an ended placement.
 func orderMutants() []leaseMutant {
-	const file = "dispatcher/internal/placement/table.go"
+	const file = "internal/noderuntime/placement/table.go"
 	return []leaseMutant{
 		{
 			mutant: mutant{

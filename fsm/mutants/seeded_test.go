@@ -261,11 +261,9 @@ func nodeBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "stopped-while-it-writes", breaks: "a node reports a dispatcher as stopped on receiving the stop order",
-				file: "dispatcher/incarnation.go",
-				old:  "if l.placements.Stop(p) {\n\t\t\treturn l.workers[p]",
-				new: "if l.placements.Stop(p) {\n\t\t\tl.placements.End(p, fsm.PlacementReport{\n\t\t\t\tPlacementPosition: " +
-					"fsm.PlacementPosition{Dispatcher: p.Dispatcher, Epoch: p.Epoch}, What: fsm.ReportStopped,\n\t\t\t})\n" +
-					"\t\t\treturn l.workers[p]",
+				file: "internal/noderuntime/orders.go",
+				old:  "return inc.active[pair]",
+				new:  "inc.table.End(pair, FinalReport{}.placementReport(pair, true))\n\t\t\treturn inc.active[pair]",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("ledger"),
 		},
@@ -283,7 +281,7 @@ func nodeBugs() []seededBug {
 				id: "resume-point-ignored", breaks: "a dispatcher ignores the sink's resume position",
 				file: "dispatcher/call.go",
 				old:  "return w.resumeAt(soft, resumed)",
-				new:  "return w.resumeAt(soft, Resumed{Position: w.order.Work.Start})",
+				new:  "return w.resumeAt(soft, Resumed{Position: w.work.Start})",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("events"),
 		},
@@ -309,15 +307,15 @@ func nodeBugs() []seededBug {
 			mutant: mutant{
 				id: "events-behind-the-sink-missed", breaks: "a dispatcher resumes from the sink's position, skipping barriers that it has not passed",
 				file: "dispatcher/start.go",
-				old:  "Start: w.position(), Written",
-				new:  "Start: w.position().Max(w.sinkPos), Written",
+				old:  "Start: w.Position(), Written",
+				new:  "Start: w.Position().Max(w.sinkPos), Written",
 			},
 			workload: everything, fault: anyFault, show: bySchedules("downstream", "events"),
 		},
 		{
 			mutant: mutant{
 				id: "fastest-counts", breaks: "a node reports its maximum position instead of its minimum",
-				file: "dispatcher/incarnation_barriers.go",
+				file: "internal/noderuntime/progress.go",
 				old:  "if first || at.Less(set.Minimum) {",
 				new:  "if first || set.Minimum.Less(at) {",
 			},
@@ -337,7 +335,7 @@ func nodeBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "range-free-too-early", breaks: "a node starts a range again while the sink of the last owner has not returned",
-				file: "dispatcher/ranges.go",
+				file: "internal/noderuntime/ranges.go",
 				old:  "if near >= 0 && near < len(list) && list[near].span.Overlaps(span) {",
 				new:  "if near >= 0 && near < len(list) && list[near].pair == p {",
 			},
@@ -347,7 +345,7 @@ func nodeBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "goodbye-while-it-writes", breaks: "a node says goodbye before its sinks have returned",
-				file: "dispatcher/node.go",
+				file: "internal/noderuntime/node.go",
 				old:  "if left > 0 {\n\t\treturn n.await(fmt",
 				new:  "if left < 0 {\n\t\treturn n.await(fmt",
 			},
@@ -414,7 +412,7 @@ func processBugs() []seededBug {
 		{
 			mutant: mutant{
 				id: "ended-and-started-again", breaks: "a duplicate start order revives an ended placement",
-				file: "dispatcher/internal/placement/table.go",
+				file: "internal/noderuntime/placement/table.go",
 				old:  "if _, known := t.pairs[p]; known {",
 				new:  "if e := t.pairs[p]; e != nil && !e.ended {",
 			},

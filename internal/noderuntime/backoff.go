@@ -1,4 +1,4 @@
-package dispatcher
+package noderuntime
 
 import (
 	"hash/fnv"
@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// backoff returns the delay before retry n, counted from 1. It is capped exponential backoff with jitter in the upper half,
+// Backoff returns the delay before retry n, counted from 1. It is capped exponential backoff with jitter in the upper half,
 // which keeps callers that failed together from retrying together. The jitter is a hash of key and n, so runs are
 // reproducible.
-func backoff(key string, n int, minDelay, maxDelay time.Duration) time.Duration {
+func Backoff(key string, n int, minDelay, maxDelay time.Duration) time.Duration {
 	d := maxDelay
 	if shift := max(n-1, 0); shift < 20 {
 		d = min(minDelay<<shift, maxDelay)

@@ -189,7 +189,7 @@ func TestHazard_DelayedOrdersNeverReviveAPlacement(t *testing.T) {
 		seed, err = strconv.ParseUint(s, 10, 64)
 		require.NoError(t, err)
 	}
-	t.Logf("seed %d; rerun: WEIR_SEED=%d go test ./dispatcher/internal/placement -run TestHazard_DelayedOrdersNeverReviveAPlacement",
+	t.Logf("seed %d; rerun: WEIR_SEED=%d go test ./internal/noderuntime/placement -run TestHazard_DelayedOrdersNeverReviveAPlacement",
 		seed, seed)
 	const schedules = 10_000
 	require.Zero(t, searchOrders(seed, schedules, ""))

@@ -1,4 +1,4 @@
-package dispatcher
+package noderuntime
 
 import (
 	"testing"
@@ -11,9 +11,9 @@ import (
 
 func TestRangesNeverOverlap(t *testing.T) {
 	r := newRanges()
-	table := sinkTable{"s", TableName{"public", "t"}}
+	table := named("t")
 	pair := func(d fsm.DispatcherID) session.Pair { return session.Pair{Dispatcher: d, Epoch: 1} }
-	take := func(table sinkTable, start, end string, d fsm.DispatcherID) bool {
+	take := func(table Resource, start, end string, d fsm.DispatcherID) bool {
 		_, ok := r.acquire(table, fsm.Span{Start: start, End: end}, pair(d))
 		return ok
 	}
@@ -25,7 +25,7 @@ func TestRangesNeverOverlap(t *testing.T) {
 	require.False(t, take(table, "f", "", 4))
 	require.False(t, take(table, "", "", 4))
 	require.True(t, take(table, "g", "", 4))
-	require.True(t, take(sinkTable{"other", table.table}, "", "", 5), "another sink")
+	require.True(t, take(named("other"), "", "", 5), "another resource")
 	require.Equal(t, 5, r.len())
 	r.release(table, fsm.Span{Start: "c", End: "e"}, pair(9)) // not the holder
 	holder, ok := r.acquire(table, fsm.Span{Start: "d", End: "e"}, pair(6))

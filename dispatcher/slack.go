@@ -1,0 +1,39 @@
+package dispatcher
+
+import "time"
+
+// Slack measures how close sink calls came to the lease deadline. It covers calls that took effect or may have.
+type Slack struct {
+	// Known is true once a call has been measured. Least is the minimum lease time remaining when a call returned; it is
+	// negative if the call returned after the deadline.
+	Known bool
+	Least time.Duration
+	// Late counts calls that returned after the deadline. A fenced sink rejects such a call if the range has been claimed
+	// since. An unfenced sink has exceeded its maximum write time, and two nodes may have written concurrently.
+	Late uint64
+}
+
+// WriteSlack holds the Slack of sinks that check fencing tokens and of sinks that do not.
+type WriteSlack struct{ Fenced, Unfenced Slack }
+
+// recordSlack records the remaining lease time of a call that took effect or may have.
+func (w *worker) recordSlack(c *SinkCall) {
+	if c.Outcome != CallAccepted && c.Outcome != CallUnknown {
+		return
+	}
+	left := w.inc.Gate.Left(c.Returned)
+	renewed := w.inc.Gate.State().Opening != c.Opening // the deadline that applied to the call is no longer known
+	n := w.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	s := &n.slack.Fenced
+	if w.margin > 0 {
+		s = &n.slack.Unfenced
+	}
+	if renewed || left < 0 {
+		s.Late++
+	}
+	if !renewed && (!s.Known || left < s.Least) {
+		s.Known, s.Least = true, left
+	}
+}

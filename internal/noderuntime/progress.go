@@ -1,0 +1,105 @@
+package noderuntime
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/weir-project/weir/dispatcher/session"
+)
+
+// A heartbeat describes the node's placements in two ways. Its running sets are complete, because watermarks depend on them, but
+// take only one entry per changefeed. Its progress entries describe single placements, for status displays and the scheduler.
+// A node can have thousands of those, so each heartbeat carries a selection of the ones that have changed.
+
+const (
+	// maxProgress limits the progress entries of a heartbeat.
+	maxProgress = 256
+	// maxIdleProgress limits the entries in which only the position has changed. The positions of idle dispatchers advance all
+	// the time, so without this limit the leader's work would grow with their number.
+	maxIdleProgress = 8
+)
+
+// MarkProgress notes that the result of [Runner.Progress] has changed, so that one of the next heartbeats carries it. The runner
+// must hold neither the incarnation's lock nor one that its Progress method takes.
+func (p *Placement) MarkProgress() {
+	inc := p.inc
+	inc.mu.Lock()
+	defer inc.mu.Unlock()
+	if _, known := inc.unreported[p.Pair]; !known && inc.active[p.Pair] != nil {
+		inc.unreported[p.Pair] = 0
+	}
+}
+
+// onlyPositionDiffers reports whether now has no news but its position. A higher StateAgeMS is no news either, because the
+// leader extrapolates that age.
+func onlyPositionDiffers(sent, now session.Progress) bool {
+	sent.Position, sent.StateAgeMS = now.Position, max(sent.StateAgeMS, now.StateAgeMS)
+	return sent == now
+}
+
+// progress selects the entries for the next heartbeat, highest lag first. To prevent starvation, each heartbeat that has left an
+// entry out counts as one more second of lag. inc.mu must be held.
+//
+// A blocked runner cannot call MarkProgress, so a change of lag, stall or copy state makes an entry a candidate by itself.
+func (inc *Incarnation) progress() []session.Progress {
+	type ranked struct {
+		session.Progress
+		rank int64
+		idle bool
+	}
+	all, now := make([]ranked, 0, len(inc.unreported)), inc.node.Elapsed()
+	for pair, p := range inc.active {
+		s := p.runner.Progress(now)
+		s.Dispatcher, s.Epoch = pair.Dispatcher, pair.Epoch
+		waited, marked := inc.unreported[pair]
+		if !marked && s.LagMS == p.sent.LagMS && s.Copying == p.sent.Copying && s.StallReason == p.sent.StallReason {
+			continue
+		}
+		inc.unreported[pair] = waited
+		all = append(all, ranked{s, s.LagMS + int64(waited)*time.Second.Milliseconds(), onlyPositionDiffers(p.sent, s)})
+	}
+	slices.SortFunc(all, func(x, y ranked) int {
+		return cmp.Or(cmp.Compare(y.rank, x.rank), cmp.Compare(x.Dispatcher, y.Dispatcher))
+	})
+	out, idle := make([]session.Progress, 0, min(len(all), maxProgress)), 0
+	for i := 0; i < len(all) && len(out) < maxProgress; i++ {
+		if all[i].idle {
+			idle++
+			if idle > maxIdleProgress {
+				continue
+			}
+		}
+		out = append(out, all[i].Progress)
+		pair := session.Pair{Dispatcher: all[i].Dispatcher, Epoch: all[i].Epoch}
+		inc.active[pair].sent = all[i].Progress
+		delete(inc.unreported, pair)
+	}
+	for pair := range inc.unreported {
+		inc.unreported[pair]++
+	}
+	return out
+}
+
+// runningSets returns the hash and the minimum position of each changefeed's running set. A placement whose runner has returned
+// counts with its final position until the leader acknowledges its final report. inc.mu must be held.
+func (inc *Incarnation) runningSets() []session.RunningSet {
+	out := make([]session.RunningSet, 0, len(inc.table.RunningSets))
+	for _, feed := range slices.Sorted(maps.Keys(inc.table.RunningSets)) {
+		running := inc.table.RunningSets[feed]
+		set := session.RunningSet{Changefeed: feed, SetHash: running.Hash}
+		first := true
+		for pair, e := range running.Members {
+			at := e.At
+			if p := inc.active[pair]; p != nil {
+				at = p.runner.Position()
+			}
+			if first || at.Less(set.Minimum) {
+				set.Minimum, first = at, false
+			}
+		}
+		out = append(out, set)
+	}
+	return out
+}

@@ -1,0 +1,306 @@
+package noderuntime
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/weir-project/weir/dispatcher/session"
+	"github.com/weir-project/weir/fence"
+	"github.com/weir-project/weir/fence/clock"
+	"github.com/weir-project/weir/fsm"
+	"github.com/weir-project/weir/internal/noderuntime/placement"
+)
+
+// A session is one stream to the leader. It can break at any time, and a leader that has been partitioned or deposed can keep
+// it open without renewing the lease. The incarnation must then find the real leader before the lease lapses.
+//
+// No message depends on one session. Reports stay in the placement table until they are acknowledged, the leader derives its
+// orders from the replicated state, and heartbeats are numbered per incarnation. The response to every failure is therefore the
+// same: close the stream, open another one, and send everything again.
+//
+// Each session has three goroutines, and the first to fail ends it:
+//
+//   - send is the only sender. It sends a heartbeat once per period, and reports in between.
+//   - receive is the only receiver. It passes acks to the gate, and orders to the placement table.
+//   - watchAcks ends the session if the leader has stopped acknowledging heartbeats.
+
+const (
+	// maxReports limits the reports per message, so that the leader can propose a message as one Raft entry.
+	maxReports = 100
+	// maxSessionBackoff caps the delay between attempts to open a session. A new leader waits only fence.Timing.ReconnectGrace
+	// for the nodes to reconnect, so the delay must be shorter than that.
+	maxSessionBackoff = 250 * time.Millisecond
+)
+
+// errQuiet ends a session whose leader does not acknowledge heartbeats.
+var errQuiet = errors.New("LEADER_QUIET: no heartbeat was acknowledged for half a lease; reconnecting")
+
+// closedError wraps the leader's Close message.
+type closedError struct{ session.Close }
+
+func (e *closedError) Error() string { return e.Reason + ": " + e.Text }
+
+// sessionLoop keeps one session with the leader open, reconnecting with backoff, until ctx is done or the gate is fenced.
+func (inc *Incarnation) sessionLoop(ctx context.Context) {
+	lease := inc.Timing.TimeoutLease()
+	openTimeout := lease / 2 // as long as an open session waits for an ack
+	for attempt := 1; ctx.Err() == nil; attempt++ {
+		before := inc.Gate.State().NewestAck
+		err := inc.runSession(ctx, openTimeout)
+		inc.setSession(SessionStatus{LastError: errorText(err)})
+		if ctx.Err() != nil || inc.Gate.State().State == fence.Fenced {
+			return
+		}
+		openTimeout = lease / 2
+		if inc.Gate.State().NewestAck > before {
+			// The session had been working, so some of the lease is left. With a short timeout, a second attempt still fits
+			// into it if the first one hangs.
+			attempt, openTimeout = 1, lease/4
+		}
+		inc.Log.Warn("session ended; reconnecting", "error", err, "attempt", attempt)
+		limits := &inc.node.cfg.Limits
+		wait := Backoff(string(inc.node.cfg.Node), attempt, limits.BackoffMin, min(limits.BackoffMax, maxSessionBackoff))
+		if clock.Sleep(ctx, inc.node.cfg.Timers, wait) != nil {
+			return
+		}
+	}
+}
+
+// runSession opens a session and serves it until it fails. It returns after all of the session's goroutines have exited.
+func (inc *Incarnation) runSession(ctx context.Context, openTimeout time.Duration) error {
+	call, cancel := context.WithTimeout(ctx, openTimeout)
+	stream, err := inc.node.cfg.Dialer.Open(call, session.Hello{
+		Cluster: inc.Cluster, Node: inc.node.cfg.Node, Incarnation: inc.ID, Protocol: session.Protocol, Schemes: inc.node.cfg.Schemes,
+	})
+	cancel()
+	if err != nil {
+		inc.fenceIfExpired(inc.node.reason(err))
+		return fmt.Errorf("open session: %w", err)
+	}
+	inc.node.count(func(c *Counters) { c.Sessions++ })
+	inc.mu.Lock()
+	inc.table.Resend()
+	inc.extension.SessionOpened()
+	for pair, p := range inc.active {
+		inc.unreported[pair], p.sent = 0, session.Progress{LagMS: -1} // the leader may be a new one, which knows no progress
+	}
+	inc.mu.Unlock()
+	inc.setSession(SessionStatus{Connected: true})
+
+	sctx, end := context.WithCancelCause(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() { end(inc.receive(stream)) })
+	wg.Go(func() { end(inc.send(sctx, stream)) })
+	wg.Go(func() { end(inc.watchAcks(sctx)) })
+	<-sctx.Done()
+	stream.Close()
+	wg.Wait()
+	return context.Cause(sctx)
+}
+
+// fenceIfExpired fences the incarnation if the reason code shows that the cluster no longer accepts it.
+func (inc *Incarnation) fenceIfExpired(code string) {
+	switch code {
+	case codeStaleIncarnation, codeNodeExpired, codeNodeFenced:
+		inc.Gate.Fence(fence.ReasonExpired)
+	}
+}
+
+// watchAcks ends the session after half a lease without an ack, which leaves the other half to reach another leader. It
+// checks once per heartbeat period.
+func (inc *Incarnation) watchAcks(ctx context.Context) error {
+	newest, since := inc.Gate.State().NewestAck, inc.node.cfg.Clock.Now()
+	ticker := inc.node.cfg.Timers.NewTicker(inc.Timing.Heartbeat)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-ticker.C():
+		}
+		now := inc.node.cfg.Clock.Now()
+		if ack := inc.Gate.State().NewestAck; ack != newest {
+			newest, since = ack, now
+		}
+		if clock.MaxElapsed(since, now) >= inc.Timing.TimeoutLease()/2 {
+			return errQuiet
+		}
+	}
+}
+
+// receive handles the leader's messages until the stream fails or the leader closes it.
+func (inc *Incarnation) receive(stream session.NodeStream) error {
+	for {
+		m, err := stream.Recv()
+		if err != nil {
+			return fmt.Errorf("receive: %w", err)
+		}
+		switch {
+		case m.Ack != nil:
+			inc.handleAck(*m.Ack)
+		case m.Orders != nil:
+			inc.ApplyOrders(*m.Orders)
+		case m.ReportAck != nil:
+			inc.mu.Lock()
+			inc.table.Acked(placement.Version{Term: m.ReportAck.Term, Index: m.ReportAck.Index}, m.ReportAck.Pairs)
+			inc.extension.ReportsAcked()
+			inc.mu.Unlock()
+			inc.Wake()
+		case m.AskList != nil:
+			inc.mu.Lock()
+			inc.listRequested = true
+			inc.mu.Unlock()
+			inc.Wake()
+		case m.Close != nil:
+			inc.fenceIfExpired(m.Close.Reason)
+			return &closedError{*m.Close}
+		default:
+			inc.extension.Receive(m)
+		}
+	}
+}
+
+func (inc *Incarnation) handleAck(a session.Ack) {
+	result := inc.Gate.Acked(fence.Ack{
+		Incarnation: uint64(inc.ID), Seq: a.Seq, Term: a.Term, Elapsed: durationNS(a.ElapsedNS),
+	})
+	switch result {
+	case fence.AckOpened:
+		inc.recordAckTerm(a.Term, true)
+		inc.Log.Info("writes are allowed", "term", a.Term, "seq", a.Seq)
+	case fence.AckStalled:
+		inc.Log.Error("the local clock was paused; fencing the incarnation", "term", a.Term, "seq", a.Seq)
+	case fence.AckExtended:
+		inc.recordAckTerm(a.Term, false)
+	case fence.AckLate, fence.AckOld, fence.AckOldTerm, fence.AckForeign, fence.AckFenced:
+	}
+	if inc.Log.IsDebug() && (result == fence.AckOpened || result == fence.AckExtended) {
+		now, remaining := inc.node.cfg.Clock.Now(), inc.Gate.State().Remaining
+		inc.Log.Debug("lease renewed", "seq", a.Seq, "remaining", remaining, "deadline_boottime_ns", int64(now.Boot+remaining))
+	}
+}
+
+// send sends periodic heartbeats, and reports and lists as they become due.
+func (inc *Incarnation) send(ctx context.Context, stream session.NodeStream) error {
+	heartbeats := inc.node.cfg.Timers.NewTicker(inc.Timing.Heartbeat)
+	defer heartbeats.Stop()
+	flushTimer := inc.node.cfg.Timers.NewTimer(inc.Timing.Heartbeat)
+	defer flushTimer.Stop()
+	for {
+		if err := inc.heartbeat(stream); err != nil {
+			return err
+		}
+		for due := false; !due; {
+			wait, err := inc.flush(stream)
+			if err != nil {
+				return err
+			}
+			flushTimer.Reset(wait)
+			select {
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			case <-heartbeats.C():
+				due = true
+			case <-flushTimer.C():
+			case <-inc.wake:
+			}
+		}
+	}
+}
+
+// heartbeat sends one heartbeat. Its ack will extend the lease from the moment of Gate.Send, so that call must come before the
+// message leaves. An earlier reading only shortens the lease.
+func (inc *Incarnation) heartbeat(stream session.NodeStream) error {
+	seq, err := inc.Gate.Send()
+	if err != nil {
+		return err
+	}
+	s := inc.Gate.State()
+	h := session.Heartbeat{
+		Seq: seq, GateOpen: s.State == fence.Open, NewestAck: s.NewestAck, HighestGeneration: inc.node.highestGeneration(),
+	}
+	if !h.GateOpen {
+		h.GateReason = s.Reason.String()
+	}
+	inc.mu.Lock()
+	h.OrdersTerm, h.OrdersIndex = inc.table.Applied.Term, inc.table.Applied.Index
+	h.SetHash, h.Dispatchers = inc.table.SetHash, inc.table.Counted
+	h.Progress = inc.progress()
+	h.Crews = inc.runningSets()
+	inc.mu.Unlock()
+	if err := stream.Send(session.FromNode{Heartbeat: &h}); err != nil {
+		return fmt.Errorf("send heartbeat %d: %w", seq, err)
+	}
+	inc.node.count(func(c *Counters) { c.Heartbeats++ })
+	return nil
+}
+
+// flush sends what is due: placement reports, a message of the extension, and the list of placements. It sends at most one
+// message of each kind, so that a backlog cannot delay heartbeats. It returns the maximum delay until the next flush.
+func (inc *Incarnation) flush(stream session.NodeStream) (wait time.Duration, err error) {
+	if inc.Gate.State().State == fence.Fenced {
+		return 0, fence.ErrFenced // a fenced incarnation sends nothing
+	}
+	if err := inc.flushReports(stream); err != nil {
+		return 0, err
+	}
+	wait, err = inc.extension.Flush(stream)
+	if err != nil {
+		return 0, err
+	}
+	return wait, inc.flushList(stream)
+}
+
+func (inc *Incarnation) flushReports(stream session.NodeStream) error {
+	var reports []fsm.PlacementReport
+	inc.mu.Lock()
+	if !inc.holdReports {
+		reports = inc.table.Due(inc.node.Elapsed(), inc.node.cfg.Limits.ReportRepeat, maxReports)
+	}
+	inc.mu.Unlock()
+	if len(reports) > 0 {
+		if err := stream.Send(session.FromNode{Report: &session.Report{Reports: reports}}); err != nil {
+			return fmt.Errorf("send %d reports: %w", len(reports), err)
+		}
+		inc.Wake()
+	}
+	return nil
+}
+
+func (inc *Incarnation) flushList(stream session.NodeStream) error {
+	inc.mu.Lock()
+	requested := inc.listRequested
+	inc.listRequested = false
+	var pairs []session.Pair
+	if requested {
+		pairs = inc.table.List()
+	}
+	inc.mu.Unlock()
+	if !requested {
+		return nil
+	}
+	if err := stream.Send(session.FromNode{List: &session.List{Pairs: pairs}}); err != nil {
+		return fmt.Errorf("send list of %d: %w", len(pairs), err)
+	}
+	return nil
+}
+
+func (inc *Incarnation) setSession(s SessionStatus) {
+	inc.mu.Lock()
+	defer inc.mu.Unlock()
+	inc.session = s
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+// durationNS converts nanoseconds from the wire, saturating on overflow.
+func durationNS(ns uint64) time.Duration { return time.Duration(min(ns, math.MaxInt64)) }
