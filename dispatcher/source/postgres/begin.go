@@ -14,8 +14,8 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// copyFrom returns the start position for an initial copy taken at or after the WAL position end. It cannot collide with a
-// transaction, because commit records are 8-byte aligned and longer than that.
+// copyFrom returns the start position for an initial copy that is taken at or after the WAL position end. Its ts is end+1,
+// which no transaction can have: WAL records are aligned to 8 bytes, and so is every transaction's ts.
 func copyFrom(end uint64) fsm.Position { return fsm.Position{TS: end + 1, Stage: fsm.StageNone} }
 
 // Anchor describes a changefeed's persistent replication slot and its start position.
@@ -34,12 +34,17 @@ func (a Anchor) WithoutRows() fsm.Position { return changelog.RowsAt(a.Start.TS)
 
 // Begin creates a changefeed's anchor slot, or reuses an existing one, and checks the prerequisites for streaming. Creating
 // the slot waits for the server's open transactions.
+//
+// A new slot uses wal2json, which turns NaN and infinite numbers into NULL. With a built-in sink, prefer
+// [CreateTrackedSlot].
 func Begin(ctx context.Context, uri, cluster, changefeed string) (Anchor, error) {
 	return CreateSlot(ctx, uri, SlotName(cluster, changefeed), nil)
 }
 
-// CreateSlot is [Begin] for a slot name. If confirm is not nil, the caller is the slot's only creator, and terminates the
-// session of a predecessor that is still running. A new slot uses wal2json, which works with every sink.
+// CreateSlot is like [Begin], but takes the slot's name. A new slot uses wal2json, which works with every sink.
+//
+// If confirm is not nil, the caller must be the only process that is responsible for the slot. CreateSlot then terminates
+// the session of any predecessor that still holds the slot's lock.
 func CreateSlot(ctx context.Context, uri, name string, confirm Confirm) (Anchor, error) {
 	return createSlot(ctx, uri, name, nil, confirm)
 }
@@ -79,7 +84,8 @@ func createSlot(ctx context.Context, uri, name string, setup *Setup, confirm Con
 	return anchor, err
 }
 
-// establish returns the anchor, and creates it if necessary. setup is nil if the sink cannot work with pgoutput.
+// establish returns the anchor. If there is none, it chooses the plug-in and creates the anchor. setup is nil if the sink
+// cannot work with pgoutput.
 func (l *location) establish(ctx context.Context, conn *pgconn.PgConn, name string, setup *Setup) (s Slot, created bool, err error) {
 	s, exists, err := findSlot(ctx, conn, name)
 	plugin := s.plugin
@@ -92,11 +98,14 @@ func (l *location) establish(ctx context.Context, conn *pgconn.PgConn, name stri
 	if err != nil {
 		return Slot{}, false, err
 	}
-	// Creating the slot waits for open transactions, so none that it decodes is older than the publication.
+	// The publication must exist before the slot, because pgoutput looks it up as of each transaction that it decodes.
+	// Creating the slot waits for open transactions, so the slot decodes none that is older than the publication.
 	return ensureAnchor(ctx, conn, name, plugin)
 }
 
-// choosePlugin creates the publication if pgoutput is possible.
+// choosePlugin returns the plug-in for a new anchor. It prefers pgoutput, and creates the publication for it. If the server
+// rejects that for lack of a prerequisite or a privilege, choosePlugin drops the publication and falls back to wal2json,
+// unless the URI or the setup requires pgoutput. Any other error may be transient, so it causes no fallback.
 func (l *location) choosePlugin(ctx context.Context, conn *pgconn.PgConn, name string, setup *Setup) (string, error) {
 	required := l.needsPgoutput() || (setup != nil && setup.Existing == schema.CopyReplace)
 	var obstacle error = &dispatcher.StopError{Reason: ReasonNeedsPgoutput, Text: "these options need pgoutput and a built-in sink"}
@@ -172,7 +181,8 @@ func CheckStart(ctx context.Context, uri string, start fsm.Position) error {
 	return loc.withConn(ctx, "check the start position", func(conn *pgconn.PgConn) error { return loc.checkStart(ctx, conn, start) })
 }
 
-// checkStart's rejection is final: a retry would succeed once the WAL has grown, and skip everything written until then.
+// checkStart rejects a position beyond the end of the WAL. The error is permanent on purpose: a retry would succeed once
+// the WAL had grown past the position, and the changefeed would silently skip everything written until then.
 func (l *location) checkStart(ctx context.Context, conn *pgconn.PgConn, start fsm.Position) error {
 	end, err := walEnd(ctx, conn)
 	if err != nil {

@@ -9,10 +9,16 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// These are the ways to use a connection of the pool. They translate the error that they return.
+// Callers borrow a connection of the pool through one of these methods, all of which translate the error that they return:
+//
+//	withConn       short work that may change the session's state
+//	withSlowConn   work that may wait for locks or transactions, or that grows with the database
+//	withLockRetry  slow work that is repeated after a lock conflict
+//	query          repeatable work that leaves the session unchanged, which saves the round trips that reset it
+//	await          a wait that holds no connection between its polls
 
-// withConn runs fn on a session that is as good as new, and resets it afterwards, which releases advisory locks. fn must not
-// wait for other sessions or read much; see withSlowConn.
+// withConn runs fn on a session in its initial state, and resets the session afterwards, which releases advisory locks. fn
+// must not wait for other sessions or read much data; use withSlowConn for that.
 func (l *location) withConn(ctx context.Context, action string, fn func(*pgconn.PgConn) error) error {
 	c, err := l.borrowLive(ctx)
 	if err != nil {
@@ -39,7 +45,8 @@ func (l *location) asSlowWork(ctx context.Context, fn func() error) error {
 	return fn()
 }
 
-// borrowLive skips the idle connections that the server has ended, since the caller's work may not be repeatable.
+// borrowLive returns a connection that is new or has just responded to a query. The server may have ended an idle session,
+// and the caller's work may not be safe to repeat on another connection.
 func (l *location) borrowLive(ctx context.Context) (*pooledConn, error) {
 	for {
 		c, err := l.borrow(ctx)
@@ -72,9 +79,11 @@ func (c *pooledConn) rollBack(ctx context.Context) {
 	}
 }
 
-// query is the cheaper withConn of readers. fn must be repeatable, must validate text itself, and must not change the session
-// beyond its transaction, which is rolled back. After a lock timeout fn is repeated as slow work, so that locked tables do not
-// keep the connections from the others.
+// query runs fn like withConn, but neither tests the connection first nor resets it afterwards. In return, fn must be safe
+// to repeat, must not change the session beyond its transaction, which is rolled back, and must itself check that text is
+// valid UTF-8 (see allowRawText).
+//
+// After a lock timeout, fn is repeated as slow work, so that readers of locked tables cannot occupy all connections.
 func (l *location) query(ctx context.Context, action string, fn func(*pgconn.PgConn) error) error {
 	attempt := func() error { return l.queryOnce(ctx, fn) }
 	err := attempt()
@@ -123,13 +132,14 @@ func (l *location) await(ctx context.Context, action, condition string, params .
 	}
 }
 
-// withTurns is withSlowConn for repeatable work that any number of readers may need at once. After a lock conflict, fn starts
-// again behind the other slow work.
-func (l *location) withTurns(ctx context.Context, action string, fn func(*pgconn.PgConn) error) error {
+// withLockRetry runs fn as slow work, and repeats it after a lock conflict or a timeout. Any number of readers may call it
+// at once, so it returns the connection between attempts, and each attempt queues behind the other slow work.
+func (l *location) withLockRetry(ctx context.Context, action string, fn func(*pgconn.PgConn) error) error {
 	for {
 		err := l.withSlowConn(ctx, action, func(conn *pgconn.PgConn) error {
-			// The function with which an earlier release publishes a table waits for its lock without a limit. This limit
-			// exceeds the default deadlock_timeout, after which autovacuum gives up its lock.
+			// The function weir_source.publish that release 6a412ac installs waits for its lock without a limit, so set one
+			// here. It exceeds the default deadlock_timeout, after which PostgreSQL cancels an autovacuum that holds the
+			// lock.
 			if _, err := querySimple(ctx, conn, "SET statement_timeout = '2s'"); err != nil {
 				return err
 			}

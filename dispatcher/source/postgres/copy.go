@@ -16,6 +16,19 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// This file is the initial copy for wal2json; pages.go is the one for pgoutput. A sink that is fed by wal2json records no
+// gaps, so the copy cannot be resumed, and reads the whole span from one snapshot:
+//
+//  1. Import a snapshot that was taken at or after the reader's start position (snapshot.go).
+//  2. Lock the table against DDL, and note the end of the WAL as limit.
+//  3. Scan the stream from the start position to limit. If it alters the table, stop: the copied rows would have the new
+//     columns, but reach the sink before the barrier that adds them.
+//  4. Deliver the rows in batches, all at the start position. An interrupted copy therefore starts again from the
+//     beginning.
+//
+// The reader then streams from the start position. It repeats the changes that the snapshot already contained, in commit
+// order, so the replica converges by the time the reader passes the snapshot.
+
 // copyRows is the batch size of an initial copy.
 const copyRows = 500
 
@@ -49,8 +62,8 @@ func startCopy(u *upstream, spec *dispatcher.SourceSpec) *tableCopy {
 	return c
 }
 
-// run waits until fewer than maxCopies are running, acquires a snapshot and reads the table. It blocks DDL on the table
-// meanwhile.
+// run waits until fewer than maxCopies copies are running, and then reads the table and sends its batches to c.out. DDL on
+// the table is blocked until run returns.
 func (c *tableCopy) run(ctx context.Context) {
 	defer close(c.done)
 	pool := c.upstream.pool
@@ -162,8 +175,9 @@ func (c *tableCopy) query(ctx context.Context, name fsm.TableRef) error {
 	return nil
 }
 
-// spanFilter returns conditions that exclude rows known to be outside the span. It needs an integer as the first key
-// column, which the server sorts in span order. The caller must still check each row's key.
+// spanFilter returns SQL conditions that exclude most rows outside the span, to save reading them. That is possible only if
+// the first key column is an integer, because the server then sorts it in the same order as encoded keys. The conditions
+// ignore the other key columns, so the caller must still check each row's key.
 func (t *table) spanFilter(span fsm.Span) (conditions []string) {
 	first := t.key()[0]
 	if keycode.ClassOf(first.declared()) != keycode.ClassInteger {
@@ -174,7 +188,7 @@ func (t *table) spanFilter(span fsm.Span) (conditions []string) {
 	} {
 		values := strings.Trim(keycode.Describe(bound.key), "()")
 		value, _, _ := strings.Cut(values, ",")
-		// The bound may date from a key of another type.
+		// The span may have been split while the key had another type. Use the bound only if it is an encoded integer.
 		if key, err := keycode.Parse(value, []string{"bigint"}); err == nil && strings.HasPrefix(bound.key, key) {
 			conditions = append(conditions, quote(first.Name)+bound.compare+value)
 		}

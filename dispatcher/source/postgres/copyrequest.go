@@ -17,8 +17,13 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// requestCopy logs one transaction with the definitions of the tables, which becomes a barrier. It can fail with a lock
-// conflict; see retryLocks.
+// A request to copy a table again must reach all of the table's dispatchers at the same position. It is therefore written
+// to the source's WAL, as a message in the format of the event triggers, and readers turn it into a barrier like any schema
+// change. Readers ignore messages that Weir has not recorded (messages.go), so the request's transaction also records the
+// message's position: in weir_source.changes, or in the publication's comment if the event triggers are not installed.
+
+// requestCopy commits one transaction that has a request for each table, with the table's current definition. It can fail
+// with a lock conflict; see retryLocks.
 func requestCopy(ctx context.Context, conn *pgconn.PgConn, slot string, tables []dispatcher.TableName, mode schema.CopyMode) error {
 	installed, err := readInstallation(ctx, conn)
 	if err != nil {
@@ -51,7 +56,8 @@ func requestCopy(ctx context.Context, conn *pgconn.PgConn, slot string, tables [
 	return err
 }
 
-// logRequest writes a request's message. It returns the message's position, or 0 if weir_source.changes has recorded it.
+// logRequest writes a request's message to the WAL. If the installed functions have recorded the message in
+// weir_source.changes, it returns 0. Otherwise it returns the message's position, for noteRequests.
 func logRequest(ctx context.Context, conn *pgconn.PgConn, installed *installation, slot string, oid uint32, request any) (uint64, error) {
 	content, err := json.Marshal(request)
 	if err != nil {
@@ -71,8 +77,8 @@ func logRequest(ctx context.Context, conn *pgconn.PgConn, installed *installatio
 	return uint64(lsn), err
 }
 
-// noteRequests records requests in the publication's comment, which only its owner can write. It removes those that no slot of
-// the changefeed can decode any more.
+// noteRequests records the positions of request messages in the publication's comment, which only the publication's owner
+// can write. It also removes the positions that no slot of the changefeed can decode any more.
 func noteRequests(ctx context.Context, conn *pgconn.PgConn, slot string, requests []uint64) error {
 	row, err := singleRow(queryParams(ctx, conn, `SELECT pg_current_xact_id(),
 		(SELECT coalesce(min(restart_lsn), '0/0') - '0/0' FROM pg_replication_slots WHERE starts_with(slot_name, $1))`, slot))
@@ -90,8 +96,11 @@ func noteRequests(ctx context.Context, conn *pgconn.PgConn, slot string, request
 	})
 }
 
-// lockAndRead keeps the table's definition from changing until the transaction ends, if the user may read the table. It does not
-// wait, because a migration that holds this table's lock may be waiting for one that the transaction has locked earlier.
+// lockAndRead returns a table's definition, or nil if the table is missing. If the user may read the table, it first locks
+// it, so that the definition holds until the transaction ends.
+//
+// It does not wait for the lock. The transaction may have locked other tables already, so waiting could deadlock with a
+// migration of the application.
 func lockAndRead(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (*table, error) {
 	_, err := querySimple(ctx, conn, "SAVEPOINT s; LOCK TABLE ONLY "+quoteTable(name)+" IN ACCESS SHARE MODE NOWAIT; RELEASE s")
 	if isMissing(err) || hasCode(err, codeNoPrivilege) {

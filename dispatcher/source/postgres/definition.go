@@ -12,11 +12,13 @@ import (
 	"github.com/weir-project/weir/dispatcher/schema"
 )
 
-// A sink compares its table with the source's definition whenever it is given one. Rows alone do not show whether the sink
-// computes a generated column in the same way, or whether it has attached a partition to the same table.
+// A sink checks its table against each row that it writes, but rows do not show everything. They do not say how a generated
+// column is computed, or which table a partition is attached to. Readers therefore also send the table's definition, which
+// the sink compares with its own.
 
-// readDefinition returns a table's definition with the text of its generation expressions. Printing those locks the table, so
-// the caller must have locked it already, and the event triggers log only their hashes.
+// readDefinition returns a table's definition, including the text of its generation expressions. The caller must have
+// locked the table, because pg_get_expr would otherwise take that lock. For the same reason, the event triggers log only a
+// hash of each expression.
 func readDefinition(ctx context.Context, conn *pgconn.PgConn, t *table) (*schema.Table, error) {
 	definition := t.forSink()
 	if !t.hasGeneratedColumns() {
@@ -37,9 +39,12 @@ func (t *table) hasGeneratedColumns() bool {
 	return slices.ContainsFunc(t.Columns, func(c column) bool { return c.Generated != "" })
 }
 
-// queueDefinition makes the reader begin with its table's definition, as the last page of a copy that has no rows. This covers
-// tables that start without a copy, and replicas that an earlier release has written. It does nothing if the table has changed
-// after the reader's position, because the barrier of that change carries a definition.
+// queueDefinition makes the table's definition the reader's first delivery, in the form of the last page of a copy without
+// rows. A real copy sends the definition with its pages, so this serves tables that start without a copy, and replicas that
+// release 6a412ac wrote without checking.
+//
+// It does nothing if the table has changed after the reader's position, because the barrier of that change carries a
+// definition.
 func (r *trackedReader) queueDefinition(ctx context.Context) error {
 	err := r.access.query(ctx, "describe", r.read.TS, func(conn *pgconn.PgConn, now *liveTable) error {
 		definition, err := readDefinition(ctx, conn, &now.table)

@@ -6,8 +6,11 @@ import (
 	"github.com/weir-project/weir/dispatcher/schema"
 )
 
-// diff returns the actions that turn one definition of a table into another. exact is false if the rows may then differ
-// from the source's. The event triggers report rewrites separately.
+// diff returns the actions that turn one definition of a table into another. Columns are matched by number, which survives
+// a rename. fill has the values of added columns in existing rows.
+//
+// exact is false if applying the actions at the sink may leave other rows than the source has, so that the table must be
+// copied again. diff cannot see that a table was rewritten; the event triggers report that separately.
 func diff(before, after *table, fill map[int]string) (actions []schema.Action, exact bool) {
 	exact = slices.Equal(before.Key, after.Key) && before.checkPublished() == nil
 	var renames, changes, additions []schema.Action
@@ -20,19 +23,22 @@ func diff(before, after *table, fill map[int]string) (actions []schema.Action, e
 		now := &after.Columns[i]
 		old := before.column(now.Number)
 		if old == nil {
-			additions, exact = append(additions, addColumn(now, fill)), exact && now.Generated == ""
+			additions = append(additions, addColumn(now, fill))
+			exact = exact && now.Generated == ""
 			continue
 		}
 		if old.Name != now.Name {
 			renames = append(renames, schema.Action{Kind: schema.ActionRenameColumn, Name: old.Name, To: now.Name})
 		}
-		changes, exact = append(changes, alterColumn(old, now)...), exact && sameValues(old, now)
+		changes = append(changes, alterColumn(old, now)...)
+		exact = exact && sameValues(old, now)
 	}
 	renames, ordered := orderRenames(renames)
 	return slices.Concat(actions, renames, changes, additions), exact && ordered
 }
 
-// dropsByName removes the columns that a table's successor lacks, which a sink would keep as the user's.
+// dropsByName returns actions that drop the columns which a table has and its successor of the same name lacks. Without
+// them, the sink would keep those columns, because it takes unknown columns for ones that the user has added.
 func dropsByName(old, successor *table) (actions []schema.Action) {
 	for i := range old.Columns {
 		if name := old.Columns[i].Name; !slices.ContainsFunc(successor.Columns, func(c column) bool { return c.Name == name }) {
@@ -60,7 +66,7 @@ func alterColumn(old, now *column) (actions []schema.Action) {
 	return actions
 }
 
-// The oids of the types that print alike.
+// The oids of text and varchar, whose values print alike.
 const oidText, oidVarchar = 25, 1043
 
 // sameValues reports whether a column that was not rewritten still prints the same. A change from timestamp to timestamptz,
@@ -75,7 +81,8 @@ func sameValues(old, now *column) bool {
 		!slices.ContainsFunc(old.Spelling, func(item string) bool { return !kept[item] })
 }
 
-// orderRenames sorts renames so that each new name is free. It leaves out those that form a cycle, and then returns false.
+// orderRenames sorts renames so that each new name is free when it is taken. If some renames form a cycle, as when two
+// columns swap names, it leaves those out and returns false.
 func orderRenames(renames []schema.Action) (ordered []schema.Action, ok bool) {
 	for len(renames) > 0 {
 		i := slices.IndexFunc(renames, func(a schema.Action) bool {

@@ -1,5 +1,8 @@
-// Package postgres is the source for a live PostgreSQL server. It streams the WAL over the replication protocol, and copies
-// tables.
+// Package postgres is the [dispatcher.Source] for a live PostgreSQL server. It streams the WAL over the replication
+// protocol, and copies tables.
+//
+// This package is meant for users who embed the node runtime. Such a program needs [New], and also [Install] and
+// [CreateTrackedSlot] or [Begin] if it prepares the source itself. Most other functions serve the tasks of weir agent.
 //
 // The URI is postgres://USER@HOST:PORT/DATABASE, with libpq's options and:
 //
@@ -9,42 +12,35 @@
 //	exclude=PATTERN           tables that do not join; repeatable
 //	timeline=N                accept this timeline after a switchover
 //
-// # Slots
+// # Terms
 //
-// A slot cannot be rewound. Each changefeed therefore has one persistent slot, its anchor, which is never streamed from. The
-// trigger dispatcher's reader advances it behind the changefeed's watermark; see [dispatcher.Releaser]. Inspections advance
-// an idle one (idleanchor.go). Readers stream from temporary copies, which the server drops when their session ends. If the watermark stalls, the server retains WAL until
-// its disk fills or max_slot_wal_keep_size invalidates the slot. Dispatchers then stop with [ReasonSlotLost] instead of
-// skipping changes.
-//
-// # Streams
-//
-// Each stream makes the server decode the whole WAL, so a changefeed's readers in one process share a stream and a buffer of
-// its recent lines. The stream waits for its slowest reader within the limits of pace.go. A reader that falls behind the buffer
-// opens another stream, which other lagging readers can share, and rejoins once it catches up.
-// In steady state there is one stream per changefeed and agent, and never more than the limit of streamlimit.go. All other
-// queries share the few connections of pool.go.
-//
-// # Messages
-//
-// The event triggers in sql/ announce schema changes as logical decoding messages. Any role can write such a message, so a stream
-// passes on only those that Weir's functions have recorded (messages.go).
-//
-// # pgoutput
-//
-// Read tracked.go first. It assembles transactions from the messages of pgoutput.go, and keeps their rows in a spool until
-// they commit. migration.go and diff.go turn the messages of sql/catalog.sql into one barrier per transaction. pages.go copies the
-// gaps that the sink reports. Changes between the reader's position and a page arrive twice. They are applied in order, so the
-// replica is consistent once it passes the last page; earlier sync points may contain newer rows of that table.
-//
-// # wal2json
-//
-// reader.go shares package internal/changelog with the file source, so both give a transaction the same changes and the same
-// position: the end of its commit record. A start position of stage none copies the span from one snapshot (copy.go). An
-// interrupted copy restarts from the beginning, and DDL between the start and the copy stops the dispatcher.
+// A ts is the WAL offset in an [fsm.Position]. A changefeed's anchor is its one persistent replication slot. "The trigger"
+// is the dispatcher that reads a changefeed's schema changes; it is unrelated to the event triggers, which are PostgreSQL
+// objects that [Install] creates. A gap is a key range that the sink records as incomplete, and a reader is tracked if its
+// sink records gaps; see [dispatcher.CopyTracker].
 //
 // # Invariants
 //
-// Positions are in commit order. No change is skipped silently: a table whose changes are not all logged is rejected before it
-// is read. The anchor is only advanced to positions below the watermark, and is the only slot that outlives a session.
+//   - Positions are in commit order.
+//   - No change is skipped silently. A table whose changes are not all logged is rejected before it is read, and a reader
+//     whose WAL is gone stops with [ReasonSlotLost].
+//   - The anchor is advanced only to positions below the changefeed's watermark. It is the only slot that outlives a
+//     session.
+//   - Nothing reaches the sink that a crash of the source could undo.
+//
+// # Reading order
+//
+// Each of these files opens with an explanation of its protocol.
+//
+//  1. slot.go: the anchor and its temporary copies. slotlock.go fences their creation and removal.
+//  2. stream.go: one logical decoding session, which a changefeed's readers share. pace.go, streamlimit.go and idle.go
+//     bound its cost.
+//  3. tracked.go: the reader for pgoutput, which assembles transactions and barriers.
+//  4. install.go and migration.go: how event triggers log schema changes, and how those become barriers. messages.go
+//     rejects forged ones.
+//  5. pages.go: the resumable copy. live.go and durable.go make it safe to query a table that is ahead of the stream.
+//  6. inspect.go: the periodic check of the anchor, the publication and the event triggers.
+//  7. reader.go and copy.go: the reader and the copy for wal2json, the fallback if pgoutput cannot be used.
+//
+// All queries outside the streams share the few connections of pool.go.
 package postgres

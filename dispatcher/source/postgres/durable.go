@@ -6,18 +6,22 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// With synchronous_commit = off, queries see a commit before it is flushed, and a crash can then take it back. The stream has
-// only flushed commits, so nothing would ever remove such a row from the sink. A query's result is therefore used only once the
-// WAL has been flushed up to a position that was read after its snapshot was taken.
+// Copies and lookups query tables directly, and must not deliver a row that the source can still lose. With
+// synchronous_commit = off, queries see a commit before it is flushed, and a crash then undoes it. The stream has only
+// flushed commits, so no later change would remove such a row from the sink.
+//
+// A query therefore reads the end of the WAL after it has taken its snapshot. Every commit that the snapshot sees lies
+// before that position. The query's result is used only once the WAL has been flushed that far.
 
 // unflushedWAL is the end of the WAL if some of it has not been flushed, and otherwise NULL.
 const unflushedWAL = "(SELECT lsn FROM pg_current_wal_insert_lsn() AS lsn WHERE pg_current_wal_flush_lsn() < lsn)"
 
-// awaitFlush returns once the WAL is flushed up to lsn, which may be empty. It can end the connection's transaction. The
-// connection must be the one that read lsn: after a crash, other records would fill the WAL up to it.
+// awaitFlush returns once the WAL is flushed up to lsn, or at once if lsn is empty. It may end the connection's
+// transaction. conn must be the connection that read lsn. A new one could reach a server that has crashed meanwhile, and
+// has then filled the WAL up to lsn with other records.
 //
-// On a busy source, other commits have usually flushed that far while the query ran. A quiet one does not flush records that no
-// commit follows, such as those of an open transaction, so a commit of Weir's own does it.
+// On a busy source, other commits have usually flushed that far while the query ran. An idle source does not flush records
+// that no commit follows, such as those of an open transaction, so awaitFlush commits an empty message to force the flush.
 func awaitFlush(ctx context.Context, conn *pgconn.PgConn, lsn string) error {
 	const behind = "pg_current_wal_flush_lsn() < $1::pg_lsn"
 	if lsn == "" {
@@ -30,7 +34,8 @@ func awaitFlush(ctx context.Context, conn *pgconn.PgConn, lsn string) error {
 	const begin = "ROLLBACK; BEGIN READ WRITE; SET LOCAL synchronous_commit = local; "
 	_, err = querySimple(ctx, conn, begin+"SELECT pg_logical_emit_message(true, 'weir_flush', ''); COMMIT")
 	if hasCode(err, codeNoPrivilege) {
-		// A commit without any other record is asynchronous, so the WAL writer flushes it a moment later.
+		// The user may not write messages. PostgreSQL commits a transaction that has written nothing asynchronously, so the
+		// WAL writer flushes this commit a moment later, and the poll below waits for that.
 		_, err = querySimple(ctx, conn, begin+"SELECT pg_current_xact_id(); COMMIT")
 	}
 	if err != nil {

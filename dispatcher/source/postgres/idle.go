@@ -7,9 +7,11 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// If every commit woke every reader, an agent's work would grow with the product of its tables and the source's transactions.
-// A reader whose table is idle therefore sleeps: it reports the others' commits as progress a little later, and is woken early by
-// a row of its table or a schema change.
+// If every commit woke every reader, an agent's work would grow with the number of its tables times the source's
+// transaction rate. A reader that has seen only other tables' commits therefore sleeps for a while, and then passes all
+// commits that have arrived meanwhile in one step. The stream wakes it early for a row of its own table or for a schema
+// change, so sleeping delays only the position of an idle table. The sleep grows with the number of readers, which keeps
+// their total rate of wake-ups about constant.
 const (
 	sleepPerReader = 100 * time.Microsecond
 	// A shorter sleep saves too little to be worth delaying a sync point.
@@ -23,7 +25,9 @@ type idleReaders struct {
 	since   uint64 // stream.total when all were last woken
 }
 
-// interrupt wakes the readers that need a line, and all of them long before the stream evicts their next line.
+// interrupt is called for each line that the stream appends. A row wakes the readers of its table, and a schema change
+// wakes all readers. All are also woken whenever a sixteenth of the buffer has been appended, long before the stream would
+// have to wait for them. keep is the buffer's capacity.
 func (n *idleReaders) interrupt(t *bufferedLine, keep uint64) {
 	switch m := t.message; {
 	case m == nil:
@@ -58,7 +62,8 @@ func (c *cursor) beginSleep(table fsm.TableRef) (time.Duration, <-chan struct{})
 	return length, s.idleReaders.byTable[table]
 }
 
-// wait returns when notify is closed or, if the reader has only seen other tables' commits since the last wait, after a sleep.
+// wait blocks until notify is closed. If the reader has seen only other tables' commits since its last wait, it ignores
+// notify and sleeps instead.
 func (r *trackedReader) wait(ctx context.Context, notify <-chan struct{}) error {
 	var over <-chan time.Time
 	if r.sawCommit && !r.sawOwn {

@@ -12,23 +12,31 @@ import (
 	"github.com/weir-project/weir/internal/inspection"
 )
 
-// The trigger's reader leaves the anchor a little behind the watermark, and a paused changefeed has no reader. But pg_upgrade
-// rejects a slot that has any transaction left to decode. Inspections therefore move an idle changefeed's anchor past every
-// transaction that is at the sink. A changefeed whose watermark is stalled while the source goes on is not idle: its sink may
-// be failing over, and need the [replayWindow].
+// pg_upgrade rejects a logical slot that has any transaction left to decode. An anchor normally has some: the trigger's
+// reader keeps it a little behind the watermark, and a paused changefeed has no reader to advance it. Inspections therefore
+// advance the anchor of an idle changefeed past every transaction that is at the sink.
+//
+// A running changefeed whose watermark is stalled while the source goes on writing does not count as idle. Its sink may be
+// failing over, and may need the WAL that [replayWindow] retains.
 const (
-	// An advance rereads the WAL that the slot retains. These bound that work for all changefeeds of one inspection, and keep
-	// it from being attempted in vain every few seconds.
+	// Advancing a slot makes the server read the retained WAL again. An anchor that retains more than maxIdleAdvanceBytes
+	// is left alone, because the attempt would time out in every inspection. idleAdvanceTime bounds the advances of all
+	// changefeeds in one inspection.
 	maxIdleAdvanceBytes = 1 << 30
 	idleAdvanceTime     = 4 * time.Second
 )
 
-// idleAnchorTarget returns the position to which the anchor may be advanced, or 0.
+// idleAnchorTarget returns the position to which the anchor may be advanced, or 0 if it must stay.
 //
-// A slot skips the transactions whose commit record starts before its position. At commitOffset below the watermark, those all
-// have positions below the watermark, even if a barrier or a sync point holds that inside a commit record. Without lag, the
-// watermark is at or beyond the end of the last commit record, which is longer than commitOffset, so nothing is left to decode.
-// A wal2json position is the end of a commit record of unknown length, so no such bound exists for it.
+// A slot skips each transaction whose commit record starts before the slot's position, and a transaction's ts is that start
+// plus commitOffset. The target is therefore the watermark minus commitOffset:
+//
+//   - It is safe. Every skipped transaction has a ts below the watermark, even if a barrier or a sync point holds the
+//     watermark inside a commit record.
+//   - It is far enough. Without lag, the watermark is at or beyond the end of the last commit record. That record is longer
+//     than commitOffset, so it starts before the target.
+//
+// With wal2json, a ts is the end of a commit record, whose length is unknown, so there is no such target.
 func (in *inspector) idleAnchorTarget() uint64 {
 	const alignment = 8 // of WAL records, which copyFrom relies on
 	if !in.Idle || in.note.Format == 0 || in.Watermark.TS < commitOffset || in.report.RetainedBytes > maxIdleAdvanceBytes {
@@ -51,7 +59,8 @@ func (in *inspector) isStalled(ctx context.Context) (bool, error) {
 	return err == nil && row.at(0) == "t", err
 }
 
-// advanceIdleAnchors comes after all checks, and leaves what it has no time for to the next inspection.
+// advanceIdleAnchors runs after the checks of all changefeeds, so that it cannot delay one. Anchors for which no time
+// remains are left to the next inspection.
 func advanceIdleAnchors(ctx context.Context, conn *pgconn.PgConn, inspectors []inspector) error {
 	deadline := clock.Wall().Add(idleAdvanceTime)
 	for i := range inspectors {

@@ -15,12 +15,18 @@ import (
 	"github.com/weir-project/weir/internal/shellword"
 )
 
-// Readers check Weir's objects only when they start, and a paused changefeed has no readers. A running stream needs neither the
-// anchor nor the event triggers, and silently follows a change to the publication. Inspections notice all of that.
+// Someone may drop or alter the anchor, the publication or the event triggers while a changefeed exists. Readers would
+// notice that late or never. They check these objects only when they start, a running stream uses neither the anchor nor
+// the event triggers, and pgoutput silently follows an altered publication. A paused changefeed has no readers at all.
+//
+// The leader therefore has an agent inspect each source database every few seconds, and derives the changefeeds' health
+// from the findings. An inspection also has two side effects, which withheld.go and idleanchor.go explain.
 
-// Inspect reports on the objects of changefeeds at one source database, over one connection. It also advances idle anchors and
-// repairs the effects of an altered publication, each time after calling confirm, which must not be nil. It serves the agent's
-// tasks, and its types are not a stable API.
+// Inspect checks the anchor, the publication and the event triggers of each requested changefeed, all in one source
+// database and over one connection. It also advances idle anchors, and requests new copies of tables whose changes an
+// altered publication has withheld. Before each such change it calls confirm, which must not be nil.
+//
+// Inspect serves the tasks of weir agent, and its types are not a stable API.
 func Inspect(ctx context.Context, uri string, requests []inspection.Request, confirm Confirm) (reports []inspection.Report, err error) {
 	loc, err := parseURI(uri)
 	if err != nil {
@@ -52,7 +58,7 @@ type inspector struct {
 	confirm Confirm
 
 	report inspection.Report
-	// note is that of an intact publication, and zero for any other changefeed.
+	// note is the publication's comment. It is zero unless the changefeed reads pgoutput and its publication is intact.
 	note publicationNote
 }
 
@@ -93,8 +99,9 @@ func (in *inspector) inspect(ctx context.Context) error {
 
 func (in *inspector) add(f inspection.Finding) { in.report.Findings = append(in.report.Findings, f) }
 
-// plugin returns what the changefeed reads, or "" if it has no slot at all. A migrated changefeed has a wal2json anchor, and its
-// publication may be the object that was damaged, so the plug-in of the temporary copies counts too.
+// plugin returns the plug-in that the changefeed reads, or "" if it has no slot at all. The anchor alone does not tell,
+// because a changefeed that has migrated to pgoutput keeps its wal2json anchor. The publication's comment records the
+// migration, but the publication may be the damaged object, so the plug-in of the temporary slots counts as evidence too.
 func (in *inspector) plugin(ctx context.Context, anchor *Slot) (string, error) {
 	if anchor.plugin == pgoutput {
 		return pgoutput, nil
@@ -125,7 +132,7 @@ func (in *inspector) checkSlot(ctx context.Context) {
 		"%s: replication slot %s %s, so the changefeed's dispatchers cannot start again", in.loc.describe(), in.Slot, how)})
 }
 
-// checkRetention warns before the retained WAL costs the slot, or fills the source's disk.
+// checkRetention warns before the retained WAL gets the slot invalidated or fills the source's disk.
 func (in *inspector) checkRetention() {
 	r := &in.report
 	retains := fmt.Sprintf("%s: replication slot %s retains %d MiB of WAL", in.loc.describe(), in.Slot, r.RetainedBytes>>20)
@@ -173,14 +180,15 @@ func (in *inspector) checkTriggers(ctx context.Context, plugin string) error {
 	return nil
 }
 
-// checkRelease warns about the event triggers of an earlier release, with which the changefeed goes on working.
+// checkRelease warns if the event triggers are those of release 6a412ac or 40eab12. The changefeed keeps working with them.
 func (in *inspector) checkRelease(ctx context.Context) error {
 	installed, err := readInstallation(ctx, in.conn)
 	if err != nil {
 		return err
 	}
 	if !installed.isOutdated() {
-		return recoverChanges(ctx, in.conn) // a paused changefeed starts no stream, which would do this
+		// Starting a stream does this too, but a paused changefeed starts none.
+		return recoverChanges(ctx, in.conn)
 	}
 	in.add(inspection.Finding{
 		Reason: ReasonInstallOutdated,
@@ -248,7 +256,9 @@ func (in *inspector) checkMembers(ctx context.Context) error {
 		return err
 	}
 	in.reportMembers(restricted, removed)
-	if installed.catalog { // ALTER PUBLICATION drops a table to lift a restriction, and the event triggers then cause its copy
+	// Restricted tables need no record if the event triggers are installed. ALTER PUBLICATION lifts a restriction by
+	// dropping the table from the publication, and the triggers then cause a new copy.
+	if installed.catalog {
 		restricted = nil
 	}
 	return in.repairWithheld(ctx, slices.Concat(restricted, removed), delivered)
@@ -277,11 +287,14 @@ func (in *inspector) reportMembers(restricted, removed []fsm.TableRef) {
 // maxNamedTables bounds the tables that a finding names.
 const maxNamedTables = 10
 
-// removedTables returns those of the unpublished tables whose dispatchers will not find out by themselves. The others were
-// dropped, renamed or replaced, or their removal was logged by the event triggers, and a barrier is on its way.
+// removedTables is given the replicated tables that the publication lacks, and returns those that were removed from it
+// without a trace in the stream. The others need no finding, because a barrier is on its way to their dispatchers: they
+// were dropped, renamed or replaced, or the event triggers have logged their removal.
 func (in *inspector) removedTables(ctx context.Context, unpublished []fsm.TableRef, catalog bool) (removed []fsm.TableRef, err error) {
 	for i, name := range unpublished {
-		if len(removed) > maxNamedTables { // reading thousands would outlast the task, and a wrong guess costs at most a copy
+		// Checking thousands of tables would outlast the task. Assume that the rest were removed, which at worst causes a
+		// needless copy.
+		if len(removed) > maxNamedTables {
 			return append(removed, unpublished[i:]...), nil
 		}
 		t, err := readLiveTable(ctx, in.conn, name, in.Slot, catalog)

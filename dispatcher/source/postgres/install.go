@@ -13,6 +13,28 @@ import (
 	"github.com/weir-project/weir/internal/connector/pgtype"
 )
 
+// Logical decoding does not deliver DDL. The script in sql/ therefore installs event triggers, which write each schema
+// change to the WAL as a transactional message. The message commits or rolls back with the change, and arrives in order
+// with the rows.
+//
+// For pgoutput, a message has a table's catalog entry before and after a command, and migration.go derives the change from
+// the difference. Parsing the statement instead, as is done for wal2json, cannot tell what dynamic SQL, CASCADE or a USING
+// expression has done.
+//
+// The triggers run inside the application's transactions with an administrator's privileges. They must therefore neither
+// make a migration fail or deadlock, nor call code that another role can replace. The script's parts are, in order:
+//
+//	begin.sql       drops the old triggers, and checks who owns the schema weir_source
+//	changes.sql     the table that records each message's position and each table's last definition
+//	catalog.sql     the messages for pgoutput, with the prefix "weir"
+//	partitions.sql  which partitions a command on a partitioned table has changed
+//	ddl.sql         the messages for wal2json, with the prefix "ddl"
+//	agent.sql       the functions that agents call, so that the source's user need not own the tables
+//	end.sql         privileges, the checksum of the functions, and the triggers themselves
+//
+// The other files in sql/ are queries that both the script and the agents use. The text of the functions, comments
+// included, is stored at the source and covered by the checksum.
+
 //go:embed sql
 var scripts embed.FS
 
@@ -70,7 +92,8 @@ func Uninstall(ctx context.Context, uri string) error {
 			"%s still has replication slot %s; remove its changefeed, or drop the slot with weir source slots", loc.describe(), slots[0].Name)}
 	}
 	return loc.withSlowConn(ctx, "remove the event triggers", func(conn *pgconn.PgConn) error {
-		// Without the triggers, a leftover publication could break the application's updates.
+		// The triggers unpublish a table that loses its key. Without them, a leftover publication would make PostgreSQL
+		// reject the application's updates of such a table.
 		left, err := queryParams(ctx, conn, `SELECT pubname FROM pg_publication WHERE obj_description(oid, 'pg_publication') LIKE '{"weir":%'`)
 		if err != nil {
 			return err

@@ -21,25 +21,30 @@ type triggers struct {
 	catalog    bool // for pgoutput
 }
 
-// installation is what weir source install has left in a database, in this release or an earlier one.
+// installation describes the objects that weir source install has created in a database, possibly with an older release's
+// script.
 type installation struct {
 	triggers
 
-	// These say that the functions of the triggers exist, even if the triggers are disabled.
+	// logsStatements and logsCatalog mean that the trigger functions for wal2json and for pgoutput exist, even if the
+	// triggers are disabled.
 	logsStatements, logsCatalog bool
 	// hasFunctions means that the functions which manage publications exist, and may be called.
 	hasFunctions bool
-	// recordsMessages means that the functions record their messages in weir_source.changes. Earlier releases did not.
+	// recordsMessages means that the functions record their messages in weir_source.changes. Those of releases 40eab12 and
+	// 6a412ac do not.
 	recordsMessages bool
 	// broken means that weir_source.changes or its view is missing, although the functions need it.
 	broken bool
 }
 
-// Any role that may create schemas could call one weir_source and have Weir run its functions. The schema therefore counts
-// only if a superuser owns it or if an event trigger, which only an administrator can create, calls into it.
+// installationQuery returns the flags that readInstallation combines.
 //
-// A trigger that is enabled only for replica sessions never fires for the application. Weir creates its three main triggers
-// without a WHEN clause.
+// Any role that may create schemas could name one weir_source, and have Weir run the functions in it. The schema therefore
+// counts only if a superuser owns it, or if an event trigger calls into it, since only an administrator can create one.
+//
+// A trigger counts only if it fires for all of the application's commands. That excludes one that is enabled only for
+// replica sessions, and for the three main triggers also one with a WHEN clause, which Weir does not give them.
 const installationQuery = `WITH weir AS (
 		SELECT n.oid FROM pg_namespace n JOIN pg_roles r ON r.oid = nspowner WHERE nspname = 'weir_source'
 			AND (rolsuper OR n.oid IN (SELECT (SELECT pronamespace FROM pg_proc WHERE oid = evtfoid) FROM pg_event_trigger))

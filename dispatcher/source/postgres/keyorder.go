@@ -11,14 +11,20 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// A plain > or = is looked up in the search path. For a key of an extension's type it would either miss the type's own operator,
-// and compare in another order than the index has, or find an operator that some role has put there. Queries therefore name the
-// operators of the key's index with their schema, and cast both operands to the type for which those are declared.
+// Paging through a table and looking up rows both compare primary keys in SQL, and must do so in the order of the key's
+// index. A plain > or = does not guarantee that, because PostgreSQL looks operators up in the search path. For a key of an
+// extension's type, a safe path would miss the type's own operator and compare in another order, while a wider path could
+// find an operator that another role has planted there.
+//
+// Queries therefore take the operators from the index's operator class, qualify them with their schema, and cast both
+// operands to the type for which they are declared.
 
-// keyPart is a primary key column, with the text that compares it. All three fields are quoted for SQL.
+// keyPart is a primary key column, with the names that are needed to compare it. All three fields are already quoted for
+// SQL.
 type keyPart struct {
 	Column string `json:"column"`
-	// Type is the column's type, or the base type of its domain, whose constraints are code of the domain's owner.
+	// Type is the column's type. For a domain it is the base type, because a cast to the domain would run its constraints,
+	// which are code that the domain's owner controls.
 	Type string `json:"type"`
 	// Schema has the operators of the index's operator class.
 	Schema string `json:"schema"`
@@ -66,8 +72,11 @@ func (p *keyPart) value(text string) string { return literal(text) + "::" + p.Ty
 
 func (p *keyPart) operator(name string) string { return " OPERATOR(" + p.Schema + "." + name + ") " }
 
-// after returns conditions for the rows after a key. Each is one range of the index, and the ranges are in ascending order.
-// A row comparison takes a single operator name, so a key whose operators are in several schemas needs one range for each column.
+// after returns the conditions that select the rows after a key. Each condition is one range of the index, and they are in
+// ascending order.
+//
+// Usually one row comparison, (a, b) > (1, 2), is enough. But it takes a single operator name, so a key whose operators are
+// in several schemas needs one range for each column: first a = 1 AND b > 2, then a > 1.
 func (k keyOrder) after(values []string) (ranges []string) {
 	if !slices.ContainsFunc(k, func(p keyPart) bool { return p.Schema != k[0].Schema }) {
 		var left, right []string
@@ -102,7 +111,8 @@ func (k keyOrder) oneOf(keys [][]string) string {
 	return "EXISTS (SELECT FROM (VALUES " + strings.Join(rows, ", ") + ") AS wanted WHERE " + strings.Join(equal, " AND ") + ")"
 }
 
-// arrange returns the key's parts for the given quoted columns, or false if those are not the key.
+// arrange returns the key's parts in the order of the given quoted column names, or false if those are not exactly the
+// key's columns.
 func (k keyOrder) arrange(columns []string) (arranged keyOrder, ok bool) {
 	for _, name := range columns {
 		i := slices.IndexFunc(k, func(p keyPart) bool { return p.Column == name })

@@ -17,20 +17,24 @@ const (
 	xlogHeaderBytes = 25
 )
 
-// sizeLimiter shortens the server's oversized rows before the driver allocates memory for them. The driver's own limit would
-// end the session, and with it the stream of every other table. A DataRow arrives without columns, and a CopyData message
-// with only the first bytes of the plug-in's output.
+// sizeLimiter sits between the socket and the driver, and truncates oversized messages before the driver allocates memory
+// for them. The driver has a limit of its own, but exceeding that ends the session, so one large row would stop the stream
+// of all tables.
+//
+// A truncated message is still valid in the wire protocol, and its consumer recognizes it by its size. A DataRow (a query's
+// result) arrives without any columns. A CopyData message (the stream) keeps only the first bytes of the plug-in's output,
+// which with pgoutput identify the table.
 type sizeLimiter struct {
 	from  io.Reader
 	limit int
 	keep  int // bytes of the plug-in's output; truncatedBytes if zero
 
-	// A read can time out at any byte, so all progress is kept here.
+	// A read can time out at any byte and is then retried, so the parser keeps all of its state in these fields.
 	buffer  [16 << 10]byte
-	unread  []byte // of buffer
+	unread  []byte // the part of buffer that has not been parsed
 	header  [7]byte
-	filled  int    // of header
-	replay  []byte // to return next
+	filled  int    // bytes of header that have been read
+	replay  []byte // the header, possibly rewritten, which Read returns next
 	pass    int    // bytes of the body to return
 	discard int    // bytes to skip after those
 }

@@ -13,8 +13,15 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Copies and lookups query the table as it is now, which is later than the reader's position. Newer rows do no harm, because
-// the stream then repeats the changes in between. A newer definition does, so the table waits for its barrier instead.
+// Copies, lookups and repairs query a table as it is now, which is later than the reader's position in the stream.
+//
+// Rows that are too new do no harm. The stream goes on to deliver every change in between, in order, so the replica
+// converges. A definition that is too new does harm, because the rows would have columns that the replica gets only at a
+// later barrier.
+//
+// tableAccess.query therefore locks the table, and compares the position of its last logged schema change with the
+// reader's. If the change is later, the span is skipped with [dispatcher.ReasonCopyDeferred]. Its barrier then resets the
+// table, and starts a new copy.
 
 // liveTable is a table's current state.
 type liveTable struct {
@@ -56,12 +63,15 @@ type tableAccess struct {
 	key atomic.Pointer[cachedKey] // see keyOrder
 }
 
-// query runs fn in a transaction that blocks DDL on the table, provided that none has happened after the position ts. If it
-// succeeds, the source cannot lose what fn has read.
+// query runs fn in a read-only transaction that blocks DDL on the table. If the table is missing or was altered after the
+// position ts, it returns an error that skips the span instead. When query succeeds, everything that fn has read is durable
+// at the source; see durable.go.
 func (a *tableAccess) query(ctx context.Context, action string, ts uint64, fn func(*pgconn.PgConn, *liveTable) error) error {
 	var unconfirmed error
 	return a.upstream.loc.query(ctx, fmt.Sprintf("%s table %v", action, a.name), func(conn *pgconn.PgConn) error {
-		if unconfirmed != nil { // the source may have crashed, and the caller may keep what fn read in the first attempt
+		// The first attempt lost its connection before its result was known to be durable. The source may have crashed, and
+		// fn may have passed that result on, so a second attempt must not hide the failure.
+		if unconfirmed != nil {
 			return unconfirmed
 		}
 		t, err := a.lock(ctx, conn, ts)
@@ -81,7 +91,8 @@ func (a *tableAccess) query(ctx context.Context, action string, ts uint64, fn fu
 
 // lock begins the transaction of query.
 func (a *tableAccess) lock(ctx context.Context, conn *pgconn.PgConn, ts uint64) (t *liveTable, err error) {
-	// The snapshot is taken after the lock, so a rewrite or TRUNCATE cannot hide rows from it.
+	// LOCK TABLE takes no snapshot, so the transaction's snapshot is taken once the lock is held. A snapshot from before a
+	// rewrite or a TRUNCATE would see the table as empty.
 	_, err = querySimple(ctx, conn, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; "+shortLockWait+
 		"LOCK TABLE ONLY "+quoteTable(a.name)+" IN ACCESS SHARE MODE")
 	if err == nil {
@@ -93,13 +104,13 @@ func (a *tableAccess) lock(ctx context.Context, conn *pgconn.PgConn, ts uint64) 
 	case t == nil && !a.catalog:
 		return nil, skipAt(&changelog.Problem{Reason: ReasonUnknownTable, Text: fmt.Sprintf("the source has no table %v; create it", a.name)})
 	case t == nil || t.changedAt > ts:
-		return nil, deferred(a.name)
+		return nil, copyDeferred(a.name)
 	default:
 		return t, nil
 	}
 }
 
-// classify makes the server's permanent errors about the table skip it.
+// classify converts a permanent error that concerns only this table into one that skips it, so that other tables go on.
 func (a *tableAccess) classify(err error) error {
 	reason, remedy := "", ""
 	switch {
@@ -115,24 +126,27 @@ func (a *tableAccess) classify(err error) error {
 	return skipAt(&changelog.Problem{Reason: reason, Text: fmt.Sprintf("table %v at the source: %v; %s", a.name, err, remedy)})
 }
 
-func deferred(name fsm.TableRef) error {
+// copyDeferred returns the error that skips a table until a barrier that is already in the WAL.
+func copyDeferred(name fsm.TableRef) error {
 	return skipAt(&changelog.Problem{Reason: dispatcher.ReasonCopyDeferred, Text: fmt.Sprintf(
 		"table %v is missing or has changed at the source, and is copied after that change", name)})
 }
 
-// outdated returns the error for a table whose replica cannot follow the stream without a new copy.
-func outdated(name fsm.TableRef, why string) error {
+// copyNeeded returns the error for a table whose replica cannot follow the stream. The dispatcher then requests a new copy.
+func copyNeeded(name fsm.TableRef, why string) error {
 	return skipAt(&changelog.Problem{Reason: dispatcher.ReasonCopyNeeded, Text: fmt.Sprintf("table %v %s", name, why)})
 }
 
-// A transaction keeps its virtual id when it is prepared, except across a restart.
+// writersOfTable selects the locks of the transactions that are writing to the table $1.$2.
 const writersOfTable = `FROM pg_locks WHERE locktype = 'relation' AND granted AND mode = 'RowExclusiveLock'
 	AND database = (SELECT oid FROM pg_database WHERE datname = current_database()) AND relation = (SELECT table_oid FROM ` + tableOID + `)`
 
-// stillWriting is true until the transactions that writers has listed have ended.
+// stillWriting is true until the transactions in $3, a result of writers, have ended. A prepared transaction keeps its
+// virtual id only until the server restarts, so the condition waits for every prepared writer, which has no pid.
 const stillWriting = "EXISTS (SELECT " + writersOfTable + " AND (virtualtransaction = ANY ($3::text[]) OR pid IS NULL))"
 
-// writers lists the transactions that are writing to a table. They release their locks only after they become visible.
+// writers returns the virtual ids of the transactions that are writing to a table, as an array literal. A transaction
+// releases its locks only after its commit is visible, so once those locks are gone, queries see all of its changes.
 func writers(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) (string, error) {
 	row, err := singleRow(queryParams(ctx, conn, "SELECT coalesce(array_agg(virtualtransaction), '{}') "+writersOfTable, name.Schema, name.Name))
 	if err != nil {
@@ -150,8 +164,8 @@ func awaitWriters(ctx context.Context, conn *pgconn.PgConn, name fsm.TableRef) e
 	return pollWhile(ctx, conn, stillWriting, name.Schema, name.Name, open)
 }
 
-// awaitVisible returns once queries see a transaction. The stream can be earlier, above all while a commit waits for a
-// synchronous standby.
+// awaitVisible returns once queries see a committed transaction. The stream delivers a commit as soon as it is flushed,
+// which is before it becomes visible. The delay is long if the commit waits for a synchronous standby.
 func (u *upstream) awaitVisible(ctx context.Context, xid uint32) error {
 	return u.loc.await(ctx, "wait for a commit", `(SELECT age($1::xid) <= age(xid(pg_snapshot_xmax(s)))
 		OR $1::xid IN (SELECT xid(x) FROM pg_snapshot_xip(s) x) FROM pg_current_snapshot() s)`, strconv.FormatUint(uint64(xid), 10))

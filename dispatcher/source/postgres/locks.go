@@ -9,12 +9,13 @@ import (
 	"github.com/weir-project/weir/fence/clock"
 )
 
-// Weir can repeat its transactions at a source, and the application's migrations cannot. So Weir never waits for a lock long
-// enough to get into a deadlock whose victim could be the application: it gives up, and tries again.
+// PostgreSQL resolves a deadlock by aborting one of its transactions, which could be a migration of the application. Weir
+// can repeat its own transactions, but the application may not be able to. Weir therefore never waits for a lock long
+// enough for the deadlock check to run: it times out first, releases its locks, and tries again.
 const (
-	// shortLockWait begins such a transaction. The wait is a fifth of the default deadlock_timeout.
+	// shortLockWait limits the current transaction's waits for locks to a fifth of the default deadlock_timeout.
 	shortLockWait = "SET LOCAL lock_timeout = '200ms'; "
-	// lockPause lies between two attempts.
+	// lockPause is the delay between two attempts.
 	lockPause = 50 * time.Millisecond
 
 	codeDeadlock = "40P01" // deadlock_detected

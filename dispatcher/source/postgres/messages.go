@@ -12,17 +12,31 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Every role that can connect may call pg_logical_emit_message with any prefix and content, but it cannot choose the position
-// that its message gets in the WAL. Weir's functions record the position of each of their messages in the same transaction, in a
-// table that only they can write. A stream looks each message up there, and ignores it unless it is recorded.
+// Schema changes reach readers as logical decoding messages, and any role that can connect may write one with
+// pg_logical_emit_message. A forged message could make Weir drop or empty a replica. Each message must therefore be
+// authenticated.
+//
+// A role can choose a message's prefix and content, but not its position in the WAL. Weir's functions insert the position
+// of each of their messages into weir_source.changes, in the same transaction, and only they can write that table. When a
+// stream receives a message, it waits until the transaction is visible, and looks the position up. It ignores a message
+// that is not recorded.
+//
+// There are two exceptions:
+//
+//   - Transactions from before the recording began cannot be checked, and ignoring their messages could lose a schema
+//     change. Their messages are accepted. That covers the event triggers of releases 40eab12 and 6a412ac, and the time
+//     before the table lost its rows in a restore or a crash.
+//   - A database without event triggers has no such table. Only copy and repair requests are accepted there, and the
+//     publication's comment records their positions.
 
-// messageProof is the reason for which a message is accepted.
+// messageProof says on what grounds a message is accepted, and so how far it is trusted.
 type messageProof struct {
 	// recorded is false for a message that cannot be checked, because it may predate the recording of messages.
 	recorded bool
 	// onlyRequests means that no event trigger has written the message, so it counts only if it is a copy request.
 	onlyRequests bool
-	// before is the table's preceding definition, if the trigger left that to the agent.
+	// before is the table's preceding definition from weir_source.changes, for a message that omits it. The event triggers
+	// do not read that table at SERIALIZABLE, where doing so could make the application's transaction fail.
 	before *table
 }
 
@@ -31,11 +45,12 @@ type messageChecker struct {
 	upstream *upstream
 	slot     string // the stream's temporary slot
 
-	// The rest is the result of the last lookup. It answers for all transactions that had committed by then, so a flood of
+	// The remaining fields cache the last lookup. It is valid for all transactions that snapshot sees, so a backlog of
 	// messages costs far fewer queries than it has transactions.
 	snapshot transactionSnapshot
 	recorded map[uint64]*messageProof // by position
-	// The messages of the transactions up to checkAfter get the proof unchecked, if that is not nil.
+	// Transactions with ids up to checkAfter may predate the recording. Their unrecorded messages get the proof unchecked,
+	// or are ignored if that is nil.
 	checkAfter uint64
 	unchecked  *messageProof
 }
@@ -89,7 +104,7 @@ func (c *messageChecker) lookUp(ctx context.Context, conn *pgconn.PgConn) error 
 		return u.loc.noEventTrigger() // the message may be genuine, so it must not be ignored
 	case installed.recordsMessages:
 		err = c.readChanges(ctx, conn, rows[0].at(1))
-	case installed.logs(u.plugin): // the triggers of an earlier release
+	case installed.logs(u.plugin): // these triggers record nothing, so every message is accepted
 	case u.plugin == pgoutput:
 		err = c.readRequests(ctx, conn)
 	default:
@@ -101,7 +116,8 @@ func (c *messageChecker) lookUp(ctx context.Context, conn *pgconn.PgConn) error 
 	return err
 }
 
-// recordedQuery lists the messages after a position. A row without "previous" was written without a look at the earlier ones.
+// recordedQuery lists the recorded messages from a position on. If a row's column "previous" is NULL, the trigger did not
+// read the table's earlier definition, and the query supplies it.
 const recordedQuery = `SELECT lsn - '0/0', CASE WHEN previous IS NULL THEN (
 		SELECT definition FROM weir_source.changes p WHERE p.table_id = c.table_id AND p.lsn < c.lsn AND p.origin = c.origin
 		ORDER BY p.lsn DESC LIMIT 1) END, kind = 'receipt'
@@ -150,8 +166,8 @@ func (c *messageChecker) readRequests(ctx context.Context, conn *pgconn.PgConn) 
 
 // transactionSnapshot is a pg_snapshot. The zero value sees no transaction.
 type transactionSnapshot struct {
-	next    uint64   // the lowest id from which on no transaction had ended
-	running []uint64 // below next
+	next    uint64   // xmax: no transaction with this or a higher id had ended
+	running []uint64 // the lower ids that were still in progress
 }
 
 // parseSnapshot parses the form XMIN:XMAX:ID,ID.

@@ -15,6 +15,24 @@ import (
 	"github.com/weir-project/weir/internal/connector/tablepattern"
 )
 
+// A migration is one source transaction that changes tables. It may have many statements, with rows in between, but it
+// becomes a single barrier, so that the sink never holds a state between two of its statements.
+//
+// The event triggers log one tableChange for each table and command. A reader processes them in three steps:
+//
+//  1. migration.add folds the messages into one netChange per table, which keeps the first "before" and the last "after".
+//     Tables are identified by oid, which survives a rename.
+//  2. At the commit, migration.steps turns each netChange into a [schema.Step]. The sink knows replicas by name, so this is
+//     where drops, creations and renames are told apart. diff.go supplies the changes of columns.
+//  3. migration.event wraps the steps in the barrier's event.
+//
+// Every reader of a changefeed does this for all tables, and not only for its own, so that all of them report the same
+// barrier.
+//
+// A table's rows from before its first change are written before the barrier, and later rows after it. Rows between two
+// changes of the table may fit neither the old definition nor the new one. They are then discarded, and the step requests a
+// copy of the table. The same fallback serves whenever the result at the sink might differ from the source's.
+
 // Logical decoding messages that Weir's event triggers and copy requests write.
 const (
 	messagePrefix = "weir"
@@ -27,21 +45,23 @@ type tableChange struct {
 	// Before is nil if the table was created or its definition was not recorded. After is nil if it was dropped.
 	Before *table `json:"before,omitempty"`
 	After  *table `json:"after,omitempty"`
-	// BeforeOmitted means that the trigger could not read the earlier definition, which the message's proof then has.
+	// BeforeOmitted means that the trigger could not read the earlier definition. [messageProof] then supplies it.
 	BeforeOmitted bool `json:"before_omitted,omitempty"`
 	// Fill has the values of added columns in existing rows, by column number.
 	Fill map[int]string `json:"fill,omitempty"`
-	// SQL describes the change for people. Unless Summary is set, it is the application's query, which the triggers of
-	// an earlier release logged.
+	// SQL describes the change for people. If Summary is set, it was generated from the definitions. Otherwise it is the
+	// application's query, as the triggers of release 6a412ac log it.
 	Summary bool   `json:"summary,omitempty"`
 	SQL     string `json:"sql"`
 	Created bool   `json:"created,omitempty"`
-	// Copy means that the rows have values that the log lacks, and Unpublished that they do for that publication.
+	// Copy means that the rows now have values that the WAL lacks, as after a rewrite. Unpublished names a publication from
+	// which the table was removed, so that only that changefeed needs a copy.
 	Copy        bool   `json:"copy,omitempty"`
 	Unpublished string `json:"unpublished,omitempty"`
 	// Relabeled means that the cause of Copy is a renamed enum label.
 	Relabeled bool `json:"relabeled,omitempty"`
-	// Sibling means that the table is a partition whose tree has changed elsewhere, which a default partition's rows depend on.
+	// Sibling means that another partition of the table's tree was attached or detached. That changes which rows a default
+	// partition may hold, so its dispatchers must wait at the same barrier.
 	Sibling bool `json:"sibling,omitempty"`
 	// Slot addresses a copy request to one changefeed.
 	Slot string          `json:"slot,omitempty"`
@@ -50,8 +70,9 @@ type tableChange struct {
 	truncate bool // Before and After are equal, and have only an oid and a name
 }
 
-// parseTableChange returns nil for a message that does not concern the slot's changefeed. If the message is not known
-// to be Weir's, any role may have written it, so an invalid one must not stop replication.
+// parseTableChange decodes a message, and returns nil if it is invalid or does not concern the slot's changefeed. Invalid
+// content is not an error, because any role may have written a message whose proof is not recorded, and must not be able to
+// stop replication with it.
 func parseTableChange(content []byte, slot string, proof *messageProof) (*tableChange, error) {
 	var c tableChange
 	if json.Unmarshal(content, &c) != nil || (c.Slot != "" && c.Slot != slot) || c.Mode > schema.CopyMerge {
@@ -76,7 +97,8 @@ func parseTableChange(content []byte, slot string, proof *messageProof) (*tableC
 	return &c, nil
 }
 
-// complete derives what a valid message leaves implicit. recorded is the table's preceding definition, or nil.
+// complete fills in what a valid message leaves implicit: an omitted earlier definition, and whether the table needs a
+// copy. It also replaces a query that may contain a password. recorded is the table's preceding definition, or nil.
 func (c *tableChange) complete(slot string, recorded *table) {
 	if c.BeforeOmitted && !c.Created && recorded != nil {
 		before := *recorded
@@ -94,9 +116,7 @@ func (c *tableChange) complete(slot string, recorded *table) {
 // maxName is the longest name that a barrier can carry, in bytes.
 const maxName = 128
 
-// migration accumulates the net effect of one transaction on tables. The transaction becomes a single barrier, however
-// many statements it has. A table's rows from before its first change are written before the barrier, and later ones after
-// it. Rows that a further change outdates are dropped, and the table is copied instead.
+// migration accumulates the net effect of the open transaction on all tables.
 type migration struct {
 	tables     map[uint32]*netChange // by oid
 	order      []*netChange
@@ -114,7 +134,8 @@ type netChange struct {
 	respelled     bool // see respell.go
 }
 
-// add records a change, and reports whether it outdates the table's rows since its first change.
+// add records a change. It reports whether the rows that the transaction has written to the table since its first change
+// can no longer be applied after the barrier, so that the caller must discard them.
 func (m *migration) add(c *tableChange) (outdates bool) {
 	oid := cmp.Or(c.After, c.Before).OID
 	net := m.tables[oid]
@@ -145,7 +166,7 @@ func (n *netChange) add(c *tableChange) (outdates bool) {
 		n.after, n.truncated, n.hasRows = cmp.Or(n.after, c.After), true, false
 		return true
 	}
-	if !n.altered && n.before != nil { // replace the stub of a TRUNCATE
+	if !n.altered && n.before != nil { // a TRUNCATE has left only the table's oid and name here
 		n.before = cmp.Or(c.Before, c.After)
 	}
 	if c.Created { // a rewrite within CREATE TABLE is logged first
@@ -154,7 +175,8 @@ func (n *netChange) add(c *tableChange) (outdates bool) {
 	n.after, n.altered, n.mode = c.After, true, max(n.mode, c.Mode)
 	maps.Copy(n.fill, c.Fill)
 	outdates = c.Copy || c.Sibling || c.Before == nil || c.After == nil || !sameRows(c.Before, c.After)
-	// The net change does not show it if the column was added earlier in the transaction, with a value in the old spelling.
+	// Test each message, and not the net change. If the transaction has added the column earlier, with a value in the old
+	// spelling, the first and last definitions do not show that the type has changed.
 	n.respelled = n.respelled || c.respells()
 	if c.Copy || n.respelled || (outdates && n.hasRows) {
 		n.mode = max(n.mode, schema.CopyOwn)
@@ -162,7 +184,8 @@ func (n *netChange) add(c *tableChange) (outdates bool) {
 	return outdates
 }
 
-// row records a row change, and reports whether it belongs after the barrier.
+// row records that the transaction has written a row of a table. It reports whether the table has changed earlier in the
+// transaction, in which case the row belongs after the barrier.
 func (m *migration) row(oid uint32) (changed bool) {
 	net := m.tables[oid]
 	if net != nil {
@@ -188,8 +211,7 @@ func (s scope) joins(name fsm.TableRef) bool {
 	return !s.ignoreNew && !strings.HasPrefix(name.Name, "weir_") && !tablepattern.MatchAny(s.exclude, name)
 }
 
-// steps returns the migration's steps, and each table's resulting definition by name. Replicas are known by name, so a name
-// that passes from one table to another is copied again.
+// steps returns the migration's steps, and the resulting definition of each changed table by name.
 func (m *migration) steps(s scope) (steps []schema.Step, results map[fsm.TableRef]*table) {
 	if len(m.order) == 0 {
 		return nil, nil
@@ -209,6 +231,12 @@ func (m *migration) steps(s scope) (steps []schema.Step, results map[fsm.TableRe
 	return steps, results
 }
 
+// steps returns the steps for one table. previous and results have all changed tables by name, as of the start and the end
+// of the transaction.
+//
+// A table keeps its replica if it keeps its name, or if no other table is involved in its rename. If a name passes from one
+// table to another, as when two tables are swapped, the replica stays with the name and is copied again. A replica whose
+// name is left unused is dropped.
 func (n *netChange) steps(s scope, previous, results map[fsm.TableRef]*table) (steps []schema.Step) {
 	vacates := n.before != nil && results[n.before.ref()] == nil
 	var replaced *table
@@ -224,12 +252,14 @@ func (n *netChange) steps(s scope, previous, results map[fsm.TableRef]*table) (s
 	if n.after == nil {
 		return steps
 	}
-	// Unless the table joins, the step has an effect only if the changefeed has a table of this name.
+	// The step starts as a new copy into the replica of this name, which has no effect if the changefeed has none. Clearing
+	// From below turns it into the creation of a table that joins the changefeed.
 	step := newStep(n.after.ref(), n.after, schema.CopyOwn)
 	if replaced != nil {
 		step.Actions, step.Before = dropsByName(replaced, n.after), replaced.partitioning()
 	}
-	// A partitioned table is in no changefeed, so the table that takes its name is new. The triggers log no columns for it.
+	// The name may have belonged to a partitioned table, for which the triggers log no columns. Such a table has no
+	// replica, so the table that takes its name is new too.
 	if (replaced == nil || replaced.Columns == nil) && s.joins(step.To) {
 		step.From = fsm.TableRef{}
 	}
@@ -250,7 +280,8 @@ func newStep(from fsm.TableRef, t *table, mode schema.CopyMode) schema.Step {
 func (n *netChange) step() schema.Step {
 	step := newStep(n.before.ref(), n.after, n.mode)
 	step.Truncate, step.Before = n.truncated, n.before.partitioning()
-	if !n.altered { // the table is published, so it can be replicated
+	// A TRUNCATE carries no definition, so newStep has rejected the table. But pgoutput sent it, so it can be replicated.
+	if !n.altered {
 		step.Reason, step.Detail = "", ""
 		return step
 	}
@@ -272,7 +303,8 @@ func (m *migration) event(steps []schema.Step) *dispatcher.Event {
 			names[i] = t.String()
 		}
 		statement = "TRUNCATE " + strings.Join(names, ", ")
-	} else if strings.HasPrefix(statement, "TRUNCATE ") { // the state machine would let a rewind cross it
+		// The state machine allows a rewind across a barrier whose statement begins with TRUNCATE, and this one does more.
+	} else if strings.HasPrefix(statement, "TRUNCATE ") {
 		statement = "BEGIN; " + statement
 	}
 	return &dispatcher.Event{Statement: statement, Change: change, Spec: change.Spec(statement)}

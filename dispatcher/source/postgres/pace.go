@@ -1,8 +1,17 @@
 package postgres
 
-// A stream stays close to its fastest reader, which bounds the work that nobody needs yet. It also waits for its slowest one,
-// which would otherwise make the server decode the WAL once more: in a backlog, the trigger outruns every table. A reader
-// that is too slow, or is slow for too long, is left behind so that it does not delay the other tables.
+// Readers share a stream's buffer but consume it at different speeds, so the stream needs flow control. It stops receiving
+// while either of these holds:
+//
+//   - It is more than an eighth of the buffer ahead of its fastest reader. Decoding further ahead would be work that no
+//     reader needs yet.
+//   - It is more than three quarters of the buffer ahead of its slowest reader. Going on would evict that reader's next
+//     line, and the reader would open another stream, for which the server decodes the WAL a second time. Without this rule
+//     that would happen in every backlog, because the trigger writes no rows and outruns all tables.
+//
+// The second rule lets one slow table delay all others, so it has limits. A reader is lagging while it is more than half
+// the buffer behind. The stream stops waiting for a lagging reader that makes almost no progress in one status interval, or
+// that lags for maxLagging intervals in a row.
 const (
 	// A stream reads at most 1/readAheadDivisor of its buffer ahead of its fastest reader.
 	readAheadDivisor = 8
@@ -12,7 +21,8 @@ const (
 	maxLagging = 30
 )
 
-// offset returns the size of the lines before a cursor, and false if its next line has been evicted. s.mu must be held.
+// offset returns the total size of the lines before a cursor, or false if its next line has been evicted. s.mu must be
+// held.
 func (s *stream) offset(c *cursor) (uint64, bool) {
 	switch at := c.next - s.first; {
 	case c.next < s.first:
@@ -26,7 +36,7 @@ func (s *stream) offset(c *cursor) (uint64, bool) {
 
 // tooFarAhead reports whether the stream must wait for its readers, and if so wakes them. Only the receiving goroutine calls it.
 func (s *stream) tooFarAhead() bool {
-	if s.total <= s.limit { // spare most lines the loop over all readers
+	if s.total <= s.limit { // the cached limit saves a loop over all readers for most lines
 		return false
 	}
 	s.mu.Lock()
@@ -48,7 +58,8 @@ func (s *stream) tooFarAhead() bool {
 	return true
 }
 
-// checkPace finds the readers for which the stream no longer waits. It is called once per status interval.
+// checkPace updates each cursor's count of lagging intervals. The stream no longer waits for a cursor whose count has
+// reached maxLagging. checkPace is called once per status interval.
 func (s *stream) checkPace() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

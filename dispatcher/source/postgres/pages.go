@@ -18,7 +18,28 @@ import (
 	"github.com/weir-project/weir/dispatcher/source/internal/changelog"
 )
 
-// A page grows from minPageRows, because the width of the rows is not known in advance.
+// This file is the copy for pgoutput. Copying a large table takes hours, during which its dispatcher may be moved, split or
+// killed, and the application may alter the table. One long snapshot, as in copy.go, would be lost with its session, and
+// would hold back vacuum and block DDL until the end.
+//
+// The copy therefore reads pages in primary key order, each in its own short transaction. The sink stores each page
+// together with a cursor, in the table's gap, so any node can continue after the last stored page.
+//
+// Pages come from different snapshots, all later than the reader's position P, which does not advance during the copy. The
+// replica converges because of this invariant: every change that a page lacks is in the stream after P. These steps
+// maintain it:
+//
+//  1. prepare adds the table to the publication. It then waits for the transactions that are writing to the table, because
+//     pgoutput omits the changes that they made before the table was published.
+//  2. next reads each page under a lock that blocks DDL, and checks that the table is still published and unchanged.
+//  3. After the last page, the reader streams from P. Changes between P and a page's snapshot arrive a second time. They
+//     are upserts and deletes in commit order, so each row ends with its latest value.
+//
+// Until the reader passes the snapshot of the last page, the table is a mix of older and newer rows. That page reports the
+// position in [dispatcher.CopyProgress.ReadUpTo], so that the sink records no sync point before it.
+
+// The width of the rows is not known in advance, so the first page has minPageRows rows. Each further page aims at
+// pageBytes, and has at most four times as many rows as the one before.
 const (
 	minPageRows = 32
 	maxPageRows = 16 << 10
@@ -29,12 +50,13 @@ const (
 type pageCursor struct {
 	// Key is the last key copied, in index order and as the server prints it.
 	Key []string `json:"key"`
-	// Base is set if the stream begins after the copy's start position, because the slot is younger.
+	// Base is the position at which the stream begins, if the anchor is newer than the copy's start position, and otherwise
+	// 0. If a later reader has a higher base, the changes in between are lost, so it cannot keep the pages that were
+	// copied.
 	Base uint64 `json:"base,omitempty"`
 }
 
-// pagedCopy copies gaps in primary key order. Each page has its own short transaction, so a copy holds back neither
-// migrations nor vacuum, and any node can continue it.
+// pagedCopy copies the gaps of one span, page by page.
 type pagedCopy struct {
 	access *tableAccess
 	gaps   []dispatcher.Gap // still to copy
@@ -49,7 +71,8 @@ type pagedCopy struct {
 	total uint64 // estimated rows of gaps[0]
 }
 
-// prepare makes sure that the stream has every change that the pages may lack.
+// prepare checks and publishes the table, and waits for its open writers. Afterwards the stream has every change that a
+// page may lack.
 func (c *pagedCopy) prepare(ctx context.Context) error {
 	var t *liveTable
 	err := c.access.query(ctx, "check", c.at, func(conn *pgconn.PgConn, now *liveTable) (err error) {
@@ -64,7 +87,7 @@ func (c *pagedCopy) prepare(ctx context.Context) error {
 		return err
 	}
 	u, action, open := c.access.upstream, fmt.Sprintf("publish table %v", t.ref()), ""
-	err = u.loc.withTurns(ctx, action, func(conn *pgconn.PgConn) error {
+	err = u.loc.withLockRetry(ctx, action, func(conn *pgconn.PgConn) error {
 		_, err := u.loc.publish(ctx, conn, u.anchor, t.ref())
 		if err != nil && !isMissing(err) {
 			return c.access.classify(err)
@@ -91,12 +114,12 @@ func (c *pagedCopy) next(ctx context.Context) (changes []dispatcher.Change, prog
 	gap := c.gaps[0]
 	var after pageCursor
 	if gap.After != "" && (json.Unmarshal([]byte(gap.After), &after) != nil || len(after.Key) != len(c.table.Key) || after.Base < c.base) {
-		return nil, nil, outdated(c.access.name, "has an unfinished copy that cannot be continued")
+		return nil, nil, copyNeeded(c.access.name, "has an unfinished copy that cannot be continued")
 	}
 	var p page
 	err = c.access.query(ctx, "copy", c.at, func(conn *pgconn.PgConn, now *liveTable) (err error) {
 		if !now.published || !reflect.DeepEqual(&now.table, c.table) {
-			return outdated(c.access.name, "has changed during its copy")
+			return copyNeeded(c.access.name, "has changed during its copy")
 		}
 		p, err = c.read(ctx, conn, &gap, after.Key)
 		if err == nil && p.done {
@@ -177,7 +200,7 @@ func (c *pagedCopy) read(ctx context.Context, conn *pgconn.PgConn, gap *dispatch
 	return p, nil
 }
 
-// add returns the row's key.
+// add appends a row to the page if it lies within the gap, and returns the columns of its key in any case.
 func (p *page) add(c *pagedCopy, shape *rowShape, gap *dispatcher.Gap, values [][]byte) ([]dispatcher.Column, *changelog.Problem) {
 	if len(values) == 0 {
 		return nil, c.access.upstream.loc.rowTooLarge(c.access.name)
@@ -213,7 +236,7 @@ func (c *pagedCopy) printKey(key []dispatcher.Column) (printed []string) {
 	return printed
 }
 
-// insertPosition returns the end of the WAL. It follows the commit of every transaction that an earlier snapshot has seen.
+// insertPosition returns the end of the WAL. Every transaction that an earlier snapshot sees has committed before it.
 func insertPosition(ctx context.Context, conn *pgconn.PgConn) (uint64, error) {
 	row, err := singleRow(queryParams(ctx, conn, "SELECT pg_current_wal_insert_lsn()"))
 	if err != nil {

@@ -13,8 +13,9 @@ import (
 //go:embed sql/parents.sql
 var parentsQuery string
 
-// logsPartitions is true if the event triggers log ATTACH and DETACH. Without them, a partitioned table that a sink had built
-// from the catalog would silently fall out of date, so the sink is not told about it.
+// logsPartitions is an SQL condition that is true if the event triggers log ATTACH and DETACH. If they do not, readTable
+// leaves out a table's parents. A sink would otherwise build the partition tree once, and the tree would silently fall out
+// of date.
 const logsPartitions = `EXISTS (SELECT FROM pg_event_trigger JOIN pg_proc caller ON caller.oid = evtfoid
 	JOIN pg_proc callee ON callee.pronamespace = caller.pronamespace AND callee.proname = 'changed_partitions'
 	WHERE evtname = 'weir_tables' AND evtenabled IN ('A', 'O'))`

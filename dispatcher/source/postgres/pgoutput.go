@@ -15,8 +15,11 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// commitOffset turns the start of a commit record, which pgoutput sends first, into the transaction's ts. The record is longer
-// than that, so ts and ts-1, the position of the transaction's barrier, lie between the positions of its neighbors.
+// commitOffset is added to the start of a transaction's commit record to give its ts. The start is used because pgoutput
+// sends it in the Begin message, so readers know the ts before the first row.
+//
+// A transaction needs two positions: ts-1 for its barrier and ts for its rows. A commit record is longer than commitOffset,
+// so both lie strictly inside the record, and cannot collide with the positions of another transaction.
 const commitOffset = 16
 
 // messageOverhead is the approximate memory of a buffered message, excluding its data.
@@ -40,8 +43,9 @@ func relationName(r *pglogrepl.RelationMessage) fsm.TableRef {
 	return fsm.TableRef{Schema: r.Namespace, Name: r.RelationName}
 }
 
-// pgoutputDecoder implements decoder. It does not use the streaming of open transactions, which does not take back the
-// messages of a subtransaction that is rolled back.
+// pgoutputDecoder implements decoder with version 1 of the protocol, in which the server sends only committed transactions.
+// Later versions can stream open transactions, but do not retract the logical decoding messages of a subtransaction that is
+// rolled back.
 type pgoutputDecoder struct {
 	loc       *location
 	anchor    string
@@ -61,7 +65,8 @@ func (d *pgoutputDecoder) options() []string {
 
 func (d *pgoutputDecoder) inTransaction() bool { return d.open != nil }
 
-// notice fails on a warning about the publication: version 18 then skips changes. Only the name is never translated.
+// notice fails the stream on a warning about its publication. If the publication is missing, PostgreSQL 18 only warns, and
+// skips the changes. The warning's text depends on the locale, so it is recognized by its code and the publication's name.
 func (d *pgoutputDecoder) notice(warning *pgproto3.NoticeResponse) (bufferedLine, bool, error) {
 	if warning.Code == codeState && strings.Contains(warning.Message, d.anchor) {
 		return bufferedLine{}, false, d.loc.publicationLost(warning.Message)
@@ -160,7 +165,8 @@ func (d *pgoutputDecoder) decodeMessage(ctx context.Context, data []byte) (buffe
 	if c == nil {
 		return bufferedLine{}, false, nil
 	}
-	// Renaming a schema causes no new Relation message for its tables.
+	// pgoutput sends no new Relation message for the tables of a renamed schema, so update the cached name here. Buffered
+	// rows still refer to the old message, which must not change.
 	if t := c.After; t != nil && d.relations[t.OID] != nil && relationName(d.relations[t.OID]) != t.ref() {
 		renamed := *d.relations[t.OID]
 		renamed.Namespace, renamed.RelationName = t.Schema, t.Name

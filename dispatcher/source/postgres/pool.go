@@ -15,9 +15,15 @@ import (
 	"github.com/weir-project/weir/internal/connector/libpq"
 )
 
-// Every ordinary connection of a process to a source database belongs to that database's pool, whichever changefeed, reader or
-// task uses it. A connection counts from the start of its handshake until the server has ended its session, so the limit also
-// holds when the server is slow and callers give up. A caller must not request a connection while it holds one.
+// An agent may start thousands of dispatchers at once, and each of them queries the source. To protect the source, a
+// process opens at most poolSize ordinary (not replication) connections to a database, for all of its changefeeds and tasks
+// together.
+//
+// The limit must also hold when the server is slow and callers give up, which is when it matters most. A connection
+// therefore counts from the start of its handshake until the server has ended its session, and not only while a caller uses
+// it.
+//
+// A caller must not request a connection while it holds one, because poolSize such callers would deadlock.
 const (
 	// poolSize is the documented limit.
 	poolSize = 4
@@ -44,7 +50,7 @@ var pools = struct {
 // connPool limits and reuses the ordinary connections to one database.
 type connPool struct {
 	database string
-	// Each semaphore is acquired before those that follow it.
+	// A caller that needs several of these semaphores acquires them in this order.
 	copies, slow, connections semaphore
 
 	users int // guarded by pools
@@ -115,7 +121,8 @@ func (p *connPool) close() {
 	}
 }
 
-// takeIdle prefers a connection with the identity. Any other must be closed to make room for a new one.
+// takeIdle removes and returns an idle connection with the given identity. If there is none and the pool is full, it
+// returns another idle connection, which the caller must close to make room. If there is room already, it returns false.
 func (p *connPool) takeIdle(identity string) (idleConn, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -158,8 +165,9 @@ func (l *location) borrow(ctx context.Context) (*pooledConn, error) {
 	return c, nil
 }
 
-// connect releases c if it fails. The handshake continues after ctx has ended: a server that is slow to start sessions does
-// not notice a closed socket, so each abandoned handshake would leave it with another process.
+// connect opens c's connection, and releases c if that fails. If ctx ends first, connect returns, but the handshake
+// continues in the background and keeps its place in the pool. A server that is slow to start sessions does not notice a
+// closed socket, so each abandoned handshake would leave it with one more process.
 func (c *pooledConn) connect(ctx context.Context, l *location) error {
 	result := make(chan error)
 	go func() {
@@ -210,7 +218,8 @@ func (c *pooledConn) release() {
 	}
 }
 
-// endSession is closeConn, but waits for the server to close the socket, which it does when its process exits.
+// endSession closes a connection like closeConn, but first waits for the server to close the socket. The server does that
+// when the session's process exits.
 func endSession(conn *pgconn.PgConn) {
 	defer closeConn(conn)
 	if conn.IsBusy() {

@@ -89,7 +89,7 @@ type checker struct {
 	// plugin is what the changefeed reads. It is empty if its anchor has yet to be created.
 	plugin string
 	anchor Slot
-	// obstacles keep a new changefeed from reading pgoutput.
+	// obstacles are the problems of tables that would make a new changefeed fall back from pgoutput to wal2json.
 	obstacles []preflight.Problem
 	found     Findings
 }
@@ -104,7 +104,8 @@ type serverFacts struct {
 	// publishesForOthers is set if the functions are installed that publish tables without owning them.
 	publishesForOthers bool
 	createsInDatabase  bool
-	// exposedTo is an ordinary role that owns a table, if the user is a superuser.
+	// exposedTo is set if the user is a superuser. It names an ordinary role that owns a table, and so could run code as
+	// that user.
 	exposedTo string
 }
 
@@ -132,7 +133,7 @@ func (c *checker) readFacts(ctx context.Context) error {
 		unboundedRetention: row.at(5) == "t", createsInDatabase: row.at(6) == "t", publishesForOthers: installed.hasFunctions,
 		exposedTo: row.at(7), fsync: row.at(8) == "t",
 	}
-	if c.facts.standby { // it has no WAL position to compare slots with
+	if c.facts.standby { // findSlot needs pg_current_wal_insert_lsn, which fails on a standby
 		return nil
 	}
 	c.anchor, _, err = findSlot(ctx, c.conn, c.needs.Slot)
@@ -152,7 +153,7 @@ func (c *checker) report(reason, detail, remedy string) {
 	c.found.Server = append(c.found.Server, preflight.Problem{Reason: reason, Detail: detail, Remedy: remedy})
 }
 
-// collect adds a dispatcher's rejection to a list of problems, and returns any other error.
+// collect appends err to a list of problems if it is a [dispatcher.StopError], and otherwise returns it.
 func collect(into *[]preflight.Problem, err error) error {
 	stop, ok := errors.AsType[*dispatcher.StopError](err)
 	if !ok {

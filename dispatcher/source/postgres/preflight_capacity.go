@@ -20,7 +20,7 @@ type Consumer struct {
 	Streams int
 }
 
-// demand is what changefeeds will take in addition to what they hold now.
+// demand counts the slots and WAL senders that changefeeds will need in addition to those that they hold now.
 type demand struct{ slots, senders int }
 
 // serverSlots counts the slots of all databases of a server.
@@ -29,7 +29,7 @@ type serverSlots struct {
 	copies  map[string]int // by anchor
 }
 
-// demandOf returns what a changefeed lacks of its anchor and its streams.
+// demandOf returns the demand of one changefeed that needs an anchor and the given number of streams.
 func (s *serverSlots) demandOf(anchor string, streams int) demand {
 	missing := max(0, streams-s.copies[anchor])
 	if s.anchors[anchor] {
@@ -38,7 +38,8 @@ func (s *serverSlots) demandOf(anchor string, streams int) demand {
 	return demand{slots: missing + 1, senders: missing}
 }
 
-// demandOfOthers counts changefeeds that are paused or starting too. One of another cluster is assumed to need one stream.
+// demandOfOthers returns the total demand of the server's other changefeeds, including those that are paused or still
+// starting. A changefeed of another cluster is known only by its anchor, and is assumed to need one stream.
 func (s *serverSlots) demandOfOthers(needs *Needs, hosts string) (sum demand) {
 	streams := map[string]int{}
 	for anchor := range s.anchors {
@@ -59,7 +60,8 @@ func (s *serverSlots) demandOfOthers(needs *Needs, hosts string) (sum demand) {
 	return sum
 }
 
-// A base backup that is running already has the room that is kept for one.
+// capacityQuery returns the server's limits and their current use. It leaves out a running base backup, because
+// checkCapacity reserves room for one anyway.
 const capacityQuery = `SELECT current_setting('max_replication_slots'), current_setting('max_wal_senders'),
 	(SELECT count(*) FROM pg_replication_slots WHERE NOT (temporary AND slot_type = 'physical')),
 	(SELECT count(*) FROM pg_stat_replication WHERE application_name <> 'pg_basebackup')`

@@ -28,7 +28,8 @@ func (c *checker) checkPlugin(ctx context.Context) error {
 	return collect(found, c.loc.checkTrigger(ctx, c.conn, c.plugin))
 }
 
-// predictPlugin follows the decision of choosePlugin without creating a publication.
+// predictPlugin reports the problems of the plug-in that choosePlugin would pick for a new anchor. It must make the same
+// decision, but without creating a publication.
 func (c *checker) predictPlugin(ctx context.Context) error {
 	found := &c.found.Server
 	var ofWal2json []preflight.Problem

@@ -25,8 +25,8 @@ const accessQuery = `SELECT nspname, relname, has_schema_privilege(n.oid, 'USAGE
 	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'r' AND relpersistence = 'p' AND c.oid >= 16384
 	ORDER BY 1, 2`
 
-// checkTables checks the user's access to the tables that exist. What only pgoutput needs is an error if the changefeed reads
-// it, and an obstacle if its plug-in is still open.
+// checkTables checks the user's privileges on the requested tables that exist. A problem that concerns only pgoutput is an
+// error if the changefeed already reads pgoutput. If the plug-in has yet to be chosen, it goes to c.obstacles instead.
 func (c *checker) checkTables(ctx context.Context) error {
 	if len(c.needs.Tables) == 0 {
 		return nil

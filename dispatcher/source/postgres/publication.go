@@ -15,22 +15,29 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Each pgoutput changefeed has a publication with its anchor's name. The functions of sql/agent.sql change it with the
-// administrator's privileges. Without them, the source's user must own the tables.
+// Each pgoutput changefeed has a publication with the same name as its anchor. A table is added to it before the table is
+// copied or streamed. The publication lists its tables one by one: FOR ALL TABLES would also publish tables without a key,
+// and PostgreSQL would then reject the application's updates of those.
+//
+// Agents change the publication through the functions of sql/agent.sql, which run with the administrator's privileges. If
+// those are not installed, the source's user must own the tables.
 
-// publicationNote is the publication's comment. Standbys inherit it, which reveals a failover.
+// publicationNote is the changefeed's metadata at the source, stored as JSON in the publication's comment. System and
+// Timeline identify the server on which the publication was created. A promoted standby inherits the comment but has
+// another timeline, which is how checkPublication detects a failover.
 type publicationNote struct {
 	Format   int    `json:"weir"`
 	System   string `json:"system"`
 	Timeline string `json:"timeline"`
 	// From is the position from which a changefeed with a wal2json anchor reads pgoutput; 0 until it is migrated.
 	From uint64 `json:"from,omitempty"`
-	// Without an installation there is no table in which copy requests could be recorded. Requests then lists the positions of
-	// their messages. It is complete for the transactions whose ids are above CheckAfter, unless that is 0.
+	// If weir source install has not been run, there is no table in which to record copy requests. Requests then lists the
+	// positions of their messages. The list is complete for the transactions whose ids are above CheckAfter, unless that is
+	// 0.
 	Requests   []uint64 `json:"requests,omitempty"`
 	CheckAfter uint64   `json:"check_after,omitempty"`
-	// WithheldAll is set if the publish option has left out a kind of change, and Withheld lists the tables of which the
-	// publication has left out changes in another way. They need a new copy; see withheld.go.
+	// WithheldAll and Withheld record tables that need a new copy because the publication has omitted their changes; see
+	// withheld.go. WithheldAll covers all tables, and is set if the option publish has left out a kind of change.
 	WithheldAll bool           `json:"withheld_all,omitempty"`
 	Withheld    []fsm.TableRef `json:"withheld,omitempty"`
 }
@@ -44,11 +51,13 @@ func (n publicationNote) String() string {
 // never is a position that no changefeed reaches.
 const never = math.MaxUint64
 
-// historyColumns identify the server's history.
+// historyColumns select the server's system identifier and its current timeline, which is the first part of a WAL file's
+// name.
 const historyColumns = `(SELECT system_identifier FROM pg_control_system()),
 	('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::bigint`
 
-// readNote returns the zero note if there is no publication, or if it does not publish everything.
+// readNote returns the publication's note. It returns the zero note if the publication is missing, or does not publish all
+// four kinds of change.
 func readNote(ctx context.Context, conn *pgconn.PgConn, name string) (note publicationNote, err error) {
 	rows, err := querySimple(ctx, conn, "SELECT obj_description(oid, 'pg_publication') FROM pg_publication "+
 		"WHERE pubinsert AND pubupdate AND pubdelete AND pubtruncate AND pubname = "+literal(name))
@@ -67,8 +76,8 @@ func readAnyNote(ctx context.Context, conn *pgconn.PgConn, name string) (note pu
 	return note, err
 }
 
-// updateNote changes the note of an existing publication, in the caller's transaction. Agents take turns by an advisory lock,
-// because COMMENT takes its own lock only after the old note has been read.
+// updateNote changes the note of an existing publication, in the caller's transaction. An advisory lock serializes this
+// read-modify-write among agents. The lock that COMMENT takes would come too late, after the old note has been read.
 func updateNote(ctx context.Context, conn *pgconn.PgConn, name string, change func(*publicationNote)) error {
 	if _, err := queryParams(ctx, conn, "SELECT pg_advisory_xact_lock(hashtextextended('note of ' || $1, 0))", name); err != nil {
 		return err
@@ -82,7 +91,8 @@ func updateNote(ctx context.Context, conn *pgconn.PgConn, name string, change fu
 		"create_publication", name, note.String())
 }
 
-// pgoutputFrom returns the position from which an anchor's changefeed reads pgoutput.
+// pgoutputFrom returns the ts from which an anchor's changefeed reads pgoutput: 0 if it always has, the position of its
+// migration if it began with wal2json, and never if it has not migrated.
 func pgoutputFrom(ctx context.Context, conn *pgconn.PgConn, slot *Slot) (uint64, error) {
 	if slot.plugin == pgoutput {
 		return 0, nil
@@ -94,8 +104,9 @@ func pgoutputFrom(ctx context.Context, conn *pgconn.PgConn, slot *Slot) (uint64,
 	return note.From, err
 }
 
-// checkPublication rejects a missing publication, and a server with another history than the one that it was created on. A
-// promoted standby may lack transactions that are already at the sink.
+// checkPublication returns the publication's note. It fails if the publication is missing or altered, or if the server is
+// not the system and timeline on which the publication was created. That indicates a failover, and a promoted standby may
+// lack transactions that are already at the sink.
 func (l *location) checkPublication(ctx context.Context, conn *pgconn.PgConn, name string) (publicationNote, error) {
 	note, err := readNote(ctx, conn, name)
 	if err != nil {
@@ -215,7 +226,8 @@ func (l *location) setUpPublication(ctx context.Context, conn *pgconn.PgConn, na
 	return err
 }
 
-// publishAll returns the tables that it added. Missing and keyless tables are left to their dispatchers.
+// publishAll publishes tables, and returns those that were not published before. It skips a table that is missing or cannot
+// be replicated at all, because the table's dispatcher reports that.
 func (l *location) publishAll(
 	ctx context.Context, conn *pgconn.PgConn, name string, tables []dispatcher.TableName,
 ) (added []dispatcher.TableName, err error) {
@@ -235,8 +247,11 @@ func (l *location) publishAll(
 	return added, nil
 }
 
-// publish adds a table to a publication, and reports whether that was necessary and possible. The stream has all changes of the
-// transactions that first write to the table afterwards.
+// publish adds a table to a publication. It returns false if the table is already published, is missing, or cannot be
+// replicated at all.
+//
+// The stream has all changes of a transaction only if its first write to the table comes after this call. Callers must
+// therefore wait for the table's open writers.
 func (l *location) publish(ctx context.Context, conn *pgconn.PgConn, name string, table fsm.TableRef) (bool, error) {
 	t, err := readLiveTable(ctx, conn, table, name, false)
 	if err != nil || t == nil || t.published || cmp.Or(t.check(), t.checkPrimaryKey()) != nil {

@@ -15,7 +15,8 @@ import (
 	"github.com/weir-project/weir/internal/connector/verify"
 )
 
-// ReadBack lends a source to a comparison with its sink. The comparison's sessions count as slow work of the database's pool.
+// ReadBack calls use with read access to the source database, for a comparison with its sink. The comparison's sessions
+// count as slow work in the database's connection pool.
 func ReadBack(uri string, use func(verify.Source) error) error {
 	loc, err := parseURI(uri)
 	if err != nil {
@@ -34,8 +35,9 @@ func (s comparedSource) Session(ctx context.Context, fn func(verify.Conn) error)
 	})
 }
 
-// positionQuery returns the end of the WAL. Streams see only WAL that has been flushed, and an idle server does not flush records
-// that no commit follows, such as those of pruning a page. Taking a transaction id makes the query itself such a commit.
+// positionQuery returns the end of the WAL, and makes sure that streams will reach it. They see only flushed WAL, and an
+// idle server does not flush records that no commit follows, such as those from pruning a page. If there are any, the query
+// takes a transaction id, so that its own commit follows them.
 const positionQuery = `SELECT lsn, CASE WHEN pg_current_wal_flush_lsn() < lsn THEN pg_current_xact_id() END
 	FROM pg_current_wal_insert_lsn() AS lsn`
 
@@ -59,8 +61,12 @@ func (s comparedSource) AwaitCommits(ctx context.Context, table fsm.TableRef) (b
 // commitGrace is far longer than a server takes from flushing a commit to making it visible, unless it waits for a standby.
 const commitGrace = time.Second
 
-// awaitCommits waits for the transactions that are writing a table, because a stream can deliver a commit before queries see it.
-// One that outlasts commitGrace is just open, unless the server has synchronous standbys; then the result is false.
+// awaitCommits reports whether queries see every commit to a table that a stream has delivered so far. A stream can deliver
+// a commit before it is visible, and until then the transaction holds its locks. awaitCommits therefore waits for the
+// table's current writers, for up to commitGrace.
+//
+// A writer that outlasts commitGrace is normally a transaction that has not committed, which does no harm. With synchronous
+// standbys it may also be a commit that waits for one, so the result is then false.
 func (l *location) awaitCommits(ctx context.Context, table fsm.TableRef) (visible bool, err error) {
 	const action = "wait for the writers of a table"
 	var open string

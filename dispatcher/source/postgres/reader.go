@@ -15,9 +15,11 @@ import (
 // linesPerContextCheck is the number of lines read between checks for cancellation.
 const linesPerContextCheck = 256
 
-// reader delivers one span, or the DDL events of all tables, from wal2json; see [dispatcher.Reader].
+// reader delivers one span from wal2json, or for the trigger the schema changes of all tables; see [dispatcher.Reader]. It
+// passes the stream's lines to package changelog, as the file source does, so both sources give a transaction the same
+// changes and the same ts: the end of its commit record.
 type reader struct {
-	follower
+	readerBase
 
 	spec      dispatcher.SourceSpec
 	until     uint64     // the position from which the changefeed reads pgoutput, or never
@@ -88,7 +90,7 @@ func (r *reader) nextCopied(ctx context.Context) (dispatcher.Transaction, error)
 // step processes one line, or waits for one.
 func (r *reader) step(ctx context.Context) error {
 	if r.cursor == nil {
-		c, err := r.upstream.join(ctx, r.assembler.Start(), r.allowsGap())
+		c, err := r.upstream.join(ctx, r.assembler.Start(), r.allowsMissingWAL())
 		if err != nil {
 			return err
 		}
@@ -129,7 +131,8 @@ func (r *reader) step(ctx context.Context) error {
 	}
 }
 
-// finish advances to the position where pgoutput takes over, and then restarts the dispatcher.
+// finish is called when a migrated changefeed has no more to read from wal2json. It first delivers the position at which
+// pgoutput takes over. On the next call it returns an error that restarts the dispatcher, which then opens a trackedReader.
 func (r *reader) finish() error {
 	r.assembler.AdvanceTo(r.until)
 	if r.assembler.EmitProgress() {
@@ -144,9 +147,9 @@ func (r *reader) switchCursor(c *cursor) {
 	r.cursor, r.assembler = c, r.assembler.Restart()
 }
 
-// allowsGap reports whether the WAL before the anchor may be missing, which is so until the reader first moves past the
-// start of its initial copy.
-func (r *reader) allowsGap() bool {
+// allowsMissingWAL reports whether the reader can do without the WAL between its position and the anchor. That is so while
+// it is still at the start of its initial copy, because the copy's snapshot has those changes.
+func (r *reader) allowsMissingWAL() bool {
 	return needsInitialCopy(&r.spec) && r.assembler.Start() == r.spec.Start
 }
 
@@ -158,7 +161,7 @@ func (r *reader) Close() error {
 	if r.copy != nil {
 		r.copy.close()
 	}
-	return r.follower.Close()
+	return r.readerBase.Close()
 }
 
 // Stop implements [changelog.Log].
@@ -173,8 +176,9 @@ func (r *reader) Stop(p changelog.Problem) *dispatcher.StopError {
 // Offset implements [changelog.Log]. A stream is never reread by offset.
 func (r *reader) Offset() int64 { return 0 }
 
-// ColumnsBefore implements [changelog.Log]. A line can omit only TOASTed values, so it returns the table's current TOASTable
-// columns. A column added after the line can cause a needless stop, but none is missed.
+// ColumnsBefore implements [changelog.Log]. The caller wants to know which columns a line may have omitted. wal2json omits
+// only unchanged TOAST values, so ColumnsBefore returns the columns that can be TOASTed, according to the current catalog.
+// A column that was added after the line can cause a needless stop.
 func (r *reader) ColumnsBefore(name fsm.TableRef) (known []string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
 	defer cancel()

@@ -15,13 +15,19 @@ import (
 	"github.com/weir-project/weir/internal/connector/verify"
 )
 
-// A repair is a copy request for single rows. It travels through the WAL like one for a table, but needs no barrier: each span's
-// dispatcher looks the rows up at the source, and writes them as the changes of the request's transaction, under its fencing
-// token. As with a copy, rows that are newer than that position do no harm, because the stream repeats the changes in between.
+// When a verification finds rows that differ, a repair writes them again without copying the whole table. The verifying
+// agent cannot write them itself, because only a span's dispatcher holds its fencing token, and a direct write could
+// overwrite a newer change from the stream.
 //
-// A request that cannot be carried out is dropped, and the table streams on. The comparison that follows a repair reports that.
+// A repair therefore travels through the WAL, as a message that lists the keys. It needs no barrier. Each span's dispatcher
+// reads those of the rows that are in its span from the source, and writes them as the changes of the message's
+// transaction. As in a copy, rows that are newer than that position do no harm, because the stream goes on to deliver the
+// changes in between.
+//
+// A dispatcher that cannot apply a repair drops it, and continues streaming. The comparison that follows each repair then
+// reports that the rows still differ.
 
-// repairMessage has neither "before" nor "after", so agents of earlier releases ignore it.
+// repairMessage is the JSON form of a repair. It has no key "before" or "after", so agents of release 6a412ac ignore it.
 type repairMessage struct {
 	Format int        `json:"format"`
 	Slot   string     `json:"slot"`
@@ -33,8 +39,8 @@ type rowRepair struct {
 	Schema string   `json:"schema"`
 	Name   string   `json:"name"`
 	Key    []string `json:"key"` // in index order
-	// The rows of both lists are written if the source has them. Those of Delete are deleted first. Rows that only need new values
-	// are not, so that they keep the columns that only the sink has.
+	// Each row in either list is written if the source has it. The rows in Delete are first deleted at the sink. Those in
+	// Write are not, so that they keep their values in columns that only the sink has.
 	Write  [][]string `json:"write,omitempty"`
 	Delete [][]string `json:"delete,omitempty"`
 }
@@ -112,14 +118,16 @@ func parseRepair(content []byte, slot string) *rowRepair {
 	return m.Repair
 }
 
-// queueRepair queues the span's share of a repair, if the open transaction is one. Weir puts nothing else into such a transaction.
+// queueRepair is called at each commit. If the transaction is a repair for the reader's table, it queues the rows that lie
+// in the span. Weir writes a repair in a transaction of its own, so one that comes with rows or schema changes is ignored.
 func (r *trackedReader) queueRepair(ctx context.Context, ts uint64, m *message) error {
 	repair, at := r.repair, changelog.RowsAt(ts)
 	if repair == nil || r.access.name != (fsm.TableRef{Schema: repair.Schema, Name: repair.Name}) || !r.wantsRows ||
 		!r.read.Max(r.spec.Written).Less(at) || !r.before.empty() || len(r.migration.order) > 0 {
 		return nil
 	}
-	// The sink has all earlier commits. A lookup that did not see one of them yet would write older values over it.
+	// The sink has all earlier commits, but queries at the source may not see the latest ones yet. A lookup that missed one
+	// would overwrite it with older values.
 	visible, err := r.upstream.loc.awaitCommits(ctx, r.access.name)
 	if err != nil || !visible {
 		return err
@@ -161,7 +169,7 @@ func (l *repairLookUp) run(ctx context.Context, access *tableAccess, repair *row
 	for _, key := range repair.Delete {
 		l.addDelete(repair.Key, key)
 	}
-	// No value has a zero byte at the source, and a query cannot contain one.
+	// A key from the sink may contain a zero byte. No row at the source has such a key, and a query cannot contain one.
 	keys := slices.DeleteFunc(slices.Concat(repair.Write, repair.Delete), func(key []string) bool {
 		return strings.ContainsRune(strings.Join(key, ""), 0)
 	})
@@ -171,7 +179,8 @@ func (l *repairLookUp) run(ctx context.Context, access *tableAccess, repair *row
 	return l.addRows(ctx, keys)
 }
 
-// addDelete ignores a key that cannot be encoded, because no span has it.
+// addDelete appends the deletion of a key if it lies in the span. It ignores a key that cannot be encoded, because no span
+// contains it.
 func (l *repairLookUp) addDelete(names, values []string) {
 	row := make([]dispatcher.Column, len(l.shape.columns))
 	for _, i := range l.shape.key {
@@ -188,8 +197,9 @@ func (l *repairLookUp) addDelete(names, values []string) {
 	}
 }
 
-// addRows allows for a key from the sink that is no value of the source's type. The server rejects the whole query then, so the
-// keys are halved until that one is alone.
+// addRows reads the rows with the given keys from the source, and appends them as upserts. A key that comes from the sink
+// may be invalid for the source's type, which makes the server reject the whole query. addRows then bisects the keys until
+// the invalid one is alone, and leaves it out.
 func (l *repairLookUp) addRows(ctx context.Context, keys [][]string) error {
 	query := "SELECT " + selectList(l.table.Columns) + " FROM ONLY " + quoteTable(l.table.ref()) + " AS t WHERE " + l.order.oneOf(keys)
 	var p *changelog.Problem

@@ -12,7 +12,7 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// Setup describes the tables that a changefeed gains.
+// Setup describes the tables that are being added to a changefeed.
 type Setup struct {
 	Tables []dispatcher.TableName
 	// Existing, if set, says what their copy does with rows at the sink.
@@ -66,8 +66,11 @@ func CheckTables(ctx context.Context, uri, slot string, tables []dispatcher.Tabl
 	})
 }
 
-// PrepareTables is [Now] for tables whose changes must be complete without a copy, or that need setup.Existing. It returns
-// the tables that it had to publish, whose earlier changes are not in the stream.
+// PrepareTables returns the start position for tables that are added to a running changefeed. Unlike [Now], it first
+// publishes them and waits for their open writers, so the stream is complete from that position even without a copy. If
+// setup.Existing is set, it also requests a copy in that mode.
+//
+// published lists the tables that were not published before. The stream lacks their earlier changes.
 func PrepareTables(ctx context.Context, uri, slot string, setup Setup) (start fsm.Position, published []dispatcher.TableName, err error) {
 	err = withSlot(ctx, uri, slot, "publish tables", func(loc *location, conn *pgconn.PgConn, plugin string) (err error) {
 		if plugin == pgoutput {
@@ -75,7 +78,9 @@ func PrepareTables(ctx context.Context, uri, slot string, setup Setup) (start fs
 			if err != nil {
 				return err
 			}
-			for _, t := range setup.Tables { // an interrupted attempt may have published them
+			// Wait for all tables, and not only the newly published ones, because an interrupted attempt may have published
+			// some.
+			for _, t := range setup.Tables {
 				if err := awaitWriters(ctx, conn, t.Ref()); err != nil {
 					return err
 				}
@@ -130,7 +135,10 @@ func RequestCopy(ctx context.Context, uri, slot string, tables []dispatcher.Tabl
 func isMissing(err error) bool { return hasCode(err, codeNoTable) || hasCode(err, codeNoSchema) }
 
 // Migrate makes a wal2json changefeed read pgoutput from the current end of the WAL on. Its dispatchers must be stopped, so
-// that none is beyond that position. The anchor stays, because a copy of it can have any plug-in.
+// that none has read beyond that position. They continue with wal2json up to it, and then restart with pgoutput.
+//
+// The position is stored in the publication's comment. The anchor is kept, because a temporary copy of a slot can use
+// another plug-in.
 func Migrate(ctx context.Context, uri, slot string, tables []dispatcher.TableName, confirm Confirm) error {
 	return withSlot(ctx, uri, slot, "migrate slot "+slot, func(loc *location, conn *pgconn.PgConn, plugin string) error {
 		switch {
@@ -147,7 +155,8 @@ func Migrate(ctx context.Context, uri, slot string, tables []dispatcher.TableNam
 		if err := awaitOpenTransactions(ctx, conn); err != nil {
 			return err
 		}
-		// Readers take this lock to look at the note.
+		// A starting reader holds this lock in shared mode while it reads the note, so none can be between reading and
+		// acting on it.
 		if err := lockSlot(ctx, conn, slot, lockExclusive, confirm); err != nil {
 			return err
 		}

@@ -15,11 +15,12 @@ import (
 // afterwards. Such a statement locks none of the tables that use the type. A transaction can therefore write a row before it and
 // commit after it, and the stream then delivers the old spelling after the barrier, where it would overwrite a new copy.
 //
-// So the barrier does not start the copy. It only marks the table as needing one, and the table's dispatcher discards its rows.
-// The dispatcher waits for the table's open writers, and then requests the copy, whose barrier follows their commits. Rows that
-// a transaction writes after the statement has committed are decoded with the new spelling, however old the transaction is.
+// The barrier of such a statement therefore does not start the copy. It only marks the table as needing one, and the
+// table's dispatcher discards rows from then on. The dispatcher waits for the table's open writers, and then requests the
+// copy, whose barrier comes after their commits. No later row has the old spelling: once the statement has committed, new
+// rows are decoded with the new spelling, however old their transaction is.
 
-// respells reports whether a message may be about such a change.
+// respells reports whether the message describes a change that respells the table's values, or might do so.
 func (c *tableChange) respells() bool {
 	if c.Relabeled || c.After == nil || c.Slot != "" {
 		return c.Relabeled
@@ -34,8 +35,9 @@ func (c *tableChange) respells() bool {
 	})
 }
 
-// postponeCopy makes a step wait for the writers of a respelled table. There are none if the transaction has also changed the
-// table itself, because it then held the table's lock until its commit.
+// postponeCopy changes the step of a respelled table so that it skips the table instead of starting its copy. That is
+// unnecessary if the transaction has also altered the table itself. It then held the table's lock until its commit, so no
+// other writer was open.
 func (n *netChange) postponeCopy(step *schema.Step) {
 	locked := len(step.Actions) > 0 || n.truncated || n.before.Name != n.after.Name || !sameBounds(n.before, n.after)
 	if !n.respelled || locked || step.Reason != "" {

@@ -14,7 +14,18 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// A chunk ends with the row that reaches a limit.
+// A sink needs whole rows, but pgoutput sends less in two cases. It omits generated columns, unless PostgreSQL 18 publishes
+// them, and it omits a TOAST value that an update has not changed.
+//
+// An omitted TOAST value is no problem if the key stays the same: the change is marked as an update, and the sink keeps its
+// value. But an update that changes the key becomes a delete and an insert, possibly in different spans, and the insert
+// needs every value.
+//
+// The decoder first takes missing values from the old tuple, which has all columns under REPLICA IDENTITY FULL. It reads
+// the rest from the source's table, with one query per chunk. Those values can be newer than the transaction; live.go
+// explains why the replica still converges.
+
+// A chunk ends with the first row that reaches one of these limits.
 const (
 	chunkRows  = 2000
 	chunkBytes = 2 << 20
@@ -25,7 +36,8 @@ type rowDecoder struct {
 	access *tableAccess
 	span   fsm.Span
 	xid    uint32
-	// lookupAt is the position at which the table's definition must still hold for a lookup.
+	// lookupAt is the position of the rows. A lookup fails if the table was altered after it, and so always fails if it is
+	// 0.
 	lookupAt uint64
 	yield    func([]dispatcher.Change) error
 
@@ -52,7 +64,8 @@ func decodeNow(ctx context.Context, d rowDecoder, rows *spool, shapes []*rowShap
 	return changes, err
 }
 
-// decodeLater returns the [dispatcher.Transaction.More] of a spool.
+// decodeLater returns a function for [dispatcher.Transaction.More] that decodes a spool from its file. The sink may call it
+// repeatedly, so each call starts with a fresh decoder.
 func decodeLater(d rowDecoder, rows spool, shapes []*rowShape) func(context.Context, func([]dispatcher.Change) error) error {
 	return func(ctx context.Context, yield func([]dispatcher.Change) error) error {
 		attempt := d
@@ -88,7 +101,8 @@ func (d *rowDecoder) add(ctx context.Context, shape *rowShape, row []byte) error
 	return nil
 }
 
-// columns converts a tuple. Columns that it does not carry have no kind.
+// columns converts a tuple to a row with all of the shape's columns. Those that the tuple omits are left zero; see
+// isAbsent.
 func (d *rowDecoder) columns(t tuple) (row []dispatcher.Column, p *changelog.Problem) {
 	if t.data == nil {
 		return nil, nil
@@ -107,8 +121,8 @@ func (d *rowDecoder) columns(t tuple) (row []dispatcher.Column, p *changelog.Pro
 
 func isAbsent(c dispatcher.Column) bool { return c.Value.Kind == 0 }
 
-// change adds the effect of replacing one tuple by another. An update has an old tuple only if the key has changed or is
-// TOASTed, or under REPLICA IDENTITY FULL.
+// change appends the changes for one insert, update or delete. An insert has no old tuple, and a delete no new one. An
+// update has an old tuple only if the key has changed or is TOASTed, or under REPLICA IDENTITY FULL.
 func (d *rowDecoder) change(oldTuple, newTuple tuple, update bool) *changelog.Problem {
 	old, oldProblem := d.columns(oldTuple)
 	row, p := d.columns(newTuple)
@@ -117,7 +131,8 @@ func (d *rowDecoder) change(oldTuple, newTuple tuple, update bool) *changelog.Pr
 		return p
 	}
 	for i := range min(len(row), len(old)) {
-		if isAbsent(row[i]) && old[i].Value.Kind != dispatcher.KindNull { // outside the identity, the old tuple has NULL
+		// The old tuple has NULL in every column outside the replica identity, so only its other values are real.
+		if isAbsent(row[i]) && old[i].Value.Kind != dispatcher.KindNull {
 			row[i] = old[i]
 		}
 	}
@@ -144,7 +159,8 @@ func (d *rowDecoder) upsert(row []dispatcher.Column, inPlace bool) *changelog.Pr
 	if p != nil || !d.span.Contains(key.Bytes) {
 		return p
 	}
-	// A row that stays in place keeps its unchanged TOAST values at the sink.
+	// Generated columns always need a lookup. Omitted TOAST values need one only if the key has changed, because a row that
+	// stays in place keeps them at the sink.
 	if d.shape.sent < len(row) || (!inPlace && slices.ContainsFunc(row, isAbsent)) {
 		d.incomplete = append(d.incomplete, len(d.chunk))
 	}
@@ -167,7 +183,8 @@ func (d *rowDecoder) flush(ctx context.Context) error {
 	d.chunk, d.bytes, d.incomplete = nil, 0, nil
 	for i := range chunk {
 		if c := &chunk[i]; slices.ContainsFunc(c.Columns, isAbsent) {
-			// If a lookup found no row, a later change deletes it.
+			// Either the row stays in place, or the lookup did not find it because a later change deletes it. In both cases
+			// it is enough to update the known columns, if the sink has the row.
 			c.Columns, c.Update = slices.DeleteFunc(c.Columns, isAbsent), true
 		}
 	}
@@ -210,7 +227,7 @@ func (d *rowDecoder) lookUp(ctx context.Context) error {
 		}
 		switch _, err := result.Close(); {
 		case hasCode(err, "42703"): // undefined_column
-			return outdated(d.shape.table, "has changed at the source")
+			return copyNeeded(d.shape.table, "has changed at the source")
 		case err == nil && p != nil:
 			return skipAt(p)
 		default:
@@ -227,7 +244,7 @@ func (d *rowDecoder) prepareLookUp(ctx context.Context, conn *pgconn.PgConn, t *
 	}
 	key, same := key.arrange(names[:len(d.shape.key)])
 	if !same {
-		return "", outdated(d.shape.table, "has another primary key at the source")
+		return "", copyNeeded(d.shape.table, "has another primary key at the source")
 	}
 	_, err = querySimple(ctx, conn, "SET LOCAL "+printPath)
 	return fmt.Sprintf("SELECT %s FROM ONLY %s AS t WHERE %s", strings.Join(names, ", "), quoteTable(d.shape.table), key.oneOf(keys)), err

@@ -31,11 +31,13 @@ func settings() map[string]string {
 	}
 }
 
-// printPath is the search path under which values are printed. It decides how regclass values and wal2json's type names are
-// spelled, and replicas hold those without "public.". A statement that runs under it must qualify every name, operators too.
+// printPath is the search path under which values are printed. The path decides whether regclass values and wal2json's type
+// names include their schema, and existing replicas hold them without "public.". Other roles may create objects in public,
+// so a statement that runs under this path must qualify every name, including operators.
 const printPath = "search_path = pg_catalog, public, pg_temp"
 
-// connect opens a session. With replication set, the session can also stream the WAL. Only the pool opens other sessions.
+// connect opens a session. With replication set, the session can also stream the WAL. Ordinary sessions must be opened only
+// by the pool, which limits their number.
 func (l *location) connect(ctx context.Context, replication bool) (*pgconn.PgConn, error) {
 	config := l.config.Copy()
 	maps.Copy(config.RuntimeParams, settings())
@@ -49,7 +51,8 @@ func (l *location) connect(ctx context.Context, replication bool) (*pgconn.PgCon
 	if err != nil {
 		return nil, l.translateError("connect", err)
 	}
-	// A crash must not undo a copy request or a change of the publication, on which dispatchers go on to rely.
+	// Dispatchers rely on a copy request or a change of the publication as soon as it has committed, so a crash must not
+	// undo it, whatever the server's synchronous_commit is.
 	if _, err := querySimple(ctx, conn, libpq.FlushCommits); err != nil {
 		closeConn(conn)
 		return nil, l.translateError("connect", err)
@@ -57,8 +60,8 @@ func (l *location) connect(ctx context.Context, replication bool) (*pgconn.PgCon
 	return conn, nil
 }
 
-// allowRawText is for callers that validate text themselves. In a SQL_ASCII database, the server would end the stream of all
-// tables at the first value that is not UTF-8.
+// allowRawText turns off the server's check that the text of a SQL_ASCII database is valid UTF-8. The caller must then
+// check it. With the server's check, the first invalid value would end the stream of all tables instead of skipping one.
 func allowRawText(ctx context.Context, conn *pgconn.PgConn) error {
 	if conn.ParameterStatus("server_encoding") != "SQL_ASCII" || conn.ParameterStatus("client_encoding") == "SQL_ASCII" {
 		return nil
@@ -108,7 +111,7 @@ func querySimple(ctx context.Context, conn *pgconn.PgConn, sql string) ([]textRo
 	return rows, nil
 }
 
-// explain is translateError for an error that may be nil or have a reason code.
+// explain calls translateError, unless err is nil or already has a reason code.
 func (l *location) explain(action string, err error) error {
 	if _, explained := errors.AsType[*dispatcher.StopError](err); explained || err == nil {
 		return err
@@ -116,7 +119,7 @@ func (l *location) explain(action string, err error) error {
 	return l.translateError(action, err)
 }
 
-// pollWhile repeats a boolean query until it is false. The server does the waiting.
+// pollWhile repeats a boolean query until it is false. The query itself sleeps for 20 ms while the condition holds.
 func pollWhile(ctx context.Context, conn *pgconn.PgConn, condition string, params ...string) error {
 	for {
 		row, err := singleRow(queryParams(ctx, conn, "SELECT c, pg_sleep(0.02 * c::int) FROM (SELECT "+condition+") AS q (c)", params...))

@@ -49,8 +49,9 @@ func shapeOfTable(t *table) *rowShape {
 	return s
 }
 
-// shapeOfRelation describes the rows that follow a Relation message. known is the reader's best knowledge of the table, or
-// nil. It supplies generated columns, and the key under REPLICA IDENTITY FULL, which flags every column.
+// shapeOfRelation returns the shape of the rows that follow a Relation message. known is the reader's definition of the
+// table, or nil. It supplies what the message lacks: the generated columns, and the primary key under REPLICA IDENTITY
+// FULL, where the message marks every column as part of the key.
 func (u *upstream) shapeOfRelation(ctx context.Context, r *pglogrepl.RelationMessage, known *table) (*rowShape, error) {
 	if known == nil || known.OID != r.RelationID {
 		known = &table{}
@@ -68,7 +69,7 @@ func (u *upstream) shapeOfRelation(ctx context.Context, r *pglogrepl.RelationMes
 		s.add(c.Name, declared, inKey)
 	}
 	if len(s.key) == 0 || (r.ReplicaIdentity == 'f' && len(s.key) != len(key)) {
-		return nil, outdated(s.table, "has rows in the log that cannot be identified by its primary key")
+		return nil, copyNeeded(s.table, "has rows in the log that cannot be identified by its primary key")
 	}
 	for i := range known.Columns {
 		c := &known.Columns[i]
@@ -154,7 +155,8 @@ func (s *rowShape) keyOf(row []dispatcher.Column) (changelog.Key, *changelog.Pro
 	return changelog.KeyOf(s.table, key)
 }
 
-// sharedKeyOf is keyOf for a row that will not be modified, so that the key can be a part of it.
+// sharedKeyOf is like keyOf, but saves an allocation if the key's columns are adjacent, by returning a slice of the row.
+// The row must not be modified afterwards.
 func (s *rowShape) sharedKeyOf(row []dispatcher.Column) (changelog.Key, *changelog.Problem) {
 	if n := len(s.key); n > 0 && s.key[n-1]-s.key[0] == n-1 {
 		return changelog.KeyOf(s.table, slices.Clip(row[s.key[0]:s.key[0]+n]))

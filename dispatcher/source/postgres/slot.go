@@ -14,8 +14,21 @@ import (
 	"github.com/weir-project/weir/internal/connector/slotname"
 )
 
-// Each changefeed has one persistent slot, its anchor, which retains the WAL from the watermark on. Readers never stream
-// from the anchor, only from temporary copies of it.
+// A changefeed's dispatchers run on several agents, each at its own position, and a new placement may have to start
+// anywhere from the watermark on. A replication slot allows only one reader at a time, and cannot be rewound. One
+// persistent slot for each dispatcher or agent would be left behind by crashes and moves, and would retain WAL without
+// limit.
+//
+// Each changefeed therefore has exactly one persistent slot, its anchor, whose only job is to retain WAL:
+//
+//   - No reader streams from the anchor. A stream makes a temporary copy of it, which the server drops when the session
+//     ends.
+//   - The anchor never passes the watermark, so a new copy of it can reach the position of every dispatcher.
+//   - The trigger's reader advances the anchor, with the delay of window.go. Inspections advance an idle one
+//     (idleanchor.go).
+//
+// If the watermark stalls, the server retains WAL until its disk is full or max_slot_wal_keep_size invalidates the anchor.
+// Dispatchers then stop with [ReasonSlotLost] instead of skipping changes.
 
 // SlotName returns the name of a changefeed's anchor slot: weir_CLUSTER_CHANGEFEED_HASH.
 func SlotName(cluster, changefeed string) string { return slotname.Of(cluster, changefeed) }

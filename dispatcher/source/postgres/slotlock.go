@@ -13,12 +13,20 @@ import (
 	"github.com/weir-project/weir/internal/connector/slotname"
 )
 
-// A slot cannot carry a fencing token, and a changefeed that is created again uses the same slot name. So a process
-// takes an advisory lock on the name, then confirms that it is still responsible, and then creates or drops the slot in
-// the same session. Its successor terminates that session to get the lock. Wherever a stale process was paused, it
-// therefore either fails the confirmation or has lost its session.
+// An agent that was told to drop a slot may pause, and act much later. By then a changefeed of the same name may have been
+// created, with a slot of the same name. A slot cannot carry a fencing token, so its creation and removal are fenced with a
+// session instead:
+//
+//  1. The process takes an advisory lock on the slot's name. If another session holds the lock, the process confirms that
+//     it is still responsible for the slot, terminates that session, and tries again.
+//  2. With the lock held, it confirms again, with the leader or against its lease.
+//  3. It creates or drops the slot in the same session.
+//
+// A stale process that was paused before step 2 fails the confirmation. One that was paused after it still holds the lock,
+// so its successor terminates its session before acting.
 
-// Confirm returns an error if the caller may no longer change a slot. Nil confirms always.
+// Confirm returns an error if the caller is no longer responsible for a slot, and so must not change it. A nil Confirm
+// always succeeds.
 type Confirm func(context.Context) error
 
 // lockMode is an advisory lock's mode, as pg_locks spells it.
@@ -39,7 +47,8 @@ const (
 	WHERE database = current_database() AND (slot_name::text = $1 OR temporary AND left(slot_name, -8) = $1 || '_')`
 )
 
-// lockSlot returns with the lock held, until the session is reset or ends, and the caller confirmed.
+// lockSlot takes the advisory lock on a slot's name, and then calls confirm. The lock is held until the session is reset or
+// ends.
 func lockSlot(ctx context.Context, conn *pgconn.PgConn, name string, mode lockMode, confirm Confirm) error {
 	sum := sha256.Sum256([]byte(name))
 	high, low := strconv.Itoa(int(binary.BigEndian.Uint32(sum[:])>>1)), strconv.Itoa(int(binary.BigEndian.Uint32(sum[4:])>>1))
@@ -61,8 +70,9 @@ func lockSlot(ctx context.Context, conn *pgconn.PgConn, name string, mode lockMo
 	}
 }
 
-// RemoveSlot is [DropSlot] with fencing. It also ends the temporary copies that a paused agent would keep, and drops
-// the slot's publication.
+// RemoveSlot drops one of Weir's slots and its publication, provided that confirm succeeds under the slot's lock. It also
+// terminates the sessions that hold temporary copies of the slot, because a paused agent would keep retaining WAL with
+// them. A missing slot is not an error.
 func RemoveSlot(ctx context.Context, uri, name string, confirm Confirm) error {
 	loc, err := parseURI(uri)
 	if err != nil {
@@ -76,7 +86,7 @@ func RemoveSlot(ctx context.Context, uri, name string, confirm Confirm) error {
 			return err
 		}
 		for {
-			// Selecting the slot first needs no privilege when there is none.
+			// Dropping through a SELECT does nothing, and so needs no privilege, if the slot does not exist.
 			_, err := queryParams(ctx, conn,
 				"SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE database = current_database() AND slot_name::text = $1",
 				name)

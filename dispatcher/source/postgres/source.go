@@ -66,7 +66,8 @@ func New(cfg Config) (*Source, error) {
 	return &Source{cfg: cfg, upstreams: make(map[upstreamKey]*upstream)}, nil
 }
 
-// withAnchor runs fn with a connection that holds the shared lock on the changefeed's anchor.
+// withAnchor runs fn with a connection that holds the shared lock on the changefeed's anchor. If fn will have to create the
+// anchor, it runs as slow work.
 func (s *Source) withAnchor(
 	ctx context.Context, spec *dispatcher.SourceSpec, fn func(loc *location, conn *pgconn.PgConn, anchor string) error,
 ) error {
@@ -132,7 +133,7 @@ func (s *Source) TracksCopies(ctx context.Context, spec dispatcher.SourceSpec) (
 // copy, unless the sink is already past it.
 func (s *Source) Open(ctx context.Context, spec dispatcher.SourceSpec) (r dispatcher.Reader, err error) {
 	err = s.withAnchor(ctx, &spec, func(loc *location, conn *pgconn.PgConn, anchor string) error {
-		if spec.Tracked != nil { // first, because another history explains the other errors
+		if spec.Tracked != nil { // check this first, because a failover also causes the other errors
 			if _, err := loc.checkPublication(ctx, conn, anchor); err != nil {
 				return err
 			}
@@ -173,12 +174,13 @@ func (s *Source) openWal2json(
 	if err != nil {
 		return nil, err
 	}
-	r := &reader{follower: follower{source: s, upstream: s.acquireUpstream(*loc, slot.Name, wal2json)}, spec: spec, until: until}
+	r := &reader{readerBase: readerBase{source: s, upstream: s.acquireUpstream(*loc, slot.Name, wal2json)}, spec: spec, until: until}
 	r.missing.Store(missing)
 	r.copying = !spec.Trigger && needsInitialCopy(&spec)
 	r.assembler = changelog.NewAssembler(spec, r)
 	if needsInitialCopy(&spec) && spec.Start.TS <= slot.Confirmed.TS {
-		// The first position written must lie within the slot, or a restart would find a gap.
+		// The anchor may be newer than the start of the copy. The first position that the sink stores must not be before
+		// the anchor, or a restart from that position would find its WAL missing.
 		r.assembler.AdvanceTo(copyFrom(slot.Confirmed.TS).TS)
 	}
 	return r, nil
@@ -189,7 +191,8 @@ func needsInitialCopy(spec *dispatcher.SourceSpec) bool {
 	return spec.Start.Stage == fsm.StageNone && !spec.Start.Less(spec.Written)
 }
 
-// leaseOf confirms while the lease is valid. Until then the dispatcher exists, so its changefeed's cleanup has not begun.
+// leaseOf returns a Confirm that succeeds while the node's lease is valid. During that time the dispatcher cannot have been
+// removed, so the cleanup that drops its changefeed's slot has not begun.
 func leaseOf(lease dispatcher.Lease) Confirm {
 	if lease == nil {
 		return nil
@@ -200,7 +203,8 @@ func leaseOf(lease dispatcher.Lease) Confirm {
 	}
 }
 
-// prepare checks that the anchor holds the WAL from the start on, and creates it for an initial copy.
+// prepare returns the anchor after checking that it retains the WAL from the start position on. An initial copy needs no
+// earlier WAL, so for one of those a missing anchor is created.
 func prepare(ctx context.Context, conn *pgconn.PgConn, loc *location, spec *dispatcher.SourceSpec, anchor string) (Slot, error) {
 	slot, exists, err := findSlot(ctx, conn, anchor)
 	if err == nil && (exists || needsInitialCopy(spec)) { // otherwise the lost slot is the cause to report

@@ -15,13 +15,14 @@ import (
 // spoolBytes is the size from which a transaction's rows go to a file.
 const spoolBytes = 1 << 20
 
-// spool collects the row messages of one table until their transaction commits.
+// spool collects the row messages of one table until their transaction commits. It keeps them in memory up to spoolBytes,
+// and moves them to a temporary file beyond that.
 type spool struct {
 	dir       string
 	relations []*pglogrepl.RelationMessage
 	buffer    []byte // records of a relation's index, a length and a message
-	// file has no name, so it disappears with the process, or when the garbage collector closes it. The sink may need it
-	// long after the reader has moved on.
+	// file is unlinked as soon as it is created, so it disappears with the process. Once the spool is handed to the sink,
+	// which may read it long after the reader has moved on, only the garbage collector closes it.
 	file *os.File
 	size int64 // of file
 	rows int

@@ -17,6 +17,30 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
+// For each logical decoding session, the server reads and decodes its whole WAL. One session for each dispatcher would
+// multiply that work by the number of spans. A changefeed's readers in one process therefore share a stream: one goroutine
+// receives the plug-in's output and appends it to a bounded buffer, and each reader follows with its own cursor. An entry
+// of the buffer is called a line, also with pgoutput.
+//
+// Two positions describe what the buffer holds. Neither ever decreases.
+//
+//	floor  lines of transactions up to this ts may be missing, because they were evicted or predate the slot
+//	end    every transaction up to this ts has been received
+//
+// The invariant is that the buffer has every transaction in (floor, end] completely and in commit order, followed by the
+// received part of the next one. A reader uses it as follows:
+//
+//  1. It joins a stream whose floor is not after its position, or opens a new one (upstream.go). Its cursor starts at the
+//     first complete transaction in the buffer, and the reader skips those that it has passed.
+//  2. It polls for lines. When it has read all of them, it may advance its position to end, which also rises with the
+//     server's keepalive messages. That is how an idle changefeed's watermark advances.
+//  3. If its next line has been evicted, poll returns errBehind. The reader discards its partial transaction, and returns
+//     to step 1.
+//  4. Whenever it has read all lines, it moves to a stream that is further ahead and covers its position, if there is one.
+//     A stream ends with its last cursor, so in steady state only one remains.
+//
+// pace.go says when a stream waits for its readers, and streamlimit.go bounds the number of streams.
+
 const (
 	// notifyBytes is how much of an open transaction is buffered before readers are woken, and how much a reader
 	// consumes before the stream is.
@@ -76,7 +100,7 @@ type stream struct {
 	unseen      uint64 // size of the lines since readers were last woken
 	floor       uint64 // lines of transactions at or below this ts may be missing
 	end         uint64 // all transactions up to this ts have been received
-	began       uint64 // the first value of end
+	began       uint64 // the value of end when the stream started
 	polls       uint64 // calls of cursor.poll
 	err         error  // why the stream ended
 	cursors     map[*cursor]struct{}
@@ -88,7 +112,7 @@ type cursor struct {
 	stream *stream
 	next   uint64 // sequence number of the next line
 
-	// Of checkPace; guarded by stream.mu.
+	// The state of checkPace, guarded by stream.mu.
 	checked uint64 // the offset at the last check
 	lagging int    // consecutive checks at which the reader was far behind
 }
@@ -198,7 +222,8 @@ func (s *stream) run(ctx context.Context) {
 func (s *stream) receive(ctx context.Context) error {
 	ticker := s.timers.NewTicker(statusInterval)
 	defer ticker.Stop()
-	// The socket's deadline stands in for a context, which would cost more than decoding a small message.
+	// Cancellation interrupts a read by moving the socket's deadline. Passing ctx to each read would cost more than
+	// decoding a small message.
 	defer context.AfterFunc(ctx, func() { _ = s.conn.Conn().SetReadDeadline(clock.Wall()) })()
 	if err := s.extendDeadline(ctx); err != nil {
 		return err
@@ -241,7 +266,8 @@ func (s *stream) tick(ctx context.Context) error {
 	return s.sendStatus(ctx)
 }
 
-// extendDeadline checks ctx last, because it may have undone the interruption by ctx.
+// extendDeadline lets the next read wait for one statusInterval. That overwrites the deadline with which a cancellation
+// interrupts reads, so it must check ctx afterwards.
 func (s *stream) extendDeadline(ctx context.Context) error {
 	_ = s.conn.Conn().SetReadDeadline(clock.Wall().Add(statusInterval)) // the next read reports a closed socket
 	return context.Cause(ctx)
@@ -325,7 +351,9 @@ func (s *stream) put(t bufferedLine, needed bool, err error) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t.size = min(t.size, s.keep/2) // a larger line would evict lines that no reader has seen, on every attempt
+	// Count an oversized line as half the buffer. At its true size it would evict lines that no reader has seen. The
+	// readers would then open a new stream, where the same would happen again.
+	t.size = min(t.size, s.keep/2)
 	t.before = s.total
 	s.total += t.size
 	s.unseen += t.size
@@ -387,7 +415,7 @@ func (s *stream) covers(from fsm.Position) bool {
 	return s.err == nil && !from.Less(changelog.EventAt(s.floor))
 }
 
-// has returns the stream's floor and whether it covers from.
+// has returns the stream's floor, and whether the stream can deliver everything after from.
 func (s *stream) has(from fsm.Position) (floor uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -17,8 +17,10 @@ const (
 // reserveStream waits until another stream may be opened. The caller must hold u.opening, and release u.sessions when that
 // stream has ended.
 //
-// A stream ends when its readers catch up. But they may be blocked at the sink, or at a barrier that waits for this very
-// reader, so a stream that nobody reads is closed. Its readers lose nothing, and join a stream again when they continue.
+// Normally a stream ends when its readers catch up and move to another one. But those readers may be blocked at the sink,
+// or at a barrier that waits for the very reader that calls reserveStream, which would be a deadlock. A stream that no
+// reader has polled for a while is therefore closed. Its readers lose nothing: they get errBehind, and join a stream again
+// when they continue.
 func (u *upstream) reserveStream(ctx context.Context) error {
 	if len(u.sessions) < maxStreams {
 		return u.sessions.acquire(ctx)

@@ -103,7 +103,8 @@ func (t *TableSurvey) findChildren(ctx context.Context, conn *pgconn.PgConn, oid
 	return err
 }
 
-// Other users' sessions have no visible transaction start or query.
+// blockersQuery lists the oldest transactions that have written anything. PostgreSQL hides the start time of another user's
+// transaction, so that part of the text is optional.
 const blockersQuery = `SELECT text FROM (
 		SELECT age(backend_xid), format('backend %s of user %s in database %s', pid, usename, datname) ||
 			coalesce(', in a transaction for ' || date_trunc('second', clock_timestamp() - xact_start), '')

@@ -29,7 +29,8 @@ var (
 	spellingQuery string
 )
 
-// definitionQuery returns tableQuery for an agent, which cannot rely on the functions being installed.
+// definitionQuery returns tableQuery with its calls of weir_source functions replaced by their queries, because an agent
+// cannot rely on those functions being installed.
 func definitionQuery() string {
 	return strings.NewReplacer(
 		"weir_source.spelling(a.atttypid)", "("+strings.Replace(spellingQuery, "type_oid", "a.atttypid", 1)+")",
@@ -55,7 +56,8 @@ type table struct {
 	Parents []parent `json:"parents"`
 	// Failure is the error that kept the event trigger from describing the table.
 	Failure string `json:"failure,omitempty"`
-	// Outdated means that the failure was a snapshot that hid another transaction's change. A new copy cures that.
+	// Outdated means that the event trigger failed because its transaction's snapshot hid another transaction's change to
+	// the table. Unlike other failures, this one is fixed by a new copy.
 	Outdated bool `json:"outdated,omitempty"`
 
 	rowSecurity bool // policies apply to this session's user
@@ -76,7 +78,7 @@ type column struct {
 	Toastable bool `json:"toastable"`
 	// Spelling lists the enum labels and composite fields in the type. If one disappears, stored values print differently.
 	Spelling []string `json:"spelling"`
-	// Structure says what a user-defined type stores; see package pgtype. The triggers of earlier releases do not log it.
+	// Structure says what a user-defined type stores; see package pgtype. The triggers of release 6a412ac do not log it.
 	Structure string `json:"structure,omitempty"`
 	// Nondeterministic is set if the column's collation treats different strings as equal.
 	Nondeterministic bool `json:"nondeterministic,omitempty"`

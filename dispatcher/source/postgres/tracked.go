@@ -16,36 +16,73 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// trackedReader delivers one span, or the schema changes of all tables, from pgoutput; see [dispatcher.Reader].
+// pgoutput sends one sequence of messages for all tables of a changefeed. A dispatcher needs the transactions of just one
+// span, with each schema change of its table as a barrier between the right rows. trackedReader does this conversion. It is
+// called tracked because its sink records which key ranges are incomplete (see [dispatcher.CopyTracker]), so it can copy a
+// span in pages, and can skip a table without stopping the changefeed.
+//
+// When it opens, the span's gaps select one of three modes:
+//
+//   - A gap has a reason: the span is skipped. The reader delivers barriers and progress, but no rows.
+//   - There are other gaps: the reader copies them (pages.go), and then streams.
+//   - There is no gap: the reader streams.
+//
+// For each transaction in the stream:
+//
+//  1. Schema changes of all tables are folded into one migration (migration.go).
+//  2. Rows of the reader's table are spooled without being decoded: in r.before until the table's first schema change, and
+//     in r.after from then on. Nothing is delivered yet, because a later statement may truncate the table or force a copy.
+//  3. At the commit, a transaction that has not altered the table becomes one delivery at its ts.
+//  4. A transaction that has altered it becomes up to three: the rows of r.before at ts-1, the barrier at ts-1, and the
+//     rows of r.after at ts. The last is left out if the barrier starts a copy, which will contain those rows.
+//
+// The invariants are:
+//
+//   - Every change of the span up to r.read has been delivered, is in r.ready, or is covered by the sink or a gap. r.read
+//     advances only between transactions, so the reader can switch to another stream at any message, and read the open
+//     transaction again.
+//   - Schema changes are delivered from spec.Start on, but rows only after spec.Written, which the sink has already.
+//   - Rows are never written under a definition that they may not fit. If the stream contradicts the known definition, the
+//     reader returns a [dispatcher.TableError], and the table is skipped or copied again. With ddl=false the user has taken
+//     over that duty.
+//
+// Taking the definition from the catalog whenever rows arrive would be simpler, but wrong: the catalog is at the end of the
+// WAL, and the reader may be several schema changes behind.
+
+// trackedReader delivers one span from pgoutput, or for the trigger the schema changes of all tables; see
+// [dispatcher.Reader].
 type trackedReader struct {
-	follower
+	readerBase
 
 	spec   dispatcher.SourceSpec
 	access *tableAccess
 	copy   *pagedCopy // nil unless gaps remain
 	// wantsRows is false for the trigger and for a skipped span.
 	wantsRows bool
-	// describe is set until queueDefinition has run, if the reader needs it.
-	describe bool
+	// mustSendDefinition is set if the first delivery must be the table's definition; see queueDefinition.
+	mustSendDefinition bool
 
-	// table is the definition at the reader's position if certain is set. Otherwise it is a later one, or nil.
-	table   *table
-	certain bool
-	shapes  map[*pglogrepl.RelationMessage]*rowShape // under table
+	// table is the table's definition, or nil if it is unknown. If tableIsExact is set, it is the definition at the
+	// reader's position. Otherwise it comes from the catalog, and a schema change between the reader's position and the
+	// catalog is still ahead.
+	table        *table
+	tableIsExact bool
+	shapes       map[*pglogrepl.RelationMessage]*rowShape // a cache, valid until table changes
 
 	// The open transaction: its schema changes, and the table's rows before and after its barrier.
 	migration     migration
 	before, after spool
 	repair        *rowRepair // nil unless the transaction requests one
 
-	read      fsm.Position // everything up to it is delivered or ready
-	delivered fsm.Position
-	timeMS    int64 // of the newest commit
-	quiet     int   // commits since the last delivery
-	ready     []dispatcher.Transaction
-	err       error // follows ready
+	read               fsm.Position // everything up to it is delivered or ready
+	delivered          fsm.Position
+	timeMS             int64 // of the newest commit
+	undeliveredCommits int   // commits since the last delivery
+	ready              []dispatcher.Transaction
+	err                error // returned once ready is empty
 
-	// Since the last wait: any commit, and a row of the table or any schema change.
+	// sawCommit is set if the reader has passed a commit since it last waited, and sawOwn if it has passed a row of its
+	// table or any schema change. They decide whether it may sleep; see idle.go.
 	sawCommit, sawOwn bool
 }
 
@@ -73,13 +110,14 @@ func (s *Source) openTracked(
 	}
 	u := s.acquireUpstream(*loc, slot.Name, pgoutput)
 	r := &trackedReader{
-		follower: follower{source: s, upstream: u}, spec: spec,
+		readerBase: readerBase{source: s, upstream: u}, spec: spec,
 		access: &tableAccess{upstream: u, name: spec.Table.Ref(), catalog: installed.catalog},
 		read:   spec.Start, delivered: spec.Start, before: spool{dir: s.cfg.SpoolDir}, after: spool{dir: s.cfg.SpoolDir},
 	}
 	var base uint64
 	if needsInitialCopy(&spec) {
-		// The first position written must lie within the slot, or a restart would find a gap.
+		// The anchor may be newer than the start of the copy. The first position that the sink stores must not be before
+		// the anchor, or a restart from that position would find its WAL missing.
 		r.read = changelog.RowsAt(max(spec.Start.TS, copyFrom(slot.Confirmed.TS).TS))
 		if r.read.TS > spec.Start.TS {
 			base = r.read.TS
@@ -91,29 +129,31 @@ func (s *Source) openTracked(
 	return r, nil
 }
 
-// begin decides from the gaps and the table's current state whether the span is skipped, copied or streamed.
+// begin decides whether the span is skipped, copied or streamed. now is the table's current state, or nil if it does not
+// exist. base is for [pageCursor].
 func (r *trackedReader) begin(now *liveTable, base uint64) {
 	at := max(r.read.TS, r.spec.Written.TS)
 	r.missing.Store(now == nil)
 	if now != nil {
-		r.table, r.certain = &now.table, now.changedAt <= r.read.TS
+		r.table, r.tableIsExact = &now.table, now.changedAt <= r.read.TS
 	}
 	skip := dispatcher.SkipOf(r.spec.Tracked.Gaps)
 	r.wantsRows = skip == nil
 	switch {
 	case skip != nil:
-		if skip.Reason == dispatcher.ReasonCopyNeeded && r.spec.Span.Start == "" { // one request serves all spans
-			r.err = outdated(r.access.name, "has an earlier replica at the sink")
+		// the first span requests the copy for the whole table
+		if skip.Reason == dispatcher.ReasonCopyNeeded && r.spec.Span.Start == "" {
+			r.err = copyNeeded(r.access.name, "has an earlier replica at the sink")
 		}
 	case len(r.spec.Tracked.Gaps) > 0:
 		r.copy = &pagedCopy{access: r.access, gaps: slices.Clone(r.spec.Tracked.Gaps), at: at, base: base}
-	case now == nil || now.changedAt > at: // a barrier is ahead
+	case now == nil || now.changedAt > at: // the table was dropped or altered, so the barrier of that change decides
 	case now.checkPublished() != nil:
 		r.err = skipAt(now.checkPublished())
 	case !now.published:
-		r.err = outdated(r.access.name, "is not in the changefeed's publication")
+		r.err = copyNeeded(r.access.name, "is not in the changefeed's publication")
 	default:
-		r.describe = len(now.Parents) > 0 || now.hasGeneratedColumns()
+		r.mustSendDefinition = len(now.Parents) > 0 || now.hasGeneratedColumns()
 	}
 }
 
@@ -126,8 +166,8 @@ func (r *trackedReader) Next(ctx context.Context) (dispatcher.Transaction, error
 		}
 		return dispatcher.Transaction{Position: r.spec.Start, Changes: changes, Copied: true, Copy: progress}, err
 	}
-	if r.describe {
-		r.describe = false
+	if r.mustSendDefinition {
+		r.mustSendDefinition = false
 		r.err = r.queueDefinition(ctx)
 	}
 	for n := 0; len(r.ready) == 0; n++ {
@@ -140,7 +180,8 @@ func (r *trackedReader) Next(ctx context.Context) (dispatcher.Transaction, error
 		r.err = r.step(ctx)
 	}
 	tx := r.ready[0]
-	r.ready, r.delivered, r.quiet = slices.Delete(r.ready, 0, 1), tx.Position, 0
+	r.ready = slices.Delete(r.ready, 0, 1)
+	r.delivered, r.undeliveredCommits = tx.Position, 0
 	return tx, nil
 }
 
@@ -159,11 +200,12 @@ func (r *trackedReader) step(ctx context.Context) (err error) {
 		return nil
 	case err != nil:
 		return err
-	case notify == nil && !r.read.Less(changelog.RowsAt(t.open.TS)):
+	case notify == nil && !r.read.Less(changelog.RowsAt(t.open.TS)): // the reader has passed this transaction
 		return nil
 	case notify == nil:
 		return r.add(ctx, &t)
 	}
+	// The reader has consumed the whole buffer, so it has seen every transaction up to end.
 	r.releasePoints.add(end)
 	r.read = r.read.Max(changelog.RowsAt(end))
 	if r.emitProgress() {
@@ -176,12 +218,14 @@ func (r *trackedReader) step(ctx context.Context) (err error) {
 	return r.wait(ctx, notify)
 }
 
-// switchCursor continues from c, which repeats the open transaction. If c is nil, the next step joins a stream.
+// switchCursor leaves the current stream and continues from c, which delivers the open transaction again from its
+// beginning. If c is nil, the next step joins a stream.
 func (r *trackedReader) switchCursor(c *cursor) {
 	r.upstream.leave(r.cursor)
 	r.cursor = c
 }
 
+// emitProgress queues an empty transaction at r.read, and reports false if that position has been delivered already.
 func (r *trackedReader) emitProgress() bool {
 	if !r.delivered.Less(r.read) {
 		return false
@@ -207,8 +251,8 @@ func (r *trackedReader) add(ctx context.Context, t *bufferedLine) error {
 			return err
 		}
 		r.read, r.timeMS = changelog.RowsAt(m.end), m.timeMS
-		r.quiet++
-		if r.quiet >= progressEvery && len(r.ready) == 0 {
+		r.undeliveredCommits++
+		if r.undeliveredCommits >= progressEvery && len(r.ready) == 0 {
 			r.emitProgress()
 		}
 	case m.repair != nil:
@@ -225,10 +269,13 @@ func (r *trackedReader) add(ctx context.Context, t *bufferedLine) error {
 	return nil
 }
 
+// addRow spools a row of the transaction at ts if it belongs to the reader's table. Rows are matched by the table's name. A
+// row that has the table's oid under another name, with no schema change to explain that, must not be dropped silently, and
+// fails the table.
 func (r *trackedReader) addRow(ts uint64, m *message) error {
 	changed, name := r.migration.row(m.relation.RelationID), relationName(m.relation)
 	oldSchema := !changed && r.read.TS < ts-1 && r.hasOldSchemaName(m.relation)
-	if oldSchema && r.certain {
+	if oldSchema && r.tableIsExact {
 		name = r.access.name
 	}
 	r.sawOwn = r.sawOwn || name == r.access.name
@@ -239,9 +286,11 @@ func (r *trackedReader) addRow(ts uint64, m *message) error {
 		return r.after.add(m)
 	case name == r.access.name:
 		return r.before.add(m)
-	case oldSchema: // the table may instead get the reader's name only later, so a copy is the one safe choice
-		return outdated(r.access.name, "has rows in the log under another name of its schema")
-	case r.certain && !changed && r.table.OID == m.relation.RelationID && r.read.TS < ts-1:
+	// The reader's definition is from a later position. The row may be from before a rename of the schema that the reader
+	// has passed, or from a table that gets the reader's name only later. A new copy is correct in both cases.
+	case oldSchema:
+		return copyNeeded(r.access.name, "has rows in the log under another name of its schema")
+	case r.tableIsExact && !changed && r.table.OID == m.relation.RelationID && r.read.TS < ts-1:
 		return skipAt(&changelog.Problem{Reason: ReasonUnknownTable, Text: fmt.Sprintf(
 			"table %v was renamed to %v without an event trigger; replace it with weir table drop and weir table add, or rename it back",
 			r.access.name, name)})
@@ -250,13 +299,14 @@ func (r *trackedReader) addRow(ts uint64, m *message) error {
 	}
 }
 
-// hasOldSchemaName reports whether the stream describes the reader's table with a name that its schema had earlier. Renaming a
-// schema locks no table, so a transaction can write rows before it and commit after its barrier.
+// hasOldSchemaName reports whether a Relation message has the oid and the unqualified name of the reader's table, whatever
+// its schema. Renaming a schema locks no table, so a transaction can write rows before the rename and commit after its
+// barrier. Those rows arrive with the schema's old name.
 func (r *trackedReader) hasOldSchemaName(relation *pglogrepl.RelationMessage) bool {
 	return r.access.catalog && r.table != nil && r.table.OID == relation.RelationID && r.table.Name == relation.RelationName
 }
 
-// commit queues what the reader needs of the open transaction. Its barrier is at ts-1, after the rows that precede it.
+// commit queues the deliveries for the open transaction. If it has schema changes, its barrier is at ts-1.
 func (r *trackedReader) commit(ctx context.Context, ts uint64, m *message) error {
 	steps, results := r.migration.steps(r.upstream.loc.scope)
 	name := r.access.name
@@ -269,9 +319,12 @@ func (r *trackedReader) commit(ctx context.Context, ts uint64, m *message) error
 		return r.queueRows(ctx, tx, &r.before, m.xid, ts)
 	}
 	early, barrier := tx, tx
-	early.Position, barrier.Position, barrier.Event = changelog.RowsAt(ts-1), changelog.EventAt(ts-1), r.migration.event(steps)
+	early.Position = changelog.RowsAt(ts - 1)
+	barrier.Position = changelog.EventAt(ts - 1)
+	barrier.Event = r.migration.event(steps)
 	if r.spec.Trigger {
-		// No table is reset, and so none is copied, before queries see the change.
+		// The trigger's barrier resets tables and so starts their copies, which query the source. Wait until queries see
+		// the change.
 		if err := r.upstream.awaitVisible(ctx, m.xid); err != nil {
 			return err
 		}
@@ -279,36 +332,42 @@ func (r *trackedReader) commit(ctx context.Context, ts uint64, m *message) error
 		r.queue(tx) // the trigger records sync points, so it must see where the transaction ends
 		return nil
 	}
-	// The table changes after these rows, so a lookup for them is never valid.
+	// These rows precede the table's schema change, so the source's table no longer has their definition. Passing 0 as
+	// lookupAt makes any lookup fail. If the transaction truncates the table, the rows need not be written at all.
 	if !steps[own].Truncate {
 		if err := r.queueRows(ctx, early, &r.before, m.xid, 0); err != nil {
 			return err
 		}
 	}
-	return r.cross(ctx, barrier, tx, &steps[own], results[name], m.xid)
+	return r.queueBarrier(ctx, barrier, tx, &steps[own], results[name], m.xid)
 }
 
-// cross queues the table's barrier and the rows after it.
-func (r *trackedReader) cross(ctx context.Context, barrier, tx dispatcher.Transaction, step *schema.Step, result *table, xid uint32) error {
+// queueBarrier queues the barrier of the reader's table, adopts the resulting definition, and queues the rows after the
+// barrier. result is nil if no table has the reader's name any more.
+func (r *trackedReader) queueBarrier(
+	ctx context.Context, barrier, tx dispatcher.Transaction, step *schema.Step, result *table, xid uint32,
+) error {
 	r.queue(barrier)
-	if result == nil || result.Columns != nil { // a TRUNCATE leaves the definition unknown
-		r.table, r.certain, r.shapes = result, result != nil, nil
+	if result == nil || result.Columns != nil { // a mere TRUNCATE carries no definition, so the old one stays
+		r.table, r.tableIsExact, r.shapes = result, result != nil, nil
 		r.missing.Store(result == nil)
 	}
 	if step.Copy != 0 || step.Reason != "" || result == nil {
-		return nil // a copy has these rows
+		return nil // the table is copied, skipped or gone, so its rows are not needed
 	}
 	return r.queueRows(ctx, tx, &r.after, xid, tx.Position.TS)
 }
 
-// queue drops a transaction that is not after the start.
+// queue appends a delivery, unless the reader's position is already at or after it. That happens when the reader starts
+// inside a transaction, for example just after its barrier.
 func (r *trackedReader) queue(tx dispatcher.Transaction) {
 	if r.read.Less(tx.Position) {
 		r.ready = append(r.ready, tx)
 	}
 }
 
-// queueRows takes over the spool's rows.
+// queueRows queues tx with the spool's rows that lie in the span. Rows in memory are decoded now. Rows in a file are
+// decoded while the sink writes them, so the file passes to tx.
 func (r *trackedReader) queueRows(ctx context.Context, tx dispatcher.Transaction, from *spool, xid uint32, lookupAt uint64) error {
 	if from.empty() || !r.read.Max(r.spec.Written).Less(tx.Position) {
 		return nil
@@ -341,8 +400,8 @@ func (r *trackedReader) shapeOf(ctx context.Context, relation *pglogrepl.Relatio
 	if shape := r.shapes[relation]; shape != nil {
 		return shape, nil
 	}
-	if r.certain && !describes(relation, r.table) && r.upstream.loc.ddl != ddlManual {
-		return nil, outdated(r.access.name, "has other columns in the log than its last schema change left")
+	if r.tableIsExact && !describes(relation, r.table) && r.upstream.loc.ddl != ddlManual {
+		return nil, copyNeeded(r.access.name, "has other columns in the log than its last schema change left")
 	}
 	shape, err := r.upstream.shapeOfRelation(ctx, relation, r.table)
 	if err == nil {
@@ -355,7 +414,9 @@ func (r *trackedReader) shapeOf(ctx context.Context, relation *pglogrepl.Relatio
 // Copying reports whether the reader begins with a copy; see [dispatcher.Copier].
 func (r *trackedReader) Copying() bool { return r.copy != nil }
 
-// RequestCopy implements [dispatcher.CopyRequester]. Only ddl=recopy lets a mismatch alter a table that the user may have made.
+// RequestCopy implements [dispatcher.CopyRequester]. It requests a copy for [dispatcher.ReasonCopyNeeded]. For
+// SCHEMA_MISMATCH it does so only with ddl=recopy, because the copy would alter a sink table that the user may have
+// created.
 func (r *trackedReader) RequestCopy(ctx context.Context, cause *dispatcher.StopError) (bool, error) {
 	u := r.upstream
 	if cause.Reason != dispatcher.ReasonCopyNeeded && (cause.Reason != "SCHEMA_MISMATCH" || u.loc.ddl != ddlRecopy) {
@@ -364,7 +425,7 @@ func (r *trackedReader) RequestCopy(ctx context.Context, cause *dispatcher.StopE
 	if err := r.access.awaitWriters(ctx); err != nil { // see respell.go
 		return false, err
 	}
-	return true, u.loc.withTurns(ctx, "request a copy", func(conn *pgconn.PgConn) error {
+	return true, u.loc.withLockRetry(ctx, "request a copy", func(conn *pgconn.PgConn) error {
 		return requestCopy(ctx, conn, u.anchor, []dispatcher.TableName{r.spec.Table}, schema.CopyOwn)
 	})
 }
@@ -373,5 +434,5 @@ func (r *trackedReader) RequestCopy(ctx context.Context, cause *dispatcher.StopE
 func (r *trackedReader) Close() error {
 	r.before.discard()
 	r.after.discard()
-	return r.follower.Close()
+	return r.readerBase.Close()
 }

@@ -28,8 +28,9 @@ func (c *column) declared() string {
 	return pgtype.Describe(c.logged(), cmp.Or(c.Structure, pgtype.Unknown))
 }
 
-// isAlias recognizes a domain that is named after the kind of value it holds, such as tinyint over smallint. Its keys and its
-// replicas have always had the format of that kind, which stored spans depend on.
+// isAlias recognizes a domain whose name suggests the same kind of value as its base type, such as tinyint over smallint.
+// Release 6a412ac encoded its keys and created its columns by that name. Stored spans depend on the encoding, so such a
+// domain is treated as its base type.
 func (c *column) isAlias() bool {
 	class := keycode.ClassOf(c.logged())
 	return c.logged() == c.Structure || (class != keycode.ClassText && class == keycode.ClassOf(c.Structure))
@@ -44,7 +45,8 @@ func (c *column) logged() string {
 	return name
 }
 
-// isMisleading reports whether the type's name alone would make its values count as numbers, booleans or bytes, which they are not.
+// isMisleading reports whether the type's name suggests another kind of value than it holds, such as an enum called
+// "Boolean". Going by the name alone, Weir would parse and encode its values wrongly.
 func (c *column) isMisleading() bool {
 	return keycode.ClassOf(c.logged()) != keycode.ClassOf(c.declared())
 }

@@ -42,9 +42,9 @@ func newUpstream(loc location, anchor, plugin string, cfg Config) *upstream {
 	return u
 }
 
-// join returns a cursor that delivers everything after from, opening a stream if necessary. If gap is set, from may precede
-// the retained WAL.
-func (u *upstream) join(ctx context.Context, from fsm.Position, gap bool) (*cursor, error) {
+// join returns a cursor that delivers everything after from, and opens a stream if necessary. If from precedes the retained
+// WAL, join fails, unless allowMissing is set. The cursor then starts where the WAL does.
+func (u *upstream) join(ctx context.Context, from fsm.Position, allowMissing bool) (*cursor, error) {
 	if c := u.find(from, nil); c != nil {
 		return c, nil
 	}
@@ -63,7 +63,7 @@ func (u *upstream) join(ctx context.Context, from fsm.Position, gap bool) (*curs
 		u.sessions.release()
 		return nil, err
 	}
-	if gap {
+	if allowMissing {
 		from = from.Max(changelog.EventAt(s.floor))
 	}
 	c := s.join(from)

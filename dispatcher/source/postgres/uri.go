@@ -65,7 +65,7 @@ func ownOptions() []string {
 	return []string{"ddl", "plugin", "timeline", "new_tables", "exclude"}
 }
 
-// takeOptions removes ownOptions.
+// takeOptions parses ownOptions into l, and deletes them from options so that the driver does not see them.
 func (l *location) takeOptions(options url.Values) error {
 	if text := options.Get("ddl"); text == "recopy" {
 		l.ddl = ddlRecopy
@@ -75,7 +75,9 @@ func (l *location) takeOptions(options url.Values) error {
 		l.ddl = ddlManual
 	}
 	newTables := cmp.Or(options.Get("new_tables"), "add")
-	l.plugin, l.timeline, l.scope = options.Get("plugin"), options.Get("timeline"), scope{newTables == "ignore", options["exclude"]}
+	l.plugin = options.Get("plugin")
+	l.timeline = options.Get("timeline")
+	l.scope = scope{ignoreNew: newTables == "ignore", exclude: options["exclude"]}
 	for _, name := range ownOptions() {
 		options.Del(name)
 	}

@@ -2,8 +2,9 @@ package postgres
 
 import "time"
 
-// A sink that fails over to an asynchronous standby loses its last commits, although the watermark has passed them. Dispatchers
-// can write them again only while the anchor retains their WAL, so the trigger releases each watermark with a delay.
+// A sink that fails over to an asynchronous standby loses its last commits, although the watermark has passed them.
+// Dispatchers can write them again only while the anchor retains their WAL. The trigger's reader therefore advances the
+// anchor not to the current watermark, but to the one from [Config.ReplayWindow] ago.
 
 // windowSamples bounds the watermarks that a replayWindow remembers.
 const windowSamples = 64

@@ -9,11 +9,15 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// The changes that a publication has withheld never reach the stream, even after someone restores the publication. Health would
-// then return to ok with an incomplete replica. An inspection therefore records the affected tables in the publication's
-// comment, where the record outlasts agents and leaders, and requests their copy once the publication delivers them again.
+// If someone restricts the publication or removes a table from it, pgoutput omits changes. Undoing that does not bring them
+// back. If an inspection only reported the current state, health would return to ok with an incomplete replica.
+//
+// An inspection therefore records the affected tables in the publication's comment, which outlasts agents and leaders. Once
+// the publication delivers a recorded table again, an inspection requests a new copy of it, and only then removes the
+// record.
 
-// recordAllWithheld is called for a publication that was rejected as missing or altered.
+// recordAllWithheld records that every table needs a new copy. It is called if the publication does not publish all kinds
+// of change, and does nothing if the publication is missing.
 func (in *inspector) recordAllWithheld(ctx context.Context) error {
 	note, err := readAnyNote(ctx, in.conn, in.Slot)
 	if err != nil || note.Format == 0 || note.WithheldAll {
@@ -75,8 +79,9 @@ func (in *inspector) writeWithheld(ctx context.Context, all bool, tables []fsm.T
 	if _, endErr := querySimple(ctx, in.conn, "COMMIT"); endErr != nil { // after an error, this rolls back
 		return endErr
 	}
-	// Failing would hide the findings. Without the privilege, Weir's functions were removed too, and a finding says so. After a
-	// lock conflict, the next inspection tries again.
+	// An error would fail the inspection and hide its findings, so two are ignored while changes are still withheld. A
+	// missing privilege means that Weir's functions were removed too, which a finding reports. After a lock conflict, the
+	// next inspection tries again.
 	if (all || len(tables) > 0) && (hasCode(err, codeNoPrivilege) || isLockConflict(err)) {
 		return nil
 	}

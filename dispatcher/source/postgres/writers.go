@@ -16,7 +16,8 @@ type Writer struct {
 	Tables              []dispatcher.TableName
 }
 
-// The sink's metadata may be in any schema. Only ordinary tables are read, because a view could run its owner's code.
+// metadataSchemasQuery finds the schemas that have a sink's metadata tables, which may be any. It accepts only ordinary
+// tables, because reading a view could run code of the view's owner.
 const metadataSchemasQuery = `SELECT nspname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
 	WHERE relname IN ('weir_fence', 'weir_tables') AND relkind = 'r' AND relpersistence = 'p'
 		AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT') AND NOT row_security_active(c.oid)
@@ -46,7 +47,8 @@ func Writers(ctx context.Context, uri string) (writers []Writer, err error) {
 	return writers, err
 }
 
-// writersIn joins and filters the rows itself: an operator or a cast on a column of an unexpected type could run code too.
+// writersIn reads the metadata in one schema. It joins and filters the rows in Go: any role may have created these tables,
+// and an SQL operator or cast on a column of that role's own type would run its code.
 func writersIn(ctx context.Context, conn *pgconn.PgConn, schema string) (writers []Writer, err error) {
 	from := func(table string) string {
 		return " FROM ONLY " + quoteTable(fsm.TableRef{Schema: schema, Name: table})

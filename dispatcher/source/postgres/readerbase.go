@@ -12,8 +12,9 @@ import (
 	"github.com/weir-project/weir/fsm"
 )
 
-// follower is the part of a reader that does not depend on the plug-in: its place in the changefeed's shared streams.
-type follower struct {
+// readerBase is the part of a reader that does not depend on the plug-in. It holds the reader's cursor in one of the
+// changefeed's shared streams, and advances the anchor if the reader is the trigger's.
+type readerBase struct {
 	source        *Source
 	upstream      *upstream
 	cursor        *cursor
@@ -23,15 +24,15 @@ type follower struct {
 	missing       atomic.Bool // the table was not in the catalog, and has had no change since
 }
 
-// An advance makes the server reread up to half a minute of WAL, so the next one waits for releaseRest times as long as it took,
-// but at most maxReleaseRest.
+// Advancing a slot makes the server read up to half a minute of WAL again. To bound that load, the next advance waits for
+// releaseRest times as long as the last one took, but no longer than maxReleaseRest.
 const (
 	releaseRest    = 200
 	maxReleaseRest = 10 * time.Second
 )
 
 // Release advances the anchor towards the watermark so that the server can recycle WAL; see [dispatcher.Releaser].
-func (f *follower) Release(ctx context.Context, at fsm.Position) error {
+func (f *readerBase) Release(ctx context.Context, at fsm.Position) error {
 	now := clock.Wall()
 	expired := f.window.advance(now, f.source.cfg.ReplayWindow, at.TS)
 	if now.Before(f.nextRelease) {
@@ -50,11 +51,11 @@ func (f *follower) Release(ctx context.Context, at fsm.Position) error {
 }
 
 // TableMissing implements [dispatcher.MissingTableReporter].
-func (f *follower) TableMissing() bool { return f.missing.Load() }
+func (f *readerBase) TableMissing() bool { return f.missing.Load() }
 
 // Silence returns how long the server has not responded to status requests, or a reader has been waiting for a stream;
 // see [dispatcher.SilenceReporter].
-func (f *follower) Silence() time.Duration {
+func (f *readerBase) Silence() time.Duration {
 	f.upstream.mu.Lock()
 	defer f.upstream.mu.Unlock()
 	most := f.upstream.waited.Load()
@@ -65,7 +66,7 @@ func (f *follower) Silence() time.Duration {
 }
 
 // Close closes the stream unless another reader uses it.
-func (f *follower) Close() error {
+func (f *readerBase) Close() error {
 	if f.cursor != nil {
 		f.upstream.leave(f.cursor)
 	}
@@ -73,7 +74,9 @@ func (f *follower) Close() error {
 	return nil
 }
 
-// releasePoints holds the transaction boundaries to which the anchor can be advanced.
+// releasePoints holds positions between transactions that the reader has passed, in ascending order. The anchor is advanced
+// only to one of these, and not to the watermark itself, which can lie inside a transaction: between its barrier and its
+// rows.
 type releasePoints struct {
 	mu   sync.Mutex
 	list []uint64
